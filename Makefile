@@ -47,7 +47,7 @@ clients: build ## RocketMQ's official Java, Python, Node, Go and Rust clients, t
 	@go run ./deploy/e2e/clients/run -bin $(BIN) -form $(FORM) -clients "$(CLIENTS)" -only "$(ONLY)" -layouts "$(LAYOUTS)" $(if $(filter-out 0,$(RIGHTS)),-rights)
 
 .PHONY: parity
-parity: build ## Generated applications on RocketMQ 5.5 and on Tandem; what they see is compared (COUNT=1000 SEED=n ONLY=17,40 FORM=broker REF=commit; Java 17, Maven; 10 minutes).
+parity: build ## Generated applications on RocketMQ 5.5 and on Tandem; what they see is compared (COUNT=1000 SEED=n ONLY=17,40 FORM=broker REF=commit; Java 17, Maven; 10 to 15 minutes).
 	@go run ./deploy/e2e/parity -bin $(BIN) -form $(FORM) -count $(or $(COUNT),1000) -seed $(or $(SEED),0) -only "$(ONLY)" -ref "$(REF)"
 
 .PHONY: quotas
@@ -217,7 +217,7 @@ ci-system: build ## The second half: the demo, the console, 20 rounds of torture
 	  -scenes rolling,pairs -steps sync-master-down,async-forced,reset-back
 	@.ci/stage interop go run ./deploy/e2e/interop -bin $(BIN)
 	@.ci/stage clients go run ./deploy/e2e/clients/run -bin $(BIN) -form mixed -quick -rights
-	@.ci/stage parity go run ./deploy/e2e/parity -bin $(BIN) -form broker -quick -seed 1 -count 24
+	@.ci/stage parity go run ./deploy/e2e/parity -bin $(BIN) -form broker -quick -seed 2 -count 24
 
 .PHONY: images
 images: ## Build the container images (needs a Docker engine).

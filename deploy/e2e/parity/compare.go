@@ -20,24 +20,33 @@ func (d difference) String() string {
 	return fmt.Sprintf("%s, %s: RocketMQ %q, Tandem %q", d.subject, d.aspect, d.rocket, d.tandem)
 }
 
-// compare returns the differences, in a fixed order. Each fact is right if any of RocketMQ's outcomes has it.
+// noJudge stands for all differences of a scenario that RocketMQ could not play.
+var noJudge = difference{subject: subject{kind: "play"}, aspect: result, rocket: "broken", tandem: "not judged"}
+
+// compare returns the differences, in a fixed order. The facts of a message are right if one sound play of RocketMQ
+// has them all. Otherwise the differences are those from the nearest play.
 func compare(s scenario, l list, tandem outcome, rockets ...outcome) (found []difference) {
-	all := append([]outcome{tandem}, rockets...)
-	aspects := map[subject]map[string]string{}
-	for _, o := range all {
-		for sub, facts := range o.facts {
-			if aspects[sub] == nil {
-				aspects[sub] = map[string]string{}
-			}
-			maps.Copy(aspects[sub], facts)
+	var plays []map[string][]difference
+	messages := map[string]bool{}
+	for _, rocket := range rockets {
+		if !rocket.sound() {
+			continue
 		}
+		byMessage := map[string][]difference{}
+		for _, d := range differences(tandem, rocket) {
+			d.entry = l.entryFor(finding{d, s, rocket})
+			byMessage[stepOf(d.label)], messages[stepOf(d.label)] = append(byMessage[stepOf(d.label)], d), true
+		}
+		plays = append(plays, byMessage)
 	}
-	for sub := range aspects {
-		for aspect := range aspects[sub] {
-			if d, differs := compareFact(s, l, difference{subject: sub, aspect: aspect}, tandem, rockets); differs {
-				found = append(found, d)
-			}
-		}
+	if plays == nil {
+		return []difference{noJudge}
+	}
+	for message := range messages {
+		nearest := slices.MinFunc(plays, func(a, b map[string][]difference) int {
+			return len(unlisted(a[message])) - len(unlisted(b[message]))
+		})
+		found = append(found, nearest[message]...)
 	}
 	slices.SortFunc(found, func(a, b difference) int {
 		return cmp.Or(strings.Compare(a.part, b.part), strings.Compare(a.String(), b.String()))
@@ -45,25 +54,25 @@ func compare(s scenario, l list, tandem outcome, rockets ...outcome) (found []di
 	return found
 }
 
-func compareFact(s scenario, l list, d difference, tandem outcome, rockets []outcome) (_ difference, differs bool) {
-	d.tandem = tandem.value(d.subject, d.aspect)
-	for _, rocket := range rockets {
-		if tandem.late[d.label] || rocket.late[d.label] ||
-			d.part != "" && (tandem.facts[d.subject] == nil || rocket.facts[d.subject] == nil) {
+// differences returns the facts in which two outcomes differ.
+func differences(tandem, rocket outcome) (found []difference) {
+	subjects := maps.Clone(tandem.facts)
+	maps.Copy(subjects, rocket.facts)
+	for sub := range subjects {
+		late := (tandem.late[sub.label] || rocket.late[sub.label]) && (sub.kind != sendKind || sub.who != "sender")
+		if late || sub.part != "" && (tandem.facts[sub] == nil || rocket.facts[sub] == nil) {
 			continue
 		}
-		candidate := d
-		if candidate.rocket = rocket.value(d.subject, d.aspect); candidate.rocket == d.tandem {
-			return d, false
-		}
-		if !differs || d.entry == "" {
-			candidate.entry = l.entryFor(finding{candidate, s, rocket})
-			if !differs || candidate.entry != "" {
-				d, differs = candidate, true
+		aspects := map[string]string{}
+		maps.Copy(aspects, tandem.facts[sub])
+		maps.Copy(aspects, rocket.facts[sub])
+		for aspect := range aspects {
+			if r, t := rocket.value(sub, aspect), tandem.value(sub, aspect); r != t {
+				found = append(found, difference{subject: sub, aspect: aspect, rocket: r, tandem: t})
 			}
 		}
 	}
-	return d, differs
+	return found
 }
 
 // unlisted returns the differences that are failures.

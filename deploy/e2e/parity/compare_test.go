@@ -88,7 +88,7 @@ func TestWhatIsAFailure(t *testing.T) {
 		"a check without its number": {
 			events{asked("sender", "property TRANSACTION_CHECK_TIMES", "1")},
 			events{asked("sender")},
-			`check m2 <in> details, property TRANSACTION_CHECK_TIMES: RocketMQ "present", Tandem "none"`,
+			`check m2 <in> details, property TRANSACTION_CHECK_TIMES: RocketMQ "1", Tandem "none"`,
 		},
 		"which instance is asked is listed": {events{asked("peer")}, events{asked("sender")}, ""},
 		"no check at all is not": {
@@ -113,6 +113,18 @@ func TestAnyOutcomeOfRocketMQIsRight(t *testing.T) {
 	}
 }
 
+func TestTheFactsOfAMessageComeFromOneSoundPlay(t *testing.T) {
+	right, lost := outcomeOf(sent("m2"), got("m2")), outcomeOf(sent("m2"))
+	refused := outcomeOf(seen(sendKind, "sender", "m2", result, "code 1"))
+	broken := outcomeOf(sent("m2"), seen(callKind, "c0", "", "first message", "does not come"))
+	if have := failures(lost, right, refused, broken); !strings.Contains(have, `RocketMQ "1", Tandem "none"`) {
+		t.Errorf("a message that Tandem has confirmed and lost gives the failures %q", have)
+	}
+	if have := failures(broken, broken); have != noJudge.String() {
+		t.Errorf("two broken plays give the failures %q", have)
+	}
+}
+
 func TestNamesAndIDsDoNotDiffer(t *testing.T) {
 	play := func(round int, sentID, gotID string) outcome {
 		names := example.names(5, round)
@@ -131,10 +143,15 @@ func TestNamesAndIDsDoNotDiffer(t *testing.T) {
 }
 
 func TestPlaysAreNotComparedBeforeTheirMessagesHaveCome(t *testing.T) {
-	if !outcomeOf(sent("m0"), sent("m2"), got("m0")).owes(example) {
+	if !outcomeOf(sent("m0"), sent("m2"), got("m0")).pending(example) {
 		t.Error("a committed transaction is not waited for")
 	}
-	if outcomeOf(sent("m0"), seen(sendKind, "sender", "m2", result, "code 13"), got("m0")).owes(example) {
+	failing := example
+	failing.Steps = []step{{Label: "m0", Fails: 1}}
+	if !outcomeOf(sent("m0"), got("m0")).pending(failing) {
+		t.Error("a retry is not waited for")
+	}
+	if outcomeOf(sent("m0"), seen(sendKind, "sender", "m2", result, "code 13"), got("m0")).pending(example) {
 		t.Error("a refused message is waited for")
 	}
 }

@@ -13,7 +13,7 @@ const normal, fifo, delay, transactional, mixed = "NORMAL", "FIFO", "DELAY", "TR
 // dedupKey is the property by which a window knows a repeat.
 const dedupKey = "DEDUP_KEY"
 
-// generator builds one scenario. It chooses each feature by itself, and leaves out only the combinations in which
+// generator builds one scenario. It chooses each feature by itself, and leaves out the combinations in which
 // the outcome would depend on timing, or in which a window would meet a true repeat.
 type generator struct {
 	*rand.Rand
@@ -35,6 +35,9 @@ func generate(seed uint64, number int) scenario {
 		g.addStep()
 	}
 	g.addRareStep()
+	if c := &g.Consumers[0]; c.Kind == grpcSimple && g.chance(30) {
+		c.Batch, c.InvisibleMs = 1, shortInvisible.Milliseconds()
+	}
 	return g.scenario
 }
 
@@ -239,7 +242,8 @@ func (g *generator) sendAgain(first step) {
 		st.Properties["round"] = "2"
 	}
 	repeat := first.Truth != rollback && (keyed || g.Sender == classic && change == "nothing")
-	// Copies of one body lose what set them apart, but each gets a new id. A relay counts its rounds by the body.
+	// A window would rightly drop a repeat. A relay that sends later counts its rounds by the body, so each body
+	// may come only once.
 	if g.Window && repeat || change != "body" && g.Consumers[0].Relay == "later" {
 		return
 	}

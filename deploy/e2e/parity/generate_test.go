@@ -111,3 +111,17 @@ func TestAllPlaysOfAScenarioHaveOtherNamesOfOneLength(t *testing.T) {
 		}
 	}
 }
+
+func TestTheSampleOfCIHasTheHardCases(t *testing.T) {
+	var have []string
+	for _, n := range (&parity{seed: 2, count: sample, quick: true}).numbers() {
+		have = append(have, features(generate(2, n))...)
+	}
+	for _, want := range []string{
+		"slow, early rollback", "transaction again", "checker throws", "transaction relay same", "dead letter of",
+	} {
+		if !slices.ContainsFunc(have, func(feature string) bool { return strings.Contains(feature, want) }) {
+			t.Errorf("the sample has no %q: choose another seed here and in the Makefile", want)
+		}
+	}
+}

@@ -40,7 +40,7 @@ func (j *judge) play(ctx context.Context, s scenario, number int) verdict {
 	onTandem := j.players.start(ctx, j.tandem, s, number, 0)
 	await(ctx, func() bool {
 		rocket := onRocket.outcome()
-		return !rocket.owes(s) && len(unlisted(compare(s, j.list, onTandem.outcome(), rocket))) == 0
+		return !rocket.pending(s) && len(unlisted(compare(s, j.list, onTandem.outcome(), rocket))) == 0
 	}, onRocket, onTandem)
 	v.tandem, v.rockets = j.players.stop(onTandem), []outcome{j.players.stop(onRocket)}
 	v.differences = compare(s, j.list, v.tandem, v.rockets...)

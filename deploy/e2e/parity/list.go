@@ -36,7 +36,8 @@ func readList(page string, rules []rule) (list, error) {
 		name, text := entry[1], strings.Join(strings.Fields(entry[2]), " ")
 		if !strings.Contains(text, "Harmless: ") {
 			return nil, fmt.Errorf(
-				`%s: the entry %q gives no reason; add "Harmless: " and why no application is worse off`, listPage, name)
+				`%s: the entry %q gives no reason; add "Harmless: " and why no application is worse off`,
+				listPage, name)
 		}
 		if slices.Contains(names, name) {
 			return nil, fmt.Errorf("%s: two entries are named %q; join or rename them", listPage, name)

@@ -23,6 +23,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
+// sample is the number of quick scenarios of seed 2 that the Makefile has CI play.
+const sample = 24
+
 // parity is one run.
 type parity struct {
 	*harness.Run
@@ -32,15 +35,15 @@ type parity struct {
 	only, ref       string
 	quick, verbose  bool
 
-	mu                      sync.Mutex
-	played, replayed, facts int
-	late                    int
-	failed                  []int
-	listed                  map[string]int // scenarios by entry
+	mu                     sync.Mutex
+	played, replayed, late int
+	facts                  map[string]int // of Tandem's outcomes, by kind
+	failed                 []int
+	listed                 map[string]int // scenarios by entry
 }
 
 func main() {
-	p := &parity{Run: harness.New("parity").WithForm(), listed: map[string]int{}}
+	p := &parity{Run: harness.New("parity").WithForm(), facts: map[string]int{}, listed: map[string]int{}}
 	flag.Uint64Var(&p.seed, "seed", 0, "of the scenarios; 0: a new one")
 	flag.IntVar(&p.count, "count", 1000, "number of scenarios")
 	flag.IntVar(&p.parallel, "parallel", 48, "scenarios that are played side by side")
@@ -150,8 +153,8 @@ func (p *parity) account(v verdict, of int) {
 	p.played++
 	p.late += len(v.tandem.late)
 	p.replayed += min(1, len(v.rockets)-1)
-	for _, facts := range v.tandem.facts {
-		p.facts += len(facts)
+	for s, facts := range v.tandem.facts {
+		p.facts[s.kind] += len(facts)
 	}
 	entries := map[string]bool{}
 	for _, d := range v.differences {
@@ -179,9 +182,17 @@ func (p *parity) account(v verdict, of int) {
 
 func (p *parity) report() {
 	p.Note("scenarios", "%d of seed %d", p.played, p.seed)
-	p.Note("facts that applications saw on Tandem", "%d", p.facts)
+	// A run in which both servers show nothing of a kind has not compared it. A few scenarios may lack one by chance.
+	for _, kind := range []string{sendKind, deliveryKind, checkKind, deadKind} {
+		if what := "facts compared: " + kind; p.played >= sample {
+			p.Check(what, p.facts[kind], "> 0", p.facts[kind] > 0)
+		} else {
+			p.Note(what, "%d", p.facts[kind])
+		}
+	}
 	p.Note("scenarios that RocketMQ played again", "%d", p.replayed)
-	p.Note("cancellations that came too late to be judged", "%d", p.late)
+	p.Check("cancellations that came too late to be judged", p.late, fmt.Sprint("<= ", 3+p.played/50),
+		p.late <= 3+p.played/50)
 	for _, entry := range slices.Sorted(maps.Keys(p.listed)) {
 		p.Note("listed: "+entry, "%d", p.listed[entry])
 	}

@@ -73,9 +73,9 @@ var anID = regexp.MustCompile(`^[0-9A-F]{32,}$`)
 // observer turns the events of a play into its outcome.
 type observer struct {
 	scenario
-	roles   *strings.Replacer // from the names of the play
-	ids     map[string]bool   // that sends have returned
-	records map[string]bool   // the log offsets that sends have returned
+	roles   *strings.Replacer  // from the names of the play
+	ids     map[[2]string]bool // that sends have returned, with their labels
+	records map[string]bool    // the log offsets that sends have returned
 	seen    map[subject][]map[string]string
 	outcome
 }
@@ -86,13 +86,13 @@ func observe(s scenario, names map[string]string, events []event) outcome {
 		pairs = append(pairs, name, "<"+role+">")
 	}
 	o := observer{
-		scenario: s, roles: strings.NewReplacer(pairs...), ids: map[string]bool{}, records: map[string]bool{},
+		scenario: s, roles: strings.NewReplacer(pairs...), ids: map[[2]string]bool{}, records: map[string]bool{},
 		seen:    map[subject][]map[string]string{},
 		outcome: outcome{map[subject]map[string]string{}, map[subject]string{}, map[string]bool{}},
 	}
 	for _, e := range events { // first, since a message can arrive before its send returns
 		for id := range strings.SplitSeq(e.Values["ids"], ",") {
-			o.ids[id] = id != ""
+			o.ids[[2]string{stepOf(e.Label), id}] = id != ""
 		}
 		for id := range strings.SplitSeq(e.Values["records"], ",") {
 			o.records[id[max(0, len(id)-16):]] = true
@@ -157,18 +157,23 @@ func (o *observer) normal(e event) map[string]string {
 		case slices.Contains([]string{"ids", "records", "text", "attempt"}, aspect):
 		case e.Kind == sendKind && aspect == result:
 		case aspect == "record":
-			// A message that has waited is a copy of the record that its send has named. Sends of some kinds name none.
+			// The result of a classic send has the log offset of its record. A message that has waited is a later copy,
+			// at another offset. One-way, transactional and gRPC sends give no offset.
 			c, how := o.consumer(e.Who), o.step(e.Label).How
-			named := o.Sender == classic && how != oneway && how != transaction
+			hasOffset := o.Sender == classic && how != oneway && how != transaction
 			if c.Topic == out {
-				named = !o.Consumers[0].byGRPC()
+				hasOffset = !o.Consumers[0].byGRPC()
 			}
-			if e.Kind == deliveryKind && named {
+			if e.Kind == deliveryKind && hasOffset {
 				values["waited"] = fmt.Sprint(!o.records[value])
 			}
+		case aspect == "property TRANSACTION_CHECK_TIMES" && e.Kind == checkKind && o.Checker != "hangs" &&
+			o.roles.Replace(e.Values["topic"]) == "<"+in+">":
+			// The first check has a known number, unless a hanging checker hides it or the message was sent on.
+			values[aspect] = value
 		case byChance.MatchString(aspect):
 			values[aspect] = "present"
-		case o.ids[value]:
+		case o.ids[[2]string{stepOf(e.Label), value}]:
 			values[aspect] = "the id of the send"
 		case anID.MatchString(value):
 			values[aspect] = "another id"
@@ -215,34 +220,48 @@ func summary(s subject, seen []map[string]string) map[string]string {
 	return facts
 }
 
-// owes reports whether a confirmed message has not yet come to the end that the scenario means for it, at the consumers
-// without a filter. It only says that it is too early to compare: what is right, RocketMQ decides.
-func (o outcome) owes(s scenario) bool {
-	first := s.Consumers[0]
+// sound reports whether the application has run at all: it has done its steps, and its consumers were at work.
+func (o outcome) sound() bool {
+	for s, facts := range o.facts {
+		if s.kind == callKind && (s.who == "application" || facts["first message"] != "") {
+			return false
+		}
+	}
+	return true
+}
+
+// pending reports whether a delivery, a retry or a dead letter is still to be expected. It only says that it is too
+// early to compare: what is right, RocketMQ decides.
+func (o outcome) pending(s scenario) bool {
+	has := func(kind, who, label, part string) bool { return o.facts[subject{kind, who, label, part}] != nil }
 	for _, st := range s.Steps {
 		confirmed := strings.Contains(o.value(subject{sendKind, "sender", st.Label, ""}, result), "OK")
 		if !confirmed || !st.arrives() || st.How == oneway && st.Limit != "" {
 			continue
 		}
-		label := st.Label
-		if st.Count > 0 {
+		kind, label := deliveryKind, st.Label
+		if st.Count > bulk {
+			kind = bulkKind
+		} else if st.Count > 0 {
 			label += ".0"
 		}
-		has := func(kind, who, label, part string) bool { return o.facts[subject{kind, who, label, part}] != nil }
-		var ended bool
-		switch dies := st.Fails > int(first.Retries) || st.Fails > 0 && first.Failure == "gives up"; {
-		case st.Count > bulk:
-			ended = has(bulkKind, first.Name, st.Label, "")
-		case first.Retries > 0 && dies:
-			ended = has(deadKind, first.Name, label, "")
-		case first.Relay != "":
-			sent := o.value(subject{sendKind, first.Name, label, ""}, result)
-			ended = has(deliveryKind, s.Consumers[1].Name, label, "") || sent != none && !strings.Contains(sent, "OK")
-		default:
-			ended = has(deliveryKind, first.Name, label, fmt.Sprint("attempt ", 1+min(st.Fails, int(first.Retries))))
-		}
-		if !ended {
+		if !has(kind, s.Consumers[0].Name, label, "") { // the first consumer has no filter
 			return true
+		}
+	}
+	for sub, facts := range o.facts {
+		c, st := s.consumer(sub.who), s.step(sub.label)
+		switch {
+		case sub.part != "":
+		case sub.kind == sendKind && c.Relay != "":
+			if strings.Contains(facts[result], "OK") && !has(deliveryKind, s.Consumers[1].Name, sub.label, "") {
+				return true
+			}
+		case sub.kind == deliveryKind && c.Retries > 0 && st.Fails > 0:
+			succeeded := has(deliveryKind, c.Name, sub.label, fmt.Sprint("attempt ", st.Fails+1))
+			if !succeeded && !has(deadKind, c.Name, sub.label, "") {
+				return true
+			}
 		}
 	}
 	return false

@@ -37,13 +37,17 @@ func bookkeeping(f finding) bool {
 		"RECONSUME_TIME", "TIMER_ENQUEUE_MS", "TIMER_DEQUEUE_MS", "TIMER_OUT_MS", "__transactionId__", "1ST_POP_TIME",
 		"ORIGIN_GROUP", "TANDEM_SENT_ON") ||
 		f.property("PGROUP") && (f.step().How != transaction || f.rocket == "<"+out+">") ||
-		f.property("DELAY") && f.kind == deadKind ||
+		f.property("DELAY") && (f.kind == deadKind || f.rocket == "-1") ||
 		f.property("TRANSACTION_CHECK_TIMES") && f.kind != checkKind
 }
 
 func deadLetterProperties(f finding) bool {
-	return f.kind == deadKind && f.consumer().byGRPC() && (f.aspect == "reconsume times" ||
-		f.property("DLQ_ORIGIN_MESSAGE_ID", "DLQ_ORIGIN_TOPIC", "ORIGIN_MESSAGE_ID", "RETRY_TOPIC") && f.tandem != none)
+	if f.kind != deadKind || !f.consumer().byGRPC() {
+		return false
+	}
+	return f.aspect == "reconsume times" && f.tandem == strconv.Itoa(int(f.consumer().Retries)+1) ||
+		f.property("DLQ_ORIGIN_TOPIC", "RETRY_TOPIC") && f.tandem == "<"+in+">" ||
+		f.property("DLQ_ORIGIN_MESSAGE_ID", "ORIGIN_MESSAGE_ID") && f.tandem == "the id of the send"
 }
 
 // askedFirst covers which of two instances is asked. Whether the decision arrives is a fact of its own.
@@ -75,32 +79,64 @@ func uselessHandle(f finding) bool {
 
 func retriedAndSentOn(f finding) bool {
 	relay := f.scenario.Consumers[0]
-	return f.step().How == transaction && f.step().Fails > 0 && relay.Retries > 0 && relay.Relay == "same" &&
-		f.rocket == none && (f.consumer().Topic == out && f.aspect == attempts && f.tandem == "1" ||
-		f.aspect == askedFact && f.who == "<"+out+">")
+	if f.step().How != transaction || f.step().Fails == 0 || relay.Kind != push || relay.Retries == 0 ||
+		relay.Relay != "same" {
+		return false
+	}
+	lost := f.onRocket.facts[subject{deliveryKind, f.scenario.Consumers[1].Name, f.label, ""}] == nil
+	return lost && (f.consumer().Topic == out && f.aspect == attempts && f.tandem == "1" ||
+		f.aspect == askedFact && f.who == "<"+out+">" ||
+		f.aspect == result && f.who == relay.Name && f.rocket != none && f.tandem == "code 13")
 }
 
 func betterCode(f finding) bool {
-	return f.kind == sendKind && f.step().Limit == "size of a batch" && f.rocket == "code 1" && f.tandem == "code 13"
+	return f.kind == sendKind && f.step().Limit == "size of a batch" && f.rocket == "code 1" && f.tandem == "code 13" ||
+		f.aspect == "receive" && f.rocket == "code 50001" && f.tandem == "code 40010"
 }
 
 func oddFilter(f finding) bool {
-	tags := f.consumer().Tags
-	return (tags == " * " || tags == "||") &&
-		(f.rocket == none && f.kind != callKind || f.aspect == "start" && f.tandem == none)
+	switch c := f.consumer(); c.Tags {
+	case " * ":
+		return f.rocket == none && f.kind != callKind
+	case "||":
+		return c.byGRPC() && (f.aspect == "start" && f.tandem == none ||
+			f.aspect == "receive" && f.tandem == "code 40010")
+	}
+	return false
 }
 
-// lostAtTheLimit covers a message that only Tandem delivers after both servers have confirmed it.
+// lostAtTheLimit covers a large message that both servers have confirmed, and that RocketMQ could not store again.
 func lostAtTheLimit(f finding) bool {
-	st := f.step()
-	large := st.Limit == "size of classic properties" || st.Limit == "size of a body" && st.Size > 3*mib
+	st, c := f.step(), f.consumer()
+	large := st.Size >= 4*mib-2000 || strings.HasPrefix(st.Properties["long"], "v{32")
+	retried := st.Fails > 0 && slices.ContainsFunc(f.scenario.Consumers, func(c consumer) bool { return c.Retries > 0 })
+	storedAgain := st.Timer != "" || st.Level > 0 || st.How == transaction || retried
 	confirmed := f.onRocket.value(subject{sendKind, "sender", st.Label, ""}, result) == "OK"
-	return large && confirmed && st.arrives() && f.part == "" && f.kind != callKind &&
-		(f.rocket == none ||
-			f.aspect == attempts && f.rocket == "1" && strings.HasPrefix(f.tandem, "1,2") && st.Fails > 0)
+	if !large || !storedAgain || !confirmed || !st.arrives() {
+		return false
+	}
+	switch f.kind {
+	case deliveryKind:
+		return f.part == "" && f.tandem == attemptsAt(c, st) &&
+			(f.rocket == none || strings.HasPrefix(f.tandem, f.rocket))
+	case deadKind:
+		return f.aspect == times && f.rocket == none && f.tandem == "1"
+	case sendKind:
+		return f.aspect == result && f.rocket == none && f.tandem == "OK"
+	}
+	return false
+}
+
+// attemptsAt returns the attempts that a consumer makes at one delivery of a step's message.
+func attemptsAt(c consumer, st step) string {
+	if c.Failure == "gives up" {
+		return "1"
+	}
+	return strings.Join([]string{"1", "2", "3"}[:1+min(st.Fails, int(c.Retries))], ",")
 }
 
 func keptDelay(f finding) bool {
-	return f.property("TIMER_DELAY_SEC", "TIMER_DELAY_MS", "TIMER_DELIVER_MS") &&
-		f.rocket == none && f.step().Timer != ""
+	again := f.part != "attempt 1" || f.scenario.Consumers[0].Relay != "" // retried, or sent on with a level
+	return f.property("TIMER_DELAY_SEC", "TIMER_DELAY_MS", "TIMER_DELIVER_MS") && f.rocket == none &&
+		f.step().Timer != "" && again
 }

@@ -25,6 +25,9 @@ const (
 // The topics of a scenario: the sender writes to in, a relay to out, and the third is never created.
 const in, out, absent = "in", "out", "absent"
 
+// If a server forgets an acknowledgement, the message comes again after shortInvisible and at most revivalLag more.
+const shortInvisible, revivalLag = 15 * time.Second, 5 * time.Second
+
 // bulk is BULK of Play.java: the messages of a larger batch are only counted.
 const bulk = 16
 
@@ -113,11 +116,16 @@ func (s scenario) String() string {
 	return strings.TrimSpace(lines.String())
 }
 
-// step returns the last step of a label, which may be that of a message in a batch.
-func (s scenario) step(label string) step {
+// stepOf returns the label of a message's step. The messages of a batch are labelled m1.0, m1.1 and so on.
+func stepOf(label string) string {
 	label, _, _ = strings.Cut(label, ".")
+	return label
+}
+
+// step returns the last step that sends a message.
+func (s scenario) step(label string) step {
 	for _, st := range slices.Backward(s.Steps) {
-		if st.Label == label {
+		if st.Label == stepOf(label) {
 			return st
 		}
 	}
@@ -162,6 +170,11 @@ func (s scenario) watch() (longest time.Duration) {
 			wait += checkMax * checkInterval
 		}
 		longest = max(longest, wait)
+	}
+	for _, c := range s.Consumers {
+		if c.InvisibleMs == shortInvisible.Milliseconds() {
+			longest += shortInvisible + revivalLag
+		}
 	}
 	return longest
 }

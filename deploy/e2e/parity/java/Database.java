@@ -42,6 +42,10 @@ final class Database {
         play.say("check", instance, label, values);
         try {
             misbehave(instance, values);
+            // A check must not make up for a server that has ignored the sender's own outcome.
+            if (step.local.equals(step.truth) && !step.slow && values.get("topic").equals(play.name("in"))) {
+                return UNKNOWN;
+            }
             if (checks.merge(label, 1, Integer::sum) <= step.unknowns) {
                 return UNKNOWN;
             }

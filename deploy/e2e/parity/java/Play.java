@@ -203,7 +203,7 @@ final class Play {
     /** Notes the time before which the message of a step must not arrive, and returns it. */
     long schedule(Order.Step step) {
         long time = System.currentTimeMillis() + step.delayMs;
-        due.put(step.label, time);
+        due.putIfAbsent(step.label, time);
         return time;
     }
 
