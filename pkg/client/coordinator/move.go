@@ -205,4 +205,5 @@ func addOrigin(props map[string]string, d Delivery, retry bool) {
 	if !retry {
 		props[rocketmq.PropertyDeadTopic], props["DLQ_ORIGIN_MESSAGE_ID"] = m.GetTopic(), id
 	}
+	record.Fit(props)
 }

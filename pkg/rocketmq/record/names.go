@@ -52,6 +52,9 @@ const (
 	PropertyTraceParent           = "traceparent" // W3C trace context; Tandem's, opaque to RocketMQ
 )
 
+// PropertyConsumed is set by a classic client on each message that it has pulled.
+const PropertyConsumed = "MAX_OFFSET"
+
 // SteersPut reports whether a property would make a storage hold the copy of a message back once more, put it into
 // other queues, or confirm it early.
 func SteersPut(name string) bool {

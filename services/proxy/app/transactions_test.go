@@ -1,6 +1,7 @@
 package app
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -84,4 +85,19 @@ func TestAnotherProducerOfAMixedTopicIsAsked(t *testing.T) {
 	case <-r.ctx().Done():
 		t.Fatal("no producer was asked")
 	}
+}
+
+// The servers and the client add to the properties of a message before its consumer gives it up.
+func TestALargeMessageCanBecomeADeadLetter(t *testing.T) {
+	t.Parallel()
+	c := newRig(t, "NORMAL").classic().join("TAG", "*")
+	name := c.name.GetName()
+	copied := c.sendFields("RETRY_TOPIC="+name, "DELAY=19", "long="+strings.Repeat("x", 32600), "TRAN_MSG=true",
+		"REAL_TOPIC="+name, "__transactionId__="+strings.Repeat("A", 56), "CONSUME_START_TIME=1800000000000",
+		"MIN_OFFSET=0", "MAX_OFFSET=1", "MSG_REGION=DefaultRegion")
+	c.call(0, 310, with(copied, "b", "%RETRY%"+name), "large")
+	if got := c.bodiesIn("%DLQ%"+name, 1); got[0] != "large" {
+		t.Errorf("the dead letters are %q", got)
+	}
+	c.call(13, 310, with(copied, "b", name), "too large for a new message")
 }

@@ -89,12 +89,13 @@ func TestWhatRocketMQLetsWaitIsStored(t *testing.T) {
 	n.put([]byte("a retry"), later("TRAN_MSG=true", "DELAY=1"), func(r *storagev1.PutRequest) {
 		r.Message.ReconsumeTimes = 1
 	})
+	n.put([]byte("a retry that is sent on"), later("TRAN_MSG=true", "PGROUP=g", "DELAY=1", "MAX_OFFSET=1"))
 	n.put([]byte("at once"), later("DELAY=-1", "text=a\x01b"))
-	n.awaitWaiting(5, 1, 5)
+	n.awaitWaiting(6, 1, 5)
 	if got := n.queued(laterTopic); len(got) != 1 || got[0].GetMessage().GetProperties()["text"] != "a\x01b" {
 		t.Errorf("delivered: %v", got)
 	}
-	if got := n.filled(rocketmq.TopicSchedule); got != "map[0:3 1:2]" {
+	if got := n.filled(rocketmq.TopicSchedule); got != "map[0:4 1:2]" {
 		t.Errorf("messages by level: %s", got)
 	}
 }

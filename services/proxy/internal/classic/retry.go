@@ -89,6 +89,7 @@ func (s *Server) retry(
 	}
 	disarm(m.GetProperties())
 	rocketmq.DropFalseOrigins(m.GetProperties())
+	record.Fit(m.GetProperties())
 	m.Topic = topic
 	if queues := retryQueues(group); queues > 0 && !exhausted(limit) {
 		return b.putCopy(ctx, c, name, s.retryQueue(ctx, b, topic, queues), m)

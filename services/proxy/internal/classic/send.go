@@ -70,7 +70,7 @@ func (r *request) messages() (messages []node.Message) {
 		messages, err = parseBatch(r.body, r.reserve)
 	} else {
 		messages = []node.Message{{Body: r.body, Flag: r.int32(n.flag)}}
-		messages[0].Properties, err = parseProperties(r.Field(n.properties))
+		messages[0].Properties, err = parseProperties(r.sentProperties())
 	}
 	r.fail(err)
 	topic := strings.Clone(r.topic(n.topic)) // tables keep the name, and must not keep the whole header
@@ -81,6 +81,18 @@ func (r *request) messages() (messages []node.Message) {
 		m.Topic, m.SysFlag, m.BornTimestamp, m.BornHost, m.ReconsumeTimes = topic, sysFlag, born, r.conn.from, attempts
 	}
 	return messages
+}
+
+// sentProperties returns the properties of a send. A consumer's copy of a message may have grown beyond the limit.
+func (r *request) sentProperties() string {
+	n := r.sendNames()
+	text := r.Field(n.properties)
+	if len(text) <= record.MaxProperties || len(text) > 2*record.MaxProperties || !isRetry(r.Field(n.topic)) {
+		return text
+	}
+	props := node.DecodeProperties([]byte(text))
+	record.Fit(props)
+	return string(node.EncodeProperties(props))
 }
 
 // uniqueKey returns the id that the client has given a send, which for a batch is no message's; "": none.

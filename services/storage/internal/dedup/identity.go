@@ -12,8 +12,6 @@ import (
 )
 
 const (
-	// propertyConsumed is set by a classic client on each message that it has pulled.
-	propertyConsumed = "MAX_OFFSET"
 	// propertySentOn counts how often a message was consumed and then sent to a topic with a window.
 	propertySentOn = "TANDEM_SENT_ON"
 	// propertyCancels makes a send the cancellation of a timed message.
@@ -40,7 +38,7 @@ func sentTo(v *record.View) []byte {
 // that is sent again; else it returns nil. Its sender may have changed nothing, and so a count tells it from the copy that
 // was consumed. A client's retry of the send gets the same count.
 func AppendSentOn(dst, props []byte) []byte {
-	if !bytes.Contains(props, []byte(propertyConsumed)) {
+	if !bytes.Contains(props, []byte(record.PropertyConsumed)) {
 		return nil
 	}
 	var consumed bool
@@ -51,7 +49,7 @@ func AppendSentOn(dst, props []byte) []byte {
 			count, _ = strconv.ParseUint(string(value), 10, 62) // 0 for what is no number
 		case record.PropertyCRC32:
 		default:
-			consumed = consumed || string(name) == propertyConsumed
+			consumed = consumed || string(name) == record.PropertyConsumed
 			dst = append(append(append(append(dst, name...), 1), value...), 2)
 		}
 		return true

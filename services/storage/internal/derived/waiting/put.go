@@ -66,12 +66,13 @@ func (r Rules) Divert(d *record.Draft, now int64, limits record.Limits) (waits b
 	}
 	_, delivered := record.FindProperty(d.Properties, propSlot)
 	_, cancels := record.FindProperty(d.Properties, propRecall)
+	_, consumed := record.FindProperty(d.Properties, record.PropertyConsumed)
 	topic, queue := d.Topic, d.QueueID
 	// A message that is passed on has these from its last wait.
 	d.Properties = without(d.Properties, propRealTopic, propRealQueue, propSlot, propRolls, propChecks, propFirstHalf)
 	switch {
-	// Old clients retry a committed message with its TRAN_MSG.
-	case isHalf(d.Properties) && (level == 0 || d.ReconsumeTimes == 0):
+	// A committed message keeps its TRAN_MSG when its consumer retries it, or sends it on with a level.
+	case isHalf(d.Properties) && (level == 0 || d.ReconsumeTimes == 0 && !consumed):
 		delayed := level > 0 || due > now && (!delivered || timed == record.PropertyTimerDeliverMs)
 		if err := divertHalf(d, delayed); err != nil {
 			return false, err
