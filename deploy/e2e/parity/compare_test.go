@@ -90,6 +90,13 @@ func TestWhatIsAFailure(t *testing.T) {
 			events{asked("sender")},
 			`check m2 <in> details, property TRANSACTION_CHECK_TIMES: RocketMQ "1", Tandem "none"`,
 		},
+		"checks that are reported out of order": {
+			events{asked("sender", "property TRANSACTION_CHECK_TIMES", "1")},
+			events{
+				asked("peer", "property TRANSACTION_CHECK_TIMES", "2"),
+				asked("sender", "property TRANSACTION_CHECK_TIMES", "1"),
+			}, "",
+		},
 		"which instance is asked is listed": {events{asked("peer")}, events{asked("sender")}, ""},
 		"no check at all is not": {
 			events{asked("peer")}, nil, `check m2 <in>, asked: RocketMQ "peer", Tandem "none"`,

@@ -142,8 +142,9 @@ func (o *observer) add(e event) {
 		if st.checked() || topic != "<"+in+">" {
 			whole.who, details.who = topic, topic
 			note(whole, map[string]string{askedFact: e.Who, "undecided": fmt.Sprint(st.Truth == unknown)})
-			if o.seen[details] == nil { // how many follow depends on timing
-				note(details, o.normal(e))
+			// Only the first check is compared, as timing decides how many follow. It may be reported after the second.
+			if o.seen[details] == nil || e.Values["property TRANSACTION_CHECK_TIMES"] == "1" {
+				o.seen[details] = []map[string]string{o.normal(e)}
 			}
 		}
 	}
