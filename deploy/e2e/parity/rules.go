@@ -85,8 +85,7 @@ func retriedAndSentOn(f finding) bool {
 	}
 	lost := f.onRocket.facts[subject{deliveryKind, f.scenario.Consumers[1].Name, f.label, ""}] == nil
 	return lost && (f.consumer().Topic == out && f.aspect == attempts && f.tandem == "1" ||
-		f.aspect == askedFact && f.who == "<"+out+">" ||
-		f.aspect == result && f.who == relay.Name && f.rocket != none && f.tandem == "code 13")
+		f.aspect == askedFact && f.who == "<"+out+">")
 }
 
 func betterCode(f finding) bool {
