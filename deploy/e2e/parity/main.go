@@ -84,7 +84,7 @@ func (p *parity) run(ctx context.Context) {
 	p.report()
 }
 
-// numbers returns those of the scenarios to play.
+// numbers returns the numbers of the scenarios to play.
 func (p *parity) numbers() (numbers []int) {
 	for word := range strings.FieldsFuncSeq(p.only, func(r rune) bool { return r == ',' }) {
 		n, err := strconv.Atoi(word)

@@ -26,7 +26,7 @@ import (
 //go:embed java
 var javaSources embed.FS
 
-// javaFlags are those of every JVM. Without the domain, a client that lacks a name server would ask a public host.
+// javaFlags are given to every JVM. Without the domain, a client that lacks a name server would ask a public host.
 var javaFlags = append([]string{"-Drocketmq.namesrv.domain=127.0.0.1:1"}, rocketmq.Quick...)
 
 // order starts or stops a play.

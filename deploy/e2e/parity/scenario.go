@@ -38,8 +38,8 @@ type scenario struct {
 	Window    bool   `json:"window,omitempty"`    // on Tandem both topics have dedup.window
 	LongNames bool   `json:"longNames,omitempty"` // topics and groups have the longest names that RocketMQ takes
 	Sender    string `json:"sender"`              // its client
-	// Checker is how checkers misbehave: all are "slow", or each "counts" by the number of the check, or that of the
-	// sender "throws" or "hangs".
+	// Checker is how checkers misbehave: all are "slow", or each "counts" by the number of the check, or the
+	// sender's checker "throws" or "hangs".
 	Checker   string     `json:"checker,omitempty"`
 	Peer      bool       `json:"peer,omitempty"` // a second instance answers checks too
 	Consumers []consumer `json:"consumers,omitempty"`

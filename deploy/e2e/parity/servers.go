@@ -99,7 +99,7 @@ func startTandem(ctx context.Context, l *cluster.Launcher, t tables) server {
 		must.Get(c.Config.Groups().Create(ctx, group, nil))
 	}
 	node := c.Nodes[0]
-	// The timeout is that of the producers in Play.java, and the name that of package rocketmq's cluster.
+	// The timeout is the producers' timeout in Play.java. The name is the cluster's name in package rocketmq.
 	must.Do(c.AddProxy(ctx, node, "classic.sendMsgTimeout=60s", "classic.clusterName=tandem"))
 	must.Get(c.Ready(ctx))
 	if windows > 0 {

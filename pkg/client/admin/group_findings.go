@@ -128,7 +128,8 @@ func (e *examination) forbiddenTopics() {
 	var topics []string
 	for _, p := range e.parts {
 		for _, q := range e.Queues {
-			if q.Lag > 0 && slices.Contains(p.Value.settings.GetForbiddenTopics(), q.Topic) && !slices.Contains(topics, q.Topic) {
+			forbidden := slices.Contains(p.Value.settings.GetForbiddenTopics(), q.Topic)
+			if q.Lag > 0 && forbidden && !slices.Contains(topics, q.Topic) {
 				topics = append(topics, q.Topic)
 			}
 		}

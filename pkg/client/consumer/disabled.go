@@ -7,7 +7,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
-// ErrGroupDisabled is what OnRetry receives, again and again, while the group may not consume, or may not read the topic.
+// ErrGroupDisabled is what OnRetry receives, again and again, while the group may not consume, or may not read the
+// topic.
 var ErrGroupDisabled = errdefs.New(errdefs.FailedPrecondition, "GROUP_DISABLED", "consumption is disabled for the group").
 	WithRemedy("enable it: tandemctl group update GROUP --consume-enable; or take the topic out of its --forbidden-topics")
 

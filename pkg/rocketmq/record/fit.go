@@ -2,7 +2,7 @@ package record
 
 import "maps"
 
-// retryRoom is what a storage adds to the properties of a retry that waits, at most: its topic, its queue and a checksum.
+// retryRoom is the most that a storage adds to the properties of a retry: its topic, its queue and a checksum.
 const retryRoom = 320
 
 // Fit removes the notes of servers and clients from the properties of a retry or a dead letter, if a record might not
@@ -21,7 +21,8 @@ func Fit(props map[string]string) {
 func isNote(name string) bool {
 	switch name {
 	case "REAL_TOPIC", "REAL_QID", "MIN_OFFSET", "MAX_OFFSET", "CONSUME_START_TIME", "MSG_REGION", "TRACE_ON", "CLUSTER",
-		"RECONSUME_TIME", "MAX_RECONSUME_TIMES", "TRANSACTION_CHECK_TIMES", "__transactionId__", KeptPrefix + "TIMER_OUT_MS":
+		"RECONSUME_TIME", "MAX_RECONSUME_TIMES", "TRANSACTION_CHECK_TIMES", "__transactionId__",
+		KeptPrefix + "TIMER_OUT_MS":
 		return true
 	}
 	return false

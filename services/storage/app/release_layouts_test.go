@@ -18,7 +18,7 @@ func asReleased(c *Config) {
 }
 
 // TestReleasedTransactions opens the folders of a master and a slave, and ends the transactions by the ids that the
-// release gave out, at the master or at the promoted slave. Answers and deliveries are those of the release.
+// release gave out, at the master or at the promoted slave. The release gave the same answers and deliveries.
 //
 // The topic Plain has no window. Four of its halves have one id and one body: the first was committed, the second
 // rolled back, and two are open, which count as one transaction. Of two further equal halves, the commit of the second

@@ -105,7 +105,9 @@ func (s *session) hasHistory(q groupQueue, first int64) bool {
 }
 
 // firstsAndStarts returns the first offsets of a topic's queues, and the offsets at which a new group would start.
-func (s *session) firstsAndStarts(ctx context.Context, group, topic string) (firsts, starts map[int32]int64, err error) {
+func (s *session) firstsAndStarts(
+	ctx context.Context, group, topic string,
+) (firsts, starts map[int32]int64, err error) {
 	if firsts, err = s.starts(ctx, topic, earliest); err != nil || isRetry(topic) { // no retry may be passed over
 		return firsts, firsts, err
 	}

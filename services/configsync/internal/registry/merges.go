@@ -85,7 +85,7 @@ func (r *Registry) FollowJava(ctx context.Context, java *table.Table, o table.Ja
 	})
 }
 
-// YieldToMaster makes the tables that a RocketMQ slave has left count only where those of its master are not known,
+// YieldToMaster makes the tables that a RocketMQ slave has left count only where its master's tables are not known,
 // see table.AsSlaveCopy.
 func (r *Registry) YieldToMaster(ctx context.Context) error {
 	for _, kind := range entry.Kinds() {

@@ -87,13 +87,16 @@ var groupFields = []field[*groupConfig, *wireGroup]{
 	}},
 }
 
+// wire returns a group with the topics that are forbidden to it now.
+func (s *Group) wire(e table.Entry) *wireGroup { return groupOf(s.snapshot(entry.Groups), e) }
+
 // CreateSubscriptionGroup implements SubscriptionGroupService.
 func (s *Group) CreateSubscriptionGroup(ctx context.Context, req *configsyncv1.CreateSubscriptionGroupRequest) (*configsyncv1.CreateSubscriptionGroupResponse, error) {
 	e, err := s.create(ctx, req.GetGroup(), req.GetIfTableVersion())
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.CreateSubscriptionGroupResponse{Group: groupOf(s.snapshot(entry.Groups), e), TableVersion: s.version()}, nil
+	return &configsyncv1.CreateSubscriptionGroupResponse{Group: s.wire(e), TableVersion: s.version()}, nil
 }
 
 // UpdateSubscriptionGroup implements SubscriptionGroupService.
@@ -103,7 +106,7 @@ func (s *Group) UpdateSubscriptionGroup(ctx context.Context, req *configsyncv1.U
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.UpdateSubscriptionGroupResponse{Group: groupOf(s.snapshot(entry.Groups), e), TableVersion: s.version()}, nil
+	return &configsyncv1.UpdateSubscriptionGroupResponse{Group: s.wire(e), TableVersion: s.version()}, nil
 }
 
 // DeleteSubscriptionGroup implements SubscriptionGroupService.
@@ -120,7 +123,7 @@ func (s *Group) GetSubscriptionGroup(_ context.Context, req *configsyncv1.GetSub
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.GetSubscriptionGroupResponse{Group: groupOf(s.snapshot(entry.Groups), e), TableVersion: version}, nil
+	return &configsyncv1.GetSubscriptionGroupResponse{Group: s.wire(e), TableVersion: version}, nil
 }
 
 // ListSubscriptionGroups implements SubscriptionGroupService.

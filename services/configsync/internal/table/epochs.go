@@ -47,7 +47,7 @@ func (t *Table) WithEpochs(entries []Entry) *Table {
 	return &next
 }
 
-// WithOffsetsOf returns a table of offsets with those of other joined in. The version stays.
+// WithOffsetsOf returns a table of offsets with the offsets of other joined in. The version stays.
 func (t *Table) WithOffsetsOf(other *Table) *Table {
 	e := t.Edit(0, 0)
 	e.counter = t.version.Counter

@@ -107,7 +107,8 @@ func (s *signal) fire() {
 
 func newConn(s *Server, nc net.Conn, port Port) *conn {
 	c := &conn{
-		s: s, nc: nc, only: s.broker(port.Broker), vip: port.VIP, local: addrOf(nc.LocalAddr()), from: addrOf(nc.RemoteAddr()),
+		s: s, nc: nc, only: s.broker(port.Broker), vip: port.VIP,
+		local: addrOf(nc.LocalAddr()), from: addrOf(nc.RemoteAddr()),
 		reads: make(chan struct{}, parallelReads), closed: make(chan struct{}),
 	}
 	awaited, abandon := context.WithCancel(context.Background())

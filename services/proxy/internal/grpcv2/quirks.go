@@ -62,7 +62,8 @@ func tooEarly(language v2.Language, half *client.StoredMessage) bool {
 }
 
 // hidesTransactionID reports whether a client keeps the transaction id of a check from its application. Such a client
-// gets an id that marks its answer, because the Go, C++ and C# clients, and older versions of the others, set no source.
+// gets an id that marks its answer, because the Go, C++ and C# clients, and older versions of the others, set no
+// source.
 func hidesTransactionID(language v2.Language) bool {
 	switch language {
 	case v2.Language_JAVA, v2.Language_GOLANG, v2.Language_CPP, v2.Language_DOT_NET, v2.Language_PYTHON,

@@ -21,9 +21,9 @@ const commitsMemory = 32 << 20
 // isHalf reports whether a record is a half message. No window has those: their repeats are dropped at the commit.
 func isHalf(v *record.View) bool { return string(v.Topic) == rocketmq.TopicTransactionHalf }
 
-// Commits finds the half messages that were delivered by their identity. An entry does not expire, because a transaction
-// may stay open for much longer than a window; the oldest entries make room for new ones. Its methods must not be called
-// concurrently.
+// Commits finds the half messages that were delivered by their identity. An entry does not expire, because a
+// transaction may stay open for much longer than a window; the oldest entries make room for new ones. Its methods must
+// not be called concurrently.
 type Commits struct {
 	table    *table
 	seed     uint64

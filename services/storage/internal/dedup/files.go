@@ -86,7 +86,8 @@ func decode(b []byte) (s state, entries []byte, ok bool) {
 	r := packed.NewReader(b[9:n], false)
 	s = state{
 		seed: binary.BigEndian.Uint64(b[1:]), head: r.Varint(), last: anchor{r.Varint(), r.Varint(), uint32(r.Varint())},
-		evicted: r.Varint(), expiry: r.Varint(), oldest: r.Varint(), covered: map[string]time.Duration{}, old: b[0] == oldFormat,
+		evicted: r.Varint(), expiry: r.Varint(), oldest: r.Varint(), covered: map[string]time.Duration{},
+		old: b[0] == oldFormat,
 	}
 	for left := r.Count(); left > 0 && r.Err() == nil; left-- {
 		topic := r.Text()

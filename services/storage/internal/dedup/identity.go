@@ -35,8 +35,8 @@ func sentTo(v *record.View) []byte {
 }
 
 // AppendSentOn appends the properties with which a send to a topic with a window is stored, if it is a consumed message
-// that is sent again; else it returns nil. Its sender may have changed nothing, and so a count tells it from the copy that
-// was consumed. A client's retry of the send gets the same count.
+// that is sent again; else it returns nil. Its sender may have changed nothing, and so a count tells it from the
+// copy that was consumed. A client's retry of the send gets the same count.
 func AppendSentOn(dst, props []byte) []byte {
 	if !bytes.Contains(props, []byte(record.PropertyConsumed)) {
 		return nil

@@ -213,7 +213,7 @@ func (ps *producers) nextPossible(sender, group, topic string, it waiting.Item, 
 	return list[(it.QueueOffset+int64(r.Uncounted+r.Failures))%int64(len(list))]
 }
 
-// answersForGood reports whether a producer's rollback is final, and would refuse the commit of a sender that still works.
+// answersForGood reports whether a producer's rollback is final, so that the sender's commit would be refused.
 func answersForGood(p *producer) bool { return !p.marks }
 
 // after returns the producer with the next higher number in any of the lists, or else the one with the lowest.

@@ -81,7 +81,7 @@ func (s *Service) end(ctx context.Context, e Ending) error {
 	case was == waiting.Unknown:
 		return ErrNoTransaction
 	case was == waiting.Provisional && e.Commit:
-		return ErrNoTransaction.WithMsg("the transaction was rolled back by a check or given up, and its message is removed").
+		return ErrNoTransaction.WithMsg("the transaction was rolled back or given up, and its message is removed").
 			WithRemedy("put the message again")
 	case was == waiting.Closed && e.Commit:
 		return ErrEnded.WithMsg("the transaction was rolled back")
@@ -145,7 +145,8 @@ func (s *Service) transactionAt(ctx context.Context, offset int64, messageID str
 		return waiting.Entry{}, unknown.Wrap(err)
 	}
 	e, waits := s.o.Rules.EntryOf(&r.View)
-	if id, _ := r.View.Property(record.PropertyUniqueKey); !waits || e.Queue != waiting.Halves || string(id) != messageID {
+	id, _ := r.View.Property(record.PropertyUniqueKey)
+	if !waits || e.Queue != waiting.Halves || string(id) != messageID {
 		return waiting.Entry{}, unknown
 	}
 	return e, nil

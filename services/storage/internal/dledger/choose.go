@@ -25,7 +25,7 @@ type Choice struct {
 	Log, Tables *Member
 	Why         string
 
-	led bool // the tables are those of a leader
+	led bool // the tables are a leader's
 }
 
 // Choose chooses among the members. It fails where the best log lacks entries which a member has committed.

@@ -25,7 +25,7 @@ type Plan struct {
 	Need, Free int64
 
 	from, tables *Member
-	led          bool // the tables are those of a leader
+	led          bool // the tables are a leader's
 	to           string
 	queues       *queues
 }

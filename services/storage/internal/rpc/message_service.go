@@ -79,7 +79,9 @@ const replyRoom = 64 << 10
 
 // NewMessage makes the service. dispatched is the mark of what is built into queues; maxReply is the largest reply, bytes.
 func NewMessage(s Store, dispatched func() *watermark.Mark, maxReply int) *Message {
-	return &Message{store: s, dispatched: dispatched, maxReply: maxReply, unpacking: semaphore.NewWeighted(packedbatch.Room)}
+	return &Message{
+		store: s, dispatched: dispatched, maxReply: maxReply, unpacking: semaphore.NewWeighted(packedbatch.Room),
+	}
 }
 
 // Put implements MessageService.

@@ -120,7 +120,9 @@ func (f *groupFlags) entry(cmd *cobra.Command, name string) (g *config.Group, fi
 		set        func()
 	}{
 		{"consume-enable", "consume_enable", func() { g.ConsumeEnable = &f.consume }},
-		{"forbidden-topics", "forbidden_topics", func() { g.ForbiddenTopics = slices.Compact(slices.Sorted(slices.Values(f.forbidden))) }},
+		{"forbidden-topics", "forbidden_topics", func() {
+			g.ForbiddenTopics = slices.Compact(slices.Sorted(slices.Values(f.forbidden)))
+		}},
 		{"from-min", "consume_from_min_enable", func() { g.ConsumeFromMinEnable = &f.fromMin }},
 		{"broadcast", "consume_broadcast_enable", func() { g.ConsumeBroadcastEnable = &f.broadcast }},
 		{"notify", "notify_consumer_ids_changed_enable", func() { g.NotifyConsumerIdsChangedEnable = &f.notify }},

@@ -35,7 +35,7 @@ func (l Light) String() string {
 	}[l]
 }
 
-// readWithLight is read, and for consumer offsets also takes those of a broker with enableLmq. It writes nothing.
+// readWithLight is read, and also takes the consumer offsets of a broker with enableLmq. It writes nothing.
 func (d *Disk) readWithLight(segments []journal.Segment) (Loaded, error) {
 	l, err := d.read(segments)
 	if err != nil || d.kind != entry.ConsumerOffsets {
@@ -53,7 +53,8 @@ func (d *Disk) withLight(l Loaded, found shape.LightOffsets, segments []journal.
 	light, err := d.readLight()
 	own := len(segments) > 0 && !l.Foreign // Tandem was the last to write consumerOffset.json
 	current := found.Current
-	if own && found.Order == 0 { // Tandem's version has the time of its last change, and the broker's that of its start
+	// Tandem's version has the time of its last change, and the broker's version has the time of the broker's start.
+	if own && found.Order == 0 {
 		current = err == nil && light.Version().Timestamp > l.Table.Version().Timestamp
 	}
 	switch {

@@ -60,7 +60,7 @@ func validateImported(key string, v Value) error {
 // LightGroupInKey is in the key of the offsets of a light group, whose name begins with %LMQ%.
 const LightGroupInKey = "@%LMQ%"
 
-// importedOffsetKey checks the names in topic@group. A broker does not check those of light groups and their queues.
+// importedOffsetKey checks the names in topic@group. A broker does not check light groups and their queues.
 func importedOffsetKey(key string) error {
 	if strings.Contains(key, LightGroupInKey) {
 		return nil

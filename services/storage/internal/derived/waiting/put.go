@@ -42,7 +42,7 @@ func Asks(props []byte) (asks bool) {
 	return asks
 }
 
-// HasWaited reports whether properties that Ask are those of a timed message that was delivered and is sent on.
+// HasWaited reports whether properties that Ask belong to a timed message that was delivered and is sent on.
 // RocketMQ stores such a message at once. It does wait again if its sender has given it a level or a new delivery time.
 func HasWaited(props []byte, now int64) bool {
 	if _, delivered := record.FindProperty(props, propSlot); !delivered {
@@ -129,7 +129,8 @@ func divertHalf(d *record.Draft, delayed bool) error {
 func divertToLevel(d *record.Draft, level int64) {
 	props := without(d.Properties, record.PropertyDelay,
 		record.PropertyTimerDelaySec, record.PropertyTimerDelayMs, record.PropertyTimerDeliverMs)
-	d.Topic, d.QueueID, d.Properties = rocketmq.TopicSchedule, int32(level-1), withNumber(props, record.PropertyDelay, level)
+	d.Topic, d.QueueID = rocketmq.TopicSchedule, int32(level-1)
+	d.Properties = withNumber(props, record.PropertyDelay, level)
 }
 
 // deliverTime returns the property that sets a time, if there is one, and that time for a message stored at now.

@@ -158,7 +158,8 @@ func (t *Table) close(r Ref, by claim) {
 	if by.ending == marks || by.ending == drops {
 		p.Marked.set(r.QueueOffset, true)
 	}
-	p.outcomes.Provisional.set(r.QueueOffset, by.ending == provisional) // a half record that is written again loses the bit
+	// A half record that is written again loses this bit.
+	p.outcomes.Provisional.set(r.QueueOffset, by.ending == provisional)
 	if !p.Open.has(r.QueueOffset) {
 		return
 	}
