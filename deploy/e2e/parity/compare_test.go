@@ -95,7 +95,8 @@ func TestWhatIsAFailure(t *testing.T) {
 			events{
 				asked("peer", "property TRANSACTION_CHECK_TIMES", "2"),
 				asked("sender", "property TRANSACTION_CHECK_TIMES", "1"),
-			}, "",
+			},
+			"",
 		},
 		"which instance is asked is listed": {events{asked("peer")}, events{asked("sender")}, ""},
 		"no check at all is not": {
