@@ -60,7 +60,8 @@ func (t *transaction) add(what string, at time.Time) {
 }
 
 // owed reports whether the message must be delivered. Only a commit that a fault may have lost, after a checker's
-// rollback, need not be: no producer is asked about it again, on RocketMQ either.
+// rollback, need not be. If the fault has delayed that rollback beyond the first interval of checks, no producer is
+// asked again, on RocketMQ either.
 func (t *transaction) owed(faults harness.Spans) bool {
 	return !t.committed.IsZero() && (t.confirmed || !t.denied || !faults.Near(t.committed, time.Second, time.Second))
 }

@@ -159,13 +159,23 @@ func (n *node) answerCheck(id string, outcome storagev1.TransactionOutcome) {
 	}
 }
 
+// rollBackByChecks answers checks of the only open transaction with a rollback, until the node believes it.
+func (n *node) rollBackByChecks(id string) {
+	n.t.Helper()
+	next := n.checks("shop")
+	for before := n.end64(); n.end64() == before; {
+		next()
+		n.answerCheck(id, client.RollBack)
+	}
+}
+
 func TestACommitOverridesTheRollbackOfACheckAtTheNextMaster(t *testing.T) {
 	t.Parallel()
-	g := group(t, syncMaster, 1)
+	g := group(t, syncMaster, 1, quickChecks(1000))
 	next, old := g[1].start(), g[0].start().awaitWritable()
 	old.awaitSlaves(1)
 	id := old.half("slow")
-	old.answerCheck(id, client.RollBack)
+	old.rollBackByChecks(id)
 	next.awaitEnd(old.end64())
 	next.awaitWaiting(0, 0, 0)
 	if _, err := next.promote(false); err != nil {
@@ -181,9 +191,9 @@ func TestACommitOverridesTheRollbackOfACheckAtTheNextMaster(t *testing.T) {
 
 func TestACommitAfterRetentionHasRemovedItsMessageIsCounted(t *testing.T) {
 	t.Parallel()
-	n := alone(t, keeps(2)).start().awaitWritable()
+	n := alone(t, keeps(2), quickChecks(1000)).start().awaitWritable()
 	id := n.half("slow")
-	n.answerCheck(id, client.RollBack)
+	n.rollBackByChecks(id)
 	n.putLarge(14)
 	n.awaitRetention(n.end64())
 	n.wantEnd(id, true, "TRANSACTION_NOT_FOUND")

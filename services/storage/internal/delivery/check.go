@@ -136,8 +136,20 @@ func (s *Service) count(ctx context.Context, t *term, rd *round) {
 		} else {
 			retry.Uncounted++
 		}
-		t.table.Postpone(c.item)
+		t.table.PostponeAfterCheck(c.item)
 	}
+}
+
+// repeatIfEarly reports whether the rollback of a check comes too early to be believed, and then lets the checks of
+// that transaction begin again. RocketMQ checks in rounds, so its first check can be one interval later than Tandem's.
+// A local transaction that ends before then may get no rollback there, and so it gets none here.
+func (s *Service) repeatIfEarly(t *term, half waiting.Entry) bool {
+	believed := half.Due + s.o.CheckInterval.Milliseconds()
+	if time.Now().UnixMilli() >= believed || t.table.State(half.Ref) != waiting.Open {
+		return false
+	}
+	t.table.Postpone(waiting.Item{Entry: half, Retry: waiting.Retry{At: believed}})
+	return true
 }
 
 func (s *Service) giveUp(ctx context.Context, t *term, it waiting.Item, r waiting.Record) error {

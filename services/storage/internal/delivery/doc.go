@@ -8,8 +8,8 @@
 // while its table is valid. It remembers what it has closed until the table has read that.
 //
 // Each half message is a transaction of its own. A rollback that answers a check, and a give-up, are provisional: a
-// commit writes the half record again, and closes that one. In a topic with a window, the commit of a repeat delivers
-// nothing (commits.go).
+// commit writes the half record again, and closes that one. Such a rollback in the first interval of checks is not
+// recorded at all (check.go). In a topic with a window, the commit of a repeat delivers nothing (commits.go).
 //
 // RocketMQ does not read outcomes from the log. Handback keeps its progress files for the day when it gets the folder.
 //

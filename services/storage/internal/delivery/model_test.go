@@ -74,7 +74,7 @@ func TestTransactionsAgreeWithAPlainModel(t *testing.T) {
 	}
 	for _, name := range []string{
 		"late commit", "duplicate", "duplicate after the window has passed", "refused commit", "given up", "shared try",
-		"try after a rollback", "truncation within a commit", "moved",
+		"try after a rollback", "truncation within a commit", "moved", "early rollback",
 	} {
 		if seen[name] == 0 {
 			t.Errorf("no seed has played this case: %s", name)
@@ -208,6 +208,8 @@ func (p *play) apply(i int, commit, checked bool) (reason string) {
 				p.seen["duplicate after the window has passed"]++
 			}
 		}
+	case !commit && tx.fate == isOpen && checked && time.Since(time.UnixMilli(tx.result.StoreTimestamp)) < rigBelieved:
+		p.seen["early rollback"]++
 	case !commit && tx.fate == isOpen && checked:
 		tx.fate = isProvisional
 	case !commit && !checked:

@@ -27,6 +27,9 @@ const (
 	plainTopic, windowTopic = "Plain", "Window"
 	rigWindow               = 10 * time.Second
 	rigGroup                = "shop"
+	// The times of checks are the defaults. rigBelieved is the age from which the rollback of a check is recorded.
+	rigFirstCheck, rigCheckInterval = 6 * time.Second, 30 * time.Second
+	rigBelieved                     = rigFirstCheck + rigCheckInterval
 )
 
 // rig is a master without slaves, on a disk in memory. It has to run in a bubble.
@@ -99,7 +102,7 @@ func (r *rig) start() {
 }
 
 func (r *rig) openServices(queues *queue.Set) {
-	rules, quiet := waiting.Rules{FirstCheck: 6000}, slog.New(slog.DiscardHandler)
+	rules, quiet := waiting.Rules{FirstCheck: rigFirstCheck.Milliseconds()}, slog.New(slog.DiscardHandler)
 	windows := &dedup.Windows{ByTopic: map[string]time.Duration{windowTopic: rigWindow}}
 	var err error
 	r.repeats, err = dedup.Open(r.fs, rigRoot, r.log, dedup.Options{
@@ -115,7 +118,7 @@ func (r *rig) openServices(queues *queue.Set) {
 	r.must(err)
 	index := waiting.New(r.fs, rigRoot, waiting.Options{Rules: rules, Start: r.log.FirstOffset, Log: quiet})
 	r.service, err = New(Options{
-		CheckInterval: 30 * time.Second, MaxChecks: 2, Window: r.repeats.Span, Rules: rules, Log: quiet,
+		CheckInterval: rigCheckInterval, MaxChecks: 2, Window: r.repeats.Span, Rules: rules, Log: quiet,
 		Queue: func(_ context.Context, _ string, id int32) (int32, error) { return id, nil },
 	}, r.log, r.store, index, r.dispatch.Add("waiting", index, derived.AtOnce))
 	r.must(err)

@@ -22,6 +22,9 @@ var (
 			WithField("producer_group").WithRemedy("name the group of its property PGROUP")
 )
 
+// errEarly says that the rollback of a check is not recorded, and that the transaction is checked again.
+var errEarly = errors.New("the local transaction may still run")
+
 // Ending is what a producer says about a transaction.
 type Ending struct {
 	// ID is the id of the transaction. Without it, Offset and MessageID are the half message's log offset and UNIQ_KEY.
@@ -70,12 +73,17 @@ func (s *Service) end(ctx context.Context, e Ending) error {
 		if e.Commit {
 			return s.commitRecord(ctx, t, r, checked)
 		}
+		if checked && s.repeatIfEarly(t, r.Entry) {
+			return record.Draft{}, errEarly
+		}
 		if checked || mayHaveTwoSenders(t, r) {
 			return waiting.ProvisionalRollback(r.Entry.QueueOffset, time.Now().UnixMilli()), nil
 		}
 		return waiting.Op(r.Entry.QueueOffset, time.Now().UnixMilli()), nil
 	})
 	switch {
+	case errors.Is(err, errEarly):
+		return nil
 	case err != nil:
 		return err
 	case was == waiting.Unknown:

@@ -34,6 +34,16 @@ func (t *Table) Postpone(it Item) {
 	}
 }
 
+// PostponeAfterCheck is Postpone for the check it.Retry.Sent. It does nothing if the answer to that check has come
+// first, and has set another Retry.
+func (t *Table) PostponeAfterCheck(it Item) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if retry, open := t.retries[it.Ref]; open && retry.Sent == it.Retry.Sent {
+		t.retries[it.Ref] = it.Retry
+	}
+}
+
 // RetryOf returns what Postpone has last set for an open record.
 func (t *Table) RetryOf(r Ref) Retry {
 	t.mu.Lock()
