@@ -11,26 +11,32 @@ import (
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 )
 
-// The checker finds no row while the local transaction runs. The Go client does not say that it answers a check.
+// The checker finds no row while the local transaction runs. Most clients do not say that they answer a check. The
+// languages are spelt as the clients spell them.
 func TestAGRPCCommitOverridesTheRollbackOfACheck(t *testing.T) {
 	t.Parallel()
-	for language, source := range map[v2.Language]v2.TransactionSource{
-		v2.Language_GOLANG: v2.TransactionSource_SOURCE_UNSPECIFIED,
-		v2.Language_RUST:   v2.TransactionSource_SOURCE_SERVER_CHECK,
+	for language, source := range map[string]v2.TransactionSource{
+		"GO":     v2.TransactionSource_SOURCE_UNSPECIFIED,
+		"DOTNET": v2.TransactionSource_SOURCE_UNSPECIFIED,
+		"HTTP":   v2.TransactionSource_SOURCE_UNSPECIFIED, // Node
+		"RUST":   v2.TransactionSource_SOURCE_SERVER_CHECK,
 	} {
-		t.Run(language.String(), func(t *testing.T) {
+		t.Run(language, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t, "TRANSACTION")
-			stream, _, err := greet(metadata.AppendToOutgoingContext(r.ctx(), "x-mq-language", language.String()), r,
+			stream, _, err := greet(metadata.AppendToOutgoingContext(r.ctx(), "x-mq-language", language), r,
 				r.producerSettings())
 			r.must(err)
 			id := r.send(r.message("slow", &props{
 				MessageType: v2.MessageType_TRANSACTION, OrphanedTransactionRecoveryDuration: durationpb.New(time.Second),
 			})).GetTransactionId()
-			command, err := stream.Recv()
-			r.must(err)
-			checked := command.GetRecoverOrphanedTransactionCommand().GetTransactionId()
-			if language == v2.Language_RUST && checked != id {
+			checked := ""
+			for checked == "" { // the Node client gets its settings again
+				command, err := stream.Recv()
+				r.must(err)
+				checked = command.GetRecoverOrphanedTransactionCommand().GetTransactionId()
+			}
+			if language == "RUST" && checked != id {
 				t.Errorf("the application, which has the id %s, is asked about %s", id, checked)
 			}
 			r.expect(v2.Code_OK)(r.EndTransaction(r.ctx(), &v2.EndTransactionRequest{

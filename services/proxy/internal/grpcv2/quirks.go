@@ -20,6 +20,8 @@ func languageOf(ctx context.Context, settings *v2.Settings) v2.Language {
 		name = "NODE_JS"
 	case "GO":
 		name = "GOLANG"
+	case "DOTNET":
+		name = "DOT_NET"
 	}
 	return cmp.Or(settings.GetUserAgent().GetLanguage(), v2.Language(v2.Language_value[name]))
 }
