@@ -187,7 +187,8 @@ type EndTransactionRequest struct {
 	// caller that has checked another's right on that topic, such as a proxy.
 	Topic string `protobuf:"bytes,6,opt,name=topic,proto3" json:"topic,omitempty"`
 	// Set it in the answer to a check. The sender's local transaction may still be running then, so such a rollback gives
-	// way to a later commit.
+	// way to a later commit. Within the first transactionCheckInterval it is not recorded, and the check is repeated.
+	// An answer that comes after the other outcome is OK, and changes nothing.
 	FromCheck     bool `protobuf:"varint,7,opt,name=from_check,json=fromCheck,proto3" json:"from_check,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -191,6 +191,7 @@ func (p *play) end(i int, commit, checked bool) {
 func (p *play) apply(i int, commit, checked bool) (reason string) {
 	tx := &p.transactions[i]
 	switch {
+	case checked && (commit && tx.fate == isRolledBack || !commit && tx.fate >= isDelivered):
 	case commit && tx.fate == isRolledBack:
 		p.seen["refused commit"]++
 		return "TRANSACTION_ENDED"

@@ -91,6 +91,7 @@ func (s *Service) end(ctx context.Context, e Ending) error {
 	case was == waiting.Provisional && e.Commit:
 		return ErrNoTransaction.WithMsg("the transaction was rolled back or given up, and its message is removed").
 			WithRemedy("put the message again")
+	case checked: // the outcome was decided meanwhile, which is no error of the checker; the C# client would end on one
 	case was == waiting.Closed && e.Commit:
 		return ErrEnded.WithMsg("the transaction was rolled back")
 	case was == waiting.Marked && !e.Commit:
