@@ -210,7 +210,11 @@ func (ps *producers) nextPossible(sender, group, topic string, it waiting.Item, 
 	if list = slices.DeleteFunc(slices.Clone(list), func(p *producer) bool { return p.id == sender }); len(list) == 0 {
 		return nil
 	}
-	return list[(it.QueueOffset+int64(r.Uncounted+r.Failures))%int64(len(list))]
+	turn := r.Uncounted + r.Failures
+	if !alone { // a check that reaches another producer resets Failures, which must not bring the same turn again
+		turn = (r.Checks + turn) / 2
+	}
+	return list[(it.QueueOffset+int64(turn))%int64(len(list))]
 }
 
 // answersForGood reports whether a producer's rollback is final, so that the sender's commit would be refused.

@@ -76,6 +76,26 @@ func TestProducersThatMayHaveNoCheckerGetEverySecondCheck(t *testing.T) {
 	}
 }
 
+func TestAProducerThatTakesNoCheckHidesNoOther(t *testing.T) {
+	ps := newProducers(time.Minute)
+	st := ps.open(store.Writer{}, "")
+	for _, id := range []string{"stalled", "healthy"} {
+		ps.add(st, Checker{ID: id, PossibleGroups: []string{"shop"}, MarksAnswers: true})
+	}
+	var it waiting.Item
+	for range 6 {
+		switch p := ps.nextPossible("sender", "shop", "orders", it, false); {
+		case p == nil:
+			it.Retry.Checks, it.Retry.Failures = it.Retry.Checks+1, 0
+		case p.id == "stalled":
+			it.Retry.Failures++
+		default:
+			return
+		}
+	}
+	t.Error("the healthy producer is never asked")
+}
+
 func TestASenderHasTimeToConnectAgain(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		ps, old := newProducers(time.Minute), time.Now().Add(-time.Hour)
