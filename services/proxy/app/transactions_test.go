@@ -79,6 +79,17 @@ func TestATransactionThatIsSentOnIsCheckedAtItsOwnGroup(t *testing.T) {
 	}
 }
 
+// A listener of the Go client begins a transaction with a message that has come with a delay level.
+func TestATransactionThatIsBegunWithAConsumedMessageCanBeRolledBack(t *testing.T) {
+	t.Parallel()
+	c := newRig(t, "NORMAL").classic()
+	c.put("may be rolled back", "UNIQ_KEY=A", "TRAN_MSG=true", "PGROUP=producers", "DELAY=1", "MAX_OFFSET=1",
+		"CHECK_IMMUNITY_TIME_IN_SECONDS=0")
+	if id := c.pushed(39).Fields["msgId"]; id != "A" {
+		t.Errorf("the check is about %q", id)
+	}
+}
+
 func TestAnotherProducerOfAMixedTopicIsAsked(t *testing.T) {
 	t.Parallel()
 	r, asked := newRig(t, "MIXED"), make(chan string, 100)

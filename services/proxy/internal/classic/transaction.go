@@ -69,6 +69,10 @@ func (s *Server) beginTransaction(c *conn, m *node.Message, own string) {
 	own = strings.Clone(own) // it is kept, and not the whole header
 	if group := cmp.Or(m.Property(propProducers), own); group == own && validProducers(own) {
 		m.SetProperty(propProducers, own)
+		// The Go client keeps the level of a consumed message when it begins a transaction with it.
+		if m.Property(record.PropertyConsumed) != "" && m.Property(record.PropertyDelay) != "" && m.ReconsumeTimes == 0 {
+			m.SetProperty(record.PropertyDelay, "0")
+		}
 		m.SetProperty(rocketmq.PropertySender, s.changeProducers(c, func(gs []string) []string { return append(gs, own) }))
 	}
 }
