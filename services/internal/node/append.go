@@ -25,6 +25,8 @@ type Appender interface {
 // Append has returned, so they must not be changed.
 type Put struct {
 	Messages []Message
+	// Listed says that the client has sent a batch, which may have a single message.
+	Listed bool
 	// Queue follows a route, which may be old.
 	Queue   int32
 	Retries Retries
@@ -32,6 +34,9 @@ type Put struct {
 	Turn *turn.Turn
 	Tries
 }
+
+// IsBatch reports whether the put is stored as a batch, in which no message waits.
+func (p *Put) IsBatch() bool { return p.Listed || len(p.Messages) > 1 }
 
 // large reports whether the put has so many messages that it takes far more memory than its bytes.
 func (p *Put) large() bool { return len(p.Messages) > packedbatch.MaxUnpacked }

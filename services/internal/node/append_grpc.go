@@ -55,7 +55,7 @@ func (a *grpcAppender) Append(ctx context.Context, p Put) ([]*client.Result, err
 		}
 		messages[i] = m
 	}
-	if len(messages) > 1 {
+	if p.IsBatch() {
 		return a.producers[p.Retries].PutBatch(ctx, messages)
 	}
 	result, err := a.producers[p.Retries].Put(ctx, messages[0])

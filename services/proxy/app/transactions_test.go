@@ -1,6 +1,7 @@
 package app
 
 import (
+	"encoding/binary"
 	"strings"
 	"testing"
 	"time"
@@ -76,6 +77,19 @@ func TestATransactionThatIsSentOnIsCheckedAtItsOwnGroup(t *testing.T) {
 	relay.call(0, 310, with(passedOn, "a", "relays"), "sent on")
 	if id := origin.pushed(39).Fields["msgId"]; id != "B" {
 		t.Errorf("the check is about %q", id)
+	}
+}
+
+// A relay sends on the list that its listener has got, which by default has one message.
+func TestABatchOfOneMessageIsNoTransaction(t *testing.T) {
+	t.Parallel()
+	c := newRig(t, "NORMAL").classic()
+	const properties = "TRAN_MSG\x01true\x02PGROUP\x01gone\x02"
+	item := append(binary.BigEndian.AppendUint32(nil, 23+uint32(len(properties))), make([]byte, 12)...)
+	item = append(binary.BigEndian.AppendUint32(item, 1), 'x', 0, byte(len(properties)))
+	c.call(0, 320, c.sendFields(), string(item)+properties)
+	if got := c.bodiesIn(c.name.GetName(), 1); got[0] != "x" {
+		t.Errorf("the topic has %q", got)
 	}
 }
 

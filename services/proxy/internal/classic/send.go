@@ -59,6 +59,12 @@ func (r *request) takeTurn() {
 	r.conn.lines.Take(q, &r.turn)
 }
 
+// isBatch reports whether the body of a send is a list of messages.
+func (r *request) isBatch() bool {
+	batch := r.Field(r.sendNames().batch)
+	return r.Code == sendBatch || batch == "true" || batch == "1" // the C++ library writes 1
+}
+
 // messages reads the messages of a send.
 func (r *request) messages() (messages []node.Message) {
 	n, err := r.sendNames(), error(nil)
@@ -66,7 +72,7 @@ func (r *request) messages() (messages []node.Message) {
 		r.fail(r.conn.s.errBodySize(len(r.body)))
 		return nil
 	}
-	if batch := r.Field(n.batch); r.Code == sendBatch || batch == "true" || batch == "1" { // the C++ library writes 1
+	if r.isBatch() {
 		messages, err = parseBatch(r.body, r.reserve)
 	} else {
 		messages = []node.Message{{Body: r.body, Flag: r.int32(n.flag)}}
@@ -136,8 +142,11 @@ func (s *Server) send(ctx context.Context, r *request) (answer, error) {
 	if refusal != nil && !r.OneWay() && (!r.mayBeOneWay() || !outage(refusal)) {
 		return answer{}, refusal
 	}
-	batch := route.Batch{Messages: messages, Turn: &r.turn, Timed: timed(first)}
-	batch.Half = strings.EqualFold(first.Property(record.PropertyTransactionMessage), "true")
+	batch := route.Batch{Messages: messages, Listed: r.isBatch(), Turn: &r.turn}
+	if !batch.Listed {
+		batch.Timed = timed(first)
+		batch.Half = strings.EqualFold(first.Property(record.PropertyTransactionMessage), "true")
+	}
 	if batch.Half {
 		r.speaksForClient()
 		s.beginTransaction(r.conn, first, r.Field(n.group))

@@ -26,6 +26,7 @@ var errNotWritable = errdefs.New(errdefs.PermissionDenied, "NO_PERMISSION", "the
 // Batch is messages that are stored together, in one queue.
 type Batch struct {
 	Messages []node.Message
+	Listed   bool // see node.Put
 	// Turn keeps the batch behind earlier ones of its sender; nil: it has no order.
 	Turn *turn.Turn
 	// Key orders the messages with all others of that key; empty: no order.
@@ -176,7 +177,8 @@ func (b *Broker) put(
 ) (results []*client.Result, err error) {
 	for range newTopicTries {
 		results, err = b.Node.Append(ctx, node.Put{
-			Messages: batch.Messages, Queue: queue, Retries: retries, Turn: batch.Turn, Tries: batch.Tries,
+			Messages: batch.Messages, Listed: batch.Listed, Queue: queue, Retries: retries, Turn: batch.Turn,
+			Tries: batch.Tries,
 		})
 		if err == nil || errdefs.ReasonOf(err) != ErrNoTopic.Reason || !backoff.Sleep(ctx, newTopicPause) {
 			break

@@ -39,7 +39,7 @@ var queuedPuts = sync.Pool{New: func() any { return &queuedPut{appended: make(ch
 // Append implements node.Storage.
 func (s *InProcess) Append(ctx context.Context, p node.Put, replaced <-chan struct{}) ([]*storagev1.PutResult, error) {
 	method := s.put
-	if len(p.Messages) > 1 {
+	if p.IsBatch() {
 		method = s.putBatch
 	}
 	call := method.Measure(ctx)
@@ -152,7 +152,7 @@ func (s *InProcess) begin(q *queuedPut, m *store.Message) (err error) {
 	if s.service.store.Prepare(q.Messages[0].Topic) != nil { // the search for a new topic would hold up the queue
 		return node.ErrNotStored
 	}
-	if w := (store.Wait{Acks: -1, Hurried: true}); len(q.Messages) == 1 {
+	if w := (store.Wait{Acks: -1, Hurried: true}); !q.IsBatch() {
 		*m = storeMessage(&q.Put, 0)
 		q.pending, err = s.service.store.Begin(q.ctx, m, w)
 	} else {
