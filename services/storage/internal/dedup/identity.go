@@ -17,6 +17,8 @@ const (
 	// propertyCancels makes a send the cancellation of a timed message.
 	propertyCancels  = "TIMER_DEL_UNIQKEY"
 	propertyProducer = "PGROUP"
+	// propertyRegion is added to each message that a classic client gets, also by a lookup. No sender may set it.
+	propertyRegion = "MSG_REGION"
 
 	// fewProperties is how many are sorted without an allocation.
 	fewProperties = 32
@@ -34,11 +36,11 @@ func sentTo(v *record.View) []byte {
 	return v.Topic
 }
 
-// AppendSentOn appends the properties with which a send to a topic with a window is stored, if it is a consumed message
-// that is sent again; else it returns nil. Its sender may have changed nothing, and so a count tells it from the
-// copy that was consumed. A client's retry of the send gets the same count.
+// AppendSentOn appends the properties with which a send to a topic with a window is stored, if it is a message that was
+// consumed or looked up and is sent again; else it returns nil. Its sender may have changed nothing, and so a count
+// tells it from the copy that was read. A client's retry of the send gets the same count.
 func AppendSentOn(dst, props []byte) []byte {
-	if !bytes.Contains(props, []byte(record.PropertyConsumed)) {
+	if !bytes.Contains(props, []byte(record.PropertyConsumed)) && !bytes.Contains(props, []byte(propertyRegion)) {
 		return nil
 	}
 	var consumed bool
@@ -49,7 +51,7 @@ func AppendSentOn(dst, props []byte) []byte {
 			count, _ = strconv.ParseUint(string(value), 10, 62) // 0 for what is no number
 		case record.PropertyCRC32:
 		default:
-			consumed = consumed || string(name) == record.PropertyConsumed
+			consumed = consumed || string(name) == record.PropertyConsumed || string(name) == propertyRegion
 			dst = append(append(append(append(dst, name...), 1), value...), 2)
 		}
 		return true
@@ -104,7 +106,7 @@ func setBySender(name, value []byte) bool {
 	// A storage, a proxy or a broker of RocketMQ sets these.
 	case record.PropertyCRC32, record.PropertyInnerMultiQueueOffset, "REAL_TOPIC", "REAL_QID", "TIMER_OUT_MS",
 		"TIMER_ROLL_TIMES", "__transactionId__", "TRANSACTION_CHECK_TIMES", "TRAN_PREPARED_QUEUE_OFFSET", "POP_CK",
-		"CLUSTER", "MSG_REGION", "TRACE_ON", "__BORNHOST", "BORN_TIMESTAMP":
+		"CLUSTER", propertyRegion, "TRACE_ON", "__BORNHOST", "BORN_TIMESTAMP":
 		return false
 	// Tracing libraries give each try a span of its own.
 	case record.PropertyTraceParent, "tracestate", "TRACE_CONTEXT", "b3", "uber-trace-id", "sw8", "sw8-x",
