@@ -46,11 +46,10 @@ func newSubscription(expression, kind string) *subscription {
 	return sub
 }
 
-// size estimates what a subscription holds with its parsed filter, bytes. An operand of SQL92 takes a few hundred, and
-// the parser bounds their number.
+// size estimates what a subscription holds with its parsed filter, bytes.
 func (s *subscription) size() int {
 	if s.sql {
-		return len(s.expression) + min(128*len(s.expression), 16<<20)
+		return filter.Size(s.expression)
 	}
 	return 16 * len(s.expression)
 }

@@ -40,6 +40,23 @@ func Parse(source string) (*Selector, error) {
 	return &Selector{root}, nil
 }
 
+// Size estimates the memory of a selector with its parsed form, in bytes, without parsing it.
+func Size(source string) int {
+	// A value of an IN is an entry of a map. Every other token may become a closure.
+	const valueCost, tokenCost, mostCost = 64, 96, 16 << 20
+	l, cost, listed := newLexer(source[:min(len(source), MaxLength)]), 0, false
+	for t := l.tokenAt(0); t.class != end && t.class != illegal; t = l.tokenAt(t.at + len(t.text)) {
+		switch {
+		case t.text == ",":
+			cost += valueCost
+		case !listed:
+			cost += tokenCost
+		}
+		listed = t.text == ","
+	}
+	return len(source) + min(cost, mostCost)
+}
+
 // Match reports whether a message is selected. tag, unless it is empty, is the property TAGS.
 func (s *Selector) Match(tag string, properties map[string]string) bool {
 	return s.root.eval(message{tag, properties}).is(true)
