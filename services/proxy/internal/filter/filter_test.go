@@ -89,6 +89,9 @@ func FuzzParse(f *testing.F) {
 	f.Add("a NOT BETWEEN -1 AND 2.5e1 or (TAGS in ('x''', 'y') AND b IS NOT NULL) /* c */", "3")
 	f.Add("NOT (a <> TRUE) AND a STARTSWITH 't' OR a >= a", "true")
 	f.Fuzz(func(t *testing.T, source, a string) {
+		if Size(source) < len(source) {
+			t.Fatal("the size is below the length")
+		}
 		s, err := Parse(source)
 		if err != nil {
 			if at, _ := strconv.Atoi(errdefs.As(err).Meta["position"]); at < 1 || at > len(source)+1 {
