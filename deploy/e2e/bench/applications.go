@@ -170,8 +170,8 @@ func applicationRows() (all []row) {
 	return all
 }
 
-// narrow keeps, of the rows of Java clients and idle queues, those of some loads and servers; an empty list means all.
-// Without RocketMQ the figures stand alone.
+// narrow keeps, of the rows of Java clients, idle queues and windows, those of some loads and servers; an empty list
+// means all. Without RocketMQ the figures stand alone.
 func narrow(chosen []row, loadList, serverList string) ([]row, error) {
 	var names []string
 	for _, l := range loads {
@@ -179,7 +179,7 @@ func narrow(chosen []row, loadList, serverList string) ([]row, error) {
 			names = append(names, l.name)
 		}
 	}
-	someLoads, errLoads := among("-loads", loadList, names)
+	someLoads, errLoads := among("-loads", loadList, append(names, putLoad, largeLoad))
 	someServers, errServers := among("-servers", serverList, servers)
 	var kept []row
 	for _, r := range chosen {
@@ -188,8 +188,16 @@ func narrow(chosen []row, loadList, serverList string) ([]row, error) {
 		if byJava && !slices.Contains(someServers, toRocketMQ) {
 			r.beside, r.goal = figure{}, 0
 		}
-		if !byJava && r.id != idleID ||
-			slices.Contains(someServers, server) && (r.id == idleID || slices.Contains(someLoads, l)) {
+		keep := true
+		switch {
+		case byJava:
+			keep = slices.Contains(someServers, server) && slices.Contains(someLoads, l)
+		case r.id == idleID:
+			keep = slices.Contains(someServers, server)
+		case r.id == dedupID:
+			keep = slices.Contains(someLoads, dedupLoad(l))
+		}
+		if keep {
 			kept = append(kept, r)
 		}
 	}

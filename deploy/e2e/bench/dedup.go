@@ -30,8 +30,6 @@ const (
 	afterKill, afterStop, afterLoss = "start after kill -9", "start after a stop", "failover"
 	withWindow, without, delayed    = ", s with it", ", s without", ", s later"
 
-	// eventTimes is how often each event is timed, as an election has random pauses.
-	eventTimes = 3
 	// freshShare says how many messages come right before each event, as a part of the window's: a node that was idle
 	// would have saved everything.
 	freshShare = 200
@@ -41,6 +39,18 @@ var windowLoads = []load{send1, send64, classicSend1, classicSend64}
 
 func putWithID(callers int, server string) string {
 	return fmt.Sprintf("put with an id, %d, %s", callers, server)
+}
+
+// The names by which -loads chooses the probes that no Java client makes.
+const putLoad, largeLoad = "put", "large"
+
+// dedupLoad returns the load of a probe, given its name up to the first comma.
+func dedupLoad(probe string) string {
+	if probe == largeWindow {
+		return largeLoad
+	}
+	first, _, _ := strings.Cut(probe, " ")
+	return first
 }
 
 func dedupRows() (all []row) {
@@ -107,6 +117,7 @@ func setWindow(ctx context.Context, c *cluster.Cluster, window string) {
 type largeLog struct {
 	*cluster.Cluster
 	count, fresh int
+	rounds       int
 	windowed     bool
 }
 
@@ -118,7 +129,7 @@ func numbered(n int) *client.Message {
 func measureLargeWindow(ctx context.Context, v *revision, _ string) figures {
 	v.needs(dedupFile)
 	l := v.launcher(ctx, &v.inProbe, v.disk, cluster.Storage, cluster.ConfigSync)
-	g := &largeLog{fresh: v.inWindow/freshShare + 1, windowed: true}
+	g := &largeLog{fresh: v.inWindow/freshShare + 1, rounds: v.rounds, windowed: true}
 	g.Cluster = must.Get(l.Start(ctx, 2, l.Witness("witness").PairSettings()...))
 	must.Do(g.AddTopic(ctx, sendTopic, "NORMAL"))
 	setWindow(ctx, g.Cluster, "1h")
@@ -135,13 +146,14 @@ func measureLargeWindow(ctx context.Context, v *revision, _ string) figures {
 	setWindow(ctx, g.Cluster, "0")
 	plain := g.timeEvents(ctx)
 
-	got := figures{
-		bytesByStatus: float64(d.GetMemoryBytes()) / float64(d.GetMessages()),
-		bytesResident: (with[bytesResident] - plain[bytesResident]) / float64(d.GetMessages()),
-	}
-	for _, event := range []string{afterKill, afterStop, afterLoss} {
-		got[event+withWindow], got[event+without] = with[event], plain[event]
-		got[event+delayed] = with[event] - plain[event]
+	got, messages := figures{}, float64(d.GetMessages())
+	got[bytesByStatus] = float64(d.GetMemoryBytes()) / messages
+	for i := range g.rounds {
+		got[ofRound(bytesResident, i)] = (with[i][bytesResident] - plain[i][bytesResident]) / messages
+		for _, event := range []string{afterKill, afterStop, afterLoss} {
+			got[ofRound(event+withWindow, i)], got[ofRound(event+without, i)] = with[i][event], plain[i][event]
+			got[ofRound(event+delayed, i)] = with[i][event] - plain[i][event]
+		}
 	}
 	return got
 }
@@ -162,14 +174,17 @@ func (g *largeLog) atMaster(ctx context.Context, use func(*client.Client)) {
 	use(c)
 }
 
-// timeEvents returns the median seconds of each event, and the anonymous memory of a master that has just started.
-func (g *largeLog) timeEvents(ctx context.Context) figures {
+// timeEvents returns for each round the seconds of each event, and the anonymous memory of a master that has just
+// started.
+func (g *largeLog) timeEvents(ctx context.Context) []figures {
 	both := []*faults.Process{g.Nodes[0].Storage(), g.Nodes[1].Storage()}
-	got := figures{}
+	rounds := make([]figures, g.rounds)
+	for i := range rounds {
+		rounds[i] = figures{}
+	}
 	// The stops come first: else only the first side would have to recover the whole fill after a kill.
 	for _, event := range []string{afterStop, afterKill, afterLoss} {
-		var times []float64
-		for range eventTimes {
+		for _, got := range rounds {
 			master := must.Get(g.Ready(ctx))
 			g.add(ctx, g.fresh)
 			start := both
@@ -185,15 +200,14 @@ func (g *largeLog) timeEvents(ctx context.Context) figures {
 			}
 			began := time.Now()
 			must.Do(faults.Resume(start...))
-			must.In(event, func() { times = append(times, g.awaitPut(ctx).Sub(began).Seconds()) })
+			must.In(event, func() { got[event] = g.awaitPut(ctx).Sub(began).Seconds() })
 			must.Do(g.Heal())
-		}
-		got[event] = spreadOf(times).median
-		if event == afterStop {
-			got[bytesResident] = must.Get(cluster.Memory(both[must.Get(g.Ready(ctx))].PID(), "RssAnon")) * (1 << 20)
+			if event == afterStop {
+				got[bytesResident] = must.Get(cluster.Memory(both[must.Get(g.Ready(ctx))].PID(), "RssAnon")) * (1 << 20)
+			}
 		}
 	}
-	return got
+	return rounds
 }
 
 // awaitPut returns when a new message was confirmed. With a window, the oldest message and the newest one from before

@@ -77,10 +77,10 @@
 // and send64 of both Java clients, and puts with ProducerOptions.Resend, which have a message id as sends do. Which
 // of the two is first changes from round to round.
 //
-// Then a pair with a witness, on a disk, gets -in-window small messages in a window of an hour. Three times each, both
+// Then a pair with a witness, on a disk, gets -in-window small messages in a window of an hour. For each round, both
 // storages are stopped and started, both are killed with -9 and started, and the master is killed. Each time counts
 // until a new put is confirmed; a repeat of the oldest and of the newest message must then be dropped. The window is
-// removed, and the same is measured on the same log. The rows are differences of the medians, from the first round.
+// removed, and the same is measured on the same log. LOADS=large measures only this, and LOADS=put only the puts.
 //
 // # Tuning
 //

@@ -52,15 +52,36 @@ func (r *rig) play(ctx context.Context, part []probe, i int, got *results) {
 		for k := range r.revisions {
 			k = (k + i) % len(r.revisions)
 			v, rounds := r.revisions[k], got.rounds[k]
-			if i > 0 && p.part == once {
-				rounds[i][p.name] = rounds[0][p.name]
-				continue
+			switch {
+			case p.part != once:
+				rounds[i][p.name] = v.take(ctx, p, fmt.Sprintf("round %d of %d, %s", i+1, r.rounds, v.name), got)
+			case i == 0:
+				all := v.take(ctx, p, v.name, got)
+				for n := range rounds {
+					rounds[n][p.name] = inRound(all, n)
+				}
 			}
-			rounds[i][p.name] = v.take(ctx, p, fmt.Sprintf("round %d of %d, %s", i+1, r.rounds, v.name), got)
 		}
 	}
 	r.profiling = false
 	got.failed = errors.Join(got.failed, r.inRound.close())
+}
+
+// roundMark stands between the name of a figure and the number of its round.
+const roundMark = " #"
+
+// ofRound names a figure that a probe which runs once has measured for the round with that index.
+func ofRound(name string, i int) string { return fmt.Sprint(name, roundMark, i+1) }
+
+// inRound returns what such a probe has found for one round, with its figures that hold for all.
+func inRound(all figures, i int) figures {
+	got := figures{}
+	for marked, value := range all {
+		if name, _, isMarked := strings.Cut(marked, roundMark); !isMarked || marked == ofRound(name, i) {
+			got[name] = value
+		}
+	}
+	return got
 }
 
 // take measures a probe once, and shows what it found. It returns nil for a probe that is missing.

@@ -170,6 +170,13 @@ func TestRevisions(t *testing.T) {
 	sameTable(t, revisions([]row{rate, rate, time}, got, "495fd2d"), want)
 }
 
+func TestAProbeThatRunsOnceHasFiguresForEachRound(t *testing.T) {
+	all := figures{"bytes": 7, ofRound("start", 0): 1, ofRound("start", 1): 2, ofRound("start", 10): 3}
+	if got, want := inRound(all, 1), (figures{"bytes": 7, "start": 2}); !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
 // sameTable compares tables but for the width of their columns.
 func sameTable(t *testing.T, got, want string) {
 	t.Helper()
@@ -191,7 +198,8 @@ func TestNarrow(t *testing.T) {
 		{"applications,6", "live", "slave,rocketmq", putStream512 + "; " + putStreamAsync + "; live, slave; live, rocketmq"},
 		{"classic", "live", "broker,stub", "classic live, broker; classic live, stub"},
 		{"idle", "send1", "broker", "8 idle queues, broker; 100000 idle queues, broker"},
-		{"applications", "sned", "", `-loads: "sned" is none of send1, send64, backlog, tag, fifo, live`},
+		{"applications", "sned", "", `-loads: "sned" is none of send1, send64, backlog, tag, fifo, live, put, large`},
+		{"dedup", "large", "", largeWindow},
 		{"applications", "", "rocketmq", "no row has these -loads and -servers; add a server of Tandem's, such as services"},
 	} {
 		chosen, _ := choose(rows(), tc.rows, false)

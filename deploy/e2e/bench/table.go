@@ -75,7 +75,7 @@ func revisions(chosen []row, got *results, ref string) string {
 	var seen []figure
 	for _, r := range chosen {
 		f := r.of
-		if slices.Contains(seen, f) {
+		if slices.Contains(seen, f) || strings.HasSuffix(f.name, delayed) { // a difference near 0 has no ratio
 			continue
 		}
 		seen = append(seen, f)
@@ -95,9 +95,13 @@ func revisions(chosen []row, got *results, ref string) string {
 		if f.rate() && ratio.median < own.least || !f.rate() && ratio.median > own.most {
 			within = "no"
 		}
+		spent := ""
+		if cost(that[0][f.probe]) > 0 {
+			spent = spreadOf(cpu).String()
+		}
 		lines = append(lines, []string{
 			r.id, f.String(), median(this, f), median(that, f), ratio.String(),
-			short(own.least) + ".." + short(own.most), within, spreadOf(cpu).String(),
+			short(own.least) + ".." + short(own.most), within, spent,
 		})
 	}
 	return align(lines)
