@@ -68,7 +68,7 @@ func (c *Coordinator) AlignStart(
 	g.mu.Unlock()
 	return resp, g.starting.do(ctx, func() (err error) {
 		if req.StartTimestamp != nil {
-			err = g.fixStart(ctx, topic, beginning{since: req.StartTimestamp})
+			err = g.fixStart(ctx, topic, beginning{since: req.StartTimestamp, keepsHistory: req.GetStartTimestamp() == 0})
 		}
 		for _, q := range s.o.Tables.Offsets(topic, g.name) {
 			if q.Offset != entry.NoOffset {
@@ -87,9 +87,11 @@ type beginning struct {
 	since *int64
 	// chosen has the offsets at which a puller has begun already, by queue.
 	chosen map[int32]int64
+	// keepsHistory leaves the group new to the queues that markHistory has noted, as their pullers choose a place.
+	keepsHistory bool
 }
 
-// fixStart saves where the group begins in all queues of a topic, in one write, unless it has an offset there.
+// fixStart saves where the group begins in the queues of a topic, in one write, unless it has an offset there.
 func (g *group) fixStart(ctx context.Context, topic string, from beginning) error {
 	s, epochs := g.s, map[int32]uint32{}
 	for _, q := range s.o.Tables.Offsets(topic, g.name) {
@@ -119,8 +121,13 @@ func (g *group) fixStart(ctx context.Context, topic string, from beginning) erro
 	}
 	var all []table.Commit
 	for id, offset := range starts {
-		all = append(all,
-			table.Commit{Topic: topic, Group: g.name, Queue: id, Offset: offset, Guard: true, Epoch: epochs[id]})
+		if !from.keepsHistory || !s.hasHistory(groupQueue{g.name, topic, id}, offset) {
+			all = append(all,
+				table.Commit{Topic: topic, Group: g.name, Queue: id, Offset: offset, Guard: true, Epoch: epochs[id]})
+		}
+	}
+	if len(all) == 0 {
+		return nil
 	}
 	g.started[topic] = since
 	if err := s.commit(ctx, all, true); err != nil || s.standsIn() {

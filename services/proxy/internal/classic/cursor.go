@@ -201,6 +201,9 @@ func (c *cursor) check(ctx context.Context) error {
 			if current {
 				return nil
 			}
+			if s := c.conn.s; len(s.brokers) > 1 && !isRetry(c.topic) && claim.GetBroadcaster() == "" {
+				s.logFailure("MarkHistory", c.conn, s.core.MarkHistory(ctx, c.broker.Broker, c.topic, c.group))
+			}
 			claim.CopyEnd = c.conn.copyEnd(c.broker, c.group)
 			at, err := c.broker.Coordinator.CheckPosition(ctx, c.group, c.topic, c.id, claim)
 			if err != nil {

@@ -2,9 +2,11 @@ package route
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
@@ -24,8 +26,9 @@ func (c *Cluster) AlignStart(ctx context.Context, b *Broker, t Topic, group stri
 	_, started, err := b.Coordinator.StartTime(ctx, group, t.Name)
 	if err == nil && !started {
 		var since time.Time
-		if since, started, err = c.startElsewhere(ctx, b, t, group); started && err == nil {
-			err = b.Coordinator.AlignStart(ctx, group, t.Name, since)
+		var found bool
+		if since, found, err = c.startElsewhere(ctx, b, t, group); found && err == nil {
+			err = b.Coordinator.AlignStart(ctx, group, t.Name, since) // it stays new if all queues have history
 		}
 	}
 	if err != nil && !ofRelease2(err) {
@@ -35,6 +38,41 @@ func (c *Cluster) AlignStart(ctx context.Context, b *Broker, t Topic, group stri
 		b.started.Store(key, true)
 	}
 	return nil
+}
+
+// MarkHistory comes before a puller reads or commits at b. If its group is new to the topic, the other broker groups
+// note which queues have old messages now, as b does itself. AlignStart leaves these queues to their pullers, which may
+// come much later. A broker group without such notes is read from its start.
+func (c *Cluster) MarkHistory(ctx context.Context, b *Broker, topic, group string) error {
+	key := subscription{group, topic}
+	if _, known := b.started.Load(key); known {
+		return nil
+	}
+	t, err := c.Topic(ctx, topic)
+	if err != nil || len(t.Shares) < 2 {
+		return err
+	}
+	_, started, err := b.Coordinator.StartTime(ctx, group, topic)
+	if started {
+		b.started.Store(key, true)
+	} else if err == nil {
+		_, started, err = c.startElsewhere(ctx, b, t, group)
+	}
+	if started || err != nil {
+		return err
+	}
+	var errs []error
+	for _, other := range t.Shares {
+		if other.Broker == b || other.Leaderless() {
+			continue
+		}
+		if _, err = c.GroupAt(ctx, other.Broker, group); err == nil { // its consume.from says what is old
+			// A coordinator makes the notes when it checks the first position of a group.
+			_, err = other.Coordinator.CheckPosition(ctx, group, topic, 0, &configsyncv1.PositionClaim{Chosen: true})
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
 }
 
 // startElsewhere returns when the group first started in the topic at another broker group than b. A broker group
