@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
@@ -111,8 +112,39 @@ func (s *Server) updateTopic(ctx context.Context, r *request) (answer, error) {
 func (s *Server) deleteTopic(ctx context.Context, r *request) (answer, error) {
 	name := r.topic("topic")
 	return r.each(func(b *broker) error {
-		return unlessMissing(b.Tables().Topics().Delete(ctx, name, config.Condition{}))
+		if err := unlessMissing(b.Tables().Topics().Delete(ctx, name, config.Condition{})); err != nil {
+			return err
+		}
+		return b.dropBacklog(ctx, name)
 	})
+}
+
+// parallelResets bounds the resets of dropBacklog. Each waits for the slaves, for 2 s if one is down.
+const parallelResets = 64
+
+// dropBacklog moves the groups of a deleted topic past its messages and their retries. RocketMQ removes these, and
+// operators rely on that when they create the topic again.
+func (b *broker) dropBacklog(ctx context.Context, topic string) error {
+	groups := map[string]bool{}
+	err := b.Tables().Offsets().Lag(ctx, "", topic, func(lag *config.Lag) error {
+		if lag.GetTopic() == topic {
+			groups[lag.GetGroup()] = true
+		}
+		return nil
+	})
+	var resets errgroup.Group
+	resets.SetLimit(parallelResets)
+	for group := range groups {
+		retries := rocketmq.RetryPrefix + group
+		for _, stored := range []string{topic, retries + "_" + topic, retries + "+" + topic} {
+			resets.Go(func() error {
+				to := &configsyncv1.ResetRequest_Latest{Latest: true}
+				_, err := b.reset(ctx, &config.ResetRequest{Group: group, Topic: stored, To: to}, true)
+				return err
+			})
+		}
+	}
+	return cmp.Or(err, resets.Wait())
 }
 
 // deleteRoute succeeds once no broker group has the topic: routes follow the tables.
