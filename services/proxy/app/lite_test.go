@@ -13,6 +13,7 @@ import (
 // expectLiteRefusal checks the calls by which a consumer gets messages.
 func (r *rig) expectLiteRefusal() {
 	r.t.Helper()
+	r.expect(v2.Code_UNSUPPORTED)(r.queryRoute())
 	r.expect(v2.Code_UNSUPPORTED)(r.receive(&request{}))
 	r.expect(v2.Code_UNSUPPORTED)(r.QueryAssignment(r.ctx(),
 		&v2.QueryAssignmentRequest{Topic: r.name, Group: r.name, Endpoints: endpoints}))

@@ -19,7 +19,9 @@ const maxListed = 256
 func (s *Server) QueryRoute(ctx context.Context, req *v2.QueryRouteRequest) (*v2.QueryRouteResponse, error) {
 	resp := &v2.QueryRouteResponse{}
 	resp.Status = s.call(ctx, "QueryRoute", req, func(ctx context.Context) error {
-		if err := cmp.Or(core.CheckTopic(req.GetTopic().GetName()), checkEndpoints(req.GetEndpoints())); err != nil {
+		// Java's lite consumer does not show why it got no settings. It tries again, and shows why it got no route.
+		err := cmp.Or(core.CheckTopic(req.GetTopic().GetName()), checkEndpoints(req.GetEndpoints()), s.refuseLite(ctx, 0))
+		if err != nil {
 			return err
 		}
 		t, err := s.core.Route(ctx, req.GetTopic().GetName())
