@@ -15,32 +15,28 @@ type noticeable struct {
 }
 
 // noticeables are taken from BrokerConfig and MessageStoreConfig of RocketMQ 4.9 and 5.5. Their other keys are about
-// threads, buffers, files and metrics, or are translated or refused.
+// threads, buffers, files and metrics, are translated or refused, or change nothing for RocketMQ's applications either.
 var noticeables = []noticeable{
 	// Sends.
 	{"startAcceptSendRequestTimeStamp=0", "sends are taken from the start on"},
-	{"storeReplyMessageEnable=true", "a reply goes to the requester, and is not stored"},
+	{"storeReplyMessageEnable=false", "a reply goes to the requester, and is not stored"},
 	{"traceOn=true regionId=DefaultRegion", "every answer allows tracing, and names the region DefaultRegion"},
 	{"traceTopicEnable=false", "no trace topic is made at the start; create it with `tandemctl topic create`"},
 	{
 		"clusterTopicEnable=true brokerTopicEnable=true",
-		"the topics that are named after the cluster and the broker follow the table of topics",
+		"no topic is made with the cluster's name, and the one with the broker's name is created by its first send",
 	},
 	{"validateSystemTopicWhenUpdateTopic=true", "the names of system topics are always checked"},
-	{"maxTopicLength=127 autoMessageVersionOnTopicLen=true", "topic names have RocketMQ's default limits"},
+	{"autoMessageVersionOnTopicLen=true", "topic names have RocketMQ's default limits"},
 	{"enableMultiDispatch=true", "enableLmq alone decides whether messages enter light queues"},
 	{"enableLmqQuota=false maxLmqConsumeQueueNum=20000", "the number of light queues has no quota"},
 	{"diskSpaceWarningLevelRatio=90", "sends are refused only when the disk is full"},
-	{"putMessageTimeout=8000", "a send waits as long as syncFlushTimeout and slaveTimeout say"},
 
-	// Timed messages and transactions.
+	// Timed messages.
 	{"timerWheelEnable=true timerStopEnqueue=false timerStopDequeue=false", "timed messages are taken and delivered"},
 	{"timerPrecisionMs=1000", "timed messages are delivered when they are due"},
 	{"timerCongestNumEachSlot=2147483647", "any number of timed messages may be due at one time"},
-	{"timerInterceptDelayLevel=false", "delay levels follow messageDelayLevel"},
 	{"recallMessageEnable=true allowRecallWhenBrokerNotWriteable=true", "timed messages can always be recalled"},
-	{"appendTopicForTimerDeleteKey=false", "it does not change how timed messages are cancelled"},
-	{"enableRegisterProducer=true", "producers are always registered, and are asked about open transactions"},
 
 	// Consumers.
 	{"longPollingEnable=true shortPollingTimeMills=1000", "a pull waits as long as its client asks"},
@@ -52,16 +48,13 @@ var noticeables = []noticeable{
 	},
 	{"coldDataFlowControlEnable=false coldCtrStrategyEnable=false", "readers of old messages are not slowed down"},
 	{"enablePropertyFilter=true", "SQL92 filters are always allowed"},
-	{"filterSupportRetry=false", "it does not change which retries a filter passes"},
+	{"filterSupportRetry=false", "a selector is not applied again to the retries of a classic consumer"},
 	{"filterServerNums=0", "there are no filter servers, so class filters do not work"},
-	{"useStaticSubscription=false", "a group's subscriptions are those of its members"},
 	{"useServerSideResetOffset=true", "the server resets offsets, and running members follow"},
-	{"enableBroadcastOffsetStore=true", "broadcasting consumers keep their offsets themselves"},
-	{"enableCleanExpiredOffset=false", "offsets stay until they are removed"},
 	{"lockInStrictMode=false", "the master's config sync node alone grants the locks of queues"},
 	{"channelExpiredTimeout=120000 subscriptionExpiredTimeout=600000", "silent clients expire after fixed times"},
 	{"readUnCommitted=false", "consumers see a message once it is confirmed"},
-	{"clearRetryTopicWhenDeleteTopic=true", "it does not change what the deletion of a topic removes"},
+	{"clearRetryTopicWhenDeleteTopic=true", "`mqadmin deleteTopic` always drops the retries of gRPC consumers"},
 	{
 		"defaultMessageRequestMode=PULL defaultPopShareQueueNum=-1 serverLoadBalancerEnable=true",
 		"classic consumers pull, and each queue has one member",
@@ -80,7 +73,7 @@ var noticeables = []noticeable{
 	{"enableLiteEventMode=true maxLiteSubscriptionCount=100000 minLiteTTl=900000", "there are no lite topics"},
 
 	// Searches.
-	{"maxMsgsNumBatch=64 defaultQueryMaxNum=32", "a search by key has Tandem's own limit"},
+	{"maxMsgsNumBatch=64 defaultQueryMaxNum=32", "a search by key returns as many messages as its client asks for, up to 1,024"},
 	{
 		"indexRocksDBEnable=false indexFileWriteEnable=true indexFileReadEnable=true",
 		"messageIndexEnable alone decides whether keys are indexed",
@@ -95,10 +88,13 @@ var noticeables = []noticeable{
 		"enableSlaveActingMaster=false enableRemoteEscape=false",
 		"without a master, delayed messages and transactions wait; a group with failover elects a new master",
 	},
-	{"preferredLeaderId brokerElectionPriority=2147483647", "storage.ha.priority says which node is preferred as master"},
+	{
+		"preferredLeaderId brokerElectionPriority=2147483647",
+		"the node with the highest storage.ha.priority is preferred as master",
+	},
 	{"asyncLearner=false", "this node may confirm sends; storage.ha.priority=0 keeps it from being elected"},
 	{"haFlowControlEnable=false", "replication has no rate limit"},
-	{"syncFromLastFile=false", "storage.ha.startFrom says where an empty slave begins"},
+	{"syncFromLastFile=false", "an empty slave copies the entire log of its master"},
 
 	// Discovery and monitoring.
 	{
@@ -111,6 +107,9 @@ var noticeables = []noticeable{
 // reportNoticeable warns of each line without effect that applications may notice, and counts it as dealt with.
 func (b *brokerConf) reportNoticeable() {
 	for _, p := range b.lines {
+		if p.Key == "enableMultiDispatch" && !b.c.Storage.EnableLmq { // there are no light queues on either server
+			continue
+		}
 		asks := func(line string) bool {
 			key, neutral, _ := strings.Cut(line, "=")
 			return key == p.Key && !strings.EqualFold(neutral, p.Value)
