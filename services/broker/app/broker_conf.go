@@ -30,6 +30,7 @@ type brokerConf struct {
 	byKey   map[string]service.Property // the same
 	used    map[string]bool
 	leftOut []string // what the file means by the keys that it does not have
+	elected bool     // the group has elected its master, so the file's roles do not count
 	errs    []error
 }
 
@@ -180,18 +181,22 @@ func (b *brokerConf) dLedgerHosts() string {
 	return strings.Join(hosts, ",")
 }
 
+// root returns the storage's folder.
+func (b *brokerConf) root() string {
+	if b.d.IsSet("storage.storePathRootDir") {
+		return b.c.Storage.StorePathRootDir
+	}
+	return b.c.StorePathRootDir
+}
+
 // refuseFolders lets the log and the queues be named only where the storage has them.
 func (b *brokerConf) refuseFolders() {
-	root := b.c.StorePathRootDir
-	if b.d.IsSet("storage.storePathRootDir") {
-		root = b.c.Storage.StorePathRootDir
-	}
 	for _, f := range []struct{ key, name, remedy string }{
 		{"storePathCommitLog", "commitlog", "make that a link to the log's folder, or move all files there and remove the key"},
 		{"storePathConsumeQueue", "consumequeue", "remove the key: the queues are built there from the log"},
 	} {
 		b.used[f.key] = true
-		if own := filepath.Join(root, f.name); b.has(f.key) && !sameFolder(b.byKey[f.key].Value, own) {
+		if own := filepath.Join(b.root(), f.name); b.has(f.key) && !sameFolder(b.byKey[f.key].Value, own) {
 			b.fail(f.key, errNotHonoured.WithMsg("cannot be honoured: Tandem uses %s", own).WithRemedy("%s", f.remedy))
 		}
 	}

@@ -4,20 +4,27 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"strconv"
 	"strings"
+
+	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
 // The modes in which RocketMQ elects its master, whatever the files say about roles.
 const dLedgerMode, controllerMode = "DLedger mode", "controller mode"
 
-// formerMode returns the mode that the file was written for, by a key that the move to Tandem leaves in it.
+// electedModes has for each mode a key that the move to Tandem leaves in the file, and the key that turns the mode on.
+var electedModes = []struct{ mode, key, enable string }{
+	{dLedgerMode, "dLegerPeers", "enableDLegerCommitLog"},
+	{controllerMode, "controllerAddr", "enableControllerMode"},
+}
+
+// formerMode returns the mode that the file was written for, and the key that shows it.
 func (b *brokerConf) formerMode() (mode, key string) {
-	switch {
-	case len(b.c.Nodes) == 0:
-	case b.has("dLegerPeers") && !b.has("enableDLegerCommitLog"):
-		return dLedgerMode, "dLegerPeers"
-	case b.has("controllerAddr") && !b.has("enableControllerMode"):
-		return controllerMode, "controllerAddr"
+	for _, m := range electedModes {
+		if len(b.c.Nodes) > 0 && b.has(m.key) && !b.has(m.enable) {
+			return m.mode, m.key
+		}
 	}
 	return "", ""
 }
@@ -42,11 +49,15 @@ func electedKeys(nodes int) string {
 func (b *brokerConf) translateElected() {
 	mode, key := b.formerMode()
 	nodes := len(b.c.Nodes)
-	if mode == "" || mode == controllerMode && nodes < failoverMinimum && !b.c.hasWitness() {
+	if mode == "" {
+		b.reportModeTurnedOff()
 		return
 	}
+	if mode == controllerMode && nodes < failoverMinimum && !b.c.hasWitness() {
+		return
+	}
+	b.elected = true
 	delete(b.byKey, "brokerRole")
-	delete(b.byKey, "brokerId")
 	const copies = "inSyncReplicas"
 	if mode == dLedgerMode || b.number(copies, 0, math.MaxInt32) <= int64(survivable(nodes)) {
 		delete(b.byKey, copies)
@@ -62,6 +73,32 @@ func (b *brokerConf) translateElected() {
 	}
 	b.d.Note(slog.LevelInfo, "the file has %s, so the group replicates synchronously and nodes gives the roles, "+
 		"in place of %s", key, mode)
+}
+
+// translateElectedID drops the brokerId of a group that has elected its master, as all of its files may have the same
+// one. It stays where the folder has saved it: release 4 took it from the file.
+func (b *brokerConf) translateElectedID(place int) {
+	const key = "brokerId"
+	id, _ := strconv.ParseInt(b.byKey[key].Value, 10, 64)
+	saved, err := nodeID{fs: vfs.OS(), root: b.root()}.saved()
+	if err != nil || saved != strconv.FormatInt(id, 10) || id <= 0 || place == 0 || b.d.IsSet("storage.brokerId") {
+		delete(b.byKey, key)
+	} else if id != int64(place) {
+		b.d.Note(slog.LevelWarn, "%s: %s=%d counts only because the folder has that id; on an empty folder this node "+
+			"would have the id %d, so write storage.brokerId=%[3]d", b.byKey[key].Source, key, id, place)
+	}
+}
+
+// reportModeTurnedOff warns where a mode's key is false. The file may be of a group that never ran in that mode, so its
+// roles count, but an operator may also have changed the line in place of removing it.
+func (b *brokerConf) reportModeTurnedOff() {
+	for _, m := range electedModes {
+		if len(b.c.Nodes) > 1 && b.has(m.key) && b.is(m.enable, "false") {
+			b.d.Note(slog.LevelWarn, "%s: with %s=false, %s has no effect, and the group may be asynchronous and "+
+				"without failover; remove that line if the group ran in %s, and else remove %[3]s",
+				b.byKey[m.enable].Source, m.enable, m.key, m.mode)
+		}
+	}
 }
 
 // reportLostFailover warns where a group that has elected its master no longer does. The roles must be derived.

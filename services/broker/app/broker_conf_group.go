@@ -122,6 +122,9 @@ func (b *brokerConf) translateMember(self node, place int) {
 	}
 	b.set("storage.listen", node{host: b.byKey["bindAddress"].Value, port: self.port}.address(0), "bindAddress")
 
+	if b.elected {
+		b.translateElectedID(place)
+	}
 	// If the order of nodes contradicted the roles in the files, a slave's log would become the master's.
 	const order = "list the master first in nodes; remove brokerId from a file that all nodes share"
 	id, role := b.number("brokerId", 0, math.MaxInt64), b.role()

@@ -25,10 +25,15 @@ type nodeID struct {
 // file holds the id in decimal digits.
 func (n nodeID) file() string { return filepath.Join(n.root, "tandem", "node-id") }
 
+// saved returns the id that the folder has, as text.
+func (n nodeID) saved() (string, error) {
+	text, err := durable.ReadFile(n.fs, n.file())
+	return strings.TrimSpace(string(text)), err
+}
+
 // check leaves a folder that cannot be read to the storage, which says why.
 func (n nodeID) check() error {
-	text, err := durable.ReadFile(n.fs, n.file())
-	if was := strings.TrimSpace(string(text)); err == nil && was != strconv.FormatInt(n.id, 10) {
+	if was, err := n.saved(); err == nil && was != strconv.FormatInt(n.id, 10) {
 		return errOtherNode.WithMsg("the folder %s is that of node %.20q, and this is node %d", n.root, was, n.id).
 			WithRemedy("keep the order of nodes and add new ones at the end, or set storage.brokerId; "+
 				"in a copy of another node's folder, remove %s", n.file())
