@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/client/roster"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/network"
 )
 
 // defaultTimeout bounds a unary call whose context has no deadline.
@@ -40,6 +41,8 @@ type Options struct {
 	MeterProvider metric.MeterProvider
 	// Roster keeps calls away from nodes of another broker group; nil: one of the client's own.
 	Roster *roster.Roster
+	// Network makes the connections; nil: the system does.
+	Network *network.Network
 }
 
 // Client speaks to the nodes of one broker. All methods may be called concurrently.
@@ -60,6 +63,7 @@ func Dial(ctx context.Context, o Options) (*Client, error) {
 	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{
 		TLS: o.TLS, Credentials: o.Credentials, MaxMessage: o.MaxMessage, Timeout: o.Timeout,
 		Providers: grpcx.Providers{TracerProvider: o.TracerProvider, MeterProvider: o.MeterProvider},
+		Network:   o.Network,
 	})
 	if err != nil {
 		return nil, err

@@ -39,7 +39,7 @@ type (
 // lane returns what batches the puts to a node that wait for the same; nil for a node of this process, where a call
 // costs less than a stream.
 func (c *Client) lane(n *nodes.Node, w nodes.Waits) *putLane {
-	if grpcx.IsDirect(n.Addr) {
+	if grpcx.IsDirectIn(c.o.Network, n.Addr) {
 		return nil
 	}
 	return n.Puts.Get(w, func() share.Options[*Message, *Result] {

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/network"
 )
 
 const (
@@ -44,7 +45,9 @@ type ClientOptions struct {
 	KeepaliveTimeout time.Duration
 	// Credentials go with every call; nil: none.
 	Credentials Credentials
-	// Dial makes the connections; nil: TCP, or a Unix socket for unix: addresses.
+	// Network is that of the caller's process; nil: the running program's.
+	Network *network.Network
+	// Dial makes the connections; nil: Network does, and the running program's also knows unix: addresses.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 }
 
@@ -55,6 +58,9 @@ func (o ClientOptions) orDefault() ClientOptions {
 	o.MinBackoff = cmp.Or(o.MinBackoff, minBackoff)
 	o.MaxBackoff = cmp.Or(o.MaxBackoff, maxBackoff)
 	o.ConnectTimeout = cmp.Or(o.ConnectTimeout, connectTimeout)
+	if n := o.Network; n != nil && o.Dial == nil {
+		o.Dial = func(ctx context.Context, addr string) (net.Conn, error) { return n.Dial(ctx, "tcp", addr) }
+	}
 	return o
 }
 
@@ -82,7 +88,7 @@ func NewDialer(o ClientOptions) (*Dialer, error) {
 }
 
 func dialOptions(o ClientOptions, creds credentials.TransportCredentials) []grpc.DialOption {
-	caller := &directCaller{maxMessage: o.MaxMessage}
+	caller := &directCaller{servers: o.Network.Servers(), maxMessage: o.MaxMessage}
 	opts := []grpc.DialOption{
 		grpc.WithTransportCredentials(creds),
 		grpc.WithDefaultCallOptions(

@@ -14,16 +14,15 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+
+	"github.com/tandemlog/tandem/pkg/network"
 )
 
-// directServers are the running servers of this process that take direct calls, by ServerOptions.Direct.
-var directServers sync.Map
+// IsDirect reports whether calls to addr go to a server of the running program, without a connection.
+func IsDirect(addr string) bool { return IsDirectIn(nil, addr) }
 
-// IsDirect reports whether calls to addr go to a server of this process, without a connection.
-func IsDirect(addr string) bool {
-	_, is := directServers.Load(addr)
-	return is
-}
+// IsDirectIn is IsDirect for the process that has the network n.
+func IsDirectIn(n *network.Network, addr string) bool { return n.Servers().At(addr) != nil }
 
 // errStopped ends the direct calls that outlast a server's drain, as a closed connection would.
 var errStopped = status.Error(codes.Unavailable, "the server has stopped")
@@ -31,6 +30,7 @@ var errStopped = status.Error(codes.Unavailable, "the server has stopped")
 // direct is the side of a server that callers in its own process use. Unless a method is ServerOptions.Uncopied,
 // its messages are encoded as for a connection, so both sides own what they hold.
 type direct struct {
+	servers    *network.Registry
 	unary      grpc.UnaryServerInterceptor
 	stream     grpc.StreamServerInterceptor
 	observer   *observer
@@ -64,7 +64,7 @@ func newDirect(s *Server) *direct {
 	return &direct{
 		unary: chainUnary(s.unaryInterceptors()), stream: chainStream(s.streamInterceptors()),
 		maxMessage: s.opts.MaxMessage, methods: map[string]directMethod{}, work: make(chan func()),
-		running: map[*directCall]struct{}{}, idle: make(chan struct{}),
+		running: map[*directCall]struct{}{}, idle: make(chan struct{}), servers: s.opts.Network.Servers(),
 	}
 }
 
@@ -85,14 +85,12 @@ func (d *direct) register(desc *grpc.ServiceDesc, impl any, uncopied []string) {
 func (d *direct) open(addr string) {
 	d.addr = directAddr(addr)
 	d.peer = &peer.Peer{Addr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}}
-	if addr != "" {
-		directServers.Store(addr, d)
-	}
+	d.servers.Add(addr, d)
 }
 
 // close leaves further calls to the connections, which refuse them.
 func (d *direct) close(addr string) {
-	directServers.CompareAndDelete(addr, d)
+	d.servers.Remove(addr, d)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.peer = nil
@@ -112,8 +110,7 @@ func (d *direct) cut() {
 
 // beginDirect returns a call of a server of this process, or nil where the call needs the connection.
 func beginDirect(ctx context.Context, cc *grpc.ClientConn, method string, from *directCaller) *directCall {
-	found, _ := directServers.Load(strings.TrimPrefix(cc.Target(), passthrough))
-	d, ok := found.(*direct)
+	d, ok := from.servers.At(strings.TrimPrefix(cc.Target(), passthrough)).(*direct)
 	if !ok || ctx.Err() != nil || cc.GetState() == connectivity.Shutdown {
 		return nil
 	}
@@ -165,6 +162,7 @@ func (d *direct) spawn(f func()) {
 
 // directCaller is the side of a Dialer.
 type directCaller struct {
+	servers    *network.Registry
 	bearer     *bearer // nil: no credentials
 	observer   *observer
 	maxMessage int

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/reflection"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/network"
 )
 
 const (
@@ -89,6 +90,8 @@ type ServerOptions struct {
 	// Direct is the address by which Dialers of this process name the server. Their calls with one request then go to
 	// the handlers without a connection, through the same interceptors; empty: none do.
 	Direct string
+	// Network is that of the server's process, in which Direct counts; nil: the running program's.
+	Network *network.Network
 	// Uncopied are the full names of unary methods whose direct calls pass their messages as they are. Their handlers
 	// bound the sizes themselves, change no request and keep no reply. Their callers change no request after a failed
 	// call, because its handler may still run.

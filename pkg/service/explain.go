@@ -1,7 +1,6 @@
 package service
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -20,11 +19,11 @@ var ErrListen = errdefs.New(errdefs.Unavailable, "LISTEN", "cannot listen")
 // Listen listens on the TCP address that a configuration key names. Whoever serves the listener closes it; when Build fails, Env does.
 // The error says why not and what to do.
 func (e *Env) Listen(key, addr string) (net.Listener, error) {
-	ln, err := (&net.ListenConfig{}).Listen(context.Background(), "tcp", addr)
+	ln, err := e.Machine.Network.Listen(addr)
 	// A process that was just killed, or a child between fork and exec, holds the port for a moment longer.
 	for tries := 0; errors.Is(err, syscall.EADDRINUSE) && tries < 25; tries++ {
 		<-time.After(20 * time.Millisecond)
-		ln, err = (&net.ListenConfig{}).Listen(context.Background(), "tcp", addr)
+		ln, err = e.Machine.Network.Listen(addr)
 	}
 	if err != nil {
 		return nil, ErrListen.WithField(key).With("address", addr).Wrap(err).WithRemedy("%s", systemRemedy(err))

@@ -99,6 +99,7 @@ type Env struct {
 	*telemetry.Telemetry
 	Name, Version, Config string        // Config is the file, if any
 	Budget                time.Duration // of a stop, as configured
+	Machine               Machine
 
 	flush   time.Duration // part of Budget that is telemetry's
 	closers []closer

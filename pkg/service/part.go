@@ -13,7 +13,7 @@ func (e *Env) Part(name string, n int) *Env {
 	share := e.ActorBudget() / time.Duration(n)
 	return &Env{
 		Telemetry: e.Telemetry.Part("tandem-"+name, e.Logger.With(slog.String("service", name))),
-		Name:      name, Version: e.Version, Config: e.Config, Budget: share, parent: e,
+		Name:      name, Version: e.Version, Config: e.Config, Budget: share, Machine: e.Machine, parent: e,
 	}
 }
 

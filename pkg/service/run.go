@@ -100,7 +100,7 @@ func runService[C any](spec *Spec[C], cfg *C, notes []note, flags *flagValues, p
 	}
 	env := &Env{
 		Telemetry: t, Name: spec.Name, Version: spec.Version, Config: flags.config, Budget: common.ShutdownTimeout,
-		flush: common.Telemetry.ShutdownTimeout, notes: notes,
+		Machine: ThisMachine(), flush: common.Telemetry.ShutdownTimeout, notes: notes,
 	}
 	limitMemory(t.Logger.With(slog.String("component", "service")))
 	build := func(ctx context.Context) ([]Actor, error) { return spec.Build(ctx, cfg, env) }

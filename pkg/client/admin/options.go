@@ -7,6 +7,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/network"
 )
 
 // Options say how to talk to the nodes. The zero value works.
@@ -34,6 +35,8 @@ type Options struct {
 	// OnRetry is called with the reason why a change was not made yet in a broker group, possibly for several groups
 	// at once; may be nil.
 	OnRetry func(broker string, err error)
+	// Network makes the connections; nil: the system does.
+	Network *network.Network
 }
 
 func (o Options) orDefault() Options {
@@ -45,13 +48,14 @@ func (o Options) orDefault() Options {
 func (o Options) storage(addresses []string) client.Options {
 	return client.Options{
 		Addresses: addresses, TLS: o.TLS, Credentials: o.Credentials, Timeout: o.Timeout, MaxMessage: o.MaxMessage,
+		Network: o.Network,
 	}
 }
 
 func (o Options) config(n Nodes) config.Options {
 	c := config.Options{
 		Addresses: n.ConfigSyncs, TLS: o.TLS, Timeout: o.Timeout, MaxMessage: o.MaxMessage, Local: o.Local,
-		Credentials: o.Credentials,
+		Credentials: o.Credentials, Network: o.Network,
 	}
 	if o.OnRetry != nil {
 		c.OnRetry = func(err error, _ time.Duration) { o.OnRetry(n.Name, err) }
@@ -66,6 +70,7 @@ const reconnect = 300 * time.Millisecond
 func (o Options) conns() (*grpcx.Conns, error) {
 	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{
 		TLS: o.TLS, Credentials: o.Credentials, MaxMessage: o.MaxMessage, Timeout: o.Timeout, MaxBackoff: reconnect,
+		Network: o.Network,
 	})
 	if err != nil {
 		return nil, err

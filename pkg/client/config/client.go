@@ -12,6 +12,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/roster"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/network"
 )
 
 const (
@@ -68,6 +69,8 @@ type Options struct {
 	MeterProvider metric.MeterProvider
 	// Roster keeps calls away from nodes of another broker group; nil: one of the client's own.
 	Roster *roster.Roster
+	// Network makes the connections; nil: the system does.
+	Network *network.Network
 }
 
 // Client speaks to the config sync nodes of one broker. All methods may be called concurrently.
@@ -84,6 +87,7 @@ func Dial(o Options) (*Client, error) {
 	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{
 		TLS: o.TLS, Credentials: o.Credentials, MaxMessage: o.MaxMessage, Timeout: o.Timeout,
 		Providers: grpcx.Providers{TracerProvider: o.TracerProvider, MeterProvider: o.MeterProvider},
+		Network:   o.Network,
 	})
 	if err != nil {
 		return nil, err

@@ -62,8 +62,8 @@ const (
 	closeWait = time.Second
 )
 
-// Options name the nodes of one broker. Of both, Addresses, TLS, Timeout, MaxMessage and the providers count.
-// Credentials that only one of them has count for both.
+// Options name the nodes of one broker. Of both, Addresses, TLS, Timeout, MaxMessage, Network and the providers
+// count. Credentials that only one of them has count for both.
 // Storages and config sync nodes share one Roster: Storage.Roster if it is set, else Config.Roster.
 type Options struct {
 	Storage client.Options
@@ -110,8 +110,8 @@ func Dial(o Options) (*Client, error) {
 	c.journal.caller = rand.Uint64() | 1
 	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{
 		TLS: o.Storage.TLS, MaxMessage: o.Storage.MaxMessage, Timeout: o.Storage.Timeout,
-		Credentials: o.Storage.Credentials,
-		Providers:   grpcx.Providers{TracerProvider: o.Storage.TracerProvider, MeterProvider: o.Storage.MeterProvider},
+		Credentials: o.Storage.Credentials, Network: o.Storage.Network,
+		Providers: grpcx.Providers{TracerProvider: o.Storage.TracerProvider, MeterProvider: o.Storage.MeterProvider},
 	})
 	if err != nil {
 		return nil, err

@@ -54,6 +54,7 @@ func newLeaders(o config.Options) (*leaders, error) {
 	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{
 		TLS: o.TLS, Credentials: o.Credentials, MaxMessage: o.MaxMessage, Timeout: o.Timeout,
 		Providers: grpcx.Providers{TracerProvider: o.TracerProvider, MeterProvider: o.MeterProvider},
+		Network:   o.Network,
 	})
 	if err != nil {
 		return nil, err

@@ -159,6 +159,9 @@ func refuse(from, target, rule string, test bool) string {
 	if (from == "services/broker/app" || test && serviceOf(from) != "") && target == serviceOf(target)+"/app" {
 		return ""
 	}
+	if from == simulated && target == serviceOf(target)+"/app" {
+		return ""
+	}
 	if s, t := serviceOf(from), serviceOf(target); t != "" && s != t {
 		return "it belongs to another service"
 	}
@@ -198,6 +201,9 @@ func allows(word, from, target string) bool {
 
 // harnesses run whole binaries.
 const harnesses = "deploy/e2e"
+
+// simulated runs whole programs in its own process, as the broker does.
+const simulated = harnesses + "/sim/world"
 
 // serviceOf returns services/NAME, or nothing for a package that belongs to no single service.
 func serviceOf(p string) string {

@@ -32,7 +32,9 @@ func Serve(name string, c service.Common, build func(*service.Env) ([]service.Ac
 		return nil, err
 	}
 	tel.MeterProvider = seen{tel.MeterProvider}
-	env := &service.Env{Telemetry: tel, Name: name, Version: "test", Budget: c.ShutdownTimeout}
+	env := &service.Env{
+		Telemetry: tel, Name: name, Version: "test", Budget: c.ShutdownTimeout, Machine: service.ThisMachine(),
+	}
 	built, ended, over := make(chan struct{}), make(chan error, 1), make(chan struct{})
 	go func() {
 		ended <- service.Serve(ctx, env, func(context.Context) ([]service.Actor, error) {

@@ -13,7 +13,6 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/service"
-	"github.com/tandemlog/tandem/pkg/vfs"
 	configsync "github.com/tandemlog/tandem/services/configsync/app"
 	proxy "github.com/tandemlog/tandem/services/proxy/app"
 	storage "github.com/tandemlog/tandem/services/storage/app"
@@ -78,7 +77,7 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 		actors, err := storage.Spec("").Build(ctx, &c.Storage, env)
 		return actors, inSection("storage", err)
 	}
-	id := nodeID{vfs.OS(), c.Storage.StorePathRootDir, c.Storage.BrokerID}
+	id := nodeID{env.Machine.FS, c.Storage.StorePathRootDir, c.Storage.BrokerID}
 	if err := id.check(); err != nil {
 		return nil, err
 	}

@@ -37,17 +37,17 @@ func withBothConsumers(t *testing.T, test func(*testing.T, consuming)) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := startReadRig(t, inProcess)
-			if offered := groupnode.CoordinatorAt(r.cfg.ConfigSync.Advertise) != nil; offered != inProcess {
+			if offered := groupnode.Coordinators(nil)(r.cfg.ConfigSync.Advertise) != nil; offered != inProcess {
 				t.Fatalf("the coordinator is offered: %v", offered)
 			}
 			c, err := coordinator.Dial(coordinator.Options{
 				Storage:   client.Options{Addresses: []string{r.cfg.Storage.Advertise}},
 				Config:    config.Options{Addresses: []string{r.cfg.ConfigSync.Advertise}},
-				InProcess: groupnode.CoordinatorAt,
+				InProcess: groupnode.Coordinators(nil),
 			})
 			r.must(err)
 			t.Cleanup(func() { _ = c.Close() })
-			test(t, consuming{r, groupnode.NewConsumer(c), inProcess})
+			test(t, consuming{r, groupnode.NewConsumer(nil, c), inProcess})
 		})
 	}
 }

@@ -16,7 +16,7 @@ func (a *app) openAccounts() error {
 		Follow: follow.Options{
 			Guard: a.rights, Service: "configsync", Group: c.BrokerName, Address: c.Advertise, Section: c.Rights,
 			TLS: c.TLS.TLS(), FS: a.fs, Copy: filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir, follow.CopyName),
-			Log: a.env.Logger,
+			Network: a.env.Machine.Network, Log: a.env.Logger,
 		},
 		Peers: c.others(), Role: a.role, Acks: a.putAcks, Dial: a.conns.Get, LogID: a.logID,
 	})

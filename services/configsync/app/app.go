@@ -67,7 +67,7 @@ type source interface {
 
 // build makes the service.
 func build(_ context.Context, cfg *Config, env *service.Env) ([]service.Actor, error) {
-	return (&app{cfg: cfg, env: env, fs: vfs.OS()}).build()
+	return (&app{cfg: cfg, env: env, fs: env.Machine.FS}).build()
 }
 
 // build opens the folder and the listener and wires the parts.
@@ -141,8 +141,8 @@ func (a *app) openTables() error {
 
 func (a *app) openConns() error {
 	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{
-		Credentials: a.rights.Credentials(),
-		TLS:         a.cfg.TLS.TLS(), MaxBackoff: role.Reconnect, Log: a.env.Logger, Providers: a.providers(),
+		Credentials: a.rights.Credentials(), Network: a.env.Machine.Network,
+		TLS: a.cfg.TLS.TLS(), MaxBackoff: role.Reconnect, Log: a.env.Logger, Providers: a.providers(),
 	})
 	if err != nil {
 		return err
@@ -239,7 +239,8 @@ func (a *app) providers() grpcx.Providers {
 
 // serve answers calls until ctx ends: over gRPC, and from the proxy of this process.
 func (a *app) serve(ctx context.Context, ln net.Listener) error {
-	defer groupnode.OfferCoordinator(a.env.Direct(a.cfg.Advertise), a.groups.InProcess(a.server))()
+	addr := a.env.Direct(a.cfg.Advertise)
+	defer groupnode.OfferCoordinator(a.env.Machine.Network, addr, a.groups.InProcess(a.server))()
 	return a.server.Serve(ctx, ln)
 }
 
@@ -248,7 +249,7 @@ func (a *app) openServer() error {
 	a.server, err = grpcx.NewServer(grpcx.ServerOptions{
 		Guard: a.rights,
 		TLS:   a.cfg.TLS.TLS(), Log: a.env.Logger, Providers: a.providers(), Ready: a.ready,
-		Direct: a.env.Direct(a.cfg.Advertise), MemoryLimit: a.env.MemoryLimit(),
+		Direct: a.env.Direct(a.cfg.Advertise), Network: a.env.Machine.Network, MemoryLimit: a.env.MemoryLimit(),
 	})
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"net"
@@ -33,10 +34,9 @@ func (m *Master) credentials() (remoting.Credentials, error) {
 }
 
 // dialer connects to the broker.
-func (m *Master) dialer() (remoting.Dial, error) {
-	plain := &net.Dialer{}
+func (m *Master) dialer(plain remoting.Dial) (remoting.Dial, error) {
 	if !m.TLS {
-		return plain.DialContext, nil
+		return plain, nil
 	}
 	// RocketMQ's clients check no certificate unless configured to (tls.client.authServer), and a broker without one makes its own.
 	c := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: m.TLSCAFile == ""}
@@ -49,5 +49,23 @@ func (m *Master) dialer() (remoting.Dial, error) {
 			return nil, errdefs.Invalid("master.tlsCaFile", "%s has no certificate", m.TLSCAFile)
 		}
 	}
-	return (&tls.Dialer{NetDialer: plain, Config: c}).DialContext, nil
+	return withTLS(plain, c), nil
+}
+
+// withTLS does what tls.Dialer does, which takes only the system's connections.
+func withTLS(plain remoting.Dial, c *tls.Config) remoting.Dial {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		raw, err := plain(ctx, network, addr)
+		if err != nil {
+			return nil, err
+		}
+		named := c.Clone()
+		named.ServerName, _, _ = net.SplitHostPort(addr) // the dial has checked it
+		conn := tls.Client(raw, named)
+		if err := conn.HandshakeContext(ctx); err != nil {
+			_ = raw.Close() // the other error says more
+			return nil, err
+		}
+		return conn, nil
+	}
 }

@@ -2,6 +2,7 @@ package app
 
 import (
 	"encoding/pem"
+	"net"
 	"net/http/httptest"
 	"path/filepath"
 	"strings"
@@ -31,7 +32,7 @@ func TestCredentialsFile(t *testing.T) {
 
 // TestTheBrokersCertificate is checked where a CA is named.
 func TestTheBrokersCertificate(t *testing.T) {
-	server := httptest.NewTLSServer(nil)
+	server, plain := httptest.NewTLSServer(nil), new(net.Dialer).DialContext
 	defer server.Close()
 	ca, other := filepath.Join(t.TempDir(), "ca.pem"), filepath.Join("..", "README.md")
 	write(t, ca, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
@@ -39,7 +40,7 @@ func TestTheBrokersCertificate(t *testing.T) {
 		ca, host string
 		good     bool
 	}{{"", "127.0.0.1", true}, {ca, "127.0.0.1", true}, {ca, "localhost", false}} {
-		dial, err := (&Master{TLS: true, TLSCAFile: tc.ca}).dialer()
+		dial, err := (&Master{TLS: true, TLSCAFile: tc.ca}).dialer(plain)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -51,7 +52,7 @@ func TestTheBrokersCertificate(t *testing.T) {
 			_ = conn.Close()
 		}
 	}
-	if _, err := (&Master{TLS: true, TLSCAFile: other}).dialer(); errdefs.As(err) == nil || errdefs.As(err).Field != "master.tlsCaFile" {
+	if _, err := (&Master{TLS: true, TLSCAFile: other}).dialer(plain); errdefs.As(err) == nil || errdefs.As(err).Field != "master.tlsCaFile" {
 		t.Errorf("no certificate in it: %v", err)
 	}
 }

@@ -53,7 +53,7 @@ func (c *Config) checkMaster() error {
 	if _, err := m.credentials(); err != nil {
 		return err
 	}
-	if _, err := m.dialer(); err != nil {
+	if _, err := m.dialer(nil); err != nil {
 		return err
 	}
 	return identity.CheckAddress("master.address", m.Address)

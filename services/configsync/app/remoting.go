@@ -23,7 +23,7 @@ func (a *app) newMasters() error {
 	if err != nil {
 		return err
 	}
-	dial, err := c.Master.dialer()
+	dial, err := c.Master.dialer(a.env.Machine.Network.Dial)
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (a *app) openRegistrar() {
 	a.registrar = register.New(register.Options{
 		NameServers: c.NameServers, Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName,
 		BrokerAddr: cmp.Or(c.ProxyAddr, c.BrokerAddr), Proxy: c.ProxyAddr != "",
-		HAServerAddr: c.HAServerAddr, Dial: (&net.Dialer{}).DialContext,
+		HAServerAddr: c.HAServerAddr, Dial: a.env.Machine.Network.Dial,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "remoting/register"),
 	}, a.registry, a.role)
 	a.remoting = append(a.remoting, service.Actor{Name: "name servers", Run: a.registrar.Run})

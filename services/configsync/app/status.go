@@ -18,9 +18,6 @@ import (
 // maxMixedGroups bounds the list in Status.
 const maxMixedGroups = 100
 
-// started is when this process began.
-var started = time.Now()
-
 var errNotReady = errdefs.New(errdefs.Unavailable, "NOT_READY", "this node neither leads nor follows a master")
 
 // ready says whether the node does its work: it leads, or follows a master.
@@ -40,7 +37,7 @@ func (a *app) status() *configsyncv1.StatusResponse {
 		Master: st.Master, Open: st.Writable, Reason: st.Reason, Remedy: st.Remedy, Epoch: st.Epoch,
 		MasterAddress: st.MasterAddress, Address: a.cfg.Advertise, UnsavedCommits: int64(a.registry.Unsaved()),
 		Watchers: a.sync.Watchers(), PeersUnheard: st.Unpolled, StorageAddress: a.cfg.Storage.Address,
-		StartedAt: timestamppb.New(started), Version: a.env.Version, Rights: a.rights.Status(),
+		StartedAt: timestamppb.New(a.env.Machine.Started), Version: a.env.Version, Rights: a.rights.Status(),
 		StandIn: a.groups.StandIn(), LogId: a.logID.Get(),
 	}
 	mixed := a.groups.Mixed()
@@ -58,9 +55,9 @@ func (a *app) status() *configsyncv1.StatusResponse {
 func (a *app) describe() *clusterv1.Node {
 	c := a.cfg
 	return &clusterv1.Node{
-		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeId: c.BrokerID, StartedAt: timestamppb.New(started),
+		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeId: c.BrokerID,
 		Address: c.Advertise, Peers: c.Peers, Beside: c.Storage.Address, Master: a.role.State().Writable,
-		LogId: a.logID.Get(),
+		LogId: a.logID.Get(), StartedAt: timestamppb.New(a.env.Machine.Started),
 	}
 }
 

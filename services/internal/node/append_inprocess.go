@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
@@ -30,6 +31,8 @@ type InProcessAppender struct {
 	Else Appender
 	// Refusal returns why a node must not be used, as it belongs to another broker group, or nil.
 	Refusal func(addr string) error
+	// Network is that of this process.
+	Network *network.Network
 	master  atomic.Pointer[foundMaster]
 }
 
@@ -88,7 +91,7 @@ func (a *InProcessAppender) storageOf(master *foundMaster) Storage {
 	if master == nil || a.Refusal(master.addr) != nil {
 		return nil
 	}
-	return storageAt(master.addr)
+	return storageAt(a.Network, master.addr)
 }
 
 // lacksID reports whether each storage would give the message an id of its own. pkg/client gives all copies the same.

@@ -2,11 +2,11 @@ package node
 
 import (
 	"context"
-	"sync"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/pkg/network"
 )
 
 // Storage is what a storage offers to the proxy of its process.
@@ -18,33 +18,30 @@ type Storage interface {
 	Read(ctx context.Context, req *storagev1.GetRequest, room Room) (Records, error)
 }
 
-// offered has the running storages and coordinators of this process, by their advertised addresses.
-var offered sync.Map
-
-// Offer lets the proxy of this process call a storage without gRPC, until withdraw is called. An empty address offers
+// Offer lets the proxy of a process call a storage without gRPC, until withdraw is called. An empty address offers
 // nothing.
-func Offer(addr string, s Storage) (withdraw func()) { return offer(addr, s) }
+func Offer(n *network.Network, addr string, s Storage) (withdraw func()) { return offer(n, addr, s) }
 
 // OfferCoordinator is Offer for the coordinator of a config sync node.
-func OfferCoordinator(addr string, c coordinator.InProcess) (withdraw func()) { return offer(addr, c) }
-
-func offer(addr string, service any) (withdraw func()) {
-	if addr != "" {
-		offered.Store(addr, service)
-	}
-	return func() { offered.CompareAndDelete(addr, service) }
+func OfferCoordinator(n *network.Network, addr string, c coordinator.InProcess) (withdraw func()) {
+	return offer(n, addr, c)
 }
 
-// storageAt returns the storage of this process that has the address, or nil.
-func storageAt(addr string) Storage {
-	found, _ := offered.Load(addr)
-	s, _ := found.(Storage)
+func offer(n *network.Network, addr string, service any) (withdraw func()) {
+	n.Nodes().Add(addr, service)
+	return func() { n.Nodes().Remove(addr, service) }
+}
+
+// storageAt returns the storage of a process that has the address, or nil.
+func storageAt(n *network.Network, addr string) Storage {
+	s, _ := n.Nodes().At(addr).(Storage)
 	return s
 }
 
-// CoordinatorAt returns the coordinator of this process that has the address, or nil.
-func CoordinatorAt(addr string) coordinator.InProcess {
-	found, _ := offered.Load(addr)
-	c, _ := found.(coordinator.InProcess)
-	return c
+// Coordinators returns the function that finds the coordinators of a process, for coordinator.Options.InProcess.
+func Coordinators(n *network.Network) func(addr string) coordinator.InProcess {
+	return func(addr string) coordinator.InProcess {
+		c, _ := n.Nodes().At(addr).(coordinator.InProcess)
+		return c
+	}
 }

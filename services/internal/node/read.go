@@ -6,6 +6,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/pkg/network"
 )
 
 // Consumer reads, leases and settles the messages of one broker group. Each call goes to the node that serves just
@@ -24,11 +25,14 @@ type Consumer interface {
 	DeadLetter(ctx context.Context, group, topic, handle string) error
 }
 
-// NewConsumer returns the Consumer of a client, whose Options.InProcess should be CoordinatorAt.
-func NewConsumer(c *coordinator.Client) Consumer { return consumer{c} }
+// NewConsumer returns the Consumer of a client, whose Options.InProcess should be Coordinators(n).
+func NewConsumer(n *network.Network, c *coordinator.Client) Consumer { return consumer{c, n} }
 
 // consumer leaves the search for nodes, the detours and the retries to its client.
-type consumer struct{ *coordinator.Client }
+type consumer struct {
+	*coordinator.Client
+	network *network.Network
+}
 
 // Room is what a reader wants left free in the buffer of its records, bytes.
 type Room struct {
@@ -53,7 +57,7 @@ func (c consumer) Read(
 	req.Raw = true
 	var buffer *[]byte
 	resp, err := c.Pull(ctx, by, req, func(addr string) coordinator.InProcessRead {
-		storage := storageAt(addr)
+		storage := storageAt(c.network, addr)
 		if storage == nil {
 			return nil
 		}

@@ -13,5 +13,6 @@ func (a *app) followAccounts() *follow.Follower {
 	return follow.Open(follow.Options{
 		Guard: a.rights, Service: "ledger", Group: c.Group, Address: follow.Name(c.Listen), Section: c.Rights,
 		TLS: c.TLS.TLS(), FS: a.fs, Copy: filepath.Join(c.StorePath, meta.Dir, follow.CopyName), Log: a.env.Logger,
+		Network: a.env.Machine.Network,
 	})
 }

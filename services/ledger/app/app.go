@@ -52,7 +52,7 @@ type app struct {
 
 // build makes the service.
 func build(_ context.Context, cfg *Config, env *service.Env) ([]service.Actor, error) {
-	return (&app{cfg: cfg, env: env, fs: vfs.OS()}).build()
+	return (&app{cfg: cfg, env: env, fs: env.Machine.FS}).build()
 }
 
 // build opens the folder and the listener and wires the parts.
@@ -86,10 +86,10 @@ func (a *app) build() ([]service.Actor, error) {
 const scope = "github.com/tandemlog/tandem/ledger/"
 
 // logOptions returns the options of the entry log.
-func (c *Config) logOptions() entrylog.Options {
+func (c *Config) logOptions(bootID func(dir string) string) entrylog.Options {
 	return entrylog.Options{
 		DataFileSize: int64(c.MappedFileSizeForEntryData), IndexFileSize: int64(c.MappedFileSizeForEntryIndex), Async: c.Flush == flushAsync,
-		BootID: vfs.Run(c.StorePath), Verify: c.VerifyOnStart, Owner: &meta.Owner{Group: c.Group, Self: raft.NodeID(c.SelfID), Members: c.ids()},
+		BootID: bootID(c.StorePath), Verify: c.VerifyOnStart, Owner: &meta.Owner{Group: c.Group, Self: raft.NodeID(c.SelfID), Members: c.ids()},
 		MaxSize: int64(c.MaxLogSize),
 	}
 }
@@ -113,7 +113,7 @@ func (a *app) openLog() error {
 		return err
 	}
 	found.Log(a.env.Logger)
-	if a.log, a.recovery, err = entrylog.Open(a.fs, c.StorePath, c.logOptions()); err != nil {
+	if a.log, a.recovery, err = entrylog.Open(a.fs, c.StorePath, c.logOptions(a.env.Machine.BootID)); err != nil {
 		return fmt.Errorf("open the log in %s: %w", c.StorePath, err)
 	}
 	a.env.Defer("entrylog", func(error) error { return a.log.Close() })
@@ -167,8 +167,8 @@ func (a *app) openNode() error {
 		return err
 	}
 	a.dialer, err = grpcx.NewDialer(grpcx.ClientOptions{
-		Credentials: a.rights.Credentials(),
-		TLS:         c.TLS.TLS(), Log: a.env.Logger, MaxMessage: c.maxMessage(), Providers: a.providers(),
+		Credentials: a.rights.Credentials(), Network: a.env.Machine.Network,
+		TLS: c.TLS.TLS(), Log: a.env.Logger, MaxMessage: c.maxMessage(), Providers: a.providers(),
 		MinBackoff: reconnectMin, MaxBackoff: reconnectMax, ConnectTimeout: max(reconnectMax, c.MinElectionTimeout),
 	})
 	if err != nil {

@@ -129,7 +129,7 @@ func runBootstrap(fsys vfs.FS, c *Config, args []string, out io.Writer) error {
 	if _, err := lookAt(fsys, c.StorePath); err != nil {
 		return err
 	}
-	log, _, err := entrylog.Open(fsys, c.StorePath, c.logOptions())
+	log, _, err := entrylog.Open(fsys, c.StorePath, c.logOptions(vfs.Run))
 	if err != nil {
 		return fmt.Errorf("open the log in %s: %w", c.StorePath, err)
 	}

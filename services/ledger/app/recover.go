@@ -110,7 +110,7 @@ func (r *recovery) run(ctx context.Context, args []string) error {
 // open opens the folder as a start does, except that it may have had other members. It reads all entries, since the
 // new group has no other copy of them.
 func (r *recovery) open() (*entrylog.Log, *entrylog.Recovery, error) {
-	dir, o := r.cfg.StorePath, r.cfg.logOptions()
+	dir, o := r.cfg.StorePath, r.cfg.logOptions(vfs.Run)
 	o.Verify = true
 	folder, err := lookAt(r.fs, dir)
 	if err != nil {
@@ -160,7 +160,7 @@ func (r *recovery) recover(
 	if err := r.confirm(ctx); err != nil {
 		return err
 	}
-	g, err := log.Found(generationID(), *c.logOptions().Owner)
+	g, err := log.Found(generationID(), *c.logOptions(vfs.Run).Owner)
 	if err != nil {
 		return fmt.Errorf("found the new group, which may be tried again: %w", err)
 	}

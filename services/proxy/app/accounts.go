@@ -12,7 +12,7 @@ import (
 func followAccounts(c *Config, env *service.Env, guard *authz.Guard, ln net.Listener) *follow.Follower {
 	o := follow.Options{
 		Guard: guard, Service: "proxy", Address: follow.Name(ln.Addr().String()), Section: c.Rights,
-		OnlyListed: true, TLS: c.BrokerTLS.tls(), Log: env.Logger,
+		OnlyListed: true, TLS: c.BrokerTLS.tls(), Network: env.Machine.Network, Log: env.Logger,
 	}
 	for _, b := range c.brokers {
 		o.Known = append(o.Known, b.ConfigSyncs...)

@@ -125,7 +125,7 @@ func newClassicFront(c *Config, env *service.Env, shared *core.Core, main net.Li
 		}
 		front.ports = append(front.ports, classicPort{ln, classic.Port{Broker: broker}})
 	}
-	front.vip = newVIPPorts(c, env.Logger, main, front.ports)
+	front.vip = newVIPPorts(c, env, main, front.ports)
 	o.OldClient = front.vip.open
 	var err error
 	front.Server, err = classic.New(o, shared)

@@ -9,6 +9,8 @@ import (
 	"sync"
 
 	"github.com/tandemlog/tandem/pkg/identity"
+	"github.com/tandemlog/tandem/pkg/network"
+	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic"
 )
 
@@ -23,6 +25,7 @@ const (
 // to use one. So, except below the default port, they stay closed until a client would connect there anyway.
 type vipPorts struct {
 	log     *slog.Logger
+	network *network.Network
 	missing []vipPort
 	opened  chan classicPort // has room for all that are missing
 	once    sync.Once
@@ -35,12 +38,12 @@ type vipPort struct {
 }
 
 // newVIPPorts finds the VIP ports that the configuration lacks, and marks those among the further ports.
-func newVIPPorts(c *Config, log *slog.Logger, main net.Listener, further []classicPort) *vipPorts {
+func newVIPPorts(c *Config, env *service.Env, main net.Listener, further []classicPort) *vipPorts {
 	all := append([]classicPort{{Listener: main}}, further...)
 	for i, port := range further {
 		further[i].VIP = slices.ContainsFunc(all, port.isBelow)
 	}
-	v := &vipPorts{log: log, atStart: portOf(main) == defaultPort}
+	v := &vipPorts{log: env.Logger, network: env.Machine.Network, atStart: portOf(main) == defaultPort}
 	for i, port := range all {
 		at, err := netip.ParseAddrPort(port.Addr().String())
 		isVIP := i > 0 && further[i-1].VIP
@@ -81,7 +84,7 @@ func (c *Config) nodeAddresses() (all []identity.Own) {
 func (v *vipPorts) open() {
 	v.once.Do(func() {
 		for _, port := range v.missing {
-			ln, err := (&net.ListenConfig{}).Listen(context.Background(), "tcp", port.address)
+			ln, err := v.network.Listen(port.address)
 			if err != nil {
 				v.log.Warn("Java clients up to 4.5.0 cannot send: the port two below the proxy's cannot be opened",
 					slog.Any("error", err), slog.String("remedy",

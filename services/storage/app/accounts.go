@@ -12,6 +12,7 @@ func (a *app) followAccounts() *follow.Follower {
 	o := follow.Options{
 		Guard: a.rights, Service: "storage", Group: c.BrokerName, Address: c.Advertise, Section: c.Rights, TLS: c.TLS.TLS(),
 		FS: a.fs, Copy: filepath.Join(c.StorePathRootDir, "tandem", follow.CopyName), Log: a.env.Logger,
+		Network: a.env.Machine.Network,
 	}
 	if c.ConfigSync.Address != "" {
 		o.Known = []string{c.ConfigSync.Address}

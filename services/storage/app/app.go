@@ -89,7 +89,7 @@ type app struct {
 
 // build makes the service.
 func build(_ context.Context, cfg *Config, env *service.Env) ([]service.Actor, error) {
-	return (&app{cfg: cfg, env: env, fs: vfs.OS()}).build()
+	return (&app{cfg: cfg, env: env, fs: env.Machine.FS}).build()
 }
 
 // build opens the folder and the listeners and wires the parts.
@@ -203,7 +203,7 @@ func (a *app) openLog() error {
 	a.log, a.recovery, err = commitlog.Open(a.fs, c.StorePathRootDir, commitlog.Options{
 		FileSize: int64(c.MappedFileSizeCommitLog), SyncFlush: c.FlushDiskType == syncFlush,
 		FlushInterval: c.FlushIntervalCommitLog, FlushLeastPages: int64(c.FlushCommitLogLeastPages),
-		FlushThoroughInterval: c.FlushCommitLogThoroughInterval, BootID: vfs.Run(c.StorePathRootDir),
+		FlushThoroughInterval: c.FlushCommitLogThoroughInterval, BootID: a.bootID(),
 		Unreadable: func(from, to int64) { a.damage.Record(damage.ByDisk, from, to) },
 		Log:        a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "commitlog"),
 	})
@@ -223,6 +223,8 @@ func (a *app) openLog() error {
 	}
 	return a.checkLog()
 }
+
+func (a *app) bootID() string { return a.env.Machine.BootID(a.cfg.StorePathRootDir) }
 
 // lookAt refuses a folder of a form that Tandem cannot keep, before anything is changed in it.
 func lookAt(fsys vfs.FS, root string) (*shape.Folder, error) {
@@ -309,6 +311,7 @@ func (a *app) openReplication() error {
 	a.slave = replication.NewSlave(replication.SlaveOptions{
 		Heartbeat: c.HASendHeartbeatInterval, Housekeeping: c.HAHousekeepingInterval,
 		Congestion: c.HA.CongestionControl, Log: a.env.Logger, Meter: meter, TLS: connect,
+		Dial: a.env.Machine.Network.Dial,
 	}, sink{Log: a.log, sync: c.FlushDiskType == syncFlush})
 	return nil
 }
@@ -317,7 +320,7 @@ func (a *app) openReplication() error {
 func (a *app) openTopics() error {
 	c := a.cfg
 	o := grpcx.ClientOptions{TLS: c.TLS.TLS(), Log: a.env.Logger, MaxMessage: c.maxReply(), Providers: a.providers()}
-	o.Credentials = a.rights.Credentials()
+	o.Credentials, o.Network = a.rights.Credentials(), a.env.Machine.Network
 	if t := c.HA.FailoverTimeout; c.HA.Failover { // else a link that is back would be used only seconds later
 		o.MaxBackoff, o.ConnectTimeout, o.KeepaliveTimeout = min(t/8, time.Second), max(t/4, time.Second), max(t, time.Second)
 	}
@@ -379,7 +382,7 @@ func (a *app) openRole() error {
 		MaxFrame: int32(c.HA.FrameSize), FileSize: int64(c.MappedFileSizeCommitLog), MasterAddress: c.Master.Address, Legacy: c.Master.Legacy, LegacyFirst: c.Master.FirstOffset,
 		Failover: c.HA.Failover, FailoverTimeout: c.HA.FailoverTimeout, Priority: c.HA.Priority, FlushTimeout: c.SyncFlushTimeout,
 		ConfigSync: a.configLink.ConfigSync, TLS: c.HA.TLS != tlsOff, Pair: a.pair(),
-		Recovery: mastership.Recovery{Clean: a.recovery.Clean, Lost: a.recovery.Lost}, BootID: vfs.Run(c.StorePathRootDir),
+		Recovery: mastership.Recovery{Clean: a.recovery.Clean, Lost: a.recovery.Lost}, BootID: a.bootID(),
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "role"), Seeder: retained{a},
 	}, roleLog{commitlog.Intact{Log: a.log}, a.dispatch, a.damage, a.repeats}, links{a.master, a}, a.slave, a.peers)
 	if err != nil {
@@ -413,7 +416,7 @@ func (a *app) openServer() error {
 	a.server, err = grpcx.NewServer(grpcx.ServerOptions{
 		Guard: a.rights,
 		TLS:   a.cfg.TLS.TLS(), Log: a.env.Logger, MaxMessage: a.maxMessage(), Providers: a.providers(), Ready: a.ready,
-		Direct: a.env.Direct(a.cfg.Advertise), MemoryLimit: a.env.MemoryLimit(),
+		Direct: a.env.Direct(a.cfg.Advertise), Network: a.env.Machine.Network, MemoryLimit: a.env.MemoryLimit(),
 		Uncopied: []string{
 			storagev1.MessageService_Put_FullMethodName, storagev1.MessageService_PutBatch_FullMethodName,
 			storagev1.MessageService_Get_FullMethodName, storagev1.MessageService_GetMany_FullMethodName,
@@ -454,7 +457,7 @@ func (a *app) openServer() error {
 
 // serve answers calls until ctx ends: over gRPC, and from the proxy of this process.
 func (a *app) serve(ctx context.Context, ln net.Listener) error {
-	withdraw := groupnode.Offer(a.env.Direct(a.cfg.Advertise), a.inProcess)
+	withdraw := groupnode.Offer(a.env.Machine.Network, a.env.Direct(a.cfg.Advertise), a.inProcess)
 	defer withdraw()
 	defer context.AfterFunc(ctx, withdraw)()
 	return a.server.Serve(ctx, ln)

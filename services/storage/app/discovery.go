@@ -18,9 +18,9 @@ type discovery struct {
 func (d discovery) Describe(context.Context, *clusterv1.DescribeRequest) (*clusterv1.DescribeResponse, error) {
 	c, st := d.a.cfg, d.a.role.State()
 	n := &clusterv1.Node{
-		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeId: c.BrokerID, StartedAt: timestamppb.New(started),
+		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeId: c.BrokerID,
 		Address: c.Advertise, Peers: c.HA.Peers, Beside: d.a.configLink.Report().Address, Master: st.Writable,
-		LogId: st.Lineage.Epochs.LogID(d.a.log.End()),
+		LogId: st.Lineage.Epochs.LogID(d.a.log.End()), StartedAt: timestamppb.New(d.a.env.Machine.Started),
 	}
 	if len(n.GetPeers()) == 0 && c.Master.Address != "" && !c.Master.Legacy { // a RocketMQ broker speaks no gRPC
 		n.Peers = []string{c.Master.Address}

@@ -3,6 +3,7 @@ package app
 import (
 	"cmp"
 	"context"
+	"sync"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -29,8 +30,11 @@ func (c *Config) checkDedup() error {
 
 // dedupMemory is by default half of the memory that a container's heap leaves free, at most.
 func (c *Config) dedupMemory() int64 {
-	return cmp.Or(int64(c.DedupMemory), min(defaultDedupMemory, service.Memory()/8))
+	return cmp.Or(int64(c.DedupMemory), min(defaultDedupMemory, machineMemory()/8))
 }
+
+// machineMemory is read once, as that takes several files of /proc, and each Status asks for it.
+var machineMemory = sync.OnceValue(service.Memory)
 
 func (a *app) openRepeats() (err error) {
 	a.repeats, err = dedup.Open(a.fs, a.cfg.StorePathRootDir, a.log, dedup.Options{

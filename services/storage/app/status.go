@@ -21,9 +21,6 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/topics"
 )
 
-// started is when this process began.
-var started = time.Now()
-
 var errNotReady = errdefs.New(errdefs.Unavailable, "NOT_READY", "this node neither takes puts nor follows a master")
 
 // state returns the role's state. A link that the upstream has granted replicates only once its raw connection is up.
@@ -74,7 +71,7 @@ func (a *app) status() *storagev1.StatusResponse {
 		Epochs: rpc.Epochs(st.Lineage.Epochs), PromisedEpoch: st.Lineage.Promised.Number, Whole: st.Lineage.Complete(),
 		LogId:           st.Lineage.Epochs.LogID(a.log.End()),
 		RequiredInForce: rpc.RequiredInForce(st.Lineage.Required),
-		FileSize:        a.log.FileSize(), StartedAt: timestamppb.New(started), Version: a.env.Version,
+		FileSize:        a.log.FileSize(), StartedAt: timestamppb.New(a.env.Machine.Started), Version: a.env.Version,
 	}
 	out.Failover = a.failover()
 	if saved := st.Role.Master(); !a.cfg.HA.Failover && saved != roles[a.cfg.BrokerRole].Master() && (out.GetReason() == "" || out.GetReason() == mastership.ReasonSlave) {

@@ -16,7 +16,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/identity"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/telemetry"
-	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/mastership"
 	"github.com/tandemlog/tandem/services/storage/internal/rpc"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
@@ -64,7 +63,7 @@ func (c *Config) checkWitness() error {
 
 // machine identifies the running kernel, which the containers of one host share.
 func (a *app) machine() string {
-	id, _, _ := strings.Cut(vfs.Run(a.cfg.StorePathRootDir), " ")
+	id, _, _ := strings.Cut(a.bootID(), " ")
 	return id
 }
 
@@ -157,7 +156,7 @@ func (s statusOnly) WatchStatus(
 func (a *app) witnessOnlyStatus() *storagev1.StatusResponse {
 	out := &storagev1.StatusResponse{
 		Cluster: a.cfg.BrokerClusterName, Role: storagev1.Role_ROLE_WITNESS, WitnessedPairs: a.witnessedPairs(),
-		Rights: a.rights.Status(), StartedAt: timestamppb.New(started), Version: a.env.Version,
+		Rights: a.rights.Status(), StartedAt: timestamppb.New(a.env.Machine.Started), Version: a.env.Version,
 	}
 	a.diskStatus(out)
 	return out

@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
@@ -33,6 +34,7 @@ type Options struct {
 	// OnlyListed keeps the follower from following the further nodes that its sources name.
 	OnlyListed bool
 	TLS        grpcx.TLS
+	Network    *network.Network
 	// FS and Copy are where the copy is saved; an empty Copy: nowhere.
 	FS   vfs.FS
 	Copy string
@@ -104,7 +106,7 @@ func (f *Follower) Run(ctx context.Context) error {
 		return nil
 	}
 	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{
-		TLS: f.o.TLS, Credentials: f.o.Guard.Credentials(), Log: f.o.Log, MaxBackoff: maxPause,
+		TLS: f.o.TLS, Credentials: f.o.Guard.Credentials(), Log: f.o.Log, MaxBackoff: maxPause, Network: f.o.Network,
 	})
 	if err != nil {
 		return err

@@ -18,6 +18,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/services/internal/node"
 )
 
@@ -44,6 +45,8 @@ type Options struct {
 	Queues                     int32
 	// Traced says that spans are exported.
 	Traced bool
+	// Network is that of this process.
+	Network *network.Network
 
 	Log    *slog.Logger
 	Tracer trace.TracerProvider
@@ -145,13 +148,13 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 	o := coordinator.Options{
 		Storage: client.Options{
 			Addresses: a.Storages, TLS: c.o.TLS, MaxMessage: c.o.MaxMessage, TracerProvider: c.o.Tracer, Roster: r,
-			Credentials: c.o.Credentials,
+			Credentials: c.o.Credentials, Network: c.o.Network,
 		},
 		Config: config.Options{
 			Addresses: a.ConfigSyncs, TLS: c.o.TLS, TryTimeout: time.Second, TracerProvider: c.o.Tracer, Roster: r,
-			Credentials: c.o.Credentials,
+			Credentials: c.o.Credentials, Network: c.o.Network,
 		},
-		InProcess: node.CoordinatorAt,
+		InProcess: node.Coordinators(c.o.Network),
 		OnError: func(err error) {
 			if now := time.Now().Unix(); logged.Swap(now) != now {
 				c.o.Log.Warn("messages will be handed out again", slog.String("broker", a.Name), slog.Any("error", err))
@@ -173,12 +176,12 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 	b := &Broker{
 		Name: a.Name, Coordinator: groups, storage: storage, tables: tables, nodes: a, roster: r,
 		Producer: storage.Producer(client.ProducerOptions{}),
-		Node:     node.Node{Appender: node.AppendOverGRPC(storage), Consumer: node.NewConsumer(groups)},
+		Node:     node.Node{Appender: node.AppendOverGRPC(storage), Consumer: node.NewConsumer(c.o.Network, groups)},
 		topics:   cache[config.Topic]{fetch: tables.Topics().Get, spawn: c.spawn},
 		groups:   cache[config.Group]{fetch: tables.Groups().Get, spawn: c.spawn},
 	}
 	if !c.o.Traced { // only calls make the spans of a put
-		b.inProcess.Else, b.inProcess.Refusal = b.Node.Appender, r.Refusal
+		b.inProcess.Else, b.inProcess.Refusal, b.inProcess.Network = b.Node.Appender, r.Refusal, c.o.Network
 		b.Node.Appender = &b.inProcess
 	}
 	return b, nil

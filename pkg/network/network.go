@@ -1,0 +1,77 @@
+package network
+
+import (
+	"context"
+	"net"
+	"sync"
+)
+
+// Sockets make the listeners and connections of a process. Both methods may be called concurrently.
+type Sockets interface {
+	// Listen listens on a TCP address.
+	Listen(addr string) (net.Listener, error)
+	// Dial is net.Dialer.DialContext.
+	Dial(ctx context.Context, network, addr string) (net.Conn, error)
+}
+
+// Network belongs to one process. All methods may be called concurrently, and on nil.
+type Network struct {
+	sockets        Sockets
+	servers, nodes Registry
+}
+
+// system is what a nil *Network stands for.
+var system = Network{sockets: systemSockets{}}
+
+// New returns the network of a process that has these sockets, and in which no service runs yet.
+func New(s Sockets) *Network { return &Network{sockets: s} }
+
+func (n *Network) orSystem() *Network {
+	if n == nil {
+		return &system
+	}
+	return n
+}
+
+// Listen listens on a TCP address.
+func (n *Network) Listen(addr string) (net.Listener, error) { return n.orSystem().sockets.Listen(addr) }
+
+// Dial is net.Dialer.DialContext.
+func (n *Network) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	return n.orSystem().sockets.Dial(ctx, network, addr)
+}
+
+// Servers are the gRPC servers of the process that take calls without a connection.
+func (n *Network) Servers() *Registry { return &n.orSystem().servers }
+
+// Nodes are the storages and coordinators of the process that its proxy calls without gRPC.
+func (n *Network) Nodes() *Registry { return &n.orSystem().nodes }
+
+// Registry has running services by the addresses that they advertise.
+type Registry struct{ byAddress sync.Map }
+
+// Add registers a service, which must be comparable. An empty address registers nothing.
+func (r *Registry) Add(addr string, service any) {
+	if addr != "" {
+		r.byAddress.Store(addr, service)
+	}
+}
+
+// Remove takes a service out, unless another one has its address by now.
+func (r *Registry) Remove(addr string, service any) { r.byAddress.CompareAndDelete(addr, service) }
+
+// At returns the service that has the address, or nil.
+func (r *Registry) At(addr string) any {
+	service, _ := r.byAddress.Load(addr)
+	return service
+}
+
+type systemSockets struct{}
+
+func (systemSockets) Listen(addr string) (net.Listener, error) {
+	return (&net.ListenConfig{}).Listen(context.Background(), "tcp", addr)
+}
+
+func (systemSockets) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	return (&net.Dialer{}).DialContext(ctx, network, addr)
+}

@@ -1,0 +1,24 @@
+package service
+
+import (
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/network"
+	"github.com/tandemlog/tandem/pkg/vfs"
+)
+
+// Machine is what a running service sees of its machine. A service opens its sockets and its folder only through it.
+// The configuration, certificates, keys, the audit log and telemetry do not go through it.
+type Machine struct {
+	// Network has the sockets, and the other services of the process.
+	Network *network.Network
+	// FS has the folders.
+	FS vfs.FS
+	// BootID names this run of the machine and of the disk that dir is on, as vfs.Run does.
+	BootID func(dir string) string
+	// Started is when the process began. Other nodes recognise a restart by it.
+	Started time.Time
+}
+
+// ThisMachine returns the real machine, for a process that begins now.
+func ThisMachine() Machine { return Machine{FS: vfs.OS(), BootID: vfs.Run, Started: time.Now()} }
