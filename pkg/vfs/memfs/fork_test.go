@@ -1,0 +1,37 @@
+package memfs_test
+
+import (
+	"testing"
+
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+)
+
+func TestAForkKeepsWhatIsNotDurableApart(t *testing.T) {
+	f := memfs.New()
+	a := open(t, f, "a", create)
+	write(t, a, 0, "old")
+	must(t, a.Sync())
+	must(t, f.SyncDir("/"))
+	write(t, a, 0, "new")
+	must(t, f.Rename("a", "b"))
+	fork := f.Fork()
+	write(t, a, 0, "own")
+	must(t, a.Sync())
+
+	check := func(step string, f *memfs.FS, want string) {
+		t.Helper()
+		if got := read(t, f, "a") + " " + read(t, f, "b"); got != want {
+			t.Errorf("%s: a and b are %q, want %q", step, got, want)
+		}
+	}
+	check("the fork", fork, "- new")
+	check("a loss of power", fork.CrashClone(memfs.OnlySynced), "old -")
+	must(t, open(t, fork, "b", create).Sync())
+	check("the file is synced", fork.CrashClone(memfs.OnlySynced), "new -")
+	must(t, fork.SyncDir("/"))
+	check("the names are synced", fork.CrashClone(memfs.OnlySynced), "- new")
+	check("the original", f.CrashClone(memfs.OnlySynced), "own -")
+	if fork.Used() != f.Used() {
+		t.Errorf("the fork takes %d bytes, and the original %d", fork.Used(), f.Used())
+	}
+}
