@@ -170,7 +170,7 @@ func (s *store) noteServed() error {
 	if len(s.log.files) > 0 && s.topics == 0 && !s.Own { // a young folder of Tandem has none after a crash
 		s.note("there are no queues: they are built from the log in consumequeue/; a broker that gets the folder back must read them there, without storePathConsumeQueue")
 	}
-	if s.has("epochFileCheckpoint") {
+	if s.has(epochsFile) {
 		s.note("the broker was in controller mode: this node serves its log as it is; when the broker gets the folder back, start it first and empty the folders of its replicas")
 	}
 	for _, name := range []string{"rocksdbstore", "RocksDBMessageStore"} {

@@ -15,6 +15,7 @@ const (
 	configDir   = "config"
 	topicsFile  = "topics.json"
 	offsetsFile = "consumerOffset.json"
+	epochsFile  = "epochFileCheckpoint" // of a broker in controller mode
 )
 
 // Topic is what a storage obeys of an entry of config/topics.json.
@@ -146,6 +147,15 @@ func Tables(fsys vfs.FS, root string) (*Folder, error) {
 		return f, err
 	}
 	return f, f.judgeLevel(d, dir.holdsStore)
+}
+
+// LeftInControllerMode reports whether a broker in controller mode was the last to write the tables of the folder root.
+func LeftInControllerMode(fsys vfs.FS, root string) bool {
+	d := dir{fsys, root}
+	// Every broker writes its filters every 10 s and at its stop, and Tandem never does.
+	running, known := d.sub(configDir).written(filtersFile)
+	written, _ := d.sub(configDir).written(topicsFile)
+	return d.has(epochsFile) && (!known || written.Sub(running) <= time.Minute)
 }
 
 // judgeTables refuses tables that are in RocksDB.

@@ -85,7 +85,8 @@ func (s *store) flush(ctx context.Context) error {
 
 func (s *store) begin() (t *table.Table, due bool, err error) {
 	t = s.table.Load()
-	if s.broken.Load() != nil || !s.disk.Due(t) {
+	// The journal must not get an inherited state, or the next start would take it for an epoch.
+	if s.broken.Load() != nil || !s.disk.Due(t) || s.isInherited(t) {
 		return t, false, nil
 	}
 	if err := s.r.usable(); err != nil {

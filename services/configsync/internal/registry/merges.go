@@ -86,13 +86,17 @@ func (r *Registry) FollowJava(ctx context.Context, java *table.Table, o table.Ja
 }
 
 // YieldToMaster makes the tables that a RocketMQ slave has left count only where its master's tables are not known,
-// see table.AsSlaveCopy.
+// see table.AsSlaveCopy. The states that a slave in controller mode has written are no epochs.
 func (r *Registry) YieldToMaster(ctx context.Context) error {
+	controlled := r.stores[entry.Topics].disk.LeftInControllerMode()
 	for _, kind := range entry.Kinds() {
 		if r.CheckComplete(kind) != nil {
 			continue
 		}
 		err := r.stores[kind].do(ctx, change{apply: func(t *table.Table) (*table.Table, error) {
+			if controlled && r.stores[kind].isInherited(t) {
+				t = t.WithState(0)
+			}
 			return t.AsSlaveCopy(), nil
 		}})
 		if err != nil {

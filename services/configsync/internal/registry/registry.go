@@ -106,6 +106,9 @@ func (r *Registry) load(kind entry.Kind) (*store, error) {
 	}
 	s := &store{r: r, kind: kind, revision: watermark.New(1), writer: make(chan struct{}, 1), disk: d}
 	s.table.Store(l.Table)
+	if l.Inherited {
+		s.inherited = l.Table.Version()
+	}
 	if l.Broken != nil {
 		s.broken.Store(&l.Broken)
 	}

@@ -28,6 +28,8 @@ type store struct {
 	revision *watermark.Mark
 	broken   atomic.Pointer[error] // why it is not complete
 
+	inherited entry.Version // of the table at Open, if its state is not known as an epoch; else zero
+
 	mu      sync.Mutex
 	waiting []*change
 

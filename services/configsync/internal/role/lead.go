@@ -27,7 +27,7 @@ func (m *Manager) lead(ctx context.Context, r storage.Role) error {
 	var pulled []peerOffsets
 	broken := slices.DeleteFunc(offsetKinds(), func(k entry.Kind) bool { return m.tables.CheckComplete(k) == nil })
 	for pause := m.backoff(); ; {
-		err := m.checkSuperseded(r)
+		err := m.checkSuperseded(r, false)
 		if err == nil {
 			var more []peerOffsets
 			more, err = m.pollAll(ctx, r)
@@ -66,9 +66,10 @@ func (m *Manager) endTakeOver() {
 }
 
 // checkSuperseded returns ErrSuperseded when a table carries a higher epoch: its master may be using the next versions too.
-func (m *Manager) checkSuperseded(r storage.Role) error {
+// The state of an inherited table counts only with inherited, as it may be that of RocketMQ's controller.
+func (m *Manager) checkSuperseded(r storage.Role, inherited bool) error {
 	for _, k := range entry.Kinds() {
-		if later := m.tables.Snapshot(k).Version().State; later > r.Epoch {
+		if later := m.state(k); later > r.Epoch && (inherited || !m.tables.Inherited(k)) {
 			m.supersede(later)
 			return ErrSuperseded.With("kind", k).With("epoch", r.Epoch).With("table_epoch", later)
 		}
@@ -79,11 +80,33 @@ func (m *Manager) checkSuperseded(r storage.Role) error {
 // checkHasTables returns ErrNoTables where this node may have lost its disk, and a silent peer has the only tables.
 // That peer would replace them by the ones that this node begins.
 func (m *Manager) checkHasTables(r storage.Role) error {
-	silent := slices.DeleteFunc(slices.Clone(m.o.Peers), func(p string) bool { return !m.pending(p) })
+	silent := m.silent()
 	if r.LogID == 0 || len(silent) == 0 || !m.tables.Snapshot(entry.Topics).Version().IsZero() {
 		return nil
 	}
 	return ErrNoTables.WithRemedy("start %s, or take nodes that are gone out of `peers`", strings.Join(silent, " or "))
+}
+
+// silent returns the peers that have not responded to the poll.
+func (m *Manager) silent() []string {
+	return slices.DeleteFunc(slices.Clone(m.o.Peers), func(p string) bool { return !m.pending(p) })
+}
+
+// lowerStates gives a state to the tables of these kinds that have inherited one above the epoch. The peers must have
+// been polled: if such a table is Tandem's own, it has then won against their older ones.
+func (m *Manager) lowerStates(ctx context.Context, r storage.Role, state int64, kinds ...entry.Kind) error {
+	for _, k := range kinds {
+		was := m.state(k)
+		if was <= r.Epoch {
+			continue
+		}
+		if err := m.tables.LowerState(ctx, k, state); err != nil {
+			return err
+		}
+		m.o.Log.Info("a table's file has an epoch that is not of this group, as after RocketMQ's controller mode",
+			slog.String("kind", k.String()), slog.Int64("table_epoch", was), slog.Int64("epoch", r.Epoch))
+	}
+	return nil
 }
 
 // supersede ends the current period: the node leads in no epoch below this one, and follows.
@@ -98,7 +121,10 @@ func (m *Manager) supersede(epoch int64) {
 // takeOver adopts the local offsets and those pulled from peers, and stamps the tables with this epoch. broken are the
 // kinds of offsets that were not complete when the node began to take over.
 func (m *Manager) takeOver(ctx context.Context, r storage.Role, pulled []peerOffsets, broken []entry.Kind) error {
-	err := cmp.Or(m.tables.CheckComplete(entry.Topics), m.tables.CheckComplete(entry.Groups), m.checkSuperseded(r))
+	// Without a storage, only the peers can show that the configured epoch is the group's highest.
+	unsure := m.queues == nil && len(m.silent()) > 0
+	err := cmp.Or(m.tables.CheckComplete(entry.Topics), m.tables.CheckComplete(entry.Groups),
+		m.checkSuperseded(r, unsure))
 	if err = cmp.Or(err, m.checkHasTables(r)); err != nil {
 		return err
 	}
@@ -108,11 +134,17 @@ func (m *Manager) takeOver(ctx context.Context, r storage.Role, pulled []peerOff
 		}
 		m.o.Log.Warn("the epoch goes on without a saved lineage", slog.Any("error", err))
 	}
+	if err := m.lowerStates(ctx, r, 0, offsetKinds()...); err != nil { // they count as those of any broker
+		return err
+	}
 	for _, k := range offsetKinds() {
 		imported := slices.Contains(broken, k) && m.tables.CheckComplete(k) == nil
 		if err := m.adopt(ctx, r, k, pulled, imported); err != nil {
 			return err
 		}
+	}
+	if err := m.lowerStates(ctx, r, r.Epoch, entry.Topics, entry.Groups); err != nil {
+		return err
 	}
 	return m.tables.Lead(ctx, r.Epoch)
 }

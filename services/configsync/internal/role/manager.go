@@ -27,6 +27,10 @@ type Source interface {
 type Tables interface {
 	Snapshot(k entry.Kind) *table.Table
 	CheckComplete(k entry.Kind) error
+	// Inherited reports whether the state of a table's version came with its file, and may be no epoch of this group.
+	Inherited(k entry.Kind) bool
+	// LowerState gives such a table a lower state.
+	LowerState(ctx context.Context, k entry.Kind, state int64) error
 	Join(ctx context.Context, peer *table.Table) (table.Report, error)
 	// Adopt joins and limits offsets, and stamps their table with the epoch. It returns how many it has lowered.
 	Adopt(ctx context.Context, k entry.Kind, epoch int64, own table.Source, peers []table.Source) (int, error)
@@ -339,8 +343,11 @@ func (m *Manager) State() State {
 // begun reports whether this epoch began before: Lead stamped topics or groups. Offsets do not count, as they are joined and reset, and
 // so carry the epoch, before it begins.
 func (m *Manager) begun(epoch int64) bool {
-	return max(m.tables.Snapshot(entry.Topics).Version().State, m.tables.Snapshot(entry.Groups).Version().State) >= epoch
+	return m.state(entry.Topics) == epoch || m.state(entry.Groups) == epoch
 }
+
+// state returns the state of a table's version.
+func (m *Manager) state(k entry.Kind) int64 { return m.tables.Snapshot(k).Version().State }
 
 // Epoch is the highest epoch that this node knows.
 func (m *Manager) Epoch() int64 { return max(m.Floor(), m.follower.Epoch()) }

@@ -62,6 +62,9 @@ func (fakeTables) Fault() error                       { return nil }
 func (t fakeTables) Resign()                          { t.n.resigned = true }
 func (fakeTables) Lead(context.Context, int64) error  { return nil }
 
+func (fakeTables) Inherited(entry.Kind) bool                           { return false }
+func (fakeTables) LowerState(context.Context, entry.Kind, int64) error { return nil }
+
 func (fakeTables) Join(context.Context, *table.Table) (table.Report, error) {
 	return table.Report{}, nil
 }

@@ -208,6 +208,13 @@ func (t *Table) bury(key string, change int64) {
 	}
 }
 
+// WithState returns a table that was read from a file, and has not changed since, with another state in its version.
+func (t *Table) WithState(state int64) *Table {
+	next := *t
+	next.version.State = state
+	return &next
+}
+
 // advance sets the version, and notes the end of a master's history.
 func (t *Table) advance(v entry.Version) {
 	if v.State != t.version.State {

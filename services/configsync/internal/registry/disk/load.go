@@ -30,6 +30,10 @@ type Loaded struct {
 	Why      error // why the file could not be read
 	Light    Light // what has become of the offsets of a broker with enableLmq
 
+	// Inherited says that the journal has never had the state of the table's version. That state may be no epoch of
+	// this group: RocketMQ in controller mode writes its controller's epoch there.
+	Inherited bool
+
 	good bool // the file itself can be read
 	same bool // the file has all of the table
 }
@@ -82,6 +86,12 @@ func Open(fsys vfs.FS, dir string, kind entry.Kind) (*Disk, Loaded, error) {
 		d.saved = l.Table
 	}
 	return d, l, nil
+}
+
+// LeftInControllerMode reports whether a broker in controller mode was the last to write the tables of the folder.
+// It may run beside other methods.
+func (d *Disk) LeftInControllerMode() bool {
+	return shape.LeftInControllerMode(d.fsys, filepath.Dir(d.dir))
 }
 
 // unsaved reports whether the newest segment has changes that its file has not.
@@ -174,11 +184,14 @@ func (l *Loaded) connect(segments []journal.Segment) {
 		}
 	}
 	l.Foreign = true
+	var known int64
 	for _, s := range segments {
+		known = max(known, segment(l.Table.Kind(), s).Version.State)
 		if s.Damaged {
 			l.Broken = ErrBroken.With("journal", s.Number).With("kind", l.Table.Kind()).WithMsg("the journal after the file cannot be read")
 		}
 	}
+	l.Inherited = l.Table.Version().State > known
 }
 
 func (l *Loaded) base(s journal.Segment) (base, error) {
