@@ -2,7 +2,11 @@ package grpcx
 
 import (
 	"context"
+	"errors"
+	"io"
 	"sync/atomic"
+	"syscall"
+	"time"
 
 	"google.golang.org/grpc/peer"
 )
@@ -11,8 +15,9 @@ import (
 // but makes gRPC copy the headers of every call.
 type Connection struct {
 	// Value is the server's to use.
-	Value  atomic.Value
-	broken atomic.Bool
+	Value    atomic.Value
+	broken   atomic.Bool
+	lastRead atomic.Int64 // when the last bytes came, nanoseconds since 1970; 0: none yet, or the client has closed it
 }
 
 // ConnectionOf returns the connection of a call. Without ServerOptions.WatchLateAnswers each call gets a new one.
@@ -27,3 +32,22 @@ func ConnectionOf(ctx context.Context) *Connection {
 
 // Broken reports whether the connection has ended, and not because the server stops.
 func (c *Connection) Broken() bool { return c.broken.Load() }
+
+// Silence returns how long nothing has come from a client that has not closed the connection, else 0. It goes on
+// growing after the server has given the connection up.
+func (c *Connection) Silence() time.Duration {
+	if at := c.lastRead.Load(); at != 0 {
+		return time.Since(time.Unix(0, at))
+	}
+	return 0
+}
+
+// noteRead takes the result of a read for Silence.
+func (c *Connection) noteRead(err error) {
+	switch {
+	case err == nil:
+		c.lastRead.Store(time.Now().UnixNano())
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET):
+		c.lastRead.Store(0)
+	}
+}

@@ -103,6 +103,7 @@ func (c *watchedConn) LocalAddr() net.Addr { return watchedAddr{c.Conn.LocalAddr
 
 func (c *watchedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
+	c.state.noteRead(err)
 	c.frames.scan(b[:n], c.reset)
 	return n, err
 }

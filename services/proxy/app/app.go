@@ -70,7 +70,7 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 	behind := []service.Actor{{Name: "brokers", Run: cluster.Run}, {Name: "checks", Run: messaging.RelayChecks}}
 	announcer := newAnnouncer(env, server, cluster, ln, front)
 	behind = append(behind, service.Actor{Name: "guard", Run: gate.Run}, service.Actor{Name: "accounts", Run: accounts.Run},
-		service.Actor{Name: "announce", Run: announcer.Run})
+		service.Actor{Name: "announce", Run: announcer.Run}, service.Actor{Name: "renewals", Run: messaging.RenewForSilent})
 	return slices.Concat(behind, front.actors(server), []service.Actor{
 		{Name: "grpc", Run: func(ctx context.Context) error { return server.Serve(ctx, ln) }},
 		{Name: "drain", Run: func(ctx context.Context) error {

@@ -60,6 +60,9 @@ func (a answer) batch(ctx context.Context, b core.Batch) error {
 			to.tooSlow(bytes, n)
 		}
 	})
+	if q := a.req.GetMessageQueue(); a.req.GetAutoRenew() {
+		to.conn.awaitReceive(assignment{to.own, q.GetTopic().GetName(), b.From.Name, q.GetId()}, to)
+	}
 	b.Forwarded(n, to.missed)
 	a.s.core.Delivered.Add(int64(n))
 	access.From(ctx).Received(int(bytes))
@@ -119,6 +122,7 @@ type recipient struct {
 	client, own, group, peer string
 	polling                  time.Duration // of a push consumer
 	late                     atomic.Bool   // the client has given the receive up
+	followed                 atomic.Bool   // its next receive has come on the same connection
 }
 
 func (a answer) recipient(ctx context.Context) *recipient {
@@ -132,8 +136,9 @@ func (a answer) recipient(ctx context.Context) *recipient {
 	return to
 }
 
-// missed reports whether the answer may not have arrived.
-func (r *recipient) missed() bool { return r.late.Load() || r.conn.Broken() }
+// missed reports whether the answer may not have arrived. A push consumer receives again only when it has got the
+// answer or given it up, so a break after that has lost nothing.
+func (r *recipient) missed() bool { return r.late.Load() || r.conn.Broken() && !r.followed.Load() }
 
 // tooSlow notes that an answer of this size did not reach the client in time. A single message cannot be made smaller,
 // so the client is asked to wait longer.

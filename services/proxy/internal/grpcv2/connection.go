@@ -19,6 +19,37 @@ type connection struct {
 
 	mu    sync.Mutex
 	paces map[string]*pace // by client id, as a balancer shares its connections
+	// answered has the last answer in each assignment of a push consumer, until the next receive.
+	answered map[assignment]*recipient
+}
+
+// assignment is what a push consumer has one receive open for.
+type assignment struct {
+	client, topic, broker string
+	queue                 int32
+}
+
+// maxAnswered bounds the answers that a connection remembers. A balancer's connection outlives many clients.
+const maxAnswered = 4096
+
+// awaitReceive notes an answer that was written.
+func (c *connection) awaitReceive(a assignment, to *recipient) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.answered == nil || len(c.answered) >= maxAnswered {
+		c.answered = map[assignment]*recipient{}
+	}
+	c.answered[a] = to
+}
+
+// noteReceive notes that the client is done with the last answer in an assignment.
+func (c *connection) noteReceive(a assignment) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if to := c.answered[a]; to != nil {
+		to.followed.Store(true)
+		delete(c.answered, a)
+	}
 }
 
 func connectionOf(ctx context.Context) *connection {

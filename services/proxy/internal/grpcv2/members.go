@@ -22,10 +22,16 @@ func (s *Server) asMember(
 			return nil
 		}
 		err := core.CheckSharingGroup(group)
-		if err == nil {
-			s.logFailure(ctx, method, s.core.Everywhere(ctx, f))
+		if err != nil {
+			return err
 		}
-		return err
+		if beat, ok := req.(*v2.HeartbeatRequest); ok && beat.GetClientType() == v2.ClientType_PUSH_CONSUMER {
+			s.notePushConsumer(ctx, group)
+		} else {
+			s.pushed.forget(ownID(ctx))
+		}
+		s.logFailure(ctx, method, s.core.Everywhere(ctx, f))
+		return nil
 	})
 }
 

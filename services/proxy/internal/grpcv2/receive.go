@@ -32,6 +32,9 @@ func (s *Server) ReceiveMessage(req *v2.ReceiveMessageRequest, stream v2.Messagi
 		if err = cmp.Or(full, err, s.refuseLite(ctx, 0)); err != nil {
 			return err
 		}
+		if q := req.GetMessageQueue(); terms.Renew {
+			connectionOf(ctx).noteReceive(assignment{ownID(ctx), terms.Topic, q.GetBroker().GetName(), q.GetId()})
+		}
 		if batch, err = s.receive(ctx, req, terms); err == nil {
 			batch, err = permitted(access.From(ctx), terms.Topic, batch)
 		}

@@ -40,6 +40,7 @@ type Server struct {
 	rights    map[string]right
 	consumers sync.Map // ownID -> *session, its latest
 	lite      liteClients
+	pushed    pushConsumers
 }
 
 // New makes a server. It fails if a method declares no right.

@@ -108,6 +108,9 @@ func (s *Server) fillConsumer(ctx context.Context, p *session, settings *v2.Sett
 	if err != nil {
 		return err
 	}
+	if settings.GetClientType() == v2.ClientType_PUSH_CONSUMER && !p.denied {
+		s.notePushConsumer(ctx, sub.GetGroup().GetName()) // it gets messages before its first heartbeat
+	}
 	language := languageOf(ctx, settings)
 	sub.Fifo, sub.ReceiveBatchSize = new(group.GetConsumeMessageOrderly()), new(int32(maxBatch))
 	if most := orderedBatch(language); sub.GetFifo() && most > 0 {
