@@ -123,7 +123,7 @@ func (a *app) openTables() error {
 	}
 	a.registry, err = registry.Open(a.fs, dir, registry.Options{
 		SaveInterval: a.cfg.FlushConsumerOffsetInterval, MaxQueues: int32(a.cfg.MaxTopicQueueNums),
-		RouteGrace: a.cfg.RouteGraceTime, LightCopy: a.cfg.EnableLmq,
+		RouteGrace: a.cfg.RouteGraceTime, LightCopy: a.cfg.EnableLmq, OfSlave: a.cfg.BrokerID != 0,
 		Logger: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "registry"),
 	})
 	if err != nil {

@@ -135,3 +135,19 @@ func TestOfTwoRocketMQSlavesTheLaterTablesCount(t *testing.T) {
 		})
 	}
 }
+
+func TestLightOffsetsThatWerePassedOverCountOnlyInTheMastersFolder(t *testing.T) {
+	for id, want := range []int64{100, 20} {
+		t.Run(fmt.Sprint("node ", id), func(t *testing.T) {
+			t.Parallel()
+			n := newNode(t, int64(id), asyncMaster)
+			n.start().awaitOpen().commit("t", "g", 20)
+			n.halt()
+			n.inherits(map[string]string{"lmqConsumerOffset.json": `{"offsetTable":{"t@g":{0:100}}}`})
+			n.age("lmqConsumerOffset.json", time.Hour)
+			if got := n.start().awaitOpen().offset("t", "g"); got != want {
+				t.Errorf("the offset is %d, want %d", got, want)
+			}
+		})
+	}
+}

@@ -37,6 +37,8 @@ type Options struct {
 
 	// LightCopy has the consumer offsets also written for a broker with enableLmq, even if no such broker had the folder.
 	LightCopy bool
+	// OfSlave says that a RocketMQ broker that had the folder was a slave, see disk.OpenOfSlave.
+	OfSlave bool
 }
 
 func (o Options) withDefaults() Options {
@@ -97,7 +99,11 @@ func Open(fsys vfs.FS, dir string, o Options) (*Registry, error) {
 
 // load reads one kind.
 func (r *Registry) load(kind entry.Kind) (*store, error) {
-	d, l, err := disk.Open(r.fsys, r.dir, kind)
+	open := disk.Open
+	if r.o.OfSlave {
+		open = disk.OpenOfSlave
+	}
+	d, l, err := open(r.fsys, r.dir, kind)
 	if err != nil {
 		return nil, err
 	}

@@ -34,7 +34,8 @@ type Disk struct {
 	dir  string
 	kind entry.Kind
 
-	copies bool // the table is also written for a broker with enableLmq
+	copies  bool // the table is also written for a broker with enableLmq
+	ofSlave bool // a RocketMQ broker that had the folder was a slave
 
 	journal *journal.Journal
 	saved   *table.Table // in the JSON file; nil: something else

@@ -30,7 +30,8 @@ func (l Light) String() string {
 	return [...]string{
 		"",
 		"the offsets are taken from " + shape.LightOffsetsFile + ", which a broker with enableLmq has written last",
-		"the offsets of " + shape.LightOffsetsFile + " are added, where they are higher and were not reset since",
+		"the offsets of " + shape.LightOffsetsFile + " are added on the node with brokerId 0, " +
+			"where they are higher and were not reset since",
 		"the offsets of " + shape.LightOffsetsFile + " are of an earlier time, and do not count",
 	}[l]
 }
@@ -63,7 +64,7 @@ func (d *Disk) withLight(l Loaded, found shape.LightOffsets, segments []journal.
 	case current:
 		l = Loaded{Table: inherit(light, segments), Source: FromFile, Light: LightTaken}
 	case l.Broken != nil:
-	case own && err == nil && !found.Abandoned:
+	case own && err == nil && !found.Abandoned && !d.ofSlave:
 		l.Table, l.Light = l.Table.WithOffsetsOf(light), LightJoined
 	default:
 		l.Light = LightIgnored

@@ -62,11 +62,21 @@ func (s Source) String() string {
 // Open reads the table of a kind. It fails where a file is of an unknown shape, and where the disk does not say what is
 // there.
 func Open(fsys vfs.FS, dir string, kind entry.Kind) (*Disk, Loaded, error) {
-	j, segments, err := journal.Open(fsys, filepath.Join(dir, OwnDir), kind.String())
+	return (&Disk{fsys: fsys, dir: dir, kind: kind}).open()
+}
+
+// OpenOfSlave is Open for a folder in which a RocketMQ broker was a slave. It never gives LightJoined, as such a
+// broker keeps offsets that its master has deleted.
+func OpenOfSlave(fsys vfs.FS, dir string, kind entry.Kind) (*Disk, Loaded, error) {
+	return (&Disk{fsys: fsys, dir: dir, kind: kind, ofSlave: true}).open()
+}
+
+func (d *Disk) open() (*Disk, Loaded, error) {
+	j, segments, err := journal.Open(d.fsys, filepath.Join(d.dir, OwnDir), d.kind.String())
 	if err != nil {
 		return nil, Loaded{}, err
 	}
-	d := &Disk{fsys: fsys, dir: dir, kind: kind, journal: j}
+	d.journal = j
 	l, err := d.load(segments)
 	switch {
 	case err != nil:
