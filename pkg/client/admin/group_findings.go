@@ -123,19 +123,23 @@ func (e *examination) standIns() {
 	}
 }
 
-// forbiddenTopics reports the topics with lag that the group may not read.
+// forbiddenTopics reports the topics with lag that the group's classic push consumers may not read.
 func (e *examination) forbiddenTopics() {
 	var topics []string
 	for _, p := range e.parts {
+		pushed := false
+		for _, puller := range p.Value.GetPullers() {
+			pushed = pushed || puller.GetConsumeType() != "CONSUME_ACTIVELY"
+		}
 		for _, q := range e.Queues {
 			forbidden := slices.Contains(p.Value.settings.GetForbiddenTopics(), q.Topic)
-			if q.Lag > 0 && forbidden && !slices.Contains(topics, q.Topic) {
+			if pushed && q.Lag > 0 && forbidden && !slices.Contains(topics, q.Topic) {
 				topics = append(topics, q.Topic)
 			}
 		}
 	}
 	if len(topics) > 0 {
-		e.add(FindingDisabled, "the group is forbidden to read "+strings.Join(topics, ", "),
+		e.add(FindingDisabled, "the group's classic push consumers are forbidden to read "+strings.Join(topics, ", "),
 			"name only the topics that stay forbidden: `tandemctl group update "+e.Group+" --forbidden-topics=`")
 	}
 }

@@ -80,7 +80,13 @@ func TestFindingsOfAGroup(t *testing.T) {
 		"SQL92 that drops all": {func(p *groupPart) {
 			p.Tallies = []*configsyncv1.GroupTally{{Topic: "T", Filter: "price > 3", Missed: 9}}
 		}, FindingNoMatch},
-		"a forbidden topic":              {func(p *groupPart) { p.settings = &configsyncv1.SubscriptionGroup{ForbiddenTopics: []string{"T"}} }, FindingDisabled},
+		"a forbidden topic": {func(p *groupPart) {
+			p.settings = &configsyncv1.SubscriptionGroup{ForbiddenTopics: []string{"T"}}
+			classic(p, reading("a", "T", ""))
+		}, FindingDisabled},
+		"one that binds no member": {func(p *groupPart) {
+			p.settings = &configsyncv1.SubscriptionGroup{ForbiddenTopics: []string{"T"}}
+		}, ""},
 		"retries that wait":              {func(p *groupPart) { retrying(p, 1) }, FindingRetries},
 		"retries that have failed again": {func(p *groupPart) { retrying(p, 2) }, FindingPoison + " " + FindingRetries},
 		"retries beside an old lag": {func(p *groupPart) {

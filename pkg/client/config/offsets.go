@@ -2,7 +2,6 @@ package config
 
 import (
 	"context"
-	"slices"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -60,11 +59,6 @@ func (o *Offsets) Starts(ctx context.Context, group, topic string) ([]*HeldOffse
 
 // MayConsume reports whether consumption is enabled for a group, as it is for one that is not in the table.
 func (o *Offsets) MayConsume(ctx context.Context, group string) (bool, error) {
-	return o.MayRead(ctx, group, "")
-}
-
-// MayRead is MayConsume, and is also false for a topic that the group is forbidden to read.
-func (o *Offsets) MayRead(ctx context.Context, group, topic string) (bool, error) {
 	g, err := o.c.Groups().Get(ctx, group)
 	switch {
 	case errdefs.ClassOf(err) == errdefs.NotFound:
@@ -72,7 +66,7 @@ func (o *Offsets) MayRead(ctx context.Context, group, topic string) (bool, error
 	case err != nil:
 		return false, err
 	}
-	return (g.ConsumeEnable == nil || g.GetConsumeEnable()) && !slices.Contains(g.GetForbiddenTopics(), topic), nil
+	return g.ConsumeEnable == nil || g.GetConsumeEnable(), nil
 }
 
 // Reset sets offsets, backwards too, or only says what it would set (DryRun). It is not repeated once it has left.

@@ -3,20 +3,15 @@ package consumer
 import (
 	"context"
 
-	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
-// ErrGroupDisabled is what OnRetry receives, again and again, while the group may not consume, or may not read the
-// topic.
+// ErrGroupDisabled is what OnRetry receives, again and again, while the group may not consume.
 var ErrGroupDisabled = errdefs.New(errdefs.FailedPrecondition, "GROUP_DISABLED", "consumption is disabled for the group").
-	WithRemedy("enable it: tandemctl group update GROUP --consume-enable; or take the topic out of its --forbidden-topics")
+	WithRemedy("enable it: tandemctl group update GROUP --consume-enable")
 
 // mayConsume asks whether the group may consume. Offsets that cannot tell do not forbid it.
 func (c *Consumer) mayConsume(ctx context.Context) (bool, error) {
-	if tables, ok := c.offsets.(*config.Offsets); ok {
-		return tables.MayRead(ctx, c.o.Group, c.o.Topic)
-	}
 	groups, ok := c.offsets.(interface {
 		MayConsume(ctx context.Context, group string) (bool, error)
 	})

@@ -3,11 +3,9 @@ package app
 import (
 	"testing"
 	"time"
-
-	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 )
 
-func TestAGroupDoesNotReadATopicThatIsForbiddenToIt(t *testing.T) {
+func TestAForbiddenTopicIsRefusedToClassicPushConsumersOnly(t *testing.T) {
 	t.Parallel()
 	const forbid, pull, noPermission = 353, 11, 16
 	r := newRig(t, "NORMAL", allowingAdmin)
@@ -26,10 +24,22 @@ func TestAGroupDoesNotReadATopicThatIsForbiddenToIt(t *testing.T) {
 	c.says(c.eventually(pull, pullFields(0, 0), "", refused), "--forbidden-topics")
 	c.put("a")
 	holder.is(noPermission, held())
-	r.expect(v2.Code_FORBIDDEN)(r.receive(&request{}))
 	c.eventually(pull, other, "", succeeds)
+	for _, flags := range []string{"4", "7", "22"} { // a pull consumer, postSubscriptionWhenPull, a lite pull consumer
+		c.eventually(pull, with(pullFields(0, 0), "sysFlag", flags, "subscription", "*"), "", succeeds)
+	}
 
 	c.call(1, forbid, fields{"readable": "no"}, "")
 	readable(fields{"readable": "true"}, "true")
 	c.eventually(pull, pullFields(0, 0), "", succeeds)
+}
+
+func TestGRPCConsumersReadAForbiddenTopic(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "NORMAL", allowingAdmin)
+	r.classic().call(0, 353, fields{"readable": "false"}, "")
+	r.send(r.message("a", nil))
+	if got := r.take(1, &request{}); string(got[0].GetBody()) != "a" {
+		t.Errorf("got %v", got)
+	}
 }

@@ -52,8 +52,8 @@ type SubscriptionGroup struct {
 	UnknownJson string `protobuf:"bytes,15,opt,name=unknown_json,json=unknownJson,proto3" json:"unknown_json,omitempty"`
 	// Hash of name and content, the same on all nodes, for preconditions. Output only.
 	Etag uint64 `protobuf:"fixed64,16,opt,name=etag,proto3" json:"etag,omitempty"`
-	// Topics that the group may not read (RocketMQ's forbiddenTable), in the order of their names. An update replaces all
-	// of them; an empty list counts only where the update mask names this field.
+	// Topics that the group's classic push consumers may not read (RocketMQ's forbiddenTable), in the order of their
+	// names. An update replaces all of them; an empty list counts only where the update mask names this field.
 	ForbiddenTopics []string `protobuf:"bytes,17,rep,name=forbidden_topics,json=forbiddenTopics,proto3" json:"forbidden_topics,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache

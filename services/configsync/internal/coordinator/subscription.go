@@ -172,9 +172,6 @@ func (sub *subscription) refresh() {
 	if !sub.config.ConsumeEnable {
 		sub.refusal = errDisabled.With("group", name).
 			WithRemedy("enable it: `tandemctl group update %s --consume-enable=true`", name)
-	} else if groups.Forbids(name, sub.topic()) {
-		sub.refusal = errNoPermission.WithMsg("the group is forbidden to read the topic").With("topic", sub.topic()).
-			WithRemedy("see `tandemctl group get %[1]s`, and `tandemctl group update %[1]s --forbidden-topics`", name)
 	} else if sub.readQueues == 0 {
 		sub.refusal = errNoPermission.With("topic", sub.topic()).
 			WithRemedy("permit it: `tandemctl topic update %s --perm rw`", sub.topic())

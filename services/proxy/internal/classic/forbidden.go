@@ -10,24 +10,25 @@ import (
 	"github.com/tandemlog/tandem/pkg/rights"
 )
 
-// checkForbidden refuses a pull of a topic that the group may not read.
-func checkForbidden(group *config.Group, topic string) error {
-	if _, forbidden := slices.BinarySearch(group.GetForbiddenTopics(), topic); !forbidden {
+// checkForbidden refuses a pull of a topic that the group may not read. As in RocketMQ, that holds only for a pull
+// without a subscription of its own, which is that of a push consumer.
+func checkForbidden(group *config.Group, p *pull) error {
+	if _, forbidden := slices.BinarySearch(group.GetForbiddenTopics(), p.topic); !forbidden || p.subscription != nil {
 		return nil
 	}
 	return refuse(noPermission, "the group %[1]s is forbidden to read the topic %[2]s; "+
-		"see `tandemctl group get %[1]s`, and `tandemctl group update %[1]s --forbidden-topics`", group.GetName(), topic)
+		"see `tandemctl group get %[1]s`, and `tandemctl group update %[1]s --forbidden-topics`", p.group, p.topic)
 }
 
 // forbiddenSince is checkForbidden for a pull that has waited. Where the tables do not answer, the pull goes on.
 func (s *Server) forbiddenSince(p *pull) error {
-	if p.group == toolsGroup {
+	if p.group == toolsGroup || p.subscription != nil {
 		return nil
 	}
 	ctx, cancel := bounded()
 	defer cancel()
 	group, _ := s.core.GroupAt(ctx, p.broker.Broker, p.group)
-	return checkForbidden(group, p.topic)
+	return checkForbidden(group, p)
 }
 
 // groupForbidden is RocketMQ's GroupForbidden.

@@ -178,7 +178,7 @@ func (s *Server) mayPull(ctx context.Context, p *pull) error {
 		if group != nil && group.ConsumeEnable != nil && !group.GetConsumeEnable() {
 			return refuse(noPermission, "the group may not consume; `tandemctl group update %s --consume-enable=true`", name)
 		}
-		if err := checkForbidden(group, p.topic); err != nil {
+		if err := checkForbidden(group, p); err != nil {
 			return err
 		}
 	}

@@ -279,7 +279,7 @@ func changeRequests() []kind {
 		{
 			code: 353, name: "UPDATE_AND_GET_GROUP_FORBIDDEN", handle: (*Server).forbid, changes: true,
 			right: onGroup(rights.Update, "group"),
-			about: "forbid a group to read a topic, allow it again, or ask", instead: "group update",
+			about: "forbid a group's push consumers to read a topic, allow it again, or ask", instead: "group update",
 		},
 		{
 			code: 222, name: "INVOKE_BROKER_TO_RESET_OFFSET", handle: (*Server).resetOffsets, changes: true,

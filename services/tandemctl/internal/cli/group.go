@@ -70,7 +70,8 @@ type groupFlags struct {
 func (f *groupFlags) register(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.BoolVar(&f.consume, "consume-enable", true, "the group may consume")
-	fs.StringSliceVar(&f.forbidden, "forbidden-topics", nil, "all `topics` that it may not read, with commas; \"\" lifts all")
+	fs.StringSliceVar(&f.forbidden, "forbidden-topics", nil,
+		"all `topics` that its classic push consumers may not read, with commas; \"\" lifts all")
 	fs.BoolVar(&f.fromMin, "from-min", true, "it may begin at the first message")
 	fs.BoolVar(&f.broadcast, "broadcast", true, "it may broadcast")
 	fs.BoolVar(&f.notify, "notify", true, "its members learn who else is there")
@@ -85,10 +86,11 @@ func (f *groupFlags) register(cmd *cobra.Command) {
 	fs.StringArrayVar(&f.attributes, "attribute", nil, "RocketMQ 5's attribute as `name=value`, may be given again; update replaces all")
 }
 
-const groupObeys = "Tandem's consumers get nothing while --consume-enable is false, and nothing of --forbidden-topics.\n" +
+const groupObeys = "Tandem's consumers get nothing while --consume-enable is false.\n" +
 	"Those that share messages, as the proxy's do, also obey --orderly, --retry-max-times, --consume-timeout and\n" +
 	"the attribute consume.from (earliest or latest); the proxy's also --retry-policy. The proxy's push consumers\n" +
 	"keep a message for 3 hours if --consume-timeout is shorter.\n" +
+	"Classic push consumers get nothing of --forbidden-topics; as in RocketMQ, other consumers do.\n" +
 	"All other settings are only kept for RocketMQ."
 
 // groupKept are the flags of settings that nothing in Tandem obeys.
