@@ -21,7 +21,7 @@ import (
 // PutBatch stores messages of one topic and queue, all or none, side by side in one log file. One result a
 // message, in order. A message that the master knows as a repeat keeps its place.
 //
-// A batch may have as many messages as one of RocketMQ: 182,361 with the default maxMessageSize. More than 4,096 must
+// A batch may have as many messages as one of RocketMQ: 190,650 with the default maxMessageSize. More than 4,096 must
 // have the same BornHost and ReconsumeTimes, and need a master that is newer than release 4.
 func (p *Producer) PutBatch(ctx context.Context, ms []*Message) ([]*Result, error) {
 	if len(ms) == 0 {

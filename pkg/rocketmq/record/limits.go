@@ -17,7 +17,7 @@ const (
 
 // MaxBatch returns the largest number of messages in a batch where maxMessageSize is maxBody. RocketMQ bounds only the
 // bytes of a batch, in which a message has 22 beside its body and its properties.
-func MaxBatch(maxBody int) int { return max(maxBody/23, 4096) }
+func MaxBatch(maxBody int) int { return max(maxBody/22, 4096) }
 
 // Limits is what a put must keep to. The zero value has RocketMQ's defaults.
 type Limits struct {
@@ -34,8 +34,6 @@ func (l Limits) Validate(d *Draft) error {
 	switch {
 	case d.QueueID < 0:
 		return errdefs.Invalid("queueId", "is %d, must not be negative", d.QueueID)
-	case len(d.Body) == 0:
-		return errdefs.Invalid("body", "is empty")
 	case len(d.Body) > maxBody:
 		return errdefs.Invalid("body", "has %d bytes, more than the %d allowed", len(d.Body), maxBody).
 			WithRemedy("split or compress it, or raise maxMessageSize")

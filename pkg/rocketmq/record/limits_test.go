@@ -42,7 +42,6 @@ func TestValidateOthers(t *testing.T) {
 	props := func(n int) []byte { return append(bytes.Repeat([]byte("p"), n-3), "\x01v\x02"...) }
 	for _, tc := range []limitCase{
 		{"queue -1", Limits{}, func(d *Draft) { d.QueueID = -1 }, "queueId", "-1"},
-		{"empty body", Limits{}, func(d *Draft) { d.Body = nil }, "body", "empty"},
 		{"body of 4 MiB", Limits{}, func(d *Draft) { d.Body = make([]byte, DefaultMaxBody) }, "", ""},
 		{"body of 4 MiB and 1", Limits{}, func(d *Draft) { d.Body = make([]byte, DefaultMaxBody+1) }, "body", "4194305 bytes"},
 		{"own limit", Limits{MaxBody: 4}, func(*Draft) {}, "body", "more than the 4"},

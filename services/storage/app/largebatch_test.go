@@ -32,7 +32,7 @@ func TestTheLargestBatchOfRocketMQIsStored(t *testing.T) {
 			n.change(defaultSizes)
 		}
 		n.cfg.MappedFileSizeCommitLog = max(n.cfg.MappedFileSizeCommitLog, 2<<20)
-		r, topic, most := start(n), strings.Repeat("t", 127), int(n.cfg.MaxMessageSize)/23
+		r, topic, most := start(n), strings.Repeat("t", 127), int(n.cfg.MaxMessageSize)/22
 		p := batchOf(topic, most, noProperties)
 		p.Retries = groupnode.EvenIfUnknown
 		for i, result := range r.mustAppend(p) {

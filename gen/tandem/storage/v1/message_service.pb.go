@@ -176,7 +176,7 @@ type Message struct {
 	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	// Queue of the topic; unset: the store chooses one in turn.
 	QueueId *int32 `protobuf:"varint,2,opt,name=queue_id,json=queueId,proto3,oneof" json:"queue_id,omitempty"`
-	// Body, 1 byte to maxMessageSize (4 MiB).
+	// Body, 1 byte to maxMessageSize (4 MiB). It may be empty where `routed` is set, and in a retry or a dead letter.
 	Body []byte `protobuf:"bytes,3,opt,name=body,proto3" json:"body,omitempty"`
 	// Properties; names lack the bytes 01 and 02, and values the byte 02; 32,767 bytes encoded at most. As in RocketMQ,
 	// some make the message wait (services/storage/docs/DELIVERY.md): DELAY (a level from 1); TIMER_DELIVER_MS
@@ -758,7 +758,7 @@ func (x *PutBatchRequest) GetPacked() *PackedMessages {
 	return nil
 }
 
-// PackedMessages is the messages of a batch in few bytes: at most one message for each 23 bytes of maxMessageSize, as in
+// PackedMessages is the messages of a batch in few bytes: at most one message for each 22 bytes of maxMessageSize, as in
 // RocketMQ. Each list has one element a message.
 type PackedMessages struct {
 	state protoimpl.MessageState `protogen:"open.v1"`

@@ -2,8 +2,10 @@ package store
 
 import (
 	"context"
+	"strings"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
@@ -90,6 +92,13 @@ func (s *Store) checkBatch(ms []Message) error {
 		return errdefs.Invalid("messages", "%d bytes of bodies, a batch has %d at most", total, limit)
 	}
 	return nil
+}
+
+// mayBeEmpty reports whether a message needs no body. RocketMQ takes such messages in a batch, and they can then become
+// retries and dead letters.
+func mayBeEmpty(m *Message) bool {
+	return m.Routed || strings.HasPrefix(m.Topic, rocketmq.RetryPrefix) ||
+		strings.HasPrefix(m.Topic, rocketmq.DeadLetterPrefix)
 }
 
 // encodeBatch encodes all messages into sc.rec and points sc.batch at the records.

@@ -236,6 +236,9 @@ func (s *Store) draft(ctx context.Context, m *Message, index int, sc *scratch, p
 	if err := refuseReserved(m); err != nil {
 		return err
 	}
+	if len(m.Body) == 0 && !mayBeEmpty(m) {
+		return errdefs.Invalid("body", "is empty")
+	}
 	if s.queues.Batched(m.Topic) {
 		return ErrBatchTopic.With("topic", m.Topic)
 	}

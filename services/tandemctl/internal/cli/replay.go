@@ -237,6 +237,9 @@ func (r *replayer) put(ctx context.Context, m *client.StoredMessage) error {
 		Topic: old.GetTopic(), QueueId: old.QueueId, Body: old.GetBody(), Properties: props, Flag: old.GetFlag(),
 		BornTimestamp: old.GetBornTimestamp(), SysFlag: old.GetSysFlag(), ReconsumeTimes: m.GetReconsumeTimes(),
 	}
+	if len(again.GetBody()) == 0 { // only a client of RocketMQ can have sent it
+		again.Routed = new(true)
+	}
 	queue, err := strconv.ParseInt(props["REAL_QID"], 10, 32)
 	if err == nil && rocketmq.IsInternalTopic(again.GetTopic()) { // its properties make it wait again
 		again.Topic, again.QueueId = props["REAL_TOPIC"], new(int32(queue))
