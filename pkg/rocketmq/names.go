@@ -11,6 +11,10 @@ const PropertySender = "TANDEM_PRODUCER"
 // PropertySerial is a random number that makes a half message a transaction of its own. RocketMQ ignores it.
 const PropertySerial = "TANDEM_SERIAL"
 
+// MaxClassicClientID bounds the id of a classic client, bytes. RocketMQ has no bound, and applications choose a part
+// of the id.
+const MaxClassicClientID = 4096
+
 // TopicRetiring is in the topic table of a broker group that is being retired: new topics are not created there. It has
 // no messages, and RocketMQ ignores it.
 const TopicRetiring = "TANDEM_RETIRING"

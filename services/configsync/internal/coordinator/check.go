@@ -9,6 +9,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
@@ -34,6 +35,25 @@ func checkClient(id string, required bool) error {
 		return errdefs.Invalid("client_id", "has %d bytes, not 1 to %d", len(id), maxID)
 	}
 	return nil
+}
+
+// checkPuller is checkClient for a classic client, whose id may be longer.
+func checkPuller(id string, required bool) error {
+	if len(id) > rocketmq.MaxClassicClientID || required && id == "" {
+		return errdefs.Invalid("client_id", "has %d bytes, not 1 to %d", len(id), rocketmq.MaxClassicClientID)
+	}
+	return nil
+}
+
+// weight is how often a classic client counts against the bounds of members, locks and marks. A long id counts several
+// times, so that these bounds also hold for memory.
+func weight(id string) int { return 1 + len(id)/(maxID+1) }
+
+func weightOf(report *configsyncv1.PullerReport) (n int) {
+	for _, p := range report.GetPullers() {
+		n += weight(p.GetClientId())
+	}
+	return n
 }
 
 func checkLease(req *configsyncv1.LeaseRequest) error {

@@ -107,14 +107,17 @@ func (ps *pullers) inheritLock(g *pullGroup, l *configsyncv1.QueueLock, now int6
 
 // setLock reports whether there was room for the lock.
 func (ps *pullers) setLock(g *pullGroup, key lockKey, owner, address string, until int64) bool {
-	if g.locks[key] == nil {
-		if ps.locks >= maxLocks {
-			return false
-		}
-		ps.locks++
-		g.locks[key] = &queueLock{}
+	l, count := g.locks[key], ps.locks+weight(owner)
+	if l != nil {
+		count -= weight(l.owner)
 	}
-	l := g.locks[key]
+	if count > maxLocks {
+		return false
+	}
+	if ps.locks = count; l == nil {
+		l = &queueLock{}
+		g.locks[key] = l
+	}
 	l.owner, l.address, l.until = owner, address, until
 	return true
 }
@@ -123,7 +126,7 @@ func (ps *pullers) setLock(g *pullGroup, key lockKey, owner, address string, unt
 func (ps *pullers) unlock(g *pullGroup, key lockKey) {
 	l := g.locks[key]
 	if l != nil {
-		ps.locks--
+		ps.locks -= weight(l.owner)
 		delete(g.locks, key)
 	}
 	if l != nil && l.wanted || g.awaitsLock {

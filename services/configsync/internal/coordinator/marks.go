@@ -49,13 +49,15 @@ func (m *marks) follow(q groupQueue, resetEpoch uint32, client string, now int64
 	}
 	if !f.clients[client] && m.count < maxLocks {
 		m.followers[q], f.clients[client] = f, true
-		m.count++
+		m.count += weight(client)
 	}
 }
 
 func (m *marks) drop(q groupQueue) {
 	if f := m.followers[q]; f != nil {
-		m.count -= len(f.clients)
+		for client := range f.clients {
+			m.count -= weight(client)
+		}
 		delete(m.followers, q)
 	}
 }

@@ -21,7 +21,7 @@ type position = configsyncv1.QueryPositionResponse
 func (c *Coordinator) QueryPosition(ctx context.Context, req *configsyncv1.QueryPositionRequest) (*position, error) {
 	s, err := c.serving(ctx)
 	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), checkQueue(req.GetQueue()),
-		checkClient(req.GetClaim().GetBroadcaster(), false)); err != nil {
+		checkPuller(req.GetClaim().GetBroadcaster(), false)); err != nil {
 		return nil, err
 	}
 	q, claim := groupQueue{req.GetGroup(), req.GetQueue().GetTopic(), req.GetQueue().GetQueueId()}, req.GetClaim()

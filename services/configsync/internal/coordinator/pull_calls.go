@@ -33,6 +33,7 @@ func (c *Coordinator) RelayPullers(stream pullerStream) error {
 				err = cmp.Or(err, stream.Send(&pullerNews{News: &configsyncv1.RelayPullersResponse_View{View: view}}))
 			}
 		case note := <-r.notes:
+			r.noteBytes.Add(-int64(len(note.GetContent())))
 			err = stream.Send(&pullerNews{News: &configsyncv1.RelayPullersResponse_Note{Note: note}})
 		case err = <-ended:
 		case <-s.done:
@@ -67,7 +68,7 @@ func (s *session) listen(r *relay, stream pullerStream) error {
 func checkReport(report *configsyncv1.PullerReport) error {
 	err := entry.ValidateGroupName(report.GetGroup())
 	for _, p := range report.GetPullers() {
-		err = cmp.Or(err, checkClient(p.GetClientId(), true),
+		err = cmp.Or(err, checkPuller(p.GetClientId(), true),
 			within("pullers.subscriptions", len(p.GetSubscriptions()), 0, maxKept))
 		p.Address, p.Language = shown(p.GetAddress()), shown(p.GetLanguage())
 		p.ConsumeType, p.ConsumeFrom = shown(p.GetConsumeType()), shown(p.GetConsumeFrom())
@@ -76,7 +77,7 @@ func checkReport(report *configsyncv1.PullerReport) error {
 		}
 	}
 	for _, l := range report.GetLocks() {
-		err = cmp.Or(err, checkClient(l.GetClientId(), true), checkQueue(l.GetQueue()))
+		err = cmp.Or(err, checkPuller(l.GetClientId(), true), checkQueue(l.GetQueue()))
 		l.Address = shown(l.GetAddress())
 	}
 	return err
@@ -91,7 +92,7 @@ func (c *Coordinator) LockQueues(
 	ctx context.Context, req *configsyncv1.LockQueuesRequest,
 ) (*configsyncv1.LockQueuesResponse, error) {
 	s, err := c.serving(ctx)
-	err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), checkClient(req.GetClientId(), true),
+	err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), checkPuller(req.GetClientId(), true),
 		within("queues", len(req.GetQueues()), 0, 1<<16))
 	for _, q := range req.GetQueues() {
 		err = cmp.Or(err, checkQueue(q))

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -32,7 +33,7 @@ type pullers struct {
 	mu     sync.Mutex // guards the following, with all that they hold
 	groups map[string]*pullGroup
 	relays map[*relay]bool
-	count  int // pullers in all reports
+	count  int // the weight of all reports
 	locks  int
 	// doubtUntil ends the time in which a client may hold a lock that this coordinator does not know.
 	doubtUntil int64
@@ -59,7 +60,12 @@ type relay struct {
 	due   map[string]*configsyncv1.PullerView // by group: what is still to be sent
 	news  chan struct{}                       // capacity 1
 	notes chan *configsyncv1.ClientNote
+	// noteBytes is the content of notes.
+	noteBytes atomic.Int64
 }
+
+// maxNoteBytes bounds the notes that wait for one proxy.
+const maxNoteBytes = 128 << 20
 
 func newPullers(hasMembers func(string) bool, log *slog.Logger) *pullers {
 	return &pullers{hasMembers: hasMembers, log: log, groups: map[string]*pullGroup{}, relays: map[*relay]bool{}}
@@ -108,7 +114,7 @@ func (ps *pullers) disconnect(r *relay, now int64) {
 			for _, p := range report.GetPullers() {
 				g.lingering[p.GetClientId()] = lingerer{p, now + lingerTime}
 			}
-			ps.count -= len(report.GetPullers())
+			ps.count -= weightOf(report)
 			delete(g.reports, r)
 			ps.update(g, now)
 		}
@@ -138,12 +144,12 @@ func (ps *pullers) report(r *relay, report *configsyncv1.PullerReport, now int64
 	}
 	before := g.reports[r]
 	if report.GetClosed() {
-		ps.count -= len(before.GetPullers())
+		ps.count -= weightOf(before)
 		delete(g.reports, r)
 		ps.update(g, now)
 		return nil
 	}
-	count := ps.count - len(before.GetPullers()) + len(report.GetPullers())
+	count := ps.count - weightOf(before) + weightOf(report)
 	if count > maxCount {
 		return errFull.With("members", maxCount)
 	}
@@ -264,10 +270,12 @@ func (ps *pullers) take(r *relay) []*configsyncv1.PullerView {
 func (ps *pullers) pass(from *relay, note *configsyncv1.ClientNote) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
+	size := int64(len(note.GetContent()))
 	for r := range ps.relays {
-		if r != from {
+		if r != from && r.noteBytes.Load()+size <= maxNoteBytes {
 			select {
 			case r.notes <- note:
+				r.noteBytes.Add(size)
 			default:
 			}
 		}

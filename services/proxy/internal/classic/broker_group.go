@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -26,8 +27,10 @@ type broker struct {
 	added      []byte // the properties that records get on their way to a client
 
 	serving atomic.Pointer[coordinator.Serving] // its last coordinator
-	commits *commits
-	ends    ends
+	// shortIDs is set for the stream after one that the coordinator has ended at a long client id, as release 4 does.
+	shortIDs atomic.Bool
+	commits  *commits
+	ends     ends
 
 	used    once
 	reports chan struct{} // capacity 1: groups has some
@@ -114,6 +117,7 @@ func (b *broker) relay(ctx context.Context) {
 				news, err := stream.Recv()
 				switch {
 				case err != nil:
+					b.shortIDs.Store(refusesID(err))
 					return err
 				case news.GetView() != nil:
 					for _, c := range b.s.groups.viewed(b, news.GetView()) {
@@ -126,6 +130,15 @@ func (b *broker) relay(ctx context.Context) {
 		})
 	})
 }
+
+// refusesID reports whether a coordinator has refused the id of a client.
+func refusesID(err error) bool {
+	e := errdefs.As(grpcx.FromStatus(err))
+	return e != nil && e.Class == errdefs.InvalidArgument && e.Field == "client_id"
+}
+
+// mayName reports whether a report may name a client. One that is left out waits, and the others are served.
+func (b *broker) mayName(id string) bool { return len(id) <= maxID || !b.shortIDs.Load() }
 
 // report sends until the stream has ended; its receiver learns why.
 func (b *broker) report(stream coordinator.PullerStream, ended <-chan struct{}) {

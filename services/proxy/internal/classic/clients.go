@@ -11,15 +11,18 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/services/internal/node"
 )
 
-// maxNote is the largest frame that goes to another proxy, bytes.
-const maxNote = 1 << 20
+// maxNote is the largest frame that goes to another proxy, bytes. With its recipient's id it fits into a message that
+// a coordinator takes.
+const maxNote = grpcx.DefaultMaxMessage - 2*rocketmq.MaxClassicClientID
 
 // parcel is a frame that is passed on.
 type parcel struct {

@@ -343,7 +343,7 @@ func (g *group) report(b *broker, now time.Time) *configsyncv1.PullerReport {
 	report := &configsyncv1.PullerReport{Group: g.name, NeedsView: v == nil}
 	for c, p := range g.presences {
 		report.Incomplete = report.GetIncomplete() || now.Before(p.unnamedUntil)
-		if p.member == nil {
+		if p.member == nil || !b.mayName(p.member.GetClientId()) {
 			continue
 		}
 		puller := proto.CloneOf(p.member.Puller)
@@ -358,7 +358,7 @@ func (g *group) report(b *broker, now time.Time) *configsyncv1.PullerReport {
 	}
 	report.Served = v.served
 	for q, held := range g.locks {
-		if age := now.Sub(held.at); q.broker == b && age < lockTime {
+		if age := now.Sub(held.at); q.broker == b && age < lockTime && b.mayName(held.owner) {
 			report.Locks = append(report.Locks, &configsyncv1.QueueLock{
 				ClientId: held.owner, Queue: &configsyncv1.TopicQueue{Topic: q.topic, QueueId: q.id}, Age: durationpb.New(age),
 				Address: held.address,

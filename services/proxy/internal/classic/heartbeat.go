@@ -116,7 +116,7 @@ func (m *member) size() (n int) {
 	for topic, sub := range m.topics {
 		n += 256 + len(topic) + sub.size()
 	}
-	return n + 512
+	return n + 512 + len(m.GetClientId())
 }
 
 // heartbeat replaces the groups of a connection. It is answered from memory: a late answer makes clients connect anew.

@@ -19,7 +19,7 @@ import (
 
 const (
 	maxQueueID = 1<<16 - 2
-	maxID      = 255 // of a client, bytes
+	maxID      = 255 // of a message, and of a client at a coordinator of release 4; bytes
 	valueCost  = 128 // what an object or a further value of JSON may take when it is decoded, bytes
 	traceTopic = "RMQ_SYS_TRACE_TOPIC"
 )
@@ -157,8 +157,9 @@ func checkReadTopic(name string) error {
 }
 
 func checkClientID(id string) error {
-	if id == "" || len(id) > maxID {
-		return errdefs.Invalid("clientID", "has %d bytes, not 1 to %d", len(id), maxID)
+	if id == "" || len(id) > rocketmq.MaxClassicClientID {
+		return errdefs.Invalid("clientID", "has %d bytes, not 1 to %d", len(id), rocketmq.MaxClassicClientID).
+			WithRemedy("give the client a shorter instanceName")
 	}
 	return nil
 }

@@ -77,6 +77,9 @@ func (r *request) messages() (messages []node.Message) {
 	} else {
 		messages = []node.Message{{Body: r.body, Flag: r.int32(n.flag)}}
 		messages[0].Properties, err = parseProperties(r.sentProperties())
+		if len(r.body) == 0 && !isRetry(r.Field(n.topic)) { // RocketMQ takes an empty body only in a batch
+			err = errdefs.Invalid("body", "is empty")
+		}
 	}
 	r.fail(err)
 	topic := strings.Clone(r.topic(n.topic)) // tables keep the name, and must not keep the whole header
@@ -151,7 +154,8 @@ func (s *Server) send(ctx context.Context, r *request) (answer, error) {
 		r.speaksForClient()
 		s.beginTransaction(r.conn, first, r.Field(n.group))
 	}
-	if id := first.Property(propReplyTo); id != "" && len(id) <= maxID { // it may not have sent a heartbeat yet
+	// The client may not have sent a heartbeat yet.
+	if id := first.Property(propReplyTo); id != "" && len(id) <= rocketmq.MaxClassicClientID {
 		first.SetProperty(propReplyTo, s.introduce(r, id)) // the reply repeats it
 	}
 	if r.OneWay() {

@@ -1,0 +1,84 @@
+package app
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+)
+
+// batchBody encodes messages that have no properties.
+func batchBody(bodies ...string) string {
+	var b []byte
+	for _, body := range bodies {
+		b = append(binary.BigEndian.AppendUint32(b, uint32(22+len(body))), make([]byte, 12)...)
+		b = append(append(binary.BigEndian.AppendUint32(b, uint32(len(body))), body...), 0, 0)
+	}
+	return string(b)
+}
+
+func TestAnEmptyBodyOfABatchIsDeliveredAndCanBecomeADeadLetter(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "NORMAL")
+	c, want := r.classic(), []string{"", "b", ""}
+	c.call(0, 320, c.sendFields(), batchBody(want...))
+	for _, m := range r.take(len(want), &request{}) {
+		if len(m.GetBody()) == 0 {
+			r.expect(v2.Code_OK)(r.deadLetter(handleOf(m)))
+		}
+	}
+	reader := r.name.GetName() + "-classic"
+	c.common["consumerGroup"], c.common["group"] = reader, reader
+	got := c.records(c.begin(11, pullFields(0, long), "")())
+	if !slices.Equal(bodiesOf(got), want) {
+		t.Fatalf("pulled %q, want %q", bodiesOf(got), want)
+	}
+	for _, level := range []string{"1", "-1"} { // a retry, and a dead letter
+		c.call(0, 36, fields{"offset": fmt.Sprint(got[0].PhysicalOffset), "delayLevel": level}, "")
+	}
+	for group, count := range map[string]string{r.name.GetName(): "2", reader: "1"} {
+		c.eventually(30, fields{"topic": "%DLQ%" + group}, "", func(a reply) bool { return a.Fields["offset"] == count })
+	}
+}
+
+func TestClientsWithLongIDsAreMembersAndLockQueues(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "NORMAL")
+	a, b := r.classic(), r.twin().classic()
+	common := strings.Repeat("i", 4096-len(a.id))
+	a.id, b.id = common+a.id, common+b.id
+	a.join("TAG", "*")
+	b.join("TAG", "*").awaitMembers(a.id, b.id)
+	if !a.locks() || b.locks() {
+		t.Error("the first has not got the queue alone")
+	}
+	c := r.classic()
+	c.says(c.call(1, 34, nil, fmt.Sprintf(`{"clientID":%q}`, a.id+"x")), "instanceName")
+}
+
+func TestTheLargestReplyReachesAClientAtAnotherProxy(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "NORMAL")
+	asker, replier := r.classic(), r.twin().classic()
+	replier.id += strings.Repeat("i", 300)
+	asker.id += strings.Repeat("i", 300)
+	asker.join("TAG", "*")
+	replier.join("TAG", "*").awaitMembers(asker.id, replier.id) // both proxies are connected to the coordinator
+	asker.awaitMembers(asker.id, replier.id)
+	asker.put("question", "REPLY_TO_CLIENT="+asker.id)
+	to := property(replier.records(replier.begin(11, pullFields(0, long), "")())[0], "REPLY_TO_CLIENT")
+
+	body := strings.Repeat("x", record.DefaultMaxBody)
+	replied := replier.begin(325, replier.sendFields("REPLY_TO_CLIENT="+to, "p="+strings.Repeat("p", 32000)), body)
+	pushed := asker.pushed(326)
+	_, err := asker.nc.Write(frame.Append(nil, &frame.Command{Flag: frame.FlagResponse, Opaque: pushed.Opaque}, 0))
+	r.must(err)
+	if replier.is(0, replied()); string(pushed.body) != body {
+		t.Errorf("the reply has %d bytes", len(pushed.body))
+	}
+}
