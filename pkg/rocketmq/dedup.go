@@ -21,6 +21,8 @@ const (
 	PropertyDedupKey = "DEDUP_KEY"
 	// MaxDedupKey bounds its value, bytes.
 	MaxDedupKey = 255
+	// PropertySentOnBy names the producer group that has sent a received message on to a topic with a window.
+	PropertySentOnBy = "TANDEM_SENT_ON_BY"
 )
 
 // ParseDedupWindow reads the value of AttributeDedupWindow. 0 means that there is no window.

@@ -145,6 +145,7 @@ func (s *Server) send(ctx context.Context, r *request) (answer, error) {
 	if refusal != nil && !r.OneWay() && (!r.mayBeOneWay() || !outage(refusal)) {
 		return answer{}, refusal
 	}
+	r.markSentOn(t, b, messages)
 	batch := route.Batch{Messages: messages, Listed: r.isBatch(), Turn: &r.turn}
 	if !batch.Listed {
 		batch.Timed = timed(first)

@@ -65,7 +65,7 @@ func reserved(name string) bool {
 func internal(name string) bool {
 	switch name {
 	case "TANDEM_DUE_MS", rocketmq.PropertySender, rocketmq.PropertyResent, rocketmq.PropertyFirstTopic,
-		rocketmq.PropertySerial, "TANDEM_SENT_ON":
+		rocketmq.PropertySerial, "TANDEM_SENT_ON", rocketmq.PropertySentOnBy:
 		return true
 	}
 	return strings.HasPrefix(name, record.KeptPrefix)

@@ -99,7 +99,7 @@ func appendIdentity(dst, topic []byte, v *record.View) (_ []byte, keyed bool) {
 // setBySender reports whether a property is the same in all tries of a send, as its sender has set it.
 func setBySender(name, value []byte) bool {
 	switch string(name) {
-	case record.PropertyUniqueKey, record.PropertyTags, record.PropertyKeys, propertySentOn:
+	case record.PropertyUniqueKey, record.PropertyTags, record.PropertyKeys, propertySentOn, rocketmq.PropertySentOnBy:
 		return true
 	case record.PropertyWait: // only some clients and servers write the default
 		return string(value) == "false"

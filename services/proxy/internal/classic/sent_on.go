@@ -1,0 +1,27 @@
+package classic
+
+import (
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// sentOnRoom is left in a record for the properties that the storage adds, bytes.
+const sentOnRoom = 256
+
+// markSentOn names the producer group in each received message that goes on to a topic with a window. Two applications
+// can receive equal copies, and then nothing else tells their sends from a retry, which keeps its group.
+func (r *request) markSentOn(t route.Topic, b *broker, messages []node.Message) {
+	if share, _ := t.At(b.Broker); share.Config.GetAttributes()[rocketmq.AttributeDedupWindow] == "" {
+		return
+	}
+	group := r.Field(r.sendNames().group)
+	for i := range messages {
+		m := &messages[i]
+		received := m.Property(record.PropertyConsumed) != "" || m.Property(propRegion) != ""
+		if received && validProducers(group) && len(m.Properties)+len(group)+sentOnRoom <= record.MaxProperties {
+			m.SetProperty(rocketmq.PropertySentOnBy, group)
+		}
+	}
+}
