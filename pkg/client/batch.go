@@ -31,7 +31,7 @@ func (p *Producer) PutBatch(ctx context.Context, ms []*Message) ([]*Result, erro
 	b := batch{p: p, messages: ms, began: time.Now()}
 	err := b.prepare(ctx)
 	if err == nil {
-		err = p.do(ctx, nil, b.try)
+		err = b.put(ctx)
 	}
 	if err != nil {
 		endPutSpan(span, b.messages[0], nil, err)
@@ -74,6 +74,31 @@ func (b *batch) prepare(ctx context.Context) (err error) {
 	return nil
 }
 
+// put carries the batch out. One that is behind other puts follows them on their stream: by a call of its own it would
+// wait for a round trip of the put before it, and a long line would not be through within its time.
+func (b *batch) put(ctx context.Context) error {
+	first := b.messages[0]
+	if b.packed != nil || !turn.From(ctx).Behind() || first.GetProperties()[propertyWait] != "" {
+		return b.p.do(ctx, nil, b.try)
+	}
+	m := &Message{
+		Topic: first.GetTopic(), Repeat: first.GetRepeat(), Batch: &storagev1.MessageBatch{Messages: b.messages},
+	}
+	result, err := b.p.shareOrCall(ctx, m, b.began, b.try)
+	if result == nil {
+		return err
+	}
+	return b.take(result.GetBatch())
+}
+
+// take keeps the results of an answer.
+func (b *batch) take(resp *storagev1.PutBatchResponse) error {
+	if b.results = resp.GetResults(); len(b.results) != len(b.messages) {
+		return errdefs.Newf(errdefs.Unknown, "", "%d results for %d messages", len(b.results), len(b.messages))
+	}
+	return nil
+}
+
 // try is a call. A list that is too large for a request is packed, and sent again.
 func (b *batch) try(ctx context.Context, n *nodes.Node, maybe bool, opts ...grpc.CallOption) (Status, error) {
 	opts = append(opts, grpc.MaxCallRecvMsgSize(math.MaxInt32)) // the size of the answer follows from the request
@@ -84,11 +109,11 @@ func (b *batch) try(ctx context.Context, n *nodes.Node, maybe bool, opts ...grpc
 			resp, err = n.Msg.PutBatch(ctx, b.request(ctx, maybe), opts...)
 		}
 	}
+	if err == nil {
+		err = b.take(resp)
+	}
 	if err != nil {
 		return 0, err
-	}
-	if b.results = resp.GetResults(); len(b.results) != len(b.messages) {
-		return 0, errdefs.Newf(errdefs.Unknown, "", "%d results for %d messages", len(b.results), len(b.messages))
 	}
 	return b.results[0].GetStatus(), nil
 }

@@ -20,7 +20,7 @@ func TestDelaysCopyTheMessageAndReplaceEachOther(t *testing.T) {
 	m := &client.Message{
 		Topic: "t", QueueId: new(int32), Body: []byte("b"), Properties: map[string]string{"a": "b", "DELAY": "9"},
 		Tag: "x", Keys: []string{"k"}, Flag: 1, BornTimestamp: 2, SysFlag: 1, ReconsumeTimes: 3, BornHost: "127.0.0.1:1",
-		Routed: new(true), PutId: new(uint64(4)), Repeat: &storagev1.Repeat{AgeMs: 5},
+		Routed: new(true), PutId: new(uint64(4)), Repeat: &storagev1.Repeat{AgeMs: 5}, Batch: &storagev1.MessageBatch{},
 	}
 	for fields, i := m.ProtoReflect().Descriptor().Fields(), 0; i < fields.Len(); i++ {
 		if !m.ProtoReflect().Has(fields.Get(i)) {

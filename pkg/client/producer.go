@@ -105,16 +105,34 @@ func (p *Producer) Put(ctx context.Context, m *Message) (*Result, error) {
 }
 
 func (p *Producer) put(ctx context.Context, m *Message) (*Result, error) {
+	var own *Result
+	began := time.Now()
+	alone := func(ctx context.Context, n *nodes.Node, maybe bool, opts ...grpc.CallOption) (Status, error) {
+		resp, err := n.Msg.Put(ctx, &storagev1.PutRequest{
+			Message: tryOf(m, began, maybe), Acks: p.o.Acks, Timeout: p.timeout(), EarlyHeader: turn.From(ctx) != nil,
+		}, opts...)
+		own = resp.GetResult()
+		return own.GetStatus(), err
+	}
+	shared, err := p.shareOrCall(ctx, m, began, alone)
+	if err != nil {
+		return nil, err
+	}
+	return cmp.Or(shared, own), nil
+}
+
+// shareOrCall puts m over a shared stream and returns its result. Where that cannot be, it has alone carry the put out,
+// and returns no result.
+func (p *Producer) shareOrCall(ctx context.Context, m *Message, began time.Time, alone call) (*Result, error) {
 	n, err := p.c.nodes.Guess()
 	if err != nil {
 		return nil, err
 	}
-	began, limit := time.Now(), p.c.o.Timeout
+	limit := p.c.o.Timeout
 	if deadline, ok := ctx.Deadline(); ok {
 		limit = deadline.Sub(began)
 	}
 	var lost error
-	t := turn.From(ctx)
 	a := place{n, p.c.lane(n, p.waitsFor(n, limit))}
 	defer func() { a.lane.Leave() }()
 	switch out := p.share(ctx, &a, m, limit); out.Result {
@@ -134,18 +152,7 @@ func (p *Producer) put(ctx context.Context, m *Message) (*Result, error) {
 		}
 	case share.Alone:
 	}
-	var result *Result
-	req := &storagev1.PutRequest{Message: m, Acks: p.o.Acks, Timeout: p.timeout(), EarlyHeader: t != nil}
-	err = p.do(ctx, lost, func(ctx context.Context, n *nodes.Node, maybe bool, opts ...grpc.CallOption) (Status, error) {
-		req.Message = tryOf(m, began, maybe)
-		resp, err := n.Msg.Put(ctx, req, opts...)
-		result = resp.GetResult()
-		return result.GetStatus(), err
-	})
-	if err != nil {
-		return nil, err
-	}
-	return result, nil
+	return nil, p.do(ctx, lost, alone)
 }
 
 // call is one try of a put at a node. maybe says that an earlier try may be stored.
@@ -311,7 +318,7 @@ func shallow(m *Message) *Message {
 		Topic: m.GetTopic(), QueueId: m.QueueId, Body: m.GetBody(), Properties: m.GetProperties(), Tag: m.GetTag(),
 		Keys: m.GetKeys(), Flag: m.GetFlag(), BornTimestamp: m.GetBornTimestamp(), SysFlag: m.GetSysFlag(),
 		ReconsumeTimes: m.GetReconsumeTimes(), BornHost: m.GetBornHost(), Routed: m.Routed, PutId: m.PutId,
-		Repeat: m.GetRepeat(),
+		Repeat: m.GetRepeat(), Batch: m.GetBatch(),
 	}
 }
 

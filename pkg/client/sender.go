@@ -168,6 +168,9 @@ func sizeOf(m *Message) int {
 	for k, v := range m.GetProperties() {
 		n += fieldRoom + len(k) + len(v)
 	}
+	for _, batched := range m.GetBatch().GetMessages() {
+		n += sizeOf(batched)
+	}
 	return n
 }
 

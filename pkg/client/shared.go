@@ -46,7 +46,7 @@ func (c *Client) lane(n *nodes.Node, w nodes.Waits) *putLane {
 		return share.Options[*Message, *Result]{
 			Open:     func(ctx context.Context) (share.Stream[*Message, *Result], error) { return openShared(ctx, n, w) },
 			MaxCalls: 256, MaxBytes: min(256<<10, c.o.MaxMessage-requestRoom), NotTaken: nodes.NotTaken,
-			Passes: mayPass,
+			Passes: mayPass, Takes: takes,
 		}
 	})
 }
@@ -82,6 +82,7 @@ type putStream struct {
 	timeout, flush *durationpb.Duration
 	longestWait    time.Duration
 	next           uint64
+	takesBatches   bool
 	topics         sync.Map // the topics of which it has stored a message that had a turn
 }
 
@@ -90,6 +91,10 @@ type putStream struct {
 func mayPass(stream share.Stream[*Message, *Result], m *Message) bool {
 	_, stored := stream.(*putStream).topics.Load(m.GetTopic()) //nolint:errcheck // openShared makes no other
 	return !stored
+}
+
+func takes(stream share.Stream[*Message, *Result], m *Message) bool {
+	return m.GetBatch() == nil || stream.(*putStream).takesBatches //nolint:errcheck // as in mayPass
 }
 
 func openShared(ctx context.Context, n *nodes.Node, w nodes.Waits) (*putStream, error) {
@@ -107,7 +112,7 @@ func openShared(ctx context.Context, n *nodes.Node, w nodes.Waits) (*putStream, 
 	}
 	first, err := s.stream.Recv()
 	slaves, flush := first.GetSlaveTimeout().AsDuration(), first.GetFlushTimeout().AsDuration()
-	s.longestWait = max(slaves, flush)
+	s.longestWait, s.takesBatches = max(slaves, flush), first.GetTakesBatches()
 	if w.Timeout == 0 {
 		n.SlaveTimeout.Store(int64(slaves))
 	}

@@ -206,7 +206,10 @@ type Message struct {
 	// tries share. Unset: each try is stored. Reads do not return it. See services/storage/docs/REPEATS.md.
 	PutId *uint64 `protobuf:"fixed64,13,opt,name=put_id,json=putId,proto3,oneof" json:"put_id,omitempty"`
 	// Says that an earlier try with this put_id may be stored.
-	Repeat        *Repeat `protobuf:"bytes,14,opt,name=repeat,proto3" json:"repeat,omitempty"`
+	Repeat *Repeat `protobuf:"bytes,14,opt,name=repeat,proto3" json:"repeat,omitempty"`
+	// Only on a PutStream whose server says `takes_batches`: this message stands for a batch, which is stored as PutBatch
+	// stores it and counts as one in the sequence. Of the other fields only the topic counts, which is the batch's.
+	Batch         *MessageBatch `protobuf:"bytes,15,opt,name=batch,proto3" json:"batch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -339,6 +342,58 @@ func (x *Message) GetRepeat() *Repeat {
 	return nil
 }
 
+func (x *Message) GetBatch() *MessageBatch {
+	if x != nil {
+		return x.Batch
+	}
+	return nil
+}
+
+// MessageBatch is messages of one topic and one queue; 4,096 of them at most.
+type MessageBatch struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Messages      []*Message             `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MessageBatch) Reset() {
+	*x = MessageBatch{}
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MessageBatch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MessageBatch) ProtoMessage() {}
+
+func (x *MessageBatch) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MessageBatch.ProtoReflect.Descriptor instead.
+func (*MessageBatch) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *MessageBatch) GetMessages() []*Message {
+	if x != nil {
+		return x.Messages
+	}
+	return nil
+}
+
 // Repeat tells the master how far back in its log an earlier try of a put can be.
 type Repeat struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -352,7 +407,7 @@ type Repeat struct {
 
 func (x *Repeat) Reset() {
 	*x = Repeat{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[1]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -364,7 +419,7 @@ func (x *Repeat) String() string {
 func (*Repeat) ProtoMessage() {}
 
 func (x *Repeat) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[1]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -377,7 +432,7 @@ func (x *Repeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Repeat.ProtoReflect.Descriptor instead.
 func (*Repeat) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{1}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Repeat) GetFirstTryTimestamp() int64 {
@@ -410,7 +465,7 @@ type PutRequest struct {
 
 func (x *PutRequest) Reset() {
 	*x = PutRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[2]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -422,7 +477,7 @@ func (x *PutRequest) String() string {
 func (*PutRequest) ProtoMessage() {}
 
 func (x *PutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[2]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -435,7 +490,7 @@ func (x *PutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRequest.ProtoReflect.Descriptor instead.
 func (*PutRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{2}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *PutRequest) GetMessage() *Message {
@@ -495,14 +550,16 @@ type PutResult struct {
 	// The trace in which the node has recorded the put, 32 hex digits; absent when it has recorded none.
 	TraceId *string `protobuf:"bytes,14,opt,name=trace_id,json=traceId,proto3,oneof" json:"trace_id,omitempty"`
 	// The message was stored before and is not stored again. The other fields describe that first copy.
-	Repeat        *bool `protobuf:"varint,15,opt,name=repeat,proto3,oneof" json:"repeat,omitempty"`
+	Repeat *bool `protobuf:"varint,15,opt,name=repeat,proto3,oneof" json:"repeat,omitempty"`
+	// Of a message that stands for a batch, unless it was refused: the result of each message in it.
+	Batch         *PutBatchResponse `protobuf:"bytes,16,opt,name=batch,proto3" json:"batch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PutResult) Reset() {
 	*x = PutResult{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[3]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -514,7 +571,7 @@ func (x *PutResult) String() string {
 func (*PutResult) ProtoMessage() {}
 
 func (x *PutResult) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[3]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -527,7 +584,7 @@ func (x *PutResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutResult.ProtoReflect.Descriptor instead.
 func (*PutResult) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{3}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PutResult) GetStatus() PutStatus {
@@ -635,6 +692,13 @@ func (x *PutResult) GetRepeat() bool {
 	return false
 }
 
+func (x *PutResult) GetBatch() *PutBatchResponse {
+	if x != nil {
+		return x.Batch
+	}
+	return nil
+}
+
 type PutResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Result        *PutResult             `protobuf:"bytes,1,opt,name=result,proto3" json:"result,omitempty"`
@@ -644,7 +708,7 @@ type PutResponse struct {
 
 func (x *PutResponse) Reset() {
 	*x = PutResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[4]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -656,7 +720,7 @@ func (x *PutResponse) String() string {
 func (*PutResponse) ProtoMessage() {}
 
 func (x *PutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[4]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -669,7 +733,7 @@ func (x *PutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutResponse.ProtoReflect.Descriptor instead.
 func (*PutResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{4}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *PutResponse) GetResult() *PutResult {
@@ -695,7 +759,7 @@ type PutBatchRequest struct {
 
 func (x *PutBatchRequest) Reset() {
 	*x = PutBatchRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[5]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -707,7 +771,7 @@ func (x *PutBatchRequest) String() string {
 func (*PutBatchRequest) ProtoMessage() {}
 
 func (x *PutBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[5]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -720,7 +784,7 @@ func (x *PutBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBatchRequest.ProtoReflect.Descriptor instead.
 func (*PutBatchRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{5}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *PutBatchRequest) GetMessages() []*Message {
@@ -780,7 +844,7 @@ type PackedMessages struct {
 
 func (x *PackedMessages) Reset() {
 	*x = PackedMessages{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[6]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -792,7 +856,7 @@ func (x *PackedMessages) String() string {
 func (*PackedMessages) ProtoMessage() {}
 
 func (x *PackedMessages) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[6]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -805,7 +869,7 @@ func (x *PackedMessages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PackedMessages.ProtoReflect.Descriptor instead.
 func (*PackedMessages) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{6}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *PackedMessages) GetCommon() *Message {
@@ -874,7 +938,7 @@ type PutBatchResponse struct {
 
 func (x *PutBatchResponse) Reset() {
 	*x = PutBatchResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[7]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -886,7 +950,7 @@ func (x *PutBatchResponse) String() string {
 func (*PutBatchResponse) ProtoMessage() {}
 
 func (x *PutBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[7]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -899,7 +963,7 @@ func (x *PutBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBatchResponse.ProtoReflect.Descriptor instead.
 func (*PutBatchResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{7}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PutBatchResponse) GetResults() []*PutResult {
@@ -931,7 +995,7 @@ type PutStreamRequest struct {
 
 func (x *PutStreamRequest) Reset() {
 	*x = PutStreamRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[8]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -943,7 +1007,7 @@ func (x *PutStreamRequest) String() string {
 func (*PutStreamRequest) ProtoMessage() {}
 
 func (x *PutStreamRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[8]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -956,7 +1020,7 @@ func (x *PutStreamRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutStreamRequest.ProtoReflect.Descriptor instead.
 func (*PutStreamRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{8}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PutStreamRequest) GetSequence() uint64 {
@@ -1016,14 +1080,16 @@ type PutStreamResponse struct {
 	// Of a shared stream: the server is about to stop. It takes and answers what comes until the client closes the stream.
 	Closing bool `protobuf:"varint,6,opt,name=closing,proto3" json:"closing,omitempty"`
 	// As slave_timeout, for the flush; unset: puts do not wait for it.
-	FlushTimeout  *durationpb.Duration `protobuf:"bytes,7,opt,name=flush_timeout,json=flushTimeout,proto3" json:"flush_timeout,omitempty"`
+	FlushTimeout *durationpb.Duration `protobuf:"bytes,7,opt,name=flush_timeout,json=flushTimeout,proto3" json:"flush_timeout,omitempty"`
+	// Of a shared stream, in the first answer: a message may stand for a batch. Release 4 does not say so.
+	TakesBatches  bool `protobuf:"varint,8,opt,name=takes_batches,json=takesBatches,proto3" json:"takes_batches,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PutStreamResponse) Reset() {
 	*x = PutStreamResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[9]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1035,7 +1101,7 @@ func (x *PutStreamResponse) String() string {
 func (*PutStreamResponse) ProtoMessage() {}
 
 func (x *PutStreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[9]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1048,7 +1114,7 @@ func (x *PutStreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutStreamResponse.ProtoReflect.Descriptor instead.
 func (*PutStreamResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{9}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PutStreamResponse) GetSequence() uint64 {
@@ -1100,6 +1166,13 @@ func (x *PutStreamResponse) GetFlushTimeout() *durationpb.Duration {
 	return nil
 }
 
+func (x *PutStreamResponse) GetTakesBatches() bool {
+	if x != nil {
+		return x.TakesBatches
+	}
+	return false
+}
+
 type GetRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Topic   string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
@@ -1123,7 +1196,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[10]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1135,7 +1208,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[10]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1148,7 +1221,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{10}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetRequest) GetTopic() string {
@@ -1217,7 +1290,7 @@ type GetManyRequest struct {
 
 func (x *GetManyRequest) Reset() {
 	*x = GetManyRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[11]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1229,7 +1302,7 @@ func (x *GetManyRequest) String() string {
 func (*GetManyRequest) ProtoMessage() {}
 
 func (x *GetManyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[11]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1242,7 +1315,7 @@ func (x *GetManyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetManyRequest.ProtoReflect.Descriptor instead.
 func (*GetManyRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{11}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetManyRequest) GetReads() []*GetRequest {
@@ -1262,7 +1335,7 @@ type GetManyResponse struct {
 
 func (x *GetManyResponse) Reset() {
 	*x = GetManyResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[12]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1274,7 +1347,7 @@ func (x *GetManyResponse) String() string {
 func (*GetManyResponse) ProtoMessage() {}
 
 func (x *GetManyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[12]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1287,7 +1360,7 @@ func (x *GetManyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetManyResponse.ProtoReflect.Descriptor instead.
 func (*GetManyResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{12}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetManyResponse) GetResults() []*GetResponse {
@@ -1317,7 +1390,7 @@ type StoredMessage struct {
 
 func (x *StoredMessage) Reset() {
 	*x = StoredMessage{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[13]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1329,7 +1402,7 @@ func (x *StoredMessage) String() string {
 func (*StoredMessage) ProtoMessage() {}
 
 func (x *StoredMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[13]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1342,7 +1415,7 @@ func (x *StoredMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredMessage.ProtoReflect.Descriptor instead.
 func (*StoredMessage) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{13}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *StoredMessage) GetMessage() *Message {
@@ -1436,7 +1509,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[14]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1448,7 +1521,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[14]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1461,7 +1534,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{14}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetResponse) GetStatus() GetStatus {
@@ -1534,7 +1607,7 @@ type SlaveHint struct {
 
 func (x *SlaveHint) Reset() {
 	*x = SlaveHint{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[15]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1546,7 +1619,7 @@ func (x *SlaveHint) String() string {
 func (*SlaveHint) ProtoMessage() {}
 
 func (x *SlaveHint) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[15]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1559,7 +1632,7 @@ func (x *SlaveHint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlaveHint.ProtoReflect.Descriptor instead.
 func (*SlaveHint) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{15}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SlaveHint) GetAddress() string {
@@ -1592,7 +1665,7 @@ type GetStreamRequest struct {
 
 func (x *GetStreamRequest) Reset() {
 	*x = GetStreamRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[16]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1604,7 +1677,7 @@ func (x *GetStreamRequest) String() string {
 func (*GetStreamRequest) ProtoMessage() {}
 
 func (x *GetStreamRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[16]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1617,7 +1690,7 @@ func (x *GetStreamRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStreamRequest.ProtoReflect.Descriptor instead.
 func (*GetStreamRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{16}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetStreamRequest) GetTopic() string {
@@ -1676,7 +1749,7 @@ type GetStreamResponse struct {
 
 func (x *GetStreamResponse) Reset() {
 	*x = GetStreamResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[17]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1688,7 +1761,7 @@ func (x *GetStreamResponse) String() string {
 func (*GetStreamResponse) ProtoMessage() {}
 
 func (x *GetStreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[17]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1701,7 +1774,7 @@ func (x *GetStreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStreamResponse.ProtoReflect.Descriptor instead.
 func (*GetStreamResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{17}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetStreamResponse) GetMessages() []*StoredMessage {
@@ -1744,7 +1817,7 @@ type GetByOffsetRequest struct {
 
 func (x *GetByOffsetRequest) Reset() {
 	*x = GetByOffsetRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[18]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1756,7 +1829,7 @@ func (x *GetByOffsetRequest) String() string {
 func (*GetByOffsetRequest) ProtoMessage() {}
 
 func (x *GetByOffsetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[18]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1769,7 +1842,7 @@ func (x *GetByOffsetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetByOffsetRequest.ProtoReflect.Descriptor instead.
 func (*GetByOffsetRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{18}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetByOffsetRequest) GetOffset() int64 {
@@ -1795,7 +1868,7 @@ type GetByOffsetResponse struct {
 
 func (x *GetByOffsetResponse) Reset() {
 	*x = GetByOffsetResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[19]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1807,7 +1880,7 @@ func (x *GetByOffsetResponse) String() string {
 func (*GetByOffsetResponse) ProtoMessage() {}
 
 func (x *GetByOffsetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[19]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1820,7 +1893,7 @@ func (x *GetByOffsetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetByOffsetResponse.ProtoReflect.Descriptor instead.
 func (*GetByOffsetResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{19}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetByOffsetResponse) GetMessage() *StoredMessage {
@@ -1846,7 +1919,7 @@ type ListQueuesRequest struct {
 
 func (x *ListQueuesRequest) Reset() {
 	*x = ListQueuesRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[20]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1858,7 +1931,7 @@ func (x *ListQueuesRequest) String() string {
 func (*ListQueuesRequest) ProtoMessage() {}
 
 func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[20]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1871,7 +1944,7 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{20}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListQueuesRequest) GetTopic() string {
@@ -1914,7 +1987,7 @@ type Queue struct {
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[21]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1926,7 +1999,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[21]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1939,7 +2012,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{21}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Queue) GetTopic() string {
@@ -1980,7 +2053,7 @@ type ListQueuesResponse struct {
 
 func (x *ListQueuesResponse) Reset() {
 	*x = ListQueuesResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[22]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1992,7 +2065,7 @@ func (x *ListQueuesResponse) String() string {
 func (*ListQueuesResponse) ProtoMessage() {}
 
 func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[22]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2005,7 +2078,7 @@ func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{22}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListQueuesResponse) GetQueues() []*Queue {
@@ -2030,7 +2103,7 @@ type WatchQueuesRequest struct {
 
 func (x *WatchQueuesRequest) Reset() {
 	*x = WatchQueuesRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[23]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2042,7 +2115,7 @@ func (x *WatchQueuesRequest) String() string {
 func (*WatchQueuesRequest) ProtoMessage() {}
 
 func (x *WatchQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[23]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2055,7 +2128,7 @@ func (x *WatchQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchQueuesRequest.ProtoReflect.Descriptor instead.
 func (*WatchQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{23}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{24}
 }
 
 type WatchQueuesResponse struct {
@@ -2072,7 +2145,7 @@ type WatchQueuesResponse struct {
 
 func (x *WatchQueuesResponse) Reset() {
 	*x = WatchQueuesResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[24]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2084,7 +2157,7 @@ func (x *WatchQueuesResponse) String() string {
 func (*WatchQueuesResponse) ProtoMessage() {}
 
 func (x *WatchQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[24]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2097,7 +2170,7 @@ func (x *WatchQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchQueuesResponse.ProtoReflect.Descriptor instead.
 func (*WatchQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{24}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *WatchQueuesResponse) GetQueues() []*Queue {
@@ -2133,7 +2206,7 @@ type SearchOffsetRequest struct {
 
 func (x *SearchOffsetRequest) Reset() {
 	*x = SearchOffsetRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[25]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2145,7 +2218,7 @@ func (x *SearchOffsetRequest) String() string {
 func (*SearchOffsetRequest) ProtoMessage() {}
 
 func (x *SearchOffsetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[25]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2158,7 +2231,7 @@ func (x *SearchOffsetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchOffsetRequest.ProtoReflect.Descriptor instead.
 func (*SearchOffsetRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{25}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SearchOffsetRequest) GetTopic() string {
@@ -2195,7 +2268,7 @@ type SearchOffsetResponse struct {
 
 func (x *SearchOffsetResponse) Reset() {
 	*x = SearchOffsetResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[26]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2207,7 +2280,7 @@ func (x *SearchOffsetResponse) String() string {
 func (*SearchOffsetResponse) ProtoMessage() {}
 
 func (x *SearchOffsetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[26]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2220,7 +2293,7 @@ func (x *SearchOffsetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchOffsetResponse.ProtoReflect.Descriptor instead.
 func (*SearchOffsetResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{26}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SearchOffsetResponse) GetQueueOffset() int64 {
@@ -2265,7 +2338,7 @@ type GetByKeyRequest struct {
 
 func (x *GetByKeyRequest) Reset() {
 	*x = GetByKeyRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[27]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2277,7 +2350,7 @@ func (x *GetByKeyRequest) String() string {
 func (*GetByKeyRequest) ProtoMessage() {}
 
 func (x *GetByKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[27]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2290,7 +2363,7 @@ func (x *GetByKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetByKeyRequest.ProtoReflect.Descriptor instead.
 func (*GetByKeyRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{27}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetByKeyRequest) GetTopic() string {
@@ -2361,7 +2434,7 @@ type GetByKeyResponse struct {
 
 func (x *GetByKeyResponse) Reset() {
 	*x = GetByKeyResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[28]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2373,7 +2446,7 @@ func (x *GetByKeyResponse) String() string {
 func (*GetByKeyResponse) ProtoMessage() {}
 
 func (x *GetByKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[28]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2386,7 +2459,7 @@ func (x *GetByKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetByKeyResponse.ProtoReflect.Descriptor instead.
 func (*GetByKeyResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{28}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetByKeyResponse) GetMessages() []*StoredMessage {
@@ -2407,7 +2480,7 @@ var File_tandem_storage_v1_message_service_proto protoreflect.FileDescriptor
 
 const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\n" +
-	"'tandem/storage/v1/message_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a\x1ctandem/storage/v1/head.proto\x1a\x1ftandem/storage/v1/traffic.proto\"\xaf\x04\n" +
+	"'tandem/storage/v1/message_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a\x1ctandem/storage/v1/head.proto\x1a\x1ftandem/storage/v1/traffic.proto\"\xe6\x04\n" +
 	"\aMessage\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1e\n" +
 	"\bqueue_id\x18\x02 \x01(\x05H\x00R\aqueueId\x88\x01\x01\x12\x12\n" +
@@ -2425,13 +2498,16 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\tborn_host\x18\v \x01(\tR\bbornHost\x12\x1b\n" +
 	"\x06routed\x18\f \x01(\bH\x01R\x06routed\x88\x01\x01\x12\x1a\n" +
 	"\x06put_id\x18\r \x01(\x06H\x02R\x05putId\x88\x01\x01\x121\n" +
-	"\x06repeat\x18\x0e \x01(\v2\x19.tandem.storage.v1.RepeatR\x06repeat\x1a=\n" +
+	"\x06repeat\x18\x0e \x01(\v2\x19.tandem.storage.v1.RepeatR\x06repeat\x125\n" +
+	"\x05batch\x18\x0f \x01(\v2\x1f.tandem.storage.v1.MessageBatchR\x05batch\x1a=\n" +
 	"\x0fPropertiesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\v\n" +
 	"\t_queue_idB\t\n" +
 	"\a_routedB\t\n" +
-	"\a_put_id\"O\n" +
+	"\a_put_id\"F\n" +
+	"\fMessageBatch\x126\n" +
+	"\bmessages\x18\x01 \x03(\v2\x1a.tandem.storage.v1.MessageR\bmessages\"O\n" +
 	"\x06Repeat\x12.\n" +
 	"\x13first_try_timestamp\x18\x01 \x01(\x03R\x11firstTryTimestamp\x12\x15\n" +
 	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\xbc\x01\n" +
@@ -2441,7 +2517,7 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x04acks\x18\x02 \x01(\x05H\x00R\x04acks\x88\x01\x01\x123\n" +
 	"\atimeout\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12!\n" +
 	"\fearly_header\x18\x04 \x01(\bR\vearlyHeaderB\a\n" +
-	"\x05_acks\"\xa2\x04\n" +
+	"\x05_acks\"\xdd\x04\n" +
 	"\tPutResult\x124\n" +
 	"\x06status\x18\x01 \x01(\x0e2\x1c.tandem.storage.v1.PutStatusR\x06status\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x12\n" +
@@ -2459,7 +2535,8 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x0etransaction_id\x18\f \x01(\tR\rtransactionId\x12#\n" +
 	"\rrecall_handle\x18\r \x01(\tR\frecallHandle\x12\x1e\n" +
 	"\btrace_id\x18\x0e \x01(\tH\x00R\atraceId\x88\x01\x01\x12\x1b\n" +
-	"\x06repeat\x18\x0f \x01(\bH\x01R\x06repeat\x88\x01\x01B\v\n" +
+	"\x06repeat\x18\x0f \x01(\bH\x01R\x06repeat\x88\x01\x01\x129\n" +
+	"\x05batch\x18\x10 \x01(\v2#.tandem.storage.v1.PutBatchResponseR\x05batchB\v\n" +
 	"\t_trace_idB\t\n" +
 	"\a_repeat\"C\n" +
 	"\vPutResponse\x124\n" +
@@ -2491,7 +2568,7 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\atimeout\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12\x16\n" +
 	"\x06shared\x18\x05 \x01(\bR\x06shared\x12>\n" +
 	"\rflush_timeout\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\fflushTimeoutB\a\n" +
-	"\x05_acks\"\xcd\x02\n" +
+	"\x05_acks\"\xf2\x02\n" +
 	"\x11PutStreamResponse\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x126\n" +
 	"\aresults\x18\x02 \x03(\v2\x1c.tandem.storage.v1.PutResultR\aresults\x12'\n" +
@@ -2499,7 +2576,8 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\fwindow_bytes\x18\x04 \x01(\x03R\vwindowBytes\x12>\n" +
 	"\rslave_timeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\fslaveTimeout\x12\x18\n" +
 	"\aclosing\x18\x06 \x01(\bR\aclosing\x12>\n" +
-	"\rflush_timeout\x18\a \x01(\v2\x19.google.protobuf.DurationR\fflushTimeout\"\xe7\x01\n" +
+	"\rflush_timeout\x18\a \x01(\v2\x19.google.protobuf.DurationR\fflushTimeout\x12#\n" +
+	"\rtakes_batches\x18\b \x01(\bR\ftakesBatches\"\xe7\x01\n" +
 	"\n" +
 	"GetRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
@@ -2649,111 +2727,115 @@ func file_tandem_storage_v1_message_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_storage_v1_message_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tandem_storage_v1_message_service_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_tandem_storage_v1_message_service_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_tandem_storage_v1_message_service_proto_goTypes = []any{
 	(PutStatus)(0),               // 0: tandem.storage.v1.PutStatus
 	(GetStatus)(0),               // 1: tandem.storage.v1.GetStatus
 	(*Message)(nil),              // 2: tandem.storage.v1.Message
-	(*Repeat)(nil),               // 3: tandem.storage.v1.Repeat
-	(*PutRequest)(nil),           // 4: tandem.storage.v1.PutRequest
-	(*PutResult)(nil),            // 5: tandem.storage.v1.PutResult
-	(*PutResponse)(nil),          // 6: tandem.storage.v1.PutResponse
-	(*PutBatchRequest)(nil),      // 7: tandem.storage.v1.PutBatchRequest
-	(*PackedMessages)(nil),       // 8: tandem.storage.v1.PackedMessages
-	(*PutBatchResponse)(nil),     // 9: tandem.storage.v1.PutBatchResponse
-	(*PutStreamRequest)(nil),     // 10: tandem.storage.v1.PutStreamRequest
-	(*PutStreamResponse)(nil),    // 11: tandem.storage.v1.PutStreamResponse
-	(*GetRequest)(nil),           // 12: tandem.storage.v1.GetRequest
-	(*GetManyRequest)(nil),       // 13: tandem.storage.v1.GetManyRequest
-	(*GetManyResponse)(nil),      // 14: tandem.storage.v1.GetManyResponse
-	(*StoredMessage)(nil),        // 15: tandem.storage.v1.StoredMessage
-	(*GetResponse)(nil),          // 16: tandem.storage.v1.GetResponse
-	(*SlaveHint)(nil),            // 17: tandem.storage.v1.SlaveHint
-	(*GetStreamRequest)(nil),     // 18: tandem.storage.v1.GetStreamRequest
-	(*GetStreamResponse)(nil),    // 19: tandem.storage.v1.GetStreamResponse
-	(*GetByOffsetRequest)(nil),   // 20: tandem.storage.v1.GetByOffsetRequest
-	(*GetByOffsetResponse)(nil),  // 21: tandem.storage.v1.GetByOffsetResponse
-	(*ListQueuesRequest)(nil),    // 22: tandem.storage.v1.ListQueuesRequest
-	(*Queue)(nil),                // 23: tandem.storage.v1.Queue
-	(*ListQueuesResponse)(nil),   // 24: tandem.storage.v1.ListQueuesResponse
-	(*WatchQueuesRequest)(nil),   // 25: tandem.storage.v1.WatchQueuesRequest
-	(*WatchQueuesResponse)(nil),  // 26: tandem.storage.v1.WatchQueuesResponse
-	(*SearchOffsetRequest)(nil),  // 27: tandem.storage.v1.SearchOffsetRequest
-	(*SearchOffsetResponse)(nil), // 28: tandem.storage.v1.SearchOffsetResponse
-	(*GetByKeyRequest)(nil),      // 29: tandem.storage.v1.GetByKeyRequest
-	(*GetByKeyResponse)(nil),     // 30: tandem.storage.v1.GetByKeyResponse
-	nil,                          // 31: tandem.storage.v1.Message.PropertiesEntry
-	(*durationpb.Duration)(nil),  // 32: google.protobuf.Duration
-	(*FindTopicsRequest)(nil),    // 33: tandem.storage.v1.FindTopicsRequest
-	(*GetHeadsRequest)(nil),      // 34: tandem.storage.v1.GetHeadsRequest
-	(*GetTrafficRequest)(nil),    // 35: tandem.storage.v1.GetTrafficRequest
-	(*FindTopicsResponse)(nil),   // 36: tandem.storage.v1.FindTopicsResponse
-	(*GetHeadsResponse)(nil),     // 37: tandem.storage.v1.GetHeadsResponse
-	(*GetTrafficResponse)(nil),   // 38: tandem.storage.v1.GetTrafficResponse
+	(*MessageBatch)(nil),         // 3: tandem.storage.v1.MessageBatch
+	(*Repeat)(nil),               // 4: tandem.storage.v1.Repeat
+	(*PutRequest)(nil),           // 5: tandem.storage.v1.PutRequest
+	(*PutResult)(nil),            // 6: tandem.storage.v1.PutResult
+	(*PutResponse)(nil),          // 7: tandem.storage.v1.PutResponse
+	(*PutBatchRequest)(nil),      // 8: tandem.storage.v1.PutBatchRequest
+	(*PackedMessages)(nil),       // 9: tandem.storage.v1.PackedMessages
+	(*PutBatchResponse)(nil),     // 10: tandem.storage.v1.PutBatchResponse
+	(*PutStreamRequest)(nil),     // 11: tandem.storage.v1.PutStreamRequest
+	(*PutStreamResponse)(nil),    // 12: tandem.storage.v1.PutStreamResponse
+	(*GetRequest)(nil),           // 13: tandem.storage.v1.GetRequest
+	(*GetManyRequest)(nil),       // 14: tandem.storage.v1.GetManyRequest
+	(*GetManyResponse)(nil),      // 15: tandem.storage.v1.GetManyResponse
+	(*StoredMessage)(nil),        // 16: tandem.storage.v1.StoredMessage
+	(*GetResponse)(nil),          // 17: tandem.storage.v1.GetResponse
+	(*SlaveHint)(nil),            // 18: tandem.storage.v1.SlaveHint
+	(*GetStreamRequest)(nil),     // 19: tandem.storage.v1.GetStreamRequest
+	(*GetStreamResponse)(nil),    // 20: tandem.storage.v1.GetStreamResponse
+	(*GetByOffsetRequest)(nil),   // 21: tandem.storage.v1.GetByOffsetRequest
+	(*GetByOffsetResponse)(nil),  // 22: tandem.storage.v1.GetByOffsetResponse
+	(*ListQueuesRequest)(nil),    // 23: tandem.storage.v1.ListQueuesRequest
+	(*Queue)(nil),                // 24: tandem.storage.v1.Queue
+	(*ListQueuesResponse)(nil),   // 25: tandem.storage.v1.ListQueuesResponse
+	(*WatchQueuesRequest)(nil),   // 26: tandem.storage.v1.WatchQueuesRequest
+	(*WatchQueuesResponse)(nil),  // 27: tandem.storage.v1.WatchQueuesResponse
+	(*SearchOffsetRequest)(nil),  // 28: tandem.storage.v1.SearchOffsetRequest
+	(*SearchOffsetResponse)(nil), // 29: tandem.storage.v1.SearchOffsetResponse
+	(*GetByKeyRequest)(nil),      // 30: tandem.storage.v1.GetByKeyRequest
+	(*GetByKeyResponse)(nil),     // 31: tandem.storage.v1.GetByKeyResponse
+	nil,                          // 32: tandem.storage.v1.Message.PropertiesEntry
+	(*durationpb.Duration)(nil),  // 33: google.protobuf.Duration
+	(*FindTopicsRequest)(nil),    // 34: tandem.storage.v1.FindTopicsRequest
+	(*GetHeadsRequest)(nil),      // 35: tandem.storage.v1.GetHeadsRequest
+	(*GetTrafficRequest)(nil),    // 36: tandem.storage.v1.GetTrafficRequest
+	(*FindTopicsResponse)(nil),   // 37: tandem.storage.v1.FindTopicsResponse
+	(*GetHeadsResponse)(nil),     // 38: tandem.storage.v1.GetHeadsResponse
+	(*GetTrafficResponse)(nil),   // 39: tandem.storage.v1.GetTrafficResponse
 }
 var file_tandem_storage_v1_message_service_proto_depIdxs = []int32{
-	31, // 0: tandem.storage.v1.Message.properties:type_name -> tandem.storage.v1.Message.PropertiesEntry
-	3,  // 1: tandem.storage.v1.Message.repeat:type_name -> tandem.storage.v1.Repeat
-	2,  // 2: tandem.storage.v1.PutRequest.message:type_name -> tandem.storage.v1.Message
-	32, // 3: tandem.storage.v1.PutRequest.timeout:type_name -> google.protobuf.Duration
-	0,  // 4: tandem.storage.v1.PutResult.status:type_name -> tandem.storage.v1.PutStatus
-	5,  // 5: tandem.storage.v1.PutResponse.result:type_name -> tandem.storage.v1.PutResult
-	2,  // 6: tandem.storage.v1.PutBatchRequest.messages:type_name -> tandem.storage.v1.Message
-	32, // 7: tandem.storage.v1.PutBatchRequest.timeout:type_name -> google.protobuf.Duration
-	8,  // 8: tandem.storage.v1.PutBatchRequest.packed:type_name -> tandem.storage.v1.PackedMessages
-	2,  // 9: tandem.storage.v1.PackedMessages.common:type_name -> tandem.storage.v1.Message
-	5,  // 10: tandem.storage.v1.PutBatchResponse.results:type_name -> tandem.storage.v1.PutResult
-	2,  // 11: tandem.storage.v1.PutStreamRequest.messages:type_name -> tandem.storage.v1.Message
-	32, // 12: tandem.storage.v1.PutStreamRequest.timeout:type_name -> google.protobuf.Duration
-	32, // 13: tandem.storage.v1.PutStreamRequest.flush_timeout:type_name -> google.protobuf.Duration
-	5,  // 14: tandem.storage.v1.PutStreamResponse.results:type_name -> tandem.storage.v1.PutResult
-	32, // 15: tandem.storage.v1.PutStreamResponse.slave_timeout:type_name -> google.protobuf.Duration
-	32, // 16: tandem.storage.v1.PutStreamResponse.flush_timeout:type_name -> google.protobuf.Duration
-	12, // 17: tandem.storage.v1.GetManyRequest.reads:type_name -> tandem.storage.v1.GetRequest
-	16, // 18: tandem.storage.v1.GetManyResponse.results:type_name -> tandem.storage.v1.GetResponse
-	2,  // 19: tandem.storage.v1.StoredMessage.message:type_name -> tandem.storage.v1.Message
-	1,  // 20: tandem.storage.v1.GetResponse.status:type_name -> tandem.storage.v1.GetStatus
-	15, // 21: tandem.storage.v1.GetResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	17, // 22: tandem.storage.v1.GetResponse.slave_hints:type_name -> tandem.storage.v1.SlaveHint
-	15, // 23: tandem.storage.v1.GetStreamResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	17, // 24: tandem.storage.v1.GetStreamResponse.slave_hints:type_name -> tandem.storage.v1.SlaveHint
-	15, // 25: tandem.storage.v1.GetByOffsetResponse.message:type_name -> tandem.storage.v1.StoredMessage
-	23, // 26: tandem.storage.v1.ListQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
-	23, // 27: tandem.storage.v1.WatchQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
-	15, // 28: tandem.storage.v1.GetByKeyResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	4,  // 29: tandem.storage.v1.MessageService.Put:input_type -> tandem.storage.v1.PutRequest
-	7,  // 30: tandem.storage.v1.MessageService.PutBatch:input_type -> tandem.storage.v1.PutBatchRequest
-	10, // 31: tandem.storage.v1.MessageService.PutStream:input_type -> tandem.storage.v1.PutStreamRequest
-	12, // 32: tandem.storage.v1.MessageService.Get:input_type -> tandem.storage.v1.GetRequest
-	13, // 33: tandem.storage.v1.MessageService.GetMany:input_type -> tandem.storage.v1.GetManyRequest
-	18, // 34: tandem.storage.v1.MessageService.GetStream:input_type -> tandem.storage.v1.GetStreamRequest
-	20, // 35: tandem.storage.v1.MessageService.GetByOffset:input_type -> tandem.storage.v1.GetByOffsetRequest
-	29, // 36: tandem.storage.v1.MessageService.GetByKey:input_type -> tandem.storage.v1.GetByKeyRequest
-	33, // 37: tandem.storage.v1.MessageService.FindTopics:input_type -> tandem.storage.v1.FindTopicsRequest
-	34, // 38: tandem.storage.v1.MessageService.GetHeads:input_type -> tandem.storage.v1.GetHeadsRequest
-	22, // 39: tandem.storage.v1.MessageService.ListQueues:input_type -> tandem.storage.v1.ListQueuesRequest
-	25, // 40: tandem.storage.v1.MessageService.WatchQueues:input_type -> tandem.storage.v1.WatchQueuesRequest
-	27, // 41: tandem.storage.v1.MessageService.SearchOffset:input_type -> tandem.storage.v1.SearchOffsetRequest
-	35, // 42: tandem.storage.v1.MessageService.GetTraffic:input_type -> tandem.storage.v1.GetTrafficRequest
-	6,  // 43: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
-	9,  // 44: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
-	11, // 45: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
-	16, // 46: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
-	14, // 47: tandem.storage.v1.MessageService.GetMany:output_type -> tandem.storage.v1.GetManyResponse
-	19, // 48: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
-	21, // 49: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
-	30, // 50: tandem.storage.v1.MessageService.GetByKey:output_type -> tandem.storage.v1.GetByKeyResponse
-	36, // 51: tandem.storage.v1.MessageService.FindTopics:output_type -> tandem.storage.v1.FindTopicsResponse
-	37, // 52: tandem.storage.v1.MessageService.GetHeads:output_type -> tandem.storage.v1.GetHeadsResponse
-	24, // 53: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
-	26, // 54: tandem.storage.v1.MessageService.WatchQueues:output_type -> tandem.storage.v1.WatchQueuesResponse
-	28, // 55: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
-	38, // 56: tandem.storage.v1.MessageService.GetTraffic:output_type -> tandem.storage.v1.GetTrafficResponse
-	43, // [43:57] is the sub-list for method output_type
-	29, // [29:43] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	32, // 0: tandem.storage.v1.Message.properties:type_name -> tandem.storage.v1.Message.PropertiesEntry
+	4,  // 1: tandem.storage.v1.Message.repeat:type_name -> tandem.storage.v1.Repeat
+	3,  // 2: tandem.storage.v1.Message.batch:type_name -> tandem.storage.v1.MessageBatch
+	2,  // 3: tandem.storage.v1.MessageBatch.messages:type_name -> tandem.storage.v1.Message
+	2,  // 4: tandem.storage.v1.PutRequest.message:type_name -> tandem.storage.v1.Message
+	33, // 5: tandem.storage.v1.PutRequest.timeout:type_name -> google.protobuf.Duration
+	0,  // 6: tandem.storage.v1.PutResult.status:type_name -> tandem.storage.v1.PutStatus
+	10, // 7: tandem.storage.v1.PutResult.batch:type_name -> tandem.storage.v1.PutBatchResponse
+	6,  // 8: tandem.storage.v1.PutResponse.result:type_name -> tandem.storage.v1.PutResult
+	2,  // 9: tandem.storage.v1.PutBatchRequest.messages:type_name -> tandem.storage.v1.Message
+	33, // 10: tandem.storage.v1.PutBatchRequest.timeout:type_name -> google.protobuf.Duration
+	9,  // 11: tandem.storage.v1.PutBatchRequest.packed:type_name -> tandem.storage.v1.PackedMessages
+	2,  // 12: tandem.storage.v1.PackedMessages.common:type_name -> tandem.storage.v1.Message
+	6,  // 13: tandem.storage.v1.PutBatchResponse.results:type_name -> tandem.storage.v1.PutResult
+	2,  // 14: tandem.storage.v1.PutStreamRequest.messages:type_name -> tandem.storage.v1.Message
+	33, // 15: tandem.storage.v1.PutStreamRequest.timeout:type_name -> google.protobuf.Duration
+	33, // 16: tandem.storage.v1.PutStreamRequest.flush_timeout:type_name -> google.protobuf.Duration
+	6,  // 17: tandem.storage.v1.PutStreamResponse.results:type_name -> tandem.storage.v1.PutResult
+	33, // 18: tandem.storage.v1.PutStreamResponse.slave_timeout:type_name -> google.protobuf.Duration
+	33, // 19: tandem.storage.v1.PutStreamResponse.flush_timeout:type_name -> google.protobuf.Duration
+	13, // 20: tandem.storage.v1.GetManyRequest.reads:type_name -> tandem.storage.v1.GetRequest
+	17, // 21: tandem.storage.v1.GetManyResponse.results:type_name -> tandem.storage.v1.GetResponse
+	2,  // 22: tandem.storage.v1.StoredMessage.message:type_name -> tandem.storage.v1.Message
+	1,  // 23: tandem.storage.v1.GetResponse.status:type_name -> tandem.storage.v1.GetStatus
+	16, // 24: tandem.storage.v1.GetResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	18, // 25: tandem.storage.v1.GetResponse.slave_hints:type_name -> tandem.storage.v1.SlaveHint
+	16, // 26: tandem.storage.v1.GetStreamResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	18, // 27: tandem.storage.v1.GetStreamResponse.slave_hints:type_name -> tandem.storage.v1.SlaveHint
+	16, // 28: tandem.storage.v1.GetByOffsetResponse.message:type_name -> tandem.storage.v1.StoredMessage
+	24, // 29: tandem.storage.v1.ListQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
+	24, // 30: tandem.storage.v1.WatchQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
+	16, // 31: tandem.storage.v1.GetByKeyResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	5,  // 32: tandem.storage.v1.MessageService.Put:input_type -> tandem.storage.v1.PutRequest
+	8,  // 33: tandem.storage.v1.MessageService.PutBatch:input_type -> tandem.storage.v1.PutBatchRequest
+	11, // 34: tandem.storage.v1.MessageService.PutStream:input_type -> tandem.storage.v1.PutStreamRequest
+	13, // 35: tandem.storage.v1.MessageService.Get:input_type -> tandem.storage.v1.GetRequest
+	14, // 36: tandem.storage.v1.MessageService.GetMany:input_type -> tandem.storage.v1.GetManyRequest
+	19, // 37: tandem.storage.v1.MessageService.GetStream:input_type -> tandem.storage.v1.GetStreamRequest
+	21, // 38: tandem.storage.v1.MessageService.GetByOffset:input_type -> tandem.storage.v1.GetByOffsetRequest
+	30, // 39: tandem.storage.v1.MessageService.GetByKey:input_type -> tandem.storage.v1.GetByKeyRequest
+	34, // 40: tandem.storage.v1.MessageService.FindTopics:input_type -> tandem.storage.v1.FindTopicsRequest
+	35, // 41: tandem.storage.v1.MessageService.GetHeads:input_type -> tandem.storage.v1.GetHeadsRequest
+	23, // 42: tandem.storage.v1.MessageService.ListQueues:input_type -> tandem.storage.v1.ListQueuesRequest
+	26, // 43: tandem.storage.v1.MessageService.WatchQueues:input_type -> tandem.storage.v1.WatchQueuesRequest
+	28, // 44: tandem.storage.v1.MessageService.SearchOffset:input_type -> tandem.storage.v1.SearchOffsetRequest
+	36, // 45: tandem.storage.v1.MessageService.GetTraffic:input_type -> tandem.storage.v1.GetTrafficRequest
+	7,  // 46: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
+	10, // 47: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
+	12, // 48: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
+	17, // 49: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
+	15, // 50: tandem.storage.v1.MessageService.GetMany:output_type -> tandem.storage.v1.GetManyResponse
+	20, // 51: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
+	22, // 52: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
+	31, // 53: tandem.storage.v1.MessageService.GetByKey:output_type -> tandem.storage.v1.GetByKeyResponse
+	37, // 54: tandem.storage.v1.MessageService.FindTopics:output_type -> tandem.storage.v1.FindTopicsResponse
+	38, // 55: tandem.storage.v1.MessageService.GetHeads:output_type -> tandem.storage.v1.GetHeadsResponse
+	25, // 56: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
+	27, // 57: tandem.storage.v1.MessageService.WatchQueues:output_type -> tandem.storage.v1.WatchQueuesResponse
+	29, // 58: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
+	39, // 59: tandem.storage.v1.MessageService.GetTraffic:output_type -> tandem.storage.v1.GetTrafficResponse
+	46, // [46:60] is the sub-list for method output_type
+	32, // [32:46] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_message_service_proto_init() }
@@ -2764,17 +2846,17 @@ func file_tandem_storage_v1_message_service_proto_init() {
 	file_tandem_storage_v1_head_proto_init()
 	file_tandem_storage_v1_traffic_proto_init()
 	file_tandem_storage_v1_message_service_proto_msgTypes[0].OneofWrappers = []any{}
-	file_tandem_storage_v1_message_service_proto_msgTypes[2].OneofWrappers = []any{}
 	file_tandem_storage_v1_message_service_proto_msgTypes[3].OneofWrappers = []any{}
-	file_tandem_storage_v1_message_service_proto_msgTypes[5].OneofWrappers = []any{}
-	file_tandem_storage_v1_message_service_proto_msgTypes[8].OneofWrappers = []any{}
+	file_tandem_storage_v1_message_service_proto_msgTypes[4].OneofWrappers = []any{}
+	file_tandem_storage_v1_message_service_proto_msgTypes[6].OneofWrappers = []any{}
+	file_tandem_storage_v1_message_service_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_storage_v1_message_service_proto_rawDesc), len(file_tandem_storage_v1_message_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   30,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

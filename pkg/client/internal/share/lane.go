@@ -78,6 +78,8 @@ type Options[Q, A any] struct {
 	NotTaken func(error) uint64
 	// Passes reports whether the stream may turn this call down and yet carry out the next of its line; nil: never.
 	Passes func(Stream[Q, A], Q) bool
+	// Takes reports whether the stream's server knows such a call; nil: it knows all.
+	Takes func(Stream[Q, A], Q) bool
 }
 
 // Lanes are those to one server, by what the calls on each have in common. The zero value is empty.
@@ -185,7 +187,8 @@ func (l *Lane[Q, A]) Do(ctx context.Context, limit time.Duration, request Q, byt
 		return Outcome[Q, A]{}
 	}
 	s := l.open.Load()
-	if s == nil || limit < s.stream.LeastTime() || t.AwaitOrMove(ctx, s) != nil || ctx.Err() != nil {
+	if s == nil || limit < s.stream.LeastTime() || l.o.Takes != nil && !l.o.Takes(s.stream, request) ||
+		t.AwaitOrMove(ctx, s) != nil || ctx.Err() != nil {
 		return Outcome[Q, A]{}
 	}
 	c := l.calls.Get().(*call[Q, A]) //nolint:errcheck // the pool holds nothing else

@@ -41,6 +41,10 @@ func messageOf(from caller, field string, m *storagev1.Message) (store.Message, 
 	if m == nil {
 		return store.Message{}, errdefs.Invalid(field, "is missing")
 	}
+	if m.GetBatch() != nil {
+		return store.Message{}, errdefs.Invalid(field+".batch", "is only for the messages of a PutStream").
+			WithRemedy("use PutBatch")
+	}
 	out := store.Message{
 		Topic: m.GetTopic(), QueueID: -1, Flag: m.GetFlag(), SysFlag: m.GetSysFlag(),
 		BornTimestamp: m.GetBornTimestamp(), BornHost: from.host, Body: m.GetBody(),

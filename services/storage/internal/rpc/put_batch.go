@@ -87,3 +87,32 @@ func (s *Message) packedMessages(ctx context.Context, p *storagev1.PackedMessage
 		return nil
 	})
 }
+
+func isBatch(m *storagev1.Message) bool { return m.GetBatch() != nil }
+
+// roomOf returns how much of a stream's room puts take: one place for each message, also within a batch.
+func roomOf(ps []store.Pending) (n int64) {
+	for i := range ps {
+		n += int64(max(len(ps[i].Batch), 1))
+	}
+	return n
+}
+
+// beginBatch appends the batch for which a message of a stream stands.
+func (r *putReader) beginBatch(ctx context.Context, of *storagev1.Message, w store.Wait) (_ store.Pending, err error) {
+	list := of.GetBatch().GetMessages()
+	if len(list) == 0 || len(list) > packedbatch.MaxUnpacked || list[0].GetTopic() != of.GetTopic() {
+		return store.Pending{}, errdefs.Invalid("messages.batch", "must have 1 to %d messages of the topic %.255q",
+			packedbatch.MaxUnpacked, of.GetTopic())
+	}
+	ms := make([]store.Message, len(list))
+	for i, m := range list {
+		if err = checkPut(r.who, r.store, m); err == nil {
+			ms[i], err = messageOf(r.from, "messages.batch.messages", m)
+		}
+		if err != nil {
+			return store.Pending{}, withMessage(err, i)
+		}
+	}
+	return r.store.BeginBatch(ctx, ms, w)
+}

@@ -19,6 +19,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/packedbatch"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
@@ -78,7 +79,7 @@ func (s *Message) PutStream(stream putStream) error {
 			if err := stream.Send(answer); err != nil {
 				return err
 			}
-			in.room.Release(int64(len(ps)))
+			in.room.Release(roomOf(ps))
 			in.spare.Put(&ps)
 		case <-stopping:
 			stopping = nil
@@ -99,7 +100,9 @@ func (s *Message) welcome(stream putStream, first *storagev1.PutStreamRequest, c
 	if err != nil {
 		return err
 	}
-	answer := &storagev1.PutStreamResponse{SlaveTimeout: durationpb.New(cmp.Or(w.Timeout, s.store.SlaveTimeout()))}
+	answer := &storagev1.PutStreamResponse{
+		SlaveTimeout: durationpb.New(cmp.Or(w.Timeout, s.store.SlaveTimeout())), TakesBatches: true,
+	}
 	if s.FlushTimeout > 0 {
 		answer.FlushTimeout = durationpb.New(min(cmp.Or(flushOf(first), s.FlushTimeout), s.FlushTimeout))
 	}
@@ -124,6 +127,9 @@ func (s *Message) answer(ctx context.Context, ps []store.Pending) (*storagev1.Pu
 			}
 		}
 		setResult(&results[i], &r)
+		if ps[i].Batch != nil {
+			results[i].Batch = &storagev1.PutBatchResponse{Results: resultsOf(ps[i].Batch)}
+		}
 		answer.Results[i] = &results[i]
 	}
 	linkTrace(ctx, false, answer.Results...)
@@ -187,14 +193,16 @@ func (r *putReader) run(ctx context.Context, gone func()) {
 	}
 }
 
-// append appends messages, the first of which is number next, and hands over those that it could.
+// append appends messages, the first of which is number next, and hands over those that it could. A message that stands
+// for a batch comes alone.
 func (r *putReader) append(ctx context.Context, ms []*storagev1.Message, w store.Wait, next uint64) error {
+	count := max(len(ms), min(len(ms[0].GetBatch().GetMessages()), packedbatch.MaxUnpacked))
 	if r.who.HasQuota() { // the stream is not read meanwhile
-		if err := r.who.Pace(ctx, len(ms), quotaBytes(ms)); err != nil {
+		if err := r.who.Pace(ctx, count, quotaBytes(ms)); err != nil {
 			return from(next, err)
 		}
 	}
-	if err := r.room.Acquire(ctx, int64(len(ms))); err != nil {
+	if err := r.room.Acquire(ctx, int64(count)); err != nil {
 		return err
 	}
 	var ps []store.Pending
@@ -209,6 +217,9 @@ func (r *putReader) append(ctx context.Context, ms []*storagev1.Message, w store
 			break
 		}
 		ps = append(ps, p)
+	}
+	if unused := int64(count) - roomOf(ps); unused > 0 {
+		r.room.Release(unused)
 	}
 	if len(ps) == 0 {
 		return failed
@@ -241,14 +252,16 @@ func (r *putReader) begin(ctx context.Context, m *storagev1.Message, w store.Wai
 	if err == nil && r.shared && r.ahead.isNew(m.GetTopic()) {
 		return store.Pending{Result: store.Result{Status: postponed, Offset: -1, Err: errNewTopic}}, nil
 	}
-	if err == nil {
-		r.message, err = messageOf(r.from, "messages", m)
+	var p store.Pending
+	if err == nil && isBatch(m) {
+		p, err = r.beginBatch(ctx, m, w)
+	} else if err == nil {
+		if r.message, err = messageOf(r.from, "messages", m); err == nil {
+			p, err = r.store.Begin(ctx, &r.message, w)
+		}
 	}
 	if err == nil {
-		var p store.Pending
-		if p, err = r.store.Begin(ctx, &r.message, w); err == nil {
-			return p, nil
-		}
+		return p, nil
 	}
 	refused := store.Pending{Result: store.Result{Offset: -1, Err: err}}
 	switch class := errdefs.ClassOf(err); {

@@ -76,7 +76,7 @@ func (s *Message) admitPuts(ctx context.Context, ms ...*storagev1.Message) error
 // quotaBytes is what messages count in a quota: their bodies, tags, keys and properties.
 func quotaBytes(ms []*storagev1.Message) (n int) {
 	for _, m := range ms {
-		n += len(m.GetBody()) + len(m.GetTag())
+		n += len(m.GetBody()) + len(m.GetTag()) + quotaBytes(m.GetBatch().GetMessages())
 		for _, key := range m.GetKeys() {
 			n += len(key)
 		}
@@ -90,6 +90,9 @@ func quotaBytes(ms []*storagev1.Message) (n int) {
 // partSize returns how many messages of a stream's request are answered together. Under a quota that is what passes in
 // a tenth of a second, so that the stream does not fall silent.
 func partSize(who *authz.Caller, ms []*storagev1.Message) int {
+	if slices.ContainsFunc(ms, isBatch) { // several batches could have more messages than the stream has room for
+		return 1
+	}
 	if !who.HasQuota() {
 		return streamAnswer
 	}

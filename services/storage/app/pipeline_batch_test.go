@@ -1,0 +1,81 @@
+package app
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/turn"
+	groupnode "github.com/tandemlog/tandem/services/internal/node"
+)
+
+// batchesInLine begins puts of one to three messages in one line. It returns their bodies, and what waits until all are
+// confirmed.
+func (r *appenderRig) batchesInLine(count int) (bodies []string, wait func()) {
+	var lines turn.Lines
+	var all sync.WaitGroup
+	for i := range count {
+		from := len(bodies)
+		for j := range 1 + i%3 {
+			bodies = append(bodies, fmt.Sprint(i, "-", j))
+		}
+		p := putOf(bodies[from:]...)
+		for j := range p.Messages {
+			p.Messages[j].Properties = fmt.Appendf(nil, "UNIQ_KEY\x01%s\x02", p.Messages[j].Body)
+		}
+		p.Turn, p.Retries = new(turn.Turn), groupnode.EvenIfUnknown
+		lines.Take(turn.Queue{}, p.Turn)
+		all.Go(func() {
+			defer p.Turn.End()
+			results, err := r.Append(r.t.Context(), p)
+			if err != nil || len(results) != len(p.Messages) {
+				r.t.Errorf("put %d: %v, %v", i, results, err)
+				return
+			}
+			for j, result := range results {
+				if !client.Stored(result.GetStatus()) || result.GetMessageId() != string(p.Messages[j].Body) {
+					r.t.Errorf("message %d of put %d: %v", j, i, result)
+				}
+			}
+		})
+	}
+	return bodies, all.Wait
+}
+
+func TestAPromotionKeepsTheOrderOfPipelinedBatches(t *testing.T) {
+	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
+		g := group(t, syncMaster, 1)
+		bodies, wait := start(g...).batchesInLine(500)
+		if _, err := g[1].promote(false); err != nil {
+			t.Error(err)
+		}
+		wait()
+		g[1].awaitQueued(appendedTopic, len(bodies))
+		g[1].wantBodies(appendedTopic, bodies...)
+	})
+}
+
+// By calls of their own, batches take a round trip each, and a long line outlasts the time of its sends.
+func TestPipelinedBatchesNeedNoCallOfTheirOwn(t *testing.T) {
+	t.Parallel()
+	n := alone(t).start().awaitWritable()
+	c, err := client.Dial(t.Context(), client.Options{Addresses: []string{n.cfg.Listen}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Close() })
+	const count, batches = 30, 20
+	r, all, calls := &appenderRig{Appender: groupnode.AppendOverGRPC(c), t: t}, []string{"a", "b"}, 1.0
+	r.mustAppend(putOf(all...)) // a batch that is in no line has a call, so the metric exists
+	eventually(t, "batches share a stream", func() bool { // no put waits for one to open
+		bodies, wait := r.batchesInLine(count)
+		wait()
+		before := calls
+		all = append(all, bodies...)
+		calls, _ = n.metric("rpc_server_call_duration_seconds_count", "PutBatch")
+		return calls > 0 && calls-before < batches/2
+	})
+	n.awaitQueued(appendedTopic, len(all))
+	n.wantBodies(appendedTopic, all...)
+}
