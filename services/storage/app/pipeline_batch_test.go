@@ -67,7 +67,8 @@ func TestPipelinedBatchesNeedNoCallOfTheirOwn(t *testing.T) {
 	t.Cleanup(func() { _ = c.Close() })
 	const count, batches = 30, 20
 	r, all, calls := &appenderRig{Appender: groupnode.AppendOverGRPC(c), t: t}, []string{"a", "b"}, 1.0
-	r.mustAppend(putOf(all...)) // a batch that is in no line has a call, so the metric exists
+	// A batch that is in no line has a call, so the metric exists.
+	r.mustAppend(putOf(all...))
 	eventually(t, "batches share a stream", func() bool { // no put waits for one to open
 		bodies, wait := r.batchesInLine(count)
 		wait()

@@ -84,7 +84,7 @@ func TestOnlyAConsumedMessageIsCounted(t *testing.T) {
 	for properties, want := range map[string]string{
 		"a=1": "", "a=MAX_OFFSET": "", "MAX_OFFSET=1": "MAX_OFFSET=1 TANDEM_SENT_ON=1",
 		"TANDEM_SENT_ON=9 MAX_OFFSET=1 __CRC32#=0000000000": "MAX_OFFSET=1 TANDEM_SENT_ON=10",
-		"CLUSTER=c MSG_REGION=r": "CLUSTER=c MSG_REGION=r TANDEM_SENT_ON=1", // it was looked up
+		"CLUSTER=c MSG_REGION=r":                            "CLUSTER=c MSG_REGION=r TANDEM_SENT_ON=1", // it was looked up
 		"TANDEM_SENT_ON=x MAX_OFFSET=1":                     "MAX_OFFSET=1 TANDEM_SENT_ON=1",
 	} {
 		got := AppendSentOn(nil, propertiesOf(properties))
