@@ -49,9 +49,9 @@
 // # Which group
 //
 // An old address may have a node of another group by now. A client chooses the group that most of its addresses show,
-// when it first reads, appends or gives an order. It stays with that group: its appends and orders name it, and answers
-// of other groups are not used. If the addresses showed several groups then, Purge, ChangeMembers and Transfer are
-// refused with ErrGroupUnclear for as long as they do.
+// when it first reads, appends or gives an order, and waits up to 2 s for them. It stays with that group: its appends
+// and orders name it, and answers of other groups are not used. If the addresses showed several groups then, Purge,
+// ChangeMembers and Transfer are refused with ErrGroupUnclear for as long as they do.
 //
 // # After a recovery
 //

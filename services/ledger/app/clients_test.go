@@ -4,8 +4,10 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/client/ledger"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 // TestAddressOfAnotherGroup: a client's first address goes to the leader of another ledger, which nothing of the client
@@ -54,5 +56,36 @@ func TestAddressOfAnotherGroup(t *testing.T) {
 				t.Errorf("%v", st)
 			}
 		})
+	}
+}
+
+// TestSlowMembersAreWaitedFor: the node of another group answers at once, and the client's own nodes are slow.
+func TestSlowMembersAreWaitedFor(t *testing.T) {
+	t.Parallel()
+	const slowness, patience = 700 * time.Millisecond, 2 * time.Second
+	own, other := newGroup(t, 1), newGroup(t, 1)
+	startAll(own)
+	startAll(other)
+	awaitID(own...)
+	awaitID(other...)
+	last := newClient(t).put(other, "other").GetIndex()
+	addresses := []string{other[0].cfg.Listen}
+	for range 2 {
+		link := testkit.NewProxy(t, own[0].cfg.Listen)
+		link.Stall(testkit.Down)
+		defer time.AfterFunc(slowness, func() { link.Resume(testkit.Down) }).Stop()
+		addresses = append(addresses, link.Addr())
+	}
+	began := time.Now()
+	c, err := ledger.Dial(ledger.Options{Addresses: addresses, Timeout: time.Minute})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Close() })
+	if _, err := c.Appender(ledger.AppenderOptions{}).Append(t.Context(), []byte("new")); err != nil {
+		t.Fatal(err)
+	}
+	if took := time.Since(began); other[0].status().GetLastIndex() != last && took < patience {
+		t.Errorf("after %v the client has appended to the other group", took)
 	}
 }

@@ -22,12 +22,9 @@ var (
 			WithRemedy("name only addresses of the members of one group; nothing was changed")
 )
 
-const (
-	// glanceTimeout bounds the survey that a read or an append waits for.
-	glanceTimeout = 500 * time.Millisecond
-	// lastCall is what the other nodes have left to answer, once most addresses have shown one group.
-	lastCall = 200 * time.Millisecond
-)
+// lastCall is what the other nodes have left to answer, once most addresses have shown one group. Until then they have
+// all of surveyTimeout, as the nodes that have answered may be of another group.
+const lastCall = 200 * time.Millisecond
 
 // identity knows which group a client is of. Its addresses may be old, and have nodes of other groups by now.
 type identity struct {
@@ -117,9 +114,9 @@ func countOwn(seeds []string, group, got []reply) (n int) {
 
 // survey asks all known addresses and the given ones which group they are of, and notes the choice. It returns that
 // choice, or nil.
-func (s Set) survey(ctx context.Context, limit time.Duration, more ...string) *choice {
+func (s Set) survey(ctx context.Context, more ...string) *choice {
 	asked := s.asked(more...)
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	var all sync.WaitGroup
 	defer all.Wait()
 	defer cancel()
@@ -155,7 +152,7 @@ func (s Set) admit(ctx context.Context, addr string, id uint64) error {
 	if c == nil || !c.settled {
 		s.identity.asking.Lock()
 		if c = s.identity.chosen.Load(); c == nil || !c.settled {
-			s.survey(ctx, glanceTimeout, addr)
+			s.survey(ctx, addr)
 			s.identity.chosen.CompareAndSwap(nil, &choice{id: id, settled: true})
 			c = s.identity.chosen.Load()
 		}
@@ -172,7 +169,7 @@ func (s Set) Choose(ctx context.Context) {
 	s.identity.asking.Lock()
 	defer s.identity.asking.Unlock()
 	if s.identity.chosen.Load() == nil {
-		s.survey(ctx, glanceTimeout)
+		s.survey(ctx)
 	}
 }
 
@@ -186,7 +183,7 @@ func (s Set) Confirm(ctx context.Context, most bool) error {
 	if c != nil && c.most && len(c.others) == 0 {
 		return nil
 	}
-	switch c = s.survey(ctx, surveyTimeout); {
+	switch c = s.survey(ctx); {
 	case c == nil:
 		return ErrNoLeader
 	case len(c.others) > 0:
