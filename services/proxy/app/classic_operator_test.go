@@ -199,7 +199,7 @@ func TestADroppedTransactionIsConsumedAndCheckedAgain(t *testing.T) {
 	admin.call(1, 215, topic, "")
 
 	producer.put("half", "UNIQ_KEY=A", "TRAN_MSG=true", "CHECK_IMMUNITY_TIME_IN_SECONDS=0")
-	producer.pushed(39) // which it does not answer
+	producer.checked() // which it does not answer
 	pull := func(topic string) fields {
 		return with(pullFields(0, long), "topic", topic, "sysFlag", "6", "subscription", "*")
 	}
@@ -213,7 +213,7 @@ func TestADroppedTransactionIsConsumedAndCheckedAgain(t *testing.T) {
 	admin.call(0, 323, fields{"msgId": fmt.Sprintf("%032X", dropped.PhysicalOffset)}, "")
 	producer.call(0, 37, fields{
 		"producerGroup": "producers", "commitOrRollback": "8", "msgId": "A",
-		"commitLogOffset": producer.pushed(39).Fields["commitLogOffset"],
+		"commitLogOffset": producer.checked().Fields["commitLogOffset"],
 	}, "")
 	if got := watcher.records(watcher.begin(11, pull(r.name.GetName()), "")()); len(got) != 1 || string(got[0].Body) != "half" {
 		t.Errorf("pulled %+v", got)

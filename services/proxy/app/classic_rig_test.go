@@ -92,6 +92,12 @@ func (c *classicClient) pushed(code int32) reply {
 	return c.await(func(a reply) bool { return !a.Response() && a.Code == code })
 }
 
+// checked returns the next check of a transaction in the rig's topic. Tests that share a broker group also share their
+// producer group, and so are asked about each other's transactions.
+func (c *classicClient) checked() reply {
+	return c.await(func(a reply) bool { return !a.Response() && a.Code == 39 && a.Fields["topic"] == c.name.GetName() })
+}
+
 func (c *classicClient) is(want int32, a reply) reply {
 	c.t.Helper()
 	if a.Code != want {

@@ -226,7 +226,7 @@ func TestATransactionEndsByItsOffsetAndID(t *testing.T) {
 	c := newRig(t, "NORMAL").classic().join("TAG", "*")
 	plain := c.put("plain", "UNIQ_KEY=A")
 	c.put("half", "UNIQ_KEY=A", "TRAN_MSG=true", "CHECK_IMMUNITY_TIME_IN_SECONDS=0")
-	check := c.pushed(39)
+	check := c.checked()
 	end := fields{"producerGroup": "producers", "commitOrRollback": "8", "msgId": "A", "commitLogOffset": offsetOf(plain)}
 	c.call(1, 37, end, "")
 	c.call(1, 37, with(end, "commitLogOffset", check.Fields["commitLogOffset"], "msgId", "B"), "")

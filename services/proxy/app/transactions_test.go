@@ -55,7 +55,7 @@ func TestAClassicCommitOverridesTheRollbackOfACheck(t *testing.T) {
 	t.Parallel()
 	c := newRig(t, "NORMAL").classic().join("TAG", "*")
 	half := c.put("slow", "UNIQ_KEY=A", "TRAN_MSG=true", "CHECK_IMMUNITY_TIME_IN_SECONDS=0")
-	checked := c.records(reply{Command: half.Command, body: c.pushed(39).body})[0]
+	checked := c.records(reply{Command: half.Command, body: c.checked().body})[0]
 	if number := property(checked, "TRANSACTION_CHECK_TIMES"); number != "1" {
 		t.Errorf("the first check has the number %q", number)
 	}
@@ -75,7 +75,7 @@ func TestATransactionThatIsSentOnIsCheckedAtItsOwnGroup(t *testing.T) {
 	origin.put("keeps the group known", "UNIQ_KEY=A", "TRAN_MSG=true", "CHECK_IMMUNITY_TIME_IN_SECONDS=900")
 	passedOn := relay.sendFields("UNIQ_KEY=B", "TRAN_MSG=true", "PGROUP=producers", "CHECK_IMMUNITY_TIME_IN_SECONDS=0")
 	relay.call(0, 310, with(passedOn, "a", "relays"), "sent on")
-	if id := origin.pushed(39).Fields["msgId"]; id != "B" {
+	if id := origin.checked().Fields["msgId"]; id != "B" {
 		t.Errorf("the check is about %q", id)
 	}
 }
@@ -99,7 +99,7 @@ func TestATransactionThatIsBegunWithAConsumedMessageCanBeRolledBack(t *testing.T
 	c := newRig(t, "NORMAL").classic()
 	c.put("may be rolled back", "UNIQ_KEY=A", "TRAN_MSG=true", "PGROUP=producers", "DELAY=1", "MAX_OFFSET=1",
 		"CHECK_IMMUNITY_TIME_IN_SECONDS=0")
-	if id := c.pushed(39).Fields["msgId"]; id != "A" {
+	if id := c.checked().Fields["msgId"]; id != "A" {
 		t.Errorf("the check is about %q", id)
 	}
 }
