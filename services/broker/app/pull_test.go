@@ -203,13 +203,23 @@ func TestPullsOfAllSizesShareAConnection(t *testing.T) {
 	}
 }
 
+// leastAllocations returns what every call of f allocates. An average would also have what the broker's background
+// tasks allocate meanwhile, which grows with the time that a call takes.
+func leastAllocations(f func()) float64 {
+	least := testing.AllocsPerRun(1, f)
+	for range 100 {
+		least = min(least, testing.AllocsPerRun(1, f))
+	}
+	return least
+}
+
 // It counts for the whole process, so it does not run in parallel.
 func TestAllocationsOfAPulledMessage(t *testing.T) {
-	const most = 3.25 // all of them are made once for a pull
+	const most = 3.1 // all of them are made once for a pull
 	r := startReadRig(t, true)
 	r.store(pullSize)
 	c, request := r.pullClient(), pullFrame(0)
-	each := testing.AllocsPerRun(300, func() {
+	each := leastAllocations(func() {
 		c.send(request)
 		c.records()
 	}) / pullSize

@@ -6,11 +6,11 @@ import "testing"
 
 // It counts for the whole process, so it does not run in parallel. The race detector empties pools.
 func TestAllocationsOfAClassicSend(t *testing.T) {
-	const most = 26
+	const most = 25
 	r := startReadRig(t, true)
 	r.awaitMasterFound(t)
 	c, request := r.pullClient(), sendFrame(0)
-	each := testing.AllocsPerRun(1000, func() {
+	each := leastAllocations(func() {
 		c.send(request)
 		c.confirmed()
 	})
