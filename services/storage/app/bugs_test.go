@@ -103,6 +103,7 @@ func TestTruncationSurvivesACrash(t *testing.T) {
 					t.Fatalf("message %d, which was truncated, is read at %d", i, o)
 				}
 			}
+			s.awaitQueuesWithinTheLog("TopicTest")
 			for body := range s.bodies("TopicTest") {
 				var i int
 				if _, err := fmt.Sscanf(body, "message %d ", &i); err == nil && offsets[i] >= at {
@@ -123,6 +124,22 @@ func TestTruncationSurvivesACrash(t *testing.T) {
 			same(t, master, s)
 		})
 	}
+}
+
+// awaitQueuesWithinTheLog waits until the last message of each queue can be read. A node answers while it still
+// truncates the queues that a crash has left ahead of its log.
+func (n *node) awaitQueuesWithinTheLog(topic string) {
+	n.t.Helper()
+	eventually(n.t, "the truncation of the queues", func() bool {
+		queues, err := n.message().ListQueues(n.t.Context(), &storagev1.ListQueuesRequest{Topic: topic})
+		for _, q := range queues.GetQueues() {
+			last := &storagev1.GetRequest{Topic: topic, QueueId: q.GetQueueId(), QueueOffset: q.GetMaxQueueOffset() - 1}
+			if r, err := n.message().Get(n.t.Context(), last); err != nil || len(r.GetMessages()) == 0 {
+				return false
+			}
+		}
+		return err == nil
+	})
 }
 
 // TestCrashAcrossAFile: the log has rolled, three messages are in its new file, and some of the queues did not reach the disk.
