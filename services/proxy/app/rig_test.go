@@ -12,6 +12,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -47,7 +48,7 @@ func TestMain(m *testing.M) {
 		os.Exit(serve()) //nolint:forbidigo // likewise
 	}
 	var err error
-	if scratch, err = os.MkdirTemp("", "tandem-proxy-test-"); err != nil {
+	if scratch, err = os.MkdirTemp(inMemory(), "tandem-proxy-test-"); err != nil {
 		panic(err)
 	}
 	defer os.RemoveAll(scratch)
@@ -60,6 +61,17 @@ func TestMain(m *testing.M) {
 			_ = group.Close()
 		}
 	}
+}
+
+// inMemory returns a folder in memory if the system has one with room, else "". A classic request has 2.5 s, also if
+// it creates a group and a topic. Beside a build that writes to the same disk, their syncs can take longer.
+func inMemory() string {
+	const folder, room = "/dev/shm", 1 << 30
+	var fs syscall.Statfs_t
+	if syscall.Statfs(folder, &fs) != nil || fs.Bavail*uint64(fs.Bsize) < room {
+		return ""
+	}
+	return folder
 }
 
 // backends are the services behind a proxy. Started under the name of one, the test binary is that service.
