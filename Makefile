@@ -72,6 +72,12 @@ DURATION ?= 10m
 torture-failover: build ## Storages killed, frozen and cut off under load, and no operator promotes; histories and pauses checked (DURATION=10m SEED=n FORM=broker LAYOUT=3,5,witness,mutual).
 	@go run ./deploy/e2e/torture -bin $(BIN) -form $(FORM) -layout $(or $(LAYOUT),all) -failover $(DURATION) -seed $(or $(SEED),0)
 
+.PHONY: simulate
+simulate: ## Whole clusters under faults on a simulated network, disks and clock; the same command resumes (SEEDS=1-20 LAYOUT=3,5,witness,mutual,sync,async FORM=broker,services DURATION=10m).
+	@go test -c -trimpath -o $(BIN)/sim.test ./deploy/e2e/sim
+	@go run ./deploy/e2e/sim/run -program $(BIN)/sim.test -out $(BIN)/simulate -seeds $(or $(SEEDS),1) -layout $(or $(LAYOUT),all) \
+	  -form $(if $(filter file,$(origin FORM)),all,$(FORM)) -duration $(DURATION)
+
 SCENES ?= all
 
 .PHONY: failover-scenes

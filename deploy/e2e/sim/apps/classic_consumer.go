@@ -1,0 +1,179 @@
+package apps
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+)
+
+// The times of the Java push consumer.
+const (
+	holdTime       = 15 * time.Second
+	pullTimeout    = 30 * time.Second
+	errorPause     = 3 * time.Second
+	commitInterval = 5 * time.Second
+	// listenAgain is after how long a message that could not be sent back goes to the listener again.
+	listenAgain = 5 * time.Second
+)
+
+const (
+	// Bits of a pull's sysFlag.
+	pullCommits, pullMayWait = 1, 2
+	// dropOnceIn is after how many pulls a consumer gives a queue up and takes it again, as in a rebalance.
+	dropOnceIn = 100
+	unknown    = -1
+)
+
+// classicConsumer is a push consumer that has all queues of its topic, and of its retry topic.
+type classicConsumer struct {
+	*classicClient
+	stream Stream
+}
+
+// position is where the consumer is in a queue.
+type position struct {
+	queue
+	next atomic.Int64 // all before it is consumed; unknown: the proxy has to be asked
+}
+
+func (a *Apps) newClassicConsumer(s Stream) classicConsumer {
+	subscriptions := []object{
+		{"topic": s.Topic, "subString": "*"}, {"topic": rocketmq.RetryPrefix + s.Topic, "subString": "*"},
+	}
+	return classicConsumer{newClassicClient(a.newClient(s, "consumer"), s.Topic, object{"consumerDataSet": []object{{
+		"groupName": s.Topic, "consumeType": "CONSUME_PASSIVELY", "messageModel": "CLUSTERING",
+		"consumeFromWhere": "CONSUME_FROM_FIRST_OFFSET", "subscriptionDataSet": subscriptions,
+	}}}), s}
+}
+
+func (c classicConsumer) run(ctx context.Context) {
+	var all sync.WaitGroup
+	defer all.Wait()
+	all.Go(func() { c.classicClient.run(ctx) })
+	<-c.routed
+	var positions []*position
+	queues, _ := c.queues()
+	for _, q := range queues {
+		positions = append(positions, &position{queue: q})
+	}
+	for _, broker := range c.brokerNames() {
+		positions = append(positions, &position{queue: queue{rocketmq.RetryPrefix + c.topic, broker, 0}})
+	}
+	for _, p := range positions {
+		p.next.Store(unknown)
+		all.Go(func() { c.follow(ctx, p) })
+	}
+	for backoff.Sleep(ctx, commitInterval) {
+		for _, p := range positions {
+			c.commit(ctx, p)
+		}
+	}
+}
+
+func (c classicConsumer) follow(ctx context.Context, p *position) {
+	for ctx.Err() == nil {
+		step := c.pull
+		if p.next.Load() == unknown {
+			step = c.takeUp
+		}
+		pause := time.Millisecond // computing takes no time, so an answer at once must not be asked for again at once
+		if err := step(ctx, p); err != nil {
+			c.logf("cannot read %v: %v", p.queue, err)
+			pause = errorPause
+		}
+		backoff.Sleep(ctx, pause)
+	}
+}
+
+func (c classicConsumer) fieldsOf(q queue) fields {
+	return fields{"consumerGroup": c.topic, "topic": q.topic, "queueId": fmt.Sprint(q.id)}
+}
+
+// takeUp asks for the group's offset.
+func (c classicConsumer) takeUp(ctx context.Context, p *position) error {
+	answer, err := c.call(ctx, commitInterval, p.broker, queryOffset, c.fieldsOf(p.queue), nil)
+	var offset int64
+	switch {
+	case err != nil:
+	case answer.Code == success:
+		offset, err = strconv.ParseInt(answer.Field("offset"), 10, 64)
+	case answer.Code != queryNotFound:
+		err = answer.refusal()
+	}
+	if err == nil {
+		c.logf("takes up %v at %d", p.queue, offset)
+		p.next.Store(offset)
+	}
+	return err
+}
+
+func (c classicConsumer) commit(ctx context.Context, p *position) {
+	if offset := p.next.Load(); offset != unknown {
+		f := c.fieldsOf(p.queue)
+		f["commitOffset"] = fmt.Sprint(offset)
+		c.notify(ctx, p.broker, updateOffset, f)
+	}
+}
+
+func (c classicConsumer) pull(ctx context.Context, p *position) error {
+	f, asked, flags := c.fieldsOf(p.queue), p.next.Load(), pullMayWait
+	if asked > 0 {
+		flags |= pullCommits
+	}
+	f["queueOffset"], f["commitOffset"], f["sysFlag"] = fmt.Sprint(asked), fmt.Sprint(asked), fmt.Sprint(flags)
+	f["maxMsgNums"], f["suspendTimeoutMillis"] = "32", fmt.Sprint(holdTime.Milliseconds())
+	answer, err := c.call(ctx, pullTimeout, p.broker, pullMessage, f, nil)
+	if err != nil {
+		return err
+	}
+	if code := answer.Code; code != success && code != pullNotFound && code != pullRetry && code != pullOffsetMoved {
+		return answer.refusal()
+	}
+	next, err := strconv.ParseInt(answer.Field("nextBeginOffset"), 10, 64)
+	if err != nil {
+		return err
+	}
+	var v record.View
+	for records := answer.body; len(records) > 0; records = records[v.Size:] {
+		if err := record.Decode(records, &v); err != nil {
+			return err
+		}
+		c.consume(ctx, p.queue, &v)
+	}
+	p.next.Store(next)
+	if answer.Code == pullOffsetMoved || rand.N(dropOnceIn) == 0 {
+		c.logf("gives up %v at %d, after code %d for %d", p.queue, next, answer.Code, asked)
+		c.commit(ctx, p)
+		p.next.Store(unknown)
+	}
+	return nil
+}
+
+// consume returns when the listener has succeeded, or the proxy has taken the message back.
+func (c classicConsumer) consume(ctx context.Context, q queue, v *record.View) {
+	for again := true; again; again = backoff.Sleep(ctx, listenAgain) {
+		from := fmt.Sprintf("%v at %d by %s", q, v.QueueOffset, c.addressOf(q.broker))
+		if failed, _ := c.listen(c.stream, v.Body, from); !failed {
+			return
+		}
+		answer, err := c.call(ctx, listenAgain, q.broker, sendBack, fields{
+			"group": c.topic, "originTopic": c.topic, "originMsgId": IDOf(v.Body),
+			"offset": fmt.Sprint(v.PhysicalOffset), "delayLevel": "1", "maxReconsumeTimes": fmt.Sprint(Retries),
+		}, nil)
+		if err == nil && answer.Code != success {
+			err = answer.refusal()
+		}
+		if err == nil {
+			return
+		}
+		c.logf("cannot send %s back: %v", IDOf(v.Body), err)
+	}
+}

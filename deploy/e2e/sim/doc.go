@@ -1,0 +1,17 @@
+// Package sim plays a whole cluster under faults, on a simulated network, disks and clock, and checks what the manual
+// promises. `make simulate` plays many seeds by the command in run. One seed, with its timeline:
+//
+//	go test ./deploy/e2e/sim -run Seed -v -seed 7 -layout witness -form broker -duration 10m
+//
+// The real programs (package world) serve applications (apps) over TCP in memory (simnet), all in one testing/synctest
+// bubble. A run is a row of episodes. Each begins with a healthy cluster, adds up to four faults, heals them in any
+// order, and waits until the status reports no problem. Meanwhile an operator changes tables, resets groups and
+// promotes nodes, and a monitor checks that groups and clients are served where the layout must bear the faults. At the
+// end the logs are read, and package judge accounts for each message.
+//
+// The seed chooses the faults, their targets and their times. Go's scheduler does not follow it, and neither does the
+// traffic. So a seed plays nearly the same faults again, but not the same history.
+//
+// What this package does not do: it plays no ledger, retention, rights, TLS or change of addresses. Computing takes no
+// time in a bubble, so it finds no race that needs a slow goroutine.
+package sim

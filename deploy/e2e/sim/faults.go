@@ -1,0 +1,164 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/sim/simnet"
+	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
+)
+
+type family int
+
+const (
+	anyFamily family = iota
+	outage
+	links
+	disksAndRoles
+)
+
+// faultKind harms a machine. It has noted each harm when play returns.
+type faultKind struct {
+	name   string
+	family family
+	play   func(ctx context.Context, e *episode, m *world.Machine)
+}
+
+func faultKinds() []faultKind {
+	// Only a promotion makes a call.
+	local := func(play func(*episode, *world.Machine)) func(context.Context, *episode, *world.Machine) {
+		return func(_ context.Context, e *episode, m *world.Machine) { play(e, m) }
+	}
+	return []faultKind{
+		{"kill", outage, local((*episode).kill)},
+		{"terminate", outage, local((*episode).terminate)},
+		{"power", outage, local((*episode).power)},
+		{"blackout", outage, local((*episode).blackout)},
+		{"empty", outage, local((*episode).empty)},
+		{"isolate", links, local((*episode).isolate)},
+		{"one-way", links, local((*episode).cutOneWay)},
+		{"link", links, local((*episode).cutLink)},
+		{"slow", links, local((*episode).slow)},
+		{"reset", links, local((*episode).reset)},
+		{"full", disksAndRoles, local((*episode).fill)},
+		{"read-only", disksAndRoles, local((*episode).makeReadOnly)},
+		{"promote", disksAndRoles, func(ctx context.Context, e *episode, m *world.Machine) { e.promote(ctx, m) }},
+	}
+}
+
+func chooseKinds(names []string) ([]faultKind, error) {
+	all := faultKinds()
+	if len(names) == 0 {
+		return all, nil
+	}
+	var known []string
+	for _, k := range all {
+		known = append(known, k.name)
+	}
+	var chosen []faultKind
+	for _, name := range names {
+		i := slices.Index(known, name)
+		if i < 0 {
+			return nil, fmt.Errorf("there is no fault %q; choose from %v", name, known)
+		}
+		chosen = append(chosen, all[i])
+	}
+	return chosen, nil
+}
+
+// each harms all of some things, and returns what heals each.
+func each[T any](things []T, harm func(T) func()) (heals []func()) {
+	for _, thing := range things {
+		heals = append(heals, harm(thing))
+	}
+	return heals
+}
+
+// inTurn makes one step of several.
+func inTurn(steps ...func()) func() {
+	return func() {
+		for _, step := range steps {
+			step()
+		}
+	}
+}
+
+// others returns the hosts of all machines but m, and every second time that of the clients too.
+func (e *episode) others(m *world.Machine) (hosts []*simnet.Host, text string) {
+	for _, other := range e.world.Machines {
+		if other != m {
+			hosts = append(hosts, other.Host)
+		}
+	}
+	if e.dice.IntN(2) == 0 {
+		return hosts, "the other machines"
+	}
+	return append(hosts, e.clients), "the other machines and the clients"
+}
+
+// harmLinks harms the links between a machine and hosts.
+func (e *episode) harmLinks(text string, m *world.Machine, hosts []*simnet.Host, f func(*simnet.Host) func()) *harm {
+	h := e.begin(text, m)
+	h.heal = inTurn(each(hosts, f)...)
+	return h
+}
+
+func cutBothWays(m *world.Machine) func(*simnet.Host) func() {
+	return func(other *simnet.Host) func() { return inTurn(m.Host.Cut(other), other.Cut(m.Host)) }
+}
+
+func (e *episode) isolate(m *world.Machine) {
+	hosts, text := e.others(m)
+	e.harmLinks(m.Name+" is cut off from "+text, m, hosts, cutBothWays(m))
+}
+
+func (e *episode) cutOneWay(m *world.Machine) {
+	if hosts, text := e.others(m); e.dice.IntN(2) == 0 {
+		e.harmLinks(m.Name+" cannot send to "+text, m, hosts, m.Host.Cut)
+	} else {
+		e.harmLinks(m.Name+" gets nothing from "+text, m, hosts, func(h *simnet.Host) func() { return h.Cut(m.Host) })
+	}
+}
+
+// cutLink counts as a fault of one end: of the separate proxy, if one end is that.
+func (e *episode) cutLink(m *world.Machine) {
+	others := slices.DeleteFunc(slices.Clone(e.world.Machines), func(other *world.Machine) bool { return other == m })
+	other := pick(e.dice, others)
+	if e.Form == world.Services && slices.Contains(e.world.Proxies, other) {
+		m, other = other, m
+	}
+	e.harmLinks(m.Name+" is cut off from "+other.Name, m, []*simnet.Host{other.Host}, cutBothWays(m))
+}
+
+// bearableDelay lets a send pass several links within a client's timeout.
+const bearableDelay = 130 * time.Millisecond
+
+func (e *episode) slow(m *world.Machine) {
+	hosts, text := e.others(m)
+	most := 16 * time.Millisecond << e.dice.IntN(7)
+	h := e.harmLinks(fmt.Sprintf("%s has up to %v to and from %s", m.Name, most, text), m, hosts,
+		func(other *simnet.Host) func() { return inTurn(m.Host.Slow(other, most), other.Slow(m.Host, most)) })
+	defer e.now.lock()()
+	h.severe = most > bearableDelay
+}
+
+func (e *episode) reset(m *world.Machine) {
+	hosts, text := e.others(m)
+	e.heal(e.harmLinks("the connections of "+m.Name+" to "+text+" are reset", m, hosts, func(h *simnet.Host) func() {
+		m.Host.Reset(h)
+		return func() {}
+	}))
+}
+
+func (e *episode) fill(m *world.Machine) { e.harmDisks("full", m, (*world.Service).Fill) }
+
+func (e *episode) makeReadOnly(m *world.Machine) {
+	e.harmDisks("read-only", m, (*world.Service).MakeReadOnly)
+}
+
+func (e *episode) harmDisks(state string, m *world.Machine, f func(*world.Service) func()) {
+	services := e.someServices(m)
+	e.begin("the disk of "+namesOf(services)+" is "+state, m).heal = inTurn(each(services, f)...)
+}

@@ -1,0 +1,8 @@
+// Package judge keeps the history of a run, and says where it breaks what the manual promises.
+//
+// Applications note their sends and deliveries, an operator notes changes, and a monitor notes the state of each
+// broker group about once a second. Whoever plays the faults notes when more copies were lost than the layout bears.
+// Where the history leaves it open whether a promise held, it did.
+//
+// What this package does not do: it calls no node, and waits for nothing.
+package judge

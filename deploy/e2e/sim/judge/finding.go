@@ -1,0 +1,57 @@
+package judge
+
+import "fmt"
+
+// Check names a promise.
+type Check string
+
+// The checks. Those of messages, acknowledgements and tables are made in this package.
+const (
+	// Lost: a confirmed message is in no queue.
+	Lost Check = "lost"
+	// Skipped: a message is in its queue, and its group has neither consumed it nor made it a dead letter.
+	Skipped Check = "skipped"
+	// Reordered: a message has come before an earlier one of its key.
+	Reordered Check = "reordered"
+	// Early: a delayed message has come before its time.
+	Early Check = "early"
+	// Uncommitted: the message of a transaction has come without a commit.
+	Uncommitted Check = "uncommitted"
+	// StoredTwice: a broker group has more copies of a message than its producer's tries explain.
+	StoredTwice Check = "stored-twice"
+	// AckUndone: a message has come again, although the coordinator must have known its acknowledgement.
+	AckUndone Check = "ack-undone"
+	// ResetUndone: a message has not come again after a reset that all nodes have saved.
+	ResetUndone Check = "reset-undone"
+	// OldMessage: a group that starts at the latest message has got an old one.
+	OldMessage Check = "old-message"
+	// TableUndone: a change of a topic or a group is gone.
+	TableUndone Check = "table-undone"
+	// GroupStalls: a broker group takes no puts under faults that it has to bear.
+	GroupStalls Check = "group-stalls"
+	// ClientStalls: a client is not served under such faults.
+	ClientStalls Check = "client-stalls"
+	// StatusWrong: the status reports no problem while puts fail, or a failover that does not come.
+	StatusWrong Check = "status-wrong"
+	// NoRecovery: all faults are healed, and the status still reports a problem.
+	NoRecovery Check = "no-recovery"
+	// LagStays: the producers have stopped, and a group keeps lag.
+	LagStays Check = "lag-stays"
+	// LogsDiffer: the nodes of a healthy group have different logs.
+	LogsDiffer Check = "logs-differ"
+	// ProcessFails: a process has ended by itself, or has stopped with an error.
+	ProcessFails Check = "process-fails"
+	// CallFails: a call of the simulation itself has failed at a healthy cluster.
+	CallFails Check = "call-fails"
+)
+
+// Finding is a broken promise.
+type Finding struct {
+	Check Check
+	Text  string
+}
+
+// Findingf makes a Finding.
+func Findingf(c Check, format string, args ...any) Finding {
+	return Finding{c, fmt.Sprintf(format, args...)}
+}

@@ -1,0 +1,145 @@
+package judge
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+)
+
+// History is what has happened in a run. Its methods note the present time, and may be called concurrently.
+type History struct {
+	began time.Time
+
+	mu        sync.Mutex // guards the following
+	messages  []*message // in the order of their sends
+	byID      map[string]*message
+	delivered int
+	risks     []period
+	resets    []Reset
+	states    map[string][]State // by broker group
+	changes   map[Entry]change
+}
+
+// New begins a history.
+func New() *History {
+	return &History{
+		began: time.Now(), byID: map[string]*message{}, states: map[string][]State{}, changes: map[Entry]change{},
+	}
+}
+
+// Message is what a producer sends. Each topic has one consumer group, and each key one producer.
+type Message struct {
+	ID, Topic string
+	// Key is the ordering key; empty: it has none.
+	Key string
+	// Due is the time of a delayed message.
+	Due time.Time
+	// Transactional messages wait for a commit.
+	Transactional bool
+	// Once says that the topic has a window for repeats.
+	Once bool
+}
+
+type message struct {
+	Message
+	sent, confirmed time.Time
+	tries           int
+	decided, commit bool
+	deliveries      []delivery
+}
+
+type delivery struct {
+	number int // among all deliveries
+	at     time.Time
+	failed bool      // the listener has failed on it
+	acked  time.Time // when an acknowledgement was answered with OK
+}
+
+type period struct{ from, to time.Time }
+
+func (h *History) lock() (unlock func()) {
+	h.mu.Lock()
+	return h.mu.Unlock
+}
+
+// clock writes a time as the timeline does.
+func (h *History) clock(t time.Time) string { return fmt.Sprintf("%.3f", t.Sub(h.began).Seconds()) }
+
+// Try notes that a producer is about to send a message, for the first time or again.
+func (h *History) Try(m Message) {
+	defer h.lock()()
+	if h.byID[m.ID] == nil {
+		h.byID[m.ID] = &message{Message: m, sent: time.Now()}
+		h.messages = append(h.messages, h.byID[m.ID])
+	}
+	h.byID[m.ID].tries++
+}
+
+// Confirm notes that a send was answered with OK.
+func (h *History) Confirm(id string) {
+	defer h.lock()()
+	h.byID[id].confirmed = time.Now()
+}
+
+// Decide notes the outcome of a producer's local transaction.
+func (h *History) Decide(id string, commit bool) {
+	defer h.lock()()
+	h.byID[id].decided, h.byID[id].commit = true, commit
+}
+
+// Outcome returns what Decide has noted.
+func (h *History) Outcome(id string) (commit, decided bool) {
+	defer h.lock()()
+	return h.byID[id].commit, h.byID[id].decided
+}
+
+// Deliver notes that a listener has got a message. acked notes the OK to its acknowledgement.
+func (h *History) Deliver(id string, failed bool) (acked func()) {
+	defer h.lock()()
+	m := h.byID[id]
+	i := len(m.deliveries)
+	h.delivered++
+	m.deliveries = append(m.deliveries, delivery{number: h.delivered, at: time.Now(), failed: failed})
+	return func() {
+		defer h.lock()()
+		m.deliveries[i].acked = time.Now()
+	}
+}
+
+// Risk notes that the layout promises nothing for what was stored from a time on until now.
+func (h *History) Risk(from time.Time) {
+	defer h.lock()()
+	h.risks = append(h.risks, period{from, time.Now()})
+}
+
+func (h *History) atRisk(from, to time.Time) bool {
+	return slices.ContainsFunc(h.risks, func(p period) bool { return !to.Before(p.from) && !from.After(p.to) })
+}
+
+// Reset sets the consumer group of a topic to a time.
+type Reset struct {
+	Topic string
+	To    time.Time
+	// Asked is when the call began.
+	Asked time.Time
+	// Saved says that all nodes of all broker groups have it.
+	Saved bool
+}
+
+// Reset notes a reset, whatever its answer was.
+func (h *History) Reset(r Reset) {
+	defer h.lock()()
+	h.resets = append(h.resets, r)
+}
+
+// Confirmed returns the number of confirmed messages.
+func (h *History) Confirmed() (n int) {
+	defer h.lock()()
+	for _, m := range h.messages {
+		if !m.confirmed.IsZero() {
+			n++
+		}
+	}
+	return n
+}

@@ -1,0 +1,231 @@
+package judge
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/testkit"
+)
+
+const broker = "broker-a"
+
+// The states of a group of the nodes a and b.
+var (
+	complete = State{Leaders: []string{"a"}, Steady: true, Complete: true}
+	ledByA   = State{Leaders: []string{"a"}, Steady: true}
+	aAlone   = State{Leaders: []string{"a"}, Steady: true, Alone: true}
+	ledByB   = State{Leaders: []string{"b"}, Steady: true}
+	standIn  = State{StandIn: true}
+	split    = State{Leaders: []string{"a"}, StandIn: true}
+	emptied  = State{Forfeited: true}
+)
+
+// story writes a history, and what the logs have.
+type story struct {
+	*History
+	Stored
+	entries map[Entry]bool
+}
+
+// pass lets seconds pass, in the middle of each of which the monitor sees a state.
+func (s story) pass(seconds int, state State) {
+	for range seconds {
+		time.Sleep(time.Second / 2)
+		s.Observe(broker, state)
+		time.Sleep(time.Second / 2)
+	}
+}
+
+// send has a message confirmed and stored.
+func (s story) send(m Message) {
+	s.Try(m)
+	s.Confirm(m.ID)
+	s.Copies[m.ID] = append(s.Copies[m.ID], broker)
+}
+
+func (s story) consume(id string) { s.Deliver(id, false)() }
+
+// tell plays each story, and expects the findings of one check, or none.
+func tell(t *testing.T, want Check, stories map[string]func(story)) {
+	for name, play := range stories {
+		t.Run(name, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
+				s := story{New(), Stored{map[string][]string{}, map[string]bool{}}, map[Entry]bool{}}
+				play(s)
+				got := slices.Concat(s.Missing(s.Stored), s.Wrong(s.Stored), s.CheckTables(s.entries))
+				if want == "" && len(got) > 0 || want != "" && (len(got) != 1 || got[0].Check != want) {
+					t.Errorf("the findings are %v, want %q", got, want)
+				}
+			})
+		})
+	}
+}
+
+var m = Message{ID: "m", Topic: "t"}
+
+func TestLost(t *testing.T) {
+	lose := func(s story) {
+		s.send(m)
+		s.consume(m.ID)
+		clear(s.Copies)
+	}
+	half := Message{ID: "m", Transactional: true}
+	tell(t, Lost, map[string]func(story){
+		"after its delivery":      lose,
+		"before a risk":           func(s story) { lose(s); s.pass(2, complete); s.Risk(time.Now().Add(-time.Second)) },
+		"a committed transaction": func(s story) { s.Try(half); s.Confirm("m"); s.Decide("m", true) },
+	})
+	tell(t, "", map[string]func(story){
+		"within a risk": func(s story) { lose(s); s.pass(2, complete); s.Risk(time.Now().Add(-time.Minute)) },
+		"not confirmed": func(s story) { s.Try(m) },
+		"rolled back":   func(s story) { s.Try(half); s.Confirm("m"); s.Decide("m", false) },
+	})
+}
+
+func TestSkipped(t *testing.T) {
+	tell(t, Skipped, map[string]func(story){
+		"also within a risk":  func(s story) { s.send(m); s.Risk(time.Now()) },
+		"also if unconfirmed": func(s story) { s.Try(m); s.Copies["m"] = []string{broker} },
+		"after a failure":     func(s story) { s.send(m); s.Deliver("m", true) },
+	})
+	tell(t, "", map[string]func(story){
+		"passed by a reset":     func(s story) { s.send(m); s.Reset(Reset{Topic: m.Topic, To: time.Now()}) },
+		"a dead letter":         func(s story) { s.send(m); s.Dead["m"] = true },
+		"its retry may be lost": func(s story) { s.send(m); s.Deliver("m", true); s.Risk(time.Now()) },
+	})
+}
+
+func TestOrderTimeAndOutcome(t *testing.T) {
+	twoMessages := func(secondKey string, order ...string) func(story) {
+		return func(s story) {
+			s.send(Message{ID: "1", Key: "k"})
+			s.send(Message{ID: "2", Key: secondKey})
+			for _, id := range order {
+				s.Deliver(id, false)
+			}
+		}
+	}
+	delayed := func(wait int) func(story) {
+		return func(s story) {
+			s.send(Message{ID: "m", Due: time.Now().Add(2 * time.Second)})
+			s.pass(wait, complete)
+			s.consume("m")
+		}
+	}
+	transaction := func(commit bool) func(story) {
+		return func(s story) { s.send(Message{ID: "m", Transactional: true}); s.Decide("m", commit); s.consume("m") }
+	}
+	tell(t, Reordered, map[string]func(story){"within one batch": twoMessages("k", "2", "1")})
+	tell(t, Early, map[string]func(story){"by a second": delayed(1)})
+	tell(t, Uncommitted, map[string]func(story){"rolled back": transaction(false)})
+	tell(t, "", map[string]func(story){
+		"another key": twoMessages("other", "2", "1"), "a repeat": twoMessages("k", "1", "2", "1"),
+		"on time": delayed(2), "committed": transaction(true),
+	})
+}
+
+func TestStoredTwice(t *testing.T) {
+	stored := func(once bool, tries int, brokers ...string) func(story) {
+		return func(s story) {
+			for range tries {
+				s.Try(Message{ID: "m", Once: once})
+			}
+			s.Copies["m"] = brokers
+			s.consume("m")
+		}
+	}
+	tell(t, StoredTwice, map[string]func(story){
+		"by one try": stored(false, 1, "a", "a"), "within a window": stored(true, 2, "a", "a"),
+	})
+	tell(t, "", map[string]func(story){
+		"by two tries": stored(false, 2, "a", "a"), "in two broker groups": stored(true, 1, "a", "b"),
+	})
+}
+
+func TestResets(t *testing.T) {
+	reset := func(saved, again bool) func(story) {
+		return func(s story) {
+			to := time.Now()
+			s.pass(1, complete)
+			s.send(m)
+			s.consume("m")
+			s.pass(20, complete)
+			s.Reset(Reset{Topic: m.Topic, To: to, Asked: time.Now(), Saved: saved})
+			if s.pass(1, complete); again {
+				s.consume("m")
+			}
+		}
+	}
+	tell(t, ResetUndone, map[string]func(story){"all nodes have it": reset(true, false)})
+	tell(t, "", map[string]func(story){"obeyed": reset(true, true), "a node lacks it": reset(false, false)})
+}
+
+// during plays an event in the first state, which lasts for some seconds, and then passes through the other states.
+func (s story) during(event func(), seconds int, states ...State) {
+	s.pass(1, states[0])
+	event()
+	s.pass(seconds, states[0])
+	for _, state := range states[1:] {
+		s.pass(1, state)
+	}
+}
+
+func TestAcknowledgements(t *testing.T) {
+	// The message comes again just before the last state.
+	repeat := func(seconds int, states ...State) func(story) {
+		return func(s story) {
+			s.during(func() { s.send(m); s.consume("m") }, seconds, states[:len(states)-1]...)
+			s.consume("m")
+			s.pass(1, states[len(states)-1])
+		}
+	}
+	tell(t, AckUndone, map[string]func(story){
+		"by the node that took it":   repeat(10, aAlone, standIn, ledByA),
+		"by a node that has a copy":  repeat(10, complete, ledByB),
+		"by a stand-in that has one": repeat(10, complete, standIn),
+	})
+	tell(t, "", map[string]func(story){
+		"in the last seconds":         repeat(3, complete, State{}, State{}, State{}, State{}, State{}, ledByA),
+		"by a stand-in that was away": repeat(10, aAlone, standIn, standIn),
+		"beside the leader":           repeat(10, ledByA, split, ledByA),
+		"after another leader":        repeat(10, ledByA, ledByB, ledByA),
+		"after a disk was emptied":    repeat(10, complete, emptied, ledByA),
+	})
+}
+
+func TestTables(t *testing.T) {
+	topic := Entry{broker, "topic"}
+	undone := func(exists bool, seconds int, states ...State) func(story) {
+		return func(s story) {
+			s.during(func() { s.Change(topic, exists) }, seconds, states...)
+			s.entries[topic] = !exists
+		}
+	}
+	tell(t, TableUndone, map[string]func(story){
+		"under the same leader":   undone(true, 10, ledByA, standIn, ledByA),
+		"a deletion":              undone(false, 10, ledByA),
+		"a master that was alone": undone(true, 10, aAlone, ledByB),
+		"all nodes have it":       undone(true, 10, complete, emptied, ledByB),
+		"found before":            func(s story) { s.Change(topic, true); s.CheckTables(map[Entry]bool{topic: true}) },
+	})
+	tell(t, "", map[string]func(story){
+		"just before a fault":      undone(true, 2, complete, State{}, ledByB),
+		"the next leader was away": undone(true, 10, ledByA, ledByB),
+		"the only copy is emptied": undone(true, 10, aAlone, emptied, ledByB),
+		"an unknown outcome":       func(s story) { undone(true, 10, complete)(s); s.Forget(topic) },
+	})
+}
+
+func TestAGroupThatStartsAtTheLatestMessage(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		h := New()
+		h.Try(m)
+		h.Confirm("m")
+		for age, want := range map[time.Duration]int{time.Second: 0, time.Minute: 1} {
+			if got := h.DeliverToLatest("m", "g", time.Now().Add(age)); len(got) != want {
+				t.Errorf("a message that is %v older than the group gives %v", age, got)
+			}
+		}
+	})
+}

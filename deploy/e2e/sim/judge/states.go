@@ -1,0 +1,106 @@
+package judge
+
+import (
+	"slices"
+	"time"
+)
+
+// saveTime is within what a leader has saved what it was given, and has passed it to the slaves that follow. The manual
+// says 5 s for commits, and a second for the rest.
+const saveTime = 7 * time.Second
+
+// State is the config sync nodes of a broker group at one moment.
+type State struct {
+	// Leaders are the nodes that take changes. There are two while one has not learned of the other.
+	Leaders []string
+	// StandIn says that a slave serves consumers.
+	StandIn bool
+	// Steady says that there is one leader and no stand-in, and that since the last State no fault has touched the
+	// leader's machine.
+	Steady bool
+	// Complete says that there is no fault, and that the status reports no problem.
+	Complete bool
+	// Alone says that the master of a pair confirms alone. Its slave then takes over only once it has the tables.
+	Alone bool
+	// Forfeited says that since the last State a disk was emptied, or the operator has promoted a node.
+	Forfeited bool
+
+	at time.Time
+}
+
+// Observe notes the state of a broker group.
+func (h *History) Observe(broker string, s State) {
+	defer h.lock()()
+	s.at = time.Now()
+	h.states[broker] = append(h.states[broker], s)
+}
+
+// around returns the states from the last one before from to the first one after to, or to the last that there is.
+func around(states []State, from, to time.Time) []State {
+	find := func(t time.Time) int {
+		i, _ := slices.BinarySearchFunc(states, t, func(s State, t time.Time) int { return s.at.Compare(t) })
+		return i
+	}
+	return states[max(find(from)-1, 0):min(find(to)+1, len(states))]
+}
+
+// saver returns the leader that has certainly saved what was answered with OK at a time; empty: none has.
+func saver(states []State, at time.Time) string {
+	during := around(states, at, at.Add(saveTime))
+	if len(during) == 0 || during[len(during)-1].at.Sub(at) < saveTime ||
+		slices.ContainsFunc(during, func(s State) bool { return !s.Steady || s.Leaders[0] != during[0].Leaders[0] }) {
+		return ""
+	}
+	return during[0].Leaders[0]
+}
+
+// ledByOther reports whether another node than that one leads.
+func (s State) ledByOther(leader string) bool {
+	return slices.ContainsFunc(s.Leaders, func(l string) bool { return l != leader })
+}
+
+// spread returns the states until all nodes have certainly saved what the leader had at the first of them.
+func spread(states []State) (before []State, done bool) {
+	var since time.Time
+	for i, s := range states {
+		switch {
+		case !s.Complete:
+			since = time.Time{}
+		case since.IsZero():
+			since = s.at
+		case s.at.Sub(since) >= saveTime:
+			return states[:i], true
+		}
+	}
+	return states, false
+}
+
+// ackKept reports whether the node that handed out a message at the time again must have known its acknowledgement.
+// That holds for all nodes once they have it, and before that for the one that took it: a node never loses what it has
+// saved. A stand-in that was away may repeat messages, and so may another leader.
+func ackKept(states []State, acked, again time.Time) bool {
+	leader, between := saver(states, acked), around(states, acked, again)
+	forfeited := slices.ContainsFunc(between, func(s State) bool { return s.Forfeited })
+	if leader == "" || again.Sub(acked) < saveTime || forfeited {
+		return false
+	}
+	before, everywhere := spread(between)
+	if slices.ContainsFunc(before, func(s State) bool { return s.ledByOther(leader) }) {
+		return false
+	}
+	previous, next := between[len(between)-2], between[len(between)-1]
+	split := previous.StandIn && len(previous.Leaders) > 0
+	return everywhere || next.at.After(again) && len(next.Leaders) > 0 && !next.StandIn && !split
+}
+
+// changeKept reports whether a change of a table, answered at a time, must be there after the last state. A group may
+// lose what its next leader has not got.
+func changeKept(states []State, at time.Time) bool {
+	leader := saver(states, at)
+	if leader == "" {
+		return false
+	}
+	alone := !slices.ContainsFunc(around(states, at, at.Add(saveTime)), func(s State) bool { return !s.Alone })
+	before, _ := spread(around(states, at, states[len(states)-1].at))
+	return !slices.ContainsFunc(before, func(s State) bool { return s.Forfeited || s.ledByOther(leader) && !alone })
+}

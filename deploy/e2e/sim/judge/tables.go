@@ -1,0 +1,53 @@
+package judge
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+)
+
+// Entry is a topic or a consumer group in a broker group. No topic has the name of a consumer group.
+type Entry struct{ Broker, Name string }
+
+// change is the last one of an entry.
+type change struct {
+	at     time.Time
+	exists bool
+	firm   bool // it was found on a healthy cluster, so all nodes have it
+}
+
+// Change notes that the creation or the deletion of an entry was answered with OK.
+func (h *History) Change(e Entry, exists bool) {
+	defer h.lock()()
+	h.changes[e] = change{at: time.Now(), exists: exists}
+}
+
+// Forget notes that an entry may or may not exist from now on.
+func (h *History) Forget(e Entry) {
+	defer h.lock()()
+	delete(h.changes, e)
+}
+
+// CheckTables compares the changes with the entries of a healthy cluster, and goes on from those.
+func (h *History) CheckTables(found map[Entry]bool) (all []Finding) {
+	defer h.lock()()
+	entries := slices.SortedFunc(maps.Keys(h.changes), func(a, b Entry) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Broker, b.Broker))
+	})
+	for _, e := range entries {
+		c := h.changes[e]
+		if found[e] == c.exists {
+			c.firm = true
+			h.changes[e] = c
+			continue
+		}
+		if c.firm || changeKept(h.states[e.Broker], c.at) {
+			verb := map[bool]string{true: "created", false: "deleted"}[c.exists]
+			all = append(all, Findingf(TableUndone, "%s was %s in %s at %s, and that is undone",
+				e.Name, verb, e.Broker, h.clock(c.at)))
+		}
+		delete(h.changes, e)
+	}
+	return all
+}

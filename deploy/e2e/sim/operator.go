@@ -1,0 +1,207 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/tandemlog/tandem/deploy/e2e/sim/apps"
+	"github.com/tandemlog/tandem/deploy/e2e/sim/judge"
+	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
+	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/client/config"
+)
+
+const (
+	queues = 2
+	// operatorPause is the longest between two of the operator's calls, and operatorTimeout bounds one.
+	operatorPause, operatorTimeout = 8 * time.Second, 4 * time.Second
+	// resetBy is how far back a reset goes.
+	resetBy = 10 * time.Second
+)
+
+// createTables creates the topics and groups of the applications, as soon as there is a master.
+func (r *run) createTables(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, recoveryBound)
+	defer cancel()
+	create := func(topic *config.Topic, group *config.Group) error {
+		for {
+			_, topicErr := r.cluster.TopicTable().Create(ctx, topic, admin.ChangeOptions{})
+			_, groupErr := r.cluster.GroupTable().Create(ctx, group, admin.ChangeOptions{})
+			if err := errors.Join(topicErr, groupErr); err == nil || !backoff.Sleep(ctx, time.Second) {
+				return err
+			}
+		}
+	}
+	for _, s := range append(apps.Streams(), apps.Stream{Topic: probeTopic, Type: v2.MessageType_NORMAL}) {
+		topic := newTopic(s.Topic)
+		topic.Attributes = map[string]string{"message.type": s.Type.String()}
+		if s.Once {
+			topic.Attributes["dedup.window"] = "1h"
+		}
+		group := &config.Group{Name: s.Topic, RetryMaxTimes: new(int32(apps.Retries))}
+		if s.Type == v2.MessageType_FIFO { // a dead letter would let later messages pass
+			group.ConsumeMessageOrderly, group.RetryMaxTimes = true, new(int32(-1))
+		}
+		if err := create(topic, group); err != nil {
+			return fmt.Errorf("create the topic and the group %s: %w", s.Topic, err)
+		}
+	}
+	return nil
+}
+
+func newTopic(name string) *config.Topic {
+	return &config.Topic{Name: name, ReadQueues: queues, WriteQueues: queues}
+}
+
+// operate changes tables and resets groups until ctx ends. It lets its last call finish.
+func (r *run) operate(ctx context.Context, episode int) {
+	for n := 1; backoff.Sleep(ctx, rand.N(operatorPause)); n++ {
+		call, cancel := context.WithTimeout(context.WithoutCancel(ctx), operatorTimeout)
+		// Most entries that it deletes are of the episode before.
+		name, earlier := fmt.Sprint(episode, "-", n), fmt.Sprint(episode-1, "-", n)
+		switch choice := rand.N(20); {
+		case choice < 8:
+			create(call, r, r.cluster.TopicTable(), newTopic("topic-"+name))
+		case choice < 12:
+			create(call, r, r.cluster.GroupTable(), &config.Group{Name: "group-" + name})
+		case choice < 17:
+			remove(call, r, r.cluster.TopicTable(), "topic-"+earlier)
+		case choice < 19:
+			remove(call, r, r.cluster.GroupTable(), "group-"+earlier)
+		default:
+			r.resetGroup(call)
+		}
+		cancel()
+	}
+}
+
+func create[E admin.Entry](ctx context.Context, r *run, table admin.Table[E], entry E) (ok bool) {
+	done, err := table.Create(ctx, entry, admin.ChangeOptions{})
+	r.logf("operator", "creates %s; the error: %v", entry.GetName(), err)
+	for _, in := range done {
+		r.history.Change(judge.Entry{Broker: in.Broker, Name: entry.GetName()}, true)
+	}
+	return err == nil
+}
+
+func remove[E admin.Entry](ctx context.Context, r *run, table admin.Table[E], name string) {
+	for _, g := range r.world.Groups {
+		r.history.Forget(judge.Entry{Broker: g.Name, Name: name})
+	}
+	done, err := table.Delete(ctx, name, admin.ChangeOptions{})
+	r.logf("operator", "deletes %s; the error: %v", name, err)
+	for _, broker := range done {
+		r.history.Change(judge.Entry{Broker: broker, Name: name}, false)
+	}
+}
+
+func (r *run) resetGroup(ctx context.Context) {
+	streams := slices.DeleteFunc(apps.Streams(), func(s apps.Stream) bool { return !s.Reset })
+	reset := judge.Reset{Topic: streams[rand.N(len(streams))].Topic, To: time.Now().Add(-resetBy), Asked: time.Now()}
+	done, err := r.cluster.Reset(ctx, &config.ResetRequest{
+		Group: reset.Topic, Topic: reset.Topic, To: &configsyncv1.ResetRequest_Time{Time: timestamppb.New(reset.To)},
+	})
+	reset.Saved = err == nil && len(done) == len(r.world.Groups) &&
+		!slices.ContainsFunc(done, func(in admin.In[admin.OffsetReset]) bool { return len(in.Value.Lacking) > 0 })
+	r.logf("operator", "resets %s by %v: %v; the error: %v", reset.Topic, resetBy, done, err)
+	r.history.Reset(reset)
+}
+
+// playLatestGroup creates a group with consume.from=latest, whose consumer runs from start on until ctx ends.
+func (r *run) playLatestGroup(ctx context.Context, name string, start <-chan struct{}) {
+	created, group := time.Now(), &config.Group{Name: name, Attributes: map[string]string{"consume.from": "latest"}}
+	if !create(ctx, r, r.cluster.GroupTable(), group) {
+		return
+	}
+	select {
+	case <-start:
+		r.apps.ConsumeLatest(ctx, name, created, r.report)
+	case <-ctx.Done():
+	}
+}
+
+// checkTables compares the tables of a healthy cluster with the operator's changes.
+func (r *run) checkTables(ctx context.Context) {
+	found, err := r.listTables(ctx)
+	if err != nil { // a connection from before a loss of power fails its first call
+		time.Sleep(time.Second)
+		found, err = r.listTables(ctx)
+	}
+	if err != nil {
+		r.reportf(judge.CallFails, "list the tables: %v", err)
+		return
+	}
+	r.report(r.history.CheckTables(found)...)
+}
+
+func (r *run) listTables(ctx context.Context) (map[judge.Entry]bool, error) {
+	topics, topicErr := r.cluster.Topics(ctx, "")
+	groups, groupErr := r.cluster.Groups(ctx, "")
+	found := map[judge.Entry]bool{}
+	for _, t := range topics {
+		found[judge.Entry{Broker: t.Broker, Name: t.Value.GetName()}] = true
+	}
+	for _, g := range groups {
+		found[judge.Entry{Broker: g.Broker, Name: g.Value.GetName()}] = true
+	}
+	return found, errors.Join(topicErr, groupErr)
+}
+
+// promote is `tandemctl promote`, never with --force.
+func (r *run) promote(ctx context.Context, m *world.Machine) {
+	g := r.groupOf(m)
+	if g == nil || !m.Services[0].Running() {
+		return
+	}
+	storages, err := r.cluster.Brokers()[slices.Index(r.world.Groups, g)].Storage()
+	if err != nil {
+		r.reportf(judge.CallFails, "connect to %s: %v", g.Name, err)
+		return
+	}
+	node, err := storages.Admin(m.Address(world.StoragePort))
+	if err != nil {
+		r.reportf(judge.CallFails, "connect to %s: %v", m.Name, err)
+		return
+	}
+	promoted, err := node.Promote(ctx, false)
+	r.logFault("PROMOTE", "%s: %v; the error: %v", m.Name, promoted, err)
+	if !promoted.GetPlanned() && !promoted.GetAlreadyOpen() {
+		r.now.promote()
+	}
+}
+
+// replaceLostMasters promotes the best node of each group that has no master.
+func (r *run) replaceLostMasters(ctx context.Context) {
+	for _, g := range r.world.Groups {
+		if v := r.now.viewOf(g); !v.serves && v.best != nil {
+			r.promote(ctx, v.best)
+		}
+	}
+}
+
+// remount gives a node its folder back if the node refuses to start without it, or if the group waits for it. A node
+// that has served with the empty folder must not go back to the old one.
+func (r *run) remount(e *emptied) {
+	g := r.groupOf(e.machine)
+	if g == nil || e.services[0].Running() && r.now.viewOf(g).lastPut.After(e.back) {
+		return
+	}
+	h := &harm{machines: []*world.Machine{e.machine}}
+	r.now.add(h)
+	defer r.now.remove(h)
+	for _, s := range e.services {
+		r.logFault("HEALED", "%s gets its folder back", s.Name)
+		if err := s.Remount(); err != nil {
+			r.reportf(judge.CallFails, "give %s its folder back: %v", s.Name, err)
+		}
+	}
+}

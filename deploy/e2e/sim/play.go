@@ -1,0 +1,136 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"io"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/sim/apps"
+	"github.com/tandemlog/tandem/deploy/e2e/sim/judge"
+	"github.com/tandemlog/tandem/deploy/e2e/sim/simnet"
+	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
+	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/network"
+)
+
+// Options say what a run plays.
+type Options struct {
+	Seed   uint64
+	Layout world.Layout
+	Form   world.Form
+	// Duration is the simulated time within which episodes begin.
+	Duration time.Duration
+	// Faults limits the kinds of faults to those of these names; empty: all.
+	Faults []string
+	// AtOnce limits the faults of an episode; 0: four.
+	AtOnce int
+	// Timeline takes all lines.
+	Timeline io.Writer
+}
+
+// run is the parts of one run.
+type run struct {
+	Options
+	*timeline
+	kinds   []faultKind
+	dice    *rand.Rand // of the goroutine of the episodes
+	world   *world.World
+	history *judge.History
+	now     *situation
+
+	clients *simnet.Host
+	apps    *apps.Apps
+	// cluster is the operator's and the monitor's. No fault touches their links.
+	cluster *admin.Cluster
+}
+
+// Play plays one seed. It must be called in a bubble, and no goroutine is left when it returns. Its error says that the
+// run could not begin.
+func Play(ctx context.Context, o Options) (Result, error) {
+	r, err := newRun(ctx, o)
+	if err != nil {
+		return Result{}, err
+	}
+	machines, stop := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { r.world.Run(machines) })
+	if err = r.createTables(ctx); err == nil {
+		r.play(ctx)
+	}
+	simulated := time.Since(r.began)
+	err = errors.Join(err, r.apps.Close(), r.cluster.Close())
+	stop()
+	running.Wait()
+	time.Sleep(time.Minute) // for the timers that closed clients have left; the bubble fails if a goroutine stays
+	r.result.Simulated, r.result.Confirmed = simulated, r.history.Confirmed()
+	return r.result, err
+}
+
+func newRun(ctx context.Context, o Options) (_ *run, err error) {
+	stream := fnv.New64a()
+	_, _ = fmt.Fprint(stream, o.Layout.Name, o.Form) // a hash does not fail
+	r := &run{
+		Options: o, timeline: &timeline{began: time.Now(), out: o.Timeline}, history: judge.New(),
+		dice: rand.New(rand.NewPCG(o.Seed, stream.Sum64())),
+	}
+	if r.kinds, err = chooseKinds(o.Faults); err != nil {
+		return nil, err
+	}
+	r.world = world.New(world.Options{
+		Layout: o.Layout, Form: o.Form, SyncFlush: r.dice.IntN(4) == 0, Log: r.log,
+		WitnessSync: pick(r.dice, []time.Duration{0, 0, 0, 10, 100, 600}) * time.Millisecond,
+		Failed:      func(service string, err error) { r.reportf(judge.ProcessFails, "%s: %v", service, err) },
+	})
+	r.now, r.clients = newSituation(r.world), r.world.Net.NewHost()
+	r.logFault("run", "seed %d, layout %s, form %s, SYNC_FLUSH %t; a sync of a separate witness takes %v",
+		o.Seed, o.Layout.Name, o.Form, r.world.SyncFlush, r.world.WitnessSync)
+	for _, m := range r.world.Machines {
+		r.logf("run", "%s is %s", m.Name, m.Host.Addr)
+	}
+	proxies := world.Addresses(r.world.Proxies, world.ProxyPort)
+	r.apps, err = apps.New(apps.Options{
+		Network: network.New(r.clients.NewSockets()), Proxies: proxies, History: r.history, Log: r.log,
+	})
+	if err != nil {
+		return nil, err
+	}
+	layout := admin.Layout{Clustered: true}
+	for _, g := range r.world.Groups {
+		layout.Brokers = append(layout.Brokers, admin.Nodes{
+			Name: g.Name, Storages: world.Addresses(g.Nodes, world.StoragePort),
+			ConfigSyncs: world.Addresses(g.Nodes, world.ConfigSyncPort),
+		})
+	}
+	r.cluster, err = admin.OpenAt(ctx, layout, admin.Options{
+		Network: network.New(r.world.Net.NewHost().NewSockets()), Patience: statusPatience,
+	})
+	if err != nil {
+		return nil, errors.Join(err, r.apps.Close())
+	}
+	return r, nil
+}
+
+// play runs the applications through the episodes, and then accounts for their messages.
+func (r *run) play(ctx context.Context) {
+	var all sync.WaitGroup
+	defer all.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	sending, stopSending := context.WithCancel(ctx)
+	defer stopSending()
+	all.Go(func() { r.monitor(sending) })
+	healthy := r.recover(ctx, nil)
+	all.Go(func() { r.apps.Run(ctx, sending.Done()) })
+	for n, end := 1, time.Now().Add(r.Duration); healthy && time.Now().Before(end); n++ {
+		healthy = r.playEpisode(ctx, n)
+	}
+	stopSending()
+	if healthy {
+		r.account(ctx)
+	}
+}

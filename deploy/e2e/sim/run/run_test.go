@@ -1,0 +1,71 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestPlan(t *testing.T) {
+	jobs, err := plan("7,1-2,2", "sync,sync", "broker")
+	if want := []job{{7, "sync", "broker"}, {1, "sync", "broker"}, {2, "sync", "broker"}}; !slices.Equal(jobs, want) {
+		t.Errorf("the plan is %v, with the error %v; want %v", jobs, err, want)
+	}
+	for _, tc := range []struct{ seeds, layouts, forms, want string }{
+		{"0", "all", "all", `"0"`},
+		{"3-1", "all", "all", `"3-1"`},
+		{"1-100001", "all", "all", "more than"},
+		{"1", "4", "all", `no layout "4"`},
+		{"1", "all", "mixed", `no form "mixed"`},
+	} {
+		if _, err := plan(tc.seeds, tc.layouts, tc.forms); err == nil || !strings.Contains(err.Error(), tc.want) {
+			t.Errorf("%+v: the error is %v", tc, err)
+		}
+	}
+}
+
+func FuzzParseSeeds(f *testing.F) {
+	f.Add("1-20,35")
+	f.Add("9223372036854775807,1-9223372036854775807")
+	f.Fuzz(func(t *testing.T, list string) {
+		seeds, err := parseSeeds(list)
+		if err == nil && (len(seeds) == 0 || len(seeds) > maxSeeds || slices.Contains(seeds, 0)) {
+			t.Errorf("%q gives %d seeds", list, len(seeds))
+		}
+	})
+}
+
+// The stand-in for the test program notes its seed, and crashes at seed 2.
+func TestASeriesGoesOnWhereItHasEnded(t *testing.T) {
+	dir := t.TempDir()
+	s := series{program: filepath.Join(dir, "program"), dir: dir, duration: time.Minute}
+	script := "#!/bin/sh\necho $4 >> \"$0.played\"\n[ $4 != 2 ]\n"
+	if err := os.WriteFile(s.program, []byte(script), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	var outcomes []outcome
+	for _, seeds := range []string{"1-2", "1-3"} {
+		jobs, err := plan(seeds, "3", "broker")
+		if err == nil {
+			outcomes, err = s.playAll(t.Context(), jobs, 1)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if played, err := os.ReadFile(s.program + ".played"); string(played) != "1\n2\n3\n" {
+		t.Errorf("the seeds %q were played; the error: %v", played, err)
+	}
+	var table strings.Builder
+	passed := summarize(&table, outcomes)
+	text := strings.Join(strings.Fields(table.String()), " ")
+	if passed || !strings.Contains(text, "3 broker 3 1 0 0 crashed [2]") {
+		t.Errorf("passed is %t, with the table %s", passed, &table)
+	}
+	if timelines, _ := filepath.Glob(filepath.Join(dir, "*", "*"+timelineSuffix)); len(timelines) != 1 {
+		t.Errorf("the timelines %v are kept, want that of the failed run", timelines)
+	}
+}

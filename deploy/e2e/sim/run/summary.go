@@ -1,0 +1,64 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/sim/judge"
+)
+
+// row sums up runs.
+type row struct {
+	runs, failed   int
+	simulated, cpu time.Duration
+	seeds          map[judge.Check][]uint64 // that have failed a check
+}
+
+func (r *row) add(o outcome) {
+	r.runs++
+	r.failed += min(len(o.Failures), 1)
+	r.simulated += o.Simulated
+	r.cpu += o.CPU
+}
+
+func (r *row) line(name string) string {
+	var failures []string
+	for _, check := range slices.Sorted(maps.Keys(r.seeds)) {
+		failures = append(failures, fmt.Sprint(check, " ", slices.Sorted(slices.Values(r.seeds[check]))))
+	}
+	return fmt.Sprintf("%s\t%d\t%d\t%.0f\t%.0f\t%s\n", name, r.runs, r.failed, r.simulated.Minutes(),
+		r.simulated.Seconds()/max(r.cpu.Seconds(), 1), strings.Join(failures, ", "))
+}
+
+// summarize writes a row for each layout and form, and reports whether all runs have passed.
+func summarize(out io.Writer, outcomes []outcome) (passed bool) {
+	if len(outcomes) == 0 {
+		return true
+	}
+	var total row
+	rows := map[string]*row{}
+	for _, o := range outcomes {
+		name := fmt.Sprint(o.Layout, "\t", o.Form)
+		if rows[name] == nil {
+			rows[name] = &row{seeds: map[judge.Check][]uint64{}}
+		}
+		total.add(o)
+		rows[name].add(o)
+		for _, f := range o.Failures {
+			rows[name].seeds[f.Check] = append(rows[name].seeds[f.Check], o.Seed)
+		}
+	}
+	text := "\nLAYOUT\tFORM\tRUNS\tFAILED\tMINUTES\tSPEED\tCHECKS THAT FAILED, WITH THEIR SEEDS\n"
+	for _, name := range slices.Sorted(maps.Keys(rows)) {
+		text += rows[name].line(name)
+	}
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	_, _ = io.WriteString(table, text+total.line("all\t")) // the exit code has the result too
+	_ = table.Flush()
+	return total.failed == 0
+}

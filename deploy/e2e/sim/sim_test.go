@@ -1,0 +1,72 @@
+package sim
+
+import (
+	"encoding/json"
+	"flag"
+	"os"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
+	"github.com/tandemlog/tandem/pkg/testkit"
+)
+
+var (
+	seed       = flag.Uint64("seed", 0, "the seed that TestSeed plays; 0: none")
+	layoutName = flag.String("layout", "3", "3, 5, witness, mutual, sync or async")
+	formName   = flag.String("form", "broker", "broker or services")
+	duration   = flag.Duration("duration", 10*time.Minute, "the simulated time within which episodes begin")
+	faultNames = flag.String("faults", "", "the kinds of faults, with commas; empty: all")
+	resultFile = flag.String("result", "", "a file for the result, as JSON")
+)
+
+// play plays a run in a bubble of its own, and calls judged before the bubble looks for goroutines that are left.
+func play(t *testing.T, o Options, layout, form string, judged func(Result)) {
+	var err error
+	if o.Layout, err = world.FindLayout(layout); err != nil {
+		t.Fatal(err)
+	}
+	if o.Form, err = world.FindForm(form); err != nil {
+		t.Fatal(err)
+	}
+	// Pools keep channels of an earlier bubble, which a later one must not use. Two collections empty them.
+	runtime.GC()
+	runtime.GC()
+	testkit.Bubble(t, func(t *testing.T) {
+		result, err := Play(t.Context(), o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(result.Failures) > 0 {
+			t.Errorf("seed %d, layout %s, form %s has played:\n%s", o.Seed, layout, form,
+				strings.Join(result.Faults, "\n"))
+		}
+		for _, f := range result.Failures {
+			t.Error(f)
+		}
+		judged(result)
+	})
+}
+
+// TestSeed is one run of `make simulate`. It prints the timeline as it goes, so that a panic leaves it too.
+func TestSeed(t *testing.T) {
+	if *seed == 0 {
+		t.Skip("it needs -seed")
+	}
+	o := Options{Seed: *seed, Duration: *duration, Timeline: os.Stdout}
+	o.Faults = strings.FieldsFunc(*faultNames, func(r rune) bool { return r == ',' })
+	play(t, o, *layoutName, *formName, func(result Result) {
+		if *resultFile == "" {
+			return
+		}
+		data, err := json.Marshal(result)
+		if err == nil {
+			err = os.WriteFile(*resultFile, data, 0o644)
+		}
+		if err != nil {
+			t.Error(err)
+		}
+	})
+}

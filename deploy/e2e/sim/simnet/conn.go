@@ -1,0 +1,200 @@
+package simnet
+
+import (
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"syscall"
+	"time"
+)
+
+// segment is what one Write has sent. Without data it is the end of the stream.
+type segment struct {
+	arrives time.Time
+	data    []byte
+}
+
+// conn is one end of a connection.
+type conn struct {
+	owner         *Sockets
+	peer          *conn
+	local, remote netip.AddrPort
+
+	in              []segment
+	resetAt         time.Time // when a reset arrives
+	readBy, writeBy time.Time
+	reading         bool        // a Read waits for wake
+	wake            *time.Timer // fires when that Read must look again
+	closed          bool
+	ended           bool // it sends nothing more
+	unanswered      bool // it has sent something to a host without power
+}
+
+func (c *conn) host() *Host { return c.owner.host }
+
+func (c *conn) lock() (unlock func()) {
+	mu := &c.host().net.mu
+	mu.Lock()
+	return mu.Unlock
+}
+
+// receives reports whether the link from the peer lets anything through.
+func (c *conn) receives() bool { return c.peer.host().reaches(c.host()) }
+
+// arm sets the timer of a waiting Read.
+func (c *conn) arm() {
+	if !c.reading {
+		return
+	}
+	at := c.readBy
+	switch {
+	case c.closed:
+		at = time.Now()
+	case c.receives() && len(c.in) > 0:
+		at = earlier(at, c.in[0].arrives)
+	case c.receives():
+		at = earlier(at, c.resetAt)
+	}
+	if at.IsZero() {
+		c.wake.Stop()
+	} else {
+		c.wake.Reset(time.Until(at))
+	}
+}
+
+func (c *conn) reset(at time.Time) {
+	c.resetAt = earlier(c.resetAt, at)
+	c.arm()
+}
+
+func (c *conn) isReset() bool { return passed(c.resetAt) && c.receives() }
+
+func (c *conn) fail(op string, err error) error {
+	return &net.OpError{Op: op, Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: err}
+}
+
+// Read implements net.Conn.
+func (c *conn) Read(b []byte) (int, error) {
+	defer c.lock()()
+	for {
+		switch {
+		case c.closed:
+			return 0, c.fail("read", net.ErrClosed)
+		case passed(c.readBy):
+			return 0, c.fail("read", os.ErrDeadlineExceeded)
+		case c.readable() && c.in[0].data == nil:
+			return 0, io.EOF
+		case c.readable():
+			return c.take(b), nil
+		case len(c.in) == 0 && c.isReset():
+			return 0, c.fail("read", os.NewSyscallError("read", syscall.ECONNRESET))
+		}
+		c.await()
+	}
+}
+
+func (c *conn) readable() bool { return len(c.in) > 0 && passed(c.in[0].arrives) && c.receives() }
+
+// take moves the bytes that have arrived into b.
+func (c *conn) take(b []byte) (n int) {
+	for n < len(b) && c.readable() && c.in[0].data != nil {
+		copied := copy(b[n:], c.in[0].data)
+		n += copied
+		if c.in[0].data = c.in[0].data[copied:]; len(c.in[0].data) == 0 {
+			c.in = c.in[1:]
+		}
+	}
+	return n
+}
+
+// await gives up the lock until something may have changed.
+func (c *conn) await() {
+	c.reading = true
+	c.arm()
+	c.host().net.mu.Unlock()
+	<-c.wake.C
+	c.host().net.mu.Lock()
+	c.reading = false
+}
+
+// Write implements net.Conn.
+func (c *conn) Write(b []byte) (int, error) {
+	defer c.lock()()
+	switch {
+	case c.closed:
+		return 0, c.fail("write", net.ErrClosed)
+	case passed(c.writeBy):
+		return 0, c.fail("write", os.ErrDeadlineExceeded)
+	case c.ended || c.isReset():
+		return 0, c.fail("write", os.NewSyscallError("write", syscall.EPIPE))
+	case c.peer.host().off:
+		c.unanswered = true
+	case c.peer.closed:
+		c.reset(c.peer.host().arrival(c.host()))
+	case len(b) > 0:
+		c.send(slices.Clone(b))
+	}
+	return len(b), nil
+}
+
+func (c *conn) send(data []byte) {
+	if p := c.peer; !p.closed && p.resetAt.IsZero() {
+		p.in = append(p.in, segment{c.host().arrival(p.host()).Add(c.owner.stalled()), data})
+		p.arm()
+	}
+}
+
+// CloseWrite is that of *net.TCPConn.
+func (c *conn) CloseWrite() error {
+	defer c.lock()()
+	c.end()
+	return nil
+}
+
+func (c *conn) end() {
+	if !c.ended {
+		c.ended = true
+		c.send(nil)
+	}
+}
+
+// Close implements net.Conn.
+func (c *conn) Close() error {
+	defer c.lock()()
+	c.close()
+	return nil
+}
+
+func (c *conn) close() {
+	c.end()
+	c.closed, c.in = true, nil
+	c.arm()
+	n := c.host().net
+	n.conns = slices.DeleteFunc(n.conns, func(other *conn) bool { return other == c })
+}
+
+// SetDeadline implements net.Conn.
+func (c *conn) SetDeadline(t time.Time) error { return c.setDeadlines(t, &c.readBy, &c.writeBy) }
+
+// SetReadDeadline implements net.Conn.
+func (c *conn) SetReadDeadline(t time.Time) error { return c.setDeadlines(t, &c.readBy) }
+
+// SetWriteDeadline implements net.Conn.
+func (c *conn) SetWriteDeadline(t time.Time) error { return c.setDeadlines(t, &c.writeBy) }
+
+func (c *conn) setDeadlines(t time.Time, deadlines ...*time.Time) error {
+	defer c.lock()()
+	for _, d := range deadlines {
+		*d = t
+	}
+	c.arm()
+	return nil
+}
+
+// LocalAddr implements net.Conn.
+func (c *conn) LocalAddr() net.Addr { return net.TCPAddrFromAddrPort(c.local) }
+
+// RemoteAddr implements net.Conn.
+func (c *conn) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(c.remote) }

@@ -1,0 +1,143 @@
+package simnet
+
+import (
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// latency is the least time that bytes take. They take up to three times as long on a healthy link.
+	latency = 100 * time.Microsecond
+	// keepAlive is after how much silence Go's connections probe their peer.
+	keepAlive = 15 * time.Second
+)
+
+// Net is hosts and the links between them. All methods of this package may be called concurrently.
+type Net struct {
+	// mu guards everything in this package. No goroutine waits while it holds mu, as that would stop a bubble's clock.
+	mu    sync.Mutex
+	hosts []*Host
+	conns []*conn // the ends that are not closed
+}
+
+// Host is a machine with one address.
+type Host struct {
+	// Addr does not change.
+	Addr netip.Addr
+
+	net       *Net
+	off       bool
+	links     map[*Host]link // to other hosts
+	listeners map[uint16]*listener
+	dials     int
+}
+
+// link counts its faults, as they may overlap.
+type link struct {
+	cuts  int
+	delay time.Duration // the longest further delay
+}
+
+// NewHost adds a host. A Net has room for 254.
+func (n *Net) NewHost() *Host {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	h := &Host{
+		Addr: netip.AddrFrom4([4]byte{192, 0, 2, byte(len(n.hosts) + 1)}),
+		net:  n, links: map[*Host]link{}, listeners: map[uint16]*listener{},
+	}
+	n.hosts = append(n.hosts, h)
+	return h
+}
+
+// change runs f under the lock, and then lets all readers look again.
+func (n *Net) change(f func()) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	f()
+	for _, c := range n.conns {
+		c.arm()
+	}
+}
+
+// Cut holds back what h sends to another host, until heal is called.
+func (h *Host) Cut(to *Host) (heal func()) { return h.harm(to, link{cuts: 1}) }
+
+// Slow delays what h sends to another host by up to that long, until heal is called.
+func (h *Host) Slow(to *Host, most time.Duration) (heal func()) { return h.harm(to, link{delay: most}) }
+
+func (h *Host) harm(to *Host, by link) (heal func()) {
+	add := func(cuts int, delay time.Duration) {
+		h.net.change(func() { h.links[to] = link{h.links[to].cuts + cuts, h.links[to].delay + delay} })
+	}
+	add(by.cuts, by.delay)
+	return func() { add(-by.cuts, -by.delay) }
+}
+
+func (h *Host) reaches(to *Host) bool { return h.links[to].cuts == 0 }
+
+// arrival returns when something arrives that h sends now.
+func (h *Host) arrival(to *Host) time.Time {
+	return time.Now().Add(latency + rand.N(2*latency+h.links[to].delay))
+}
+
+// Reset resets the connections of h to another host at both ends, as a firewall does. Unread bytes are lost.
+func (h *Host) Reset(to *Host) {
+	h.net.change(func() {
+		for _, c := range h.net.conns {
+			if c.host() == h && c.peer.host() == to {
+				c.in, c.peer.in = nil, nil
+				c.reset(time.Now())
+				c.peer.reset(time.Now())
+			}
+		}
+	})
+}
+
+// PowerOff closes the connections of h in silence. What has not arrived yet is lost, and h answers no dial.
+func (h *Host) PowerOff() {
+	h.net.change(func() {
+		h.off = true
+		for _, c := range slices.Clone(h.net.conns) {
+			if c.host() != h {
+				continue
+			}
+			late := func(s segment) bool { return !h.reaches(c.peer.host()) || !passed(s.arrives) }
+			if i := slices.IndexFunc(c.peer.in, late); i >= 0 {
+				c.peer.in = c.peer.in[:i]
+			}
+			c.ended = true
+			c.close()
+		}
+	})
+}
+
+// PowerOn has h answer again. It resets an old connection as soon as the peer sends something, or probes.
+func (h *Host) PowerOn() {
+	h.net.change(func() {
+		h.off = false
+		for _, c := range h.net.conns {
+			switch {
+			case c.peer.host() != h || !c.peer.closed:
+			case c.unanswered:
+				c.reset(h.arrival(c.host()))
+			default:
+				c.reset(time.Now().Add(keepAlive))
+			}
+		}
+	})
+}
+
+// passed reports whether a time is set and has come.
+func passed(t time.Time) bool { return !t.IsZero() && !time.Now().Before(t) }
+
+// earlier returns the earlier of two times, of which the zero one means never.
+func earlier(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
+}

@@ -1,0 +1,85 @@
+package sim
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/sim/judge"
+)
+
+// maxShown is how many findings of one check the timeline shows.
+const maxShown = 10
+
+// Result is what a run has played and found.
+type Result struct {
+	Simulated time.Duration
+	// Confirmed counts messages.
+	Confirmed int
+	// Faults are the lines of the timeline on the settings, the faults, their healing, and promotions.
+	Faults   []string
+	Failures []Failure
+}
+
+// Failure is the first finding of a check, and the number of all.
+type Failure struct {
+	judge.Finding
+	At    time.Duration
+	Count int
+}
+
+// String returns the failure in one line.
+func (f Failure) String() string {
+	return fmt.Sprintf("%s (%d times, first at %.3f): %s", f.Check, f.Count, f.At.Seconds(), f.Text)
+}
+
+// timeline puts the lines of all nodes, clients and faults in one order, each with the seconds since the start.
+type timeline struct {
+	began time.Time
+
+	mu     sync.Mutex // guards the following
+	out    io.Writer
+	result Result
+}
+
+func (t *timeline) write(who, text string) (line string) {
+	line = fmt.Sprintf("%9.3f %s: %s", time.Since(t.began).Seconds(), who, text)
+	_, _ = fmt.Fprintln(t.out, line) // the result does not depend on it
+	return line
+}
+
+func (t *timeline) log(who, text string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.write(who, text)
+}
+
+func (t *timeline) logf(who, format string, args ...any) { t.log(who, fmt.Sprintf(format, args...)) }
+
+// logFault writes a line that the result has too.
+func (t *timeline) logFault(what, format string, args ...any) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.result.Faults = append(t.result.Faults, t.write(what, fmt.Sprintf(format, args...)))
+}
+
+func (t *timeline) report(findings ...judge.Finding) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, f := range findings {
+		i := slices.IndexFunc(t.result.Failures, func(other Failure) bool { return other.Check == f.Check })
+		if i < 0 {
+			i = len(t.result.Failures)
+			t.result.Failures = append(t.result.Failures, Failure{Finding: f, At: time.Since(t.began)})
+		}
+		if t.result.Failures[i].Count++; t.result.Failures[i].Count <= maxShown {
+			t.write("FAILURE "+string(f.Check), f.Text)
+		}
+	}
+}
+
+func (t *timeline) reportf(c judge.Check, format string, args ...any) {
+	t.report(judge.Findingf(c, format, args...))
+}

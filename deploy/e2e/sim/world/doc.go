@@ -1,0 +1,14 @@
+// Package world runs the programs of a cluster on simulated machines, in one testing/synctest bubble.
+//
+// Each program is loaded and served as its main function does it, with a service.Machine of its own: sockets of simnet,
+// a disk of memfs, and a boot id. A supervisor starts each service again unless a fault holds it back. Each fault
+// returns the function that heals it, and faults may overlap.
+//
+// Go cannot end goroutines. So a process that is killed loses its sockets, its service goes on with a copy of the disk,
+// and the process then stops in order, unseen.
+//
+// Disks take no time, because a goroutine that waits for a mutex stops the bubble's clock. A witness does nothing but
+// save and answer, so its slow syncs are played by holding its answers back.
+//
+// What this package does not do: no process is frozen, and all machines have the same clock.
+package world

@@ -1,0 +1,61 @@
+package world
+
+import (
+	"fmt"
+	"slices"
+)
+
+// Layout is the shape of a cluster, and what the manual promises for it.
+type Layout struct {
+	Name string
+	// Groups is the number of broker groups, and Nodes that of the nodes in each.
+	Groups, Nodes int
+	// Required is the number of slaves that confirm a put. With Failover, that many machines may fail at a time.
+	Required int
+	Failover bool
+	// Witness gives each pair one: a process of its own, or with two groups the first node of the other.
+	Witness bool
+}
+
+// Layouts are all that can be played.
+func Layouts() []Layout {
+	return []Layout{
+		{Name: "3", Groups: 1, Nodes: 3, Required: 1, Failover: true},
+		{Name: "5", Groups: 1, Nodes: 5, Required: 2, Failover: true},
+		{Name: "witness", Groups: 1, Nodes: 2, Required: 1, Failover: true, Witness: true},
+		{Name: "mutual", Groups: 2, Nodes: 2, Required: 1, Failover: true, Witness: true},
+		{Name: "sync", Groups: 1, Nodes: 2, Required: 1},
+		{Name: "async", Groups: 1, Nodes: 2},
+	}
+}
+
+// FindLayout returns the layout of a name.
+func FindLayout(name string) (Layout, error) {
+	var names []string
+	for _, l := range Layouts() {
+		if names = append(names, l.Name); l.Name == name {
+			return l, nil
+		}
+	}
+	return Layout{}, fmt.Errorf("there is no layout %q; choose from %v", name, names)
+}
+
+// Form says how the nodes run.
+type Form string
+
+// Brokers are one process for each node. Services are two, and two further machines have a proxy each.
+const (
+	Brokers  Form = "broker"
+	Services Form = "services"
+)
+
+// Forms are all that can be played.
+func Forms() []Form { return []Form{Brokers, Services} }
+
+// FindForm returns the form of a name.
+func FindForm(name string) (Form, error) {
+	if !slices.Contains(Forms(), Form(name)) {
+		return "", fmt.Errorf("there is no form %q; choose from %v", name, Forms())
+	}
+	return Form(name), nil
+}

@@ -1,0 +1,58 @@
+package world
+
+import (
+	"net/netip"
+
+	"github.com/tandemlog/tandem/deploy/e2e/sim/simnet"
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+)
+
+// Machine has an address and services. Each service has a disk of its own.
+type Machine struct {
+	Name string
+	Host *simnet.Host
+	// Services begin with the one that has the storage, if there is one.
+	Services []*Service
+
+	w       *World
+	boot    int
+	outages int // losses of power that are not over
+}
+
+func (w *World) newMachine(name string) *Machine {
+	m := &Machine{Name: name, Host: w.Net.NewHost(), w: w}
+	w.Machines = append(w.Machines, m)
+	return m
+}
+
+func (m *Machine) install(name string, p program) {
+	m.Services = append(m.Services, &Service{
+		Name: m.Name + "/" + name, machine: m, program: p, released: make(chan struct{}, 1), disk: memfs.New(),
+	})
+}
+
+// Address returns the machine's address with a port.
+func (m *Machine) Address(port uint16) string { return netip.AddrPortFrom(m.Host.Addr, port).String() }
+
+// PowerOff ends all processes without a word to their peers, and leaves on the disks what keep says. The machine boots
+// again when on is called.
+func (m *Machine) PowerOff(keep memfs.Keep) (on func()) {
+	defer m.w.lock()()
+	m.outages++
+	m.boot++
+	m.Host.PowerOff()
+	for _, s := range m.Services {
+		s.holds++
+		s.end()
+		s.disk = s.disk.CrashClone(keep)
+	}
+	return func() {
+		defer m.w.lock()()
+		if m.outages--; m.outages == 0 {
+			m.Host.PowerOn()
+		}
+		for _, s := range m.Services {
+			s.release()
+		}
+	}
+}

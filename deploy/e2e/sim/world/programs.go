@@ -1,0 +1,173 @@
+package world
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/pkg/telemetry"
+	broker "github.com/tandemlog/tandem/services/broker/app"
+	configsync "github.com/tandemlog/tandem/services/configsync/app"
+	proxy "github.com/tandemlog/tandem/services/proxy/app"
+	storage "github.com/tandemlog/tandem/services/storage/app"
+)
+
+// The ports of the services, which are their defaults.
+const (
+	StoragePort    = 10911
+	ConfigSyncPort = 10921
+	ProxyPort      = 8081
+
+	replicationPort = 10912
+	// firstClassicPort is that of the first broker group, where there are several.
+	firstClassicPort = 8091
+)
+
+// The folder of each service on its disk, and the log in that of a storage.
+const (
+	Folder    = "/data"
+	LogFolder = Folder + "/commitlog"
+)
+
+const version = "simulated"
+
+// program runs a service until ctx ends, which stands for SIGTERM.
+type program func(ctx context.Context, m service.Machine, log io.Writer) error
+
+// programOf does what service.Main does with these -set flags. common finds the keys that all services have.
+func programOf[C any](spec service.Spec[C], common func(*C) service.Common, keys ...string) program {
+	keys = append(keys, "telemetry.debugListen=") // it would listen on the real machine
+	return func(ctx context.Context, m service.Machine, log io.Writer) error {
+		cfg, _, err := service.Load(spec, "", keys...)
+		if err != nil {
+			return err
+		}
+		c := common(cfg)
+		c.Telemetry.LogWriter = log
+		t, err := telemetry.Open(ctx, "tandem-"+spec.Name, version, c.Telemetry)
+		if err != nil {
+			return err
+		}
+		env := &service.Env{Telemetry: t, Name: spec.Name, Version: version, Budget: c.ShutdownTimeout, Machine: m}
+		return service.Serve(ctx, env, func(ctx context.Context) ([]service.Actor, error) {
+			return spec.Build(ctx, cfg, env)
+		})
+	}
+}
+
+func brokerWith(keys ...string) program {
+	return programOf(broker.Spec(version), func(c *broker.Config) service.Common { return c.Common }, keys...)
+}
+
+func storageWith(keys ...string) program {
+	return programOf(storage.Spec(version), func(c *storage.Config) service.Common { return c.Common }, keys...)
+}
+
+// broker leaves to the program what follows from `nodes`.
+func (w *World) broker(g *Group, id int) program {
+	keys := []string{
+		key("nodes", list(g.Nodes, StoragePort)), key("node", id), key("brokerName", g.Name),
+		key("storePathRootDir", Folder),
+	}
+	if g.Witness != nil {
+		keys = append(keys, key("witness", g.Witness.Address(StoragePort)))
+	}
+	return brokerWith(slices.Concat(keys, prefixed("storage.", w.storageKeys()), prefixed("proxy.", w.proxyKeys()))...)
+}
+
+// storageKeys are those of both forms. Files are small, so that a run has many of them.
+func (w *World) storageKeys() []string {
+	keys := []string{
+		"mappedFileSizeCommitLog=64KiB", "mappedFileSizeConsumeQueue=4000", "mappedFileSizeTimerLog=16KiB",
+		"maxMessageSize=16KiB", "dedupMemory=1MiB", key("ha.masterRole", w.masterRole()),
+		key("ha.required", max(w.Layout.Required, 1)),
+	}
+	if w.SyncFlush {
+		keys = append(keys, "flushDiskType=SYNC_FLUSH")
+	}
+	return keys
+}
+
+func (w *World) masterRole() string {
+	if w.Layout.Required == 0 {
+		return "ASYNC_MASTER"
+	}
+	return "SYNC_MASTER"
+}
+
+func (w *World) storage(g *Group, id int) program {
+	m, role := g.Nodes[id], "SLAVE"
+	if id == 0 {
+		role = w.masterRole()
+	}
+	keys := append(w.storageKeys(),
+		key("brokerName", g.Name), key("brokerId", id), key("brokerRole", role), key("storePathRootDir", Folder),
+		key("listen", m.Address(StoragePort)), key("advertise", m.Address(StoragePort)),
+		key("haListen", m.Address(replicationPort)), key("haAdvertise", m.Address(replicationPort)),
+		key("ha.peers", list(g.Nodes, StoragePort)), key("ha.failover", w.Layout.Failover),
+		key("configsync.address", m.Address(ConfigSyncPort)))
+	if g.Witness != nil {
+		keys = append(keys, key("ha.witness", g.Witness.Address(StoragePort)))
+	}
+	return storageWith(keys...)
+}
+
+func (w *World) configSync(g *Group, id int) program {
+	m := g.Nodes[id]
+	return programOf(configsync.Spec(version), func(c *configsync.Config) service.Common { return c.Common },
+		key("brokerName", g.Name), key("brokerId", id), key("storePathRootDir", Folder),
+		key("listen", m.Address(ConfigSyncPort)), key("advertise", m.Address(ConfigSyncPort)),
+		key("peers", list(g.Nodes, ConfigSyncPort)), key("storage.address", m.Address(StoragePort)))
+}
+
+func (w *World) witness() program {
+	keys := []string{"brokerRole=WITNESS", fmt.Sprint("listen=:", StoragePort), key("storePathRootDir", Folder)}
+	if w.Form == Brokers {
+		return brokerWith(prefixed("storage.", keys)...)
+	}
+	return storageWith(keys...)
+}
+
+func (w *World) proxy() program {
+	return programOf(proxy.Spec(version), func(c *proxy.Config) service.Common { return c.Common },
+		append(w.proxyKeys(), fmt.Sprint("listen=:", ProxyPort))...)
+}
+
+// proxyKeys name all broker groups.
+func (w *World) proxyKeys() []string {
+	var storages, configSyncs, classic []string
+	for i, g := range w.Groups {
+		storages = append(storages, prefixed(g.Name+"/", Addresses(g.Nodes, StoragePort))...)
+		configSyncs = append(configSyncs, prefixed(g.Name+"/", Addresses(g.Nodes, ConfigSyncPort))...)
+		classic = append(classic, fmt.Sprint(g.Name, "/0.0.0.0:", firstClassicPort+i))
+	}
+	keys := []string{key("storages", strings.Join(storages, ",")), key("configsyncs", strings.Join(configSyncs, ","))}
+	if len(w.Groups) > 1 {
+		keys = append(keys, key("classic.listen", strings.Join(classic, ",")))
+	}
+	return keys
+}
+
+// Addresses returns the addresses of machines with a port.
+func Addresses(machines []*Machine, port uint16) (all []string) {
+	for _, m := range machines {
+		all = append(all, m.Address(port))
+	}
+	return all
+}
+
+func list(machines []*Machine, port uint16) string {
+	return strings.Join(Addresses(machines, port), ",")
+}
+
+func key(name string, value any) string { return fmt.Sprint(name, "=", value) }
+
+func prefixed(prefix string, texts []string) (all []string) {
+	for _, text := range texts {
+		all = append(all, prefix+text)
+	}
+	return all
+}

@@ -1,0 +1,180 @@
+package world
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/sim/simnet"
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/network"
+	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+)
+
+// restartPause is how long the supervisor waits after a process has ended by itself.
+const restartPause = 5 * time.Second
+
+// Service is a program on a machine, with its disk.
+type Service struct {
+	// Name is that of the machine and that of the program, as in a0/storage.
+	Name string
+
+	machine  *Machine
+	program  program
+	syncTime time.Duration
+	released chan struct{} // wakes the supervisor
+
+	holds   int      // faults that keep it from starting
+	process *process // nil: none runs
+	disk    *memfs.FS
+	diskFaults
+}
+
+// process is one run of a service.
+type process struct {
+	service   *Service
+	sockets   *simnet.Sockets
+	terminate context.CancelFunc
+	gone      chan struct{} // is closed when it has exited, or was killed
+
+	signalled bool // it has got SIGTERM
+	mayFail   bool // its disk has given it a reason
+	exited    bool // it has ended by itself; may be read once gone is closed
+}
+
+// supervise keeps the service running while no fault holds it back.
+func (s *Service) supervise(ctx context.Context) {
+	defer func() { s.Kill() }() // for good
+	for ctx.Err() == nil {
+		p := s.start(ctx)
+		if p == nil {
+			select {
+			case <-s.released:
+			case <-ctx.Done():
+			}
+			continue
+		}
+		select {
+		case <-p.gone:
+			if p.exited {
+				backoff.Sleep(ctx, restartPause)
+			}
+		case <-ctx.Done():
+		}
+	}
+}
+
+// start returns nil while the service is held back.
+func (s *Service) start(ctx context.Context) *process {
+	m := s.machine
+	defer m.w.lock()()
+	if s.holds > 0 {
+		return nil
+	}
+	ctx, terminate := context.WithCancel(context.WithoutCancel(ctx))
+	p := &process{
+		service: s, sockets: m.Host.NewSockets(), terminate: terminate, gone: make(chan struct{}),
+		mayFail: s.unmounted == LogFolder,
+	}
+	s.process = p
+	s.disk.SetHook(p.beforeDisk)
+	bootID := fmt.Sprint(m.Name, "-boot-", m.boot)
+	machine := service.Machine{
+		Network: network.New(p.sockets), FS: s.disk, BootID: func(string) string { return bootID }, Started: time.Now(),
+	}
+	m.w.running.Go(func() { p.exit(s.program(ctx, machine, p)) })
+	return p
+}
+
+// exit takes the result of the program.
+func (p *process) exit(err error) {
+	s, w := p.service, p.service.machine.w
+	defer w.lock()()
+	if s.process != p {
+		return
+	}
+	p.exited = !p.signalled
+	w.Log(s.Name, fmt.Sprint("the process exits; its error: ", err))
+	// A process must go on with a full disk, but it cannot save its last state there.
+	badStop := err != nil && !errors.Is(err, context.Canceled) && !errors.Is(err, syscall.ENOSPC)
+	if !p.mayFail && (p.exited || badStop) {
+		w.Failed(s.Name, err)
+	}
+	s.end()
+}
+
+// Write takes a line of the process's log.
+func (p *process) Write(line []byte) (int, error) {
+	select {
+	case <-p.gone:
+	default:
+		_, withoutTime, _ := strings.Cut(strings.TrimSpace(string(line)), " ")
+		p.service.machine.w.Log(p.service.Name, withoutTime)
+	}
+	return len(line), nil
+}
+
+// end takes the sockets and the disk from the running process. The sockets go first, so that it cannot confirm what
+// the copy of the disk lacks.
+func (s *Service) end() {
+	p := s.process
+	if p == nil {
+		return
+	}
+	p.sockets.Close()
+	s.process, s.disk = nil, s.disk.Fork()
+	close(p.gone)
+	p.terminate()
+}
+
+// Kill is kill -9. The service starts again when start is called.
+func (s *Service) Kill() (start func()) {
+	defer s.machine.w.lock()()
+	s.end()
+	return s.hold()
+}
+
+// Terminate sends SIGTERM, and does not wait. The service starts again when it has stopped and start is called.
+func (s *Service) Terminate() (start func()) {
+	defer s.machine.w.lock()()
+	if p := s.process; p != nil {
+		p.signalled = true
+		p.terminate()
+	}
+	return s.hold()
+}
+
+func (s *Service) hold() (release func()) {
+	s.holds++
+	return func() {
+		defer s.machine.w.lock()()
+		s.release()
+	}
+}
+
+func (s *Service) release() {
+	s.holds--
+	select {
+	case s.released <- struct{}{}:
+	default:
+	}
+}
+
+func (s *Service) current() *process {
+	defer s.machine.w.lock()()
+	return s.process
+}
+
+// Running reports whether the service has a process.
+func (s *Service) Running() bool { return s.current() != nil }
+
+// AwaitEnd waits until the present process has ended.
+func (s *Service) AwaitEnd() {
+	if p := s.current(); p != nil {
+		<-p.gone
+	}
+}

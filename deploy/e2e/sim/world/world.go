@@ -1,0 +1,118 @@
+package world
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/sim/simnet"
+)
+
+// separateProxies is the number of machines that have only a proxy, in the form Services.
+const separateProxies = 2
+
+// Options describe a cluster.
+type Options struct {
+	Layout    Layout
+	Form      Form
+	SyncFlush bool
+	// WitnessSync is how long each sync takes at a witness that is a process of its own.
+	WitnessSync time.Duration
+	// Log takes each line that a process logs, and a line for each of its starts and ends.
+	Log func(service, line string)
+	// Failed is called when a process ends with an error, or by itself, although its disk has given it no reason.
+	Failed func(service string, err error)
+}
+
+// World is a cluster. Its exported fields, and those of its parts, do not change. All methods of this package may be
+// called concurrently.
+type World struct {
+	Options
+	Net      *simnet.Net
+	Machines []*Machine
+	Groups   []*Group
+	// Proxies are the machines that have a proxy.
+	Proxies []*Machine
+
+	// mu guards the state of all machines, services and processes. No goroutine waits while it holds mu.
+	mu      sync.Mutex
+	running sync.WaitGroup
+}
+
+// Group is a broker group.
+type Group struct {
+	Name    string
+	Nodes   []*Machine
+	Witness *Machine // nil: it has none
+}
+
+// Members returns the machines on which the group depends.
+func (g *Group) Members() []*Machine {
+	if g.Witness == nil {
+		return g.Nodes
+	}
+	return append(slices.Clone(g.Nodes), g.Witness)
+}
+
+// New makes the machines of a cluster, with empty disks.
+func New(o Options) *World {
+	w := &World{Options: o, Net: new(simnet.Net)}
+	for i := range o.Layout.Groups {
+		letter := string(rune('a' + i))
+		g := &Group{Name: "broker-" + letter}
+		for id := range o.Layout.Nodes {
+			g.Nodes = append(g.Nodes, w.newMachine(fmt.Sprint(letter, id)))
+		}
+		w.Groups = append(w.Groups, g)
+	}
+	w.placeWitnesses()
+	for _, g := range w.Groups {
+		for id, m := range g.Nodes {
+			if o.Form == Brokers {
+				m.install("broker", w.broker(g, id))
+				w.Proxies = append(w.Proxies, m)
+			} else {
+				m.install("storage", w.storage(g, id))
+				m.install("configsync", w.configSync(g, id))
+			}
+		}
+	}
+	for len(w.Proxies) < separateProxies {
+		m := w.newMachine(fmt.Sprint("p", len(w.Proxies)))
+		m.install("proxy", w.proxy())
+		w.Proxies = append(w.Proxies, m)
+	}
+	return w
+}
+
+func (w *World) placeWitnesses() {
+	switch {
+	case !w.Layout.Witness:
+	case len(w.Groups) == 1:
+		m := w.newMachine("w")
+		m.install("witness", w.witness())
+		m.Services[0].syncTime = w.WitnessSync
+		w.Groups[0].Witness = m
+	default:
+		for i, g := range w.Groups {
+			g.Witness = w.Groups[(i+1)%len(w.Groups)].Nodes[0]
+		}
+	}
+}
+
+// Run runs all services until ctx ends. It then kills them, and waits until their goroutines have ended.
+func (w *World) Run(ctx context.Context) {
+	for _, m := range w.Machines {
+		for _, s := range m.Services {
+			w.running.Go(func() { s.supervise(ctx) })
+		}
+	}
+	w.running.Wait()
+}
+
+func (w *World) lock() (unlock func()) {
+	w.mu.Lock()
+	return w.mu.Unlock
+}
