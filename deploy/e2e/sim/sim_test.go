@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"encoding/json"
 	"flag"
 	"os"
@@ -69,4 +70,18 @@ func TestSeed(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+// TestAMasterIsKilled plays one short episode, whose seed kills the master.
+func TestAMasterIsKilled(t *testing.T) {
+	var timeline bytes.Buffer
+	o := Options{Seed: 1, Duration: time.Second, Faults: []string{"kill"}, AtOnce: 1, Timeline: &timeline}
+	play(t, o, "3", "broker", func(result Result) {
+		if result.Confirmed == 0 || !strings.Contains(timeline.String(), "msg=elected") {
+			t.Errorf("%d messages were confirmed, or no master was elected", result.Confirmed)
+		}
+	})
+	if t.Failed() {
+		t.Log("the timeline:\n", timeline.String())
+	}
 }
