@@ -23,9 +23,10 @@ func (t Topic) Offers(s Share) bool {
 	return s.Writable > 0 && (!s.Gone() || t.Ordered() || !slices.ContainsFunc(t.Shares, spare))
 }
 
-// Spares reports whether a send for b may go to another broker group, and one that takes it is up.
+// Spares reports whether a send for b may go to another broker group, and one that takes it may be up. Just after the
+// proxy's start a broker group has not been polled yet, and a one-way send must not be lost for that.
 func (t Topic) Spares(b *Broker) bool {
-	spare := func(other Share) bool { return other.Broker != b && other.Writable > 0 && other.Up() }
+	spare := func(other Share) bool { return other.Broker != b && other.Writable > 0 && !other.Down() }
 	return slices.ContainsFunc(t.Shares, spare) && !t.Ordered()
 }
 

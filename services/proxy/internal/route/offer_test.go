@@ -1,0 +1,15 @@
+package route
+
+import "testing"
+
+func TestABrokerGroupIsASpareUntilAPollFindsItDown(t *testing.T) {
+	chosen, other := &Broker{}, &Broker{}
+	topic := Topic{Shares: []Share{{Broker: chosen, Writable: 1}, {Broker: other, Writable: 1}}}
+	if !topic.Spares(chosen) {
+		t.Error("a broker group that has not been polled yet is no spare")
+	}
+	other.found.down.Store(true)
+	if topic.Spares(chosen) {
+		t.Error("a broker group that is down is a spare")
+	}
+}
