@@ -189,8 +189,11 @@ func TestNoClientSkipsWhatANewMasterPutsAtTruncatedOffsets(t *testing.T) {
 	c.putAll(2)
 	r.replicated(1)
 	faults.Kill(slave.Processes()...)
+	// A send that still waited for the slave could end with an unknown outcome, and would be stored twice if repeated.
+	_, err := r.broker.Master(r.ctx(), "no slave", func(s *client.NodeStatus) bool { return s.GetInSyncSlaves() == 0 })
+	r.must(err)
 	for range 3 {
-		c.eventually(310, c.sendFields(), "lost", func(a reply) bool { return a.Code == 11 || a.Code == 12 })
+		c.call(11, 310, c.sendFields(), "lost")
 	}
 	c.eventually(30, nil, "", func(a reply) bool { return a.Fields["offset"] == "5" })
 	c.pulls(11, 1, 5)
