@@ -35,7 +35,7 @@ func (f finding) property(names ...string) bool {
 func bookkeeping(f finding) bool {
 	return f.property("TRACE_ON", "WAIT", "CLUSTER", "MSG_REGION", "REAL_TOPIC", "REAL_QID", "BORN_TIMESTAMP",
 		"RECONSUME_TIME", "TIMER_ENQUEUE_MS", "TIMER_DEQUEUE_MS", "TIMER_OUT_MS", "__transactionId__", "1ST_POP_TIME",
-		"ORIGIN_GROUP", "TANDEM_SENT_ON") ||
+		"ORIGIN_GROUP", "TANDEM_SENT_ON", "TANDEM_SENT_ON_BY") ||
 		f.property("PGROUP") && (f.step().How != transaction || f.rocket == "<"+out+">") ||
 		f.property("DELAY") && (f.kind == deadKind || f.rocket == "-1") ||
 		f.property("TRANSACTION_CHECK_TIMES") && f.kind != checkKind
