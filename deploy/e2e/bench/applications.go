@@ -170,7 +170,7 @@ func applicationRows() (all []row) {
 	return all
 }
 
-// narrow keeps, of the rows of Java clients, idle queues and windows, those of some loads and servers; an empty list
+// narrow limits the rows of Java clients, idle queues and windows to some loads and servers; an empty list
 // means all. Without RocketMQ the figures stand alone.
 func narrow(chosen []row, loadList, serverList string) ([]row, error) {
 	var names []string

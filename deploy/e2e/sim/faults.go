@@ -85,7 +85,7 @@ func inTurn(steps ...func()) func() {
 	}
 }
 
-// others returns the hosts of all machines but m, and every second time that of the clients too.
+// others returns the hosts of all machines but m, and every second time the clients' host too.
 func (e *episode) others(m *world.Machine) (hosts []*simnet.Host, text string) {
 	for _, other := range e.world.Machines {
 		if other != m {

@@ -25,7 +25,7 @@ type Options struct {
 	Form   world.Form
 	// Duration is the simulated time within which episodes begin.
 	Duration time.Duration
-	// Faults limits the kinds of faults to those of these names; empty: all.
+	// Faults names the kinds of faults that are played; empty: all.
 	Faults []string
 	// AtOnce limits the faults of an episode; 0: four.
 	AtOnce int

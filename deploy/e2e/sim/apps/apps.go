@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// requestTimeout is that of RocketMQ's clients.
+	// requestTimeout is the timeout of RocketMQ's clients.
 	requestTimeout = 3 * time.Second
 	// Retries is how often a message is tried again before it becomes a dead letter.
 	Retries = 2

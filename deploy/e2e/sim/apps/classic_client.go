@@ -130,7 +130,7 @@ func (c *classicClient) take(r route) {
 	slices.SortStableFunc(c.written, func(a, b queue) int { return cmp.Compare(a.broker, b.broker) })
 }
 
-// queues returns those of the last route. The caller must not change them.
+// queues returns the queues of the last route. The caller must not change them.
 func (c *classicClient) queues() (readable, written []queue) {
 	c.state.Lock()
 	defer c.state.Unlock()
@@ -177,7 +177,7 @@ func (c *classicClient) notify(ctx context.Context, broker string, code int32, f
 	}
 }
 
-// connect returns the connection to an address. A new one begins with a heartbeat, as that of the Java client 5 does.
+// connect returns the connection to an address. A new connection begins with a heartbeat, as in the Java client 5.
 func (c *classicClient) connect(ctx context.Context, addr string) (*classicConn, error) {
 	c.state.Lock()
 	conn := c.open[addr]

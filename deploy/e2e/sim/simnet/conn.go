@@ -146,7 +146,7 @@ func (c *conn) send(data []byte) {
 	}
 }
 
-// CloseWrite is that of *net.TCPConn.
+// CloseWrite ends the sending side, as *net.TCPConn does.
 func (c *conn) CloseWrite() error {
 	defer c.lock()()
 	c.end()

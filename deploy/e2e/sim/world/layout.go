@@ -8,7 +8,7 @@ import (
 // Layout is the shape of a cluster, and what the manual promises for it.
 type Layout struct {
 	Name string
-	// Groups is the number of broker groups, and Nodes that of the nodes in each.
+	// Groups is the number of broker groups, and Nodes the number of nodes in each group.
 	Groups, Nodes int
 	// Required is the number of slaves that confirm a put. With Failover, that many machines may fail at a time.
 	Required int

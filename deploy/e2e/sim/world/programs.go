@@ -22,11 +22,11 @@ const (
 	ProxyPort      = 8081
 
 	replicationPort = 10912
-	// firstClassicPort is that of the first broker group, where there are several.
+	// firstClassicPort is the first broker group's classic port, where there are several.
 	firstClassicPort = 8091
 )
 
-// The folder of each service on its disk, and the log in that of a storage.
+// The folder of each service on its disk, and the log's folder within a storage's folder.
 const (
 	Folder    = "/data"
 	LogFolder = Folder + "/commitlog"
@@ -78,7 +78,7 @@ func (w *World) broker(g *Group, id int) program {
 	return brokerWith(slices.Concat(keys, prefixed("storage.", w.storageKeys()), prefixed("proxy.", w.proxyKeys()))...)
 }
 
-// storageKeys are those of both forms. Files are small, so that a run has many of them.
+// storageKeys are the storage's keys in both forms. Files are small, so that a run has many of them.
 func (w *World) storageKeys() []string {
 	keys := []string{
 		"mappedFileSizeCommitLog=64KiB", "mappedFileSizeConsumeQueue=4000", "mappedFileSizeTimerLog=16KiB",

@@ -20,7 +20,7 @@ const restartPause = 5 * time.Second
 
 // Service is a program on a machine, with its disk.
 type Service struct {
-	// Name is that of the machine and that of the program, as in a0/storage.
+	// Name joins the machine's name and the program's name, as in a0/storage.
 	Name string
 
 	machine  *Machine
