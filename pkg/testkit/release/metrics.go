@@ -4,18 +4,39 @@ import (
 	"io"
 	"net"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 var label = regexp.MustCompile(`[{,](\w+)="`)
 
 // KeepMetrics compares what services show at /metrics of their debug listeners, each name and each of its labels.
+// Some metrics appear only when a background task has begun, so it waits for those that are missing.
 func KeepMetrics(t *testing.T, list string, listeners ...net.Addr) {
 	t.Helper()
-	var have []string
+	var released []string
+	for _, r := range all {
+		released = append(released, r.lines(t, list)...)
+	}
+	have := scrape(t, listeners)
+	missing := func(line string) bool { return strings.HasPrefix(line, "metric ") && !slices.Contains(have, line) }
+	poll := time.NewTicker(20 * time.Millisecond)
+	defer poll.Stop()
+	for began := time.Now(); slices.ContainsFunc(released, missing) && time.Since(began) < testkit.Patience; {
+		<-poll.C
+		have = scrape(t, listeners)
+	}
+	Keep(t, list, "metric ", have)
+}
+
+// scrape returns the names and labels of the services' own metrics, as lines of a release's list.
+func scrape(t *testing.T, listeners []net.Addr) (have []string) {
+	t.Helper()
 	for _, at := range listeners {
 		for _, line := range servicetest.Metrics(t, at) {
 			name := line[:strings.IndexAny(line, " {")]
@@ -28,7 +49,7 @@ func KeepMetrics(t *testing.T, list string, listeners ...net.Addr) {
 			}
 		}
 	}
-	Keep(t, list, "metric ", have)
+	return have
 }
 
 // Disturb says something senseless to a port of the test's own service, and waits until it hangs up.

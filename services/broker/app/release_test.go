@@ -70,11 +70,6 @@ func TestReleasedFolder(t *testing.T) {
 		r.hasAccounts()
 		at := netip.MustParseAddrPort(r.addr)
 		debug := &net.TCPAddr{IP: at.Addr().AsSlice(), Port: int(at.Port()) + toDebug}
-		eventually(t, "the coordinator's metrics", func() bool { // it starts after the broker is ready
-			return slices.ContainsFunc(servicetest.Metrics(t, debug), func(line string) bool {
-				return strings.HasPrefix(line, "tandem_consumer_dead_messages")
-			})
-		})
 		release.KeepMetrics(t, "broker", debug)
 	})
 }

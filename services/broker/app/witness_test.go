@@ -132,6 +132,11 @@ func failUntilDead(t *testing.T, addr string) {
 	}
 	must(c.ChangeInvisible(ctx, "g", "fresh", receive().Handle, time.Millisecond))
 	must(c.DeadLetter(ctx, "g", "fresh", receive().Handle))
+	eventually(t, "the dead letter to enter its queue", func() bool {
+		resp, err := c.DeadLetterQueues(ctx, "g")
+		must(err)
+		return len(resp.GetQueues()) > 0 && resp.GetQueues()[0].GetWaiting() == 1
+	})
 	results, err := c.Resend(ctx, &configsyncv1.ResendDeadLettersRequest{Group: "g", QueueOffsets: []int64{0}})
 	if err != nil || results[0].GetOutcome() != configsyncv1.ResendOutcome_RESEND_OUTCOME_SENT {
 		t.Fatalf("resend: %v, %v", results, err)
