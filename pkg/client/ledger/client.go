@@ -55,6 +55,9 @@ const (
 type Options struct {
 	// Addresses are gRPC addresses (host:port) of nodes of one group; the leader is found among them and by what they say.
 	Addresses []string
+	// Group is the name of the group, as in its nodes' configuration. With it, the client uses no group of another name,
+	// even if only nodes of such a group answer at its addresses. Empty: any name.
+	Group string
 	// FixedAddresses keeps the client from adding the addresses of new members to them, when the group's have changed.
 	// Appends still go to a leader that is named.
 	FixedAddresses bool
@@ -107,6 +110,9 @@ func Dial(o Options) (*Client, error) {
 	c.forget()
 	if c.nodes, err = group.New(o.Addresses, o.FixedAddresses, dialer, c.forget); err != nil {
 		return nil, err
+	}
+	if o.Group != "" {
+		c.nodes.Expect(o.Group)
 	}
 	return c, nil
 }

@@ -53,6 +53,9 @@
 // and orders name it, and answers of other groups are not used. If the addresses showed several groups then, Purge,
 // ChangeMembers and Transfer are refused with ErrGroupUnclear for as long as they do.
 //
+// If none of its own nodes answers in that time, the addresses alone cannot tell the client that it has met the wrong
+// group. Set Options.Group where the address of a node can go to another ledger, and give each ledger a name of its own.
+//
 // # After a recovery
 //
 // `ledger recover` begins a new generation of the log, in which acknowledged entries may be missing. Every answer names

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"testing"
@@ -87,5 +88,34 @@ func TestSlowMembersAreWaitedFor(t *testing.T) {
 	}
 	if took := time.Since(began); other[0].status().GetLastIndex() != last && took < patience {
 		t.Errorf("after %v the client has appended to the other group", took)
+	}
+}
+
+// TestANamedGroupIsWaitedFor: only the node of another group answers at a client's addresses.
+func TestANamedGroupIsWaitedFor(t *testing.T) {
+	t.Parallel()
+	own, other := newGroup(t, 1), newGroup(t, 1, func(c *Config) { c.Group = "other" })
+	startAll(other)
+	awaitID(other...)
+	last := newClient(t).put(other, "other").GetIndex()
+	c, err := ledger.Dial(ledger.Options{
+		Addresses: []string{other[0].cfg.Listen, own[0].cfg.Listen}, Group: own[0].cfg.Group, Timeout: testkit.Patience,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Close() })
+	appender := c.Appender(ledger.AppenderOptions{})
+	brief, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+	defer cancel()
+	if _, err := appender.Append(brief, []byte("early")); err == nil {
+		t.Error("an append is confirmed while the client's group is down")
+	}
+	startAll(own)
+	if _, err := appender.Append(t.Context(), []byte("late")); err != nil {
+		t.Error(err)
+	}
+	if got := other[0].status().GetLastIndex(); got != last {
+		t.Errorf("the other group has got %d entries", got-last)
 	}
 }

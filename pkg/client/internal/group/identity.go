@@ -164,7 +164,11 @@ func (s Set) admit(ctx context.Context, addr string, id uint64) error {
 	return nil
 }
 
-// Choose has the client choose its group, unless it has.
+// Expect limits the choice to groups of a name, however many addresses show another group. It is called before the
+// set is used.
+func (s Set) Expect(name string) { s.identity.chosen.Store(&choice{name: name}) }
+
+// Choose has the client choose its group, unless it has, or knows its name.
 func (s Set) Choose(ctx context.Context) {
 	s.identity.asking.Lock()
 	defer s.identity.asking.Unlock()
