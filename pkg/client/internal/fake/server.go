@@ -16,6 +16,7 @@ type Server struct {
 	mu     sync.Mutex
 	addr   string
 	server *grpc.Server
+	served chan struct{} // closed when the server has closed its port
 	calls  map[string]int
 }
 
@@ -31,8 +32,12 @@ func (s *Server) Serve(ln net.Listener, inner []grpc.UnaryServerInterceptor, nod
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.server, s.addr = server, ln.Addr().String()
-	go func() { _ = server.Serve(ln) }() // ends with Stop
+	served := make(chan struct{})
+	s.server, s.addr, s.served = server, ln.Addr().String(), served
+	go func() {
+		defer close(served)
+		_ = server.Serve(ln) // ends with Stop
+	}()
 }
 
 // Addr returns where the server listens, or listened last.
@@ -45,9 +50,10 @@ func (s *Server) Addr() string {
 // Stop breaks all connections and closes the port. It may be repeated.
 func (s *Server) Stop() {
 	s.mu.Lock()
-	server := s.server
+	server, served := s.server, s.served
 	s.mu.Unlock()
 	server.Stop()
+	<-served // gRPC's Stop does not know a listener that Serve has not got to yet
 }
 
 // Calls returns how often a method was called.
