@@ -110,12 +110,18 @@ func (c checkedConn) judge(ctx context.Context, reply any, err error) error {
 }
 
 func (c checkedConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
+	if err := c.set.checkName(ctx, c.addr); err != nil {
+		return err
+	}
 	return c.judge(ctx, reply, c.conn.Invoke(ctx, method, args, reply, opts...))
 }
 
 func (c checkedConn) NewStream(
 	ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption,
 ) (grpc.ClientStream, error) {
+	if err := c.set.checkName(ctx, c.addr); err != nil {
+		return nil, err
+	}
 	stream, err := c.conn.NewStream(ctx, desc, method, opts...)
 	if err != nil {
 		return nil, err

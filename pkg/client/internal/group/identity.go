@@ -30,6 +30,7 @@ const lastCall = 200 * time.Millisecond
 type identity struct {
 	asking sync.Mutex // one survey at a time
 	chosen atomic.Pointer[choice]
+	named  bool // the program has said what its group is called
 }
 
 // choice is the group that most addresses have shown.
@@ -166,7 +167,19 @@ func (s Set) admit(ctx context.Context, addr string, id uint64) error {
 
 // Expect limits the choice to groups of a name, however many addresses show another group. It is called before the
 // set is used.
-func (s Set) Expect(name string) { s.identity.chosen.Store(&choice{name: name}) }
+func (s Set) Expect(name string) {
+	s.identity.named = true
+	s.identity.chosen.Store(&choice{name: name})
+}
+
+// checkName asks a node for its group before a call, as long as the client knows only the name of its own group. Once
+// it knows the id, its appends carry that id, and the nodes of other groups refuse them.
+func (s Set) checkName(ctx context.Context, addr string) error {
+	if !s.identity.named || s.ID() != 0 {
+		return nil
+	}
+	return s.AskMember(ctx, addr).Err
+}
 
 // Choose has the client choose its group, unless it has, or knows its name.
 func (s Set) Choose(ctx context.Context) {
