@@ -11,8 +11,9 @@
 //
 // Pullers (pullers.go) are consumers that divide queues among themselves. The coordinator keeps their list, which the
 // proxies name again to the next one, and their locks (locks.go). It checks their positions against resets and
-// truncations (verdict.go), and holds offsets back for retries that no slave has (holds.go). When a group changes
-// between them and sharing members, its retries are copied to where the new kind reads them (leftovers.go).
+// truncations (position.go, by the rules of package position), and holds offsets back for retries that no slave has
+// (holds.go). When a group changes between them and sharing members, its retries are copied to where the new kind reads
+// them (leftovers.go).
 //
 // Dead letters go back to a retry topic by resend.go. Which of them did is kept in the storage's log (resendlog.go).
 //

@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/position"
 )
 
 // example is that of FORMAT.md, with a version.
@@ -23,7 +24,7 @@ func example(version int64) *snapshot {
 	q.Sent(1, 10, 9, true)
 	q.Acknowledge(1, 11, 9)
 	s := &snapshot{version: version, taken: 1000, delivery: 9, lineage: lineage.List{{Epoch: 2, Start: 0, ID: 7}}}
-	s.history = history{id: 7, at: 0, time: 900}
+	s.history = position.History{ID: 7, At: 0, Time: 900}
 	removed := losses{all: map[groupQueue]loss{{"G", "T", 3}: {upTo: 10, count: 4}}}
 	s.data = seal(removed.append(saved{"G", "T", nil, []*queue{q}}.append(s.appendHead(nil, format), 1, format)))
 	return s

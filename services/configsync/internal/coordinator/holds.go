@@ -42,8 +42,8 @@ func (s *session) lacksCopy(x *configsyncv1.Settlement) bool {
 	return end > 0 && (end > s.issuers[x.GetCopyEpoch()].shared || s.standsIn() && end > s.o.StorageRole().Readable)
 }
 
-// marksCount reports whether the next master would go back to marks. An elected one has all that was readable, and
-// does not. Nor does one of release 3.
+// marksCount reports whether the next master would go back to Held marks. An elected master does not, as it has every
+// message that was readable. A master of release 3 does not know the marks.
 func (s *session) marksCount() bool {
 	return !s.o.StorageRole().Failover && time.Since(time.UnixMilli(s.olderAskedAt.Load())) > 2*fetchSilence
 }
@@ -75,7 +75,7 @@ func (s *session) holdUnlessConfirmed(
 	}
 }
 
-// missingHolds returns the marks for those offsets that have none. One that is there stays: it is the lower one.
+// missingHolds returns Held marks for the group's offsets that have none. An existing mark stays, as it is lower.
 func (s *session) missingHolds(group, topic string) (all []table.Reset) {
 	stored, name := []string{rocketmq.RetryPrefix + group}, table.Held.Of(group)
 	for source := range receipt.Sources {
@@ -104,7 +104,7 @@ func (s *session) missingHolds(group, topic string) (all []table.Reset) {
 }
 
 // releaseHolds removes the marks once a slave has every copy that they were made for. found says that the table has
-// some, which may be of an earlier coordinator.
+// Held marks, which an earlier coordinator may have written.
 func (s *session) releaseHolds(ctx context.Context, found bool) error {
 	return s.marks.turn.do(ctx, func() error {
 		if s.marks.heldUntil == 0 && !found {

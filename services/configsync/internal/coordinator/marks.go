@@ -3,14 +3,13 @@ package coordinator
 import (
 	"context"
 	"log/slog"
-	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/position"
 )
 
 // This file keeps what the coordinator notes about resets; holds.go has the other kind of table.Mark.
@@ -24,61 +23,7 @@ type marks struct {
 	// heldUntil is how far a slave must have the log before the Held marks go, bytes; 0: there are none.
 	heldUntil int64
 
-	mu        sync.Mutex
-	followers map[groupQueue]*followers
-	count     int // of the client ids in them
-}
-
-// followers are the broadcasting pullers that have followed a reset.
-type followers struct {
-	resetEpoch uint32
-	since      int64
-	clients    map[string]bool
-}
-
-func (m *marks) follow(q groupQueue, resetEpoch uint32, client string, now int64) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.followers == nil {
-		m.followers = map[groupQueue]*followers{}
-	}
-	f := m.followers[q]
-	if f == nil || f.resetEpoch != resetEpoch {
-		m.drop(q)
-		f = &followers{resetEpoch: resetEpoch, since: now, clients: map[string]bool{}}
-	}
-	if !f.clients[client] && m.count < maxLocks {
-		m.followers[q], f.clients[client] = f, true
-		m.count += weight(client)
-	}
-}
-
-func (m *marks) drop(q groupQueue) {
-	if f := m.followers[q]; f != nil {
-		for client := range f.clients {
-			m.count -= weight(client)
-		}
-		delete(m.followers, q)
-	}
-}
-
-func (m *marks) hasFollowed(q groupQueue, resetEpoch uint32, client string) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	f := m.followers[q]
-	return f != nil && f.resetEpoch == resetEpoch && f.clients[client]
-}
-
-// expired removes and returns the resets whose first follower came before a time.
-func (m *marks) expired(before int64) map[groupQueue]*followers {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	old := maps.Clone(m.followers)
-	maps.DeleteFunc(old, func(_ groupQueue, f *followers) bool { return f.since > before })
-	for q := range old {
-		m.drop(q)
-	}
-	return old
+	followers followers
 }
 
 // write saves marks, or removes offsets.
@@ -92,13 +37,25 @@ func (s *session) write(ctx context.Context, all []table.Reset) error {
 	})
 }
 
+// resetMark returns the marks of a group's last reset in a queue, or nil if they are missing. Marks are written as
+// resets, so marks that belong to a reset have a higher number than it has.
+func (s *session) resetMark(q groupQueue, resets uint32) *position.ResetMark {
+	offsets := s.o.Tables.Snapshot(entry.ConsumerOffsets)
+	to, _ := offsets.Offset(q.topic, table.ResetTo.Of(q.group), q.id)
+	if to.Epoch <= resets {
+		return nil
+	}
+	end, _ := offsets.Offset(q.topic, table.ResetEnd.Of(q.group), q.id)
+	return &position.ResetMark{To: to.Offset, End: end.Offset}
+}
+
 // markResets notes the resets of a group in a topic that have no marks yet. That is before the first commit of a puller
 // can follow them. A failure only prolongs the doubt about pullers that connect anew.
 func (s *session) markResets(ctx context.Context, group, topic string) {
 	err := s.marks.turn.do(ctx, func() error {
 		unmarked := slices.DeleteFunc(s.o.Tables.Offsets(topic, group), func(at entry.QueueOffset) bool {
-			mark, _ := s.o.Tables.Snapshot(entry.ConsumerOffsets).Offset(topic, table.ResetTo.Of(group), at.Queue)
-			return at.Epoch == 0 || at.Offset == entry.NoOffset || mark.Epoch > at.Epoch
+			wasReset := at.Epoch != 0 && at.Offset != entry.NoOffset
+			return !wasReset || s.resetMark(groupQueue{group, topic, at.Queue}, at.Epoch) != nil
 		})
 		if len(unmarked) == 0 {
 			return nil
@@ -157,10 +114,10 @@ func (s *session) scan(offsets *table.Table) (held bool) {
 // endBroadcastResets removes the offsets that were only there to tell broadcasting pullers of a reset.
 func (s *session) endBroadcastResets(ctx context.Context) error {
 	var all []table.Reset
-	for q, f := range s.marks.expired(s.now() - awayTime.Milliseconds()) {
+	for q, reset := range s.marks.followers.expire(s.now() - position.AwayTime.Milliseconds()) {
 		at, _ := s.offsetIn(q)
-		untouched, _ := s.sinceReset(ctx, q, at)
-		if at.Epoch == f.resetEpoch && untouched && !s.pullers.serve(q.group) && !s.hasMembers(q.group) {
+		group := s.groupAt(ctx, q, at)
+		if group.Resets == reset.resets && group.IsAtReset() && !s.pullers.serve(q.group) && !s.hasMembers(q.group) {
 			all = append(all, table.Reset{Topic: q.topic, Group: q.group, Queue: q.id, Offset: entry.NoOffset})
 		}
 	}

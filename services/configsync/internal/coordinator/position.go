@@ -10,15 +10,22 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/position"
 )
 
-type position = configsyncv1.QueryPositionResponse
+// Package position has the rules by which a puller's position is judged. This file gathers the facts for them, and
+// says where a group without an offset begins.
+
+type positionResponse = configsyncv1.QueryPositionResponse
 
 // QueryPosition implements CoordinatorService.
-func (c *Coordinator) QueryPosition(ctx context.Context, req *configsyncv1.QueryPositionRequest) (*position, error) {
+func (c *Coordinator) QueryPosition(
+	ctx context.Context, req *configsyncv1.QueryPositionRequest,
+) (*positionResponse, error) {
 	s, err := c.serving(ctx)
 	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), checkQueue(req.GetQueue()),
 		checkPuller(req.GetClaim().GetBroadcaster(), false)); err != nil {
@@ -31,19 +38,14 @@ func (c *Coordinator) QueryPosition(ctx context.Context, req *configsyncv1.Query
 		}
 	}
 	at, started := s.offsetIn(q)
-	resp := &position{ResetEpoch: at.Epoch, Serving: s.identity, History: s.history.id}
+	resp := &positionResponse{ResetEpoch: at.Epoch, Serving: s.identity, History: s.history.ID}
 	if at.Offset != entry.NoOffset {
 		resp.Offset = &at.Offset
 	}
-	now := situation{at: at}
-	now.untouched, now.behind = s.sinceReset(ctx, q, at)
+	group := s.groupAt(ctx, q, at) // also for a query, so that a reset is marked before a commit follows it
 	switch {
 	case claim != nil:
-		err = s.survey(ctx, q, claim, &now)
-		resp.Verdict, resp.RewindTo = now.judge(claim), now.truncatedAt
-		if err == nil && resp.GetVerdict() == stay && claim.GetBroadcaster() != "" && now.untouched {
-			s.marks.follow(q, at.Epoch, claim.GetBroadcaster(), s.now())
-		}
+		err = s.judge(ctx, q, group, position.ClaimOf(claim), resp)
 	case resp.Offset == nil:
 		err = s.findStart(ctx, q, started, resp)
 	}
@@ -130,7 +132,7 @@ func (s *session) offsetIn(q groupQueue) (at entry.QueueOffset, started bool) {
 }
 
 // findStart completes the position of a group that has no offset in the queue. started: it has one in another queue.
-func (s *session) findStart(ctx context.Context, q groupQueue, started bool, resp *position) error {
+func (s *session) findStart(ctx context.Context, q groupQueue, started bool, resp *positionResponse) error {
 	firsts, starts, err := s.firstsAndStarts(ctx, q.group, q.topic)
 	if err != nil && !errors.Is(err, errNoTopic) {
 		return err
@@ -141,35 +143,79 @@ func (s *session) findStart(ctx context.Context, q groupQueue, started bool, res
 	return nil
 }
 
-// survey completes the situation of a claim. It asks the storage only where the verdict can depend on the answer.
-func (s *session) survey(ctx context.Context, q groupQueue, claim *configsyncv1.PositionClaim, now *situation) error {
-	now.history, now.standsIn = s.history.id, s.standsIn()
-	now.followed = s.marks.hasFollowed(q, now.at.Epoch, claim.GetBroadcaster())
-	now.broadcast = s.pullers.broadcast(q.group)
-	if now.standsIn {
-		if err := s.awaitEnds(ctx); err != nil {
+// judge completes a response with the verdict on a claim.
+func (s *session) judge(
+	ctx context.Context, q groupQueue, group position.Group, claim position.Claim, resp *positionResponse,
+) (err error) {
+	now := position.Situation{
+		Group: group, AllBroadcast: s.pullers.broadcast(q.group),
+		HasFollowed: s.marks.followers.has(q, group.Resets, claim.Broadcaster),
+	}
+	if s.standsIn() {
+		if now.StandIn, err = s.describeStandIn(ctx, q); err != nil {
 			return err
 		}
-		s.mu.RLock()
-		now.end = s.ends.Max(q.topic, q.id)
-		s.mu.RUnlock()
-		now.lacksRetry = claim.GetCopyEnd() > s.o.StorageRole().Readable || claim.GetBasis() == nil && s.crashed
 	}
-	if s.history.id == 0 || claim.GetChosen() || claim.GetBasis().GetHistory() == s.history.id {
-		return nil
+	if now.Truncation, err = s.describeTruncation(ctx, q, claim); err != nil {
+		return err
+	}
+	verdict := now.Judge(claim)
+	if now.FollowsReset(claim, verdict) {
+		s.marks.followers.add(q, group.Resets, claim.Broadcaster, s.now())
+	}
+	resp.Verdict, resp.RewindTo = verdict.Proto(), now.Truncation.End
+	return nil
+}
+
+// describeStandIn says how much this slave has of a queue and of the log.
+func (s *session) describeStandIn(ctx context.Context, q groupQueue) (*position.StandIn, error) {
+	if err := s.awaitEnds(ctx); err != nil {
+		return nil, err
+	}
+	s.mu.RLock()
+	end := s.ends.Max(q.topic, q.id)
+	s.mu.RUnlock()
+	return &position.StandIn{End: end, Readable: s.o.StorageRole().Readable, AfterCrash: s.crashed}, nil
+}
+
+// describeTruncation says what the last truncation has done to a queue. It asks the storage only where the verdict on
+// the claim can depend on the answer.
+func (s *session) describeTruncation(
+	ctx context.Context, q groupQueue, claim position.Claim,
+) (position.Truncation, error) {
+	t := position.Truncation{History: s.history.ID}
+	if !t.Concerns(claim) {
+		return t, nil
 	}
 	ends, err := s.truncatedEnds(ctx)
-	now.truncatedAt = ends.Max(q.topic, q.id)
-	since := time.Now().Add(-awayTime).UnixMilli()
-	if err != nil || s.history.time < since {
-		return err
+	if err != nil {
+		return t, err
+	}
+	t.End = ends.Max(q.topic, q.id)
+	since := time.Now().Add(-position.AwayTime).UnixMilli()
+	if s.history.Time < since {
+		return t, nil
 	}
 	firstRecent, err := s.o.Storage.Search(ctx, q.topic, q.id, since)
 	if err != nil && !errors.Is(err, storage.ErrNoQueue) {
-		return unreachable(err)
+		return t, unreachable(err)
 	}
-	now.recent = firstRecent <= now.truncatedAt
-	return nil
+	t.Recent = firstRecent <= t.End
+	return t, nil
+}
+
+// nextHistory returns the history of a log with which a coordinator starts from a snapshot.
+func nextHistory(from *snapshot, log lineage.List, role storage.Role, hasOffsets bool, now time.Time) position.History {
+	last := log.Last()
+	t := position.Takeover{
+		EpochID: last.ID, EpochStart: last.Start,
+		Complete: role.Succession.GetComplete(), EpochIsOld: role.Succession == nil, HasOffsets: hasOffsets,
+	}
+	if from.data != nil {
+		t.Saved = &from.history
+		t.ContinuesSnapshot = from.lineage.Last() == last || from.epoch() < last.Epoch && role.Continues(from.epoch())
+	}
+	return t.History(now)
 }
 
 // truncatedEnds returns the queues as they were at the point of the history. Ends that are too low only repeat
@@ -178,7 +224,7 @@ func (s *session) truncatedEnds(ctx context.Context) (storage.Ends, error) {
 	if ends := s.truncated.Load(); ends != nil {
 		return *ends, nil
 	}
-	ends, final, err := s.o.Storage.Below(ctx, s.history.at)
+	ends, final, err := s.o.Storage.Below(ctx, s.history.At)
 	if err != nil {
 		return nil, unreachable(err)
 	}
@@ -188,25 +234,17 @@ func (s *session) truncatedEnds(ctx context.Context) (storage.Ends, error) {
 	return ends, nil
 }
 
-// sinceReset says how far a group has got since its last reset: see situation. Where that is not known, it has not
-// moved.
-func (s *session) sinceReset(ctx context.Context, q groupQueue, at entry.QueueOffset) (untouched, behind bool) {
-	if at.Epoch == 0 || at.Offset == entry.NoOffset {
-		return false, false
+// groupAt returns a group's offset in a queue with the marks of its last reset. A master writes the marks if they are
+// missing.
+func (s *session) groupAt(ctx context.Context, q groupQueue, at entry.QueueOffset) position.Group {
+	group := position.Group{Offset: at.Offset, Resets: at.Epoch}
+	if !group.WasReset() {
+		return group
 	}
-	find := func() (to, end entry.QueueOffset) {
-		offsets := s.o.Tables.Snapshot(entry.ConsumerOffsets)
-		to, _ = offsets.Offset(q.topic, table.ResetTo.Of(q.group), q.id)
-		end, _ = offsets.Offset(q.topic, table.ResetEnd.Of(q.group), q.id)
-		return to, end
-	}
-	to, end := find()
-	if to.Epoch <= at.Epoch && !s.standsIn() {
+	group.LastReset = s.resetMark(q, group.Resets)
+	if group.LastReset == nil && !s.standsIn() {
 		s.markResets(ctx, q.group, q.topic)
-		to, end = find()
+		group.LastReset = s.resetMark(q, group.Resets)
 	}
-	if to.Epoch <= at.Epoch {
-		return true, true
-	}
-	return at.Offset == to.Offset, at.Offset < end.Offset
+	return group
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/position"
 )
 
 type claim = configsyncv1.PositionClaim
@@ -21,9 +22,14 @@ type claim = configsyncv1.PositionClaim
 const (
 	pushKind  = configsyncv1.PullerKind_PULLER_KIND_PUSH
 	plainKind = configsyncv1.PullerKind_PULLER_KIND_PLAIN
+
+	stay   = configsyncv1.Verdict_VERDICT_UNSPECIFIED
+	move   = configsyncv1.Verdict_VERDICT_MOVE
+	rewind = configsyncv1.Verdict_VERDICT_REWIND
+	await  = configsyncv1.Verdict_VERDICT_WAIT
 )
 
-func (r *rig) position(id int32, c *claim) *position {
+func (r *rig) position(id int32, c *claim) *positionResponse {
 	r.t.Helper()
 	at, err := r.c.QueryPosition(r.ctx(), &configsyncv1.QueryPositionRequest{
 		Group: "G", Queue: &configsyncv1.TopicQueue{Topic: "T", QueueId: id}, Claim: c,
@@ -96,7 +102,7 @@ func TestEachBroadcasterFollowsAResetOnce(t *testing.T) {
 		r.verdict(move, &claim{Committed: 100, Next: 100, Broadcaster: "b"})
 		r.c.session.Load().pullers.broadcasts.Store("G", true)
 		r.verdict(await, &claim{Committed: 100, Next: 100, Kind: pushKind}) // a, before its heartbeat
-		pass(awayTime + 2*saveInterval)
+		pass(position.AwayTime + 2*saveInterval)
 		r.check(r.offset("G") == entry.NoOffset, "the offset %d stays, as a lag", r.offset("G"))
 		r.verdict(stay, &claim{Committed: 100, Next: 100, Broadcaster: "c"})
 	})

@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/internal/position"
 )
 
 const (
@@ -34,7 +35,7 @@ type session struct {
 	done     <-chan struct{} // closed after that, and at a stop
 	began    time.Time
 	identity *configsyncv1.Serving
-	history  history
+	history  position.History
 	dismiss  func() // ends a session that stands in; nil where the node leads
 	lineage  lineage.List
 	issuers  map[int64]issuer // by epoch
@@ -49,7 +50,7 @@ type session struct {
 	committers committers
 	resent     *resendLog
 	marks      marks
-	truncated  atomic.Pointer[storage.Ends] // the queues at history.at; nil: not known yet
+	truncated  atomic.Pointer[storage.Ends] // the queues at history.At; nil: not known yet
 
 	version    atomic.Int64  // of the latest snapshot that was begun
 	closed     atomic.Bool   // the last snapshot was begun, so a change may be lost

@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/position"
 )
 
 // magic is followed by a byte with the format. Release 2 has format 1, release 3 format 2.
@@ -33,7 +34,7 @@ type snapshot struct {
 	delivery uint64
 	// unlisted are the epochs whose receipts count although the lineage lacks them, as the log has nothing of them.
 	unlisted map[int64]issuer
-	history  history
+	history  position.History
 	locks    *savedLocks // nil: not known
 	data     []byte
 }
@@ -64,7 +65,7 @@ func (s *snapshot) appendHead(b []byte, format byte) []byte {
 	if format == 2 {
 		return b
 	}
-	b = binary.AppendVarint(binary.AppendVarint(binary.AppendUvarint(b, s.history.id), s.history.at), s.history.time)
+	b = binary.AppendVarint(binary.AppendVarint(binary.AppendUvarint(b, s.history.ID), s.history.At), s.history.Time)
 	if s.last {
 		b = s.locks.append(b)
 	}
@@ -95,7 +96,7 @@ func parseSnapshot(data []byte) (*snapshot, *packed.Reader, error) {
 		s.last = r.Uvarint(1) == 1
 	}
 	if s.format() > 2 {
-		s.history = history{id: r.Uvarint(math.MaxUint64), at: r.Varint(), time: r.Varint()}
+		s.history = position.History{ID: r.Uvarint(math.MaxUint64), At: r.Varint(), Time: r.Varint()}
 		if s.last {
 			s.locks = readLocks(r)
 		}

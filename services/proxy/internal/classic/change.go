@@ -253,7 +253,7 @@ func (s *Server) deleteGroup(ctx context.Context, r *request) (answer, error) {
 	})
 }
 
-// resetOffsets moves a group in a topic. Running members follow, see position.
+// resetOffsets moves a group in a topic. Running members follow: see package position.
 func (s *Server) resetOffsets(ctx context.Context, r *request) (answer, error) {
 	req := &config.ResetRequest{Group: r.group("group"), Topic: r.readTopic("topic")}
 	id, offset := r.optional("queueId", -1), r.optional("offset", -1)

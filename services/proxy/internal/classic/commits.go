@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/position"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
@@ -112,16 +113,16 @@ func (cs *commits) check(ctx context.Context, cursors []*cursor) error {
 	var checks errgroup.Group
 	checks.SetLimit(parallelChecks)
 	for _, c := range cursors {
-		current := false
-		c.with(func(p *position) { current = p.current() })
-		if current {
+		due := false
+		c.with(func(p *position.Position) { due = p.NeedsCheck() })
+		if !due {
 			continue
 		}
 		checks.Go(func() error {
 			err := c.check(ctx)
 			if err != nil && !passing(ctx, err) { // it must not hold up the others
 				cs.broker.s.logFailure("Commit", c.conn, err)
-				c.with(func(p *position) { p.commit = -1 })
+				c.with((*position.Position).DropCommit)
 				return nil
 			}
 			return err
@@ -148,27 +149,27 @@ type pendingCommit struct {
 	lower  bool
 }
 
-// pending returns the commit of a cursor, nil if none counts, and whether its position is still checked.
-func (c *cursor) pending() (_ *pendingCommit, current bool) {
+// pending returns the commit of a cursor, or nil if none is to be made now. needsCheck says that there is a commit
+// whose position has to be checked first.
+func (c *cursor) pending() (_ *pendingCommit, needsCheck bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.commit < 0 || c.verdict != stay && c.current() {
-		return nil, true
-	}
-	if !c.current() {
-		return nil, false
+	commit, ok := c.position.Commit()
+	if !ok {
+		return nil, c.position.HasCommit() && c.position.NeedsCheck()
 	}
 	offset := &config.Offset{
-		Group: c.group, Topic: c.topic, QueueId: c.id, Offset: c.commit, ResetEpoch: new(c.resetEpoch),
+		Group: c.group, Topic: c.topic, QueueId: c.id, Offset: commit.Offset, ResetEpoch: new(commit.Resets),
 	}
-	return &pendingCommit{c, offset, c.by, c.lower && c.by.StandIn == nil}, true // a seek waits for a master
+	lower := commit.Lowers && c.checkedBy.StandIn == nil // a seek waits for a master
+	return &pendingCommit{c, offset, c.checkedBy, lower}, false
 }
 
 func (cs *commits) commitChecked(ctx context.Context, cursors []*cursor, durable bool) (failure error) {
 	bySession := map[uint64][]*pendingCommit{}
 	for _, c := range cursors {
-		switch p, current := c.pending(); {
-		case !current:
+		switch p, needsCheck := c.pending(); {
+		case needsCheck:
 			failure = errUnchecked
 		case p == nil:
 		case p.lower: // a check meanwhile would take the new reset epoch for another client's reset
@@ -201,12 +202,12 @@ func (cs *commits) send(ctx context.Context, all []*pendingCommit, durable bool)
 	resp, err := cs.broker.Coordinator.Commit(ctx, req)
 	switch n, reason := len(all), errdefs.ReasonOf(err); {
 	case err == nil && first.lower:
-		first.with(func(p *position) { p.lowered(first.offset.GetOffset(), resp.GetResetEpoch()) })
+		first.with(func(p *position.Position) { p.NoteLowered(first.offset.GetOffset(), resp.GetResetEpoch()) })
 	case err == nil, passing(ctx, err):
 		return err
 	case reason == "COORDINATOR_CHANGED", reason == "OFFSET_WAS_RESET" && n == 1:
 		for _, p := range all {
-			p.with((*position).doubt)
+			p.with((*position.Position).Doubt)
 		}
 		return errUnchecked
 	case n > 1:
@@ -224,7 +225,7 @@ func (s *Server) saveOffsets(ctx context.Context, c *conn, group string) {
 	defer all.Wait()
 	for _, b := range s.brokers {
 		cursors := slices.DeleteFunc(c.cursorsOf(b, group), func(c *cursor) (idle bool) {
-			c.with(func(p *position) { idle = p.commit < 0 })
+			c.with(func(p *position.Position) { idle = !p.HasCommit() })
 			return idle
 		})
 		if len(cursors) > 0 {

@@ -11,13 +11,17 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/services/internal/position"
 )
+
+// Package position has the rules for where a consumer may be. This file gives it the events of a connection, and makes
+// the calls that it asks for.
 
 const (
 	cursorCost = 768 // bytes
-	choiceCost = 256
-	// noticeDelay lets a pull bring a move to its client first: after request 220, clients stop all their queues for 10
-	// s.
+	lookupCost = 256
+	// noticeDelay lets a pull bring an order to move to its client first: after request 220, clients stop all their
+	// queues for 10 s.
 	noticeDelay = time.Second
 )
 
@@ -34,15 +38,17 @@ type cursor struct {
 	notifying atomic.Bool
 	turn      chan struct{} // capacity 1: held during a check, and while a commit lowers the offset
 
-	mu sync.Mutex // guards the position; no other lock is taken under it
-	position
+	mu        sync.Mutex // guards the following fields; no other lock is taken under it
+	position  position.Position
+	checkedBy *coordinator.Serving // the coordinator of the last check; nil: there was none
+	fromCPP   bool                 // the client is the C++ library, which reads notices in a format of its own
 }
 
 // places is what a connection knows of its client's queues. The connection's lock guards it.
 type places struct {
 	cursors map[groupQueue]*cursor
-	choices map[groupQueue]choice // without a group
-	// copyEnds has the end in the log of the last retry that no slave had; without a queue.
+	lookups map[groupQueue]position.Lookup // the keys have no group
+	// copyEnds has the end in the log of the last retry that no slave had. The keys have no queue.
 	copyEnds  map[groupQueue]int64
 	noticeDue bool
 }
@@ -62,7 +68,7 @@ func (c *conn) cursor(q groupQueue) (*cursor, error) {
 	if c.cursors[q] != nil {
 		c.count(-cursorCost)
 	} else {
-		c.cursors[q] = &cursor{groupQueue: q, conn: c, turn: make(chan struct{}, 1), position: newPosition()}
+		c.cursors[q] = &cursor{groupQueue: q, conn: c, turn: make(chan struct{}, 1), position: position.New()}
 	}
 	return c.cursors[q], nil
 }
@@ -73,7 +79,8 @@ func (c *conn) findCursor(q groupQueue) *cursor {
 	return c.cursors[q]
 }
 
-// cursorsOf returns those in a group, or in all for "", at a broker group, or at all for nil.
+// cursorsOf returns the cursors of a consumer group at a broker group. An empty name stands for all consumer groups,
+// and nil for all broker groups.
 func (c *conn) cursorsOf(b *broker, group string) (all []*cursor) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -85,97 +92,101 @@ func (c *conn) cursorsOf(b *broker, group string) (all []*cursor) {
 	return all
 }
 
-// with calls f under the lock.
-func (c *cursor) with(f func(*position)) {
+// with calls f under the cursor's lock.
+func (c *cursor) with(f func(*position.Position)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f(&c.position)
 }
 
-// lookedUp changes the choice of a connection in a queue. Without memory for it, the client is checked as any other.
-func (c *conn) lookedUp(b *broker, q queue, change func(*choice)) {
-	if !c.take(choiceCost) {
+// noteLookup changes what a connection has looked up in a queue. Without memory for that, the client is checked as if
+// it had looked nothing up.
+func (c *conn) noteLookup(b *broker, q queue, change func(*position.Lookup)) {
+	if !c.take(lookupCost) {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	key := groupQueue{broker: b, queue: q}
-	looked, known := c.choices[key]
+	lookup, known := c.lookups[key]
 	if known {
-		c.count(-choiceCost)
-	} else {
-		looked.offset = -1
+		c.count(-lookupCost)
 	}
-	if c.choices == nil {
-		c.choices = map[groupQueue]choice{}
+	if c.lookups == nil {
+		c.lookups = map[groupQueue]position.Lookup{}
 	}
-	change(&looked)
-	c.choices[key] = looked
+	change(&lookup)
+	c.lookups[key] = lookup
 }
 
-// takeChoice returns the choice of a connection in a queue, which counts for one pull.
-func (c *conn) takeChoice(b *broker, q queue) choice {
+// takeLookup returns what a connection has looked up in a queue, and forgets it: a lookup counts for one pull.
+func (c *conn) takeLookup(b *broker, q queue) position.Lookup {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	key := groupQueue{broker: b, queue: q}
-	looked, known := c.choices[key]
-	if !known {
-		return choice{offset: -1}
+	lookup, known := c.lookups[key]
+	if known {
+		delete(c.lookups, key)
+		c.count(-lookupCost)
 	}
-	delete(c.choices, key)
-	c.count(-choiceCost)
-	return looked
+	return lookup
 }
 
-// sender returns what a request and the heartbeat show of a client. guess is its kind if it has sent no heartbeat.
-func (r *request) sender(st standing, guess configsyncv1.PullerKind) sender {
-	from := sender{kind: guess, cpp: r.Language == frame.CPP}
+// sender is what a request and the heartbeat show of a client.
+type sender struct {
+	position.Client
+	cpp bool
+}
+
+// sender describes the client of a request. guess is its kind as far as the request alone shows it.
+func (r *request) sender(st standing, guess position.Kind) sender {
+	from := sender{Client: position.Client{Kind: guess}, cpp: r.Language == frame.CPP}
 	switch m := st.member; {
 	case m == nil:
 		return from
 	case m.GetConsumeType() != activeConsumer:
-		from.kind = pushed
-	case guess == pushed:
-		from.kind = plain
+		from.Kind = position.Push
+	case guess == position.Push:
+		from.Kind = position.Plain
 	}
 	if st.member.GetBroadcasting() {
-		from.broadcaster = st.member.GetClientId()
+		from.Broadcaster = st.member.GetClientId()
 	}
-	from.alone = st.alone
+	from.Alone = st.alone
 	return from
 }
 
-// pulls notes a pull, and the commit in it unless that is negative.
-func (c *cursor) pulls(from sender, asked, commit int64) {
-	looked, now := choice{offset: -1}, time.Now()
+// notePull notes a pull, and the commit in it unless that is negative.
+func (c *cursor) notePull(from sender, offset, commit int64) {
+	var lookup position.Lookup
+	now := time.Now()
 	c.mu.Lock()
-	if c.jumps(asked) {
+	if c.position.Jumps(offset) {
 		c.mu.Unlock()
-		looked = c.conn.takeChoice(c.broker, c.queue)
+		lookup = c.conn.takeLookup(c.broker, c.queue)
 		c.mu.Lock()
 	}
-	c.pull(from, asked, looked, now)
-	commits := commit >= 0 && c.committed(commit, false, now)
+	c.fromCPP = from.cpp
+	c.position.NotePull(from.Client, offset, lookup, now)
+	counts := commit >= 0 && c.position.NoteCommitInPull(commit)
 	c.mu.Unlock()
-	if commits {
+	if counts {
 		c.broker.commits.add(c)
 	}
 }
 
-// commits notes a request 15 of a consumer.
-func (c *cursor) commits(from sender, offset int64) {
+// noteCommit notes a request 15 of a consumer.
+func (c *cursor) noteCommit(from sender, offset int64) {
 	now := time.Now()
 	c.mu.Lock()
-	if c.pulled {
-		from.kind = c.kind // a pull shows more
-	}
-	c.sender = from
-	commits, deaf := c.committed(offset, true, now), c.needsNotice(now)
+	c.fromCPP = from.cpp
+	counts := c.position.NoteCommit(from.Client, offset, now)
+	needsNotice := c.position.NeedsNotice(now)
 	c.mu.Unlock()
-	if commits {
+	if counts {
 		c.broker.commits.add(c)
 	}
-	if deaf {
+	if needsNotice {
 		c.conn.noticeMoves()
 	}
 }
@@ -196,42 +207,56 @@ func (c *cursor) check(ctx context.Context) error {
 	return c.inTurn(ctx, func() error {
 		for {
 			c.mu.Lock()
-			current, doubts, claim := c.current(), c.doubts, c.claim()
+			due := c.position.NeedsCheck()
+			claim, ticket := c.position.Claim()
 			c.mu.Unlock()
-			if current {
+			if !due {
 				return nil
 			}
-			if s := c.conn.s; len(s.brokers) > 1 && !isRetry(c.topic) && claim.GetBroadcaster() == "" {
-				s.logFailure("MarkHistory", c.conn, s.core.MarkHistory(ctx, c.broker.Broker, c.topic, c.group))
-			}
-			claim.CopyEnd = c.conn.copyEnd(c.broker, c.group)
-			at, err := c.broker.Coordinator.CheckPosition(ctx, c.group, c.topic, c.id, claim)
-			if err != nil {
+			if err := c.ask(ctx, claim, ticket); err != nil {
 				return err
-			}
-			c.with(func(p *position) { p.judged(at, doubts, c.broker.servingOf(at)) })
-			if at.GetVerdict() == move || at.GetServing() == nil {
-				c.conn.noticeMoves()
-				c.conn.wake()
 			}
 		}
 	})
 }
 
+// ask has the coordinator judge a claim, and gives its answer to the position.
+func (c *cursor) ask(ctx context.Context, claim position.Claim, ticket position.Ticket) error {
+	if s := c.conn.s; len(s.brokers) > 1 && !isRetry(c.topic) && claim.Broadcaster == "" {
+		s.logFailure("MarkHistory", c.conn, s.core.MarkHistory(ctx, c.broker.Broker, c.topic, c.group))
+	}
+	claim.CopyEnd = c.conn.copyEnd(c.broker, c.group)
+	at, err := c.broker.Coordinator.CheckPosition(ctx, c.group, c.topic, c.id, claim.Proto())
+	if err != nil {
+		return err
+	}
+	answer := position.AnswerOf(at)
+	c.with(func(p *position.Position) {
+		if p.TakeAnswer(answer, ticket) {
+			c.checkedBy = c.broker.servingOf(at)
+		}
+	})
+	if answer.Verdict == position.Move || answer.FromRelease3 { // for release 3, the position may have found a move
+		c.conn.noticeMoves()
+		c.conn.wake()
+	}
+	return nil
+}
+
 // servingOf returns the coordinator that has answered; one of release 3 says that only in its stream.
-func (b *broker) servingOf(at *checked) *coordinator.Serving {
+func (b *broker) servingOf(at *configsyncv1.QueryPositionResponse) *coordinator.Serving {
 	return cmp.Or(at.GetServing(), &coordinator.Serving{Epoch: b.serving.Load().GetEpoch()})
 }
 
-// doubtAll has the positions of a connection in a group, or in all for "", checked again: at once where the client is
-// working on the queue, else when it comes back to it.
+// doubtAll has the positions of a connection checked again: at once where the client is working on the queue, else when
+// it comes back to it. The arguments are as for cursorsOf.
 func (c *conn) doubtAll(b *broker, group string) {
 	now := time.Now()
 	for _, cursor := range c.cursorsOf(b, group) {
 		urgent := false
-		cursor.with(func(p *position) {
-			p.doubt()
-			urgent = p.working(now) || p.broadcaster != ""
+		cursor.with(func(p *position.Position) {
+			p.Doubt()
+			urgent = p.MayHoldQueue(now)
 		})
 		if urgent {
 			b.commits.add(cursor)
@@ -255,7 +280,7 @@ func (c *conn) noteCopy(b *broker, group string, end int64) {
 	}
 	key := groupQueue{broker: b, group: group}
 	if c.copyEnds[key] == 0 {
-		c.count(choiceCost)
+		c.count(lookupCost)
 	}
 	c.copyEnds[key] = max(c.copyEnds[key], end)
 }
@@ -286,11 +311,11 @@ func (c *conn) sendNotices() {
 	}
 	now, all := time.Now(), map[subject][]movedQueue{}
 	for _, cursor := range c.cursorsOf(nil, "") {
-		cursor.with(func(p *position) {
-			if p.needsNotice(now) {
-				of := subject{cursor.group, cursor.topic, p.cpp}
+		cursor.with(func(p *position.Position) {
+			if p.NeedsNotice(now) {
+				of := subject{cursor.group, cursor.topic, cursor.fromCPP}
 				q := messageQueue{cursor.broker.Name, cursor.id, cursor.topic}
-				all[of] = append(all[of], movedQueue{q, p.target(now)})
+				all[of] = append(all[of], movedQueue{q, p.DeliverOrder(now)})
 			}
 		})
 	}

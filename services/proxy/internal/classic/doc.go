@@ -11,7 +11,8 @@
 // Sends and pulls go through the broker group's node.Node, with properties and records as bytes. The sends of a
 // connection to one queue are stored in their order of arrival. A pull patches the stored records (records.go).
 //
-// A connection has a cursor for each queue that it pulls or commits. position.go says when the coordinator checks it.
+// A connection has a cursor for each queue that it pulls or commits (cursor.go). Package services/internal/position
+// says when the coordinator checks it, and what follows.
 //
 // Each request is verified by its own signature, and checked against the right that the table declares for it.
 //

@@ -11,6 +11,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/internal/position"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -185,10 +186,10 @@ func (c *conn) worksOn(b *broker, req *configsyncv1.LockQueuesRequest) bool {
 	works, now := len(req.GetQueues()) > 1, time.Now()
 	for _, q := range req.GetQueues() {
 		if cursor := c.findCursor(groupQueue{b, req.GetGroup(), queue{q.GetTopic(), q.GetQueueId()}}); cursor != nil {
-			cursor.with(func(p *position) {
-				works = works || p.working(now)
+			cursor.with(func(p *position.Position) {
+				works = works || p.IsWorking(now)
 				if req.GetUnlock() {
-					p.active = time.Time{}
+					p.NoteUnlock()
 				}
 			})
 		}

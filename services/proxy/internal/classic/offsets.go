@@ -11,6 +11,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/position"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -39,11 +40,11 @@ func (s *Server) queryOffset(ctx context.Context, r *request) (answer, error) {
 		return answer{}, err
 	}
 	dropping := false
-	cursor.with(func(p *position) { dropping = p.dropping(time.Now()) })
+	cursor.with(func(p *position.Position) { dropping = p.IsDropping(time.Now()) })
 	if dropping && r.fromGo() {
 		return answer{}, errors.Join(errDropping, errQuiet)
 	}
-	at, err := s.position(ctx, q, st.member != nil)
+	at, err := s.groupOffset(ctx, q, st.member != nil)
 	if err != nil {
 		return answer{}, err
 	}
@@ -57,18 +58,20 @@ func (s *Server) queryOffset(ctx context.Context, r *request) (answer, error) {
 	case atFirst && r.Fields["setZeroIfNotFound"] != "false":
 		offset = at.GetFirstOffset()
 	default:
-		offset = -1
+		offset = position.NoOffset
 	}
-	cursor.with(func(p *position) { p.queried(at, offset, q.broker.servingOf(at)) })
+	cursor.with(func(p *position.Position) { p.NoteQuery(position.AnswerOf(at), offset) })
 	if offset < 0 {
 		return answer{code: queryNotFound, remark: "the group has no offset in this queue"}, nil
 	}
 	return offsetAnswer(offset), nil
 }
 
-// position returns where a group is in a queue. For a member it first starts a group that is new only in this broker
+// groupOffset returns where a group is in a queue. For a member it first starts a group that is new only in this broker
 // group.
-func (s *Server) position(ctx context.Context, q groupQueue, forMember bool) (*checked, error) {
+func (s *Server) groupOffset(
+	ctx context.Context, q groupQueue, forMember bool,
+) (*configsyncv1.QueryPositionResponse, error) {
 	b := q.broker
 	if err := b.commits.flush(ctx); err != nil { // the queue's last owner may be at this proxy
 		return nil, err
@@ -116,7 +119,7 @@ func (s *Server) commit(ctx context.Context, r *request) (answer, error) {
 	}
 	cursor, err := r.conn.cursor(q)
 	if err == nil {
-		cursor.commits(r.sender(st, seeking), offset)
+		cursor.noteCommit(r.sender(st, position.MaySeek), offset)
 	}
 	return answer{}, err
 }
@@ -146,10 +149,7 @@ func (s *Server) commitForTool(ctx context.Context, c *conn, q groupQueue, offse
 	return cursor.inTurn(ctx, func() error { // a connector reads the queue too, and knows where it is
 		resp, err := send()
 		if err == nil {
-			cursor.with(func(p *position) {
-				p.commit, p.stated = -1, offset
-				p.lowered(offset, resp.GetResetEpoch())
-			})
+			cursor.with(func(p *position.Position) { p.NoteOffsetSet(offset, resp.GetResetEpoch()) })
 		}
 		return err
 	})
@@ -169,9 +169,7 @@ func (s *Server) searchOffset(ctx context.Context, r *request) (answer, error) {
 	if !strings.EqualFold(r.Fields["boundaryType"], "upper") {
 		resp, err := r.search(ctx, at)
 		if err == nil {
-			r.conn.lookedUp(r.broker(), r.queue(), func(c *choice) {
-				c.offset, c.start = resp.GetQueueOffset(), &configsyncv1.GroupStart{Timestamp: &at}
-			})
+			r.conn.noteLookup(r.broker(), r.queue(), func(l *position.Lookup) { l.NoteTime(at, resp.GetQueueOffset()) })
 		}
 		return offsetAnswer(resp.GetQueueOffset()), err
 	}
@@ -182,9 +180,7 @@ func (s *Server) searchOffset(ctx context.Context, r *request) (answer, error) {
 func (s *Server) maxOffset(ctx context.Context, r *request) (answer, error) {
 	resp, err := r.search(ctx, math.MaxInt64)
 	if err == nil {
-		r.conn.lookedUp(r.broker(), r.queue(), func(c *choice) {
-			c.offset, c.start = resp.GetMaxQueueOffset(), &configsyncv1.GroupStart{}
-		})
+		r.conn.noteLookup(r.broker(), r.queue(), func(l *position.Lookup) { l.NoteEnd(resp.GetMaxQueueOffset()) })
 	}
 	return offsetAnswer(resp.GetMaxQueueOffset()), err
 }
@@ -192,7 +188,7 @@ func (s *Server) maxOffset(ctx context.Context, r *request) (answer, error) {
 func (s *Server) minOffset(ctx context.Context, r *request) (answer, error) {
 	resp, err := r.search(ctx, math.MaxInt64)
 	if err == nil {
-		r.conn.lookedUp(r.broker(), r.queue(), func(c *choice) { c.seek = true })
+		r.conn.noteLookup(r.broker(), r.queue(), (*position.Lookup).NoteFirst)
 	}
 	return offsetAnswer(resp.GetMinQueueOffset()), err
 }

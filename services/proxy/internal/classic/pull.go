@@ -7,11 +7,11 @@ import (
 	"math"
 	"time"
 
-	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/services/internal/position"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -52,7 +52,7 @@ type pull struct {
 	subscription *subscription // nil: the heartbeat's subscription counts
 	version      int64
 	bounds       bounds
-	kind         configsyncv1.PullerKind // as far as the request shows it
+	kind         position.Kind // as far as the request shows it
 }
 
 func (r *request) parsePull() (p *pull, commit int64) {
@@ -79,11 +79,11 @@ func (r *request) parsePull() (p *pull, commit int64) {
 	}
 	switch {
 	case r.Code == litePull || flags&pullIsLite != 0:
-		p.kind = seeking
+		p.kind = position.MaySeek
 	case flags&(pullHasSubscription|pullCommits) == pullHasSubscription:
-		p.kind = plain
+		p.kind = position.Plain
 	default:
-		p.kind = pushed
+		p.kind = position.Push
 	}
 	return p, commit
 }
@@ -106,7 +106,7 @@ func (s *Server) pull(ctx context.Context, r *request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	cursor.pulls(r.sender(st, p.kind), p.next, commit)
+	cursor.notePull(r.sender(st, p.kind), p.next, commit)
 	return s.hold(p, cursor)
 }
 
@@ -202,25 +202,25 @@ func (s *Server) look(p *pull, cursor *cursor, idle bool) (code, []byte, error) 
 	if err != nil {
 		return systemError, nil, err
 	}
-	by, verdict, err := p.place(cursor)
+	by, state, err := p.place(cursor)
 	sub := p.filter(st)
 	switch {
 	case err != nil:
 		return systemError, nil, err
-	case verdict == move:
+	case state == position.Moving:
 		return pullOffsetMoved, nil, nil
-	case verdict == rewind: // clients go on at the offset in any answer, and keep what they hold
+	case state == position.Rewinding: // clients go on at the offset in any answer, and keep what they hold
 		return pullRetry, nil, nil
-	case sub == nil || st.excluded || verdict == await:
+	case sub == nil || st.excluded || state == position.Waiting:
 		return systemError, nil, errNotYet
 	case idle:
 		return pullNotFound, nil, nil
 	}
 	c, body, count, err := p.read(sub, by)
-	cursor.with(func(at *position) {
-		at.next = p.next
+	cursor.with(func(at *position.Position) {
+		at.NoteRead(p.next)
 		if errors.Is(err, coordinator.ErrOtherLog) {
-			at.doubt()
+			at.Doubt()
 		}
 	})
 	if count == 0 {
@@ -231,27 +231,28 @@ func (s *Server) look(p *pull, cursor *cursor, idle bool) (code, []byte, error) 
 	return c, body, err
 }
 
-// place returns the verdict on the position of a pull, and whose it is. For a client that must move it sets p.next.
-func (p *pull) place(cursor *cursor) (by *coordinator.Serving, verdict configsyncv1.Verdict, _ error) {
+// place has the position of a pull checked if that is due. It returns the coordinator that has checked it, and its
+// state. For a client that has an order, it sets p.next to the order's offset.
+func (p *pull) place(cursor *cursor) (by *coordinator.Serving, state position.State, _ error) {
 	if p.group == toolsGroup {
-		return p.broker.serving.Load(), stay, nil
+		return p.broker.serving.Load(), position.Accepted, nil
 	}
 	for {
 		cursor.mu.Lock()
-		by, verdict = cursor.by, cursor.verdict
-		current := cursor.current()
-		if current && cursor.moving() {
-			p.next = cursor.target(time.Now())
+		by, state = cursor.checkedBy, cursor.position.State()
+		due := cursor.position.NeedsCheck()
+		if state == position.Moving || state == position.Rewinding {
+			p.next = cursor.position.DeliverOrder(time.Now())
 		}
 		cursor.mu.Unlock()
-		if current {
-			return by, verdict, nil
+		if !due {
+			return by, state, nil
 		}
 		ctx, cancel := bounded()
 		err := cursor.check(ctx)
 		cancel()
 		if err != nil {
-			return nil, stay, err
+			return nil, state, err
 		}
 	}
 }

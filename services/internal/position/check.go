@@ -1,0 +1,90 @@
+package position
+
+// This file has what the proxy and the coordinator say to each other in a check.
+
+// NoOffset stands where there is no offset.
+const NoOffset = -1
+
+// Kind says who chooses where a consumer reads. The numbers are the same as on the wire.
+type Kind int32
+
+// The kinds of consumers.
+const (
+	// MaySeek goes on from the group's offset, unless its application seeks. A lite pull consumer is of this kind, and
+	// so is a consumer of which only commits have been seen.
+	MaySeek Kind = iota
+	// Push always goes on from the group's offset. Its application cannot seek.
+	Push
+	// Plain has an application that names the offset of each pull.
+	Plain
+)
+
+// Basis is what a coordinator knew when it last accepted a position, or gave the consumer an offset. A later
+// coordinator sees from it exactly whether a reset or a truncation has happened since.
+type Basis struct {
+	// Known is false if the consumer has brought its position along, as from another connection.
+	Known   bool
+	History uint64 // History.ID
+	Resets  uint32 // Group.Resets
+}
+
+// Start says where a consumer has begun that found no offset of its group. If the group is new to the topic, the
+// coordinator starts it in the same way in all queues.
+type Start struct {
+	// Timestamp is the time that the consumer has looked up, in ms since 1970. It is nil for the end of the queue.
+	Timestamp *int64
+}
+
+// Claim is the proxy's question: where a consumer is in a queue, and how it got there.
+type Claim struct {
+	Unfinished int64 // the lowest offset that the consumer has not finished
+	Next       int64 // the offset that it reads next
+	Basis      Basis
+	// Chosen says that the consumer has just looked this offset up in the present log, as it does for a seek.
+	Chosen      bool
+	Start       *Start // nil unless a consumer of a group without an offset begins here
+	Kind        Kind
+	Broadcaster string // the client id of a consumer that broadcasts; otherwise empty
+	// CopyEnd is where the client's last retry that no slave has confirmed ends in the log, in bytes; 0: there is none.
+	// It belongs to the connection, so the caller of Position.Claim fills it in.
+	CopyEnd int64
+}
+
+func (c Claim) broadcasts() bool { return c.Broadcaster != "" }
+
+// Verdict is what a consumer must do. The numbers are the same as on the wire.
+type Verdict int32
+
+// The verdicts. Move and Rewind are called orders.
+const (
+	// Stay lets the consumer go on where it is.
+	Stay Verdict = iota
+	// Move makes the consumer drop the messages that it holds, and go on at the group's offset.
+	Move
+	// Rewind lets the consumer keep the messages that it holds, and makes it read on where the queue was truncated.
+	Rewind
+	// Wait gives the consumer nothing until its position can be judged.
+	Wait
+)
+
+func (v Verdict) isOrder() bool { return v == Move || v == Rewind }
+
+// Answer is what a coordinator says to a Claim, or to a query for the group's offset.
+type Answer struct {
+	Verdict  Verdict // Stay for a query
+	Offset   int64   // Group.Offset, at which a consumer goes on after Move
+	RewindTo int64   // the offset at which a consumer goes on after Rewind
+	Resets   uint32  // Group.Resets
+	History  uint64  // History.ID
+	// FromRelease3 marks the answer of a coordinator that knows neither claims nor truncations. It has only Offset and
+	// Resets.
+	FromRelease3 bool
+}
+
+// basis returns the basis of a position that this answer accepts or offers.
+func (a Answer) basis() Basis {
+	if a.FromRelease3 {
+		return Basis{}
+	}
+	return Basis{Known: true, History: a.History, Resets: a.Resets}
+}

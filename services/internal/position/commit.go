@@ -1,0 +1,124 @@
+package position
+
+import "time"
+
+// commits is what the proxy knows of a consumer's commits.
+type commits struct {
+	// pending is the last commit that counts, or NoOffset. It is kept when it has been saved, as a crash may lose it.
+	pending int64
+	// lowers says that pending follows a seek backwards, and so may lower the group's offset.
+	lowers bool
+	// stated is the group's offset as the consumer believes it to be, or NoOffset: what it has last committed by
+	// request 15, or was given. A commit below it shows a seek.
+	stated int64
+	// mayBeStale says that the consumer has followed an order on this connection. For a while, clients then still
+	// commit offsets from their old place.
+	mayBeStale bool
+}
+
+// restart drops the pending commit, because the consumer is given an offset to go on from.
+func (c *commits) restart(stated int64) { c.pending, c.lowers, c.stated = NoOffset, false, stated }
+
+// NoteCommit notes a commit by request 15, and reports whether it counts.
+func (p *Position) NoteCommit(from Client, offset int64, now time.Time) bool {
+	if p.place.hasPulled {
+		from.Kind = p.client.Kind // a pull shows the kind better than a commit does
+	}
+	p.client, p.activeAt = from, now
+	if p.isFromOldPlace(offset) {
+		return false
+	}
+	if p.showsSeekBackwards(offset) {
+		p.commits.lowers = true
+	}
+	p.commits.stated = offset
+	p.takeCommit(offset)
+	return true
+}
+
+// NoteCommitInPull notes the commit that a pull carries, after NotePull, and reports whether it counts. Pulls can
+// overtake each other and request 15, so such a commit never lowers an earlier one.
+func (p *Position) NoteCommitInPull(offset int64) bool {
+	if p.isFromOldPlace(offset) {
+		return false
+	}
+	p.takeCommit(max(offset, p.commits.pending))
+	return true
+}
+
+// isFromOldPlace reports whether a commit belongs to the place that an order has sent the consumer away from. When the
+// consumer has followed the order, such a commit shows itself by passing messages that it has not been given since.
+func (p *Position) isFromOldPlace(offset int64) bool {
+	return p.hasOrder() || p.commits.mayBeStale && offset > p.place.next
+}
+
+// showsSeekBackwards reports whether a commit by request 15 may lower the group's offset. Clients only raise their
+// offset, unless the application seeks.
+func (p *Position) showsSeekBackwards(offset int64) bool {
+	switch {
+	case p.client.Kind == Push:
+		return false
+	case p.commits.stated != NoOffset:
+		return offset < p.commits.stated
+	}
+	// This is the first commit, so a seek may have come before it. The consumer is believed, unless a low commit may
+	// also be a late one: from before an order, or from a queue that another member has taken over.
+	return !p.commits.mayBeStale && p.client.Alone
+}
+
+func (p *Position) takeCommit(offset int64) {
+	p.commits.pending, p.place.unfinished = offset, offset
+	if p.place.hasPulled {
+		return
+	}
+	p.place.next = offset
+	if !p.origin.basis.Known { // what the consumer holds beyond this offset is not known, so each commit is checked
+		p.Doubt()
+	}
+}
+
+// Commit is an offset that is to be saved as the group's.
+type Commit struct {
+	Offset int64
+	// Resets is Group.Resets at the last check. The coordinator refuses the commit if the group has been reset since.
+	Resets uint32
+	// Lowers lets the commit lower the group's offset. If it does, that is a reset, which moves the other consumers.
+	Lowers bool
+}
+
+// Commit returns the commit that is to be saved. There is one only in the state Accepted. It must go to the
+// coordinator that has made the last check, and a refusal is a reason for Doubt.
+func (p *Position) Commit() (_ Commit, ok bool) {
+	if !p.HasCommit() || p.State() != Accepted {
+		return Commit{}, false
+	}
+	return Commit{Offset: p.commits.pending, Resets: p.checks.resets, Lowers: p.commits.lowers}, true
+}
+
+// HasCommit reports whether a commit is pending, in whatever state.
+func (p *Position) HasCommit() bool { return p.commits.pending != NoOffset }
+
+// DropCommit drops the pending commit, for a position that the coordinator refuses to check.
+func (p *Position) DropCommit() { p.commits.pending = NoOffset }
+
+// NoteLowered notes that a commit with Lowers has been saved. resets is the new Group.Resets, or 0 if the commit has
+// lowered nothing. The consumer has made this reset itself, so the reset joins its basis and does not move it.
+func (p *Position) NoteLowered(offset int64, resets uint32) {
+	if p.commits.pending >= offset { // otherwise the application has meanwhile sought further back
+		p.commits.lowers = false
+	}
+	if resets == 0 {
+		return
+	}
+	p.checks.resets = resets
+	if p.origin.basis.Known {
+		p.origin.basis.Resets = resets
+	}
+}
+
+// NoteOffsetSet notes that the client has set the group's offset and awaited the result, as tools and connectors do.
+// resets is as for NoteLowered.
+func (p *Position) NoteOffsetSet(offset int64, resets uint32) {
+	p.commits.pending, p.commits.stated = NoOffset, offset
+	p.NoteLowered(offset, resets)
+}

@@ -1,0 +1,126 @@
+// Package position decides where a classic consumer may read in a queue, and which of its commits count.
+//
+// A classic consumer keeps its own offset. Its pulls and commits name that offset and nothing else, and it knows
+// nothing of the two events that make an offset wrong:
+//
+//   - A reset sets the group's offset, forwards or backwards. An operator does that, or a tool, or a consumer that
+//     commits after a seek backwards. Left alone, a consumer would read on where it was, and its next commit would undo
+//     the reset.
+//   - A truncation means that a new master may lack messages that were readable, and gives their offsets to new
+//     messages. Left alone, a consumer that had read the lost messages would skip the new ones.
+//
+// The package promises that a reset takes effect and is not undone by an old commit, and that no message is skipped
+// after a truncation. In doubt it repeats messages. The exceptions are under "Limits".
+//
+// # The two halves
+//
+// The proxy has one [Position] for each connection, group and queue, and reports to it what the client does. The
+// coordinator of the broker group keeps no positions; it knows the group's offset and the history of the log, which
+// make up a [Situation]. In a check, the proxy sends a [Claim] and the coordinator answers with a [Verdict]:
+//
+//	client                proxy                             coordinator
+//	pull, commit  ----->  Position.Claim       ---------->  Situation.Judge
+//	messages, orders <--  Position.TakeAnswer  <----------  Stay, Move, Rewind or Wait
+//	                      Position.Commit      ---------->  saves it as the group's offset, or refuses it
+//
+// An accepted position gets a [Basis]: the number of the last reset and the id of the last truncation. With a basis,
+// the next check knows exactly what the consumer has missed. The basis ends with the connection, so for a consumer that
+// has connected anew the coordinator must infer that from offsets and times.
+//
+// # States
+//
+//	state       a pull gets                                 a commit is
+//	Unchecked   its answer after a check                    kept until the verdict
+//	Accepted    messages                                    saved
+//	Waiting     nothing; it is held                         kept until the next verdict
+//	Moving      the order: drop all, go to an offset        ignored
+//	Rewinding   the order: keep all, read on at an offset   ignored
+//	Rechecking  its answer after a check                    ignored
+//
+// # Transitions
+//
+// A position begins as Unchecked. What this table does not list leaves the state as it is. A test compares the table
+// with the transitions that occur.
+//
+//	from                           event   to          when
+//	Unchecked, Rechecking          answer  Accepted    the verdict is Stay
+//	Unchecked, Rechecking          answer  Waiting     the verdict is Wait
+//	Unchecked, Rechecking          answer  Moving      the verdict is Move; the kept commit is dropped
+//	Unchecked, Rechecking          answer  Rewinding   the verdict is Rewind; the kept commit is dropped
+//	Accepted, Waiting              doubt   Unchecked   always
+//	Moving, Rewinding              doubt   Rechecking  always
+//	Moving, Rewinding, Rechecking  pull    Unchecked   it follows the delivered order, a query or a lookup
+//	Moving, Rewinding              pull    Rechecking  it follows none of them
+//	Accepted, Waiting              pull    Unchecked   it is the connection's first, or follows a query or a lookup
+//	Waiting                        pull    Unchecked   a heartbeat has shown that the consumer broadcasts
+//	Accepted, Waiting              query   Unchecked   the connection has not pulled yet
+//	Moving, Rewinding, Rechecking  query   Unchecked   the connection has not pulled yet
+//	Accepted, Waiting              commit  Unchecked   the connection has neither pulled nor a basis
+//
+// A query asks for the group's offset, as a client does when it takes a queue up. A [Lookup] asks for the queue's first
+// offset, its end, or the offset of a time, as a client does for a seek. An answer is ignored if a doubt has arisen
+// since its claim was made.
+//
+// The proxy calls [Position.Doubt] when the coordinator announces a reset, when the proxy connects to a coordinator,
+// when a read finds the log of another epoch, and when a commit is refused. A commit is refused if the group has been
+// reset since the position's last check, or if another coordinator has made that check. So a commit never crosses a
+// reset or a truncation, however late the announcement comes.
+//
+// # A reset
+//
+// A consumer has read up to 100, and an operator resets its group to 10.
+//
+//  1. The group's offset becomes 10, with a higher [Group.Resets]. Commits from before are refused from now on.
+//  2. The position is doubted and checked. Its basis has the older number, so the verdict is Move: Moving.
+//  3. The next pull is answered with "the offset has moved to 10". A push consumer that does not pull, because its
+//     cache is full, gets a notice instead ([Position.NeedsNotice]). Its commits of 100 are ignored meanwhile.
+//  4. The consumer drops the messages that it holds, and pulls at 10: Unchecked, and after the check Accepted.
+//  5. Its commits count again, except late ones that lie beyond what it has been given since.
+//
+// A consumer that is exactly at the group's offset and holds nothing always stays. So does one that has just chosen its
+// offset by a lookup. Any other consumer without a basis is judged like this ([Situation.Judge]):
+//
+//	the consumer                                moves
+//	is at or ahead of the group's offset        until the group has reached the end that the queue had at the reset
+//	is behind it, and is a push consumer        always, as it cannot have sought
+//	is behind it, and may seek                  until a commit has followed the reset
+//	is behind it, and names each pull's offset  never
+//	broadcasts                                  once for each reset; the coordinator remembers its client id
+//
+// Broadcasting consumers commit nothing, so the group's offset only serves to announce the reset to them. The
+// coordinator removes it [AwayTime] after the first of them has followed.
+//
+// # A truncation
+//
+// A group's offset is 15, its consumer has read up to 70, and a new master has the queue only up to 20.
+//
+//  1. The new coordinator finds no proof that its log is complete, and begins a new [History]. A change of the master
+//     that loses nothing keeps the history, and is no truncation. Had the group's offset been above 20, the master
+//     would have reset it to 20.
+//  2. The position is doubted and checked. Its basis has the older history, and it is ahead of the group's offset, so
+//     the verdict is Move. The consumer goes to 15, not to 20: a retry of the message 17 may be lost too.
+//  3. The rest is as in a reset. The consumer gets 15 to 19 again, and then the new messages from 20 on.
+//
+// A consumer that is not ahead of the group's offset stays. One without a basis is taken to have missed the truncation
+// while that is [Truncation.Recent], and afterwards for as long as the group's offset has not passed 20.
+//
+// A consumer that broadcasts, or whose group has no offset, cannot return to the group's offset. If it has read beyond
+// 20 and the truncation is recent, the verdict is Rewind: it keeps what it holds, and reads on at 20.
+//
+// # Without a master
+//
+// A slave that stands in ([StandIn]) may lack the end of the log, and with it a consumer's retries. It moves such a
+// consumer back to the group's offset. But a consumer that would have to move and has read beyond the slave's end gets
+// Wait, until a master can say whether those messages are lost. For the same reason a master notes a group's offsets
+// before the group goes on past a retry that no slave has. A new master that may lack the retry resets the group to
+// them, which is an ordinary reset here.
+//
+// # Limits
+//
+//   - An application that chooses an offset by a lookup is believed, whatever has happened before.
+//   - A broadcasting consumer that stays away for longer than [AwayTime] misses a reset or a truncation.
+//   - Only the last truncation is known. A consumer that has to rewind and was away for two goes back to the second.
+//
+// What this package does not do: it has no clock, lock or connection, and saves nothing. The proxy's classic/cursor.go
+// and the coordinator's position.go call it; the coordinator's marks.go and holds.go save the notes named above.
+package position

@@ -1,0 +1,163 @@
+package position
+
+// AwayTime is how long after a reset or a truncation a consumer is expected back, where only the time can show whether
+// it has missed the event.
+const AwayTime = 10 * 60 * second
+
+// Group is where a consumer group is in a queue.
+type Group struct {
+	Offset int64 // the next offset to consume, or NoOffset
+	// Resets is the serial number of the last reset of this offset; 0: there was none. A commit keeps it.
+	Resets uint32
+	// LastReset is nil if the coordinator has not yet been able to note the last reset. The group then counts as not
+	// having moved since.
+	LastReset *ResetMark
+}
+
+// ResetMark is what the coordinator notes about a reset, before any commit can follow it.
+type ResetMark struct {
+	To  int64 // where the reset put the group
+	End int64 // the end that the queue had then
+}
+
+// WasReset reports whether the group has an offset that has ever been reset.
+func (g Group) WasReset() bool { return g.Resets != 0 && g.Offset != NoOffset }
+
+// IsAtReset reports whether the group is still where its last reset put it.
+func (g Group) IsAtReset() bool {
+	return g.WasReset() && (g.LastReset == nil || g.Offset == g.LastReset.To)
+}
+
+// isCatchingUp reports whether the group has not yet reached the end that the queue had at its last reset.
+func (g Group) isCatchingUp() bool {
+	return g.WasReset() && (g.LastReset == nil || g.Offset < g.LastReset.End)
+}
+
+// Truncation is the last truncation of the log, as it concerns one queue.
+type Truncation struct {
+	History uint64 // History.ID; 0: there has been no truncation
+	// End is the end that the queue had at the history's point. Offsets from there on may name other messages now.
+	End int64
+	// Recent says that the truncation, and all messages of the queue from End on, are younger than AwayTime.
+	Recent bool
+}
+
+// Concerns reports whether the verdict on a claim can depend on End and Recent. If it cannot, the coordinator need not
+// ask the storage for them.
+func (t Truncation) Concerns(c Claim) bool {
+	return t.History != 0 && !c.Chosen && !t.isKnownTo(c)
+}
+
+// isKnownTo reports whether the position has been accepted or offered since the truncation.
+func (t Truncation) isKnownTo(c Claim) bool { return c.Basis.Known && c.Basis.History == t.History }
+
+// StandIn describes a slave that serves consumers while there is no master. Its log may be shorter than the master's.
+type StandIn struct {
+	End      int64 // of the queue at this slave
+	Readable int64 // the offset of the log up to which this slave has messages, in bytes
+	// AfterCrash says that the last coordinator has not handed over its final state.
+	AfterCrash bool
+}
+
+// Situation is all that the coordinator judges a claim by.
+type Situation struct {
+	Group      Group
+	Truncation Truncation
+	StandIn    *StandIn // nil at a master
+
+	// AllBroadcast says that all members of the group broadcast, as far as their heartbeats have shown.
+	AllBroadcast bool
+	// HasFollowed says that FollowsReset has been true for the claim's broadcaster since the last reset.
+	HasFollowed bool
+}
+
+// Judge says what a consumer must do. In doubt it repeats messages. Most of its conditions only keep that doubt away
+// from consumers that have merely connected anew.
+func (s Situation) Judge(c Claim) Verdict {
+	switch {
+	case c.Chosen:
+		return Stay
+	case s.missedReset(c), s.mustReturnToGroup(c):
+		if s.awaitsHeartbeat(c) || s.awaitsMaster(c) {
+			return Wait
+		}
+		return Move
+	case s.mustRewind(c):
+		return Rewind
+	}
+	return Stay
+}
+
+// FollowsReset reports whether a claim that got a verdict shows that a broadcasting consumer has followed the group's
+// last reset. The coordinator remembers that, so that the reset does not move the consumer again on a new connection.
+func (s Situation) FollowsReset(c Claim, verdict Verdict) bool {
+	return verdict == Stay && c.broadcasts() && s.Group.IsAtReset()
+}
+
+// missedReset reports whether the consumer's position is from before the group's last reset.
+func (s Situation) missedReset(c Claim) bool {
+	g := s.Group
+	switch {
+	case !g.WasReset():
+		return false
+	case c.Unfinished == g.Offset && c.Next == g.Offset: // a move would change nothing
+		return false
+	case c.broadcasts() && !g.IsAtReset(): // the offset has advanced, so it belongs to consumers that commit
+		return false
+	case s.Truncation.isKnownTo(c): // the basis decides; across a truncation, numbers of resets cannot be compared
+		return c.Basis.Resets < g.Resets
+	case c.broadcasts():
+		return !s.HasFollowed
+	case c.Unfinished >= g.Offset: // the consumer is ahead; it may have been there since before a reset backwards
+		return g.isCatchingUp()
+	}
+	// The consumer is behind the group. It has missed a reset forwards, or its application has sought backwards.
+	switch c.Kind {
+	case Push:
+		return true
+	case MaySeek:
+		return g.IsAtReset()
+	default:
+		return false
+	}
+}
+
+// goesByGroup reports whether the group's offset says what the consumer has finished.
+func (s Situation) goesByGroup(c Claim) bool { return s.Group.Offset != NoOffset && !c.broadcasts() }
+
+// mustReturnToGroup reports whether the consumer has read beyond the group's offset in a log that may have lost
+// messages. The end of the truncated queue would not be far enough back: the consumer may have failed on an earlier
+// message and gone on, and the retry of that message may be lost too.
+func (s Situation) mustReturnToGroup(c Claim) bool {
+	return s.goesByGroup(c) && c.Next > s.Group.Offset && (s.missedTruncation(c) || s.mayLackRetry(c))
+}
+
+// mustRewind reports whether a consumer that has no group's offset to return to has read beyond a recent truncation.
+func (s Situation) mustRewind(c Claim) bool {
+	return !s.goesByGroup(c) && s.Truncation.Recent && c.Next > s.Truncation.End && s.missedTruncation(c)
+}
+
+// missedTruncation reports whether the consumer's position may be from before the last truncation.
+func (s Situation) missedTruncation(c Claim) bool {
+	t := s.Truncation
+	if c.Basis.Known {
+		return c.Basis.History != t.History
+	}
+	return t.History != 0 && (t.Recent || s.Group.Offset <= t.End)
+}
+
+// mayLackRetry reports whether a stand-in's log may lack a retry that the consumer has stored at the master. Without a
+// basis the consumer comes from another connection, and what it has stored there is not known.
+func (s Situation) mayLackRetry(c Claim) bool {
+	return s.StandIn != nil && (c.CopyEnd > s.StandIn.Readable || !c.Basis.Known && s.StandIn.AfterCrash)
+}
+
+// awaitsHeartbeat reports whether the claim may come from a broadcasting consumer that has followed the reset, and has
+// then connected anew. Only its next heartbeat says who it is.
+func (s Situation) awaitsHeartbeat(c Claim) bool {
+	return s.AllBroadcast && s.Group.IsAtReset() && c.Kind == Push && !c.broadcasts() && !c.Basis.Known
+}
+
+// awaitsMaster reports whether the consumer has read messages that the stand-in lacks. If the master returns with
+// them, the consumer need not move at all.
+func (s Situation) awaitsMaster(c Claim) bool { return s.StandIn != nil && c.Next > s.StandIn.End }

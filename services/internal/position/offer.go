@@ -1,0 +1,80 @@
+package position
+
+import "time"
+
+const (
+	// obeyTime is how long a consumer may go on with its old offset after it got an order to move. Most need 10 s.
+	obeyTime = 15 * second
+	// dropTime is how long after an order to move the Go client forgets the queue.
+	dropTime = 10*second + second/2
+)
+
+// offerKind says why a consumer is offered an offset.
+type offerKind uint8
+
+const (
+	noOffer       offerKind = iota
+	queriedOffset           // it has asked for the group's offset
+	moveOrder               // the verdict was Move
+	rewindOrder             // the verdict was Rewind
+)
+
+// offer is an offset from the coordinator at which the consumer may go on. A consumer that pulls there gets the
+// offer's basis. So the next check finds a reset or a truncation that has happened after the offer, and no earlier one.
+type offer struct {
+	kind        offerKind
+	offset      int64 // NoOffset if a query has found none
+	basis       Basis
+	deliveredAt time.Time // when the consumer last got the order; zero: not yet
+}
+
+func (o offer) isOrder() bool { return o.kind == moveOrder || o.kind == rewindOrder }
+
+// isTakenBy reports whether a pull at an offset takes the offer up.
+func (o offer) isTakenBy(from Client, offset int64) bool {
+	if !o.isOrder() {
+		return o.kind == queriedOffset && offset == o.offset
+	}
+	if o.deliveredAt.IsZero() { // a pull at the same offset is chance, and the consumer still holds its old messages
+		return false
+	}
+	// The application of a plain consumer has seen the order, and is free to go on elsewhere.
+	return offset == o.offset || from.Kind == Plain
+}
+
+// order takes the verdict Move or Rewind. What the consumer has committed from its old place is dropped.
+func (p *Position) order(kind offerKind, offset int64, basis Basis) {
+	var deliveredAt time.Time
+	if p.offer.kind == kind { // the order is only renewed
+		deliveredAt = p.offer.deliveredAt
+	}
+	p.offer = offer{kind: kind, offset: offset, basis: basis, deliveredAt: deliveredAt}
+	p.commits.restart(NoOffset)
+}
+
+// DeliverOrder returns the offset at which the consumer must go on, and notes that the caller passes it on: in the
+// answer to a pull if the state is Moving or Rewinding, or in a notice if NeedsNotice says so.
+func (p *Position) DeliverOrder(now time.Time) int64 {
+	p.offer.deliveredAt = now
+	if p.offer.kind == moveOrder {
+		p.orderedOffAt = now
+	}
+	return p.offer.offset
+}
+
+// NeedsNotice reports whether an order to move must be sent as a notice (request 220), because no pull has fetched it.
+// A push consumer does not pull while its cache is full. Only push consumers obey a notice.
+func (p *Position) NeedsNotice(now time.Time) bool {
+	mayBePush := !p.place.hasPulled || p.client.Kind == Push
+	if p.offer.kind != moveOrder || !mayBePush {
+		return false
+	}
+	if p.offer.deliveredAt.IsZero() {
+		return p.MayHoldQueue(now)
+	}
+	return p.activeAt.Sub(p.offer.deliveredAt) > obeyTime // it has got the order, and still goes on as before
+}
+
+// IsDropping reports whether a Go client has yet to forget the queue after an order to move. It must not be given the
+// group's offset until then: it would take the queue up a second time, and consume it twice, side by side.
+func (p *Position) IsDropping(now time.Time) bool { return now.Sub(p.orderedOffAt) < dropTime }

@@ -1,0 +1,180 @@
+package position
+
+import "time"
+
+// second is time.Second. A pure package takes only the types of package time.
+const second = time.Duration(1e9)
+
+// activeTime is how long after a pull or a commit a consumer counts as working on its queue. Clients commit every 5 s.
+const activeTime = 12 * second
+
+// State says what the proxy does with the pulls and commits of a consumer. The package's documentation has a table of
+// the states, and one of the transitions.
+type State uint8
+
+// The states of a Position.
+const (
+	Unchecked  State = iota // a check is due
+	Accepted                // the last verdict is Stay
+	Waiting                 // the last verdict is Wait
+	Moving                  // the last verdict is Move, and the consumer has not followed it yet
+	Rewinding               // the last verdict is Rewind, and the consumer has not followed it yet
+	Rechecking              // a check is due, and the consumer has still not followed its last order
+)
+
+// String returns the name of the state.
+func (s State) String() string {
+	return [...]string{"Unchecked", "Accepted", "Waiting", "Moving", "Rewinding", "Rechecking"}[s]
+}
+
+// Client is what a request and the last heartbeat show of a consumer.
+type Client struct {
+	Kind        Kind
+	Broadcaster string // its client id if it broadcasts; otherwise empty
+	// Alone says that the group has no other member, so no commit can come from an earlier owner of the queue.
+	Alone bool
+}
+
+// Position is what the proxy knows of one connection's consumer in one queue. It is not safe for concurrent use.
+type Position struct {
+	client  Client
+	place   place   // where the consumer is
+	origin  origin  // how it got there
+	checks  checks  // what the coordinator has said about that
+	offer   offer   // where it has been sent, or is to be sent (offer.go)
+	commits commits // what it wants the group's offset to be (commit.go)
+
+	activeAt     time.Time // of its last pull or commit; zero after it has unlocked the queue
+	orderedOffAt time.Time // when it last got an order to move
+}
+
+// place is where a consumer is in its queue.
+type place struct {
+	hasPulled  bool  // on this connection
+	unfinished int64 // the lowest offset that it has not finished
+	asked      int64 // the offset of its last pull
+	next       int64 // the offset after the messages that it has been given
+}
+
+// origin is what the next Claim says about how a consumer got to its place.
+type origin struct {
+	basis  Basis
+	chosen bool
+	start  *Start
+}
+
+// checks has the result of the last check, and says whether it still holds.
+type checks struct {
+	// doubts counts the reasons for a check, and answered is the count for which the last answer was given. A count is
+	// needed because a doubt can arise while a check is under way.
+	doubts, answered Ticket
+	verdict          Verdict
+	// resets is Group.Resets as a coordinator has last reported it. hasResets is false if none has, or if the consumer
+	// has since gone to a place without a basis.
+	resets    uint32
+	hasResets bool
+}
+
+// Ticket ties an Answer to the Claim that it answers.
+type Ticket int
+
+// New returns the position of a consumer of which nothing is known yet. It is Unchecked.
+func New() Position {
+	return Position{checks: checks{doubts: 1}, commits: commits{pending: NoOffset, stated: NoOffset}}
+}
+
+// State returns the present state. It follows from the last verdict, and from whether a doubt has arisen since.
+func (p *Position) State() State {
+	switch verdict := p.checks.verdict; {
+	case p.NeedsCheck() && verdict.isOrder():
+		return Rechecking
+	case p.NeedsCheck():
+		return Unchecked
+	case verdict == Move:
+		return Moving
+	case verdict == Rewind:
+		return Rewinding
+	case verdict == Wait:
+		return Waiting
+	}
+	return Accepted
+}
+
+// NeedsCheck reports whether the state is Unchecked or Rechecking.
+func (p *Position) NeedsCheck() bool { return p.checks.doubts != p.checks.answered }
+
+// hasOrder reports whether the state is Moving, Rewinding or Rechecking.
+func (p *Position) hasOrder() bool { return p.checks.verdict.isOrder() }
+
+// Doubt makes a check due, and voids the answer to a check that is under way.
+func (p *Position) Doubt() { p.checks.doubts++ }
+
+// Claim returns the question for the coordinator, and the ticket that TakeAnswer needs.
+func (p *Position) Claim() (Claim, Ticket) {
+	return Claim{
+		Unfinished: p.place.unfinished, Next: max(p.place.unfinished, p.place.next),
+		Basis: p.origin.basis, Chosen: p.origin.chosen, Start: p.origin.start,
+		Kind: p.client.Kind, Broadcaster: p.client.Broadcaster,
+	}, p.checks.doubts
+}
+
+// TakeAnswer ends a check. It changes nothing and returns false if a doubt has arisen since the claim was made.
+func (p *Position) TakeAnswer(a Answer, ticket Ticket) bool {
+	if ticket != p.checks.doubts {
+		return false
+	}
+	verdict := a.Verdict
+	if a.FromRelease3 && p.missedResetAtRelease3(a) {
+		verdict = Move
+	}
+	p.checks = checks{doubts: ticket, answered: ticket, verdict: verdict, resets: a.Resets, hasResets: true}
+	switch verdict {
+	case Stay:
+		p.accept(a)
+	case Move:
+		p.order(moveOrder, a.Offset, a.basis())
+	case Rewind:
+		p.order(rewindOrder, a.RewindTo, a.basis())
+	case Wait: // the pending commit is kept for the next verdict
+	}
+	return true
+}
+
+// missedResetAtRelease3 is the proxy's own judgement where the coordinator gives none: the group has been reset since
+// the last answer, or the consumer has not followed the order for an earlier reset.
+func (p *Position) missedResetAtRelease3(a Answer) bool {
+	wasReset := p.checks.hasResets && p.checks.resets != a.Resets
+	return a.Offset != NoOffset && (wasReset || p.hasOrder())
+}
+
+// accept takes the verdict Stay.
+func (p *Position) accept(a Answer) {
+	hadBasis := p.origin.basis.Known
+	choseItsPlace := p.origin.chosen || p.client.Kind == Plain
+	if !hadBasis && p.place.hasPulled && choseItsPlace {
+		// An application that begins below the group's offset, such as a job that is restored, has in effect sought
+		// backwards. So its commits may lower that offset.
+		p.commits.stated = max(p.commits.stated, a.Offset)
+	}
+	// A consumer that has only committed may hold any messages beyond its commit, and no check has covered those. So it
+	// gets its first basis only when it has pulled.
+	if hadBasis || p.place.hasPulled {
+		p.origin.basis = a.basis()
+	}
+	p.origin.chosen, p.origin.start = false, nil
+	if p.offer.isOrder() {
+		p.offer = offer{}
+	}
+}
+
+// IsWorking reports whether the consumer has lately pulled or committed, and has not unlocked the queue since.
+func (p *Position) IsWorking(now time.Time) bool { return now.Sub(p.activeAt) < activeTime }
+
+// MayHoldQueue reports whether the consumer may be using the queue, so that a check or an order must not wait for its
+// next request. A broadcasting consumer with a full cache neither pulls nor commits, so it always counts.
+func (p *Position) MayHoldQueue(now time.Time) bool {
+	return p.IsWorking(now) || p.client.Broadcaster != ""
+}
+
+// NoteUnlock notes that an orderly consumer has given the queue up.
+func (p *Position) NoteUnlock() { p.activeAt = time.Time{} }

@@ -1,0 +1,94 @@
+package position
+
+import "time"
+
+// Lookup is what a connection has looked up in a queue since its last jump there. No request says "seek", so a lookup
+// is the only sign that an application has chosen an offset on purpose. The zero value is no lookup.
+type Lookup struct {
+	start  *Start // the end or a time, whichever it has looked up last; nil: neither
+	offset int64  // the answer to that
+	seeks  bool   // it has asked for the queue's first offset, as clients do to validate a seek
+}
+
+// NoteEnd notes that the client was given the end of the queue.
+func (l *Lookup) NoteEnd(offset int64) { l.start, l.offset = &Start{}, offset }
+
+// NoteTime notes that the client was given the offset for a time, in ms since 1970.
+func (l *Lookup) NoteTime(timestamp, offset int64) {
+	l.start, l.offset = &Start{Timestamp: &timestamp}, offset
+}
+
+// NoteFirst notes that the client was given the first offset of the queue.
+func (l *Lookup) NoteFirst() { l.seeks = true }
+
+// explains reports whether the lookup accounts for a jump to an offset.
+func (l Lookup) explains(offset int64) bool { return l.seeks || l.start != nil && l.offset == offset }
+
+// NoteQuery notes that the consumer has asked for the group's offset (request 14), and was given an offset or NoOffset.
+// A consumer that has pulled before may only be looking, so it counts as being there only when it pulls there.
+func (p *Position) NoteQuery(a Answer, given int64) {
+	p.offer = offer{kind: queriedOffset, offset: given, basis: a.basis()}
+	p.commits.restart(given)
+	if p.place.hasPulled {
+		return
+	}
+	// Java clients up to 4.4 pull on another connection, so on this one no pull may ever follow.
+	p.place.unfinished, p.place.next = max(given, 0), max(given, 0)
+	p.origin.basis = a.basis()
+	p.checks.verdict, p.checks.resets, p.checks.hasResets = Stay, a.Resets, true
+	p.Doubt()
+}
+
+// Jumps reports whether a pull at an offset neither continues nor repeats the pull before it.
+func (p *Position) Jumps(offset int64) bool {
+	return !p.place.hasPulled || offset != p.place.next && offset != p.place.asked
+}
+
+// NotePull notes a pull at an offset. The lookup counts only if the pull Jumps.
+func (p *Position) NotePull(from Client, offset int64, lookup Lookup, now time.Time) {
+	switch jumps := p.Jumps(offset); {
+	case p.offer.isTakenBy(from, offset):
+		p.arrive(offset, p.offer.basis)
+	case jumps && lookup.explains(offset):
+		if p.beginsGroup(from, lookup) {
+			p.origin.start = lookup.start
+		}
+		p.arrive(offset, Basis{})
+		p.origin.chosen = true
+	case !p.place.hasPulled: // the consumer brings its position from another connection
+		p.place.unfinished, p.origin.basis = offset, Basis{}
+		p.Doubt()
+	case p.hasOrder(): // the order is to be repeated, and the group's offset may have changed since it was given
+		p.Doubt()
+	case jumps: // the application has gone elsewhere, after the check that has accepted its position in this log
+		p.place.unfinished = offset
+	}
+	if p.checks.verdict == Wait && from.Broadcaster != p.client.Broadcaster { // the awaited heartbeat has come
+		p.Doubt()
+	}
+	p.client, p.activeAt = from, now
+	p.place.hasPulled, p.place.asked, p.place.next = true, offset, offset
+}
+
+// beginsGroup reports whether a consumer has made its lookup because its group had no offset. It then follows its
+// consumeFromWhere, which is meant for the whole group.
+func (p *Position) beginsGroup(from Client, lookup Lookup) bool {
+	foundNoOffset := p.offer.kind != noOffer && p.offer.offset == NoOffset
+	return foundNoOffset && !lookup.seeks && from.Kind != Plain && from.Broadcaster == ""
+}
+
+// arrive notes that the consumer begins anew at an offset. That ends its order, if it has one.
+func (p *Position) arrive(offset int64, basis Basis) {
+	if p.hasOrder() {
+		p.commits.mayBeStale = true
+	}
+	p.place.unfinished, p.origin.basis = offset, basis
+	p.offer, p.checks.verdict = offer{}, Stay
+	if !basis.Known { // at a coordinator of release 3, a reset from before this arrival must not move the consumer
+		p.checks.hasResets = false
+	}
+	p.Doubt()
+}
+
+// NoteRead notes that the answer to a pull lets the consumer go on at an offset.
+func (p *Position) NoteRead(next int64) { p.place.next = next }
