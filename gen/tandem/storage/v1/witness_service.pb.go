@@ -92,7 +92,10 @@ type WitnessRecord struct {
 	EpochId uint64 `protobuf:"fixed64,4,opt,name=epoch_id,json=epochId,proto3" json:"epoch_id,omitempty"`
 	Number  int64  `protobuf:"varint,5,opt,name=number,proto3" json:"number,omitempty"`
 	// Ids of the nodes that have every confirmed message, ascending.
-	Nodes         []int64 `protobuf:"varint,6,rep,packed,name=nodes,proto3" json:"nodes,omitempty"`
+	Nodes []int64 `protobuf:"varint,6,rep,packed,name=nodes,proto3" json:"nodes,omitempty"`
+	// An offset up to which both nodes have had the log, bytes; 0: not known. A complete node that has less runs on an
+	// earlier copy of its folder.
+	SharedOffset  int64 `protobuf:"varint,7,opt,name=shared_offset,json=sharedOffset,proto3" json:"shared_offset,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -167,6 +170,13 @@ func (x *WitnessRecord) GetNodes() []int64 {
 		return x.Nodes
 	}
 	return nil
+}
+
+func (x *WitnessRecord) GetSharedOffset() int64 {
+	if x != nil {
+		return x.SharedOffset
+	}
+	return 0
 }
 
 type ConsultRequest struct {
@@ -333,7 +343,7 @@ var File_tandem_storage_v1_witness_service_proto protoreflect.FileDescriptor
 
 const file_tandem_storage_v1_witness_service_proto_rawDesc = "" +
 	"\n" +
-	"'tandem/storage/v1/witness_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a+tandem/storage/v1/replication_service.proto\"\xb9\x01\n" +
+	"'tandem/storage/v1/witness_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a+tandem/storage/v1/replication_service.proto\"\xde\x01\n" +
 	"\rWitnessRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x129\n" +
 	"\vfirst_epoch\x18\x02 \x01(\v2\x18.tandem.storage.v1.EpochR\n" +
@@ -341,7 +351,8 @@ const file_tandem_storage_v1_witness_service_proto_rawDesc = "" +
 	"\x05epoch\x18\x03 \x01(\x03R\x05epoch\x12\x19\n" +
 	"\bepoch_id\x18\x04 \x01(\x06R\aepochId\x12\x16\n" +
 	"\x06number\x18\x05 \x01(\x03R\x06number\x12\x14\n" +
-	"\x05nodes\x18\x06 \x03(\x03R\x05nodes\"\xa5\x02\n" +
+	"\x05nodes\x18\x06 \x03(\x03R\x05nodes\x12#\n" +
+	"\rshared_offset\x18\a \x01(\x03R\fsharedOffset\"\xa5\x02\n" +
 	"\x0eConsultRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +

@@ -17,6 +17,8 @@ type copies struct {
 	alone bool
 	// shown bounds what the master may have confirmed without this slave, bytes.
 	shown int64
+	// shared is the last end of this log that the slave has confirmed, bytes. It is the end of a record.
+	shared int64
 	// The log ended at probe at the time probed. caughtUp is the last such time whose end the slave has confirmed.
 	probe            int64
 	probed, caughtUp time.Time
@@ -25,7 +27,7 @@ type copies struct {
 // openPair begins the epoch of a master. One that the witness has elected is alone from the start, and one whose
 // slave is far behind asks for that at once.
 func (e *Elector) openPair(s Self) {
-	e.copies = copies{shown: s.End, probe: s.End, probed: s.Now}
+	e.copies = copies{shown: s.End, shared: e.sharedBefore(s), probe: s.End, probed: s.Now}
 	if r := e.record(s); r.Epoch == s.Lineage.Epochs.Last() {
 		e.copies.asked = Record{ID: r.ID, Epoch: r.Epoch, Nodes: []int64{e.NodeID}}
 	} else if slave := &e.peers[0]; e.Responds(s, 0) && slave.End >= slave.ownEnd-nearBest {
@@ -39,6 +41,7 @@ func (e *Elector) probeSlave(s Self) {
 	if !s.Writable || s.FewInSync || s.Acked < c.probe {
 		return
 	}
+	c.shared = max(c.shared, c.probe)
 	if c.caughtUp = c.probed; s.Acked >= s.End {
 		c.caughtUp = s.Now
 	}
@@ -71,11 +74,15 @@ func (e *Elector) slaveKeepsUp(s Self) bool {
 // something. It reports whether there is a new request for the witness.
 func (e *Elector) Steer(s Self) (asks bool) {
 	c := &e.copies
+	if s.Acked >= s.End {
+		c.shared = s.End
+	}
 	switch {
 	case e.Witness == "" || !s.Writable:
 	case e.slaveAway(s):
 		// A master that cannot append, or would not hear the answer, leaves its slave in the record to replace it.
-		if !e.NeverAlone && e.usesWitness(s) && e.witnessResponds(s) && e.diskFault() == "" && !s.Stopping {
+		// It needs no agreed members, which a new slave allows only once it has copied the whole log.
+		if !e.NeverAlone && e.record(s).ID != 0 && e.witnessResponds(s) && e.diskFault() == "" && !s.Stopping {
 			asks = e.ask(s, []int64{e.NodeID})
 		}
 		sole := len(c.asked.Nodes) == 1 && !e.NeverAlone
@@ -106,7 +113,9 @@ func (e *Elector) ask(s Self, nodes []int64) bool {
 	if last.ID == id && slices.Equal(last.Nodes, nodes) {
 		return false
 	}
-	e.copies.asked = Record{ID: id, Epoch: s.Lineage.Epochs.Last(), Number: last.Number + 1, Nodes: nodes}
+	e.copies.asked = Record{
+		ID: id, Epoch: s.Lineage.Epochs.Last(), Number: last.Number + 1, Nodes: nodes, Shared: e.copies.shared,
+	}
 	return true
 }
 
@@ -140,7 +149,8 @@ func (e *Elector) WitnessRequest(s Self) WitnessRequest {
 			r.Action, r.Record.ID = WitnessRenew, e.witness.Record.ID
 		}
 	case asked.ID == r.Record.ID && !e.saved(s):
-		r.Action, r.Record.Number, r.Record.Nodes = WitnessSave, asked.Number, asked.Nodes
+		r.Action, r.Record.Number = WitnessSave, asked.Number
+		r.Record.Nodes, r.Record.Shared = asked.Nodes, asked.Shared
 	}
 	return r
 }

@@ -93,6 +93,8 @@ type Boot struct {
 	Required int
 	// Peers is PeersHash of ha.peers; 0 without ha.failover.
 	Peers uint64
+	// Witness: ha.witness is set.
+	Witness bool
 	// ID of the machine's boot, "" where the machine has none, and the flush mode from now on.
 	ID        string
 	SyncFlush bool
@@ -136,6 +138,9 @@ func Booted(l Lineage, b Boot) Lineage {
 	if b.Restored {
 		l.Empty, l.Writable = true, false
 		l.Promised, l.Candidate, l.Required = Key{}, Key{}, Required{}
+	}
+	if b.Witness && l.Required.Witness != 0 && len(l.Group.Members) == 2 {
+		l.Group.Peers = b.Peers // the witness's record names nodes by id, so a new address is no more than a new disk
 	}
 	if b.Restored || l.Group.Peers != b.Peers {
 		l.Group = Group{}

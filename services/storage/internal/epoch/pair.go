@@ -90,7 +90,7 @@ func (e *Elector) witnessElects(s Self, asked Key) bool {
 func (e *Elector) onlyCopyLost(s Self) bool {
 	r := e.record(s)
 	return !s.Writable && len(r.Nodes) == 1 && r.Nodes[0] != e.NodeID && r.Epoch.Number >= s.Lineage.Epochs.Last().Number &&
-		e.Responds(s, 0) && e.peers[0].Empty
+		e.Responds(s, 0) && e.peers[0].Empty && !e.restored(s)
 }
 
 // Witnessed returns state with what the witness says.
@@ -104,7 +104,7 @@ func (e *Elector) Witnessed(s Self, state LeadState) LeadState {
 // witness would not elect it.
 func (e *Elector) ElectRequest(s Self, candidate Key) (WitnessRequest, bool) {
 	r := e.look(s)
-	r.Action, r.Record.Epoch = WitnessElect, candidate
+	r.Action, r.Record.Epoch, r.Record.Shared = WitnessElect, candidate, e.sharedBefore(s)
 	return r, e.witnessElects(s, Key{})
 }
 

@@ -26,6 +26,7 @@ type timedNode struct {
 	lin           Lineage
 	log           []int // ids of records
 	synced, boots int
+	moves         int // to another address, which its peers learn when they start
 	clean         bool
 	full, stalled bool // a full disk takes no append, a stalled one no lineage either
 	sync          timedSync
@@ -103,7 +104,7 @@ func (n *timedNode) start() {
 	}
 	for _, p := range w.nodes {
 		if p != n && n.members.has(p.id) {
-			n.peers, f.Peers = append(n.peers, p), append(f.Peers, strconv.Itoa(p.id))
+			n.peers, f.Peers = append(n.peers, p), append(f.Peers, strconv.Itoa(p.id+simMost*p.moves))
 		}
 	}
 	b := Boot{
@@ -114,7 +115,7 @@ func (n *timedNode) start() {
 		b.Role = RoleSyncMaster
 	}
 	if n.failover {
-		b.Peers = PeersHash(f.Peers)
+		b.Peers, b.Witness = PeersHash(f.Peers), n.witness != 0
 	}
 	if n.lin.Role == RoleUnset {
 		n.lin = NewLineage(b)

@@ -155,6 +155,13 @@ var pairScenes = map[string]scene{
 	"slave returns with the topics": {
 		timedPair().withConfigSync(0), "kill 1 0 20; topic 0 0 20; start 1 0 30; measure; kill 0", 1, 16,
 	},
+	"slave replaced at a new address": {
+		timedPair(), "kill 1 0 20; burst 0 200; move 1; wipe 1; measure; restart 0", 0, 14,
+	},
+	"slave replaced by another node id": {
+		timedPair().withMembers(0b101), "kill 1 0 20; burst 0 200; configure 2; measure; configure 0", 0, 14,
+	},
+	"master restarts before the new slave runs": {timedPair(), "kill 1 0 20; move 1; measure; restart 0", 0, 8},
 	"witness replaced": {
 		timedPair().withOtherWitness(), "stop 1; configure 1 0 20; demote 0 0 20; stop 0; configure 0 0 20; kill 1", 2, 16,
 	},

@@ -57,6 +57,7 @@ var witnessEvents = map[string]func(n *timedNode, arg int){
 			}
 		}
 	},
+	"move":  func(n *timedNode, _ int) { n.moves++ },
 	"cut":   func(n *timedNode, _ int) { n.cutOff = true },
 	"uncut": func(n *timedNode, _ int) { n.cutOff = false },
 	"alone": func(n *timedNode, _ int) { n.block(-1, -1); n.cutOff = true },

@@ -16,12 +16,14 @@ type Record struct {
 	Number int64
 	// Nodes have every confirmed message, unless they are not complete. Ascending; empty in a new record.
 	Nodes []int64
+	// Shared is an offset up to which both nodes have had the log, bytes; 0: not known.
+	Shared int64
 }
 
 // Valid reports whether a pair can have led to the record.
 func (r Record) Valid() bool {
 	distinct := len(r.Nodes) < 2 || len(r.Nodes) == 2 && r.Nodes[0] < r.Nodes[1]
-	return distinct && r.Number >= 0 && r.Epoch.Number >= 0 && r.Epoch.Number <= maxEpoch
+	return distinct && r.Number >= 0 && r.Shared >= 0 && r.Epoch.Number >= 0 && r.Epoch.Number <= maxEpoch
 }
 
 // follows reports whether r is the result of a later request than old.

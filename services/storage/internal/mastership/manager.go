@@ -111,7 +111,7 @@ func (m *Manager) load() (epoch.Lineage, error) {
 		First: m.log.FirstOffset(), End: m.log.End(), Lost: m.o.Recovery.Lost > 0, Required: m.o.Required,
 	}
 	if m.o.Failover {
-		boot.Peers = epoch.PeersHash(m.o.Peers)
+		boot.Peers, boot.Witness = epoch.PeersHash(m.o.Peers), m.o.Pair != nil
 	}
 	l, found, backup, err := m.saved.Read()
 	if err != nil {

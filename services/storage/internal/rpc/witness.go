@@ -46,7 +46,7 @@ func (p *Peers) Consult(ctx context.Context, addr string, r epoch.WitnessRequest
 func recordToWire(r epoch.Record) *storagev1.WitnessRecord {
 	return &storagev1.WitnessRecord{
 		Id: uint64(r.ID), FirstEpoch: Epochs(epoch.List{r.First})[0], Epoch: r.Epoch.Number, EpochId: uint64(r.Epoch.ID),
-		Number: r.Number, Nodes: r.Nodes,
+		Number: r.Number, Nodes: r.Nodes, SharedOffset: r.Shared,
 	}
 }
 
@@ -54,5 +54,6 @@ func recordFromWire(r *storagev1.WitnessRecord) epoch.Record {
 	return epoch.Record{
 		ID: epoch.ID(r.GetId()), First: entryFromWire(r.GetFirstEpoch()),
 		Epoch: epoch.Key{Number: r.GetEpoch(), ID: epoch.ID(r.GetEpochId())}, Number: r.GetNumber(), Nodes: r.GetNodes(),
+		Shared: r.GetSharedOffset(),
 	}
 }

@@ -30,6 +30,7 @@ type saved struct {
 	EpochID    epoch.ID `json:"epochId"`
 	Number     int64    `json:"number"`
 	Nodes      []int64  `json:"nodes"`
+	Shared     int64    `json:"shared"`
 }
 
 func (k *Keeper) path(broker string) string { return filepath.Join(k.dir, broker+suffix) }
@@ -51,7 +52,7 @@ func (k *Keeper) read(broker string) (epoch.Record, error) {
 	}
 	return epoch.Record{
 		ID: s.ID, First: epoch.Entry{Epoch: s.FirstEpoch, Start: s.FirstStart, ID: s.FirstID},
-		Epoch: epoch.Key{Number: s.Epoch, ID: s.EpochID}, Number: s.Number, Nodes: s.Nodes,
+		Epoch: epoch.Key{Number: s.Epoch, ID: s.EpochID}, Number: s.Number, Nodes: s.Nodes, Shared: s.Shared,
 	}, nil
 }
 
@@ -59,6 +60,7 @@ func (k *Keeper) read(broker string) (epoch.Record, error) {
 func (k *Keeper) write(broker string, r epoch.Record) error {
 	data, err := json.Marshal(saved{
 		version, r.ID, r.First.Epoch, r.First.Start, r.First.ID, r.Epoch.Number, r.Epoch.ID, r.Number, r.Nodes,
+		r.Shared,
 	})
 	if err == nil {
 		err = durable.MkdirAll(k.o.FS, k.dir)

@@ -69,7 +69,9 @@ func TestFormatExample(t *testing.T) {
 	doc, err := os.ReadFile("FORMAT.md")
 	r := open(t, memfs.New())
 	r.must(err)
-	want := epoch.Record{ID: 7, First: first, Epoch: epoch.Key{Number: 4, ID: 0xc4}, Number: 2, Nodes: []int64{0, 1}}
+	want := epoch.Record{
+		ID: 7, First: first, Epoch: epoch.Key{Number: 4, ID: 0xc4}, Number: 2, Nodes: []int64{0, 1}, Shared: 900,
+	}
 	r.must(r.write("a", want))
 	written, _, err := durable.ReadChecked(r.disk, file)
 	r.must(err)

@@ -1,0 +1,16 @@
+package epoch
+
+// sharedBefore returns the Record.Shared that a new epoch on this log takes over. It does not hold for a shorter log,
+// which was restored or forced on the pair.
+func (e *Elector) sharedBefore(s Self) int64 {
+	if shared := e.record(s).Shared; shared <= s.End {
+		return shared
+	}
+	return 0
+}
+
+// restored reports whether an operator has put the pair back: this node runs on an earlier copy of its folder, and the
+// peer on an empty one. A node that was only away has all that it has confirmed, or knows that it is not complete.
+func (e *Elector) restored(s Self) bool {
+	return s.Lineage.Complete() && s.End < e.record(s).Shared && e.Responds(s, 0) && e.peers[0].Empty
+}
