@@ -84,6 +84,11 @@ func (f *File) write(next epoch.Lineage) error {
 		return nil
 	}
 	err = durable.WriteChecked(f.fsys, f.path, data)
+	// A node with a full disk still has to step down and to promise, or its peers could not take its log over. It is no
+	// candidate, as it could not begin an epoch.
+	if f.SaveOptional(err) && next.Candidate.Number == 0 && !epoch.AsCareful(f.last, next) {
+		err = durable.OverwriteChecked(f.fsys, f.path, data)
+	}
 	if err == nil {
 		f.found, f.backup = true, false
 		f.last, f.data, f.sure = next.Clone(), data, true
