@@ -30,6 +30,8 @@ type Recovery struct {
 	TruncatedBytes int64 // after End, what was there until the last byte that was not zero
 	// Lost is how many durable bytes are missing after End.
 	Lost int64
+	// Unfinished bounds the record that had begun at End: a slave may have stopped at any offset below it.
+	Unfinished int64
 	// Rot are bad records with sound ones after them, in order. All is kept.
 	Rot []BadRecord
 	// CheckpointReadable is Readable as Tandem saved it, at most End; End in a folder that a broker has used since.

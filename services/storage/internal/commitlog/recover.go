@@ -27,8 +27,8 @@ func (l *Log) recover(r *Recovery) error {
 		}
 		r.FirstOffset, r.ScannedFrom, r.End, r.Rot = files[0].Start(), files[from].Start(), w.End, w.Rot
 		l.lastStamp = w.Stamp
-		partial := recovery.EndsInside(l.queue.Find(w.End), w.End, flushed)
-		if ours && flushed > w.End && !partial {
+		r.Unfinished = recovery.Unfinished(l.queue.Find(w.End), w.End)
+		if ours && flushed > w.End && flushed >= r.Unfinished {
 			r.Lost = flushed - w.End
 		}
 		if !w.Clean {

@@ -245,15 +245,17 @@ func usedBytes(b []byte) int64 {
 	return int64(n)
 }
 
-// EndsInside reports whether offset lies inside of the record that begins at end, in f: a slave may have stopped there.
-func EndsInside(f *mappedfile.File, end, offset int64) bool {
-	if f == nil || offset > f.End() {
-		return false
+// Unfinished returns the first offset that does not lie inside of the record that begins at end, in f. A slave may have
+// stopped anywhere below it.
+func Unfinished(f *mappedfile.File, end int64) int64 {
+	if f == nil {
+		return end
 	}
-	if offset-end < record.BlankSize {
-		return true
+	size := int64(record.BlankSize)
+	if f.End()-end >= size {
+		size = max(size, claims(f, end))
 	}
-	return offset-end < claims(f, end)
+	return min(end+size, f.End()+1)
 }
 
 // Unreadable returns how many bytes the disk cannot read at end, in f, where a record may have begun; 0: it can.

@@ -54,6 +54,7 @@ type Tracker struct {
 	epoch      atomic.Pointer[epoch]
 	counting   atomic.Pointer[counting] // those that count; copied on write under mu
 	alone      atomic.Bool              // see Pair
+	limit      atomic.Int64             // see Pair.Limit
 
 	mu      sync.Mutex
 	all     map[*Member]struct{}
@@ -97,6 +98,7 @@ func New(slaves int, fallBehind int64, written func() int64) *Tracker {
 		max: slaves, fallBehind: fallBehind, written: written,
 		changes: watermark.New(0), all: make(map[*Member]struct{}),
 	}
+	t.limit.Store(watermark.Max)
 	t.counting.Store(new(counting))
 	t.epoch.Store(newEpoch(0, slaves))
 	t.Shut(ErrNotWritable)
@@ -230,7 +232,9 @@ func (t *Tracker) publish() {
 	r := t.epoch.Load()
 	c := t.counting.Load()
 	acks := c.acks()
+	limit := t.limit.Load() // after the reports: what passes an earlier limit was written before the present one was set
 	for k, ack := range acks[:c.slaves] {
+		ack = min(ack, limit)
 		if ack < r.ownStart || k == t.max {
 			break
 		}

@@ -32,3 +32,19 @@ func (p Pair) SetAlone(alone bool) {
 	p.mu.Unlock()
 	p.changes.Advance(changes)
 }
+
+// Limit keeps the reports of the slave from confirming more than the log up to offset, in this and later epochs.
+// watermark.Max ends that.
+func (p Pair) Limit(offset int64) {
+	p.limit.Store(offset)
+	p.publish()
+}
+
+// Reported returns how much of the log the slave has, whatever the limit; 0 before it has reached this epoch.
+func (p Pair) Reported() int64 {
+	c := p.counting.Load()
+	if ack := c.acks()[0]; c.slaves > 0 && ack >= p.epoch.Load().ownStart {
+		return ack
+	}
+	return 0
+}
