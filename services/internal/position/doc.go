@@ -78,7 +78,8 @@
 //  5. Its commits count again, except late ones that lie beyond what it has been given since.
 //
 // A consumer that is exactly at the group's offset and holds nothing always stays. So does one that has just chosen its
-// offset by a lookup. Any other consumer without a basis is judged like this ([Situation.Judge]):
+// offset by a lookup, unless it starts a new group later than a stand-in has. Any other consumer without a basis is
+// judged like this ([Situation.Judge]):
 //
 //	the consumer                                moves
 //	is at or ahead of the group's offset        until the group has reached the end that the queue had at the reset

@@ -75,6 +75,8 @@ type Situation struct {
 // from consumers that have merely connected anew.
 func (s Situation) Judge(c Claim) Verdict {
 	switch {
+	case s.startsTooLate(c):
+		return Move
 	case c.Chosen:
 		return Stay
 	case s.missedReset(c), s.mustReturnToGroup(c):
@@ -92,6 +94,12 @@ func (s Situation) Judge(c Claim) Verdict {
 // last reset. The coordinator remembers that, so that the reset does not move the consumer again on a new connection.
 func (s Situation) FollowsReset(c Claim, verdict Verdict) bool {
 	return verdict == Stay && c.broadcasts() && s.Group.IsAtReset()
+}
+
+// startsTooLate reports whether a consumer has taken its group for new, and has chosen a later start than the one that
+// a stand-in has fixed. The lost master may have started the group before the messages in between.
+func (s Situation) startsTooLate(c Claim) bool {
+	return s.StandIn != nil && c.Start != nil && s.goesByGroup(c) && c.Next > s.Group.Offset
 }
 
 // missedReset reports whether the consumer's position is from before the group's last reset.

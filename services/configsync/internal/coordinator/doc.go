@@ -1,7 +1,7 @@
 // Package coordinator serves CoordinatorService: it shares the messages of topics among the members of groups, by the
 // rules of package inflight. ../../docs/COORDINATOR.md has the behaviour, FORMAT.md the snapshot.
 //
-// A session lasts as long as the node leads in one epoch. It starts from the newest snapshot of all nodes,
+// A session lasts as long as the node leads in one epoch. It starts from the joined snapshots of all nodes,
 // follows the ends of the storage's queues over one stream, and once a second saves a snapshot and commits the floors.
 // It does so at once when it has counted messages that retention took from a group.
 // Its last snapshot has all that it has answered, so a planned change loses nothing; replay.go has what follows a crash.

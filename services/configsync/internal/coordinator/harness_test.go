@@ -71,6 +71,8 @@ type rig struct {
 	// These count from the next start on.
 	slave      bool
 	succession *storagev1.Succession
+	peer       *grpc.ClientConn // at which every peer answers; nil: none does
+	masterLost time.Time        // zero: the slave has followed no master since its start
 	// firstRecent is the offset from which on messages are younger than the test; 0: none is.
 	firstRecent int64
 
@@ -123,9 +125,14 @@ func (r *rig) start() {
 	r.c, err = Open(r.fs, "/", Options{
 		BrokerName: "b", Role: r, Tables: r.tables, Storage: cmp.Or[Storage](r.storage, r), Log: slog.New(slog.NewTextHandler(&r.logged, nil)),
 		Deletions:   &deletion.Marks{Tables: r.tables, Role: r},
-		StorageRole: r.role, Master: func() string { return "" }, MasterLost: func() time.Time { return time.Time{} },
+		StorageRole: r.role, Master: func() string { return "" }, MasterLost: func() time.Time { return r.masterLost },
 		Peers: r.silent, Unpolled: func() []string { return r.silent },
-		Dial: func(string) (*grpc.ClientConn, error) { return nil, errChanging },
+		Dial: func(string) (*grpc.ClientConn, error) {
+			if r.peer == nil {
+				return nil, errChanging
+			}
+			return r.peer, nil
+		},
 	})
 	r.must(err)
 	ctx, cancel := context.WithCancel(r.t.Context())

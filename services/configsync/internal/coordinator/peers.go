@@ -1,6 +1,8 @@
 package coordinator
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -89,19 +91,20 @@ func (c *Coordinator) awaitCopy(ctx context.Context) {
 	}
 }
 
-// fetch returns the newer one of a peer's snapshot and the local one. It gives up after a silence.
-func (c *Coordinator) fetch(ctx context.Context, addr string, silence time.Duration) (*snapshot, error) {
-	own := c.file.latest()
+// fetch returns a peer's snapshot if that is later than an epoch and a version, else nil. It gives up after a silence.
+func (c *Coordinator) fetch(
+	ctx context.Context, addr string, epoch, version int64, silence time.Duration,
+) (*snapshot, error) {
 	conn, err := c.o.Dial(addr)
 	if err != nil {
-		return own, err
+		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	silent := time.AfterFunc(silence, cancel)
 	defer silent.Stop()
 	stream, err := configsyncv1.NewCoordinatorServiceClient(conn).FetchSnapshot(ctx, &configsyncv1.FetchSnapshotRequest{
-		Cluster: c.o.Cluster, BrokerName: c.o.BrokerName, Epoch: own.epoch(), Version: own.version,
+		Cluster: c.o.Cluster, BrokerName: c.o.BrokerName, Epoch: epoch, Version: version,
 		Wait: silence > fetchWait, Format: format, LogId: c.o.LogID.Get(),
 	})
 	var data []byte
@@ -112,14 +115,14 @@ func (c *Coordinator) fetch(ctx context.Context, addr string, silence time.Durat
 		silent.Reset(silence)
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
-		return own, err
+		return nil, err
 	}
 	if len(data) == 0 {
-		return own, nil
+		return nil, nil
 	}
 	s, _, err := parseSnapshot(data)
-	if err != nil || !s.after(own.epoch(), own.version) {
-		return own, err
+	if err != nil || !s.after(epoch, version) {
+		return nil, err
 	}
 	return s, nil
 }
@@ -141,23 +144,26 @@ func (c *Coordinator) follow(ctx context.Context) error {
 		if addr == "" {
 			continue
 		}
-		s, err := c.fetch(ctx, addr, fetchSilence)
+		own := c.file.latest()
+		s, err := c.fetch(ctx, addr, own.epoch(), own.version, fetchSilence)
 		if err != nil {
 			c.o.Log.Debug("no snapshot from the master", slog.String("master", addr), slog.Any("error", err))
 			continue
 		}
 		pause.Reset()
-		if s != c.file.latest() || c.file.unsaved.Load() {
-			if err := c.file.keep(s); err != nil {
+		if s != nil || c.file.unsaved.Load() {
+			if err := c.file.keep(cmp.Or(s, own)); err != nil {
 				return err
 			}
 		}
 	}
 }
 
-// newestOfAll returns the newest snapshot of this node and the peers that respond, and whether all have.
-// Snapshots are never joined.
-func (c *Coordinator) newestOfAll(ctx context.Context) (newest *snapshot, allResponded bool) {
+// gatherSnapshots returns the snapshots of this node and of the peers that respond, and whether all have responded. The
+// newest one knows most of what leaders have done. The others are of its epoch, and may have what stand-ins have done.
+func (c *Coordinator) gatherSnapshots(ctx context.Context) (newest *snapshot, others []*snapshot, allResponded bool) {
+	const anyVersion = -1
+	own := c.file.latest()
 	found, errs := make([]*snapshot, len(c.o.Peers)), make([]error, len(c.o.Peers))
 	var all sync.WaitGroup
 	for i, addr := range c.o.Peers {
@@ -165,16 +171,15 @@ func (c *Coordinator) newestOfAll(ctx context.Context) (newest *snapshot, allRes
 		if slices.Contains(c.o.Unpolled(), addr) {
 			silence = pollSilence
 		}
-		all.Go(func() { found[i], errs[i] = c.fetch(ctx, addr, silence) }) // an older one only repeats messages
+		all.Go(func() { found[i], errs[i] = c.fetch(ctx, addr, own.epoch(), anyVersion, silence) })
 	}
 	all.Wait()
-	newest = c.file.latest()
-	for _, s := range found {
-		if s.after(newest.epoch(), newest.version) {
-			newest = s
-		}
-	}
-	return newest, errors.Join(errs...) == nil
+	found = slices.DeleteFunc(append(found, own), func(s *snapshot) bool { return s == nil })
+	newest = slices.MaxFunc(found, (*snapshot).compare)
+	others = slices.DeleteFunc(found, func(s *snapshot) bool {
+		return s.lineage.Last() != newest.lineage.Last() || bytes.Equal(s.data, newest.data)
+	})
+	return newest, others, errors.Join(errs...) == nil
 }
 
 // Moved lets the members and the pullers of a group follow a reset.

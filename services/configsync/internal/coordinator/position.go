@@ -37,6 +37,11 @@ func (c *Coordinator) QueryPosition(
 			return nil, err
 		}
 	}
+	if claim != nil {
+		if err := s.startPuller(ctx, q, claim); err != nil {
+			return nil, err
+		}
+	}
 	at, started := s.offsetIn(q)
 	resp := &positionResponse{ResetEpoch: at.Epoch, Serving: s.identity, History: s.history.ID}
 	if at.Offset != entry.NoOffset {
@@ -63,6 +68,11 @@ func (s *session) prepare(ctx context.Context, q groupQueue, claim *configsyncv1
 			return err
 		}
 	}
+	return nil
+}
+
+// startPuller fixes the start of a group that is new to a topic, by the place that its first puller has chosen.
+func (s *session) startPuller(ctx context.Context, q groupQueue, claim *configsyncv1.PositionClaim) error {
 	if _, started := s.offsetIn(q); started || isRetry(q.topic) || claim.GetBroadcaster() != "" {
 		return nil
 	}
@@ -138,7 +148,7 @@ func (s *session) findStart(ctx context.Context, q groupQueue, started bool, res
 		return err
 	}
 	resp.FirstOffset = firsts[q.id]
-	resp.Started = s.standsIn() || started && !s.hasHistory(q, firsts[q.id])
+	resp.Started = started && !s.hasHistory(q, firsts[q.id])
 	resp.BeginsAtFirst = resp.GetStarted() || starts[q.id] <= firsts[q.id]
 	return nil
 }

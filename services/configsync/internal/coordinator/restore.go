@@ -31,8 +31,9 @@ func (s *session) restore(ctx context.Context) error {
 	if s.lineage.Last().Epoch != s.epoch {
 		return errChanging
 	}
+	var others []*snapshot
 	if !s.standsIn() {
-		from, allResponded = s.newestOfAll(ctx)
+		from, others, allResponded = s.gatherSnapshots(ctx)
 	}
 	hasOffsets := s.o.Tables.Snapshot(entry.ConsumerOffsets).Len() > 0
 	s.identity.EpochId, s.history = s.lineage.Last().ID, nextHistory(from, s.lineage, role, hasOffsets, time.Now())
@@ -51,16 +52,16 @@ func (s *session) restore(ctx context.Context) error {
 	// A promotion skips an epoch. A coordinator that led in between has saved a newer snapshot before its first call, so
 	// only a silent peer can hide one.
 	s.crashed = !from.last || s.epoch > from.epoch()+1 && !allResponded
-	state, err := decode(from.data, time.Now().UnixMilli(), s.crashed)
-	if err != nil {
-		s.file.unreadable(err)
+	state := s.stateOf(from)
+	for _, other := range others {
+		state.join(s.stateOf(other), s.hasOffsets)
 	}
 	if err := s.truncate(ctx, state.subscriptions, shared); err != nil {
 		return err
 	}
 	s.began = time.Now() // the grace of restored leases counts from when acknowledgements are taken
-	s.restored, s.losses.all, s.tallies.all = from.version, state.losses, state.tallies
-	s.version.Store(from.version)
+	s.restored, s.losses.all, s.tallies.all = from.stamp(), state.losses, state.tallies
+	s.version.Store(from.stamp())
 	s.pullers.restoreLocks(from.locks, !s.crashed && from.locks != nil, time.Now().UnixMilli()-from.taken)
 	for _, x := range state.subscriptions[:min(len(state.subscriptions), maxCount)] {
 		if err := s.resume(x, state.members[x.group]); err != nil {
@@ -71,6 +72,20 @@ func (s *session) restore(ctx context.Context) error {
 		s.deliveries.Store(from.delivery + 1<<32 + rand.Uint64N(1<<40))
 	}
 	return nil
+}
+
+// stateOf decodes a snapshot. One that cannot be read counts as empty.
+func (s *session) stateOf(from *snapshot) state {
+	st, err := decode(from.data, time.Now().UnixMilli(), s.crashed)
+	if err != nil {
+		s.file.unreadable(err)
+	}
+	return st
+}
+
+// hasOffsets reports whether a group has an offset in any queue of a topic.
+func (s *session) hasOffsets(group, topic string) bool {
+	return entry.NewOffsets(s.o.Tables.Offsets(topic, group)...).Any()
 }
 
 // maxUnlisted bounds the epochs without a message whose receipts still count.

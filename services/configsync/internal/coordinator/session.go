@@ -40,7 +40,8 @@ type session struct {
 	lineage  lineage.List
 	issuers  map[int64]issuer // by epoch
 	unlisted map[int64]issuer // the issuers that lineage lacks
-	restored int64            // version of the snapshot that it began with
+	restored int64            // stamp of the snapshot that it began with
+	readable int64            // how far the log was readable at the last sweep
 	crashed  bool             // that snapshot was not the last state of its coordinator
 	replayed sync.Map         // the callers that have repeated their reports since
 	losses   losses
@@ -52,7 +53,7 @@ type session struct {
 	marks      marks
 	truncated  atomic.Pointer[storage.Ends] // the queues at history.At; nil: not known yet
 
-	version    atomic.Int64  // of the latest snapshot that was begun
+	version    atomic.Int64  // stamp of the latest snapshot that was begun
 	closed     atomic.Bool   // the last snapshot was begun, so a change may be lost
 	deliveries atomic.Uint64 // the last number
 	dirty      atomic.Bool   // since the last snapshot
@@ -176,8 +177,15 @@ func (s *session) sweep(ctx context.Context) error {
 	if s.closed.Load() && (!s.standsIn() || !s.crashed) {
 		next.last, next.locks = true, s.pullers.saveLocks(s.now())
 	}
+	if s.standsIn() {
+		next.version, next.taken = last.version, max(last.stamp()+1, wall)
+	} else if readable := s.o.StorageRole().Readable; readable != s.readable && len(s.o.Peers) > 0 {
+		// The version tells a stand-in which messages are older than every group that it does not know.
+		s.readable = readable
+		s.dirty.Store(true)
+	}
 	if s.dirty.Swap(false) {
-		s.version.Store(next.version)
+		s.version.Store(next.stamp())
 		out.snapshot = next.appendHead(make([]byte, 0, len(last.data)+len(last.data)/8), format)
 	}
 	for _, g := range s.allGroups() {

@@ -26,8 +26,10 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // snapshot is the encoded state of all groups, with its head. It is not changed. The zero value is none.
 type snapshot struct {
+	// version is the time at which a leader took the snapshot, or a little more so that versions grow. A stand-in keeps
+	// the version that it began with, as it has learned nothing newer from a leader.
 	version int64
-	taken   int64 // milliseconds since 1970
+	taken   int64 // milliseconds since 1970; in a stand-in's snapshot it is above the version
 	lineage lineage.List
 	last    bool // its coordinator changed nothing after it
 	// delivery is a number that its coordinator has used.
@@ -46,6 +48,16 @@ func (s *snapshot) format() byte { return s.data[len(magic)] }
 func (s *snapshot) after(epoch, version int64) bool {
 	return cmp.Or(cmp.Compare(s.epoch(), epoch), cmp.Compare(s.version, version)) > 0
 }
+
+// compare orders snapshots by how much they know of what leaders have done, and then by their age.
+func (s *snapshot) compare(other *snapshot) int {
+	return cmp.Or(cmp.Compare(s.epoch(), other.epoch()), cmp.Compare(s.version, other.version),
+		cmp.Compare(s.taken, other.taken))
+}
+
+// stamp is the number by which callers tell which of their reports the snapshot has. It grows with each snapshot of a
+// leader or a stand-in.
+func (s *snapshot) stamp() int64 { return max(s.version, s.taken) }
 
 func (s *snapshot) appendHead(b []byte, format byte) []byte {
 	b = binary.AppendVarint(binary.AppendVarint(append(append(b, magic...), format), s.version), s.taken)
@@ -184,6 +196,36 @@ func decode(data []byte, wall int64, crashed bool) (state, error) {
 		return state{}, err
 	}
 	return st, nil
+}
+
+// join adds the progress that another state of the same epoch has. known says whether a group still has offsets in a
+// topic: a subscription that only the other state has may have been deleted since.
+func (st *state) join(other state, known func(group, topic string) bool) {
+	index := make(map[groupTopic]int, len(st.subscriptions))
+	for i, x := range st.subscriptions {
+		index[groupTopic{x.group, x.topic}] = i
+	}
+	for _, x := range other.subscriptions {
+		i, found := index[groupTopic{x.group, x.topic}]
+		if !found && !known(x.group, x.topic) {
+			continue
+		}
+		if !found {
+			i = len(st.subscriptions)
+			st.subscriptions = append(st.subscriptions, saved{group: x.group, topic: x.topic})
+		}
+		st.subscriptions[i].join(x)
+	}
+}
+
+func (s *saved) join(other saved) {
+	for _, q := range other.queues {
+		i, found := searchQueues(s.queues, q.source, q.id)
+		if !found {
+			s.queues = slices.Insert(s.queues, i, &queue{source: q.source, id: q.id})
+		}
+		s.queues[i].Join(1, &q.Queue)
+	}
 }
 
 // inFormat returns the snapshot for a node that reads no higher format than this one.

@@ -33,6 +33,26 @@ const (
 var ErrOtherSession = errdefs.New(errdefs.Aborted, "COORDINATOR_CHANGED",
 	"another coordinator has checked the positions").WithRemedy("have them checked again by QueryPosition")
 
+var errUnknownGroup = errdefs.New(errdefs.Unavailable, "GROUP_WAITS_FOR_MASTER",
+	"the broker group has no master, and this slave does not know the consumer group, which may be newer than its tables").
+	WithRemedy("start the master, or promote a slave")
+
+// standInBeginning adapts the start of a group without offsets. The master may have started the group after the last
+// snapshot that this slave has got, so the group gets all that was stored since then. A slave that has not seen the
+// master since its own start may also lack the group's settings, and does not guess them.
+func (s *session) standInBeginning(group string, from beginning) (beginning, error) {
+	needsSettings := from.position == 0 && from.chosen == nil
+	if needsSettings && s.o.MasterLost().IsZero() && s.o.Tables.Snapshot(entry.Groups).Group(group) == nil {
+		return from, errUnknownGroup.With("group", group)
+	}
+	since := s.file.latest().version
+	if from.since != nil {
+		since = min(since, *from.since)
+	}
+	from.since = &since
+	return from, nil
+}
+
 func (s *session) standsIn() bool { return s.dismiss != nil }
 
 // StandIn describes this node if it stands in, or would at the call of a consumer. Otherwise it returns nil.

@@ -57,12 +57,12 @@ func TestAStandInSharesMessages(t *testing.T) {
 
 func TestAStandInNeverSkips(t *testing.T) {
 	simulate(t, func(r *rig) {
-		r.setGroup(func(g *entry.GroupConfig) { g.Attributes = map[string]string{"consume.from": "latest"} })
+		r.setGroup(func(*entry.GroupConfig) {})
 		r.put("T", 0, 10)
 		r.put("T", 1, 10)
 		r.loseMaster(r.snapshot())
 		at := r.position(0, nil)
-		r.check(at.GetStarted() && at.GetFirstOffset() == 0, "a group whose offsets it may lack: %v", at)
+		r.check(at.GetBeginsAtFirst() && at.GetFirstOffset() == 0, "a group whose offsets it may lack: %v", at)
 		r.expect(&request{QueueId: new(int32(0)), MaxMessages: 1}, 0)
 		r.retain(5) // only this slave has removed them
 		r.expect(&request{QueueId: new(int32(0))})

@@ -102,8 +102,14 @@ func (g *group) fixStart(ctx context.Context, topic string, from beginning) erro
 	}
 	since, start := time.Now().UnixMilli(), s.startPosition(g.name, from.position)
 	awaited := slices.Contains(g.awaited, topic) // the group was there before every message
-	if awaited || s.standsIn() {                 // or the master may have its offsets
+	if awaited {
 		start, since = earliest, 0
+	}
+	if s.standsIn() {
+		var err error
+		if from, err = s.standInBeginning(g.name, from); err != nil {
+			return err
+		}
 	}
 	starts, err := s.starts(ctx, topic, start)
 	if err == nil && from.since != nil {

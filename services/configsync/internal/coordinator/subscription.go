@@ -102,7 +102,11 @@ func (q *queue) compare(source receipt.Source, id int32) int {
 }
 
 func (sub *subscription) search(source receipt.Source, id int32) (int, bool) {
-	return slices.BinarySearchFunc(sub.queues, id, func(q *queue, id int32) int { return q.compare(source, id) })
+	return searchQueues(sub.queues, source, id)
+}
+
+func searchQueues(queues []*queue, source receipt.Source, id int32) (int, bool) {
+	return slices.BinarySearchFunc(queues, id, func(q *queue, id int32) int { return q.compare(source, id) })
 }
 
 // queue returns a queue. One that is new to the group starts at its committed offset, or at 0.

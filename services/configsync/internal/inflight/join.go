@@ -1,0 +1,46 @@
+package inflight
+
+// Join adds what another coordinator has done in the same queue of the same log, before the first call. A message is
+// finished if it is finished in either state. The leases of other are not taken over: their messages stay invisible
+// until the leases would have ended.
+func (q *Queue) Join(now int64, other *Queue) {
+	if other.resetEpoch < q.resetEpoch {
+		return
+	}
+	q.Follow(now, other.resetEpoch, 0)
+	var kept []entry
+	for _, e := range q.open {
+		i, open := other.search(e.offset)
+		switch {
+		case open && other.open[i].putOffAfter(&e, now):
+			q.leave(&e)
+			kept = append(kept, other.open[i].withoutLease())
+		case open || e.offset >= other.next:
+			kept = append(kept, e)
+		default:
+			q.leave(&e)
+		}
+	}
+	unknown, _ := other.search(q.next)
+	for i := range other.open[unknown:] {
+		kept = append(kept, other.open[unknown+i].withoutLease())
+	}
+	q.open, q.next, q.ordered, q.wake = kept, max(q.next, other.next), q.ordered || other.ordered, 0
+}
+
+// putOffAfter reports whether e is still put off by a report that an earlier state of its message lacks.
+func (e *entry) putOffAfter(earlier *entry, now int64) bool {
+	if e.phase != postponed || e.until <= now {
+		return false
+	}
+	return e.attempts > earlier.attempts || earlier.held() && e.of(earlier.lease.Delivery)
+}
+
+// withoutLease returns an entry that nobody holds, and that is due when e is.
+func (e *entry) withoutLease() entry {
+	free := entry{offset: e.offset, attempts: e.attempts, excused: e.excused, suspicion: e.suspicion, phase: postponed}
+	if e.phase != due {
+		free.until = e.deadline()
+	}
+	return free
+}
