@@ -79,7 +79,7 @@ type Options struct {
 	StorageRole         func() storage.Role
 	Peers               []string         // the other nodes
 	Master              func() string    // whom this node follows, or ""
-	MasterLost          func() time.Time // when it last followed one
+	MasterLost          func() time.Time // when a master last responded to it; zero: none has
 	Unpolled            func() []string  // the peers that did not respond when this node began to lead
 	Dial                func(addr string) (*grpc.ClientConn, error)
 	StartWait           time.Duration // longest wait for the last messages of the log to become readable

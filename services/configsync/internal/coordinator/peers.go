@@ -127,19 +127,38 @@ func (c *Coordinator) fetch(
 	return s, nil
 }
 
-// follow copies the master's snapshots until ctx ends, and stands in for a master that is lost. A master of release 1
-// has no snapshots.
+// follow copies the master's snapshots until ctx ends, and stands in for a master that is lost.
 func (c *Coordinator) follow(ctx context.Context) error {
-	for pause := retries(); ; {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-time.After(pause.Next()):
-		case <-c.called:
-			if err := c.standIn(ctx); err != nil {
-				return err
-			}
+	for {
+		if err := c.copyUntilCalled(ctx); err != nil || ctx.Err() != nil {
+			return err
 		}
+		if err := c.standIn(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// copyUntilCalled copies snapshots until a consumer wants the node to stand in. That ends a fetch too, which a master
+// that hangs would hold up.
+func (c *Coordinator) copyUntilCalled(ctx context.Context) error {
+	var children sync.WaitGroup
+	defer children.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	children.Go(func() {
+		select {
+		case <-c.called:
+			cancel()
+		case <-ctx.Done():
+		}
+	})
+	return c.copySnapshots(ctx)
+}
+
+// copySnapshots saves the master's snapshots until ctx ends. A master of release 1 has none.
+func (c *Coordinator) copySnapshots(ctx context.Context) error {
+	for pause := retries(); pause.Wait(ctx); {
 		addr := c.o.Master()
 		if addr == "" {
 			continue
@@ -157,6 +176,7 @@ func (c *Coordinator) follow(ctx context.Context) error {
 			}
 		}
 	}
+	return nil
 }
 
 // gatherSnapshots returns the snapshots of this node and of the peers that respond, and whether all have responded. The

@@ -23,6 +23,8 @@ const (
 	findPause = 200 * time.Millisecond
 	// stragglerWait is how long the other peers are awaited after the first reply.
 	stragglerWait = 50 * time.Millisecond
+	// longSilence is less than the silence of a master after which a slave stands in for it.
+	longSilence = 2 * time.Second
 )
 
 // reply is the result of asking one peer.
@@ -112,6 +114,7 @@ type Probe struct {
 
 // Probe asks a peer for the versions of its topics and groups, whatever its role. It changes nothing there.
 func (s *Syncer) Probe(ctx context.Context, addr string) Probe {
+	s.noteProbe(addr)
 	client, err := s.dial(addr)
 	if err != nil {
 		return Probe{Unreachable: true}
@@ -123,6 +126,7 @@ func (s *Syncer) Probe(ctx context.Context, addr string) Probe {
 	if err != nil {
 		return Probe{Unreachable: errdefs.ReasonOf(err) == grpcx.ReasonUnreachable}
 	}
+	s.noteResponse(addr)
 	p := Probe{Responded: true, Leading: resp.GetLeading(), Versions: map[entry.Kind]entry.Version{}}
 	for _, c := range resp.GetKinds() {
 		if k, err := wire.KindOf("kind", c.GetKind()); err == nil {

@@ -62,7 +62,9 @@ type Syncer struct {
 	mu      sync.Mutex // guards the following
 	master  string
 	session *session  // nil: none
-	lost    time.Time // when the last session ended
+	lost    time.Time // when the master of the last session was lost
+	// silentSince has, by peer, the start of the first probe since the peer's last response.
+	silentSince map[string]time.Time
 }
 
 // New makes a syncer.
@@ -73,7 +75,9 @@ func New(o Options, t Tables, dial Dial) *Syncer {
 	if o.Epoch == nil {
 		o.Epoch = func() int64 { return 0 }
 	}
-	s := &Syncer{o: o, tables: t, dial: dial, kinds: map[entry.Kind]*kindState{}}
+	s := &Syncer{
+		o: o, tables: t, dial: dial, kinds: map[entry.Kind]*kindState{}, silentSince: map[string]time.Time{},
+	}
 	for _, k := range entry.Kinds() {
 		s.kinds[k] = &kindState{}
 	}
@@ -138,20 +142,48 @@ func (s *Syncer) follow(ctx context.Context, addr string, a Answer) error {
 func (s *Syncer) set(master string, se *session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.lost = s.lastContact()
 	s.master, s.session = master, se
-	if se == nil {
-		s.lost = time.Now()
-	}
+	delete(s.silentSince, master)
 }
 
-// Lost returns when this node last followed a master: now while it does, the zero time if it never has.
+// Lost returns when this node last had a master: now while its master responds, the zero time if it never had one.
 func (s *Syncer) Lost() time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.session != nil {
-		return time.Now()
+	return s.lastContact()
+}
+
+// lastContact is Lost with s.mu held. A master that hangs closes no connection, so the session outlasts it by the time
+// of the keepalive. Only the probes show its silence earlier.
+func (s *Syncer) lastContact() time.Time {
+	if s.session == nil {
+		return s.lost
 	}
-	return s.lost
+	if since, silent := s.silentSince[s.master]; silent {
+		return since
+	}
+	return time.Now()
+}
+
+// noteProbe notes that a probe of a peer begins.
+func (s *Syncer) noteProbe(addr string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, silent := s.silentSince[addr]; !silent {
+		s.silentSince[addr] = time.Now()
+	}
+}
+
+// noteResponse notes that a peer has responded to a probe. After a long silence of the master the tables are compared,
+// as this node may have taken commits in its place.
+func (s *Syncer) noteResponse(addr string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if addr == s.master && time.Since(s.lastContact()) >= longSilence {
+		s.session.want()
+	}
+	delete(s.silentSince, addr)
 }
 
 // Master returns the address of the master that is followed, or "".
