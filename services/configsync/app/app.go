@@ -191,6 +191,7 @@ func (a *app) openRole() error {
 	a.role = role.New(role.Options{
 		Address: c.Advertise, Peers: c.others(), StartWait: c.StartWait, Lineages: lineages, Log: a.env.Logger,
 		Probe: a.queues != nil, // without a storage a node becomes master only at its start
+		Lacks: a.lacks,
 	}, a.source, a.registry, a.syncer, a.masters, epochs, a.roleQueues())
 	set := instrument.New(a.env.MeterProvider.Meter(scope + "role"))
 	set.Gauge("configsync.leading", "{node}", "1 on the node that leads its broker group, else 0", func() int64 {

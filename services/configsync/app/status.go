@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/wire"
+	"github.com/tandemlog/tandem/services/internal/tablenote"
 )
 
 // maxMixedGroups bounds the list in Status.
@@ -39,6 +40,7 @@ func (a *app) status() *configsyncv1.StatusResponse {
 		Watchers: a.sync.Watchers(), PeersUnheard: st.Unpolled, StorageAddress: a.cfg.Storage.Address,
 		StartedAt: timestamppb.New(a.env.Machine.Started), Version: a.env.Version, Rights: a.rights.Status(),
 		StandIn: a.groups.StandIn(), LogId: a.logID.Get(),
+		Unfollowed: st.Writable && !a.sync.Followed(), KeepsAccounts: a.accounts.Keeps(),
 	}
 	mixed := a.groups.Mixed()
 	out.MixedGroups = mixed[:min(len(mixed), maxMixedGroups)]
@@ -49,6 +51,16 @@ func (a *app) status() *configsyncv1.StatusResponse {
 		out.Kinds = append(out.Kinds, a.kindStatus(k, st.Writable))
 	}
 	return out
+}
+
+// lacks returns what this node lacks of the tables that its storage has noted.
+func (a *app) lacks() tablenote.Lacks {
+	own := &configsyncv1.StatusResponse{Rights: a.rights.Status(), KeepsAccounts: a.accounts.Keeps()}
+	for _, k := range entry.Kinds() {
+		own.Kinds = append(own.Kinds,
+			&configsyncv1.KindStatus{Kind: wire.Kind(k), Version: wire.TableVersion(a.registry.Snapshot(k))})
+	}
+	return tablenote.Compare(tablenote.Versions(own), a.source.Role().Noted)
 }
 
 // describe says what this node is, and which others it knows.

@@ -372,6 +372,7 @@ func (a *app) openRole() error {
 	c := a.cfg
 	var err error
 	a.peers = rpc.NewPeers(a.dialer.Dial)
+	a.peers.Notes = a.configLink
 	a.env.Defer("peers", func(error) error { return a.peers.Close() })
 	others := slices.DeleteFunc(slices.Clone(c.HA.Peers), func(p string) bool { return p == c.Advertise })
 	a.role, err = mastership.Open(mastership.Options{
@@ -448,9 +449,11 @@ func (a *app) openServer() error {
 	storagev1.RegisterStorageAdminServiceServer(a.server, &rpc.Admin{
 		Log: commitlog.Intact{Log: a.log}, Flusher: flusher{a.log, a.queues}, Operator: a.role, Repairer: repairer,
 		Rollbacks: rollback.New(a.fs, a.cfg.StorePathRootDir), Compose: a.status, Watched: a.configLink.Watched,
+		GiveUpTables: a.configLink.GiveUp,
 	})
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery{a: a})
-	storagev1.RegisterReplicationServiceServer(a.server, &rpc.Replication{Lineage: a.role, Starts: a.queueStarts})
+	storagev1.RegisterReplicationServiceServer(a.server,
+		&rpc.Replication{Lineage: a.role, Starts: a.queueStarts, Notes: a.configLink})
 	storagev1.RegisterWitnessServiceServer(a.server, &rpc.Witness{Keeper: a.witness})
 	return nil
 }

@@ -20,7 +20,7 @@ func (a *app) openConfigLink() (err error) {
 	}
 	a.configLink, err = configlink.New(configlink.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.ConfigSync.Address,
-		Ask: a.askConfigSync, Role: a.linkRole, Table: a.topics,
+		Ask: a.askConfigSync, Role: a.linkRole, Table: a.topics, FS: a.fs, Root: c.StorePathRootDir,
 		Failover: c.HA.Failover, Timeout: c.HA.ConfigSyncTimeout,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "configlink"),
 	})
@@ -34,10 +34,13 @@ func (a *app) askConfigSync(ctx context.Context) (*configsyncv1.StatusResponse, 
 
 func (a *app) linkRole() configlink.Role {
 	st := a.role.State()
+	r := configlink.Role{LogID: st.Lineage.Epochs.LogID(a.log.End())}
 	if st.Writable {
-		return configlink.Role{Epoch: st.Lineage.Epochs.Last().Number}
+		r.Epoch = st.Lineage.Epochs.Last().Number
+	} else {
+		r.Follows = st.Upstream.State == replication.LinkInSync && len(a.cfg.HA.Peers) > 0
 	}
-	return configlink.Role{Follows: st.Upstream.State == replication.LinkInSync && len(a.cfg.HA.Peers) > 0}
+	return r
 }
 
 // configSyncStatus is nil where no config sync node is known. A slave of a RocketMQ broker judges no puts, and does
@@ -50,5 +53,6 @@ func (a *app) configSyncStatus(master bool) *storagev1.ConfigSyncStatus {
 	standIn := a.configLink.StandIn()
 	return &storagev1.ConfigSyncStatus{
 		Address: r.Address, Reason: r.Reason, Remedy: r.Remedy, StandsIn: standIn != nil, StandsInSince: standIn.GetSince(),
+		Behind: a.configLink.Behind(),
 	}
 }

@@ -98,6 +98,7 @@ func (a *app) status() *storagev1.StatusResponse {
 	out.Retention, out.StartedAnew = a.retentionStatus(), startedAnew(st.Upstream.Gap)
 	out.Indexes, out.Delivery, out.Dedup = a.indexes(), a.deliveryStatus(), a.dedupStatus()
 	out.TopicTable, out.ConfigSync = topicTable(a.topics.State()), a.configSyncStatus(st.Role.Master())
+	out.TablesNote = a.configLink.Note()
 	out.GroupSize = int32(len(a.cfg.HA.Peers))
 	out.UnreachedPeers = st.Unreached
 	if s := st.Succession; st.Writable && s != nil {
@@ -154,6 +155,7 @@ func (a *app) failover() *storagev1.FailoverStatus {
 		Obstacle: r.Obstacle, ObstacleRemedy: r.ObstacleRemedy, CandidateEpoch: r.Candidate,
 		Silence: durationpb.New(r.Silence), Timeout: durationpb.New(a.cfg.HA.FailoverTimeout),
 		Priority: int32(a.cfg.HA.Priority), PeersWithoutConfigSync: r.WithoutConfigSync, Witness: a.witnessStatus(),
+		MasterServes: r.MasterServes,
 	}
 }
 

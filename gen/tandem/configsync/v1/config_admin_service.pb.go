@@ -332,6 +332,10 @@ type StatusResponse struct {
 	StandIn *StandIn `protobuf:"bytes,20,opt,name=stand_in,json=standIn,proto3" json:"stand_in,omitempty"`
 	// The log_id that the node's storage has reported last; 0: none.
 	LogId uint64 `protobuf:"fixed64,21,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`
+	// The node leads, and no other config sync node follows it.
+	Unfollowed bool `protobuf:"varint,25,opt,name=unfollowed,proto3" json:"unfollowed,omitempty"`
+	// Rights are on, and the node's broker group keeps the accounts of the cluster.
+	KeepsAccounts bool `protobuf:"varint,26,opt,name=keeps_accounts,json=keepsAccounts,proto3" json:"keeps_accounts,omitempty"`
 	// How this process checks its callers.
 	Rights        *v1.GuardStatus `protobuf:"bytes,50,opt,name=rights,proto3" json:"rights,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -513,6 +517,20 @@ func (x *StatusResponse) GetLogId() uint64 {
 		return x.LogId
 	}
 	return 0
+}
+
+func (x *StatusResponse) GetUnfollowed() bool {
+	if x != nil {
+		return x.Unfollowed
+	}
+	return false
+}
+
+func (x *StatusResponse) GetKeepsAccounts() bool {
+	if x != nil {
+		return x.KeepsAccounts
+	}
+	return false
 }
 
 func (x *StatusResponse) GetRights() *v1.GuardStatus {
@@ -1232,7 +1250,7 @@ const file_tandem_configsync_v1_config_admin_service_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a9\n" +
 	"\vRoundsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x86\x06\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xcd\x06\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -1257,7 +1275,11 @@ const file_tandem_configsync_v1_config_admin_service_proto_rawDesc = "" +
 	"\aversion\x18\x12 \x01(\tR\aversion\x12!\n" +
 	"\fmixed_groups\x18\x13 \x03(\tR\vmixedGroups\x128\n" +
 	"\bstand_in\x18\x14 \x01(\v2\x1d.tandem.configsync.v1.StandInR\astandIn\x12\x15\n" +
-	"\x06log_id\x18\x15 \x01(\x06R\x05logId\x124\n" +
+	"\x06log_id\x18\x15 \x01(\x06R\x05logId\x12\x1e\n" +
+	"\n" +
+	"unfollowed\x18\x19 \x01(\bR\n" +
+	"unfollowed\x12%\n" +
+	"\x0ekeeps_accounts\x18\x1a \x01(\bR\rkeepsAccounts\x124\n" +
 	"\x06rights\x182 \x01(\v2\x1c.tandem.authz.v1.GuardStatusR\x06rights\"\r\n" +
 	"\vSyncRequest\"F\n" +
 	"\fSyncResponse\x126\n" +

@@ -74,6 +74,63 @@ func (TopicFilterType) EnumDescriptor() ([]byte, []int) {
 	return file_tandem_configsync_v1_topic_service_proto_rawDescGZIP(), []int{0}
 }
 
+// TableSource says how far the table that a node has answered from can be trusted.
+type TableSource int32
+
+const (
+	// The node's version does not say.
+	TableSource_TABLE_SOURCE_UNSPECIFIED TableSource = 0
+	// The node leads.
+	TableSource_TABLE_SOURCE_MASTER TableSource = 1
+	// The node knows of no change that it has missed.
+	TableSource_TABLE_SOURCE_COPY TableSource = 2
+	// The node lacks changes, or has had no contact with a master since its start.
+	TableSource_TABLE_SOURCE_STALE_COPY TableSource = 3
+)
+
+// Enum value maps for TableSource.
+var (
+	TableSource_name = map[int32]string{
+		0: "TABLE_SOURCE_UNSPECIFIED",
+		1: "TABLE_SOURCE_MASTER",
+		2: "TABLE_SOURCE_COPY",
+		3: "TABLE_SOURCE_STALE_COPY",
+	}
+	TableSource_value = map[string]int32{
+		"TABLE_SOURCE_UNSPECIFIED": 0,
+		"TABLE_SOURCE_MASTER":      1,
+		"TABLE_SOURCE_COPY":        2,
+		"TABLE_SOURCE_STALE_COPY":  3,
+	}
+)
+
+func (x TableSource) Enum() *TableSource {
+	p := new(TableSource)
+	*p = x
+	return p
+}
+
+func (x TableSource) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (TableSource) Descriptor() protoreflect.EnumDescriptor {
+	return file_tandem_configsync_v1_topic_service_proto_enumTypes[1].Descriptor()
+}
+
+func (TableSource) Type() protoreflect.EnumType {
+	return &file_tandem_configsync_v1_topic_service_proto_enumTypes[1]
+}
+
+func (x TableSource) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use TableSource.Descriptor instead.
+func (TableSource) EnumDescriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_topic_service_proto_rawDescGZIP(), []int{1}
+}
+
 type Topic struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name, 1 to 127 characters of [a-zA-Z0-9_%|-].
@@ -833,7 +890,9 @@ type GetTopicResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Topic *Topic                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	// Version of the table.
-	TableVersion  *DataVersion `protobuf:"bytes,2,opt,name=table_version,json=tableVersion,proto3" json:"table_version,omitempty"`
+	TableVersion *DataVersion `protobuf:"bytes,2,opt,name=table_version,json=tableVersion,proto3" json:"table_version,omitempty"`
+	// Whose table this is. NOT_FOUND has the name of the value in its metadata, as `source`.
+	Source        TableSource `protobuf:"varint,3,opt,name=source,proto3,enum=tandem.configsync.v1.TableSource" json:"source,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -880,6 +939,13 @@ func (x *GetTopicResponse) GetTableVersion() *DataVersion {
 		return x.TableVersion
 	}
 	return nil
+}
+
+func (x *GetTopicResponse) GetSource() TableSource {
+	if x != nil {
+		return x.Source
+	}
+	return TableSource_TABLE_SOURCE_UNSPECIFIED
 }
 
 type ListTopicsRequest struct {
@@ -1070,10 +1136,11 @@ const file_tandem_configsync_v1_topic_service_proto_rawDesc = "" +
 	"\x13DeleteTopicResponse\x12F\n" +
 	"\rtable_version\x18\x01 \x01(\v2!.tandem.configsync.v1.DataVersionR\ftableVersion\"%\n" +
 	"\x0fGetTopicRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\x8d\x01\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\xc8\x01\n" +
 	"\x10GetTopicResponse\x121\n" +
 	"\x05topic\x18\x01 \x01(\v2\x1b.tandem.configsync.v1.TopicR\x05topic\x12F\n" +
-	"\rtable_version\x18\x02 \x01(\v2!.tandem.configsync.v1.DataVersionR\ftableVersion\"g\n" +
+	"\rtable_version\x18\x02 \x01(\v2!.tandem.configsync.v1.DataVersionR\ftableVersion\x129\n" +
+	"\x06source\x18\x03 \x01(\x0e2!.tandem.configsync.v1.TableSourceR\x06source\"g\n" +
 	"\x11ListTopicsRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
@@ -1086,7 +1153,12 @@ const file_tandem_configsync_v1_topic_service_proto_rawDesc = "" +
 	"\x0fTopicFilterType\x12!\n" +
 	"\x1dTOPIC_FILTER_TYPE_UNSPECIFIED\x10\x00\x12 \n" +
 	"\x1cTOPIC_FILTER_TYPE_SINGLE_TAG\x10\x01\x12\x1f\n" +
-	"\x1bTOPIC_FILTER_TYPE_MULTI_TAG\x10\x022\x89\x06\n" +
+	"\x1bTOPIC_FILTER_TYPE_MULTI_TAG\x10\x02*x\n" +
+	"\vTableSource\x12\x1c\n" +
+	"\x18TABLE_SOURCE_UNSPECIFIED\x10\x00\x12\x17\n" +
+	"\x13TABLE_SOURCE_MASTER\x10\x01\x12\x15\n" +
+	"\x11TABLE_SOURCE_COPY\x10\x02\x12\x1b\n" +
+	"\x17TABLE_SOURCE_STALE_COPY\x10\x032\x89\x06\n" +
 	"\fTopicService\x12\x81\x01\n" +
 	"\vCreateTopic\x12(.tandem.configsync.v1.CreateTopicRequest\x1a).tandem.configsync.v1.CreateTopicResponse\"\x1d\x92\xf5\x18\x19Create Topic:{topic.name}\x12\x81\x01\n" +
 	"\vUpdateTopic\x12(.tandem.configsync.v1.UpdateTopicRequest\x1a).tandem.configsync.v1.UpdateTopicResponse\"\x1d\x92\xf5\x18\x19Update Topic:{topic.name}\x12{\n" +
@@ -1108,69 +1180,71 @@ func file_tandem_configsync_v1_topic_service_proto_rawDescGZIP() []byte {
 	return file_tandem_configsync_v1_topic_service_proto_rawDescData
 }
 
-var file_tandem_configsync_v1_topic_service_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_tandem_configsync_v1_topic_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
 var file_tandem_configsync_v1_topic_service_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_tandem_configsync_v1_topic_service_proto_goTypes = []any{
 	(TopicFilterType)(0),          // 0: tandem.configsync.v1.TopicFilterType
-	(*Topic)(nil),                 // 1: tandem.configsync.v1.Topic
-	(*Grace)(nil),                 // 2: tandem.configsync.v1.Grace
-	(*Elsewhere)(nil),             // 3: tandem.configsync.v1.Elsewhere
-	(*NoteElsewhereRequest)(nil),  // 4: tandem.configsync.v1.NoteElsewhereRequest
-	(*NoteElsewhereResponse)(nil), // 5: tandem.configsync.v1.NoteElsewhereResponse
-	(*CreateTopicRequest)(nil),    // 6: tandem.configsync.v1.CreateTopicRequest
-	(*CreateTopicResponse)(nil),   // 7: tandem.configsync.v1.CreateTopicResponse
-	(*UpdateTopicRequest)(nil),    // 8: tandem.configsync.v1.UpdateTopicRequest
-	(*UpdateTopicResponse)(nil),   // 9: tandem.configsync.v1.UpdateTopicResponse
-	(*DeleteTopicRequest)(nil),    // 10: tandem.configsync.v1.DeleteTopicRequest
-	(*DeleteTopicResponse)(nil),   // 11: tandem.configsync.v1.DeleteTopicResponse
-	(*GetTopicRequest)(nil),       // 12: tandem.configsync.v1.GetTopicRequest
-	(*GetTopicResponse)(nil),      // 13: tandem.configsync.v1.GetTopicResponse
-	(*ListTopicsRequest)(nil),     // 14: tandem.configsync.v1.ListTopicsRequest
-	(*ListTopicsResponse)(nil),    // 15: tandem.configsync.v1.ListTopicsResponse
-	nil,                           // 16: tandem.configsync.v1.Topic.AttributesEntry
-	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
-	(*DataVersion)(nil),           // 18: tandem.configsync.v1.DataVersion
-	(*fieldmaskpb.FieldMask)(nil), // 19: google.protobuf.FieldMask
+	(TableSource)(0),              // 1: tandem.configsync.v1.TableSource
+	(*Topic)(nil),                 // 2: tandem.configsync.v1.Topic
+	(*Grace)(nil),                 // 3: tandem.configsync.v1.Grace
+	(*Elsewhere)(nil),             // 4: tandem.configsync.v1.Elsewhere
+	(*NoteElsewhereRequest)(nil),  // 5: tandem.configsync.v1.NoteElsewhereRequest
+	(*NoteElsewhereResponse)(nil), // 6: tandem.configsync.v1.NoteElsewhereResponse
+	(*CreateTopicRequest)(nil),    // 7: tandem.configsync.v1.CreateTopicRequest
+	(*CreateTopicResponse)(nil),   // 8: tandem.configsync.v1.CreateTopicResponse
+	(*UpdateTopicRequest)(nil),    // 9: tandem.configsync.v1.UpdateTopicRequest
+	(*UpdateTopicResponse)(nil),   // 10: tandem.configsync.v1.UpdateTopicResponse
+	(*DeleteTopicRequest)(nil),    // 11: tandem.configsync.v1.DeleteTopicRequest
+	(*DeleteTopicResponse)(nil),   // 12: tandem.configsync.v1.DeleteTopicResponse
+	(*GetTopicRequest)(nil),       // 13: tandem.configsync.v1.GetTopicRequest
+	(*GetTopicResponse)(nil),      // 14: tandem.configsync.v1.GetTopicResponse
+	(*ListTopicsRequest)(nil),     // 15: tandem.configsync.v1.ListTopicsRequest
+	(*ListTopicsResponse)(nil),    // 16: tandem.configsync.v1.ListTopicsResponse
+	nil,                           // 17: tandem.configsync.v1.Topic.AttributesEntry
+	(*timestamppb.Timestamp)(nil), // 18: google.protobuf.Timestamp
+	(*DataVersion)(nil),           // 19: tandem.configsync.v1.DataVersion
+	(*fieldmaskpb.FieldMask)(nil), // 20: google.protobuf.FieldMask
 }
 var file_tandem_configsync_v1_topic_service_proto_depIdxs = []int32{
 	0,  // 0: tandem.configsync.v1.Topic.filter_type:type_name -> tandem.configsync.v1.TopicFilterType
-	16, // 1: tandem.configsync.v1.Topic.attributes:type_name -> tandem.configsync.v1.Topic.AttributesEntry
-	2,  // 2: tandem.configsync.v1.Topic.grace:type_name -> tandem.configsync.v1.Grace
-	3,  // 3: tandem.configsync.v1.Topic.elsewhere:type_name -> tandem.configsync.v1.Elsewhere
-	17, // 4: tandem.configsync.v1.Grace.end:type_name -> google.protobuf.Timestamp
-	3,  // 5: tandem.configsync.v1.NoteElsewhereRequest.elsewhere:type_name -> tandem.configsync.v1.Elsewhere
-	1,  // 6: tandem.configsync.v1.CreateTopicRequest.topic:type_name -> tandem.configsync.v1.Topic
-	18, // 7: tandem.configsync.v1.CreateTopicRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
-	1,  // 8: tandem.configsync.v1.CreateTopicResponse.topic:type_name -> tandem.configsync.v1.Topic
-	18, // 9: tandem.configsync.v1.CreateTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
-	1,  // 10: tandem.configsync.v1.UpdateTopicRequest.topic:type_name -> tandem.configsync.v1.Topic
-	19, // 11: tandem.configsync.v1.UpdateTopicRequest.update_mask:type_name -> google.protobuf.FieldMask
-	18, // 12: tandem.configsync.v1.UpdateTopicRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
-	1,  // 13: tandem.configsync.v1.UpdateTopicResponse.topic:type_name -> tandem.configsync.v1.Topic
-	18, // 14: tandem.configsync.v1.UpdateTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
-	18, // 15: tandem.configsync.v1.DeleteTopicRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
-	18, // 16: tandem.configsync.v1.DeleteTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
-	1,  // 17: tandem.configsync.v1.GetTopicResponse.topic:type_name -> tandem.configsync.v1.Topic
-	18, // 18: tandem.configsync.v1.GetTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
-	1,  // 19: tandem.configsync.v1.ListTopicsResponse.topics:type_name -> tandem.configsync.v1.Topic
-	18, // 20: tandem.configsync.v1.ListTopicsResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
-	6,  // 21: tandem.configsync.v1.TopicService.CreateTopic:input_type -> tandem.configsync.v1.CreateTopicRequest
-	8,  // 22: tandem.configsync.v1.TopicService.UpdateTopic:input_type -> tandem.configsync.v1.UpdateTopicRequest
-	10, // 23: tandem.configsync.v1.TopicService.DeleteTopic:input_type -> tandem.configsync.v1.DeleteTopicRequest
-	12, // 24: tandem.configsync.v1.TopicService.GetTopic:input_type -> tandem.configsync.v1.GetTopicRequest
-	14, // 25: tandem.configsync.v1.TopicService.ListTopics:input_type -> tandem.configsync.v1.ListTopicsRequest
-	4,  // 26: tandem.configsync.v1.TopicService.NoteElsewhere:input_type -> tandem.configsync.v1.NoteElsewhereRequest
-	7,  // 27: tandem.configsync.v1.TopicService.CreateTopic:output_type -> tandem.configsync.v1.CreateTopicResponse
-	9,  // 28: tandem.configsync.v1.TopicService.UpdateTopic:output_type -> tandem.configsync.v1.UpdateTopicResponse
-	11, // 29: tandem.configsync.v1.TopicService.DeleteTopic:output_type -> tandem.configsync.v1.DeleteTopicResponse
-	13, // 30: tandem.configsync.v1.TopicService.GetTopic:output_type -> tandem.configsync.v1.GetTopicResponse
-	15, // 31: tandem.configsync.v1.TopicService.ListTopics:output_type -> tandem.configsync.v1.ListTopicsResponse
-	5,  // 32: tandem.configsync.v1.TopicService.NoteElsewhere:output_type -> tandem.configsync.v1.NoteElsewhereResponse
-	27, // [27:33] is the sub-list for method output_type
-	21, // [21:27] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	17, // 1: tandem.configsync.v1.Topic.attributes:type_name -> tandem.configsync.v1.Topic.AttributesEntry
+	3,  // 2: tandem.configsync.v1.Topic.grace:type_name -> tandem.configsync.v1.Grace
+	4,  // 3: tandem.configsync.v1.Topic.elsewhere:type_name -> tandem.configsync.v1.Elsewhere
+	18, // 4: tandem.configsync.v1.Grace.end:type_name -> google.protobuf.Timestamp
+	4,  // 5: tandem.configsync.v1.NoteElsewhereRequest.elsewhere:type_name -> tandem.configsync.v1.Elsewhere
+	2,  // 6: tandem.configsync.v1.CreateTopicRequest.topic:type_name -> tandem.configsync.v1.Topic
+	19, // 7: tandem.configsync.v1.CreateTopicRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
+	2,  // 8: tandem.configsync.v1.CreateTopicResponse.topic:type_name -> tandem.configsync.v1.Topic
+	19, // 9: tandem.configsync.v1.CreateTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
+	2,  // 10: tandem.configsync.v1.UpdateTopicRequest.topic:type_name -> tandem.configsync.v1.Topic
+	20, // 11: tandem.configsync.v1.UpdateTopicRequest.update_mask:type_name -> google.protobuf.FieldMask
+	19, // 12: tandem.configsync.v1.UpdateTopicRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
+	2,  // 13: tandem.configsync.v1.UpdateTopicResponse.topic:type_name -> tandem.configsync.v1.Topic
+	19, // 14: tandem.configsync.v1.UpdateTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
+	19, // 15: tandem.configsync.v1.DeleteTopicRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
+	19, // 16: tandem.configsync.v1.DeleteTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
+	2,  // 17: tandem.configsync.v1.GetTopicResponse.topic:type_name -> tandem.configsync.v1.Topic
+	19, // 18: tandem.configsync.v1.GetTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
+	1,  // 19: tandem.configsync.v1.GetTopicResponse.source:type_name -> tandem.configsync.v1.TableSource
+	2,  // 20: tandem.configsync.v1.ListTopicsResponse.topics:type_name -> tandem.configsync.v1.Topic
+	19, // 21: tandem.configsync.v1.ListTopicsResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
+	7,  // 22: tandem.configsync.v1.TopicService.CreateTopic:input_type -> tandem.configsync.v1.CreateTopicRequest
+	9,  // 23: tandem.configsync.v1.TopicService.UpdateTopic:input_type -> tandem.configsync.v1.UpdateTopicRequest
+	11, // 24: tandem.configsync.v1.TopicService.DeleteTopic:input_type -> tandem.configsync.v1.DeleteTopicRequest
+	13, // 25: tandem.configsync.v1.TopicService.GetTopic:input_type -> tandem.configsync.v1.GetTopicRequest
+	15, // 26: tandem.configsync.v1.TopicService.ListTopics:input_type -> tandem.configsync.v1.ListTopicsRequest
+	5,  // 27: tandem.configsync.v1.TopicService.NoteElsewhere:input_type -> tandem.configsync.v1.NoteElsewhereRequest
+	8,  // 28: tandem.configsync.v1.TopicService.CreateTopic:output_type -> tandem.configsync.v1.CreateTopicResponse
+	10, // 29: tandem.configsync.v1.TopicService.UpdateTopic:output_type -> tandem.configsync.v1.UpdateTopicResponse
+	12, // 30: tandem.configsync.v1.TopicService.DeleteTopic:output_type -> tandem.configsync.v1.DeleteTopicResponse
+	14, // 31: tandem.configsync.v1.TopicService.GetTopic:output_type -> tandem.configsync.v1.GetTopicResponse
+	16, // 32: tandem.configsync.v1.TopicService.ListTopics:output_type -> tandem.configsync.v1.ListTopicsResponse
+	6,  // 33: tandem.configsync.v1.TopicService.NoteElsewhere:output_type -> tandem.configsync.v1.NoteElsewhereResponse
+	28, // [28:34] is the sub-list for method output_type
+	22, // [22:28] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_topic_service_proto_init() }
@@ -1185,7 +1259,7 @@ func file_tandem_configsync_v1_topic_service_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_configsync_v1_topic_service_proto_rawDesc), len(file_tandem_configsync_v1_topic_service_proto_rawDesc)),
-			NumEnums:      1,
+			NumEnums:      2,
 			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,

@@ -235,6 +235,8 @@ type PromiseRequest struct {
 	// The first epoch of the caller's log. A peer with the log of another group promises nothing (UNRELATED_LOG).
 	// Unset or zero: the caller has none, or its version does not say.
 	FirstEpoch *Epoch `protobuf:"bytes,12,opt,name=first_epoch,json=firstEpoch,proto3" json:"first_epoch,omitempty"`
+	// Unset: the caller has none, or its version does not say.
+	TablesNote *TablesNote `protobuf:"bytes,20,opt,name=tables_note,json=tablesNote,proto3" json:"tables_note,omitempty"`
 	// The caller is a candidate by itself, not by an operator's order: the peer promises only if it votes for it.
 	Automatic bool `protobuf:"varint,6,opt,name=automatic,proto3" json:"automatic,omitempty"`
 	// Newest epoch that the caller has in its log or has promised.
@@ -326,6 +328,13 @@ func (x *PromiseRequest) GetRequired() int32 {
 func (x *PromiseRequest) GetFirstEpoch() *Epoch {
 	if x != nil {
 		return x.FirstEpoch
+	}
+	return nil
+}
+
+func (x *PromiseRequest) GetTablesNote() *TablesNote {
+	if x != nil {
+		return x.TablesNote
 	}
 	return nil
 }
@@ -466,7 +475,9 @@ type PromiseResponse struct {
 	// Unset: it knows nothing, or its version does not say.
 	RequiredInForce *RequiredInForce `protobuf:"bytes,14,opt,name=required_in_force,json=requiredInForce,proto3" json:"required_in_force,omitempty"`
 	// Unset: ha.failover is off, or the peer's version has none. Such a peer never votes.
-	Ballot        *Ballot `protobuf:"bytes,15,opt,name=ballot,proto3" json:"ballot,omitempty"`
+	Ballot *Ballot `protobuf:"bytes,15,opt,name=ballot,proto3" json:"ballot,omitempty"`
+	// The later one of the peer's note and the caller's.
+	TablesNote    *TablesNote `protobuf:"bytes,20,opt,name=tables_note,json=tablesNote,proto3" json:"tables_note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -606,6 +617,13 @@ func (x *PromiseResponse) GetBallot() *Ballot {
 	return nil
 }
 
+func (x *PromiseResponse) GetTablesNote() *TablesNote {
+	if x != nil {
+		return x.TablesNote
+	}
+	return nil
+}
+
 // Ballot is what a node with ha.failover adds to its answers.
 type Ballot struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -631,7 +649,9 @@ type Ballot struct {
 	TablesSum     uint64 `protobuf:"fixed64,10,opt,name=tables_sum,json=tablesSum,proto3" json:"tables_sum,omitempty"`
 	TablesChanges int64  `protobuf:"varint,11,opt,name=tables_changes,json=tablesChanges,proto3" json:"tables_changes,omitempty"`
 	// It is the master of a pair, and confirms puts without its slave.
-	Alone         bool `protobuf:"varint,12,opt,name=alone,proto3" json:"alone,omitempty"`
+	Alone bool `protobuf:"varint,12,opt,name=alone,proto3" json:"alone,omitempty"`
+	// Its config sync node lacks changes that are in the TablesNote.
+	TablesBehind  bool `protobuf:"varint,20,opt,name=tables_behind,json=tablesBehind,proto3" json:"tables_behind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -746,6 +766,13 @@ func (x *Ballot) GetTablesChanges() int64 {
 func (x *Ballot) GetAlone() bool {
 	if x != nil {
 		return x.Alone
+	}
+	return false
+}
+
+func (x *Ballot) GetTablesBehind() bool {
+	if x != nil {
+		return x.TablesBehind
 	}
 	return false
 }
@@ -1654,11 +1681,11 @@ var File_tandem_storage_v1_replication_service_proto protoreflect.FileDescriptor
 
 const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\n" +
-	"+tandem/storage/v1/replication_service.proto\x12\x11tandem.storage.v1\x1a\x1btandem/authz/v1/right.proto\"P\n" +
+	"+tandem/storage/v1/replication_service.proto\x12\x11tandem.storage.v1\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/storage/v1/tables_note.proto\"P\n" +
 	"\x05Epoch\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
 	"\fstart_offset\x18\x02 \x01(\x03R\vstartOffset\x12\x0e\n" +
-	"\x02id\x18\x03 \x01(\x06R\x02id\"\x9e\x03\n" +
+	"\x02id\x18\x03 \x01(\x06R\x02id\"\xde\x03\n" +
 	"\x0ePromiseRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -1668,7 +1695,9 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\x02id\x18\x05 \x01(\x06R\x02id\x12\x1a\n" +
 	"\brequired\x18\t \x01(\x05R\brequired\x129\n" +
 	"\vfirst_epoch\x18\f \x01(\v2\x18.tandem.storage.v1.EpochR\n" +
-	"firstEpoch\x12\x1c\n" +
+	"firstEpoch\x12>\n" +
+	"\vtables_note\x18\x14 \x01(\v2\x1d.tandem.storage.v1.TablesNoteR\n" +
+	"tablesNote\x12\x1c\n" +
 	"\tautomatic\x18\x06 \x01(\bR\tautomatic\x12\x1f\n" +
 	"\vknown_epoch\x18\a \x01(\x03R\n" +
 	"knownEpoch\x12\x1d\n" +
@@ -1681,7 +1710,7 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\x0fRequiredInForce\x12\x14\n" +
 	"\x05least\x18\x01 \x01(\x05R\x05least\x12\x12\n" +
 	"\x04most\x18\x02 \x01(\x05R\x04most\x12\x18\n" +
-	"\awitness\x18\x03 \x01(\x06R\awitness\"\xaa\x04\n" +
+	"\awitness\x18\x03 \x01(\x06R\awitness\"\xea\x04\n" +
 	"\x0fPromiseResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x03R\x06nodeId\x120\n" +
 	"\x06epochs\x18\x02 \x03(\v2\x18.tandem.storage.v1.EpochR\x06epochs\x12%\n" +
@@ -1702,7 +1731,9 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\x05empty\x18\f \x01(\bR\x05empty\x12\x1a\n" +
 	"\brequired\x18\r \x01(\x05R\brequired\x12N\n" +
 	"\x11required_in_force\x18\x0e \x01(\v2\".tandem.storage.v1.RequiredInForceR\x0frequiredInForce\x121\n" +
-	"\x06ballot\x18\x0f \x01(\v2\x19.tandem.storage.v1.BallotR\x06ballot\"\x9c\x03\n" +
+	"\x06ballot\x18\x0f \x01(\v2\x19.tandem.storage.v1.BallotR\x06ballot\x12>\n" +
+	"\vtables_note\x18\x14 \x01(\v2\x1d.tandem.storage.v1.TablesNoteR\n" +
+	"tablesNote\"\xc1\x03\n" +
 	"\x06Ballot\x12\x18\n" +
 	"\amembers\x18\x01 \x03(\x03R\amembers\x12\x16\n" +
 	"\x06agreed\x18\x02 \x01(\bR\x06agreed\x12\x14\n" +
@@ -1718,7 +1749,8 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"tables_sum\x18\n" +
 	" \x01(\x06R\ttablesSum\x12%\n" +
 	"\x0etables_changes\x18\v \x01(\x03R\rtablesChanges\x12\x14\n" +
-	"\x05alone\x18\f \x01(\bR\x05alone\"\x8b\x01\n" +
+	"\x05alone\x18\f \x01(\bR\x05alone\x12#\n" +
+	"\rtables_behind\x18\x14 \x01(\bR\ftablesBehind\"\x8b\x01\n" +
 	"\x0fTakeOverRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -1861,35 +1893,38 @@ var file_tandem_storage_v1_replication_service_proto_goTypes = []any{
 	(*QueueStartsRequest)(nil),    // 15: tandem.storage.v1.QueueStartsRequest
 	(*QueueStartsResponse)(nil),   // 16: tandem.storage.v1.QueueStartsResponse
 	(*QueueStart)(nil),            // 17: tandem.storage.v1.QueueStart
+	(*TablesNote)(nil),            // 18: tandem.storage.v1.TablesNote
 }
 var file_tandem_storage_v1_replication_service_proto_depIdxs = []int32{
 	2,  // 0: tandem.storage.v1.PromiseRequest.first_epoch:type_name -> tandem.storage.v1.Epoch
-	2,  // 1: tandem.storage.v1.PromiseResponse.epochs:type_name -> tandem.storage.v1.Epoch
-	4,  // 2: tandem.storage.v1.PromiseResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
-	6,  // 3: tandem.storage.v1.PromiseResponse.ballot:type_name -> tandem.storage.v1.Ballot
-	0,  // 4: tandem.storage.v1.Ballot.config_sync:type_name -> tandem.storage.v1.ConfigSyncState
-	2,  // 5: tandem.storage.v1.FollowRequest.epochs:type_name -> tandem.storage.v1.Epoch
-	1,  // 6: tandem.storage.v1.FollowResponse.action:type_name -> tandem.storage.v1.FollowAction
-	2,  // 7: tandem.storage.v1.FollowResponse.epochs:type_name -> tandem.storage.v1.Epoch
-	4,  // 8: tandem.storage.v1.FollowResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
-	17, // 9: tandem.storage.v1.QueueStartsResponse.queues:type_name -> tandem.storage.v1.QueueStart
-	3,  // 10: tandem.storage.v1.ReplicationService.Promise:input_type -> tandem.storage.v1.PromiseRequest
-	9,  // 11: tandem.storage.v1.ReplicationService.Follow:input_type -> tandem.storage.v1.FollowRequest
-	11, // 12: tandem.storage.v1.ReplicationService.Drain:input_type -> tandem.storage.v1.DrainRequest
-	7,  // 13: tandem.storage.v1.ReplicationService.TakeOver:input_type -> tandem.storage.v1.TakeOverRequest
-	13, // 14: tandem.storage.v1.ReplicationService.RangeChecksum:input_type -> tandem.storage.v1.RangeChecksumRequest
-	15, // 15: tandem.storage.v1.ReplicationService.QueueStarts:input_type -> tandem.storage.v1.QueueStartsRequest
-	5,  // 16: tandem.storage.v1.ReplicationService.Promise:output_type -> tandem.storage.v1.PromiseResponse
-	10, // 17: tandem.storage.v1.ReplicationService.Follow:output_type -> tandem.storage.v1.FollowResponse
-	12, // 18: tandem.storage.v1.ReplicationService.Drain:output_type -> tandem.storage.v1.DrainResponse
-	8,  // 19: tandem.storage.v1.ReplicationService.TakeOver:output_type -> tandem.storage.v1.TakeOverResponse
-	14, // 20: tandem.storage.v1.ReplicationService.RangeChecksum:output_type -> tandem.storage.v1.RangeChecksumResponse
-	16, // 21: tandem.storage.v1.ReplicationService.QueueStarts:output_type -> tandem.storage.v1.QueueStartsResponse
-	16, // [16:22] is the sub-list for method output_type
-	10, // [10:16] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	18, // 1: tandem.storage.v1.PromiseRequest.tables_note:type_name -> tandem.storage.v1.TablesNote
+	2,  // 2: tandem.storage.v1.PromiseResponse.epochs:type_name -> tandem.storage.v1.Epoch
+	4,  // 3: tandem.storage.v1.PromiseResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
+	6,  // 4: tandem.storage.v1.PromiseResponse.ballot:type_name -> tandem.storage.v1.Ballot
+	18, // 5: tandem.storage.v1.PromiseResponse.tables_note:type_name -> tandem.storage.v1.TablesNote
+	0,  // 6: tandem.storage.v1.Ballot.config_sync:type_name -> tandem.storage.v1.ConfigSyncState
+	2,  // 7: tandem.storage.v1.FollowRequest.epochs:type_name -> tandem.storage.v1.Epoch
+	1,  // 8: tandem.storage.v1.FollowResponse.action:type_name -> tandem.storage.v1.FollowAction
+	2,  // 9: tandem.storage.v1.FollowResponse.epochs:type_name -> tandem.storage.v1.Epoch
+	4,  // 10: tandem.storage.v1.FollowResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
+	17, // 11: tandem.storage.v1.QueueStartsResponse.queues:type_name -> tandem.storage.v1.QueueStart
+	3,  // 12: tandem.storage.v1.ReplicationService.Promise:input_type -> tandem.storage.v1.PromiseRequest
+	9,  // 13: tandem.storage.v1.ReplicationService.Follow:input_type -> tandem.storage.v1.FollowRequest
+	11, // 14: tandem.storage.v1.ReplicationService.Drain:input_type -> tandem.storage.v1.DrainRequest
+	7,  // 15: tandem.storage.v1.ReplicationService.TakeOver:input_type -> tandem.storage.v1.TakeOverRequest
+	13, // 16: tandem.storage.v1.ReplicationService.RangeChecksum:input_type -> tandem.storage.v1.RangeChecksumRequest
+	15, // 17: tandem.storage.v1.ReplicationService.QueueStarts:input_type -> tandem.storage.v1.QueueStartsRequest
+	5,  // 18: tandem.storage.v1.ReplicationService.Promise:output_type -> tandem.storage.v1.PromiseResponse
+	10, // 19: tandem.storage.v1.ReplicationService.Follow:output_type -> tandem.storage.v1.FollowResponse
+	12, // 20: tandem.storage.v1.ReplicationService.Drain:output_type -> tandem.storage.v1.DrainResponse
+	8,  // 21: tandem.storage.v1.ReplicationService.TakeOver:output_type -> tandem.storage.v1.TakeOverResponse
+	14, // 22: tandem.storage.v1.ReplicationService.RangeChecksum:output_type -> tandem.storage.v1.RangeChecksumResponse
+	16, // 23: tandem.storage.v1.ReplicationService.QueueStarts:output_type -> tandem.storage.v1.QueueStartsResponse
+	18, // [18:24] is the sub-list for method output_type
+	12, // [12:18] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_replication_service_proto_init() }
@@ -1897,6 +1932,7 @@ func file_tandem_storage_v1_replication_service_proto_init() {
 	if File_tandem_storage_v1_replication_service_proto != nil {
 		return
 	}
+	file_tandem_storage_v1_tables_note_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -850,6 +850,8 @@ type StatusResponse struct {
 	WitnessedPairs []*WitnessedPair `protobuf:"bytes,41,rep,name=witnessed_pairs,json=witnessedPairs,proto3" json:"witnessed_pairs,omitempty"`
 	// Unset: the node is of release 3 or older, and stores every repeat.
 	Dedup *DedupStatus `protobuf:"bytes,42,opt,name=dedup,proto3" json:"dedup,omitempty"`
+	// Unset: no config sync node is known to have led, or the version does not say.
+	TablesNote *TablesNote `protobuf:"bytes,45,opt,name=tables_note,json=tablesNote,proto3" json:"tables_note,omitempty"`
 	// How this process checks its callers.
 	Rights        *v1.GuardStatus `protobuf:"bytes,50,opt,name=rights,proto3" json:"rights,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1152,6 +1154,13 @@ func (x *StatusResponse) GetDedup() *DedupStatus {
 	return nil
 }
 
+func (x *StatusResponse) GetTablesNote() *TablesNote {
+	if x != nil {
+		return x.TablesNote
+	}
+	return nil
+}
+
 func (x *StatusResponse) GetRights() *v1.GuardStatus {
 	if x != nil {
 		return x.Rights
@@ -1171,6 +1180,8 @@ type ConfigSyncStatus struct {
 	// It stands in for the coordinator of a lost master. stands_in_since is unset until a consumer calls.
 	StandsIn      bool                   `protobuf:"varint,4,opt,name=stands_in,json=standsIn,proto3" json:"stands_in,omitempty"`
 	StandsInSince *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=stands_in_since,json=standsInSince,proto3" json:"stands_in_since,omitempty"`
+	// It lacks changes that are in the TablesNote, or has not answered yet.
+	Behind        bool `protobuf:"varint,6,opt,name=behind,proto3" json:"behind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1240,6 +1251,13 @@ func (x *ConfigSyncStatus) GetStandsInSince() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *ConfigSyncStatus) GetBehind() bool {
+	if x != nil {
+		return x.Behind
+	}
+	return false
+}
+
 // FailoverStatus is one node's view of automatic failover.
 type FailoverStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1263,7 +1281,10 @@ type FailoverStatus struct {
 	// Addresses of the peers that respond, and whose config sync node is down or could not lead.
 	PeersWithoutConfigSync []string `protobuf:"bytes,10,rep,name=peers_without_config_sync,json=peersWithoutConfigSync,proto3" json:"peers_without_config_sync,omitempty"`
 	// Unset without ha.witness.
-	Witness       *WitnessStatus `protobuf:"bytes,11,opt,name=witness,proto3" json:"witness,omitempty"`
+	Witness *WitnessStatus `protobuf:"bytes,11,opt,name=witness,proto3" json:"witness,omitempty"`
+	// A master has served within `timeout`, as this node or its witness has seen. A witness that has just started says so
+	// too.
+	MasterServes  bool `protobuf:"varint,15,opt,name=master_serves,json=masterServes,proto3" json:"master_serves,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1373,6 +1394,13 @@ func (x *FailoverStatus) GetWitness() *WitnessStatus {
 		return x.Witness
 	}
 	return nil
+}
+
+func (x *FailoverStatus) GetMasterServes() bool {
+	if x != nil {
+		return x.MasterServes
+	}
+	return false
 }
 
 // WitnessStatus is what a node of a pair knows of its witness.
@@ -2055,7 +2083,8 @@ type PromoteRequest struct {
 	// Open with this node's log even when another one that responded ranks above it, or when fewer nodes answer than the rule
 	// asks for. What only others have is truncated from them when they follow (and kept under their rollback/): puts that were
 	// answered PUT_OK can be lost. It is allowDataLoss for this one call; allowDataLoss in the config of a slave further allows
-	// to truncate what does not fit under rollback/.
+	// to truncate what does not fit under rollback/. Changes of the tables that only silent config sync nodes have are
+	// given up too, also where the node is master already.
 	Force         bool `protobuf:"varint,1,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2776,7 +2805,7 @@ var File_tandem_storage_v1_storage_admin_service_proto protoreflect.FileDescript
 
 const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\n" +
-	"-tandem/storage/v1/storage_admin_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a#tandem/authz/v1/guard_service.proto\x1a\x1btandem/authz/v1/right.proto\x1a\x1etandem/storage/v1/damage.proto\x1a(tandem/storage/v1/delivery_service.proto\x1a'tandem/storage/v1/message_service.proto\x1a+tandem/storage/v1/replication_service.proto\x1a!tandem/storage/v1/retention.proto\"\x0f\n" +
+	"-tandem/storage/v1/storage_admin_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a#tandem/authz/v1/guard_service.proto\x1a\x1btandem/authz/v1/right.proto\x1a\x1etandem/storage/v1/damage.proto\x1a(tandem/storage/v1/delivery_service.proto\x1a'tandem/storage/v1/message_service.proto\x1a+tandem/storage/v1/replication_service.proto\x1a!tandem/storage/v1/retention.proto\x1a#tandem/storage/v1/tables_note.proto\"\x0f\n" +
 	"\rStatusRequest\"\xf6\x01\n" +
 	"\n" +
 	"Watermarks\x12!\n" +
@@ -2835,7 +2864,7 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"fromOffset\x12\x1b\n" +
 	"\tto_offset\x18\x02 \x01(\x03R\btoOffset\x12\x12\n" +
 	"\x04unit\x18\x03 \x01(\tR\x04unit\x12\x19\n" +
-	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\x9c\x0f\n" +
+	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\xdc\x0f\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -2884,17 +2913,20 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"succession\x12\x15\n" +
 	"\x06log_id\x18( \x01(\x06R\x05logId\x12I\n" +
 	"\x0fwitnessed_pairs\x18) \x03(\v2 .tandem.storage.v1.WitnessedPairR\x0ewitnessedPairs\x124\n" +
-	"\x05dedup\x18* \x01(\v2\x1e.tandem.storage.v1.DedupStatusR\x05dedup\x124\n" +
+	"\x05dedup\x18* \x01(\v2\x1e.tandem.storage.v1.DedupStatusR\x05dedup\x12>\n" +
+	"\vtables_note\x18- \x01(\v2\x1d.tandem.storage.v1.TablesNoteR\n" +
+	"tablesNote\x124\n" +
 	"\x06rights\x182 \x01(\v2\x1c.tandem.authz.v1.GuardStatusR\x06rights\x1a@\n" +
 	"\x12OtherRequiredEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x03R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"\xbd\x01\n" +
+	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"\xd5\x01\n" +
 	"\x10ConfigSyncStatus\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
 	"\x06remedy\x18\x03 \x01(\tR\x06remedy\x12\x1b\n" +
 	"\tstands_in\x18\x04 \x01(\bR\bstandsIn\x12B\n" +
-	"\x0fstands_in_since\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\rstandsInSince\"\xe2\x03\n" +
+	"\x0fstands_in_since\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\rstandsInSince\x12\x16\n" +
+	"\x06behind\x18\x06 \x01(\bR\x06behind\"\x87\x04\n" +
 	"\x0eFailoverStatus\x12\x1f\n" +
 	"\vgroup_ready\x18\x01 \x01(\bR\n" +
 	"groupReady\x12!\n" +
@@ -2908,7 +2940,8 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\x0fcandidate_epoch\x18\t \x01(\x03R\x0ecandidateEpoch\x129\n" +
 	"\x19peers_without_config_sync\x18\n" +
 	" \x03(\tR\x16peersWithoutConfigSync\x12:\n" +
-	"\awitness\x18\v \x01(\v2 .tandem.storage.v1.WitnessStatusR\awitness\"\xa8\x01\n" +
+	"\awitness\x18\v \x01(\v2 .tandem.storage.v1.WitnessStatusR\awitness\x12#\n" +
+	"\rmaster_serves\x18\x0f \x01(\bR\fmasterServes\"\xa8\x01\n" +
 	"\rWitnessStatus\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
@@ -3090,12 +3123,13 @@ var file_tandem_storage_v1_storage_admin_service_proto_goTypes = []any{
 	(*RetentionStatus)(nil),       // 40: tandem.storage.v1.RetentionStatus
 	(*StartedAnew)(nil),           // 41: tandem.storage.v1.StartedAnew
 	(*DeliveryStatus)(nil),        // 42: tandem.storage.v1.DeliveryStatus
-	(*v1.GuardStatus)(nil),        // 43: tandem.authz.v1.GuardStatus
-	(*StoredMessage)(nil),         // 44: tandem.storage.v1.StoredMessage
-	(*ScrubRequest)(nil),          // 45: tandem.storage.v1.ScrubRequest
-	(*RepairRequest)(nil),         // 46: tandem.storage.v1.RepairRequest
-	(*ScrubResponse)(nil),         // 47: tandem.storage.v1.ScrubResponse
-	(*RepairResponse)(nil),        // 48: tandem.storage.v1.RepairResponse
+	(*TablesNote)(nil),            // 43: tandem.storage.v1.TablesNote
+	(*v1.GuardStatus)(nil),        // 44: tandem.authz.v1.GuardStatus
+	(*StoredMessage)(nil),         // 45: tandem.storage.v1.StoredMessage
+	(*ScrubRequest)(nil),          // 46: tandem.storage.v1.ScrubRequest
+	(*RepairRequest)(nil),         // 47: tandem.storage.v1.RepairRequest
+	(*ScrubResponse)(nil),         // 48: tandem.storage.v1.ScrubResponse
+	(*RepairResponse)(nil),        // 49: tandem.storage.v1.RepairResponse
 }
 var file_tandem_storage_v1_storage_admin_service_proto_depIdxs = []int32{
 	1,  // 0: tandem.storage.v1.SlaveStatus.state:type_name -> tandem.storage.v1.LinkState
@@ -3126,48 +3160,49 @@ var file_tandem_storage_v1_storage_admin_service_proto_depIdxs = []int32{
 	34, // 25: tandem.storage.v1.StatusResponse.succession:type_name -> tandem.storage.v1.Succession
 	13, // 26: tandem.storage.v1.StatusResponse.witnessed_pairs:type_name -> tandem.storage.v1.WitnessedPair
 	33, // 27: tandem.storage.v1.StatusResponse.dedup:type_name -> tandem.storage.v1.DedupStatus
-	43, // 28: tandem.storage.v1.StatusResponse.rights:type_name -> tandem.authz.v1.GuardStatus
-	37, // 29: tandem.storage.v1.ConfigSyncStatus.stands_in_since:type_name -> google.protobuf.Timestamp
-	36, // 30: tandem.storage.v1.FailoverStatus.silence:type_name -> google.protobuf.Duration
-	36, // 31: tandem.storage.v1.FailoverStatus.timeout:type_name -> google.protobuf.Duration
-	12, // 32: tandem.storage.v1.FailoverStatus.witness:type_name -> tandem.storage.v1.WitnessStatus
-	37, // 33: tandem.storage.v1.WitnessedPair.last_call:type_name -> google.protobuf.Timestamp
-	37, // 34: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
-	36, // 35: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
-	9,  // 36: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
-	0,  // 37: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
-	6,  // 38: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
-	44, // 39: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	31, // 40: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
-	36, // 41: tandem.storage.v1.DedupStatus.longest_window:type_name -> google.protobuf.Duration
-	36, // 42: tandem.storage.v1.DedupStatus.shortened_to:type_name -> google.protobuf.Duration
-	2,  // 43: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
-	15, // 44: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
-	17, // 45: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
-	19, // 46: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
-	21, // 47: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
-	23, // 48: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
-	25, // 49: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
-	27, // 50: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
-	29, // 51: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
-	45, // 52: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
-	46, // 53: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
-	9,  // 54: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
-	16, // 55: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
-	18, // 56: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
-	20, // 57: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
-	22, // 58: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
-	24, // 59: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
-	26, // 60: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
-	28, // 61: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
-	30, // 62: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
-	47, // 63: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
-	48, // 64: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
-	54, // [54:65] is the sub-list for method output_type
-	43, // [43:54] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	43, // 28: tandem.storage.v1.StatusResponse.tables_note:type_name -> tandem.storage.v1.TablesNote
+	44, // 29: tandem.storage.v1.StatusResponse.rights:type_name -> tandem.authz.v1.GuardStatus
+	37, // 30: tandem.storage.v1.ConfigSyncStatus.stands_in_since:type_name -> google.protobuf.Timestamp
+	36, // 31: tandem.storage.v1.FailoverStatus.silence:type_name -> google.protobuf.Duration
+	36, // 32: tandem.storage.v1.FailoverStatus.timeout:type_name -> google.protobuf.Duration
+	12, // 33: tandem.storage.v1.FailoverStatus.witness:type_name -> tandem.storage.v1.WitnessStatus
+	37, // 34: tandem.storage.v1.WitnessedPair.last_call:type_name -> google.protobuf.Timestamp
+	37, // 35: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
+	36, // 36: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
+	9,  // 37: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
+	0,  // 38: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
+	6,  // 39: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
+	45, // 40: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	31, // 41: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
+	36, // 42: tandem.storage.v1.DedupStatus.longest_window:type_name -> google.protobuf.Duration
+	36, // 43: tandem.storage.v1.DedupStatus.shortened_to:type_name -> google.protobuf.Duration
+	2,  // 44: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
+	15, // 45: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
+	17, // 46: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
+	19, // 47: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
+	21, // 48: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
+	23, // 49: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
+	25, // 50: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
+	27, // 51: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
+	29, // 52: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
+	46, // 53: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
+	47, // 54: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
+	9,  // 55: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
+	16, // 56: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
+	18, // 57: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
+	20, // 58: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
+	22, // 59: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
+	24, // 60: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
+	26, // 61: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
+	28, // 62: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
+	30, // 63: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
+	48, // 64: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
+	49, // 65: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
+	55, // [55:66] is the sub-list for method output_type
+	44, // [44:55] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_storage_admin_service_proto_init() }
@@ -3180,6 +3215,7 @@ func file_tandem_storage_v1_storage_admin_service_proto_init() {
 	file_tandem_storage_v1_message_service_proto_init()
 	file_tandem_storage_v1_replication_service_proto_init()
 	file_tandem_storage_v1_retention_proto_init()
+	file_tandem_storage_v1_tables_note_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -93,6 +93,9 @@ func (k *Keeper) Home() (isHome, leads bool) {
 	return k.isHome, k.isHome && err == nil
 }
 
+// Keeps reports whether rights are on, and this node is of the home.
+func (k *Keeper) Keeps() bool { return k.guard.On() && k.isHome }
+
 const (
 	upkeepInterval = 100 * time.Millisecond
 	// patience is how long the leader's failures are put down to a group that is still starting.
@@ -102,7 +105,7 @@ const (
 // Run does the leader's work that no call asks for, until ctx ends. The streams of the followers end with it.
 func (k *Keeper) Run(ctx context.Context) error {
 	defer close(k.stopped)
-	if !k.guard.On() || !k.isHome {
+	if !k.Keeps() {
 		<-ctx.Done()
 		return nil
 	}

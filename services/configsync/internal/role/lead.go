@@ -53,6 +53,9 @@ func (m *Manager) lead(ctx context.Context, r storage.Role) error {
 			return nil // and follows
 		}
 		m.refuse(reasonOf(err), remedyOf(err))
+		if errors.Is(err, ErrBehind) || errors.Is(err, ErrNoTables) { // consumers wait until the peer's return is noticed
+			pause.Reset()
+		}
 		if !pause.Wait(ctx) {
 			return nil
 		}
@@ -125,7 +128,7 @@ func (m *Manager) takeOver(ctx context.Context, r storage.Role, pulled []peerOff
 	unsure := m.queues == nil && len(m.silent()) > 0
 	err := cmp.Or(m.tables.CheckComplete(entry.Topics), m.tables.CheckComplete(entry.Groups),
 		m.checkSuperseded(r, unsure))
-	if err = cmp.Or(err, m.checkHasTables(r)); err != nil {
+	if err = cmp.Or(err, m.checkHasTables(r), m.checkNotBehind()); err != nil {
 		return err
 	}
 	if err := m.o.Lineages.Save(r.Lineage); err != nil {

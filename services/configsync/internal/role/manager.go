@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/tablenote"
 )
 
 // Source says what the node is.
@@ -88,6 +89,8 @@ type Options struct {
 	Lineages  LineageStore
 	// Probe has the peers probed all the time, so that a new master does not wait StartWait for a dead one.
 	Probe bool
+	// Lacks returns what this node lacks of the tables that its storage has noted; may be nil.
+	Lacks func() tablenote.Lacks
 	// MinBackoff and MaxBackoff bound the pause before a peer is asked again (200 ms, 30 s).
 	MinBackoff, MaxBackoff time.Duration
 	Log                    *slog.Logger

@@ -71,6 +71,8 @@ type Sync struct {
 	role     Role
 	next     Succession
 	watchers atomic.Int32
+	// followers counts the watch streams of other config sync nodes. The storage beside this node has one too.
+	followers atomic.Int32
 }
 
 // NewSync makes the service.
@@ -269,6 +271,10 @@ func (s *Sync) Watch(req *configsyncv1.WatchRequest, stream grpc.ServerStreaming
 	}()
 	s.watchers.Add(1)
 	defer s.watchers.Add(-1)
+	if !req.GetCaller().GetAnyRole() {
+		s.followers.Add(1)
+		defer s.followers.Add(-1)
+	}
 	err = s.watch(ctx, k, req.GetHave(), epoch, over, func(h *configsyncv1.TransferHeader, b []byte) error {
 		return stream.Send(&configsyncv1.WatchResponse{Header: h, Chunk: b})
 	})
@@ -310,3 +316,6 @@ func (s *Sync) watch(ctx context.Context, k entry.Kind, have *configsyncv1.Table
 
 // Watchers is the number of watch streams.
 func (s *Sync) Watchers() int32 { return s.watchers.Load() }
+
+// Followed reports whether another config sync node watches a table of this one.
+func (s *Sync) Followed() bool { return s.followers.Load() > 0 }

@@ -49,6 +49,8 @@ type Role struct {
 	// Succession says how a master's epoch began; nil: not known.
 	Succession *storagev1.Succession
 	Failover   bool // ha.failover
+	// Noted are the tables that the last leader is known to have had; nil: none.
+	Noted *storagev1.TableVersions
 }
 
 // Continues reports whether the log of a master has every message that was readable in an epoch.
@@ -175,6 +177,7 @@ func (w *Watcher) roleOf(st *storagev1.StatusResponse) Role {
 	r := Role{
 		Epoch: st.GetPromisedEpoch(), Readable: st.GetWatermarks().GetReadableOffset(),
 		Succession: st.GetSuccession(), Failover: st.GetFailover() != nil, LogID: st.GetLogId(),
+		Noted: st.GetTablesNote().GetVersions(),
 	}
 	if up := st.GetUpstream(); up.GetState() == storagev1.LinkState_LINK_STATE_IN_SYNC ||
 		up.GetState() == storagev1.LinkState_LINK_STATE_CATCHING_UP {
@@ -200,7 +203,7 @@ func (w *Watcher) roleOf(st *storagev1.StatusResponse) Role {
 // lost takes the mastership away and keeps what is known of epochs.
 func (w *Watcher) lost(err error) {
 	r := w.Role()
-	w.set(Role{Epoch: r.Epoch, Err: err})
+	w.set(Role{Epoch: r.Epoch, Err: err, Noted: r.Noted})
 }
 
 func (w *Watcher) set(r Role) {

@@ -7,5 +7,9 @@
 // A master's topic table may be old until its config sync node has led in the master's epoch. Queue waits for that
 // before it chooses the queue of a message that was held back.
 //
+// The link also keeps the note of the tables that the group's leader has had (note.go). The master makes it from its
+// probes, and each Promise between two storages carries it. A config sync node that lacks noted changes is behind: the
+// master does not hand over to it, and it does not lead while a peer is silent.
+//
 // What this package does not do: it changes no role, and keeps no table (package topics does).
 package configlink

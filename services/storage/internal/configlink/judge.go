@@ -5,7 +5,9 @@ import (
 	"fmt"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/tablenote"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/topics"
 )
@@ -33,6 +35,9 @@ type finding struct {
 	probe  epoch.SyncProbe
 	report Report
 	fixed  bool // the node takes its role from no storage
+	// versions are nil unless the node is this storage's own. unfollowed: it leads, and no other node follows it.
+	versions   *storagev1.TableVersions
+	unfollowed bool
 }
 
 // judge interprets the answer to a probe, or its error.
@@ -45,6 +50,9 @@ func (o Options) judge(role Role, table topics.State, st *configsyncv1.StatusRes
 	f := finding{fixed: st.GetStorageAddress() == "" && (ours || st == nil), report: Report{Address: o.Address}}
 	tables, follows, broken := tablesOf(st)
 	own := !f.fixed && ours && st.GetNodeId() == o.NodeID // storages may share one, which leads with one of them only
+	if own {
+		f.versions, f.unfollowed = tablenote.Versions(st), st.GetUnfollowed()
+	}
 	unfit := ""
 	switch reason := st.GetReason(); {
 	case f.fixed:
@@ -85,7 +93,7 @@ func (o Options) outlook(role Role) string {
 		return ". If this storage became master now, consumers would wait or go on at a slave"
 	case o.Failover:
 		return fmt.Sprintf("%s. This master hands over by itself, after ha.configSyncTimeout (%v), to a slave whose "+
-			"config sync node has been up as long and has all topics and groups", stopped, o.Timeout)
+			"config sync node has been up as long and has all changes of the tables", stopped, o.Timeout)
 	}
 	return stopped + ". `tandemctl promote` of a slave that has its config sync node helps too"
 }

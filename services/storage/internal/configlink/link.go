@@ -12,6 +12,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/topics"
 )
@@ -29,6 +30,8 @@ type Role struct {
 	Epoch int64
 	// Follows: it is a slave with a link, in a group with ha.peers.
 	Follows bool
+	// LogID identifies the log; 0: it has no message.
+	LogID uint64
 }
 
 // Table is the storage's view of the topic table.
@@ -47,6 +50,9 @@ type Options struct {
 	Ask   func(context.Context) (*configsyncv1.StatusResponse, error)
 	Role  func() Role
 	Table Table
+	// FS and Root are the storage's folder, which keeps the note of the leader's tables.
+	FS   vfs.FS
+	Root string
 	// Failover and Timeout are ha.failover and ha.configSyncTimeout.
 	Failover bool
 	Timeout  time.Duration
@@ -56,11 +62,13 @@ type Options struct {
 
 // Link watches one config sync node. Its methods may be called concurrently.
 type Link struct {
-	o   Options
-	due chan struct{} // a probe is due now
+	o    Options
+	due  chan struct{} // a probe is due now
+	file *noteFile     // only Run uses it
 
 	mu       sync.Mutex // guards the following
 	watch    *epoch.SyncWatch
+	notes    notes
 	report   Report
 	standIn  *configsyncv1.StandIn
 	troubled time.Time // since when the probes find something wrong; zero: they do not
@@ -77,6 +85,8 @@ func New(o Options) (*Link, error) {
 	if o.Address == "" {
 		return l, nil
 	}
+	l.file = openNoteFile(o.FS, o.Root, o.Log)
+	l.notes.note = l.file.saved
 	set := instrument.New(o.Meter)
 	set.Gauge("storage.configsync.up", "{node}", "1 while the config sync node beside this storage does its work.",
 		func() int64 { return instrument.OneIf(l.Report().Reason == "") })
@@ -93,8 +103,9 @@ func (l *Link) ConfigSync() epoch.ConfigSync {
 	s := l.watch.State()
 	if l.fixed { // it would not lead with this storage, and is not meant to
 		s.State = epoch.SyncNotConfigured
+		return s
 	}
-	return s
+	return l.notes.describe(s)
 }
 
 // Report returns what Status shows; the zero value where no config sync node is known.
@@ -117,6 +128,10 @@ func (l *Link) Watched(addr string) {
 		l.publish(notUsed(addr))
 		return
 	}
+	l.probeNow()
+}
+
+func (l *Link) probeNow() {
 	select {
 	case l.due <- struct{}{}:
 	default:
@@ -128,6 +143,9 @@ func (l *Link) Run(ctx context.Context) error {
 	// Run below a span that is not sampled: a trace of each probe would bury the traces of puts.
 	ctx = trace.ContextWithSpanContext(ctx,
 		trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}}))
+	var saving sync.WaitGroup
+	defer saving.Wait()
+	saving.Go(func() { l.saveNotes(ctx) })
 	soon := backoff.Backoff{Min: probeSoon, Max: probeEvery}
 	for {
 		call, cancel := context.WithTimeout(ctx, min(probeTimeout, l.o.Timeout/2))
@@ -159,6 +177,7 @@ func (l *Link) observe(st *configsyncv1.StatusResponse, err error) bool {
 	l.mu.Lock()
 	l.enter(role.Epoch)
 	l.watch.Observe(now, role.Epoch, f.probe)
+	l.notes.observe(now, role, f)
 	l.standIn = st.GetStandIn()
 	if f.probe.Answers {
 		l.fixed = f.fixed

@@ -14,6 +14,8 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/configlink"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/topics"
@@ -23,7 +25,8 @@ import (
 // rig is a link of the master of epoch 2, whose config sync node leads.
 type rig struct {
 	*configlink.Link
-	t *testing.T
+	t    *testing.T
+	disk vfs.FS
 
 	mu     sync.Mutex
 	status *configsyncv1.StatusResponse // nil: dead
@@ -34,7 +37,7 @@ type rig struct {
 
 func start(t *testing.T, address string, change func(*rig)) *rig {
 	r := &rig{
-		t: t, role: configlink.Role{Epoch: 2},
+		t: t, disk: memfs.New(), role: configlink.Role{Epoch: 2},
 		table: topics.State{Current: true, Known: true, Version: chunk.Version{State: 2}},
 		status: &configsyncv1.StatusResponse{
 			Cluster: "c", BrokerName: "a", NodeId: 1, StorageAddress: "s:1", Open: true, Epoch: 2,
@@ -47,7 +50,7 @@ func start(t *testing.T, address string, change func(*rig)) *rig {
 	var err error
 	r.Link, err = configlink.New(configlink.Options{
 		Cluster: "c", BrokerName: "a", NodeID: 1, Address: address, Ask: r.ask, Table: r, Failover: true,
-		Timeout: 10 * time.Second, Log: slog.New(slog.DiscardHandler),
+		FS: r.disk, Root: "/", Timeout: 10 * time.Second, Log: slog.New(slog.DiscardHandler),
 		Role: func() (role configlink.Role) { r.with(func() { role = r.role }); return role },
 	})
 	if err != nil {

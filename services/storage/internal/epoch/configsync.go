@@ -35,6 +35,16 @@ type ConfigSync struct {
 	Tables, Settled Tables
 	// Overdue is the epoch of this master in which it has stayed away, or has not led, for too long; 0: none.
 	Overdue int64
+	// Behind: it lacks changes of topics, groups, offsets or accounts that a leader has had.
+	Behind bool
+	// Unknown: it has led without a follower and has not answered since the storage's start, so it may have changes
+	// that no other node has.
+	Unknown bool
+}
+
+// lacksTables reports whether the config sync node of a slave may lack changes that the master's has had.
+func lacksTables(slave Ballot, own ConfigSync) bool {
+	return slave.TablesBehind || own.Unknown || !slave.Tables.covers(own.Settled)
 }
 
 // SyncProbe is the result of asking a config sync node for its status. The zero value is no answer.
@@ -52,8 +62,8 @@ type SyncProbe struct {
 }
 
 const (
-	// settleTime, 2 s, is how long a change of the tables may take to reach the slaves.
-	settleTime time.Duration = 2e9
+	// SettleTime, 2 s, is how long a change of the tables may take to reach the slaves.
+	SettleTime time.Duration = 2e9
 	// mostDoublings bounds how often the time doubles after which a node that has failed counts as steady.
 	mostDoublings = 6
 )
@@ -125,7 +135,7 @@ func (w *SyncWatch) answered(now time.Time, p SyncProbe) {
 		w.failures, w.futile = 0, false
 	}
 	w.state.Tables = p.Tables
-	if now.Sub(w.settlingSince) >= settleTime {
+	if now.Sub(w.settlingSince) >= SettleTime {
 		w.state.Settled, w.settling, w.settlingSince = w.settling, p.Tables, now
 	}
 }
@@ -142,7 +152,7 @@ func lasts(since *time.Time, holds bool, now time.Time, d time.Duration) bool {
 }
 
 // DecideRelief returns the peers that a master asks to take over because its config sync node is overdue, the preferred
-// one first. Each has a steady one that lacks no topic or group: what the next leader lacks is lost.
+// one first. Each has a steady one that lacks no change of the tables.
 func (e *Elector) DecideRelief(s Self) (peers []int) {
 	own := s.ConfigSync
 	if own.Overdue == 0 || own.Overdue != s.Lineage.Epochs.Last().Number || !e.serves(s) || s.Stopping ||
@@ -151,7 +161,7 @@ func (e *Elector) DecideRelief(s Self) (peers []int) {
 	}
 	for _, i := range e.Successors(s) {
 		c := &e.peers[i]
-		current := c.Ballot.Tables.covers(own.Settled) || !e.rules.enabled(ruleSyncTables)
+		current := !lacksTables(c.Ballot, own) || !e.rules.enabled(ruleSyncTables)
 		if c.Ballot.ConfigSync == SyncSteady && current && c.Ballot.Follows && c.End >= c.ownEnd-soonCopied {
 			peers = append(peers, i)
 		}
@@ -162,3 +172,15 @@ func (e *Elector) DecideRelief(s Self) (peers []int) {
 // Relieves records that the master has asked these peers. A handover that fails may have held puts back, so the next
 // one waits.
 func (e *Elector) Relieves(s Self) { e.nextRelief = s.Now.Add(3 * e.Timeout) }
+
+// strandsTables reports whether the slave of a pair could not lead with current tables if it took over. It is not in the
+// record, so it is not elected either, and the pair waits for its master. Where both config sync nodes run, the new
+// leader takes what it lacks from the old one.
+func (e *Elector) strandsTables(s Self) bool {
+	if e.Witness == "" || len(e.record(s).Nodes) != 1 {
+		return false
+	}
+	b := e.peers[0].Ballot
+	return b.ConfigSync > SyncNotConfigured && lacksTables(b, s.ConfigSync) &&
+		(b.ConfigSync == SyncDown || s.ConfigSync.State == SyncDown)
+}

@@ -152,6 +152,9 @@ func (e *Elector) place(s Self) int {
 
 // Successors returns the peers that a master asks to take over, the preferred one first.
 func (e *Elector) Successors(s Self) (peers []int) {
+	if e.strandsTables(s) {
+		return nil
+	}
 	for _, id := range e.rules.sortRunners(e.runners(s), true) {
 		follows := func(c contact) bool { return c.NodeID == id && c.Epochs.Last() == s.Lineage.Epochs.Last() }
 		if i := slices.IndexFunc(e.peers, follows); i >= 0 {

@@ -83,6 +83,8 @@ type Ballot struct {
 	// ConfigSync and Tables describe its config sync node.
 	ConfigSync SyncState
 	Tables     Tables
+	// TablesBehind is ConfigSync.Behind.
+	TablesBehind bool
 	// Alone: it is the master of a pair, and confirms puts without its slave.
 	Alone bool
 }
@@ -315,7 +317,7 @@ func (e *Elector) ballot(s Self, r PromiseRequest) Ballot {
 		On: true, Members: e.members(s), Agreed: e.Agreed(s), Votes: e.withholds(s, r) == "",
 		Follows: s.Upstream == r.NodeID, CannotServe: e.CannotServe(s), Priority: e.priority(s),
 		Candidate: e.candidacy(s), Obstacle: e.diskFault(), ConfigSync: s.ConfigSync.State, Tables: s.ConfigSync.Tables,
-		Alone: e.Alone(s),
+		TablesBehind: s.ConfigSync.Behind, Alone: e.Alone(s),
 	}
 }
 

@@ -31,7 +31,7 @@ var obstacleRemedies = map[string]string{
 	ReasonDiskFull:      "free some space on the slave's disk, or enlarge it",
 	ReasonDiskStalled:   "look at the slave's disk: a write does not end",
 	ReasonNoMaster:      "wait: the group elects a master after ha.failoverTimeout",
-	ReasonNoTables:      "wait until a slave has copied the topics; `tandemctl config status` says what keeps it",
+	ReasonNoTables:      "wait until a slave has copied the tables; `tandemctl config status` says what keeps it",
 	ReasonOneCopy: "only one node has every confirmed message: have both nodes run until the slave has caught up. If that " +
 		"node is lost for good, `tandemctl promote NODE --force` gives up the messages that it has confirmed alone",
 	ReasonNoWitness: "start the witness that ha.witness names, and let both nodes reach it",
@@ -50,6 +50,8 @@ type Readiness struct {
 	Obstacle, ObstacleRemedy string
 	// Silence is the time since a master was last known to serve, or since the start.
 	Silence time.Duration
+	// MasterServes: a master has served within the timeout, as this node or its witness has seen.
+	MasterServes bool
 	// Candidate is the epoch that the node is a candidate for.
 	Candidate int64
 	// WithoutConfigSync are the addresses of the peers that respond, and whose config sync node is down.
@@ -130,6 +132,7 @@ func (e *Elector) Readiness(s Self) Readiness {
 		}
 	}
 	r.Silence = s.Now.Sub(served)
+	r.MasterServes = s.within(e.Timeout, e.lastServed(s, None)) || e.witnessResponds(s) && !e.witness.Votes
 	master, _ := e.Master(s)
 	var obstacles []string // of the slaves that respond
 	if !s.Writable {
@@ -177,14 +180,14 @@ func (e *Elector) pairReason(s Self, obstacle string) string {
 	return ReasonOneCopy
 }
 
-// slavesLackTables reports whether slaves have running config sync nodes, and none of them has tables. Such a node does
-// not lead while the lost master may have the only tables.
+// slavesLackTables reports whether slaves have running config sync nodes, and none of them has current tables. Such
+// a node does not lead while the lost master may have the only ones.
 func (e *Elector) slavesLackTables(s Self) bool {
 	up := !s.Writable && s.ConfigSync.State >= SyncUp
-	copied := up && s.ConfigSync.Tables.Changes > 0
+	copied := up && s.ConfigSync.Tables.Changes > 0 && !s.ConfigSync.Behind
 	for i := range e.peers {
 		if c := &e.peers[i]; !e.absent(s, i) && !c.WritableMaster && c.Ballot.ConfigSync >= SyncUp {
-			up, copied = true, copied || c.Ballot.Tables.Changes > 0
+			up, copied = true, copied || c.Ballot.Tables.Changes > 0 && !c.Ballot.TablesBehind
 		}
 	}
 	return up && !copied

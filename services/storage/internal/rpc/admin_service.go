@@ -30,11 +30,13 @@ type Flusher interface {
 type Admin struct {
 	storagev1.UnimplementedStorageAdminServiceServer
 
-	Log       RawLog
-	Flusher   Flusher
-	Operator  Operator
-	Rollbacks Rollbacks
-	Repairer  Repairer
+	Log      RawLog
+	Flusher  Flusher
+	Operator Operator
+	// GiveUpTables follows a promotion by force to an epoch; it may be nil.
+	GiveUpTables func(epoch int64)
+	Rollbacks    Rollbacks
+	Repairer     Repairer
 	// Compose composes one Status answer.
 	Compose func() *storagev1.StatusResponse
 	// Watched is called when a config sync node begins or ends to watch the status; it may be nil.

@@ -41,6 +41,9 @@ func (s *Admin) Promote(ctx context.Context, req *storagev1.PromoteRequest) (*st
 	if err != nil {
 		return nil, err
 	}
+	if req.GetForce() && s.GiveUpTables != nil {
+		s.GiveUpTables(p.Epoch)
+	}
 	return &storagev1.PromoteResponse{
 		Epoch: p.Epoch, StartOffset: p.Start, Role: Role(p.Role), AlreadyOpen: p.AlreadyMaster, Planned: p.Planned,
 	}, nil

@@ -68,7 +68,7 @@ func ballotToWire(b epoch.Ballot) *storagev1.Ballot {
 		Members: b.Members, Agreed: b.Agreed, Votes: b.Votes, CannotServe: b.CannotServe, FollowsCaller: b.Follows,
 		Priority: int32(b.Priority), CandidateEpoch: b.Candidate, Obstacle: b.Obstacle,
 		ConfigSync: storagev1.ConfigSyncState(b.ConfigSync), TablesSum: b.Tables.Sum, TablesChanges: b.Tables.Changes,
-		Alone: b.Alone,
+		TablesBehind: b.TablesBehind, Alone: b.Alone,
 	}
 }
 
@@ -78,6 +78,7 @@ func ballotFromWire(b *storagev1.Ballot) epoch.Ballot {
 		CannotServe: b.GetCannotServe(), Follows: b.GetFollowsCaller(), Priority: int(b.GetPriority()),
 		Candidate: b.GetCandidateEpoch(), Obstacle: b.GetObstacle(), ConfigSync: epoch.SyncState(b.GetConfigSync()),
 		Tables: epoch.Tables{Sum: b.GetTablesSum(), Changes: b.GetTablesChanges()}, Alone: b.GetAlone(),
+		TablesBehind: b.GetTablesBehind(),
 	}
 }
 

@@ -12,11 +12,15 @@ import (
 )
 
 // Peers asks other storages. All methods may be called concurrently.
-type Peers struct{ grpcx.Conns }
+type Peers struct {
+	grpcx.Conns
+
+	Notes TablesNotes // nil: none
+}
 
 // NewPeers makes a Peers that dials with dial.
 func NewPeers(dial func(addr string) (*grpc.ClientConn, error)) *Peers {
-	return &Peers{grpcx.Conns{Dial: dial}}
+	return &Peers{Conns: grpcx.Conns{Dial: dial}}
 }
 
 func (p *Peers) client(addr string) (storagev1.ReplicationServiceClient, error) {
@@ -33,10 +37,13 @@ func (p *Peers) Promise(ctx context.Context, addr string, r epoch.PromiseRequest
 	if err != nil {
 		return epoch.PeerState{}, err
 	}
-	resp, err := c.Promise(ctx, keyToWire(r))
+	req := keyToWire(r)
+	req.TablesNote = exchange(p.Notes, nil)
+	resp, err := c.Promise(ctx, req)
 	if err != nil {
 		return epoch.PeerState{}, err
 	}
+	exchange(p.Notes, resp.GetTablesNote())
 	return stateFromWire(resp)
 }
 

@@ -27,7 +27,7 @@ func TestPeersLoseNothing(t *testing.T) {
 			Ballot: epoch.Ballot{
 				On: true, Members: []int64{1, 2}, Agreed: true, Votes: true, Follows: true, CannotServe: "C", Priority: 3,
 				Candidate: 5, Obstacle: "O", ConfigSync: epoch.SyncSteady, Tables: epoch.Tables{Sum: 6, Changes: 7},
-				Alone: true,
+				TablesBehind: true, Alone: true,
 			},
 		},
 		answer: epoch.FollowAnswer{

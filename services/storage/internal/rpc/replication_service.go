@@ -24,12 +24,31 @@ type Lineage interface {
 	OnTakeOver(ctx context.Context, r epoch.DrainRequest) (int64, error)
 }
 
+// TablesNotes keeps the note of the leading config sync node's tables. It travels with each Promise, in both
+// directions, so a new master has the latest note of all nodes that have elected it.
+type TablesNotes interface {
+	Learn(*storagev1.TablesNote)
+	Note() *storagev1.TablesNote
+	// Behind reports whether the local config sync node lacks changes that are in the note.
+	Behind() bool
+}
+
+// exchange gives n, which may be nil, the note of a peer, and returns the later one.
+func exchange(n TablesNotes, note *storagev1.TablesNote) *storagev1.TablesNote {
+	if n == nil {
+		return nil
+	}
+	n.Learn(note)
+	return n.Note()
+}
+
 // Replication implements ReplicationService.
 type Replication struct {
 	storagev1.UnimplementedReplicationServiceServer
 
 	Lineage Lineage
-	Starts  Starts // nil: QueueStarts is not implemented
+	Starts  Starts      // nil: QueueStarts is not implemented
+	Notes   TablesNotes // nil: none
 }
 
 // Promise implements ReplicationService.
@@ -44,7 +63,13 @@ func (s *Replication) Promise(ctx context.Context, req *storagev1.PromiseRequest
 	if err != nil {
 		return nil, err
 	}
-	return stateToWire(h), nil
+	// OnPromise has checked the caller's names. The ballot must already go by the caller's note.
+	resp := stateToWire(h)
+	resp.TablesNote = exchange(s.Notes, req.GetTablesNote())
+	if b := resp.GetBallot(); b != nil && s.Notes != nil {
+		b.TablesBehind = s.Notes.Behind()
+	}
+	return resp, nil
 }
 
 // Follow implements ReplicationService.

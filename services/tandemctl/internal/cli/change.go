@@ -86,7 +86,8 @@ func (a *app) promoteCommand() *cobra.Command {
 			"follows NODE; what only it had is truncated from its log and kept (tandemctl rollback list).\n\n" +
 			"--force promotes NODE with its own log and whichever nodes respond. What only others have is truncated from their\n" +
 			"logs when they follow, and kept under their rollback/; messages that were answered PUT_OK can be among it. Use it\n" +
-			"when the missing nodes will not come back, and for the best log that is left: tandemctl status shows epoch and end.\n\n" +
+			"when the missing nodes will not come back, and for the best log that is left: tandemctl status shows epoch and end.\n" +
+			"It also gives up changes of the tables that only silent config sync nodes have, even if NODE is master already.\n\n" +
 			"Exit code 1 with NOT_PROMOTED: nothing has changed. With PROMOTION_HALF_WAY: puts are refused, NODE goes on trying by\n" +
 			"itself; mend what it names, or give it up with tandemctl demote NODE.",
 		Example: "  tandemctl promote 10.0.0.2:10911\n" +
@@ -106,10 +107,12 @@ func (a *app) promote(cmd *cobra.Command, addr string, force, yes bool) error {
 			return err
 		}
 		question := promoteQuestion(addr, st, force)
-		if diagnosis.Writable(st) {
+		if diagnosis.Writable(st) && force && st.GetConfigSync().GetBehind() {
+			question = addr + " is the master already.\n" + behindWarning(st, force) + "Force it?"
+		} else if diagnosis.Writable(st) {
 			yes = true // it will say that there is nothing to do
 		} else if yes {
-			sayf(a.errOut, "%s", oneCopyWarning(st, force)+promoteWarning(st))
+			sayf(a.errOut, "%s", oneCopyWarning(st, force)+promoteWarning(st)+behindWarning(st, force))
 		}
 		if err := a.confirm(yes, "%s", question); err != nil {
 			return err
@@ -122,6 +125,8 @@ func (a *app) promote(cmd *cobra.Command, addr string, force, yes bool) error {
 		}
 		how := "no master had to hand over"
 		switch {
+		case p.GetAlreadyOpen() && force && st.GetConfigSync().GetBehind():
+			return a.result(p, "%s is the master already; its config sync node now leads with the tables that it has", addr)
 		case p.GetAlreadyOpen():
 			return a.result(p, "%s is the master already, epoch %d from offset %d",
 				addr, p.GetEpoch(), p.GetStartOffset())
@@ -143,7 +148,7 @@ func promoteQuestion(addr string, s *client.NodeStatus, force bool) string {
 	if !s.GetWhole() {
 		what += "It may lack messages that it once had, as its machine went down or its folder is new.\n"
 	}
-	what += oneCopyWarning(s, force) + promoteWarning(s)
+	what += oneCopyWarning(s, force) + promoteWarning(s) + behindWarning(s, force)
 	if diagnosis.GroupReason(s) == diagnosis.ReasonNoMaster {
 		what += "The group is about to elect a master by itself (ha.failover): no promotion is needed.\n"
 	}
@@ -252,4 +257,16 @@ func promoteWarning(s *client.NodeStatus) string {
 		text += ", and after ha.configSyncTimeout it hands over again"
 	}
 	return text + ".\n"
+}
+
+// behindWarning is about a node whose config sync node lacks changes that a leader has had.
+func behindWarning(s *client.NodeStatus, force bool) string {
+	const lacks = "Its config sync node may lack changes of topics, groups or accounts. "
+	switch {
+	case !s.GetConfigSync().GetBehind():
+		return ""
+	case force:
+		return lacks + "Those that only silent config sync nodes\nhave are given up for good.\n"
+	}
+	return lacks + "If so, it leads only after a peer\nhas given it these changes.\n"
 }

@@ -1,0 +1,54 @@
+package tablenote
+
+import (
+	"cmp"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+)
+
+// Lacks says of which tables a node lacks changes.
+type Lacks struct{ Topics, Groups, Offsets, Accounts bool }
+
+// Any reports whether the node lacks a change of any table.
+func (l Lacks) Any() bool { return l != Lacks{} }
+
+// Compare returns what a node with the versions own lacks of the noted ones. Either may be nil.
+func Compare(own, noted *storagev1.TableVersions) Lacks {
+	return Lacks{
+		Topics:   older(own.GetTopics(), noted.GetTopics()),
+		Groups:   older(own.GetGroups(), noted.GetGroups()),
+		Offsets:  older(own.GetOffsets(), noted.GetOffsets()),
+		Accounts: own.GetAccounts() != nil && older(own.GetAccounts(), noted.GetAccounts()),
+	}
+}
+
+// older ignores the version where the content is equal, as each new leader gives its tables a new version.
+func older(own, noted *storagev1.NotedVersion) bool {
+	if noted == nil || own != nil && own.GetSum() == noted.GetSum() && noted.GetSum() != 0 {
+		return false
+	}
+	return cmp.Or(cmp.Compare(own.GetEpoch(), noted.GetEpoch()), cmp.Compare(own.GetCounter(), noted.GetCounter())) < 0
+}
+
+// Versions returns the versions that the status of a config sync node shows.
+func Versions(st *configsyncv1.StatusResponse) *storagev1.TableVersions {
+	byKind := map[configsyncv1.Kind]*storagev1.NotedVersion{}
+	for _, k := range st.GetKinds() {
+		v := k.GetVersion().GetDataVersion()
+		byKind[k.GetKind()] = &storagev1.NotedVersion{
+			Epoch: v.GetStateVersion(), Counter: v.GetCounter(), Sum: k.GetVersion().GetSum(),
+		}
+	}
+	all := &storagev1.TableVersions{
+		Topics: byKind[configsyncv1.Kind_KIND_TOPICS], Groups: byKind[configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS],
+		Offsets: byKind[configsyncv1.Kind_KIND_CONSUMER_OFFSETS],
+	}
+	if r := st.GetRights(); st.GetKeepsAccounts() {
+		all.Accounts = &storagev1.NotedVersion{}
+		if r.GetDocumentId() != "" { // a document without an id has no accounts
+			all.Accounts.Epoch, all.Accounts.Counter = int64(r.GetEpoch()), int64(r.GetCounter())
+		}
+	}
+	return all
+}

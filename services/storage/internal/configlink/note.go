@@ -1,0 +1,123 @@
+package configlink
+
+import (
+	"cmp"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/services/internal/tablenote"
+	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+)
+
+// notes decides what the storage notes of the leader's tables. It has no clock and no disk, and changes no message
+// that it has been given or has returned.
+type notes struct {
+	note  *storagev1.TablesNote    // nil: none
+	own   *storagev1.TableVersions // of the local config sync node; nil: it has not answered since the start
+	logID uint64
+
+	// settling are the leader's versions at the time since. They are noted once slaves have had the time to copy them:
+	// else the loss of a master just after a change would keep every slave from leading.
+	settling *storagev1.TableVersions
+	since    time.Time
+}
+
+// observe takes a probe, and what the storage was then.
+func (n *notes) observe(now time.Time, role Role, f finding) {
+	if n.logID = role.LogID; !n.related(n.note) {
+		n.note = nil
+	}
+	if f.versions != nil {
+		n.own = f.versions
+	}
+	switch {
+	case f.versions == nil || !f.probe.Serves:
+		n.settling = nil
+		return
+	case f.unfollowed:
+		n.make(role.Epoch, f.versions, true)
+	case n.settling == nil:
+	case now.Sub(n.since) < epoch.SettleTime:
+		return
+	default:
+		n.make(role.Epoch, n.settling, false)
+	}
+	n.settling, n.since = f.versions, now
+}
+
+// make replaces the note by one of the master of an epoch, unless a later master has made it.
+func (n *notes) make(number int64, versions *storagev1.TableVersions, unfollowed bool) {
+	old := n.note
+	same := old.GetEpoch() == number && old.GetLogId() == n.logID && old.GetUnfollowed() == unfollowed &&
+		proto.Equal(old.GetVersions(), versions)
+	if !same && old.GetEpoch() <= number {
+		n.note = &storagev1.TablesNote{
+			LogId: n.logID, Epoch: number, Number: old.GetNumber() + 1, Versions: versions, Unfollowed: unfollowed,
+		}
+	}
+}
+
+// learn takes a peer's note, and reports whether it has replaced the local one.
+func (n *notes) learn(note *storagev1.TablesNote) bool {
+	later := cmp.Or(cmp.Compare(note.GetEpoch(), n.note.GetEpoch()), cmp.Compare(note.GetNumber(), n.note.GetNumber()))
+	if later <= 0 || !n.related(note) {
+		return false
+	}
+	n.note = &storagev1.TablesNote{
+		LogId: note.GetLogId(), Epoch: note.GetEpoch(), Number: note.GetNumber(), Versions: note.GetVersions(),
+	}
+	return true
+}
+
+// related is false for the note of another broker group, whose epochs say nothing here.
+func (n *notes) related(note *storagev1.TablesNote) bool {
+	return n.logID == 0 || note.GetLogId() == 0 || note.GetLogId() == n.logID
+}
+
+// behind reports whether the local config sync node lacks changes that a leader has had.
+func (n *notes) behind() bool { return tablenote.Compare(n.own, n.note.GetVersions()).Any() }
+
+// describe adds the note to what elections know of the config sync node.
+func (n *notes) describe(s epoch.ConfigSync) epoch.ConfigSync {
+	s.Behind = n.behind()
+	// The last changes before the storage's end were not noted, and no other node has them.
+	s.Unknown = n.own == nil && n.note.GetUnfollowed()
+	if v := n.note.GetVersions(); s.Settled == (epoch.Tables{}) { // for slaves of release 4, which compare no note
+		s.Settled.Sum = v.GetTopics().GetSum() + v.GetGroups().GetSum()
+		s.Settled.Changes = v.GetTopics().GetCounter() + v.GetGroups().GetCounter()
+	}
+	return s
+}
+
+// Note returns the note of the leader's tables, or nil. The caller must not change it.
+func (l *Link) Note() *storagev1.TablesNote {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.notes.note
+}
+
+// Learn takes the note of a peer, which may be nil.
+func (l *Link) Learn(note *storagev1.TablesNote) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.notes.learn(note) && l.notes.behind() {
+		l.probeNow() // the last probe may be older than the note
+	}
+}
+
+// GiveUp lets the config sync node of the master of an epoch lead with the tables that it has.
+func (l *Link) GiveUp(number int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.o.Address == "" || l.fixed || !l.notes.behind() {
+		return
+	}
+	l.notes.make(number, nil, false)
+	l.probeNow()
+	l.o.Log.Warn("changes of the tables that this master's config sync node lacks are given up, by force")
+}
+
+// Behind reports whether the config sync node lacks changes that are in the note.
+func (l *Link) Behind() bool { return l.ConfigSync().Behind }

@@ -1,0 +1,104 @@
+package configlink
+
+import (
+	"encoding/hex"
+	"log/slog"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+)
+
+func topicsAt(counter int64) *storagev1.TableVersions {
+	return &storagev1.TableVersions{Topics: &storagev1.NotedVersion{Epoch: 2, Counter: counter}}
+}
+
+func leading(counter int64, unfollowed bool) finding {
+	return finding{probe: epoch.SyncProbe{Serves: true}, versions: topicsAt(counter), unfollowed: unfollowed}
+}
+
+func TestAChangeIsNotedWhenSlavesCouldCopyIt(t *testing.T) {
+	var n notes
+	began := time.Now()
+	for _, step := range []struct {
+		second time.Duration
+		probe  finding
+		noted  int64
+	}{
+		{0, leading(1, false), 0},
+		{1, leading(2, false), 0},
+		{2, leading(3, false), 1},
+		{3, finding{}, 1}, // the leader may have died before it has sent the change
+		{9, leading(3, false), 1},
+		{11, leading(4, false), 3},
+		{11, leading(5, true), 5}, // no slave would copy it
+	} {
+		n.observe(began.Add(step.second*time.Second), Role{Epoch: 2}, step.probe)
+		if got := n.note.GetVersions().GetTopics().GetCounter(); got != step.noted || n.behind() {
+			t.Errorf("second %d: %d is noted, want %d; behind: %t", step.second, got, step.noted, n.behind())
+		}
+	}
+}
+
+func TestTheLaterNoteOfTheSameLogCounts(t *testing.T) {
+	var n notes
+	n.learn(&storagev1.TablesNote{LogId: 9, Epoch: 50, Number: 1, Versions: topicsAt(99)})
+	n.observe(time.Now(), Role{LogID: 7}, finding{versions: topicsAt(4)})
+	for i, step := range []struct {
+		note   *storagev1.TablesNote
+		behind bool
+	}{
+		{nil, false},
+		{&storagev1.TablesNote{LogId: 9, Epoch: 51, Number: 1, Versions: topicsAt(99)}, false},
+		{&storagev1.TablesNote{LogId: 7, Epoch: 2, Number: 5, Versions: topicsAt(5), Unfollowed: true}, true},
+		{&storagev1.TablesNote{LogId: 7, Epoch: 1, Number: 8, Versions: topicsAt(4)}, true},
+		{&storagev1.TablesNote{LogId: 7, Epoch: 3, Number: 2}, false},
+	} {
+		if n.learn(step.note); n.behind() != step.behind || n.note.GetUnfollowed() {
+			t.Errorf("step %d: behind is %t with the note %v", i, n.behind(), n.note)
+		}
+	}
+}
+
+func TestARestartedMasterKnowsItsLeadersTables(t *testing.T) {
+	disk, log, now := memfs.New(), slog.New(slog.DiscardHandler), time.Now()
+	var before notes
+	before.observe(now, Role{Epoch: 2}, leading(7, true))
+	openNoteFile(disk, "/", log).save(now, before.note)
+
+	after := notes{note: openNoteFile(disk, "/", log).saved}
+	if s := after.describe(epoch.ConfigSync{}); !s.Unknown || s.Settled.Changes != 7 {
+		t.Errorf("before its config sync node has answered: %+v", s)
+	}
+	after.observe(now, Role{}, finding{versions: topicsAt(7)})
+	if s := after.describe(epoch.ConfigSync{}); s.Unknown || s.Behind {
+		t.Errorf("afterwards: %+v", s)
+	}
+}
+
+func TestTheExampleOfTheFormatIsRead(t *testing.T) {
+	page, err := os.ReadFile("FORMAT.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	example := strings.TrimPrefix(strings.Split(string(page), "```")[1], "hex")
+	data, err := hex.DecodeString(strings.Join(strings.Fields(example), ""))
+	if err != nil {
+		t.Fatal(err)
+	}
+	disk := memfs.New()
+	if err := durable.WriteNote(disk, "/"+noteName, data); err != nil {
+		t.Fatal(err)
+	}
+	want := &storagev1.TablesNote{Epoch: 2, Number: 3, Versions: topicsAt(7)}
+	if got := openNoteFile(disk, "/", slog.New(slog.DiscardHandler)).saved; !proto.Equal(got, want) {
+		t.Errorf("read %v, want %v", got, want)
+	}
+}
