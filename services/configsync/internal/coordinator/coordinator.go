@@ -157,34 +157,7 @@ func (c *Coordinator) runRole(ctx context.Context) error {
 		case <-ctx.Done():
 		}
 	})
-	for pause := retries(); ; {
-		s := newSession(c, epoch, over, ctx.Done())
-		if err = s.restore(ctx); err == nil {
-			children.Go(func() { s.watch(ctx) })
-			children.Go(func() { s.forwardRetries(ctx) })
-			children.Go(func() { s.tend(ctx) })
-			return s.run(ctx)
-		}
-		if !pause.Wait(ctx) {
-			return nil
-		}
-		c.o.Log.Warn("the coordinator cannot start yet", slog.Any("error", err))
-	}
+	return c.lead(ctx, epoch, over)
 }
 
 func retries() backoff.Backoff { return backoff.Backoff{Min: 50 * time.Millisecond, Max: time.Second} }
-
-// leading returns the session, or why there is none.
-func (c *Coordinator) leading() (*session, error) {
-	_, over, err := c.o.Role.LeadingEpoch()
-	switch s := c.session.Load(); {
-	case c.o.Storage == nil:
-		return nil, errNoStorage
-	case err != nil:
-		return nil, err
-	case s == nil || s.over != over || s.closed.Load():
-		return nil, errChanging
-	default:
-		return s, nil
-	}
-}

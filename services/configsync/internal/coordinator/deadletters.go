@@ -44,11 +44,11 @@ func (c *Coordinator) ListDeadLetterQueues(
 func (c *Coordinator) DeadLetterQueues(
 	ctx context.Context, ends *storage.TopicEnds,
 ) ([]*configsyncv1.DeadLetterQueue, error) {
-	s, err := c.leading()
+	ld, err := c.leading()
 	if err != nil {
 		return nil, err
 	}
-	return s.deadLetterQueues(ctx, "", ends)
+	return ld.deadLetterQueues(ctx, "", ends)
 }
 
 func (s *session) deadLetterQueues(

@@ -7,7 +7,9 @@
 // Its last snapshot has all that it has answered, so a planned change loses nothing; replay.go has what follows a crash.
 // While the node does not lead, it copies the master's snapshots.
 //
-// A slave without a master runs a session too, in which it stands in (standin.go).
+// A session is run by a leader (leader.go), or by a standIn (standin.go) at a slave that has no master. The interface
+// server (server.go) lists what the two do differently. A call that both serve begins with Coordinator.serving, and one
+// that needs a leader with Coordinator.leading.
 //
 // Pullers (pullers.go) are consumers that divide queues among themselves. The coordinator keeps their list, which the
 // proxies name again to the next one, and their locks (locks.go). It checks their positions against resets and

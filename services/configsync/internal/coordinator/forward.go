@@ -37,21 +37,21 @@ type retryCopy struct {
 
 // forward copies a leftover, and commits the offset after it. A message is lag in one of the two topics at any time;
 // after a crash it can be in both.
-func (s *session) forward(ctx context.Context, l leftover) (err error) {
+func (ld *leader) forward(ctx context.Context, l leftover) (err error) {
 	// A backlog in a retry topic goes on in the next round, so that other groups need not wait for it.
 	for began := time.Now(); err == nil && len(l.spans) > 0 && (l.first || time.Since(began) < saveInterval); {
-		if s.closed.Load() {
+		if ld.closed.Load() {
 			return errChanging
 		}
-		err = s.forwardSome(ctx, &l)
+		err = ld.forwardSome(ctx, &l)
 	}
 	return err
 }
 
-func (s *session) forwardSome(ctx context.Context, l *leftover) error {
+func (ld *leader) forwardSome(ctx context.Context, l *leftover) error {
 	ctx, cancel := context.WithTimeout(ctx, copyTime)
 	defer cancel()
-	copies, err := s.readCopies(ctx, l)
+	copies, err := ld.readCopies(ctx, l)
 	if err != nil && len(copies) == 0 { // else the next round meets it again
 		return err
 	}
@@ -59,18 +59,18 @@ func (s *session) forwardSome(ctx context.Context, l *leftover) error {
 	if len(l.spans) > 0 {
 		at.Offset = l.spans[0].From
 	}
-	stored, err := s.putCopies(ctx, at.Group, copies)
+	stored, err := ld.putCopies(ctx, at.Group, copies)
 	if stored < len(copies) {
 		at.Offset = copies[stored].offset
 	}
-	return cmp.Or(err, s.commit(ctx, []table.Commit{at}, true))
+	return cmp.Or(err, ld.commit(ctx, []table.Commit{at}, true))
 }
 
 // readCopies takes the next messages out of a leftover.
-func (s *session) readCopies(ctx context.Context, l *leftover) (copies []retryCopy, _ error) {
+func (ld *leader) readCopies(ctx context.Context, l *leftover) (copies []retryCopy, _ error) {
 	for count, bytes := 0, 0; len(l.spans) > 0 && count < maxCopies && bytes < maxCopyBytes; {
 		span := &l.spans[0]
-		resp, err := s.o.Storage.Get(ctx, &storagev1.GetRequest{
+		resp, err := ld.o.Storage.Get(ctx, &storagev1.GetRequest{
 			Topic: l.at.Topic, QueueId: l.at.Queue, QueueOffset: span.From, MaxBytes: maxCopyBytes,
 			MaxMessages: int32(min(span.To-span.From, int64(maxCopies-count))),
 		})
@@ -85,7 +85,7 @@ func (s *session) readCopies(ctx context.Context, l *leftover) (copies []retryCo
 				return copies, nil
 			}
 			at := entry.QueueOffset{Queue: l.at.Queue, Offset: span.From, Epoch: l.at.Epoch}
-			s.Account(l.at.Group, l.at.Topic, at, storage.Bounds{Min: first, Max: resp.GetMaxQueueOffset()})
+			ld.c.Account(l.at.Group, l.at.Topic, at, storage.Bounds{Min: first, Max: resp.GetMaxQueueOffset()})
 		}
 		for _, m := range resp.GetMessages() {
 			count, bytes = count+1, bytes+int(m.GetSize())
@@ -124,18 +124,18 @@ func (l *leftover) copyOf(stored *storagev1.StoredMessage, failures int32) *stor
 
 // putCopies returns how many of the first copies are stored. The very first goes alone: if it fails each time, the
 // others are not repeated with it.
-func (s *session) putCopies(ctx context.Context, group string, copies []retryCopy) (stored int, _ error) {
+func (ld *leader) putCopies(ctx context.Context, group string, copies []retryCopy) (stored int, _ error) {
 	if len(copies) == 0 {
 		return 0, nil
 	}
-	acks, err := s.copyAcks(ctx, true)
+	acks, err := ld.copyAcks(ctx, true)
 	for i, c := range copies {
 		if err == nil && (i == 0 || c.GetTopic() != copies[i-1].GetTopic()) {
-			err = s.prepareTarget(ctx, group, c.GetTopic())
+			err = ld.prepareTarget(ctx, group, c.GetTopic())
 		}
 	}
 	if err == nil {
-		err = s.put(ctx, copies[0].Message, acks)
+		err = ld.put(ctx, copies[0].Message, acks)
 	}
 	if err != nil {
 		return 0, err
@@ -143,7 +143,7 @@ func (s *session) putCopies(ctx context.Context, group string, copies []retryCop
 	errs := make([]error, len(copies))
 	var puts sync.WaitGroup
 	for i := 1; i < len(copies); i++ {
-		puts.Go(func() { errs[i] = s.put(ctx, copies[i].Message, acks) })
+		puts.Go(func() { errs[i] = ld.put(ctx, copies[i].Message, acks) })
 	}
 	puts.Wait()
 	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
@@ -153,22 +153,22 @@ func (s *session) putCopies(ctx context.Context, group string, copies []retryCop
 }
 
 // prepareTarget creates a topic, and gives the group an offset in a retry topic: only then its messages count as lag.
-func (s *session) prepareTarget(ctx context.Context, group, topic string) error {
-	err := s.ensureTopic(ctx, topic)
-	if err != nil || !strings.HasPrefix(topic, rocketmq.RetryPrefix) || len(s.o.Tables.Offsets(topic, group)) > 0 {
+func (ld *leader) prepareTarget(ctx context.Context, group, topic string) error {
+	err := ld.ensureTopic(ctx, topic)
+	if err != nil || !strings.HasPrefix(topic, rocketmq.RetryPrefix) || len(ld.o.Tables.Offsets(topic, group)) > 0 {
 		return err
 	}
-	ends, err := s.o.Storage.List(ctx, topic, 0)
+	ends, err := ld.o.Storage.List(ctx, topic, 0)
 	if err != nil {
 		return unreachable(err)
 	}
-	return s.commit(ctx, []table.Commit{{Topic: topic, Group: group, Offset: ends[topic][0].Min}}, true)
+	return ld.commit(ctx, []table.Commit{{Topic: topic, Group: group, Offset: ends[topic][0].Min}}, true)
 }
 
 // put waits until the storage knows a topic that was just created.
-func (s *session) put(ctx context.Context, m *storagev1.Message, acks int32) error {
+func (ld *leader) put(ctx context.Context, m *storagev1.Message, acks int32) error {
 	for pause := retries(); ; {
-		if err := s.o.Storage.Put(ctx, m, acks); errdefs.ReasonOf(err) != errNoTopic.Reason || !pause.Wait(ctx) {
+		if err := ld.o.Storage.Put(ctx, m, acks); errdefs.ReasonOf(err) != errNoTopic.Reason || !pause.Wait(ctx) {
 			return err
 		}
 	}

@@ -24,40 +24,33 @@ const confirmWait = 300 * time.Millisecond
 func (c *Coordinator) ConfirmCopy(
 	ctx context.Context, req *configsyncv1.ConfirmCopyRequest,
 ) (*configsyncv1.ConfirmCopyResponse, error) {
-	s, err := c.leading()
+	ld, err := c.leading()
 	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), entry.ValidateTopicName(req.GetTopic())); err != nil {
 		return nil, err
 	}
-	held, err := s.holdUnlessConfirmed(ctx, req.GetGroup(), req.GetTopic(), req.GetCopyEnd(), confirmWait)
-	if held && !s.marksCount() {
+	held, err := ld.holdUnlessConfirmed(ctx, req.GetGroup(), req.GetTopic(), req.GetCopyEnd(), confirmWait)
+	if held && !ld.marksCount() {
 		return nil, errNoSlaves
 	}
 	return &configsyncv1.ConfirmCopyResponse{Held: held}, err
 }
 
-// lacksCopy reports whether a report finishes a message whose copy is not in this node's log. Marks do not cover that:
-// a caller repeats its reports at a slave that has never got the marks.
-func (s *session) lacksCopy(x *configsyncv1.Settlement) bool {
-	end := x.GetCopyEnd()
-	return end > 0 && (end > s.issuers[x.GetCopyEpoch()].shared || s.standsIn() && end > s.o.StorageRole().Readable)
-}
-
 // marksCount reports whether the next master would go back to Held marks. An elected master does not, as it has every
 // message that was readable. A master of release 3 does not know the marks.
-func (s *session) marksCount() bool {
-	return !s.o.StorageRole().Failover && time.Since(time.UnixMilli(s.olderAskedAt.Load())) > 2*fetchSilence
+func (ld *leader) marksCount() bool {
+	return !ld.o.StorageRole().Failover && time.Since(time.UnixMilli(ld.c.olderAskedAt.Load())) > 2*fetchSilence
 }
 
 // holdUnlessConfirmed marks a group's offsets in a topic and its retry topics, unless a slave has the log up to an end
 // within a time, or no other node can become master.
-func (s *session) holdUnlessConfirmed(
+func (ld *leader) holdUnlessConfirmed(
 	ctx context.Context, group, topic string, end int64, wait time.Duration,
 ) (held bool, _ error) {
-	if len(s.o.Peers) == 0 {
+	if len(ld.o.Peers) == 0 {
 		return false, nil
 	}
 	for deadline := time.Now().Add(wait); ; {
-		log, err := s.o.Storage.Log(ctx)
+		log, err := ld.o.Storage.Log(ctx)
 		end = min(end, log.Written) // a later one is in a log that is lost
 		switch {
 		case err != nil:
@@ -65,9 +58,9 @@ func (s *session) holdUnlessConfirmed(
 		case log.Confirmed >= end:
 			return false, nil
 		case log.InSync == 0 && !log.Alone || !time.Now().Before(deadline):
-			return true, s.marks.turn.do(ctx, func() error {
-				s.marks.heldUntil = max(s.marks.heldUntil, end)
-				return s.write(ctx, s.missingHolds(group, topic))
+			return true, ld.marks.turn.do(ctx, func() error {
+				ld.marks.heldUntil = max(ld.marks.heldUntil, end)
+				return ld.write(ctx, ld.missingHolds(group, topic))
 			})
 		case !backoff.Sleep(ctx, askAgain):
 			return false, ctx.Err()
@@ -76,20 +69,20 @@ func (s *session) holdUnlessConfirmed(
 }
 
 // missingHolds returns Held marks for the group's offsets that have none. An existing mark stays, as it is lower.
-func (s *session) missingHolds(group, topic string) (all []table.Reset) {
+func (ld *leader) missingHolds(group, topic string) (all []table.Reset) {
 	stored, name := []string{rocketmq.RetryPrefix + group}, table.Held.Of(group)
 	for source := range receipt.Sources {
 		stored = append(stored, source.Topic(group, topic))
 	}
-	saved := s.o.Tables.Snapshot(entry.ConsumerOffsets)
+	saved := ld.o.Tables.Snapshot(entry.ConsumerOffsets)
 	for _, topic := range stored {
 		offsets := map[int32]int64{}
-		if t := s.o.Tables.Snapshot(entry.Topics).Topic(topic); t != nil {
+		if t := ld.o.Tables.Snapshot(entry.Topics).Topic(topic); t != nil {
 			for id := range t.ReadQueues {
 				offsets[id] = 0 // the group may not have committed there yet
 			}
 		}
-		for _, at := range s.o.Tables.Offsets(topic, group) {
+		for _, at := range ld.o.Tables.Offsets(topic, group) {
 			offsets[at.Queue] = max(at.Offset, 0)
 		}
 		for id, offset := range offsets {
@@ -105,23 +98,23 @@ func (s *session) missingHolds(group, topic string) (all []table.Reset) {
 
 // releaseHolds removes the marks once a slave has every copy that they were made for. found says that the table has
 // Held marks, which an earlier coordinator may have written.
-func (s *session) releaseHolds(ctx context.Context, found bool) error {
-	return s.marks.turn.do(ctx, func() error {
-		if s.marks.heldUntil == 0 && !found {
+func (ld *leader) releaseHolds(ctx context.Context, found bool) error {
+	return ld.marks.turn.do(ctx, func() error {
+		if ld.marks.heldUntil == 0 && !found {
 			return nil
 		}
-		log, err := s.o.Storage.Log(ctx)
+		log, err := ld.o.Storage.Log(ctx)
 		if err != nil {
 			return err
 		}
 		if found {
-			s.marks.heldUntil = max(s.marks.heldUntil, log.Written)
+			ld.marks.heldUntil = max(ld.marks.heldUntil, log.Written)
 		}
-		if log.Confirmed < s.marks.heldUntil && len(s.o.Peers) > 0 {
+		if log.Confirmed < ld.marks.heldUntil && len(ld.o.Peers) > 0 {
 			return nil
 		}
 		var all []table.Reset
-		for key, offsets := range s.o.Tables.AllOffsets("") {
+		for key, offsets := range ld.o.Tables.AllOffsets("") {
 			topic, name, _ := entry.SplitOffsetKey(key)
 			for at := range offsets.All() {
 				if table.Held.Is(name) && at.Offset != entry.NoOffset {
@@ -129,8 +122,8 @@ func (s *session) releaseHolds(ctx context.Context, found bool) error {
 				}
 			}
 		}
-		if err = s.write(ctx, all); err == nil {
-			s.marks.heldUntil = 0
+		if err = ld.write(ctx, all); err == nil {
+			ld.marks.heldUntil = 0
 		}
 		return err
 	})

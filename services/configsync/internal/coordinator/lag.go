@@ -130,7 +130,7 @@ func (c *Coordinator) Account(group, topic string, at entry.QueueOffset, b stora
 		begin = 0 // the group would have begun at the first message
 	}
 	s := c.session.Load()
-	if s == nil || s.standsIn() {
+	if s == nil || !s.server.knowsRetention() {
 		return lag, unfinished(0, begin)
 	}
 	if s.pullers.broadcast(group) { // its members keep their own offsets; this one only tells them of a reset

@@ -188,7 +188,10 @@ func (w *waiter) reads(q *queue) bool {
 // take leases a message in doubt or a batch of others, and reports whether it got anything.
 func (w *waiter) take(now int64) bool {
 	sub, s := w.sub, w.sub.g.s
-	if s.closed.Load() || w.lease.Blocked(now) || s.pullers.serve(sub.g.name) || w.lease.Ordered && s.standsIn() {
+	if s.closed.Load() || w.lease.Blocked(now) || s.pullers.serve(sub.g.name) {
+		return false
+	}
+	if w.lease.Ordered && !s.server.keepsOrder() {
 		return false
 	}
 	w.lease.Delivery, w.lease.MaxOpen = s.deliveries.Add(1), s.openLimit()

@@ -37,27 +37,27 @@ type leftover struct {
 const failurePause = 10 * time.Second
 
 // forwardRetries runs until ctx ends: a retry with a delay can reach its queue hours after the group has moved.
-func (s *session) forwardRetries(ctx context.Context) {
+func (ld *leader) forwardRetries(ctx context.Context) {
 	failed := map[string]time.Time{}
 	for backoff.Sleep(ctx, saveInterval) {
 		maps.DeleteFunc(failed, func(_ string, at time.Time) bool { return time.Since(at) >= failurePause })
 		try := func(name string, find func() []leftover) {
-			if _, paused := failed[name]; !paused && len(find()) > 0 && s.forwardAll(ctx, name, find) != nil {
+			if _, paused := failed[name]; !paused && len(find()) > 0 && ld.forwardAll(ctx, name, find) != nil {
 				failed[name] = time.Now()
 			}
 		}
-		for name, topics := range s.pullers.retrying() {
-			try(name, func() []leftover { return s.leftBySharers(name, topics) })
+		for name, topics := range ld.pullers.retrying() {
+			try(name, func() []leftover { return ld.leftBySharers(name, topics) })
 		}
-		for _, g := range s.allGroups() {
-			try(g.name, func() []leftover { return s.leftByPullers(g.name) })
+		for _, g := range ld.allGroups() {
+			try(g.name, func() []leftover { return ld.leftByPullers(g.name) })
 		}
 	}
 }
 
 // forwardAll forwards what find returns once no other call does so for the group. It logs a failure.
-func (s *session) forwardAll(ctx context.Context, name string, find func() []leftover) error {
-	g, err := s.use(name)
+func (ld *leader) forwardAll(ctx context.Context, name string, find func() []leftover) error {
+	g, err := ld.use(name)
 	if err != nil {
 		return err
 	}
@@ -65,9 +65,9 @@ func (s *session) forwardAll(ctx context.Context, name string, find func() []lef
 	return g.starting.do(ctx, func() (failure error) {
 		for _, l := range find() {
 			// A copy whose offset is not committed comes twice, so a caller that gives up does not end the work.
-			if err := s.forward(context.WithoutCancel(ctx), l); err != nil {
+			if err := ld.forward(context.WithoutCancel(ctx), l); err != nil {
 				failure = err
-				s.o.Log.Warn("retries cannot follow their group to the other protocol yet", slog.String("group", name),
+				ld.o.Log.Warn("retries cannot follow their group to the other protocol yet", slog.String("group", name),
 					slog.String("topic", l.at.Topic), slog.Int("queue_id", int(l.at.Queue)), slog.Any("error", err))
 			}
 		}
@@ -77,9 +77,9 @@ func (s *session) forwardAll(ctx context.Context, name string, find func() []lef
 
 // handToPullers forwards the failed messages of a queue that a puller is about to take up. If that fails, it begins at
 // the first of them. So it does in an ordered queue.
-func (s *session) handToPullers(ctx context.Context, name, topic string, id int32) {
+func (ld *leader) handToPullers(ctx context.Context, name, topic string, id int32) {
 	find := func() []leftover {
-		g := s.find(name)
+		g := ld.find(name)
 		if g == nil {
 			return nil
 		}
@@ -98,25 +98,26 @@ func (s *session) handToPullers(ctx context.Context, name, topic string, id int3
 			spans: spans, origin: topic, first: true, target: func(string) string { return rocketmq.RetryPrefix + name },
 		}}
 	}
-	if len(find()) > 0 && s.pullers.retries(name) {
-		_ = s.forwardAll(ctx, name, find) // logged
+	if len(find()) > 0 && ld.pullers.retries(name) {
+		_ = ld.forwardAll(ctx, name, find) // logged
 	}
 }
 
 // leftBySharers returns what the retry topics of these topics have for a group.
-func (s *session) leftBySharers(name string, topics []string) (all []leftover) {
+func (ld *leader) leftBySharers(name string, topics []string) (all []leftover) {
 	for _, topic := range topics {
 		for _, source := range [...]receipt.Source{receipt.Retry, receipt.RetryV2} {
 			stored := source.Topic(name, topic)
-			if s.o.Tables.Snapshot(entry.Topics).Topic(stored) == nil {
+			if ld.o.Tables.Snapshot(entry.Topics).Topic(stored) == nil {
 				continue
 			}
 			// The pullers of group a_b have the same retry topic as the sharing members of group a in topic b.
-			if s.o.Tables.Snapshot(entry.Groups).Group(name+"_"+topic) != nil && len(s.o.Tables.Offsets(stored, name)) == 0 {
+			namesake := ld.o.Tables.Snapshot(entry.Groups).Group(name + "_" + topic)
+			if namesake != nil && len(ld.o.Tables.Offsets(stored, name)) == 0 {
 				continue
 			}
-			s.wanted.fire()
-			all = append(all, s.unread(name, stored, topic, func(origin string) string {
+			ld.wanted.fire()
+			all = append(all, ld.unread(name, stored, topic, func(origin string) string {
 				if origin != topic {
 					return ""
 				}
@@ -128,19 +129,19 @@ func (s *session) leftBySharers(name string, topics []string) (all []leftover) {
 }
 
 // leftByPullers returns what %RETRY%group has, if the group now belongs to its sharing members.
-func (s *session) leftByPullers(name string) []leftover {
+func (ld *leader) leftByPullers(name string) []leftover {
 	stored := rocketmq.RetryPrefix + name
-	if s.now() < gatherTime || s.pullers.serve(name) || !s.hasMembers(name) {
+	if ld.now() < gatherTime || ld.pullers.serve(name) || !ld.hasMembers(name) {
 		return nil
 	}
-	return s.unread(name, stored, "", func(origin string) string {
-		to, reads := receipt.Retry.Topic(name, origin), len(s.o.Tables.Offsets(origin, name)) > 0
+	return ld.unread(name, stored, "", func(origin string) string {
+		to, reads := receipt.Retry.Topic(name, origin), len(ld.o.Tables.Offsets(origin, name)) > 0
 		switch {
 		case !reads && strings.HasSuffix(name, "_"+origin): // see leftBySharers
 			return ""
 		case entry.ValidateTopicName(origin) != nil || len(to) > rocketmq.MaxRetryTopic, // no member could get it
 			// A client chooses the origin, and must not reach the pullers of another group by it.
-			!reads && s.o.Tables.Snapshot(entry.Groups).Group(name+"_"+origin) != nil:
+			!reads && ld.o.Tables.Snapshot(entry.Groups).Group(name+"_"+origin) != nil:
 			to, _ = deadLetterTopic(name)
 		}
 		return to
@@ -148,20 +149,20 @@ func (s *session) leftByPullers(name string) []leftover {
 }
 
 // unread returns what a group has not finished in the queues of a retry topic.
-func (s *session) unread(name, stored, origin string, target func(string) string) (all []leftover) {
-	s.mu.RLock()
-	queues := maps.Clone(s.ends[stored])
-	s.mu.RUnlock()
+func (ld *leader) unread(name, stored, origin string, target func(string) string) (all []leftover) {
+	ld.mu.RLock()
+	queues := maps.Clone(ld.ends[stored])
+	ld.mu.RUnlock()
 	for id, b := range queues {
-		at, offsets := entry.QueueOffset{Queue: id, Offset: entry.NoOffset}, s.o.Tables.Offsets(stored, name)
+		at, offsets := entry.QueueOffset{Queue: id, Offset: entry.NoOffset}, ld.o.Tables.Offsets(stored, name)
 		if i := slices.IndexFunc(offsets, func(q entry.QueueOffset) bool { return q.Queue == id }); i >= 0 {
 			at = offsets[i]
 		}
 		if id < 0 || id >= entry.MaxQueues || max(at.Offset, b.Min) >= b.Max {
 			continue
 		}
-		s.Account(name, stored, at, b) // the commit would hide what retention has taken
-		if spans := s.unfinished(name, stored, at, b); len(spans) > 0 {
+		ld.c.Account(name, stored, at, b) // the commit would hide what retention has taken
+		if spans := ld.unfinished(name, stored, at, b); len(spans) > 0 {
 			all = append(all, leftover{
 				at:    table.Commit{Topic: stored, Group: name, Queue: id, Offset: b.Max, Guard: true, Epoch: at.Epoch},
 				spans: spans, origin: origin, target: target,
@@ -171,8 +172,8 @@ func (s *session) unread(name, stored, origin string, target func(string) string
 	return all
 }
 
-func (s *session) unfinished(name, stored string, at entry.QueueOffset, b storage.Bounds) []inflight.Span {
-	if g := s.find(name); g != nil {
+func (ld *leader) unfinished(name, stored string, at entry.QueueOffset, b storage.Bounds) []inflight.Span {
+	if g := ld.find(name); g != nil {
 		defer g.mu.Unlock()
 		switch sub, q := g.reader(stored, at.Queue); {
 		case q == nil:

@@ -17,22 +17,20 @@ import (
 // rescanTime is how often the table is searched although it has no new reset: a peer's offsets can bring older ones.
 const rescanTime = 30 * time.Second
 
-// marks is the state behind the marks of a session.
+// marks is the state behind the marks of a leader.
 type marks struct {
 	turn turn // held while marks are written; it guards heldUntil
 	// heldUntil is how far a slave must have the log before the Held marks go, bytes; 0: there are none.
 	heldUntil int64
-
-	followers followers
 }
 
 // write saves marks, or removes offsets.
-func (s *session) write(ctx context.Context, all []table.Reset) error {
+func (ld *leader) write(ctx context.Context, all []table.Reset) error {
 	if len(all) == 0 {
 		return nil
 	}
-	return s.change(func() error {
-		_, err := s.o.Tables.ResetOffsets(ctx, all)
+	return ld.change(func() error {
+		_, err := ld.o.Tables.ResetOffsets(ctx, all)
 		return err
 	})
 }
@@ -51,16 +49,16 @@ func (s *session) resetMark(q groupQueue, resets uint32) *position.ResetMark {
 
 // markResets notes the resets of a group in a topic that have no marks yet. That is before the first commit of a puller
 // can follow them. A failure only prolongs the doubt about pullers that connect anew.
-func (s *session) markResets(ctx context.Context, group, topic string) {
-	err := s.marks.turn.do(ctx, func() error {
-		unmarked := slices.DeleteFunc(s.o.Tables.Offsets(topic, group), func(at entry.QueueOffset) bool {
+func (ld *leader) markResets(ctx context.Context, group, topic string) {
+	err := ld.marks.turn.do(ctx, func() error {
+		unmarked := slices.DeleteFunc(ld.o.Tables.Offsets(topic, group), func(at entry.QueueOffset) bool {
 			wasReset := at.Epoch != 0 && at.Offset != entry.NoOffset
-			return !wasReset || s.resetMark(groupQueue{group, topic, at.Queue}, at.Epoch) != nil
+			return !wasReset || ld.resetMark(groupQueue{group, topic, at.Queue}, at.Epoch) != nil
 		})
 		if len(unmarked) == 0 {
 			return nil
 		}
-		ends, err := s.o.Storage.List(ctx, topic, 0)
+		ends, err := ld.o.Storage.List(ctx, topic, 0)
 		if err != nil {
 			return err
 		}
@@ -71,57 +69,57 @@ func (s *session) markResets(ctx context.Context, group, topic string) {
 				table.Reset{Topic: topic, Group: table.ResetTo.Of(group), Queue: at.Queue, Offset: at.Offset},
 				table.Reset{Topic: topic, Group: table.ResetEnd.Of(group), Queue: at.Queue, Offset: end})
 		}
-		return s.write(ctx, all)
+		return ld.write(ctx, all)
 	})
 	if err != nil {
-		s.o.Log.Debug("a reset is not marked", slog.String("group", group), slog.Any("error", err))
+		ld.o.Log.Debug("a reset is not marked", slog.String("group", group), slog.Any("error", err))
 	}
 }
 
 // tend looks after resets and marks while the node leads.
-func (s *session) tend(ctx context.Context) {
+func (ld *leader) tend(ctx context.Context) {
 	var seen uint32
 	var scanned time.Time
 	for backoff.Sleep(ctx, saveInterval) {
-		offsets := s.o.Tables.Snapshot(entry.ConsumerOffsets)
+		offsets := ld.o.Tables.Snapshot(entry.ConsumerOffsets)
 		held := false
 		if offsets.ResetEpoch() != seen || time.Since(scanned) >= rescanTime {
-			held, seen, scanned = s.scan(offsets), offsets.ResetEpoch(), time.Now()
+			held, seen, scanned = ld.scan(offsets), offsets.ResetEpoch(), time.Now()
 		}
-		if err := s.releaseHolds(ctx, held); err != nil {
-			s.o.Log.Debug("held offsets are not released", slog.Any("error", err))
+		if err := ld.releaseHolds(ctx, held); err != nil {
+			ld.o.Log.Debug("held offsets are not released", slog.Any("error", err))
 		}
-		if err := s.endBroadcastResets(ctx); err != nil {
-			s.o.Log.Debug("the offsets of a broadcasting group are not removed", slog.Any("error", err))
+		if err := ld.endBroadcastResets(ctx); err != nil {
+			ld.o.Log.Debug("the offsets of a broadcasting group are not removed", slog.Any("error", err))
 		}
 	}
 }
 
 // scan tells pullers of the resets that came by an import or from a peer, and reports whether an offset is held.
-func (s *session) scan(offsets *table.Table) (held bool) {
+func (ld *leader) scan(offsets *table.Table) (held bool) {
 	for e := range offsets.Ascend("") {
 		queues, _ := e.Value.(*entry.Offsets)
 		_, group, _ := entry.SplitOffsetKey(e.Key)
 		if table.Held.Is(group) {
 			held = held || queues.Any()
 		} else if epoch := queues.Epoch(); epoch > 0 {
-			s.pullers.moved(group, epoch, s.now())
+			ld.pullers.moved(group, epoch, ld.now())
 		}
 	}
 	return held
 }
 
 // endBroadcastResets removes the offsets that were only there to tell broadcasting pullers of a reset.
-func (s *session) endBroadcastResets(ctx context.Context) error {
+func (ld *leader) endBroadcastResets(ctx context.Context) error {
 	var all []table.Reset
-	for q, reset := range s.marks.followers.expire(s.now() - position.AwayTime.Milliseconds()) {
-		at, _ := s.offsetIn(q)
-		group := s.groupAt(ctx, q, at)
-		if group.Resets == reset.resets && group.IsAtReset() && !s.pullers.serve(q.group) && !s.hasMembers(q.group) {
+	for q, reset := range ld.followers.expire(ld.now() - position.AwayTime.Milliseconds()) {
+		at, _ := ld.offsetIn(q)
+		group := ld.groupAt(ctx, q, at)
+		if group.Resets == reset.resets && group.IsAtReset() && !ld.pullers.serve(q.group) && !ld.hasMembers(q.group) {
 			all = append(all, table.Reset{Topic: q.topic, Group: q.group, Queue: q.id, Offset: entry.NoOffset})
 		}
 	}
-	return s.write(ctx, all)
+	return ld.write(ctx, all)
 }
 
 // turn is a lock that may be held over I/O, because a caller waits for it only until its context ends.

@@ -117,7 +117,7 @@ func (c *Coordinator) DescribeGroup(
 	}
 	s.pullers.describe(req.GetGroup(), resp)
 	resp.LockedQueues = s.pullers.lockedQueues(req.GetGroup(), s.o.Tables.Snapshot(entry.ConsumerOffsets), s.now())
-	if s.standsIn() {
+	if _, standsIn := s.server.(*standIn); standsIn {
 		resp.StandIn = c.StandIn()
 	}
 	resp.Tallies, resp.PullersServed = s.tallies.describe(req.GetGroup()), s.pullers.serve(req.GetGroup())

@@ -41,9 +41,9 @@ func (c *Coordinator) FetchSnapshot(
 		return err
 	}
 	if s := c.session.Load(); s != nil {
-		if s.standsIn() && !req.GetWait() { // the caller is the next coordinator
+		if st, standsIn := s.server.(*standIn); standsIn && !req.GetWait() { // the caller is the next coordinator
 			c.slaveSince.Store(new(time.Now()))
-			s.dismiss()
+			st.dismiss()
 		}
 		s.awaitEnd(stream.Context())
 	}
@@ -179,9 +179,8 @@ func (c *Coordinator) copySnapshots(ctx context.Context) error {
 	return nil
 }
 
-// gatherSnapshots returns the snapshots of this node and of the peers that respond, and whether all have responded. The
-// newest one knows most of what leaders have done. The others are of its epoch, and may have what stand-ins have done.
-func (c *Coordinator) gatherSnapshots(ctx context.Context) (newest *snapshot, others []*snapshot, allResponded bool) {
+// gatherSnapshots returns the snapshots of this node and of the peers that respond.
+func (c *Coordinator) gatherSnapshots(ctx context.Context) inheritance {
 	const anyVersion = -1
 	own := c.file.latest()
 	found, errs := make([]*snapshot, len(c.o.Peers)), make([]error, len(c.o.Peers))
@@ -195,11 +194,11 @@ func (c *Coordinator) gatherSnapshots(ctx context.Context) (newest *snapshot, ot
 	}
 	all.Wait()
 	found = slices.DeleteFunc(append(found, own), func(s *snapshot) bool { return s == nil })
-	newest = slices.MaxFunc(found, (*snapshot).compare)
-	others = slices.DeleteFunc(found, func(s *snapshot) bool {
+	newest := slices.MaxFunc(found, (*snapshot).compare)
+	others := slices.DeleteFunc(found, func(s *snapshot) bool {
 		return s.lineage.Last() != newest.lineage.Last() || bytes.Equal(s.data, newest.data)
 	})
-	return newest, others, errors.Join(errs...) == nil
+	return inheritance{newest: newest, others: others, allResponded: errors.Join(errs...) == nil}
 }
 
 // Moved lets the members and the pullers of a group follow a reset.

@@ -32,10 +32,8 @@ func (c *Coordinator) QueryPosition(
 		return nil, err
 	}
 	q, claim := groupQueue{req.GetGroup(), req.GetQueue().GetTopic(), req.GetQueue().GetQueueId()}, req.GetClaim()
-	if !s.standsIn() {
-		if err := s.prepare(ctx, q, claim); err != nil {
-			return nil, err
-		}
+	if err := s.server.preparePuller(ctx, q, claim); err != nil {
+		return nil, err
 	}
 	if claim != nil {
 		if err := s.startPuller(ctx, q, claim); err != nil {
@@ -55,20 +53,6 @@ func (c *Coordinator) QueryPosition(
 		err = s.findStart(ctx, q, started, resp)
 	}
 	return resp, err
-}
-
-// prepare makes the changes that come before a puller reads or commits in a queue.
-func (s *session) prepare(ctx context.Context, q groupQueue, claim *configsyncv1.PositionClaim) error {
-	if claim == nil {
-		s.handToPullers(ctx, q.group, q.topic, q.id)
-		return ctx.Err()
-	}
-	if claim.GetCopyEnd() > 0 { // its proxy may not have reached ConfirmCopy
-		if _, err := s.holdUnlessConfirmed(ctx, q.group, q.topic, claim.GetCopyEnd(), 0); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // startPuller fixes the start of a group that is new to a topic, by the place that its first puller has chosen.
@@ -103,7 +87,7 @@ func (s *session) markHistory(ctx context.Context, group, topic string) {
 		}
 	}
 	if len(marks) > 0 {
-		err = s.commit(ctx, marks, false) // the group's first commit is saved with them, or later
+		err = s.server.commit(ctx, marks, false) // the group's first commit is saved with them, or later
 	}
 	if err != nil {
 		s.o.Log.Debug("the history of a new group is not marked", slog.String("group", group), slog.Any("error", err))
@@ -159,33 +143,20 @@ func (s *session) judge(
 ) (err error) {
 	now := position.Situation{
 		Group: group, AllBroadcast: s.pullers.broadcast(q.group),
-		HasFollowed: s.marks.followers.has(q, group.Resets, claim.Broadcaster),
+		HasFollowed: s.followers.has(q, group.Resets, claim.Broadcaster),
 	}
-	if s.standsIn() {
-		if now.StandIn, err = s.describeStandIn(ctx, q); err != nil {
-			return err
-		}
+	if now.StandIn, err = s.server.describeQueue(ctx, q); err != nil {
+		return err
 	}
 	if now.Truncation, err = s.describeTruncation(ctx, q, claim); err != nil {
 		return err
 	}
 	verdict := now.Judge(claim)
 	if now.FollowsReset(claim, verdict) {
-		s.marks.followers.add(q, group.Resets, claim.Broadcaster, s.now())
+		s.followers.add(q, group.Resets, claim.Broadcaster, s.now())
 	}
 	resp.Verdict, resp.RewindTo = verdict.Proto(), now.Truncation.End
 	return nil
-}
-
-// describeStandIn says how much this slave has of a queue and of the log.
-func (s *session) describeStandIn(ctx context.Context, q groupQueue) (*position.StandIn, error) {
-	if err := s.awaitEnds(ctx); err != nil {
-		return nil, err
-	}
-	s.mu.RLock()
-	end := s.ends.Max(q.topic, q.id)
-	s.mu.RUnlock()
-	return &position.StandIn{End: end, Readable: s.o.StorageRole().Readable, AfterCrash: s.crashed}, nil
 }
 
 // describeTruncation says what the last truncation has done to a queue. It asks the storage only where the verdict on
@@ -244,17 +215,12 @@ func (s *session) truncatedEnds(ctx context.Context) (storage.Ends, error) {
 	return ends, nil
 }
 
-// groupAt returns a group's offset in a queue with the marks of its last reset. A master writes the marks if they are
-// missing.
+// groupAt returns a group's offset in a queue with the marks of its last reset.
 func (s *session) groupAt(ctx context.Context, q groupQueue, at entry.QueueOffset) position.Group {
 	group := position.Group{Offset: at.Offset, Resets: at.Epoch}
 	if !group.WasReset() {
 		return group
 	}
-	group.LastReset = s.resetMark(q, group.Resets)
-	if group.LastReset == nil && !s.standsIn() {
-		s.markResets(ctx, q.group, q.topic)
-		group.LastReset = s.resetMark(q, group.Resets)
-	}
+	group.LastReset = s.server.lastReset(ctx, q, group.Resets)
 	return group
 }

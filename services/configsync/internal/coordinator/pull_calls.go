@@ -101,7 +101,7 @@ func (c *Coordinator) LockQueues(
 		return nil, err
 	}
 	req.Address = shown(req.GetAddress())
-	if s.standsIn() && !req.GetUnlock() {
+	if !s.server.keepsOrder() && !req.GetUnlock() {
 		return nil, errLocksUnknown.WithMsg("the broker group has no master, and ordered queues wait for one")
 	}
 	held, err := s.pullers.lock(req, s.now())

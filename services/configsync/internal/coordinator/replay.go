@@ -81,7 +81,8 @@ func (sub *subscription) noteCaller(now int64, id uint64) {
 // the next master must not trust leases whose reports they have taken with them.
 func (sub *subscription) sweepCallers(now int64) {
 	maps.DeleteFunc(sub.callers.seen, func(id uint64, at int64) bool {
-		gone := now-at > callerTimeout && (!sub.g.s.standsIn() || !slices.Contains(sub.callers.awaited, id))
+		kept := !sub.g.s.server.keepsOrder() && slices.Contains(sub.callers.awaited, id)
+		gone := now-at > callerTimeout && !kept
 		if gone {
 			sub.g.s.dirty.Store(true)
 		}

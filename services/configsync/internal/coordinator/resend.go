@@ -49,7 +49,7 @@ func (r *resend) refuse(format string, args ...any) {
 func (c *Coordinator) ResendDeadLetters(
 	ctx context.Context, req *configsyncv1.ResendDeadLettersRequest,
 ) (*configsyncv1.ResendDeadLettersResponse, error) {
-	s, err := c.leading()
+	ld, err := c.leading()
 	err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), within("queue_id", req.GetQueueId(), 0, entry.MaxQueues-1),
 		within("queue_offsets", len(req.GetQueueOffsets()), 1, maxResends))
 	least := int64(0)
@@ -60,14 +60,14 @@ func (c *Coordinator) ResendDeadLetters(
 		return nil, err
 	}
 	var all []*resend
-	err = s.resent.turn.do(ctx, func() (err error) {
-		if all, err = s.planResends(ctx, req); err != nil || req.GetDryRun() {
+	err = ld.resent.turn.do(ctx, func() (err error) {
+		if all, err = ld.planResends(ctx, req); err != nil || req.GetDryRun() {
 			return err
 		}
 		// A caller that gives up does not end the work, so that only a crash leaves a begin without its end.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), copyTime)
 		defer cancel()
-		return s.putResends(ctx, req, all)
+		return ld.putResends(ctx, req, all)
 	})
 	resp := &configsyncv1.ResendDeadLettersResponse{}
 	for _, r := range all {
@@ -77,24 +77,24 @@ func (c *Coordinator) ResendDeadLetters(
 }
 
 // planResends reads the first dead letters of a request, and makes their copies.
-func (s *session) planResends(
+func (ld *leader) planResends(
 	ctx context.Context, req *configsyncv1.ResendDeadLettersRequest,
 ) (all []*resend, _ error) {
-	if err := s.readResends(ctx, req.GetGroup()); err != nil {
+	if err := ld.readResends(ctx, req.GetGroup()); err != nil {
 		return nil, err
 	}
 	topic, _ := deadLetterTopic(req.GetGroup())
-	readers, bytes, deleted := s.retryReaders(req.GetGroup()), 0, s.deletedUpTo(topic, req.GetQueueId())
+	readers, bytes, deleted := ld.retryReaders(req.GetGroup()), 0, ld.deletedUpTo(topic, req.GetQueueId())
 	for _, offset := range req.GetQueueOffsets() {
 		if bytes >= maxResendBytes {
 			break
 		}
 		r := &resend{ResendResult: &configsyncv1.ResendResult{Outcome: resent}, offset: offset}
 		all = append(all, r)
-		if s.passOver(req, r) {
+		if ld.passOver(req, r) {
 			continue
 		}
-		resp, err := s.o.Storage.Get(ctx, &storagev1.GetRequest{
+		resp, err := ld.o.Storage.Get(ctx, &storagev1.GetRequest{
 			Topic: topic, QueueId: req.GetQueueId(), QueueOffset: offset, MaxMessages: 1,
 		})
 		switch found := resp.GetMessages(); {
@@ -115,8 +115,8 @@ func (s *session) planResends(
 }
 
 // passOver reports whether a dead letter is left out as it was resent before.
-func (s *session) passOver(req *configsyncv1.ResendDeadLettersRequest, r *resend) bool {
-	if req.GetAgain() || !s.resent.sent[deadQueue{req.GetGroup(), req.GetQueueId()}].has(r.offset) {
+func (ld *leader) passOver(req *configsyncv1.ResendDeadLettersRequest, r *resend) bool {
+	if req.GetAgain() || !ld.resent.sent[deadQueue{req.GetGroup(), req.GetQueueId()}].has(r.offset) {
 		return false
 	}
 	r.Outcome, r.Topic, r.copy = resentBefore, "", nil
@@ -124,7 +124,7 @@ func (s *session) passOver(req *configsyncv1.ResendDeadLettersRequest, r *resend
 }
 
 // putResends stores the copies in order. Slaves confirm only the end, and with it all that the log has before it.
-func (s *session) putResends(ctx context.Context, req *configsyncv1.ResendDeadLettersRequest, all []*resend) error {
+func (ld *leader) putResends(ctx context.Context, req *configsyncv1.ResendDeadLettersRequest, all []*resend) error {
 	note := &resendNote{ID: rand.Text(), Group: req.GetGroup(), Queue: req.GetQueueId(), Begin: map[string]int64{}}
 	for _, r := range all {
 		if r.copy != nil {
@@ -134,29 +134,29 @@ func (s *session) putResends(ctx context.Context, req *configsyncv1.ResendDeadLe
 	if len(note.Begin) == 0 {
 		return nil
 	}
-	acks, err := s.copyAcks(ctx, true)
+	acks, err := ld.copyAcks(ctx, true)
 	if err != nil {
 		return err
 	}
 	for topic := range note.Begin {
-		ends, err := s.o.Storage.List(ctx, topic, 0)
+		ends, err := ld.o.Storage.List(ctx, topic, 0)
 		if err != nil {
 			return unreachable(err)
 		}
-		if err := s.prepareTarget(ctx, note.Group, topic); err != nil {
+		if err := ld.prepareTarget(ctx, note.Group, topic); err != nil {
 			return err
 		}
 		note.Begin[topic] = ends.Max(topic, 0)
 	}
-	if err := s.beginResend(ctx, note, acks); err != nil {
+	if err := ld.beginResend(ctx, note, acks); err != nil {
 		return err
 	}
 	note.Begin = nil
 	for _, r := range all {
-		if r.copy == nil || s.passOver(req, r) {
+		if r.copy == nil || ld.passOver(req, r) {
 			continue
 		}
-		switch err := s.put(ctx, r.copy, 0); {
+		switch err := ld.put(ctx, r.copy, 0); {
 		case errdefs.ClassOf(err) == errdefs.InvalidArgument:
 			r.refuse("the storage does not take its copy: %v", err)
 		case err != nil:
@@ -165,10 +165,10 @@ func (s *session) putResends(ctx context.Context, req *configsyncv1.ResendDeadLe
 			note.Sent = note.Sent.add(r.offset, r.offset+1)
 		}
 	}
-	if err := s.putNote(ctx, note, acks); err != nil {
+	if err := ld.putNote(ctx, note, acks); err != nil {
 		return err
 	}
-	s.resent.apply(note)
+	ld.resent.apply(note)
 	return nil
 }
 
@@ -185,9 +185,9 @@ type retryReaders struct {
 
 // retryReaders goes by the members, and without any by those that were last there. If that is the wrong kind,
 // the copies follow the group like any retries (leftovers.go).
-func (s *session) retryReaders(name string) *retryReaders {
-	r := &retryReaders{s: s, group: name, offsets: map[string]bool{}}
-	for key, offsets := range s.o.Tables.AllOffsets("") {
+func (ld *leader) retryReaders(name string) *retryReaders {
+	r := &retryReaders{s: ld.session, group: name, offsets: map[string]bool{}}
+	for key, offsets := range ld.o.Tables.AllOffsets("") {
 		if topic, group, _ := entry.SplitOffsetKey(key); group == name && offsets.Any() {
 			r.offsets[topic] = true
 			if !strings.HasPrefix(topic, "%") && !rocketmq.IsInternalTopic(topic) {
@@ -197,24 +197,24 @@ func (s *session) retryReaders(name string) *retryReaders {
 	}
 	var members bool
 	var shared int64 // when a sharing member has last called
-	if g := s.find(name); g != nil {
+	if g := ld.find(name); g != nil {
 		members = len(g.members) > 0
 		for _, sub := range g.topics {
 			shared = max(shared, sub.used)
 		}
 		g.mu.Unlock()
 	}
-	switch pullers, pushed := s.pullers.kinds(name); {
-	case pullers && (!members || s.pullers.serve(name)):
+	switch pullers, pushed := ld.pullers.kinds(name); {
+	case pullers && (!members || ld.pullers.serve(name)):
 		r.classic = pushed
 		if !pushed {
 			r.refusal = "its classic consumers are pull or broadcasting consumers"
 		}
-	case members || shared > s.committers.last(name):
+	case members || shared > ld.committers.last(name):
 		r.sharing = true
 	case r.offsets[rocketmq.RetryPrefix+name]:
 		r.classic = true
-	case s.committers.last(name) > 0:
+	case ld.committers.last(name) > 0:
 		r.refusal = "its consumers commit offsets by themselves"
 	}
 	return r

@@ -173,29 +173,29 @@ func (s *session) readOn(ctx context.Context, topic string, next *int64, f func(
 	}
 }
 
-func (s *session) putNote(ctx context.Context, n *resendNote, acks int32) error {
+func (ld *leader) putNote(ctx context.Context, n *resendNote, acks int32) error {
 	body, err := json.Marshal(n)
 	if err != nil {
 		return err
 	}
 	select {
-	case <-s.over: // the log may have lost what the note is about
+	case <-ld.over: // the log may have lost what the note is about
 		return errChanging
 	default:
-		return s.put(ctx, &storagev1.Message{Topic: resendTopic, QueueId: new(int32(0)), Body: body}, acks)
+		return ld.put(ctx, &storagev1.Message{Topic: resendTopic, QueueId: new(int32(0)), Body: body}, acks)
 	}
 }
 
 // beginResend stores a begin, and reads the log up to it. After that no earlier copy is unknown: one that slaves had
 // not confirmed, or that was not in its queue yet, is readable now.
-func (s *session) beginResend(ctx context.Context, n *resendNote, acks int32) error {
-	err := s.ensureTopic(ctx, resendTopic)
+func (ld *leader) beginResend(ctx context.Context, n *resendNote, acks int32) error {
+	err := ld.ensureTopic(ctx, resendTopic)
 	if err == nil {
-		err = s.putNote(ctx, n, acks)
+		err = ld.putNote(ctx, n, acks)
 	}
 	for pause := (backoff.Backoff{Min: time.Millisecond, Max: 100 * time.Millisecond}); err == nil; {
-		err = s.readResends(ctx, n.Group)
-		if s.resent.begun[n.ID] != nil {
+		err = ld.readResends(ctx, n.Group)
+		if ld.resent.begun[n.ID] != nil {
 			break
 		}
 		if !pause.Wait(ctx) {

@@ -21,20 +21,17 @@ import (
 // askAgain is the pause between two questions whether a storage or a peer has caught up.
 const askAgain = 10 * time.Millisecond
 
-// restore starts the session from the newest snapshot, as far as that counts in the present log.
-func (s *session) restore(ctx context.Context) error {
-	role, from, allResponded := s.o.StorageRole(), s.file.latest(), false
-	s.lineage = role.Lineage
-	if s.standsIn() {
-		s.lineage = role.Log
-	}
-	if s.lineage.Last().Epoch != s.epoch {
-		return errChanging
-	}
-	var others []*snapshot
-	if !s.standsIn() {
-		from, others, allResponded = s.gatherSnapshots(ctx)
-	}
+// inheritance is the snapshots that a session starts from.
+type inheritance struct {
+	newest *snapshot   // it knows most of what leaders have done
+	others []*snapshot // of the same epoch; they may have what stand-ins have done
+	// allResponded says that no peer can hide a newer snapshot.
+	allResponded bool
+}
+
+// restore starts the session from snapshots, as far as they count in the present log. s.lineage is set.
+func (s *session) restore(ctx context.Context, role storage.Role, found inheritance) error {
+	from := found.newest
 	hasOffsets := s.o.Tables.Snapshot(entry.ConsumerOffsets).Len() > 0
 	s.identity.EpochId, s.history = s.lineage.Last().ID, nextHistory(from, s.lineage, role, hasOffsets, time.Now())
 	s.dirty.Store(true)
@@ -51,9 +48,9 @@ func (s *session) restore(ctx context.Context) error {
 	s.keepIssuers(from, shared)
 	// A promotion skips an epoch. A coordinator that led in between has saved a newer snapshot before its first call, so
 	// only a silent peer can hide one.
-	s.crashed = !from.last || s.epoch > from.epoch()+1 && !allResponded
+	s.crashed = !from.last || s.epoch > from.epoch()+1 && !found.allResponded
 	state := s.stateOf(from)
-	for _, other := range others {
+	for _, other := range found.others {
 		state.join(s.stateOf(other), s.hasOffsets)
 	}
 	if err := s.truncate(ctx, state.subscriptions, shared); err != nil {

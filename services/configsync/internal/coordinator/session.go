@@ -27,21 +27,24 @@ const (
 	maxOpen, maxOpenInAll, fairOpen, scarceOpen = 500_000, 2_000_000, 10_000, 64
 )
 
-// session is the state of all groups while the node leads in one epoch, or stands in for its master.
+// session is the state of all groups while the node leads in one epoch, or stands in for its master. It has what a
+// leader and a stand-in do alike.
 type session struct {
-	*Coordinator
+	o      *Options
+	file   *file
+	events *[eventKinds]atomic.Int64
+	server server // the leader or the stand-in that runs this session
+
 	epoch    int64
 	over     <-chan struct{} // closed when the node no longer leads
 	done     <-chan struct{} // closed after that, and at a stop
 	began    time.Time
 	identity *configsyncv1.Serving
 	history  position.History
-	dismiss  func() // ends a session that stands in; nil where the node leads
 	lineage  lineage.List
 	issuers  map[int64]issuer // by epoch
 	unlisted map[int64]issuer // the issuers that lineage lacks
 	restored int64            // stamp of the snapshot that it began with
-	readable int64            // how far the log was readable at the last sweep
 	crashed  bool             // that snapshot was not the last state of its coordinator
 	replayed sync.Map         // the callers that have repeated their reports since
 	losses   losses
@@ -50,7 +53,7 @@ type session struct {
 	tallies    tallies
 	committers committers
 	resent     *resendLog
-	marks      marks
+	followers  followers
 	truncated  atomic.Pointer[storage.Ends] // the queues at history.At; nil: not known yet
 
 	version    atomic.Int64  // stamp of the latest snapshot that was begun
@@ -96,15 +99,15 @@ func (q *quota) take(what string) error {
 	return nil
 }
 
-func newSession(c *Coordinator, epoch int64, over, done <-chan struct{}) *session {
+func newSession(c *Coordinator, by server, epoch int64, over, done <-chan struct{}) *session {
 	s := &session{
-		Coordinator: c, epoch: epoch, over: over, done: done, began: time.Now(), issuers: map[int64]issuer{},
+		o: &c.o, file: c.file, events: &c.events, server: by,
+		epoch: epoch, over: over, done: done, began: time.Now(), issuers: map[int64]issuer{},
 		ended: newSignal(), wanted: newSignal(), tried: newSignal(), resent: newResendLog(), urgent: make(chan struct{}, 1),
 		groups: map[string]*group{}, ends: storage.Ends{}, readers: map[string][]*subscription{},
 	}
 	s.deliveries.Store(rand.Uint64()>>2 + 1)
 	s.identity = &configsyncv1.Serving{Session: rand.Uint64() | 1, Epoch: epoch}
-	s.marks.turn = make(turn, 1)
 	s.mixed.Store(new([]string))
 	s.pullers = newPullers(s.hasMembers, c.o.Log)
 	return s
@@ -123,13 +126,9 @@ func (s *session) openLimit() int32 {
 	return maxOpen
 }
 
-// run serves until ctx ends, and leaves a last snapshot for the next coordinator.
+// run serves until ctx ends, and leaves a last snapshot for the next coordinator. The caller sweeps once before it shows
+// the session to consumers: after a crash, the snapshot that the session began with must not pass for the last state.
 func (s *session) run(ctx context.Context) error {
-	if err := s.sweep(ctx); err != nil { // after a crash, the one that it began with must not pass for the last state
-		return err
-	}
-	s.session.Store(s)
-	defer s.session.Store(nil)
 	tick := time.NewTicker(saveInterval)
 	defer tick.Stop()
 	for {
@@ -156,33 +155,18 @@ func (s *session) sweepSoon() {
 func (s *session) close(ctx context.Context) error {
 	s.closed.Store(true)
 	s.dirty.Store(true)
-	err := s.sweep(ctx)
-	s.ended.fire()
-	if err == nil && !s.standsIn() {
-		s.awaitCopy(ctx)
-	}
-	return err
+	defer s.ended.fire()
+	return s.sweep(ctx)
 }
 
 // sweep forgets what has expired, saves a snapshot if anything has changed, and commits the floors.
 func (s *session) sweep(ctx context.Context) error {
 	var out swept
-	last, wall := s.file.latest(), time.Now().UnixMilli()
-	// The time keeps versions growing where a restart has lost the file.
-	next := &snapshot{
-		version: max(last.version+1, s.restored+1, wall), taken: wall,
-		lineage: s.lineage.Tail(), unlisted: s.unlisted, delivery: s.deliveries.Load(), history: s.history,
-	}
-	// After a crash the master may have answered more than its stand-in ever learns.
-	if s.closed.Load() && (!s.standsIn() || !s.crashed) {
-		next.last, next.locks = true, s.pullers.saveLocks(s.now())
-	}
-	if s.standsIn() {
-		next.version, next.taken = last.version, max(last.stamp()+1, wall)
-	} else if readable := s.o.StorageRole().Readable; readable != s.readable && len(s.o.Peers) > 0 {
-		// The version tells a stand-in which messages are older than every group that it does not know.
-		s.readable = readable
-		s.dirty.Store(true)
+	last := s.file.latest()
+	next := &snapshot{lineage: s.lineage.Tail(), unlisted: s.unlisted, delivery: s.deliveries.Load(), history: s.history}
+	s.server.beginSnapshot(next, last)
+	if next.last {
+		next.locks = s.pullers.saveLocks(s.now())
 	}
 	if s.dirty.Swap(false) {
 		s.version.Store(next.stamp())
@@ -206,7 +190,7 @@ func (s *session) sweep(ctx context.Context) error {
 		err = s.file.keep(next)
 	}
 	if err == nil && len(out.floors) > 0 {
-		if err := s.commit(ctx, out.floors, false); err != nil { // the next sweep has them again
+		if err := s.server.commit(ctx, out.floors, false); err != nil { // the next sweep has them again
 			s.o.Log.Debug("the floors of groups are not committed", slog.Any("error", err))
 		}
 	}
@@ -226,33 +210,6 @@ type swept struct {
 	floors   []table.Commit
 	mixed    []string
 	open     int64
-}
-
-// change runs f while the node leads in the epoch of this session.
-func (s *session) change(f func() error) error {
-	if err := s.o.Role.Enter(); err != nil {
-		return err
-	}
-	defer s.o.Role.Leave()
-	select {
-	case <-s.over:
-		return errChanging
-	default:
-		return f()
-	}
-}
-
-func (s *session) commit(ctx context.Context, cs []table.Commit, wait bool) error {
-	if s.standsIn() {
-		return s.o.Tables.CommitAhead(ctx, s.epoch, cs)
-	}
-	return s.change(func() error {
-		result, err := s.o.Tables.CommitOffsets(ctx, cs, wait)
-		if err == nil && result.Staled > 0 {
-			return errChanging.WithMsg("an offset has just been reset")
-		}
-		return err
-	})
 }
 
 // watch follows the ends of the storage's queues, from the first call that needs them.

@@ -12,7 +12,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
-	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
@@ -195,6 +194,13 @@ func (c *cursor) settle(x *configsyncv1.Settlement, replay bool) (ordered bool, 
 	return q.Ordered(), nil
 }
 
+// lacksCopy reports whether a report finishes a message whose copy is not in this node's log. Marks do not cover that:
+// a caller repeats its reports at a slave that has never got the marks.
+func (s *session) lacksCopy(x *configsyncv1.Settlement) bool {
+	end := x.GetCopyEnd()
+	return end > 0 && (end > s.issuers[x.GetCopyEpoch()].shared || s.server.lacksLog(end))
+}
+
 // stray takes a report about a message that a truncation or a restore has removed. A restored node cannot check its
 // seal, but the caller has the right to hold the group's queue anyway.
 func (c *cursor) stray(r receipt.Receipt) {
@@ -251,7 +257,7 @@ func (c *Coordinator) Skip(ctx context.Context, req *configsyncv1.SkipRequest) (
 	switch _, q, stale := at.seek(req.GetHandle(), false); {
 	case stale != nil: // a delivery from before a reset holds nothing
 	case r.Epoch != s.epoch, // it may have read other messages
-		s.standsIn() && req.GetMinQueueOffset() > 0: // this slave may have what the master had removed
+		!s.server.knowsRetention() && req.GetMinQueueOffset() > 0: // this slave may have what the master had removed
 		for offset := r.QueueOffset; offset < min(req.GetEnd(), r.QueueOffset+maxBatch); offset++ {
 			q.Return(offset, r.Delivery, false)
 		}
@@ -295,58 +301,5 @@ func (c *Coordinator) PrepareCopy(
 		return nil, errdefs.Invalid("handle", "the name of the topic %s would be too long for a record", topic).
 			WithRemedy("use a group with a shorter name")
 	}
-	acks, err := s.copyAcks(ctx, req.GetMayConfirm())
-	confirm := errors.Is(err, errNoSlaves) && req.GetMayConfirm() && !s.standsIn() && s.marksCount()
-	if err == nil || confirm {
-		err = s.ensureTopic(ctx, topic)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return &configsyncv1.PrepareCopyResponse{Topic: topic, Acks: acks, Epoch: s.epoch, Confirm: confirm}, nil
-}
-
-// copyAcks returns how many slaves must confirm a copy. That is at least one wherever another node may become master:
-// its log could lack the copy while its snapshot has the message as finished.
-//
-// A pair with a witness can change between one and two copies until the put, so only its storage knows what to wait
-// for. A caller that can leave this to the storage (mayDefault) gets storage.DefaultAcks. Clients up to release 3
-// always name a number, and need the slave.
-func (s *session) copyAcks(ctx context.Context, mayDefault bool) (int32, error) {
-	if s.standsIn() {
-		return 0, errNoSlaves.WithMsg("the broker group has no master to store a copy").
-			WithRemedy("start the master, or promote a slave; until then failed messages stay in their queue")
-	}
-	log, err := s.o.Storage.Log(ctx)
-	if err != nil {
-		return 0, unreachable(err)
-	}
-	if mayDefault && log.Witnessed && (log.Alone || log.InSync > 0) {
-		return storage.DefaultAcks, nil
-	}
-	acks := log.Required
-	if len(s.o.Peers) > 0 || log.InSync > 0 {
-		acks = max(acks, 1)
-	} else if log.Async { // a master by itself, which reports ha.required all the same
-		acks = 0
-	}
-	if log.InSync < acks {
-		return 0, errNoSlaves.With("in_sync", log.InSync).With("required", acks)
-	}
-	return acks, nil
-}
-
-func (s *session) ensureTopic(ctx context.Context, name string) error {
-	if s.o.Tables.Snapshot(entry.Topics).Topic(name) != nil {
-		return nil
-	}
-	t := entry.NewTopic(name)
-	t.ReadQueues, t.WriteQueues = 1, 1
-	return s.change(func() error {
-		_, err := s.o.Tables.PutTopic(ctx, t, registry.Condition{Create: true})
-		if !errors.Is(err, registry.ErrExists) {
-			return err
-		}
-		return nil
-	})
+	return s.server.prepareCopy(ctx, topic, req.GetMayConfirm())
 }

@@ -6,20 +6,15 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/position"
 )
-
-// A slave that has lost its master stands in for the coordinator, from the first call of a consumer on. It may repeat
-// messages and never skips one, so it needs no election. Its commits stay ahead in its own table until a master adopts
-// them, and the next coordinator goes on from its snapshot. It gives no lock, no ordered message and no copy.
 
 const (
 	// standInAfter is how long a node has had no master before it stands in; standInElecting, where its group elects
@@ -29,31 +24,18 @@ const (
 	standInCheck = 50 * time.Millisecond
 )
 
-// ErrOtherSession refuses the commits of pullers whose positions another coordinator has checked.
-var ErrOtherSession = errdefs.New(errdefs.Aborted, "COORDINATOR_CHANGED",
-	"another coordinator has checked the positions").WithRemedy("have them checked again by QueryPosition")
-
 var errUnknownGroup = errdefs.New(errdefs.Unavailable, "GROUP_WAITS_FOR_MASTER",
 	"the broker group has no master, and this slave does not know the consumer group, which may be newer than its tables").
 	WithRemedy("start the master, or promote a slave")
 
-// standInBeginning adapts the start of a group without offsets. The master may have started the group after the last
-// snapshot that this slave has got, so the group gets all that was stored since then. A slave that has not seen the
-// master since its own start may also lack the group's settings, and does not guess them.
-func (s *session) standInBeginning(group string, from beginning) (beginning, error) {
-	needsSettings := from.position == 0 && from.chosen == nil
-	if needsSettings && s.o.MasterLost().IsZero() && s.o.Tables.Snapshot(entry.Groups).Group(group) == nil {
-		return from, errUnknownGroup.With("group", group)
-	}
-	since := s.file.latest().version
-	if from.since != nil {
-		since = min(since, *from.since)
-	}
-	from.since = &since
-	return from, nil
+// standIn serves consumers at a slave that has lost its master, from the first call of a consumer on. It may repeat
+// messages and never skips one, so it needs no election. Its commits stay ahead in its own table until a master adopts
+// them, and the next coordinator joins its snapshot with the master's. It gives no lock and no ordered message,
+// and lets no member store a retry or a dead letter.
+type standIn struct {
+	*session
+	dismiss func() // ends the session
 }
-
-func (s *session) standsIn() bool { return s.dismiss != nil }
 
 // StandIn describes this node if it stands in, or would at the call of a consumer. Otherwise it returns nil.
 func (c *Coordinator) StandIn() *configsyncv1.StandIn {
@@ -76,79 +58,126 @@ func (c *Coordinator) StandIn() *configsyncv1.StandIn {
 			return nil
 		}
 	}
-	st := &configsyncv1.StandIn{
+	status := &configsyncv1.StandIn{
 		NodeId: c.o.NodeID, Epoch: epoch, ReadableOffset: role.Readable, Linked: role.Upstream != "",
 	}
-	if s := c.session.Load(); s != nil && s.standsIn() {
-		st.Since = timestamppb.New(s.began)
+	if st, standsIn := c.currentServer().(*standIn); standsIn {
+		status.Since = timestamppb.New(st.began)
 	}
-	return st
-}
-
-// serving is leading for the calls that a stand-in takes too, from a caller that knows of stand-ins.
-func (c *Coordinator) serving(ctx context.Context) (*session, error) {
-	s, err := c.leading()
-	if err == nil || len(metadata.ValueFromIncomingContext(ctx, grpcx.StandInHeader)) == 0 {
-		return s, err
-	}
-	if s := c.session.Load(); s != nil && s.standsIn() && !s.closed.Load() {
-		return s, nil
-	}
-	if c.StandIn() == nil {
-		return nil, err
-	}
-	select {
-	case c.called <- struct{}{}:
-	default:
-	}
-	return nil, errChanging
+	return status
 }
 
 // standIn serves until there is a master or ctx ends. An error is a failure of the disk.
 func (c *Coordinator) standIn(ctx context.Context) error {
-	st := c.StandIn()
-	if st == nil {
+	status := c.StandIn()
+	if status == nil {
 		return nil
 	}
 	var children sync.WaitGroup
 	defer children.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	s := newSession(c, st.GetEpoch(), ctx.Done(), ctx.Done())
-	s.dismiss, s.identity.StandIn = cancel, &c.o.NodeID
+	st := &standIn{dismiss: cancel}
+	st.session = newSession(c, st, status.GetEpoch(), ctx.Done(), ctx.Done())
+	st.identity.StandIn = &c.o.NodeID
 	children.Go(func() {
-		for backoff.Sleep(ctx, standInCheck) && c.StandIn().GetEpoch() == s.epoch {
+		for backoff.Sleep(ctx, standInCheck) && c.StandIn().GetEpoch() == st.epoch {
 		}
 		cancel()
 	})
-	if err := s.restore(ctx); err != nil {
+	if err := st.takeOver(ctx); err != nil {
 		c.o.Log.Warn("this slave cannot serve consumers yet", slog.Any("error", err))
 		return nil
 	}
 	c.o.Log.Warn("serves consumers in place of a master; ordered queues, retries and delayed messages wait for one")
 	defer c.o.Log.Info("no longer serves consumers in place of a master")
-	children.Go(func() { s.watch(ctx) })
-	return s.run(ctx)
+	children.Go(func() { st.watch(ctx) })
+	if err := st.sweep(ctx); err != nil {
+		return err
+	}
+	c.session.Store(st.session)
+	defer c.session.Store(nil)
+	return st.run(ctx)
 }
 
-// Session returns nil if the coordinator with this number serves, and whether it stands in.
-func (c *Coordinator) Session(id uint64) (standsIn bool, _ error) {
-	s := c.session.Load()
-	if s == nil || s.identity.GetSession() != id {
-		return false, ErrOtherSession
+// takeOver starts from the node's own snapshot.
+func (st *standIn) takeOver(ctx context.Context) error {
+	role := st.o.StorageRole()
+	st.lineage = role.Log
+	if st.lineage.Last().Epoch != st.epoch {
+		return errChanging
 	}
-	select {
-	case <-s.over:
-		return false, ErrOtherSession
-	default:
-		return s.standsIn(), nil
-	}
+	return st.restore(ctx, role, inheritance{newest: st.file.latest()})
 }
 
 // CommitAhead saves valid commits at the stand-in with this number.
 func (c *Coordinator) CommitAhead(ctx context.Context, id uint64, cs []table.Commit) error {
-	if s := c.session.Load(); s != nil && s.identity.GetSession() == id {
-		return s.commit(ctx, cs, true)
+	if st, standsIn := c.currentServer().(*standIn); standsIn && st.identity.GetSession() == id {
+		return st.commit(ctx, cs, true)
 	}
 	return ErrOtherSession
+}
+
+// keepsOrder is false, as the master or another stand-in may be serving too.
+func (*standIn) keepsOrder() bool { return false }
+
+// knowsRetention is false, as the master may have what this slave has removed, and the other way round.
+func (*standIn) knowsRetention() bool { return false }
+
+func (st *standIn) lacksLog(end int64) bool { return end > st.o.StorageRole().Readable }
+
+// commit always saves the offsets, and leaves the version of their table as it is.
+func (st *standIn) commit(ctx context.Context, cs []table.Commit, _ bool) error {
+	return st.o.Tables.CommitAhead(ctx, st.epoch, cs)
+}
+
+// beginSnapshot keeps the version, so that a later snapshot of the master counts for more than any of this slave.
+func (st *standIn) beginSnapshot(next, previous *snapshot) {
+	next.version, next.taken = previous.version, max(previous.stamp()+1, time.Now().UnixMilli())
+	next.last = st.closed.Load() && !st.crashed // after a crash the master may have answered more than this slave learns
+}
+
+// adaptBeginning allows for what the slave has missed. The master may have started the group after the last snapshot
+// that this slave has got, so the group gets all that was stored since then. A slave that has not seen the master since
+// its own start may also lack the group's settings, and does not guess them.
+func (st *standIn) adaptBeginning(group string, from beginning) (beginning, error) {
+	needsSettings := from.position == 0 && from.chosen == nil
+	if needsSettings && st.o.MasterLost().IsZero() && st.o.Tables.Snapshot(entry.Groups).Group(group) == nil {
+		return from, errUnknownGroup.With("group", group)
+	}
+	since := st.file.latest().version
+	if from.since != nil {
+		since = min(since, *from.since)
+	}
+	from.since = &since
+	return from, nil
+}
+
+func (st *standIn) saveStart(ctx context.Context, cs []table.Commit) error {
+	return st.commit(ctx, cs, true)
+}
+
+func (*standIn) prepareCopy(context.Context, string, bool) (*configsyncv1.PrepareCopyResponse, error) {
+	return nil, errNoSlaves.WithMsg("the broker group has no master to store a copy").
+		WithRemedy("start the master, or promote a slave; until then failed messages stay in their queue")
+}
+
+// preparePuller does nothing: forwarded retries and held offsets wait for a master.
+func (*standIn) preparePuller(context.Context, groupQueue, *configsyncv1.PositionClaim) error {
+	return nil
+}
+
+func (st *standIn) lastReset(_ context.Context, q groupQueue, resets uint32) *position.ResetMark {
+	return st.resetMark(q, resets)
+}
+
+// describeQueue says how much this slave has of a queue and of the log.
+func (st *standIn) describeQueue(ctx context.Context, q groupQueue) (*position.StandIn, error) {
+	if err := st.awaitEnds(ctx); err != nil {
+		return nil, err
+	}
+	st.mu.RLock()
+	end := st.ends.Max(q.topic, q.id)
+	st.mu.RUnlock()
+	return &position.StandIn{End: end, Readable: st.o.StorageRole().Readable, AfterCrash: st.crashed}, nil
 }

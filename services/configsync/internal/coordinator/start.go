@@ -97,7 +97,7 @@ func (g *group) fixStart(ctx context.Context, topic string, from beginning) erro
 	for _, q := range s.o.Tables.Offsets(topic, g.name) {
 		epochs[q.Queue] = q.Epoch
 		if q.Offset != entry.NoOffset {
-			return s.commit(ctx, nil, true) // subscriptions see only saved offsets
+			return s.server.commit(ctx, nil, true) // subscriptions see only saved offsets
 		}
 	}
 	since, start := time.Now().UnixMilli(), s.startPosition(g.name, from.position)
@@ -105,11 +105,9 @@ func (g *group) fixStart(ctx context.Context, topic string, from beginning) erro
 	if awaited {
 		start, since = earliest, 0
 	}
-	if s.standsIn() {
-		var err error
-		if from, err = s.standInBeginning(g.name, from); err != nil {
-			return err
-		}
+	from, err := s.server.adaptBeginning(g.name, from)
+	if err != nil {
+		return err
 	}
 	starts, err := s.starts(ctx, topic, start)
 	if err == nil && from.since != nil {
@@ -136,11 +134,7 @@ func (g *group) fixStart(ctx context.Context, topic string, from beginning) erro
 		return nil
 	}
 	g.started[topic] = since
-	if err := s.commit(ctx, all, true); err != nil || s.standsIn() {
-		return err
-	}
-	s.awaitPeers(ctx, startWait, all[0]) // a master without these offsets would choose later ones
-	return nil
+	return s.server.saveStart(ctx, all)
 }
 
 func (s *session) startPosition(group string, asked configsyncv1.StartPosition) configsyncv1.StartPosition {

@@ -129,7 +129,7 @@ func (sub *subscription) setBounds(topic string, bounds map[int32]storage.Bounds
 			continue // no offset can be committed for it
 		}
 		q := sub.queue(source, id)
-		if sub.g.s.standsIn() { // the master may have what this slave has removed: see refresh
+		if !sub.g.s.server.knowsRetention() { // the master may have what this slave has removed: see refresh
 			if q.first != b.Min {
 				clear(sub.tables[:])
 			}

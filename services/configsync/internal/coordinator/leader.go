@@ -1,0 +1,204 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/services/configsync/internal/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/position"
+)
+
+// leader serves consumers while the node leads in one epoch. Only a leader writes to the log, creates topics and
+// resets offsets: see forward.go, leftovers.go, resend.go, marks.go and holds.go.
+type leader struct {
+	*session
+	c        *Coordinator
+	marks    marks
+	readable int64 // how far the log was readable at the last sweep
+}
+
+// lead serves until ctx ends, which it does after over is closed. An error is a failure of the disk.
+func (c *Coordinator) lead(ctx context.Context, epoch int64, over <-chan struct{}) error {
+	for pause := retries(); ; {
+		ld := &leader{c: c, marks: marks{turn: make(turn, 1)}}
+		ld.session = newSession(c, ld, epoch, over, ctx.Done())
+		err := ld.takeOver(ctx)
+		if err == nil {
+			return ld.serve(ctx)
+		}
+		if !pause.Wait(ctx) {
+			return nil
+		}
+		c.o.Log.Warn("the coordinator cannot start yet", slog.Any("error", err))
+	}
+}
+
+// takeOver starts from the snapshots of all nodes.
+func (ld *leader) takeOver(ctx context.Context) error {
+	role := ld.o.StorageRole()
+	ld.lineage = role.Lineage
+	if ld.lineage.Last().Epoch != ld.epoch {
+		return errChanging
+	}
+	return ld.restore(ctx, role, ld.c.gatherSnapshots(ctx))
+}
+
+// serve runs the session and the leader's own tasks until ctx ends.
+func (ld *leader) serve(ctx context.Context) error {
+	var children sync.WaitGroup
+	defer children.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	children.Go(func() { ld.watch(ctx) })
+	children.Go(func() { ld.forwardRetries(ctx) })
+	children.Go(func() { ld.tend(ctx) })
+	if err := ld.sweep(ctx); err != nil {
+		return err
+	}
+	ld.c.session.Store(ld.session)
+	defer ld.c.session.Store(nil)
+	if err := ld.run(ctx); err != nil {
+		return err
+	}
+	ld.c.awaitCopy(context.WithoutCancel(ctx))
+	return nil
+}
+
+func (*leader) keepsOrder() bool     { return true }
+func (*leader) knowsRetention() bool { return true }
+func (*leader) lacksLog(int64) bool  { return false }
+
+// change runs f while the node leads in this epoch.
+func (ld *leader) change(f func() error) error {
+	if err := ld.o.Role.Enter(); err != nil {
+		return err
+	}
+	defer ld.o.Role.Leave()
+	select {
+	case <-ld.over:
+		return errChanging
+	default:
+		return f()
+	}
+}
+
+func (ld *leader) commit(ctx context.Context, cs []table.Commit, wait bool) error {
+	return ld.change(func() error {
+		result, err := ld.o.Tables.CommitOffsets(ctx, cs, wait)
+		if err == nil && result.Staled > 0 {
+			return errChanging.WithMsg("an offset has just been reset")
+		}
+		return err
+	})
+}
+
+// beginSnapshot takes the time as the version, which keeps versions growing where a restart has lost the file.
+func (ld *leader) beginSnapshot(next, previous *snapshot) {
+	next.taken = time.Now().UnixMilli()
+	next.version = max(previous.version+1, ld.restored+1, next.taken)
+	next.last = ld.closed.Load()
+	// The version tells a stand-in which messages are older than every group that it does not know.
+	if readable := ld.o.StorageRole().Readable; readable != ld.readable && len(ld.o.Peers) > 0 {
+		ld.readable = readable
+		ld.dirty.Store(true)
+	}
+}
+
+func (*leader) adaptBeginning(_ string, asked beginning) (beginning, error) { return asked, nil }
+
+// saveStart also waits a moment for the peers: a master without these offsets would choose later ones.
+func (ld *leader) saveStart(ctx context.Context, cs []table.Commit) error {
+	if err := ld.commit(ctx, cs, true); err != nil {
+		return err
+	}
+	ld.c.awaitPeers(ctx, startWait, cs[0])
+	return nil
+}
+
+// preparePuller forwards the failed messages of sharing members, and holds offsets back for an unconfirmed retry.
+func (ld *leader) preparePuller(ctx context.Context, q groupQueue, claim *configsyncv1.PositionClaim) error {
+	if claim == nil {
+		ld.handToPullers(ctx, q.group, q.topic, q.id)
+		return ctx.Err()
+	}
+	if claim.GetCopyEnd() > 0 { // its proxy may not have reached ConfirmCopy
+		if _, err := ld.holdUnlessConfirmed(ctx, q.group, q.topic, claim.GetCopyEnd(), 0); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// lastReset writes the marks if they are missing.
+func (ld *leader) lastReset(ctx context.Context, q groupQueue, resets uint32) *position.ResetMark {
+	if mark := ld.resetMark(q, resets); mark != nil {
+		return mark
+	}
+	ld.markResets(ctx, q.group, q.topic)
+	return ld.resetMark(q, resets)
+}
+
+func (*leader) describeQueue(context.Context, groupQueue) (*position.StandIn, error) { return nil, nil }
+
+// prepareCopy creates the topic. Without enough slaves, a caller that can confirm its copy afterwards may store it.
+func (ld *leader) prepareCopy(
+	ctx context.Context, topic string, mayConfirm bool,
+) (*configsyncv1.PrepareCopyResponse, error) {
+	acks, err := ld.copyAcks(ctx, mayConfirm)
+	confirm := errors.Is(err, errNoSlaves) && mayConfirm && ld.marksCount()
+	if err == nil || confirm {
+		err = ld.ensureTopic(ctx, topic)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &configsyncv1.PrepareCopyResponse{Topic: topic, Acks: acks, Epoch: ld.epoch, Confirm: confirm}, nil
+}
+
+// copyAcks returns how many slaves must confirm a copy. That is at least one wherever another node may become master:
+// its log could lack the copy while its snapshot has the message as finished.
+//
+// A pair with a witness can change between one and two copies until the put, so only its storage knows what to wait
+// for. A caller that can leave this to the storage (mayDefault) gets storage.DefaultAcks. Clients up to release 3
+// always name a number, and need the slave.
+func (ld *leader) copyAcks(ctx context.Context, mayDefault bool) (int32, error) {
+	log, err := ld.o.Storage.Log(ctx)
+	if err != nil {
+		return 0, unreachable(err)
+	}
+	if mayDefault && log.Witnessed && (log.Alone || log.InSync > 0) {
+		return storage.DefaultAcks, nil
+	}
+	acks := log.Required
+	if len(ld.o.Peers) > 0 || log.InSync > 0 {
+		acks = max(acks, 1)
+	} else if log.Async { // a master by itself, which reports ha.required all the same
+		acks = 0
+	}
+	if log.InSync < acks {
+		return 0, errNoSlaves.With("in_sync", log.InSync).With("required", acks)
+	}
+	return acks, nil
+}
+
+func (ld *leader) ensureTopic(ctx context.Context, name string) error {
+	if ld.o.Tables.Snapshot(entry.Topics).Topic(name) != nil {
+		return nil
+	}
+	t := entry.NewTopic(name)
+	t.ReadQueues, t.WriteQueues = 1, 1
+	return ld.change(func() error {
+		_, err := ld.o.Tables.PutTopic(ctx, t, registry.Condition{Create: true})
+		if !errors.Is(err, registry.ErrExists) {
+			return err
+		}
+		return nil
+	})
+}
