@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"math"
+	"slices"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
@@ -21,26 +23,48 @@ func (c *Client) HasStandIn(ctx context.Context) bool {
 	return err == nil && n.standsIn.Load()
 }
 
-// bestStandIn returns the one with the best log, or nil. All callers choose alike.
-func bestStandIn(replies []nodes.Reply[*node, *config.NodeStatus]) (best *node) {
+// awayGap is how much older than another slave's snapshot the snapshot of a slave is that has been away. A busy master
+// takes one every second.
+const awayGap = 5 * time.Second
+
+type nodeReply = nodes.Reply[*node, *config.NodeStatus]
+
+// bestStandIn returns the stand-in with the best log among those that have not been away, or nil. All callers choose
+// alike.
+func bestStandIn(replies []nodeReply) *node {
+	all := slices.DeleteFunc(slices.Clone(replies), func(r nodeReply) bool {
+		return r.Err != nil || r.Status.GetStandIn() == nil
+	})
+	current := slices.DeleteFunc(slices.Clone(all), func(r nodeReply) bool {
+		return slices.ContainsFunc(all, func(other nodeReply) bool {
+			return isOutdated(r.Status.GetStandIn(), other.Status.GetStandIn())
+		})
+	})
+	if len(current) == 0 {
+		return nil
+	}
+	return slices.MaxFunc(current, func(a, b nodeReply) int {
+		return compareLogs(a.Status.GetStandIn(), b.Status.GetStandIn())
+	}).Node
+}
+
+// isOutdated reports whether s has missed acknowledgements and commits that another stand-in has.
+func isOutdated(s, other *configsyncv1.StandIn) bool {
+	if s.GetEpoch() != other.GetEpoch() {
+		return s.GetEpoch() < other.GetEpoch()
+	}
+	return s.GetCurrentAt() != nil && other.GetCurrentAt().AsTime().Sub(s.GetCurrentAt().AsTime()) > awayGap
+}
+
+// compareLogs orders stand-ins of one epoch by the length of their logs. Of two equal ones, the lower id is the better.
+func compareLogs(a, b *configsyncv1.StandIn) int {
 	length := func(s *configsyncv1.StandIn) int64 {
 		if s.GetLinked() { // such logs grow, and would overtake each other
 			return math.MaxInt64
 		}
 		return s.GetReadableOffset()
 	}
-	var top *configsyncv1.StandIn
-	for _, r := range replies {
-		s := r.Status.GetStandIn()
-		if r.Err != nil || s == nil {
-			continue
-		}
-		if top == nil || cmp.Or(cmp.Compare(s.GetEpoch(), top.GetEpoch()), cmp.Compare(length(s), length(top)),
-			cmp.Compare(top.GetNodeId(), s.GetNodeId())) > 0 {
-			best, top = r.Node, s
-		}
-	}
-	return best
+	return cmp.Or(cmp.Compare(length(a), length(b)), cmp.Compare(b.GetNodeId(), a.GetNodeId()))
 }
 
 // standInConn says in the calls to a slave that the caller has chosen it as the stand-in.

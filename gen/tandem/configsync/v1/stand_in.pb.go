@@ -32,7 +32,9 @@ type StandIn struct {
 	// Its storage still follows a master: only that one's config sync node is missing.
 	Linked bool `protobuf:"varint,4,opt,name=linked,proto3" json:"linked,omitempty"`
 	// Unset: no consumer has called yet.
-	Since         *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=since,proto3" json:"since,omitempty"`
+	Since *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=since,proto3" json:"since,omitempty"`
+	// When a master took the last snapshot of messages in flight that this slave has got. Unset: it is of release 4.
+	CurrentAt     *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=current_at,json=currentAt,proto3" json:"current_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -102,17 +104,26 @@ func (x *StandIn) GetSince() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *StandIn) GetCurrentAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CurrentAt
+	}
+	return nil
+}
+
 var File_tandem_configsync_v1_stand_in_proto protoreflect.FileDescriptor
 
 const file_tandem_configsync_v1_stand_in_proto_rawDesc = "" +
 	"\n" +
-	"#tandem/configsync/v1/stand_in.proto\x12\x14tandem.configsync.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xab\x01\n" +
+	"#tandem/configsync/v1/stand_in.proto\x12\x14tandem.configsync.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe6\x01\n" +
 	"\aStandIn\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x03R\x06nodeId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x03R\x05epoch\x12'\n" +
 	"\x0freadable_offset\x18\x03 \x01(\x03R\x0ereadableOffset\x12\x16\n" +
 	"\x06linked\x18\x04 \x01(\bR\x06linked\x120\n" +
-	"\x05since\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05sinceBCZAgithub.com/tandemlog/tandem/gen/tandem/configsync/v1;configsyncv1b\x06proto3"
+	"\x05since\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x129\n" +
+	"\n" +
+	"current_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tcurrentAtBCZAgithub.com/tandemlog/tandem/gen/tandem/configsync/v1;configsyncv1b\x06proto3"
 
 var (
 	file_tandem_configsync_v1_stand_in_proto_rawDescOnce sync.Once
@@ -133,11 +144,12 @@ var file_tandem_configsync_v1_stand_in_proto_goTypes = []any{
 }
 var file_tandem_configsync_v1_stand_in_proto_depIdxs = []int32{
 	1, // 0: tandem.configsync.v1.StandIn.since:type_name -> google.protobuf.Timestamp
-	1, // [1:1] is the sub-list for method output_type
-	1, // [1:1] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	1, // 1: tandem.configsync.v1.StandIn.current_at:type_name -> google.protobuf.Timestamp
+	2, // [2:2] is the sub-list for method output_type
+	2, // [2:2] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_stand_in_proto_init() }

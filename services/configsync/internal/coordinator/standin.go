@@ -60,6 +60,7 @@ func (c *Coordinator) StandIn() *configsyncv1.StandIn {
 	}
 	status := &configsyncv1.StandIn{
 		NodeId: c.o.NodeID, Epoch: epoch, ReadableOffset: role.Readable, Linked: role.Upstream != "",
+		CurrentAt: timestamppb.New(time.UnixMilli(c.file.latest().version)),
 	}
 	if st, standsIn := c.currentServer().(*standIn); standsIn {
 		status.Since = timestamppb.New(st.began)
