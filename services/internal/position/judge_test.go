@@ -1,0 +1,97 @@
+package position
+
+import (
+	"reflect"
+	"testing"
+	"time"
+)
+
+func TestJudgeWithoutABasis(t *testing.T) {
+	reset := func(offset int64) Situation { // to 50, when the queue ended at 100
+		return Situation{Group: Group{Offset: offset, Resets: 1, LastReset: &ResetMark{To: 50, End: 100}}}
+	}
+	truncated := func(offset int64, recent bool) Situation { // at 20
+		return Situation{Group: Group{Offset: offset}, Truncation: Truncation{History: 7, End: 20, Recent: recent}}
+	}
+	at := func(offset int64, kind Kind) Claim { return Claim{Unfinished: offset, Next: offset, Kind: kind} }
+	broadcaster := func(offset int64) Claim { return Claim{Unfinished: offset, Next: offset, Broadcaster: "a"} }
+	followed, unnamed := reset(50), reset(50)
+	followed.HasFollowed, unnamed.AllBroadcast = true, true
+	standIn := Situation{Group: Group{Offset: 5}, StandIn: &StandIn{End: 10, AfterCrash: true}}
+
+	for name, tc := range map[string]struct {
+		s    Situation
+		c    Claim
+		want Verdict
+	}{
+		"at the reset":                      {reset(50), at(50, Push), Stay},
+		"chosen":                            {reset(50), Claim{Unfinished: 90, Next: 90, Chosen: true}, Stay},
+		"ahead of a group that catches up":  {reset(99), at(120, Push), Move},
+		"ahead of a group that caught up":   {reset(100), at(120, Push), Stay},
+		"behind, push":                      {reset(60), at(0, Push), Move},
+		"behind, may seek, no commit since": {reset(50), at(0, MaySeek), Move},
+		"behind, may seek, a commit since":  {reset(60), at(0, MaySeek), Stay},
+		"behind, plain":                     {reset(50), at(0, Plain), Stay},
+		"broadcasts":                        {reset(50), broadcaster(90), Move},
+		"broadcasts, and has followed":      {followed, broadcaster(90), Stay},
+		"broadcasts beside committers":      {reset(60), broadcaster(90), Stay},
+		"may broadcast":                     {unnamed, at(90, Push), Wait},
+		"recent truncation":                 {truncated(30, true), at(70, Push), Move},
+		"old truncation, not passed":        {truncated(20, false), at(70, Push), Move},
+		"old truncation, passed":            {truncated(21, false), at(70, Push), Stay},
+		"truncation, not ahead":             {truncated(15, true), at(15, Push), Stay},
+		"truncation, no offset":             {truncated(NoOffset, true), at(21, Push), Rewind},
+		"truncation, broadcasts before it":  {truncated(15, true), broadcaster(20), Stay},
+		"old truncation, broadcasts":        {truncated(15, false), broadcaster(70), Stay},
+		"within a stand-in's log":           {standIn, at(10, Push), Move},
+		"beyond a stand-in's log":           {standIn, at(11, Push), Wait},
+	} {
+		if got := tc.s.Judge(tc.c); got != tc.want {
+			t.Errorf("%s: %v, want %v", name, got.Proto(), tc.want.Proto())
+		}
+	}
+}
+
+func TestATakeoverWithoutProofIsATruncation(t *testing.T) {
+	saved, truncated := History{ID: 1, At: 2, Time: 3}, History{ID: 7, At: 500, Time: 900}
+	for name, tc := range map[string]struct {
+		t    Takeover
+		want History
+	}{
+		"continues its snapshot":   {Takeover{EpochStart: 500, Saved: &saved, ContinuesSnapshot: true}, saved},
+		"may lack what it covered": {Takeover{EpochStart: 500, Saved: &saved, Complete: true}, truncated},
+		"no snapshot":              {Takeover{EpochStart: 500}, truncated},
+		"no snapshot, complete":    {Takeover{EpochStart: 500, Complete: true}, History{}},
+		"no snapshot, old epoch":   {Takeover{EpochStart: 500, EpochIsOld: true}, History{ID: 7, At: 500}},
+		"a new log":                {Takeover{}, History{}},
+		"an emptied log":           {Takeover{HasOffsets: true}, History{ID: 7, Time: 900}},
+	} {
+		tc.t.EpochID = 7
+		if got := tc.t.History(time.UnixMilli(900)); got != tc.want {
+			t.Errorf("%s: %+v, want %+v", name, got, tc.want)
+		}
+	}
+}
+
+func TestClaimsAndVerdictsKeepTheirMeaningOnTheWire(t *testing.T) {
+	for _, c := range []Claim{
+		{},
+		{Basis: Basis{Known: true}, Start: &Start{}},
+		{1, 2, Basis{true, 3, 4}, true, &Start{Timestamp: new(int64(5))}, Plain, "a", 6},
+	} {
+		if got := ClaimOf(c.Proto()); !reflect.DeepEqual(got, c) {
+			t.Errorf("%+v, want %+v", got, c)
+		}
+	}
+	for want, got := range map[string]interface{ String() string }{
+		"VERDICT_UNSPECIFIED": Stay.Proto(), "VERDICT_MOVE": Move.Proto(),
+		"VERDICT_REWIND": Rewind.Proto(), "VERDICT_WAIT": Wait.Proto(),
+		"PULLER_KIND_UNSPECIFIED": Claim{Kind: MaySeek}.Proto().GetKind(),
+		"PULLER_KIND_PUSH":        Claim{Kind: Push}.Proto().GetKind(),
+		"PULLER_KIND_PLAIN":       Claim{Kind: Plain}.Proto().GetKind(),
+	} {
+		if got.String() != want {
+			t.Errorf("%v, want %s", got, want)
+		}
+	}
+}

@@ -1,0 +1,190 @@
+package position_test
+
+import (
+	"math/rand/v2"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tandemlog/tandem/services/internal/position"
+)
+
+var (
+	start = time.Unix(1e9, 0)
+
+	push  = position.Client{Kind: position.Push}
+	lite  = position.Client{Kind: position.MaySeek}
+	plain = position.Client{Kind: position.Plain}
+)
+
+// groupAt returns a situation without a truncation.
+func groupAt(offset int64, resets uint32) position.Situation {
+	return position.Situation{Group: position.Group{Offset: offset, Resets: resets}}
+}
+
+// expect makes a check, and expects a state after it.
+func expect(t *testing.T, want position.State, s position.Situation, p *position.Position) {
+	t.Helper()
+	claim, _ := p.Claim()
+	if got := checkIn(s, p); got != want {
+		t.Fatalf("%+v in %+v: %v, want %v", claim, s, got, want)
+	}
+}
+
+// acceptedAt returns the position of a consumer that pulls at its group's offset, which has never been reset.
+func acceptedAt(t *testing.T, client position.Client, offset int64) *position.Position {
+	t.Helper()
+	p := position.New()
+	p.NotePull(client, offset, position.Lookup{}, start)
+	expect(t, position.Accepted, groupAt(offset, 0), &p)
+	return &p
+}
+
+type transition struct{ from, event, to string }
+
+// documentedTransitions reads the table in doc.go.
+func documentedTransitions(t *testing.T) map[transition]bool {
+	t.Helper()
+	doc, err := os.ReadFile("doc.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := map[transition]bool{}
+	row := regexp.MustCompile(`(?m)^//\t([A-Z][\w, ]*\w) {2,}(answer|doubt|pull|query|commit) {2,}(\w+)`)
+	for _, cells := range row.FindAllStringSubmatch(string(doc), -1) {
+		for from := range strings.SplitSeq(cells[1], ", ") {
+			all[transition{from, cells[2], cells[3]}] = true
+		}
+	}
+	return all
+}
+
+// anyEvent gives a position an event, whether or not a real client would cause it, and returns the event's name.
+func anyEvent(r *rand.Rand, p *position.Position) string {
+	offset, client := r.Int64N(3), position.Client{Kind: position.Kind(r.IntN(3)), Broadcaster: "a"[:r.IntN(2)]}
+	switch r.IntN(8) {
+	case 0:
+		p.Doubt()
+		return "doubt"
+	case 1:
+		p.NoteQuery(position.Answer{Offset: offset}, offset)
+		return "query"
+	case 2:
+		var lookup position.Lookup
+		if r.IntN(4) == 0 {
+			lookup.NoteFirst()
+		}
+		p.NotePull(client, offset, lookup, start)
+		p.NoteCommitInPull(r.Int64N(3))
+		return "pull"
+	case 3:
+		p.NoteCommit(client, offset, start)
+		return "commit"
+	case 4:
+		if state := p.State(); state == position.Moving || state == position.Rewinding || p.NeedsNotice(start) {
+			p.DeliverOrder(start)
+		}
+		return "delivery of an order"
+	}
+	if _, ticket := p.Claim(); p.NeedsCheck() {
+		p.TakeAnswer(position.Answer{Verdict: position.Verdict(r.IntN(4)), Offset: offset, RewindTo: offset}, ticket)
+	}
+	return "answer"
+}
+
+func TestTheDocumentationListsAllTransitions(t *testing.T) {
+	documented, seen, r := documentedTransitions(t), map[transition]bool{}, rand.New(rand.NewPCG(1, 0))
+	for range 2000 {
+		p := position.New()
+		for range 12 {
+			from, event := p.State(), anyEvent(r, &p)
+			if to := p.State(); to != from {
+				seen[transition{from.String(), event, to.String()}] = true
+			}
+		}
+	}
+	for x := range seen {
+		if !documented[x] {
+			t.Errorf("doc.go lacks %v", x)
+		}
+	}
+	for x := range documented {
+		if !seen[x] {
+			t.Errorf("doc.go has %v, which never occurs", x)
+		}
+	}
+}
+
+func TestAnAnswerIsIgnoredAfterANewDoubt(t *testing.T) {
+	p := position.New()
+	_, ticket := p.Claim()
+	p.Doubt()
+	if p.TakeAnswer(position.Answer{}, ticket) || p.State() != position.Unchecked {
+		t.Fatalf("the state is %v", p.State())
+	}
+}
+
+func TestOnlyACommitAfterASeekLowersTheOffset(t *testing.T) {
+	for client, want := range map[position.Client]bool{lite: true, push: false} {
+		p := acceptedAt(t, client, 10)
+		p.NoteCommit(client, 10, start)
+		p.NoteCommit(client, 4, start)
+		if commit, ok := p.Commit(); !ok || commit != (position.Commit{Offset: 4, Lowers: want}) {
+			t.Fatalf("%+v: %+v, %t", client, commit, ok)
+		}
+	}
+}
+
+func TestAConsumerIsNotMovedByTheResetThatItHasMade(t *testing.T) {
+	p := acceptedAt(t, lite, 4)
+	p.NoteRead(8)
+	p.NoteLowered(4, 1)
+	p.Doubt()
+	expect(t, position.Accepted, groupAt(4, 1), p)
+}
+
+func TestAPushConsumerThatDoesNotPullGetsANotice(t *testing.T) {
+	for client, want := range map[position.Client]bool{push: true, lite: false} {
+		p := acceptedAt(t, client, 100)
+		p.Doubt()
+		expect(t, position.Moving, groupAt(10, 1), p)
+		if p.NeedsNotice(start) != want || p.NeedsNotice(start.Add(time.Minute)) {
+			t.Fatalf("%+v: a notice is wanted while it works on the queue: %t", client, want)
+		}
+		p.DeliverOrder(start)
+		for after, again := range map[time.Duration]bool{10 * time.Second: false, 20 * time.Second: want} {
+			p.NoteCommit(client, 100, start.Add(after))
+			if p.NeedsNotice(start.Add(after)) != again {
+				t.Fatalf("%+v: a second notice is wanted after %v: %t", client, after, again)
+			}
+		}
+	}
+}
+
+func TestTheProxyFindsAResetAtACoordinatorOfRelease3(t *testing.T) {
+	p := position.New()
+	p.NotePull(push, 100, position.Lookup{}, start)
+	for i, want := range []position.State{position.Accepted, position.Moving} {
+		p.Doubt()
+		_, ticket := p.Claim()
+		p.TakeAnswer(position.Answer{Offset: 10, Resets: uint32(1 + i), FromRelease3: true}, ticket)
+		if p.State() != want {
+			t.Fatalf("answer %d: %v, want %v", i, p.State(), want)
+		}
+	}
+}
+
+func TestAPullAllocatesNothing(t *testing.T) {
+	p, offset := acceptedAt(t, push, 0), int64(0)
+	allocations := testing.AllocsPerRun(100, func() {
+		p.NotePull(push, offset, position.Lookup{}, start)
+		p.NoteCommitInPull(offset)
+		offset++
+		p.NoteRead(offset)
+	})
+	if _, ok := p.Commit(); !ok || allocations > 0 {
+		t.Fatalf("%v, with %v allocations", p.State(), allocations)
+	}
+}
