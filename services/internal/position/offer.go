@@ -26,29 +26,28 @@ type offer struct {
 	offset      int64 // NoOffset if a query has found none
 	basis       Basis
 	deliveredAt time.Time // when the consumer last got the order; zero: not yet
+
+	// seen says that the application of a plain consumer has got the order in the answer to a pull. seenBasis is the
+	// basis that the order had then; it may have been renewed since, for a later reset or truncation.
+	seen      bool
+	seenBasis Basis
 }
 
 func (o offer) isOrder() bool { return o.kind == moveOrder || o.kind == rewindOrder }
 
 // isTakenBy reports whether a pull at an offset takes the offer up.
-func (o offer) isTakenBy(from Client, offset int64) bool {
-	if !o.isOrder() {
-		return o.kind == queriedOffset && offset == o.offset
-	}
-	if o.deliveredAt.IsZero() { // a pull at the same offset is chance, and the consumer still holds its old messages
-		return false
-	}
-	// The application of a plain consumer has seen the order, and is free to go on elsewhere.
-	return offset == o.offset || from.Kind == Plain
+func (o offer) isTakenBy(offset int64) bool {
+	// Before an order is delivered, a pull at its offset is chance, and the consumer still holds its old messages.
+	known := o.kind == queriedOffset || o.isOrder() && !o.deliveredAt.IsZero()
+	return known && offset == o.offset
 }
 
 // order takes the verdict Move or Rewind. What the consumer has committed from its old place is dropped.
 func (p *Position) order(kind offerKind, offset int64, basis Basis) {
-	var deliveredAt time.Time
-	if p.offer.kind == kind { // the order is only renewed
-		deliveredAt = p.offer.deliveredAt
+	if p.offer.kind != kind { // otherwise the order is only renewed, and keeps what is known of its delivery
+		p.offer = offer{kind: kind}
 	}
-	p.offer = offer{kind: kind, offset: offset, basis: basis, deliveredAt: deliveredAt}
+	p.offer.offset, p.offer.basis = offset, basis
 	p.commits.restart(NoOffset)
 }
 
@@ -56,6 +55,9 @@ func (p *Position) order(kind offerKind, offset int64, basis Basis) {
 // answer to a pull if the state is Moving or Rewinding, or in a notice if NeedsNotice says so.
 func (p *Position) DeliverOrder(now time.Time) int64 {
 	p.offer.deliveredAt = now
+	if p.offer.isOrder() && p.place.hasPulled && p.client.Kind == Plain { // such a consumer gets no notice
+		p.offer.seen, p.offer.seenBasis = true, p.offer.basis
+	}
 	if p.offer.kind == moveOrder {
 		p.orderedOffAt = now
 	}

@@ -47,8 +47,10 @@ func (p *Position) Jumps(offset int64) bool {
 // NotePull notes a pull at an offset. The lookup counts only if the pull Jumps.
 func (p *Position) NotePull(from Client, offset int64, lookup Lookup, now time.Time) {
 	switch jumps := p.Jumps(offset); {
-	case p.offer.isTakenBy(from, offset):
+	case p.offer.isTakenBy(offset):
 		p.arrive(offset, p.offer.basis)
+	case p.offer.seen && from.Kind == Plain: // its application knows of the order, and is free to go on elsewhere
+		p.arrive(offset, p.offer.seenBasis)
 	case jumps && lookup.explains(offset):
 		if p.beginsGroup(from, lookup) {
 			p.origin.start = lookup.start

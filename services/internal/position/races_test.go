@@ -1,0 +1,44 @@
+package position_test
+
+import (
+	"testing"
+
+	"github.com/tandemlog/tandem/services/internal/position"
+)
+
+// This file has the orders of events in which a reset or a truncation is most easily lost.
+
+// truncatedAt returns the situation after a recent truncation at the group's offset.
+func truncatedAt(offset int64) position.Situation {
+	s := groupAt(offset, 0)
+	s.Truncation = position.Truncation{History: 7, End: offset, Recent: true}
+	return s
+}
+
+// After a failover a client's first request is often a commit, so the proxy takes it for a push consumer.
+func TestANoticeDoesNotCountForAPlainConsumer(t *testing.T) {
+	p := position.New()
+	p.NoteCommit(lite, 70, start)
+	expect(t, position.Moving, truncatedAt(20), &p)
+	if !p.NeedsNotice(start) {
+		t.Fatal("no notice is sent")
+	}
+	p.DeliverOrder(start)
+	p.NotePull(plain, 70, position.Lookup{}, start)
+	expect(t, position.Moving, truncatedAt(20), &p)
+
+	p.DeliverOrder(start) // in the answer to that pull
+	p.NotePull(plain, 25, position.Lookup{}, start)
+	expect(t, position.Accepted, truncatedAt(20), &p)
+}
+
+func TestAPlainConsumerThatFollowsOneResetGetsTheNextToo(t *testing.T) {
+	p := acceptedAt(t, plain, 100)
+	p.Doubt()
+	expect(t, position.Moving, groupAt(50, 1), p)
+	to := p.DeliverOrder(start)
+	p.Doubt()
+	expect(t, position.Moving, groupAt(10, 2), p)
+	p.NotePull(plain, to, position.Lookup{}, start)
+	expect(t, position.Moving, groupAt(10, 2), p)
+}
