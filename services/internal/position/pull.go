@@ -65,7 +65,8 @@ func (p *Position) NotePull(from Client, offset int64, lookup Lookup, now time.T
 	case jumps: // the application has gone elsewhere, after the check that has accepted its position in this log
 		p.place.unfinished = offset
 	}
-	if p.checks.verdict == Wait && from.Broadcaster != p.client.Broadcaster { // the awaited heartbeat has come
+	// The verdict Wait may be for want of the heartbeat that names a broadcaster, and may still be on its way.
+	if mayWait := p.checks.verdict == Wait || p.NeedsCheck(); mayWait && from.Broadcaster != p.client.Broadcaster {
 		p.Doubt()
 	}
 	p.client, p.activeAt = from, now

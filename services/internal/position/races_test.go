@@ -42,3 +42,15 @@ func TestAPlainConsumerThatFollowsOneResetGetsTheNextToo(t *testing.T) {
 	p.NotePull(plain, to, position.Lookup{}, start)
 	expect(t, position.Moving, groupAt(10, 2), p)
 }
+
+func TestAHeartbeatDuringACheckEndsTheWaitForIt(t *testing.T) {
+	s, p := groupAt(10, 1), position.New()
+	s.AllBroadcast = true
+	p.NotePull(push, 100, position.Lookup{}, start)
+	claim, ticket := p.Claim()
+	p.NotePull(position.Client{Kind: position.Push, Broadcaster: "a"}, 100, position.Lookup{}, start)
+	p.TakeAnswer(answerTo(s, claim), ticket)
+	if !p.NeedsCheck() {
+		t.Fatalf("the state is %v, and no check is due", p.State())
+	}
+}
