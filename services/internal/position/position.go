@@ -111,8 +111,10 @@ func (p *Position) Doubt() { p.checks.doubts++ }
 
 // Claim returns the question for the coordinator, and the ticket that TakeAnswer needs.
 func (p *Position) Claim() (Claim, Ticket) {
+	// The verdict Stay lets the pending commit through, so the claim covers it even if the consumer has gone back since.
+	next := max(p.place.unfinished, p.place.next, p.commits.pending)
 	return Claim{
-		Unfinished: p.place.unfinished, Next: max(p.place.unfinished, p.place.next),
+		Unfinished: p.place.unfinished, Next: next,
 		Basis: p.origin.basis, Chosen: p.origin.chosen, Start: p.origin.start,
 		Kind: p.client.Kind, Broadcaster: p.client.Broadcaster,
 	}, p.checks.doubts

@@ -54,3 +54,17 @@ func TestAHeartbeatDuringACheckEndsTheWaitForIt(t *testing.T) {
 		t.Fatalf("the state is %v, and no check is due", p.State())
 	}
 }
+
+func TestACommitFromBeforeASeekDoesNotCrossATruncation(t *testing.T) {
+	p := acceptedAt(t, lite, 70)
+	p.NoteCommit(lite, 70, start)
+	var seek position.Lookup
+	seek.NoteFirst()
+	p.NotePull(lite, 5, seek, start)
+	expect(t, position.Accepted, groupAt(20, 0), p)
+	p.Doubt()
+	checkIn(truncatedAt(20), p)
+	if commit, ok := p.Commit(); ok {
+		t.Fatalf("%+v is saved in the new log", commit)
+	}
+}
