@@ -11,7 +11,7 @@ type commits struct {
 	// stated is the group's offset as the consumer believes it to be, or NoOffset: what it has last committed by
 	// request 15, or was given. A commit below it shows a seek.
 	stated int64
-	// mayBeStale says that the consumer has followed an order on this connection. For a while, clients then still
+	// mayBeStale says that the consumer has been sent elsewhere on this connection. For a while, clients then still
 	// commit offsets from their old place.
 	mayBeStale bool
 }

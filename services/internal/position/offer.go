@@ -60,8 +60,21 @@ func (p *Position) DeliverOrder(now time.Time) int64 {
 	}
 	if p.offer.kind == moveOrder {
 		p.orderedOffAt = now
+		p.noteDeparture(p.offer.offset)
 	}
 	return p.offer.offset
+}
+
+// noteDeparture notes that the consumer is sent to an offset. Until it shows up there, it may be at either place. Its
+// claims must cover both, or a second reset back to the old place would look as if it changed nothing.
+func (p *Position) noteDeparture(to int64) {
+	p.place.sentTo = max(p.place.sentTo, to)
+	if p.place.hasPulled { // otherwise it asks for the group's offset before it reads anything
+		p.place.unfinished, p.commits.mayBeStale = min(p.place.unfinished, to), true
+	}
+	if p.NeedsCheck() { // a claim that is under way names only the old place
+		p.Doubt()
+	}
 }
 
 // NeedsNotice reports whether an order to move must be sent as a notice (request 220), because no pull has fetched it.

@@ -54,6 +54,7 @@ type place struct {
 	unfinished int64 // the lowest offset that it has not finished
 	asked      int64 // the offset of its last pull
 	next       int64 // the offset after the messages that it has been given
+	sentTo     int64 // the highest offset that an order has sent it to, until it shows up at a new place; otherwise 0
 }
 
 // origin is what the next Claim says about how a consumer got to its place.
@@ -111,8 +112,9 @@ func (p *Position) Doubt() { p.checks.doubts++ }
 
 // Claim returns the question for the coordinator, and the ticket that TakeAnswer needs.
 func (p *Position) Claim() (Claim, Ticket) {
-	// The verdict Stay lets the pending commit through, so the claim covers it even if the consumer has gone back since.
-	next := max(p.place.unfinished, p.place.next, p.commits.pending)
+	// The claim covers all that the verdict Stay would let through: the pending commit, even if the consumer has gone
+	// back since, and the offset of an order that the consumer may be about to follow.
+	next := max(p.place.unfinished, p.place.next, p.commits.pending, p.place.sentTo)
 	return Claim{
 		Unfinished: p.place.unfinished, Next: next,
 		Basis: p.origin.basis, Chosen: p.origin.chosen, Start: p.origin.start,
@@ -163,7 +165,7 @@ func (p *Position) accept(a Answer) {
 	if hadBasis || p.place.hasPulled {
 		p.origin.basis = a.basis()
 	}
-	p.origin.chosen, p.origin.start = false, nil
+	p.origin.chosen, p.origin.start, p.place.sentTo = false, nil, 0
 	if p.offer.isOrder() {
 		p.offer = offer{}
 	}

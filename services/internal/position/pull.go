@@ -33,7 +33,7 @@ func (p *Position) NoteQuery(a Answer, given int64) {
 		return
 	}
 	// Java clients up to 4.4 pull on another connection, so on this one no pull may ever follow.
-	p.place.unfinished, p.place.next = max(given, 0), max(given, 0)
+	p.place = place{unfinished: max(given, 0), next: max(given, 0)}
 	p.origin.basis = a.basis()
 	p.checks.verdict, p.checks.resets, p.checks.hasResets = Stay, a.Resets, true
 	p.Doubt()
@@ -85,7 +85,7 @@ func (p *Position) arrive(offset int64, basis Basis) {
 	if p.hasOrder() {
 		p.commits.mayBeStale = true
 	}
-	p.place.unfinished, p.origin.basis = offset, basis
+	p.place.unfinished, p.place.sentTo, p.origin.basis = offset, 0, basis
 	p.offer, p.checks.verdict = offer{}, Stay
 	if !basis.Known { // at a coordinator of release 3, a reset from before this arrival must not move the consumer
 		p.checks.hasResets = false

@@ -68,3 +68,18 @@ func TestACommitFromBeforeASeekDoesNotCrossATruncation(t *testing.T) {
 		t.Fatalf("%+v is saved in the new log", commit)
 	}
 }
+
+// An operator takes a reset back while the consumer still waits before it follows the first order.
+func TestAResetBackToTheOldPlaceMovesAConsumerThatHasLeftIt(t *testing.T) {
+	for _, first := range []int64{10, 90} {
+		p := acceptedAt(t, push, 50)
+		p.Doubt()
+		expect(t, position.Moving, groupAt(first, 1), p)
+		p.DeliverOrder(start)
+		p.Doubt()
+		expect(t, position.Moving, groupAt(50, 2), p)
+		if p.NoteCommit(push, first, start) {
+			t.Fatalf("its commit of %d counts", first)
+		}
+	}
+}
