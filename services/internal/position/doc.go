@@ -77,6 +77,9 @@
 //  4. The consumer drops the messages that it holds, and pulls at 10: Unchecked, and after the check Accepted.
 //  5. Its commits count again, except late ones that lie beyond what it has been given since.
 //
+// Pull consumers differ in step 4: they keep what they have cached, and the application of a [Plain] one may go on at
+// any offset once it has seen the order.
+//
 // A consumer that is exactly at the group's offset and holds nothing always stays. So does one that has just chosen its
 // offset by a lookup, unless it starts a new group later than a stand-in has. Any other consumer without a basis is
 // judged like this ([Situation.Judge]):
@@ -106,7 +109,8 @@
 // while that is [Truncation.Recent], and afterwards for as long as the group's offset has not passed 20.
 //
 // A consumer that broadcasts, or whose group has no offset, cannot return to the group's offset. If it has read beyond
-// 20 and the truncation is recent, the verdict is Rewind: it keeps what it holds, and reads on at 20.
+// 20 and the truncation is recent, the verdict is Rewind: it keeps what it holds, and reads on at 20. That repeats
+// whenever it connects anew in that time.
 //
 // # Without a master
 //
@@ -119,8 +123,14 @@
 // # Limits
 //
 //   - An application that chooses an offset by a lookup is believed, whatever has happened before.
-//   - A broadcasting consumer that stays away for longer than [AwayTime] misses a reset or a truncation.
+//   - A pull consumer that connects anew is believed when it commits an offset from before its order. If it is the
+//     group's only member, its first commit there may lower the group's offset, as it may follow a seek.
+//   - A broadcasting consumer that stays away for longer than [AwayTime] misses a reset or a truncation. It can also
+//     miss a reset back to exactly its place while the order for an earlier reset is on its way.
 //   - Only the last truncation is known. A consumer that has to rewind and was away for two goes back to the second.
+//
+// The tests play a model of each kind of consumer against both halves, in random orders of events and within these
+// limits (model_test.go).
 //
 // What this package does not do: it has no clock, lock or connection, and saves nothing. The proxy's classic/cursor.go
 // and the coordinator's position.go call it; the coordinator's marks.go and holds.go save the notes named above.

@@ -1,0 +1,159 @@
+package position_test
+
+import (
+	"github.com/tandemlog/tandem/services/internal/position"
+)
+
+// This file models a broker group with one queue and one consumer group, and keeps the account of what is owed.
+
+// message is a message of the queue. It is owed from its put, and again from a reset to or below its offset.
+type message struct {
+	round           int  // counts the resets that have made it owed again
+	given, finished bool // in this round
+	everGiven       bool
+}
+
+// broker is the log, the group's offset, and the coordinator that serves.
+type broker struct {
+	log     []*message
+	group   position.Group
+	history position.History
+	// truncatedEnd is the end that the queue had at the last truncation.
+	truncatedEnd int64
+	session      int // changes with each coordinator
+	standIn      *position.StandIn
+	followed     uint32 // the reset that the broadcasting consumer has followed
+	// floor is where the last reset has put the group. Nothing below it is wanted any more.
+	floor int64
+}
+
+// end returns the end of the queue at the node that serves.
+func (b *broker) end() int64 {
+	if b.standIn != nil {
+		return b.standIn.End
+	}
+	return int64(len(b.log))
+}
+
+func (w *world) put() {
+	if w.standIn == nil {
+		w.log = append(w.log, &message{})
+	}
+}
+
+// setOffset is a reset of any origin.
+func (w *world) setOffset(to int64) {
+	w.group = position.Group{Offset: to, Resets: w.group.Resets + 1}
+	w.conn.unannounced = true
+}
+
+// reset is an operator's reset.
+func (w *world) reset() {
+	if w.standIn != nil {
+		return
+	}
+	to := w.rand.Int64N(w.end() + 1)
+	if w.broadcasts && to == w.next && w.conn.position.State() != position.Accepted { // see Limits
+		return
+	}
+	w.note("reset to %d", to)
+	w.setOffset(to)
+	w.floor = to
+	for offset, m := range w.log {
+		skipped := int64(offset) < to
+		m.round, m.given, m.finished = m.round+1, skipped, skipped
+	}
+}
+
+// waiveReset takes the last reset out of the account.
+func (w *world) waiveReset() {
+	w.floor = 0
+	for _, m := range w.log {
+		m.given = m.given || m.everGiven
+	}
+}
+
+// beginSession lets another coordinator serve.
+func (w *world) beginSession(standIn *position.StandIn) {
+	w.session++
+	w.standIn, w.followed, w.conn.unannounced = standIn, 0, true
+}
+
+// handOver brings a master that has lost nothing.
+func (w *world) handOver() {
+	w.note("a master with the complete log")
+	w.beginSession(nil)
+}
+
+// loseMaster lets a slave stand in that may lack the last messages.
+func (w *world) loseMaster() {
+	if w.standIn == nil {
+		w.beginSession(&position.StandIn{End: max(0, w.end()-w.rand.Int64N(4)), AfterCrash: w.chance(2)})
+		w.note("a stand-in: %+v", *w.standIn)
+	}
+}
+
+// truncate brings a master that may lack the last messages.
+func (w *world) truncate() {
+	if w.broadcasts && w.history.ID != 0 { // see Limits: it is not away for two truncations
+		w.settle()
+	}
+	end := max(0, w.end()-w.rand.Int64N(6))
+	w.note("truncation at %d", end)
+	w.beginSession(nil)
+	w.history = position.Takeover{EpochID: uint64(w.session), Saved: &w.history}.History(w.now)
+	w.log, w.truncatedEnd, w.floor = w.log[:end], end, min(w.floor, end)
+	if w.group.Offset > end {
+		w.setOffset(end)
+	}
+}
+
+// describe answers a query.
+func (w *world) describe() position.Answer {
+	if w.group.WasReset() && w.group.LastReset == nil && w.standIn == nil {
+		w.group.LastReset = &position.ResetMark{To: w.group.Offset, End: w.end()}
+	}
+	return position.Answer{Offset: w.group.Offset, Resets: w.group.Resets, History: w.history.ID}
+}
+
+// judge answers a claim.
+func (w *world) judge(c position.Claim) position.Answer {
+	a := w.describe()
+	s := position.Situation{
+		Group: w.group, Truncation: position.Truncation{History: w.history.ID}, StandIn: w.standIn,
+		AllBroadcast: w.broadcasts, HasFollowed: c.Broadcaster != "" && w.followed == w.group.Resets,
+	}
+	if s.Truncation.Concerns(c) {
+		s.Truncation.End = w.truncatedEnd
+		s.Truncation.Recent = w.now.UnixMilli()-w.history.Time < position.AwayTime.Milliseconds()
+	}
+	hasBasis := c.Basis.Known && c.Basis.History == w.history.ID
+	if c.Kind == position.Plain && c.Unfinished < w.group.Offset && !hasBasis {
+		w.waiveReset() // its application may have chosen to be behind the group
+	}
+	a.Verdict, a.RewindTo = s.Judge(c), s.Truncation.End
+	if s.FollowsReset(c, a.Verdict) {
+		w.followed = w.group.Resets
+	}
+	w.note("%+v in %+v: verdict %d", c, s, a.Verdict)
+	return a
+}
+
+// save takes a commit that a coordinator has checked. It returns the number of the reset that the commit has made.
+func (w *world) save(c position.Commit, session int) (resets uint32, refused bool) {
+	if session != w.session || c.Resets < w.group.Resets {
+		return 0, true
+	}
+	w.note("saves %+v", c)
+	switch {
+	case w.standIn != nil:
+		w.group.Offset = max(w.group.Offset, min(c.Offset, w.end()))
+	case c.Offset > w.end(): // the offset service takes none beyond the end
+	case c.Offset >= w.group.Offset:
+		w.group.Offset = c.Offset
+	case c.Lowers:
+		w.setOffset(c.Offset)
+		return w.group.Resets, false
+	}
+	return 0, false
+}

@@ -1,0 +1,193 @@
+package position_test
+
+import (
+	"slices"
+
+	"github.com/tandemlog/tandem/services/internal/position"
+)
+
+// This file models a consumer as RocketMQ's Java clients behave.
+
+// consumer is the client. It knows only offsets; the messages and their rounds are for the account.
+type consumer struct {
+	kind       position.Kind
+	broadcasts bool
+
+	hasQueue bool
+	next     int64 // where it pulls
+	stored   int64 // what it commits
+	held     []delivery
+	// movedTo is where a push consumer goes on when it has waited after an order to move; NoOffset: it does not wait.
+	movedTo int64
+	orders  int // that it has obeyed
+	// storedIsOld says that a pull consumer has been moved, and has finished no message at its new place yet.
+	storedIsOld bool
+}
+
+type delivery struct {
+	*message
+	offset int64
+	round  int
+	orders int // that the consumer had obeyed before
+}
+
+// client returns what a request shows of the consumer. guess is its kind as far as the request alone shows it.
+func (w *world) client(guess position.Kind) position.Client {
+	if !w.conn.named {
+		return position.Client{Kind: guess}
+	}
+	c := position.Client{Kind: guess, Alone: true}
+	if w.kind == position.Push {
+		c.Kind = position.Push
+	}
+	if w.broadcasts {
+		c.Broadcaster = "client"
+	}
+	return c
+}
+
+func (w *world) heartbeat() { w.conn.named = true }
+
+// reconnect closes the connection. The proxy may still save the commit that it has from it.
+func (w *world) reconnect() {
+	if w.storedIsOld { // see Limits
+		return
+	}
+	w.note("connects anew")
+	if w.conn.position.HasCommit() {
+		w.closed = w.conn
+	}
+	w.conn = &connection{position: position.New()}
+}
+
+// restart loses all that the consumer has in memory. A broadcasting one has its offset in a file.
+func (w *world) restart() {
+	w.note("restarts")
+	w.storedIsOld = false
+	w.reconnect()
+	if w.movedTo != position.NoOffset && w.broadcasts {
+		w.stored = w.movedTo
+	}
+	if w.broadcasts && w.followed == w.group.Resets { // it may not have finished what it held at the reset
+		w.floor = min(w.floor, w.stored)
+	}
+	w.hasQueue, w.held, w.movedTo = false, nil, position.NoOffset
+}
+
+// takeQueue begins to work on the queue, as a rebalance does.
+func (w *world) takeQueue() {
+	if w.hasQueue {
+		return
+	}
+	if w.movedTo != position.NoOffset {
+		w.stored = w.movedTo
+		w.sendCommit()
+	}
+	if !w.broadcasts {
+		w.stored = w.query()
+	}
+	w.hasQueue, w.next, w.movedTo = true, w.stored, position.NoOffset
+	w.note("takes the queue at %d", w.next)
+}
+
+// query asks for the group's offset.
+func (w *world) query() int64 {
+	a := w.describe()
+	w.conn.queried = true
+	w.note("queries: %d", a.Offset)
+	w.event(w.conn, "query", func(p *position.Position) { p.NoteQuery(a, a.Offset) })
+	return a.Offset
+}
+
+// pull sends a pull. One that is held may have timed out.
+func (w *world) pull() {
+	if !w.hasQueue {
+		return
+	}
+	c := w.conn
+	w.note("pulls at %d, with %d stored", w.next, w.stored)
+	w.event(c, "pull", func(p *position.Position) {
+		p.NotePull(w.client(w.kind), w.next, c.lookup, w.now)
+		if w.kind == position.Push && !w.broadcasts && w.stored > 0 {
+			p.NoteCommitInPull(w.stored)
+		}
+	})
+	c.holdsPull, c.lookup = true, position.Lookup{}
+}
+
+// sendCommit sends request 15. A consumer that waits after an order to move still commits its old offset.
+func (w *world) sendCommit() {
+	if w.broadcasts || !w.hasQueue && w.movedTo == position.NoOffset {
+		return
+	}
+	w.note("commits %d", w.stored)
+	w.event(w.conn, "commit", func(p *position.Position) { p.NoteCommit(w.client(position.MaySeek), w.stored, w.now) })
+}
+
+// receive takes the messages up to an offset.
+func (w *world) receive(end int64) {
+	w.note("receives %d to %d", w.next, end-1)
+	w.checkDelivery(w.next)
+	for ; w.next < end; w.next++ {
+		m := w.log[w.next]
+		m.given, m.everGiven = true, true
+		w.held = append(w.held, delivery{m, w.next, m.round, w.orders})
+	}
+}
+
+// finish consumes one message: a push consumer takes any that it holds, the others the oldest.
+func (w *world) finish() {
+	if len(w.held) == 0 {
+		return
+	}
+	i := 0
+	if w.kind == position.Push {
+		i = w.rand.IntN(len(w.held))
+	}
+	d := w.held[i]
+	w.held = slices.Delete(w.held, i, i+1)
+	d.finished = d.finished || d.round == d.message.round
+	w.stored = d.offset + 1
+	w.storedIsOld = w.storedIsOld && d.orders < w.orders
+	if w.kind == position.Push {
+		w.stored = w.next
+		for _, other := range w.held {
+			w.stored = min(w.stored, other.offset)
+		}
+	}
+}
+
+// obeyMove follows an order to move. A push consumer drops the queue and takes it up later. The others go on at once,
+// and still consume and commit what they have cached.
+func (w *world) obeyMove(to int64) {
+	w.note("is moved to %d", to)
+	w.orders++
+	if w.kind != position.Push {
+		w.next, w.storedIsOld = to, true
+		return
+	}
+	w.hasQueue, w.held, w.movedTo, w.conn.holdsPull = false, nil, to, false
+}
+
+func (w *world) obeyRewind(to int64) {
+	w.note("is rewound to %d", to)
+	w.orders++
+	w.next, w.stored, w.floor = to, min(w.stored, to), min(w.floor, to)
+}
+
+// seek lets the application of a lite pull consumer choose an offset. What lies below it is no longer owed.
+func (w *world) seek() {
+	if w.kind != position.MaySeek || !w.hasQueue {
+		return
+	}
+	w.settle()
+	to := w.rand.Int64N(w.end() + 1)
+	w.note("seeks to %d", to)
+	for _, m := range w.log[:to] {
+		m.given, m.finished = true, true
+	}
+	w.next, w.stored, w.held, w.storedIsOld, w.floor = to, to, nil, false, 0
+	w.conn.lookup.NoteFirst()
+	w.pull()
+	w.finishCheck(w.conn)
+}

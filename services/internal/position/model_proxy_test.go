@@ -1,0 +1,132 @@
+package position_test
+
+import (
+	"github.com/tandemlog/tandem/services/internal/position"
+)
+
+// This file models the proxy. Checks and commits take several steps, so anything can happen while they are under way.
+
+// connection is the consumer's connection to a proxy.
+type connection struct {
+	position    position.Position
+	used        bool // the client has sent a request for the queue; the proxy has no position before that
+	queried     bool // the client has asked for the group's offset
+	named       bool // the client has sent a heartbeat
+	unannounced bool // the proxy has yet to learn of a reset or of another coordinator
+	lookup      position.Lookup
+	holdsPull   bool
+
+	check     *check  // under way
+	commit    *commit // under way
+	checkedBy int     // the session of the last check
+}
+
+type check struct {
+	claim   position.Claim
+	ticket  position.Ticket
+	answer  *position.Answer // nil: the coordinator has not got the claim yet
+	session int
+}
+
+type commit struct {
+	position.Commit
+	session int
+}
+
+// event gives an event to a position, and notes its transition.
+func (w *world) event(c *connection, name string, f func(*position.Position)) {
+	c.used = c.used || name != "doubt"
+	from := c.position.State()
+	f(&c.position)
+	if to := c.position.State(); to != from {
+		w.note("%v, %s: %v", from, name, to)
+	}
+}
+
+func (w *world) announce() {
+	if w.conn.unannounced {
+		w.conn.unannounced = false
+		w.event(w.conn, "doubt", (*position.Position).Doubt)
+	}
+}
+
+// stepCheck takes the next step of a check: the claim, the verdict, or the answer.
+func (w *world) stepCheck(c *connection) {
+	switch k := c.check; {
+	case k == nil:
+		if c.used && c.position.NeedsCheck() {
+			c.check = &check{}
+			c.check.claim, c.check.ticket = c.position.Claim()
+		}
+	case k.answer == nil:
+		k.answer, k.session = new(w.judge(k.claim)), w.session
+	default:
+		c.check = nil
+		w.event(c, "answer", func(p *position.Position) {
+			if p.TakeAnswer(*k.answer, k.ticket) {
+				c.checkedBy = k.session
+			}
+		})
+	}
+}
+
+func (w *world) finishCheck(c *connection) {
+	for c.check != nil || c.used && c.position.NeedsCheck() {
+		w.stepCheck(c)
+	}
+}
+
+// stepCommit sends the pending commit, or lets the coordinator take the commit that was sent.
+func (w *world) stepCommit(c *connection) {
+	sent := c.commit
+	if sent == nil {
+		if pending, ok := c.position.Commit(); ok {
+			c.commit = &commit{pending, c.checkedBy}
+		}
+		return
+	}
+	if sent.Lowers && c.check != nil { // the proxy lowers no offset during a check
+		return
+	}
+	c.commit = nil
+	resets, refused := w.save(sent.Commit, sent.session)
+	switch {
+	case refused:
+		w.event(c, "doubt", (*position.Position).Doubt)
+	case sent.Lowers && w.standIn == nil:
+		c.position.NoteLowered(sent.Offset, resets)
+		if !c.queried { // see Limits: the first commit on a new connection is believed
+			w.floor = min(w.floor, sent.Offset)
+		}
+	}
+}
+
+// servePull answers the pull that the connection holds, if it can.
+func (w *world) servePull() {
+	c := w.conn
+	switch state := c.position.State(); {
+	case !c.holdsPull:
+	case state == position.Moving:
+		c.holdsPull = false
+		w.obeyMove(c.position.DeliverOrder(w.now))
+	case state == position.Rewinding:
+		c.holdsPull = false
+		w.obeyRewind(c.position.DeliverOrder(w.now))
+	case state != position.Accepted:
+	case c.checkedBy != w.session: // the storage has the log of another epoch
+		w.event(c, "doubt", (*position.Position).Doubt)
+	case w.next < w.end():
+		c.holdsPull = false
+		w.receive(min(w.next+1+w.rand.Int64N(3), w.end()))
+		c.position.NoteRead(w.next)
+	}
+}
+
+// sendNotice sends request 220 if it is needed. Only push consumers obey it.
+func (w *world) sendNotice() {
+	if p := &w.conn.position; p.NeedsNotice(w.now) {
+		if to := p.DeliverOrder(w.now); w.kind == position.Push {
+			w.obeyMove(to)
+		}
+	}
+}
