@@ -2,10 +2,8 @@ package app
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 
@@ -74,8 +72,8 @@ func TestARestartWithoutAFreeByte(t *testing.T) {
 	}
 	master.readsFirst(size)
 	master.hangUp()
-	if err := master.signal(syscall.SIGTERM); !strings.Contains(fmt.Sprint(err), "exit status 1") {
-		t.Errorf("it stopped cleanly, and what its start found is not saved: %v", err)
+	if err := master.signal(syscall.SIGTERM); err != nil {
+		t.Errorf("its lineage has what its start found, so it stops cleanly: %v", err)
 	}
 	master.spawn().await("the same after a stop", func(st *storagev1.StatusResponse) bool { return st.GetReason() == "DISK_FULL" && !st.GetOpen() })
 	free()

@@ -476,6 +476,9 @@ type PromiseResponse struct {
 	RequiredInForce *RequiredInForce `protobuf:"bytes,14,opt,name=required_in_force,json=requiredInForce,proto3" json:"required_in_force,omitempty"`
 	// Unset: ha.failover is off, or the peer's version has none. Such a peer never votes.
 	Ballot *Ballot `protobuf:"bytes,15,opt,name=ballot,proto3" json:"ballot,omitempty"`
+	// An end that the peer's log has had on its disk, bytes. Above end_offset, a peer that is not complete has lost bytes.
+	// 0: its version does not say.
+	HeldOffset int64 `protobuf:"varint,16,opt,name=held_offset,json=heldOffset,proto3" json:"held_offset,omitempty"`
 	// The later one of the peer's note and the caller's.
 	TablesNote    *TablesNote `protobuf:"bytes,20,opt,name=tables_note,json=tablesNote,proto3" json:"tables_note,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -615,6 +618,13 @@ func (x *PromiseResponse) GetBallot() *Ballot {
 		return x.Ballot
 	}
 	return nil
+}
+
+func (x *PromiseResponse) GetHeldOffset() int64 {
+	if x != nil {
+		return x.HeldOffset
+	}
+	return 0
 }
 
 func (x *PromiseResponse) GetTablesNote() *TablesNote {
@@ -1710,7 +1720,7 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\x0fRequiredInForce\x12\x14\n" +
 	"\x05least\x18\x01 \x01(\x05R\x05least\x12\x12\n" +
 	"\x04most\x18\x02 \x01(\x05R\x04most\x12\x18\n" +
-	"\awitness\x18\x03 \x01(\x06R\awitness\"\xea\x04\n" +
+	"\awitness\x18\x03 \x01(\x06R\awitness\"\x8b\x05\n" +
 	"\x0fPromiseResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x03R\x06nodeId\x120\n" +
 	"\x06epochs\x18\x02 \x03(\v2\x18.tandem.storage.v1.EpochR\x06epochs\x12%\n" +
@@ -1731,7 +1741,9 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\x05empty\x18\f \x01(\bR\x05empty\x12\x1a\n" +
 	"\brequired\x18\r \x01(\x05R\brequired\x12N\n" +
 	"\x11required_in_force\x18\x0e \x01(\v2\".tandem.storage.v1.RequiredInForceR\x0frequiredInForce\x121\n" +
-	"\x06ballot\x18\x0f \x01(\v2\x19.tandem.storage.v1.BallotR\x06ballot\x12>\n" +
+	"\x06ballot\x18\x0f \x01(\v2\x19.tandem.storage.v1.BallotR\x06ballot\x12\x1f\n" +
+	"\vheld_offset\x18\x10 \x01(\x03R\n" +
+	"heldOffset\x12>\n" +
 	"\vtables_note\x18\x14 \x01(\v2\x1d.tandem.storage.v1.TablesNoteR\n" +
 	"tablesNote\"\xc1\x03\n" +
 	"\x06Ballot\x12\x18\n" +

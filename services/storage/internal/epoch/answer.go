@@ -92,6 +92,9 @@ func (w disabledRules) decideAnswer(o Own, a FollowAnswer) Plan {
 	if p.Truncate || p.Reset {
 		p.Next.Held = min(p.Next.Held, p.At)
 	}
+	if a.WritableMaster && !o.Copying { // the group has gone on without what this node has lost
+		p.Next.Held = min(p.Next.Held, o.End)
+	}
 	p.Next.Promised = higher(a.Epochs.Last(), p.Next.Promised)
 	p.Next.Required, p.Next.Elected = o.Lineage.Required.Follows(a.Required, a.WritableMaster && !o.Copying), a.Elected
 	return p

@@ -16,7 +16,7 @@ const (
 	voteMasterServes   = "a master serves"
 	voteDiskStalled    = "the disk of this node is stalled"
 	voteOtherCandidate = "another candidate comes first"
-	voteCopyLost       = "the candidate has lost what it has confirmed alone"
+	voteCopyLost       = "a log is missing that may be the only one with some messages"
 )
 
 // How far a log may end below the best one, bytes: for ha.priority to decide between them, and for config sync.
@@ -242,7 +242,7 @@ func (w disabledRules) decideElected(s LeadState) LeadDecision {
 	if from != None && w.enabled(ruleCopy) {
 		return LeadDecision{Action: LeadCopy, From: from}
 	}
-	return LeadDecision{Action: LeadNow, Epoch: s.Asked, Required: s.opened(), Elected: true}
+	return s.leadNow(true)
 }
 
 // Deadline is how long a candidate waits for promises: a Round, and more after it has lost, as disks may be slow.

@@ -189,7 +189,7 @@ func TestACandidateTakesTheBestLog(t *testing.T) {
 		tc.change(&s.Peers[0], &s.Peers[1])
 		want := LeadDecision{Action: LeadCopy, From: tc.from}
 		if tc.from == None {
-			want = LeadDecision{Action: LeadNow, Epoch: s.Asked, Required: Required{1, 1, 0}, Elected: true}
+			want = LeadDecision{Action: LeadNow, Epoch: s.Asked, Required: Required{1, 1, 0}, Elected: true, Complete: true}
 		}
 		if d := DecideElected(s); d != want {
 			t.Errorf("%s: %+v", name, d)

@@ -142,7 +142,8 @@ func (w disabledRules) newElector(f Failover, s Self) *Elector {
 	return &Elector{
 		Failover: f, rules: w, peers: make([]contact, len(f.Peers)), promisedTo: None, jitter: f.Jitter(f.Interval()),
 		started: s.Now, ticked: s.Now, awake: s.Now, hadSpace: s.Now, moving: s.Now,
-		wasMaster: s.Lineage.Role.Master() && len(s.Lineage.Epochs) > 0,
+		// A master that has lost its log does not try first: puts would wait while it copies.
+		wasMaster: s.Lineage.Role.Master() && !s.Lineage.state(s.End).bereft(),
 	}
 }
 

@@ -36,8 +36,10 @@ type LeadState struct {
 	// number of the epoch in its record.
 	WitnessElects bool
 	WitnessEpoch  int64
-	// OnlyCopyLost: the record names only the peer, and that is empty.
-	OnlyCopyLost bool
+	// Record is the pair's record as the node knows it, which names nodes by NodeID. WitnessSilent: it may be outdated.
+	Record        Record
+	NodeID        int64
+	WitnessSilent bool
 }
 
 // LeadAction is what the node does next.
@@ -67,6 +69,8 @@ type LeadDecision struct {
 	Required       Required // of LeadNow, for the lineage
 	Elected        bool     // of LeadNow: most nodes have promised Epoch
 	Reason, Remedy string
+	// Of LeadNow. Complete: the log surely has every confirmed message. Alone: the witness has elected the node.
+	Complete, Alone bool
 }
 
 // DecideLead decides whether a node may accept writes as master, by one rule for a start and for a promotion. They differ in two
@@ -88,6 +92,9 @@ func (w disabledRules) decideLead(s LeadState) LeadDecision {
 			return d
 		}
 	}
+	if d, done := missingCopy(s); done { // before a copy fills the folder that the missing files are to return to
+		return d
+	}
 	if d, done := w.compareLogs(s); done {
 		return d
 	}
@@ -98,9 +105,17 @@ func (w disabledRules) decideLead(s LeadState) LeadDecision {
 		return d
 	}
 	if s.Asked.Number > 0 {
-		return LeadDecision{Action: LeadNow, Epoch: s.Asked, Required: s.opened(), Elected: 2*s.nodes() > s.N}
+		return s.leadNow(2*s.nodes() > s.N)
 	}
 	return LeadDecision{Action: LeadAsk, Epoch: w.nextEpoch(s)}
+}
+
+// leadNow is the decision to begin the epoch that the peers were asked for.
+func (s LeadState) leadNow(elected bool) LeadDecision {
+	return LeadDecision{
+		Action: LeadNow, Epoch: s.Asked, Required: s.opened(), Elected: elected,
+		Complete: s.hasAllConfirmed(), Alone: s.WitnessElects,
+	}
 }
 
 // overtaken ends a promotion when the group has elected another master since it began, or a master has taken
@@ -141,6 +156,9 @@ func (w disabledRules) countQuorum(s LeadState) (LeadDecision, bool) {
 	if s.WitnessElects {
 		return LeadDecision{}, false
 	}
+	if d, done := missingCopy(s); done {
+		return d, true
+	}
 	if d, done := w.countPair(s); done {
 		return d, true
 	}
@@ -155,9 +173,6 @@ func (w disabledRules) countQuorum(s LeadState) (LeadDecision, bool) {
 
 // countPair lets a node wait for all others where a master confirms alone, or may have done so.
 func (w disabledRules) countPair(s LeadState) (LeadDecision, bool) {
-	if s.OnlyCopyLost && !s.Force {
-		return LeadDecision{Action: LeadWait, Reason: ReasonNotEnoughNodes, Remedy: remedyCopyLost}, true
-	}
 	witnessed := s.Failover && s.N == 2 || s.required().Witness != 0 && w.enabled(ruleBothNodes)
 	if !witnessed || s.Force || s.nodes() >= s.N {
 		return LeadDecision{}, false

@@ -48,12 +48,12 @@ type Lineage struct {
 	Empty, Unclean bool
 	// Writable says that the node accepted writes as master of the last epoch when this was saved.
 	Writable bool
-	// SyncFlush is the flush mode that the node reported under.
+	// SyncFlush says that the node confirms only what it has flushed: by its flush mode, or as a master that is alone.
 	SyncFlush bool
 	// Boot is the machine's boot id when this was saved.
 	Boot string
 	// Held is a flushed end of the log, bytes: less than this at a start means that something was lost, and stays known until
-	// the log is truncated on purpose, has caught up, or a new epoch begins on it as it is.
+	// the log is truncated on purpose, follows a master, or a new epoch begins on it as it is.
 	Held int64
 	// Required is what the node knows of the values of ha.required that the group goes by.
 	Required Required
@@ -102,6 +102,8 @@ type Boot struct {
 	First, End int64
 	// Lost: the log lacks bytes that were durable once.
 	Lost bool
+	// Unfinished bounds the record that had begun at End, and was truncated. A slave may have stopped below it.
+	Unfinished int64
 	// Restored: the lineage is an older copy, as the newest could not be read; what was promised since is forgotten.
 	Restored bool
 }
@@ -135,6 +137,9 @@ func Booted(l Lineage, b Boot) Lineage {
 	if b.End < l.Held || b.Lost {
 		l.Unclean, l.Writable = true, false
 	}
+	if l.Held < b.Unfinished && !b.Lost { // a part of a record is no message that the group has to wait for
+		l.Held = min(l.Held, b.End)
+	}
 	if b.Restored {
 		l.Empty, l.Writable = true, false
 		l.Promised, l.Candidate, l.Required = Key{}, Key{}, Required{}
@@ -151,7 +156,8 @@ func Booted(l Lineage, b Boot) Lineage {
 	if b.Clean {
 		l.Held = max(l.Held, b.End)
 	}
-	l.Boot, l.SyncFlush = b.ID, b.SyncFlush
+	// A master that was alone stays safe from a loss of power until it follows or leads again.
+	l.Boot, l.SyncFlush = b.ID, b.SyncFlush || l.SyncFlush && b.Witness
 	return l.knowsRequired(b.Required)
 }
 

@@ -85,18 +85,13 @@ func (e *Elector) witnessElects(s Self, asked Key) bool {
 	return member && e.witness.Votes && e.witnessFault(s) == ""
 }
 
-// onlyCopyLost reports whether the peer has confirmed messages alone, and has come back without its folder. The folder
-// may only be unmounted, so giving up these messages is left to the operator.
-func (e *Elector) onlyCopyLost(s Self) bool {
-	r := e.record(s)
-	return !s.Writable && len(r.Nodes) == 1 && r.Nodes[0] != e.NodeID && r.Epoch.Number >= s.Lineage.Epochs.Last().Number &&
-		e.Responds(s, 0) && e.peers[0].Empty && !e.restored(s)
-}
-
 // Witnessed returns state with what the witness says.
 func (e *Elector) Witnessed(s Self, state LeadState) LeadState {
 	state.WitnessElects, state.WitnessEpoch = e.witnessElects(s, state.Asked), e.record(s).Epoch.Number
-	state.OnlyCopyLost = e.onlyCopyLost(s)
+	state.NodeID, state.WitnessSilent = e.NodeID, e.Witness != "" && !e.witnessResponds(s)
+	if r := e.witness.Record; r.ID == state.required().Witness { // an empty node has the id from its peer
+		state.Record = r
+	}
 	return state
 }
 
@@ -150,19 +145,13 @@ func (e *Elector) witnessRemedy(reason string) string {
 	return obstacleRemedies[reason]
 }
 
-const (
-	remedyOtherNode = "start the other node. If that is lost for good, `tandemctl promote NODE --force` gives up " +
-		"what only that node has; puts then need the witness with the pair's record, or a second node, which may be empty"
-	remedyCopyLost = "the other node has confirmed messages alone, and is now empty: start it on its folder. If that is " +
-		"lost for good, `tandemctl promote NODE --force` with the node that is not empty gives up these messages"
-)
+const remedyOtherNode = "start the other node. If that is lost for good, `tandemctl promote NODE --force` gives up " +
+	"what only that node has; puts then need the witness with the pair's record, or a second node, which may be empty"
 
 // pairRemedy is witnessRemedy with the ways out for a pair that takes no puts.
 func (e *Elector) pairRemedy(s Self, reason string) string {
 	fault := e.witnessFault(s)
 	switch {
-	case e.onlyCopyLost(s):
-		return remedyCopyLost
 	case !e.absent(s, 0) || e.Alone(s):
 	case s.Writable && fault != "":
 		return "start the other node, also on an empty folder; or " + e.witnessRemedy(fault)

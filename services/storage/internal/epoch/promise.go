@@ -35,6 +35,8 @@ type PeerState struct {
 	// End and First of its log, bytes.
 	End, First int64
 	Complete   bool
+	// Held is Lineage.Held; 0 for a peer of release 4.
+	Held int64
 	// Accepted: this call's promise is on the peer's disk. False when the peer has promised a newer one, or with number 0.
 	Accepted       bool
 	WritableMaster bool

@@ -28,8 +28,8 @@ var obstacleRemedies = map[string]string{
 	ReasonNotFollowing:  "look at the link of the slave that does not follow the master",
 	ReasonPriorityZero:  "give a slave an ha.priority above 0",
 	ReasonStopping:      "start the node again",
-	ReasonDiskFull:      "free some space on the slave's disk, or enlarge it",
-	ReasonDiskStalled:   "look at the slave's disk: a write does not end",
+	ReasonDiskFull:      "free some space on the disk that is full, or enlarge it",
+	ReasonDiskStalled:   "look at the disk on which a write does not end",
 	ReasonNoMaster:      "wait: the group elects a master after ha.failoverTimeout",
 	ReasonNoTables:      "wait until a slave has copied the tables; `tandemctl config status` says what keeps it",
 	ReasonOneCopy: "only one node has every confirmed message: have both nodes run until the slave has caught up. If that " +
@@ -157,6 +157,8 @@ func (e *Elector) Readiness(s Self) Readiness {
 	switch {
 	case e.Alone(s), e.onlyCopyLost(s):
 		r.GroupReason = ReasonOneCopy
+	case e.missingLog(s) != "":
+		r.GroupReason = ReasonLogLost
 	case len(obstacles) < len(e.peers)+1-e.Required: // the others may not have noticed yet
 		r.GroupReason = ReasonNoQuorum
 	case r.GroupReason != "":
@@ -213,8 +215,14 @@ func (e *Elector) remedy(s Self, reason string) string {
 		return ""
 	}
 	parts := []string{e.witnessRemedy(reason)}
-	if e.Witness != "" {
+	switch {
+	case e.missingLog(s) != "":
+		parts[0] = e.missingLog(s)
+	case e.Witness != "":
 		parts[0] = e.pairRemedy(s, reason)
+	}
+	if fault := e.diskFault(); fault != "" {
+		parts = append(parts, "this node reports "+fault)
 	}
 	for i, addr := range e.Peers {
 		switch c := &e.peers[i]; {

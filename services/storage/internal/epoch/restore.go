@@ -9,8 +9,8 @@ func (e *Elector) sharedBefore(s Self) int64 {
 	return 0
 }
 
-// restored reports whether an operator has put the pair back: this node runs on an earlier copy of its folder, and the
-// peer on an empty one. A node that was only away has all that it has confirmed, or knows that it is not complete.
-func (e *Elector) restored(s Self) bool {
-	return s.Lineage.Complete() && s.End < e.record(s).Shared && e.Responds(s, 0) && e.peers[0].Empty
+// restored reports whether an operator has put the pair back: one node runs on an earlier copy of its folder, and the
+// other on an empty one. A node that was only away has all that it has confirmed, or knows that it is not complete.
+func (r Record) restored(copied, other PeerState) bool {
+	return copied.Complete && copied.End < r.Shared && other.blank()
 }

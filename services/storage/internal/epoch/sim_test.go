@@ -324,6 +324,7 @@ func (s *simState) leadNow(m int, d LeadDecision) {
 	}
 	s.newLog = s.newLog || len(n.lin.Epochs) == 0
 	n.lin = s.w.opened(n.lin, n.end, d, RoleSyncMaster)
+	n.lin.Held = n.synced
 	if s.w.enabled(ruleDropNew) {
 		s.dropSlaves(m)
 	}

@@ -15,6 +15,8 @@ type Takeover struct {
 	// Forced: no rule has checked its log. HandedOver: it has the end of the old master's log. Failover: ha.failover,
 	// under which only confirmed messages are readable. AllComplete: see the function.
 	Forced, HandedOver, Failover, AllComplete bool
+	// AllConfirmed is LeadDecision.Complete.
+	AllConfirmed bool
 }
 
 // AllComplete reports whether all nodes have responded, and each has all that it ever confirmed.
@@ -33,6 +35,6 @@ func Succeeds(t Takeover) Succession {
 		return Succession{}
 	}
 	same := t.Led == last && !t.Lineage.Empty
-	ranksBest := !t.Forced && (t.Failover || t.AllComplete)
+	ranksBest := !t.Forced && (t.Failover && t.AllConfirmed || t.AllComplete)
 	return Succession{last.Number, same && t.Lineage.Complete() || t.HandedOver || ranksBest, same}
 }

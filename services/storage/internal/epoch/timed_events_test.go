@@ -37,6 +37,9 @@ func (w *world) apply(a simAct) {
 			if do == nil {
 				do = witnessEvents[a.what]
 			}
+			if do == nil {
+				do = missingEvents[a.what]
+			}
 			do(n, a.b)
 		}
 	}
@@ -213,14 +216,17 @@ func (w *world) settle() {
 	w.loss = 0
 	w.apply(simAct{what: "witness-back"})
 	w.apply(simAct{what: "recover", a: everyNode})
+	w.apply(simAct{what: "remount", a: everyNode})
 	w.apply(simAct{what: "configure", a: everyNode})
 	for from := w.step; w.violation == "" && (w.lastPut <= from || !w.settled()); w.run(1) {
 		for _, n := range w.nodes { // a pair without failover needs its operator
 			if !n.failover && !n.lin.Role.Master() && !n.peers[0].lin.Role.Master() {
 				n.promote()
 			}
-			if n.runs() && n.failover && n.e.onlyCopyLost(n.self()) { // the operator accepts the loss
+			if n.runs() && n.failover && n.e.witnessResponds(n.self()) && n.e.onlyCopyLost(n.self()) {
+				// The operator accepts the loss.
 				n.ownWitness().restart(Record{})
+				n.lin.Held = min(n.lin.Held, n.end())
 			}
 		}
 		if w.step-from > settleTicks*tickSteps {

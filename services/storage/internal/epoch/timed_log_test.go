@@ -76,6 +76,8 @@ func (n *timedNode) connect(u *timedNode, o Own) bool {
 		return false
 	}
 	n.lin, n.link, n.want, n.linked = p.Next, u.id, p.Want, w.step
+	n.flushFirst(false)
+	n.giveUpAside()
 	return true
 }
 
@@ -108,7 +110,7 @@ func (n *timedNode) loseFrom(at int) {
 // replicate is one step of the log: a flush, and puts or the stream from the upstream.
 func (n *timedNode) replicate() {
 	w := n.w
-	if n.synced < len(n.log) && !n.stalled && (n.lin.SyncFlush || w.chance(5)) {
+	if n.synced < len(n.log) && !n.stalled && (w.syncFlush.has(n.id) || w.chance(5)) {
 		n.synced = len(n.log)
 	}
 	if n.writable {
@@ -174,7 +176,7 @@ func (n *timedNode) serve() {
 	p := Progress{
 		Written: n.end(), Flushed: int64(n.synced) * recordBytes, Acked: int64(acked) * recordBytes, Required: n.required,
 		OwnStart: n.lin.Epochs[len(n.lin.Epochs)-1].Start,
-		Sync:     true, SyncFlush: n.lin.SyncFlush, Refuse: w.rules.enabled(ruleRefuse),
+		Sync:     true, SyncFlush: w.syncFlush.has(n.id), Refuse: w.rules.enabled(ruleRefuse),
 	}
 	if n.witness != 0 {
 		acked = n.confirmedInPair()

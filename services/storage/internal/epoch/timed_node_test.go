@@ -25,6 +25,7 @@ type timedNode struct {
 
 	lin           Lineage
 	log           []int // ids of records
+	aside         []int // the log on a disk that is not mounted
 	synced, boots int
 	moves         int // to another address, which its peers learn when they start
 	clean         bool
@@ -205,7 +206,7 @@ func (n *timedNode) answer(r PromiseRequest) PeerState {
 	h := PeerState{
 		NodeID: int64(n.id), Epochs: n.lin.Epochs, Promised: n.lin.Promised, End: n.end(), Accepted: accepted,
 		Complete: n.w.rules.complete(n.lin), WritableMaster: n.writable, Empty: n.lin.Empty, Required: n.required,
-		InForce: n.lin.Required,
+		InForce: n.lin.Required, Held: n.lin.Held,
 	}
 	if n.failover {
 		n.e.ObserveCall(n.self(), r)
@@ -397,10 +398,13 @@ func (n *timedNode) lose() {
 }
 
 func (n *timedNode) beginEpoch(d LeadDecision) {
+	n.checkSuccession(d)
 	n.lin, n.synced = n.w.rules.opened(n.lin, n.end(), d, RoleSyncMaster), len(n.log)
+	n.flushFirst(d.Alone)
 	n.acceptWrites()
 	n.note("epoch")
 	n.w.epochBegins(n)
+	n.giveUpAside()
 }
 
 func (n *timedNode) acceptWrites() {

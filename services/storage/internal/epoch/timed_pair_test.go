@@ -213,7 +213,7 @@ func TestPairWalksFindMissingRules(t *testing.T) {
 		{"EPOCH", ruleNewerEpoch, 175},
 		{"NUMBER", ruleNumber, 1358},
 		{"MEMBER", ruleMember, 2},
-		{"COMPLETE", ruleComplete, 1481},
+		{"COMPLETE", ruleComplete, 1646},
 		{"SHRINK", ruleShrink, 27},
 		{"FILEID", ruleRecordID, 288},
 		{"EMPTY", ruleBothFirst, 1154},

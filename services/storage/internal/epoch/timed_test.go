@@ -20,6 +20,7 @@ import (
 //	P7  no two epochs have one number, and no put is confirmed that began after a newer epoch
 //	P8  while a quorum of complete nodes is connected a put is confirmed soon, whatever the other nodes do
 //	P9  no election replaces a master that has served its slaves for longer than the timeout
+//	P10 a log that Succeeds calls complete has all that was readable in the epoch before, however many copies are lost
 
 // Time passes in steps. A tick is the interval of the heartbeats.
 const (

@@ -172,11 +172,14 @@ func (n *timedNode) confirmedInPair() int {
 	if acked >= n.begun {
 		n.ackedUpTo = max(n.ackedUpTo, acked)
 	}
+	if !n.stalled {
+		n.flushFirst(n.e.Alone(n.self()))
+	}
 	if !n.e.Alone(n.self()) {
 		if acked == None {
 			return None
 		}
-		return max(n.ackedUpTo, n.aloneUpTo)
+		return n.limited(max(n.ackedUpTo, n.aloneUpTo))
 	}
 	upTo := len(n.log)
 	if n.w.rules.enabled(ruleFlushAlone) {
@@ -188,7 +191,7 @@ func (n *timedNode) confirmedInPair() int {
 	if n.e.ConfirmAlone(n.self(), int64(upTo)*recordBytes) {
 		n.aloneUpTo = upTo
 	}
-	return max(n.ackedUpTo, n.aloneUpTo)
+	return n.limited(max(n.ackedUpTo, n.aloneUpTo))
 }
 
 // watchPair counts a master as serving for P9 that has reached its witness for long, and could go on alone.

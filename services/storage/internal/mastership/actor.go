@@ -117,6 +117,9 @@ func (m *Manager) handleReport(in input) error {
 	case polled:
 		m.reached(in.round.From...)
 		return m.watch(in.round.Peers)
+	case flushesFirst:
+		next.SyncFlush = m.o.SyncFlush || in.on
+		return m.save(next)
 	case *linkQuery:
 		*in = linkQuery{lineage: m.lin, downstream: m.downstream(), path: m.lastPath}
 	case promiseLearned:
@@ -131,6 +134,7 @@ func (m *Manager) handleReport(in input) error {
 		m.clean, m.lastPath = false, in.path
 		m.setPath(in.path)
 		in.next.Group = m.lin.Group // a tick may have changed it since the task asked
+		in.next.SyncFlush = m.o.SyncFlush
 		return m.save(in.next)
 	case linkEnded:
 		m.setPath(nil)

@@ -37,7 +37,7 @@ func (m *Manager) self() epoch.Self {
 		ConfigSync: m.o.ConfigSync(),
 	}
 	if s.leads && m.o.Pair != nil {
-		self.Acked = m.links.Acked(1).Load()
+		self.Acked = m.o.Pair.Acks.Reported()
 	}
 	return self
 }
@@ -102,7 +102,8 @@ func (m *Manager) disk() (d epoch.Disk) {
 		free, err := m.o.FS.FreeSpace(m.o.Root)
 		d.Full = err == nil && free < lineageRoom
 	}
-	if p, _ := m.PairStatus(); p.Alone { // its puts wait for the flush
+	p, _ := m.PairStatus()
+	if st := m.State(); p.Alone || st.leads && st.Lineage.SyncFlush { // its puts wait for the flush
 		d.Done = m.log.Flushed().Load()
 		d.Busy = d.Busy || d.Done < m.log.End()
 	}

@@ -70,6 +70,8 @@ type (
 	yielded struct{}
 	// polled has the states of a writable master's peers.
 	polled struct{ round round }
+	// flushesFirst confirms only what it has flushed from now on, or is about to end that.
+	flushesFirst struct{ on bool }
 )
 
 // Reports of a task that follows or copies.

@@ -109,6 +109,7 @@ func (m *Manager) load() (epoch.Lineage, error) {
 	boot := epoch.Boot{
 		Role: m.o.Role, Clean: m.o.Recovery.Clean, ID: m.o.BootID, SyncFlush: m.o.SyncFlush,
 		First: m.log.FirstOffset(), End: m.log.End(), Lost: m.o.Recovery.Lost > 0, Required: m.o.Required,
+		Unfinished: m.o.Recovery.Unfinished,
 	}
 	if m.o.Failover {
 		boot.Peers, boot.Witness = epoch.PeersHash(m.o.Peers), m.o.Pair != nil

@@ -30,6 +30,8 @@ const (
 type Recovery struct {
 	Clean bool  // there was no abort file
 	Lost  int64 // durable bytes that are gone
+	// Unfinished is epoch.Boot.Unfinished.
+	Unfinished int64
 }
 
 // Options of a Manager; zero values get the defaults that are named.

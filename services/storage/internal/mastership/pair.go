@@ -31,6 +31,10 @@ type Pair struct {
 type PairAcks interface {
 	controlstream.Acks
 	SetAlone(alone bool)
+	// Limit keeps the slave from confirming more than the log up to offset; watermark.Max ends that.
+	Limit(offset int64)
+	// Reported returns how much of the log the slave has in this epoch, whatever the limit.
+	Reported() int64
 }
 
 // PairStatus says what the node knows of its witness; false without one.
@@ -131,25 +135,54 @@ func (m *Manager) takeUpRecord() {
 	}
 }
 
-// confirmAlone confirms what is on this master's disk whenever it is alone, until ctx or the epoch ends. One flush
-// serves all puts that wait.
+// limitAcks prepares an epoch on a log that is flushed up to end. A master that begins alone flushes first at once.
+func (m *Manager) limitAcks(alone bool, end int64) {
+	if !alone {
+		m.o.Pair.Acks.Limit(watermark.Max)
+		return
+	}
+	m.o.Pair.Acks.Limit(end)
+	m.goesAlone.raise()
+}
+
+// confirmAlone confirms what is on this master's disk whenever it is alone, until ctx or the epoch ends.
 func (m *Manager) confirmAlone(ctx context.Context, confirmed *watermark.Mark) {
 	for {
 		select {
 		case <-m.goesAlone:
+			m.flushFirst(ctx, confirmed)
 		case <-ctx.Done():
 			return
 		}
-		for alone := true; alone; {
-			flushed, err := m.log.FlushNow(ctx)
-			if err != nil {
-				break // the log reports its own failure, and the next heartbeat tries again
-			}
-			m.consult(func(e *epoch.Elector, s epoch.Self) { alone = e.ConfirmAlone(s, flushed) })
-			if alone {
-				confirmed.Advance(flushed)
-				alone = m.log.Written().Wait(ctx, flushed+1) == nil
-			}
+	}
+}
+
+// flushFirst confirms only what is flushed, also where a returning slave is faster, until the master waits for its
+// slave again. The lineage says so meanwhile, so that the node is complete after a loss of power. One flush serves all
+// puts that wait.
+func (m *Manager) flushFirst(ctx context.Context, confirmed *watermark.Mark) {
+	acks, l := m.o.Pair.Acks, m.State().Lineage
+	acks.Limit(m.log.Flushed().Load())
+	// A lineage that holds no byte yet is saved again with the first ones, or an empty commitlog/ would look complete.
+	for saved := l.SyncFlush && l.Held > 0; ; {
+		flushed, err := m.log.FlushNow(ctx)
+		if err != nil {
+			return // the log reports its own failure
+		}
+		acks.Limit(flushed)
+		alone := false
+		m.consult(func(e *epoch.Elector, s epoch.Self) { alone = e.ConfirmAlone(s, flushed) })
+		switch {
+		case alone:
+			// If the save fails, a loss of power only makes the node wait for its peer.
+			saved = saved || m.send(ctx, flushesFirst{true}) == nil && flushed > 0
+			confirmed.Advance(flushed)
+		case m.send(ctx, flushesFirst{false}) == nil:
+			acks.Limit(watermark.Max)
+			return
+		}
+		if m.log.Written().Wait(ctx, flushed+1) != nil {
+			return
 		}
 	}
 }

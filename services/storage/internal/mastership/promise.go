@@ -130,7 +130,7 @@ func (m *Manager) ownState(r epoch.PromiseRequest) epoch.PeerState {
 	h := epoch.PeerState{
 		NodeID: m.o.NodeID, Epochs: l.Epochs, Promised: l.Promised, End: s.End, First: m.log.FirstOffset(),
 		Complete: l.Complete(), WritableMaster: s.Writable, HAAddress: m.o.HAAddress, FileSize: m.log.FileSize(),
-		Empty: l.Empty, Required: m.o.Required, InForce: l.Required,
+		Empty: l.Empty, Required: m.o.Required, InForce: l.Required, Held: l.Held,
 	}
 	if m.elector != nil {
 		h.Ballot = m.elector.Ballot(s, r)

@@ -159,11 +159,15 @@ func (m *Manager) lead(w won) error {
 		next = epoch.Opened(m.lin, end, d, m.o.MasterRole)
 		succession = new(epoch.Succeeds(epoch.Takeover{
 			Lineage: m.lin, Led: m.led, Forced: w.forced, HandedOver: m.order != nil && m.order.planned,
-			Failover: m.o.Failover, AllComplete: w.allComplete,
+			Failover: m.o.Failover, AllComplete: w.allComplete, AllConfirmed: d.Complete,
 		}))
 	}
+	next.SyncFlush = m.o.SyncFlush || d.Alone
 	if err := m.save(next); err != nil {
 		return err
+	}
+	if m.o.Pair != nil {
+		m.limitAcks(d.Alone, end)
 	}
 	if d.Action == epoch.LeadNow {
 		m.slog.Info("accepts writes as master", "epoch", d.Epoch.Number, "start", end, "role", next.Role.String())

@@ -33,7 +33,7 @@ func stateToWire(h epoch.PeerState) *storagev1.PromiseResponse {
 		NodeId: h.NodeID, Epochs: Epochs(h.Epochs), PromisedEpoch: h.Promised.Number, PromisedId: uint64(h.Promised.ID),
 		EndOffset: h.End, FirstOffset: h.First, Whole: h.Complete, Promised: h.Accepted, OpenMaster: h.WritableMaster,
 		HaAddress: h.HAAddress, FileSize: h.FileSize, Empty: h.Empty, Required: int32(h.Required),
-		RequiredInForce: RequiredInForce(h.InForce), Ballot: ballotToWire(h.Ballot),
+		RequiredInForce: RequiredInForce(h.InForce), Ballot: ballotToWire(h.Ballot), HeldOffset: h.Held,
 	}
 }
 
@@ -56,7 +56,7 @@ func stateFromWire(r *storagev1.PromiseResponse) (epoch.PeerState, error) {
 		End: r.GetEndOffset(), First: r.GetFirstOffset(), Complete: r.GetWhole(), Accepted: r.GetPromised(),
 		WritableMaster: r.GetOpenMaster(), HAAddress: r.GetHaAddress(), FileSize: r.GetFileSize(), Empty: r.GetEmpty(),
 		Required: int(r.GetRequired()), InForce: requiredFromWire(r.GetRequiredInForce()),
-		Ballot: ballotFromWire(r.GetBallot()),
+		Ballot: ballotFromWire(r.GetBallot()), Held: r.GetHeldOffset(),
 	}, err
 }
 

@@ -1,0 +1,90 @@
+package app
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+)
+
+// loneMaster returns a pair whose slave is stopped, and whose master has confirmed the log up to end alone.
+func loneMaster(t *testing.T, disk *memfs.FS) (master, slave *node, end int64) {
+	m, s := pairOf(newNode(t, 0, witnessOnly).start(), func(c *Config) {
+		c.FlushIntervalCommitLog, c.HA.FailoverTimeout = time.Hour, time.Second
+	})
+	if disk != nil {
+		m.fs = disk
+	}
+	s.start()
+	m.start().awaitGroupReason("")
+	m.fill(10)
+	s.halt()
+	m.await("a master that is alone", func(s *storagev1.StatusResponse) bool {
+		return s.GetFailover().GetWitness().GetAlone()
+	})
+	m.fill(10)
+	return m, s, m.end64()
+}
+
+func TestALoneMasterGoesOnAfterALossOfPower(t *testing.T) {
+	t.Parallel()
+	m, s, end := loneMaster(t, memfs.New())
+	m.losePower()
+	if st := m.awaitWritable().status(); m.end64() != end || !st.GetSuccession().GetComplete() {
+		t.Errorf("it has confirmed up to %d: %v", end, st)
+	}
+
+	// With its slave it confirms before it flushes again, so it may lack messages after the next loss of power.
+	s.start()
+	m.awaitGroupReason("")
+	eventually(t, "a put that is confirmed and not flushed", func() bool {
+		m.fill(1)
+		return m.status().GetWatermarks().GetFlushedOffset() < m.end64()
+	})
+	if m.app.role.State().Lineage.SyncFlush {
+		t.Error("its lineage says that it flushes first")
+	}
+}
+
+func TestAPairWaitsForTheLogOfItsLoneMaster(t *testing.T) {
+	t.Parallel()
+	m, s, end := loneMaster(t, nil)
+	m.halt()
+	log, aside := filepath.Join(m.cfg.StorePathRootDir, "commitlog"), filepath.Join(t.TempDir(), "disk")
+	if err := os.Rename(log, aside); err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range []*node{m.start(), s.start()} {
+		n.await("the missing log", func(s *storagev1.StatusResponse) bool {
+			return strings.Contains(s.GetFailover().GetGroupRemedy(), "node 0 has confirmed messages alone, and now lacks")
+		})
+	}
+	m.halt()
+	if err := os.Remove(log); err != nil && !os.IsNotExist(err) {
+		t.Fatal(err)
+	}
+	if err := os.Rename(aside, log); err != nil {
+		t.Fatal(err)
+	}
+	m.start().awaitGroupReason("")
+	s.awaitEnd(end)
+}
+
+func TestTheSlaveTakesOverFromALoneMasterThatRestartsOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	disk := memfs.New()
+	m, s, end := loneMaster(t, disk)
+	m.halt()
+	// Other programs take all the space that becomes free.
+	disk.SetQuota(1)
+	m.start().await("its own disk as the cause", func(s *storagev1.StatusResponse) bool {
+		return strings.Contains(s.GetFailover().GetGroupRemedy(), "this node reports DISK_FULL")
+	})
+	if got := s.start().awaitWritable().end64(); got != end {
+		t.Errorf("the new master has the log up to %d of %d", got, end)
+	}
+}
