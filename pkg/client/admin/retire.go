@@ -59,7 +59,10 @@ type Retirement struct {
 	GraceEnd time.Time `json:"graceEnd,omitzero"`
 	// Home says that the group is the home of the cluster's accounts. Without it, no account could be changed.
 	Home bool `json:"home"`
-	// Removable says that the group takes no sends, that nothing waits there, and that it is not the Home.
+	// WitnessOf are the pairs whose witness is a node of the group. Without it, they would not survive a lost node.
+	WitnessOf []string `json:"witnessOf,omitempty"`
+	// Removable says that the group takes no sends, that nothing waits there, and that it is neither the Home nor a
+	// witness.
 	Removable bool `json:"removable"`
 }
 
@@ -152,6 +155,7 @@ func (c *Cluster) Retire(ctx context.Context, name string, o RetireOptions) (*Re
 	if out.Home, err = isHome(listProcesses(ctx, []*Broker{r.broker}, false)); err != nil {
 		return nil, fmt.Errorf("ask whether %s is the home of the accounts: %w", r.broker.Name, err)
 	}
+	out.WitnessOf = c.pairsOfWitness(ctx, r)
 	if out.Began && !o.DryRun {
 		mark := &config.Topic{Name: RetiringTopic, ReadQueues: 1, WriteQueues: 1, Perm: new(int32(0))}
 		if _, err := r.tables.Topics().Update(ctx, mark, nil, true, config.Condition{}); err != nil {
@@ -310,6 +314,7 @@ func (r *retiring) measure(ctx context.Context, out *Retirement) error {
 		})
 	}
 	pending := r.DryRun && (out.Began || len(out.Changed) > 0) || !out.GraceEnd.IsZero()
-	out.Removable = !pending && !out.Home && len(out.Held)+len(out.Waiting) == 0 && out.Delayed+out.Transactions == 0
+	needed := out.Home || len(out.WitnessOf) > 0
+	out.Removable = !pending && !needed && len(out.Held)+len(out.Waiting) == 0 && out.Delayed+out.Transactions == 0
 	return nil
 }

@@ -34,7 +34,7 @@ func (a *app) retireCommand() *cobra.Command {
 			"A FIFO topic is changed only while none of its messages waits in any broker group: its message groups move to\n" +
 			"other queues. Pause its producers for the grace time. --force changes it anyway, and its order can break.\n\n" +
 			"Where rights are on, the command needs a Super account. The group that is the home of the accounts cannot be\n" +
-			"removed until that is moved to another group.\n\n" +
+			"removed until that is moved to another group. Neither can a group that is the witness of a pair.\n\n" +
 			"Exit code 0: the group can be removed (with --undo: it takes sends again). 1: not yet.",
 		Example: "  tandemctl retire broker-b --addr 10.0.0.1:8081\n" +
 			"  tandemctl retire broker-b --yes --wait\n" +
@@ -132,6 +132,10 @@ func (a *app) showRetirement(w io.Writer, r *admin.Retirement, undo, dry bool) {
 		p.reason(r.Broker+" is the home of the accounts: without it, no account or right can be changed",
 			"move the home: run `tandemctl rights export FILE`, restart all config sync nodes with a rights.home that "+
 				"lists those of a group that stays, and run `tandemctl rights import FILE`")
+	}
+	if len(r.WitnessOf) > 0 {
+		p.reason(r.Broker+" is the witness of "+strings.Join(r.WitnessOf, ", ")+": without its witness, a pair does not "+
+			"survive the loss of a node", "give each pair another ha.witness (witness, for brokers), one node at a time")
 	}
 	switch {
 	case r.Removable:
