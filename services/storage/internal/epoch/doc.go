@@ -64,6 +64,9 @@
 // ha.failover an election takes all nodes, until a master has agreed the members again. A node that leaves ha.peers
 // counts as a lost copy until then, so remove one node at a time. An operator's promotion trusts its node's ha.peers.
 //
+// All nodes together elect a master also without such a quorum. Its log may then lack confirmed messages, which
+// Succeeds reports. They wait instead where a node has lost a log that no other node can replace (missing.go).
+//
 // # A pair with a witness
 //
 // A Witness keeps a Record of the nodes that have every confirmed message. It lets a master confirm alone once it has
