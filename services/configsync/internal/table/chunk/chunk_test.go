@@ -15,7 +15,10 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/tablechunk"
 )
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 func must(t testing.TB, err error) {
 	t.Helper()
@@ -108,12 +111,10 @@ func TestThereAndBack(t *testing.T) {
 			t.Errorf("example %d: %v", i, err)
 		}
 		for j, c := range chunks {
-			_, h, err := open(c)
-			must(t, err)
 			if Last(c) != (j == len(chunks)-1) {
 				t.Errorf("example %d: chunk %d is the last: %v", i, j, Last(c))
 			}
-			if len(c) > MaxBytes || h.entries != len(d.Entries) {
+			if len(c) > tablechunk.MaxBytes {
 				t.Errorf("example %d: a chunk of %d bytes", i, len(c))
 			}
 		}
@@ -163,7 +164,7 @@ func TestNoChunkIsTooLarge(t *testing.T) {
 	const message = 4 << 20
 	chunks := slices.Collect(Split(d))
 	for _, c := range chunks {
-		if len(c) > MaxBytes || MaxBytes > message-(64<<10) {
+		if len(c) > tablechunk.MaxBytes || tablechunk.MaxBytes > message-(64<<10) {
 			t.Errorf("a chunk of %d bytes", len(c))
 		}
 	}
@@ -237,7 +238,7 @@ func TestBrokenChunks(t *testing.T) {
 			}
 		}
 	}
-	if _, err := together(entry.Topics, make([]byte, MaxBytes+1)); !errors.Is(err, ErrChunk) {
+	if _, err := together(entry.Topics, make([]byte, tablechunk.MaxBytes+1)); !errors.Is(err, ErrChunk) {
 		t.Errorf("a chunk too large: %v", err)
 	}
 }

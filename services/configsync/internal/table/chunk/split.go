@@ -1,34 +1,19 @@
 package chunk
 
 import (
-	"encoding/binary"
-	"hash/crc32"
 	"iter"
 
-	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/tablechunk"
 )
 
 const (
 	// MaxEntries bounds the entries and deletions of a chunk.
-	MaxEntries = 1024
-	// MaxBytes bounds a chunk: softBytes, the last entry, and what is beside the entries.
-	MaxBytes = 3*table.MaxEntry + 64<<10
+	MaxEntries = tablechunk.MaxEntries
 
-	softBytes  = 1 << 20
 	usualEntry = 48 // bytes of a topic; only a guess
-	version    = 2
-	flagsAt    = 2 // in a chunk
 )
-
-const (
-	flagFull byte = 1 << iota
-	flagLast
-	flagSameUnknown
-)
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Split returns the chunks of a delta, at least one. They are the caller's.
 func Split(d *table.Delta) iter.Seq[[]byte] {
@@ -71,73 +56,50 @@ func (s *Splitter) Next() []byte {
 	}
 	b := s.appendHead(make([]byte, 0, s.size+s.size/32))
 	n := min(len(s.deleted), MaxEntries)
-	b = appendDeleted(b, s.deleted[:n])
+	b = tablechunk.AppendDeletionCount(b, n)
+	for _, t := range s.deleted[:n] {
+		b = tablechunk.AppendDeletion(b, t.Key, t.Change)
+	}
 	s.deleted = s.deleted[n:]
 	b = s.appendEntries(b, MaxEntries-n)
-	if s.done = s.left+len(s.deleted) == 0; s.done {
-		b[flagsAt] |= flagLast
-	}
-	s.seq++
-	b = binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
-	s.size = len(b)
+	s.done = s.left+len(s.deleted) == 0
+	b = tablechunk.AppendEnd(b, s.done)
+	s.seq, s.size = s.seq+1, len(b)
 	return b
 }
 
 // Last reports whether a chunk that Split made is the last one of its row.
-func Last(chunk []byte) bool { return chunk[flagsAt]&flagLast != 0 }
+func Last(chunk []byte) bool { return tablechunk.IsLast(chunk) }
 
 func (s *Splitter) appendHead(b []byte) []byte {
 	d := s.delta
-	var flags byte
-	if d.Full {
-		flags |= flagFull
+	h := tablechunk.Head{
+		Kind: tablechunk.Kind(d.Kind), Full: d.Full, SameUnknown: d.SameUnknown,
+		From: tablechunk.Version(d.From), To: tablechunk.Version(d.To), Sum: d.Sum,
+		Entries: s.total, Deletions: len(d.Deleted),
 	}
-	if d.SameUnknown {
-		flags |= flagSameUnknown
-	}
-	b = append(b, version, byte(d.Kind), flags)
-	b = binary.AppendUvarint(b, uint64(s.seq))
-	b = appendVersion(b, d.From)
-	b = appendVersion(b, d.To)
-	b = binary.BigEndian.AppendUint64(b, d.Sum)
-	b = binary.AppendUvarint(b, uint64(s.total))
-	b = binary.AppendUvarint(b, uint64(len(d.Deleted)))
-	if s.seq == 0 && !d.SameUnknown {
+	b = tablechunk.AppendHead(b, h, s.seq)
+	if h.HasUnknown(s.seq) {
 		b = entry.AppendFields(b, d.Unknown)
 	}
 	return b
 }
 
-func appendVersion(b []byte, v entry.Version) []byte {
-	b = binary.AppendVarint(b, v.State)
-	b = binary.AppendVarint(b, v.Counter)
-	return binary.AppendVarint(b, v.Timestamp)
-}
-
-func appendDeleted(b []byte, deleted []table.Tombstone) []byte {
-	b = binary.AppendUvarint(b, uint64(len(deleted)))
-	for _, t := range deleted {
-		b = packed.AppendText(b, t.Key)
-		b = binary.AppendVarint(b, t.Change)
-	}
-	return b
-}
-
-// appendEntries appends as many entries as fit, and a byte 0.
+// appendEntries appends as many entries as fit.
 func (s *Splitter) appendEntries(b []byte, most int) []byte {
 	if s.table == nil {
-		for ; len(s.entries) > 0 && most > 0 && len(b) < softBytes; most-- {
+		for ; len(s.entries) > 0 && most > 0 && len(b) < tablechunk.SoftBytes; most-- {
 			b = appendEntry(b, s.entries[0])
 			s.entries = s.entries[1:]
 			s.left--
 		}
-		return append(b, 0)
+		return b
 	}
 	for e := range s.table.Ascend(s.last) {
 		if e.Key == s.last { // no entry has the empty key
 			continue
 		}
-		if most == 0 || len(b) >= softBytes {
+		if most == 0 || len(b) >= tablechunk.SoftBytes {
 			break
 		}
 		b = appendEntry(b, e)
@@ -145,12 +107,10 @@ func (s *Splitter) appendEntries(b []byte, most int) []byte {
 		s.left--
 		most--
 	}
-	return append(b, 0)
+	return b
 }
 
 func appendEntry(b []byte, e table.Entry) []byte {
-	b = append(b, 1)
-	b = binary.AppendVarint(b, e.Change)
-	b = binary.AppendUvarint(b, uint64(entry.Absent(e.Value)))
+	b = tablechunk.AppendEntryStart(b, e.Change, entry.Absent(e.Value))
 	return entry.AppendPacked(b, e.Key, e.Value)
 }

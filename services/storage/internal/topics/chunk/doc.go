@@ -1,6 +1,6 @@
-// Package chunk reads the topic table as the config sync service sends it: what has changed between two versions of it, or all
-// of it, as a row of chunks. The bytes are described in FORMAT.md of services/configsync/internal/table/chunk, of whose formats
-// this package knows the one of topics; its test holds it against the example there.
+// Package chunk reads the topic table as the config sync service sends it: what has changed between two versions of it,
+// or all of it, as a row of chunks. Package services/internal/tablechunk reads the frame of a chunk, and this package
+// the topics in it.
 //
 // Of a topic's config only what a storage obeys is taken: permission and queue counts.
 //

@@ -2,11 +2,11 @@ package topicstest
 
 import (
 	"encoding/binary"
-	"hash/crc32"
 	"strconv"
 
 	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/internal/tablechunk"
 	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
 )
 
@@ -27,31 +27,18 @@ func Chunks(d *chunk.Delta, size int) [][]byte {
 }
 
 func encode(d *chunk.Delta, seq int, last bool, deleted []string, topics []chunk.Topic) []byte {
-	flags := byte(4) // the unknown fields are as before
-	if d.Full {
-		flags |= 1
-	}
-	if last {
-		flags |= 2
-	}
-	b := []byte{2, 1, flags}
-	b = binary.AppendUvarint(b, uint64(seq))
-	for _, v := range []chunk.Version{d.From, d.To} {
-		b = binary.AppendVarint(b, v.State)
-		b = binary.AppendVarint(b, v.Counter)
-		b = binary.AppendVarint(b, v.Timestamp)
-	}
-	b = binary.BigEndian.AppendUint64(b, d.Sum)
-	b = binary.AppendUvarint(b, uint64(len(d.Topics)))
-	b = binary.AppendUvarint(b, uint64(len(d.Deleted)))
-	b = binary.AppendUvarint(b, uint64(len(deleted)))
+	b := tablechunk.AppendHead(nil, tablechunk.Head{
+		Kind: tablechunk.Topics, Full: d.Full, SameUnknown: true,
+		From: tablechunk.Version(d.From), To: tablechunk.Version(d.To), Sum: d.Sum,
+		Entries: len(d.Topics), Deletions: len(d.Deleted),
+	}, seq)
+	b = tablechunk.AppendDeletionCount(b, len(deleted))
 	for _, name := range deleted {
-		b = binary.AppendVarint(packed.AppendText(b, name), d.To.Counter)
+		b = tablechunk.AppendDeletion(b, name, d.To.Counter)
 	}
 	for _, t := range topics {
-		b = binary.AppendVarint(append(b, 1), d.To.Counter)
-		b = packed.AppendText(append(b, 0), t.Name) // no field is absent
-		b = append(b, 3)                            // ordered, several tags
+		b = packed.AppendText(tablechunk.AppendEntryStart(b, d.To.Counter, 0), t.Name)
+		b = append(b, 3) // ordered, several tags
 		for _, n := range []int32{t.ReadQueues, t.WriteQueues, t.Perm, 1} {
 			b = binary.AppendVarint(b, int64(n))
 		}
@@ -60,6 +47,5 @@ func encode(d *chunk.Delta, seq int, last bool, deleted []string, topics []chunk
 		b = packed.AppendText(packed.AppendText(append(b, 2), rocketmq.FieldDedupSince), strconv.FormatInt(t.DedupSince, 10))
 		b = packed.AppendText(packed.AppendText(b, "x"), `{0:[1,2],1:"}"}`)
 	}
-	b = append(b, 0)
-	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)))
+	return tablechunk.AppendEnd(b, last)
 }

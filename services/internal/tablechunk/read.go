@@ -1,0 +1,176 @@
+package tablechunk
+
+import (
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"math"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/packed"
+	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
+)
+
+// Errors.
+var (
+	// ErrBroken says that bytes are no chunk.
+	ErrBroken = errdefs.New(errdefs.DataLoss, "BROKEN_CHUNK", "not a chunk of a table")
+	// ErrNewer says that a chunk has a format, a kind or a flag that a newer version may have made.
+	ErrNewer = fastjson.ErrShape.WithRemedy("both nodes should run the same version")
+	// ErrIncomplete says that a part of a row is missing, or is out of order.
+	ErrIncomplete = errdefs.New(errdefs.DataLoss, "TABLE_NOT_WHOLE", "the table is not complete")
+)
+
+// Content takes what the chunks of a row hold. Its methods report bytes that they cannot read by failing the reader.
+type Content interface {
+	// Begin gets the head of each chunk before anything else, and may refuse it.
+	Begin(h Head) error
+	// ReadUnknown reads the fields beside the table.
+	ReadUnknown(r *packed.Reader)
+	// Delete takes a deletion; see AppendDeletion.
+	Delete(key string, change int64)
+	// ReadEntry reads an entry's key and value; see AppendEntryStart.
+	ReadEntry(r *packed.Reader, change int64, absent uint32) error
+}
+
+// Row follows the chunks of one row. The zero value waits for the first chunk.
+type Row struct {
+	// KeepsAll lets the short texts of a complete table share their memory. It is for a caller that keeps all entries
+	// of such a table or none; see packed.NewReader.
+	KeepsAll bool
+
+	head               Head
+	chunks             int
+	entries, deletions int // so far
+	done               bool
+}
+
+// Add takes the next chunk, and gives what it holds to c. After an error, the row and what c has got must be thrown
+// away.
+func (row *Row) Add(data []byte, c Content) error {
+	r, err := row.open(data)
+	if err != nil {
+		return err
+	}
+	h, number, last, err := readHead(r)
+	if err != nil {
+		return err
+	}
+	if err := c.Begin(h); err != nil {
+		return err
+	}
+	if err := row.checkOrder(h, number); err != nil {
+		return err
+	}
+	if h.HasUnknown(number) {
+		c.ReadUnknown(r)
+	}
+	if err := row.readBody(r, c); err != nil {
+		return err
+	}
+	row.head, row.chunks, row.done = h, row.chunks+1, last
+	return row.checkCounts()
+}
+
+// Done reports whether the last chunk has come.
+func (row *Row) Done() bool { return row.done }
+
+// CheckDone returns ErrIncomplete unless the last chunk has come.
+func (row *Row) CheckDone() error {
+	if !row.done {
+		return ErrIncomplete.With("chunks", row.chunks).WithMsg("the last chunk is missing")
+	}
+	return nil
+}
+
+// open checks the size and the checksum of a chunk, and returns a reader of the rest.
+func (row *Row) open(data []byte) (*packed.Reader, error) {
+	if len(data) < checksumSize || len(data) > MaxBytes {
+		return nil, ErrBroken.WithMsg("a chunk of %d bytes", len(data))
+	}
+	body, sum := data[:len(data)-checksumSize], data[len(data)-checksumSize:]
+	if crc32.Checksum(body, castagnoli) != binary.BigEndian.Uint32(sum) {
+		return nil, ErrBroken.WithMsg("the checksum of a chunk is wrong")
+	}
+	full := len(body) > flagsAt && body[flagsAt]&flagFull != 0
+	return packed.NewReader(body, row.KeepsAll && full), nil
+}
+
+func readHead(r *packed.Reader) (h Head, number int, last bool, _ error) {
+	if got := r.Byte(); got != format && r.Err() == nil {
+		return h, 0, false, ErrNewer.WithMsg("a chunk of format %d, want %d", got, format)
+	}
+	kind, flags := Kind(r.Byte()), r.Byte()
+	known := kind >= Topics && kind <= Groups && flags&^(flagFull|flagLast|flagSameUnknown) == 0
+	if !known && r.Err() == nil {
+		return h, 0, false, ErrNewer.WithMsg("a chunk of kind %d, with the flags %#x", kind, flags)
+	}
+	h.Kind, h.Full, h.SameUnknown = kind, flags&flagFull != 0, flags&flagSameUnknown != 0
+	number = int(r.Uvarint(math.MaxInt32))
+	h.From, h.To = readVersion(r), readVersion(r)
+	if sum := r.Take(8); sum != nil {
+		h.Sum = binary.BigEndian.Uint64(sum)
+	}
+	h.Entries, h.Deletions = int(r.Uvarint(math.MaxInt32)), int(r.Uvarint(math.MaxInt32))
+	return h, number, flags&flagLast != 0, broken(r)
+}
+
+func readVersion(r *packed.Reader) Version {
+	return Version{State: r.Varint(), Counter: r.Varint(), Timestamp: r.Varint()}
+}
+
+// checkOrder refuses a chunk that is not the next one of this row.
+func (row *Row) checkOrder(h Head, number int) error {
+	if row.done || number != row.chunks {
+		return ErrIncomplete.With("chunk", number).With("want", row.chunks)
+	}
+	h.SameUnknown = row.head.SameUnknown // it counts only in the first chunk
+	if number > 0 && h != row.head {
+		return ErrIncomplete.With("chunk", number).WithMsg("a chunk of another table in between")
+	}
+	return nil
+}
+
+// readBody reads the deletions and the entries of a chunk.
+func (row *Row) readBody(r *packed.Reader, c Content) error {
+	for n := r.Uvarint(MaxEntries); n > 0 && r.Err() == nil; n-- {
+		c.Delete(r.Text(), r.Varint())
+		row.deletions++
+	}
+	for next := r.Byte(); next != entriesEnd; next = r.Byte() { // a reader that has failed returns 0
+		if next != entryFollows {
+			r.Failf("the byte %d before an entry", next)
+			break
+		}
+		change, absent := r.Varint(), uint32(r.Uvarint(math.MaxUint32))
+		if err := c.ReadEntry(r, change, absent); err != nil {
+			return err
+		}
+		row.entries++
+	}
+	if r.Left() > 0 {
+		r.Failf("%d bytes behind the end of a chunk", r.Left())
+	}
+	return broken(r)
+}
+
+// checkCounts holds the entries and deletions that have come against the numbers in the head.
+func (row *Row) checkCounts() error {
+	h := row.head
+	tooMany := row.entries > h.Entries || row.deletions > h.Deletions
+	tooFew := row.done && (row.entries < h.Entries || row.deletions < h.Deletions)
+	if tooMany || tooFew {
+		return ErrIncomplete.With("entries", row.entries).With("want", h.Entries).
+			With("deleted", row.deletions).With("want_deleted", h.Deletions)
+	}
+	return nil
+}
+
+// broken returns the error of a reader as ErrBroken, unless a Content has found a flag of a newer version in a value.
+func broken(r *packed.Reader) error {
+	err := r.Err()
+	if err == nil || errors.Is(err, ErrNewer) {
+		return err
+	}
+	return ErrBroken.Wrap(err)
+}

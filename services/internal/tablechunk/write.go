@@ -1,0 +1,124 @@
+package tablechunk
+
+import (
+	"encoding/binary"
+	"hash/crc32"
+
+	"github.com/tandemlog/tandem/pkg/packed"
+)
+
+const (
+	// MaxEntries bounds the entries and deletions of a chunk.
+	MaxEntries = 1024
+	// SoftBytes is the size from which a chunk takes no further entry.
+	SoftBytes = 1 << 20
+	// MaxBytes bounds a chunk: SoftBytes, a megabyte for its last entry, one for the unknown fields, and the rest.
+	MaxBytes = SoftBytes + 2<<20 + 64<<10
+
+	format       = 2
+	flagsAt      = 2 // the index of the flags in a chunk
+	checksumSize = 4
+)
+
+const (
+	flagFull byte = 1 << iota
+	flagLast
+	flagSameUnknown
+)
+
+// The byte before an entry, and the byte after the last one.
+const (
+	entryFollows = 1
+	entriesEnd   = 0
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// Kind says which table a row belongs to.
+type Kind uint8
+
+// The tables.
+const (
+	Topics Kind = 1 + iota
+	ConsumerOffsets
+	DelayOffsets
+	Groups
+)
+
+// Version is a table's version, RocketMQ's DataVersion.
+type Version struct {
+	State     int64 // the epoch of the master that made it
+	Timestamp int64 // ms since 1970
+	Counter   int64 // one more with each change
+}
+
+// Head describes a row. Each of its chunks repeats it.
+type Head struct {
+	Kind Kind
+	// Full says that the row has the complete table. From means nothing then.
+	Full bool
+	// SameUnknown says that the fields beside the table, which Tandem does not know, have not changed.
+	SameUnknown        bool
+	From, To           Version
+	Sum                uint64 // the hash of the table at To
+	Entries, Deletions int    // of all chunks together
+}
+
+// HasUnknown reports whether the chunk with a number has the fields beside the table.
+func (h Head) HasUnknown(number int) bool { return number == 0 && !h.SameUnknown }
+
+// AppendHead begins the chunk with a number in b, which must be empty. The caller then appends, in this order:
+//
+//   - the unknown fields, if the head HasUnknown for this number;
+//   - AppendDeletionCount, and as many AppendDeletion;
+//   - for each entry AppendEntryStart, and then its key and value;
+//   - AppendEnd.
+func AppendHead(b []byte, h Head, number int) []byte {
+	var flags byte
+	if h.Full {
+		flags |= flagFull
+	}
+	if h.SameUnknown {
+		flags |= flagSameUnknown
+	}
+	b = append(b, format, byte(h.Kind), flags)
+	b = binary.AppendUvarint(b, uint64(number))
+	b = appendVersion(b, h.From)
+	b = appendVersion(b, h.To)
+	b = binary.BigEndian.AppendUint64(b, h.Sum)
+	b = binary.AppendUvarint(b, uint64(h.Entries))
+	return binary.AppendUvarint(b, uint64(h.Deletions))
+}
+
+func appendVersion(b []byte, v Version) []byte {
+	b = binary.AppendVarint(b, v.State)
+	b = binary.AppendVarint(b, v.Counter)
+	return binary.AppendVarint(b, v.Timestamp)
+}
+
+// AppendDeletionCount appends how many deletions this chunk has.
+func AppendDeletionCount(b []byte, n int) []byte { return binary.AppendUvarint(b, uint64(n)) }
+
+// AppendDeletion appends a deletion. change is the counter of the version that made it.
+func AppendDeletion(b []byte, key string, change int64) []byte {
+	return binary.AppendVarint(packed.AppendText(b, key), change)
+}
+
+// AppendEntryStart appends what precedes an entry's key. change is the counter of the version that made the entry, and
+// absent has a bit for each field that the entry's JSON lacked.
+func AppendEntryStart(b []byte, change int64, absent uint32) []byte {
+	b = binary.AppendVarint(append(b, entryFollows), change)
+	return binary.AppendUvarint(b, uint64(absent))
+}
+
+// AppendEnd completes a chunk. last says that it ends its row.
+func AppendEnd(b []byte, last bool) []byte {
+	if last {
+		b[flagsAt] |= flagLast
+	}
+	b = append(b, entriesEnd)
+	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+}
+
+// IsLast reports whether a chunk that AppendEnd has completed is the last one of its row.
+func IsLast(chunk []byte) bool { return chunk[flagsAt]&flagLast != 0 }
