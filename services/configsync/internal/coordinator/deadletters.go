@@ -69,7 +69,7 @@ func (s *session) deadLetterQueues(
 	if len(all) == 0 {
 		return nil, nil
 	}
-	err := s.resent.turn.do(ctx, func() error {
+	err := s.resent.lock.Do(ctx, func() error {
 		err := s.readResends(ctx, only)
 		for _, q := range all {
 			q.Waiting = q.GetEnd() - q.GetBegin()

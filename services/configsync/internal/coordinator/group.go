@@ -6,6 +6,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
+	"github.com/tandemlog/tandem/services/internal/ctxlock"
 )
 
 // Times, milliseconds.
@@ -22,8 +23,8 @@ const (
 type group struct {
 	s        *session
 	name     string
-	starting turn     // serializes the choice of start offsets, and the forwarding of retries
-	awaited  []string // the last topics that it asked for before they existed; starting guards it
+	starting ctxlock.Lock // serializes the choice of start offsets, and the forwarding of retries
+	awaited  []string     // the last topics that it asked for before they existed; starting guards it
 	// started has when it started in each topic, ms since 1970, where this session has seen that; starting guards it.
 	started map[string]int64
 
@@ -73,7 +74,7 @@ func (s *session) use(name string) (*group, error) {
 		full := len(s.groups) >= maxCount
 		if !full && s.groups[name] == nil {
 			s.groups[name] = &group{
-				s: s, name: name, starting: make(turn, 1), topics: map[string]*subscription{}, used: s.now(),
+				s: s, name: name, starting: ctxlock.New(), topics: map[string]*subscription{}, used: s.now(),
 				started: map[string]int64{},
 			}
 		}
@@ -133,7 +134,8 @@ func (g *group) sweep(now int64, out *swept) {
 	if g.isMixed(now) {
 		out.mixed = append(out.mixed, g.name)
 	}
-	if g.dropped = len(g.members)+len(g.topics)+len(g.starting) == 0 && now-g.used > memberTimeout; g.dropped {
+	unused := len(g.members)+len(g.topics) == 0 && !g.starting.IsHeld()
+	if g.dropped = unused && now-g.used > memberTimeout; g.dropped {
 		g.s.mu.Lock()
 		defer g.s.mu.Unlock()
 		delete(g.s.groups, g.name)

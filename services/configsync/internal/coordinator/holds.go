@@ -58,7 +58,7 @@ func (ld *leader) holdUnlessConfirmed(
 		case log.Confirmed >= end:
 			return false, nil
 		case log.InSync == 0 && !log.Alone || !time.Now().Before(deadline):
-			return true, ld.marks.turn.do(ctx, func() error {
+			return true, ld.marks.lock.Do(ctx, func() error {
 				ld.marks.heldUntil = max(ld.marks.heldUntil, end)
 				return ld.write(ctx, ld.missingHolds(group, topic))
 			})
@@ -99,7 +99,7 @@ func (ld *leader) missingHolds(group, topic string) (all []table.Reset) {
 // releaseHolds removes the marks once a slave has every copy that they were made for. found says that the table has
 // Held marks, which an earlier coordinator may have written.
 func (ld *leader) releaseHolds(ctx context.Context, found bool) error {
-	return ld.marks.turn.do(ctx, func() error {
+	return ld.marks.lock.Do(ctx, func() error {
 		if ld.marks.heldUntil == 0 && !found {
 			return nil
 		}

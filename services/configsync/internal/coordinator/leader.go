@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/ctxlock"
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
@@ -27,7 +28,7 @@ type leader struct {
 // lead serves until ctx ends, which it does after over is closed. An error is a failure of the disk.
 func (c *Coordinator) lead(ctx context.Context, epoch int64, over <-chan struct{}) error {
 	for pause := retries(); ; {
-		ld := &leader{c: c, marks: marks{turn: make(turn, 1)}}
+		ld := &leader{c: c, marks: marks{lock: ctxlock.New()}}
 		ld.session = newSession(c, ld, epoch, over, ctx.Done())
 		err := ld.takeOver(ctx)
 		if err == nil {

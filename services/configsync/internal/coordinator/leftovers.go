@@ -62,7 +62,7 @@ func (ld *leader) forwardAll(ctx context.Context, name string, find func() []lef
 		return err
 	}
 	g.mu.Unlock()
-	return g.starting.do(ctx, func() (failure error) {
+	return g.starting.Do(ctx, func() (failure error) {
 		for _, l := range find() {
 			// A copy whose offset is not committed comes twice, so a caller that gives up does not end the work.
 			if err := ld.forward(context.WithoutCancel(ctx), l); err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/ctxlock"
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
@@ -19,7 +20,7 @@ const rescanTime = 30 * time.Second
 
 // marks is the state behind the marks of a leader.
 type marks struct {
-	turn turn // held while marks are written; it guards heldUntil
+	lock ctxlock.Lock // held while marks are written; it guards heldUntil
 	// heldUntil is how far a slave must have the log before the Held marks go, bytes; 0: there are none.
 	heldUntil int64
 }
@@ -50,7 +51,7 @@ func (s *session) resetMark(q groupQueue, resets uint32) *position.ResetMark {
 // markResets notes the resets of a group in a topic that have no marks yet. That is before the first commit of a puller
 // can follow them. A failure only prolongs the doubt about pullers that connect anew.
 func (ld *leader) markResets(ctx context.Context, group, topic string) {
-	err := ld.marks.turn.do(ctx, func() error {
+	err := ld.marks.lock.Do(ctx, func() error {
 		unmarked := slices.DeleteFunc(ld.o.Tables.Offsets(topic, group), func(at entry.QueueOffset) bool {
 			wasReset := at.Epoch != 0 && at.Offset != entry.NoOffset
 			return !wasReset || ld.resetMark(groupQueue{group, topic, at.Queue}, at.Epoch) != nil
@@ -120,19 +121,4 @@ func (ld *leader) endBroadcastResets(ctx context.Context) error {
 		}
 	}
 	return ld.write(ctx, all)
-}
-
-// turn is a lock that may be held over I/O, because a caller waits for it only until its context ends.
-// It is made with capacity 1.
-type turn chan struct{}
-
-// do calls f while it holds the lock.
-func (t turn) do(ctx context.Context, f func() error) error {
-	select {
-	case t <- struct{}{}:
-		defer func() { <-t }()
-		return f()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

@@ -73,7 +73,7 @@ func (s *session) startPuller(ctx context.Context, q groupQueue, claim *configsy
 	if from.since != nil {
 		from.position = latest
 	}
-	return g.starting.do(ctx, func() error { return g.fixStart(ctx, q.topic, from) })
+	return g.starting.Do(ctx, func() error { return g.fixStart(ctx, q.topic, from) })
 }
 
 // markHistory notes the queues that a new group would not read from their start. Its puller has chosen a place in one

@@ -60,7 +60,7 @@ func (c *Coordinator) ResendDeadLetters(
 		return nil, err
 	}
 	var all []*resend
-	err = ld.resent.turn.do(ctx, func() (err error) {
+	err = ld.resent.lock.Do(ctx, func() (err error) {
 		if all, err = ld.planResends(ctx, req); err != nil || req.GetDryRun() {
 			return err
 		}

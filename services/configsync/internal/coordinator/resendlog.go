@@ -11,6 +11,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/internal/ctxlock"
 )
 
 // Which dead letters were resent is kept in the storage's log, with the dead letters and their copies. So a change of
@@ -74,14 +75,14 @@ type deadQueue struct {
 
 // resendLog is what a session has read of resendTopic.
 type resendLog struct {
-	turn  turn // guards the following, also over I/O
+	lock  ctxlock.Lock // guards the following, also over I/O
 	next  int64
 	sent  map[deadQueue]offsetSet
 	begun map[string]*resendNote // without an end, by id; their Begin is where the search goes on
 }
 
 func newResendLog() *resendLog {
-	return &resendLog{turn: make(turn, 1), sent: map[deadQueue]offsetSet{}, begun: map[string]*resendNote{}}
+	return &resendLog{lock: ctxlock.New(), sent: map[deadQueue]offsetSet{}, begun: map[string]*resendNote{}}
 }
 
 // read takes a message of resendTopic. It ignores one that is no note.
@@ -108,7 +109,7 @@ func (l *resendLog) mark(at deadQueue, begin, end int64) { l.sent[at] = l.sent[a
 // resentMark is the value of rocketmq.PropertyResent.
 const resentMark = "%d:%d"
 
-// readResends brings the session's resendLog up to date for a group, or for all with "". The caller has its turn.
+// readResends brings the session's resendLog up to date for a group, or for all with "". The caller has its lock.
 func (s *session) readResends(ctx context.Context, group string) error {
 	l := s.resent
 	err := s.readOn(ctx, resendTopic, &l.next, func(m *storagev1.StoredMessage) bool {

@@ -44,7 +44,7 @@ func (s *session) subscription(
 		}
 		g.mu.Unlock()
 		if err == nil {
-			err = g.starting.do(ctx, func() error { return g.fixStart(ctx, topic, beginning{position: start}) })
+			err = g.starting.Do(ctx, func() error { return g.fixStart(ctx, topic, beginning{position: start}) })
 		}
 		if err != nil {
 			return nil, err
@@ -66,7 +66,7 @@ func (c *Coordinator) AlignStart(
 		return nil, err
 	}
 	g.mu.Unlock()
-	return resp, g.starting.do(ctx, func() (err error) {
+	return resp, g.starting.Do(ctx, func() (err error) {
 		if req.StartTimestamp != nil {
 			err = g.fixStart(ctx, topic, beginning{since: req.StartTimestamp, keepsHistory: req.GetStartTimestamp() == 0})
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/ctxlock"
 	"github.com/tandemlog/tandem/services/internal/position"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
@@ -35,14 +36,14 @@ var errUnchecked = errors.New("the positions have changed")
 type commits struct {
 	broker   *broker
 	due      chan struct{} // capacity 1
-	flushing chan struct{} // capacity 1: held during a flush
+	flushing ctxlock.Lock  // held during a flush
 
 	mu      sync.Mutex
 	pending map[*cursor]bool
 }
 
 func newCommits(b *broker) *commits {
-	return &commits{broker: b, due: make(chan struct{}, 1), flushing: make(chan struct{}, 1), pending: map[*cursor]bool{}}
+	return &commits{broker: b, due: make(chan struct{}, 1), flushing: ctxlock.New(), pending: map[*cursor]bool{}}
 }
 
 // add has cursors checked soon, and their last commits made. An unchanged one is made too: a crash may have lost it.
@@ -73,12 +74,10 @@ func (cs *commits) run(ctx context.Context) {
 
 // flush returns nil when no commit that was added before is left to be made.
 func (cs *commits) flush(ctx context.Context) error {
-	select {
-	case cs.flushing <- struct{}{}:
-		defer func() { <-cs.flushing }()
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := cs.flushing.Acquire(ctx); err != nil {
+		return err
 	}
+	defer cs.flushing.Release()
 	cs.mu.Lock()
 	all := slices.Collect(maps.Keys(cs.pending))
 	clear(cs.pending)
@@ -173,7 +172,8 @@ func (cs *commits) commitChecked(ctx context.Context, cursors []*cursor, durable
 			failure = errUnchecked
 		case p == nil:
 		case p.lower: // a check meanwhile would take the new reset epoch for another client's reset
-			failure = worse(failure, c.inTurn(ctx, func() error { return cs.send(ctx, []*pendingCommit{p}, true) }))
+			err := c.checking.Do(ctx, func() error { return cs.send(ctx, []*pendingCommit{p}, true) })
+			failure = worse(failure, err)
 		default:
 			bySession[p.by.GetSession()] = append(bySession[p.by.GetSession()], p)
 		}

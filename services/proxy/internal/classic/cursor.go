@@ -11,6 +11,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/services/internal/ctxlock"
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
@@ -36,7 +37,7 @@ type cursor struct {
 	groupQueue
 	conn      *conn
 	notifying atomic.Bool
-	turn      chan struct{} // capacity 1: held during a check, and while a commit lowers the offset
+	checking  ctxlock.Lock // held during a check, and while a commit lowers the offset
 
 	mu        sync.Mutex // guards the following fields; no other lock is taken under it
 	position  position.Position
@@ -68,7 +69,7 @@ func (c *conn) cursor(q groupQueue) (*cursor, error) {
 	if c.cursors[q] != nil {
 		c.count(-cursorCost)
 	} else {
-		c.cursors[q] = &cursor{groupQueue: q, conn: c, turn: make(chan struct{}, 1), position: position.New()}
+		c.cursors[q] = &cursor{groupQueue: q, conn: c, checking: ctxlock.New(), position: position.New()}
 	}
 	return c.cursors[q], nil
 }
@@ -191,20 +192,9 @@ func (c *cursor) noteCommit(from sender, offset int64) {
 	}
 }
 
-// inTurn runs f while no check is under way.
-func (c *cursor) inTurn(ctx context.Context, f func() error) error {
-	select {
-	case c.turn <- struct{}{}:
-		defer func() { <-c.turn }()
-		return f()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
 // check returns nil when the coordinator has judged the position as it is.
 func (c *cursor) check(ctx context.Context) error {
-	return c.inTurn(ctx, func() error {
+	return c.checking.Do(ctx, func() error {
 		for {
 			c.mu.Lock()
 			due := c.position.NeedsCheck()

@@ -146,7 +146,7 @@ func (s *Server) commitForTool(ctx context.Context, c *conn, q groupQueue, offse
 		_, err := send()
 		return err
 	}
-	return cursor.inTurn(ctx, func() error { // a connector reads the queue too, and knows where it is
+	return cursor.checking.Do(ctx, func() error { // a connector reads the queue too, and knows where it is
 		resp, err := send()
 		if err == nil {
 			cursor.with(func(p *position.Position) { p.NoteOffsetSet(offset, resp.GetResetEpoch()) })

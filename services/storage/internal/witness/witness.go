@@ -18,6 +18,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/identity"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/internal/ctxlock"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -73,7 +74,7 @@ type Pair struct {
 
 type pair struct {
 	Pair
-	turn  chan struct{}  // holds a value while a call uses rules and the file
+	lock  ctxlock.Lock   // held while a call uses rules and the file
 	rules *epoch.Witness // nil until the file is read
 }
 
@@ -101,7 +102,7 @@ func (k *Keeper) pair(name string, add bool) *pair {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if add && k.pairs[name] == nil && len(k.pairs) < maxPairs {
-		k.pairs[name] = &pair{Pair: Pair{BrokerName: name}, turn: make(chan struct{}, 1)}
+		k.pairs[name] = &pair{Pair: Pair{BrokerName: name}, lock: ctxlock.New()}
 	}
 	return k.pairs[name]
 }
@@ -146,12 +147,10 @@ func (k *Keeper) Consult(ctx context.Context, r epoch.WitnessRequest) (a epoch.W
 	if p == nil {
 		return a, errTooMany
 	}
-	select {
-	case p.turn <- struct{}{}:
-		defer func() { <-p.turn }()
-	case <-ctx.Done():
+	if p.lock.Acquire(ctx) != nil {
 		return a, context.Cause(ctx)
 	}
+	defer p.lock.Release()
 	if p.rules == nil || p.rules.Taken(r) { // an operator may have removed the other pair's file
 		if err := k.load(p); err != nil {
 			return a, err
