@@ -98,7 +98,7 @@ func (p *Position) Commit() (_ Commit, ok bool) {
 // HasCommit reports whether a commit is pending, in whatever state.
 func (p *Position) HasCommit() bool { return p.commits.pending != NoOffset }
 
-// DropCommit drops the pending commit, for a position that the coordinator refuses to check.
+// DropCommit drops the pending commit, as the proxy does if the coordinator refuses to check the position.
 func (p *Position) DropCommit() { p.commits.pending = NoOffset }
 
 // NoteLowered notes that a commit with Lowers has been saved. resets is the new Group.Resets, or 0 if the commit has

@@ -180,7 +180,6 @@ func (w *world) seek() {
 	if w.kind != position.MaySeek || !w.hasQueue {
 		return
 	}
-	w.settle()
 	to := w.rand.Int64N(w.end() + 1)
 	w.note("seeks to %d", to)
 	for _, m := range w.log[:to] {

@@ -52,11 +52,7 @@ func (p *Position) NotePull(from Client, offset int64, lookup Lookup, now time.T
 	case p.offer.seen && from.Kind == Plain: // its application knows of the order, and is free to go on elsewhere
 		p.arrive(offset, p.offer.seenBasis)
 	case jumps && lookup.explains(offset):
-		if p.beginsGroup(from, lookup) {
-			p.origin.start = lookup.start
-		}
-		p.arrive(offset, Basis{})
-		p.origin.chosen = true
+		p.arriveByChoice(from, offset, lookup)
 	case !p.place.hasPulled: // the consumer brings its position from another connection
 		p.place.unfinished, p.origin.basis = offset, Basis{}
 		p.Doubt()
@@ -71,6 +67,20 @@ func (p *Position) NotePull(from Client, offset int64, lookup Lookup, now time.T
 	}
 	p.client, p.activeAt = from, now
 	p.place.hasPulled, p.place.asked, p.place.next = true, offset, offset
+}
+
+// arriveByChoice notes that the consumer begins anew at an offset that it has looked up.
+func (p *Position) arriveByChoice(from Client, offset int64, lookup Lookup) {
+	beginsGroup := p.beginsGroup(from, lookup)
+	p.arrive(offset, Basis{})
+	p.origin.chosen = true
+	if beginsGroup {
+		p.origin.start = lookup.start
+	}
+	// The next check accepts the choice whatever has happened, so it must not let a commit from the old place through.
+	if p.commits.pending > offset {
+		p.DropCommit()
+	}
 }
 
 // beginsGroup reports whether a consumer has made its lookup because its group had no offset. It then follows its

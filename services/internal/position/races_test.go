@@ -55,17 +55,18 @@ func TestAHeartbeatDuringACheckEndsTheWaitForIt(t *testing.T) {
 	}
 }
 
-func TestACommitFromBeforeASeekDoesNotCrossATruncation(t *testing.T) {
-	p := acceptedAt(t, lite, 70)
-	p.NoteCommit(lite, 70, start)
+func TestACommitFromBeforeAJumpBackDoesNotCrossATruncation(t *testing.T) {
 	var seek position.Lookup
 	seek.NoteFirst()
-	p.NotePull(lite, 5, seek, start)
-	expect(t, position.Accepted, groupAt(20, 0), p)
-	p.Doubt()
-	checkIn(truncatedAt(20), p)
-	if commit, ok := p.Commit(); ok {
-		t.Fatalf("%+v is saved in the new log", commit)
+	for _, lookup := range []position.Lookup{{}, seek} {
+		p := acceptedAt(t, plain, 70)
+		p.NoteCommit(plain, 70, start)
+		p.Doubt()
+		p.NotePull(plain, 5, lookup, start)
+		checkIn(truncatedAt(20), p)
+		if commit, ok := p.Commit(); ok {
+			t.Fatalf("after the lookup %+v, %+v is saved in the new log", lookup, commit)
+		}
 	}
 }
 
