@@ -99,7 +99,8 @@ func (s Situation) FollowsReset(c Claim, verdict Verdict) bool {
 // startsTooLate reports whether a consumer has taken its group for new, and has chosen a later start than the one that
 // a stand-in has fixed. The lost master may have started the group before the messages in between.
 func (s Situation) startsTooLate(c Claim) bool {
-	return s.StandIn != nil && c.Start != nil && s.goesByGroup(c) && c.Next > s.Group.Offset
+	refusedBefore := !c.Chosen // by a stand-in, so the order holds at the next master too
+	return c.Start != nil && (s.StandIn != nil || refusedBefore) && s.goesByGroup(c) && c.Next > s.Group.Offset
 }
 
 // missedReset reports whether the consumer's position is from before the group's last reset.

@@ -48,6 +48,7 @@ func (p *Position) order(kind offerKind, offset int64, basis Basis) {
 		p.offer = offer{kind: kind}
 	}
 	p.offer.offset, p.offer.basis = offset, basis
+	p.origin.chosen = false // the choice has been refused, and must not hide later events from the next checks
 	p.commits.restart(NoOffset)
 }
 

@@ -93,7 +93,7 @@ func (p *Position) beginsGroup(from Client, lookup Lookup) bool {
 // arrive notes that the consumer begins anew at an offset. That ends its order, if it has one.
 func (p *Position) arrive(offset int64, basis Basis) {
 	if p.hasOrder() {
-		p.commits.mayBeStale = true
+		p.commits.mayBeStale, p.origin.start = true, nil
 	}
 	p.place.unfinished, p.place.sentTo, p.origin.basis = offset, 0, basis
 	p.offer, p.checks.verdict = offer{}, Stay

@@ -84,3 +84,19 @@ func TestAResetBackToTheOldPlaceMovesAConsumerThatHasLeftIt(t *testing.T) {
 		}
 	}
 }
+
+func TestAStartThatAStandInHasRefusedStaysRefusedAtTheMaster(t *testing.T) {
+	p, standIn := position.New(), groupAt(10, 0)
+	standIn.StandIn = &position.StandIn{End: 100}
+	p.NoteQuery(position.Answer{Offset: position.NoOffset}, position.NoOffset)
+	var end position.Lookup
+	end.NoteEnd(100)
+	p.NotePull(push, 100, end, start)
+	expect(t, position.Moving, standIn, &p)
+	p.Doubt()
+	expect(t, position.Moving, groupAt(10, 0), &p)
+
+	p.NotePull(push, p.DeliverOrder(start), position.Lookup{}, start)
+	p.NoteRead(20)
+	expect(t, position.Accepted, groupAt(10, 0), &p)
+}
