@@ -125,8 +125,9 @@
 //   - An application that chooses an offset by a lookup is believed, whatever has happened before.
 //   - A pull consumer that connects anew is believed when it commits an offset from before its order. If it is the
 //     group's only member, its first commit there may lower the group's offset, as it may follow a seek.
-//   - A broadcasting consumer that stays away for longer than [AwayTime] misses a reset or a truncation. It can also
-//     miss a reset back to exactly its place while the order for an earlier reset is on its way.
+//   - A broadcasting consumer that stays away for longer than [AwayTime] misses a reset or a truncation.
+//   - A pull or broadcasting consumer without a basis can miss a reset back to exactly its place while the order for an
+//     earlier reset is on its way.
 //   - Only the last truncation is known. A consumer that has to rewind and was away for two goes back to the second.
 //
 // The tests play a model of each kind of consumer against both halves, in random orders of events and within these

@@ -53,7 +53,7 @@ func (w *world) reset() {
 		return
 	}
 	to := w.rand.Int64N(w.end() + 1)
-	if w.broadcasts && to == w.next && w.conn.position.State() != position.Accepted { // see Limits
+	if w.mayMissResetTo(to) {
 		return
 	}
 	w.note("reset to %d", to)
@@ -63,6 +63,13 @@ func (w *world) reset() {
 		skipped := int64(offset) < to
 		m.round, m.given, m.finished = m.round+1, skipped, skipped
 	}
+}
+
+// mayMissResetTo reports whether a reset would go back to the place of a consumer without a basis: see Limits.
+func (w *world) mayMissResetTo(offset int64) bool {
+	claim, _ := w.conn.position.Claim()
+	atPlace := offset == w.next || offset == claim.Next
+	return (w.broadcasts || w.kind != position.Push) && atPlace && !claim.Basis.Known
 }
 
 // waiveReset takes the last reset out of the account.

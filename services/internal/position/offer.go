@@ -71,7 +71,11 @@ func (p *Position) DeliverOrder(now time.Time) int64 {
 func (p *Position) noteDeparture(to int64) {
 	p.place.sentTo = max(p.place.sentTo, to)
 	if p.place.hasPulled { // otherwise it asks for the group's offset before it reads anything
-		p.place.unfinished, p.commits.mayBeStale = min(p.place.unfinished, to), true
+		p.commits.mayBeStale = true
+		// Without a basis, a pull consumer that is behind its group passes for one that has sought backwards.
+		if p.origin.basis.Known || p.client.Kind == Push {
+			p.place.unfinished = min(p.place.unfinished, to)
+		}
 	}
 	if p.NeedsCheck() { // a claim that is under way names only the old place
 		p.Doubt()

@@ -100,3 +100,14 @@ func TestAStartThatAStandInHasRefusedStaysRefusedAtTheMaster(t *testing.T) {
 	p.NoteRead(20)
 	expect(t, position.Accepted, groupAt(10, 0), &p)
 }
+
+func TestAnOrderWhoseAnswerIsLostIsRepeated(t *testing.T) {
+	p, s := position.New(), groupAt(10, 1)
+	s.Group.LastReset = &position.ResetMark{To: 10, End: 100}
+	p.NotePull(lite, 100, position.Lookup{}, start)
+	expect(t, position.Moving, s, &p)
+	p.DeliverOrder(start)
+	s.Group.Offset = 20 // by another member
+	p.NotePull(lite, 100, position.Lookup{}, start)
+	expect(t, position.Moving, s, &p)
+}
