@@ -37,7 +37,7 @@ type Start struct {
 
 // Claim is the proxy's question: where a consumer is in a queue, and how it got there.
 type Claim struct {
-	Unfinished int64 // the lowest offset that the consumer has not finished
+	Unfinished int64 // the lowest offset that the consumer has not finished: what it commits ("committed" on the wire)
 	Next       int64 // the highest offset at which it may read next, or that it has committed
 	Basis      Basis
 	// Chosen says that the consumer has just looked this offset up in the present log, as it does for a seek.

@@ -8,18 +8,18 @@ type commits struct {
 	pending int64
 	// lowers says that pending follows a seek backwards, and so may lower the group's offset.
 	lowers bool
-	// stated is the group's offset as the consumer believes it to be, or NoOffset: what it has last committed by
-	// request 15, or was given. A commit below it shows a seek.
+	// stated is the offset below which a commit shows a seek backwards, or NoOffset if none is known. It is the last
+	// commit that came as a request of its own, or before that the group's offset when the consumer began.
 	stated int64
-	// mayBeStale says that the consumer has been sent elsewhere on this connection. For a while, clients then still
-	// commit offsets from their old place.
+	// mayBeStale says that the consumer has been sent elsewhere on this connection, so commits from its old place may
+	// still come. Nothing shows when the last of them has come, so it stays set.
 	mayBeStale bool
 }
 
 // restart drops the pending commit, because the consumer is given an offset to go on from.
 func (c *commits) restart(stated int64) { c.pending, c.lowers, c.stated = NoOffset, false, stated }
 
-// NoteCommit notes a commit by request 15, and reports whether it counts.
+// NoteCommit notes a commit that comes as a request of its own (request 15), and reports whether it counts.
 func (p *Position) NoteCommit(from Client, offset int64, now time.Time) bool {
 	if p.place.hasPulled {
 		from.Kind = p.client.Kind // a pull shows the kind better than a commit does
@@ -37,7 +37,7 @@ func (p *Position) NoteCommit(from Client, offset int64, now time.Time) bool {
 }
 
 // NoteCommitInPull notes the commit that a pull carries, after NotePull, and reports whether it counts. Pulls can
-// overtake each other and request 15, so such a commit never lowers an earlier one.
+// overtake each other and the commits of NoteCommit, so such a commit never lowers an earlier one.
 func (p *Position) NoteCommitInPull(offset int64) bool {
 	if p.isFromOldPlace(offset) {
 		return false
@@ -52,7 +52,7 @@ func (p *Position) isFromOldPlace(offset int64) bool {
 	return p.hasOrder() || p.commits.mayBeStale && offset > p.place.next
 }
 
-// showsSeekBackwards reports whether a commit by request 15 may lower the group's offset. Clients only raise their
+// showsSeekBackwards reports whether a commit for NoteCommit may lower the group's offset. Clients only raise their
 // offset, unless the application seeks.
 func (p *Position) showsSeekBackwards(offset int64) bool {
 	switch {

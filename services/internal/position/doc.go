@@ -12,6 +12,15 @@
 // The package promises that a reset takes effect and is not undone by an old commit, and that no message is skipped
 // after a truncation. In doubt it repeats messages. The exceptions are under "Limits".
 //
+// # Words
+//
+//   - A push consumer is driven by RocketMQ's client library. A pull consumer is driven by its application, which may
+//     seek (a lite pull consumer) or name the offset of each pull (a plain one). See [Kind].
+//   - A broadcasting consumer reads all queues by itself. It keeps its offsets locally, and commits nothing.
+//   - A retry is the copy of a message that a consumer has failed on. The client stores it in the same log, to get it
+//     later, and goes on past the message.
+//   - An epoch is the period of one master. Release 3 is an older Tandem, which a proxy meets during an upgrade.
+//
 // # The two halves
 //
 // The proxy has one [Position] for each connection, group and queue, and reports to it what the client does. The
@@ -125,7 +134,8 @@
 //   - An application that chooses an offset by a lookup is believed, whatever has happened before.
 //   - A pull consumer that connects anew is believed when it commits an offset from before its order. If it is the
 //     group's only member, its first commit there may lower the group's offset, as it may follow a seek.
-//   - A broadcasting consumer that stays away for longer than [AwayTime] misses a reset or a truncation.
+//   - A broadcasting consumer that is not checked within [AwayTime] misses a truncation, and may miss a reset. A
+//     consumer whose group has no offset in the queue misses a truncation in the same way.
 //   - A pull or broadcasting consumer without a basis can miss a reset back to exactly its place while the order for an
 //     earlier reset is on its way.
 //   - Only the last truncation is known. A consumer that has to rewind and was away for two goes back to the second.

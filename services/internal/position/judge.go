@@ -7,7 +7,8 @@ const AwayTime = 10 * 60 * second
 // Group is where a consumer group is in a queue.
 type Group struct {
 	Offset int64 // the next offset to consume, or NoOffset
-	// Resets is the serial number of the last reset of this offset; 0: there was none. A commit keeps it.
+	// Resets is how many resets the table of all offsets had seen at the last reset of this one; 0: there was none. So
+	// it grows with each reset of this offset, though not by one. A commit keeps it. On the wire it is "reset_epoch".
 	Resets uint32
 	// LastReset is nil if the coordinator has not yet been able to note the last reset. The group then counts as not
 	// having moved since.
@@ -39,17 +40,19 @@ type Truncation struct {
 	// End is the end that the queue had at the history's point. Offsets from there on may name other messages now.
 	End int64
 	// Recent says that the truncation, and all messages of the queue from End on, are younger than AwayTime.
+	// The messages count because a truncation may only be assumed, at the start of an epoch that began long ago (see
+	// Takeover.History). To rewind to there would repeat all that has been sent since.
 	Recent bool
 }
 
 // Concerns reports whether the verdict on a claim can depend on End and Recent. If it cannot, the coordinator need not
 // ask the storage for them.
 func (t Truncation) Concerns(c Claim) bool {
-	return t.History != 0 && !c.Chosen && !t.isKnownTo(c)
+	return t.History != 0 && !c.Chosen && !t.precedesBasis(c)
 }
 
-// isKnownTo reports whether the position has been accepted or offered since the truncation.
-func (t Truncation) isKnownTo(c Claim) bool { return c.Basis.Known && c.Basis.History == t.History }
+// precedesBasis reports whether the claim has a basis, and no truncation has happened since it got that basis.
+func (t Truncation) precedesBasis(c Claim) bool { return c.Basis.Known && c.Basis.History == t.History }
 
 // StandIn describes a slave that serves consumers while there is no master. Its log may be shorter than the master's.
 type StandIn struct {
@@ -106,18 +109,25 @@ func (s Situation) startsTooLate(c Claim) bool {
 // missedReset reports whether the consumer's position is from before the group's last reset.
 func (s Situation) missedReset(c Claim) bool {
 	g := s.Group
-	switch {
-	case !g.WasReset():
+	isAtOffset := c.Unfinished == g.Offset && c.Next == g.Offset // a move would change nothing
+	isOthersOffset := c.broadcasts() && !g.IsAtReset()           // it has advanced, so consumers that commit use it
+	if !g.WasReset() || isAtOffset || isOthersOffset {
 		return false
-	case c.Unfinished == g.Offset && c.Next == g.Offset: // a move would change nothing
-		return false
-	case c.broadcasts() && !g.IsAtReset(): // the offset has advanced, so it belongs to consumers that commit
-		return false
-	case s.Truncation.isKnownTo(c): // the basis decides; across a truncation, numbers of resets cannot be compared
+	}
+	// A new master may have lost resets along with messages, so their numbers can be compared only within one history.
+	if s.Truncation.precedesBasis(c) {
 		return c.Basis.Resets < g.Resets
-	case c.broadcasts():
+	}
+	return s.seemsToHaveMissedReset(c)
+}
+
+// seemsToHaveMissedReset infers the answer for a consumer that has no basis in the present history.
+func (s Situation) seemsToHaveMissedReset(c Claim) bool {
+	g := s.Group
+	if c.broadcasts() {
 		return !s.HasFollowed
-	case c.Unfinished >= g.Offset: // the consumer is ahead; it may have been there since before a reset backwards
+	}
+	if c.Unfinished >= g.Offset { // the consumer is ahead; it may have been there since before a reset backwards
 		return g.isCatchingUp()
 	}
 	// The consumer is behind the group. It has missed a reset forwards, or its application has sought backwards.

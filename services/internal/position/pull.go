@@ -45,13 +45,16 @@ func (p *Position) Jumps(offset int64) bool {
 }
 
 // NotePull notes a pull at an offset. The lookup counts only if the pull Jumps.
+//
+// The first three cases below are the ways in which a consumer begins anew for a known reason, the strongest reason
+// first. The others are pulls without such a reason. An ordinary pull, which continues the last one, matches no case.
 func (p *Position) NotePull(from Client, offset int64, lookup Lookup, now time.Time) {
 	switch jumps := p.Jumps(offset); {
-	case p.offer.isTakenBy(offset):
+	case p.offer.isTakenBy(offset): // it goes where a query or an order has sent it
 		p.arrive(offset, p.offer.basis)
 	case p.offer.seen && from.Kind == Plain: // its application knows of the order, and is free to go on elsewhere
 		p.arrive(offset, p.offer.seenBasis)
-	case jumps && lookup.explains(offset):
+	case jumps && lookup.explains(offset): // it has sought
 		p.arriveByChoice(from, offset, lookup)
 	case !p.place.hasPulled: // the consumer brings its position from another connection
 		p.place.unfinished, p.origin.basis = offset, Basis{}
