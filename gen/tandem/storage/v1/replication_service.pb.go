@@ -10,6 +10,7 @@ import (
 	_ "github.com/tandemlog/tandem/gen/tandem/authz/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -235,6 +236,8 @@ type PromiseRequest struct {
 	// The first epoch of the caller's log. A peer with the log of another group promises nothing (UNRELATED_LOG).
 	// Unset or zero: the caller has none, or its version does not say.
 	FirstEpoch *Epoch `protobuf:"bytes,12,opt,name=first_epoch,json=firstEpoch,proto3" json:"first_epoch,omitempty"`
+	// Set by a master without ha.failover, and by a node that is about to be promoted.
+	Claim *Claim `protobuf:"bytes,30,opt,name=claim,proto3" json:"claim,omitempty"`
 	// Unset: the caller has none, or its version does not say.
 	TablesNote *TablesNote `protobuf:"bytes,20,opt,name=tables_note,json=tablesNote,proto3" json:"tables_note,omitempty"`
 	// The caller is a candidate by itself, not by an operator's order: the peer promises only if it votes for it.
@@ -332,6 +335,13 @@ func (x *PromiseRequest) GetFirstEpoch() *Epoch {
 	return nil
 }
 
+func (x *PromiseRequest) GetClaim() *Claim {
+	if x != nil {
+		return x.Claim
+	}
+	return nil
+}
+
 func (x *PromiseRequest) GetTablesNote() *TablesNote {
 	if x != nil {
 		return x.TablesNote
@@ -381,6 +391,78 @@ func (x *PromiseRequest) GetStopping() bool {
 	return false
 }
 
+// Claim is what a node says to nodes whose ha.peers may lack it.
+type Claim struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// gRPC address of the caller, host:port.
+	Address string `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
+	// The epoch that the caller would lose by giving way; 0: it is about to be promoted.
+	Epoch int64  `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Id    uint64 `protobuf:"fixed64,3,opt,name=id,proto3" json:"id,omitempty"`
+	// The caller confirms puts in that epoch.
+	Confirms      bool `protobuf:"varint,4,opt,name=confirms,proto3" json:"confirms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Claim) Reset() {
+	*x = Claim{}
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Claim) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Claim) ProtoMessage() {}
+
+func (x *Claim) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Claim.ProtoReflect.Descriptor instead.
+func (*Claim) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Claim) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *Claim) GetEpoch() int64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *Claim) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Claim) GetConfirms() bool {
+	if x != nil {
+		return x.Confirms
+	}
+	return false
+}
+
 // RequiredInForce is what a node knows of the values of ha.required that its group goes by while that is being changed.
 type RequiredInForce struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -396,7 +478,7 @@ type RequiredInForce struct {
 
 func (x *RequiredInForce) Reset() {
 	*x = RequiredInForce{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[2]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -408,7 +490,7 @@ func (x *RequiredInForce) String() string {
 func (*RequiredInForce) ProtoMessage() {}
 
 func (x *RequiredInForce) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[2]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -421,7 +503,7 @@ func (x *RequiredInForce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequiredInForce.ProtoReflect.Descriptor instead.
 func (*RequiredInForce) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{2}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *RequiredInForce) GetLeast() int32 {
@@ -476,6 +558,10 @@ type PromiseResponse struct {
 	RequiredInForce *RequiredInForce `protobuf:"bytes,14,opt,name=required_in_force,json=requiredInForce,proto3" json:"required_in_force,omitempty"`
 	// Unset: ha.failover is off, or the peer's version has none. Such a peer never votes.
 	Ballot *Ballot `protobuf:"bytes,15,opt,name=ballot,proto3" json:"ballot,omitempty"`
+	// The peer's ha.peers lack the caller, and it has not followed the epoch of the caller's claim.
+	CallerUnlisted bool `protobuf:"varint,30,opt,name=caller_unlisted,json=callerUnlisted,proto3" json:"caller_unlisted,omitempty"`
+	// gRPC address of a master outside of the peer's ha.peers that confirms puts on the group's log; empty: none calls.
+	RivalAddress string `protobuf:"bytes,31,opt,name=rival_address,json=rivalAddress,proto3" json:"rival_address,omitempty"`
 	// An end that the peer's log has had on its disk, bytes. Above end_offset, a peer that is not complete has lost bytes.
 	// 0: its version does not say.
 	HeldOffset int64 `protobuf:"varint,16,opt,name=held_offset,json=heldOffset,proto3" json:"held_offset,omitempty"`
@@ -487,7 +573,7 @@ type PromiseResponse struct {
 
 func (x *PromiseResponse) Reset() {
 	*x = PromiseResponse{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[3]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -499,7 +585,7 @@ func (x *PromiseResponse) String() string {
 func (*PromiseResponse) ProtoMessage() {}
 
 func (x *PromiseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[3]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -512,7 +598,7 @@ func (x *PromiseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromiseResponse.ProtoReflect.Descriptor instead.
 func (*PromiseResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{3}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PromiseResponse) GetNodeId() int64 {
@@ -620,6 +706,20 @@ func (x *PromiseResponse) GetBallot() *Ballot {
 	return nil
 }
 
+func (x *PromiseResponse) GetCallerUnlisted() bool {
+	if x != nil {
+		return x.CallerUnlisted
+	}
+	return false
+}
+
+func (x *PromiseResponse) GetRivalAddress() string {
+	if x != nil {
+		return x.RivalAddress
+	}
+	return ""
+}
+
 func (x *PromiseResponse) GetHeldOffset() int64 {
 	if x != nil {
 		return x.HeldOffset
@@ -660,6 +760,8 @@ type Ballot struct {
 	TablesChanges int64  `protobuf:"varint,11,opt,name=tables_changes,json=tablesChanges,proto3" json:"tables_changes,omitempty"`
 	// It is the master of a pair, and confirms puts without its slave.
 	Alone bool `protobuf:"varint,12,opt,name=alone,proto3" json:"alone,omitempty"`
+	// The slowest recent save of its lineage. Its peers give it more time for the steps of an election.
+	SaveTime *durationpb.Duration `protobuf:"bytes,30,opt,name=save_time,json=saveTime,proto3" json:"save_time,omitempty"`
 	// Its config sync node lacks changes that are in the TablesNote.
 	TablesBehind  bool `protobuf:"varint,20,opt,name=tables_behind,json=tablesBehind,proto3" json:"tables_behind,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -668,7 +770,7 @@ type Ballot struct {
 
 func (x *Ballot) Reset() {
 	*x = Ballot{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[4]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -680,7 +782,7 @@ func (x *Ballot) String() string {
 func (*Ballot) ProtoMessage() {}
 
 func (x *Ballot) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[4]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -693,7 +795,7 @@ func (x *Ballot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ballot.ProtoReflect.Descriptor instead.
 func (*Ballot) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{4}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Ballot) GetMembers() []int64 {
@@ -780,6 +882,13 @@ func (x *Ballot) GetAlone() bool {
 	return false
 }
 
+func (x *Ballot) GetSaveTime() *durationpb.Duration {
+	if x != nil {
+		return x.SaveTime
+	}
+	return nil
+}
+
 func (x *Ballot) GetTablesBehind() bool {
 	if x != nil {
 		return x.TablesBehind
@@ -803,7 +912,7 @@ type TakeOverRequest struct {
 
 func (x *TakeOverRequest) Reset() {
 	*x = TakeOverRequest{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[5]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -815,7 +924,7 @@ func (x *TakeOverRequest) String() string {
 func (*TakeOverRequest) ProtoMessage() {}
 
 func (x *TakeOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[5]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -828,7 +937,7 @@ func (x *TakeOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeOverRequest.ProtoReflect.Descriptor instead.
 func (*TakeOverRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{5}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *TakeOverRequest) GetCluster() string {
@@ -876,7 +985,7 @@ type TakeOverResponse struct {
 
 func (x *TakeOverResponse) Reset() {
 	*x = TakeOverResponse{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[6]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -888,7 +997,7 @@ func (x *TakeOverResponse) String() string {
 func (*TakeOverResponse) ProtoMessage() {}
 
 func (x *TakeOverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[6]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -901,7 +1010,7 @@ func (x *TakeOverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeOverResponse.ProtoReflect.Descriptor instead.
 func (*TakeOverResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{6}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TakeOverResponse) GetEpoch() int64 {
@@ -952,7 +1061,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[7]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -964,7 +1073,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[7]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -977,7 +1086,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{7}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *FollowRequest) GetCluster() string {
@@ -1147,7 +1256,7 @@ type FollowResponse struct {
 
 func (x *FollowResponse) Reset() {
 	*x = FollowResponse{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[8]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1159,7 +1268,7 @@ func (x *FollowResponse) String() string {
 func (*FollowResponse) ProtoMessage() {}
 
 func (x *FollowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[8]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1172,7 +1281,7 @@ func (x *FollowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowResponse.ProtoReflect.Descriptor instead.
 func (*FollowResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{8}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *FollowResponse) GetAction() FollowAction {
@@ -1310,7 +1419,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[9]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1322,7 +1431,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[9]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1335,7 +1444,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{9}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DrainRequest) GetCluster() string {
@@ -1383,7 +1492,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[10]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1395,7 +1504,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[10]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1408,7 +1517,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{10}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DrainResponse) GetEndOffset() int64 {
@@ -1432,7 +1541,7 @@ type RangeChecksumRequest struct {
 
 func (x *RangeChecksumRequest) Reset() {
 	*x = RangeChecksumRequest{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[11]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1444,7 +1553,7 @@ func (x *RangeChecksumRequest) String() string {
 func (*RangeChecksumRequest) ProtoMessage() {}
 
 func (x *RangeChecksumRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[11]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1457,7 +1566,7 @@ func (x *RangeChecksumRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeChecksumRequest.ProtoReflect.Descriptor instead.
 func (*RangeChecksumRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{11}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RangeChecksumRequest) GetFromOffset() int64 {
@@ -1493,7 +1602,7 @@ type RangeChecksumResponse struct {
 
 func (x *RangeChecksumResponse) Reset() {
 	*x = RangeChecksumResponse{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[12]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1505,7 +1614,7 @@ func (x *RangeChecksumResponse) String() string {
 func (*RangeChecksumResponse) ProtoMessage() {}
 
 func (x *RangeChecksumResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[12]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1518,7 +1627,7 @@ func (x *RangeChecksumResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeChecksumResponse.ProtoReflect.Descriptor instead.
 func (*RangeChecksumResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{12}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RangeChecksumResponse) GetChecksums() []uint32 {
@@ -1545,7 +1654,7 @@ type QueueStartsRequest struct {
 
 func (x *QueueStartsRequest) Reset() {
 	*x = QueueStartsRequest{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[13]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1557,7 +1666,7 @@ func (x *QueueStartsRequest) String() string {
 func (*QueueStartsRequest) ProtoMessage() {}
 
 func (x *QueueStartsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[13]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1570,7 +1679,7 @@ func (x *QueueStartsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueStartsRequest.ProtoReflect.Descriptor instead.
 func (*QueueStartsRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{13}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *QueueStartsRequest) GetFirstOffset() int64 {
@@ -1590,7 +1699,7 @@ type QueueStartsResponse struct {
 
 func (x *QueueStartsResponse) Reset() {
 	*x = QueueStartsResponse{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[14]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1602,7 +1711,7 @@ func (x *QueueStartsResponse) String() string {
 func (*QueueStartsResponse) ProtoMessage() {}
 
 func (x *QueueStartsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[14]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1615,7 +1724,7 @@ func (x *QueueStartsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueStartsResponse.ProtoReflect.Descriptor instead.
 func (*QueueStartsResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{14}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *QueueStartsResponse) GetQueues() []*QueueStart {
@@ -1638,7 +1747,7 @@ type QueueStart struct {
 
 func (x *QueueStart) Reset() {
 	*x = QueueStart{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[15]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1650,7 +1759,7 @@ func (x *QueueStart) String() string {
 func (*QueueStart) ProtoMessage() {}
 
 func (x *QueueStart) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[15]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1663,7 +1772,7 @@ func (x *QueueStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueStart.ProtoReflect.Descriptor instead.
 func (*QueueStart) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{15}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *QueueStart) GetTopic() []byte {
@@ -1691,11 +1800,11 @@ var File_tandem_storage_v1_replication_service_proto protoreflect.FileDescriptor
 
 const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\n" +
-	"+tandem/storage/v1/replication_service.proto\x12\x11tandem.storage.v1\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/storage/v1/tables_note.proto\"P\n" +
+	"+tandem/storage/v1/replication_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/storage/v1/tables_note.proto\"P\n" +
 	"\x05Epoch\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
 	"\fstart_offset\x18\x02 \x01(\x03R\vstartOffset\x12\x0e\n" +
-	"\x02id\x18\x03 \x01(\x06R\x02id\"\xde\x03\n" +
+	"\x02id\x18\x03 \x01(\x06R\x02id\"\x8e\x04\n" +
 	"\x0ePromiseRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -1705,7 +1814,8 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\x02id\x18\x05 \x01(\x06R\x02id\x12\x1a\n" +
 	"\brequired\x18\t \x01(\x05R\brequired\x129\n" +
 	"\vfirst_epoch\x18\f \x01(\v2\x18.tandem.storage.v1.EpochR\n" +
-	"firstEpoch\x12>\n" +
+	"firstEpoch\x12.\n" +
+	"\x05claim\x18\x1e \x01(\v2\x18.tandem.storage.v1.ClaimR\x05claim\x12>\n" +
 	"\vtables_note\x18\x14 \x01(\v2\x1d.tandem.storage.v1.TablesNoteR\n" +
 	"tablesNote\x12\x1c\n" +
 	"\tautomatic\x18\x06 \x01(\bR\tautomatic\x12\x1f\n" +
@@ -1716,11 +1826,16 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\amembers\x18\n" +
 	" \x03(\x03R\amembers\x12'\n" +
 	"\x0fwritable_master\x18\v \x01(\bR\x0ewritableMaster\x12\x1a\n" +
-	"\bstopping\x18\r \x01(\bR\bstopping\"U\n" +
+	"\bstopping\x18\r \x01(\bR\bstopping\"c\n" +
+	"\x05Claim\x12\x18\n" +
+	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\x03R\x05epoch\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\x06R\x02id\x12\x1a\n" +
+	"\bconfirms\x18\x04 \x01(\bR\bconfirms\"U\n" +
 	"\x0fRequiredInForce\x12\x14\n" +
 	"\x05least\x18\x01 \x01(\x05R\x05least\x12\x12\n" +
 	"\x04most\x18\x02 \x01(\x05R\x04most\x12\x18\n" +
-	"\awitness\x18\x03 \x01(\x06R\awitness\"\x8b\x05\n" +
+	"\awitness\x18\x03 \x01(\x06R\awitness\"\xd9\x05\n" +
 	"\x0fPromiseResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x03R\x06nodeId\x120\n" +
 	"\x06epochs\x18\x02 \x03(\v2\x18.tandem.storage.v1.EpochR\x06epochs\x12%\n" +
@@ -1741,11 +1856,13 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\x05empty\x18\f \x01(\bR\x05empty\x12\x1a\n" +
 	"\brequired\x18\r \x01(\x05R\brequired\x12N\n" +
 	"\x11required_in_force\x18\x0e \x01(\v2\".tandem.storage.v1.RequiredInForceR\x0frequiredInForce\x121\n" +
-	"\x06ballot\x18\x0f \x01(\v2\x19.tandem.storage.v1.BallotR\x06ballot\x12\x1f\n" +
+	"\x06ballot\x18\x0f \x01(\v2\x19.tandem.storage.v1.BallotR\x06ballot\x12'\n" +
+	"\x0fcaller_unlisted\x18\x1e \x01(\bR\x0ecallerUnlisted\x12#\n" +
+	"\rrival_address\x18\x1f \x01(\tR\frivalAddress\x12\x1f\n" +
 	"\vheld_offset\x18\x10 \x01(\x03R\n" +
 	"heldOffset\x12>\n" +
 	"\vtables_note\x18\x14 \x01(\v2\x1d.tandem.storage.v1.TablesNoteR\n" +
-	"tablesNote\"\xc1\x03\n" +
+	"tablesNote\"\xf9\x03\n" +
 	"\x06Ballot\x12\x18\n" +
 	"\amembers\x18\x01 \x03(\x03R\amembers\x12\x16\n" +
 	"\x06agreed\x18\x02 \x01(\bR\x06agreed\x12\x14\n" +
@@ -1761,7 +1878,8 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"tables_sum\x18\n" +
 	" \x01(\x06R\ttablesSum\x12%\n" +
 	"\x0etables_changes\x18\v \x01(\x03R\rtablesChanges\x12\x14\n" +
-	"\x05alone\x18\f \x01(\bR\x05alone\x12#\n" +
+	"\x05alone\x18\f \x01(\bR\x05alone\x126\n" +
+	"\tsave_time\x18\x1e \x01(\v2\x19.google.protobuf.DurationR\bsaveTime\x12#\n" +
 	"\rtables_behind\x18\x14 \x01(\bR\ftablesBehind\"\x8b\x01\n" +
 	"\x0fTakeOverRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
@@ -1885,58 +2003,62 @@ func file_tandem_storage_v1_replication_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_storage_v1_replication_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tandem_storage_v1_replication_service_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_tandem_storage_v1_replication_service_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_tandem_storage_v1_replication_service_proto_goTypes = []any{
 	(ConfigSyncState)(0),          // 0: tandem.storage.v1.ConfigSyncState
 	(FollowAction)(0),             // 1: tandem.storage.v1.FollowAction
 	(*Epoch)(nil),                 // 2: tandem.storage.v1.Epoch
 	(*PromiseRequest)(nil),        // 3: tandem.storage.v1.PromiseRequest
-	(*RequiredInForce)(nil),       // 4: tandem.storage.v1.RequiredInForce
-	(*PromiseResponse)(nil),       // 5: tandem.storage.v1.PromiseResponse
-	(*Ballot)(nil),                // 6: tandem.storage.v1.Ballot
-	(*TakeOverRequest)(nil),       // 7: tandem.storage.v1.TakeOverRequest
-	(*TakeOverResponse)(nil),      // 8: tandem.storage.v1.TakeOverResponse
-	(*FollowRequest)(nil),         // 9: tandem.storage.v1.FollowRequest
-	(*FollowResponse)(nil),        // 10: tandem.storage.v1.FollowResponse
-	(*DrainRequest)(nil),          // 11: tandem.storage.v1.DrainRequest
-	(*DrainResponse)(nil),         // 12: tandem.storage.v1.DrainResponse
-	(*RangeChecksumRequest)(nil),  // 13: tandem.storage.v1.RangeChecksumRequest
-	(*RangeChecksumResponse)(nil), // 14: tandem.storage.v1.RangeChecksumResponse
-	(*QueueStartsRequest)(nil),    // 15: tandem.storage.v1.QueueStartsRequest
-	(*QueueStartsResponse)(nil),   // 16: tandem.storage.v1.QueueStartsResponse
-	(*QueueStart)(nil),            // 17: tandem.storage.v1.QueueStart
-	(*TablesNote)(nil),            // 18: tandem.storage.v1.TablesNote
+	(*Claim)(nil),                 // 4: tandem.storage.v1.Claim
+	(*RequiredInForce)(nil),       // 5: tandem.storage.v1.RequiredInForce
+	(*PromiseResponse)(nil),       // 6: tandem.storage.v1.PromiseResponse
+	(*Ballot)(nil),                // 7: tandem.storage.v1.Ballot
+	(*TakeOverRequest)(nil),       // 8: tandem.storage.v1.TakeOverRequest
+	(*TakeOverResponse)(nil),      // 9: tandem.storage.v1.TakeOverResponse
+	(*FollowRequest)(nil),         // 10: tandem.storage.v1.FollowRequest
+	(*FollowResponse)(nil),        // 11: tandem.storage.v1.FollowResponse
+	(*DrainRequest)(nil),          // 12: tandem.storage.v1.DrainRequest
+	(*DrainResponse)(nil),         // 13: tandem.storage.v1.DrainResponse
+	(*RangeChecksumRequest)(nil),  // 14: tandem.storage.v1.RangeChecksumRequest
+	(*RangeChecksumResponse)(nil), // 15: tandem.storage.v1.RangeChecksumResponse
+	(*QueueStartsRequest)(nil),    // 16: tandem.storage.v1.QueueStartsRequest
+	(*QueueStartsResponse)(nil),   // 17: tandem.storage.v1.QueueStartsResponse
+	(*QueueStart)(nil),            // 18: tandem.storage.v1.QueueStart
+	(*TablesNote)(nil),            // 19: tandem.storage.v1.TablesNote
+	(*durationpb.Duration)(nil),   // 20: google.protobuf.Duration
 }
 var file_tandem_storage_v1_replication_service_proto_depIdxs = []int32{
 	2,  // 0: tandem.storage.v1.PromiseRequest.first_epoch:type_name -> tandem.storage.v1.Epoch
-	18, // 1: tandem.storage.v1.PromiseRequest.tables_note:type_name -> tandem.storage.v1.TablesNote
-	2,  // 2: tandem.storage.v1.PromiseResponse.epochs:type_name -> tandem.storage.v1.Epoch
-	4,  // 3: tandem.storage.v1.PromiseResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
-	6,  // 4: tandem.storage.v1.PromiseResponse.ballot:type_name -> tandem.storage.v1.Ballot
-	18, // 5: tandem.storage.v1.PromiseResponse.tables_note:type_name -> tandem.storage.v1.TablesNote
-	0,  // 6: tandem.storage.v1.Ballot.config_sync:type_name -> tandem.storage.v1.ConfigSyncState
-	2,  // 7: tandem.storage.v1.FollowRequest.epochs:type_name -> tandem.storage.v1.Epoch
-	1,  // 8: tandem.storage.v1.FollowResponse.action:type_name -> tandem.storage.v1.FollowAction
-	2,  // 9: tandem.storage.v1.FollowResponse.epochs:type_name -> tandem.storage.v1.Epoch
-	4,  // 10: tandem.storage.v1.FollowResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
-	17, // 11: tandem.storage.v1.QueueStartsResponse.queues:type_name -> tandem.storage.v1.QueueStart
-	3,  // 12: tandem.storage.v1.ReplicationService.Promise:input_type -> tandem.storage.v1.PromiseRequest
-	9,  // 13: tandem.storage.v1.ReplicationService.Follow:input_type -> tandem.storage.v1.FollowRequest
-	11, // 14: tandem.storage.v1.ReplicationService.Drain:input_type -> tandem.storage.v1.DrainRequest
-	7,  // 15: tandem.storage.v1.ReplicationService.TakeOver:input_type -> tandem.storage.v1.TakeOverRequest
-	13, // 16: tandem.storage.v1.ReplicationService.RangeChecksum:input_type -> tandem.storage.v1.RangeChecksumRequest
-	15, // 17: tandem.storage.v1.ReplicationService.QueueStarts:input_type -> tandem.storage.v1.QueueStartsRequest
-	5,  // 18: tandem.storage.v1.ReplicationService.Promise:output_type -> tandem.storage.v1.PromiseResponse
-	10, // 19: tandem.storage.v1.ReplicationService.Follow:output_type -> tandem.storage.v1.FollowResponse
-	12, // 20: tandem.storage.v1.ReplicationService.Drain:output_type -> tandem.storage.v1.DrainResponse
-	8,  // 21: tandem.storage.v1.ReplicationService.TakeOver:output_type -> tandem.storage.v1.TakeOverResponse
-	14, // 22: tandem.storage.v1.ReplicationService.RangeChecksum:output_type -> tandem.storage.v1.RangeChecksumResponse
-	16, // 23: tandem.storage.v1.ReplicationService.QueueStarts:output_type -> tandem.storage.v1.QueueStartsResponse
-	18, // [18:24] is the sub-list for method output_type
-	12, // [12:18] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	4,  // 1: tandem.storage.v1.PromiseRequest.claim:type_name -> tandem.storage.v1.Claim
+	19, // 2: tandem.storage.v1.PromiseRequest.tables_note:type_name -> tandem.storage.v1.TablesNote
+	2,  // 3: tandem.storage.v1.PromiseResponse.epochs:type_name -> tandem.storage.v1.Epoch
+	5,  // 4: tandem.storage.v1.PromiseResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
+	7,  // 5: tandem.storage.v1.PromiseResponse.ballot:type_name -> tandem.storage.v1.Ballot
+	19, // 6: tandem.storage.v1.PromiseResponse.tables_note:type_name -> tandem.storage.v1.TablesNote
+	0,  // 7: tandem.storage.v1.Ballot.config_sync:type_name -> tandem.storage.v1.ConfigSyncState
+	20, // 8: tandem.storage.v1.Ballot.save_time:type_name -> google.protobuf.Duration
+	2,  // 9: tandem.storage.v1.FollowRequest.epochs:type_name -> tandem.storage.v1.Epoch
+	1,  // 10: tandem.storage.v1.FollowResponse.action:type_name -> tandem.storage.v1.FollowAction
+	2,  // 11: tandem.storage.v1.FollowResponse.epochs:type_name -> tandem.storage.v1.Epoch
+	5,  // 12: tandem.storage.v1.FollowResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
+	18, // 13: tandem.storage.v1.QueueStartsResponse.queues:type_name -> tandem.storage.v1.QueueStart
+	3,  // 14: tandem.storage.v1.ReplicationService.Promise:input_type -> tandem.storage.v1.PromiseRequest
+	10, // 15: tandem.storage.v1.ReplicationService.Follow:input_type -> tandem.storage.v1.FollowRequest
+	12, // 16: tandem.storage.v1.ReplicationService.Drain:input_type -> tandem.storage.v1.DrainRequest
+	8,  // 17: tandem.storage.v1.ReplicationService.TakeOver:input_type -> tandem.storage.v1.TakeOverRequest
+	14, // 18: tandem.storage.v1.ReplicationService.RangeChecksum:input_type -> tandem.storage.v1.RangeChecksumRequest
+	16, // 19: tandem.storage.v1.ReplicationService.QueueStarts:input_type -> tandem.storage.v1.QueueStartsRequest
+	6,  // 20: tandem.storage.v1.ReplicationService.Promise:output_type -> tandem.storage.v1.PromiseResponse
+	11, // 21: tandem.storage.v1.ReplicationService.Follow:output_type -> tandem.storage.v1.FollowResponse
+	13, // 22: tandem.storage.v1.ReplicationService.Drain:output_type -> tandem.storage.v1.DrainResponse
+	9,  // 23: tandem.storage.v1.ReplicationService.TakeOver:output_type -> tandem.storage.v1.TakeOverResponse
+	15, // 24: tandem.storage.v1.ReplicationService.RangeChecksum:output_type -> tandem.storage.v1.RangeChecksumResponse
+	17, // 25: tandem.storage.v1.ReplicationService.QueueStarts:output_type -> tandem.storage.v1.QueueStartsResponse
+	20, // [20:26] is the sub-list for method output_type
+	14, // [14:20] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_replication_service_proto_init() }
@@ -1951,7 +2073,7 @@ func file_tandem_storage_v1_replication_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_storage_v1_replication_service_proto_rawDesc), len(file_tandem_storage_v1_replication_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   16,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -54,7 +54,7 @@ func (e *Elector) withholds(s Self, r PromiseRequest) string {
 		return voteNotAwake
 	case e.standing:
 		favourite = e.NodeID
-	case s.within(e.Timeout, e.promised):
+	case s.within(e.Timeout, e.promiseDue(s)):
 		favourite = e.promisedTo
 	}
 	if favourite == None || favourite == r.NodeID || !e.rules.enabled(rulePatience) {
@@ -180,10 +180,10 @@ func (e *Elector) quorum(s Self, voters []PeerState) bool {
 	return !waits
 }
 
-// Stand is the decision to be a candidate: end all links, save the epoch with a new id as Lineage.Candidate, call
-// Elector.Stands, and ask the peers for promises. Votes and Place are for the log.
+// Stand is the decision to be a candidate: end all links, save the epoch as Lineage.Candidate, with a new id where it
+// has none, call Elector.Stands, and ask the peers for promises. Votes and Place are for the log.
 type Stand struct {
-	Epoch        int64
+	Epoch        Key
 	Votes, Place int
 }
 
@@ -195,7 +195,7 @@ func (e *Elector) DecideStand(s Self) (Stand, bool) {
 	}
 	since = latest(since, e.started, e.futile)
 	if e.rules.enabled(rulePatience) {
-		since = latest(since, e.promised)
+		since = latest(since, e.promiseDue(s))
 	}
 	if e.rules.enabled(ruleAwake) {
 		since = latest(since, e.awake)
@@ -209,7 +209,7 @@ func (e *Elector) DecideStand(s Self) (Stand, bool) {
 		return Stand{}, false
 	}
 	voters := slices.DeleteFunc(e.Current(s), func(h PeerState) bool { return !h.Ballot.Votes })
-	stand := Stand{Epoch: e.top(s) + 1, Votes: len(voters) + 1, Place: place}
+	stand := Stand{Epoch: e.nextKey(s), Votes: len(voters) + 1, Place: place}
 	return stand, e.quorum(s, voters) || e.witnessElects(s, Key{}) || !e.rules.enabled(rulePrevote)
 }
 
@@ -222,7 +222,7 @@ func (e *Elector) top(s Self) int64 {
 func (e *Elector) DecideTakeOver(s Self, epoch Key) (Stand, bool) {
 	peers := e.Current(s)
 	follows := s.Lineage.Epochs.Last() == epoch && s.Lineage.Promised == epoch
-	return Stand{Epoch: e.top(s) + 1}, follows && !e.standing && e.priority(s) > 0 && e.quorum(s, peers)
+	return Stand{Epoch: Key{Number: e.top(s) + 1}}, follows && !e.standing && e.priority(s) > 0 && e.quorum(s, peers)
 }
 
 // DecideElected decides what a candidate does with the answers to its request for promises: LeadNow; LeadCopy, with
@@ -246,10 +246,12 @@ func (w disabledRules) decideElected(s LeadState) LeadDecision {
 }
 
 // Deadline is how long a candidate waits for promises: a Round, and more after it has lost, as disks may be slow.
-func (e *Elector) Deadline() time.Duration { return e.Round() << min(e.losses, 2) }
+func (e *Elector) Deadline(s Self) time.Duration {
+	return e.Round()<<min(e.losses, 2) + e.slack(s, None)
+}
 
 // Stands records that the node has saved its candidacy.
-func (e *Elector) Stands() { e.standing = true }
+func (e *Elector) Stands(s Self) { e.standing, e.tried = true, s.Lineage.Candidate }
 
 // Lost records the end of a candidacy without an epoch, and returns the pause before the next one.
 func (e *Elector) Lost(s Self) time.Duration {

@@ -119,9 +119,9 @@ func TestVotes(t *testing.T) {
 		"promised to another":       {func() { v.e.Promised(v.Self, 0); v.pass(8) }, voteOtherCandidate},
 		"promised long ago":         {func() { v.e.Promised(v.Self, 0); v.pass(9) }, ""},
 		"promised to the caller":    {func() { v.e.Promised(v.Self, 2) }, ""},
-		"it is a candidate":         {func() { v.e.Stands() }, voteOtherCandidate},
-		"with a shorter log":        {func() { v.e.Stands(); v.End-- }, ""},
-		"but a higher number":       {func() { v.e.Stands(); v.End--; v.Lineage.Candidate.Number = 4 }, voteOtherCandidate},
+		"it is a candidate":         {func() { v.e.Stands(v.Self) }, voteOtherCandidate},
+		"with a shorter log":        {func() { v.e.Stands(v.Self); v.End-- }, ""},
+		"but a higher number":       {func() { v.e.Stands(v.Self); v.End--; v.Lineage.Candidate.Number = 4 }, voteOtherCandidate},
 	} {
 		v, r = newView(), PromiseRequest{NodeID: 2, Epoch: Key{3, 3}, Automatic: true, Known: 1, Members: []int64{0, 1, 2}}
 		v.master = nil

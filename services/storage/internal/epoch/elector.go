@@ -87,6 +87,8 @@ type Ballot struct {
 	TablesBehind bool
 	// Alone: it is the master of a pair, and confirms puts without its slave.
 	Alone bool
+	// SaveTime is how long the slowest recent save of its lineage has taken.
+	SaveTime time.Duration
 }
 
 // contact is the last answer of a peer. Its times are those at which a heartbeat was sent; zero is never.
@@ -125,6 +127,8 @@ type Elector struct {
 	wasMaster  bool
 	standing   bool // it is an automatic candidate
 	losses     int  // of elections in a row
+	tried      Key  // the epoch of its last candidacy
+	slowest    slowSave
 	notBefore  time.Time
 	jitter     time.Duration
 	nextRelief time.Time
@@ -273,7 +277,7 @@ func (e *Elector) CannotServe(s Self) string {
 	}
 	slaves := 0
 	for i := range e.peers {
-		if s.within(e.Timeout, e.peers[i].followed) || s.within(e.Timeout, e.opened) {
+		if s.within(e.Timeout, e.peers[i].followed) || s.within(e.Timeout+e.slack(s, e.peers[i].NodeID), e.opened) {
 			slaves++
 		}
 	}
@@ -318,7 +322,7 @@ func (e *Elector) ballot(s Self, r PromiseRequest) Ballot {
 		On: true, Members: e.members(s), Agreed: e.Agreed(s), Votes: e.withholds(s, r) == "",
 		Follows: s.Upstream == r.NodeID, CannotServe: e.CannotServe(s), Priority: e.priority(s),
 		Candidate: e.candidacy(s), Obstacle: e.diskFault(), ConfigSync: s.ConfigSync.State, Tables: s.ConfigSync.Tables,
-		TablesBehind: s.ConfigSync.Behind, Alone: e.Alone(s),
+		TablesBehind: s.ConfigSync.Behind, Alone: e.Alone(s), SaveTime: e.saveTime(s),
 	}
 }
 

@@ -12,6 +12,8 @@ type PromiseRequest struct {
 	Required int
 	// First is the first epoch of the caller's log; zero: it has none, or is of release 3.
 	First Entry
+	// Claim is zero unless the caller is a master, or about to be promoted.
+	Claim Claim
 
 	// The other fields are set with ha.failover only, by Elector.Request.
 
@@ -48,6 +50,10 @@ type PeerState struct {
 	InForce  Required
 	// Ballot is zero unless the peer has ha.failover.
 	Ballot Ballot
+	// Unlisted: the caller's Claim concerns the peer, whose ha.peers lack the caller.
+	Unlisted bool
+	// Rival is the address of such a caller that confirms puts; "": none has called lately.
+	Rival string
 }
 
 // HighestEpoch returns the newest epoch that the peer has in its log or has promised.

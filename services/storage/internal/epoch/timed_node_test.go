@@ -61,6 +61,7 @@ type process struct {
 	deadline            time.Duration
 	promises            []PeerState
 	pending             int // requests for a promise
+	attempt             int // the step at which they were sent
 
 	consult    *consult // the heartbeat to the witness that is under way
 	aloneUpTo  int      // records that this master has confirmed alone
@@ -318,11 +319,11 @@ func (n *timedNode) lead(asked Key, peers []PeerState) {
 	}
 }
 
-func (n *timedNode) stand(number int64, automatic bool) {
+func (n *timedNode) stand(epoch Key, automatic bool) {
 	n.dropLinks()
 	n.automatic = automatic
-	n.e.Stands()
-	n.ask(Key{Number: number})
+	n.ask(epoch)
+	n.e.Stands(n.self())
 }
 
 func (n *timedNode) ask(epoch Key) {
@@ -332,11 +333,12 @@ func (n *timedNode) ask(epoch Key) {
 		epoch.ID = w.ids
 	}
 	n.lin.Candidate, n.phase, n.deadline, n.promises = epoch, asking, n.clock+n.e.Round(), nil
+	n.attempt = w.step
 	r := n.request()
 	r.Epoch, r.Automatic, n.pending = epoch, n.automatic, 0
 	for _, p := range n.peers {
 		if p.up || w.chance(50) { // else the connection is refused at once
-			w.asks = append(w.asks, &call{from: n, to: p, request: r, due: w.arrival(n, p)})
+			w.asks = append(w.asks, &call{from: n, to: p, request: r, attempt: w.step, due: w.arrival(n, p)})
 			n.pending++
 		}
 	}
@@ -393,7 +395,7 @@ func (n *timedNode) lose() {
 		n.e.Lost(n.self())
 		n.note("loses")
 	default:
-		n.stand(n.lin.Candidate.Number+1, n.automatic)
+		n.stand(Key{Number: n.lin.Candidate.Number + 1}, n.automatic)
 	}
 }
 

@@ -80,6 +80,10 @@ func drawPairWalk(seed uint64) (c timedConfig, trace []simAct) {
 		}
 		trace, ticks = append(trace, a), ticks-a.c-1
 	}
+	if r.IntN(4) == 0 {
+		at := r.IntN(len(trace))
+		trace = slices.Insert(trace, at, simAct{what: "witness-slow", b: 3 + r.IntN(12)})
+	}
 	return c, trace
 }
 
@@ -162,6 +166,10 @@ var pairScenes = map[string]scene{
 		timedPair().withMembers(0b101), "kill 1 0 20; burst 0 200; configure 2; measure; configure 0", 0, 14,
 	},
 	"master restarts before the new slave runs": {timedPair(), "kill 1 0 20; move 1; measure; restart 0", 0, 8},
+	"slow witness, master killed":               {timedPair(), "witness-slow 0 5; kill 0", 1, 24},
+	"very slow witness, master killed":          {timedPair(), "witness-slow 0 30; kill 0", 1, 60},
+	"slow witness, slave killed":                {timedPair(), "witness-slow 0 5; kill 1", 0, 18},
+	"slow witness, link down":                   {timedPair(), "witness-slow 0 12; isolate 0 0 60; heal 0", 0, 26},
 	"witness replaced": {
 		timedPair().withOtherWitness(), "stop 1; configure 1 0 20; demote 0 0 20; stop 0; configure 0 0 20; kill 1", 2, 16,
 	},
@@ -209,13 +217,13 @@ func TestPairWalksFindMissingRules(t *testing.T) {
 		seed uint64
 	}{
 		{"SAVED", ruleSaved, 5},
-		{"WAITFIRST", ruleWaitFirst, 53},
+		{"WAITFIRST", ruleWaitFirst, 161},
 		{"EPOCH", ruleNewerEpoch, 175},
 		{"NUMBER", ruleNumber, 1358},
 		{"MEMBER", ruleMember, 2},
 		{"COMPLETE", ruleComplete, 1646},
 		{"SHRINK", ruleShrink, 27},
-		{"FILEID", ruleRecordID, 288},
+		{"FILEID", ruleRecordID, 342},
 		{"EMPTY", ruleBothFirst, 1154},
 		{"FLUSH", ruleFlushAlone, 72},
 		{"OWNRECORD", ruleOwnRecord, 124},

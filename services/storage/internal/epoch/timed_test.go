@@ -261,6 +261,7 @@ type call struct {
 	active, answered bool
 	due              int           // step
 	sent             time.Duration // by the caller's clock
+	attempt          int           // of a candidate
 	request          PromiseRequest
 	answer           PeerState
 }
@@ -298,7 +299,7 @@ func (w *world) carryAsk(c *call) bool {
 	if !w.carry(c) {
 		return c.due == never
 	}
-	if n := c.from; n.phase == asking && n.lin.Candidate == c.request.Epoch {
+	if n := c.from; n.phase == asking && n.lin.Candidate == c.request.Epoch && n.attempt == c.attempt {
 		n.promises = append(n.promises, c.answer)
 		n.pending--
 	}

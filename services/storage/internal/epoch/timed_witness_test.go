@@ -12,6 +12,7 @@ type timedWitness struct {
 	*Witness
 	w                  *world
 	down, paused, full bool
+	slow, busyUntil    int // steps: a save takes so long, and other requests wait for it
 }
 
 func newTimedWitness(w *world) *timedWitness {
@@ -44,6 +45,7 @@ var witnessEvents = map[string]func(n *timedNode, arg int){
 	"witness-kill":  func(n *timedNode, _ int) { n.ownWitness().down = true },
 	"witness-pause": func(n *timedNode, _ int) { n.ownWitness().paused = true },
 	"witness-full":  func(n *timedNode, _ int) { n.ownWitness().full = true },
+	"witness-slow":  func(n *timedNode, ticks int) { n.ownWitness().slow = ticks * tickSteps },
 	"witness-wipe":  func(n *timedNode, _ int) { n.ownWitness().restart(Record{}) },
 	"witness-roll-back": func(n *timedNode, _ int) { // to the first record
 		r := n.ownWitness().Record
@@ -52,7 +54,7 @@ var witnessEvents = map[string]func(n *timedNode, arg int){
 	},
 	"witness-back": func(n *timedNode, _ int) {
 		for _, t := range n.w.witnesses[1:] {
-			if t.full, t.paused = false, false; t.down {
+			if t.full, t.paused, t.slow = false, false, 0; t.down {
 				t.restart(t.Record)
 			}
 		}
@@ -118,7 +120,7 @@ func (n *timedNode) witnessArrival() int {
 // carryConsult moves a request on, and reports whether it has ended.
 func (w *world) carryConsult(c *consult) bool {
 	n, t := c.from, c.to
-	if !c.answered && c.due <= w.step && !t.paused {
+	if !c.answered && c.due <= w.step && !t.paused && w.step >= t.busyUntil {
 		if t.down || t.Taken(c.request) {
 			return true
 		}
@@ -129,8 +131,9 @@ func (w *world) carryConsult(c *consult) bool {
 		}
 		if t.Record = next; changed {
 			n.note([]string{"", "renewed", "saved", "witnessed"}[c.request.Action])
+			t.busyUntil = w.step + t.slow
 		}
-		c.answer, c.answered, c.due = t.Answer(t.now(), c.request), true, n.witnessArrival()
+		c.answer, c.answered, c.due = t.Answer(t.now(), c.request), true, max(n.witnessArrival(), t.busyUntil)
 	}
 	if !c.answered || c.due > w.step || n.paused {
 		return c.due == never
@@ -200,7 +203,7 @@ func (n *timedNode) watchPair() {
 	if n.witness == 0 {
 		return
 	}
-	if !n.runs() || !n.writable || !n.appends() || n.cutOff || n.deaf || t.down || t.paused || t.full ||
+	if !n.runs() || !n.writable || !n.appends() || n.cutOff || n.deaf || t.down || t.paused || t.full || t.slow > 0 ||
 		n.e.witnessFault(n.self()) != "" || !n.e.Agreed(n.self()) || w.before != w.after || n.stopsAt > 0 {
 		n.aloneSince = w.step
 	}

@@ -27,6 +27,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	defer close(m.ended)
 	var heartbeats sync.WaitGroup
 	defer heartbeats.Wait()
+	heartbeats.Go(func() { m.runOutside(ctx) })
 	if m.o.Failover {
 		heartbeats.Go(func() { m.runHeartbeats(ctx) })
 		heartbeats.Go(func() { m.runRelief(ctx) })
@@ -116,6 +117,7 @@ func (m *Manager) handleReport(in input) error {
 		return m.yield()
 	case polled:
 		m.reached(in.round.From...)
+		m.update(func(s *State) { s.peersOmit = in.round.omitting })
 		return m.watch(in.round.Peers)
 	case flushesFirst:
 		next.SyncFlush = m.o.SyncFlush || in.on

@@ -97,7 +97,7 @@ func (m *Manager) stand(d epoch.Stand, planned bool) *election {
 	m.dropFollowers(errCandidate)
 	r, _ := m.Readiness()
 	el := &election{
-		key: epoch.Key{Number: d.Epoch, ID: m.o.NewID()}, planned: planned,
+		key: m.withID(d.Epoch), planned: planned,
 		begun: time.Now(), silence: r.Silence, done: make(chan error, 1),
 	}
 	m.election = el
@@ -107,9 +107,9 @@ func (m *Manager) stand(d epoch.Stand, planned bool) *election {
 		m.conclude(err)
 		return el
 	}
-	m.consult(func(e *epoch.Elector, _ epoch.Self) { e.Stands() })
+	m.consult((*epoch.Elector).Stands)
 	m.update(func(s *State) { s.Reason, s.Remedy, s.Master = errCandidate.Reason, errCandidate.Remedy, "" })
-	m.slog.Info("candidate for master", "epoch", d.Epoch, "planned", planned, "votes", d.Votes, "place", d.Place)
+	m.slog.Info("candidate for master", "epoch", el.key.Number, "planned", planned, "votes", d.Votes, "place", d.Place)
 	return el
 }
 
@@ -147,7 +147,7 @@ func (m *Manager) runElection(ctx context.Context, el *election) error {
 	req := m.request(el.key)
 	req.Automatic = !el.planned
 	var deadline time.Duration
-	m.consult(func(e *epoch.Elector, _ epoch.Self) { deadline = e.Deadline() })
+	m.consult(func(e *epoch.Elector, s epoch.Self) { deadline = e.Deadline(s) })
 	r := m.collectPromises(ctx, req, deadline, func(r round) epoch.LeadDecision { return m.decideElected(el, r) })
 	for {
 		d := m.decideElected(el, r)
@@ -185,10 +185,11 @@ func (m *Manager) collectPromises(
 			}
 		}
 	})
+	forPeers := deadline
 	if m.o.Pair != nil && len(alive) == 0 {
-		deadline = m.elector.Interval() / 2
+		forPeers = m.elector.Interval() / 2
 	}
-	asking, cancel := context.WithTimeout(ctx, deadline)
+	asking, cancel := context.WithTimeout(ctx, forPeers)
 	defer cancel()
 	r := m.set.ask(asking, req, func(r round) {
 		if !m.o.Failover {
@@ -203,7 +204,7 @@ func (m *Manager) collectPromises(
 		}
 	})
 	if m.o.Pair != nil && decide(r).Action == epoch.LeadWait {
-		m.askToBeElected(ctx, req.Epoch)
+		m.askToBeElected(ctx, req.Epoch, deadline)
 	}
 	return r
 }

@@ -59,7 +59,7 @@ func (m *Manager) Readiness() (r epoch.Readiness, on bool) {
 
 // request asks a peer to promise key, or with the zero key for its state.
 func (m *Manager) request(key epoch.Key) epoch.PromiseRequest {
-	r := m.set.Self
+	r := m.claiming().Self
 	r.Epoch, r.First = key, m.State().Lineage.Epochs.First()
 	m.consult(func(e *epoch.Elector, s epoch.Self) { r = e.Request(s, r) })
 	return r

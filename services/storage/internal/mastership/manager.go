@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/storage/internal/controlstream"
@@ -163,9 +164,11 @@ func (m *Manager) saveStart(next epoch.Lineage) error {
 func (m *Manager) save(next epoch.Lineage) error {
 	next.Held = max(next.Held, m.log.Flushed().Load())
 	next.Cluster, next.BrokerName, next.FileSize = m.o.Cluster, m.o.BrokerName, m.log.FileSize()
+	begun := time.Now()
 	if err := m.saved.Write(next); err != nil {
 		return err
 	}
+	m.consult(func(e *epoch.Elector, s epoch.Self) { e.SavedIn(s, s.Now.Sub(begun)) })
 	m.takes(next)
 	return nil
 }

@@ -18,6 +18,7 @@ import (
 
 const (
 	callTimeout = 3 * time.Second  // of a call to a peer
+	promiseMost = 24 * time.Second // that a master which starts or is promoted waits for promises
 	sumTimeout  = 30 * time.Second // of a RangeChecksum call
 	watchEvery  = 5 * time.Second  // between a writable master's polls of its peers
 	catchUpWait = 5 * time.Second  // for a node to be promoted to get close to the writable master

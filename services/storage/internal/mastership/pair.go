@@ -53,7 +53,7 @@ func (m *Manager) beatWitness(ctx context.Context) {
 		}
 		var r epoch.WitnessRequest
 		m.consult(func(e *epoch.Elector, s epoch.Self) { r = e.WitnessRequest(s) })
-		reason, remedy := m.askWitness(ctx, r)
+		reason, remedy := m.askWitness(ctx, r, m.elector.Round())
 		switch {
 		case reason == last || ctx.Err() != nil:
 		case reason == "":
@@ -67,8 +67,8 @@ func (m *Manager) beatWitness(ctx context.Context) {
 }
 
 // askWitness passes the answer to r on to the Elector, and returns why there was none.
-func (m *Manager) askWitness(ctx context.Context, r epoch.WitnessRequest) (reason, remedy string) {
-	ctx, cancel := context.WithTimeout(ctx, m.elector.Round())
+func (m *Manager) askWitness(ctx context.Context, r epoch.WitnessRequest, most time.Duration) (reason, remedy string) {
+	ctx, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
 	sent := time.Now()
 	r.Cluster, r.BrokerName = m.o.Cluster, m.o.BrokerName
@@ -188,12 +188,12 @@ func (m *Manager) flushFirst(ctx context.Context, confirmed *watermark.Mark) {
 }
 
 // askToBeElected asks the witness for the epoch that the peer has not promised. The Elector gets the answer.
-func (m *Manager) askToBeElected(ctx context.Context, key epoch.Key) {
+func (m *Manager) askToBeElected(ctx context.Context, key epoch.Key, most time.Duration) {
 	var r epoch.WitnessRequest
 	would := false
 	m.consult(func(e *epoch.Elector, s epoch.Self) { r, would = e.ElectRequest(s, key) })
 	if would {
-		m.askWitness(ctx, r)
+		m.askWitness(ctx, r, most)
 	}
 }
 

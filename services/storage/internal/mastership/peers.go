@@ -35,6 +35,8 @@ type round struct {
 	Peers  []epoch.PeerState
 	From   []string // their addresses
 	silent []string // addresses of the others, with what was wrong
+	// omitting are those of the silent ones whose ha.peers lack this master. Their epochs do not depose it.
+	omitting []string
 }
 
 // Poll asks all peers for their state.
@@ -56,7 +58,7 @@ func (s peerSet) ask(ctx context.Context, req epoch.PromiseRequest, progress fun
 			mu.Lock()
 			defer mu.Unlock()
 			states[i], errs[i] = h, err
-			r = s.sort(states, errs)
+			r = s.sort(req, states, errs)
 			progress(r)
 		})
 	}
@@ -65,13 +67,16 @@ func (s peerSet) ask(ctx context.Context, req epoch.PromiseRequest, progress fun
 }
 
 // sort parts the answers that count from the others.
-func (s peerSet) sort(states []epoch.PeerState, errs []error) round {
+func (s peerSet) sort(req epoch.PromiseRequest, states []epoch.PeerState, errs []error) round {
 	ids := []int64{s.Self.NodeID}
 	var r round
 	for i, h := range states {
 		err := errs[i]
 		if err == nil {
 			err = s.check(h)
+		}
+		if err == nil && h.Unlisted && req.Claim.Epoch.Number > 0 {
+			r.omitting, err = append(r.omitting, s.Others[i]), errNotListed
 		}
 		if err == nil && slices.Contains(ids, h.NodeID) {
 			err = fmt.Errorf("its node id %d is taken", h.NodeID)

@@ -56,8 +56,11 @@ func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoc
 	if r.NodeID == m.o.NodeID {
 		return h, errdefs.Invalid("node_id", "%d is this node's too", r.NodeID)
 	}
+	unlisted := m.hearClaim(ctx, r)
 	if m.o.Failover && r.Epoch.Number == 0 {
-		return m.onHeartbeat(r), nil
+		h = m.onHeartbeat(r)
+		h.Unlisted = unlisted
+		return h, nil
 	}
 	call := &promiseCall{request: r}
 	if err = m.send(ctx, call); errors.Is(err, ErrTooFar) && m.set.N() > 1 {
@@ -66,6 +69,7 @@ func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoc
 		call.peers = set.Poll(ctx).Peers
 		err = m.send(ctx, call)
 	}
+	call.state.Unlisted = unlisted
 	return call.state, err
 }
 
@@ -131,6 +135,9 @@ func (m *Manager) ownState(r epoch.PromiseRequest) epoch.PeerState {
 		NodeID: m.o.NodeID, Epochs: l.Epochs, Promised: l.Promised, End: s.End, First: m.log.FirstOffset(),
 		Complete: l.Complete(), WritableMaster: s.Writable, HAAddress: m.o.HAAddress, FileSize: m.log.FileSize(),
 		Empty: l.Empty, Required: m.o.Required, InForce: l.Required, Held: l.Held,
+	}
+	if r := m.st.rival; s.Now.Sub(r.called) <= rivalLasts {
+		h.Rival = r.address
 	}
 	if m.elector != nil {
 		h.Ballot = m.elector.Ballot(s, r)

@@ -66,6 +66,11 @@ func (m *Manager) Promote(ctx context.Context, force bool) (Promoted, error) {
 	if err != nil {
 		return Promoted{}, err
 	}
+	if !force {
+		if err := m.checkListed(ctx, r); err != nil {
+			return Promoted{}, err
+		}
+	}
 	planned := false
 	if addr := r.Master(); addr != "" && !s.Lineage.Role.Master() {
 		release, err := m.fetchRest(ctx, addr, r.MasterEnd())
@@ -92,7 +97,9 @@ func (m *Manager) Promote(ctx context.Context, force bool) (Promoted, error) {
 
 // assess polls the peers and returns what a promotion is decided on.
 func (m *Manager) assess(ctx context.Context, force bool) (epoch.LeadState, round, error) {
-	r := m.set.Poll(ctx)
+	set := m.set
+	set.Self.Claim.Address = m.o.Address
+	r := set.Poll(ctx)
 	q := &leadQuery{}
 	err := m.send(ctx, q)
 	s := q.state

@@ -18,9 +18,10 @@ func (m *Manager) runStart(ctx context.Context) {
 	begun := time.Now()
 	pause := m.o.backoff()
 	diverged := false
+	patience := callTimeout
 	var once logOnce
 	for {
-		done, again, err := m.tryOpen(ctx, time.Since(begun) >= m.o.StartWait, diverged)
+		done, again, err := m.tryOpen(ctx, time.Since(begun) >= m.o.StartWait, diverged, &patience)
 		diverged = errdefs.ReasonOf(err) == epoch.ReasonLogDiverges
 		switch {
 		case ctx.Err() != nil || done:
@@ -40,8 +41,11 @@ func (m *Manager) runStart(ctx context.Context) {
 	}
 }
 
-// tryOpen asks epoch what to do and does it. again: something has changed, decide anew at once.
-func (m *Manager) tryOpen(ctx context.Context, waited, diverged bool) (done, again bool, err error) {
+// tryOpen asks epoch what to do and does it. again: something has changed, decide anew at once. patience is how
+// long it waits for promises; each request doubles it, as the next one has to be saved on the same slow disks.
+func (m *Manager) tryOpen(
+	ctx context.Context, waited, diverged bool, patience *time.Duration,
+) (done, again bool, err error) {
 	q := &leadQuery{}
 	if err := m.send(ctx, q); err != nil {
 		return false, false, err
@@ -49,7 +53,7 @@ func (m *Manager) tryOpen(ctx context.Context, waited, diverged bool) (done, aga
 	s := q.state
 	var r round
 	if epoch.DecideLead(s).Action != epoch.LeadStepDown { // else a silent peer would only hold up the election
-		r = m.set.Poll(ctx)
+		r = m.claiming().Poll(ctx)
 	}
 	s.Peers, s.Waited, s.Diverged = r.Peers, waited || s.Promote, diverged
 	d := epoch.DecideLead(s)
@@ -63,7 +67,8 @@ func (m *Manager) tryOpen(ctx context.Context, waited, diverged bool) (done, aga
 			s.Peers = r.Peers
 			return epoch.DecideLead(m.witnessed(s))
 		}
-		r = m.collectPromises(ctx, m.request(s.Asked), callTimeout, decide)
+		r = m.collectPromises(ctx, m.request(s.Asked), *patience, decide)
+		*patience = min(2**patience, promiseMost)
 		d = decide(r)
 	}
 	if ctx.Err() != nil {

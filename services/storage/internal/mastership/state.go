@@ -60,6 +60,9 @@ type State struct {
 	cannotServe string // why such a master counts as silent
 	upstreamID  int64  // epoch.None without a link
 	stopping    bool
+	rival       rival
+	// The nodes of ha.peers, and that of master.address, that do not list this master.
+	peersOmit, sourceOmits []string
 }
 
 // State returns a copy of the current state.
@@ -88,7 +91,7 @@ func (m *Manager) update(f func(s *State)) {
 
 // takesPuts: on a full disk puts are tried and answer DISK_FULL, which also shows when there is space again.
 func (s *State) takesPuts() bool {
-	return s.Writable && (s.cannotServe == "" || s.cannotServe == epoch.ReasonDiskFull)
+	return s.Writable && s.rival.address == "" && (s.cannotServe == "" || s.cannotServe == epoch.ReasonDiskFull)
 }
 
 // publish sets what CheckWritable and EpochID answer. m.mu is held.
@@ -101,16 +104,22 @@ func (m *Manager) publish() {
 	}
 	reason, remedy := s.why()
 	e := ErrNotMaster.With("reason", reason).WithRemedy("%s", remedy)
-	if s.Master != "" && s.cannotServe == "" && reason != ErrNoUpstream.Reason {
+	if s.Master != "" && s.cannotServe == "" && !s.Writable && reason != ErrNoUpstream.Reason {
 		e = e.With("master", s.Master)
 	}
 	m.refusal.Store(e)
 }
 
-// why says why the node takes no puts. Of a slave that finds no master the link knows more.
+// why says why the node takes no puts, or what is wrong though it does. Of a slave that finds no master the link knows more.
 func (s *State) why() (reason, remedy string) {
-	if s.Writable && s.cannotServe != "" {
+	switch {
+	case !s.Writable:
+	case s.rival.address != "":
+		return epoch.ReasonOtherMaster, s.rival.remedy()
+	case s.cannotServe != "":
 		return s.cannotServe, Remedy(s.cannotServe)
+	case len(s.peersOmit)+len(s.sourceOmits) > 0:
+		return epoch.ReasonNotListed, notListedRemedy(slices.Concat(s.peersOmit, s.sourceOmits))
 	}
 	if s.Reason == ReasonSlave && s.Upstream.Reason == ErrNoUpstream.Reason {
 		return s.Upstream.Reason, s.Upstream.Remedy
@@ -195,7 +204,7 @@ func (m *Manager) setWritable(open bool, reason, remedy string) {
 			s.Master, s.Upstream = m.o.Address, Upstream{}
 			return
 		}
-		s.Unreached = nil
+		s.Unreached, s.peersOmit, s.sourceOmits = nil, nil, nil
 		if s.Master == m.o.Address {
 			s.Master = ""
 		}

@@ -1,6 +1,8 @@
 package rpc
 
 import (
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
@@ -33,7 +35,8 @@ func stateToWire(h epoch.PeerState) *storagev1.PromiseResponse {
 		NodeId: h.NodeID, Epochs: Epochs(h.Epochs), PromisedEpoch: h.Promised.Number, PromisedId: uint64(h.Promised.ID),
 		EndOffset: h.End, FirstOffset: h.First, Whole: h.Complete, Promised: h.Accepted, OpenMaster: h.WritableMaster,
 		HaAddress: h.HAAddress, FileSize: h.FileSize, Empty: h.Empty, Required: int32(h.Required),
-		RequiredInForce: RequiredInForce(h.InForce), Ballot: ballotToWire(h.Ballot), HeldOffset: h.Held,
+		RequiredInForce: RequiredInForce(h.InForce), Ballot: ballotToWire(h.Ballot),
+		CallerUnlisted: h.Unlisted, RivalAddress: h.Rival, HeldOffset: h.Held,
 	}
 }
 
@@ -56,7 +59,8 @@ func stateFromWire(r *storagev1.PromiseResponse) (epoch.PeerState, error) {
 		End: r.GetEndOffset(), First: r.GetFirstOffset(), Complete: r.GetWhole(), Accepted: r.GetPromised(),
 		WritableMaster: r.GetOpenMaster(), HAAddress: r.GetHaAddress(), FileSize: r.GetFileSize(), Empty: r.GetEmpty(),
 		Required: int(r.GetRequired()), InForce: requiredFromWire(r.GetRequiredInForce()),
-		Ballot: ballotFromWire(r.GetBallot()), Held: r.GetHeldOffset(),
+		Ballot:   ballotFromWire(r.GetBallot()),
+		Unlisted: r.GetCallerUnlisted(), Rival: r.GetRivalAddress(), Held: r.GetHeldOffset(),
 	}, err
 }
 
@@ -68,7 +72,7 @@ func ballotToWire(b epoch.Ballot) *storagev1.Ballot {
 		Members: b.Members, Agreed: b.Agreed, Votes: b.Votes, CannotServe: b.CannotServe, FollowsCaller: b.Follows,
 		Priority: int32(b.Priority), CandidateEpoch: b.Candidate, Obstacle: b.Obstacle,
 		ConfigSync: storagev1.ConfigSyncState(b.ConfigSync), TablesSum: b.Tables.Sum, TablesChanges: b.Tables.Changes,
-		TablesBehind: b.TablesBehind, Alone: b.Alone,
+		TablesBehind: b.TablesBehind, Alone: b.Alone, SaveTime: durationpb.New(b.SaveTime),
 	}
 }
 
@@ -78,6 +82,7 @@ func ballotFromWire(b *storagev1.Ballot) epoch.Ballot {
 		CannotServe: b.GetCannotServe(), Follows: b.GetFollowsCaller(), Priority: int(b.GetPriority()),
 		Candidate: b.GetCandidateEpoch(), Obstacle: b.GetObstacle(), ConfigSync: epoch.SyncState(b.GetConfigSync()),
 		Tables: epoch.Tables{Sum: b.GetTablesSum(), Changes: b.GetTablesChanges()}, Alone: b.GetAlone(),
+		SaveTime:     b.GetSaveTime().AsDuration(),
 		TablesBehind: b.GetTablesBehind(),
 	}
 }
@@ -88,6 +93,7 @@ func keyToWire(p epoch.PromiseRequest) *storagev1.PromiseRequest {
 		Required:  int32(p.Required),
 		Automatic: p.Automatic, KnownEpoch: p.Known, WasMaster: p.WasMaster, WritableMaster: p.WritableMaster,
 		Members: p.Members, FirstEpoch: Epochs(epoch.List{p.First})[0], Stopping: p.Stopping,
+		Claim: claimToWire(p.Claim),
 	}
 }
 
@@ -97,8 +103,20 @@ func keyFromWire(r *storagev1.PromiseRequest) epoch.PromiseRequest {
 		Epoch: epoch.Key{Number: r.GetEpoch(), ID: epoch.ID(r.GetId())}, Required: int(r.GetRequired()),
 		Automatic: r.GetAutomatic(), Known: r.GetKnownEpoch(), WasMaster: r.GetWasMaster(),
 		WritableMaster: r.GetWritableMaster(), Members: r.GetMembers(), First: entryFromWire(r.GetFirstEpoch()),
-		Stopping: r.GetStopping(),
+		Stopping: r.GetStopping(), Claim: claimFromWire(r.GetClaim()),
 	}
+}
+
+func claimToWire(c epoch.Claim) *storagev1.Claim {
+	if c.Address == "" {
+		return nil
+	}
+	return &storagev1.Claim{Address: c.Address, Epoch: c.Epoch.Number, Id: uint64(c.Epoch.ID), Confirms: c.Confirms}
+}
+
+func claimFromWire(c *storagev1.Claim) epoch.Claim {
+	key := epoch.Key{Number: c.GetEpoch(), ID: epoch.ID(c.GetId())}
+	return epoch.Claim{Address: c.GetAddress(), Epoch: key, Confirms: c.GetConfirms()}
 }
 
 func followToWire(r epoch.FollowRequest) *storagev1.FollowRequest {

@@ -24,10 +24,11 @@ func TestPeersLoseNothing(t *testing.T) {
 			NodeID: 2, Epochs: list, Promised: epoch.Key{Number: 4, ID: 9}, End: 1000, First: 100, Complete: true,
 			Accepted: true, WritableMaster: true, HAAddress: "h:1", FileSize: 4096, Empty: true, Held: 1100,
 			Required: 2, InForce: epoch.Required{Least: 1, Most: 2, Witness: 8},
+			Unlisted: true, Rival: "r:1",
 			Ballot: epoch.Ballot{
 				On: true, Members: []int64{1, 2}, Agreed: true, Votes: true, Follows: true, CannotServe: "C", Priority: 3,
 				Candidate: 5, Obstacle: "O", ConfigSync: epoch.SyncSteady, Tables: epoch.Tables{Sum: 6, Changes: 7},
-				TablesBehind: true, Alone: true,
+				TablesBehind: true, Alone: true, SaveTime: 8,
 			},
 		},
 		answer: epoch.FollowAnswer{
@@ -39,7 +40,7 @@ func TestPeersLoseNothing(t *testing.T) {
 	promise := epoch.PromiseRequest{
 		Cluster: "c", BrokerName: "b", NodeID: 1, Epoch: epoch.Key{Number: 4, ID: 9}, Required: 2,
 		Automatic: true, Known: 3, WasMaster: true, WritableMaster: true, Members: []int64{1, 2}, First: list[0],
-		Stopping: true,
+		Stopping: true, Claim: epoch.Claim{Address: "a:1", Epoch: epoch.Key{Number: 3, ID: 8}, Confirms: true},
 	}
 	follow := epoch.FollowRequest{
 		Cluster: "c", BrokerName: "b", NodeID: 1, Address: "a:1", Epochs: list, Promised: epoch.Key{Number: 4, ID: 9}, End: 10,

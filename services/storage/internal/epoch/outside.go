@@ -1,0 +1,52 @@
+package epoch
+
+import "slices"
+
+// Reasons about a master outside of a group's ha.peers. The group's nodes never call it, so they neither follow it nor
+// see its epochs.
+const (
+	// ReasonNotListed is the reason of that node.
+	ReasonNotListed = "NOT_LISTED"
+	// ReasonOtherMaster is the reason of the group's own master, which refuses puts meanwhile.
+	ReasonOtherMaster = "OTHER_MASTER"
+)
+
+// Claim is what a master, or a node that is about to be promoted, says to nodes that may not list it.
+type Claim struct {
+	// Address is the caller's; "": it claims nothing.
+	Address string
+	// Epoch is the one that the caller would lose by giving way; zero for a node that is about to be promoted.
+	Epoch Key
+	// Confirms: the caller confirms puts in Epoch.
+	Confirms bool
+}
+
+// MasterClaim returns the claim of a master whose log ends at end. One that confirms no puts claims no epoch without
+// bytes, so a master that was only taken off the list gives way to its successor.
+func MasterClaim(l Lineage, end int64, address string, confirms bool) Claim {
+	if !confirms {
+		l.Epochs = l.Epochs.withBytes(end)
+	}
+	if len(l.Epochs) == 0 {
+		return Claim{}
+	}
+	return Claim{Address: address, Epoch: l.Epochs.Last(), Confirms: confirms}
+}
+
+// Has reports whether the epoch is in the list.
+func (l List) Has(k Key) bool {
+	return slices.ContainsFunc(l, func(e Entry) bool { return e.Epoch == k.Number && e.ID == k.ID })
+}
+
+// Concerns reports whether a node has to say if it lists the caller of r: the caller is about to be promoted, or is a
+// master of this group's log whose epoch the node has not followed.
+func Concerns(l Lineage, r PromiseRequest) bool {
+	c := r.Claim
+	return c.Address != "" && (c.Epoch.Number == 0 || l.Epochs.First() == r.First && !l.Epochs.Has(c.Epoch))
+}
+
+// Omits reports whether the peer's ha.peers lack the caller, which has this id. A peer of release 4 says so only by the
+// members in its ballot.
+func (h PeerState) Omits(id int64) bool {
+	return h.Unlisted || len(h.Ballot.Members) > 0 && !slices.Contains(h.Ballot.Members, id)
+}

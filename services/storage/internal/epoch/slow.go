@@ -1,0 +1,69 @@
+package epoch
+
+import (
+	"slices"
+	"time"
+)
+
+// Each step of an election waits for a disk. A healthy disk changes none of the times; these rules keep a slow one from
+// failing every attempt.
+
+const (
+	// savesPerStep is how many saves' time a step may take: a node may have to end a candidacy or flush its log first.
+	savesPerStep = 3
+	// saveMemory is how long a slow save is remembered.
+	saveMemory = time.Minute
+)
+
+// slowSave is the slowest recent save of a node's lineage.
+type slowSave struct {
+	took time.Duration
+	at   time.Time
+}
+
+// SavedIn records how long a save of the lineage has taken.
+func (e *Elector) SavedIn(s Self, took time.Duration) {
+	if took >= e.saveTime(s) {
+		e.slowest = slowSave{took, s.Now}
+	}
+}
+
+func (e *Elector) saveTime(s Self) time.Duration {
+	if !s.within(saveMemory, e.slowest.at) {
+		return 0
+	}
+	return e.slowest.took
+}
+
+// slack returns how much longer a step may take for the disk of the peer with this id, or with None of any peer. Only
+// saves that have ended count, and only of peers that respond, so no one waits longer for a stalled or lost node.
+func (e *Elector) slack(s Self, id int64) (most time.Duration) {
+	for i := range e.peers {
+		if c := &e.peers[i]; e.Responds(s, i) && (id == None || c.NodeID == id) {
+			most = max(most, c.Ballot.SaveTime)
+		}
+	}
+	return savesPerStep * min(most, savesPerStep*e.StallTimeout)
+}
+
+// promiseDue returns the time from which the silence of the candidate counts that this node has promised.
+func (e *Elector) promiseDue(s Self) time.Time {
+	if e.promised.IsZero() || e.promisedTo == None {
+		return e.promised
+	}
+	return e.promised.Add(e.slack(s, e.promisedTo))
+}
+
+// nextKey returns the epoch of a new candidacy; its id is 0 where it needs one. A candidate that has lost asks for the
+// same epoch again unless another one stands in its way. A peer or the witness may have saved it too late for the last
+// attempt, and then answers at once. To them this is no more than a candidate that has paused.
+func (e *Elector) nextKey(s Self) Key {
+	other := func(k Key) bool { return k.Number >= e.tried.Number && k != e.tried }
+	contested := slices.ContainsFunc(e.Current(s), func(h PeerState) bool {
+		return other(h.HighestEpoch()) || h.Ballot.Candidate >= e.tried.Number
+	})
+	if e.tried.Number > s.Lineage.HighestEpoch().Number && !contested && !other(e.record(s).Epoch) {
+		return e.tried
+	}
+	return Key{Number: e.top(s) + 1}
+}
