@@ -67,6 +67,8 @@
 // All nodes together elect a master also without such a quorum. Its log may then lack confirmed messages, which
 // Succeeds reports. They wait instead where a node has lost a log that no other node can replace (missing.go).
 //
+// Slow disks lengthen the steps of an election (slow.go). A master that ha.peers do not list makes a Claim (outside.go).
+//
 // # A pair with a witness
 //
 // A Witness keeps a Record of the nodes that have every confirmed message. It lets a master confirm alone once it has

@@ -81,7 +81,8 @@ func (e *Elector) witnessElects(s Self, asked Key) bool {
 	case asked.Number > 0:
 		return r.Epoch == asked
 	}
-	member := slices.Contains(r.Nodes, e.NodeID) || !e.rules.enabled(ruleMember)
+	// A node with less than both have had runs on an earlier folder, or was replaced by another one with its id.
+	member := slices.Contains(r.Nodes, e.NodeID) && s.End >= r.Shared || !e.rules.enabled(ruleMember)
 	return member && e.witness.Votes && e.witnessFault(s) == ""
 }
 

@@ -59,3 +59,22 @@ func TestASlaveThatWasAwayIsNotTakenForARestore(t *testing.T) {
 		t.Errorf("serves %t %s", serves, w.violation)
 	}
 }
+
+// The record names the node, by an id that a later folder has confirmed messages under.
+func TestTheWitnessElectsNoNodeOnAnEarlierFolder(t *testing.T) {
+	t.Parallel()
+	w := newWorld(0, timedPair())
+	play := func(trace string) {
+		for _, a := range parseTrace(trace) {
+			w.apply(a)
+		}
+	}
+	play("wait 0 0 10; stop 1 0 20")
+	n := w.nodes[1]
+	lineage, log := n.lin, slices.Clone(n.log)
+	play("start 1 0 30; kill 9")
+	n.lin, n.log, n.synced, n.clean = lineage, log, len(log), true
+	if play("start 1 0 60"); n.writable || w.violation != "" {
+		t.Errorf("master %t %s", n.writable, w.violation)
+	}
+}
