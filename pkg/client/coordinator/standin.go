@@ -27,6 +27,9 @@ func (c *Client) HasStandIn(ctx context.Context) bool {
 // takes one every second.
 const awayGap = 5 * time.Second
 
+// farBehind is how many bytes of the log a slave must lack for that to be worse than the repeats of one that was away.
+const farBehind = 16 << 20
+
 type nodeReply = nodes.Reply[*node, *config.NodeStatus]
 
 // bestStandIn returns the stand-in with the best log among those that have not been away, or nil. All callers choose
@@ -48,10 +51,14 @@ func bestStandIn(replies []nodeReply) *node {
 	}).Node
 }
 
-// isOutdated reports whether s has missed acknowledgements and commits that another stand-in has.
+// isOutdated reports whether s has missed acknowledgements and commits that another stand-in has, whose log is not
+// far behind.
 func isOutdated(s, other *configsyncv1.StandIn) bool {
 	if s.GetEpoch() != other.GetEpoch() {
 		return s.GetEpoch() < other.GetEpoch()
+	}
+	if s.GetReadableOffset()-other.GetReadableOffset() > farBehind {
+		return false
 	}
 	return s.GetCurrentAt() != nil && other.GetCurrentAt().AsTime().Sub(s.GetCurrentAt().AsTime()) > awayGap
 }

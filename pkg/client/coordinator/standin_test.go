@@ -27,6 +27,10 @@ func TestTheChoiceOfAStandIn(t *testing.T) {
 			&configsyncv1.StandIn{ReadableOffset: 8, CurrentAt: at(60)},
 			&configsyncv1.StandIn{ReadableOffset: 9, CurrentAt: at(30)},
 		},
+		"the far longer log": {
+			&configsyncv1.StandIn{ReadableOffset: 1 << 30, CurrentAt: at(30)},
+			&configsyncv1.StandIn{ReadableOffset: 8, CurrentAt: at(60)},
+		},
 		"the longer log at release 4": {
 			&configsyncv1.StandIn{ReadableOffset: 9},
 			&configsyncv1.StandIn{ReadableOffset: 8, CurrentAt: at(60)},

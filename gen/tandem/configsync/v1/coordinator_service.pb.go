@@ -2178,7 +2178,9 @@ type FetchSnapshotRequest struct {
 	// The highest format that the caller reads; 0: format 1.
 	Format int32 `protobuf:"varint,6,opt,name=format,proto3" json:"format,omitempty"`
 	// As in Caller.
-	LogId         uint64 `protobuf:"fixed64,7,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`
+	LogId uint64 `protobuf:"fixed64,7,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`
+	// The caller has taken its snapshot as a stand-in. A leader of that epoch joins it with its own state first.
+	StoodIn       bool `protobuf:"varint,8,opt,name=stood_in,json=stoodIn,proto3" json:"stood_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2260,6 +2262,13 @@ func (x *FetchSnapshotRequest) GetLogId() uint64 {
 		return x.LogId
 	}
 	return 0
+}
+
+func (x *FetchSnapshotRequest) GetStoodIn() bool {
+	if x != nil {
+		return x.StoodIn
+	}
+	return false
 }
 
 type FetchSnapshotResponse struct {
@@ -2465,7 +2474,7 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\atallies\x18\a \x03(\v2 .tandem.configsync.v1.GroupTallyR\atallies\x12<\n" +
 	"\fsince_commit\x18\b \x01(\v2\x19.google.protobuf.DurationR\vsinceCommit\x12%\n" +
 	"\x0epullers_served\x18\t \x01(\bR\rpullersServed\x128\n" +
-	"\bstand_in\x18\x14 \x01(\v2\x1d.tandem.configsync.v1.StandInR\astandIn\"\xc4\x01\n" +
+	"\bstand_in\x18\x14 \x01(\v2\x1d.tandem.configsync.v1.StandInR\astandIn\"\xdf\x01\n" +
 	"\x14FetchSnapshotRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -2474,7 +2483,8 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\aversion\x18\x04 \x01(\x03R\aversion\x12\x12\n" +
 	"\x04wait\x18\x05 \x01(\bR\x04wait\x12\x16\n" +
 	"\x06format\x18\x06 \x01(\x05R\x06format\x12\x15\n" +
-	"\x06log_id\x18\a \x01(\x06R\x05logId\"-\n" +
+	"\x06log_id\x18\a \x01(\x06R\x05logId\x12\x19\n" +
+	"\bstood_in\x18\b \x01(\bR\astoodIn\"-\n" +
 	"\x15FetchSnapshotResponse\x12\x14\n" +
 	"\x05piece\x18\x01 \x01(\fR\x05piece*g\n" +
 	"\rStartPosition\x12\x1e\n" +

@@ -1333,14 +1333,17 @@ type QueryPositionResponse struct {
 	// there by START_POSITION_UNSPECIFIED.
 	FirstOffset   int64 `protobuf:"varint,3,opt,name=first_offset,json=firstOffset,proto3" json:"first_offset,omitempty"`
 	BeginsAtFirst bool  `protobuf:"varint,4,opt,name=begins_at_first,json=beginsAtFirst,proto3" json:"begins_at_first,omitempty"`
-	// Without an offset: the group has started in the topic before the queue had old messages, or a stand-in cannot
-	// know. Every puller begins at first_offset.
+	// Without an offset: the group has started in the topic before the queue had old messages. Every puller begins at
+	// first_offset.
 	Started bool     `protobuf:"varint,5,opt,name=started,proto3" json:"started,omitempty"`
 	Serving *Serving `protobuf:"bytes,6,opt,name=serving,proto3" json:"serving,omitempty"`
 	// See PositionBasis.
-	History       uint64  `protobuf:"fixed64,7,opt,name=history,proto3" json:"history,omitempty"`
-	Verdict       Verdict `protobuf:"varint,8,opt,name=verdict,proto3,enum=tandem.configsync.v1.Verdict" json:"verdict,omitempty"`
-	RewindTo      int64   `protobuf:"varint,9,opt,name=rewind_to,json=rewindTo,proto3" json:"rewind_to,omitempty"`
+	History  uint64  `protobuf:"fixed64,7,opt,name=history,proto3" json:"history,omitempty"`
+	Verdict  Verdict `protobuf:"varint,8,opt,name=verdict,proto3,enum=tandem.configsync.v1.Verdict" json:"verdict,omitempty"`
+	RewindTo int64   `protobuf:"varint,9,opt,name=rewind_to,json=rewindTo,proto3" json:"rewind_to,omitempty"`
+	// Without an offset, at a stand-in: a puller that would begin at the queue's end begins here, as the lost master may
+	// have started the group before the later messages.
+	InsteadOfEnd  *int64 `protobuf:"varint,10,opt,name=instead_of_end,json=insteadOfEnd,proto3,oneof" json:"instead_of_end,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1434,6 +1437,13 @@ func (x *QueryPositionResponse) GetVerdict() Verdict {
 func (x *QueryPositionResponse) GetRewindTo() int64 {
 	if x != nil {
 		return x.RewindTo
+	}
+	return 0
+}
+
+func (x *QueryPositionResponse) GetInsteadOfEnd() int64 {
+	if x != nil && x.InsteadOfEnd != nil {
+		return *x.InsteadOfEnd
 	}
 	return 0
 }
@@ -1538,7 +1548,7 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"GroupStart\x12!\n" +
 	"\ttimestamp\x18\x01 \x01(\x03H\x00R\ttimestamp\x88\x01\x01B\f\n" +
 	"\n" +
-	"_timestamp\"\xee\x02\n" +
+	"_timestamp\"\xac\x03\n" +
 	"\x15QueryPositionResponse\x12\x1b\n" +
 	"\x06offset\x18\x01 \x01(\x03H\x00R\x06offset\x88\x01\x01\x12\x1f\n" +
 	"\vreset_epoch\x18\x02 \x01(\rR\n" +
@@ -1549,8 +1559,11 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\aserving\x18\x06 \x01(\v2\x1d.tandem.configsync.v1.ServingR\aserving\x12\x18\n" +
 	"\ahistory\x18\a \x01(\x06R\ahistory\x127\n" +
 	"\averdict\x18\b \x01(\x0e2\x1d.tandem.configsync.v1.VerdictR\averdict\x12\x1b\n" +
-	"\trewind_to\x18\t \x01(\x03R\brewindToB\t\n" +
-	"\a_offset*V\n" +
+	"\trewind_to\x18\t \x01(\x03R\brewindTo\x12)\n" +
+	"\x0einstead_of_end\x18\n" +
+	" \x01(\x03H\x01R\finsteadOfEnd\x88\x01\x01B\t\n" +
+	"\a_offsetB\x11\n" +
+	"\x0f_instead_of_end*V\n" +
 	"\n" +
 	"PullerKind\x12\x1b\n" +
 	"\x17PULLER_KIND_UNSPECIFIED\x10\x00\x12\x14\n" +

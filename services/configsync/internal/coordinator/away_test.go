@@ -18,24 +18,34 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
-// masterReturns restarts the node as the master of its epoch with one snapshot, beside a peer that has another.
-func (r *rig) masterReturns(own, peers []byte) {
+// withPeer runs f while every peer answers with a snapshot.
+func (r *rig) withPeer(snapshot []byte, f func()) {
 	fsys := memfs.New()
-	r.must(durable.WriteFile(fsys, "/inflight", peers))
+	r.must(durable.WriteFile(fsys, "/inflight", snapshot))
 	peer, err := Open(fsys, "/", Options{BrokerName: "b", Log: slog.New(slog.DiscardHandler)})
 	r.must(err)
 	listener, server := bufconn.Listen(1<<16), grpc.NewServer()
 	configsyncv1.RegisterCoordinatorServiceServer(server, peer)
 	go func() { _ = server.Serve(listener) }()
 	defer server.Stop()
-	r.stop()
 	r.peer, err = grpc.NewClient("passthrough:///peer", grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }))
 	r.must(err)
-	r.slave, r.silent = false, []string{"peer"}
-	r.restart(own)
+	f()
 	r.must(r.peer.Close())
 }
+
+// masterReturns restarts the node as the master of its epoch with one snapshot, beside a peer that has another.
+func (r *rig) masterReturns(own, peers []byte) {
+	r.stop()
+	r.slave, r.silent = false, []string{"peer"}
+	r.withPeer(peers, func() { r.restart(own) })
+}
+
+// noPieces is the stream of a peer that drops the snapshot.
+type noPieces struct{ answer }
+
+func (*noPieces) Send(*configsyncv1.FetchSnapshotResponse) error { return nil }
 
 // lastSnapshot stops the node in order.
 func (r *rig) lastSnapshot() []byte {
@@ -93,6 +103,28 @@ func TestTheNextCoordinatorJoinsWhatMasterAndStandInHaveDone(t *testing.T) {
 		r.expect(&request{}, 0)
 		r.ack(other[0])
 		r.expect(&request{Group: "H", MaxMessages: 1}, 2)
+	})
+}
+
+func TestAMasterThatHungJoinsWhatItsStandInHasDone(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 5)
+		r.ack(r.expect(&request{MaxMessages: 1}, 0)...)
+		masters := r.snapshot()
+		r.loseMaster(masters)
+		got := r.expect(&request{MaxMessages: 3}, 1, 2, 3)
+		r.settle(later, 200*time.Second, got[0])
+		r.ack(got[1:]...)
+		pass(saveInterval / 2)
+		standIns := r.lastSnapshot()
+		r.masterReturns(masters, masters)
+		pass(time.Minute)
+		r.withPeer(standIns, func() {
+			req := &configsyncv1.FetchSnapshotRequest{BrokerName: "b", Epoch: 1, Format: format, Wait: true, StoodIn: true}
+			r.must(r.c.FetchSnapshot(req, &noPieces{answer{ctx: r.ctx}}))
+		})
+		r.ack(r.expect(&request{}, 4)...)
+		r.expectAfter(140*time.Second-saveInterval/2, &request{}, 1)
 	})
 }
 
@@ -184,6 +216,7 @@ func TestANewGroupOfPullersAtAStandIn(t *testing.T) {
 			r.missMessages(missed)
 			at := r.position(0, nil)
 			r.check(at.Offset == nil && !at.GetStarted() && !at.GetBeginsAtFirst(), "a new group: %v", at)
+			r.check(at.GetInsteadOfEnd() == int64(10*missed), "instead of the end: %v", at)
 			end := int64(10 + missed)
 			r.verdict(want, &claim{Committed: end, Next: end, Chosen: true, Start: &configsyncv1.GroupStart{}})
 			r.check(r.offset("G") == 10, "the group starts at %d", r.offset("G"))
@@ -203,5 +236,19 @@ func TestAStandInThatWasAwayGuessesNoSettings(t *testing.T) {
 		r.masterLost = time.Now()
 		r.loseMaster(r.lastSnapshot())
 		r.expect(&request{}, 0)
+	})
+}
+
+func TestAStandInPassesOverNothingForAGroupThatItDoesNotKnow(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 10)
+		r.retain(5) // by the default rule, a new group starts at the end
+		r.stop()
+		r.masterLost = time.Now()
+		r.loseMaster(r.lastSnapshot())
+		_, err := r.tryLease(r.ctx(), &request{})
+		r.check(errors.Is(err, errUnknownGroup), "a sharing member: %v", err)
+		at := r.position(0, nil)
+		r.check(at.GetBeginsAtFirst() && at.GetFirstOffset() == 5, "a puller: %v", at)
 	})
 }

@@ -78,7 +78,7 @@ type Options struct {
 	Storage             Storage // nil: none, and every call is refused
 	StorageRole         func() storage.Role
 	Peers               []string         // the other nodes
-	Master              func() string    // whom this node follows, or ""
+	Master              func() string    // whose offsets this node follows and has, or ""
 	MasterLost          func() time.Time // when a master last responded to it; zero: none has
 	Unpolled            func() []string  // the peers that did not respond when this node began to lead
 	Dial                func(addr string) (*grpc.ClientConn, error)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math"
 	"sync"
 	"time"
 
@@ -49,6 +50,37 @@ func (ld *leader) takeOver(ctx context.Context) error {
 		return errChanging
 	}
 	return ld.restore(ctx, role, ld.c.gatherSnapshots(ctx))
+}
+
+// joinStandIns adds what slaves have done in this leader's place while it hung, or while they could not reach it.
+func (ld *leader) joinStandIns(ctx context.Context) {
+	found := ld.c.gatherSnapshots(ctx)
+	for _, other := range append(found.others, found.newest) {
+		if !other.isOfStandIn() || other.lineage.Last() != ld.lineage.Last() {
+			continue
+		}
+		st, err := decodeAt(other.data, ld.now(), time.Now().UnixMilli(), false)
+		if err != nil {
+			ld.file.unreadable(err)
+		}
+		for _, x := range st.subscriptions {
+			ld.joinSubscription(x)
+		}
+	}
+	ld.sweepSoon()
+}
+
+func (ld *leader) joinSubscription(x saved) {
+	sub := ld.lock(x.group, x.topic, ld.hasOffsets(x.group, x.topic))
+	if sub == nil {
+		return
+	}
+	defer sub.g.mu.Unlock()
+	for _, other := range x.queues {
+		sub.queue(other.source, other.id).Join(ld.now(), &other.Queue)
+	}
+	clear(sub.tables[:]) // so that the queues follow the group's offsets again
+	sub.serve(ld.now())
 }
 
 // serve runs the session and the leader's own tasks until ctx ends.
@@ -112,7 +144,11 @@ func (ld *leader) beginSnapshot(next, previous *snapshot) {
 	}
 }
 
-func (*leader) adaptBeginning(_ string, asked beginning) (beginning, error) { return asked, nil }
+func (*leader) adaptBeginning(_ context.Context, _, _ string, asked beginning) (beginning, error) {
+	return asked, nil
+}
+
+func (*leader) latestSafeStart(context.Context, groupQueue) (int64, error) { return math.MaxInt64, nil }
 
 // saveStart also waits a moment for the peers: a master without these offsets would choose later ones.
 func (ld *leader) saveStart(ctx context.Context, cs []table.Commit) error {

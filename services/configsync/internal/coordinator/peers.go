@@ -41,11 +41,16 @@ func (c *Coordinator) FetchSnapshot(
 		return err
 	}
 	if s := c.session.Load(); s != nil {
-		if st, standsIn := s.server.(*standIn); standsIn && !req.GetWait() { // the caller is the next coordinator
+		if st, standsIn := s.server.(*standIn); standsIn && !req.GetWait() { // the caller leads, or is about to
 			c.slaveSince.Store(new(time.Now()))
 			st.dismiss()
 		}
 		s.awaitEnd(stream.Context())
+	}
+	if req.GetStoodIn() {
+		if ld, err := c.leading(); err == nil && ld.epoch == req.GetEpoch() {
+			ld.joinStandIns(stream.Context())
+		}
 	}
 	c.askedAt.Store(time.Now().UnixMilli())
 	if req.GetFormat() < format {
@@ -103,9 +108,10 @@ func (c *Coordinator) fetch(
 	defer cancel()
 	silent := time.AfterFunc(silence, cancel)
 	defer silent.Stop()
+	follows := silence > fetchWait
 	stream, err := configsyncv1.NewCoordinatorServiceClient(conn).FetchSnapshot(ctx, &configsyncv1.FetchSnapshotRequest{
 		Cluster: c.o.Cluster, BrokerName: c.o.BrokerName, Epoch: epoch, Version: version,
-		Wait: silence > fetchWait, Format: format, LogId: c.o.LogID.Get(),
+		Wait: follows, StoodIn: follows && c.file.latest().isOfStandIn(), Format: format, LogId: c.o.LogID.Get(),
 	})
 	var data []byte
 	for err == nil && len(data) <= maxSnapshot {

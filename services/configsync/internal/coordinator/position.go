@@ -134,7 +134,14 @@ func (s *session) findStart(ctx context.Context, q groupQueue, started bool, res
 	resp.FirstOffset = firsts[q.id]
 	resp.Started = started && !s.hasHistory(q, firsts[q.id])
 	resp.BeginsAtFirst = resp.GetStarted() || starts[q.id] <= firsts[q.id]
-	return nil
+	if resp.GetBeginsAtFirst() {
+		return nil
+	}
+	safe, err := s.server.latestSafeStart(ctx, q)
+	if err == nil && safe < starts[q.id] {
+		resp.BeginsAtFirst, resp.InsteadOfEnd = safe <= firsts[q.id], new(max(safe, firsts[q.id]))
+	}
+	return err
 }
 
 // judge completes a response with the verdict on a claim.

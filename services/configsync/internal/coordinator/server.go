@@ -28,7 +28,10 @@ type server interface {
 	beginSnapshot(next, previous *snapshot)
 
 	// adaptBeginning returns where a group without offsets starts, or why it cannot start at this node.
-	adaptBeginning(group string, asked beginning) (beginning, error)
+	adaptBeginning(ctx context.Context, group, topic string, asked beginning) (beginning, error)
+	// latestSafeStart returns the highest offset at which a group without offsets can start in a queue, and not skip
+	// what it would get by a start that another node has given it.
+	latestSafeStart(ctx context.Context, q groupQueue) (int64, error)
 	// saveStart saves the first offsets of a group.
 	saveStart(ctx context.Context, cs []table.Commit) error
 	// prepareCopy says how a member stores a retry or a dead letter in a topic, or why it cannot.

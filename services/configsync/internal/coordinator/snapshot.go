@@ -55,6 +55,8 @@ func (s *snapshot) compare(other *snapshot) int {
 		cmp.Compare(s.taken, other.taken))
 }
 
+func (s *snapshot) isOfStandIn() bool { return s.taken > s.version }
+
 // stamp is the number by which callers tell which of their reports the snapshot has. It grows with each snapshot of a
 // leader or a stand-in.
 func (s *snapshot) stamp() int64 { return max(s.version, s.taken) }
@@ -173,6 +175,11 @@ type state struct {
 
 // decode returns all of a snapshot, or nothing. Time 1 of the queues is wall, milliseconds since 1970.
 func decode(data []byte, wall int64, crashed bool) (state, error) {
+	return decodeAt(data, 1, wall, crashed)
+}
+
+// decodeAt is decode for a session in which wall is the time now.
+func decodeAt(data []byte, now, wall int64, crashed bool) (state, error) {
 	st := state{members: map[string]map[string]*inflight.Member{}}
 	head, r, err := parseSnapshot(data)
 	for err == nil && r.Left() > 0 {
@@ -187,7 +194,7 @@ func decode(data []byte, wall int64, crashed bool) (state, error) {
 			st.members[s.group] = map[string]*inflight.Member{}
 		}
 		s.read(&inflight.Reader{
-			Reader: r, Now: 1, Age: wall - head.taken, Crashed: crashed, Members: st.members[s.group],
+			Reader: r, Now: now, Age: wall - head.taken, Crashed: crashed, Members: st.members[s.group],
 		}, head.format())
 		st.subscriptions = append(st.subscriptions, s)
 		err = cmp.Or(r.Err(), entry.ValidateGroupName(s.group), entry.ValidateTopicName(s.topic))

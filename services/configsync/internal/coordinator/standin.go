@@ -2,7 +2,9 @@ package coordinator
 
 import (
 	"context"
+	"errors"
 	"log/slog"
+	"maps"
 	"sync"
 	"time"
 
@@ -139,12 +141,12 @@ func (st *standIn) beginSnapshot(next, previous *snapshot) {
 }
 
 // adaptBeginning allows for what the slave has missed. The master may have started the group after the last snapshot
-// that this slave has got, so the group gets all that was stored since then. A slave that has not seen the master since
-// its own start may also lack the group's settings, and does not guess them.
-func (st *standIn) adaptBeginning(group string, from beginning) (beginning, error) {
-	needsSettings := from.position == 0 && from.chosen == nil
-	if needsSettings && st.o.MasterLost().IsZero() && st.o.Tables.Snapshot(entry.Groups).Group(group) == nil {
-		return from, errUnknownGroup.With("group", group)
+// that this slave has got, so the group gets all that was stored since then.
+func (st *standIn) adaptBeginning(ctx context.Context, group, topic string, from beginning) (beginning, error) {
+	if from.position == 0 && from.chosen == nil && !st.knowsGroup(group) {
+		if err := st.admitUnknownGroup(ctx, group, topic); err != nil {
+			return from, err
+		}
 	}
 	since := st.file.latest().version
 	if from.since != nil {
@@ -152,6 +154,36 @@ func (st *standIn) adaptBeginning(group string, from beginning) (beginning, erro
 	}
 	from.since = &since
 	return from, nil
+}
+
+func (st *standIn) knowsGroup(name string) bool {
+	return st.o.Tables.Snapshot(entry.Groups).Group(name) != nil
+}
+
+// admitUnknownGroup decides whether a group starts by the default rule, although the master may have settings for it.
+// It does not if the slave has not seen a master since its own start, nor if that rule would pass over messages.
+func (st *standIn) admitUnknownGroup(ctx context.Context, group, topic string) error {
+	firsts, starts, err := st.firstsAndStarts(ctx, group, topic)
+	switch {
+	case err != nil && !errors.Is(err, errNoTopic):
+		return err
+	case st.o.MasterLost().IsZero() || !maps.Equal(firsts, starts):
+		return errUnknownGroup.With("group", group)
+	}
+	return nil
+}
+
+// latestSafeStart returns the first message after the last snapshot from the master. For a group whose settings the
+// slave may lack, it returns 0.
+func (st *standIn) latestSafeStart(ctx context.Context, q groupQueue) (int64, error) {
+	if !st.knowsGroup(q.group) {
+		return 0, nil
+	}
+	offset, err := st.o.Storage.Search(ctx, q.topic, q.id, st.file.latest().version)
+	if err != nil {
+		return 0, unreachable(err)
+	}
+	return offset, nil
 }
 
 func (st *standIn) saveStart(ctx context.Context, cs []table.Commit) error {

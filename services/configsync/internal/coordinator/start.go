@@ -105,7 +105,7 @@ func (g *group) fixStart(ctx context.Context, topic string, from beginning) erro
 	if awaited {
 		start, since = earliest, 0
 	}
-	from, err := s.server.adaptBeginning(g.name, from)
+	from, err := s.server.adaptBeginning(ctx, g.name, topic, from)
 	if err != nil {
 		return err
 	}

@@ -1,8 +1,8 @@
 package inflight
 
-// Join adds what another coordinator has done in the same queue of the same log, before the first call. A message is
-// finished if it is finished in either state. The leases of other are not taken over: their messages stay invisible
-// until the leases would have ended.
+// Join adds what another coordinator has done in the same queue of the same log. A message is finished if it is
+// finished in either state. The leases of other are not taken over: a message that only other has handed out stays
+// invisible until its lease would have ended.
 func (q *Queue) Join(now int64, other *Queue) {
 	if other.resetEpoch < q.resetEpoch {
 		return
@@ -25,7 +25,10 @@ func (q *Queue) Join(now int64, other *Queue) {
 	for i := range other.open[unknown:] {
 		kept = append(kept, other.open[unknown+i].withoutLease())
 	}
-	q.open, q.next, q.ordered, q.wake = kept, max(q.next, other.next), q.ordered || other.ordered, 0
+	if other.next > q.next { // only a state that is further says whether the queue is ordered now
+		q.next, q.ordered = other.next, q.ordered || other.ordered
+	}
+	q.open, q.wake = kept, 0
 }
 
 // putOffAfter reports whether e is still put off by a report that an earlier state of its message lacks.
@@ -36,7 +39,7 @@ func (e *entry) putOffAfter(earlier *entry, now int64) bool {
 	return e.attempts > earlier.attempts || earlier.held() && e.of(earlier.lease.Delivery)
 }
 
-// withoutLease returns an entry that nobody holds, and that is due when e is.
+// withoutLease returns an entry that no member holds, and that is due when e is.
 func (e *entry) withoutLease() entry {
 	free := entry{offset: e.offset, attempts: e.attempts, excused: e.excused, suspicion: e.suspicion, phase: postponed}
 	if e.phase != due {

@@ -193,6 +193,14 @@ func (s *Syncer) Master() string {
 	return s.master
 }
 
+// CurrentMaster is Master, but "" until this node has that master's consumer offsets.
+func (s *Syncer) CurrentMaster() string {
+	if !s.State(entry.ConsumerOffsets).InSync {
+		return ""
+	}
+	return s.Master()
+}
+
 // Following returns the epoch of the master that is followed, or 0.
 func (s *Syncer) Following() int64 {
 	if s.Master() == "" {

@@ -55,8 +55,12 @@ func (s *Server) queryOffset(ctx context.Context, r *request) (answer, error) {
 	offset, atFirst := at.GetOffset(), at.GetStarted() || from == fromFirst || from == fromLast && at.GetBeginsAtFirst()
 	switch {
 	case at.Offset != nil:
-	case atFirst && r.Fields["setZeroIfNotFound"] != "false":
+	case r.Fields["setZeroIfNotFound"] == "false":
+		offset = position.NoOffset
+	case atFirst:
 		offset = at.GetFirstOffset()
+	case from == fromLast && at.InsteadOfEnd != nil:
+		offset = at.GetInsteadOfEnd()
 	default:
 		offset = position.NoOffset
 	}
