@@ -95,12 +95,15 @@ func (s LeadState) missingInPair(h PeerState, others []PeerState) string {
 	if h.short() {
 		state = fmt.Sprintf("now lacks its log from offset %d on", h.End)
 	}
-	sole := slices.Equal(s.Record.Nodes, []int64{h.NodeID}) && !slices.ContainsFunc(others, s.Record.vouches)
+	alone := len(s.Record.Nodes) == 1 && !slices.ContainsFunc(others, s.Record.vouches)
 	switch {
 	case len(others) > 0 && s.Record.restored(others[0], h):
-	case sole:
+	case alone && s.Record.Nodes[0] == h.NodeID:
 		return fmt.Sprintf("node %d has confirmed messages alone, and %s: start it on its folder", h.NodeID, state)
 	case len(others) == 0:
+	case alone:
+		return fmt.Sprintf("node %d has confirmed messages alone, and node %d in its place %s: start node %[1]d on its folder",
+			s.Record.Nodes[0], h.NodeID, state)
 	case s.WitnessSilent:
 		return fmt.Sprintf("node %d %s, and only the witness knows whether it has confirmed messages alone: "+
 			"start the witness, or that node on its folder", h.NodeID, state)
@@ -124,8 +127,12 @@ func (s LeadState) missingBytes(h PeerState, logs []PeerState) string {
 	if replaced && !unsure || s.hasAllConfirmed() && !starts {
 		return ""
 	}
-	return fmt.Sprintf("the log of node %d ends at %d and was durable up to %d, and no node that responds is sure to "+
+	why := fmt.Sprintf("the log of node %d ends at %d and was durable up to %d, and no node that responds is sure to "+
 		"have the rest: start that node with its files", h.NodeID, h.End, h.Held)
+	if replaced || s.hasAllConfirmed() {
+		why += ", or promote the slave that has most"
+	}
+	return why
 }
 
 // missingLog returns what to do where the group waits for a missing log, by the last heartbeats; "": it does not.

@@ -118,6 +118,9 @@ func TestAGroupWaitsForAMissingLog(t *testing.T) {
 		"empty folder, and the witness is away": {
 			timedPair(), alone + "witness-kill 0; wipe 0; start 1", ReasonOneCopy, "only the witness knows",
 		},
+		"an empty node with another id": {
+			timedPair().withMembers(0b110), alone + "kill 0; configure 2; configure 1", ReasonOneCopy, "node 2 in its place",
+		},
 		"both copies of three": {three, behind + "unmount 0; unmount 1; start 2", ReasonLogLost, "was durable up to"},
 		"three copies of five": {
 			timedGroup(5, 2), "kill 4; kill 3 0 60; kill 9; unmount 0 1; unmount 1; unmount 2; start 9",
@@ -133,7 +136,10 @@ func TestAGroupWaitsForAMissingLog(t *testing.T) {
 		if w.count["epoch"] > 0 || r.GroupReason != tc.reason || !strings.Contains(r.GroupRemedy, tc.why) {
 			t.Errorf("%s: %d epochs begin; the status says %s: %s", name, w.count["epoch"], r.GroupReason, r.GroupRemedy)
 		}
-		if w.settle(); w.violation != "" {
+		if w.before == w.after { // else the node with the log does not return
+			w.settle()
+		}
+		if w.violation != "" {
 			t.Errorf("%s: %s", name, w.violation)
 		}
 	}
