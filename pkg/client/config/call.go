@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/internal/attempt"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
 // route is a connection for generated clients that picks the node, and repeats the call where that is allowed.
@@ -93,15 +94,10 @@ func (c *Client) read(ctx context.Context, f call) error {
 	var all error
 	asked := ""
 	if !c.o.Local {
-		n, err := c.set.known(ctx)
-		if err == nil {
-			asked = n.addr
-			if err = c.ask(ctx, n, f); !elsewhere(err) {
-				return err
-			}
-			c.set.Moved("")
+		var done bool
+		if asked, done, all = c.readMaster(ctx, f); done {
+			return all
 		}
-		all = err
 	}
 	for _, addr := range c.set.Addresses() {
 		if addr == asked {
@@ -118,6 +114,25 @@ func (c *Client) read(ctx context.Context, f call) error {
 		}
 	}
 	return all
+}
+
+// readMaster asks the master, and searches once more if the known one has become a slave. Unless it is done, silent is
+// the address that has not answered, if one was asked.
+func (c *Client) readMaster(ctx context.Context, f call) (silent string, done bool, err error) {
+	for range 2 {
+		var n *node
+		if n, err = c.set.known(ctx); err != nil {
+			break
+		}
+		err = c.ask(grpcx.ForMaster(ctx), n, f)
+		if !elsewhere(err) && errdefs.ReasonOf(err) != errdefs.ReasonNotMaster {
+			return "", true, err
+		}
+		if c.set.Moved(""); elsewhere(err) {
+			return n.addr, false, err
+		}
+	}
+	return "", false, err
 }
 
 func (c *Client) ask(ctx context.Context, n *node, f call) error {

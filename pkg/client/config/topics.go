@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
@@ -55,6 +56,29 @@ func (t *Topics) Delete(ctx context.Context, name string, c Condition) error {
 func (t *Topics) Get(ctx context.Context, name string) (*Topic, error) {
 	resp, err := t.read.GetTopic(ctx, &configsyncv1.GetTopicRequest{Name: name})
 	return resp.GetTopic(), err
+}
+
+// Found is the answer to a Lookup.
+type Found struct {
+	// Topic and Version, the table's, are nil if the table has no such topic.
+	Topic   *Topic
+	Version *Version
+	// Copy says that no master has answered. Stale says that the node which has answered may have missed changes.
+	Copy, Stale bool
+}
+
+// Lookup is Get for a caller that must know how far it can trust the answer. A missing topic is no error.
+func (t *Topics) Lookup(ctx context.Context, name string) (Found, error) {
+	resp, err := t.read.GetTopic(ctx, &configsyncv1.GetTopicRequest{Name: name})
+	source := resp.GetSource()
+	if e := errdefs.As(err); e != nil && e.Class == errdefs.NotFound {
+		source, err = configsyncv1.TableSource(configsyncv1.TableSource_value[e.Meta["source"]]), nil
+	}
+	stale := source == configsyncv1.TableSource_TABLE_SOURCE_STALE_COPY
+	return Found{
+		Topic: resp.GetTopic(), Version: resp.GetTableVersion(),
+		Copy: stale || source == configsyncv1.TableSource_TABLE_SOURCE_COPY, Stale: stale,
+	}, err
 }
 
 // List calls f with each topic whose name begins with prefix, by name, until f returns an error. It reads page by page: what changes

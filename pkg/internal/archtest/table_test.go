@@ -139,7 +139,7 @@ func table() map[string]string {
 		"services/configsync/internal/coordinator":       "grpcx grpcx/authz rights deletion inflight lineage registry storage table table/entry receipt rocketmq rocketmq/record packed durable vfs watermark backoff gen",
 		"services/configsync/internal/wire":              "lineage table table/entry gen",
 		"services/configsync/internal/storage":           "lineage watermark grpcx gen",
-		"services/configsync/internal/role":              "lineage storage syncer table table/entry watermark backoff services/internal/tablenote",
+		"services/configsync/internal/role":              "lineage storage syncer table table/entry watermark backoff grpcx services/internal/tablenote",
 		"services/configsync/internal/role/epochfile":    "durable vfs",
 		"services/configsync/internal/progress":          "table/entry",
 		"services/configsync/internal/syncer":            "lineage progress table table/entry table/chunk wire grpcx gen backoff",

@@ -265,7 +265,9 @@ func (a *app) openServer() error {
 		LogID: a.logID,
 	}, a.registry, a.role, a.role)
 	configsyncv1.RegisterConfigSyncServiceServer(a.server, a.sync)
-	configsyncv1.RegisterTopicServiceServer(a.server, rpc.NewTopic(a.registry, a.marks.DeleteTopic, a.role))
+	topics := rpc.NewTopic(a.registry, a.marks.DeleteTopic, a.role)
+	topics.Source = a.topicSource
+	configsyncv1.RegisterTopicServiceServer(a.server, topics)
 	configsyncv1.RegisterSubscriptionGroupServiceServer(a.server, rpc.NewGroup(a.registry, a.marks.DeleteGroup, a.role))
 	a.offsets = offset.New(a.registry, a.registry, a.marks, a.role, queues)
 	a.offsets.Coordinator = a.groups

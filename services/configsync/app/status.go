@@ -63,6 +63,19 @@ func (a *app) lacks() tablenote.Lacks {
 	return tablenote.Compare(tablenote.Versions(own), a.source.Role().Noted)
 }
 
+// topicSource says how far the node's topics can be trusted. A storage that is linked to a master has the latest note.
+func (a *app) topicSource() configsyncv1.TableSource {
+	if _, _, err := a.role.LeadingEpoch(); err == nil {
+		return configsyncv1.TableSource_TABLE_SOURCE_MASTER
+	}
+	inTouch := a.role.LeadCount().Load() > 0 || !a.masters.State(entry.Topics).LastSuccess.IsZero() ||
+		a.source.Role().Upstream != ""
+	if !inTouch || a.lacks().Topics {
+		return configsyncv1.TableSource_TABLE_SOURCE_STALE_COPY
+	}
+	return configsyncv1.TableSource_TABLE_SOURCE_COPY
+}
+
 // describe says what this node is, and which others it knows.
 func (a *app) describe() *clusterv1.Node {
 	c := a.cfg

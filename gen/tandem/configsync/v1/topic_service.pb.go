@@ -891,7 +891,7 @@ type GetTopicResponse struct {
 	Topic *Topic                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	// Version of the table.
 	TableVersion *DataVersion `protobuf:"bytes,2,opt,name=table_version,json=tableVersion,proto3" json:"table_version,omitempty"`
-	// Whose table this is. NOT_FOUND has the name of the value in its metadata, as `source`.
+	// Whose table this is. NOT_FOUND of a slave has the name of the value in its metadata, as `source`.
 	Source        TableSource `protobuf:"varint,3,opt,name=source,proto3,enum=tandem.configsync.v1.TableSource" json:"source,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

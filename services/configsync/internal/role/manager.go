@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
@@ -364,11 +365,16 @@ func (m *Manager) Floor() int64 {
 }
 
 // Serves returns nil when the node's tables may be shown: it leads, or is a slave. A node that is about to lead waits for its peers.
-func (m *Manager) Serves() error {
+// A slave refuses a read that is meant for the master.
+func (m *Manager) Serves(ctx context.Context) error {
+	forMaster := grpcx.IsForMaster(ctx)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.st.Writable && (m.st.Reason == reasonStarting || m.takingOver) {
 		return ErrOpening.With("reason", m.st.Reason)
+	}
+	if e := m.refusal.Load(); e != nil && forMaster {
+		return e
 	}
 	return nil
 }

@@ -121,8 +121,8 @@ func (s *entries[C, M]) delete(ctx context.Context, name string, c registry.Cond
 	return s.remove(ctx, name, c)
 }
 
-func (s *entries[C, M]) get(name string) (table.Entry, *configsyncv1.DataVersion, error) {
-	if err := s.role.Serves(); err != nil {
+func (s *entries[C, M]) get(ctx context.Context, name string) (table.Entry, *configsyncv1.DataVersion, error) {
+	if err := s.role.Serves(ctx); err != nil {
 		return table.Entry{}, nil, err
 	}
 	if name == "" {

@@ -118,8 +118,8 @@ func (s *Group) DeleteSubscriptionGroup(ctx context.Context, req *configsyncv1.D
 }
 
 // GetSubscriptionGroup implements SubscriptionGroupService.
-func (s *Group) GetSubscriptionGroup(_ context.Context, req *configsyncv1.GetSubscriptionGroupRequest) (*configsyncv1.GetSubscriptionGroupResponse, error) {
-	e, version, err := s.get(req.GetName())
+func (s *Group) GetSubscriptionGroup(ctx context.Context, req *configsyncv1.GetSubscriptionGroupRequest) (*configsyncv1.GetSubscriptionGroupResponse, error) {
+	e, version, err := s.get(ctx, req.GetName())
 	if err != nil {
 		return nil, err
 	}
@@ -128,7 +128,7 @@ func (s *Group) GetSubscriptionGroup(_ context.Context, req *configsyncv1.GetSub
 
 // ListSubscriptionGroups implements SubscriptionGroupService.
 func (s *Group) ListSubscriptionGroups(ctx context.Context, req *configsyncv1.ListSubscriptionGroupsRequest) (*configsyncv1.ListSubscriptionGroupsResponse, error) {
-	if err := s.role.Serves(); err != nil {
+	if err := s.role.Serves(ctx); err != nil {
 		return nil, err
 	}
 	t := s.snapshot(entry.Groups)

@@ -26,8 +26,8 @@ type Role interface {
 	Leave()
 	// LeadingEpoch returns the epoch that the node leads in and a channel that is closed at its end; else the error of Enter.
 	LeadingEpoch() (int64, <-chan struct{}, error)
-	// Serves returns nil when the node may answer reads.
-	Serves() error
+	// Serves returns nil when the node may answer the read that has ctx.
+	Serves(ctx context.Context) error
 }
 
 // Succession takes what peers report about epochs and offsets.

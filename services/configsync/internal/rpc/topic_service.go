@@ -29,6 +29,8 @@ type Topic struct {
 
 	entries[*topicConfig, *wireTopic]
 	topics Topics
+	// Source says how far the node's table can be trusted; nil: answers do not say it.
+	Source func() configsyncv1.TableSource
 }
 
 // NewTopic makes the service.
@@ -95,17 +97,24 @@ func (s *Topic) DeleteTopic(ctx context.Context, req *configsyncv1.DeleteTopicRe
 }
 
 // GetTopic implements TopicService.
-func (s *Topic) GetTopic(_ context.Context, req *configsyncv1.GetTopicRequest) (*configsyncv1.GetTopicResponse, error) {
-	e, version, err := s.get(req.GetName())
+func (s *Topic) GetTopic(ctx context.Context, req *configsyncv1.GetTopicRequest) (*configsyncv1.GetTopicResponse, error) {
+	var source configsyncv1.TableSource
+	if s.Source != nil {
+		source = s.Source() // before the table is read, which only gets newer
+	}
+	e, version, err := s.get(ctx, req.GetName())
+	if errdefs.ClassOf(err) == errdefs.NotFound && source != configsyncv1.TableSource_TABLE_SOURCE_MASTER {
+		return nil, errdefs.As(err).With("source", source.String())
+	}
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.GetTopicResponse{Topic: topicOf(e), TableVersion: version}, nil
+	return &configsyncv1.GetTopicResponse{Topic: topicOf(e), TableVersion: version, Source: source}, nil
 }
 
 // ListTopics implements TopicService.
 func (s *Topic) ListTopics(ctx context.Context, req *configsyncv1.ListTopicsRequest) (*configsyncv1.ListTopicsResponse, error) {
-	if err := s.role.Serves(); err != nil {
+	if err := s.role.Serves(ctx); err != nil {
 		return nil, err
 	}
 	t := s.snapshot(entry.Topics)

@@ -19,7 +19,7 @@ import (
 
 // ListLag implements OffsetService.
 func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest) (*configsyncv1.ListLagResponse, error) {
-	if err := s.role.Serves(); err != nil {
+	if err := s.role.Serves(ctx); err != nil {
 		return nil, err
 	}
 	limit, err := paging.Size(req.GetPageSize())

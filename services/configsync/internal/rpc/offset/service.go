@@ -24,7 +24,7 @@ type Role interface {
 	// LeadingEpoch returns the same error as Enter unless the node leads.
 	LeadingEpoch() (int64, <-chan struct{}, error)
 	// Serves returns nil when what the node has may be shown.
-	Serves() error
+	Serves(ctx context.Context) error
 }
 
 // Consumers are the offsets of consumer groups.
@@ -240,11 +240,11 @@ func (s *Service) stale(c table.Commit) error {
 }
 
 // Query implements OffsetService.
-func (s *Service) Query(_ context.Context, req *configsyncv1.QueryRequest) (*configsyncv1.QueryResponse, error) {
+func (s *Service) Query(ctx context.Context, req *configsyncv1.QueryRequest) (*configsyncv1.QueryResponse, error) {
 	if err := checkNames(req.GetGroup(), req.GetTopic(), req.QueueId); err != nil {
 		return nil, err
 	}
-	if err := s.role.Serves(); err != nil {
+	if err := s.role.Serves(ctx); err != nil {
 		return nil, err
 	}
 	resp := &configsyncv1.QueryResponse{}
@@ -319,8 +319,8 @@ func (s *Service) checkDelay(ctx context.Context, level int32, offset int64) err
 }
 
 // QueryDelay implements OffsetService.
-func (s *Service) QueryDelay(context.Context, *configsyncv1.QueryDelayRequest) (*configsyncv1.QueryDelayResponse, error) {
-	if err := s.role.Serves(); err != nil {
+func (s *Service) QueryDelay(ctx context.Context, _ *configsyncv1.QueryDelayRequest) (*configsyncv1.QueryDelayResponse, error) {
+	if err := s.role.Serves(ctx); err != nil {
 		return nil, err
 	}
 	resp := &configsyncv1.QueryDelayResponse{}

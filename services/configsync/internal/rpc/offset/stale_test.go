@@ -41,7 +41,7 @@ type open struct{}
 func (open) Enter() error                                  { return nil }
 func (open) Leave()                                        {}
 func (open) LeadingEpoch() (int64, <-chan struct{}, error) { return 1, nil, nil }
-func (open) Serves() error                                 { return nil }
+func (open) Serves(context.Context) error                  { return nil }
 
 type noDeletions struct{ Deletions }
 
