@@ -85,6 +85,8 @@ type ServerOptions struct {
 	OtherProtocol func(net.Conn)
 	// WatchLateAnswers makes OnLateAnswer and ConnectionOf work.
 	WatchLateAnswers bool
+	// MayTurnAway makes Server.TurnAway work.
+	MayTurnAway bool
 	// OwnCallTelemetry leaves the spans and metrics of calls to the handlers.
 	OwnCallTelemetry bool
 	// Direct is the address by which Dialers of this process name the server. Their calls with one request then go to
@@ -117,15 +119,16 @@ func (o ServerOptions) orDefault() ServerOptions {
 // Server is a gRPC server with health and reflection. Hand it to the generated Register functions, then call
 // Serve once.
 type Server struct {
-	opts   ServerOptions
-	grpc   *grpc.Server
-	health *health.Server
-	meters *instruments
-	calls  *calls
-	memory *memory // nil: no limit
-	decode *decoder
-	direct *direct
-	other  diverting
+	opts    ServerOptions
+	grpc    *grpc.Server
+	health  *health.Server
+	meters  *instruments
+	calls   *calls
+	memory  *memory // nil: no limit
+	decode  *decoder
+	direct  *direct
+	other   diverting
+	clients clients
 	// refused is why the guard has refused services. Serve returns it.
 	refused error
 
@@ -161,6 +164,9 @@ func NewServer(o ServerOptions) (*Server, error) {
 	s.draining, s.drain = context.WithCancelCause(context.Background())
 	if o.WatchLateAnswers {
 		creds = watching{creds, s.draining.Done()}
+	}
+	if o.MayTurnAway {
+		creds = admitting{creds, &s.clients}
 	}
 	s.stop, s.direct = sync.OnceValue(s.shutdown), newDirect(s)
 	opts := []grpc.ServerOption{

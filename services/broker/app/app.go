@@ -97,7 +97,7 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 	if err := id.save(); err != nil {
 		return nil, err
 	}
-	env.SetReady(readyOnce(messages, tables, front))
+	env.SetReady(unlessCutOff(front, readyOnce(messages, tables, front)))
 	own := []service.Actor{{Name: "quiet start", Run: quiet.run}, {Name: "announce", Run: func(ctx context.Context) error {
 		announce(ctx, c, env)
 		<-ctx.Done()
@@ -116,6 +116,16 @@ func announce(ctx context.Context, c *Config, env *service.Env) {
 			return
 		}
 		pause.Wait(ctx)
+	}
+}
+
+// unlessCutOff is ready, but fails while the proxy cannot reach a master that serves.
+func unlessCutOff(front part, ready func(context.Context) error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		if err := front.env.Ready(ctx); errors.Is(err, proxy.ErrCutOff) {
+			return fmt.Errorf("%s: %w", front.env.Name, err)
+		}
+		return ready(ctx)
 	}
 }
 

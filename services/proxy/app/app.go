@@ -70,6 +70,9 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 	behind := []service.Actor{{Name: "brokers", Run: cluster.Run}, {Name: "checks", Run: messaging.RelayChecks}}
 	announcer := newAnnouncer(env, server, cluster, ln, front)
 	behind = append(behind, service.Actor{Name: "guard", Run: gate.Run}, service.Actor{Name: "accounts", Run: accounts.Run},
+		service.Actor{Name: "reach", Run: func(ctx context.Context) error {
+			return announcer.WatchMasters(ctx, func(l route.Leave) { leave(l, server, front) })
+		}},
 		service.Actor{Name: "announce", Run: announcer.Run}, service.Actor{Name: "renewals", Run: messaging.RenewForSilent})
 	return slices.Concat(behind, front.actors(server), []service.Actor{
 		{Name: "grpc", Run: func(ctx context.Context) error { return server.Serve(ctx, ln) }},
@@ -82,6 +85,17 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 			return nil
 		}},
 	}), nil
+}
+
+// ErrCutOff is why a proxy is not ready while it cannot reach a master that serves.
+var ErrCutOff = route.ErrCutOff
+
+// leave sends clients to other proxies, or takes that back. Classic clients stay connected if routes can name another
+// proxy, as this one may be their only name server.
+func leave(l route.Leave, server *grpcx.Server, front *classicFront) {
+	server.TurnAway(l.Left)
+	front.HandOver(l.Successor)
+	front.TurnAway(l.Left && l.Successor == nil)
 }
 
 func newCore(ctx context.Context, c *Config, env *service.Env, gate *access.Gate) (*core.Core, error) {
@@ -140,6 +154,7 @@ func newServer(
 		TLS: c.TLS.TLS(), Permissive: c.AllowPlainText, Log: env.Logger, MaxMessage: c.maxMessage(), Ready: ready,
 		Providers: grpcx.Providers{MeterProvider: env.MeterProvider}, OwnCallTelemetry: true, ProxyProtocol: true,
 		OtherProtocol: classic, WatchLateAnswers: true, MemoryLimit: env.MemoryLimit(), Guard: guard,
+		MayTurnAway:   true,
 		LargeRequests: []string{v2.MessagingService_SendMessage_FullMethodName},
 		StallTime:     100 * time.Millisecond, // a client that vanishes within a send must not hold up the others
 		SlowCall:      -1,                     // during a failover every call is slow

@@ -75,10 +75,11 @@ type Server struct {
 	sendTimes sendTimes
 	successor atomic.Pointer[map[string]string] // see HandOver
 
-	stopping chan struct{} // closed when Run begins to stop
-	mu       sync.Mutex    // guards conns, and the closing of stopping
-	conns    map[*conn]bool
-	readers  sync.WaitGroup
+	stopping  chan struct{} // closed when Run begins to stop
+	mu        sync.Mutex    // guards conns, and the closing of stopping
+	conns     map[*conn]bool
+	turnsAway bool // see TurnAway
+	readers   sync.WaitGroup
 }
 
 // New makes a server. It fails if a request declares no right.
@@ -118,7 +119,7 @@ func (s *Server) serve(nc net.Conn, port Port) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// Half of the memory is left to the requests of those that are connected.
-	if full := int64(len(s.conns)+1)*connCost > s.o.MaxMemory/2; full || isClosed(s.stopping) {
+	if full := int64(len(s.conns)+1)*connCost > s.o.MaxMemory/2; full || s.turnsAway || isClosed(s.stopping) {
 		if full {
 			s.logFailure("Connect", c, errBusy)
 		}

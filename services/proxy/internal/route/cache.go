@@ -2,6 +2,7 @@ package route
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"sync"
 	"time"
@@ -26,6 +27,7 @@ var errNoAnswer = errdefs.New(errdefs.Unavailable, "TABLES_UNKNOWN", "config syn
 
 // cache has the entries of one table that were asked for.
 type cache[E any] struct {
+	// fetch may return an entry together with errStale. The cache takes it only for lack of a better one.
 	fetch func(ctx context.Context, name string) (*E, error)
 	spawn func(func(context.Context))
 
@@ -37,6 +39,7 @@ type cache[E any] struct {
 type cached[E any] struct {
 	value   *E        // nil: not in the table, or not known
 	known   bool      // a lookup has succeeded
+	stale   bool      // the value came with errStale
 	err     error     // of the last lookup
 	at      time.Time // when that began
 	running *lookup
@@ -78,11 +81,20 @@ func (c *cache[E]) refresh(ctx context.Context, name string) {
 	defer c.mu.Unlock()
 	e := c.entries[name]
 	if err == nil || errdefs.ClassOf(err) == errdefs.NotFound {
-		e.value, e.known, err = value, true, nil
+		e.value, e.known, e.stale, err = value, true, false, nil
+	} else if errors.Is(err, errStale) && (!e.known || e.stale) {
+		e.value, e.known, e.stale = value, true, true
 	}
 	close(e.running.done)
 	e.err, e.at, e.running = err, e.running.began, nil
 	c.entries[name] = e
+}
+
+// has reports whether the table had an entry at the last lookup.
+func (c *cache[E]) has(name string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.entries[name].value != nil
 }
 
 // await returns the entry once its lookup has ended or has taken that long, or ctx has ended.

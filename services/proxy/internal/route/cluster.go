@@ -67,6 +67,7 @@ type Broker struct {
 	tables    *config.Client
 	inProcess node.InProcessAppender
 	topics    cache[config.Topic]
+	newest    atomic.Pointer[config.Version] // of the topics, as a master has last answered
 	groups    cache[config.Group]
 	started   sync.Map // the subscriptions for which AlignStart has nothing more to do
 
@@ -102,7 +103,9 @@ func (b *Broker) ReceiveFailed() { b.silentAt.Store(new(time.Now())) }
 type Cluster struct {
 	o        Options
 	brokers  []*Broker
+	dialer   *grpcx.Dialer // to other proxies
 	reached  atomic.Bool
+	left     atomic.Bool        // see WatchMasters
 	turns    [256]atomic.Uint32 // by the hash of a topic
 	rerouted metric.Int64Counter
 	diverted metric.Int64Counter
@@ -113,12 +116,17 @@ type Cluster struct {
 
 // New makes the clients of all broker groups; they connect when they are first used.
 func New(ctx context.Context, o Options) (*Cluster, error) {
+	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{TLS: o.TLS, Credentials: o.Credentials, Network: o.Network})
+	if err != nil {
+		return nil, err
+	}
 	var lookups sync.WaitGroup
 	background, cancel := context.WithCancel(Untraced(context.WithoutCancel(ctx)))
 	c := &Cluster{
-		o:     o,
-		spawn: func(f func(context.Context)) { lookups.Go(func() { f(background) }) },
-		stop:  func() { cancel(); lookups.Wait() },
+		o:      o,
+		dialer: dialer,
+		spawn:  func(f func(context.Context)) { lookups.Go(func() { f(background) }) },
+		stop:   func() { cancel(); lookups.Wait() },
 	}
 	for _, a := range o.Brokers {
 		b, err := c.dial(ctx, a)
@@ -177,9 +185,9 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 		Name: a.Name, Coordinator: groups, storage: storage, tables: tables, nodes: a, roster: r,
 		Producer: storage.Producer(client.ProducerOptions{}),
 		Node:     node.Node{Appender: node.AppendOverGRPC(storage), Consumer: node.NewConsumer(c.o.Network, groups)},
-		topics:   cache[config.Topic]{fetch: tables.Topics().Get, spawn: c.spawn},
 		groups:   cache[config.Group]{fetch: tables.Groups().Get, spawn: c.spawn},
 	}
+	b.topics.fetch, b.topics.spawn = b.fetchTopic, c.spawn
 	if !c.o.Traced { // only calls make the spans of a put
 		b.inProcess.Else, b.inProcess.Refusal, b.inProcess.Network = b.Node.Appender, r.Refusal, c.o.Network
 		b.Node.Appender = &b.inProcess
@@ -218,9 +226,13 @@ func (c *Cluster) Broker(name string) *Broker {
 var errNotReady = errdefs.New(errdefs.Unavailable, "NOT_READY", "no writable master was reached yet").
 	WithRemedy("check `storages` of the proxy and `tandemctl status`")
 
-// Ready fails until a master was reached, or a slave that stands in. A later outage does not count: it would take all
-// proxies out of their balancer at once, and clients would lose their connections for a failover.
+// Ready fails until a master was reached, or a slave that stands in, and while the proxy is cut off from a master that
+// serves. The loss of a master does not count: it would take all proxies out of their balancer at once, and clients
+// would lose their connections for a failover.
 func (c *Cluster) Ready(context.Context) error {
+	if c.left.Load() {
+		return ErrCutOff
+	}
 	if !c.reached.Load() {
 		return errNotReady
 	}

@@ -8,7 +8,9 @@
 // broker group if one fails. A message with a key always goes to the same queue, or fails.
 //
 // Routes lead no producer to a broker group that has had no master for longer than an election takes, unless the topic
-// is ordered or has no other group (offer.go). The route of an ordered topic is complete in any outage (ordered.go).
+// is ordered or has no other group (offer.go). The route of an ordered topic is complete in any outage (ordered.go),
+// and a slave that has been away does not shorten it (stale.go). A proxy that cannot reach a master which serves sends
+// its clients to other proxies (leave.go).
 //
 // Polls find the master and the config sync node that leads, storages without the topic table, and listed nodes of
 // another broker group, which are never used.

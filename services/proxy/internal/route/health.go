@@ -31,8 +31,16 @@ type health struct {
 	// These are the opposites of up and leads, but false until the first poll has ended.
 	down, leaderless atomic.Bool
 	upAt             atomic.Pointer[time.Time] // the last poll that found a master, or the start of the polls
+	served           atomic.Pointer[servedWord]
 	// withoutTable counts the storages that judge puts without the topic table.
 	withoutTable atomic.Int64
+}
+
+// servedWord is the last time at which a storage has said that a master serves. It goes on saying so for timeout after
+// the master's loss.
+type servedWord struct {
+	at      time.Time
+	timeout time.Duration
 }
 
 // Run polls the broker groups until ctx ends.
@@ -45,7 +53,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 		all.Go(func() { c.pollLeader(ctx, b, log) })
 		all.Go(func() { b.reportRefusals(ctx, log) })
 		for _, addr := range b.nodes.Storages {
-			all.Go(func() { b.pollTopicTable(ctx, addr, log) })
+			all.Go(func() { b.pollStorage(ctx, addr, log) })
 		}
 	}
 	if len(c.brokers) > 1 {
@@ -122,8 +130,9 @@ func (c *Cluster) pollLeader(ctx context.Context, b *Broker, log *slog.Logger) {
 	})
 }
 
-// pollTopicTable finds out whether a storage has the topic table. One that does not answer counts as it did last.
-func (b *Broker) pollTopicTable(ctx context.Context, addr string, log *slog.Logger) {
+// pollStorage finds out whether a storage knows of a master that serves, and whether it has the topic table. For the
+// table, one that does not answer counts as it did last.
+func (b *Broker) pollStorage(ctx context.Context, addr string, log *slog.Logger) {
 	admin, err := b.storage.Admin(addr)
 	// One that has just started gets its table in a moment.
 	const startTime = 10 * time.Second
@@ -133,6 +142,9 @@ func (b *Broker) pollTopicTable(ctx context.Context, addr string, log *slog.Logg
 		cancel()
 		if err != nil {
 			continue
+		}
+		if f := st.GetFailover(); f.GetMasterServes() && b.roster.Refusal(addr) == nil {
+			b.found.served.Store(&servedWord{time.Now(), f.GetTimeout().AsDuration()})
 		}
 		table := st.GetTopicTable()
 		lacks := b.roster.Refusal(addr) == nil &&

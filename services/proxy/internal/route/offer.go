@@ -20,7 +20,7 @@ func (t Topic) Ordered() bool {
 // keys would move to other queues, or producers would see only "no route" in place of the reason.
 func (t Topic) Offers(s Share) bool {
 	spare := func(other Share) bool { return other.Writable > 0 && !other.Gone() }
-	return s.Writable > 0 && (!s.Gone() || t.Ordered() || !slices.ContainsFunc(t.Shares, spare))
+	return s.Writable > 0 && !t.unwritable && (!s.Gone() || t.Ordered() || !slices.ContainsFunc(t.Shares, spare))
 }
 
 // Spares reports whether a send for b may go to another broker group, and one that takes it may be up. Just after the

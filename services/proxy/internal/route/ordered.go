@@ -20,15 +20,30 @@ import (
 // Each broker group keeps with such a topic notes on what the others have of it. Proxies write them, as only proxies
 // know all groups, and read them while a group does not answer.
 
+// takeNotes completes t from the notes on its doubtful broker groups. unknown says for each why it has never answered.
+func (t *Topic) takeNotes(unknown []error) {
+	var stale []*Broker
+	for i, b := range t.doubtful {
+		switch away := slices.Contains(t.stale, b); {
+		case t.takeNoted(b, unknown[i] != nil || away):
+		case away:
+			stale = append(stale, b)
+		case unknown[i] != nil:
+			t.incomplete = errdefs.As(unknown[i]).With("broker", b.Name)
+		}
+	}
+	t.stale = stale
+}
+
 // takeNoted gives t the share that another broker group has noted for b, and reports whether there is a note. A note
 // may be newer than what b last said to this proxy, unless its own group is doubtful too; then it counts only if b is
-// unknown.
+// unknown. The notes of a slave that has been away never count.
 func (t *Topic) takeNoted(b *Broker, unknown bool) bool {
 	var from *config.Topic
 	var note *config.Elsewhere
 	for _, s := range t.Shares {
 		i := slices.IndexFunc(s.Config.GetElsewhere(), func(n *config.Elsewhere) bool { return n.GetBroker() == b.Name })
-		if i >= 0 && (!slices.Contains(t.doubtful, s.Broker) || unknown && note == nil) {
+		if i >= 0 && !slices.Contains(t.stale, s.Broker) && (!slices.Contains(t.doubtful, s.Broker) || unknown && note == nil) {
 			from, note = s.Config, s.Config.GetElsewhere()[i]
 		}
 	}
@@ -49,12 +64,13 @@ func (t *Topic) takeNoted(b *Broker, unknown bool) bool {
 }
 
 // ForRoute returns a topic that Current has returned as a client may get it. An ordered one is complete, or an error:
-// clients then keep the route that they have. Its notes are saved first, so any proxy can repeat that route.
+// clients then keep the route that they have. Its notes are saved first, so any proxy can repeat that route. If a
+// share may be out of date, only consumers get the route.
 func (c *Cluster) ForRoute(ctx context.Context, t Topic) (Topic, error) {
-	if len(c.brokers) == 1 || !t.Ordered() {
+	if !t.Ordered() {
 		return t, nil
 	}
-	if t.incomplete != nil {
+	if t.incomplete != nil || len(t.stale) > 0 {
 		var err error
 		if t, err = c.find(ctx, t.Name, certain); err != nil {
 			return t, err
@@ -63,6 +79,9 @@ func (c *Cluster) ForRoute(ctx context.Context, t Topic) (Topic, error) {
 	if t.incomplete != nil {
 		return Topic{}, errdefs.As(t.incomplete).
 			WithMsg("the ordered topic %s has no route while it is not known which queues a broker group has", t.Name)
+	}
+	if t.unwritable = len(t.stale) > 0; t.unwritable || len(c.brokers) == 1 {
+		return t, nil
 	}
 	entries := map[string]*config.Topic{}
 	for _, b := range c.brokers {

@@ -41,10 +41,13 @@ type Batch struct {
 // Send stores a batch and returns the broker group that answered last, with a result for each message.
 func (c *Cluster) Send(ctx context.Context, t Topic, batch Batch) (*Broker, []*client.Result, error) {
 	// The queue of a key depends on all queues, and so does a refusal.
-	if t.incomplete != nil && (batch.Key != "" || queues(t.Shares) == 0) {
+	if t.incomplete != nil && (batch.Key != "" || queues(t.Shares) == 0) || len(t.stale) > 0 && batch.Key != "" {
 		var err error
 		if t, err = c.find(ctx, t.Name, certain); err != nil || t.incomplete != nil {
 			return nil, nil, cmp.Or(err, t.incomplete)
+		}
+		if len(t.stale) > 0 && batch.Key != "" {
+			return nil, nil, errStale.With("topic", t.Name).With("broker", t.stale[0].Name)
 		}
 	}
 	if queues(t.Shares) == 0 { // all its broker groups may be wiped, which changes only routes

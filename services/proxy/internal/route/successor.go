@@ -67,6 +67,10 @@ func succeeds(p, own *clusterv1.Proxy) bool {
 		return mine.GetName() == its.GetName() && from != "" && to != "" && from != to &&
 			(its.GetHasMaster() || !mine.GetHasMaster()) && (!ip.Addr().IsLoopback() || p.GetHost() == own.GetHost())
 	}
-	return !p.GetStopped() && !p.GetDraining() && p.GetAge().AsDuration() < 3*probeEvery &&
-		slices.EqualFunc(own.GetRoutes(), p.GetRoutes(), serves)
+	return runs(p) && slices.EqualFunc(own.GetRoutes(), p.GetRoutes(), serves)
+}
+
+// runs reports whether a report is current, and its proxy is not about to stop.
+func runs(p *clusterv1.Proxy) bool {
+	return !p.GetStopped() && !p.GetDraining() && p.GetAge().AsDuration() < 3*probeEvery
 }

@@ -64,6 +64,8 @@ type Topic struct {
 
 	incomplete error     // why it is not known whether another broker group has the topic
 	doubtful   []*Broker // whose config sync leader has not just answered
+	stale      []*Broker // whose share is known only from a slave that has been away
+	unwritable bool      // routes show no permission to write
 }
 
 // Accepting counts the queues of a share, from 0 on, that take sends: also those which only an old route still has. A
@@ -92,7 +94,9 @@ func (c *Cluster) Route(ctx context.Context, name string) (Topic, error) {
 	if err != nil {
 		return t, err
 	}
-	return c.ForRoute(ctx, t)
+	t, err = c.ForRoute(ctx, t)
+	t.unwritable = false // here the proxy chooses the queue of a key, and Send refuses
+	return t, err
 }
 
 // Destination is Topic for a send, which creates the topic where the options say so.
@@ -144,6 +148,9 @@ func (c *Cluster) find(ctx context.Context, name string, f freshness) (Topic, er
 		if !e.fresh() || b.Leaderless() {
 			t.doubtful, unknown = append(t.doubtful, b), append(unknown, e.unknown())
 		}
+		if e.stale {
+			t.stale = append(t.stale, b)
+		}
 		if name == rocketmq.TopicTransactionCheckMax { // the storage writes to it without an entry in the table
 			e.value = &config.Topic{Name: name, ReadQueues: 1, WriteQueues: 1, Perm: new(int32(permRead))}
 		}
@@ -152,11 +159,7 @@ func (c *Cluster) find(ctx context.Context, name string, f freshness) (Topic, er
 			t.Type = cmp.Or(t.Type, typeOf(e.value))
 		}
 	}
-	for i, b := range t.doubtful {
-		if noted := t.takeNoted(b, unknown[i] != nil); !noted && unknown[i] != nil {
-			t.incomplete = errdefs.As(unknown[i]).With("broker", b.Name)
-		}
-	}
+	t.takeNotes(unknown)
 	switch {
 	case len(t.Shares) > 0:
 		return t, nil

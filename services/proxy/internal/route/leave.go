@@ -1,0 +1,194 @@
+package route
+
+import (
+	"context"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+)
+
+// A proxy that cannot reach a serving master leaves, so that its clients go to another proxy. It leaves only on the
+// word of others: where no master serves at all, clients have nowhere better to go, and may read from a stand-in.
+
+const (
+	// rememberEvery is how often a proxy that lacks nothing learns which other proxies there are.
+	rememberEvery = 5 * time.Second
+	// maxAsked bounds the silent proxies that are asked directly.
+	maxAsked = 4
+)
+
+// ErrCutOff is why a proxy is not ready while it has left.
+var ErrCutOff = errdefs.New(errdefs.Unavailable, "MASTER_NOT_REACHED", "a master serves, and this proxy cannot reach it").
+	WithRemedy("mend the network between them, or correct `storages` and `configsyncs` of the proxy")
+
+// Leave is what a proxy does about its clients.
+type Leave struct {
+	// Left says that they must go to another proxy.
+	Left bool
+	// Successor has the addresses of that proxy for classic clients, by broker group; nil: they are not known.
+	Successor map[string]string
+}
+
+// WatchMasters calls leave about once a second until ctx ends or the proxy drains.
+func (a *Announcer) WatchMasters(ctx context.Context, leave func(Leave)) error {
+	ctx = Untraced(ctx)
+	var others []*clusterv1.Proxy
+	var remembered, since time.Time // since: others say that a master serves which this proxy lacks
+	for draw := rand.Int(); backoff.Sleep(ctx, probeEvery); {
+		own, reports, lacks := a.report(), others, slices.ContainsFunc(a.Cluster.brokers, (*Broker).lacksMaster)
+		if lacks {
+			reports = a.askOthers(ctx, others)
+		} else if time.Since(remembered) >= rememberEvery || time.Since(a.Started) < rememberEvery {
+			if now, ok := a.otherReports(ctx); ok {
+				others, remembered = now, time.Now()
+			}
+		}
+		patience, cutOff := a.Cluster.cutOff(own, reports)
+		if !lacks || !cutOff {
+			since = time.Time{}
+		} else if since.IsZero() {
+			since = time.Now()
+		}
+		l := Leave{Left: !since.IsZero() && time.Since(since) > patience}
+		if l.Left {
+			l.Successor = heir(own, reports, draw)
+		}
+		if a.draining.Load() {
+			break
+		}
+		a.Cluster.noteLeft(l.Left)
+		leave(l)
+	}
+	<-ctx.Done()
+	return nil
+}
+
+func (b *Broker) lacksMaster() bool { return b.Down() || b.Leaderless() }
+
+func (c *Cluster) noteLeft(left bool) {
+	switch {
+	case c.left.Swap(left) == left:
+	case left:
+		c.o.Log.Warn("this proxy sends its clients to other proxies, and is not ready", slog.Any("error", ErrCutOff))
+	default:
+		c.o.Log.Info("this proxy serves clients again")
+	}
+}
+
+// cutOff reports whether clients would be better off elsewhere, and for how long that has to hold: others may take a
+// lost master for serving until they notice its loss. A proxy that still reaches some master leaves only for one that
+// reaches more, as else all proxies might leave over one broker group.
+func (c *Cluster) cutOff(own *clusterv1.Proxy, reports []*clusterv1.Proxy) (patience time.Duration, yes bool) {
+	if slices.ContainsFunc(reports, func(p *clusterv1.Proxy) bool { return runs(p) && reachesMore(p, own) }) {
+		return electionTime, true
+	}
+	for _, b := range c.brokers {
+		if b.Up() {
+			return 0, false
+		}
+		if word := b.found.served.Load(); word != nil && time.Since(word.at) < 3*probeEvery {
+			patience, yes = max(patience, electionTime, word.timeout+probeTimeout), true
+		}
+	}
+	return patience, yes
+}
+
+// reachesMore reports whether p reaches each master and each leader that own does, and a further one.
+func reachesMore(p, own *clusterv1.Proxy) bool {
+	more := false
+	asMuch := slices.EqualFunc(own.GetRoutes(), p.GetRoutes(), func(mine, its *clusterv1.Route) bool {
+		more = more || its.GetHasMaster() != mine.GetHasMaster() || its.GetHasLeader() != mine.GetHasLeader()
+		return mine.GetName() == its.GetName() && (its.GetHasMaster() || !mine.GetHasMaster()) &&
+			(its.GetHasLeader() || !mine.GetHasLeader())
+	})
+	return asMuch && more
+}
+
+// heir returns the classic addresses of the proxy that takes the clients of own, or nil. A silent proxy counts only if
+// it is the only other one, as that of the master of a pair is.
+func heir(own *clusterv1.Proxy, reports []*clusterv1.Proxy, draw int) map[string]string {
+	reports = slices.DeleteFunc(slices.Clone(reports), (*clusterv1.Proxy).GetStopped)
+	if len(reports) == 1 {
+		reports[0] = proto.CloneOf(reports[0])
+		reports[0].Age = nil
+	}
+	return successor(own, slices.DeleteFunc(reports, func(p *clusterv1.Proxy) bool { return !reachesMore(p, own) }), draw)
+}
+
+// otherReports returns the reports of the other proxies that a config sync node has; false: none answers.
+func (a *Announcer) otherReports(ctx context.Context) ([]*clusterv1.Proxy, bool) {
+	reports, ok := a.reports(ctx)
+	own := a.report()
+	return slices.DeleteFunc(reports, func(p *clusterv1.Proxy) bool { return sameProxy(p, own) }), ok
+}
+
+func sameProxy(a, b *clusterv1.Proxy) bool {
+	return a.GetHost() == b.GetHost() && a.GetListen() == b.GetListen()
+}
+
+// askOthers returns the latest reports of the other proxies. It asks those itself that no config sync node hears from,
+// as this proxy may reach no such node. remembered are the reports from before the outage.
+func (a *Announcer) askOthers(ctx context.Context, remembered []*clusterv1.Proxy) []*clusterv1.Proxy {
+	reports, _ := a.otherReports(ctx)
+	for _, old := range remembered {
+		if !slices.ContainsFunc(reports, func(p *clusterv1.Proxy) bool { return sameProxy(p, old) }) {
+			old = proto.CloneOf(old)
+			old.Age = durationpb.New(time.Hour)
+			reports = append(reports, old)
+		}
+	}
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	asked := 0
+	for i, p := range reports {
+		if addr := a.addressOf(p); addr != "" && !runs(p) && !p.GetStopped() && asked < maxAsked {
+			asked++
+			calls.Go(func() {
+				if now := a.Cluster.describeProxy(ctx, addr); now != nil && sameProxy(now, p) {
+					reports[i] = now
+				}
+			})
+		}
+	}
+	return reports
+}
+
+// addressOf returns where another proxy may be reached from here, or "".
+func (a *Announcer) addressOf(p *clusterv1.Proxy) string {
+	listen, err := netip.ParseAddrPort(p.GetListen())
+	switch {
+	case err != nil, listen.Addr().IsLoopback() && p.GetHost() != a.Host:
+		return ""
+	case listen.Addr().IsUnspecified():
+		_, port, _ := net.SplitHostPort(p.GetListen()) // it was parsed above
+		return net.JoinHostPort(p.GetHost(), port)
+	}
+	return p.GetListen()
+}
+
+// describeProxy returns the report of the proxy at addr, or nil.
+func (c *Cluster) describeProxy(ctx context.Context, addr string) *clusterv1.Proxy {
+	conn, err := c.dialer.Dial(addr)
+	if err != nil {
+		return nil
+	}
+	defer conn.Close() //nolint:errcheck // the answer has come, or is given up
+	ctx, cancel := context.WithTimeout(ctx, lookupPatience)
+	defer cancel()
+	resp, _ := clusterv1.NewDiscoveryServiceClient(conn).Describe(ctx, &clusterv1.DescribeRequest{}) // nil: silent
+	if resp.GetKind() != clusterv1.NodeKind_NODE_KIND_PROXY || len(resp.GetProxies()) != 1 {
+		return nil
+	}
+	return resp.GetProxies()[0]
+}
