@@ -95,10 +95,10 @@ func (r *run) observe(status *admin.Status, last time.Time) {
 		v := s.views[g]
 		v.update(g, b)
 		state := judge.State{
-			Complete: status.Healthy() && len(s.active) == 0 && s.changed.Before(last),
-			Alone:    !v.aloneSince.IsZero(), Forfeited: !s.forfeited.Before(last),
+			Complete:  status.Healthy() && len(s.active) == 0 && s.changed.Before(last),
+			Forfeited: !s.forfeited.Before(last),
 		}
-		s.wasAlone[v.master] = s.wasAlone[v.master] || state.Alone
+		s.wasAlone[v.master] = s.wasAlone[v.master] || !v.aloneSince.IsZero()
 		for _, n := range b.ConfigSyncs {
 			if n.Status.GetOpen() {
 				state.Leaders = append(state.Leaders, n.Addr)

@@ -53,6 +53,6 @@ func (a *app) configSyncStatus(master bool) *storagev1.ConfigSyncStatus {
 	standIn := a.configLink.StandIn()
 	return &storagev1.ConfigSyncStatus{
 		Address: r.Address, Reason: r.Reason, Remedy: r.Remedy, StandsIn: standIn != nil, StandsInSince: standIn.GetSince(),
-		Behind: a.configLink.Behind(),
+		Behind: a.configLink.Waits(),
 	}
 }

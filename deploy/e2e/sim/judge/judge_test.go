@@ -14,7 +14,6 @@ const broker = "broker-a"
 var (
 	complete = State{Leaders: []string{"a"}, Steady: true, Complete: true}
 	ledByA   = State{Leaders: []string{"a"}, Steady: true}
-	aAlone   = State{Leaders: []string{"a"}, Steady: true, Alone: true}
 	ledByB   = State{Leaders: []string{"b"}, Steady: true}
 	standIn  = State{StandIn: true}
 	split    = State{Leaders: []string{"a"}, StandIn: true}
@@ -181,13 +180,13 @@ func TestAcknowledgements(t *testing.T) {
 		}
 	}
 	tell(t, AckUndone, map[string]func(story){
-		"by the node that took it":   repeat(10, aAlone, standIn, ledByA),
+		"by the node that took it":   repeat(10, ledByA, standIn, ledByA),
 		"by a node that has a copy":  repeat(10, complete, ledByB),
 		"by a stand-in that has one": repeat(10, complete, standIn),
 	})
 	tell(t, "", map[string]func(story){
 		"in the last seconds":         repeat(3, complete, State{}, State{}, State{}, State{}, State{}, ledByA),
-		"by a stand-in that was away": repeat(10, aAlone, standIn, standIn),
+		"by a stand-in that was away": repeat(10, ledByA, standIn, standIn),
 		"beside the leader":           repeat(10, ledByA, split, ledByA),
 		"after another leader":        repeat(10, ledByA, ledByB, ledByA),
 		"after a disk was emptied":    repeat(10, complete, emptied, ledByA),
@@ -203,16 +202,15 @@ func TestTables(t *testing.T) {
 		}
 	}
 	tell(t, TableUndone, map[string]func(story){
-		"under the same leader":   undone(true, 10, ledByA, standIn, ledByA),
-		"a deletion":              undone(false, 10, ledByA),
-		"a master that was alone": undone(true, 10, aAlone, ledByB),
-		"all nodes have it":       undone(true, 10, complete, emptied, ledByB),
-		"found before":            func(s story) { s.Change(topic, true); s.CheckTables(map[Entry]bool{topic: true}) },
+		"under the same leader":    undone(true, 10, ledByA, standIn, ledByA),
+		"a deletion":               undone(false, 10, ledByA),
+		"the next leader was away": undone(true, 10, ledByA, ledByB),
+		"all nodes have it":        undone(true, 10, complete, emptied, ledByB),
+		"found before":             func(s story) { s.Change(topic, true); s.CheckTables(map[Entry]bool{topic: true}) },
 	})
 	tell(t, "", map[string]func(story){
 		"just before a fault":      undone(true, 2, complete, State{}, ledByB),
-		"the next leader was away": undone(true, 10, ledByA, ledByB),
-		"the only copy is emptied": undone(true, 10, aAlone, emptied, ledByB),
+		"the only copy is emptied": undone(true, 10, ledByA, emptied, ledByB),
 		"an unknown outcome":       func(s story) { undone(true, 10, complete)(s); s.Forget(topic) },
 	})
 }

@@ -20,8 +20,6 @@ type State struct {
 	Steady bool
 	// Complete says that there is no fault, and that the status reports no problem.
 	Complete bool
-	// Alone says that the master of a pair confirms alone. Its slave then takes over only once it has the tables.
-	Alone bool
 	// Forfeited says that since the last State a disk was emptied, or the operator has promoted a node.
 	Forfeited bool
 
@@ -93,14 +91,12 @@ func ackKept(states []State, acked, again time.Time) bool {
 	return everywhere || next.at.After(again) && len(next.Leaders) > 0 && !next.StandIn && !split
 }
 
-// changeKept reports whether a change of a table, answered at a time, must be there after the last state. A group may
-// lose what its next leader has not got.
+// changeKept reports whether a change of a table, answered at a time, must be there after the last state. A node that
+// lacks it must not lead, unless the operator has given it up.
 func changeKept(states []State, at time.Time) bool {
-	leader := saver(states, at)
-	if leader == "" {
+	if saver(states, at) == "" {
 		return false
 	}
-	alone := !slices.ContainsFunc(around(states, at, at.Add(saveTime)), func(s State) bool { return !s.Alone })
 	before, _ := spread(around(states, at, states[len(states)-1].at))
-	return !slices.ContainsFunc(before, func(s State) bool { return s.Forfeited || s.ledByOther(leader) && !alone })
+	return !slices.ContainsFunc(before, func(s State) bool { return s.Forfeited })
 }

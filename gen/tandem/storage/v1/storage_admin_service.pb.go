@@ -1180,7 +1180,7 @@ type ConfigSyncStatus struct {
 	// It stands in for the coordinator of a lost master. stands_in_since is unset until a consumer calls.
 	StandsIn      bool                   `protobuf:"varint,4,opt,name=stands_in,json=standsIn,proto3" json:"stands_in,omitempty"`
 	StandsInSince *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=stands_in_since,json=standsInSince,proto3" json:"stands_in_since,omitempty"`
-	// It lacks changes that are in the TablesNote, or has not answered yet.
+	// It lacks changes of topics, groups or accounts that are in the TablesNote.
 	Behind        bool `protobuf:"varint,6,opt,name=behind,proto3" json:"behind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

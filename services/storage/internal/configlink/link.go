@@ -86,7 +86,7 @@ func New(o Options) (*Link, error) {
 		return l, nil
 	}
 	l.file = openNoteFile(o.FS, o.Root, o.Log)
-	l.notes.note = l.file.saved
+	l.notes.note, l.notes.patience = l.file.saved, offsetPatience*o.Timeout
 	set := instrument.New(o.Meter)
 	set.Gauge("storage.configsync.up", "{node}", "1 while the config sync node beside this storage does its work.",
 		func() int64 { return instrument.OneIf(l.Report().Reason == "") })

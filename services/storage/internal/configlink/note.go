@@ -22,7 +22,14 @@ type notes struct {
 	// else the loss of a master just after a change would keep every slave from leading.
 	settling *storagev1.TableVersions
 	since    time.Time
+
+	// patience is for how long a master without a leader keeps its full note, from leaderless on.
+	patience   time.Duration
+	leaderless time.Time
 }
+
+// offsetPatience is notes.patience as a multiple of ha.configSyncTimeout.
+const offsetPatience = 6
 
 // observe takes a probe, and what the storage was then.
 func (n *notes) observe(now time.Time, role Role, f finding) {
@@ -31,6 +38,11 @@ func (n *notes) observe(now time.Time, role Role, f finding) {
 	}
 	if f.versions != nil {
 		n.own = f.versions
+	}
+	if role.Epoch == 0 || f.probe.Serves {
+		n.leaderless = time.Time{}
+	} else {
+		n.awaitLeader(now, role.Epoch)
 	}
 	switch {
 	case f.versions == nil || !f.probe.Serves:
@@ -45,6 +57,18 @@ func (n *notes) observe(now time.Time, role Role, f finding) {
 		n.make(role.Epoch, n.settling, false)
 	}
 	n.settling, n.since = f.versions, now
+}
+
+// awaitLeader lowers the note in the end to what must not be lost. The master may then hand over to a slave that lacks
+// only offsets, or changes too late to be noted: that is better than consumers that wait for ever.
+func (n *notes) awaitLeader(now time.Time, number int64) {
+	if n.leaderless.IsZero() {
+		n.leaderless = now
+	}
+	if v := n.note.GetVersions(); v != nil && now.Sub(n.leaderless) >= n.patience {
+		rest := &storagev1.TableVersions{Topics: v.GetTopics(), Groups: v.GetGroups(), Accounts: v.GetAccounts()}
+		n.make(number, rest, false)
+	}
 }
 
 // make replaces the note by one of the master of an epoch, unless a later master has made it.
@@ -79,6 +103,12 @@ func (n *notes) related(note *storagev1.TablesNote) bool {
 // behind reports whether the local config sync node lacks changes that a leader has had.
 func (n *notes) behind() bool { return tablenote.Compare(n.own, n.note.GetVersions()).Any() }
 
+// waits reports whether the local config sync node has shown that it lacks changes which keep it from leading.
+func (n *notes) waits() bool {
+	lacks := tablenote.Compare(n.own, n.note.GetVersions())
+	return n.own != nil && (lacks.Topics || lacks.Groups || lacks.Accounts)
+}
+
 // describe adds the note to what elections know of the config sync node.
 func (n *notes) describe(s epoch.ConfigSync) epoch.ConfigSync {
 	s.Behind = n.behind()
@@ -107,11 +137,12 @@ func (l *Link) Learn(note *storagev1.TablesNote) {
 	}
 }
 
-// GiveUp lets the config sync node of the master of an epoch lead with the tables that it has.
-func (l *Link) GiveUp(number int64) {
+// GiveUp lets the config sync node of the master of an epoch lead with the tables that it has. wasMaster says
+// that the storage had this role before: it then gives up only what it knows to be missing.
+func (l *Link) GiveUp(number int64, wasMaster bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.o.Address == "" || l.fixed || !l.notes.behind() {
+	if l.o.Address == "" || l.fixed || !l.notes.behind() || wasMaster && !l.notes.waits() {
 		return
 	}
 	l.notes.make(number, nil, false)
@@ -121,3 +152,10 @@ func (l *Link) GiveUp(number int64) {
 
 // Behind reports whether the config sync node lacks changes that are in the note.
 func (l *Link) Behind() bool { return l.ConfigSync().Behind }
+
+// Waits reports whether the config sync node would wait for a silent peer before it leads.
+func (l *Link) Waits() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return !l.fixed && l.notes.waits()
+}

@@ -102,3 +102,16 @@ func TestTheExampleOfTheFormatIsRead(t *testing.T) {
 		t.Errorf("read %v, want %v", got, want)
 	}
 }
+
+func TestOffsetsHoldUpAHandoverOnlyForAWhile(t *testing.T) {
+	n, began, probe := notes{patience: time.Minute}, time.Now(), leading(7, true)
+	probe.versions.Offsets = &storagev1.NotedVersion{Epoch: 2, Counter: 90}
+	n.observe(began, Role{Epoch: 2}, probe)
+	for _, second := range []time.Duration{1, 60, 61} {
+		n.observe(began.Add(second*time.Second), Role{Epoch: 2}, finding{})
+		if v := n.note.GetVersions(); (v.GetOffsets() == nil) != (second == 61) || n.note.GetUnfollowed() == (second == 61) ||
+			v.GetTopics() == nil {
+			t.Errorf("second %d: %v", second, v)
+		}
+	}
+}

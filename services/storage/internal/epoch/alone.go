@@ -100,11 +100,11 @@ func (e *Elector) Steer(s Self) (asks bool) {
 }
 
 // awaitsTables reports whether the slave stays out of the record for its config sync node. That node may lack topics,
-// groups and accounts from the time alone, and what the next leader lacks is lost.
+// groups, offsets and accounts from the time alone. A ballot from before the slave's restart says nothing about them.
 func (e *Elector) awaitsTables(s Self) bool {
 	b := e.peers[0].Ballot
 	return len(e.record(s).Nodes) < 2 && b.ConfigSync > SyncNotConfigured &&
-		(b.ConfigSync < SyncUp || !b.Tables.covers(s.ConfigSync.Settled))
+		(e.absent(s, 0) || b.ConfigSync < SyncUp || lacksTables(b, s.ConfigSync))
 }
 
 // ask makes a new request, unless the last one was for the same nodes.

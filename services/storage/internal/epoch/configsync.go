@@ -173,11 +173,11 @@ func (e *Elector) DecideRelief(s Self) (peers []int) {
 // one waits.
 func (e *Elector) Relieves(s Self) { e.nextRelief = s.Now.Add(3 * e.Timeout) }
 
-// strandsTables reports whether the slave of a pair could not lead with current tables if it took over. It is not in the
-// record, so it is not elected either, and the pair waits for its master. Where both config sync nodes run, the new
-// leader takes what it lacks from the old one.
+// strandsTables reports whether a master that stops would leave its slave without current tables. That slave is not in
+// the record, so the witness does not elect it either, and the pair waits for its master. Where both config sync nodes
+// run, the new leader takes what it lacks from the old one.
 func (e *Elector) strandsTables(s Self) bool {
-	if e.Witness == "" || len(e.record(s).Nodes) != 1 {
+	if !s.Stopping || e.Witness == "" || len(e.record(s).Nodes) != 1 {
 		return false
 	}
 	b := e.peers[0].Ballot

@@ -186,10 +186,12 @@ func (e *Elector) pairReason(s Self, obstacle string) string {
 // a node does not lead while the lost master may have the only ones.
 func (e *Elector) slavesLackTables(s Self) bool {
 	up := !s.Writable && s.ConfigSync.State >= SyncUp
-	copied := up && s.ConfigSync.Tables.Changes > 0 && !s.ConfigSync.Behind
+	copied := up && s.ConfigSync.Tables.Changes > 0
 	for i := range e.peers {
 		if c := &e.peers[i]; !e.absent(s, i) && !c.WritableMaster && c.Ballot.ConfigSync >= SyncUp {
-			up, copied = true, copied || c.Ballot.Tables.Changes > 0 && !c.Ballot.TablesBehind
+			// Offsets alone do not count: a busy slave may lag, and a later leader joins them.
+			lacks := c.Ballot.TablesBehind && !c.Ballot.Tables.covers(s.ConfigSync.Settled)
+			up, copied = true, copied || c.Ballot.Tables.Changes > 0 && !lacks
 		}
 	}
 	return up && !copied

@@ -34,7 +34,7 @@ type Admin struct {
 	Flusher  Flusher
 	Operator Operator
 	// GiveUpTables follows a promotion by force to an epoch; it may be nil.
-	GiveUpTables func(epoch int64)
+	GiveUpTables func(epoch int64, wasMaster bool)
 	Rollbacks    Rollbacks
 	Repairer     Repairer
 	// Compose composes one Status answer.

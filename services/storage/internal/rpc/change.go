@@ -42,7 +42,7 @@ func (s *Admin) Promote(ctx context.Context, req *storagev1.PromoteRequest) (*st
 		return nil, err
 	}
 	if req.GetForce() && s.GiveUpTables != nil {
-		s.GiveUpTables(p.Epoch)
+		s.GiveUpTables(p.Epoch, p.AlreadyMaster)
 	}
 	return &storagev1.PromoteResponse{
 		Epoch: p.Epoch, StartOffset: p.Start, Role: Role(p.Role), AlreadyOpen: p.AlreadyMaster, Planned: p.Planned,

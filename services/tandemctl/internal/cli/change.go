@@ -126,7 +126,7 @@ func (a *app) promote(cmd *cobra.Command, addr string, force, yes bool) error {
 		how := "no master had to hand over"
 		switch {
 		case p.GetAlreadyOpen() && force && st.GetConfigSync().GetBehind():
-			return a.result(p, "%s is the master already; its config sync node now leads with the tables that it has", addr)
+			return a.result(p, "%s is the master already; the changes that its config sync node lacks are given up", addr)
 		case p.GetAlreadyOpen():
 			return a.result(p, "%s is the master already, epoch %d from offset %d",
 				addr, p.GetEpoch(), p.GetStartOffset())
@@ -261,12 +261,12 @@ func promoteWarning(s *client.NodeStatus) string {
 
 // behindWarning is about a node whose config sync node lacks changes that a leader has had.
 func behindWarning(s *client.NodeStatus, force bool) string {
-	const lacks = "Its config sync node may lack changes of topics, groups or accounts. "
+	const lacks = "Its config sync node lacks changes of topics, groups or accounts. "
 	switch {
 	case !s.GetConfigSync().GetBehind():
 		return ""
 	case force:
 		return lacks + "Those that only silent config sync nodes\nhave are given up for good.\n"
 	}
-	return lacks + "If so, it leads only after a peer\nhas given it these changes.\n"
+	return lacks + "It leads only after a peer\nhas given it these changes.\n"
 }
