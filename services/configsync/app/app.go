@@ -206,7 +206,7 @@ func (a *app) openCoordinator() (err error) {
 	a.marks = &deletion.Marks{Tables: a.registry, Role: a.role}
 	o := coordinator.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, Role: a.role, Tables: a.registry,
-		StorageRole: a.source.Role, Peers: c.others(), Master: a.syncer.Master, Dial: a.conns.Get,
+		StorageRole: a.source.Role, Peers: c.others(), Master: a.syncer.CurrentMaster, Dial: a.conns.Get,
 		Unpolled: func() []string { return a.role.State().Unpolled }, Deletions: a.marks,
 		NodeID: c.BrokerID, MasterLost: a.syncer.Lost, LogID: a.logID,
 		StartWait: c.StartWait, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "coordinator"),
