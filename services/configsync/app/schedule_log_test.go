@@ -75,7 +75,7 @@ func onlyOffset(e table.Entry) (q entry.QueueOffset) {
 	case *entry.Offsets:
 		q, _ = v.Get(0)
 	case *entry.Delay:
-		q = entry.QueueOffset{Epoch: v.Epoch, Offset: v.Offset}
+		q = entry.QueueOffset{Resets: v.Resets, Offset: v.Offset}
 	}
 	return q
 }
@@ -96,7 +96,7 @@ func (s *simLogs) checkNoneSkipped(node int, t *table.Table) {
 // checkLowered counts the offsets that a master has reset by itself, and fails the test if nothing was truncated.
 func (s *simLogs) checkLowered(t *table.Table) {
 	for e := range t.Ascend("") {
-		if q := onlyOffset(e); q.Epoch > 0 && !s.reset[e.Key] {
+		if q := onlyOffset(e); q.Resets > 0 && !s.reset[e.Key] {
 			s.w.counts.Lowered++
 			if !s.lossy {
 				s.w.t.Errorf("schedule %d: %s was lowered without need: %+v", s.w.seed, e.Key, q)

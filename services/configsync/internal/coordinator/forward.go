@@ -84,7 +84,7 @@ func (ld *leader) readCopies(ctx context.Context, l *leftover) (copies []retryCo
 			if len(copies) > 0 { // they are no loss once they are put
 				return copies, nil
 			}
-			at := entry.QueueOffset{Queue: l.at.Queue, Offset: span.From, Epoch: l.at.Epoch}
+			at := entry.QueueOffset{Queue: l.at.Queue, Offset: span.From, Resets: l.at.Resets}
 			ld.c.Account(l.at.Group, l.at.Topic, at, storage.Bounds{Min: first, Max: resp.GetMaxQueueOffset()})
 		}
 		for _, m := range resp.GetMessages() {

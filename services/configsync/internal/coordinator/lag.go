@@ -143,7 +143,7 @@ func (c *Coordinator) Account(group, topic string, at entry.QueueOffset, b stora
 			return q.Unfinished(max(b.Min, at.Offset), b.Max), removed
 		}
 	}
-	return lag, s.countRemoved(groupQueue{group, topic, at.Queue}, at.Epoch, begin, unfinished)
+	return lag, s.countRemoved(groupQueue{group, topic, at.Queue}, at.Resets, begin, unfinished)
 }
 
 // reader returns the group's state in a queue of a stored topic, or nil.

@@ -94,7 +94,7 @@ func (ld *leader) handToPullers(ctx context.Context, name, topic string, id int3
 			return nil
 		}
 		return []leftover{{
-			at:    table.Commit{Topic: topic, Group: name, Queue: id, Offset: next, Guard: true, Epoch: q.ResetEpoch()},
+			at:    table.Commit{Topic: topic, Group: name, Queue: id, Offset: next, Guard: true, Resets: q.ResetEpoch()},
 			spans: spans, origin: topic, first: true, target: func(string) string { return rocketmq.RetryPrefix + name },
 		}}
 	}
@@ -164,7 +164,7 @@ func (ld *leader) unread(name, stored, origin string, target func(string) string
 		ld.c.Account(name, stored, at, b) // the commit would hide what retention has taken
 		if spans := ld.unfinished(name, stored, at, b); len(spans) > 0 {
 			all = append(all, leftover{
-				at:    table.Commit{Topic: stored, Group: name, Queue: id, Offset: b.Max, Guard: true, Epoch: at.Epoch},
+				at:    table.Commit{Topic: stored, Group: name, Queue: id, Offset: b.Max, Guard: true, Resets: at.Resets},
 				spans: spans, origin: origin, target: target,
 			})
 		}

@@ -41,7 +41,7 @@ func (ld *leader) write(ctx context.Context, all []table.Reset) error {
 func (s *session) resetMark(q groupQueue, resets uint32) *position.ResetMark {
 	offsets := s.o.Tables.Snapshot(entry.ConsumerOffsets)
 	to, _ := offsets.Offset(q.topic, table.ResetTo.Of(q.group), q.id)
-	if to.Epoch <= resets {
+	if to.Resets <= resets {
 		return nil
 	}
 	end, _ := offsets.Offset(q.topic, table.ResetEnd.Of(q.group), q.id)
@@ -53,8 +53,8 @@ func (s *session) resetMark(q groupQueue, resets uint32) *position.ResetMark {
 func (ld *leader) markResets(ctx context.Context, group, topic string) {
 	err := ld.marks.lock.Do(ctx, func() error {
 		unmarked := slices.DeleteFunc(ld.o.Tables.Offsets(topic, group), func(at entry.QueueOffset) bool {
-			wasReset := at.Epoch != 0 && at.Offset != entry.NoOffset
-			return !wasReset || ld.resetMark(groupQueue{group, topic, at.Queue}, at.Epoch) != nil
+			wasReset := at.Resets != 0 && at.Offset != entry.NoOffset
+			return !wasReset || ld.resetMark(groupQueue{group, topic, at.Queue}, at.Resets) != nil
 		})
 		if len(unmarked) == 0 {
 			return nil
@@ -103,7 +103,7 @@ func (ld *leader) scan(offsets *table.Table) (held bool) {
 		_, group, _ := entry.SplitOffsetKey(e.Key)
 		if table.Held.Is(group) {
 			held = held || queues.Any()
-		} else if epoch := queues.Epoch(); epoch > 0 {
+		} else if epoch := queues.Resets(); epoch > 0 {
 			ld.pullers.moved(group, epoch, ld.now())
 		}
 	}

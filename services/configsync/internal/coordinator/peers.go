@@ -228,7 +228,7 @@ func (c *Coordinator) WasReset(ctx context.Context, r table.Reset, resetEpoch ui
 		return nil
 	}
 	c.Moved(r.Group, resetEpoch)
-	at := table.Commit{Topic: r.Topic, Group: r.Group, Queue: r.Queue, Epoch: resetEpoch}
+	at := table.Commit{Topic: r.Topic, Group: r.Group, Queue: r.Queue, Resets: resetEpoch}
 	missing := c.awaitPeers(ctx, resetWait, at, grpc.WaitForReady(true))
 	if len(missing) > 0 {
 		c.o.Log.Warn("peers have not saved a reset yet; if one of them becomes master first, reset again",
@@ -255,7 +255,7 @@ func (c *Coordinator) awaitPeers(
 			for conn, err := c.o.Dial(addr); err == nil && backoff.Sleep(ctx, askAgain); {
 				var resp *configsyncv1.QueryResponse
 				resp, err = configsyncv1.NewOffsetServiceClient(conn).Query(ctx, req, o...)
-				if got := resp.GetOffsets(); len(got) > 0 && got[0].GetResetEpoch() >= at.Epoch {
+				if got := resp.GetOffsets(); len(got) > 0 && got[0].GetResetEpoch() >= at.Resets {
 					missing[i] = ""
 					return
 				}

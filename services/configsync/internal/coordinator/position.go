@@ -41,7 +41,7 @@ func (c *Coordinator) QueryPosition(
 		}
 	}
 	at, started := s.offsetIn(q)
-	resp := &positionResponse{ResetEpoch: at.Epoch, Serving: s.identity, History: s.history.ID}
+	resp := &positionResponse{ResetEpoch: at.Resets, Serving: s.identity, History: s.history.ID}
 	if at.Offset != entry.NoOffset {
 		resp.Offset = &at.Offset
 	}
@@ -224,7 +224,7 @@ func (s *session) truncatedEnds(ctx context.Context) (storage.Ends, error) {
 
 // groupAt returns a group's offset in a queue with the marks of its last reset.
 func (s *session) groupAt(ctx context.Context, q groupQueue, at entry.QueueOffset) position.Group {
-	group := position.Group{Offset: at.Offset, Resets: at.Epoch}
+	group := position.Group{Offset: at.Offset, Resets: at.Resets}
 	if !group.WasReset() {
 		return group
 	}

@@ -95,7 +95,7 @@ type beginning struct {
 func (g *group) fixStart(ctx context.Context, topic string, from beginning) error {
 	s, epochs := g.s, map[int32]uint32{}
 	for _, q := range s.o.Tables.Offsets(topic, g.name) {
-		epochs[q.Queue] = q.Epoch
+		epochs[q.Queue] = q.Resets
 		if q.Offset != entry.NoOffset {
 			return s.server.commit(ctx, nil, true) // subscriptions see only saved offsets
 		}
@@ -127,7 +127,7 @@ func (g *group) fixStart(ctx context.Context, topic string, from beginning) erro
 	for id, offset := range starts {
 		if !from.keepsHistory || !s.hasHistory(groupQueue{g.name, topic, id}, offset) {
 			all = append(all,
-				table.Commit{Topic: topic, Group: g.name, Queue: id, Offset: offset, Guard: true, Epoch: epochs[id]})
+				table.Commit{Topic: topic, Group: g.name, Queue: id, Offset: offset, Guard: true, Resets: epochs[id]})
 		}
 	}
 	if len(all) == 0 {

@@ -165,10 +165,10 @@ func (sub *subscription) refresh() {
 		if ok {
 			q.committed = at.Offset
 		}
-		if at.Epoch != q.ResetEpoch() {
+		if at.Resets != q.ResetEpoch() {
 			s.dirty.Store(true)
 		}
-		q.Follow(s.now(), at.Epoch, at.Offset)
+		q.Follow(s.now(), at.Resets, at.Offset)
 		q.readable = q.readable && q.Floor() >= q.first
 	}
 	sub.readQueues, sub.refusal = readable[receipt.Original], nil
@@ -232,7 +232,7 @@ func (sub *subscription) sweep(now int64, out *swept) {
 		if q.Floor() > q.committed {
 			out.floors = append(out.floors, table.Commit{
 				Topic: sub.stored[q.source], Group: sub.g.name, Queue: q.id, Offset: q.Floor(),
-				Guard: true, Epoch: q.ResetEpoch(),
+				Guard: true, Resets: q.ResetEpoch(),
 			})
 		}
 	}

@@ -54,7 +54,7 @@ func (s Source) Exceeds() bool {
 // asOffsets returns the offsets of a value, or nil. A delay level is one queue.
 func asOffsets(v entry.Value) *entry.Offsets {
 	if d, ok := v.(*entry.Delay); ok {
-		return entry.NewOffsets(entry.QueueOffset{Epoch: d.Epoch, Offset: d.Offset})
+		return entry.NewOffsets(entry.QueueOffset{Resets: d.Resets, Offset: d.Offset})
 	}
 	o, _ := v.(*entry.Offsets)
 	return o
@@ -94,7 +94,7 @@ func (e *Edit) clamp(sources []Source) (int, error) {
 			// Sharing members may have finished a message above an offset that has not moved.
 			_, held := sources[0].held(i.Key, q.Queue)
 			if end := reached(sources, i.Key, q.Queue); q.Offset > end || held {
-				low = append(low, entry.QueueOffset{Queue: q.Queue, Epoch: epoch, Offset: min(q.Offset, end)})
+				low = append(low, entry.QueueOffset{Queue: q.Queue, Resets: epoch, Offset: min(q.Offset, end)})
 			}
 		}
 		switch lowered += len(low); {
@@ -102,7 +102,7 @@ func (e *Edit) clamp(sources []Source) (int, error) {
 		case err != nil:
 			return 0, err
 		case e.base.kind == entry.DelayOffsets:
-			e.set(i.Key, &entry.Delay{Offset: low[0].Offset, Epoch: epoch})
+			e.set(i.Key, &entry.Delay{Offset: low[0].Offset, Resets: epoch})
 		default:
 			e.join(i.Key, low...)
 		}

@@ -70,9 +70,9 @@ func (b *Builder) put(e Entry) {
 func epochOf(v entry.Value) uint32 {
 	switch v := v.(type) {
 	case *entry.Offsets:
-		return v.Epoch()
+		return v.Resets()
 	case *entry.Delay:
-		return v.Epoch
+		return v.Resets
 	}
 	return 0
 }

@@ -155,7 +155,7 @@ func queuesOf(v entry.Value) []entry.QueueOffset {
 	case *entry.Offsets:
 		return slices.Collect(v.All())
 	case *entry.Delay:
-		return []entry.QueueOffset{{Epoch: v.Epoch, Offset: v.Offset}}
+		return []entry.QueueOffset{{Resets: v.Resets, Offset: v.Offset}}
 	}
 	return nil
 }

@@ -145,10 +145,10 @@ func (e *Edit) javaOffsets(java *Table, o JavaOptions, r *Report) error {
 		case *entry.Delay:
 			var have entry.QueueOffset
 			if d, ok := old.Value.(*entry.Delay); ok {
-				have = entry.QueueOffset{Epoch: d.Epoch, Offset: d.Offset}
+				have = entry.QueueOffset{Resets: d.Resets, Offset: d.Offset}
 			}
 			if next, ok := r.java(e.base.kind, in.Key, have, entry.QueueOffset{Offset: v.Offset}, had, o, epoch); ok {
-				e.set(in.Key, &entry.Delay{Offset: next.Offset, Epoch: next.Epoch})
+				e.set(in.Key, &entry.Delay{Offset: next.Offset, Resets: next.Resets})
 				r.count(had)
 			}
 		}
@@ -172,7 +172,7 @@ func (r *Report) java(kind entry.Kind, key string, have, in entry.QueueOffset, e
 	case in.Offset == have.Offset:
 		return have, false
 	case in.Offset > have.Offset:
-		in.Epoch = have.Epoch
+		in.Resets = have.Resets
 		return in, true
 	}
 	r.LowerCount++
@@ -182,6 +182,6 @@ func (r *Report) java(kind entry.Kind, key string, have, in entry.QueueOffset, e
 	if !o.TakeLower {
 		r.Ahead++
 	}
-	in.Epoch = epoch
+	in.Resets = epoch
 	return in, o.TakeLower
 }

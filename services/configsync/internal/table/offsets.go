@@ -13,9 +13,9 @@ type Commit struct {
 	Topic, Group string
 	Queue        int32
 	Offset       int64 // next offset to consume
-	// Guard refuses the commit when the queue was reset since Epoch: the consumer does not know of it yet.
-	Guard bool
-	Epoch uint32
+	// Guard refuses the commit when the queue was reset since Resets: the consumer does not know of it yet.
+	Guard  bool
+	Resets uint32
 }
 
 // Reset sets a group's offset in a queue whatever it was; NoOffset removes it.
@@ -80,12 +80,12 @@ func (c Commit) Judge(have entry.QueueOffset, exists bool) (entry.QueueOffset, O
 	switch {
 	case !exists:
 		return entry.QueueOffset{Queue: c.Queue, Offset: c.Offset}, Taken
-	case c.Guard && have.Epoch > c.Epoch:
+	case c.Guard && have.Resets > c.Resets:
 		return have, Staled
 	case c.Offset < have.Offset:
 		return have, Lower
 	}
-	return entry.QueueOffset{Queue: c.Queue, Epoch: have.Epoch, Offset: c.Offset}, Taken
+	return entry.QueueOffset{Queue: c.Queue, Resets: have.Resets, Offset: c.Offset}, Taken
 }
 
 // Commit takes a commit, which must be valid.
@@ -123,7 +123,7 @@ func (e *Edit) CommitDelay(level int32, offset int64) (Outcome, error) {
 	if exists && offset < have.Offset {
 		return Lower, nil
 	}
-	e.set(entry.DelayKey(level), &entry.Delay{Offset: offset, Epoch: have.Epoch})
+	e.set(entry.DelayKey(level), &entry.Delay{Offset: offset, Resets: have.Resets})
 	return Taken, nil
 }
 
@@ -188,7 +188,7 @@ func (e *Edit) ResetAll(resets []Reset, epoch uint32) {
 			}
 		}
 		for queue, offset := range offsets {
-			queues = append(queues, entry.QueueOffset{Queue: queue, Epoch: epoch, Offset: offset})
+			queues = append(queues, entry.QueueOffset{Queue: queue, Resets: epoch, Offset: offset})
 		}
 		e.set(key, entry.NewOffsets(queues...))
 	}
@@ -199,6 +199,6 @@ func (e *Edit) ResetDelay(level int32, offset int64, epoch uint32) error {
 	if err := validateLevel(level, offset, entry.NoOffset); err != nil {
 		return err
 	}
-	e.set(entry.DelayKey(level), &entry.Delay{Offset: offset, Epoch: epoch})
+	e.set(entry.DelayKey(level), &entry.Delay{Offset: offset, Resets: epoch})
 	return nil
 }

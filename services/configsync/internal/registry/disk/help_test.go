@@ -111,7 +111,7 @@ func TestFormatExample(t *testing.T) {
 	must(t, err)
 	b := table.NewBuilder(entry.ConsumerOffsets)
 	must(t, b.Add(table.Entry{Key: "T@G", Change: 2, Value: entry.NewOffsets(
-		entry.QueueOffset{Offset: 45}, entry.QueueOffset{Queue: 1, Epoch: 2, Offset: entry.NoOffset})}))
+		entry.QueueOffset{Offset: 45}, entry.QueueOffset{Queue: 1, Resets: 2, Offset: entry.NoOffset})}))
 	must(t, b.Add(table.Entry{Key: "U@G", Change: 3, Value: entry.NewOffsets(entry.QueueOffset{Offset: 5})}))
 	own := b.Table(entry.Version{State: 1, Counter: 3, Timestamp: 1000}, table.FormFull, nil)
 	if got := appendBase(nil, own); !slices.Equal(got, want) {

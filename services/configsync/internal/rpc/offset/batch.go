@@ -76,6 +76,6 @@ func (s *Service) commitAhead(
 func commitOf(o *configsyncv1.ConsumerOffset) table.Commit {
 	return table.Commit{
 		Topic: o.GetTopic(), Group: o.GetGroup(), Queue: o.GetQueueId(), Offset: o.GetOffset(),
-		Guard: o != nil && o.ResetEpoch != nil, Epoch: o.GetResetEpoch(),
+		Guard: o != nil && o.ResetEpoch != nil, Resets: o.GetResetEpoch(),
 	}
 }

@@ -146,7 +146,7 @@ func (s *Service) commitSome(ctx context.Context, req *configsyncv1.CommitStream
 	for err == nil && result.Staled > 0 { // a reset came in between: without those
 		cs = slices.DeleteFunc(cs, func(c table.Commit) bool {
 			err := s.stale(c)
-			o := &configsyncv1.ConsumerOffset{Topic: c.Topic, Group: c.Group, QueueId: c.Queue, Offset: c.Offset, ResetEpoch: &c.Epoch}
+			o := &configsyncv1.ConsumerOffset{Topic: c.Topic, Group: c.Group, QueueId: c.Queue, Offset: c.Offset, ResetEpoch: &c.Resets}
 			return err != nil && failed(o, err)
 		})
 		result, err = s.tables.CommitOffsets(ctx, cs, false)

@@ -233,8 +233,8 @@ func (s *Service) stale(c table.Commit) error {
 	if !c.Guard {
 		return nil
 	}
-	if q, _ := s.tables.Offset(c.Topic, c.Group, c.Queue); q.Epoch > c.Epoch {
-		return errWasReset.WithField("reset_epoch").With("reset_epoch", q.Epoch).With("offset", q.Offset)
+	if q, _ := s.tables.Offset(c.Topic, c.Group, c.Queue); q.Resets > c.Resets {
+		return errWasReset.WithField("reset_epoch").With("reset_epoch", q.Resets).With("offset", q.Offset)
 	}
 	return nil
 }
@@ -251,7 +251,7 @@ func (s *Service) Query(ctx context.Context, req *configsyncv1.QueryRequest) (*c
 	offsets := s.tables.Offsets(req.GetTopic(), req.GetGroup())
 	for _, q := range offsets {
 		if q.Offset != entry.NoOffset && (req.QueueId == nil || q.Queue == req.GetQueueId()) {
-			resp.Offsets = append(resp.Offsets, &configsyncv1.QueryOffset{QueueId: q.Queue, Offset: q.Offset, ResetEpoch: q.Epoch})
+			resp.Offsets = append(resp.Offsets, &configsyncv1.QueryOffset{QueueId: q.Queue, Offset: q.Offset, ResetEpoch: q.Resets})
 		}
 	}
 	if !entry.NewOffsets(offsets...).Any() {
@@ -327,7 +327,7 @@ func (s *Service) QueryDelay(ctx context.Context, _ *configsyncv1.QueryDelayRequ
 	for e := range s.delays.Snapshot(entry.DelayOffsets).Ascend("") {
 		level, _ := entry.ParseDelayKey(e.Key)
 		if d, ok := e.Value.(*entry.Delay); ok && d.Offset != entry.NoOffset {
-			resp.Offsets = append(resp.Offsets, &configsyncv1.DelayOffset{Level: level, Offset: d.Offset, ResetEpoch: d.Epoch})
+			resp.Offsets = append(resp.Offsets, &configsyncv1.DelayOffset{Level: level, Offset: d.Offset, ResetEpoch: d.Resets})
 		}
 	}
 	sortDelays(resp.GetOffsets())

@@ -19,13 +19,13 @@ const MaxEpoch = math.MaxUint32
 // QueueOffset is where a group goes on in a queue.
 type QueueOffset struct {
 	Queue  int32
-	Epoch  uint32 // of the last reset
+	Resets uint32 // the reset epoch: the table's count of resets at the last one of this offset
 	Offset int64  // next offset to consume, or NoOffset
 }
 
 // Join returns the higher of two offsets of one queue: the later reset wins, and within one reset the greater offset.
 func (q QueueOffset) Join(o QueueOffset) QueueOffset {
-	if o.Epoch > q.Epoch || o.Epoch == q.Epoch && o.Offset > q.Offset {
+	if o.Resets > q.Resets || o.Resets == q.Resets && o.Offset > q.Offset {
 		return o
 	}
 	return q
@@ -97,11 +97,11 @@ func (o *Offsets) JoinAll(queues []QueueOffset) *Offsets {
 // Join returns the two joined; o itself where the other brings nothing.
 func (o *Offsets) Join(other *Offsets) *Offsets { return o.JoinAll(other.queues) }
 
-// Epoch returns the highest epoch in it.
-func (o *Offsets) Epoch() uint32 {
+// Resets returns the highest epoch in it.
+func (o *Offsets) Resets() uint32 {
 	var epoch uint32
 	for _, q := range o.queues {
-		epoch = max(epoch, q.Epoch)
+		epoch = max(epoch, q.Resets)
 	}
 	return epoch
 }
@@ -140,7 +140,7 @@ func ReadOffsets(r *fastjson.Reader) (*Offsets, error) {
 
 // Present reports whether a queue has an offset that RocketMQ can be given: NoOffset after a reset is none, but one that
 // was read from a file is.
-func (q QueueOffset) Present() bool { return q.Offset != NoOffset || q.Epoch == 0 }
+func (q QueueOffset) Present() bool { return q.Offset != NoOffset || q.Resets == 0 }
 
 // Write writes the map from queue to offset.
 func (o *Offsets) Write(w *fastjson.Writer) {
@@ -174,10 +174,10 @@ func (o *Offsets) AppendJSON(b []byte) []byte {
 // Delay is where the delivery of a delay level goes on.
 type Delay struct {
 	Offset int64  // next offset in the level's queue
-	Epoch  uint32 // of the last reset
+	Resets uint32 // the reset epoch: the table's count of resets at the last one of this offset
 }
 
-func (d *Delay) queue() QueueOffset { return QueueOffset{Epoch: d.Epoch, Offset: d.Offset} }
+func (d *Delay) queue() QueueOffset { return QueueOffset{Resets: d.Resets, Offset: d.Offset} }
 
 // Join returns the higher of the two; d itself where the other brings nothing.
 func (d *Delay) Join(o *Delay) *Delay {

@@ -100,7 +100,7 @@ func writeDelays(w *fastjson.Writer, t *table.Table) {
 	slices.Sort(levels)
 	for _, level := range levels {
 		d, _ := t.Delay(level)
-		if (entry.QueueOffset{Epoch: d.Epoch, Offset: d.Offset}).Present() {
+		if (entry.QueueOffset{Resets: d.Resets, Offset: d.Offset}).Present() {
 			w.IntKey(int64(level))
 			w.Int(d.Offset)
 		}
