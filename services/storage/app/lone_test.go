@@ -13,9 +13,7 @@ import (
 
 // loneMaster returns a pair whose slave is stopped, and whose master has confirmed the log up to end alone.
 func loneMaster(t *testing.T, disk *memfs.FS) (master, slave *node, end int64) {
-	m, s := pairOf(newNode(t, 0, witnessOnly).start(), func(c *Config) {
-		c.FlushIntervalCommitLog, c.HA.FailoverTimeout = time.Hour, time.Second
-	})
+	m, s := pairOf(newNode(t, 0, witnessOnly).start(), func(c *Config) { c.FlushIntervalCommitLog = time.Hour })
 	if disk != nil {
 		m.fs = disk
 	}
@@ -43,11 +41,8 @@ func TestALoneMasterGoesOnAfterALossOfPower(t *testing.T) {
 	m.awaitGroupReason("")
 	eventually(t, "a put that is confirmed and not flushed", func() bool {
 		m.fill(1)
-		return m.status().GetWatermarks().GetFlushedOffset() < m.end64()
+		return m.status().GetWatermarks().GetFlushedOffset() < m.end64() && !m.app.role.State().Lineage.SyncFlush
 	})
-	if m.app.role.State().Lineage.SyncFlush {
-		t.Error("its lineage says that it flushes first")
-	}
 }
 
 func TestAPairWaitsForTheLogOfItsLoneMaster(t *testing.T) {
@@ -87,4 +82,23 @@ func TestTheSlaveTakesOverFromALoneMasterThatRestartsOnAFullDisk(t *testing.T) {
 	if got := s.start().awaitWritable().end64(); got != end {
 		t.Errorf("the new master has the log up to %d of %d", got, end)
 	}
+}
+
+func TestAMasterWithoutItsLogNamesItself(t *testing.T) {
+	t.Parallel()
+	m := newNode(t, 1, asyncMaster)
+	s := newNode(t, 2, slave)
+	for _, n := range []*node{m, s} {
+		n.cfg.HA.Peers = []string{m.cfg.Listen, s.cfg.Listen}
+	}
+	m.start().awaitWritable()
+	m.fill(10)
+	m.halt()
+	if err := os.RemoveAll(filepath.Join(m.cfg.StorePathRootDir, "commitlog")); err != nil {
+		t.Fatal(err)
+	}
+	s.start()
+	m.start().await("the missing log", func(s *storagev1.StatusResponse) bool {
+		return s.GetReason() == "LOG_LOST" && strings.Contains(s.GetRemedy(), "the log of node 1 ends at 0")
+	})
 }

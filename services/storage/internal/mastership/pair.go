@@ -174,9 +174,9 @@ func (m *Manager) flushFirst(ctx context.Context, confirmed *watermark.Mark) {
 		m.consult(func(e *epoch.Elector, s epoch.Self) { alone = e.ConfirmAlone(s, flushed) })
 		switch {
 		case alone:
-			// If the save fails, a loss of power only makes the node wait for its peer.
-			saved = saved || m.send(ctx, flushesFirst{true}) == nil && flushed > 0
 			confirmed.Advance(flushed)
+			// Until this is saved, a loss of power only makes the node wait for its peer.
+			saved = saved || m.send(ctx, flushesFirst{true}) == nil && flushed > 0
 		case m.send(ctx, flushesFirst{false}) == nil:
 			acks.Limit(watermark.Max)
 			return
