@@ -41,7 +41,7 @@ func (e *Elector) probeSlave(s Self) {
 	if !s.Writable || s.FewInSync || s.Acked < c.probe {
 		return
 	}
-	c.shared = max(c.shared, c.probe)
+	c.share(s, c.probe)
 	if c.caughtUp = c.probed; s.Acked >= s.End {
 		c.caughtUp = s.Now
 	}
@@ -74,9 +74,7 @@ func (e *Elector) slaveKeepsUp(s Self) bool {
 // something. It reports whether there is a new request for the witness.
 func (e *Elector) Steer(s Self) (asks bool) {
 	c := &e.copies
-	if s.Acked >= s.End {
-		c.shared = s.End
-	}
+	c.share(s, s.End)
 	switch {
 	case e.Witness == "" || !s.Writable:
 	case e.slaveAway(s):

@@ -49,6 +49,8 @@ type Self struct {
 	FewInSync bool
 	// Acked is the offset that a slave has confirmed in this master's epoch, bytes.
 	Acked int64
+	// Flushed is the durable end of the log of a pair's master, bytes.
+	Flushed int64
 	// Stopping: the process is about to end.
 	Stopping bool
 	// ConfigSync is the config sync node beside it.

@@ -1,5 +1,13 @@
 package epoch
 
+// share notes an end of the master's log if both nodes keep it for as long as they are complete. A master that confirms
+// only what it has flushed stays complete after a loss of power.
+func (c *copies) share(s Self, end int64) {
+	if s.Acked >= end && (s.Flushed >= end || !s.Lineage.SyncFlush) {
+		c.shared = max(c.shared, end)
+	}
+}
+
 // sharedBefore returns the Record.Shared that a new epoch on this log takes over. It does not hold for a shorter log,
 // which was restored or forced on the pair.
 func (e *Elector) sharedBefore(s Self) int64 {

@@ -84,6 +84,7 @@ func (n *timedNode) self() Self {
 	}
 	if n.witness != 0 && n.writable {
 		s.Acked, s.FewInSync = int64(n.ackedUpTo)*recordBytes, n.confirmed(1) == None
+		s.Flushed = int64(n.synced) * recordBytes
 	}
 	if n.watch != nil {
 		s.ConfigSync = n.watch.State()

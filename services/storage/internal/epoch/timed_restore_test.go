@@ -78,3 +78,16 @@ func TestTheWitnessElectsNoNodeOnAnEarlierFolder(t *testing.T) {
 		t.Errorf("master %t %s", n.writable, w.violation)
 	}
 }
+
+func TestWhatAMasterMayLoseIsNotShared(t *testing.T) {
+	for syncFlush, want := range map[bool]int64{false: 200, true: 100} {
+		var c copies
+		s := Self{Lineage: Lineage{SyncFlush: syncFlush}, Acked: 200, Flushed: 150}
+		for _, end := range []int64{100, 200, 300} {
+			c.share(s, end)
+		}
+		if c.shared != want {
+			t.Errorf("sync flush %t: %d, want %d", syncFlush, c.shared, want)
+		}
+	}
+}

@@ -37,7 +37,7 @@ func (m *Manager) self() epoch.Self {
 		ConfigSync: m.o.ConfigSync(),
 	}
 	if s.leads && m.o.Pair != nil {
-		self.Acked = m.o.Pair.Acks.Reported()
+		self.Acked, self.Flushed = m.o.Pair.Acks.Reported(), m.log.Flushed().Load()
 	}
 	return self
 }
