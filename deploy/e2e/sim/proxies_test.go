@@ -29,9 +29,10 @@ func (s *stage) routeAt(proxy *world.Machine, topic string) (r classicRoute) {
 	}
 	defer conn.Close()
 	header := `{"code":105,"language":"JAVA","version":479,"opaque":1,"extFields":{"topic":"` + topic + `"}}`
-	request := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, uint32(4+len(header))), uint32(len(header)))
+	request := binary.BigEndian.AppendUint32(nil, uint32(4+len(header)))
+	request = append(binary.BigEndian.AppendUint32(request, uint32(len(header))), header...)
 	var lengths [2]uint32
-	if _, err := conn.Write(append(request, header...)); err != nil || binary.Read(conn, binary.BigEndian, &lengths) != nil {
+	if _, err := conn.Write(request); err != nil || binary.Read(conn, binary.BigEndian, &lengths) != nil {
 		return r
 	}
 	rest := make([]byte, lengths[0]-4)

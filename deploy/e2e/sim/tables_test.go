@@ -62,7 +62,8 @@ func onStage(t *testing.T, layout string, form world.Form, scene func(*stage)) {
 		s.check(err)
 		s.awaitHealth()
 		s.master = s.masterNow()
-		s.slaves = slices.DeleteFunc(slices.Clone(s.world.Groups[0].Nodes), func(m *world.Machine) bool { return m == s.master })
+		s.slaves = slices.DeleteFunc(slices.Clone(s.world.Groups[0].Nodes),
+			func(m *world.Machine) bool { return m == s.master })
 		scene(s)
 	})
 }
@@ -220,7 +221,10 @@ func TestAConfigSyncNodeThatWasAwayWaitsForTheCurrentOne(t *testing.T) {
 		layout  string
 		change  tableChange
 		givenUp bool
-	}{{"witness", groupChange, true}, {"witness", topicChange, false}, {"3", groupChange, false}, {"sync", topicChange, false}} {
+	}{
+		{"witness", groupChange, true}, {"witness", topicChange, false},
+		{"3", groupChange, false}, {"sync", topicChange, false},
+	} {
 		if testing.Short() && !tc.givenUp {
 			continue
 		}

@@ -30,7 +30,8 @@ func (m *Manager) checkNotBehind() error {
 	if len(tables) == 0 {
 		return nil
 	}
-	return ErrBehind.WithMsg("this node lacks changes of %s that only a silent peer has", strings.Join(tables, " and ")).
+	return ErrBehind.
+		WithMsg("this node lacks changes of %s that only a silent peer has", strings.Join(tables, " and ")).
 		WithRemedy("start the config sync node %s. If it is lost for good, `tandemctl promote NODE --force` with the "+
 			"master's storage gives up these changes", strings.Join(silent, " or "))
 }

@@ -53,7 +53,7 @@ func (m *Manager) lead(ctx context.Context, r storage.Role) error {
 			return nil // and follows
 		}
 		m.refuse(reasonOf(err), remedyOf(err))
-		if errors.Is(err, ErrBehind) || errors.Is(err, ErrNoTables) { // consumers wait until the peer's return is noticed
+		if errors.Is(err, ErrBehind) || errors.Is(err, ErrNoTables) { // consumers wait for the next poll
 			pause.Reset()
 		}
 		if !pause.Wait(ctx) {

@@ -71,7 +71,7 @@ func TestTheStoragesFirstAnswerIsNotOverwritten(t *testing.T) {
 		synctest.Wait()
 		close(goOn)
 		synctest.Wait()
-		if st, err := n.State(), n.Serves(); st.Reason != reasonSlave || err != nil {
+		if st, err := n.State(), n.Serves(t.Context()); st.Reason != reasonSlave || err != nil {
 			t.Errorf("the reason is %s, and reads get %v", st.Reason, err)
 		}
 	})

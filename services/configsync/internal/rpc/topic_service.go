@@ -97,7 +97,9 @@ func (s *Topic) DeleteTopic(ctx context.Context, req *configsyncv1.DeleteTopicRe
 }
 
 // GetTopic implements TopicService.
-func (s *Topic) GetTopic(ctx context.Context, req *configsyncv1.GetTopicRequest) (*configsyncv1.GetTopicResponse, error) {
+func (s *Topic) GetTopic(
+	ctx context.Context, req *configsyncv1.GetTopicRequest,
+) (*configsyncv1.GetTopicResponse, error) {
 	var source configsyncv1.TableSource
 	if s.Source != nil {
 		source = s.Source() // before the table is read, which only gets newer

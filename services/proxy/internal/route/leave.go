@@ -29,7 +29,8 @@ const (
 )
 
 // ErrCutOff is why a proxy is not ready while it has left.
-var ErrCutOff = errdefs.New(errdefs.Unavailable, "MASTER_NOT_REACHED", "a master serves, and this proxy cannot reach it").
+var ErrCutOff = errdefs.New(errdefs.Unavailable, "MASTER_NOT_REACHED",
+	"a master serves, and this proxy cannot reach it").
 	WithRemedy("mend the network between them, or correct `storages` and `configsyncs` of the proxy")
 
 // Leave is what a proxy does about its clients.
@@ -123,7 +124,8 @@ func heir(own *clusterv1.Proxy, reports []*clusterv1.Proxy, draw int) map[string
 		reports[0] = proto.CloneOf(reports[0])
 		reports[0].Age = nil
 	}
-	return successor(own, slices.DeleteFunc(reports, func(p *clusterv1.Proxy) bool { return !reachesMore(p, own) }), draw)
+	reports = slices.DeleteFunc(reports, func(p *clusterv1.Proxy) bool { return !reachesMore(p, own) })
+	return successor(own, reports, draw)
 }
 
 // otherReports returns the reports of the other proxies that a config sync node has; false: none answers.

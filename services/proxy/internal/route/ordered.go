@@ -43,7 +43,8 @@ func (t *Topic) takeNoted(b *Broker, unknown bool) bool {
 	var note *config.Elsewhere
 	for _, s := range t.Shares {
 		i := slices.IndexFunc(s.Config.GetElsewhere(), func(n *config.Elsewhere) bool { return n.GetBroker() == b.Name })
-		if i >= 0 && !slices.Contains(t.stale, s.Broker) && (!slices.Contains(t.doubtful, s.Broker) || unknown && note == nil) {
+		if i >= 0 && !slices.Contains(t.stale, s.Broker) &&
+			(!slices.Contains(t.doubtful, s.Broker) || unknown && note == nil) {
 			from, note = s.Config, s.Config.GetElsewhere()[i]
 		}
 	}

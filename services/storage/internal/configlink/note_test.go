@@ -109,8 +109,8 @@ func TestOffsetsHoldUpAHandoverOnlyForAWhile(t *testing.T) {
 	n.observe(began, Role{Epoch: 2}, probe)
 	for _, second := range []time.Duration{1, 60, 61} {
 		n.observe(began.Add(second*time.Second), Role{Epoch: 2}, finding{})
-		if v := n.note.GetVersions(); (v.GetOffsets() == nil) != (second == 61) || n.note.GetUnfollowed() == (second == 61) ||
-			v.GetTopics() == nil {
+		v, over := n.note.GetVersions(), second == 61
+		if (v.GetOffsets() == nil) != over || n.note.GetUnfollowed() == over || v.GetTopics() == nil {
 			t.Errorf("second %d: %v", second, v)
 		}
 	}

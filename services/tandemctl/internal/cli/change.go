@@ -87,7 +87,7 @@ func (a *app) promoteCommand() *cobra.Command {
 			"--force promotes NODE with its own log and whichever nodes respond. What only others have is truncated from their\n" +
 			"logs when they follow, and kept under their rollback/; messages that were answered PUT_OK can be among it. Use it\n" +
 			"when the missing nodes will not come back, and for the best log that is left: tandemctl status shows epoch and end.\n" +
-			"It also gives up changes of the tables that only silent config sync nodes have, even if NODE is master already.\n\n" +
+			"It also gives up changes of the tables that only silent config sync nodes have, even at a master.\n\n" +
 			"Exit code 1 with NOT_PROMOTED: nothing has changed. With PROMOTION_HALF_WAY: puts are refused, NODE goes on trying by\n" +
 			"itself; mend what it names, or give it up with tandemctl demote NODE.",
 		Example: "  tandemctl promote 10.0.0.2:10911\n" +
@@ -126,7 +126,7 @@ func (a *app) promote(cmd *cobra.Command, addr string, force, yes bool) error {
 		how := "no master had to hand over"
 		switch {
 		case p.GetAlreadyOpen() && force && st.GetConfigSync().GetBehind():
-			return a.result(p, "%s is the master already; the changes that its config sync node lacks are given up", addr)
+			return a.result(p, "%s is the master already; the changes that its tables lack are given up", addr)
 		case p.GetAlreadyOpen():
 			return a.result(p, "%s is the master already, epoch %d from offset %d",
 				addr, p.GetEpoch(), p.GetStartOffset())

@@ -319,7 +319,9 @@ func (s *Service) checkDelay(ctx context.Context, level int32, offset int64) err
 }
 
 // QueryDelay implements OffsetService.
-func (s *Service) QueryDelay(ctx context.Context, _ *configsyncv1.QueryDelayRequest) (*configsyncv1.QueryDelayResponse, error) {
+func (s *Service) QueryDelay(
+	ctx context.Context, _ *configsyncv1.QueryDelayRequest,
+) (*configsyncv1.QueryDelayResponse, error) {
 	if err := s.role.Serves(ctx); err != nil {
 		return nil, err
 	}
