@@ -51,6 +51,8 @@ type Self struct {
 	Acked int64
 	// Flushed is the durable end of the log of a pair's master, bytes.
 	Flushed int64
+	// UpstreamReadable is the Readable that the last upstream has reported, bytes; 0 on a master.
+	UpstreamReadable int64
 	// Stopping: the process is about to end.
 	Stopping bool
 	// ConfigSync is the config sync node beside it.

@@ -8,13 +8,14 @@ func (c *copies) share(s Self, end int64) {
 	}
 }
 
-// sharedBefore returns the Record.Shared that a new epoch on this log takes over. It does not hold for a shorter log,
-// which was restored or forced on the pair.
+// sharedBefore returns the Record.Shared that a new epoch on this log begins with. The record's value does not hold
+// for a shorter log, which was restored or forced on the pair.
 func (e *Elector) sharedBefore(s Self) int64 {
+	followed := min(s.UpstreamReadable, s.End)
 	if shared := e.record(s).Shared; shared <= s.End {
-		return shared
+		return max(shared, followed)
 	}
-	return 0
+	return followed
 }
 
 // restored reports whether an operator has put the pair back: one node runs on an earlier copy of its folder, and the

@@ -91,3 +91,13 @@ func TestWhatAMasterMayLoseIsNotShared(t *testing.T) {
 		}
 	}
 }
+
+// The record changes only with its nodes, so it may be much older than what the old master has confirmed.
+func TestANewMasterSharesWhatItHasFollowed(t *testing.T) {
+	e := &Elector{witness: witnessContact{WitnessAnswer: WitnessAnswer{Record: Record{Shared: 100}}}}
+	for _, tc := range [][3]int64{{0, 300, 100}, {200, 300, 200}, {400, 300, 300}, {0, 50, 0}} {
+		if got := e.sharedBefore(Self{UpstreamReadable: tc[0], End: tc[1]}); got != tc[2] {
+			t.Errorf("readable %d, end %d: %d, want %d", tc[0], tc[1], got, tc[2])
+		}
+	}
+}

@@ -34,7 +34,7 @@ func (m *Manager) self() epoch.Self {
 		Now: time.Now(), Lineage: s.Lineage, End: m.log.End(), Upstream: s.upstreamID, Stopping: s.stopping,
 		Writable:   s.leads && s.Lineage.Writable, // a step-down is saved before puts end
 		FewInSync:  s.leads && m.links.InSync() < m.o.Required,
-		ConfigSync: m.o.ConfigSync(),
+		ConfigSync: m.o.ConfigSync(), UpstreamReadable: s.Upstream.Readable,
 	}
 	if s.leads && m.o.Pair != nil {
 		self.Acked, self.Flushed = m.o.Pair.Acks.Reported(), m.log.Flushed().Load()
