@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,6 +27,8 @@ type leaders struct {
 	*nodes.Set[*node, *config.NodeStatus]
 	dialer *grpcx.Dialer
 	search singleflight.Group
+	// leaderless says that the last search has found no node that leads.
+	leaderless atomic.Bool
 	// inProcessAt is Options.InProcess.
 	inProcessAt func(addr string) InProcess
 
@@ -90,9 +93,7 @@ func (l *leaders) watched(n *node, conn *grpc.ClientConn) *nodes.Watch {
 // Find asks all nodes which one leads, or else stands in, and notes it.
 func (l *leaders) Find(ctx context.Context) (*node, error) {
 	return together(ctx, &l.search, func(ctx context.Context) (*node, error) {
-		best, replies := l.Search(ctx, l.Candidates(),
-			func(st *config.NodeStatus) (int64, bool) { return st.GetEpoch(), st.GetOpen() },
-			(*config.NodeStatus).GetMasterAddress)
+		best, replies := l.findLeader(ctx)
 		standsIn := best == nil
 		if standsIn {
 			best = bestStandIn(replies)
@@ -110,6 +111,25 @@ func (l *leaders) Find(ctx context.Context) (*node, error) {
 		}
 		return nil, config.ErrNoMaster.WithMsg("no config sync node leads: %s", why)
 	})
+}
+
+// findLeader returns the node that leads, or nil. Once a search has waited for a silent leader in vain, the next ones
+// end soon after a stand-in has responded, so that a master that hangs does not hold each of them up.
+func (l *leaders) findLeader(ctx context.Context) (*node, []nodeReply) {
+	const belowAllEpochs = -1
+	leaderless := l.leaderless.Load()
+	best, replies := l.Search(ctx, l.Candidates(), func(st *config.NodeStatus) (int64, bool) {
+		if st.GetOpen() {
+			return st.GetEpoch(), true
+		}
+		return belowAllEpochs, leaderless && st.GetStandIn() != nil
+	}, (*config.NodeStatus).GetMasterAddress)
+	leads := slices.ContainsFunc(replies, func(r nodeReply) bool { return r.Node == best && r.Status.GetOpen() })
+	l.leaderless.Store(!leads)
+	if !leads {
+		return nil, replies
+	}
+	return best, replies
 }
 
 // together lets concurrent callers share one search, which bounds its own time.
