@@ -222,8 +222,10 @@ func TestAConfigSyncNodeThatWasAwayWaitsForTheCurrentOne(t *testing.T) {
 		change  tableChange
 		givenUp bool
 	}{
-		{"witness", groupChange, true}, {"witness", topicChange, false},
-		{"3", groupChange, false}, {"sync", topicChange, false},
+		{"witness", groupChange, true},
+		{"witness", topicChange, false},
+		{"3", groupChange, false},
+		{"sync", topicChange, false},
 	} {
 		if testing.Short() && !tc.givenUp {
 			continue

@@ -6,7 +6,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
-// ErrBehind: a leader has had changes that this node lacks, and a silent peer may have them.
+// ErrBehind says that a leader has had changes that this node lacks, and a silent peer may have them.
 var ErrBehind = errdefs.New(errdefs.Unavailable, "TABLES_BEHIND", "this node lacks changes that only a silent peer has")
 
 // checkNotBehind returns ErrBehind where leading would undo changes of an earlier leader. Offsets hold no node back, as

@@ -152,7 +152,7 @@ func (l *Link) Run(ctx context.Context) error {
 		st, err := l.o.Ask(call)
 		cancel()
 		if ctx.Err() != nil {
-			return nil //nolint:nilerr // the end was asked for
+			return nil
 		}
 		pause := probeEvery
 		if l.observe(st, err) {
