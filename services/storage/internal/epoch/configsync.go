@@ -62,7 +62,7 @@ type SyncProbe struct {
 }
 
 const (
-	// SettleTime, 2 s, is how long a change of the tables may take to reach the slaves.
+	// SettleTime is how long a change of the tables may take to reach the slaves: 2 s.
 	SettleTime time.Duration = 2e9
 	// mostDoublings bounds how often the time doubles after which a node that has failed counts as steady.
 	mostDoublings = 6
