@@ -204,7 +204,7 @@ func (f *findings) losses(addr string, s *client.NodeStatus) {
 	}
 	if !s.GetWhole() && s.GetWatermarks().GetWrittenOffset() > 0 {
 		f.add("the log may lack what it once had: the machine went down, files were damaged, or it is new",
-			"start the other nodes: this one then gets what it lacks. Force it to be master only if they are lost for good")
+			"a slave gets it from its master; force this node only if the others are lost for good")
 	}
 	for i, r := range s.GetRollbacks() {
 		remedy := ""

@@ -83,8 +83,8 @@ func missingCopy(s LeadState) (LeadDecision, bool) {
 	return LeadDecision{}, false
 }
 
-const remedyMissingLog = ". If its log is lost for good, `tandemctl promote NODE --force` with the node that has most " +
-	"gives up what only that log had"
+const remedyMissingLog = ". If its log is lost for good, `tandemctl promote NODE --force` with the node that has " +
+	"most gives up what only that log had"
 
 // missingInPair says why a pair with a witness waits for the log of h; "": it does not.
 func (s LeadState) missingInPair(h PeerState, others []PeerState) string {
@@ -102,8 +102,8 @@ func (s LeadState) missingInPair(h PeerState, others []PeerState) string {
 		return fmt.Sprintf("node %d has confirmed messages alone, and %s: start it on its folder", h.NodeID, state)
 	case len(others) == 0:
 	case alone:
-		return fmt.Sprintf("node %d has confirmed messages alone, and node %d in its place %s: start node %[1]d on its folder",
-			s.Record.Nodes[0], h.NodeID, state)
+		return fmt.Sprintf("node %d has confirmed messages alone, and node %d in its place %s: "+
+			"start node %[1]d on its folder", s.Record.Nodes[0], h.NodeID, state)
 	case s.WitnessSilent:
 		return fmt.Sprintf("node %d %s, and only the witness knows whether it has confirmed messages alone: "+
 			"start the witness, or that node on its folder", h.NodeID, state)

@@ -138,7 +138,7 @@ func TestStatusTable(t *testing.T) {
   ! a broker left 6 messages waiting, which this storage does not deliver
     -> update the storage, or give the folder back to RocketMQ
   ! the log may lack what it once had: the machine went down, files were damaged, or it is new
-    -> start the other nodes: this one then gets what it lacks. Force it to be master only if they are lost for good
+    -> a slave gets it from its master; force this node only if the others are lost for good
 
 10.0.0.9:10911  not reached: cannot reach the storage
 `
