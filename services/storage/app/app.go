@@ -384,8 +384,8 @@ func (a *app) openRole() error {
 		Failover: c.HA.Failover, FailoverTimeout: c.HA.FailoverTimeout, Priority: c.HA.Priority, FlushTimeout: c.SyncFlushTimeout,
 		ConfigSync: a.configLink.ConfigSync, TLS: c.HA.TLS != tlsOff, Pair: a.pair(),
 		Recovery: mastership.Recovery{Clean: a.recovery.Clean, Lost: a.recovery.Lost, Unfinished: a.recovery.Unfinished},
-		BootID: a.bootID(),
-		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "role"), Seeder: retained{a},
+		BootID:   a.bootID(),
+		Log:      a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "role"), Seeder: retained{a},
 	}, roleLog{commitlog.Intact{Log: a.log}, a.dispatch, a.damage, a.repeats}, links{a.master, a}, a.slave, a.peers)
 	if err != nil {
 		return err
