@@ -11,8 +11,8 @@ import (
 const (
 	// savesPerStep is how many saves' time a step may take: a node may have to end a candidacy or flush its log first.
 	savesPerStep = 3
-	// saveMemory is how long a slow save is remembered.
-	saveMemory = time.Minute
+	// saveMemory is for how many timeouts a slow save is remembered.
+	saveMemory = 20
 )
 
 // slowSave is the slowest recent save of a node's lineage.
@@ -29,7 +29,7 @@ func (e *Elector) SavedIn(s Self, took time.Duration) {
 }
 
 func (e *Elector) saveTime(s Self) time.Duration {
-	if !s.within(saveMemory, e.slowest.at) {
+	if !s.within(saveMemory*e.Timeout, e.slowest.at) {
 		return 0
 	}
 	return e.slowest.took

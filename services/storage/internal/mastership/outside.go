@@ -27,9 +27,9 @@ var errNotListed = errors.New("its ha.peers lack this node")
 // rival is a master outside of ha.peers that confirms puts on this group's log. The zero value is none.
 type rival struct {
 	address string
-	// heard is when this node last learned of it, called when the rival itself last called. A node passes on only the
+	// learned is when this node last learned of it, called when the rival itself last called. A node passes on only the
 	// latter, so that two nodes cannot keep a report alive between them.
-	heard, called time.Time
+	learned, called time.Time
 }
 
 func (r rival) remedy() string {
@@ -76,13 +76,13 @@ func (m *Manager) noteRival(address string, called bool) {
 		if s.rival.address == "" {
 			m.slog.Warn("a master outside of ha.peers confirms puts", "address", address)
 		}
-		if s.rival.address, s.rival.heard = address, time.Now(); called {
-			s.rival.called = s.rival.heard
+		if s.rival.address, s.rival.learned = address, time.Now(); called {
+			s.rival.called = s.rival.learned
 		}
 	})
 }
 
-// learnRivals takes what the peers of a master have heard: a rival may know only one of them.
+// learnRivals takes what the peers of a master have learned: a rival may know only one of them.
 func (m *Manager) learnRivals(states []epoch.PeerState) {
 	for _, h := range states {
 		if h.Rival != "" && h.Rival != m.o.Address {
@@ -95,7 +95,7 @@ func (m *Manager) learnRivals(states []epoch.PeerState) {
 func (m *Manager) runOutside(ctx context.Context) {
 	for {
 		m.update(func(s *State) {
-			if s.rival.address != "" && time.Since(s.rival.heard) > rivalLasts {
+			if s.rival.address != "" && time.Since(s.rival.learned) > rivalLasts {
 				m.slog.Info("the master outside of ha.peers is gone", "address", s.rival.address)
 				s.rival = rival{}
 			}
