@@ -21,12 +21,10 @@ type Claim struct {
 	Confirms bool
 }
 
-// MasterClaim returns the claim of a master whose log ends at end. One that confirms no puts claims no epoch without
-// bytes, so a master that was only taken off the list gives way to its successor.
+// MasterClaim returns the claim of a master whose log ends at end. It claims no epoch without bytes, so a master
+// that was only taken off the list gives way to its successor.
 func MasterClaim(l Lineage, end int64, address string, confirms bool) Claim {
-	if !confirms {
-		l.Epochs = l.Epochs.withBytes(end)
-	}
+	l.Epochs = l.Epochs.withBytes(end)
 	if len(l.Epochs) == 0 {
 		return Claim{}
 	}

@@ -44,10 +44,10 @@ func notListedRemedy(nodes []string) string {
 }
 
 // claiming returns the set as a master calls it. With ha.failover a master confirms nothing without its peers, and has
-// nothing to claim.
+// nothing to claim. Nor has a node that is configured as a master: it is no standby, but one that the group has dropped.
 func (m *Manager) claiming() peerSet {
 	set := m.set
-	if st := m.State(); !m.o.Failover && st.Role.Master() {
+	if st := m.State(); !m.o.Failover && !m.o.Role.Master() && st.Role.Master() {
 		confirms := st.leads && m.links.InSync() >= m.o.confirmedBy()
 		set.Self.Claim = epoch.MasterClaim(st.Lineage, m.log.End(), m.o.Address, confirms)
 		set.Self.First = st.Lineage.Epochs.First()

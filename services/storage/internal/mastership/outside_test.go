@@ -118,3 +118,42 @@ func TestAMasterThatWasTakenOffTheListGivesWay(t *testing.T) {
 		}
 	})
 }
+
+// The old master is asynchronous, and begins an epoch of its own while it cannot reach the group.
+func TestAMasterThatWasTakenOffTheListDoesNotStopTheGroup(t *testing.T) {
+	for name, text := range map[string]string{"without puts": "", "with a put": "stray|"} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				c := newCluster(t, 3)
+				for _, n := range c.nodes {
+					n.o.MasterRole, n.o.Required = epoch.RoleAsyncMaster, 0
+				}
+				old := c.nodes[0]
+				old.o.Role = epoch.RoleAsyncMaster
+				each("012", (*node).start)(c)
+				c.until("the slaves follow", func() bool { return old.isWritable() && old.links.InSync() >= 2 })
+				old.put("a|")
+				wait(timeout)
+				old.kill()
+				for _, n := range c.nodes[1:] {
+					n.cleanStop()
+					n.o.Peers = n.o.Peers[1:]
+					n.start()
+				}
+				c.nodes[1].promote(true)
+				c.nodes[1].put("b|")
+				old.isolated.Store(true)
+				old.start()
+				c.until("the old master takes puts", old.isWritable)
+				if text != "" {
+					old.put(text)
+				}
+				old.isolated.Store(false)
+				wait(5 * timeout)
+				if old.isWritable() || !c.nodes[1].isWritable() {
+					t.Errorf("the old master: %+v\nthe new one: %+v", old.m.State(), c.nodes[1].m.State())
+				}
+			})
+		})
+	}
+}
