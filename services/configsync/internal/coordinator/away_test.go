@@ -239,7 +239,7 @@ func TestAStandInThatWasAwayGuessesNoSettings(t *testing.T) {
 	})
 }
 
-func TestAStandInPassesOverNothingForAGroupThatItDoesNotKnow(t *testing.T) {
+func TestAGroupThatAStandInDoesNotKnow(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 10)
 		r.retain(5) // by the default rule, a new group starts at the end
@@ -249,6 +249,12 @@ func TestAStandInPassesOverNothingForAGroupThatItDoesNotKnow(t *testing.T) {
 		_, err := r.tryLease(r.ctx(), &request{})
 		r.check(errors.Is(err, errUnknownGroup), "a sharing member: %v", err)
 		at := r.position(0, nil)
-		r.check(at.GetBeginsAtFirst() && at.GetFirstOffset() == 5, "a puller: %v", at)
+		r.check(!at.GetBeginsAtFirst(), "a puller gets the old messages: %v", at)
+
+		r.stop()
+		r.masterLost = time.Time{}
+		r.loseMaster(r.lastSnapshot())
+		at = r.position(0, nil)
+		r.check(at.GetBeginsAtFirst() && at.GetFirstOffset() == 5, "a puller at a slave that was away: %v", at)
 	})
 }

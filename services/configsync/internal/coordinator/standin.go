@@ -173,10 +173,10 @@ func (st *standIn) admitUnknownGroup(ctx context.Context, group, topic string) e
 	return nil
 }
 
-// latestSafeStart returns the first message after the last snapshot from the master. For a group whose settings the
-// slave may lack, it returns 0.
+// latestSafeStart returns the first message after the last snapshot from the master. It returns 0 for an unknown
+// group if the slave has not seen a master since its own start, as the group may then have settings and a backlog.
 func (st *standIn) latestSafeStart(ctx context.Context, q groupQueue) (int64, error) {
-	if !st.knowsGroup(q.group) {
+	if !st.knowsGroup(q.group) && st.o.MasterLost().IsZero() {
 		return 0, nil
 	}
 	offset, err := st.o.Storage.Search(ctx, q.topic, q.id, st.file.latest().version)
