@@ -85,7 +85,7 @@ func (c *Core) Receive(ctx context.Context, terms Terms, named string, wait time
 	}
 	end := time.Now().Add(wait)
 	brokers := r.sources(named)
-	if len(brokers) == 1 {
+	if len(r.topic.Shares) == 1 || terms.Renew || !brokers[0].Receivable() {
 		return r.at(ctx, brokers[0], wait)
 	}
 	for _, b := range brokers {

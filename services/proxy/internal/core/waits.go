@@ -49,24 +49,42 @@ func (ws *waits) has(r *receive, b *route.Broker) bool {
 	return slices.ContainsFunc(ws.left[r.keyAt(b)], func(w *wait) bool { return w.terms == r.terms })
 }
 
-// atAll returns the first batch of any of the brokers. A failure counts only when all have failed.
+// rejoinEvery is how often a receive that waits looks for broker groups that have returned.
+const rejoinEvery = 500 * time.Millisecond
+
+// atAll returns the first batch of any of the brokers, or of another group of the topic that returns from an outage
+// meanwhile. A failure counts only when all have failed.
 func (ws *waits) atAll(ctx context.Context, r *receive, brokers []*route.Broker, end time.Time) (Batch, error) {
-	results, open := make(chan waitResult, len(brokers)), map[*route.Broker]*wait{}
+	results, open := make(chan waitResult, len(r.topic.Shares)), map[*route.Broker]*wait{}
 	defer ws.leave(open, results)
 	for _, b := range brokers {
 		open[b] = ws.listen(ctx, r, b, end, results)
 	}
 	over := time.NewTimer(time.Until(end))
 	defer over.Stop()
+	var refusing []*route.Broker // those that have failed for another cause than an outage
 	for {
+		var rejoin <-chan time.Time
+		if len(open)+len(refusing) < len(r.topic.Shares) {
+			rejoin = time.After(rejoinEvery)
+		}
 		select {
+		case <-rejoin:
+			for _, s := range r.topic.Shares {
+				if b := s.Broker; open[b] == nil && b.Receivable() && !slices.Contains(refusing, b) {
+					open[b] = ws.listen(ctx, r, b, end, results)
+				}
+			}
 		case got := <-results:
 			b := got.wait.key.broker
 			delete(open, b)
-			if errors.Is(got.err, ErrNoMessage) && time.Until(end) > 0 { // it was an earlier receive's
+			switch {
+			case errors.Is(got.err, ErrNoMessage) && time.Until(end) > 0: // it was an earlier receive's
 				open[b] = ws.listen(ctx, r, b, end, results)
-			} else if got.err == nil || len(open) == 0 {
+			case got.err == nil || len(open) == 0:
 				return got.batch, got.err
+			case !Outage(got.err):
+				refusing = append(refusing, b)
 			}
 		case <-over.C:
 			return Batch{}, ErrNoMessage
