@@ -133,6 +133,16 @@ func TestDecideLead(t *testing.T) {
 			f := func(h *PeerState) { h.Complete = false }
 			s.Peers = []PeerState{peer(1, 100, f), peer(2, 100, f)}
 		}, LeadAsk, "", Key{2, 0}},
+		{"async, and a peer is silent", func(s *LeadState) {
+			s.Sync, s.Waited, s.Asked = false, true, Key{2, 20}
+			s.Lineage.Candidate = s.Asked
+			s.Peers = []PeerState{peer(1, 100, promised)}
+		}, LeadNow, "", Key{2, 20}},
+		{"async, and a peer is a candidate too", func(s *LeadState) {
+			s.Sync, s.Waited, s.Asked = false, true, Key{2, 20}
+			s.Lineage.Candidate = s.Asked
+			s.Peers = []PeerState{peer(1, 100, promised), peer(2, 100, nil)}
+		}, LeadWait, ReasonNotEnoughNodes, Key{}},
 		{"incomplete itself", func(s *LeadState) { s.Lineage.Unclean = true; s.Peers = []PeerState{peer(1, 100, nil)} }, LeadWait, ReasonNotEnoughNodes, Key{}},
 		{"alone", func(s *LeadState) { s.N = 1 }, LeadAsk, "", Key{2, 0}},
 		{"alone, bytes are gone", func(s *LeadState) { s.N, s.Lineage.Held = 1, 101 }, LeadWait, ReasonLogLost, Key{}},

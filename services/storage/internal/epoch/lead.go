@@ -293,7 +293,8 @@ func (w disabledRules) countNodes(s LeadState) (LeadDecision, bool) {
 	case peers >= s.N-1, s.Force:
 		return LeadDecision{}, false
 	case !s.Sync:
-		if s.Waited {
+		// A peer that responds and does not promise is a candidate too, and would begin an epoch with the same number.
+		if s.Waited && peers == len(s.Peers) {
 			return LeadDecision{}, false
 		}
 		need = s.N
