@@ -10,7 +10,6 @@ import (
 	"google.golang.org/grpc"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -71,7 +70,7 @@ func TestAResetHoldsUntilTheGroupHasCaughtUp(t *testing.T) {
 		r.verdict(stay, &claim{Committed: 95, Next: 95, Chosen: true})
 		r.commit(50)
 		r.put("T", 0, 100)
-		r.succession = &storagev1.Succession{PreviousEpoch: 1, Complete: true}
+		r.succeedWithAll()
 		r.handOver(time.Hour)
 		r.verdict(move, &claim{Committed: 95, Next: 100})
 		r.commit(100)
@@ -124,7 +123,7 @@ func TestATruncationMovesAllReadersBack(t *testing.T) {
 		at := r.position(0, &claim{Committed: 70, Next: 70, Broadcaster: "a"})
 		r.check(at.GetVerdict() == rewind && at.GetRewindTo() == 20, "a broadcasting puller: %v", at)
 
-		r.succession = &storagev1.Succession{PreviousEpoch: 2, Complete: true}
+		r.succeedWithAll()
 		r.handOver(time.Hour)
 		r.verdict(move, &claim{Committed: 60, Next: 70}) // no member has taken the queue over
 		r.commit(30)
@@ -138,8 +137,9 @@ func TestACompleteLogMovesNoReader(t *testing.T) {
 		r.put("T", 0, 70)
 		r.commit(15)
 		connected := r.verdict(stay, &claim{Committed: 60, Next: 70})
-		r.succession = &storagev1.Succession{PreviousEpoch: 1, Complete: true}
-		r.restart(r.snapshot(), 70)
+		last := r.snapshot()
+		r.succeedWithAll()
+		r.restart(last, 70)
 		r.put("T", 0, 10)
 		r.verdict(stay, &claim{Next: 80, Basis: connected})
 		r.verdict(stay, &claim{Committed: 60, Next: 80})

@@ -28,10 +28,16 @@ func (r *rig) loseMaster(snapshot []byte) {
 	r.check(errors.Is(err, errSlave), "a caller of release 3 is served: %v", err)
 }
 
+// succeedWithAll stops the coordinator, which reads the succession. The next master has the whole log.
+func (r *rig) succeedWithAll() {
+	r.stop()
+	r.succession = &storagev1.Succession{PreviousEpoch: r.lineage.Last().Epoch, Complete: true}
+}
+
 // regainMaster restarts the node as the master of the next epoch, which has the whole log.
 func (r *rig) regainMaster() {
-	r.stop()
-	r.slave, r.succession = false, &storagev1.Succession{PreviousEpoch: r.lineage.Last().Epoch, Complete: true}
+	r.succeedWithAll()
+	r.slave = false
 	r.handOver(0)
 }
 
