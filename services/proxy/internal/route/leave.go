@@ -117,7 +117,7 @@ func reachesMore(p, own *clusterv1.Proxy) bool {
 }
 
 // heir returns the classic addresses of the proxy that takes the clients of own, or nil. A silent proxy counts only if
-// it is the only other one, as that of the master of a pair is.
+// it is the only other one, such as the proxy beside the master of a pair.
 func heir(own *clusterv1.Proxy, reports []*clusterv1.Proxy, draw int) map[string]string {
 	reports = slices.DeleteFunc(slices.Clone(reports), (*clusterv1.Proxy).GetStopped)
 	if len(reports) == 1 {

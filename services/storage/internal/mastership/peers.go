@@ -35,7 +35,7 @@ type round struct {
 	Peers  []epoch.PeerState
 	From   []string // their addresses
 	silent []string // addresses of the others, with what was wrong
-	// omitting are those of the silent ones whose ha.peers lack this master. Their epochs do not depose it.
+	// omitting are the silent peers whose ha.peers lack this master. Their epochs do not depose the master.
 	omitting []string
 }
 

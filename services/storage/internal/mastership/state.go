@@ -61,7 +61,7 @@ type State struct {
 	upstreamID  int64  // epoch.None without a link
 	stopping    bool
 	rival       rival
-	// The nodes of ha.peers, and that of master.address, that do not list this master.
+	// The peers, and the node at master.address, that do not list this master.
 	peersOmit, sourceOmits []string
 }
 
