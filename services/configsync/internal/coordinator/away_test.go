@@ -258,3 +258,14 @@ func TestAGroupThatAStandInDoesNotKnow(t *testing.T) {
 		r.check(at.GetBeginsAtFirst() && at.GetFirstOffset() == 5, "a puller at a slave that was away: %v", at)
 	})
 }
+
+func TestANodeWithoutASnapshotSendsNone(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.stop()
+		r.slave = true
+		r.restart(nil)
+		req := &configsyncv1.FetchSnapshotRequest{BrokerName: "b", Version: -1, Format: format}
+		r.check(r.c.file.latest().data == nil, "the node has a snapshot")
+		r.must(r.c.FetchSnapshot(req, idleStream{ctx: r.ctx()})) // this stream cannot send
+	})
+}

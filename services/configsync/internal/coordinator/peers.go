@@ -187,7 +187,7 @@ func (c *Coordinator) copySnapshots(ctx context.Context) error {
 
 // gatherSnapshots returns the snapshots of this node and of the peers that respond.
 func (c *Coordinator) gatherSnapshots(ctx context.Context) inheritance {
-	const anyVersion = -1
+	const anyVersion = 0
 	own := c.file.latest()
 	found, errs := make([]*snapshot, len(c.o.Peers)), make([]error, len(c.o.Peers))
 	var all sync.WaitGroup

@@ -46,7 +46,7 @@ func (s *snapshot) epoch() int64 { return s.lineage.Last().Epoch }
 func (s *snapshot) format() byte { return s.data[len(magic)] }
 
 func (s *snapshot) after(epoch, version int64) bool {
-	return cmp.Or(cmp.Compare(s.epoch(), epoch), cmp.Compare(s.version, version)) > 0
+	return s.data != nil && cmp.Or(cmp.Compare(s.epoch(), epoch), cmp.Compare(s.version, version)) > 0
 }
 
 // compare orders snapshots by how much they know of what leaders have done, and then by their age.
