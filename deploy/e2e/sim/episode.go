@@ -92,7 +92,7 @@ func (e *episode) harmAndHeal(ctx context.Context, startLatest func()) {
 
 // family returns the kinds of faults of this episode. Rare orders come more often among a few kinds.
 func (e *episode) family() []faultKind {
-	f := pick(e.dice, []family{outage, outage, outage, links, anyFamily, anyFamily})
+	f := pick(e.dice, []family{outage, outage, outage, links, disksAndRoles, anyFamily, anyFamily})
 	kinds := slices.DeleteFunc(slices.Clone(e.kinds), func(k faultKind) bool { return k.family != f })
 	if len(kinds) == 0 {
 		return e.kinds

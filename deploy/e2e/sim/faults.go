@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/sim/replay"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/simnet"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
 )
@@ -27,11 +28,10 @@ type faultKind struct {
 }
 
 func faultKinds() []faultKind {
-	// Only a promotion makes a call.
 	local := func(play func(*episode, *world.Machine)) func(context.Context, *episode, *world.Machine) {
 		return func(_ context.Context, e *episode, m *world.Machine) { play(e, m) }
 	}
-	return []faultKind{
+	kinds := []faultKind{
 		{"kill", outage, local((*episode).kill)},
 		{"terminate", outage, local((*episode).terminate)},
 		{"power", outage, local((*episode).power)},
@@ -46,6 +46,15 @@ func faultKinds() []faultKind {
 		{"read-only", disksAndRoles, local((*episode).makeReadOnly)},
 		{"promote", disksAndRoles, func(ctx context.Context, e *episode, m *world.Machine) { e.promote(ctx, m) }},
 	}
+	if !replay.Available() {
+		return kinds
+	}
+	return append(kinds, []faultKind{
+		{"freeze", outage, local((*episode).freeze)},
+		{"late", disksAndRoles, func(ctx context.Context, e *episode, m *world.Machine) { e.starve(ctx, m) }},
+		{"slow-disk", disksAndRoles, local((*episode).slowDisk)},
+		{"hang", disksAndRoles, local((*episode).hangDisk)},
+	}...)
 }
 
 func chooseKinds(names []string) ([]faultKind, error) {
@@ -158,7 +167,9 @@ func (e *episode) makeReadOnly(m *world.Machine) {
 	e.harmDisks("read-only", m, (*world.Service).MakeReadOnly)
 }
 
-func (e *episode) harmDisks(state string, m *world.Machine, f func(*world.Service) func()) {
+func (e *episode) harmDisks(state string, m *world.Machine, f func(*world.Service) func()) *harm {
 	services := e.someServices(m)
-	e.begin("the disk of "+namesOf(services)+" is "+state, m).heal = inTurn(each(services, f)...)
+	h := e.begin("the disk of "+namesOf(services)+" is "+state, m)
+	h.heal = inTurn(each(services, f)...)
+	return h
 }

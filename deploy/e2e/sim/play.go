@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/sim/apps"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/judge"
+	"github.com/tandemlog/tandem/deploy/e2e/sim/replay"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/simnet"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
 	"github.com/tandemlog/tandem/pkg/client/admin"
@@ -40,6 +41,7 @@ type run struct {
 	kinds   []faultKind
 	dice    *rand.Rand // of the goroutine of the episodes
 	world   *world.World
+	busy    bool // goroutines are late now and then, on all machines
 	history *judge.History
 	now     *situation
 
@@ -67,7 +69,7 @@ func Play(ctx context.Context, o Options) (Result, error) {
 	stop()
 	running.Wait()
 	time.Sleep(time.Minute) // for the timers that closed clients have left; the bubble fails if a goroutine stays
-	r.result.Simulated, r.result.Confirmed = simulated, r.history.Confirmed()
+	r.result.Simulated, r.result.Confirmed, r.result.Digest = simulated, r.history.Confirmed(), r.digest.Sum64()
 	return r.result, err
 }
 
@@ -75,14 +77,19 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	stream := fnv.New64a()
 	_, _ = fmt.Fprint(stream, o.Layout.Name, o.Form) // a hash does not fail
 	r := &run{
-		Options: o, timeline: &timeline{began: time.Now(), out: o.Timeline}, history: judge.New(),
+		Options: o, timeline: newTimeline(o.Timeline), history: judge.New(),
 		dice: rand.New(rand.NewPCG(o.Seed, stream.Sum64())),
 	}
 	if r.kinds, err = chooseKinds(o.Faults); err != nil {
 		return nil, err
 	}
+	var diskSync time.Duration
+	if replay.Available() {
+		diskSync, r.busy = pick(r.dice, []time.Duration{0, 1, 1, 8})*time.Millisecond, r.dice.IntN(3) == 0
+		r.logFault("run", "a sync takes up to %v; the machines are busy: %t", diskSync, r.busy)
+	}
 	r.world = world.New(world.Options{
-		Layout: o.Layout, Form: o.Form, SyncFlush: r.dice.IntN(4) == 0, Log: r.log,
+		Layout: o.Layout, Form: o.Form, SyncFlush: r.dice.IntN(4) == 0, DiskSync: diskSync, Log: r.log,
 		WitnessSync: pick(r.dice, []time.Duration{0, 0, 0, 10, 100, 600}) * time.Millisecond,
 		Failed:      func(service string, err error) { r.reportf(judge.ProcessFails, "%s: %v", service, err) },
 	})
@@ -123,6 +130,9 @@ func (r *run) play(ctx context.Context) {
 	defer stop()
 	sending, stopSending := context.WithCancel(ctx)
 	defer stopSending()
+	if r.busy {
+		defer r.keepBusy(ctx)()
+	}
 	all.Go(func() { r.monitor(sending) })
 	healthy := r.recover(ctx, nil)
 	all.Go(func() { r.apps.Run(ctx, sending.Done()) })

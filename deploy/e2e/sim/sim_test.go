@@ -8,8 +8,10 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"testing/cryptotest"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/sim/replay"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
 	"github.com/tandemlog/tandem/pkg/testkit"
 )
@@ -31,6 +33,11 @@ func play(t *testing.T, o Options, layout, form string, judged func(Result)) {
 	}
 	if o.Form, err = world.FindForm(form); err != nil {
 		t.Fatal(err)
+	}
+	if replay.Available() {
+		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+		cryptotest.SetGlobalRandom(t, o.Seed)
+		replay.Follow(o.Seed)
 	}
 	// Pools keep channels of an earlier bubble, which a later one must not use. Two collections empty them.
 	runtime.GC()

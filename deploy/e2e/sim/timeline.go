@@ -2,8 +2,12 @@ package sim
 
 import (
 	"fmt"
+	"hash"
+	"hash/fnv"
 	"io"
+	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -18,6 +22,8 @@ type Result struct {
 	Simulated time.Duration
 	// Confirmed counts messages.
 	Confirmed int
+	// Digest is a hash of all lines of the timeline. Two runs with the same history have the same digest.
+	Digest uint64
 	// Faults are the lines of the timeline on the settings, the faults, their healing, and promotions.
 	Faults   []string
 	Failures []Failure
@@ -38,14 +44,23 @@ func (f Failure) String() string {
 // timeline puts the lines of all nodes, clients and faults in one order, each with the seconds since the start.
 type timeline struct {
 	began time.Time
+	pid   string // as the services log it; it is no part of the history
 
 	mu     sync.Mutex // guards the following
 	out    io.Writer
+	digest hash.Hash64
 	result Result
 }
 
+func newTimeline(out io.Writer) *timeline {
+	digest := fnv.New64a()
+	return &timeline{
+		began: time.Now(), pid: fmt.Sprint(" pid=", os.Getpid()), out: io.MultiWriter(digest, out), digest: digest,
+	}
+}
+
 func (t *timeline) write(who, text string) (line string) {
-	line = fmt.Sprintf("%9.3f %s: %s", time.Since(t.began).Seconds(), who, text)
+	line = fmt.Sprintf("%9.3f %s: %s", time.Since(t.began).Seconds(), who, strings.Replace(text, t.pid, "", 1))
 	_, _ = fmt.Fprintln(t.out, line) // the result does not depend on it
 	return line
 }

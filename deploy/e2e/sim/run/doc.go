@@ -2,6 +2,6 @@
 //
 // Each seed is played for each layout and form. A result is kept in a folder that is named after the test program's
 // hash, so the same command goes on where it was interrupted, and a changed program begins anew. The timeline of a
-// failed run stays beside its result. The exit code is 1 if a run has failed, and 2 if the command could not do
-// its work.
+// failed run stays beside its result. With -twice, each run is played again and must have the same history. The exit
+// code is 1 if a run has failed or differs, and 2 if the command could not do its work.
 package main

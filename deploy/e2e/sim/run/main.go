@@ -21,6 +21,8 @@ func main() {
 	flag.StringVar(&s.program, "program", "bin/sim.test", "the test program of package sim")
 	flag.StringVar(&s.dir, "out", "bin/simulate", "the folder of results and timelines")
 	flag.DurationVar(&s.duration, "duration", 10*time.Minute, "the simulated time of a run")
+	flag.StringVar(&s.faults, "faults", "", "the kinds of faults, with commas; empty: all")
+	twice := flag.Bool("twice", false, "play each run again, and demand the same history")
 	seeds := flag.String("seeds", "1", "seeds and ranges of them, such as 1-20,35")
 	layouts := flag.String("layout", everything, "layouts, with commas")
 	forms := flag.String("form", everything, "forms, with commas")
@@ -29,12 +31,17 @@ func main() {
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	jobs, err := plan(*seeds, *layouts, *forms)
-	var outcomes []outcome
+	var outcomes, repeats []outcome
 	if err == nil {
 		outcomes, err = s.playAll(ctx, jobs, max(*parallel, 1))
 	}
+	if err == nil && *twice {
+		s.dir = filepath.Join(s.dir, "again")
+		repeats, err = s.playAll(ctx, jobs, max(*parallel, 1))
+	}
 	stop()
 	passed := summarize(os.Stdout, outcomes)
+	passed = compareHistories(os.Stdout, outcomes, repeats) && passed
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(2)
@@ -47,6 +54,7 @@ func main() {
 // series is what all runs have in common.
 type series struct {
 	program, dir string
+	faults       string
 	duration     time.Duration
 }
 
@@ -56,7 +64,7 @@ func (s series) playAll(ctx context.Context, jobs []job, parallel int) (outcomes
 	if err != nil {
 		return nil, err
 	}
-	s.dir = filepath.Join(s.dir, fmt.Sprintf("%.4x-%v", sha256.Sum256(program), s.duration))
+	s.dir = filepath.Join(s.dir, fmt.Sprintf("%.4x-%v", sha256.Sum256(append(program, s.faults...)), s.duration))
 	if err := os.MkdirAll(s.dir, 0o755); err != nil {
 		return nil, err
 	}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/sim"
 )
 
 func TestPlan(t *testing.T) {
@@ -66,6 +68,21 @@ func TestASeriesGoesOnWhereItHasEnded(t *testing.T) {
 		t.Errorf("passed is %t, with the table %s", passed, &table)
 	}
 	if timelines, _ := filepath.Glob(filepath.Join(dir, "*", "*"+timelineSuffix)); len(timelines) != 1 {
-		t.Errorf("the timelines %v are kept, want that of the failed run", timelines)
+		t.Errorf("the timelines %v are kept, want the failed run's timeline", timelines)
+	}
+}
+
+func TestHistoriesAreCompared(t *testing.T) {
+	with := func(seed, digest uint64) outcome {
+		return outcome{job: job{seed, "3", "broker"}, Result: sim.Result{Digest: digest}}
+	}
+	first := []outcome{with(1, 10), with(2, 20), with(3, 0)}
+	var text strings.Builder
+	if !compareHistories(&text, first, []outcome{with(2, 20), with(1, 10)}) {
+		t.Errorf("equal histories in another order differ: %s", &text)
+	}
+	if compareHistories(&text, first, []outcome{with(1, 10), with(2, 21), with(3, 0)}) ||
+		!strings.Contains(text.String(), "seed 2,") || !strings.Contains(text.String(), "1 of 3") {
+		t.Errorf("another history and a crash are reported as: %s", &text)
 	}
 }

@@ -62,3 +62,24 @@ func summarize(out io.Writer, outcomes []outcome) (passed bool) {
 	_ = table.Flush()
 	return total.failed == 0
 }
+
+// compareHistories names the repeats whose history differs from the first play, and reports whether there are none.
+func compareHistories(out io.Writer, first, repeats []outcome) (same bool) {
+	if len(repeats) == 0 {
+		return true
+	}
+	digests := map[job]uint64{}
+	for _, o := range first {
+		digests[o.job] = o.Digest
+	}
+	text, equal := "\n", 0
+	for _, o := range repeats {
+		if o.Digest != 0 && o.Digest == digests[o.job] { // a run that has crashed has no digest
+			equal++
+		} else {
+			text += fmt.Sprintf("%v has not repeated its history\n", o.job)
+		}
+	}
+	_, _ = fmt.Fprintf(out, "%s%d of %d runs have repeated their history\n", text, equal, len(repeats)) // as above
+	return equal == len(repeats)
+}

@@ -28,9 +28,10 @@ func (p *process) beforeDisk(op memfs.Op) memfs.Action {
 	if !op.Kind.Mutates() {
 		return memfs.Proceed
 	}
-	if op.Kind == memfs.KindSync || op.Kind == memfs.KindSyncDir {
+	if isSync(op.Kind) {
 		p.sockets.Stall(p.service.syncTime)
 	}
+	p.awaitDisk(op.Kind)
 	trap, refused := p.countChange()
 	if trap != nil {
 		trap()

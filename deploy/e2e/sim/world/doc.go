@@ -7,8 +7,9 @@
 // Go cannot end goroutines. So a process that is killed loses its sockets, its service goes on with a copy of the disk,
 // and the process then stops in order, unseen.
 //
-// Disks take no time, because a goroutine that waits for a mutex stops the bubble's clock. A witness does nothing but
-// save and answer, so its slow syncs are played by holding its answers back.
+// On an unchanged Go disks take no time, because a goroutine that waits for a mutex stops the bubble's clock. With the
+// runtime of package replay they do, and processes can be frozen and starved. A witness does nothing but save and
+// answer, so its slow syncs can be played on both runtimes by holding its answers back.
 //
-// What this package does not do: no process is frozen, and all machines have the same clock.
+// What this package does not do: all machines have the same clock, and reads of a disk take no time.
 package world

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"syscall"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/sim/replay"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/simnet"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/network"
@@ -15,8 +17,14 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
-// restartPause is how long the supervisor waits after a process has ended by itself.
-const restartPause = 5 * time.Second
+const (
+	// restartPause is how long the supervisor waits after a process has ended by itself.
+	restartPause = 5 * time.Second
+	// stopPatience is after how long it kills a process that has got SIGTERM, as deploy/config/tandem.service does.
+	stopPatience = 35 * time.Second
+)
+
+var errNoStop = errors.New("it has not stopped after SIGTERM, and is killed")
 
 // Service is a program on a machine, with its disk.
 type Service struct {
@@ -32,18 +40,22 @@ type Service struct {
 	process *process // nil: none runs
 	disk    *memfs.FS
 	diskFaults
+	holdUps
 }
 
 // process is one run of a service.
 type process struct {
-	service   *Service
-	sockets   *simnet.Sockets
-	terminate context.CancelFunc
-	gone      chan struct{} // is closed when it has exited, or was killed
+	service    *Service
+	sockets    *simnet.Sockets
+	goroutines replay.Process
+	terminate  context.CancelFunc
+	gone       chan struct{} // is closed when it has exited, or was killed
 
-	signalled bool // it has got SIGTERM
-	mayFail   bool // its disk has given it a reason
-	exited    bool // it has ended by itself; may be read once gone is closed
+	freezes     int
+	signalled   bool // it has got SIGTERM
+	mayStopLate bool // it was frozen, or its disk was slow
+	mayFail     bool // its disk has given it a reason
+	exited      bool // it has ended by itself; may be read once gone is closed
 }
 
 // supervise keeps the service running while no fault holds it back.
@@ -78,7 +90,7 @@ func (s *Service) start(ctx context.Context) *process {
 	ctx, terminate := context.WithCancel(context.WithoutCancel(ctx))
 	p := &process{
 		service: s, sockets: m.Host.NewSockets(), terminate: terminate, gone: make(chan struct{}),
-		mayFail: s.unmounted == LogFolder,
+		goroutines: replay.NewProcess(), mayFail: s.unmounted == LogFolder,
 	}
 	s.process = p
 	s.disk.SetHook(p.beforeDisk)
@@ -86,7 +98,10 @@ func (s *Service) start(ctx context.Context) *process {
 	machine := service.Machine{
 		Network: network.New(p.sockets), FS: s.disk, BootID: func(string) string { return bootID }, Started: time.Now(),
 	}
-	m.w.running.Go(func() { p.exit(s.program(ctx, machine, p)) })
+	m.w.running.Go(func() {
+		p.goroutines.Enter()
+		p.exit(s.program(ctx, machine, p))
+	})
 	return p
 }
 
@@ -101,19 +116,27 @@ func (p *process) exit(err error) {
 	w.Log(s.Name, fmt.Sprint("the process exits; its error: ", err))
 	// A process must go on with a full disk, but it cannot save its last state there.
 	badStop := err != nil && !errors.Is(err, context.Canceled) && !errors.Is(err, syscall.ENOSPC)
-	if !p.mayFail && (p.exited || badStop) {
+	if !p.mayFail && (p.exited || badStop && !p.mayStopLate) {
 		w.Failed(s.Name, err)
 	}
 	s.end()
 }
 
-// Write takes a line of the process's log.
+// addresses matches what differs between the stack traces of two equal runs.
+var addresses = regexp.MustCompile(`0x[0-9a-f]+|goroutine \d+`)
+
+// Write takes a line of the process's log. A panic is a failure, although the process has recovered from it.
 func (p *process) Write(line []byte) (int, error) {
 	select {
 	case <-p.gone:
 	default:
 		_, withoutTime, _ := strings.Cut(strings.TrimSpace(string(line)), " ")
-		p.service.machine.w.Log(p.service.Name, withoutTime)
+		w := p.service.machine.w
+		if entry, stack, panicked := strings.Cut(withoutTime, " stack="); panicked {
+			w.Failed(p.service.Name, errors.New(entry))
+			withoutTime = entry + " stack=" + addresses.ReplaceAllString(stack, "")
+		}
+		w.Log(p.service.Name, withoutTime)
 	}
 	return len(line), nil
 }
@@ -128,6 +151,7 @@ func (s *Service) end() {
 	p.sockets.Close()
 	s.process, s.disk = nil, s.disk.Fork()
 	close(p.gone)
+	p.holdUp(0)
 	p.terminate()
 }
 
@@ -144,6 +168,7 @@ func (s *Service) Terminate() (start func()) {
 	if p := s.process; p != nil {
 		p.signalled = true
 		p.terminate()
+		time.AfterFunc(stopPatience, func() { p.exit(errNoStop) })
 	}
 	return s.hold()
 }

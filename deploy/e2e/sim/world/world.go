@@ -18,11 +18,13 @@ type Options struct {
 	Layout    Layout
 	Form      Form
 	SyncFlush bool
+	// DiskSync is the longest time of a sync on a healthy disk. It needs the runtime of package replay.
+	DiskSync time.Duration
 	// WitnessSync is how long each sync takes at a witness that is a process of its own.
 	WitnessSync time.Duration
 	// Log takes each line that a process logs, and a line for each of its starts and ends.
 	Log func(service, line string)
-	// Failed is called when a process ends with an error, or by itself, although its disk has given it no reason.
+	// Failed is called when a process panics, or ends with an error or by itself although no fault explains that.
 	Failed func(service string, err error)
 }
 

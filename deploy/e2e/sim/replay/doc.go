@@ -1,0 +1,11 @@
+// Package replay is what the simulation gains from a changed runtime of Go, which the command in overlay provides.
+//
+//   - The seed chooses the next goroutine, the case of a select, the order of a map and all random numbers. So one
+//     program plays the same history for a seed each time.
+//   - The clock goes on while a goroutine waits for a mutex. So a disk can take time.
+//   - The goroutines of one simulated process can be held up. So a process can be frozen, or starved of CPU time.
+//
+// On an unchanged Go, Available is false, and the functions do nothing.
+//
+// What this package does not do: goroutines take turns only where they wait, so it finds no data race.
+package replay

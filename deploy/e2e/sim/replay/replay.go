@@ -1,0 +1,43 @@
+package replay
+
+// runtimeHooks are the functions that the overlay adds to the runtime.
+type runtimeHooks struct {
+	follow     func(seed uint64)
+	newProcess func() Process
+}
+
+// changed is set by a file that only the overlay has; nil: the runtime is unchanged.
+var changed *runtimeHooks
+
+// Available reports whether the program was built with the overlay.
+func Available() bool { return changed != nil }
+
+// Follow makes the next bubble follow a seed. The program must run on one CPU, and must have no other bubble meanwhile.
+func Follow(seed uint64) {
+	if Available() {
+		changed.follow(seed)
+	}
+}
+
+// Process is a set of goroutines of a bubble.
+type Process interface {
+	// Enter adds the calling goroutine, and with it all that it starts.
+	Enter()
+	// HoldUp lets the goroutines go on that are held up. From then on one wake-up in onceIn is held up: 1 freezes the
+	// process, and 0 lets it run freely.
+	HoldUp(onceIn uint64)
+}
+
+// NewProcess returns a process without goroutines.
+func NewProcess() Process {
+	if !Available() {
+		return unheld{}
+	}
+	return changed.newProcess()
+}
+
+// unheld is a process on the unchanged runtime.
+type unheld struct{}
+
+func (unheld) Enter()        {}
+func (unheld) HoldUp(uint64) {}
