@@ -12,6 +12,7 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -105,6 +106,17 @@ type Env struct {
 	closers []closer
 	parent  *Env   // of a Part
 	notes   []note // about the configuration
+
+	stopping atomic.Bool
+}
+
+// Stopping reports whether the process has begun to stop, by a signal or a failure. An actor learns that much later
+// from its context, as actors stop one after the other.
+func (e *Env) Stopping() bool {
+	if e.parent != nil {
+		return e.parent.Stopping()
+	}
+	return e.stopping.Load()
 }
 
 // ActorBudget is the part of Budget that actors have to end; closes and telemetry have the rest.
