@@ -136,6 +136,7 @@ type EmptyDecision struct {
 
 // DecideEmptyFollow decides whether a node without a promise may follow. It may have lost its disk and with it a promise, so
 // min(required + 1, n - 1) peers have to respond first, n being the size of the set and required the highest that one of them goes by.
+// Peers that may have forgotten too count only when all peers respond.
 func DecideEmptyFollow(l Lineage, peers []PeerState, n, required int) EmptyDecision {
 	return disabledRules(0).decideEmptyFollow(l, peers, n, required)
 }
@@ -145,15 +146,21 @@ func (w disabledRules) decideEmptyFollow(l Lineage, peers []PeerState, n, requir
 	if l.Promised.Number > 0 || !w.enabled(ruleEmpty) {
 		return d
 	}
-	counted := 0
+	counted, forgetful := 0, 0
 	for _, h := range peers {
 		required = max(required, h.InForce.Most)
 		if h.Ballot.Candidate == 0 || !w.enabled(ruleUndecided) { // a candidate may count on the forgotten promise
 			counted++
+			if h.Empty && h.Promised.Number == 0 {
+				forgetful++
+			}
 		}
 	}
+	if counted < n-1 {
+		counted -= forgetful
+	}
 	if need := min(required+1, n-1); counted < need {
-		d.Follow, d.Missing = false, need-counted
+		d.Follow, d.Missing = false, min(need-counted, n-1-counted-forgetful)
 		return d
 	}
 	for _, h := range peers {
