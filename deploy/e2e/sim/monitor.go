@@ -99,6 +99,7 @@ func (r *run) observe(status *admin.Status, last time.Time) {
 			Forfeited: !s.forfeited.Before(last),
 		}
 		s.wasAlone[v.master] = s.wasAlone[v.master] || !v.aloneSince.IsZero()
+		s.noteOnlyCopy(g, b)
 		for _, n := range b.ConfigSyncs {
 			if n.Status.GetOpen() {
 				state.Leaders = append(state.Leaders, n.Addr)
@@ -110,6 +111,17 @@ func (r *run) observe(status *admin.Status, last time.Time) {
 			state.Steady = !s.harmed(leader) && s.touched[leader].Before(last)
 		}
 		r.history.Observe(g.Name, state)
+	}
+}
+
+// noteOnlyCopy takes from the witness's record who was alone too briefly to be seen. A node that has left out a peer
+// without any fault is not excused. The caller holds mu.
+func (s *situation) noteOnlyCopy(g *world.Group, b admin.BrokerStatus) {
+	for _, n := range b.Storages {
+		if ids := n.Status.GetFailover().GetWitness().GetNodes(); len(ids) == 1 {
+			only, other := g.Nodes[ids[0]], g.Nodes[1-ids[0]]
+			s.wasAlone[only] = s.wasAlone[only] || !s.touched[other].IsZero()
+		}
 	}
 }
 
