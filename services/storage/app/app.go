@@ -384,6 +384,7 @@ func (a *app) openRole() error {
 		Failover: c.HA.Failover, FailoverTimeout: c.HA.FailoverTimeout, Priority: c.HA.Priority, FlushTimeout: c.SyncFlushTimeout,
 		ConfigSync: a.configLink.ConfigSync, TLS: c.HA.TLS != tlsOff, Pair: a.pair(),
 		Recovery: mastership.Recovery{Clean: a.recovery.Clean, Lost: a.recovery.Lost, Unfinished: a.recovery.Unfinished},
+		Stopping: func() bool { return a.env.Stopping() || a.log.Err() != nil }, // a failed log ends the process
 		BootID:   a.bootID(),
 		Log:      a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "role"), Seeder: retained{a},
 	}, roleLog{commitlog.Intact{Log: a.log}, a.dispatch, a.damage, a.repeats}, links{a.master, a}, a.slave, a.peers)

@@ -70,6 +70,12 @@ func (e *Elector) slaveKeepsUp(s Self) bool {
 	return !s.FewInSync && !e.slaveAway(s) && s.within(2*e.Interval(), e.copies.caughtUp)
 }
 
+// couldServeAlone reports whether the node may ask to be the only one in the record, which the pair would then wait
+// for. It is stricter than diskFault, as a disk that fails can make the slave look absent before it counts as failed.
+func (e *Elector) couldServeAlone(s Self) bool {
+	return !s.Stopping && !e.disk.Full && e.ticked.Sub(e.moving) <= min(e.Round(), e.StallTimeout)
+}
+
 // Steer moves the master of a pair between two copies and one. The caller calls it whenever the Elector has learned
 // something. It reports whether there is a new request for the witness.
 func (e *Elector) Steer(s Self) (asks bool) {
@@ -80,7 +86,7 @@ func (e *Elector) Steer(s Self) (asks bool) {
 	case e.slaveAway(s):
 		// A master that cannot append, or would not hear the answer, leaves its slave in the record to replace it.
 		// It needs no agreed members, which a new slave allows only once it has copied the whole log.
-		if !e.NeverAlone && e.record(s).ID != 0 && e.witnessResponds(s) && e.diskFault() == "" && !s.Stopping {
+		if !e.NeverAlone && e.record(s).ID != 0 && e.witnessResponds(s) && e.couldServeAlone(s) {
 			asks = e.ask(s, []int64{e.NodeID})
 		}
 		sole := len(c.asked.Nodes) == 1 && !e.NeverAlone
@@ -146,6 +152,7 @@ func (e *Elector) WitnessRequest(s Self) WitnessRequest {
 		if e.Agreed(s) && e.slaveKeepsUp(s) && e.witnessResponds(s) {
 			r.Action, r.Record.ID = WitnessRenew, e.witness.Record.ID
 		}
+	case len(asked.Nodes) == 1 && !e.copies.alone && !e.couldServeAlone(s): // it has failed since it asked
 	case asked.ID == r.Record.ID && !e.saved(s):
 		r.Action, r.Record.Number = WitnessSave, asked.Number
 		r.Record.Nodes, r.Record.Shared = asked.Nodes, asked.Shared

@@ -97,11 +97,11 @@ func (e *Elector) Witnessed(s Self, state LeadState) LeadState {
 }
 
 // ElectRequest returns what a candidate for an epoch asks the witness when its peer has not promised; false: the
-// witness would not elect it.
+// witness would not elect it, or it could not serve alone.
 func (e *Elector) ElectRequest(s Self, candidate Key) (WitnessRequest, bool) {
 	r := e.look(s)
 	r.Action, r.Record.Epoch, r.Record.Shared = WitnessElect, candidate, e.sharedBefore(s)
-	return r, e.witnessElects(s, Key{})
+	return r, e.witnessElects(s, Key{}) && e.couldServeAlone(s)
 }
 
 // look returns a request that changes nothing. A master that gets no answers could not go on alone, and does not

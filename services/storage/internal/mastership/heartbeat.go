@@ -31,7 +31,8 @@ func (s signal) raise() {
 func (m *Manager) self() epoch.Self {
 	s := &m.st
 	self := epoch.Self{
-		Now: time.Now(), Lineage: s.Lineage, End: m.log.End(), Upstream: s.upstreamID, Stopping: s.stopping,
+		Now: time.Now(), Lineage: s.Lineage, End: m.log.End(), Upstream: s.upstreamID,
+		Stopping:   s.stopping || m.o.Stopping(),
 		Writable:   s.leads && s.Lineage.Writable, // a step-down is saved before puts end
 		FewInSync:  s.leads && m.links.InSync() < m.o.Required,
 		ConfigSync: m.o.ConfigSync(), UpstreamReadable: s.Upstream.Readable,

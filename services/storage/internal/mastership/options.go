@@ -79,6 +79,8 @@ type Options struct {
 	Pair *Pair
 	// ConfigSync returns the state of the config sync node beside this one, without waiting; nil: there is none.
 	ConfigSync func() epoch.ConfigSync
+	// Stopping reports, without waiting, whether the process is about to end; nil: only Retire says so.
+	Stopping func() bool
 
 	Recovery Recovery
 	BootID   string
@@ -105,6 +107,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.ConfigSync == nil {
 		o.ConfigSync = func() epoch.ConfigSync { return epoch.ConfigSync{State: epoch.SyncNotConfigured} }
+	}
+	if o.Stopping == nil {
+		o.Stopping = func() bool { return false }
 	}
 	if o.NewID == nil {
 		o.NewID = randomID

@@ -1,0 +1,82 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"syscall"
+	"testing"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+)
+
+// startBehindProxy starts the node as a part of a broker whose proxy stops first, and takes until the end of the test
+// for that. stopping is closed when it has begun.
+func (n *node) startBehindProxy() (running *servicetest.Running, stopping <-chan struct{}) {
+	n.t.Helper()
+	cfg := *n.cfg
+	if err := cfg.Validate(); err != nil {
+		n.t.Fatal(err)
+	}
+	cfg.Telemetry.LogWriter = n.log
+	n.app = &app{cfg: &cfg, fs: n.fs}
+	begun := make(chan struct{})
+	proxy := service.Actor{Name: "proxy", Run: func(ctx context.Context) error {
+		<-ctx.Done()
+		close(begun)
+		<-n.t.Context().Done()
+		return nil
+	}}
+	running, err := servicetest.Serve("broker", cfg.Common, func(env *service.Env) ([]service.Actor, error) {
+		n.app.env = env.Part("storage", 1)
+		actors, err := n.app.build()
+		return append(actors, proxy), err
+	})
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	n.dial()
+	n.t.Cleanup(n.hangUp)
+	return running, begun
+}
+
+func TestAMasterThatIsAboutToEndLeavesItsSlaveInTheRecord(t *testing.T) {
+	t.Parallel()
+	for name, want := range map[string]error{"SIGTERM": nil, "a read-only disk": syscall.EROFS} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m, s := pairOf(newNode(t, 0, witnessOnly).start(), func(c *Config) { c.ShutdownTimeout *= 10 })
+			disk := memfs.New()
+			m.fs = disk
+			s.start()
+			running, stopping := m.startBehindProxy()
+			m.awaitGroupReason("")
+			if want != nil {
+				disk.SetHook(func(op memfs.Op) memfs.Action {
+					if op.Kind.Mutates() {
+						return memfs.FailBefore(want)
+					}
+					return memfs.Proceed
+				})
+				_, _ = m.tryPut([]byte("is never flushed")) // the log fails at this write or at its flush
+				<-stopping
+			}
+			var stop sync.WaitGroup
+			t.Cleanup(stop.Wait)
+			stop.Go(func() {
+				if err := running.Stop(); !errors.Is(err, want) {
+					t.Errorf("the master ends with %v", err)
+				}
+			})
+			<-stopping
+			s.halt() // it asks the master to go on alone, and waits for that
+			w := m.await("its status", func(*storagev1.StatusResponse) bool { return true }).GetFailover().GetWitness()
+			if len(w.GetNodes()) != 2 || w.GetAlone() {
+				t.Errorf("the record: %v", w)
+			}
+		})
+	}
+}

@@ -1,0 +1,55 @@
+package epoch
+
+import (
+	"testing"
+	"time"
+)
+
+// pairView is node 1 of a pair whose record has both nodes. Node 0 does not respond.
+func pairView(writable bool) *view {
+	v := newView()
+	v.master, v.slave, v.Writable, v.Upstream = nil, nil, writable, None
+	v.Lineage.Group.Members, v.Lineage.Required.Witness = []int64{0, 1}, 7
+	f := v.e.Failover
+	f.Peers, f.Witness, f.StallTimeout = f.Peers[:1], "witness", 2*f.Timeout
+	v.e = NewElector(f, v.Self)
+	return v
+}
+
+// passWithWitness lets a timeout pass in which only the witness responds.
+func (v *view) passWithWitness() {
+	v.pass(int(v.e.Timeout / time.Second))
+	record := Record{ID: 7, Epoch: v.Lineage.Epochs.Last(), Nodes: []int64{0, 1}}
+	v.e.ObserveWitness(v.Self, v.Now, WitnessAnswer{Record: record, Votes: true})
+}
+
+func TestANodeThatCannotGoOnDoesNotAskToBeTheOnlyCopy(t *testing.T) {
+	for name, tc := range map[string]struct {
+		fail func(*view)
+		asks bool
+	}{
+		"it is healthy":             {func(*view) {}, true},
+		"it stops":                  {func(v *view) { v.Stopping = true }, false},
+		"its disk has just filled":  {func(v *view) { v.disk.Full = true }, false},
+		"its disk has just stalled": {func(v *view) { v.disk.Busy = true }, false},
+	} {
+		master, early, candidate := pairView(true), pairView(true), pairView(false)
+		early.passWithWitness()
+		if !early.e.Steer(early.Self) {
+			t.Fatal("a healthy master does not ask to go on alone")
+		}
+		for _, v := range []*view{master, early, candidate} {
+			tc.fail(v)
+			v.passWithWitness()
+		}
+		if asks := master.e.Steer(master.Self); asks != tc.asks {
+			t.Errorf("%s: the master asks: %t", name, asks)
+		}
+		if r := early.e.WitnessRequest(early.Self); (r.Action == WitnessSave) != tc.asks {
+			t.Errorf("%s: the master that has asked before sends %+v", name, r)
+		}
+		if _, asks := candidate.e.ElectRequest(candidate.Self, Key{2, 2}); asks != tc.asks {
+			t.Errorf("%s: the candidate asks: %t", name, asks)
+		}
+	}
+}
