@@ -22,13 +22,18 @@ type service = configsyncv1.CoordinatorServiceClient
 // pollsPerLine keeps long polls from using up the 4,096 streams of a connection, which other calls would wait for.
 const pollsPerLine = 2048
 
+// leaderlessTime is how long searches do not wait for a leader after one has waited in vain.
+const leaderlessTime = 10 * time.Second
+
 // leaders are the config sync nodes, and the one that leads as far as it is known.
 type leaders struct {
 	*nodes.Set[*node, *config.NodeStatus]
 	dialer *grpcx.Dialer
 	search singleflight.Group
-	// leaderless says that the last search has found no node that leads.
-	leaderless atomic.Bool
+	// leaderlessAt is when a search has last waited for a leader in vain; nil: a leader has been found since.
+	leaderlessAt atomic.Pointer[time.Time]
+	// foundStandIn says that the last search has ended with a stand-in.
+	foundStandIn atomic.Bool
 	// inProcessAt is Options.InProcess.
 	inProcessAt func(addr string) InProcess
 
@@ -98,6 +103,7 @@ func (l *leaders) Find(ctx context.Context) (*node, error) {
 		if standsIn {
 			best = bestStandIn(replies)
 		}
+		l.foundStandIn.Store(standsIn && best != nil)
 		if best != nil {
 			best.standsIn.Store(standsIn)
 			l.Moved(best.addr)
@@ -114,10 +120,12 @@ func (l *leaders) Find(ctx context.Context) (*node, error) {
 }
 
 // findLeader returns the node that leads, or nil. Once a search has waited for a silent leader in vain, the next ones
-// end soon after a stand-in has responded, so that a master that hangs does not hold each of them up.
+// end soon after a stand-in has responded, so that a master that hangs does not hold each of them up. Such short
+// searches would never find a master that responds slowly, so after leaderlessTime one waits in full again.
 func (l *leaders) findLeader(ctx context.Context) (*node, []nodeReply) {
 	const belowAllEpochs = -1
-	leaderless := l.leaderless.Load()
+	since := l.leaderlessAt.Load()
+	leaderless := since != nil && time.Since(*since) < leaderlessTime
 	best, replies := l.Search(ctx, l.Candidates(), func(st *config.NodeStatus) (int64, bool) {
 		if st.GetOpen() {
 			return st.GetEpoch(), true
@@ -125,11 +133,14 @@ func (l *leaders) findLeader(ctx context.Context) (*node, []nodeReply) {
 		return belowAllEpochs, leaderless && st.GetStandIn() != nil
 	}, (*config.NodeStatus).GetMasterAddress)
 	leads := slices.ContainsFunc(replies, func(r nodeReply) bool { return r.Node == best && r.Status.GetOpen() })
-	l.leaderless.Store(!leads)
-	if !leads {
-		return nil, replies
+	if leads {
+		l.leaderlessAt.Store(nil)
+		return best, replies
 	}
-	return best, replies
+	if !leaderless {
+		l.leaderlessAt.Store(new(time.Now()))
+	}
+	return nil, replies
 }
 
 // together lets concurrent callers share one search, which bounds its own time.

@@ -17,10 +17,11 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
-// HasStandIn reports whether a slave serves consumers in place of a master, or would at their first call.
+// HasStandIn reports whether a slave serves consumers in place of a master, or would at their first call. If ctx
+// ends while the search waits for a silent master, the result of the search before it counts.
 func (c *Client) HasStandIn(ctx context.Context) bool {
-	n, err := c.leaders.Find(ctx)
-	return err == nil && n.standsIn.Load()
+	_, _ = c.leaders.Find(ctx) // it notes what it has found
+	return c.leaders.foundStandIn.Load()
 }
 
 // awayGap is how much older than another slave's snapshot the snapshot of a slave is that has been away. A busy master
