@@ -61,7 +61,7 @@
 //	Moving, Rewinding, Rechecking  pull    Unchecked   it follows the delivered order, a query or a lookup
 //	Moving, Rewinding              pull    Rechecking  it follows none of them
 //	Accepted, Waiting              pull    Unchecked   it is the connection's first, or follows a query or a lookup
-//	Waiting                        pull    Unchecked   a heartbeat has shown that the consumer broadcasts
+//	Accepted, Waiting              pull    Unchecked   a heartbeat has shown that the consumer broadcasts
 //	Accepted, Waiting              query   Unchecked   the connection has not pulled yet
 //	Moving, Rewinding, Rechecking  query   Unchecked   the connection has not pulled yet
 //	Accepted, Waiting              commit  Unchecked   the connection has neither pulled nor a basis
@@ -117,9 +117,23 @@
 // A consumer that is not ahead of the group's offset stays. One without a basis is taken to have missed the truncation
 // while that is [Truncation.Recent], and afterwards for as long as the group's offset has not passed 20.
 //
-// A consumer that broadcasts, or whose group has no offset, cannot return to the group's offset. If it has read beyond
-// 20 and the truncation is recent, the verdict is Rewind: it keeps what it holds, and reads on at 20. That repeats
-// whenever it connects anew in that time.
+// # A rewind
+//
+// A consumer that broadcasts, or whose group has no offset, cannot return to the group's offset. If it has missed the
+// truncation and has read beyond 20, the verdict is Rewind: it keeps what it holds, and reads on at 20.
+//
+// The coordinator remembers the last truncations as a [Chain]. For each broadcasting consumer and queue it also
+// remembers, by the client id, in which history it has last accepted the position ([Reader]). So it knows what such a
+// consumer has missed, however long it was away ([Situation.RewindTo]):
+//
+//	the consumer                      goes back to
+//	has a basis, or is remembered     the first truncation since then, if there is one
+//	is unknown, and broadcasts        a truncation that is within GuessTime and at most MaxGuess messages behind it
+//	connects anew                     the last truncation while that is Recent, as two clients may have one id
+//	connects anew between 20 and 70   20 again, as its file keeps the offset 70 until it has passed that
+//
+// The lowest of these offsets counts. So a consumer that has followed and has passed its old place repeats nothing once
+// the truncation is no longer recent. One that pulls before its heartbeat is judged as unknown, and again by its name.
 //
 // # Without a master
 //
@@ -134,15 +148,16 @@
 //   - An application that chooses an offset by a lookup is believed, whatever has happened before.
 //   - A pull consumer that connects anew is believed when it commits an offset from before its order. If it is the
 //     group's only member, its first commit there may lower the group's offset, as it may follow a seek.
-//   - A broadcasting consumer that is not checked within [AwayTime] misses a truncation, and may miss a reset. A
-//     consumer whose group has no offset in the queue misses a truncation in the same way.
+//   - A broadcasting consumer that is not checked within [AwayTime] may miss a reset.
+//   - An unknown consumer misses a truncation that the table under "A rewind" does not cover. A broadcasting one is
+//     unknown if its client id has changed, or if the coordinator has lost or dropped its [Reader] or the [Link].
+//     Of two clients with one id, the second can miss a truncation that is no longer recent.
 //   - A pull or broadcasting consumer without a basis can miss a reset back to exactly its place while the order for an
 //     earlier reset is on its way.
-//   - Only the last truncation is known. A consumer that has to rewind and was away for two goes back to the second.
 //
 // The tests play a model of each kind of consumer against both halves, in random orders of events and within these
 // limits (model_test.go).
 //
 // What this package does not do: it has no clock, lock or connection, and saves nothing. The proxy's classic/cursor.go
-// and the coordinator's position.go call it; the coordinator's marks.go and holds.go save the notes named above.
+// and the coordinator's position.go call it; its marks.go, holds.go and readers.go save the notes named above.
 package position

@@ -17,7 +17,7 @@ func checkIn(s position.Situation, p *position.Position) position.State {
 func answerTo(s position.Situation, claim position.Claim) position.Answer {
 	return position.Answer{
 		Verdict: s.Judge(claim), Offset: s.Group.Offset, Resets: s.Group.Resets,
-		RewindTo: s.Truncation.End, History: s.Truncation.History,
+		RewindTo: s.RewindTo(claim), History: s.Truncation.History,
 	}
 }
 

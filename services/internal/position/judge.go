@@ -66,6 +66,7 @@ type StandIn struct {
 type Situation struct {
 	Group      Group
 	Truncation Truncation
+	Memory     Memory
 	StandIn    *StandIn // nil at a master
 
 	// AllBroadcast says that all members of the group broadcast, as far as their heartbeats have shown.
@@ -151,10 +152,8 @@ func (s Situation) mustReturnToGroup(c Claim) bool {
 	return s.goesByGroup(c) && c.Next > s.Group.Offset && (s.missedTruncation(c) || s.mayLackRetry(c))
 }
 
-// mustRewind reports whether a consumer that has no group's offset to return to has read beyond a recent truncation.
-func (s Situation) mustRewind(c Claim) bool {
-	return !s.goesByGroup(c) && s.Truncation.Recent && c.Next > s.Truncation.End && s.missedTruncation(c)
-}
+// mustRewind reports whether a consumer that has no group's offset to return to has read beyond a truncation.
+func (s Situation) mustRewind(c Claim) bool { return !s.goesByGroup(c) && s.RewindTo(c) < c.Next }
 
 // missedTruncation reports whether the consumer's position may be from before the last truncation.
 func (s Situation) missedTruncation(c Claim) bool {

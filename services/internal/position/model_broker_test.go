@@ -20,6 +20,9 @@ type broker struct {
 	history position.History
 	// truncatedEnd is the end that the queue had at the last truncation.
 	truncatedEnd int64
+	chain        position.Chain // its offsets of the log are also offsets of the queue
+	readers      map[string]position.Reader
+	longest      int // the most messages that the queue has ever had
 	session      int // changes with each coordinator
 	standIn      *position.StandIn
 	followed     uint32 // the reset that the broadcasting consumer has followed
@@ -38,6 +41,7 @@ func (b *broker) end() int64 {
 func (w *world) put() {
 	if w.standIn == nil {
 		w.log = append(w.log, &message{})
+		w.longest = max(w.longest, len(w.log))
 	}
 }
 
@@ -102,12 +106,10 @@ func (w *world) loseMaster() {
 
 // truncate brings a master that may lack the last messages.
 func (w *world) truncate() {
-	if w.broadcasts && w.history.ID != 0 { // see Limits: it is not away for two truncations
-		w.settle()
-	}
 	end := max(0, w.end()-w.rand.Int64N(6))
 	w.note("truncation at %d", end)
 	w.beginSession(nil)
+	w.chain = w.chain.Extend(position.Link{From: w.history.ID, At: end, Time: w.now.UnixMilli()})
 	w.history = position.Takeover{EpochID: uint64(w.session), Saved: &w.history}.History(w.now)
 	w.log, w.truncatedEnd, w.floor = w.log[:end], end, min(w.floor, end)
 	if w.group.Offset > end {
@@ -138,7 +140,15 @@ func (w *world) judge(c position.Claim) position.Answer {
 	if c.Kind == position.Plain && c.Unfinished < w.group.Offset && !hasBasis {
 		w.waiveReset() // its application may have chosen to be behind the group
 	}
-	a.Verdict, a.RewindTo = s.Judge(c), s.Truncation.End
+	s.Memory = position.Memory{
+		Chain: w.chain, Now: w.now.UnixMilli(), Reader: w.readers[c.Broadcaster], Unnamed: w.readers[""],
+		Ends: map[int64]int64{},
+	}
+	for _, point := range s.Points(c) {
+		s.Memory.Ends[point] = point
+	}
+	a.Verdict, a.RewindTo = s.Judge(c), s.RewindTo(c)
+	w.readers[c.Broadcaster] = s.Remember(c, a.Verdict)
 	if s.FollowsReset(c, a.Verdict) {
 		w.followed = w.group.Resets
 	}

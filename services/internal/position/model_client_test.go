@@ -65,6 +65,7 @@ func (w *world) restart() {
 	w.note("restarts")
 	w.storedIsOld = false
 	w.reconnect()
+	w.conn.named = w.broadcasts && w.stored > w.next // a client that starts sends its heartbeat first
 	if w.movedTo != position.NoOffset && w.broadcasts {
 		w.stored = w.movedTo
 	}
@@ -72,6 +73,13 @@ func (w *world) restart() {
 		w.floor = min(w.floor, w.stored)
 	}
 	w.hasQueue, w.held, w.movedTo = false, nil, position.NoOffset
+}
+
+// stayAway stops the consumer for longer than AwayTime.
+func (w *world) stayAway() {
+	w.restart()
+	w.note("stays away")
+	w.now = w.now.Add(position.AwayTime)
 }
 
 // takeQueue begins to work on the queue, as a rebalance does.
@@ -147,6 +155,7 @@ func (w *world) finish() {
 	d := w.held[i]
 	w.held = slices.Delete(w.held, i, i+1)
 	d.finished = d.finished || d.round == d.message.round
+	before := w.stored
 	w.stored = d.offset + 1
 	w.storedIsOld = w.storedIsOld && d.orders < w.orders
 	if w.kind == position.Push {
@@ -154,6 +163,9 @@ func (w *world) finish() {
 		for _, other := range w.held {
 			w.stored = min(w.stored, other.offset)
 		}
+	}
+	if w.broadcasts { // a rewind does not lower the offset in its file
+		w.stored = max(w.stored, before)
 	}
 }
 
@@ -172,7 +184,7 @@ func (w *world) obeyMove(to int64) {
 func (w *world) obeyRewind(to int64) {
 	w.note("is rewound to %d", to)
 	w.orders++
-	w.next, w.stored, w.floor = to, min(w.stored, to), min(w.floor, to)
+	w.next, w.floor = to, min(w.floor, to)
 }
 
 // seek lets the application of a lite pull consumer choose an offset. What lies below it is no longer owed.

@@ -129,7 +129,7 @@ var ordinarySteps = []step{
 
 var (
 	resetSteps      = []step{{2, (*world).reset}, {1, (*world).seek}}
-	truncationSteps = []step{{2, (*world).truncate}, {1, (*world).loseMaster}}
+	truncationSteps = []step{{2, (*world).truncate}, {1, (*world).loseMaster}, {1, (*world).stayAway}}
 )
 
 // consumers are the kinds of consumers that walk.
@@ -147,7 +147,7 @@ func walk(t *testing.T, seed uint64, c consumer, steps []step) *world {
 		consumer: c, conn: &connection{position: position.New()}, closed: &connection{position: position.New()},
 		t: t, seed: seed, rand: rand.New(rand.NewPCG(seed, 0)), now: start,
 	}
-	w.movedTo = position.NoOffset
+	w.movedTo, w.readers = position.NoOffset, map[string]position.Reader{}
 	if c.broadcasts {
 		w.group.Offset = position.NoOffset
 	}
@@ -187,6 +187,24 @@ func TestAResetTakesEffectAndNoOldCommitUndoesIt(t *testing.T) {
 
 func TestNothingIsSkippedAfterATruncation(t *testing.T) {
 	walks(t, slices.Concat(ordinarySteps, truncationSteps), func(*world) {})
+}
+
+func TestABroadcasterThatHasPassedItsOldPlaceRepeatsNothing(t *testing.T) {
+	for seed := range uint64(50) {
+		w := walk(t, seed, consumers["broadcasting"], slices.Concat(ordinarySteps, truncationSteps))
+		for longest := w.longest; len(w.log) <= longest; {
+			w.put()
+		}
+		w.settle()
+		w.now = w.now.Add(position.AwayTime)
+		orders := w.orders
+		for _, leave := range []func(){w.reconnect, w.restart, w.stayAway} {
+			leave()
+			if w.settle(); w.orders > orders {
+				w.fail("the consumer gets a further order")
+			}
+		}
+	}
 }
 
 func TestResetsAndTruncationsTogether(t *testing.T) {

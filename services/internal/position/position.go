@@ -62,6 +62,8 @@ type origin struct {
 	basis  Basis
 	chosen bool
 	start  *Start
+	// brought says that the consumer has come with its position from another connection, and has not been moved since.
+	brought bool
 }
 
 // checks has the result of the last check, and says whether it still holds.

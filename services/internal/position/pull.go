@@ -57,26 +57,35 @@ func (p *Position) NotePull(from Client, offset int64, lookup Lookup, now time.T
 	case jumps && lookup.explains(offset): // it has sought
 		p.arriveByChoice(from, offset, lookup)
 	case !p.place.hasPulled: // the consumer brings its position from another connection
-		p.place.unfinished, p.origin.basis = offset, Basis{}
+		p.place.unfinished, p.origin.basis, p.origin.brought = offset, Basis{}, true
 		p.Doubt()
 	case p.hasOrder(): // the order is to be repeated, and the group's offset may have changed since it was given
 		p.Doubt()
 	case jumps: // the application has gone elsewhere, after the check that has accepted its position in this log
 		p.place.unfinished = offset
 	}
-	// The verdict Wait may be for want of the heartbeat that names a broadcaster, and may still be on its way.
-	if mayWait := p.checks.verdict == Wait || p.NeedsCheck(); mayWait && from.Broadcaster != p.client.Broadcaster {
-		p.Doubt()
+	if from.Broadcaster != p.client.Broadcaster {
+		p.noteName()
 	}
 	p.client, p.activeAt = from, now
 	p.place.hasPulled, p.place.asked, p.place.next = true, offset, offset
+}
+
+// noteName has the position checked again, as a heartbeat has shown who the broadcasting consumer is. Only by that name
+// can the coordinator know what the consumer has missed on earlier connections, so a basis that it has given to a
+// position from there does not count.
+func (p *Position) noteName() {
+	if p.origin.brought && p.client.Broadcaster == "" {
+		p.origin.basis = Basis{}
+	}
+	p.Doubt()
 }
 
 // arriveByChoice notes that the consumer begins anew at an offset that it has looked up.
 func (p *Position) arriveByChoice(from Client, offset int64, lookup Lookup) {
 	beginsGroup := p.beginsGroup(from, lookup)
 	p.arrive(offset, Basis{})
-	p.origin.chosen = true
+	p.origin.chosen, p.origin.brought = true, false
 	if beginsGroup {
 		p.origin.start = lookup.start
 	}
@@ -99,6 +108,7 @@ func (p *Position) arrive(offset int64, basis Basis) {
 		p.commits.mayBeStale, p.origin.start = true, nil
 	}
 	p.place.unfinished, p.place.sentTo, p.origin.basis = offset, 0, basis
+	p.origin.brought = p.origin.brought && p.offer.kind == rewindOrder
 	p.offer, p.checks.verdict = offer{}, Stay
 	if !basis.Known { // at a coordinator of release 3, a reset from before this arrival must not move the consumer
 		p.checks.hasResets = false

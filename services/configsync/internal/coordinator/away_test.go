@@ -255,7 +255,7 @@ func TestAGroupThatAStandInDoesNotKnow(t *testing.T) {
 		r.masterLost = time.Time{}
 		r.loseMaster(r.lastSnapshot())
 		at = r.position(0, nil)
-		r.check(at.GetBeginsAtFirst() && at.GetFirstOffset() == 5, "a puller at a slave that was away: %v", at)
+		r.check(!at.GetBeginsAtFirst(), "a puller at a slave that was away: %v", at)
 	})
 }
 

@@ -108,7 +108,7 @@ type Coordinator struct {
 	// milliseconds since 1970.
 	copied  *watermark.Mark
 	askedAt atomic.Int64
-	// olderAskedAt is askedAt of the peers that read only older snapshots.
+	// olderAskedAt is askedAt of the peers that know no marks.
 	olderAskedAt atomic.Int64
 
 	slaveSince atomic.Pointer[time.Time] // nil while the node leads

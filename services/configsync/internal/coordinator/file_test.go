@@ -25,6 +25,8 @@ func example(version int64) *snapshot {
 	q.Acknowledge(1, 11, 9)
 	s := &snapshot{version: version, taken: 1000, delivery: 9, lineage: lineage.List{{Epoch: 2, Start: 0, ID: 7}}}
 	s.history = position.History{ID: 7, At: 0, Time: 900}
+	s.chain = position.Chain{{From: 0, At: 0, Time: 900}}
+	s.readers = (&readers{all: map[uint64]reader{6: {position.Reader{Accepted: true, RewoundFrom: 8}, 1}}}).encode()
 	removed := losses{all: map[groupQueue]loss{{"G", "T", 3}: {upTo: 10, count: 4}}}
 	s.data = seal(removed.append(saved{"G", "T", nil, []*queue{q}}.append(s.appendHead(nil, format), 1, format)))
 	return s
@@ -33,7 +35,9 @@ func example(version int64) *snapshot {
 func TestFormatPage(t *testing.T) {
 	page, err := os.ReadFile("FORMAT.md")
 	rest := string(page)
-	for _, data := range [][]byte{example(5).data, example(5).inFormat(2), example(5).inFormat(1)} {
+	for _, data := range [][]byte{
+		example(5).data, example(5).inFormat(3), example(5).inFormat(2), example(5).inFormat(1),
+	} {
 		var text string
 		_, rest, _ = strings.Cut(rest, "```hex")
 		text, rest, _ = strings.Cut(rest, "```")
@@ -67,6 +71,12 @@ func FuzzSnapshot(f *testing.F) {
 		f.Add(data[:len(data)-4])
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
+		if head, _, err := parseSnapshot(seal(bytes.Clone(data))); err == nil {
+			var all readers
+			if all.restore(head.readers) == nil && new(readers).restore(all.encode()) != nil {
+				t.Fatalf("the readers %x are not written as they are read", head.readers)
+			}
+		}
 		st, _ := decode(seal(bytes.Clone(data)), 1000, len(data)%2 == 0)
 		for _, s := range st.subscriptions {
 			s.append(nil, 1, 1)

@@ -148,6 +148,8 @@ func (*leader) adaptBeginning(_ context.Context, _, _ string, asked beginning) (
 	return asked, nil
 }
 
+func (*leader) unknownGroupStart() configsyncv1.StartPosition { return 0 }
+
 func (*leader) latestSafeStart(context.Context, groupQueue) (int64, error) { return math.MaxInt64, nil }
 
 // saveStart also waits a moment for the peers: a master without these offsets would choose later ones.

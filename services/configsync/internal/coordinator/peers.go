@@ -53,7 +53,7 @@ func (c *Coordinator) FetchSnapshot(
 		}
 	}
 	c.askedAt.Store(time.Now().UnixMilli())
-	if req.GetFormat() < format {
+	if req.GetFormat() < marksFormat {
 		c.olderAskedAt.Store(time.Now().UnixMilli())
 	}
 	if own := c.file.latest(); !own.after(req.GetEpoch(), req.GetVersion()) {

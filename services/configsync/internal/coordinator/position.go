@@ -82,8 +82,9 @@ func (s *session) markHistory(ctx context.Context, group, topic string) {
 	firsts, starts, err := s.firstsAndStarts(ctx, group, topic)
 	var marks []table.Commit
 	for id, start := range starts {
-		if start > firsts[id] && !s.hasHistory(groupQueue{group, topic, id}, firsts[id]) {
-			marks = append(marks, table.Commit{Topic: topic, Group: table.History.Of(group), Queue: id, Offset: start})
+		mark := table.Commit{Topic: topic, Group: table.History.Of(group), Queue: id, Offset: start}
+		if start > firsts[id] && !s.hasHistory(groupQueue{group, topic, id}, firsts[id]) && mark.Validate() == nil {
+			marks = append(marks, mark)
 		}
 	}
 	if len(marks) > 0 {
@@ -158,11 +159,38 @@ func (s *session) judge(
 	if now.Truncation, err = s.describeTruncation(ctx, q, claim); err != nil {
 		return err
 	}
+	if err := s.recall(ctx, q, claim, &now); err != nil {
+		return err
+	}
 	verdict := now.Judge(claim)
+	if s.broadcasters.set(q, claim.Broadcaster, now.Remember(claim, verdict)) {
+		s.dirty.Store(true)
+	}
 	if now.FollowsReset(claim, verdict) {
 		s.followers.add(q, group.Resets, claim.Broadcaster, s.now())
 	}
-	resp.Verdict, resp.RewindTo = verdict.Proto(), now.Truncation.End
+	resp.Verdict, resp.RewindTo = verdict.Proto(), now.RewindTo(claim)
+	return nil
+}
+
+// recall completes a situation with what the session remembers of truncations, and of the claim's puller.
+func (s *session) recall(ctx context.Context, q groupQueue, claim position.Claim, now *position.Situation) error {
+	now.Memory = position.Memory{
+		Chain: s.chain, Now: time.Now().UnixMilli(), Ends: map[int64]int64{},
+		Reader: s.broadcasters.get(q, claim.Broadcaster), Unnamed: s.broadcasters.get(q, ""),
+	}
+	for _, point := range now.Points(claim) {
+		switch {
+		case point == s.history.At:
+			now.Memory.Ends[point] = now.Truncation.End
+		case point > 0: // to List, 0 means the complete log
+			ends, err := s.o.Storage.List(ctx, q.topic, point)
+			if err != nil {
+				return unreachable(err)
+			}
+			now.Memory.Ends[point] = ends.Max(q.topic, q.id)
+		}
+	}
 	return nil
 }
 

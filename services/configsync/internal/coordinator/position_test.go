@@ -128,7 +128,7 @@ func TestATruncationMovesAllReadersBack(t *testing.T) {
 		r.verdict(move, &claim{Committed: 60, Next: 70}) // no member has taken the queue over
 		r.commit(30)
 		r.verdict(stay, &claim{Committed: 60, Next: 70})
-		r.verdict(stay, &claim{Committed: 70, Next: 70, Broadcaster: "a"})
+		r.verdict(rewind, &claim{Committed: 70, Next: 70, Broadcaster: "a"}) // it has not followed yet
 	})
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/position"
 )
 
 // askAgain is the pause between two questions whether a storage or a peer has caught up.
@@ -46,6 +47,7 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 		return nil
 	}
 	s.keepIssuers(from, shared)
+	s.keepTruncations(from, shared)
 	// A promotion skips an epoch. A coordinator that led in between has saved a newer snapshot before its first call, so
 	// only a silent peer can hide one.
 	s.crashed = !from.last || s.epoch > from.epoch()+1 && !found.allResponded
@@ -69,6 +71,19 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 		s.deliveries.Store(from.delivery + 1<<32 + rand.Uint64N(1<<40))
 	}
 	return nil
+}
+
+// keepTruncations takes over what a snapshot knows of truncations, and adds the one with which the session begins. That
+// one may lie before the last epoch, if no snapshot has come from the epochs in between.
+func (s *session) keepTruncations(from *snapshot, shared int64) {
+	s.chain = from.chain
+	if s.history != from.history {
+		at := min(s.history.At, shared)
+		s.chain = s.chain.Extend(position.Link{From: from.history.ID, At: at, Time: s.history.Time})
+	}
+	if err := s.broadcasters.restore(from.readers); err != nil {
+		s.file.unreadable(err)
+	}
 }
 
 // stateOf decodes a snapshot. One that cannot be read counts as empty.

@@ -29,6 +29,8 @@ type server interface {
 
 	// adaptBeginning returns where a group without offsets starts, or why it cannot start at this node.
 	adaptBeginning(ctx context.Context, group, topic string, asked beginning) (beginning, error)
+	// unknownGroupStart returns where a group starts that is not in the node's table; 0: by the default rule.
+	unknownGroupStart() configsyncv1.StartPosition
 	// latestSafeStart returns the highest offset at which a group without offsets can start in a queue, and not skip
 	// what it would get by a start that another node has given it.
 	latestSafeStart(ctx context.Context, q groupQueue) (int64, error)

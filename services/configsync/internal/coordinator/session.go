@@ -41,6 +41,7 @@ type session struct {
 	began    time.Time
 	identity *configsyncv1.Serving
 	history  position.History
+	chain    position.Chain
 	lineage  lineage.List
 	issuers  map[int64]issuer // by epoch
 	unlisted map[int64]issuer // the issuers that lineage lacks
@@ -50,11 +51,12 @@ type session struct {
 	losses   losses
 	pullers  *pullers
 
-	tallies    tallies
-	committers committers
-	resent     *resendLog
-	followers  followers
-	truncated  atomic.Pointer[storage.Ends] // the queues at history.At; nil: not known yet
+	tallies      tallies
+	committers   committers
+	resent       *resendLog
+	followers    followers
+	broadcasters readers
+	truncated    atomic.Pointer[storage.Ends] // the queues at history.At; nil: not known yet
 
 	version    atomic.Int64  // stamp of the latest snapshot that was begun
 	closed     atomic.Bool   // the last snapshot was begun, so a change may be lost
@@ -170,6 +172,7 @@ func (s *session) sweep(ctx context.Context) error {
 	}
 	if s.dirty.Swap(false) {
 		s.version.Store(next.stamp())
+		next.chain, next.readers = s.chain, s.broadcasters.encode()
 		out.snapshot = next.appendHead(make([]byte, 0, len(last.data)+len(last.data)/8), format)
 	}
 	for _, g := range s.allGroups() {

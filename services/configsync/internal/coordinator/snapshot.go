@@ -19,8 +19,11 @@ import (
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
-// magic is followed by a byte with the format. Release 2 has format 1, release 3 format 2.
-const magic, format = "TDIF", 3
+// magic is followed by a byte with the format. Release 2 has format 1, release 3 format 2, release 4 format 3.
+const magic, format = "TDIF", 4
+
+// marksFormat is the format of the first release that knows the marks among the offsets.
+const marksFormat = 3
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -37,6 +40,8 @@ type snapshot struct {
 	// unlisted are the epochs whose receipts count although the lineage lacks them, as the log has nothing of them.
 	unlisted map[int64]issuer
 	history  position.History
+	chain    position.Chain
+	readers  []byte      // as readers.encode returns them
 	locks    *savedLocks // nil: not known
 	data     []byte
 }
@@ -49,10 +54,12 @@ func (s *snapshot) after(epoch, version int64) bool {
 	return s.data != nil && cmp.Or(cmp.Compare(s.epoch(), epoch), cmp.Compare(s.version, version)) > 0
 }
 
-// compare orders snapshots by how much they know of what leaders have done, and then by their age.
+// compare orders snapshots by how much they know of what leaders have done, and then by their age. A copy that was made
+// for an older release knows less than its original.
 func (s *snapshot) compare(other *snapshot) int {
 	return cmp.Or(cmp.Compare(s.epoch(), other.epoch()), cmp.Compare(s.version, other.version),
-		cmp.Compare(s.taken, other.taken))
+		cmp.Compare(s.taken, other.taken),
+		cmp.Compare(len(s.chain)+len(s.readers), len(other.chain)+len(other.readers)))
 }
 
 func (s *snapshot) isOfStandIn() bool { return s.taken > s.version }
@@ -83,7 +90,14 @@ func (s *snapshot) appendHead(b []byte, format byte) []byte {
 	if s.last {
 		b = s.locks.append(b)
 	}
-	return b
+	if format == 3 {
+		return b
+	}
+	b = binary.AppendUvarint(b, uint64(len(s.chain)))
+	for _, link := range s.chain {
+		b = binary.AppendVarint(binary.AppendVarint(binary.AppendUvarint(b, link.From), link.At), link.Time)
+	}
+	return append(binary.AppendUvarint(b, uint64(len(s.readers))), s.readers...)
 }
 
 func seal(b []byte) []byte { return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli)) }
@@ -114,6 +128,12 @@ func parseSnapshot(data []byte) (*snapshot, *packed.Reader, error) {
 		if s.last {
 			s.locks = readLocks(r)
 		}
+	}
+	if s.format() > 3 {
+		for range r.Uvarint(position.MaxChain) {
+			s.chain = append(s.chain, position.Link{From: r.Uvarint(math.MaxUint64), At: r.Varint(), Time: r.Varint()})
+		}
+		s.readers = r.Take(r.Count())
 	}
 	return s, r, r.Err()
 }
@@ -240,9 +260,9 @@ func (s *snapshot) inFormat(highest int32) []byte {
 	if int32(s.format()) <= max(highest, 1) {
 		return s.data
 	}
-	if highest == 2 { // only the head differs
+	if highest >= 2 { // only the head differs
 		_, r, _ := parseSnapshot(s.data)
-		return seal(append(s.appendHead(nil, 2), r.Take(r.Left())...))
+		return seal(append(s.appendHead(nil, byte(highest)), r.Take(r.Left())...))
 	}
 	st, _ := decode(s.data, s.taken, false) // without subscriptions, groups go on from their committed offsets
 	b := s.appendHead(nil, 1)

@@ -37,6 +37,7 @@ var errUnknownGroup = errdefs.New(errdefs.Unavailable, "GROUP_WAITS_FOR_MASTER",
 type standIn struct {
 	*session
 	dismiss func() // ends the session
+	guesses guesses
 }
 
 // StandIn describes this node if it stands in, or would at the call of a consumer. Otherwise it returns nil.
@@ -173,15 +174,24 @@ func (st *standIn) admitUnknownGroup(ctx context.Context, group, topic string) e
 	return nil
 }
 
-// latestSafeStart returns the first message after the last snapshot from the master. It returns 0 for an unknown
-// group if the slave has not seen a master since its own start, as the group may then have settings and a backlog.
-func (st *standIn) latestSafeStart(ctx context.Context, q groupQueue) (int64, error) {
-	if !st.knowsGroup(q.group) && st.o.MasterLost().IsZero() {
-		return 0, nil
+// unknownGroupStart keeps old messages back at a slave that has not seen a master since its own start. Its tables may
+// be so old that the group has been created since, with consume.from=latest.
+func (st *standIn) unknownGroupStart() configsyncv1.StartPosition {
+	if st.o.MasterLost().IsZero() {
+		return latest
 	}
+	return 0
+}
+
+// latestSafeStart returns the first message after the last snapshot from the master. For an unknown group that is a
+// guess, which is noted so that a master can correct it (provisional.go).
+func (st *standIn) latestSafeStart(ctx context.Context, q groupQueue) (int64, error) {
 	offset, err := st.o.Storage.Search(ctx, q.topic, q.id, st.file.latest().version)
 	if err != nil {
 		return 0, unreachable(err)
+	}
+	if !st.knowsGroup(q.group) && !st.guesses.add(q, offset) {
+		return 0, nil
 	}
 	return offset, nil
 }
@@ -195,9 +205,9 @@ func (*standIn) prepareCopy(context.Context, string, bool) (*configsyncv1.Prepar
 		WithRemedy("start the master, or promote a slave; until then failed messages stay in their queue")
 }
 
-// preparePuller does nothing: forwarded retries and held offsets wait for a master.
-func (*standIn) preparePuller(context.Context, groupQueue, *configsyncv1.PositionClaim) error {
-	return nil
+// preparePuller only marks a provisional start: forwarded retries and held offsets wait for a master.
+func (st *standIn) preparePuller(ctx context.Context, q groupQueue, claim *configsyncv1.PositionClaim) error {
+	return st.markProvisionalStart(ctx, q, claim)
 }
 
 func (st *standIn) lastReset(_ context.Context, q groupQueue, resets uint32) *position.ResetMark {

@@ -1,0 +1,108 @@
+package coordinator
+
+import (
+	"testing"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/services/internal/position"
+)
+
+// broadcasterAt is the claim of a broadcasting puller that has connected anew.
+func broadcasterAt(id string, offset int64) *claim {
+	return &claim{Committed: offset, Next: offset, Kind: pushKind, Broadcaster: id}
+}
+
+// rewinds expects that a puller is sent back to an offset, and lets it arrive there.
+func (r *rig) rewinds(c *claim, to int64) {
+	r.t.Helper()
+	at := r.position(0, c)
+	r.check(at.GetVerdict() == rewind && at.GetRewindTo() == to, "%v: %v, want a rewind to %d", c, at, to)
+	arrived := broadcasterAt(c.GetBroadcaster(), to)
+	arrived.Basis = &configsyncv1.PositionBasis{History: at.GetHistory()}
+	r.verdict(stay, arrived)
+}
+
+// loseLogFrom brings a master that has the log only up to an offset, and that then stores so many messages.
+func (r *rig) loseLogFrom(offset int64, count int) {
+	snapshot := r.snapshot()
+	r.stop()
+	r.succession = nil
+	r.restart(snapshot, offset)
+	r.put("T", 0, count)
+}
+
+// handOverAfter brings a master with the complete log after a pause.
+func (r *rig) handOverAfter(pause time.Duration) {
+	r.succeedWithAll()
+	r.handOver(pause)
+}
+
+func TestABroadcasterThatWasAwayForLongIsRewoundOnce(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 3000)
+		r.verdict(stay, broadcasterAt("a", 0))
+		r.loseLogFrom(20, 4000)
+		r.handOverAfter(7 * 24 * time.Hour)
+		r.rewinds(broadcasterAt("a", 3000), 20)
+		r.handOverAfter(time.Second)
+		r.rewinds(broadcasterAt("a", 3000), 20) // it has restarted with the old offset in its file
+		r.verdict(stay, broadcasterAt("a", 3001))
+	})
+}
+
+func TestABroadcasterGoesBackToTheFirstTruncationThatItHasMissed(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 70)
+		connected := broadcasterAt("connected", 70)
+		connected.Basis = r.verdict(stay, broadcasterAt("connected", 70))
+		r.verdict(stay, broadcasterAt("away", 70))
+		r.loseLogFrom(20, 100)
+		r.verdict(stay, broadcasterAt("between", 10))
+		r.loseLogFrom(50, 100)
+		r.rewinds(connected, 20)
+		r.rewinds(broadcasterAt("away", 70), 20)
+		r.rewinds(broadcasterAt("between", 70), 50)
+	})
+}
+
+func TestAnUnknownBroadcasterRepeatsWithinBounds(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 70)
+		r.loseLogFrom(20, 4000)
+		r.handOverAfter(time.Hour)
+		r.rewinds(broadcasterAt("near", 70), 20)
+		r.verdict(stay, broadcasterAt("near", 71))
+		r.verdict(stay, broadcasterAt("far", 3000))
+		r.handOverAfter(7 * 24 * time.Hour)
+		r.verdict(stay, broadcasterAt("late", 70))
+	})
+}
+
+func TestReadersAreBounded(t *testing.T) {
+	accepted, q := position.Reader{Accepted: true}, groupQueue{"G", "T", 0}
+	rs := &readers{all: map[uint64]reader{}}
+	for key := range uint64(maxReaders - 1) {
+		rs.all[key] = reader{accepted, 1}
+	}
+	rs.set(q, "a", accepted)
+	rs.set(q, "b", accepted)
+	if len(rs.all) > maxReaders || rs.get(q, "a") != accepted || rs.get(q, "b") != accepted {
+		t.Fatalf("%d readers, of which the newest are %v and %v", len(rs.all), rs.get(q, "a"), rs.get(q, "b"))
+	}
+	var next readers
+	if err := next.restore(rs.encode()); err != nil || len(next.all) != 2 {
+		t.Fatalf("the next coordinator takes %d readers over: %v", len(next.all), err)
+	}
+}
+
+func TestACopyForRelease4DoesNotReplaceItsOriginal(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 70)
+		r.verdict(stay, broadcasterAt("a", 70))
+		r.loseLogFrom(20, 100)
+		own := r.lastSnapshot()
+		r.masterReturns(own, r.c.file.latest().inFormat(3))
+		r.rewinds(broadcasterAt("a", 70), 20)
+	})
+}

@@ -1,0 +1,132 @@
+package position
+
+import "slices"
+
+// This file has the rules for a consumer that cannot return to its group's offset after a truncation, because it
+// broadcasts or because its group has no offset. It has to go back to the first truncation that it has missed.
+
+const (
+	// MaxChain bounds the truncations that a coordinator remembers.
+	MaxChain = 64
+	// GuessTime and MaxGuess bound what a broadcasting consumer repeats of which nothing is known: it is taken to have
+	// missed a truncation if that is younger than GuessTime, and at most MaxGuess messages behind it.
+	GuessTime, MaxGuess = 3 * 24 * 60 * 60 * second, 1000
+)
+
+// Link is a truncation that has ended a history.
+type Link struct {
+	From uint64 // the ID of the History that it has ended
+	At   int64  // the offset of the log, in bytes, up to which the present log is the same as in that history
+	Time int64  // when it happened, in ms since 1970
+}
+
+// Chain is the last truncations, the oldest first. A coordinator keeps it in its snapshots. It is never changed.
+type Chain []Link
+
+// Extend returns the chain after a further truncation, which may reach back beyond earlier ones.
+func (c Chain) Extend(last Link) Chain {
+	longer := append(slices.Clone(c[max(0, len(c)-MaxChain+1):]), last)
+	for i := range longer {
+		longer[i].At = min(longer[i].At, last.At)
+	}
+	return longer
+}
+
+// Reader is what a coordinator remembers of a broadcasting consumer in a queue, so that it outlasts the consumer's
+// connection. The zero value says that nothing is known.
+type Reader struct {
+	// Accepted says that a position of the consumer has been accepted, and History in which history that was last.
+	Accepted bool
+	History  uint64
+	// RewoundFrom and RewoundTo are the offsets of its last rewind. A client never lowers the offset in its file, so it
+	// can return to any offset between them until it has passed RewoundFrom.
+	RewoundFrom, RewoundTo int64
+}
+
+// Memory is what a coordinator remembers of truncations and of the consumers that have followed them.
+type Memory struct {
+	Chain Chain
+	Now   int64 // in ms since 1970
+	// Reader is about the claim's broadcaster. Unnamed has the rewinds of the group's consumers that no heartbeat had
+	// named yet; it is the Reader of the empty client id.
+	Reader, Unnamed Reader
+	// Ends has the end that the queue had at each of the offsets that Situation.Points returns.
+	Ends map[int64]int64
+}
+
+// Points returns the offsets of the log to which a consumer may have to go back. Memory.Ends must have them all.
+func (s Situation) Points(c Claim) (points []int64) {
+	if c.Chosen || s.goesByGroup(c) || s.knowsPresentLog(c) {
+		return nil
+	}
+	if link, found := s.firstMissed(c); found {
+		return []int64{link.At}
+	}
+	for _, link := range s.Memory.Chain {
+		if c.broadcasts() && s.Memory.Now-link.Time < GuessTime.Milliseconds() {
+			points = append(points, link.At)
+		}
+	}
+	return points
+}
+
+// RewindTo returns where a consumer that cannot return to its group's offset reads on. That is c.Next if it has read
+// nothing that a truncation may have removed.
+func (s Situation) RewindTo(c Claim) int64 {
+	to := c.Next
+	_, isCertain := s.firstMissed(c)
+	for _, point := range s.Points(c) {
+		if end := s.Memory.Ends[point]; isCertain || c.Next-end <= MaxGuess {
+			to = min(to, end)
+		}
+	}
+	if s.Truncation.Recent && s.missedTruncation(c) { // even if it is remembered, as two clients may have one id
+		to = min(to, s.Truncation.End)
+	}
+	for _, r := range [...]Reader{s.Memory.Reader, s.Memory.Unnamed} {
+		if c.broadcasts() && !c.Basis.Known && c.Unfinished > r.RewoundTo && c.Unfinished <= r.RewoundFrom {
+			to = min(to, r.RewoundTo)
+		}
+	}
+	return to
+}
+
+// Remember returns the Reader of the claim's client id after a verdict.
+func (s Situation) Remember(c Claim, verdict Verdict) Reader {
+	r := s.Memory.Reader
+	switch {
+	case verdict == Rewind:
+		to := s.RewindTo(c)
+		if to < r.RewoundFrom { // the consumer may not have passed its earlier place either
+			to = min(to, r.RewoundTo)
+		}
+		r.RewoundFrom, r.RewoundTo = max(r.RewoundFrom, c.Next), to
+	case verdict == Stay && c.broadcasts():
+		r.Accepted, r.History = true, s.Truncation.History
+	}
+	return r
+}
+
+// lastHistory returns the history in which the consumer's position was last accepted, if that is known.
+func (s Situation) lastHistory(c Claim) (_ uint64, known bool) {
+	if c.Basis.Known {
+		return c.Basis.History, true
+	}
+	return s.Memory.Reader.History, s.Memory.Reader.Accepted
+}
+
+// knowsPresentLog reports whether the consumer's position has been accepted since the last truncation.
+func (s Situation) knowsPresentLog(c Claim) bool {
+	history, known := s.lastHistory(c)
+	return known && history == s.Truncation.History
+}
+
+// firstMissed returns the first truncation after the consumer's position was last accepted, if that is known.
+func (s Situation) firstMissed(c Claim) (_ Link, found bool) {
+	history, known := s.lastHistory(c)
+	i := slices.IndexFunc(s.Memory.Chain, func(link Link) bool { return link.From == history })
+	if !known || i < 0 {
+		return Link{}, false
+	}
+	return s.Memory.Chain[i], true
+}
