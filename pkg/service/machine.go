@@ -8,11 +8,11 @@ import (
 )
 
 // Machine is what a running service sees of its machine. A service opens its sockets and its folder only through it.
-// The configuration, certificates, keys, the audit log and telemetry do not go through it.
+// The configuration, certificates, the audit log and telemetry do not go through it.
 type Machine struct {
 	// Network has the sockets, and the other services of the process.
 	Network *network.Network
-	// FS has the folders.
+	// FS has the folders, and the cluster key.
 	FS vfs.FS
 	// BootID names this run of the machine and of the disk that dir is on, as vfs.Run does.
 	BootID func(dir string) string

@@ -20,6 +20,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/service/ballast"
 	"github.com/tandemlog/tandem/pkg/service/outlet"
 	"github.com/tandemlog/tandem/pkg/telemetry"
+	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
 // Exit codes.
@@ -46,6 +47,8 @@ type Common struct {
 	Telemetry telemetry.Config `yaml:"telemetry"`
 	// ShutdownTimeout bounds everything between the signal and the end; 0: 9 s.
 	ShutdownTimeout time.Duration `yaml:"shutdownTimeout"`
+	// FS is the Machine's, for a Validate that reads a file which the configuration names; nil: the system's.
+	FS vfs.FS `yaml:"-"`
 }
 
 // Defaults returns the usual Common with a debug listener at debugListen.
@@ -141,7 +144,7 @@ func (e *Env) Defer(name string, f func(cause error) error) {
 func Main[C any](spec Spec[C]) int {
 	defer ballast.Hold()()
 	signal.Ignore(syscall.SIGPIPE) // a reader of our log that went away is no reason to die
-	p := process{args: os.Args[1:], environ: os.Environ(), stdout: os.Stdout, stderr: os.Stderr}
+	p := process{args: os.Args[1:], environ: os.Environ(), stdout: os.Stdout, stderr: os.Stderr, fs: vfs.OS()}
 	return run(spec, &p)
 }
 
@@ -149,6 +152,7 @@ func Main[C any](spec Spec[C]) int {
 type process struct {
 	args, environ  []string
 	stdout, stderr io.Writer
+	fs             vfs.FS
 	log            *outlet.Outlet // behind stderr while the service runs; nil: none
 }
 
@@ -212,13 +216,13 @@ func (spec *Spec[C]) defaults() (*C, *settings, error) {
 }
 
 // Load reads and checks a configuration as Main does, from a file (may be empty) and values of -set. It also returns
-// what Derive has noted.
-func Load[C any](spec Spec[C], file string, sets ...string) (cfg *C, notes []string, err error) {
+// what Derive has noted. fsys becomes Common.FS.
+func Load[C any](spec Spec[C], fsys vfs.FS, file string, sets ...string) (cfg *C, notes []string, err error) {
 	cfg, s, err := spec.defaults()
 	if err != nil {
 		return nil, nil, err
 	}
-	err = loadConfig(&spec, cfg, s, &flagValues{config: file, sets: sets}, &process{})
+	err = loadConfig(&spec, cfg, s, &flagValues{config: file, sets: sets}, &process{fs: fsys})
 	for _, n := range s.notes {
 		notes = append(notes, n.text)
 	}
@@ -247,6 +251,7 @@ func loadConfig[C any](spec *Spec[C], cfg *C, s *settings, flags *flagValues, p 
 	}
 	var errs []error
 	if c := commonOf(cfg); c != nil {
+		c.FS = p.fs
 		errs = append(errs, c.Telemetry.Validate())
 		if c.ShutdownTimeout < 0 {
 			errs = append(errs, errdefs.Invalid("shutdownTimeout", "%v is negative", c.ShutdownTimeout))

@@ -62,13 +62,15 @@ func newTopic(name string) *config.Topic {
 	return &config.Topic{Name: name, ReadQueues: queues, WriteQueues: queues}
 }
 
-// operate changes tables and resets groups until ctx ends. It lets its last call finish.
+// operate changes tables and accounts, and resets groups until ctx ends. It lets its last call finish.
 func (r *run) operate(ctx context.Context, episode int) {
 	for n := 1; backoff.Sleep(ctx, rand.N(operatorPause)); n++ {
 		call, cancel := context.WithTimeout(context.WithoutCancel(ctx), operatorTimeout)
 		// Most entries that it deletes are of the episode before.
 		name, earlier := fmt.Sprint(episode, "-", n), fmt.Sprint(episode-1, "-", n)
 		switch choice := rand.N(20); {
+		case r.world.Rights && rand.N(2) == 0:
+			r.changeAccount(call, "account-"+name)
 		case choice < 8:
 			create(call, r, r.cluster.TopicTable(), newTopic("topic-"+name))
 		case choice < 12:
@@ -129,7 +131,7 @@ func (r *run) playLatestGroup(ctx context.Context, name string, start <-chan str
 	}
 }
 
-// checkTables compares the tables of a healthy cluster with the operator's changes.
+// checkTables compares the tables and accounts of a healthy cluster with the operator's changes.
 func (r *run) checkTables(ctx context.Context) {
 	found, err := r.listTables(ctx)
 	if err != nil { // a connection from before a loss of power fails its first call
@@ -138,6 +140,9 @@ func (r *run) checkTables(ctx context.Context) {
 	}
 	if err != nil {
 		r.reportf(judge.CallFails, "list the tables: %v", err)
+		return
+	}
+	if r.world.Rights && !r.findAccounts(ctx, found) {
 		return
 	}
 	r.report(r.history.CheckTables(found)...)

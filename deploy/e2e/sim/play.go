@@ -16,7 +16,10 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/sim/simnet"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
 	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/network"
+	"github.com/tandemlog/tandem/pkg/rights"
 )
 
 // Options say what a run plays.
@@ -49,6 +52,9 @@ type run struct {
 	apps    *apps.Apps
 	// cluster is the operator's and the monitor's. No fault touches their links.
 	cluster *admin.Cluster
+	access  admin.Options
+	// accounts are those that the last check has found, and that the operator has not touched since.
+	accounts []*config.Account
 }
 
 // Play plays one seed. It must be called in a bubble, and no goroutine is left when it returns. Its error says that the
@@ -61,7 +67,7 @@ func Play(ctx context.Context, o Options) (Result, error) {
 	machines, stop := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() { r.world.Run(machines) })
-	if err = r.createTables(ctx); err == nil {
+	if err = errors.Join(r.createTables(ctx), r.admitApplications(ctx)); err == nil {
 		r.play(ctx)
 	}
 	simulated := time.Since(r.began)
@@ -90,12 +96,13 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	}
 	r.world = world.New(world.Options{
 		Layout: o.Layout, Form: o.Form, SyncFlush: r.dice.IntN(4) == 0, DiskSync: diskSync, Log: r.log,
+		Rights:      o.Seed%3 == 2,
 		WitnessSync: pick(r.dice, []time.Duration{0, 0, 0, 10, 100, 600}) * time.Millisecond,
 		Failed:      func(service string, err error) { r.reportf(judge.ProcessFails, "%s: %v", service, err) },
 	})
 	r.now, r.clients = newSituation(r.world), r.world.Net.NewHost()
-	r.logFault("run", "seed %d, layout %s, form %s, SYNC_FLUSH %t; a sync of a separate witness takes %v",
-		o.Seed, o.Layout.Name, o.Form, r.world.SyncFlush, r.world.WitnessSync)
+	r.logFault("run", "seed %d, layout %s, form %s, SYNC_FLUSH %t, rights %t; a sync of a separate witness takes %v",
+		o.Seed, o.Layout.Name, o.Form, r.world.SyncFlush, r.world.Rights, r.world.WitnessSync)
 	for _, m := range r.world.Machines {
 		r.logf("run", "%s is %s", m.Name, m.Host.Addr)
 	}
@@ -106,6 +113,22 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	if err != nil {
 		return nil, err
 	}
+	keys, err := rights.ParseKeys([]byte(world.ClusterKey))
+	if err == nil {
+		r.access = admin.Options{Network: network.New(r.world.Net.NewHost().NewSockets()), Patience: statusPatience}
+		if r.world.Rights {
+			r.access.Credentials = authz.Root(keys)
+		}
+		r.cluster, err = r.openCluster(ctx)
+	}
+	if err != nil {
+		return nil, errors.Join(err, r.apps.Close())
+	}
+	return r, nil
+}
+
+// openCluster makes the operator's client, for the present addresses of the nodes.
+func (r *run) openCluster(ctx context.Context) (*admin.Cluster, error) {
 	layout := admin.Layout{Clustered: true}
 	for _, g := range r.world.Groups {
 		layout.Brokers = append(layout.Brokers, admin.Nodes{
@@ -113,13 +136,7 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 			ConfigSyncs: world.Addresses(g.Nodes, world.ConfigSyncPort),
 		})
 	}
-	r.cluster, err = admin.OpenAt(ctx, layout, admin.Options{
-		Network: network.New(r.world.Net.NewHost().NewSockets()), Patience: statusPatience,
-	})
-	if err != nil {
-		return nil, errors.Join(err, r.apps.Close())
-	}
-	return r, nil
+	return admin.OpenAt(ctx, layout, r.access)
 }
 
 // play runs the applications through the episodes, and then accounts for their messages.

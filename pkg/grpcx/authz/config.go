@@ -9,11 +9,13 @@ import (
 	"os"
 	"strings"
 
+	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/identity"
 	"github.com/tandemlog/tandem/pkg/nearest"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
 // Values of rights.mode.
@@ -56,9 +58,9 @@ func WithDocs(docs map[string]string) map[string]string {
 // On reports whether callers are checked.
 func (s *Section) On() bool { return s.Mode == Audit || s.Mode == Enforce }
 
-// Validate checks the keys and reads the key file. Tokens travel to or from the addresses, by TLS if encrypted is set.
-// The error names the key.
-func (s *Section) Validate(encrypted bool, addresses ...string) error {
+// Validate checks the keys and reads the key file from fsys; nil: from the system. Tokens travel to or from the
+// addresses, by TLS if encrypted is set. The error names the key.
+func (s *Section) Validate(fsys vfs.FS, encrypted bool, addresses ...string) error {
 	s.Mode = cmp.Or(s.Mode, Off)
 	switch {
 	case !nearest.Fold(&s.Mode, Off, Audit, Enforce):
@@ -75,7 +77,7 @@ func (s *Section) Validate(encrypted bool, addresses ...string) error {
 	if s.KeyFile == "" {
 		return nil
 	}
-	if _, err := ReadKeys(s.KeyFile); err != nil {
+	if _, err := s.readKeys(fsys); err != nil {
 		return err
 	}
 	for _, list := range [][]string{addresses, s.Home, s.Source} {
@@ -111,8 +113,14 @@ func isLoopback(addr string) bool {
 }
 
 // ReadKeys reads a file of cluster keys.
-func ReadKeys(file string) (*rights.Keys, error) {
-	data, err := os.ReadFile(file)
+func ReadKeys(file string) (*rights.Keys, error) { return keysIn(os.ReadFile(file)) } // it may be a pipe
+
+func (s *Section) readKeys(fsys vfs.FS) (*rights.Keys, error) {
+	return keysIn(durable.ReadFile(cmp.Or(fsys, vfs.OS()), s.KeyFile))
+}
+
+// keysIn takes the result of reading a key file.
+func keysIn(data []byte, err error) (*rights.Keys, error) {
 	if err != nil {
 		return nil, errdefs.Invalid("rights.keyFile", "cannot be read").Wrap(err)
 	}

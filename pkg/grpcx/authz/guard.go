@@ -16,11 +16,13 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
 // Options of a Guard.
 type Options struct {
 	Section Section // validated
+	FS      vfs.FS  // has the key file; nil: the system has it
 	// Service names the process in the audit file, which several may share.
 	Service string
 	// Cluster and Ledger are the names that "Cluster" and "Ledger" stand for in the right of a method.
@@ -60,7 +62,7 @@ type state struct {
 func Open(o Options) (*Guard, error) {
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler)).With(slog.String("component", "rights"))
 	o.Section.Mode = cmp.Or(o.Section.Mode, Off)
-	if err := o.Section.Validate(true); err != nil {
+	if err := o.Section.Validate(o.FS, true); err != nil {
 		return nil, err
 	}
 	g := &Guard{o: o, enforces: o.Section.Mode == Enforce, watches: map[*watch]struct{}{}, denials: newDenials()}
@@ -68,7 +70,7 @@ func Open(o Options) (*Guard, error) {
 	first := &state{replaced: make(chan struct{})}
 	if o.Section.KeyFile != "" {
 		var err error
-		if first.keys, err = ReadKeys(o.Section.KeyFile); err != nil {
+		if first.keys, err = o.Section.readKeys(o.FS); err != nil {
 			return nil, err
 		}
 	}
@@ -146,7 +148,7 @@ func (g *Guard) endOverlaps(now time.Time) {
 
 // reloadKeys keeps the old keys while the file cannot be used.
 func (g *Guard) reloadKeys() {
-	keys, err := ReadKeys(g.o.Section.KeyFile)
+	keys, err := g.o.Section.readKeys(g.o.FS)
 	g.mu.Lock()
 	known := g.problemWithKey != nil
 	g.problemWithKey = err

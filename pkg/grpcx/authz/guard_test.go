@@ -381,7 +381,7 @@ func TestSection(t *testing.T) {
 		{authz.Section{Home: []string{"mq"}}, ":1", false, "rights.home[0]"},
 		{authz.Section{File: "f", Source: []string{"mq:1"}}, ":1", false, "rights.file"},
 	} {
-		if e := errdefs.As(tc.section.Validate(tc.encrypted, tc.listen)); (e == nil) != (tc.refuses == "") || e != nil && e.Field != tc.refuses {
+		if e := errdefs.As(tc.section.Validate(nil, tc.encrypted, tc.listen)); (e == nil) != (tc.refuses == "") || e != nil && e.Field != tc.refuses {
 			t.Errorf("%+v: %v", tc, e)
 		}
 	}

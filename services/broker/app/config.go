@@ -75,7 +75,7 @@ func docs() map[string]string {
 // Validate has each service check its section. The error names the key.
 func (c *Config) Validate() error {
 	c.ShutdownTimeout = cmp.Or(c.ShutdownTimeout, defaultShutdown)
-	common := service.Common{Telemetry: c.Telemetry, ShutdownTimeout: c.ShutdownTimeout / parts}
+	common := service.Common{Telemetry: c.Telemetry, ShutdownTimeout: c.ShutdownTimeout / parts, FS: c.FS}
 	c.Storage.Common, c.ConfigSync.Common, c.Proxy.Common = common, common, common
 	err := inSection("storage", c.Storage.Validate())
 	if !c.Storage.WitnessOnly() {

@@ -54,7 +54,7 @@ func load(t testing.TB, name, text string, sets ...string) loaded {
 	spec.Derive = func(c *Config, d service.Deriver) error {
 		return c.derive(d, machine{name: "mq-1", addresses: []netip.Addr{netip.MustParseAddr("10.0.0.2")}, home: "/home/mq"})
 	}
-	c, notes, err := service.Load(spec, name, sets...)
+	c, notes, err := service.Load(spec, nil, name, sets...)
 	return loaded{c, strings.Join(notes, "\n"), err}
 }
 

@@ -5,11 +5,12 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 )
 
-func (c *Config) checkRights() error { return c.Rights.Validate(authz.Encrypts(c.TLS), c.Listen) }
+func (c *Config) checkRights() error { return c.Rights.Validate(c.FS, authz.Encrypts(c.TLS), c.Listen) }
 
 func (a *app) openGuard() (err error) {
 	a.rights, err = authz.Open(authz.Options{
 		Section: a.cfg.Rights, Service: "ledger", Ledger: a.cfg.Group, Log: a.env.Logger, Meters: a.env.MeterProvider,
+		FS: a.env.Machine.FS,
 	})
 	if err == nil {
 		a.env.Defer("guard", func(error) error { return a.rights.Close() })

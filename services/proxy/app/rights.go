@@ -27,8 +27,8 @@ func (c *Config) checkRights() (err error) {
 	for _, b := range c.brokers {
 		nodes = slices.Concat(nodes, b.Storages, b.ConfigSyncs)
 	}
-	return cmp.Or(namingTLS(c.Rights.Validate(c.TLS.CertFile != "", ports...), "tls.certFile and tls.keyFile"),
-		namingTLS(c.Rights.Validate(c.BrokerTLS.tls().Enabled(), nodes...), "brokerTls"))
+	return cmp.Or(namingTLS(c.Rights.Validate(c.FS, c.TLS.CertFile != "", ports...), "tls.certFile and tls.keyFile"),
+		namingTLS(c.Rights.Validate(c.FS, c.BrokerTLS.tls().Enabled(), nodes...), "brokerTls"))
 }
 
 // namingTLS says which of the proxy's two sections for TLS a refusal of plain text is about.
@@ -42,7 +42,7 @@ func namingTLS(err error, keys string) error {
 func openGate(c *Config, env *service.Env) (*access.Gate, error) {
 	guard, err := authz.Open(authz.Options{
 		Section: c.Rights, Service: "proxy", Cluster: c.Classic.ClusterName, Log: env.Logger, Meters: env.MeterProvider,
-		SelfChecked: []string{v2.MessagingService_ServiceDesc.ServiceName},
+		SelfChecked: []string{v2.MessagingService_ServiceDesc.ServiceName}, FS: env.Machine.FS,
 	})
 	if err != nil {
 		return nil, err

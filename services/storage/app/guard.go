@@ -7,7 +7,7 @@ import (
 
 // checkRights also closes the raw port: RocketMQ's slaves have no identity there but their address.
 func (c *Config) checkRights() error {
-	if err := c.Rights.Validate(authz.Encrypts(c.TLS), c.Listen); err != nil {
+	if err := c.Rights.Validate(c.FS, authz.Encrypts(c.TLS), c.Listen); err != nil {
 		return err
 	}
 	if c.Rights.Mode == authz.Enforce && c.HA.LegacySlaves && len(c.HA.LegacyPeers) == 0 {
@@ -20,7 +20,7 @@ func (c *Config) checkRights() error {
 func (a *app) openGuard() (err error) {
 	a.rights, err = authz.Open(authz.Options{
 		Section: a.cfg.Rights, Service: "storage", Cluster: a.cfg.BrokerClusterName,
-		Log: a.env.Logger, Meters: a.env.MeterProvider,
+		Log: a.env.Logger, Meters: a.env.MeterProvider, FS: a.env.Machine.FS,
 	})
 	if err == nil {
 		a.env.Defer("guard", func(error) error { return a.rights.Close() })

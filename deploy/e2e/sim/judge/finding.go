@@ -25,8 +25,10 @@ const (
 	ResetUndone Check = "reset-undone"
 	// OldMessage: a group that starts at the latest message has got an old one.
 	OldMessage Check = "old-message"
-	// TableUndone: a change of a topic or a group is gone.
+	// TableUndone: a change of a topic, a group or an account is gone.
 	TableUndone Check = "table-undone"
+	// AccountsDiffer: the processes of a healthy cluster have different accounts, or report a problem with them.
+	AccountsDiffer Check = "accounts-differ"
 	// GroupStalls: a broker group takes no puts under faults that it has to bear.
 	GroupStalls Check = "group-stalls"
 	// ClientStalls: a client is not served under such faults.

@@ -7,20 +7,26 @@ import (
 	"time"
 )
 
-// Entry is a topic or a consumer group in a broker group. No topic has the name of a consumer group.
+// Entry is a topic, a consumer group, an account or its rule in a broker group. No two of them have the same name.
 type Entry struct{ Broker, Name string }
 
 // change is the last one of an entry.
 type change struct {
 	at     time.Time
 	exists bool
-	firm   bool // it was found on a healthy cluster, so all nodes have it
+	firm   bool // no fault may undo it: it was found on a healthy cluster, or peers have confirmed it
 }
 
 // Change notes that the creation or the deletion of an entry was answered with OK.
 func (h *History) Change(e Entry, exists bool) {
 	defer h.lock()()
 	h.changes[e] = change{at: time.Now(), exists: exists}
+}
+
+// ChangeFirmly is Change where the answer has waited until enough peers had saved the change.
+func (h *History) ChangeFirmly(e Entry, exists bool) {
+	defer h.lock()()
+	h.changes[e] = change{at: time.Now(), exists: exists, firm: true}
 }
 
 // Forget notes that an entry may or may not exist from now on.

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"github.com/tandemlog/tandem/deploy/e2e/sim/simnet"
+	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
@@ -26,8 +27,10 @@ func (w *World) newMachine(name string) *Machine {
 }
 
 func (m *Machine) install(name string, p program) {
+	disk := memfs.New()
+	_ = durable.WriteFile(disk, keyFile, []byte(ClusterKey)) // a new disk has no fault
 	m.Services = append(m.Services, &Service{
-		Name: m.Name + "/" + name, machine: m, program: p, released: make(chan struct{}, 1), disk: memfs.New(),
+		Name: m.Name + "/" + name, machine: m, program: p, released: make(chan struct{}, 1), disk: disk,
 	})
 }
 

@@ -32,7 +32,13 @@ const (
 	LogFolder = Folder + "/commitlog"
 )
 
-const version = "simulated"
+// ClusterKey is the content of each service's key file.
+const ClusterKey = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
+
+const (
+	keyFile = "/cluster.key"
+	version = "simulated"
+)
 
 // program runs a service until ctx ends, which stands for SIGTERM.
 type program func(ctx context.Context, m service.Machine, log io.Writer) error
@@ -41,7 +47,7 @@ type program func(ctx context.Context, m service.Machine, log io.Writer) error
 func programOf[C any](spec service.Spec[C], common func(*C) service.Common, keys ...string) program {
 	keys = append(keys, "telemetry.debugListen=") // it would listen on the real machine
 	return func(ctx context.Context, m service.Machine, log io.Writer) error {
-		cfg, _, err := service.Load(spec, "", keys...)
+		cfg, _, err := service.Load(spec, m.FS, "", keys...)
 		if err != nil {
 			return err
 		}
@@ -75,7 +81,21 @@ func (w *World) broker(g *Group, id int) program {
 	if g.Witness != nil {
 		keys = append(keys, key("witness", g.Witness.Address(StoragePort)))
 	}
+	keys = slices.Concat(keys, w.rightsKeys("home"))
 	return brokerWith(slices.Concat(keys, prefixed("storage.", w.storageKeys()), prefixed("proxy.", w.proxyKeys()))...)
+}
+
+// rightsKeys switch rights on, if the cluster has them. The further keys get the addresses of the accounts' home, which
+// is the first broker group.
+func (w *World) rightsKeys(further ...string) []string {
+	if !w.Rights {
+		return nil
+	}
+	keys := []string{"mode=enforce", key("keyFile", keyFile), "allowPlainText=true"}
+	for _, name := range further {
+		keys = append(keys, key(name, list(w.Groups[0].Nodes, ConfigSyncPort)))
+	}
+	return prefixed("rights.", keys)
 }
 
 // storageKeys are the storage's keys in both forms. Files are small, so that a run has many of them.
@@ -112,19 +132,21 @@ func (w *World) storage(g *Group, id int) program {
 	if g.Witness != nil {
 		keys = append(keys, key("ha.witness", g.Witness.Address(StoragePort)))
 	}
-	return storageWith(keys...)
+	return storageWith(append(keys, w.rightsKeys()...)...)
 }
 
 func (w *World) configSync(g *Group, id int) program {
 	m := g.Nodes[id]
-	return programOf(configsync.Spec(version), func(c *configsync.Config) service.Common { return c.Common },
+	keys := append(w.rightsKeys("home"),
 		key("brokerName", g.Name), key("brokerId", id), key("storePathRootDir", Folder),
 		key("listen", m.Address(ConfigSyncPort)), key("advertise", m.Address(ConfigSyncPort)),
 		key("peers", list(g.Nodes, ConfigSyncPort)), key("storage.address", m.Address(StoragePort)))
+	return programOf(configsync.Spec(version), func(c *configsync.Config) service.Common { return c.Common }, keys...)
 }
 
 func (w *World) witness() program {
 	keys := []string{"brokerRole=WITNESS", fmt.Sprint("listen=:", StoragePort), key("storePathRootDir", Folder)}
+	keys = append(keys, w.rightsKeys("source")...)
 	if w.Form == Brokers {
 		return brokerWith(prefixed("storage.", keys)...)
 	}
@@ -133,7 +155,7 @@ func (w *World) witness() program {
 
 func (w *World) proxy() program {
 	return programOf(proxy.Spec(version), func(c *proxy.Config) service.Common { return c.Common },
-		append(w.proxyKeys(), fmt.Sprint("listen=:", ProxyPort))...)
+		slices.Concat(w.proxyKeys(), w.rightsKeys(), []string{fmt.Sprint("listen=:", ProxyPort)})...)
 }
 
 // proxyKeys name all broker groups.

@@ -20,6 +20,8 @@ type Options struct {
 	SyncFlush bool
 	// DiskSync is the longest time of a sync on a healthy disk. It needs the runtime of package replay.
 	DiskSync time.Duration
+	// Rights are enforced, with the ClusterKey.
+	Rights bool
 	// WitnessSync is how long each sync takes at a witness that is a process of its own.
 	WitnessSync time.Duration
 	// Log takes each line that a process logs, and a line for each of its starts and ends.
