@@ -31,18 +31,23 @@ type episode struct {
 	dice    *rand.Rand
 	targets machineSet
 	emptied *emptied // nil: no folder was
+
+	number    int
+	faults    int // that have begun
+	operating *task
+	calls     int // of the operator
 }
 
 // emptied is a machine that has come back with an empty folder.
 type emptied struct {
 	machine  *world.Machine
-	services []*world.Service
+	services []*world.Service // whose folders can be given back
 	back     time.Time
 }
 
 // playEpisode reports whether the cluster has recovered.
 func (r *run) playEpisode(ctx context.Context, n int) bool {
-	e := &episode{run: r, dice: rand.New(rand.NewPCG(r.dice.Uint64(), 0)), targets: machineSet{}}
+	e := &episode{run: r, dice: rand.New(rand.NewPCG(r.dice.Uint64(), 0)), targets: machineSet{}, number: n}
 	began := time.Now()
 	r.now.beginEpisode()
 	r.logf("run", "episode %d begins", n)
@@ -50,11 +55,12 @@ func (r *run) playEpisode(ctx context.Context, n int) bool {
 	during, stop := context.WithCancel(ctx)
 	latest := make(chan struct{})
 	startLatest := sync.OnceFunc(func() { close(latest) })
-	background.Go(func() { r.operate(during, n) })
+	e.operating = startTask(during, e.operate)
 	background.Go(func() { r.playLatestGroup(during, fmt.Sprint("latest-", n), latest) })
 	time.Sleep(e.between(3*time.Second, 12*time.Second))
 	e.harmAndHeal(ctx, startLatest)
 	stop()
+	e.operating.stop()
 	background.Wait()
 	if !r.recover(ctx, e.emptied) {
 		return false
@@ -74,6 +80,7 @@ func (e *episode) harmAndHeal(ctx context.Context, startLatest func()) {
 	for left > 0 || len(e.now.harms()) > 0 {
 		if active := e.now.harms(); left > 0 && (len(active) == 0 || e.dice.IntN(5) > 0) {
 			left--
+			e.faults++
 			pick(e.dice, kinds).play(ctx, e, e.target())
 		} else {
 			e.heal(pick(e.dice, active))
@@ -93,6 +100,9 @@ func (e *episode) harmAndHeal(ctx context.Context, startLatest func()) {
 // family returns the kinds of faults of this episode. Rare orders come more often among a few kinds.
 func (e *episode) family() []faultKind {
 	f := pick(e.dice, []family{outage, outage, outage, links, disksAndRoles, anyFamily, anyFamily})
+	if e.Layout.Witness && e.dice.IntN(10) == 0 {
+		f = addresses
+	}
 	kinds := slices.DeleteFunc(slices.Clone(e.kinds), func(k faultKind) bool { return k.family != f })
 	if len(kinds) == 0 {
 		return e.kinds

@@ -18,6 +18,7 @@ const (
 	outage
 	links
 	disksAndRoles
+	addresses
 )
 
 // faultKind harms a machine. It has noted each harm when play returns.
@@ -44,6 +45,7 @@ func faultKinds() []faultKind {
 		{"reset", links, local((*episode).reset)},
 		{"full", disksAndRoles, local((*episode).fill)},
 		{"read-only", disksAndRoles, local((*episode).makeReadOnly)},
+		{"new-address", addresses, func(ctx context.Context, e *episode, m *world.Machine) { e.replace(ctx, m) }},
 		{"promote", disksAndRoles, func(ctx context.Context, e *episode, m *world.Machine) { e.promote(ctx, m) }},
 	}
 	if !replay.Available() {

@@ -16,6 +16,7 @@ import (
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
 )
@@ -63,11 +64,12 @@ func newTopic(name string) *config.Topic {
 }
 
 // operate changes tables and accounts, and resets groups until ctx ends. It lets its last call finish.
-func (r *run) operate(ctx context.Context, episode int) {
-	for n := 1; backoff.Sleep(ctx, rand.N(operatorPause)); n++ {
+func (e *episode) operate(ctx context.Context) {
+	for r := e.run; backoff.Sleep(ctx, rand.N(operatorPause)); {
+		e.calls++
 		call, cancel := context.WithTimeout(context.WithoutCancel(ctx), operatorTimeout)
 		// Most entries that it deletes are of the episode before.
-		name, earlier := fmt.Sprint(episode, "-", n), fmt.Sprint(episode-1, "-", n)
+		name, earlier := fmt.Sprint(e.number, "-", e.calls), fmt.Sprint(e.number-1, "-", e.calls)
 		switch choice := rand.N(20); {
 		case r.world.Rights && rand.N(2) == 0:
 			r.changeAccount(call, "account-"+name)
@@ -161,18 +163,21 @@ func (r *run) listTables(ctx context.Context) (map[judge.Entry]bool, error) {
 	return found, errors.Join(topicErr, groupErr)
 }
 
+// adminOf returns the client of a node's storage.
+func (r *run) adminOf(m *world.Machine) (*client.Admin, error) {
+	storages, err := r.cluster.Brokers()[slices.Index(r.world.Groups, r.groupOf(m))].Storage()
+	if err != nil {
+		return nil, err
+	}
+	return storages.Admin(m.Address(world.StoragePort))
+}
+
 // promote is `tandemctl promote`, never with --force.
 func (r *run) promote(ctx context.Context, m *world.Machine) {
-	g := r.groupOf(m)
-	if g == nil || !m.Services[0].Running() {
+	if r.groupOf(m) == nil || !m.Services[0].Running() {
 		return
 	}
-	storages, err := r.cluster.Brokers()[slices.Index(r.world.Groups, g)].Storage()
-	if err != nil {
-		r.reportf(judge.CallFails, "connect to %s: %v", g.Name, err)
-		return
-	}
-	node, err := storages.Admin(m.Address(world.StoragePort))
+	node, err := r.adminOf(m)
 	if err != nil {
 		r.reportf(judge.CallFails, "connect to %s: %v", m.Name, err)
 		return
@@ -197,7 +202,7 @@ func (r *run) replaceLostMasters(ctx context.Context) {
 // that has served with the empty folder must not go back to the old one.
 func (r *run) remount(e *emptied) {
 	g := r.groupOf(e.machine)
-	if g == nil || e.services[0].Running() && r.now.viewOf(g).lastPut.After(e.back) {
+	if g == nil || len(e.services) == 0 || e.services[0].Running() && r.now.viewOf(g).lastPut.After(e.back) {
 		return
 	}
 	h := &harm{machines: []*world.Machine{e.machine}}

@@ -51,8 +51,9 @@ type run struct {
 	clients *simnet.Host
 	apps    *apps.Apps
 	// cluster is the operator's and the monitor's. No fault touches their links.
-	cluster *admin.Cluster
-	access  admin.Options
+	cluster  *admin.Cluster
+	access   admin.Options
+	watching *task // the monitor
 	// accounts are those that the last check has found, and that the operator has not touched since.
 	accounts []*config.Account
 }
@@ -106,9 +107,13 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	for _, m := range r.world.Machines {
 		r.logf("run", "%s is %s", m.Name, m.Host.Addr)
 	}
-	proxies := world.Addresses(r.world.Proxies, world.ProxyPort)
+	var proxies []string
+	for _, m := range r.world.Proxies {
+		proxies = append(proxies, fmt.Sprint(m.Name, ":", world.ProxyPort))
+	}
 	r.apps, err = apps.New(apps.Options{
-		Network: network.New(r.clients.NewSockets()), Proxies: proxies, History: r.history, Log: r.log,
+		Network: network.New(r.world.WithNames(r.clients.NewSockets())), Proxies: proxies,
+		History: r.history, Log: r.log,
 	})
 	if err != nil {
 		return nil, err
@@ -150,7 +155,8 @@ func (r *run) play(ctx context.Context) {
 	if r.busy {
 		defer r.keepBusy(ctx)()
 	}
-	all.Go(func() { r.monitor(sending) })
+	r.watching = startTask(sending, r.monitor)
+	defer func() { r.watching.stop() }()
 	healthy := r.recover(ctx, nil)
 	all.Go(func() { r.apps.Run(ctx, sending.Done()) })
 	for n, end := 1, time.Now().Add(r.Duration); healthy && time.Now().Before(end); n++ {

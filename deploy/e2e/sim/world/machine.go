@@ -1,16 +1,20 @@
 package world
 
 import (
+	"context"
+	"io"
 	"net/netip"
 
 	"github.com/tandemlog/tandem/deploy/e2e/sim/simnet"
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
 // Machine has an address and services. Each service has a disk of its own.
 type Machine struct {
 	Name string
+	// Host is changed by Replace, so only the goroutine that calls Replace may read it.
 	Host *simnet.Host
 	// Services begin with the one that has the storage, if there is one.
 	Services []*Service
@@ -26,16 +30,34 @@ func (w *World) newMachine(name string) *Machine {
 	return m
 }
 
-func (m *Machine) install(name string, p program) {
-	disk := memfs.New()
-	_ = durable.WriteFile(disk, keyFile, []byte(ClusterKey)) // a new disk has no fault
+// install adds a service. Each of its processes is configured with the addresses that the machines have at its start.
+func (m *Machine) install(name string, configure func() program) {
 	m.Services = append(m.Services, &Service{
-		Name: m.Name + "/" + name, machine: m, program: p, released: make(chan struct{}, 1), disk: disk,
+		Name: m.Name + "/" + name, machine: m, released: make(chan struct{}, 1), disk: newDisk(),
+		program: func(ctx context.Context, on service.Machine, log io.Writer) error { return configure()(ctx, on, log) },
 	})
 }
 
+func newDisk() *memfs.FS {
+	disk := memfs.New()
+	_ = durable.WriteFile(disk, keyFile, []byte(ClusterKey)) // a new disk has no fault
+	return disk
+}
+
 // Address returns the machine's address with a port.
-func (m *Machine) Address(port uint16) string { return netip.AddrPortFrom(m.Host.Addr, port).String() }
+func (m *Machine) Address(port uint16) string {
+	defer m.w.lock()()
+	return netip.AddrPortFrom(m.Host.Addr, port).String()
+}
+
+// Replace gives a machine that has no power a new address and new disks. The old address stays silent for good.
+func (m *Machine) Replace() {
+	defer m.w.lock()()
+	m.Host = m.w.Net.NewHost()
+	for _, s := range m.Services {
+		s.disk = newDisk()
+	}
+}
 
 // PowerOff ends all processes without a word to their peers, and leaves on the disks what keep says. The machine boots
 // again when on is called.

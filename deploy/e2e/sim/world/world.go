@@ -30,8 +30,8 @@ type Options struct {
 	Failed func(service string, err error)
 }
 
-// World is a cluster. Its exported fields, and those of its parts, do not change. All methods of this package may be
-// called concurrently.
+// World is a cluster. No exported field in this package changes, except Machine.Host. All methods of this package may
+// be called concurrently.
 type World struct {
 	Options
 	Net      *simnet.Net
@@ -75,17 +75,17 @@ func New(o Options) *World {
 	for _, g := range w.Groups {
 		for id, m := range g.Nodes {
 			if o.Form == Brokers {
-				m.install("broker", w.broker(g, id))
+				m.install("broker", func() program { return w.broker(g, id) })
 				w.Proxies = append(w.Proxies, m)
 			} else {
-				m.install("storage", w.storage(g, id))
-				m.install("configsync", w.configSync(g, id))
+				m.install("storage", func() program { return w.storage(g, id) })
+				m.install("configsync", func() program { return w.configSync(g, id) })
 			}
 		}
 	}
 	for len(w.Proxies) < separateProxies {
 		m := w.newMachine(fmt.Sprint("p", len(w.Proxies)))
-		m.install("proxy", w.proxy())
+		m.install("proxy", w.proxy)
 		w.Proxies = append(w.Proxies, m)
 	}
 	return w
@@ -96,7 +96,7 @@ func (w *World) placeWitnesses() {
 	case !w.Layout.Witness:
 	case len(w.Groups) == 1:
 		m := w.newMachine("w")
-		m.install("witness", w.witness())
+		m.install("witness", w.witness)
 		m.Services[0].syncTime = w.WitnessSync
 		w.Groups[0].Witness = m
 	default:
