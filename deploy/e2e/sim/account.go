@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/sim/apps"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/judge"
+	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -37,24 +38,37 @@ func (r *run) account(ctx context.Context) {
 	}
 }
 
-// readLogs reads the topics of the applications, and their dead letters.
+// readLogs reads the topics of the applications, and their dead letters. The archives add what retention has removed.
 func (r *run) readLogs(ctx context.Context) (judge.Stored, error) {
 	stored := judge.Stored{Copies: map[string][]string{}, Dead: map[string]bool{}}
+	readable := map[string][]entry{} // by broker group
 	for _, b := range r.cluster.Brokers() {
 		for _, s := range apps.Streams() {
-			err := readTopic(ctx, b, s.Topic, func(id string) { stored.Copies[id] = append(stored.Copies[id], b.Name) })
-			if err == nil {
-				err = readTopic(ctx, b, rocketmq.DeadLetterPrefix+s.Topic, func(id string) { stored.Dead[id] = true })
+			for _, topic := range []string{s.Topic, rocketmq.DeadLetterPrefix + s.Topic} {
+				err := readTopic(ctx, b, topic, func(e entry) { readable[b.Name] = append(readable[b.Name], e) })
+				if err != nil {
+					return stored, fmt.Errorf("%s in %s: %w", topic, b.Name, err)
+				}
 			}
-			if err != nil {
-				return stored, fmt.Errorf("%s in %s: %w", s.Topic, b.Name, err)
+		}
+	}
+	if r.world.Retention {
+		if err := r.addRemoved(ctx, &stored, readable); err != nil {
+			return stored, err
+		}
+	}
+	for _, g := range r.world.Groups {
+		for _, e := range readable[g.Name] {
+			e.addTo(stored, g.Name)
+			if !e.dead() {
+				delete(stored.Removed, e.id)
 			}
 		}
 	}
 	return stored, nil
 }
 
-func readTopic(ctx context.Context, b *admin.Broker, topic string, found func(id string)) error {
+func readTopic(ctx context.Context, b *admin.Broker, topic string, found func(entry)) error {
 	storages, err := b.Storage()
 	if err != nil {
 		return err
@@ -74,7 +88,7 @@ func readTopic(ctx context.Context, b *admin.Broker, topic string, found func(id
 				return fmt.Errorf("queue %d answers %v at %d", q.GetQueueId(), resp.GetStatus(), next)
 			}
 			for _, m := range resp.GetMessages() {
-				found(apps.IDOf(m.GetMessage().GetBody()))
+				found(entry{id: apps.IDOf(m.GetMessage().GetBody()), topic: topic, offset: m.GetOffset()})
 			}
 			next = resp.GetNextQueueOffset()
 		}
@@ -98,37 +112,51 @@ func (r *run) lags(ctx context.Context) (all []judge.Finding) {
 }
 
 func (r *run) differingLogs(ctx context.Context) (all []judge.Finding) {
-	for _, b := range r.cluster.Brokers() {
-		var sums []string
-		for _, addr := range b.Storages {
-			sum, err := checksums(ctx, b, addr)
-			if err != nil {
-				return append(all, judge.Findingf(judge.CallFails, "ask %s for its checksums: %v", addr, err))
-			}
-			sums = append(sums, sum)
+	for _, g := range r.world.Groups {
+		sums, err := r.checksums(ctx, g)
+		if err != nil {
+			return append(all, judge.Findingf(judge.CallFails, "ask %s for its checksums: %v", g.Name, err))
 		}
 		if slices.Min(sums) != slices.Max(sums) {
-			all = append(all, judge.Findingf(judge.LogsDiffer, "the nodes of %s have %q", b.Name, sums))
+			all = append(all, judge.Findingf(judge.LogsDiffer, "the nodes of %s have %q", g.Name, sums))
 		}
 	}
 	return all
 }
 
-// checksums returns the range and the checksums of a node's log.
-func checksums(ctx context.Context, b *admin.Broker, addr string) (string, error) {
-	storages, err := b.Storage()
-	if err != nil {
-		return "", err
+// checksums returns the range and the checksums of each node's log. With retention the ranges begin where all nodes
+// have the log, as each node removes files by itself.
+func (r *run) checksums(ctx context.Context, g *world.Group) (all []string, _ error) {
+	var nodes []*client.Admin
+	var firsts, ends []int64
+	for _, m := range g.Nodes {
+		node, status, err := r.statusOf(ctx, m)
+		if err != nil {
+			return nil, err
+		}
+		marks := status.GetWatermarks()
+		nodes = append(nodes, node)
+		firsts, ends = append(firsts, marks.GetFirstOffset()), append(ends, marks.GetWrittenOffset())
 	}
-	node, err := storages.Admin(addr)
+	for i, node := range nodes {
+		from := firsts[i]
+		if r.world.Retention {
+			from = slices.Max(firsts)
+		}
+		sums, err := node.Checksum(ctx, from, ends[i], checksumBytes)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, fmt.Sprintf("%d to %d: %x", from, ends[i], sums.GetChecksums()))
+	}
+	return all, nil
+}
+
+func (r *run) statusOf(ctx context.Context, m *world.Machine) (*client.Admin, *client.NodeStatus, error) {
+	node, err := r.adminOf(m)
 	if err != nil {
-		return "", err
+		return nil, nil, err
 	}
 	status, err := node.Status(ctx)
-	if err != nil {
-		return "", err
-	}
-	from, to := status.GetWatermarks().GetFirstOffset(), status.GetWatermarks().GetWrittenOffset()
-	sums, err := node.Checksum(ctx, from, to, checksumBytes)
-	return fmt.Sprintf("%d to %d: %x", from, to, sums.GetChecksums()), err
+	return node, status, err
 }

@@ -5,13 +5,17 @@
 //
 // The real programs (package world) serve applications (apps) over TCP in memory (simnet), all in one testing/synctest
 // bubble. A run is a row of episodes. Each begins with a healthy cluster, adds up to four faults, heals them in any
-// order, and waits until the status reports no problem. Meanwhile an operator changes tables, resets groups and
-// promotes nodes, and a monitor checks that groups and clients are served where the layout must bear the faults. At the
-// end the logs are read, and package judge accounts for each message.
+// order, and waits until the status reports no problem. Meanwhile an operator changes tables and accounts, resets
+// groups, promotes nodes and replaces machines, and a monitor checks that groups and clients are served where the
+// layout must bear the faults. At the end the logs are read, and package judge accounts for each message.
+//
+// Every third seed (2, 5, 8 and so on) enforces rights, and every fourth (4, 8, 12) has retention. With retention the
+// masters' logs are archived during the run, so that the judge still knows each message that was stored.
 //
 // The seed chooses the faults, their targets and their times. Go's scheduler does not follow it, and neither does the
 // traffic. So a seed plays nearly the same faults again, but not the same history.
 //
-// What this package does not do: it plays no ledger, retention, rights, TLS or change of addresses. Computing takes no
+// What this package does not do: it plays no ledger and no TLS, and changes addresses only in pairs with a witness.
+// Computing takes no
 // time in a bubble, so it finds no race that needs a slow goroutine.
 package sim

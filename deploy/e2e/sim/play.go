@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/sim/replay"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/simnet"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
@@ -53,9 +54,11 @@ type run struct {
 	// cluster is the operator's and the monitor's. No fault touches their links.
 	cluster  *admin.Cluster
 	access   admin.Options
-	watching *task // the monitor
+	watching *task // runs watch
 	// accounts are those that the last check has found, and that the operator has not touched since.
 	accounts []*config.Account
+	// archives have what retention removes, by broker group. They belong to watch while that runs.
+	archives map[string]*archive
 }
 
 // Play plays one seed. It must be called in a bubble, and no goroutine is left when it returns. Its error says that the
@@ -85,7 +88,7 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	_, _ = fmt.Fprint(stream, o.Layout.Name, o.Form) // a hash does not fail
 	r := &run{
 		Options: o, timeline: newTimeline(o.Timeline), history: judge.New(),
-		dice: rand.New(rand.NewPCG(o.Seed, stream.Sum64())),
+		dice: rand.New(rand.NewPCG(o.Seed, stream.Sum64())), archives: map[string]*archive{},
 	}
 	if r.kinds, err = chooseKinds(o.Faults); err != nil {
 		return nil, err
@@ -97,13 +100,14 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	}
 	r.world = world.New(world.Options{
 		Layout: o.Layout, Form: o.Form, SyncFlush: r.dice.IntN(4) == 0, DiskSync: diskSync, Log: r.log,
-		Rights:      o.Seed%3 == 2,
+		Rights: o.Seed%3 == 2, Retention: o.Seed%4 == 0,
 		WitnessSync: pick(r.dice, []time.Duration{0, 0, 0, 10, 100, 600}) * time.Millisecond,
 		Failed:      func(service string, err error) { r.reportf(judge.ProcessFails, "%s: %v", service, err) },
 	})
 	r.now, r.clients = newSituation(r.world), r.world.Net.NewHost()
-	r.logFault("run", "seed %d, layout %s, form %s, SYNC_FLUSH %t, rights %t; a sync of a separate witness takes %v",
-		o.Seed, o.Layout.Name, o.Form, r.world.SyncFlush, r.world.Rights, r.world.WitnessSync)
+	r.logFault("run", "seed %d, layout %s, form %s, SYNC_FLUSH %t, rights %t, retention %t",
+		o.Seed, o.Layout.Name, o.Form, r.world.SyncFlush, r.world.Rights, r.world.Retention)
+	r.logFault("run", "a sync of a separate witness takes %v", r.world.WitnessSync)
 	for _, m := range r.world.Machines {
 		r.logf("run", "%s is %s", m.Name, m.Host.Addr)
 	}
@@ -155,15 +159,27 @@ func (r *run) play(ctx context.Context) {
 	if r.busy {
 		defer r.keepBusy(ctx)()
 	}
-	r.watching = startTask(sending, r.monitor)
-	defer func() { r.watching.stop() }()
+	r.watching = startTask(sending, r.watch)
 	healthy := r.recover(ctx, nil)
 	all.Go(func() { r.apps.Run(ctx, sending.Done()) })
 	for n, end := 1, time.Now().Add(r.Duration); healthy && time.Now().Before(end); n++ {
 		healthy = r.playEpisode(ctx, n)
 	}
 	stopSending()
+	r.watching.stop()
 	if healthy {
 		r.account(ctx)
 	}
+}
+
+// watch monitors the cluster, and archives its logs, until ctx ends.
+func (r *run) watch(ctx context.Context) {
+	var archiving sync.WaitGroup
+	defer archiving.Wait()
+	archiving.Go(func() {
+		for r.world.Retention && backoff.Sleep(ctx, archiveInterval) {
+			_ = r.archiveLogs(ctx) // a fault or a removal was in the way, and the next look comes soon enough
+		}
+	})
+	r.monitor(ctx)
 }

@@ -162,7 +162,8 @@ func (r *run) checkVersions(ctx context.Context) error {
 
 func (r *run) accountsAt(ctx context.Context, m *world.Machine) ([]*config.Account, error) {
 	node, err := config.Dial(config.Options{
-		Addresses: []string{m.Address(world.ConfigSyncPort)}, Credentials: r.access.Credentials, Network: r.access.Network,
+		Addresses:   []string{m.Address(world.ConfigSyncPort)},
+		Credentials: r.access.Credentials, Network: r.access.Network,
 	})
 	if err != nil {
 		return nil, err

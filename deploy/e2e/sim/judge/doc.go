@@ -4,5 +4,8 @@
 // broker group about once a second. Whoever plays the faults notes when more copies were lost than the layout bears.
 // Where the history leaves it open whether a promise held, it did.
 //
+// A message that retention has removed counts as stored. If it was not consumed, the cluster must have counted it as
+// removed, or its classic consumer must not have passed it while it was there.
+//
 // What this package does not do: it calls no node, and waits for nothing.
 package judge

@@ -7,10 +7,12 @@ type Check string
 
 // The checks. Those of messages, acknowledgements and tables are made in this package.
 const (
-	// Lost: a confirmed message is in no queue.
+	// Lost: a confirmed message is in no queue, and retention has not removed it.
 	Lost Check = "lost"
 	// Skipped: a message is in its queue, and its group has neither consumed it nor made it a dead letter.
 	Skipped Check = "skipped"
+	// Uncounted: retention has removed more unconsumed messages than the lag reports.
+	Uncounted Check = "uncounted"
 	// Reordered: a message has come before an earlier one of its key.
 	Reordered Check = "reordered"
 	// Early: a delayed message has come before its time.

@@ -50,7 +50,8 @@ func tell(t *testing.T, want Check, stories map[string]func(story)) {
 	for name, play := range stories {
 		t.Run(name, func(t *testing.T) {
 			testkit.Bubble(t, func(t *testing.T) {
-				s := story{New(), Stored{map[string][]string{}, map[string]bool{}}, map[Entry]bool{}}
+				s := story{New(), Stored{Copies: map[string][]string{}, Dead: map[string]bool{}}, map[Entry]bool{}}
+				s.Removed, s.Counted = map[string]Removal{}, map[string]int64{}
 				play(s)
 				got := slices.Concat(s.Missing(s.Stored), s.Wrong(s.Stored), s.CheckTables(s.entries))
 				if want == "" && len(got) > 0 || want != "" && (len(got) != 1 || got[0].Check != want) {

@@ -5,25 +5,37 @@ import (
 	"time"
 )
 
-// Stored is what the logs have at the end.
+// Stored is what the logs have at the end, and what they had before retention removed it.
 type Stored struct {
 	// Copies has, for each message in a queue of its topic, the broker group of each copy.
 	Copies map[string][]string
 	// Dead are the dead letters.
 	Dead map[string]bool
+	// Removed are the messages among Copies of which retention has removed every copy.
+	Removed map[string]Removal
+	// Counted has, by topic, how many messages the cluster reports as removed before the group finished them. It lacks
+	// the topics whose consumers commit offsets themselves, as the manual promises no exact count for these.
+	Counted map[string]int64
 }
 
 // Missing returns what has not arrived. It may be asked again while the consumers catch up.
 func (h *History) Missing(s Stored) (all []Finding) {
 	defer h.lock()()
+	var overtaken []*message
 	for _, m := range h.messages {
+		_, removed := s.Removed[m.ID]
+		skipped := m.consumed().IsZero() && !h.retryAtRisk(m) && !h.passedByReset(m)
 		switch r, undone := h.undoneReset(m); {
 		case len(s.Copies[m.ID]) == 0:
 			if h.promised(m) {
 				all = append(all, Findingf(Lost, "%s, confirmed at %s, is in no queue", m.ID, h.clock(m.confirmed)))
 			}
 		case s.Dead[m.ID]:
-		case m.consumed().IsZero() && !h.retryAtRisk(m) && !h.passedByReset(m):
+		case removed:
+			if skipped {
+				overtaken = append(overtaken, m)
+			}
+		case skipped:
 			all = append(all, Findingf(Skipped, "%s, sent at %s, is in %s and was not consumed; it has come %d times",
 				m.ID, h.clock(m.sent), s.Copies[m.ID][0], len(m.deliveries)))
 		case undone:
@@ -31,7 +43,7 @@ func (h *History) Missing(s Stored) (all []Finding) {
 				m.ID, h.clock(m.sent), h.clock(r.Asked), h.clock(r.To)))
 		}
 	}
-	return all
+	return append(all, h.skippedBeforeRemoval(s, overtaken)...)
 }
 
 // promised reports whether a message must be in a queue in the end.

@@ -32,6 +32,12 @@ const (
 	LogFolder = Folder + "/commitlog"
 )
 
+// The sizes of a file of the log, and of a log with retention, bytes. The applications write that much in about 40 s.
+const (
+	LogFileSize = 64 << 10
+	MaxLogSize  = 4 * LogFileSize
+)
+
 // ClusterKey is the content of each service's key file.
 const ClusterKey = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 
@@ -101,9 +107,12 @@ func (w *World) rightsKeys(further ...string) []string {
 // storageKeys are the storage's keys in both forms. Files are small, so that a run has many of them.
 func (w *World) storageKeys() []string {
 	keys := []string{
-		"mappedFileSizeCommitLog=64KiB", "mappedFileSizeConsumeQueue=4000", "mappedFileSizeTimerLog=16KiB",
+		key("mappedFileSizeCommitLog", LogFileSize), "mappedFileSizeConsumeQueue=4000", "mappedFileSizeTimerLog=16KiB",
 		"maxMessageSize=16KiB", "dedupMemory=1MiB", key("ha.masterRole", w.masterRole()),
 		key("ha.required", max(w.Layout.Required, 1)),
+	}
+	if w.Retention {
+		keys = append(keys, key("maxLogSize", MaxLogSize))
 	}
 	if w.SyncFlush {
 		keys = append(keys, "flushDiskType=SYNC_FLUSH")

@@ -22,6 +22,8 @@ type Options struct {
 	DiskSync time.Duration
 	// Rights are enforced, with the ClusterKey.
 	Rights bool
+	// Retention limits each log to MaxLogSize.
+	Retention bool
 	// WitnessSync is how long each sync takes at a witness that is a process of its own.
 	WitnessSync time.Duration
 	// Log takes each line that a process logs, and a line for each of its starts and ends.

@@ -1,0 +1,139 @@
+package sim
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/sim/apps"
+	"github.com/tandemlog/tandem/deploy/e2e/sim/judge"
+	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
+	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+)
+
+// archiveInterval lets the archive look several times at each message before retention removes it.
+const archiveInterval = 3 * time.Second
+
+// entry is a message in a queue.
+type entry struct {
+	id, topic string
+	queue     int32
+	offset    int64     // in the log
+	seen      time.Time // when the master last had it
+}
+
+func (e entry) dead() bool { return strings.HasPrefix(e.topic, rocketmq.DeadLetterPrefix) }
+
+func (e entry) addTo(s judge.Stored, broker string) {
+	if e.dead() {
+		s.Dead[e.id] = true
+	} else {
+		s.Copies[e.id] = append(s.Copies[e.id], broker)
+	}
+}
+
+// archive is the log of a broker group as it would be without retention. Each look replaces the part that the master
+// has, so that a message which was truncated leaves the archive too.
+type archive struct {
+	epoch   int64
+	first   int64 // of the master's log at the last look
+	longest int64 // the furthest end that the log has had
+	entries []entry
+}
+
+func (r *run) archiveLogs(ctx context.Context) (err error) {
+	for _, g := range r.world.Groups {
+		if r.archives[g.Name] == nil {
+			r.archives[g.Name] = &archive{}
+		}
+		call, cancel := context.WithTimeout(ctx, archiveInterval)
+		err = errors.Join(err, r.archiveLog(call, r.now.viewOf(g).master, r.archives[g.Name]))
+		cancel()
+	}
+	return err
+}
+
+func (r *run) archiveLog(ctx context.Context, master *world.Machine, a *archive) error {
+	began := time.Now()
+	node, status, err := r.statusOf(ctx, master)
+	if err != nil {
+		return err
+	}
+	if !diagnosis.Writable(status) || diagnosis.LastEpoch(status) < a.epoch {
+		return fmt.Errorf("%s is no longer the master", master.Name)
+	}
+	first, end := status.GetWatermarks().GetFirstOffset(), status.GetWatermarks().GetWrittenOffset()
+	var log bytes.Buffer
+	if _, err := node.Range(ctx, first, end, &log); err != nil {
+		return err
+	}
+	entries, err := entriesIn(log.Bytes(), first, began)
+	if err != nil {
+		return err
+	}
+	a.epoch, a.first, a.longest = diagnosis.LastEpoch(status), first, max(a.longest, end)
+	a.entries = append(slices.DeleteFunc(a.entries, func(e entry) bool { return e.offset >= first }), entries...)
+	// Retention removes whole files, and counts the last file as full.
+	if first > 0 && a.longest-first < world.MaxLogSize-2*world.LogFileSize {
+		r.reportf(judge.Lost, "%s has removed its log before %d, which has never gone beyond %d",
+			master.Name, first, a.longest)
+	}
+	return nil
+}
+
+// entriesIn returns the messages of the applications' topics, and their dead letters, in a log that begins at first.
+func entriesIn(log []byte, first int64, seen time.Time) (all []entry, _ error) {
+	streams := apps.Streams()
+	var v record.View
+	for at := 0; at < len(log); {
+		size, kind, err := record.CheckView(log[at:], first+int64(at), record.CheckOptions{}, &v)
+		if err != nil || kind == record.End {
+			return all, err
+		}
+		at += size
+		topic := strings.TrimPrefix(string(v.Topic), rocketmq.DeadLetterPrefix)
+		if kind == record.Record && record.Queued(v.SysFlag) &&
+			slices.ContainsFunc(streams, func(s apps.Stream) bool { return s.Topic == topic }) {
+			all = append(all, entry{apps.IDOf(v.Body), string(v.Topic), v.QueueID, v.PhysicalOffset, seen})
+		}
+	}
+	return all, nil
+}
+
+// addRemoved adds what retention has removed to s, and takes it out of readable, which was read before.
+func (r *run) addRemoved(ctx context.Context, s *judge.Stored, readable map[string][]entry) error {
+	if err := r.archiveLogs(ctx); err != nil {
+		return err
+	}
+	s.Removed, s.Counted = map[string]judge.Removal{}, map[string]int64{}
+	for _, g := range r.world.Groups {
+		removed := func(e entry) bool { return e.offset < r.archives[g.Name].first }
+		readable[g.Name] = slices.DeleteFunc(readable[g.Name], removed)
+		for _, e := range r.archives[g.Name].entries {
+			if !removed(e) {
+				break
+			}
+			if e.addTo(*s, g.Name); !e.dead() {
+				queue := fmt.Sprint(e.topic, "/", g.Name, "/", e.queue)
+				s.Removed[e.id] = judge.Removal{Queue: queue, Offset: e.offset, Seen: e.seen}
+			}
+		}
+	}
+	for _, stream := range slices.DeleteFunc(apps.Streams(), func(s apps.Stream) bool { return s.Classic }) {
+		rows, err := r.cluster.Lag(ctx, stream.Topic, "")
+		if err != nil {
+			return err
+		}
+		s.Counted[stream.Topic] = 0
+		for _, row := range rows {
+			s.Counted[stream.Topic] += row.Value.GetRemoved()
+		}
+	}
+	return nil
+}

@@ -1,0 +1,55 @@
+package judge
+
+import (
+	"maps"
+	"slices"
+	"time"
+)
+
+// Removal says where a message was until retention removed it.
+type Removal struct {
+	// Queue names a queue in a broker group, and Offset orders the messages of a queue.
+	Queue  string
+	Offset int64
+	// Seen is the last time at which the master certainly had the message.
+	Seen time.Time
+}
+
+// skippedBeforeRemoval judges the messages that were removed and never consumed. Retention must be the reason: the
+// cluster has counted them, or else their consumer has not passed them while they were there.
+func (h *History) skippedBeforeRemoval(s Stored, overtaken []*message) (all []Finding) {
+	byTopic := map[string][]string{}
+	for _, m := range overtaken {
+		if _, counts := s.Counted[m.Topic]; counts {
+			if !h.atRisk(m.sent, s.Removed[m.ID].Seen) {
+				byTopic[m.Topic] = append(byTopic[m.Topic], m.ID)
+			}
+		} else if later := h.passedBy(s, m); later != nil {
+			all = append(all, Findingf(Skipped, "%s was in %s until %s and has not come, but %s has come at %s",
+				m.ID, s.Removed[m.ID].Queue, h.clock(s.Removed[m.ID].Seen), later.ID, h.clock(later.deliveries[0].at)))
+		}
+	}
+	for _, topic := range slices.Sorted(maps.Keys(byTopic)) {
+		if ids := byTopic[topic]; int64(len(ids)) > s.Counted[topic] {
+			all = append(all, Findingf(Uncounted, "the lag of %s has %d removed messages, but %d have not come: %v",
+				topic, s.Counted[topic], len(ids), ids))
+		}
+	}
+	return all
+}
+
+// passedBy returns a later message of the same queue that has come while m was there and had not come; nil: none has.
+func (h *History) passedBy(s Stored, m *message) *message {
+	if len(m.deliveries) > 0 { // its listener has failed, and retention may have removed the retry
+		return nil
+	}
+	place := s.Removed[m.ID]
+	for _, later := range h.messages {
+		at := s.Removed[later.ID]
+		if at.Queue == place.Queue && at.Offset > place.Offset && len(s.Copies[later.ID]) == 1 &&
+			len(later.deliveries) > 0 && later.deliveries[0].at.Before(place.Seen) {
+			return later
+		}
+	}
+	return nil
+}

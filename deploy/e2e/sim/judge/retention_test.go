@@ -1,0 +1,45 @@
+package judge
+
+import (
+	"testing"
+	"time"
+)
+
+// remove has retention remove a message from a queue, a second from now.
+func (s story) remove(id, queue string, offset int64) {
+	time.Sleep(time.Second)
+	s.Removed[id] = Removal{Queue: queue, Offset: offset, Seen: time.Now()}
+}
+
+func TestRetention(t *testing.T) {
+	// The later message is consumed, and m is not.
+	later := Message{ID: "later", Topic: m.Topic}
+	passed := func(queue string, first func(story)) func(story) {
+		return func(s story) {
+			s.send(m)
+			s.send(later)
+			first(s)
+			s.consume(later.ID)
+			if _, gone := s.Removed[m.ID]; !gone {
+				s.remove(m.ID, "q", 1)
+			}
+			s.remove(later.ID, queue, 2)
+		}
+	}
+	counted := func(n int64) func(story) { return passed("q", func(s story) { s.Counted[m.Topic] = n }) }
+	tell(t, Skipped, map[string]func(story){"passed before its removal": passed("q", func(story) {})})
+	tell(t, Uncounted, map[string]func(story){"not counted": counted(0)})
+	tell(t, "", map[string]func(story){
+		"passed after its removal": passed("q", func(s story) { s.remove(m.ID, "q", 1) }),
+		"passed in another queue":  passed("other", func(story) {}),
+		"its retry is removed":     passed("q", func(s story) { s.Deliver(m.ID, true) }),
+		"counted":                  counted(1),
+	})
+}
+
+func TestAChangeThatPeersHaveConfirmed(t *testing.T) {
+	account := Entry{broker, "account"}
+	tell(t, TableUndone, map[string]func(story){
+		"survives an empty folder at once": func(s story) { s.ChangeFirmly(account, true); s.pass(1, emptied) },
+	})
+}
