@@ -61,8 +61,10 @@ func TestAMasterThatIsAboutToEndLeavesItsSlaveInTheRecord(t *testing.T) {
 					}
 					return memfs.Proceed
 				})
-				_, _ = m.tryPut([]byte("is never flushed")) // the log fails at this write or at its flush
-				<-stopping
+				if r, err := m.tryPut([]byte("needs the first file")); err == nil {
+					t.Errorf("a put on a read-only disk: %v", r)
+				}
+				eventually(t, "the stop of the master", m.app.env.Stopping)
 			}
 			var stop sync.WaitGroup
 			t.Cleanup(stop.Wait)

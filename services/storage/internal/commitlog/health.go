@@ -1,6 +1,8 @@
 package commitlog
 
 import (
+	"errors"
+	"syscall"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/vfs"
@@ -10,12 +12,15 @@ import (
 // may come.
 const fullFor = time.Second
 
-// noteAppend remembers whether the last append found space. l.mu is held.
+// noteAppend remembers whether the last append found space. A read-only disk ends the log also where only a new file was
+// refused: a master would otherwise keep its role, and refuse every put. l.mu is held.
 func (l *Log) noteAppend(err error) {
 	switch {
 	case err != nil && vfs.IsScarce(err):
 		now := time.Now()
 		l.noSpace.Store(&now)
+	case err != nil && errors.Is(err, syscall.EROFS):
+		_ = l.fail(err) // Run returns it
 	case err == nil && l.noSpace.Load() != nil:
 		l.noSpace.Store(nil)
 	}
