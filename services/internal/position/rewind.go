@@ -8,9 +8,10 @@ import "slices"
 const (
 	// MaxChain bounds the truncations that a coordinator remembers.
 	MaxChain = 64
-	// GuessTime and MaxGuess bound what a broadcasting consumer repeats of which nothing is known: it is taken to have
-	// missed a truncation if that is younger than GuessTime, and at most MaxGuess messages behind it.
-	GuessTime, MaxGuess = 3 * 24 * 60 * 60 * second, 1000
+	// GuessTime is for how long after a truncation an unknown broadcasting consumer is taken to have missed it.
+	GuessTime = 3 * 24 * 60 * 60 * second
+	// MaxGuess is how many messages such a consumer repeats at most. One that is further on is left where it is.
+	MaxGuess = 1000
 )
 
 // Link is a truncation that has ended a history.
