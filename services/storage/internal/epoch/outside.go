@@ -21,10 +21,14 @@ type Claim struct {
 	Confirms bool
 }
 
-// MasterClaim returns the claim of a master whose log ends at end. It claims no epoch without bytes, so a master
-// that was only taken off the list gives way to its successor.
-func MasterClaim(l Lineage, end int64, address string, confirms bool) Claim {
+// MasterClaim returns the claim of a master whose log ends at end, and that was promoted with the epoch of that number;
+// 0: not known. It claims its first epoch that has bytes. A group that has followed this epoch has only taken the
+// master off its list, so the master gives way, whatever epochs its restarts have begun since.
+func MasterClaim(l Lineage, end, promotion int64, address string, confirms bool) Claim {
 	l.Epochs = l.Epochs.withBytes(end)
+	if i := slices.IndexFunc(l.Epochs, func(e Entry) bool { return e.Epoch >= promotion }); i >= 0 && promotion > 0 {
+		l.Epochs = l.Epochs[:i+1]
+	}
 	if len(l.Epochs) == 0 {
 		return Claim{}
 	}

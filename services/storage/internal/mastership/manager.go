@@ -91,6 +91,9 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 	if err := m.saveStart(next); err != nil {
 		return nil, err
 	}
+	if o.mayBeStandby() {
+		m.loadPromotion()
+	}
 	if next.Role.Master() && next.Candidate.Number == 0 { // else a promotion was under way
 		m.led = next.Epochs.Last()
 	}

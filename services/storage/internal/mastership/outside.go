@@ -1,6 +1,7 @@
 package mastership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -43,13 +44,41 @@ func notListedRemedy(nodes []string) string {
 		"or let them follow it; or stop this node and move its folder away, which gives up what only it has"
 }
 
-// claiming returns the set as a master calls it. With ha.failover a master confirms nothing without its peers, and has
-// nothing to claim. Nor has a node that is configured as a master: it is no standby, but one that the group has dropped.
+// mayBeStandby is false with ha.failover, where a master confirms nothing without its peers. It is also false for a
+// node that is configured as a master: if a group does not list that node, the group has dropped it.
+func (o Options) mayBeStandby() bool { return !o.Failover && !o.Role.Master() }
+
+// loadPromotion reads what notePromotion has saved. Without it the node claims its last epoch.
+func (m *Manager) loadPromotion() {
+	number, err := m.saved.ReadPromotion()
+	if err != nil {
+		m.slog.Warn("the epoch of the last promotion is not known", "error", err)
+	}
+	m.update(func(s *State) { s.promotion = number })
+}
+
+// notePromotion saves with which epoch this node has become master, before it begins the epoch next.
+func (m *Manager) notePromotion(next epoch.Key) error {
+	was, number := m.State().promotion, next.Number
+	if restarts := m.order == nil && m.led == m.lin.Epochs.Last(); restarts {
+		number = cmp.Or(was, m.led.Number)
+	}
+	if number == was || !m.o.mayBeStandby() {
+		return nil
+	}
+	if err := m.saved.WritePromotion(number); err != nil {
+		return err
+	}
+	m.update(func(s *State) { s.promotion = number })
+	return nil
+}
+
+// claiming returns the set as a master calls it.
 func (m *Manager) claiming() peerSet {
 	set := m.set
-	if st := m.State(); !m.o.Failover && !m.o.Role.Master() && st.Role.Master() {
+	if st := m.State(); m.o.mayBeStandby() && st.Role.Master() {
 		confirms := st.leads && m.links.InSync() >= m.o.confirmedBy()
-		set.Self.Claim = epoch.MasterClaim(st.Lineage, m.log.End(), m.o.Address, confirms)
+		set.Self.Claim = epoch.MasterClaim(st.Lineage, m.log.End(), st.promotion, m.o.Address, confirms)
 		set.Self.First = st.Lineage.Epochs.First()
 	}
 	return set
@@ -141,7 +170,8 @@ func (m *Manager) checkListed(ctx context.Context, r round) error {
 	for i, h := range r.Peers {
 		if h.Omits(m.o.NodeID) {
 			return ErrNotPromoted.With("reason", epoch.ReasonNotListed).WithRemedy("ha.peers of %s lack this node, so "+
-				"the group would not follow it: add %s to ha.peers of all nodes, and restart them%s",
+				"the group would not follow it: add %s to ha.peers of all nodes, and restart them. If they list it "+
+				"by another address, it has not responded there in time: make it reachable, and promote again%s",
 				r.From[i], m.o.Address, orForce)
 		}
 	}

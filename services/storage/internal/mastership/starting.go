@@ -160,6 +160,9 @@ func (m *Manager) lead(w won) error {
 		if m.lin.Candidate != d.Epoch || m.log.End() != end {
 			return errCandidacy
 		}
+		if err := m.notePromotion(d.Epoch); err != nil {
+			return err
+		}
 		m.dropFollowers(ErrNewEpoch)
 		next = epoch.Opened(m.lin, end, d, m.o.MasterRole)
 		succession = new(epoch.Succeeds(epoch.Takeover{

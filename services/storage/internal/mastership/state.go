@@ -59,6 +59,7 @@ type State struct {
 	leads       bool   // the node is master of the last epoch, whether or not it holds puts back
 	cannotServe string // why such a master counts as silent
 	upstreamID  int64  // epoch.None without a link
+	promotion   int64  // the number of the epoch with which a standby has become master; 0: not known
 	stopping    bool
 	rival       rival
 	// The peers, and the node at master.address, that do not list this master.
