@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/network"
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
 // classicRoute is what a classic client takes from the route of a topic in one broker group.
@@ -149,6 +150,52 @@ func TestASlaveThatWasAwayShortensNoOrderedRoute(t *testing.T) {
 				for range 2 {
 					if r := s.routeAt(proxy, "orders"); r.address == "" || r.writable != meanwhile {
 						t.Errorf("the route is %+v, want %d writable queues", r, meanwhile)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestAnIsolatedProxyLeaves(t *testing.T) {
+	for layout, form := range map[string]world.Form{"witness": world.Brokers, "3": world.Brokers, "sync": world.Services} {
+		t.Run(layout, func(t *testing.T) {
+			onStage(t, layout, form, func(s *stage) {
+				s.check(topicChange.make(s))
+				time.Sleep(6 * time.Second)
+				proxy := s.world.Proxies[0]
+				var heals []func()
+				for _, m := range s.world.Machines {
+					if m != proxy {
+						heals = append(heals, cutBothWays(proxy)(m.Host))
+					}
+				}
+				s.await("the proxy has left", func() bool { return !s.ready(proxy) && !s.namesItself(proxy) })
+				if !s.ready(s.world.Proxies[1]) {
+					t.Error("the other proxy has left too")
+				}
+				inTurn(heals...)()
+				s.await("the proxy is back", func() bool { return s.ready(proxy) })
+			})
+		})
+	}
+}
+
+func TestAProxyStaysIfTheOthersMayBeLost(t *testing.T) {
+	for layout, lose := range map[string]func(*world.Machine){
+		"3":     func(m *world.Machine) { m.Services[0].Kill() },
+		"async": func(m *world.Machine) { m.PowerOff(memfs.OnlySynced) },
+	} {
+		t.Run(layout, func(t *testing.T) {
+			onStage(t, layout, world.Brokers, func(s *stage) {
+				s.check(topicChange.make(s))
+				time.Sleep(6 * time.Second)
+				for _, m := range append(s.slaves[1:], s.master) {
+					lose(m)
+				}
+				for range 30 {
+					if time.Sleep(time.Second); !s.ready(s.slaves[0]) || !s.namesItself(s.slaves[0]) {
+						t.Fatal("the proxy has left")
 					}
 				}
 			})

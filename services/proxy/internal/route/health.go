@@ -32,6 +32,7 @@ type health struct {
 	down, leaderless atomic.Bool
 	upAt             atomic.Pointer[time.Time] // the last poll that found a master, or the start of the polls
 	served           atomic.Pointer[servedWord]
+	contacts         contacts
 	// withoutTable counts the storages that judge puts without the topic table.
 	withoutTable atomic.Int64
 }
@@ -130,8 +131,8 @@ func (c *Cluster) pollLeader(ctx context.Context, b *Broker, log *slog.Logger) {
 	})
 }
 
-// pollStorage finds out whether a storage knows of a master that serves, and whether it has the topic table. For the
-// table, one that does not answer counts as it did last.
+// pollStorage finds out whether a storage is silent, whether it knows of a master that serves, and whether it has the
+// topic table. For the table, one that does not answer counts as it did last.
 func (b *Broker) pollStorage(ctx context.Context, addr string, log *slog.Logger) {
 	admin, err := b.storage.Admin(addr)
 	// One that has just started gets its table in a moment.
@@ -140,6 +141,7 @@ func (b *Broker) pollStorage(ctx context.Context, addr string, log *slog.Logger)
 		probe, cancel := context.WithTimeout(ctx, probeTimeout)
 		st, err := admin.Status(probe)
 		cancel()
+		b.found.contacts.note(addr, st, err)
 		if err != nil {
 			continue
 		}

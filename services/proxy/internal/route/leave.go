@@ -18,8 +18,10 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
-// A proxy that cannot reach a serving master leaves, so that its clients go to another proxy. It leaves only on the
-// word of others: where no master serves at all, clients have nowhere better to go, and may read from a stand-in.
+// A proxy that cannot reach a serving master leaves, so that its clients go to another proxy. It leaves on the word
+// of others: where no master serves at all, clients have nowhere better to go, and may read from a stand-in. An isolated
+// proxy gets no word. It takes the silence of most members of a group for its own fault, as that is one fault and the
+// loss of them all would be several.
 
 const (
 	// rememberEvery is how often a proxy that lacks nothing learns which other proxies there are.
@@ -30,7 +32,7 @@ const (
 
 // ErrCutOff is why a proxy is not ready while it has left.
 var ErrCutOff = errdefs.New(errdefs.Unavailable, "MASTER_NOT_REACHED",
-	"a master serves, and this proxy cannot reach it").
+	"this proxy cannot reach a master that serves, or may serve").
 	WithRemedy("mend the network between them, or correct `storages` and `configsyncs` of the proxy")
 
 // Leave is what a proxy does about its clients.
@@ -101,9 +103,15 @@ func (c *Cluster) cutOff(own *clusterv1.Proxy, reports []*clusterv1.Proxy) (pati
 		if word := b.found.served.Load(); word != nil && time.Since(word.at) < 3*probeEvery {
 			patience, yes = max(patience, electionTime, word.timeout+probeTimeout), true
 		}
+		if b.found.contacts.mostAreSilent(len(b.nodes.Storages)) && slices.ContainsFunc(reports, isSilent) {
+			patience, yes = max(patience, electionTime), true
+		}
 	}
 	return patience, yes
 }
+
+// isSilent reports whether a proxy has stopped to report without saying so.
+func isSilent(p *clusterv1.Proxy) bool { return !runs(p) && !p.GetStopped() && !p.GetDraining() }
 
 // reachesMore reports whether p reaches each master and each leader that own does, and a further one.
 func reachesMore(p, own *clusterv1.Proxy) bool {
@@ -117,7 +125,8 @@ func reachesMore(p, own *clusterv1.Proxy) bool {
 }
 
 // heir returns the classic addresses of the proxy that takes the clients of own, or nil. A silent proxy counts only if
-// it is the only other one, such as the proxy beside the master of a pair.
+// it is the only other one, such as the proxy beside the master of a pair. Of several silent ones any may be dead, so
+// clients then do better to try their other addresses.
 func heir(own *clusterv1.Proxy, reports []*clusterv1.Proxy, draw int) map[string]string {
 	reports = slices.DeleteFunc(slices.Clone(reports), (*clusterv1.Proxy).GetStopped)
 	if len(reports) == 1 {
