@@ -219,12 +219,14 @@ func table() map[string]string {
 		"deploy/e2e/delays":                      "internal/must",
 		"deploy/e2e/delays/pause":                "",
 		"deploy/e2e/faults":                      "spawn testkit/tcplink",
-		"deploy/e2e/sim":                         "pkg gen vfs/memfs sim/apps sim/judge sim/simnet sim/world",
+		"deploy/e2e/sim":                         "pkg gen vfs/memfs sim/apps sim/judge sim/replay sim/simnet sim/world",
 		"deploy/e2e/sim/apps":                    "pkg gen sim/judge",
 		"deploy/e2e/sim/judge":                   "",
+		"deploy/e2e/sim/replay":                  "",
+		"deploy/e2e/sim/replay/overlay":          "internal/must",
 		"deploy/e2e/sim/run":                     "sim sim/judge sim/world",
 		"deploy/e2e/sim/simnet":                  "backoff",
-		"deploy/e2e/sim/world":                   "pkg vfs/memfs sim/simnet",
+		"deploy/e2e/sim/world":                   "pkg vfs/memfs sim/replay sim/simnet",
 	}
 }
 
