@@ -57,6 +57,7 @@ func (r *run) playEpisode(ctx context.Context, n int) bool {
 	startLatest := sync.OnceFunc(func() { close(latest) })
 	e.operating = startTask(during, e.operate)
 	background.Go(func() { r.playLatestGroup(during, fmt.Sprint("latest-", n), latest) })
+	background.Go(func() { r.playEarliestGroup(during, fmt.Sprint("earliest-", n)) })
 	time.Sleep(e.between(3*time.Second, 12*time.Second))
 	e.harmAndHeal(ctx, startLatest)
 	stop()

@@ -70,6 +70,8 @@ type Options struct {
 type Apps struct {
 	o     Options
 	conns []*grpc.ClientConn // to the proxies
+	// latecomers are the consumers that Run is to start.
+	latecomers chan func(context.Context)
 
 	mu     sync.Mutex // guards served
 	served map[string]time.Time
@@ -77,7 +79,7 @@ type Apps struct {
 
 // New makes the applications, which connect when they run.
 func New(o Options) (*Apps, error) {
-	a := &Apps{o: o, served: map[string]time.Time{}}
+	a := &Apps{o: o, latecomers: make(chan func(context.Context)), served: map[string]time.Time{}}
 	for _, addr := range o.Proxies {
 		conn, err := grpcx.Dial(addr, grpcx.ClientOptions{Network: o.Network})
 		if err != nil {
@@ -99,11 +101,12 @@ func (a *Apps) Close() (err error) {
 // Run runs all streams until ctx ends. Producers send until sending is closed, and answer checks after that too.
 func (a *Apps) Run(ctx context.Context, sending <-chan struct{}) {
 	var all sync.WaitGroup
+	defer all.Wait()
 	for _, s := range Streams() {
 		var p producer
 		if s.Classic {
 			p = a.newClassicProducer(s)
-			all.Go(func() { a.newClassicConsumer(s).run(ctx) })
+			all.Go(func() { a.newStreamConsumer(s).run(ctx) })
 		} else {
 			p = a.newGRPCProducer(s)
 			all.Go(func() { a.consumeByGRPC(ctx, s) })
@@ -111,7 +114,15 @@ func (a *Apps) Run(ctx context.Context, sending <-chan struct{}) {
 		all.Go(func() { p.run(ctx) })
 		all.Go(func() { a.produce(ctx, sending, s, p) })
 	}
-	all.Wait()
+	all.Go(func() { a.broadcast(ctx, sending) })
+	for {
+		select {
+		case run := <-a.latecomers:
+			all.Go(func() { run(ctx) })
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // Served returns when each producer last had a send confirmed, and each consumer last got a message.

@@ -17,6 +17,7 @@ const (
 	pullMessage      = 11
 	queryOffset      = 14
 	updateOffset     = 15
+	maxOffset        = 30
 	heartbeat        = 34
 	sendBack         = 36
 	endTransaction   = 37

@@ -1,6 +1,7 @@
 package apps
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -32,26 +33,51 @@ const (
 	unknown    = -1
 )
 
-// classicConsumer is a push consumer that has all queues of its topic, and of its retry topic.
+// Values of a heartbeat.
+const (
+	clustering, broadcasting = "CLUSTERING", "BROADCASTING"
+	fromFirst, fromLast      = "CONSUME_FROM_FIRST_OFFSET", "CONSUME_FROM_LAST_OFFSET"
+)
+
+// classicConsumer is a push consumer that has all queues of its topic, and of its retry topic if it subscribes to that.
 type classicConsumer struct {
 	*classicClient
-	stream Stream
+	group, from string
+	retries     bool
+	broadcasts  bool
+	file        offsetFile // only if it broadcasts
+	listener    func(context.Context, queue, *record.View)
 }
 
 // position is where the consumer is in a queue.
 type position struct {
 	queue
-	next atomic.Int64 // all before it is consumed; unknown: the proxy has to be asked
+	next atomic.Int64 // all before it is consumed; unknown: the proxy or the file has to be asked
+	// saved is the offset in the file of a broadcasting consumer. Only an order to move lowers it.
+	saved int64
 }
 
-func (a *Apps) newClassicConsumer(s Stream) classicConsumer {
-	subscriptions := []object{
-		{"topic": s.Topic, "subString": "*"}, {"topic": rocketmq.RetryPrefix + s.Topic, "subString": "*"},
+// newClassicConsumer returns a consumer that lacks its listener. A second topic is its retry topic.
+func newClassicConsumer(c client, group, model, from string, topics ...string) classicConsumer {
+	var subscriptions []object
+	for _, topic := range topics {
+		subscriptions = append(subscriptions, object{"topic": topic, "subString": "*"})
 	}
-	return classicConsumer{newClassicClient(a.newClient(s, "consumer"), s.Topic, object{"consumerDataSet": []object{{
-		"groupName": s.Topic, "consumeType": "CONSUME_PASSIVELY", "messageModel": "CLUSTERING",
-		"consumeFromWhere": "CONSUME_FROM_FIRST_OFFSET", "subscriptionDataSet": subscriptions,
-	}}}), s}
+	beat := object{"consumerDataSet": []object{{
+		"groupName": group, "consumeType": "CONSUME_PASSIVELY", "messageModel": model,
+		"consumeFromWhere": from, "subscriptionDataSet": subscriptions,
+	}}}
+	return classicConsumer{
+		classicClient: newClassicClient(c, topics[0], beat), group: group, from: from,
+		retries: len(topics) > 1, broadcasts: model == broadcasting,
+	}
+}
+
+func (a *Apps) newStreamConsumer(s Stream) classicConsumer {
+	retries := rocketmq.RetryPrefix + s.Topic
+	c := newClassicConsumer(a.newClient(s, "consumer"), s.Topic, clustering, fromFirst, s.Topic, retries)
+	c.listener = func(ctx context.Context, q queue, v *record.View) { c.consume(ctx, s, q, v) }
+	return c
 }
 
 func (c classicConsumer) run(ctx context.Context) {
@@ -59,23 +85,32 @@ func (c classicConsumer) run(ctx context.Context) {
 	defer all.Wait()
 	all.Go(func() { c.classicClient.run(ctx) })
 	<-c.routed
-	var positions []*position
-	queues, _ := c.queues()
-	for _, q := range queues {
-		positions = append(positions, &position{queue: q})
-	}
-	for _, broker := range c.brokerNames() {
-		positions = append(positions, &position{queue: queue{rocketmq.RetryPrefix + c.topic, broker, 0}})
-	}
+	positions := c.positions()
 	for _, p := range positions {
 		p.next.Store(unknown)
 		all.Go(func() { c.follow(ctx, p) })
 	}
-	for backoff.Sleep(ctx, commitInterval) {
+	for !c.broadcasts && backoff.Sleep(ctx, commitInterval) {
 		for _, p := range positions {
 			c.commit(ctx, p)
 		}
 	}
+}
+
+func (c classicConsumer) positions() (all []*position) {
+	queues, _ := c.queues()
+	for _, q := range queues {
+		p := cmp.Or(c.file[q], &position{queue: q})
+		if all = append(all, p); c.broadcasts {
+			c.file[q] = p
+		}
+	}
+	if c.retries {
+		for _, broker := range c.brokerNames() {
+			all = append(all, &position{queue: queue{rocketmq.RetryPrefix + c.group, broker, 0}})
+		}
+	}
+	return all
 }
 
 func (c classicConsumer) follow(ctx context.Context, p *position) {
@@ -94,12 +129,20 @@ func (c classicConsumer) follow(ctx context.Context, p *position) {
 }
 
 func (c classicConsumer) fieldsOf(q queue) fields {
-	return fields{"consumerGroup": c.topic, "topic": q.topic, "queueId": fmt.Sprint(q.id)}
+	return fields{"consumerGroup": c.group, "topic": q.topic, "queueId": fmt.Sprint(q.id)}
 }
 
-// takeUp asks for the group's offset.
+// takeUp asks for the group's offset. A broadcasting consumer reads its file instead.
 func (c classicConsumer) takeUp(ctx context.Context, p *position) error {
+	if c.broadcasts {
+		c.logf("takes up %v at %d", p.queue, p.saved)
+		p.next.Store(p.saved)
+		return nil
+	}
 	answer, err := c.call(ctx, commitInterval, p.broker, queryOffset, c.fieldsOf(p.queue), nil)
+	if err == nil && answer.Code == queryNotFound && c.from == fromLast {
+		answer, err = c.call(ctx, commitInterval, p.broker, maxOffset, c.fieldsOf(p.queue), nil)
+	}
 	var offset int64
 	switch {
 	case err != nil:
@@ -116,7 +159,7 @@ func (c classicConsumer) takeUp(ctx context.Context, p *position) error {
 }
 
 func (c classicConsumer) commit(ctx context.Context, p *position) {
-	if offset := p.next.Load(); offset != unknown {
+	if offset := p.next.Load(); offset != unknown && !c.broadcasts {
 		f := c.fieldsOf(p.queue)
 		f["commitOffset"] = fmt.Sprint(offset)
 		c.notify(ctx, p.broker, updateOffset, f)
@@ -125,7 +168,7 @@ func (c classicConsumer) commit(ctx context.Context, p *position) {
 
 func (c classicConsumer) pull(ctx context.Context, p *position) error {
 	f, asked, flags := c.fieldsOf(p.queue), p.next.Load(), pullMayWait
-	if asked > 0 {
+	if asked > 0 && !c.broadcasts {
 		flags |= pullCommits
 	}
 	f["queueOffset"], f["commitOffset"], f["sysFlag"] = fmt.Sprint(asked), fmt.Sprint(asked), fmt.Sprint(flags)
@@ -146,10 +189,13 @@ func (c classicConsumer) pull(ctx context.Context, p *position) error {
 		if err := record.Decode(records, &v); err != nil {
 			return err
 		}
-		c.consume(ctx, p.queue, &v)
+		c.listener(ctx, p.queue, &v)
 	}
 	p.next.Store(next)
-	if answer.Code == pullOffsetMoved || rand.N(dropOnceIn) == 0 {
+	if answer.Code == pullOffsetMoved || next > p.saved {
+		p.saved = next
+	}
+	if answer.Code == pullOffsetMoved || !c.broadcasts && rand.N(dropOnceIn) == 0 {
 		c.logf("gives up %v at %d, after code %d for %d", p.queue, next, answer.Code, asked)
 		c.commit(ctx, p)
 		p.next.Store(unknown)
@@ -158,14 +204,14 @@ func (c classicConsumer) pull(ctx context.Context, p *position) error {
 }
 
 // consume returns when the listener has succeeded, or the proxy has taken the message back.
-func (c classicConsumer) consume(ctx context.Context, q queue, v *record.View) {
+func (c classicConsumer) consume(ctx context.Context, s Stream, q queue, v *record.View) {
 	for again := true; again; again = backoff.Sleep(ctx, listenAgain) {
 		from := fmt.Sprintf("%v at %d by %s", q, v.QueueOffset, c.addressOf(q.broker))
-		if failed, _ := c.listen(c.stream, v.Body, from); !failed {
+		if failed, _ := c.listen(s, v.Body, from); !failed {
 			return
 		}
 		answer, err := c.call(ctx, listenAgain, q.broker, sendBack, fields{
-			"group": c.topic, "originTopic": c.topic, "originMsgId": IDOf(v.Body),
+			"group": c.group, "originTopic": c.topic, "originMsgId": IDOf(v.Body),
 			"offset": fmt.Sprint(v.PhysicalOffset), "delayLevel": "1", "maxReconsumeTimes": fmt.Sprint(Retries),
 		}, nil)
 		if err == nil && answer.Code != success {

@@ -5,6 +5,9 @@
 // its routes every 30 s, and keeps its own position in each queue, also over a new connection. Listeners fail now and
 // then, and always on some messages. All that they see goes into a judge.History.
 //
+// One topic has further classic consumers: one that broadcasts, keeps its offsets in a file and is away from time to
+// time, and the members of new groups with consume.from=earliest.
+//
 // What this package does not do: it has no gRPC push consumer and no batches. A classic consumer is the only member of
 // its group, so it divides and locks no queues.
 package apps

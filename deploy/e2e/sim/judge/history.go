@@ -17,6 +17,7 @@ type History struct {
 	delivered int
 	risks     []period
 	resets    []Reset
+	audiences []*Audience
 	states    map[string][]State // by broker group
 	changes   map[Entry]change
 }

@@ -43,7 +43,7 @@ func (h *History) Missing(s Stored) (all []Finding) {
 				m.ID, h.clock(m.sent), h.clock(r.Asked), h.clock(r.To)))
 		}
 	}
-	return append(all, h.skippedBeforeRemoval(s, overtaken)...)
+	return slices.Concat(all, h.skippedBeforeRemoval(s, overtaken), h.skippedByAudiences(s))
 }
 
 // promised reports whether a message must be in a queue in the end.

@@ -1,0 +1,70 @@
+package judge
+
+import "time"
+
+// Audience is a further consumer of a topic, beside the topic's own group. Its listener never fails, and what it gets
+// counts for no other check.
+type Audience struct {
+	history     *History
+	name, topic string
+	// created is when a group with consume.from=earliest was created. It is owed what was confirmed before.
+	// Zero: it broadcasts, and is owed every stored message.
+	created time.Time
+	got     map[string]bool // the history's lock guards it
+}
+
+// Broadcaster adds a broadcasting consumer that begins at the first message.
+func (h *History) Broadcaster(name, topic string) *Audience {
+	return h.addAudience(name, topic, time.Time{})
+}
+
+// EarliestGroup adds a group that was created with consume.from=earliest at a time.
+func (h *History) EarliestGroup(name, topic string, created time.Time) *Audience {
+	return h.addAudience(name, topic, created)
+}
+
+func (h *History) addAudience(name, topic string, created time.Time) *Audience {
+	defer h.lock()()
+	a := &Audience{h, name, topic, created, map[string]bool{}}
+	h.audiences = append(h.audiences, a)
+	return a
+}
+
+// Deliver notes that the listener has got a message.
+func (a *Audience) Deliver(id string) {
+	defer a.history.lock()()
+	a.got[id] = true
+}
+
+// HasAll reports whether the audience has got all that it is owed so far.
+func (a *Audience) HasAll() bool {
+	defer a.history.lock()()
+	return len(a.owed()) == 0
+}
+
+func (a *Audience) owed() (all []*message) {
+	for _, m := range a.history.messages {
+		if m.Topic == a.topic && !a.got[m.ID] &&
+			(a.created.IsZero() || !m.confirmed.IsZero() && m.confirmed.Before(a.created)) {
+			all = append(all, m)
+		}
+	}
+	return all
+}
+
+// skippedByAudiences returns the first stored message that each audience lacks, unless retention has removed it.
+func (h *History) skippedByAudiences(s Stored) (all []Finding) {
+	for _, a := range h.audiences {
+		if !a.created.IsZero() && h.atRisk(a.created, a.created) { // the group's settings may be lost
+			continue
+		}
+		for _, m := range a.owed() {
+			if _, removed := s.Removed[m.ID]; len(s.Copies[m.ID]) > 0 && !removed {
+				all = append(all, Findingf(Skipped, "%s, sent at %s, is in %s and has not come to %s",
+					m.ID, h.clock(m.sent), s.Copies[m.ID][0], a.name))
+				break
+			}
+		}
+	}
+	return all
+}
