@@ -27,6 +27,7 @@ func example(version int64) *snapshot {
 	s.history = position.History{ID: 7, At: 0, Time: 900}
 	s.chain = position.Chain{{From: 0, At: 0, Time: 900}}
 	s.readers = (&readers{all: map[uint64]reader{6: {position.Reader{Accepted: true, RewoundFrom: 8}, 1}}}).encode()
+	s.startTimes = (&startTimes{all: map[uint64]int64{3: 50}}).encode()
 	removed := losses{all: map[groupQueue]loss{{"G", "T", 3}: {upTo: 10, count: 4}}}
 	s.data = seal(removed.append(saved{"G", "T", nil, []*queue{q}}.append(s.appendHead(nil, format), 1, format)))
 	return s
@@ -72,6 +73,10 @@ func FuzzSnapshot(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if head, _, err := parseSnapshot(seal(bytes.Clone(data))); err == nil {
+			var times startTimes
+			if times.join(head.startTimes) == nil && new(startTimes).join(times.encode()) != nil {
+				t.Fatalf("the start times %x are not written as they are read", head.startTimes)
+			}
 			var all readers
 			if all.restore(head.readers) == nil && new(readers).restore(all.encode()) != nil {
 				t.Fatalf("the readers %x are not written as they are read", head.readers)

@@ -25,8 +25,6 @@ type group struct {
 	name     string
 	starting ctxlock.Lock // serializes the choice of start offsets, and the forwarding of retries
 	awaited  []string     // the last topics that it asked for before they existed; starting guards it
-	// started has when it started in each topic, ms since 1970, where this session has seen that; starting guards it.
-	started map[string]int64
 
 	mu         sync.Mutex // guards the following, with all members and subscriptions
 	members    map[string]*member
@@ -75,7 +73,6 @@ func (s *session) use(name string) (*group, error) {
 		if !full && s.groups[name] == nil {
 			s.groups[name] = &group{
 				s: s, name: name, starting: ctxlock.New(), topics: map[string]*subscription{}, used: s.now(),
-				started: map[string]int64{},
 			}
 		}
 		s.mu.Unlock()

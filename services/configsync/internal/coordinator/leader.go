@@ -59,6 +59,7 @@ func (ld *leader) joinStandIns(ctx context.Context) {
 		if !other.isOfStandIn() || other.lineage.Last() != ld.lineage.Last() {
 			continue
 		}
+		ld.joinStartTimes(other)
 		st, err := decodeAt(other.data, ld.now(), time.Now().UnixMilli(), false)
 		if err != nil {
 			ld.file.unreadable(err)

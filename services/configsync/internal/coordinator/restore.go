@@ -52,7 +52,9 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 	// only a silent peer can hide one.
 	s.crashed = !from.last || s.epoch > from.epoch()+1 && !found.allResponded
 	state := s.stateOf(from)
+	s.joinStartTimes(from)
 	for _, other := range found.others {
+		s.joinStartTimes(other)
 		state.join(s.stateOf(other), s.hasOffsets)
 	}
 	if err := s.truncate(ctx, state.subscriptions, shared); err != nil {

@@ -56,6 +56,7 @@ type session struct {
 	resent       *resendLog
 	followers    followers
 	broadcasters readers
+	startTimes   startTimes
 	truncated    atomic.Pointer[storage.Ends] // the queues at history.At; nil: not known yet
 
 	version    atomic.Int64  // stamp of the latest snapshot that was begun
@@ -172,7 +173,7 @@ func (s *session) sweep(ctx context.Context) error {
 	}
 	if s.dirty.Swap(false) {
 		s.version.Store(next.stamp())
-		next.chain, next.readers = s.chain, s.broadcasters.encode()
+		next.chain, next.readers, next.startTimes = s.chain, s.broadcasters.encode(), s.startTimes.encode()
 		out.snapshot = next.appendHead(make([]byte, 0, len(last.data)+len(last.data)/8), format)
 	}
 	for _, g := range s.allGroups() {

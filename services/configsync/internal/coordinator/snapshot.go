@@ -38,12 +38,13 @@ type snapshot struct {
 	// delivery is a number that its coordinator has used.
 	delivery uint64
 	// unlisted are the epochs whose receipts count although the lineage lacks them, as the log has nothing of them.
-	unlisted map[int64]issuer
-	history  position.History
-	chain    position.Chain
-	readers  []byte      // as readers.encode returns them
-	locks    *savedLocks // nil: not known
-	data     []byte
+	unlisted   map[int64]issuer
+	history    position.History
+	chain      position.Chain
+	readers    []byte      // as readers.encode returns them
+	startTimes []byte      // as startTimes.encode returns them
+	locks      *savedLocks // nil: not known
+	data       []byte
 }
 
 func (s *snapshot) epoch() int64 { return s.lineage.Last().Epoch }
@@ -59,8 +60,11 @@ func (s *snapshot) after(epoch, version int64) bool {
 func (s *snapshot) compare(other *snapshot) int {
 	return cmp.Or(cmp.Compare(s.epoch(), other.epoch()), cmp.Compare(s.version, other.version),
 		cmp.Compare(s.taken, other.taken),
-		cmp.Compare(len(s.chain)+len(s.readers), len(other.chain)+len(other.readers)))
+		cmp.Compare(s.newParts(), other.newParts()))
 }
+
+// newParts measures the parts that format 3 lacks.
+func (s *snapshot) newParts() int { return len(s.chain) + len(s.readers) + len(s.startTimes) }
 
 func (s *snapshot) isOfStandIn() bool { return s.taken > s.version }
 
@@ -97,7 +101,8 @@ func (s *snapshot) appendHead(b []byte, format byte) []byte {
 	for _, link := range s.chain {
 		b = binary.AppendVarint(binary.AppendVarint(binary.AppendUvarint(b, link.From), link.At), link.Time)
 	}
-	return append(binary.AppendUvarint(b, uint64(len(s.readers))), s.readers...)
+	b = append(binary.AppendUvarint(b, uint64(len(s.readers))), s.readers...)
+	return append(binary.AppendUvarint(b, uint64(len(s.startTimes))), s.startTimes...)
 }
 
 func seal(b []byte) []byte { return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli)) }
@@ -134,6 +139,7 @@ func parseSnapshot(data []byte) (*snapshot, *packed.Reader, error) {
 			s.chain = append(s.chain, position.Link{From: r.Uvarint(math.MaxUint64), At: r.Varint(), Time: r.Varint()})
 		}
 		s.readers = r.Take(r.Count())
+		s.startTimes = r.Take(r.Count())
 	}
 	return s, r, r.Err()
 }

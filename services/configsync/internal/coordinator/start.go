@@ -72,7 +72,7 @@ func (c *Coordinator) AlignStart(
 		}
 		for _, q := range s.o.Tables.Offsets(topic, g.name) {
 			if q.Offset != entry.NoOffset {
-				resp.StartTimestamp = new(g.started[topic])
+				resp.StartTimestamp = new(s.startTimes.get(g.name, topic))
 				break
 			}
 		}
@@ -133,7 +133,8 @@ func (g *group) fixStart(ctx context.Context, topic string, from beginning) erro
 	if len(all) == 0 {
 		return nil
 	}
-	g.started[topic] = since
+	s.startTimes.set(g.name, topic, since)
+	s.sweepSoon() // so that the slaves get the time
 	return s.server.saveStart(ctx, all)
 }
 
