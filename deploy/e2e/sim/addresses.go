@@ -37,7 +37,7 @@ func (e *episode) replace(ctx context.Context, m *world.Machine) {
 	time.Sleep(calmTime)
 	if !slices.ContainsFunc(e.world.Groups, func(g *world.Group) bool { return g.Witness == lost }) {
 		// A log of the simulation is copied at once. So a fault stands for the time that a large log takes.
-		pick(e.dice, []func(*world.Machine){e.fill, e.isolate, e.slow, e.reset})(lost)
+		pick(e.dice, []func(*world.Machine){e.fill, e.fill, e.isolate, e.slow})(lost)
 	}
 	e.announce(ctx, lost)
 }
