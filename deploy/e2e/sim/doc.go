@@ -10,7 +10,8 @@
 // layout must bear the faults. At the end the logs are read, and package judge accounts for each message.
 //
 // Every third seed (2, 5, 8 and so on) enforces rights, and every fourth (4, 8, 12) has retention. With retention the
-// masters' logs are archived during the run, so that the judge still knows each message that was stored.
+// masters' logs are archived during the run, so that the judge still knows each message that was stored, and one
+// consumer is so slow that it reads where files are removed.
 //
 // The seed chooses the faults, their targets and their times. Go's scheduler does not follow it, and neither does the
 // traffic. So a seed plays nearly the same faults again, but not the same history.

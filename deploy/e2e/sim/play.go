@@ -117,7 +117,7 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	}
 	r.apps, err = apps.New(apps.Options{
 		Network: network.New(r.world.WithNames(r.clients.NewSockets())), Proxies: proxies,
-		History: r.history, Log: r.log,
+		History: r.history, SlowConsumer: r.world.Retention, Log: r.log,
 	})
 	if err != nil {
 		return nil, err

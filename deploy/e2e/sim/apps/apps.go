@@ -62,6 +62,8 @@ type Options struct {
 	// Proxies are the endpoints, and the name servers.
 	Proxies []string
 	History *judge.History
+	// SlowConsumer lets the first stream's consumer fall behind, so that it reads where retention removes.
+	SlowConsumer bool
 	// Log takes what a client sees.
 	Log func(client, line string)
 }
@@ -109,7 +111,7 @@ func (a *Apps) Run(ctx context.Context, sending <-chan struct{}) {
 			all.Go(func() { a.newStreamConsumer(s).run(ctx) })
 		} else {
 			p = a.newGRPCProducer(s)
-			all.Go(func() { a.consumeByGRPC(ctx, s) })
+			all.Go(func() { a.consumeByGRPC(ctx, sending, s) })
 		}
 		all.Go(func() { p.run(ctx) })
 		all.Go(func() { a.produce(ctx, sending, s, p) })

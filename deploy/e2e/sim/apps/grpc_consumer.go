@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -20,16 +21,23 @@ const (
 	// retryPause is for how long a consumer puts off a message on which its listener has failed.
 	retryPause = 2 * time.Second
 	batchSize  = 16
+	// slowPause is the longest between two receives of a slow consumer.
+	slowPause = 2 * longestPause
 )
 
 // simpleConsumer is a member of a group.
 type simpleConsumer struct {
 	*grpcClient
 	group, topic string
+	// slowUntil makes it take fewer messages than are sent, until it is closed; nil: it is not slow.
+	slowUntil <-chan struct{}
 }
 
-func (a *Apps) consumeByGRPC(ctx context.Context, s Stream) {
-	c := simpleConsumer{newGRPCClient(a.newClient(s, "consumer")), s.Topic, s.Topic}
+func (a *Apps) consumeByGRPC(ctx context.Context, sending <-chan struct{}, s Stream) {
+	c := simpleConsumer{grpcClient: newGRPCClient(a.newClient(s, "consumer")), group: s.Topic, topic: s.Topic}
+	if a.o.SlowConsumer && s == Streams()[0] {
+		c.slowUntil = sending
+	}
 	c.run(ctx, func(m *v2.Message) {
 		sys := m.GetSystemProperties()
 		from := fmt.Sprintf("queue %d at %d by %s", sys.GetQueueId(), sys.GetQueueOffset(), c.o.Proxies[c.at])
@@ -43,7 +51,7 @@ func (a *Apps) consumeByGRPC(ctx context.Context, s Stream) {
 
 // ConsumeLatest is a member of a new group with consume.from=latest, until ctx ends.
 func (a *Apps) ConsumeLatest(ctx context.Context, group string, created time.Time, report func(...judge.Finding)) {
-	c := simpleConsumer{newGRPCClient(client{a, group + "/consumer"}), group, Streams()[0].Topic}
+	c := simpleConsumer{newGRPCClient(client{a, group + "/consumer"}), group, Streams()[0].Topic, nil}
 	c.logf("starts")
 	c.run(ctx, func(m *v2.Message) {
 		report(a.o.History.DeliverToLatest(IDOf(m.GetBody()), group, created)...)
@@ -53,7 +61,7 @@ func (a *Apps) ConsumeLatest(ctx context.Context, group string, created time.Tim
 
 func (c simpleConsumer) run(ctx context.Context, handle func(*v2.Message)) {
 	for ctx.Err() == nil {
-		batch, err := c.receive(ctx)
+		batch, err := c.receive(ctx, c.pace(ctx))
 		for _, m := range batch {
 			handle(m)
 		}
@@ -64,13 +72,27 @@ func (c simpleConsumer) run(ctx context.Context, handle func(*v2.Message)) {
 	}
 }
 
+// pace lets a slow consumer wait, and returns how many messages the next receive asks for.
+func (c simpleConsumer) pace(ctx context.Context) int32 {
+	if c.slowUntil == nil {
+		return batchSize
+	}
+	select {
+	case <-c.slowUntil:
+		return batchSize
+	default:
+		backoff.Sleep(ctx, rand.N(slowPause))
+		return 1
+	}
+}
+
 // receive returns no message of an answer that breaks off.
-func (c simpleConsumer) receive(ctx context.Context) (batch []*v2.Message, _ error) {
+func (c simpleConsumer) receive(ctx context.Context, most int32) (batch []*v2.Message, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, awaitTime+requestTimeout)
 	defer cancel()
 	stream, err := c.proxy().ReceiveMessage(c.signed(ctx), &v2.ReceiveMessageRequest{
 		Group: resource(c.group), MessageQueue: &v2.MessageQueue{Topic: resource(c.topic), Id: -1},
-		FilterExpression: &v2.FilterExpression{Type: v2.FilterType_TAG, Expression: "*"}, BatchSize: batchSize,
+		FilterExpression: &v2.FilterExpression{Type: v2.FilterType_TAG, Expression: "*"}, BatchSize: most,
 		InvisibleDuration: durationpb.New(invisibleTime), LongPollingTimeout: durationpb.New(awaitTime),
 	})
 	var status *v2.Status
