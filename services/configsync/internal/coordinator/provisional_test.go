@@ -77,9 +77,10 @@ func TestTheMasterCorrectsTheStartOfAGroupThatAStandInDidNotKnow(t *testing.T) {
 }
 
 func TestAStartThatAPullerHasChosenAtAStandInStays(t *testing.T) {
+	byTime := &configsyncv1.GroupStart{Timestamp: new(int64(1))}
 	for name, c := range map[string]*claim{
 		"the first message": {},
-		"a time":            {Committed: 10, Next: 10, Chosen: true, Start: &configsyncv1.GroupStart{Timestamp: new(int64(1))}},
+		"a time":            {Committed: 10, Next: 10, Chosen: true, Start: byTime},
 		"a seek":            {Committed: 10, Next: 10, Chosen: true},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 )
 
-// startTime returns what another broker group is told about the start of the group.
+// startTime returns what the coordinator reports to another broker group about the start of the group.
 func (r *rig) startTime() int64 {
 	resp, err := r.c.AlignStart(r.ctx(), &configsyncv1.AlignStartRequest{Group: "G", Topic: "T"})
 	r.must(err)
