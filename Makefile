@@ -60,17 +60,7 @@ CHROMIUM ?= chromium
 console: build ## The web console in headless Chromium: each page, a failover, a resend, a login, 10,000 topics; screenshots in bin/screenshots (CHROMIUM=path).
 	go test -C deploy/e2e/console -count=1 -v -timeout 10m -chromium $(CHROMIUM) -bin $(abspath $(BIN)) -shots $(abspath $(BIN))/screenshots
 
-ROUNDS ?= 20
-
-.PHONY: torture
-torture: build ## Whole nodes killed, frozen, cut off and promoted under load; histories checked (ROUNDS=20 SEED=n FORM=broker; SECURE=1: with rights and TLS).
-	@go run ./deploy/e2e/torture -bin $(BIN) -form $(FORM) -rounds $(ROUNDS) -seed $(or $(SEED),0) $(if $(SECURE),-secure)
-
 DURATION ?= 10m
-
-.PHONY: torture-failover
-torture-failover: build ## Storages killed, frozen and cut off under load, and no operator promotes; histories and pauses checked (DURATION=10m SEED=n FORM=broker LAYOUT=3,5,witness,mutual).
-	@go run ./deploy/e2e/torture -bin $(BIN) -form $(FORM) -layout $(or $(LAYOUT),all) -failover $(DURATION) -seed $(or $(SEED),0)
 
 .PHONY: simulate
 simulate: ## Whole clusters under faults on a simulated network, disks and clock; the same command resumes (SEEDS=1-20 LAYOUT=3,5,witness,mutual,sync,async FORM=broker,services DURATION=10m).
@@ -142,10 +132,10 @@ race: build ## The tests of make test with the race detector, also the heaviest 
 	@pkgs=$$(go list $(PKGS) | grep -Ev '/internal/($(NO_RACE))$$'); \
 	  GORACE=atexit_sleep_ms=0 TANDEM_TEST_BIN=$(abspath $(BIN)) $(GOTEST) -race -short -p 3 -timeout 15m $$pkgs
 
-# Simulations and sweeps are left out: pauses only make them long.
+# Sweeps are left out: pauses only make them long.
 .PHONY: delays
 delays: ## The service tests with pauses where goroutines meet, to find races (LATE=derived/dispatch: that task wakes up late).
-	go run ./deploy/e2e/delays -late '$(LATE)' -- -short -count=1 -shuffle=on -parallel 5 -timeout 20m -skip 'RandomSchedules|CrashPoints' \
+	go run ./deploy/e2e/delays -late '$(LATE)' -- -short -count=1 -shuffle=on -parallel 5 -timeout 20m -skip CrashPoints \
 	  $(if $(filter file,$(origin PKGS)),./services/*/app ./services/tandemctl/internal/cli ./pkg/client/...,$(PKGS))
 
 .PHONY: soak
@@ -160,7 +150,7 @@ fuzz: ## Each fuzz target for 30 s.
 .PHONY: bench
 bench: ## Speed beside RocketMQ, NATS and hashicorp/raft, or with REF=commit beside that revision, in one run (ROWS=3,15 ROUNDS=5; LOADS=live SERVERS=broker WARM=2 PROFILE=folder).
 	@go run ./deploy/e2e/bench -rows "$(ROWS)" -ref "$(REF)" -loads "$(LOADS)" -servers "$(SERVERS)" -profile "$(PROFILE)" \
-	  $(if $(WARM),-warm $(WARM)) $(if $(filter file,$(origin ROUNDS)),,-rounds $(ROUNDS))
+	  $(if $(WARM),-warm $(WARM)) $(if $(ROUNDS),-rounds $(ROUNDS))
 
 .PHONY: pgo
 pgo: ## Merge the profiles of broker that make bench PROFILE=folder took into services/broker/default.pgo, which guides its build (PROFILE=folder).
@@ -206,13 +196,11 @@ ci-code: ## The first half of ci: lint, lint-deploy, test, test-long and race (a
 	@for target in lint lint-deploy test test-long race; do .ci/stage $$target $(MAKE) $$target; done
 
 .PHONY: ci-system
-ci-system: build ## The second half: the demo, the console, 20 rounds of torture, automatic failover, one version of RocketMQ beside it, its clients (Java 17, Maven, pip, npm, Chromium).
+ci-system: build ## The second half: the demo, the console, automatic failover, one version of RocketMQ beside it, its clients (Java 17, Maven, pip, npm, Chromium).
 	@.ci/stage demo go run ./deploy/e2e/demo -bin $(BIN)
 	@.ci/stage e2e go test -vet=off -timeout 5m ./deploy/e2e/...
 	@.ci/stage console $(MAKE) -o build console
-	@.ci/stage torture go run ./deploy/e2e/torture -bin $(BIN) -rounds 10
-	@.ci/stage torture-secure go run ./deploy/e2e/torture -bin $(BIN) -rounds 10 -first 11 -secure
-	@.ci/stage failover go run ./deploy/e2e/torture -bin $(BIN) -form mixed -failover 60s -scenes all -short -noisy -parallel 5
+	@.ci/stage failover go run ./deploy/e2e/torture -bin $(BIN) -form mixed -short -noisy -parallel 6
 	@.ci/stage delivery go run ./deploy/e2e/delivery -bin $(BIN) -delayed 20000 -duration 15s -waiting 200000 \
 	  -transactions 6000 -slack 20s
 	@.ci/stage torture-ledger go run ./deploy/e2e/tortureledger -bin $(BIN) -duration 60s

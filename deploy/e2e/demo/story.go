@@ -128,7 +128,7 @@ func (s *story) readFromSlave(ctx context.Context) {
 		})
 	}
 	queues := must.Get(s.cluster.message(slave).ListQueues(ctx, &storagev1.ListQueuesRequest{Topic: topic})).GetQueues()
-	bad, maybes := s.sent.Check(slave, s.sent.Read(ctx, s.cluster.message(slave), len(queues), nil))
+	bad, maybes := s.sent.Check(slave, s.sent.Read(ctx, s.cluster.message(slave), len(queues)))
 	bad.Print()
 	must.Hold(len(bad) == 0, "%s does not show what was put", slave)
 	say("%d acknowledged, all there; %d more that were not answered PUT_OK", s.sent.Count(harness.Stored), maybes)

@@ -120,18 +120,13 @@ type Tally struct {
 }
 
 // Count adds one.
-func (t *Tally) Count(name string) { t.Add(map[string]int{name: 1}) }
-
-// Add adds counts.
-func (t *Tally) Add(counts map[string]int) {
+func (t *Tally) Count(name string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.counts == nil {
 		t.counts = map[string]int{}
 	}
-	for name, n := range counts {
-		t.counts[name] += n
-	}
+	t.counts[name]++
 }
 
 func (t *Tally) String() string {

@@ -16,34 +16,50 @@ import (
 
 // history is what a checker found.
 type history struct {
-	bad      harness.Violations
-	vanished int // seen by a reader without PUT_OK, and gone: allowed without refuseWithoutReplicas
-	maybes   int // no PUT_OK, and there
-	reads    int
-	waited   map[string]int // messages that waited in the cluster's life so far, by kind
+	bad   harness.Violations
+	reads int
+}
+
+// check waits until a healed cluster without writers is in sync, ends the readers and checks the history.
+func (h *history) check(ctx context.Context, c *group, puts *harness.Puts, rd *reading) {
+	end, _ := c.inSync(ctx)
+	var img harness.Image
+	for id, n := range c.Nodes {
+		var got harness.Image
+		must.In(n.Name, func() { got = puts.Read(ctx, c.message(id), queues) })
+		bad, _ := puts.Check(n.Name, got)
+		h.bad = append(h.bad, bad...)
+		if id == 0 {
+			img = got
+		} else if !slices.EqualFunc(img, got, slices.Equal[[]harness.Record]) {
+			h.bad.Add("%s: its queues show other messages than the queues of n0", n.Name)
+		}
+	}
+	h.checkBytes(ctx, c, end)
+	h.checkWaiters(ctx, c)
+	h.bad.Try(func() { rd.end(ctx, img) })
+	for _, r := range rd.all {
+		h.checkReader(r, img)
+	}
 }
 
 // checkReader holds what one reader saw against what is there.
-func (h *history) checkReader(r *reader, img harness.Image, puts []harness.Put, refuse bool) {
+func (h *history) checkReader(r *reader, img harness.Image) {
 	for _, b := range r.bad {
 		h.bad.Add("%s: %s", r.name, b)
 	}
 	times := map[int]int{}
 	for q, seen := range r.seen {
-		for i, rec := range seen {
+		h.reads += len(seen)
+		for at, rec := range seen {
 			times[rec.Number]++
 			if times[rec.Number] == 2 {
 				h.bad.Add("%s saw message %d twice", r.name, rec.Number)
 			}
-			at := r.from[q] + int64(i)
-			if at < int64(len(img[q])) && img[q][at] == rec {
-				continue
+			if at >= len(img[q]) || img[q][at] != rec {
+				h.bad.Add("%s saw message %d at queue %d, queue offset %d, offset %d, and it vanished",
+					r.name, rec.Number, q, at, rec.Offset)
 			}
-			if rec.Number >= 0 && rec.Number < len(puts) && !refuse && puts[rec.Number].Fate != harness.Stored {
-				h.vanished++
-				continue
-			}
-			h.bad.Add("%s saw message %d at queue %d, queue offset %d, offset %d, and it vanished", r.name, rec.Number, q, at, rec.Offset)
 		}
 	}
 }

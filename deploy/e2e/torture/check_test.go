@@ -7,15 +7,12 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
-	"github.com/tandemlog/tandem/deploy/e2e/rounds"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 )
 
-// sound is three messages in two queues: 0 and 2 acknowledged, 1 unknown and there; 3 unknown, 4 refused, both not there.
-func sound() (harness.Image, []harness.Put) {
-	return harness.Image{{record(0, 100), record(2, 300)}, {record(1, 200)}}, []harness.Put{
-		{Fate: harness.Stored}, {Fate: harness.Maybe}, {Fate: harness.Stored}, {Fate: harness.Maybe}, {Fate: harness.Absent},
-	}
+// sound is three messages in two queues.
+func sound() harness.Image {
+	return harness.Image{{record(0, 0), record(2, 400)}, {record(1, 200)}, {}, {}}
 }
 
 func record(number int, offset int64) harness.Record {
@@ -31,36 +28,26 @@ func expect(t *testing.T, h *history, want string) {
 }
 
 func TestReaders(t *testing.T) {
-	gone := func(r *reader) { r.seen[1][0] = record(3, 200) }
 	for _, tc := range []struct {
-		name     string
-		change   func(*reader)
-		refuse   bool
-		want     string
-		vanished int
+		name   string
+		change func(*reader)
+		want   string
 	}{
-		{"sound", func(*reader) {}, true, "", 0},
-		{"vanished", gone, true, "saw message 3 at queue 1, queue offset 0", 0},
-		{"vanished without a promise", gone, false, "", 1},
-		{"acknowledged and vanished", func(r *reader) { r.seen[0] = append(r.seen[0], record(2, 500)) }, false, "vanished", 0},
-		{"beyond the end", func(r *reader) { r.seen[1] = append(r.seen[1], record(3, 500)) }, true, "vanished", 0},
-		{"twice", func(r *reader) { r.seen[1] = append(r.seen[1], record(1, 200)) }, true, "saw message 1 twice", 0},
-		{"began later", func(r *reader) { r.from[0], r.seen[0] = 1, r.seen[0][1:] }, true, "", 0},
-		{"garbage", func(r *reader) { r.take(0, &storagev1.StoredMessage{QueueOffset: 2}) }, true, "not what was sent", 0},
-		{"gap", func(r *reader) { r.take(0, stand(3, 9)) }, true, "came at queue offset 3, 2 was due", 0},
-		{"again", func(r *reader) { r.take(0, stand(1, 2)) }, true, "came at queue offset 1, 2 was due", 0},
+		{"sound", func(*reader) {}, ""},
+		{"vanished", func(r *reader) { r.seen[1][0] = record(3, 200) }, "saw message 3 at queue 1, queue offset 0"},
+		{"beyond the end", func(r *reader) { r.seen[1] = append(r.seen[1], record(3, 500)) }, "vanished"},
+		{"twice", func(r *reader) { r.seen[1] = append(r.seen[1], record(1, 200)) }, "saw message 1 twice"},
+		{"garbage", func(r *reader) { r.take(0, &storagev1.StoredMessage{QueueOffset: 2}) }, "not what was sent"},
+		{"gap", func(r *reader) { r.take(0, stand(3, 9)) }, "came at queue offset 3, 2 was due"},
+		{"again", func(r *reader) { r.take(0, stand(1, 2)) }, "came at queue offset 1, 2 was due"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			img, puts := sound()
-			r := newReader("reader", make([]int64, queues), nil)
-			r.seen[0], r.seen[1] = append([]harness.Record(nil), img[0]...), append([]harness.Record(nil), img[1]...)
+			r := newReader("reader", nil)
+			r.seen = sound()
 			tc.change(r)
 			h := &history{}
-			h.checkReader(r, img, puts, tc.refuse)
+			h.checkReader(r, sound())
 			expect(t, h, tc.want)
-			if h.vanished != tc.vanished {
-				t.Errorf("%d vanished, want %d", h.vanished, tc.vanished)
-			}
 		})
 	}
 }
@@ -118,28 +105,5 @@ func TestFiles(t *testing.T) {
 			h.same("n1", "queue", ua, ub)
 			expect(t, h, tc.want)
 		})
-	}
-}
-
-func TestPlansAreReplayable(t *testing.T) {
-	newPlan := func(seed uint64, round int) rounds.Plan { return new(torture).Plan(rounds.NewDice(seed, round)) }
-	kinds := map[rounds.Kind]bool{}
-	for round := range 200 {
-		p := newPlan(7, round)
-		if p.String() != newPlan(7, round).String() {
-			t.Fatalf("round %d has two plans", round)
-		}
-		for _, f := range p.Faults {
-			kinds[f.Kind] = true
-			if f.At >= p.Lasts || f.Lasts <= 0 {
-				t.Errorf("round %d: %v", round, f)
-			}
-		}
-	}
-	if len(kinds) != 13 {
-		t.Errorf("%d kinds of faults in 200 rounds", len(kinds))
-	}
-	if newPlan(7, 1).String() == newPlan(8, 1).String() {
-		t.Error("two seeds have one plan")
 	}
 }

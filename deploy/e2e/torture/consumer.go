@@ -68,7 +68,7 @@ func (r *reader) saw(queue int32, m *consumer.Message) bool {
 	number, err := harness.Number(m)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	at, seen := m.GetQueueOffset()-r.from[queue], r.seen[queue]
+	at, seen := m.GetQueueOffset(), r.seen[queue]
 	return err == nil && at >= 0 && at < int64(len(seen)) &&
 		seen[at] == harness.Record{Number: number, Offset: m.GetOffset()}
 }

@@ -19,24 +19,21 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/rounds"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
 // release1 is the commit of the first release.
 const release1 = "495fd2d"
 
-// failover is a run without an operator.
+// failover is a run of scenes.
 type failover struct {
-	*rounds.Run
-	duration        time.Duration // of random faults
-	scenes, layouts string
-	parallel        int
-	short, noisy    bool
+	*harness.Run
+	scenes, layouts       string
+	parallel              int
+	short, noisy, verbose bool
 
 	began  time.Time
 	oldBin string
-	waited rounds.Tally
 
 	mu       sync.Mutex // of these, which are by the titles of scenes
 	running  map[string]*trial
@@ -81,31 +78,25 @@ func (f *failover) run(ctx context.Context) {
 		f.oldBin = must.Get(cluster.BuildCommit(ctx, filepath.Join(f.Root, release1), release1, "storage", "configsync"))
 	}
 	f.began, f.running, f.outcomes = time.Now(), map[string]*trial{}, map[string]*outcome{}
-	fmt.Printf("%d scenes, and random faults for %v (replay their plan: -seed %d)\n", len(scenes), f.duration, f.Seed)
-	var all sync.WaitGroup
+	fmt.Printf("%d scenes\n", len(scenes))
 	var shown harness.Load
-	var random []scene
-	for _, y := range layouts {
-		lives := randomScenes(f.Seed, y, f.duration)
-		f.start(ctx, &all, lives, 1)
-		random = append(random, lives...)
-	}
-	f.start(ctx, &all, scenes, max(f.parallel, 1))
 	shown.Go(ctx, f.showProgress)
-	all.Wait()
+	f.playAll(ctx, scenes)
 	shown.Cancel()
 	must.Do(ctx.Err())
-	f.table(scenes, random)
+	f.table(scenes)
 }
 
-// start plays scenes in their order, so many at a time.
-func (f *failover) start(ctx context.Context, all *sync.WaitGroup, scenes []scene, parallel int) {
+// playAll plays scenes in their order, several at a time.
+func (f *failover) playAll(ctx context.Context, scenes []scene) {
+	var all sync.WaitGroup
+	defer all.Wait()
 	next := make(chan scene, len(scenes))
 	for _, s := range scenes {
 		next <- s
 	}
 	close(next)
-	for range parallel {
+	for range max(f.parallel, 1) {
 		all.Go(func() {
 			for s := range next {
 				o := &outcome{}
@@ -125,8 +116,8 @@ func (f *failover) start(ctx context.Context, all *sync.WaitGroup, scenes []scen
 
 // stage plays a scene on a fresh cluster.
 func (f *failover) stage(ctx context.Context, s scene, o *outcome) {
-	s.copies, s.failover, s.flush = s.layout.nodes(), true, cmp.Or(s.flush, "ASYNC_FLUSH")
-	s.required, s.refuse = s.copies/2, s.copies > 2 // a master with refuseWithoutReplicas would not go on alone
+	s.copies, s.flush = s.layout.nodes(), cmp.Or(s.flush, "ASYNC_FLUSH")
+	s.required = s.copies / 2
 	s.syncTimeout = syncTimeout
 	if f.short && s.ci != "" {
 		s.syncTimeout = shortSyncTimeout
@@ -149,7 +140,7 @@ func (f *failover) stage(ctx context.Context, s scene, o *outcome) {
 	file := must.Get(os.Create(filepath.Join(l.Dir, "faults.log")))
 	t := newTrial(c, o, log.New(file, s.title()+" ", log.Lmicroseconds))
 	t.short, t.noisy = f.short, f.noisy
-	if f.Verbose {
+	if f.verbose {
 		t.log.SetOutput(io.MultiWriter(file, os.Stdout))
 	}
 	t.ctx, t.abort = context.WithCancelCause(ctx)
@@ -186,7 +177,6 @@ func (f *failover) finish(s scene, o *outcome) {
 	defer f.mu.Unlock()
 	delete(f.running, s.title())
 	f.outcomes[s.title()] = o
-	f.waited.Add(o.waited)
 	fmt.Printf("%4.0f s  %-22s %s\n", time.Since(f.began).Seconds(), s.title(), o.verdict())
 	o.bad.Print()
 }
@@ -199,47 +189,17 @@ func (o *outcome) verdict() string {
 }
 
 // table prints the outcomes and fails unless everything held.
-func (f *failover) table(scenes, random []scene) {
+func (f *failover) table(scenes []scene) {
 	fmt.Println("\n                                       no master, s   longest pause, s")
 	fmt.Println("scene/layout           steps changes     p50     max  producer  reader   PUT_OK    reads")
 	bad := 0
-	for _, s := range slices.Concat(scenes, random) {
+	for _, s := range scenes {
 		o := f.outcomes[s.title()]
 		fmt.Printf("%-22s %5d %7d %7.2f %7.2f %9.2f %7.2f %8d %8d  %s\n", s.title(), len(o.pauses), o.changes,
 			harness.Percentile(o.pauses, 50).Seconds(), harness.Percentile(o.pauses, 100).Seconds(),
 			o.producers.Seconds(), o.readers.Seconds(), o.confirmed, o.reads, o.verdict())
 		bad += len(o.bad)
 	}
-	for _, kind := range [][]layout{groups, pairs} {
-		if !f.enoughElections(random, kind) {
-			bad++
-		}
-	}
-	if len(random) > 0 {
-		fmt.Println("messages that waited:", &f.waited)
-	}
 	must.Hold(bad == 0, "%d violations", bad)
 	fmt.Printf("FAILOVER OK (%.0f s)\n", time.Since(f.began).Seconds())
-}
-
-// enoughElections prints what random faults have done to these layouts together, and reports whether the run counts.
-func (f *failover) enoughElections(random []scene, kind []layout) bool {
-	elections, longest, played := 0, time.Duration(0), []layout(nil)
-	for _, s := range random {
-		if o := f.outcomes[s.title()]; slices.Contains(kind, s.layout) {
-			elections, longest = elections+o.changes, max(longest, harness.Percentile(o.pauses, 100))
-			played = slices.Compact(append(played, s.layout))
-		}
-	}
-	if len(played) == 0 {
-		return true
-	}
-	fmt.Printf("random faults on %v, seed %d: %d elections of another master, at most %.2f s without one\n",
-		played, f.Seed, elections, longest.Seconds())
-	// Chance decides too much in a run of one life.
-	if least := len(played) * int(f.duration/electionEvery); elections < least && f.duration > lifeOfCluster {
-		fmt.Println("   VIOLATION: fewer elections than", least)
-		return false
-	}
-	return true
 }

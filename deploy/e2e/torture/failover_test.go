@@ -3,7 +3,6 @@ package main
 import (
 	"io"
 	"log"
-	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
@@ -59,19 +58,8 @@ func TestScenesAreChosenByNameAndLayout(t *testing.T) {
 	}
 }
 
-func TestRandomFaultsLastUpToThreeTimeouts(t *testing.T) {
-	r := rand.New(rand.NewPCG(1, 2))
-	for range 1000 {
-		for _, b := range newBlows(r, 5) {
-			if b.lasts < 0 || b.lasts > 3*timeout {
-				t.Fatalf("%+v", b)
-			}
-		}
-	}
-}
-
 func TestAConsumerMayRepeatOnlyWhatItSaw(t *testing.T) {
-	r := newReader("consumer", make([]int64, queues), nil)
+	r := newReader("consumer", nil)
 	r.take(0, stand(0, 4))
 	if !r.saw(0, stand(0, 4)) || r.saw(0, stand(0, 8)) || r.saw(0, stand(1, 4)) {
 		t.Error("only the same message at the same place is a repetition")

@@ -5,14 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
 	"time"
 
 	"google.golang.org/grpc"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -26,14 +24,12 @@ const (
 
 // settings are what differs between groups.
 type settings struct {
-	refuse           bool
 	flush            string
 	copies, required int
 	logSize          int64 // maxLogSize; 0: no retention, and no messages that wait
 
-	failover    bool // no operator promotes, all times are the defaults, and the load is paced
 	configSync  bool
-	syncTimeout time.Duration // ha.configSyncTimeout, with failover
+	syncTimeout time.Duration // ha.configSyncTimeout
 	smallDisk   bool          // n0 has a disk that can be filled
 	release1    string        // the folder of release 1's binaries, to be run in place of this tree's
 
@@ -42,22 +38,18 @@ type settings struct {
 	spare  int  // further nodes, which are not of the group yet
 }
 
-// slaveGone is the silence after which a master gives a slave up.
-const slaveGone = 700 * time.Millisecond
-
 // group is the nodes, the links between them and the connections of the clients.
 type group struct {
 	*cluster.Cluster
 	settings
 	links   cluster.Mesh   // gRPC
 	raw     []*faults.Link // raw port of a node
-	streams cluster.Mesh   // with failover: to the raw ports, so that one slave can be cut off
+	streams cluster.Mesh   // to the raw ports, so that one slave can be cut off
 	disk    *faults.Disk   // of n0; nil: it has none of its own
 	conns   []*grpc.ClientConn
 	witness *witness // nil without one
 
 	waiters waiters
-	checked harness.Image // at the last check; retention removes only such messages
 }
 
 // newGroup returns a group, which ends with its launcher. It is not started.
@@ -65,10 +57,11 @@ func newGroup(ctx context.Context, l *cluster.Launcher, s settings) *group {
 	if s.secure {
 		must.Do(l.Secure(cluster.Security{Rights: "enforce", TLS: "require"}))
 	}
+	refuse := s.copies > 2 // the master of a pair would not go on alone
 	c := &group{settings: s, Cluster: l.Group(s.copies+s.spare, "brokerClusterName=torture", "flushDiskType="+s.flush,
 		"mappedFileSizeCommitLog=1MiB", "mappedFileSizeConsumeQueue=6000", "maxMessageSize=64KiB",
 		fmt.Sprint("defaultTopicQueueNums=", queues), "ha.masterRole=SYNC_MASTER",
-		fmt.Sprint("ha.refuseWithoutReplicas=", s.refuse))}
+		fmt.Sprint("ha.refuseWithoutReplicas=", refuse))}
 	if s.configSync {
 		c.AddSyncs("brokerClusterName=torture")
 	}
@@ -76,14 +69,10 @@ func newGroup(ctx context.Context, l *cluster.Launcher, s settings) *group {
 	if s.smallDisk {
 		c.disk = must.Get(l.Mount(c.Nodes[0].Dir, faults.SmallDisk))
 	}
-	callTimeout := 2 * time.Second
-	if s.failover {
-		callTimeout = 0
-	}
 	if l.Keys() != nil {
 		c.useAccount()
 	}
-	must.Do(c.Connect(ctx, callTimeout))
+	must.Do(c.Connect(ctx, 0))
 	return c
 }
 
@@ -118,9 +107,6 @@ func (c *group) wire() {
 		}
 		n.Set(cluster.Storage, "haAdvertise="+raw.Addr())
 	}
-	if !c.failover {
-		return
-	}
 	if len(c.Nodes) == 2 { // a raw port has one caller, so no address is rewritten, and TLS can be on
 		c.streams = cluster.Mesh{{0, 1}: c.raw[1], {1, 0}: c.raw[0]}
 		return
@@ -131,16 +117,13 @@ func (c *group) wire() {
 	}
 }
 
-// configure gives a node the current settings for its next start. Without failover times are short, so that a round
-// sees links being given up.
+// configure gives a node the current settings for its next start.
 func (c *group) configure(n *cluster.Node) {
 	set := func(settings ...string) { n.Set(cluster.Storage, settings...) }
 	n.SetPeers(c.links.From(n.ID, c.Addrs)[:c.copies])
 	n.Set(cluster.ConfigSync, "peers="+strings.Join(c.SyncAddrs[:c.copies], ","))
 	set(fmt.Sprint("ha.required=", c.required))
 	switch syncTimeout := fmt.Sprint("ha.configSyncTimeout=", c.syncTimeout); {
-	case !c.failover:
-		set("haSendHeartbeatInterval=100ms", fmt.Sprint("haHousekeepingInterval=", slaveGone), "slaveTimeout=500ms")
 	case c.witness != nil:
 		set("ha.witness="+c.witness.links[[2]int{n.ID, witnessID}].Addr(), syncTimeout)
 	case c.release1 == "" && !c.plain:
@@ -161,35 +144,9 @@ func (c *group) admin(id int) storagev1.StorageAdminServiceClient {
 }
 
 func (c *group) status(ctx context.Context, id int) (*storagev1.StatusResponse, error) {
-	limit := 300 * time.Millisecond
-	if c.failover { // groups side by side share the machine
-		limit = timeout
-	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return c.admin(id).Status(ctx, &storagev1.StatusRequest{}, grpc.WaitForReady(true))
-}
-
-// master returns the writable master; without one, false.
-func (c *group) master(ctx context.Context) (int, bool) {
-	var all sync.WaitGroup
-	epochs := make([]int64, c.copies)
-	for id := range c.copies {
-		all.Go(func() {
-			st, err := c.status(ctx, id)
-			if e := st.GetEpochs(); err == nil && st.GetOpen() && len(e) > 0 {
-				epochs[id] = e[len(e)-1].GetEpoch()
-			}
-		})
-	}
-	all.Wait()
-	best := 0
-	for id, e := range epochs {
-		if e > epochs[best] {
-			best = id
-		}
-	}
-	return best, epochs[best] > 0
 }
 
 // healTime is how long the nodes may take to be in sync once nothing is in their way.
@@ -197,7 +154,6 @@ const healTime = 60 * time.Second
 
 // inSync waits until all nodes have and serve the same. It returns the end of the log and the master.
 func (c *group) inSync(ctx context.Context) (end int64, master int) {
-	next, promote := 0, time.Now().Add(3*time.Second)
 	limit := wait.Limit{Patience: healTime, Pause: 20 * time.Millisecond}
 	must.Do(limit.For(ctx, "nodes in sync after everything was healed", func(ctx context.Context) error {
 		var why string
@@ -205,11 +161,6 @@ func (c *group) inSync(ctx context.Context) (end int64, master int) {
 		must.Do(c.Deaths())
 		if why == "" {
 			return nil
-		}
-		if _, ok := c.master(ctx); !ok && !c.failover && time.Now().After(promote) {
-			// A demotion may have left the cluster without a master.
-			_ = c.promote(ctx, next)
-			next, promote = (next+1)%c.copies, time.Now().Add(3*time.Second)
 		}
 		return errors.New(why)
 	}))

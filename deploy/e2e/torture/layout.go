@@ -27,9 +27,6 @@ var (
 // nodes is the number of nodes of a broker group.
 func (y layout) nodes() int { return map[layout]int{three: 3, five: 5, witnessed: 2, mutual: 2}[y] }
 
-// targets is the number of machines that can suffer a fault.
-func (y layout) targets() int { return map[layout]int{three: 3, five: 5, witnessed: 3, mutual: 4}[y] }
-
 // chooseLayouts returns the layouts of a list of names.
 func chooseLayouts(list string) (chosen []layout, err error) {
 	if list == "all" {

@@ -9,28 +9,22 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 )
 
-func newPuts() *harness.Puts { return &harness.Puts{Topic: topic, Queues: queues} }
+// pace is the pause after each put, or after each eight of a stream.
+const pace = 150 * time.Millisecond
 
 // load puts messages until it is stopped.
 type load struct {
 	harness.Load
 	puts    *harness.Puts
-	pace    time.Duration // pause after each put, or each eight of a stream
-	writers []*timeline   // when each was answered PUT_OK
-	until   time.Time     // when it will be stopped; zero: not known
-	full    func() bool   // with more messages, retention would remove some before they are checked
+	writers []*timeline // when each was answered PUT_OK
+	full    func() bool // with more messages, retention would remove some before they are checked
 }
 
-func startLoad(ctx context.Context, c *group, puts *harness.Puts, until time.Time) *load {
-	kept := func() int64 { return int64(puts.Count(harness.Stored) + puts.Count(harness.Maybe)) }
-	ld, most := &load{puts: puts, until: until}, kept()+(c.logSize-4*logFile)/messageSize
-	ld.full = func() bool { return c.logSize > 0 && kept() > most }
-	o := client.ProducerOptions{RetryFor: 200 * time.Millisecond, MaxInFlight: 128, MaxBatch: 16}
-	unary, streams := 4, 2
-	if c.failover {
-		o, unary, streams, ld.pace = client.ProducerOptions{MaxInFlight: 128}, 2, 1, 150*time.Millisecond
-	}
-	p := c.Client.Producer(o)
+func startLoad(ctx context.Context, c *group, puts *harness.Puts) *load {
+	const unary, streams = 2, 1
+	ld, most := &load{puts: puts}, int((c.logSize-4*logFile)/messageSize)
+	ld.full = func() bool { return c.logSize > 0 && puts.Count(harness.Stored)+puts.Count(harness.Maybe) > most }
+	p := c.Client.Producer(client.ProducerOptions{MaxInFlight: 128})
 	for i := range unary + streams {
 		write, progress := ld.unary, &timeline{}
 		if i >= unary {
@@ -52,7 +46,7 @@ func (ld *load) unary(ctx context.Context, p *client.Producer, progress *timelin
 		if ld.puts.PutNext(ctx, p) {
 			progress.mark()
 		}
-		backoff.Sleep(ctx, ld.pace)
+		backoff.Sleep(ctx, pace)
 	}
 }
 
@@ -72,7 +66,7 @@ func (ld *load) stream(ctx context.Context, p *client.Producer, progress *timeli
 					return err
 				}
 				if sent%8 == 0 {
-					backoff.Sleep(ctx, max(ld.pace, 5*time.Millisecond))
+					backoff.Sleep(ctx, pace)
 				}
 			}
 			return nil

@@ -21,21 +21,20 @@ type reader struct {
 	follow func(ctx context.Context, r *reader, queue int32)
 
 	mu   sync.Mutex
-	from []int64       // first queue offset, by queue
-	seen harness.Image // by queue, without a gap from there
+	seen harness.Image // by queue, without a gap
 	bad  []string
 
 	progress timeline // of queue 0
 }
 
-func newReader(name string, from []int64, follow func(context.Context, *reader, int32)) *reader {
-	return &reader{name: name, follow: follow, from: from, seen: make(harness.Image, queues)}
+func newReader(name string, follow func(context.Context, *reader, int32)) *reader {
+	return &reader{name: name, follow: follow, seen: make(harness.Image, queues)}
 }
 
 func (r *reader) next(queue int32) int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.from[queue] + int64(len(r.seen[queue]))
+	return int64(len(r.seen[queue]))
 }
 
 // take adds a message; whatever is not the next one of its queue is a violation.
@@ -43,7 +42,7 @@ func (r *reader) take(queue int32, m *storagev1.StoredMessage) {
 	number, err := harness.Number(m)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	want := r.from[queue] + int64(len(r.seen[queue]))
+	want := int64(len(r.seen[queue]))
 	switch {
 	case err != nil:
 		r.bad = append(r.bad, err.Error())
@@ -57,7 +56,7 @@ func (r *reader) take(queue int32, m *storagev1.StoredMessage) {
 	}
 }
 
-// reading is the readers of one round.
+// reading is the readers of one scene.
 type reading struct {
 	harness.Load
 	all []*reader
@@ -65,23 +64,18 @@ type reading struct {
 
 // startReaders starts a reader per node, one that asks whichever node answers, and one that has a stream open.
 // With config sync a consumer comes last.
-func startReaders(ctx context.Context, c *group, from []int64) *reading {
+func startReaders(ctx context.Context, c *group) *reading {
 	rd := &reading{}
-	pause, few := 5*time.Millisecond, 0
-	if c.failover {
-		pause, few = time.Second, 200
-	}
 	for id := range c.Nodes {
 		m := c.message(id)
-		rd.all = append(rd.all, newReader("reader of "+c.Nodes[id].Name, from, poll(pause, few, func(ctx context.Context, req *client.GetRequest) (*client.GetResponse, error) {
-			return m.Get(ctx, req)
-		})))
+		get := func(ctx context.Context, req *client.GetRequest) (*client.GetResponse, error) { return m.Get(ctx, req) }
+		rd.all = append(rd.all, newReader("reader of "+c.Nodes[id].Name, poll(get)))
 	}
 	rd.all = append(rd.all,
-		newReader("roaming reader", from, poll(pause, few, c.Client.Reader().Get)),
-		newReader("streaming reader", from, func(ctx context.Context, r *reader, queue int32) { tail(ctx, c, r, queue) }))
+		newReader("roaming reader", poll(c.Client.Reader().Get)),
+		newReader("streaming reader", func(ctx context.Context, r *reader, queue int32) { tail(ctx, c, r, queue) }))
 	if c.configSync {
-		rd.all = append(rd.all, newReader("consumer", from, c.consume))
+		rd.all = append(rd.all, newReader("consumer", c.consume))
 	}
 	for _, r := range rd.all {
 		for q := range int32(queues) {
@@ -93,8 +87,9 @@ func startReaders(ctx context.Context, c *group, from []int64) *reading {
 
 // poll asks again and again, with a pause after an answer with few messages.
 func poll(
-	pause time.Duration, few int, get func(context.Context, *client.GetRequest) (*client.GetResponse, error),
+	get func(context.Context, *client.GetRequest) (*client.GetResponse, error),
 ) func(context.Context, *reader, int32) {
+	const pause, few = time.Second, 200
 	return func(ctx context.Context, r *reader, queue int32) {
 		for ctx.Err() == nil {
 			call, cancel := context.WithTimeout(ctx, 400*time.Millisecond)

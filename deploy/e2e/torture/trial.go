@@ -71,7 +71,7 @@ type outcome struct {
 
 func newTrial(c *group, o *outcome, l *log.Logger) *trial {
 	return &trial{
-		group: c, outcome: o, log: l, puts: newPuts(),
+		group: c, outcome: o, log: l, puts: &harness.Puts{Topic: topic, Queues: queues},
 		hit: map[int]bool{}, disturbed: map[*faults.Link]int{}, masters: []int{0},
 	}
 }
@@ -94,10 +94,10 @@ func (t *trial) perform(s scene) {
 
 // play runs a scene under load and checks the history.
 func (t *trial) play(scene func(*trial)) {
-	must.In("a fresh cluster", func() { t.prepare(t.ctx, 20*time.Second) })
-	rd := startReaders(t.ctx, t.group, make([]int64, queues))
+	must.In("a fresh cluster", func() { t.prepare(t.ctx) })
+	rd := startReaders(t.ctx, t.group)
 	defer rd.Cancel()
-	ld := startLoad(t.ctx, t.group, t.puts, time.Time{})
+	ld := startLoad(t.ctx, t.group, t.puts)
 	t.writers, t.reader = ld.writers, &rd.all[len(rd.all)-1].progress
 	for id := range t.Nodes {
 		ld.Go(t.ctx, func(ctx context.Context) {
@@ -248,13 +248,12 @@ func (t *trial) promised() (epoch int64) {
 	return epoch
 }
 
-// bounds are what a step may do to the group.
+// bounds are what a step may do to the group. The other pair of the layout mutual must be undisturbed.
 type bounds struct {
 	changes   int           // of the master
 	pause     time.Duration // without a master while a quorum is under no fault
 	sameEpoch bool
 	planned   bool // producers keep to pause too
-	both      bool // they hold for the other pair too; else that pair must be undisturbed
 }
 
 // step does something to a group that is ready, waits until it is so again, and holds what happened against the bounds.
@@ -272,14 +271,11 @@ func (t *trial) step(b bounds, do func()) {
 
 // measure is step for a group in any state.
 func (t *trial) measure(b bounds, do func()) {
-	switch {
-	case t.neighbour == nil:
+	if t.neighbour == nil {
 		t.measureOwn(b, do)
-	case b.both:
-		t.measureOwn(b, func() { t.neighbour.measureOwn(b, do) })
-	default:
-		t.measureOwn(b, func() { t.neighbour.measureOwn(undisturbed, do) })
+		return
 	}
+	t.measureOwn(b, func() { t.neighbour.measureOwn(undisturbed, do) })
 }
 
 // measureOwn is measure without the other pair.

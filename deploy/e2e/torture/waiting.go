@@ -28,9 +28,10 @@ type waiters struct {
 	prepared bool                  // the log is filled, and checks are answered
 }
 
-// prepare waits for a fresh cluster. With retention it puts messages that wait for up to d, and then more than
+// prepare waits for a fresh cluster. With retention it puts messages that wait for 10 to 20 s, and then more than
 // maxLogSize: retention has to carry them forward, and removes a file for each one that the load fills.
-func (c *group) prepare(ctx context.Context, d time.Duration) {
+func (c *group) prepare(ctx context.Context) {
+	const leastDelay = 10 * time.Second
 	_, master := c.inSync(ctx)
 	if c.logSize == 0 {
 		return
@@ -40,7 +41,7 @@ func (c *group) prepare(ctx context.Context, d time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, healTime)
 	defer cancel()
 	for i := range 5 * kinds {
-		c.waiters.Put(ctx, p, waiting.Kind(i%kinds), d/2+rand.N(d/2))
+		c.waiters.Put(ctx, p, waiting.Kind(i%kinds), leastDelay+rand.N(leastDelay))
 	}
 	m := &client.Message{Topic: "Ballast", Body: make([]byte, logFile/17-500)}
 	for _, bytes := range []int64{c.logSize - 2*ballast, 3 * ballast} {
@@ -57,17 +58,11 @@ func (c *group) answerChecks(ctx context.Context) {
 	go c.waiters.AnswerChecks(ctx, c.Client.Producer(client.ProducerOptions{})) //nolint:errcheck // it ends with ctx
 }
 
-// wait puts messages of all kinds in turn. They are due within a second or two, and by the end of a round.
+// wait puts messages of all kinds in turn. They are due within a second or two.
 func (ld *load) wait(ctx context.Context, c *group, p *client.Producer) {
 	for i := 0; !ld.ended(ctx); i++ {
-		longest := 2 * time.Second
-		if !ld.until.IsZero() {
-			longest = max(time.Until(ld.until), 100*time.Millisecond)
-		}
-		if k := waiting.Kind(i % kinds); k != waiting.Level || longest > time.Second {
-			c.waiters.Put(ctx, p, k, 20*time.Millisecond+rand.N(longest))
-		}
-		backoff.Sleep(ctx, max(ld.pace/2, 3*time.Millisecond))
+		c.waiters.Put(ctx, p, waiting.Kind(i%kinds), 20*time.Millisecond+rand.N(2*time.Second))
+		backoff.Sleep(ctx, pace/2)
 	}
 }
 
@@ -119,7 +114,6 @@ func (h *history) checkWaiters(ctx context.Context, c *group) {
 	c.readDelivered(ctx, 0)
 	v := c.waiters.Judge()
 	h.bad = slices.Concat(h.bad, v.Lost, v.Early, v.Forbidden)
-	h.waited = v.Confirmed
 	for _, e := range v.Delivered {
 		if e.Copies > 1 {
 			h.bad.Add("delivered more than once: %v", e)

@@ -63,11 +63,6 @@ func (t *trial) addOutcome(other *trial) {
 	}
 	t.producers, t.readers = max(t.producers, other.producers), max(t.readers, other.readers)
 	t.changes, t.confirmed, t.reads = t.changes+other.changes, t.confirmed+other.confirmed, t.reads+other.reads
-	for kind, n := range other.waited {
-		if t.waited != nil {
-			t.waited[kind] += n
-		}
-	}
 }
 
 // witnessed returns the nodes that have every confirmed message, as the witness says; nil without an answer.

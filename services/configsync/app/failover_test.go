@@ -4,8 +4,6 @@ import (
 	"testing"
 	"time"
 
-	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
@@ -14,23 +12,6 @@ import (
 
 // followTime is a second less the interval at which a node learns its storage's role.
 const followTime = 750 * time.Millisecond
-
-// scene plays on virtual time, with three nodes on a good network. Node 0 leads.
-func scene(t *testing.T, name string, play func(*world)) {
-	t.Helper()
-	t.Run(name, func(t *testing.T) {
-		testkit.Bubble(t, func(t *testing.T) {
-			w := newWorld(t, 0)
-			for _, n := range w.nodes {
-				n.start()
-				defer n.kill()
-			}
-			w.begin()
-			w.net.setCalm(true)
-			play(w)
-		})
-	})
-}
 
 // silence has the messages between node a and others lost without an error.
 func (w *world) silence(a int, others ...int) {
@@ -83,15 +64,7 @@ func TestFollowsTheStorageWithinASecond(t *testing.T) {
 	})
 }
 
-// createOnMaster creates a topic on node 0.
-func (w *world) createOnMaster() {
-	req := &configsyncv1.CreateTopicRequest{Topic: &configsyncv1.Topic{Name: "New"}}
-	if _, err := w.nodes[0].parts().topics.CreateTopic(w.t.Context(), req); err != nil {
-		w.t.Fatal(err)
-	}
-}
-
-// returnLate promotes node 1 and starts node 0 after a delay. Node 1 must then lead with the topic of createOnMaster.
+// returnLate promotes node 1 and starts node 0 after a delay. Node 1 must then lead with the topic New.
 func (w *world) returnLate(delay time.Duration) {
 	w.t.Helper()
 	p := w.nodes[1].parts()
@@ -113,7 +86,7 @@ func TestStartWaitKeepsNewerTables(t *testing.T) {
 	scene(t, "the group starts", func(w *world) {
 		w.nodes[1].kill()
 		w.nodes[2].kill()
-		w.createOnMaster()
+		w.createOnMaster("New")
 		w.nodes[0].kill()
 		w.nodes[1].start()
 		<-time.After(time.Minute) // its storage waits for the others
@@ -123,7 +96,7 @@ func TestStartWaitKeepsNewerTables(t *testing.T) {
 		w.nodes[2].kill()
 		w.net.noWatch.Store(true)
 		w.net.sever(func(int, int) bool { return true })
-		w.createOnMaster()
+		w.createOnMaster("New")
 		<-time.After(time.Second)
 		w.nodes[0].kill()
 		w.net.noWatch.Store(false)
@@ -143,18 +116,16 @@ func TestStartWaitKeepsNewerTables(t *testing.T) {
 func TestSlaveAwaitsThePoll(t *testing.T) {
 	t.Parallel()
 	scene(t, "the old master follows", func(w *world) {
-		w.logs.write(1, 200)
 		w.nodes[1].kill()
 		w.nodes[2].kill()
 		old := w.nodes[0].parts()
-		commit := table.Commit{Topic: "Topic0", Group: "G", Offset: w.logs.consume(1, "Topic0@G")}
+		commit := table.Commit{Topic: "Topic0", Group: "G", Offset: 200}
 		if _, err := old.registry.CommitOffsets(w.t.Context(), []table.Commit{commit}, true); err != nil {
 			w.t.Fatal(err)
 		}
-		w.logs.messages[2] = w.logs.messages[1][:150]
 		w.net.deaf[0].Store(true)
 		w.nodes[0].role.set(storage.Role{Epoch: 2})
-		l := lineage.List{w.logs.lineages[1].Last(), {Epoch: 2, Start: 150, ID: 7}}
+		l := lineage.List{w.lineage.Last(), {Epoch: 2, Start: 150, ID: 7}}
 		w.nodes[1].role.set(storage.Role{Master: true, Epoch: 2, Lineage: l})
 		w.nodes[1].start()
 		<-time.After(5 * time.Second)

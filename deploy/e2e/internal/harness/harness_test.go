@@ -4,7 +4,6 @@ import (
 	"context"
 	"io"
 	"maps"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -97,24 +96,14 @@ func TestOutcomesBecomeFates(t *testing.T) {
 // trimmed is a node with one queue of three messages, of which retention has removed the first.
 type trimmed struct{ storagev1.MessageServiceClient }
 
-func (trimmed) Get(_ context.Context, req *client.GetRequest, _ ...grpc.CallOption) (*client.GetResponse, error) {
-	resp := &client.GetResponse{MinQueueOffset: 1, MaxQueueOffset: 3}
-	if at := req.GetQueueOffset(); at == 1 || at == 2 {
-		resp.Messages = []*client.StoredMessage{
-			{QueueOffset: at, Offset: 100 * at, Message: &client.Message{Body: Body(int(at))}},
-		}
-	}
-	return resp, nil
+func (trimmed) Get(context.Context, *client.GetRequest, ...grpc.CallOption) (*client.GetResponse, error) {
+	return &client.GetResponse{MinQueueOffset: 1, MaxQueueOffset: 3}, nil
 }
 
-func TestOnlyCheckedMessagesMayBeRemoved(t *testing.T) {
+func TestAQueueWithoutItsFirstMessageFailsTheRead(t *testing.T) {
 	t.Parallel()
 	p := &Puts{}
-	got := p.Read(t.Context(), trimmed{}, 1, Image{{{0, 5}}})
-	if !slices.Equal(got[0], []Record{{0, 5}, {1, 100}, {2, 200}}) {
-		t.Errorf("got %v", got)
-	}
-	err := must.Try(func() { p.Read(t.Context(), trimmed{}, 1, nil) })
+	err := must.Try(func() { p.Read(t.Context(), trimmed{}, 1) })
 	if err == nil || !strings.Contains(err.Error(), "has nothing at 0") {
 		t.Errorf("got %v", err)
 	}

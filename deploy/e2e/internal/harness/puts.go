@@ -140,8 +140,8 @@ type Record struct {
 // Image is all queues of a node, by queue and queue offset.
 type Image [][]Record
 
-// Read reads a node's queues from their first message. What retention has removed is taken from an earlier image.
-func (p *Puts) Read(ctx context.Context, node storagev1.MessageServiceClient, queues int, earlier Image) Image {
+// Read reads a node's queues from their first message.
+func (p *Puts) Read(ctx context.Context, node storagev1.MessageServiceClient, queues int) Image {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	img := make(Image, queues)
@@ -155,11 +155,7 @@ func (p *Puts) Read(ctx context.Context, node storagev1.MessageServiceClient, qu
 			must.Hold(got == due, "queue %d shows queue offset %d where %d is due", q, got, due)
 			img[q] = append(img[q], Record{must.Get(Number(m)), m.GetOffset()})
 		}
-		switch first, end := r.GetMinQueueOffset(), r.GetMaxQueueOffset(); {
-		case len(r.GetMessages()) > 0:
-		case first > at && earlier != nil && first <= int64(len(earlier[q])):
-			img[q] = append(img[q], earlier[q][at:first]...)
-		default:
+		if end := r.GetMaxQueueOffset(); len(r.GetMessages()) == 0 {
 			must.Hold(end <= at, "queue %d has nothing at %d, but it ends at %d: %v", q, at, end, r.GetStatus())
 			q++
 		}
