@@ -29,7 +29,7 @@ func (r *run) account(ctx context.Context) {
 		stored, err := r.readLogs(ctx)
 		open := []judge.Finding{judge.Findingf(judge.CallFails, "read the logs: %v", err)}
 		if err == nil {
-			open = slices.Concat(r.history.Missing(stored), r.lags(ctx), r.differingLogs(ctx))
+			open = slices.Concat(r.history.Missing(stored), r.lags(ctx), r.differingLogs(ctx), r.differingTables(ctx))
 		}
 		if len(open) == 0 || time.Since(began) > drainBound {
 			r.report(append(open, r.history.Wrong(stored)...)...)

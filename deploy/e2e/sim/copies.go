@@ -1,0 +1,40 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/tandemlog/tandem/deploy/e2e/sim/judge"
+	"github.com/tandemlog/tandem/pkg/client/admin"
+)
+
+// tablesDiffer: the config sync nodes of a healthy group have different tables.
+const tablesDiffer judge.Check = "tables-differ"
+
+// differingTables compares the tables of each group's config sync nodes. The status does not: it goes by each node's
+// own word that it is in sync.
+func (r *run) differingTables(ctx context.Context) (all []judge.Finding) {
+	for _, b := range r.cluster.Status(ctx).Brokers {
+		all = append(all, compareTables(b)...)
+	}
+	return all
+}
+
+func compareTables(b admin.BrokerStatus) []judge.Finding {
+	var copies []string
+	for _, n := range b.ConfigSyncs {
+		if n.Err != nil {
+			return []judge.Finding{judge.Findingf(judge.CallFails, "ask %s for its tables: %v", n.Addr, n.Err)}
+		}
+		var sums []string
+		for _, k := range n.Status.GetKinds() {
+			sums = append(sums, fmt.Sprintf("%v %x", k.GetKind(), k.GetVersion().GetSum()))
+		}
+		copies = append(copies, fmt.Sprint(sums))
+	}
+	if slices.Min(copies) == slices.Max(copies) {
+		return nil
+	}
+	return []judge.Finding{judge.Findingf(tablesDiffer, "the nodes of %s have %v", b.Name, copies)}
+}
