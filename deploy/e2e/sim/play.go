@@ -61,8 +61,8 @@ type run struct {
 	archives map[string]*archive
 }
 
-// Play plays one seed. It must be called in a bubble, and no goroutine is left when it returns. Its error says that the
-// run could not begin.
+// Play plays one seed. It must be called in a bubble, and no goroutine is left when it returns, unless
+// Result.Abandoned says so. Its error says that the run could not begin.
 func Play(ctx context.Context, o Options) (Result, error) {
 	r, err := newRun(ctx, o)
 	if err != nil {
@@ -80,6 +80,7 @@ func Play(ctx context.Context, o Options) (Result, error) {
 	running.Wait()
 	time.Sleep(time.Minute) // for the timers that closed clients have left; the bubble fails if a goroutine stays
 	r.result.Simulated, r.result.Confirmed, r.result.Digest = simulated, r.history.Confirmed(), r.digest.Sum64()
+	r.result.Abandoned = r.world.Abandoned()
 	return r.result, err
 }
 

@@ -50,10 +50,12 @@ func (s *Service) Starve(ctx context.Context, onceIn uint64, most time.Duration)
 
 // holdUp lets late goroutines go on, unless the process is frozen. The caller holds the world's lock.
 func (p *process) holdUp(onceIn uint64) {
-	if p.freezes > 0 && p.service.process == p {
+	if p.freezes > 0 {
 		onceIn, p.mayStopLate = 1, true
 	}
-	p.goroutines.HoldUp(onceIn)
+	if p.service.process == p {
+		p.goroutines.HoldUp(onceIn)
+	}
 }
 
 // SlowDisk makes each sync take up to that much longer, until mend is called.

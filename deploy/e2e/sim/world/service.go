@@ -100,7 +100,11 @@ func (s *Service) start(ctx context.Context) *process {
 	}
 	m.w.running.Go(func() {
 		p.goroutines.Enter()
-		p.exit(s.program(ctx, machine, p))
+		err := s.program(ctx, machine, p)
+		p.exit(err)
+		if errors.Is(err, service.ErrShutdownTimeout) {
+			p.abandon()
+		}
 	})
 	return p
 }
@@ -120,6 +124,14 @@ func (p *process) exit(err error) {
 		w.Failed(s.Name, err)
 	}
 	s.end()
+}
+
+// abandon freezes for good what a stop has left running when its time ran out. A real process takes that with it.
+func (p *process) abandon() {
+	w := p.service.machine.w
+	defer w.lock()()
+	w.abandoned = w.abandoned || p.mayStopLate
+	p.goroutines.HoldUp(1)
 }
 
 // addresses matches what differs between the stack traces of two equal runs.
@@ -151,7 +163,7 @@ func (s *Service) end() {
 	p.sockets.Close()
 	s.process, s.disk = nil, s.disk.Fork()
 	close(p.gone)
-	p.holdUp(0)
+	p.goroutines.HoldUp(0)
 	p.terminate()
 }
 

@@ -43,8 +43,9 @@ type World struct {
 	Proxies []*Machine
 
 	// mu guards the state of all machines, services and processes. No goroutine waits while it holds mu.
-	mu      sync.Mutex
-	running sync.WaitGroup
+	mu        sync.Mutex
+	running   sync.WaitGroup
+	abandoned bool
 }
 
 // Group is a broker group.
@@ -116,6 +117,12 @@ func (w *World) Run(ctx context.Context) {
 		}
 	}
 	w.running.Wait()
+}
+
+// Abandoned reports whether a fault has kept a process from stopping in time, so that its goroutines are left.
+func (w *World) Abandoned() bool {
+	defer w.lock()()
+	return w.abandoned
 }
 
 func (w *World) lock() (unlock func()) {

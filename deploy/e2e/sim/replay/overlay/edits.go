@@ -27,8 +27,12 @@ var turnEdits = []edit{
 	{"runtime/proc.go", "if preempted && sched.gcwaiting.Load() {", "if !preempted && replayYield(gp) {} else §"},
 	{"runtime/proc.go", "gdestroy(gp)\n\tschedule()", "gdestroy(gp); replayEnded(gp)\n\tschedule()"},
 	{"runtime/coro.go", "gogo(&gnext.sched)", "if replay.on && bubble != nil { replay.turn.set(gnext) }; §"},
+	{"runtime/time.go", "func time_runtimeNow() (sec int64, nsec int32, mono int64) {", "§ replayLook();"},
 	// A large allocation yields when the real clock asks for it, which is a preemption.
-	{"runtime/proc.go", "func goschedguarded_m(gp *g) {", "§ if replay.on && canPreemptM(gp.m) { goschedImpl(gp, true) };"},
+	{
+		"runtime/proc.go", "func goschedguarded_m(gp *g) {",
+		"§ if replay.on && canPreemptM(gp.m) { goschedImpl(gp, true) };",
+	},
 }
 
 // chanceEdits take chance from the seed, and keep the real clock and the collector from deciding anything.
