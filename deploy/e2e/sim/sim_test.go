@@ -25,6 +25,19 @@ var (
 	resultFile = flag.String("result", "", "a file for the result, as JSON")
 )
 
+// prepareBubble makes the next bubble follow a seed, where the runtime allows that.
+func prepareBubble(t *testing.T, seed uint64) {
+	if replay.Available() {
+		cpus := runtime.GOMAXPROCS(1)
+		t.Cleanup(func() { runtime.GOMAXPROCS(cpus) })
+		cryptotest.SetGlobalRandom(t, seed)
+		replay.Follow(seed)
+	}
+	// Pools keep channels of an earlier bubble, which a later one must not use. Two collections empty them.
+	runtime.GC()
+	runtime.GC()
+}
+
 // play plays a run in a bubble of its own, and calls judged before the bubble looks for goroutines that are left.
 func play(t *testing.T, o Options, layout, form string, judged func(Result)) {
 	var err error
@@ -34,14 +47,7 @@ func play(t *testing.T, o Options, layout, form string, judged func(Result)) {
 	if o.Form, err = world.FindForm(form); err != nil {
 		t.Fatal(err)
 	}
-	if replay.Available() {
-		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-		cryptotest.SetGlobalRandom(t, o.Seed)
-		replay.Follow(o.Seed)
-	}
-	// Pools keep channels of an earlier bubble, which a later one must not use. Two collections empty them.
-	runtime.GC()
-	runtime.GC()
+	prepareBubble(t, o.Seed)
 	var result Result
 	defer func() {
 		if result.Abandoned {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -36,8 +35,7 @@ func onStage(t *testing.T, layout string, form world.Form, scene func(*stage)) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	runtime.GC() // see play
-	runtime.GC()
+	prepareBubble(t, 1)
 	defer func() {
 		if t.Failed() {
 			t.Log("the timeline:\n", timeline.String())

@@ -53,7 +53,8 @@ type app struct {
 	env *service.Env
 	fs  vfs.FS
 
-	slaveLogs slaveLogs
+	slaveLogs   slaveLogs
+	diskStalled atomic.Bool
 
 	folder    *guard.Guard
 	damage    *damage.Registry
@@ -124,6 +125,7 @@ func (a *app) build() ([]service.Actor, error) {
 		{Name: "accounts", Run: a.followAccounts().Run},
 		{Name: "folder", Run: a.folder.Run},
 		{Name: "commitlog", Run: a.log.Run},
+		{Name: "disk", Run: a.watchDisk},
 		{Name: "consumequeue", Run: a.queues.Run},
 		{Name: "dispatch", Run: a.runDispatch},
 		{Name: "dedup", Run: a.runRepeats},

@@ -74,6 +74,9 @@ func (a *app) status() *storagev1.StatusResponse {
 		FileSize:        a.log.FileSize(), StartedAt: timestamppb.New(a.env.Machine.Started), Version: a.env.Version,
 	}
 	out.Failover = a.failover()
+	if reason := a.diskReason(st.Writable); reason != "" && (st.Reason == "" || st.Reason == mastership.ReasonSlave) {
+		out.Reason, out.Remedy = reason, mastership.Remedy(reason)
+	}
 	if saved := st.Role.Master(); !a.cfg.HA.Failover && saved != roles[a.cfg.BrokerRole].Master() && (out.GetReason() == "" || out.GetReason() == mastership.ReasonSlave) {
 		is, other := slave, "promote"
 		if saved {

@@ -48,8 +48,8 @@ func Examine(v Storage, now time.Time) (r Report) {
 }
 
 // Healthy reports whether all nodes serve, replicate and keep the windows of their topics, their config sync nodes
-// work, and their groups would survive the loss of the master where failover is on. Damage, a full disk and truncations
-// do not count.
+// work, and their groups would survive the loss of the master where failover is on. Damage, a disk that is
+// nearly full and truncations do not count.
 func Healthy(all []Storage) bool {
 	return !slices.ContainsFunc(all, func(v Storage) bool { return hindered(v.Status) || LacksConfigSync(v) }) &&
 		!slices.ContainsFunc(bestInformed(all), func(s *client.NodeStatus) bool {
