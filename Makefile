@@ -62,11 +62,14 @@ console: build ## The web console in headless Chromium: each page, a failover, a
 
 DURATION ?= 10m
 
+# The changed runtime has all packages compiled anew, which takes less time without debugging information.
 .PHONY: simulate
-simulate: ## Whole clusters under faults on a simulated network, disks and clock; the same command resumes (SEEDS=1-20 LAYOUT=3,5,witness,mutual,sync,async FORM=broker,services DURATION=10m).
-	@go test -c -trimpath -o $(BIN)/sim.test ./deploy/e2e/sim
+simulate: ## Whole clusters under faults on a simulated network, disks and clock; the same command resumes (SEEDS=1-20 LAYOUT=3,5,witness,mutual,sync,async FORM=broker,services DURATION=10m FAULTS=kill,hang TWICE=1 REPLAY=0).
+	@echo 'Building $(BIN)/sim.test; the first time takes about three minutes of CPU.'
+	@overlay=$(if $(filter 0,$(REPLAY)),,$$(go run ./deploy/e2e/sim/replay/overlay $(BIN)/overlay)); \
+	  CGO_ENABLED=0 go test -c -vet=off -trimpath -gcflags=all=-dwarf=false -ldflags=-w $$overlay -o $(BIN)/sim.test ./deploy/e2e/sim
 	@go run ./deploy/e2e/sim/run -program $(BIN)/sim.test -out $(BIN)/simulate -seeds $(or $(SEEDS),1) -layout $(or $(LAYOUT),all) \
-	  -form $(if $(filter file,$(origin FORM)),all,$(FORM)) -duration $(DURATION)
+	  -form $(if $(filter file,$(origin FORM)),all,$(FORM)) -duration $(DURATION) -faults "$(FAULTS)" $(if $(filter-out 0,$(TWICE)),-twice)
 
 SCENES ?= all
 
@@ -196,11 +199,21 @@ ci-code: ## The first half of ci: lint, lint-deploy, test, test-long and race (a
 	@for target in lint lint-deploy test test-long race; do .ci/stage $$target $(MAKE) $$target; done
 
 .PHONY: ci-system
-ci-system: build ## The second half: the demo, the console, automatic failover, one version of RocketMQ beside it, its clients (Java 17, Maven, pip, npm, Chromium).
+ci-system: build ## The second half: the demo, the console, automatic failover, one version of RocketMQ beside it, its clients, the simulation (Java 17, Maven, pip, npm, Chromium).
+	@$(MAKE) -j 2 ci-processes ci-simulation
+
+# Simulated time does not mind a wait for the CPU, so the simulation takes only what the other stages leave.
+.PHONY: ci-simulation
+ci-simulation:
+	@nice -n 19 .ci/stage simulate $(MAKE) simulate SEEDS=8 DURATION=150s
+	@nice -n 19 .ci/stage simulated-scenes $(BIN)/sim.test
+
+.PHONY: ci-processes
+ci-processes:
 	@.ci/stage demo go run ./deploy/e2e/demo -bin $(BIN)
 	@.ci/stage e2e go test -vet=off -timeout 5m ./deploy/e2e/...
 	@.ci/stage console $(MAKE) -o build console
-	@.ci/stage failover go run ./deploy/e2e/torture -bin $(BIN) -form mixed -short -noisy -parallel 6
+	@.ci/stage failover go run ./deploy/e2e/torture -bin $(BIN) -form mixed -short -noisy -parallel 5
 	@.ci/stage delivery go run ./deploy/e2e/delivery -bin $(BIN) -delayed 20000 -duration 15s -waiting 200000 \
 	  -transactions 6000 -slack 20s
 	@.ci/stage torture-ledger go run ./deploy/e2e/tortureledger -bin $(BIN) -duration 60s

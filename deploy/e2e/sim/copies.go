@@ -9,9 +9,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/admin"
 )
 
-// tablesDiffer: the config sync nodes of a healthy group have different tables.
-const tablesDiffer judge.Check = "tables-differ"
-
 // differingTables compares the tables of each group's config sync nodes. The status does not: it goes by each node's
 // own word that it is in sync.
 func (r *run) differingTables(ctx context.Context) (all []judge.Finding) {
@@ -36,5 +33,5 @@ func compareTables(b admin.BrokerStatus) []judge.Finding {
 	if slices.Min(copies) == slices.Max(copies) {
 		return nil
 	}
-	return []judge.Finding{judge.Findingf(tablesDiffer, "the nodes of %s have %v", b.Name, copies)}
+	return []judge.Finding{judge.Findingf(judge.TablesDiffer, "the nodes of %s have %v", b.Name, copies)}
 }

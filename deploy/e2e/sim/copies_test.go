@@ -23,7 +23,7 @@ func TestCopiesOfTablesAreComparedByTheirSums(t *testing.T) {
 		want []judge.Check
 	}{
 		"equal":     {node(2), nil},
-		"different": {node(3), []judge.Check{tablesDiffer}},
+		"different": {node(3), []judge.Check{judge.TablesDiffer}},
 		"silent":    {diagnosis.ConfigSync{Err: errors.New("no answer")}, []judge.Check{judge.CallFails}},
 	} {
 		var got []judge.Check

@@ -1,7 +1,8 @@
 // Package sim plays a whole cluster under faults, on a simulated network, disks and clock, and checks what the manual
-// promises. `make simulate` plays many seeds by the command in run. One seed, with its timeline:
+// promises. `make simulate` plays many seeds by the command in run. It leaves the test program in bin/,
+// which plays one seed with its timeline:
 //
-//	go test ./deploy/e2e/sim -run Seed -v -seed 7 -layout witness -form broker -duration 10m
+//	bin/sim.test -test.run Seed -seed 7 -layout witness -form broker -duration 10m
 //
 // The real programs (package world) serve applications (apps) over TCP in memory (simnet), all in one testing/synctest
 // bubble. A run is a row of episodes. Each begins with a healthy cluster, adds up to four faults, heals them in any
@@ -13,10 +14,9 @@
 // masters' logs are archived during the run, so that the judge still knows each message that was stored, and one
 // consumer is so slow that it reads where files are removed.
 //
-// The seed chooses the faults, their targets and their times. Go's scheduler does not follow it, and neither does the
-// traffic. So a seed plays nearly the same faults again, but not the same history.
+// The seed chooses the faults, their targets and their times. With the runtime of package replay it chooses all else
+// too, so a program plays the same history for a seed each time. On an unchanged Go a seed plays nearly the same faults
+// again, but not the same history.
 //
 // What this package does not do: it plays no ledger and no TLS, and changes addresses only in pairs with a witness.
-// Computing takes no
-// time in a bubble, so it finds no race that needs a slow goroutine.
 package sim

@@ -43,6 +43,8 @@ const (
 	LagStays Check = "lag-stays"
 	// LogsDiffer: the nodes of a healthy group have different logs.
 	LogsDiffer Check = "logs-differ"
+	// TablesDiffer: the config sync nodes of a healthy group have different tables.
+	TablesDiffer Check = "tables-differ"
 	// ProcessFails: a process has ended by itself, or has stopped with an error.
 	ProcessFails Check = "process-fails"
 	// CallFails: a call of the simulation itself has failed at a healthy cluster.

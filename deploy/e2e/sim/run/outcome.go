@@ -26,8 +26,8 @@ const (
 // crashed is the check of a run that has panicked, has left goroutines, or whose clock has stopped.
 const crashed judge.Check = "crashed"
 
-// spareTime is the real time that a run may take beyond its simulated time.
-const spareTime = 10 * time.Minute
+// spareTime is the real time that a run may take beyond its simulated time. CI gives it only spare CPU time.
+const spareTime = 30 * time.Minute
 
 // outcome is a run that has ended.
 type outcome struct {
