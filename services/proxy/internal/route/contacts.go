@@ -1,37 +1,51 @@
 package route
 
 import (
+	"maps"
+	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/instrument"
 )
 
-// reasonNoWitness is what a storage reports of a witness that does not respond.
-const reasonNoWitness = "NO_WITNESS"
+const (
+	// reasonNoWitness is what a storage reports of a witness that does not respond.
+	reasonNoWitness = "NO_WITNESS"
+	// together is within what the polls notice the loss of all members that one partition has cut off.
+	together = 15 * time.Second
+)
 
-// contact is what the last poll of a storage has found.
-type contact struct {
-	// silent says that nothing has come back, so the storage may run on the other side of a partition.
-	silent bool
-	// lacksWitness says that the storage has answered, and that its witness does not respond.
-	lacksWitness bool
-}
-
-// contacts has the contact with each storage of a broker group. The zero value is empty.
+// contacts knows since when members of a broker group have been silent. The zero value is empty.
 type contacts struct {
-	mu     sync.Mutex
-	byAddr map[string]contact
+	mu          sync.Mutex
+	silentSince map[string]time.Time // by the address of a storage; the witness has the empty address
+	hasWitness  bool
 }
 
-func (cs *contacts) note(addr string, st *client.NodeStatus, err error) {
+// note takes the result of a poll of a storage.
+func (cs *contacts) note(addr string, st *client.NodeStatus, err error, now time.Time) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	if cs.byAddr == nil {
-		cs.byAddr = map[string]contact{}
+	cs.set(addr, isSilence(err), now)
+	if witness := st.GetFailover().GetWitness(); witness != nil {
+		cs.hasWitness = true
+		cs.set("", witness.GetReason() == reasonNoWitness, now)
 	}
-	cs.byAddr[addr] = contact{isSilence(err), st.GetFailover().GetWitness().GetReason() == reasonNoWitness}
+}
+
+func (cs *contacts) set(addr string, silent bool, now time.Time) {
+	if cs.silentSince == nil {
+		cs.silentSince = map[string]time.Time{}
+	}
+	if !silent {
+		delete(cs.silentSince, addr)
+	} else if cs.silentSince[addr].IsZero() {
+		cs.silentSince[addr] = now
+	}
 }
 
 // isSilence is false for an error that shows a process to be down.
@@ -42,18 +56,13 @@ func isSilence(err error) bool {
 	return err != nil && errdefs.ClassOf(err) == errdefs.DeadlineExceeded
 }
 
-// mostAreSilent reports whether so many of the group's members are silent that they could have a master by themselves.
-func (cs *contacts) mostAreSilent(storages int) bool {
+// mostFellSilent reports whether so many members have fallen silent together that they could have a master by
+// themselves. Members that were lost one after the other are no sign of a partition.
+func (cs *contacts) mostFellSilent(storages int) bool {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	silent, witnesses := 0, 0
-	for _, c := range cs.byAddr {
-		if c.silent {
-			silent++
-		}
-		if c.lacksWitness {
-			witnesses = 1
-		}
-	}
-	return 2*(silent+witnesses) > storages+witnesses
+	times := slices.SortedFunc(maps.Values(cs.silentSince), time.Time.Compare)
+	members := storages + int(instrument.OneIf(cs.hasWitness))
+	most := members/2 + 1
+	return len(times) >= most && times[len(times)-1].Sub(times[len(times)-most]) <= together
 }

@@ -141,7 +141,7 @@ func (b *Broker) pollStorage(ctx context.Context, addr string, log *slog.Logger)
 		probe, cancel := context.WithTimeout(ctx, probeTimeout)
 		st, err := admin.Status(probe)
 		cancel()
-		b.found.contacts.note(addr, st, err)
+		b.found.contacts.note(addr, st, err, time.Now())
 		if err != nil {
 			continue
 		}

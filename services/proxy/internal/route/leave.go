@@ -20,8 +20,8 @@ import (
 
 // A proxy that cannot reach a serving master leaves, so that its clients go to another proxy. It leaves on the word
 // of others: where no master serves at all, clients have nowhere better to go, and may read from a stand-in. An isolated
-// proxy gets no word. It takes the silence of most members of a group for its own fault, as that is one fault and the
-// loss of them all would be several.
+// proxy gets no word. If most members of a group fall silent together, it takes that for its own fault, as that is one
+// fault and the loss of them all would be several.
 
 const (
 	// rememberEvery is how often a proxy that lacks nothing learns which other proxies there are.
@@ -103,15 +103,18 @@ func (c *Cluster) cutOff(own *clusterv1.Proxy, reports []*clusterv1.Proxy) (pati
 		if word := b.found.served.Load(); word != nil && time.Since(word.at) < 3*probeEvery {
 			patience, yes = max(patience, electionTime, word.timeout+probeTimeout), true
 		}
-		if b.found.contacts.mostAreSilent(len(b.nodes.Storages)) && slices.ContainsFunc(reports, isSilent) {
+		if hearsNoProxy(reports) && b.found.contacts.mostFellSilent(len(b.nodes.Storages)) {
 			patience, yes = max(patience, electionTime), true
 		}
 	}
 	return patience, yes
 }
 
-// isSilent reports whether a proxy has stopped to report without saying so.
-func isSilent(p *clusterv1.Proxy) bool { return !runs(p) && !p.GetStopped() && !p.GetDraining() }
+// hearsNoProxy reports whether other proxies may be running, and none of them is heard from.
+func hearsNoProxy(reports []*clusterv1.Proxy) bool {
+	mayRun := func(p *clusterv1.Proxy) bool { return !p.GetStopped() && !p.GetDraining() }
+	return slices.ContainsFunc(reports, mayRun) && !slices.ContainsFunc(reports, runs)
+}
 
 // reachesMore reports whether p reaches each master and each leader that own does, and a further one.
 func reachesMore(p, own *clusterv1.Proxy) bool {
