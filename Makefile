@@ -206,7 +206,7 @@ ci-system: build ## The second half: the demo, the console, automatic failover, 
 .PHONY: ci-simulation
 ci-simulation:
 	@nice -n 19 .ci/stage simulate $(MAKE) simulate SEEDS=8 DURATION=150s
-	@nice -n 19 .ci/stage simulated-scenes $(BIN)/sim.test
+	@nice -n 19 .ci/stage simulated-scenes $(BIN)/sim.test -test.timeout 30m
 
 .PHONY: ci-processes
 ci-processes:

@@ -32,12 +32,12 @@ func (s *standstill) look(underWay bool, at int64) time.Duration {
 // watchDisk keeps diskStalled current until ctx ends, in every role and also without ha.failover.
 func (a *app) watchDisk(ctx context.Context) error {
 	var appends, flushes standstill
+	flushDue := a.cfg.FlushCommitLogThoroughInterval + a.cfg.FlushIntervalCommitLog
 	for backoff.Sleep(ctx, diskLookInterval) {
 		_, busy, done := a.log.Health()
 		flushed := a.log.Flushed().Load()
 		ofAppends, ofFlushes := appends.look(busy, done), flushes.look(flushed < a.log.End(), flushed)
-		a.diskStalled.Store(ofAppends > a.cfg.SyncFlushTimeout ||
-			ofFlushes > a.cfg.FlushCommitLogThoroughInterval+flushPatience)
+		a.diskStalled.Store(ofAppends > a.cfg.SyncFlushTimeout || ofFlushes > flushDue+flushPatience)
 	}
 	return nil
 }

@@ -22,8 +22,9 @@ type Claim struct {
 }
 
 // MasterClaim returns the claim of a master whose log ends at end, and that was promoted with the epoch of that number;
-// 0: not known. It claims its first epoch that has bytes. A group that has followed this epoch has only taken the
-// master off its list, so the master gives way, whatever epochs its restarts have begun since.
+// 0: not known. It claims the first epoch since the promotion that has bytes, or else the last such epoch. A group that
+// has followed this epoch has only taken the master off its list, so the master gives way, whatever epochs its restarts
+// have begun since.
 func MasterClaim(l Lineage, end, promotion int64, address string, confirms bool) Claim {
 	l.Epochs = l.Epochs.withBytes(end)
 	if i := slices.IndexFunc(l.Epochs, func(e Entry) bool { return e.Epoch >= promotion }); i >= 0 && promotion > 0 {
