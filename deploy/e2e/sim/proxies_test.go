@@ -3,7 +3,11 @@ package sim
 import (
 	"encoding/binary"
 	"encoding/json"
+	"fmt"
 	"io"
+	"net"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -22,6 +26,22 @@ type classicRoute struct {
 	writable int
 }
 
+// classicCall makes a call of the classic protocol, and returns the header and body of the next frame; nil: none came.
+func classicCall(conn net.Conn, code int, fields, body string) (header, answer []byte) {
+	header = fmt.Appendf(nil, `{"code":%d,"language":"JAVA","version":479,"opaque":1,"extFields":{%s}}`, code, fields)
+	request := binary.BigEndian.AppendUint32(nil, uint32(4+len(header)+len(body)))
+	request = slices.Concat(binary.BigEndian.AppendUint32(request, uint32(len(header))), header, []byte(body))
+	var lengths [2]uint32
+	if _, err := conn.Write(request); err != nil || binary.Read(conn, binary.BigEndian, &lengths) != nil {
+		return nil, nil
+	}
+	rest := make([]byte, lengths[0]-4)
+	if _, err := io.ReadFull(conn, rest); err != nil {
+		return nil, nil
+	}
+	return rest[:lengths[1]], rest[lengths[1]:]
+}
+
 // routeAt asks a proxy as a name server. It returns the zero value if that gives no route.
 func (s *stage) routeAt(proxy *world.Machine, topic string) (r classicRoute) {
 	conn, err := s.clients.NewSockets().Dial(s.t.Context(), "tcp", proxy.Address(world.ProxyPort))
@@ -29,21 +49,12 @@ func (s *stage) routeAt(proxy *world.Machine, topic string) (r classicRoute) {
 		return r
 	}
 	defer conn.Close()
-	header := `{"code":105,"language":"JAVA","version":479,"opaque":1,"extFields":{"topic":"` + topic + `"}}`
-	request := binary.BigEndian.AppendUint32(nil, uint32(4+len(header)))
-	request = append(binary.BigEndian.AppendUint32(request, uint32(len(header))), header...)
-	var lengths [2]uint32
-	if _, err := conn.Write(request); err != nil || binary.Read(conn, binary.BigEndian, &lengths) != nil {
-		return r
-	}
-	rest := make([]byte, lengths[0]-4)
-	_, err = io.ReadFull(conn, rest)
-	s.check(err)
+	_, body := classicCall(conn, 105, `"topic":"`+topic+`"`, "")
 	var route struct {
 		BrokerDatas []struct{ BrokerAddrs map[string]string }
 		QueueDatas  []struct{ Perm, WriteQueueNums int }
 	}
-	if json.Unmarshal(rest[lengths[1]:], &route) != nil {
+	if json.Unmarshal(body, &route) != nil {
 		return r
 	}
 	if r.address = route.BrokerDatas[0].BrokerAddrs["0"]; route.QueueDatas[0].Perm&2 != 0 {
@@ -185,13 +196,21 @@ func TestAProxyStaysIfTheOthersMayBeLost(t *testing.T) {
 	for layout, lose := range map[string]func(*world.Machine){
 		"3":     func(m *world.Machine) { m.Services[0].Kill() },
 		"async": func(m *world.Machine) { m.PowerOff(memfs.OnlySynced) },
+		"witness": func(m *world.Machine) {
+			m.PowerOff(memfs.OnlySynced)
+			if m.Name == "w" {
+				time.Sleep(30 * time.Second) // so the master is lost by another fault
+			}
+		},
 	} {
 		t.Run(layout, func(t *testing.T) {
 			onStage(t, layout, world.Brokers, func(s *stage) {
 				s.check(topicChange.make(s))
 				time.Sleep(6 * time.Second)
-				for _, m := range append(s.slaves[1:], s.master) {
-					lose(m)
+				for _, m := range slices.Backward(s.world.Machines) {
+					if m != s.slaves[0] {
+						lose(m)
+					}
 				}
 				for range 30 {
 					if time.Sleep(time.Second); !s.ready(s.slaves[0]) || !s.namesItself(s.slaves[0]) {
@@ -201,4 +220,26 @@ func TestAProxyStaysIfTheOthersMayBeLost(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAClassicGroupThatAStandInDoesNotKnowWaitsForItsStart(t *testing.T) {
+	onStage(t, "async", world.Brokers, func(s *stage) {
+		s.check(topicChange.make(s))
+		time.Sleep(time.Second)
+		slave := s.stop(s.slaves[0].Services[0])
+		s.master.Services[0].Kill()
+		slave()
+		s.await("the slave stands in", func() bool { return s.ready(s.slaves[0]) })
+		for from, want := range map[string]string{"LAST": "does not know where", "FIRST": `"offset":"0"`} {
+			conn, err := s.clients.NewSockets().Dial(s.t.Context(), "tcp", s.slaves[0].Address(world.ProxyPort))
+			s.check(err)
+			defer conn.Close()
+			classicCall(conn, 34, "", fmt.Sprintf(`{"clientID":"c","consumerDataSet":[{"groupName":%q,`+
+				`"consumeFromWhere":"CONSUME_FROM_%[1]s_OFFSET","subscriptionDataSet":[{"topic":"orders"}]}]}`, from))
+			s.await("the answer to "+from+" has "+want, func() bool {
+				header, _ := classicCall(conn, 14, `"consumerGroup":"`+from+`","topic":"orders","queueId":"0"`, "")
+				return strings.Contains(string(header), want)
+			})
+		}
+	})
 }

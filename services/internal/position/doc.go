@@ -152,6 +152,8 @@
 //   - An unknown consumer misses a truncation that the table under "A rewind" does not cover. A broadcasting one is
 //     unknown if its client id has changed, or if the coordinator has lost or dropped its [Reader] or the [Link].
 //     Of two clients with one id, the second can miss a truncation that is no longer recent.
+//   - A truncation may only be assumed ([Takeover.History]). A broadcasting consumer that is known to have missed it
+//     repeats all messages since the end of the last epoch of which the coordinator has a snapshot.
 //   - A pull or broadcasting consumer without a basis can miss a reset back to exactly its place while the order for an
 //     earlier reset is on its way.
 //

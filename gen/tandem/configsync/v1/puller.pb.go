@@ -1343,9 +1343,12 @@ type QueryPositionResponse struct {
 	RewindTo int64   `protobuf:"varint,9,opt,name=rewind_to,json=rewindTo,proto3" json:"rewind_to,omitempty"`
 	// Without an offset, at a stand-in: a puller that would begin at the queue's end begins here, as the lost master may
 	// have started the group before the later messages.
-	InsteadOfEnd  *int64 `protobuf:"varint,10,opt,name=instead_of_end,json=insteadOfEnd,proto3,oneof" json:"instead_of_end,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	InsteadOfEnd *int64 `protobuf:"varint,10,opt,name=instead_of_end,json=insteadOfEnd,proto3,oneof" json:"instead_of_end,omitempty"`
+	// Without an offset, at a stand-in that does not know the group: settings that only the master has may decide where
+	// the group begins. A puller that leaves its start to the broker waits for a master.
+	StartNeedsMaster bool `protobuf:"varint,11,opt,name=start_needs_master,json=startNeedsMaster,proto3" json:"start_needs_master,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *QueryPositionResponse) Reset() {
@@ -1448,6 +1451,13 @@ func (x *QueryPositionResponse) GetInsteadOfEnd() int64 {
 	return 0
 }
 
+func (x *QueryPositionResponse) GetStartNeedsMaster() bool {
+	if x != nil {
+		return x.StartNeedsMaster
+	}
+	return false
+}
+
 var File_tandem_configsync_v1_puller_proto protoreflect.FileDescriptor
 
 const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
@@ -1548,7 +1558,7 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"GroupStart\x12!\n" +
 	"\ttimestamp\x18\x01 \x01(\x03H\x00R\ttimestamp\x88\x01\x01B\f\n" +
 	"\n" +
-	"_timestamp\"\xac\x03\n" +
+	"_timestamp\"\xda\x03\n" +
 	"\x15QueryPositionResponse\x12\x1b\n" +
 	"\x06offset\x18\x01 \x01(\x03H\x00R\x06offset\x88\x01\x01\x12\x1f\n" +
 	"\vreset_epoch\x18\x02 \x01(\rR\n" +
@@ -1561,7 +1571,8 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\averdict\x18\b \x01(\x0e2\x1d.tandem.configsync.v1.VerdictR\averdict\x12\x1b\n" +
 	"\trewind_to\x18\t \x01(\x03R\brewindTo\x12)\n" +
 	"\x0einstead_of_end\x18\n" +
-	" \x01(\x03H\x01R\finsteadOfEnd\x88\x01\x01B\t\n" +
+	" \x01(\x03H\x01R\finsteadOfEnd\x88\x01\x01\x12,\n" +
+	"\x12start_needs_master\x18\v \x01(\bR\x10startNeedsMasterB\t\n" +
 	"\a_offsetB\x11\n" +
 	"\x0f_instead_of_end*V\n" +
 	"\n" +

@@ -249,13 +249,17 @@ func TestAGroupThatAStandInDoesNotKnow(t *testing.T) {
 		_, err := r.tryLease(r.ctx(), &request{})
 		r.check(errors.Is(err, errUnknownGroup), "a sharing member: %v", err)
 		at := r.position(0, nil)
-		r.check(!at.GetBeginsAtFirst(), "a puller gets the old messages: %v", at)
+		r.check(!at.GetBeginsAtFirst() && at.GetStartNeedsMaster(), "a puller need not wait: %v", at)
 
 		r.stop()
 		r.masterLost = time.Time{}
 		r.loseMaster(r.lastSnapshot())
 		at = r.position(0, nil)
-		r.check(!at.GetBeginsAtFirst(), "a puller at a slave that was away: %v", at)
+		r.check(at.GetStartNeedsMaster(), "a puller at a slave that was away need not wait: %v", at)
+		r.check(at.GetBeginsAtFirst() && at.GetFirstOffset() == 5, "a puller at an older proxy skips: %v", at)
+
+		r.commit(7)
+		r.check(!r.position(1, nil).GetStartNeedsMaster(), "a group that has started waits in its other queues")
 	})
 }
 

@@ -149,7 +149,7 @@ func (*leader) adaptBeginning(_ context.Context, _, _ string, asked beginning) (
 	return asked, nil
 }
 
-func (*leader) unknownGroupStart() configsyncv1.StartPosition { return 0 }
+func (*leader) startNeedsMaster(string, map[int32]int64, map[int32]int64) bool { return false }
 
 func (*leader) latestSafeStart(context.Context, groupQueue) (int64, error) { return math.MaxInt64, nil }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
@@ -14,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
-// This file keeps what the coordinator notes about resets; holds.go and provisional.go have other marks.
+// This file keeps what the coordinator notes about resets; holds.go has the other kind of table.Mark.
 
 // rescanTime is how often the table is searched although it has no new reset: a peer's offsets can bring older ones.
 const rescanTime = 30 * time.Second
@@ -84,14 +83,9 @@ func (ld *leader) tend(ctx context.Context) {
 	var scanned time.Time
 	for backoff.Sleep(ctx, saveInterval) {
 		offsets := ld.o.Tables.Snapshot(entry.ConsumerOffsets)
-		var held bool
-		var provisional []groupTopic
+		held := false
 		if offsets.ResetEpoch() != seen || time.Since(scanned) >= rescanTime {
-			held, provisional = ld.scan(offsets)
-			seen, scanned = offsets.ResetEpoch(), time.Now()
-		}
-		if err := ld.reviewStarts(ctx, provisional); err != nil { // the next scan finds them again
-			ld.o.Log.Debug("provisional starts are not reviewed", slog.Any("error", err))
+			held, seen, scanned = ld.scan(offsets), offsets.ResetEpoch(), time.Now()
 		}
 		if err := ld.releaseHolds(ctx, held); err != nil {
 			ld.o.Log.Debug("held offsets are not released", slog.Any("error", err))
@@ -102,21 +96,18 @@ func (ld *leader) tend(ctx context.Context) {
 	}
 }
 
-// scan tells pullers of the resets that came by an import or from a peer. It reports whether an offset is held, and
-// which groups have a provisional start.
-func (ld *leader) scan(offsets *table.Table) (held bool, provisional []groupTopic) {
+// scan tells pullers of the resets that came by an import or from a peer, and reports whether an offset is held.
+func (ld *leader) scan(offsets *table.Table) (held bool) {
 	for e := range offsets.Ascend("") {
 		queues, _ := e.Value.(*entry.Offsets)
-		topic, group, _ := entry.SplitOffsetKey(e.Key)
+		_, group, _ := entry.SplitOffsetKey(e.Key)
 		if table.Held.Is(group) {
 			held = held || queues.Any()
-		} else if name, is := strings.CutPrefix(group, string(table.Provisional)); is && queues.Any() {
-			provisional = append(provisional, groupTopic{name, topic})
 		} else if epoch := queues.Resets(); epoch > 0 {
 			ld.pullers.moved(group, epoch, ld.now())
 		}
 	}
-	return held, provisional
+	return held
 }
 
 // endBroadcastResets removes the offsets that were only there to tell broadcasting pullers of a reset.

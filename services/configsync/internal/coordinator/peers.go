@@ -187,8 +187,10 @@ func (c *Coordinator) copySnapshots(ctx context.Context) error {
 
 // gatherSnapshots returns the snapshots of this node and of the peers that respond.
 func (c *Coordinator) gatherSnapshots(ctx context.Context) inheritance {
-	const anyVersion = 0
-	own := c.file.latest()
+	own, anyVersion := c.file.latest(), int64(-1) // a stand-in that began without a snapshot has the version 0
+	if own.epoch() == 0 {
+		anyVersion = 0 // below that, a peer of release 4 that has no snapshot fails
+	}
 	found, errs := make([]*snapshot, len(c.o.Peers)), make([]error, len(c.o.Peers))
 	var all sync.WaitGroup
 	for i, addr := range c.o.Peers {

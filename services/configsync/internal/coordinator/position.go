@@ -135,6 +135,7 @@ func (s *session) findStart(ctx context.Context, q groupQueue, started bool, res
 	resp.FirstOffset = firsts[q.id]
 	resp.Started = started && !s.hasHistory(q, firsts[q.id])
 	resp.BeginsAtFirst = resp.GetStarted() || starts[q.id] <= firsts[q.id]
+	resp.StartNeedsMaster = !started && !isRetry(q.topic) && s.server.startNeedsMaster(q.group, firsts, starts)
 	if resp.GetBeginsAtFirst() {
 		return nil
 	}

@@ -29,8 +29,9 @@ type server interface {
 
 	// adaptBeginning returns where a group without offsets starts, or why it cannot start at this node.
 	adaptBeginning(ctx context.Context, group, topic string, asked beginning) (beginning, error)
-	// unknownGroupStart returns where a group starts that is not in the node's table; 0: by the default rule.
-	unknownGroupStart() configsyncv1.StartPosition
+	// startNeedsMaster reports whether a new group's start may depend on settings that the node lacks. By the node's own
+	// table the group would begin at starts, in queues that begin at firsts.
+	startNeedsMaster(group string, firsts, starts map[int32]int64) bool
 	// latestSafeStart returns the highest offset at which a group without offsets can start in a queue, and not skip
 	// what it would get by a start that another node has given it.
 	latestSafeStart(ctx context.Context, q groupQueue) (int64, error)

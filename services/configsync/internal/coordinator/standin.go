@@ -37,7 +37,6 @@ var errUnknownGroup = errdefs.New(errdefs.Unavailable, "GROUP_WAITS_FOR_MASTER",
 type standIn struct {
 	*session
 	dismiss func() // ends the session
-	guesses guesses
 }
 
 // StandIn describes this node if it stands in, or would at the call of a consumer. Otherwise it returns nil.
@@ -162,36 +161,32 @@ func (st *standIn) knowsGroup(name string) bool {
 }
 
 // admitUnknownGroup decides whether a group starts by the default rule, although the master may have settings for it.
-// It does not if the slave has not seen a master since its own start, nor if that rule would pass over messages.
 func (st *standIn) admitUnknownGroup(ctx context.Context, group, topic string) error {
 	firsts, starts, err := st.firstsAndStarts(ctx, group, topic)
 	switch {
 	case err != nil && !errors.Is(err, errNoTopic):
 		return err
-	case st.o.MasterLost().IsZero() || !maps.Equal(firsts, starts):
+	case st.startNeedsMaster(group, firsts, starts):
 		return errUnknownGroup.With("group", group)
 	}
 	return nil
 }
 
-// unknownGroupStart keeps old messages back at a slave that has not seen a master since its own start. Its tables may
-// be so old that the group has been created since, with consume.from=latest.
-func (st *standIn) unknownGroupStart() configsyncv1.StartPosition {
-	if st.o.MasterLost().IsZero() {
-		return latest
-	}
-	return 0
+// startNeedsMaster is true for an unknown group if the default rule would pass over messages, which consume.from may
+// ask for. It is also true if the slave has not seen a master since its own start, as its tables may then be very old.
+func (st *standIn) startNeedsMaster(group string, firsts, starts map[int32]int64) bool {
+	return !st.knowsGroup(group) && (st.o.MasterLost().IsZero() || !maps.Equal(firsts, starts))
 }
 
-// latestSafeStart returns the first message after the last snapshot from the master. For an unknown group that is a
-// guess, which is noted so that a master can correct it (provisional.go).
+// latestSafeStart returns the first message after the last snapshot from the master. It returns 0 for an unknown
+// group if the slave has not seen a master since its own start, as the group may then have settings and a backlog.
 func (st *standIn) latestSafeStart(ctx context.Context, q groupQueue) (int64, error) {
+	if !st.knowsGroup(q.group) && st.o.MasterLost().IsZero() {
+		return 0, nil
+	}
 	offset, err := st.o.Storage.Search(ctx, q.topic, q.id, st.file.latest().version)
 	if err != nil {
 		return 0, unreachable(err)
-	}
-	if !st.knowsGroup(q.group) && !st.guesses.add(q, offset) {
-		return 0, nil
 	}
 	return offset, nil
 }
@@ -205,9 +200,9 @@ func (*standIn) prepareCopy(context.Context, string, bool) (*configsyncv1.Prepar
 		WithRemedy("start the master, or promote a slave; until then failed messages stay in their queue")
 }
 
-// preparePuller only marks a provisional start: forwarded retries and held offsets wait for a master.
-func (st *standIn) preparePuller(ctx context.Context, q groupQueue, claim *configsyncv1.PositionClaim) error {
-	return st.markProvisionalStart(ctx, q, claim)
+// preparePuller does nothing: forwarded retries and held offsets wait for a master.
+func (*standIn) preparePuller(context.Context, groupQueue, *configsyncv1.PositionClaim) error {
+	return nil
 }
 
 func (st *standIn) lastReset(_ context.Context, q groupQueue, resets uint32) *position.ResetMark {

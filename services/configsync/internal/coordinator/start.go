@@ -139,17 +139,15 @@ func (g *group) fixStart(ctx context.Context, topic string, from beginning) erro
 }
 
 func (s *session) startPosition(group string, asked configsyncv1.StartPosition) configsyncv1.StartPosition {
-	switch config := s.o.Tables.Snapshot(entry.Groups).Group(group); {
-	case asked != 0:
-		return asked
-	case config == nil:
-		return s.server.unknownGroupStart()
-	case config.Attributes["consume.from"] == "earliest":
-		return earliest
-	case config.Attributes["consume.from"] == "latest":
-		return latest
+	if config := s.o.Tables.Snapshot(entry.Groups).Group(group); config != nil && asked == 0 {
+		switch config.Attributes["consume.from"] {
+		case "earliest":
+			return earliest
+		case "latest":
+			return latest
+		}
 	}
-	return 0
+	return asked
 }
 
 // starts returns the first offsets of a new group, by queue; queue 0 is always among them.

@@ -24,8 +24,6 @@ const (
 	// History is the end of the messages that a queue had before the group's first commit in the topic, if a new group
 	// would have passed over them.
 	History Mark = markPrefix + "HISTORY_"
-	// Provisional is the end of the messages that a stand-in has let the group pass over without knowing its settings.
-	Provisional Mark = markPrefix + "PROVISIONAL_"
 )
 
 // Of returns the name under which the mark of a group is kept.

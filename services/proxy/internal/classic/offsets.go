@@ -23,7 +23,13 @@ func (r *request) groupQueue() groupQueue {
 // code for "the group is new", and crashes on a success without an offset.
 const unknownToCPP = -2
 
-var errDropping = errors.New("the client has yet to drop this queue")
+var (
+	errDropping = errors.New("the client has yet to drop this queue")
+	// RocketMQ's clients ask only a master for the end of a queue, so such a group waits there too.
+	errStartNeedsMaster = errdefs.New(errdefs.Unavailable, "GROUP_WAITS_FOR_MASTER",
+		"the broker group has no master, and the slave does not know where the consumer group is to start").
+		WithRemedy("start the master, or promote a slave")
+)
 
 // queryOffset says where a client takes a queue up. After QUERY_NOT_FOUND it goes by its consumeFromWhere.
 func (s *Server) queryOffset(ctx context.Context, r *request) (answer, error) {
@@ -57,6 +63,8 @@ func (s *Server) queryOffset(ctx context.Context, r *request) (answer, error) {
 	case at.Offset != nil:
 	case r.Fields["setZeroIfNotFound"] == "false":
 		offset = position.NoOffset
+	case at.GetStartNeedsMaster() && from == fromLast && st.member != nil:
+		return answer{}, errStartNeedsMaster.With("group", q.group)
 	case atFirst:
 		offset = at.GetFirstOffset()
 	case from == fromLast && at.InsteadOfEnd != nil:
