@@ -210,16 +210,32 @@ func (c classicConsumer) consume(ctx context.Context, s Stream, q queue, v *reco
 		if failed, _ := c.listen(s, v.Body, from); !failed {
 			return
 		}
-		answer, err := c.call(ctx, listenAgain, q.broker, sendBack, fields{
+		if c.giveBack(ctx, q, v, sendBack, fields{
 			"group": c.group, "originTopic": c.topic, "originMsgId": IDOf(v.Body),
 			"offset": fmt.Sprint(v.PhysicalOffset), "delayLevel": "1", "maxReconsumeTimes": fmt.Sprint(Retries),
-		}, nil)
-		if err == nil && answer.Code != success {
-			err = answer.refusal()
-		}
-		if err == nil {
+		}, nil) || c.giveBack(ctx, q, v, sendMessage, c.retryOf(v), v.Body) {
 			return
 		}
-		c.logf("cannot send %s back: %v", IDOf(v.Body), err)
+	}
+}
+
+func (c classicConsumer) giveBack(ctx context.Context, q queue, v *record.View, code int32, f fields, body []byte) bool {
+	answer, err := c.call(ctx, listenAgain, q.broker, code, f, body)
+	if err == nil && answer.Code != success {
+		err = answer.refusal()
+	}
+	if err != nil {
+		c.logf("cannot send %s back by request %d: %v", IDOf(v.Body), code, err)
+	}
+	return err == nil
+}
+
+// retryOf returns the fields with which a client sends the retry itself, as when retention has removed the message.
+func (c classicConsumer) retryOf(v *record.View) fields {
+	properties := record.AppendProperty(record.AppendProperty(nil, "RETRY_TOPIC", c.topic), record.PropertyDelay, "1")
+	return fields{
+		"a": "CLIENT_INNER_PRODUCER", "b": rocketmq.RetryPrefix + c.group, "c": "TBW102", "d": "4", "e": "0", "f": "0",
+		"g": fmt.Sprint(time.Now().UnixMilli()), "h": "0", "i": string(properties),
+		"j": fmt.Sprint(v.ReconsumeTimes + 1), "l": fmt.Sprint(Retries),
 	}
 }
