@@ -103,15 +103,15 @@ func (c *Cluster) cutOff(own *clusterv1.Proxy, reports []*clusterv1.Proxy) (pati
 		if word := b.found.served.Load(); word != nil && time.Since(word.at) < 3*probeEvery {
 			patience, yes = max(patience, electionTime, word.timeout+probeTimeout), true
 		}
-		if hearsNoProxy(reports) && b.found.contacts.mostFellSilent(len(b.nodes.Storages)) {
+		if reachesNoProxy(reports) && b.found.contacts.mostFellSilent(len(b.nodes.Storages)) {
 			patience, yes = max(patience, electionTime), true
 		}
 	}
 	return patience, yes
 }
 
-// hearsNoProxy reports whether other proxies may be running, and none of them is heard from.
-func hearsNoProxy(reports []*clusterv1.Proxy) bool {
+// reachesNoProxy reports whether other proxies may be running, and none of them responds.
+func reachesNoProxy(reports []*clusterv1.Proxy) bool {
 	mayRun := func(p *clusterv1.Proxy) bool { return !p.GetStopped() && !p.GetDraining() }
 	return slices.ContainsFunc(reports, mayRun) && !slices.ContainsFunc(reports, runs)
 }
