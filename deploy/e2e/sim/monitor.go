@@ -96,7 +96,7 @@ func (r *run) observe(status *admin.Status, last time.Time) {
 		v.update(g, b)
 		state := judge.State{
 			Complete:  status.Healthy() && len(s.active) == 0 && s.changed.Before(last),
-			Forfeited: !s.forfeited.Before(last),
+			Forfeited: !s.forfeited.Before(last) || v.epoch < v.promotedTo,
 		}
 		s.wasAlone[v.master] = s.wasAlone[v.master] || !v.aloneSince.IsZero()
 		s.noteOnlyCopy(g, b)
@@ -138,6 +138,7 @@ func (v *view) update(g *world.Group, b admin.BrokerStatus) {
 	answering := slices.DeleteFunc(slices.Clone(b.Storages), func(n admin.StorageStatus) bool { return n.Err != nil })
 	for _, n := range answering {
 		if n.Addr == b.Master {
+			v.epoch = n.Epoch
 			v.ready = n.Status.GetFailover() != nil && diagnosis.GroupReason(n.Status) == ""
 		}
 	}

@@ -182,10 +182,13 @@ func (r *run) promote(ctx context.Context, m *world.Machine) {
 		r.reportf(judge.CallFails, "connect to %s: %v", m.Name, err)
 		return
 	}
+	if status, err := node.Status(ctx); r.Layout.Required == 0 && (err != nil || len(status.GetEpochs()) == 0) {
+		return // an empty node of an asynchronous pair would begin a log of its own, which no operator wants
+	}
 	promoted, err := node.Promote(ctx, false)
 	r.logFault("PROMOTE", "%s: %v; the error: %v", m.Name, promoted, err)
 	if !promoted.GetPlanned() && !promoted.GetAlreadyOpen() {
-		r.now.promote()
+		r.now.promote(r.groupOf(m), promoted.GetEpoch())
 	}
 }
 

@@ -112,12 +112,15 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	for _, m := range r.world.Machines {
 		r.logf("run", "%s is %s", m.Name, m.Host.Addr)
 	}
-	var proxies []string
+	var proxies, brokers []string
+	for _, g := range r.world.Groups {
+		brokers = append(brokers, g.Name)
+	}
 	for _, m := range r.world.Proxies {
 		proxies = append(proxies, fmt.Sprint(m.Name, ":", world.ProxyPort))
 	}
 	r.apps, err = apps.New(apps.Options{
-		Network: network.New(r.world.WithNames(r.clients.NewSockets())), Proxies: proxies,
+		Network: network.New(r.world.WithNames(r.clients.NewSockets())), Proxies: proxies, Brokers: brokers,
 		History: r.history, SlowConsumer: r.world.Retention, Log: r.log,
 	})
 	if err != nil {

@@ -36,6 +36,8 @@ type view struct {
 	aloneSince time.Time      // zero: it does not confirm alone
 	ready      bool           // the status says that the group would survive its loss
 	lastPut    time.Time
+	// epoch is the last master's. If it is below promotedTo, that master has not learned of a promotion.
+	epoch, promotedTo int64
 	// best is the node that the manual says to promote: of those that answer, the one with the best log.
 	best *world.Machine
 }
@@ -133,9 +135,10 @@ func (s *situation) loseFolder(m *world.Machine) {
 	s.incomplete[m], s.lostCopy[m], s.forfeited = true, true, time.Now()
 }
 
-// promote notes a promotion that no master has handed over to.
-func (s *situation) promote() {
+// promote notes a promotion that no master has handed over to. The epoch is 0 if the promotion has failed.
+func (s *situation) promote(g *world.Group, epoch int64) {
 	defer s.lock()()
+	s.views[g].promotedTo = max(s.views[g].promotedTo, epoch)
 	s.promoted, s.forfeited = true, time.Now()
 	s.touch(nil)
 }

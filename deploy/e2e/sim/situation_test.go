@@ -30,7 +30,7 @@ func situationAfter(t *testing.T, layoutName, steps string) *situation {
 		case "emptied":
 			s.loseFolder(m)
 		case "promoted":
-			s.promote()
+			s.promote(s.world.Groups[0], 0)
 		case "alone":
 			s.wasAlone[m], v.serves, v.aloneSince = true, true, time.Now().Add(-time.Minute)
 		}

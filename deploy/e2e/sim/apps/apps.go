@@ -61,6 +61,8 @@ type Options struct {
 	Network *network.Network
 	// Proxies are the endpoints, and the name servers.
 	Proxies []string
+	// Brokers are the names of the broker groups.
+	Brokers []string
 	History *judge.History
 	// SlowConsumer lets the first stream's consumer fall behind, so that it reads where retention removes.
 	SlowConsumer bool

@@ -13,13 +13,20 @@ import (
 // grpcClient calls one proxy, and the next one after a failure. One goroutine uses it.
 type grpcClient struct {
 	client
-	at int
+	at       int
+	receives int
 }
 
-func newGRPCClient(c client) *grpcClient { return &grpcClient{c, rand.N(len(c.conns))} }
+func newGRPCClient(c client) *grpcClient { return &grpcClient{client: c, at: rand.N(len(c.conns))} }
 
 func (c *grpcClient) proxy() v2.MessagingServiceClient {
 	return v2.NewMessagingServiceClient(c.conns[c.at])
+}
+
+// nextBroker names the broker groups in turn, as a simple consumer does with the queues of its route.
+func (c *grpcClient) nextBroker() *v2.Broker {
+	c.receives++
+	return &v2.Broker{Name: c.o.Brokers[c.receives%len(c.o.Brokers)]}
 }
 
 func (c *grpcClient) signed(ctx context.Context) context.Context {

@@ -91,7 +91,8 @@ func (c simpleConsumer) receive(ctx context.Context, most int32) (batch []*v2.Me
 	ctx, cancel := context.WithTimeout(ctx, awaitTime+requestTimeout)
 	defer cancel()
 	stream, err := c.proxy().ReceiveMessage(c.signed(ctx), &v2.ReceiveMessageRequest{
-		Group: resource(c.group), MessageQueue: &v2.MessageQueue{Topic: resource(c.topic), Id: -1},
+		Group:            resource(c.group),
+		MessageQueue:     &v2.MessageQueue{Topic: resource(c.topic), Id: -1, Broker: c.nextBroker()},
 		FilterExpression: &v2.FilterExpression{Type: v2.FilterType_TAG, Expression: "*"}, BatchSize: most,
 		InvisibleDuration: durationpb.New(invisibleTime), LongPollingTimeout: durationpb.New(awaitTime),
 	})

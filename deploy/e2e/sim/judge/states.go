@@ -20,7 +20,8 @@ type State struct {
 	Steady bool
 	// Complete says that there is no fault, and that the status reports no problem.
 	Complete bool
-	// Forfeited says that since the last State a disk was emptied, or the operator has promoted a node.
+	// Forfeited says that since the last State a disk was emptied or the operator has promoted a node, or that the
+	// master has not learned of a promotion.
 	Forfeited bool
 
 	at time.Time
