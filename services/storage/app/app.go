@@ -53,8 +53,8 @@ type app struct {
 	env *service.Env
 	fs  vfs.FS
 
-	slaveLogs   slaveLogs
-	diskStalled atomic.Bool
+	slaveLogs slaveLogs
+	stalls    stalls
 
 	folder    *guard.Guard
 	damage    *damage.Registry
@@ -125,12 +125,12 @@ func (a *app) build() ([]service.Actor, error) {
 		{Name: "accounts", Run: a.followAccounts().Run},
 		{Name: "folder", Run: a.folder.Run},
 		{Name: "commitlog", Run: a.log.Run},
-		{Name: "disk", Run: a.watchDisk},
 		{Name: "consumequeue", Run: a.queues.Run},
 		{Name: "dispatch", Run: a.runDispatch},
 		{Name: "dedup", Run: a.runRepeats},
 		{Name: "replication", Run: func(ctx context.Context) error { return a.master.Run(ctx, haLn) }},
 		{Name: "role", Run: a.role.Run},
+		{Name: "stalls", Run: a.watchStalls},
 		{Name: "appends", Run: a.inProcess.RunAppends},
 		{Name: "grpc", Run: func(ctx context.Context) error { return a.serve(ctx, grpcLn) }},
 		{Name: "puts", Run: a.lastPuts},

@@ -137,6 +137,9 @@ func (a *app) progress(out *storagev1.StatusResponse, st *mastership.State) {
 		if remedy := st.Duplicates[s.NodeID]; remedy != "" && !s.Legacy {
 			s.Reason, s.Remedy = epoch.ReasonSameNode, remedy
 		}
+		if st.Writable {
+			a.noteStall(&s)
+		}
 		out.Slaves = append(out.Slaves, slaveStatus(s))
 	}
 	w.FlushedOffset = a.log.Flushed().Load()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/sim/replay"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
@@ -40,4 +41,25 @@ func TestTheStatusNamesADiskThatTakesNoPuts(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestTheStatusNamesASlaveThatConfirmsNothing(t *testing.T) {
+	onStage(t, "sync", world.Services, func(s *stage) {
+		s.check(topicChange.make(s))
+		producer, message := s.storage.Producer(client.ProducerOptions{}), &client.Message{Topic: "orders", Body: []byte{1}}
+		s.await("a put works", func() bool {
+			result, _ := producer.Put(s.t.Context(), message)
+			return result.GetStatus() == client.StatusOK
+		})
+		heal := s.slaves[0].Host.Cut(s.master.Host)
+		if result, _ := producer.Put(s.t.Context(), message); result.GetStatus() == client.StatusOK {
+			s.t.Fatal("a put is confirmed without the slave")
+		}
+		time.Sleep(3 * time.Second)
+		if problems := problemsOf(s.cluster.Status(s.t.Context())); !strings.Contains(problems, "NO_PROGRESS") {
+			s.t.Errorf("the status says: %s", problems)
+		}
+		heal()
+		s.awaitHealth()
+	})
 }
