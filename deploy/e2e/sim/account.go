@@ -24,6 +24,9 @@ const (
 // account waits until the consumers have caught up, and then judges the history by what the logs have.
 func (r *run) account(ctx context.Context) {
 	r.log("run", "the producers stop")
+	status, unlock := r.cluster.Status(ctx), r.now.lock() // the last step may have been a promotion
+	r.observe(status, time.Now())
+	unlock()
 	for began := time.Now(); ; {
 		time.Sleep(drainInterval)
 		stored, err := r.readLogs(ctx)

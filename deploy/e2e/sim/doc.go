@@ -15,8 +15,8 @@
 // consumer is so slow that it reads where files are removed.
 //
 // The seed chooses the faults, their targets and their times. With the runtime of package replay it chooses all else
-// too, so a program plays the same history for a seed each time. On an unchanged Go a seed plays nearly the same faults
-// again, but not the same history.
+// too, so a program mostly plays the same history for a seed again. On an unchanged Go a seed plays nearly the same
+// faults again, but not the same history.
 //
 // What this package does not do: it plays no ledger and no TLS, and changes addresses only in pairs with a witness.
 package sim

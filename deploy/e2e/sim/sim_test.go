@@ -90,10 +90,11 @@ func TestSeed(t *testing.T) {
 	})
 }
 
-// TestAMasterIsKilled plays one short episode, whose seed kills the master.
+// TestAMasterIsKilled plays one short episode, whose seed kills the master. Each runtime makes other plans of a seed.
 func TestAMasterIsKilled(t *testing.T) {
 	var timeline bytes.Buffer
-	o := Options{Seed: 1, Duration: time.Second, Faults: []string{"kill"}, AtOnce: 1, Timeline: &timeline}
+	killsTheMaster := map[bool]uint64{false: 1, true: 3}[replay.Available()]
+	o := Options{Seed: killsTheMaster, Duration: time.Second, Faults: []string{"kill"}, AtOnce: 1, Timeline: &timeline}
 	play(t, o, "3", "broker", func(result Result) {
 		if result.Confirmed == 0 || !strings.Contains(timeline.String(), "msg=elected") {
 			t.Errorf("%d messages were confirmed, or no master was elected", result.Confirmed)
