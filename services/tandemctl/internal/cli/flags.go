@@ -5,10 +5,11 @@ import (
 	"math"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/tandemlog/tandem/services/tandemctl/internal/operation"
 )
 
 // parent makes cmd a command that only holds others. Without one of them it prints its help.
@@ -86,7 +87,7 @@ func (s *spoken) Set(text string) error {
 		return nil
 	}
 	if s.Type() == "duration" {
-		d, err := parseDuration(text)
+		d, err := operation.ParseDuration(text)
 		if err != nil {
 			return err
 		}
@@ -109,23 +110,4 @@ func (s *spoken) Set(text string) error {
 		return errors.New("it is outside of what this flag takes")
 	}
 	return nil
-}
-
-// parseDuration reads what time.ParseDuration does, and days.
-func parseDuration(text string) (time.Duration, error) {
-	text = strings.ReplaceAll(text, " ", "")
-	if d, err := time.ParseDuration(text); err == nil {
-		return d, nil
-	}
-	if days, rest, ok := strings.Cut(text, "d"); ok {
-		n, err := strconv.ParseUint(days, 10, 16)
-		more := time.Duration(0)
-		if err == nil && rest != "" {
-			more, err = time.ParseDuration(rest)
-		}
-		if err == nil {
-			return time.Duration(n)*24*time.Hour + more, nil
-		}
-	}
-	return 0, errors.New("write a time with its unit, such as 500ms, 3s, 5m, 2h or 1d")
 }

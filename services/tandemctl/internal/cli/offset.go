@@ -4,16 +4,13 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
-	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/services/tandemctl/internal/operation"
 )
 
 func (a *app) offsetCommand() *cobra.Command {
@@ -209,39 +206,22 @@ func (f *resetFlags) request(now time.Time) (*config.ResetRequest, error) {
 	case f.queue >= 0:
 		req.QueueId = &f.queue
 	}
-	switch {
-	case f.time != "":
+	if f.time != "" {
 		t, err := parseTime(f.time, now)
 		if err != nil {
 			return nil, err
 		}
-		req.To = &configsyncv1.ResetRequest_Time{Time: timestamppb.New(t)}
-	case f.to == "first":
-		req.To = &configsyncv1.ResetRequest_Earliest{Earliest: true}
-	case f.to == "next":
-		req.To = &configsyncv1.ResetRequest_Latest{Latest: true}
-	default:
-		n, err := strconv.ParseInt(f.to, 10, 64)
-		if err != nil || n < 0 {
-			return nil, usagef("--to %q is none of first, next, a queue offset; or give --time", f.to)
-		}
-		req.To = &configsyncv1.ResetRequest_Offset{Offset: n}
+		operation.ResetToTime(req, t)
+	} else if !operation.ResetTo(req, f.to) {
+		return nil, usagef("--to %q is none of first, next, a queue offset; or give --time", f.to)
 	}
 	return req, nil
 }
 
 // parseTime reads a time: how long ago, RFC 3339 or what of it is needed, or milliseconds since 1970.
 func parseTime(text string, now time.Time) (time.Time, error) {
-	if d, err := parseDuration(text); err == nil && d >= 0 {
-		return now.Add(-d), nil
-	}
-	if ms, err := strconv.ParseInt(text, 10, 64); err == nil && ms >= 0 {
-		return time.UnixMilli(ms), nil
-	}
-	for _, layout := range []string{time.RFC3339Nano, "2006-01-02T15:04:05", "2006-01-02 15:04:05", "2006-01-02 15:04", time.DateOnly} {
-		if t, err := time.Parse(layout, strings.TrimSpace(text)); err == nil {
-			return t, nil
-		}
+	if t, ok := operation.ParseTime(text, now); ok {
+		return t, nil
 	}
 	return time.Time{}, usagef("--time %q is none of 2h (ago), 2026-05-01T12:00:00Z, milliseconds since 1970; without a zone it is UTC", text)
 }

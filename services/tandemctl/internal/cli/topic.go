@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -10,6 +9,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/services/tandemctl/internal/operation"
 )
 
 func (a *app) topicCommand() *cobra.Command {
@@ -28,7 +28,7 @@ func (a *app) topicCommand() *cobra.Command {
 		row:    topicRow, changed: a.adviseOnTopic, question: func(t *config.Topic) string {
 			return fmt.Sprintf("Messages stay, but new groups will not get them. "+
 				"%s has %d queues for writers, permission %s. Delete it?",
-				t.GetName(), t.GetWriteQueues(), permText(t.GetPerm()))
+				t.GetName(), t.GetWriteQueues(), operation.PermText(t.GetPerm()))
 		},
 	}
 	cmd.AddCommand(
@@ -56,7 +56,7 @@ func topicsOf(c *admin.Cluster) admin.Table[*config.Topic] { return c.TopicTable
 
 func topicRow(t *config.Topic) []string {
 	return []string{
-		t.GetName(), itoa(t.GetReadQueues()), itoa(t.GetWriteQueues()), permText(t.GetPerm()),
+		t.GetName(), itoa(t.GetReadQueues()), itoa(t.GetWriteQueues()), operation.PermText(t.GetPerm()),
 		strings.TrimPrefix(t.GetFilterType().String(), "TOPIC_FILTER_TYPE_"), yesNo(t.GetOrder()), attributeText(t.GetAttributes()),
 	}
 }
@@ -113,9 +113,9 @@ func (f *topicFlags) entry(cmd *cobra.Command, name string) (t *config.Topic, fi
 		fields = append(fields, q.field)
 	}
 	if given("perm") {
-		perm, err := parsePerm(f.perm)
-		if err != nil {
-			return nil, nil, err
+		perm, ok := operation.ParsePerm(f.perm)
+		if !ok {
+			return nil, nil, usagef("--perm %q is none of rw, r, w, -, a number", f.perm)
 		}
 		t.Perm = &perm
 		fields = append(fields, "perm")
@@ -143,42 +143,4 @@ func (f *topicFlags) entry(cmd *cobra.Command, name string) (t *config.Topic, fi
 		fields = append(fields, "attributes")
 	}
 	return t, fields, nil
-}
-
-// Bits of a permission, as RocketMQ has them.
-const permInherit, permWrite, permRead = 1, 2, 4
-
-// parsePerm reads rw, r, w, -, or a number.
-func parsePerm(text string) (int32, error) {
-	if n, err := strconv.ParseInt(text, 10, 32); err == nil {
-		return int32(n), nil // the node says which ones there are
-	}
-	perm := int32(0)
-	for _, r := range text {
-		switch r {
-		case 'r':
-			perm |= permRead
-		case 'w':
-			perm |= permWrite
-		case 'i':
-			perm |= permInherit
-		case '-':
-		default:
-			return 0, usagef("--perm %q is none of rw, r, w, -, a number", text)
-		}
-	}
-	return perm, nil
-}
-
-func permText(perm int32) string {
-	text := ""
-	for _, bit := range []struct {
-		bit  int32
-		text string
-	}{{permRead, "r"}, {permWrite, "w"}, {permInherit, "i"}} {
-		if perm&bit.bit != 0 {
-			text += bit.text
-		}
-	}
-	return orDash(text)
 }
