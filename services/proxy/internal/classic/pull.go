@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/services/internal/node"
 	"github.com/tandemlog/tandem/services/internal/position"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -289,12 +290,22 @@ func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ code, body []
 	defer p.conn.freeRoom(room)
 	e := p.conn.encoder(p.broker)
 	e.onlyIPv4 = p.r.Language == frame.CPP
-	got, err := p.broker.Node.Read(ctx, by, &storagev1.GetRequest{
+	read := func(req *storagev1.GetRequest) (node.Records, error) {
+		got, err := p.broker.Node.Read(ctx, by, req, e.room())
+		if err == nil {
+			err = p.r.checkPulled(p.topic, got.GetResponse)
+		}
+		return got, err
+	}
+	req := &storagev1.GetRequest{
 		Topic: p.topic, QueueId: p.id, QueueOffset: p.next, MaxMessages: p.most, MaxBytes: min(p.bytes, int32(room)),
 		TagFilter: sub.tags, Group: countedGroup(p.group),
-	}, e.room())
-	if err == nil {
-		err = p.r.checkPulled(p.topic, got.GetResponse)
+	}
+	var got node.Records
+	if selector == nil {
+		got, err = read(req)
+	} else {
+		got, err = readFiltered(ctx, req, selector, read)
 	}
 	if err != nil {
 		return systemError, nil, 0, err
@@ -303,7 +314,7 @@ func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ code, body []
 	if by.StandIn != nil && (p.next < got.GetMinQueueOffset() || p.next > got.GetMaxQueueOffset()) {
 		return pullNotFound, nil, 0, nil
 	}
-	body, buffer, count, err := e.body(got, selector)
+	body, buffer, count, err := e.body(got)
 	switch {
 	case err != nil:
 		return systemError, nil, 0, err

@@ -13,7 +13,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/internal/node"
-	"github.com/tandemlog/tandem/services/proxy/internal/filter"
 )
 
 // encoder writes records for clients. They name the proxy as their store host, and have the properties that a broker
@@ -36,9 +35,9 @@ func (c *conn) encoder(b *broker) *encoder { return &encoder{host: c.storeHost(b
 // room is what body needs in the buffer of a read.
 func (e *encoder) room() node.Room { return node.Room{Front: headerRoom, Added: len(e.added)} }
 
-// body returns the records of a read that pass a selector, and their number. Records are patched where they lie, or
+// body returns the records of a read, and their number. Records are patched where they lie, or
 // copied once if they have come over gRPC. buffer has the body behind headerRoom, and is nil if the body has left it.
-func (e *encoder) body(got node.Records, selector *filter.Selector) (body []byte, buffer *[]byte, count int, _ error) {
+func (e *encoder) body(got node.Records) (body []byte, buffer *[]byte, count int, _ error) {
 	size := 0
 	for _, raw := range got.GetRecords() {
 		size += len(raw) + len(e.added) + 1
@@ -50,9 +49,6 @@ func (e *encoder) body(got node.Records, selector *filter.Selector) (body []byte
 	e.out = (*buffer)[:headerRoom]
 	first := &e.out[0]
 	err := eachRecord(got.GetResponse, func(raw []byte, v *record.View) {
-		if !matches(selector, v) {
-			return
-		}
 		count++
 		if raw != nil && e.patches(v) {
 			e.out = record.AppendPatched(e.out, raw, v, e.host, e.added)

@@ -11,7 +11,6 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/internal/node"
-	"github.com/tandemlog/tandem/services/proxy/internal/filter"
 )
 
 // rarely returns usual, or one time in eight one of the others.
@@ -64,16 +63,12 @@ func TestPatchingAndEncodingGiveTheSameBytes(t *testing.T) {
 	w := gzip.NewWriter(&gzipped)
 	w.Write(bytes.Repeat([]byte("text"), 100))
 	w.Close()
-	some, err := filter.Parse("n > 0")
-	if err != nil {
-		t.Fatal(err)
-	}
 	const rounds = 2000
 	stayed := 0
 	for seed := range uint64(rounds) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		settings := encoder{host: randomHost(r), added: addedProperties("c"), onlyIPv4: r.IntN(2) == 0}
-		selector, want, wantCount := rarely(r, nil, some), settings, 0
+		want := settings
 		records := make([][]byte, 1+r.IntN(4))
 		views := make([]record.View, len(records))
 		for i := range records {
@@ -81,18 +76,15 @@ func TestPatchingAndEncodingGiveTheSameBytes(t *testing.T) {
 			if err := record.Decode(records[i], &views[i]); err != nil {
 				t.Fatal(err)
 			}
-			if matches(selector, &views[i]) {
-				want.add(&views[i])
-				wantCount++
-			}
+			want.add(&views[i])
 		}
 		overGRPC := node.Records{GetResponse: &storagev1.GetResponse{Records: records}}
 		for _, got := range []node.Records{overGRPC, inOneBuffer(records, views, settings.room())} {
 			e := settings
-			body, buffer, count, err := e.body(got, selector)
-			if err != nil || count != wantCount || !bytes.Equal(body, want.out) {
+			body, buffer, count, err := e.body(got)
+			if err != nil || count != len(records) || !bytes.Equal(body, want.out) {
 				t.Fatalf("seed %d: %d records, want %d, %v:\n%.600x\n%.600x",
-					seed, count, wantCount, err, body, want.out)
+					seed, count, len(records), err, body, want.out)
 			}
 			if buffer != nil && !bytes.Equal((*buffer)[headerRoom:headerRoom+len(body)], body) {
 				t.Fatalf("seed %d: the buffer does not have the body", seed)
