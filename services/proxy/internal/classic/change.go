@@ -18,6 +18,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // This file has the requests of tools that change something. At a port of several broker groups they change all.
@@ -153,16 +154,13 @@ func (s *Server) deleteRoute(ctx context.Context, r *request) (answer, error) {
 	if r.err != nil {
 		return answer{}, r.err
 	}
-	for _, b := range s.brokers {
+	return answer{}, cmp.Or(route.DoAll(s.brokers, func(b *broker) error {
 		_, err := b.Tables().Topics().Get(ctx, name)
 		if err == nil {
-			err = refuse(systemError, "the topic %s keeps its route while %s has it; delete it there", name, b.Name)
+			return refuse(systemError, "the topic %s keeps its route while %s has it; delete it there", name, b.Name)
 		}
-		if err = unlessMissing(err); err != nil {
-			return answer{}, err
-		}
-	}
-	return answer{}, nil
+		return unlessMissing(err)
+	})...)
 }
 
 // groupData is RocketMQ's SubscriptionGroupConfig.

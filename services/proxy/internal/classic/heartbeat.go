@@ -11,6 +11,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // Values of consumeFromWhere.
@@ -154,14 +155,15 @@ func (s *Server) heartbeat(_ context.Context, r *request) (answer, error) {
 func (s *Server) prepare(c *conn, groups []string) {
 	ctx, cancel := bounded()
 	defer cancel()
-	for _, name := range groups {
-		for _, b := range s.brokers {
+	route.DoAll(s.brokers, func(b *broker) error {
+		for _, name := range groups {
 			if !b.Leaderless() && name != toolsGroup && ctx.Err() == nil {
 				_, _, err := s.retryTopic(ctx, b, name)
 				s.logFailure("CreateGroup", c, err) // a pull creates the group too, and a retry the topic
 			}
 		}
-	}
+		return nil
+	})
 }
 
 // unregister takes a client out of a group.

@@ -35,18 +35,19 @@ func (s *Server) clusterInfo(_ context.Context, r *request) (answer, error) {
 
 // topicList leaves out the broker groups that do not answer, as a name server does, unless none does.
 func (s *Server) topicList(ctx context.Context, r *request) (answer, error) {
-	names := []string{}
-	for _, b := range s.reachable() {
+	lists, errs := route.AskAll(s.reachable(), func(b *broker) (names []string, _ error) {
 		err := b.Tables().Topics().List(ctx, "", func(t *config.Topic) error {
 			if r.sees(rights.Topic(t.GetName())) {
 				names = append(names, t.GetName())
 			}
 			return nil
 		})
-		if err != nil {
-			return answer{}, err
-		}
+		return names, err
+	})
+	if err := cmp.Or(errs...); err != nil {
+		return answer{}, err
 	}
+	names := append([]string{}, slices.Concat(lists...)...)
 	slices.Sort(names)
 	return jsonAnswer(object{"topicList": slices.Compact(names)})
 }

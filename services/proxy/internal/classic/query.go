@@ -74,8 +74,11 @@ func (s *Server) recordAt(ctx context.Context, r *request, offset int64) (at *br
 		return nil, nil, r.err
 	}
 	var denial error // of a message in one broker group, while another may have the one that is meant
-	for _, b := range brokers {
-		m, err := r.messageAt(ctx, b, offset, subOrGet)
+	found, errs := route.AskAll(brokers, func(b *broker) (*client.StoredMessage, error) {
+		return r.messageAt(ctx, b, offset, subOrGet)
+	})
+	for i, b := range brokers {
+		m, err := found[i], errs[i]
 		switch class := errdefs.ClassOf(err); {
 		case len(brokers) > 1 && (class == errdefs.InvalidArgument || class == errdefs.OutOfRange):
 		case errors.Is(err, rights.ErrDenied):

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -138,19 +139,27 @@ func (s *Server) homeOf(ctx context.Context, m *client.Message, chosen *broker) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, homeTime)
 	defer cancel()
-	for _, b := range s.brokers {
+	var home atomic.Pointer[broker]
+	errs := route.DoAll(s.brokers, func(b *broker) error {
 		if b == chosen || !b.Up() || req.GetTopic() == "" || req.GetKey() == "" {
-			continue
+			return nil
 		}
 		found, err := read(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByKeyResponse, error) {
 			return m.GetByKey(ctx, req)
 		})
-		if len(found.GetMessages()) > 0 {
-			return b, nil
+		if len(found.GetMessages()) > 0 && home.CompareAndSwap(nil, b) {
+			cancel()
 		}
-		if err != nil && (ctx.Err() != nil || outage(err)) { // other errors last, as where there is no index
-			return nil, err
+		if ctx.Err() != nil || outage(err) { // other errors last, as where there is no index
+			return err
 		}
+		return nil
+	})
+	if b := home.Load(); b != nil {
+		return b, nil
+	}
+	if err := cmp.Or(errs...); err != nil {
+		return nil, err
 	}
 	return chosen, nil
 }

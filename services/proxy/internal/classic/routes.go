@@ -136,7 +136,7 @@ func anyShare(route.Topic, route.Share) bool { return true }
 func (s *Server) share(
 	ctx context.Context, b *broker, topic string, fits func(route.Topic, route.Share) bool,
 ) (route.Topic, route.Share, error) {
-	t, err := s.core.Topic(ctx, topic)
+	t, err := s.core.TopicAt(ctx, b.Broker, topic)
 	share, there := t.At(b.Broker)
 	if err == nil && (!there || !fits(t, share)) {
 		t, err = s.core.Current(ctx, topic)

@@ -275,12 +275,15 @@ func (s *Server) createTopic(ctx context.Context, b *broker, t route.Topic, topi
 	if asked > 0 {
 		queues = int32(min(asked, int64(queues)))
 	}
-	for _, other := range s.brokers {
-		if other != b && len(t.Shares) == 0 && !other.Down() && !s.core.Retiring(ctx, other.Broker) {
+	return cmp.Or(route.DoAll(s.brokers, func(other *broker) error {
+		if other == b {
+			return b.EnsureTopic(ctx, topic, queues)
+		}
+		if len(t.Shares) == 0 && !other.Down() && !s.core.Retiring(ctx, other.Broker) {
 			s.logFailure("CreateTopic", nil, other.EnsureTopic(ctx, topic, queues)) // its first send tries again
 		}
-	}
-	return b.EnsureTopic(ctx, topic, queues)
+		return nil
+	})...)
 }
 
 // put stores a batch. A delay level above the storage's highest becomes that one, as in RocketMQ.

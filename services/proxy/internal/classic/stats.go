@@ -1,6 +1,7 @@
 package classic
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,14 +24,15 @@ func (s *Server) consumeStats(ctx context.Context, r *request) (answer, error) {
 	if len(named) == 0 && topic != "" {
 		named = []string{topic}
 	}
+	lags, errs := route.AskAll(brokers, func(b *broker) ([]*config.Lag, error) { return r.lagsAt(ctx, b, group, named) })
+	err := cmp.Or(errs...)
+	if err != nil {
+		return answer{}, err
+	}
 	var table byQueue
 	timed := 0
-	for _, b := range brokers {
-		lags, err := r.lagsAt(ctx, b, group, named)
-		if err != nil {
-			return answer{}, err
-		}
-		for _, lag := range lags {
+	for i, b := range brokers {
+		for _, lag := range lags[i] {
 			end := lag.GetMaxOffset() + lag.GetRetries().GetMessages()
 			offset, last := end-lag.GetLag(), int64(0)
 			timed++

@@ -1,11 +1,13 @@
 package classic
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // Rates are counted by the master storage, so they cover both protocols and all proxies.
@@ -92,13 +94,16 @@ func (s *Server) statsData(ctx context.Context, r *request) (answer, error) {
 func meanRate(
 	ctx context.Context, brokers []*broker, kind storagev1.TrafficKind, topic, group string,
 ) (float64, error) {
-	sum := 0.0
-	for _, b := range brokers {
+	rates, errs := route.AskAll(brokers, func(b *broker) (float64, error) {
 		t, err := b.traffic(ctx, kind, topic, group)
-		if err = unlessUncounted(err); err != nil {
-			return 0, err
-		}
-		sum += perSecond(t.GetMinute(), (*storagev1.TrafficCount).GetMessages)
+		return perSecond(t.GetMinute(), (*storagev1.TrafficCount).GetMessages), unlessUncounted(err)
+	})
+	if err := cmp.Or(errs...); err != nil {
+		return 0, err
+	}
+	sum := 0.0
+	for _, rate := range rates {
+		sum += rate
 	}
 	return sum / float64(len(brokers)), nil
 }

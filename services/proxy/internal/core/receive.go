@@ -88,16 +88,10 @@ func (c *Core) Receive(ctx context.Context, terms Terms, named string, wait time
 	if len(r.topic.Shares) == 1 || terms.Renew || !brokers[0].Receivable() {
 		return r.at(ctx, brokers[0], wait)
 	}
-	for _, b := range brokers {
-		if c.waits.has(r, b) {
-			continue // it would have ended if there were messages
-		}
-		poll, cancel := context.WithTimeout(ctx, pollTimeout)
-		batch, err := r.at(poll, b, 0)
-		cancel()
-		if err == nil {
-			return batch, nil
-		}
+	// A wait that an earlier receive has left at a broker group would have ended if there were messages.
+	unknown := slices.DeleteFunc(brokers, func(b *route.Broker) bool { return c.waits.has(r, b) })
+	if batch, found := firstBatch(ctx, unknown, r.poll); found {
+		return batch, nil
 	}
 	brokers = r.sources(named) // without those that have just failed
 	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline)-answerTime < time.Until(end) {
@@ -107,6 +101,13 @@ func (c *Core) Receive(ctx context.Context, terms Terms, named string, wait time
 		return r.at(ctx, brokers[0], 0) // says why there is nothing
 	}
 	return c.waits.atAll(ctx, r, brokers, end)
+}
+
+// poll receives without a wait. It does not end with ctx, as a cancelled lease could hide messages for 10 s.
+func (r *receive) poll(ctx context.Context, b *route.Broker) (Batch, error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), pollTimeout)
+	defer cancel()
+	return r.at(ctx, b, 0)
 }
 
 // sources returns the broker groups to receive from, at least one.

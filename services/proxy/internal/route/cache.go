@@ -117,6 +117,7 @@ const (
 	current                  // a new lookup, unless it is slow or the last one has failed
 	certain                  // a new lookup, however long it takes
 	instant                  // what is cached, however old
+	anyAge                   // the same, but the first lookup of a name is awaited as for recent
 )
 
 // get returns the entry, nil if the table has none, and an error if that is not known.
@@ -129,21 +130,36 @@ func (c *cache[E]) get(ctx context.Context, name string, f freshness) (*E, error
 func (c *cache[E]) look(ctx context.Context, name string, f freshness) cached[E] {
 	now, maxAge, patience := time.Now(), time.Duration(0), lookupPatience
 	switch f {
-	case recent, instant:
+	case recent, instant, anyAge:
 		maxAge = refreshAge
 	case certain:
 		patience = lookupTimeout
 	case current:
 	}
 	e := c.peek(name, now, maxAge)
-	wanted := f == current || f == recent && now.Sub(e.at) > staleAge
-	if l := e.running; l != nil && (f == certain || wanted && e.err == nil) {
+	if l := e.running; e.awaited(f, now) {
 		e = c.await(ctx, name, l, patience)
-		if f != recent && e.err == nil && e.at.Equal(l.began) && l.began.Before(now) { // may have missed a change
+		if maxAge == 0 && e.err == nil && e.at.Equal(l.began) && l.began.Before(now) { // may have missed a change
 			e = c.await(ctx, name, c.peek(name, time.Now(), 0).running, patience)
 		}
 	}
 	return e
+}
+
+// lookCached returns what look would, and true, if that needs no wait.
+func (c *cache[E]) lookCached(name string, f freshness) (cached[E], bool) {
+	if f == current || f == certain {
+		return cached[E]{}, false
+	}
+	now := time.Now()
+	e := c.peek(name, now, refreshAge)
+	return e, !e.awaited(f, now)
+}
+
+// awaited reports whether a caller waits for the lookup that is running.
+func (e cached[E]) awaited(f freshness, now time.Time) bool {
+	wanted := f == current || f == recent && now.Sub(e.at) > staleAge || f == anyAge && !e.known
+	return e.running != nil && (f == certain || wanted && e.err == nil)
 }
 
 // unknown returns why no lookup has succeeded, or nil.

@@ -32,12 +32,11 @@ func (t Topic) Spares(b *Broker) bool {
 
 // Template returns the topic whose route classic producers take for one that does not exist yet.
 func (c *Cluster) Template(ctx context.Context, e *config.Topic) Topic {
-	t := Topic{Name: rocketmq.TopicAutoCreate}
-	for _, b := range c.brokers {
+	shares, _ := AskAll(c.brokers, func(b *Broker) (Share, error) {
 		closed := b.wiped(ctx, c.at(b, current)) || c.retiring(ctx, b, c.at(b, current))
-		t.Shares = append(t.Shares, shareOf(b, e, closed))
-	}
-	return t
+		return shareOf(b, e, closed), nil
+	})
+	return Topic{Name: rocketmq.TopicAutoCreate, Shares: shares}
 }
 
 // Retiring reports whether a broker group is being retired, and so gets no new topic.

@@ -106,16 +106,16 @@ func asRouted(e *config.Topic, wiped bool) *config.Topic {
 }
 
 // note brings the notes of a topic up to date. entries has it by broker group, nil where one lacks it.
-func (c *Cluster) note(ctx context.Context, entries map[string]*config.Topic) (failed error) {
-	for name, e := range entries {
-		if e == nil || len(entries) == 1 {
-			continue
+func (c *Cluster) note(ctx context.Context, entries map[string]*config.Topic) error {
+	return cmp.Or(DoAll(c.brokers, func(b *Broker) error {
+		if entries[b.Name] == nil || len(entries) == 1 {
+			return nil
 		}
-		if err := c.Broker(name).tables.Topics().NoteElsewhere(ctx, name, entries); errdefs.ClassOf(err) != errdefs.NotFound {
-			failed = cmp.Or(failed, err)
+		if err := b.tables.Topics().NoteElsewhere(ctx, b.Name, entries); errdefs.ClassOf(err) != errdefs.NotFound {
+			return err
 		}
-	}
-	return failed
+		return nil
+	})...)
 }
 
 // keepNotes follows the tables until ctx ends, for the topics that no client asks for before an outage.
@@ -143,12 +143,12 @@ func (c *Cluster) keepNotes(ctx context.Context) {
 
 // versions returns the version of each broker group's topics; nil where no config sync node leads.
 func (c *Cluster) versions(ctx context.Context) []*config.Version {
-	all := make([]*config.Version, len(c.brokers))
-	for i, b := range c.brokers {
-		if b.found.leads.Load() {
-			all[i], _ = b.tables.Topics().Version(ctx) // pollLeader reports an outage
+	all, _ := AskAll(c.brokers, func(b *Broker) (*config.Version, error) { // pollLeader reports an outage
+		if !b.found.leads.Load() {
+			return nil, nil
 		}
-	}
+		return b.tables.Topics().Version(ctx)
+	})
 	return all
 }
 

@@ -88,6 +88,11 @@ func (c *Cluster) Topic(ctx context.Context, name string) (Topic, error) {
 	return c.find(ctx, name, recent)
 }
 
+// TopicAt is Topic for a request to one broker group. What the other groups have of the topic may be older.
+func (c *Cluster) TopicAt(ctx context.Context, b *Broker, name string) (Topic, error) {
+	return c.findFor(ctx, name, recent, b)
+}
+
 // Route returns a topic as ForRoute does, and creates it where the options say so and the caller in ctx may.
 func (c *Cluster) Route(ctx context.Context, name string) (Topic, error) {
 	t, err := c.findOrCreate(ctx, name, current)
@@ -113,15 +118,16 @@ func (c *Cluster) findOrCreate(ctx context.Context, name string, f freshness) (T
 		Name: name, ReadQueues: c.o.Queues, WriteQueues: c.o.Queues, Attributes: map[string]string{typeAttribute: Mixed},
 	}
 	err = access.From(ctx).Creating(name, func() error {
-		for _, b := range c.brokers { // to the end also if the client gives up: no later call would complete it
+		return cmp.Or(DoAll(c.brokers, func(b *Broker) error {
 			if c.Retiring(ctx, b) {
-				continue
+				return nil
 			}
+			// It goes on if the client gives up, as no later call would complete it.
 			if _, err := b.tables.Topics().Create(context.WithoutCancel(ctx), topic, nil); !created(err) {
 				return err
 			}
-		}
-		return nil
+			return nil
+		})...)
 	})
 	if err != nil {
 		return t, err
@@ -137,13 +143,21 @@ func ofGroup(topic string) bool {
 }
 
 func (c *Cluster) find(ctx context.Context, name string, f freshness) (Topic, error) {
+	return c.findFor(ctx, name, f, nil)
+}
+
+// findFor is find for a request that only one broker group will serve; nil: any may.
+func (c *Cluster) findFor(ctx context.Context, name string, f freshness, only *Broker) (Topic, error) {
 	t := Topic{Name: name, Shares: make([]Share, 0, len(c.brokers))}
-	var unknown []error // for each of t.doubtful
-	for _, b := range c.brokers {
-		asked := c.at(b, f)
-		e := b.topics.look(ctx, name, asked)
-		if !e.fresh() {
-			asked = instant // the mark must not hold the caller up a second time
+	var unknown []error   // for each of t.doubtful
+	var awaited []finding // nil as long as the cache has all that is needed
+	for i, b := range c.brokers {
+		e, ok := b.findCached(name, c.atFor(b, f, only))
+		if !ok && awaited == nil {
+			awaited = c.findAll(ctx, name, f, only)
+		}
+		if awaited != nil {
+			e = awaited[i]
 		}
 		if !e.fresh() || b.Leaderless() {
 			t.doubtful, unknown = append(t.doubtful, b), append(unknown, e.unknown())
@@ -155,7 +169,7 @@ func (c *Cluster) find(ctx context.Context, name string, f freshness) (Topic, er
 			e.value = &config.Topic{Name: name, ReadQueues: 1, WriteQueues: 1, Perm: new(int32(permRead))}
 		}
 		if e.value != nil {
-			t.Shares = append(t.Shares, shareOf(b, e.value, !ofGroup(name) && b.wiped(ctx, asked)))
+			t.Shares = append(t.Shares, shareOf(b, e.value, e.wiped))
 			t.Type = cmp.Or(t.Type, typeOf(e.value))
 		}
 	}
@@ -206,12 +220,14 @@ func (c *Cluster) Group(ctx context.Context, name string) (*config.Group, error)
 	var unknown error
 	for _, f := range []freshness{current, certain} {
 		unknown = nil
-		for _, b := range c.brokers {
-			g, err := b.groups.get(ctx, name, c.at(b, f))
-			if g != nil {
-				return g, nil
+		groups, errs := AskAll(c.brokers, func(b *Broker) (*config.Group, error) {
+			return b.groups.get(ctx, name, c.at(b, f))
+		})
+		for i, b := range c.brokers {
+			if groups[i] != nil {
+				return groups[i], nil
 			}
-			if err != nil { // it may be an ordered group there
+			if err := errs[i]; err != nil { // it may be an ordered group there
 				unknown = errdefs.As(err).With("broker", b.Name).With("group", name).
 					WithRemedy("start config sync there, or create the group in a broker group that is up")
 			}
@@ -227,17 +243,20 @@ func (c *Cluster) Group(ctx context.Context, name string) (*config.Group, error)
 // HasGroup reports whether a broker group that is up may know a consumer group: by its entry, or by its offsets in a
 // topic, as Go consumers make no entry.
 func (c *Cluster) HasGroup(ctx context.Context, name, topic string) bool {
-	return slices.ContainsFunc(c.brokers, func(b *Broker) bool {
-		if !b.Up() { // it gets no copy now
-			return false
-		}
-		if g, err := b.groups.get(ctx, name, current); g != nil || err != nil {
-			return true
-		}
-		offsets, err := b.tables.Offsets().Query(ctx, name, topic)
-		return len(offsets) > 0 || err != nil && errdefs.ClassOf(err) != errdefs.NotFound &&
-			errdefs.ClassOf(err) != errdefs.InvalidArgument
-	})
+	has, _ := AskAll(c.brokers, func(b *Broker) (bool, error) { return b.mayKnow(ctx, name, topic), nil })
+	return slices.Contains(has, true)
+}
+
+func (b *Broker) mayKnow(ctx context.Context, group, topic string) bool {
+	if !b.Up() { // it gets no copy now
+		return false
+	}
+	if g, err := b.groups.get(ctx, group, current); g != nil || err != nil {
+		return true
+	}
+	offsets, err := b.tables.Offsets().Query(ctx, group, topic)
+	return len(offsets) > 0 || err != nil && errdefs.ClassOf(err) != errdefs.NotFound &&
+		errdefs.ClassOf(err) != errdefs.InvalidArgument
 }
 
 // GroupAt returns a consumer group as one broker group has it. One that is missing there is created, with the settings

@@ -1,0 +1,47 @@
+package core
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+func TestASlowBrokerGroupHoldsUpNoPollOfAnother(t *testing.T) {
+	slow, empty, full := &route.Broker{Name: "slow"}, &route.Broker{Name: "empty"}, &route.Broker{Name: "full"}
+	for _, c := range []struct {
+		brokers []*route.Broker
+		from    *route.Broker
+		polls   int32
+		takes   time.Duration
+	}{
+		{[]*route.Broker{full, slow, empty}, full, 1, 0},
+		{[]*route.Broker{empty, slow, slow, full}, full, 4, 0},
+		{[]*route.Broker{slow, slow, full}, full, 3, headStart},
+		{[]*route.Broker{empty, slow, slow}, nil, 3, pollTimeout},
+		{nil, nil, 0, 0},
+	} {
+		testkit.Bubble(t, func(t *testing.T) {
+			var polls atomic.Int32
+			began := time.Now()
+			batch, found := firstBatch(t.Context(), c.brokers, func(_ context.Context, b *route.Broker) (Batch, error) {
+				if polls.Add(1); b == slow {
+					<-time.After(pollTimeout)
+				}
+				if b != full {
+					return Batch{}, ErrNoMessage
+				}
+				return Batch{&coordinator.Batch{}, b}, nil
+			})
+			took := time.Since(began)
+			<-time.After(2 * pollTimeout)
+			if batch.From != c.from || found != (c.from != nil) || took != c.takes || polls.Load() != c.polls {
+				t.Errorf("%d groups: found %v after %v and %d polls", len(c.brokers), found, took, polls.Load())
+			}
+		})
+	}
+}

@@ -1,0 +1,77 @@
+package route
+
+import (
+	"context"
+	"strconv"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/testkit"
+)
+
+// heldCluster has broker groups whose lookups end one by one, when the test sends to answer.
+func heldCluster(t *testing.T, n int) (c *Cluster, asked *atomic.Int32, answer chan struct{}) {
+	t.Helper()
+	c, asked, answer = &Cluster{}, new(atomic.Int32), make(chan struct{})
+	hold := func() {
+		asked.Add(1)
+		defer asked.Add(-1)
+		<-answer
+	}
+	spawn := func(f func(context.Context)) { go f(t.Context()) }
+	for i := range n {
+		b := &Broker{Name: strconv.Itoa(i)}
+		b.found.up.Store(true)
+		b.topics.spawn, b.groups.spawn = spawn, spawn
+		b.topics.fetch = func(context.Context, string) (*config.Topic, error) { hold(); return &config.Topic{}, nil }
+		b.groups.fetch = func(context.Context, string) (*config.Group, error) { hold(); return &config.Group{}, nil }
+		c.brokers = append(c.brokers, b)
+	}
+	return c, asked, answer
+}
+
+func TestBrokerGroupsAreAskedSideBySide(t *testing.T) {
+	const groups = 10
+	for name, step := range map[string]struct {
+		call    func(context.Context, *Cluster)
+		lookups int32
+	}{
+		"route":    {func(ctx context.Context, c *Cluster) { c.Current(ctx, "t") }, 2 * groups},
+		"send":     {func(ctx context.Context, c *Cluster) { c.Topic(ctx, "t") }, 2 * groups},
+		"template": {func(ctx context.Context, c *Cluster) { c.Template(ctx, &config.Topic{}) }, groups},
+		"group":    {func(ctx context.Context, c *Cluster) { c.Group(ctx, "g") }, groups},
+		"copy":     {func(ctx context.Context, c *Cluster) { c.HasGroup(ctx, "g", "t") }, groups},
+	} {
+		testkit.Bubble(t, func(t *testing.T) {
+			c, asked, answer := heldCluster(t, groups)
+			go step.call(t.Context(), c)
+			synctest.Wait()
+			if asked.Load() != step.lookups {
+				t.Errorf("%s: %d lookups at a time, want %d", name, asked.Load(), step.lookups)
+			}
+			close(answer)
+			synctest.Wait()
+		})
+	}
+}
+
+func TestASlowBrokerGroupDelaysNoRequestToAnother(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		c, _, answer := heldCluster(t, 2)
+		close(answer)
+		c.Topic(t.Context(), "t")
+		<-time.After(time.Minute)
+		c.brokers[1].topics.fetch = func(context.Context, string) (*config.Topic, error) {
+			<-t.Context().Done()
+			return nil, t.Context().Err()
+		}
+		began := time.Now()
+		topic, err := c.TopicAt(t.Context(), c.brokers[0], "t")
+		if err != nil || len(topic.Shares) != 2 || time.Since(began) > 0 {
+			t.Errorf("%d shares after %v, %v", len(topic.Shares), time.Since(began), err)
+		}
+	})
+}
