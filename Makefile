@@ -8,7 +8,8 @@ MAKEFLAGS   += --no-print-directory
 BIN      := bin
 TOOLS    := .bin
 SERVICES := storage configsync ledger proxy broker tandemctl
-VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
+RELEASE  := $(shell sed -n 's/^const Number = "\(.*\)"$$/\1/p' pkg/version/version.go)
+# Programs report the release and their commit, unless a packager sets VERSION.
 LDFLAGS  := -s -w -X main.version=$(VERSION)
 
 BUF      := $(TOOLS)/buf-1.75.0
@@ -19,6 +20,8 @@ WEBTOOLS := $(TOOLS)/biome-2.6.11-typescript-7.1.2
 CHARTS   := $(TOOLS)/helm-4.2.0-shellcheck-0.11.0
 KUBE     := $(TOOLS)/kubernetes-1.34.3
 PROM     := $(TOOLS)/prometheus-2.34.0
+ACTIONS  := $(TOOLS)/actionlint-1.7.12
+RELEASER := $(TOOLS)/goreleaser-2.11.2
 # The tests of whole services take longest, so they start first.
 PKGS     := ./services/*/app ./services/... ./pkg/...
 
@@ -30,6 +33,13 @@ help: ## Show this list.
 build: ## Build the static binaries into bin/.
 	@mkdir -p $(BIN)
 	@CGO_ENABLED=0 go build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN)/ $(addprefix ./services/,$(SERVICES))
+
+# A snapshot needs no tag and publishes nothing.
+.PHONY: dist
+dist: $(RELEASER) ## Archives for Linux on amd64 and arm64, and their checksums, in dist/ (needs git and micromamba).
+	@TANDEM_RELEASE=$(RELEASE) $(RELEASER)/bin/goreleaser release --snapshot --clean --parallelism 1 --timeout 1h
+	@rm -rf dist/*_linux_* dist/*.json dist/config.yaml $(BIN)/licenses
+	@ls dist/*
 
 .PHONY: demo
 demo: build ## The main job, start to end: a RocketMQ store replicated through kills, a consumer on both sides, a ledger's elections, all verified.
@@ -184,8 +194,9 @@ lint: $(BUF) $(LINT) $(PYTOOLS) $(WEBTOOLS) ## Lint protos and code; check that 
 	go mod tidy -diff
 
 .PHONY: lint-deploy
-lint-deploy: build $(CHARTS) ## Lint and render the Helm chart, have the programs check what it configures, and lint the shell scripts (needs micromamba).
-	$(CHARTS)/bin/shellcheck .ci/run .ci/stage .ci/long-tests $$(find deploy -name '*.sh')
+lint-deploy: build $(CHARTS) $(ACTIONS) ## Lint and render the Helm chart, have the programs check what it configures, and lint the shell scripts and the workflow (needs micromamba).
+	$(CHARTS)/bin/shellcheck .ci/run .ci/stage .ci/long-tests .ci/licenses $$(find deploy -name '*.sh')
+	$(ACTIONS)/bin/actionlint -shellcheck $(CHARTS)/bin/shellcheck .github/workflows/*.yaml
 	go test -count=1 ./deploy/e2e/kubernetes -run Chart -helm $(abspath $(CHARTS))/bin/helm -bin $(abspath $(BIN))
 
 # The stages run one after the other: on two cores, a busy neighbour makes a harness miss its bounds on time.
@@ -269,9 +280,15 @@ $(KUBE):
 $(PROM):
 	@$(CONDA) prometheus=2.34.0 || { rm -rf $@; exit 1; }
 
+$(ACTIONS):
+	@$(CONDA) actionlint=1.7.12 || { rm -rf $@; exit 1; }
+
+$(RELEASER):
+	@$(CONDA) goreleaser=2.11.2 || { rm -rf $@; exit 1; }
+
 $(GRPCURL):
 	@GOBIN=$(CURDIR)/$(TOOLS) go install github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.3 && mv $(TOOLS)/grpcurl $@
 
 .PHONY: clean
 clean: ## Remove what was built.
-	rm -rf $(BIN) $(TOOLS) .gen-check
+	rm -rf $(BIN) $(TOOLS) dist .gen-check

@@ -20,6 +20,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/service/ballast"
 	"github.com/tandemlog/tandem/pkg/service/outlet"
 	"github.com/tandemlog/tandem/pkg/telemetry"
+	"github.com/tandemlog/tandem/pkg/version"
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
@@ -67,7 +68,7 @@ func (c *Common) common() *Common { return c }
 // Spec describes a service; C is its configuration.
 type Spec[C any] struct {
 	Name    string // one lower-case word: binary, prefix of variables
-	Version string // "": from the build
+	Version string // "": version.Current
 	Summary string // one sentence for -help
 	// NewConfig returns the defaults; nil: zeros.
 	NewConfig func() *C
@@ -157,9 +158,7 @@ type process struct {
 }
 
 func run[C any](spec Spec[C], p *process) int {
-	if spec.Version == "" {
-		spec.Version = buildVersion()
-	}
+	spec.Version = cmp.Or(spec.Version, version.Current())
 	cfg, s, err := spec.defaults()
 	if err != nil {
 		return p.fail(spec.Name, ExitConfig, err)

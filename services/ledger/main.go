@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/app"
 )
 
-// version is set by the build.
+// version replaces the number of the release, if a packager sets it: make build VERSION=1.2.3-4.
 var version string
 
 func main() {

@@ -20,6 +20,7 @@ func testOnly() []string {
 func table() map[string]string {
 	return map[string]string{
 		"pkg/watermark":                    "",
+		"pkg/version":                      "",
 		"pkg/turn":                         "",
 		"pkg/packedbatch":                  "gen rocketmq/record",
 		"pkg/errdefs":                      "",
@@ -46,7 +47,7 @@ func table() map[string]string {
 		"pkg/rocketmq/shape":               "rocketmq rocketmq/fastjson mappedfile durable vfs",
 		"pkg/backoff":                      "",
 		"pkg/spawn":                        "",
-		"pkg/service":                      "network vfs nearest telemetry service/ballast service/outlet",
+		"pkg/service":                      "network vfs nearest telemetry version service/ballast service/outlet",
 		"pkg/service/outlet":               "",
 		"pkg/service/ballast":              "",
 		"pkg/service/checkargs":            "",
@@ -190,7 +191,7 @@ func table() map[string]string {
 		"services/tandemctl/internal/playground": "grpcx/authz rights client/admin/diagnosis human client client/config client/ledger durable spawn vfs gen",
 		"services/tandemctl/internal/aclimport":  "rights rocketmq rocketmq/remoting",
 		"services/tandemctl/internal/contexts":   "client/admin nearest durable vfs",
-		"services/tandemctl/internal/console":    "operation rights client client/admin client/admin/diagnosis client/config client/ledger human rocketmq backoff gen",
+		"services/tandemctl/internal/console":    "operation rights client client/admin client/admin/diagnosis client/config client/ledger human rocketmq backoff version gen",
 		"services/tandemctl/internal/operation":  "client/admin client/config human gen",
 		"services/tandemctl/internal/bench":      "client client/ledger",
 		"deploy/e2e/clients":                     "internal/must",
@@ -270,7 +271,7 @@ func impure() (forbidden []string, except string) {
 func topLevel() []string {
 	return []string{
 		"go.mod", "go.sum", "proto", "gen", "services", "pkg", "deploy", "buf.yaml", "buf.gen.yaml", "Makefile", "README.md",
-		"LICENSE", ".ci", ".golangci.yml", ".editorconfig", ".gitignore", ".github",
+		"LICENSE", ".ci", ".golangci.yml", ".goreleaser.yaml", ".editorconfig", ".gitignore", ".github",
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
 	"github.com/tandemlog/tandem/pkg/human"
+	"github.com/tandemlog/tandem/pkg/version"
 )
 
 // nodeStatus is what a node says of itself.
@@ -238,9 +239,9 @@ func (p page) rows(header []string, rows ...[]string) {
 }
 
 // build is the version of a node's program and how long it has been running.
-func (p page) build(version string, started *timestamppb.Timestamp) string {
+func (p page) build(reported string, started *timestamppb.Timestamp) string {
 	if started == nil {
-		return "tandem " + version
+		return "tandem " + version.Numbered(reported)
 	}
-	return "tandem " + version + ", up " + human.Duration(p.now.Sub(started.AsTime()))
+	return "tandem " + version.Numbered(reported) + ", up " + human.Duration(p.now.Sub(started.AsTime()))
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/version"
 )
 
 const (
@@ -88,7 +88,7 @@ func (a *app) root() *cobra.Command {
 			"New here? Run `tandemctl playground` and do what it says.",
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		Version:       buildVersion(a.version),
+		Version:       cmp.Or(a.version, version.Current()),
 		Args:          a.unknownCommand,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -204,18 +204,6 @@ func (a *app) withStorages(ctx context.Context, addrs []string, f func(*client.C
 }
 
 func (a *app) json() bool { return a.output == "json" }
-
-// buildVersion is the version that the build has set, else what the go command put into the binary.
-func buildVersion(version string) string {
-	info, ok := debug.ReadBuildInfo()
-	switch {
-	case version != "":
-		return version
-	case !ok || info.Main.Version == "" || info.Main.Version == "(devel)":
-		return "devel"
-	}
-	return info.Main.Version
-}
 
 // isTerminal reports whether f is a file on a terminal.
 func isTerminal(f any) bool {

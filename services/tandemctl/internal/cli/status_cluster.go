@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
 	"github.com/tandemlog/tandem/pkg/human"
+	"github.com/tandemlog/tandem/pkg/version"
 )
 
 // statusPatience is how long a single status waits for a silent node of a cluster, at least.
@@ -116,7 +117,8 @@ func storageRow(v admin.StorageStatus) []string {
 	}
 	return []string{
 		v.Addr, itoa(s.GetNodeId()), client.RoleName(s.GetRole()), state, itoa(v.Epoch),
-		itoa(s.GetWatermarks().GetWrittenOffset()), lag, human.Size(s.GetDiskFree()), s.GetVersion(),
+		itoa(s.GetWatermarks().GetWrittenOffset()), lag, human.Size(s.GetDiskFree()),
+		version.Numbered(s.GetVersion()),
 	}
 }
 
@@ -152,7 +154,7 @@ func (p page) proxies(all []admin.ProxyStatus) {
 		}
 		rows = append(rows, []string{
 			preview([]byte(proxy.Address), 0), preview([]byte(r.GetHost()), 0), state,
-			preview([]byte(strings.Join(proxy.Routes(), ", ")), 0), preview([]byte(r.GetVersion()), 0),
+			preview([]byte(strings.Join(proxy.Routes(), ", ")), 0), preview([]byte(version.Numbered(r.GetVersion())), 0),
 		})
 	}
 	say(p.w, "proxies")
