@@ -5,6 +5,10 @@ SHELL       := /bin/bash
 MAKEFLAGS   += --no-print-directory
 .DEFAULT_GOAL := help
 
+# With the same settings everywhere, the programs, the tests, the harnesses and the linter share one compilation.
+export CGO_ENABLED := 0
+export GOFLAGS     := $(sort $(shell go env GOFLAGS) -trimpath)
+
 BIN      := bin
 TOOLS    := .bin
 SERVICES := storage configsync ledger proxy broker tandemctl
@@ -32,7 +36,7 @@ help: ## Show this list.
 .PHONY: build
 build: ## Build the static binaries into bin/.
 	@mkdir -p $(BIN)
-	@CGO_ENABLED=0 go build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN)/ $(addprefix ./services/,$(SERVICES))
+	@go build -ldflags '$(LDFLAGS)' -o $(BIN)/ $(addprefix ./services/,$(SERVICES))
 
 # A snapshot needs no tag and publishes nothing.
 .PHONY: dist
@@ -77,7 +81,7 @@ DURATION ?= 10m
 simulate: ## Whole clusters under faults on a simulated network, disks and clock; the same command resumes (SEEDS=1-20 LAYOUT=3,5,witness,mutual,sync,async FORM=broker,services DURATION=10m FAULTS=kill,hang TWICE=1 REPLAY=0).
 	@echo 'Building $(BIN)/sim.test; the first time takes about three minutes of CPU.'
 	@overlay=$(if $(filter 0,$(REPLAY)),,$$(go run ./deploy/e2e/sim/replay/overlay $(BIN)/overlay)); \
-	  CGO_ENABLED=0 go test -c -vet=off -trimpath -gcflags=all=-dwarf=false -ldflags=-w $$overlay -o $(BIN)/sim.test ./deploy/e2e/sim
+	  go test -c -vet=off -gcflags=all=-dwarf=false -ldflags=-w $$overlay -o $(BIN)/sim.test ./deploy/e2e/sim
 	@go run ./deploy/e2e/sim/run -program $(BIN)/sim.test -out $(BIN)/simulate -seeds $(or $(SEEDS),1) -layout $(or $(LAYOUT),all) \
 	  -form $(if $(filter file,$(origin FORM)),all,$(FORM)) -duration $(DURATION) -faults "$(FAULTS)" $(if $(filter-out 0,$(TWICE)),-twice)
 
@@ -143,7 +147,7 @@ NO_RACE := archtest|inflight|epoch|consensus(/.*)?|table(/.*)?
 .PHONY: race
 race: build ## The tests of make test with the race detector, also the heaviest and those that run bin/ (needs a C compiler).
 	@pkgs=$$(go list $(PKGS) | grep -Ev '/internal/($(NO_RACE))$$'); \
-	  GORACE=atexit_sleep_ms=0 TANDEM_TEST_BIN=$(abspath $(BIN)) $(GOTEST) -race -short -p 3 -timeout 15m $$pkgs
+	  CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 TANDEM_TEST_BIN=$(abspath $(BIN)) $(GOTEST) -race -short -p 3 -timeout 15m $$pkgs
 
 # Sweeps are left out: pauses only make them long.
 .PHONY: delays
@@ -222,7 +226,7 @@ ci-simulation:
 .PHONY: ci-processes
 ci-processes:
 	@.ci/stage demo go run ./deploy/e2e/demo -bin $(BIN)
-	@.ci/stage e2e go test -vet=off -timeout 5m ./deploy/e2e/...
+	@.ci/stage e2e go test -vet=off -count=1 -timeout 5m ./deploy/e2e/...
 	@.ci/stage console $(MAKE) -o build console
 	@.ci/stage failover go run ./deploy/e2e/torture -bin $(BIN) -form mixed -short -noisy -parallel 5
 	@.ci/stage delivery go run ./deploy/e2e/delivery -bin $(BIN) -delayed 20000 -duration 15s -waiting 200000 \

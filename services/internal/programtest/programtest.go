@@ -4,7 +4,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 
@@ -43,8 +42,9 @@ func Folder(t *testing.T, programs ...string) string {
 
 // listSources makes a change of any source end the cached result of the test.
 func listSources() {
-	_, file, _, _ := runtime.Caller(0)
-	for _, sources := range []string{"../../..", "../../../../pkg"} {
-		_ = filepath.WalkDir(filepath.Join(file, sources), func(string, os.DirEntry, error) error { return nil })
+	dir, _ := os.Getwd() // of the package under test
+	top := dir[:max(0, strings.LastIndex(dir, "/services/"))]
+	for _, sources := range []string{"services", "pkg"} {
+		_ = filepath.WalkDir(filepath.Join(top, sources), func(string, os.DirEntry, error) error { return nil })
 	}
 }
