@@ -69,7 +69,7 @@ type Broker struct {
 	topics    cache[config.Topic]
 	newest    atomic.Pointer[config.Version] // of the topics, as a master has last answered
 	groups    cache[config.Group]
-	started   sync.Map // the subscriptions for which AlignStart has nothing more to do
+	started   sync.Map // by subscription, the time.Time at which it has started here
 
 	nodes    Addresses
 	roster   *roster.Roster // of all its clients

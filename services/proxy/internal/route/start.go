@@ -14,16 +14,13 @@ type subscription struct{ group, topic string }
 
 // AlignStart comes before a consumer group reads a topic at b. If the group is new only there, as when the topic was
 // extended to b or another proxy did not know b, it gets all that b has stored since it started elsewhere. By b's own
-// rule it could start at the end, and skip messages. Broker groups in which no config sync node leads are not asked.
+// rule it could start at the end, and skip messages. A broker group in which no config sync node leads is not asked;
+// the time that it has reported earlier counts instead. So that time is fetched even while the topic has one share.
 func (c *Cluster) AlignStart(ctx context.Context, b *Broker, t Topic, group string) error {
-	if len(t.Shares) < 2 && t.incomplete == nil {
+	if len(c.brokers) < 2 {
 		return nil
 	}
-	key := subscription{group, t.Name}
-	if _, known := b.started.Load(key); known {
-		return nil
-	}
-	_, started, err := b.Coordinator.StartTime(ctx, group, t.Name)
+	_, started, err := b.startTime(ctx, subscription{group, t.Name})
 	if err == nil && !started {
 		var since time.Time
 		var found bool
@@ -31,13 +28,28 @@ func (c *Cluster) AlignStart(ctx context.Context, b *Broker, t Topic, group stri
 			err = b.Coordinator.AlignStart(ctx, group, t.Name, since) // it stays new if all queues have history
 		}
 	}
-	if err != nil && !ofRelease2(err) {
-		return err
+	if ofRelease2(err) {
+		return nil
 	}
-	if started || err != nil {
-		b.started.Store(key, true)
+	return err
+}
+
+// startTime returns when a consumer group has started in a topic at b. The answer is kept once there is one.
+func (b *Broker) startTime(ctx context.Context, key subscription) (_ time.Time, started bool, _ error) {
+	if at, known := b.knownStartTime(key); known {
+		return at, true, nil
 	}
-	return nil
+	at, started, err := b.Coordinator.StartTime(ctx, key.group, key.topic)
+	if started {
+		b.started.Store(key, at)
+	}
+	return at, started, err
+}
+
+func (b *Broker) knownStartTime(key subscription) (time.Time, bool) {
+	kept, _ := b.started.Load(key)
+	at, known := kept.(time.Time)
+	return at, known
 }
 
 // MarkHistory comes before a puller reads or commits at b. If its group is new to the topic, the other broker groups
@@ -45,17 +57,15 @@ func (c *Cluster) AlignStart(ctx context.Context, b *Broker, t Topic, group stri
 // come much later. A broker group without such notes is read from its start.
 func (c *Cluster) MarkHistory(ctx context.Context, b *Broker, topic, group string) error {
 	key := subscription{group, topic}
-	if _, known := b.started.Load(key); known {
+	if _, known := b.knownStartTime(key); known {
 		return nil
 	}
 	t, err := c.Topic(ctx, topic)
 	if err != nil || len(t.Shares) < 2 {
 		return err
 	}
-	_, started, err := b.Coordinator.StartTime(ctx, group, topic)
-	if started {
-		b.started.Store(key, true)
-	} else if err == nil {
+	_, started, err := b.startTime(ctx, key)
+	if !started && err == nil {
 		_, started, err = c.startElsewhere(ctx, b, t, group)
 	}
 	if started || err != nil {
@@ -82,12 +92,17 @@ func (c *Cluster) startElsewhere(
 ) (first time.Time, found bool, _ error) {
 	for _, other := range c.brokers {
 		shares := slices.ContainsFunc(t.Shares, func(s Share) bool { return s.Broker == other })
-		if other == b || other.Leaderless() || !shares && t.incomplete == nil {
-			continue
-		}
-		at, started, err := other.Coordinator.StartTime(ctx, group, t.Name)
-		if err != nil && !ofRelease2(err) {
-			return first, false, err
+		var at time.Time
+		var started bool
+		switch {
+		case other == b:
+		case other.Leaderless():
+			at, started = other.knownStartTime(subscription{group, t.Name})
+		case shares || t.incomplete != nil:
+			var err error
+			if at, started, err = other.Coordinator.StartTime(ctx, group, t.Name); err != nil && !ofRelease2(err) {
+				return first, false, err
+			}
 		}
 		if started && (!found || at.Before(first)) {
 			first, found = at, true
