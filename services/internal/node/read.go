@@ -13,7 +13,8 @@ import (
 // then: as a Go call if that node runs in this process, else over gRPC. All methods may be called concurrently.
 type Consumer interface {
 	// Read returns records from a position that a coordinator has checked. It fails with coordinator.ErrOtherLog where
-	// the position may mean other messages.
+	// the position may mean other messages. The request states MaxMessages and MaxBytes. Records of a backlog may have
+	// been read ahead, but only by a call with the same pointer by; so pass a new one after each check.
 	Read(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room) (Records, error)
 	// Receive leases the next messages to a member of a group. The batch is empty when the wait is over.
 	Receive(ctx context.Context, req coordinator.Request) (*coordinator.Batch, error)
@@ -26,12 +27,15 @@ type Consumer interface {
 }
 
 // NewConsumer returns the Consumer of a client, whose Options.InProcess should be Coordinators(n).
-func NewConsumer(n *network.Network, c *coordinator.Client) Consumer { return consumer{c, n} }
+func NewConsumer(n *network.Network, c *coordinator.Client) Consumer {
+	return consumer{c, n, new(readAhead)}
+}
 
 // consumer leaves the search for nodes, the detours and the retries to its client.
 type consumer struct {
 	*coordinator.Client
 	network *network.Network
+	ahead   *readAhead
 }
 
 // Room is what a reader wants left free in the buffer of its records, bytes.
@@ -55,6 +59,15 @@ func (c consumer) Read(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room,
 ) (Records, error) {
 	req.Raw = true
+	return c.ahead.read(ctx, by, req, func(req *storagev1.GetRequest) (Records, error) {
+		return c.fetch(ctx, by, req, room)
+	})
+}
+
+// fetch reads at the storage that serves just now.
+func (c consumer) fetch(
+	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room,
+) (Records, error) {
 	var buffer *[]byte
 	resp, err := c.Pull(ctx, by, req, func(addr string) coordinator.InProcessRead {
 		storage := storageAt(c.network, addr)

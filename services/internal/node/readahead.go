@@ -1,0 +1,200 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+)
+
+// A call to another process costs more than the 32 messages of a usual pull. So for a consumer that works through a
+// backlog, one call fetches the messages of many pulls.
+
+const (
+	// aheadMessages and aheadBytes bound one read ahead.
+	aheadMessages = 512
+	aheadBytes    = 512 << 10
+	// maxAhead is for how many queues of a broker group messages are held at a time. Others are read pull by pull.
+	maxAhead = 32
+	// aheadPace is how soon a pull must follow the last one to start a read ahead. A slower consumer gains nothing.
+	aheadPace = 100 * time.Millisecond
+	// aheadTime is how long messages wait for their pulls.
+	aheadTime = 2 * time.Second
+)
+
+// aheadKey names the pull that would continue a read. The proxy has a position checked again after a reset, and when
+// the master changes. Each check yields another Serving, so nothing that was read before a check is used after it.
+type aheadKey struct {
+	by                 *coordinator.Serving
+	group, topic, tags string
+	queue              int32
+	offset             int64
+}
+
+func keyOf(by *coordinator.Serving, req *storagev1.GetRequest, offset int64) aheadKey {
+	return aheadKey{by, req.GetGroup(), req.GetTopic(), req.GetTagFilter(), req.GetQueueId(), offset}
+}
+
+// run is a series of pulls, each of which continues the last.
+type run struct {
+	key     aheadKey
+	rest    *storagev1.GetResponse // what has been read and not handed out; nil: nothing
+	expires time.Time
+}
+
+// readAhead holds the runs of one broker group. The zero value is empty.
+type readAhead struct {
+	mu      sync.Mutex
+	runs    map[aheadKey]*run // a pull removes its run while it uses it
+	holding int               // the runs that have a rest or are reading one
+	sweeper *time.Timer       // nil while there are no runs
+}
+
+// fetch reads at the storage.
+type fetch func(*storagev1.GetRequest) (Records, error)
+
+// read answers a request as the storage would have answered it at most aheadTime ago.
+func (a *readAhead) read(
+	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, from fetch,
+) (got Records, err error) {
+	r, holds := a.take(keyOf(by, req, req.GetQueueOffset()))
+	if holds {
+		got.GetResponse, err = r.next(req, from)
+	}
+	// A wide read may have failed at a damaged record that lies beyond this request.
+	if !holds || err != nil && ctx.Err() == nil && !errors.Is(err, coordinator.ErrOtherLog) {
+		got, err = from(req)
+	}
+	if err != nil || r.rest == nil && !isWorthReadingAhead(req, got) {
+		a.put(nil, holds)
+		return got, err
+	}
+	r.key = keyOf(by, req, got.GetNextQueueOffset())
+	if r.rest == nil {
+		r.expires = time.Now().Add(aheadPace)
+	}
+	a.put(new(r), holds)
+	return got, nil
+}
+
+// next hands out the first part of the rest, which it reads if there is none.
+func (r *run) next(req *storagev1.GetRequest, from fetch) (first *storagev1.GetResponse, err error) {
+	if r.rest == nil {
+		wide := proto.CloneOf(req)
+		wide.MaxMessages, wide.MaxBytes = aheadMessages, aheadBytes
+		got, err := from(wide)
+		if err != nil {
+			return nil, err
+		}
+		r.rest, r.expires = got.GetResponse, time.Now().Add(aheadTime)
+	}
+	first, r.rest, err = split(r.rest, req)
+	return first, err
+}
+
+// take removes the run that a pull continues. holds says that the run has a rest, or may read one.
+func (a *readAhead) take(key aheadKey) (_ run, holds bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	r := a.runs[key]
+	if r == nil {
+		return run{}, false
+	}
+	a.remove(r)
+	if time.Now().After(r.expires) || a.holding >= maxAhead {
+		return run{}, false
+	}
+	a.holding++
+	return *r, true
+}
+
+// put ends what take has begun, and keeps a run for its next pull unless it is nil.
+func (a *readAhead) put(r *run, held bool) {
+	if r == nil && !held {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if held {
+		a.holding--
+	}
+	if r == nil || a.runs[r.key] != nil {
+		return
+	}
+	if a.sweeper == nil {
+		a.runs, a.sweeper = map[aheadKey]*run{}, time.AfterFunc(aheadPace, a.sweep)
+	}
+	a.runs[r.key] = r
+	if r.rest != nil {
+		a.holding++
+	}
+}
+
+// remove forgets a run. The caller holds the lock.
+func (a *readAhead) remove(r *run) {
+	delete(a.runs, r.key)
+	if r.rest != nil {
+		a.holding--
+	}
+}
+
+// sweep frees the runs whose consumers have not gone on.
+func (a *readAhead) sweep() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	now := time.Now()
+	for _, r := range a.runs {
+		if now.After(r.expires) {
+			a.remove(r)
+		}
+	}
+	if len(a.runs) == 0 {
+		a.runs, a.sweeper = nil, nil
+	} else {
+		a.sweeper.Reset(aheadPace)
+	}
+}
+
+// isWorthReadingAhead reports whether one call could serve several pulls like this one. A read within the process costs
+// no call. The records of a light queue state the offsets of another queue, so split could not divide them.
+func isWorthReadingAhead(req *storagev1.GetRequest, got Records) bool {
+	if got.Buffer != nil || record.IsLight(req.GetTopic()) || req.GetMaxMessages() > aheadMessages/2 {
+		return false
+	}
+	count, size := len(got.GetRecords()), 0
+	for _, raw := range got.GetRecords() {
+		size += len(raw)
+	}
+	left := got.GetMaxQueueOffset() - got.GetNextQueueOffset()
+	return count > 0 && left > int64(count) && size <= min(aheadBytes/2, int(req.GetMaxBytes()))
+}
+
+// split divides an answer into the part that a request has room for, and the rest, which is nil if it has no records.
+func split(all *storagev1.GetResponse, req *storagev1.GetRequest) (first, rest *storagev1.GetResponse, _ error) {
+	records, count, size := all.GetRecords(), 0, 0
+	for _, raw := range records {
+		size += len(raw)
+		if count > 0 && (count == int(req.GetMaxMessages()) || size > int(req.GetMaxBytes())) {
+			break
+		}
+		count++
+	}
+	if count == len(records) {
+		return all, nil, nil
+	}
+	var following record.View
+	if err := record.Decode(records[count], &following); err != nil {
+		return nil, nil, err
+	}
+	all.Records = records[count:]
+	return &storagev1.GetResponse{
+		Status: all.GetStatus(), Records: records[:count], NextQueueOffset: following.QueueOffset,
+		MinQueueOffset: all.GetMinQueueOffset(), MaxQueueOffset: all.GetMaxQueueOffset(), EpochId: all.GetEpochId(),
+	}, all, nil
+}

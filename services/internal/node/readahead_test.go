@@ -1,0 +1,173 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+)
+
+// backlog is one queue of a storage in another process. A nil record is one that the filter passes over.
+type backlog struct {
+	readAhead
+	records [][]byte
+	damaged int64 // the offset at which reads fail; 0: none
+	calls   int
+}
+
+var errDamaged = errors.New("a record is damaged")
+
+func newBacklog(count int, bodySize func() int) *backlog {
+	b, host := &backlog{records: make([][]byte, count)}, netip.MustParseAddrPort("127.0.0.1:1")
+	for i := range b.records {
+		if size := bodySize(); size >= 0 {
+			draft := &record.Draft{Topic: "T", Body: make([]byte, size), BornHost: host, StoreHost: host}
+			b.records[i] = record.Append(nil, draft, false)
+			record.Stamp(b.records[i], int64(i), 0, 0)
+		}
+	}
+	return b
+}
+
+func small() int { return 10 }
+
+// get answers by the storage's rules.
+func (b *backlog) get(req *storagev1.GetRequest) (Records, error) {
+	b.calls++
+	resp := &storagev1.GetResponse{NextQueueOffset: req.GetQueueOffset(), MaxQueueOffset: int64(len(b.records))}
+	for size := 0; resp.GetNextQueueOffset() < resp.GetMaxQueueOffset(); resp.NextQueueOffset++ {
+		raw, count := b.records[resp.GetNextQueueOffset()], len(resp.GetRecords())
+		if raw == nil {
+			continue
+		}
+		size += len(raw)
+		if count > 0 && (count == int(req.GetMaxMessages()) || size > int(req.GetMaxBytes())) {
+			break
+		}
+		if b.damaged > 0 && resp.GetNextQueueOffset() == b.damaged {
+			return Records{}, errDamaged
+		}
+		resp.Records = append(resp.Records, raw)
+	}
+	return Records{GetResponse: resp}, nil
+}
+
+func pullAt(offset int64) *storagev1.GetRequest {
+	return &storagev1.GetRequest{Topic: "T", QueueOffset: offset, MaxMessages: 32, MaxBytes: 256 << 10}
+}
+
+// pull makes so many pulls from an offset, or fewer if one fails, and returns the next offset.
+func (b *backlog) pull(by *coordinator.Serving, offset int64, pulls int) int64 {
+	for range pulls {
+		got, err := b.read(context.Background(), by, pullAt(offset), b.get)
+		if err != nil {
+			break
+		}
+		offset = got.GetNextQueueOffset()
+	}
+	return offset
+}
+
+func TestABacklogTakesOneCallForSixteenPulls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBacklog(32+4*aheadMessages, small)
+		if end := b.pull(new(coordinator.Serving), 0, 65); end != int64(len(b.records)) || b.calls != 5 {
+			t.Errorf("65 pulls have reached offset %d with %d calls", end, b.calls)
+		}
+	})
+}
+
+func TestEachAnswerIsTheStoragesOwn(t *testing.T) {
+	for seed := range uint64(20) {
+		synctest.Test(t, func(t *testing.T) {
+			random, by := rand.New(rand.NewPCG(seed, 1)), new(coordinator.Serving)
+			b := newBacklog(2000, func() int { return random.IntN(3000) - 1000 })
+			for offset := int64(0); offset < 2000; {
+				req := pullAt(offset)
+				req.MaxMessages, req.MaxBytes = 1+random.Int32N(40), 1+random.Int32N(60_000)
+				want, _ := b.get(req)
+				got, err := b.read(t.Context(), by, req, b.get)
+				if err != nil || !proto.Equal(got.GetResponse, want.GetResponse) && !endsARead(got, want) {
+					t.Fatalf("seed %d, offset %d: %d records up to %d, want %d up to %d: %v", seed, offset,
+						len(got.GetRecords()), got.GetNextQueueOffset(), len(want.GetRecords()), want.GetNextQueueOffset(), err)
+				}
+				offset = got.GetNextQueueOffset()
+				if random.IntN(30) == 0 {
+					offset = max(0, offset-random.Int64N(50)) // a seek
+				}
+			}
+		})
+	}
+}
+
+// endsARead reports whether got is a shorter form of want, as the last part of a read ahead may be.
+func endsARead(got, want Records) bool {
+	n := len(got.GetRecords())
+	if n == 0 || n >= len(want.GetRecords()) {
+		return false
+	}
+	short, _, err := split(want.GetResponse, &storagev1.GetRequest{MaxMessages: int32(n), MaxBytes: aheadBytes})
+	return err == nil && proto.Equal(got.GetResponse, short)
+}
+
+// After a truncation the same offsets name other messages.
+func TestNothingThatWasReadBeforeACheckIsUsedAfterIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBacklog(1000, small)
+		offset := b.pull(new(coordinator.Serving), 0, 3)
+		b.records = newBacklog(1000, func() int { return 500 }).records
+		got, err := b.read(t.Context(), new(coordinator.Serving), pullAt(offset), b.get)
+		if err != nil || len(got.GetRecords()[0]) < 500 {
+			t.Errorf("got a record of the old log: %v", err)
+		}
+	})
+}
+
+func TestAConsumerGetsAllMessagesBeforeADamagedOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBacklog(1000, small)
+		b.damaged = 5 * 32
+		if end := b.pull(new(coordinator.Serving), 0, 10); end != b.damaged {
+			t.Errorf("the pulls have ended at %d", end)
+		}
+	})
+}
+
+func TestASlowConsumerIsNotReadAhead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, by, offset := newBacklog(1000, small), new(coordinator.Serving), int64(0)
+		for range 5 {
+			offset = b.pull(by, offset, 1)
+			<-time.After(aheadPace + 1)
+		}
+		if b.calls != 5 {
+			t.Errorf("%d calls for 5 pulls", b.calls)
+		}
+	})
+}
+
+func TestWhatIsReadAheadIsBoundedAndFreed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBacklog(1000, small)
+		for range 3 * maxAhead {
+			b.pull(new(coordinator.Serving), 0, 3)
+		}
+		if want := 2*maxAhead + 3*2*maxAhead; b.holding != maxAhead || b.calls != want {
+			t.Errorf("%d queues hold messages after %d calls, want %d after %d", b.holding, b.calls, maxAhead, want)
+		}
+		<-time.After(aheadTime + 2*aheadPace)
+		synctest.Wait()
+		if b.holding != 0 || b.runs != nil {
+			t.Errorf("%d queues hold messages, and %d runs are left", b.holding, len(b.runs))
+		}
+	})
+}
