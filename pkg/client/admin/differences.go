@@ -44,11 +44,12 @@ type comparison struct {
 	problems []Problem
 }
 
-// examineTables adds the differences between the tables of the broker groups that have a leader. The tables are read
-// only when their sums have changed; while that takes long, the last comparison is shown.
+// examineTables adds what the tables of the broker groups with a leader refuse, and how they differ. The tables are
+// read only when their sums have changed; while that takes long, the last comparison is shown.
 func (c *Cluster) examineTables(ctx context.Context, s *Status, brokers []*Broker) {
 	var led []*Broker
 	var sums, own strings.Builder
+	topics := map[string]int64{} // how many each broker group has
 	for i, b := range brokers {
 		if leader := s.Brokers[i].leader(); leader != nil {
 			own.Reset()
@@ -56,30 +57,33 @@ func (c *Cluster) examineTables(ctx context.Context, s *Status, brokers []*Broke
 				if k.GetKind() == configsyncv1.Kind_KIND_TOPICS || k.GetKind() == configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS {
 					fmt.Fprint(&own, k.GetVersion().GetSum(), " ")
 				}
+				if k.GetKind() == configsyncv1.Kind_KIND_TOPICS {
+					topics[b.Name] = k.GetVersion().GetEntries()
+				}
 			}
 			led = append(led, b)
 			sums.WriteString(b.Name + " " + own.String())
 		}
 	}
-	if len(led) < 2 {
+	if len(led) == 0 {
 		return
 	}
 	last := &c.compared
 	last.mu.Lock()
 	known, first := last.sums == sums.String(), last.sums == ""
 	last.mu.Unlock()
-	if !known {
+	if names := clusterNames(s); !known {
 		_, err := await(ctx, &c.probes, "tables", c.o.Patience, func(ctx context.Context) (bool, error) {
 			copies, err := each(ctx, led, withConfig(readTables))
 			if err == nil {
-				found := differences(copies, clusterNames(s))
+				found := slices.Concat(closedToSends(copies, names, topics), differences(copies, names))
 				last.mu.Lock()
 				defer last.mu.Unlock()
 				last.sums, last.problems = sums.String(), found
 			}
 			return true, err
 		})
-		if err != nil && (first || !errors.Is(err, context.DeadlineExceeded)) {
+		if err != nil && len(led) > 1 && (first || !errors.Is(err, context.DeadlineExceeded)) {
 			s.Problems = append(s.Problems, Problem{
 				Reason: "the tables of the broker groups are not compared yet: " + err.Error(), Remedy: "ask again", Notice: true,
 			})
@@ -109,17 +113,43 @@ func ofApplications(topic string, ownNames []string) bool {
 		topic != rocketmq.TopicWiped && !ofConsumerGroup(topic)
 }
 
+// closedToSends finds the broker groups that take no send to any topic, unless they are being retired. counts has the
+// number of topics in each broker group: an account that sees only some of them cannot judge all.
+func closedToSends(copies []In[tableCopy], ownNames []string, counts map[string]int64) (found []Problem) {
+	for _, t := range copies {
+		var closed []string
+		open := int64(len(t.Value.topics)) < counts[t.Broker]
+		for name, topic := range t.Value.topics {
+			switch {
+			case !ofApplications(name, ownNames):
+			case topic.Perm != nil && topic.GetPerm()&permWrite == 0:
+				closed = append(closed, name)
+			default:
+				open = true
+			}
+		}
+		slices.Sort(closed)
+		p := Problem{Broker: t.Broker, kind: closedGroup}
+		switch retiring := t.Value.topics[RetiringTopic] != nil; {
+		case config.Wipes(t.Value.topics[rocketmq.TopicWiped]):
+			p.Reason, p.Notice = "routes lead no producer to the broker group, after wipeWritePerm", retiring
+			p.Remedy = "`mqadmin addWritePerm -b " + t.Broker + "` takes that back"
+		case !open && !retiring && len(closed) > 0:
+			p.Reason = "no topic of the broker group permits sends: " + firstNames(closed)
+			p.Remedy = "permit sends with `tandemctl topic update TOPIC --perm rw`"
+		default:
+			continue
+		}
+		found = append(found, p)
+	}
+	return found
+}
+
 // differences compares the tables of broker groups. Entries that contradict each other are faults. An entry that only
 // some groups have, and other numbers of queues, are valid in RocketMQ and only noted.
 func differences(copies []In[tableCopy], ownNames []string) (found []Problem) {
 	var active []In[tableCopy]
 	for _, t := range copies {
-		if config.Wipes(t.Value.topics[rocketmq.TopicWiped]) {
-			found = append(found, Problem{
-				Broker: t.Broker, Reason: "routes lead no producer to the broker group, after wipeWritePerm", Notice: true,
-				Remedy: "`mqadmin addWritePerm -b " + t.Broker + "` takes that back",
-			})
-		}
 		if t.Value.topics[RetiringTopic] == nil {
 			active = append(active, t)
 			continue

@@ -19,23 +19,23 @@ func (s *Status) examineBroker(b *BrokerStatus, storages []diagnosis.Storage) {
 		s.examineDown(b, storages)
 		return
 	}
-	if b.Master == "" && len(storages) > 0 {
-		s.fault(b.Name, "", "no master accepts writes: the group takes no messages",
-			"with ha.failover the group elects one within seconds, if a node has all confirmed messages; "+
-				"else start the master, or `tandemctl promote NODE`")
+	// A caller may have named only slaves, which follow a master that it has not asked.
+	if b.Master == "" && len(storages) > 0 && (len(b.ConfigSyncs) > 0 || !diagnosis.Healthy(storages)) {
+		s.finding(groupEffect, b.Name, "", "no master accepts writes: the group takes no messages", b.masterRemedy())
 	}
 	if b.Master != "" && b.Leader == "" && len(b.ConfigSyncs) > 0 {
-		s.fault(b.Name, "", "no config sync node leads: consumers of this group wait or go on at a slave",
-			"start the config sync node beside the master "+b.Master+", or mend what it reports")
+		s.finding(groupEffect, b.Name, "", "no config sync node leads: consumers of this group wait or go on at a slave",
+			"start the config sync node beside the master "+b.Master+", or fix what it reports")
 	}
 	// The leader learns of a change of the master a moment later, and consumers pause once more when it hands over.
 	if l := b.leader(); b.Master != "" && l != nil && l.Status.GetStorageAddress() != "" && l.Status.GetEpoch() < b.Epoch {
-		s.fault(b.Name, l.Addr, fmt.Sprintf("the config sync node still leads in epoch %d, and the storages are in %d",
-			l.Status.GetEpoch(), b.Epoch), "wait a moment; else check its `storage.address`")
+		s.finding(groupEffect, b.Name, l.Addr,
+			fmt.Sprintf("the config sync node still leads in epoch %d, and the storages are in %d", l.Status.GetEpoch(), b.Epoch),
+			"wait a moment; if this stays, check that the config sync node is connected to its own storage")
 	}
 	for _, g := range diagnosis.Groups(storages) {
 		for _, f := range g.Findings {
-			s.fault(b.Name, "", "failover is not ready: "+f.Reason, f.Remedy)
+			s.finding(groupEffect, b.Name, "", "failover is not ready: "+f.Reason, f.Remedy)
 		}
 		for _, f := range g.Dedup {
 			s.fault(b.Name, "", f.Reason, f.Remedy)
@@ -49,9 +49,9 @@ func (s *Status) examineBroker(b *BrokerStatus, storages []diagnosis.Storage) {
 		s.examineConfigSync(b, n)
 	}
 	explained := slices.ContainsFunc(s.Problems[before:], func(p Problem) bool { return !p.Notice })
-	if !explained && b.Master != "" && !diagnosis.Healthy(storages) && s.Healthy() {
-		s.fault(b.Name, "", "the group is not ready: "+cmp.Or(diagnosis.Groups(storages)[0].ConfigSync, b.Failover),
-			"`tandemctl status --addr "+b.Master+"` shows each node's view")
+	if !explained && !diagnosis.Healthy(storages) && s.Healthy() {
+		s.finding(groupEffect, b.Name, "", "the group is not ready: "+cmp.Or(diagnosis.Groups(storages)[0].ConfigSync, b.Failover),
+			"`tandemctl status --addr "+cmp.Or(b.Master, storages[0].Addr)+"` shows each node's view")
 	}
 }
 
@@ -67,7 +67,7 @@ func (s *Status) examineDown(b *BrokerStatus, storages []diagnosis.Storage) {
 		addr, err = b.ConfigSyncs[0].Addr, b.ConfigSyncs[0].Err
 	}
 	why, remedy := Unreached(err)
-	s.fault(b.Name, "", fmt.Sprintf("no node of the broker group answers; %s: %s", addr, why),
+	s.finding(nodeDown, b.Name, "", fmt.Sprintf("no node of the broker group answers; %s: %s", addr, why),
 		cmp.Or(remedy, "start its nodes. If they run, and this machine does not reach the addresses that they advertise, "+
 			"list the addresses at which it does"))
 }
@@ -89,7 +89,7 @@ func Unreached(err error) (why, remedy string) {
 
 func (s *Status) unreached(broker, addr, service string, err error) {
 	why, remedy := Unreached(err)
-	s.fault(broker, addr, "the "+service+" is not reached: "+why,
+	s.finding(nodeDown, broker, addr, "the "+service+" is not reached: "+why,
 		cmp.Or(remedy, "start it; its log says why it has ended"))
 }
 
@@ -98,17 +98,21 @@ func (s *Status) examineStorage(b *BrokerStatus, v diagnosis.Storage) {
 		s.unreached(b.Name, v.Addr, "storage", v.Err)
 		return
 	}
-	r, before := diagnosis.Examine(v, s.At), len(s.Problems)
+	r := diagnosis.Examine(v, s.At)
 	for i := range r.Upstream {
 		r.Upstream[i].Reason = "its link to " + v.Status.GetUpstream().GetAddress() + ": " + r.Upstream[i].Reason
 	}
+	hindering, aboutOthers := diagnosis.Hindrances(v.Status), diagnosis.AboutOthers(v, s.At)
 	for _, f := range slices.Concat(r.Role, r.Upstream, r.Slaves, r.Retention, r.Other) {
-		s.Problems = append(s.Problems, Problem{b.Name, v.Addr, f.Reason, f.Remedy, true})
-	}
-	hindering := diagnosis.Hindrances(v.Status)
-	for i := before; i < len(s.Problems); i++ {
-		p := &s.Problems[i]
-		p.Notice = !slices.ContainsFunc(hindering, func(reason string) bool { return strings.HasSuffix(p.Reason, reason) })
+		p := Problem{Broker: b.Name, Address: v.Addr, Reason: f.Reason, Remedy: f.Remedy}
+		p.Notice = !slices.ContainsFunc(hindering, func(reason string) bool { return strings.HasSuffix(f.Reason, reason) })
+		switch {
+		case slices.Contains(aboutOthers, f) && p.Notice, slices.Contains(r.Slaves, f) && !p.Notice:
+			p.kind = peerEffect
+		case !p.Notice:
+			p.kind = kindOf(f.Reason)
+		}
+		s.Problems = append(s.Problems, p)
 	}
 }
 
@@ -122,7 +126,7 @@ func (s *Status) examineConfigSync(b *BrokerStatus, n diagnosis.ConfigSync) {
 		return
 	}
 	if r := st.GetReason(); r != "" && r != "SLAVE" {
-		s.fault(b.Name, n.Addr, "config sync: "+r, st.GetRemedy())
+		s.finding(kindOf(r), b.Name, n.Addr, "config sync: "+r, st.GetRemedy())
 		return
 	}
 	for _, k := range st.GetKinds() {
@@ -130,7 +134,7 @@ func (s *Status) examineConfigSync(b *BrokerStatus, n diagnosis.ConfigSync) {
 			k.GetState() == configsyncv1.SyncState_SYNC_STATE_BROKEN ||
 			k.GetState() == configsyncv1.SyncState_SYNC_STATE_LEADING && k.GetLastError() != ""
 		if failed {
-			s.fault(b.Name, n.Addr, "the table of "+human.Table(k.GetKind())+": "+
+			s.finding(nodeEffect, b.Name, n.Addr, "the table of "+human.Table(k.GetKind())+": "+
 				strings.TrimSuffix(k.GetLastError(), "; "+k.GetRemedy()),
 				cmp.Or(k.GetRemedy(), "`tandemctl config status --addr "+n.Addr+"` shows its tables"))
 			break // the others mostly have the same cause
@@ -138,8 +142,9 @@ func (s *Status) examineConfigSync(b *BrokerStatus, n diagnosis.ConfigSync) {
 	}
 	if mixed := st.GetMixedGroups(); len(mixed) > 0 {
 		s.Problems = append(s.Problems, Problem{
-			b.Name, n.Addr, "sharing members and consumers that commit offsets get the same messages in: " +
-				strings.Join(mixed, ", "), "give each kind a group of its own", true,
+			Broker: b.Name, Address: n.Addr, Notice: true,
+			Reason: "sharing members and consumers that commit offsets get the same messages in: " + strings.Join(mixed, ", "),
+			Remedy: "give the gRPC or POP consumers, which share queues, a consumer group of their own",
 		})
 	}
 }
@@ -151,10 +156,11 @@ func (s *Status) examineLedger() {
 			continue
 		}
 		if r := m.Status.GetReason(); r != "" {
-			s.fault("", m.Addr, r, m.Status.GetRemedy())
+			s.finding(ledgerEffect, "", m.Addr, r, m.Status.GetRemedy())
 		}
 		for _, fault := range diagnosis.LinkFaults(m.Status, s.At) {
-			s.fault("", m.Addr, fault, "start that member, or let this one reach it; `tandemctl ledger status` says more")
+			s.finding(ledgerEffect, "", m.Addr, fault,
+				"start that member, or let this one reach it; `tandemctl ledger status` says more")
 		}
 	}
 }

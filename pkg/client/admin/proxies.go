@@ -61,7 +61,8 @@ func (s *Status) examineProxies() {
 	var first *ProxyStatus
 	for i, p := range s.Proxies {
 		if !p.Up {
-			s.fault("", p.Address, "the proxy has not reported for "+human.Duration(p.Report.GetAge().AsDuration()),
+			s.finding(proxyDown, "", p.Address,
+				"the proxy has not reported for "+human.Duration(p.Report.GetAge().AsDuration()),
 				"start it, or let it reach the config sync nodes; one that is gone for good is forgotten after 2 minutes")
 			continue
 		}
@@ -90,8 +91,8 @@ func (s *Status) examineRoute(p ProxyStatus, r *clusterv1.Route) {
 		s.fault(b.Name, p.Address, "the proxy does not use "+strings.Join(r.GetRefused(), ", ")+", listed for this group",
 			"list each node under its own broker group, as NAME/host:port")
 	case b.Master != "" && !r.GetHasMaster():
-		s.fault(b.Name, p.Address, "the proxy does not reach the master "+b.Master, remedy)
+		s.finding(peerEffect, b.Name, p.Address, "the proxy does not reach the master "+b.Master, remedy)
 	case b.Leader != "" && !r.GetHasLeader():
-		s.fault(b.Name, p.Address, "the proxy does not reach the leading config sync node "+b.Leader, remedy)
+		s.finding(peerEffect, b.Name, p.Address, "the proxy does not reach the leading config sync node "+b.Leader, remedy)
 	}
 }

@@ -27,8 +27,10 @@ type Status struct {
 	Proxies []ProxyStatus
 	// Ledger has the members of Options.Ledger, in that order. The leader's Followers have each member's lag.
 	Ledger []diagnosis.Member
-	// Problems are in the order of the broker groups; the problems of proxies, tables and the ledger follow.
+	// Problems has one entry for each cause, and then the notices. FindingsOf returns the details of an entry.
 	Problems []Problem
+
+	details map[Problem][]Problem
 }
 
 // BrokerStatus is a broker group at one moment.
@@ -66,11 +68,20 @@ type Problem struct {
 	// Broker and Address say where; either may be empty.
 	Broker  string `json:"broker,omitempty"`
 	Address string `json:"address,omitempty"`
-	Reason  string `json:"reason"`
-	Remedy  string `json:"remedy,omitempty"`
+	// Reason has the reasons of all findings of the problem, with "; " between them.
+	Reason string `json:"reason"`
+	Remedy string `json:"remedy,omitempty"`
 	// Notice marks what is worth knowing while all that is configured works, such as damage that is served around.
 	Notice bool `json:"notice,omitempty"`
+	// Summary is the first line for people: what is wrong and where, and, except in a notice, whether applications are
+	// served. The findings of a problem have none.
+	Summary string `json:"summary,omitempty"`
+
+	kind findingKind
 }
+
+// FindingsOf returns what the nodes report because of an entry of Problems; nil: its Summary says all.
+func (s *Status) FindingsOf(p Problem) []Problem { return s.details[p] }
 
 // Healthy reports whether all that is configured works: there are no problems but notices.
 func (s *Status) Healthy() bool {
@@ -78,7 +89,11 @@ func (s *Status) Healthy() bool {
 }
 
 func (s *Status) fault(broker, addr, reason, remedy string) {
-	s.Problems = append(s.Problems, Problem{Broker: broker, Address: addr, Reason: reason, Remedy: remedy})
+	s.finding(ownCause, broker, addr, reason, remedy)
+}
+
+func (s *Status) finding(kind findingKind, broker, addr, reason, remedy string) {
+	s.Problems = append(s.Problems, Problem{Broker: broker, Address: addr, Reason: reason, Remedy: remedy, kind: kind})
 }
 
 // refreshEvery is how often Status looks for new nodes and broker groups.
@@ -120,6 +135,58 @@ func (c *Cluster) Status(ctx context.Context) *Status {
 	c.examineTables(ctx, s, brokers)
 	s.examineLedger()
 	s.examineRights()
+	s.sumUp()
+	return s
+}
+
+// StatusOf judges storages that the caller has asked. It knows only what they report of the other services, and it
+// leaves out a storage that has neither answered nor failed yet.
+func StatusOf(storages []diagnosis.Storage) *Status {
+	s := examineStorages(storages)
+	s.sumUp()
+	return s
+}
+
+// StatusOf is the function StatusOf, and also reports a broker group whose topics are closed to sends.
+func (c *Cluster) StatusOf(ctx context.Context, storages []diagnosis.Storage) *Status {
+	s := examineStorages(storages)
+	if brokers := c.Brokers(); len(brokers) == 1 && len(s.Brokers) == 1 && s.Healthy() {
+		var all sync.WaitGroup
+		nodes := askAll(ctx, c, &all, "config", brokers[0].ConfigSyncs, configStatus)
+		all.Wait()
+		led := &Status{Brokers: []BrokerStatus{{Name: s.Brokers[0].Name, ConfigSyncs: nodes}}}
+		c.examineTables(ctx, led, brokers)
+		for _, p := range led.Problems {
+			p.Broker = s.Brokers[0].Name
+			s.Problems = append(s.Problems, p)
+		}
+	}
+	s.sumUp()
+	return s
+}
+
+// examineStorages sorts storages into broker groups by their names. The silent ones count for the first group.
+func examineStorages(storages []diagnosis.Storage) *Status {
+	var names []string
+	for _, v := range storages {
+		if !diagnosis.WitnessOnly(v.Status) {
+			names = appendNew(names, v.Status.GetBrokerName())
+		}
+	}
+	if len(names) == 0 {
+		names = []string{""}
+	}
+	s := &Status{At: time.Now(), Brokers: make([]BrokerStatus, len(names))}
+	for i, name := range names {
+		group := slices.DeleteFunc(slices.Clone(storages), func(v diagnosis.Storage) bool {
+			return v.Status == nil && v.Err == nil || diagnosis.WitnessOnly(v.Status) ||
+				cmp.Or(v.Status.GetBrokerName(), names[0]) != name
+		})
+		if s.Brokers[i].Name = name; len(group) > 0 {
+			s.Brokers[i].outline(group)
+			s.examineBroker(&s.Brokers[i], group)
+		}
+	}
 	return s
 }
 

@@ -19,8 +19,8 @@ func Writable(s *client.NodeStatus) bool {
 	return s.GetOpen() && s.GetRole() != storagev1.Role_ROLE_SLAVE && !WitnessOnly(s)
 }
 
-// missesMaster reports whether a slave has no link to a master, or a longer silence than that between heartbeats.
-func missesMaster(s *client.NodeStatus) bool {
+// MissesMaster reports whether a slave has no link to a master, or a longer silence than that between heartbeats.
+func MissesMaster(s *client.NodeStatus) bool {
 	f, link := s.GetFailover(), s.GetUpstream().GetState()
 	linked := link == storagev1.LinkState_LINK_STATE_IN_SYNC || link == storagev1.LinkState_LINK_STATE_CATCHING_UP
 	silent := f.GetSilence().AsDuration() > f.GetTimeout().AsDuration()/4
@@ -29,7 +29,7 @@ func missesMaster(s *client.NodeStatus) bool {
 
 // GroupReason is why, in one node's view, the group would not survive the loss of its master; "" also without failover.
 func GroupReason(s *client.NodeStatus) string {
-	if s.GetFailover().GetGroupReady() && missesMaster(s) { // the node itself says so only after some heartbeats
+	if s.GetFailover().GetGroupReady() && MissesMaster(s) { // the node itself says so only after some heartbeats
 		return ReasonNoMaster
 	}
 	return s.GetFailover().GetGroupReason()
@@ -60,7 +60,7 @@ func Groups(all []Storage) (groups []Group) {
 		case Writable(s) && f.GetWitness().GetAlone():
 			g.Failover = "not ready; the master confirms messages alone, so they have one copy"
 			g.Findings = []Finding{{reason, f.GetGroupRemedy()}}
-		case Writable(s) || s.GetRole() == storagev1.Role_ROLE_SLAVE && !missesMaster(s):
+		case Writable(s) || s.GetRole() == storagev1.Role_ROLE_SLAVE && !MissesMaster(s):
 			g.Failover = "not ready; the group would not survive the loss of its master"
 			g.Findings = []Finding{{reason, f.GetGroupRemedy()}}
 		default:
@@ -89,7 +89,7 @@ func Failover(s *client.NodeStatus) string {
 		return fmt.Sprint("candidate for epoch ", f.GetCandidateEpoch())
 	case f.GetObstacle() != "":
 		return f.GetObstacle()
-	case missesMaster(s):
+	case MissesMaster(s):
 		silence := f.GetSilence().AsDuration().Round(100 * time.Millisecond)
 		return "waiting " + human.Duration(silence) + "/" + human.Duration(f.GetTimeout().AsDuration())
 	case s.GetRole() != storagev1.Role_ROLE_SLAVE && !f.GetGroupReady():

@@ -34,17 +34,62 @@ func Examine(v Storage, now time.Time) (r Report) {
 			r.Slaves.add(fmt.Sprintf("slave %d: %s", l.GetNodeId(), l.GetReason()), l.GetRemedy())
 		}
 	}
+	r.Slaves.inSync(s)
 	r.Slaves.required(s)
 	r.Retention.retention(s, now)
 	r.Other.dedup(s.GetDedup())
 	r.Other.delivery(s.GetDelivery())
 	r.Other.peers(s)
 	r.Other.witness(s)
-	if c := s.GetConfigSync(); c.GetStandsIn() {
-		r.Other = append(r.Other, StandIn("this slave", c.GetStandsInSince(), now))
-	}
+	r.Other.standIn(s, now)
 	r.Other.losses(v.Addr, s)
 	return r
+}
+
+// AboutOthers returns those findings of Examine that the failure of another node can cause.
+func AboutOthers(v Storage, now time.Time) []Finding {
+	var f findings
+	f.peers(v.Status)
+	f.standIn(v.Status, now)
+	return f
+}
+
+func (f *findings) standIn(s *client.NodeStatus, now time.Time) {
+	if c := s.GetConfigSync(); c.GetStandsIn() {
+		*f = append(*f, StandIn("this slave", c.GetStandsInSince(), now))
+	}
+}
+
+// reasonTooFew is the reason with which a master refuses or fails sends that too few slaves can confirm.
+const reasonTooFew = "IN_SYNC_REPLICAS_NOT_ENOUGH"
+
+// SpareSlaves returns how many more slaves confirm the sends of a synchronous master than have to; below 0 sends fail.
+// waits is false for a node whose sends wait for no slave.
+func SpareSlaves(s *client.NodeStatus) (spare int, waits bool) {
+	if s.GetRole() != storagev1.Role_ROLE_SYNC_MASTER || !s.GetOpen() || s.GetRequiredAcks() == 0 ||
+		s.GetFailover().GetWitness().GetAlone() {
+		return 0, false
+	}
+	spare = int(s.GetInSyncSlaves() - s.GetRequiredAcks())
+	for _, l := range s.GetSlaves() {
+		if l.GetInSync() && l.GetReason() == "NO_PROGRESS" {
+			spare--
+		}
+	}
+	return spare, true
+}
+
+func lacksSlaves(s *client.NodeStatus) bool {
+	spare, _ := SpareSlaves(s)
+	return spare < 0
+}
+
+func (f *findings) inSync(s *client.NodeStatus) {
+	if spare, _ := SpareSlaves(s); spare < 0 {
+		f.add(fmt.Sprintf("sends need %s in sync, and the master has %d: %s",
+			human.Plural(int(s.GetRequiredAcks()), "slave"), max(0, spare+int(s.GetRequiredAcks())), reasonTooFew),
+			"start the slaves, or wait until they have caught up")
+	}
 }
 
 // Healthy reports whether all nodes serve, replicate and keep the windows of their topics, their config sync nodes
@@ -129,6 +174,7 @@ const reasonRole = "ROLE_NOT_AS_CONFIGURED"
 func hindered(s *client.NodeStatus) bool {
 	r, master := s.GetReason(), s.GetRole() != storagev1.Role_ROLE_SLAVE && !WitnessOnly(s)
 	return master && !s.GetOpen() || r != "" && r != reasonSlave && r != reasonRole || shortened(s) ||
+		lacksSlaves(s) ||
 		s.GetUpstream().GetReason() != "" || s.GetFailover().GetWitness().GetReason() != "" ||
 		slices.ContainsFunc(s.GetSlaves(), func(l *storagev1.SlaveStatus) bool { return l.GetReason() != "" })
 }
@@ -141,6 +187,9 @@ func Hindrances(s *client.NodeStatus) []string {
 	}
 	for _, l := range s.GetSlaves() {
 		all = append(all, l.GetReason())
+	}
+	if lacksSlaves(s) {
+		all = append(all, reasonTooFew)
 	}
 	if shortened(s) {
 		all = append(all, reasonShortened)

@@ -221,7 +221,8 @@ func aFrozenNode(s *stage) {
 	frozen.Storage().Freeze(true)
 	s.await("a status that names the frozen node", func() bool {
 		return slices.ContainsFunc(c.Status(s.t.Context()).Problems, func(p admin.Problem) bool {
-			return p.Broker == "broker-b" && p.Address == frozen.Addr && p.Reason == "the storage is not reached: no answer"
+			return p.Broker == "broker-b" && p.Address == frozen.Addr &&
+				strings.HasPrefix(p.Reason, "the storage is not reached: no answer")
 		})
 	})
 	frozen.Storage().Freeze(false)

@@ -101,20 +101,21 @@ const mostListed = 10_000
 func (a *app) dlqCounts(ctx context.Context) error {
 	return a.withCluster(ctx, func(c *admin.Cluster) error {
 		counts, failed := c.CountDeadLetters(ctx, "")
-		var rows [][]string
+		l := a.listing(a.out, "GROUP", "WAITING", "RESENT")
+		if c.Clustered() {
+			l.header = slices.Insert(l.header, 0, "BROKER")
+		}
 		for _, n := range counts {
-			if !a.json() {
-				rows = append(rows, []string{n.Broker, n.Value.Group, itoa(n.Value.Waiting), itoa(n.Value.Resent)})
+			if row := []string{n.Broker, n.Value.Group, itoa(n.Value.Waiting), itoa(n.Value.Resent)}; !a.json() {
+				l.add(nil, row[len(row)-len(l.header):]...)
 			} else if err := printIn(a.out, n.Broker, n.Value); err != nil {
 				return err
 			}
 		}
-		if len(rows) > 0 {
-			a.tableWithout([]string{"BROKER", "GROUP", "WAITING", "RESENT"}, rows, map[string]bool{"BROKER": !c.Clustered()})
-		} else if failed == nil && !a.json() {
-			say(a.errOut, "no group has dead letters")
+		if failed == nil {
+			a.markGroups(ctx, c, l)
 		}
-		return failed
+		return l.end("no group has dead letters", failed)
 	})
 }
 

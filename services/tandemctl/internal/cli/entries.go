@@ -52,14 +52,23 @@ func (k *entryCommands[E]) printAll(ctx context.Context, c *admin.Cluster, prefi
 	if err == nil && len(rows) == 0 && !k.a.json() {
 		say(k.a.errOut, k.a.hint("no "+k.what+"s; `tandemctl "+k.what+" create demo` makes one"))
 	}
-	return cmp.Or(k.print(c, rows), err)
+	l := k.listing(c, rows)
+	if err == nil {
+		k.a.markGroups(ctx, c, l.listing)
+	}
+	return cmp.Or(k.print(c, l, rows), err)
 }
 
-func (k *entryCommands[E]) print(c *admin.Cluster, rows []admin.In[E]) error {
+func (k *entryCommands[E]) listing(c *admin.Cluster, rows []admin.In[E]) clusterListing {
 	l := k.a.clusterListing(c, k.a.out, k.header...)
 	for _, r := range rows {
 		l.add(r.Broker, r.Value, k.row(r.Value)...)
 	}
+	return l
+}
+
+// print ends the listing of rows, and adds their remarks.
+func (k *entryCommands[E]) print(c *admin.Cluster, l clusterListing, rows []admin.In[E]) error {
 	if err := l.end("", nil); err != nil || k.remark == nil || k.a.json() {
 		return err
 	}
@@ -73,7 +82,7 @@ func (k *entryCommands[E]) print(c *admin.Cluster, rows []admin.In[E]) error {
 
 // show writes one entry as the broker groups have it, and names those that have none. failed is returned.
 func (k *entryCommands[E]) show(c *admin.Cluster, rows []admin.In[E], failed error) error {
-	if err := k.print(c, rows); err != nil || k.a.json() {
+	if err := k.print(c, k.listing(c, rows), rows); err != nil || k.a.json() {
 		return cmp.Or(err, failed)
 	}
 	for _, r := range rows {

@@ -110,6 +110,9 @@ func (a *app) offsetLag(ctx context.Context, f *offsetFlags, least int64) error 
 			}
 			l.add(sum.Broker, s, s.Topic, s.Group, itoa(s.Queues), lag, most)
 		}
+		if failed == nil {
+			a.markGroups(ctx, c, l.listing)
+		}
 		err := l.end("no offsets there", failed)
 		a.unread(c, sums)
 		return err

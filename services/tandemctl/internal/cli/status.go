@@ -18,26 +18,33 @@ import (
 	"github.com/tandemlog/tandem/pkg/human"
 )
 
+const statusHelp = `Show the state of a cluster or a broker group, and what is wrong with it.
+
+With the address of a proxy or broker (port 8081), or with addresses of several broker groups, the
+command shows the whole cluster. With the address of a storage (port 10911), it shows the role, the
+commit log and the replication links of each node of that broker group. With the address of a
+witness, it shows the pairs that the witness serves.
+
+Each cause is one problem. Its first line begins with ! and says whether sends work, and the line
+with -> says what to do. It is a problem when a node is down, when a broker group refuses sends,
+when automatic failover is on and not ready, when a config sync node fails, when a storage cannot
+keep the deduplication window of a topic, and when a disk will be full within the hour.
+
+Notes do not change the exit code. They name damaged records, truncated messages, consumer groups
+whose lag grows while they have no members, and dead letters of the last hour.
+
+The column FAILOVER says off, ready, "waiting 1.2s/3s" (the silence of the master and the failover
+timeout), "candidate for epoch 7", or the reason why the node could not become the master.
+
+Exit code 0 means that there is no problem, 1 that there is one, and 2 that the command line is
+wrong. With -w the exit code is 0 after Ctrl-C.`
+
 func (a *app) statusCommand() *cobra.Command {
 	var wait bool
 	var cmd *cobra.Command
 	cmd = statusCommand(&cobra.Command{
-		Short: "Show a cluster, or role, log and links of each node of a broker group; and what is wrong",
-		Long: "Show role, log and links of each node of a broker group. " +
-			"Lines with ! say what is wrong, those with -> what to do.\n" +
-			"With the clients' port of a proxy or broker, or addresses of several groups, show the whole cluster in short:\n" +
-			"storages, config sync nodes, proxies, and differences between the groups' tables. There the exit code is 0\n" +
-			"when there are no problems but notes.\n\n" +
-			"Exit code 0: all nodes answer, masters accept writes, and nothing keeps a node or a link from replicating. 1: a node does not\n" +
-			"answer, or has a reason that keeps it from that, such as NOT_ENOUGH_NODES or WRONG_CLUSTER. 2: wrong command line.\n" +
-			"It is also 1 when a storage's config sync node is down or fails, or when the storage does not use\n" +
-			"its topic table. Storages without config sync nodes are valid.\n" +
-			"It is 1 too while a storage shortens the --dedup-window of a topic, or is too old to know it.\n" +
-			"Damage, a full disk and what was truncated and kept are shown and do not count. With -w it is 0 after Ctrl-C.\n\n" +
-			"FAILOVER is off, ready, waiting 1.2s/3s (the master's silence, and ha.failoverTimeout), candidate for\n" +
-			"epoch 7, or what keeps the node from taking over. The last lines say whether the group would survive\n" +
-			"the loss of its master now. With ha.failover the exit code is also 1 when it would not: in a pair, also\n" +
-			"while it has one copy or its witness is of no use. The address of a witness shows the pairs that it serves.",
+		Short: "Show the state of a cluster or a broker group, and what is wrong with it",
+		Long:  statusHelp,
 		Example: "  tandemctl status --addr 10.0.0.1:8081\n" +
 			"  tandemctl status --addr 10.0.0.1:10911 -w\n" +
 			"  tandemctl status --wait --timeout 2m",
@@ -66,20 +73,39 @@ func (a *app) status(ctx context.Context, every time.Duration) error {
 			if every > 0 {
 				return a.watch(ctx, c, every)
 			}
-			views, err := a.storages(c).once(ctx)
-			if err == nil && !diagnosis.Healthy(views) {
-				return errReported
-			}
-			if a.target.named || slices.ContainsFunc(views, func(v diagnosis.Storage) bool { return v.Err == nil }) {
-				return mark(err, deadNodeAdvice)
-			}
-			return err
+			return a.storagesOnce(ctx, cluster, c)
 		})
 	})
 	if every > 0 && ctx.Err() != nil {
 		return nil //nolint:nilerr // Ctrl-C is how -w ends, also while the nodes are being found.
 	}
 	return err
+}
+
+// storagesOnce shows each storage, and below them the problems of their broker group.
+func (a *app) storagesOnce(ctx context.Context, cluster *admin.Cluster, c *client.Client) error {
+	n := a.storages(c)
+	n.summary = page.groups
+	views, err := n.once(ctx)
+	if !slices.ContainsFunc(views, func(v diagnosis.Storage) bool { return v.Err == nil }) {
+		if a.target.named {
+			return mark(err, deadNodeAdvice)
+		}
+		return err
+	}
+	s, nodesWork := cluster.StatusOf(ctx, views), diagnosis.Healthy(views)
+	if p := a.page(a.out, s.At); !a.json() {
+		p.verdict(s)
+		if s.Healthy() {
+			p.problems(s, asProblems(a.consumerNotices(ctx, cluster)), false)
+		}
+	} else if nodesWork && err == nil { // no line of JSON says what is wrong
+		a.page(a.errOut, s.At).verdict(s)
+	}
+	if err == nil && (!nodesWork || !s.Healthy()) {
+		return errReported
+	}
+	return mark(err, deadNodeAdvice)
 }
 
 // watchUntilFound watches addresses that have not answered, and then what they turn out to lead to.
@@ -112,7 +138,11 @@ func deadNodeAdvice(e *errdefs.Error) []string {
 
 // storages are the nodes of --addr.
 func (a *app) storages(c *client.Client) nodes[*client.NodeStatus] {
-	return nodes[*client.NodeStatus]{app: a, ask: asking(c), draw: page.storage, summary: page.groups}
+	summary := func(p page, all []diagnosis.Storage) {
+		p.groups(all)
+		p.verdict(admin.StatusOf(all))
+	}
+	return nodes[*client.NodeStatus]{app: a, ask: asking(c), draw: page.storage, summary: summary}
 }
 
 // watch shows the nodes again and again, as each of them tells what is new.
@@ -193,7 +223,7 @@ func (p page) storage(v diagnosis.Storage) {
 	case s.GetRole() == storagev1.Role_ROLE_SLAVE:
 		state = ""
 	case !s.GetOpen():
-		state = ", puts refused"
+		state = ", sends refused"
 	}
 	sayf(p.w, "%s  %s/%d  %s%s  (cluster %s, %s)\n", v.Addr, s.GetBrokerName(), s.GetNodeId(),
 		client.RoleName(s.GetRole()), state, s.GetCluster(), p.build(s.GetVersion(), s.GetStartedAt()))
@@ -237,7 +267,7 @@ func (p page) groups(all []diagnosis.Storage) {
 			say(p.w, "config sync:", g.ConfigSync)
 		}
 		if len(g.Dedup) > 0 {
-			say(p.w, "dedup: not all storages drop repeats")
+			say(p.w, "dedup: not all storages drop duplicates")
 			p.findings(g.Dedup)
 		}
 	}

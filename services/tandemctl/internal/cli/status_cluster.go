@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,6 +23,9 @@ import (
 // statusPatience is how long a single status waits for a silent node of a cluster, at least.
 const statusPatience = 3 * time.Second
 
+// noticeEvery is how often status -w looks at the consumer groups.
+const noticeEvery = 10 * time.Second
+
 // clusterStatus shows a cluster once, or again and again.
 func (a *app) clusterStatus(ctx context.Context, l admin.Layout, every time.Duration) error {
 	o := a.clusterOptions()
@@ -33,10 +37,21 @@ func (a *app) clusterStatus(ctx context.Context, l admin.Layout, every time.Dura
 		return wrapUsage(err)
 	}
 	defer func() { _ = c.Close() }() // nothing is lost by a failed goodbye
-	if every > 0 {
-		return a.redraw(ctx, every, func(w io.Writer) error { return a.showCluster(w, c.Status(ctx)) })
+	var notices []admin.Problem
+	var noticed time.Time
+	status := func() *admin.Status {
+		s := c.Status(ctx)
+		led := !slices.ContainsFunc(s.Brokers, func(b admin.BrokerStatus) bool { return b.Master == "" || b.Leader == "" })
+		if led && time.Since(noticed) > noticeEvery && (s.Healthy() || !a.repeats) {
+			notices, noticed = asProblems(a.consumerNotices(ctx, c)), time.Now()
+		}
+		s.AddNotices(notices...)
+		return s
 	}
-	s := c.Status(ctx)
+	if every > 0 {
+		return a.redraw(ctx, every, func(w io.Writer) error { return a.showCluster(w, status()) })
+	}
+	s := status()
 	if err := cmp.Or(ctx.Err(), a.showCluster(a.out, s)); err != nil || s.Healthy() {
 		return err
 	}
@@ -52,22 +67,10 @@ func (a *app) showCluster(w io.Writer, s *admin.Status) error {
 		p.brokerGroup(b)
 	}
 	p.proxies(s.Proxies)
-	faults := 0
-	for _, problem := range s.Problems {
-		where := strings.TrimSpace(problem.Broker + " " + problem.Address)
-		if where != "" {
-			where += ": "
-		}
-		if problem.Notice {
-			where = "note: " + where
-		} else {
-			faults++
-		}
-		p.reason(where+problem.Reason, problem.Remedy)
-	}
+	p.problems(s, s.Problems, true)
 	verdict := "all is well"
-	if faults > 0 {
-		verdict = human.Plural(faults, "problem")
+	if n := len(faultsOf(s)); n > 0 {
+		verdict = human.Plural(n, "problem")
 	}
 	if len(s.Problems) > 0 {
 		say(w)
@@ -106,7 +109,7 @@ func storageRow(v admin.StorageStatus) []string {
 	if v.Err != nil {
 		return []string{v.Addr, "-", "-", notReached, "-", "-", "-", "-", "-"}
 	}
-	state, lag := "puts refused", "-"
+	state, lag := "sends refused", "-"
 	switch {
 	case diagnosis.Writable(s):
 		state = "writable"
@@ -178,8 +181,16 @@ func printCluster(w io.Writer, s *admin.Status) (err error) {
 	for _, p := range s.Proxies {
 		add("", "proxy", p.Address, p.Report, nil)
 	}
+	type detailed struct {
+		admin.Problem
+		Findings []admin.Problem `json:"findings,omitempty"`
+	}
+	problems := make([]detailed, len(s.Problems))
+	for i, p := range s.Problems {
+		problems[i] = detailed{p, s.FindingsOf(p)}
+	}
 	return errors.Join(err, printJSON(w, struct {
-		Healthy  bool            `json:"healthy"`
-		Problems []admin.Problem `json:"problems"`
-	}{s.Healthy(), append([]admin.Problem{}, s.Problems...)}))
+		Healthy  bool       `json:"healthy"`
+		Problems []detailed `json:"problems"`
+	}{s.Healthy(), problems}))
 }

@@ -179,7 +179,7 @@ func TestStatusExitCode(t *testing.T) {
 		"a slave":                {&storagev1.StatusResponse{Role: storagev1.Role_ROLE_SLAVE, Reason: "SLAVE", Upstream: linked}, exitOK, "0 B behind"},
 		"damage":                 {&storagev1.StatusResponse{Role: storagev1.Role_ROLE_ASYNC_MASTER, Open: true, Damage: &storagev1.KnownDamage{Records: 1}}, exitOK, "! 1 damaged"},
 		"not writable":           {&storagev1.StatusResponse{Role: storagev1.Role_ROLE_SYNC_MASTER, Reason: "NOT_ENOUGH_NODES"}, exitFailed, "! NOT_ENOUGH_NODES"},
-		"not writable, starting": {&storagev1.StatusResponse{Role: storagev1.Role_ROLE_SYNC_MASTER}, exitFailed, "puts refused"},
+		"not writable, starting": {&storagev1.StatusResponse{Role: storagev1.Role_ROLE_SYNC_MASTER}, exitFailed, "sends refused"},
 		"a lonely slave":         {&storagev1.StatusResponse{Role: storagev1.Role_ROLE_SLAVE, Reason: "NO_OPEN_MASTER"}, exitFailed, "! NO_OPEN_MASTER"},
 		"a refused slave": {&storagev1.StatusResponse{Role: storagev1.Role_ROLE_SLAVE, Reason: "SLAVE", Upstream: &storagev1.UpstreamStatus{
 			Address: "10.0.0.1:1", State: storagev1.LinkState_LINK_STATE_REFUSED, Reason: "WRONG_CLUSTER", EndOffset: 5,

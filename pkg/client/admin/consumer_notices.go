@@ -1,0 +1,180 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/human"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+)
+
+const (
+	// A lag grows if a message of it has arrived within growingFor. A dead letter is new for newFor.
+	growingFor, newFor = 10 * time.Minute, time.Hour
+	// maxDescribed bounds the consumer groups whose members are looked up. Those with the largest lag come first.
+	maxDescribed = 100
+)
+
+// ConsumerNotice marks a consumer group that an operator should look at. It is no fault of the cluster.
+type ConsumerNotice struct {
+	Group string `json:"group"`
+	// Code is FindingNoMembers for a lag that grows without members, or FindingDeadLetters for new dead letters.
+	Code string `json:"code"`
+	// Mark says it in a few words, for a list, and Text in a sentence.
+	Mark   string `json:"mark"`
+	Text   string `json:"text"`
+	Remedy string `json:"remedy"`
+}
+
+// Problem returns the notice as an entry for Status.Problems.
+func (n ConsumerNotice) Problem() Problem {
+	return Problem{Summary: n.Text, Reason: n.Text, Remedy: n.Remedy, Notice: true}
+}
+
+// leftOver is what waits for a consumer group.
+type leftOver struct {
+	lag, dead int64
+	// arrived and died are the store times of the newest message of the lag, and of the newest waiting dead letter.
+	arrived, died time.Time
+}
+
+type leftOvers map[string]*leftOver
+
+func (all leftOvers) of(group string) *leftOver {
+	if all[group] == nil {
+		all[group] = &leftOver{}
+	}
+	return all[group]
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+// ConsumerNotices finds the consumer groups whose lag has grown in the last ten minutes while they have no members,
+// and those with dead letters of the last hour that were not resent. It reads the lag of all consumer groups, so it
+// should not be polled as often as Status. With a *PartialError the notices cover the broker groups that have answered.
+func (c *Cluster) ConsumerNotices(ctx context.Context) ([]ConsumerNotice, error) {
+	parts, failed := Each(ctx, c, readLeftOvers)
+	all := leftOvers{}
+	var answered []*Broker
+	for _, part := range parts {
+		for group, b := range part.Value {
+			sum := all.of(group)
+			sum.lag, sum.dead = sum.lag+b.lag, sum.dead+b.dead
+			sum.arrived, sum.died = later(sum.arrived, b.arrived), later(sum.died, b.died)
+		}
+		if b, err := c.Broker(part.Broker); err == nil {
+			answered = append(answered, b)
+		}
+	}
+	now := time.Now()
+	unread := all.growing(now)
+	for _, b := range answered {
+		unread = withoutMembers(ctx, b, unread)
+	}
+	return all.notices(now, unread), failed
+}
+
+// growing returns the consumer groups whose lag has grown lately, with the largest lag first.
+func (all leftOvers) growing(now time.Time) []string {
+	groups := slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(group string) bool {
+		return all[group].lag == 0 || now.Sub(all[group].arrived) > growingFor
+	})
+	slices.SortStableFunc(groups, func(a, b string) int { return cmp.Compare(all[b].lag, all[a].lag) })
+	return groups[:min(len(groups), maxDescribed)]
+}
+
+// withoutMembers keeps the consumer groups of which a broker group knows that no consumer works for them.
+func withoutMembers(ctx context.Context, b *Broker, groups []string) []string {
+	co, err := b.Coordinator()
+	if err != nil {
+		return nil
+	}
+	return slices.DeleteFunc(groups, func(group string) bool {
+		d, err := co.Describe(ctx, group)
+		commits := d.GetSinceCommit() != nil && d.GetSinceCommit().AsDuration() < silentAfter
+		return err != nil || d.GetMemberCount() > 0 || commits
+	})
+}
+
+// notices words the notices, by consumer group. unread are the groups whose lag grows without members.
+func (all leftOvers) notices(now time.Time, unread []string) (found []ConsumerNotice) {
+	for _, group := range slices.Sorted(maps.Keys(all)) {
+		b := all[group]
+		if slices.Contains(unread, group) {
+			found = append(found, ConsumerNotice{
+				Group: group, Code: FindingNoMembers, Mark: "lag grows, no members",
+				Text: fmt.Sprintf("The consumer group %s has no members, and its lag has grown to %s.", group, messages(b.lag)),
+				Remedy: "Start a consumer of this consumer group. If it is no longer used, remove it with " +
+					"`tandemctl group delete " + group + "`.",
+			})
+		}
+		if b.dead > 0 && now.Sub(b.died) <= newFor {
+			found = append(found, ConsumerNotice{
+				Group: group, Code: FindingDeadLetters, Mark: "new dead letters",
+				Text: fmt.Sprintf("The consumer group %s has %s, and the newest arrived %s.",
+					group, human.Plural(int(b.dead), "dead letter"), human.Ago(now, b.died)),
+				Remedy: "List them with `tandemctl dlq list --group " + group + "`. When the consumer is fixed, " +
+					"send them again with `tandemctl dlq resend --group " + group + " --all`.",
+			})
+		}
+	}
+	return found
+}
+
+// readLeftOvers returns what waits in one broker group, by consumer group.
+func readLeftOvers(ctx context.Context, b *Broker) (leftOvers, error) {
+	co, noCoordinator := b.Coordinator()
+	tables, noTables := b.Config()
+	storage, noStorage := b.Storage()
+	if err := cmp.Or(noCoordinator, noTables, noStorage); err != nil {
+		return nil, err
+	}
+	all, readers := leftOvers{}, map[queueKey][]*leftOver{}
+	var h headReads
+	err := tables.Offsets().LagOfAllQueues(ctx, "", "", func(l *config.Lag) error {
+		queued := l.GetLag() - l.GetRetries().GetMessages()
+		if queued <= 0 || l.GetMaxOffset() <= l.GetMinOffset() || rocketmq.IsInternalTopic(l.GetTopic()) {
+			return nil
+		}
+		key, sum := queueKey{l.GetTopic(), l.GetQueueId()}, all.of(l.GetGroup())
+		if sum.lag += l.GetLag(); readers[key] == nil {
+			h.want(key.topic, key.id, l.GetMaxOffset()-1, func(head *client.Head) {
+				for _, r := range readers[key] {
+					r.arrived = later(r.arrived, time.UnixMilli(head.GetStoreTimestamp()))
+				}
+			})
+		}
+		readers[key] = append(readers[key], sum)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	dead, err := co.DeadLetterQueues(ctx, "")
+	for _, q := range dead.GetQueues() {
+		if q.GetWaiting() > 0 {
+			sum := all.of(q.GetGroup())
+			sum.dead += q.GetWaiting()
+			h.want(rocketmq.DeadLetterPrefix+q.GetGroup(), q.GetQueueId(), q.GetEnd()-1, func(head *client.Head) {
+				sum.died = later(sum.died, time.UnixMilli(head.GetStoreTimestamp()))
+			})
+		}
+	}
+	heads, unread := storage.Reader().Heads(ctx, h.positions)
+	for i, head := range heads {
+		h.uses[i](head)
+	}
+	return all, errors.Join(err, unread)
+}

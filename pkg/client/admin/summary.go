@@ -1,0 +1,226 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
+)
+
+// headline says in a sentence what is wrong; "" if the cause has no better words than its first finding.
+func (s *Status) headline(c *cause) string {
+	first := c.findings[0]
+	var places []string // of the findings that are like the first
+	for _, f := range c.findings {
+		if f.kind == first.kind {
+			places = appendNew(places, f.Address)
+		}
+	}
+	switch {
+	case len(c.outages) > 0:
+		var names []string
+		for _, o := range c.outages {
+			names = append(names, o.name)
+		}
+		if slices.ContainsFunc(c.outages, outage.refuses) {
+			return subject(names) + " did not accept the request for a status."
+		}
+		return subject(names) + isOrAre(names) + " down."
+	case first.kind == proxyDown && len(places) > 1:
+		return "The proxies " + joinAnd(places) + " are down."
+	case first.kind == proxyDown:
+		return "The proxy " + first.Address + " is down."
+	case first.kind == nodeDown:
+		return "The ledger misses " + joinAnd(places) + "."
+	case first.kind == diskFault:
+		return fmt.Sprintf(diskFaults[codeOf(first.Reason)], joinAnd(places))
+	case first.kind == closedGroup:
+		return "The broker group " + first.Broker + " is read-only."
+	case codeOf(first.Reason) == "DISK_FILLING":
+		return "The disk of " + joinAnd(places) + " will be full within the hour."
+	}
+	return ""
+}
+
+// subject lists names at the beginning of a sentence. A host's name keeps its case.
+func subject(names []string) string {
+	if rest, ok := strings.CutPrefix(joinAnd(names), "the "); ok {
+		return "The " + rest
+	}
+	return joinAnd(names)
+}
+
+func isOrAre(names []string) string {
+	if len(names) > 1 {
+		return " are"
+	}
+	return " is"
+}
+
+// effectOn says whether the applications are served that a cause concerns.
+func (s *Status) effectOn(c *cause) string {
+	if len(c.outages) == 0 && c.findings[0].ofLedger() {
+		if slices.ContainsFunc(s.Ledger, func(m diagnosis.Member) bool { return m.Status.GetLeader() != "" }) {
+			return "Appends to the ledger work."
+		}
+		return "Appends to the ledger fail, because it has no leader."
+	}
+	brokers := c.brokers
+	for i := 0; len(c.brokers) == 0 && i < len(s.Brokers); i++ {
+		brokers = append(brokers, &s.Brokers[i])
+	}
+	var sentences []string
+	failing := 0
+	for _, b := range brokers {
+		if why := s.whySendsFail(b); why != "" {
+			failing++
+			if len(s.Brokers) > 1 {
+				why = "to " + b.Name + " " + why
+			}
+			sentences = append(sentences, "Sends "+why+".")
+		}
+	}
+	if failing == 0 {
+		sentences = append(sentences, "Sends work.")
+	} else if slices.ContainsFunc(s.Brokers, func(b BrokerStatus) bool { return s.whySendsFail(&b) == "" }) {
+		sentences = append(sentences, "The other broker groups take sends.")
+	}
+	for _, b := range c.brokers {
+		if s.whySendsFail(b) == "" {
+			sentences = appendNew(appendNew(sentences, b.risk(c)), s.limits(b)...)
+		}
+	}
+	return strings.Join(sentences, " ")
+}
+
+// whySendsFail ends a sentence that begins with "Sends"; "" if they work. The findings must still be in s.Problems.
+func (s *Status) whySendsFail(b *BrokerStatus) string {
+	master := b.master()
+	reach, miss := s.proxiesOf(b)
+	spare, _ := diagnosis.SpareSlaves(master)
+	switch {
+	case len(b.Storages) == 0:
+	case master == nil && b.masterMayBeHidden(len(reach) > 0):
+		return "may work, but this machine cannot ask the master"
+	case master == nil && b.elects():
+		return "fail until the broker group has elected a new master"
+	case master == nil:
+		return "fail, because the broker group has no master"
+	case diskFaults[master.GetReason()] != "":
+		return "fail"
+	case spare < 0:
+		return "fail, because too few slaves are in sync"
+	case slices.ContainsFunc(s.Problems, func(p Problem) bool { return p.kind == closedGroup && p.Broker == b.Name }):
+		return "fail"
+	case len(reach) == 0 && len(miss) > 0:
+		return "of RocketMQ's clients fail, because no proxy reaches the master"
+	case len(s.Proxies) > 0 && !slices.ContainsFunc(s.Proxies, func(p ProxyStatus) bool { return p.Up }):
+		return "of RocketMQ's clients fail, because no proxy runs"
+	}
+	return ""
+}
+
+// limits says what applications lack while sends work.
+func (s *Status) limits(b *BrokerStatus) (sentences []string) {
+	if _, miss := s.proxiesOf(b); len(miss) > 0 {
+		sentences = append(sentences, "Sends through "+joinAnd(miss)+" fail, as the master is not reached from there.")
+	}
+	reason := diagnosis.ConfigSyncOf(b.master()).GetReason()
+	if len(b.ConfigSyncs) > 0 && b.Leader == "" || reason == "CONFIG_SYNC_DOWN" || reason == "CONFIG_SYNC_NOT_LEADING" {
+		sentences = append(sentences, "Consumers wait or read from a slave, and topics cannot be changed.")
+	}
+	if l := b.leader(); l != nil && diskFaults[l.Status.GetReason()] != "" {
+		sentences = append(sentences, "Consumer offsets are not saved, and topics cannot be created or changed.")
+	}
+	if b.Witness.GetAlone() {
+		sentences = append(sentences, "New messages have only one copy.")
+	}
+	return sentences
+}
+
+// risk says which further failure would stop sends, if the cause has taken a node or the readiness for failover away.
+func (b *BrokerStatus) risk(c *cause) string {
+	master := b.master()
+	lost := slices.ContainsFunc(c.outages, func(o outage) bool { return !strings.HasPrefix(o.name, "the config sync") })
+	spare, waits := diagnosis.SpareSlaves(master)
+	switch {
+	case master == nil, len(c.outages) == 0 && c.findings[0].kind == ownCause:
+	case lost && waits && spare == 0:
+		return "A second failure would stop them."
+	case diagnosis.GroupReason(master) != "", lost && !b.hasFailover():
+		return "A failure of the master would stop sends."
+	}
+	return ""
+}
+
+// proxiesOf returns the running proxies that reach the master of a broker group, and those that list it and do not.
+func (s *Status) proxiesOf(b *BrokerStatus) (reach, miss []string) {
+	for _, p := range s.Proxies {
+		routes := p.Report.GetRoutes()
+		i := slices.IndexFunc(routes, func(r *clusterv1.Route) bool {
+			return b.Name == r.GetName() || r.GetUnnamed() && len(s.Brokers) == 1
+		})
+		switch {
+		case i < 0 || !p.Up:
+		case routes[i].GetHasMaster():
+			reach = append(reach, p.Address)
+		default:
+			miss = append(miss, p.Address)
+		}
+	}
+	return reach, miss
+}
+
+// master is the status of the storage that accepts writes; nil: none does.
+func (b *BrokerStatus) master() *client.NodeStatus {
+	if i := slices.IndexFunc(b.Storages, func(v StorageStatus) bool { return v.Addr == b.Master }); i >= 0 {
+		return b.Storages[i].Status
+	}
+	return nil
+}
+
+func (b *BrokerStatus) hasFailover() bool {
+	return slices.ContainsFunc(b.Storages, func(v StorageStatus) bool { return v.Status.GetFailover() != nil })
+}
+
+// elects reports whether nothing keeps a broker group without a master from electing one.
+func (b *BrokerStatus) elects() bool {
+	return slices.ContainsFunc(b.Storages, func(v StorageStatus) bool {
+		return diagnosis.GroupReason(v.Status) == diagnosis.ReasonNoMaster
+	})
+}
+
+// masterMayBeHidden reports whether a master may serve that this machine does not reach. proxied says that a proxy
+// reaches one. A refused connection shows that the node does not run.
+func (b *BrokerStatus) masterMayBeHidden(proxied bool) bool {
+	unasked, follows, missed := false, false, false
+	for _, v := range b.Storages {
+		if v.Err == nil {
+			linked := v.Follows != "" && !diagnosis.MissesMaster(v.Status)
+			follows, missed = follows || linked, missed || !linked
+			continue
+		}
+		why, _ := Unreached(v.Err)
+		unasked = unasked || !strings.HasSuffix(why, "connection refused")
+		proxied = proxied || outage{err: v.Err}.refuses()
+	}
+	asked := !slices.ContainsFunc(b.Storages, func(v StorageStatus) bool { return v.Err != nil })
+	return (unasked || asked) && !missed && (follows || proxied)
+}
+
+// masterRemedy says how a broker group gets a master.
+func (b *BrokerStatus) masterRemedy() string {
+	if !b.hasFailover() {
+		return "start the master, or make a slave the master with `tandemctl promote NODE`"
+	}
+	for _, v := range b.Storages {
+		if f := v.Status.GetFailover(); f != nil && !b.elects() {
+			return cmp.Or(f.GetGroupRemedy(), "start the nodes that are down")
+		}
+	}
+	return "wait a few seconds: the broker group elects a master by itself"
+}

@@ -1,0 +1,76 @@
+package cli
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/human"
+)
+
+// problems writes each problem with its remedy and, if detailed, with the findings that follow from it.
+func (p page) problems(s *admin.Status, problems []admin.Problem, detailed bool) {
+	for _, problem := range problems {
+		if problem.Notice {
+			p.reason("note: "+problem.Summary, problem.Remedy)
+			continue
+		}
+		say(p.w, "  ! "+problem.Summary) // in one line, for those who search it
+		if problem.Remedy != "" {
+			say(p.w, wrap("    -> ", commands(problem.Remedy, p.ctl), p.width))
+		}
+		for _, f := range s.FindingsOf(problem) {
+			if detailed {
+				say(p.w, wrap("       - ", strings.TrimPrefix(strings.TrimSpace(f.Broker+" "+f.Address)+": "+f.Reason, ": "), p.width))
+			}
+		}
+	}
+}
+
+// faultsOf returns the problems that are no notices.
+func faultsOf(s *admin.Status) []admin.Problem {
+	return slices.DeleteFunc(slices.Clone(s.Problems), func(p admin.Problem) bool { return p.Notice })
+}
+
+// verdict ends the view of single storages, which has shown their findings already.
+func (p page) verdict(s *admin.Status) {
+	if all := faultsOf(s); len(all) > 0 {
+		sayf(p.w, "\n%s\n", human.Plural(len(all), "problem"))
+		p.problems(s, all, false)
+	}
+}
+
+// consumerNotices asks which consumer groups need a look. They only add to an answer, so a failure leaves them out.
+func (a *app) consumerNotices(ctx context.Context, c *admin.Cluster) []admin.ConsumerNotice {
+	ctx, cancel := context.WithTimeout(ctx, 2*a.nodePatience())
+	defer cancel()
+	notices, _ := c.ConsumerNotices(ctx)
+	return notices
+}
+
+func asProblems(notices []admin.ConsumerNotice) (all []admin.Problem) {
+	for _, n := range notices {
+		all = append(all, n.Problem())
+	}
+	return all
+}
+
+// markGroups adds a last column NOTE to a table with a column GROUP, if one of its consumer groups has a notice.
+func (a *app) markGroups(ctx context.Context, c *admin.Cluster, l *listing) {
+	column := slices.Index(l.header, "GROUP")
+	if column < 0 || len(l.rows) == 0 || a.local {
+		return
+	}
+	marks := map[string][]string{}
+	for _, n := range a.consumerNotices(ctx, c) {
+		marks[n.Group] = append(marks[n.Group], n.Mark)
+	}
+	if !slices.ContainsFunc(l.rows, func(row []string) bool { return marks[row[column]] != nil }) {
+		return
+	}
+	l.header = append(slices.Clone(l.header), "NOTE")
+	for i, row := range l.rows {
+		l.rows[i] = append(row, strings.Join(marks[row[column]], "; "))
+	}
+}
