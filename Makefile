@@ -107,6 +107,10 @@ torture-proxy: build ## A full account of messages while RocketMQ's gRPC and cla
 retention: build ## 200 MB/s into a log of 4 GiB on small disks, with a reading group and a stopped slave (DURATION=10m RATE=200; root, 15 GiB of memory).
 	@go run ./deploy/e2e/retention -bin $(BIN) -duration $(DURATION) -rate $(or $(RATE),200)
 
+.PHONY: scale
+scale: build ## 200,000 parked pulls, 100,000 idle receives, and twice the load that nodes can carry (SCENES=pulls,receives,clients,large FORM=broker DURATION=10m ROCKETMQ=1 PROFILE=folder; root, cgroups v1).
+	@go run ./deploy/e2e/scale -bin $(BIN) -form $(FORM) -scenes $(SCENES) -duration $(DURATION) -profile "$(PROFILE)" $(if $(filter-out 0,$(ROCKETMQ)),-rocketmq)
+
 .PHONY: delivery
 delivery: build ## 1 million delayed messages and 100,000 transactions through changes of the master, 10 million waiting (SCENES=delayed,waiting,transactions).
 	@go run ./deploy/e2e/delivery -bin $(BIN) -scenes $(SCENES) -duration $(DURATION)

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -20,6 +21,7 @@ type Process struct {
 	Log       string   // a file, which grows from start to start
 	Debug     string   // address of its debug port; empty: none
 	Settings  []string // as key=value
+	Wrapper   []string // a command that becomes the program, which it gets as further arguments; nil: none
 
 	mu      sync.Mutex
 	run     *spawn.Process // nil: it is not meant to run
@@ -33,7 +35,8 @@ func (p *Process) Command(args ...string) *exec.Cmd {
 	for _, s := range p.Settings {
 		words = append(words, "-set", s)
 	}
-	return exec.Command(p.Bin, append(words, args...)...) //nolint:noctx // the caller ends it
+	words = slices.Concat(p.Wrapper, []string{p.Bin}, words, args)
+	return exec.Command(words[0], words[1:]...) //nolint:noctx // the caller ends it
 }
 
 // Start starts the process if it is not meant to run already.

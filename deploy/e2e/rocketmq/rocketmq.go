@@ -22,6 +22,14 @@ var Quick = []string{
 	"-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote",
 }
 
+// Recommended are flags for a broker that is measured: the collector's settings of RocketMQ's own runbroker.sh, with a
+// heap of 2 GiB instead of 8.
+var Recommended = []string{
+	"-Xms2g", "-Xmx2g", "-XX:+UseG1GC", "-XX:G1HeapRegionSize=16m", "-XX:G1ReservePercent=25",
+	"-XX:InitiatingHeapOccupancyPercent=30", "-XX:SoftRefLRUPolicyMSPerMB=0", "-XX:-OmitStackTraceInFastThrow",
+	"-XX:+AlwaysPreTouch", "-XX:MaxDirectMemorySize=15g", "-XX:-UseLargePages", "-XX:-UsePerfData",
+}
+
 // pom is what of RocketMQ is run.
 //
 //go:embed pom.xml

@@ -1,0 +1,150 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/light"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+)
+
+const (
+	excess        = 2   // times the best rate that is offered
+	leastShare    = 0.8 // of the best rate that is still confirmed
+	trialTime     = 4 * time.Second
+	recoverWithin = 10 * time.Second
+)
+
+// pressure is a kind of load.
+type pressure struct {
+	name    string
+	clients int
+	body    int   // bytes
+	pulls   int   // that each client keeps parked
+	trials  []int // numbers of sends under way, one of which gives the best rate
+	// backlog is how many sends of one client may lack an answer. It is far more than fits into the timeout.
+	backlog int
+}
+
+func manyClients(clients int) pressure {
+	return pressure{name: "clients", clients: clients, body: 1 << 10, pulls: 4, trials: []int{64, 256, 1024}, backlog: 256}
+}
+
+// largeBodies leaves room for the properties within the default limit of a message.
+var largeBodies = pressure{name: "large", clients: 64, body: 4<<20 - 1<<10, trials: []int{2, 4, 8}, backlog: 16}
+
+func (r *run) overload(ctx context.Context, l *cluster.Launcher, p pressure) {
+	r.onSite(ctx, l, 3, r.cores, func(s *site) {
+		ctx, leave := context.WithCancel(ctx)
+		defer leave()
+		awaitSend(ctx, newProducer(liveTopic, liveQueues, 8, light.NewConn(ctx, s.proxy())))
+		epoch := s.epoch(ctx)
+		conns, pulls := s.connect(ctx, p)
+		best, callers := r.bestRate(ctx, conns, p)
+		r.Note(p.name+": best rate", "%.0f a second, with %d under way", best, callers)
+
+		var offered, confirmed int
+		s.profiled(ctx, r.duration, func() { offered, confirmed = s.press(ctx, conns, p, excess*best) })
+		must.Do(context.Cause(ctx))
+		seconds := r.duration.Seconds()
+		r.checkShare(p.name+": offered", float64(offered)/seconds, best, 0.95*excess)
+		r.checkShare(p.name+": confirmed within "+sendTimeout.String(), float64(confirmed)/seconds, best, leastShare)
+		if p.pulls > 0 {
+			r.Note(p.name+": refused pulls", "%d", pulls.Take().Failed)
+		}
+
+		ended := time.Now()
+		if err := confirmedWithin(ctx, newProducer(liveTopic, liveQueues, p.body, conns...), 3*recoverWithin); err != nil {
+			r.Say("after the load: %v", err)
+		}
+		r.Within(p.name+": next confirmed send after the load", time.Since(ended), recoverWithin)
+		r.checkShare(p.name+": rate after the load", r.trial(ctx, conns, p, callers), best, leastShare)
+		elections := s.epoch(ctx) - epoch
+		r.Check(p.name+": elections", elections, "0", elections == 0)
+	})
+}
+
+func (r *run) checkShare(what string, rate, best, least float64) {
+	r.Check(what, fmt.Sprintf("%.0f a second, %.2f of the best", rate, rate/best), fmt.Sprint(">= ", least),
+		rate >= least*best)
+}
+
+// epoch returns the highest epoch that a node has promised, which each election raises. It waits for each node that runs.
+func (s *site) epoch(ctx context.Context) (highest int64) {
+	for i, n := range s.Nodes {
+		for n.Storage().PID() != 0 {
+			if status := s.Status(ctx, i); status != nil {
+				highest = max(highest, status.GetPromisedEpoch())
+				break
+			}
+			s.run.Say("waiting for the status of %s", n.Name)
+			must.Sleep(ctx, time.Second)
+		}
+	}
+	return highest
+}
+
+// connect starts the clients.
+func (s *site) connect(ctx context.Context, p pressure) ([]*light.Conn, *light.Audience) {
+	s.run.Say("starting %d clients", p.clients)
+	conns, pulls := make([]*light.Conn, p.clients), new(light.Audience)
+	inParallel(p.clients, func(i int) error {
+		conns[i] = light.NewConn(ctx, s.proxy())
+		if p.pulls == 0 {
+			return nil
+		}
+		firstWait := time.Second + light.PullWait*time.Duration(i)/time.Duration(p.clients)
+		return idleConsumer(conns[i], i, p.pulls, firstWait, pulls)
+	})
+	return conns, pulls
+}
+
+// trial returns the rate of confirmed sends with so many under way.
+func (r *run) trial(ctx context.Context, conns []*light.Conn, p pressure, callers int) float64 {
+	sender := newProducer(liveTopic, liveQueues, p.body, conns...)
+	took := sender.Flood(ctx, callers, math.MaxInt, trialTime)
+	c := sender.Take()
+	rate := float64(c.Good) / took.Seconds()
+	r.Say("%d sends under way: %.0f confirmed a second, p99 %v%s", callers, rate, rounded(c.Percentile(99)), failures(c))
+	return rate
+}
+
+func (r *run) bestRate(ctx context.Context, conns []*light.Conn, p pressure) (best float64, callers int) {
+	for _, n := range p.trials {
+		if rate := r.trial(ctx, conns, p, n); rate > best {
+			best, callers = rate, n
+		}
+	}
+	must.Hold(best > 0, "no send is confirmed, even without an overload")
+	return best, callers
+}
+
+// press offers a rate of sends for the duration. What is confirmed only after its end does not count.
+func (s *site) press(ctx context.Context, conns []*light.Conn, p pressure, rate float64) (offered, confirmed int) {
+	s.run.Say("offering %.0f sends a second for %v", rate, s.run.duration)
+	sender := newProducer(liveTopic, liveQueues, p.body, conns...)
+	sender.MostUnderWay = p.backlog
+	last := time.Now()
+	take := func() {
+		c, seconds := sender.Take(), time.Since(last).Seconds()
+		last, confirmed = time.Now(), confirmed+c.Good
+		s.run.Say("%.0f confirmed a second, p99 %v; %s%s",
+			float64(c.Good)/seconds, rounded(c.Percentile(99)), s.memory(), failures(c))
+	}
+	stop := every(ctx, min(max(progressEvery, s.run.duration/30), 20*time.Second), take)
+	paced, cancel := context.WithTimeout(ctx, s.run.duration)
+	defer cancel()
+	sender.Pace(paced, rate)
+	stop()
+	return sender.Begun(), confirmed + sender.Good()
+}
+
+func failures(c light.Counts) string {
+	if c.Failed == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; %d failed, the first with %.160v", c.Failed, c.FirstError.Error())
+}
