@@ -3,7 +3,6 @@ package route
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
@@ -71,18 +70,17 @@ func (c *Cluster) MarkHistory(ctx context.Context, b *Broker, topic, group strin
 	if started || err != nil {
 		return err
 	}
-	var errs []error
-	for _, other := range t.Shares {
+	return errors.Join(DoAll(t.Shares, func(other Share) error {
 		if other.Broker == b || other.Leaderless() {
-			continue
+			return nil
 		}
-		if _, err = c.GroupAt(ctx, other.Broker, group); err == nil { // its consume.from says what is old
-			// A coordinator makes the notes when it checks the first position of a group.
-			_, err = other.Coordinator.CheckPosition(ctx, group, topic, 0, &configsyncv1.PositionClaim{Chosen: true})
+		if _, err := c.GroupAt(ctx, other.Broker, group); err != nil { // its consume.from says what is old
+			return err
 		}
-		errs = append(errs, err)
-	}
-	return errors.Join(errs...)
+		// A coordinator makes the notes when it checks the first position of a group.
+		_, err := other.Coordinator.CheckPosition(ctx, group, topic, 0, &configsyncv1.PositionClaim{Chosen: true})
+		return err
+	})...)
 }
 
 // startElsewhere returns when the group first started in the topic at another broker group than b. A broker group
@@ -90,22 +88,27 @@ func (c *Cluster) MarkHistory(ctx context.Context, b *Broker, topic, group strin
 func (c *Cluster) startElsewhere(
 	ctx context.Context, b *Broker, t Topic, group string,
 ) (first time.Time, found bool, _ error) {
-	for _, other := range c.brokers {
-		shares := slices.ContainsFunc(t.Shares, func(s Share) bool { return s.Broker == other })
+	times, errs := AskAll(c.brokers, func(other *Broker) (_ *time.Time, err error) {
 		var at time.Time
 		var started bool
-		switch {
+		switch _, shares := t.At(other); {
 		case other == b:
 		case other.Leaderless():
 			at, started = other.knownStartTime(subscription{group, t.Name})
 		case shares || t.incomplete != nil:
-			var err error
-			if at, started, err = other.Coordinator.StartTime(ctx, group, t.Name); err != nil && !ofRelease2(err) {
-				return first, false, err
-			}
+			at, started, err = other.Coordinator.StartTime(ctx, group, t.Name)
 		}
-		if started && (!found || at.Before(first)) {
-			first, found = at, true
+		if !started {
+			return nil, err
+		}
+		return &at, nil
+	})
+	for i, at := range times {
+		if errs[i] != nil && !ofRelease2(errs[i]) {
+			return first, false, errs[i]
+		}
+		if at != nil && (!found || at.Before(first)) {
+			first, found = *at, true
 		}
 	}
 	return first, found, nil
