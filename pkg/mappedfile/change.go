@@ -80,7 +80,7 @@ func (q *Queue) create(start int64, reserve bool, prepare func(*File) error) (*F
 	if err != nil {
 		return nil, err
 	}
-	f := newFile(final, start, q.FileSize(), h)
+	f := newFile(final, start, q.FileSize(), h, &q.reads)
 	f.unreadable = q.o.Unreadable
 	err = q.fill(f, reserve, prepare)
 	if err == nil && name != final {

@@ -22,6 +22,9 @@
 // Read the memory under Guard, or after Touch, and write to it with Store. Then a page that the disk cannot read, or has no space for,
 // is an error and does not end the process. A write to such a page makes it readable again.
 //
+// Beside live traffic, call Load first. It waits for the disk in a system call, where a page fault would keep one of Go's
+// processors, and it reads ahead only where the readers of a file use a quarter of it or more.
+//
 // What this package does not do: it knows no records and no end of data. It syncs only what it created or truncated itself, and what
 // SyncRange and Renew are asked for.
 package mappedfile

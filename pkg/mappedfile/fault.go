@@ -126,10 +126,11 @@ func Read(fsys vfs.FS, name string, size int64, f func(b []byte) error) error {
 	if err != nil {
 		return err
 	}
-	file := newFile(name, 0, size, h)
+	file := newFile(name, 0, size, h, new(atomic.Int64))
 	if err := file.mapForReading(); err != nil {
 		return errors.Join(err, h.Close())
 	}
+	file.Load(0, size, size)
 	file.Touch(0, size)
 	return errors.Join(f(file.mem), file.close(0))
 }

@@ -33,26 +33,31 @@ type File struct {
 	// unreadable is called with each page that the disk cannot read, and its offsets; it may be nil.
 	unreadable func(err error, from, to int64)
 
+	cache vfs.Cache             // of mem; nil where memory needs no disk
+	used  atomic.Pointer[usage] // nil: nobody has read the file lately
+	reads *atomic.Int64         // counts the requests to the disk, for all files of the queue
+
 	state atomic.Int64
 	idle  chan struct{} // capacity 1: gets a value when the last lease of a shut file ends
 }
 
-func newFile(name string, start, size int64, f vfs.File) *File {
-	file := &File{name: name, start: start, size: size, file: f, idle: make(chan struct{}, 1)}
+func newFile(name string, start, size int64, f vfs.File, reads *atomic.Int64) *File {
+	file := &File{name: name, start: start, size: size, file: f, reads: reads, idle: make(chan struct{}, 1)}
 	file.release = file.Release
 	file.repairs.inPlace.Store(f.InPlace())
 	return file
 }
 
 // openFile opens the existing file at start.
-func openFile(fsys vfs.FS, name string, start, size int64, o *Options) (*File, error) {
-	h, err := fsys.OpenFile(name, os.O_RDWR, 0)
+func (q *Queue) openFile(start int64) (*File, error) {
+	name := q.path(start)
+	h, err := q.fsys.OpenFile(name, os.O_RDWR, 0)
 	if err != nil {
 		return nil, fmt.Errorf("open file: %w", err)
 	}
-	f := newFile(name, start, size, h)
-	f.unreadable = o.Unreadable
-	if o.Mapped {
+	f := newFile(name, start, q.FileSize(), h, &q.reads)
+	f.unreadable = q.o.Unreadable
+	if q.o.Mapped {
 		if err := f.mapForReading(); err != nil {
 			return nil, errors.Join(err, h.Close())
 		}
@@ -62,15 +67,15 @@ func openFile(fsys vfs.FS, name string, start, size int64, o *Options) (*File, e
 
 // mapForReading takes the writable mapping where there is one, so that readers do not fault in pages a second time.
 func (f *File) mapForReading() error {
-	if f.write != nil {
-		f.mem = f.write.Bytes()
-		return nil
+	if f.write == nil {
+		m, err := f.file.Map(f.size, false)
+		if err != nil {
+			return fmt.Errorf("map file: %w", err)
+		}
+		f.read = m
 	}
-	m, err := f.file.Map(f.size, false)
-	if err != nil {
-		return fmt.Errorf("map file: %w", err)
-	}
-	f.read, f.mem = m, m.Bytes()
+	f.mem = f.mapping().Bytes()
+	f.cache, _ = f.mapping().(vfs.Cache)
 	return nil
 }
 

@@ -61,6 +61,7 @@ type Queue struct {
 	o       Options
 	size    atomic.Int64
 	foreign []string
+	reads   atomic.Int64 // see File.reads
 
 	mu    sync.Mutex // one change of the list at a time
 	files atomic.Pointer[[]*File]
@@ -169,7 +170,7 @@ func (q *Queue) open(found []found) error {
 	var err error
 	for _, e := range found {
 		var f *File
-		if f, err = openFile(q.fsys, q.path(e.start), e.start, q.FileSize(), &q.o); err != nil {
+		if f, err = q.openFile(e.start); err != nil {
 			break
 		}
 		files = append(files, f)

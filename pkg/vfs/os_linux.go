@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -183,6 +184,8 @@ type osFile struct {
 	f  *os.File
 	mu sync.RWMutex // held for reading while fd is used, for writing by Close
 	fd int          // -1 once closed
+
+	alwaysWaits atomic.Bool // the file system has no read that leaves the disk out
 }
 
 // do runs one system call on the descriptor.
@@ -196,11 +199,6 @@ func (o *osFile) do(op string, call func(fd int) error) error {
 		return classify(o.f.Name(), &fs.PathError{Op: op, Path: o.f.Name(), Err: err})
 	}
 	return nil
-}
-
-func (o *osFile) ReadAt(p []byte, off int64) (int, error) {
-	n, err := o.f.ReadAt(p, off)
-	return n, err
 }
 
 func (o *osFile) WriteAt(p []byte, off int64) (int, error) {

@@ -119,3 +119,22 @@ type Mapping interface {
 	Restore(off, n int64) error
 	Close() error
 }
+
+// Cache.Cached describes CacheStretch bytes, with a bit for each CacheBlock of them.
+const (
+	CacheBlock   = 4 << 10
+	CacheStretch = 64 * CacheBlock
+)
+
+// Cache is a Mapping whose pages may have to come from a disk. A goroutine that touches such a page keeps its
+// processor, and holds up the garbage collector, until the disk has answered. In these calls it does neither.
+type Cache interface {
+	// Cached returns which blocks of the stretch at off, a multiple of CacheStretch, need no disk. The lowest bit is
+	// the first block.
+	Cached(off int64) uint64
+	// Request has the disk begin to read the pages of [off, off+n), and no others.
+	Request(off, n int64)
+	// Await returns when the pages of [off, off+n) are in memory, or cannot be read. Call Request first, or the kernel
+	// reads their surroundings too.
+	Await(off, n int64)
+}

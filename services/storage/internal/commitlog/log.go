@@ -39,6 +39,8 @@ type Log struct {
 	kick    chan struct{} // capacity 1: a file is in use whose successor may be made
 	tailEnd atomic.Int64  // end of that file
 
+	fetches fetches
+
 	flushMu sync.Mutex // one flush or truncation at a time
 	kept    *Kept      // by Rollback, for the truncation that follows; guarded by flushMu
 

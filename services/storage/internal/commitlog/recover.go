@@ -95,6 +95,7 @@ func (l *Log) CompleteEndFrom(known int64) (int64, error) {
 		if from > 0 && from <= len(b) && recovery.CompleteRecords(b[from:], known) == len(b)-from {
 			n = len(b)
 		} else {
+			f.Load(0, int64(len(b)), int64(len(b)))
 			n = recovery.CompleteRecords(b, f.Start())
 		}
 	})

@@ -7,13 +7,15 @@ func nothing() {}
 // View returns bytes of one file from offset on, at most limit and at most up to Written. They are valid, and must not be
 // changed, until release is called, exactly once; hold them for moments only: a truncation waits for it. At the end of the log b
 // is empty and err nil. ErrOutOfRange names first and end; ErrTruncating means: look again. What the disk cannot read is zeros, a
-// damaged record like any other, see Unreadable and Intact. View allocates nothing unless it fails.
+// damaged record like any other, see Unreadable and Intact. What is not in memory is waited for without a processor.
+// View allocates nothing for a message unless it fails.
 func (l *Log) View(offset int64, limit int) (b []byte, release func(), err error) {
 	f, n, err := l.acquire(offset, limit)
 	if f == nil {
 		return nil, nothing, err
 	}
 	pos := offset - f.Start()
+	f.Load(pos, n, l.endIn(f))
 	f.Touch(pos, n)
 	return f.Bytes()[pos : pos+n : pos+n], f.ReleaseFunc(), nil
 }

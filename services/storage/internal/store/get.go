@@ -9,6 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 )
 
@@ -72,7 +73,7 @@ const maxScan = 16384
 var ErrTooLargeForReply = errdefs.New(errdefs.ResourceExhausted, "MESSAGE_LARGER_THAN_REPLY",
 	"the next message is larger than the reply may be").WithRemedy("raise the message size limit of the caller, or skip the message")
 
-// Get reads messages from a queue. It does not wait.
+// Get reads messages from a queue. It waits for the disk, but not for new messages.
 func (s *Store) Get(ctx context.Context, g *Get) (GetResult, error) {
 	if err := s.topics.CheckRead(g.Topic, g.QueueID); err != nil {
 		return GetResult{}, err
@@ -150,6 +151,9 @@ func (s *Store) collect(ctx context.Context, q *queue.Queue, g *Get, r *GetResul
 	if err != nil || len(picks) == 0 {
 		return err
 	}
+	if err := s.fetch(ctx, picks); err != nil {
+		return err
+	}
 	free := g.buffer(size, len(picks))
 	r.Records = slices.Grow(g.Records[:0], len(picks))
 	for _, p := range picks {
@@ -169,6 +173,19 @@ func (s *Store) collect(ctx context.Context, q *queue.Queue, g *Get, r *GetResul
 		}
 	}
 	return ctx.Err()
+}
+
+// fetch has the disk read the records that are not in memory, all at once.
+func (s *Store) fetch(ctx context.Context, picks []pick) error {
+	first := slices.IndexFunc(picks, func(p pick) bool { return !s.log.Cached(p.Offset, int(p.Size)) })
+	if first < 0 {
+		return nil
+	}
+	spans := make([]commitlog.Span, 0, len(picks)-first)
+	for _, p := range picks[first:] {
+		spans = append(spans, commitlog.Span{From: p.Offset, To: p.End()})
+	}
+	return s.log.Fetch(ctx, spans)
 }
 
 // choose appends the units that a read takes to picks, returns the size of their records, and moves r.Next.

@@ -28,6 +28,9 @@ import (
 type Log interface {
 	Append(b *commitlog.Batch) (commitlog.Appended, error)
 	View(offset int64, limit int) (b []byte, release func(), err error)
+	// Cached reports whether a View of the n bytes from offset on needs no disk. Fetch reads the spans from the disk.
+	Cached(offset int64, n int) bool
+	Fetch(ctx context.Context, spans []commitlog.Span) error
 	// Unreadable returns an error when the disk could not read some of the n bytes from offset on for a View.
 	Unreadable(offset int64, n int) error
 	FirstOffset() int64

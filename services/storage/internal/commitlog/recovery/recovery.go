@@ -33,6 +33,8 @@ func checks() record.CheckOptions {
 func FirstStamp(f *mappedfile.File) (int64, bool) {
 	var v record.View
 	ok := false
+	f.Load(0, record.BlankSize, 0)
+	f.Load(0, min(claims(f, f.Start()), f.End()-f.Start(), 2*record.DefaultMaxBody), 0) // a damaged length may be any
 	mappedfile.Guard([]*mappedfile.File{f}, func() {
 		_, kind, err := record.CheckView(f.Bytes(), f.Start(), checks(), &v)
 		ok = err == nil && kind == record.Record
