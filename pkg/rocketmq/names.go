@@ -42,6 +42,10 @@ const (
 // PropertyResent of a retry names the dead letter that it is a copy of, as queue:offset. RocketMQ ignores it.
 const PropertyResent = "TANDEM_RESENT"
 
+// PropertyTestMessage marks a message that an operator has sent by hand, and names the tool. A storage writes the send
+// of such a message to the audit log. RocketMQ ignores it.
+const PropertyTestMessage = "TANDEM_TEST_MESSAGE"
+
 // PropertyFirstTopic of a copy of a retry or a dead letter names the topic that the message was first in.
 const PropertyFirstTopic = "TANDEM_FIRST_TOPIC"
 

@@ -25,6 +25,8 @@ type line struct {
 	Resource string    `json:"resource,omitempty"`
 	Change   string    `json:"change,omitempty"`
 	Decision string    `json:"decision"`
+	// DryRun marks a call that only says what it would change.
+	DryRun bool `json:"dryRun,omitempty"`
 	// Reason says why the call was denied, or why an allowed call has failed.
 	Reason  string `json:"reason,omitempty"`
 	Count   int64  `json:"count,omitempty"`
@@ -156,6 +158,9 @@ func (a *auditLog) write(l line) {
 		if kv[1] != "" {
 			attrs = append(attrs, slog.String(kv[0], kv[1]))
 		}
+	}
+	if l.DryRun {
+		attrs = append(attrs, slog.Bool("dry_run", true))
 	}
 	if l.Count > 0 {
 		attrs = append(attrs, slog.Int64("count", l.Count))

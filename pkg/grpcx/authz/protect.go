@@ -175,7 +175,12 @@ func (m *method) call(ctx context.Context, c *Caller, req any, handler grpc.Unar
 		resp, err = nil, ErrUnchecked
 	}
 	if m.audited {
-		c.logCall(account, m.resources(req), err)
+		l := c.callLine(account, "call", err)
+		l.Resource = m.resources(req)
+		if preview, ok := req.(interface{ GetDryRun() bool }); ok {
+			l.DryRun = preview.GetDryRun()
+		}
+		m.g.write(l)
 	}
 	return resp, err
 }

@@ -15,8 +15,18 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
-// checkPut checks Pub on all topics that a message enters. Create is checked where topics are created.
+// checkPut checks the right to a put, and writes an operator's test message to the audit log. Nodes are left out, as
+// they put only copies and the messages of a proxy's clients.
 func checkPut(who *authz.Caller, in Store, m *storagev1.Message) error {
+	err := checkPub(who, in, m)
+	if err == nil && who != nil && m.GetProperties()[rocketmq.PropertyTestMessage] != "" && !who.Identity().IsNode() {
+		who.AuditCall(rights.Topic(m.GetTopic()).String(), nil)
+	}
+	return err
+}
+
+// checkPub checks Pub on all topics that a message enters. Create is checked where topics are created.
+func checkPub(who *authz.Caller, in Store, m *storagev1.Message) error {
 	if who.Unrestricted() {
 		return nil
 	}
