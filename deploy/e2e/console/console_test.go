@@ -175,6 +175,9 @@ func (s *shop) pages(t *testing.T, b *browser) {
 	b.follow(`.tab[href="/dead-letters"]`)
 	b.awaitText("tbody", "billing\t4\t0")
 	b.shoot("dead-letter-groups")
+	b.follow(`.tab[href="/nodes"]`)
+	b.shows("main", s.a.Addrs[2], s.b.Addrs[1], "SYNC_MASTER", "priority")
+	b.shoot("nodes")
 }
 
 func (s *shop) html(t *testing.T, b *browser) {
@@ -238,6 +241,14 @@ func (s *shop) resend(t *testing.T, b *browser) {
 	b.follow("#confirm")
 	b.shows("main", "3 dead letters resent.")
 	recovered(4)
+
+	// The flag --allow-changes allows the resend, and nothing else.
+	for _, path := range []string{"/send", "/reset", "/topic/create", "/topic/change", "/group/create", "/group/change"} {
+		if status := b.open(path); status != 403 {
+			t.Errorf("%s: a console with --allow-changes answers %d", path, status)
+		}
+	}
+	b.shows("main", "allows only these actions: resend", "--allow groups")
 
 	readOnly := b.in(t)
 	readOnly.base, _ = serve(t, "--addr", s.proxy)

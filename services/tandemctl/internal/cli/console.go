@@ -24,20 +24,29 @@ type consoleFlags struct {
 	console.Options
 
 	listen, cert, key string
-	ledger            []string
+	ledger, allow     []string
+	allowResend       bool
 }
 
 func (a *app) consoleCommand() *cobra.Command {
 	var f consoleFlags
 	cmd := &cobra.Command{
 		Use:   "console",
-		Short: "Serve a web page with replication, topics, groups, messages and dead letters",
+		Short: "Serve a web page that shows and manages topics, consumer groups, messages and nodes",
 		Long: "Serve a web page about what --addr leads to: a live picture of replication with problems and remedies,\n" +
-			"topics and groups with plots, message search, and dead letters. It runs until Ctrl-C.\n\n" +
-			"It is read-only and on loopback unless flags say otherwise. Where rights are on, each visitor logs in with an\n" +
-			"account; the credentials of this command are not used.",
+			"topics and consumer groups with plots and settings, message search, delayed messages and dead letters.\n" +
+			"It runs until Ctrl-C.\n\n" +
+			"It is read-only and on loopback unless flags say otherwise. --allow names the actions that it offers:\n" +
+			"  resend    resend dead letters\n" +
+			"  send      send a test message\n" +
+			"  offsets   reset the offsets of a consumer group\n" +
+			"  topics    create and change topics\n" +
+			"  groups    create and change consumer groups\n\n" +
+			"Each action asks first. With ACL (rights.mode), each visitor logs in with an account, and acts with the\n" +
+			"rights of that account. The credentials of this command are not used.",
 		Example: "  tandemctl console --addr 10.0.0.1:8081\n" +
-			"  tandemctl console --listen :10980 --host tandem.example.com --allow-changes\n" +
+			"  tandemctl console --allow all\n" +
+			"  tandemctl console --listen :10980 --host tandem.example.com --allow resend,offsets\n" +
 			"  tandemctl console --ledger 10.0.0.1:20911,10.0.0.2:20911,10.0.0.3:20911",
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -51,7 +60,8 @@ func (a *app) consoleCommand() *cobra.Command {
 	fs := cmd.Flags()
 	fs.StringVar(&f.listen, "listen", defaultConsoleAddr, "`address` to serve on, host:port; port 0: a free one")
 	fs.StringSliceVar(&f.Hosts, "host", nil, "`names` under which browsers call the console, besides its address")
-	fs.BoolVar(&f.AllowChanges, "allow-changes", false, "let visitors resend dead letters")
+	fs.StringSliceVar(&f.allow, "allow", nil, "`actions` to offer: all, or some of resend, send, offsets, topics, groups")
+	fs.BoolVar(&f.allowResend, "allow-changes", false, "the same as --allow resend; it allows no other action")
 	fs.StringVar(&f.cert, "https-cert", "", "PEM `file` of a certificate: serve HTTPS")
 	fs.StringVar(&f.key, "https-key", "", "PEM `file` of its key")
 	fs.StringSliceVar(&f.ledger, "ledger", strings.FieldsFunc(a.env(ledgerAddrVar), func(r rune) bool { return r == ',' }),
@@ -59,7 +69,13 @@ func (a *app) consoleCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *app) console(ctx context.Context, addresses []string, f consoleFlags) error {
+func (a *app) console(ctx context.Context, addresses []string, f consoleFlags) (err error) {
+	if f.allowResend {
+		f.allow = append(f.allow, string(console.Resend))
+	}
+	if f.Allow, err = console.ParsePermits(f.allow); err != nil {
+		return wrapUsage(err)
+	}
 	o := a.clusterOptions()
 	o.Ledger, o.OnRetry, o.Credentials = trimmed(f.ledger), nil, nil
 	f.Open = func(ctx context.Context, login console.Login) (*admin.Cluster, error) {
@@ -79,13 +95,16 @@ func (a *app) console(ctx context.Context, addresses []string, f consoleFlags) e
 	if err != nil {
 		return err
 	}
-	f.ErrorLog = log.New(a.errOut, "", 0)
+	f.Log = log.New(a.errOut, "", 0)
 	mode := "read-only"
-	if f.AllowChanges {
-		mode = "changes allowed"
+	if len(f.Allow) > 0 {
+		mode = "changes allowed: " + f.Allow.String()
 	}
 	if at, ok := l.Addr().(*net.TCPAddr); ok && !at.IP.IsLoopback() {
-		sayf(a.errOut, "The console listens beyond loopback. Without rights, all who reach it can read every message.\n")
+		sayf(a.errOut, "The console listens beyond loopback. Without ACL, all who reach it can read every message.\n")
+		if len(f.Allow) > 0 {
+			sayf(a.errOut, "They can then also use these actions: %s.\n", f.Allow)
+		}
 		if f.cert == "" {
 			sayf(a.errOut, "Pages and logins travel in plain text; --https-cert and --https-key encrypt them.\n")
 		}

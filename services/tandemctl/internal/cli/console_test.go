@@ -18,6 +18,7 @@ func TestConsoleRefusesWrongFlags(t *testing.T) {
 		"--host https://tandem.example":    "is no host name",
 		"--https-cert c.pem":               "go together",
 		"--https-cert /none --https-key k": "/none",
+		"--allow topics,reset":             `"reset" is no action`,
 		"--addr no-port":                   "no-port",
 	} {
 		if r := ctl(t, s.Addr(), "", strings.Fields("console "+args)...); r.code != 2 || !strings.Contains(r.err, want) {

@@ -30,7 +30,7 @@ func (s *server) deadLettersPage(r *http.Request, v *view) (page, error) {
 	if err != nil {
 		return page{Every: listRefresh}, err
 	}
-	body := deadBody{Group: r.FormValue("group"), Changes: s.AllowChanges}
+	body := deadBody{Group: r.FormValue("group"), Changes: s.Allow.Has(Resend)}
 	if body.Group == "" && t.deadRows.forbidden() {
 		return page{Every: listRefresh}, t.deadRows.err
 	}
@@ -112,7 +112,7 @@ func chosenIDs(ids []string) ([]string, error) {
 	return slices.Compact(slices.Sorted(slices.Values(ids))), nil
 }
 
-func resendPage(r *http.Request, v *view) (page, error) {
+func (s *server) resendPage(r *http.Request, v *view) (page, error) {
 	c, err := v.reached()
 	if err != nil {
 		return page{}, err
@@ -124,6 +124,8 @@ func resendPage(r *http.Request, v *view) (page, error) {
 		return page{}, err
 	}
 	result, err := c.Resend(r.Context(), q, admin.ResendOptions{})
+	s.record(r, v, "Resend dead letters to "+q.Group+"?", err)
+	v.resample()
 	if failed(err) && len(result.Brokers) == 0 {
 		return page{}, err
 	}

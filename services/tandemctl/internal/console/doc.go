@@ -1,5 +1,5 @@
 // Package console is the web page of `tandemctl console`: a live picture of replication, topics and consumer groups
-// with plots, message search, and dead letters.
+// with plots and settings, message search, delayed messages, and dead letters.
 //
 // It shows what package admin returns, and diagnoses nothing by itself. The server renders every page from embedded
 // templates; a small script fetches the page again and applies the differences.
@@ -8,6 +8,9 @@
 // and of lists read the last sample, so their cost does not grow with visitors, and a silent node does not delay them.
 // Where rights are on, a visitor gets only the view of the credentials that they have logged in with: the console has
 // none of its own, and the nodes decide every call.
+//
+// An action is a form, a question and a report. The console offers it only where its operator has given the Permit, and
+// makes the change only with the ticket of the question, once.
 //
 // What this package does not do: it stores nothing. Plots, changes and sessions end with the process.
 package console

@@ -13,8 +13,8 @@ import (
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
-// maxForm bounds the body of a request, bytes.
-const maxForm = 64 << 10
+// maxHeader and maxForm bound a request, in bytes. A form can need three times the bytes of a test message's body.
+const maxHeader, maxForm = 64 << 10, 4 * bodyBytes
 
 // guard refuses requests that another site may have caused, and sets the headers of all answers.
 func guard(hosts []string, next http.Handler) http.Handler {

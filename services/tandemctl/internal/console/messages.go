@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/tandemctl/internal/operation"
 )
 
 const (
@@ -33,12 +34,17 @@ type letter struct {
 	Text   excerpt
 	Origin string // the topic that a dead letter is from
 	Resent bool
+	For    string // the topic of a delayed message or a transaction, where the record lies in another
 }
 
 func letterOf(m admin.Message, most int) letter {
 	body, _ := m.Body() // what cannot be decompressed is shown as it is stored
+	topic, waits := m.Destination()
+	if !waits {
+		topic = ""
+	}
 	return letter{
-		Message: m, Stored: time.UnixMilli(m.GetStoreTimestamp()), Keys: strings.Join(m.GetMessage().GetKeys(), " "),
+		For: topic, Message: m, Stored: time.UnixMilli(m.GetStoreTimestamp()), Keys: strings.Join(m.GetMessage().GetKeys(), " "),
 		Href: href("/message", "broker", m.Broker, "offset", strconv.FormatInt(m.GetOffset(), 10)),
 		Size: int64(len(body)), Text: excerptOf(body, most),
 	}
@@ -86,15 +92,10 @@ func parseTime(field, text string, now time.Time) (time.Time, error) {
 	if text = strings.TrimSpace(text); text == "" {
 		return time.Time{}, nil
 	}
-	if d, err := time.ParseDuration(text); err == nil && d >= 0 {
-		return now.Add(-d), nil
+	if t, ok := operation.ParseTime(text, now); ok {
+		return t, nil
 	}
-	for _, layout := range []string{time.RFC3339, time.DateTime, "2006-01-02 15:04", time.DateOnly} {
-		if t, err := time.Parse(layout, text); err == nil {
-			return t, nil
-		}
-	}
-	return time.Time{}, errdefs.Invalid(field, "%q is no time", text).
+	return time.Time{}, errdefs.Invalid(field, "%.64q is no time", text).
 		WithRemedy("write how long ago it was, such as `15m` or `48h`, or a time in UTC, such as `2026-01-31 14:00`")
 }
 

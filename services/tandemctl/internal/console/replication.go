@@ -23,6 +23,7 @@ type replication struct {
 	Problems  []notice
 	Changes   []change // the newest first
 	proxies   *figure
+	brokers   []admin.BrokerStatus
 }
 
 // change is a difference between two pictures.
@@ -39,7 +40,7 @@ func (r *replication) Proxies() []*box { return r.proxies.boxes }
 func (r *replication) blank(verdict chip, problems ...notice) *replication {
 	now := time.Now()
 	return &replication{
-		Name: cmp.Or(r.Name, "Replication"), At: now, Since: cmp.Or(r.Since, now), Verdict: verdict, Problems: problems,
+		Name: cmp.Or(r.Name, "Overview"), At: now, Since: cmp.Or(r.Since, now), Verdict: verdict, Problems: problems,
 		proxies: &figure{},
 	}
 }
@@ -48,6 +49,7 @@ func (r *replication) blank(verdict chip, problems ...notice) *replication {
 func (r *replication) next(s *admin.Status) *replication {
 	n := r.blank(chip{"healthy", toneOK})
 	n.At, n.Changes, n.proxies = s.At, r.Changes, proxyFigure(s.Proxies)
+	n.brokers = s.Brokers
 	n.compare(r.proxies, n.proxies)
 	last := func(name string) *figure {
 		if i := slices.IndexFunc(r.Figures, func(f *figure) bool { return f.Name == name }); i >= 0 {
@@ -149,5 +151,5 @@ func replicationPage(_ *http.Request, v *view) (page, error) {
 			body.Tiles = append(body.Tiles, tile{"Dead letters", count(t.out.Dead), "/dead-letters", plot{}})
 		}
 	}
-	return page{Template: "replication", Title: "Replication", Every: pictureRefresh, Body: body}, nil
+	return page{Template: "replication", Title: "Overview", Every: pictureRefresh, Body: body}, nil
 }

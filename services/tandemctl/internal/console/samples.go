@@ -135,7 +135,7 @@ func (t *tables) sample(ctx context.Context, c *admin.Cluster) *tables {
 	for _, f := range failures("", err) {
 		note := f.notice()
 		if !denied(f.err) {
-			note.Remedy = "its figures here are the last known ones; the page Replication says what to do"
+			note.Remedy = "its figures here are the last known ones; the page Overview says what to do"
 		}
 		if !noted[f.broker] {
 			noted[f.broker], n.failures = true, append(n.failures, note)

@@ -2,6 +2,7 @@ package console
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"embed"
@@ -37,10 +38,10 @@ type Options struct {
 	Open Opener
 	// Hosts are the names under which the console may be called, besides loopback and the address that it listens on.
 	Hosts []string
-	// AllowChanges lets visitors resend dead letters.
-	AllowChanges bool
-	// ErrorLog gets what goes wrong with connections; nil: the standard logger.
-	ErrorLog *log.Logger
+	// Allow are the actions that the console offers; none: it is read-only.
+	Allow Permits
+	// Log gets a line for each confirmed action, and what goes wrong with connections; nil: the standard logger.
+	Log *log.Logger
 }
 
 // maxCalls bounds the pages that ask the cluster at one time; further ones wait.
@@ -73,8 +74,8 @@ func Serve(ctx context.Context, l net.Listener, o Options) error {
 		return v
 	})
 	web := &http.Server{
-		Handler: s.handler(), ErrorLog: o.ErrorLog, BaseContext: func(net.Listener) context.Context { return ctx },
-		ReadTimeout: 10 * time.Second, WriteTimeout: 2 * resendTime, IdleTimeout: time.Minute, MaxHeaderBytes: maxForm,
+		Handler: s.handler(), ErrorLog: o.Log, BaseContext: func(net.Listener) context.Context { return ctx },
+		ReadTimeout: 10 * time.Second, WriteTimeout: 2 * resendTime, IdleTimeout: time.Minute, MaxHeaderBytes: maxHeader,
 	}
 	running.Go(func() {
 		for backoff.Sleep(ctx, time.Minute) {
@@ -94,11 +95,14 @@ func Serve(ctx context.Context, l net.Listener, o Options) error {
 }
 
 func newServer(o Options, start func(Login) *view) *server {
-	return &server{Options: o, visitors: newVisitors(start), templates: parse(), calls: make(chan struct{}, maxCalls)}
+	o.Log = cmp.Or(o.Log, log.Default())
+	return &server{
+		Options: o, visitors: newVisitors(start), templates: parse(o.Allow), calls: make(chan struct{}, maxCalls),
+	}
 }
 
 // parse returns the template of each page. It panics on a mistake in them: they are part of the program.
-func parse() map[string]*template.Template {
+func parse(allow Permits) map[string]*template.Template {
 	assets := map[string]string{}
 	names, _ := fs.Glob(files, "static/*") // the pattern is well formed
 	for _, name := range names {
@@ -109,6 +113,7 @@ func parse() map[string]*template.Template {
 		"asset": func(name string) string { return assets[name] },
 		"count": count, "short": short, "clock": clock, "stamp": stamp, "href": href, "spans": spans, "visible": visible,
 		"size": human.Size, "duration": human.Duration, "plural": human.Plural, "join": strings.Join,
+		"allows": allow.Has,
 	}).ParseFS(files, "templates/layout.html"))
 	all := map[string]*template.Template{}
 	names, _ = fs.Glob(files, "templates/*")
@@ -122,11 +127,13 @@ func parse() map[string]*template.Template {
 type tab struct{ Name, Path string }
 
 var tabs = []tab{
-	{"Replication", "/"},
+	{"Overview", "/"},
 	{"Topics", "/topics"},
-	{"Groups", "/groups"},
+	{"Consumer groups", "/groups"},
 	{"Messages", "/messages"},
+	{"Delayed", "/delayed"},
 	{"Dead letters", "/dead-letters"},
+	{"Nodes", "/nodes"},
 }
 
 func (s *server) handler() http.Handler {
@@ -139,8 +146,16 @@ func (s *server) handler() http.Handler {
 	mux.Handle("GET /messages", s.show("/messages", s.asking(askTime, searchPage)))
 	mux.Handle("GET /message", s.show("/messages", s.asking(askTime, messagePage)))
 	mux.Handle("GET /dead-letters", s.show("/dead-letters", s.asking(askTime, s.deadLettersPage)))
-	mux.Handle("GET /resend", s.show("/dead-letters", s.changing(s.asking(askTime, confirmPage))))
-	mux.Handle("POST /resend", s.show("/dead-letters", s.changing(s.asking(resendTime, resendPage))))
+	mux.Handle("GET /delayed", s.show("/delayed", waitingPage))
+	mux.Handle("GET /nodes", s.show("/nodes", nodesPage))
+	const resend = "dlq resend"
+	mux.Handle("GET /resend", s.show("/dead-letters", s.permitted(Resend, resend, s.asking(askTime, confirmPage))))
+	mux.Handle("POST /resend", s.show("/dead-letters", s.permitted(Resend, resend, s.asking(resendTime, s.resendPage))))
+	for _, a := range actions() {
+		pages := s.show(a.tab, s.permitted(a.permit, a.command, s.asking(askTime, s.act(a))))
+		mux.Handle("GET "+a.Path, pages)
+		mux.Handle("POST "+a.Path, pages)
+	}
 	mux.HandleFunc("GET /login", s.loginPage)
 	mux.HandleFunc("POST /login", s.logIn)
 	mux.HandleFunc("POST /logout", s.logOut)
@@ -159,11 +174,12 @@ type page struct {
 	Template, Title string
 	Every           time.Duration // after which the browser fetches it again; 0: never
 	Body            any
+	status          int // of HTTP; 0: OK
 
 	Tabs         []tab
 	Tab, Account string
 	Verdict      chip
-	Changes      bool
+	ReadOnly     bool
 }
 
 // maker makes a page from what a visitor's view has.
@@ -185,12 +201,12 @@ func (s *server) show(tab string, makePage maker) http.Handler {
 			return
 		}
 		p, err := makePage(r, v)
-		status := http.StatusOK
+		status := cmp.Or(p.status, http.StatusOK)
 		if err != nil {
 			status = statusOf(err)
 			p = failurePage(status, err, p.Every)
 		}
-		p.Tabs, p.Tab, p.Account, p.Changes = tabs, tab, v.login.Account, s.AllowChanges
+		p.Tabs, p.Tab, p.Account, p.ReadOnly = tabs, tab, v.login.Account, len(s.Allow) == 0
 		p.Verdict = v.replication.Load().Verdict
 		s.render(w, status, p)
 	})
@@ -220,17 +236,6 @@ func (s *server) asking(limit time.Duration, makePage maker) maker {
 		case <-ctx.Done():
 			return page{}, errdefs.New(errdefs.ResourceExhausted, "CONSOLE_BUSY", "the console is busy").WithRemedy("try again")
 		}
-	}
-}
-
-// changing refuses a page unless changes are allowed.
-func (s *server) changing(makePage maker) maker {
-	if s.AllowChanges {
-		return makePage
-	}
-	return func(*http.Request, *view) (page, error) {
-		return page{}, errdefs.New(errdefs.PermissionDenied, "READ_ONLY", "this console is read-only").
-			WithRemedy("start it with `--allow-changes`, or use `tandemctl dlq resend`")
 	}
 }
 

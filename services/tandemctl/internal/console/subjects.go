@@ -78,12 +78,13 @@ func groupsPage(r *http.Request, v *view) (page, error) {
 type topicBody struct {
 	*subject
 
-	Notices []notice
-	Charts  []plot
-	Groups  []*subject // with their lag in this topic, the largest first
-	Others  int64      // groups that are not listed
-	Rows    []admin.In[*client.Queue]
-	Pages   listing
+	Notices  []notice
+	Charts   []plot
+	Groups   []*subject // with their lag in this topic, the largest first
+	Others   int64      // groups that are not listed
+	Rows     []admin.In[*client.Queue]
+	Pages    listing
+	Settings table
 }
 
 func topicPage(r *http.Request, v *view) (page, error) {
@@ -99,6 +100,8 @@ func topicPage(r *http.Request, v *view) (page, error) {
 	body := topicBody{subject: s, Notices: t.failures, Charts: []plot{
 		chart("Messages in", "/s", t.times, s.rates, toneLead), chart("Lag of all groups", "", t.times, s.lags, toneWarn),
 	}}
+	k := topicSettings()
+	body.Settings = k.show(k.sampled(t.topicRows, s))
 	groups := subjects{}
 	for _, broker := range s.Brokers {
 		for _, q := range t.queueRows.rows[broker] {
@@ -130,10 +133,25 @@ func first[T any](rows []T) ([]T, int64) {
 type groupBody struct {
 	*admin.GroupDescription
 
-	Notices []notice
-	Charts  []plot
-	Others  int64 // members that are not listed
-	Pages   listing
+	Notices  []notice
+	Charts   []plot
+	Others   int64 // members that are not listed
+	Pages    listing
+	Settings table
+	Topic    string // the only topic of applications that it reads; else empty
+}
+
+func onlyTopic(queues []admin.GroupQueue) (topic string) {
+	for _, q := range queues {
+		if system(q.Topic) {
+			continue
+		}
+		if topic != "" && topic != q.Topic {
+			return ""
+		}
+		topic = q.Topic
+	}
+	return topic
 }
 
 func groupPage(r *http.Request, v *view) (page, error) {
@@ -156,6 +174,8 @@ func groupPage(r *http.Request, v *view) (page, error) {
 	t := v.tables.Load()
 	s := cmp.Or(find(t.groups, d.Group), &subject{})
 	body.Charts = []plot{chart("Consumed", "/s", t.times, s.rates, toneOK), chart("Lag", "", t.times, s.lags, toneWarn)}
+	k := groupSettings()
+	body.Settings, body.Topic = k.show(k.sampled(t.groupRows, s)), onlyTopic(d.Queues)
 	// On a page of many queues, those that wait are not to be missed.
 	slices.SortStableFunc(d.Queues, func(a, b admin.GroupQueue) int { return cmp.Compare(min(b.Lag, 1), min(a.Lag, 1)) })
 	d.Queues, body.Pages = pageOf(r.URL, d.Queues)

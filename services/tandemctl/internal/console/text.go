@@ -31,6 +31,14 @@ func count(n int64) string {
 	return s
 }
 
+// counted writes 1 message, or 1,234 messages.
+func counted(n int64, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return count(n) + " " + noun
+}
+
 // short writes a rate or a label of a scale: 0.4, 12, 1.5k, 20M.
 func short(v float64) string {
 	unit := ""

@@ -28,7 +28,7 @@ const (
 
 var (
 	errNotReached = errdefs.New(errdefs.Unavailable, "CLUSTER_NOT_REACHED", "the cluster was not reached yet").
-			WithRemedy("the page Replication says why")
+			WithRemedy("the page Overview says why")
 	errOnlyLedger = errdefs.New(errdefs.FailedPrecondition, "ONLY_LEDGER", "this console shows only a ledger").
 			WithRemedy("start it with `--addr` too, for topics, groups and messages")
 )
@@ -39,7 +39,9 @@ type view struct {
 	cluster     atomic.Pointer[admin.Cluster] // nil until an address has answered
 	replication atomic.Pointer[replication]
 	tables      atomic.Pointer[tables]
-	looked      atomic.Int64 // when a page was last asked for, Unix nanoseconds
+	looked      atomic.Int64  // when a page was last asked for, Unix nanoseconds
+	stale       chan struct{} // has a token when an action has outdated the tables
+	questions   questions
 
 	tried     chan struct{} // closed after the first try to connect; then the next two are set
 	tryErr    error
@@ -50,7 +52,7 @@ type view struct {
 }
 
 func newView(login Login) *view {
-	v := &view{login: login, tried: make(chan struct{})}
+	v := &view{login: login, tried: make(chan struct{}), stale: make(chan struct{}, 1)}
 	connecting := notice{Reason: "Connecting…", Tone: toneIdle}
 	v.replication.Store(new(replication).blank(chip{"connecting", toneIdle}, connecting))
 	v.tables.Store(&tables{})
@@ -193,9 +195,27 @@ func (v *view) statusRefusal(s *admin.Status) error {
 	return refusal(errors.Join(errs...))
 }
 
+// resample has the next sample taken at once, so that the lists show what an action has changed.
+func (v *view) resample() {
+	select {
+	case v.stale <- struct{}{}:
+	default:
+	}
+}
+
+// awaitSample waits until the next sample is due, and reports whether the view goes on.
+func (v *view) awaitSample(ctx context.Context, pause time.Duration) bool {
+	select {
+	case <-time.After(pause):
+	case <-v.stale:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
+
 func (v *view) watchTables(ctx context.Context, c *admin.Cluster) {
 	var pause, lastTook time.Duration
-	for len(c.Brokers()) > 0 && backoff.Sleep(ctx, pause) {
+	for len(c.Brokers()) > 0 && v.awaitSample(ctx, pause) {
 		began := time.Now()
 		t := v.tables.Load().sample(ctx, c)
 		v.tables.Store(t)

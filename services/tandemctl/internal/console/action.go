@@ -1,0 +1,202 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+)
+
+// action is a change that a visitor makes in three steps: a form, a question, and the outcome. All its calls are made
+// under the visitor's account, so the nodes decide them and write them to their audit logs.
+type action struct {
+	Path, Title string
+
+	tab     string
+	permit  Permit
+	command string // of tandemctl, which does the same
+	fields  []field
+	// begin fills in the form when it is opened; it may be nil.
+	begin func(context.Context, *admin.Cluster, form) error
+	// plan checks the form, and says what would happen. It changes nothing.
+	plan func(context.Context, *admin.Cluster, form) (*plan, error)
+}
+
+func actions() []*action {
+	return []*action{
+		resetAction(), sendAction(),
+		topicSettings().create(), topicSettings().update(), groupSettings().create(), groupSettings().update(),
+	}
+}
+
+// plan is the question before a change, and the change itself.
+type plan struct {
+	Question, About, Button string
+	Notices                 []notice
+	Table                   table
+
+	// do makes the change. A change that was made in part returns a report and an error; without a report, the form is
+	// shown again.
+	do func(context.Context) (*report, error)
+}
+
+// report is the outcome of a change.
+type report struct {
+	Text    string
+	Notices []notice
+	Table   table
+	Links   []tab
+}
+
+// table is rows of text under a heading.
+type table struct {
+	Head   []string
+	Rows   [][]string
+	Others int64 // rows that are not listed
+}
+
+// actionBody is the page of an action at any of its steps.
+type actionBody struct {
+	*action
+
+	Form    form
+	Notices []notice
+	Plan    *plan
+	Ticket  string
+	Cancel  string
+}
+
+// changeTime bounds a change, which may wait for a failover.
+const changeTime = 30 * time.Second
+
+var errAnswered = errdefs.New(errdefs.FailedPrecondition, "QUESTION_ENDED",
+	"this question was answered already or has expired, so nothing was done this time").
+	WithRemedy("to make the change once more, review it again")
+
+// act makes the pages of an action. A failure shows the form again, with what the visitor has entered.
+func (s *server) act(a *action) maker {
+	return func(r *http.Request, v *view) (page, error) {
+		if err := r.ParseForm(); err != nil {
+			return page{}, errdefs.Invalid("the form", "cannot be read").Wrap(err).WithRemedy("go back, and shorten it")
+		}
+		body := &actionBody{action: a, Form: newForm(a.fields), Cancel: a.tab}
+		p := page{Template: "form", Title: a.Title, Body: body}
+		inputErr := body.Form.take(r.Form)
+		c, err := v.changeable()
+		switch err = cmp.Or(inputErr, err); {
+		case err != nil:
+		case r.Method != http.MethodPost && a.begin != nil:
+			if err = a.begin(r.Context(), c, body.Form); err != nil {
+				return page{}, err
+			}
+		case r.PostForm.Get("step") == "review":
+			if body.Plan, err = a.plan(r.Context(), c, body.Form); err == nil {
+				p.Template, body.Ticket = "question", v.questions.add(a.Path, body.Plan, time.Now())
+			}
+		case r.PostForm.Get("step") == "confirm":
+			var done *report
+			if done, err = s.confirm(r, v, a); done != nil {
+				p.Template, p.Body = "report", done
+				return p, nil
+			}
+		}
+		if err != nil {
+			p.status, body.Notices = statusOf(err), body.Form.blame(err)
+		}
+		return p, nil
+	}
+}
+
+// confirm makes the change that the visitor was asked about, whatever else the request says.
+func (s *server) confirm(r *http.Request, v *view, a *action) (*report, error) {
+	p := v.questions.take(a.Path, r.PostForm.Get("ticket"), time.Now())
+	if p == nil {
+		return nil, errAnswered
+	}
+	// A visitor who closes the page does not leave the change half made.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), changeTime)
+	defer cancel()
+	done, err := p.do(ctx)
+	s.record(r, v, p.Question, err)
+	v.resample()
+	if done != nil && err != nil {
+		done.Notices = append(append(done.Notices, notices(err)...), notice{
+			Reason: "The change is incomplete.", Remedy: "repeat it when the cause is mended", Tone: toneBad,
+		})
+	}
+	return done, err
+}
+
+// record logs a confirmed action. The nodes' audit logs cannot have the visitor's address, and exist only with ACL.
+func (s *server) record(r *http.Request, v *view, question string, err error) {
+	outcome := "done"
+	if err != nil {
+		outcome = err.Error()
+	}
+	s.Log.Printf("%s account=%q address=%s confirmed=%q outcome=%q", time.Now().UTC().Format(time.RFC3339),
+		v.login.Account, r.RemoteAddr, question, outcome)
+}
+
+// changeable returns the cluster, unless a change could go to another one.
+func (v *view) changeable() (*admin.Cluster, error) {
+	c, err := v.reached()
+	if err != nil {
+		return nil, err
+	}
+	if _, err := c.Broker(""); errors.Is(err, admin.ErrMixedClusters) {
+		return nil, err
+	}
+	return c, nil
+}
+
+const (
+	// questionLife is how long a question can be answered.
+	questionLife = 10 * time.Minute
+	// maxQuestions bounds the open questions of a view: a further one ends the oldest.
+	maxQuestions = 16
+)
+
+// questions are the plans that wait for a yes. Each is carried out at most once, so a page that is loaded again sends
+// no duplicate. All methods may be called concurrently.
+type questions struct {
+	mu   sync.Mutex
+	open []question // the oldest first
+}
+
+type question struct {
+	path, ticket string
+	asked        time.Time
+	plan         *plan
+}
+
+func (q *questions) add(path string, p *plan, now time.Time) (ticket string) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.open) == maxQuestions {
+		q.open = slices.Delete(q.open, 0, 1)
+	}
+	ticket = rand.Text()
+	q.open = append(q.open, question{path, ticket, now, p})
+	return ticket
+}
+
+// take returns the plan of a ticket and forgets it; nil: the question is not open.
+func (q *questions) take(path, ticket string, now time.Time) *plan {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.open = slices.DeleteFunc(q.open, func(o question) bool { return now.Sub(o.asked) > questionLife })
+	i := slices.IndexFunc(q.open, func(o question) bool { return o.path == path && o.ticket == ticket })
+	if i < 0 {
+		return nil
+	}
+	p := q.open[i].plan
+	q.open = slices.Delete(q.open, i, i+1)
+	return p
+}

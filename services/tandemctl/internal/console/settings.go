@@ -1,0 +1,255 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+)
+
+// setting is a setting of a topic or a consumer group: how a page shows it, and how a form sets it.
+type setting[E admin.Entry] struct {
+	field // its Value is the default for a new entry
+
+	// column is the setting's field in an update. The attributes are changed one at a time, so that the others stay.
+	column, attribute string
+	get               func(E) string
+	set               func(E, form) error
+}
+
+// settings is all that the console shows and changes of topics, or of consumer groups.
+type settings[E admin.Entry] struct {
+	noun, path, command string
+	permit              Permit
+	maxName             int
+	all                 []setting[E]
+	table               func(*admin.Cluster) admin.Table[E]
+	named               func(string) E
+	// warn says before a change what it does to applications.
+	warn func(form) []notice
+	// advise says what a change has done that one may not expect; it may be nil.
+	advise func(context.Context, *admin.Cluster, []admin.In[admin.Change[E]], func(string))
+}
+
+// differs is the value of a setting in which the broker groups do not agree.
+const differs = "differs by broker group"
+
+// value returns a setting as the broker groups have it.
+func (s setting[E]) value(found []admin.In[E]) string {
+	if slices.ContainsFunc(found, func(in admin.In[E]) bool { return s.get(in.Value) != s.get(found[0].Value) }) {
+		return differs
+	}
+	return s.get(found[0].Value)
+}
+
+// show lists the settings of an entry. Where broker groups differ, it has the value of each.
+func (k settings[E]) show(found []admin.In[E]) (t table) {
+	if len(found) == 0 {
+		return t
+	}
+	for _, s := range k.all {
+		text := s.text(s.value(found))
+		if text == differs {
+			var each []string
+			for _, in := range found {
+				each = append(each, in.Broker+": "+s.text(s.get(in.Value)))
+			}
+			text = strings.Join(each, "\n")
+		}
+		t.Rows = append(t.Rows, []string{s.Label, text})
+	}
+	return t
+}
+
+// sampled returns an entry as each broker group had it in a sample.
+func (k settings[E]) sampled(r reading[E], s *subject) (found []admin.In[E]) {
+	for _, broker := range s.Brokers {
+		if i := slices.IndexFunc(r.rows[broker], func(e E) bool { return e.GetName() == s.Name }); i >= 0 {
+			found = append(found, admin.In[E]{Broker: broker, Value: r.rows[broker][i]})
+		}
+	}
+	return found
+}
+
+func (k settings[E]) action(verb string, fixed bool) *action {
+	a := &action{
+		tab: k.path + "s", permit: k.permit, command: k.command + " " + verb,
+		fields: []field{{Name: "name", Label: "Name", Fixed: fixed, remote: []string{k.command + ".name"}}},
+	}
+	for _, s := range k.all {
+		s.remote = []string{s.column, k.command + "." + s.column}
+		if s.attribute != "" {
+			s.remote = nil // the name would fit several settings
+		}
+		a.fields = append(a.fields, s.field)
+	}
+	return a
+}
+
+func (k settings[E]) create() *action {
+	a := k.action("create", false)
+	a.Path, a.Title, a.plan = k.path+"/create", "Create a "+k.noun, k.planCreate
+	return a
+}
+
+func (k settings[E]) update() *action {
+	a := k.action("update", true)
+	a.Path, a.Title, a.plan = k.path+"/change", "Change a "+k.noun, k.planUpdate
+	a.begin = func(ctx context.Context, c *admin.Cluster, f form) error {
+		found, err := k.table(c).Get(ctx, f.get("name"))
+		if len(found) == 0 {
+			return err
+		}
+		for _, s := range k.all {
+			one := f.field(s.Name)
+			one.Value, one.Was = s.value(found), s.value(found)
+		}
+		return nil
+	}
+	return a
+}
+
+func (k settings[E]) checkName(f form) error {
+	name := f.get("name")
+	if at, char := rocketmq.Illegal(name); at >= 0 {
+		return errdefs.Invalid("name", "has the character %q", char).
+			WithRemedy("use only the letters a to z and A to Z, digits, and `_ - %% |`")
+	}
+	if len(name) > k.maxName {
+		return errdefs.Invalid("name", "has %d characters", len(name)).WithRemedy("shorten it to %d", k.maxName)
+	}
+	return f.needed("name")
+}
+
+func (k settings[E]) planCreate(ctx context.Context, c *admin.Cluster, f form) (*plan, error) {
+	name := f.get("name")
+	e, errs := k.named(name), []error{k.checkName(f)}
+	p := &plan{Question: fmt.Sprintf("Create the %s %s?", k.noun, name), Button: "Create", Notices: k.warn(f)}
+	for _, s := range k.all {
+		errs = append(errs, s.set(e, f))
+		p.Table.Rows = append(p.Table.Rows, []string{s.Label, f.field(s.Name).Shown()})
+	}
+	if err := errors.Join(errs...); err != nil {
+		return nil, err
+	}
+	// Where only some broker groups have it, this completes a creation that has failed in the others.
+	if found, _ := k.table(c).Get(ctx, name); len(found) == len(c.Brokers()) {
+		return nil, errdefs.Invalid("name", "%q is taken", name).WithRemedy("choose another, or change that %s", k.noun)
+	}
+	p.About = "It is created in every broker group that is not being retired."
+	p.do = func(ctx context.Context) (*report, error) {
+		changes, err := k.table(c).Create(ctx, e, admin.ChangeOptions{})
+		return k.report(ctx, c, "created", changes), err
+	}
+	return p, nil
+}
+
+// update is one call of a change.
+type update struct {
+	columns   []string
+	attribute string
+}
+
+// updatesFor returns the calls that change the settings: one, and a further one for each further attribute.
+func updatesFor[E admin.Entry](changed []setting[E]) []update {
+	all := []update{{}}
+	for _, s := range changed {
+		u := &all[0]
+		if s.attribute != "" && u.attribute != "" {
+			all = append(all, update{})
+			u = &all[len(all)-1]
+		}
+		u.columns, u.attribute = append(u.columns, s.column), cmp.Or(s.attribute, u.attribute)
+	}
+	return all
+}
+
+func (k settings[E]) planUpdate(ctx context.Context, c *admin.Cluster, f form) (*plan, error) {
+	name := f.get("name")
+	found, err := k.table(c).Get(ctx, name)
+	if len(found) == 0 {
+		return nil, err
+	}
+	p := &plan{
+		Question: fmt.Sprintf("Change the %s %s?", k.noun, name), Button: "Change",
+		About:   "Its other settings stay as they are.",
+		Notices: append(k.warn(f), notices(err)...), Table: table{Head: []string{"Setting", "Now", "New"}},
+	}
+	e := k.named(name)
+	var errs []error
+	changed := slices.DeleteFunc(slices.Clone(k.all), func(s setting[E]) bool { return !f.changed(s.Name) })
+	for _, s := range changed {
+		errs = append(errs, s.set(e, f))
+		p.Table.Rows = append(p.Table.Rows, []string{s.Label, s.text(s.value(found)), f.field(s.Name).Shown()})
+	}
+	if len(changed) == 0 {
+		errs = append(errs, errdefs.New(errdefs.InvalidArgument, "NO_CHANGE", "no setting was changed").
+			WithRemedy("change a setting, or cancel"))
+	}
+	if err := errors.Join(errs...); err != nil {
+		return nil, err
+	}
+	p.do = func(ctx context.Context) (*report, error) {
+		changes, err := k.save(ctx, c, e, updatesFor(changed))
+		return k.report(ctx, c, "changed", changes), err
+	}
+	return p, nil
+}
+
+// save makes the updates until one fails, and returns what they have done together.
+func (k settings[E]) save(
+	ctx context.Context, c *admin.Cluster, e E, updates []update,
+) (all []admin.In[admin.Change[E]], _ error) {
+	for _, u := range updates {
+		changes, err := k.table(c).Update(ctx, e, u.columns, admin.ChangeOptions{OnlyAttribute: u.attribute})
+		for _, change := range changes {
+			i := slices.IndexFunc(all, func(in admin.In[admin.Change[E]]) bool { return in.Broker == change.Broker })
+			if i < 0 {
+				all = append(all, change)
+			} else {
+				all[i].Value.After = change.Value.After
+			}
+		}
+		if errors.Is(err, admin.ErrFIFOLag) {
+			return all, errdefs.As(err).WithRemedy("pause its producers and wait for a lag of 0; or accept that the "+
+				"order can break, and use `tandemctl topic update %s --force`", e.GetName())
+		} else if err != nil {
+			return all, err
+		}
+	}
+	return all, nil
+}
+
+// report shows an entry as it is after a change; nil: no broker group has made the change.
+func (k settings[E]) report(
+	ctx context.Context, c *admin.Cluster, verb string, changes []admin.In[admin.Change[E]],
+) *report {
+	if len(changes) == 0 {
+		return nil
+	}
+	var after []admin.In[E]
+	var brokers []string
+	for _, change := range changes {
+		after = append(after, admin.In[E]{Broker: change.Broker, Value: change.Value.After})
+		brokers = append(brokers, change.Broker)
+	}
+	name := after[0].Value.GetName()
+	done := &report{
+		Text:  fmt.Sprintf("The %s %s is %s on %s.", k.noun, name, verb, strings.Join(brokers, ", ")),
+		Table: k.show(after), Links: []tab{{"Show the " + k.noun, href(k.path, "name", name)}},
+	}
+	if k.advise != nil {
+		ctx, cancel := context.WithTimeout(ctx, askTime)
+		defer cancel()
+		k.advise(ctx, c, changes, func(text string) {
+			done.Notices = append(done.Notices, notice{Reason: text, Tone: toneWarn})
+		})
+	}
+	return done
+}
