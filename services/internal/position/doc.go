@@ -128,7 +128,7 @@
 //
 //	the consumer                      goes back to
 //	has a basis, or is remembered     the first truncation since then, if there is one
-//	is unknown, and broadcasts        a truncation that is within GuessTime and at most MaxGuess messages behind it
+//	is unknown, and broadcasts        a truncation that is at most MaxGuess messages behind it, however old
 //	connects anew                     the last truncation while that is Recent, as two clients may have one id
 //	connects anew between 20 and 70   20 again, as its file keeps the offset 70 until it has passed that
 //

@@ -109,7 +109,7 @@ func (w *world) truncate() {
 	end := max(0, w.end()-w.rand.Int64N(6))
 	w.note("truncation at %d", end)
 	w.beginSession(nil)
-	w.chain = w.chain.Extend(position.Link{From: w.history.ID, At: end, Time: w.now.UnixMilli()})
+	w.chain = w.chain.Extend(position.Link{From: w.history.ID, At: end})
 	w.history = position.Takeover{EpochID: uint64(w.session), Saved: &w.history}.History(w.now)
 	w.log, w.truncatedEnd, w.floor = w.log[:end], end, min(w.floor, end)
 	if w.group.Offset > end {
@@ -141,7 +141,7 @@ func (w *world) judge(c position.Claim) position.Answer {
 		w.waiveReset() // its application may have chosen to be behind the group
 	}
 	s.Memory = position.Memory{
-		Chain: w.chain, Now: w.now.UnixMilli(), Reader: w.readers[c.Broadcaster], Unnamed: w.readers[""],
+		Chain: w.chain, Reader: w.readers[c.Broadcaster], Unnamed: w.readers[""],
 		Ends: map[int64]int64{},
 	}
 	for _, point := range s.Points(c) {

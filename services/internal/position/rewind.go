@@ -8,9 +8,8 @@ import "slices"
 const (
 	// MaxChain bounds the truncations that a coordinator remembers.
 	MaxChain = 64
-	// GuessTime is for how long after a truncation an unknown broadcasting consumer is taken to have missed it.
-	GuessTime = 3 * 24 * 60 * 60 * second
-	// MaxGuess is how many messages such a consumer repeats at most. One that is further on is left where it is.
+	// MaxGuess is how many messages an unknown broadcasting consumer repeats at most, as it may have missed a
+	// truncation. One that is further on is left where it is.
 	MaxGuess = 1000
 )
 
@@ -18,7 +17,6 @@ const (
 type Link struct {
 	From uint64 // the ID of the History that it has ended
 	At   int64  // the offset of the log, in bytes, up to which the present log is the same as in that history
-	Time int64  // when it happened, in ms since 1970
 }
 
 // Chain is the last truncations, the oldest first. A coordinator keeps it in its snapshots. It is never changed.
@@ -47,7 +45,6 @@ type Reader struct {
 // Memory is what a coordinator remembers of truncations and of the consumers that have followed them.
 type Memory struct {
 	Chain Chain
-	Now   int64 // in ms since 1970
 	// Reader is about the claim's broadcaster. Unnamed has the rewinds of the group's consumers that no heartbeat had
 	// named yet; it is the Reader of the empty client id.
 	Reader, Unnamed Reader
@@ -64,7 +61,7 @@ func (s Situation) Points(c Claim) (points []int64) {
 		return []int64{link.At}
 	}
 	for _, link := range s.Memory.Chain {
-		if c.broadcasts() && s.Memory.Now-link.Time < GuessTime.Milliseconds() {
+		if c.broadcasts() {
 			points = append(points, link.At)
 		}
 	}

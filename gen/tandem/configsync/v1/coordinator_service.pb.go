@@ -2180,7 +2180,11 @@ type FetchSnapshotRequest struct {
 	// As in Caller.
 	LogId uint64 `protobuf:"fixed64,7,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`
 	// The caller has taken its snapshot as a stand-in. A leader of that epoch joins it with its own state first.
-	StoodIn       bool `protobuf:"varint,8,opt,name=stood_in,json=stoodIn,proto3" json:"stood_in,omitempty"`
+	StoodIn bool `protobuf:"varint,8,opt,name=stood_in,json=stoodIn,proto3" json:"stood_in,omitempty"`
+	// The length and the last checksum of the caller's snapshot. If this node's snapshot begins with the same bytes, only
+	// the rest is sent. 0: all is sent.
+	Size          int64  `protobuf:"varint,9,opt,name=size,proto3" json:"size,omitempty"`
+	Checksum      uint32 `protobuf:"fixed32,10,opt,name=checksum,proto3" json:"checksum,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2271,10 +2275,26 @@ func (x *FetchSnapshotRequest) GetStoodIn() bool {
 	return false
 }
 
+func (x *FetchSnapshotRequest) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *FetchSnapshotRequest) GetChecksum() uint32 {
+	if x != nil {
+		return x.Checksum
+	}
+	return 0
+}
+
 type FetchSnapshotResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The next bytes (services/configsync/internal/coordinator/FORMAT.md).
-	Piece         []byte `protobuf:"bytes,1,opt,name=piece,proto3" json:"piece,omitempty"`
+	Piece []byte `protobuf:"bytes,1,opt,name=piece,proto3" json:"piece,omitempty"`
+	// The pieces follow the bytes that the caller has.
+	Continues     bool `protobuf:"varint,2,opt,name=continues,proto3" json:"continues,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2314,6 +2334,13 @@ func (x *FetchSnapshotResponse) GetPiece() []byte {
 		return x.Piece
 	}
 	return nil
+}
+
+func (x *FetchSnapshotResponse) GetContinues() bool {
+	if x != nil {
+		return x.Continues
+	}
+	return false
 }
 
 var File_tandem_configsync_v1_coordinator_service_proto protoreflect.FileDescriptor
@@ -2474,7 +2501,7 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\atallies\x18\a \x03(\v2 .tandem.configsync.v1.GroupTallyR\atallies\x12<\n" +
 	"\fsince_commit\x18\b \x01(\v2\x19.google.protobuf.DurationR\vsinceCommit\x12%\n" +
 	"\x0epullers_served\x18\t \x01(\bR\rpullersServed\x128\n" +
-	"\bstand_in\x18\x14 \x01(\v2\x1d.tandem.configsync.v1.StandInR\astandIn\"\xdf\x01\n" +
+	"\bstand_in\x18\x14 \x01(\v2\x1d.tandem.configsync.v1.StandInR\astandIn\"\x8f\x02\n" +
 	"\x14FetchSnapshotRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -2484,9 +2511,13 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\x04wait\x18\x05 \x01(\bR\x04wait\x12\x16\n" +
 	"\x06format\x18\x06 \x01(\x05R\x06format\x12\x15\n" +
 	"\x06log_id\x18\a \x01(\x06R\x05logId\x12\x19\n" +
-	"\bstood_in\x18\b \x01(\bR\astoodIn\"-\n" +
+	"\bstood_in\x18\b \x01(\bR\astoodIn\x12\x12\n" +
+	"\x04size\x18\t \x01(\x03R\x04size\x12\x1a\n" +
+	"\bchecksum\x18\n" +
+	" \x01(\aR\bchecksum\"K\n" +
 	"\x15FetchSnapshotResponse\x12\x14\n" +
-	"\x05piece\x18\x01 \x01(\fR\x05piece*g\n" +
+	"\x05piece\x18\x01 \x01(\fR\x05piece\x12\x1c\n" +
+	"\tcontinues\x18\x02 \x01(\bR\tcontinues*g\n" +
 	"\rStartPosition\x12\x1e\n" +
 	"\x1aSTART_POSITION_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17START_POSITION_EARLIEST\x10\x01\x12\x19\n" +

@@ -3,6 +3,7 @@
 //
 // A session lasts as long as the node leads in one epoch. It starts from the joined snapshots of all nodes,
 // follows the ends of the storage's queues over one stream, and once a second saves a snapshot and commits the floors.
+// A snapshot is the one before it and a record of what has changed, so only that record is written and sent to slaves.
 // It does so at once when it has counted messages that retention took from a group.
 // Its last snapshot has all that it has answered, so a planned change loses nothing; replay.go has what follows a crash.
 // While the node does not lead, it copies the master's snapshots.

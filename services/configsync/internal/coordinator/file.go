@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"sync/atomic"
 
@@ -22,6 +23,10 @@ type file struct {
 	newest  atomic.Pointer[snapshot]
 	changes *watermark.Mark
 	unsaved atomic.Bool
+	// size and checksum describe what the file is known to have. A size of 0 has it written anew, as after a start or a
+	// failure: its end may be torn then, or may never reach the disk.
+	size     int64
+	checksum uint32
 }
 
 // openFile counts a file that cannot be read as none: peers or the committed offsets replace it.
@@ -30,7 +35,11 @@ func openFile(fsys vfs.FS, dir string, log *slog.Logger) *file {
 	var s *snapshot
 	data, err := durable.ReadFile(fsys, f.path)
 	if err == nil {
-		s, _, err = parseSnapshot(data)
+		s, err = parseSnapshot(data)
+	}
+	if err == nil && len(s.data) < len(data) {
+		log.Info("the last changes of messages in flight were not saved completely; groups may get messages again",
+			slog.String("file", f.path), slog.Int("bytes", len(data)-len(s.data)))
 	}
 	if err != nil {
 		s = new(snapshot)
@@ -59,7 +68,7 @@ func (f *file) show(s *snapshot) {
 // keep shows a snapshot, and saves it unless the disk is full. An error is fatal.
 func (f *file) keep(s *snapshot) error {
 	f.show(s)
-	err := durable.WriteFile(f.fsys, f.path, s.data)
+	err := f.write(s)
 	if err != nil && !vfs.IsScarce(err) {
 		return fmt.Errorf("save %s: %w", f.path, err)
 	}
@@ -67,6 +76,35 @@ func (f *file) keep(s *snapshot) error {
 		f.log.Warn("messages in flight are not saved; a restart delivers more of them again", slog.Any("error", err))
 	}
 	return nil
+}
+
+// write appends what the file lacks of a snapshot, or replaces the file.
+func (f *file) write(s *snapshot) (err error) {
+	size := f.size
+	f.size = 0
+	continues := s.continues(size, f.checksum)
+	if continues {
+		err = f.writeAt(s.data[size:], size)
+	}
+	if !continues || errors.Is(err, fs.ErrNotExist) {
+		err = durable.WriteFile(f.fsys, f.path, s.data)
+	}
+	if err == nil {
+		f.size, f.checksum = int64(len(s.data)), s.checksum()
+	}
+	return err
+}
+
+func (f *file) writeAt(b []byte, at int64) (err error) {
+	out, err := f.fsys.OpenFile(f.path, os.O_RDWR|vfs.Brief, 0)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, out.Close()) }()
+	if _, err := out.WriteAt(b, at); err != nil {
+		return err
+	}
+	return out.Sync()
 }
 
 // retry saves what the disk had no room for.

@@ -29,6 +29,7 @@ type group struct {
 	mu         sync.Mutex // guards the following, with all members and subscriptions
 	members    map[string]*member
 	topics     map[string]*subscription
+	ended      []string // the topics whose subscriptions were dropped since the last snapshot
 	used       int64
 	plainUntil int64 // up to then it has a consumer that commits offsets itself
 	dropped    bool
@@ -128,14 +129,30 @@ func (g *group) sweep(now int64, out *swept) {
 	for _, sub := range g.topics {
 		sub.sweep(now, out)
 	}
+	if out.saving {
+		g.save(now, out)
+	}
 	if g.isMixed(now) {
 		out.mixed = append(out.mixed, g.name)
 	}
-	unused := len(g.members)+len(g.topics) == 0 && !g.starting.IsHeld()
+	unused := len(g.members)+len(g.topics)+len(g.ended) == 0 && !g.starting.IsHeld()
 	if g.dropped = unused && now-g.used > memberTimeout; g.dropped {
 		g.s.mu.Lock()
 		defer g.s.mu.Unlock()
 		delete(g.s.groups, g.name)
+	}
+}
+
+// save adds to a snapshot what has changed in the group's subscriptions, or all of them.
+func (g *group) save(now int64, out *swept) {
+	if !out.whole {
+		for _, topic := range g.ended {
+			out.record = appendDropped(out.record, groupTopic{g.name, topic})
+		}
+	}
+	g.ended = nil
+	for _, sub := range g.topics {
+		sub.save(now, out)
 	}
 }
 

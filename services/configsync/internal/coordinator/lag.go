@@ -1,14 +1,10 @@
 package coordinator
 
 import (
-	"cmp"
 	"encoding/binary"
 	"log/slog"
-	"maps"
 	"math"
-	"slices"
 	"strings"
-	"sync"
 
 	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/pkg/receipt"
@@ -22,6 +18,14 @@ type groupQueue struct {
 	id           int32
 }
 
+func (at groupQueue) append(b []byte) []byte {
+	return binary.AppendUvarint(groupTopic{at.group, at.topic}.append(b), uint64(max(at.id, 0)))
+}
+
+func (groupQueue) read(r *packed.Reader) groupQueue {
+	return groupQueue{r.Text(), r.Text(), int32(r.Uvarint(math.MaxInt32))}
+}
+
 // loss is what retention has taken from a group in a queue since the last reset.
 type loss struct {
 	resetEpoch uint32
@@ -29,10 +33,24 @@ type loss struct {
 	count      int64
 }
 
-// losses holds the losses of all groups, also of groups that commit offsets by themselves. Its lock is taken last.
+// maxCounted bounds saved counts and offsets, so that nothing overflows.
+const maxCounted = 1 << 61
+
+func (x loss) append(b []byte) []byte {
+	for _, n := range [...]int64{int64(x.resetEpoch), x.upTo, x.count} {
+		b = binary.AppendUvarint(b, uint64(max(n, 0)))
+	}
+	return b
+}
+
+func (loss) read(r *packed.Reader) loss {
+	return loss{uint32(r.Uvarint(math.MaxUint32)), int64(r.Uvarint(maxCounted)), int64(r.Uvarint(maxCounted))}
+}
+
+// losses holds the losses of all groups, also of groups that commit offsets by themselves.
 type losses struct {
-	mu       sync.Mutex
-	all      map[groupQueue]loss
+	notes[groupQueue, loss]
+
 	unlogged map[[2]string]int64 // by group and topic
 }
 
@@ -46,19 +64,16 @@ func (l *losses) count(
 	x, known := l.all[at]
 	if changed = known && x.resetEpoch < resetEpoch; changed {
 		x = loss{}
-		delete(l.all, at)
+		l.remove(at)
 	}
 	n := unfinished(x.upTo, begin)
 	if n == 0 {
 		return x.count, changed
 	}
-	if l.all == nil {
-		l.all = map[groupQueue]loss{}
-	}
 	if l.unlogged == nil {
 		l.unlogged = map[[2]string]int64{}
 	}
-	l.all[at] = loss{resetEpoch, begin, x.count + n}
+	l.put(at, loss{resetEpoch, begin, x.count + n})
 	l.unlogged[[2]string{at.group, at.topic}] += n
 	return x.count + n, true
 }
@@ -73,32 +88,6 @@ func (l *losses) report(log *slog.Logger) {
 		log.Warn("retention has removed messages before a group finished them",
 			slog.String("group", at[0]), slog.String("topic", at[1]), slog.Int64("messages", n))
 	}
-}
-
-// append ends a snapshot with the losses.
-func (l *losses) append(b []byte) []byte {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	b = binary.AppendUvarint(packed.AppendText(b, ""), uint64(len(l.all)))
-	for _, at := range slices.SortedFunc(maps.Keys(l.all), func(a, b groupQueue) int {
-		return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(a.topic, b.topic), cmp.Compare(a.id, b.id))
-	}) {
-		x := l.all[at]
-		b = packed.AppendText(packed.AppendText(b, at.group), at.topic)
-		for _, n := range [...]int64{int64(at.id), int64(x.resetEpoch), x.upTo, x.count} {
-			b = binary.AppendUvarint(b, uint64(max(n, 0)))
-		}
-	}
-	return b
-}
-
-func readLosses(r *packed.Reader) map[groupQueue]loss {
-	all := map[groupQueue]loss{}
-	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
-		at := groupQueue{r.Text(), r.Text(), int32(r.Uvarint(math.MaxInt32))}
-		all[at] = loss{uint32(r.Uvarint(math.MaxUint32)), int64(r.Uvarint(1 << 61)), int64(r.Uvarint(1 << 61))}
-	}
-	return all
 }
 
 func (s *session) countRemoved(

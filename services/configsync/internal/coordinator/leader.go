@@ -59,11 +59,11 @@ func (ld *leader) joinStandIns(ctx context.Context) {
 		if !other.isOfStandIn() || other.lineage.Last() != ld.lineage.Last() {
 			continue
 		}
-		ld.joinStartTimes(other)
-		st, err := decodeAt(other.data, ld.now(), time.Now().UnixMilli(), false)
+		st, err := other.decode(ld.now(), time.Now().UnixMilli(), false)
 		if err != nil {
 			ld.file.unreadable(err)
 		}
+		ld.startTimes.join(st.startTimes.all)
 		for _, x := range st.subscriptions {
 			ld.joinSubscription(x)
 		}

@@ -64,16 +64,31 @@ func (c *Coordinator) FetchSnapshot(
 		_ = c.file.changes.WaitUntil(stream.Context(), seen+1, time.Now().Add(fetchWait)) // or there is none
 	}
 	if s := c.file.latest(); s.after(req.GetEpoch(), req.GetVersion()) {
-		for piece := range slices.Chunk(s.inFormat(req.GetFormat()), pieceBytes) {
-			if err := stream.Send(&configsyncv1.FetchSnapshotResponse{Piece: piece}); err != nil {
-				return err
-			}
+		if err := s.send(req, stream.Send); err != nil {
+			return err
 		}
 		if !req.GetWait() { // the caller is the next coordinator
 			c.copied.Advance(s.version)
 		}
 	}
 	return context.Cause(stream.Context())
+}
+
+// send sends what the caller lacks of the snapshot.
+func (s *snapshot) send(
+	req *configsyncv1.FetchSnapshotRequest, send func(*configsyncv1.FetchSnapshotResponse) error,
+) error {
+	data := s.inFormat(req.GetFormat())
+	continues := req.GetFormat() >= format && s.continues(req.GetSize(), req.GetChecksum())
+	if continues {
+		data = data[req.GetSize():]
+	}
+	for piece := range slices.Chunk(data, pieceBytes) {
+		if err := send(&configsyncv1.FetchSnapshotResponse{Piece: piece, Continues: continues}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // awaitEnd waits for the last snapshot of a session whose node no longer leads.
@@ -108,15 +123,23 @@ func (c *Coordinator) fetch(
 	defer cancel()
 	silent := time.AfterFunc(silence, cancel)
 	defer silent.Stop()
-	follows := silence > fetchWait
+	follows, own := silence > fetchWait, new(snapshot)
+	if follows { // else several peers are asked at once, and only one may extend a snapshot
+		own = c.file.latest()
+	}
 	stream, err := configsyncv1.NewCoordinatorServiceClient(conn).FetchSnapshot(ctx, &configsyncv1.FetchSnapshotRequest{
 		Cluster: c.o.Cluster, BrokerName: c.o.BrokerName, Epoch: epoch, Version: version,
-		Wait: follows, StoodIn: follows && c.file.latest().isOfStandIn(), Format: format, LogId: c.o.LogID.Get(),
+		Wait: follows, StoodIn: own.isOfStandIn(), Format: format, LogId: c.o.LogID.Get(),
+		Size: int64(len(own.data)), Checksum: own.checksum(),
 	})
 	var data []byte
+	previous := new(snapshot)
 	for err == nil && len(data) <= maxSnapshot {
 		var resp *configsyncv1.FetchSnapshotResponse
 		resp, err = stream.Recv()
+		if data == nil && resp.GetContinues() {
+			previous, data = own, own.data
+		}
 		data = append(data, resp.GetPiece()...)
 		silent.Reset(silence)
 	}
@@ -126,7 +149,7 @@ func (c *Coordinator) fetch(
 	if len(data) == 0 {
 		return nil, nil
 	}
-	s, _, err := parseSnapshot(data)
+	s, err := previous.extend(data)
 	if err != nil || !s.after(epoch, version) {
 		return nil, err
 	}
@@ -204,7 +227,7 @@ func (c *Coordinator) gatherSnapshots(ctx context.Context) inheritance {
 	found = slices.DeleteFunc(append(found, own), func(s *snapshot) bool { return s == nil })
 	newest := slices.MaxFunc(found, (*snapshot).compare)
 	others := slices.DeleteFunc(found, func(s *snapshot) bool {
-		return s.lineage.Last() != newest.lineage.Last() || bytes.Equal(s.data, newest.data)
+		return s.lineage.Last() != newest.lineage.Last() || bytes.HasPrefix(newest.data, s.data)
 	})
 	return inheritance{newest: newest, others: others, allResponded: errors.Join(errs...) == nil}
 }

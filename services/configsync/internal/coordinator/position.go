@@ -177,7 +177,7 @@ func (s *session) judge(
 // recall completes a situation with what the session remembers of truncations, and of the claim's puller.
 func (s *session) recall(ctx context.Context, q groupQueue, claim position.Claim, now *position.Situation) error {
 	now.Memory = position.Memory{
-		Chain: s.chain, Now: time.Now().UnixMilli(), Ends: map[int64]int64{},
+		Chain: s.chain, Ends: map[int64]int64{},
 		Reader: s.broadcasters.get(q, claim.Broadcaster), Unnamed: s.broadcasters.get(q, ""),
 	}
 	for _, point := range now.Points(claim) {

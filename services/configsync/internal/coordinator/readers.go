@@ -1,13 +1,10 @@
 package coordinator
 
 import (
-	"cmp"
 	"encoding/binary"
 	"fmt"
 	"maps"
 	"math"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -26,11 +23,7 @@ const (
 
 // readers remembers which truncations each broadcasting puller has followed in each queue. Such a puller commits
 // nothing, so nothing else shows that when it connects anew. The zero value is empty.
-type readers struct {
-	mu      sync.Mutex
-	all     map[uint64]reader // by readerKey
-	encoded []byte            // nil after a change
-}
+type readers struct{ notes[hash, reader] }
 
 type reader struct {
 	position.Reader
@@ -39,15 +32,23 @@ type reader struct {
 
 func today() int64 { return time.Now().Unix() / (24 * 60 * 60) }
 
-// readerKey is a hash, so that the size of a reader does not depend on names that clients choose.
-func readerKey(q groupQueue, client string) uint64 {
-	return xxhash.Sum64(fmt.Appendln(nil, q.group, q.topic, q.id, client))
+func (x reader) append(b []byte) []byte {
+	b = binary.AppendUvarint(append(binary.AppendVarint(b, x.checked), byte(instrument.OneIf(x.Accepted))), x.History)
+	return binary.AppendVarint(binary.AppendVarint(b, x.RewoundFrom), x.RewoundTo)
+}
+
+func (reader) read(r *packed.Reader) reader {
+	return reader{checked: r.Varint(), Reader: position.Reader{
+		Accepted: r.Uvarint(1) == 1, History: r.Uvarint(math.MaxUint64), RewoundFrom: r.Varint(), RewoundTo: r.Varint(),
+	}}
+}
+
+func readerKey(q groupQueue, client string) hash {
+	return hash(xxhash.Sum64(fmt.Appendln(nil, q.group, q.topic, q.id, client)))
 }
 
 func (rs *readers) get(q groupQueue, client string) position.Reader {
-	rs.mu.Lock()
-	defer rs.mu.Unlock()
-	return rs.all[readerKey(q, client)].Reader
+	return rs.load(readerKey(q, client)).Reader
 }
 
 // set notes a check, and reports whether that has changed anything.
@@ -58,50 +59,14 @@ func (rs *readers) set(q groupQueue, client string, r position.Reader) (changed 
 	if r == (position.Reader{}) || rs.all[key] == next {
 		return false
 	}
-	if rs.all == nil {
-		rs.all = map[uint64]reader{}
-	}
-	if len(rs.all) >= maxReaders {
-		byAge := func(a, b uint64) int { return cmp.Compare(rs.all[a].checked, rs.all[b].checked) }
-		for _, old := range slices.SortedFunc(maps.Keys(rs.all), byAge)[:maxReaders/10] {
-			delete(rs.all, old)
-		}
-	}
-	rs.all[key], rs.encoded = next, nil
+	rs.makeRoom(maxReaders, func(x reader) int64 { return x.checked })
+	rs.put(key, next)
 	return true
 }
 
-// encode returns the readers as a snapshot has them. The caller must not change the result.
-func (rs *readers) encode() []byte {
-	rs.mu.Lock()
-	defer rs.mu.Unlock()
-	if rs.encoded != nil {
-		return rs.encoded
-	}
-	var b []byte
-	for _, key := range slices.Sorted(maps.Keys(rs.all)) {
-		r := rs.all[key]
-		b = binary.AppendVarint(binary.AppendUvarint(b, key), r.checked)
-		b = binary.AppendUvarint(append(b, byte(instrument.OneIf(r.Accepted))), r.History)
-		b = binary.AppendVarint(binary.AppendVarint(b, r.RewoundFrom), r.RewoundTo)
-	}
-	rs.encoded = b
-	return b
-}
-
 // restore takes the readers of a snapshot over. It is called before the session serves.
-func (rs *readers) restore(encoded []byte) error {
-	rs.all = map[uint64]reader{}
-	r, oldest := packed.NewReader(encoded, false), today()-readerDays
-	for r.Left() > 0 && r.Err() == nil && len(rs.all) < maxReaders {
-		key, checked := r.Uvarint(math.MaxUint64), r.Varint()
-		known := position.Reader{
-			Accepted: r.Uvarint(1) == 1, History: r.Uvarint(math.MaxUint64),
-			RewoundFrom: r.Varint(), RewoundTo: r.Varint(),
-		}
-		if r.Err() == nil && checked >= oldest {
-			rs.all[key] = reader{known, checked}
-		}
-	}
-	return r.Err()
+func (rs *readers) restore(all map[hash]reader) {
+	oldest := today() - readerDays
+	maps.DeleteFunc(all, func(_ hash, x reader) bool { return x.checked < oldest })
+	rs.all = all
 }

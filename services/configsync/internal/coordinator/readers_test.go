@@ -75,15 +75,15 @@ func TestAnUnknownBroadcasterRepeatsWithinBounds(t *testing.T) {
 		r.verdict(stay, broadcasterAt("near", 71))
 		r.verdict(stay, broadcasterAt("far", 3000))
 		r.handOverAfter(7 * 24 * time.Hour)
-		r.verdict(stay, broadcasterAt("late", 70))
+		r.rewinds(broadcasterAt("late", 70), 20) // retention may keep the messages for longer than that
 	})
 }
 
 func TestReadersAreBounded(t *testing.T) {
 	accepted, q := position.Reader{Accepted: true}, groupQueue{"G", "T", 0}
-	rs := &readers{all: map[uint64]reader{}}
-	for key := range uint64(maxReaders - 1) {
-		rs.all[key] = reader{accepted, 1}
+	rs := new(readers)
+	for key := range hash(maxReaders - 1) {
+		rs.put(key, reader{accepted, 1})
 	}
 	rs.set(q, "a", accepted)
 	rs.set(q, "b", accepted)
@@ -91,8 +91,8 @@ func TestReadersAreBounded(t *testing.T) {
 		t.Fatalf("%d readers, of which the newest are %v and %v", len(rs.all), rs.get(q, "a"), rs.get(q, "b"))
 	}
 	var next readers
-	if err := next.restore(rs.encode()); err != nil || len(next.all) != 2 {
-		t.Fatalf("the next coordinator takes %d readers over: %v", len(next.all), err)
+	if next.restore(rs.all); len(next.all) != 2 {
+		t.Fatalf("the next coordinator takes %d readers over", len(next.all))
 	}
 }
 

@@ -52,16 +52,18 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 	// only a silent peer can hide one.
 	s.crashed = !from.last || s.epoch > from.epoch()+1 && !found.allResponded
 	state := s.stateOf(from)
-	s.joinStartTimes(from)
-	for _, other := range found.others {
-		s.joinStartTimes(other)
-		state.join(s.stateOf(other), s.hasOffsets)
+	s.broadcasters.restore(state.broadcasters.all)
+	s.startTimes.join(state.startTimes.all)
+	for _, snapshot := range found.others {
+		other := s.stateOf(snapshot)
+		s.startTimes.join(other.startTimes.all)
+		state.join(other, s.hasOffsets)
 	}
 	if err := s.truncate(ctx, state.subscriptions, shared); err != nil {
 		return err
 	}
 	s.began = time.Now() // the grace of restored leases counts from when acknowledgements are taken
-	s.restored, s.losses.all, s.tallies.all = from.stamp(), state.losses, state.tallies
+	s.restored, s.losses.all, s.tallies.all = from.stamp(), state.losses.all, state.tallies.all
 	s.version.Store(from.stamp())
 	s.pullers.restoreLocks(from.locks, !s.crashed && from.locks != nil, time.Now().UnixMilli()-from.taken)
 	for _, x := range state.subscriptions[:min(len(state.subscriptions), maxCount)] {
@@ -81,16 +83,13 @@ func (s *session) keepTruncations(from *snapshot, shared int64) {
 	s.chain = from.chain
 	if s.history != from.history {
 		at := min(s.history.At, shared)
-		s.chain = s.chain.Extend(position.Link{From: from.history.ID, At: at, Time: s.history.Time})
-	}
-	if err := s.broadcasters.restore(from.readers); err != nil {
-		s.file.unreadable(err)
+		s.chain = s.chain.Extend(position.Link{From: from.history.ID, At: at})
 	}
 }
 
 // stateOf decodes a snapshot. One that cannot be read counts as empty.
-func (s *session) stateOf(from *snapshot) state {
-	st, err := decode(from.data, time.Now().UnixMilli(), s.crashed)
+func (s *session) stateOf(from *snapshot) *state {
+	st, err := from.decode(1, time.Now().UnixMilli(), s.crashed)
 	if err != nil {
 		s.file.unreadable(err)
 	}

@@ -30,6 +30,8 @@ const (
 // session is the state of all groups while the node leads in one epoch, or stands in for its master. It has what a
 // leader and a stand-in do alike.
 type session struct {
+	allNotes
+
 	o      *Options
 	file   *file
 	events *[eventKinds]atomic.Int64
@@ -48,17 +50,14 @@ type session struct {
 	restored int64            // stamp of the snapshot that it began with
 	crashed  bool             // that snapshot was not the last state of its coordinator
 	replayed sync.Map         // the callers that have repeated their reports since
-	losses   losses
 	pullers  *pullers
 
-	tallies      tallies
-	committers   committers
-	resent       *resendLog
-	followers    followers
-	broadcasters readers
-	startTimes   startTimes
-	truncated    atomic.Pointer[storage.Ends] // the queues at history.At; nil: not known yet
+	committers committers
+	resent     *resendLog
+	followers  followers
+	truncated  atomic.Pointer[storage.Ends] // the queues at history.At; nil: not known yet
 
+	saved      *snapshot     // the session's latest one; only sweep uses it
 	version    atomic.Int64  // stamp of the latest snapshot that was begun
 	closed     atomic.Bool   // the last snapshot was begun, so a change may be lost
 	deliveries atomic.Uint64 // the last number
@@ -105,7 +104,7 @@ func (q *quota) take(what string) error {
 func newSession(c *Coordinator, by server, epoch int64, over, done <-chan struct{}) *session {
 	s := &session{
 		o: &c.o, file: c.file, events: &c.events, server: by,
-		epoch: epoch, over: over, done: done, began: time.Now(), issuers: map[int64]issuer{},
+		epoch: epoch, over: over, done: done, began: time.Now(), issuers: map[int64]issuer{}, saved: new(snapshot),
 		ended: newSignal(), wanted: newSignal(), tried: newSignal(), resent: newResendLog(), urgent: make(chan struct{}, 1),
 		groups: map[string]*group{}, ends: storage.Ends{}, readers: map[string][]*subscription{},
 	}
@@ -162,19 +161,19 @@ func (s *session) close(ctx context.Context) error {
 	return s.sweep(ctx)
 }
 
-// sweep forgets what has expired, saves a snapshot if anything has changed, and commits the floors.
+// sweep forgets what has expired, saves what has changed, and commits the floors.
 func (s *session) sweep(ctx context.Context) error {
 	var out swept
-	last := s.file.latest()
-	next := &snapshot{lineage: s.lineage.Tail(), unlisted: s.unlisted, delivery: s.deliveries.Load(), history: s.history}
-	s.server.beginSnapshot(next, last)
+	next := &snapshot{
+		lineage: s.lineage.Tail(), unlisted: s.unlisted, delivery: s.deliveries.Load(), history: s.history, chain: s.chain,
+	}
+	s.server.beginSnapshot(next, s.file.latest())
 	if next.last {
 		next.locks = s.pullers.saveLocks(s.now())
 	}
 	if s.dirty.Swap(false) {
 		s.version.Store(next.stamp())
-		next.chain, next.readers, next.startTimes = s.chain, s.broadcasters.encode(), s.startTimes.encode()
-		out.snapshot = next.appendHead(make([]byte, 0, len(last.data)+len(last.data)/8), format)
+		out.saving, out.whole = true, s.saved.needsBase()
 	}
 	for _, g := range s.allGroups() {
 		g.mu.Lock()
@@ -187,11 +186,10 @@ func (s *session) sweep(ctx context.Context) error {
 	s.losses.report(s.o.Log)
 	s.committers.sweep(s.now())
 	var err error
-	if out.snapshot == nil {
-		err = s.file.retry()
+	if out.saving {
+		err = s.save(next, &out)
 	} else {
-		next.data = seal(s.tallies.append(s.losses.append(out.snapshot)))
-		err = s.file.keep(next)
+		err = s.file.retry()
 	}
 	if err == nil && len(out.floors) > 0 {
 		if err := s.server.commit(ctx, out.floors, false); err != nil { // the next sweep has them again
@@ -202,6 +200,17 @@ func (s *session) sweep(ctx context.Context) error {
 	return err
 }
 
+// save completes a snapshot with what a sweep has collected, and keeps it.
+func (s *session) save(next *snapshot, out *swept) error {
+	previous := s.saved
+	if out.whole {
+		previous = new(snapshot)
+	}
+	next.clock, s.saved = s.now(), next
+	next.write(previous, s.appendNotes(out.record, out.whole))
+	return s.file.keep(next)
+}
+
 func (s *session) allGroups() []*group {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -210,10 +219,12 @@ func (s *session) allGroups() []*group {
 
 // swept is what a sweep collects.
 type swept struct {
-	snapshot []byte // nil: none is taken
-	floors   []table.Commit
-	mixed    []string
-	open     int64
+	saving bool   // a snapshot is taken
+	whole  bool   // it has a new base
+	record []byte // its subscriptions
+	floors []table.Commit
+	mixed  []string
+	open   int64
 }
 
 // watch follows the ends of the storage's queues, from the first call that needs them.

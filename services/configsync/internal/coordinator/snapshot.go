@@ -12,10 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/pkg/packed"
-	"github.com/tandemlog/tandem/pkg/receipt"
-	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
@@ -27,7 +24,7 @@ const marksFormat = 3
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// snapshot is the encoded state of all groups, with its head. It is not changed. The zero value is none.
+// snapshot is the encoded state of all groups, with its last head. It is not changed. The zero value is none.
 type snapshot struct {
 	// version is the time at which a leader took the snapshot, or a little more so that versions grow. A stand-in keeps
 	// the version that it began with, as it has learned nothing newer from a leader.
@@ -38,18 +35,25 @@ type snapshot struct {
 	// delivery is a number that its coordinator has used.
 	delivery uint64
 	// unlisted are the epochs whose receipts count although the lineage lacks them, as the log has nothing of them.
-	unlisted   map[int64]issuer
-	history    position.History
-	chain      position.Chain
-	readers    []byte      // as readers.encode returns them
-	startTimes []byte      // as startTimes.encode returns them
-	locks      *savedLocks // nil: not known
-	data       []byte
+	unlisted map[int64]issuer
+	history  position.History
+	chain    position.Chain
+	locks    *savedLocks // nil: not known
+	clock    int64       // the time of its session
+	// data is a base and the changes after it. The next snapshot may append to it, so only the newest one is extended.
+	data []byte
+	base int // the length of the base
 }
 
 func (s *snapshot) epoch() int64 { return s.lineage.Last().Epoch }
 
-func (s *snapshot) format() byte { return s.data[len(magic)] }
+// format is 0 for no snapshot.
+func (s *snapshot) format() byte {
+	if s.data == nil {
+		return 0
+	}
+	return s.data[len(magic)]
+}
 
 func (s *snapshot) after(epoch, version int64) bool {
 	return s.data != nil && cmp.Or(cmp.Compare(s.epoch(), epoch), cmp.Compare(s.version, version)) > 0
@@ -59,12 +63,8 @@ func (s *snapshot) after(epoch, version int64) bool {
 // for an older release knows less than its original.
 func (s *snapshot) compare(other *snapshot) int {
 	return cmp.Or(cmp.Compare(s.epoch(), other.epoch()), cmp.Compare(s.version, other.version),
-		cmp.Compare(s.taken, other.taken),
-		cmp.Compare(s.newParts(), other.newParts()))
+		cmp.Compare(s.taken, other.taken), cmp.Compare(s.format(), other.format()))
 }
-
-// newParts measures the parts that format 3 lacks.
-func (s *snapshot) newParts() int { return len(s.chain) + len(s.readers) + len(s.startTimes) }
 
 func (s *snapshot) isOfStandIn() bool { return s.taken > s.version }
 
@@ -73,7 +73,7 @@ func (s *snapshot) isOfStandIn() bool { return s.taken > s.version }
 func (s *snapshot) stamp() int64 { return max(s.version, s.taken) }
 
 func (s *snapshot) appendHead(b []byte, format byte) []byte {
-	b = binary.AppendVarint(binary.AppendVarint(append(append(b, magic...), format), s.version), s.taken)
+	b = binary.AppendVarint(binary.AppendVarint(b, s.version), s.taken)
 	b = binary.AppendUvarint(b, uint64(len(s.lineage)))
 	for _, e := range s.lineage {
 		b = binary.AppendUvarint(binary.AppendVarint(binary.AppendVarint(b, e.Epoch), e.Start), e.ID)
@@ -99,28 +99,22 @@ func (s *snapshot) appendHead(b []byte, format byte) []byte {
 	}
 	b = binary.AppendUvarint(b, uint64(len(s.chain)))
 	for _, link := range s.chain {
-		b = binary.AppendVarint(binary.AppendVarint(binary.AppendUvarint(b, link.From), link.At), link.Time)
+		b = binary.AppendVarint(binary.AppendUvarint(b, link.From), link.At)
 	}
-	b = append(binary.AppendUvarint(b, uint64(len(s.readers))), s.readers...)
-	return append(binary.AppendUvarint(b, uint64(len(s.startTimes))), s.startTimes...)
+	return binary.AppendUvarint(b, uint64(s.clock))
 }
 
-func seal(b []byte) []byte { return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli)) }
+// maxClock bounds the saved times of a session, so that nothing overflows.
+const maxClock = 1 << 50
 
-// parseSnapshot checks data and reads its head. The reader is at the first subscription.
-func parseSnapshot(data []byte) (*snapshot, *packed.Reader, error) {
-	end := len(data) - crc32.Size
-	if end <= len(magic) || !bytes.HasPrefix(data, []byte(magic)) || data[len(magic)]-1 >= format ||
-		binary.BigEndian.Uint32(data[end:]) != crc32.Checksum(data[:end], castagnoli) {
-		return nil, nil, durable.ErrCorrupt.WithMsg("the snapshot has a wrong magic, format or checksum")
-	}
-	r := packed.NewReader(data[len(magic)+1:end], false)
-	s := &snapshot{version: r.Varint(), taken: r.Varint(), data: data}
+// readHead reads what appendHead wrote.
+func readHead(r *packed.Reader, format byte) *snapshot {
+	s := &snapshot{version: r.Varint(), taken: r.Varint(), clock: 1}
 	for range r.Count() {
 		s.lineage = append(s.lineage,
 			lineage.Entry{Epoch: r.Varint(), Start: r.Varint(), ID: r.Uvarint(math.MaxUint64)})
 	}
-	if s.format() > 1 {
+	if format > 1 {
 		s.delivery, s.unlisted = r.Uvarint(math.MaxUint64), map[int64]issuer{}
 		for range r.Count() {
 			epoch := r.Varint()
@@ -128,152 +122,98 @@ func parseSnapshot(data []byte) (*snapshot, *packed.Reader, error) {
 		}
 		s.last = r.Uvarint(1) == 1
 	}
-	if s.format() > 2 {
+	if format > 2 {
 		s.history = position.History{ID: r.Uvarint(math.MaxUint64), At: r.Varint(), Time: r.Varint()}
 		if s.last {
 			s.locks = readLocks(r)
 		}
 	}
-	if s.format() > 3 {
+	if format > 3 {
 		for range r.Uvarint(position.MaxChain) {
-			s.chain = append(s.chain, position.Link{From: r.Uvarint(math.MaxUint64), At: r.Varint(), Time: r.Varint()})
+			s.chain = append(s.chain, position.Link{From: r.Uvarint(math.MaxUint64), At: r.Varint()})
 		}
-		s.readers = r.Take(r.Count())
-		s.startTimes = r.Take(r.Count())
+		s.clock = int64(r.Uvarint(maxClock))
 	}
-	return s, r, r.Err()
+	return s
 }
 
-// saved is a subscription in a snapshot.
-type saved struct {
-	group, topic string
-	callers      []uint64
-	queues       []*queue
+const (
+	firstRecord = len(magic) + 1 // where it begins
+	lengthSize  = 4              // of a record's length
+	// A new base is taken when the changes are larger than twice the old one, and spareBytes. So the bases add at most
+	// half to the bytes that are written.
+	changesPerBase, spareBytes = 2, 64 << 10
+)
+
+// needsBase reports whether the snapshot after s starts anew. It does after none.
+func (s *snapshot) needsBase() bool {
+	return s.data == nil || len(s.data)-s.base > changesPerBase*s.base+spareBytes
 }
 
-func (s saved) append(b []byte, now int64, format byte) []byte {
-	w := inflight.Writer{Now: now}
-	appendQueue := w.AppendFormat1
-	b = packed.AppendText(packed.AppendText(b, s.group), s.topic)
-	if format > 1 {
-		b, appendQueue = binary.AppendUvarint(b, uint64(len(s.callers))), w.Append
-		for _, id := range s.callers {
-			b = binary.AppendUvarint(b, id)
-		}
+// checksum returns the last checksum in the first size bytes of a snapshot, or 0 if there is none.
+func checksum(data []byte, size int) uint32 {
+	if size < crc32.Size {
+		return 0
 	}
-	b = binary.AppendUvarint(b, uint64(len(s.queues)))
-	for _, q := range s.queues {
-		b = appendQueue(binary.AppendUvarint(binary.AppendUvarint(b, uint64(q.source)), uint64(max(q.id, 0))), &q.Queue)
-	}
-	return b
+	return binary.BigEndian.Uint32(data[size-crc32.Size:])
 }
 
-func (s *saved) read(r *inflight.Reader, format byte) {
-	readQueue := r.ReadFormat1
-	s.topic, s.callers = r.Text(), []uint64{unknownCaller}
-	if format > 1 {
-		readQueue, s.callers = r.Read, make([]uint64, r.Count())
-		for i := range s.callers {
-			s.callers[i] = r.Uvarint(math.MaxUint64)
-		}
-	}
-	for i, n := 0, r.Count(); i < n && r.Err() == nil; i++ {
-		q := &queue{
-			source: receipt.Source(r.Uvarint(uint64(receipt.Sources - 1))),
-			id:     int32(r.Uvarint(entry.MaxQueues - 1)),
-		}
-		q.Queue = readQueue()
-		if i > 0 && s.queues[i-1].compare(q.source, q.id) >= 0 {
-			r.Failf("queue %d is out of order", q.id)
-		}
-		s.queues = append(s.queues, q)
-	}
-	r.Finish()
+func (s *snapshot) checksum() uint32 { return checksum(s.data, len(s.data)) }
+
+// continues reports whether s begins with the snapshot that has this size and this checksum.
+func (s *snapshot) continues(size int64, sum uint32) bool {
+	return s.format() == format && size >= int64(s.base) && size <= int64(len(s.data)) &&
+		checksum(s.data, int(size)) == sum
 }
 
-// state is what a snapshot has.
-type state struct {
-	subscriptions []saved
-	members       map[string]map[string]*inflight.Member // by group and id
-	losses        map[groupQueue]loss
-	tallies       map[groupTopic]tally
+// write makes the data of s from a record that follows the previous snapshot. After none, the record is a base.
+func (s *snapshot) write(previous *snapshot, body []byte) {
+	b, head := previous.data, s.appendHead(nil, format)
+	if b == nil {
+		b = append([]byte(magic), format)
+	}
+	b = append(append(binary.BigEndian.AppendUint32(b, uint32(len(head)+len(body))), head...), body...)
+	s.data = binary.BigEndian.AppendUint32(b, crc32.Update(previous.checksum(), castagnoli, b[len(previous.data):]))
+	s.base = cmp.Or(previous.base, len(s.data))
 }
 
-// decode returns all of a snapshot, or nothing. Time 1 of the queues is wall, milliseconds since 1970.
-func decode(data []byte, wall int64, crashed bool) (state, error) {
-	return decodeAt(data, 1, wall, crashed)
+// nextRecord returns the record that follows the first size bytes of data, and where it ends. The end is 0 if no
+// complete record follows. An older format counts as one record.
+func nextRecord(data []byte, size int) (record []byte, end int) {
+	from, to := max(size, firstRecord), len(data)-crc32.Size
+	if data[len(magic)] == format {
+		if from += lengthSize; from > to || int64(binary.BigEndian.Uint32(data[from-lengthSize:])) > int64(to-from) {
+			return nil, 0
+		}
+		to = from + int(binary.BigEndian.Uint32(data[from-lengthSize:]))
+	}
+	if from > to || crc32.Update(checksum(data, size), castagnoli, data[size:to]) != binary.BigEndian.Uint32(data[to:]) {
+		return nil, 0
+	}
+	return data[from:to], to + crc32.Size
 }
 
-// decodeAt is decode for a session in which wall is the time now.
-func decodeAt(data []byte, now, wall int64, crashed bool) (state, error) {
-	st := state{members: map[string]map[string]*inflight.Member{}}
-	head, r, err := parseSnapshot(data)
-	for err == nil && r.Left() > 0 {
-		s := saved{group: r.Text()}
-		if s.group == "" && head.format() > 1 {
-			st.losses = readLosses(r)
-			st.tallies = readTallies(r)
-			err = r.Err()
-			break
-		}
-		if st.members[s.group] == nil {
-			st.members[s.group] = map[string]*inflight.Member{}
-		}
-		s.read(&inflight.Reader{
-			Reader: r, Now: now, Age: wall - head.taken, Crashed: crashed, Members: st.members[s.group],
-		}, head.format())
-		st.subscriptions = append(st.subscriptions, s)
-		err = cmp.Or(r.Err(), entry.ValidateGroupName(s.group), entry.ValidateTopicName(s.topic))
-	}
-	if err != nil {
-		return state{}, err
-	}
-	return st, nil
-}
+var errDamaged = durable.ErrCorrupt.WithMsg("the snapshot has a wrong magic, format or checksum")
 
-// join adds the progress that another state of the same epoch has. known says whether a group still has offsets in a
-// topic: a subscription that only the other state has may have been deleted since.
-func (st *state) join(other state, known func(group, topic string) bool) {
-	index := make(map[groupTopic]int, len(st.subscriptions))
-	for i, x := range st.subscriptions {
-		index[groupTopic{x.group, x.topic}] = i
-	}
-	for _, x := range other.subscriptions {
-		i, found := index[groupTopic{x.group, x.topic}]
-		if !found && !known(x.group, x.topic) {
-			continue
-		}
-		if !found {
-			i = len(st.subscriptions)
-			st.subscriptions = append(st.subscriptions, saved{group: x.group, topic: x.topic})
-		}
-		st.subscriptions[i].join(x)
-	}
-}
+// parseSnapshot checks data and reads its last head. It leaves out all from the first damaged record on, which may be
+// the rest of an interrupted write.
+func parseSnapshot(data []byte) (*snapshot, error) { return new(snapshot).extend(data) }
 
-func (s *saved) join(other saved) {
-	for _, q := range other.queues {
-		i, found := searchQueues(s.queues, q.source, q.id)
-		if !found {
-			s.queues = slices.Insert(s.queues, i, &queue{source: q.source, id: q.id})
-		}
-		s.queues[i].Join(1, &q.Queue)
+// extend is parseSnapshot for data that begins with the data of s. At least one further record must follow.
+func (s *snapshot) extend(data []byte) (*snapshot, error) {
+	if len(data) < firstRecord || !bytes.HasPrefix(data, []byte(magic)) || data[len(magic)]-1 >= format {
+		return nil, errDamaged
 	}
-}
-
-// inFormat returns the snapshot for a node that reads no higher format than this one.
-func (s *snapshot) inFormat(highest int32) []byte {
-	if int32(s.format()) <= max(highest, 1) {
-		return s.data
+	var last []byte
+	size, base := len(s.data), s.base
+	for record, end := nextRecord(data, size); end > 0; record, end = nextRecord(data, size) {
+		last, size, base = record, end, cmp.Or(base, end)
 	}
-	if highest >= 2 { // only the head differs
-		_, r, _ := parseSnapshot(s.data)
-		return seal(append(s.appendHead(nil, byte(highest)), r.Take(r.Left())...))
+	if size == len(s.data) {
+		return nil, errDamaged
 	}
-	st, _ := decode(s.data, s.taken, false) // without subscriptions, groups go on from their committed offsets
-	b := s.appendHead(nil, 1)
-	for _, x := range st.subscriptions {
-		b = x.append(b, 1, 1)
-	}
-	return seal(b)
+	r := packed.NewReader(last, false)
+	next := readHead(r, data[len(magic)])
+	next.data, next.base = data[:size], base
+	return next, r.Err()
 }

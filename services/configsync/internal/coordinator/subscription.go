@@ -39,6 +39,9 @@ type subscription struct {
 	callers callers
 	warned  int64 // no warning about its queues is logged before
 
+	writer       *inflight.Writer // nil: no snapshot has the subscription
+	savedCallers []uint64
+
 	waiters  list.List          // of *waiter, the oldest first
 	attempts map[uint64]*waiter // those with an attempt id
 	timer    *time.Timer
@@ -84,6 +87,9 @@ func (g *group) subscribe(x saved) (*subscription, error) {
 func (sub *subscription) drop() {
 	s := sub.g.s
 	delete(sub.g.topics, sub.topic())
+	if sub.writer != nil {
+		sub.g.ended = append(sub.g.ended, sub.topic())
+	}
 	s.subscribed.Add(-1)
 	s.dirty.Store(true)
 	s.mu.Lock()
@@ -241,7 +247,25 @@ func (sub *subscription) sweep(now int64, out *swept) {
 		return
 	}
 	out.open += int64(open)
-	if out.snapshot != nil {
-		out.snapshot = saved{sub.g.name, sub.topic(), sub.callers.list(), sub.queues}.append(out.snapshot, now, format)
+}
+
+// save adds to a snapshot what has changed in the subscription, or all of it.
+func (sub *subscription) save(now int64, out *swept) {
+	x := saved{group: sub.g.name, topic: sub.topic(), callers: sub.callers.list()}
+	whole := out.whole || sub.writer == nil
+	if whole {
+		sub.writer = new(inflight.Writer)
+	}
+	for _, q := range sub.queues {
+		if whole {
+			q.MarkUnsaved()
+		}
+		if q.Changed() {
+			x.queues = append(x.queues, q)
+		}
+	}
+	if whole || len(x.queues) > 0 || sub.writer.Changed() || !slices.Equal(x.callers, sub.savedCallers) {
+		sub.writer.Now, sub.savedCallers = now, x.callers
+		out.record = x.append(out.record, sub.writer, format)
 	}
 }

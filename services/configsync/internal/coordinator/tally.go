@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"slices"
 	"strings"
-	"sync"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/instrument"
@@ -14,6 +13,12 @@ import (
 
 type groupTopic struct{ group, topic string }
 
+func (at groupTopic) append(b []byte) []byte {
+	return packed.AppendText(packed.AppendText(b, at.group), at.topic)
+}
+
+func (groupTopic) read(r *packed.Reader) groupTopic { return groupTopic{r.Text(), r.Text()} }
+
 // tally is what the filters of a group have dropped in a topic.
 type tally struct {
 	filtered int64
@@ -22,12 +27,24 @@ type tally struct {
 	matched  bool   // it has passed a message
 }
 
-// tallies has the counts of at most maxCount groups that have dropped a message. They outlive subscriptions: a
-// consumer with a wrong filter may be long gone when someone asks where the messages are. Its lock is taken last.
-type tallies struct {
-	mu  sync.Mutex
-	all map[groupTopic]tally
+func (t tally) append(b []byte) []byte {
+	b = packed.AppendText(b, t.filter)
+	for _, n := range [...]int64{t.filtered, t.missed, instrument.OneIf(t.matched)} {
+		b = binary.AppendUvarint(b, uint64(n))
+	}
+	return b
 }
+
+func (tally) read(r *packed.Reader) tally {
+	return tally{
+		filter: r.Text(), filtered: int64(r.Uvarint(maxCounted)), missed: int64(r.Uvarint(maxCounted)),
+		matched: r.Uvarint(1) == 1,
+	}
+}
+
+// tallies has the counts of at most maxCount groups that have dropped a message. They outlive subscriptions: a
+// consumer with a wrong filter may be long gone when someone asks where the messages are.
+type tallies struct{ notes[groupTopic, tally] }
 
 // noteFiltered counts messages that the group's filter has finished.
 func (sub *subscription) noteFiltered(n int64, source receipt.Source) {
@@ -56,17 +73,10 @@ func (ts *tallies) add(at groupTopic, filter string, missed int64, matched bool)
 	if t.filter != filter {
 		t = tally{filtered: t.filtered, filter: filter}
 	}
-	if ts.all == nil {
-		ts.all = map[groupTopic]tally{}
-	}
-	ts.all[at] = tally{t.filtered + missed, filter, t.missed + missed, t.matched || matched}
+	ts.put(at, tally{t.filtered + missed, filter, t.missed + missed, t.matched || matched})
 }
 
-func (ts *tallies) filter(at groupTopic) string {
-	ts.mu.Lock()
-	defer ts.mu.Unlock()
-	return ts.all[at].filter
-}
+func (ts *tallies) filter(at groupTopic) string { return ts.load(at).filter }
 
 func (ts *tallies) describe(group string) (all []*configsyncv1.GroupTally) {
 	ts.mu.Lock()
@@ -79,29 +89,5 @@ func (ts *tallies) describe(group string) (all []*configsyncv1.GroupTally) {
 		}
 	}
 	slices.SortFunc(all, func(a, b *configsyncv1.GroupTally) int { return strings.Compare(a.GetTopic(), b.GetTopic()) })
-	return all
-}
-
-// append adds them to a snapshot, after the losses.
-func (ts *tallies) append(b []byte) []byte {
-	ts.mu.Lock()
-	defer ts.mu.Unlock()
-	for at, t := range ts.all {
-		b = packed.AppendText(packed.AppendText(packed.AppendText(b, at.group), at.topic), t.filter)
-		for _, n := range [...]int64{t.filtered, t.missed, instrument.OneIf(t.matched)} {
-			b = binary.AppendUvarint(b, uint64(n))
-		}
-	}
-	return b
-}
-
-func readTallies(r *packed.Reader) map[groupTopic]tally {
-	all := map[groupTopic]tally{}
-	for r.Left() > 0 && r.Err() == nil {
-		at := groupTopic{r.Text(), r.Text()}
-		all[at] = tally{
-			filter: r.Text(), filtered: int64(r.Uvarint(1 << 61)), missed: int64(r.Uvarint(1 << 61)), matched: r.Uvarint(1) == 1,
-		}
-	}
 	return all
 }

@@ -1,9 +1,7 @@
 package inflight
 
 import (
-	"cmp"
 	"encoding/binary"
-	"maps"
 	"math"
 	"slices"
 
@@ -39,67 +37,120 @@ func bits(all ...bool) (n int64) {
 	return n
 }
 
-// Writer writes the queues of one subscription as ../coordinator/FORMAT.md says.
+// Writer writes the queues of one subscription as ../coordinator/FORMAT.md says, again and again: each time it writes
+// what has changed since the last time. A queue has one such writer at most. The zero value has written nothing.
 type Writer struct {
-	Now     int64
-	members map[*Member]int64
+	Now int64
+	// Older selects the formats 2 and 3. They have no changes, so the writer is used once and leaves no trace in a queue.
+	Older bool
+
+	numbers map[*Member]int64
+	members []savedMember // by number, from 1 on
+	leases  []*Lease      // that have changed since they were written
 }
 
-// Append appends the state of q.
+// Append appends what has changed in q.
 func (w *Writer) Append(b []byte, q *Queue) []byte {
 	b = binary.AppendUvarint(appendNumbers(b, int64(q.resetEpoch), q.next, bits(q.ordered)), q.latest)
-	b = appendNumbers(b, q.hold-w.Now, int64(q.voided), int64(len(q.open)))
-	var from int64
-	var last *Lease
-	for i := range q.open {
-		e := &q.open[i]
-		left := e.until - w.Now
-		if e.phase == due || e.deadline() <= w.Now {
-			left = 0
-		} else if e.phase == sent {
-			left = max(left, 1)
+	b = appendNumbers(b, q.hold-w.Now, int64(q.voided))
+	var changed []int64
+	added := q.open
+	if !w.Older {
+		b = appendNumbers(b, q.saved.below)
+		changed, added = q.takeChanges()
+	}
+	b = appendNumbers(b, int64(len(changed)+len(added)))
+	var at entryCursor
+	for _, offset := range changed {
+		if i, open := q.search(offset); open {
+			b = w.appendEntry(b, &q.open[i], &at)
+		} else {
+			b = w.appendEntry(b, &entry{offset: offset, phase: finished}, &at)
 		}
-		changed, history := e.lease != nil && e.lease != last, e.excused > 0 || e.suspicion > 0
-		flags := bits(e.lease != nil, changed, history, e.counted) | int64(e.phase)<<phaseShift
-		b, from = appendNumbers(b, e.offset-from, int64(e.attempts), left, flags), e.offset+1
-		if history {
-			b = appendNumbers(b, int64(e.excused), int64(e.suspicion))
-		}
-		if changed {
-			b, last = w.appendLease(b, e.lease), e.lease
-		}
+	}
+	for i := range added {
+		b = w.appendEntry(b, &added[i], &at)
+	}
+	return b
+}
+
+// entryCursor has what the next saved offset of a queue refers to.
+type entryCursor struct {
+	from  int64
+	lease *Lease
+}
+
+func (w *Writer) appendEntry(b []byte, e *entry, at *entryCursor) []byte {
+	left := e.until - w.Now
+	switch {
+	case e.phase >= due, w.Older && e.deadline() <= w.Now:
+		left = 0
+	case w.Older && e.phase == sent:
+		left = max(left, 1)
+	}
+	other, history := e.lease != nil && e.lease != at.lease, e.excused > 0 || e.suspicion > 0
+	flags := bits(e.lease != nil, other, history, e.counted) | int64(e.phase)<<phaseShift
+	b, at.from = appendNumbers(b, e.offset-at.from, int64(e.attempts), left, flags), e.offset+1
+	if history {
+		b = appendNumbers(b, int64(e.excused), int64(e.suspicion))
+	}
+	if other {
+		b, at.lease = w.appendLease(b, e.lease), e.lease
 	}
 	return b
 }
 
 func (w *Writer) appendLease(b []byte, l *Lease) []byte {
-	flags := bits(l.held > 0, l.Ordered, l.reported, l.begun, l.couldNotReport, l.uncertainSince > 0, l.arriveBy > 0)
+	holds := l.held > 0
+	flags := bits(holds, l.Ordered, l.reported, l.begun, l.couldNotReport,
+		holds && l.uncertainSince > 0, holds && l.arriveBy > 0)
 	b = appendNumbers(binary.AppendUvarint(b, l.Delivery), flags)
-	if l.held == 0 {
+	if !w.Older {
+		l.writer, l.changed = w, false
+	}
+	if !holds {
 		return b
 	}
 	b = appendNumbers(binary.AppendUvarint(b, l.Attempt), l.Invisible, l.Timeout, int64(l.MaxAttempts),
 		int64(l.suspicion), int64(l.sent), int64(l.acknowledged), w.Now-l.idleSince(), l.arriveBy-w.Now)
+	if !w.Older && l.uncertainSince > 0 {
+		b = appendNumbers(b, w.Now-l.uncertainSince)
+	}
 	m := l.Member
-	if number, known := w.members[m]; known || m == nil {
+	if number, known := w.numbers[m]; known || m == nil {
 		return appendNumbers(b, number)
 	}
-	if w.members == nil {
-		w.members = map[*Member]int64{}
+	if w.numbers == nil {
+		w.numbers = map[*Member]int64{}
 	}
-	w.members[m] = int64(len(w.members) + 1)
-	return appendNumbers(packed.AppendText(appendNumbers(b, w.members[m]), m.ID), w.Now-m.Seen, bits(m.Left))
+	w.members = append(w.members, savedMemberOf(m))
+	w.numbers[m] = int64(len(w.members))
+	return w.appendMember(packed.AppendText(appendNumbers(b, w.numbers[m]), m.ID), m)
 }
 
-// Reader reads the queues of one subscription. Errors are in the packed reader.
+func (w *Writer) appendMember(b []byte, m *Member) []byte {
+	b = appendNumbers(b, w.Now-m.Seen, bits(m.Left))
+	if w.Older {
+		return b
+	}
+	return appendNumbers(b, min(w.Now-m.progress, maxLeft))
+}
+
+// Reader reads the queues of one subscription: first all that one Writer wrote, in that order. After Finish the queues
+// are as they were at the writer, with the times of its clock. Resume then hands them to a new coordinator. Errors are
+// in the packed reader.
 type Reader struct {
 	*packed.Reader
+	Older   bool  // as in Writer
+	Written int64 // the writer's Now
+
 	Now, Age int64 // Age is the time since the snapshot
 	// Crashed says that the snapshot may not be the last state of its coordinator.
 	Crashed bool
-	// Members holds the group's members by id; the reader adds to them.
+	// Members holds the group's members by id; Resume adds to them.
 	Members map[string]*Member
 
+	queues   map[*Queue]bool
 	numbered []*Member
 	leases   map[uint64]*Lease
 }
@@ -110,13 +161,8 @@ func (r *Reader) count() int32 { return int32(r.Uvarint(math.MaxInt32 - 1)) }
 
 func (r *Reader) suspicion() uint8 { return uint8(r.Uvarint(isolated)) }
 
-// remaining returns when a time ends of which so much was left at the snapshot.
-func (r *Reader) remaining(left int64) int64 { return r.Now + max(0, left-max(r.Age, 0)) }
-
-func (r *Reader) head() Queue {
-	return Queue{
-		resetEpoch: uint32(r.number(math.MaxUint32)), next: r.number(maxSaved), ordered: r.number(1) == 1,
-	}
+func (r *Reader) head(q *Queue) {
+	q.resetEpoch, q.next, q.ordered = uint32(r.number(math.MaxUint32)), r.number(maxSaved), r.number(1) == 1
 }
 
 // push adds an open offset that was read.
@@ -125,81 +171,89 @@ func (r *Reader) push(q *Queue, e entry) {
 		r.Failf("open offset %d is not below next, %d", e.offset, q.next)
 	}
 	q.open = append(q.open, e)
-	if e.phase == due {
-		q.enter(&e)
-	}
 }
 
-// Read reads what Append wrote. Finish follows the last queue.
-func (r *Reader) Read() Queue {
-	q := r.head()
+// Read applies to q what a call of Append wrote.
+func (r *Reader) Read(q *Queue) {
+	if r.queues == nil {
+		r.queues = map[*Queue]bool{}
+	}
+	r.queues[q] = true
+	r.head(q)
 	q.latest = r.Uvarint(math.MaxUint64)
-	q.hold, q.voided = r.remaining(r.number(maxLeft)), int(r.count())
-	var lease *Lease
-	for n, from := r.Count(), int64(0); n > 0 && r.Err() == nil; n-- {
-		e := entry{offset: from + r.number(maxSaved), attempts: r.count()}
-		left, flags := r.number(maxLeft), r.number(uint64(due+1)<<phaseShift-1)
-		from, e.until = e.offset+1, r.remaining(left)
-		e.phase, e.counted = phase(flags>>phaseShift), flags&isCounted != 0
-		if flags&hasHistory != 0 {
-			e.excused, e.suspicion = min(r.count(), e.attempts), r.suspicion()
-		}
-		if flags&newDelivery != 0 {
-			lease = r.lease()
-		}
-		if flags&hasLease != 0 {
-			e.lease = lease
-		}
-		if e.phase <= sent && e.lease == nil {
-			r.Failf("open offset %d is held without a lease", e.offset)
-			break
-		}
-		if e.held() {
-			r.resume(&e, left > 0)
-		}
-		r.push(&q, e)
+	q.hold, q.voided = r.Written+r.number(maxLeft), int(r.count())
+	var below int64
+	if !r.Older {
+		below = r.number(uint64(q.next))
 	}
-	return q
+	kept, _ := q.search(below)
+	q.open = q.open[:kept]
+	var at entryCursor
+	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
+		if e := r.entry(&at); e.offset >= below {
+			r.push(q, e)
+		} else if i, open := q.search(e.offset); open {
+			q.open[i] = e
+		} else {
+			r.Failf("offset %d has changed, but was not open", e.offset)
+		}
+	}
 }
 
-// resume gives a member time to report about a message that it holds, which it could not while no coordinator led.
-func (r *Reader) resume(e *entry, running bool) {
-	l := e.lease
-	l.held++
-	if !running {
-		return
+func (r *Reader) entry(at *entryCursor) entry {
+	e := entry{offset: at.from + r.number(maxSaved), attempts: r.count(), until: r.Written + r.number(maxLeft)}
+	flags := r.number(uint64(finished+1)<<phaseShift - 1)
+	at.from, e.phase, e.counted = e.offset+1, phase(flags>>phaseShift), flags&isCounted != 0
+	if flags&hasHistory != 0 {
+		e.excused, e.suspicion = min(r.count(), e.attempts), r.suspicion()
 	}
-	l.couldNotReport = l.couldNotReport || e.phase == sent && !l.renewed() && e.until == r.Now
-	e.until = max(e.until, r.Now+Grace)
+	if flags&newDelivery != 0 {
+		at.lease = r.lease()
+	}
+	if flags&hasLease != 0 {
+		e.lease = at.lease
+	}
+	if e.phase <= sent && e.lease == nil {
+		r.Failf("open offset %d is held without a lease", e.offset)
+	}
+	return e
 }
 
+// lease reads a lease into the one that has its delivery.
 func (r *Reader) lease() *Lease {
-	l := &Lease{Delivery: r.Uvarint(math.MaxUint64)}
+	delivery := r.Uvarint(math.MaxUint64)
+	l := r.leases[delivery]
+	if l == nil {
+		if r.leases == nil {
+			r.leases = map[uint64]*Lease{}
+		}
+		l = &Lease{Delivery: delivery}
+		r.leases[delivery] = l
+	}
 	flags := r.number(1<<7 - 1)
 	set := func(bit int) bool { return flags>>bit&1 == 1 }
 	l.Ordered, l.reported, l.begun, l.couldNotReport = set(1), set(2), set(3), set(4)
-	if set(0) {
-		l.Attempt, l.Invisible, l.Timeout = r.Uvarint(math.MaxUint64), r.number(maxLeft), r.number(maxSaved)
-		l.MaxAttempts, l.suspicion, l.sent, l.acknowledged = r.count(), r.suspicion(), r.count(), r.count()
-		l.active = r.Now - r.number(maxLeft) - max(r.Age, 0)
-		if left := r.number(maxLeft); set(6) {
-			l.arriveBy = max(r.remaining(left), r.Now+Unconfirmed)
-		}
-		if set(5) || r.Crashed {
-			l.uncertainSince, l.staysUncertain = r.Now, set(5)
-		}
-		if l.Member = r.member(); l.Member == nil {
-			l.Timeout = 0
-		}
+	if !set(0) {
+		return l
 	}
-	if r.leases == nil {
-		r.leases = map[uint64]*Lease{}
+	l.Attempt, l.Invisible, l.Timeout = r.Uvarint(math.MaxUint64), r.number(maxLeft), r.number(maxSaved)
+	l.MaxAttempts, l.suspicion, l.sent, l.acknowledged = r.count(), r.suspicion(), r.count(), r.count()
+	l.active, l.arriveBy, l.uncertainSince = r.Written-r.number(maxLeft), 0, 0
+	if left := r.number(maxLeft); set(6) {
+		l.arriveBy = r.Written + left
 	}
-	r.leases[l.Delivery] = cmp.Or(r.leases[l.Delivery], l)
-	return r.leases[l.Delivery]
+	if set(5) {
+		l.uncertainSince = r.Written
+	}
+	if set(5) && !r.Older {
+		l.uncertainSince = max(1, r.Written-r.number(maxLeft))
+	}
+	if l.Member = r.member(); l.Member == nil {
+		l.Timeout = 0
+	}
+	return l
 }
 
-// member reads a member. The time without a coordinator does not count as its silence.
 func (r *Reader) member() *Member {
 	switch n := r.Uvarint(uint64(len(r.numbered) + 1)); {
 	case n == 0:
@@ -207,23 +261,37 @@ func (r *Reader) member() *Member {
 	case n <= uint64(len(r.numbered)):
 		return r.numbered[n-1]
 	}
-	m := &Member{ID: r.Text(), Seen: r.Now - r.number(maxLeft), Left: r.number(1) == 1, progress: -maxLeft}
-	if same := r.Members[m.ID]; same != nil && !m.Left && same.Seen == m.Seen {
-		m = same
-	} else if !m.Left && (same == nil || same.Seen < m.Seen) { // else it was forgotten, and has come back since
-		r.Members[m.ID] = m
-	}
+	m := &Member{ID: r.Text()}
+	r.readMember(m)
 	r.numbered = append(r.numbered, m)
 	return m
 }
 
-// Finish hands the leases that were read to their members, the oldest first.
+func (r *Reader) readMember(m *Member) {
+	m.Seen, m.Left, m.progress = r.Written-r.number(maxLeft), r.number(1) == 1, -maxLeft
+	if !r.Older {
+		m.progress = r.Written - r.number(maxLeft)
+	}
+}
+
+// Finish follows the last Read, if there was no error.
 func (r *Reader) Finish() {
-	for _, delivery := range slices.Sorted(maps.Keys(r.leases)) {
-		l := r.leases[delivery]
-		held := l.held
-		for l.held = 0; l.held < held; {
-			l.hold()
+	for q := range r.queues {
+		q.open = slices.DeleteFunc(q.open, func(e entry) bool { return e.phase == finished })
+		for i := range q.open {
+			if e := &q.open[i]; e.held() {
+				e.lease.held++
+			} else {
+				q.enter(e)
+			}
+		}
+	}
+	for delivery, l := range r.leases {
+		if l.held == 0 { // its terms may be out of date
+			*l = Lease{
+				Delivery: delivery, Ordered: l.Ordered, reported: l.reported, begun: l.begun, couldNotReport: l.couldNotReport,
+			}
+			delete(r.leases, delivery)
 		}
 	}
 }

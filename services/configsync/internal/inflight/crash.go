@@ -14,7 +14,8 @@ func (q *Queue) Hold(until int64) { q.hold = max(q.hold, until) }
 func (q *Queue) Trust(hold int64) {
 	q.hold = min(q.hold, hold)
 	for i := range q.open {
-		if l := q.open[i].lease; l != nil && !l.staysUncertain {
+		if l := q.open[i].lease; l != nil && !l.staysUncertain && l.uncertainSince > 0 {
+			l.touch()
 			l.uncertainSince = 0
 		}
 	}

@@ -12,6 +12,9 @@
 // Only a message's own failures count toward its limit of attempts. A delivery that ends without a report may have
 // failed through another message, so it is excused, and the message is handed out alone the next time: expiry.go.
 //
+// A queue notes what changes in it, so that saving it costs no more than the work that was done: changes.go. Whatever
+// changes an open offset or a lease calls touch.
+//
 // Times are milliseconds of the caller's clock, above 0.
 //
 // What this package does not do: it has no clock, lock, disk or network, and sees no message.

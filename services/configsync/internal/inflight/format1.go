@@ -31,9 +31,10 @@ func (w *Writer) AppendFormat1(b []byte, q *Queue) []byte {
 	return b
 }
 
-// ReadFormat1 reads a queue that release 2 wrote.
+// ReadFormat1 reads a queue that release 2 wrote. Finish and Resume have nothing to add to it.
 func (r *Reader) ReadFormat1() Queue {
-	q := r.head()
+	q := Queue{}
+	r.head(&q)
 	var lease *Lease
 	for n, from := r.Count(), int64(0); n > 0 && r.Err() == nil; n-- {
 		e := entry{offset: from + r.number(maxSaved), attempts: r.count(), phase: postponed, counted: true}

@@ -8,6 +8,7 @@ func (q *Queue) Join(now int64, other *Queue) {
 		return
 	}
 	q.Follow(now, other.resetEpoch, 0)
+	q.MarkUnsaved()
 	var kept []entry
 	for _, e := range q.open {
 		i, open := other.search(e.offset)

@@ -44,6 +44,9 @@ type Lease struct {
 	position                 int64 // Member.handed at its start
 	leasedAt                 int64 // 0: by an earlier coordinator
 	place                    *list.Element
+
+	writer  *Writer // that has saved it; nil: none has
+	changed bool    // since then
 }
 
 func (l *Lease) renewed() bool { return l.Timeout > 0 }
@@ -100,6 +103,7 @@ func (l *Lease) report(now int64) {
 		if older != l && !older.begun && older.leasedAt+reorderWindow > l.leasedAt || older.position > l.position {
 			break
 		}
+		older.touch()
 		older.begun, older.active = true, now
 	}
 }

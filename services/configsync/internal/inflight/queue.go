@@ -14,6 +14,7 @@ const (
 	moving                 // on its way to another topic
 	postponed              // counted, and its time is fixed
 	due                    // it may be handed out again
+	finished               // only in a snapshot: the offset is no longer open
 )
 
 // entry is an open offset.
@@ -50,6 +51,8 @@ type Queue struct {
 	voided     int        // messages that a member held at a reset and has not reported about
 	used       bool       // this coordinator has handed out messages
 	newFirst   bool       // new messages get the larger half of the next batch
+
+	saved savedQueue
 }
 
 // backlog finds due entries of one kind without a scan from the start.
@@ -73,6 +76,7 @@ func (q *Queue) enter(e *entry) {
 }
 
 func (q *Queue) leave(e *entry) {
+	q.touch(e)
 	if e.phase == due {
 		q.backlogOf(e).count--
 	} else if e.held() {
@@ -82,6 +86,7 @@ func (q *Queue) leave(e *entry) {
 
 func (q *Queue) setPhase(e *entry, to phase) {
 	if e.held() && to <= sent {
+		q.touch(e)
 		e.phase = to
 		return
 	}
@@ -132,6 +137,7 @@ func (q *Queue) Follow(now int64, resetEpoch uint32, offset int64) {
 				q.voided, q.hold = q.voided+1, now+afterReset
 			}
 		}
+		q.MarkUnsaved()
 		q.remove(0, len(q.open))
 		q.resetEpoch, q.next = resetEpoch, q.begin
 	}
@@ -175,6 +181,7 @@ func (q *Queue) Truncate(end int64) {
 			q.Stray(0)
 		}
 	}
+	q.MarkUnsaved()
 	q.remove(i, len(q.open))
 	q.next = min(q.next, end)
 }

@@ -12,7 +12,7 @@ const (
 	Superseded        // the message was handed out again since
 )
 
-// current returns the entry of an offset if this delivery has it.
+// current returns the entry of an offset if this delivery has it. The caller may change the entry and its lease.
 func (q *Queue) current(offset int64, delivery uint64) (*entry, Result) {
 	switch i, open := q.search(offset); {
 	case !open:
@@ -20,6 +20,7 @@ func (q *Queue) current(offset int64, delivery uint64) (*entry, Result) {
 	case !q.open[i].of(delivery):
 		return nil, Superseded
 	default:
+		q.touch(&q.open[i])
 		return &q.open[i], Applied
 	}
 }

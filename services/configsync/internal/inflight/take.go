@@ -62,6 +62,7 @@ func (q *Queue) Repeat(now int64, l *Lease) (runs []Run) {
 		default:
 			continue
 		}
+		q.touch(e)
 		runs = appendRun(runs, e, Deliver)
 	}
 	return runs
@@ -168,7 +169,10 @@ func (l *Lease) exhausts(e *entry) bool {
 func (q *Queue) give(now int64, l *Lease, runs []Run, e *entry, action Action) []Run {
 	if q.ordered && q.latest != l.Delivery {
 		for i := range q.open {
-			q.open[i].lease = nil // a new delivery ends all older ones
+			if other := &q.open[i]; other.lease != nil { // a new delivery ends all older ones
+				q.touch(other)
+				other.lease = nil
+			}
 		}
 	}
 	// RocketMQ's push consumers compare the number of the attempt with the limit themselves, and so does Tandem's.

@@ -108,10 +108,12 @@ func (w *walk) acknowledge(h handle) {
 func (w *walk) reload() {
 	r := &Reader{
 		Reader: packed.NewReader((&Writer{Now: w.now}).Append(nil, &w.Queue), false),
-		Now:    w.now, Members: map[string]*Member{},
+		Now:    w.now, Written: w.now, Members: map[string]*Member{},
 	}
-	q := r.Read()
+	var q Queue
+	r.Read(&q)
 	r.Finish()
+	r.Resume()
 	if r.Err() != nil || r.Left() > 0 {
 		w.t.Fatalf("%v, %d bytes left", r.Err(), r.Left())
 	}
@@ -156,7 +158,7 @@ func TestASnapshotThatEndsEarlyIsRefused(t *testing.T) {
 	saved := (&Writer{Now: r.now}).Append(nil, &r.Queue)
 	for n := range saved {
 		reader := &Reader{Reader: packed.NewReader(saved[:n], false), Now: r.now, Members: map[string]*Member{}}
-		reader.Read()
+		reader.Read(new(Queue))
 		why := fmt.Sprint(reader.Err())
 		if !strings.Contains(why, "ends in the middle") && !strings.Contains(why, "a number that is not one") {
 			t.Errorf("%d of %d bytes: %v", n, len(saved), reader.Err())

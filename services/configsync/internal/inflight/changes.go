@@ -1,0 +1,109 @@
+package inflight
+
+import "slices"
+
+// queueHead is what a snapshot has of a queue beside its open offsets. No queue has the zero value.
+type queueHead struct {
+	next, hold     int64
+	latest         uint64
+	voided         int
+	resetEpoch     uint32
+	ordered, valid bool
+}
+
+func (q *Queue) head() queueHead {
+	return queueHead{q.next, q.hold, q.latest, q.voided, q.resetEpoch, q.ordered, true}
+}
+
+// savedQueue says how a queue differs from what was written of it. With the zero value all of it is written.
+type savedQueue struct {
+	head queueHead
+	// The open offsets from below on are all new. So a message that is finished between two snapshots is never noted.
+	below   int64
+	changed []int64 // offsets that were written as open; unsorted, and with repeats
+}
+
+// spareChanges is by how many the noted changes may outnumber the open offsets. Beyond it the whole queue is cheaper.
+const spareChanges = 1024
+
+// touch notes that an open offset or its lease changes, or that the offset is finished.
+func (q *Queue) touch(e *entry) {
+	if e.lease != nil {
+		e.lease.touch()
+	}
+	s := &q.saved
+	switch n := len(s.changed); {
+	case e.offset >= s.below || n > 0 && s.changed[n-1] == e.offset:
+	case n > len(q.open)+spareChanges:
+		q.MarkUnsaved()
+	default:
+		s.changed = append(s.changed, e.offset)
+	}
+}
+
+// touch notes that the lease changes.
+func (l *Lease) touch() {
+	if l.writer != nil && !l.changed {
+		l.changed, l.writer.leases = true, append(l.writer.leases, l)
+	}
+}
+
+// MarkUnsaved makes the next Append write the whole queue.
+func (q *Queue) MarkUnsaved() { q.saved = savedQueue{} }
+
+// Changed reports whether Append has anything to write.
+func (q *Queue) Changed() bool { return q.saved.head != q.head() || len(q.saved.changed) > 0 }
+
+// takeChanges returns the changed offsets, ascending, and the new entries. The queue then counts as saved.
+func (q *Queue) takeChanges() (changed []int64, added []entry) {
+	first, _ := q.search(q.saved.below)
+	changed = q.saved.changed
+	slices.Sort(changed)
+	q.saved = savedQueue{head: q.head(), below: q.next}
+	return slices.Compact(changed), q.open[first:]
+}
+
+// savedMember is a member as it was last written.
+type savedMember struct {
+	member         *Member
+	seen, progress int64
+	left           bool
+}
+
+func savedMemberOf(m *Member) savedMember { return savedMember{m, m.Seen, m.progress, m.Left} }
+
+func (s savedMember) changed() bool { return s != savedMemberOf(s.member) }
+
+// Changed reports whether AppendRest has anything to write.
+func (w *Writer) Changed() bool {
+	return len(w.leases) > 0 || slices.ContainsFunc(w.members, savedMember.changed)
+}
+
+// AppendRest follows the changed queues. It appends the changed leases and members that these have not brought along.
+func (w *Writer) AppendRest(b []byte) []byte {
+	leases := slices.DeleteFunc(w.leases, func(l *Lease) bool { return !l.changed })
+	b, w.leases = appendNumbers(b, int64(len(leases))), nil
+	for _, l := range leases {
+		b = w.appendLease(b, l)
+	}
+	for i, saved := range w.members {
+		if saved.changed() {
+			b, w.members[i] = w.appendMember(appendNumbers(b, int64(i+1)), saved.member), savedMemberOf(saved.member)
+		}
+	}
+	return appendNumbers(b, 0)
+}
+
+// ReadRest reads what AppendRest wrote.
+func (r *Reader) ReadRest() {
+	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
+		r.lease()
+	}
+	for r.Err() == nil {
+		n := r.Uvarint(uint64(len(r.numbered)))
+		if n == 0 {
+			return
+		}
+		r.readMember(r.numbered[n-1])
+	}
+}

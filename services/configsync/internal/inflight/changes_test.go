@@ -1,0 +1,157 @@
+package inflight
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/tandemlog/tandem/pkg/packed"
+)
+
+// changeWalk calls every method that changes a queue at random, on two queues that share leases and members.
+type changeWalk struct {
+	*rand.Rand
+	now      int64
+	queues   [2]Queue
+	members  [2]Member
+	delivery uint64
+	ordered  bool
+}
+
+func (w *changeWalk) newLease() *Lease {
+	w.delivery++
+	l := &Lease{
+		Delivery: w.delivery, Attempt: w.Uint64N(3), Member: &w.members[w.IntN(2)], Invisible: invisible,
+		MaxAttempts: 4, MaxOpen: 20, Ordered: w.ordered,
+	}
+	if l.Member == &w.members[0] {
+		l.Timeout = 3 * invisible
+	}
+	return l
+}
+
+func (w *changeWalk) step() {
+	q := &w.queues[w.IntN(2)]
+	offset, delivery := q.next, w.delivery
+	if len(q.open) > 0 {
+		e := &q.open[w.IntN(len(q.open))]
+		if offset = e.offset; e.lease != nil {
+			delivery = e.lease.Delivery
+		}
+	}
+	switch n := w.IntN(100); {
+	case n < 15:
+		l := w.newLease()
+		for i := range w.queues {
+			w.queues[i].Take(w.now, l, 3, true)
+		}
+	case n < 20:
+		q.TakeAlone(w.now, w.newLease())
+	case n < 40:
+		q.Sent(w.now, offset, delivery, w.IntN(2) == 0)
+	case n < 55:
+		q.Acknowledge(w.now, offset, delivery)
+	case n < 62:
+		q.Postpone(w.now, offset, delivery, w.now+w.Int64N(invisible))
+	case n < 65:
+		q.Return(offset, delivery, w.IntN(2) == 0)
+	case n < 75:
+		w.now += w.Int64N(invisible / 2)
+	default:
+		w.rareStep(q, offset, delivery)
+	}
+}
+
+func (w *changeWalk) rareStep(q *Queue, offset int64, delivery uint64) {
+	switch m := &w.members[w.IntN(2)]; w.IntN(14) {
+	case 0:
+		q.Prolong(w.now, offset, delivery)
+	case 1:
+		q.Arrived(offset, delivery)
+	case 2:
+		q.Repeat(w.now, w.newLease())
+	case 3:
+		q.Skip(w.now, delivery, offset, offset+8, []int64{offset + 1, offset + 6})
+	case 4:
+		q.Follow(w.now, q.resetEpoch+w.Uint32N(2), offset)
+	case 5:
+		q.Voided(w.now, delivery)
+	case 6:
+		q.Truncate(offset)
+	case 7:
+		q.Join(w.now, &Queue{resetEpoch: q.resetEpoch, next: offset + 2, open: []entry{{offset: offset, phase: due}}})
+	case 8:
+		q.used = false
+		l := w.newLease()
+		l.Ordered = true
+		q.Adopt(w.now, l, q.next+1, false)
+	case 9:
+		q.Trust(w.now)
+	case 10:
+		q.Hold(w.now + 100)
+	case 11:
+		q.AcknowledgeLost(offset, w.delivery+1)
+	case 12:
+		m.Seen = w.now
+	default:
+		m.Left = !m.Left
+	}
+}
+
+// describe returns the queues in a format that leaves no trace in them.
+func describe(queues *[2]Queue, now int64) []byte {
+	w := Writer{Now: now, Older: true}
+	return w.Append(w.Append(nil, &queues[0]), &queues[1])
+}
+
+// TestChangesGiveTheState fails if a method changes an offset or a lease without a call of touch.
+func TestChangesGiveTheState(t *testing.T) {
+	for seed := range uint64(300) {
+		w := &changeWalk{Rand: rand.New(rand.NewPCG(seed, 3)), now: start, ordered: seed%3 == 0}
+		w.members = [2]Member{{ID: "push", Seen: start}, {ID: "simple", Seen: start}}
+		w.queues[0].SetBounds(0, 1<<20)
+		w.queues[1].SetBounds(0, 1<<20)
+		var writer Writer
+		var reader Reader
+		var read [2]Queue
+		for range 30 {
+			for range w.IntN(8) {
+				w.step()
+			}
+			writer.Now, reader.Written = w.now, w.now
+			for i := range w.queues {
+				if w.queues[i].Changed() {
+					reader.Reader = packed.NewReader(writer.Append(nil, &w.queues[i]), false)
+					reader.Read(&read[i])
+					want(t, reader.Err(), nil)
+				}
+			}
+			if writer.Changed() {
+				reader.Reader = packed.NewReader(writer.AppendRest(nil), false)
+				reader.ReadRest()
+				want(t, reader.Err(), nil)
+			}
+			if got, live := describe(finishedCopy(&read), w.now), describe(&w.queues, w.now); !bytes.Equal(got, live) {
+				t.Fatalf("seed %d: the changes give\n%x, but the queues have\n%x", seed, got, live)
+			}
+		}
+	}
+}
+
+// finishedCopy returns what Finish would make of queues, which can then take further changes.
+func finishedCopy(queues *[2]Queue) *[2]Queue {
+	copies, leases := *queues, map[*Lease]*Lease{nil: nil}
+	r := Reader{queues: map[*Queue]bool{&copies[0]: true, &copies[1]: true}}
+	for q := range r.queues {
+		q.open = slices.Clone(q.open)
+		for i, e := range q.open {
+			if _, copied := leases[e.lease]; !copied {
+				leases[e.lease] = new(*e.lease)
+			}
+			q.open[i].lease = leases[e.lease]
+		}
+	}
+	r.Finish()
+	return &copies
+}
