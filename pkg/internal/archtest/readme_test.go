@@ -15,8 +15,8 @@ import (
 func TestReadme(t *testing.T) { bad, err := checkReadme(tree()); report(t, bad); fail(t, err) }
 
 var (
-	link     = regexp.MustCompile(`\]\(([^)\s]+)\)`)
-	fence    = regexp.MustCompile("(?ms)^```.*?^```$")
+	link     = regexp.MustCompile(`(?m)(?:\]\(|^\[[^]^]+\]: +|\b(?:src|href)=")([^)"\s]+)`)
+	fence    = regexp.MustCompile("(?ms)^ *```.*?^ *```$")
 	quoted   = regexp.MustCompile("`([^`\n]+)`")
 	ourPath  = regexp.MustCompile(`^(?:services|pkg|deploy|proto|gen|\.github|\.ci)/[\w./{},*-]*$`)
 	testName = regexp.MustCompile(`\bTest[A-Z]\w*[^\W_]\b`)
@@ -34,7 +34,7 @@ func checkReadme(tree fs.FS) (bad []string, err error) {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && (name == ".git" || name == "bin" || name == ".bin"):
+		case d.IsDir() && (name == ".git" || name == "bin" || name == ".bin" || name == "dist"):
 			return fs.SkipDir
 		case path.Ext(name) != ".md" && !strings.HasSuffix(name, "_test.go") && name != "Makefile":
 			return nil
@@ -122,10 +122,15 @@ func braces(text string) []string {
 	return all
 }
 
-// anchors are the names of headings in links.
+// anchors are the names of headings in links. A repeated heading gets a number.
 func anchors(text string) (all []string) {
+	seen := map[string]int{}
 	for _, m := range heading.FindAllStringSubmatch(text, -1) {
-		all = append(all, strings.ReplaceAll(strings.ToLower(noSlug.ReplaceAllString(m[1], "")), " ", "-"))
+		name := strings.ReplaceAll(strings.ToLower(noSlug.ReplaceAllString(m[1], "")), " ", "-")
+		if seen[name]++; seen[name] > 1 {
+			name = fmt.Sprintf("%s-%d", name, seen[name]-1)
+		}
+		all = append(all, name)
 	}
 	return all
 }
@@ -143,13 +148,17 @@ func TestReadmeBites(t *testing.T) {
 		t.Errorf("%v, %v", bad, err)
 	}
 	for text, want := range map[string]string{
-		"[x](#b)":                    "README.md: no heading is #b",
-		"[x](d.md)":                  "README.md: there is no d.md",
-		"# A, b c\n[x](docs/c.md#e)": "README.md: no heading is docs/c.md#e",
-		"`pkg/{a,c}`":                "README.md: there is no pkg/c",
-		"TestGone":                   "README.md: there is no test TestGone",
-		"`make tea`":                 "README.md: make has no target tea",
-		"```sh\nmake coffee # \n```": "README.md: make has no target coffee",
+		"[x](#b)":                      "README.md: no heading is #b",
+		"[x](d.md)":                    "README.md: there is no d.md",
+		"# A, b c\n[x](docs/c.md#e)":   "README.md: no heading is docs/c.md#e",
+		"[x](d.md \"title\")":          "README.md: there is no d.md",
+		"[x]: d.md":                    "README.md: there is no d.md",
+		`<img src="d.svg">`:            "README.md: there is no d.svg",
+		"# A\n# A\n[x](#a-1)[y](#a-2)": "README.md: no heading is #a-2",
+		"`pkg/{a,c}`":                  "README.md: there is no pkg/c",
+		"TestGone":                     "README.md: there is no test TestGone",
+		"`make tea`":                   "README.md: make has no target tea",
+		"```sh\nmake coffee # \n```":   "README.md: make has no target coffee",
 	} {
 		made["README.md"] = file(text)
 		if bad, err := checkReadme(made); err != nil || !slices.Equal(bad, []string{want}) {

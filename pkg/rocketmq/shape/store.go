@@ -81,7 +81,7 @@ func (s *store) readCheckpoint() error {
 		s.Own = s.Own || s.has(name)
 	}
 	const (
-		tandem, noted = 4064, 4080 // services/storage/internal/commitlog/checkpoint/FORMAT.md
+		tandem, noted = 4064, 4080 // services/storage/internal/commitlog/FORMAT.md
 		size          = 4096
 		latest        = 1 << 42 // a time in ms: DLedger's checkpoint is a text
 	)
