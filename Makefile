@@ -178,8 +178,13 @@ pgo: ## Merge the profiles of broker that make bench PROFILE=folder took into se
 	go tool pprof -proto -output services/broker/default.pgo $(or $(PROFILE),$(error name the folder: PROFILE=folder))/this-*__broker-broker[01].prof
 
 .PHONY: generate
-generate: $(BUF) ## Generate gen/ from proto/.
+generate: $(BUF) ## Generate gen/ from proto/, and then the reference pages.
 	$(BUF) generate
+	@$(MAKE) reference
+
+.PHONY: reference
+reference: ## Generate the reference pages for keys and commands, and the examples with every key, from the code.
+	@go test -vet=off -count=1 ./services/tandemctl/internal/reference -update
 
 .PHONY: lint
 lint: $(BUF) $(LINT) $(PYTOOLS) $(WEBTOOLS) ## Lint protos and code; check that the protos keep what the releases had, and that gen/ and go.mod are up to date.
@@ -230,7 +235,7 @@ ci-simulation:
 .PHONY: ci-processes
 ci-processes:
 	@.ci/stage demo go run ./deploy/e2e/demo -bin $(BIN)
-	@.ci/stage e2e go test -vet=off -count=1 -timeout 5m ./deploy/e2e/...
+	@TANDEM_TEST_BIN=$(abspath $(BIN)) .ci/stage e2e go test -vet=off -count=1 -timeout 5m ./deploy/e2e/...
 	@.ci/stage console $(MAKE) -o build console
 	@.ci/stage failover go run ./deploy/e2e/torture -bin $(BIN) -form mixed -short -noisy -parallel 5
 	@.ci/stage delivery go run ./deploy/e2e/delivery -bin $(BIN) -delayed 20000 -duration 15s -waiting 200000 \

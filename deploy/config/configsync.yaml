@@ -1,123 +1,165 @@
-# Every key of the config sync service with its default, as `configsync -print-config` writes them. An unknown key is an
-# error, a key that is left out has this value. Then count the environment, TANDEM_CONFIGSYNC_<KEY> as in
-# TANDEM_CONFIGSYNC_PEERS=a:10921,b:10921, and last -set key=value.
+# Every key of the program configsync with its default, as `configsync -print-config` prints it.
+# Your own file needs only the keys that you change. `make reference` generates this file.
 telemetry:
-  # where spans and metrics go: none, stdout or otlp
+  # Selects where traces and metrics are sent: none, stdout or otlp. The debug port serves /metrics
+  # in any case.
   exporter: none
-  # where spans go: none, stdout or otlp; empty: as OTEL_TRACES_EXPORTER says, or else exporter
+  # Selects where traces are sent: none, stdout or otlp. If it is empty, the variable
+  # OTEL_TRACES_EXPORTER decides, and then `telemetry.exporter`.
   tracesExporter: ""
-  # where metrics go besides /metrics: none or otlp; empty: as OTEL_METRICS_EXPORTER says, or else exporter
+  # Selects where metrics are pushed: none or otlp. If it is empty, the variable
+  # OTEL_METRICS_EXPORTER decides, and then `telemetry.exporter`.
   metricsExporter: ""
-  # OTLP collector (gRPC), host:port or http(s)://host:port; empty: that of OTEL_EXPORTER_OTLP_ENDPOINT
+  # The gRPC address of an OTLP collector, as host:port or as an http or https URL. If it is empty,
+  # the variable OTEL_EXPORTER_OTLP_ENDPOINT is used.
   endpoint: ""
-  # part of the traces that begin here that is recorded, 0 to 1
+  # The fraction of new traces that the process records, from 0 to 1.
   sampleRatio: 1.0
-  # info, debug, warn or error
+  # The lowest level of the lines that the process logs: debug, info, warn or error.
   logLevel: info
-  # text or json
+  # The format of the lines that the process logs: text or json.
   logFormat: text
-  # address of metrics, health and pprof; empty: none
+  # The address of the debug port, which serves metrics, health checks and profiles without a login.
+  # An empty value closes the port.
   debugListen: "127.0.0.1:10923"
-  # /metrics, which has no login, leaves out the series that name a topic or a consumer group
+  # If true, /metrics leaves out the series that name a topic or a consumer group.
   hideNames: false
-  # service.instance.id; empty: made of host and process
+  # The value of service.instance.id in traces and metrics. If it is empty, the value is made from
+  # the host name and the process id.
   instance: ""
-  # bounds the last flush of telemetry; 0: 2s
+  # How long a stopping process may take to send its last traces and metrics. 0 means 2s.
   shutdownTimeout: 2s
-# bounds a stop; 0: 9s, below the ten seconds after which container engines kill
+# How long the process may take to stop. 0 means 9s, which is below the 10s after which container
+# engines kill a process.
 shutdownTimeout: 9s
-# cluster of this broker; the same as its storage's
+# The name of the cluster. Use the same value as in this node's storage.
 brokerClusterName: DefaultCluster
-# name of this broker; the same as its storage's
+# The name of the broker group. Use the same value as in this node's storage.
 brokerName: broker-a
-# of this node; the same as its storage's
+# The number of this node within its broker group. Use the same value as in this node's storage.
 brokerId: 0
-# folder whose config/ has the tables, as RocketMQ's; it may be the storage's
+# The data directory. Topics, consumer groups and offsets are saved in its subdirectory config/, as
+# in RocketMQ. It may be the storage's data directory.
 storePathRootDir: ./data
-# address of gRPC
+# The address of config sync's gRPC port, which other nodes, proxies and tandemctl use.
 listen: "127.0.0.1:10921"
-# how other nodes reach listen; empty: listen
+# The address at which other nodes reach the gRPC port. If it is empty, `listen` is used.
 advertise: "127.0.0.1:10921"
-# gRPC addresses of the config sync nodes of the group, this one's advertise included; empty: it is alone
+# The gRPC addresses of all config sync nodes of the broker group, including this node's
+# `advertise`. If the list is empty, the node is alone.
 peers: []
 storage:
-  # gRPC address of this node's storage, which has the role; empty: none, then brokerRole and epoch count
+  # The gRPC address of this node's storage. The config sync node is the master whenever its storage
+  # is. If it is empty, `brokerRole` and `epoch` set the role.
   address: ""
-  # time between two looks at its role
+  # How often the config sync node asks its storage for the role.
   interval: 250ms
-  # silence of the storage after which a master is none any more
+  # How long the storage may be silent before the config sync node stops acting as the master. It
+  # must be longer than `storage.interval`.
   timeout: 3s
 master:
-  # follow a RocketMQ broker, as the storage does with its key of the same name
+  # If true, this node copies topics, consumer groups and offsets from the RocketMQ broker at
+  # `master.address`.
   legacy: false
-  # remoting port of that broker, HOST:10911
+  # The address at which that RocketMQ broker serves clients, usually on port 10911. It needs
+  # `master.legacy`.
   address: ""
-  # take that broker's offsets also where they are lower: it has no word for a reset
+  # If true, the node also copies consumer offsets from the RocketMQ broker that are lower than its
+  # own, as they are after an offset reset. Otherwise it only reports them.
   takeLowerOffsets: false
-  # YAML file with the accessKey and secretKey of a user of that broker, as RocketMQ's tools.yml; empty: requests are not signed
+  # A YAML file with the accessKey and secretKey of a user of the RocketMQ broker, in the format of
+  # RocketMQ's tools.yml. If it is empty, requests to that broker are not signed.
   credentialsFile: ""
-  # call that broker by TLS
+  # If true, the node calls the RocketMQ broker with TLS.
   tls: false
-  # authorities (PEM) that its certificate is checked with; empty: it is not checked, as by RocketMQ's own clients
+  # The PEM file with the certificate authorities that sign the RocketMQ broker's certificate. If it
+  # is empty, the certificate is not checked, as in RocketMQ's own clients.
   tlsCaFile: ""
 remoting:
-  # address on which RocketMQ's slaves are answered, as is the port two below it; empty: none
+  # The address at which RocketMQ's slaves can fetch topics, consumer groups and offsets. The node
+  # also listens two ports lower, for RocketMQ's VIP channel. If it is empty, both ports stay
+  # closed.
   listen: ""
-  # how they reach it; empty: remoting.listen
+  # The address at which RocketMQ's slaves reach that port. If it is empty, `remoting.listen` is
+  # used.
   brokerAddr: ""
-  # how they reach the storage's raw port
+  # The address at which RocketMQ's slaves reach the replication port of this node's storage.
   haServerAddr: ""
-  # address at which classic clients reach the proxy; the master registers it with its topics, as a broker does; empty: none
+  # The address at which classic clients reach the proxy. If it is set, the master registers this
+  # address and its topics with `remoting.nameServers`, as a RocketMQ broker does. It cannot be
+  # combined with `remoting.listen`.
   proxyAddr: ""
-  # name servers at which the master registers; empty: none
+  # The RocketMQ name servers with which the master registers. If the list is empty, it registers
+  # nowhere.
   nameServers: []
-  # IP addresses of the RocketMQ slaves that may connect to remoting.listen; empty: any
+  # The IP addresses from which RocketMQ's slaves may connect to `remoting.listen`. If the list is
+  # empty, any address may.
   legacyPeers: []
-  # most connections of RocketMQ's
+  # How many connections `remoting.listen` accepts at a time.
   maxConnections: 256
-  # largest frame either way; RocketMQ takes none above 16MiB unless configured to
+  # The largest request or response that the node exchanges with RocketMQ. The range is 64KiB to
+  # 1GiB. By default, RocketMQ accepts at most 16MiB.
   maxFrame: 16MiB
-# without a storage: ASYNC_MASTER, SYNC_MASTER or SLAVE
+# The role of a config sync node that has no `storage.address`: ASYNC_MASTER, SYNC_MASTER or SLAVE.
 brokerRole: ASYNC_MASTER
-# without a storage: the epoch of the master; the next master needs a higher one
+# The number of the master's term, for a config sync node that has no `storage.address`. Each new
+# master needs a higher number than the master before it.
 epoch: 1
-# how long a new master waits for peers that do not answer
+# How long a new master waits for config sync nodes that do not answer before it accepts changes.
 startWait: 3s
-# time between two rounds of a slave
+# How often a slave compares its topics, consumer groups and offsets with the master's. Changes
+# normally arrive within a second, without this comparison.
 syncInterval: 1m0s
-# longest silence of a node that is asked
+# How long the node waits for another node that has stopped answering a request.
 syncTimeout: 10s
-# gathered offset commits are saved, and RocketMQ's JSON files rewritten, at least that often
+# How often committed consumer offsets are saved to the disk. A crash can lose the commits of this
+# interval. The maximum is 5s.
 flushConsumerOffsetInterval: 5s
-# most queues that a topic may have
+# The most queues that a topic may have in this broker group. The range is 1 to 65535.
 maxTopicQueueNums: 65535
-# proxies store sends by a topic's old route that long; above the clients' interval for routes, 30s
+# How long proxies still accept sends to a queue after it was closed for writing. Keep it above the
+# interval at which clients refresh their routes, which is 30s by default. The maximum is 1h.
 routeGraceTime: 45s
-# also write the offsets for a RocketMQ broker with enableLmq; a folder that such a broker had needs no key
+# If true, consumer offsets are also saved in the form that a RocketMQ broker with enableLmq reads.
+# A data directory that comes from such a broker does not need this setting.
 enableLmq: false
 tls:
-  # certificate (PEM) of the gRPC port; empty: no TLS
+  # The PEM file with this node's certificate, for its gRPC port and for its calls to other nodes.
+  # If it is empty, the node does not use TLS.
   certFile: ""
-  # its private key (PEM)
+  # The PEM file with the private key of `tls.certFile`.
   keyFile: ""
-  # authorities (PEM) that other nodes' and clients' certificates are checked with; empty: the system's
+  # The PEM file with the certificate authorities that sign the certificates of other nodes and of
+  # clients. If it is empty, the system's authorities are used.
   caFile: ""
-  # refuse gRPC clients without a certificate of tls.caFile
+  # If true, the gRPC port refuses callers that have no certificate from an authority in
+  # `tls.caFile`.
   requireClientCert: false
-  # require (or empty): only TLS; for a rolling change, accept: take plain text too, and call in plain text; dial: take both, and call by TLS
+  # Lets you turn TLS on one node at a time. With accept, the node accepts TLS and plain text, and
+  # calls other nodes in plain text. With dial, it accepts both and calls with TLS. With require or
+  # an empty value, a node that has a certificate uses only TLS.
   mode: ""
 rights:
-  # off: every caller may do everything; audit: denials are logged and the calls served; enforce
+  # Turns authentication and ACLs on. With off, every caller may do everything. With audit, a call
+  # that lacks a right is logged and still served. With enforce, it is refused.
   mode: "off"
-  # the cluster key (`tandemctl rights keygen`), the same for all processes; read again when it changes
+  # The file with the cluster key, which `tandemctl rights keygen` makes. All processes of a cluster
+  # need the same cluster key. The file is read again when it changes.
   keyFile: ""
-  # config sync nodes of the broker group that takes changes of accounts; empty: this group. Only config sync uses it
+  # The config sync addresses of the broker group in which accounts are changed. Other broker groups
+  # copy the accounts from there. If it is empty, this node's broker group keeps the accounts. Only
+  # config sync reads this setting.
   home: []
-  # config sync nodes from which this process takes the accounts; empty: those that it knows
+  # The config sync addresses from which this process gets the accounts. If it is empty, the process
+  # asks the config sync nodes that it already uses. A ledger, and a storage without config sync,
+  # need this setting or `rights.file`.
   source: []
-  # the accounts as `tandemctl rights export` writes them, for a process without config sync
+  # A file of accounts that `tandemctl rights export` has written. It is for a process that has no
+  # config sync node to get the accounts from.
   file: ""
-  # where changes, admin calls and denials are appended as JSON lines; empty: the log
+  # The file to which the audit log is appended, as lines of JSON. It records changes,
+  # administrative calls and denials. If it is empty, these lines go to the log of the process.
   auditFile: ""
-  # allow rights without TLS beyond loopback, where tokens can be read on the network
+  # If true, ACLs may be on without TLS on an address that other machines reach. Anyone who can read
+  # the network traffic can then read access tokens.
   allowPlainText: false

@@ -1,106 +1,140 @@
-# Every key of the ledger service with its default, as `ledger -print-config` writes them. An unknown key is an
-# error, a key that is left out has this value. Then count the environment, TANDEM_LEDGER_<KEY> as in
-# TANDEM_LEDGER_PEERS=n0-a:20911,n1-b:20911,n2-c:20911, and last -set key=value.
+# Every key of the program ledger with its default, as `ledger -print-config` prints it.
+# Your own file needs only the keys that you change. `make reference` generates this file.
 telemetry:
-  # where spans and metrics go: none, stdout or otlp
+  # Selects where traces and metrics are sent: none, stdout or otlp. The debug port serves /metrics
+  # in any case.
   exporter: none
-  # where spans go: none, stdout or otlp; empty: as OTEL_TRACES_EXPORTER says, or else exporter
+  # Selects where traces are sent: none, stdout or otlp. If it is empty, the variable
+  # OTEL_TRACES_EXPORTER decides, and then `telemetry.exporter`.
   tracesExporter: ""
-  # where metrics go besides /metrics: none or otlp; empty: as OTEL_METRICS_EXPORTER says, or else exporter
+  # Selects where metrics are pushed: none or otlp. If it is empty, the variable
+  # OTEL_METRICS_EXPORTER decides, and then `telemetry.exporter`.
   metricsExporter: ""
-  # OTLP collector (gRPC), host:port or http(s)://host:port; empty: that of OTEL_EXPORTER_OTLP_ENDPOINT
+  # The gRPC address of an OTLP collector, as host:port or as an http or https URL. If it is empty,
+  # the variable OTEL_EXPORTER_OTLP_ENDPOINT is used.
   endpoint: ""
-  # part of the traces that begin here that is recorded, 0 to 1
+  # The fraction of new traces that the process records, from 0 to 1.
   sampleRatio: 1.0
-  # info, debug, warn or error
+  # The lowest level of the lines that the process logs: debug, info, warn or error.
   logLevel: info
-  # text or json
+  # The format of the lines that the process logs: text or json.
   logFormat: text
-  # address of metrics, health and pprof; empty: none
+  # The address of the debug port, which serves metrics, health checks and profiles without a login.
+  # An empty value closes the port.
   debugListen: "127.0.0.1:20913"
-  # /metrics, which has no login, leaves out the series that name a topic or a consumer group
+  # If true, /metrics leaves out the series that name a topic or a consumer group.
   hideNames: false
-  # service.instance.id; empty: made of host and process
+  # The value of service.instance.id in traces and metrics. If it is empty, the value is made from
+  # the host name and the process id.
   instance: ""
-  # bounds the last flush of telemetry; 0: 2s
+  # How long a stopping process may take to send its last traces and metrics. 0 means 2s.
   shutdownTimeout: 2s
-# bounds a stop; 0: 9s, below the ten seconds after which container engines kill
+# How long the process may take to stop. 0 means 9s, which is below the 10s after which container
+# engines kill a process.
 shutdownTimeout: 9s
-# name of the group; the same on all members
+# The name of the ledger group. Use the same value on all members.
 group: default
-# which of the members this node is
+# The id of this member, as it is written in `peers`.
 selfId: n0
-# the first members, this node included, as DLedger writes them: n0-host:port; the same on all; empty: it is alone, or will be added
+# The first members of the ledger group, including this one, written as in DLedger: n0-host:port.
+# Use the same list on all members. Leave it empty for a single member, or for a member that you
+# will add to a running group.
 peers: []
-# members that shall lead when they can, the first one first; the same on all
+# The ids of the members that should lead when they can, in order of preference. Use the same list
+# on all members.
 preferredLeaderIds: []
-# folder of this node; DLedger's is {storeBaseDir}/dledger-{selfId}
+# The data directory of this member. In DLedger, this directory is {storeBaseDir}/dledger-{selfId}.
 storePath: ./data
-# address of gRPC on this host; `peers` says where others reach it, through a port mapping too
+# The address of the gRPC port on this machine. Other members use the address in `peers`, which may
+# be a port mapping.
 listen: "127.0.0.1:20911"
-# sync: an entry is on the disks of a majority before it is acknowledged; async: in their page caches
+# With sync, an append is confirmed after a majority of the members has it on the disk. With async,
+# it is confirmed when a majority has it in the page cache.
 flush: sync
-# async: time between two flushes
+# How often a member flushes its files when `flush` is async.
 flushFileInterval: 10ms
-# length of each file of entries; 0: that of the files, else DLedger's 1GiB, less with a maxLogSize below 8GiB
+# The size of each file of entries. With 0, the member uses the size of its existing files, or else
+# 1GiB. New files are smaller than that if `maxLogSize` is below 8GiB.
 mappedFileSizeForEntryData: "0"
-# length of each file of the index; 0: that of the files, else DLedger's 160MiB, less with a maxLogSize below 8GiB
+# The size of each index file. With 0, the member uses the size of its existing files, or else
+# 160MiB. New files are smaller than that if `maxLogSize` is below 8GiB.
 mappedFileSizeForEntryIndex: "0"
-# read the whole log at the start, not only what is newer than the last checkpoint
+# If true, the member checks all entries at its start. Otherwise it checks only the entries after
+# the last checkpoint.
 verifyOnStart: false
-# age at which entries are purged, hours or with a unit, such as 72h; 0: never
+# How long entries are kept, such as 72h or 3d. With 0, entries are not deleted by age.
 fileReservedTime: "0"
-# size of the entries above which their oldest files are purged; at least two files; 0: off
+# When the entries take more space than this, their oldest files are deleted. The size must hold at
+# least two files. 0 turns the rule off.
 maxLogSize: "0"
-# shortest silence of the leader after which a follower stands for election
+# The shortest time for which the leader must be silent before a follower starts an election.
 minElectionTimeout: 1s
-# longest such silence; each time it is random between the two
+# The longest time that a follower waits for a silent leader. Each wait is chosen at random between
+# `minElectionTimeout` and this value.
 maxElectionTimeout: 2s
-# time between two signs of life of the leader
+# How often the leader sends a heartbeat to its followers.
 heartBeatTimeInterval: 200ms
-# answer reads without asking the followers while none of them may elect another leader; clock rates must not differ by a tenth
+# If true, the leader answers linearizable reads without asking its followers, for as long as they
+# cannot elect another leader. The clocks of the members must then run at rates that differ by less
+# than a tenth.
 leaderLease: true
-# longest wait for the target of a transfer to have all entries
+# How long a leader that hands over its role waits for the next leader to get all entries.
 leadershipTransferWaitTimeout: 1s
-# entries that the target of a transfer may lack
+# How many entries a member may lack and still be chosen when the leader hands over its role.
 maxLeadershipTransferWaitIndex: 1000
-# largest body of an entry; 0: what fits into an entry of 4MiB
+# The largest body of an entry. With 0, the limit is what fits into an entry of 4MiB.
 maxBodySize: "4194228"
-# most entries of one append
+# The most entries in one append.
 maxBatchEntries: 4096
-# largest append, bytes of its bodies
+# The largest total size of the bodies in one append.
 maxBatchSize: 4MiB
-# longest wait of an append for a majority
+# How long an append waits for a majority. After that time, the client gets the answer that the
+# outcome is unknown.
 appendTimeout: 5s
-# entries that are not committed yet, above which appends are refused
+# How many entries may wait for a majority at a time. Further appends are refused.
 maxPendingRequestsNum: 131072
-# last entries of which the idempotence keys are remembered
+# For how many of the latest entries the ledger remembers the idempotence keys, by which it drops
+# duplicate appends.
 idempotenceWindow: 262144
 tls:
-  # certificate (PEM) of the gRPC port; empty: no TLS
+  # The PEM file with this node's certificate, for its gRPC port and for its calls to other nodes.
+  # If it is empty, the node does not use TLS.
   certFile: ""
-  # its private key (PEM)
+  # The PEM file with the private key of `tls.certFile`.
   keyFile: ""
-  # authorities (PEM) that other members' and clients' certificates are checked with; empty: the system's
+  # The PEM file with the certificate authorities that sign the certificates of other nodes and of
+  # clients. If it is empty, the system's authorities are used.
   caFile: ""
-  # refuse gRPC clients without a certificate of tls.caFile
+  # If true, the gRPC port refuses callers that have no certificate from an authority in
+  # `tls.caFile`.
   requireClientCert: false
-  # require (or empty): only TLS; for a rolling change, accept: take plain text too, and call in plain text; dial: take both, and call by TLS
+  # Lets you turn TLS on one node at a time. With accept, the node accepts TLS and plain text, and
+  # calls other nodes in plain text. With dial, it accepts both and calls with TLS. With require or
+  # an empty value, a node that has a certificate uses only TLS.
   mode: ""
 rights:
-  # off: every caller may do everything; audit: denials are logged and the calls served; enforce
+  # Turns authentication and ACLs on. With off, every caller may do everything. With audit, a call
+  # that lacks a right is logged and still served. With enforce, it is refused.
   mode: "off"
-  # the cluster key (`tandemctl rights keygen`), the same for all processes; read again when it changes
+  # The file with the cluster key, which `tandemctl rights keygen` makes. All processes of a cluster
+  # need the same cluster key. The file is read again when it changes.
   keyFile: ""
-  # config sync nodes of the broker group that takes changes of accounts; empty: this group. Only config sync uses it
+  # The config sync addresses of the broker group in which accounts are changed. Other broker groups
+  # copy the accounts from there. If it is empty, this node's broker group keeps the accounts. Only
+  # config sync reads this setting.
   home: []
-  # config sync nodes from which this process takes the accounts; empty: those that it knows
+  # The config sync addresses from which this process gets the accounts. If it is empty, the process
+  # asks the config sync nodes that it already uses. A ledger, and a storage without config sync,
+  # need this setting or `rights.file`.
   source: []
-  # the accounts as `tandemctl rights export` writes them, for a process without config sync
+  # A file of accounts that `tandemctl rights export` has written. It is for a process that has no
+  # config sync node to get the accounts from.
   file: ""
-  # where changes, admin calls and denials are appended as JSON lines; empty: the log
+  # The file to which the audit log is appended, as lines of JSON. It records changes,
+  # administrative calls and denials. If it is empty, these lines go to the log of the process.
   auditFile: ""
-  # allow rights without TLS beyond loopback, where tokens can be read on the network
+  # If true, ACLs may be on without TLS on an address that other machines reach. Anyone who can read
+  # the network traffic can then read access tokens.
   allowPlainText: false
-# largest reply of gRPC
+# The largest gRPC response that the member sends.
 maxReplySize: 5MiB

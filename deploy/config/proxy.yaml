@@ -1,108 +1,146 @@
-# Every key of the proxy service with its default, as `proxy -print-config` writes them. An unknown key is an
-# error, a key that is left out has this value. Then count the environment, TANDEM_PROXY_<KEY> as in
-# TANDEM_PROXY_STORAGES=a:10911,b:10911,c:10911, and last -set key=value.
+# Every key of the program proxy with its default, as `proxy -print-config` prints it.
+# Your own file needs only the keys that you change. `make reference` generates this file.
 telemetry:
-  # where spans and metrics go: none, stdout or otlp
+  # Selects where traces and metrics are sent: none, stdout or otlp. The debug port serves /metrics
+  # in any case.
   exporter: none
-  # where spans go: none, stdout or otlp; empty: as OTEL_TRACES_EXPORTER says, or else exporter
+  # Selects where traces are sent: none, stdout or otlp. If it is empty, the variable
+  # OTEL_TRACES_EXPORTER decides, and then `telemetry.exporter`.
   tracesExporter: ""
-  # where metrics go besides /metrics: none or otlp; empty: as OTEL_METRICS_EXPORTER says, or else exporter
+  # Selects where metrics are pushed: none or otlp. If it is empty, the variable
+  # OTEL_METRICS_EXPORTER decides, and then `telemetry.exporter`.
   metricsExporter: ""
-  # OTLP collector (gRPC), host:port or http(s)://host:port; empty: that of OTEL_EXPORTER_OTLP_ENDPOINT
+  # The gRPC address of an OTLP collector, as host:port or as an http or https URL. If it is empty,
+  # the variable OTEL_EXPORTER_OTLP_ENDPOINT is used.
   endpoint: ""
-  # part of the traces that begin here that is recorded, 0 to 1
+  # The fraction of new traces that the process records, from 0 to 1.
   sampleRatio: 1.0
-  # info, debug, warn or error
+  # The lowest level of the lines that the process logs: debug, info, warn or error.
   logLevel: info
-  # text or json
+  # The format of the lines that the process logs: text or json.
   logFormat: text
-  # address of metrics, health and pprof; empty: none
+  # The address of the debug port, which serves metrics, health checks and profiles without a login.
+  # An empty value closes the port.
   debugListen: "127.0.0.1:8083"
-  # /metrics, which has no login, leaves out the series that name a topic or a consumer group
+  # If true, /metrics leaves out the series that name a topic or a consumer group.
   hideNames: false
-  # service.instance.id; empty: made of host and process
+  # The value of service.instance.id in traces and metrics. If it is empty, the value is made from
+  # the host name and the process id.
   instance: ""
-  # bounds the last flush of telemetry; 0: 2s
+  # How long a stopping process may take to send its last traces and metrics. 0 means 2s.
   shutdownTimeout: 2s
-# bounds a stop; 0: 9s, below the ten seconds after which container engines kill
+# How long the process may take to stop. 0 means 9s, which is below the 10s after which container
+# engines kill a process.
 shutdownTimeout: 9s
-# address on this host: the endpoint of RocketMQ's gRPC clients, and the name server of its classic ones
+# The address to which applications connect. It is the endpoint for RocketMQ's gRPC clients, and the
+# name server for its classic clients.
 listen: "127.0.0.1:8081"
-# gRPC addresses of the storages; of several broker groups: NAME/host:port, the same on all proxies
+# The gRPC addresses of all storages. With several broker groups, write each entry as
+# NAME/host:port, where NAME is the name of the broker group. Use the same list on all proxies.
 storages: ["127.0.0.1:10911"]
-# gRPC addresses of the config sync nodes, written like those of the storages
+# The gRPC addresses of all config sync nodes, written like the entries of `storages`.
 configsyncs: ["127.0.0.1:10921"]
-# create a topic that a client asks for, of type MIXED, in every broker group
+# If true, a topic is created in every broker group when a client asks for it. The topic has the
+# type MIXED, so it accepts messages of every type.
 autoCreateTopicEnable: false
-# queues of such a topic in each broker group
+# The number of queues that an automatically created topic gets in each broker group.
 defaultTopicQueueNums: 8
-# create a consumer group at its first receive
+# If true, a consumer group is created when its first consumer asks for messages.
 autoCreateSubscriptionGroup: true
-# refuse a message whose type is not the attribute message.type of its topic
+# If true, a message is refused if its type differs from the attribute message.type of its topic.
 enableTopicMessageTypeCheck: true
-# largest body; at most maxMessageSize of the storages
+# The largest message body that the proxy accepts. It must not be above the limit of the storages.
 maxMessageSize: 4MiB
-# how far ahead a delivery time may be; the storages have a limit of their own
+# How far in the future the delivery time of a message may be. The storages have a limit of their
+# own, which applies too.
 maxDelayTime: 24h0m0s
-# shortest invisible time that a receive may ask for
+# The shortest invisible time that a gRPC consumer may ask for when it receives messages.
 minInvisibleTime: 10s
-# how long a receive of a push consumer waits for messages; its close() waits as long
+# How long a request of a gRPC push consumer waits for messages. Closing such a consumer can take as
+# long.
 longPollingTimeout: 5s
-# receives that may wait at a time; more are answered with TOO_MANY_REQUESTS
+# How many receive requests may wait for messages at a time. Further requests are answered with
+# TOO_MANY_REQUESTS.
 maxReceives: 10000
-# time for which a stopping proxy is not ready and still serves, so that a balancer notices
+# How long a stopping proxy keeps serving after it has reported that it is not ready. Set it to the
+# time that your load balancer needs to notice. The maximum is one third of the time that the proxy
+# has to stop.
 drainDelay: 0s
 classic:
-  # further addresses for classic clients; NAME/host:port serves only that broker group
+  # Further addresses on which the proxy serves classic clients, such as port 9876. An entry of the
+  # form NAME/host:port serves only the broker group NAME.
   listen: []
-  # [NAME/]host:port that their routes name; empty: the address at which the connection arrived
+  # The broker addresses that classic clients get in their routes, as host:port or NAME/host:port.
+  # Set it if clients connect through NAT or a load balancer. If it is empty, a client gets the
+  # address at which its connection arrived.
   advertise: []
-  # the cluster's name in routes, as `mqadmin -c` takes it
+  # The cluster name that classic clients see in routes, and that `mqadmin -c` takes.
   clusterName: DefaultCluster
-  # let every client change topics, groups and offsets, as mqadmin does; enforced rights replace it
+  # If true, every classic client, such as mqadmin, may change topics, consumer groups and offsets.
+  # While ACLs are enforced, they decide instead.
   allowAdmin: false
-  # also listen two ports lower, where Java clients up to 4.5.0 send: below 8081, or once one asks
+  # If true, the proxy also listens two ports lower, where Java clients up to version 4.5.0 send.
+  # Port 8079, below 8081, opens at the start. The port below any other one opens when such a client
+  # first asks for a route.
   vipChannel: true
-  # messages in the answer to a pull, at most; RocketMQ's maxTransferCountOnMessageInMemory
+  # The most messages in the response to one pull request. RocketMQ calls this setting
+  # maxTransferCountOnMessageInMemory.
   maxPullMessages: 32
-  # bytes in that answer, unless its first message has more; maxTransferBytesOnMessageInMemory
+  # The most bytes in the response to one pull request, unless its first message alone is larger.
+  # RocketMQ calls this setting maxTransferBytesOnMessageInMemory.
   maxPullBytes: 256KiB
-  # that of the producers: a send waits for a master, a flush or a slave nearly that long
+  # The send timeout of your classic producers. The proxy lets a send wait for a master, the disk or
+  # a slave until shortly before this time is over.
   sendMsgTimeout: 3s
-# take plain text beside TLS on the port
+# If true, the proxy accepts connections without TLS as well as connections with TLS. To set it to
+# false, you need `tls.certFile`.
 allowPlainText: true
 tls:
-  # certificate (PEM) of the port; empty: a self-signed one is made at each start
+  # The PEM file with the certificate that the proxy shows to applications. If it is empty, the
+  # proxy makes a self-signed certificate at each start.
   certFile: ""
-  # its private key (PEM)
+  # The PEM file with the private key of `tls.certFile`.
   keyFile: ""
-  # authorities (PEM) that clients' certificates are checked with
+  # The PEM file with the certificate authorities that sign the certificates of applications.
   caFile: ""
-  # refuse clients without a certificate of tls.caFile; needs allowPlainText: false
+  # If true, the proxy refuses applications that have no certificate from an authority in
+  # `tls.caFile`. It needs `allowPlainText` set to false.
   requireClientCert: false
 brokerTls:
-  # speak TLS to storages and config sync nodes although no file is named
+  # If true, the proxy calls storages and config sync nodes with TLS, even if no certificate file is
+  # named for these calls.
   enable: false
-  # client certificate (PEM) for them
+  # The PEM file with the client certificate that the proxy shows to storages and config sync nodes.
   certFile: ""
-  # its private key (PEM)
+  # The PEM file with the private key of `brokerTls.certFile`.
   keyFile: ""
-  # authorities (PEM) that their certificates are checked with; empty: the system's
+  # The PEM file with the certificate authorities that sign the certificates of storages and config
+  # sync nodes. If it is empty, the system's authorities are used.
   caFile: ""
 rights:
-  # off: every caller may do everything; audit: denials are logged and the calls served; enforce
+  # Turns authentication and ACLs on. With off, every caller may do everything. With audit, a call
+  # that lacks a right is logged and still served. With enforce, it is refused.
   mode: "off"
-  # the cluster key (`tandemctl rights keygen`), the same for all processes; read again when it changes
+  # The file with the cluster key, which `tandemctl rights keygen` makes. All processes of a cluster
+  # need the same cluster key. The file is read again when it changes.
   keyFile: ""
-  # config sync nodes of the broker group that takes changes of accounts; empty: this group. Only config sync uses it
+  # The config sync addresses of the broker group in which accounts are changed. Other broker groups
+  # copy the accounts from there. If it is empty, this node's broker group keeps the accounts. Only
+  # config sync reads this setting.
   home: []
-  # config sync nodes from which this process takes the accounts; empty: those that it knows
+  # The config sync addresses from which this process gets the accounts. If it is empty, the process
+  # asks the config sync nodes that it already uses. A ledger, and a storage without config sync,
+  # need this setting or `rights.file`.
   source: []
-  # the accounts as `tandemctl rights export` writes them, for a process without config sync
+  # A file of accounts that `tandemctl rights export` has written. It is for a process that has no
+  # config sync node to get the accounts from.
   file: ""
-  # where changes, admin calls and denials are appended as JSON lines; empty: the log
+  # The file to which the audit log is appended, as lines of JSON. It records changes,
+  # administrative calls and denials. If it is empty, these lines go to the log of the process.
   auditFile: ""
-  # allow rights without TLS beyond loopback, where tokens can be read on the network
+  # If true, ACLs may be on without TLS on an address that other machines reach. Anyone who can read
+  # the network traffic can then read access tokens.
   allowPlainText: false
-# addresses or CIDR ranges whose PROXY header gives a client's address for the rules of rights
+# The IP addresses or CIDR ranges of your load balancers. ACL rules use the client address in a
+# PROXY protocol header only if the connection comes from one of them.
 trustedBalancers: []

@@ -1,197 +1,279 @@
-# Every key of the storage service with its default, as `storage -print-config` writes them. An unknown key is an error, a key that
-# is left out has this value. Then count the environment, TANDEM_STORAGE_<KEY> as in TANDEM_STORAGE_HA_PEERS=a:10911,b:10911, and
-# last -set key=value.
+# Every key of the program storage with its default, as `storage -print-config` prints it.
+# Your own file needs only the keys that you change. `make reference` generates this file.
 telemetry:
-  # where spans and metrics go: none, stdout or otlp
+  # Selects where traces and metrics are sent: none, stdout or otlp. The debug port serves /metrics
+  # in any case.
   exporter: none
-  # where spans go: none, stdout or otlp; empty: as OTEL_TRACES_EXPORTER says, or else exporter
+  # Selects where traces are sent: none, stdout or otlp. If it is empty, the variable
+  # OTEL_TRACES_EXPORTER decides, and then `telemetry.exporter`.
   tracesExporter: ""
-  # where metrics go besides /metrics: none or otlp; empty: as OTEL_METRICS_EXPORTER says, or else exporter
+  # Selects where metrics are pushed: none or otlp. If it is empty, the variable
+  # OTEL_METRICS_EXPORTER decides, and then `telemetry.exporter`.
   metricsExporter: ""
-  # OTLP collector (gRPC), host:port or http(s)://host:port; empty: that of OTEL_EXPORTER_OTLP_ENDPOINT
+  # The gRPC address of an OTLP collector, as host:port or as an http or https URL. If it is empty,
+  # the variable OTEL_EXPORTER_OTLP_ENDPOINT is used.
   endpoint: ""
-  # part of the traces that begin here that is recorded, 0 to 1
+  # The fraction of new traces that the process records, from 0 to 1.
   sampleRatio: 1.0
-  # info, debug, warn or error
+  # The lowest level of the lines that the process logs: debug, info, warn or error.
   logLevel: info
-  # text or json
+  # The format of the lines that the process logs: text or json.
   logFormat: text
-  # address of metrics, health and pprof; empty: none
+  # The address of the debug port, which serves metrics, health checks and profiles without a login.
+  # An empty value closes the port.
   debugListen: "127.0.0.1:10913"
-  # /metrics, which has no login, leaves out the series that name a topic or a consumer group
+  # If true, /metrics leaves out the series that name a topic or a consumer group.
   hideNames: false
-  # service.instance.id; empty: made of host and process
+  # The value of service.instance.id in traces and metrics. If it is empty, the value is made from
+  # the host name and the process id.
   instance: ""
-  # bounds the last flush of telemetry; 0: 2s
+  # How long a stopping process may take to send its last traces and metrics. 0 means 2s.
   shutdownTimeout: 2s
-# bounds a stop; 0: 9s, below the ten seconds after which container engines kill
+# How long the process may take to stop. 0 means 9s, which is below the 10s after which container
+# engines kill a process.
 shutdownTimeout: 9s
-# cluster of this broker; the same on all its nodes; letters, digits and -_.%|
+# The name of the cluster. It is the same on all nodes, and may have letters, digits and the
+# characters `-_.%|`.
 brokerClusterName: DefaultCluster
-# name of this broker; the same on the master and its slaves; letters, digits and -_.%|
+# The name of the broker group. It is the same on the master and its slaves, and may have letters,
+# digits and the characters `-_.%|`.
 brokerName: broker-a
-# of this node, unlike that of any other of the broker; a SLAVE's is not 0
+# The number of this node, which is unique within its broker group. A node that starts as a slave
+# cannot have 0.
 brokerId: 0
-# ASYNC_MASTER, SYNC_MASTER or SLAVE at the first start; after it the saved role holds, which promote and demote change. WITNESS: no log, only a witness of pairs
+# The role at the first start: ASYNC_MASTER, SYNC_MASTER or SLAVE. Later starts use the saved role,
+# which a failover or a promotion changes. With WITNESS, the process stores no messages and only
+# serves as the witness of pairs.
 brokerRole: ASYNC_MASTER
-# IP address of this store in records and message ids; empty: that of advertise, a name looked up once, else one of this machine
+# The IP address that this node writes into stored messages and their ids. If it is empty, the node
+# uses the address of `advertise`, or else an address of its machine.
 brokerIP1: ""
-# folder of the log, the queues and this node's state
+# The data directory, which holds the commit log, the queues and the state of this node.
 storePathRootDir: ./data
-# address of gRPC: clients, other nodes, tandemctl
+# The address of the storage's gRPC port, which other nodes, proxies and tandemctl use.
 listen: "127.0.0.1:10911"
-# address of the raw stream to slaves
+# The address of the port from which slaves copy the commit log.
 haListen: "127.0.0.1:10912"
-# how other nodes reach listen; empty: listen
+# The address at which other nodes reach the gRPC port. If it is empty, `listen` is used.
 advertise: "127.0.0.1:10911"
-# how slaves reach haListen; empty: haListen
+# The address at which slaves reach the replication port. If it is empty, `haListen` is used.
 haAdvertise: "127.0.0.1:10912"
-# length of each file of the log; 0: that of the files or of the master's, else 1GiB. Another size than theirs is an error
+# The size of each file of the commit log. With 0, the node uses the size of its existing files or
+# of the master's files, or else 1GiB. A size that differs from these files is an error.
 mappedFileSizeCommitLog: "0"
-# length of each file of a queue, a multiple of 20; 0: that of the files, else RocketMQ's
+# The size of each file of a queue, which must be a multiple of 20 bytes. With 0, the node uses the
+# size of its existing files, or else RocketMQ's default.
 mappedFileSizeConsumeQueue: "0"
-# SYNC_FLUSH: PUT_OK means on the disk; ASYNC_FLUSH: in the page cache, on the disk soon
+# With SYNC_FLUSH, a send is confirmed after its message is on the disk. With ASYNC_FLUSH, it is
+# confirmed while the message is still in the page cache, so a loss of power can lose the last
+# confirmed messages.
 flushDiskType: ASYNC_FLUSH
-# ASYNC_FLUSH: time between two looks at what is to be flushed
+# How often a node with ASYNC_FLUSH checks whether it has enough new data to flush.
 flushIntervalCommitLog: 500ms
-# ASYNC_FLUSH: pages of 4KiB that are worth a flush
+# How many pages of 4KiB must be new before a node with ASYNC_FLUSH flushes them at such a check.
 flushCommitLogLeastPages: 4
-# ASYNC_FLUSH: time after which any byte is flushed
+# The time after which a node with ASYNC_FLUSH flushes new data, however little it is.
 flushCommitLogThoroughInterval: 10s
-# SYNC_FLUSH: longest wait of a put, then FLUSH_DISK_TIMEOUT
+# How long a send waits for the disk with SYNC_FLUSH. After that time it is answered with
+# FLUSH_DISK_TIMEOUT.
 syncFlushTimeout: 5s
-# age at which a file of the log expires, hours or with a unit, such as 72h; 0: never
+# How long messages are kept, such as 72h or 3d. Older files of the commit log expire and are
+# deleted, whether their messages were consumed or not. With 0, no file expires.
 fileReservedTime: "0"
-# local hours in which expired files are removed, such as 04;16; empty: all
+# The hours of the day in which expired files are deleted, in local time, such as "04;16". If it is
+# empty, they are deleted at any hour. It needs `fileReservedTime`.
 deleteWhen: ""
-# percent of the disk above which expired files are removed in any hour; 0: off
+# When more than this percentage of the disk is used, expired files are deleted also outside the
+# hours of `deleteWhen`. The range is 10 to 95, and 0 turns the rule off.
 diskMaxUsedSpaceRatio: 0
-# percent of the disk above which the oldest files are removed, expired or not; 0: off
+# When more than this percentage of the disk is used, the oldest files are deleted even if they have
+# not expired. The range is 30 to 95, and 0 turns the rule off.
 diskSpaceCleanForciblyRatio: 0
-# size of the log above which its oldest files are removed, expired or not; 0: off
+# When the commit log is larger than this, its oldest files are deleted even if they have not
+# expired. The size must hold at least two files. 0 turns the rule off.
 maxLogSize: "0"
-# time between two looks for files to remove
+# How often the node looks for files to delete. The range is 1ms to 30m.
 cleanResourceInterval: 1s
-# largest body of a message
+# The largest message body that the storage accepts.
 maxMessageSize: 4MiB
-# queues of a topic that a put creates, and of every topic without a topic table
+# The number of queues of a topic that a send creates. A storage without config sync gives every
+# topic this many queues.
 defaultTopicQueueNums: 8
-# a put to a topic that is not in the topic table creates it; else it is refused
+# If true, a send to an unknown topic creates the topic, and otherwise the send is refused. This
+# applies to tandemctl and Tandem's Go client. For RocketMQ's clients, the proxy has a setting of
+# the same name.
 autoCreateTopicEnable: true
-# delays of the levels 1, 2, ... of delayed messages; the same on all nodes
+# The delays of the delay levels 1, 2, 3 and so on, separated by spaces. Use the same value on all
+# nodes.
 messageDelayLevel: 1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h
-# records carry a checksum of all their bytes (__CRC32#), which RocketMQ reads from 5.2 on
+# If true, each stored message has a checksum of all its bytes, in the property `__CRC32#`. RocketMQ
+# reads this checksum from version 5.2 on.
 enabledAppendPropCRC: true
-# a put enters the light queues (%LMQ%) that its property INNER_MULTI_DISPATCH names
+# If true, a message also enters the light message queues (LMQ) that its property
+# INNER_MULTI_DISPATCH names.
 enableLmq: false
-# how far ahead the time of a message may be, seconds; 40 days at most
+# How far in the future the delivery time of a message may be, in seconds. The maximum is 40 days.
 timerMaxDelaySec: 259200
-# length of the files in timerlog/, written for RocketMQ; 0: as the broker left them, else 100MiB
+# The size of the files in timerlog/, which Tandem writes so that RocketMQ can take the data
+# directory back. With 0, the node uses the size of the files that RocketMQ left, or else 100MiB.
 mappedFileSizeTimerLog: "0"
-# time from a half message to the first check of its transaction
+# How long a transaction may stay open before the broker first asks a producer for its outcome.
 transactionTimeOut: 6s
-# time between two checks of an open transaction
+# How long the broker waits before it asks again for the outcome of an open transaction.
 transactionCheckInterval: 30s
-# checks that producers get before a transaction is given up
+# How many times the broker asks producers for the outcome of a transaction. After that, the message
+# goes to the topic TRANS_CHECK_MAX_TIME_TOPIC.
 transactionCheckMax: 15
-# memory for the topics with a dedup.window, 30 bytes a message; 0: 384MiB, at most an eighth of the machine's or container's
+# The memory for the deduplication windows of all topics. Each message in a window takes 30 bytes,
+# and windows get shorter when the memory is used up. 0 means 384MiB, but at most one eighth of the
+# memory of the machine or container.
 dedupMemory: "0"
-# build the key index: true, false, or auto: once the folder has one or a search asks for it
+# Whether the node builds the index for searches by message key: true, false or auto. With auto, it
+# builds the index after the first search, or if the data directory already has one.
 messageIndexEnable: auto
-# slots of an index file, 4 bytes of memory each; 0: as the files, else 5000000
+# The number of hash slots in each file of the message key index. A slot takes 4 bytes of memory.
+# With 0, the node uses the number in its existing files, or else 5000000. A change rebuilds the
+# index.
 maxHashSlotNum: 0
-# keys in an index file; 0: as the files, else 20000000. A change of either rebuilds the index
+# The number of message keys in each file of the message key index. With 0, the node uses the number
+# in its existing files, or else 20000000. A change rebuilds the index.
 maxIndexNum: 0
-# as master, send readers of old messages to a slave; slaves serve reads in any case
+# If true, the master sends consumers that read old messages to a slave, so that these reads do not
+# slow down sends. Set it on all nodes. Slaves serve reads whatever the value is.
 slaveReadEnable: false
-# a message is old when more log follows it than this percentage of the memory
+# Defines old messages for `slaveReadEnable`. A message is old when the commit log after it is
+# larger than this percentage of the memory of the machine or container.
 accessMessageInMemoryMaxRatio: 40
-# time between two signs of life on a link without records
+# How often a heartbeat is sent on an idle replication connection.
 haSendHeartbeatInterval: 5s
-# silence after which a link is given up; above haSendHeartbeatInterval
+# How long a replication connection may be silent before it is closed. It must be longer than
+# `haSendHeartbeatInterval`.
 haHousekeepingInterval: 20s
-# largest piece sent to a RocketMQ slave at once
+# The most data that the master sends to a RocketMQ slave in one frame.
 haTransferBatchSize: 32KiB
-# bytes that a slave may lack and still count as in sync
+# How far a slave may be behind the master and still count as in sync.
 haSlaveFallbehindMax: 256MiB
-# longest wait of a put for slaves, then FLUSH_SLAVE_TIMEOUT
+# How long a send waits for slaves to confirm it. After that time it is answered with
+# FLUSH_SLAVE_TIMEOUT.
 slaveTimeout: 5s
-# a slave is ready (/readyz) only while it is complete and in sync; else as soon as it has a link
+# If true, a slave reports that it is ready (/readyz) only while it has caught up with the master.
+# Otherwise it is ready as soon as it is connected to the master.
 readyOnlyInSync: false
 ha:
-  # gRPC addresses of all nodes of the group, each once and this one's advertise word for word; other slaves confirm no puts; empty: it is alone
+  # The gRPC addresses of all storages of the broker group. This node's entry must be written
+  # exactly as its `advertise` is. A slave that is not listed gets the messages, but does not count
+  # as a copy. If the list is empty, the node is alone.
   peers: []
-  # what a node of this group becomes when it is promoted, SYNC_MASTER or ASYNC_MASTER; the same on all
+  # The role that a node takes when it becomes the master: SYNC_MASTER or ASYNC_MASTER. Use the same
+  # value on all nodes. If it is empty, a master keeps its `brokerRole`, and a slave with `ha.peers`
+  # uses SYNC_MASTER.
   masterRole: ASYNC_MASTER
-  # slaves that must confirm a put for PUT_OK on a SYNC_MASTER; the same on all nodes
+  # How many slaves must have a message before a SYNC_MASTER confirms the send. With automatic
+  # failover, this is also how many nodes may fail at a time, and it must be less than half of the
+  # nodes, except in a pair with a witness. Use the same value on all nodes.
   required: 1
-  # refuse puts while fewer than ha.required slaves are in sync
+  # If true, the master refuses sends while fewer than `ha.required` slaves are in sync. The master
+  # of a pair with a witness then never confirms a send alone.
   refuseWithoutReplicas: false
-  # the nodes elect a new master by themselves; needs SYNC_MASTER, and 3 ha.peers or more or ha.witness; the same on all nodes
+  # If true, the nodes elect a new master when the master fails. This needs SYNC_MASTER, and either
+  # three or more nodes or a witness. Use the same value on all nodes.
   failover: false
-  # gRPC address of a storage or broker outside of this pair, which lets two nodes fail over; it turns ha.failover on
+  # The gRPC address of the witness of a pair. The witness is a process with the role WITNESS, or a
+  # node of another broker group. Setting it turns `ha.failover` on.
   witness: ""
-  # how long a master may be silent before it is replaced, 500ms to 5m; the same on all nodes
+  # How long the master may be silent before the other nodes replace it. The range is 500ms to 5m.
+  # Choose a value above the longest pause that should not cause a failover, and use it on all
+  # nodes.
   failoverTimeout: 3s
-  # how long the master's config sync node may be away before the master hands over, 1s to 24h
+  # How long the master's config sync node may be down before the master hands its role to a slave.
+  # The range is 1s to 24h. Choose a value above the time that a restart of config sync takes.
   configSyncTimeout: 10s
-  # 0 to 100: of slaves with nearly equal logs the highest is elected; 0 never is
+  # How much this node is preferred in an election, from 0 to 100. Among slaves whose commit logs
+  # are nearly equal, the highest priority wins. A node with 0 is never elected.
   priority: 1
-  # how long a starting ASYNC_MASTER waits for its peers
+  # How long a starting ASYNC_MASTER waits for the other nodes of its broker group to answer.
   startWait: 3s
-  # bytes truncated from the log that may be kept under rollback/
+  # How much data the directory rollback/ may hold. A former master saves there the messages that it
+  # must remove to follow the new master. If they do not fit, the node does not follow and reports
+  # ROLLBACK_FULL.
   rollbackKeep: 1GiB
-  # largest piece sent to a Tandem slave at once
+  # The most data that the master sends to a Tandem slave in one frame.
   frameSize: 256KiB
-  # slaves served at a time
+  # How many slaves may copy from this node at a time.
   maxSlaves: 16
-  # serve plain RocketMQ slaves
+  # If true, RocketMQ's own slaves may copy the commit log from this node. They do not log in, so
+  # limit them with `ha.legacyPeers`.
   legacySlaves: false
-  # IP addresses that these may come from; empty: any
+  # The IP addresses from which RocketMQ's slaves may connect. If the list is empty, any address
+  # may.
   legacyPeers: []
-  # where an empty RocketMQ slave starts: first or last file
+  # Whether an empty RocketMQ slave starts to copy at the first or at the last file of the commit
+  # log. The values are first and last.
   startFrom: first
-  # the kernel's congestion control for links, as bbr; empty: the system's
+  # The TCP congestion control algorithm for replication connections, such as bbr. If it is empty,
+  # the system's default is used.
   congestionControl: ""
-  # TLS on raw links with other Tandem storages, with the files of tls: off, prefer (where both ends can) or require
+  # Whether replication between Tandem nodes uses TLS, with the certificate in `tls.certFile`. The
+  # values are off, prefer and require. With prefer, a connection uses TLS if both nodes can.
   tls: "off"
 master:
-  # of a SLAVE: gRPC address of the storage to follow, or with master.legacy the raw (HA) address of a RocketMQ broker; empty: the writable master among ha.peers
+  # Makes a slave follow one fixed node, given by its gRPC address. With `master.legacy`, it is the
+  # replication (HA) address of a RocketMQ broker. If it is empty, the slave follows the current
+  # master among `ha.peers`.
   address: ""
-  # the master is a RocketMQ broker
+  # Set it to true if `master.address` names a RocketMQ broker.
   legacy: false
-  # first offset of that broker's log where it is known to be later than 0
+  # The offset at which the commit log of that RocketMQ broker begins, if you know that the broker
+  # has deleted its oldest files.
   firstOffset: 0
-# an operator's word that what would have to be lost may be: a slave truncates what cannot be kept, a master goes on with its own log
+# If true, a master starts with its own commit log even if that may lose confirmed messages. A slave
+# then removes messages that do not fit into `ha.rollbackKeep` without saving them. Set it for one
+# start only.
 allowDataLoss: false
 configsync:
-  # gRPC address of this node's config sync service; empty: none, every legal topic can be used
+  # The gRPC address of the config sync node that runs beside this storage. If it is empty, the
+  # storage has no list of topics, and accepts every valid topic name.
   address: ""
 tls:
-  # certificate (PEM) of the gRPC port; empty: no TLS
+  # The PEM file with this node's certificate, for its gRPC port and for its calls to other nodes.
+  # If it is empty, the node does not use TLS.
   certFile: ""
-  # its private key (PEM)
+  # The PEM file with the private key of `tls.certFile`.
   keyFile: ""
-  # authorities (PEM) that other nodes' and clients' certificates are checked with; empty: the system's
+  # The PEM file with the certificate authorities that sign the certificates of other nodes and of
+  # clients. If it is empty, the system's authorities are used.
   caFile: ""
-  # refuse gRPC clients without a certificate of tls.caFile
+  # If true, the gRPC port refuses callers that have no certificate from an authority in
+  # `tls.caFile`.
   requireClientCert: false
-  # require (or empty): only TLS; for a rolling change, accept: take plain text too, and call in plain text; dial: take both, and call by TLS
+  # Lets you turn TLS on one node at a time. With accept, the node accepts TLS and plain text, and
+  # calls other nodes in plain text. With dial, it accepts both and calls with TLS. With require or
+  # an empty value, a node that has a certificate uses only TLS.
   mode: ""
 rights:
-  # off: every caller may do everything; audit: denials are logged and the calls served; enforce
+  # Turns authentication and ACLs on. With off, every caller may do everything. With audit, a call
+  # that lacks a right is logged and still served. With enforce, it is refused.
   mode: "off"
-  # the cluster key (`tandemctl rights keygen`), the same for all processes; read again when it changes
+  # The file with the cluster key, which `tandemctl rights keygen` makes. All processes of a cluster
+  # need the same cluster key. The file is read again when it changes.
   keyFile: ""
-  # config sync nodes of the broker group that takes changes of accounts; empty: this group. Only config sync uses it
+  # The config sync addresses of the broker group in which accounts are changed. Other broker groups
+  # copy the accounts from there. If it is empty, this node's broker group keeps the accounts. Only
+  # config sync reads this setting.
   home: []
-  # config sync nodes from which this process takes the accounts; empty: those that it knows
+  # The config sync addresses from which this process gets the accounts. If it is empty, the process
+  # asks the config sync nodes that it already uses. A ledger, and a storage without config sync,
+  # need this setting or `rights.file`.
   source: []
-  # the accounts as `tandemctl rights export` writes them, for a process without config sync
+  # A file of accounts that `tandemctl rights export` has written. It is for a process that has no
+  # config sync node to get the accounts from.
   file: ""
-  # where changes, admin calls and denials are appended as JSON lines; empty: the log
+  # The file to which the audit log is appended, as lines of JSON. It records changes,
+  # administrative calls and denials. If it is empty, these lines go to the log of the process.
   auditFile: ""
-  # allow rights without TLS beyond loopback, where tokens can be read on the network
+  # If true, ACLs may be on without TLS on an address that other machines reach. Anyone who can read
+  # the network traffic can then read access tokens.
   allowPlainText: false
-# largest reply of gRPC; 0: what the largest message needs
+# The largest gRPC response that the storage sends. With 0, the limit is large enough for the
+# largest message.
 maxReplySize: "0"

@@ -288,7 +288,7 @@ func TestPrintedConfigLoadsBack(t *testing.T) {
 	if !reflect.DeepEqual(again, cfg) {
 		t.Errorf("got  %+v\nwant %+v\n%s", again, cfg, out.String())
 	}
-	for _, want := range []string{"async: true  # -set\n", "batchSize: 3GiB  # conf/storage.yaml:4\n", "  timeout: 1.5s  #", "  # info, debug, warn or error\n  logLevel: info\n", "  # the longest wait: 0 is none\n  timeout: 1.5s"} {
+	for _, want := range []string{"async: true  # -set\n", "batchSize: 3GiB  # conf/storage.yaml:4\n", "  timeout: 1.5s  #", "debug, info, warn or error.\n  logLevel: info\n", "  # the longest wait: 0 is none\n  timeout: 1.5s"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("no %q in\n%s", want, out.String())
 		}

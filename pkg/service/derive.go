@@ -35,6 +35,7 @@ func (d Deriver) Set(key string, value any, source string) {
 // Default gives key a value that follows from another key, unless it has one.
 func (d Deriver) Default(key string, value any, from string) {
 	if !d.IsSet(key) {
+		d.s.follows[key] = from
 		d.Set(key, value, "from "+from)
 	}
 }
@@ -42,7 +43,11 @@ func (d Deriver) Default(key string, value any, from string) {
 // Inherit gives each of keys the value of the key from, if that has one.
 func (d Deriver) Inherit(from string, keys ...string) {
 	for _, key := range keys {
-		if !d.IsSet(from) || d.IsSet(key) {
+		if d.IsSet(key) {
+			continue
+		}
+		d.s.follows[key] = from
+		if !d.IsSet(from) {
 			continue
 		}
 		if to, value := d.s.byKey[key].v, d.s.byKey[from].v; to.Type() == value.Type() {

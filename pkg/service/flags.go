@@ -19,17 +19,16 @@ type flagValues struct {
 	args                                      []string
 }
 
-// parseFlags returns nil and an exit code when there is nothing more to do.
-func parseFlags[C any](spec *Spec[C], s *settings, p *process) (*flagValues, int) {
-	v := &flagValues{}
+// defineFlags returns the flags of a service, which write their values into v.
+func defineFlags[C any](spec *Spec[C], s *settings, v *flagValues) *flag.FlagSet {
 	fs := flag.NewFlagSet(spec.Name, flag.ContinueOnError)
 	fs.SetOutput(io.Discard)
-	fs.StringVar(&v.config, "config", "", "read the configuration from this YAML `file`")
+	fs.StringVar(&v.config, "config", "", "Reads the configuration from this YAML `file`.")
 	if spec.Properties {
-		fs.Lookup("config").Usage += ", or from RocketMQ's broker.conf"
-		fs.StringVar(&v.config, "c", "", "the same as -config `file`")
+		fs.Lookup("config").Usage += " It may also be RocketMQ's broker.conf."
+		fs.StringVar(&v.config, "c", "", "Means the same as -config `file`.")
 	}
-	fs.Func("set", "set one `key=value` of the configuration; may be repeated", func(set string) error {
+	fs.Func("set", "Sets one `key=value` of the configuration. You can repeat this flag.", func(set string) error {
 		v.sets = append(v.sets, set)
 		return nil
 	})
@@ -39,12 +38,19 @@ func parseFlags[C any](spec *Spec[C], s *settings, p *process) (*flagValues, int
 			return nil
 		})
 	}
-	fs.BoolVar(&v.checkConfig, "check-config", false, "check the configuration and exit")
-	fs.BoolVar(&v.printConfig, "print-config", false, "print the configuration with all defaults and exit")
-	fs.BoolVar(&v.version, "version", false, "print the version and exit")
+	fs.BoolVar(&v.checkConfig, "check-config", false, "Checks the configuration and exits.")
+	fs.BoolVar(&v.printConfig, "print-config", false, "Prints every key with its meaning and value, and exits.")
+	fs.BoolVar(&v.version, "version", false, "Prints the version and exits.")
 	if spec.Health != nil {
-		fs.BoolVar(&v.health, "health", false, "ask the running service whether it serves and exit with 0 or 1")
+		fs.BoolVar(&v.health, "health", false, "Asks the running process whether it is ready. Exits with 0 if so, or 1.")
 	}
+	return fs
+}
+
+// parseFlags returns nil and an exit code when there is nothing more to do.
+func parseFlags[C any](spec *Spec[C], s *settings, p *process) (*flagValues, int) {
+	v := &flagValues{}
+	fs := defineFlags(spec, s, v)
 	err := fs.Parse(p.args)
 	v.args = fs.Args()
 	switch {
@@ -95,17 +101,19 @@ func usage[C any](spec *Spec[C], fs *flag.FlagSet, w io.Writer) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\n\nUsage: %s [flags]\n", spec.Summary, spec.Name)
 	for _, c := range spec.Commands {
-		fmt.Fprintf(&b, "       %s [flags] %s\n                %s\n", spec.Name, strings.TrimSpace(c.Name+" "+c.Args), c.Summary)
+		const indent = "           "
+		fmt.Fprintf(&b, "       %s [flags] %s\n", spec.Name, strings.TrimSpace(c.Name+" "+c.Args))
+		b.WriteString(wrap(c.Summary, indent, indent))
 	}
 	b.WriteString("\nFlags:\n")
 	fs.VisitAll(func(f *flag.Flag) {
 		arg, about := flag.UnquoteUsage(f)
-		fmt.Fprintf(&b, "  %-20s %s\n", strings.TrimSpace("-"+f.Name+" "+arg), about)
+		head := fmt.Sprintf("  %-20s ", strings.TrimSpace("-"+f.Name+" "+arg))
+		b.WriteString(wrap(about, head, strings.Repeat(" ", len(head))))
 	})
 	prefix := envPrefix(spec.Name)
-	fmt.Fprintf(&b, "\nEvery key of the configuration may also come from the environment or from -set, which wins:\n"+
-		"  %s...=VALUE, for example %sTELEMETRY_LOG_LEVEL=debug; %s%s=FILE names the file\n"+
-		"  -set telemetry.logLevel=debug\n-print-config shows all keys. Without a file the defaults run.\n",
-		prefix, prefix, prefix, configVar)
+	fmt.Fprintf(&b, "\nWithout a file, the defaults apply. A variable overrides the file, and -set overrides both:\n"+
+		"  %sTELEMETRY_LOG_LEVEL=debug\n  -set telemetry.logLevel=debug\n"+
+		"The variable %s%s names the file if -config does not.\n", prefix, prefix, configVar)
 	_, _ = io.WriteString(w, b.String())
 }

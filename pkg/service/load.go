@@ -42,6 +42,7 @@ type settings struct {
 	errs    []error
 	docs    map[string]string // what keys mean
 	foreign map[string]string // keys of others, and what takes their place
+	follows map[string]string // keys that Derive may set, and the key that each one follows from
 	notes   []note
 	unseen  error // an invisible character of a file that was read, which may explain why a value is refused later
 
@@ -55,6 +56,7 @@ func newSettings(cfg any) (*settings, error) {
 		return nil, fmt.Errorf("a configuration is a pointer to a struct, not %T", cfg)
 	}
 	s := &settings{byKey: make(map[string]*field), sources: make(map[string]string), unset: "not set"}
+	s.follows = make(map[string]string)
 	s.root = fieldsOf(v.Elem(), "")
 	vars := make(map[string]string)
 	var clash error

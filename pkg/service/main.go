@@ -72,7 +72,7 @@ type Spec[C any] struct {
 	Summary string // one sentence for -help
 	// NewConfig returns the defaults; nil: zeros.
 	NewConfig func() *C
-	// Docs say in one line what each key means, for -print-config.
+	// Docs say in complete sentences what each key means, for -print-config and the reference page.
 	Docs map[string]string
 	// Foreign are keys of RocketMQ that this service does not have, and what takes their place.
 	Foreign map[string]string

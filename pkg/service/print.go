@@ -20,7 +20,8 @@ import (
 func docsOf(docs map[string]string) map[string]string {
 	all := maps.Clone(docs)
 	all["shutdownTimeout"] = cmp.Or(docs["shutdownTimeout"],
-		"bounds a stop; 0: 9s, below the ten seconds after which container engines kill")
+		"How long the process may take to stop. 0 means 9s, which is below the 10s after which container engines "+
+			"kill a process.")
 	for key, doc := range telemetry.Docs {
 		all["telemetry."+key] = doc
 	}
@@ -84,7 +85,7 @@ func (s *settings) printFields(w io.Writer, fields []*field, indent string) erro
 		}
 		source, doc := "", s.docs[f.key]
 		if doc != "" {
-			doc = indent + "# " + doc + "\n"
+			doc = wrap(doc, indent+"# ", indent+"# ")
 		}
 		if from := s.sources[f.key]; from != "" {
 			source = "  # " + from
@@ -94,6 +95,23 @@ func (s *settings) printFields(w io.Writer, fields []*field, indent string) erro
 		}
 	}
 	return nil
+}
+
+// textWidth is the number of columns that -help and -print-config fill.
+const textWidth = 100
+
+// wrap breaks text into lines. The first line begins with first, and each further line with rest.
+func wrap(text, first, rest string) string {
+	var b strings.Builder
+	line, gap := first, ""
+	for word := range strings.FieldsSeq(text) {
+		if gap != "" && len(line)+len(gap)+len(word) > textWidth {
+			b.WriteString(line + "\n")
+			line, gap = rest, ""
+		}
+		line, gap = line+gap+word, " "
+	}
+	return b.String() + line + "\n"
 }
 
 // plain turns a value into what YAML writes as load reads it.

@@ -66,19 +66,25 @@ type Config struct {
 	SpanWriter io.Writer `yaml:"-"` // of the stdout exporter; nil: standard output
 }
 
-// Docs say in one line what each key of a Config means.
+// Docs describe the keys of a Config.
 var Docs = map[string]string{
-	"exporter":        "where spans and metrics go: none, stdout or otlp",
-	"tracesExporter":  "where spans go: none, stdout or otlp; empty: as OTEL_TRACES_EXPORTER says, or else exporter",
-	"metricsExporter": "where metrics go besides /metrics: none or otlp; empty: as OTEL_METRICS_EXPORTER says, or else exporter",
-	"endpoint":        "OTLP collector (gRPC), host:port or http(s)://host:port; empty: that of OTEL_EXPORTER_OTLP_ENDPOINT",
-	"sampleRatio":     "part of the traces that begin here that is recorded, 0 to 1",
-	"logLevel":        "info, debug, warn or error",
-	"logFormat":       "text or json",
-	"debugListen":     "address of metrics, health and pprof; empty: none",
-	"hideNames":       "/metrics, which has no login, leaves out the series that name a topic or a consumer group",
-	"instance":        "service.instance.id; empty: made of host and process",
-	"shutdownTimeout": "bounds the last flush of telemetry; 0: 2s",
+	"exporter": "Selects where traces and metrics are sent: none, stdout or otlp. The debug port serves /metrics " +
+		"in any case.",
+	"tracesExporter": "Selects where traces are sent: none, stdout or otlp. If it is empty, the variable " +
+		"OTEL_TRACES_EXPORTER decides, and then `telemetry.exporter`.",
+	"metricsExporter": "Selects where metrics are pushed: none or otlp. If it is empty, the variable " +
+		"OTEL_METRICS_EXPORTER decides, and then `telemetry.exporter`.",
+	"endpoint": "The gRPC address of an OTLP collector, as host:port or as an http or https URL. If it is empty, " +
+		"the variable OTEL_EXPORTER_OTLP_ENDPOINT is used.",
+	"sampleRatio": "The fraction of new traces that the process records, from 0 to 1.",
+	"logLevel":    "The lowest level of the lines that the process logs: debug, info, warn or error.",
+	"logFormat":   "The format of the lines that the process logs: text or json.",
+	"debugListen": "The address of the debug port, which serves metrics, health checks and profiles without a " +
+		"login. An empty value closes the port.",
+	"hideNames": "If true, /metrics leaves out the series that name a topic or a consumer group.",
+	"instance": "The value of service.instance.id in traces and metrics. If it is empty, the value is made from " +
+		"the host name and the process id.",
+	"shutdownTimeout": "How long a stopping process may take to send its last traces and metrics. 0 means 2s.",
 }
 
 // Validate checks the settings, which are below the key telemetry, and writes names in lower case: INFO is info.

@@ -42,14 +42,22 @@ func DefaultSection() Section { return Section{Mode: Off} }
 // WithDocs returns the descriptions of a service's keys together with the descriptions of its Section's keys.
 func WithDocs(docs map[string]string) map[string]string {
 	all := map[string]string{
-		"rights.mode":    "off: every caller may do everything; audit: denials are logged and the calls served; enforce",
-		"rights.keyFile": "the cluster key (`tandemctl rights keygen`), the same for all processes; read again when it changes",
-		"rights.home": "config sync nodes of the broker group that takes changes of accounts; empty: this group. " +
-			"Only config sync uses it",
-		"rights.source":         "config sync nodes from which this process takes the accounts; empty: those that it knows",
-		"rights.file":           "the accounts as `tandemctl rights export` writes them, for a process without config sync",
-		"rights.auditFile":      "where changes, admin calls and denials are appended as JSON lines; empty: the log",
-		"rights.allowPlainText": "allow rights without TLS beyond loopback, where tokens can be read on the network",
+		"rights.mode": "Turns authentication and ACLs on. With off, every caller may do everything. With audit, a " +
+			"call that lacks a right is logged and still served. With enforce, it is refused.",
+		"rights.keyFile": "The file with the cluster key, which `tandemctl rights keygen` makes. All processes of " +
+			"a cluster need the same cluster key. The file is read again when it changes.",
+		"rights.home": "The config sync addresses of the broker group in which accounts are changed. Other broker " +
+			"groups copy the accounts from there. If it is empty, this node's broker group keeps the accounts. Only " +
+			"config sync reads this setting.",
+		"rights.source": "The config sync addresses from which this process gets the accounts. If it is empty, the " +
+			"process asks the config sync nodes that it already uses. A ledger, and a storage without config sync, " +
+			"need this setting or `rights.file`.",
+		"rights.file": "A file of accounts that `tandemctl rights export` has written. It is for a process that " +
+			"has no config sync node to get the accounts from.",
+		"rights.auditFile": "The file to which the audit log is appended, as lines of JSON. It records changes, " +
+			"administrative calls and denials. If it is empty, these lines go to the log of the process.",
+		"rights.allowPlainText": "If true, ACLs may be on without TLS on an address that other machines reach. " +
+			"Anyone who can read the network traffic can then read access tokens.",
 	}
 	maps.Copy(all, docs)
 	return all

@@ -22,7 +22,7 @@ import (
 func Spec(version string) service.Spec[Config] {
 	return service.Spec[Config]{
 		Name: "broker", Version: version,
-		Summary:   "runs a node of a broker group in one process: storage, config sync and proxy",
+		Summary:   "Runs one node of a broker group in one process, with its storage, its config sync and a proxy.",
 		NewConfig: defaultConfig, Docs: docs(), Foreign: foreign(), Properties: true, Flags: []string{"node"},
 		Derive:   func(c *Config, d service.Deriver) error { return c.derive(d, thisMachine()) },
 		Validate: (*Config).Validate,

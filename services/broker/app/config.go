@@ -49,29 +49,6 @@ func defaultConfig() *Config {
 	return c
 }
 
-func docs() map[string]string {
-	all := map[string]string{
-		"brokerClusterName": "the cluster of broker groups",
-		"brokerName":        "the broker group: the same on all of its nodes",
-		"nodes": "all nodes of the group as host or host:port (10911), in the same order everywhere; the first is the first " +
-			"master, and from three on they fail over by themselves; empty: one node",
-		"node": "which of nodes this is: its `entry`, or its place from 0; empty: the one with this machine's name or address",
-		"witness": "for two nodes: a third process as host or host:port (10911), with which the pair fails over by " +
-			"itself; any broker of another group of the cluster, or one with storage.brokerRole WITNESS",
-		"storePathRootDir": "the folder of the log and the tables",
-		"fileReservedTime": "how long messages are kept, such as 72h or 3d; 0: for ever",
-		"shutdownTimeout":  "bounds a stop; each of the three services gets a third of it",
-	}
-	for section, keys := range map[string]map[string]string{
-		"storage": storage.Spec("").Docs, "configsync": configsync.Spec("").Docs, "proxy": proxy.Spec("").Docs,
-	} {
-		for key, doc := range keys {
-			all[section+"."+key] = doc
-		}
-	}
-	return authz.WithDocs(all)
-}
-
 // Validate has each service check its section. The error names the key.
 func (c *Config) Validate() error {
 	c.ShutdownTimeout = cmp.Or(c.ShutdownTimeout, defaultShutdown)

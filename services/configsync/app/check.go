@@ -22,7 +22,9 @@ import (
 func checkCommand() service.Command[Config] {
 	return service.Command[Config]{
 		Name: "check", Args: checkargs.Usage,
-		Summary: "check the tables of a stopped config sync node or RocketMQ broker (default: storePathRootDir); changes nothing",
+		Summary: "Checks the topics, consumer groups and offsets of a stopped node or RocketMQ broker, and changes " +
+			"nothing. DIR is the data directory, by default the configured one. With -json, each finding is a line " +
+			"of JSON.",
 		Run: func(_ context.Context, c *Config, args []string, out io.Writer) error {
 			return runCheck(vfs.OS(), c.StorePathRootDir, args, out)
 		},

@@ -5,49 +5,63 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 )
 
-// docs say in one line what each key of the config means; -print-config prints them.
-var docs = authz.WithDocs(map[string]string{
-	"brokerClusterName": "cluster of this broker; the same as its storage's",
-	"brokerName":        "name of this broker; the same as its storage's",
-	"brokerId":          "of this node; the same as its storage's",
-	"storePathRootDir":  "folder whose config/ has the tables, as RocketMQ's; it may be the storage's",
-	"listen":            "address of gRPC",
-	"advertise":         "how other nodes reach listen; empty: listen",
-	"peers":             "gRPC addresses of the config sync nodes of the group, this one's advertise included; empty: it is alone",
+// docs describe the keys, for -print-config and the reference page. Run `make reference` after a change.
+var docs = authz.WithDocs(grpcx.WithTLSDocs(map[string]string{
+	"brokerClusterName": "The name of the cluster. Use the same value as in this node's storage.",
+	"brokerName":        "The name of the broker group. Use the same value as in this node's storage.",
 
-	"storage.address":  "gRPC address of this node's storage, which has the role; empty: none, then brokerRole and epoch count",
-	"storage.interval": "time between two looks at its role",
-	"storage.timeout":  "silence of the storage after which a master is none any more",
-
-	"master.legacy":           "follow a RocketMQ broker, as the storage does with its key of the same name",
-	"master.address":          "remoting port of that broker, HOST:10911",
-	"master.takeLowerOffsets": "take that broker's offsets also where they are lower: it has no word for a reset",
-	"master.credentialsFile":  "YAML file with the accessKey and secretKey of a user of that broker, as RocketMQ's tools.yml; empty: requests are not signed",
-	"master.tls":              "call that broker by TLS",
-	"master.tlsCaFile":        "authorities (PEM) that its certificate is checked with; empty: it is not checked, as by RocketMQ's own clients",
-
-	"remoting.listen":         "address on which RocketMQ's slaves are answered, as is the port two below it; empty: none",
-	"remoting.brokerAddr":     "how they reach it; empty: remoting.listen",
-	"remoting.haServerAddr":   "how they reach the storage's raw port",
-	"remoting.proxyAddr":      "address at which classic clients reach the proxy; the master registers it with its topics, as a broker does; empty: none",
-	"remoting.nameServers":    "name servers at which the master registers; empty: none",
-	"remoting.legacyPeers":    "IP addresses of the RocketMQ slaves that may connect to remoting.listen; empty: any",
-	"remoting.maxConnections": "most connections of RocketMQ's",
-	"remoting.maxFrame":       "largest frame either way; RocketMQ takes none above 16MiB unless configured to",
-
-	"brokerRole":                  "without a storage: ASYNC_MASTER, SYNC_MASTER or SLAVE",
-	"epoch":                       "without a storage: the epoch of the master; the next master needs a higher one",
-	"startWait":                   "how long a new master waits for peers that do not answer",
-	"syncInterval":                "time between two rounds of a slave",
-	"syncTimeout":                 "longest silence of a node that is asked",
-	"flushConsumerOffsetInterval": "gathered offset commits are saved, and RocketMQ's JSON files rewritten, at least that often",
-	"maxTopicQueueNums":           "most queues that a topic may have",
-	"routeGraceTime":              "proxies store sends by a topic's old route that long; above the clients' interval for routes, 30s",
-	"enableLmq":                   "also write the offsets for a RocketMQ broker with enableLmq; a folder that such a broker had needs no key",
-
-	"tls.certFile":          "certificate (PEM) of the gRPC port; empty: no TLS",
-	"tls.keyFile":           "its private key (PEM)",
-	"tls.caFile":            "authorities (PEM) that other nodes' and clients' certificates are checked with; empty: the system's",
-	"tls.requireClientCert": "refuse gRPC clients without a certificate of tls.caFile",
-	"tls.mode":              grpcx.TLSModeDoc,
-})
+	"brokerId": "The number of this node within its broker group. Use the same value as in this node's storage.",
+	"storePathRootDir": "The data directory. Topics, consumer groups and offsets are saved in its subdirectory " +
+		"config/, as in RocketMQ. It may be the storage's data directory.",
+	"listen":    "The address of config sync's gRPC port, which other nodes, proxies and tandemctl use.",
+	"advertise": "The address at which other nodes reach the gRPC port. If it is empty, `listen` is used.",
+	"peers": "The gRPC addresses of all config sync nodes of the broker group, including this node's `advertise`. " +
+		"If the list is empty, the node is alone.",
+	"storage.address": "The gRPC address of this node's storage. The config sync node is the master whenever its " +
+		"storage is. If it is empty, `brokerRole` and `epoch` set the role.",
+	"storage.interval": "How often the config sync node asks its storage for the role.",
+	"storage.timeout": "How long the storage may be silent before the config sync node stops acting as the master. " +
+		"It must be longer than `storage.interval`.",
+	"master.legacy": "If true, this node copies topics, consumer groups and offsets from the RocketMQ broker at " +
+		"`master.address`.",
+	"master.address": "The address at which that RocketMQ broker serves clients, usually on port 10911. It needs " +
+		"`master.legacy`.",
+	"master.takeLowerOffsets": "If true, the node also copies consumer offsets from the RocketMQ broker that are " +
+		"lower than its own, as they are after an offset reset. Otherwise it only reports them.",
+	"master.credentialsFile": "A YAML file with the accessKey and secretKey of a user of the RocketMQ broker, in " +
+		"the format of RocketMQ's tools.yml. If it is empty, requests to that broker are not signed.",
+	"master.tls": "If true, the node calls the RocketMQ broker with TLS.",
+	"master.tlsCaFile": "The PEM file with the certificate authorities that sign the RocketMQ broker's " +
+		"certificate. If it is empty, the certificate is not checked, as in RocketMQ's own clients.",
+	"remoting.listen": "The address at which RocketMQ's slaves can fetch topics, consumer groups and offsets. The " +
+		"node also listens two ports lower, for RocketMQ's VIP channel. If it is empty, both ports stay closed.",
+	"remoting.brokerAddr": "The address at which RocketMQ's slaves reach that port. If it is empty, " +
+		"`remoting.listen` is used.",
+	"remoting.haServerAddr": "The address at which RocketMQ's slaves reach the replication port of this node's " +
+		"storage.",
+	"remoting.proxyAddr": "The address at which classic clients reach the proxy. If it is set, the master " +
+		"registers this address and its topics with `remoting.nameServers`, as a RocketMQ broker does. It cannot be " +
+		"combined with `remoting.listen`.",
+	"remoting.nameServers": "The RocketMQ name servers with which the master registers. If the list is empty, it " +
+		"registers nowhere.",
+	"remoting.legacyPeers": "The IP addresses from which RocketMQ's slaves may connect to `remoting.listen`. If " +
+		"the list is empty, any address may.",
+	"remoting.maxConnections": "How many connections `remoting.listen` accepts at a time.",
+	"remoting.maxFrame": "The largest request or response that the node exchanges with RocketMQ. The range is " +
+		"64KiB to 1GiB. By default, RocketMQ accepts at most 16MiB.",
+	"brokerRole": "The role of a config sync node that has no `storage.address`: ASYNC_MASTER, SYNC_MASTER or " +
+		"SLAVE.",
+	"epoch": "The number of the master's term, for a config sync node that has no `storage.address`. Each new " +
+		"master needs a higher number than the master before it.",
+	"startWait": "How long a new master waits for config sync nodes that do not answer before it accepts changes.",
+	"syncInterval": "How often a slave compares its topics, consumer groups and offsets with the master's. Changes " +
+		"normally arrive within a second, without this comparison.",
+	"syncTimeout": "How long the node waits for another node that has stopped answering a request.",
+	"flushConsumerOffsetInterval": "How often committed consumer offsets are saved to the disk. A crash can lose " +
+		"the commits of this interval. The maximum is 5s.",
+	"maxTopicQueueNums": "The most queues that a topic may have in this broker group. The range is 1 to 65535.",
+	"routeGraceTime": "How long proxies still accept sends to a queue after it was closed for writing. Keep it " +
+		"above the interval at which clients refresh their routes, which is 30s by default. The maximum is 1h.",
+	"enableLmq": "If true, consumer offsets are also saved in the form that a RocketMQ broker with enableLmq " +
+		"reads. A data directory that comes from such a broker does not need this setting.",
+}))

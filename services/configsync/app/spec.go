@@ -11,7 +11,8 @@ import (
 func Spec(version string) service.Spec[Config] {
 	return service.Spec[Config]{
 		Name: "configsync", Version: version,
-		Summary:   "keeps the topics, groups and offsets of a broker, and brings them from the master to its slaves",
+		Summary: "Keeps the topics, consumer groups and offsets of one node, and replicates them within its broker " +
+			"group.",
 		NewConfig: defaultConfig, Docs: docs,
 		Validate: (*Config).Validate,
 		Health: func(ctx context.Context, c *Config) error {

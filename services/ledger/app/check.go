@@ -22,7 +22,10 @@ import (
 func checkCommand() service.Command[Config] {
 	return service.Command[Config]{
 		Name: "check", Args: checkargs.Usage,
-		Summary: "check the entries, the index and the promises of a stopped ledger or DLedger node (default: storePath); changes nothing;\n                exit code 0 sound, 1 damaged, 2 usage, 3 not checked (in use, not readable, or of a form that a start refuses)",
+		Summary: "Checks the entries, the index and the votes of a stopped ledger or DLedger member, and changes " +
+			"nothing. DIR is the data directory, by default the configured one. With -json, each finding is a line " +
+			"of JSON. The exit code is 0 if the data is sound, 1 if it is damaged, 2 for a wrong command line, and 3 " +
+			"if the directory is in use, cannot be read, or has a format that a start refuses.",
 		Run: func(ctx context.Context, c *Config, args []string, out io.Writer) error {
 			return runCheck(ctx, vfs.OS(), c, args, out)
 		},
@@ -114,8 +117,9 @@ func (p *printer) report(dir string, r *check.Report, took time.Duration) error 
 // bootstrapCommand is `ledger bootstrap`. It is no flag of the service: one that stays in a start script would make a wiped node vote.
 func bootstrapCommand() service.Command[Config] {
 	return service.Command[Config]{
-		Name:    "bootstrap",
-		Summary: "make the empty folder that of a voter of a brand-new group, once, before the first start; do so for every member",
+		Name: "bootstrap",
+		Summary: "Prepares the empty data directory of a member of a new ledger group. Run it once for every " +
+			"member, before its first start.",
 		Run: func(_ context.Context, c *Config, args []string, out io.Writer) error {
 			return runBootstrap(vfs.OS(), c, args, out)
 		},

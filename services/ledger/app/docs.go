@@ -5,41 +5,50 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 )
 
-// docs say in one line what each key of the config means; -print-config prints them.
-var docs = authz.WithDocs(map[string]string{
-	"group":              "name of the group; the same on all members",
-	"selfId":             "which of the members this node is",
-	"peers":              "the first members, this node included, as DLedger writes them: n0-host:port; the same on all; empty: it is alone, or will be added",
-	"preferredLeaderIds": "members that shall lead when they can, the first one first; the same on all",
-	"storePath":          "folder of this node; DLedger's is {storeBaseDir}/dledger-{selfId}",
-	"listen":             "address of gRPC on this host; `peers` says where others reach it, through a port mapping too",
-
-	"flush":                       "sync: an entry is on the disks of a majority before it is acknowledged; async: in their page caches",
-	"flushFileInterval":           "async: time between two flushes",
-	"mappedFileSizeForEntryData":  "length of each file of entries; 0: that of the files, else DLedger's 1GiB, less with a maxLogSize below 8GiB",
-	"mappedFileSizeForEntryIndex": "length of each file of the index; 0: that of the files, else DLedger's 160MiB, less with a maxLogSize below 8GiB",
-	"verifyOnStart":               "read the whole log at the start, not only what is newer than the last checkpoint",
-	"fileReservedTime":            "age at which entries are purged, hours or with a unit, such as 72h; 0: never",
-	"maxLogSize":                  "size of the entries above which their oldest files are purged; at least two files; 0: off",
-
-	"minElectionTimeout":             "shortest silence of the leader after which a follower stands for election",
-	"maxElectionTimeout":             "longest such silence; each time it is random between the two",
-	"heartBeatTimeInterval":          "time between two signs of life of the leader",
-	"leaderLease":                    "answer reads without asking the followers while none of them may elect another leader; clock rates must not differ by a tenth",
-	"leadershipTransferWaitTimeout":  "longest wait for the target of a transfer to have all entries",
-	"maxLeadershipTransferWaitIndex": "entries that the target of a transfer may lack",
-
-	"maxBodySize":           "largest body of an entry; 0: what fits into an entry of 4MiB",
-	"maxBatchEntries":       "most entries of one append",
-	"maxBatchSize":          "largest append, bytes of its bodies",
-	"appendTimeout":         "longest wait of an append for a majority",
-	"maxPendingRequestsNum": "entries that are not committed yet, above which appends are refused",
-	"idempotenceWindow":     "last entries of which the idempotence keys are remembered",
-
-	"tls.certFile":          "certificate (PEM) of the gRPC port; empty: no TLS",
-	"tls.keyFile":           "its private key (PEM)",
-	"tls.caFile":            "authorities (PEM) that other members' and clients' certificates are checked with; empty: the system's",
-	"tls.requireClientCert": "refuse gRPC clients without a certificate of tls.caFile",
-	"tls.mode":              grpcx.TLSModeDoc,
-	"maxReplySize":          "largest reply of gRPC",
-})
+// docs describe the keys, for -print-config and the reference page. Run `make reference` after a change.
+var docs = authz.WithDocs(grpcx.WithTLSDocs(map[string]string{
+	"group":  "The name of the ledger group. Use the same value on all members.",
+	"selfId": "The id of this member, as it is written in `peers`.",
+	"peers": "The first members of the ledger group, including this one, written as in DLedger: n0-host:port. Use " +
+		"the same list on all members. Leave it empty for a single member, or for a member that you will add to a " +
+		"running group.",
+	"preferredLeaderIds": "The ids of the members that should lead when they can, in order of preference. Use the " +
+		"same list on all members.",
+	"storePath": "The data directory of this member. In DLedger, this directory is " +
+		"{storeBaseDir}/dledger-{selfId}.",
+	"listen": "The address of the gRPC port on this machine. Other members use the address in `peers`, which may " +
+		"be a port mapping.",
+	"flush": "With sync, an append is confirmed after a majority of the members has it on the disk. With async, it " +
+		"is confirmed when a majority has it in the page cache.",
+	"flushFileInterval": "How often a member flushes its files when `flush` is async.",
+	"mappedFileSizeForEntryData": "The size of each file of entries. With 0, the member uses the size of its " +
+		"existing files, or else 1GiB. New files are smaller than that if `maxLogSize` is below 8GiB.",
+	"mappedFileSizeForEntryIndex": "The size of each index file. With 0, the member uses the size of its existing " +
+		"files, or else 160MiB. New files are smaller than that if `maxLogSize` is below 8GiB.",
+	"verifyOnStart": "If true, the member checks all entries at its start. Otherwise it checks only the entries " +
+		"after the last checkpoint.",
+	"fileReservedTime": "How long entries are kept, such as 72h or 3d. With 0, entries are not deleted by age.",
+	"maxLogSize": "When the entries take more space than this, their oldest files are deleted. The size must hold " +
+		"at least two files. 0 turns the rule off.",
+	"minElectionTimeout": "The shortest time for which the leader must be silent before a follower starts an " +
+		"election.",
+	"maxElectionTimeout": "The longest time that a follower waits for a silent leader. Each wait is chosen at " +
+		"random between `minElectionTimeout` and this value.",
+	"heartBeatTimeInterval": "How often the leader sends a heartbeat to its followers.",
+	"leaderLease": "If true, the leader answers linearizable reads without asking its followers, for as long as " +
+		"they cannot elect another leader. The clocks of the members must then run at rates that differ by less than " +
+		"a tenth.",
+	"leadershipTransferWaitTimeout": "How long a leader that hands over its role waits for the next leader to get " +
+		"all entries.",
+	"maxLeadershipTransferWaitIndex": "How many entries a member may lack and still be chosen when the leader " +
+		"hands over its role.",
+	"maxBodySize":     "The largest body of an entry. With 0, the limit is what fits into an entry of 4MiB.",
+	"maxBatchEntries": "The most entries in one append.",
+	"maxBatchSize":    "The largest total size of the bodies in one append.",
+	"appendTimeout": "How long an append waits for a majority. After that time, the client gets the answer that " +
+		"the outcome is unknown.",
+	"maxPendingRequestsNum": "How many entries may wait for a majority at a time. Further appends are refused.",
+	"idempotenceWindow": "For how many of the latest entries the ledger remembers the idempotence keys, by which " +
+		"it drops duplicate appends.",
+	"maxReplySize": "The largest gRPC response that the member sends.",
+}))

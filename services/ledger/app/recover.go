@@ -63,7 +63,9 @@ var (
 func recoverCommand() service.Command[Config] {
 	return service.Command[Config]{
 		Name: "recover", Args: recoverArgs,
-		Summary: "make a new group from the folder of one stopped node, after a majority was lost; asks first",
+		Summary: "Makes a new ledger group from the data directory of one stopped member, after a majority was " +
+			"lost. Each FOLDER is the directory of another member to compare with. It asks first, unless -yes is " +
+			"given. With -dry-run it only shows what would be lost.",
 		Run: func(ctx context.Context, c *Config, args []string, out io.Writer) error {
 			r := &recovery{fs: vfs.OS(), cfg: c, in: os.Stdin, out: out}
 			return r.run(ctx, args)

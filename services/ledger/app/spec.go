@@ -11,7 +11,8 @@ import (
 func Spec(version string) service.Spec[Config] {
 	return service.Spec[Config]{
 		Name: "ledger", Version: version,
-		Summary:   "keeps one log together with the other members of a group, which elect a leader",
+		Summary: "Runs one member of a ledger, a replicated log whose members elect a leader. Messaging does not " +
+			"need it.",
 		NewConfig: defaultConfig, Docs: docs,
 		Validate: (*Config).Validate,
 		Health: func(ctx context.Context, c *Config) error {

@@ -2,45 +2,66 @@ package app
 
 import "github.com/tandemlog/tandem/pkg/grpcx/authz"
 
-// docs say in one line what each key of the config means; -print-config prints them.
+// docs describe the keys, for -print-config and the reference page. Run `make reference` after a change.
 var docs = authz.WithDocs(map[string]string{
-	"listen":      "address on this host: the endpoint of RocketMQ's gRPC clients, and the name server of its classic ones",
-	"storages":    "gRPC addresses of the storages; of several broker groups: NAME/host:port, the same on all proxies",
-	"configsyncs": "gRPC addresses of the config sync nodes, written like those of the storages",
-
-	"autoCreateTopicEnable":       "create a topic that a client asks for, of type MIXED, in every broker group",
-	"defaultTopicQueueNums":       "queues of such a topic in each broker group",
-	"autoCreateSubscriptionGroup": "create a consumer group at its first receive",
-	"enableTopicMessageTypeCheck": "refuse a message whose type is not the attribute message.type of its topic",
-
-	"maxMessageSize":     "largest body; at most maxMessageSize of the storages",
-	"maxDelayTime":       "how far ahead a delivery time may be; the storages have a limit of their own",
-	"minInvisibleTime":   "shortest invisible time that a receive may ask for",
-	"longPollingTimeout": "how long a receive of a push consumer waits for messages; its close() waits as long",
-	"maxReceives":        "receives that may wait at a time; more are answered with TOO_MANY_REQUESTS",
-	"drainDelay":         "time for which a stopping proxy is not ready and still serves, so that a balancer notices",
-
-	"classic.listen":      "further addresses for classic clients; NAME/host:port serves only that broker group",
-	"classic.advertise":   "[NAME/]host:port that their routes name; empty: the address at which the connection arrived",
-	"classic.clusterName": "the cluster's name in routes, as `mqadmin -c` takes it",
-	"classic.allowAdmin":  "let every client change topics, groups and offsets, as mqadmin does; enforced rights replace it",
-	"classic.vipChannel":  "also listen two ports lower, where Java clients up to 4.5.0 send: below 8081, or once one asks",
-
-	"classic.maxPullMessages": "messages in the answer to a pull, at most; RocketMQ's maxTransferCountOnMessageInMemory",
-	"classic.maxPullBytes":    "bytes in that answer, unless its first message has more; maxTransferBytesOnMessageInMemory",
-	"classic.sendMsgTimeout":  "that of the producers: a send waits for a master, a flush or a slave nearly that long",
-
-	"trustedBalancers": "addresses or CIDR ranges whose PROXY header gives a client's address for the rules of rights",
-
-	"allowPlainText":        "take plain text beside TLS on the port",
-	"tls.certFile":          "certificate (PEM) of the port; empty: a self-signed one is made at each start",
-	"tls.keyFile":           "its private key (PEM)",
-	"tls.caFile":            "authorities (PEM) that clients' certificates are checked with",
-	"tls.requireClientCert": "refuse clients without a certificate of tls.caFile; needs allowPlainText: false",
-	"brokerTls.enable":      "speak TLS to storages and config sync nodes although no file is named",
-	"brokerTls.certFile":    "client certificate (PEM) for them",
-	"brokerTls.keyFile":     "its private key (PEM)",
-	"brokerTls.caFile":      "authorities (PEM) that their certificates are checked with; empty: the system's",
+	"listen": "The address to which applications connect. It is the endpoint for RocketMQ's gRPC clients, and the " +
+		"name server for its classic clients.",
+	"storages": "The gRPC addresses of all storages. With several broker groups, write each entry as " +
+		"NAME/host:port, where NAME is the name of the broker group. Use the same list on all proxies.",
+	"configsyncs": "The gRPC addresses of all config sync nodes, written like the entries of `storages`.",
+	"autoCreateTopicEnable": "If true, a topic is created in every broker group when a client asks for it. The " +
+		"topic has the type MIXED, so it accepts messages of every type.",
+	"defaultTopicQueueNums": "The number of queues that an automatically created topic gets in each broker group.",
+	"autoCreateSubscriptionGroup": "If true, a consumer group is created when its first consumer asks for " +
+		"messages.",
+	"enableTopicMessageTypeCheck": "If true, a message is refused if its type differs from the attribute " +
+		"message.type of its topic.",
+	"maxMessageSize": "The largest message body that the proxy accepts. It must not be above the limit of the " +
+		"storages.",
+	"maxDelayTime": "How far in the future the delivery time of a message may be. The storages have a limit of " +
+		"their own, which applies too.",
+	"minInvisibleTime": "The shortest invisible time that a gRPC consumer may ask for when it receives messages.",
+	"longPollingTimeout": "How long a request of a gRPC push consumer waits for messages. Closing such a consumer " +
+		"can take as long.",
+	"maxReceives": "How many receive requests may wait for messages at a time. Further requests are answered with " +
+		"TOO_MANY_REQUESTS.",
+	"drainDelay": "How long a stopping proxy keeps serving after it has reported that it is not ready. Set it to " +
+		"the time that your load balancer needs to notice. The maximum is one third of the time that the proxy has " +
+		"to stop.",
+	"classic.listen": "Further addresses on which the proxy serves classic clients, such as port 9876. An entry of " +
+		"the form NAME/host:port serves only the broker group NAME.",
+	"classic.advertise": "The broker addresses that classic clients get in their routes, as host:port or " +
+		"NAME/host:port. Set it if clients connect through NAT or a load balancer. If it is empty, a client gets the " +
+		"address at which its connection arrived.",
+	"classic.clusterName": "The cluster name that classic clients see in routes, and that `mqadmin -c` takes.",
+	"classic.allowAdmin": "If true, every classic client, such as mqadmin, may change topics, consumer groups and " +
+		"offsets. While ACLs are enforced, they decide instead.",
+	"classic.vipChannel": "If true, the proxy also listens two ports lower, where Java clients up to version 4.5.0 " +
+		"send. Port 8079, below 8081, opens at the start. The port below any other one opens when such a client " +
+		"first asks for a route.",
+	"classic.maxPullMessages": "The most messages in the response to one pull request. RocketMQ calls this setting " +
+		"maxTransferCountOnMessageInMemory.",
+	"classic.maxPullBytes": "The most bytes in the response to one pull request, unless its first message alone is " +
+		"larger. RocketMQ calls this setting maxTransferBytesOnMessageInMemory.",
+	"classic.sendMsgTimeout": "The send timeout of your classic producers. The proxy lets a send wait for a " +
+		"master, the disk or a slave until shortly before this time is over.",
+	"allowPlainText": "If true, the proxy accepts connections without TLS as well as connections with TLS. To set " +
+		"it to false, you need `tls.certFile`.",
+	"tls.certFile": "The PEM file with the certificate that the proxy shows to applications. If it is empty, the " +
+		"proxy makes a self-signed certificate at each start.",
+	"tls.keyFile": "The PEM file with the private key of `tls.certFile`.",
+	"tls.caFile":  "The PEM file with the certificate authorities that sign the certificates of applications.",
+	"tls.requireClientCert": "If true, the proxy refuses applications that have no certificate from an authority " +
+		"in `tls.caFile`. It needs `allowPlainText` set to false.",
+	"brokerTls.enable": "If true, the proxy calls storages and config sync nodes with TLS, even if no certificate " +
+		"file is named for these calls.",
+	"brokerTls.certFile": "The PEM file with the client certificate that the proxy shows to storages and config " +
+		"sync nodes.",
+	"brokerTls.keyFile": "The PEM file with the private key of `brokerTls.certFile`.",
+	"brokerTls.caFile": "The PEM file with the certificate authorities that sign the certificates of storages and " +
+		"config sync nodes. If it is empty, the system's authorities are used.",
+	"trustedBalancers": "The IP addresses or CIDR ranges of your load balancers. ACL rules use the client address " +
+		"in a PROXY protocol header only if the connection comes from one of them.",
 })
 
 // foreign are keys of RocketMQ's proxy, and what takes their place.

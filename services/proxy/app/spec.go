@@ -11,7 +11,7 @@ import (
 func Spec(version string) service.Spec[Config] {
 	return service.Spec[Config]{
 		Name: "proxy", Version: version,
-		Summary:   "serves RocketMQ 5's gRPC clients from one or several broker groups",
+		Summary:   "Serves RocketMQ's gRPC clients and classic clients from one or several broker groups.",
 		NewConfig: defaultConfig, Docs: docs, Foreign: foreign,
 		Validate: (*Config).Validate,
 		Health: func(ctx context.Context, c *Config) error {

@@ -18,8 +18,10 @@ import (
 // adoptCommand is `storage adopt`. It is no key of the configuration: one that stays there would let every wrong folder pass.
 func adoptCommand() service.Command[Config] {
 	return service.Command[Config]{
-		Name:    "adopt",
-		Summary: "make the folder of a stopped storage (storePathRootDir) that of the broker in the configuration, after the broker was\n                renamed (brokerClusterName, brokerName); once, on each of its nodes. A folder that a start refuses, and whose error\n                names this command, is opened after it",
+		Name: "adopt",
+		Summary: "Assigns the data directory of a stopped node to the broker group in the configuration. Run it " +
+			"once on each node after you change brokerClusterName or brokerName, or when the error of a start names " +
+			"this command.",
 		Run: func(_ context.Context, c *Config, args []string, out io.Writer) error {
 			return runAdopt(vfs.OS(), c, args, out)
 		},

@@ -28,7 +28,10 @@ import (
 func checkCommand() service.Command[Config] {
 	return service.Command[Config]{
 		Name: "check", Args: checkargs.Usage,
-		Summary: "check the log and the queues of a stopped storage or RocketMQ broker (default: storePathRootDir); changes nothing;\n                exit code 0 sound, 1 damaged, 2 usage, 3 not checked (in use, not readable, or of a form that a start refuses)",
+		Summary: "Checks the commit log and the queues of a stopped node or RocketMQ broker, and changes nothing. " +
+			"DIR is the data directory, by default the configured one. With -json, each finding is a line of JSON. " +
+			"The exit code is 0 if the data is sound, 1 if it is damaged, 2 for a wrong command line, and 3 if the " +
+			"directory is in use, cannot be read, or has a format that a start refuses.",
 		Run: func(ctx context.Context, c *Config, args []string, out io.Writer) error {
 			return runCheck(ctx, vfs.OS(), c, args, out, terminal(os.Stderr))
 		},

@@ -5,99 +5,145 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 )
 
-// docs say in one line what each key of the config means; -print-config prints them.
-var docs = authz.WithDocs(map[string]string{
-	"brokerClusterName": "cluster of this broker; the same on all its nodes; letters, digits and -_.%|",
-	"brokerName":        "name of this broker; the same on the master and its slaves; letters, digits and -_.%|",
-	"brokerId":          "of this node, unlike that of any other of the broker; a SLAVE's is not 0",
-	"brokerRole":        "ASYNC_MASTER, SYNC_MASTER or SLAVE at the first start; after it the saved role holds, which promote and demote change. WITNESS: no log, only a witness of pairs",
-	"brokerIP1":         "IP address of this store in records and message ids; empty: that of advertise, a name looked up once, else one of this machine",
-	"storePathRootDir":  "folder of the log, the queues and this node's state",
-
-	"listen":      "address of gRPC: clients, other nodes, tandemctl",
-	"haListen":    "address of the raw stream to slaves",
-	"advertise":   "how other nodes reach listen; empty: listen",
-	"haAdvertise": "how slaves reach haListen; empty: haListen",
-
-	"mappedFileSizeCommitLog":    "length of each file of the log; 0: that of the files or of the master's, else 1GiB. Another size than theirs is an error",
-	"mappedFileSizeConsumeQueue": "length of each file of a queue, a multiple of 20; 0: that of the files, else RocketMQ's",
-
-	"flushDiskType":                  "SYNC_FLUSH: PUT_OK means on the disk; ASYNC_FLUSH: in the page cache, on the disk soon",
-	"flushIntervalCommitLog":         "ASYNC_FLUSH: time between two looks at what is to be flushed",
-	"flushCommitLogLeastPages":       "ASYNC_FLUSH: pages of 4KiB that are worth a flush",
-	"flushCommitLogThoroughInterval": "ASYNC_FLUSH: time after which any byte is flushed",
-	"syncFlushTimeout":               "SYNC_FLUSH: longest wait of a put, then FLUSH_DISK_TIMEOUT",
-
-	"timerMaxDelaySec":         "how far ahead the time of a message may be, seconds; 40 days at most",
-	"mappedFileSizeTimerLog":   "length of the files in timerlog/, written for RocketMQ; 0: as the broker left them, else 100MiB",
-	"transactionTimeOut":       "time from a half message to the first check of its transaction",
-	"transactionCheckInterval": "time between two checks of an open transaction",
-	"transactionCheckMax":      "checks that producers get before a transaction is given up",
-
-	"fileReservedTime":            "age at which a file of the log expires, hours or with a unit, such as 72h; 0: never",
-	"deleteWhen":                  "local hours in which expired files are removed, such as 04;16; empty: all",
-	"diskMaxUsedSpaceRatio":       "percent of the disk above which expired files are removed in any hour; 0: off",
-	"diskSpaceCleanForciblyRatio": "percent of the disk above which the oldest files are removed, expired or not; 0: off",
-	"maxLogSize":                  "size of the log above which its oldest files are removed, expired or not; 0: off",
-	"cleanResourceInterval":       "time between two looks for files to remove",
-
-	"maxMessageSize":        "largest body of a message",
-	"defaultTopicQueueNums": "queues of a topic that a put creates, and of every topic without a topic table",
-	"autoCreateTopicEnable": "a put to a topic that is not in the topic table creates it; else it is refused",
-	"messageDelayLevel":     "delays of the levels 1, 2, ... of delayed messages; the same on all nodes",
-	"enabledAppendPropCRC":  "records carry a checksum of all their bytes (__CRC32#), which RocketMQ reads from 5.2 on",
-	"enableLmq":             "a put enters the light queues (%LMQ%) that its property INNER_MULTI_DISPATCH names",
-
-	"dedupMemory": "memory for the topics with a dedup.window, 30 bytes a message; 0: 384MiB, " +
-		"at most an eighth of the machine's or container's",
-
-	"slaveReadEnable":               "as master, send readers of old messages to a slave; slaves serve reads in any case",
-	"accessMessageInMemoryMaxRatio": "a message is old when more log follows it than this percentage of the memory",
-
-	"messageIndexEnable": "build the key index: true, false, or auto: once the folder has one or a search asks for it",
-	"maxHashSlotNum":     "slots of an index file, 4 bytes of memory each; 0: as the files, else 5000000",
-	"maxIndexNum":        "keys in an index file; 0: as the files, else 20000000. A change of either rebuilds the index",
-
-	"haSendHeartbeatInterval": "time between two signs of life on a link without records",
-	"haHousekeepingInterval":  "silence after which a link is given up; above haSendHeartbeatInterval",
-	"haTransferBatchSize":     "largest piece sent to a RocketMQ slave at once",
-	"haSlaveFallbehindMax":    "bytes that a slave may lack and still count as in sync",
-	"slaveTimeout":            "longest wait of a put for slaves, then FLUSH_SLAVE_TIMEOUT",
-	"readyOnlyInSync":         "a slave is ready (/readyz) only while it is complete and in sync; else as soon as it has a link",
-
-	"ha.peers":                 "gRPC addresses of all nodes of the group, each once and this one's advertise word for word; other slaves confirm no puts; empty: it is alone",
-	"ha.masterRole":            "what a node of this group becomes when it is promoted, SYNC_MASTER or ASYNC_MASTER; the same on all",
-	"ha.required":              "slaves that must confirm a put for PUT_OK on a SYNC_MASTER; the same on all nodes",
-	"ha.refuseWithoutReplicas": "refuse puts while fewer than ha.required slaves are in sync",
-	"ha.failover":              "the nodes elect a new master by themselves; needs SYNC_MASTER, and 3 ha.peers or more or ha.witness; the same on all nodes",
-	"ha.witness":               "gRPC address of a storage or broker outside of this pair, which lets two nodes fail over; it turns ha.failover on",
-	"ha.failoverTimeout":       "how long a master may be silent before it is replaced, 500ms to 5m; the same on all nodes",
-	"ha.configSyncTimeout":     "how long the master's config sync node may be away before the master hands over, 1s to 24h",
-	"ha.priority":              "0 to 100: of slaves with nearly equal logs the highest is elected; 0 never is",
-	"ha.startWait":             "how long a starting ASYNC_MASTER waits for its peers",
-	"ha.rollbackKeep":          "bytes truncated from the log that may be kept under rollback/",
-	"ha.frameSize":             "largest piece sent to a Tandem slave at once",
-	"ha.maxSlaves":             "slaves served at a time",
-	"ha.legacySlaves":          "serve plain RocketMQ slaves",
-	"ha.legacyPeers":           "IP addresses that these may come from; empty: any",
-	"ha.tls":                   "TLS on raw links with other Tandem storages, with the files of tls: off, prefer (where both ends can) or require",
-	"ha.startFrom":             "where an empty RocketMQ slave starts: first or last file",
-	"ha.congestionControl":     "the kernel's congestion control for links, as bbr; empty: the system's",
-
-	"master.address":     "of a SLAVE: gRPC address of the storage to follow, or with master.legacy the raw (HA) address of a RocketMQ broker; empty: the writable master among ha.peers",
-	"master.legacy":      "the master is a RocketMQ broker",
-	"master.firstOffset": "first offset of that broker's log where it is known to be later than 0",
-	"allowDataLoss":      "an operator's word that what would have to be lost may be: a slave truncates what cannot be kept, a master goes on with its own log",
-
-	"configsync.address": "gRPC address of this node's config sync service; empty: none, every legal topic can be used",
-
-	"tls.certFile":          "certificate (PEM) of the gRPC port; empty: no TLS",
-	"tls.keyFile":           "its private key (PEM)",
-	"tls.caFile":            "authorities (PEM) that other nodes' and clients' certificates are checked with; empty: the system's",
-	"tls.requireClientCert": "refuse gRPC clients without a certificate of tls.caFile",
-	"tls.mode":              grpcx.TLSModeDoc,
-	"maxReplySize":          "largest reply of gRPC; 0: what the largest message needs",
-})
+// docs describe the keys, for -print-config and the reference page. Run `make reference` after a change.
+var docs = authz.WithDocs(grpcx.WithTLSDocs(map[string]string{
+	"brokerClusterName": "The name of the cluster. It is the same on all nodes, and may have letters, digits and " +
+		"the characters `-_.%|`.",
+	"brokerName": "The name of the broker group. It is the same on the master and its slaves, and may have " +
+		"letters, digits and the characters `-_.%|`.",
+	"brokerId": "The number of this node, which is unique within its broker group. A node that starts as a slave " +
+		"cannot have 0.",
+	"brokerRole": "The role at the first start: ASYNC_MASTER, SYNC_MASTER or SLAVE. Later starts use the saved " +
+		"role, which a failover or a promotion changes. With WITNESS, the process stores no messages and only serves " +
+		"as the witness of pairs.",
+	"brokerIP1": "The IP address that this node writes into stored messages and their ids. If it is empty, the " +
+		"node uses the address of `advertise`, or else an address of its machine.",
+	"storePathRootDir": "The data directory, which holds the commit log, the queues and the state of this node.",
+	"listen":           "The address of the storage's gRPC port, which other nodes, proxies and tandemctl use.",
+	"haListen":         "The address of the port from which slaves copy the commit log.",
+	"advertise":        "The address at which other nodes reach the gRPC port. If it is empty, `listen` is used.",
+	"haAdvertise":      "The address at which slaves reach the replication port. If it is empty, `haListen` is used.",
+	"mappedFileSizeCommitLog": "The size of each file of the commit log. With 0, the node uses the size of its " +
+		"existing files or of the master's files, or else 1GiB. A size that differs from these files is an error.",
+	"mappedFileSizeConsumeQueue": "The size of each file of a queue, which must be a multiple of 20 bytes. With 0, " +
+		"the node uses the size of its existing files, or else RocketMQ's default.",
+	"flushDiskType": "With SYNC_FLUSH, a send is confirmed after its message is on the disk. With ASYNC_FLUSH, it " +
+		"is confirmed while the message is still in the page cache, so a loss of power can lose the last confirmed " +
+		"messages.",
+	"flushIntervalCommitLog": "How often a node with ASYNC_FLUSH checks whether it has enough new data to flush.",
+	"flushCommitLogLeastPages": "How many pages of 4KiB must be new before a node with ASYNC_FLUSH flushes them at " +
+		"such a check.",
+	"flushCommitLogThoroughInterval": "The time after which a node with ASYNC_FLUSH flushes new data, however " +
+		"little it is.",
+	"syncFlushTimeout": "How long a send waits for the disk with SYNC_FLUSH. After that time it is answered with " +
+		"FLUSH_DISK_TIMEOUT.",
+	"fileReservedTime": "How long messages are kept, such as 72h or 3d. Older files of the commit log expire and " +
+		"are deleted, whether their messages were consumed or not. With 0, no file expires.",
+	"deleteWhen": "The hours of the day in which expired files are deleted, in local time, such as \"04;16\". If " +
+		"it is empty, they are deleted at any hour. It needs `fileReservedTime`.",
+	"diskMaxUsedSpaceRatio": "When more than this percentage of the disk is used, expired files are deleted also " +
+		"outside the hours of `deleteWhen`. The range is 10 to 95, and 0 turns the rule off.",
+	"diskSpaceCleanForciblyRatio": "When more than this percentage of the disk is used, the oldest files are " +
+		"deleted even if they have not expired. The range is 30 to 95, and 0 turns the rule off.",
+	"maxLogSize": "When the commit log is larger than this, its oldest files are deleted even if they have not " +
+		"expired. The size must hold at least two files. 0 turns the rule off.",
+	"cleanResourceInterval": "How often the node looks for files to delete. The range is 1ms to 30m.",
+	"maxMessageSize":        "The largest message body that the storage accepts.",
+	"defaultTopicQueueNums": "The number of queues of a topic that a send creates. A storage without config sync " +
+		"gives every topic this many queues.",
+	"autoCreateTopicEnable": "If true, a send to an unknown topic creates the topic, and otherwise the send is " +
+		"refused. This applies to tandemctl and Tandem's Go client. For RocketMQ's clients, the proxy has a setting " +
+		"of the same name.",
+	"messageDelayLevel": "The delays of the delay levels 1, 2, 3 and so on, separated by spaces. Use the same " +
+		"value on all nodes.",
+	"enabledAppendPropCRC": "If true, each stored message has a checksum of all its bytes, in the property " +
+		"`__CRC32#`. RocketMQ reads this checksum from version 5.2 on.",
+	"enableLmq": "If true, a message also enters the light message queues (LMQ) that its property " +
+		"INNER_MULTI_DISPATCH names.",
+	"timerMaxDelaySec": "How far in the future the delivery time of a message may be, in seconds. The maximum is " +
+		"40 days.",
+	"mappedFileSizeTimerLog": "The size of the files in timerlog/, which Tandem writes so that RocketMQ can take " +
+		"the data directory back. With 0, the node uses the size of the files that RocketMQ left, or else 100MiB.",
+	"transactionTimeOut": "How long a transaction may stay open before the broker first asks a producer for its " +
+		"outcome.",
+	"transactionCheckInterval": "How long the broker waits before it asks again for the outcome of an open " +
+		"transaction.",
+	"transactionCheckMax": "How many times the broker asks producers for the outcome of a transaction. After that, " +
+		"the message goes to the topic TRANS_CHECK_MAX_TIME_TOPIC.",
+	"dedupMemory": "The memory for the deduplication windows of all topics. Each message in a window takes 30 " +
+		"bytes, and windows get shorter when the memory is used up. 0 means 384MiB, but at most one eighth of the " +
+		"memory of the machine or container.",
+	"messageIndexEnable": "Whether the node builds the index for searches by message key: true, false or auto. " +
+		"With auto, it builds the index after the first search, or if the data directory already has one.",
+	"maxHashSlotNum": "The number of hash slots in each file of the message key index. A slot takes 4 bytes of " +
+		"memory. With 0, the node uses the number in its existing files, or else 5000000. A change rebuilds the " +
+		"index.",
+	"maxIndexNum": "The number of message keys in each file of the message key index. With 0, the node uses the " +
+		"number in its existing files, or else 20000000. A change rebuilds the index.",
+	"slaveReadEnable": "If true, the master sends consumers that read old messages to a slave, so that these reads " +
+		"do not slow down sends. Set it on all nodes. Slaves serve reads whatever the value is.",
+	"accessMessageInMemoryMaxRatio": "Defines old messages for `slaveReadEnable`. A message is old when the commit " +
+		"log after it is larger than this percentage of the memory of the machine or container.",
+	"haSendHeartbeatInterval": "How often a heartbeat is sent on an idle replication connection.",
+	"haHousekeepingInterval": "How long a replication connection may be silent before it is closed. It must be " +
+		"longer than `haSendHeartbeatInterval`.",
+	"haTransferBatchSize":  "The most data that the master sends to a RocketMQ slave in one frame.",
+	"haSlaveFallbehindMax": "How far a slave may be behind the master and still count as in sync.",
+	"slaveTimeout": "How long a send waits for slaves to confirm it. After that time it is answered with " +
+		"FLUSH_SLAVE_TIMEOUT.",
+	"readyOnlyInSync": "If true, a slave reports that it is ready (/readyz) only while it has caught up with the " +
+		"master. Otherwise it is ready as soon as it is connected to the master.",
+	"ha.peers": "The gRPC addresses of all storages of the broker group. This node's entry must be written exactly " +
+		"as its `advertise` is. A slave that is not listed gets the messages, but does not count as a copy. If the " +
+		"list is empty, the node is alone.",
+	"ha.masterRole": "The role that a node takes when it becomes the master: SYNC_MASTER or ASYNC_MASTER. Use the " +
+		"same value on all nodes. If it is empty, a master keeps its `brokerRole`, and a slave with `ha.peers` uses " +
+		"SYNC_MASTER.",
+	"ha.required": "How many slaves must have a message before a SYNC_MASTER confirms the send. With automatic " +
+		"failover, this is also how many nodes may fail at a time, and it must be less than half of the nodes, " +
+		"except in a pair with a witness. Use the same value on all nodes.",
+	"ha.refuseWithoutReplicas": "If true, the master refuses sends while fewer than `ha.required` slaves are in " +
+		"sync. The master of a pair with a witness then never confirms a send alone.",
+	"ha.failover": "If true, the nodes elect a new master when the master fails. This needs SYNC_MASTER, and " +
+		"either three or more nodes or a witness. Use the same value on all nodes.",
+	"ha.witness": "The gRPC address of the witness of a pair. The witness is a process with the role WITNESS, or a " +
+		"node of another broker group. Setting it turns `ha.failover` on.",
+	"ha.failoverTimeout": "How long the master may be silent before the other nodes replace it. The range is 500ms " +
+		"to 5m. Choose a value above the longest pause that should not cause a failover, and use it on all nodes.",
+	"ha.configSyncTimeout": "How long the master's config sync node may be down before the master hands its role " +
+		"to a slave. The range is 1s to 24h. Choose a value above the time that a restart of config sync takes.",
+	"ha.priority": "How much this node is preferred in an election, from 0 to 100. Among slaves whose commit logs " +
+		"are nearly equal, the highest priority wins. A node with 0 is never elected.",
+	"ha.startWait": "How long a starting ASYNC_MASTER waits for the other nodes of its broker group to answer.",
+	"ha.rollbackKeep": "How much data the directory rollback/ may hold. A former master saves there the messages " +
+		"that it must remove to follow the new master. If they do not fit, the node does not follow and reports " +
+		"ROLLBACK_FULL.",
+	"ha.frameSize": "The most data that the master sends to a Tandem slave in one frame.",
+	"ha.maxSlaves": "How many slaves may copy from this node at a time.",
+	"ha.legacySlaves": "If true, RocketMQ's own slaves may copy the commit log from this node. They do not log in, " +
+		"so limit them with `ha.legacyPeers`.",
+	"ha.legacyPeers": "The IP addresses from which RocketMQ's slaves may connect. If the list is empty, any " +
+		"address may.",
+	"ha.startFrom": "Whether an empty RocketMQ slave starts to copy at the first or at the last file of the commit " +
+		"log. The values are first and last.",
+	"ha.congestionControl": "The TCP congestion control algorithm for replication connections, such as bbr. If it " +
+		"is empty, the system's default is used.",
+	"ha.tls": "Whether replication between Tandem nodes uses TLS, with the certificate in `tls.certFile`. The " +
+		"values are off, prefer and require. With prefer, a connection uses TLS if both nodes can.",
+	"master.address": "Makes a slave follow one fixed node, given by its gRPC address. With `master.legacy`, it is " +
+		"the replication (HA) address of a RocketMQ broker. If it is empty, the slave follows the current master " +
+		"among `ha.peers`.",
+	"master.legacy": "Set it to true if `master.address` names a RocketMQ broker.",
+	"master.firstOffset": "The offset at which the commit log of that RocketMQ broker begins, if you know that the " +
+		"broker has deleted its oldest files.",
+	"allowDataLoss": "If true, a master starts with its own commit log even if that may lose confirmed messages. A " +
+		"slave then removes messages that do not fit into `ha.rollbackKeep` without saving them. Set it for one " +
+		"start only.",
+	"configsync.address": "The gRPC address of the config sync node that runs beside this storage. If it is empty, " +
+		"the storage has no list of topics, and accepts every valid topic name.",
+	"maxReplySize": "The largest gRPC response that the storage sends. With 0, the limit is large enough for the " +
+		"largest message.",
+}))
 
 // rocketMQ are keys of broker.conf that a storage does not have, and what takes their place.
 var rocketMQ = map[string]string{

@@ -33,7 +33,9 @@ or NEW is not empty or too small.`
 func importCommand() service.Command[Config] {
 	return service.Command[Config]{
 		Name: importName, Args: importArgs,
-		Summary: "make a store from the folders of a stopped RocketMQ group in DLedger mode, which stay as they are",
+		Summary: "Makes the data directory NEW from the directories OLD of a stopped RocketMQ broker group in " +
+			"DLedger mode, which stay unchanged. With -dry-run it only shows which directory it would use and how " +
+			"much space it needs.",
 		Run: func(ctx context.Context, _ *Config, args []string, out io.Writer) error {
 			return runImport(ctx, vfs.OS(), args, out, terminal(os.Stderr))
 		},

@@ -12,7 +12,7 @@ import (
 func Spec(version string) service.Spec[Config] {
 	return service.Spec[Config]{
 		Name: "storage", Version: version,
-		Summary:   "keeps the commitLog of a broker, streams it to slaves or follows a master",
+		Summary:   "Stores the messages of one node, and replicates them within its broker group.",
 		NewConfig: defaultConfig, Docs: docs, Foreign: rocketMQ,
 		Derive: deriveFailover, Validate: (*Config).Validate,
 		Health: func(ctx context.Context, c *Config) error {
