@@ -125,8 +125,8 @@ func (o *office) wantCalls(t *testing.T, want int, method, resource string) {
 	}
 }
 
-func TestActions(t *testing.T) {
-	t.Parallel()
+// testActions plays each action: with the right, from another origin, and without the right.
+func testActions(t *testing.T) {
 	ctx, l := t.Context(), newLauncher(t)
 	o := &office{auditFile: filepath.Join(l.Dir, "audit.jsonl")}
 	l.Form, l.Common = cluster.Broker, []string{"rights.auditFile=" + o.auditFile}

@@ -13,8 +13,10 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/consumer"
 )
 
@@ -55,7 +57,14 @@ func openShop(t *testing.T) *shop {
 		"configsyncs="+named("broker-a", s.a.SyncAddrs)+","+named("broker-b", s.b.SyncAddrs))
 	must(t, l.Bootstrap(ctx, s.members))
 	s.work(t)
+	put(t, s.a, &client.Message{Topic: "returns", Body: []byte("for a consumer group without members")})
 	awaitIndex(t, s.a, "orders")
+	must(t, s.a.Await(ctx, "the queue of returns", func() bool {
+		_, err := s.a.Config.Offsets().Reset(ctx, &config.ResetRequest{
+			Group: "archive", Topic: "returns", To: &configsyncv1.ResetRequest_Earliest{Earliest: true},
+		})
+		return err == nil
+	}))
 	awaitIndex(t, s.b, "orders")
 	return s
 }
@@ -122,6 +131,7 @@ func TestConsole(t *testing.T) {
 	}{
 		{"pages", s.pages},
 		{"HTML stays text", s.html},
+		{"marks", s.marks},
 		{"resend", s.resend},
 		{"killed master", s.failover},
 		{"nodes down", s.down},
@@ -141,6 +151,7 @@ func (s *shop) pages(t *testing.T, b *browser) {
 	b.shows(`[data-figure="broker-a"]`, "master", "slave", "epoch 1", "in sync", "config sync leads", "failover ready")
 	b.shows(`[data-figure="ledger"]`, "leader", "follower", "term")
 	b.shows("#proxies", s.proxy)
+	b.shows("#problems", "Sends work")
 	b.await("8 nodes and 5 links",
 		`document.querySelectorAll(".node").length === 8 && document.querySelectorAll(".wire:not(.broken)").length === 5`)
 	b.follow(`.tab[href="/topics"]`)
@@ -164,7 +175,6 @@ func (s *shop) pages(t *testing.T, b *browser) {
 	}
 	b.follow(`.tab[href="/groups"]`)
 	b.awaitText("tbody", "analytics")
-	b.shoot("groups")
 	b.follow(`a[href="/group?name=billing"]`)
 	b.awaitText(".notice", "4 dead letters")
 	b.shows("#members", "Go", "orders")
@@ -173,8 +183,7 @@ func (s *shop) pages(t *testing.T, b *browser) {
 	b.awaitText("#queues", "in flight")
 	b.shoot("group")
 	b.follow(`.tab[href="/dead-letters"]`)
-	b.awaitText("tbody", "billing\t4\t0")
-	b.shoot("dead-letter-groups")
+	b.shows("tbody", "billing", "\t4\t0")
 	b.follow(`.tab[href="/nodes"]`)
 	b.shows("main", s.a.Addrs[2], s.b.Addrs[1], "SYNC_MASTER", "priority")
 	b.shoot("nodes")
@@ -210,6 +219,21 @@ func (s *shop) html(t *testing.T, b *browser) {
 	isText("main", htmlKey)
 	b.visit("/topics?q=" + url.QueryEscape(htmlKey))
 	isText(".empty", htmlKey)
+}
+
+// marks: consumer groups that need attention are marked, and are no problem of the cluster.
+func (s *shop) marks(_ *testing.T, b *browser) {
+	b.visit("/")
+	b.shows("#marks", "archive has no members", "The consumer group billing has")
+	b.shows("#verdict", "healthy")
+	b.follow(`.tab[href="/groups"]`)
+	b.shows("tbody", "analytics\t", "billing new dead letters", "archive lag grows, no members")
+	b.shoot("groups")
+	b.follow(`a[href="/groups?marked=1"]`)
+	b.shows(".pager", "1–2 of 2")
+	b.follow(`.tab[href="/dead-letters"]`)
+	b.shows("tbody", "billing new dead letters")
+	b.shoot("dead-letter-groups")
 }
 
 func (s *shop) resend(t *testing.T, b *browser) {
@@ -292,14 +316,25 @@ func (s *shop) failover(t *testing.T, b *browser) {
 		func(status string) bool { return strings.Contains(status, "SYNC_MASTER, writable") })
 	b.shows("#changes", fmt.Sprintf("broker-a node %d is down", victim.ID), "is master in epoch")
 	b.awaitText(`[data-figure="broker-a"]`, "in sync\nlag")
-	b.awaitText("#problems", "NO_QUORUM")
-	b.shows("#problems", "the storage is not reached")
-	b.shows("#problems .remedy", "start the other nodes")
+	b.shows("#problems .bad .headline", "is down. Sends work. A second failure would stop them.")
+	b.await("one problem", `document.querySelectorAll("#problems .item.bad").length === 1`)
+	b.shows("#verdict", "1 problem")
+	b.shows("#problems .bad > .remedy", "Start ")
 	b.shoot("failover")
+	b.click("#problems summary")
+	b.shows("#problems .finding", "NO_QUORUM", "the storage is not reached")
 	must(t, s.a.Heal())
 	b.await("the old master as a slave", role(victim.Addr, "slave"))
 	b.awaitText("#verdict", "healthy")
 	b.shoot("replication")
+}
+
+// findings waits until the problems have these texts, also in their details.
+func (b *browser) findings(texts ...string) {
+	b.t.Helper()
+	for _, text := range texts {
+		b.await(text, `document.querySelector("#problems").textContent.includes(`+js(text)+`)`)
+	}
 }
 
 // down stops a ledger member and freezes a slave, and then loses a broker group.
@@ -309,10 +344,10 @@ func (s *shop) down(_ *testing.T, b *browser) {
 	s.b.Nodes[1].Storage().Freeze(true)
 	b.await("the ledger member", role(s.members[2].Addr, "down"))
 	b.await("the frozen slave", role(s.b.Addrs[1], "down"))
-	b.shows("#problems", "ledger n2", "the ledger member is not reached", "broker-b node 1", "no answer")
+	b.findings("ledger n2", "the ledger member is not reached", "broker-b node 1", "no answer")
 	b.shoot("nodes-down")
 	faults.Kill(append(s.b.Nodes[0].Processes(), s.b.Nodes[1].Processes()...)...)
-	b.awaitText("#problems", "no node of the broker group answers")
+	b.findings("no node of the broker group answers")
 	b.awaitText(`[data-figure="broker-a"]`, "failover ready")
 	b.visit("/messages?topic=orders")
 	b.shows(".notice", "broker-b")

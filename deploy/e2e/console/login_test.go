@@ -12,10 +12,16 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 )
 
-// TestLogin: with rights on, a visitor sees what their account may see, although the console was started with the
-// cluster key, callers without credentials have an account, and another visitor has seen more.
-func TestLogin(t *testing.T) {
+// TestACL runs its parts one after the other, so that on two cores TestConsole, which takes longest, starts at once.
+func TestACL(t *testing.T) {
 	t.Parallel()
+	t.Run("login", testLogin)
+	t.Run("actions", testActions)
+}
+
+// testLogin: with rights on, a visitor sees what their account may see, although the console was started with the
+// cluster key, callers without credentials have an account, and another visitor has seen more.
+func testLogin(t *testing.T) {
 	ctx, l := t.Context(), newLauncher(t)
 	l.Form = cluster.Broker
 	must(t, l.Secure(cluster.Security{Rights: "enforce"}))

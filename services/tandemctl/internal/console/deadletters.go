@@ -36,7 +36,7 @@ func (s *server) deadLettersPage(r *http.Request, v *view) (page, error) {
 	}
 	if body.Group == "" {
 		some := slices.DeleteFunc(slices.Clone(t.groups), func(g *subject) bool { return g.Dead+g.Resent == 0 })
-		return t.list(r, "deadgroups", "Dead letters", some, toneOK), nil
+		return t.list(r, "deadgroups", "Dead letters", some, toneOK, v.marks.Load()), nil
 	}
 	from, err := cursorOf(r)
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/human"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/version"
 )
 
 // nodeFacts are the settings that a storage reports, and how full its disk is.
@@ -20,7 +21,7 @@ var nodeFacts = []struct {
 }{
 	{"Node id", func(s *client.NodeStatus) string { return fmt.Sprint(s.GetNodeId()) }},
 	{"Role", func(s *client.NodeStatus) string { return client.RoleName(s.GetRole()) }},
-	{"Version", (*client.NodeStatus).GetVersion},
+	{"Version", func(s *client.NodeStatus) string { return version.Numbered(s.GetVersion()) }},
 	{"Started, UTC", func(s *client.NodeStatus) string { return s.GetStartedAt().AsTime().Format(time.DateTime) }},
 	{"Slaves that a SYNC_MASTER waits for", func(s *client.NodeStatus) string { return fmt.Sprint(s.GetRequiredAcks()) }},
 	{"Automatic failover", func(s *client.NodeStatus) string {

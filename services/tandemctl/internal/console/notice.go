@@ -15,6 +15,7 @@ import (
 type notice struct {
 	Where, Reason, Remedy string
 	Tone                  tone
+	Findings              []notice // the details of a problem
 }
 
 // failure is one of the errors that an error consists of.

@@ -186,7 +186,7 @@ func (b *box) describeStorage(s admin.StorageStatus, now time.Time) {
 	case diagnosis.Writable(st):
 		b.Role, b.Tone, b.period = "master", toneLead, fmt.Sprint("epoch ", s.Epoch)
 	case st.GetRole() != storagev1.Role_ROLE_SLAVE:
-		b.Role, b.Tone = "master, puts refused", toneWarn
+		b.Role, b.Tone = "master, sends refused", toneWarn
 	case st.GetFailover().GetCandidateEpoch() > 0:
 		b.Role, b.Tone = "candidate", toneWarn
 	}

@@ -36,6 +36,9 @@ type change struct {
 // Proxies returns the boxes of the proxies.
 func (r *replication) Proxies() []*box { return r.proxies.boxes }
 
+// Served reports whether there are broker groups, and none of them has a problem.
+func (r *replication) Served() bool { return len(r.brokers) > 0 && r.Verdict.Tone == toneOK }
+
 // blank is a picture without nodes, which says why.
 func (r *replication) blank(verdict chip, problems ...notice) *replication {
 	now := time.Now()
@@ -69,15 +72,18 @@ func (r *replication) next(s *admin.Status) *replication {
 	for _, f := range n.Figures {
 		n.compare(last(f.Name), f)
 	}
-	n.list(s.Problems)
+	n.list(s)
 	return n
 }
 
 // list takes the problems, with those that are only notices last.
-func (r *replication) list(problems []admin.Problem) {
+func (r *replication) list(s *admin.Status) {
 	var notices []notice
-	for _, p := range problems {
-		n := notice{Where: r.where(p), Reason: p.Reason, Remedy: p.Remedy, Tone: toneBad}
+	for _, p := range s.Problems {
+		n := notice{Reason: p.Summary, Remedy: p.Remedy, Tone: toneBad}
+		for _, f := range s.FindingsOf(p) {
+			n.Findings = append(n.Findings, notice{Where: r.where(f), Reason: f.Reason, Remedy: f.Remedy})
+		}
 		if p.Notice {
 			n.Tone = toneWarn
 			notices = append(notices, n)
@@ -140,7 +146,8 @@ func replicationPage(_ *http.Request, v *view) (page, error) {
 		*replication
 
 		Tiles []tile
-	}{replication: v.replication.Load()}
+		Marks *marks
+	}{replication: v.replication.Load(), Marks: v.marks.Load()}
 	if t := v.tables.Load(); t.sampled {
 		body.Tiles = []tile{
 			{"Messages in", short(t.in.Rate) + "/s", "/topics?sort=rate", spark(t.times, t.in.rates, toneLead)},

@@ -124,7 +124,7 @@ func planReset(ctx context.Context, c *admin.Cluster, f form) (*plan, error) {
 	group, e := r.req.GetGroup(), effectOf(preview)
 	p := &plan{
 		Question: fmt.Sprintf("Reset the offsets of %s in %s to %s?", group, r.req.GetTopic(), r.target),
-		About:    "The figures are as of now, and change while producers and consumers run. Running consumers follow.",
+		About:    "These figures change while producers and consumers run. Consumers continue at the new offsets.",
 		Button:   "Reset offsets", Table: e.table, Notices: e.notices(),
 	}
 	p.do = func(ctx context.Context) (*report, error) {

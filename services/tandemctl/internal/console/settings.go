@@ -118,7 +118,7 @@ func (k settings[E]) update() *action {
 func (k settings[E]) checkName(f form) error {
 	name := f.get("name")
 	if at, char := rocketmq.Illegal(name); at >= 0 {
-		return errdefs.Invalid("name", "has the character %q", char).
+		return errdefs.Invalid("name", "has the character “%s”", char).
 			WithRemedy("use only the letters a to z and A to Z, digits, and `_ - %% |`")
 	}
 	if len(name) > k.maxName {

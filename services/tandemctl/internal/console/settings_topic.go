@@ -28,9 +28,9 @@ func topicSettings() settings[*config.Topic] {
 		named: func(name string) *config.Topic { return &config.Topic{Name: name, Attributes: map[string]string{}} },
 		all: []setting[*config.Topic]{
 			typeSetting(),
-			queuesSetting("write_queues", "Write queues", "Producers send to so many queues in each broker group.",
+			queuesSetting("write_queues", "Write queues", "Producers send to this many queues in each broker group.",
 				func(t *config.Topic) *int32 { return &t.WriteQueues }),
-			queuesSetting("read_queues", "Read queues", "Consumers read so many. Keep both numbers equal, except while "+
+			queuesSetting("read_queues", "Read queues", "Consumers read this many. Keep both numbers equal, except while "+
 				"queues that you remove are read to their end.", func(t *config.Topic) *int32 { return &t.ReadQueues }),
 			permSetting(),
 			windowSetting(),

@@ -17,27 +17,32 @@ type row struct {
 	*subject
 
 	RatePlot, LagPlot plot
+	Marks             []admin.ConsumerNotice
 }
 
 // subjectList is the body of a list of topics or groups.
 type subjectList struct {
 	listing
 
-	Rows    []row
-	Sampled bool
-	Notices []notice
-	System  bool // the system's topics are listed too
-	NoDead  bool // the account may not count dead letters
+	Rows       []row
+	Sampled    bool
+	Notices    []notice
+	System     bool // the system's topics are listed too
+	Marked     int  // consumer groups that have a mark
+	OnlyMarked bool
+	NoDead     bool // the account may not count dead letters
 }
 
 // list returns the page of the subjects that a request asks for, as a page of the console.
-func (t *tables) list(r *http.Request, template, title string, all []*subject, rateTone tone) page {
+func (t *tables) list(r *http.Request, template, title string, all []*subject, rateTone tone, m *marks) page {
 	body := subjectList{Sampled: t.sampled, Notices: t.failures, System: r.FormValue("system") != ""}
+	body.Marked, body.OnlyMarked = len(m.Of), r.FormValue("marked") != ""
 	body.NoDead = t.deadRows.forbidden()
 	var shown []*subject
 	shown, body.listing = list(r.URL, all)
 	for _, s := range shown {
-		body.Rows = append(body.Rows, row{s, spark(t.times, s.rates, rateTone), spark(t.times, s.lags, toneWarn)})
+		rates, lags := spark(t.times, s.rates, rateTone), spark(t.times, s.lags, toneWarn)
+		body.Rows = append(body.Rows, row{s, rates, lags, m.Of[s.Name]})
 	}
 	p := page{Template: template, Title: title, Every: listRefresh, Body: body}
 	if !body.Sampled {
@@ -63,7 +68,7 @@ func topicsPage(r *http.Request, v *view) (page, error) {
 	if r.FormValue("system") == "" && !strings.HasPrefix(r.FormValue("q"), "%") {
 		all = slices.DeleteFunc(slices.Clone(all), func(s *subject) bool { return system(s.Name) })
 	}
-	return t.list(r, "topics", "Topics", all, toneLead), nil
+	return t.list(r, "topics", "Topics", all, toneLead, &marks{}), nil
 }
 
 func groupsPage(r *http.Request, v *view) (page, error) {
@@ -71,7 +76,11 @@ func groupsPage(r *http.Request, v *view) (page, error) {
 	if err != nil {
 		return page{Every: listRefresh}, err
 	}
-	return t.list(r, "groups", "Consumer groups", t.groups, toneOK), nil
+	all, m := t.groups, v.marks.Load()
+	if r.FormValue("marked") != "" {
+		all = slices.DeleteFunc(slices.Clone(all), func(s *subject) bool { return m.Of[s.Name] == nil })
+	}
+	return t.list(r, "groups", "Consumer groups", all, toneOK, m), nil
 }
 
 // topicBody is the page of one topic.
@@ -85,6 +94,7 @@ type topicBody struct {
 	Rows     []admin.In[*client.Queue]
 	Pages    listing
 	Settings table
+	Marks    *marks
 }
 
 func topicPage(r *http.Request, v *view) (page, error) {
@@ -97,7 +107,7 @@ func topicPage(r *http.Request, v *view) (page, error) {
 		return page{Every: listRefresh}, errdefs.Newf(errdefs.NotFound, "NO_SUCH_TOPIC", "no topic %q is known",
 			r.FormValue("name")).WithRemedy("a new topic appears within seconds")
 	}
-	body := topicBody{subject: s, Notices: t.failures, Charts: []plot{
+	body := topicBody{subject: s, Notices: t.failures, Marks: v.marks.Load(), Charts: []plot{
 		chart("Messages in", "/s", t.times, s.rates, toneLead), chart("Lag of all groups", "", t.times, s.lags, toneWarn),
 	}}
 	k := topicSettings()

@@ -39,6 +39,7 @@ type view struct {
 	cluster     atomic.Pointer[admin.Cluster] // nil until an address has answered
 	replication atomic.Pointer[replication]
 	tables      atomic.Pointer[tables]
+	marks       atomic.Pointer[marks]
 	looked      atomic.Int64  // when a page was last asked for, Unix nanoseconds
 	stale       chan struct{} // has a token when an action has outdated the tables
 	questions   questions
@@ -56,6 +57,7 @@ func newView(login Login) *view {
 	connecting := notice{Reason: "Connecting…", Tone: toneIdle}
 	v.replication.Store(new(replication).blank(chip{"connecting", toneIdle}, connecting))
 	v.tables.Store(&tables{})
+	v.marks.Store(&marks{})
 	return v
 }
 
@@ -89,6 +91,7 @@ func (v *view) run(ctx context.Context, open Opener) {
 	var all sync.WaitGroup
 	all.Go(func() { v.watchStatus(ctx, c) })
 	all.Go(func() { v.watchTables(ctx, c) })
+	all.Go(func() { v.watchMarks(ctx, c) })
 	for backoff.Sleep(ctx, loginCheck) {
 		if _, err := v.identify(ctx, c); err != nil {
 			v.stop()
