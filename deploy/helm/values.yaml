@@ -1,4 +1,4 @@
-# The manual is deploy/docs/KUBERNETES.md.
+# The manual is deploy/docs/guides/kubernetes.md.
 
 # broker: a node is one process. services: a node is a storage with its config sync node, and proxies are pods apart.
 form: broker
@@ -65,7 +65,7 @@ proxy:
   drainDelay: 3s
 telemetry: {}
 
-# Objects for the Prometheus Operator and for Grafana's sidecar: deploy/docs/MONITOR.md.
+# Objects for the Prometheus Operator and for Grafana's sidecar: deploy/docs/guides/monitor.md.
 monitoring:
   podMonitor: false # scrapes the pods of this release
   interval: 15s

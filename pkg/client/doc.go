@@ -16,7 +16,7 @@
 //
 // Only what is certainly not stored is sent again by itself; ProducerOptions.Resend extends that to unknown outcomes.
 // All tries then have one put id, by which the master stores the message once. To be safe from a repeat of your own too,
-// give the topic a window and the message the property DEDUP_KEY (services/storage/docs/REPEATS.md).
+// give the topic a window and the message the property DEDUP_KEY (deploy/docs/guides/deduplication.md).
 //
 // # Many callers
 //

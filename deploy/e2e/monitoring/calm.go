@@ -151,5 +151,5 @@ func (r *run) checkList(ctx context.Context) {
 		}
 		met[name] = true
 	}
-	r.None(fmt.Sprintf("of %d metrics, missing in MONITOR.md", len(met)), missing)
+	r.None(fmt.Sprintf("of %d metrics, missing in metrics.md", len(met)), missing)
 }

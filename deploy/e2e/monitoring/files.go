@@ -89,11 +89,9 @@ func family(series string) string { return histogram.ReplaceAllString(series, "$
 
 // listedMetrics returns the names in the first column of the manual's tables of metrics.
 func listedMetrics(deploy string) map[string]bool {
-	page := must.Get(os.ReadFile(filepath.Join(deploy, "docs/MONITOR.md")))
-	_, list, _ := strings.Cut(string(page), "\n## Metrics\n")
-	list, _, _ = strings.Cut(list, "\n## ")
+	page := must.Get(os.ReadFile(filepath.Join(deploy, "docs/reference/metrics.md")))
 	names := map[string]bool{}
-	for line := range strings.Lines(list) {
+	for line := range strings.Lines(string(page)) {
 		if cells := strings.Split(line, "|"); len(cells) > 2 {
 			for _, m := range listedName.FindAllStringSubmatch(cells[1], -1) {
 				names[m[1]] = true

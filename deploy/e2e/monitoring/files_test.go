@@ -71,12 +71,13 @@ func TestQueriesUseListedMetrics(t *testing.T) {
 }
 
 func TestEachAlertHasARunbookAndItsRowInTheManual(t *testing.T) {
-	rows := regexp.MustCompile(`(?m)^\| (Tandem\w+) \|.*\|(?: (\d+) min)? \|$|^\| (critical|warning) \|`)
+	rows := regexp.MustCompile(`(?m)^\| (Tandem\w+) \|.*\|(?: (\d+) min)? \|$|^\| (Critical|Warning)\b`)
 	var want, got []string
 	severity := ""
-	for _, m := range rows.FindAllStringSubmatch(string(must.Get(os.ReadFile(deploy+"/docs/MONITOR.md"))), -1) {
+	page := must.Get(os.ReadFile(deploy + "/docs/guides/monitor.md"))
+	for _, m := range rows.FindAllStringSubmatch(string(page), -1) {
 		if m[3] != "" {
-			severity = m[3]
+			severity = strings.ToLower(m[3])
 		} else {
 			got = append(got, m[1]+" "+severity+" "+m[2])
 		}

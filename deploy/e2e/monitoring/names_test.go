@@ -49,12 +49,12 @@ func TestTheManualListsEachMetric(t *testing.T) {
 	listed := listedMetrics(deploy)
 	for _, name := range made {
 		if !listed[name] {
-			t.Errorf("MONITOR.md lacks %s", name)
+			t.Errorf("metrics.md lacks %s", name)
 		}
 	}
 	for name := range listed {
 		if !slices.Contains(made, name) {
-			t.Errorf("MONITOR.md has %s, which no code makes", name)
+			t.Errorf("metrics.md has %s, which no code makes", name)
 		}
 	}
 }

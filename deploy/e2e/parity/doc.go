@@ -4,7 +4,7 @@
 // (java/) plays many side by side, each on both servers at once, and reports events. The events of a play become an
 // outcome, which has no times and nothing that differs by chance (outcome.go). Where the outcomes differ, RocketMQ
 // plays the scenario again, since any of its outcomes is right; Tandem never does (judge.go). What still differs is a
-// failure, unless deploy/docs/DIFFERENCES.md has an entry for it (list.go, rules.go).
+// failure, unless deploy/docs/reference/differences.md has an entry for it (list.go, rules.go).
 //
 //	-seed n -count 200   the scenarios 0 to 199 of a seed; without -seed a new one is chosen
 //	-only 17,40          these scenarios alone; with -v also their outcomes

@@ -8,7 +8,7 @@ import (
 )
 
 // listPage is the manual's list of differences, from the root of the repository.
-const listPage = "deploy/docs/DIFFERENCES.md"
+const listPage = "deploy/docs/reference/differences.md"
 
 // finding is a difference with what a rule may ask about it.
 type finding struct {

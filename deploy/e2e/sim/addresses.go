@@ -14,7 +14,7 @@ import (
 // stepPatience is how long the operator waits for the result of a step. The monitor reports a stall before that.
 const stepPatience = groupBound + 5*time.Second
 
-// replace loses a slave or a witness for good, and brings its successor in at a new address, as WITNESS.md says. The
+// replace loses a slave or a witness for good, and brings its successor in at a new address, as the manual says. The
 // manual has these steps only for a healthy pair with a witness, so anywhere else it only kills m.
 func (e *episode) replace(ctx context.Context, m *world.Machine) {
 	if !e.Layout.Witness || e.faults > 1 {

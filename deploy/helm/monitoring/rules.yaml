@@ -1,4 +1,4 @@
-# Prometheus rules for Tandem, as separate services or as brokers. The manual is deploy/docs/MONITOR.md.
+# Prometheus rules for Tandem, as separate services or as brokers. The manual is deploy/docs/guides/monitor.md.
 # A broker group is known by namespace, tandem_cluster and tandem_broker; outside Kubernetes the first is empty.
 groups:
   - name: tandem

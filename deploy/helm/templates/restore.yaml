@@ -1,4 +1,4 @@
-{{- /* Not a part of a release: deploy/docs/BACKUP.md renders this file alone. */}}
+{{- /* Not a part of a release: deploy/docs/guides/backup.md renders this file alone. */}}
 {{- with $name := .Values.restore }}
 {{- $group := dict }}
 {{- range include "tandem.groups" $ | fromYamlArray }}

@@ -15,7 +15,7 @@ const filtersFile = "consumerFilter.json"
 // tableDatabases are the folders in config/ in which a broker may keep its tables in RocksDB.
 var tableDatabases = []string{"topics", "subscriptionGroups", "consumerOffsets", "metadata", "rdb"}
 
-// usedOrHarmless are the names in config/ that need no warning. deploy/docs/ROCKETMQ.md says why.
+// usedOrHarmless are the names in config/ that need no warning. services/storage/docs/ROCKETMQ.md says why.
 var usedOrHarmless = []string{
 	topicsFile, "subscriptionGroup.json", offsetsFile, LightOffsetsFile, "delayOffset.json", "timercheck", "tandem",
 	filtersFile, "consumerOrderInfo.json", "timermetrics", "transactionMetrics", "lost+found",

@@ -41,7 +41,7 @@ const (
 	pushReply        = 326
 )
 
-// table lists the requests. docs/CLASSIC-REQUESTS.md is made of it: TestTheSupportPage says how.
+// table lists the requests. A page of the manual is made of it: TestTheSupportPage says how.
 func table() []kind {
 	return slices.Concat(producerRequests(), consumerRequests(), messageRequests(), brokerRequests(), toolRequests(),
 		changeRequests(), routeRequests(), accountRequests(), unsupportedRequests())

@@ -26,7 +26,7 @@ import (
 // Status says where the bytes of a message are; its numbers are the same as in the proto's PutStatus.
 type Status int32
 
-// Statuses, see services/storage/README.md for what each one promises.
+// Statuses, see services/storage/docs/INTERFACE.md for what each one promises.
 const (
 	PutOK                   Status = 1
 	FlushDiskTimeout        Status = 2
