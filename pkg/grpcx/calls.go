@@ -66,6 +66,9 @@ func (c *calls) open() (int, []string) {
 func (s *Server) trackUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 	s.calls.begin(info.FullMethod)
 	defer s.calls.end(info.FullMethod)
+	if err := s.pace(ctx, info.FullMethod); err != nil {
+		return nil, err
+	}
 	return next(ctx, req)
 }
 
@@ -78,16 +81,21 @@ func (s *Server) trackStream(srv any, ss grpc.ServerStream, info *grpc.StreamSer
 
 	s.calls.begin(info.FullMethod)
 	done := make(chan error, 2) // from the handler, and from End
-	go func() {
-		defer s.calls.end(info.FullMethod)
-		GrowStack()
-		done <- next(srv, &trackedStream{ServerStream: ss, ctx: ctx, cancel: cancel, done: done, decode: s.decode})
-	}()
-	select {
-	case err := <-done:
-		return err
-	case <-s.cut:
-		return ToStatus(ErrDraining)
+	t := &trackedStream{
+		ServerStream: ss, ctx: ctx, cancel: cancel, done: done, suspended: make(chan *Suspension), decode: s.decode,
+	}
+	for handle := func() error { return next(srv, t) }; ; {
+		s.awaitTurn(info.FullMethod)
+		go s.runHandler(t, info, handle)
+		select {
+		case err := <-done:
+			return err
+		case <-s.cut:
+			return ToStatus(ErrDraining)
+		case suspension := <-t.suspended:
+			suspension.await(ctx)
+			handle = s.resumption(t, info, suspension)
+		}
 	}
 }
 
@@ -101,6 +109,8 @@ type trackedStream struct {
 	cancel context.CancelCauseFunc
 	done   chan<- error
 	ended  sync.Once
+	// suspended takes the Suspension of a handler whose goroutine ends.
+	suspended chan *Suspension
 
 	decode  *decoder
 	release func() // gives back the memory of the last request; nil: it holds none

@@ -43,6 +43,9 @@ func (s *Server) streamInterceptors() []grpc.StreamServerInterceptor {
 		func(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
 			start := time.Now()
 			err := next(srv, ss)
+			if _, suspends := err.(*Suspension); suspends { //nolint:errorlint // it is never wrapped
+				return err
+			}
 			r.ended(ss.Context(), info.FullMethod, err, time.Since(start))
 			if err != nil && errors.Is(context.Cause(ss.Context()), ErrDraining) && isCanceled(err) {
 				err = ErrDraining

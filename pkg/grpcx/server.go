@@ -66,6 +66,8 @@ type ServerOptions struct {
 	// LargeRequests and LargeReplies list, by full name, the unary methods with large requests or replies. Under a
 	// memory limit (GOMEMLIMIT) only as many run as there is memory for; the others wait, or get ErrNoMemory.
 	LargeRequests, LargeReplies []string
+	// PacedService is the full name of the service whose calls pass a Pacer; empty: none do.
+	PacedService string
 	// StallTime is how long a slow client's large message may keep other calls waiting for memory; 0: 2 s.
 	StallTime time.Duration
 	// SlowCall is the duration from which a unary call is logged although it succeeded; 0: 1 s, negative: never.
@@ -129,6 +131,9 @@ type Server struct {
 	direct  *direct
 	other   diverting
 	clients clients
+	pacer   Pacer
+	// resuming is the interceptors that follow trackStream.
+	resuming grpc.StreamServerInterceptor
 	// refused is why the guard has refused services. Serve returns it.
 	refused error
 
@@ -169,6 +174,7 @@ func NewServer(o ServerOptions) (*Server, error) {
 		creds = admitting{creds, &s.clients}
 	}
 	s.stop, s.direct = sync.OnceValue(s.shutdown), newDirect(s)
+	s.resuming = chainStream(s.streamInterceptors()[1:])
 	opts := []grpc.ServerOption{
 		grpc.Creds(creds),
 		grpc.ForceServerCodecV2(newCodec()),

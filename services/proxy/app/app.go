@@ -5,6 +5,7 @@ import (
 	"context"
 	"net"
 	"os"
+	"runtime/debug"
 	"slices"
 	"sync/atomic"
 	"syscall"
@@ -68,7 +69,7 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 	v2.RegisterMessagingServiceServer(server, messaging)
 	env.SetReady(ready)
 	behind := []service.Actor{{Name: "brokers", Run: cluster.Run}, {Name: "checks", Run: messaging.RelayChecks}}
-	announcer := newAnnouncer(env, server, cluster, ln, front)
+	announcer := newAnnouncer(env, server, shared, ln, front)
 	behind = append(behind, service.Actor{Name: "guard", Run: gate.Run}, service.Actor{Name: "accounts", Run: accounts.Run},
 		service.Actor{Name: "reach", Run: func(ctx context.Context) error {
 			return announcer.WatchMasters(ctx, func(l route.Leave) { leave(l, server, front) })
@@ -111,18 +112,22 @@ func newCore(ctx context.Context, c *Config, env *service.Env, gate *access.Gate
 	env.Defer("brokers", func(error) error { return cluster.Close() })
 	return core.New(core.Options{
 		CheckTypes: c.EnableTopicMessageTypeCheck, MaxReceives: c.MaxReceives, MaxHeld: min(512<<20, env.MemoryLimit()/4),
-		Gate: gate, Log: env.Logger, Meter: env.MeterProvider.Meter(scope + "grpcv2"), // the released name of the scope
+		MaxWaiting: maxWaiting(), Gate: gate, Log: env.Logger, Meter: env.MeterProvider.Meter(scope + "grpcv2"), // the released name of the scope
 	}, cluster), nil
 }
 
+// maxWaiting is the memory for parked pulls and receives, bytes. It is a share of the whole process, also in a broker:
+// they take no more than is counted, whereas a message under way takes several times its size.
+func maxWaiting() int64 { return min(2<<30, debug.SetMemoryLimit(-1)/8*5) }
+
 // newAnnouncer lets tandemctl find the cluster at the clients' port, and this proxy from the cluster.
 func newAnnouncer(
-	env *service.Env, server *grpcx.Server, cluster *route.Cluster, ln net.Listener, front *classicFront,
+	env *service.Env, server *grpcx.Server, shared *core.Core, ln net.Listener, front *classicFront,
 ) *route.Announcer {
 	host, _ := os.Hostname() // without a name the address identifies it
 	a := &route.Announcer{
-		Host: host, Listen: ln.Addr().String(), Version: env.Version, Started: time.Now(), Cluster: cluster,
-		Classic: front.Addresses(ln.Addr()),
+		Host: host, Listen: ln.Addr().String(), Version: env.Version, Started: time.Now(), Cluster: shared.Cluster,
+		Classic: front.Addresses(ln.Addr()), Limits: shared.Limits.Report,
 	}
 	clusterv1.RegisterDiscoveryServiceServer(server, a)
 	return a
@@ -154,7 +159,7 @@ func newServer(
 		TLS: c.TLS.TLS(), Permissive: c.AllowPlainText, Log: env.Logger, MaxMessage: c.maxMessage(), Ready: ready,
 		Providers: grpcx.Providers{MeterProvider: env.MeterProvider}, OwnCallTelemetry: true, ProxyProtocol: true,
 		OtherProtocol: classic, WatchLateAnswers: true, MemoryLimit: env.MemoryLimit(), Guard: guard,
-		MayTurnAway:   true,
+		MayTurnAway: true, PacedService: v2.MessagingService_ServiceDesc.ServiceName,
 		LargeRequests: []string{v2.MessagingService_SendMessage_FullMethodName},
 		StallTime:     100 * time.Millisecond, // a client that vanishes within a send must not hold up the others
 		SlowCall:      -1,                     // during a failover every call is slow
@@ -164,7 +169,7 @@ func newServer(
 			grpc.ReadBufferSize(16 << 10),
 			grpc.NumStreamWorkers(256),
 			// An ordered push consumer has a receive open for each queue, and must still get its acknowledgements through.
-			grpc.MaxConcurrentStreams(uint32(c.MaxReceives) + otherCalls),
+			grpc.MaxConcurrentStreams(uint32(c.MaxReceives) + uint32(maxWaiting()/core.ReceiveCost) + otherCalls),
 			grpc.MaxSendMsgSize(c.maxMessage() + grpcv2.MaxUnpacked),
 			// Together these are less than coordinator.ArrivalTime.
 			grpc.KeepaliveParams(keepalive.ServerParameters{Time: 11 * time.Second, Timeout: 20 * time.Second}),

@@ -123,13 +123,15 @@ func TestStopEndsCallsWithoutAnError(t *testing.T) {
 	r := newRig(t, "TRANSACTION", func(c *Config) { c.MaxReceives = 1 })
 	stream, _, err := greet(r.ctx(), r, r.producerSettings())
 	r.must(err)
-	var got received
+	var got, parked received
 	var waiting errgroup.Group
 	waiting.Go(func() (err error) { got, err = r.receive(&request{}); return err })
 	r.awaitMetric("proxy_receives", 1)
-	r.expect(v2.Code_TOO_MANY_REQUESTS)(r.receive(&request{}))
+	waiting.Go(func() (err error) { parked, err = r.receive(&request{}); return err })
+	r.awaitMetric("proxy_receives", 2)
 	r.must(errors.Join(r.running.Stop(), waiting.Wait()))
 	r.expect(v2.Code_MESSAGE_NOT_FOUND)(got, nil)
+	r.expect(v2.Code_MESSAGE_NOT_FOUND)(parked, nil)
 	if _, err := stream.Recv(); !errors.Is(err, io.EOF) {
 		t.Errorf("the Telemetry stream ended with %v", err)
 	}

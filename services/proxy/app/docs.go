@@ -23,8 +23,8 @@ var docs = authz.WithDocs(map[string]string{
 	"minInvisibleTime": "The shortest invisible time that a gRPC consumer may ask for when it receives messages.",
 	"longPollingTimeout": "How long a request of a gRPC push consumer waits for messages. Closing such a consumer " +
 		"can take as long.",
-	"maxReceives": "How many receive requests may wait for messages at a time. Further requests are answered with " +
-		"TOO_MANY_REQUESTS.",
+	"maxReceives": "How many receive requests may wait at the config sync nodes at a time. Further requests wait " +
+		"behind them in the proxy, where they take less memory.",
 	"drainDelay": "How long a stopping proxy keeps serving after it has reported that it is not ready. Set it to " +
 		"the time that your load balancer needs to notice. The maximum is one third of the time that the proxy has " +
 		"to stop.",
@@ -44,7 +44,8 @@ var docs = authz.WithDocs(map[string]string{
 	"classic.maxPullBytes": "The most bytes in the response to one pull request, unless its first message alone is " +
 		"larger. RocketMQ calls this setting maxTransferBytesOnMessageInMemory.",
 	"classic.sendMsgTimeout": "The send timeout of your classic producers. The proxy lets a send wait for a " +
-		"master, the disk or a slave until shortly before this time is over.",
+		"master, the disk or a slave until shortly before this time is over. An overloaded proxy refuses a send " +
+		"that has waited for three fifths of it.",
 	"allowPlainText": "If true, the proxy accepts connections without TLS as well as connections with TLS. To set " +
 		"it to false, you need `tls.certFile`.",
 	"tls.certFile": "The PEM file with the certificate that the proxy shows to applications. If it is empty, the " +

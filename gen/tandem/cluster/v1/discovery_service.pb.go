@@ -303,7 +303,9 @@ type Proxy struct {
 	// Time since the report was made. Output only.
 	Age *durationpb.Duration `protobuf:"bytes,7,opt,name=age,proto3" json:"age,omitempty"`
 	// It is in its drainDelay, and will stop.
-	Draining      bool `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`
+	Draining bool `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`
+	// The limits at which it has slowed or refused clients in the last 15 seconds.
+	Limits        []*Limit `protobuf:"bytes,9,rep,name=limits,proto3" json:"limits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -394,6 +396,66 @@ func (x *Proxy) GetDraining() bool {
 	return false
 }
 
+func (x *Proxy) GetLimits() []*Limit {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+// Limit is a bound that a proxy has reached, in words for an operator.
+type Limit struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Problem       string                 `protobuf:"bytes,1,opt,name=problem,proto3" json:"problem,omitempty"`
+	Remedy        string                 `protobuf:"bytes,2,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Limit) Reset() {
+	*x = Limit{}
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Limit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Limit) ProtoMessage() {}
+
+func (x *Limit) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Limit.ProtoReflect.Descriptor instead.
+func (*Limit) Descriptor() ([]byte, []int) {
+	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Limit) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *Limit) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
 // Route is a broker group as a proxy has it.
 type Route struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -415,7 +477,7 @@ type Route struct {
 
 func (x *Route) Reset() {
 	*x = Route{}
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[4]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -427,7 +489,7 @@ func (x *Route) String() string {
 func (*Route) ProtoMessage() {}
 
 func (x *Route) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[4]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -440,7 +502,7 @@ func (x *Route) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Route.ProtoReflect.Descriptor instead.
 func (*Route) Descriptor() ([]byte, []int) {
-	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{4}
+	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Route) GetName() string {
@@ -508,7 +570,7 @@ type AnnounceRequest struct {
 
 func (x *AnnounceRequest) Reset() {
 	*x = AnnounceRequest{}
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[5]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -520,7 +582,7 @@ func (x *AnnounceRequest) String() string {
 func (*AnnounceRequest) ProtoMessage() {}
 
 func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[5]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -533,7 +595,7 @@ func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRequest.ProtoReflect.Descriptor instead.
 func (*AnnounceRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{5}
+	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *AnnounceRequest) GetProxy() *Proxy {
@@ -551,7 +613,7 @@ type AnnounceResponse struct {
 
 func (x *AnnounceResponse) Reset() {
 	*x = AnnounceResponse{}
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[6]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -563,7 +625,7 @@ func (x *AnnounceResponse) String() string {
 func (*AnnounceResponse) ProtoMessage() {}
 
 func (x *AnnounceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[6]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -576,7 +638,7 @@ func (x *AnnounceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceResponse.ProtoReflect.Descriptor instead.
 func (*AnnounceResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{6}
+	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{7}
 }
 
 var File_tandem_cluster_v1_discovery_service_proto protoreflect.FileDescriptor
@@ -600,7 +662,7 @@ const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	"\x05peers\x18\x06 \x03(\tR\x05peers\x12\x16\n" +
 	"\x06beside\x18\a \x01(\tR\x06beside\x12\x16\n" +
 	"\x06master\x18\b \x01(\bR\x06master\x12\x15\n" +
-	"\x06log_id\x18\t \x01(\x06R\x05logId\"\x9d\x02\n" +
+	"\x06log_id\x18\t \x01(\x06R\x05logId\"\xcf\x02\n" +
 	"\x05Proxy\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x16\n" +
 	"\x06listen\x18\x02 \x01(\tR\x06listen\x12\x18\n" +
@@ -610,7 +672,11 @@ const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	"\x06routes\x18\x05 \x03(\v2\x18.tandem.cluster.v1.RouteR\x06routes\x12\x18\n" +
 	"\astopped\x18\x06 \x01(\bR\astopped\x12+\n" +
 	"\x03age\x18\a \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x1a\n" +
-	"\bdraining\x18\b \x01(\bR\bdraining\"\xf5\x01\n" +
+	"\bdraining\x18\b \x01(\bR\bdraining\x120\n" +
+	"\x06limits\x18\t \x03(\v2\x18.tandem.cluster.v1.LimitR\x06limits\"9\n" +
+	"\x05Limit\x12\x18\n" +
+	"\aproblem\x18\x01 \x01(\tR\aproblem\x12\x16\n" +
+	"\x06remedy\x18\x02 \x01(\tR\x06remedy\"\xf5\x01\n" +
 	"\x05Route\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aunnamed\x18\x02 \x01(\bR\aunnamed\x12\x1a\n" +
@@ -648,37 +714,39 @@ func file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_cluster_v1_discovery_service_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_tandem_cluster_v1_discovery_service_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_tandem_cluster_v1_discovery_service_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_tandem_cluster_v1_discovery_service_proto_goTypes = []any{
 	(NodeKind)(0),                 // 0: tandem.cluster.v1.NodeKind
 	(*DescribeRequest)(nil),       // 1: tandem.cluster.v1.DescribeRequest
 	(*DescribeResponse)(nil),      // 2: tandem.cluster.v1.DescribeResponse
 	(*Node)(nil),                  // 3: tandem.cluster.v1.Node
 	(*Proxy)(nil),                 // 4: tandem.cluster.v1.Proxy
-	(*Route)(nil),                 // 5: tandem.cluster.v1.Route
-	(*AnnounceRequest)(nil),       // 6: tandem.cluster.v1.AnnounceRequest
-	(*AnnounceResponse)(nil),      // 7: tandem.cluster.v1.AnnounceResponse
-	(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 9: google.protobuf.Duration
+	(*Limit)(nil),                 // 5: tandem.cluster.v1.Limit
+	(*Route)(nil),                 // 6: tandem.cluster.v1.Route
+	(*AnnounceRequest)(nil),       // 7: tandem.cluster.v1.AnnounceRequest
+	(*AnnounceResponse)(nil),      // 8: tandem.cluster.v1.AnnounceResponse
+	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 10: google.protobuf.Duration
 }
 var file_tandem_cluster_v1_discovery_service_proto_depIdxs = []int32{
 	0,  // 0: tandem.cluster.v1.DescribeResponse.kind:type_name -> tandem.cluster.v1.NodeKind
 	3,  // 1: tandem.cluster.v1.DescribeResponse.node:type_name -> tandem.cluster.v1.Node
 	4,  // 2: tandem.cluster.v1.DescribeResponse.proxies:type_name -> tandem.cluster.v1.Proxy
-	8,  // 3: tandem.cluster.v1.Node.started_at:type_name -> google.protobuf.Timestamp
-	8,  // 4: tandem.cluster.v1.Proxy.started_at:type_name -> google.protobuf.Timestamp
-	5,  // 5: tandem.cluster.v1.Proxy.routes:type_name -> tandem.cluster.v1.Route
-	9,  // 6: tandem.cluster.v1.Proxy.age:type_name -> google.protobuf.Duration
-	4,  // 7: tandem.cluster.v1.AnnounceRequest.proxy:type_name -> tandem.cluster.v1.Proxy
-	1,  // 8: tandem.cluster.v1.DiscoveryService.Describe:input_type -> tandem.cluster.v1.DescribeRequest
-	6,  // 9: tandem.cluster.v1.ProxyRegistryService.Announce:input_type -> tandem.cluster.v1.AnnounceRequest
-	2,  // 10: tandem.cluster.v1.DiscoveryService.Describe:output_type -> tandem.cluster.v1.DescribeResponse
-	7,  // 11: tandem.cluster.v1.ProxyRegistryService.Announce:output_type -> tandem.cluster.v1.AnnounceResponse
-	10, // [10:12] is the sub-list for method output_type
-	8,  // [8:10] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	9,  // 3: tandem.cluster.v1.Node.started_at:type_name -> google.protobuf.Timestamp
+	9,  // 4: tandem.cluster.v1.Proxy.started_at:type_name -> google.protobuf.Timestamp
+	6,  // 5: tandem.cluster.v1.Proxy.routes:type_name -> tandem.cluster.v1.Route
+	10, // 6: tandem.cluster.v1.Proxy.age:type_name -> google.protobuf.Duration
+	5,  // 7: tandem.cluster.v1.Proxy.limits:type_name -> tandem.cluster.v1.Limit
+	4,  // 8: tandem.cluster.v1.AnnounceRequest.proxy:type_name -> tandem.cluster.v1.Proxy
+	1,  // 9: tandem.cluster.v1.DiscoveryService.Describe:input_type -> tandem.cluster.v1.DescribeRequest
+	7,  // 10: tandem.cluster.v1.ProxyRegistryService.Announce:input_type -> tandem.cluster.v1.AnnounceRequest
+	2,  // 11: tandem.cluster.v1.DiscoveryService.Describe:output_type -> tandem.cluster.v1.DescribeResponse
+	8,  // 12: tandem.cluster.v1.ProxyRegistryService.Announce:output_type -> tandem.cluster.v1.AnnounceResponse
+	11, // [11:13] is the sub-list for method output_type
+	9,  // [9:11] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_tandem_cluster_v1_discovery_service_proto_init() }
@@ -692,7 +760,7 @@ func file_tandem_cluster_v1_discovery_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_cluster_v1_discovery_service_proto_rawDesc), len(file_tandem_cluster_v1_discovery_service_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   7,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

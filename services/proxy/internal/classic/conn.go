@@ -17,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/pkg/turn"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
 const (
@@ -53,6 +54,7 @@ type conn struct {
 	from    netip.AddrPort
 	remote  string       // from as text, or empty
 	parser  frame.Parser // of the reader
+	backlog backlog
 	peer    *access.Peer
 	reads   chan struct{}
 	closed  chan struct{}
@@ -72,14 +74,15 @@ type conn struct {
 
 	mu       sync.Mutex // guards the following
 	held     int64      // bytes of the budget
+	waiting  int64      // bytes of the budget of what waits
 	running  int        // requests
 	leaving  leaving
 	before   []chunk // frames that leave before out
 	out      *[]byte // frames that the writer has not taken yet
 	unsent   int     // bytes of those, and of the ones that it has
 	writing  bool
-	progress signal // a request has ended, or bytes have left
-	news     signal // what held pulls depend on has changed
+	progress signal             // a request has ended, or bytes have left
+	pulls    map[*pull]struct{} // that may wait
 	encoding frame.Encoding
 	opaque   int32                 // of the last request to the client
 	awaited  map[int32]chan parcel // by opaque
@@ -109,7 +112,7 @@ func newConn(s *Server, nc net.Conn, port Port) *conn {
 	c := &conn{
 		s: s, nc: nc, only: s.broker(port.Broker), vip: port.VIP,
 		local: addrOf(nc.LocalAddr()), from: addrOf(nc.RemoteAddr()),
-		reads: make(chan struct{}, parallelReads), closed: make(chan struct{}),
+		reads: make(chan struct{}, parallelReads), closed: make(chan struct{}), backlog: newBacklog(),
 	}
 	awaited, abandon := context.WithCancel(context.Background())
 	c.awaitedSends, c.otherSends = sendContexts{parent: awaited}, sendContexts{parent: context.Background()}
@@ -156,7 +159,11 @@ func (c *conn) take(n int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	most := c.s.o.MaxMemory
-	if n > 0 && (c.held+int64(n) > max(most/4, 2*int64(c.s.o.MaxBody)) || c.s.memory.Load()+int64(n) > most) {
+	if n > 0 && c.held+int64(n) > max(most/4, 2*int64(c.s.o.MaxBody)) {
+		return false
+	}
+	if n > 0 && c.s.memory.Load()+int64(n) > most {
+		c.s.core.Limits.Reach(core.LimitRequests)
 		return false
 	}
 	c.count(n)
@@ -177,7 +184,7 @@ func (c *conn) run() {
 	in := bufio.NewReaderSize(c.nc, readBuffer)
 	var err error
 	for err == nil {
-		if _, err = in.Peek(1); err == nil {
+		if err = c.awaitFrame(in); err == nil {
 			watchdog.Reset(stallTime)
 			err = c.next(in)
 			watchdog.Reset(idleTime)
@@ -188,6 +195,7 @@ func (c *conn) run() {
 		c.s.logFailure("Frame", c, err)
 	}
 	c.close()
+	c.wake()
 	c.s.forget(c)
 	// The Java client closes its connection when its time for a send is over. That send must not wait for a master.
 	if slices.ContainsFunc(c.s.brokers, func(b *broker) bool { return !b.Up() }) {
@@ -200,6 +208,7 @@ func (c *conn) run() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.s.memory.Add(-connCost - c.held)
+	c.s.core.Waiting.Give(c.waiting)
 }
 
 // next reads a frame and starts the work on it.
@@ -207,6 +216,7 @@ func (c *conn) next(in *bufio.Reader) error {
 	r := &request{conn: c}
 	cost, err := c.read(in, r)
 	if err != nil {
+		r.lane.leave()
 		return err
 	}
 	header := r.Command
@@ -217,6 +227,7 @@ func (c *conn) next(in *bufio.Reader) error {
 	}
 	k := c.s.kindOf(header.Code)
 	if !c.await(c.closed, func() bool { return c.unsent < maxBacklog }) {
+		r.lane.leave()
 		return net.ErrClosed
 	}
 	c.mu.Lock()
@@ -225,6 +236,7 @@ func (c *conn) next(in *bufio.Reader) error {
 	admitted := c.admit(k, r)
 	c.mu.Unlock()
 	if !admitted {
+		r.lane.leave()
 		c.finish(cost, nil)
 		return nil
 	}
@@ -250,16 +262,27 @@ func (c *conn) next(in *bufio.Reader) error {
 
 // work carries a request out, and reports whether the caller must see that write runs.
 func (c *conn) work(k *kind, r *request, cost int) (mustWrite bool) {
-	defer c.finish(cost, r)
-	defer func() {
-		release(r.buffer)
-		if r.decoded > 0 {
-			c.take(-r.decoded)
-		}
-	}()
 	a := c.s.handle(k, r)
+	if a.parked {
+		c.park(r.pull, cost)
+		return false
+	}
+	defer c.finish(cost, r)
+	defer r.release()
 	r.turn.End()
 	return c.answer(r, a)
+}
+
+// release gives back what a request has held beside its frame.
+func (r *request) release() {
+	release(r.buffer)
+	if r.decoded > 0 {
+		r.conn.take(-r.decoded)
+	}
+	if r.pull != nil {
+		r.pull.release()
+	}
+	r.lane.leave()
 }
 
 // spawn runs work of the connection that has taken memory, as it does a request. Only a request calls it.
@@ -302,19 +325,6 @@ func (c *conn) await(end <-chan struct{}, done func() bool) bool {
 			return false
 		}
 	}
-}
-
-// wake has the held pulls of the connection look again.
-func (c *conn) wake() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.news.fire()
-}
-
-func (c *conn) woken() <-chan struct{} {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.news.next()
 }
 
 var errGone = errors.Join(errQuiet, net.ErrClosed)

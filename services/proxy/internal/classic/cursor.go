@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/services/internal/ctxlock"
 	"github.com/tandemlog/tandem/services/internal/position"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
 // Package position has the rules for where a consumer may be. This file gives it the events of a connection, and makes
@@ -58,7 +59,10 @@ func (c *conn) cursor(q groupQueue) (*cursor, error) {
 	if found := c.findCursor(q); found != nil {
 		return found, nil
 	}
-	if !c.take(cursorCost) {
+	// A pull that has messages is not refused for those that wait, as long as sends keep half of their memory.
+	waiting := c.takeWaiting(cursorCost)
+	if !waiting && (c.s.memory.Load() > c.s.o.MaxMemory/2 || !c.take(cursorCost)) {
+		c.s.core.Limits.Reach(core.LimitWaiting)
 		return nil, errBusy
 	}
 	c.mu.Lock()
@@ -66,10 +70,14 @@ func (c *conn) cursor(q groupQueue) (*cursor, error) {
 	if c.cursors == nil {
 		c.cursors = map[groupQueue]*cursor{}
 	}
-	if c.cursors[q] != nil {
-		c.count(-cursorCost)
-	} else {
+	switch {
+	case c.cursors[q] == nil:
 		c.cursors[q] = &cursor{groupQueue: q, conn: c, checking: ctxlock.New(), position: position.New()}
+	case waiting:
+		c.waiting -= cursorCost
+		c.s.core.Waiting.Give(cursorCost)
+	default:
+		c.count(-cursorCost)
 	}
 	return c.cursors[q], nil
 }

@@ -87,6 +87,7 @@ func (c *conn) mayEnd(r *request) {
 func (c *conn) drain() {
 	defer c.close()
 	defer c.abandonSends()
+	c.wake()
 	c.mu.Lock()
 	was := c.leaving
 	c.mu.Unlock()

@@ -19,19 +19,41 @@ type ends struct {
 
 type end struct {
 	bounds
-	changed signal
+	pulls map[*pull]struct{} // that are poked at each change
+}
+
+func (x *end) changed() {
+	for p := range x.pulls {
+		p.poke()
+	}
 }
 
 // bounds are the first and the next offset of a queue.
 type bounds struct{ min, max int64 }
 
-// watch returns the bounds of a queue, whether they are up to date, and what is closed at their next change.
-func (e *ends) watch(q queue) (_ bounds, live bool, changed <-chan struct{}) {
+// bounds returns the bounds of a queue, and whether they are up to date.
+func (e *ends) bounds(q queue) (_ bounds, live bool) {
 	e.used.fire()
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	x := e.of(q)
-	return x.bounds, e.live, x.changed.next()
+	return e.of(q).bounds, e.live
+}
+
+// watch has a pull poked at each change of its queue, until forget.
+func (e *ends) watch(p *pull) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	x := e.of(p.queue)
+	if x.pulls == nil {
+		x.pulls = map[*pull]struct{}{}
+	}
+	x.pulls[p] = struct{}{}
+}
+
+func (e *ends) forget(p *pull) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	delete(e.of(p.queue).pulls, p)
 }
 
 func (e *ends) of(q queue) *end {
@@ -57,12 +79,12 @@ func (e *ends) arrived(resp *storagev1.WatchQueuesResponse) {
 	for _, q := range resp.GetQueues() {
 		x := e.of(queue{q.GetTopic(), q.GetQueueId()})
 		x.bounds = bounds{q.GetMinQueueOffset(), q.GetMaxQueueOffset()}
-		x.changed.fire()
+		x.changed()
 	}
 	if !e.live && !resp.GetMore() {
 		e.live = true
 		for _, x := range e.queues {
-			x.changed.fire()
+			x.changed()
 		}
 	}
 }

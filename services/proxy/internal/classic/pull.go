@@ -45,15 +45,17 @@ var errNotYet = fmt.Errorf(
 // pull is one request for messages.
 type pull struct {
 	groupQueue
-	r            *request
-	conn         *conn
-	asked, next  int64 // the client's offset, and the first that has not been looked at
-	most, bytes  int32
-	hold         time.Duration
-	subscription *subscription // nil: the heartbeat's subscription counts
-	version      int64
-	bounds       bounds
-	kind         position.Kind // as far as the request shows it
+	r              *request
+	conn           *conn
+	asked, next    int64 // the client's offset, and the first that has not been looked at
+	most, bytes    int32
+	hold           time.Duration
+	subscription   *subscription // nil: the heartbeat's subscription counts
+	version        int64
+	bounds         bounds
+	kind           position.Kind // as far as the request shows it
+	expressionType string
+	parking
 }
 
 func (r *request) parsePull() (p *pull, commit int64) {
@@ -68,8 +70,9 @@ func (r *request) parsePull() (p *pull, commit int64) {
 	if flags&pullMayWait != 0 {
 		p.hold = time.Duration(min(max(r.optional("suspendTimeoutMillis", 0), 0), maxHold.Milliseconds())) * time.Millisecond
 	}
+	p.expressionType = r.Fields["expressionType"]
 	if flags&pullHasSubscription != 0 {
-		p.subscription = newSubscription(r.Fields["subscription"], r.Fields["expressionType"])
+		p.subscription = newSubscription(r.Fields["subscription"], p.expressionType)
 		if p.subscription.sql {
 			r.fail(r.reserve(p.subscription.size()))
 		}
@@ -108,52 +111,68 @@ func (s *Server) pull(ctx context.Context, r *request) (answer, error) {
 		return answer{}, err
 	}
 	cursor.notePull(r.sender(st, p.kind), p.next, commit)
-	return s.hold(p, cursor)
+	p.cursor, p.until = cursor, time.Now().Add(p.hold)
+	if p.hold > 0 {
+		p.listen()
+	}
+	return s.hold(p)
 }
 
-// hold looks for messages until there are some, or the client's time is over.
-func (s *Server) hold(p *pull, cursor *cursor) (answer, error) {
-	until := time.Now().Add(p.hold)
-	for {
-		woken := p.conn.woken()
-		known, live, changed := p.broker.ends.watch(p.queue)
-		if live {
-			p.bounds = known
-		}
-		if err := p.r.stillAuthorized(); err != nil { // a change of rights wakes it
-			return answer{}, err
-		}
-		idle := live && p.hold > 0 && known.max == p.next
-		if !idle && !p.withinQuota(until) {
-			if time.Now().Before(until) && !isClosed(s.stopping) && !isClosed(p.conn.closed) {
-				continue
-			}
-			return p.answer(cursor, pullNotFound, nil), nil
-		}
-		c, body, err := s.look(p, cursor, idle)
-		// After an error clients pause for up to 3 s, although a slave may serve in a moment.
-		var again <-chan time.Time
-		if p.hold > 0 && outage(err) && time.Until(until) > requestTime {
-			s.logFailure(p.r.kind.name, p.conn, err)
-			again = time.After(outagePause)
-		} else if waits := p.hold > 0 && (c == pullNotFound || errors.Is(err, errNotYet)); !waits {
-			return p.answer(cursor, c, body), err
-		}
-		select {
-		case <-changed:
-		case <-woken:
-		case <-again:
-		case <-time.After(time.Until(until)):
-			return p.answer(cursor, pullNotFound, nil), nil
-		case <-p.conn.closed:
-			return answer{}, errGone
-		case <-s.stopping: // an error makes the client pause, so that its next pull is not lost with the connection
-			return answer{}, errStopping
-		}
-		if err := s.forbiddenSince(p); err != nil {
-			return answer{}, err
-		}
+// hold looks for messages. It returns errParked if there are none and the client has time left.
+func (s *Server) hold(p *pull) (answer, error) {
+	known, live := p.broker.ends.bounds(p.queue)
+	if live {
+		p.bounds = known
 	}
+	if err := p.r.stillAuthorized(); err != nil { // a change of rights wakes it
+		return answer{}, err
+	}
+	idle := live && p.hold > 0 && known.max == p.next
+	if !idle && !p.withinQuota(p.until) {
+		if time.Now().Before(p.until) && !isClosed(s.stopping) && !isClosed(p.conn.closed) {
+			return answer{}, p.pause(0)
+		}
+		return p.answer(p.cursor, pullNotFound, nil), nil
+	}
+	c, body, err := s.look(p, p.cursor, idle)
+	wait := time.Until(p.until)
+	// After an error clients pause for up to 3 s, although a slave may serve in a moment.
+	if p.hold > 0 && outage(err) && wait > requestTime {
+		s.logFailure(p.r.kind.name, p.conn, err)
+		wait = outagePause
+	} else if waits := p.hold > 0 && (c == pullNotFound || errors.Is(err, errNotYet)); !waits {
+		return p.answer(p.cursor, c, body), err
+	}
+	if err := p.interruption(); err != nil {
+		return answer{}, err
+	}
+	return answer{}, p.pause(wait)
+}
+
+// holdOn goes on with a pull that was parked.
+func (s *Server) holdOn(p *pull) (answer, error) {
+	p.state.Store(looking)
+	if err := p.interruption(); err != nil {
+		return answer{}, err
+	}
+	if !time.Now().Before(p.until) {
+		return p.answer(p.cursor, pullNotFound, nil), nil
+	}
+	if err := s.forbiddenSince(p); err != nil {
+		return answer{}, err
+	}
+	return s.hold(p)
+}
+
+// interruption returns why a pull must not wait any longer, or nil.
+func (p *pull) interruption() error {
+	switch {
+	case isClosed(p.conn.closed):
+		return errGone
+	case isClosed(p.conn.s.stopping): // an error makes the client pause, so its next pull is not lost with the connection
+		return errStopping
+	}
+	return nil
 }
 
 // quotaStep is how long a pull waits for its quota before it looks at its right and its connection again.
@@ -269,7 +288,7 @@ func (p *pull) filter(st standing) *subscription {
 		}
 	}
 	// The pulls of the Go client always say TAG.
-	if kind := p.r.Fields["expressionType"]; kind != "" && kind != "TAG" || p.r.fromGo() && !st.introduced {
+	if kind := p.expressionType; kind != "" && kind != "TAG" || p.r.fromGo() && !st.introduced {
 		return nil
 	}
 	return everything

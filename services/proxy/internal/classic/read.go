@@ -53,6 +53,12 @@ func (c *conn) read(in *bufio.Reader, r *request) (cost int, _ error) {
 	if err != nil {
 		return 0, err
 	}
+	if r.sends() && !r.Response() {
+		if r.refused = c.admitSend(r, p.Body); r.refused != nil {
+			return 0, skip(in, p.Body)
+		}
+	}
+	defer r.lane.arrived()
 	return c.readBody(in, r, p.Body)
 }
 
@@ -89,9 +95,12 @@ func (c *conn) readBody(in *bufio.Reader, r *request, size int) (cost int, err e
 	}
 	for {
 		n := min(size-len(r.body), max(piece, len(r.body)))
+		if r.lane != nil && len(r.body) > 0 { // growing step by step would copy the body twice
+			n = size - len(r.body)
+		}
 		need += n
 		if !c.take(need) {
-			_, err = in.Discard(size - len(r.body))
+			err = skip(in, size-len(r.body))
 			r.body, r.refused = nil, errBusy
 			return cost, err
 		}

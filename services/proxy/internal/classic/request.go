@@ -38,6 +38,10 @@ type request struct {
 	turn     turn.Turn // of a send
 	firstTry time.Time // when the first try of that send came
 
+	lane  *lanePlace // of a send with a large body
+	pull  *pull      // of a pull that may wait
+	began time.Time
+
 	kind    *kind
 	who     access.Caller
 	denied  bool
@@ -50,6 +54,7 @@ type answer struct {
 	fields map[string]string
 	list   []frame.Field // further fields; the answer to a send has no map
 	body   []byte
+	parked bool // there is no answer yet
 }
 
 func (r *request) fail(err error) { r.err = cmp.Or(r.err, err) }

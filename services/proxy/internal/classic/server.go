@@ -13,9 +13,11 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
@@ -70,7 +72,11 @@ type Server struct {
 	groups   *groups
 	clients  *clients
 	memory   atomic.Int64 // bytes
-	resolved sync.Map     // the host of an advertised address -> netip.Addr
+	resumed  atomic.Int64 // bytes of the pulls that run after a wait
+	wakeups  wakeups
+	pacer    grpcx.Pacer
+	lane     *semaphore.Weighted // bytes of large bodies
+	resolved sync.Map            // the host of an advertised address -> netip.Addr
 
 	sendTimes sendTimes
 	successor atomic.Pointer[map[string]string] // see HandOver
@@ -89,7 +95,7 @@ func New(o Options, c *core.Core) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{o: o, core: c, requests: requests, stopping: make(chan struct{}), conns: map[*conn]bool{}}
-	s.sendTimes.timeout = o.SendTimeout
+	s.sendTimes.timeout, s.lane = o.SendTimeout, semaphore.NewWeighted(s.laneSize())
 	for _, b := range c.Brokers() {
 		s.brokers = append(s.brokers, newBroker(s, b))
 	}
@@ -121,6 +127,7 @@ func (s *Server) serve(nc net.Conn, port Port) {
 	// Half of the memory is left to the requests of those that are connected.
 	if full := int64(len(s.conns)+1)*connCost > s.o.MaxMemory/2; full || s.turnsAway || isClosed(s.stopping) {
 		if full {
+			s.core.Limits.Reach(core.LimitRequests)
 			s.logFailure("Connect", c, errBusy)
 		}
 		go c.close() // TLS may block
@@ -203,8 +210,33 @@ func bounded() (context.Context, context.CancelFunc) {
 
 // handle is the frame of every request: it carries it out, and measures and logs the outcome.
 func (s *Server) handle(k *kind, r *request) (a answer) {
-	start := time.Now()
-	ctx, cancel := s.boundedFor(r, start)
+	var err error
+	if r.pull != nil {
+		a, err = s.holdOn(r.pull)
+	} else {
+		a, err = s.begin(k, r)
+	}
+	switch {
+	case err == nil:
+	case errors.Is(err, errParked):
+		return answer{parked: true}
+	case errors.Is(r.refused, errGoAway):
+		a = answer{code: goAway, remark: remarkOf(err)}
+	default:
+		a = k.failed(r, err)
+	}
+	outcome := core.Outcome{Method: k.name, Code: a.code.String()}
+	s.core.Measure(context.Background(), outcome, time.Since(r.began))
+	if err != nil && !isClosed(s.stopping) && !errors.Is(err, errQuiet) {
+		s.log(outcome, r.conn, err)
+	}
+	return a
+}
+
+// begin checks the right of a request, and calls its handler.
+func (s *Server) begin(k *kind, r *request) (a answer, _ error) {
+	r.began = time.Now()
+	ctx, cancel := s.boundedFor(r, r.began)
 	defer cancel()
 	err := r.refused
 	if err == nil {
@@ -223,17 +255,7 @@ func (s *Server) handle(k *kind, r *request) (a answer) {
 			r.audit(err)
 		}
 	}
-	if errors.Is(r.refused, errGoAway) {
-		a = answer{code: goAway, remark: remarkOf(err)}
-	} else if err != nil {
-		a = k.failed(r, err)
-	}
-	outcome := core.Outcome{Method: k.name, Code: a.code.String()}
-	s.core.Measure(ctx, outcome, time.Since(start))
-	if err != nil && !isClosed(s.stopping) && !errors.Is(err, errQuiet) {
-		s.log(outcome, r.conn, err)
-	}
-	return a
+	return a, err
 }
 
 // logFailure logs an error that no answer has, unless it is nil.

@@ -19,8 +19,9 @@ import (
 // Options are the limits and the telemetry of a Core.
 type Options struct {
 	Gate        *access.Gate
-	CheckTypes  bool // enforce message.type of topics
-	MaxReceives int
+	CheckTypes  bool  // enforce message.type of topics
+	MaxReceives int   // that wait at coordinators
+	MaxWaiting  int64 // bytes for parked pulls and receives
 	MaxHeld     int64 // bytes of messages that wait for slow consumers, above which receives are refused
 
 	Log   *slog.Logger
@@ -35,23 +36,30 @@ type Core struct {
 	// Clients counts those that are connected, and the others count messages. The protocols add to them.
 	Clients, Sent, Delivered, Acknowledged atomic.Int64
 
-	o              Options
-	receives, held atomic.Int64
-	waits          waits
-	unordered      sync.Map // the subscriptions of which warnOfLostOrder has warned
-	durations      metric.Float64Histogram
-	series         sync.Map // Outcome -> *series
+	// Waiting is the memory of parked pulls and receives. Sends do not use it.
+	Waiting Budget
+	Limits  Limits
+
+	o                      Options
+	receives, parked, held atomic.Int64
+	lines                  lines
+	waits                  waits
+	unordered              sync.Map // the subscriptions of which warnOfLostOrder has warned
+	durations              metric.Float64Histogram
+	series                 sync.Map // Outcome -> *series
 }
 
 // New makes a core.
 func New(o Options, cluster *route.Cluster) *Core {
 	c := &Core{Cluster: cluster, Gate: o.Gate, Producers: newProducers(cluster.Brokers()), o: o}
+	c.Waiting.most, c.lines.most = o.MaxWaiting, o.MaxReceives
 	c.waits.left = map[waitKey][]*wait{}
 	set := instrument.New(o.Meter)
 	c.durations = set.Seconds("proxy.call.duration", "Calls by method and by the code of their answer",
 		.0005, .001, .0025, .005, .01, .025, .1, .25, 1, 2.5, 10)
 	set.Gauge("proxy.clients", "{client}", "Open Telemetry streams", c.Clients.Load)
 	set.Gauge("proxy.receives", "{call}", "Receives under way", c.receives.Load)
+	set.Gauge("proxy.waiting.memory", "By", "What parked pulls and receives hold", c.Waiting.used.Load)
 	set.Totals("proxy.messages", "{message}", "Messages sent, delivered and acknowledged", func(see instrument.Observe) {
 		see(c.Sent.Load(), attribute.String("step", "sent"))
 		see(c.Delivered.Load(), attribute.String("step", "delivered"))

@@ -46,17 +46,6 @@ type Batch struct {
 	From *route.Broker
 }
 
-// Admit refuses a receive when the proxy is at a limit. The caller calls done in any case, when it has answered.
-func (c *Core) Admit() (done func(), err error) {
-	switch {
-	case c.receives.Add(1) > int64(c.o.MaxReceives):
-		err = errBusy.WithMsg("%d receives wait at this proxy; add proxies, or raise maxReceives", c.o.MaxReceives)
-	case c.held.Load() >= c.o.MaxHeld:
-		err = errBusy.WithMsg("slow consumers hold the memory of this proxy; add proxies")
-	}
-	return func() { c.receives.Add(-1) }, err
-}
-
 // Hold counts the bytes of a batch against MaxHeld until release is called.
 func (c *Core) Hold(b Batch) (size int64, release func()) {
 	for _, d := range b.Messages {

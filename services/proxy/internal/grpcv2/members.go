@@ -53,6 +53,7 @@ func (s *Server) NotifyClientTermination(
 	// A client may close its connection without waiting for the answer.
 	ctx = context.WithoutCancel(ctx)
 	status := s.asMember(ctx, "NotifyClientTermination", req, func(ctx context.Context, b *route.Broker) error {
+		s.core.Dismiss(group, clientID(ctx))
 		return b.Coordinator.Leave(ctx, group, clientID(ctx))
 	})
 	return &v2.NotifyClientTerminationResponse{Status: status}, nil

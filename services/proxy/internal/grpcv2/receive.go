@@ -6,6 +6,8 @@ import (
 	"errors"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/grpcx"
@@ -21,24 +23,39 @@ const (
 
 // ReceiveMessage waits for messages and streams the status, the messages and the time.
 func (s *Server) ReceiveMessage(req *v2.ReceiveMessageRequest, stream v2.MessagingService_ReceiveMessageServer) error {
+	return s.answerReceive(s.core.Admit(proto.Size(req)), req, stream)
+}
+
+// answerReceive answers a receive, or suspends it. It is called anew after each suspension.
+func (s *Server) answerReceive(
+	r *core.Receiver, req *v2.ReceiveMessageRequest, stream v2.MessagingService_ReceiveMessageServer,
+) error {
 	var batch core.Batch
-	done, full := s.core.Admit()
-	defer done()
+	parked := false
+	defer func() {
+		if !parked {
+			r.Done()
+		}
+	}()
 	ctx, cancel := lingering(stream.Context())
 	defer cancel()
 	ctx, _ = s.identify(ctx, "ReceiveMessage")
 	status := s.call(ctx, "ReceiveMessage", req, func(ctx context.Context) error {
 		terms, err := s.termsOf(ctx, req)
-		if err = cmp.Or(full, err, s.refuseLite(ctx, 0)); err != nil {
+		if err = cmp.Or(r.Crowded(), err, s.refuseLite(ctx, 0)); err != nil {
 			return err
 		}
-		if q := req.GetMessageQueue(); terms.Renew {
+		if r.Resumed() && stream.Context().Err() != nil {
+			return core.ErrNoMessage
+		}
+		if q := req.GetMessageQueue(); terms.Renew && !r.Resumed() {
 			connectionOf(ctx).noteReceive(assignment{ownID(ctx), terms.Topic, q.GetBroker().GetName(), q.GetId()})
 		}
-		if batch, err = s.receive(ctx, req, terms); err == nil {
+		if batch, err = s.receive(ctx, r, req, terms); err == nil {
 			batch, err = permitted(access.From(ctx), terms.Topic, batch)
 		}
-		switch {
+		switch parked = errors.Is(err, core.ErrParked); {
+		case parked:
 		case err != nil && draining(stream.Context()):
 			return core.ErrNoMessage // the next receive goes to another proxy
 		case core.Outage(err): // the consumer can do nothing but ask again, which it does at once
@@ -48,6 +65,10 @@ func (s *Server) ReceiveMessage(req *v2.ReceiveMessageRequest, stream v2.Messagi
 		}
 		return err
 	})
+	if parked {
+		wake, until := r.Pause()
+		return &grpcx.Suspension{Wake: wake, Until: until, Resume: func() error { return s.answerReceive(r, req, stream) }}
+	}
 	s.noteAnswer(ctx, batch)
 	var err error
 	if a := (answer{s, req, stream}); batch.Batch != nil {
@@ -62,10 +83,12 @@ func (s *Server) ReceiveMessage(req *v2.ReceiveMessageRequest, stream v2.Messagi
 }
 
 // receive waits for the account's quota, and then for messages. It ends when the account loses a right.
-func (s *Server) receive(ctx context.Context, req *v2.ReceiveMessageRequest, terms core.Terms) (core.Batch, error) {
+func (s *Server) receive(
+	ctx context.Context, r *core.Receiver, req *v2.ReceiveMessageRequest, terms core.Terms,
+) (core.Batch, error) {
 	who, named, wait := access.From(ctx), req.GetMessageQueue().GetBroker().GetName(), s.pollingTime(ctx, req)
 	if !s.core.Gate.Enforces() {
-		return s.core.Receive(ctx, terms, named, wait)
+		return r.Receive(ctx, terms, named, wait)
 	}
 	ctx, stop := who.Watch(ctx)
 	defer stop()
@@ -74,6 +97,9 @@ func (s *Server) receive(ctx context.Context, req *v2.ReceiveMessageRequest, ter
 		return core.Batch{}, ofClient(err)
 	}
 	var batch core.Batch
+	if r.Resumed() { // it may hold a place in front, for which other accounts wait
+		wait = 0
+	}
 	end := time.Now().Add(wait)
 	switch room, failed := who.AwaitReceive(ctx, wait); {
 	case failed != nil:
@@ -81,7 +107,7 @@ func (s *Server) receive(ctx context.Context, req *v2.ReceiveMessageRequest, ter
 	case room == 0: // after TOO_MANY_REQUESTS, push consumers would return within 20 ms
 		err = core.ErrNoMessage.WithMsg("no message, as the account has received more than its quota")
 	default:
-		batch, err = s.core.Receive(ctx, terms, named, max(time.Until(end), 0))
+		batch, err = r.Receive(ctx, terms, named, max(time.Until(end), 0))
 	}
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(cause, ctx.Err()) {
 		if batch.Batch != nil {

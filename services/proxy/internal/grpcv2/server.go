@@ -102,6 +102,10 @@ func (s *Server) call(ctx context.Context, method string, req any, f func(contex
 	if err == nil {
 		err = f(ctx)
 	}
+	if errors.Is(err, core.ErrParked) { // the call counts when it is answered
+		endSpan(span, statusOK)
+		return nil
+	}
 	status := statusOf(err)
 	endSpan(span, status)
 	s.core.Measure(ctx, core.Outcome{Method: method, Code: status.GetCode().String()}, time.Since(start))

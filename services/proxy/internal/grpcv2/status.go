@@ -57,6 +57,8 @@ func codeOf(err error) v2.Code {
 		return v2.Code_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE
 	case core.ErrNoMessage.Reason:
 		return v2.Code_MESSAGE_NOT_FOUND
+	case core.ErrFull.Reason: // push consumers pause for a second after it, and for 20 ms after TOO_MANY_REQUESTS
+		return v2.Code_INTERNAL_SERVER_ERROR
 	case core.ErrLite.Reason:
 		return v2.Code_UNSUPPORTED
 	case route.ErrNoTopic.Reason:

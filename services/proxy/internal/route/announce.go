@@ -26,6 +26,8 @@ type Announcer struct {
 	Cluster               *Cluster
 	// Classic has the host:port at which classic clients reach each broker group here, where that is known.
 	Classic map[string]string
+	// Limits returns the limits that the proxy has lately reached; may be nil.
+	Limits func() []*clusterv1.Limit
 
 	draining atomic.Bool
 }
@@ -34,6 +36,9 @@ func (a *Announcer) report() *clusterv1.Proxy {
 	p := &clusterv1.Proxy{
 		Host: a.Host, Listen: a.Listen, Version: a.Version, StartedAt: timestamppb.New(a.Started),
 		Draining: a.draining.Load(),
+	}
+	if a.Limits != nil {
+		p.Limits = a.Limits()
 	}
 	for _, b := range a.Cluster.brokers {
 		used := func(addr string) bool { return b.roster.Refusal(addr) == nil }

@@ -1,0 +1,104 @@
+package grpcx
+
+import (
+	"context"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+)
+
+const (
+	// probeEvery is how many passages there are between two measurements of the scheduler's queue.
+	probeEvery = 32
+	// congestedAfter is the time in that queue from which on passages are paced.
+	congestedAfter = 20 * time.Millisecond
+	// pacedAtOnce is how many callers pass in each round of the scheduler's queue.
+	pacedAtOnce = 64
+	// calmAfter is how long pacing goes on after a caller has last had to wait for another.
+	calmAfter = time.Second
+)
+
+// ErrOverloaded refuses a request that has waited so long for the CPU that its answer would come too late.
+var ErrOverloaded = errdefs.New(errdefs.ResourceExhausted, "SERVER_OVERLOADED",
+	"the server gets more requests than it can carry out in time").
+	WithRetry(minBackoff).WithRemedy("try again; give the process more CPU, or add nodes, if this comes often")
+
+// Pacer keeps the clients' work from filling Go's queue of runnable goroutines. That queue has no priorities: behind
+// thousands of requests, each step of a heartbeat or of replication takes so long that a live master is voted out.
+//
+// While the queue is short, a passage costs a few atomic operations. When it is long, each caller goes through it once,
+// and only pacedAtOnce callers do so at a time. The others wait in order of arrival, and are not runnable. The zero
+// value is ready.
+type Pacer struct {
+	passages   atomic.Uint32
+	probeBegan atomic.Pointer[time.Time] // nil: no probe is in the scheduler's queue
+	pacedAt    atomic.Pointer[time.Time] // when pacing was last needed; nil: it is off
+
+	once   sync.Once
+	places chan struct{}
+}
+
+// Pass returns when the caller may begin its work, and says how long it was held back.
+func (p *Pacer) Pass() time.Duration {
+	if !p.congested() {
+		return 0
+	}
+	p.once.Do(func() { p.places = make(chan struct{}, pacedAtOnce) })
+	began := time.Now()
+	select {
+	case p.places <- struct{}{}:
+	default:
+		p.places <- struct{}{}
+		p.pacedAt.Store(new(time.Now()))
+	}
+	runtime.Gosched()
+	<-p.places
+	return time.Since(began)
+}
+
+func (p *Pacer) congested() bool {
+	if at := p.pacedAt.Load(); at != nil {
+		if time.Since(*at) < calmAfter {
+			return true
+		}
+		p.pacedAt.CompareAndSwap(at, nil)
+	}
+	began := p.probeBegan.Load()
+	switch {
+	case began != nil && time.Since(*began) > congestedAfter:
+		p.pacedAt.Store(new(time.Now()))
+		return true
+	case began == nil && p.passages.Add(1)%probeEvery == 0 && p.probeBegan.CompareAndSwap(nil, new(time.Now())):
+		go func() {
+			runtime.Gosched()
+			p.probeBegan.Store(nil)
+		}()
+	}
+	return false
+}
+
+// awaitTurn holds a call of the paced service back while the process is short of CPU, and says for how long.
+func (s *Server) awaitTurn(method string) time.Duration {
+	if s.opts.PacedService == "" || !strings.HasPrefix(strings.TrimPrefix(method, "/"), s.opts.PacedService) {
+		return 0
+	}
+	return s.pacer.Pass()
+}
+
+// pace is awaitTurn for a unary call. It refuses a large request that has lost half of its time, as the calls behind it
+// would otherwise all be answered too late.
+func (s *Server) pace(ctx context.Context, method string) error {
+	held := s.awaitTurn(method)
+	if held == 0 {
+		return nil
+	}
+	if deadline, ok := ctx.Deadline(); ok && held > time.Until(deadline) && slices.Contains(s.opts.LargeRequests, method) {
+		return ToStatus(ErrOverloaded)
+	}
+	return nil
+}

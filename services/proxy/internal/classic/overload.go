@@ -1,0 +1,151 @@
+package classic
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"math"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
+)
+
+// An overloaded proxy first slows its clients: a connection is not read while the process is short of CPU, or while
+// other large bodies are being stored. If clients go on sending regardless, their requests pile up until each answer
+// comes too late. So a send that was held back for most of its time is refused, which costs little.
+
+const (
+	// framesPerPass is how many frames a connection reads in a row. Their answers can then share a write.
+	framesPerPass = 16
+	// laneBytes bounds the large bodies that are read and stored at a time. More would only wait in memory.
+	laneBytes = 32 << 20
+	// A body keeps others waiting for arrivalTime while it is read, and then for storeTime. One that takes longer has a
+	// slow link, or waits for a master.
+	arrivalTime, storeTime = 250 * time.Millisecond, time.Second
+	// idleRead is a wait for the next frame which shows that the client has no backlog.
+	idleRead = 50 * time.Millisecond
+)
+
+// backlog estimates how long the sends of a connection have waited to be read. Its reader alone uses it.
+type backlog struct {
+	// heldBack is how long the proxy has kept the reader waiting since the client last had no backlog.
+	heldBack time.Duration
+	// leastTransit is the lowest difference between the time of a send and its arrival, ms. It holds the difference
+	// between the two clocks.
+	leastTransit int64
+	frames       int // since the last pass of the pacer
+}
+
+func newBacklog() backlog { return backlog{leastTransit: math.MaxInt64} }
+
+// age takes a send that its client has stamped with born, ms, and returns how long it has waited because of the proxy.
+// Neither measure is enough alone: heldBack also grows while a client keeps up, and a client's clock may jump.
+func (b *backlog) age(born int64, now time.Time) time.Duration {
+	if born > 0 {
+		transit := now.UnixMilli() - born
+		b.leastTransit = min(b.leastTransit, transit)
+		if late := transit - b.leastTransit; 0 <= late && late < b.heldBack.Milliseconds() {
+			b.heldBack = time.Duration(late) * time.Millisecond
+		}
+	}
+	return b.heldBack
+}
+
+// awaitFrame waits for the first byte of a frame, and then for the connection's turn.
+func (c *conn) awaitFrame(in *bufio.Reader) error {
+	b, waits := &c.backlog, in.Buffered() == 0
+	var began time.Time
+	if waits && b.heldBack > 0 {
+		began = time.Now()
+	}
+	if _, err := in.Peek(1); err != nil {
+		return err
+	}
+	if !began.IsZero() && time.Since(began) > idleRead {
+		b.heldBack = 0
+	}
+	// Requests that will be refused need no turn.
+	if b.frames++; (waits || b.frames >= framesPerPass) && (b.heldBack < c.s.patience() || b.frames >= 4*framesPerPass) {
+		b.frames = 0
+		b.heldBack += c.s.pacer.Pass()
+	}
+	return nil
+}
+
+// patience is how long a send may be held back. The rest of its time is for storing it.
+func (s *Server) patience() time.Duration { return s.o.SendTimeout * 3 / 5 }
+
+// admitSend decides on a send whose body, of that size, is still unread. It may wait for the lane of large bodies.
+// A send whose client would not learn of a refusal is only slowed.
+func (c *conn) admitSend(r *request, size int) error {
+	s := c.s
+	born, _ := strconv.ParseInt(r.Field(r.sendNames().born), 10, 64) // the send reports a fault
+	now := time.Now()
+	left := s.patience() - c.backlog.age(born, now)
+	if r.mayBeOneWay() {
+		left = stallTime / 2
+	}
+	if left > 0 && size > piece {
+		r.lane = s.enterLane(min(int64(size), s.laneSize()), left)
+		c.backlog.heldBack += time.Since(now)
+		if r.lane == nil && !r.mayBeOneWay() {
+			left = 0
+		}
+	}
+	if left > 0 {
+		return nil
+	}
+	s.core.Limits.Reach(core.LimitSends)
+	return grpcx.ErrOverloaded
+}
+
+func (s *Server) laneSize() int64 { return min(laneBytes, s.o.MaxMemory/4) }
+
+// lanePlace is the room of a large body. Its methods may be called on nil.
+type lanePlace struct {
+	release func()
+	slow    *time.Timer // calls release
+}
+
+// enterLane waits for room for a body, and returns nil if there is none in time.
+func (s *Server) enterLane(size int64, patience time.Duration) *lanePlace {
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	if s.lane.Acquire(ctx, size) != nil {
+		return nil
+	}
+	release := sync.OnceFunc(func() { s.lane.Release(size) })
+	return &lanePlace{release, time.AfterFunc(arrivalTime, release)}
+}
+
+func (p *lanePlace) arrived() {
+	if p != nil {
+		p.slow.Reset(storeTime)
+	}
+}
+
+func (p *lanePlace) leave() {
+	if p != nil {
+		p.slow.Stop()
+		p.release()
+	}
+}
+
+// skip passes over the body of a request that is refused.
+func skip(in *bufio.Reader, size int) error {
+	if size <= 2*readBuffer {
+		_, err := in.Discard(size)
+		return err
+	}
+	buffer := grown(nil, piece) // the reader's own buffer would take a system call for each 8 KiB
+	defer release(buffer)
+	for ; size > 0; size -= piece {
+		if _, err := io.ReadFull(in, (*buffer)[:min(size, piece)]); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,83 @@
+package classic
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
+)
+
+func overloadServer() *Server {
+	o := Options{MaxMemory: 192 << 20, SendTimeout: 3 * time.Second}
+	return &Server{o: o, core: &core.Core{}, lane: semaphore.NewWeighted(laneBytes)}
+}
+
+func sendBornAt(born time.Time, flag int32) *request {
+	return &request{Command: &frame.Command{
+		Code: sendWithShortNames, Flag: flag, Fields: map[string]string{"g": itoa(born.UnixMilli())},
+	}}
+}
+
+func TestOnlyASendThatTheProxyHasHeldBackForLongIsRefused(t *testing.T) {
+	const long = 2 * time.Second
+	for name, c := range map[string]struct {
+		heldBack, age time.Duration
+		flag          int32
+		want          error
+	}{
+		"it has waited in a backlog":     {long, long, 0, grpcx.ErrOverloaded},
+		"it has waited a little":         {time.Second, time.Second, 0, nil},
+		"its client keeps up":            {time.Hour, 0, 0, nil},
+		"its client's clock has jumped":  {0, time.Hour, 0, nil},
+		"its client would not know that": {long, long, frame.FlagOneWay, nil},
+	} {
+		testkit.Bubble(t, func(t *testing.T) {
+			conn, clientTime := &conn{s: overloadServer(), backlog: newBacklog()}, time.Now().Add(-time.Minute)
+			first := conn.admitSend(sendBornAt(clientTime, 0), 1)
+			conn.backlog.heldBack = c.heldBack
+			err := conn.admitSend(sendBornAt(clientTime.Add(-c.age), c.flag), 1)
+			if reported := conn.s.core.Limits.Report() != nil; first != nil || !errors.Is(err, c.want) ||
+				reported != (c.want != nil) {
+				t.Errorf("%s: %v, then %v; reported: %v", name, first, err, reported)
+			}
+		})
+	}
+}
+
+func TestLargeBodiesWaitForTheirTurn(t *testing.T) {
+	const senders, size = 64, 4 << 20
+	const atOnce = laneBytes / size
+	for storing, want := range map[time.Duration]int{100 * time.Millisecond: senders, 700 * time.Millisecond: 3 * atOnce} {
+		testkit.Bubble(t, func(t *testing.T) {
+			s, admitted := overloadServer(), make(chan time.Time, senders)
+			for range senders {
+				go func() {
+					r := sendBornAt(time.Now(), 0)
+					if (&conn{s: s, backlog: newBacklog()}).admitSend(r, size) == nil {
+						admitted <- time.Now()
+						r.lane.arrived()
+						<-time.After(storing)
+						r.lane.leave()
+					}
+				}()
+			}
+			<-time.After(time.Minute)
+			if len(admitted) != want {
+				t.Errorf("with %v for each, %d sends were admitted, want %d", storing, len(admitted), want)
+			}
+			close(admitted)
+			together := map[time.Time]int{}
+			for at := range admitted {
+				if together[at]++; together[at] > atOnce {
+					t.Fatalf("more than %d bodies were read at a time", atOnce)
+				}
+			}
+		})
+	}
+}
