@@ -71,6 +71,9 @@ func (s *Status) examineProxies() {
 				strings.Join(p.Routes(), ", "), first.Address, strings.Join(first.Routes(), ", ")),
 				"give all proxies the same `storages` and `configsyncs`: else consumers miss messages, and FIFO order breaks")
 		}
+		for _, l := range p.Report.GetLimits() {
+			s.fault("", p.Address, l.GetProblem(), l.GetRemedy())
+		}
 		for _, r := range p.Report.GetRoutes() {
 			s.examineRoute(p, r)
 		}
