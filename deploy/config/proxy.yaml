@@ -59,8 +59,8 @@ minInvisibleTime: 10s
 # How long a request of a gRPC push consumer waits for messages. Closing such a consumer can take as
 # long.
 longPollingTimeout: 5s
-# How many receive requests may wait for messages at a time. Further requests are answered with
-# TOO_MANY_REQUESTS.
+# How many receive requests may wait at the config sync nodes at a time. Further requests wait
+# behind them in the proxy, where they take less memory.
 maxReceives: 10000
 # How long a stopping proxy keeps serving after it has reported that it is not ready. Set it to the
 # time that your load balancer needs to notice. The maximum is one third of the time that the proxy
@@ -90,7 +90,8 @@ classic:
   # RocketMQ calls this setting maxTransferBytesOnMessageInMemory.
   maxPullBytes: 256KiB
   # The send timeout of your classic producers. The proxy lets a send wait for a master, the disk or
-  # a slave until shortly before this time is over.
+  # a slave until shortly before this time is over. An overloaded proxy refuses a send that has
+  # waited for three fifths of it.
   sendMsgTimeout: 3s
 # If true, the proxy accepts connections without TLS as well as connections with TLS. To set it to
 # false, you need `tls.certFile`.
