@@ -12,7 +12,7 @@ import (
 )
 
 // A consumer group has started at one broker group, which then fails. At the other broker group it must not start at
-// the end, although nobody can be asked for the time of its start.
+// the end, although the first one can no longer be asked for the time of its start.
 func TestAGroupKeepsItsStartWhileItsFirstBrokerGroupIsDown(t *testing.T) {
 	t.Parallel()
 	start := func() *cluster.Cluster {
