@@ -18,8 +18,7 @@ builds:
     goarch: [amd64, arm64]
     env: [CGO_ENABLED=0]
     flags: [-trimpath]
-    ldflags: [-s -w]
-    mod_timestamp: "{{ .CommitTimestamp }}"
+    ldflags: ["{{ .Env.TANDEM_LDFLAGS }}"]
   - {<<: *program, id: tandemctl, main: ./services/tandemctl, binary: bin/tandemctl}
   - {<<: *program, id: storage, main: ./services/storage, binary: bin/storage}
   - {<<: *program, id: configsync, main: ./services/configsync, binary: bin/configsync}
@@ -32,7 +31,7 @@ archives:
     wrap_in_directory: true
     builds_info: {owner: root, group: root, mode: 0o755}
     files:
-      - {src: LICENSE, info: &file {owner: root, group: root, mode: 0o644, mtime: "{{ .CommitDate }}"}}
+      - {src: LICENSE, info: &file {owner: root, group: root, mode: 0o644}}
       - {src: README.md, info: *file}
       - {src: .github/SECURITY.md, info: *file}
       - {src: bin/licenses, dst: licenses, info: *file}
@@ -44,6 +43,9 @@ archives:
 
 checksum:
   name_template: "{{ .ProjectName }}-{{ .Version }}-checksums.txt"
+
+release:
+  disable: true
 
 changelog:
   disable: true

@@ -13,7 +13,8 @@ BIN      := bin
 TOOLS    := .bin
 SERVICES := storage configsync ledger proxy broker tandemctl
 RELEASE  := $(shell sed -n 's/^const Number = "\(.*\)"$$/\1/p' pkg/version/version.go)
-# Programs report the release and their commit, unless a packager sets VERSION.
+COMMIT   := $(shell git describe --always --abbrev=8 --exclude='*' --dirty=.dirty 2>/dev/null)
+VERSION  ?= $(RELEASE)$(addprefix +,$(COMMIT))
 LDFLAGS  := -s -w -X main.version=$(VERSION)
 
 BUF      := $(TOOLS)/buf-1.75.0
@@ -41,7 +42,8 @@ build: ## Build the static binaries into bin/.
 # A snapshot needs no tag and publishes nothing.
 .PHONY: dist
 dist: $(RELEASER) ## Archives for Linux on amd64 and arm64, and their checksums, in dist/ (needs git and micromamba).
-	@TANDEM_RELEASE=$(RELEASE) $(RELEASER)/bin/goreleaser release --snapshot --clean --parallelism 1 --timeout 1h
+	@TANDEM_RELEASE=$(RELEASE) TANDEM_LDFLAGS='$(LDFLAGS)' \
+	  $(RELEASER)/bin/goreleaser release --snapshot --clean --parallelism 1 --timeout 1h
 	@rm -rf dist/*_linux_* dist/*.json dist/config.yaml $(BIN)/licenses
 	@ls dist/*
 

@@ -1,13 +1,12 @@
-# A broker group of three. Each node gets this file, and runs: broker -config broker.yaml
-# broker -print-config shows all keys.
+# A broker group of three nodes. Each node gets this file as /etc/tandem/broker.yaml, and runs tandem.service.
+# For two nodes and a witness, use broker-pair.yaml. `broker -print-config` shows all keys.
 brokerName: broker-a
-nodes: [mq-0, mq-1, mq-2] # host or host:port, in the same order everywhere
-# witness: mq-2           # with only two nodes: a third process, with which the pair fails over
+nodes: [mq-0, mq-1, mq-2] # Write host or host:port, in the same order everywhere.
 storePathRootDir: /var/lib/tandem
-fileReservedTime: 72h # without it, messages are kept for ever
+fileReservedTime: 72h # Without this key, messages are kept for ever.
 telemetry:
-  debugListen: ":10913" # metrics and probes; 127.0.0.1 by default
-# rights:                            # off by default; storage, config sync and proxy inherit this section
-#   mode: enforce                    # or audit: denials are logged, and the calls are served
-#   keyFile: /etc/tandem/cluster.key # from `tandemctl rights keygen`, the same on all nodes
-#   allowPlainText: true             # only without TLS, in a network that you trust
+  debugListen: ":10913" # Metrics and health checks need no login, so keep this port in a private network.
+# rights:                            # ACLs are off by default.
+#   mode: enforce                    # With audit, a call that lacks a right is logged and still served.
+#   keyFile: /etc/tandem/cluster.key # `tandemctl rights keygen` makes this file. All nodes get the same one.
+#   allowPlainText: true             # Set this only if you run without TLS, in a network that you trust.

@@ -41,6 +41,22 @@ func TestOlderReleasesGetTheirNumber(t *testing.T) {
 	}
 }
 
+func TestThePageOnUpgradesHasEveryNumber(t *testing.T) {
+	page, err := os.ReadFile("../../deploy/docs/UPGRADE.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	rows := []string{"| " + Number + " |"}
+	for _, release := range unnumbered {
+		rows = append(rows, "| "+release.number+" | `"+release.commit[:shortestCommit])
+	}
+	for _, row := range rows {
+		if !strings.Contains(string(page), "\n"+row) {
+			t.Errorf("UPGRADE.md lacks a row that begins with %s", row)
+		}
+	}
+}
+
 func TestTheChartHasTheNumber(t *testing.T) {
 	chart, err := os.ReadFile("../../deploy/helm/Chart.yaml")
 	if err != nil {

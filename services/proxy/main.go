@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/app"
 )
 
-// version replaces the number of the release, if a packager sets it: make build VERSION=1.2.3-4.
+// version is set by the build.
 var version string
 
 func main() {

@@ -219,6 +219,7 @@ func table() map[string]string {
 		"deploy/e2e/kubernetes":                  "pkg gen cluster clients internal/harness internal/must internal/wait",
 		"deploy/e2e/kubernetes/pause":            "",
 		"deploy/e2e/waiting":                     "client",
+		"deploy/e2e/pages":                       "",
 		"deploy/e2e/backup":                      "",
 		"deploy/e2e/delivery":                    "pkg cluster waiting internal/harness internal/must",
 		"deploy/e2e/tortureledger":               "pkg gen rounds cluster faults internal/harness internal/must internal/wait",
