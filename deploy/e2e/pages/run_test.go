@@ -133,7 +133,8 @@ func play(t *testing.T, bin string, steps []step) error {
 	for i, s := range steps {
 		output, err := os.ReadFile(outputOf(i))
 		if _, next := os.Stat(outputOf(i + 1)); err != nil || next != nil {
-			return fmt.Errorf("line %d: the commands have failed: %w\n%s\n%s", s.line, errors.Join(ended, err), s.commands, output)
+			return fmt.Errorf("line %d: the commands have failed: %w\n%s\n%s",
+				s.line, errors.Join(ended, err), s.commands, output)
 		}
 		if line := firstMissing(s.output, string(output)); line != "" {
 			return fmt.Errorf("line %d: the output lacks %q:\n%s", s.line, line, output)
@@ -142,8 +143,8 @@ func play(t *testing.T, bin string, steps []step) error {
 	return ended
 }
 
-// runShell runs a script, and then kills what it has left running. The pages use the default ports, so the script gets a
-// network of its own where the system allows that.
+// runShell runs a script, and then kills what it has left running. The pages use the default ports, so the script
+// gets a network of its own where the system allows that.
 func runShell(t *testing.T, home, script string) error {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), pageTimeout)

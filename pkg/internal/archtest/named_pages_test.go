@@ -17,7 +17,7 @@ var (
 	goField    = regexp.MustCompile(`^[a-z]\w*\.md$`) // such as header.md, outside of a string or comment
 )
 
-// TestNamedPages: each page that an error, a comment, an alert, a dashboard or the chart names exists, with the heading.
+// TestNamedPages: each page that an error, a comment, an alert, a dashboard or the chart names exists.
 func TestNamedPages(t *testing.T) {
 	bad, err := checkNamedPages(tree())
 	report(t, bad)

@@ -22,4 +22,5 @@
 //     export its tables to services/configsync/app/testdata/releaseN. A ledger whose members change keeps their
 //     addresses, which the test's nodes dial: give it the ports 1 to 5 of loopback, in a network namespace.
 //  5. Add it to the scenes in deploy/e2e/tortureledger, to CONTRIBUTING.md, and to the table in UPGRADE.md.
+//  6. In the next commit, raise the number in pkg/version and in the chart, and give it a row in UPGRADE.md.
 package release
