@@ -321,7 +321,7 @@ func (s *shop) failover(t *testing.T, b *browser) {
 	b.shows("#verdict", "1 problem")
 	b.shows("#problems .bad > .remedy", "Start ")
 	b.shoot("failover")
-	b.click("#problems summary")
+	eval[bool](b, `document.querySelector("#problems details").open = true`) // a click could miss on a live page
 	b.shows("#problems .finding", "NO_QUORUM", "the storage is not reached")
 	must(t, s.a.Heal())
 	b.await("the old master as a slave", role(victim.Addr, "slave"))

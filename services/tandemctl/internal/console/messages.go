@@ -187,7 +187,7 @@ func messagePage(r *http.Request, v *view) (page, error) {
 	}
 	body := messageBody{letter: letterOf(m, bodyBytes), Now: time.Now()}
 	for _, n := range notices(err) {
-		n.Where, n.Tone = "Its state in the groups is unknown:", toneWarn
+		n.Where, n.Tone = "Its state in the consumer groups is unknown:", toneWarn
 		body.Notices = append(body.Notices, n)
 	}
 	body.States, body.Others = first(states)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/human"
@@ -23,7 +24,16 @@ var nodeFacts = []struct {
 	{"Role", func(s *client.NodeStatus) string { return client.RoleName(s.GetRole()) }},
 	{"Version", func(s *client.NodeStatus) string { return version.Numbered(s.GetVersion()) }},
 	{"Started, UTC", func(s *client.NodeStatus) string { return s.GetStartedAt().AsTime().Format(time.DateTime) }},
-	{"Slaves that a SYNC_MASTER waits for", func(s *client.NodeStatus) string { return fmt.Sprint(s.GetRequiredAcks()) }},
+	{"Slaves that a send waits for", func(s *client.NodeStatus) string {
+		switch s.GetRole() {
+		case storagev1.Role_ROLE_SYNC_MASTER:
+			return fmt.Sprint(s.GetRequiredAcks())
+		case storagev1.Role_ROLE_ASYNC_MASTER:
+			return "0"
+		default:
+			return "–"
+		}
+	}},
 	{"Automatic failover", func(s *client.NodeStatus) string {
 		if f := s.GetFailover(); f != nil {
 			return fmt.Sprintf("after %s, priority %d", human.Duration(f.GetTimeout().AsDuration()), f.GetPriority())

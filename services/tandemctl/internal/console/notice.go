@@ -55,8 +55,9 @@ func (f failure) notice() notice {
 	if f.broker != "" {
 		n.Tone = toneWarn
 		if statusOf(f.err) == http.StatusServiceUnavailable {
-			n.Where += " has not answered:"
+			n.Where += " has not answered"
 		}
+		n.Where += ":"
 	}
 	return n
 }

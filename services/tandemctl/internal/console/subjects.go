@@ -108,7 +108,8 @@ func topicPage(r *http.Request, v *view) (page, error) {
 			r.FormValue("name")).WithRemedy("a new topic appears within seconds")
 	}
 	body := topicBody{subject: s, Notices: t.failures, Marks: v.marks.Load(), Charts: []plot{
-		chart("Messages in", "/s", t.times, s.rates, toneLead), chart("Lag of all groups", "", t.times, s.lags, toneWarn),
+		chart("Messages in", "/s", t.times, s.rates, toneLead),
+		chart("Lag of all consumer groups", "", t.times, s.lags, toneWarn),
 	}}
 	k := topicSettings()
 	body.Settings = k.show(k.sampled(t.topicRows, s))
