@@ -269,6 +269,7 @@ func (a *app) openQueues() error {
 	a.queues, err = queue.Open(a.fs, c.StorePathRootDir, queue.Options{
 		FileSize: int64(c.MappedFileSizeConsumeQueue), Clean: a.recovery.Clean, Taken: a.recovery.Taken, Checkpoint: a.log.Checkpoint(),
 		Light: c.EnableLmq, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "consumequeue"),
+		Deleted: a.deleted,
 	})
 	if err != nil {
 		return fmt.Errorf("storePathRootDir %s: %w", c.StorePathRootDir, err)
@@ -401,6 +402,7 @@ func (a *app) openRole() error {
 		Keys: a.addKeyIndex(), LightQueues: c.EnableLmq, Waiting: c.waitingRules(),
 		Repeats: a.repeats, Withdrawn: a.withdrawn,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "store"), Tracer: a.tracer(),
+		Deleted: a.deleted,
 	}, a.log, a.master, a.queues, a.topics, a.role)
 	return err
 }

@@ -95,6 +95,8 @@ type Options struct {
 	Repeats *dedup.Filter
 	// Withdrawn reports whether a timed or half message was recalled or rolled back. It is needed with Repeats.
 	Withdrawn func(ctx context.Context, e waiting.Entry) (bool, error)
+	// Deleted reports whether a topic is deleted, so that its metrics end. It may be nil.
+	Deleted func(topic string) (deleted, known bool)
 	// Keys is the key index; nil: there is none.
 	Keys       Keys
 	StoreHost  netip.AddrPort // stored in each record and in offset message ids
@@ -205,7 +207,7 @@ func New(o Options, log Log, replicas Replicas, queues Queues, topics Topics, gu
 	}
 	counted := newTraffic(o.Now())
 	set := instrument.New(o.Meter)
-	counted.measure(set, o.Now)
+	counted.measure(set, o.Now, o.Deleted)
 	set.Gauge("storage.replication.required", "{slave}", "Slaves that a put waits for while this node is master.",
 		func() int64 { return instrument.OneIf(o.SyncMaster) * int64(o.Required) })
 	if err := set.Err(); err != nil {

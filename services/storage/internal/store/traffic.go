@@ -22,10 +22,13 @@ func newTraffic(now time.Time) Traffic {
 	return Traffic{traffic.NewTable(now), traffic.NewTable(now), traffic.NewTable(now), traffic.NewTable(now)}
 }
 
-// measure makes the counters by topic.
-func (t Traffic) measure(set *instrument.Set, now func() time.Time) {
+// measure makes the counters by topic. A deleted topic has none; deleted may be nil.
+func (t Traffic) measure(set *instrument.Set, now func() time.Time, deleted func(string) (deleted, known bool)) {
 	each := func(table *traffic.Table, value func(traffic.Count) int64) func(instrument.Observe) {
 		return func(observe instrument.Observe) {
+			if deleted != nil {
+				table.Drop(deleted)
+			}
 			for topic, c := range table.ByTopic(now()) {
 				observe(value(c), attribute.String("topic", topic))
 			}

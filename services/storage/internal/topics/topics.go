@@ -14,6 +14,8 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
@@ -185,6 +187,17 @@ func (v *View) ReadQueues(topic string) int32 {
 		return c.read
 	}
 	return v.o.Saved[topic].ReadQueues
+}
+
+// Deleted reports whether a topic that has had messages is deleted: the table lacks it, and it is none of the topics
+// that need no entry. known is false while there is no table. The table of a slave may be behind its log.
+func (v *View) Deleted(topic string) (deleted, known bool) {
+	s := v.table.Load()
+	if s == nil {
+		return false, false
+	}
+	_, listed := s.get(topic)
+	return !listed && !rocketmq.IsInternalTopic(topic) && !record.IsLight(topic), true
 }
 
 // ReadableQueue returns queueID if that queue is both written and read, else another one that is. Permissions do not

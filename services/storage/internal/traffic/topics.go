@@ -70,3 +70,13 @@ func (t *Table) ByTopic(now time.Time) map[string]Count {
 	}
 	return all
 }
+
+// Drop takes their totals from the topics that are deleted. A topic that has traffic again begins at 0.
+func (t *Table) Drop(deleted func(topic string) (deleted, known bool)) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.DeleteFunc(t.topics.listed, func(topic string, total *topicTotal) bool {
+		total.dropped, _ = deleted(topic)
+		return total.dropped
+	})
+}

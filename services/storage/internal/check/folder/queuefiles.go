@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/check"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/shelf"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/summary"
 )
 
@@ -30,6 +31,7 @@ type queueFiles struct {
 	open []*queueFile // in the order in which they were opened
 
 	batched map[string]bool // topics of type BatchCQ
+	shelf   *shelf.Shelf
 }
 
 // queueFile reads one queue. Where there is no file the units are zeros.
@@ -39,7 +41,8 @@ type queueFile struct {
 	id     int32
 	starts []int64 // of the files, bytes
 
-	recreated int64 // log offset
+	recreated int64        // log offset
+	shelved   *shelf.Entry // stands for the files; nil: they are there
 
 	file  vfs.File // the one read last
 	start int64
@@ -96,14 +99,35 @@ func (f *folder) openQueues() (*queueFiles, error) {
 				q.starts = append(q.starts, file.Start)
 			}
 		}
-		s.all = append(s.all, q)
-		if s.by[d.Topic] == nil {
-			s.by[d.Topic] = map[int32]*queueFile{}
-		}
-		s.by[d.Topic][d.ID] = q
+		s.add(q)
+	}
+	if err := s.addShelved(f.root, f.state.summary); err != nil {
+		return nil, err
 	}
 	s.noteRecreated(f.state.recreated)
 	return s, nil
+}
+
+func (s *queueFiles) add(q *queueFile) {
+	s.all = append(s.all, q)
+	if s.by[q.topic] == nil {
+		s.by[q.topic] = map[int32]*queueFile{}
+	}
+	s.by[q.topic][q.id] = q
+}
+
+// addShelved adds the queues that a start would take from the shelf.
+func (s *queueFiles) addShelved(root string, u *summary.Summary) (err error) {
+	var entries map[shelf.Key]*shelf.Entry
+	if s.shelf, entries, err = shelf.Open(s.fsys, root, os.O_RDONLY); err != nil || u == nil {
+		return err
+	}
+	for _, x := range u.Queues {
+		if e := entries[shelf.Key{Topic: x.Topic, ID: x.ID}]; e != nil && e.To == x.Max && s.by[x.Topic][x.ID] == nil {
+			s.add(&queueFile{set: s, topic: x.Topic, id: x.ID, starts: []int64{e.From * queue.UnitSize}, shelved: e})
+		}
+	}
+	return nil
 }
 
 func (s *queueFiles) noteRecreated(list []summary.Extent) {
@@ -154,6 +178,12 @@ func (q *queueFile) Recreated() int64 { return q.recreated }
 // Read implements Queue.
 func (q *queueFile) Read(from int64, dst []queue.Unit) (int, error) {
 	pos := from * queue.UnitSize
+	if e := q.shelved; e != nil {
+		if from < e.From || from >= e.To {
+			return 0, nil
+		}
+		return readUnits(dst[:min(int64(len(dst)), e.To-from)], func(b []byte) error { return e.ReadAt(b, pos) })
+	}
 	start := pos - pos%max(q.set.size, 1)
 	if _, ok := slices.BinarySearch(q.starts, start); !ok {
 		return 0, nil
@@ -162,14 +192,18 @@ func (q *queueFile) Read(from int64, dst []queue.Unit) (int, error) {
 		return 0, err
 	}
 	n := min(int64(len(dst)), (start+q.set.size-pos)/queue.UnitSize)
-	b := make([]byte, n*queue.UnitSize)
-	if err := readAll(q.file, b, pos-start); err != nil {
+	return readUnits(dst[:n], func(b []byte) error { return readAll(q.file, b, pos-start) })
+}
+
+func readUnits(dst []queue.Unit, read func(b []byte) error) (int, error) {
+	b := make([]byte, len(dst)*queue.UnitSize)
+	if err := read(b); err != nil {
 		return 0, fmt.Errorf("read queue file: %w", err)
 	}
-	for i := range n {
+	for i := range dst {
 		dst[i] = queue.DecodeUnit(b[i*queue.UnitSize:])
 	}
-	return int(n), nil
+	return len(dst), nil
 }
 
 func (q *queueFile) turnTo(start int64) error {
@@ -210,7 +244,7 @@ func (q *queueFile) Close() error {
 
 // Close closes all files.
 func (s *queueFiles) Close() error {
-	var errs []error
+	errs := []error{s.shelf.Close()}
 	for len(s.open) > 0 {
 		errs = append(errs, s.open[0].Close())
 	}

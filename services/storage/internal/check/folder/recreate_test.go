@@ -27,7 +27,9 @@ func newRemade(t *testing.T) *remade {
 	s := &remade{t: t}
 	s.fsys, s.log = slave(t, func(int) int { return 0 })
 	var err error
-	s.queues, err = queue.Open(s.fsys, "/s", queue.Options{FileSize: 40 * queue.UnitSize})
+	s.queues, err = queue.Open(s.fsys, "/s", queue.Options{
+		FileSize: 40 * queue.UnitSize, Deleted: func(string) (bool, bool) { return true, true },
+	})
 	must(t, err)
 	s.d, err = derived.New(derived.Options{}, s.log, s.queues)
 	must(t, err)

@@ -22,6 +22,8 @@
 // A record with queue offset 0 behind other messages of its queue is the first one of a topic that RocketMQ has deleted
 // and made again. The queue begins again with it, and a truncation that removes it brings the earlier messages back.
 //
+// The queues of a deleted topic move to one shared file, the shelf (Tidy). They keep their units and offsets.
+//
 // Package queuefile handles files and descriptors, and package summary the summary's text.
 //
 // A failed fsync is fatal; a full disk is not: what is gathered is taken back when it cannot be written, and can be tried

@@ -31,7 +31,7 @@ type rowSync struct {
 
 func (r rowSync) sync() error { return r.q.row.Sync(r.files, r.from, r.to) }
 
-// Run flushes at every interval until ctx ends; then it returns nil. The error of a flush that failed ends it, unless the
+// Run flushes and tidies at every interval until ctx ends; then it returns nil. The error of a flush that failed ends it, unless the
 // disk is only full.
 func (s *Set) Run(ctx context.Context) error {
 	t := time.NewTicker(s.o.FlushInterval)
@@ -43,6 +43,9 @@ func (s *Set) Run(ctx context.Context) error {
 			return nil
 		case <-t.C:
 			err := s.Flush()
+			if err == nil {
+				err = s.Tidy()
+			}
 			if vfs.IsScarce(err) {
 				if !full {
 					s.o.Log.Warn("no space for queue units or their summary, a restart will read more of the log", slog.Any("error", err))
@@ -135,6 +138,9 @@ func (s *Set) takeDirty() toSync {
 	s.dirty = s.dirty[:0]
 	seen := map[string]bool{}
 	for _, q := range s.all() {
+		if files := q.row.Files; q.row.Unshelved {
+			w.rows, q.row.Unshelved = append(w.rows, rowSync{q, files, files.Lo, files.Hi}), false
+		}
 		if !q.row.Made {
 			continue
 		}
@@ -191,7 +197,7 @@ func (s *Set) Close() error {
 		q.grown.Close(ErrClosed)
 		q.mu.RUnlock()
 	}
-	if err := errors.Join(err, s.pool.Close(), s.metrics.Close()); err != nil {
+	if err := errors.Join(err, s.pool.Close(), s.shelf.Close(), s.metrics.Close()); err != nil {
 		return fmt.Errorf("close consume queues: %w", err)
 	}
 	return nil

@@ -32,6 +32,9 @@ func Open(fsys vfs.FS, root string, o Options) (*Set, error) {
 		return nil, err
 	}
 	if err := s.load(u); err != nil {
+		if s.shelf != nil {
+			err = errors.Join(err, s.shelf.Close())
+		}
 		return nil, errors.Join(err, s.pool.Close())
 	}
 	for _, e := range recreated {
@@ -84,6 +87,9 @@ func (s *Set) load(u *summary.Summary) error {
 			}
 			q.row.Add(f.Start, f.Size)
 		}
+	}
+	if err := s.openShelf(u); err != nil {
+		return err
 	}
 	if u != nil {
 		if err := s.restore(u); err != nil {

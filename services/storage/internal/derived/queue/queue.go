@@ -29,6 +29,8 @@ type Queue struct {
 	foreign  bool   // another program made it, and the log has no message of it: min and max are its next queue offset
 	row      queuefile.Row
 
+	deletedAt int64 // max at the last Tidy if the topic was deleted then; else None
+
 	// What readers see; changed by the writer only.
 	mu          sync.RWMutex
 	known       bool // false: the log has not been read far enough to say what the queue holds

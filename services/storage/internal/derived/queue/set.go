@@ -17,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/shelf"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/summary"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
 )
@@ -61,7 +62,9 @@ type Options struct {
 	Light bool
 	// Taken says that RocketMQ has used the folder last. It has then built the units that Tandem had left to it, and after a clean stop its
 	// other kinds of queues hold all of the log. When the log is empty it is in another folder, and the queues are not truncated.
-	Taken      bool
+	Taken bool
+	// Deleted reports whether a topic is deleted, and whether that is known; see Tidy. It may be nil.
+	Deleted    func(topic string) (deleted, known bool)
 	Checkpoint Checkpoint   // may be nil
 	Log        *slog.Logger // may be nil
 	Meter      metric.Meter // may be nil
@@ -86,6 +89,9 @@ type Set struct {
 	light    bool      // light queues are built from the first offset of the log on
 	scratch  sync.Pool // *[loadUnits * UnitSize]byte
 	spare    sync.Pool // *[chunkSize]byte
+
+	shelf  *shelf.Shelf // belongs to Tidy
+	untidy bool         // the last Tidy has failed
 
 	flushing sync.Mutex // held by Flush, Truncate, Settle and Close, also across fsync; guards saved
 	saved    int64      // dispatched of the summary on disk
@@ -283,7 +289,7 @@ func legal(topic []byte) error {
 func (s *Set) add(topic string, id int32) *Queue {
 	dir := filepath.Join(s.dir, topic, strconv.Itoa(int(id)))
 	q := &Queue{
-		set: s, topic: topic, id: id, searched: None, front: None, grown: watermark.New(0),
+		set: s, topic: topic, id: id, searched: None, front: None, deletedAt: None, grown: watermark.New(0),
 		row: queuefile.NewRow(s.pool, dir, s.fileSize),
 	}
 	s.mu.Lock()

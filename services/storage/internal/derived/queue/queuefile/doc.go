@@ -8,6 +8,9 @@
 // A file is made at its full length. Truncation writes zeros over what is not zero and never shortens a file, so that holes stay holes and
 // every length stays right.
 //
+// A shelved row has no files on the disk. An entry of package shelf is read in their place, and the first change of
+// the row makes them again.
+//
 // Open files are shared. ReadAt may be called at any time by anybody; all other methods of a Row belong to its writer.
 //
 // What this package does not do: it decides nothing about what is in the files, and syncs only when asked to.

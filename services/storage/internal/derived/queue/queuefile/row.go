@@ -7,8 +7,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 
 	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/shelf"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
 )
 
 // Run is a row of files without a gap: the byte offset of the first and the one behind the last. Lo == Hi: none.
@@ -28,6 +31,11 @@ type Row struct {
 	Found []Run
 	// Made says that names have changed since the caller cleared it.
 	Made bool
+	// Unshelved says that the files were written anew since the caller cleared it.
+	Unshelved bool
+
+	shelved atomic.Pointer[shelf.Entry]
+	moves   atomic.Int64 // counts the calls of Shelve
 
 	short []int64 // starts of found files that a crash has left without their length
 }
@@ -80,7 +88,21 @@ func (r *Row) lengthen() error {
 }
 
 // ReadAt reads bytes that lie inside one file.
-func (r *Row) ReadAt(b []byte, pos int64) error {
+func (r *Row) ReadAt(b []byte, pos int64) (err error) {
+	for {
+		moves, e := r.moves.Load(), r.Shelved()
+		if e != nil {
+			err = e.ReadAt(b, pos)
+		} else {
+			err = r.readFile(b, pos)
+		}
+		if e == r.Shelved() && moves == r.moves.Load() { // else the bytes have moved meanwhile
+			return err
+		}
+	}
+}
+
+func (r *Row) readFile(b []byte, pos int64) error {
 	start := r.Start(pos)
 	h, err := r.pool.acquire(fileKey{r, start})
 	if err != nil {
@@ -123,6 +145,9 @@ func (r *Row) WriteAt(b []byte, pos int64) error {
 
 // Ensure makes the file at start, full of zeros, when it is not there.
 func (r *Row) Ensure(start int64) error {
+	if err := r.Unshelve(); err != nil {
+		return err
+	}
 	if r.Holds(start) {
 		return r.lengthen()
 	}
@@ -157,6 +182,9 @@ func (r *Row) Adopt(start int64) error {
 			return err
 		}
 	}
+	if r.Files.Empty() {
+		r.shelved.Store(nil)
+	}
 	return r.lengthen()
 }
 
@@ -174,6 +202,9 @@ func (r *Row) Select() {
 
 // Zeros reports whether the row's files hold nothing else.
 func (r *Row) Zeros() (bool, error) {
+	if r.Shelved() != nil {
+		return false, nil
+	}
 	for start := r.Files.Lo; start < r.Files.Hi; start += r.size {
 		h, err := r.pool.acquire(fileKey{r, start})
 		if err != nil {
@@ -189,6 +220,9 @@ func (r *Row) Zeros() (bool, error) {
 
 // EndsAt reports whether pos lies in the last file of the row, and only zeros follow.
 func (r *Row) EndsAt(pos int64) (bool, error) {
+	if e := r.Shelved(); e != nil {
+		return pos == e.To*unit.Size, nil
+	}
 	start := r.Start(pos)
 	if !r.Holds(pos) || start+r.size != r.Files.Hi || pos == start {
 		return false, nil
@@ -204,7 +238,7 @@ func (r *Row) EndsAt(pos int64) (bool, error) {
 // Prefetch says that the bytes [from, to) of one file are read next. Without it, the first read of a short queue has the
 // kernel read ahead, and fill pages of memory with the zeros that follow.
 func (r *Row) Prefetch(from, to int64) error {
-	if !r.Holds(from) {
+	if !r.Holds(from) || r.Shelved() != nil {
 		return nil
 	}
 	start := r.Start(from)
@@ -223,17 +257,28 @@ func (r *Row) Disown() { r.Found, r.Files = r.all(), Run{} }
 
 // Clear removes all files, and the folder and the one above it where they are empty then.
 func (r *Row) Clear() error {
-	runs := r.all()
+	err := r.removeAll()
 	r.Found, r.Files = nil, Run{}
-	for _, run := range runs {
+	r.shelved.Store(nil)
+	return err
+}
+
+// removeAll is Clear on the disk alone.
+func (r *Row) removeAll() error {
+	for _, run := range r.all() {
 		if err := r.remove(run); err != nil {
 			return err
 		}
 	}
-	if r.pool.fsys.Remove(r.dir) == nil {
+	r.removeFolders()
+	return nil
+}
+
+// removeFolders removes the row's folder and the one above it, where they are empty.
+func (r *Row) removeFolders() {
+	if err := r.pool.fsys.Remove(r.dir); err == nil || isMissing(err) {
 		_ = r.pool.fsys.Remove(filepath.Dir(r.dir)) // other queues of the topic may be in it
 	}
-	return nil
 }
 
 func (r *Row) all() []Run {
@@ -277,6 +322,9 @@ func (r *Row) DropBefore(pos int64) error {
 func (r *Row) Shorten(pos int64) (changed bool, err error) {
 	if r.Files.Empty() {
 		return false, nil
+	}
+	if err := r.Unshelve(); err != nil {
+		return false, err
 	}
 	end := r.Files.Hi
 	keep := r.Files.Lo

@@ -1,0 +1,250 @@
+package shelf
+
+import (
+	"bufio"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
+
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
+)
+
+// File is the name of the shelf in a store's folder.
+const File = "tandem/shelf"
+
+const (
+	magic     = 0x54534831 // TSH1
+	fixedSize = 29         // of a header without its topic, bytes
+	piece     = 4096 * unit.Size
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// ErrSync says that the disk has failed to make the shelf durable.
+var ErrSync = errors.New("sync shelf")
+
+// Key names a queue.
+type Key struct {
+	Topic string
+	ID    int32
+}
+
+// Extent is the units [From, To) of a queue.
+type Extent struct {
+	Key
+	From, To int64
+}
+
+// Size returns the bytes that the extent takes in the file.
+func (e Extent) Size() int64 { return fixedSize + int64(len(e.Topic)) + (e.To-e.From)*unit.Size }
+
+func (e Extent) header() []byte {
+	b := binary.BigEndian.AppendUint32(nil, magic)
+	b = binary.BigEndian.AppendUint32(b, 0)
+	b = binary.BigEndian.AppendUint64(b, uint64(e.From))
+	b = binary.BigEndian.AppendUint64(b, uint64(e.To))
+	b = binary.BigEndian.AppendUint32(b, uint32(e.ID))
+	b = append(append(b, byte(len(e.Topic))), e.Topic...)
+	binary.BigEndian.PutUint32(b[4:], crc32.Checksum(b[8:], castagnoli))
+	return b
+}
+
+// parseHeader reads the header that b begins with; false when there is none.
+func parseHeader(b []byte) (Extent, bool) {
+	if len(b) < fixedSize || len(b) < fixedSize+int(b[fixedSize-1]) || binary.BigEndian.Uint32(b) != magic {
+		return Extent{}, false
+	}
+	b = b[:fixedSize+int(b[fixedSize-1])]
+	e := Extent{
+		Key:  Key{Topic: string(b[fixedSize:]), ID: int32(binary.BigEndian.Uint32(b[24:]))},
+		From: int64(binary.BigEndian.Uint64(b[8:])), To: int64(binary.BigEndian.Uint64(b[16:])),
+	}
+	sound := crc32.Checksum(b[8:], castagnoli) == binary.BigEndian.Uint32(b[4:])
+	return e, sound && e.From >= 0 && e.From < e.To && e.To <= math.MaxInt64/(2*unit.Size)
+}
+
+// Entry is an extent in the file.
+type Entry struct {
+	Extent
+
+	file vfs.File
+	at   int64 // of its first unit
+}
+
+// ReadAt reads whole units from byte pos of the queue on. They are blank in front of the extent and zeros behind it. It
+// fails after the Rewrite that has replaced the entry.
+func (e *Entry) ReadAt(b []byte, pos int64) error {
+	for ; len(b) > 0 && pos < e.From*unit.Size; b, pos = b[unit.Size:], pos+unit.Size {
+		unit.Append(b[:0], unit.Blank())
+	}
+	n := max(0, min(int64(len(b)), e.To*unit.Size-pos))
+	clear(b[n:])
+	if n == 0 {
+		return nil
+	}
+	if _, err := e.file.ReadAt(b[:n], e.at+pos-e.From*unit.Size); err != nil {
+		return fmt.Errorf("read shelf: %w", err)
+	}
+	return nil
+}
+
+// Item is an extent to be written, and the function that reads its units by their byte position in the queue.
+type Item struct {
+	Extent
+	Read func(b []byte, pos int64) error
+}
+
+// Shelf is the file.
+type Shelf struct {
+	fsys vfs.FS
+	name string
+	file vfs.File // nil: there is none
+	end  int64    // behind the last entry
+}
+
+// Open opens the shelf of a store's folder, which need not have one, with os.O_RDONLY or os.O_RDWR. It returns the
+// last entry of each queue.
+func Open(fsys vfs.FS, root string, flag int) (*Shelf, map[Key]*Entry, error) {
+	s := &Shelf{fsys: fsys, name: filepath.Join(root, File)}
+	f, err := fsys.OpenFile(s.name, flag, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return s, nil, nil
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("open shelf: %w", err)
+	}
+	s.file = f
+	entries, err := s.scan()
+	if err != nil {
+		return nil, nil, errors.Join(fmt.Errorf("read shelf: %w", err), f.Close())
+	}
+	return s, entries, nil
+}
+
+func (s *Shelf) scan() (map[Key]*Entry, error) {
+	size, err := s.file.Size()
+	if err != nil {
+		return nil, err
+	}
+	entries, b := map[Key]*Entry{}, make([]byte, fixedSize+math.MaxUint8)
+	for {
+		n, err := s.file.ReadAt(b, s.end)
+		if err != nil && !errors.Is(err, io.EOF) {
+			return nil, err
+		}
+		e, ok := parseHeader(b[:n])
+		if !ok || e.Size() > size-s.end {
+			return entries, nil
+		}
+		entries[e.Key] = entryAt(s.file, s.end, e)
+		s.end += e.Size()
+	}
+}
+
+func entryAt(f vfs.File, at int64, e Extent) *Entry {
+	return &Entry{Extent: e, file: f, at: at + fixedSize + int64(len(e.Topic))}
+}
+
+// Size returns the bytes of all entries, also the replaced ones.
+func (s *Shelf) Size() int64 { return s.end }
+
+// Add appends the items durably, and returns their entries.
+func (s *Shelf) Add(items []Item) ([]*Entry, error) {
+	if s.file == nil {
+		f, err := s.fsys.OpenFile(s.name, os.O_RDWR|os.O_CREATE, 0o644)
+		if err != nil {
+			return nil, fmt.Errorf("make shelf: %w", err)
+		}
+		s.file = f
+	}
+	entries, end, err := write(s.file, s.end, items)
+	if err == nil {
+		err = s.syncDir()
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.end = end
+	return entries, nil
+}
+
+// write makes the items the end of f from at on, durably.
+func write(f vfs.File, at int64, items []Item) (entries []*Entry, end int64, err error) {
+	if err := f.Truncate(at); err != nil { // a write that has failed may have left entries there
+		return nil, 0, fmt.Errorf("write shelf: %w", err)
+	}
+	w, buf := bufio.NewWriterSize(io.NewOffsetWriter(f, at), piece), make([]byte, piece)
+	for _, item := range items {
+		_, err = w.Write(item.header())
+		for pos := item.From * unit.Size; pos < item.To*unit.Size && err == nil; pos += piece {
+			b := buf[:min(piece, item.To*unit.Size-pos)]
+			if err = item.Read(b, pos); err == nil {
+				_, err = w.Write(b)
+			}
+		}
+		if err != nil {
+			break
+		}
+		entries, at = append(entries, entryAt(f, at, item.Extent)), at+item.Size()
+	}
+	if err == nil {
+		err = w.Flush()
+	}
+	if err != nil {
+		return nil, 0, fmt.Errorf("write shelf: %w", err)
+	}
+	if err := f.Sync(); err != nil {
+		return nil, 0, fmt.Errorf("%w: %w", ErrSync, err)
+	}
+	return entries, at, nil
+}
+
+// Rewrite replaces the file by one that has just the items, or by none. It calls moved with each new entry while the
+// old ones can still be read.
+func (s *Shelf) Rewrite(items []Item, moved func(i int, e *Entry)) error {
+	temp := s.name + ".tmp"
+	f, err := s.fsys.OpenFile(temp, os.O_RDWR|os.O_CREATE, 0o644)
+	if err != nil {
+		return fmt.Errorf("make shelf: %w", err)
+	}
+	entries, end, err := write(f, 0, items)
+	if err == nil {
+		err = s.fsys.Rename(temp, s.name)
+	}
+	if err != nil {
+		return errors.Join(err, f.Close(), s.fsys.Remove(temp))
+	}
+	for i, e := range entries {
+		moved(i, e)
+	}
+	err = s.Close()
+	s.file, s.end = f, end
+	if end == 0 {
+		err = errors.Join(err, s.Close(), s.fsys.Remove(s.name))
+	}
+	return errors.Join(err, s.syncDir())
+}
+
+func (s *Shelf) syncDir() error {
+	err := s.fsys.SyncDir(filepath.Dir(s.name))
+	if err != nil && !errors.Is(err, vfs.ErrNoDescriptor) {
+		return fmt.Errorf("%w: %w", ErrSync, err)
+	}
+	return err
+}
+
+// Close closes the file.
+func (s *Shelf) Close() error {
+	f := s.file
+	if s.file = nil; f == nil {
+		return nil
+	}
+	return f.Close()
+}

@@ -1,0 +1,54 @@
+package shelf
+
+import (
+	"bytes"
+	"encoding/hex"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
+)
+
+var example = Extent{Key{"T", 1}, 4, 5}
+
+func TestShelfExample(t *testing.T) {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	fsys := memfs.New()
+	check(durable.MkdirAll(fsys, "/s/tandem"))
+	s, _, err := Open(fsys, "/s", os.O_RDWR)
+	check(err)
+	_, err = s.Add([]Item{{example, func(b []byte, _ int64) error {
+		unit.Append(b[:0], unit.Unit{Offset: 1024, Size: 144})
+		return nil
+	}}})
+	check(err)
+	check(s.Close())
+	text, err := os.ReadFile("../FORMAT.md")
+	check(err)
+	dump := regexp.MustCompile(`(?m)^    54534831 .*\n.*`).Find(text)
+	want, err := hex.DecodeString(strings.Join(strings.Fields(string(dump)), ""))
+	check(err)
+	if got, err := durable.ReadFile(fsys, "/s/"+File); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("the file has %x, want %x: %v", got, want, err)
+	}
+}
+
+func FuzzHeader(f *testing.F) {
+	f.Add(example.header())
+	f.Add(example.header()[:fixedSize])
+	f.Add(Extent{Key{"T", 1}, 5, 4}.header())
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if e, ok := parseHeader(b); ok && (!bytes.HasPrefix(b, e.header()) || e.Size() <= fixedSize) {
+			t.Errorf("%x was read as %+v", b, e)
+		}
+	})
+}

@@ -1,0 +1,174 @@
+package queue
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/shelf"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/summary"
+)
+
+const (
+	// maxShelved bounds the units of a queue on the shelf: the dispatcher waits while they are copied back.
+	maxShelved = 1 << 20
+	// One Tidy ends after tidyBytes, as a truncation waits for it. A queue counts as queueCost more than its units.
+	tidyBytes = 64 << 20
+	queueCost = 4 << 10
+	// shelfSlack is what the shelf may have beyond twice of what is needed, bytes.
+	shelfSlack = 1 << 20
+)
+
+// openShelf gives the queues that the summary u names, and that have no files, their entries. An entry that does not
+// end where the summary says is out of date: its queue is built from the log.
+func (s *Set) openShelf(u *summary.Summary) (err error) {
+	var entries map[shelf.Key]*shelf.Entry
+	if s.shelf, entries, err = shelf.Open(s.fsys, s.root, os.O_RDWR); err != nil || u == nil {
+		return err
+	}
+	for _, x := range u.Queues {
+		if e := entries[shelf.Key{Topic: x.Topic, ID: x.ID}]; e != nil && e.To == x.Max && s.topics[x.Topic][x.ID] == nil {
+			q := s.add(x.Topic, x.ID)
+			q.old = true
+			q.row.AddShelved(e)
+		}
+	}
+	return nil
+}
+
+// Tidy moves the queues of deleted topics from their files to the shelf, and back when their topic exists again. A
+// queue has to be the same in two calls. Nothing changes for readers and writers, so a wrong answer of Options.Deleted
+// loses no message. Only Run calls it while that runs. The only errors are failed syncs; others are logged.
+func (s *Set) Tidy() error {
+	if s.o.Deleted == nil {
+		return nil
+	}
+	err := s.sortOut()
+	if err == nil {
+		err = s.shrinkShelf()
+	}
+	switch {
+	case errors.Is(err, shelf.ErrSync), errors.Is(err, ErrSync):
+		s.writing.Lock()
+		defer s.writing.Unlock()
+		return s.fail(ErrSync.With("file", shelf.File).Wrap(err))
+	case err != nil && !s.untidy:
+		s.o.Log.Warn("the files of deleted topics stay for now", slog.Any("error", err))
+	}
+	s.untidy = err != nil
+	return nil
+}
+
+func (s *Set) sortOut() error {
+	s.flushing.Lock()
+	defer s.flushing.Unlock()
+	gone, items, back := s.planTidy()
+	for _, q := range back {
+		s.writing.Lock() // for one queue at a time: the dispatcher goes on in between
+		err := q.row.Unshelve()
+		s.writing.Unlock()
+		if err != nil {
+			return fmt.Errorf("take queue %s/%d from the shelf: %w", q.topic, q.id, err)
+		}
+	}
+	if len(gone) == 0 {
+		return nil
+	}
+	entries, err := s.shelf.Add(items)
+	if err != nil {
+		return err
+	}
+	for i, q := range gone {
+		s.writing.Lock()
+		if q.resting() && q.max == entries[i].To {
+			err = errors.Join(err, q.row.Shelve(entries[i]))
+		}
+		s.writing.Unlock()
+	}
+	s.o.Log.Info("the queue files of deleted topics are removed", slog.Int("queues", len(gone)))
+	return err
+}
+
+// planTidy returns the queues that go to the shelf with their items, and the ones that come back. s.flushing is held.
+func (s *Set) planTidy() (gone []*Queue, items []shelf.Item, back []*Queue) {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	if s.err != nil || !s.settled || s.dropped {
+		return nil, nil, nil
+	}
+	work := int64(0)
+	for _, q := range s.all() {
+		deleted, known := s.o.Deleted(q.topic)
+		shelved, idle := q.row.Shelved(), q.deletedAt == q.max
+		if q.deletedAt = None; deleted {
+			q.deletedAt = q.max
+		}
+		switch {
+		case work >= tidyBytes || !known:
+		case shelved != nil && !deleted:
+			back, work = append(back, q), work+shelved.Size()+queueCost
+		case shelved == nil && deleted && idle && q.resting():
+			item := shelf.Item{Extent: q.extent(q.row.Files.Lo / UnitSize), Read: q.readBytes}
+			gone, items, work = append(gone, q), append(items, item), work+item.Size()+queueCost
+		}
+	}
+	return gone, items, back
+}
+
+// resting reports whether the queue is the dispatcher's, is not too long for the shelf, and is on disk as the summary
+// has it. s.flushing and s.writing are held.
+func (q *Queue) resting() bool {
+	own := q.known && !q.foreign && !q.old && !IsLight(q.topic) && len(q.row.Found) == 0
+	saved := !q.dirty && len(q.chunk) == 0 && q.next == q.max && q.doneEnd <= q.set.saved
+	return own && saved && q.row.Holds((q.max-1)*UnitSize) && q.max-q.min <= maxShelved
+}
+
+// extent returns what the shelf needs of the units from lo on. The one in front of Min says where an empty queue has
+// ended in the log.
+func (q *Queue) extent(lo int64) shelf.Extent {
+	return shelf.Extent{Key: shelf.Key{Topic: q.topic, ID: q.id}, From: max(q.min-1, lo), To: q.max}
+}
+
+// readBytes reads units of any files of the queue.
+func (q *Queue) readBytes(b []byte, pos int64) error {
+	for len(b) > 0 {
+		n := min(int64(len(b)), q.row.Start(pos)+q.set.fileSize-pos)
+		if err := q.row.ReadAt(b[:n], pos); err != nil {
+			return err
+		}
+		b, pos = b[n:], pos+n
+	}
+	return nil
+}
+
+// shrinkShelf writes the shelf anew when most of it is not needed any more: queues have come back, or retention has
+// removed their messages. It holds no lock meanwhile, as entries do not change.
+func (s *Set) shrinkShelf() error {
+	if s.shelf.Size() == 0 {
+		return nil
+	}
+	queues, old, items, needed := s.onShelf()
+	if needed < 0 || needed > 0 && s.shelf.Size() <= 2*needed+shelfSlack {
+		return nil
+	}
+	return s.shelf.Rewrite(items, func(i int, e *shelf.Entry) { queues[i].row.Moved(old[i], e) })
+}
+
+// onShelf returns the shelved queues, their entries, what is needed of these, and its size. The size is -1 while the
+// shelf must stay as it is, because what has replaced a part of it is not durable yet.
+func (s *Set) onShelf() (queues []*Queue, entries []*shelf.Entry, items []shelf.Item, size int64) {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	for _, q := range s.all() {
+		if s.err != nil || s.dropped || q.row.Unshelved {
+			return nil, nil, nil, -1
+		}
+		if e := q.row.Shelved(); e != nil {
+			item := shelf.Item{Extent: e.Extent, Read: e.ReadAt}
+			item.From = min(q.extent(e.From).From, e.To-1)
+			queues, entries, items, size = append(queues, q), append(entries, e), append(items, item), size+item.Size()
+		}
+	}
+	return queues, entries, items, size
+}

@@ -1,0 +1,29 @@
+package topics
+
+import (
+	"testing"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
+)
+
+func TestWhichTopicsAreDeleted(t *testing.T) {
+	v := NewStatic(4, nil)
+	if deleted, known := v.Deleted("orders"); deleted || known {
+		t.Error("a topic is judged without a table")
+	}
+	for _, listed := range [][]chunk.Topic{{{Name: "orders"}}, nil} { // the last topic may be deleted too
+		s, err := (*snapshot)(nil).apply(&chunk.Delta{Full: true, Topics: listed})
+		if err != nil {
+			t.Fatal(err)
+		}
+		v.table.Store(s)
+		for topic, want := range map[string]bool{
+			"orders": listed == nil, "other": true, rocketmq.TopicSchedule: false, rocketmq.TopicTimer: false, "%LMQ%a": false,
+		} {
+			if deleted, known := v.Deleted(topic); deleted != want || !known {
+				t.Errorf("table %v: %s is deleted: %t, known: %t", listed, topic, deleted, known)
+			}
+		}
+	}
+}
