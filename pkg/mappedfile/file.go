@@ -34,7 +34,7 @@ type File struct {
 	unreadable func(err error, from, to int64)
 
 	cache vfs.Cache             // of mem; nil where memory needs no disk
-	used  atomic.Pointer[usage] // nil: nobody has read the file lately
+	used  atomic.Pointer[usage] // nil: the file was not read lately
 	reads *atomic.Int64         // counts the requests to the disk, for all files of the queue
 
 	state atomic.Int64

@@ -26,8 +26,8 @@ func fromDisk(read func()) {
 
 // ReadAt takes a place in diskReads only for what the page cache lacks, so that other reads never wait behind a disk.
 func (o *osFile) ReadAt(p []byte, off int64) (n int, err error) {
-	n, told := o.readCached(p, off)
-	if !told {
+	n, supported := o.readCached(p, off)
+	if !supported {
 		return o.f.ReadAt(p, off)
 	}
 	if n < len(p) {
@@ -40,8 +40,8 @@ func (o *osFile) ReadAt(p []byte, off int64) (n int, err error) {
 	return n, err
 }
 
-// readCached reads as much as the page cache has at off. told is false where the file system cannot do that.
-func (o *osFile) readCached(p []byte, off int64) (n int, told bool) {
+// readCached reads as much as the page cache has at off. supported is false where the file system cannot do that.
+func (o *osFile) readCached(p []byte, off int64) (n int, supported bool) {
 	if len(p) == 0 || off < 0 || o.alwaysWaits.Load() {
 		return 0, false
 	}

@@ -120,7 +120,7 @@ func TestASequentialReaderGetsLargeReadsAndThenAsksNothing(t *testing.T) {
 	})
 }
 
-func TestColdReadersAreBoundedAndHoldUpNobodyElse(t *testing.T) {
+func TestColdReadersAreBoundedAndHoldUpNoOtherRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const readers = 40
 		r, disk := coldRig(t, 1+readers, 128<<10)

@@ -1,4 +1,4 @@
-// Package shelf keeps the units of many queues in one file, so that a queue which nobody writes to needs no files and
+// Package shelf keeps the units of many queues in one file, so that a queue which gets no messages needs no files and
 // folders of its own. The format is in FORMAT.md of package queue.
 //
 // Entries are appended and never changed; a later one replaces an earlier one of its queue. Rewrite leaves out the
