@@ -135,7 +135,7 @@ func applicationGoals() map[figure]goal {
 		{live.at(toServices), p50}: 1.3, {live.at(toServices), p99}: 1.5,
 
 		{classicSend1.at(toBroker), perSecond}: 1.35, {classicSend64.at(toBroker), perSecond}: 1.35,
-		{classicBacklog.at(toBroker), perSecond}: 1, {classicBacklog.at(toServices), perSecond}: 0.7,
+		{classicBacklog.at(toBroker), perSecond}: 1.05, {classicBacklog.at(toServices), perSecond}: 0.85,
 		{classicLive.at(toBroker), p50}: 0.75, {classicLive.at(toBroker), p99}: 0.75,
 	}
 	for _, l := range loads {
@@ -144,6 +144,7 @@ func applicationGoals() map[figure]goal {
 			goals[figure{l.at(toServices), perSecond}] = 0.9
 		}
 	}
+	goals[figure{classicSend1.at(toServices), perSecond}] = 0.7
 	return goals
 }
 
@@ -170,8 +171,8 @@ func applicationRows() (all []row) {
 	return all
 }
 
-// narrow limits the rows of Java clients, idle queues and windows to some loads and servers; an empty list
-// means all. Without RocketMQ the figures stand alone.
+// narrow limits the rows of production, Java clients, idle queues and windows to some loads and servers; an empty
+// list means all. Without RocketMQ the figures stand alone.
 func narrow(chosen []row, loadList, serverList string) ([]row, error) {
 	var names []string
 	for _, l := range loads {
@@ -179,18 +180,21 @@ func narrow(chosen []row, loadList, serverList string) ([]row, error) {
 			names = append(names, l.name)
 		}
 	}
+	for _, l := range lightLoads() {
+		names = append(names, l.name)
+	}
 	someLoads, errLoads := among("-loads", loadList, append(names, putLoad, largeLoad))
 	someServers, errServers := among("-servers", serverList, servers)
 	var kept []row
 	for _, r := range chosen {
 		l, server, _ := strings.Cut(strings.TrimPrefix(r.of.probe, classicID+" "), ", ")
-		byJava := r.id == applicationsID || r.id == classicID
-		if byJava && !slices.Contains(someServers, toRocketMQ) {
+		overRocket := r.id == applicationsID || r.id == classicID || r.id == productionID
+		if overRocket && !slices.Contains(someServers, toRocketMQ) {
 			r.beside, r.goal = figure{}, 0
 		}
 		keep := true
 		switch {
-		case byJava:
+		case overRocket:
 			keep = slices.Contains(someServers, server) && slices.Contains(someLoads, l)
 		case r.id == idleID:
 			keep = slices.Contains(someServers, server)
@@ -237,10 +241,12 @@ func (l load) measure(server string) measurement {
 			v.say("sending %d messages to the topic %s at %s", fill.count, fill.topic, server)
 			must.Get(fill.run(ctx, j, endpoint, ""))
 			s.filled[fill] = true
+			s.settle(ctx)
 		}
 		if server == toSlave {
 			endpoint = s.atSlave
 		}
+		defer s.settle(ctx)
 		return l.watch(ctx, v, name, s, endpoint)
 	}
 }
@@ -275,7 +281,7 @@ func (r *rig) java(ctx context.Context, client javaClient) javaProgram {
 		if err := rocketmq.Installed(); err != nil {
 			must.Do(absent{err})
 		}
-		dir := r.folder(&r.inPart, r.disk)
+		dir := r.folder(&r.inPart)
 		installed := clients.Install(ctx, client.name)
 		must.Do(os.CopyFS(dir, javaSources))
 		dir = filepath.Join(dir, "java")

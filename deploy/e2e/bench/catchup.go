@@ -32,7 +32,7 @@ const (
 func catchUp(frame int, cached bool, security cluster.Security) measurement {
 	return func(ctx context.Context, v *revision, name string) figures {
 		g := shared(&v.inPart, fmt.Sprint("catch-up", security, v.name), func() *storages {
-			g := v.startStorages(ctx, &v.inPart, v.disk, layout{1, defaultFile, security})
+			g := v.startStorages(ctx, &v.inPart, layout{1, defaultFile, security})
 			g.fill(ctx, v.streamMiB<<20)
 			must.Do(wipe(g.Nodes[1]))
 			return g
@@ -98,7 +98,7 @@ func plainStream(encrypted bool) measurement {
 		v.inProbe.atEnd(func() error { sender.Wait(); return nil }) // it ends with the connection
 		from, to := v.connect(ctx)
 		if encrypted {
-			from, to = encrypt(from, to, v.folder(&v.inProbe, v.mem))
+			from, to = encrypt(from, to, v.folder(&v.inProbe))
 		}
 		source, piece := make([]byte, 8<<20), make([]byte, grantedFrame)
 		for i := range source {

@@ -38,7 +38,7 @@ type scale struct {
 // atScale measures a master with so many topics and eight slaves, and so many changes, one a second.
 func atScale(topics, changes int) measurement {
 	return func(ctx context.Context, v *revision, _ string) figures {
-		s, out := &scale{Launcher: v.launcher(ctx, &v.inProbe, v.mem, cluster.ConfigSync), topics: topics}, figures{}
+		s, out := &scale{Launcher: v.launcher(ctx, &v.inProbe, cluster.ConfigSync), topics: topics}, figures{}
 		s.open(ctx, out)
 		s.messages(ctx, out)
 		s.change(ctx, changes, out)

@@ -44,7 +44,7 @@ func (n *configNode) await(ctx context.Context, what string, ok func(*configsync
 // leader returns this round's node that leads without slaves.
 func (v *revision) leader(ctx context.Context) *configNode {
 	return shared(&v.inRound, "config sync of "+v.name, func() *configNode {
-		l := v.launcher(ctx, &v.inRound, v.mem, cluster.ConfigSync)
+		l := v.launcher(ctx, &v.inRound, cluster.ConfigSync)
 		n := startConfigNode(l, "configsync", l.Addr())
 		n.await(ctx, "opening", (*configsyncv1.StatusResponse).GetOpen)
 		return n

@@ -128,7 +128,7 @@ func numbered(n int) *client.Message {
 
 func measureLargeWindow(ctx context.Context, v *revision, _ string) figures {
 	v.needs(dedupFile)
-	l := v.launcher(ctx, &v.inProbe, v.disk, cluster.Storage, cluster.ConfigSync)
+	l := v.launcher(ctx, &v.inProbe, cluster.Storage, cluster.ConfigSync)
 	g := &largeLog{fresh: v.inWindow/freshShare + 1, rounds: v.rounds, windowed: true}
 	g.Cluster = must.Get(l.Start(ctx, 2, l.Witness("witness").PairSettings()...))
 	must.Do(g.AddTopic(ctx, sendTopic, "NORMAL"))

@@ -21,7 +21,7 @@ var diskCalls = calls{plain: byCall, under: 16, body: 16 << 10, time: 4 * time.S
 func putOnDisk(file int) measurement {
 	return func(ctx context.Context, v *revision, name string) figures {
 		syscall.Sync() // what the measurement before has left is not written during this one
-		g := v.startStorages(ctx, &v.inProbe, v.disk, layout{slaves: 1, file: file})
+		g := v.startStorages(ctx, &v.inProbe, layout{slaves: 1, file: file})
 		return withPause(g.put(ctx, v, name, 1, diskCalls))
 	}
 }
@@ -29,7 +29,7 @@ func putOnDisk(file int) measurement {
 // appendOnDisk measures appends to a new ledger whose files are on a disk.
 func appendOnDisk(ctx context.Context, v *revision, name string) figures {
 	syscall.Sync()
-	return withPause(v.appendTo(ctx, v.startLedger(ctx, &v.inProbe, v.disk), name, diskCalls))
+	return withPause(v.appendTo(ctx, v.startLedger(ctx, &v.inProbe), name, diskCalls))
 }
 
 // withPause adds how far the longest call stands out.

@@ -14,9 +14,9 @@
 //	3         a put that waits for a slave, and an append, of a client's only caller
 //	6         puts that wait for a slave beside puts that do not
 //	8         puts that wait for 2, 4, 8 slaves beside puts that wait for one
-//	11, 13    a ledger of three beside hashicorp/raft with its write-ahead log, and NATS JetStream R3
+//	11, 13    a ledger of three beside hashicorp/raft with its write-ahead log, and with async flush beside NATS JetStream R3
 //	15        plain calls of Put and Append beside the stream API
-//	disk      puts and appends of 16 KiB by 16 callers for 4 s, on new folders on a disk: p99.9 and the longest call
+//	disk      puts and appends of 16 KiB by 16 callers for 4 s, on new folders: p99.9 and the longest call
 //	witness   puts to a pair with a witness, and to a second pair without one, beside a pair without; a master alone
 //	rmq       clients beside RocketMQ with a slave
 //	key       searches by key among 20,000 messages beside RocketMQ
@@ -25,12 +25,13 @@
 //	idle      100,000 idle queues beside 8: see below
 //	rights    enforced rights beside none, for puts and for Java clients that sign in both cases; a catch-up over TLS
 //	dedup     sends and puts with dedup.window beside none; ten million messages in a window: see below
+//	production     capacity, synchronous flush, catch-up, fan-out and idle clients, beside RocketMQ 5.5: see below
 //	applications   loads of RocketMQ's Java client for gRPC, beside RocketMQ 5.5: see below
 //	classic        the same with its classic Java client
 //
 // The number behind a name is how many are under way at a time: callers that each wait for their own before the next one, or
 // on a stream one sender that goes on while there are less. Bodies have 200 bytes. All runs on this machine over loopback;
-// files are in memory (-mem), those of catch-ups, of a master alone and of the rows "disk" and "idle" on a disk (-disk).
+// all files are on a disk (-disk).
 //
 // # Another revision
 //
@@ -57,13 +58,30 @@
 //	broker     two brokers, with the client at the master's node
 //	slave      the same, with the client at the slave's node
 //	stub       stores nothing: it makes the backlog up, and hands a sent message to a waiting receive
-//	rocketmq   5.5.0: a name server and two brokers with heaps of 768 MiB, the proxy inside the master
+//	rocketmq   5.5.0: a name server and two brokers with heaps of 2 GiB, the proxy inside the master
+//
+// # Production
+//
+// These rows have the servers services, broker and rocketmq. The package light, in this process, is the client of all
+// three and of each revision. Bodies have 1 KiB, and a measurement takes 2 s or 160,000 messages.
+//
+//	single, batch     256 sends, or 64 batches of 32 messages, are under way on 4 connections
+//	flush1, flush64   1 and 64 callers, at servers of their own with flushDiskType=SYNC_FLUSH
+//	catchup           500 sends a second and their consumer, beside 4 new groups that read a backlog from a disk of
+//	                  125 MB/s; p50 and p99 are the sender's, and the rate is the 4 groups'
+//	fanout            40 sends a second to 100 groups; the CPU is for each delivery
+//	crowd             500 sends a second and their consumer for 5 s, beside 2,000 clients with 8 parked pulls each
+//
+// The classic client's send1, send64 and backlog belong to these rows too. Each load has all its rounds before the next
+// load begins. With REF the logs have maxLogSize, so that twelve of them fit on the disk.
 //
 // # Warm-up
 //
 // Before the rounds that count, each load of a JVM is repeated until the CPU per message differs by less than 10 %
-// between two rounds: in the client, and in RocketMQ's servers together. Ten rounds are the cap; WARM=n fixes their
-// number. Without RocketMQ a client is warmed at the stub. Each server first gets 5,000 sends that do not count.
+// between two rounds: in the client, and in RocketMQ's servers together. The JIT compilers must also take less than 5 %
+// of the CPU in the last round; as root, they get a higher priority meanwhile. Ten rounds are the cap; WARM=n fixes
+// their number. Without RocketMQ a client is warmed at the stub. Each server first gets 5,000 sends that do not
+// count.
 //
 // # Idle queues
 //

@@ -47,7 +47,7 @@ func besideIdle(queues int, server string) measurement {
 	return func(ctx context.Context, v *revision, name string) figures {
 		v.java(ctx, live.client) // it may be absent: before minutes are spent on queues
 		s := shared(&v.inPart, name+" of "+v.name, func() *site {
-			s := v.startTandem(ctx, server, v.disk)
+			s := v.startTandem(ctx, server)
 			s.addIdle(ctx, queues)
 			must.Do(s.group.Stop())
 			return s

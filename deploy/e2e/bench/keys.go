@@ -22,7 +22,7 @@ func key(i int) string { return "key" + strconv.Itoa(i) }
 func searchBy(callers int) measurement {
 	return func(ctx context.Context, v *revision, name string) figures {
 		v.needs(keysPackage)
-		g := v.startStorages(ctx, &v.inProbe, v.mem, pair)
+		g := v.startStorages(ctx, &v.inProbe, pair)
 		putAll(ctx, g.Client, keyed, func(i int) *client.Message {
 			return &client.Message{Topic: sendTopic, Body: make([]byte, bodySize), Keys: []string{key(i)}}
 		})

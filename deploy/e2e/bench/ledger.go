@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
@@ -9,10 +10,10 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 )
 
-// startLedger starts a ledger of three as users run it, on a new folder below v.disk or v.mem.
-func (v *revision) startLedger(ctx context.Context, in *scope, below string) cluster.Ledger {
-	l := v.launcher(ctx, in, below, "ledger")
-	nodes := l.Ledger(l.Dir, "mappedFileSizeForEntryData=256MiB", "mappedFileSizeForEntryIndex=32MiB")
+// startLedger starts a ledger of three as users run it, on a new folder.
+func (v *revision) startLedger(ctx context.Context, in *scope, settings ...string) cluster.Ledger {
+	l := v.launcher(ctx, in, "ledger")
+	nodes := l.Ledger(l.Dir, append(settings, "mappedFileSizeForEntryData=256MiB", "mappedFileSizeForEntryIndex=32MiB")...)
 	c := must.Get(ledger.Dial(ledger.Options{Addresses: nodes.Addrs()}))
 	defer c.Close() //nolint:errcheck // nothing is under way
 	must.Do(l.Bootstrap(ctx, nodes))
@@ -23,11 +24,12 @@ func (v *revision) startLedger(ctx context.Context, in *scope, below string) clu
 	return nodes
 }
 
-// appendBy measures appends of 200 bytes by a client to this round's ledger, so many under way at a time.
-func appendBy(plain string, under int) measurement {
+// appendBy measures appends of 200 bytes by a client to this round's ledger with these settings, so
+// many under way at a time.
+func appendBy(plain string, under int, settings ...string) measurement {
 	return func(ctx context.Context, v *revision, name string) figures {
-		nodes := shared(&v.inRound, "ledger of "+v.name, func() cluster.Ledger {
-			return v.startLedger(ctx, &v.inRound, v.mem)
+		nodes := shared(&v.inRound, fmt.Sprint("ledger of ", v.name, settings), func() cluster.Ledger {
+			return v.startLedger(ctx, &v.inRound, settings...)
 		})
 		return v.appendTo(ctx, nodes, name, calls{plain, under, bodySize, v.time})
 	}

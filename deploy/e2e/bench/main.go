@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 )
 
@@ -30,7 +32,7 @@ type settings struct {
 	warmUp         int
 	streamMiB      int
 	inWindow       int
-	disk, mem      string
+	disk           string
 	congestion     string
 	profile        string
 }
@@ -39,7 +41,7 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	var s settings
 	flag.StringVar(&s.rows, "rows", "", "rows to measure, as 3,15; empty: all")
-	flag.StringVar(&s.loads, "loads", "", "loads of the rows applications, classic and dedup, as send1,live; empty: all")
+	flag.StringVar(&s.loads, "loads", "", "loads of the rows production, applications, classic and dedup, as send1,live; empty: all")
 	flag.StringVar(&s.servers, "servers", "", "servers of those rows and of idle, as broker,stub; empty: all")
 	flag.StringVar(&s.ref, "ref", "", "commit to measure beside this revision, instead of other systems")
 	flag.IntVar(&s.rounds, "rounds", leastRounds, "interleaved rounds; fewer than the default only to try something")
@@ -47,8 +49,7 @@ func main() {
 	flag.IntVar(&s.warmUp, "warm", untilSteady, "rounds in which the JVMs compile; -1: until their CPU is steady")
 	flag.IntVar(&s.streamMiB, "stream-mib", 960, "MiB of one catch-up stream, at most 1000")
 	flag.IntVar(&s.inWindow, "in-window", 10_000_000, "messages in the large window of the rows dedup")
-	flag.StringVar(&s.disk, "disk", os.TempDir(), "folder for the files of streams and of the rows on a disk")
-	flag.StringVar(&s.mem, "mem", memory(), "folder for all other files")
+	flag.StringVar(&s.disk, "disk", tempOnDisk(), "folder for all files")
 	flag.StringVar(&s.congestion, "congestion", "", "congestion control of storages and plain streams; empty: the system's")
 	flag.StringVar(&s.profile, "profile", "", "folder for CPU profiles of the first round")
 	flag.Parse()
@@ -60,14 +61,17 @@ func main() {
 	}
 }
 
-// memory is a folder in memory where the system has one with room for the logs of a round.
-func memory() string {
-	const folder, room = "/dev/shm", 6 << 30
-	var fs syscall.Statfs_t
-	if err := syscall.Statfs(folder, &fs); err == nil && fs.Bavail*uint64(fs.Bsize) >= room {
-		return folder
+// tempOnDisk returns the folder for temporary files, or /var/tmp where that folder is in memory.
+func tempOnDisk() string {
+	if inMemory(os.TempDir()) {
+		return "/var/tmp"
 	}
 	return os.TempDir()
+}
+
+func inMemory(dir string) bool {
+	var fs unix.Statfs_t
+	return unix.Statfs(dir, &fs) == nil && fs.Type == unix.TMPFS_MAGIC
 }
 
 func run(ctx context.Context, s settings) {
@@ -81,23 +85,23 @@ func run(ctx context.Context, s settings) {
 	if s.profile != "" {
 		must.Do(os.MkdirAll(s.profile, 0o755))
 	}
-	r := &rig{settings: s, began: time.Now()}
-	must.Do(errors.Join(must.Try(func() { r.report(ctx, chosen) }), r.inRun.close()))
+	r := &rig{settings: s, chosen: chosen, began: time.Now()}
+	must.Do(errors.Join(must.Try(func() { r.report(ctx) }), r.inRun.close()))
 }
 
 // report measures the rows, and prints their tables, also after the failure of a probe.
-func (r *rig) report(ctx context.Context, chosen []row) {
+func (r *rig) report(ctx context.Context) {
 	r.open(ctx)
-	got, err := r.measure(ctx, probesOf(chosen, r.ref != ""))
+	got, err := r.measure(ctx, probesOf(r.chosen, r.ref != ""))
 	few := ""
 	if r.rounds < leastRounds {
 		few = fmt.Sprintf(" (a median counts from %d on)", leastRounds)
 	}
 	fmt.Printf("\n%s, %d rounds%s in %.0f s\n", machine(r.settings), r.rounds, few, time.Since(r.began).Seconds())
 	if r.ref != "" {
-		fmt.Print(warmed(got), revisions(chosen, got, r.ref))
+		fmt.Print(warmed(got), revisions(r.chosen, got, r.ref))
 	} else {
-		fmt.Print(table(chosen, got), measured(got), warmed(got), overRocketMQ(got))
+		fmt.Print(table(r.chosen, got), measured(got), warmed(got), overRocketMQ(got), inProduction(r.chosen, got))
 	}
 	must.Do(err)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -37,12 +38,27 @@ func (r *rig) measure(ctx context.Context, probes []probe) (*results, error) {
 	}
 	for _, part := range parts(probes) {
 		r.warm(ctx, warmUpsOf(part), got)
-		for i := range r.rounds {
-			r.play(ctx, part, i, got)
+		for _, stage := range stages(part) {
+			for i := range r.rounds {
+				r.play(ctx, stage, i, got)
+			}
+			r.preview(stage, got)
 		}
 		got.failed = errors.Join(got.failed, r.inPart.close())
 	}
 	return got, errors.Join(got.failed, ctx.Err())
+}
+
+// preview shows the rows of a stage that has had its rounds.
+func (r *rig) preview(stage []probe, got *results) {
+	known := slices.DeleteFunc(slices.Clone(r.chosen), func(w row) bool {
+		return !slices.ContainsFunc(stage, func(p probe) bool { return p.name == w.of.probe })
+	})
+	if r.ref != "" {
+		fmt.Fprintln(os.Stderr, revisions(known, got, r.ref))
+	} else if len(known) > 0 {
+		fmt.Fprintln(os.Stderr, table(known, got))
+	}
 }
 
 // play measures round i, each probe for one revision after the other. Each round another revision comes first.

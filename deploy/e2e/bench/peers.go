@@ -24,7 +24,7 @@ type peers []*worker.Process
 // their folder. It uses copies of go.mod and go.sum, which may follow what the product's need.
 func (r *rig) buildPeers(ctx context.Context) string {
 	r.say("building NATS and hashicorp/raft")
-	source, dir := filepath.Join(r.revisions[0].tree, "deploy/e2e/bench/peers"), r.folder(&r.inRun, r.disk)
+	source, dir := filepath.Join(r.revisions[0].tree, "deploy/e2e/bench/peers"), r.folder(&r.inRun)
 	must.Do(os.CopyFS(dir, os.DirFS(source)))
 	must.Get(cluster.Output(ctx, source, "go", "build", "-mod=mod", "-modfile="+dir+"/go.mod", "-o", dir+"/bin/", "./..."))
 	return dir + "/bin"
@@ -45,7 +45,7 @@ func (r *rig) startPeers(ctx context.Context, program string, n int) (all peers,
 
 // startNATS returns a client, and three servers with a stream on all of them.
 func startNATS(ctx context.Context, r *rig) peers {
-	dir := r.folder(&r.inPart, r.mem)
+	dir := r.folder(&r.inPart)
 	all, addrs := r.startPeers(ctx, "nats", 1+copies)
 	for i := range copies {
 		must.Get(all[1+i].Do("serve id=%d dir=%s listen=%s routes=%s", i, dir, addrs[i], strings.Join(addrs[copies:], ",")))
@@ -56,7 +56,7 @@ func startNATS(ctx context.Context, r *rig) peers {
 
 // startRaft returns three nodes, of which the first one leads.
 func startRaft(ctx context.Context, r *rig) peers {
-	dir := r.folder(&r.inPart, r.mem)
+	dir := r.folder(&r.inPart)
 	all, addrs := r.startPeers(ctx, "raft", copies)
 	for i, node := range slices.Backward(all) {
 		must.Get(node.Do("open id=%d dir=%s nodes=%s", i, dir, strings.Join(addrs[:copies], ",")))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 )
@@ -30,22 +31,44 @@ const (
 	once                     // services for minutes: measured in the first round only
 	idleQueues               // services with many queues, and the Java client
 	applications             // servers of RocketMQ's clients, and those clients
+	flushing                 // such servers with synchronous flush
 
 	// Other systems, in the rounds of withClients. Their failure is no error of the run.
 	besideRocketMQ
 	besideLedger
-	besideProxy // in the rounds of applications
+	besideProxy    // in the rounds of applications
+	besideFlushing // in the rounds of flushing
 )
 
 // parts splits probes by their rounds.
 func parts(all []probe) [][]probe {
-	joins := map[part]part{besideRocketMQ: withClients, besideLedger: withClients, besideProxy: applications}
-	split := make([][]probe, applications+1)
+	joins := map[part]part{
+		besideRocketMQ: withClients, besideLedger: withClients, besideProxy: applications, besideFlushing: flushing,
+	}
+	split := make([][]probe, flushing+1)
 	for _, p := range all {
 		in := cmp.Or(joins[p.part], p.part)
 		split[in] = append(split[in], p)
 	}
 	return split
+}
+
+// stages splits the probes of a part into the sets whose rounds are played together. With servers of RocketMQ's
+// clients, each load is a stage, so its rows are known before the next load begins.
+func stages(part []probe) (all [][]probe) {
+	var loads []string
+	for _, p := range part {
+		load := ""
+		if p.part == applications || p.part == flushing || p.part >= besideProxy {
+			load, _, _ = strings.Cut(p.name, ", ")
+		}
+		if !slices.Contains(loads, load) {
+			loads, all = append(loads, load), append(all, nil)
+		}
+		i := slices.Index(loads, load)
+		all[i] = append(all[i], p)
+	}
+	return all
 }
 
 // Names of probes. "put" is a message to a storage of which a slave must have it, "append" an entry to a ledger of three; "by
@@ -113,24 +136,33 @@ func probes() []probe {
 
 		{quarterScale, atScale(25_000, 12), once},
 		{fullScale, atScale(100_000, 60), once},
-	}, diskProbes(), witnessProbes(), idleProbes(), applicationProbes(), dedupProbes())
+	}, diskProbes(), witnessProbes(), idleProbes(), applicationProbes(), productionProbes(), dedupProbes())
 }
+
+// asyncFlush ends the names of appends that are compared with NATS, which confirms without a flush too.
+const asyncFlush = ", async flush"
 
 func ledgerProbes() []probe {
 	return []probe{
 		{addStream1, appendBy(byStream, 1), withClients},
+		{addStream1 + asyncFlush, appendBy(byStream, 1, "flush=async"), withClients},
 		{addCall1, appendBy(byCall, 1), withClients},
+		{addCall1 + asyncFlush, appendBy(byCall, 1, "flush=async"), withClients},
 		{nats1, replicated("nats", "load", 1), besideLedger},
 		{raft1, replicated("raft", "load", 1), besideLedger},
 		{addStream64, appendBy(byStream, 64), withClients},
+		{addStream64 + asyncFlush, appendBy(byStream, 64, "flush=async"), withClients},
 		{addCall64, appendBy(byCall, 64), withClients},
+		{addCall64 + asyncFlush, appendBy(byCall, 64, "flush=async"), withClients},
 		{nats64, replicated("nats", "load", 64), besideLedger},
 		{raft64, replicated("raft", "load", 64), besideLedger},
 		{addStream512, appendBy(byStream, 512), withClients},
+		{addStream512 + asyncFlush, appendBy(byStream, 512, "flush=async"), withClients},
 		{addCall512, appendBy(byCall, 512), withClients},
+		{addCall512 + asyncFlush, appendBy(byCall, 512, "flush=async"), withClients},
 		{nats512, replicated("nats", "load", 512), besideLedger},
 		{raft512, replicated("raft", "load", 512), besideLedger},
-		{addStream4096, appendBy(byStream, 4096), withClients},
+		{addStream4096 + asyncFlush, appendBy(byStream, 4096, "flush=async"), withClients},
 		{natsFast, replicated("nats", "ingest", 4096), besideLedger},
 	}
 }

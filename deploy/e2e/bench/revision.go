@@ -63,12 +63,12 @@ func (v *revision) program(ctx context.Context, pkg string) string {
 	})
 }
 
-// launcher returns a launcher of these services, on a new folder below v.disk or v.mem.
-func (v *revision) launcher(ctx context.Context, in *scope, below string, services ...string) *cluster.Launcher {
+// launcher returns a launcher of these services, on a new folder.
+func (v *revision) launcher(ctx context.Context, in *scope, services ...string) *cluster.Launcher {
 	for _, name := range services {
 		v.program(ctx, "services/"+name)
 	}
-	l := cluster.NewLauncher(v.bin, v.folder(in, below))
+	l := cluster.NewLauncher(v.bin, v.folder(in))
 	in.atEnd(l.Close)
 	return l
 }

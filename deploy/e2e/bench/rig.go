@@ -23,8 +23,10 @@ type rig struct {
 	settings
 
 	began     time.Time
-	disk, mem string // folders of this run
-	folders   int    // used so far below them
+	chosen    []row
+	dir       string // of this run
+	folders   int    // used so far below it
+	warming   bool   // at the moment
 	profiling bool   // at the moment
 	ports     *spawn.Ports
 	revisions []*revision // this one; with another one beside it that one, twice
@@ -62,18 +64,16 @@ func shared[T any](in *scope, name string, start func() T) T {
 	return get()
 }
 
-// open makes the folders and finds the revisions. The scope inRun has to be closed after a failure too.
+// open makes the folder and finds the revisions. The scope inRun has to be closed after a failure too.
 func (r *rig) open(ctx context.Context) {
-	for dir, below := range map[*string]string{&r.disk: r.settings.disk, &r.mem: r.settings.mem} {
-		*dir = must.Get(os.MkdirTemp(below, "tandem-bench-"))
-		r.inRun.atEnd(func() error { return os.RemoveAll(*dir) })
-	}
+	r.dir = must.Get(os.MkdirTemp(r.disk, "tandem-bench-"))
+	r.inRun.atEnd(func() error { return os.RemoveAll(r.dir) })
 	tree := must.Get(cluster.Output(ctx, "", "go", "list", "-m", "-f", "{{.Dir}}"))
-	r.ports, r.revisions = spawn.NewPorts(), []*revision{{r, "this", tree, r.folder(&r.inRun, r.disk)}}
+	r.ports, r.revisions = spawn.NewPorts(), []*revision{{r, "this", tree, r.folder(&r.inRun)}}
 	if r.ref == "" {
 		return
 	}
-	that, again := r.folder(&r.inRun, r.disk), r.ref+" again"
+	that, again := r.folder(&r.inRun), r.ref+" again"
 	r.revisions = append(r.revisions, &revision{r, r.ref, that, that + "/bin"}, &revision{r, again, that, that + "/bin"})
 	export(ctx, r.ref, that, tree)
 }
@@ -83,10 +83,10 @@ func (r *rig) say(format string, args ...any) {
 	fmt.Fprintf(os.Stderr, "%7v  %s\n", time.Since(r.began).Round(time.Second), fmt.Sprintf(format, args...))
 }
 
-// folder returns a new folder below r.disk or r.mem, which is not made yet.
-func (r *rig) folder(in *scope, below string) string {
+// folder returns a new folder of this run, which is not made yet.
+func (r *rig) folder(in *scope) string {
 	r.folders++
-	dir := filepath.Join(below, fmt.Sprint(r.folders))
+	dir := filepath.Join(r.dir, fmt.Sprint(r.folders))
 	in.atEnd(func() error { return os.RemoveAll(dir) })
 	return dir
 }
@@ -94,7 +94,7 @@ func (r *rig) folder(in *scope, below string) string {
 // start runs a process of another system, with a log of its own, until the end of the part.
 func (r *rig) start(name string, cmd *exec.Cmd) *spawn.Process {
 	r.say("starting the JVM %s", name)
-	p := must.Get(spawn.Start(name, r.folder(&r.inPart, r.disk)+".log", cmd))
+	p := must.Get(spawn.Start(name, r.folder(&r.inPart)+".log", cmd))
 	r.inPart.atEnd(func() error {
 		_ = p.Kill() // it may have ended by itself
 		return nil

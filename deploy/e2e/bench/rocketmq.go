@@ -18,11 +18,8 @@ import (
 // The versions of RocketMQ: beside Tandem's own client, and with its proxy beside Tandem's.
 const rocketVersion, proxyVersion = "5.3.3", "5.5.0"
 
-// The flags of their JVMs, which have as much memory as they need.
-var (
-	rocketFlags = []string{"-Xms1g", "-Xmx1g", "-XX:MaxDirectMemorySize=1g", "-XX:-UsePerfData"}
-	proxyFlags  = []string{"-Xms768m", "-Xmx768m", "-XX:-UsePerfData"}
-)
+// rocketFlags are the flags of rocketVersion's JVMs, which have as much memory as they need.
+var rocketFlags = []string{"-Xms1g", "-Xmx1g", "-XX:MaxDirectMemorySize=1g", "-XX:-UsePerfData"}
 
 // javaProgram is a JVM with one of RocketMQ's clients, which takes commands.
 type javaProgram struct {
@@ -73,16 +70,18 @@ func (j javaProgram) awaitSlave(ctx context.Context, send func() error) {
 
 // startRocketMQ starts a name server, a sync master and a slave, which finds the master at once only in this order.
 // With proxy, the master has the proxy in its process, and the tables of the loads.
-func (r *rig) startRocketMQ(ctx context.Context, q *rocketmq.RocketMQ, flags []string, proxy bool) *site {
+func (r *rig) startRocketMQ(
+	ctx context.Context, q *rocketmq.RocketMQ, flags []string, proxy bool, settings ...string,
+) *site {
 	port := must.Get(r.ports.Take(1 + rocketmq.ProxyPorts + rocketmq.BrokerPorts))
-	s, dir := newSite(), r.folder(&r.inPart, r.mem)
+	s, dir := newSite(), r.folder(&r.inPart)
 	s.endpoint, s.nameServer = rocketmq.Endpoint(port+1), spawn.Loopback(port)
 	// RocketMQ's defaults, but for what a busy machine would make it refuse. Consumers of the proxy need the timer.
-	both := strings.Join([]string{
+	both := strings.Join(append([]string{
 		"namesrvAddr=" + s.nameServer, fmt.Sprint("mappedFileSizeCommitLog=", putFile),
 		fmt.Sprint("timerWheelEnable=", proxy),
 		"osPageCacheBusyTimeOutMills=20000", "waitTimeMillsInSendQueue=15000", "diskMaxUsedSpaceRatio=95",
-	}, "\n")
+	}, settings...), "\n")
 	// In 5.x a sync master waits for no slave unless its configuration says that the master and one more are required.
 	leads := []string{both, "brokerId=0", "brokerRole=SYNC_MASTER", "inSyncReplicas=2"}
 	start := func(cmd *exec.Cmd, ready string) {
@@ -101,6 +100,8 @@ func (r *rig) startRocketMQ(ctx context.Context, q *rocketmq.RocketMQ, flags []s
 	}
 	start(q.Broker(dir+"/slave", dir+"/slave/store", port+1+rocketmq.ProxyPorts, flags,
 		both, "brokerId=1", "brokerRole=SLAVE"), rocketmq.Ready)
+	s.broker, _ = rocketmq.Addresses(port + 1)
+	s.log, s.store = dir+"/master/store/commitlog", s.processes["master"]
 	return s
 }
 
@@ -113,9 +114,9 @@ type rocket struct {
 // rocket returns this part's RocketMQ.
 func (r *rig) rocket(ctx context.Context) rocket {
 	return shared(&r.inPart, "RocketMQ", func() (q rocket) {
-		home := r.folder(&r.inPart, r.mem)
+		home := r.folder(&r.inPart)
 		must.Do(errors.Join(rocketmq.Installed(), os.Mkdir(home, 0o755)))
-		version := rocketmq.Resolve(ctx, r.disk, rocketVersion)
+		version := rocketmq.Resolve(ctx, r.dir, rocketVersion)
 		q.site = r.startRocketMQ(ctx, version, rocketFlags, false)
 		q.client = r.startProgram(ctx, "Load", version.Load(home, rocketFlags, q.nameServer))
 		q.client.awaitSlave(ctx, func() error {

@@ -77,7 +77,7 @@ func compare(id, of, beside, name string, g goal) row {
 // rows are all lines. The ids group them; more than one line may share one.
 func rows() []row {
 	return slices.Concat(storageRows(), ledgerRows(), diskRows(), witnessRows(), configRows(), idleRows(),
-		applicationRows(), rightsRows(), dedupRows())
+		applicationRows(), productionRows(), rightsRows(), dedupRows())
 }
 
 func storageRows() []row {
@@ -115,19 +115,19 @@ func ledgerRows() []row {
 		compare("11", addStream1, raft1, p50, 0),
 		compare("11", addStream64, raft64, perSecond, 0),
 		compare("11", addStream512, raft512, perSecond, 0),
-		compare("13", addCall1, nats1, p50, 0.9),
-		compare("13", addCall64, nats64, perSecond, 1.5),
-		compare("13", addCall512, nats512, perSecond, 0),
-		compare("13", addStream1, nats1, p50, 0),
-		compare("13", addStream64, nats64, perSecond, 2),
-		compare("13", addStream512, nats512, perSecond, 4),
-		compare("13", addStream4096, natsFast, perSecond, 1.5),
+		compare("13", addCall1+asyncFlush, nats1, p50, 0.9),
+		compare("13", addCall64+asyncFlush, nats64, perSecond, 1.5),
+		compare("13", addCall512+asyncFlush, nats512, perSecond, 0),
+		compare("13", addStream1+asyncFlush, nats1, p50, 0),
+		compare("13", addStream64+asyncFlush, nats64, perSecond, 2),
+		compare("13", addStream512+asyncFlush, nats512, perSecond, 4),
+		compare("13", addStream4096+asyncFlush, natsFast, perSecond, 1.5),
 		compare("15", addCall64, addStream64, perSecond, 0.8),
 		compare("15", addCall512, addStream512, perSecond, 0),
 	}
 }
 
-// diskRows show pauses, which files in memory hide.
+// diskRows show the pauses that flushes and new files cause.
 func diskRows() (all []row) {
 	for _, probe := range []string{putDisk, putDiskSmall, addDisk} {
 		for _, name := range []string{perSecond, p99, p999, longest} {
@@ -160,7 +160,7 @@ func configRows() []row {
 // it leaves out the rows that take minutes, and searches.
 func choose(all []row, list string, revisions bool) ([]row, error) {
 	if list == "" {
-		long := []string{"config", "key", idleID, applicationsID, classicID, rightsID, witnessID, dedupID}
+		long := []string{"config", "key", idleID, applicationsID, classicID, productionID, rightsID, witnessID, dedupID}
 		return slices.DeleteFunc(all, func(r row) bool { return revisions && slices.Contains(long, r.id) }), nil
 	}
 	var chosen []row

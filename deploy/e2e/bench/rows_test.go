@@ -33,10 +33,10 @@ func TestRowsStayInTheirPart(t *testing.T) {
 	for _, r := range rows() {
 		n := 0
 		for _, part := range parts(probesOf([]row{r}, false)) {
-			n += min(len(part), 1)
+			n += len(stages(part))
 		}
 		if n != 1 {
-			t.Errorf("the probes of row %v are in %d parts", r, n)
+			t.Errorf("the probes of row %v are in %d stages", r, n)
 		}
 	}
 }
@@ -198,7 +198,11 @@ func TestNarrow(t *testing.T) {
 		{"applications,6", "live", "slave,rocketmq", putStream512 + "; " + putStreamAsync + "; live, slave; live, rocketmq"},
 		{"classic", "live", "broker,stub", "classic live, broker; classic live, stub"},
 		{"idle", "send1", "broker", "8 idle queues, broker; 100000 idle queues, broker"},
-		{"applications", "sned", "", `-loads: "sned" is none of send1, send64, backlog, tag, fifo, live, put, large`},
+		{"applications", "sned", "", `-loads: "sned" is none of send1, send64, backlog, tag, fifo, live, ` +
+			"single, batch, flush1, flush64, catchup, fanout, crowd, put, large"},
+		{"production", "flush1,send1", "broker,rocketmq", "classic send1, broker; classic send1, rocketmq; " +
+			"flush1, broker; flush1, rocketmq"},
+		{"production", "catchup", "services", "catchup, services"},
 		{"dedup", "large", "", largeWindow},
 		{"applications", "", "rocketmq", "no row has these -loads and -servers; add a server of Tandem's, such as services"},
 	} {
@@ -222,7 +226,7 @@ func TestLoadsOnTheStub(t *testing.T) {
 	if err := rocketmq.Installed(); err != nil {
 		t.Skip(err)
 	}
-	r := &rig{settings: settings{disk: t.TempDir(), mem: t.TempDir()}, began: time.Now()}
+	r := &rig{settings: settings{disk: t.TempDir()}, began: time.Now()}
 	defer r.inRun.close()
 	defer r.inPart.close()
 	if err := must.Try(func() { r.open(t.Context()) }); err != nil {

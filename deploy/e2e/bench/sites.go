@@ -4,6 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -12,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/config"
 )
 
@@ -19,15 +24,23 @@ const (
 	queuesOfLoad = 8
 	// namesInARound is how many loads with a # a site gets in one round, with live at the slave.
 	namesInARound = 8
+
+	// withSyncFlush ends the name of a server whose nodes have the setting syncFlush, which both systems spell alike.
+	withSyncFlush, syncFlush = " with sync flush", "flushDiskType=SYNC_FLUSH"
 )
 
 // site is a running server of RocketMQ's clients: a master that waits for one slave, and all that they need.
 type site struct {
 	endpoint, atSlave string
-	nameServer        string // of classic clients, where that is not the endpoint
+	nameServer        string  // of classic clients, where that is not the endpoint
+	broker            string  // where classic clients send and pull
+	log               string  // the folder of the master's log; the stub has none
+	store             process // which maps that log
 	processes         processes
 	filled            map[load]bool    // the fills that it has had
 	runs              int              // of loads that need a name, so far
+	cold              span             // the backlog of the load catchup
+	coldRuns          int              // of that load, so far
 	group             *cluster.Cluster // Tandem only
 }
 
@@ -40,7 +53,8 @@ func (s *site) endpointOf(client javaClient) string {
 	return s.endpoint
 }
 
-// site returns this part's server of a name. The client is needed to find out when RocketMQ is ready.
+// site returns this part's server of a name. With a Java client, RocketMQ is ready when that
+// client can send.
 func (v *revision) site(ctx context.Context, server string, client javaClient) *site {
 	if server == toSlave {
 		server = toBroker
@@ -51,8 +65,12 @@ func (v *revision) site(ctx context.Context, server string, client javaClient) *
 			return v.startStub(ctx)
 		case toRocketMQ:
 			return v.startProxy(ctx, client)
+		case toRocketMQ + withSyncFlush:
+			return v.startProxy(ctx, client, syncFlush)
+		case toBroker + withSyncFlush, toServices + withSyncFlush:
+			return v.startTandem(ctx, strings.TrimSuffix(server, withSyncFlush), syncFlush)
 		}
-		return v.startTandem(ctx, server, v.mem)
+		return v.startTandem(ctx, server)
 	})
 }
 
@@ -71,6 +89,9 @@ func tables(rounds int) (topics []*config.Topic, groups []*config.Group) {
 	topic(backlogTopic, "NORMAL")
 	topic(classicTopic, "NORMAL")
 	topic(orderedTopic, "FIFO")
+	for _, name := range append(coldTopics(), steadyTopic, fanTopic, crowdTopic) {
+		topic(name, "NORMAL")
+	}
 	for n := range rounds * namesInARound {
 		name := runName(n + 1)
 		topic(name, "NORMAL")
@@ -98,13 +119,13 @@ func (r *rig) startStub(ctx context.Context) *site {
 	return s
 }
 
-// startTandem starts a server of Tandem's, on a new folder below v.disk or v.mem.
-func (v *revision) startTandem(ctx context.Context, server, below string) *site {
+// startTandem starts a server of Tandem's on a new folder, with further settings of the storages.
+func (v *revision) startTandem(ctx context.Context, server string, settings ...string) *site {
 	form, programs := cluster.Broker, []string{"broker"}
 	if server == toServices {
 		form, programs = cluster.Services, []string{cluster.Proxy, cluster.Storage, cluster.ConfigSync}
 	}
-	l := v.launcher(ctx, &v.inPart, below, programs...)
+	l := v.launcher(ctx, &v.inPart, programs...)
 	l.Form, l.Common = form, []string{"shutdownTimeout=5m"} // a stop syncs the file of each new queue
 	if server == toGuarded {
 		v.needs(rightsPackage)
@@ -113,8 +134,12 @@ func (v *revision) startTandem(ctx context.Context, server, below string) *site 
 	if server == toWindowed {
 		v.needs(dedupFile)
 	}
+	if v.ref != "" && slices.ContainsFunc(v.chosen, func(r row) bool { return r.id == productionID }) {
+		// The logs of three revisions would take 40 GB.
+		settings = append(settings, "maxLogSize=1280MiB", "cleanResourceInterval=500ms")
+	}
 	s := newSite()
-	s.group = must.Get(l.Start(ctx, 2, fmt.Sprint("mappedFileSizeCommitLog=", putFile)))
+	s.group = must.Get(l.Start(ctx, 2, append(settings, fmt.Sprint("mappedFileSizeCommitLog=", putFile))...))
 	if server == toGuarded {
 		must.Do(s.addAccount(ctx))
 	}
@@ -130,22 +155,46 @@ func (v *revision) startTandem(ctx context.Context, server, below string) *site 
 	}
 	must.Do(s.group.AddProxy(ctx, s.group.Nodes[0]))
 	s.endpoint, s.atSlave = s.group.Nodes[0].ProxyAddr, s.group.Nodes[1].ProxyAddr
+	s.broker, s.log, s.store = s.endpoint, s.group.Nodes[0].Dir+"/commitlog", service{s.group.Nodes[0].Storage()}
 	for _, p := range append(s.group.Nodes[0].Processes(), s.group.Nodes[1].Processes()...) {
 		s.processes[p.Name] = service{p}
 	}
 	return s
 }
 
-// startProxy starts RocketMQ with its proxy.
-func (r *rig) startProxy(ctx context.Context, client javaClient) *site {
-	j := r.java(ctx, client)
-	s := r.startRocketMQ(ctx, rocketmq.ResolveProxy(ctx, r.disk, proxyVersion), proxyFlags, true)
-	first := load{client: client, topic: sendTopic, count: 1, command: send1.command}
-	j.awaitSlave(ctx, func() error {
-		_, err := first.run(ctx, j, s.endpointOf(client), "")
-		return err
+// startProxy starts RocketMQ with its proxy, and further settings of its brokers.
+func (r *rig) startProxy(ctx context.Context, client javaClient, settings ...string) *site {
+	must.Do(rocketmq.Installed())
+	q := shared(&r.inRun, proxyVersion, func() *rocketmq.RocketMQ {
+		return rocketmq.ResolveProxy(ctx, r.dir, proxyVersion)
 	})
+	s := r.startRocketMQ(ctx, q, rocketmq.Recommended, true, settings...)
+	s.awaitSend(ctx)
+	if client != (javaClient{}) {
+		j, first := r.java(ctx, client), load{client: client, topic: sendTopic, count: 1, command: send1.command}
+		j.awaitSlave(ctx, func() error {
+			_, err := first.run(ctx, j, s.endpointOf(client), "")
+			return err
+		})
+	}
 	return s
+}
+
+// settle lets a server finish what a load has left, such as indexes, compilations and writes to the disk, so that the
+// next measurement does not pay for it.
+func (s *site) settle(ctx context.Context) {
+	const window, idleCores, mostWindows = 100 * time.Millisecond, 0.25, 30
+	if s.log == "" {
+		return
+	}
+	for range mostWindows {
+		before, _ := s.processes.spent()
+		backoff.Sleep(ctx, window)
+		if after, _ := s.processes.spent(); after-before < idleCores*window.Seconds() {
+			break
+		}
+	}
+	syscall.Sync()
 }
 
 // writeTables gives a broker of RocketMQ the topics and groups before it starts.

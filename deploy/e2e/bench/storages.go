@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"syscall"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
@@ -17,8 +18,8 @@ import (
 // Lengths of log files, bytes.
 const (
 	defaultFile = 1 << 30   // the product's default
-	putFile     = 256 << 20 // the logs of a round have to fit into memory
-	smallFile   = 64 << 20  // for nine logs in memory, and for a measurement that fills several files
+	putFile     = 256 << 20 // the logs of a round have to fit into the page cache
+	smallFile   = 64 << 20  // for nine logs at a time, and for a measurement that fills several files
 )
 
 // layout says what a group of storages is like.
@@ -37,12 +38,12 @@ type storages struct {
 	login     string // arguments of the load program
 }
 
-// startStorages starts a group on a new folder below v.disk or v.mem.
-func (v *revision) startStorages(ctx context.Context, in *scope, below string, y layout) *storages {
+// startStorages starts a group on a new folder.
+func (v *revision) startStorages(ctx context.Context, in *scope, y layout) *storages {
 	if y.security != (cluster.Security{}) {
 		v.needs(rightsPackage)
 	}
-	l := v.launcher(ctx, in, below, cluster.Storage)
+	l := v.launcher(ctx, in, cluster.Storage)
 	must.Do(l.Secure(y.security))
 	g := &storages{processes: processes{}}
 	settings := []string{
@@ -88,6 +89,7 @@ func (g *storages) fill(ctx context.Context, bytes int) {
 	m := &client.Message{Topic: sendTopic, Body: make([]byte, 32<<10)}
 	putAll(ctx, g.Client, bytes/len(m.Body), func(int) *client.Message { return m })
 	g.settle(ctx)
+	syscall.Sync() // these bytes are not written during a measurement
 }
 
 // settle waits until the storages are idle. They still make the next file after the last put, and the measurement that
@@ -117,7 +119,7 @@ func putBy(y layout, plain string, under, acks int) measurement {
 			in = &v.inProbe
 		}
 		g := shared(in, fmt.Sprint(y, v.name), func() *storages {
-			g := v.startStorages(ctx, in, v.mem, y)
+			g := v.startStorages(ctx, in, y)
 			g.fill(ctx, y.file)
 			return g
 		})

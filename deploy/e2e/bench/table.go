@@ -140,14 +140,38 @@ func overRocketMQ(got *results) string {
 			line := []string{l.at(server), "", "", "", ""}
 			for i, name := range []string{perSecond, p50, p99, cpuEach} {
 				if r := l.over(server, name); r.of.in(got.rounds[0][0]) != 0 {
-					ratio := spreadOf(each(got.rounds[0], r.value))
-					line[1+i] = ratio.String() + map[string]string{"no": " *"}[r.goal.met(r, ratio.median)]
+					line[1+i] = r.starred(got.rounds[0])
 				}
 			}
 			lines = append(lines, line)
 		}
 	}
 	return align(lines)
+}
+
+// inProduction returns the short table of the rows production: one line for each figure that has a goal.
+func inProduction(chosen []row, got *results) string {
+	lines := [][]string{{"over RocketMQ " + proxyVersion + " (* misses its goal)", "RocketMQ", toBroker, toServices}}
+	for _, r := range chosen {
+		if r.id != productionID || r.goal == 0 || got.missing[r.of.probe]+got.missing[r.beside.probe] != "" {
+			continue
+		}
+		load, server, _ := strings.Cut(r.of.probe, ", ")
+		if what := load + ": " + r.of.name; lines[len(lines)-1][0] != what {
+			lines = append(lines, []string{what, median(got.rounds[0], r.beside), "", ""})
+		}
+		lines[len(lines)-1][slices.Index(lines[0], server)] = r.starred(got.rounds[0])
+	}
+	return align(lines)
+}
+
+// starred returns the row's ratio, with a star if it misses its goal.
+func (r row) starred(rounds []round) string {
+	ratio := spreadOf(each(rounds, r.value))
+	if r.goal.met(r, ratio.median) == "no" {
+		return ratio.String() + " *"
+	}
+	return ratio.String()
 }
 
 // align returns lines, the first of which is the head, as a table of Markdown that is readable as it is. An empty line
@@ -189,6 +213,10 @@ func machine(s settings) string {
 			congestion = "unknown"
 		}
 	}
-	return fmt.Sprintf("%d CPUs, %s, congestion control %s, files on a disk in %s, all others in %s",
-		runtime.NumCPU(), runtime.Version(), congestion, s.disk, s.mem)
+	medium := "on a disk"
+	if inMemory(s.disk) {
+		medium = "IN MEMORY"
+	}
+	return fmt.Sprintf("%d CPUs, %s, congestion control %s, files %s in %s",
+		runtime.NumCPU(), runtime.Version(), congestion, medium, s.disk)
 }

@@ -16,6 +16,9 @@ const (
 	mostWarmUps = 10
 	// tolerance is how far the CPU per message of a warm JVM differs between two rounds, at most.
 	tolerance = 0.1
+	// mostCompiling is the percentage of the CPU that the compilers of warm JVMs take, at most. The tolerance alone does
+	// not suffice: two rounds can agree by chance while RocketMQ has less than half of its final rate.
+	mostCompiling = 5
 	// warmUpTime replaces -time meanwhile: a JVM that still compiles looks steady over two short rounds.
 	warmUpTime = 5 * time.Second
 )
@@ -23,8 +26,9 @@ const (
 // warmUp is a load that is repeated for the sake of JVMs, and their CPU per message in each of its rounds.
 type warmUp struct {
 	probe
-	client  []float64
-	servers []float64 // RocketMQ's together; empty at the stub
+	client    []float64
+	servers   []float64 // RocketMQ's together; empty at the stub
+	compiling float64   // percent of the CPU, in the last round
 }
 
 // steady reports whether the last two rounds differ by less than the tolerance.
@@ -33,7 +37,11 @@ func steady(cpu []float64) bool {
 	return n >= 2 && math.Abs(cpu[n-1]-cpu[n-2]) < tolerance*min(cpu[n-1], cpu[n-2])
 }
 
-func (w *warmUp) steady() bool { return steady(w.client) && (len(w.servers) == 0 || steady(w.servers)) }
+// steady disregards the light client, which is no JVM.
+func (w *warmUp) steady() bool {
+	return w.compiling < mostCompiling &&
+		(isLight(w.name) || steady(w.client)) && (len(w.servers) == 0 || steady(w.servers))
+}
 
 // done reports whether the load has had its rounds; fixed is their number, or untilSteady.
 func (w *warmUp) done(fixed int) bool {
@@ -47,7 +55,7 @@ func (w *warmUp) done(fixed int) bool {
 // servers, so it is warmed together with RocketMQ, or else at the stub, which is quickest and favours no revision.
 func warmUpsOf(part []probe) (all []*warmUp) {
 	for _, p := range part {
-		if p.part == besideRocketMQ || p.part == besideProxy {
+		if p.part == besideRocketMQ || p.part >= besideProxy {
 			all = append(all, &warmUp{probe: p})
 		}
 	}
@@ -61,11 +69,11 @@ func warmUpsOf(part []probe) (all []*warmUp) {
 	return all
 }
 
-// warm repeats each load until it is done. The loads take turns, as in the rounds that count: code that was compiled
-// for one load alone would be compiled again at the next.
+// warm repeats each load until it is done. The loads take turns: code that was compiled for one load alone would be
+// compiled again at the next.
 func (r *rig) warm(ctx context.Context, left []*warmUp, got *results) {
-	defer func(d time.Duration) { r.time = d }(r.time)
-	r.time = warmUpTime
+	defer func(d time.Duration) { r.time, r.warming = d, false }(r.time)
+	r.time, r.warming = warmUpTime, true
 	got.warmUps = append(got.warmUps, left...)
 	for n := 1; len(left) > 0; n++ {
 		left = slices.DeleteFunc(left, func(w *warmUp) bool { return w.done(r.warmUp) || got.missing[w.name] != "" })
@@ -74,7 +82,7 @@ func (r *rig) warm(ctx context.Context, left []*warmUp, got *results) {
 			if numbers == nil {
 				continue
 			}
-			w.client = append(w.client, numbers[clientCPU])
+			w.client, w.compiling = append(w.client, numbers[clientCPU]), numbers[compiling]
 			if w.part >= besideRocketMQ {
 				w.servers = append(w.servers, numbers[cpuEach])
 			}

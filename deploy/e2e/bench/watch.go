@@ -47,9 +47,17 @@ func (v *revision) watched(name string, d time.Duration, of processes, f func() 
 			defer func() { must.Do(end()) }()
 		}
 	}
+	jit := of.compilers()
+	if v.warming {
+		defer jit.hurry()()
+	}
+	jitBefore := jit.spent()
 	allBefore, clientBefore := of.spent()
 	got := must.Get(f()).Number
 	all, client := of.spent()
+	if len(jit) > 0 {
+		got[compiling] = 100 * jit.spentSince(jitBefore) / (all - allBefore)
+	}
 	if gb := got["GB"]; gb > 0 {
 		got[cpuGB] = (all - allBefore) / gb
 	} else {

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"syscall"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
@@ -52,8 +51,8 @@ func witnessProbes() (all []probe) {
 }
 
 // startPair starts a pair for one measurement, and fills its first file. Only ha.witness differs between the two kinds.
-func (v *revision) startPair(ctx context.Context, below string, witnessed bool) *storages {
-	l := v.launcher(ctx, &v.inProbe, below, cluster.Storage)
+func (v *revision) startPair(ctx context.Context, witnessed bool) *storages {
+	l := v.launcher(ctx, &v.inProbe, cluster.Storage)
 	g := &storages{processes: processes{}}
 	settings := []string{fmt.Sprint("mappedFileSizeCommitLog=", smallFile), "ha.congestionControl=" + v.congestion}
 	if witnessed {
@@ -73,23 +72,22 @@ func (v *revision) startPair(ctx context.Context, below string, witnessed bool) 
 	return g
 }
 
-// putToPair measures puts by so many callers to a pair whose files are in memory.
+// putToPair measures puts by so many callers to a pair.
 func putToPair(witnessed bool, callers int) measurement {
 	return func(ctx context.Context, v *revision, name string) figures {
-		return v.startPair(ctx, v.mem, witnessed).put(ctx, v, name, defaultAcks, calls{byCall, callers, bodySize, v.time})
+		return v.startPair(ctx, witnessed).put(ctx, v, name, defaultAcks, calls{byCall, callers, bodySize, v.time})
 	}
 }
 
-// putAlone measures puts to a master whose slave has stopped. It flushes before it confirms, so it is on a disk.
+// putAlone measures puts to a master whose slave has stopped. It flushes before it confirms.
 func putAlone(callers int) measurement {
 	return func(ctx context.Context, v *revision, name string) figures {
-		g := v.startPair(ctx, v.disk, true)
+		g := v.startPair(ctx, true)
 		must.Do(g.Nodes[1].Storage().Terminate(cluster.Patience))
 		delete(g.processes, "slave")
 		must.Get(g.Master(ctx, "a master that is alone", func(s *client.NodeStatus) bool {
 			return s.GetFailover().GetWitness().GetAlone()
 		}))
-		syscall.Sync() // the first file is not written during the measurement
 		return g.put(ctx, v, name, defaultAcks, calls{byCall, callers, bodySize, v.time})
 	}
 }

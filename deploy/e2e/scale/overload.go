@@ -72,7 +72,7 @@ func (r *run) checkShare(what string, rate, best, least float64) {
 		rate >= least*best)
 }
 
-// epoch returns the highest epoch that a node has promised, which each election raises. It waits for each node that runs.
+// epoch returns the highest epoch that a node has promised, which each election raises.
 func (s *site) epoch(ctx context.Context) (highest int64) {
 	for i, n := range s.Nodes {
 		for n.Storage().PID() != 0 {

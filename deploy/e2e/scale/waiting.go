@@ -24,6 +24,7 @@ const (
 	timeAlone     = 10 * time.Second
 	wakeWithin    = 10 * time.Second
 	rocketVersion = "5.5.0"
+	warmUp        = time.Minute // of RocketMQ, for its compilers
 )
 
 // crowd is a kind of clients that wait at the idle topic.
@@ -179,7 +180,8 @@ func (r *run) onRocketMQ(ctx context.Context, l *cluster.Launcher, c crowd) time
 	conn := light.NewConn(ctx, addr)
 	must.Do(errors.Join(conn.CreateTopic(liveTopic, liveQueues), conn.CreateTopic(idleTopic, idleQueues),
 		conn.CreateTopic("warm-up", liveQueues)))
-	newProducer("warm-up", liveQueues, 1<<10, conn).Flood(ctx, 64, math.MaxInt, 15*time.Second)
+	r.Say("warming it up for %v", warmUp)
+	newProducer("warm-up", liveQueues, 1<<10, conn).Flood(ctx, 64, math.MaxInt, warmUp)
 	w := r.playCrowd(ctx, addr, c, func() string { return "on RocketMQ" }, func(load func()) { load() })
 	r.Note(c.name+": RocketMQ's p99, without and beside them", "%v, %v; %d sends failed",
 		rounded(w.alone.Percentile(99)), rounded(w.beside.Percentile(99)), w.beside.Failed)

@@ -74,7 +74,9 @@ func ownGroup(list, controller string) (path string, found bool) {
 	return "", false
 }
 
-func write(dir, file, text string) error { return os.WriteFile(filepath.Join(dir, file), []byte(text), 0o644) }
+func write(dir, file, text string) error {
+	return os.WriteFile(filepath.Join(dir, file), []byte(text), 0o644)
+}
 
 // Add moves a running process into the group.
 func (g *Group) Add(pid int) error { return write(g.dir, members, fmt.Sprint(pid)) }

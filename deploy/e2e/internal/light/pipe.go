@@ -13,7 +13,7 @@ const (
 	largeBody = 64 << 10
 )
 
-// pipe is one TCP connection. Its callers never wait: a goroutine writes all that they have queued since its last write.
+// pipe is one TCP connection. Its callers never wait: a goroutine writes all that they have queued meanwhile.
 type pipe struct {
 	ctx  context.Context //nolint:containedctx // the life of the connection
 	end  context.CancelFunc

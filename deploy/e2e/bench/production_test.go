@@ -1,0 +1,66 @@
+package main
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestEachLoadOfProductionIsAStage(t *testing.T) {
+	chosen, _ := choose(rows(), productionID, false)
+	var got []string
+	for _, part := range parts(probesOf(chosen, false)) {
+		for _, stage := range stages(part) {
+			load, _, _ := strings.Cut(stage[0].name, ", ")
+			got = append(got, load)
+			if len(stage) != 3 {
+				t.Errorf("the stage of %s has %d servers", load, len(stage))
+			}
+		}
+	}
+	want := "classic send1,classic send64,classic backlog,single,batch,catchup,fanout,crowd,flush1,flush64"
+	if strings.Join(got, ",") != want {
+		t.Errorf("the stages are %q", got)
+	}
+}
+
+func TestInProduction(t *testing.T) {
+	chosen, _ := choose(rows(), productionID, false)
+	chosen, _ = narrow(chosen, "catchup,fanout", "")
+	got := &results{missing: map[string]string{"fanout, broker": "it failed"}, rounds: [][]round{{{
+		"catchup, broker": {p99: 8, perSecond: 30}, "catchup, services": {p99: 8, perSecond: 10},
+		"catchup, rocketmq": {p99: 10, perSecond: 20},
+		"fanout, services":  {cpuEach: 50}, "fanout, rocketmq": {cpuEach: 100},
+	}}}}
+	sameTable(t, inProduction(chosen, got), `
+| over RocketMQ 5.5.0 (* misses its goal) | RocketMQ | broker | services |
+| catchup: p99 us | 10.0 | 0.80 (0.80..0.80) * | 0.80 (0.80..0.80) |
+| catchup: per second | 20.0 | 1.50 (1.50..1.50) | 0.50 (0.50..0.50) * |
+| fanout: cpu us each | 100 | | 0.50 (0.50..0.50) |`)
+}
+
+func TestWhenALightLoadIsWarm(t *testing.T) {
+	w := &warmUp{probe: probe{name: "single, rocketmq"}, client: []float64{5, 9}, servers: []float64{100, 101}}
+	if !w.steady() {
+		t.Error("the light client prolongs the warm-up")
+	}
+	w.compiling = 30
+	if w.steady() {
+		t.Error("a RocketMQ that still compiles counts as warm")
+	}
+	w.servers[1], w.compiling = 80, 0
+	if w.steady() {
+		t.Error("a RocketMQ that becomes faster counts as warm")
+	}
+}
+
+func TestMappingsOfAPartOfAFile(t *testing.T) {
+	const maps = "10000-14000 rw-s 00000000 fe:00 7    /log/0\n" +
+		"14000-18000 r--s 00004000 fe:00 7    /log/0\n" +
+		"20000-21000 r--s 00007000 fe:00 7    /log/0\n" +
+		"30000-38000 rw-s 00000000 fe:00 8    /other/log/0\n"
+	got, want := mappings(maps, "/log/0", span{0x1000, 0x6000}), []span{{0x11000, 0x14000}, {0x14000, 0x16000}}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %x, want %x", got, want)
+	}
+}
