@@ -96,6 +96,7 @@ func (a *app) build() ([]service.Actor, error) {
 		{Name: "accounts leader", Run: a.accounts.Run},
 		{Name: "coordinator", Run: a.groups.Run}, // stops before the server, from which peers fetch its last snapshot
 		{Name: "offsets", Run: a.offsets.Run},
+		{Name: "deleted topics", Run: (&deletion.Cleaner{Marks: a.marks, Consumers: a.groups, Log: a.env.Logger}).Run},
 	}, a.remoting...), nil
 }
 

@@ -155,14 +155,15 @@ func (ld *leader) putCopies(ctx context.Context, group string, copies []retryCop
 // prepareTarget creates a topic, and gives the group an offset in a retry topic: only then its messages count as lag.
 func (ld *leader) prepareTarget(ctx context.Context, group, topic string) error {
 	err := ld.ensureTopic(ctx, topic)
-	if err != nil || !strings.HasPrefix(topic, rocketmq.RetryPrefix) || len(ld.o.Tables.Offsets(topic, group)) > 0 {
+	if err != nil || !strings.HasPrefix(topic, rocketmq.RetryPrefix) || ld.hasOffsets(group, topic) {
 		return err
 	}
 	ends, err := ld.o.Storage.List(ctx, topic, 0)
 	if err != nil {
 		return unreachable(err)
 	}
-	return ld.commit(ctx, []table.Commit{{Topic: topic, Group: group, Offset: ends[topic][0].Min}}, true)
+	first := max(ends[topic][0].Min, ld.deletedUpTo(topic, 0))
+	return ld.commit(ctx, []table.Commit{{Topic: topic, Group: group, Offset: first}}, true)
 }
 
 // put waits until the storage knows a topic that was just created.

@@ -158,6 +158,9 @@ func (ld *leader) unread(name, stored, origin string, target func(string) string
 		if i := slices.IndexFunc(offsets, func(q entry.QueueOffset) bool { return q.Queue == id }); i >= 0 {
 			at = offsets[i]
 		}
+		if at.Offset == entry.NoOffset {
+			b.Min = max(b.Min, ld.deletedUpTo(stored, id))
+		}
 		if id < 0 || id >= entry.MaxQueues || max(at.Offset, b.Min) >= b.Max {
 			continue
 		}

@@ -41,7 +41,7 @@ func (ld *leader) write(ctx context.Context, all []table.Reset) error {
 func (s *session) resetMark(q groupQueue, resets uint32) *position.ResetMark {
 	offsets := s.o.Tables.Snapshot(entry.ConsumerOffsets)
 	to, _ := offsets.Offset(q.topic, table.ResetTo.Of(q.group), q.id)
-	if to.Resets <= resets {
+	if to.Resets <= resets || to.Offset == entry.NoOffset {
 		return nil
 	}
 	end, _ := offsets.Offset(q.topic, table.ResetEnd.Of(q.group), q.id)

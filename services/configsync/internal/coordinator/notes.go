@@ -33,6 +33,13 @@ func (n *notes[K, V]) load(key K) V {
 	return n.all[key]
 }
 
+// forget is remove for a caller without the lock.
+func (n *notes[K, V]) forget(key K) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.remove(key)
+}
+
 func (n *notes[K, V]) put(key K, value V) {
 	if n.all == nil {
 		n.all = map[K]V{}

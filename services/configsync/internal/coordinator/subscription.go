@@ -174,6 +174,9 @@ func (sub *subscription) refresh() {
 		if at.Resets != q.ResetEpoch() {
 			s.dirty.Store(true)
 		}
+		if q.committed == entry.NoOffset && q.source != receipt.Original {
+			at.Offset = s.deletedUpTo(sub.stored[q.source], q.id)
+		}
 		q.Follow(s.now(), at.Resets, at.Offset)
 		q.readable = q.readable && q.Floor() >= q.first
 	}
@@ -242,7 +245,7 @@ func (sub *subscription) sweep(now int64, out *swept) {
 			})
 		}
 	}
-	if idle := now - sub.used; len(out.floors) == floors && (idle > idleTimeout && open == 0 || idle > abandonTimeout) {
+	if len(out.floors) == floors && sub.isOver(now, open) {
 		sub.drop()
 		return
 	}

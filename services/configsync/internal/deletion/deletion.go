@@ -2,7 +2,6 @@ package deletion
 
 import (
 	"context"
-	"iter"
 	"slices"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -41,7 +40,8 @@ func ForImport(imported, local *table.Table) (*table.Table, error) {
 // Tables are the node's tables.
 type Tables interface {
 	Snapshot(k entry.Kind) *table.Table
-	AllOffsets(from string) iter.Seq2[string, *entry.Offsets]
+	// Flush saves the commits that are gathered, so that Snapshot has them.
+	Flush(ctx context.Context) error
 	DeleteTopic(ctx context.Context, name string, c registry.Condition) error
 	DeleteGroup(ctx context.Context, name string, c registry.Condition) error
 	CommitOffsets(ctx context.Context, cs []table.Commit, wait bool) (registry.CommitResult, error)
@@ -61,6 +61,8 @@ type Marks struct {
 	Role   Role
 	// List returns the queues of a topic; nil where the node has no storage.
 	List func(ctx context.Context, topic string, below int64) (storage.Ends, error)
+
+	byGroup index
 }
 
 // DeleteTopic deletes a topic and marks where its queues end. The caller has entered the role.
@@ -73,6 +75,9 @@ func (m *Marks) DeleteTopic(ctx context.Context, name string, c registry.Conditi
 		}
 	}
 	var marks []table.Commit
+	if _, stored := ends[name][0]; m.List != nil && !stored && entry.ValidateTopicName(name) == nil {
+		marks = append(marks, table.Commit{Topic: name, Group: markGroup}) // so that the Cleaner knows of the deletion
+	}
 	for id, b := range ends[name] {
 		if mark := (table.Commit{Topic: name, Group: markGroup, Queue: id, Offset: b.Max}); mark.Validate() == nil {
 			marks = append(marks, mark)
@@ -89,12 +94,36 @@ func (m *Marks) DeleteGroup(ctx context.Context, name string, c registry.Conditi
 	if err := m.Tables.DeleteGroup(ctx, name, c); err != nil {
 		return err
 	}
-	for key := range m.Tables.AllOffsets("") {
-		if _, group, _ := entry.SplitOffsetKey(key); group == name && entry.ValidateGroupName(name) == nil {
-			return m.set(ctx, table.Commit{Topic: markTopic, Group: name})
+	all, err := m.Removals(context.WithoutCancel(ctx), name)
+	isOwn := func(r table.Reset) bool { return !IsMark(r.Topic, r.Group) }
+	if err != nil || !slices.ContainsFunc(all, isOwn) || entry.ValidateGroupName(name) != nil {
+		return err
+	}
+	return m.set(ctx, table.Commit{Topic: markTopic, Group: name})
+}
+
+// Removals returns the resets that remove all offsets of a group, and all marks about it.
+func (m *Marks) Removals(ctx context.Context, group string) (all []table.Reset, _ error) {
+	if err := m.Tables.Flush(ctx); err != nil || table.IsMark(group) {
+		return nil, err
+	}
+	for _, e := range m.byGroup.entries(m.Tables, group) {
+		all = appendRemovals(all, e)
+	}
+	return all, nil
+}
+
+// appendRemovals appends the resets that remove the offsets of an entry. A removal is a reset to no offset, so that no
+// older copy of the table brings the offsets back.
+func appendRemovals(all []table.Reset, e table.Entry) []table.Reset {
+	topic, group, _ := entry.SplitOffsetKey(e.Key)
+	offsets, _ := e.Value.(*entry.Offsets)
+	for at := range offsets.All() {
+		if at.Offset != entry.NoOffset {
+			all = append(all, table.Reset{Topic: topic, Group: group, Queue: at.Queue, Offset: entry.NoOffset})
 		}
 	}
-	return nil
+	return all
 }
 
 // set saves the marks of a deletion that has been made, even if its caller has gone.
@@ -113,6 +142,32 @@ func (m *Marks) Starts(topic string) []entry.QueueOffset {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Collect(marks.All()), func(q entry.QueueOffset) bool { return q.Offset <= 0 })
+}
+
+// topicMark returns the mark of a topic that was deleted and not created since, or nil.
+func (m *Marks) topicMark(topic string) *entry.Offsets {
+	if m.Tables.Snapshot(entry.Topics).Topic(topic) != nil {
+		return nil
+	}
+	if mark := m.Tables.Snapshot(entry.ConsumerOffsets).Offsets(topic, markGroup); mark.Any() {
+		return mark
+	}
+	return nil
+}
+
+// Obsolete reports whether a group's offsets are in a deleted topic. They are not if the group has read messages that
+// came after the deletion, as a storage that does not follow the table of topics takes such messages.
+func (m *Marks) Obsolete(topic string, offsets *entry.Offsets) bool {
+	mark := m.topicMark(topic)
+	if mark == nil || offsets == nil {
+		return mark != nil
+	}
+	for at := range offsets.All() {
+		if end, _ := mark.Get(at.Queue); at.Offset > max(end.Offset, 0) {
+			return false
+		}
+	}
+	return true
 }
 
 func (m *Marks) marked(group string) bool {

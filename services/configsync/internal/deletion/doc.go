@@ -1,8 +1,8 @@
-// Package deletion remembers which topics and groups were deleted by a call.
+// Package deletion remembers which topics and groups were deleted by a call, and removes the offsets of such topics.
 //
-// A deletion removes a row of a table and nothing else: messages and offsets stay. But a name that is used again should
-// start empty for a new group, and a deleted group should have no lag. So two kinds of marks are kept among the consumer
-// offsets, under names that no application has:
+// A deletion removes a row of a table, and the messages stay. But a name that is used again should start empty for a
+// new group, and what is deleted should have no lag. So two kinds of marks are kept among the consumer offsets, under names
+// that no application has:
 //
 //	TOPIC@CID_RMQ_SYS_TANDEM_DELETED   the ends of the topic's queues at its last deletion
 //	rmq_sys_TANDEM_DELETED@GROUP       offset 0 in queue 0 until the group is used again
@@ -10,5 +10,9 @@
 // As offsets they are saved, replicated, exported, and lowered when the log is truncated, also by nodes of earlier
 // releases. A mark is set after its deletion, so a crash in between hides nothing.
 //
-// What this package does not do: it removes no message and no offset, and imports set no marks.
+// As in RocketMQ 5, the offsets in a deleted topic go, and so do the retry topics of sharing members for it. The
+// [Cleaner] does that afterwards, once a group no longer reads the topic: a running consumer would commit its offsets
+// again. As in RocketMQ, the offsets of a deleted group stay unless the caller removes them ([Marks.Removals]).
+//
+// What this package does not do: it removes no message, and imports set no marks.
 package deletion

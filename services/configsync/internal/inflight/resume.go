@@ -51,7 +51,7 @@ func (r *Reader) resumeEntry(e *entry) {
 	}
 }
 
-// resumeMember returns the group's member for a saved one. The time without a coordinator does not count as its silence.
+// resumeMember returns the group's member for a saved one. The time without a coordinator is not its silence.
 func (r *Reader) resumeMember(saved *Member) *Member {
 	m := &Member{ID: saved.ID, Seen: r.Now - max(0, r.Written-saved.Seen), Left: saved.Left, progress: -maxLeft}
 	switch same := r.Members[m.ID]; {

@@ -68,7 +68,7 @@ func (r *Registry) NoteElsewhere(ctx context.Context, name string, notes []entry
 	})
 }
 
-// DeleteTopic removes a topic. Offsets in it stay, see ResetOffsets.
+// DeleteTopic removes a topic. Offsets in it stay, see package deletion.
 func (r *Registry) DeleteTopic(ctx context.Context, name string, c Condition) error {
 	return r.remove(ctx, entry.Topics, name, c)
 }

@@ -35,6 +35,16 @@ func (m Mark) Is(name string) bool { return strings.HasPrefix(name, string(m)) }
 // IsMark reports whether the offsets under the name of a group are notes, and no consumer's.
 func IsMark(group string) bool { return strings.HasPrefix(group, markPrefix) }
 
+// Owner returns the group that the offsets under a name are about: the group of a mark, or else the name itself.
+func Owner(name string) string {
+	for _, m := range [...]Mark{Held, ResetTo, ResetEnd, History} {
+		if group, ok := strings.CutPrefix(name, string(m)); ok {
+			return group
+		}
+	}
+	return name
+}
+
 // held returns the Held mark of a queue of the entry with this key.
 func (t *Table) held(key string, queue int32) (int64, bool) {
 	topic, group, _ := entry.SplitOffsetKey(key)

@@ -87,15 +87,20 @@ func parseLagToken(token string) (key string, queue int32, err error) {
 	return key, int32(n), nil
 }
 
+// isDeleted reports whether the offsets are of a deleted group, or in a deleted topic.
+func (s *Service) isDeleted(group, topic string, offsets *entry.Offsets) bool {
+	return s.deletions.Deleted(group) || s.deletions.Obsolete(topic, offsets)
+}
+
 // lags compares the offsets of a group in a topic with the bounds of the topic's queues, nil where no storage knows
 // them. A queue that the storage does not have yet is an empty one. With toRead the list is what consumers have before
-// them: it also has the queues without an offset, and lacks deleted groups and hidden queues that are of no concern.
+// them: it also has the queues without an offset, and lacks what is deleted and hidden queues that are of no concern.
 // The retries that wait for the topic, which may be nil, count for its queue 0.
 func (s *Service) lags(
 	group, topic string, offsets *entry.Offsets, bounds map[int32]storage.Bounds, waiting *configsyncv1.WaitingRetries,
 	toRead bool,
 ) (all []*configsyncv1.Lag) {
-	deleted, config := s.deletions.Deleted(group), s.delays.Snapshot(entry.Topics).Topic(topic)
+	deleted, config := s.isDeleted(group, topic, offsets), s.delays.Snapshot(entry.Topics).Topic(topic)
 	hasRetries := isRetryTopic(topic, group) && (waiting != nil || len(bounds) > 0)
 	if toRead && (deleted || !offsets.Any() && !hasRetries) {
 		return nil

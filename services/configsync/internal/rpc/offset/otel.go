@@ -93,7 +93,7 @@ func (s *Service) topicLags(ctx context.Context, ends *storage.TopicEnds) ([]top
 	for at, offsets := range s.withRetryTopics("", "") {
 		topic, group, _ := entry.SplitOffsetKey(at)
 		if !offsets.Any() && !isRetryTopic(topic, group) || deletion.IsMark(topic, group) ||
-			s.deletions.Deleted(group) {
+			s.isDeleted(group, topic, offsets) {
 			continue
 		}
 		waiting := retries.of(ctx, topic, group)

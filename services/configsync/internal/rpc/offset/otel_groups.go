@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
 // groupMeters are the instruments by consumer group, and by group and topic.
@@ -91,7 +92,9 @@ func (s *Service) observeGroups(
 	}
 	queues, err := s.Coordinator.DeadLetterQueues(ctx, ends) // fails while the coordinator starts
 	for _, q := range queues {
-		if !s.deletions.Deleted(q.GetGroup()) {
+		// A group that was deleted with its offsets has no mark.
+		exists := groups[q.GetGroup()] != nil || s.delays.Snapshot(entry.Groups).Group(q.GetGroup()) != nil
+		if exists && !s.deletions.Deleted(q.GetGroup()) {
 			f := of(q.GetGroup())
 			f.dead, f.deadLetters = f.dead+q.GetWaiting(), f.deadLetters+q.GetEnd()
 		}

@@ -75,6 +75,8 @@ type Coordinator interface {
 	Account(group, topic string, at entry.QueueOffset, b storage.Bounds) (lag, removed int64)
 	// Forget drops what it knows of where a group stands.
 	Forget(group string)
+	// Removed drops what it knows of the places whose offsets these resets have removed.
+	Removed(resets []table.Reset)
 	// Activity returns a group's members, and the retries and filtered messages of those that share queues.
 	Activity(group string) (members, retries, filtered int64)
 	DeadLetterQueues(ctx context.Context, ends *storage.TopicEnds) ([]*configsyncv1.DeadLetterQueue, error)
@@ -84,6 +86,8 @@ type Coordinator interface {
 type Deletions interface {
 	Starts(topic string) []entry.QueueOffset
 	Deleted(group string) bool
+	Obsolete(topic string, offsets *entry.Offsets) bool
+	Removals(ctx context.Context, group string) ([]table.Reset, error)
 	Use(ctx context.Context, group string) error
 }
 

@@ -1,0 +1,88 @@
+package coordinator
+
+import (
+	"slices"
+	"strings"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+)
+
+// This file drops the state of deleted topics and groups, see package deletion.
+
+// Times, milliseconds.
+const (
+	// readingTime is for how long after a request for messages a group counts as reading.
+	readingTime = 5000
+	// deletedTimeout is how long the subscription of a deleted group stays unused before it is dropped. A request for
+	// messages ends the deletion.
+	deletedTimeout = 30_000
+)
+
+// Reads reports whether a group may have a running consumer of a stored topic. Any may while no coordinator serves.
+func (c *Coordinator) Reads(name, stored string) bool {
+	s := c.session.Load()
+	if s == nil || s.pullers.read(name, stored) {
+		return true
+	}
+	g := s.find(name)
+	if g == nil {
+		return false
+	}
+	defer g.mu.Unlock()
+	for source := range receipt.Sources {
+		topic, fits := strings.CutPrefix(stored, source.Topic(name, ""))
+		if sub := g.topics[topic]; fits && sub != nil && (sub.waiters.Len() > 0 || s.now()-sub.used < readingTime) {
+			return true
+		}
+	}
+	return false
+}
+
+// read reports whether a puller of a group has subscribed to a topic, or does not name all its topics.
+func (ps *pullers) read(name, topic string) bool {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	g := ps.groups[name]
+	if g == nil {
+		return false
+	}
+	isOfTopic := func(sub *configsyncv1.PullerSubscription) bool { return sub.GetTopic() == topic }
+	for _, p := range g.all() {
+		if all := p.GetSubscriptions(); len(all) == 0 || len(all) >= maxKept || slices.ContainsFunc(all, isOfTopic) {
+			return true
+		}
+	}
+	return false
+}
+
+// Removed drops what the coordinator knows of the places whose offsets these resets remove: the notes, and the
+// subscriptions in which no member waits.
+func (c *Coordinator) Removed(resets []table.Reset) {
+	s := c.session.Load()
+	if s == nil || len(resets) == 0 {
+		return
+	}
+	for _, r := range resets {
+		if g := s.find(r.Group); g != nil {
+			if sub := g.topics[r.Topic]; sub != nil && sub.waiters.Len() == 0 {
+				sub.drop()
+			}
+			g.mu.Unlock()
+		}
+		s.losses.forget(groupQueue{r.Group, r.Topic, r.Queue})
+		s.tallies.forget(groupTopic{r.Group, r.Topic})
+		s.startTimes.forget(startKey(r.Group, r.Topic))
+	}
+	s.dirty.Store(true)
+}
+
+// isOver reports whether a subscription whose floors are committed is to be dropped.
+func (sub *subscription) isOver(now int64, open int) bool {
+	idle := now - sub.used
+	if idle > idleTimeout && open == 0 || idle > abandonTimeout {
+		return true
+	}
+	return idle > deletedTimeout && sub.waiters.Len() == 0 && sub.g.s.o.Deletions.Deleted(sub.g.name)
+}

@@ -1,0 +1,152 @@
+package coordinator
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"testing"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/services/configsync/internal/deletion"
+	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+func (r *rig) marks() *deletion.Marks {
+	return &deletion.Marks{Tables: r.tables, Role: r, List: r.List}
+}
+
+// clean runs a new cleaner for a while.
+func (r *rig) clean(d time.Duration) {
+	ctx, cancel := context.WithTimeout(r.t.Context(), d)
+	defer cancel()
+	r.must((&deletion.Cleaner{Marks: r.marks(), Consumers: r.c, Log: slog.New(slog.DiscardHandler)}).Run(ctx))
+}
+
+func (r *rig) deleteTopic(name string) {
+	r.must(r.marks().DeleteTopic(r.t.Context(), name, registry.Condition{}))
+}
+
+func (r *rig) commitOffset(topic, group string, offset int64) {
+	_, err := r.tables.CommitOffsets(r.t.Context(), []table.Commit{{Topic: topic, Group: group, Offset: offset}}, false)
+	r.must(err)
+}
+
+// expectOffsets compares the keys under which the table has an offset.
+func (r *rig) expectOffsets(want ...string) {
+	r.t.Helper()
+	var got []string
+	for key, offsets := range r.tables.AllOffsets("") {
+		if offsets.Any() {
+			got = append(got, key)
+		}
+	}
+	r.check(slices.Equal(got, want), "offsets under %v, want %v", got, want)
+}
+
+// expectNoState checks what a slave or a restart would get.
+func (r *rig) expectNoState() {
+	r.t.Helper()
+	st, err := r.c.file.latest().rebuild(inflight.Reader{})
+	r.must(err)
+	r.check(len(st.subscriptions)+len(st.losses.all)+len(st.tallies.all)+len(st.startTimes.all) == 0, "%+v", st)
+}
+
+const topicMark = "@CID_RMQ_SYS_TANDEM_DELETED"
+
+func TestADeletedTopicLeavesNoOffsetAndNoState(t *testing.T) {
+	simulate(t, func(r *rig) {
+		_, err := r.tables.PutTopic(r.t.Context(), entry.NewTopic("%RETRY%G_T"), registry.Condition{})
+		r.must(err)
+		r.put("T", 0, 6)
+		r.put("%RETRY%G_T", 0, 2)
+		r.settle(later, time.Hour, r.lease(&request{})...)
+		r.retain(1)
+		r.commitOffset("T", "plain", 3)
+		r.commitOffset("T", table.ResetTo.Of("plain"), 2)
+		r.commitOffset("T2", "plain", 3)
+		r.deleteTopic("T")
+		r.restart(r.snapshot())
+		r.clean(time.Minute)
+		r.expectOffsets("%RETRY%G_T"+topicMark, "T2@plain", "T"+topicMark)
+		r.expectNoState()
+
+		r.setTopic(func(*entry.TopicConfig) {})
+		r.put("T", 0, 1)
+		r.expect(&request{}, 6) // neither the old messages nor their retries
+	})
+}
+
+func TestAGroupThatStillReadsADeletedTopicKeepsItsOffsets(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 1)
+		r.ack(r.expect(&request{}, 0)...)
+		r.commitOffset("T", "beyond", 2)
+		r.commitOffset("T", "stopped", 1)
+		r.deleteTopic("T")
+		go r.clean(time.Minute)
+		r.expect(&request{Wait: seconds(61)})
+		r.expectOffsets("T"+topicMark, "T@G", "T@beyond")
+	})
+}
+
+func TestARunningPullerReadsItsTopics(t *testing.T) {
+	r, report := newPullRig(t), reportOf("a")
+	report.Pullers[0].Subscriptions = []*configsyncv1.PullerSubscription{{Topic: "T"}}
+	r.say(r.connect(), report, 1)
+	if !r.read("G", "T") || r.read("G", "U") || r.read("H", "T") {
+		t.Error("the puller reads only topic T, and only for group G")
+	}
+}
+
+func TestATopicThatIsCreatedAgainAtOnceKeepsItsOffsets(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 2)
+		r.commitOffset("T", "G", 1)
+		r.deleteTopic("T")
+		time.AfterFunc(9*time.Second, func() { r.setTopic(func(*entry.TopicConfig) {}) })
+		r.clean(time.Minute)
+		r.expectOffsets("T"+topicMark, "T@G")
+	})
+}
+
+func TestARetryTopicThatAnotherGroupReadsIsNotDeleted(t *testing.T) {
+	simulate(t, func(r *rig) {
+		_, err := r.tables.PutTopic(r.t.Context(), entry.NewTopic("%RETRY%G_T"), registry.Condition{})
+		r.must(err)
+		r.commitOffset("T", "G", 0)
+		r.commitOffset("%RETRY%G_T", "G_T", 0)
+		r.deleteTopic("T")
+		r.clean(time.Minute)
+		r.expectOffsets("%RETRY%G_T@G_T")
+		r.check(r.tables.Snapshot(entry.Topics).Topic("%RETRY%G_T") != nil, "the retry topic of group G_T is gone")
+	})
+}
+
+func TestADeletedGroupKeepsOnlyItsOffsets(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.setGroup(func(*entry.GroupConfig) {})
+		r.put("T", 0, 2)
+		r.settle(later, time.Hour, r.expect(&request{}, 0, 1)...)
+		marks := r.marks()
+		r.must(marks.DeleteGroup(r.t.Context(), "G", registry.Condition{}))
+		pass(time.Minute)
+		r.check(r.c.session.Load().subscribed.Load() == 0, "the subscription stays")
+		r.expectOffsets("T@G", "rmq_sys_TANDEM_DELETED@G")
+
+		r.commitOffset("T", table.History.Of("G"), 1)
+		resets, err := marks.Removals(r.t.Context(), "G")
+		r.must(err)
+		_, err = r.tables.ResetOffsets(r.t.Context(), resets)
+		r.must(err)
+		r.c.Removed(resets)
+		r.setGroup(func(*entry.GroupConfig) {})
+		r.must(marks.DeleteGroup(r.t.Context(), "G", registry.Condition{}))
+		pass(saveInterval)
+		r.expectOffsets()
+		r.expectNoState()
+	})
+}
