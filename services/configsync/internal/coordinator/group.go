@@ -145,7 +145,7 @@ func (g *group) sweep(now int64, out *swept) {
 
 // save adds to a snapshot what has changed in the group's subscriptions, or all of them.
 func (g *group) save(now int64, out *swept) {
-	if !out.whole {
+	if !out.isBase {
 		for _, topic := range g.ended {
 			out.record = appendDropped(out.record, groupTopic{g.name, topic})
 		}

@@ -74,11 +74,11 @@ func (n *notes[K, V]) makeRoom(limit int, time func(V) int64) {
 }
 
 // save appends the notes that have changed, or all of them, and then the keys that were removed.
-func (n *notes[K, V]) save(b []byte, whole bool) []byte {
+func (n *notes[K, V]) save(b []byte, isBase bool) []byte {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	keys := maps.Keys(n.changed)
-	if whole {
+	if isBase {
 		keys = maps.Keys(n.all)
 	}
 	var set, removed [][]byte

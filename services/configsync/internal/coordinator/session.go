@@ -173,7 +173,7 @@ func (s *session) sweep(ctx context.Context) error {
 	}
 	if s.dirty.Swap(false) {
 		s.version.Store(next.stamp())
-		out.saving, out.whole = true, s.saved.needsBase()
+		out.saving, out.isBase = true, s.saved.needsBase()
 	}
 	for _, g := range s.allGroups() {
 		g.mu.Lock()
@@ -203,11 +203,11 @@ func (s *session) sweep(ctx context.Context) error {
 // save completes a snapshot with what a sweep has collected, and keeps it.
 func (s *session) save(next *snapshot, out *swept) error {
 	previous := s.saved
-	if out.whole {
+	if out.isBase {
 		previous = new(snapshot)
 	}
 	next.clock, s.saved = s.now(), next
-	next.write(previous, s.appendNotes(out.record, out.whole))
+	next.write(previous, s.appendNotes(out.record, out.isBase))
 	return s.file.keep(next)
 }
 
@@ -220,7 +220,7 @@ func (s *session) allGroups() []*group {
 // swept is what a sweep collects.
 type swept struct {
 	saving bool   // a snapshot is taken
-	whole  bool   // it has a new base
+	isBase bool   // its record is a new base
 	record []byte // its subscriptions
 	floors []table.Commit
 	mixed  []string

@@ -89,9 +89,9 @@ type allNotes struct {
 }
 
 // appendNotes ends the subscriptions of a record, and appends the notes.
-func (n *allNotes) appendNotes(b []byte, whole bool) []byte {
-	b = n.tallies.save(n.losses.save(packed.AppendText(b, ""), whole), whole)
-	return n.startTimes.save(n.broadcasters.save(b, whole), whole)
+func (n *allNotes) appendNotes(b []byte, isBase bool) []byte {
+	b = n.tallies.save(n.losses.save(packed.AppendText(b, ""), isBase), isBase)
+	return n.startTimes.save(n.broadcasters.save(b, isBase), isBase)
 }
 
 func (n *allNotes) readNotes(r *packed.Reader, format byte) {

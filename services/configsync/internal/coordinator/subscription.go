@@ -255,19 +255,19 @@ func (sub *subscription) sweep(now int64, out *swept) {
 // save adds to a snapshot what has changed in the subscription, or all of it.
 func (sub *subscription) save(now int64, out *swept) {
 	x := saved{group: sub.g.name, topic: sub.topic(), callers: sub.callers.list()}
-	whole := out.whole || sub.writer == nil
-	if whole {
+	isBase := out.isBase || sub.writer == nil
+	if isBase {
 		sub.writer = new(inflight.Writer)
 	}
 	for _, q := range sub.queues {
-		if whole {
+		if isBase {
 			q.MarkUnsaved()
 		}
 		if q.Changed() {
 			x.queues = append(x.queues, q)
 		}
 	}
-	if whole || len(x.queues) > 0 || sub.writer.Changed() || !slices.Equal(x.callers, sub.savedCallers) {
+	if isBase || len(x.queues) > 0 || sub.writer.Changed() || !slices.Equal(x.callers, sub.savedCallers) {
 		sub.writer.Now, sub.savedCallers = now, x.callers
 		out.record = x.append(out.record, sub.writer, format)
 	}
