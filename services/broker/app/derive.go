@@ -96,7 +96,7 @@ func (c *Config) group(d service.Deriver, m machine) (nodes []node, self int, er
 		return nodes, 0, err
 	}
 	self, err = findSelf(nodes, c.Node, m)
-	return nodes, self, err
+	return nodes, self, c.offerWitnessRole(err, m)
 }
 
 func (c *Config) single(d service.Deriver) ([]node, error) {
@@ -134,7 +134,7 @@ func (c *Config) deriveAddresses(d service.Deriver, self node) {
 	d.Default("telemetry.debugListen", self.debugAddress(), "nodes")
 	d.Default("storage.advertise", self.address(0), "nodes")
 	d.Default("storage.haAdvertise", self.reaching(c.Storage.HAListen), "nodes")
-	d.Default("configsync.advertise", self.reaching(c.ConfigSync.Listen), "nodes")
+	d.Default("configsync.advertise", c.configSyncAddress(d, self), "nodes")
 	d.Inherit("storage.advertise", "configsync.storage.address")
 	d.Inherit("configsync.advertise", "storage.configsync.address")
 	if remoting := c.ConfigSync.Remoting.Listen; remoting != "" {
@@ -147,6 +147,17 @@ func (c *Config) deriveAddresses(d service.Deriver, self node) {
 	if isLoopback(host) && len(c.Proxy.Classic.Listen) == 0 && !c.Storage.TLS.RequireClientCert {
 		d.Default("proxy.classic.allowAdmin", true, "proxy.listen")
 	}
+}
+
+// configSyncAddress is how others reach the config sync node. Peers that follow from nodes know it by the name in that
+// list, also where it listens only on the interface of the storage.
+func (c *Config) configSyncAddress(d service.Deriver, self node) string {
+	if len(c.Nodes) > 1 && !d.IsSet("configsync.peers") {
+		if host, port, err := net.SplitHostPort(c.ConfigSync.Listen); err == nil && host == self.listenOn {
+			return net.JoinHostPort(self.host, port)
+		}
+	}
+	return self.reaching(c.ConfigSync.Listen)
 }
 
 func (c *Config) deriveRoles(d service.Deriver, nodes []node, self int) {

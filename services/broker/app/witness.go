@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -15,6 +16,21 @@ const (
 )
 
 func (c *Config) hasWitness() bool { return c.Witness != "" || c.Storage.HA.Witness != "" }
+
+// offerWitnessRole adds to the error of a process that is none of the nodes that it may be meant as their witness.
+func (c *Config) offerWitnessRole(err error, m machine) error {
+	e := errdefs.As(err)
+	if e == nil || !c.hasWitness() {
+		return err
+	}
+	const start = "start it with -set storage.brokerRole=" + witnessRole
+	w, _ := parseNode("witness", cmp.Or(c.Witness, c.Storage.HA.Witness)) // deriveWitness names a wrong one
+	named, _ := parseNode("node", c.Node)
+	if sameName(named.host, w.host) || c.Node == "" && m.is(w.host) && !isLoopback(w.host) {
+		return e.WithRemedy("%s is the witness of this pair: %s", w.host, start)
+	}
+	return e.WithRemedy("%s; if this process is the witness, %s", cmp.Or(e.Remedy, "name one of nodes"), start)
+}
 
 // deriveWitness hands the witness of a pair to the storage. It refuses in the broker's own words what the storage
 // would refuse by keys that the user has not written.
