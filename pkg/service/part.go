@@ -17,6 +17,9 @@ func (e *Env) Part(name string, n int) *Env {
 	}
 }
 
+// IsPart reports whether the service runs in the process of another one.
+func (e *Env) IsPart() bool { return e.parent != nil }
+
 // Direct returns addr if other parts of the process call this service, else "": see grpcx.ServerOptions.
 func (e *Env) Direct(addr string) string {
 	if e.parent == nil {

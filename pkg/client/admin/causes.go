@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
 )
 
 // findingKind says how a finding relates to others. Of two kinds, the lower one is closer to the cause.
@@ -14,6 +16,7 @@ const (
 	nodeDown                        // a storage, a config sync node or a ledger member is not reached
 	proxyDown                       // a proxy has ceased to report
 	diskFault                       // a node cannot write
+	diskFilling                     // the disk of a node will soon be full
 	closedGroup                     // the topics of a broker group permit no send
 	nodeEffect                      // a node cannot play its role
 	peerEffect                      // a node or a proxy misses another node
@@ -38,7 +41,9 @@ func kindOf(reason string) findingKind {
 	switch code := codeOf(reason); {
 	case diskFaults[code] != "":
 		return diskFault
-	case strings.HasPrefix(code, "DEDUP_"), code == "DISK_FILLING", code == "TOPIC_TABLE_NOT_USED":
+	case code == diagnosis.ReasonDiskFilling:
+		return diskFilling
+	case strings.HasPrefix(code, "DEDUP_"), code == "TOPIC_TABLE_NOT_USED":
 		return ownCause
 	}
 	return nodeEffect
@@ -110,8 +115,7 @@ func (c *cause) explains(f Problem) bool {
 	}
 	switch f.kind {
 	case ownCause: // several nodes often report the same
-		return first.kind == ownCause && !f.Notice && first.Broker == f.Broker &&
-			(first.Reason == f.Reason || codeOf(f.Reason) == "DISK_FILLING" && codeOf(first.Reason) == "DISK_FILLING")
+		return first.kind == ownCause && !f.Notice && first.Broker == f.Broker && first.Reason == f.Reason
 	case nodeDown:
 		return f.Broker != "" && len(c.outages) > 0 && c.concerns(f.Broker) || c.hasDown(f.Address) ||
 			f.Address == "" && len(c.outages) > 0 && c.concerns("") || first.ofLedger() && f.ofLedger()
@@ -119,12 +123,15 @@ func (c *cause) explains(f Problem) bool {
 		return c.hasDown(f.Address) || first.kind == proxyDown
 	case diskFault:
 		return first.kind == diskFault && first.Broker == f.Broker && codeOf(first.Reason) == codeOf(f.Reason)
+	case diskFilling: // the nodes of a broker group fill alike
+		return (first.kind == diskFault || first.kind == diskFilling) && first.Broker == f.Broker
 	case closedGroup:
 		return false
 	case ledgerEffect:
 		return first.ofLedger()
 	default:
-		return c.concerns(f.Broker) && first.kind != ownCause && first.kind != closedGroup && !first.ofLedger()
+		harmless := first.kind == ownCause || first.kind == diskFilling || first.kind == closedGroup
+		return c.concerns(f.Broker) && !harmless && !first.ofLedger()
 	}
 }
 

@@ -121,6 +121,12 @@ func TestOneCauseIsOneProblem(t *testing.T) {
 			c.master().Reason, c.storages[1].Status.Upstream.Reason = "DISK_FULL", "DISK_FULL"
 			c.notReady("DISK_FULL")
 		}, "The disk of mq-0:10911 and mq-1:10911 is full. Sends fail."},
+		{3, func(c *scene) {
+			c.master().DiskForecast = &storagev1.DiskForecast{}
+			c.storages[2].Status.DiskForecast = &storagev1.DiskForecast{}
+		}, "The disk of mq-0:10911 and mq-2:10911 will be full within the hour. Sends work."},
+		{3, func(c *scene) { c.configSyncs[0].Status.Reason = "DISK_STALLED" }, "The disk of mq-0:10921 does not finish its " +
+			"writes. Sends work. Consumer offsets are not saved, and topics cannot be created or changed."},
 		{1, func(c *scene) { c.master().Failover = nil }, "Sends fail, because too few slaves are in sync. mq-0:10911 reports: " +
 			"sends need 1 slave in sync, and the master has 0: IN_SYNC_REPLICAS_NOT_ENOUGH."},
 		{3, func(c *scene) {

@@ -136,7 +136,7 @@ func closedToSends(copies []In[tableCopy], ownNames []string, counts map[string]
 			p.Remedy = "`mqadmin addWritePerm -b " + t.Broker + "` takes that back"
 		case !open && !retiring && len(closed) > 0:
 			p.Reason = "no topic of the broker group permits sends: " + firstNames(closed)
-			p.Remedy = "permit sends with `tandemctl topic update TOPIC --perm rw`"
+			p.Remedy = "Permit sends with `tandemctl topic update TOPIC --perm rw`."
 		default:
 			continue
 		}

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"cmp"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -76,27 +77,17 @@ func (c *cause) add(o outage) {
 	}
 }
 
-// outages lists what the broker group misses. A silent node does not say which config sync node is its own, so the
-// addresses decide.
+// outages lists what the broker group misses.
 func (b *BrokerStatus) outages() (all []outage) {
-	configSyncs := slices.DeleteFunc(slices.Clone(b.ConfigSyncs), responded)
-	configSyncs = slices.DeleteFunc(configSyncs, func(n diagnosis.ConfigSync) bool { return b.besideLiveStorage(n.Addr) })
-	var paired []string
+	beside := b.silentPairs()
 	for _, v := range b.Storages {
-		if v.Err == nil {
-			continue
+		if configSync, both := beside[v.Addr]; both {
+			all = append(all, outage{b.nameOf(v.Addr), []string{v.Addr, configSync}, true, v.Err})
+		} else if v.Err != nil {
+			all = append(all, outage{name: "the storage " + v.Addr, addresses: []string{v.Addr}, err: v.Err})
 		}
-		o := outage{name: "the storage " + v.Addr, addresses: []string{v.Addr}, err: v.Err}
-		i := slices.IndexFunc(configSyncs, func(n diagnosis.ConfigSync) bool { return n.Addr == shifted(v.Addr, toConfigSync) })
-		if i < 0 {
-			i = slices.IndexFunc(configSyncs, func(n diagnosis.ConfigSync) bool { return hostOf(n.Addr) == hostOf(v.Addr) })
-		}
-		if i >= 0 {
-			o.name, o.node, o.addresses = b.nameOf(v.Addr), true, append(o.addresses, configSyncs[i].Addr)
-			paired, configSyncs = append(paired, configSyncs[i].Addr), slices.Delete(configSyncs, i, i+1)
-		}
-		all = append(all, o)
 	}
+	paired := slices.Collect(maps.Values(beside))
 	for _, n := range b.ConfigSyncs {
 		if n.Err != nil && !slices.Contains(paired, n.Addr) {
 			all = append(all, outage{name: "the config sync node " + n.Addr, addresses: []string{n.Addr}, err: n.Err})
@@ -106,6 +97,34 @@ func (b *BrokerStatus) outages() (all []outage) {
 		all = append(all, outage{name: "the witness " + w.GetAddress(), addresses: []string{w.GetAddress()}})
 	}
 	return all
+}
+
+// silentPairs returns the silent config sync node of each silent storage that has one. Neither says which is its own,
+// so the addresses decide.
+func (b *BrokerStatus) silentPairs() map[string]string {
+	beside := map[string]string{}
+	left := slices.DeleteFunc(slices.Clone(b.ConfigSyncs), func(n diagnosis.ConfigSync) bool {
+		return n.Err == nil || b.besideLiveStorage(n.Addr)
+	})
+	for _, fits := range []func(storage, configSync string) bool{
+		func(storage, configSync string) bool { return configSync == shifted(storage, toConfigSync) },
+		func(storage, configSync string) bool { return hostOf(configSync) == hostOf(storage) },
+	} {
+		for _, v := range b.Storages {
+			i := slices.IndexFunc(left, func(n diagnosis.ConfigSync) bool { return fits(v.Addr, n.Addr) })
+			if i >= 0 && v.Err != nil && beside[v.Addr] == "" && !b.besideLiveConfigSync(v.Addr) {
+				beside[v.Addr] = left[i].Addr
+				left = slices.Delete(left, i, i+1)
+			}
+		}
+	}
+	return beside
+}
+
+func (b *BrokerStatus) besideLiveConfigSync(storage string) bool {
+	return slices.ContainsFunc(b.ConfigSyncs, func(n diagnosis.ConfigSync) bool {
+		return n.Status.GetStorageAddress() == storage
+	})
 }
 
 func (b *BrokerStatus) besideLiveStorage(configSync string) bool {

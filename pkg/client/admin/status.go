@@ -147,7 +147,8 @@ func StatusOf(storages []diagnosis.Storage) *Status {
 	return s
 }
 
-// StatusOf is the function StatusOf, and also reports a broker group whose topics are closed to sends.
+// StatusOf is the function StatusOf, and also reports what only the config sync nodes of a broker group know: topics
+// that are closed to sends, and a disk that hangs.
 func (c *Cluster) StatusOf(ctx context.Context, storages []diagnosis.Storage) *Status {
 	s := examineStorages(storages)
 	if brokers := c.Brokers(); len(brokers) == 1 && len(s.Brokers) == 1 && s.Healthy() {
@@ -156,6 +157,14 @@ func (c *Cluster) StatusOf(ctx context.Context, storages []diagnosis.Storage) *S
 		all.Wait()
 		led := &Status{Brokers: []BrokerStatus{{Name: s.Brokers[0].Name, ConfigSyncs: nodes}}}
 		c.examineTables(ctx, led, brokers)
+		for _, n := range nodes { // a storage does not notice that the disk of its config sync node hangs
+			if diskFaults[n.Status.GetReason()] != "" {
+				led.examineConfigSync(&led.Brokers[0], n)
+			}
+		}
+		if leader := led.Brokers[0].leader(); leader != nil {
+			s.Brokers[0].ConfigSyncs, s.Brokers[0].Leader = []diagnosis.ConfigSync{*leader}, leader.Addr
+		}
 		for _, p := range led.Problems {
 			p.Broker = s.Brokers[0].Name
 			s.Problems = append(s.Problems, p)

@@ -40,7 +40,7 @@ func (s *Status) headline(c *cause) string {
 		return fmt.Sprintf(diskFaults[codeOf(first.Reason)], joinAnd(places))
 	case first.kind == closedGroup:
 		return "The broker group " + first.Broker + " is read-only."
-	case codeOf(first.Reason) == "DISK_FILLING":
+	case first.kind == diskFilling:
 		return "The disk of " + joinAnd(places) + " will be full within the hour."
 	}
 	return ""
@@ -148,7 +148,7 @@ func (b *BrokerStatus) risk(c *cause) string {
 	lost := slices.ContainsFunc(c.outages, func(o outage) bool { return !strings.HasPrefix(o.name, "the config sync") })
 	spare, waits := diagnosis.SpareSlaves(master)
 	switch {
-	case master == nil, len(c.outages) == 0 && c.findings[0].kind == ownCause:
+	case master == nil, len(c.outages) == 0 && (c.findings[0].kind == ownCause || c.findings[0].kind == diskFilling):
 	case lost && waits && spare == 0:
 		return "A second failure would stop them."
 	case diagnosis.GroupReason(master) != "", lost && !b.hasFailover():
@@ -219,7 +219,7 @@ func (b *BrokerStatus) masterRemedy() string {
 	}
 	for _, v := range b.Storages {
 		if f := v.Status.GetFailover(); f != nil && !b.elects() {
-			return cmp.Or(f.GetGroupRemedy(), "start the nodes that are down")
+			return cmp.Or(diagnosis.InOwnKeys(v.Status, f.GetGroupRemedy()), "start the nodes that are down")
 		}
 	}
 	return "wait a few seconds: the broker group elects a master by itself"

@@ -49,6 +49,9 @@ func (a *app) status() *configsyncv1.StatusResponse {
 	}
 	for _, k := range entry.Kinds() {
 		out.Kinds = append(out.Kinds, a.kindStatus(k, st.Writable))
+		if a.registry.State(k).Stalled(time.Now()) {
+			out.Reason, out.Remedy = "DISK_STALLED", "check the disk of this node: a write of its tables does not end"
+		}
 	}
 	return out
 }

@@ -2,11 +2,17 @@ package app
 
 import (
 	"context"
+	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/mastership"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
 
@@ -31,11 +37,17 @@ func (s *standstill) look(underWay bool, at int64) time.Duration {
 	return time.Duration(s.looks) * lookInterval
 }
 
-// stalls says what keeps puts waiting for longer than they may.
-type stalls struct{ disk, slaves atomic.Bool }
+// stalls says what keeps puts waiting for longer than they may, and whether the disk will soon refuse them.
+type stalls struct {
+	disk, slaves atomic.Bool
+	forecast     atomic.Pointer[storagev1.DiskForecast]
+}
 
 // watchStalls keeps a.stalls current until ctx ends, in every role and also without ha.failover.
 func (a *app) watchStalls(ctx context.Context) error {
+	var forecasting sync.WaitGroup // apart from the looks, as it reads the disk, which may hang
+	defer forecasting.Wait()
+	forecasting.Go(func() { a.forecastDisk(ctx) })
 	var appends, flushes, acks standstill
 	flushDue := a.cfg.FlushCommitLogThoroughInterval + a.cfg.FlushIntervalCommitLog
 	for backoff.Sleep(ctx, lookInterval) {
@@ -50,15 +62,25 @@ func (a *app) watchStalls(ctx context.Context) error {
 	return nil
 }
 
-// diskReason returns why the disk takes no puts, or "". The link of a slave reports a full disk itself.
-func (a *app) diskReason(writable bool) string {
-	if a.stalls.disk.Load() {
-		return epoch.ReasonDiskStalled
+// diskReason returns why the disk takes no puts, or "", and what to do. The link of a slave reports a full disk itself.
+func (a *app) diskReason(writable bool) (reason, remedy string) {
+	full, _, _ := a.log.Health()
+	switch err := a.log.Refusal(); {
+	case a.stalls.disk.Load():
+		reason = epoch.ReasonDiskStalled
+	case !writable:
+	case err != nil && vfs.IsScarce(err):
+		for _, scarce := range []*errdefs.Error{vfs.ErrNoDescriptor, vfs.ErrNoMemory} {
+			if errors.Is(err, scarce) {
+				return scarce.Reason, scarce.Remedy
+			}
+		}
+	case err != nil:
+		return "APPEND_FAILED", "give the user of this process the right to write in its data directory: " + err.Error()
+	case full:
+		reason = epoch.ReasonDiskFull
 	}
-	if full, _, _ := a.log.Health(); full && writable {
-		return epoch.ReasonDiskFull
-	}
-	return ""
+	return reason, mastership.Remedy(reason)
 }
 
 // noteStall gives a reason to a slave for which puts wait in vain. Its link may look healthy for 15 s more.

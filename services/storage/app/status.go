@@ -74,8 +74,9 @@ func (a *app) status() *storagev1.StatusResponse {
 		FileSize:        a.log.FileSize(), StartedAt: timestamppb.New(a.env.Machine.Started), Version: a.env.Version,
 	}
 	out.Failover = a.failover()
-	if reason := a.diskReason(st.Writable); reason != "" && (st.Reason == "" || st.Reason == mastership.ReasonSlave) {
-		out.Reason, out.Remedy = reason, mastership.Remedy(reason)
+	reason, remedy := a.diskReason(st.Writable)
+	if reason != "" && (st.Reason == "" || st.Reason == mastership.ReasonSlave) {
+		out.Reason, out.Remedy = reason, remedy
 	}
 	if saved := st.Role.Master(); !a.cfg.HA.Failover && saved != roles[a.cfg.BrokerRole].Master() && (out.GetReason() == "" || out.GetReason() == mastership.ReasonSlave) {
 		is, other := slave, "promote"
@@ -108,6 +109,7 @@ func (a *app) status() *storagev1.StatusResponse {
 		out.Succession = &storagev1.Succession{PreviousEpoch: s.Previous, Complete: s.Complete, SameNode: s.SameNode}
 	}
 	out.WitnessedPairs = a.witnessedPairs()
+	out.DiskForecast, out.InBroker = a.stalls.forecast.Load(), a.env.IsPart()
 	a.diskStatus(out)
 	return out
 }

@@ -852,6 +852,10 @@ type StatusResponse struct {
 	Dedup *DedupStatus `protobuf:"bytes,42,opt,name=dedup,proto3" json:"dedup,omitempty"`
 	// Unset: no config sync node is known to have led, or the version does not say.
 	TablesNote *TablesNote `protobuf:"bytes,45,opt,name=tables_note,json=tablesNote,proto3" json:"tables_note,omitempty"`
+	// Unset: the disk will not be full within the hour, or the version does not say.
+	DiskForecast *DiskForecast `protobuf:"bytes,46,opt,name=disk_forecast,json=diskForecast,proto3" json:"disk_forecast,omitempty"`
+	// The storage runs within the program `broker`, whose configuration has other names for its keys.
+	InBroker bool `protobuf:"varint,47,opt,name=in_broker,json=inBroker,proto3" json:"in_broker,omitempty"`
 	// How this process checks its callers.
 	Rights        *v1.GuardStatus `protobuf:"bytes,50,opt,name=rights,proto3" json:"rights,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1161,11 +1165,80 @@ func (x *StatusResponse) GetTablesNote() *TablesNote {
 	return nil
 }
 
+func (x *StatusResponse) GetDiskForecast() *DiskForecast {
+	if x != nil {
+		return x.DiskForecast
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetInBroker() bool {
+	if x != nil {
+		return x.InBroker
+	}
+	return false
+}
+
 func (x *StatusResponse) GetRights() *v1.GuardStatus {
 	if x != nil {
 		return x.Rights
 	}
 	return nil
+}
+
+// DiskForecast says that the disk of the log fills faster than retention will free it.
+type DiskForecast struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Time until it is full at the present rate; an hour at most.
+	FullIn *durationpb.Duration `protobuf:"bytes,1,opt,name=full_in,json=fullIn,proto3" json:"full_in,omitempty"`
+	// That rate, of the log and of all other files on the disk.
+	BytesPerSecond int64 `protobuf:"varint,2,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *DiskForecast) Reset() {
+	*x = DiskForecast{}
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiskForecast) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiskForecast) ProtoMessage() {}
+
+func (x *DiskForecast) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiskForecast.ProtoReflect.Descriptor instead.
+func (*DiskForecast) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *DiskForecast) GetFullIn() *durationpb.Duration {
+	if x != nil {
+		return x.FullIn
+	}
+	return nil
+}
+
+func (x *DiskForecast) GetBytesPerSecond() int64 {
+	if x != nil {
+		return x.BytesPerSecond
+	}
+	return 0
 }
 
 // ConfigSyncStatus is what a storage knows of the config sync node beside it.
@@ -1188,7 +1261,7 @@ type ConfigSyncStatus struct {
 
 func (x *ConfigSyncStatus) Reset() {
 	*x = ConfigSyncStatus{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[8]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1200,7 +1273,7 @@ func (x *ConfigSyncStatus) String() string {
 func (*ConfigSyncStatus) ProtoMessage() {}
 
 func (x *ConfigSyncStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[8]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1213,7 +1286,7 @@ func (x *ConfigSyncStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigSyncStatus.ProtoReflect.Descriptor instead.
 func (*ConfigSyncStatus) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{8}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ConfigSyncStatus) GetAddress() string {
@@ -1291,7 +1364,7 @@ type FailoverStatus struct {
 
 func (x *FailoverStatus) Reset() {
 	*x = FailoverStatus{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[9]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1303,7 +1376,7 @@ func (x *FailoverStatus) String() string {
 func (*FailoverStatus) ProtoMessage() {}
 
 func (x *FailoverStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[9]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1316,7 +1389,7 @@ func (x *FailoverStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverStatus.ProtoReflect.Descriptor instead.
 func (*FailoverStatus) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{9}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *FailoverStatus) GetGroupReady() bool {
@@ -1424,7 +1497,7 @@ type WitnessStatus struct {
 
 func (x *WitnessStatus) Reset() {
 	*x = WitnessStatus{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[10]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1436,7 +1509,7 @@ func (x *WitnessStatus) String() string {
 func (*WitnessStatus) ProtoMessage() {}
 
 func (x *WitnessStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[10]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1449,7 +1522,7 @@ func (x *WitnessStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessStatus.ProtoReflect.Descriptor instead.
 func (*WitnessStatus) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{10}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *WitnessStatus) GetAddress() string {
@@ -1509,7 +1582,7 @@ type WitnessedPair struct {
 
 func (x *WitnessedPair) Reset() {
 	*x = WitnessedPair{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[11]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1521,7 +1594,7 @@ func (x *WitnessedPair) String() string {
 func (*WitnessedPair) ProtoMessage() {}
 
 func (x *WitnessedPair) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[11]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1534,7 +1607,7 @@ func (x *WitnessedPair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessedPair.ProtoReflect.Descriptor instead.
 func (*WitnessedPair) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{11}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *WitnessedPair) GetBrokerName() string {
@@ -1585,7 +1658,7 @@ type TopicTableStatus struct {
 
 func (x *TopicTableStatus) Reset() {
 	*x = TopicTableStatus{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[12]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1597,7 +1670,7 @@ func (x *TopicTableStatus) String() string {
 func (*TopicTableStatus) ProtoMessage() {}
 
 func (x *TopicTableStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[12]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1610,7 +1683,7 @@ func (x *TopicTableStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicTableStatus.ProtoReflect.Descriptor instead.
 func (*TopicTableStatus) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{12}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *TopicTableStatus) GetAddress() string {
@@ -1674,7 +1747,7 @@ type WatchStatusRequest struct {
 
 func (x *WatchStatusRequest) Reset() {
 	*x = WatchStatusRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[13]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1686,7 +1759,7 @@ func (x *WatchStatusRequest) String() string {
 func (*WatchStatusRequest) ProtoMessage() {}
 
 func (x *WatchStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[13]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1699,7 +1772,7 @@ func (x *WatchStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchStatusRequest.ProtoReflect.Descriptor instead.
 func (*WatchStatusRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{13}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WatchStatusRequest) GetInterval() *durationpb.Duration {
@@ -1725,7 +1798,7 @@ type WatchStatusResponse struct {
 
 func (x *WatchStatusResponse) Reset() {
 	*x = WatchStatusResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[14]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1737,7 +1810,7 @@ func (x *WatchStatusResponse) String() string {
 func (*WatchStatusResponse) ProtoMessage() {}
 
 func (x *WatchStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[14]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1750,7 +1823,7 @@ func (x *WatchStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchStatusResponse.ProtoReflect.Descriptor instead.
 func (*WatchStatusResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{14}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WatchStatusResponse) GetStatus() *StatusResponse {
@@ -1771,7 +1844,7 @@ type RangeRequest struct {
 
 func (x *RangeRequest) Reset() {
 	*x = RangeRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[15]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1783,7 +1856,7 @@ func (x *RangeRequest) String() string {
 func (*RangeRequest) ProtoMessage() {}
 
 func (x *RangeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[15]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1796,7 +1869,7 @@ func (x *RangeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeRequest.ProtoReflect.Descriptor instead.
 func (*RangeRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{15}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RangeRequest) GetFromOffset() int64 {
@@ -1824,7 +1897,7 @@ type RangeResponse struct {
 
 func (x *RangeResponse) Reset() {
 	*x = RangeResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[16]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1836,7 +1909,7 @@ func (x *RangeResponse) String() string {
 func (*RangeResponse) ProtoMessage() {}
 
 func (x *RangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[16]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1849,7 +1922,7 @@ func (x *RangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeResponse.ProtoReflect.Descriptor instead.
 func (*RangeResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{16}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RangeResponse) GetOffset() int64 {
@@ -1879,7 +1952,7 @@ type ChecksumRequest struct {
 
 func (x *ChecksumRequest) Reset() {
 	*x = ChecksumRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[17]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1891,7 +1964,7 @@ func (x *ChecksumRequest) String() string {
 func (*ChecksumRequest) ProtoMessage() {}
 
 func (x *ChecksumRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[17]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1904,7 +1977,7 @@ func (x *ChecksumRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChecksumRequest.ProtoReflect.Descriptor instead.
 func (*ChecksumRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{17}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ChecksumRequest) GetFromOffset() int64 {
@@ -1942,7 +2015,7 @@ type ChecksumResponse struct {
 
 func (x *ChecksumResponse) Reset() {
 	*x = ChecksumResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[18]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1954,7 +2027,7 @@ func (x *ChecksumResponse) String() string {
 func (*ChecksumResponse) ProtoMessage() {}
 
 func (x *ChecksumResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[18]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1967,7 +2040,7 @@ func (x *ChecksumResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChecksumResponse.ProtoReflect.Descriptor instead.
 func (*ChecksumResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{18}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ChecksumResponse) GetChecksums() []uint32 {
@@ -2006,7 +2079,7 @@ type FlushNowRequest struct {
 
 func (x *FlushNowRequest) Reset() {
 	*x = FlushNowRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[19]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2018,7 +2091,7 @@ func (x *FlushNowRequest) String() string {
 func (*FlushNowRequest) ProtoMessage() {}
 
 func (x *FlushNowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[19]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2031,7 +2104,7 @@ func (x *FlushNowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlushNowRequest.ProtoReflect.Descriptor instead.
 func (*FlushNowRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{19}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{20}
 }
 
 type FlushNowResponse struct {
@@ -2043,7 +2116,7 @@ type FlushNowResponse struct {
 
 func (x *FlushNowResponse) Reset() {
 	*x = FlushNowResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[20]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2055,7 +2128,7 @@ func (x *FlushNowResponse) String() string {
 func (*FlushNowResponse) ProtoMessage() {}
 
 func (x *FlushNowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[20]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2068,7 +2141,7 @@ func (x *FlushNowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlushNowResponse.ProtoReflect.Descriptor instead.
 func (*FlushNowResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{20}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FlushNowResponse) GetFlushedOffset() int64 {
@@ -2092,7 +2165,7 @@ type PromoteRequest struct {
 
 func (x *PromoteRequest) Reset() {
 	*x = PromoteRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[21]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2104,7 +2177,7 @@ func (x *PromoteRequest) String() string {
 func (*PromoteRequest) ProtoMessage() {}
 
 func (x *PromoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[21]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2117,7 +2190,7 @@ func (x *PromoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteRequest.ProtoReflect.Descriptor instead.
 func (*PromoteRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{21}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PromoteRequest) GetForce() bool {
@@ -2144,7 +2217,7 @@ type PromoteResponse struct {
 
 func (x *PromoteResponse) Reset() {
 	*x = PromoteResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[22]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2156,7 +2229,7 @@ func (x *PromoteResponse) String() string {
 func (*PromoteResponse) ProtoMessage() {}
 
 func (x *PromoteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[22]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2169,7 +2242,7 @@ func (x *PromoteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteResponse.ProtoReflect.Descriptor instead.
 func (*PromoteResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{22}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PromoteResponse) GetEpoch() int64 {
@@ -2215,7 +2288,7 @@ type DemoteRequest struct {
 
 func (x *DemoteRequest) Reset() {
 	*x = DemoteRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[23]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2227,7 +2300,7 @@ func (x *DemoteRequest) String() string {
 func (*DemoteRequest) ProtoMessage() {}
 
 func (x *DemoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[23]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2240,7 +2313,7 @@ func (x *DemoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DemoteRequest.ProtoReflect.Descriptor instead.
 func (*DemoteRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{23}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{24}
 }
 
 type DemoteResponse struct {
@@ -2257,7 +2330,7 @@ type DemoteResponse struct {
 
 func (x *DemoteResponse) Reset() {
 	*x = DemoteResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[24]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2269,7 +2342,7 @@ func (x *DemoteResponse) String() string {
 func (*DemoteResponse) ProtoMessage() {}
 
 func (x *DemoteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[24]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2282,7 +2355,7 @@ func (x *DemoteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DemoteResponse.ProtoReflect.Descriptor instead.
 func (*DemoteResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{24}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DemoteResponse) GetEndOffset() int64 {
@@ -2314,7 +2387,7 @@ type ListRollbacksRequest struct {
 
 func (x *ListRollbacksRequest) Reset() {
 	*x = ListRollbacksRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[25]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2326,7 +2399,7 @@ func (x *ListRollbacksRequest) String() string {
 func (*ListRollbacksRequest) ProtoMessage() {}
 
 func (x *ListRollbacksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[25]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2339,7 +2412,7 @@ func (x *ListRollbacksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRollbacksRequest.ProtoReflect.Descriptor instead.
 func (*ListRollbacksRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{25}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{26}
 }
 
 type ListRollbacksResponse struct {
@@ -2351,7 +2424,7 @@ type ListRollbacksResponse struct {
 
 func (x *ListRollbacksResponse) Reset() {
 	*x = ListRollbacksResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[26]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2363,7 +2436,7 @@ func (x *ListRollbacksResponse) String() string {
 func (*ListRollbacksResponse) ProtoMessage() {}
 
 func (x *ListRollbacksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[26]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2376,7 +2449,7 @@ func (x *ListRollbacksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRollbacksResponse.ProtoReflect.Descriptor instead.
 func (*ListRollbacksResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{26}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListRollbacksResponse) GetRollbacks() []*Rollback {
@@ -2398,7 +2471,7 @@ type ReadRollbackRequest struct {
 
 func (x *ReadRollbackRequest) Reset() {
 	*x = ReadRollbackRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[27]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2410,7 +2483,7 @@ func (x *ReadRollbackRequest) String() string {
 func (*ReadRollbackRequest) ProtoMessage() {}
 
 func (x *ReadRollbackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[27]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2423,7 +2496,7 @@ func (x *ReadRollbackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRollbackRequest.ProtoReflect.Descriptor instead.
 func (*ReadRollbackRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{27}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReadRollbackRequest) GetName() string {
@@ -2456,7 +2529,7 @@ type ReadRollbackResponse struct {
 
 func (x *ReadRollbackResponse) Reset() {
 	*x = ReadRollbackResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[28]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2468,7 +2541,7 @@ func (x *ReadRollbackResponse) String() string {
 func (*ReadRollbackResponse) ProtoMessage() {}
 
 func (x *ReadRollbackResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[28]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2481,7 +2554,7 @@ func (x *ReadRollbackResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRollbackResponse.ProtoReflect.Descriptor instead.
 func (*ReadRollbackResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{28}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ReadRollbackResponse) GetOffset() int64 {
@@ -2525,7 +2598,7 @@ type RollbackGap struct {
 
 func (x *RollbackGap) Reset() {
 	*x = RollbackGap{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[29]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2537,7 +2610,7 @@ func (x *RollbackGap) String() string {
 func (*RollbackGap) ProtoMessage() {}
 
 func (x *RollbackGap) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[29]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2550,7 +2623,7 @@ func (x *RollbackGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackGap.ProtoReflect.Descriptor instead.
 func (*RollbackGap) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{29}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RollbackGap) GetFromOffset() int64 {
@@ -2589,7 +2662,7 @@ type IndexStatus struct {
 
 func (x *IndexStatus) Reset() {
 	*x = IndexStatus{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[30]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2601,7 +2674,7 @@ func (x *IndexStatus) String() string {
 func (*IndexStatus) ProtoMessage() {}
 
 func (x *IndexStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[30]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2614,7 +2687,7 @@ func (x *IndexStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IndexStatus.ProtoReflect.Descriptor instead.
 func (*IndexStatus) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{30}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *IndexStatus) GetName() string {
@@ -2660,7 +2733,7 @@ type DedupStatus struct {
 
 func (x *DedupStatus) Reset() {
 	*x = DedupStatus{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[31]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2672,7 +2745,7 @@ func (x *DedupStatus) String() string {
 func (*DedupStatus) ProtoMessage() {}
 
 func (x *DedupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[31]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2685,7 +2758,7 @@ func (x *DedupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DedupStatus.ProtoReflect.Descriptor instead.
 func (*DedupStatus) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{31}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DedupStatus) GetTopics() int32 {
@@ -2752,7 +2825,7 @@ type Succession struct {
 
 func (x *Succession) Reset() {
 	*x = Succession{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[32]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2764,7 +2837,7 @@ func (x *Succession) String() string {
 func (*Succession) ProtoMessage() {}
 
 func (x *Succession) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[32]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2777,7 +2850,7 @@ func (x *Succession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Succession.ProtoReflect.Descriptor instead.
 func (*Succession) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{32}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Succession) GetPreviousEpoch() int64 {
@@ -2864,7 +2937,7 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"fromOffset\x12\x1b\n" +
 	"\tto_offset\x18\x02 \x01(\x03R\btoOffset\x12\x12\n" +
 	"\x04unit\x18\x03 \x01(\tR\x04unit\x12\x19\n" +
-	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\xdc\x0f\n" +
+	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\xbf\x10\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -2915,11 +2988,16 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\x0fwitnessed_pairs\x18) \x03(\v2 .tandem.storage.v1.WitnessedPairR\x0ewitnessedPairs\x124\n" +
 	"\x05dedup\x18* \x01(\v2\x1e.tandem.storage.v1.DedupStatusR\x05dedup\x12>\n" +
 	"\vtables_note\x18- \x01(\v2\x1d.tandem.storage.v1.TablesNoteR\n" +
-	"tablesNote\x124\n" +
+	"tablesNote\x12D\n" +
+	"\rdisk_forecast\x18. \x01(\v2\x1f.tandem.storage.v1.DiskForecastR\fdiskForecast\x12\x1b\n" +
+	"\tin_broker\x18/ \x01(\bR\binBroker\x124\n" +
 	"\x06rights\x182 \x01(\v2\x1c.tandem.authz.v1.GuardStatusR\x06rights\x1a@\n" +
 	"\x12OtherRequiredEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x03R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"\xd5\x01\n" +
+	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"l\n" +
+	"\fDiskForecast\x122\n" +
+	"\afull_in\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x06fullIn\x12(\n" +
+	"\x10bytes_per_second\x18\x02 \x01(\x03R\x0ebytesPerSecond\"\xd5\x01\n" +
 	"\x10ConfigSyncStatus\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
@@ -3078,7 +3156,7 @@ func file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_storage_v1_storage_admin_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tandem_storage_v1_storage_admin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_tandem_storage_v1_storage_admin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_tandem_storage_v1_storage_admin_service_proto_goTypes = []any{
 	(Role)(0),                     // 0: tandem.storage.v1.Role
 	(LinkState)(0),                // 1: tandem.storage.v1.LinkState
@@ -3090,119 +3168,122 @@ var file_tandem_storage_v1_storage_admin_service_proto_goTypes = []any{
 	(*KnownDamage)(nil),           // 7: tandem.storage.v1.KnownDamage
 	(*DamagedPlace)(nil),          // 8: tandem.storage.v1.DamagedPlace
 	(*StatusResponse)(nil),        // 9: tandem.storage.v1.StatusResponse
-	(*ConfigSyncStatus)(nil),      // 10: tandem.storage.v1.ConfigSyncStatus
-	(*FailoverStatus)(nil),        // 11: tandem.storage.v1.FailoverStatus
-	(*WitnessStatus)(nil),         // 12: tandem.storage.v1.WitnessStatus
-	(*WitnessedPair)(nil),         // 13: tandem.storage.v1.WitnessedPair
-	(*TopicTableStatus)(nil),      // 14: tandem.storage.v1.TopicTableStatus
-	(*WatchStatusRequest)(nil),    // 15: tandem.storage.v1.WatchStatusRequest
-	(*WatchStatusResponse)(nil),   // 16: tandem.storage.v1.WatchStatusResponse
-	(*RangeRequest)(nil),          // 17: tandem.storage.v1.RangeRequest
-	(*RangeResponse)(nil),         // 18: tandem.storage.v1.RangeResponse
-	(*ChecksumRequest)(nil),       // 19: tandem.storage.v1.ChecksumRequest
-	(*ChecksumResponse)(nil),      // 20: tandem.storage.v1.ChecksumResponse
-	(*FlushNowRequest)(nil),       // 21: tandem.storage.v1.FlushNowRequest
-	(*FlushNowResponse)(nil),      // 22: tandem.storage.v1.FlushNowResponse
-	(*PromoteRequest)(nil),        // 23: tandem.storage.v1.PromoteRequest
-	(*PromoteResponse)(nil),       // 24: tandem.storage.v1.PromoteResponse
-	(*DemoteRequest)(nil),         // 25: tandem.storage.v1.DemoteRequest
-	(*DemoteResponse)(nil),        // 26: tandem.storage.v1.DemoteResponse
-	(*ListRollbacksRequest)(nil),  // 27: tandem.storage.v1.ListRollbacksRequest
-	(*ListRollbacksResponse)(nil), // 28: tandem.storage.v1.ListRollbacksResponse
-	(*ReadRollbackRequest)(nil),   // 29: tandem.storage.v1.ReadRollbackRequest
-	(*ReadRollbackResponse)(nil),  // 30: tandem.storage.v1.ReadRollbackResponse
-	(*RollbackGap)(nil),           // 31: tandem.storage.v1.RollbackGap
-	(*IndexStatus)(nil),           // 32: tandem.storage.v1.IndexStatus
-	(*DedupStatus)(nil),           // 33: tandem.storage.v1.DedupStatus
-	(*Succession)(nil),            // 34: tandem.storage.v1.Succession
-	nil,                           // 35: tandem.storage.v1.StatusResponse.OtherRequiredEntry
-	(*durationpb.Duration)(nil),   // 36: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 37: google.protobuf.Timestamp
-	(*Epoch)(nil),                 // 38: tandem.storage.v1.Epoch
-	(*RequiredInForce)(nil),       // 39: tandem.storage.v1.RequiredInForce
-	(*RetentionStatus)(nil),       // 40: tandem.storage.v1.RetentionStatus
-	(*StartedAnew)(nil),           // 41: tandem.storage.v1.StartedAnew
-	(*DeliveryStatus)(nil),        // 42: tandem.storage.v1.DeliveryStatus
-	(*TablesNote)(nil),            // 43: tandem.storage.v1.TablesNote
-	(*v1.GuardStatus)(nil),        // 44: tandem.authz.v1.GuardStatus
-	(*StoredMessage)(nil),         // 45: tandem.storage.v1.StoredMessage
-	(*ScrubRequest)(nil),          // 46: tandem.storage.v1.ScrubRequest
-	(*RepairRequest)(nil),         // 47: tandem.storage.v1.RepairRequest
-	(*ScrubResponse)(nil),         // 48: tandem.storage.v1.ScrubResponse
-	(*RepairResponse)(nil),        // 49: tandem.storage.v1.RepairResponse
+	(*DiskForecast)(nil),          // 10: tandem.storage.v1.DiskForecast
+	(*ConfigSyncStatus)(nil),      // 11: tandem.storage.v1.ConfigSyncStatus
+	(*FailoverStatus)(nil),        // 12: tandem.storage.v1.FailoverStatus
+	(*WitnessStatus)(nil),         // 13: tandem.storage.v1.WitnessStatus
+	(*WitnessedPair)(nil),         // 14: tandem.storage.v1.WitnessedPair
+	(*TopicTableStatus)(nil),      // 15: tandem.storage.v1.TopicTableStatus
+	(*WatchStatusRequest)(nil),    // 16: tandem.storage.v1.WatchStatusRequest
+	(*WatchStatusResponse)(nil),   // 17: tandem.storage.v1.WatchStatusResponse
+	(*RangeRequest)(nil),          // 18: tandem.storage.v1.RangeRequest
+	(*RangeResponse)(nil),         // 19: tandem.storage.v1.RangeResponse
+	(*ChecksumRequest)(nil),       // 20: tandem.storage.v1.ChecksumRequest
+	(*ChecksumResponse)(nil),      // 21: tandem.storage.v1.ChecksumResponse
+	(*FlushNowRequest)(nil),       // 22: tandem.storage.v1.FlushNowRequest
+	(*FlushNowResponse)(nil),      // 23: tandem.storage.v1.FlushNowResponse
+	(*PromoteRequest)(nil),        // 24: tandem.storage.v1.PromoteRequest
+	(*PromoteResponse)(nil),       // 25: tandem.storage.v1.PromoteResponse
+	(*DemoteRequest)(nil),         // 26: tandem.storage.v1.DemoteRequest
+	(*DemoteResponse)(nil),        // 27: tandem.storage.v1.DemoteResponse
+	(*ListRollbacksRequest)(nil),  // 28: tandem.storage.v1.ListRollbacksRequest
+	(*ListRollbacksResponse)(nil), // 29: tandem.storage.v1.ListRollbacksResponse
+	(*ReadRollbackRequest)(nil),   // 30: tandem.storage.v1.ReadRollbackRequest
+	(*ReadRollbackResponse)(nil),  // 31: tandem.storage.v1.ReadRollbackResponse
+	(*RollbackGap)(nil),           // 32: tandem.storage.v1.RollbackGap
+	(*IndexStatus)(nil),           // 33: tandem.storage.v1.IndexStatus
+	(*DedupStatus)(nil),           // 34: tandem.storage.v1.DedupStatus
+	(*Succession)(nil),            // 35: tandem.storage.v1.Succession
+	nil,                           // 36: tandem.storage.v1.StatusResponse.OtherRequiredEntry
+	(*durationpb.Duration)(nil),   // 37: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 38: google.protobuf.Timestamp
+	(*Epoch)(nil),                 // 39: tandem.storage.v1.Epoch
+	(*RequiredInForce)(nil),       // 40: tandem.storage.v1.RequiredInForce
+	(*RetentionStatus)(nil),       // 41: tandem.storage.v1.RetentionStatus
+	(*StartedAnew)(nil),           // 42: tandem.storage.v1.StartedAnew
+	(*DeliveryStatus)(nil),        // 43: tandem.storage.v1.DeliveryStatus
+	(*TablesNote)(nil),            // 44: tandem.storage.v1.TablesNote
+	(*v1.GuardStatus)(nil),        // 45: tandem.authz.v1.GuardStatus
+	(*StoredMessage)(nil),         // 46: tandem.storage.v1.StoredMessage
+	(*ScrubRequest)(nil),          // 47: tandem.storage.v1.ScrubRequest
+	(*RepairRequest)(nil),         // 48: tandem.storage.v1.RepairRequest
+	(*ScrubResponse)(nil),         // 49: tandem.storage.v1.ScrubResponse
+	(*RepairResponse)(nil),        // 50: tandem.storage.v1.RepairResponse
 }
 var file_tandem_storage_v1_storage_admin_service_proto_depIdxs = []int32{
 	1,  // 0: tandem.storage.v1.SlaveStatus.state:type_name -> tandem.storage.v1.LinkState
-	36, // 1: tandem.storage.v1.SlaveStatus.lag:type_name -> google.protobuf.Duration
-	37, // 2: tandem.storage.v1.SlaveStatus.last_report:type_name -> google.protobuf.Timestamp
-	37, // 3: tandem.storage.v1.SlaveStatus.connected_at:type_name -> google.protobuf.Timestamp
+	37, // 1: tandem.storage.v1.SlaveStatus.lag:type_name -> google.protobuf.Duration
+	38, // 2: tandem.storage.v1.SlaveStatus.last_report:type_name -> google.protobuf.Timestamp
+	38, // 3: tandem.storage.v1.SlaveStatus.connected_at:type_name -> google.protobuf.Timestamp
 	1,  // 4: tandem.storage.v1.UpstreamStatus.state:type_name -> tandem.storage.v1.LinkState
-	37, // 5: tandem.storage.v1.UpstreamStatus.last_receive:type_name -> google.protobuf.Timestamp
-	37, // 6: tandem.storage.v1.UpstreamStatus.connected_at:type_name -> google.protobuf.Timestamp
+	38, // 5: tandem.storage.v1.UpstreamStatus.last_receive:type_name -> google.protobuf.Timestamp
+	38, // 6: tandem.storage.v1.UpstreamStatus.connected_at:type_name -> google.protobuf.Timestamp
 	8,  // 7: tandem.storage.v1.KnownDamage.places:type_name -> tandem.storage.v1.DamagedPlace
 	0,  // 8: tandem.storage.v1.StatusResponse.role:type_name -> tandem.storage.v1.Role
 	3,  // 9: tandem.storage.v1.StatusResponse.watermarks:type_name -> tandem.storage.v1.Watermarks
-	38, // 10: tandem.storage.v1.StatusResponse.epochs:type_name -> tandem.storage.v1.Epoch
+	39, // 10: tandem.storage.v1.StatusResponse.epochs:type_name -> tandem.storage.v1.Epoch
 	4,  // 11: tandem.storage.v1.StatusResponse.slaves:type_name -> tandem.storage.v1.SlaveStatus
 	5,  // 12: tandem.storage.v1.StatusResponse.upstream:type_name -> tandem.storage.v1.UpstreamStatus
 	6,  // 13: tandem.storage.v1.StatusResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
-	37, // 14: tandem.storage.v1.StatusResponse.started_at:type_name -> google.protobuf.Timestamp
+	38, // 14: tandem.storage.v1.StatusResponse.started_at:type_name -> google.protobuf.Timestamp
 	7,  // 15: tandem.storage.v1.StatusResponse.damage:type_name -> tandem.storage.v1.KnownDamage
-	14, // 16: tandem.storage.v1.StatusResponse.topic_table:type_name -> tandem.storage.v1.TopicTableStatus
-	35, // 17: tandem.storage.v1.StatusResponse.other_required:type_name -> tandem.storage.v1.StatusResponse.OtherRequiredEntry
-	39, // 18: tandem.storage.v1.StatusResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
-	11, // 19: tandem.storage.v1.StatusResponse.failover:type_name -> tandem.storage.v1.FailoverStatus
-	40, // 20: tandem.storage.v1.StatusResponse.retention:type_name -> tandem.storage.v1.RetentionStatus
-	41, // 21: tandem.storage.v1.StatusResponse.started_anew:type_name -> tandem.storage.v1.StartedAnew
-	32, // 22: tandem.storage.v1.StatusResponse.indexes:type_name -> tandem.storage.v1.IndexStatus
-	42, // 23: tandem.storage.v1.StatusResponse.delivery:type_name -> tandem.storage.v1.DeliveryStatus
-	10, // 24: tandem.storage.v1.StatusResponse.config_sync:type_name -> tandem.storage.v1.ConfigSyncStatus
-	34, // 25: tandem.storage.v1.StatusResponse.succession:type_name -> tandem.storage.v1.Succession
-	13, // 26: tandem.storage.v1.StatusResponse.witnessed_pairs:type_name -> tandem.storage.v1.WitnessedPair
-	33, // 27: tandem.storage.v1.StatusResponse.dedup:type_name -> tandem.storage.v1.DedupStatus
-	43, // 28: tandem.storage.v1.StatusResponse.tables_note:type_name -> tandem.storage.v1.TablesNote
-	44, // 29: tandem.storage.v1.StatusResponse.rights:type_name -> tandem.authz.v1.GuardStatus
-	37, // 30: tandem.storage.v1.ConfigSyncStatus.stands_in_since:type_name -> google.protobuf.Timestamp
-	36, // 31: tandem.storage.v1.FailoverStatus.silence:type_name -> google.protobuf.Duration
-	36, // 32: tandem.storage.v1.FailoverStatus.timeout:type_name -> google.protobuf.Duration
-	12, // 33: tandem.storage.v1.FailoverStatus.witness:type_name -> tandem.storage.v1.WitnessStatus
-	37, // 34: tandem.storage.v1.WitnessedPair.last_call:type_name -> google.protobuf.Timestamp
-	37, // 35: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
-	36, // 36: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
-	9,  // 37: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
-	0,  // 38: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
-	6,  // 39: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
-	45, // 40: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	31, // 41: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
-	36, // 42: tandem.storage.v1.DedupStatus.longest_window:type_name -> google.protobuf.Duration
-	36, // 43: tandem.storage.v1.DedupStatus.shortened_to:type_name -> google.protobuf.Duration
-	2,  // 44: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
-	15, // 45: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
-	17, // 46: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
-	19, // 47: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
-	21, // 48: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
-	23, // 49: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
-	25, // 50: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
-	27, // 51: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
-	29, // 52: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
-	46, // 53: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
-	47, // 54: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
-	9,  // 55: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
-	16, // 56: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
-	18, // 57: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
-	20, // 58: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
-	22, // 59: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
-	24, // 60: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
-	26, // 61: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
-	28, // 62: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
-	30, // 63: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
-	48, // 64: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
-	49, // 65: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
-	55, // [55:66] is the sub-list for method output_type
-	44, // [44:55] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	15, // 16: tandem.storage.v1.StatusResponse.topic_table:type_name -> tandem.storage.v1.TopicTableStatus
+	36, // 17: tandem.storage.v1.StatusResponse.other_required:type_name -> tandem.storage.v1.StatusResponse.OtherRequiredEntry
+	40, // 18: tandem.storage.v1.StatusResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
+	12, // 19: tandem.storage.v1.StatusResponse.failover:type_name -> tandem.storage.v1.FailoverStatus
+	41, // 20: tandem.storage.v1.StatusResponse.retention:type_name -> tandem.storage.v1.RetentionStatus
+	42, // 21: tandem.storage.v1.StatusResponse.started_anew:type_name -> tandem.storage.v1.StartedAnew
+	33, // 22: tandem.storage.v1.StatusResponse.indexes:type_name -> tandem.storage.v1.IndexStatus
+	43, // 23: tandem.storage.v1.StatusResponse.delivery:type_name -> tandem.storage.v1.DeliveryStatus
+	11, // 24: tandem.storage.v1.StatusResponse.config_sync:type_name -> tandem.storage.v1.ConfigSyncStatus
+	35, // 25: tandem.storage.v1.StatusResponse.succession:type_name -> tandem.storage.v1.Succession
+	14, // 26: tandem.storage.v1.StatusResponse.witnessed_pairs:type_name -> tandem.storage.v1.WitnessedPair
+	34, // 27: tandem.storage.v1.StatusResponse.dedup:type_name -> tandem.storage.v1.DedupStatus
+	44, // 28: tandem.storage.v1.StatusResponse.tables_note:type_name -> tandem.storage.v1.TablesNote
+	10, // 29: tandem.storage.v1.StatusResponse.disk_forecast:type_name -> tandem.storage.v1.DiskForecast
+	45, // 30: tandem.storage.v1.StatusResponse.rights:type_name -> tandem.authz.v1.GuardStatus
+	37, // 31: tandem.storage.v1.DiskForecast.full_in:type_name -> google.protobuf.Duration
+	38, // 32: tandem.storage.v1.ConfigSyncStatus.stands_in_since:type_name -> google.protobuf.Timestamp
+	37, // 33: tandem.storage.v1.FailoverStatus.silence:type_name -> google.protobuf.Duration
+	37, // 34: tandem.storage.v1.FailoverStatus.timeout:type_name -> google.protobuf.Duration
+	13, // 35: tandem.storage.v1.FailoverStatus.witness:type_name -> tandem.storage.v1.WitnessStatus
+	38, // 36: tandem.storage.v1.WitnessedPair.last_call:type_name -> google.protobuf.Timestamp
+	38, // 37: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
+	37, // 38: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
+	9,  // 39: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
+	0,  // 40: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
+	6,  // 41: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
+	46, // 42: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	32, // 43: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
+	37, // 44: tandem.storage.v1.DedupStatus.longest_window:type_name -> google.protobuf.Duration
+	37, // 45: tandem.storage.v1.DedupStatus.shortened_to:type_name -> google.protobuf.Duration
+	2,  // 46: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
+	16, // 47: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
+	18, // 48: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
+	20, // 49: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
+	22, // 50: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
+	24, // 51: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
+	26, // 52: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
+	28, // 53: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
+	30, // 54: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
+	47, // 55: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
+	48, // 56: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
+	9,  // 57: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
+	17, // 58: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
+	19, // 59: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
+	21, // 60: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
+	23, // 61: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
+	25, // 62: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
+	27, // 63: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
+	29, // 64: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
+	31, // 65: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
+	49, // 66: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
+	50, // 67: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
+	57, // [57:68] is the sub-list for method output_type
+	46, // [46:57] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_storage_admin_service_proto_init() }
@@ -3222,7 +3303,7 @@ func file_tandem_storage_v1_storage_admin_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_storage_v1_storage_admin_service_proto_rawDesc), len(file_tandem_storage_v1_storage_admin_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   34,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

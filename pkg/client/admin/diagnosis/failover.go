@@ -67,6 +67,8 @@ func Groups(all []Storage) (groups []Group) {
 			g.Failover = "not ready; no master serves, and the group cannot elect one"
 			g.Findings = []Finding{{reason, f.GetGroupRemedy()}}
 		}
+		g.Failover = InOwnKeys(s, g.Failover)
+		findings(g.Findings).nameKeys(s)
 		groups = append(groups, g)
 	}
 	return groups

@@ -42,7 +42,11 @@ func Examine(v Storage, now time.Time) (r Report) {
 	r.Other.peers(s)
 	r.Other.witness(s)
 	r.Other.standIn(s, now)
+	r.Other.filling(s.GetDiskForecast())
 	r.Other.losses(v.Addr, s)
+	for _, f := range []findings{r.Role, r.Upstream, r.Slaves, r.Retention, r.Other} {
+		f.nameKeys(s)
+	}
 	return r
 }
 
@@ -51,7 +55,19 @@ func AboutOthers(v Storage, now time.Time) []Finding {
 	var f findings
 	f.peers(v.Status)
 	f.standIn(v.Status, now)
+	f.nameKeys(v.Status)
 	return f
+}
+
+// ReasonDiskFilling is the reason of a storage whose disk will be full within the hour.
+const ReasonDiskFilling = "DISK_FILLING"
+
+func (f *findings) filling(d *storagev1.DiskForecast) {
+	if d != nil {
+		f.add(fmt.Sprintf("the disk fills at %s/s and will be full in about %s: %s", human.Size(d.GetBytesPerSecond()),
+			human.Plural(max(1, int(d.GetFullIn().AsDuration().Round(time.Minute).Minutes())), "minute"), ReasonDiskFilling),
+			"free space on the disk or enlarge it, or keep fewer messages: set maxLogSize, or lower fileReservedTime")
+	}
 }
 
 func (f *findings) standIn(s *client.NodeStatus, now time.Time) {
@@ -93,8 +109,8 @@ func (f *findings) inSync(s *client.NodeStatus) {
 }
 
 // Healthy reports whether all nodes serve, replicate and keep the windows of their topics, their config sync nodes
-// work, and their groups would survive the loss of the master where failover is on. Damage, a disk that is
-// nearly full and truncations do not count.
+// work, and their groups would survive the loss of the master where failover is on. Damage and truncations do not
+// count, nor does a disk that is nearly full, unless it will be full within the hour.
 func Healthy(all []Storage) bool {
 	return !slices.ContainsFunc(all, func(v Storage) bool { return hindered(v.Status) || LacksConfigSync(v) }) &&
 		!slices.ContainsFunc(bestInformed(all), func(s *client.NodeStatus) bool {
@@ -157,7 +173,7 @@ func (f *findings) delivery(d *storagev1.DeliveryStatus) {
 	const usualDelay = 2 * time.Second
 	if behind := time.Duration(d.GetBehindMs()) * time.Millisecond; d.GetDelivering() && behind > usualDelay {
 		f.add("delayed messages are delivered "+human.Duration(behind)+" late",
-			"wait if many were due at once; else look at the slaves and the disk, as deliveries are puts")
+			"wait if many were due at once; else look at the slaves and the disk, as deliveries are stored like sends")
 	}
 	if n := d.GetUndeliverable(); n > 0 {
 		f.add(human.Plural(int(n), "undeliverable message")+" set aside since the start", "the storage's log says why")
@@ -174,7 +190,7 @@ const reasonRole = "ROLE_NOT_AS_CONFIGURED"
 func hindered(s *client.NodeStatus) bool {
 	r, master := s.GetReason(), s.GetRole() != storagev1.Role_ROLE_SLAVE && !WitnessOnly(s)
 	return master && !s.GetOpen() || r != "" && r != reasonSlave && r != reasonRole || shortened(s) ||
-		lacksSlaves(s) ||
+		lacksSlaves(s) || s.GetDiskForecast() != nil ||
 		s.GetUpstream().GetReason() != "" || s.GetFailover().GetWitness().GetReason() != "" ||
 		slices.ContainsFunc(s.GetSlaves(), func(l *storagev1.SlaveStatus) bool { return l.GetReason() != "" })
 }
@@ -187,6 +203,9 @@ func Hindrances(s *client.NodeStatus) []string {
 	}
 	for _, l := range s.GetSlaves() {
 		all = append(all, l.GetReason())
+	}
+	if s.GetDiskForecast() != nil {
+		all = append(all, ReasonDiskFilling)
 	}
 	if lacksSlaves(s) {
 		all = append(all, reasonTooFew)
@@ -248,7 +267,7 @@ func (f *findings) losses(addr string, s *client.NodeStatus) {
 			"update the storage, or give the folder back to RocketMQ")
 	}
 	if s.GetDiskFree() < s.GetFileSize() {
-		f.add(fmt.Sprintf("the disk has no room for another log file (%s): puts answer DISK_FULL once the last one is full", human.Size(s.GetFileSize())),
+		f.add(fmt.Sprintf("the disk has no room for another log file (%s): sends fail with DISK_FULL once the last one is full", human.Size(s.GetFileSize())),
 			"free some space on it, or enlarge it; an empty log can take a lower mappedFileSizeCommitLog")
 	}
 	if !s.GetWhole() && s.GetWatermarks().GetWrittenOffset() > 0 {

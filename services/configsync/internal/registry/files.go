@@ -25,6 +25,18 @@ type KindState struct {
 	LastSave     time.Time     // of the JSON file, by this process
 	SaveError    error         // of the last try
 	JournalBytes int64         // of the segment that is written
+
+	// Since when a change is being written to the journal, and the JSON file is being written; zero: it is not.
+	Recording, Flushing time.Time
+}
+
+// A write that takes longer shows a disk that hangs. A JSON file may have a hundred megabytes.
+const recordPatience, flushPatience = 10 * time.Second, time.Minute
+
+// Stalled reports whether a write has been under way for too long.
+func (k KindState) Stalled(now time.Time) bool {
+	return !k.Recording.IsZero() && now.Sub(k.Recording) > recordPatience ||
+		!k.Flushing.IsZero() && now.Sub(k.Flushing) > flushPatience
 }
 
 // State returns what an operator wants to know of a kind.
@@ -60,6 +72,8 @@ func (s *store) flush(ctx context.Context) error {
 	if err := s.turn(ctx); err != nil {
 		return err
 	}
+	s.note(func(k *KindState) { k.Flushing = time.Now() })
+	defer s.note(func(k *KindState) { k.Flushing = time.Time{} })
 	t, due, err := s.begin()
 	<-s.writer
 	if err == nil && !due {

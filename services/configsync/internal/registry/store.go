@@ -172,7 +172,10 @@ func (s *store) save(start, next *table.Table, healed bool) error {
 		return err
 	}
 	if next.Version() != start.Version() || next.Sum() != start.Sum() || healed {
-		if err := s.record(start, next, healed); err != nil {
+		s.note(func(k *KindState) { k.Recording = time.Now() })
+		err := s.record(start, next, healed)
+		s.note(func(k *KindState) { k.Recording = time.Time{} })
+		if err != nil {
 			if errors.Is(err, journal.ErrFault) {
 				return s.r.fail(err)
 			}

@@ -2,6 +2,7 @@ package commitlog
 
 import (
 	"errors"
+	"io/fs"
 	"syscall"
 	"time"
 
@@ -15,6 +16,7 @@ const fullFor = time.Second
 // noteAppend remembers whether the last append found space. A read-only disk ends the log also where only a new file was
 // refused: a master would otherwise keep its role, and refuse every put. l.mu is held.
 func (l *Log) noteAppend(err error) {
+	l.noteRefusal(err)
 	switch {
 	case err != nil && vfs.IsScarce(err):
 		now := time.Now()
@@ -24,6 +26,35 @@ func (l *Log) noteAppend(err error) {
 	case err == nil && l.noSpace.Load() != nil:
 		l.noSpace.Store(nil)
 	}
+}
+
+// refusedFor is how long a refused append counts, if no further append comes that shows whether its cause is gone.
+const refusedFor = time.Minute
+
+// refusal is an append for which the system has denied a file.
+type refusal struct {
+	err error
+	at  time.Time
+}
+
+func (l *Log) noteRefusal(err error) {
+	switch {
+	case err == nil:
+		if l.refusal.Load() != nil {
+			l.refusal.Store(nil)
+		}
+	case errors.Is(err, fs.ErrPermission), vfs.IsScarce(err) && !errors.Is(err, vfs.ErrNoSpace):
+		l.refusal.Store(&refusal{err, time.Now()})
+	}
+}
+
+// Refusal returns the error of the last append if that has lately failed for want of a permission, a descriptor or
+// memory; else nil.
+func (l *Log) Refusal() error {
+	if r := l.refusal.Load(); r != nil && time.Since(r.at) < refusedFor {
+		return r.err
+	}
+	return nil
 }
 
 // Health says how appends fare, without waiting for one. full: the last one found no space, and the next one is not

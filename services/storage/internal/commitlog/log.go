@@ -33,6 +33,7 @@ type Log struct {
 	own     atomic.Int64 // see OwnFrom
 
 	noSpace atomic.Pointer[time.Time] // when the last append failed on a full disk; nil: it did not
+	refusal atomic.Pointer[refusal]   // why the last append got no file, a full disk aside; nil: it got one
 
 	ahead   atomic.Bool
 	lost    atomic.Int64  // end of what the disk could not read last

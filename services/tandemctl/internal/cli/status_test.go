@@ -120,8 +120,8 @@ func TestStatusTable(t *testing.T) {
     -> look at its disk
   ! 1 damaged record, 2 wrong queue units: 100 to 200 (recovery), 1 more, t/1 unit 7 (scrub)
     -> ` + "`tandemctl repair 10.0.0.1:10911 --from PEER` takes the bytes of another node;\n       `tandemctl scrub 10.0.0.1:10911` looks for more" + `
-  ! the disk has no room for another log file (4.0 GiB): puts answer DISK_FULL once the last one is
-    full
+  ! the disk has no room for another log file (4.0 GiB): sends fail with DISK_FULL once the last one
+    is full
     -> free some space on it, or enlarge it; an empty log can take a lower mappedFileSizeCommitLog
   ! truncated from this log and kept: 10 to 20, by epoch 1, 10 B under rollback/
     -> ` + "`tandemctl rollback list --addr 10.0.0.1:10911` lists what is kept;\n       `tandemctl rollback --help` says more" + `

@@ -1,0 +1,92 @@
+package retention
+
+import (
+	"math"
+	"time"
+)
+
+// SampleInterval is the time between two samples of a Trend.
+const SampleInterval = 10 * time.Second
+
+// outlooks pair the length of a period, in samples, with how far ahead its rate may be trusted. A rate counts only if
+// it has held in each of the last three periods, so that a burst predicts nothing.
+var outlooks = []struct {
+	period  int
+	horizon time.Duration
+}{{1, 5 * time.Minute}, {6, time.Hour}, {60, time.Hour}}
+
+const (
+	periods    = 3
+	maxSamples = periods*60 + 1
+	// steps is how many moments of a horizon are tried.
+	steps = 60
+)
+
+// Trend is how the use of a disk has grown. Its zero value has no samples.
+type Trend struct{ samples []usage }
+
+// usage is the end of the log, which removals do not lower, and the bytes of all other files on the disk.
+type usage struct{ end, others int64 }
+
+// Add takes a sample; the caller adds one each SampleInterval.
+func (t *Trend) Add(end, others int64) {
+	t.samples = append(t.samples[max(0, len(t.samples)+1-maxSamples):], usage{end, others})
+}
+
+// rates returns the least growth of the log and of the other files in the last periods, in bytes a second.
+func (t *Trend) rates(period int) (log, others float64) {
+	last := len(t.samples) - 1
+	if last < periods*period {
+		return 0, 0
+	}
+	leastLog, leastOthers := int64(math.MaxInt64), int64(math.MaxInt64)
+	for i := range periods {
+		to, from := t.samples[last-i*period], t.samples[last-(i+1)*period]
+		leastLog, leastOthers = min(leastLog, to.end-from.end), min(leastOthers, to.others-from.others)
+	}
+	seconds := float64(period) * SampleInterval.Seconds()
+	return float64(max(leastLog, 0)) / seconds, float64(max(leastOthers, 0)) / seconds
+}
+
+// Disk is what a forecast starts from. Sizes are in bytes.
+type Disk struct {
+	// Room is what the log can still take: the free space, and the unused rest of its files.
+	Room int64
+	// Length is the log from its first offset to its end.
+	Length, FileSize int64
+	// Older returns the bytes of the log's files that hold only messages older than an age.
+	Older func(age time.Duration) int64
+}
+
+// Forecast returns when the disk will be full in spite of a policy, and at which rate in bytes a second it fills. The
+// rate is 0 if that is not within the hour.
+func (t *Trend) Forecast(p Policy, d Disk) (in time.Duration, rate int64) {
+	for _, o := range outlooks {
+		log, others := t.rates(o.period)
+		for step := time.Duration(1); log+others > 0 && step <= steps; step++ {
+			in = o.horizon * step / steps
+			written, rest := int64(log*in.Seconds()), int64(others*in.Seconds())
+			if written+rest > d.Room && written+rest-p.frees(d, in, written) > d.Room {
+				return in, max(int64(log+others), 1)
+			}
+		}
+	}
+	return 0, 0
+}
+
+// frees returns how many bytes the policy can have removed after a time in which the log has taken written bytes.
+func (p Policy) frees(d Disk, after time.Duration, written int64) (n int64) {
+	removable := max(d.Length+written-d.FileSize, 0) // the last file stays
+	switch {
+	case p.ForceAbove > 0:
+		return removable
+	case p.Age > after:
+		n = d.Older(p.Age - after)
+	case p.Age > 0:
+		n = d.Length + int64(float64(written)*(1-p.Age.Seconds()/after.Seconds()))
+	}
+	if p.Size > 0 {
+		n = max(n, d.Length+written-p.Size)
+	}
+	return min(n, removable)
+}

@@ -1,0 +1,42 @@
+package retention
+
+import (
+	"testing"
+	"time"
+)
+
+func TestForecast(t *testing.T) {
+	const mib, gib = 1 << 20, 1 << 30
+	// The log has taken 1 MiB a second for the last 10 hours, if it is that long.
+	older := func(age time.Duration) int64 { return max(0, int64((10*time.Hour-age).Seconds())) * mib }
+	for name, tc := range map[string]struct {
+		idle, busy  time.Duration // of the samples
+		log, others int64         // bytes a second while busy
+		room        int64
+		policy      Policy
+		minutes     int // 0: it will not be full
+	}{
+		"steady":                 {0, 3 * time.Minute, mib, 0, gib, Policy{}, 18},
+		"other files":            {0, 3 * time.Minute, 0, mib, gib, Policy{Age: 72 * time.Hour}, 18},
+		"room for two hours":     {0, time.Hour, mib, 0, 7 * gib, Policy{}, 0},
+		"a burst":                {time.Hour, time.Minute, 100 * mib, 0, 100 * gib, Policy{}, 0},
+		"a burst that fills it":  {time.Hour, 30 * time.Second, 100 * mib, 0, 7 * gib, Policy{}, 1},
+		"files expire too late":  {0, time.Hour, mib, 0, gib, Policy{Age: 72 * time.Hour}, 18},
+		"files expire in time":   {0, time.Hour, mib, 0, gib, Policy{Age: 10 * time.Hour}, 0},
+		"more comes than goes":   {0, time.Hour, 2 * mib, 0, gib, Policy{Age: 10 * time.Hour}, 18},
+		"files expire soon":      {0, time.Hour, mib, 0, gib, Policy{Age: time.Minute}, 0},
+		"the size is bounded":    {0, time.Hour, mib, 0, gib, Policy{Size: 36_500 * mib}, 0},
+		"the bound is too large": {0, time.Hour, mib, 0, gib, Policy{Size: 100 * gib}, 18},
+		"removal is forced":      {0, time.Hour, mib, 0, gib, Policy{ForceAbove: 85}, 0},
+	} {
+		var trend Trend
+		for at := -tc.idle; at <= tc.busy; at += SampleInterval {
+			seconds := int64(max(at, 0).Seconds())
+			trend.Add(tc.log*seconds, tc.others*seconds)
+		}
+		in, rate := trend.Forecast(tc.policy, Disk{Room: tc.room, Length: 36_000 * mib, FileSize: 64 * mib, Older: older})
+		if int(in.Minutes()) != tc.minutes || (rate > 0) != (tc.minutes > 0) || len(trend.samples) > maxSamples {
+			t.Errorf("%s: full in %v at %d bytes a second, want %d minutes", name, in, rate, tc.minutes)
+		}
+	}
+}
