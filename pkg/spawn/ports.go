@@ -49,6 +49,13 @@ func (p *Ports) Take(n int) (int, error) {
 	return 0, fmt.Errorf("no %d free ports in a row between %d and %d", n, lowPort, highPort)
 }
 
+// TakeIfFree takes one particular port, and reports whether that was free.
+func (p *Ports) TakeIfFree(port int) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.hold(port, 1)
+}
+
 // Release lets others hand out the ports. Where a process keeps its ports until it ends, that is not needed.
 func (p *Ports) Release() {
 	p.mu.Lock()

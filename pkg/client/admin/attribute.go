@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -45,16 +46,19 @@ func overAttributes[E Entry](base, e E, o ChangeOptions) E {
 	if o.OnlyAttribute == "" {
 		return e
 	}
-	out, only := proto.CloneOf(e), protoreflect.ValueOfString(o.OnlyAttribute).MapKey()
+	out := proto.CloneOf(e)
 	field := out.ProtoReflect().Descriptor().Fields().ByName("attributes")
 	out.ProtoReflect().Clear(field)
 	attributes := out.ProtoReflect().Mutable(field).Map()
 	for name, value := range base.ProtoReflect().Get(field).Map().Range {
 		attributes.Set(name, value)
 	}
-	attributes.Clear(only)
-	if given := e.ProtoReflect().Get(field).Map(); given.Has(only) {
-		attributes.Set(only, given.Get(only))
+	for name := range strings.SplitSeq(o.OnlyAttribute, ",") {
+		only := protoreflect.ValueOfString(name).MapKey()
+		attributes.Clear(only)
+		if given := e.ProtoReflect().Get(field).Map(); given.Has(only) {
+			attributes.Set(only, given.Get(only))
+		}
 	}
 	return out
 }

@@ -121,6 +121,7 @@ type ChangeOptions struct {
 	Force bool
 	// OnlyAttribute limits the field `attributes` of an Update to the attribute of this name, which is removed if the
 	// given entry lacks it. Each broker group keeps its other attributes, also those that are set meanwhile.
+	// Several names have commas between them.
 	OnlyAttribute string
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"regexp"
 	"slices"
 	"strings"
@@ -88,9 +89,24 @@ func (a *app) tell(err error) {
 			}
 		}
 	}
-	for _, n := range next {
+	for _, n := range append(next, a.otherNodesAdvice(err)...) {
 		a.advise(n)
 	}
+}
+
+// otherNodesAdvice says that one address which does not answer tells nothing about the cluster behind it.
+func (a *app) otherNodesAdvice(err error) []string {
+	t, e := a.target, errdefs.As(err)
+	if len(t.addresses) != 1 || e == nil || e.Reason != client.ErrUnreachable.Reason {
+		return nil
+	}
+	_, addr := admin.SplitAddress(t.addresses[0])
+	_, port, _ := net.SplitHostPort(addr) // it was dialled
+	if t.variable == "" || e.Meta["address"] != addr || strings.Contains(e.Msg, "tls") {
+		return nil
+	}
+	return []string{fmt.Sprintf("Only %s was asked, so the other nodes may still serve applications. Name them too, "+
+		"and any that answers will do: `export %s=%s,HOST2:%s,HOST3:%[4]s`", addr, t.variable, addr, port)}
 }
 
 // advise writes what to do next.
@@ -142,8 +158,8 @@ func explain(err error) (what string, next []string) {
 	if errors.As(err, &of) {
 		advice = of.advice
 	} else if e.Reason == client.ErrOutcomeUnknown.Reason {
-		return what, []string{"look for it with `tandemctl get` before putting it again; " +
-			"with --resend a put tries again by itself, and is stored once"}
+		return what, []string{"look for the message with `tandemctl get` before you send it again; " +
+			"with --resend the command tries again by itself, and the message is stored once"}
 	}
 	if e.Reason == client.ErrUnreachable.Reason && strings.Contains(what, "connection refused") {
 		next = nil // the advice below says it better
@@ -244,7 +260,7 @@ func storageAdvice(e *errdefs.Error) []string {
 // noMasterAdvice offers another master only where none is on its way: not where a master waits for others, or where a node that was
 // not reached may be one.
 func noMasterAdvice(msg string) []string {
-	const elects = "with ha.failover the group elects a master by itself, if a node has all confirmed messages"
+	const elects = "with automatic failover the broker group elects a master by itself, if a node has all confirmed messages"
 	next := []string{"`tandemctl status` shows each node's role and what keeps it from being master"}
 	switch {
 	case strings.Contains(msg, "is a master but not writable"):
@@ -285,7 +301,10 @@ func wantsCommand(cmd *cobra.Command) error {
 }
 
 // flagError names the nearest flag to one that does not exist.
-func flagError(cmd *cobra.Command, err error) error {
+func (a *app) flagError(cmd *cobra.Command, err error) error {
+	if cmd.HasSubCommands() && cmd.Flags().NArg() > 0 { // the flag belongs to a command that does not exist
+		return a.unknownCommand(cmd, cmd.Flags().Args())
+	}
 	var unknown *pflag.NotExistError
 	if !errors.As(err, &unknown) {
 		return &usageError{fmt.Errorf("%w; see %s --help", err, cmd.CommandPath())}

@@ -24,7 +24,7 @@ type ledgerReadFlags struct {
 
 func (f *ledgerReadFlags) register(cmd *cobra.Command, from, maxUsage string, maxDefault int) {
 	fs := cmd.Flags()
-	fs.StringVar(&f.from, "from", from, "`index` to begin with: first, next, a number, or -N for the last N")
+	fs.StringVar(&f.from, "from", from, "`index` to begin with: first (or earliest), next (or latest), a number, or -N for the last N")
 	fs.IntVar(&f.max, "max", maxDefault, maxUsage)
 	fs.BoolVar(&f.raw, "raw", false, "only the bodies, one a line; nothing for entries without a body")
 	fs.BoolVar(&f.full, "full", false, "do not shorten bodies")
@@ -153,7 +153,7 @@ func (a *app) ledgerTail(ctx context.Context, f *ledgerReadFlags) error {
 		if err != nil {
 			return err
 		}
-		if f.from == "next" && !a.json() && !f.raw {
+		if ownPlace(f.from) == "next" && !a.json() && !f.raw {
 			say(a.errOut, "waiting for new entries (--from first shows what is there)")
 		}
 		p := a.entryPrinter(f)

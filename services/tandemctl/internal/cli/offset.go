@@ -191,7 +191,7 @@ func (a *app) offsetResetCommand() *cobra.Command {
 	a.groupAndTopic(cmd, &f.offsetFlags, "group", "topic")
 	fs := cmd.Flags()
 	fs.Int32Var(&f.queue, "queue", -1, "queue `id`; -1: all queues")
-	fs.StringVar(&f.to, "to", "", "`place` to go on at: first, next, or a queue offset")
+	fs.StringVar(&f.to, "to", "", "`place` to continue at: first (or earliest), next (or latest), or a queue offset")
 	fs.StringVar(&f.time, "time", "", "go on at the first message stored at or after this `time`: 2h (ago), 2026-05-01T12:00:00Z, milliseconds since 1970")
 	yesFlag(cmd, &f.yes)
 	fs.BoolVar(&f.dryRun, "dry-run", false, "only show what would change")

@@ -1,11 +1,13 @@
 package cli
 
 import (
+	"bytes"
 	"context"
 	_ "embed"
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,19 +18,28 @@ import (
 	"github.com/tandemlog/tandem/services/tandemctl/internal/playground"
 )
 
+const playgroundHelp = `Start a cluster on this machine to try Tandem out.
+
+The playground starts a master and its slaves as child processes, each with a config sync node, and
+a proxy for RocketMQ's clients. It waits until they are in sync, and prints their addresses and some
+commands to try. It uses the usual loopback ports, such as 8081 and 10911, where they are free. The
+proxy creates the topics that clients ask for.
+
+Ctrl-C stops all processes and keeps the data. A start with the same --dir continues with that data,
+on the same ports. With --broker each node is one process with a proxy of its own, and a --dir can
+change between the two forms. With --ledger the playground starts a ledger of three nodes instead.
+
+Automatic failover is on if the master is synchronous and has at least twice as many slaves as
+--acks. With --witness it is on for a pair: a master, one slave, and a witness without messages.`
+
 func (a *app) playgroundCommand() *cobra.Command {
 	var f playground.Options
 	var runsFor time.Duration
+	var anyPorts bool
 	cmd := &cobra.Command{
 		Use:   "playground",
-		Short: "Start a master and slaves, or a ledger's group, on this machine and say what to try",
-		Long: "Start a master and its slaves as child processes on free loopback ports, each with a config sync node beside it, wait\n" +
-			"until they are in sync, and print their addresses and what to try; with --ledger a ledger's group of three nodes\n" +
-			"instead. Ctrl-C stops all; the data stays where the last line says. The same --dir again goes on with its data, on the\n" +
-			"same ports. A proxy serves RocketMQ 5's clients, and creates the topics that they ask for.\n" +
-			"With --broker each node is one process, with a proxy of its own; a --dir can change between the two forms.\n\n" +
-			"ha.failover is on where the group qualifies: a sync master, and at least twice as many slaves as --acks.\n" +
-			"With --witness it is on for a pair: a master, one slave, and a witness without a log.",
+		Short: "Start a cluster on this machine to try Tandem out",
+		Long:  playgroundHelp,
 		Example: "  tandemctl playground\n" +
 			"  tandemctl playground --broker\n" +
 			"  tandemctl playground --witness\n" +
@@ -38,6 +49,7 @@ func (a *app) playgroundCommand() *cobra.Command {
 			"  tandemctl playground --from /opt/rocketmq/store",
 		Args: noArgs, Annotations: callsNoCluster,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			f.UsualPorts = a.usualPorts && !anyPorts
 			return a.playground(cmd.Context(), completePlayground(cmd, f), runsFor)
 		},
 	}
@@ -49,6 +61,7 @@ func (a *app) playgroundCommand() *cobra.Command {
 	fs.BoolVar(&f.Witness, "witness", false, "a pair with a witness; without this flag as --dir has it")
 	fs.StringVar(&f.Dir, "dir", "", "`folder` for data, configs and logs; empty: a new one among the temporary files")
 	fs.StringVar(&f.From, "from", "", "begin with a copy of this `store` folder that RocketMQ (or Tandem) wrote")
+	fs.BoolVar(&anyPorts, "any-ports", false, "take random ports, and leave the usual ones to other programs")
 	fs.BoolVar(&f.Broker, "broker", false, "one process for each node: its storage, config sync node and proxy")
 	fs.StringVar(&f.BrokerBin, "broker-bin", "", "the broker `binary`; empty: beside tandemctl, or in PATH")
 	fs.BoolVar(&f.Rights, "rights", false, "enforce rights, and make an admin")
@@ -182,24 +195,67 @@ func (p *play) introduce() {
 		sayf(w, "\n%s is the master: it has taken over.\n", p.Master.Name)
 	}
 	p.listConfigs(w)
-	p.introduceProxy(w)
-	sayf(w, "\nTry, in another terminal:\n\n  export %s=%s\n", addrVar, joined(p.Nodes))
-	p.introduceAdmin(w)
-	ctl := p.a.name()
-	sayf(w, "  %[1]s put --topic demo hello\n  %[1]s get --topic demo\n  %[1]s tail --topic demo\n  %[1]s status -w\n", ctl)
+	endpoint := p.listProxies(w)
+	sayf(w, "\nTry, in another terminal:\n\n")
+	p.listExports(w, endpoint)
+	sayf(w, "  %[1]s put --topic demo hello\n  %[1]s get --topic demo\n  %[1]s status\n", p.a.name())
 	p.introduceConsole(w)
-	if i := slices.IndexFunc(p.Nodes, func(n *playground.Process) bool { return n != p.Master }); i >= 0 {
-		slave := p.Nodes[i]
-		sayf(w, "  %[1]s verify %[2]s %[3]s\n  %[1]s get --addr %[3]s --topic demo   # read from a slave\n", ctl, p.Master.Listen, slave.Listen)
-		victim, then := slave, "then put, and look at status"
+	if slave := p.slave(); slave != nil {
+		victim, then := slave, "then send, and look at the status"
 		if p.Failover() {
-			victim, then = p.Master, "then put: a slave takes over by itself in about 4 s"
+			victim, then = p.Master, "a slave takes over in about 4 s"
 		}
 		sayf(w, "  kill -9 %d   # %s; %s\n", victim.PID(), victim.Name, then)
 	}
+	say(w)
+	file := filepath.Join(filepath.Dir(p.Nodes[0].Config), examplesFile)
+	if err := os.WriteFile(file, p.examples(endpoint), 0o600); err == nil { // it may have the admin's secret
+		sayf(w, "More commands and example programs are in %s\n", file)
+	} else {
+		sayf(p.a.errOut, "tandemctl: the examples cannot be written: %v\n", err)
+	}
+	say(w, "Ctrl-C stops everything.")
+}
+
+// slave returns one of the slaves, or nil.
+func (p *play) slave() *playground.Process {
+	if i := slices.IndexFunc(p.Nodes, func(n *playground.Process) bool { return n != p.Master }); i >= 0 {
+		return p.Nodes[i]
+	}
+	return nil
+}
+
+// listExports prints the variables of tandemctl and of the classic clients.
+func (p *play) listExports(w io.Writer, endpoint string) {
+	sayf(w, "  export %s=%s\n", addrVar, joined(p.Nodes))
+	if len(p.ConfigSyncs) > 0 {
+		sayf(w, "  export %s=%s\n", configAddrVar, joined(p.ConfigSyncs))
+	}
+	if endpoint != "" {
+		sayf(w, "  export NAMESRV_ADDR=%s\n", endpoint)
+	}
+	p.introduceAdmin(w)
+}
+
+// examplesFile lies in the folder of the first node.
+const examplesFile = "examples.txt"
+
+// examples returns what else there is to try.
+func (p *play) examples(endpoint string) []byte {
+	w, ctl := &bytes.Buffer{}, p.a.name()
+	sayf(w, "Commands to try:\n\n")
+	p.listExports(w, endpoint)
+	sayf(w, "\n  %[1]s tail --topic demo\n  %[1]s status -w\n  curl -s http://%s/metrics\n", ctl, p.Master.DebugListen)
+	if slave := p.slave(); slave != nil {
+		sayf(w, "  %[1]s verify %[2]s %[3]s\n  %[1]s get --addr %[3]s --topic demo   # read from a slave\n",
+			ctl, p.Master.Listen, slave.Listen)
+	}
 	p.introduceConfigs(w)
 	p.introduceRights(w)
-	sayf(w, "  curl -s http://%s/metrics\n\nCtrl-C stops everything.\n", p.Master.DebugListen)
+	if endpoint != "" {
+		sayf(w, "%s", p.withCredentials(strings.ReplaceAll(clientPrograms, "ENDPOINT", endpoint)))
+	}
+	return w.Bytes()
 }
 
 // listConfigs prints the addresses of the config sync nodes.
@@ -220,8 +276,7 @@ func (p *play) introduceConfigs(w io.Writer) {
 	if len(p.ConfigSyncs) == 0 {
 		return
 	}
-	sayf(w, "\n  export %s=%s\n", configAddrVar, joined(p.ConfigSyncs))
-	sayf(w, "  %[1]s topic create orders --queues 4\n  %[1]s put --topic orders hello\n"+
+	sayf(w, "\n  %[1]s topic create orders --queues 4\n  %[1]s put --topic orders hello\n"+
 		"  %[1]s offset commit --group billing --topic orders --queue 0 --offset 0 --durable\n  %[1]s offset lag\n  %[1]s config status -w\n", p.a.name())
 	sayf(w, "  %[1]s put --topic orders --delay 5s later\n  %[1]s consume --topic orders --group shipping\n", p.a.name())
 	if len(p.ConfigSyncs) > 1 {
@@ -233,9 +288,9 @@ func (p *play) introduceConfigs(w io.Writer) {
 //go:embed playground_clients.txt
 var clientPrograms string
 
-// introduceProxy prints the endpoints, and programs that use the first. That is the one of the master's node, where
+// listProxies prints the endpoints and returns the first, or "". That is the endpoint of the master's node, where
 // messages take the shortest way.
-func (p *play) introduceProxy(w io.Writer) {
+func (p *play) listProxies(w io.Writer) (endpoint string) {
 	var rows [][]string
 	for _, n := range p.Proxies {
 		at := len(rows)
@@ -244,12 +299,13 @@ func (p *play) introduceProxy(w io.Writer) {
 		}
 		rows = slices.Insert(rows, at, []string{n.Listen, n.DebugListen, itoa(n.PID())})
 	}
-	if len(rows) > 0 {
-		say(w)
-		table(w, []string{"PROXY", "DEBUG", "PID"}, rows)
-		sayf(w, "%s", p.withCredentials(strings.ReplaceAll(clientPrograms, "ENDPOINT", rows[0][0])))
-		sayf(w, "\nClassic clients and mqadmin have it as their name server:\n\n  export NAMESRV_ADDR=%s\n", rows[0][0])
+	if len(rows) == 0 {
+		return ""
 	}
+	say(w)
+	table(w, []string{"PROXY", "DEBUG", "PID"}, rows)
+	sayf(w, "\nRocketMQ's gRPC clients have the endpoint %s, and classic clients use it as their name server.\n", rows[0][0])
+	return rows[0][0]
 }
 
 // introduceLedger prints addresses and what to try.
@@ -267,6 +323,6 @@ func (p *play) introduceLedger() {
 	sayf(w, "  %[1]s ledger append hello\n  %[1]s ledger get\n  %[1]s ledger tail\n  %[1]s ledger status -w\n  %[1]s ledger transfer\n"+
 		"  %[1]s ledger append --count 100000 --number --stream -q load\n", p.a.name())
 	p.introduceConsole(w)
-	sayf(w, "  kill -9 PID   # of the leader, in the middle of that: nothing is lost, and nothing stands twice\n")
+	sayf(w, "  kill -9 PID   # of the leader, in the middle of that: nothing is lost, and nothing is stored twice\n")
 	sayf(w, "  curl -s http://%s/metrics\n\nCtrl-C stops everything.\n", p.Nodes[0].DebugListen)
 }

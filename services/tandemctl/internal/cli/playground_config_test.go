@@ -46,8 +46,12 @@ func TestPlaygroundWithConfigSync(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	one, other, _ := strings.Cut(addrs, ",")
+	examples, err := os.ReadFile(filepath.Join(dir, "master", examplesFile))
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, want := range []string{"CONFIG SYNC OF", filepath.Join(dir, "slave-1", "data", "config"), "config diff " + one + " " + other, "topic create orders"} {
-		if !strings.Contains(out.String(), want) {
+		if !strings.Contains(out.String()+string(examples), want) {
 			t.Errorf("%q is missing in\n%s", want, out)
 		}
 	}

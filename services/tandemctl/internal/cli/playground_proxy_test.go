@@ -43,7 +43,11 @@ func TestPlaygroundWithAProxy(t *testing.T) {
 		t.Fatal(err)
 	}
 	endpoint := regexp.MustCompile(`^listen: (\S+)`).FindStringSubmatch(string(b))[1]
-	if strings.Count(out.String(), `("`+endpoint+`"`) != 2 || !strings.Contains(errOut.String(), "proxy is not ready") || stop() != exitOK {
+	programs, err := os.ReadFile(filepath.Join(dir, "master", examplesFile))
+	if err != nil || !strings.Contains(out.String(), "  export NAMESRV_ADDR="+endpoint+"\n") {
+		t.Errorf("%v\n%s", err, out)
+	}
+	if strings.Count(string(programs), `("`+endpoint+`"`) != 2 || !strings.Contains(errOut.String(), "proxy is not ready") || stop() != exitOK {
 		t.Errorf("%s\n%s", out, errOut)
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/human"
 )
@@ -107,7 +108,8 @@ func (a *app) put(ctx context.Context, f *putFlags, args []string) error {
 				WithRemedy("give it a text, or leave it out")
 		}
 	}
-	return a.with(ctx, func(c *client.Client) error {
+	return a.withGroup(ctx, func(n admin.Nodes, c *client.Client) error {
+		remark := a.watchTopic(ctx, n, f.topic, props)
 		ctx, giveUp := context.WithCancel(ctx)
 		defer giveUp()
 		t := &tally{a: a, quiet: f.quiet, counts: map[client.Status]int{}, began: time.Now(), giveUp: giveUp}
@@ -136,7 +138,10 @@ func (a *app) put(ctx context.Context, f *putFlags, args []string) error {
 		if t.tooFewSlaves() {
 			t.group = a.groupOf(ctx, c, f.acks)
 		}
-		return errors.Join(*failed, t.end(err))
+		if err = t.end(err); t.counts[client.StatusOK] > 0 {
+			remark()
+		}
+		return errors.Join(*failed, err)
 	})
 }
 

@@ -34,6 +34,7 @@ type app struct {
 	hurry       chan struct{} // closed when the user will not wait for an orderly end
 	self        string        // how this program was started; empty: tandemctl
 	version     string
+	usualPorts  bool // a playground may take the default ports of the services
 
 	addr []string
 	// ledgerAddr is --addr of the ledger's commands.
@@ -68,11 +69,15 @@ func (a *app) run(ctx context.Context, args []string) int {
 		plain(cmd)
 		help(cmd, args)
 	})
+	args, err := withTwoDashes(root, args)
+	if err != nil {
+		return a.report(ctx, err)
+	}
 	root.SetArgs(args)
 	root.SetIn(a.in)
 	root.SetOut(a.out)
 	root.SetErr(a.errOut)
-	err := root.ExecuteContext(ctx)
+	err = root.ExecuteContext(ctx)
 	if err == nil && out.err != nil {
 		err = fmt.Errorf("write the output: %w", out.err)
 	}
@@ -93,7 +98,7 @@ func (a *app) root() *cobra.Command {
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	root.SetVersionTemplate("tandemctl {{.Version}}\n")
-	root.SetFlagErrorFunc(flagError)
+	root.SetFlagErrorFunc(a.flagError)
 	a.globalFlags(root)
 	a.credentialsFlag(root)
 	root.AddCommand(a.accountCommand(), a.rightsCommand())
@@ -104,6 +109,7 @@ func (a *app) root() *cobra.Command {
 	root.AddCommand(a.consoleCommand())
 	root.AddCommand(a.backupCommand(), a.restoreCommand())
 	root.AddCommand(a.retireCommand(), a.contextCommand())
+	addAliases(root)
 	return root
 }
 
@@ -170,6 +176,11 @@ func (a *app) options(addrs []string) client.Options {
 
 // with calls f with a client of the storages of one broker group. Of several, --broker must choose it.
 func (a *app) with(ctx context.Context, f func(*client.Client) error) error {
+	return a.withGroup(ctx, func(_ admin.Nodes, c *client.Client) error { return f(c) })
+}
+
+// withGroup is with for a command that also needs the other nodes of the broker group.
+func (a *app) withGroup(ctx context.Context, f func(admin.Nodes, *client.Client) error) error {
 	n, err := a.oneGroup(ctx)
 	if err == nil && len(n.Storages) == 0 {
 		err = admin.ErrNoStorage
@@ -177,7 +188,7 @@ func (a *app) with(ctx context.Context, f func(*client.Client) error) error {
 	if err != nil {
 		return err
 	}
-	return a.withStorages(ctx, n.Storages, f)
+	return a.withStorages(ctx, n.Storages, func(c *client.Client) error { return f(n, c) })
 }
 
 // withEach calls f with a client for commands about each node: of the storages that were named, else of all.

@@ -21,6 +21,8 @@ type target struct {
 	tables bool
 	// named says that the user has named the addresses for this service.
 	named bool
+	// variable is the environment variable that can name them; empty: the addresses are the default.
+	variable string
 }
 
 // variableKey annotates an --addr flag with the name of its environment variable.
@@ -50,6 +52,11 @@ func (a *app) aim(cmd *cobra.Command) error {
 		t.also = others
 	case !t.named:
 		t.also = []string{otherwise}
+	}
+	if t.named {
+		t.variable = own
+	} else if t.tables && a.env(other) != "" {
+		t.variable = other
 	}
 	t.addresses, t.also = trimmed(t.addresses), trimmed(t.also)
 	a.target = t

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -35,7 +36,7 @@ func (a *app) topicCommand() *cobra.Command {
 		k.list("  tandemctl topic list --prefix order\n  tandemctl topic list --local --addr 10.0.0.2:10921   # as a slave has them"),
 		k.get(),
 		k.create("  tandemctl topic create orders --queues 8\n"+
-			"  tandemctl topic create payments --attribute message.type=FIFO\n"+
+			"  tandemctl topic create payments --type FIFO\n"+
 			"  tandemctl topic create invoices --dedup-window 2m\n"+
 			"  tandemctl topic create archive --perm r"),
 		k.update("  tandemctl topic update orders --queues 16\n"+
@@ -46,11 +47,27 @@ func (a *app) topicCommand() *cobra.Command {
 	return cmd
 }
 
-const topicTypes = "For clients of the proxy a topic has one type: " +
-	"NORMAL (the default), FIFO, DELAY, TRANSACTION, or MIXED for\n" +
-	"all of them. It is the attribute message.type: for ordered messages give --attribute message.type=FIFO.\n" +
-	"The numbers of queues hold for each broker group. Those of a FIFO topic change only while none of its\n" +
-	"messages waits, unless --force is given."
+const topicTypes = `For RocketMQ's clients, a topic has one message type: NORMAL (the default), FIFO, DELAY,
+TRANSACTION, or MIXED for all of them. For ordered messages give --type FIFO, which sets the
+attribute message.type. The numbers of queues apply to each broker group. The queues of a FIFO topic
+can change only while none of its messages waits, unless --force is given.`
+
+const typeFlag, typeAttribute = "type", "message.type"
+
+var messageTypes = []string{"NORMAL", "FIFO", "DELAY", "TRANSACTION", "MIXED"}
+
+// addType adds the attribute that --type stands for.
+func (f *topicFlags) addType(attributes map[string]string) error {
+	kind := strings.ToUpper(f.kind)
+	if !slices.Contains(messageTypes, kind) {
+		return usagef("--type %q is none of %s", f.kind, strings.Join(messageTypes, ", "))
+	}
+	if other, both := attributes[typeAttribute]; both && !strings.EqualFold(other, kind) {
+		return usagef("--type %s contradicts --attribute %s=%s: give one of them", f.kind, typeAttribute, other)
+	}
+	attributes[typeAttribute] = kind
+	return nil
+}
 
 func topicsOf(c *admin.Cluster) admin.Table[*config.Topic] { return c.TopicTable() }
 
@@ -68,7 +85,7 @@ type topicFlags struct {
 	sysFlag             int32
 	order               bool
 	attributes          []string
-	window              string
+	window, kind        string
 }
 
 func (f *topicFlags) register(cmd *cobra.Command) {
@@ -81,7 +98,9 @@ func (f *topicFlags) register(cmd *cobra.Command) {
 	fs.Int32Var(&f.sysFlag, "sys-flag", 0, "RocketMQ's `bits`: 1 unit, 2 unit-sub")
 	fs.BoolVar(&f.order, "order", false, "no outage shortens its route, so keys keep their queues; as with message.type=FIFO")
 	fs.StringArrayVar(&f.attributes, "attribute", nil, "RocketMQ 5's attribute as `name=value`, may be given again; update replaces all")
-	fs.StringVar(&f.window, windowFlag, "", "store a repeated send once within this `time`, 1s to 1h; 0: no window")
+	fs.StringVar(&f.window, windowFlag, "", "drop duplicates that are sent within this `time`, 1s to 1h; 0 turns deduplication off")
+	fs.StringVar(&f.kind, typeFlag, "", "`type` of the topic's messages: "+strings.Join(messageTypes, ", "))
+	offer(cmd, typeFlag, messageTypes...)
 	offer(cmd, "perm", "rw", "r", "w", "-")
 	offer(cmd, "filter-type", "SINGLE_TAG", "MULTI_TAG")
 }
@@ -136,7 +155,7 @@ func (f *topicFlags) entry(cmd *cobra.Command, name string) (t *config.Topic, fi
 		t.Order = f.order
 		fields = append(fields, "order")
 	}
-	if given("attribute") || given(windowFlag) {
+	if given("attribute") || given(windowFlag) || given(typeFlag) {
 		if t.Attributes, err = f.allAttributes(cmd); err != nil {
 			return nil, nil, err
 		}

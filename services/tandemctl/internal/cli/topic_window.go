@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,12 +17,15 @@ import (
 
 const windowFlag = "dedup-window"
 
-const aboutWindow = "With --dedup-window a broker group stores a send once that is repeated within that time. " +
-	"The flag sets\nthe attribute dedup.window, and keeps the topic's other attributes unless --attribute is given too."
+const aboutWindow = `With --dedup-window, a broker group drops a duplicate that is sent within that time. The flag sets
+the attribute dedup.window. Like --type, it keeps the other attributes unless --attribute is given.`
 
-// allAttributes returns the attributes of --attribute and --dedup-window.
+// allAttributes returns the attributes of --attribute, --type and --dedup-window.
 func (f *topicFlags) allAttributes(cmd *cobra.Command) (map[string]string, error) {
 	all, err := pairs("attribute", f.attributes)
+	if err == nil && cmd.Flags().Changed(typeFlag) {
+		err = f.addType(all)
+	}
 	if err != nil || !cmd.Flags().Changed(windowFlag) {
 		return all, err
 	}
@@ -42,12 +46,15 @@ func (f *topicFlags) allAttributes(cmd *cobra.Command) (map[string]string, error
 	return all, nil
 }
 
-// onlyAttribute names the one attribute that an update changes; empty: it replaces all, or none.
+// onlyAttribute names the attributes that an update changes; empty: it replaces all, or none.
 func onlyAttribute(cmd *cobra.Command) string {
-	if cmd.Flags().Changed(windowFlag) && !cmd.Flags().Changed("attribute") {
-		return rocketmq.AttributeDedupWindow
+	var names []string
+	for flag, attribute := range map[string]string{windowFlag: rocketmq.AttributeDedupWindow, typeFlag: typeAttribute} {
+		if cmd.Flags().Changed(flag) && !cmd.Flags().Changed("attribute") {
+			names = append(names, attribute)
+		}
 	}
-	return ""
+	return strings.Join(names, ",")
 }
 
 // windowOf returns the window of a topic, which may be nil; 0: it has none.

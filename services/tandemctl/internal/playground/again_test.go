@@ -48,9 +48,9 @@ func TestPlaygroundAgain(t *testing.T) {
 	t.Run("failover in a folder that had none", func(t *testing.T) {
 		t.Parallel()
 		playAgain(t, bin, []playRun{
-			{[]string{"--no-failover"}, []string{put}, "# slave-1; then put", syscall.SIGINT},
-			{nil, []string{put, "promote --yes NODE"}, "# master; then put: a slave takes over", syscall.SIGINT},
-			{nil, []string{"KILL", put}, "# slave-1; then put: a slave takes over", syscall.SIGINT},
+			{[]string{"--no-failover"}, []string{put}, "# slave-1; then send", syscall.SIGINT},
+			{nil, []string{put, "promote --yes NODE"}, "# master; a slave takes over", syscall.SIGINT},
+			{nil, []string{"KILL", put}, "# slave-1; a slave takes over", syscall.SIGINT},
 		})
 	})
 }
@@ -87,7 +87,7 @@ func masterComesFirst(t *testing.T, out string) {
 	}
 	pid := regexp.MustCompile(`(?m)^` + master + ` .* (\d+)  /`).FindStringSubmatch(out)[1]
 	first := regexp.MustCompile(`PROXY .*\n(\S+) +\S+ +(\d+)\n`).FindStringSubmatch(out)
-	if first[2] != pid || !strings.Contains(out, `("`+first[1]+`"`) {
+	if first[2] != pid || !strings.Contains(out, "have the endpoint "+first[1]) {
 		t.Errorf("the endpoint of %s does not come first:\n%s", master, out)
 	}
 }
@@ -104,7 +104,7 @@ func playAgain(t *testing.T, bin string, runs []playRun) {
 	exports := regexp.MustCompile(`export (TANDEMCTL_\w+=\S+)`)
 	var want []string
 	for _, run := range runs {
-		cmd := command(append([]string{"playground", "--dir", "play"}, run.flags...)...)
+		cmd := command(append([]string{"playground", "--any-ports", "--dir", "play"}, run.flags...)...)
 		cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
 		p, err := spawn.Start("playground", filepath.Join(dir, "log"), cmd)
 		if err != nil {

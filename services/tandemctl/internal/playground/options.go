@@ -20,6 +20,7 @@ type Options struct {
 	Broker                            bool // each node is one process
 	Rights                            bool // rights.mode is enforce
 	Witness                           bool // the nodes are a pair, and a further process is its witness
+	UsualPorts                        bool // new nodes get the default ports of their services where these are free
 	Slaves, Acks                      int
 	Async                             bool
 	NoFailover, NoConfigSync, NoProxy bool

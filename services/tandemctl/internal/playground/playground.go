@@ -153,6 +153,9 @@ func (p *Playground) choosePorts() error {
 		taken = append(taken, *addr)
 	}
 	p.ports = spawn.NewPorts(taken...)
+	if p.UsualPorts {
+		p.takeUsualPorts()
+	}
 	for _, addr := range all {
 		if *addr != "" {
 			continue
@@ -164,6 +167,31 @@ func (p *Playground) choosePorts() error {
 		*addr = spawn.Loopback(port)
 	}
 	return nil
+}
+
+// takeUsualPorts gives the first node the default ports of its services, and each further node the ports 20 above.
+func (p *Playground) takeUsualPorts() {
+	const apart = 20
+	take := func(addr *string, port int) {
+		if *addr == "" && p.ports.TakeIfFree(port) {
+			*addr = spawn.Loopback(port)
+		}
+	}
+	for i, n := range slices.Concat(p.Nodes, p.Witnesses) {
+		if p.Ledger {
+			take(&n.Listen, 20911+i*apart)
+			continue
+		}
+		take(&n.Listen, 10911+i*apart)
+		take(&n.HAListen, 10912+i*apart)
+		take(&n.DebugListen, 10913+i*apart)
+	}
+	for i, n := range p.ConfigSyncs {
+		take(&n.Listen, 10921+i*apart)
+	}
+	for i, n := range p.Proxies {
+		take(&n.Listen, 8081+i*apart)
+	}
 }
 
 // Start starts all processes and waits until they work together. Stop must follow, also after an error.
