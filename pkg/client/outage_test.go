@@ -62,7 +62,7 @@ func TestPutGivesUpWithTheReasonNotTheDeadline(t *testing.T) {
 	if !errors.Is(err, client.ErrNoMaster) || errors.Is(err, client.ErrOutcomeUnknown) {
 		t.Fatalf("got %v", err)
 	}
-	want := "no node takes puts: " + a.Addr() + " is a slave, " + b.Addr() + " is not reached (connection refused)"
+	want := "no node takes sends: " + a.Addr() + " is a slave, " + b.Addr() + " is not reached (connection refused)"
 	if err.Error() != want {
 		t.Errorf("got  %v\nwant %s", err, want)
 	}
@@ -74,7 +74,7 @@ func TestPutWithoutAWritableMasterSaysWhatTheMasterLacks(t *testing.T) {
 		st.Role, st.Reason, st.Remedy = storagev1.Role_ROLE_SYNC_MASTER, "NOT_ENOUGH_NODES", "start the others"
 	})
 	_, err := dial(t, client.Options{}, a).Producer(client.ProducerOptions{RetryFor: -1}).Put(t.Context(), message(1))
-	if want := "no node takes puts: " + a.Addr() + " is a master but not writable (NOT_ENOUGH_NODES); start the others"; err == nil || err.Error() != want {
+	if want := "no node takes sends: " + a.Addr() + " is a master but not writable (NOT_ENOUGH_NODES); start the others"; err == nil || err.Error() != want {
 		t.Errorf("got  %v\nwant %s", err, want)
 	}
 }

@@ -356,7 +356,7 @@ func (e *examination) losses() {
 			}
 		}
 		e.add(FindingDeadLetters, text+last, "look at them with `tandemctl dlq list --group "+e.Group+
-			"`, mend the consumer, and send them back: `tandemctl dlq resend --group "+e.Group+" --all`")
+			"`, fix the consumer, and send them back: `tandemctl dlq resend --group "+e.Group+" --all`")
 	}
 	if e.Removed > 0 {
 		e.add(FindingRemoved, "retention has removed "+messages(e.Removed)+" before the group finished them",

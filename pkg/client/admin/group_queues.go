@@ -69,7 +69,7 @@ func (e *examination) retries() {
 	}
 	e.add(FindingRetries, fmt.Sprintf("%s after a consumer has failed; the next one %s. The oldest is message %s, with %s",
 		text, due, shownID(oldest.ID), human.Plural(int(oldest.Failures), "failure")),
-		look(oldest)+", and mend the consumer. Retries come by themselves; after the last one a message is a dead letter")
+		look(oldest)+", and fix the consumer. Retries come by themselves; after the last one a message is a dead letter")
 }
 
 // behind names an old lag. Retries that wait for their delay are none: more members would not get them sooner.
@@ -129,7 +129,7 @@ func (e *examination) blocked(q GroupQueue) {
 	}
 	e.add(FindingBlocked, fmt.Sprintf("the ordered %s is stuck at message %s%s, with %s behind it: %s",
 		e.place(q), shownID(u.ID), since, messages(q.queued()-1), doing),
-		look(u)+", and mend or restart the consumer; or skip it for good: `tandemctl "+skip+"`")
+		look(u)+", and fix or restart the consumer; or skip it for good: `tandemctl "+skip+"`")
 }
 
 func (e *examination) poison(u *Unfinished, place string) {
@@ -144,7 +144,7 @@ func (e *examination) poison(u *Unfinished, place string) {
 		end = "The group has no limit of attempts (--retry-max-times), so it comes again for ever"
 	}
 	e.add(FindingPoison, fmt.Sprintf("message %s in %s fails again and again: %s", shownID(u.ID), place, e.doing(u)),
-		look(u)+", and mend the consumer. "+end)
+		look(u)+", and fix the consumer. "+end)
 }
 
 func look(u *Unfinished) string { return "look at it with `tandemctl get --id " + shownID(u.ID) + "`" }

@@ -310,7 +310,7 @@ func (r *retiring) measure(ctx context.Context, out *Retirement) error {
 	}
 	if !last.GetTopicTable().GetCurrent() {
 		out.Held = append(out.Held, HeldTopic{
-			"*", "the master does not follow the topic table, so it still takes puts", "`tandemctl status` says why",
+			"*", "the master does not follow the topic table, so it still takes sends", "`tandemctl status` says why",
 		})
 	}
 	pending := r.DryRun && (out.Began || len(out.Changed) > 0) || !out.GraceEnd.IsZero()

@@ -132,7 +132,7 @@ func (s *Storage) EndTransaction(
 		case w == nil || !w.half:
 			return errdefs.New(errdefs.NotFound, "TRANSACTION_NOT_FOUND", "the id names no half message")
 		case w.message.GetProperties()["PGROUP"] != req.GetProducerGroup():
-			return errdefs.New(errdefs.PermissionDenied, "WRONG_PRODUCER_GROUP", "another group has put the message")
+			return errdefs.New(errdefs.PermissionDenied, "WRONG_PRODUCER_GROUP", "another producer group has sent the message")
 		case w.outcome == waits && req.GetOutcome() == dropped:
 			w.provisional = req.GetFromCheck()
 		case w.provisional && req.GetOutcome() == delivered:

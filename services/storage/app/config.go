@@ -397,8 +397,8 @@ func (c *Config) checkFailover() error {
 		return errdefs.Invalid("ha.failover", "needs 3 nodes or more, and ha.peers has %d", n).
 			WithRemedy("add nodes, or give a pair ha.witness")
 	case ha.MasterRole != syncMaster:
-		return errdefs.Invalid("ha.failover", "would lose the last puts of an %s", asyncMaster).
-			WithRemedy("use %s in brokerRole and ha.masterRole; a put with acks 0 waits for no slave", syncMaster)
+		return errdefs.Invalid("ha.failover", "would lose the last sends of an %s", asyncMaster).
+			WithRemedy("use %s in brokerRole and ha.masterRole; a send with acks 0 waits for no slave", syncMaster)
 	case 2*ha.Required >= n && ha.Witness == "":
 		return errdefs.Invalid("ha.required", "%d is too high for ha.failover with %d nodes", ha.Required, n).
 			WithRemedy("set it to %d at most, or use %d nodes", (n-1)/2, 2*ha.Required+1)

@@ -15,7 +15,7 @@ func TestFailoverNeedsAGroupThatCanElect(t *testing.T) {
 	for want, change := range map[string]func(*Config){
 		"":                   func(*Config) {},
 		"3 nodes or more":    func(c *Config) { c.HA.Peers = c.HA.Peers[:2] },
-		"the last puts":      func(c *Config) { c.BrokerRole = asyncMaster },
+		"the last sends":     func(c *Config) { c.BrokerRole = asyncMaster },
 		"or use 5 nodes":     func(c *Config) { c.HA.Required = 2 },
 		"ha.maxSlaves":       func(c *Config) { c.HA.MaxSlaves = 1 },
 		"ha.failoverTimeout": func(c *Config) { c.HA.FailoverTimeout = 3 * time.Millisecond },

@@ -21,7 +21,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/topics"
 )
 
-var errNotReady = errdefs.New(errdefs.Unavailable, "NOT_READY", "this node neither takes puts nor follows a master")
+var errNotReady = errdefs.New(errdefs.Unavailable, "NOT_READY", "this node neither takes sends nor follows a master")
 
 // state returns the role's state. A link that the upstream has granted replicates only once its raw connection is up.
 func (a *app) state() mastership.State {

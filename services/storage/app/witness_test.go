@@ -18,7 +18,7 @@ func TestAWitnessIsForAPair(t *testing.T) {
 		"without ha.failover":        func(c *Config) { c.HA.Failover = false },
 		"is a node of this pair":     func(c *Config) { c.HA.Witness = "b:1" },
 		"ha.witness":                 func(c *Config) { c.HA.Witness = "w" },
-		"the last puts":              func(c *Config) { c.BrokerRole = asyncMaster },
+		"the last sends":             func(c *Config) { c.BrokerRole = asyncMaster },
 		"belongs to no broker group": func(c *Config) { c.BrokerRole = witnessOnly },
 	} {
 		c := defaultConfig()

@@ -253,7 +253,7 @@ func noMaster(replies []Reply[*Node, *storagev1.StatusResponse]) error {
 	if err != nil {
 		return err
 	}
-	return ErrNoMaster.WithMsg("no node takes puts: %s", why).WithRemedy("%s", remedy)
+	return ErrNoMaster.WithMsg("no node takes sends: %s", why).WithRemedy("%s", remedy)
 }
 
 func isWritableMaster(s *storagev1.StatusResponse) bool {

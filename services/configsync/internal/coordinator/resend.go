@@ -38,7 +38,7 @@ var errNoRetryTopic = errdefs.New(errdefs.FailedPrecondition, "NO_RETRY_TOPIC", 
 type resend struct {
 	*configsyncv1.ResendResult
 	offset int64
-	copy   *storagev1.Message // nil: there is nothing to put
+	copy   *storagev1.Message // nil: there is nothing to send
 }
 
 func (r *resend) refuse(format string, args ...any) {

@@ -358,7 +358,7 @@ func (r *request) sent(b *broker, topic string, results []*client.Result) (answe
 }
 
 func putError(r *client.Result) error {
-	return errdefs.New(errdefs.Unavailable, client.StatusName(r.GetStatus()), cmp.Or(r.GetReason(), "the put failed")).
+	return errdefs.New(errdefs.Unavailable, client.StatusName(r.GetStatus()), cmp.Or(r.GetReason(), "the send failed")).
 		WithRemedy("see `tandemctl status`")
 }
 

@@ -33,7 +33,7 @@ const (
 // ErrCutOff is why a proxy is not ready while it has left.
 var ErrCutOff = errdefs.New(errdefs.Unavailable, "MASTER_NOT_REACHED",
 	"this proxy cannot reach a master that serves, or may serve").
-	WithRemedy("mend the network between them, or correct `storages` and `configsyncs` of the proxy")
+	WithRemedy("repair the network between them, or correct `storages` and `configsyncs` of the proxy")
 
 // Leave is what a proxy does about its clients.
 type Leave struct {

@@ -17,7 +17,7 @@ var (
 	ErrTooLate = errdefs.New(errdefs.FailedPrecondition, "RECALL_TOO_LATE", "the time of the message has come").
 			WithRemedy("recall a message before its time; expect that consumers get this one")
 	ErrNoMessage = errdefs.New(errdefs.NotFound, "MESSAGE_NOT_FOUND", "no such message waits in this log").
-			WithField("recall_handle").WithRemedy("use the topic and the broker of its put")
+			WithField("recall_handle").WithRemedy("use the topic and the broker group to which it was sent")
 )
 
 // Recall closes a timed message of the topic, and returns its id.

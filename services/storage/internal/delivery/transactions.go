@@ -15,10 +15,10 @@ import (
 var (
 	ErrNoTransaction = errdefs.New(errdefs.NotFound, "TRANSACTION_NOT_FOUND",
 		"this log has no such transaction, or it has ended long ago").
-		WithField("transaction_id").WithRemedy("use the broker of its put; a put without PUT_OK may be lost")
+		WithField("transaction_id").WithRemedy("use the broker group to which it was sent; a message without PUT_OK may be lost")
 	ErrEnded = errdefs.New(errdefs.FailedPrecondition, "TRANSACTION_ENDED", "the transaction has the other outcome").
-			WithRemedy("the first outcome holds; put a new message")
-	ErrWrongGroup = errdefs.New(errdefs.PermissionDenied, "WRONG_PRODUCER_GROUP", "another group has put the message").
+			WithRemedy("the first outcome holds; send a new message")
+	ErrWrongGroup = errdefs.New(errdefs.PermissionDenied, "WRONG_PRODUCER_GROUP", "another producer group has sent the message").
 			WithField("producer_group").WithRemedy("name the group of its property PGROUP")
 )
 
@@ -90,7 +90,7 @@ func (s *Service) end(ctx context.Context, e Ending) error {
 		return ErrNoTransaction
 	case was == waiting.Provisional && e.Commit:
 		return ErrNoTransaction.WithMsg("the transaction was rolled back or given up, and its message is removed").
-			WithRemedy("put the message again")
+			WithRemedy("send the message again")
 	case checked: // the outcome was decided meanwhile, which is no error of the checker; the C# client would end on one
 	case was == waiting.Closed && e.Commit:
 		return ErrEnded.WithMsg("the transaction was rolled back")

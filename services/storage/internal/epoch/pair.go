@@ -147,7 +147,7 @@ func (e *Elector) witnessRemedy(reason string) string {
 }
 
 const remedyOtherNode = "start the other node. If that is lost for good, `tandemctl promote NODE --force` gives up " +
-	"what only that node has; puts then need the witness with the pair's record, or a second node, which may be empty"
+	"what only that node has; sends then need the witness with the pair's record, or a second node, which may be empty"
 
 // pairRemedy is witnessRemedy with the ways out for a pair that takes no puts.
 func (e *Elector) pairRemedy(s Self, reason string) string {

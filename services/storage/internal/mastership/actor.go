@@ -214,7 +214,7 @@ func (m *Manager) stepDown(next epoch.Lineage, reason error) error {
 	}
 	m.clean = false
 	m.settle(reason)
-	m.setWritable(false, errdefs.ReasonOf(reason), "send puts to the writable master")
+	m.setWritable(false, errdefs.ReasonOf(reason), "send to the master")
 	m.log.SetAhead(false)
 	m.dropFollowers(reason)
 	m.metrics.roles.add(next.Role.String())

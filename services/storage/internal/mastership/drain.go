@@ -17,7 +17,7 @@ var (
 	ErrNotDrained = errdefs.New(errdefs.FailedPrecondition, "NOT_DRAINED", "this node does not hand over to the caller")
 	// ErrHeldTooLong ends a Drain whose caller did not make use of it.
 	ErrHeldTooLong = errdefs.New(errdefs.DeadlineExceeded, "HELD_TOO_LONG",
-		"puts were held back too long and are taken again")
+		"sends were held back too long and are taken again")
 )
 
 // hold keeps puts out of a writable master. The epoch goes on: links, acks and Readable stay.
@@ -33,7 +33,7 @@ func (m *Manager) holdPuts(r *epoch.DrainRequest) (*hold, error) {
 		if reason, remedy := epoch.DecideDrain(m.lin, m.writable, *r); reason != "" {
 			return nil, ErrNotDrained.With("reason", reason).WithRemedy("%s", remedy)
 		}
-		remedy = fmt.Sprintf("put again in a moment: node %d takes over", r.NodeID)
+		remedy = fmt.Sprintf("send again in a moment: node %d takes over", r.NodeID)
 	case !m.writable:
 		return nil, nil
 	}

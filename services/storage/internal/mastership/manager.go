@@ -186,7 +186,7 @@ func (m *Manager) takes(next epoch.Lineage) {
 	m.update(func(s *State) {
 		s.Role, s.Lineage = next.Role, next
 		if s.Writable && !s.Role.Master() {
-			s.Writable, s.Reason, s.Remedy, s.Master = false, ErrSteppedDown.Reason, "send puts to the writable master", ""
+			s.Writable, s.Reason, s.Remedy, s.Master = false, ErrSteppedDown.Reason, "send to the master", ""
 		}
 	})
 }

@@ -34,9 +34,9 @@ type rival struct {
 }
 
 func (r rival) remedy() string {
-	return r.address + ", which is not among this node's ha.peers, was forced to be master and confirms puts. To keep " +
+	return r.address + ", which is not among this node's ha.peers, was forced to be master and confirms sends. To keep " +
 		"its messages, stop this group or let it follow that node. To keep this group's messages, stop that node and " +
-		"move its folder away: puts go on here within a minute"
+		"move its folder away: sends go on here within a minute"
 }
 
 func notListedRemedy(nodes []string) string {

@@ -18,7 +18,7 @@ var (
 		"this node was not promoted, nothing has changed")
 	// ErrHalfWay: the node is a master that does not accept writes yet and goes on trying by itself. Metadata: reason.
 	ErrHalfWay = errdefs.New(errdefs.Unavailable, HalfWay,
-		"the promotion has begun and this node does not accept writes yet: puts are refused")
+		"the promotion has begun and this node does not accept writes yet: sends are refused")
 	// ErrOvertaken: another order or another master came in between.
 	ErrOvertaken = errdefs.New(errdefs.Aborted, "PROMOTION_OVERTAKEN",
 		"the promotion ended before this node could accept writes").

@@ -16,7 +16,7 @@ const (
 var general = map[string]string{
 	// A change of the group.
 	"STEPPED_DOWN":       "none is needed: this node is about to follow the new master",
-	"DEMOTED":            "promote a node: until then no node takes puts",
+	"DEMOTED":            "promote a node: until then no node takes sends",
 	"PROMOTING":          "wait: this node is about to accept writes",
 	"PROMISED":           "wait: a new master is about to accept writes. If none does, look at the Status of the peers",
 	"NEW_EPOCH":          byItself + "look at the Status of the peers",
@@ -29,7 +29,7 @@ var general = map[string]string{
 	"NOT_PROMOTED":       "look at the Status of the peers",
 	"PROMOTION_HALF_WAY": "wait, or give it up with `tandemctl demote NODE`",
 	"NOT_DRAINED":        "look at the Status of the master",
-	"HELD_TOO_LONG":      "none is needed: puts are taken again",
+	"HELD_TOO_LONG":      "none is needed: sends are taken again",
 	"STOPPED":            "start the storage again",
 	"COPIED":             "none is needed: the log is copied",
 	"SERVER_STOPPING":    "start the upstream again",

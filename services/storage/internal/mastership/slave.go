@@ -19,7 +19,7 @@ const lasting = 10 * time.Second
 // runSlave is the task of a slave. It finds an upstream, follows it, and begins again, until ctx ends. With
 // ha.failover it follows master, if there is one: the actor starts it anew for the next.
 func (m *Manager) runSlave(ctx context.Context, master string) {
-	m.update(func(s *State) { s.Reason, s.Remedy = ReasonSlave, "send puts to the writable master" })
+	m.update(func(s *State) { s.Reason, s.Remedy = ReasonSlave, "send to the master" })
 	pause := m.o.backoff()
 	last := ""
 	for {

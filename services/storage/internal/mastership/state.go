@@ -11,7 +11,7 @@ import (
 // Errors.
 var (
 	// ErrNotMaster: this node takes no puts. Metadata: reason, and master where its address is known.
-	ErrNotMaster = errdefs.New(errdefs.FailedPrecondition, errdefs.ReasonNotMaster, "this node takes no puts")
+	ErrNotMaster = errdefs.New(errdefs.FailedPrecondition, errdefs.ReasonNotMaster, "this node takes no sends")
 	// ErrSteppedDown ends the puts and links of a master that has become a slave. ErrNewEpoch ends the links of a node
 	// that begins an epoch, ErrPromised the links of a node that has promised, ErrReplaced a link that is made anew.
 	ErrSteppedDown = errdefs.New(errdefs.Aborted, "STEPPED_DOWN", "this node is a slave from now on")

@@ -220,7 +220,7 @@ func (s *Store) appendDraft(ctx context.Context, props []byte, w Wait, sc *scrat
 // checkWait checks what a caller asks to wait for.
 func (s *Store) checkWait(w Wait) error {
 	if w.Acks > s.o.MaxAcks {
-		return errdefs.Invalid("acks", "%d is more than the %d slaves that a put can wait for", w.Acks, s.o.MaxAcks)
+		return errdefs.Invalid("acks", "%d is more than the %d slaves that a send can wait for", w.Acks, s.o.MaxAcks)
 	}
 	if w.Timeout < 0 {
 		return errdefs.Invalid("timeout", "%v is negative", w.Timeout)

@@ -21,10 +21,10 @@ import (
 func (a *app) accountCommand() *cobra.Command {
 	return a.configParent(&cobra.Command{
 		Use:   "account",
-		Short: "Create, list, change and delete accounts, and rotate their secrets",
-		Long: "An account is RocketMQ's user: its name is the access key. Accounts hold in all broker groups, and\n" +
-			"only a Super account or the holder of the cluster key changes them. `tandemctl rights` says what\n" +
-			"each may do.",
+		Short: "Create, list, change and delete ACL accounts, and rotate their secrets",
+		Long: "An account is what RocketMQ's ACL calls a user, and its name is the access key. Accounts apply to\n" +
+			"all broker groups. Only a Super account or the holder of the cluster key can change them.\n" +
+			"`tandemctl rights` manages what each account may do.",
 		Example: "  tandemctl account create admin --super --key-file cluster.key\n" +
 			"  tandemctl account create shop\n" +
 			"  tandemctl account update shop --send-messages 5k",
@@ -200,8 +200,8 @@ func (a *app) accountRotateCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rotate NAME",
 		Short: "Give an account a new secret, and keep the present one for a while",
-		Long: "Give an account a new secret. The present one is accepted too: until --finish, the end of --overlap,\n" +
-			"or the next rotation. A new secret is the only output on stdout.",
+		Long: "Give an account a new secret. The present secret stays valid until you give --finish, until the time\n" +
+			"of --overlap ends, or until the next rotation. The new secret is the only output on stdout.",
 		Example: "  tandemctl account rotate shop\n" +
 			"  tandemctl account rotate shop --finish      # when all applications have the new secret\n" +
 			"  tandemctl account rotate shop --overlap 0   # the secret has leaked",

@@ -23,9 +23,10 @@ func (a *app) backupCommand() *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "backup FILE",
-		Short: "Copy a running broker group into one file: messages, topics, groups, offsets",
-		Long: "Copy a running broker group into a tar file, or with - to stdout. It has every message that was confirmed before\n" +
-			"the command began, and the topics, groups and offsets that belong to them. `tandemctl restore` unpacks it.",
+		Short: "Copy a running broker group into one file, with its messages, topics and offsets",
+		Long: "Copy a running broker group into a tar file, or with - to stdout. The backup has every message that\n" +
+			"was confirmed before the command began, with the topics, consumer groups and offsets.\n" +
+			"`tandemctl restore` unpacks it.",
 		Example: "  tandemctl backup broker-a.tar\n" +
 			"  tandemctl backup --from 10.0.0.3:10911 - | gzip > broker-a.tar.gz",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -131,7 +132,7 @@ func (a *app) restoreCommand() *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "restore FILE FOLDER",
-		Short: "Make a node's folder of a backup",
+		Short: "Unpack a backup into the data directory of a node",
 		Long: "Check a file that `tandemctl backup` wrote, or with - stdin, and unpack it into an empty folder. No node is called.\n" +
 			"Start the first node of the broker group on that folder, and all others on empty ones.",
 		Example: "  tandemctl restore broker-a.tar /var/lib/tandem\n" +

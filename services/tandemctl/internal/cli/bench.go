@@ -31,9 +31,9 @@ func (a *app) benchCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bench put|get|stream",
 		Short: "Measure a running cluster: rates, percentiles, a histogram",
-		Long: "Put or get messages for a while, so many at a time, and print messages and bytes per second, how often each status\n" +
-			"came, and how long it took: percentiles and a histogram. Ctrl-C ends it early and prints what there is.\n\n" +
-			"It loads the cluster as hard as it can, and what it puts stays in the log.",
+		Long: "Send or read messages for a while, and print the rates, how often each status was answered, and the\n" +
+			"latency as percentiles and a histogram. Ctrl-C ends the run early and prints the results so far. The\n" +
+			"command loads the cluster as hard as it can, and the messages that it sends stay in the commit log.",
 		Example: "  tandemctl bench stream --size 200 -c 512\n" +
 			"  tandemctl bench put --for 1m --acks 2 -o json\n" +
 			"  tandemctl bench get --topic orders --count 1000000",
@@ -41,8 +41,8 @@ func (a *app) benchCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error { return wantsCommand(cmd) },
 	}
 	cmd.AddCommand(
-		a.oneBench("put", "Measure puts of one call each"),
-		a.oneBench("stream", "Measure puts over one stream, as with `put --stream`"),
+		a.oneBench("put", "Measure sends with one call for each message"),
+		a.oneBench("stream", "Measure sends over one stream, as with `put --stream`"),
 		a.oneBench("get", "Measure reading what a topic holds, again and again"))
 	return cmd
 }
@@ -65,7 +65,7 @@ func (a *app) oneBench(verb, short string) *cobra.Command {
 	fs := cmd.Flags()
 	fs.StringVarP(&f.Topic, "topic", "t", "bench", "topic")
 	fs.Int32Var(&f.Queue, "queue", -1, "queue `id`; -1: all of them in turn")
-	fs.IntVarP(&f.Concurrency, "concurrency", "c", 64, "how many are under way at a `time`")
+	fs.IntVarP(&f.Concurrency, "concurrency", "c", 64, "calls that run at the same time")
 	fs.DurationVar(&f.For, "for", 10*time.Second, "end after this `time`; with --count only where it is given")
 	fs.Int64Var(&f.Count, "count", 0, "end after this many; 0: by time only")
 	if verb == "get" {
@@ -73,8 +73,8 @@ func (a *app) oneBench(verb, short string) *cobra.Command {
 		return cmd
 	}
 	fs.Var(&f.size, "size", "`size` of a body")
-	fs.Int32Var(&f.Acks, "acks", -1, "slaves that must have it before PUT_OK; -1: as the storage is set up")
-	fs.DurationVar(&f.Wait, "wait", 0, "longest `time` to wait for slaves; 0: as the storage is set up")
+	fs.Int32Var(&f.Acks, "acks", -1, "slaves that must confirm a message; -1 uses the setting of the storage")
+	fs.DurationVar(&f.Wait, "wait", 0, "longest `time` to wait for slaves; 0 uses the setting of the storage")
 	return cmd
 }
 
@@ -145,7 +145,7 @@ func (f *benchFlags) intent() string {
 	if f.For > 0 {
 		until += fmt.Sprintf(" for %s", human.Duration(f.For))
 	}
-	what := fmt.Sprintf("putting bodies of %s to", human.Size(int64(f.Size)))
+	what := fmt.Sprintf("sending bodies of %s to", human.Size(int64(f.Size)))
 	if f.verb == "get" {
 		what = "reading"
 	}

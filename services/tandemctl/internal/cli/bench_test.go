@@ -28,7 +28,7 @@ func TestBenchPuts(t *testing.T) {
 			lines[1] != "500 PUT_OK" || !strings.HasPrefix(lines[3], "mean ") || !strings.Contains(lines[5], "PUTS") {
 			t.Errorf("%s: %+v", verb, r)
 		}
-		if want := "putting bodies of 10 B to topic demo 500 times, 8 at a time; Ctrl-C ends it early\n"; r.err != want {
+		if want := "sending bodies of 10 B to topic demo 500 times, 8 at a time; Ctrl-C ends it early\n"; r.err != want {
 			t.Errorf("%s: stderr %q, want %q", verb, r.err, want)
 		}
 		stored := s.Stored("demo", 0)

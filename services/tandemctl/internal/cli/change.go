@@ -75,21 +75,24 @@ func (a *app) promoteCommand() *cobra.Command {
 	var force, yes bool
 	cmd := &cobra.Command{
 		Use:   "promote NODE",
-		Short: "Make a node the master that accepts writes",
-		Long: "Make a node the master that accepts writes, durably: it stays master over restarts, whatever brokerRole its config\n" +
-			"names. A group with ha.failover replaces a lost master by itself: there this is for choosing the\n" +
-			"master, and for when too few nodes are left to elect one.\n\n" +
-			"While another master accepts writes this is a planned change: that master holds its puts back for the moment that\n" +
-			"NODE needs to have all of its log, then follows NODE as a slave. Nothing is lost and nothing is truncated.\n\n" +
-			"Without such a master NODE takes over when enough of the nodes in ha.peers have responded (all, or all but\n" +
-			"ha.required of the complete ones), and none of their logs ranks above its own. The old master, once it is back,\n" +
-			"follows NODE; what only it had is truncated from its log and kept (tandemctl rollback list).\n\n" +
-			"--force promotes NODE with its own log and whichever nodes respond. What only others have is truncated from their\n" +
-			"logs when they follow, and kept under their rollback/; messages that were answered PUT_OK can be among it. Use it\n" +
-			"when the missing nodes will not come back, and for the best log that is left: tandemctl status shows epoch and end.\n" +
-			"It also gives up changes of the tables that only silent config sync nodes have, even at a master.\n\n" +
-			"Exit code 1 with NOT_PROMOTED: nothing has changed. With PROMOTION_HALF_WAY: puts are refused, NODE goes on trying by\n" +
-			"itself; mend what it names, or give it up with tandemctl demote NODE.",
+		Short: "Make a node the master of its broker group",
+		Long: "Make a node the master of its broker group. It stays the master after a restart, whatever brokerRole\n" +
+			"its configuration has. With automatic failover you need this command only to choose the master, or\n" +
+			"when too few nodes are left to elect one.\n\n" +
+			"While another master takes sends, this is a planned change. That master holds sends back until NODE\n" +
+			"has its whole commit log, and then follows NODE as a slave. No message is lost.\n\n" +
+			"Without such a master, NODE takes over when enough nodes of the broker group have answered and none\n" +
+			"of them has a better commit log. Enough means all nodes, or all except as many as must confirm a\n" +
+			"send (ha.required), counting only nodes that have all their confirmed messages. When the old master\n" +
+			"returns, it follows NODE. Messages that only the old master had are truncated from its commit log\n" +
+			"and kept, and `tandemctl rollback list` shows them.\n\n" +
+			"--force promotes NODE with its own commit log, whichever nodes answer. Messages that only other\n" +
+			"nodes have are truncated and kept there, and confirmed messages can be among them. Use it only when\n" +
+			"the missing nodes will not return, and on the node with the highest epoch and offset in\n" +
+			"`tandemctl status`. It also gives up changes of topics and consumer groups that only unreachable\n" +
+			"config sync nodes have, even if NODE is the master already.\n\n" +
+			"Exit code 1 with NOT_PROMOTED means that nothing has changed. With PROMOTION_HALF_WAY, sends are\n" +
+			"refused and NODE keeps trying: fix what it reports, or cancel with `tandemctl demote NODE`.",
 		Example: "  tandemctl promote 10.0.0.2:10911\n" +
 			"  tandemctl promote 10.0.0.2:10911 --force --yes",
 		Args: oneNode,
@@ -163,12 +166,14 @@ func (a *app) demoteCommand() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "demote NODE",
-		Short: "Make a master a slave; with ha.failover another node takes over",
-		Long: "Make a master a slave, durably: puts are refused, links to slaves end, puts that still wait end as\n" +
-			"FLUSH_SLAVE_TIMEOUT. It also gives up a promotion that has stopped half-way.\n\n" +
-			"With ha.failover the master first hands over to a slave that is in sync; if none takes over, the group\n" +
-			"elects a master, which can be NODE again. Without it no node takes puts until one is promoted: to\n" +
-			"change the master without a pause promote the new one instead.",
+		Short: "Make a master a slave; with automatic failover another node takes over",
+		Long: "Make a master a slave, also after a restart. The node refuses new sends and closes the links to its\n" +
+			"slaves. Sends that still wait end as FLUSH_SLAVE_TIMEOUT. The command also cancels a promotion that\n" +
+			"has stopped half-way.\n\n" +
+			"With automatic failover, the master first hands over to a slave that is in sync. If no slave takes\n" +
+			"over, the broker group elects a master, which can be NODE again. Without automatic failover, no node\n" +
+			"takes sends until you promote one. To change the master without a pause, promote the new master\n" +
+			"instead.",
 		Example: "  tandemctl demote 10.0.0.1:10911",
 		Args:    oneNode,
 		RunE:    func(cmd *cobra.Command, args []string) error { return a.demote(cmd, args[0], yes) },
@@ -211,7 +216,7 @@ func demoteQuestion(addr string, s *client.NodeStatus) string {
 	} else if f != nil {
 		then = "the group may be left without a master (" + f.GetGroupReason() + ")"
 	}
-	return fmt.Sprintf("%s (%s/%d, %s) will take no more puts, and %s. Demote it?", addr, s.GetBrokerName(),
+	return fmt.Sprintf("%s (%s/%d, %s) will take no more sends, and %s. Demote it?", addr, s.GetBrokerName(),
 		s.GetNodeId(), client.RoleName(s.GetRole()), then)
 }
 
@@ -238,7 +243,7 @@ func oneCopyWarning(s *client.NodeStatus, force bool) string {
 		return fmt.Sprintf("The pair has one copy: the other node has gone on alone.\n"+givenUp, end)
 	case s.GetFailover().GetWitness().GetReason() != "":
 		return fmt.Sprintf("The witness cannot say whether the other node has gone on alone.\n"+givenUp, end) +
-			"Without the witness's record, the new master takes puts only once a second node follows it, which may be empty.\n"
+			"Without the witness's record, the new master takes sends only once a second node follows it, which may be empty.\n"
 	}
 	return ""
 }

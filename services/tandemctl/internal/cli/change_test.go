@@ -75,7 +75,7 @@ func TestDemote(t *testing.T) {
 	}
 	ctl(t, "", "y\n", "demote", s.Addr()).want(t, exitOK,
 		"ADDR is a slave now, its log ends at 0; `tandemctl promote NODE` makes a node master\n",
-		"ADDR (broker-a/0, SYNC_MASTER) will take no more puts, and no node takes over by itself. Demote it? [y/N] ", s.Addr())
+		"ADDR (broker-a/0, SYNC_MASTER) will take no more sends, and no node takes over by itself. Demote it? [y/N] ", s.Addr())
 	ctl(t, "", "", "demote", s.Addr()).want(t, exitOK, "ADDR is a slave already, its log ends at 0\n", "", s.Addr())
 }
 
@@ -204,7 +204,7 @@ func TestRollbackReplayOfWhatIsRefused(t *testing.T) {
 		return storagev1.PutStatus_PUT_STATUS_FLUSH_SLAVE_TIMEOUT, nil
 	})
 	r := ctl(t, "", "", "rollback", "replay", s.Addr(), "990-1010-3", "--yes")
-	if r.code != exitFailed || !strings.Contains(r.out, "1 put again") || !strings.Contains(r.err, "cannot be put again: message at 1000: ") ||
+	if r.code != exitFailed || !strings.Contains(r.out, "1 put again") || !strings.Contains(r.err, "cannot be sent again: message at 1000: ") ||
 		!strings.Contains(r.err, "1 message stored, but not PUT_OK") {
 		t.Errorf("%+v", r)
 	}

@@ -25,9 +25,10 @@ const (
 func (a *app) configCommand() *cobra.Command {
 	return a.configParent(&cobra.Command{
 		Use:   "config",
-		Short: "Show what config sync nodes hold, compare them, move whole tables as RocketMQ's files",
-		Long: "Config sync keeps four tables of a broker on its master and every slave: topics, subscription groups, consumer\n" +
-			"offsets and delay offsets. `tandemctl topic`, `group` and `offset` show and change what is in them.",
+		Short: "Show, compare, export and import the tables of topics, consumer groups and offsets",
+		Long: "Config sync keeps four tables on the master and on every slave of a broker group: topics, consumer\n" +
+			"groups, consumer offsets and delay offsets. `tandemctl topic`, `group` and `offset` show and change\n" +
+			"their entries.",
 		Example: "  tandemctl config status -w\n" +
 			"  tandemctl config diff 10.0.0.1:10921 10.0.0.2:10921\n" +
 			"  tandemctl config export --dir ./tables\n" +
@@ -43,7 +44,7 @@ func (a *app) configParent(cmd *cobra.Command, subcommands ...*cobra.Command) *c
 
 // localFlag adds --local to a command that reads.
 func (a *app) localFlag(cmd *cobra.Command) *cobra.Command {
-	cmd.Flags().BoolVar(&a.local, "local", false, "what the first node of --addr that answers has, instead of the master")
+	cmd.Flags().BoolVar(&a.local, "local", false, "read from the first node of --addr that answers, instead of the master")
 	return cmd
 }
 

@@ -21,9 +21,10 @@ func (a *app) configDiffCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "diff A B",
 		Short: "Compare the tables of two nodes, entry by entry",
-		Long: "Compare the tables of two nodes, field by field. A asks B itself, so B is the address by which A reaches it.\n\n" +
-			"Exit code 0: no difference; 1: there are differences, or one of the nodes cannot be compared. Versions are shown and\n" +
-			"do not count: the same content may have come about in different ways.",
+		Long: "Compare the tables of two nodes, field by field. Node A asks node B itself, so give B as the address\n" +
+			"by which A reaches it.\n\n" +
+			"The exit code is 0 if there is no difference, and 1 if there is one or a node cannot be compared.\n" +
+			"Versions are shown but do not count, because the same content can have different histories.",
 		Example: "  tandemctl config diff 10.0.0.1:10921 10.0.0.2:10921\n" +
 			"  tandemctl config diff 10.0.0.1:10921 10.0.0.2:10921 --tables topics,groups -o json",
 		Args: func(cmd *cobra.Command, args []string) error {

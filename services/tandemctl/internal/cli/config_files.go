@@ -143,11 +143,14 @@ func (a *app) configImportCommand() *cobra.Command {
 	var f importFlags
 	cmd := &cobra.Command{
 		Use:   "import PATH...",
-		Short: "Give the master tables as RocketMQ's files hold them; shows what changes and asks first",
-		Long: "Give the master tables: a folder with RocketMQ's files (store/config of a broker), single files of it, or what export has\n" +
-			"written as one JSON. A file may have any name. Topics and groups are added or replace their like, offsets only grow. With --replace a table becomes the\n" +
-			"file's: what is not in it is deleted, and offsets go down, too. That also ends the state BROKEN of a table. A value that neither the API takes nor a broker\n" +
-			"writes, such as -5 queues, is refused with file, entry and field; then nothing is imported.",
+		Short: "Import tables from RocketMQ's files, after showing what changes and asking",
+		Long: "Import tables into the master. The source is a folder with RocketMQ's files (store/config of a\n" +
+			"broker), single files of that folder under any name, or the JSON that export has written.\n\n" +
+			"Topics and consumer groups are added, or replace the entries of the same name. Offsets only grow.\n" +
+			"With --replace a table becomes equal to the file: entries that the file lacks are deleted, and\n" +
+			"offsets can go down. That also ends the state BROKEN of a table.\n\n" +
+			"An impossible value, such as -5 queues, is refused with its file, entry and field. Nothing is\n" +
+			"imported then.",
 		Example: "  tandemctl config import /opt/rocketmq/store/config --dry-run\n" +
 			"  tandemctl config import topics.json subscriptionGroup.json\n" +
 			"  tandemctl config import backup.json --replace --yes",

@@ -179,7 +179,7 @@ func (a *app) withCoordinator(n admin.Nodes, onError func(error), f func(*coordi
 func (a *app) membersCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:     "members GROUP",
-		Short:   "Show the members that share a group's messages, and what they have not acknowledged",
+		Short:   "Show the members of a consumer group, and their unacknowledged messages",
 		Example: "  tandemctl group members billing",
 		Args:    oneName("group"),
 		RunE: func(cmd *cobra.Command, args []string) error {

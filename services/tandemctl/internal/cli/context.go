@@ -96,7 +96,7 @@ func (a *app) contextCommand() *cobra.Command {
 		RunE: func(*cobra.Command, []string) error { return a.contextList() },
 	}
 	use := &cobra.Command{
-		Use: "use NAME", Short: "Make a context the current one; with the name none, no context is", Args: oneName("context"),
+		Use: "use NAME", Short: "Make a context the current one; the name none turns contexts off", Args: oneName("context"),
 		ValidArgsFunction: a.completeContexts,
 		RunE:              func(_ *cobra.Command, args []string) error { return a.contextUse(args[0]) },
 	}

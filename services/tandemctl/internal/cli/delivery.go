@@ -105,8 +105,8 @@ func (a *app) recallCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "recall --topic TOPIC HANDLE",
 		Short: "Remove a delayed message before it is delivered",
-		Long: "Remove a message that was put with --delay or --at and still waits; put prints its handle.\n" +
-			"The exit code is 1 when its time has come. The command may be repeated.",
+		Long: "Remove a message that was sent with --delay or --at and still waits. `tandemctl put` prints its\n" +
+			"handle. The exit code is 1 if the message is already due. The command can be repeated.",
 		Example: "  tandemctl put --topic demo --delay 1h later\n  tandemctl recall --topic demo HANDLE",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if topic == "" || len(args) != 1 {
@@ -129,8 +129,9 @@ func (a *app) transactionCommand() *cobra.Command {
 	return a.parent(&cobra.Command{
 		Use:   "transaction",
 		Short: "Commit a transaction or roll it back",
-		Long: "End a transaction by the id that the put of its half message returned. The same outcome may be\n" +
-			"repeated, and the other one has the exit code 1. But a commit overrides a check's rollback, and a give-up.",
+		Long: "End a transaction by the id that the send of its half message has returned. Repeating the same\n" +
+			"outcome succeeds, and the opposite outcome fails with exit code 1. As an exception, a commit\n" +
+			"overrides a rollback by a transaction check, and the end of a transaction whose checks were used up.",
 		Example: "  tandemctl put --topic demo --half shop paid\n  tandemctl transaction commit --group shop ID",
 	}, a.endCommand("commit", "Deliver the message of a transaction", "committed", client.Commit),
 		a.endCommand("rollback", "Discard the message of a transaction", "rolled back", client.RollBack))
@@ -153,7 +154,7 @@ func (a *app) endCommand(name, short, outcome string, d client.Decision) *cobra.
 			})
 		},
 	}
-	cmd.Flags().StringVarP(&group, "group", "g", "", "producer group that has put the message (required)")
+	cmd.Flags().StringVarP(&group, "group", "g", "", "producer group that has sent the message (required)")
 	return cmd
 }
 

@@ -37,7 +37,7 @@ func (f *dlqFlags) register(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.StringVarP(&f.group, "group", "g", "", "consumer group")
 	fs.StringArrayVar(&f.ids, "id", nil, "message `id`; may be given again, or as arguments")
-	fs.BoolVar(&f.all, "all", false, "all dead letters of the group")
+	fs.BoolVar(&f.all, "all", false, "all dead letters of the consumer group")
 	f.timeFlags.register(cmd, "dead letter")
 }
 
@@ -67,7 +67,7 @@ func (a *app) dlqListCommand() *cobra.Command {
 	var full bool
 	cmd := &cobra.Command{
 		Use:     "list [--group GROUP]",
-		Short:   "List the newest dead letters of a group, or count those of all groups",
+		Short:   "List the newest dead letters of a consumer group, or count them for all",
 		Example: "  tandemctl dlq list\n  tandemctl dlq list --group billing --since 2h --waiting",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if firstGiven(cmd, "group", "id", "since", "until", "waiting") == "" && len(args) == 0 {
@@ -115,7 +115,7 @@ func (a *app) dlqCounts(ctx context.Context) error {
 		if failed == nil {
 			a.markGroups(ctx, c, l)
 		}
-		return l.end("no group has dead letters", failed)
+		return l.end("no consumer group has dead letters", failed)
 	})
 }
 

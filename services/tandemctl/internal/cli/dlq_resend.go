@@ -75,11 +75,12 @@ func (a *app) dlqResendCommand() *cobra.Command {
 	var o admin.ResendOptions
 	cmd := &cobra.Command{
 		Use:   "resend --group GROUP (--all | --id ID | --since TIME | --until TIME)",
-		Short: "Give dead letters to their group again",
-		Long: "Give dead letters to their consumer group again, and to no other, with all their attempts. They keep id,\n" +
-			"body, tag, keys and properties. The cluster remembers what was resent: a repeated or interrupted command\n" +
-			"sends no message twice. Pull consumers and consumers that commit offsets by themselves read no retry topic,\n" +
-			"so their groups are refused.",
+		Short: "Deliver dead letters to their consumer group again",
+		Long: "Deliver dead letters to their consumer group again, and to no other consumer group. Each message\n" +
+			"gets all its attempts anew, and keeps its id, body, tag, keys and properties. The cluster remembers\n" +
+			"what was resent, so a repeated or interrupted command sends no message twice.\n\n" +
+			"Pull consumers, and consumers that commit offsets by themselves, read no retry topic. The command\n" +
+			"refuses their consumer groups.",
 		Example: "  tandemctl dlq resend --group billing --all\n" +
 			"  tandemctl dlq resend --group billing --since 2h --dry-run\n" +
 			"  tandemctl dlq resend --group billing --id 7F000001A3C2E91B04D5000003E80001 --again",
@@ -94,7 +95,7 @@ func (a *app) dlqResendCommand() *cobra.Command {
 	f.register(cmd)
 	cmd.Flags().BoolVar(&o.Again, "again", false, "also those that were resent before")
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "only show what would be sent")
-	cmd.Flags().BoolP("yes", "y", false, "is taken as in other commands; this one never asks")
+	cmd.Flags().BoolP("yes", "y", false, "has no effect, because this command never asks")
 	return cmd
 }
 

@@ -35,15 +35,20 @@ type entryCommands[E admin.Entry] struct {
 	question func(E) string                                                    // before a deletion
 }
 
+// noun names an entry in the help, where a bare "group" could be a broker group.
+func (k *entryCommands[E]) noun() string {
+	return strings.Replace(k.what, "group", "consumer group", 1)
+}
+
 func (k *entryCommands[E]) list(example string) *cobra.Command {
 	var prefix string
 	cmd := &cobra.Command{
-		Use: "list", Short: "List " + k.what + "s by name", Example: example, Args: noArgs,
+		Use: "list", Short: "List " + k.noun() + "s by name", Example: example, Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return k.a.withCluster(cmd.Context(), func(c *admin.Cluster) error { return k.printAll(cmd.Context(), c, prefix) })
 		},
 	}
-	cmd.Flags().StringVar(&prefix, "prefix", "", "only names that begin so")
+	cmd.Flags().StringVar(&prefix, "prefix", "", "only names with this prefix")
 	return k.a.localFlag(cmd)
 }
 
@@ -107,7 +112,7 @@ func (k *entryCommands[E]) one(verb, short string, run func(cmd *cobra.Command, 
 }
 
 func (k *entryCommands[E]) get() *cobra.Command {
-	return k.a.localFlag(k.one("get", "Show a "+k.what, func(cmd *cobra.Command, name string) error {
+	return k.a.localFlag(k.one("get", "Show the settings of a "+k.noun(), func(cmd *cobra.Command, name string) error {
 		return k.a.withCluster(cmd.Context(), func(c *admin.Cluster) error {
 			rows, err := k.of(c).Get(cmd.Context(), name)
 			return k.show(c, rows, err)
@@ -156,7 +161,8 @@ func (k *entryCommands[E]) describe(cmd *cobra.Command, example string, o *admin
 func (k *entryCommands[E]) create(example string) *cobra.Command {
 	f := k.flags()
 	var o admin.ChangeOptions
-	cmd := k.one("create", "Add a "+k.what+"; what is not given is RocketMQ's default", func(cmd *cobra.Command, name string) error {
+	short := "Create a " + k.noun() + ", with RocketMQ's defaults for the settings that are not given"
+	cmd := k.one("create", short, func(cmd *cobra.Command, name string) error {
 		e, _, err := f.entry(cmd, name)
 		if err != nil {
 			return err
@@ -173,7 +179,7 @@ func (k *entryCommands[E]) create(example string) *cobra.Command {
 func (k *entryCommands[E]) update(example string) *cobra.Command {
 	f := k.flags()
 	var o admin.ChangeOptions
-	cmd := k.one("update", "Change what is given of a "+k.what, func(cmd *cobra.Command, name string) error {
+	cmd := k.one("update", "Change the given settings of a "+k.noun(), func(cmd *cobra.Command, name string) error {
 		e, fields, err := f.entry(cmd, name)
 		if err != nil {
 			return err
@@ -187,7 +193,7 @@ func (k *entryCommands[E]) update(example string) *cobra.Command {
 		})
 	})
 	f.register(cmd)
-	cmd.Flags().BoolVar(&o.Create, "create", false, "add it where it is missing")
+	cmd.Flags().BoolVar(&o.Create, "create", false, "create the entry where it is missing")
 	etagFlag(cmd, &o.Etag)
 	return k.describe(cmd, example, &o)
 }

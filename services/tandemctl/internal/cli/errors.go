@@ -105,8 +105,10 @@ func (a *app) otherNodesAdvice(err error) []string {
 	if t.variable == "" || e.Meta["address"] != addr || strings.Contains(e.Msg, "tls") {
 		return nil
 	}
-	return []string{fmt.Sprintf("Only %s was asked, so the other nodes may still serve applications. Name them too, "+
-		"and any that answers will do: `export %s=%s,HOST2:%s,HOST3:%[4]s`", addr, t.variable, addr, port)}
+	return []string{
+		"Only " + addr + " was asked, so the other nodes may still serve applications.",
+		fmt.Sprintf("Name them too: `export %s=%s,HOST2:%s,HOST3:%[3]s`", t.variable, addr, port),
+	}
 }
 
 // advise writes what to do next.

@@ -12,7 +12,7 @@ import (
 func (a *app) flushCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:     "flush",
-		Short:   "Flush log and queues of each node of --addr to its disk",
+		Short:   "Flush the commit log and the queues of each node of --addr to its disk",
 		Example: "  tandemctl flush --addr 10.0.0.1:10911,10.0.0.2:10911",
 		Args:    noArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return a.flush(cmd.Context()) },

@@ -35,7 +35,7 @@ func (a *app) groupCommand() *cobra.Command {
 		k.list("  tandemctl group list --prefix bill"), k.get(), a.describeCommand(), a.membersCommand(),
 		k.create("  tandemctl group create billing --consume-enable=false"),
 		k.update("  tandemctl group update billing --consume-enable=false"),
-		k.remove("Remove a group; its offsets stay, and it has no lag until it is used again"),
+		k.remove("Remove a consumer group; its offsets stay, and it has no lag until it is used again"),
 	)
 	return cmd
 }
@@ -69,15 +69,15 @@ type groupFlags struct {
 
 func (f *groupFlags) register(cmd *cobra.Command) {
 	fs := cmd.Flags()
-	fs.BoolVar(&f.consume, "consume-enable", true, "the group may consume")
+	fs.BoolVar(&f.consume, "consume-enable", true, "the consumer group may consume")
 	fs.StringSliceVar(&f.forbidden, "forbidden-topics", nil,
 		"all `topics` that its classic push consumers may not read, with commas; \"\" lifts all")
-	fs.BoolVar(&f.fromMin, "from-min", true, "it may begin at the first message")
-	fs.BoolVar(&f.broadcast, "broadcast", true, "it may broadcast")
-	fs.BoolVar(&f.notify, "notify", true, "its members learn who else is there")
-	fs.BoolVar(&f.orderly, "orderly", false, "it consumes in order")
+	fs.BoolVar(&f.fromMin, "from-min", true, "the consumer group may begin at the first message")
+	fs.BoolVar(&f.broadcast, "broadcast", true, "the consumer group may broadcast")
+	fs.BoolVar(&f.notify, "notify", true, "members are notified when other members come or go")
+	fs.BoolVar(&f.orderly, "orderly", false, "the consumer group consumes in order")
 	fs.Int32Var(&f.retryQueues, "retry-queues", 1, "queues of the retry topic, 0 to 65535")
-	fs.Int32Var(&f.retries, "retry-max-times", 16, "tries after the first one, -1: no end")
+	fs.Int32Var(&f.retries, "retry-max-times", 16, "retries of a message; -1 means no limit")
 	fs.Int32Var(&f.timeout, "consume-timeout", 15, "`minutes` that a message may take")
 	fs.Int32Var(&f.sysFlag, "sys-flag", 0, "RocketMQ 5's `bits`")
 	fs.Int64Var(&f.broker, "broker-id", 0, "`id` of the broker that serves the group")
@@ -86,12 +86,15 @@ func (f *groupFlags) register(cmd *cobra.Command) {
 	fs.StringArrayVar(&f.attributes, "attribute", nil, "RocketMQ 5's attribute as `name=value`, may be given again; update replaces all")
 }
 
-const groupObeys = "Tandem's consumers get nothing while --consume-enable is false.\n" +
-	"Those that share messages, as the proxy's do, also obey --orderly, --retry-max-times, --consume-timeout and\n" +
-	"the attribute consume.from (earliest or latest); the proxy's also --retry-policy. The proxy's push consumers\n" +
-	"keep a message for 3 hours if --consume-timeout is shorter.\n" +
-	"Classic push consumers get nothing of --forbidden-topics; as in RocketMQ, other consumers do.\n" +
-	"All other settings are only kept for RocketMQ."
+const groupObeys = `Consumers get no messages while --consume-enable is false.
+
+gRPC and POP consumers, and the sharing consumer of Tandem's Go client, also obey --orderly,
+--retry-max-times, --consume-timeout and the attribute consume.from (earliest or latest). Through the
+proxy they obey --retry-policy too, and push consumers keep a message for 3 hours if
+--consume-timeout is shorter.
+
+Classic push consumers get no messages of --forbidden-topics. As in RocketMQ, other consumers still
+get them. All other settings are only stored for RocketMQ.`
 
 // groupKept are the flags of settings that nothing in Tandem obeys.
 const groupKept = "from-min broadcast notify retry-queues sys-flag broker-id slow-broker-id"

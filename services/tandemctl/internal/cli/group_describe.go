@@ -18,7 +18,7 @@ func (a *app) describeCommand() *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "describe GROUP",
-		Short: "Show a group's members, lag and oldest messages, and say why it is stuck",
+		Short: "Show the members and the lag of a consumer group, and say why it is stuck",
 		Long: "Show the members of a consumer group, its lag, and the oldest unfinished message of each queue with lag.\n" +
 			"The last lines say what holds the group up, and what to do. They do not change the exit code.",
 		Example: "  tandemctl group describe billing\n  tandemctl group describe billing -o json",

@@ -19,7 +19,7 @@ const (
 func (a *app) ledgerCommand() *cobra.Command {
 	cmd := a.parent(&cobra.Command{
 		Use:   "ledger",
-		Short: "Append to a replicated log, read it, look after its group of nodes",
+		Short: "Use and administer a ledger, a replicated log that messaging does not need",
 		Long: "A ledger is one log that a group of nodes keeps: they elect a leader, which takes appends; an entry counts when a\n" +
 			"majority has it. Name all nodes with --addr, so that the leader is found.\n\n" +
 			"New here? Run `tandemctl playground --ledger` and do what it says.",

@@ -43,7 +43,7 @@ func (a *app) ledgerAppendCommand() *cobra.Command {
 	fs.BoolVar(&f.stream, "stream", false, "append over one stream, without waiting for one entry before the next")
 	fs.BoolVar(&f.noKey, "no-key", false, "without an idempotence key: what may be stored already is not sent again")
 	fs.Int32Var(&f.channel, "channel", 0, "user field, stored with each entry")
-	fs.BoolVarP(&f.quiet, "quiet", "q", false, "only the sum at the end")
+	fs.BoolVarP(&f.quiet, "quiet", "q", false, "print only the totals at the end")
 	return cmd
 }
 

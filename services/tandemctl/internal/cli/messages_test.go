@@ -142,7 +142,7 @@ func TestPutWithoutAMaster(t *testing.T) {
 		}
 		return r
 	}
-	if r := put(); !strings.Contains(r.err, "no node takes puts: A is a slave without a link to B, B is a slave\n") || !strings.Contains(r.err, "without it, "+offer+" makes a node the master\n") {
+	if r := put(); !strings.Contains(r.err, "no node takes sends: A is a slave without a link to B, B is a slave\n") || !strings.Contains(r.err, "without it, "+offer+" makes a node the master\n") {
 		t.Errorf("slaves only: %s", r.err)
 	}
 	follows(storagev1.LinkState_LINK_STATE_IN_SYNC)
@@ -164,8 +164,8 @@ func TestPutWithoutAMaster(t *testing.T) {
 func TestPutErrors(t *testing.T) {
 	s := clienttest.Start(t, clienttest.Options{Slave: true})
 	ctl(t, s.Addr(), "", "put", "--topic", "t", "--timeout", "900ms", "x").want(t, exitFailed, "",
-		"tandemctl: no node takes puts: ADDR is a slave\n  -> `tandemctl status` shows each node's role and what keeps it from being master\n"+
-			"  -> with ha.failover the group elects a master by itself, if a node has all confirmed messages\n"+
+		"tandemctl: no node takes sends: ADDR is a slave\n  -> `tandemctl status` shows each node's role and what keeps it from being master\n"+
+			"  -> with automatic failover the broker group elects a master by itself, if a node has all confirmed messages\n"+
 			"  -> without it, `tandemctl promote NODE` makes a node the master\n", s.Addr())
 	s.SetMaster(true, "")
 	s.OnPut(func(*client.Message) (storagev1.PutStatus, error) {

@@ -16,7 +16,7 @@ import (
 func (a *app) offsetCommand() *cobra.Command {
 	return a.configParent(&cobra.Command{
 		Use:   "offset",
-		Short: "Show where consumer groups stand and how far behind they are, commit and reset offsets",
+		Short: "Show the offsets and the lag of consumer groups, and commit or reset offsets",
 		Example: "  tandemctl offset lag\n" +
 			"  tandemctl offset list --group billing\n" +
 			"  tandemctl offset reset --group billing --topic orders --time 2h --dry-run",
@@ -43,11 +43,11 @@ func (a *app) offsetListCommand() *cobra.Command {
 	var f offsetFlags
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "List the offset of each group in each queue, and what is behind it",
+		Short: "List the offset and the lag of each consumer group in each queue",
 		Args:  noArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return a.offsetList(cmd.Context(), &f) },
 	}
-	a.groupAndTopic(cmd, &f, "only this group", "only topics that begin so")
+	a.groupAndTopic(cmd, &f, "only this consumer group", "only topics with this prefix")
 	return a.localFlag(cmd)
 }
 
@@ -77,15 +77,18 @@ func (a *app) offsetLagCommand() *cobra.Command {
 	least := int64(0)
 	cmd := &cobra.Command{
 		Use:   "lag",
-		Short: "Show how many messages each group has left in each topic",
-		Long: "Show how many messages each group has left in the topics in which it has an offset: new ones, those that\n" +
-			"members hold, and those that wait for a retry. A queue without an offset counts in full. Notes say what\n" +
-			"lies in queues that the topic hides, and what retention has taken since the group's last reset.",
+		Short: "Show the lag of each consumer group in each topic",
+		Long: "Show how many messages each consumer group has left in the topics in which it has an offset. The lag\n" +
+			"counts new messages, unacknowledged messages, and messages that wait for a retry. A queue without an\n" +
+			"offset counts in full.\n\n" +
+			"The column NOTE marks a consumer group whose lag grows while it has no members, or that has new dead\n" +
+			"letters. Further notes count the messages in queues that consumers may not read, and the messages\n" +
+			"that retention has deleted unread since the last reset.",
 		Example: "  tandemctl offset lag --min 1000",
 		Args:    noArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return a.offsetLag(cmd.Context(), &f, least) },
 	}
-	a.groupAndTopic(cmd, &f, "only this group", "only topics that begin so")
+	a.groupAndTopic(cmd, &f, "only this consumer group", "only topics with this prefix")
 	cmd.Flags().Int64Var(&least, "min", 0, "only where at least so many `messages` are left")
 	return a.localFlag(cmd)
 }
@@ -132,7 +135,7 @@ func (a *app) offsetCommitCommand() *cobra.Command {
 	var durable bool
 	cmd := &cobra.Command{
 		Use:     "commit --group GROUP --topic TOPIC --queue N --offset N",
-		Short:   "Commit the offset of one queue; a higher one that is there stays",
+		Short:   "Commit the offset of one queue, unless its present offset is higher",
 		Example: "  tandemctl offset commit --group billing --topic orders --queue 0 --offset 1200",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -159,7 +162,7 @@ func (a *app) offsetCommitCommand() *cobra.Command {
 			})
 		},
 	}
-	a.groupAndTopic(cmd, &f, "group", "topic")
+	a.groupAndTopic(cmd, &f, "consumer group", "topic")
 	cmd.Flags().Int32Var(&f.queue, "queue", 0, "queue `id`")
 	cmd.Flags().Int64Var(&offset, "offset", 0, "the next queue `offset` to be consumed")
 	cmd.Flags().BoolVar(&durable, "durable", false, "wait until it is on the master's disk")
@@ -177,10 +180,10 @@ func (a *app) offsetResetCommand() *cobra.Command {
 	var f resetFlags
 	cmd := &cobra.Command{
 		Use:   "reset --group GROUP --topic TOPIC (--to PLACE | --time TIME)",
-		Short: "Set offsets of a group, backwards too; shows what changes and asks first",
-		Long: "Set the offsets of a group in all queues of a topic, or in one. What would change is shown first. Consumers of Tandem's\n" +
-			"client learn of it within seconds and go on there; what they commit of before is refused. RocketMQ's consumers are to be\n" +
-			"stopped first.",
+		Short: "Reset the offsets of a consumer group, after showing what changes and asking",
+		Long: "Set the offsets of a consumer group in all queues of a topic, or in one queue. The command first\n" +
+			"shows what would change. Consumers of Tandem's Go client continue at the new offsets within seconds,\n" +
+			"and their commits from before the reset are refused. Stop RocketMQ's consumers before the reset.",
 		Example: "  tandemctl offset reset --group billing --topic orders --to first\n" +
 			"  tandemctl offset reset --group billing --topic orders --queue 3 --to 1200 --yes\n" +
 			"  tandemctl offset reset --group billing --topic orders --time 2h --dry-run\n" +
@@ -188,7 +191,7 @@ func (a *app) offsetResetCommand() *cobra.Command {
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.offsetReset(cmd, &f) },
 	}
-	a.groupAndTopic(cmd, &f.offsetFlags, "group", "topic")
+	a.groupAndTopic(cmd, &f.offsetFlags, "consumer group", "topic")
 	fs := cmd.Flags()
 	fs.Int32Var(&f.queue, "queue", -1, "queue `id`; -1: all queues")
 	fs.StringVar(&f.to, "to", "", "`place` to continue at: first (or earliest), next (or latest), or a queue offset")

@@ -44,12 +44,12 @@ func (a *app) putCommand() *cobra.Command {
 	var f putFlags
 	cmd := &cobra.Command{
 		Use:   "put --topic TOPIC [BODY...]",
-		Short: "Put messages and say where each one is",
-		Long: "Put one message whose body is the arguments, or all of stdin when there are none;\n" +
-			"with -f one message for each line of a file (- is stdin).\n\n" +
-			"A repeat is not stored again: the answer is that of its first copy, and a line on stderr says so.\n" +
-			"Where the master records a trace of a put, its id is printed on stderr.\n" +
-			"The exit code is 1 unless every message is PUT_OK.",
+		Short: "Send messages, and show where each one is stored",
+		Long: "Send one message whose body is the arguments, or all of stdin if there are no arguments. With -f the\n" +
+			"command sends one message for each line of a file (- is stdin).\n\n" +
+			"A duplicate is not stored again. The answer then describes its first copy, and a line on stderr says\n" +
+			"so. If the master records a trace of a send, the trace id is printed on stderr. The exit code is 1\n" +
+			"unless every message is answered with PUT_OK.",
 		Example: "  tandemctl put --topic demo hello\n" +
 			"  tandemctl put --topic demo --tag t --key order-7 --acks 2 hello\n" +
 			"  tandemctl put --topic demo --delay 30s later\n" +
@@ -71,19 +71,19 @@ func (a *app) putCommand() *cobra.Command {
 	fs.StringVarP(&f.topic, "topic", "t", "", "topic (required)")
 	fs.Int32Var(&f.queue, "queue", -1, "queue `id`; -1: the storage chooses in turn")
 	fs.StringVar(&f.tag, "tag", "", "tag")
-	fs.StringSliceVar(&f.keys, "key", nil, "`key` that get --key finds it by; may be repeated")
+	fs.StringSliceVar(&f.keys, "key", nil, "message `key`, by which get --key finds the message; may be repeated")
 	fs.StringArrayVar(&f.properties, "property", nil, "property as `name=value`; may be repeated")
-	fs.Int32Var(&f.acks, "acks", -1, "slaves that must have it before PUT_OK; -1: as the storage is set up")
-	fs.DurationVar(&f.wait, "wait", 0, "longest `time` to wait for slaves; 0: as the storage is set up")
-	fs.StringVarP(&f.file, "file", "f", "", "put each line of this `file`; - is stdin")
-	fs.IntVar(&f.count, "count", 1, "put the message this often")
+	fs.Int32Var(&f.acks, "acks", -1, "slaves that must confirm a message; -1 uses the setting of the storage")
+	fs.DurationVar(&f.wait, "wait", 0, "longest `time` to wait for slaves; 0 uses the setting of the storage")
+	fs.StringVarP(&f.file, "file", "f", "", "send each line of this `file`; - is stdin")
+	fs.IntVar(&f.count, "count", 1, "send the message this many times")
 	fs.BoolVar(&f.number, "number", false, "end each body with its number")
-	fs.IntVar(&f.batch, "batch", 0, "put this many messages side by side in one queue and one call, all or none")
-	fs.BoolVar(&f.stream, "stream", false, "put over one stream, without waiting for one message before the next")
+	fs.IntVar(&f.batch, "batch", 0, "send this many messages in one batch, which is stored whole in one queue")
+	fs.BoolVar(&f.stream, "stream", false, "send over one stream, without waiting for each answer")
 	fs.BoolVar(&f.resend, "resend", false,
 		"send again when the outcome is unknown; it is stored once, except by a master of release 3")
 	fs.BoolVar(&f.trace, "trace", false, "have the nodes record one trace of all messages, whatever their sampleRatio")
-	fs.BoolVarP(&f.quiet, "quiet", "q", false, "only the sum at the end")
+	fs.BoolVarP(&f.quiet, "quiet", "q", false, "print only the totals at the end")
 	return cmd
 }
 
@@ -203,7 +203,7 @@ func (a *app) bodies(f *bodyFlags, args []string) (iter.Seq[[]byte], *error, err
 	body := []byte(strings.Join(args, " "))
 	if len(args) == 0 {
 		if isTerminal(a.in) {
-			return nil, nil, usagef("there is nothing to put: give a body, -f FILE, or pipe one in")
+			return nil, nil, usagef("there is nothing to send: give a body, -f FILE, or pipe one in")
 		}
 		var err error
 		if body, err = io.ReadAll(a.in); err != nil {
@@ -399,7 +399,7 @@ func (t *tally) add(r *client.Result) error {
 	}
 	t.tracedRow(r)
 	if r.GetRepeat() { // on stderr, as scripts read the table
-		sayf(t.a.errOut, "repeat: not stored again; the row shows its first copy, at offset %d\n", r.GetOffset())
+		sayf(t.a.errOut, "duplicate: not stored again; the row shows its first copy, at offset %d\n", r.GetOffset())
 	}
 	return nil
 }
@@ -414,7 +414,7 @@ func (t *tally) end(err error) error {
 			sayf(t.a.out, ", %d %s", t.counts[st], client.StatusName(st))
 		}
 		if t.repeats > 0 {
-			sayf(t.a.out, ", %s not stored again", human.Plural(t.repeats, "repeat"))
+			sayf(t.a.out, ", %s not stored again", human.Plural(t.repeats, "duplicate"))
 		}
 		if t.failed > 0 {
 			sayf(t.a.out, ", %d without an answer", t.failed)
@@ -476,7 +476,7 @@ func statusMeaning(s client.Status) (what, next string) {
 	case client.StatusDiskFull:
 		return "not stored, the master's disk is full", "free space on the disk that holds its log"
 	case client.StatusMessageIllegal:
-		return "not stored, the message breaks a limit", "shorten or mend it as the reason says"
+		return "not stored, the message breaks a limit", "shorten or correct it as the reason says"
 	case client.StatusNotMaster:
 		return "not stored, the node is not a master that accepts writes", "name all nodes with --addr so that the master is found; `tandemctl status` shows roles"
 	default:

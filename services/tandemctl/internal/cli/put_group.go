@@ -54,11 +54,11 @@ func pairOf(master *client.NodeStatus, acks int32) *group {
 			"leave --acks out to accept one copy on the master's disk, or start the slave",
 		}
 	case w.GetAlone():
-		return &group{"the master of this pair has gone on alone since", "put the message again"}
+		return &group{"the master of this pair has gone on alone since", "send the message again"}
 	case w.GetReason() != "":
 		return &group{
 			"the master cannot go on alone without its witness " + w.GetAddress() + " (" + w.GetReason() + ")",
-			"start the slave, or mend the witness: `tandemctl status` says how",
+			"start the slave, or fix the witness: `tandemctl status` says how",
 		}
 	}
 	return &group{

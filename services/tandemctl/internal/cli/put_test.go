@@ -26,7 +26,7 @@ func TestPutOutlastsARestart(t *testing.T) {
 			errOut.waitFor(t, "connection refused; trying again for 10s in all (--timeout)\n")
 			s.SetMaster(false, "")
 			s.Restart()
-			errOut.waitFor(t, "no node takes puts: "+s.Addr()+" is a slave; trying again")
+			errOut.waitFor(t, "no node takes sends: "+s.Addr()+" is a slave; trying again")
 			s.SetMaster(true, "")
 			if code := wait(); code != exitOK || !strings.Contains(out.String(), "PUT_OK") {
 				t.Errorf("exit code %d, %s\n%s", code, out, errOut)
@@ -166,14 +166,14 @@ func TestPutNamesItsTrace(t *testing.T) {
 }
 
 func TestPutShowsARepeat(t *testing.T) {
-	const note = "repeat: not stored again; the row shows its first copy, at offset 7\n"
+	const note = "duplicate: not stored again; the row shows its first copy, at offset 7\n"
 	for _, tc := range []struct {
 		output   string
 		quiet    bool
 		out, err string
 	}{
-		{"table", false, ", 2 PUT_OK, 1 repeat not stored again\n", note},
-		{"table", true, ", 2 PUT_OK, 1 repeat not stored again\n", ""},
+		{"table", false, ", 2 PUT_OK, 1 duplicate not stored again\n", note},
+		{"table", true, ", 2 PUT_OK, 1 duplicate not stored again\n", ""},
 		{"json", false, `"repeat":true`, ""},
 	} {
 		var out, errOut strings.Builder
@@ -181,7 +181,8 @@ func TestPutShowsARepeat(t *testing.T) {
 		sum := &tally{a: a, quiet: tc.quiet, counts: map[client.Status]int{}}
 		err := errors.Join(sum.add(&client.Result{Status: client.StatusOK, Offset: 7}),
 			sum.add(&client.Result{Status: client.StatusOK, Offset: 7, Repeat: new(true)}), sum.end(nil))
-		if err != nil || !strings.Contains(out.String(), tc.out) || strings.Count(out.String(), "repeat") != 1 ||
+		if err != nil || !strings.Contains(out.String(), tc.out) || strings.Count(out.String(), "repeat")+strings.Count(out.String(), "duplicate") != 1 ||
+
 			errOut.String() != tc.err {
 			t.Errorf("%+v: %v\n%s%s", tc, err, &out, &errOut)
 		}

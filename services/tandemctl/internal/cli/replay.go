@@ -33,11 +33,12 @@ func (a *app) rollbackReplayCommand() *cobra.Command {
 	var f replayFlags
 	cmd := &cobra.Command{
 		Use:   "replay NODE NAME",
-		Short: "Put the messages of a kept range again, to the master",
-		Long: "Put the messages of a kept range again, in their order, to the master that NODE knows: as new messages with\n" +
-			"new offsets, of the same topic, queue, properties and birth. Each gets the property " + propOrigin + " that says where it\n" +
-			"was kept. What the master's log has already, by " + propUniqKey + " among the messages after the truncated range, is skipped, so that\n" +
-			"replay may be repeated after an error.",
+		Short: "Send the messages of a kept range to the master again",
+		Long: "Send the messages of a kept range again, in their order, to the master that NODE knows. They become\n" +
+			"new messages with new offsets, and keep their topic, queue, properties and birth time. Each gets the\n" +
+			"property " + propOrigin + ", which says where it was kept.\n\n" +
+			"A message is skipped if the master has its " + propUniqKey + " after the truncated range, so the command can\n" +
+			"be repeated after an error.",
 		Example: "  tandemctl rollback replay 10.0.0.1:10911 4096-8192-3 --dry-run\n" +
 			"  tandemctl rollback replay 10.0.0.1:10911 4096-8192-3",
 		Args: nodeAndName,
@@ -292,7 +293,7 @@ func (r *replayer) end(err error) error {
 		sayf(a.out, "%s kept, %d in the log of the master %s already, %d put again\n", human.Plural(r.kept, "message"), r.present, r.master, r.done)
 	}
 	for _, line := range r.refused {
-		sayf(a.errOut, "cannot be put again: message at %s\n", line)
+		sayf(a.errOut, "cannot be sent again: message at %s\n", line)
 	}
 	if r.weak > 0 {
 		sayf(a.errOut, "%s stored, but not PUT_OK: `tandemctl status` shows the slaves\n", human.Plural(r.weak, "message"))

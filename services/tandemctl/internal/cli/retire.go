@@ -27,15 +27,18 @@ func (a *app) retireCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "retire BROKER",
 		Short: "Stop the sends to a broker group, show what still waits there, and say when it can be removed",
-		Long: "Stop the sends to a broker group: its topics lose the permission to write, and new topics are not created\n" +
-			"there. Producers that still have the old route lose no send: it holds for routeGraceTime of config sync, 45s.\n" +
-			"Consumers go on, and its delayed messages and retries are still delivered. Repeat the command, or give\n" +
-			"--wait, until the group can be removed; then take it out of all proxies, and stop its nodes.\n\n" +
-			"A FIFO topic is changed only while none of its messages waits in any broker group: its message groups move to\n" +
-			"other queues. Pause its producers for the grace time. --force changes it anyway, and its order can break.\n\n" +
-			"Where rights are on, the command needs a Super account. The group that is the home of the accounts cannot be\n" +
-			"removed until that is moved to another group. Neither can a group that is the witness of a pair.\n\n" +
-			"Exit code 0: the group can be removed (with --undo: it takes sends again). 1: not yet.",
+		Long: "Stop the sends to a broker group. Its topics become read-only, and no new topics are created there.\n" +
+			"Producers that still have the old route lose no send, because that route stays valid for\n" +
+			"routeGraceTime of config sync (45s). Consumers continue, and delayed messages and retries are still\n" +
+			"delivered. Repeat the command, or give --wait, until the broker group can be removed. Then take it\n" +
+			"out of all proxies, and stop its nodes.\n\n" +
+			"A FIFO topic is changed only while none of its messages waits in any broker group, because its\n" +
+			"message groups move to other queues. Pause its producers for the grace time. --force changes the\n" +
+			"topic anyway, which can break the order.\n\n" +
+			"With ACLs, the command needs a Super account. The broker group that keeps the accounts cannot be\n" +
+			"removed until they are moved to another broker group. Neither can the witness of a pair.\n\n" +
+			"Exit code 0 means that the broker group can be removed or, with --undo, that it takes sends again.\n" +
+			"Exit code 1 means not yet.",
 		Example: "  tandemctl retire broker-b --addr 10.0.0.1:8081\n" +
 			"  tandemctl retire broker-b --yes --wait\n" +
 			"  tandemctl retire broker-b --undo",
@@ -46,7 +49,7 @@ func (a *app) retireCommand() *cobra.Command {
 	fs.BoolVar(&f.Force, "force", false, "also change FIFO topics of which messages wait: their order can break")
 	fs.BoolVar(&f.DryRun, "dry-run", false, "only show what would change, and what waits")
 	fs.BoolVar(&f.wait, "wait", false, "go on until it is done; give up after --timeout, if that is given")
-	fs.BoolVar(&f.undo, "undo", false, "let the group take sends again")
+	fs.BoolVar(&f.undo, "undo", false, "let the broker group take sends again")
 	yesFlag(cmd, &f.yes)
 	cmd.MarkFlagsMutuallyExclusive("dry-run", "wait")
 	return cmd

@@ -20,10 +20,10 @@ import (
 func (a *app) rightsCommand() *cobra.Command {
 	return a.configParent(&cobra.Command{
 		Use:   "rights",
-		Short: "Grant, revoke and explain rights, see what is denied, export and import accounts",
-		Long: "Rights are rules of RocketMQ's ACL 2.0: actions on a resource, allowed or denied. The most specific\n" +
-			"rule decides, and without a rule a call is denied. A producer needs Pub on its topics; a consumer\n" +
-			"Sub on its group and topics.",
+		Short: "Manage ACLs: grant, revoke and explain rights, list denials, export and import accounts",
+		Long: "Rights are the rules of RocketMQ's ACL 2.0: each rule allows or denies actions on a resource. The\n" +
+			"most specific rule decides, and a call without a rule is denied. A producer needs Pub on its topics.\n" +
+			"A consumer needs Sub on its consumer group and on its topics.",
 		Example: "  tandemctl rights grant shop --action Pub --resource Topic:orders\n" +
 			"  tandemctl rights denials\n" +
 			"  tandemctl rights import plain_acl.yml --dry-run",
@@ -103,7 +103,7 @@ func (a *app) grantCommand() *cobra.Command {
 	var f ruleFlags
 	cmd := &cobra.Command{
 		Use:   "grant ACCOUNT",
-		Short: "Allow an account actions on resources, or deny them; what it has stays",
+		Short: "Add an ACL rule that allows or denies actions on resources to an account",
 		Example: "  tandemctl rights grant shop --action Pub --resource Topic:orders\n" +
 			"  tandemctl rights grant billing --action Sub --resource Topic:orders,Group:billing\n" +
 			"  tandemctl rights grant audit --action Sub --resource 'Topic:*' --source 10.1.0.0/16\n" +

@@ -16,10 +16,10 @@ import (
 func (a *app) rollbackCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rollback",
-		Short: "List, show and put again what a change of the master truncated from a log",
-		Long: "When a node follows a new master, what only its own log has after the last common offset is truncated and kept\n" +
-			"under rollback/ beside the log. It is never removed by itself: look at it, put again what is missing, then delete its\n" +
-			"folder on the node.",
+		Short: "List, show and resend the messages that a failover has truncated from a node",
+		Long: "When a node follows a new master, messages that only this node has are truncated from its commit log\n" +
+			"and kept in the folder rollback/. Tandem never deletes them. Look at them, send the missing messages\n" +
+			"again, and then delete their folder on the node.",
 		Args: a.unknownCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return wantsCommand(cmd) },
 	}

@@ -87,10 +87,10 @@ func (a *app) run(ctx context.Context, args []string) int {
 func (a *app) root() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "tandemctl",
-		Short: "Put and read messages, look after Tandem storages, try them out",
-		Long: "tandemctl administers a cluster from one address: messages, topics, consumer groups, dead letters,\n" +
-			"accounts, backups and the state of all nodes. It also serves a web console, and starts a playground.\n\n" +
-			"New here? Run `tandemctl playground` and do what it says.",
+		Short: "Administer a Tandem cluster, send and read messages, or start a playground",
+		Long: "tandemctl administers a Tandem cluster from one address: messages, topics, consumer groups, dead\n" +
+			"letters, ACL accounts, backups and the state of all nodes. It also serves a web console.\n\n" +
+			"If you are new to Tandem, run `tandemctl playground` and follow its output.",
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Version:       cmp.Or(a.version, version.Current()),
@@ -117,7 +117,7 @@ func (a *app) globalFlags(root *cobra.Command) {
 	a.addrFlag(root, &a.addr, "proxy, or of nodes", addrVar, defaultAddr)
 	f := root.PersistentFlags()
 	f.StringVar(&a.broker, "broker", "", "act only on the broker group of this `name`")
-	f.BoolVar(&a.everyGroup, "cluster", false, "act on all broker groups also where --addr names nodes of one")
+	f.BoolVar(&a.everyGroup, "cluster", false, "act on all broker groups, even if --addr names the nodes of only one")
 	f.StringVar(&a.context, "context", a.env(contextVar), "`name` of a saved context, or none (env "+contextVar+")")
 	_ = root.RegisterFlagCompletionFunc("context", a.completeContexts) // the flag exists
 	f.DurationVar(&a.timeout, "timeout", 10*time.Second, "longest `time` for one call")
@@ -130,7 +130,7 @@ func (a *app) globalFlags(root *cobra.Command) {
 	f.StringVar(&a.tls.ServerName, "tls-server-name", "", "`name` in the storage's certificate, where it is not the host")
 	offer(root, "output", "table", "json")
 	a.maxMessage = grpcx.DefaultMaxMessage
-	f.Var(&a.maxMessage, "max-message", "`size` of the largest message to send or take, with all that comes with it")
+	f.Var(&a.maxMessage, "max-message", "largest `size` of a gRPC request or answer")
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
 		if a.output != "table" && a.output != "json" {
 			return usagef("--output %q is neither table nor json", a.output)

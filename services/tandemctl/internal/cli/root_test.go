@@ -80,8 +80,11 @@ func TestConnectionRefusedSaysWhatToDo(t *testing.T) {
   -> is a storage running there? ` + "`tandemctl playground`" + ` starts a master and slaves
   -> name other addresses with --addr or TANDEMCTL_ADDR
 `
+	_, port, _ := strings.Cut(addr, ":")
+	alone := "  -> Only ADDR was asked, so the other nodes may still serve applications.\n" +
+		"  -> Name them too: `export TANDEMCTL_ADDR=ADDR,HOST2:" + port + ",HOST3:" + port + "`\n"
 	for _, args := range [][]string{{"queues"}, {"flush"}, {"tail", "--topic", "t"}, {"get", "--offset", "0"}, {"range"}} {
-		ctl(t, addr, "", args...).want(t, exitFailed, "", want, addr)
+		ctl(t, addr, "", args...).want(t, exitFailed, "", want+alone, addr)
 	}
 	ctl(t, addr+","+addr, "", "queues").want(t, exitFailed, "", strings.Replace(want, "  ->",
 		"           cannot reach the server: dial tcp ADDR: connect: connection refused\n  ->", 1), addr)

@@ -42,7 +42,7 @@ func (a *app) topicCommand() *cobra.Command {
 		k.update("  tandemctl topic update orders --queues 16\n"+
 			"  tandemctl topic update orders --dedup-window 2m\n"+
 			"  tandemctl topic update orders --perm r --create"),
-		k.remove("Remove a topic; its messages and its groups' offsets stay, and new groups start after them"),
+		k.remove("Remove a topic; its messages and offsets stay, and new consumer groups start after them"),
 	)
 	return cmd
 }
@@ -96,7 +96,7 @@ func (f *topicFlags) register(cmd *cobra.Command) {
 	fs.StringVar(&f.perm, "perm", "rw", "`permission`: rw, r, w, - for none, or RocketMQ's number")
 	fs.StringVar(&f.filter, "filter-type", "SINGLE_TAG", "`type` of tags: SINGLE_TAG or MULTI_TAG")
 	fs.Int32Var(&f.sysFlag, "sys-flag", 0, "RocketMQ's `bits`: 1 unit, 2 unit-sub")
-	fs.BoolVar(&f.order, "order", false, "no outage shortens its route, so keys keep their queues; as with message.type=FIFO")
+	fs.BoolVar(&f.order, "order", false, "keep all queues in the route during an outage, as for --type FIFO")
 	fs.StringArrayVar(&f.attributes, "attribute", nil, "RocketMQ 5's attribute as `name=value`, may be given again; update replaces all")
 	fs.StringVar(&f.window, windowFlag, "", "drop duplicates that are sent within this `time`, 1s to 1h; 0 turns deduplication off")
 	fs.StringVar(&f.kind, typeFlag, "", "`type` of the topic's messages: "+strings.Join(messageTypes, ", "))

@@ -31,10 +31,10 @@ func (a *app) adviseOnTopic(cmd *cobra.Command, c *admin.Cluster, changes []admi
 			g.GetEnd().AsTime().Local().Format(time.TimeOnly))
 	}
 	if kind := t.GetAttributes()["message.type"]; cmd.Flags().Changed("attribute") && kind != "" && kind != "NORMAL" {
-		a.advise("message.type=" + kind + " holds for clients of the proxy; other puts are not refused for it")
+		a.advise("message.type=" + kind + " holds for clients of the proxy; other sends are not refused for it")
 	}
 	if read := t.GetReadQueues(); changesQueues(cmd) && t.GetWriteQueues() > read && t.GetPerm()&operation.PermWrite != 0 {
-		a.advise(fmt.Sprintf("the topic has more queues for writers than for readers: a put that names queue %d or a "+
+		a.advise(fmt.Sprintf("the topic has more queues for writers than for readers: a send that names queue %d or a "+
 			"higher one is stored and not read. Other messages go to the %s that are read",
 			read, human.Plural(int(read), "queue")))
 	}

@@ -16,7 +16,7 @@ func TestAdviceOnAChangeOfQueues(t *testing.T) {
 	}{
 		"unread messages are hidden": {"", "--queues=2", 2, "--read-queues 4` shows them -> they are unread by g (3)"},
 		"read ones are no news":      {"", "--queues=2", 5, ""},
-		"more writers than readers":  {"", "--write-queues=8", 5, "a put that names queue 4 or a higher one"},
+		"more writers than readers":  {"", "--write-queues=8", 5, "a send that names queue 4 or a higher one"},
 		"a plain topic grows":        {"", "--queues=8", 2, ""},
 		"FIFO with a backlog":        {fifo, "--queues=8 --force", 2, "overtake those unread by g (3). To keep the order go back to 4"},
 		"FIFO, writers first":        {fifo, "--write-queues=2 --force", 2, "FIFO order can break"},

@@ -77,11 +77,11 @@ func (a *app) adviseOnWindow(
 		}
 	}
 	if len(lost) > 0 && given("attribute") && !given(windowFlag) {
-		a.advise(fmt.Sprintf("--attribute replaces all attributes, and has removed the window for repeats%s: "+
+		a.advise(fmt.Sprintf("--attribute replaces all attributes, and has removed the deduplication window%s: "+
 			"`tandemctl topic update %s --dedup-window %s` sets it again", in(c, lost...), name, was))
 	}
 	if set && (len(changes) > 1 || a.inOtherGroups(ctx, c, name, changes[0].Broker)) {
-		a.advise("the topic is in several broker groups: a repeat that goes to another group than its first copy " +
+		a.advise("the topic is in several broker groups: a duplicate that goes to another broker group than its first copy " +
 			"is not recognised")
 	}
 }

@@ -22,7 +22,7 @@ func TestDedupWindow(t *testing.T) {
 		{"update t --dedup-window 0", exitOK, fifo, ""},
 		{"update t --dedup-window 0s", exitOK, fifo, ""},
 		{"update t --dedup-window 1m --attribute dedup.window=60s", exitOK, "dedup.window=1m", ""},
-		{"update t --attribute " + normal, exitOK, normal, "removed the window for repeats: tandemctl topic update t " +
+		{"update t --attribute " + normal, exitOK, normal, "removed the deduplication window: tandemctl topic update t " +
 			"--dedup-window 1m sets it again"},
 		{"update t --dedup-window 3m --perm rw", exitOK, "dedup.window=3m " + normal, ""},
 		{"update t --dedup-window 0 --attribute " + normal, exitOK, normal, ""},
@@ -74,19 +74,19 @@ func TestDedupWindowKeepsAConcurrentChange(t *testing.T) {
 
 // windowsInTwoGroups is a step of TestTwoBrokerGroups.
 func windowsInTwoGroups(s *stage) {
-	const advice = "a repeat that goes to another group"
+	const advice = "a duplicate that goes to another broker group"
 	s.lacks(s.run("topic create paid --dedup-window 1m --attribute owner=a --broker broker-a", exitOK), advice)
 	s.run("topic update paid --dedup-window 2m --create", exitOK, advice,
 		"broker-a paid 16 16 rw SINGLE_TAG no dedup.window=2m owner=a",
 		"broker-b paid 16 16 rw SINGLE_TAG no dedup.window=2m owner=a")
-	s.run("topic update paid --attribute owner=b --broker broker-b", exitOK, "the window for repeats in broker-b")
+	s.run("topic update paid --attribute owner=b --broker broker-b", exitOK, "the deduplication window in broker-b")
 	s.run("topic update paid --dedup-window 3m --broker broker-b", exitOK, advice)
 	s.run("topic update paid --dedup-window 4m", exitOK, advice, "dedup.window=4m owner=a", "dedup.window=4m owner=b")
 	const put = "put --broker broker-a --topic paid --property DEDUP_KEY=order-7 x"
 	// Only the master has the line about required slaves.
 	s.soon("status --addr "+s.groups[0].Addrs[0], "required 1 dedup: 1 topic with a window of up to 4m0s")
-	s.lacks(s.run(put, exitOK, "PUT_OK"), "repeat")
-	s.run(put, exitOK, "PUT_OK", "repeat: not stored again")
+	s.lacks(s.run(put, exitOK, "PUT_OK"), "duplicate")
+	s.run(put, exitOK, "PUT_OK", "duplicate: not stored again")
 	s.run(put+" -o json", exitOK, `"repeat":true`)
 	s.lacks(s.run("topic update paid --dedup-window 0", exitOK, "no owner=a", "no owner=b"), advice)
 	s.run("topic delete paid --yes", exitOK)

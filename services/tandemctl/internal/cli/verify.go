@@ -23,11 +23,12 @@ func (a *app) verifyCommand() *cobra.Command {
 	var f verifyFlags
 	cmd := &cobra.Command{
 		Use:   "verify A B",
-		Short: "Prove that the logs of two nodes are the same bytes, or find the first that differs",
-		Long: "Walk both logs in checksummed stretches; where one differs, narrow it down to the byte.\n" +
-			"The exit code is 1 when the logs differ or one of them stays shorter than the other.\n\n" +
-			"Logs may grow meanwhile: compared is up to the longer one's end at the start, and the other gets --wait\n" +
-			"to arrive there. --until min compares only what both have now, --until N up to an offset.",
+		Short: "Check that two nodes have the same commit log, or find the first byte that differs",
+		Long: "Compare the commit logs of two nodes by checksums, and find the first byte that differs. The exit\n" +
+			"code is 1 if the logs differ or one of them stays shorter.\n\n" +
+			"The logs may grow meanwhile. The command compares up to the end that the longer log had at the\n" +
+			"start, and gives the other log the time of --wait to get there. --until min compares only what both\n" +
+			"logs have now, and --until N compares up to an offset.",
 		Example: "  tandemctl verify 10.0.0.1:10911 10.0.0.2:10911\n" +
 			"  tandemctl verify --until min -o json 10.0.0.1:10911 10.0.0.2:10911",
 		Args: func(_ *cobra.Command, args []string) error {
