@@ -267,7 +267,8 @@ func (f *findings) losses(addr string, s *client.NodeStatus) {
 			"update the storage, or give the folder back to RocketMQ")
 	}
 	if s.GetDiskFree() < s.GetFileSize() {
-		f.add(fmt.Sprintf("the disk has no room for another log file (%s): sends fail with DISK_FULL once the last one is full", human.Size(s.GetFileSize())),
+		f.add(fmt.Sprintf("the disk has no room for another log file (%s): sends fail with DISK_FULL once the last one is full",
+			human.Size(s.GetFileSize())),
 			"free some space on it, or enlarge it; an empty log can take a lower mappedFileSizeCommitLog")
 	}
 	if !s.GetWhole() && s.GetWatermarks().GetWrittenOffset() > 0 {

@@ -15,11 +15,13 @@ import (
 var (
 	ErrNoTransaction = errdefs.New(errdefs.NotFound, "TRANSACTION_NOT_FOUND",
 		"this log has no such transaction, or it has ended long ago").
-		WithField("transaction_id").WithRemedy("use the broker group to which it was sent; a message without PUT_OK may be lost")
+		WithField("transaction_id").
+		WithRemedy("use the broker group to which it was sent; a message without PUT_OK may be lost")
 	ErrEnded = errdefs.New(errdefs.FailedPrecondition, "TRANSACTION_ENDED", "the transaction has the other outcome").
 			WithRemedy("the first outcome holds; send a new message")
-	ErrWrongGroup = errdefs.New(errdefs.PermissionDenied, "WRONG_PRODUCER_GROUP", "another producer group has sent the message").
-			WithField("producer_group").WithRemedy("name the group of its property PGROUP")
+	ErrWrongGroup = errdefs.New(errdefs.PermissionDenied, "WRONG_PRODUCER_GROUP",
+		"another producer group has sent the message").
+		WithField("producer_group").WithRemedy("name the group of its property PGROUP")
 )
 
 // errEarly says that the rollback of a check is not recorded, and that the transaction is checked again.

@@ -44,7 +44,8 @@ func (a *app) consumeCommand() *cobra.Command {
 	fs := cmd.Flags()
 	fs.StringVarP(&f.o.Group, "group", "g", "", "consumer group (required)")
 	f.registerOutput(cmd, "end after this many messages; 0: never", 0)
-	fs.StringVar(&f.from, "from", "first", "`place` where a new consumer group begins: first (or earliest), or next (or latest)")
+	fs.StringVar(&f.from, "from", "first",
+		"`place` where a new consumer group begins: first (or earliest), or next (or latest)")
 	fs.BoolVar(&f.o.Ordered, "ordered", false, "one message of a queue at a time, in the whole group")
 	fs.BoolVar(&f.reject, "reject", false, "fail each message, to try retries and dead letters")
 	fs.Int32Var(&f.o.MaxAttempts, "attempts", 0, "deliveries before a dead letter; 0: as the group says, -1: no limit")

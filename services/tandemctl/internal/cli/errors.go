@@ -262,7 +262,8 @@ func storageAdvice(e *errdefs.Error) []string {
 // noMasterAdvice offers another master only where none is on its way: not where a master waits for others, or where a node that was
 // not reached may be one.
 func noMasterAdvice(msg string) []string {
-	const elects = "with automatic failover the broker group elects a master by itself, if a node has all confirmed messages"
+	const elects = "with automatic failover the broker group elects a master by itself, " +
+		"if a node has all confirmed messages"
 	next := []string{"`tandemctl status` shows each node's role and what keeps it from being master"}
 	switch {
 	case strings.Contains(msg, "is a master but not writable"):

@@ -32,7 +32,8 @@ func (f *readFlags) register(cmd *cobra.Command, from, maxUsage string, maxDefau
 	fs := cmd.Flags()
 	f.registerOutput(cmd, maxUsage, maxDefault)
 	fs.Int32Var(&f.queue, "queue", -1, "queue `id`; -1: all queues of the topic")
-	fs.StringVar(&f.from, "from", from, "queue `offset` to begin with: first (or earliest), last, next (or latest), a number, or -N for the last N")
+	fs.StringVar(&f.from, "from", from,
+		"queue `offset` to begin with: first (or earliest), last, next (or latest), a number, or -N for the last N")
 	offer(cmd, "from", "first", "last", "next")
 }
 

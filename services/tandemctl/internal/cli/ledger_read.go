@@ -24,7 +24,8 @@ type ledgerReadFlags struct {
 
 func (f *ledgerReadFlags) register(cmd *cobra.Command, from, maxUsage string, maxDefault int) {
 	fs := cmd.Flags()
-	fs.StringVar(&f.from, "from", from, "`index` to begin with: first (or earliest), next (or latest), a number, or -N for the last N")
+	fs.StringVar(&f.from, "from", from,
+		"`index` to begin with: first (or earliest), next (or latest), a number, or -N for the last N")
 	fs.IntVar(&f.max, "max", maxDefault, maxUsage)
 	fs.BoolVar(&f.raw, "raw", false, "only the bodies, one a line; nothing for entries without a body")
 	fs.BoolVar(&f.full, "full", false, "do not shorten bodies")

@@ -165,7 +165,8 @@ func TestPutErrors(t *testing.T) {
 	s := clienttest.Start(t, clienttest.Options{Slave: true})
 	ctl(t, s.Addr(), "", "put", "--topic", "t", "--timeout", "900ms", "x").want(t, exitFailed, "",
 		"tandemctl: no node takes sends: ADDR is a slave\n  -> `tandemctl status` shows each node's role and what keeps it from being master\n"+
-			"  -> with automatic failover the broker group elects a master by itself, if a node has all confirmed messages\n"+
+			"  -> with automatic failover the broker group elects a master by itself, if a node has all confirmed\n"+
+			"     messages\n"+
 			"  -> without it, `tandemctl promote NODE` makes a node the master\n", s.Addr())
 	s.SetMaster(true, "")
 	s.OnPut(func(*client.Message) (storagev1.PutStatus, error) {

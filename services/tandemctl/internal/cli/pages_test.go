@@ -79,6 +79,7 @@ func parses(args []string) error {
 		switch {
 		case long && name != "" && name != "help" && name != "version" && cmd.Flag(name) == nil:
 			return fmt.Errorf("%s has no flag %s", cmd.CommandPath(), arg)
+		case strings.Trim(arg, "-0123456789") == "": // a negative number is a value
 		case !long && len(arg) == 2 && arg[0] == '-' && cmd.Flags().ShorthandLookup(arg[1:]) == nil && cmd.InheritedFlags().ShorthandLookup(arg[1:]) == nil:
 			return fmt.Errorf("%s has no flag %s", cmd.CommandPath(), arg)
 		}

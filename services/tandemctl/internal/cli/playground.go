@@ -56,7 +56,8 @@ func (a *app) playgroundCommand() *cobra.Command {
 	fs := cmd.Flags()
 	fs.IntVar(&f.Slaves, "slaves", 2, "slaves, 0 to 8; without this flag as many as --dir has")
 	fs.IntVar(&f.Acks, "acks", 1, "slaves that must confirm a send")
-	fs.BoolVar(&f.Async, "async", false, "use an asynchronous master, whose sends wait for no slave; implied by --slaves 0")
+	fs.BoolVar(&f.Async, "async", false,
+		"use an asynchronous master, whose sends wait for no slave; implied by --slaves 0")
 	fs.BoolVar(&f.NoFailover, "no-failover", false, "turn automatic failover off: a slave becomes master only by promote")
 	fs.BoolVar(&f.Witness, "witness", false, "a pair with a witness; without this flag as --dir has it")
 	fs.StringVar(&f.Dir, "dir", "", "`folder` for data, configs and logs; empty: a new one among the temporary files")
@@ -304,7 +305,8 @@ func (p *play) listProxies(w io.Writer) (endpoint string) {
 	}
 	say(w)
 	table(w, []string{"PROXY", "DEBUG", "PID"}, rows)
-	sayf(w, "\nRocketMQ's gRPC clients have the endpoint %s, and classic clients use it as their name server.\n", rows[0][0])
+	sayf(w, "\nRocketMQ's gRPC clients have the endpoint %s, and classic clients use it as their name server.\n",
+		rows[0][0])
 	return rows[0][0]
 }
 

@@ -57,7 +57,8 @@ func TestTheWordsOfOtherTools(t *testing.T) {
 		{"status --addr 127.0.0.1:1", "the other nodes may still serve", exitFailed},
 		{"topic list --addr 127.0.0.1:1", "the other nodes may still serve", exitFailed},
 	} {
-		if r := ctl(t, s.Addr(), "", strings.Fields(tc.line)...); r.code != tc.code || !strings.Contains(r.out+r.err, tc.says) {
+		r := ctl(t, s.Addr(), "", strings.Fields(tc.line)...)
+		if r.code != tc.code || !strings.Contains(r.out+r.err, tc.says) {
 			t.Errorf("%s: %+v", tc.line, r)
 		}
 	}
