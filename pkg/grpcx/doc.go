@@ -13,6 +13,9 @@
 // It ends with its context or its server, not with its connection. A trusted caller in the process can also pass Go
 // values, by Enter: its call is measured, traced and bounded in memory as a call of the method, but passes no Guard.
 //
+// The calls of ServerOptions.PacedService pass a Pacer, so that other calls are answered in time while clients use all
+// CPU. The handler of a stream can wait without its goroutine, by returning a Suspension.
+//
 // The end of a server:
 //
 //	ctx ends -> NOT_SERVING, no new connection, contexts of streams end with ErrDraining

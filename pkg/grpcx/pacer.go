@@ -18,8 +18,8 @@ const (
 	// congestedAfter is the time in that queue from which on passages are paced.
 	congestedAfter = 20 * time.Millisecond
 	// pacedAtOnce is how many callers pass in each round of the scheduler's queue.
-	pacedAtOnce = 64
-	// calmAfter is how long pacing goes on after a caller has last had to wait for another.
+	pacedAtOnce = 16
+	// calmAfter is how long pacing goes on after a caller was last held back for congestedAfter.
 	calmAfter = time.Second
 )
 
@@ -50,15 +50,14 @@ func (p *Pacer) Pass() time.Duration {
 	}
 	p.once.Do(func() { p.places = make(chan struct{}, pacedAtOnce) })
 	began := time.Now()
-	select {
-	case p.places <- struct{}{}:
-	default:
-		p.places <- struct{}{}
-		p.pacedAt.Store(new(time.Now()))
-	}
+	p.places <- struct{}{}
 	runtime.Gosched()
 	<-p.places
-	return time.Since(began)
+	held := time.Since(began)
+	if held > congestedAfter {
+		p.pacedAt.Store(new(time.Now()))
+	}
+	return held
 }
 
 func (p *Pacer) congested() bool {
@@ -97,7 +96,8 @@ func (s *Server) pace(ctx context.Context, method string) error {
 	if held == 0 {
 		return nil
 	}
-	if deadline, ok := ctx.Deadline(); ok && held > time.Until(deadline) && slices.Contains(s.opts.LargeRequests, method) {
+	deadline, ok := ctx.Deadline()
+	if ok && held > time.Until(deadline) && slices.Contains(s.opts.LargeRequests, method) {
 		return ToStatus(ErrOverloaded)
 	}
 	return nil

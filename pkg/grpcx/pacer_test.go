@@ -66,7 +66,8 @@ func TestOnlyCallsOfThePacedServiceWaitAndOnlyLargeOnesAreRefused(t *testing.T) 
 			defer cancel()
 			defer time.AfterFunc(2*time.Second, func() { <-s.pacer.places }).Stop()
 			began := time.Now()
-			if err := FromStatus(s.pace(ctx, method)); !errors.Is(err, want.err) || time.Since(began) > 0 != want.waits {
+			err := FromStatus(s.pace(ctx, method))
+			if !errors.Is(err, want.err) || time.Since(began) > 0 != want.waits {
 				t.Errorf("%s: %v after %v", method, err, time.Since(began))
 			}
 		})

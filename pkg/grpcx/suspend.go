@@ -9,7 +9,7 @@ import (
 
 // Suspension is what the handler of a stream returns in order to wait without its goroutine, whose stack is most of
 // what a waiting call costs. The service must check its callers by itself: no guard stands around Resume.
-type Suspension struct {
+type Suspension struct { //nolint:errname // it is no failure
 	// The wait ends when Wake, which may be nil, is closed, at Until, or with the stream's context.
 	Wake  <-chan struct{}
 	Until time.Time

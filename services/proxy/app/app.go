@@ -112,7 +112,8 @@ func newCore(ctx context.Context, c *Config, env *service.Env, gate *access.Gate
 	env.Defer("brokers", func(error) error { return cluster.Close() })
 	return core.New(core.Options{
 		CheckTypes: c.EnableTopicMessageTypeCheck, MaxReceives: c.MaxReceives, MaxHeld: min(512<<20, env.MemoryLimit()/4),
-		MaxWaiting: maxWaiting(), Gate: gate, Log: env.Logger, Meter: env.MeterProvider.Meter(scope + "grpcv2"), // the released name of the scope
+		MaxWaiting: maxWaiting(),
+		Gate:       gate, Log: env.Logger, Meter: env.MeterProvider.Meter(scope + "grpcv2"), // the released name of the scope
 	}, cluster), nil
 }
 

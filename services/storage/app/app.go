@@ -428,6 +428,7 @@ func (a *app) openServer() error {
 			storagev1.MessageService_Put_FullMethodName, storagev1.MessageService_PutBatch_FullMethodName,
 			storagev1.MessageService_Get_FullMethodName, storagev1.MessageService_GetMany_FullMethodName,
 		},
+		PacedService:  storagev1.MessageService_ServiceDesc.ServiceName,
 		LargeRequests: []string{storagev1.MessageService_Put_FullMethodName, storagev1.MessageService_PutBatch_FullMethodName},
 		LargeReplies: []string{
 			storagev1.MessageService_Get_FullMethodName, storagev1.MessageService_GetByOffset_FullMethodName,

@@ -246,7 +246,7 @@ func (c *conn) next(in *bufio.Reader) error {
 	r.byTool = r.commitsForTool()
 	if k.inOrder && !r.byTool || k.handle == nil || r.refused != nil {
 		if c.work(k, r, cost) {
-			go c.write()
+			go c.writeSoon(r.refused != nil)
 		}
 		return nil
 	}

@@ -3,7 +3,8 @@
 //
 // A connection has one goroutine that reads. It carries out the requests that only change memory, which keeps their
 // order, and starts a goroutine for each other one. Answers are queued, and written together. All that a connection
-// holds counts against one budget of memory.
+// holds counts against one budget of memory, except its cursors and the pulls that wait: these have no goroutine, and
+// share another budget with receives (park.go). overload.go says how clients are slowed, and when a send is refused.
 //
 // Each broker group (type broker) has one stream to its coordinator for the members of all consumer groups, one to its
 // storage that wakes held pulls, and the commits that are still to be made. The streams open at their first use.

@@ -39,8 +39,8 @@ func readFiltered(
 		if err == nil && (s.kept == nil || got.GetStatus() == storagev1.GetStatus_GET_STATUS_FOUND) {
 			err = s.add(got.GetResponse)
 			release(got.Buffer)
-		} else if s.kept != nil { // the next pull meets the same failure or status
-			return node.Records{GetResponse: s.kept}, nil
+		} else if s.kept != nil {
+			return node.Records{GetResponse: s.kept}, nil //nolint:nilerr // the next pull meets the same failure
 		}
 		if err != nil {
 			return node.Records{}, err

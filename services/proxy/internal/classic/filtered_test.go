@@ -56,7 +56,8 @@ func TestAFilteredPullAdvancesAsFarAsRocketMQs(t *testing.T) {
 			next = answer.GetNextQueueOffset()
 		}
 		if !slices.Equal(got, want) || pulls > c.mostPulls {
-			t.Errorf("%s: %d of %d messages in %d pulls, want %d at most", name, len(got), len(want), pulls, c.mostPulls)
+			t.Errorf("%s: %d of %d messages in %d pulls, want %d at most",
+				name, len(got), len(want), pulls, c.mostPulls)
 		}
 	}
 }

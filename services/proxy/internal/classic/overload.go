@@ -67,8 +67,12 @@ func (c *conn) awaitFrame(in *bufio.Reader) error {
 	if !began.IsZero() && time.Since(began) > idleRead {
 		b.heldBack = 0
 	}
-	// Requests that will be refused need no turn.
-	if b.frames++; (waits || b.frames >= framesPerPass) && (b.heldBack < c.s.patience() || b.frames >= 4*framesPerPass) {
+	b.frames++
+	due := waits || b.frames >= framesPerPass
+	if b.heldBack >= c.s.patience() { // refusals cost less
+		due = b.frames >= 4*framesPerPass
+	}
+	if due {
 		b.frames = 0
 		b.heldBack += c.s.pacer.Pass()
 	}

@@ -53,7 +53,9 @@ func TestOnlyASendThatTheProxyHasHeldBackForLongIsRefused(t *testing.T) {
 func TestLargeBodiesWaitForTheirTurn(t *testing.T) {
 	const senders, size = 64, 4 << 20
 	const atOnce = laneBytes / size
-	for storing, want := range map[time.Duration]int{100 * time.Millisecond: senders, 700 * time.Millisecond: 3 * atOnce} {
+	for storing, want := range map[time.Duration]int{
+		100 * time.Millisecond: senders, 700 * time.Millisecond: 3 * atOnce,
+	} {
 		testkit.Bubble(t, func(t *testing.T) {
 			s, admitted := overloadServer(), make(chan time.Time, senders)
 			for range senders {

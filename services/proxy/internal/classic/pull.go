@@ -169,8 +169,8 @@ func (p *pull) interruption() error {
 	switch {
 	case isClosed(p.conn.closed):
 		return errGone
-	case isClosed(p.conn.s.stopping): // an error makes the client pause, so its next pull is not lost with the connection
-		return errStopping
+	case isClosed(p.conn.s.stopping):
+		return errStopping // an error makes the client pause, so that its next pull is not lost with the connection
 	}
 	return nil
 }

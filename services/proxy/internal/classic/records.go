@@ -35,8 +35,8 @@ func (c *conn) encoder(b *broker) *encoder { return &encoder{host: c.storeHost(b
 // room is what body needs in the buffer of a read.
 func (e *encoder) room() node.Room { return node.Room{Front: headerRoom, Added: len(e.added)} }
 
-// body returns the records of a read, and their number. Records are patched where they lie, or
-// copied once if they have come over gRPC. buffer has the body behind headerRoom, and is nil if the body has left it.
+// body returns the records of a read, and their number. Records are patched where they lie, or copied once if they have
+// come over gRPC. buffer has the body behind headerRoom, and is nil if the body has left it.
 func (e *encoder) body(got node.Records) (body []byte, buffer *[]byte, count int, _ error) {
 	size := 0
 	for _, raw := range got.GetRecords() {

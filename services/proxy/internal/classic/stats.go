@@ -24,7 +24,9 @@ func (s *Server) consumeStats(ctx context.Context, r *request) (answer, error) {
 	if len(named) == 0 && topic != "" {
 		named = []string{topic}
 	}
-	lags, errs := route.AskAll(brokers, func(b *broker) ([]*config.Lag, error) { return r.lagsAt(ctx, b, group, named) })
+	lags, errs := route.AskAll(brokers, func(b *broker) ([]*config.Lag, error) {
+		return r.lagsAt(ctx, b, group, named)
+	})
 	err := cmp.Or(errs...)
 	if err != nil {
 		return answer{}, err

@@ -155,6 +155,14 @@ func (c *conn) gather() {
 	}
 }
 
+// writeSoon is write for an answer that the reader has queued. Refusals come in rows, and so wait for each other.
+func (c *conn) writeSoon(refusal bool) {
+	if refusal {
+		runtime.Gosched()
+	}
+	c.write()
+}
+
 // write sends what is queued, until there is no more.
 func (c *conn) write() {
 	var taken chunk

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // Budget is memory that its users count themselves, bytes.
@@ -46,19 +46,25 @@ const (
 // reportedFor is how long a limit is reported after it was last reached. A slowed client is back sooner.
 const reportedFor = 15 * time.Second
 
-func (l Limit) report() *clusterv1.Limit {
+func (l Limit) report() *route.Limit {
 	const moreMemory = "add proxies, or raise their memory limit"
 	texts := [limitCount][2]string{
-		LimitWaiting: {"the proxy has no memory for further pulls and receives that wait, so their consumers pause",
-			moreMemory},
-		LimitReceives: {"receives wait for more subscriptions than maxReceives, so some get their messages late",
-			"add proxies, or raise maxReceives"},
+		LimitWaiting: {
+			"the proxy has no memory for further pulls and receives that wait, so their consumers pause",
+			moreMemory,
+		},
+		LimitReceives: {
+			"receives wait for more subscriptions than maxReceives, so some get their messages late",
+			"add proxies, or raise maxReceives",
+		},
 		LimitSlowConsumers: {"slow consumers hold the memory of the proxy, so it refuses receives", moreMemory},
 		LimitRequests:      {"classic clients hold the memory of the proxy, so it refuses requests", moreMemory},
-		LimitSends: {"the proxy gets more sends than it can carry out in time, and refuses some",
-			"give it more CPU, or add proxies or broker groups"},
+		LimitSends: {
+			"the proxy gets more sends than it can carry out in time, and refuses some",
+			"give it more CPU, or add proxies or broker groups",
+		},
 	}[l]
-	return &clusterv1.Limit{Problem: texts[0], Remedy: texts[1]}
+	return &route.Limit{Problem: texts[0], Remedy: texts[1]}
 }
 
 // Limits knows which limits were reached lately. The zero value is ready.
@@ -70,7 +76,7 @@ type Limits struct {
 func (ls *Limits) Reach(l Limit) { ls.reachedAt[l].Store(time.Now().UnixNano()) }
 
 // Report describes the limits that were reached lately.
-func (ls *Limits) Report() (all []*clusterv1.Limit) {
+func (ls *Limits) Report() (all []*route.Limit) {
 	for l := range limitCount {
 		if time.Since(time.Unix(0, ls.reachedAt[l].Load())) < reportedFor {
 			all = append(all, l.report())

@@ -10,7 +10,7 @@ import (
 
 const (
 	// ReceiveCost is what a parked receive holds beside its request: gRPC's stream and goroutine, bytes.
-	ReceiveCost = 8 << 10
+	ReceiveCost = 9 << 10
 	// limitPause is how long a receive is kept at a limit. Push consumers ask again 20 ms after TOO_MANY_REQUESTS.
 	limitPause = time.Second
 	// pollsPerSecond bounds the polls of the receives that have no place in a line.
@@ -24,8 +24,8 @@ var (
 	// ErrParked says that the receive goes on after the wait that Receiver.Pause describes.
 	ErrParked = errors.New("the receive is parked")
 	// ErrFull refuses a receive that cannot even be kept for a moment. Its client must pause by itself.
-	ErrFull = errdefs.New(errdefs.ResourceExhausted, "TOO_MANY_RECEIVES", "the proxy has no memory for a further receive").
-		WithRemedy("add proxies, or raise their memory limit")
+	ErrFull = errdefs.New(errdefs.ResourceExhausted, "TOO_MANY_RECEIVES",
+		"the proxy has no memory for a further receive").WithRemedy("add proxies, or raise their memory limit")
 )
 
 // Receiver is one receive of a client, from its arrival to its answer. It is for one goroutine at a time.
@@ -124,7 +124,7 @@ func (r *Receiver) lineUp(ctx context.Context, key lineKey) error {
 	case front:
 		return nil
 	case !hasMemory:
-		return r.refuse(ctx, LimitWaiting, "too many receives wait at this proxy; add proxies, or raise their memory limit")
+		return r.refuse(ctx, LimitWaiting, "too many receives wait at this proxy; add proxies, or give them more memory")
 	case wake != nil:
 		return r.park(ctx, wake, r.left())
 	}

@@ -67,7 +67,8 @@ func (s *Server) answerReceive(
 	})
 	if parked {
 		wake, until := r.Pause()
-		return &grpcx.Suspension{Wake: wake, Until: until, Resume: func() error { return s.answerReceive(r, req, stream) }}
+		resume := func() error { return s.answerReceive(r, req, stream) }
+		return &grpcx.Suspension{Wake: wake, Until: until, Resume: resume}
 	}
 	s.noteAnswer(ctx, batch)
 	var err error

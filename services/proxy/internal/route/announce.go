@@ -16,6 +16,9 @@ import (
 // goodbyeTimeout is how long a config sync node that does not answer holds up the proxy's stop.
 const goodbyeTimeout = 300 * time.Millisecond
 
+// Limit is a bound that the proxy has reached, in words for an operator.
+type Limit = clusterv1.Limit
+
 // Announcer makes a proxy known to operators: it implements DiscoveryService, and reports to the config sync nodes.
 type Announcer struct {
 	clusterv1.UnimplementedDiscoveryServiceServer
@@ -27,7 +30,7 @@ type Announcer struct {
 	// Classic has the host:port at which classic clients reach each broker group here, where that is known.
 	Classic map[string]string
 	// Limits returns the limits that the proxy has lately reached; may be nil.
-	Limits func() []*clusterv1.Limit
+	Limits func() []*Limit
 
 	draining atomic.Bool
 }
