@@ -40,7 +40,11 @@ func TestInProduction(t *testing.T) {
 }
 
 func TestWhenALightLoadIsWarm(t *testing.T) {
-	w := &warmUp{probe: probe{name: "single, rocketmq"}, client: []float64{5, 9}, servers: []float64{100, 101}}
+	w := &warmUp{probe: probe{name: "single, rocketmq"}}
+	if w.done(untilSteady) {
+		t.Error("RocketMQ counts as warm before its first round")
+	}
+	w.client, w.servers = []float64{5, 9}, []float64{100, 101}
 	if !w.steady() {
 		t.Error("the light client prolongs the warm-up")
 	}

@@ -39,8 +39,13 @@ func steady(cpu []float64) bool {
 
 // steady disregards the light client, which is no JVM.
 func (w *warmUp) steady() bool {
-	return w.compiling < mostCompiling &&
-		(isLight(w.name) || steady(w.client)) && (len(w.servers) == 0 || steady(w.servers))
+	switch {
+	case w.compiling >= mostCompiling:
+		return false
+	case isLight(w.name):
+		return steady(w.servers)
+	}
+	return steady(w.client) && (len(w.servers) == 0 || steady(w.servers))
 }
 
 // done reports whether the load has had its rounds; fixed is their number, or untilSteady.
