@@ -153,7 +153,8 @@ func TestAFormChangesOnlyWhatWasEdited(t *testing.T) {
 	b, _ := d.c.Broker("b")
 	tables, _ := b.Config()
 	wider := &config.Topic{Name: "t", ReadQueues: 8}
-	if _, err := tables.Topics().Update(t.Context(), wider, []string{"read_queues"}, false, config.Condition{}); err != nil {
+	_, err := tables.Topics().Update(t.Context(), wider, []string{"read_queues"}, false, config.Condition{})
+	if err != nil {
 		t.Fatal(err)
 	}
 	form := url.Values{"step": {"review"}}

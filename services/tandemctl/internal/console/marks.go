@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 )
 
@@ -45,7 +44,7 @@ func (m *marks) Others() int64 { return int64(len(m.all) - len(m.First())) }
 
 // watchMarks keeps the marks current. A failure needs no notice of its own: the lists name the broker group.
 func (v *view) watchMarks(ctx context.Context, c *admin.Cluster) {
-	for pause := time.Duration(0); len(c.Brokers()) > 0 && backoff.Sleep(ctx, pause); {
+	for pause := time.Duration(0); len(c.Brokers()) > 0 && awaitSample(ctx, pause, v.staleMarks); {
 		began := time.Now()
 		asking, cancel := context.WithTimeout(ctx, marksPause)
 		found, err := c.ConsumerNotices(asking)

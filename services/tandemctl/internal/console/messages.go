@@ -44,9 +44,9 @@ func letterOf(m admin.Message, most int) letter {
 		topic = ""
 	}
 	return letter{
-		For: topic, Message: m, Stored: time.UnixMilli(m.GetStoreTimestamp()), Keys: strings.Join(m.GetMessage().GetKeys(), " "),
+		Message: m, Stored: time.UnixMilli(m.GetStoreTimestamp()), Keys: strings.Join(m.GetMessage().GetKeys(), " "),
 		Href: href("/message", "broker", m.Broker, "offset", strconv.FormatInt(m.GetOffset(), 10)),
-		Size: int64(len(body)), Text: excerptOf(body, most),
+		Size: int64(len(body)), Text: excerptOf(body, most), For: topic,
 	}
 }
 

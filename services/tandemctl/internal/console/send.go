@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -169,7 +168,7 @@ func send(ctx context.Context, c *admin.Cluster, broker string, m *client.Messag
 	done := &report{
 		Text:  "The message is sent.",
 		Table: table{Rows: [][]string{{"Message id", r.GetMessageId()}, {"Stored in", place}, {"Status", status}}},
-		Links: []tab{{"Show the message", href("/message", "broker", broker, "offset", strconv.FormatInt(r.GetOffset(), 10))}},
+		Links: []tab{{"Show the message", href("/message", "broker", broker, "offset", fmt.Sprint(r.GetOffset()))}},
 	}
 	switch {
 	case r.GetStatus() != client.StatusOK:

@@ -40,9 +40,10 @@ type view struct {
 	replication atomic.Pointer[replication]
 	tables      atomic.Pointer[tables]
 	marks       atomic.Pointer[marks]
-	looked      atomic.Int64  // when a page was last asked for, Unix nanoseconds
-	stale       chan struct{} // has a token when an action has outdated the tables
-	questions   questions
+	looked      atomic.Int64 // when a page was last asked for, Unix nanoseconds
+	// staleTables and staleMarks have a token when an action has outdated them.
+	staleTables, staleMarks chan struct{}
+	questions               questions
 
 	tried     chan struct{} // closed after the first try to connect; then the next two are set
 	tryErr    error
@@ -53,7 +54,8 @@ type view struct {
 }
 
 func newView(login Login) *view {
-	v := &view{login: login, tried: make(chan struct{}), stale: make(chan struct{}, 1)}
+	v := &view{login: login, tried: make(chan struct{})}
+	v.staleTables, v.staleMarks = make(chan struct{}, 1), make(chan struct{}, 1)
 	connecting := notice{Reason: "Connecting…", Tone: toneIdle}
 	v.replication.Store(new(replication).blank(chip{"connecting", toneIdle}, connecting))
 	v.tables.Store(&tables{})
@@ -200,17 +202,19 @@ func (v *view) statusRefusal(s *admin.Status) error {
 
 // resample has the next sample taken at once, so that the lists show what an action has changed.
 func (v *view) resample() {
-	select {
-	case v.stale <- struct{}{}:
-	default:
+	for _, stale := range []chan struct{}{v.staleTables, v.staleMarks} {
+		select {
+		case stale <- struct{}{}:
+		default:
+		}
 	}
 }
 
 // awaitSample waits until the next sample is due, and reports whether the view goes on.
-func (v *view) awaitSample(ctx context.Context, pause time.Duration) bool {
+func awaitSample(ctx context.Context, pause time.Duration, stale <-chan struct{}) bool {
 	select {
 	case <-time.After(pause):
-	case <-v.stale:
+	case <-stale:
 	case <-ctx.Done():
 	}
 	return ctx.Err() == nil
@@ -218,7 +222,7 @@ func (v *view) awaitSample(ctx context.Context, pause time.Duration) bool {
 
 func (v *view) watchTables(ctx context.Context, c *admin.Cluster) {
 	var pause, lastTook time.Duration
-	for len(c.Brokers()) > 0 && v.awaitSample(ctx, pause) {
+	for len(c.Brokers()) > 0 && awaitSample(ctx, pause, v.staleTables) {
 		began := time.Now()
 		t := v.tables.Load().sample(ctx, c)
 		v.tables.Store(t)

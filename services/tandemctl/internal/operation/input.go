@@ -72,7 +72,11 @@ func ResetToTime(req *config.ResetRequest, t time.Time) {
 }
 
 // Bits of a permission, as RocketMQ has them.
-const PermInherit, PermWrite, PermRead = 1, 2, 4
+const (
+	PermInherit = 1
+	PermWrite   = 2
+	PermRead    = 4
+)
 
 // ParsePerm reads rw, r, w, -, or a number, and reports whether the text is one of them.
 func ParsePerm(text string) (int32, bool) {
