@@ -67,7 +67,7 @@ func TestLargeCluster(t *testing.T) {
 		{"/group?name=group-1777", "topic-07777"},
 		{"/messages?topic=topic-07777", "broker-a/0"},
 		{"/messages?topic=topic-07777&key=k", "broker-a/0"},
-		{"/message?offset=0", "State in each group"},
+		{"/message?offset=0", "State in each consumer group"},
 		{"/dead-letters", "1–50 of 2,000"},
 		{"/dead-letters?group=group-1777", "1 waiting"},
 		{"/resend?group=group-1777&all=1", "Resend 1 dead letter"},
