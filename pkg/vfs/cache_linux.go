@@ -94,13 +94,20 @@ func (m *osMapping) Cached(off int64) uint64 {
 
 // Request implements Cache.
 func (m *osMapping) Request(off, n int64) {
-	fromDisk(func() {
-		_ = m.file.do("fadvise", func(fd int) (err error) { // without it, Await reads the pages
-			for at, end := off, off+n; at < end && err == nil; at += requestPiece {
-				err = unix.Fadvise(fd, at, min(requestPiece, end-at), unix.FADV_WILLNEED)
-			}
-			return err
-		})
+	select {
+	case diskReads <- struct{}{}:
+		m.advise(off, n)
+		<-diskReads
+	default: // the writer, and a warm reader that reads ahead, must not wait behind cold readers
+	}
+}
+
+func (m *osMapping) advise(off, n int64) {
+	_ = m.file.do("fadvise", func(fd int) (err error) { // after a failure, Await reads the pages all the same
+		for at, end := off, off+n; at < end && err == nil; at += requestPiece {
+			err = unix.Fadvise(fd, at, min(requestPiece, end-at), unix.FADV_WILLNEED)
+		}
+		return err
 	})
 }
 
@@ -108,6 +115,7 @@ func (m *osMapping) Request(off, n int64) {
 func (m *osMapping) Await(off, n int64) {
 	mem, off := m.pages(off, n)
 	fromDisk(func() {
+		m.advise(off, int64(len(mem))) // Request may have found no place, and the kernel would read around the pages
 		err := retry(func() error { return unix.Madvise(mem, unix.MADV_POPULATE_READ) })
 		if errors.Is(err, unix.EINVAL) { // a kernel before 5.14
 			m.readEachPage(off, int64(len(mem)))

@@ -132,9 +132,9 @@ type Cache interface {
 	// Cached returns which blocks of the stretch at off, a multiple of CacheStretch, need no disk. The lowest bit is
 	// the first block.
 	Cached(off int64) uint64
-	// Request has the disk begin to read the pages of [off, off+n), and no others.
+	// Request has the disk begin to read the pages of [off, off+n), and no others. It does nothing while the most
+	// reads that are allowed wait for a disk.
 	Request(off, n int64)
-	// Await returns when the pages of [off, off+n) are in memory, or cannot be read. Call Request first, or the kernel
-	// reads their surroundings too.
+	// Await returns when the pages of [off, off+n) are in memory, or cannot be read. Call Request first.
 	Await(off, n int64)
 }
