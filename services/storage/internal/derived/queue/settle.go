@@ -198,6 +198,14 @@ func (s *Set) applyTruncation(offset int64, truncations map[*Queue]int64) error 
 	}
 	s.dispatched = min(s.dispatched, from)
 	s.resume = min(s.resume, from)
+	for q, at := range truncations {
+		if at == 0 {
+			continue
+		}
+		if err := q.row.Unshelve(); err != nil { // it needs space, and only here a failure can be tried again
+			return fmt.Errorf("take queue %s/%d from the shelf: %w", q.topic, q.id, err)
+		}
+	}
 	if err := s.syncAll(s.takeDirty()); err != nil { // the summary claims what stays
 		return s.fail(err)
 	}

@@ -121,7 +121,13 @@ func (s *Set) planTidy() (gone []*Queue, items []shelf.Item, back []*Queue) {
 func (q *Queue) resting() bool {
 	own := q.known && !q.foreign && !q.old && !IsLight(q.topic) && len(q.row.Found) == 0
 	saved := !q.dirty && len(q.chunk) == 0 && q.next == q.max && q.doneEnd <= q.set.saved
-	return own && saved && q.row.Holds((q.max-1)*UnitSize) && q.max-q.min <= maxShelved
+	return own && saved && q.rebuildable() && q.row.Holds((q.max-1)*UnitSize) && q.max-q.min <= maxShelved
+}
+
+// rebuildable reports whether the queue's offsets are known without its files and the summary, which an entry of the
+// shelf needs. A folder of RocketMQ has no starts before retention has run here. s.writing is held.
+func (q *Queue) rebuildable() bool {
+	return q.min < q.max || q.set.starts != nil && q.set.starts.Dispatched == q.set.first
 }
 
 // extent returns what the shelf needs of the units from lo on. The one in front of Min says where an empty queue has

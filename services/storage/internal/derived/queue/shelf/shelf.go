@@ -169,7 +169,7 @@ func (s *Shelf) Add(items []Item) ([]*Entry, error) {
 		err = s.syncDir()
 	}
 	if err != nil {
-		return nil, err
+		return nil, errors.Join(err, s.file.Truncate(s.end)) // a full disk gets its last space back
 	}
 	s.end = end
 	return entries, nil
