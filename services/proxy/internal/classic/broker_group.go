@@ -35,6 +35,8 @@ type broker struct {
 	used    once
 	reports chan struct{} // capacity 1: groups has some
 	notes   chan *configsyncv1.ClientNote
+
+	sends sendQueue
 }
 
 // once is an event that goroutines can wait for: the first call of fire closes done.

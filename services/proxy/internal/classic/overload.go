@@ -5,8 +5,10 @@ import (
 	"context"
 	"io"
 	"math"
+	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/grpcx"
@@ -25,6 +27,8 @@ const (
 	// A body keeps others waiting for arrivalTime while it is read, and then for storeTime. One that takes longer has a
 	// slow link, or waits for a master.
 	arrivalTime, storeTime = 250 * time.Millisecond, time.Second
+	// leastUnderWay is how many sends a broker group may have under way however slow it is.
+	leastUnderWay = 1024
 	// idleRead is a wait for the next frame which shows that the client has no backlog.
 	idleRead = 50 * time.Millisecond
 )
@@ -91,6 +95,8 @@ func (c *conn) admitSend(r *request, size int) error {
 	left := s.patience() - c.backlog.age(born, now)
 	if r.mayBeOneWay() {
 		left = stallTime / 2
+	} else if s.meetsFullQueue(r) {
+		left = 0
 	}
 	if left > 0 && size > piece {
 		r.lane = s.enterLane(min(int64(size), s.laneSize()), left)
@@ -104,6 +110,37 @@ func (c *conn) admitSend(r *request, size int) error {
 	}
 	s.core.Limits.Reach(core.LimitSends)
 	return grpcx.ErrOverloaded
+}
+
+// sendQueue is the sends that are under way to a broker group. They pile up there if its storage is slower than the
+// proxy.
+type sendQueue struct {
+	length atomic.Int64
+	took   atomic.Int64 // the time of the last one that was stored, ns
+}
+
+// leave takes a send out that has begun at that time. The time of a failure says nothing about the load.
+func (q *sendQueue) leave(began time.Time, stored bool) {
+	q.length.Add(-1)
+	if stored {
+		q.took.Store(int64(time.Since(began)))
+	}
+}
+
+// queueIsFull uses only a third of the patience, as a send that joins a growing queue waits longer than the last one.
+func (b *broker) queueIsFull() bool {
+	return b.sends.length.Load() > leastUnderWay && time.Duration(b.sends.took.Load()) > b.s.patience()/3
+}
+
+// meetsFullQueue reports whether a send is for a broker group whose queue is full.
+func (s *Server) meetsFullQueue(r *request) bool {
+	if !slices.ContainsFunc(s.brokers, (*broker).queueIsFull) {
+		return false
+	}
+	b := r.broker()
+	known := r.err == nil
+	r.err = nil // the send finds the fault again
+	return known && b.queueIsFull()
 }
 
 func (s *Server) laneSize() int64 { return min(laneBytes, s.o.MaxMemory/4) }

@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 func overloadServer() *Server {
@@ -79,6 +80,31 @@ func TestLargeBodiesWaitForTheirTurn(t *testing.T) {
 				if together[at]++; together[at] > atOnce {
 					t.Fatalf("more than %d bodies were read at a time", atOnce)
 				}
+			}
+		})
+	}
+}
+
+func TestSendsAreRefusedWhileManyWaitLongForTheirStorage(t *testing.T) {
+	for name, c := range map[string]struct {
+		length int64
+		took   time.Duration
+		stored bool
+		want   error
+	}{
+		"many and slow":    {2 * leastUnderWay, time.Second, true, grpcx.ErrOverloaded},
+		"many and fast":    {2 * leastUnderWay, time.Millisecond, true, nil},
+		"few and slow":     {leastUnderWay, time.Second, true, nil},
+		"without a master": {2 * leastUnderWay, time.Second, false, nil},
+	} {
+		testkit.Bubble(t, func(t *testing.T) {
+			s, r := overloadServer(), sendBornAt(time.Now(), 0)
+			b := &broker{s: s, Broker: &route.Broker{Name: "a"}}
+			s.brokers, r.conn = []*broker{b}, &conn{s: s, backlog: newBacklog()}
+			b.sends.length.Store(c.length)
+			b.sends.leave(time.Now().Add(-c.took), c.stored)
+			if err := r.conn.admitSend(r, 1); !errors.Is(err, c.want) {
+				t.Errorf("%s: %v", name, err)
 			}
 		})
 	}

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"strings"
+	"time"
 
 	"go.opentelemetry.io/otel/propagation"
 
@@ -288,7 +289,10 @@ func (s *Server) createTopic(ctx context.Context, b *broker, t route.Topic, topi
 
 // put stores a batch. A delay level above the storage's highest becomes that one, as in RocketMQ.
 func (b *broker) put(ctx context.Context, queueID int32, batch route.Batch, elsewhere bool) ([]*client.Result, error) {
+	began := time.Now()
+	b.sends.length.Add(1)
 	results, err := b.Put(ctx, queueID, batch, elsewhere)
+	b.sends.leave(began, err == nil && results[0].GetStatus() == client.StatusOK)
 	if e := errdefs.As(err); e != nil && strings.HasSuffix(e.Field, "[DELAY]") && e.Meta["max"] != "" {
 		m := batch.Messages[0]
 		if _, invalid := strconv.ParseUint(m.Property(record.PropertyDelay), 10, 31); invalid == nil {
