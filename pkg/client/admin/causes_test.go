@@ -127,6 +127,10 @@ func TestOneCauseIsOneProblem(t *testing.T) {
 		}, "The disk of mq-0:10911 and mq-2:10911 will be full within the hour. Sends work."},
 		{3, func(c *scene) { c.configSyncs[0].Status.Reason = "DISK_STALLED" }, "The disk of mq-0:10921 does not finish its " +
 			"writes. Sends work. Consumer offsets are not saved, and topics cannot be created or changed."},
+		{2, func(c *scene) {
+			c.storages[1].Status, c.storages[1].Err = nil, errSilent
+			c.master().Slaves = []*storagev1.SlaveStatus{{NodeId: 1, InSync: true}}
+		}, "The storage mq-1:10911 is down. Sends probably fail, because a slave that must confirm them does not answer."},
 		{1, func(c *scene) { c.master().Failover = nil }, "Sends fail, because too few slaves are in sync. mq-0:10911 reports: " +
 			"sends need 1 slave in sync, and the master has 0: IN_SYNC_REPLICAS_NOT_ENOUGH."},
 		{3, func(c *scene) {

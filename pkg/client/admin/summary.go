@@ -101,7 +101,7 @@ func (s *Status) effectOn(c *cause) string {
 func (s *Status) whySendsFail(b *BrokerStatus) string {
 	master := b.master()
 	reach, miss := s.proxiesOf(b)
-	spare, _ := diagnosis.SpareSlaves(master)
+	spare, waits := diagnosis.SpareSlaves(master)
 	switch {
 	case len(b.Storages) == 0:
 	case master == nil && b.masterMayBeHidden(len(reach) > 0):
@@ -114,6 +114,8 @@ func (s *Status) whySendsFail(b *BrokerStatus) string {
 		return "fail"
 	case spare < 0:
 		return "fail, because too few slaves are in sync"
+	case waits && spare < b.silentInSync():
+		return "probably fail, because a slave that must confirm them does not answer"
 	case slices.ContainsFunc(s.Problems, func(p Problem) bool { return p.kind == closedGroup && p.Broker == b.Name }):
 		return "fail"
 	case len(reach) == 0 && len(miss) > 0:
@@ -122,6 +124,23 @@ func (s *Status) whySendsFail(b *BrokerStatus) string {
 		return "of RocketMQ's clients fail, because no proxy runs"
 	}
 	return ""
+}
+
+// silentInSync counts the slaves that do not answer, although the master has not noticed their absence yet.
+func (b *BrokerStatus) silentInSync() int {
+	silent, counted := 0, 0
+	for _, v := range b.Storages {
+		if v.Err != nil {
+			silent++
+		}
+	}
+	for _, l := range b.master().GetSlaves() {
+		answers := func(v StorageStatus) bool { return v.Err == nil && v.Status.GetNodeId() == l.GetNodeId() }
+		if l.GetInSync() && l.GetReason() == "" && !l.GetLegacy() && !slices.ContainsFunc(b.Storages, answers) {
+			counted++
+		}
+	}
+	return min(silent, counted)
 }
 
 // limits says what applications lack while sends work.

@@ -42,7 +42,7 @@ func (a *app) topicCommand() *cobra.Command {
 		k.update("  tandemctl topic update orders --queues 16\n"+
 			"  tandemctl topic update orders --dedup-window 2m\n"+
 			"  tandemctl topic update orders --perm r --create"),
-		k.remove("Remove a topic; its messages and offsets stay, and new consumer groups start after them"),
+		k.remove("Remove a topic and its consumer offsets; its messages stay, and consumer groups start after them"),
 	)
 	return cmd
 }
