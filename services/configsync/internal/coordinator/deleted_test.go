@@ -80,6 +80,20 @@ func TestADeletedTopicLeavesNoOffsetAndNoState(t *testing.T) {
 	})
 }
 
+func TestAnOlderSnapshotDoesNotBringADeletedTopicBack(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 2)
+		r.ack(r.expect(&request{}, 0, 1)...)
+		older := r.snapshot()
+		r.deleteTopic("T")
+		r.clean(time.Minute)
+		r.setTopic(func(*entry.TopicConfig) {})
+		r.put("T", 0, 1)
+		r.restart(older)
+		r.expect(&request{}, 2)
+	})
+}
+
 func TestAGroupThatStillReadsADeletedTopicKeepsItsOffsets(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 1)

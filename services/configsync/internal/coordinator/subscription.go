@@ -174,7 +174,7 @@ func (sub *subscription) refresh() {
 		if at.Resets != q.ResetEpoch() {
 			s.dirty.Store(true)
 		}
-		if q.committed == entry.NoOffset && q.source != receipt.Original {
+		if q.committed == entry.NoOffset { // the messages of a deleted topic of this name are not for the group
 			at.Offset = s.deletedUpTo(sub.stored[q.source], q.id)
 		}
 		q.Follow(s.now(), at.Resets, at.Offset)
