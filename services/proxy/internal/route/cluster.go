@@ -69,7 +69,7 @@ type Broker struct {
 	topics    cache[config.Topic]
 	newest    atomic.Pointer[config.Version] // of the topics, as a master has last answered
 	groups    cache[config.Group]
-	started   sync.Map // by subscription, the time.Time at which it has started here
+	started   sync.Map // a keptStart for each subscription that has started here
 
 	nodes    Addresses
 	roster   *roster.Roster // of all its clients

@@ -33,22 +33,35 @@ func (c *Cluster) AlignStart(ctx context.Context, b *Broker, t Topic, group stri
 	return err
 }
 
-// startTime returns when a consumer group has started in a topic at b. The answer is kept once there is one.
+// keptStart is when a consumer group has started in a topic at a broker group, and when that was asked.
+type keptStart struct{ at, asked time.Time }
+
+// isCurrent reports whether the answer needs no check. A group loses its offsets in a deleted topic some seconds after
+// the deletion, and is new to a later topic of that name.
+func (k keptStart) isCurrent() bool { return time.Since(k.asked) < staleAge }
+
+// startTime returns when a consumer group has started in a topic at b. The last answer counts while b gives no other.
 func (b *Broker) startTime(ctx context.Context, key subscription) (_ time.Time, started bool, _ error) {
-	if at, known := b.knownStartTime(key); known {
-		return at, true, nil
+	kept, known := b.keptStart(key)
+	if known && (kept.isCurrent() || b.Leaderless()) {
+		return kept.at, true, nil
 	}
 	at, started, err := b.Coordinator.StartTime(ctx, key.group, key.topic)
-	if started {
-		b.started.Store(key, at)
+	switch {
+	case started:
+		b.started.Store(key, keptStart{at, time.Now()})
+	case err == nil:
+		b.started.Delete(key)
+	case known:
+		return kept.at, true, nil
 	}
 	return at, started, err
 }
 
-func (b *Broker) knownStartTime(key subscription) (time.Time, bool) {
-	kept, _ := b.started.Load(key)
-	at, known := kept.(time.Time)
-	return at, known
+func (b *Broker) keptStart(key subscription) (keptStart, bool) {
+	value, _ := b.started.Load(key)
+	kept, known := value.(keptStart)
+	return kept, known
 }
 
 // MarkHistory comes before a puller reads or commits at b. If its group is new to the topic, the other broker groups
@@ -56,7 +69,7 @@ func (b *Broker) knownStartTime(key subscription) (time.Time, bool) {
 // come much later. A broker group without such notes is read from its start.
 func (c *Cluster) MarkHistory(ctx context.Context, b *Broker, topic, group string) error {
 	key := subscription{group, topic}
-	if _, known := b.knownStartTime(key); known {
+	if kept, known := b.keptStart(key); known && kept.isCurrent() {
 		return nil
 	}
 	t, err := c.Topic(ctx, topic)
@@ -94,7 +107,8 @@ func (c *Cluster) startElsewhere(
 		switch _, shares := t.At(other); {
 		case other == b:
 		case other.Leaderless():
-			at, started = other.knownStartTime(subscription{group, t.Name})
+			kept, known := other.keptStart(subscription{group, t.Name})
+			at, started = kept.at, known
 		case shares || t.incomplete != nil:
 			at, started, err = other.Coordinator.StartTime(ctx, group, t.Name)
 		}

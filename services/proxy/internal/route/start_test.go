@@ -88,3 +88,24 @@ func TestAlignStartAsksABrokerGroupWhoseTopicsAreNotKnownYet(t *testing.T) {
 		t.Error("the group does not start at the time at which it has started elsewhere")
 	}
 }
+
+func TestAGroupIsAlignedAgainInATopicThatWasDeletedAndCreated(t *testing.T) {
+	var later, first startKeeper
+	later.started.Store(new(int64(1000)))
+	c := twoBrokers(t, later.serve(t), first.serve(t))
+	b, topic := c.brokers[0], Topic{Name: "orders", Shares: []Share{{Broker: c.brokers[0]}, {Broker: c.brokers[1]}}}
+	if err := c.AlignStart(t.Context(), b, topic, "billing"); err != nil {
+		t.Fatal(err)
+	}
+	later.started.Store(nil) // the offsets are removed, and the group starts anew at the other broker group
+	first.started.Store(new(int64(2000)))
+	key := subscription{"billing", "orders"}
+	kept, _ := b.keptStart(key)
+	b.started.Store(key, keptStart{kept.at, kept.asked.Add(-staleAge)})
+	if err := c.AlignStart(t.Context(), b, topic, "billing"); err != nil {
+		t.Fatal(err)
+	}
+	if at := later.started.Load(); at == nil || *at != 2000 {
+		t.Error("the group does not start at the time at which it has started anew elsewhere")
+	}
+}
