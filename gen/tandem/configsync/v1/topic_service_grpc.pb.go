@@ -37,7 +37,7 @@ type TopicServiceClient interface {
 	CreateTopic(ctx context.Context, in *CreateTopicRequest, opts ...grpc.CallOption) (*CreateTopicResponse, error)
 	// UpdateTopic changes the fields that the mask names.
 	UpdateTopic(ctx context.Context, in *UpdateTopicRequest, opts ...grpc.CallOption) (*UpdateTopicResponse, error)
-	// DeleteTopic removes a topic. Its messages and the offsets of its groups stay.
+	// DeleteTopic removes a topic. Its messages stay. A group loses its offsets once it stops reading the topic.
 	DeleteTopic(ctx context.Context, in *DeleteTopicRequest, opts ...grpc.CallOption) (*DeleteTopicResponse, error)
 	// GetTopic returns a topic as this node has it.
 	GetTopic(ctx context.Context, in *GetTopicRequest, opts ...grpc.CallOption) (*GetTopicResponse, error)
@@ -125,7 +125,7 @@ type TopicServiceServer interface {
 	CreateTopic(context.Context, *CreateTopicRequest) (*CreateTopicResponse, error)
 	// UpdateTopic changes the fields that the mask names.
 	UpdateTopic(context.Context, *UpdateTopicRequest) (*UpdateTopicResponse, error)
-	// DeleteTopic removes a topic. Its messages and the offsets of its groups stay.
+	// DeleteTopic removes a topic. Its messages stay. A group loses its offsets once it stops reading the topic.
 	DeleteTopic(context.Context, *DeleteTopicRequest) (*DeleteTopicResponse, error)
 	// GetTopic returns a topic as this node has it.
 	GetTopic(context.Context, *GetTopicRequest) (*GetTopicResponse, error)
