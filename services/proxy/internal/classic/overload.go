@@ -35,7 +35,8 @@ const (
 
 // backlog estimates how long the sends of a connection have waited to be read. Its reader alone uses it.
 type backlog struct {
-	// heldBack is how long the proxy has kept the reader waiting since the client last had no backlog.
+	// heldBack is how long the proxy has kept the reader waiting since the client last had no backlog, less the time
+	// for which the reader has waited for the client.
 	heldBack time.Duration
 	// leastTransit is the lowest difference between the time of a send and its arrival, ms. It holds the difference
 	// between the two clocks.
@@ -50,12 +51,22 @@ func newBacklog() backlog { return backlog{leastTransit: math.MaxInt64} }
 func (b *backlog) age(born int64, now time.Time) time.Duration {
 	if born > 0 {
 		transit := now.UnixMilli() - born
-		b.leastTransit = min(b.leastTransit, transit)
+		if transit < b.leastTransit || b.heldBack == 0 { // clocks drift apart while a connection lasts
+			b.leastTransit = transit
+		}
 		if late := transit - b.leastTransit; 0 <= late && late < b.heldBack.Milliseconds() {
 			b.heldBack = time.Duration(late) * time.Millisecond
 		}
 	}
 	return b.heldBack
+}
+
+// waited takes a time for which the reader has waited for the client. Short ones count too: a client that repeats its
+// refused sends at once would otherwise be refused for ever.
+func (b *backlog) waited(d time.Duration) {
+	if b.heldBack -= d; b.heldBack < 0 || d > idleRead {
+		b.heldBack = 0
+	}
 }
 
 // awaitFrame waits for the first byte of a frame, and then for the connection's turn.
@@ -68,8 +79,8 @@ func (c *conn) awaitFrame(in *bufio.Reader) error {
 	if _, err := in.Peek(1); err != nil {
 		return err
 	}
-	if !began.IsZero() && time.Since(began) > idleRead {
-		b.heldBack = 0
+	if !began.IsZero() {
+		b.waited(time.Since(began))
 	}
 	b.frames++
 	due := waits || b.frames >= framesPerPass
@@ -117,19 +128,33 @@ func (c *conn) admitSend(r *request, size int) error {
 type sendQueue struct {
 	length atomic.Int64
 	took   atomic.Int64 // the time of the last one that was stored, ns
+	// storedAt is when that was, and movingSince is the end of the last long time in which none was stored, Unix ns.
+	storedAt, movingSince atomic.Int64
 }
 
-// leave takes a send out that has begun at that time. The time of a failure says nothing about the load.
-func (q *sendQueue) leave(began time.Time, stored bool) {
+// longWait is only a third of the patience, as a send that joins a growing queue waits longer than the last one.
+func (s *Server) longWait() int64 { return int64(s.patience() / 3) }
+
+// leaveQueue takes a send out that has begun at that time. The time of a failure says nothing about the load, and
+// neither does a time in which nothing was stored, as during a failover.
+func (b *broker) leaveQueue(began time.Time, stored bool) {
+	q := &b.sends
 	q.length.Add(-1)
-	if stored {
-		q.took.Store(int64(time.Since(began)))
+	if !stored {
+		return
 	}
+	now := time.Now().UnixNano()
+	if now-q.storedAt.Load() > b.s.longWait() {
+		q.movingSince.Store(now)
+	}
+	q.took.Store(now - max(began.UnixNano(), q.movingSince.Load()))
+	q.storedAt.Store(now)
 }
 
-// queueIsFull uses only a third of the patience, as a send that joins a growing queue waits longer than the last one.
+// queueIsFull reports whether many sends wait, and one that was stored a moment ago has waited long.
 func (b *broker) queueIsFull() bool {
-	return b.sends.length.Load() > leastUnderWay && time.Duration(b.sends.took.Load()) > b.s.patience()/3
+	q, long := &b.sends, b.s.longWait()
+	return q.length.Load() > leastUnderWay && time.Now().UnixNano()-q.storedAt.Load() <= long && q.took.Load() > long
 }
 
 // meetsFullQueue reports whether a send is for a broker group whose queue is full.

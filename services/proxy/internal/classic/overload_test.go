@@ -87,22 +87,35 @@ func TestLargeBodiesWaitForTheirTurn(t *testing.T) {
 
 func TestSendsAreRefusedWhileManyWaitLongForTheirStorage(t *testing.T) {
 	for name, c := range map[string]struct {
-		length int64
-		took   time.Duration
-		stored bool
-		want   error
+		length     int64
+		took       time.Duration
+		othersPass bool // other sends are stored meanwhile
+		stored     bool
+		since      time.Duration
+		want       error
 	}{
-		"many and slow":    {2 * leastUnderWay, time.Second, true, grpcx.ErrOverloaded},
-		"many and fast":    {2 * leastUnderWay, time.Millisecond, true, nil},
-		"few and slow":     {leastUnderWay, time.Second, true, nil},
-		"without a master": {2 * leastUnderWay, time.Second, false, nil},
+		"many and slow":           {2 * leastUnderWay, time.Second, true, true, 0, grpcx.ErrOverloaded},
+		"many and fast":           {2 * leastUnderWay, time.Millisecond, true, true, 0, nil},
+		"few and slow":            {leastUnderWay, time.Second, true, true, 0, nil},
+		"without a master":        {2 * leastUnderWay, time.Second, true, false, 0, nil},
+		"after a failover":        {2 * leastUnderWay, time.Second, false, true, 0, nil},
+		"a burst after idle time": {2 * leastUnderWay, time.Second, true, true, time.Minute, nil},
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
 			s, r := overloadServer(), sendBornAt(time.Now(), 0)
 			b := &broker{s: s, Broker: &route.Broker{Name: "a"}}
 			s.brokers, r.conn = []*broker{b}, &conn{s: s, backlog: newBacklog()}
+			began := time.Now()
+			for range 10 {
+				if c.othersPass {
+					b.leaveQueue(time.Now(), true)
+				}
+				<-time.After(c.took / 10)
+			}
 			b.sends.length.Store(c.length)
-			b.sends.leave(time.Now().Add(-c.took), c.stored)
+			b.leaveQueue(began, c.stored)
+			b.leaveQueue(began, c.stored)
+			<-time.After(c.since)
 			if err := r.conn.admitSend(r, 1); !errors.Is(err, c.want) {
 				t.Errorf("%s: %v", name, err)
 			}

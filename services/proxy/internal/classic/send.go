@@ -292,7 +292,7 @@ func (b *broker) put(ctx context.Context, queueID int32, batch route.Batch, else
 	began := time.Now()
 	b.sends.length.Add(1)
 	results, err := b.Put(ctx, queueID, batch, elsewhere)
-	b.sends.leave(began, err == nil && results[0].GetStatus() == client.StatusOK)
+	b.leaveQueue(began, err == nil && results[0].GetStatus() == client.StatusOK)
 	if e := errdefs.As(err); e != nil && strings.HasSuffix(e.Field, "[DELAY]") && e.Meta["max"] != "" {
 		m := batch.Messages[0]
 		if _, invalid := strconv.ParseUint(m.Property(record.PropertyDelay), 10, 31); invalid == nil {
