@@ -25,7 +25,7 @@ func (a *app) forecastDisk(ctx context.Context) {
 		first, end := a.log.FirstOffset(), a.log.End()
 		trend.Add(end, used-own)
 		in, rate := trend.Forecast(a.workingPolicy(), retention.Disk{
-			Room: free + max(own-(end-first), 0), Length: end - first, FileSize: a.log.FileSize(),
+			Free: free, Unused: max(own-(end-first), 0), Length: end - first, FileSize: a.log.FileSize(),
 			Older: func(age time.Duration) int64 { return a.bytesBefore(time.Now().Add(-age), first, end) },
 		})
 		var forecast *storagev1.DiskForecast

@@ -50,8 +50,8 @@ func (t *Trend) rates(period int) (log, others float64) {
 
 // Disk is what a forecast starts from. Sizes are in bytes.
 type Disk struct {
-	// Room is what the log can still take: the free space, and the unused rest of its files.
-	Room int64
+	// Free is the free space of the disk, and Unused the rest of the log's files that has no messages yet.
+	Free, Unused int64
 	// Length is the log from its first offset to its end.
 	Length, FileSize int64
 	// Older returns the bytes of the log's files that hold only messages older than an age.
@@ -61,12 +61,13 @@ type Disk struct {
 // Forecast returns when the disk will be full in spite of a policy, and at which rate in bytes a second it fills. The
 // rate is 0 if that is not within the hour.
 func (t *Trend) Forecast(p Policy, d Disk) (in time.Duration, rate int64) {
+	room := d.Unused + d.Free - d.Free%d.FileSize // the log grows only by whole files
 	for _, o := range outlooks {
 		log, others := t.rates(o.period)
 		for step := time.Duration(1); log+others > 0 && step <= steps; step++ {
 			in = o.horizon * step / steps
 			written, rest := int64(log*in.Seconds()), int64(others*in.Seconds())
-			if written+rest > d.Room && written+rest-p.frees(d, in, written) > d.Room {
+			if written+rest > room && written+rest-p.frees(d, in, written) > room {
 				return in, max(int64(log+others), 1)
 			}
 		}

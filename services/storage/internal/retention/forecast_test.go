@@ -34,9 +34,21 @@ func TestForecast(t *testing.T) {
 			seconds := int64(max(at, 0).Seconds())
 			trend.Add(tc.log*seconds, tc.others*seconds)
 		}
-		in, rate := trend.Forecast(tc.policy, Disk{Room: tc.room, Length: 36_000 * mib, FileSize: 64 * mib, Older: older})
+		in, rate := trend.Forecast(tc.policy, Disk{Free: tc.room, Length: 36_000 * mib, FileSize: 64 * mib, Older: older})
 		if int(in.Minutes()) != tc.minutes || (rate > 0) != (tc.minutes > 0) || len(trend.samples) > maxSamples {
 			t.Errorf("%s: full in %v at %d bytes a second, want %d minutes", name, in, rate, tc.minutes)
 		}
+	}
+}
+
+func TestSpaceForLessThanAFileIsNoRoom(t *testing.T) {
+	const kib, mib = 1 << 10, 1 << 20
+	var trend Trend
+	for at := time.Duration(0); at <= 3*time.Minute; at += SampleInterval {
+		trend.Add(100*kib*int64(at.Seconds()), 0)
+	}
+	in, _ := trend.Forecast(Policy{}, Disk{Free: 900 * mib, Unused: 100 * mib, Length: 924 * mib, FileSize: 1024 * mib})
+	if in != 18*time.Minute {
+		t.Errorf("the disk is full in %v, want 18 minutes", in)
 	}
 }
