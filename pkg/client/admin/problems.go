@@ -20,7 +20,8 @@ func (s *Status) examineBroker(b *BrokerStatus, storages []diagnosis.Storage) {
 		return
 	}
 	// A caller may have named only slaves, which follow a master that it has not asked.
-	if b.Master == "" && len(storages) > 0 && (len(b.ConfigSyncs) > 0 || !diagnosis.Healthy(storages)) {
+	mayBeServed := len(b.ConfigSyncs) == 0 && (diagnosis.Healthy(storages) || b.masterMayBeHidden(false))
+	if b.Master == "" && len(storages) > 0 && !mayBeServed {
 		s.finding(groupEffect, b.Name, "", "no master accepts writes: the group takes no messages", b.masterRemedy())
 	}
 	if b.Master != "" && b.Leader == "" && len(b.ConfigSyncs) > 0 {

@@ -168,7 +168,7 @@ func (b *BrokerStatus) risk(c *cause) string {
 	spare, waits := diagnosis.SpareSlaves(master)
 	switch {
 	case master == nil, len(c.outages) == 0 && (c.findings[0].kind == ownCause || c.findings[0].kind == diskFilling):
-	case lost && waits && spare == 0:
+	case lost && waits && spare == b.silentInSync():
 		return "A second failure would stop them."
 	case diagnosis.GroupReason(master) != "", lost && !b.hasFailover():
 		return "A failure of the master would stop sends."
