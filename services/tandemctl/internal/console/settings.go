@@ -1,7 +1,6 @@
 package console
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,7 +16,7 @@ import (
 type setting[E admin.Entry] struct {
 	field // its Value is the default for a new entry
 
-	// column is the setting's field in an update. The attributes are changed one at a time, so that the others stay.
+	// column is the setting's field in an update. Of the field attributes, only the named attribute is changed.
 	column, attribute string
 	get               func(E) string
 	set               func(E, form) error
@@ -150,26 +149,6 @@ func (k settings[E]) planCreate(ctx context.Context, c *admin.Cluster, f form) (
 	return p, nil
 }
 
-// update is one call of a change.
-type update struct {
-	columns   []string
-	attribute string
-}
-
-// updatesFor returns the calls that change the settings: one, and a further one for each further attribute.
-func updatesFor[E admin.Entry](changed []setting[E]) []update {
-	all := []update{{}}
-	for _, s := range changed {
-		u := &all[0]
-		if s.attribute != "" && u.attribute != "" {
-			all = append(all, update{})
-			u = &all[len(all)-1]
-		}
-		u.columns, u.attribute = append(u.columns, s.column), cmp.Or(s.attribute, u.attribute)
-	}
-	return all
-}
-
 func (k settings[E]) planUpdate(ctx context.Context, c *admin.Cluster, f form) (*plan, error) {
 	name := f.get("name")
 	found, err := k.table(c).Get(ctx, name)
@@ -196,34 +175,31 @@ func (k settings[E]) planUpdate(ctx context.Context, c *admin.Cluster, f form) (
 		return nil, err
 	}
 	p.do = func(ctx context.Context) (*report, error) {
-		changes, err := k.save(ctx, c, e, updatesFor(changed))
+		changes, err := k.save(ctx, c, e, changed)
 		return k.report(ctx, c, "changed", changes), err
 	}
 	return p, nil
 }
 
-// save makes the updates until one fails, and returns what they have done together.
+// save changes these settings of an entry together, and keeps its other attributes.
 func (k settings[E]) save(
-	ctx context.Context, c *admin.Cluster, e E, updates []update,
-) (all []admin.In[admin.Change[E]], _ error) {
-	for _, u := range updates {
-		changes, err := k.table(c).Update(ctx, e, u.columns, admin.ChangeOptions{OnlyAttribute: u.attribute})
-		for _, change := range changes {
-			i := slices.IndexFunc(all, func(in admin.In[admin.Change[E]]) bool { return in.Broker == change.Broker })
-			if i < 0 {
-				all = append(all, change)
-			} else {
-				all[i].Value.After = change.Value.After
-			}
+	ctx context.Context, c *admin.Cluster, e E, changed []setting[E],
+) ([]admin.In[admin.Change[E]], error) {
+	var columns, attributes []string
+	for _, s := range changed {
+		if !slices.Contains(columns, s.column) {
+			columns = append(columns, s.column)
 		}
-		if errors.Is(err, admin.ErrFIFOLag) {
-			return all, errdefs.As(err).WithRemedy("pause its producers and wait for a lag of 0; or accept that the "+
-				"order can break, and use `tandemctl topic update %s --force`", e.GetName())
-		} else if err != nil {
-			return all, err
+		if s.attribute != "" {
+			attributes = append(attributes, s.attribute)
 		}
 	}
-	return all, nil
+	changes, err := k.table(c).Update(ctx, e, columns, admin.ChangeOptions{OnlyAttribute: strings.Join(attributes, ",")})
+	if errors.Is(err, admin.ErrFIFOLag) {
+		err = errdefs.As(err).WithRemedy("pause its producers and wait for a lag of 0; or accept that the "+
+			"order can break, and use `tandemctl topic update %s --force`", e.GetName())
+	}
+	return changes, err
 }
 
 // report shows an entry as it is after a change; nil: no broker group has made the change.
