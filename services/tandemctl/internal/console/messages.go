@@ -92,7 +92,8 @@ func parseTime(field, text string, now time.Time) (time.Time, error) {
 	if text = strings.TrimSpace(text); text == "" {
 		return time.Time{}, nil
 	}
-	if t, ok := operation.ParseTime(text, now); ok {
+	// A bare number is more likely an offset, or a time without its unit, than milliseconds since 1970.
+	if t, ok := operation.ParseTime(text, now); ok && strings.Trim(text, "+0123456789") != "" {
 		return t, nil
 	}
 	return time.Time{}, errdefs.Invalid(field, "%.64q is no time", text).
