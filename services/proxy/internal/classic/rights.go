@@ -55,7 +55,7 @@ var (
 // Rights on the names of particular requests.
 var (
 	aRouter = right{"any right on the topic", (*request).checkRoute}
-	aSender = right{"Pub on the topic; Create if it creates the topic", func(r *request) error {
+	aSender = right{"Pub on the topic; also Create if the send creates the topic", func(r *request) error {
 		return r.needTopic(rights.Pub, r.Field(r.sendNames().topic))
 	}}
 	aPuller = right{"Sub on the group and on the topic; for TOOLS_CONSUMER, Sub or Get on the topic", func(r *request) error {
@@ -79,7 +79,7 @@ var (
 		var body assignmentRequest
 		return r.needBody(&body, func() error { return r.needBoth(rights.Sub, body.ConsumerGroup, body.Topic) })
 	}}
-	aGroupMaker = right{"Create or Update on the group; Create if it is new, else Update", func(r *request) error {
+	aGroupMaker = right{"Create on a new group, or Update on an existing group", func(r *request) error {
 		var body groupData
 		return r.needBody(&body, func() error { return r.needGroup(createOrUpdate, body.GroupName) })
 	}}

@@ -17,7 +17,7 @@ import (
 func orderRequest() kind {
 	return kind{
 		code: 101, name: "GET_KV_CONFIG", handle: (*Server).getOrder,
-		right: onKey(), about: "`updateOrderConf -m get`, `updateTopic -o -b`: the write queues of an ordered topic",
+		right: onKey(), about: "`updateOrderConf -m get`, `updateTopic -o -b`: get an ordered topic's write queues",
 	}
 }
 
@@ -29,21 +29,21 @@ func routeRequests() []kind {
 	return []kind{
 		{
 			code: 205, name: "WIPE_WRITE_PERM_OF_BROKER", handle: (*Server).wipeWritePerm, changes: true,
-			right: updateCluster, about: "`wipeWritePerm`: routes lead no producer to the broker group",
+			right: updateCluster, about: "`wipeWritePerm`: take a broker group out of the producers' routes",
 		},
 		{
 			code: 327, name: "ADD_WRITE_PERM_OF_BROKER", handle: (*Server).addWritePerm, changes: true,
-			right: updateCluster, about: "`addWritePerm` takes that back",
+			right: updateCluster, about: "`addWritePerm`: put a broker group back into the producers' routes",
 		},
 		{
 			code: 100, name: "PUT_KV_CONFIG", handle: (*Server).putOrder, changes: true,
 			right: onKey().and(ifChanged), instead: "topic update --order",
-			about: "`updateTopic -o`, `updateOrderConf`: sets `order`; the value must list the topic's write queues",
+			about: "`updateTopic -o`, `updateOrderConf`: mark a topic as ordered; the value must list its write queues",
 		},
 		{
 			code: 102, name: "DELETE_KV_CONFIG", handle: (*Server).deleteOrder, changes: true,
 			right: onKey().and(ifChanged), instead: "topic update --order=false",
-			about: "`deleteTopic`, `updateOrderConf -m delete`: clears `order`",
+			about: "`deleteTopic`, `updateOrderConf -m delete`: mark a topic as not ordered",
 		},
 	}
 }

@@ -48,29 +48,30 @@ func table() []kind {
 }
 
 // filtered describes an answer that leaves out the names which the caller may not see.
-const filtered = "filtered"
+const filtered = "the answer is filtered"
 
 func producerRequests() []kind {
 	return []kind{
 		{
 			code: 105, name: "GET_ROUTEINFO_BY_TOPIC", handle: (*Server).route,
-			right: aRouter, about: "the queues of a topic",
+			right: aRouter, about: "get the queues of a topic",
 		},
 		{
 			code: 34, name: "HEART_BEAT", handle: (*Server).heartbeat, inOrder: true,
-			right: anAccount.and("only the groups and topics with Sub are registered"), about: "a client's groups",
+			right: anAccount.and("Sub on each group and topic that is to be registered"),
+			about: "register a client's producer and consumer groups",
 		},
 		{
 			code: 35, name: "UNREGISTER_CLIENT", handle: (*Server).unregister,
-			right: anAccount, about: "a client leaves a group",
+			right: anAccount, about: "remove a client from a group",
 		},
 		{
 			code: sendWithLongNames, name: "SEND_MESSAGE", handle: (*Server).timedSend, failure: sendCode,
-			right: aSender, about: "send",
+			right: aSender, about: "send a message",
 		},
 		{
 			code: sendWithShortNames, name: "SEND_MESSAGE_V2", handle: (*Server).timedSend, failure: sendCode,
-			right: aSender, about: "send",
+			right: aSender, about: "send a message",
 		},
 		{
 			code: sendBatch, name: "SEND_BATCH_MESSAGE", handle: (*Server).timedSend, failure: sendCode,
@@ -78,7 +79,7 @@ func producerRequests() []kind {
 		},
 		{
 			code: 37, name: "END_TRANSACTION", handle: (*Server).endTransaction,
-			right: anAccount.and("Pub on the half message's topic"), about: "commit, or roll back",
+			right: anAccount.and("Pub on the half message's topic"), about: "commit or roll back a transaction",
 		},
 		{
 			code: 370, name: "RECALL_MESSAGE", handle: (*Server).recall,
@@ -86,11 +87,11 @@ func producerRequests() []kind {
 		},
 		{
 			code: replyWithLongNames, name: "SEND_REPLY_MESSAGE", handle: (*Server).reply,
-			right: aReplier, about: "reply; it is not stored",
+			right: aReplier, about: "send a reply, which is not stored",
 		},
 		{
 			code: 325, name: "SEND_REPLY_MESSAGE_V2", handle: (*Server).reply,
-			right: aReplier, about: "reply; it is not stored",
+			right: aReplier, about: "send a reply, which is not stored",
 		},
 	}
 }
@@ -105,28 +106,28 @@ func consumerRequests() []kind {
 		{
 			code: 14, name: "QUERY_CONSUMER_OFFSET", handle: (*Server).queryOffset, failure: successWithoutOffset,
 			right: onBoth(subOrGet, "consumerGroup"),
-			about: "a group's offset",
+			about: "get a consumer group's offset",
 		},
 		{
 			code: updateOffset, name: "UPDATE_CONSUMER_OFFSET", handle: (*Server).commit, inOrder: true,
 			right: onBoth(subOrUpdate, "consumerGroup"),
-			about: "commit; a seek backwards and a tool lower the offset",
+			about: "commit an offset; only a backward seek or an admin tool can lower the offset",
 		},
 		{
 			code: 29, name: "SEARCH_OFFSET_BY_TIMESTAMP", handle: (*Server).searchOffset,
-			right: onTopic(subOrGet), about: "the offset of a time",
+			right: onTopic(subOrGet), about: "find the queue offset for a time",
 		},
 		{
 			code: 30, name: "GET_MAX_OFFSET", handle: (*Server).maxOffset,
-			right: onTopic(subOrGet), about: "the end of a queue",
+			right: onTopic(subOrGet), about: "get the highest offset of a queue",
 		},
 		{
 			code: 31, name: "GET_MIN_OFFSET", handle: (*Server).minOffset,
-			right: onTopic(subOrGet), about: "the start of a queue",
+			right: onTopic(subOrGet), about: "get the lowest offset of a queue",
 		},
 		{
 			code: 32, name: "GET_EARLIEST_MSG_STORETIME", handle: (*Server).earliestTime,
-			right: onTopic(subOrGet), about: "the time of that",
+			right: onTopic(subOrGet), about: "get the store time of a queue's oldest message",
 		},
 		{
 			code: 36, name: "CONSUMER_SEND_MSG_BACK", handle: (*Server).sendBack, failure: sendBackCode,
@@ -136,20 +137,20 @@ func consumerRequests() []kind {
 		{
 			code: 38, name: "GET_CONSUMER_LIST_BY_GROUP", handle: (*Server).members, failure: silentToGo,
 			right: onGroup(subOrGet, "consumerGroup"),
-			about: "the members at all proxies",
+			about: "list a consumer group's members on all proxies",
 		},
 		{
 			code: 41, name: "LOCK_BATCH_MQ", handle: (*Server).lock,
 			right: aLocker, about: "lock queues, for orderly consumers",
 		},
-		{code: 42, name: "UNLOCK_BATCH_MQ", handle: (*Server).unlock, about: "unlock them", right: aLocker},
+		{code: 42, name: "UNLOCK_BATCH_MQ", handle: (*Server).unlock, about: "unlock queues", right: aLocker},
 		{
 			code: 46, name: "CHECK_CLIENT_CONFIG", handle: (*Server).checkSubscription,
 			right: anAccount, about: "check an SQL92 filter",
 		},
 		{
 			code: 400, name: "QUERY_ASSIGNMENT", handle: (*Server).assignment,
-			right: anAssignee, about: "a member's queues, in mode PULL",
+			right: anAssignee, about: "get the queues assigned to a consumer in pull mode",
 		},
 	}
 }
@@ -158,7 +159,7 @@ func messageRequests() []kind {
 	return []kind{
 		{
 			code: 12, name: "QUERY_MESSAGE", handle: (*Server).byKey,
-			right: onTopic(subOrGet), about: "`queryMsgByKey`, `queryMsgByUniqueKey`; by key, id or tag",
+			right: onTopic(subOrGet), about: "`queryMsgByKey`, `queryMsgByUniqueKey`: search by key, id or tag",
 		},
 		{
 			code: 33, name: "VIEW_MESSAGE_BY_ID", handle: (*Server).byOffset,
@@ -184,7 +185,7 @@ func brokerRequests() []kind {
 		{code: 907, name: "GET_BROKER_HA_STATUS", handle: (*Server).haStatus, about: "`haStatus`", right: getCluster},
 		{
 			code: 315, name: "VIEW_BROKER_STATS_DATA", handle: (*Server).statsData,
-			right: getCluster, about: "`statsAll`: rates",
+			right: getCluster, about: "`statsAll`: get message rates",
 		},
 	}
 }
@@ -194,7 +195,7 @@ func toolRequests() []kind {
 		orderRequest(),
 		{
 			code: 304, name: "GET_SYSTEM_TOPIC_LIST_FROM_NS", handle: (*Server).systemTopics,
-			right: anAccount, about: "the Dashboard's topics",
+			right: anAccount, about: "list the system topics for the Dashboard",
 		},
 		{
 			code: 305, name: "GET_SYSTEM_TOPIC_LIST_FROM_BROKER", handle: (*Server).systemTopics,
@@ -206,15 +207,15 @@ func toolRequests() []kind {
 		},
 		{
 			code: 21, name: "GET_ALL_TOPIC_CONFIG", handle: (*Server).topicTable,
-			right: anAccount.and(filtered), about: "the table of topics",
+			right: anAccount.and(filtered), about: "get the settings of all topics",
 		},
 		{
 			code: 201, name: "GET_ALL_SUBSCRIPTIONGROUP_CONFIG", handle: (*Server).groupTable,
-			right: anAccount.and(filtered), about: "that of groups",
+			right: anAccount.and(filtered), about: "get the settings of all consumer groups",
 		},
 		{
 			code: 351, name: "GET_TOPIC_CONFIG", handle: (*Server).topicConfig,
-			right: onTopic(authz.See), about: "a topic's settings",
+			right: onTopic(authz.See), about: "get a topic's settings",
 		},
 		{
 			code: 202, name: "GET_TOPIC_STATS_INFO", handle: (*Server).topicStats,
@@ -222,25 +223,26 @@ func toolRequests() []kind {
 		},
 		{
 			code: 208, name: "GET_CONSUME_STATS", handle: (*Server).consumeStats,
-			right: onGroup(authz.See, "consumerGroup").and(filtered), about: "`consumerProgress`, and connectors",
+			right: onGroup(authz.See, "consumerGroup").and(filtered),
+			about: "`consumerProgress`, connectors: get a group's offsets and lag",
 		},
 		{
 			code: 300, name: "QUERY_TOPIC_CONSUME_BY_WHO", handle: (*Server).groupsOfTopic,
-			right: onTopic(authz.See).and(filtered), about: "groups with offsets",
+			right: onTopic(authz.See).and(filtered), about: "list the groups that have offsets in a topic",
 		},
 		{
 			code: 203, name: "GET_CONSUMER_CONNECTION_LIST", handle: (*Server).consumerConnections,
 			right: onGroup(authz.See, "consumerGroup").and(filtered),
-			about: "`consumerConnection`: the members at all proxies",
+			about: "`consumerConnection`: list a consumer group's members on all proxies",
 		},
 		{
 			code: 204, name: "GET_PRODUCER_CONNECTION_LIST", handle: (*Server).producerConnections,
 			right: getCluster,
-			about: "`producerConnection`: the classic producers at all proxies",
+			about: "`producerConnection`: list a group's classic producers on all proxies",
 		},
 		{
 			code: 328, name: "GET_ALL_PRODUCER_INFO", handle: (*Server).allProducers,
-			right: getCluster, about: "`producer`: those of all groups",
+			right: getCluster, about: "`producer`: list the classic producers of all producer groups",
 		},
 		{
 			code: 307, name: "GET_CONSUMER_RUNNING_INFO", handle: (*Server).runningInfo,
@@ -253,7 +255,7 @@ func changeRequests() []kind {
 	return []kind{
 		{
 			code: 17, name: "UPDATE_AND_CREATE_TOPIC", handle: (*Server).updateTopic, changes: true,
-			right: onTopic(createOrUpdate).and("Create if it is new, else Update"),
+			right: onTopic(createOrUpdate).and("Create for a new topic, Update for an existing topic"),
 			about: "`updateTopic`", instead: "topic create",
 		},
 		{
@@ -264,7 +266,7 @@ func changeRequests() []kind {
 		{
 			code: 216, name: "DELETE_TOPIC_IN_NAMESRV", handle: (*Server).deleteRoute, changes: true,
 			right: onTopic(rights.Delete),
-			about: "`deleteTopic`; refused while a broker group has the topic", instead: "topic delete",
+			about: "`deleteTopic`; refused while a broker group still has the topic", instead: "topic delete",
 		},
 		{
 			code: 200, name: "UPDATE_AND_CREATE_SUBSCRIPTIONGROUP", handle: (*Server).updateGroup, changes: true,
@@ -274,27 +276,27 @@ func changeRequests() []kind {
 		{
 			code: 207, name: "DELETE_SUBSCRIPTIONGROUP", handle: (*Server).deleteGroup, changes: true,
 			right: onGroup(rights.Delete, "groupName"),
-			about: "`deleteSubGroup`; its offsets stay without `-r true`", instead: "group delete",
+			about: "`deleteSubGroup`; the offsets stay unless you add `-r true`", instead: "group delete",
 		},
 		{
 			code: 353, name: "UPDATE_AND_GET_GROUP_FORBIDDEN", handle: (*Server).forbid, changes: true,
 			right: onGroup(rights.Update, "group"),
-			about: "forbid a group's push consumers to read a topic, allow it again, or ask", instead: "group update",
+			about: "set, lift or show a ban on a group's push consumers reading a topic", instead: "group update",
 		},
 		{
 			code: 222, name: "INVOKE_BROKER_TO_RESET_OFFSET", handle: (*Server).resetOffsets, changes: true,
 			right: onBoth(rights.Update, "group"),
-			about: "`resetOffsetByTime`, also while the group runs", instead: "offset reset",
+			about: "`resetOffsetByTime`, even while consumers are running", instead: "offset reset",
 		},
 		{
 			code: 309, name: "CONSUME_MESSAGE_DIRECTLY", handle: (*Server).consumeDirectly, changes: true,
 			right: onGroup(rights.Update, "consumerGroup").and("Sub or Get on the message's topic"),
-			about: "`queryMsgById -g -d`, and the Dashboard's resend: a classic member consumes a message now",
+			about: "`queryMsgById -g -d`, or a resend in the Dashboard: hand a message to a classic consumer",
 		},
 		{
 			code: 323, name: "RESUME_CHECK_HALF_MESSAGE", handle: (*Server).resumeCheck, changes: true,
 			right: anAccount.and("Update on the message's topic"),
-			about: "a transaction that was given up is checked again",
+			about: "restart the checks of a transaction that Tandem has given up on",
 		},
 	}
 }
@@ -319,7 +321,7 @@ func unsupportedRequests() []kind {
 		{code: 25, name: "UPDATE_BROKER_CONFIG", about: "`updateBrokerConfig`", right: anAccount},
 		{
 			code: 43, name: "GET_ALL_CONSUMER_OFFSET",
-			right: anAccount, about: "the table of offsets", instead: "config export",
+			right: anAccount, about: "get all consumer offsets", instead: "config export",
 		},
 		{
 			code: 317, name: "GET_BROKER_CONSUME_STATS",
