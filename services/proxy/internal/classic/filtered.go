@@ -36,23 +36,26 @@ func readFiltered(
 	s := sieve{selector: selector, most: int(req.GetMaxMessages()), room: int(req.GetMaxBytes())}
 	for {
 		got, err := read(req)
-		if err == nil && (s.kept == nil || got.GetStatus() == storagev1.GetStatus_GET_STATUS_FOUND) {
+		found := err == nil && got.GetStatus() == storagev1.GetStatus_GET_STATUS_FOUND
+		if !found && s.kept != nil {
+			break // the next pull meets the same failure
+		}
+		if err == nil {
 			err = s.add(got.GetResponse)
 			release(got.Buffer)
-		} else if s.kept != nil {
-			return node.Records{GetResponse: s.kept}, nil //nolint:nilerr // the next pull meets the same failure
 		}
 		if err != nil {
 			return node.Records{}, err
 		}
 		next := s.kept.GetNextQueueOffset()
-		if s.full || s.scanned >= filteredScan || next <= req.GetQueueOffset() || next >= s.kept.GetMaxQueueOffset() ||
-			got.GetStatus() != storagev1.GetStatus_GET_STATUS_FOUND || ctx.Err() != nil {
-			return node.Records{GetResponse: s.kept}, nil
+		hasMore := found && next > req.GetQueueOffset() && next < s.kept.GetMaxQueueOffset()
+		if !hasMore || s.full || s.scanned >= filteredScan || ctx.Err() != nil {
+			break
 		}
 		req = proto.CloneOf(req)
 		req.QueueOffset, req.MaxMessages = next, s.nextRead()
 	}
+	return node.Records{GetResponse: s.kept}, nil
 }
 
 // nextRead returns how many messages would fill the answer if they passed as often as the earlier ones.
