@@ -227,7 +227,7 @@ func (s *shop) marks(_ *testing.T, b *browser) {
 	b.shows("#marks", "archive has no members", "The consumer group billing has")
 	b.shows("#verdict", "healthy")
 	b.follow(`.tab[href="/groups"]`)
-	b.shows("tbody", "analytics\t", "billing new dead letters", "archive lag grows, no members")
+	b.shows("tbody", "analytics\t", "billing new dead letters", "archive has lag, no members")
 	b.shoot("groups")
 	b.follow(`a[href="/groups?marked=1"]`)
 	b.shows(".pager", "1–2 of 2")

@@ -114,9 +114,10 @@ func (all leftOvers) notices(now time.Time, unread []string) (found []ConsumerNo
 		b := all[group]
 		if slices.Contains(unread, group) {
 			found = append(found, ConsumerNotice{
-				Group: group, Code: FindingNoMembers, Mark: "lag grows, no members",
-				Text: fmt.Sprintf("The consumer group %s has no members, and its lag has grown to %s.", group, messages(b.lag)),
-				Remedy: "Start a consumer of this consumer group. If it is no longer used, remove it with " +
+				Group: group, Code: FindingNoMembers, Mark: "has lag, no members",
+				Text: fmt.Sprintf("The consumer group %s has no members and a lag of %s, and the newest arrived %s.",
+					group, messages(b.lag), human.Ago(now, b.arrived)),
+				Remedy: "Start its consumers. Only if the consumer group is no longer needed, remove it with " +
 					"`tandemctl group delete " + group + "`.",
 			})
 		}

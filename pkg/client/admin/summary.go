@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 
@@ -85,7 +86,7 @@ func (s *Status) effectOn(c *cause) string {
 		}
 	}
 	if failing == 0 {
-		sentences = append(sentences, "Sends work.")
+		sentences = append(sentences, "Sends work"+s.exceptions(brokers)+".")
 	} else if slices.ContainsFunc(s.Brokers, func(b BrokerStatus) bool { return s.whySendsFail(&b) == "" }) {
 		sentences = append(sentences, "The other broker groups take sends.")
 	}
@@ -143,11 +144,21 @@ func (b *BrokerStatus) silentInSync() int {
 	return min(silent, counted)
 }
 
+// exceptions continues "Sends work" with the proxies that miss a master; "" if none does.
+func (s *Status) exceptions(brokers []*BrokerStatus) string {
+	var all []string
+	for _, b := range brokers {
+		_, miss := s.proxiesOf(b)
+		all = appendNew(all, miss...)
+	}
+	if len(all) == 0 {
+		return ""
+	}
+	return ", except through " + joinAnd(all) + ", where the master is not reached"
+}
+
 // limits says what applications lack while sends work.
 func (s *Status) limits(b *BrokerStatus) (sentences []string) {
-	if _, miss := s.proxiesOf(b); len(miss) > 0 {
-		sentences = append(sentences, "Sends through "+joinAnd(miss)+" fail, as the master is not reached from there.")
-	}
 	reason := diagnosis.ConfigSyncOf(b.master()).GetReason()
 	if len(b.ConfigSyncs) > 0 && b.Leader == "" || reason == "CONFIG_SYNC_DOWN" || reason == "CONFIG_SYNC_NOT_LEADING" {
 		sentences = append(sentences, "Consumers wait or read from a slave, and topics cannot be changed.")
@@ -185,13 +196,20 @@ func (s *Status) proxiesOf(b *BrokerStatus) (reach, miss []string) {
 		})
 		switch {
 		case i < 0 || !p.Up:
-		case routes[i].GetHasMaster():
+		case routes[i].GetHasMaster(), b.runsInMaster(p):
 			reach = append(reach, p.Address)
 		default:
 			miss = append(miss, p.Address)
 		}
 	}
 	return reach, miss
+}
+
+// runsInMaster reports whether a proxy is part of the master's process. Its report can be older than a failover.
+func (b *BrokerStatus) runsInMaster(p ProxyStatus) bool {
+	_, port, _ := net.SplitHostPort(shifted(b.Master, toProxy)) // without a master nothing matches
+	return b.master().GetInBroker() && sameHost(hostOf(b.Master), hostOf(p.Address)) &&
+		strings.HasSuffix(p.Address, ":"+port)
 }
 
 // master is the status of the storage that accepts writes; nil: none does.
