@@ -102,7 +102,7 @@ func (a *app) otherNodesAdvice(err error) []string {
 	}
 	_, addr := admin.SplitAddress(t.addresses[0])
 	_, port, _ := net.SplitHostPort(addr) // it was dialled
-	if t.variable == "" || e.Meta["address"] != addr || strings.Contains(e.Msg, "tls") {
+	if t.variable == "" || e.Meta["address"] != addr || strings.Contains(e.Msg, "tls") || failedLookup.MatchString(e.Msg) {
 		return nil
 	}
 	return []string{
@@ -127,6 +127,9 @@ func flatten(err error) []error {
 	return all
 }
 
+// failedLookup matches Go's error for a host name that is not resolved, with the name and the cause.
+var failedLookup = regexp.MustCompile(`dial tcp: lookup ([^\s:]+).*: (.+)`)
+
 // explain returns an error without its remedy, and what to do.
 func explain(err error) (what string, next []string) {
 	what = err.Error()
@@ -141,6 +144,10 @@ func explain(err error) (what string, next []string) {
 		s := tandemServices[m[1]]
 		what = strings.Replace(what, e.Msg, fmt.Sprintf("this is not %s: another service of Tandem answers there", s.name), 1)
 		return what, []string{fmt.Sprintf("name the gRPC port of %s, %s by default", s.name, s.port)}
+	}
+	if m := failedLookup.FindStringSubmatch(e.Msg); m != nil && e.Reason == client.ErrUnreachable.Reason {
+		return fmt.Sprintf("the host name %s cannot be resolved (%s)", m[1], m[2]),
+			[]string{"check its spelling, and whether this machine's DNS or /etc/hosts knows it"}
 	}
 	if e.Remedy != "" {
 		what = strings.TrimSuffix(what, "; "+e.Remedy)
