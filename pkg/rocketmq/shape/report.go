@@ -84,7 +84,7 @@ func (f Form) Verdict() string {
 	if !f.Taken || !f.Foreign {
 		return ""
 	}
-	return "; Tandem can take it as it is, and who wrote it can have it back after a clean stop"
+	return "; Tandem can use it as it is, and after a clean stop the program that wrote it can use it again"
 }
 
 // Refusal is an error as JSON.

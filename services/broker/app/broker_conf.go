@@ -243,7 +243,8 @@ func (b *brokerConf) translateRetention() {
 		b.set("storage."+forced, 85, force)
 	}
 	if !b.d.IsSet("storage."+forced) && !b.has(force) {
-		b.leftOut = append(b.leftOut, "a full disk refuses sends (RocketMQ removes the oldest messages above 85%)")
+		b.leftOut = append(b.leftOut, "without "+force+"=true, a full disk refuses sends "+
+			"(RocketMQ removes the oldest messages above 85%)")
 	}
 	if !b.d.IsSet("storage."+age) && (b.has(when) || b.has(expired)) {
 		b.assume(age, 72, age+" is 72h")
@@ -267,7 +268,7 @@ var plainKey = regexp.MustCompile(`^[\w.-]+$`)
 // report says what the file has left out, and which of its keys are not used.
 func (b *brokerConf) report() {
 	if len(b.leftOut) > 0 {
-		b.d.Note(slog.LevelInfo, "the file leaves keys out, so %s", strings.Join(b.leftOut, "; "))
+		b.d.Note(slog.LevelInfo, "keys that the file does not set have these effects: %s", strings.Join(b.leftOut, "; "))
 	}
 	b.reportNoticeable()
 	var ignored []string

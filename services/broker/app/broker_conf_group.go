@@ -63,7 +63,7 @@ func (b *brokerConf) translateSingle() {
 		b.used["bindAddress"] = true
 		b.set("storage.listen", listen.address(0), "listenPort")
 		if !b.has("bindAddress") {
-			b.leftOut = append(b.leftOut, "the node listens on all interfaces")
+			b.leftOut = append(b.leftOut, "without bindAddress, the node listens on all interfaces")
 		}
 		b.set("storage.listen", listen.address(0), "bindAddress")
 		b.d.Default("storage.listen", listen.address(0), "RocketMQ's defaults")
@@ -166,8 +166,8 @@ func (b *brokerConf) translatePlace(self node, place int) error {
 	if r := b.c.ConfigSync.Remoting; r.Listen != "" || r.ProxyAddr != "" {
 		b.set("configsync.remoting.nameServers", strings.ReplaceAll(b.byKey["namesrvAddr"].Value, ";", ","), "namesrvAddr")
 	} else if b.has("namesrvAddr") {
-		b.d.Note(slog.LevelInfo, "the node registers with no name server: its endpoint is that of classic clients "+
-			"too; set configsync.remoting.proxyAddr to join the cluster of namesrvAddr")
+		b.d.Note(slog.LevelInfo, "the node registers with no name server, because classic clients use its "+
+			"endpoint as their name server; set configsync.remoting.proxyAddr to join the cluster of namesrvAddr")
 	}
 	return errors.Join(b.errs...)
 }

@@ -254,7 +254,7 @@ func (a *app) checkLog() error {
 			WithRemedy("set it to the broker's mappedFileSizeCommitLog; RocketMQ's default is 1GiB")
 	}
 	if free, err := a.fs.FreeSpace(c.StorePathRootDir); err == nil && free < a.log.FileSize() {
-		a.env.Logger.Warn("the disk has no room for another file of the log, puts will answer DISK_FULL",
+		a.env.Logger.Warn("the disk has no room for another file of the log, sends will fail with DISK_FULL",
 			slog.String("folder", c.StorePathRootDir), slog.Int64("free", free), slog.Int64("file_size", a.log.FileSize()))
 	}
 	return nil

@@ -124,8 +124,8 @@ var (
 	ErrOffsetsUnknown = errdefs.New(errdefs.Unavailable, "NO_QUEUE_OFFSETS", "this node became master without knowing its queue offsets").
 				WithRemedy("see its log, then restart it")
 	// ErrStopping: this node takes no more puts.
-	ErrStopping = errdefs.New(errdefs.Unavailable, "STOPPING", "this node is stopping and takes no more puts").
-			WithRemedy("put to the next master, or to this node when it is back")
+	ErrStopping = errdefs.New(errdefs.Unavailable, "STOPPING", "this node is stopping and takes no more sends").
+			WithRemedy("send to the next master, or to this node when it is back")
 	// ErrNotBuilt: the message asks for a service that this call does not have.
 	ErrNotBuilt = errdefs.New(errdefs.Unimplemented, "NOT_BUILT", "a message cannot be made to wait in this way")
 	// ErrBatchTopic refuses topics whose messages are packed in batches.

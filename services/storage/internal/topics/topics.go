@@ -152,7 +152,7 @@ func (v *View) WriteQueues(ctx context.Context, topic string) (int, error) {
 func (v *View) writeQueues(topic string, c config) (int, error) {
 	switch {
 	case c.perm&chunk.PermWrite == 0:
-		return 0, v.refused(ErrNoPermission.WithMsg("the topic takes no puts").With("topic", topic).With("perm", c.perm).
+		return 0, v.refused(ErrNoPermission.WithMsg("the topic takes no sends").With("topic", topic).With("perm", c.perm).
 			WithRemedy("permit it: `tandemctl topic update %s --perm rw`%s", topic, v.needs()))
 	case c.write < 1:
 		return 0, v.refused(ErrNoQueues.With("topic", topic).With("queues", c.write).

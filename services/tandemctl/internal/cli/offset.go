@@ -81,7 +81,7 @@ func (a *app) offsetLagCommand() *cobra.Command {
 		Long: "Show how many messages each consumer group has left in the topics in which it has an offset. The lag\n" +
 			"counts new messages, unacknowledged messages, and messages that wait for a retry. A queue without an\n" +
 			"offset counts in full.\n\n" +
-			"The column NOTE marks a consumer group whose lag grows while it has no members, or that has new dead\n" +
+			"The column NOTE marks a consumer group that has new messages and no members, or that has new dead\n" +
 			"letters. Further notes count the messages in queues that consumers may not read, and the messages\n" +
 			"that retention has deleted unread since the last reset.",
 		Example: "  tandemctl offset lag --min 1000",

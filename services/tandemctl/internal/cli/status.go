@@ -31,7 +31,7 @@ when automatic failover is on and not ready, when a config sync node fails, when
 keep the deduplication window of a topic, and when a disk will be full within the hour.
 
 Notes do not change the exit code. They name damaged records, truncated messages, consumer groups
-whose lag grows while they have no members, and dead letters of the last hour.
+that have new messages and no members, and dead letters of the last hour.
 
 The column FAILOVER says off, ready, "waiting 1.2s/3s" (the silence of the master and the failover
 timeout), "candidate for epoch 7", or the reason why the node could not become the master.
