@@ -68,6 +68,9 @@ func New[N comparable, S any](addresses []string, dialer *grpcx.Dialer, kind Kin
 
 // CheckAddress returns a field error unless a is host:port.
 func CheckAddress(a string) error {
+	if strings.Contains(a, ";") { // as RocketMQ's clients separate addresses
+		return errdefs.Invalid("addresses", "%q has a semicolon", a).WithRemedy("separate several addresses by commas")
+	}
 	_, port, err := net.SplitHostPort(a)
 	if err != nil || port == "" {
 		return errdefs.Invalid("addresses", "%q is no address", a).WithRemedy("write host:port, such as 127.0.0.1:10911")

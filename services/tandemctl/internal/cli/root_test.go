@@ -52,6 +52,7 @@ func TestUsageErrors(t *testing.T) {
 		{"status -w --interval 1ms", "--interval 1ms is not within 100ms and 1h"},
 		{"status -o yaml", `--output "yaml" is neither table nor json`},
 		{"status --addr localhost", `addresses: "localhost" is no address`},
+		{"status --addr 127.0.0.1:1;127.0.0.1:2", `addresses: "127.0.0.1:1;127.0.0.1:2" has a semicolon`},
 		{"verify 127.0.0.1:1", "verify takes two addresses: tandemctl verify 10.0.0.1:10911 10.0.0.2:10911"},
 		{"verify --until soon 127.0.0.1:1 127.0.0.1:2", `--until "soon" is none of end, min, an offset`},
 		{"range --from 5 --to 4", "--to 4 lies before --from 5"},
