@@ -34,9 +34,9 @@ func readList(page string, rules []rule) (list, error) {
 	var names []string
 	for _, entry := range entryPattern.FindAllStringSubmatch(page, -1) {
 		name, text := entry[1], strings.Join(strings.Fields(entry[2]), " ")
-		if !strings.Contains(text, "Harmless: ") {
+		if !strings.Contains(text, " harmless, because ") {
 			return nil, fmt.Errorf(
-				`%s: the entry %q gives no reason; add "Harmless: " and why no application is worse off`,
+				`%s: the entry %q gives no reason; add "This is harmless, because" and why no application is worse off`,
 				listPage, name)
 		}
 		if slices.Contains(names, name) {

@@ -17,7 +17,7 @@ func TestThePageHasAnEntryForEachRule(t *testing.T) {
 }
 
 func TestAListIsRefused(t *testing.T) {
-	const good = "- **Order.** It differs.\n  Harmless: none is promised.\n"
+	const good = "- **Order.** It differs.\n  This is harmless, because none is promised.\n"
 	one := []rule{{"Order", func(f finding) bool { return f.kind == orderKind }}}
 	for page, want := range map[string]string{
 		"":                                     `no entry "Order"`,

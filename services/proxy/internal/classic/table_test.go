@@ -23,8 +23,8 @@ names the ACL permissions that the caller needs when [ACLs](../guides/acl.md) ar
 
 - "An account" means that the caller must have valid credentials.
 - "Super" means that the caller must have an administrator's account.
-- "Any right" on a topic or consumer group means that any one permission on that topic or group is enough. An account
-  with the permission Get on the cluster meets this requirement for every topic and consumer group.
+- "Any right" on a topic or consumer group means that any one permission on that topic or group is enough. The
+  cluster-wide Get permission counts as "any right" on every topic and consumer group.
 - "The answer is filtered" means that the response lists only the topics and consumer groups on which the caller has a
   permission.
 - TOOLS_CONSUMER is the consumer group that mqadmin uses to read messages.
@@ -47,7 +47,8 @@ func supportPage() string {
 		},
 		{
 			"Users and ACLs\n\nIf ACLs are off, the proxy answers the requests in this table with the error code 3 " +
-				"(not supported).\nIf ACLs are on, these requests need a Super account, even with `rights.mode: audit`.",
+				"(not supported).\nIf ACLs are on, these requests need a Super account.\n" +
+				"Tandem enforces this even with `rights.mode: audit`, which otherwise only logs missing permissions.",
 			accountRequests(),
 		},
 		{
