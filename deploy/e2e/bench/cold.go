@@ -94,6 +94,8 @@ func besideColdReaders(ctx context.Context, t trial) figures {
 		allGood("reads of the backlog", read)
 		must.Hold(fetched >= 0.9*float64(read.Good*lightBody),
 			"%d messages were read with only %.0f MB from the disk: they were in a cache", read.Good, fetched/1e6)
+		must.Hold(fetched <= 1.5*diskRate*took.Seconds(), "the disk gave %.0f MB in %v: its limit has no effect",
+			fetched/1e6, took)
 		got := b.times(ctx)
 		got["done"] += float64(read.Good)
 		got[perSecond], got[fromDisk] = float64(read.Good)/took.Seconds(), fetched/1e6

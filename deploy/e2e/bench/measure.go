@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 )
 
@@ -108,6 +110,7 @@ func (v *revision) take(ctx context.Context, p probe, when string, got *results)
 	if got.missing[p.name] != "" {
 		return nil
 	}
+	unix.Sync() // else the disk would write one measurement's files during the next
 	began := time.Now()
 	var numbers figures
 	err := must.Try(func() { numbers = p.run(ctx, v, p.name) })

@@ -14,6 +14,7 @@ import (
 const (
 	excess        = 2   // times the best rate that is offered
 	leastShare    = 0.8 // of the best rate that is still confirmed
+	mostAboveBest = 1.3 // times the best rate, beyond which that rate was not the best
 	trialTime     = 4 * time.Second
 	recoverWithin = 10 * time.Second
 )
@@ -61,7 +62,12 @@ func (r *run) overload(ctx context.Context, l *cluster.Launcher, p pressure) {
 			r.Say("after the load: %v", err)
 		}
 		r.Within(p.name+": next confirmed send after the load", time.Since(ended), recoverWithin)
-		r.checkShare(p.name+": rate after the load", r.trial(ctx, conns, p, callers), best, leastShare)
+		after := r.trial(ctx, conns, p, callers)
+		r.checkShare(p.name+": rate after the load", after, best, leastShare)
+		// A best rate that was measured too low would ease both the overload and its goal.
+		highest := max(after, float64(confirmed)/seconds) / best
+		r.Check(p.name+": highest later rate over the best", fmt.Sprintf("%.2f", highest), fmt.Sprint("<= ", mostAboveBest),
+			highest <= mostAboveBest)
 		elections := s.epoch(ctx) - epoch
 		r.Check(p.name+": elections", elections, "0", elections == 0)
 	})
@@ -74,6 +80,8 @@ func (r *run) checkShare(what string, rate, best, least float64) {
 
 // epoch returns the highest epoch that a node has promised, which each election raises.
 func (s *site) epoch(ctx context.Context) (highest int64) {
+	ctx, cancel := context.WithTimeout(ctx, cluster.Patience)
+	defer cancel()
 	for i, n := range s.Nodes {
 		for n.Storage().PID() != 0 {
 			if status := s.Status(ctx, i); status != nil {
@@ -113,6 +121,7 @@ func (r *run) trial(ctx context.Context, conns []*light.Conn, p pressure, caller
 }
 
 func (r *run) bestRate(ctx context.Context, conns []*light.Conn, p pressure) (best float64, callers int) {
+	r.trial(ctx, conns, p, p.trials[0]) // makes the files, and warms the servers up
 	for _, n := range p.trials {
 		if rate := r.trial(ctx, conns, p, n); rate > best {
 			best, callers = rate, n

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"syscall"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
@@ -78,7 +79,7 @@ func idleReceives(count int) crowd {
 // waited is what a server has done beside a crowd.
 type waited struct {
 	alone, beside, requests light.Counts
-	held, woken             int
+	held, woken, early      int
 	undelivered             int // of the steady sender's messages
 }
 
@@ -92,6 +93,7 @@ func (r *run) besideWaiting(ctx context.Context, l *cluster.Launcher, c crowd) {
 		want, alone, beside := c.clients*idleQueues, w.alone.Percentile(99), w.beside.Percentile(99)
 		// A few requests are always on their way between an empty answer and the next try.
 		r.Check(c.name+": waiting at the end", w.held, fmt.Sprint("98 % of ", want), w.held*100 >= want*98)
+		r.Check(c.name+": answered early and empty", w.early, "1 % at most", w.early*100 <= want)
 		r.checkFailures(c.name+": refused requests", w.requests)
 		r.checkFailures(c.name+": failed sends without them", w.alone)
 		r.checkFailures(c.name+": failed sends beside them", w.beside)
@@ -149,7 +151,7 @@ func (r *run) playCrowd(
 	})
 	r.Say("timing the sender beside the %s for %v", c.name, c.wait+time.Second)
 	around(func() { sender.PaceFor(ctx, steadyRate, c.wait+time.Second) })
-	w.beside, w.held = sender.Take(), int(all.Waiting.Load())
+	w.beside, w.held, w.early = sender.Take(), int(all.Waiting.Load()), int(all.Early.Load())
 
 	newProducer(idleTopic, 1, 8, sender.Conns...).Flood(ctx, 1, 1, sendTimeout)
 	confirmed := first.Good + w.alone.Good + w.beside.Good
@@ -182,8 +184,10 @@ func (r *run) onRocketMQ(ctx context.Context, l *cluster.Launcher, c crowd) time
 		conn.CreateTopic("warm-up", liveQueues)))
 	r.Say("warming it up for %v", warmUp)
 	newProducer("warm-up", liveQueues, 1<<10, conn).Flood(ctx, 64, math.MaxInt, warmUp)
+	syscall.Sync() // else the disk would write the warm-up's files during the measurement
 	w := r.playCrowd(ctx, addr, c, func() string { return "on RocketMQ" }, func(load func()) { load() })
-	r.Note(c.name+": RocketMQ's p99, without and beside them", "%v, %v; %d sends failed",
-		rounded(w.alone.Percentile(99)), rounded(w.beside.Percentile(99)), w.beside.Failed)
+	r.Note(c.name+": RocketMQ's p99, without and beside them", "%v, %v",
+		rounded(w.alone.Percentile(99)), rounded(w.beside.Percentile(99)))
+	r.Note(c.name+": at RocketMQ", "%d wait, %d were refused, %d sends failed", w.held, w.requests.Failed, w.beside.Failed)
 	return w.beside.Percentile(99)
 }

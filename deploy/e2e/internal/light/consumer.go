@@ -27,6 +27,15 @@ type Audience struct {
 	Tally
 	// Waiting is the number of requests that have no answer yet.
 	Waiting atomic.Int64
+	// Early counts the empty answers that came before half of the wait was over. A client repeats such a request at once.
+	Early atomic.Int64
+}
+
+// noteEmpty counts an empty answer if it is early.
+func (a *Audience) noteEmpty(began time.Time, wait time.Duration) {
+	if time.Since(began) < wait/2 {
+		a.Early.Add(1)
+	}
 }
 
 // Consumer pulls all queues of a topic as the Java push consumer does, until its connection's context ends.
@@ -125,12 +134,16 @@ func (c *Consumer) pull(queue int, offset int64, wait time.Duration) {
 		commit, flags = at, mayParkAndCommits
 	}
 	c.Audience.Waiting.Add(1)
+	began := time.Now()
 	c.Conn.begin(codePull, c.fields(queue, "commitOffset", commit, "expressionType", "TAG", "maxMsgBytes", "262144",
 		"maxMsgNums", "32", "queueOffset", at, "subVersion", "1",
 		"suspendTimeoutMillis", strconv.FormatInt(wait.Milliseconds(), 10), "sysFlag", flags,
 	), nil, func(a *answer) {
 		c.Audience.Waiting.Add(-1)
 		next, err := c.take(a)
+		if err == nil && len(a.body) == 0 {
+			c.Audience.noteEmpty(began, wait)
+		}
 		switch {
 		case err == nil:
 			c.pull(queue, next, 0)

@@ -45,6 +45,7 @@ type Receiver struct {
 }
 
 type receive struct {
+	began time.Time
 	queue int
 	data  []byte
 }
@@ -106,7 +107,7 @@ func (r *Receiver) begin(queue int) {
 	r.write(frameHeaders, flagEndHeaders, stream, r.headers())
 	r.write(frameData, flagEndStream, stream, append(message, request...))
 	r.streams++
-	r.open[stream] = &receive{queue: queue}
+	r.open[stream] = &receive{queue: queue, began: time.Now()}
 	r.Audience.Waiting.Add(1)
 }
 
@@ -161,6 +162,9 @@ func (r *Receiver) end(stream uint32) {
 		r.Audience.Add(0)
 	}
 	if err == nil {
+		if messages == 0 {
+			r.Audience.noteEmpty(call.began, ReceiveWait)
+		}
 		r.begin(call.queue)
 		return
 	}
