@@ -17,7 +17,7 @@
 // ask for none as long as Allocate reserved them before. Copy-on-write file systems (btrfs, ZFS, bcachefs) take a new block
 // for each store, and so does XFS for a file that was copied by reference: there a full disk is a SIGBUS, see File.InPlace.
 //
-// At most 64 reads of a process wait for a disk at a time: those of File.ReadAt and of Cache. What the page cache has is
+// At most 64 reads of a process wait for a disk at a time, in File.ReadAt and in Cache. What the page cache has is
 // read at once, whatever waits.
 //
 // Lock is the lock of RocketMQ's StoreUtil and MessageStore (FileChannel.tryLock of byte 0): a Java broker and Tandem

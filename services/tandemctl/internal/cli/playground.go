@@ -71,7 +71,7 @@ func (a *app) playgroundCommand() *cobra.Command {
 	fs.BoolVar(&f.NoConfigSync, "no-configsync", false, "start only storages, without topics, consumer groups and offsets")
 	fs.StringVar(&f.ConfigSyncBin, "configsync-bin", "", "the configsync `binary`; empty: beside tandemctl, or in PATH")
 	fs.BoolVar(&f.NoProxy, "no-proxy", false, "no endpoint for RocketMQ's clients")
-	fs.StringVar(&f.ProxyBin, "proxy-bin", "", "the proxy `binary`; empty: beside that of the storage")
+	fs.StringVar(&f.ProxyBin, "proxy-bin", "", "the proxy `binary`; by default it lies beside the storage binary")
 	fs.StringVar(&f.StorageBin, "storage-bin", "", "the storage `binary`; empty: beside tandemctl, or in PATH")
 	fs.DurationVar(&f.ReadyTimeout, "ready-timeout", time.Minute, "longest `time` until the nodes are in sync")
 	fs.DurationVar(&runsFor, "for", 0, "stop after this `time`; 0: at Ctrl-C")
