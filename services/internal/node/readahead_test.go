@@ -161,13 +161,20 @@ func TestWhatIsReadAheadIsBoundedAndFreed(t *testing.T) {
 		for range 3 * maxAhead {
 			b.pull(new(coordinator.Serving), 0, 3)
 		}
-		if want := 2*maxAhead + 3*2*maxAhead; b.holding != maxAhead || b.calls != want {
-			t.Errorf("%d queues hold messages after %d calls, want %d after %d", b.holding, b.calls, maxAhead, want)
+		want := 2*maxAhead + 3*2*maxAhead
+		if holding, _ := b.size(); holding != maxAhead || b.calls != want {
+			t.Errorf("%d queues hold messages after %d calls, want %d after %d", holding, b.calls, maxAhead, want)
 		}
 		<-time.After(aheadTime + 2*aheadPace)
 		synctest.Wait()
-		if b.holding != 0 || b.runs != nil {
-			t.Errorf("%d queues hold messages, and %d runs are left", b.holding, len(b.runs))
+		if holding, runs := b.size(); holding != 0 || runs != 0 {
+			t.Errorf("%d queues hold messages, and %d runs are left", holding, runs)
 		}
 	})
+}
+
+func (b *backlog) size() (holding, runs int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.holding, len(b.runs)
 }
