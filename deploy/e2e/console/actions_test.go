@@ -185,7 +185,7 @@ func (o *office) topic(t *testing.T, b *browser) {
 	b.press("#review", 200, "Change the topic orders?", "Type\tNORMAL\tMIXED", "2m\t5m")
 	b.shoot("topic-question")
 	b.confirmFromBothOrigins("The topic orders is changed", "Type\tMIXED", "5m")
-	o.wantCalls(t, 2, "UpdateTopic", "Topic:orders") // one for each attribute
+	o.wantCalls(t, 1, "UpdateTopic", "Topic:orders") // both attributes change together
 }
 
 func (o *office) group(t *testing.T, b *browser) {
