@@ -54,7 +54,7 @@ func (s *Set) Tidy() error {
 		defer s.writing.Unlock()
 		return s.fail(ErrSync.With("file", shelf.File).Wrap(err))
 	case err != nil && !s.untidy:
-		s.o.Log.Warn("the files of deleted topics stay for now", slog.Any("error", err))
+		s.o.Log.Warn("the files of deleted topics could not be removed", slog.Any("error", err))
 	}
 	s.untidy = err != nil
 	return nil
