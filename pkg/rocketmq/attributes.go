@@ -2,11 +2,38 @@ package rocketmq
 
 import (
 	"maps"
+	"math"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
+
+// AttributeType of a topic says which messages it takes.
+const AttributeType = "message.type"
+
+// Types of topics. TypeMixed takes the messages of the first four types.
+const (
+	TypeNormal      = "NORMAL"
+	TypeFIFO        = "FIFO"
+	TypeDelay       = "DELAY"
+	TypeTransaction = "TRANSACTION"
+	TypePriority    = "PRIORITY"
+	TypeLite        = "LITE"
+	TypeMixed       = "MIXED"
+
+	typeUnspecified = "UNSPECIFIED"
+)
+
+// TopicType returns AttributeType from the attributes of a topic, in upper case; TypeNormal where there is none.
+func TopicType(attributes map[string]string) string {
+	kind := strings.ToUpper(attributes[AttributeType])
+	if kind == "" || kind == typeUnspecified {
+		return TypeNormal
+	}
+	return kind
+}
 
 // Attributes are those that RocketMQ 5.5 or Tandem know for topics or for consumer groups, by name.
 type Attributes map[string]Attribute
@@ -24,14 +51,17 @@ type Attribute struct {
 // TopicAttributes returns the attributes of topics.
 func TopicAttributes() Attributes {
 	return Attributes{
-		"message.type": {
-			Values: []string{"NORMAL", "FIFO", "DELAY", "TRANSACTION", "MIXED", "UNSPECIFIED"}, AnyCase: true,
-			Lacks: "other types of topics",
+		AttributeType: {
+			Values: []string{
+				TypeNormal, TypeFIFO, TypeDelay, TypeTransaction, TypePriority, TypeLite, TypeMixed, typeUnspecified,
+			},
+			AnyCase: true, Lacks: "other types of topics",
 		},
-		"queue.type":            {Values: []string{"SimpleCQ"}, Lacks: "other types of queues"},
-		"cleanup.policy":        {Values: []string{"DELETE"}, Lacks: "compaction"},
-		"reserve.time":          {Values: []string{"-1"}, Lacks: "retention by topic: fileReservedTime holds for all"},
-		"lite.topic.expiration": {Values: []string{"-1"}, Lacks: "lite topics"},
+		"queue.type":     {Values: []string{"SimpleCQ"}, Lacks: "other types of queues"},
+		"cleanup.policy": {Values: []string{"DELETE"}, Lacks: "compaction"},
+		"reserve.time":   {Values: []string{"-1"}, Lacks: "retention by topic: fileReservedTime holds for all"},
+		AttributeLiteExpiration: number(AttributeLiteExpiration, -1, maxLiteMinutes,
+			"write minutes from 1 to 43200 (30 days), or -1 for never"),
 		AttributeDedupWindow: {Check: func(value string) error {
 			_, err := ParseDedupWindow(value)
 			return err
@@ -41,15 +71,44 @@ func TopicAttributes() Attributes {
 
 // GroupAttributes returns the attributes of consumer groups.
 func GroupAttributes() Attributes {
-	all := Attributes{
-		"consume.from":    {Values: []string{"earliest", "latest"}},
-		"priority.factor": {Lacks: "priorities of messages"},
+	boolean := Attribute{Values: []string{"true", "false"}, AnyCase: true}
+	return Attributes{
+		"consume.from": {Values: []string{"earliest", "latest"}},
+		AttributePriorityFactor: number(AttributePriorityFactor, 0, MaxPriorityFactor,
+			"write the percentage of receives that go by priority, from 0 to 100"),
+		AttributeLiteParent:           {Check: checkLiteParent},
+		AttributeLiteModel:            {Values: []string{LiteShared, LiteExclusive}},
+		AttributeLiteResetExclusive:   boolean,
+		AttributeLiteResetUnsubscribe: boolean,
+		AttributeLiteWildcard:         {Check: checkLiteWildcard},
+		AttributeLiteQuota: number(AttributeLiteQuota, -1, math.MaxInt64,
+			"write the number of lite topics that a member may subscribe to, or -1 for no quota"),
+		AttributeLiteEvents: number(AttributeLiteEvents, 10, math.MaxInt64, "leave it out, or write 10 or more"),
 	}
-	for name := range strings.FieldsSeq("bind.topic sub.model sub.reset.offset.exclusive sub.reset.offset.unsubscribe " +
-		"sub.client.quota sub.client.max.event.cnt sub.wildcard") {
-		all["lite."+name] = Attribute{Lacks: "lite topics"}
+}
+
+// number returns an attribute whose value is an integer from least to most.
+func number(name string, least, most int64, remedy string) Attribute {
+	return Attribute{Check: func(value string) error {
+		switch n, err := strconv.ParseInt(value, 10, 64); {
+		case err != nil:
+			return errdefs.Invalid("attributes", "%s=%.64q is no integer", name, value).WithRemedy("%s", remedy)
+		case n < least || n > most:
+			return errdefs.Invalid("attributes", "%s=%d is out of range", name, n).WithRemedy("%s", remedy)
+		}
+		return nil
+	}}
+}
+
+// numberOr returns the integer in a text if it lies from least to most, and otherwise the fallback.
+func numberOr(text string, least, most, fallback int64) int64 {
+	if text == "" { // the error of ParseInt would be allocated
+		return fallback
 	}
-	return all
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil && least <= n && n <= most {
+		return n
+	}
+	return fallback
 }
 
 // Names returns the names, sorted.

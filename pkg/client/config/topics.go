@@ -3,7 +3,6 @@ package config
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
@@ -96,9 +95,10 @@ func (t *Topics) Version(ctx context.Context) (*Version, error) {
 	return resp.GetTableVersion(), err
 }
 
-// Ordered reports whether a topic, which may be nil, has `order` or the type FIFO.
+// Ordered reports whether a topic, which may be nil, has `order`, or the type FIFO or LITE.
 func Ordered(t *Topic) bool {
-	return t.GetOrder() || strings.EqualFold(t.GetAttributes()["message.type"], "FIFO")
+	kind := rocketmq.TopicType(t.GetAttributes())
+	return t.GetOrder() || kind == rocketmq.TypeFIFO || kind == rocketmq.TypeLite
 }
 
 // NoteElsewhere saves with a topic what the other broker groups have of it, so that proxies know its whole route while

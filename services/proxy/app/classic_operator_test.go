@@ -109,7 +109,7 @@ func TestSettingsWithoutEffectAreRefused(t *testing.T) {
 	c := newRig(t, "", allowingAdmin).classic()
 	topic := fields{"readQueueNums": "1", "writeQueueNums": "1", "perm": "6", "topicFilterType": "SINGLE_TAG"}
 	for _, attribute := range []string{
-		"cleanup.policy=COMPACTION", "queue.type=BatchCQ", "message.type=NONSENSE", "message.type=LITE", "reserve.time=1", "a=b",
+		"cleanup.policy=COMPACTION", "queue.type=BatchCQ", "message.type=NONSENSE", "reserve.time=1", "a=b",
 	} {
 		name, _, _ := strings.Cut(attribute, "=")
 		c.says(c.call(1, 17, with(topic, "attributes", "+"+attribute), ""), name)
@@ -120,7 +120,7 @@ func TestSettingsWithoutEffectAreRefused(t *testing.T) {
 	group := func(settings string) string { return fmt.Sprintf(`{"groupName":%q,%s}`, c.name.GetName(), settings) }
 	for _, setting := range []string{
 		`"notifyConsumerIdsChangedEnable":false`, `"brokerId":1`, `"groupSysFlag":1`,
-		`"attributes":{"+a":"b"}`, `"attributes":{"+lite.bind.topic":"t"}`, `"groupRetryPolicy":{"type":"LINEAR"}`,
+		`"attributes":{"+a":"b"}`, `"attributes":{"+lite.sub.model":"t"}`, `"groupRetryPolicy":{"type":"LINEAR"}`,
 	} {
 		c.call(1, 200, nil, group(setting))
 	}

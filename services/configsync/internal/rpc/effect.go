@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/nearest"
@@ -38,6 +39,16 @@ func attributesOf(topic string) rocketmq.Attributes {
 			return errdefs.Invalid("attributes", "%s would have no effect on %.127q: topics of retries, of dead "+
 				"letters and of the system store every message", rocketmq.AttributeDedupWindow, topic).
 				WithRemedy("set it on the topic that producers send to")
+		}}
+	}
+	if !rocketmq.CanBeLiteParent(topic) {
+		all := rocketmq.TopicAttributes()
+		known[rocketmq.AttributeType] = rocketmq.Attribute{Check: func(kind string) error {
+			if strings.EqualFold(kind, rocketmq.TypeLite) {
+				return errdefs.Invalid("attributes", "%.127q cannot have lite topics", topic).
+					WithRemedy("give the type %s to a topic that producers send to", rocketmq.TypeLite)
+			}
+			return all.Check(rocketmq.AttributeType, kind)
 		}}
 	}
 	return known

@@ -38,7 +38,7 @@ const (
 // ValidateOffsetTopic checks the name of a topic in which a group has offsets. The group's retry topics may be longer
 // than other names, and RocketMQ's second kind has a plus sign.
 func ValidateOffsetTopic(topic, group string) error {
-	err := entry.ValidateTopicName(topic)
+	err := entry.ValidateConsumedTopic(topic)
 	if err == nil {
 		return nil
 	}

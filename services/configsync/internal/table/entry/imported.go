@@ -66,6 +66,7 @@ func importedOffsetKey(key string) error {
 		return nil
 	}
 	topic, group, _ := SplitOffsetKey(key)
+	topic = rocketmq.ParentOrSelf(topic) // a broker does not check the lite topic that a classic producer names
 	return cmp.Or(importedName("topic", topic, maxImportedTopic), importedName("group", group, rocketmq.MaxGroup))
 }
 

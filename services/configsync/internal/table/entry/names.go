@@ -1,6 +1,7 @@
 package entry
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -32,6 +33,16 @@ func ValidateTopicName(name string) error {
 		}
 	}
 	return validateName("topic", name, rocketmq.MaxTopic)
+}
+
+// ValidateConsumedTopic is ValidateTopicName for a topic that a group reads, or has offsets in. That may also be the
+// light queue of a lite topic.
+func ValidateConsumedTopic(name string) error {
+	parent, lite, ok := rocketmq.SplitLiteQueue(name)
+	if !ok {
+		return ValidateTopicName(name)
+	}
+	return cmp.Or(validateName("topic", parent, rocketmq.MaxTopic), rocketmq.CheckLiteTopic(lite))
 }
 
 // ValidateGroupName holds name against RocketMQ's rules for consumer groups.
