@@ -67,7 +67,7 @@ type MessagingServiceClient interface {
 	ChangeInvisibleDuration(ctx context.Context, in *ChangeInvisibleDurationRequest, opts ...grpc.CallOption) (*ChangeInvisibleDurationResponse, error)
 	// RecallMessage removes a delayed message that still waits.
 	RecallMessage(ctx context.Context, in *RecallMessageRequest, opts ...grpc.CallOption) (*RecallMessageResponse, error)
-	// SyncLiteSubscription belongs to lite topics, and is answered with UNSUPPORTED.
+	// SyncLiteSubscription changes the lite topics that a consumer subscribes to.
 	SyncLiteSubscription(ctx context.Context, in *SyncLiteSubscriptionRequest, opts ...grpc.CallOption) (*SyncLiteSubscriptionResponse, error)
 }
 
@@ -251,7 +251,7 @@ type MessagingServiceServer interface {
 	ChangeInvisibleDuration(context.Context, *ChangeInvisibleDurationRequest) (*ChangeInvisibleDurationResponse, error)
 	// RecallMessage removes a delayed message that still waits.
 	RecallMessage(context.Context, *RecallMessageRequest) (*RecallMessageResponse, error)
-	// SyncLiteSubscription belongs to lite topics, and is answered with UNSUPPORTED.
+	// SyncLiteSubscription changes the lite topics that a consumer subscribes to.
 	SyncLiteSubscription(context.Context, *SyncLiteSubscriptionRequest) (*SyncLiteSubscriptionResponse, error)
 	mustEmbedUnimplementedMessagingServiceServer()
 }

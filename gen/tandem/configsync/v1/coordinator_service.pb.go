@@ -392,8 +392,13 @@ type LeaseRequest struct {
 	Caller uint64 `protobuf:"fixed64,14,opt,name=caller,proto3" json:"caller,omitempty"`
 	// With renew: takes the place of the group's consume_timeout_minutes where that is shorter; 7 days at most.
 	MinConsumeTimeout *durationpb.Duration `protobuf:"bytes,15,opt,name=min_consume_timeout,json=minConsumeTimeout,proto3" json:"min_consume_timeout,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// Lease from the member's lite topics in the topic, one batch at a time of each. It requires client_id.
+	Lite bool `protobuf:"varint,16,opt,name=lite,proto3" json:"lite,omitempty"`
+	// With lite: the token from the caller's last SyncLite for this member; 0: none. A coordinator that has another one
+	// answers FAILED_PRECONDITION with REPEAT_LITE_TOPICS, so that the caller repeats the member's subscriptions.
+	LiteToken     uint64 `protobuf:"fixed64,17,opt,name=lite_token,json=liteToken,proto3" json:"lite_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LeaseRequest) Reset() {
@@ -531,6 +536,20 @@ func (x *LeaseRequest) GetMinConsumeTimeout() *durationpb.Duration {
 	return nil
 }
 
+func (x *LeaseRequest) GetLite() bool {
+	if x != nil {
+		return x.Lite
+	}
+	return false
+}
+
+func (x *LeaseRequest) GetLiteToken() uint64 {
+	if x != nil {
+		return x.LiteToken
+	}
+	return 0
+}
+
 // LeasedRun is consecutive messages of one queue.
 type LeasedRun struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -548,7 +567,9 @@ type LeasedRun struct {
 	// A caller that filters may read on up to this queue offset, see Skip; 0: it may not.
 	ScanEnd int64 `protobuf:"varint,9,opt,name=scan_end,json=scanEnd,proto3" json:"scan_end,omitempty"`
 	// Those of the attempts that do not count toward max_attempts, as the message may not have been tried.
-	Excused       int32 `protobuf:"varint,10,opt,name=excused,proto3" json:"excused,omitempty"`
+	Excused int32 `protobuf:"varint,10,opt,name=excused,proto3" json:"excused,omitempty"`
+	// The run is in the light queue of this lite topic, %LMQ%$topic$lite_topic, which its handles name as their topic.
+	LiteTopic     string `protobuf:"bytes,11,opt,name=lite_topic,json=liteTopic,proto3" json:"lite_topic,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -653,6 +674,13 @@ func (x *LeasedRun) GetExcused() int32 {
 	return 0
 }
 
+func (x *LeasedRun) GetLiteTopic() string {
+	if x != nil {
+		return x.LiteTopic
+	}
+	return ""
+}
+
 type LeaseResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// None: the wait is over.
@@ -672,9 +700,13 @@ type LeaseResponse struct {
 	// The coordinator knows Transit; release 2 ignores it.
 	KnowsTransit bool `protobuf:"varint,9,opt,name=knows_transit,json=knowsTransit,proto3" json:"knows_transit,omitempty"`
 	// See Serving.
-	StandIn       *int64 `protobuf:"varint,10,opt,name=stand_in,json=standIn,proto3,oneof" json:"stand_in,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	StandIn *int64 `protobuf:"varint,10,opt,name=stand_in,json=standIn,proto3,oneof" json:"stand_in,omitempty"`
+	// The request was served as one for lite topics; release 4 ignores that field.
+	Lite bool `protobuf:"varint,11,opt,name=lite,proto3" json:"lite,omitempty"`
+	// As SyncLiteResponse.lost. They end the wait.
+	LostLiteTopics []string `protobuf:"bytes,12,rep,name=lost_lite_topics,json=lostLiteTopics,proto3" json:"lost_lite_topics,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *LeaseResponse) Reset() {
@@ -775,6 +807,20 @@ func (x *LeaseResponse) GetStandIn() int64 {
 		return *x.StandIn
 	}
 	return 0
+}
+
+func (x *LeaseResponse) GetLite() bool {
+	if x != nil {
+		return x.Lite
+	}
+	return false
+}
+
+func (x *LeaseResponse) GetLostLiteTopics() []string {
+	if x != nil {
+		return x.LostLiteTopics
+	}
+	return nil
 }
 
 type SkipRequest struct {
@@ -905,8 +951,10 @@ type Settlement struct {
 	Terms *LeaseRequest `protobuf:"bytes,5,opt,name=terms,proto3" json:"terms,omitempty"`
 	// With OUTCOME_ACKNOWLEDGED after a retry or a dead letter was stored: the end of that copy in the log, and the epoch
 	// in which it was put. A coordinator whose log lacks the copy makes the message due again instead.
-	CopyEnd       int64 `protobuf:"varint,6,opt,name=copy_end,json=copyEnd,proto3" json:"copy_end,omitempty"`
-	CopyEpoch     int64 `protobuf:"varint,7,opt,name=copy_epoch,json=copyEpoch,proto3" json:"copy_epoch,omitempty"`
+	CopyEnd   int64 `protobuf:"varint,6,opt,name=copy_end,json=copyEnd,proto3" json:"copy_end,omitempty"`
+	CopyEpoch int64 `protobuf:"varint,7,opt,name=copy_epoch,json=copyEpoch,proto3" json:"copy_epoch,omitempty"`
+	// With OUTCOME_POSTPONED in a lite topic: all that the delivery holds is postponed, and no attempt counts.
+	Suspend       bool `protobuf:"varint,8,opt,name=suspend,proto3" json:"suspend,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -988,6 +1036,13 @@ func (x *Settlement) GetCopyEpoch() int64 {
 		return x.CopyEpoch
 	}
 	return 0
+}
+
+func (x *Settlement) GetSuspend() bool {
+	if x != nil {
+		return x.Suspend
+	}
+	return false
 }
 
 type SettleRequest struct {
@@ -1284,7 +1339,9 @@ type ConfirmCopyRequest struct {
 	// The topic of the original, also if that lies in a retry topic.
 	Topic string `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
 	// The end of the copy in the log, bytes.
-	CopyEnd       int64 `protobuf:"varint,3,opt,name=copy_end,json=copyEnd,proto3" json:"copy_end,omitempty"`
+	CopyEnd int64 `protobuf:"varint,3,opt,name=copy_end,json=copyEnd,proto3" json:"copy_end,omitempty"`
+	// The lite topic from which the original was delivered, or empty.
+	LiteTopic     string `protobuf:"bytes,4,opt,name=lite_topic,json=liteTopic,proto3" json:"lite_topic,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1338,6 +1395,13 @@ func (x *ConfirmCopyRequest) GetCopyEnd() int64 {
 		return x.CopyEnd
 	}
 	return 0
+}
+
+func (x *ConfirmCopyRequest) GetLiteTopic() string {
+	if x != nil {
+		return x.LiteTopic
+	}
+	return ""
 }
 
 type ConfirmCopyResponse struct {
@@ -1765,8 +1829,12 @@ func (*LeaveResponse) Descriptor() ([]byte, []int) {
 }
 
 type DescribeGroupRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// Only the members that get this lite topic.
+	LiteTopic string `protobuf:"bytes,2,opt,name=lite_topic,json=liteTopic,proto3" json:"lite_topic,omitempty"`
+	// Only this member, with all its lite topics.
+	ClientId      string `protobuf:"bytes,3,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1808,6 +1876,20 @@ func (x *DescribeGroupRequest) GetGroup() string {
 	return ""
 }
 
+func (x *DescribeGroupRequest) GetLiteTopic() string {
+	if x != nil {
+		return x.LiteTopic
+	}
+	return ""
+}
+
+func (x *DescribeGroupRequest) GetClientId() string {
+	if x != nil {
+		return x.ClientId
+	}
+	return ""
+}
+
 type GroupMember struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	ClientId string                 `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
@@ -1817,8 +1899,12 @@ type GroupMember struct {
 	// Time since its last call.
 	Silence *durationpb.Duration `protobuf:"bytes,4,opt,name=silence,proto3" json:"silence,omitempty"`
 	// Messages that it holds.
-	InFlight      int32          `protobuf:"varint,5,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
-	Protocol      MemberProtocol `protobuf:"varint,6,opt,name=protocol,proto3,enum=tandem.configsync.v1.MemberProtocol" json:"protocol,omitempty"`
+	InFlight int32          `protobuf:"varint,5,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
+	Protocol MemberProtocol `protobuf:"varint,6,opt,name=protocol,proto3,enum=tandem.configsync.v1.MemberProtocol" json:"protocol,omitempty"`
+	// The number of lite topics that it has subscribed to.
+	LiteTopicCount int32 `protobuf:"varint,7,opt,name=lite_topic_count,json=liteTopicCount,proto3" json:"lite_topic_count,omitempty"`
+	// Their names, sorted; only if the request names the member.
+	LiteTopics    []string `protobuf:"bytes,8,rep,name=lite_topics,json=liteTopics,proto3" json:"lite_topics,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1893,6 +1979,20 @@ func (x *GroupMember) GetProtocol() MemberProtocol {
 		return x.Protocol
 	}
 	return MemberProtocol_MEMBER_PROTOCOL_UNSPECIFIED
+}
+
+func (x *GroupMember) GetLiteTopicCount() int32 {
+	if x != nil {
+		return x.LiteTopicCount
+	}
+	return 0
+}
+
+func (x *GroupMember) GetLiteTopics() []string {
+	if x != nil {
+		return x.LiteTopics
+	}
+	return nil
 }
 
 type GroupQueue struct {
@@ -2347,7 +2447,7 @@ var File_tandem_configsync_v1_coordinator_service_proto protoreflect.FileDescrip
 
 const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\n" +
-	".tandem/configsync/v1/coordinator_service.proto\x12\x14tandem.configsync.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a&tandem/configsync/v1/dead_letter.proto\x1a#tandem/configsync/v1/progress.proto\x1a!tandem/configsync/v1/puller.proto\x1a#tandem/configsync/v1/stand_in.proto\"\xb7\x04\n" +
+	".tandem/configsync/v1/coordinator_service.proto\x12\x14tandem.configsync.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a&tandem/configsync/v1/dead_letter.proto\x1a\x1ftandem/configsync/v1/lite.proto\x1a#tandem/configsync/v1/progress.proto\x1a!tandem/configsync/v1/puller.proto\x1a#tandem/configsync/v1/stand_in.proto\"\xea\x04\n" +
 	"\fLeaseRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -2365,8 +2465,11 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\x05start\x18\f \x01(\x0e2#.tandem.configsync.v1.StartPositionR\x05start\x12\x16\n" +
 	"\x06filter\x18\r \x01(\tR\x06filter\x12\x16\n" +
 	"\x06caller\x18\x0e \x01(\x06R\x06caller\x12I\n" +
-	"\x13min_consume_timeout\x18\x0f \x01(\v2\x19.google.protobuf.DurationR\x11minConsumeTimeoutB\v\n" +
-	"\t_queue_id\"\xc0\x02\n" +
+	"\x13min_consume_timeout\x18\x0f \x01(\v2\x19.google.protobuf.DurationR\x11minConsumeTimeout\x12\x12\n" +
+	"\x04lite\x18\x10 \x01(\bR\x04lite\x12\x1d\n" +
+	"\n" +
+	"lite_token\x18\x11 \x01(\x06R\tliteTokenB\v\n" +
+	"\t_queue_id\"\xdf\x02\n" +
 	"\tLeasedRun\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\rR\x06source\x12\x19\n" +
 	"\bqueue_id\x18\x02 \x01(\x05R\aqueueId\x12!\n" +
@@ -2379,7 +2482,9 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\bdelivery\x18\b \x01(\x06R\bdelivery\x12\x19\n" +
 	"\bscan_end\x18\t \x01(\x03R\ascanEnd\x12\x18\n" +
 	"\aexcused\x18\n" +
-	" \x01(\x05R\aexcused\"\xeb\x02\n" +
+	" \x01(\x05R\aexcused\x12\x1d\n" +
+	"\n" +
+	"lite_topic\x18\v \x01(\tR\tliteTopic\"\xa9\x03\n" +
 	"\rLeaseResponse\x123\n" +
 	"\x04runs\x18\x01 \x03(\v2\x1f.tandem.configsync.v1.LeasedRunR\x04runs\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -2392,7 +2497,9 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\brepeated\x18\b \x01(\bR\brepeated\x12#\n" +
 	"\rknows_transit\x18\t \x01(\bR\fknowsTransit\x12\x1e\n" +
 	"\bstand_in\x18\n" +
-	" \x01(\x03H\x00R\astandIn\x88\x01\x01B\v\n" +
+	" \x01(\x03H\x00R\astandIn\x88\x01\x01\x12\x12\n" +
+	"\x04lite\x18\v \x01(\bR\x04lite\x12(\n" +
+	"\x10lost_lite_topics\x18\f \x03(\tR\x0elostLiteTopicsB\v\n" +
 	"\t_stand_in\"{\n" +
 	"\vSkipRequest\x12\x16\n" +
 	"\x06handle\x18\x01 \x01(\tR\x06handle\x12\x10\n" +
@@ -2400,7 +2507,7 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\amatches\x18\x03 \x03(\x03R\amatches\x12(\n" +
 	"\x10min_queue_offset\x18\x04 \x01(\x03R\x0eminQueueOffset\"\"\n" +
 	"\fSkipResponse\x12\x12\n" +
-	"\x04held\x18\x01 \x03(\x03R\x04held\"\xc3\x02\n" +
+	"\x04held\x18\x01 \x03(\x03R\x04held\"\xdd\x02\n" +
 	"\n" +
 	"Settlement\x12\x16\n" +
 	"\x06handle\x18\x01 \x01(\tR\x06handle\x127\n" +
@@ -2410,7 +2517,8 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\x05terms\x18\x05 \x01(\v2\".tandem.configsync.v1.LeaseRequestR\x05terms\x12\x19\n" +
 	"\bcopy_end\x18\x06 \x01(\x03R\acopyEnd\x12\x1d\n" +
 	"\n" +
-	"copy_epoch\x18\a \x01(\x03R\tcopyEpoch\"\xa1\x01\n" +
+	"copy_epoch\x18\a \x01(\x03R\tcopyEpoch\x12\x18\n" +
+	"\asuspend\x18\b \x01(\bR\asuspend\"\xa1\x01\n" +
 	"\rSettleRequest\x12B\n" +
 	"\vsettlements\x18\x01 \x03(\v2 .tandem.configsync.v1.SettlementR\vsettlements\x12\x16\n" +
 	"\x06caller\x18\x02 \x01(\x06R\x06caller\x124\n" +
@@ -2434,11 +2542,13 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\x04acks\x18\x02 \x01(\x05R\x04acks\x12\x1a\n" +
 	"\bfinished\x18\x03 \x01(\bR\bfinished\x12\x14\n" +
 	"\x05epoch\x18\x04 \x01(\x03R\x05epoch\x12\x18\n" +
-	"\aconfirm\x18\x05 \x01(\bR\aconfirm\"[\n" +
+	"\aconfirm\x18\x05 \x01(\bR\aconfirm\"z\n" +
 	"\x12ConfirmCopyRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x19\n" +
-	"\bcopy_end\x18\x03 \x01(\x03R\acopyEnd\")\n" +
+	"\bcopy_end\x18\x03 \x01(\x03R\acopyEnd\x12\x1d\n" +
+	"\n" +
+	"lite_topic\x18\x04 \x01(\tR\tliteTopic\")\n" +
 	"\x13ConfirmCopyResponse\x12\x12\n" +
 	"\x04held\x18\x01 \x01(\bR\x04held\"w\n" +
 	"\fSubscription\x12\x14\n" +
@@ -2464,16 +2574,22 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\fLeaveRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1b\n" +
 	"\tclient_id\x18\x02 \x01(\tR\bclientId\"\x0f\n" +
-	"\rLeaveResponse\",\n" +
+	"\rLeaveResponse\"h\n" +
 	"\x14DescribeGroupRequest\x12\x14\n" +
-	"\x05group\x18\x01 \x01(\tR\x05group\"\xa2\x02\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1d\n" +
+	"\n" +
+	"lite_topic\x18\x02 \x01(\tR\tliteTopic\x12\x1b\n" +
+	"\tclient_id\x18\x03 \x01(\tR\bclientId\"\xed\x02\n" +
 	"\vGroupMember\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12H\n" +
 	"\rsubscriptions\x18\x03 \x03(\v2\".tandem.configsync.v1.SubscriptionR\rsubscriptions\x123\n" +
 	"\asilence\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\asilence\x12\x1b\n" +
 	"\tin_flight\x18\x05 \x01(\x05R\binFlight\x12@\n" +
-	"\bprotocol\x18\x06 \x01(\x0e2$.tandem.configsync.v1.MemberProtocolR\bprotocol\"\xbe\x03\n" +
+	"\bprotocol\x18\x06 \x01(\x0e2$.tandem.configsync.v1.MemberProtocolR\bprotocol\x12(\n" +
+	"\x10lite_topic_count\x18\a \x01(\x05R\x0eliteTopicCount\x12\x1f\n" +
+	"\vlite_topics\x18\b \x03(\tR\n" +
+	"liteTopics\"\xbe\x03\n" +
 	"\n" +
 	"GroupQueue\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
@@ -2548,14 +2664,15 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\x1bMEMBER_PROTOCOL_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12MEMBER_PROTOCOL_GO\x10\x01\x12\x18\n" +
 	"\x14MEMBER_PROTOCOL_GRPC\x10\x02\x12\x1b\n" +
-	"\x17MEMBER_PROTOCOL_CLASSIC\x10\x032\xab\x11\n" +
+	"\x17MEMBER_PROTOCOL_CLASSIC\x10\x032\xb1\x12\n" +
 	"\x12CoordinatorService\x12|\n" +
 	"\x05Lease\x12\".tandem.configsync.v1.LeaseRequest\x1a#.tandem.configsync.v1.LeaseResponse\"(\x92\xf5\x18$Sub Group:{group}; Sub Topic:{topic}0\x01\x12\x88\x01\n" +
 	"\x04Skip\x12!.tandem.configsync.v1.SkipRequest\x1a\".tandem.configsync.v1.SkipResponse\"9\x92\xf5\x185handler: Sub on the group and the topic in the handle\x12\x8f\x01\n" +
 	"\x06Settle\x12#.tandem.configsync.v1.SettleRequest\x1a$.tandem.configsync.v1.SettleResponse\":\x92\xf5\x186handler: Sub on the group and the topic in each handle\x12\x9d\x01\n" +
 	"\vPrepareCopy\x12(.tandem.configsync.v1.PrepareCopyRequest\x1a).tandem.configsync.v1.PrepareCopyResponse\"9\x92\xf5\x185handler: Sub on the group and the topic in the handle\x12\x8c\x01\n" +
 	"\vConfirmCopy\x12(.tandem.configsync.v1.ConfirmCopyRequest\x1a).tandem.configsync.v1.ConfirmCopyResponse\"(\x92\xf5\x18$Sub Group:{group}; Sub Topic:{topic}\x12\x94\x01\n" +
-	"\tHeartbeat\x12&.tandem.configsync.v1.HeartbeatRequest\x1a'.tandem.configsync.v1.HeartbeatResponse\"6\x92\xf5\x182Sub Group:{group}; Sub Topic:{subscriptions.topic}\x12\x89\x01\n" +
+	"\tHeartbeat\x12&.tandem.configsync.v1.HeartbeatRequest\x1a'.tandem.configsync.v1.HeartbeatResponse\"6\x92\xf5\x182Sub Group:{group}; Sub Topic:{subscriptions.topic}\x12\x83\x01\n" +
+	"\bSyncLite\x12%.tandem.configsync.v1.SyncLiteRequest\x1a&.tandem.configsync.v1.SyncLiteResponse\"(\x92\xf5\x18$Sub Group:{group}; Sub Topic:{topic}\x12\x89\x01\n" +
 	"\n" +
 	"AlignStart\x12'.tandem.configsync.v1.AlignStartRequest\x1a(.tandem.configsync.v1.AlignStartResponse\"(\x92\xf5\x18$Sub Group:{group}; Sub Topic:{topic}\x12g\n" +
 	"\x05Leave\x12\".tandem.configsync.v1.LeaveRequest\x1a#.tandem.configsync.v1.LeaveResponse\"\x15\x92\xf5\x18\x11Sub Group:{group}\x12\x7f\n" +
@@ -2622,18 +2739,20 @@ var file_tandem_configsync_v1_coordinator_service_proto_goTypes = []any{
 	(*LockedQueue)(nil),                  // 35: tandem.configsync.v1.LockedQueue
 	(*GroupTally)(nil),                   // 36: tandem.configsync.v1.GroupTally
 	(*StandIn)(nil),                      // 37: tandem.configsync.v1.StandIn
-	(*GetProgressRequest)(nil),           // 38: tandem.configsync.v1.GetProgressRequest
-	(*ListDeadLetterQueuesRequest)(nil),  // 39: tandem.configsync.v1.ListDeadLetterQueuesRequest
-	(*ResendDeadLettersRequest)(nil),     // 40: tandem.configsync.v1.ResendDeadLettersRequest
-	(*RelayPullersRequest)(nil),          // 41: tandem.configsync.v1.RelayPullersRequest
-	(*LockQueuesRequest)(nil),            // 42: tandem.configsync.v1.LockQueuesRequest
-	(*QueryPositionRequest)(nil),         // 43: tandem.configsync.v1.QueryPositionRequest
-	(*GetProgressResponse)(nil),          // 44: tandem.configsync.v1.GetProgressResponse
-	(*ListDeadLetterQueuesResponse)(nil), // 45: tandem.configsync.v1.ListDeadLetterQueuesResponse
-	(*ResendDeadLettersResponse)(nil),    // 46: tandem.configsync.v1.ResendDeadLettersResponse
-	(*RelayPullersResponse)(nil),         // 47: tandem.configsync.v1.RelayPullersResponse
-	(*LockQueuesResponse)(nil),           // 48: tandem.configsync.v1.LockQueuesResponse
-	(*QueryPositionResponse)(nil),        // 49: tandem.configsync.v1.QueryPositionResponse
+	(*SyncLiteRequest)(nil),              // 38: tandem.configsync.v1.SyncLiteRequest
+	(*GetProgressRequest)(nil),           // 39: tandem.configsync.v1.GetProgressRequest
+	(*ListDeadLetterQueuesRequest)(nil),  // 40: tandem.configsync.v1.ListDeadLetterQueuesRequest
+	(*ResendDeadLettersRequest)(nil),     // 41: tandem.configsync.v1.ResendDeadLettersRequest
+	(*RelayPullersRequest)(nil),          // 42: tandem.configsync.v1.RelayPullersRequest
+	(*LockQueuesRequest)(nil),            // 43: tandem.configsync.v1.LockQueuesRequest
+	(*QueryPositionRequest)(nil),         // 44: tandem.configsync.v1.QueryPositionRequest
+	(*SyncLiteResponse)(nil),             // 45: tandem.configsync.v1.SyncLiteResponse
+	(*GetProgressResponse)(nil),          // 46: tandem.configsync.v1.GetProgressResponse
+	(*ListDeadLetterQueuesResponse)(nil), // 47: tandem.configsync.v1.ListDeadLetterQueuesResponse
+	(*ResendDeadLettersResponse)(nil),    // 48: tandem.configsync.v1.ResendDeadLettersResponse
+	(*RelayPullersResponse)(nil),         // 49: tandem.configsync.v1.RelayPullersResponse
+	(*LockQueuesResponse)(nil),           // 50: tandem.configsync.v1.LockQueuesResponse
+	(*QueryPositionResponse)(nil),        // 51: tandem.configsync.v1.QueryPositionResponse
 }
 var file_tandem_configsync_v1_coordinator_service_proto_depIdxs = []int32{
 	32, // 0: tandem.configsync.v1.LeaseRequest.invisible:type_name -> google.protobuf.Duration
@@ -2672,34 +2791,36 @@ var file_tandem_configsync_v1_coordinator_service_proto_depIdxs = []int32{
 	14, // 33: tandem.configsync.v1.CoordinatorService.PrepareCopy:input_type -> tandem.configsync.v1.PrepareCopyRequest
 	16, // 34: tandem.configsync.v1.CoordinatorService.ConfirmCopy:input_type -> tandem.configsync.v1.ConfirmCopyRequest
 	19, // 35: tandem.configsync.v1.CoordinatorService.Heartbeat:input_type -> tandem.configsync.v1.HeartbeatRequest
-	21, // 36: tandem.configsync.v1.CoordinatorService.AlignStart:input_type -> tandem.configsync.v1.AlignStartRequest
-	23, // 37: tandem.configsync.v1.CoordinatorService.Leave:input_type -> tandem.configsync.v1.LeaveRequest
-	25, // 38: tandem.configsync.v1.CoordinatorService.DescribeGroup:input_type -> tandem.configsync.v1.DescribeGroupRequest
-	38, // 39: tandem.configsync.v1.CoordinatorService.GetProgress:input_type -> tandem.configsync.v1.GetProgressRequest
-	39, // 40: tandem.configsync.v1.CoordinatorService.ListDeadLetterQueues:input_type -> tandem.configsync.v1.ListDeadLetterQueuesRequest
-	40, // 41: tandem.configsync.v1.CoordinatorService.ResendDeadLetters:input_type -> tandem.configsync.v1.ResendDeadLettersRequest
-	41, // 42: tandem.configsync.v1.CoordinatorService.RelayPullers:input_type -> tandem.configsync.v1.RelayPullersRequest
-	42, // 43: tandem.configsync.v1.CoordinatorService.LockQueues:input_type -> tandem.configsync.v1.LockQueuesRequest
-	43, // 44: tandem.configsync.v1.CoordinatorService.QueryPosition:input_type -> tandem.configsync.v1.QueryPositionRequest
-	29, // 45: tandem.configsync.v1.CoordinatorService.FetchSnapshot:input_type -> tandem.configsync.v1.FetchSnapshotRequest
-	8,  // 46: tandem.configsync.v1.CoordinatorService.Lease:output_type -> tandem.configsync.v1.LeaseResponse
-	10, // 47: tandem.configsync.v1.CoordinatorService.Skip:output_type -> tandem.configsync.v1.SkipResponse
-	13, // 48: tandem.configsync.v1.CoordinatorService.Settle:output_type -> tandem.configsync.v1.SettleResponse
-	15, // 49: tandem.configsync.v1.CoordinatorService.PrepareCopy:output_type -> tandem.configsync.v1.PrepareCopyResponse
-	17, // 50: tandem.configsync.v1.CoordinatorService.ConfirmCopy:output_type -> tandem.configsync.v1.ConfirmCopyResponse
-	20, // 51: tandem.configsync.v1.CoordinatorService.Heartbeat:output_type -> tandem.configsync.v1.HeartbeatResponse
-	22, // 52: tandem.configsync.v1.CoordinatorService.AlignStart:output_type -> tandem.configsync.v1.AlignStartResponse
-	24, // 53: tandem.configsync.v1.CoordinatorService.Leave:output_type -> tandem.configsync.v1.LeaveResponse
-	28, // 54: tandem.configsync.v1.CoordinatorService.DescribeGroup:output_type -> tandem.configsync.v1.DescribeGroupResponse
-	44, // 55: tandem.configsync.v1.CoordinatorService.GetProgress:output_type -> tandem.configsync.v1.GetProgressResponse
-	45, // 56: tandem.configsync.v1.CoordinatorService.ListDeadLetterQueues:output_type -> tandem.configsync.v1.ListDeadLetterQueuesResponse
-	46, // 57: tandem.configsync.v1.CoordinatorService.ResendDeadLetters:output_type -> tandem.configsync.v1.ResendDeadLettersResponse
-	47, // 58: tandem.configsync.v1.CoordinatorService.RelayPullers:output_type -> tandem.configsync.v1.RelayPullersResponse
-	48, // 59: tandem.configsync.v1.CoordinatorService.LockQueues:output_type -> tandem.configsync.v1.LockQueuesResponse
-	49, // 60: tandem.configsync.v1.CoordinatorService.QueryPosition:output_type -> tandem.configsync.v1.QueryPositionResponse
-	30, // 61: tandem.configsync.v1.CoordinatorService.FetchSnapshot:output_type -> tandem.configsync.v1.FetchSnapshotResponse
-	46, // [46:62] is the sub-list for method output_type
-	30, // [30:46] is the sub-list for method input_type
+	38, // 36: tandem.configsync.v1.CoordinatorService.SyncLite:input_type -> tandem.configsync.v1.SyncLiteRequest
+	21, // 37: tandem.configsync.v1.CoordinatorService.AlignStart:input_type -> tandem.configsync.v1.AlignStartRequest
+	23, // 38: tandem.configsync.v1.CoordinatorService.Leave:input_type -> tandem.configsync.v1.LeaveRequest
+	25, // 39: tandem.configsync.v1.CoordinatorService.DescribeGroup:input_type -> tandem.configsync.v1.DescribeGroupRequest
+	39, // 40: tandem.configsync.v1.CoordinatorService.GetProgress:input_type -> tandem.configsync.v1.GetProgressRequest
+	40, // 41: tandem.configsync.v1.CoordinatorService.ListDeadLetterQueues:input_type -> tandem.configsync.v1.ListDeadLetterQueuesRequest
+	41, // 42: tandem.configsync.v1.CoordinatorService.ResendDeadLetters:input_type -> tandem.configsync.v1.ResendDeadLettersRequest
+	42, // 43: tandem.configsync.v1.CoordinatorService.RelayPullers:input_type -> tandem.configsync.v1.RelayPullersRequest
+	43, // 44: tandem.configsync.v1.CoordinatorService.LockQueues:input_type -> tandem.configsync.v1.LockQueuesRequest
+	44, // 45: tandem.configsync.v1.CoordinatorService.QueryPosition:input_type -> tandem.configsync.v1.QueryPositionRequest
+	29, // 46: tandem.configsync.v1.CoordinatorService.FetchSnapshot:input_type -> tandem.configsync.v1.FetchSnapshotRequest
+	8,  // 47: tandem.configsync.v1.CoordinatorService.Lease:output_type -> tandem.configsync.v1.LeaseResponse
+	10, // 48: tandem.configsync.v1.CoordinatorService.Skip:output_type -> tandem.configsync.v1.SkipResponse
+	13, // 49: tandem.configsync.v1.CoordinatorService.Settle:output_type -> tandem.configsync.v1.SettleResponse
+	15, // 50: tandem.configsync.v1.CoordinatorService.PrepareCopy:output_type -> tandem.configsync.v1.PrepareCopyResponse
+	17, // 51: tandem.configsync.v1.CoordinatorService.ConfirmCopy:output_type -> tandem.configsync.v1.ConfirmCopyResponse
+	20, // 52: tandem.configsync.v1.CoordinatorService.Heartbeat:output_type -> tandem.configsync.v1.HeartbeatResponse
+	45, // 53: tandem.configsync.v1.CoordinatorService.SyncLite:output_type -> tandem.configsync.v1.SyncLiteResponse
+	22, // 54: tandem.configsync.v1.CoordinatorService.AlignStart:output_type -> tandem.configsync.v1.AlignStartResponse
+	24, // 55: tandem.configsync.v1.CoordinatorService.Leave:output_type -> tandem.configsync.v1.LeaveResponse
+	28, // 56: tandem.configsync.v1.CoordinatorService.DescribeGroup:output_type -> tandem.configsync.v1.DescribeGroupResponse
+	46, // 57: tandem.configsync.v1.CoordinatorService.GetProgress:output_type -> tandem.configsync.v1.GetProgressResponse
+	47, // 58: tandem.configsync.v1.CoordinatorService.ListDeadLetterQueues:output_type -> tandem.configsync.v1.ListDeadLetterQueuesResponse
+	48, // 59: tandem.configsync.v1.CoordinatorService.ResendDeadLetters:output_type -> tandem.configsync.v1.ResendDeadLettersResponse
+	49, // 60: tandem.configsync.v1.CoordinatorService.RelayPullers:output_type -> tandem.configsync.v1.RelayPullersResponse
+	50, // 61: tandem.configsync.v1.CoordinatorService.LockQueues:output_type -> tandem.configsync.v1.LockQueuesResponse
+	51, // 62: tandem.configsync.v1.CoordinatorService.QueryPosition:output_type -> tandem.configsync.v1.QueryPositionResponse
+	30, // 63: tandem.configsync.v1.CoordinatorService.FetchSnapshot:output_type -> tandem.configsync.v1.FetchSnapshotResponse
+	47, // [47:64] is the sub-list for method output_type
+	30, // [30:47] is the sub-list for method input_type
 	30, // [30:30] is the sub-list for extension type_name
 	30, // [30:30] is the sub-list for extension extendee
 	0,  // [0:30] is the sub-list for field type_name
@@ -2711,6 +2832,7 @@ func file_tandem_configsync_v1_coordinator_service_proto_init() {
 		return
 	}
 	file_tandem_configsync_v1_dead_letter_proto_init()
+	file_tandem_configsync_v1_lite_proto_init()
 	file_tandem_configsync_v1_progress_proto_init()
 	file_tandem_configsync_v1_puller_proto_init()
 	file_tandem_configsync_v1_stand_in_proto_init()

@@ -25,6 +25,7 @@ const (
 	CoordinatorService_PrepareCopy_FullMethodName          = "/tandem.configsync.v1.CoordinatorService/PrepareCopy"
 	CoordinatorService_ConfirmCopy_FullMethodName          = "/tandem.configsync.v1.CoordinatorService/ConfirmCopy"
 	CoordinatorService_Heartbeat_FullMethodName            = "/tandem.configsync.v1.CoordinatorService/Heartbeat"
+	CoordinatorService_SyncLite_FullMethodName             = "/tandem.configsync.v1.CoordinatorService/SyncLite"
 	CoordinatorService_AlignStart_FullMethodName           = "/tandem.configsync.v1.CoordinatorService/AlignStart"
 	CoordinatorService_Leave_FullMethodName                = "/tandem.configsync.v1.CoordinatorService/Leave"
 	CoordinatorService_DescribeGroup_FullMethodName        = "/tandem.configsync.v1.CoordinatorService/DescribeGroup"
@@ -63,6 +64,10 @@ type CoordinatorServiceClient interface {
 	// Heartbeat keeps a member in its group and prolongs its renewed leases. It fixes where the group starts in a topic
 	// that is new to it.
 	Heartbeat(ctx context.Context, in *HeartbeatRequest, opts ...grpc.CallOption) (*HeartbeatResponse, error)
+	// SyncLite changes the lite topics that a member subscribes to. The coordinator forgets them 3 minutes after the
+	// member's last SyncLite or Lease. FAILED_PRECONDITION with NO_LITE_GROUP, OTHER_PARENT_TOPIC or WILDCARD_GROUP: the
+	// group's attributes do not allow the call. RESOURCE_EXHAUSTED with TOO_MANY_LITE_SUBSCRIPTIONS: nothing has changed.
+	SyncLite(ctx context.Context, in *SyncLiteRequest, opts ...grpc.CallOption) (*SyncLiteResponse, error)
 	// AlignStart says when a group started in a topic. Given that time in another broker group, it first starts
 	// the group here, unless it has an offset: no later than at the first message that was stored since.
 	AlignStart(ctx context.Context, in *AlignStartRequest, opts ...grpc.CallOption) (*AlignStartResponse, error)
@@ -161,6 +166,16 @@ func (c *coordinatorServiceClient) Heartbeat(ctx context.Context, in *HeartbeatR
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(HeartbeatResponse)
 	err := c.cc.Invoke(ctx, CoordinatorService_Heartbeat_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *coordinatorServiceClient) SyncLite(ctx context.Context, in *SyncLiteRequest, opts ...grpc.CallOption) (*SyncLiteResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SyncLiteResponse)
+	err := c.cc.Invoke(ctx, CoordinatorService_SyncLite_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -305,6 +320,10 @@ type CoordinatorServiceServer interface {
 	// Heartbeat keeps a member in its group and prolongs its renewed leases. It fixes where the group starts in a topic
 	// that is new to it.
 	Heartbeat(context.Context, *HeartbeatRequest) (*HeartbeatResponse, error)
+	// SyncLite changes the lite topics that a member subscribes to. The coordinator forgets them 3 minutes after the
+	// member's last SyncLite or Lease. FAILED_PRECONDITION with NO_LITE_GROUP, OTHER_PARENT_TOPIC or WILDCARD_GROUP: the
+	// group's attributes do not allow the call. RESOURCE_EXHAUSTED with TOO_MANY_LITE_SUBSCRIPTIONS: nothing has changed.
+	SyncLite(context.Context, *SyncLiteRequest) (*SyncLiteResponse, error)
 	// AlignStart says when a group started in a topic. Given that time in another broker group, it first starts
 	// the group here, unless it has an offset: no later than at the first message that was stored since.
 	AlignStart(context.Context, *AlignStartRequest) (*AlignStartResponse, error)
@@ -357,6 +376,9 @@ func (UnimplementedCoordinatorServiceServer) ConfirmCopy(context.Context, *Confi
 }
 func (UnimplementedCoordinatorServiceServer) Heartbeat(context.Context, *HeartbeatRequest) (*HeartbeatResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Heartbeat not implemented")
+}
+func (UnimplementedCoordinatorServiceServer) SyncLite(context.Context, *SyncLiteRequest) (*SyncLiteResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SyncLite not implemented")
 }
 func (UnimplementedCoordinatorServiceServer) AlignStart(context.Context, *AlignStartRequest) (*AlignStartResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method AlignStart not implemented")
@@ -506,6 +528,24 @@ func _CoordinatorService_Heartbeat_Handler(srv interface{}, ctx context.Context,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(CoordinatorServiceServer).Heartbeat(ctx, req.(*HeartbeatRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _CoordinatorService_SyncLite_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SyncLiteRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CoordinatorServiceServer).SyncLite(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: CoordinatorService_SyncLite_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CoordinatorServiceServer).SyncLite(ctx, req.(*SyncLiteRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -698,6 +738,10 @@ var CoordinatorService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Heartbeat",
 			Handler:    _CoordinatorService_Heartbeat_Handler,
+		},
+		{
+			MethodName: "SyncLite",
+			Handler:    _CoordinatorService_SyncLite_Handler,
 		},
 		{
 			MethodName: "AlignStart",

@@ -10,6 +10,7 @@ import (
 	_ "github.com/tandemlog/tandem/gen/tandem/authz/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
@@ -1033,7 +1034,7 @@ type ListLagRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Only this group; empty: all.
 	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	// Only topics that begin so; empty: all.
+	// Only topics that begin so; empty: all. The lite topics of a parent are one row, under the parent's name.
 	TopicPrefix string `protobuf:"bytes,2,opt,name=topic_prefix,json=topicPrefix,proto3" json:"topic_prefix,omitempty"`
 	// Queues at most in one answer; 0: 1,000. An answer has 2 MiB at most.
 	PageSize int32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
@@ -1043,8 +1044,12 @@ type ListLagRequest struct {
 	// the topic. Left out are hidden queues without lag or removed messages, and groups that were deleted. A group's topic
 	// %RETRY%group is listed without any offset too, if retries lie in it or wait for it.
 	IncludeUncommitted bool `protobuf:"varint,5,opt,name=include_uncommitted,json=includeUncommitted,proto3" json:"include_uncommitted,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// Only the rows of this lite topic, in the parent that topic_prefix names in full.
+	LiteTopic string `protobuf:"bytes,6,opt,name=lite_topic,json=liteTopic,proto3" json:"lite_topic,omitempty"`
+	// With thousands of lite topics, a node answers with a sum that is a few seconds old. This has it count them anew.
+	Fresh         bool `protobuf:"varint,7,opt,name=fresh,proto3" json:"fresh,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListLagRequest) Reset() {
@@ -1112,6 +1117,20 @@ func (x *ListLagRequest) GetIncludeUncommitted() bool {
 	return false
 }
 
+func (x *ListLagRequest) GetLiteTopic() string {
+	if x != nil {
+		return x.LiteTopic
+	}
+	return ""
+}
+
+func (x *ListLagRequest) GetFresh() bool {
+	if x != nil {
+		return x.Fresh
+	}
+	return false
+}
+
 type Lag struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Group   string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -1130,7 +1149,10 @@ type Lag struct {
 	// The topic's read_queues or perm keep consumers from this queue.
 	Hidden bool `protobuf:"varint,9,opt,name=hidden,proto3" json:"hidden,omitempty"`
 	// In queue 0 of the group's topic %RETRY%group: the part of `lag` that is not in the queue yet.
-	Retries       *WaitingRetries `protobuf:"bytes,10,opt,name=retries,proto3" json:"retries,omitempty"`
+	Retries *WaitingRetries `protobuf:"bytes,10,opt,name=retries,proto3" json:"retries,omitempty"`
+	// Set in the row that stands for all lite topics of the parent `topic`. Its queue_id is -1, and its offsets, lag and
+	// removed messages are sums.
+	Lite          *LiteLag `protobuf:"bytes,11,opt,name=lite,proto3" json:"lite,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1235,6 +1257,201 @@ func (x *Lag) GetRetries() *WaitingRetries {
 	return nil
 }
 
+func (x *Lag) GetLite() *LiteLag {
+	if x != nil {
+		return x.Lite
+	}
+	return nil
+}
+
+// LiteLag is where a lite group stands in the lite topics of a parent.
+type LiteLag struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The lite topics in which the group has an offset or a subscriber, or all for a wildcard group.
+	Topics int64 `protobuf:"varint,1,opt,name=topics,proto3" json:"topics,omitempty"`
+	// How many of them have lag.
+	Behind int64 `protobuf:"varint,2,opt,name=behind,proto3" json:"behind,omitempty"`
+	// The lite topics whose oldest unfinished messages have waited longest, 20 at most. If thousands have lag, they are
+	// sought among the lite topics with the most lag and with the oldest last message.
+	MostDelayed []*LiteTopicLag `protobuf:"bytes,3,rep,name=most_delayed,json=mostDelayed,proto3" json:"most_delayed,omitempty"`
+	// The lite topics with the most lag, 20 at most.
+	Largest       []*LiteTopicLag `protobuf:"bytes,4,rep,name=largest,proto3" json:"largest,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LiteLag) Reset() {
+	*x = LiteLag{}
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LiteLag) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LiteLag) ProtoMessage() {}
+
+func (x *LiteLag) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LiteLag.ProtoReflect.Descriptor instead.
+func (*LiteLag) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *LiteLag) GetTopics() int64 {
+	if x != nil {
+		return x.Topics
+	}
+	return 0
+}
+
+func (x *LiteLag) GetBehind() int64 {
+	if x != nil {
+		return x.Behind
+	}
+	return 0
+}
+
+func (x *LiteLag) GetMostDelayed() []*LiteTopicLag {
+	if x != nil {
+		return x.MostDelayed
+	}
+	return nil
+}
+
+func (x *LiteLag) GetLargest() []*LiteTopicLag {
+	if x != nil {
+		return x.Largest
+	}
+	return nil
+}
+
+// LiteTopicLag is where a lite group stands in one lite topic.
+type LiteTopicLag struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The first unfinished offset, and the lite topic's next offset.
+	Offset    int64 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
+	MaxOffset int64 `protobuf:"varint,3,opt,name=max_offset,json=maxOffset,proto3" json:"max_offset,omitempty"`
+	Lag       int64 `protobuf:"varint,4,opt,name=lag,proto3" json:"lag,omitempty"`
+	// When the first unfinished message was stored; unset: unknown.
+	OldestStored *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=oldest_stored,json=oldestStored,proto3" json:"oldest_stored,omitempty"`
+	// The following fields come only from the node that leads. Members that get this lite topic.
+	Subscribers int32 `protobuf:"varint,6,opt,name=subscribers,proto3" json:"subscribers,omitempty"`
+	// The first unfinished message, if it was handed out, and how long it has been the first.
+	Oldest  *MessageProgress     `protobuf:"bytes,7,opt,name=oldest,proto3" json:"oldest,omitempty"`
+	Stalled *durationpb.Duration `protobuf:"bytes,8,opt,name=stalled,proto3" json:"stalled,omitempty"`
+	// Messages that were handed out and are unfinished.
+	InFlight      int32 `protobuf:"varint,9,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LiteTopicLag) Reset() {
+	*x = LiteTopicLag{}
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LiteTopicLag) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LiteTopicLag) ProtoMessage() {}
+
+func (x *LiteTopicLag) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LiteTopicLag.ProtoReflect.Descriptor instead.
+func (*LiteTopicLag) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *LiteTopicLag) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *LiteTopicLag) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *LiteTopicLag) GetMaxOffset() int64 {
+	if x != nil {
+		return x.MaxOffset
+	}
+	return 0
+}
+
+func (x *LiteTopicLag) GetLag() int64 {
+	if x != nil {
+		return x.Lag
+	}
+	return 0
+}
+
+func (x *LiteTopicLag) GetOldestStored() *timestamppb.Timestamp {
+	if x != nil {
+		return x.OldestStored
+	}
+	return nil
+}
+
+func (x *LiteTopicLag) GetSubscribers() int32 {
+	if x != nil {
+		return x.Subscribers
+	}
+	return 0
+}
+
+func (x *LiteTopicLag) GetOldest() *MessageProgress {
+	if x != nil {
+		return x.Oldest
+	}
+	return nil
+}
+
+func (x *LiteTopicLag) GetStalled() *durationpb.Duration {
+	if x != nil {
+		return x.Stalled
+	}
+	return nil
+}
+
+func (x *LiteTopicLag) GetInFlight() int32 {
+	if x != nil {
+		return x.InFlight
+	}
+	return 0
+}
+
 // WaitingRetries are messages that classic consumers have failed on, and that wait for their delay.
 type WaitingRetries struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -1254,7 +1471,7 @@ type WaitingRetries struct {
 
 func (x *WaitingRetries) Reset() {
 	*x = WaitingRetries{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[18]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1266,7 +1483,7 @@ func (x *WaitingRetries) String() string {
 func (*WaitingRetries) ProtoMessage() {}
 
 func (x *WaitingRetries) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[18]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1279,7 +1496,7 @@ func (x *WaitingRetries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingRetries.ProtoReflect.Descriptor instead.
 func (*WaitingRetries) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{18}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *WaitingRetries) GetMessages() int64 {
@@ -1341,7 +1558,7 @@ type ListLagResponse struct {
 
 func (x *ListLagResponse) Reset() {
 	*x = ListLagResponse{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[19]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1353,7 +1570,7 @@ func (x *ListLagResponse) String() string {
 func (*ListLagResponse) ProtoMessage() {}
 
 func (x *ListLagResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[19]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1366,7 +1583,7 @@ func (x *ListLagResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLagResponse.ProtoReflect.Descriptor instead.
 func (*ListLagResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{19}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListLagResponse) GetLags() []*Lag {
@@ -1397,7 +1614,7 @@ type DelayOffset struct {
 
 func (x *DelayOffset) Reset() {
 	*x = DelayOffset{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[20]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1409,7 +1626,7 @@ func (x *DelayOffset) String() string {
 func (*DelayOffset) ProtoMessage() {}
 
 func (x *DelayOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[20]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1422,7 +1639,7 @@ func (x *DelayOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DelayOffset.ProtoReflect.Descriptor instead.
 func (*DelayOffset) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{20}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DelayOffset) GetLevel() int32 {
@@ -1455,7 +1672,7 @@ type CommitDelayRequest struct {
 
 func (x *CommitDelayRequest) Reset() {
 	*x = CommitDelayRequest{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[21]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1467,7 +1684,7 @@ func (x *CommitDelayRequest) String() string {
 func (*CommitDelayRequest) ProtoMessage() {}
 
 func (x *CommitDelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[21]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1480,7 +1697,7 @@ func (x *CommitDelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitDelayRequest.ProtoReflect.Descriptor instead.
 func (*CommitDelayRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{21}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CommitDelayRequest) GetOffsets() []*DelayOffset {
@@ -1500,7 +1717,7 @@ type CommitDelayResponse struct {
 
 func (x *CommitDelayResponse) Reset() {
 	*x = CommitDelayResponse{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[22]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1512,7 +1729,7 @@ func (x *CommitDelayResponse) String() string {
 func (*CommitDelayResponse) ProtoMessage() {}
 
 func (x *CommitDelayResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[22]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1525,7 +1742,7 @@ func (x *CommitDelayResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitDelayResponse.ProtoReflect.Descriptor instead.
 func (*CommitDelayResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{22}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CommitDelayResponse) GetOffsets() []int64 {
@@ -1543,7 +1760,7 @@ type QueryDelayRequest struct {
 
 func (x *QueryDelayRequest) Reset() {
 	*x = QueryDelayRequest{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[23]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1555,7 +1772,7 @@ func (x *QueryDelayRequest) String() string {
 func (*QueryDelayRequest) ProtoMessage() {}
 
 func (x *QueryDelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[23]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1568,7 +1785,7 @@ func (x *QueryDelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryDelayRequest.ProtoReflect.Descriptor instead.
 func (*QueryDelayRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{23}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{25}
 }
 
 type QueryDelayResponse struct {
@@ -1581,7 +1798,7 @@ type QueryDelayResponse struct {
 
 func (x *QueryDelayResponse) Reset() {
 	*x = QueryDelayResponse{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[24]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1593,7 +1810,7 @@ func (x *QueryDelayResponse) String() string {
 func (*QueryDelayResponse) ProtoMessage() {}
 
 func (x *QueryDelayResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[24]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1606,7 +1823,7 @@ func (x *QueryDelayResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryDelayResponse.ProtoReflect.Descriptor instead.
 func (*QueryDelayResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{24}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *QueryDelayResponse) GetOffsets() []*DelayOffset {
@@ -1626,7 +1843,7 @@ type ResetDelayRequest struct {
 
 func (x *ResetDelayRequest) Reset() {
 	*x = ResetDelayRequest{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[25]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1638,7 +1855,7 @@ func (x *ResetDelayRequest) String() string {
 func (*ResetDelayRequest) ProtoMessage() {}
 
 func (x *ResetDelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[25]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1651,7 +1868,7 @@ func (x *ResetDelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetDelayRequest.ProtoReflect.Descriptor instead.
 func (*ResetDelayRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{25}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ResetDelayRequest) GetLevel() int32 {
@@ -1678,7 +1895,7 @@ type ResetDelayResponse struct {
 
 func (x *ResetDelayResponse) Reset() {
 	*x = ResetDelayResponse{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[26]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1690,7 +1907,7 @@ func (x *ResetDelayResponse) String() string {
 func (*ResetDelayResponse) ProtoMessage() {}
 
 func (x *ResetDelayResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[26]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1703,7 +1920,7 @@ func (x *ResetDelayResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetDelayResponse.ProtoReflect.Descriptor instead.
 func (*ResetDelayResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{26}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ResetDelayResponse) GetOldOffset() int64 {
@@ -1717,7 +1934,7 @@ var File_tandem_configsync_v1_offset_service_proto protoreflect.FileDescriptor
 
 const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"\n" +
-	")tandem/configsync/v1/offset_service.proto\x12\x14tandem.configsync.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1btandem/authz/v1/right.proto\"\xa5\x01\n" +
+	")tandem/configsync/v1/offset_service.proto\x12\x14tandem.configsync.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/configsync/v1/progress.proto\"\xa5\x01\n" +
 	"\x0eConsumerOffset\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x19\n" +
@@ -1786,14 +2003,17 @@ const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"new_offset\x18\x03 \x01(\x03R\tnewOffset\",\n" +
 	"\x14RemoveOffsetsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\"\x17\n" +
-	"\x15RemoveOffsetsResponse\"\xb6\x01\n" +
+	"\x15RemoveOffsetsResponse\"\xeb\x01\n" +
 	"\x0eListLagRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12!\n" +
 	"\ftopic_prefix\x18\x02 \x01(\tR\vtopicPrefix\x12\x1b\n" +
 	"\tpage_size\x18\x03 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\x12/\n" +
-	"\x13include_uncommitted\x18\x05 \x01(\bR\x12includeUncommitted\"\xa6\x02\n" +
+	"\x13include_uncommitted\x18\x05 \x01(\bR\x12includeUncommitted\x12\x1d\n" +
+	"\n" +
+	"lite_topic\x18\x06 \x01(\tR\tliteTopic\x12\x14\n" +
+	"\x05fresh\x18\a \x01(\bR\x05fresh\"\xd9\x02\n" +
 	"\x03Lag\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x19\n" +
@@ -1807,7 +2027,24 @@ const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"\aremoved\x18\b \x01(\x03R\aremoved\x12\x16\n" +
 	"\x06hidden\x18\t \x01(\bR\x06hidden\x12>\n" +
 	"\aretries\x18\n" +
-	" \x01(\v2$.tandem.configsync.v1.WaitingRetriesR\aretries\"\xce\x02\n" +
+	" \x01(\v2$.tandem.configsync.v1.WaitingRetriesR\aretries\x121\n" +
+	"\x04lite\x18\v \x01(\v2\x1d.tandem.configsync.v1.LiteLagR\x04lite\"\xbe\x01\n" +
+	"\aLiteLag\x12\x16\n" +
+	"\x06topics\x18\x01 \x01(\x03R\x06topics\x12\x16\n" +
+	"\x06behind\x18\x02 \x01(\x03R\x06behind\x12E\n" +
+	"\fmost_delayed\x18\x03 \x03(\v2\".tandem.configsync.v1.LiteTopicLagR\vmostDelayed\x12<\n" +
+	"\alargest\x18\x04 \x03(\v2\".tandem.configsync.v1.LiteTopicLagR\alargest\"\xdf\x02\n" +
+	"\fLiteTopicLag\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x1d\n" +
+	"\n" +
+	"max_offset\x18\x03 \x01(\x03R\tmaxOffset\x12\x10\n" +
+	"\x03lag\x18\x04 \x01(\x03R\x03lag\x12?\n" +
+	"\roldest_stored\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\foldestStored\x12 \n" +
+	"\vsubscribers\x18\x06 \x01(\x05R\vsubscribers\x12=\n" +
+	"\x06oldest\x18\a \x01(\v2%.tandem.configsync.v1.MessageProgressR\x06oldest\x123\n" +
+	"\astalled\x18\b \x01(\v2\x19.google.protobuf.DurationR\astalled\x12\x1b\n" +
+	"\tin_flight\x18\t \x01(\x05R\binFlight\"\xce\x02\n" +
 	"\x0eWaitingRetries\x12\x1a\n" +
 	"\bmessages\x18\x01 \x01(\x03R\bmessages\x125\n" +
 	"\bnext_due\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\anextDue\x12*\n" +
@@ -1865,7 +2102,7 @@ func file_tandem_configsync_v1_offset_service_proto_rawDescGZIP() []byte {
 	return file_tandem_configsync_v1_offset_service_proto_rawDescData
 }
 
-var file_tandem_configsync_v1_offset_service_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_tandem_configsync_v1_offset_service_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_tandem_configsync_v1_offset_service_proto_goTypes = []any{
 	(*ConsumerOffset)(nil),        // 0: tandem.configsync.v1.ConsumerOffset
 	(*CommitRequest)(nil),         // 1: tandem.configsync.v1.CommitRequest
@@ -1885,16 +2122,20 @@ var file_tandem_configsync_v1_offset_service_proto_goTypes = []any{
 	(*RemoveOffsetsResponse)(nil), // 15: tandem.configsync.v1.RemoveOffsetsResponse
 	(*ListLagRequest)(nil),        // 16: tandem.configsync.v1.ListLagRequest
 	(*Lag)(nil),                   // 17: tandem.configsync.v1.Lag
-	(*WaitingRetries)(nil),        // 18: tandem.configsync.v1.WaitingRetries
-	(*ListLagResponse)(nil),       // 19: tandem.configsync.v1.ListLagResponse
-	(*DelayOffset)(nil),           // 20: tandem.configsync.v1.DelayOffset
-	(*CommitDelayRequest)(nil),    // 21: tandem.configsync.v1.CommitDelayRequest
-	(*CommitDelayResponse)(nil),   // 22: tandem.configsync.v1.CommitDelayResponse
-	(*QueryDelayRequest)(nil),     // 23: tandem.configsync.v1.QueryDelayRequest
-	(*QueryDelayResponse)(nil),    // 24: tandem.configsync.v1.QueryDelayResponse
-	(*ResetDelayRequest)(nil),     // 25: tandem.configsync.v1.ResetDelayRequest
-	(*ResetDelayResponse)(nil),    // 26: tandem.configsync.v1.ResetDelayResponse
-	(*timestamppb.Timestamp)(nil), // 27: google.protobuf.Timestamp
+	(*LiteLag)(nil),               // 18: tandem.configsync.v1.LiteLag
+	(*LiteTopicLag)(nil),          // 19: tandem.configsync.v1.LiteTopicLag
+	(*WaitingRetries)(nil),        // 20: tandem.configsync.v1.WaitingRetries
+	(*ListLagResponse)(nil),       // 21: tandem.configsync.v1.ListLagResponse
+	(*DelayOffset)(nil),           // 22: tandem.configsync.v1.DelayOffset
+	(*CommitDelayRequest)(nil),    // 23: tandem.configsync.v1.CommitDelayRequest
+	(*CommitDelayResponse)(nil),   // 24: tandem.configsync.v1.CommitDelayResponse
+	(*QueryDelayRequest)(nil),     // 25: tandem.configsync.v1.QueryDelayRequest
+	(*QueryDelayResponse)(nil),    // 26: tandem.configsync.v1.QueryDelayResponse
+	(*ResetDelayRequest)(nil),     // 27: tandem.configsync.v1.ResetDelayRequest
+	(*ResetDelayResponse)(nil),    // 28: tandem.configsync.v1.ResetDelayResponse
+	(*timestamppb.Timestamp)(nil), // 29: google.protobuf.Timestamp
+	(*MessageProgress)(nil),       // 30: tandem.configsync.v1.MessageProgress
+	(*durationpb.Duration)(nil),   // 31: google.protobuf.Duration
 }
 var file_tandem_configsync_v1_offset_service_proto_depIdxs = []int32{
 	0,  // 0: tandem.configsync.v1.CommitRequest.offset:type_name -> tandem.configsync.v1.ConsumerOffset
@@ -1904,40 +2145,46 @@ var file_tandem_configsync_v1_offset_service_proto_depIdxs = []int32{
 	0,  // 4: tandem.configsync.v1.CommitFailure.offset:type_name -> tandem.configsync.v1.ConsumerOffset
 	10, // 5: tandem.configsync.v1.QueryResponse.offsets:type_name -> tandem.configsync.v1.QueryOffset
 	10, // 6: tandem.configsync.v1.QueryResponse.starts:type_name -> tandem.configsync.v1.QueryOffset
-	27, // 7: tandem.configsync.v1.ResetRequest.time:type_name -> google.protobuf.Timestamp
+	29, // 7: tandem.configsync.v1.ResetRequest.time:type_name -> google.protobuf.Timestamp
 	13, // 8: tandem.configsync.v1.ResetResponse.offsets:type_name -> tandem.configsync.v1.ResetOffset
-	18, // 9: tandem.configsync.v1.Lag.retries:type_name -> tandem.configsync.v1.WaitingRetries
-	27, // 10: tandem.configsync.v1.WaitingRetries.next_due:type_name -> google.protobuf.Timestamp
-	27, // 11: tandem.configsync.v1.WaitingRetries.oldest_stored:type_name -> google.protobuf.Timestamp
-	27, // 12: tandem.configsync.v1.WaitingRetries.oldest_due:type_name -> google.protobuf.Timestamp
-	17, // 13: tandem.configsync.v1.ListLagResponse.lags:type_name -> tandem.configsync.v1.Lag
-	20, // 14: tandem.configsync.v1.CommitDelayRequest.offsets:type_name -> tandem.configsync.v1.DelayOffset
-	20, // 15: tandem.configsync.v1.QueryDelayResponse.offsets:type_name -> tandem.configsync.v1.DelayOffset
-	1,  // 16: tandem.configsync.v1.OffsetService.Commit:input_type -> tandem.configsync.v1.CommitRequest
-	3,  // 17: tandem.configsync.v1.OffsetService.CommitBatch:input_type -> tandem.configsync.v1.CommitBatchRequest
-	5,  // 18: tandem.configsync.v1.OffsetService.CommitStream:input_type -> tandem.configsync.v1.CommitStreamRequest
-	8,  // 19: tandem.configsync.v1.OffsetService.Query:input_type -> tandem.configsync.v1.QueryRequest
-	11, // 20: tandem.configsync.v1.OffsetService.Reset:input_type -> tandem.configsync.v1.ResetRequest
-	14, // 21: tandem.configsync.v1.OffsetService.RemoveOffsets:input_type -> tandem.configsync.v1.RemoveOffsetsRequest
-	16, // 22: tandem.configsync.v1.OffsetService.ListLag:input_type -> tandem.configsync.v1.ListLagRequest
-	21, // 23: tandem.configsync.v1.OffsetService.CommitDelay:input_type -> tandem.configsync.v1.CommitDelayRequest
-	23, // 24: tandem.configsync.v1.OffsetService.QueryDelay:input_type -> tandem.configsync.v1.QueryDelayRequest
-	25, // 25: tandem.configsync.v1.OffsetService.ResetDelay:input_type -> tandem.configsync.v1.ResetDelayRequest
-	2,  // 26: tandem.configsync.v1.OffsetService.Commit:output_type -> tandem.configsync.v1.CommitResponse
-	4,  // 27: tandem.configsync.v1.OffsetService.CommitBatch:output_type -> tandem.configsync.v1.CommitBatchResponse
-	6,  // 28: tandem.configsync.v1.OffsetService.CommitStream:output_type -> tandem.configsync.v1.CommitStreamResponse
-	9,  // 29: tandem.configsync.v1.OffsetService.Query:output_type -> tandem.configsync.v1.QueryResponse
-	12, // 30: tandem.configsync.v1.OffsetService.Reset:output_type -> tandem.configsync.v1.ResetResponse
-	15, // 31: tandem.configsync.v1.OffsetService.RemoveOffsets:output_type -> tandem.configsync.v1.RemoveOffsetsResponse
-	19, // 32: tandem.configsync.v1.OffsetService.ListLag:output_type -> tandem.configsync.v1.ListLagResponse
-	22, // 33: tandem.configsync.v1.OffsetService.CommitDelay:output_type -> tandem.configsync.v1.CommitDelayResponse
-	24, // 34: tandem.configsync.v1.OffsetService.QueryDelay:output_type -> tandem.configsync.v1.QueryDelayResponse
-	26, // 35: tandem.configsync.v1.OffsetService.ResetDelay:output_type -> tandem.configsync.v1.ResetDelayResponse
-	26, // [26:36] is the sub-list for method output_type
-	16, // [16:26] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	20, // 9: tandem.configsync.v1.Lag.retries:type_name -> tandem.configsync.v1.WaitingRetries
+	18, // 10: tandem.configsync.v1.Lag.lite:type_name -> tandem.configsync.v1.LiteLag
+	19, // 11: tandem.configsync.v1.LiteLag.most_delayed:type_name -> tandem.configsync.v1.LiteTopicLag
+	19, // 12: tandem.configsync.v1.LiteLag.largest:type_name -> tandem.configsync.v1.LiteTopicLag
+	29, // 13: tandem.configsync.v1.LiteTopicLag.oldest_stored:type_name -> google.protobuf.Timestamp
+	30, // 14: tandem.configsync.v1.LiteTopicLag.oldest:type_name -> tandem.configsync.v1.MessageProgress
+	31, // 15: tandem.configsync.v1.LiteTopicLag.stalled:type_name -> google.protobuf.Duration
+	29, // 16: tandem.configsync.v1.WaitingRetries.next_due:type_name -> google.protobuf.Timestamp
+	29, // 17: tandem.configsync.v1.WaitingRetries.oldest_stored:type_name -> google.protobuf.Timestamp
+	29, // 18: tandem.configsync.v1.WaitingRetries.oldest_due:type_name -> google.protobuf.Timestamp
+	17, // 19: tandem.configsync.v1.ListLagResponse.lags:type_name -> tandem.configsync.v1.Lag
+	22, // 20: tandem.configsync.v1.CommitDelayRequest.offsets:type_name -> tandem.configsync.v1.DelayOffset
+	22, // 21: tandem.configsync.v1.QueryDelayResponse.offsets:type_name -> tandem.configsync.v1.DelayOffset
+	1,  // 22: tandem.configsync.v1.OffsetService.Commit:input_type -> tandem.configsync.v1.CommitRequest
+	3,  // 23: tandem.configsync.v1.OffsetService.CommitBatch:input_type -> tandem.configsync.v1.CommitBatchRequest
+	5,  // 24: tandem.configsync.v1.OffsetService.CommitStream:input_type -> tandem.configsync.v1.CommitStreamRequest
+	8,  // 25: tandem.configsync.v1.OffsetService.Query:input_type -> tandem.configsync.v1.QueryRequest
+	11, // 26: tandem.configsync.v1.OffsetService.Reset:input_type -> tandem.configsync.v1.ResetRequest
+	14, // 27: tandem.configsync.v1.OffsetService.RemoveOffsets:input_type -> tandem.configsync.v1.RemoveOffsetsRequest
+	16, // 28: tandem.configsync.v1.OffsetService.ListLag:input_type -> tandem.configsync.v1.ListLagRequest
+	23, // 29: tandem.configsync.v1.OffsetService.CommitDelay:input_type -> tandem.configsync.v1.CommitDelayRequest
+	25, // 30: tandem.configsync.v1.OffsetService.QueryDelay:input_type -> tandem.configsync.v1.QueryDelayRequest
+	27, // 31: tandem.configsync.v1.OffsetService.ResetDelay:input_type -> tandem.configsync.v1.ResetDelayRequest
+	2,  // 32: tandem.configsync.v1.OffsetService.Commit:output_type -> tandem.configsync.v1.CommitResponse
+	4,  // 33: tandem.configsync.v1.OffsetService.CommitBatch:output_type -> tandem.configsync.v1.CommitBatchResponse
+	6,  // 34: tandem.configsync.v1.OffsetService.CommitStream:output_type -> tandem.configsync.v1.CommitStreamResponse
+	9,  // 35: tandem.configsync.v1.OffsetService.Query:output_type -> tandem.configsync.v1.QueryResponse
+	12, // 36: tandem.configsync.v1.OffsetService.Reset:output_type -> tandem.configsync.v1.ResetResponse
+	15, // 37: tandem.configsync.v1.OffsetService.RemoveOffsets:output_type -> tandem.configsync.v1.RemoveOffsetsResponse
+	21, // 38: tandem.configsync.v1.OffsetService.ListLag:output_type -> tandem.configsync.v1.ListLagResponse
+	24, // 39: tandem.configsync.v1.OffsetService.CommitDelay:output_type -> tandem.configsync.v1.CommitDelayResponse
+	26, // 40: tandem.configsync.v1.OffsetService.QueryDelay:output_type -> tandem.configsync.v1.QueryDelayResponse
+	28, // 41: tandem.configsync.v1.OffsetService.ResetDelay:output_type -> tandem.configsync.v1.ResetDelayResponse
+	32, // [32:42] is the sub-list for method output_type
+	22, // [22:32] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_offset_service_proto_init() }
@@ -1945,6 +2192,7 @@ func file_tandem_configsync_v1_offset_service_proto_init() {
 	if File_tandem_configsync_v1_offset_service_proto != nil {
 		return
 	}
+	file_tandem_configsync_v1_progress_proto_init()
 	file_tandem_configsync_v1_offset_service_proto_msgTypes[0].OneofWrappers = []any{}
 	file_tandem_configsync_v1_offset_service_proto_msgTypes[8].OneofWrappers = []any{}
 	file_tandem_configsync_v1_offset_service_proto_msgTypes[11].OneofWrappers = []any{
@@ -1959,7 +2207,7 @@ func file_tandem_configsync_v1_offset_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_configsync_v1_offset_service_proto_rawDesc), len(file_tandem_configsync_v1_offset_service_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   27,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
