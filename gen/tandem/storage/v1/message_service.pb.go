@@ -1905,14 +1905,20 @@ func (x *GetByOffsetResponse) GetMessage() *StoredMessage {
 
 type ListQueuesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only this topic; empty: all.
+	// Only this topic; empty: all, except the queues of lite topics (`%LMQ%$parent$name`).
 	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	// Queues at most in one answer; 0: 1,000.
 	PageSize int32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// next_page_token of the answer before.
 	PageToken string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Count only messages that lie wholly below this offset of the log, bytes; 0: all that are readable.
-	BelowOffset   int64 `protobuf:"varint,4,opt,name=below_offset,json=belowOffset,proto3" json:"below_offset,omitempty"`
+	BelowOffset int64 `protobuf:"varint,4,opt,name=below_offset,json=belowOffset,proto3" json:"below_offset,omitempty"`
+	// Without a topic: also list the queues of lite topics, after all others.
+	WithLite bool `protobuf:"varint,5,opt,name=with_lite,json=withLite,proto3" json:"with_lite,omitempty"`
+	// In place of a topic: only the queues of this topic's lite topics.
+	LiteParent string `protobuf:"bytes,6,opt,name=lite_parent,json=liteParent,proto3" json:"lite_parent,omitempty"`
+	// With lite_parent: only queues whose last message was stored before this time, milliseconds since 1970; 0: all.
+	StoredBefore  int64 `protobuf:"varint,7,opt,name=stored_before,json=storedBefore,proto3" json:"stored_before,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1975,14 +1981,38 @@ func (x *ListQueuesRequest) GetBelowOffset() int64 {
 	return 0
 }
 
+func (x *ListQueuesRequest) GetWithLite() bool {
+	if x != nil {
+		return x.WithLite
+	}
+	return false
+}
+
+func (x *ListQueuesRequest) GetLiteParent() string {
+	if x != nil {
+		return x.LiteParent
+	}
+	return ""
+}
+
+func (x *ListQueuesRequest) GetStoredBefore() int64 {
+	if x != nil {
+		return x.StoredBefore
+	}
+	return 0
+}
+
 type Queue struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Topic          string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	QueueId        int32                  `protobuf:"varint,2,opt,name=queue_id,json=queueId,proto3" json:"queue_id,omitempty"`
 	MinQueueOffset int64                  `protobuf:"varint,3,opt,name=min_queue_offset,json=minQueueOffset,proto3" json:"min_queue_offset,omitempty"`
 	MaxQueueOffset int64                  `protobuf:"varint,4,opt,name=max_queue_offset,json=maxQueueOffset,proto3" json:"max_queue_offset,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Of a lite topic: when its last message and its first one were stored, milliseconds since 1970; 0: unknown.
+	LastStoreTimestamp int64 `protobuf:"varint,5,opt,name=last_store_timestamp,json=lastStoreTimestamp,proto3" json:"last_store_timestamp,omitempty"`
+	CreatedTimestamp   int64 `protobuf:"varint,6,opt,name=created_timestamp,json=createdTimestamp,proto3" json:"created_timestamp,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Queue) Reset() {
@@ -2043,10 +2073,27 @@ func (x *Queue) GetMaxQueueOffset() int64 {
 	return 0
 }
 
+func (x *Queue) GetLastStoreTimestamp() int64 {
+	if x != nil {
+		return x.LastStoreTimestamp
+	}
+	return 0
+}
+
+func (x *Queue) GetCreatedTimestamp() int64 {
+	if x != nil {
+		return x.CreatedTimestamp
+	}
+	return 0
+}
+
 type ListQueuesResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Queues        []*Queue               `protobuf:"bytes,1,rep,name=queues,proto3" json:"queues,omitempty"`
 	NextPageToken string                 `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// With lite_parent: how many lite topics that topic has, and how many all topics together may have.
+	LiteCount     int64 `protobuf:"varint,3,opt,name=lite_count,json=liteCount,proto3" json:"lite_count,omitempty"`
+	LiteLimit     int64 `protobuf:"varint,4,opt,name=lite_limit,json=liteLimit,proto3" json:"lite_limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2095,15 +2142,131 @@ func (x *ListQueuesResponse) GetNextPageToken() string {
 	return ""
 }
 
+func (x *ListQueuesResponse) GetLiteCount() int64 {
+	if x != nil {
+		return x.LiteCount
+	}
+	return 0
+}
+
+func (x *ListQueuesResponse) GetLiteLimit() int64 {
+	if x != nil {
+		return x.LiteLimit
+	}
+	return 0
+}
+
+type ExpireLiteQueuesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 4,096 at most, as ListQueues has returned them. A queue stays if its max_queue_offset or last_store_timestamp is
+	// another one by now. Both are 0 for a name that has no queue.
+	Queues []*Queue `protobuf:"bytes,1,rep,name=queues,proto3" json:"queues,omitempty"`
+	// How many records the caller has read of the topic rmq_sys_TANDEM_LITE_EXPIRY, in which this call writes the names.
+	LiteExpiries  int64 `protobuf:"varint,2,opt,name=lite_expiries,json=liteExpiries,proto3" json:"lite_expiries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExpireLiteQueuesRequest) Reset() {
+	*x = ExpireLiteQueuesRequest{}
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExpireLiteQueuesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExpireLiteQueuesRequest) ProtoMessage() {}
+
+func (x *ExpireLiteQueuesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExpireLiteQueuesRequest.ProtoReflect.Descriptor instead.
+func (*ExpireLiteQueuesRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *ExpireLiteQueuesRequest) GetQueues() []*Queue {
+	if x != nil {
+		return x.Queues
+	}
+	return nil
+}
+
+func (x *ExpireLiteQueuesRequest) GetLiteExpiries() int64 {
+	if x != nil {
+		return x.LiteExpiries
+	}
+	return 0
+}
+
+type ExpireLiteQueuesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How many records that topic has now.
+	LiteExpiries  int64 `protobuf:"varint,1,opt,name=lite_expiries,json=liteExpiries,proto3" json:"lite_expiries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExpireLiteQueuesResponse) Reset() {
+	*x = ExpireLiteQueuesResponse{}
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExpireLiteQueuesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExpireLiteQueuesResponse) ProtoMessage() {}
+
+func (x *ExpireLiteQueuesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExpireLiteQueuesResponse.ProtoReflect.Descriptor instead.
+func (*ExpireLiteQueuesResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *ExpireLiteQueuesResponse) GetLiteExpiries() int64 {
+	if x != nil {
+		return x.LiteExpiries
+	}
+	return 0
+}
+
 type WatchQueuesRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Also report the queues of lite topics. A queue that has expired comes with the offsets 0.
+	WithLite      bool `protobuf:"varint,1,opt,name=with_lite,json=withLite,proto3" json:"with_lite,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WatchQueuesRequest) Reset() {
 	*x = WatchQueuesRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[24]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2115,7 +2278,7 @@ func (x *WatchQueuesRequest) String() string {
 func (*WatchQueuesRequest) ProtoMessage() {}
 
 func (x *WatchQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[24]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2128,7 +2291,14 @@ func (x *WatchQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchQueuesRequest.ProtoReflect.Descriptor instead.
 func (*WatchQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{24}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *WatchQueuesRequest) GetWithLite() bool {
+	if x != nil {
+		return x.WithLite
+	}
+	return false
 }
 
 type WatchQueuesResponse struct {
@@ -2138,14 +2308,17 @@ type WatchQueuesResponse struct {
 	// The next answer continues this list.
 	More bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
 	// The last epoch of the log; none of the messages is of a later one. 0: unknown.
-	Epoch         int64 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Epoch int64 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// With with_lite: how many records the topic rmq_sys_TANDEM_LITE_EXPIRY has. They cover each expiry before the
+	// messages of these queues.
+	LiteExpiries  int64 `protobuf:"varint,4,opt,name=lite_expiries,json=liteExpiries,proto3" json:"lite_expiries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WatchQueuesResponse) Reset() {
 	*x = WatchQueuesResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[25]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2157,7 +2330,7 @@ func (x *WatchQueuesResponse) String() string {
 func (*WatchQueuesResponse) ProtoMessage() {}
 
 func (x *WatchQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[25]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2170,7 +2343,7 @@ func (x *WatchQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchQueuesResponse.ProtoReflect.Descriptor instead.
 func (*WatchQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{25}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *WatchQueuesResponse) GetQueues() []*Queue {
@@ -2194,6 +2367,13 @@ func (x *WatchQueuesResponse) GetEpoch() int64 {
 	return 0
 }
 
+func (x *WatchQueuesResponse) GetLiteExpiries() int64 {
+	if x != nil {
+		return x.LiteExpiries
+	}
+	return 0
+}
+
 type SearchOffsetRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Topic   string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
@@ -2206,7 +2386,7 @@ type SearchOffsetRequest struct {
 
 func (x *SearchOffsetRequest) Reset() {
 	*x = SearchOffsetRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[26]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2218,7 +2398,7 @@ func (x *SearchOffsetRequest) String() string {
 func (*SearchOffsetRequest) ProtoMessage() {}
 
 func (x *SearchOffsetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[26]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2231,7 +2411,7 @@ func (x *SearchOffsetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchOffsetRequest.ProtoReflect.Descriptor instead.
 func (*SearchOffsetRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{26}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SearchOffsetRequest) GetTopic() string {
@@ -2268,7 +2448,7 @@ type SearchOffsetResponse struct {
 
 func (x *SearchOffsetResponse) Reset() {
 	*x = SearchOffsetResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[27]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2280,7 +2460,7 @@ func (x *SearchOffsetResponse) String() string {
 func (*SearchOffsetResponse) ProtoMessage() {}
 
 func (x *SearchOffsetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[27]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2293,7 +2473,7 @@ func (x *SearchOffsetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchOffsetResponse.ProtoReflect.Descriptor instead.
 func (*SearchOffsetResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{27}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SearchOffsetResponse) GetQueueOffset() int64 {
@@ -2338,7 +2518,7 @@ type GetByKeyRequest struct {
 
 func (x *GetByKeyRequest) Reset() {
 	*x = GetByKeyRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[28]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2350,7 +2530,7 @@ func (x *GetByKeyRequest) String() string {
 func (*GetByKeyRequest) ProtoMessage() {}
 
 func (x *GetByKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[28]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2363,7 +2543,7 @@ func (x *GetByKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetByKeyRequest.ProtoReflect.Descriptor instead.
 func (*GetByKeyRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{28}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *GetByKeyRequest) GetTopic() string {
@@ -2434,7 +2614,7 @@ type GetByKeyResponse struct {
 
 func (x *GetByKeyResponse) Reset() {
 	*x = GetByKeyResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[29]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2446,7 +2626,7 @@ func (x *GetByKeyResponse) String() string {
 func (*GetByKeyResponse) ProtoMessage() {}
 
 func (x *GetByKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[29]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2459,7 +2639,7 @@ func (x *GetByKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetByKeyResponse.ProtoReflect.Descriptor instead.
 func (*GetByKeyResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{29}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GetByKeyResponse) GetMessages() []*StoredMessage {
@@ -2637,26 +2817,43 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x06offset\x18\x01 \x01(\x03R\x06offset\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x05R\x04size\"Q\n" +
 	"\x13GetByOffsetResponse\x12:\n" +
-	"\amessage\x18\x01 \x01(\v2 .tandem.storage.v1.StoredMessageR\amessage\"\x88\x01\n" +
+	"\amessage\x18\x01 \x01(\v2 .tandem.storage.v1.StoredMessageR\amessage\"\xeb\x01\n" +
 	"\x11ListQueuesRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x03 \x01(\tR\tpageToken\x12!\n" +
-	"\fbelow_offset\x18\x04 \x01(\x03R\vbelowOffset\"\x8c\x01\n" +
+	"\fbelow_offset\x18\x04 \x01(\x03R\vbelowOffset\x12\x1b\n" +
+	"\twith_lite\x18\x05 \x01(\bR\bwithLite\x12\x1f\n" +
+	"\vlite_parent\x18\x06 \x01(\tR\n" +
+	"liteParent\x12#\n" +
+	"\rstored_before\x18\a \x01(\x03R\fstoredBefore\"\xeb\x01\n" +
 	"\x05Queue\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
 	"\bqueue_id\x18\x02 \x01(\x05R\aqueueId\x12(\n" +
 	"\x10min_queue_offset\x18\x03 \x01(\x03R\x0eminQueueOffset\x12(\n" +
-	"\x10max_queue_offset\x18\x04 \x01(\x03R\x0emaxQueueOffset\"n\n" +
+	"\x10max_queue_offset\x18\x04 \x01(\x03R\x0emaxQueueOffset\x120\n" +
+	"\x14last_store_timestamp\x18\x05 \x01(\x03R\x12lastStoreTimestamp\x12+\n" +
+	"\x11created_timestamp\x18\x06 \x01(\x03R\x10createdTimestamp\"\xac\x01\n" +
 	"\x12ListQueuesResponse\x120\n" +
 	"\x06queues\x18\x01 \x03(\v2\x18.tandem.storage.v1.QueueR\x06queues\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x14\n" +
-	"\x12WatchQueuesRequest\"q\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x1d\n" +
+	"\n" +
+	"lite_count\x18\x03 \x01(\x03R\tliteCount\x12\x1d\n" +
+	"\n" +
+	"lite_limit\x18\x04 \x01(\x03R\tliteLimit\"p\n" +
+	"\x17ExpireLiteQueuesRequest\x120\n" +
+	"\x06queues\x18\x01 \x03(\v2\x18.tandem.storage.v1.QueueR\x06queues\x12#\n" +
+	"\rlite_expiries\x18\x02 \x01(\x03R\fliteExpiries\"?\n" +
+	"\x18ExpireLiteQueuesResponse\x12#\n" +
+	"\rlite_expiries\x18\x01 \x01(\x03R\fliteExpiries\"1\n" +
+	"\x12WatchQueuesRequest\x12\x1b\n" +
+	"\twith_lite\x18\x01 \x01(\bR\bwithLite\"\x96\x01\n" +
 	"\x13WatchQueuesResponse\x120\n" +
 	"\x06queues\x18\x01 \x03(\v2\x18.tandem.storage.v1.QueueR\x06queues\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12\x14\n" +
-	"\x05epoch\x18\x03 \x01(\x03R\x05epoch\"o\n" +
+	"\x05epoch\x18\x03 \x01(\x03R\x05epoch\x12#\n" +
+	"\rlite_expiries\x18\x04 \x01(\x03R\fliteExpiries\"o\n" +
 	"\x13SearchOffsetRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
 	"\bqueue_id\x18\x02 \x01(\x05R\aqueueId\x12'\n" +
@@ -2694,7 +2891,7 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x19GET_STATUS_NO_NEW_MESSAGE\x10\x03\x12\x1f\n" +
 	"\x1bGET_STATUS_OFFSET_TOO_SMALL\x10\x04\x12\x1e\n" +
 	"\x1aGET_STATUS_OFFSET_OVERFLOW\x10\x05\x12\x17\n" +
-	"\x13GET_STATUS_NO_QUEUE\x10\x062\xb8\r\n" +
+	"\x13GET_STATUS_NO_QUEUE\x10\x062\xaf\x0e\n" +
 	"\x0eMessageService\x12\x8f\x01\n" +
 	"\x03Put\x12\x1d.tandem.storage.v1.PutRequest\x1a\x1e.tandem.storage.v1.PutResponse\"I\x92\xf5\x18Ehandler: Pub on the topic and its light queues, Create on a new topic\x12h\n" +
 	"\bPutBatch\x12\".tandem.storage.v1.PutBatchRequest\x1a#.tandem.storage.v1.PutBatchResponse\"\x13\x92\xf5\x18\x0fhandler: as Put\x12\x81\x01\n" +
@@ -2709,7 +2906,8 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\bGetHeads\x12\".tandem.storage.v1.GetHeadsRequest\x1a#.tandem.storage.v1.GetHeadsResponse\";\x92\xf5\x187handler: Get on the cluster, or Sub/Get on each message\x12y\n" +
 	"\n" +
 	"ListQueues\x12$.tandem.storage.v1.ListQueuesRequest\x1a%.tandem.storage.v1.ListQueuesResponse\"\x1e\x92\xf5\x18\x1ahandler: See on each topic\x12~\n" +
-	"\vWatchQueues\x12%.tandem.storage.v1.WatchQueuesRequest\x1a&.tandem.storage.v1.WatchQueuesResponse\"\x1e\x92\xf5\x18\x1ahandler: See on each topic0\x01\x12v\n" +
+	"\vWatchQueues\x12%.tandem.storage.v1.WatchQueuesRequest\x1a&.tandem.storage.v1.WatchQueuesResponse\"\x1e\x92\xf5\x18\x1ahandler: See on each topic0\x01\x12u\n" +
+	"\x10ExpireLiteQueues\x12*.tandem.storage.v1.ExpireLiteQueuesRequest\x1a+.tandem.storage.v1.ExpireLiteQueuesResponse\"\b\x92\xf5\x18\x04node\x12v\n" +
 	"\fSearchOffset\x12&.tandem.storage.v1.SearchOffsetRequest\x1a'.tandem.storage.v1.SearchOffsetResponse\"\x15\x92\xf5\x18\x11See Topic:{topic}\x12j\n" +
 	"\n" +
 	"GetTraffic\x12$.tandem.storage.v1.GetTrafficRequest\x1a%.tandem.storage.v1.GetTrafficResponse\"\x0f\x92\xf5\x18\vGet ClusterB=Z;github.com/tandemlog/tandem/gen/tandem/storage/v1;storagev1b\x06proto3"
@@ -2727,70 +2925,72 @@ func file_tandem_storage_v1_message_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_storage_v1_message_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tandem_storage_v1_message_service_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_tandem_storage_v1_message_service_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_tandem_storage_v1_message_service_proto_goTypes = []any{
-	(PutStatus)(0),               // 0: tandem.storage.v1.PutStatus
-	(GetStatus)(0),               // 1: tandem.storage.v1.GetStatus
-	(*Message)(nil),              // 2: tandem.storage.v1.Message
-	(*MessageBatch)(nil),         // 3: tandem.storage.v1.MessageBatch
-	(*Repeat)(nil),               // 4: tandem.storage.v1.Repeat
-	(*PutRequest)(nil),           // 5: tandem.storage.v1.PutRequest
-	(*PutResult)(nil),            // 6: tandem.storage.v1.PutResult
-	(*PutResponse)(nil),          // 7: tandem.storage.v1.PutResponse
-	(*PutBatchRequest)(nil),      // 8: tandem.storage.v1.PutBatchRequest
-	(*PackedMessages)(nil),       // 9: tandem.storage.v1.PackedMessages
-	(*PutBatchResponse)(nil),     // 10: tandem.storage.v1.PutBatchResponse
-	(*PutStreamRequest)(nil),     // 11: tandem.storage.v1.PutStreamRequest
-	(*PutStreamResponse)(nil),    // 12: tandem.storage.v1.PutStreamResponse
-	(*GetRequest)(nil),           // 13: tandem.storage.v1.GetRequest
-	(*GetManyRequest)(nil),       // 14: tandem.storage.v1.GetManyRequest
-	(*GetManyResponse)(nil),      // 15: tandem.storage.v1.GetManyResponse
-	(*StoredMessage)(nil),        // 16: tandem.storage.v1.StoredMessage
-	(*GetResponse)(nil),          // 17: tandem.storage.v1.GetResponse
-	(*SlaveHint)(nil),            // 18: tandem.storage.v1.SlaveHint
-	(*GetStreamRequest)(nil),     // 19: tandem.storage.v1.GetStreamRequest
-	(*GetStreamResponse)(nil),    // 20: tandem.storage.v1.GetStreamResponse
-	(*GetByOffsetRequest)(nil),   // 21: tandem.storage.v1.GetByOffsetRequest
-	(*GetByOffsetResponse)(nil),  // 22: tandem.storage.v1.GetByOffsetResponse
-	(*ListQueuesRequest)(nil),    // 23: tandem.storage.v1.ListQueuesRequest
-	(*Queue)(nil),                // 24: tandem.storage.v1.Queue
-	(*ListQueuesResponse)(nil),   // 25: tandem.storage.v1.ListQueuesResponse
-	(*WatchQueuesRequest)(nil),   // 26: tandem.storage.v1.WatchQueuesRequest
-	(*WatchQueuesResponse)(nil),  // 27: tandem.storage.v1.WatchQueuesResponse
-	(*SearchOffsetRequest)(nil),  // 28: tandem.storage.v1.SearchOffsetRequest
-	(*SearchOffsetResponse)(nil), // 29: tandem.storage.v1.SearchOffsetResponse
-	(*GetByKeyRequest)(nil),      // 30: tandem.storage.v1.GetByKeyRequest
-	(*GetByKeyResponse)(nil),     // 31: tandem.storage.v1.GetByKeyResponse
-	nil,                          // 32: tandem.storage.v1.Message.PropertiesEntry
-	(*durationpb.Duration)(nil),  // 33: google.protobuf.Duration
-	(*FindTopicsRequest)(nil),    // 34: tandem.storage.v1.FindTopicsRequest
-	(*GetHeadsRequest)(nil),      // 35: tandem.storage.v1.GetHeadsRequest
-	(*GetTrafficRequest)(nil),    // 36: tandem.storage.v1.GetTrafficRequest
-	(*FindTopicsResponse)(nil),   // 37: tandem.storage.v1.FindTopicsResponse
-	(*GetHeadsResponse)(nil),     // 38: tandem.storage.v1.GetHeadsResponse
-	(*GetTrafficResponse)(nil),   // 39: tandem.storage.v1.GetTrafficResponse
+	(PutStatus)(0),                   // 0: tandem.storage.v1.PutStatus
+	(GetStatus)(0),                   // 1: tandem.storage.v1.GetStatus
+	(*Message)(nil),                  // 2: tandem.storage.v1.Message
+	(*MessageBatch)(nil),             // 3: tandem.storage.v1.MessageBatch
+	(*Repeat)(nil),                   // 4: tandem.storage.v1.Repeat
+	(*PutRequest)(nil),               // 5: tandem.storage.v1.PutRequest
+	(*PutResult)(nil),                // 6: tandem.storage.v1.PutResult
+	(*PutResponse)(nil),              // 7: tandem.storage.v1.PutResponse
+	(*PutBatchRequest)(nil),          // 8: tandem.storage.v1.PutBatchRequest
+	(*PackedMessages)(nil),           // 9: tandem.storage.v1.PackedMessages
+	(*PutBatchResponse)(nil),         // 10: tandem.storage.v1.PutBatchResponse
+	(*PutStreamRequest)(nil),         // 11: tandem.storage.v1.PutStreamRequest
+	(*PutStreamResponse)(nil),        // 12: tandem.storage.v1.PutStreamResponse
+	(*GetRequest)(nil),               // 13: tandem.storage.v1.GetRequest
+	(*GetManyRequest)(nil),           // 14: tandem.storage.v1.GetManyRequest
+	(*GetManyResponse)(nil),          // 15: tandem.storage.v1.GetManyResponse
+	(*StoredMessage)(nil),            // 16: tandem.storage.v1.StoredMessage
+	(*GetResponse)(nil),              // 17: tandem.storage.v1.GetResponse
+	(*SlaveHint)(nil),                // 18: tandem.storage.v1.SlaveHint
+	(*GetStreamRequest)(nil),         // 19: tandem.storage.v1.GetStreamRequest
+	(*GetStreamResponse)(nil),        // 20: tandem.storage.v1.GetStreamResponse
+	(*GetByOffsetRequest)(nil),       // 21: tandem.storage.v1.GetByOffsetRequest
+	(*GetByOffsetResponse)(nil),      // 22: tandem.storage.v1.GetByOffsetResponse
+	(*ListQueuesRequest)(nil),        // 23: tandem.storage.v1.ListQueuesRequest
+	(*Queue)(nil),                    // 24: tandem.storage.v1.Queue
+	(*ListQueuesResponse)(nil),       // 25: tandem.storage.v1.ListQueuesResponse
+	(*ExpireLiteQueuesRequest)(nil),  // 26: tandem.storage.v1.ExpireLiteQueuesRequest
+	(*ExpireLiteQueuesResponse)(nil), // 27: tandem.storage.v1.ExpireLiteQueuesResponse
+	(*WatchQueuesRequest)(nil),       // 28: tandem.storage.v1.WatchQueuesRequest
+	(*WatchQueuesResponse)(nil),      // 29: tandem.storage.v1.WatchQueuesResponse
+	(*SearchOffsetRequest)(nil),      // 30: tandem.storage.v1.SearchOffsetRequest
+	(*SearchOffsetResponse)(nil),     // 31: tandem.storage.v1.SearchOffsetResponse
+	(*GetByKeyRequest)(nil),          // 32: tandem.storage.v1.GetByKeyRequest
+	(*GetByKeyResponse)(nil),         // 33: tandem.storage.v1.GetByKeyResponse
+	nil,                              // 34: tandem.storage.v1.Message.PropertiesEntry
+	(*durationpb.Duration)(nil),      // 35: google.protobuf.Duration
+	(*FindTopicsRequest)(nil),        // 36: tandem.storage.v1.FindTopicsRequest
+	(*GetHeadsRequest)(nil),          // 37: tandem.storage.v1.GetHeadsRequest
+	(*GetTrafficRequest)(nil),        // 38: tandem.storage.v1.GetTrafficRequest
+	(*FindTopicsResponse)(nil),       // 39: tandem.storage.v1.FindTopicsResponse
+	(*GetHeadsResponse)(nil),         // 40: tandem.storage.v1.GetHeadsResponse
+	(*GetTrafficResponse)(nil),       // 41: tandem.storage.v1.GetTrafficResponse
 }
 var file_tandem_storage_v1_message_service_proto_depIdxs = []int32{
-	32, // 0: tandem.storage.v1.Message.properties:type_name -> tandem.storage.v1.Message.PropertiesEntry
+	34, // 0: tandem.storage.v1.Message.properties:type_name -> tandem.storage.v1.Message.PropertiesEntry
 	4,  // 1: tandem.storage.v1.Message.repeat:type_name -> tandem.storage.v1.Repeat
 	3,  // 2: tandem.storage.v1.Message.batch:type_name -> tandem.storage.v1.MessageBatch
 	2,  // 3: tandem.storage.v1.MessageBatch.messages:type_name -> tandem.storage.v1.Message
 	2,  // 4: tandem.storage.v1.PutRequest.message:type_name -> tandem.storage.v1.Message
-	33, // 5: tandem.storage.v1.PutRequest.timeout:type_name -> google.protobuf.Duration
+	35, // 5: tandem.storage.v1.PutRequest.timeout:type_name -> google.protobuf.Duration
 	0,  // 6: tandem.storage.v1.PutResult.status:type_name -> tandem.storage.v1.PutStatus
 	10, // 7: tandem.storage.v1.PutResult.batch:type_name -> tandem.storage.v1.PutBatchResponse
 	6,  // 8: tandem.storage.v1.PutResponse.result:type_name -> tandem.storage.v1.PutResult
 	2,  // 9: tandem.storage.v1.PutBatchRequest.messages:type_name -> tandem.storage.v1.Message
-	33, // 10: tandem.storage.v1.PutBatchRequest.timeout:type_name -> google.protobuf.Duration
+	35, // 10: tandem.storage.v1.PutBatchRequest.timeout:type_name -> google.protobuf.Duration
 	9,  // 11: tandem.storage.v1.PutBatchRequest.packed:type_name -> tandem.storage.v1.PackedMessages
 	2,  // 12: tandem.storage.v1.PackedMessages.common:type_name -> tandem.storage.v1.Message
 	6,  // 13: tandem.storage.v1.PutBatchResponse.results:type_name -> tandem.storage.v1.PutResult
 	2,  // 14: tandem.storage.v1.PutStreamRequest.messages:type_name -> tandem.storage.v1.Message
-	33, // 15: tandem.storage.v1.PutStreamRequest.timeout:type_name -> google.protobuf.Duration
-	33, // 16: tandem.storage.v1.PutStreamRequest.flush_timeout:type_name -> google.protobuf.Duration
+	35, // 15: tandem.storage.v1.PutStreamRequest.timeout:type_name -> google.protobuf.Duration
+	35, // 16: tandem.storage.v1.PutStreamRequest.flush_timeout:type_name -> google.protobuf.Duration
 	6,  // 17: tandem.storage.v1.PutStreamResponse.results:type_name -> tandem.storage.v1.PutResult
-	33, // 18: tandem.storage.v1.PutStreamResponse.slave_timeout:type_name -> google.protobuf.Duration
-	33, // 19: tandem.storage.v1.PutStreamResponse.flush_timeout:type_name -> google.protobuf.Duration
+	35, // 18: tandem.storage.v1.PutStreamResponse.slave_timeout:type_name -> google.protobuf.Duration
+	35, // 19: tandem.storage.v1.PutStreamResponse.flush_timeout:type_name -> google.protobuf.Duration
 	13, // 20: tandem.storage.v1.GetManyRequest.reads:type_name -> tandem.storage.v1.GetRequest
 	17, // 21: tandem.storage.v1.GetManyResponse.results:type_name -> tandem.storage.v1.GetResponse
 	2,  // 22: tandem.storage.v1.StoredMessage.message:type_name -> tandem.storage.v1.Message
@@ -2801,41 +3001,44 @@ var file_tandem_storage_v1_message_service_proto_depIdxs = []int32{
 	18, // 27: tandem.storage.v1.GetStreamResponse.slave_hints:type_name -> tandem.storage.v1.SlaveHint
 	16, // 28: tandem.storage.v1.GetByOffsetResponse.message:type_name -> tandem.storage.v1.StoredMessage
 	24, // 29: tandem.storage.v1.ListQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
-	24, // 30: tandem.storage.v1.WatchQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
-	16, // 31: tandem.storage.v1.GetByKeyResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	5,  // 32: tandem.storage.v1.MessageService.Put:input_type -> tandem.storage.v1.PutRequest
-	8,  // 33: tandem.storage.v1.MessageService.PutBatch:input_type -> tandem.storage.v1.PutBatchRequest
-	11, // 34: tandem.storage.v1.MessageService.PutStream:input_type -> tandem.storage.v1.PutStreamRequest
-	13, // 35: tandem.storage.v1.MessageService.Get:input_type -> tandem.storage.v1.GetRequest
-	14, // 36: tandem.storage.v1.MessageService.GetMany:input_type -> tandem.storage.v1.GetManyRequest
-	19, // 37: tandem.storage.v1.MessageService.GetStream:input_type -> tandem.storage.v1.GetStreamRequest
-	21, // 38: tandem.storage.v1.MessageService.GetByOffset:input_type -> tandem.storage.v1.GetByOffsetRequest
-	30, // 39: tandem.storage.v1.MessageService.GetByKey:input_type -> tandem.storage.v1.GetByKeyRequest
-	34, // 40: tandem.storage.v1.MessageService.FindTopics:input_type -> tandem.storage.v1.FindTopicsRequest
-	35, // 41: tandem.storage.v1.MessageService.GetHeads:input_type -> tandem.storage.v1.GetHeadsRequest
-	23, // 42: tandem.storage.v1.MessageService.ListQueues:input_type -> tandem.storage.v1.ListQueuesRequest
-	26, // 43: tandem.storage.v1.MessageService.WatchQueues:input_type -> tandem.storage.v1.WatchQueuesRequest
-	28, // 44: tandem.storage.v1.MessageService.SearchOffset:input_type -> tandem.storage.v1.SearchOffsetRequest
-	36, // 45: tandem.storage.v1.MessageService.GetTraffic:input_type -> tandem.storage.v1.GetTrafficRequest
-	7,  // 46: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
-	10, // 47: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
-	12, // 48: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
-	17, // 49: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
-	15, // 50: tandem.storage.v1.MessageService.GetMany:output_type -> tandem.storage.v1.GetManyResponse
-	20, // 51: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
-	22, // 52: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
-	31, // 53: tandem.storage.v1.MessageService.GetByKey:output_type -> tandem.storage.v1.GetByKeyResponse
-	37, // 54: tandem.storage.v1.MessageService.FindTopics:output_type -> tandem.storage.v1.FindTopicsResponse
-	38, // 55: tandem.storage.v1.MessageService.GetHeads:output_type -> tandem.storage.v1.GetHeadsResponse
-	25, // 56: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
-	27, // 57: tandem.storage.v1.MessageService.WatchQueues:output_type -> tandem.storage.v1.WatchQueuesResponse
-	29, // 58: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
-	39, // 59: tandem.storage.v1.MessageService.GetTraffic:output_type -> tandem.storage.v1.GetTrafficResponse
-	46, // [46:60] is the sub-list for method output_type
-	32, // [32:46] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	24, // 30: tandem.storage.v1.ExpireLiteQueuesRequest.queues:type_name -> tandem.storage.v1.Queue
+	24, // 31: tandem.storage.v1.WatchQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
+	16, // 32: tandem.storage.v1.GetByKeyResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	5,  // 33: tandem.storage.v1.MessageService.Put:input_type -> tandem.storage.v1.PutRequest
+	8,  // 34: tandem.storage.v1.MessageService.PutBatch:input_type -> tandem.storage.v1.PutBatchRequest
+	11, // 35: tandem.storage.v1.MessageService.PutStream:input_type -> tandem.storage.v1.PutStreamRequest
+	13, // 36: tandem.storage.v1.MessageService.Get:input_type -> tandem.storage.v1.GetRequest
+	14, // 37: tandem.storage.v1.MessageService.GetMany:input_type -> tandem.storage.v1.GetManyRequest
+	19, // 38: tandem.storage.v1.MessageService.GetStream:input_type -> tandem.storage.v1.GetStreamRequest
+	21, // 39: tandem.storage.v1.MessageService.GetByOffset:input_type -> tandem.storage.v1.GetByOffsetRequest
+	32, // 40: tandem.storage.v1.MessageService.GetByKey:input_type -> tandem.storage.v1.GetByKeyRequest
+	36, // 41: tandem.storage.v1.MessageService.FindTopics:input_type -> tandem.storage.v1.FindTopicsRequest
+	37, // 42: tandem.storage.v1.MessageService.GetHeads:input_type -> tandem.storage.v1.GetHeadsRequest
+	23, // 43: tandem.storage.v1.MessageService.ListQueues:input_type -> tandem.storage.v1.ListQueuesRequest
+	28, // 44: tandem.storage.v1.MessageService.WatchQueues:input_type -> tandem.storage.v1.WatchQueuesRequest
+	26, // 45: tandem.storage.v1.MessageService.ExpireLiteQueues:input_type -> tandem.storage.v1.ExpireLiteQueuesRequest
+	30, // 46: tandem.storage.v1.MessageService.SearchOffset:input_type -> tandem.storage.v1.SearchOffsetRequest
+	38, // 47: tandem.storage.v1.MessageService.GetTraffic:input_type -> tandem.storage.v1.GetTrafficRequest
+	7,  // 48: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
+	10, // 49: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
+	12, // 50: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
+	17, // 51: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
+	15, // 52: tandem.storage.v1.MessageService.GetMany:output_type -> tandem.storage.v1.GetManyResponse
+	20, // 53: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
+	22, // 54: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
+	33, // 55: tandem.storage.v1.MessageService.GetByKey:output_type -> tandem.storage.v1.GetByKeyResponse
+	39, // 56: tandem.storage.v1.MessageService.FindTopics:output_type -> tandem.storage.v1.FindTopicsResponse
+	40, // 57: tandem.storage.v1.MessageService.GetHeads:output_type -> tandem.storage.v1.GetHeadsResponse
+	25, // 58: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
+	29, // 59: tandem.storage.v1.MessageService.WatchQueues:output_type -> tandem.storage.v1.WatchQueuesResponse
+	27, // 60: tandem.storage.v1.MessageService.ExpireLiteQueues:output_type -> tandem.storage.v1.ExpireLiteQueuesResponse
+	31, // 61: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
+	41, // 62: tandem.storage.v1.MessageService.GetTraffic:output_type -> tandem.storage.v1.GetTrafficResponse
+	48, // [48:63] is the sub-list for method output_type
+	33, // [33:48] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_message_service_proto_init() }
@@ -2856,7 +3059,7 @@ func file_tandem_storage_v1_message_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_storage_v1_message_service_proto_rawDesc), len(file_tandem_storage_v1_message_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   31,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -19,20 +19,21 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	MessageService_Put_FullMethodName          = "/tandem.storage.v1.MessageService/Put"
-	MessageService_PutBatch_FullMethodName     = "/tandem.storage.v1.MessageService/PutBatch"
-	MessageService_PutStream_FullMethodName    = "/tandem.storage.v1.MessageService/PutStream"
-	MessageService_Get_FullMethodName          = "/tandem.storage.v1.MessageService/Get"
-	MessageService_GetMany_FullMethodName      = "/tandem.storage.v1.MessageService/GetMany"
-	MessageService_GetStream_FullMethodName    = "/tandem.storage.v1.MessageService/GetStream"
-	MessageService_GetByOffset_FullMethodName  = "/tandem.storage.v1.MessageService/GetByOffset"
-	MessageService_GetByKey_FullMethodName     = "/tandem.storage.v1.MessageService/GetByKey"
-	MessageService_FindTopics_FullMethodName   = "/tandem.storage.v1.MessageService/FindTopics"
-	MessageService_GetHeads_FullMethodName     = "/tandem.storage.v1.MessageService/GetHeads"
-	MessageService_ListQueues_FullMethodName   = "/tandem.storage.v1.MessageService/ListQueues"
-	MessageService_WatchQueues_FullMethodName  = "/tandem.storage.v1.MessageService/WatchQueues"
-	MessageService_SearchOffset_FullMethodName = "/tandem.storage.v1.MessageService/SearchOffset"
-	MessageService_GetTraffic_FullMethodName   = "/tandem.storage.v1.MessageService/GetTraffic"
+	MessageService_Put_FullMethodName              = "/tandem.storage.v1.MessageService/Put"
+	MessageService_PutBatch_FullMethodName         = "/tandem.storage.v1.MessageService/PutBatch"
+	MessageService_PutStream_FullMethodName        = "/tandem.storage.v1.MessageService/PutStream"
+	MessageService_Get_FullMethodName              = "/tandem.storage.v1.MessageService/Get"
+	MessageService_GetMany_FullMethodName          = "/tandem.storage.v1.MessageService/GetMany"
+	MessageService_GetStream_FullMethodName        = "/tandem.storage.v1.MessageService/GetStream"
+	MessageService_GetByOffset_FullMethodName      = "/tandem.storage.v1.MessageService/GetByOffset"
+	MessageService_GetByKey_FullMethodName         = "/tandem.storage.v1.MessageService/GetByKey"
+	MessageService_FindTopics_FullMethodName       = "/tandem.storage.v1.MessageService/FindTopics"
+	MessageService_GetHeads_FullMethodName         = "/tandem.storage.v1.MessageService/GetHeads"
+	MessageService_ListQueues_FullMethodName       = "/tandem.storage.v1.MessageService/ListQueues"
+	MessageService_WatchQueues_FullMethodName      = "/tandem.storage.v1.MessageService/WatchQueues"
+	MessageService_ExpireLiteQueues_FullMethodName = "/tandem.storage.v1.MessageService/ExpireLiteQueues"
+	MessageService_SearchOffset_FullMethodName     = "/tandem.storage.v1.MessageService/SearchOffset"
+	MessageService_GetTraffic_FullMethodName       = "/tandem.storage.v1.MessageService/GetTraffic"
 )
 
 // MessageServiceClient is the client API for MessageService service.
@@ -72,6 +73,10 @@ type MessageServiceClient interface {
 	ListQueues(ctx context.Context, in *ListQueuesRequest, opts ...grpc.CallOption) (*ListQueuesResponse, error)
 	// WatchQueues lists all queues, and then those whose first or next queue offset changes, until the caller ends it.
 	WatchQueues(ctx context.Context, in *WatchQueuesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchQueuesResponse], error)
+	// ExpireLiteQueues removes the queues of lite topics on all nodes, by records in the log. Only config sync calls it,
+	// as the offsets in these queues have to go too. ABORTED with LITE_EXPIRIES_DIFFER: the caller has not read all
+	// earlier records.
+	ExpireLiteQueues(ctx context.Context, in *ExpireLiteQueuesRequest, opts ...grpc.CallOption) (*ExpireLiteQueuesResponse, error)
 	// SearchOffset finds the first message of a queue that was stored at or after a time.
 	SearchOffset(ctx context.Context, in *SearchOffsetRequest, opts ...grpc.CallOption) (*SearchOffsetResponse, error)
 	// GetTraffic returns what this node has counted since its start. RESOURCE_EXHAUSTED with TRAFFIC_NOT_COUNTED: more than
@@ -228,6 +233,16 @@ func (c *messageServiceClient) WatchQueues(ctx context.Context, in *WatchQueuesR
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type MessageService_WatchQueuesClient = grpc.ServerStreamingClient[WatchQueuesResponse]
 
+func (c *messageServiceClient) ExpireLiteQueues(ctx context.Context, in *ExpireLiteQueuesRequest, opts ...grpc.CallOption) (*ExpireLiteQueuesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ExpireLiteQueuesResponse)
+	err := c.cc.Invoke(ctx, MessageService_ExpireLiteQueues_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *messageServiceClient) SearchOffset(ctx context.Context, in *SearchOffsetRequest, opts ...grpc.CallOption) (*SearchOffsetResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SearchOffsetResponse)
@@ -285,6 +300,10 @@ type MessageServiceServer interface {
 	ListQueues(context.Context, *ListQueuesRequest) (*ListQueuesResponse, error)
 	// WatchQueues lists all queues, and then those whose first or next queue offset changes, until the caller ends it.
 	WatchQueues(*WatchQueuesRequest, grpc.ServerStreamingServer[WatchQueuesResponse]) error
+	// ExpireLiteQueues removes the queues of lite topics on all nodes, by records in the log. Only config sync calls it,
+	// as the offsets in these queues have to go too. ABORTED with LITE_EXPIRIES_DIFFER: the caller has not read all
+	// earlier records.
+	ExpireLiteQueues(context.Context, *ExpireLiteQueuesRequest) (*ExpireLiteQueuesResponse, error)
 	// SearchOffset finds the first message of a queue that was stored at or after a time.
 	SearchOffset(context.Context, *SearchOffsetRequest) (*SearchOffsetResponse, error)
 	// GetTraffic returns what this node has counted since its start. RESOURCE_EXHAUSTED with TRAFFIC_NOT_COUNTED: more than
@@ -335,6 +354,9 @@ func (UnimplementedMessageServiceServer) ListQueues(context.Context, *ListQueues
 }
 func (UnimplementedMessageServiceServer) WatchQueues(*WatchQueuesRequest, grpc.ServerStreamingServer[WatchQueuesResponse]) error {
 	return status.Error(codes.Unimplemented, "method WatchQueues not implemented")
+}
+func (UnimplementedMessageServiceServer) ExpireLiteQueues(context.Context, *ExpireLiteQueuesRequest) (*ExpireLiteQueuesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ExpireLiteQueues not implemented")
 }
 func (UnimplementedMessageServiceServer) SearchOffset(context.Context, *SearchOffsetRequest) (*SearchOffsetResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SearchOffset not implemented")
@@ -554,6 +576,24 @@ func _MessageService_WatchQueues_Handler(srv interface{}, stream grpc.ServerStre
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type MessageService_WatchQueuesServer = grpc.ServerStreamingServer[WatchQueuesResponse]
 
+func _MessageService_ExpireLiteQueues_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ExpireLiteQueuesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MessageServiceServer).ExpireLiteQueues(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MessageService_ExpireLiteQueues_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MessageServiceServer).ExpireLiteQueues(ctx, req.(*ExpireLiteQueuesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _MessageService_SearchOffset_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(SearchOffsetRequest)
 	if err := dec(in); err != nil {
@@ -632,6 +672,10 @@ var MessageService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListQueues",
 			Handler:    _MessageService_ListQueues_Handler,
+		},
+		{
+			MethodName: "ExpireLiteQueues",
+			Handler:    _MessageService_ExpireLiteQueues_Handler,
 		},
 		{
 			MethodName: "SearchOffset",
