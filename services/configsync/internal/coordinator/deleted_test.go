@@ -55,7 +55,7 @@ func (r *rig) expectNoState() {
 	r.check(len(st.subscriptions)+len(st.losses.all)+len(st.tallies.all)+len(st.startTimes.all) == 0, "%+v", st)
 }
 
-const topicMark = "@CID_RMQ_SYS_TANDEM_DELETED"
+const topicMark, goneMark = "@CID_RMQ_SYS_TANDEM_DELETED", "@CID_RMQ_SYS_TANDEM_GONE"
 
 func TestADeletedTopicLeavesNoOffsetAndNoState(t *testing.T) {
 	simulate(t, func(r *rig) {
@@ -71,7 +71,7 @@ func TestADeletedTopicLeavesNoOffsetAndNoState(t *testing.T) {
 		r.deleteTopic("T")
 		r.restart(r.snapshot())
 		r.clean(time.Minute)
-		r.expectOffsets("%RETRY%G_T"+topicMark, "T2@plain", "T"+topicMark)
+		r.expectOffsets("%RETRY%G_T"+topicMark, "%RETRY%G_T"+goneMark, "T2@plain", "T"+topicMark, "T"+goneMark)
 		r.expectNoState()
 
 		r.setTopic(func(*entry.TopicConfig) {})
@@ -103,7 +103,7 @@ func TestAGroupThatStillReadsADeletedTopicKeepsItsOffsets(t *testing.T) {
 		r.deleteTopic("T")
 		go r.clean(time.Minute)
 		r.expect(&request{Wait: seconds(61)})
-		r.expectOffsets("T"+topicMark, "T@G", "T@beyond")
+		r.expectOffsets("T"+topicMark, "T"+goneMark, "T@G", "T@beyond")
 	})
 }
 
@@ -124,6 +124,20 @@ func TestATopicThatIsCreatedAgainAtOnceKeepsItsOffsets(t *testing.T) {
 		time.AfterFunc(9*time.Second, func() { r.setTopic(func(*entry.TopicConfig) {}) })
 		r.clean(time.Minute)
 		r.expectOffsets("T"+topicMark, "T@G")
+	})
+}
+
+func TestAnEarlierDeletionRemovesNoOffsetsWhenTheTableLacksTheTopic(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 2)
+		r.deleteTopic("T")
+		time.AfterFunc(30*time.Second, func() { r.setTopic(func(*entry.TopicConfig) {}) })
+		r.clean(time.Minute)
+		r.commitOffset("T", "stopped", 2)
+		r.put("T", 0, 1)
+		r.must(r.tables.DeleteTopic(r.t.Context(), "T", registry.Condition{})) // as an import does
+		r.clean(time.Minute)
+		r.expectOffsets("T"+topicMark, "T@stopped")
 	})
 }
 

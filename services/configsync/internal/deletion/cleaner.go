@@ -30,7 +30,7 @@ type Consumers interface {
 	Removed(resets []table.Reset)
 }
 
-// Cleaner removes the offsets in deleted topics while the node leads. A topic's mark stays if the topic had messages,
+// Cleaner removes the offsets in deleted topics while the node leads. A topic's marks stay if the topic had messages,
 // as its queues go on counting. The tables say all that is left to do, so another leader goes on where this one has
 // stopped.
 type Cleaner struct {
@@ -66,8 +66,9 @@ func (c *Cleaner) Run(ctx context.Context) error {
 
 // find notes the deleted topics in which anything has changed.
 func (c *Cleaner) find() {
+	offsets := c.Marks.Tables.Snapshot(entry.ConsumerOffsets)
 	note := func(topic, group string) {
-		if c.Marks.topicMark(topic) == nil {
+		if !offsets.Offsets(topic, goneGroup).Any() {
 			return
 		}
 		if c.deleted == nil {
@@ -78,13 +79,15 @@ func (c *Cleaner) find() {
 		}
 		delete(c.deleted[topic], group)
 	}
-	offsets := c.Marks.Tables.Snapshot(entry.ConsumerOffsets)
-	_, deleted, anew := c.topics.changes(c.Marks.Tables.Snapshot(entry.Topics))
+	topics, deleted, anew := c.topics.changes(c.Marks.Tables.Snapshot(entry.Topics))
 	if anew {
 		c.offsets = follower{}
 	}
 	for _, topic := range deleted { // a second deletion may leave the mark as it is
-		note(topic.Key, markGroup)
+		note(topic.Key, goneGroup)
+	}
+	for topic := range topics {
+		note(topic.Key, goneGroup)
 	}
 	changed, _, _ := c.offsets.changes(offsets)
 	for e := range changed {
@@ -124,13 +127,17 @@ func (c *Cleaner) look(ctx context.Context, now time.Time, topic string) (all []
 			byGroup[group] = append(byGroup[group], resets...)
 		}
 	}
-	hadMessages, unusedSince := len(c.Marks.Starts(topic)) > 0, c.deleted[topic]
-	if len(byGroup) > 1 || hadMessages {
-		delete(byGroup, markGroup)
-	}
-	if len(byGroup) == 0 || c.Marks.topicMark(topic) == nil {
+	ends, gone, unusedSince := byGroup[markGroup], byGroup[goneGroup], c.deleted[topic]
+	delete(byGroup, markGroup)
+	delete(byGroup, goneGroup)
+	switch hadMessages := len(c.Marks.Starts(topic)) > 0; {
+	case len(gone) == 0, len(byGroup) == 0 && hadMessages && c.Marks.isGone(topic):
 		delete(c.deleted, topic)
 		return nil, nil
+	case !c.Marks.isGone(topic): // it has been created again
+		return gone, nil
+	case len(byGroup) == 0:
+		return slices.Concat(gone, ends), nil
 	}
 	for _, group := range slices.Sorted(maps.Keys(byGroup)) {
 		_, known := unusedSince[group]

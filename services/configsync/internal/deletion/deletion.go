@@ -13,6 +13,7 @@ import (
 
 const (
 	markGroup = "CID_RMQ_SYS_TANDEM_DELETED"
+	goneGroup = "CID_RMQ_SYS_TANDEM_GONE"
 	markTopic = rocketmq.SystemPrefix + "TANDEM_DELETED"
 )
 
@@ -75,8 +76,8 @@ func (m *Marks) DeleteTopic(ctx context.Context, name string, c registry.Conditi
 		}
 	}
 	var marks []table.Commit
-	if _, stored := ends[name][0]; m.List != nil && !stored && entry.ValidateTopicName(name) == nil {
-		marks = append(marks, table.Commit{Topic: name, Group: markGroup}) // so that the Cleaner knows of the deletion
+	if m.List != nil && entry.ValidateTopicName(name) == nil {
+		marks = append(marks, table.Commit{Topic: name, Group: goneGroup})
 	}
 	for id, b := range ends[name] {
 		if mark := (table.Commit{Topic: name, Group: markGroup, Queue: id, Offset: b.Max}); mark.Validate() == nil {
@@ -144,23 +145,24 @@ func (m *Marks) Starts(topic string) []entry.QueueOffset {
 	return slices.DeleteFunc(slices.Collect(marks.All()), func(q entry.QueueOffset) bool { return q.Offset <= 0 })
 }
 
-// topicMark returns the mark of a topic that was deleted and not created since, or nil.
-func (m *Marks) topicMark(topic string) *entry.Offsets {
-	if m.Tables.Snapshot(entry.Topics).Topic(topic) != nil {
-		return nil
-	}
-	if mark := m.Tables.Snapshot(entry.ConsumerOffsets).Offsets(topic, markGroup); mark.Any() {
-		return mark
-	}
-	return nil
+// isGone reports whether a topic was deleted and not created since. A topic that the table merely lacks is not gone.
+func (m *Marks) isGone(topic string) bool {
+	return m.Tables.Snapshot(entry.ConsumerOffsets).Offsets(topic, goneGroup).Any() &&
+		m.Tables.Snapshot(entry.Topics).Topic(topic) == nil
 }
 
 // Obsolete reports whether a group's offsets are in a deleted topic. They are not if the group has read messages that
 // came after the deletion, as a storage that does not follow the table of topics takes such messages.
 func (m *Marks) Obsolete(topic string, offsets *entry.Offsets) bool {
-	mark := m.topicMark(topic)
-	if mark == nil || offsets == nil {
-		return mark != nil
+	if m.Tables.Snapshot(entry.Topics).Topic(topic) != nil {
+		return false
+	}
+	mark := m.Tables.Snapshot(entry.ConsumerOffsets).Offsets(topic, markGroup)
+	if !mark.Any() && !m.isGone(topic) { // release 4 sets only the first of these marks
+		return false
+	}
+	if offsets == nil {
+		return true
 	}
 	for at := range offsets.All() {
 		if end, _ := mark.Get(at.Queue); at.Offset > max(end.Offset, 0) {
