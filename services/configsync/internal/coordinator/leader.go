@@ -77,6 +77,7 @@ func (ld *leader) joinSubscription(x saved) {
 		return
 	}
 	defer sub.g.mu.Unlock()
+	sub.copyEnd = max(sub.copyEnd, x.copyEnd)
 	for _, other := range x.queues {
 		sub.queue(other.source, other.id).Join(ld.now(), &other.Queue)
 	}

@@ -52,10 +52,12 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 	// only a silent peer can hide one.
 	s.crashed = !from.last || s.epoch > from.epoch()+1 && !found.allResponded
 	state := s.stateOf(from)
+	s.undoLostCopies(state, shared, role)
 	s.broadcasters.restore(state.broadcasters.all)
 	s.startTimes.join(state.startTimes.all)
 	for _, snapshot := range found.others {
 		other := s.stateOf(snapshot)
+		s.undoLostCopies(other, shared, role)
 		s.startTimes.join(other.startTimes.all)
 		state.join(other, s.hasOffsets)
 	}
@@ -94,6 +96,23 @@ func (s *session) stateOf(from *snapshot) *state {
 		s.file.unreadable(err)
 	}
 	return st
+}
+
+// undoLostCopies takes subscriptions back to their saved offsets if this node's log lacks a retry or dead letter that
+// has finished one of their messages. Held marks guard the offsets, but a snapshot can be newer than the table.
+func (s *session) undoLostCopies(st *state, shared int64, role storage.Role) {
+	for i := range st.subscriptions {
+		x := &st.subscriptions[i]
+		// With elections a quorum has each copy, so the next master has it even if this stand-in does not.
+		if x.copyEnd <= shared && (role.Failover || !s.server.lacksLog(x.copyEnd)) {
+			continue
+		}
+		x.copyEnd = 0
+		for _, q := range x.queues {
+			at, _ := s.offsetIn(groupQueue{x.group, q.source.Topic(x.group, x.topic), q.id})
+			q.Reopen(max(at.Offset, 0))
+		}
+	}
 }
 
 // hasOffsets reports whether a group has an offset in any queue of a topic.

@@ -178,6 +178,9 @@ func (c *cursor) settle(x *configsyncv1.Settlement, replay bool) (ordered bool, 
 	if c.s.lacksCopy(x) {
 		x = &configsyncv1.Settlement{Outcome: configsyncv1.Outcome_OUTCOME_POSTPONED}
 	}
+	if c.sub != nil {
+		c.sub.copyEnd = max(c.sub.copyEnd, x.GetCopyEnd())
+	}
 	if recovering && c.sub != nil {
 		c.sub.recover(q, r, x, replay)
 	}

@@ -18,6 +18,7 @@ import (
 type saved struct {
 	group, topic string
 	callers      []uint64
+	copyEnd      int64
 	queues       []*queue
 	reader       *inflight.Reader // that has read the queues
 }
@@ -27,7 +28,7 @@ func (s saved) append(b []byte, w *inflight.Writer, format byte) []byte {
 	appendQueue := w.AppendFormat1
 	b = groupTopic{s.group, s.topic}.append(b)
 	if format > 3 {
-		b = binary.AppendUvarint(b, uint64(w.Now))
+		b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(w.Now)), uint64(max(s.copyEnd, 0)))
 	}
 	if format > 1 {
 		b, appendQueue = binary.AppendUvarint(b, uint64(len(s.callers))), w.Append
@@ -48,9 +49,12 @@ func (s saved) append(b []byte, w *inflight.Writer, format byte) []byte {
 // appendDropped appends the end of a subscription.
 func appendDropped(b []byte, at groupTopic) []byte { return append(at.append(b), 0) }
 
-// read applies what append wrote from the callers on.
+// read applies what append wrote after the clock.
 func (s *saved) read(format byte) {
 	r := s.reader
+	if format > 3 {
+		s.copyEnd = int64(r.Uvarint(math.MaxInt64))
+	}
 	s.callers = []uint64{unknownCaller}
 	if format > 1 {
 		s.callers = make([]uint64, r.Count())
@@ -205,6 +209,7 @@ func (st *state) join(other *state, known func(group, topic string) bool) {
 }
 
 func (s *saved) join(other saved) {
+	s.copyEnd = max(s.copyEnd, other.copyEnd)
 	for _, q := range other.queues {
 		s.queue(q.source, q.id).Join(1, &q.Queue)
 	}

@@ -39,6 +39,9 @@ type subscription struct {
 	callers callers
 	warned  int64 // no warning about its queues is logged before
 
+	// copyEnd is where the last retry or dead letter that has finished a message ends in the log, bytes.
+	copyEnd int64
+
 	writer       *inflight.Writer // nil: no snapshot has the subscription
 	savedCallers []uint64
 
@@ -71,7 +74,7 @@ func (g *group) subscribe(x saved) (*subscription, error) {
 	if err := s.subscribed.take("subscriptions"); err != nil {
 		return nil, err
 	}
-	sub := &subscription{g: g, queues: x.queues, used: s.now(), attempts: map[uint64]*waiter{}}
+	sub := &subscription{g: g, queues: x.queues, copyEnd: x.copyEnd, used: s.now(), attempts: map[uint64]*waiter{}}
 	g.topics[topic] = sub
 	sub.awaitCallers(x.callers)
 	s.mu.Lock()
@@ -254,7 +257,7 @@ func (sub *subscription) sweep(now int64, out *swept) {
 
 // save adds to a snapshot what has changed in the subscription, or all of it.
 func (sub *subscription) save(now int64, out *swept) {
-	x := saved{group: sub.g.name, topic: sub.topic(), callers: sub.callers.list()}
+	x := saved{group: sub.g.name, topic: sub.topic(), callers: sub.callers.list(), copyEnd: sub.copyEnd}
 	isBase := out.isBase || sub.writer == nil
 	if isBase {
 		sub.writer = new(inflight.Writer)

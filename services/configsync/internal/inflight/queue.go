@@ -186,6 +186,15 @@ func (q *Queue) Truncate(end int64) {
 	q.next = min(q.next, end)
 }
 
+// Reopen forgets the offsets from the first one on that is finished and not below from, before the first call.
+func (q *Queue) Reopen(from int64) {
+	i, _ := q.search(from)
+	for ; i < len(q.open) && q.open[i].offset == from; i++ {
+		from++
+	}
+	q.Truncate(from)
+}
+
 func (q *Queue) search(offset int64) (int, bool) {
 	return slices.BinarySearchFunc(q.open, offset, func(e entry, o int64) int { return cmp.Compare(e.offset, o) })
 }
