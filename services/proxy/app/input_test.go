@@ -77,8 +77,9 @@ func TestBadSends(t *testing.T) {
 			in(time.Hour), with(&props{MessageGroup: new("g")}), with(&props{MessageType: v2.MessageType_TRANSACTION}),
 			with(&props{MessageGroup: new("g"), DeliveryTimestamp: timestamppb.Now()}),
 			user(1, "__SHARDINGKEY", "g"), append(with(nil), in(time.Hour)...),
+			with(&props{LiteTopic: new("l")}), with(&props{Priority: new(int32(0))}),
 		},
-		v2.Code_UNSUPPORTED: {with(&props{LiteTopic: new("l")}), with(&props{MessageType: v2.MessageType_PRIORITY})},
+		v2.Code_UNSUPPORTED: {with(&props{MessageType: v2.MessageType_PRIORITY + 1})},
 		v2.Code_BAD_REQUEST: {
 			with(&props{
 				MessageType: v2.MessageType_TRANSACTION, OrphanedTransactionRecoveryDuration: durationpb.New(2 * time.Hour),

@@ -124,6 +124,7 @@ func (s *Server) send(ctx context.Context, r *request) (answer, error) {
 	if r.err != nil {
 		return answer{}, r.err
 	}
+	dropLiteQueues(messages)
 	if err := cmp.Or(r.needLightQueues(messages), s.core.CheckCopies(ctx, r.who, messages...)); err != nil {
 		return answer{}, err
 	}
@@ -146,11 +147,12 @@ func (s *Server) send(ctx context.Context, r *request) (answer, error) {
 	if refusal != nil && !r.OneWay() && (!r.mayBeOneWay() || !outage(refusal)) {
 		return answer{}, refusal
 	}
-	r.markSentOn(t, b, messages)
-	batch := route.Batch{Messages: messages, Listed: r.isBatch(), Turn: &r.turn}
-	if !batch.Listed {
-		batch.Timed = timed(first)
-		batch.Half = strings.EqualFold(first.Property(record.PropertyTransactionMessage), "true")
+	batch, err := s.batchOf(ctx, r, t, b, messages)
+	if err != nil {
+		return answer{}, err
+	}
+	if share, _ := t.At(b.Broker); batch.HasPriority {
+		queueID = share.PriorityQueue(batch.Priority)
 	}
 	if batch.Half {
 		r.speaksForClient()
@@ -160,6 +162,27 @@ func (s *Server) send(ctx context.Context, r *request) (answer, error) {
 	if id := first.Property(propReplyTo); id != "" && len(id) <= rocketmq.MaxClassicClientID {
 		first.SetProperty(propReplyTo, s.introduce(r, id)) // the reply repeats it
 	}
+	return r.store(ctx, t, b, queueID, batch, refusal)
+}
+
+// batchOf returns the messages of a send as they are stored in a topic.
+func (s *Server) batchOf(
+	ctx context.Context, r *request, t route.Topic, b *broker, messages []node.Message,
+) (route.Batch, error) {
+	r.markSentOn(t, b, messages)
+	batch := route.Batch{Messages: messages, Listed: r.isBatch(), Turn: &r.turn}
+	if first := &messages[0]; !batch.Listed {
+		batch.Timed = timed(first)
+		batch.Half = strings.EqualFold(first.Property(record.PropertyTransactionMessage), "true")
+	}
+	takePriority(t, &batch)
+	return batch, s.enterLiteTopics(ctx, t, messages)
+}
+
+// store puts the batch of a send, and answers. With a refusal from b, only another broker group can take the batch.
+func (r *request) store(
+	ctx context.Context, t route.Topic, b *broker, queueID int32, batch route.Batch, refusal error,
+) (answer, error) {
 	if r.OneWay() {
 		return answer{}, b.putOneWay(ctx, t, queueID, batch, refusal)
 	}
@@ -173,7 +196,7 @@ func (s *Server) send(ctx context.Context, r *request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	return r.sent(b, first.Topic, results)
+	return r.sent(b, batch.Messages[0].Topic, results)
 }
 
 // needsItsQueue reports whether a batch had better fail than go to another broker group.

@@ -9,6 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -158,8 +159,8 @@ func (s *Server) deleteOrder(ctx context.Context, r *request) (answer, error) {
 		return answer{}, nil
 	case err != nil || !t.Ordered():
 		return answer{}, err
-	case t.Type == "FIFO":
-		return answer{}, refuse(systemError, "the topic %s stays ordered, as its type is FIFO", t.Name)
+	case t.Type == rocketmq.TypeFIFO || t.Type == rocketmq.TypeLite:
+		return answer{}, refuse(systemError, "the topic %s stays ordered, as its type is %s", t.Name, t.Type)
 	}
 	return answer{}, r.setOrder(ctx, t, false)
 }

@@ -99,9 +99,13 @@ func (s Subscription) RefuseLite(group *config.Group) error {
 	return nil
 }
 
-// Accepts reports whether a topic takes messages of a type, such as NORMAL.
+// Accepts reports whether a topic takes messages of a type, such as NORMAL. Only a topic of the type LITE has
+// lite topics, even if types are not checked.
 func (c *Core) Accepts(t route.Topic, kind string) bool {
-	return !c.o.CheckTypes || t.Type == route.Mixed || t.Type == kind
+	if t.Type == kind || kind == rocketmq.TypeLite {
+		return t.Type == kind
+	}
+	return !c.o.CheckTypes || t.Type == route.Mixed && kind != rocketmq.TypePriority
 }
 
 // TopicFor returns a topic that takes messages of a type. It refuses only by the current table, not by the cache.
@@ -114,7 +118,8 @@ func (c *Core) TopicFor(ctx context.Context, name, kind string) (route.Topic, er
 		return t, err
 	}
 	return t, ErrType.WithMsg("the topic takes %s messages, not %s; use another topic, or "+
-		"`tandemctl topic update %s --attribute message.type=%[2]s` (MIXED takes all types)", t.Type, kind, name)
+		"`tandemctl topic update %s --attribute message.type=%[2]s` (MIXED takes all types but PRIORITY and LITE)",
+		t.Type, kind, name)
 }
 
 // Readable returns a topic with only the shares that may be read, at least one.

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
@@ -105,6 +106,13 @@ func checkSystemProperties(sys *v2.SystemProperties) error {
 			"the message id %.64q is blank or has the byte 01 or 02; use printable text", id)
 	case hasSeparator(sys.GetBornHost()) || hasSeparator(sys.GetTraceContext()):
 		return refuse(v2.Code_BAD_REQUEST, "the born host or the trace context has the byte 01 or 02; remove it")
+	case sys.GetPriority() < 0:
+		return refuse(v2.Code_BAD_REQUEST, "the priority %d is negative; use 0 or more", sys.GetPriority())
+	}
+	if name := sys.GetLiteTopic(); name != "" {
+		if err := rocketmq.CheckLiteTopic(name); err != nil {
+			return err
+		}
 	}
 	return cmp.Or(checkText(v2.Code_ILLEGAL_MESSAGE_TAG, "tag", tag),
 		checkText(v2.Code_ILLEGAL_MESSAGE_GROUP, "message group", group))
@@ -143,30 +151,53 @@ func checkUserProperties(m *v2.Message) error {
 }
 
 // typeOf derives the type of a message from its properties, as RocketMQ does. A message group beside a delivery time or
-// a transaction only chooses the queue.
+// a transaction only chooses the queue. RocketMQ would silently ignore a priority beside any of these.
 func typeOf(sys *v2.SystemProperties) (v2.MessageType, error) {
+	kind, beside := v2.MessageType_NORMAL, ""
 	switch {
-	case sys.GetMessageType() > v2.MessageType_TRANSACTION || sys.GetLiteTopic() != "" || sys.GetPriority() != 0:
-		return 0, errUnsupported
+	case sys.GetMessageType() > v2.MessageType_PRIORITY:
+		return 0, refuse(v2.Code_UNSUPPORTED, "the message type %d is not known; "+
+			"use NORMAL, FIFO, DELAY, TRANSACTION, PRIORITY or LITE", sys.GetMessageType())
 	case sys.GetMessageType() == v2.MessageType_TRANSACTION:
-		return v2.MessageType_TRANSACTION, nil
+		kind, beside = v2.MessageType_TRANSACTION, "a transaction"
 	case sys.GetDeliveryTimestamp() != nil:
-		return v2.MessageType_DELAY, nil
+		kind, beside = v2.MessageType_DELAY, "a delivery time"
 	case sys.GetMessageGroup() != "":
-		return v2.MessageType_FIFO, nil
+		kind, beside = v2.MessageType_FIFO, "a message group"
 	}
-	return v2.MessageType_NORMAL, nil
+	if sys != nil && sys.Priority != nil { // 0 is a priority
+		if beside != "" {
+			return 0, errExcludes("a priority", beside)
+		}
+		kind, beside = v2.MessageType_PRIORITY, "a priority"
+	}
+	if sys.GetLiteTopic() != "" {
+		if beside != "" {
+			return 0, errExcludes("a lite topic", beside)
+		}
+		kind = v2.MessageType_LITE
+	}
+	return kind, nil
 }
 
-var errUnsupported = refuse(v2.Code_UNSUPPORTED,
-	"lite topics and priorities are not supported; use the type NORMAL, FIFO, DELAY or TRANSACTION")
+func errExcludes(one, other string) error {
+	return refuse(v2.Code_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE,
+		"the message has %s together with %s; leave one of them out", one, other)
+}
 
-// allTypes are the types that the proxy serves, and that every client knows.
-var allTypes = []v2.MessageType{
+// commonTypes are the types that every client knows.
+var commonTypes = []v2.MessageType{
 	v2.MessageType_NORMAL, v2.MessageType_FIFO, v2.MessageType_DELAY, v2.MessageType_TRANSACTION,
 }
 
-// accepted returns the types that a topic takes; none if its own is not served.
+// accepted returns the types that the route of a topic lists; none if its own is not served.
 func (s *Server) accepted(t route.Topic) []v2.MessageType {
-	return slices.DeleteFunc(slices.Clone(allTypes), func(k v2.MessageType) bool { return !s.core.Accepts(t, k.String()) })
+	kinds := slices.Clone(commonTypes)
+	switch t.Type {
+	case rocketmq.TypePriority:
+		kinds = append(kinds, v2.MessageType_PRIORITY)
+	case rocketmq.TypeLite:
+		kinds = append(kinds, v2.MessageType_LITE)
+	}
+	return slices.DeleteFunc(kinds, func(k v2.MessageType) bool { return !s.core.Accepts(t, k.String()) })
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
 // usualProperties is room for the properties of most messages, bytes.
@@ -34,6 +35,16 @@ func incoming(m *v2.Message, from netip.AddrPort, sender string) node.Message {
 	set(propID, sys.GetMessageId())
 	set(propBornHost, sys.GetBornHost())
 	set(propGroup, sys.GetMessageGroup())
+	if name := sys.GetLiteTopic(); name != "" {
+		set(propLiteTopic, name)
+		set(record.PropertyInnerMultiDispatch, rocketmq.LiteQueue(m.GetTopic().GetName(), name))
+	} else {
+		set(record.PropertyInnerMultiDispatch,
+			core.WithoutLiteQueues(m.GetUserProperties()[record.PropertyInnerMultiDispatch]))
+	}
+	if sys.Priority != nil {
+		set(propPriority, strconv.Itoa(int(sys.GetPriority())))
+	}
 	set(propTraceContext, sys.GetTraceContext())
 	set(record.PropertyTags, sys.GetTag())
 	// A space in a key separates two keys, as in RocketMQ.
@@ -62,6 +73,8 @@ func incoming(m *v2.Message, from netip.AddrPort, sender string) node.Message {
 func replaced(name string, sys *v2.SystemProperties) bool {
 	switch name {
 	case propGroup, propTraceContext: // see liftProperties
+		return true
+	case record.PropertyInnerMultiDispatch:
 		return true
 	case propRecovery:
 		return sys.GetMessageType() == v2.MessageType_TRANSACTION && sys.GetOrphanedTransactionRecoveryDuration() != nil

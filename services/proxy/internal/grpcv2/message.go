@@ -28,8 +28,8 @@ const (
 	propBornHost     = "__BORNHOST"
 	propBornAt       = "BORN_TIMESTAMP"
 	propTraceContext = "TRACE_CONTEXT"
-	propLiteTopic    = "__LITE_TOPIC"
-	propPriority     = "_SYS_MSG_PRIORITY_"
+	propLiteTopic    = rocketmq.PropertyLiteTopic
+	propPriority     = rocketmq.PropertyPriority
 	propDeadTopic    = rocketmq.PropertyDeadTopic
 	propDeadID       = "DLQ_ORIGIN_MESSAGE_ID"
 	propTraceParent  = record.PropertyTraceParent // a user property, where OpenTelemetry's instrumentations look for it
@@ -105,6 +105,10 @@ func outgoing(topic *v2.Resource, stored *client.StoredMessage) *v2.Message {
 		sys.MessageType = v2.MessageType_DELAY
 	case props[propGroup] != "":
 		sys.MessageType = v2.MessageType_FIFO
+	case sys.Priority != nil:
+		sys.MessageType = v2.MessageType_PRIORITY
+	case sys.LiteTopic != nil:
+		sys.MessageType = v2.MessageType_LITE
 	}
 	if origin := props[propDeadTopic]; origin != "" {
 		sys.DeadLetterQueue = &v2.DeadLetterQueue{Topic: origin, MessageId: props[propDeadID]}
@@ -161,12 +165,10 @@ func deliveryTime(m *client.Message) *timestamppb.Timestamp {
 	return parseTime(cmp.Or(props[propDeliverAt], props[record.KeptPrefix+propDeliverAt]))
 }
 
-// parsePriority reads the priority of a message that RocketMQ has stored; nil for none.
+// parsePriority reads the priority of a stored message; nil for none.
 func parsePriority(text string) *int32 {
-	if text != "" {
-		if n, err := strconv.ParseInt(text, 10, 32); err == nil && n >= 0 {
-			return new(int32(n))
-		}
+	if n, ok := rocketmq.ParsePriority(text); ok {
+		return new(n)
 	}
 	return nil
 }

@@ -136,7 +136,8 @@ func checkSend(who access.Caller, r *v2.SendMessageRequest) error {
 		return who.Authenticate()
 	}
 	for _, m := range r.GetMessages() {
-		for name := range strings.SplitSeq(m.GetUserProperties()[record.PropertyInnerMultiDispatch], ",") {
+		list := core.WithoutLiteQueues(m.GetUserProperties()[record.PropertyInnerMultiDispatch])
+		for name := range strings.SplitSeq(list, ",") {
 			if name == "" {
 				continue
 			}

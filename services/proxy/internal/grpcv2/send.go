@@ -17,8 +17,8 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// SendMessage stores the messages of a request. Messages with the same message group, or without one, go to one queue,
-// all or none.
+// SendMessage stores the messages of a request. Messages with the same message group, lite topic or priority, or
+// without any, go to one queue, all or none.
 func (s *Server) SendMessage(ctx context.Context, req *v2.SendMessageRequest) (*v2.SendMessageResponse, error) {
 	messages, resp := req.GetMessages(), &v2.SendMessageResponse{}
 	if s.o.Tracer != nil && len(messages) > 0 {
@@ -37,8 +37,9 @@ func (s *Server) SendMessage(ctx context.Context, req *v2.SendMessageRequest) (*
 
 // partKey is what the messages of a part have in common.
 type partKey struct {
-	kind  v2.MessageType
-	group string
+	kind     v2.MessageType
+	group    string // the message group or the lite topic
+	priority int32
 }
 
 // part is the messages of a request that are stored together.
@@ -91,7 +92,10 @@ func bodyBytes(messages []*v2.Message) (n int) {
 func (s *Server) store(
 	ctx context.Context, t route.Topic, p part, messages []*v2.Message, entries []*v2.SendResultEntry,
 ) error {
-	batch := route.Batch{Key: p.group, Timed: p.kind == v2.MessageType_DELAY, Half: p.kind == v2.MessageType_TRANSACTION}
+	batch := route.Batch{
+		Key: p.group, Timed: p.kind == v2.MessageType_DELAY, Half: p.kind == v2.MessageType_TRANSACTION,
+		Priority: p.priority, HasPriority: p.kind == v2.MessageType_PRIORITY,
+	}
 	from, sender := bornHost(ctx), ""
 	if batch.Half {
 		sender = ownID(ctx)
@@ -124,8 +128,8 @@ func waits(kind v2.MessageType) bool {
 	return kind == v2.MessageType_DELAY || kind == v2.MessageType_TRANSACTION
 }
 
-// split checks the messages of a request. Each message group is a part, as it has its own queue, and so is each
-// message that waits.
+// split checks the messages of a request. Each message group, lite topic and priority is a part, as it has its own
+// queue, and so is each message that waits.
 func (s *Server) split(messages []*v2.Message) (parts []part, err error) {
 	if n, most := len(messages), record.MaxBatch(s.o.MaxBody); n == 0 || n > most {
 		return nil, refuse(v2.Code_MESSAGE_CORRUPTED, "the request has %d messages; send 1 to %d", n, most)
@@ -145,7 +149,8 @@ func (s *Server) split(messages []*v2.Message) (parts []part, err error) {
 		case m.GetTopic().GetName() != topic:
 			return nil, refuse(v2.Code_MESSAGE_CORRUPTED, "the messages differ in topic; send them apart")
 		}
-		key := partKey{kind, m.GetSystemProperties().GetMessageGroup()}
+		sys := m.GetSystemProperties()
+		key := partKey{kind, cmp.Or(sys.GetMessageGroup(), sys.GetLiteTopic()), sys.GetPriority()}
 		at, known := places[key]
 		if !known || waits(kind) {
 			at, parts = len(parts), append(parts, part{partKey: key})

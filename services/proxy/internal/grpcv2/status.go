@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -51,6 +52,8 @@ func codeOf(err error) v2.Code {
 		return v2.Code_ILLEGAL_TOPIC
 	case core.ErrGroupName.Reason:
 		return v2.Code_ILLEGAL_CONSUMER_GROUP
+	case rocketmq.ErrLiteTopicName.Reason:
+		return v2.Code_ILLEGAL_LITE_TOPIC
 	case core.ErrFilter.Reason:
 		return v2.Code_ILLEGAL_FILTER_EXPRESSION
 	case core.ErrType.Reason:

@@ -17,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/turn"
 	"github.com/tandemlog/tandem/services/internal/node"
 )
@@ -31,6 +32,9 @@ type Batch struct {
 	Turn *turn.Turn
 	// Key orders the messages with all others of that key; empty: no order.
 	Key string
+	// Priority chooses the queue within a broker group, if the batch has one.
+	Priority    int32
+	HasPriority bool
 	// A Timed message that may be stored is not sent again: at a master of release 3 a recall would miss one copy. A Half
 	// message is, but only to the same broker group, where both copies are one transaction.
 	Timed, Half bool
@@ -61,13 +65,13 @@ func (c *Cluster) Send(ctx context.Context, t Topic, batch Batch) (*Broker, []*c
 			WithRemedy("permit it: `tandemctl topic update %s --perm rw`", t.Name)
 	}
 	if batch.Key != "" {
-		b, queue := nth(t.Shares, keyQueue(batch.Key, queues(t.Shares)))
-		results, err := b.Put(ctx, queue, batch, false)
-		return b, results, err
+		share, queue := nth(t.Shares, keyQueue(batch.Key, queues(t.Shares)))
+		results, err := share.Put(ctx, queue, batch, false)
+		return share.Broker, results, err
 	}
 	round := c.turns[xxhash.Sum64String(t.Name)%uint64(len(c.turns))].Add(1)
 	if len(t.Shares) == 1 {
-		b, queue := nth(t.Shares, int32(round%uint32(queues(t.Shares))))
+		b, queue := batch.inTurn(t.Shares, round)
 		results, err := b.Put(ctx, queue, batch, false)
 		return b, results, err
 	}
@@ -82,7 +86,7 @@ func (c *Cluster) spread(ctx context.Context, t Topic, round uint32, batch Batch
 	batch.Begin()
 	for left := t.Shares; ; {
 		shares := usable(left)
-		b, queue := nth(shares, int32(round%uint32(queues(shares))))
+		b, queue := batch.inTurn(shares, round)
 		results, again, err := b.try(ctx, queue, batch, len(shares) > 1)
 		if !again {
 			return b, results, err
@@ -199,11 +203,25 @@ func queues(shares []Share) (n int32) {
 }
 
 // nth returns one of these queues, counted across the shares.
-func nth(shares []Share, n int32) (*Broker, int32) {
+func nth(shares []Share, n int32) (Share, int32) {
 	for ; n >= shares[0].targets; shares = shares[1:] {
 		n -= shares[0].targets
 	}
-	return shares[0].Broker, n
+	return shares[0], n
+}
+
+// inTurn returns the broker group and the queue of a batch without a key.
+func (batch *Batch) inTurn(shares []Share, round uint32) (*Broker, int32) {
+	share, queue := nth(shares, int32(round%uint32(queues(shares))))
+	if batch.HasPriority {
+		queue = share.PriorityQueue(batch.Priority)
+	}
+	return share.Broker, queue
+}
+
+// PriorityQueue returns the queue for a priority. It goes by the topic's entry, as a wiped broker group stores sends.
+func (s Share) PriorityQueue(priority int32) int32 {
+	return rocketmq.PriorityQueue(priority, min(s.Config.GetWriteQueues(), s.Config.GetReadQueues()))
 }
 
 // keyQueue chooses among n queues as RocketMQ's proxy does, by Guava's consistentHash of Java's hashCode of the key:

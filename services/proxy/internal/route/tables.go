@@ -204,14 +204,10 @@ func (c *Cluster) at(b *Broker, f freshness) freshness {
 }
 
 func typeOf(t *config.Topic) string {
-	switch kind := strings.ToUpper(t.GetAttributes()[typeAttribute]); {
-	case ofGroup(t.GetName()):
+	if ofGroup(t.GetName()) {
 		return Mixed
-	case kind == "" || kind == "UNSPECIFIED":
-		return "NORMAL"
-	default:
-		return kind
 	}
+	return rocketmq.TopicType(t.GetAttributes())
 }
 
 // Group returns the current settings of a consumer group in the first broker group that has it. Where none has, and

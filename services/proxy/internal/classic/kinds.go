@@ -1,0 +1,82 @@
+package classic
+
+import (
+	"bytes"
+	"context"
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// This file has what a send does for lite topics and priorities. Classic producers name both by properties.
+
+// propShardingKey is the message group of a FIFO message.
+const propShardingKey = "__SHARDINGKEY"
+
+// dropLiteQueues takes the queues of lite topics out of the light queues that the producer has named itself.
+func dropLiteQueues(messages []node.Message) {
+	for i := range messages {
+		m := &messages[i]
+		if bytes.Contains(m.Properties, []byte(rocketmq.LiteQueuePrefix)) {
+			list := m.Property(record.PropertyInnerMultiDispatch)
+			replaceProperty(m, record.PropertyInnerMultiDispatch, core.WithoutLiteQueues(list))
+		}
+	}
+}
+
+// replaceProperty is SetProperty that removes the property if the value is empty, and keeps the order of the others.
+func replaceProperty(m *node.Message, name, value string) {
+	props := make([]byte, 0, len(m.Properties)+len(name)+len(value)+2)
+	record.EachProperty(m.Properties, func(n, v []byte) bool {
+		if string(n) != name {
+			props = record.AppendProperty(props, string(n), string(v))
+		}
+		return true
+	})
+	if value != "" {
+		props = record.AppendProperty(props, name, value)
+	}
+	m.Properties = props
+}
+
+// enterLiteTopics names the light queue in each message that has a lite topic. In a topic of another type than LITE,
+// the lite topic is a property like any other.
+func (s *Server) enterLiteTopics(ctx context.Context, t route.Topic, messages []node.Message) error {
+	for i := range messages {
+		m := &messages[i]
+		name := m.Property(rocketmq.PropertyLiteTopic)
+		if name == "" {
+			continue
+		}
+		if t.Type != rocketmq.TypeLite { // the type may just have been changed
+			var err error
+			if t, err = s.core.Current(ctx, m.Topic); err != nil || t.Type != rocketmq.TypeLite {
+				return err
+			}
+		}
+		if err := rocketmq.CheckLiteTopic(name); err != nil {
+			return refuse(messageIllegal, "%v", err)
+		}
+		replaceProperty(m, record.PropertyInnerMultiDispatch, rocketmq.LiteQueue(m.Topic, name))
+	}
+	return nil
+}
+
+// takePriority notes the priority of a single message in its batch. As in RocketMQ, a message that waits or has a
+// message group loses its priority, and a list of messages stays in the producer's queue. So does a message for an
+// ordered topic.
+func takePriority(t route.Topic, batch *route.Batch) {
+	m := &batch.Messages[0]
+	priority, ok := rocketmq.ParsePriority(m.Property(rocketmq.PropertyPriority))
+	switch {
+	case !ok || batch.Listed:
+	case batch.Timed || batch.Half || m.Property(record.PropertyDelay) != "" || m.Property(propShardingKey) != "":
+		replaceProperty(m, rocketmq.PropertyPriority, "")
+	case !t.Ordered() && !strings.HasPrefix(m.Topic, rocketmq.DeadLetterPrefix):
+		batch.HasPriority, batch.Priority = true, priority
+	}
+}
