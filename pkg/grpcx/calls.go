@@ -3,6 +3,7 @@ package grpcx
 import (
 	"context"
 	"maps"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -76,26 +77,39 @@ func (s *Server) trackUnary(ctx context.Context, req any, info *grpc.UnaryServer
 // does not see its context: when the grace is over the stream is ended here, and Recv and Send fail there.
 func (s *Server) trackStream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
 	ctx, cancel := context.WithCancelCause(ss.Context())
-	defer cancel(nil)
-	defer context.AfterFunc(s.draining, func() { cancel(ErrDraining) })()
-
 	s.calls.begin(info.FullMethod)
-	done := make(chan error, 2) // from the handler, and from End
 	t := &trackedStream{
-		ServerStream: ss, ctx: ctx, cancel: cancel, done: done, suspended: make(chan *Suspension), decode: s.decode,
+		ServerStream: ss, info: info, ctx: ctx, cancel: cancel, decode: s.decode,
+		done:         make(chan error, 2), // from the handler, and from End
+		suspended:    make(chan *Suspension),
+		stopDraining: context.AfterFunc(s.draining, func() { cancel(ErrDraining) }),
 	}
 	for handle := func() error { return next(srv, t) }; ; {
 		s.awaitTurn(info.FullMethod)
-		go s.runHandler(t, info, handle)
-		select {
-		case err := <-done:
+		suspension, err := s.attend(t, handle)
+		if suspension == nil {
+			t.finish()
 			return err
-		case <-s.cut:
-			return ToStatus(ErrDraining)
-		case suspension := <-t.suspended:
-			suspension.await(ctx)
-			handle = s.resumption(t, info, suspension)
 		}
+		if stream := s.mayLeave(ctx); stream != nil {
+			s.setAside(t, suspension, stream)
+			runtime.Goexit()
+		}
+		suspension.await(ctx)
+		handle = s.resumption(t, suspension)
+	}
+}
+
+// attend runs a handler until it suspends its call, or the stream has to end with the returned error.
+func (s *Server) attend(t *trackedStream, handle func() error) (*Suspension, error) {
+	go s.runHandler(t, handle)
+	select {
+	case err := <-t.done:
+		return nil, err
+	case <-s.cut:
+		return nil, ToStatus(ErrDraining)
+	case suspension := <-t.suspended:
+		return suspension, nil
 	}
 }
 
@@ -107,10 +121,12 @@ type trackedStream struct {
 	grpc.ServerStream
 	ctx    context.Context //nolint:containedctx // a stream has one
 	cancel context.CancelCauseFunc
-	done   chan<- error
+	info   *grpc.StreamServerInfo
+	done   chan error
 	ended  sync.Once
 	// suspended takes the Suspension of a handler whose goroutine ends.
-	suspended chan *Suspension
+	suspended    chan *Suspension
+	stopDraining func() bool
 
 	decode  *decoder
 	release func() // gives back the memory of the last request; nil: it holds none
@@ -129,6 +145,12 @@ func (t *trackedStream) RecvMsg(request any) error {
 		t.release = func() { stop(); release() }
 	}
 	return err
+}
+
+// finish ends the context of a stream whose status is known.
+func (t *trackedStream) finish() {
+	t.stopDraining()
+	t.cancel(nil)
 }
 
 func (t *trackedStream) Context() context.Context { return t.ctx }

@@ -14,7 +14,7 @@
 // values, by Enter: its call is measured, traced and bounded in memory as a call of the method, but passes no Guard.
 //
 // The calls of ServerOptions.PacedService pass a Pacer, so that other calls are answered in time while clients use all
-// CPU. The handler of a stream can wait without its goroutine, by returning a Suspension.
+// CPU. The handler of a stream can wait without a goroutine, by returning a Suspension.
 //
 // The end of a server:
 //

@@ -2,6 +2,7 @@ package grpcx
 
 import (
 	"context"
+	"errors"
 	"math"
 	"slices"
 	"sync/atomic"
@@ -64,7 +65,7 @@ func (m *memory) bound(d *grpc.ServiceDesc, o *ServerOptions) *grpc.ServiceDesc 
 		method := &bounded.Methods[i]
 		name := "/" + d.ServiceName + "/" + method.MethodName
 		if slices.Contains(o.LargeRequests, name) {
-			method.Handler = m.request(method.Handler)
+			method.Handler = m.request(method.Handler, o.Overloaded)
 		}
 		if slices.Contains(o.LargeReplies, name) {
 			method.Handler = m.reply(method.Handler)
@@ -74,10 +75,13 @@ func (m *memory) bound(d *grpc.ServiceDesc, o *ServerOptions) *grpc.ServiceDesc 
 }
 
 // request waits before the request is read, and holds its size until the call has ended.
-func (m *memory) request(next grpc.MethodHandler) grpc.MethodHandler {
+func (m *memory) request(next grpc.MethodHandler, refused func()) grpc.MethodHandler {
 	return func(srv any, ctx context.Context, dec func(any) error, i grpc.UnaryServerInterceptor) (any, error) {
 		h, err := m.take(ctx, m.requests)
 		if err != nil {
+			if !errors.Is(ctx.Err(), context.Canceled) {
+				refused()
+			}
 			return nil, err
 		}
 		defer h.end()

@@ -98,6 +98,7 @@ func (s *Server) pace(ctx context.Context, method string) error {
 	}
 	deadline, ok := ctx.Deadline()
 	if ok && held > time.Until(deadline) && slices.Contains(s.opts.LargeRequests, method) {
+		s.opts.Overloaded()
 		return ToStatus(ErrOverloaded)
 	}
 	return nil

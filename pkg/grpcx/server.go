@@ -68,6 +68,8 @@ type ServerOptions struct {
 	LargeRequests, LargeReplies []string
 	// PacedService is the full name of the service whose calls pass a Pacer; empty: none do.
 	PacedService string
+	// Overloaded is called when one of LargeRequests is refused for a lack of CPU or memory; may be nil.
+	Overloaded func()
 	// StallTime is how long a slow client's large message may keep other calls waiting for memory; 0: 2 s.
 	StallTime time.Duration
 	// SlowCall is the duration from which a unary call is logged although it succeeded; 0: 1 s, negative: never.
@@ -115,6 +117,9 @@ func (o ServerOptions) orDefault() ServerOptions {
 	o.SlowCall = cmp.Or(o.SlowCall, defaultSlow)
 	o.DrainTimeout = cmp.Or(o.DrainTimeout, defaultDrain)
 	o.MemoryLimit = cmp.Or(o.MemoryLimit, debug.SetMemoryLimit(-1))
+	if o.Overloaded == nil {
+		o.Overloaded = func() {}
+	}
 	return o
 }
 
@@ -132,6 +137,7 @@ type Server struct {
 	other   diverting
 	clients clients
 	pacer   Pacer
+	woken   wokenCalls
 	// resuming is the interceptors that follow trackStream.
 	resuming grpc.StreamServerInterceptor
 	// refused is why the guard has refused services. Serve returns it.

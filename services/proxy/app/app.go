@@ -52,7 +52,7 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 	accounts := followAccounts(c, env, gate.Guard, ln)
 	ready := func(ctx context.Context) error { return cmp.Or(cluster.Ready(ctx), accounts.Ready(ctx)) }
 	var stopping atomic.Bool
-	server, err := newServer(c, env, gate, front.Serve, func(ctx context.Context) error {
+	server, err := newServer(c, env, shared, front.Serve, func(ctx context.Context) error {
 		if stopping.Load() {
 			return grpcx.ErrDraining
 		}
@@ -154,14 +154,15 @@ func (l limitUnsent) Accept() (net.Conn, error) {
 const maxUnsent = 64 << 10
 
 func newServer(
-	c *Config, env *service.Env, guard grpcx.Guard, classic func(net.Conn), ready func(context.Context) error,
+	c *Config, env *service.Env, shared *core.Core, classic func(net.Conn), ready func(context.Context) error,
 ) (*grpcx.Server, error) {
 	return grpcx.NewServer(grpcx.ServerOptions{
 		TLS: c.TLS.TLS(), Permissive: c.AllowPlainText, Log: env.Logger, MaxMessage: c.maxMessage(), Ready: ready,
 		Providers: grpcx.Providers{MeterProvider: env.MeterProvider}, OwnCallTelemetry: true, ProxyProtocol: true,
-		OtherProtocol: classic, WatchLateAnswers: true, MemoryLimit: env.MemoryLimit(), Guard: guard,
+		OtherProtocol: classic, WatchLateAnswers: true, MemoryLimit: env.MemoryLimit(), Guard: shared.Gate,
 		MayTurnAway: true, PacedService: v2.MessagingService_ServiceDesc.ServiceName,
 		LargeRequests: []string{v2.MessagingService_SendMessage_FullMethodName},
+		Overloaded:    func() { shared.Limits.Reach(core.LimitSends) },
 		StallTime:     100 * time.Millisecond, // a client that vanishes within a send must not hold up the others
 		SlowCall:      -1,                     // during a failover every call is slow
 		DrainTimeout:  (env.ActorBudget() - c.DrainDelay) * 3 / 4,

@@ -55,7 +55,7 @@ func TestReceivesThatWaitKeepNoMessagesFromOthers(t *testing.T) {
 	for i := range got {
 		waiting.Go(func() (err error) { got[i], err = r.receive(&request{BatchSize: 1}); return err })
 	}
-	r.awaitGauge("proxy_waiting_memory", func(held float64) bool { return held >= (receives-1)*8<<10 })
+	r.awaitGauge("proxy_waiting_memory", func(held float64) bool { return held >= (receives-1)*4<<10 })
 
 	other := *r
 	other.name = &v2.Resource{Name: r.name.GetName() + "-backlog"}

@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"sync"
 
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -31,7 +32,7 @@ type place struct {
 	client string
 	line   *line         // nil: it is in none
 	behind *list.Element // nil: it is in front
-	wake   chan struct{} // closed when it is taken from behind
+	wake   *grpcx.Wakeup // fired when it is taken from behind
 	// dismissed says that its consumer has left the group.
 	dismissed bool
 }
@@ -58,8 +59,8 @@ func (ls *lines) find(key lineKey) *line {
 }
 
 // enter puts a receive in front if there is room, and reports whether it has. Otherwise, with mayQueue, it puts the
-// receive behind, and returns what is closed when that ends. The channel is nil if no receive of the line is in front.
-func (ls *lines) enter(p *place, key lineKey, mayQueue bool) (front bool, wake <-chan struct{}) {
+// receive behind, and returns what is fired when that ends. The result is nil if no receive of the line is in front.
+func (ls *lines) enter(p *place, key lineKey, mayQueue bool) (front bool, wake *grpcx.Wakeup) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	switch l := ls.find(key); {
@@ -72,7 +73,7 @@ func (ls *lines) enter(p *place, key lineKey, mayQueue bool) (front bool, wake <
 		ls.front++
 		return true, nil
 	case mayQueue && l.front > 0:
-		p.client, p.line, p.behind, p.wake = key.client, l, l.behind.PushBack(p), make(chan struct{})
+		p.client, p.line, p.behind, p.wake = key.client, l, l.behind.PushBack(p), new(grpcx.Wakeup)
 		return false, p.wake
 	}
 	return false, nil
@@ -110,7 +111,7 @@ func (ls *lines) leave(p *place, gotMessages bool) {
 		next.behind = nil
 		l.front++
 		ls.front++
-		close(next.wake)
+		next.wake.Fire()
 	}
 	if l.front == 0 {
 		delete(ls.all, l.key)
@@ -130,7 +131,7 @@ func (ls *lines) dismiss(group, client string) {
 			if e = e.Next(); p.client == client {
 				l.behind.Remove(p.behind)
 				p.line, p.behind, p.dismissed = nil, nil, true
-				close(p.wake)
+				p.wake.Fire()
 			}
 		}
 	}

@@ -6,11 +6,12 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
 const (
-	// ReceiveCost is what a parked receive holds beside its request: gRPC's stream and goroutine, bytes.
-	ReceiveCost = 9 << 10
+	// ReceiveCost is what a parked receive holds beside its request: gRPC's stream and the client's headers, bytes.
+	ReceiveCost = 5000
 	// limitPause is how long a receive is kept at a limit. Push consumers ask again 20 ms after TOO_MANY_REQUESTS.
 	limitPause = time.Second
 	// pollsPerSecond bounds the polls of the receives that have no place in a line.
@@ -36,7 +37,7 @@ type Receiver struct {
 	place
 
 	parked  bool
-	wake    <-chan struct{}
+	wake    *grpcx.Wakeup
 	until   time.Time
 	refusal error // the answer after the pause
 }
@@ -60,8 +61,8 @@ func (c *Core) Dismiss(group, clientID string) { c.lines.dismiss(group, clientID
 // Resumed reports whether the receive has been parked.
 func (r *Receiver) Resumed() bool { return !r.until.IsZero() }
 
-// Pause says for what a parked receive waits: until wake, which may be nil, is closed, or until a time.
-func (r *Receiver) Pause() (wake <-chan struct{}, until time.Time) { return r.wake, r.until }
+// Pause says for what a parked receive waits: until wake, which may be nil, is fired, or until a time.
+func (r *Receiver) Pause() (wake *grpcx.Wakeup, until time.Time) { return r.wake, r.until }
 
 // Crowded returns ErrFull if so many receives are at work, and not parked, that a new one must not begin.
 func (r *Receiver) Crowded() error {
@@ -86,7 +87,7 @@ func (r *Receiver) Receive(ctx context.Context, terms Terms, named string, wait 
 		return Batch{}, r.refusal
 	case r.Resumed() && (dismissed || r.left() == 0):
 		return Batch{}, ErrNoMessage
-	case c.held.Load() >= c.o.MaxHeld:
+	case c.held.Load() >= c.mostHeld():
 		return Batch{}, r.refuse(ctx, LimitSlowConsumers, "slow consumers hold the memory of this proxy; add proxies")
 	}
 	key := lineKey{Subscription: terms.Subscription, client: terms.ClientID}
@@ -108,6 +109,15 @@ func (r *Receiver) Receive(ctx context.Context, terms Terms, named string, wait 
 	batch, err := c.Receive(ctx, terms, named, r.left())
 	c.lines.leave(&r.place, err == nil)
 	return batch, err
+}
+
+// mostHeld returns how many bytes of messages may wait for slow consumers. Half of that room is also the last fifth of
+// the budget of what waits, as all budgets together would otherwise exceed the heap.
+func (c *Core) mostHeld() int64 {
+	if c.Waiting.used.Load() > c.Waiting.most/5*4 {
+		return c.o.MaxHeld / 2
+	}
+	return c.o.MaxHeld
 }
 
 func (r *Receiver) left() time.Duration { return max(time.Until(r.end), 0) }
@@ -145,7 +155,7 @@ func (r *Receiver) refuse(ctx context.Context, at Limit, why string) error {
 }
 
 // park needs the receive's cost to be taken. The pause leaves time for the answer before the deadline of ctx.
-func (r *Receiver) park(ctx context.Context, wake <-chan struct{}, pause time.Duration) error {
+func (r *Receiver) park(ctx context.Context, wake *grpcx.Wakeup, pause time.Duration) error {
 	if deadline, ok := ctx.Deadline(); ok {
 		if last := deadline.Add(-min(answerTime, time.Until(deadline)/4)); last.Before(r.end) {
 			r.end = last
