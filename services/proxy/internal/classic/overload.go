@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
@@ -22,7 +24,8 @@ import (
 const (
 	// framesPerPass is how many frames a connection reads in a row. Their answers can then share a write.
 	framesPerPass = 16
-	// laneBytes bounds the large bodies that are read and stored at a time. More would only wait in memory.
+	// laneBytes bounds the large bodies that are read and stored at a time for a broker group. More would only wait in
+	// memory.
 	laneBytes = 32 << 20
 	// A body keeps others waiting for arrivalTime while it is read, and then for storeTime. One that takes longer has a
 	// slow link, or waits for a master.
@@ -110,7 +113,7 @@ func (c *conn) admitSend(r *request, size int) error {
 		left = 0
 	}
 	if left > 0 && size > piece {
-		r.lane = s.enterLane(min(int64(size), s.laneSize()), left)
+		r.lane = r.sendBroker().enterLane(min(int64(size), s.laneSize()), left)
 		c.backlog.heldBack += time.Since(now)
 		if r.lane == nil && !r.mayBeOneWay() {
 			left = 0
@@ -130,6 +133,7 @@ type sendQueue struct {
 	took   atomic.Int64 // the time of the last one that was stored, ns
 	// storedAt is when that was, and movingSince is the end of the last long time in which none was stored, Unix ns.
 	storedAt, movingSince atomic.Int64
+	lane                  *semaphore.Weighted // bytes of large bodies
 }
 
 // longWait is only a third of the patience, as a send that joins a growing queue waits longer than the last one.
@@ -168,7 +172,24 @@ func (s *Server) meetsFullQueue(r *request) bool {
 	return known && b.queueIsFull()
 }
 
-func (s *Server) laneSize() int64 { return min(laneBytes, s.o.MaxMemory/4) }
+// sendBroker returns the broker group of a send, or the first one if the send is going to fail for naming none.
+func (r *request) sendBroker() *broker {
+	b := r.broker()
+	r.err = nil // the send finds the fault again
+	return b
+}
+
+// makeLanes gives each broker group a lane of its own, so that a slow group delays no other.
+func (s *Server) makeLanes() {
+	for _, b := range s.brokers {
+		b.sends.lane = semaphore.NewWeighted(s.laneSize())
+	}
+}
+
+// laneSize leaves half of the memory of requests outside the lanes.
+func (s *Server) laneSize() int64 {
+	return min(laneBytes, s.o.MaxMemory/int64(max(4, 2*len(s.brokers))))
+}
 
 // lanePlace is the room of a large body. Its methods may be called on nil.
 type lanePlace struct {
@@ -177,13 +198,14 @@ type lanePlace struct {
 }
 
 // enterLane waits for room for a body, and returns nil if there is none in time.
-func (s *Server) enterLane(size int64, patience time.Duration) *lanePlace {
+func (b *broker) enterLane(size int64, patience time.Duration) *lanePlace {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	if s.lane.Acquire(ctx, size) != nil {
+	lane := b.sends.lane
+	if lane.Acquire(ctx, size) != nil {
 		return nil
 	}
-	release := sync.OnceFunc(func() { s.lane.Release(size) })
+	release := sync.OnceFunc(func() { lane.Release(size) })
 	return &lanePlace{release, time.AfterFunc(arrivalTime, release)}
 }
 

@@ -5,8 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/pkg/testkit"
@@ -16,7 +14,19 @@ import (
 
 func overloadServer() *Server {
 	o := Options{MaxMemory: 192 << 20, SendTimeout: 3 * time.Second}
-	return &Server{o: o, core: &core.Core{}, lane: semaphore.NewWeighted(laneBytes)}
+	s := &Server{o: o, core: &core.Core{}}
+	for _, name := range []string{"a", "b"} {
+		s.brokers = append(s.brokers, &broker{s: s, Broker: &route.Broker{Name: name}})
+	}
+	s.makeLanes()
+	return s
+}
+
+// largeSend returns a send for a broker group on a new connection, after its wait for the lane.
+func largeSend(s *Server, group string, size int) (*request, error) {
+	r := sendBornAt(time.Now(), 0)
+	r.conn, r.Fields["n"] = &conn{s: s, backlog: newBacklog()}, group
+	return r, r.conn.admitSend(r, size)
 }
 
 func sendBornAt(born time.Time, flag int32) *request {
@@ -61,8 +71,7 @@ func TestLargeBodiesWaitForTheirTurn(t *testing.T) {
 			s, admitted := overloadServer(), make(chan time.Time, senders)
 			for range senders {
 				go func() {
-					r := sendBornAt(time.Now(), 0)
-					if (&conn{s: s, backlog: newBacklog()}).admitSend(r, size) == nil {
+					if r, err := largeSend(s, "a", size); err == nil {
 						admitted <- time.Now()
 						r.lane.arrived()
 						<-time.After(storing)
@@ -83,6 +92,19 @@ func TestLargeBodiesWaitForTheirTurn(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestLargeBodiesForASlowBrokerGroupDelayNoOther(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		s, began := overloadServer(), time.Now()
+		for _, group := range []string{"a", "b"} {
+			r, err := largeSend(s, group, laneBytes)
+			if err != nil || time.Since(began) > 0 {
+				t.Errorf("the send for %s: %v after %v", group, err, time.Since(began))
+			}
+			defer r.lane.leave()
+		}
+	})
 }
 
 func TestSendsAreRefusedWhileManyWaitLongForTheirStorage(t *testing.T) {

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
-	"golang.org/x/sync/semaphore"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -75,8 +74,7 @@ type Server struct {
 	resumed  atomic.Int64 // bytes of the pulls that run after a wait
 	wakeups  wakeups
 	pacer    grpcx.Pacer
-	lane     *semaphore.Weighted // bytes of large bodies
-	resolved sync.Map            // the host of an advertised address -> netip.Addr
+	resolved sync.Map // the host of an advertised address -> netip.Addr
 
 	sendTimes sendTimes
 	successor atomic.Pointer[map[string]string] // see HandOver
@@ -95,10 +93,11 @@ func New(o Options, c *core.Core) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{o: o, core: c, requests: requests, stopping: make(chan struct{}), conns: map[*conn]bool{}}
-	s.sendTimes.timeout, s.lane = o.SendTimeout, semaphore.NewWeighted(s.laneSize())
+	s.sendTimes.timeout = o.SendTimeout
 	for _, b := range c.Brokers() {
 		s.brokers = append(s.brokers, newBroker(s, b))
 	}
+	s.makeLanes()
 	s.groups, s.clients = newGroups(s.brokers), newClients()
 	set := instrument.New(o.Meter)
 	set.Gauge("proxy.classic.connections", "{connection}", "Connections of classic clients", func() int64 {
