@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 )
 
 // ReceiveWait is the time for which the proxy may keep a receive waiting.
@@ -26,6 +27,8 @@ const (
 	frameData, frameHeaders, frameReset, frameSettings, framePing, frameWindow = 0, 1, 3, 4, 6, 8
 
 	flagEndStream, flagAck, flagEndHeaders = 1, 1, 4
+
+	telemetryStream = 1
 )
 
 var errNoStatus = errors.New("a receive has ended without a status")
@@ -39,8 +42,9 @@ type Receiver struct {
 	Audience         *Audience // its messages have no times
 
 	pipe    *pipe
+	settled sync.Once // begins the receives
 	mu      sync.Mutex
-	streams uint32 // begun so far
+	streams uint32 // of receives, begun so far
 	open    map[uint32]*receive
 }
 
@@ -57,9 +61,7 @@ func (r *Receiver) Run(ctx context.Context, addr string) {
 	r.pipe.queue(func(b []byte) []byte { return append(b, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"...) }, nil)
 	r.write(frameSettings, 0, 0, binary.BigEndian.AppendUint32([]byte{0, initialWindowSize}, window))
 	r.write(frameWindow, 0, 0, binary.BigEndian.AppendUint32(nil, window))
-	for q := range r.Queues {
-		r.begin(q)
-	}
+	r.sendSettings()
 	if err := r.pipe.run(addr, r.read); ctx.Err() == nil {
 		r.Audience.Fail(fmt.Errorf("the connection has ended: %w", err))
 	}
@@ -75,37 +77,85 @@ func (r *Receiver) write(kind, flags byte, stream uint32, payload []byte) {
 	}, payload)
 }
 
-// headers returns the headers of a call. The first call enters them into HPACK's table, and later ones refer to it.
-func (r *Receiver) headers() (block []byte) {
-	const literal, indexed, newestEntry = 0x40, 0x80, 62
-	all := list(":method", "POST", ":scheme", "http", ":path", v2.MessagingService_ReceiveMessage_FullMethodName,
-		":authority", "proxy", "content-type", "application/grpc", "te", "trailers", "x-mq-client-id", r.ID,
-		"grpc-timeout", "30S")
-	for i, h := range all {
-		if r.streams > 0 {
-			block = append(block, indexed|byte(newestEntry+len(all)-1-i))
-			continue
-		}
-		block = append(append(block, literal, byte(len(h.Name))), h.Name...)
+// headers returns the headers that the Java client gives a call, with the further names and values in more.
+func (r *Receiver) headers(method string, more ...string) []frame.Field {
+	return list(append([]string{
+		":method", "POST", ":scheme", "http", ":path", method, ":authority", "proxy",
+		"content-type", "application/grpc", "te", "trailers", "user-agent", "grpc-java-netty/1.50.0",
+		"grpc-accept-encoding", "gzip", "x-mq-client-id", r.ID, "x-mq-language", "JAVA", "x-mq-protocol", "v2",
+		"x-mq-client-version", "5.0.8", "x-mq-date-time", "20260101T000000Z", "x-mq-request-id", "1",
+	}, more...)...)
+}
+
+// The ways in which HPACK writes a header.
+const literal, literalForTable, indexed = 0, 0x40, 0x80
+
+func spellOut(headers []frame.Field, way byte) (block []byte) {
+	for _, h := range headers {
+		block = append(append(block, way, byte(len(h.Name))), h.Name...)
 		block = append(append(block, byte(len(h.Value))), h.Value...)
 	}
 	return block
 }
 
+// receiveHeaders encodes the headers of a receive. The first enters them into HPACK's table, and later ones refer to it.
+func (r *Receiver) receiveHeaders() (block []byte) {
+	const newestEntry = 62
+	all := r.headers(v2.MessagingService_ReceiveMessage_FullMethodName, "grpc-timeout", "30S")
+	if r.streams == 0 {
+		return spellOut(all, literalForTable)
+	}
+	for i := range all {
+		block = append(block, indexed|byte(newestEntry+len(all)-1-i))
+	}
+	return block
+}
+
+// framed returns a message as gRPC sends it.
+func framed(m proto.Message) []byte {
+	encoded, _ := proto.Marshal(m) // fails only for a name that is not UTF-8
+	return append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(encoded))), encoded...)
+}
+
+var everything = &v2.FilterExpression{Type: v2.FilterType_TAG, Expression: "*"}
+
+// sendSettings opens the Telemetry stream, without which RocketMQ refuses receives. Its first answer begins them.
+func (r *Receiver) sendSettings() {
+	settings := &v2.Settings{
+		ClientType: v2.ClientType_PUSH_CONSUMER.Enum(), RequestTimeout: durationpb.New(3 * time.Second),
+		PubSub: &v2.Settings_Subscription{Subscription: &v2.Subscription{
+			Group:         &v2.Resource{Name: r.Group},
+			Subscriptions: []*v2.SubscriptionEntry{{Topic: &v2.Resource{Name: r.Topic}, Expression: everything}},
+		}},
+	}
+	r.write(frameHeaders, flagEndHeaders, telemetryStream,
+		spellOut(r.headers(v2.MessagingService_Telemetry_FullMethodName), literal))
+	r.write(frameData, 0, telemetryStream,
+		framed(&v2.TelemetryCommand{Command: &v2.TelemetryCommand_Settings{Settings: settings}}))
+}
+
+func (r *Receiver) beginAll() {
+	for q := range r.Queues {
+		r.begin(q)
+	}
+}
+
 func (r *Receiver) begin(queue int) {
-	request, _ := proto.Marshal(&v2.ReceiveMessageRequest{ // fails only for a name that is not UTF-8
-		Group:        &v2.Resource{Name: r.Group},
-		MessageQueue: &v2.MessageQueue{Topic: &v2.Resource{Name: r.Topic}, Id: int32(queue)},
-		BatchSize:    32, AutoRenew: true, LongPollingTimeout: durationpb.New(ReceiveWait),
+	request := framed(&v2.ReceiveMessageRequest{
+		Group: &v2.Resource{Name: r.Group},
+		MessageQueue: &v2.MessageQueue{
+			Topic: &v2.Resource{Name: r.Topic}, Id: int32(queue), Broker: &v2.Broker{Name: brokerName},
+		},
+		FilterExpression: everything, BatchSize: 32, AutoRenew: true, LongPollingTimeout: durationpb.New(ReceiveWait),
 	})
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.pipe.ctx.Err() != nil {
 		return
 	}
-	stream, message := 2*r.streams+1, binary.BigEndian.AppendUint32([]byte{0}, uint32(len(request)))
-	r.write(frameHeaders, flagEndHeaders, stream, r.headers())
-	r.write(frameData, flagEndStream, stream, append(message, request...))
+	stream := telemetryStream + 2*(r.streams+1)
+	r.write(frameHeaders, flagEndHeaders, stream, r.receiveHeaders())
+	r.write(frameData, flagEndStream, stream, request)
 	r.streams++
 	r.open[stream] = &receive{queue: queue, began: time.Now()}
 	r.Audience.Waiting.Add(1)
@@ -131,6 +181,8 @@ func (r *Receiver) read(conn net.Conn) error {
 			r.write(kind, flagAck, 0, nil)
 		case kind == framePing && flags&flagAck == 0:
 			r.write(kind, flagAck, 0, payload)
+		case kind == frameData && binary.BigEndian.Uint32(head[5:]) == telemetryStream:
+			r.settled.Do(r.beginAll)
 		case kind == frameData:
 			r.add(binary.BigEndian.Uint32(head[5:]), payload)
 		case kind == frameReset, kind == frameHeaders && flags&flagEndStream != 0:

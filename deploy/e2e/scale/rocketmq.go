@@ -1,0 +1,79 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"os/exec"
+	"syscall"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/light"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
+	"github.com/tandemlog/tandem/pkg/spawn"
+)
+
+const rocketVersion, warmUpTopic = "5.5.0", "warm-up"
+
+// onRocketMQ plays a crowd on one broker of RocketMQ, and returns the p99 of a send beside it. For a crowd of gRPC
+// clients the broker has the proxy in its process.
+func (r *run) onRocketMQ(ctx context.Context, l *cluster.Launcher, c crowd) time.Duration {
+	r.Say("starting RocketMQ %s", rocketVersion)
+	must.Do(rocketmq.Installed())
+	ports, dir := spawn.NewPorts(), l.Dir+"/rocketmq"
+	defer ports.Release()
+	defer os.RemoveAll(dir) //nolint:errcheck // the end of the run removes what is left
+	ctx, cancel := context.WithTimeout(ctx, r.warmUp+3*cluster.Patience)
+	defer cancel()
+	var processes []*spawn.Process
+	defer func() {
+		for _, p := range processes {
+			_ = p.Kill() // it may have ended by itself
+		}
+	}()
+	start := func(name string, cmd *exec.Cmd, ready string) {
+		p := must.Get(spawn.Start(name, l.Dir+"/"+name+".log", cmd))
+		processes = append(processes, p)
+		must.Do(p.Printed(ctx, ready))
+	}
+	port := must.Get(ports.Take(rocketmq.ProxyPorts + 1))
+	addr, _ := rocketmq.Addresses(port)
+	at := addresses{sender: addr, crowd: addr}
+	// The limits on waiting receives are lifted: by default RocketMQ keeps only 1,024 of a group.
+	settings := []string{
+		"bindAddress=127.0.0.1", "timerWheelEnable=false", "diskMaxUsedSpaceRatio=95",
+		fmt.Sprint("popPollingSize=", 2*r.receives), fmt.Sprint("maxPopPollingSize=", 2*r.receives),
+	}
+	if c.classic {
+		q := rocketmq.Resolve(ctx, dir, rocketVersion)
+		start("rocketmq", q.Broker(dir, dir+"/store", port, rocketmq.Recommended, settings...), rocketmq.Ready)
+	} else {
+		q, names := rocketmq.ResolveProxy(ctx, dir, rocketVersion), port+rocketmq.ProxyPorts
+		start("nameserver", q.NameServer(dir+"/names", names, rocketmq.Quick, "bindAddress=127.0.0.1"), rocketmq.Ready)
+		start("rocketmq", q.Proxy(dir, dir+"/store", port, spawn.Loopback(names), rocketmq.Recommended,
+			append(settings, "namesrvAddr="+spawn.Loopback(names))...), "startup successfully")
+		at.crowd = rocketmq.Endpoint(port)
+	}
+	r.warm(ctx, light.NewConn(ctx, addr))
+	w := r.playCrowd(ctx, l, at, c, func() string { return "on RocketMQ" }, func(load func()) { load() })
+	r.Note(c.name+": RocketMQ's p99, without and beside them", "%v, %v",
+		rounded(w.alone.Percentile(99)), rounded(w.beside.Percentile(99)))
+	r.Note(c.name+": at RocketMQ", "%d wait, %d were refused, %d sends failed", w.held, w.crowd.Failed, w.beside.Failed)
+	if w.crowd.Failed > 0 {
+		r.Say("RocketMQ's first refusal: %s", w.crowd.FirstError)
+	}
+	return w.beside.Percentile(99)
+}
+
+// warm makes the topics at RocketMQ, and gives its compilers work and time.
+func (r *run) warm(ctx context.Context, conn *light.Conn) {
+	must.Do(errors.Join(conn.CreateTopic(liveTopic, liveQueues), conn.CreateTopic(idleTopic, idleQueues),
+		conn.CreateTopic(warmUpTopic, liveQueues)))
+	r.Say("warming it up for %v", r.warmUp)
+	newProducer(warmUpTopic, liveQueues, 1<<10, conn).Flood(ctx, 64, math.MaxInt, r.warmUp)
+	syscall.Sync() // else the disk would write the warm-up's files during the measurement
+}
