@@ -686,7 +686,9 @@ func (x *QueryOffset) GetResetEpoch() uint32 {
 type ResetRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	Topic string                 `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
+	// For a lite group, its parent topic means all lite topics; the answer then has their sums, as the queue -1. The
+	// topic %LMQ%$parent$name means one lite topic.
+	Topic string `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
 	// Only this queue; unset: all queues that the storage has of the topic and all that the group has offsets of.
 	QueueId *int32 `protobuf:"varint,3,opt,name=queue_id,json=queueId,proto3,oneof" json:"queue_id,omitempty"`
 	// Types that are valid to be assigned to To:
@@ -1271,11 +1273,16 @@ type LiteLag struct {
 	Topics int64 `protobuf:"varint,1,opt,name=topics,proto3" json:"topics,omitempty"`
 	// How many of them have lag.
 	Behind int64 `protobuf:"varint,2,opt,name=behind,proto3" json:"behind,omitempty"`
-	// The lite topics whose oldest unfinished messages have waited longest, 20 at most. If thousands have lag, they are
+	// The lite topics whose oldest unfinished messages have waited longest, 20 at most. If hundreds have lag, they are
 	// sought among the lite topics with the most lag and with the oldest last message.
 	MostDelayed []*LiteTopicLag `protobuf:"bytes,3,rep,name=most_delayed,json=mostDelayed,proto3" json:"most_delayed,omitempty"`
 	// The lite topics with the most lag, 20 at most.
-	Largest       []*LiteTopicLag `protobuf:"bytes,4,rep,name=largest,proto3" json:"largest,omitempty"`
+	Largest []*LiteTopicLag `protobuf:"bytes,4,rep,name=largest,proto3" json:"largest,omitempty"`
+	// The parent's other lite topics, and their messages. They wait for their first subscriber, and are no lag.
+	Unsubscribed         int64 `protobuf:"varint,5,opt,name=unsubscribed,proto3" json:"unsubscribed,omitempty"`
+	UnsubscribedMessages int64 `protobuf:"varint,6,opt,name=unsubscribed_messages,json=unsubscribedMessages,proto3" json:"unsubscribed_messages,omitempty"`
+	// When the newest message of the lag was stored.
+	NewestStored  *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=newest_stored,json=newestStored,proto3" json:"newest_stored,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1334,6 +1341,27 @@ func (x *LiteLag) GetMostDelayed() []*LiteTopicLag {
 func (x *LiteLag) GetLargest() []*LiteTopicLag {
 	if x != nil {
 		return x.Largest
+	}
+	return nil
+}
+
+func (x *LiteLag) GetUnsubscribed() int64 {
+	if x != nil {
+		return x.Unsubscribed
+	}
+	return 0
+}
+
+func (x *LiteLag) GetUnsubscribedMessages() int64 {
+	if x != nil {
+		return x.UnsubscribedMessages
+	}
+	return 0
+}
+
+func (x *LiteLag) GetNewestStored() *timestamppb.Timestamp {
+	if x != nil {
+		return x.NewestStored
 	}
 	return nil
 }
@@ -2028,12 +2056,15 @@ const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"\x06hidden\x18\t \x01(\bR\x06hidden\x12>\n" +
 	"\aretries\x18\n" +
 	" \x01(\v2$.tandem.configsync.v1.WaitingRetriesR\aretries\x121\n" +
-	"\x04lite\x18\v \x01(\v2\x1d.tandem.configsync.v1.LiteLagR\x04lite\"\xbe\x01\n" +
+	"\x04lite\x18\v \x01(\v2\x1d.tandem.configsync.v1.LiteLagR\x04lite\"\xd8\x02\n" +
 	"\aLiteLag\x12\x16\n" +
 	"\x06topics\x18\x01 \x01(\x03R\x06topics\x12\x16\n" +
 	"\x06behind\x18\x02 \x01(\x03R\x06behind\x12E\n" +
 	"\fmost_delayed\x18\x03 \x03(\v2\".tandem.configsync.v1.LiteTopicLagR\vmostDelayed\x12<\n" +
-	"\alargest\x18\x04 \x03(\v2\".tandem.configsync.v1.LiteTopicLagR\alargest\"\xdf\x02\n" +
+	"\alargest\x18\x04 \x03(\v2\".tandem.configsync.v1.LiteTopicLagR\alargest\x12\"\n" +
+	"\funsubscribed\x18\x05 \x01(\x03R\funsubscribed\x123\n" +
+	"\x15unsubscribed_messages\x18\x06 \x01(\x03R\x14unsubscribedMessages\x12?\n" +
+	"\rnewest_stored\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\fnewestStored\"\xdf\x02\n" +
 	"\fLiteTopicLag\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x1d\n" +
@@ -2151,40 +2182,41 @@ var file_tandem_configsync_v1_offset_service_proto_depIdxs = []int32{
 	18, // 10: tandem.configsync.v1.Lag.lite:type_name -> tandem.configsync.v1.LiteLag
 	19, // 11: tandem.configsync.v1.LiteLag.most_delayed:type_name -> tandem.configsync.v1.LiteTopicLag
 	19, // 12: tandem.configsync.v1.LiteLag.largest:type_name -> tandem.configsync.v1.LiteTopicLag
-	29, // 13: tandem.configsync.v1.LiteTopicLag.oldest_stored:type_name -> google.protobuf.Timestamp
-	30, // 14: tandem.configsync.v1.LiteTopicLag.oldest:type_name -> tandem.configsync.v1.MessageProgress
-	31, // 15: tandem.configsync.v1.LiteTopicLag.stalled:type_name -> google.protobuf.Duration
-	29, // 16: tandem.configsync.v1.WaitingRetries.next_due:type_name -> google.protobuf.Timestamp
-	29, // 17: tandem.configsync.v1.WaitingRetries.oldest_stored:type_name -> google.protobuf.Timestamp
-	29, // 18: tandem.configsync.v1.WaitingRetries.oldest_due:type_name -> google.protobuf.Timestamp
-	17, // 19: tandem.configsync.v1.ListLagResponse.lags:type_name -> tandem.configsync.v1.Lag
-	22, // 20: tandem.configsync.v1.CommitDelayRequest.offsets:type_name -> tandem.configsync.v1.DelayOffset
-	22, // 21: tandem.configsync.v1.QueryDelayResponse.offsets:type_name -> tandem.configsync.v1.DelayOffset
-	1,  // 22: tandem.configsync.v1.OffsetService.Commit:input_type -> tandem.configsync.v1.CommitRequest
-	3,  // 23: tandem.configsync.v1.OffsetService.CommitBatch:input_type -> tandem.configsync.v1.CommitBatchRequest
-	5,  // 24: tandem.configsync.v1.OffsetService.CommitStream:input_type -> tandem.configsync.v1.CommitStreamRequest
-	8,  // 25: tandem.configsync.v1.OffsetService.Query:input_type -> tandem.configsync.v1.QueryRequest
-	11, // 26: tandem.configsync.v1.OffsetService.Reset:input_type -> tandem.configsync.v1.ResetRequest
-	14, // 27: tandem.configsync.v1.OffsetService.RemoveOffsets:input_type -> tandem.configsync.v1.RemoveOffsetsRequest
-	16, // 28: tandem.configsync.v1.OffsetService.ListLag:input_type -> tandem.configsync.v1.ListLagRequest
-	23, // 29: tandem.configsync.v1.OffsetService.CommitDelay:input_type -> tandem.configsync.v1.CommitDelayRequest
-	25, // 30: tandem.configsync.v1.OffsetService.QueryDelay:input_type -> tandem.configsync.v1.QueryDelayRequest
-	27, // 31: tandem.configsync.v1.OffsetService.ResetDelay:input_type -> tandem.configsync.v1.ResetDelayRequest
-	2,  // 32: tandem.configsync.v1.OffsetService.Commit:output_type -> tandem.configsync.v1.CommitResponse
-	4,  // 33: tandem.configsync.v1.OffsetService.CommitBatch:output_type -> tandem.configsync.v1.CommitBatchResponse
-	6,  // 34: tandem.configsync.v1.OffsetService.CommitStream:output_type -> tandem.configsync.v1.CommitStreamResponse
-	9,  // 35: tandem.configsync.v1.OffsetService.Query:output_type -> tandem.configsync.v1.QueryResponse
-	12, // 36: tandem.configsync.v1.OffsetService.Reset:output_type -> tandem.configsync.v1.ResetResponse
-	15, // 37: tandem.configsync.v1.OffsetService.RemoveOffsets:output_type -> tandem.configsync.v1.RemoveOffsetsResponse
-	21, // 38: tandem.configsync.v1.OffsetService.ListLag:output_type -> tandem.configsync.v1.ListLagResponse
-	24, // 39: tandem.configsync.v1.OffsetService.CommitDelay:output_type -> tandem.configsync.v1.CommitDelayResponse
-	26, // 40: tandem.configsync.v1.OffsetService.QueryDelay:output_type -> tandem.configsync.v1.QueryDelayResponse
-	28, // 41: tandem.configsync.v1.OffsetService.ResetDelay:output_type -> tandem.configsync.v1.ResetDelayResponse
-	32, // [32:42] is the sub-list for method output_type
-	22, // [22:32] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	29, // 13: tandem.configsync.v1.LiteLag.newest_stored:type_name -> google.protobuf.Timestamp
+	29, // 14: tandem.configsync.v1.LiteTopicLag.oldest_stored:type_name -> google.protobuf.Timestamp
+	30, // 15: tandem.configsync.v1.LiteTopicLag.oldest:type_name -> tandem.configsync.v1.MessageProgress
+	31, // 16: tandem.configsync.v1.LiteTopicLag.stalled:type_name -> google.protobuf.Duration
+	29, // 17: tandem.configsync.v1.WaitingRetries.next_due:type_name -> google.protobuf.Timestamp
+	29, // 18: tandem.configsync.v1.WaitingRetries.oldest_stored:type_name -> google.protobuf.Timestamp
+	29, // 19: tandem.configsync.v1.WaitingRetries.oldest_due:type_name -> google.protobuf.Timestamp
+	17, // 20: tandem.configsync.v1.ListLagResponse.lags:type_name -> tandem.configsync.v1.Lag
+	22, // 21: tandem.configsync.v1.CommitDelayRequest.offsets:type_name -> tandem.configsync.v1.DelayOffset
+	22, // 22: tandem.configsync.v1.QueryDelayResponse.offsets:type_name -> tandem.configsync.v1.DelayOffset
+	1,  // 23: tandem.configsync.v1.OffsetService.Commit:input_type -> tandem.configsync.v1.CommitRequest
+	3,  // 24: tandem.configsync.v1.OffsetService.CommitBatch:input_type -> tandem.configsync.v1.CommitBatchRequest
+	5,  // 25: tandem.configsync.v1.OffsetService.CommitStream:input_type -> tandem.configsync.v1.CommitStreamRequest
+	8,  // 26: tandem.configsync.v1.OffsetService.Query:input_type -> tandem.configsync.v1.QueryRequest
+	11, // 27: tandem.configsync.v1.OffsetService.Reset:input_type -> tandem.configsync.v1.ResetRequest
+	14, // 28: tandem.configsync.v1.OffsetService.RemoveOffsets:input_type -> tandem.configsync.v1.RemoveOffsetsRequest
+	16, // 29: tandem.configsync.v1.OffsetService.ListLag:input_type -> tandem.configsync.v1.ListLagRequest
+	23, // 30: tandem.configsync.v1.OffsetService.CommitDelay:input_type -> tandem.configsync.v1.CommitDelayRequest
+	25, // 31: tandem.configsync.v1.OffsetService.QueryDelay:input_type -> tandem.configsync.v1.QueryDelayRequest
+	27, // 32: tandem.configsync.v1.OffsetService.ResetDelay:input_type -> tandem.configsync.v1.ResetDelayRequest
+	2,  // 33: tandem.configsync.v1.OffsetService.Commit:output_type -> tandem.configsync.v1.CommitResponse
+	4,  // 34: tandem.configsync.v1.OffsetService.CommitBatch:output_type -> tandem.configsync.v1.CommitBatchResponse
+	6,  // 35: tandem.configsync.v1.OffsetService.CommitStream:output_type -> tandem.configsync.v1.CommitStreamResponse
+	9,  // 36: tandem.configsync.v1.OffsetService.Query:output_type -> tandem.configsync.v1.QueryResponse
+	12, // 37: tandem.configsync.v1.OffsetService.Reset:output_type -> tandem.configsync.v1.ResetResponse
+	15, // 38: tandem.configsync.v1.OffsetService.RemoveOffsets:output_type -> tandem.configsync.v1.RemoveOffsetsResponse
+	21, // 39: tandem.configsync.v1.OffsetService.ListLag:output_type -> tandem.configsync.v1.ListLagResponse
+	24, // 40: tandem.configsync.v1.OffsetService.CommitDelay:output_type -> tandem.configsync.v1.CommitDelayResponse
+	26, // 41: tandem.configsync.v1.OffsetService.QueryDelay:output_type -> tandem.configsync.v1.QueryDelayResponse
+	28, // 42: tandem.configsync.v1.OffsetService.ResetDelay:output_type -> tandem.configsync.v1.ResetDelayResponse
+	33, // [33:43] is the sub-list for method output_type
+	23, // [23:33] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_offset_service_proto_init() }
