@@ -26,7 +26,12 @@ type Decision struct {
 // A retry topic is its group, and Sub on the group covers reading, writing and creating it. Sub on a group also covers
 // writing and creating its dead-letter topic, but not reading it; asked for any right on that topic, Get on the group
 // counts too. A denial of such a topic by its name or a prefix holds against the right on the group.
+//
+// The light queue of a lite topic is its parent topic.
 func (id *Identity) Decide(from netip.Addr, anyOf Action, on Resource) Decision {
+	if on.Kind == TopicKind {
+		on.Name = rocketmq.ParentOrSelf(on.Name)
+	}
 	if id.super {
 		return Decision{Allowed: true, Action: anyOf.first(), Resource: on}
 	}

@@ -143,7 +143,7 @@ func (id *Identity) byOrigins(from netip.Addr, anyOf Action, m Message, d Decisi
 
 // toRead is Decide, but Get does not open what a more specific rule denies to Sub.
 func (id *Identity) toRead(from netip.Addr, anyOf Action, topic string) Decision {
-	on := Topic(topic)
+	on := Topic(rocketmq.ParentOrSelf(topic))
 	d := id.Decide(from, anyOf, on)
 	if !d.Allowed || anyOf&Sub == 0 || anyOf == Sub || id.super {
 		return d
