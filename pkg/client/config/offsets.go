@@ -13,6 +13,8 @@ type (
 	ResetRequest = configsyncv1.ResetRequest
 	// ResetOffset is what a reset set, or would set.
 	ResetOffset = configsyncv1.ResetOffset
+	// LagRequest says which lag to list.
+	LagRequest = configsyncv1.ListLagRequest
 	// DelayOffset is the next queue offset that a delay level delivers.
 	DelayOffset = configsyncv1.DelayOffset
 )
@@ -94,13 +96,13 @@ func (o *Offsets) Remove(ctx context.Context, group string) error {
 
 // Lag calls f with where a group, or all for "", stands in each queue of the topics that begin with a prefix.
 func (o *Offsets) Lag(ctx context.Context, group, topicPrefix string, f func(*Lag) error) error {
-	return o.lag(ctx, &configsyncv1.ListLagRequest{Group: group, TopicPrefix: topicPrefix}, f)
+	return o.ListLag(ctx, &LagRequest{Group: group, TopicPrefix: topicPrefix}, f)
 }
 
 // LagOfAllQueues is Lag, and has all queues of a topic in which a group has committed: the offset is -1 where it has none, and all that
 // the queue holds is left.
 func (o *Offsets) LagOfAllQueues(ctx context.Context, group, topicPrefix string, f func(*Lag) error) error {
-	return o.lag(ctx, &configsyncv1.ListLagRequest{Group: group, TopicPrefix: topicPrefix, IncludeUncommitted: true}, f)
+	return o.ListLag(ctx, &LagRequest{Group: group, TopicPrefix: topicPrefix, IncludeUncommitted: true}, f)
 }
 
 const (
@@ -110,7 +112,8 @@ const (
 	largestLag = 512
 )
 
-func (o *Offsets) lag(ctx context.Context, req *configsyncv1.ListLagRequest, f func(*Lag) error) error {
+// ListLag is Lag with all choices of the call. It sets the request's page fields.
+func (o *Offsets) ListLag(ctx context.Context, req *LagRequest, f func(*Lag) error) error {
 	return pages(func(token string) ([]*Lag, string, error) {
 		req.PageToken, req.PageSize = token, int32(min(lagPage, o.c.o.MaxMessage/largestLag))
 		resp, err := o.read.ListLag(ctx, req)

@@ -142,18 +142,25 @@ func (s Storages) unlinked(addr string, st *storagev1.StatusResponse) (is bool, 
 
 // Queues reads all pages of ListQueues.
 func (n *Node) Queues(ctx context.Context, topic string) ([]*storagev1.Queue, error) {
-	return listQueues(ctx, n.Msg, topic)
+	return listQueues(ctx, n.Msg, &storagev1.ListQueuesRequest{Topic: topic})
 }
 
 // OwnQueues is Queues for a caller that means this node, whichever broker group it belongs to.
 func (n *Node) OwnQueues(ctx context.Context, topic string) ([]*storagev1.Queue, error) {
-	return listQueues(ctx, n.direct, topic)
+	return listQueues(ctx, n.direct, &storagev1.ListQueuesRequest{Topic: topic})
 }
 
-func listQueues(ctx context.Context, from storagev1.MessageServiceClient, topic string) ([]*storagev1.Queue, error) {
+// AllOwnQueues is OwnQueues for all topics, with the queues of lite topics.
+func (n *Node) AllOwnQueues(ctx context.Context) ([]*storagev1.Queue, error) {
+	return listQueues(ctx, n.direct, &storagev1.ListQueuesRequest{WithLite: true})
+}
+
+func listQueues(
+	ctx context.Context, from storagev1.MessageServiceClient, req *storagev1.ListQueuesRequest,
+) ([]*storagev1.Queue, error) {
 	var all []*storagev1.Queue
-	for token := ""; ; {
-		resp, err := from.ListQueues(ctx, &storagev1.ListQueuesRequest{Topic: topic, PageToken: token})
+	for {
+		resp, err := from.ListQueues(ctx, req)
 		if err != nil {
 			return nil, err
 		}
@@ -162,10 +169,10 @@ func listQueues(ctx context.Context, from storagev1.MessageServiceClient, topic 
 		if next == "" {
 			return all, nil
 		}
-		if next == token {
+		if next == req.GetPageToken() {
 			return nil, errdefs.New(errdefs.Internal, "PAGE_TOKEN_REPEATED", "the list of queues does not come to an end")
 		}
-		token = next
+		req.PageToken = next
 	}
 }
 

@@ -44,7 +44,7 @@ func (n *node) Status(context.Context) (*client.NodeStatus, error) {
 	}, nil
 }
 
-func (*node) ListQueues(context.Context, string) ([]*client.Queue, error) {
+func (*node) ListAllQueues(context.Context) ([]*client.Queue, error) {
 	return []*client.Queue{{Topic: "T", MaxQueueOffset: 1}, {Topic: "T", QueueId: 1, MinQueueOffset: 7}}, nil
 }
 

@@ -30,7 +30,7 @@ var (
 // Storage is a node of a broker group, as *client.Admin is.
 type Storage interface {
 	Status(ctx context.Context) (*client.NodeStatus, error)
-	ListQueues(ctx context.Context, topic string) ([]*client.Queue, error)
+	ListAllQueues(ctx context.Context) ([]*client.Queue, error)
 	Range(ctx context.Context, from, to int64, w io.Writer) (int64, error)
 }
 
@@ -118,7 +118,7 @@ func (s Source) manifest(ctx context.Context, before *client.NodeStatus) (*Manif
 		return m, nil
 	}
 	// If retention goes on meanwhile, the first file cannot be read, and so these do not count.
-	queues, err := s.Log.ListQueues(ctx, "")
+	queues, err := s.Log.ListAllQueues(ctx)
 	for _, q := range queues {
 		if q.GetMinQueueOffset() > 0 {
 			m.Starts = append(m.Starts, Start{q.GetTopic(), q.GetQueueId(), q.GetMinQueueOffset()})
