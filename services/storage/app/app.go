@@ -399,7 +399,7 @@ func (a *app) openRole() error {
 		Required: c.HA.Required, MaxAcks: c.HA.MaxSlaves, SlaveTimeout: c.SlaveTimeout, FlushTimeout: c.SyncFlushTimeout,
 		RefuseWithoutReplicas: c.HA.RefuseWithoutReplicas, AppendPropCRC: c.AppendPropCRC, SlaveReads: a.slaveReads(),
 		Limits: record.Limits{MaxBody: int(c.MaxMessageSize)}, Confirming: a.confirming(),
-		Keys: a.addKeyIndex(), LightQueues: c.EnableLmq, Waiting: c.waitingRules(),
+		Keys: a.addKeyIndex(), LightQueues: c.EnableLmq, MaxLiteTopics: c.MaxLiteTopics, Waiting: c.waitingRules(),
 		Repeats: a.repeats, Withdrawn: a.withdrawn,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "store"), Tracer: a.tracer(),
 		Deleted: a.deleted,

@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/services/storage/internal/replication/acks"
+	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
 // Config is the configuration of a storage. Names follow RocketMQ's where there is one; docs says what each key
@@ -56,6 +57,8 @@ type Config struct {
 	MessageDelayLevel     string       `yaml:"messageDelayLevel"`
 	AppendPropCRC         bool         `yaml:"enabledAppendPropCRC"`
 	EnableLmq             bool         `yaml:"enableLmq"`
+	MaxLiteTopics         int          `yaml:"maxLiteTopics"`
+	MaxLiteTopicFiles     int          `yaml:"maxLiteTopicFiles"`
 
 	Delivery
 
@@ -149,6 +152,8 @@ func defaultConfig() *Config {
 		MaxMessageSize: record.DefaultMaxBody, DefaultTopicQueueNums: 8, AutoCreateTopicEnable: true,
 		MessageDelayLevel:       record.DefaultDelayLevels,
 		AppendPropCRC:           true,
+		MaxLiteTopics:           store.DefaultMaxLiteTopics,
+		MaxLiteTopicFiles:       defaultLiteTopicFiles,
 		MessageIndexEnable:      indexAuto,
 		HASendHeartbeatInterval: 5 * time.Second, HAHousekeepingInterval: 20 * time.Second,
 		HATransferBatchSize: 32 << 10, HASlaveFallbehindMax: 256 << 20, SlaveTimeout: 5 * time.Second,
@@ -286,6 +291,9 @@ func (c *Config) checkFiles() error {
 	}
 	if n := c.MappedFileSizeConsumeQueue; n%20 != 0 {
 		return errdefs.Invalid("mappedFileSizeConsumeQueue", "%v is not a multiple of 20, the size of a unit", n)
+	}
+	if err := c.checkLite(); err != nil {
+		return err
 	}
 	if n := c.DefaultTopicQueueNums; n < 1 || n > 65535 {
 		return errdefs.Invalid("defaultTopicQueueNums", "%d is not within 1 and 65535", n)

@@ -60,6 +60,10 @@ var docs = authz.WithDocs(grpcx.WithTLSDocs(map[string]string{
 		"`__CRC32#`. RocketMQ reads this checksum from version 5.2 on.",
 	"enableLmq": "If true, a message also enters the light message queues (LMQ) that its property " +
 		"INNER_MULTI_DISPATCH names.",
+	"maxLiteTopics": "The largest number of lite topics in the broker group. Beyond it, the first message of a new " +
+		"lite topic is refused. Each lite topic takes up to 1 KiB of memory.",
+	"maxLiteTopicFiles": "Up to this number of lite topics, a clean stop writes RocketMQ's queue files for them, " +
+		"12 KiB each. Only a RocketMQ broker that gets the data directory needs these files.",
 	"timerMaxDelaySec": "How far in the future the delivery time of a message may be, in seconds. The maximum is " +
 		"40 days.",
 	"mappedFileSizeTimerLog": "The size of the files in timerlog/, which Tandem writes so that RocketMQ can take " +

@@ -30,7 +30,10 @@ func (a *app) runDispatch(ctx context.Context) error {
 	if owed := a.queues.Owed(); owed > 0 && (unqueued < 0 || owed <= unqueued) {
 		unqueued = owed - 1 // in the record
 	}
-	a.log.Unqueued(unqueued)
 	a.handback.Finish(ctx)
+	if !a.exportLite(ctx) {
+		unqueued = a.log.FirstOffset()
+	}
+	a.log.Unqueued(unqueued)
 	return nil
 }

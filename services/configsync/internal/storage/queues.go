@@ -152,9 +152,14 @@ func (q *Queues) look(ctx context.Context, topic string, l *lookup, generation i
 }
 
 // List asks for the queues of a topic, or of all for "". below restricts it to messages below that offset of the log; 0: all.
+// The queue of a lite topic is listed only by its name.
 func (q *Queues) List(ctx context.Context, topic string, below int64) (Ends, error) {
+	return q.list(ctx, &storagev1.ListQueuesRequest{Topic: topic, BelowOffset: below})
+}
+
+func (q *Queues) list(ctx context.Context, req *storagev1.ListQueuesRequest) (Ends, error) {
 	ends := Ends{}
-	req := &storagev1.ListQueuesRequest{Topic: topic, PageSize: 10000, BelowOffset: below}
+	req.PageSize = 10000
 	for {
 		resp, err := q.client.ListQueues(ctx, req)
 		if err != nil {
@@ -179,7 +184,7 @@ func (q *Queues) Below(ctx context.Context, offset int64) (ends Ends, final bool
 		return nil, false, err
 	}
 	marks := st.GetWatermarks()
-	ends, err = q.List(ctx, "", offset)
+	ends, err = q.list(ctx, &storagev1.ListQueuesRequest{BelowOffset: offset, WithLite: true})
 	return ends, min(marks.GetReadableOffset(), marks.GetDispatchedOffset()) >= offset, err
 }
 

@@ -7,11 +7,11 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
-// Watch calls changed with the bounds of all queues, and then with those that change, until the stream ends. With more,
-// the next call continues the list. It leaves out what the storage shows after an epoch: this node learns of the next
-// one a moment late, and the next coordinator would hand out those messages again.
+// Watch calls changed with the bounds of all queues, also of lite topics, and then with those that change, until the
+// stream ends. With more, the next call continues the list. It leaves out what the storage shows after an epoch: this
+// node learns of the next one a moment late, and the next coordinator would hand out those messages again.
 func (q *Queues) Watch(ctx context.Context, epoch int64, changed func(ends Ends, more bool)) error {
-	stream, err := q.client.WatchQueues(ctx, &storagev1.WatchQueuesRequest{})
+	stream, err := q.client.WatchQueues(ctx, &storagev1.WatchQueuesRequest{WithLite: true})
 	for err == nil {
 		var resp *storagev1.WatchQueuesResponse
 		if resp, err = stream.Recv(); err == nil && resp.GetEpoch() <= epoch {

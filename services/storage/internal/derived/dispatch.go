@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 )
 
 const (
@@ -48,6 +49,9 @@ type Units interface {
 	// Gather takes a unit, which counts after Commit; it keeps no reference to topic. A result other than -1 is the log
 	// offset from which the log must be read again before this message.
 	Gather(topic []byte, queueID int32, queueOffset, offset int64, size int32, tagsCode int64) (int64, error)
+	// GatherLite is Gather for the queue of a lite topic, and GatherExpiry for a record with which such queues end.
+	GatherLite(topic []byte, queueOffset int64, u queue.Unit, storeTime int64)
+	GatherExpiry(offset int64, body []byte)
 	// Skip notes a message that needs a unit in a queue that is not built here: a queue of a topic whose messages are
 	// packed in batches, or a further queue that is not light. end is where the message ends in the log.
 	Skip(topic []byte, batch bool, end int64)

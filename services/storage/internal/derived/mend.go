@@ -6,7 +6,9 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/internal/liteexpiry"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/lite"
 )
 
 // Mender writes single units anew.
@@ -14,6 +16,9 @@ type Mender interface {
 	// Mend writes u in its place, unless it is there, and reports whether it did. keep says of another unit that is there
 	// whether it has to stay.
 	Mend(topic []byte, queueID int32, queueOffset int64, u queue.Unit, keep func(queue.Unit) bool) (bool, error)
+	// MendLite is Mend for the queue of a lite topic, and MendExpiry obeys a record with which such queues end.
+	MendLite(topic []byte, queueOffset int64, u queue.Unit, storeTime int64) (bool, error)
+	MendExpiry(offset int64, body []byte)
 }
 
 // Mend rewrites the wrong units of the records in [from, to), after the log or a queue was damaged there and the log is sound again. from is
@@ -86,9 +91,17 @@ func (d *Dispatcher) mendUnit(m Mender, at int64) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("mend unit of record at %d: %w", at, err)
 	}
+	if string(v.Topic) == liteexpiry.Topic {
+		m.MendExpiry(at, v.Body)
+	}
 	light, _ := v.LightUnits()
 	for _, l := range light { // where the record was damaged, its unit is blank
-		mended, err := m.Mend(l.Queue, 0, l.Offset, u, func(queue.Unit) bool { return true })
+		var mended bool
+		if lite.Is(l.Queue) {
+			mended, err = m.MendLite(l.Queue, l.Offset, u, v.StoreTimestamp)
+		} else {
+			mended, err = m.Mend(l.Queue, 0, l.Offset, u, func(queue.Unit) bool { return true })
+		}
 		if err != nil && errdefs.ClassOf(err) != errdefs.InvalidArgument && !errors.Is(err, queue.ErrQueueGap) {
 			return did, fmt.Errorf("mend light queue of record at %d: %w", at, err)
 		}

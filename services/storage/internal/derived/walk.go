@@ -8,6 +8,9 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/internal/liteexpiry"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/lite"
 )
 
 const (
@@ -201,7 +204,14 @@ func (d *Dispatcher) gather() (back int64, err error) {
 		d.queues.Skip(v.Topic, false, d.pos+int64(v.Size))
 	}
 	code := v.TagsCode(d.o.DelayLevels)
+	if string(v.Topic) == liteexpiry.Topic {
+		d.queues.GatherExpiry(d.pos, v.Body)
+	}
 	for _, u := range light {
+		if lite.Is(u.Queue) {
+			d.queues.GatherLite(u.Queue, u.Offset, queue.Unit{Offset: d.pos, Size: v.Size, TagsCode: code}, v.StoreTimestamp)
+			continue
+		}
 		back, err := d.queues.Gather(u.Queue, 0, u.Offset, d.pos, v.Size, code)
 		if errdefs.ClassOf(err) == errdefs.InvalidArgument {
 			d.reportUnfit(err)

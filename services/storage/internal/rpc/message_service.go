@@ -35,6 +35,7 @@ type Store interface {
 	// SlaveTimeout is the longest wait for slaves of a put that asks for none.
 	SlaveTimeout() time.Duration
 	Reader
+	Lite
 }
 
 // Reader is the get rule.
@@ -234,7 +235,7 @@ func (s *Message) ListQueues(ctx context.Context, req *storagev1.ListQueuesReque
 	if req.GetBelowOffset() < 0 {
 		return nil, errdefs.Invalid("below_offset", "%d is negative", req.GetBelowOffset())
 	}
-	qs, err := s.listVisible(authz.From(ctx), req.GetTopic(), after, req.GetBelowOffset(), size+1)
+	qs, err := s.listPage(authz.From(ctx), req, after, size+1)
 	if err != nil {
 		return nil, err
 	}
@@ -244,9 +245,11 @@ func (s *Message) ListQueues(ctx context.Context, req *storagev1.ListQueuesReque
 		resp.NextPageToken = queueToken(qs[size-1])
 	}
 	for _, q := range qs {
-		resp.Queues = append(resp.Queues, &storagev1.Queue{
-			Topic: q.Topic, QueueId: q.ID, MinQueueOffset: q.Min, MaxQueueOffset: q.Max,
-		})
+		resp.Queues = append(resp.Queues, queueOf(q))
+	}
+	if parent := req.GetLiteParent(); parent != "" {
+		count, limit := s.store.CountLite(parent)
+		resp.LiteCount, resp.LiteLimit = int64(count), int64(limit)
 	}
 	return resp, nil
 }

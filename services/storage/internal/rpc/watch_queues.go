@@ -10,26 +10,28 @@ import (
 
 // WatchQueues implements MessageService.
 func (s *Message) WatchQueues(
-	_ *storagev1.WatchQueuesRequest, stream grpc.ServerStreamingServer[storagev1.WatchQueuesResponse],
+	req *storagev1.WatchQueuesRequest, stream grpc.ServerStreamingServer[storagev1.WatchQueuesResponse],
 ) error {
 	who, first := authz.From(stream.Context()), true
-	return s.store.WatchQueues(stream.Context(), func(all []store.QueueInfo) error {
+	send := func(all []store.QueueInfo, expiries int64) error {
 		changed := visibleQueues(who, all)
 		if len(changed) == 0 && len(all) > 0 && !first {
 			return nil
 		}
 		first = false
 		for {
-			resp := &storagev1.WatchQueuesResponse{More: len(changed) > maxPage, Epoch: s.Epoch()}
+			resp := &storagev1.WatchQueuesResponse{More: len(changed) > maxPage, Epoch: s.Epoch(), LiteExpiries: expiries}
 			for _, q := range changed[:min(len(changed), maxPage)] {
-				resp.Queues = append(resp.Queues, &storagev1.Queue{
-					Topic: validUTF8([]byte(q.Topic)), QueueId: q.ID, MinQueueOffset: q.Min, MaxQueueOffset: q.Max,
-				})
+				resp.Queues = append(resp.Queues, queueOf(q))
 			}
 			if err := stream.Send(resp); err != nil || !resp.GetMore() {
 				return err
 			}
 			changed = changed[maxPage:]
 		}
-	})
+	}
+	if req.GetWithLite() {
+		return s.store.WatchWithLite(stream.Context(), send)
+	}
+	return s.store.WatchQueues(stream.Context(), func(all []store.QueueInfo) error { return send(all, 0) })
 }

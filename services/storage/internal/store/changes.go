@@ -54,7 +54,8 @@ func (s *Store) look(v *view, queues []*queue.Queue) (news []QueueInfo) {
 			v.unsettled[q] = true
 		}
 		if was, known := v.shown[q]; err == nil && (!known || was != [2]int64{lo, hi}) {
-			v.shown[q], news = [2]int64{lo, hi}, append(news, QueueInfo{q.Topic(), q.ID(), lo, hi})
+			v.shown[q] = [2]int64{lo, hi}
+			news = append(news, QueueInfo{Topic: q.Topic(), ID: q.ID(), Min: lo, Max: hi})
 		}
 	}
 	return news

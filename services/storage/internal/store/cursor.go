@@ -5,6 +5,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/lite"
 )
 
 // maxView bounds one look into the log, bytes; views end at a file's end anyway.
@@ -16,17 +17,21 @@ const maxView = 64 << 20
 func (s *Store) BeginEpoch(dispatched, end int64) error {
 	s.epoch.Store(nil)
 	tail, recreated := map[queueKey]int64{}, map[queueKey]bool{}
+	lites := liteCursors{table: s.queues.Lite(), ahead: map[string]liteCursor{}}
 	var v record.View
 	for at := dispatched; at < end; {
 		b, release, err := s.log.View(at, maxView)
 		if err != nil {
 			return fmt.Errorf("read queue offsets at %d: %w", at, err)
 		}
-		at += tailOffsets(b, at, &v, tail, recreated)
+		at += tailOffsets(b, at, &v, tail, recreated, &lites)
 		release()
 	}
 	cursors := make(map[queueKey]*commitlog.Cursor, len(tail))
 	for k, next := range tail {
+		if lite.Is(k.topic) {
+			continue
+		}
 		if q := s.queues.Lookup(k.topic, k.id); q != nil && !recreated[k] {
 			next = max(next, q.Max())
 		}
@@ -35,14 +40,16 @@ func (s *Store) BeginEpoch(dispatched, end int64) error {
 	if s.o.Repeats != nil {
 		s.o.Repeats.BeginEpoch(dispatched)
 	}
-	s.epoch.Store(&epoch{cursors: cursors, inherited: tail})
+	s.epoch.Store(&epoch{cursors: cursors, inherited: tail, lite: lites})
 	return nil
 }
 
 // tailOffsets walks the records of b, which lies at offset at, and returns how far it got. What is damaged is stepped
 // over as dispatch does: to the next sound record, or else to the end of b. recreated gets the queues that begin
 // at 0 in b: what they held before does not count.
-func tailOffsets(b []byte, at int64, v *record.View, tail map[queueKey]int64, recreated map[queueKey]bool) int64 {
+func tailOffsets(
+	b []byte, at int64, v *record.View, tail map[queueKey]int64, recreated map[queueKey]bool, lites *liteCursors,
+) int64 {
 	done := 0
 	for done < len(b) {
 		size, kind, err := record.CheckView(b[done:], at+int64(done), record.CheckOptions{}, v)
@@ -64,6 +71,7 @@ func tailOffsets(b []byte, at int64, v *record.View, tail map[queueKey]int64, re
 			}
 			tail[k] = max(tail[k], v.QueueOffset+1)
 			units, _ := v.LightUnits()
+			lites.follow(v, units)
 			for _, u := range units {
 				k := queueKey{string(u.Queue), 0}
 				tail[k] = max(tail[k], u.Offset+1)

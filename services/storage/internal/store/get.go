@@ -7,10 +7,12 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/lite"
 )
 
 // GetStatus says what a read met; its numbers are the same as in the proto's GetStatus.
@@ -75,7 +77,7 @@ var ErrTooLargeForReply = errdefs.New(errdefs.ResourceExhausted, "MESSAGE_LARGER
 
 // Get reads messages from a queue. It waits for the disk, but not for new messages.
 func (s *Store) Get(ctx context.Context, g *Get) (GetResult, error) {
-	if err := s.topics.CheckRead(g.Topic, g.QueueID); err != nil {
+	if err := s.topics.CheckRead(rocketmq.ParentOrSelf(g.Topic), g.QueueID); err != nil {
 		return GetResult{}, err
 	}
 	q := s.queues.Lookup(g.Topic, g.QueueID)
@@ -316,7 +318,7 @@ func (s *Store) WaitNew(ctx context.Context, topic string, queueID int32, queueO
 		readable := s.log.Readable()
 		seenReadable := readable.Load()
 		var err error
-		if q := s.queues.Lookup(topic, queueID); q == nil {
+		if q := s.queues.Lookup(topic, queueID); q == nil || !q.Follows() && q.Max() <= queueOffset {
 			err = built.Wait(ctx, seen+1)
 		} else if grown := q.Grown(); grown.Load() <= queueOffset {
 			err = grown.Wait(ctx, queueOffset+1)
@@ -427,15 +429,18 @@ type QueueInfo struct {
 	Topic    string
 	ID       int32
 	Min, Max int64
+	// Created and Last are the store times of the first and the last message of a lite topic, ms.
+	Created, Last int64
 }
 
 // ListQueues returns up to limit queues in the order of topic and id, behind the given one; topic restricts the list. below
 // bounds the messages that count to those that lie completely below that offset of the log; 0: all that are readable.
+// The queue of a lite topic is listed only by its name.
 func (s *Store) ListQueues(topic string, after QueueInfo, below int64, limit int) ([]QueueInfo, error) {
-	readable := s.log.Readable().Load()
-	if below > 0 {
-		readable = min(readable, below)
+	if lite.Is(topic) && after.Topic < topic {
+		return s.listOneLite(topic, below)
 	}
+	readable := s.readableBelow(below)
 	var out []QueueInfo
 	from := QueueInfo{Topic: topic}
 	if after.Topic >= topic {
@@ -452,7 +457,7 @@ func (s *Store) ListQueues(topic string, after QueueInfo, below int64, limit int
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, QueueInfo{q.Topic(), q.ID(), lo, hi})
+		out = append(out, QueueInfo{Topic: q.Topic(), ID: q.ID(), Min: lo, Max: hi})
 		if len(out) == limit {
 			break
 		}

@@ -7,8 +7,10 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/lite"
 )
 
 // lightDraft is a message that names light queues. Its record holds its offsets in them, so it is encoded again when
@@ -29,19 +31,25 @@ func (s *Store) draftLight(d *record.Draft, index int, p *Pending) error {
 	if !ok {
 		return nil
 	}
-	var props []byte
-	record.EachProperty(d.Properties, func(name, value []byte) bool {
-		if string(name) != record.PropertyInnerMultiQueueOffset {
-			props = record.AppendProperty(props, string(name), string(value))
+	d.Properties = without(d.Properties, record.PropertyInnerMultiQueueOffset)
+	// A topic's own lite topics need no setting. The lite topic of another one is in a message that was sent on.
+	queues := strings.Split(string(names), ",")
+	named := len(queues)
+	queues = slices.DeleteFunc(queues, func(name string) bool {
+		if parent, _, isLite := rocketmq.SplitLiteQueue(name); isLite {
+			return parent != d.Topic
 		}
-		return true
+		return !s.o.LightQueues
 	})
-	d.Properties = props
-	if !s.o.LightQueues || !record.FeedsLight(d.Topic) {
+	if len(queues) == 0 || !record.FeedsLight(d.Topic) {
 		return nil
 	}
+	if len(queues) < named { // names and offsets have to match
+		d.Properties = record.AppendProperty(without(d.Properties, record.PropertyInnerMultiDispatch),
+			record.PropertyInnerMultiDispatch, strings.Join(queues, ","))
+	}
 	const field = "properties[" + record.PropertyInnerMultiDispatch + "]"
-	queues, seen := strings.Split(string(names), ","), map[string]bool{d.Topic: true}
+	seen := map[string]bool{d.Topic: true}
 	for _, name := range queues {
 		if !record.ValidLight(name) {
 			return errdefs.Invalid(field, "%.60q is no name of a light queue", name).
@@ -56,30 +64,69 @@ func (s *Store) draftLight(d *record.Draft, index int, p *Pending) error {
 	return nil
 }
 
+// without returns a copy of the properties that lacks one, and has room for the offset in a light queue.
+func without(all []byte, property string) []byte {
+	const room = len(record.PropertyInnerMultiQueueOffset) + 16
+	props := make([]byte, 0, len(all)+room)
+	record.EachProperty(all, func(name, value []byte) bool {
+		if string(name) != property {
+			props = record.AppendProperty(props, string(name), string(value))
+		}
+		return true
+	})
+	return props
+}
+
 // appendLight is Append for a batch that moves the cursor of a light queue, which may be the batch's own topic.
-func (s *Store) appendLight(r *epoch, b *commitlog.Batch, drafts []lightDraft) (commitlog.Appended, error) {
+// With limited it makes no more lite topics than there may be.
+func (s *Store) appendLight(
+	r *epoch, b *commitlog.Batch, drafts []lightDraft, limited bool,
+) (commitlog.Appended, error) {
 	r.light.Lock()
 	defer r.light.Unlock()
-	taken := map[*commitlog.Cursor]int64{}
+	next, added := map[string]int64{}, 0
 	for _, d := range drafts {
 		offsets := make([]string, len(d.queues))
 		for i, name := range d.queues {
-			c := s.cursor(r, strings.Clone(name), 0)
-			offsets[i] = strconv.FormatInt(c.Next()+taken[c], 10)
-			taken[c]++
+			at, known := next[name]
+			if !known {
+				at = s.nextLight(r, name)
+			}
+			if at == 0 && lite.Is(name) {
+				added++
+			}
+			offsets[i], next[name] = strconv.FormatInt(at, 10), at+1
 		}
-		d.Properties = record.AppendProperty(slices.Clip(d.Properties), record.PropertyInnerMultiQueueOffset,
+		d.Properties = record.AppendProperty(d.Properties, record.PropertyInnerMultiQueueOffset,
 			strings.Join(offsets, ","))
 		if err := s.o.Limits.Validate(&d.Draft); err != nil {
 			return commitlog.Appended{}, err
 		}
 		b.Records[d.record] = record.Append(nil, &d.Draft, s.o.AppendPropCRC)
 	}
+	if added > 0 && limited && !r.lite.hasRoom(added, s.o.MaxLiteTopics) {
+		return commitlog.Appended{}, ErrTooManyLiteTopics.With("limit", s.o.MaxLiteTopics)
+	}
 	a, err := s.log.Append(b)
-	if err == nil {
-		for c, n := range taken {
-			c.Skip(n)
+	if err != nil {
+		return a, err
+	}
+	for name, at := range next {
+		if lite.Is(name) {
+			r.lite.set(name, at, a.Next)
+		} else {
+			c := s.cursor(r, name, 0)
+			c.Skip(at - c.Next())
 		}
 	}
-	return a, err
+	r.lite.prune(false)
+	return a, nil
+}
+
+// nextLight returns the next offset of a light queue. r.light is held.
+func (s *Store) nextLight(r *epoch, name string) int64 {
+	if lite.Is(name) {
+		return r.lite.next(name)
+	}
+	return s.cursor(r, strings.Clone(name), 0).Next()
 }

@@ -452,7 +452,7 @@ func (s *Store) appendInEpoch(p *Pending, b *commitlog.Batch, topic string) (com
 func (s *Store) write(r *epoch, p *Pending, b *commitlog.Batch, topic string) (commitlog.Appended, error) {
 	if drafts := p.light; drafts != nil || record.IsLight(topic) {
 		p.light = nil
-		return s.appendLight(r, b, drafts)
+		return s.appendLight(r, b, drafts, p.only == nil) // a message that has waited is confirmed already
 	}
 	return s.log.Append(b)
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/lite"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 )
 
@@ -55,6 +56,8 @@ type Queues interface {
 	List() []*queue.Queue
 	From(topic string, id int32) iter.Seq[*queue.Queue]
 	Watch() *queue.Watcher
+	// Lite returns the queues of lite topics. Of the other methods, only Lookup has them.
+	Lite() *lite.Table
 	// Batched reports whether the topic's messages are packed in batches, which have no queues here.
 	Batched(topic string) bool
 }
@@ -87,6 +90,8 @@ type Guard interface {
 type Options struct {
 	// LightQueues says that a message enters the light queues that it names.
 	LightQueues bool
+	// MaxLiteTopics bounds the lite topics of all topics together (DefaultMaxLiteTopics).
+	MaxLiteTopics int
 	// SlaveReads says when answers name slaves.
 	SlaveReads SlaveReads
 	// Waiting has the limits of delayed messages.
@@ -176,6 +181,7 @@ func (s *Store) FlushTimeout() time.Duration {
 // epoch is the state of one period in which this node accepts writes.
 type epoch struct {
 	light sync.Mutex // held while cursors of light queues are used
+	lite  liteCursors
 
 	mu      sync.RWMutex // guards cursors
 	cursors map[queueKey]*commitlog.Cursor
@@ -191,7 +197,7 @@ type queueKey struct {
 // New makes a Store. It takes puts after BeginEpoch.
 func New(o Options, log Log, replicas Replicas, queues Queues, topics Topics, guard Guard) (*Store, error) {
 	o.Required, o.Confirming = cmp.Or(o.Required, 1), cmp.Or(o.Confirming, replicas)
-	o.MaxAcks = cmp.Or(o.MaxAcks, 8)
+	o.MaxAcks, o.MaxLiteTopics = cmp.Or(o.MaxAcks, 8), cmp.Or(o.MaxLiteTopics, DefaultMaxLiteTopics)
 	o.SlaveTimeout = cmp.Or(o.SlaveTimeout, 5*time.Second)
 	o.FlushTimeout = cmp.Or(o.FlushTimeout, 5*time.Second)
 	since := time.Since // asks one clock of the kernel's, where time.Now asks two

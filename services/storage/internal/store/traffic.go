@@ -49,7 +49,8 @@ func (t Traffic) read(now time.Time, g *Get, records []Record) {
 	for i := range records {
 		bytes += int64(len(records[i].Bytes))
 	}
-	t.Read.Add(now, len(records), bytes, traffic.Name{Group: g.Group}, traffic.Name{Topic: g.Topic, Group: g.Group})
+	topic := rocketmq.ParentOrSelf(g.Topic) // no lite topic has a series of its own
+	t.Read.Add(now, len(records), bytes, traffic.Name{Group: g.Group}, traffic.Name{Topic: topic, Group: g.Group})
 }
 
 // put counts a message if it is one that a consumer has failed on.
@@ -63,6 +64,6 @@ func (t Traffic) put(now time.Time, m *Message) {
 	}
 	topic, named := record.FindProperty(m.Properties, rocketmq.PropertyRetryTopic)
 	if named && len(topic) <= rocketmq.MaxTopic {
-		t.SentBack.Add(now, 1, 0, traffic.Name{Topic: string(topic), Group: group})
+		t.SentBack.Add(now, 1, 0, traffic.Name{Topic: rocketmq.ParentOrSelf(string(topic)), Group: group})
 	}
 }

@@ -29,6 +29,9 @@ func (s *Set) DropBefore(first func() int64) error {
 	s.flushing.Lock()
 	defer s.flushing.Unlock()
 	offset := first()
+	if err := s.lite.DropBefore(offset); err != nil {
+		return err
+	}
 	found := s.searchMins(offset)
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -74,7 +77,7 @@ func (s *Set) finishDrop(u *summary.Summary, first int64) error {
 	s.writing.Lock()
 	starts := s.startsOf(u)
 	s.writing.Unlock()
-	if err := s.saveStarts(first, starts); err != nil {
+	if err := s.saveStarts(first, s.liteStarts(starts)); err != nil {
 		return err
 	}
 	for _, e := range u.Queues {
@@ -121,7 +124,7 @@ func (s *Set) Starts(first int64, seeded bool) ([]Start, error) {
 	if !s.settled || s.first != first || seeded && (s.starts == nil || s.starts.Dispatched != first) {
 		return nil, ErrStartsUnknown.With("first", first)
 	}
-	return s.startsOf(s.summarize()), nil
+	return s.liteStarts(s.startsOf(s.summarize())), nil
 }
 
 // Seed takes the Starts of another node, durably, for an empty log that begins at first.
@@ -138,6 +141,10 @@ func (s *Set) Seed(first int64, starts []Start) error {
 	}
 	s.writing.Lock()
 	defer s.writing.Unlock()
+	s.seedLite()
+	if err := s.lite.Save(); err != nil {
+		return err
+	}
 	return s.applyStarts()
 }
 
@@ -211,6 +218,10 @@ func (s *Set) applyStarts() error {
 
 // MinFrom returns Min for a log that begins at first. The log loses its files a moment before the queues follow.
 func (q *Queue) MinFrom(first int64) (int64, error) {
+	if q.lite != nil {
+		at, err := q.set.lite.MinFrom(q.lite, first)
+		return min(at, q.max), err
+	}
 	for {
 		if q.set.corrected.Load() >= first {
 			return q.Min(), nil

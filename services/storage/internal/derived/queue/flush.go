@@ -77,11 +77,11 @@ func (s *Set) flush() error {
 	work := s.takeDirty()
 	var u *summary.Summary
 	first, dropped := s.first, s.dropped && s.settled
-	if s.dispatched != None && (s.dispatched != s.saved || dropped) {
+	if s.dispatched != None && (s.dispatched != s.saved || dropped || s.lite.Changed()) {
 		u = s.summarize()
 	}
 	stamp := s.stamp
-	if s.owed > 0 { // RocketMQ has to read the log again from there
+	if s.owed > 0 || s.lite.Len() > 0 { // after a crash, RocketMQ has to read the log again from there
 		stamp = 0
 	}
 	s.writing.Unlock()
@@ -91,7 +91,11 @@ func (s *Set) flush() error {
 		defer s.writing.Unlock()
 		return s.fail(err)
 	}
+	if err := s.saveLite(); err != nil {
+		return err
+	}
 	if u != nil {
+		u.Lite = s.lite.Stored()
 		if err := u.Save(s.fsys, s.root); err != nil {
 			return err
 		}
@@ -117,6 +121,7 @@ func (s *Set) fail(err error) error {
 // summarize says what is visible. s.writing is held.
 func (s *Set) summarize() *summary.Summary {
 	u := &summary.Summary{FileSize: s.fileSize, Dispatched: s.dispatched, Owed: s.owed, Light: s.light && s.usesLight()}
+	u.Lite = s.lite.Stored()
 	if m := s.batched.Load(); m != nil {
 		u.Batched = slices.Sorted(maps.Keys(*m))
 	}
@@ -197,7 +202,7 @@ func (s *Set) Close() error {
 		q.grown.Close(ErrClosed)
 		q.mu.RUnlock()
 	}
-	if err := errors.Join(err, s.pool.Close(), s.shelf.Close(), s.metrics.Close()); err != nil {
+	if err := errors.Join(err, s.pool.Close(), s.shelf.Close(), s.lite.Close(), s.metrics.Close()); err != nil {
 		return fmt.Errorf("close consume queues: %w", err)
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/lite"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/summary"
 )
@@ -34,6 +35,9 @@ func Open(fsys vfs.FS, root string, o Options) (*Set, error) {
 	if err := s.load(u); err != nil {
 		if s.shelf != nil {
 			err = errors.Join(err, s.shelf.Close())
+		}
+		if s.lite != nil {
+			err = errors.Join(err, s.lite.Close())
 		}
 		return nil, errors.Join(err, s.pool.Close())
 	}
@@ -62,11 +66,18 @@ func (s *Set) loadSummary() (*summary.Summary, error) {
 
 // load makes entries for the queues on disk and in the summary.
 func (s *Set) load(u *summary.Summary) error {
-	found, foreign, err := queuefile.Scan(s.fsys, s.dir, func(topic string) bool { return legal([]byte(topic)) == nil })
+	var liteFolders []string
+	found, foreign, err := queuefile.Scan(s.fsys, s.dir, func(topic string) bool {
+		ok := legal([]byte(topic)) == nil
+		if ok && lite.Is(topic) {
+			liteFolders, ok = append(liteFolders, topic), false
+		}
+		return ok
+	})
 	if err != nil {
 		return err
 	}
-	if foreign > 0 {
+	if foreign -= len(liteFolders); foreign > 0 {
 		s.o.Log.Warn("foreign names among the consume queues are left alone", slog.Int("count", foreign))
 	}
 	remembered := int64(0)
@@ -96,10 +107,10 @@ func (s *Set) load(u *summary.Summary) error {
 			return err
 		}
 	}
-	if err := errors.Join(s.findBatched(), s.loadStarts()); err != nil {
+	if err := errors.Join(s.findBatched(), s.loadStarts(), s.openLite(u, liteFolders)); err != nil {
 		return err
 	}
-	s.metrics, err = newMetrics(s.o.Meter, s.pool.Count, s.others.Load)
+	s.metrics, err = newMetrics(s.o.Meter, s.pool.Count, s.others.Load, s.lite.Len)
 	return err
 }
 
@@ -118,7 +129,9 @@ func (s *Set) restore(u *summary.Summary) error {
 		s.o.Log.Info("the summary does not cover light queues, they are built from the entire log")
 		s.dispatched, s.saved, s.resume, s.owed = 0, None, 0, 0
 	}
-	listed := slices.DeleteFunc(slices.Clone(u.Queues), func(e summary.Extent) bool { return rebuild && IsLight(e.Topic) })
+	listed := slices.DeleteFunc(slices.Clone(u.Queues), func(e summary.Extent) bool {
+		return rebuild && IsLight(e.Topic) || isLite(e)
+	})
 	for _, e := range listed {
 		if err := legal([]byte(e.Topic)); err != nil {
 			return err

@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/lite"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
 )
@@ -13,6 +14,7 @@ type Queue struct {
 	set   *Set
 	topic string
 	id    int32
+	lite  *lite.Queue // not nil: this is a view of a lite topic's queue, see lookupLite
 
 	// The writer's side, guarded by set.writing.
 	next     int64  // queue offset of the next gathered unit
@@ -51,6 +53,9 @@ func (q *Queue) ID() int32 { return q.id }
 
 // Min returns the queue offset of the first unit whose message the log still has; it equals Max when there is none.
 func (q *Queue) Min() int64 {
+	if q.lite != nil {
+		return q.set.lite.Info(q.lite).Min
+	}
 	q.mu.RLock()
 	defer q.mu.RUnlock()
 	return q.min
@@ -73,6 +78,9 @@ func (q *Queue) MaxBelow(offset int64) (next int64, known bool) {
 // Grown returns the mark that follows Max. It is closed with watermark.ErrTruncated, and replaced, when the queue is
 // truncated or begins again.
 func (q *Queue) Grown() *watermark.Mark {
+	if q.lite != nil {
+		return watermark.New(q.max)
+	}
 	q.mu.RLock()
 	defer q.mu.RUnlock()
 	return q.grown
@@ -81,6 +89,9 @@ func (q *Queue) Grown() *watermark.Mark {
 // Read fills dst with the units from queue offset from on and returns how many there were: 0 at the queue's end. Blank
 // units are among them. ErrOutOfRange when from is below Min or beyond Max.
 func (q *Queue) Read(from int64, dst []Unit) (int, error) {
+	if q.lite != nil {
+		return q.readLite(from, dst)
+	}
 	for {
 		q.mu.RLock()
 		lo, hi, truncations, known := q.min, q.max, q.truncations, q.known

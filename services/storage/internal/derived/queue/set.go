@@ -16,6 +16,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/lite"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/shelf"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/summary"
@@ -90,6 +91,7 @@ type Set struct {
 	scratch  sync.Pool // *[loadUnits * UnitSize]byte
 	spare    sync.Pool // *[chunkSize]byte
 
+	lite   *lite.Table  // the queues of lite topics, which are in no other field
 	shelf  *shelf.Shelf // belongs to Tidy
 	untidy bool         // the last Tidy has failed
 
@@ -132,6 +134,9 @@ func (s *Set) FileSize() int64 { return s.fileSize }
 
 // Lookup returns a queue, nil when there is none, or when the log has not been read far enough yet to say so.
 func (s *Set) Lookup(topic string, queueID int32) *Queue {
+	if lite.Is(topic) {
+		return s.lookupLite(topic, queueID)
+	}
 	s.mu.RLock()
 	q := s.topics[topic][queueID]
 	s.mu.RUnlock()
@@ -258,6 +263,10 @@ func (s *Set) writable(topic []byte, id int32, at int64) (*Queue, error) {
 		if err := legal(topic); err != nil {
 			return nil, err
 		}
+		if lite.Is(topic) {
+			return nil, ErrNotQueued.WithField("topic").With("got", string(topic)).
+				WithMsg("the queue of a lite topic takes only messages of other topics")
+		}
 		if s.Batched(string(topic)) {
 			return nil, ErrNotQueued.WithField("topic").With("got", string(topic)).WithMsg("the topic is of type BatchCQ, and this is no batch")
 		}
@@ -312,9 +321,16 @@ func (s *Set) Commit(dispatched, storeTime int64) error {
 	if s.err != nil {
 		return s.err
 	}
+	if err := s.lite.MakeRoom(); err != nil {
+		if s.discard(); errors.Is(err, ErrSync) {
+			return s.fail(err)
+		}
+		return err
+	}
 	if err := s.commit(); err != nil {
 		return err
 	}
+	s.lite.Commit(dispatched) // second, so that the record of an expiry is visible before its effect
 	s.dispatched, s.stamp = dispatched, storeTime
 	return nil
 }
@@ -340,6 +356,7 @@ func (s *Set) commit() error {
 }
 
 func (s *Set) discard() {
+	s.lite.Discard()
 	for _, q := range s.gathered {
 		q.discard()
 	}

@@ -3,6 +3,8 @@ package queue
 import (
 	"fmt"
 	"log/slog"
+
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/lite"
 )
 
 // Resume says where the log must be read from, given the log's first offset and its end: from the result on every
@@ -13,6 +15,11 @@ func (s *Set) Resume(first, end int64) (int64, error) {
 	if s.o.Taken && s.o.Clean && s.built == 0 {
 		s.built = end
 	}
+	s.writing.Unlock()
+	if err := s.resumeLite(first, end); err != nil {
+		return None, err
+	}
+	s.writing.Lock()
 	from := s.resume
 	beyond := from > end
 	for _, q := range s.all() {
@@ -49,6 +56,12 @@ func (s *Set) Settle(complete bool) error {
 	for _, q := range s.all() {
 		if err := q.settle(complete); err != nil {
 			return fmt.Errorf("settle queue %s/%d: %w", q.topic, q.id, err)
+		}
+	}
+	if complete {
+		found := lite.Found{First: s.first, End: s.logEnd, Taken: s.o.Taken, Complete: s.o.Clean}
+		if err := s.lite.Settle(found); err != nil {
+			return fmt.Errorf("settle the queues of lite topics: %w", err)
 		}
 	}
 	s.logOthers()
@@ -180,6 +193,9 @@ func (s *Set) truncate(offset, others int64) error {
 		return err
 	}
 	lowered := max(s.dispatched, s.saved) > offset // saved alone: the one before could not be saved
+	if err := s.truncateLite(offset); err != nil {
+		return err
+	}
 	if len(truncations) == 0 && !lowered {
 		return s.syncNames()
 	}

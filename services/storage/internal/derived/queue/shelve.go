@@ -41,12 +41,11 @@ func (s *Set) openShelf(u *summary.Summary) (err error) {
 // queue has to be the same in two calls. Nothing changes for readers and writers, so a wrong answer of Options.Deleted
 // loses no message. Only Run calls it while that runs. The only errors are failed syncs; others are logged.
 func (s *Set) Tidy() error {
-	if s.o.Deleted == nil {
-		return nil
-	}
-	err := s.sortOut()
-	if err == nil {
-		err = s.shrinkShelf()
+	err := s.tidyLite()
+	if err == nil && s.o.Deleted != nil {
+		if err = s.sortOut(); err == nil {
+			err = s.shrinkShelf()
+		}
 	}
 	switch {
 	case errors.Is(err, shelf.ErrSync), errors.Is(err, ErrSync):

@@ -18,6 +18,7 @@ type Summary struct {
 	// Owed is where in the log the first message ends that lacks a unit in a queue which only RocketMQ builds; 0: none.
 	Owed    int64
 	Light   bool     // Dispatched holds for light queues too
+	Lite    bool     // the queues of lite topics are in their own table, for which Dispatched holds too
 	Batched []string // topics of type BatchCQ
 	Queues  []Extent
 }
@@ -70,6 +71,9 @@ func (s *Summary) Encode() []byte {
 	if s.Light {
 		b = append(b, "light\n"...)
 	}
+	if s.Lite {
+		b = append(b, "lite\n"...)
+	}
 	for _, topic := range s.Batched {
 		b = fmt.Appendf(b, "batched %s\n", topic)
 	}
@@ -107,6 +111,10 @@ func Decode(b []byte) (*Summary, error) {
 	for i, line := range lines[3 : len(lines)-1] {
 		if string(line) == "light" {
 			s.Light = true
+			continue
+		}
+		if string(line) == "lite" {
+			s.Lite = true
 			continue
 		}
 		if topic, ok := bytes.CutPrefix(line, []byte("batched ")); ok {

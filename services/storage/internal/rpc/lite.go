@@ -1,0 +1,85 @@
+package rpc
+
+import (
+	"context"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/internal/liteexpiry"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/lite"
+	"github.com/tandemlog/tandem/services/storage/internal/store"
+)
+
+// Lite is what a store does for lite topics.
+type Lite interface {
+	ListLite(l store.LiteList) ([]store.QueueInfo, error)
+	CountLite(parent string) (count, limit int)
+	WatchWithLite(ctx context.Context, changed func(queues []store.QueueInfo, expiries int64) error) error
+	ExpireLite(ctx context.Context, queues []store.LiteEnd, expiries int64) (count, end int64, err error)
+}
+
+// listPage returns up to limit queues that a request asks for and its caller may see.
+func (s *Message) listPage(
+	who *authz.Caller, req *storagev1.ListQueuesRequest, after store.QueueInfo, limit int,
+) (queues []store.QueueInfo, err error) {
+	topic, parent := req.GetTopic(), req.GetLiteParent()
+	switch {
+	case parent != "" && topic != "":
+		return nil, errdefs.Invalid("lite_parent", "is set together with topic").WithRemedy("set only one of them")
+	case req.GetStoredBefore() < 0 || req.GetStoredBefore() > 0 && parent == "":
+		return nil, errdefs.Invalid("stored_before", "needs lite_parent, and a time after 1970")
+	case parent != "":
+		err = who.Check(authz.See, rights.Topic(parent))
+	case topic != "" || !req.GetWithLite():
+		return s.listVisible(who, topic, after, req.GetBelowOffset(), limit)
+	case !lite.Is(after.Topic):
+		queues, err = s.listVisible(who, "", after, req.GetBelowOffset(), limit)
+		after = store.QueueInfo{}
+	}
+	l := store.LiteList{
+		Parent: parent, After: after.Topic, Below: req.GetBelowOffset(), StoredBefore: req.GetStoredBefore(), Limit: limit,
+	}
+	for err == nil && len(queues) < limit {
+		var some []store.QueueInfo
+		some, err = s.store.ListLite(l)
+		if queues = append(queues, visibleQueues(who, some)...); len(some) < l.Limit {
+			break
+		}
+		l.After, l.Limit = some[len(some)-1].Topic, max(limit, defaultPage)
+	}
+	return queues[:min(len(queues), limit)], err
+}
+
+func queueOf(q store.QueueInfo) *storagev1.Queue {
+	return &storagev1.Queue{
+		Topic: validUTF8([]byte(q.Topic)), QueueId: q.ID, MinQueueOffset: q.Min, MaxQueueOffset: q.Max,
+		LastStoreTimestamp: q.Last, CreatedTimestamp: q.Created,
+	}
+}
+
+// ExpireLiteQueues implements MessageService. It answers when this node has removed the queues.
+func (s *Message) ExpireLiteQueues(
+	ctx context.Context, req *storagev1.ExpireLiteQueuesRequest,
+) (*storagev1.ExpireLiteQueuesResponse, error) {
+	if n := len(req.GetQueues()); n > liteexpiry.MaxQueues {
+		return nil, errdefs.Invalid("queues", "has %d elements, more than %d", n, liteexpiry.MaxQueues)
+	}
+	queues := make([]store.LiteEnd, len(req.GetQueues()))
+	for i, q := range req.GetQueues() {
+		if !lite.Is(q.GetTopic()) || !record.ValidLight(q.GetTopic()) {
+			return nil, errdefs.Invalid("queues", "%.80q is not the queue of a lite topic", q.GetTopic())
+		}
+		queues[i] = store.LiteEnd{Topic: q.GetTopic(), Max: q.GetMaxQueueOffset(), Last: q.GetLastStoreTimestamp()}
+	}
+	count, end, err := s.store.ExpireLite(ctx, queues, req.GetLiteExpiries())
+	if err == nil {
+		err = s.dispatched().Wait(ctx, end)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &storagev1.ExpireLiteQueuesResponse{LiteExpiries: count}, nil
+}
