@@ -122,6 +122,9 @@ func (c *Client) move(ctx context.Context, d Delivery, to *target, retry bool) e
 		req.Acks = new(to.GetAcks())
 	}
 	addOrigin(req.GetMessage().GetProperties(), d, retry)
+	if to.GetKeepsQueue() {
+		req.Message.QueueId = new(d.GetMessage().GetQueueId())
+	}
 	var result *client.Result
 	id, began, tried := record.NewPutID(), time.Now(), false
 	err := c.persist(ctx, source{epoch: to.GetEpoch()}, func(n *master) error {
@@ -134,6 +137,10 @@ func (c *Client) move(ctx context.Context, d Delivery, to *target, retry bool) e
 			return n.Msg.Put(ctx, req)
 		}
 		resp, err := put()
+		if req.GetMessage().GetQueueId() != 0 && errdefs.ClassOf(nodes.Explain(err, n.Addr)) == errdefs.InvalidArgument {
+			req.Message.QueueId = new(int32(0)) // the storage does not know the new queues of the retry topic yet
+			resp, err = put()
+		}
 		if errdefs.ClassOf(nodes.Explain(err, n.Addr)) == errdefs.InvalidArgument ||
 			resp.GetResult().GetStatus() == client.StatusMessageIllegal {
 			req.Message = copyOf(d, to.GetTopic()) // its properties leave no room for more

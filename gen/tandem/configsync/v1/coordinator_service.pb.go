@@ -1263,7 +1263,9 @@ type PrepareCopyResponse struct {
 	// The copy goes to the master of this epoch, or a later one.
 	Epoch int64 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// ConfirmCopy must follow the put.
-	Confirm       bool `protobuf:"varint,5,opt,name=confirm,proto3" json:"confirm,omitempty"`
+	Confirm bool `protobuf:"varint,5,opt,name=confirm,proto3" json:"confirm,omitempty"`
+	// The topic has priorities: the retry goes to the queue with the id of the original's queue, and not to queue 0.
+	KeepsQueue    bool `protobuf:"varint,6,opt,name=keeps_queue,json=keepsQueue,proto3" json:"keeps_queue,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1329,6 +1331,13 @@ func (x *PrepareCopyResponse) GetEpoch() int64 {
 func (x *PrepareCopyResponse) GetConfirm() bool {
 	if x != nil {
 		return x.Confirm
+	}
+	return false
+}
+
+func (x *PrepareCopyResponse) GetKeepsQueue() bool {
+	if x != nil {
+		return x.KeepsQueue
 	}
 	return false
 }
@@ -2536,13 +2545,15 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\x06handle\x18\x01 \x01(\tR\x06handle\x12\x14\n" +
 	"\x05retry\x18\x02 \x01(\bR\x05retry\x12\x1f\n" +
 	"\vmay_confirm\x18\x03 \x01(\bR\n" +
-	"mayConfirm\"\x8b\x01\n" +
+	"mayConfirm\"\xac\x01\n" +
 	"\x13PrepareCopyResponse\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x12\n" +
 	"\x04acks\x18\x02 \x01(\x05R\x04acks\x12\x1a\n" +
 	"\bfinished\x18\x03 \x01(\bR\bfinished\x12\x14\n" +
 	"\x05epoch\x18\x04 \x01(\x03R\x05epoch\x12\x18\n" +
-	"\aconfirm\x18\x05 \x01(\bR\aconfirm\"z\n" +
+	"\aconfirm\x18\x05 \x01(\bR\aconfirm\x12\x1f\n" +
+	"\vkeeps_queue\x18\x06 \x01(\bR\n" +
+	"keepsQueue\"z\n" +
 	"\x12ConfirmCopyRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x19\n" +

@@ -210,18 +210,22 @@ func (w *waiter) takeInTurn(now int64, alone bool) {
 	if alone {
 		room = 1
 	}
-	for i, first := 0, sub.turn; i < len(sub.queues) && room > 0; i++ {
-		at := (first + i) % len(sub.queues)
+	queues, turn := sub.queues, &sub.turn
+	if urgentFirst := w.byPriority(); urgentFirst != nil {
+		queues, turn = urgentFirst, new(int)
+	}
+	for i, first := 0, *turn; i < len(queues) && room > 0; i++ {
+		at := (first + i) % len(queues)
 		var runs []inflight.Run
-		switch q := sub.queues[at]; {
+		switch q := queues[at]; {
 		case !w.reads(q):
 		case alone:
 			runs = q.TakeAlone(now, w.lease)
 		default:
 			runs = q.Take(now, w.lease, room, sub.spill && q.source == receipt.Original)
 		}
-		if n := w.add(sub.queues[at], runs); n > 0 {
-			room, sub.turn = room-n, at+1
+		if n := w.add(queues[at], runs); n > 0 {
+			room, *turn = room-n, at+1
 		}
 	}
 }

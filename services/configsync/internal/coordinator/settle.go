@@ -303,6 +303,8 @@ func (c *Coordinator) PrepareCopy(
 	case !fits:
 		return nil, errdefs.Invalid("handle", "the name of the topic %s would be too long for a record", topic).
 			WithRemedy("use a group with a shorter name")
+	case req.GetRetry():
+		return s.prepareRetry(ctx, r, req.GetMayConfirm())
 	}
 	return s.server.prepareCopy(ctx, topic, req.GetMayConfirm())
 }

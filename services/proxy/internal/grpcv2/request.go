@@ -5,6 +5,7 @@ import (
 	"time"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
@@ -33,7 +34,7 @@ func (s *Server) termsOf(ctx context.Context, req *v2.ReceiveMessageRequest) (co
 	case t.Renew:
 		language := languageOf(ctx, nil)
 		t.Invisible, t.MaxOrdered = renewedFor(language), orderedBatch(language)
-		if p := s.consumer(ownID(ctx)); p != nil && p.fullAnswers.Load() >= backlogAfter {
+		if p := s.consumer(ownID(ctx)); p != nil && p.fullAnswers.Load() >= backlogAfter && !s.hasPriorities(ctx, t.Topic) {
 			t.MaxMessages = min(req.GetBatchSize(), backlogBatch)
 		}
 	default:
@@ -41,6 +42,12 @@ func (s *Server) termsOf(ctx context.Context, req *v2.ReceiveMessageRequest) (co
 		err = checkInvisible(req.GetInvisibleDuration(), s.o.MinInvisible)
 	}
 	return t, err
+}
+
+// hasPriorities reports whether a larger batch of a topic would only put more messages in front of an urgent one.
+func (s *Server) hasPriorities(ctx context.Context, topic string) bool {
+	t, _ := s.core.Topic(ctx, topic) // the receive reports a failure
+	return t.Type == rocketmq.TypePriority
 }
 
 // noteAnswer counts the full answers that a consumer gets in a row.
