@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
@@ -34,8 +35,8 @@ type Disk struct {
 	dir  string
 	kind entry.Kind
 
-	copies  bool // the table is also written for a broker with enableLmq
-	ofSlave bool // a RocketMQ broker that had the folder was a slave
+	copies  atomic.Bool // the table is also written for a broker with enableLmq
+	ofSlave bool        // a RocketMQ broker that had the folder was a slave
 
 	journal *journal.Journal
 	saved   *table.Table // in the JSON file; nil: something else

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"strings"
 
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry/journal"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
@@ -43,7 +45,8 @@ func (d *Disk) readWithLight(segments []journal.Segment) (Loaded, error) {
 		return l, err
 	}
 	found := shape.FindLightOffsets(d.fsys, d.dir)
-	if d.copies = found.Exists; found.Foreign {
+	d.copies.Store(found.Exists)
+	if found.Foreign {
 		l = d.withLight(l, found, segments)
 	}
 	return l, nil
@@ -128,13 +131,18 @@ func (d *Disk) keepAside(name string) error {
 // KeepCopy has consumer offsets also written for a broker with enableLmq, as they are in a folder that has its file.
 func (d *Disk) KeepCopy() {
 	if d.kind == entry.ConsumerOffsets {
-		d.copies, d.saved = true, nil
+		d.copies.Store(true)
+		d.saved = nil
 	}
 }
 
-// WriteCopy writes t for a broker with enableLmq, if the folder keeps such a copy. It may run beside other methods.
+// WriteCopy writes t for a broker with enableLmq, if the folder keeps such a copy. It does from the first offset in a
+// lite topic on, as RocketMQ needs enableLmq for lite topics. WriteCopy may run beside other methods.
 func (d *Disk) WriteCopy(t *table.Table) error {
-	if !d.copies {
+	if d.kind == entry.ConsumerOffsets && hasLiteOffsets(t) {
+		d.copies.Store(true)
+	}
+	if !d.copies.Load() {
 		return nil
 	}
 	data := jsonfile.AppendLightFile(nil, t)
@@ -142,4 +150,11 @@ func (d *Disk) WriteCopy(t *table.Table) error {
 		return fmt.Errorf("write %s: %w", shape.LightOffsetsFile, err)
 	}
 	return nil
+}
+
+func hasLiteOffsets(t *table.Table) bool {
+	for e := range t.Ascend(rocketmq.LiteQueuePrefix) {
+		return strings.HasPrefix(e.Key, rocketmq.LiteQueuePrefix)
+	}
+	return false
 }

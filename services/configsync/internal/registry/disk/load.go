@@ -92,7 +92,7 @@ func (d *Disk) open() (*Disk, Loaded, error) {
 	if numbers := j.Numbers(); len(numbers) > 0 {
 		d.segment, d.backup = numbers[0], numbers[0]
 	}
-	if l.same && !d.copies { // after a crash the copy may be behind
+	if l.same && !d.copies.Load() { // after a crash the copy may be behind
 		d.saved = l.Table
 	}
 	return d, l, nil
