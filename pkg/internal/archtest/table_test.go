@@ -145,6 +145,7 @@ func table() map[string]string {
 		"services/configsync/internal/role/epochfile":    "durable vfs",
 		"services/configsync/internal/progress":          "table/entry",
 		"services/configsync/internal/syncer":            "lineage progress table table/entry table/chunk wire grpcx gen backoff",
+		"services/configsync/internal/upgrade":           "backoff gen",
 		"services/configsync/internal/upstream":          "progress remoting/follow storage syncer table table/entry",
 		"services/configsync/internal/remoting/follow":   "progress rocketmq/remoting table table/entry table/jsonfile backoff",
 		"services/configsync/internal/remoting/serve":    "rocketmq/remoting rocketmq/remoting/frame table table/entry table/jsonfile backoff",

@@ -29,6 +29,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/rpc/offset"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
+	"github.com/tandemlog/tandem/services/configsync/internal/upgrade"
 	"github.com/tandemlog/tandem/services/configsync/internal/upstream"
 	groupnode "github.com/tandemlog/tandem/services/internal/node"
 )
@@ -51,6 +52,7 @@ type app struct {
 	groups   *coordinator.Coordinator
 	offsets  *offset.Service
 	sync     *rpc.Sync
+	gate     *upgrade.Gate
 	rights   *authz.Guard
 	accounts *accounts.Keeper
 	server   *grpcx.Server
@@ -95,6 +97,7 @@ func (a *app) build() ([]service.Actor, error) {
 		{Name: "accounts", Run: a.accounts.Follow},
 		{Name: "accounts leader", Run: a.accounts.Run},
 		{Name: "coordinator", Run: a.groups.Run}, // stops before the server, from which peers fetch its last snapshot
+		{Name: "upgrade gate", Run: a.gate.Run},
 		{Name: "offsets", Run: a.offsets.Run},
 		{Name: "deleted topics", Run: (&deletion.Cleaner{Marks: a.marks, Consumers: a.groups, Log: a.env.Logger}).Run},
 	}, a.remoting...), nil
@@ -266,16 +269,19 @@ func (a *app) openServer() error {
 		LogID: a.logID,
 	}, a.registry, a.role, a.role)
 	configsyncv1.RegisterConfigSyncServiceServer(a.server, a.sync)
+	discovery := rpc.NewDiscovery(a.describe)
+	a.gate = a.newGate(discovery)
 	topics := rpc.NewTopic(a.registry, a.marks.DeleteTopic, a.role)
-	topics.Source = a.topicSource
+	topics.Source, topics.LiteGate = a.topicSource, a.gate.Check
 	configsyncv1.RegisterTopicServiceServer(a.server, topics)
-	configsyncv1.RegisterSubscriptionGroupServiceServer(a.server, rpc.NewGroup(a.registry, a.marks.DeleteGroup, a.role))
+	groups := rpc.NewGroup(a.registry, a.marks.DeleteGroup, a.role)
+	groups.LiteGate = a.gate.Check
+	configsyncv1.RegisterSubscriptionGroupServiceServer(a.server, groups)
 	a.offsets = offset.New(a.registry, a.registry, a.marks, a.role, queues)
 	a.offsets.Coordinator = a.groups
 	configsyncv1.RegisterCoordinatorServiceServer(a.server, a.groups)
 	configsyncv1.RegisterOffsetServiceServer(a.server, a.offsets)
 	configsyncv1.RegisterConfigAdminServiceServer(a.server, rpc.NewAdmin(a.registry, a.role, a.masters, a.status))
-	discovery := rpc.NewDiscovery(a.describe)
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery)
 	clusterv1.RegisterProxyRegistryServiceServer(a.server, discovery)
 	return a.offsets.Measure(a.env.MeterProvider.Meter(scope + "offset"))

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
@@ -23,6 +24,7 @@ type fakeStorage struct {
 	storagev1.UnimplementedStorageAdminServiceServer
 	storagev1.UnimplementedMessageServiceServer
 	storagev1.UnimplementedDeliveryServiceServer
+	clusterv1.UnimplementedDiscoveryServiceServer
 
 	id    int64
 	addr  string
@@ -58,6 +60,7 @@ func newFakeStorage(t testing.TB, id int64) *fakeStorage {
 	storagev1.RegisterStorageAdminServiceServer(server, f)
 	storagev1.RegisterMessageServiceServer(server, f)
 	storagev1.RegisterDeliveryServiceServer(server, f)
+	clusterv1.RegisterDiscoveryServiceServer(server, f)
 	var lc net.ListenConfig
 	ln, err := lc.Listen(t.Context(), "tcp", f.addr)
 	if err != nil {
@@ -73,6 +76,11 @@ func newFakeStorage(t testing.TB, id int64) *fakeStorage {
 		}
 	})
 	return f
+}
+
+func (*fakeStorage) Describe(context.Context, *clusterv1.DescribeRequest) (*clusterv1.DescribeResponse, error) {
+	node := &clusterv1.Node{KnowsLiteTopics: true}
+	return &clusterv1.DescribeResponse{Kind: clusterv1.NodeKind_NODE_KIND_STORAGE, Node: node}, nil
 }
 
 // be changes what the storage is.

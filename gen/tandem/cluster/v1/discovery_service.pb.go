@@ -190,9 +190,11 @@ type Node struct {
 	Beside string `protobuf:"bytes,7,opt,name=beside,proto3" json:"beside,omitempty"`
 	Master bool   `protobuf:"varint,8,opt,name=master,proto3" json:"master,omitempty"`
 	// As in its status.
-	LogId         uint64 `protobuf:"fixed64,9,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LogId uint64 `protobuf:"fixed64,9,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`
+	// Unset: the node is of release 4 or older.
+	KnowsLiteTopics bool `protobuf:"varint,10,opt,name=knows_lite_topics,json=knowsLiteTopics,proto3" json:"knows_lite_topics,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Node) Reset() {
@@ -288,6 +290,13 @@ func (x *Node) GetLogId() uint64 {
 	return 0
 }
 
+func (x *Node) GetKnowsLiteTopics() bool {
+	if x != nil {
+		return x.KnowsLiteTopics
+	}
+	return false
+}
+
 // Proxy is what a proxy reports of itself.
 type Proxy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -305,9 +314,11 @@ type Proxy struct {
 	// It is in its drainDelay, and will stop.
 	Draining bool `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`
 	// The limits at which it has slowed or refused clients in the last 15 seconds.
-	Limits        []*Limit `protobuf:"bytes,9,rep,name=limits,proto3" json:"limits,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Limits []*Limit `protobuf:"bytes,9,rep,name=limits,proto3" json:"limits,omitempty"`
+	// Unset: the proxy is of release 4 or older.
+	KnowsLiteTopics bool `protobuf:"varint,10,opt,name=knows_lite_topics,json=knowsLiteTopics,proto3" json:"knows_lite_topics,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Proxy) Reset() {
@@ -401,6 +412,13 @@ func (x *Proxy) GetLimits() []*Limit {
 		return x.Limits
 	}
 	return nil
+}
+
+func (x *Proxy) GetKnowsLiteTopics() bool {
+	if x != nil {
+		return x.KnowsLiteTopics
+	}
+	return false
 }
 
 // Limit is a bound that a proxy has reached, in words for an operator.
@@ -650,7 +668,7 @@ const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	"\x10DescribeResponse\x12/\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1b.tandem.cluster.v1.NodeKindR\x04kind\x12+\n" +
 	"\x04node\x18\x02 \x01(\v2\x17.tandem.cluster.v1.NodeR\x04node\x122\n" +
-	"\aproxies\x18\x03 \x03(\v2\x18.tandem.cluster.v1.ProxyR\aproxies\"\x8c\x02\n" +
+	"\aproxies\x18\x03 \x03(\v2\x18.tandem.cluster.v1.ProxyR\aproxies\"\xb8\x02\n" +
 	"\x04Node\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -662,7 +680,9 @@ const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	"\x05peers\x18\x06 \x03(\tR\x05peers\x12\x16\n" +
 	"\x06beside\x18\a \x01(\tR\x06beside\x12\x16\n" +
 	"\x06master\x18\b \x01(\bR\x06master\x12\x15\n" +
-	"\x06log_id\x18\t \x01(\x06R\x05logId\"\xcf\x02\n" +
+	"\x06log_id\x18\t \x01(\x06R\x05logId\x12*\n" +
+	"\x11knows_lite_topics\x18\n" +
+	" \x01(\bR\x0fknowsLiteTopics\"\xfb\x02\n" +
 	"\x05Proxy\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x16\n" +
 	"\x06listen\x18\x02 \x01(\tR\x06listen\x12\x18\n" +
@@ -673,7 +693,9 @@ const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	"\astopped\x18\x06 \x01(\bR\astopped\x12+\n" +
 	"\x03age\x18\a \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x1a\n" +
 	"\bdraining\x18\b \x01(\bR\bdraining\x120\n" +
-	"\x06limits\x18\t \x03(\v2\x18.tandem.cluster.v1.LimitR\x06limits\"9\n" +
+	"\x06limits\x18\t \x03(\v2\x18.tandem.cluster.v1.LimitR\x06limits\x12*\n" +
+	"\x11knows_lite_topics\x18\n" +
+	" \x01(\bR\x0fknowsLiteTopics\"9\n" +
 	"\x05Limit\x12\x18\n" +
 	"\aproblem\x18\x01 \x01(\tR\aproblem\x12\x16\n" +
 	"\x06remedy\x18\x02 \x01(\tR\x06remedy\"\xf5\x01\n" +

@@ -50,6 +50,11 @@ func NewDiscovery(self func() *clusterv1.Node) *Discovery {
 
 // Describe implements DiscoveryService.
 func (d *Discovery) Describe(context.Context, *clusterv1.DescribeRequest) (*clusterv1.DescribeResponse, error) {
+	return d.Known(), nil
+}
+
+// Known returns the node, and the proxies that have announced themselves to it.
+func (d *Discovery) Known() *clusterv1.DescribeResponse {
 	resp := &clusterv1.DescribeResponse{Kind: clusterv1.NodeKind_NODE_KIND_CONFIG_SYNC, Node: d.self()}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -59,7 +64,7 @@ func (d *Discovery) Describe(context.Context, *clusterv1.DescribeRequest) (*clus
 		p.Age = durationpb.New(time.Since(r.at))
 		resp.Proxies = append(resp.Proxies, p)
 	}
-	return resp, nil
+	return resp
 }
 
 // Announce implements ProxyRegistryService.

@@ -80,6 +80,8 @@ type entries[C interface{ Clone() C }, M message] struct {
 	// save stores the config that the request m and its update mask have made.
 	save   func(_ context.Context, _ C, m M, paths []string, _ registry.Condition) (table.Entry, error)
 	remove Remove
+	// LiteGate refuses to make an entry a lite one while that is not safe; nil: it always is.
+	LiteGate func(context.Context) error
 }
 
 func (s *entries[C, M]) version() *configsyncv1.DataVersion {
@@ -104,6 +106,9 @@ func (s *entries[C, M]) put(ctx context.Context, m M, old table.Entry, paths []s
 	}
 	if err := apply(s.fields, next, m, paths); err != nil {
 		return table.Entry{}, underField(s.what, err)
+	}
+	if err := s.passGate(ctx, old, next); err != nil {
+		return table.Entry{}, err
 	}
 	if err := s.role.Enter(); err != nil {
 		return table.Entry{}, err

@@ -38,7 +38,7 @@ type Announcer struct {
 func (a *Announcer) report() *clusterv1.Proxy {
 	p := &clusterv1.Proxy{
 		Host: a.Host, Listen: a.Listen, Version: a.Version, StartedAt: timestamppb.New(a.Started),
-		Draining: a.draining.Load(),
+		Draining: a.draining.Load(), KnowsLiteTopics: true,
 	}
 	if a.Limits != nil {
 		p.Limits = a.Limits()

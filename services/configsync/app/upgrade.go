@@ -1,0 +1,30 @@
+package app
+
+import (
+	"context"
+
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/services/configsync/internal/rpc"
+	"github.com/tandemlog/tandem/services/configsync/internal/upgrade"
+)
+
+// newGate returns what keeps lite topics out until the cluster is upgraded.
+func (a *app) newGate(self *rpc.Discovery) *upgrade.Gate {
+	return &upgrade.Gate{
+		Peers: a.cfg.others(), Self: self.Known, Describe: a.describeOther,
+		InUse: func() bool { return rpc.HasLiteEntries(a.registry.Snapshot) },
+	}
+}
+
+// describeOther uses a connection of its own. Most addresses are asked rarely, and a kept connection to a node that is
+// down would fail other calls until its next try.
+func (a *app) describeOther(ctx context.Context, addr string) (*clusterv1.DescribeResponse, error) {
+	conn, err := a.conns.Dial(addr)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	resp, err := clusterv1.NewDiscoveryServiceClient(conn).Describe(ctx, &clusterv1.DescribeRequest{})
+	return resp, grpcx.FromStatus(err)
+}

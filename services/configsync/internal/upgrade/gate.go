@@ -1,0 +1,175 @@
+package upgrade
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+)
+
+const (
+	// askTime bounds the questions of one check. A classic request has 2.5 s in all.
+	askTime = 1500 * time.Millisecond
+	// maxAsked bounds the addresses of one check, and maxNamed the processes that a refusal names.
+	maxAsked, maxNamed = 256, 16
+)
+
+// ErrOldRelease refuses a lite topic or a lite group.
+var ErrOldRelease = errdefs.New(errdefs.FailedPrecondition, "OLD_RELEASE", "a node or a proxy is not upgraded")
+
+type description = clusterv1.DescribeResponse
+
+// Gate says whether lite topics may be used. Its exported fields must be set before its first use.
+type Gate struct {
+	// Self describes this node and the proxies that it knows.
+	Self func() *description
+	// Describe asks the process at an address.
+	Describe func(ctx context.Context, addr string) (*description, error)
+	// Peers are the other config sync nodes of the broker group.
+	Peers []string
+	// InUse reports whether the tables have a lite topic or a lite group.
+	InUse func() bool
+
+	mu       sync.Mutex
+	upgraded map[string]bool // by the last answer of each peer
+}
+
+// Run asks the peers until each has answered as an upgraded one, so that its later outage does not shut the gate.
+func (g *Gate) Run(ctx context.Context) error {
+	for pause := (backoff.Backoff{Min: time.Second, Max: time.Minute}); pause.Wait(ctx); {
+		round, cancel := context.WithTimeout(ctx, askTime)
+		s := g.newSurvey()
+		for _, addr := range g.Peers {
+			if !g.wasUpgraded(addr) {
+				s.asking.Go(func() { s.ask(round, addr) })
+			}
+		}
+		s.asking.Wait()
+		cancel()
+		if !slices.ContainsFunc(g.Peers, func(addr string) bool { return !g.wasUpgraded(addr) }) {
+			<-ctx.Done()
+		}
+	}
+	return nil
+}
+
+func (g *Gate) wasUpgraded(peer string) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.upgraded[peer]
+}
+
+func (g *Gate) notePeer(addr string, upgraded bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.upgraded == nil {
+		g.upgraded = map[string]bool{}
+	}
+	g.upgraded[addr] = upgraded
+}
+
+// Check returns ErrOldRelease, which names the processes, unless all known ones are upgraded.
+func (g *Gate) Check(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, askTime)
+	defer cancel()
+	s, self := g.newSurvey(), g.Self()
+	s.asked[self.GetNode().GetAddress()] = true
+	s.follow(ctx, self)
+	s.asking.Wait()
+	for name, p := range s.proxies {
+		if !p.GetKnowsLiteTopics() && !p.GetStopped() {
+			s.old["the proxy "+name] = true
+		}
+	}
+	const prefix = "lite topics and lite groups need all nodes and proxies to be newer than release 0.4.0"
+	if len(s.old) > 0 {
+		return ErrOldRelease.WithMsg("%s; not upgraded: %s", prefix, list(slices.Collect(maps.Keys(s.old)))).
+			WithRemedy("upgrade them first")
+	}
+	if silent := slices.DeleteFunc(slices.Clone(g.Peers), g.wasUpgraded); len(silent) > 0 && !g.InUse() {
+		return ErrOldRelease.WithMsg("%s; the config sync at %s does not answer, and may not be upgraded",
+			prefix, list(silent)).WithRemedy("start it with this release, or remove it from the configuration")
+	}
+	return nil
+}
+
+func list(names []string) string {
+	slices.Sort(names)
+	if len(names) > maxNamed {
+		names = append(names[:maxNamed], "and more")
+	}
+	return strings.Join(names, ", ")
+}
+
+// survey is one round of questions.
+type survey struct {
+	g      *Gate
+	asking sync.WaitGroup
+
+	mu      sync.Mutex // guards the following
+	asked   map[string]bool
+	old     map[string]bool             // as a refusal names them
+	proxies map[string]*clusterv1.Proxy // the newest report of each
+}
+
+func (g *Gate) newSurvey() *survey {
+	return &survey{g: g, asked: map[string]bool{}, old: map[string]bool{}, proxies: map[string]*clusterv1.Proxy{}}
+}
+
+// follow notes the proxies in a description, and asks the nodes that it names.
+func (s *survey) follow(ctx context.Context, d *description) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	addrs := append(slices.Clone(d.GetNode().GetPeers()), d.GetNode().GetBeside())
+	for _, p := range d.GetProxies() {
+		name := p.GetListen() + " on " + p.GetHost()
+		if other := s.proxies[name]; other == nil || p.GetAge().AsDuration() < other.GetAge().AsDuration() {
+			s.proxies[name] = p
+		}
+		for _, r := range p.GetRoutes() {
+			refused := func(addr string) bool { return p.GetStopped() || slices.Contains(r.GetRefused(), addr) }
+			addrs = append(addrs, slices.DeleteFunc(slices.Concat(r.GetStorages(), r.GetConfigSyncs()), refused)...)
+		}
+	}
+	for _, addr := range addrs {
+		if addr != "" && !s.asked[addr] && len(s.asked) < maxAsked {
+			s.asked[addr] = true
+			s.asking.Go(func() { s.follow(ctx, s.ask(ctx, addr)) })
+		}
+	}
+}
+
+// ask notes whether the node at an address is upgraded. It returns nil if the node does not describe itself.
+func (s *survey) ask(ctx context.Context, addr string) *description {
+	d, err := s.g.Describe(ctx, addr)
+	if err != nil && errdefs.ClassOf(err) != errdefs.Unimplemented { // releases 1 and 2 lack the call
+		return nil
+	}
+	upgraded := d.GetNode().GetKnowsLiteTopics()
+	if slices.Contains(s.g.Peers, addr) {
+		s.g.notePeer(addr, upgraded)
+	}
+	if !upgraded && d.GetKind() != clusterv1.NodeKind_NODE_KIND_PROXY {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.old[kindName(d.GetKind())+addr] = true
+	}
+	return d
+}
+
+func kindName(kind clusterv1.NodeKind) string {
+	switch kind {
+	case clusterv1.NodeKind_NODE_KIND_STORAGE:
+		return "the storage "
+	case clusterv1.NodeKind_NODE_KIND_CONFIG_SYNC:
+		return "the config sync "
+	default:
+		return "the node "
+	}
+}
