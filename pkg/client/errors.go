@@ -23,6 +23,8 @@ var (
 			WithRemedy("raise client.Options.MaxMessage (--max-message of tandemctl), or go on behind the message")
 	// ErrTransactionShared: a master of release 4 leaves a rollback to the next check. Later releases never say this.
 	ErrTransactionShared = errdefs.New(errdefs.FailedPrecondition, "TRANSACTION_SHARED", "the transaction stays open")
+	// ErrTooManyLiteTopics: the broker group is at its limit, and the message would have begun a further lite topic.
+	ErrTooManyLiteTopics = errdefs.New(errdefs.ResourceExhausted, attempt.ReasonTooManyLiteTopics, "too many lite topics")
 	// ErrStalled: a stream that should speak was silent for longer than Options.Timeout.
 	ErrStalled = errdefs.New(errdefs.DeadlineExceeded, attempt.ReasonStalled, "the storage fell silent in the middle of a stream")
 )

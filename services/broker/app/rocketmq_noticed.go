@@ -29,7 +29,7 @@ var noticeables = []noticeable{
 	{"validateSystemTopicWhenUpdateTopic=true", "the names of system topics are always checked"},
 	{"autoMessageVersionOnTopicLen=true", "topic names have RocketMQ's default limits"},
 	{"enableMultiDispatch=true", "enableLmq alone decides whether messages enter light queues"},
-	{"enableLmqQuota=false maxLmqConsumeQueueNum=20000", "the number of light queues has no quota"},
+	{"enableLmqQuota=false maxLmqConsumeQueueNum=20000", "only lite topics have a quota, storage.maxLiteTopics"},
 	{"diskSpaceWarningLevelRatio=90", "sends are refused only when the disk is full"},
 
 	// Timed messages.
@@ -69,8 +69,11 @@ var noticeables = []noticeable{
 		"the retries of gRPC consumers stay in their queue, and come when they are due",
 	},
 	{"initPopOffsetByCheckMsgInMem=true", "the group's attribute consume.from says where a new gRPC group starts"},
-	{"priorityOrderAsc=true popFromRetryProbabilityForPriority=0", "there are no priority messages"},
-	{"enableLiteEventMode=true maxLiteSubscriptionCount=100000 minLiteTTl=900000", "there are no lite topics"},
+	{"priorityOrderAsc=true", "the larger number is always the more urgent priority"},
+	{"popFromRetryProbabilityForPriority=0", "a retry keeps its priority"},
+	{"enableLiteEventMode=true", "lite consumers are always served"},
+	{"maxLiteSubscriptionCount=100000", "a broker group takes 1,000,000 subscriptions to lite topics"},
+	{"minLiteTTl=900000", "a lite topic expires after 15 minutes at the earliest"},
 
 	// Searches.
 	{"maxMsgsNumBatch=64 defaultQueryMaxNum=32", "a search by key returns as many messages as its client asks for, up to 1,024"},

@@ -13,6 +13,9 @@ import (
 // ReasonStalled is the reason of the error that ends a silent stream.
 const ReasonStalled = "STREAM_STALLED"
 
+// ReasonTooManyLiteTopics refuses the first message of a lite topic. The limit does not pass within the time of a put.
+const ReasonTooManyLiteTopics = "TOO_MANY_LITE_TOPICS"
+
 // Answered reports whether an error was made by a storage, and not by gRPC or the connection.
 func Answered(err error) bool {
 	switch reason := errdefs.ReasonOf(err); reason {
@@ -62,6 +65,9 @@ func Judge(err error, left bool) Verdict {
 func judgeAnswer(class errdefs.Class, reason string) Verdict {
 	if reason == nodes.ReasonNotMaster {
 		return TryAgain
+	}
+	if reason == ReasonTooManyLiteTopics {
+		return NotStored
 	}
 	switch class {
 	case errdefs.Unavailable, errdefs.ResourceExhausted, errdefs.Aborted:

@@ -35,6 +35,7 @@ func TestJudge(t *testing.T) {
 		{"no such method", gRPC(codes.Unimplemented, "unknown method"), true, NotStored},
 		{"not allowed", gRPC(codes.Unauthenticated, "x"), true, NotStored},
 		{"gRPC's internal", gRPC(codes.Internal, "x"), true, Unknown},
+		{"a new lite topic", errdefs.New(errdefs.ResourceExhausted, ReasonTooManyLiteTopics, "x"), true, NotStored},
 		{"not master", errdefs.New(errdefs.FailedPrecondition, nodes.ReasonNotMaster, "x"), true, TryAgain},
 		{"storage: unavailable", storage(errdefs.Unavailable), true, TryAgain},
 		{"storage: invalid", storage(errdefs.InvalidArgument), true, NotStored},

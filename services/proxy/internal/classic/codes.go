@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
@@ -36,6 +37,7 @@ const (
 	groupNotExist     code = 26
 	consumerNotOnline code = 206
 	goAway            code = 1500
+	tooManyLiteTopics code = 2017
 )
 
 var codeNames = map[code]string{
@@ -46,6 +48,7 @@ var codeNames = map[code]string{
 	pullRetry: "PULL_RETRY_IMMEDIATELY", pullOffsetMoved: "PULL_OFFSET_MOVED", queryNotFound: "QUERY_NOT_FOUND",
 	badSubscription: "SUBSCRIPTION_PARSE_FAILED", groupNotExist: "SUBSCRIPTION_GROUP_NOT_EXIST",
 	consumerNotOnline: "CONSUMER_NOT_ONLINE", systemBusy: "SYSTEM_BUSY", goAway: "GO_AWAY",
+	tooManyLiteTopics: "LMQ_QUOTA_EXCEEDED",
 }
 
 // String returns RocketMQ's name.
@@ -115,6 +118,8 @@ func sendCode(_ *request, err error) code {
 	switch {
 	case errdefs.ReasonOf(err) == core.ErrTopicName.Reason:
 		return noPermission
+	case errdefs.ReasonOf(err) == client.ErrTooManyLiteTopics.Reason:
+		return tooManyLiteTopics
 	case route.OfQueue(err):
 		return notAvailable
 	case errdefs.ClassOf(err) == errdefs.InvalidArgument, errdefs.ReasonOf(err) == grpcx.ReasonMessageTooLarge:

@@ -76,6 +76,8 @@ func codeOf(err error) v2.Code {
 		return v2.Code_ILLEGAL_DELIVERY_TIME
 	case errdefs.ReasonNotMaster:
 		return v2.Code_HA_NOT_AVAILABLE
+	case client.ErrTooManyLiteTopics.Reason:
+		return v2.Code_LITE_TOPIC_QUOTA_EXCEEDED
 	case client.ErrOutcomeUnknown.Reason:
 		return v2.Code_PROXY_TIMEOUT
 	case grpcx.ReasonMessageTooLarge:
