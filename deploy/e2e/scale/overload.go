@@ -53,6 +53,7 @@ func (r *run) overload(ctx context.Context, l *cluster.Launcher, p pressure) {
 		seconds := r.duration.Seconds()
 		r.checkShare(p.name+": offered", float64(offered)/seconds, best, 0.95*excess)
 		r.checkShare(p.name+": confirmed within "+sendTimeout.String(), float64(confirmed)/seconds, best, leastShare)
+		r.Note(p.name+": largest folder of a node at the end", "%d MiB", s.largestFolder())
 		if p.pulls > 0 {
 			r.Note(p.name+": refused pulls", "%d", pulls.Take().Failed)
 		}
@@ -140,8 +141,8 @@ func (s *site) press(ctx context.Context, conns []*light.Conn, p pressure, rate 
 	take := func() {
 		c, seconds := sender.Take(), time.Since(last).Seconds()
 		last, confirmed = time.Now(), confirmed+c.Good
-		s.run.Say("%.0f confirmed a second, p99 %v; %s%s",
-			float64(c.Good)/seconds, rounded(c.Percentile(99)), s.memory(), failures(c))
+		s.run.Say("%.0f confirmed a second, p99 %v; %s; %d MiB on the disk%s",
+			float64(c.Good)/seconds, rounded(c.Percentile(99)), s.memory(), s.largestFolder(), failures(c))
 	}
 	stop := every(ctx, min(max(progressEvery, s.run.duration/30), 20*time.Second), take)
 	paced, cancel := context.WithTimeout(ctx, s.run.duration)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
@@ -129,6 +130,24 @@ func (s *site) memory() string {
 		all = append(all, fmt.Sprintf("%s %.0f MiB", p.Name, now))
 	}
 	return strings.Join(all, ", ")
+}
+
+// largestFolder returns what the node with the most data has on the disk, MiB.
+func (s *site) largestFolder() (most int64) {
+	for _, n := range s.Nodes {
+		var bytes int64
+		_ = filepath.Walk(n.Dir, func(_ string, info os.FileInfo, err error) error {
+			if err != nil {
+				return nil //nolint:nilerr // the node has just removed the file
+			}
+			if stat, ok := info.Sys().(*syscall.Stat_t); ok {
+				bytes += stat.Blocks * 512
+			}
+			return nil
+		})
+		most = max(most, bytes>>20)
+	}
+	return most
 }
 
 func (s *site) judgeProcesses() {
