@@ -15,3 +15,22 @@ func TestTheBudgetsOfAProxyFitIntoItsHeap(t *testing.T) {
 		}
 	}
 }
+
+func TestPollsDoNotPileUpBeyondTheMemory(t *testing.T) {
+	const most, front = 800 << 20, 5000
+	for used, want := range map[int64]int{
+		0: 2*10_000 + spareRunning - front, most: most / 8 / runningCost, 2 * most: leastRunning,
+	} {
+		c := &Core{o: Options{MaxReceives: 10_000}, lines: lines{front: front}}
+		c.Waiting.most = most
+		c.Waiting.used.Store(used)
+		c.receives.Store(front)
+		polls := 0
+		for c.Admit(0).Crowded() == nil {
+			polls++
+		}
+		if polls != want {
+			t.Errorf("beside %d bytes that wait, %d polls have begun, want %d", used, polls, want)
+		}
+	}
+}

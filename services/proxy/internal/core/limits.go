@@ -30,6 +30,9 @@ func (b *Budget) Give(n int64) { b.used.Add(-n) }
 // Most returns the size of the budget.
 func (b *Budget) Most() int64 { return b.most }
 
+// withReserve returns an eighth more than Most.
+func (b *Budget) withReserve() int64 { return b.most + b.most/8 }
+
 // Limit is a bound at which the proxy slows or refuses its clients.
 type Limit int
 

@@ -79,6 +79,13 @@ func (ls *lines) enter(p *place, key lineKey, mayQueue bool) (front bool, wake *
 	return false, nil
 }
 
+// frontSize returns how many receives are in front, in all lines together.
+func (ls *lines) frontSize() int {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	return ls.front
+}
+
 // stopQueuing takes a receive from behind. It reports whether the receive has moved to the front, or was dismissed.
 func (ls *lines) stopQueuing(p *place) (front, dismissed bool) {
 	ls.mu.Lock()

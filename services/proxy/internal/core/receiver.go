@@ -11,13 +11,17 @@ import (
 
 const (
 	// ReceiveCost is what a parked receive holds beside its request: gRPC's stream and the client's headers, bytes.
-	ReceiveCost = 5000
+	ReceiveCost = 7 << 10
 	// limitPause is how long a receive is kept at a limit. Push consumers ask again 20 ms after TOO_MANY_REQUESTS.
 	limitPause = time.Second
 	// pollsPerSecond bounds the polls of the receives that have no place in a line.
 	pollsPerSecond = 2000
 	// spareRunning is how many receives may be at work beside twice MaxReceives.
 	spareRunning = 4096
+	// runningCost is what a receive holds while it polls: two more goroutines and a call, bytes.
+	runningCost = 32 << 10
+	// leastRunning is how many receives may be at work outside the front of the lines, however little memory is left.
+	leastRunning = 1024
 )
 
 // Errors of a Receiver.
@@ -66,7 +70,14 @@ func (r *Receiver) Pause() (wake *grpcx.Wakeup, until time.Time) { return r.wake
 
 // Crowded returns ErrFull if so many receives are at work, and not parked, that a new one must not begin.
 func (r *Receiver) Crowded() error {
-	if c := r.c; !r.Resumed() && c.receives.Load()-c.parked.Load() > 2*int64(c.o.MaxReceives)+spareRunning {
+	c := r.c
+	running := c.receives.Load() - c.parked.Load()
+	if r.Resumed() || running <= leastRunning {
+		return nil
+	}
+	// Near the heap's limit the collector slows the polls down, and they would pile up until the process has no memory.
+	polling, room := running-int64(c.lines.frontSize()), c.Waiting.withReserve()-c.Waiting.used.Load()
+	if running > 2*int64(c.o.MaxReceives)+spareRunning || polling > max(leastRunning, room/runningCost) {
 		c.Limits.Reach(LimitWaiting)
 		return ErrFull
 	}
@@ -142,12 +153,12 @@ func (r *Receiver) lineUp(ctx context.Context, key lineKey) error {
 	return r.park(ctx, nil, max(limitPause, time.Duration(c.parked.Load())*time.Second/pollsPerSecond))
 }
 
-// refuse keeps a receive for a moment before its refusal, with an eighth more than the budget.
+// refuse keeps a receive for a moment before its refusal, with the reserve of the budget.
 func (r *Receiver) refuse(ctx context.Context, at Limit, why string) error {
 	c := r.c
 	c.Limits.Reach(at)
 	c.lines.leave(&r.place, false)
-	if !c.Waiting.takeUpTo(r.cost, c.Waiting.most+c.Waiting.most/8) {
+	if !c.Waiting.takeUpTo(r.cost, c.Waiting.withReserve()) {
 		return ErrFull
 	}
 	r.refusal = errBusy.WithMsg("%s", why)
