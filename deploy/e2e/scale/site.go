@@ -22,7 +22,7 @@ import (
 )
 
 // chartMemory has the limits of the Helm chart in MiB, by program.
-var chartMemory = map[string]int{"broker": 2048, cluster.Storage: 2048, cluster.ConfigSync: 512, cluster.Proxy: 1024}
+var chartMemory = map[string]int{"broker": 2048, cluster.Storage: 2048, cluster.ConfigSync: 512, cluster.Proxy: 2048}
 
 func memoryOf(p *faults.Process) int { return chartMemory[filepath.Base(p.Bin)] }
 
@@ -62,7 +62,7 @@ func (r *run) onSite(ctx context.Context, l *cluster.Launcher, nodes int, cores 
 }
 
 func (s *site) start(ctx context.Context, l *cluster.Launcher, nodes int, cores float64) {
-	settings := []string{"maxLogSize=1GiB", "mappedFileSizeCommitLog=128MiB"}
+	settings := []string{"maxLogSize=1GiB", "mappedFileSizeCommitLog=512MiB"}
 	if nodes > 1 {
 		settings = append(settings,
 			"ha.masterRole=SYNC_MASTER", "ha.required=1", "ha.refuseWithoutReplicas=true", "ha.failover=true")

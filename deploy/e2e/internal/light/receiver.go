@@ -176,17 +176,20 @@ func (r *Receiver) read(conn net.Conn) error {
 		if _, err := io.ReadFull(in, payload); err != nil {
 			return err
 		}
-		switch {
+		stream := binary.BigEndian.Uint32(head[5:])
+		switch ends := kind == frameReset || kind == frameHeaders && flags&flagEndStream != 0; {
 		case kind == frameSettings && flags&flagAck == 0:
 			r.write(kind, flagAck, 0, nil)
 		case kind == framePing && flags&flagAck == 0:
 			r.write(kind, flagAck, 0, payload)
-		case kind == frameData && binary.BigEndian.Uint32(head[5:]) == telemetryStream:
+		case kind == frameData && stream == telemetryStream:
 			r.settled.Do(r.beginAll)
 		case kind == frameData:
-			r.add(binary.BigEndian.Uint32(head[5:]), payload)
-		case kind == frameReset, kind == frameHeaders && flags&flagEndStream != 0:
-			r.end(binary.BigEndian.Uint32(head[5:]))
+			r.add(stream, payload)
+		case ends && stream == telemetryStream:
+			return fmt.Errorf("the proxy has ended the Telemetry stream with %q", payload)
+		case ends:
+			r.end(stream)
 		}
 	}
 }
