@@ -60,15 +60,18 @@ func TestOnlyCallsOfThePacedServiceWaitAndOnlyLargeOnesAreRefused(t *testing.T) 
 		"/Messages/Send":   {true, ErrOverloaded},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := &Server{opts: ServerOptions{PacedService: "Messages", LargeRequests: []string{"/Messages/Send"}}}
+			reported := false
+			s := &Server{opts: ServerOptions{
+				PacedService: "Messages", LargeRequests: []string{"/Messages/Send"}, Overloaded: func() { reported = true },
+			}}
 			congest(&s.pacer)
 			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 			defer cancel()
 			defer time.AfterFunc(2*time.Second, func() { <-s.pacer.places }).Stop()
 			began := time.Now()
 			err := FromStatus(s.pace(ctx, method))
-			if !errors.Is(err, want.err) || time.Since(began) > 0 != want.waits {
-				t.Errorf("%s: %v after %v", method, err, time.Since(began))
+			if !errors.Is(err, want.err) || time.Since(began) > 0 != want.waits || reported != (err != nil) {
+				t.Errorf("%s: %v after %v; reported: %v", method, err, time.Since(began), reported)
 			}
 		})
 	}
