@@ -69,10 +69,13 @@ func (r *run) onRocketMQ(ctx context.Context, l *cluster.Launcher, c crowd) time
 	return w.beside.Percentile(99)
 }
 
-// warm makes the topics at RocketMQ, and gives its compilers work and time.
+// warm makes the topics and groups at RocketMQ, and gives its compilers work and time.
 func (r *run) warm(ctx context.Context, conn *light.Conn) {
 	must.Do(errors.Join(conn.CreateTopic(liveTopic, liveQueues), conn.CreateTopic(idleTopic, idleQueues),
 		conn.CreateTopic(warmUpTopic, liveQueues)))
+	for i := range idleGroups { // its proxy creates none
+		must.Do(conn.CreateGroup(groupOf(i)))
+	}
 	r.Say("warming it up for %v", r.warmUp)
 	newProducer(warmUpTopic, liveQueues, 1<<10, conn).Flood(ctx, 64, math.MaxInt, r.warmUp)
 	syscall.Sync() // else the disk would write the warm-up's files during the measurement

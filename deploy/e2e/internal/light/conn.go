@@ -19,6 +19,7 @@ const (
 	codeCreateTopic = 17
 	codeMaxOffset   = 30
 	codeHeartbeat   = 34
+	codeCreateGroup = 200
 	codeSend        = 310
 	codeSendBatch   = 320
 )
@@ -159,6 +160,12 @@ func (c *Conn) CreateTopic(topic string, queues int) error {
 	n := fmt.Sprint(queues)
 	_, _, err := c.call(codeCreateTopic, list("topic", topic, "defaultTopic", "TBW102", "readQueueNums", n,
 		"writeQueueNums", n, "perm", "6", "topicFilterType", "SINGLE_TAG", "topicSysFlag", "0", "order", "false"), nil, "")
+	return err
+}
+
+// CreateGroup creates a consumer group as mqadmin does.
+func (c *Conn) CreateGroup(group string) error {
+	_, _, err := c.call(codeCreateGroup, nil, fmt.Appendf(nil, `{"groupName":%q}`, group), "")
 	return err
 }
 
