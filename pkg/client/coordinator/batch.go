@@ -21,6 +21,8 @@ type Batch struct {
 	MaxAttempts int32
 	// Repeated says that an earlier request with the same AttemptID got these messages, and so lost its answer.
 	Repeated bool
+	// LostLiteTopics are the lite topics that other members of an exclusive group have taken from this member.
+	LostLiteTopics []string
 
 	c       *Client // nil after Done
 	details *details
@@ -28,15 +30,21 @@ type Batch struct {
 
 // details are what the reports about a batch need besides its handles.
 type details struct {
-	delivery     uint64
+	leases       []leaseStart
 	terms        *configsyncv1.LeaseRequest // of an ordered batch
 	unread       []*report                  // of a repeated lease: what did not fit into the batch
 	knowsTransit bool
 }
 
+// leaseStart is a delivery and the index of its first message in a batch. Each lite topic has a delivery of its own.
+type leaseStart struct {
+	delivery uint64
+	index    int
+}
+
 func (c *Client) newBatch(f *fetch) *Batch {
 	l, r := f.lease, f.req
-	d := &details{delivery: f.delivery, unread: f.back, knowsTransit: l.GetKnowsTransit()}
+	d := &details{leases: f.leases, unread: f.back, knowsTransit: l.GetKnowsTransit()}
 	if l.GetOrdered() {
 		d.terms = &configsyncv1.LeaseRequest{
 			ClientId: r.ClientID, AttemptId: r.AttemptID, Invisible: durationpb.New(r.Invisible), Renew: r.Renew,
@@ -44,11 +52,13 @@ func (c *Client) newBatch(f *fetch) *Batch {
 		}
 	}
 	if l.GetRepeated() {
-		c.arrivals.drop(d.delivery)
+		for _, x := range d.leases {
+			c.arrivals.drop(x.delivery)
+		}
 	}
 	return &Batch{
 		Messages: f.out, Ordered: l.GetOrdered(), MaxAttempts: l.GetMaxAttempts(), Repeated: l.GetRepeated(),
-		c: c, details: d,
+		LostLiteTopics: l.GetLostLiteTopics(), c: c, details: d,
 	}
 }
 
@@ -105,8 +115,10 @@ func (b *Batch) Forwarded(n int, broken func() bool) {
 	if b.c == nil {
 		return
 	}
-	if n > 0 && len(b.Messages) > 0 && b.details.knowsTransit {
-		b.c.awaitArrival(b.details.delivery, b.Messages[0].Handle, broken)
+	for _, x := range b.details.leases {
+		if x.index < min(n, len(b.Messages)) && b.details.knowsTransit {
+			b.c.awaitArrival(x.delivery, b.Messages[x.index].Handle, broken)
+		}
 	}
 	b.c.post(b.reports(n, configsyncv1.Transit_TRANSIT_WRITTEN, true))
 	b.c = nil

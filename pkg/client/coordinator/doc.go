@@ -6,6 +6,8 @@
 // invisible to the group until its time is over, or until its handle is given to Ack, ChangeInvisible or DeadLetter, of
 // this client or of any other. Messages that have used up their attempts go to the topic %DLQ%group.
 //
+// A member of a lite group names its lite topics with SyncLite, and receives with Request.Lite on their parent topic.
+//
 // Delivery is at least once. Calls follow a change of the master within their deadline. While there is no master they
 // go to the slave that stands in for it, and old messages are read from a slave where the master asks for that.
 //

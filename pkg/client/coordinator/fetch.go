@@ -39,7 +39,7 @@ type fetch struct {
 	spare            int // messages that the batch has room for besides the runs that are still to be read
 	bytes            int
 	out, dead, retry []Delivery
-	delivery         uint64 // of the first of out
+	leases           []leaseStart // of out
 	back             []*report
 	ahead            map[*run]*client.GetResponse // the first read of a run, where it is made already
 }
@@ -134,7 +134,7 @@ func endOf(r *run) int64 { return r.GetQueueOffset() + int64(r.GetCount()) }
 
 func (f *fetch) handle(r *run, offset, position int64, attempt int32) string {
 	return (&receipt.Receipt{
-		Broker: f.lease.GetBrokerName(), Group: f.req.Group, Topic: f.req.Topic, Source: receipt.Source(r.GetSource()),
+		Broker: f.lease.GetBrokerName(), Group: f.req.Group, Topic: f.topicOf(r), Source: receipt.Source(r.GetSource()),
 		QueueID: r.GetQueueId(), QueueOffset: offset, Position: position, Epoch: f.lease.GetEpoch(),
 		ResetEpoch: r.GetResetEpoch(), Attempt: attempt, Delivery: r.GetDelivery(),
 	}).Handle(f.lease.GetKey())
@@ -186,7 +186,10 @@ func (f *fetch) take(r *run, m *client.StoredMessage) {
 	case r.GetAction() == configsyncv1.LeaseAction_LEASE_ACTION_RETRY:
 		to, before = &f.retry, before-r.GetExcused()
 	default:
-		before, f.delivery = before+1, cmp.Or(f.delivery, r.GetDelivery())
+		before++
+		if n := len(f.leases); n == 0 || f.req.Lite && f.leases[n-1].delivery != r.GetDelivery() {
+			f.leases = append(f.leases, leaseStart{r.GetDelivery(), len(f.out)})
+		}
 	}
 	*to = append(*to, Delivery{m, f.handle(r, m.GetQueueOffset(), m.GetOffset(), before), before})
 }
@@ -229,7 +232,7 @@ func (f *fetch) scan(ctx context.Context, r *run) (found []*client.StoredMessage
 
 func (f *fetch) request(r *run, from int64, count int32) *client.GetRequest {
 	return &client.GetRequest{
-		Topic: receipt.Source(r.GetSource()).Topic(f.req.Group, f.req.Topic), QueueId: r.GetQueueId(),
+		Topic: receipt.Source(r.GetSource()).Topic(f.req.Group, f.topicOf(r)), QueueId: r.GetQueueId(),
 		QueueOffset: from, MaxMessages: count, MaxBytes: maxGetBytes, TagFilter: f.req.Tags, Group: f.req.Group,
 	}
 }
@@ -257,6 +260,8 @@ func (f *fetch) matches(r *run, m *client.StoredMessage) bool {
 		if cmp.Or(m.GetMessage().GetProperties()[rocketmq.PropertyRetryTopic], f.req.Topic) != f.req.Topic {
 			return false
 		}
+		m.Message.Topic = f.req.Topic
+	} else if r.GetLiteTopic() != "" {
 		m.Message.Topic = f.req.Topic
 	}
 	return f.req.Match == nil || f.req.Match(m)

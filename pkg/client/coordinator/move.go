@@ -59,7 +59,7 @@ func (c *Client) DeadLetter(ctx context.Context, group, topic, handle string) er
 		return err
 	}
 	// Any consumer can seal a handle with another position, and a proxy may read all of the log.
-	if !isOf(d.GetMessage(), r.Source.Topic(group, topic)) {
+	if !isOf(d.GetMessage(), r.Source.Topic(group, r.Topic)) {
 		return ErrInvalidHandle.WithMsg("the message of the receipt handle is not of topic %q", topic)
 	}
 	d.Message.Topic = topic
@@ -172,8 +172,9 @@ func (c *Client) ConfirmCopy(ctx context.Context, group, topic string, put *clie
 	default:
 		return false, refusal
 	}
+	_, liteTopic, _ := rocketmq.SplitLiteQueue(topic)
 	resp, err := call(ctx, c, service.ConfirmCopy, &configsyncv1.ConfirmCopyRequest{
-		Group: group, Topic: topic, CopyEnd: put.GetOffset() + int64(put.GetSize()),
+		Group: group, Topic: rocketmq.ParentOrSelf(topic), LiteTopic: liteTopic, CopyEnd: put.GetOffset() + int64(put.GetSize()),
 	})
 	switch {
 	case errdefs.ClassOf(err) != errdefs.Unimplemented:

@@ -55,6 +55,10 @@ type Request struct {
 	Match func(*client.StoredMessage) bool
 	// Filter describes Match to operators; empty: Tags.
 	Filter string
+	// Lite receives from the lite topics that the member has subscribed to in Topic, and requires ClientID. LiteToken
+	// is from the last SyncLite; with 0, the call never fails with ErrRepeatLite.
+	Lite      bool
+	LiteToken uint64
 }
 
 // Delivery is a message that a member holds. It has the request's topic, also when it was in a retry topic.
@@ -83,6 +87,9 @@ func (c *Client) Receive(ctx context.Context, r Request) (*Batch, error) {
 			return nil, err
 		}
 		f := fetch{c: c, req: &r, lease: lease}
+		if r.Lite && !lease.GetLite() {
+			return nil, f.refuseAll()
+		}
 		err = f.all(ctx)
 		b := c.newBatch(&f)
 		if b.Ordered && time.Since(asked)-lease.GetWaited().AsDuration() > staleAfter {
@@ -94,7 +101,7 @@ func (c *Client) Receive(ctx context.Context, r Request) (*Batch, error) {
 		case ctx.Err() != nil:
 			b.Done(0)
 			return nil, ctx.Err()
-		case len(b.Messages) > 0, len(lease.GetRuns()) == 0, over && err == nil:
+		case len(b.Messages)+len(b.LostLiteTopics) > 0, len(lease.GetRuns()) == 0, over && err == nil:
 			c.failed(err)
 			return b, nil
 		case err != nil && (over || !outage(err) || !pause.Wait(ctx)):
@@ -114,7 +121,7 @@ func (c *Client) lease(
 				MaxMessages: r.MaxMessages, Invisible: durationpb.New(r.Invisible), Renew: r.Renew,
 				Wait: durationpb.New(max(0, time.Until(waitEnd))), Ordered: r.Ordered, MaxAttempts: r.MaxAttempts,
 				Start: r.Start, Filter: cmp.Or(r.Filter, r.Tags), Caller: c.journal.caller,
-				MinConsumeTimeout: durationpb.New(r.MinConsumeTimeout),
+				MinConsumeTimeout: durationpb.New(r.MinConsumeTimeout), Lite: r.Lite, LiteToken: r.LiteToken,
 			})
 			return err
 		})

@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
 // MaxInvisible is the longest invisible time.
@@ -78,19 +79,24 @@ func (c *Client) Ack(ctx context.Context, group, topic string, handles ...string
 // ChangeInvisible makes a message visible again after d, and ends its renewal. The handle stays valid. A message that
 // is finished is no error; one that was delivered again since is ErrInvalidHandle.
 func (c *Client) ChangeInvisible(ctx context.Context, group, topic, handle string, d time.Duration) error {
+	return c.postpone(ctx, group, topic, &report{Handle: handle}, d)
+}
+
+func (c *Client) postpone(ctx context.Context, group, topic string, r *report, d time.Duration) error {
 	if d < 0 || d > MaxInvisible {
 		return errdefs.Invalid("invisible", "%v is not within 0 and %v", d, MaxInvisible)
 	}
-	if _, err := c.parse(group, topic, handle); err != nil {
+	if _, err := c.parse(group, topic, r.GetHandle()); err != nil {
 		return err
 	}
-	return c.settle(ctx, &report{Handle: handle, Outcome: postponed, Invisible: durationpb.New(d)})[0]
+	r.Outcome, r.Invisible = postponed, durationpb.New(d)
+	return c.settle(ctx, r)[0]
 }
 
 // parse checks a handle that a consumer names. That shows that its batch has arrived.
 func (c *Client) parse(group, topic, handle string) (receipt.Receipt, error) {
 	r, err := receipt.Parse(handle)
-	if err == nil && (r.Group != group || r.Topic != topic) {
+	if err == nil && (r.Group != group || rocketmq.ParentOrSelf(r.Topic) != topic) {
 		err = ErrInvalidHandle.WithMsg("the receipt handle is of group %q and topic %q", r.Group, r.Topic)
 	}
 	c.arrivals.drop(r.Delivery)

@@ -132,7 +132,7 @@ func TestBadReceives(t *testing.T) {
 		}
 	}
 	r.expect(v2.Code_ILLEGAL_ACCESS_POINT)(r.QueryRoute(r.ctx(), &v2.QueryRouteRequest{Topic: r.name}))
-	r.expect(v2.Code_UNSUPPORTED)(r.SyncLiteSubscription(r.ctx(), &v2.SyncLiteSubscriptionRequest{}))
+	r.expect(v2.Code_BAD_REQUEST)(r.syncLite(r.ctx(), 4, "a"))
 	if _, _, err := greet(r.ctx(), r, &v2.Settings{}); grpcstatus.Code(err) != codes.InvalidArgument {
 		t.Errorf("empty settings: %v", err)
 	}

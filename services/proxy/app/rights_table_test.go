@@ -186,9 +186,9 @@ func grpcRows(setup *rig) map[string]*row {
 	add("NotifyClientTermination", ok, func(r *rig) (answer, error) {
 		return r.NotifyClientTermination(r.ctx(), &v2.NotifyClientTerminationRequest{Group: r.name})
 	}, member)
-	add("SyncLiteSubscription", v2.Code_UNSUPPORTED, func(r *rig) (answer, error) {
-		return r.SyncLiteSubscription(r.ctx(), &v2.SyncLiteSubscriptionRequest{})
-	})
+	add("SyncLiteSubscription", v2.Code_ILLEGAL_CONSUMER_GROUP, func(r *rig) (answer, error) {
+		return r.syncLite(r.ctx(), partialAdd, "a") // the group is not a lite group
+	}, member, sub)
 	add("Telemetry", ok, func(r *rig) (answer, error) {
 		stream, err := r.Telemetry(r.ctx())
 		r.must(err)

@@ -59,7 +59,7 @@ func weightOf(report *configsyncv1.PullerReport) (n int) {
 func checkLease(req *configsyncv1.LeaseRequest) error {
 	return cmp.Or(
 		entry.ValidateGroupName(req.GetGroup()), entry.ValidateTopicName(req.GetTopic()),
-		checkClient(req.GetClientId(), req.GetRenew()),
+		checkClient(req.GetClientId(), req.GetRenew() || req.GetLite()),
 		within("queue_id", req.GetQueueId(), 0, entry.MaxQueues-1),
 		within("max_messages", req.GetMaxMessages(), 0, maxBatch),
 		within("invisible", req.GetInvisible().AsDuration(), 0, maxInvisible),

@@ -18,6 +18,8 @@
 // (holds.go). When a group changes between them and sharing members, its retries are copied to where the new kind reads
 // them (leftovers.go).
 //
+// Lite topics (lite.go) are ordered subscriptions that exist only while messages are in flight.
+//
 // Dead letters go back to a retry topic by resend.go. Which of them did is kept in the storage's log (resendlog.go).
 //
 // Each group has its own lock, which is never held over I/O. The session's lock is taken after a group's.

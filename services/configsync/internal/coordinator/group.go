@@ -29,7 +29,9 @@ type group struct {
 	mu         sync.Mutex // guards the following, with all members and subscriptions
 	members    map[string]*member
 	topics     map[string]*subscription
-	ended      []string // the topics whose subscriptions were dropped since the last snapshot
+	peak       int        // of len(topics), see shrunk
+	lite       *liteGroup // nil: no member reads lite topics
+	ended      []string   // the topics whose subscriptions were dropped since the last snapshot
 	used       int64
 	plainUntil int64 // up to then it has a consumer that commits offsets itself
 	dropped    bool
@@ -126,6 +128,10 @@ func (g *group) sweep(now int64, out *swept) {
 			g.forget(m)
 		}
 	}
+	if g.lite != nil {
+		g.lite.sweep(now)
+	}
+	g.topics = shrunk(g.topics, &g.peak)
 	for _, sub := range g.topics {
 		sub.sweep(now, out)
 	}
@@ -153,6 +159,9 @@ func (g *group) save(now int64, out *swept) {
 	g.ended = nil
 	for _, sub := range g.topics {
 		sub.save(now, out)
+	}
+	if g.lite != nil {
+		g.lite.save(out)
 	}
 }
 

@@ -25,10 +25,15 @@ func (c *Coordinator) ConfirmCopy(
 	ctx context.Context, req *configsyncv1.ConfirmCopyRequest,
 ) (*configsyncv1.ConfirmCopyResponse, error) {
 	ld, err := c.leading()
-	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), entry.ValidateTopicName(req.GetTopic())); err != nil {
+	topic := req.GetTopic()
+	err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), entry.ValidateTopicName(topic))
+	if name := req.GetLiteTopic(); name != "" {
+		topic, err = rocketmq.LiteQueue(topic, name), cmp.Or(err, rocketmq.CheckLiteTopic(name))
+	}
+	if err != nil {
 		return nil, err
 	}
-	held, err := ld.holdUnlessConfirmed(ctx, req.GetGroup(), req.GetTopic(), req.GetCopyEnd(), confirmWait)
+	held, err := ld.holdUnlessConfirmed(ctx, req.GetGroup(), topic, req.GetCopyEnd(), confirmWait)
 	if held && !ld.marksCount() {
 		return nil, errNoSlaves
 	}
@@ -81,6 +86,8 @@ func (ld *leader) missingHolds(group, topic string) (all []table.Reset) {
 			for id := range t.ReadQueues {
 				offsets[id] = 0 // the group may not have committed there yet
 			}
+		} else if rocketmq.ParentOrSelf(topic) != topic {
+			offsets[0] = 0 // likewise
 		}
 		for _, at := range ld.o.Tables.Offsets(topic, group) {
 			offsets[at.Queue] = max(at.Offset, 0)

@@ -30,6 +30,8 @@ type waiter struct {
 	req    *configsyncv1.LeaseRequest
 	member *member // may be nil
 	lease  *inflight.Lease
+	lite   *liteMember // set in a request for lite topics; its sub is the anchor, and its lease is only a pattern
+	lost   []string    // the lite topics that other members have taken
 	runs   []*configsyncv1.LeasedRun
 	repeat bool          // the runs repeat the answer to an earlier request
 	got    time.Time     // when it got the runs
@@ -73,7 +75,7 @@ func (c *Coordinator) lease(
 		err = send(&configsyncv1.LeaseResponse{
 			Runs: w.runs, BrokerName: c.o.BrokerName, Epoch: s.epoch, Key: s.issuers[s.epoch].key,
 			MaxAttempts: w.lease.MaxAttempts, Ordered: w.lease.Ordered, Waited: durationpb.New(max(0, w.got.Sub(began))),
-			Repeated: w.repeat, KnowsTransit: true, StandIn: s.identity.StandIn,
+			Repeated: w.repeat, KnowsTransit: true, StandIn: s.identity.StandIn, Lite: w.lite != nil, LostLiteTopics: w.lost,
 		})
 	}
 	if err != nil {
@@ -84,6 +86,9 @@ func (c *Coordinator) lease(
 
 // enter leases what there is, or lines the call up.
 func (s *session) enter(ctx context.Context, req *configsyncv1.LeaseRequest) (*waiter, error) {
+	if req.GetLite() {
+		return s.enterLite(req)
+	}
 	sub, err := s.subscription(ctx, req.GetGroup(), req.GetTopic(), req.GetStart())
 	if err != nil {
 		return nil, err
@@ -113,8 +118,14 @@ func (s *session) enter(ctx context.Context, req *configsyncv1.LeaseRequest) (*w
 	if w.repeat = len(w.runs) > 0; w.repeat || w.take(now) || req.GetWait().AsDuration() == 0 {
 		return w, nil
 	}
-	if err := s.waiting.take("waiting_calls"); err != nil {
-		return nil, err
+	return w, w.lineUp()
+}
+
+// lineUp makes a call wait. wake undoes it.
+func (w *waiter) lineUp() error {
+	sub := w.sub
+	if err := sub.g.s.waiting.take("waiting_calls"); err != nil {
+		return err
 	}
 	w.woken, w.place = make(chan struct{}), sub.waiters.PushBack(w)
 	if w.member != nil {
@@ -123,7 +134,10 @@ func (s *session) enter(ctx context.Context, req *configsyncv1.LeaseRequest) (*w
 	if w.lease.Attempt != 0 {
 		sub.attempts[w.lease.Attempt] = w
 	}
-	return w, nil
+	if w.lite != nil {
+		w.lite.waiters = append(w.lite.waiters, w)
+	}
+	return nil
 }
 
 func (sub *subscription) newWaiter(now int64, req *configsyncv1.LeaseRequest) (*waiter, error) {
@@ -277,6 +291,9 @@ func (w *waiter) wake() {
 		w.member.waits--
 		w.member.Seen = max(w.member.Seen, sub.g.s.now()-memberTimeout/2) // it stays until its next call
 	}
+	if m := w.lite; m != nil {
+		m.waiters, m.seen = slices.DeleteFunc(m.waiters, func(other *waiter) bool { return other == w }), sub.g.s.now()
+	}
 	delete(sub.attempts, w.lease.Attempt)
 	sub.g.s.waiting.Add(-1)
 	close(w.woken)
@@ -297,6 +314,10 @@ func (w *waiter) giveBack() {
 	sub := w.sub
 	sub.g.mu.Lock()
 	defer sub.g.mu.Unlock()
+	if w.lite != nil {
+		w.giveBackLite()
+		return
+	}
 	for _, r := range w.runs {
 		at, _ := sub.search(receipt.Source(r.GetSource()), r.GetQueueId())
 		for i := range int64(r.GetCount()) {
@@ -309,6 +330,10 @@ func (w *waiter) giveBack() {
 // serve leases for waiting calls while there is anything to lease, and sets the timer for what is due later. It follows
 // each change of the queues. Only calls that get messages are woken.
 func (sub *subscription) serve(now int64) {
+	if sub.parent != "" {
+		sub.serveLite(now)
+		return
+	}
 	if sub.waiters.Len() == 0 {
 		return
 	}
@@ -328,17 +353,21 @@ func (sub *subscription) serve(now int64) {
 		}
 		ready, later = sub.due(now, ready[:0])
 	}
-	switch d := time.Duration(later-now) * time.Millisecond; {
-	case later == inflight.Never || sub.waiters.Len() == 0:
-	case sub.timer != nil:
-		sub.timer.Reset(d)
-	default:
-		sub.timer = time.AfterFunc(d, func() {
-			sub.g.mu.Lock()
-			defer sub.g.mu.Unlock()
-			sub.serve(sub.g.s.now())
-		})
+	if later != inflight.Never && sub.waiters.Len() > 0 {
+		sub.serveAfter(time.Duration(later-now) * time.Millisecond)
 	}
+}
+
+func (sub *subscription) serveAfter(d time.Duration) {
+	if sub.timer != nil {
+		sub.timer.Reset(d)
+		return
+	}
+	sub.timer = time.AfterFunc(d, func() {
+		sub.g.mu.Lock()
+		defer sub.g.mu.Unlock()
+		sub.serve(sub.g.s.now())
+	})
 }
 
 // due appends the queues that may give something now, and returns the first time at which another one may.

@@ -85,7 +85,7 @@ func (ld *leader) tend(ctx context.Context) {
 		offsets := ld.o.Tables.Snapshot(entry.ConsumerOffsets)
 		held := false
 		if offsets.ResetEpoch() != seen || time.Since(scanned) >= rescanTime {
-			held, seen, scanned = ld.scan(offsets), offsets.ResetEpoch(), time.Now()
+			held, seen, scanned = ld.scan(offsets, seen), offsets.ResetEpoch(), time.Now()
 		}
 		if err := ld.releaseHolds(ctx, held); err != nil {
 			ld.o.Log.Debug("held offsets are not released", slog.Any("error", err))
@@ -96,15 +96,19 @@ func (ld *leader) tend(ctx context.Context) {
 	}
 }
 
-// scan tells pullers of the resets that came by an import or from a peer, and reports whether an offset is held.
-func (ld *leader) scan(offsets *table.Table) (held bool) {
+// scan tells pullers of the resets that came by an import or from a peer, and reports whether an offset is held. It
+// offers the lite topics that were reset after the reset epoch seen.
+func (ld *leader) scan(offsets *table.Table, seen uint32) (held bool) {
 	for e := range offsets.Ascend("") {
 		queues, _ := e.Value.(*entry.Offsets)
-		_, group, _ := entry.SplitOffsetKey(e.Key)
+		topic, group, _ := entry.SplitOffsetKey(e.Key)
 		if table.Held.Is(group) {
 			held = held || queues.Any()
 		} else if epoch := queues.Resets(); epoch > 0 {
 			ld.pullers.moved(group, epoch, ld.now())
+			if epoch > seen {
+				ld.liteMoved(group, topic)
+			}
 		}
 	}
 	return held

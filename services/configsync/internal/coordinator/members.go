@@ -43,6 +43,9 @@ func (c *Coordinator) Heartbeat(
 		return nil, err
 	}
 	for _, x := range kept {
+		if x.GetTopic() == s.liteParentOf(req.GetGroup()) { // a lite group has no offsets in its parent topic
+			continue
+		}
 		switch sub, err := s.subscription(ctx, req.GetGroup(), x.GetTopic(), x.GetStart()); {
 		case err == nil:
 			sub.g.mu.Unlock()
@@ -79,6 +82,9 @@ func (c *Coordinator) Leave(ctx context.Context, req *configsyncv1.LeaveRequest)
 	}
 	if g := s.find(req.GetGroup()); g != nil {
 		defer g.mu.Unlock()
+		if g.lite != nil {
+			g.lite.leave(req.GetClientId(), s.now())
+		}
 		if m := g.members[req.GetClientId()]; m != nil {
 			g.leave(m, s.now())
 		}
@@ -160,6 +166,9 @@ func (g *group) describe(now int64) *configsyncv1.DescribeGroupResponse {
 		sub.refresh()
 		for _, q := range sub.queues {
 			sum := q.Summarize(now, held)
+			if sub.liteTopic != "" { // there may be very many
+				continue
+			}
 			resp.Queues = append(resp.Queues, q.withProgress(now, &configsyncv1.GroupQueue{
 				Topic: sub.stored[q.source], QueueId: q.id, Floor: q.Floor(), Next: q.Next(), End: q.End(),
 				InFlight: sum.Invisible, Due: sum.Due, MaxAttempts: sum.MaxAttempts, LockedBy: sum.LockedBy,

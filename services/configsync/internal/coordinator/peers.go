@@ -244,6 +244,10 @@ func (c *Coordinator) Moved(group string, resetEpoch uint32) {
 		for _, sub := range g.topics {
 			sub.serve(s.now())
 		}
+		if g.lite != nil {
+			g.lite.offerAll()
+			g.lite.serve(s.now())
+		}
 	}
 }
 

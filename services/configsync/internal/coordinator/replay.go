@@ -66,6 +66,9 @@ func (s *session) admit(caller uint64) error {
 
 func (sub *subscription) noteCaller(now int64, id uint64) {
 	c := &sub.callers
+	if lg := sub.g.liteOf(sub.parent); lg != nil {
+		c = &lg.anchor.callers
+	}
 	if _, known := c.seen[id]; !known {
 		sub.g.s.dirty.Store(true)
 		if c.seen == nil {

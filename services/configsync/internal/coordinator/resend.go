@@ -205,6 +205,8 @@ func (ld *leader) retryReaders(name string) *retryReaders {
 		g.mu.Unlock()
 	}
 	switch pullers, pushed := ld.pullers.kinds(name); {
+	case ld.liteParentOf(name) != "" && len(r.topics) == 0:
+		r.refusal = "its members read lite topics; send the messages again to their lite topics"
 	case pullers && (!members || ld.pullers.serve(name)):
 		r.classic = pushed
 		if !pushed {

@@ -73,6 +73,7 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 			return err
 		}
 	}
+	s.resumeLite(state.lite)
 	if from.delivery > 0 { // far above the numbers that a crash has lost, or that other sessions from this snapshot use
 		s.deliveries.Store(from.delivery + 1<<32 + rand.Uint64N(1<<40))
 	}

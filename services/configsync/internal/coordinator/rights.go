@@ -9,6 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
 // checkHandle checks Sub on the group and the topic that a handle names. The handle itself proves no right: every
@@ -22,7 +23,8 @@ func checkHandle(who *authz.Caller, handle string) error {
 	if err != nil {
 		return nil //nolint:nilerr // it names nothing, and each use of it parses it again
 	}
-	return cmp.Or(who.Check(rights.Sub, rights.Group(r.Group)), who.Check(rights.Sub, rights.Topic(r.Topic)))
+	topic := rocketmq.ParentOrSelf(r.Topic)
+	return cmp.Or(who.Check(rights.Sub, rights.Group(r.Group)), who.Check(rights.Sub, rights.Topic(topic)))
 }
 
 // denySettlements returns an answer that refuses the reports for which the caller lacks a right. It comes before any

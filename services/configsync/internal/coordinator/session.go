@@ -67,6 +67,9 @@ type session struct {
 	members    quota
 	subscribed quota
 	waiting    quota
+	// liteOpen counts the lite topics that have a subscription, and liteSubscriptions the lite topics of all members.
+	liteOpen          quota
+	liteSubscriptions atomic.Int64
 
 	urgent  chan struct{} // asks for a snapshot before the next tick
 	ended   *signal       // the last snapshot is taken
@@ -77,6 +80,7 @@ type session struct {
 	groups  map[string]*group
 	ends    storage.Ends
 	readers map[string][]*subscription // by stored topic; the slices are not changed in place
+	parents map[string]*liteParent     // by parent topic; lite topics are not in ends and readers
 }
 
 // signal is something that happens once.
@@ -107,6 +111,7 @@ func newSession(c *Coordinator, by server, epoch int64, over, done <-chan struct
 		epoch: epoch, over: over, done: done, began: time.Now(), issuers: map[int64]issuer{}, saved: new(snapshot),
 		ended: newSignal(), wanted: newSignal(), tried: newSignal(), resent: newResendLog(), urgent: make(chan struct{}, 1),
 		groups: map[string]*group{}, ends: storage.Ends{}, readers: map[string][]*subscription{},
+		parents: map[string]*liteParent{},
 	}
 	s.deliveries.Store(rand.Uint64()>>2 + 1)
 	s.identity = &configsyncv1.Serving{Session: rand.Uint64() | 1, Epoch: epoch}
@@ -207,7 +212,7 @@ func (s *session) save(next *snapshot, out *swept) error {
 		previous = new(snapshot)
 	}
 	next.clock, s.saved = s.now(), next
-	next.write(previous, s.appendNotes(out.record, out.isBase))
+	next.write(previous, append(s.appendNotes(out.record, out.isBase), out.lite...))
 	return s.file.keep(next)
 }
 
@@ -222,6 +227,7 @@ type swept struct {
 	saving bool   // a snapshot is taken
 	isBase bool   // its record is a new base
 	record []byte // its subscriptions
+	lite   []byte // its rows about the lite topics of members
 	floors []table.Commit
 	mixed  []string
 	open   int64
@@ -277,6 +283,7 @@ func (s *session) awaitEnds(ctx context.Context) error {
 }
 
 func (s *session) arrived(ends storage.Ends) {
+	s.arrivedLite(ends)
 	for topic, queues := range ends {
 		s.mu.Lock()
 		if s.ends[topic] == nil {

@@ -48,7 +48,7 @@ func (s *session) verify(handle string) (receipt.Receipt, error) {
 		return r, err
 	case !known:
 		return r, errLostEpoch
-	case !r.SealedBy(by.key):
+	case !r.SealedBy(by.key) || !isSoundLite(&r):
 		return r, errForeign
 	}
 	return r, nil
@@ -64,6 +64,9 @@ func (c *cursor) close() {
 	if sub := c.sub; sub != nil {
 		c.sub = nil
 		c.s.dirty.Store(true)
+		if sub.liteTopic != "" {
+			sub.used = c.s.now()
+		}
 		sub.serve(c.s.now())
 		sub.g.mu.Unlock()
 	}
@@ -165,7 +168,7 @@ func (c *Coordinator) Settle(ctx context.Context, req *configsyncv1.SettleReques
 // settle applies a report, and says whether its queue is ordered.
 func (c *cursor) settle(x *configsyncv1.Settlement, replay bool) (ordered bool, err error) {
 	recovering := c.s.recovering()
-	r, q, err := c.seek(x.GetHandle(), recovering && x.GetTerms() != nil)
+	r, q, err := c.seek(x.GetHandle(), recovering && (x.GetTerms() != nil || acknowledgesLite(x)))
 	if errors.Is(err, errReset) && q != nil && x.GetOutcome() >= configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED {
 		q.Voided(c.s.now(), r.Delivery)
 	}
@@ -223,6 +226,8 @@ func apply(q *inflight.Queue, now int64, r receipt.Receipt, x *configsyncv1.Sett
 	switch outcome, transit := x.GetOutcome(), x.GetTransit(); {
 	case outcome == configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED:
 		return q.Acknowledge(now, r.QueueOffset, r.Delivery), eventAcknowledged
+	case outcome == configsyncv1.Outcome_OUTCOME_POSTPONED && x.GetSuspend() && rocketmq.ParentOrSelf(r.Topic) != r.Topic:
+		return q.Suspend(now, r.QueueOffset, r.Delivery, now+millis(x.GetInvisible())), eventPostponed
 	case outcome == configsyncv1.Outcome_OUTCOME_POSTPONED:
 		return q.Postpone(now, r.QueueOffset, r.Delivery, now+millis(x.GetInvisible())), eventPostponed
 	case outcome == configsyncv1.Outcome_OUTCOME_RETURNED:

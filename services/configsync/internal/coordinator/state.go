@@ -120,12 +120,13 @@ type state struct {
 
 	subscriptions []saved                                // by group and topic
 	members       map[string]map[string]*inflight.Member // by group and id
+	lite          map[string]liteSets                    // by group
 }
 
 // rebuild applies the changes of a snapshot to its base. It returns the state as its coordinator had it, with the times
 // of its clock, or an empty state and an error. Each subscription gets a copy of the reader.
 func (s *snapshot) rebuild(reader inflight.Reader) (*state, error) {
-	st, all := &state{}, map[groupTopic]*saved{}
+	st, all := &state{lite: map[string]liteSets{}}, map[groupTopic]*saved{}
 	reader.Older = s.format() < format
 	for record, end := nextRecord(s.data, 0); end > 0; record, end = nextRecord(s.data, end) {
 		reader.Reader = packed.NewReader(record, false)
@@ -136,7 +137,7 @@ func (s *snapshot) rebuild(reader inflight.Reader) (*state, error) {
 	for _, x := range slices.SortedFunc(maps.Values(all), func(a, b *saved) int {
 		return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(a.topic, b.topic))
 	}) {
-		if err := cmp.Or(entry.ValidateGroupName(x.group), entry.ValidateTopicName(x.topic)); err != nil {
+		if err := cmp.Or(entry.ValidateGroupName(x.group), checkStored(x.topic)); err != nil {
 			return &state{}, err
 		}
 		x.reader.Written = s.clock
@@ -153,6 +154,7 @@ func (st *state) apply(all map[groupTopic]*saved, r inflight.Reader, format byte
 		at := groupTopic{group: r.Text()}
 		if at.group == "" && format > 1 {
 			st.readNotes(r.Reader, format)
+			st.readLite(r.Reader)
 			return
 		}
 		written := head.clock
@@ -228,7 +230,9 @@ func (s *snapshot) inFormat(highest int32) []byte {
 func (st *state) inOlderFormat(head *snapshot, format byte) []byte {
 	b := head.appendHead(append([]byte(magic), format), format)
 	for _, x := range st.subscriptions {
-		b = x.append(b, &inflight.Writer{Now: head.clock, Older: true}, format)
+		if _, _, isLite := splitLite(x.topic); !isLite { // older releases refuse a snapshot with such a name
+			b = x.append(b, &inflight.Writer{Now: head.clock, Older: true}, format)
+		}
 	}
 	if format > 1 {
 		b = binary.AppendUvarint(packed.AppendText(b, ""), uint64(len(st.losses.all)))

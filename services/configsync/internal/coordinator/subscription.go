@@ -30,6 +30,8 @@ type subscription struct {
 	used   int64
 	// aloneFirst alternates, so that messages in doubt and all others do not keep each other out.
 	aloneFirst bool
+	// parent is set for an anchor and for a lite topic, and liteTopic only for the latter. They have no retry topics.
+	parent, liteTopic string
 
 	filter     string
 	filtered   bool  // filter is set
@@ -71,11 +73,17 @@ func (sub *subscription) topic() string { return sub.stored[receipt.Original] }
 // subscribe adds a topic to the group, with the queues that a snapshot has of it.
 func (g *group) subscribe(x saved) (*subscription, error) {
 	s, topic := g.s, x.topic
-	if err := s.subscribed.take("subscriptions"); err != nil {
+	parent, liteTopic, isLite := splitLite(topic)
+	if err := s.quotaOf(liteTopic).take("subscriptions"); err != nil {
 		return nil, err
 	}
 	sub := &subscription{g: g, queues: x.queues, copyEnd: x.copyEnd, used: s.now(), attempts: map[uint64]*waiter{}}
 	g.topics[topic] = sub
+	if isLite {
+		sub.stored[receipt.Original], sub.parent, sub.liteTopic = topic, parent, liteTopic
+		sub.startLite(x.callers)
+		return sub, nil
+	}
 	sub.awaitCallers(x.callers)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -87,14 +95,26 @@ func (g *group) subscribe(x saved) (*subscription, error) {
 	return sub, nil
 }
 
+// quotaOf keeps lite topics from using up the subscriptions of other groups.
+func (s *session) quotaOf(liteTopic string) *quota {
+	if liteTopic != "" {
+		return &s.liteOpen
+	}
+	return &s.subscribed
+}
+
 func (sub *subscription) drop() {
 	s := sub.g.s
 	delete(sub.g.topics, sub.topic())
 	if sub.writer != nil {
 		sub.g.ended = append(sub.g.ended, sub.topic())
 	}
-	s.subscribed.Add(-1)
+	s.quotaOf(sub.liteTopic).Add(-1)
 	s.dirty.Store(true)
+	if sub.parent != "" {
+		sub.endLite()
+		return
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, name := range sub.stored {
@@ -166,7 +186,9 @@ func (sub *subscription) refresh() {
 	var readable [receipt.Sources]int32
 	var committed [receipt.Sources]*entry.Offsets
 	for source, topic := range sub.stored {
-		readable[source], committed[source] = readQueues(topics.Topic(topic)), offsets.Offsets(topic, name)
+		if topic != "" {
+			readable[source], committed[source] = readQueues(topics.Topic(topic)), offsets.Offsets(topic, name)
+		}
 	}
 	for _, q := range sub.queues {
 		q.readable, q.committed = q.id < readable[q.source], entry.NoOffset
@@ -183,14 +205,23 @@ func (sub *subscription) refresh() {
 		q.Follow(s.now(), at.Resets, at.Offset)
 		q.readable = q.readable && q.Floor() >= q.first
 	}
-	sub.readQueues, sub.refusal = readable[receipt.Original], nil
 	sub.spill = readable[receipt.Retry] > 0 && len(sub.stored[receipt.Retry]) <= rocketmq.MaxRetryTopic
+	sub.setRefusal(sub.topic(), readable[receipt.Original])
+	if lg := sub.g.lite; lg != nil && lg.anchor == sub {
+		lg.configure()
+	}
+}
+
+// setRefusal notes why the group may not read a topic with so many read queues, if there is a cause.
+func (sub *subscription) setRefusal(topic string, queues int32) {
+	name := sub.g.name
+	sub.readQueues, sub.refusal = queues, nil
 	if !sub.config.ConsumeEnable {
 		sub.refusal = errDisabled.With("group", name).
 			WithRemedy("enable it: `tandemctl group update %s --consume-enable=true`", name)
 	} else if sub.readQueues == 0 {
-		sub.refusal = errNoPermission.With("topic", sub.topic()).
-			WithRemedy("permit it: `tandemctl topic update %s --perm rw`", sub.topic())
+		sub.refusal = errNoPermission.With("topic", topic).
+			WithRemedy("permit it: `tandemctl topic update %s --perm rw`", topic)
 	}
 }
 
@@ -233,6 +264,13 @@ func (sub *subscription) warn(now int64) {
 }
 
 func (sub *subscription) sweep(now int64, out *swept) {
+	if sub.isLiteOver(now) {
+		sub.drop()
+		return
+	}
+	if sub.rests() {
+		return
+	}
 	sub.refresh()
 	sub.serve(now)
 	sub.warn(now)
@@ -257,6 +295,9 @@ func (sub *subscription) sweep(now int64, out *swept) {
 
 // save adds to a snapshot what has changed in the subscription, or all of it.
 func (sub *subscription) save(now int64, out *swept) {
+	if sub.rests() && sub.writer != nil && !out.isBase && !sub.queues[0].Changed() {
+		return
+	}
 	x := saved{group: sub.g.name, topic: sub.topic(), callers: sub.callers.list(), copyEnd: sub.copyEnd}
 	isBase := out.isBase || sub.writer == nil
 	if isBase {

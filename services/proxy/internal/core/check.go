@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
@@ -20,8 +19,6 @@ var (
 	ErrType          = errdefs.New(errdefs.InvalidArgument, "WRONG_MESSAGE_TYPE", "the topic takes another type")
 	ErrForeignHandle = errdefs.New(errdefs.InvalidArgument, "FOREIGN_HANDLE", "the handle is of no broker group")
 	ErrNoMessage     = errdefs.New(errdefs.NotFound, "NO_MESSAGE", "no new message")
-	ErrLite          = errdefs.New(errdefs.InvalidArgument, "LITE_UNSUPPORTED", "lite topics are not supported").
-				WithRemedy("use a push consumer or a simple consumer, in a group without the attribute " + liteAttribute)
 
 	errNotReadable = errdefs.New(errdefs.PermissionDenied, "NO_PERMISSION", "the topic may not be read")
 	errBusy        = errdefs.New(errdefs.ResourceExhausted, "PROXY_FULL", "the proxy is at a limit")
@@ -30,9 +27,6 @@ var (
 // maxSharingGroup is RocketMQ 5.5's limit for the name of a group, bytes. Classic clients of earlier versions allow
 // rocketmq.MaxGroup.
 const maxSharingGroup = 120
-
-// liteAttribute of a group names the parent topic whose lite topics its members subscribe to.
-const liteAttribute = "lite.bind.topic"
 
 func checkName(kind *errdefs.Error, what, name string, longest int) error {
 	if name == "" || len(name) > longest {
@@ -89,15 +83,6 @@ type Subscription struct{ Group, Topic string }
 
 // Check checks both names.
 func (s Subscription) Check() error { return cmp.Or(CheckTopic(s.Topic), CheckSharingGroup(s.Group)) }
-
-// RefuseLite returns ErrLite if the group's settings (may be nil) bind it to the lite topics of this topic. Each of its
-// members would get the messages of all lite topics.
-func (s Subscription) RefuseLite(group *config.Group) error {
-	if group.GetAttributes()[liteAttribute] == s.Topic {
-		return ErrLite.With("group", s.Group)
-	}
-	return nil
-}
 
 // Accepts reports whether a topic takes messages of a type, such as NORMAL. Only a topic of the type LITE has
 // lite topics, even if types are not checked.

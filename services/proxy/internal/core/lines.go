@@ -19,6 +19,8 @@ type lineKey struct {
 	Subscription
 	broker *route.Broker // nil: the receives wait at all broker groups
 	client string        // empty: the line is shared by the members of the group
+	// isLite keeps the line from being shared, as the members of a lite group get different messages.
+	isLite bool
 }
 
 type line struct {
@@ -49,7 +51,7 @@ type lines struct {
 // find returns the line for a receive, which may be new. Once half of the places in front are taken, the members of a
 // group share a line, so that the other half is left to further subscriptions.
 func (ls *lines) find(key lineKey) *line {
-	if ls.all[key] == nil && ls.front >= ls.most/2 {
+	if ls.all[key] == nil && ls.front >= ls.most/2 && !key.isLite {
 		key.client = ""
 	}
 	if l := ls.all[key]; l != nil {

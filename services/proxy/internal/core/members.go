@@ -59,6 +59,9 @@ func (c *Core) Join(ctx context.Context, m *coordinator.Member, group *config.Gr
 			return err
 		}
 		for _, sub := range at[b] {
+			if (Subscription{m.GetGroup(), sub.GetTopic()}).IsLite(group) { // it has no offsets in its parent topic
+				continue
+			}
 			if err := c.AlignStart(ctx, b, topics[sub.GetTopic()], m.GetGroup()); err != nil {
 				return err
 			}

@@ -1,7 +1,6 @@
 package core
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -30,6 +29,8 @@ type Terms struct {
 	Invisible           time.Duration
 	// Renew marks a push consumer, which has a receive open at each broker group. Others have one for all groups.
 	Renew bool
+	// Lite is set for a client that is known to be a lite consumer. Any member of a lite group is treated as one.
+	Lite *LiteMember
 }
 
 // request returns what the coordinator is asked, without the filter and the wait.
@@ -122,7 +123,8 @@ func Outage(err error) bool {
 
 func (r *receive) at(ctx context.Context, b *route.Broker, wait time.Duration) (Batch, error) {
 	group, err := r.c.GroupAt(ctx, b, r.terms.Group)
-	if err = cmp.Or(err, r.terms.RefuseLite(group)); err == nil {
+	isLite := r.terms.Lite != nil || r.terms.IsLite(group)
+	if err == nil && !isLite {
 		err = r.c.AlignStart(ctx, b, r.topic, r.terms.Group)
 	}
 	if err != nil {
@@ -135,7 +137,15 @@ func (r *receive) at(ctx context.Context, b *route.Broker, wait time.Duration) (
 	if group.GetConsumeMessageOrderly() && r.terms.MaxOrdered > 0 {
 		request.MaxMessages = r.terms.MaxOrdered
 	}
-	batch, err := b.Node.Receive(ctx, request)
+	if isLite { // lite topics have no filters
+		request.Lite, request.Tags, request.Match = true, "", nil
+	}
+	var batch *coordinator.Batch
+	if r.terms.Lite != nil {
+		batch, err = r.terms.Lite.receive(ctx, b, request)
+	} else {
+		batch, err = b.Node.Receive(ctx, request)
+	}
 	switch {
 	case err == nil && len(batch.Messages) == 0:
 		return Batch{}, ErrNoMessage

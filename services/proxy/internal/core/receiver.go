@@ -101,7 +101,7 @@ func (r *Receiver) Receive(ctx context.Context, terms Terms, named string, wait 
 	case c.held.Load() >= c.mostHeld():
 		return Batch{}, r.refuse(ctx, LimitSlowConsumers, "slow consumers hold the memory of this proxy; add proxies")
 	}
-	key := lineKey{Subscription: terms.Subscription, client: terms.ClientID}
+	key := lineKey{Subscription: terms.Subscription, client: terms.ClientID, isLite: terms.Lite != nil}
 	if terms.Renew {
 		key.broker = c.Broker(named)
 	}

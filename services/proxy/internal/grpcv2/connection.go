@@ -20,7 +20,9 @@ type connection struct {
 	mu    sync.Mutex
 	paces map[string]*pace // by client id, as a balancer shares its connections
 	// answered has the last answer in each assignment of a push consumer, until the next receive.
-	answered map[assignment]*recipient
+	answered   map[assignment]*recipient
+	lite       map[liteKey]liteCopy
+	litePruned time.Time
 }
 
 // assignment is what a push consumer has one receive open for.

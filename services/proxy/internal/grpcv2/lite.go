@@ -1,75 +1,246 @@
 package grpcv2
 
 import (
+	"cmp"
 	"context"
+	"maps"
+	"math"
 	"sync"
+	"time"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
-	"github.com/tandemlog/tandem/pkg/errdefs"
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
-// A lite consumer receives with the ordinary call on the parent topic, so it would get the messages of all lite topics.
-// The proxy knows it by the client type of its settings or heartbeats, and core knows it by its group.
+// A lite consumer receives with the ordinary call on the parent topic. Core knows it by its group. The proxy also knows
+// it by the client type of its settings or heartbeats, so that it never gets the whole parent topic, whatever becomes
+// of the group.
 
 func isLite(t v2.ClientType) bool {
 	return t == v2.ClientType_LITE_PUSH_CONSUMER || t == v2.ClientType_LITE_SIMPLE_CONSUMER
 }
 
-// liteGeneration is how many lite consumers a proxy remembers at least.
-const liteGeneration = 10_000
+func isPush(t v2.ClientType) bool {
+	return t == v2.ClientType_PUSH_CONSUMER || t == v2.ClientType_LITE_PUSH_CONSUMER
+}
 
-// liteClients holds the ownID of clients that have called themselves lite consumers. When newer is full, it replaces
-// older; a client that still runs enters newer again with its next heartbeat.
-type liteClients struct {
+const (
+	// liteGeneration is how many lite consumers a proxy remembers at least.
+	liteGeneration = 10_000
+	// liteCopyTime is how long a connection keeps the lite topics of a silent consumer, as its coordinators do.
+	liteCopyTime = 3 * time.Minute
+	// maxUntold bounds the notices that wait for a stream. A consumer is told again when it repeats its lite topics.
+	maxUntold = 10_000
+)
+
+// generations remembers at least the latest liteGeneration keys. When newer is full, it replaces older; a client that
+// still runs enters newer again with its next call.
+type generations[K comparable, V any] struct {
 	mu           sync.RWMutex
-	newer, older map[string]bool
+	newer, older map[K]V
 }
 
-func (l *liteClients) add(id string) {
+func (g *generations[K, V]) put(key K, value V) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.newer == nil || len(g.newer) >= liteGeneration {
+		g.newer, g.older = map[K]V{}, g.newer
+	}
+	g.newer[key] = value
+}
+
+func (g *generations[K, V]) get(key K) V {
+	g.mu.RLock()
+	defer g.mu.RUnlock()
+	if value, known := g.newer[key]; known {
+		return value
+	}
+	return g.older[key]
+}
+
+// liteKey is the ownID of a client, and its group.
+type liteKey struct{ client, group string }
+
+// liteClients is what a proxy knows of the clients that have shown themselves as lite consumers.
+type liteClients struct {
+	known   generations[liteKey, bool]
+	refusal generations[string, error] // of the last settings, by ownID
+}
+
+// liteCopy is the lite topics of a consumer as one connection has shown them. A consumer that connects anew may have
+// changed them through another proxy, so it starts with an empty copy.
+type liteCopy struct {
+	member *core.LiteMember
+	used   time.Time
+}
+
+// liteMember returns the copy of the caller's lite topics.
+func (s *Server) liteMember(ctx context.Context, sub core.Subscription) *core.LiteMember {
+	c, key, now := connectionOf(ctx), liteKey{ownID(ctx), sub.Group}, time.Now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now.Sub(c.litePruned) > liteCopyTime/2 { // a balancer's connection outlives many clients
+		maps.DeleteFunc(c.lite, func(_ liteKey, x liteCopy) bool { return now.Sub(x.used) > liteCopyTime })
+		c.litePruned = now
+	}
+	m := c.lite[key].member
+	if m == nil || m.Topic != sub.Topic {
+		m = core.NewLiteMember(sub, clientID(ctx), func(lost []string) { s.tellOfLoss(key.client, lost) })
+	}
+	if c.lite == nil {
+		c.lite = map[liteKey]liteCopy{}
+	}
+	if len(c.lite) < maxPushConsumers || c.lite[key].member != nil {
+		c.lite[key] = liteCopy{m, now}
+	}
+	return m
+}
+
+// forgetLite drops the copy of a consumer that has left its group.
+func (c *connection) forgetLite(key liteKey) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.lite, key)
+}
+
+// losses are the lite topics that a consumer has yet to be told to unsubscribe from.
+type losses struct {
+	mu    sync.Mutex
+	names []string
+	ready chan struct{} // capacity 1
+}
+
+// tellOfLoss passes notices to the stream of a consumer, if that is at this proxy.
+func (s *Server) tellOfLoss(ownID string, names []string) {
+	p := s.consumer(ownID)
+	if p == nil {
+		return
+	}
+	p.lost.mu.Lock()
+	defer p.lost.mu.Unlock()
+	p.lost.names = append(p.lost.names, names[:min(len(names), maxUntold-len(p.lost.names))]...)
+	select {
+	case p.lost.ready <- struct{}{}:
+	default:
+	}
+}
+
+func (l *losses) send(stream v2.MessagingService_TelemetryServer) error {
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.newer == nil || len(l.newer) >= liteGeneration {
-		l.newer, l.older = map[string]bool{}, l.newer
-	}
-	l.newer[id] = true
-}
-
-func (l *liteClients) has(id string) bool {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return l.newer[id] || l.older[id]
-}
-
-// refuseLite returns core.ErrLite if the caller is a lite consumer, by the type in this call or in an earlier one.
-func (s *Server) refuseLite(ctx context.Context, t v2.ClientType) error {
-	id := ownID(ctx)
-	if isLite(t) {
-		s.lite.add(id)
-	}
-	if s.lite.has(id) {
-		return core.ErrLite
+	names := l.names
+	l.names = nil
+	l.mu.Unlock()
+	for _, name := range names {
+		err := stream.Send(&v2.TelemetryCommand{Status: statusOK, Command: &v2.TelemetryCommand_NotifyUnsubscribeLiteCommand{
+			NotifyUnsubscribeLiteCommand: &v2.NotifyUnsubscribeLiteCommand{LiteTopic: name},
+		}})
+		if err != nil {
+			return err
+		}
 	}
 	return nil
 }
 
-// refuseLiteSettings returns the error that ends the stream of a lite consumer, and so its start; else nil.
-func (s *Server) refuseLiteSettings(
-	ctx context.Context, stream v2.MessagingService_TelemetryServer, settings *v2.Settings,
-) error {
-	if !isLite(settings.GetClientType()) {
-		return nil
+// fillLite completes the settings of a lite consumer. It fails if the group is not bound to the consumer's topic.
+func (s *Server) fillLite(ctx context.Context, p *session, sub *v2.Subscription, group *config.Group) (err error) {
+	name := sub.GetGroup().GetName()
+	s.lite.known.put(liteKey{p.ID, name}, true)
+	for _, e := range sub.GetSubscriptions() {
+		if !p.denied { // else the group's settings are not for it to know
+			err = cmp.Or(err, core.Subscription{Group: name, Topic: e.GetTopic().GetName()}.CheckLite(group))
+		}
 	}
-	err := s.refuseLite(ctx, settings.GetClientType())
-	s.logFailure(ctx, "Telemetry", err)
-	_ = stream.Send(&v2.TelemetryCommand{Status: statusOf(err)}) // the error says the same
-	return errdefs.As(err).WithField("settings.client_type")
+	s.lite.refusal.put(ownID(ctx), err)
+	quota := int32(rocketmq.DefaultLiteQuota)
+	if terms := rocketmq.LiteGroupOf(group.GetAttributes()); terms.Parent != "" {
+		quota = terms.Quota
+	}
+	sub.LiteSubscriptionQuota, sub.MaxLiteTopicSize = &quota, new(int32(rocketmq.MaxLiteTopic))
+	return err
 }
 
-// SyncLiteSubscription is refused with a code that clients know.
+// SyncLiteSubscription changes the lite topics that a consumer gets.
 func (s *Server) SyncLiteSubscription(
 	ctx context.Context, req *v2.SyncLiteSubscriptionRequest,
 ) (*v2.SyncLiteSubscriptionResponse, error) {
-	status := s.call(ctx, "SyncLiteSubscription", req, func(context.Context) error { return core.ErrLite })
+	status := s.call(ctx, "SyncLiteSubscription", req, func(ctx context.Context) error {
+		sub, err := subscriptionOf(req.GetGroup(), req.GetTopic())
+		if err != nil {
+			return err
+		}
+		change, err := liteChangeOf(req)
+		if err == nil {
+			err = s.checkLiteGroup(ctx, sub)
+		}
+		if err != nil {
+			return err
+		}
+		s.lite.known.put(liteKey{ownID(ctx), sub.Group}, true)
+		return s.core.SyncLite(ctx, s.liteMember(ctx, sub), change)
+	})
 	return &v2.SyncLiteSubscriptionResponse{Status: status}, nil
+}
+
+// checkLiteGroup keeps a lite consumer from creating an ordinary group. The coordinators check the binding again.
+func (s *Server) checkLiteGroup(ctx context.Context, sub core.Subscription) error {
+	if s.lite.known.get(liteKey{ownID(ctx), sub.Group}) {
+		return nil
+	}
+	group, err := s.core.Group(ctx, sub.Group)
+	return cmp.Or(err, sub.CheckLite(group))
+}
+
+// liteChangeOf checks and translates a request.
+func liteChangeOf(req *v2.SyncLiteSubscriptionRequest) (_ *coordinator.LiteChange, err error) {
+	names := req.GetLiteTopicSet()
+	for _, name := range names {
+		if err := rocketmq.CheckLiteTopic(name); err != nil {
+			return nil, err
+		}
+	}
+	switch req.GetAction() {
+	case v2.LiteSubscriptionAction_PARTIAL_ADD:
+		change := &coordinator.LiteChange{Add: names, Asked: true}
+		change.Start, err = liteStartOf(req.GetOffsetOption())
+		return change, err
+	case v2.LiteSubscriptionAction_PARTIAL_REMOVE:
+		return &coordinator.LiteChange{Remove: names, Asked: true}, nil
+	case v2.LiteSubscriptionAction_COMPLETE_ADD:
+		return &coordinator.LiteChange{Add: names, Replace: true}, nil
+	case v2.LiteSubscriptionAction_COMPLETE_REMOVE:
+		return &coordinator.LiteChange{Replace: true}, nil
+	}
+	return nil, refuse(v2.Code_BAD_REQUEST, "the action %d is not known; use 0 to 3", req.GetAction())
+}
+
+// liteStartOf returns nil for an option that keeps the group's offset.
+func liteStartOf(o *v2.OffsetOption) (*coordinator.LiteStart, error) {
+	if n := min(o.GetOffset(), o.GetTailN(), o.GetTimestamp()); n < 0 {
+		return nil, refuse(v2.Code_BAD_REQUEST, "the offset option has the value %d; use 0 or more", n)
+	}
+	start := &coordinator.LiteStart{}
+	switch o.GetOffsetType().(type) {
+	case *v2.OffsetOption_Offset:
+		start.Place = &configsyncv1.LiteStart_Offset{Offset: o.GetOffset()}
+	case *v2.OffsetOption_TailN:
+		start.Place = &configsyncv1.LiteStart_Tail{Tail: o.GetTailN()}
+	case *v2.OffsetOption_Timestamp:
+		start.Place = &configsyncv1.LiteStart_Timestamp{Timestamp: o.GetTimestamp()}
+	default:
+		switch o.GetPolicy() {
+		case v2.OffsetOption_LAST:
+			return nil, nil
+		case v2.OffsetOption_MIN:
+			start.Place = &configsyncv1.LiteStart_Offset{}
+		case v2.OffsetOption_MAX:
+			start.Place = &configsyncv1.LiteStart_Offset{Offset: math.MaxInt64}
+		default:
+			return nil, refuse(v2.Code_BAD_REQUEST, "the offset policy %d is not known; use LAST, MIN or MAX", o.GetPolicy())
+		}
+	}
+	return start, nil
 }

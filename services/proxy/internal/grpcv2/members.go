@@ -14,9 +14,6 @@ func (s *Server) asMember(
 	ctx context.Context, method string, req withGroup, f func(context.Context, *route.Broker) error,
 ) *v2.Status {
 	return s.call(ctx, method, req, func(ctx context.Context) error {
-		if beat, ok := req.(*v2.HeartbeatRequest); ok && isLite(beat.GetClientType()) {
-			return s.refuseLite(ctx, beat.GetClientType())
-		}
 		group := req.GetGroup().GetName()
 		if group == "" {
 			return nil
@@ -25,7 +22,13 @@ func (s *Server) asMember(
 		if err != nil {
 			return err
 		}
-		if beat, ok := req.(*v2.HeartbeatRequest); ok && beat.GetClientType() == v2.ClientType_PUSH_CONSUMER {
+		beat, isBeat := req.(*v2.HeartbeatRequest)
+		if key := (liteKey{ownID(ctx), group}); !isBeat {
+			connectionOf(ctx).forgetLite(key)
+		} else if isLite(beat.GetClientType()) {
+			s.lite.known.put(key, true)
+		}
+		if isPush(beat.GetClientType()) {
 			s.notePushConsumer(ctx, group)
 		} else {
 			s.pushed.forget(ownID(ctx))

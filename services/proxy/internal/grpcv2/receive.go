@@ -42,8 +42,11 @@ func (s *Server) answerReceive(
 	ctx, _ = s.identify(ctx, "ReceiveMessage")
 	status := s.call(ctx, "ReceiveMessage", req, func(ctx context.Context) error {
 		terms, err := s.termsOf(ctx, req)
-		if err = cmp.Or(r.Crowded(), err, s.refuseLite(ctx, 0)); err != nil {
+		if err = cmp.Or(r.Crowded(), err); err != nil {
 			return err
+		}
+		if s.lite.known.get(liteKey{ownID(ctx), terms.Group}) {
+			terms.Lite = s.liteMember(ctx, terms.Subscription)
 		}
 		if r.Resumed() && stream.Context().Err() != nil {
 			return core.ErrNoMessage

@@ -74,11 +74,10 @@ func methodRights() map[string]right {
 			return checkConsumer(who, r.GetGroup(), r.GetMessageQueue().GetTopic())
 		}),
 		"RecallMessage": publisher, "EndTransaction": publisher,
-		"QueryAssignment": consumer, "ForwardMessageToDeadLetterQueue": consumer,
+		"QueryAssignment": consumer, "SyncLiteSubscription": consumer, "ForwardMessageToDeadLetterQueue": consumer,
 		"AckMessage": settler, "ChangeInvisibleDuration": settler,
 		"Heartbeat": member, "NotifyClientTermination": member,
-		"Telemetry":            {"an account; only the topics and the group that it may use are registered", account},
-		"SyncLiteSubscription": {"an account", account},
+		"Telemetry": {"an account; only the topics and the group that it may use are registered", account},
 	}
 }
 

@@ -20,7 +20,8 @@ func (s *Server) QueryRoute(ctx context.Context, req *v2.QueryRouteRequest) (*v2
 	resp := &v2.QueryRouteResponse{}
 	resp.Status = s.call(ctx, "QueryRoute", req, func(ctx context.Context) error {
 		// Java's lite consumer does not show why it got no settings. It tries again, and shows why it got no route.
-		err := cmp.Or(core.CheckTopic(req.GetTopic().GetName()), checkEndpoints(req.GetEndpoints()), s.refuseLite(ctx, 0))
+		err := cmp.Or(core.CheckTopic(req.GetTopic().GetName()), checkEndpoints(req.GetEndpoints()),
+			s.lite.refusal.get(ownID(ctx)))
 		if err != nil {
 			return err
 		}
@@ -44,7 +45,7 @@ func (s *Server) QueryAssignment(
 	resp := &v2.QueryAssignmentResponse{}
 	resp.Status = s.call(ctx, "QueryAssignment", req, func(ctx context.Context) error {
 		sub, err := subscriptionOf(req.GetGroup(), req.GetTopic())
-		if err = cmp.Or(err, checkEndpoints(req.GetEndpoints()), s.refuseLite(ctx, 0)); err != nil {
+		if err = cmp.Or(err, checkEndpoints(req.GetEndpoints())); err != nil {
 			return err
 		}
 		t, err := s.core.Readable(ctx, sub.Topic)
@@ -52,12 +53,15 @@ func (s *Server) QueryAssignment(
 			return err
 		}
 		group, err := s.core.Group(ctx, sub.Group)
-		if err = cmp.Or(err, sub.RefuseLite(group)); err != nil {
+		if s.lite.known.get(liteKey{ownID(ctx), sub.Group}) {
+			err = cmp.Or(err, sub.CheckLite(group))
+		}
+		if err != nil {
 			return err
 		}
 		for _, share := range t.Shares {
 			first, end := int32(-1), int32(0) // one for all queues
-			if group.GetConsumeMessageOrderly() {
+			if group.GetConsumeMessageOrderly() && !sub.IsLite(group) {
 				first, end = 0, min(share.Readable, maxListed)
 			}
 			for id := first; id < end; id++ {

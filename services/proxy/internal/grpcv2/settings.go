@@ -71,7 +71,7 @@ func (p *session) may(action rights.Action, on rights.Resource) bool {
 }
 
 // join puts a consumer into its group, and returns the group's settings; nil: the defaults.
-func (s *Server) join(ctx context.Context, p *session, sub *v2.Subscription) (*config.Group, error) {
+func (s *Server) join(ctx context.Context, p *session, sub *v2.Subscription, isLite bool) (*config.Group, error) {
 	name := sub.GetGroup().GetName()
 	if err := core.CheckSharingGroup(name); err != nil {
 		return nil, errdefs.Invalid("settings.subscription.group", "%v", err)
@@ -98,17 +98,27 @@ func (s *Server) join(ctx context.Context, p *session, sub *v2.Subscription) (*c
 				&coordinator.Subscription{Topic: topic, Filter: filterOf(e.GetExpression()).String()})
 		}
 	}
-	s.logFailure(ctx, "Telemetry", s.core.Join(ctx, m, group))
+	isBound := func(x *coordinator.Subscription) bool {
+		return core.Subscription{Group: name, Topic: x.GetTopic()}.IsLite(group)
+	}
+	if !isLite || slices.ContainsFunc(m.GetSubscriptions(), isBound) { // one that is refused creates no group or offset
+		s.logFailure(ctx, "Telemetry", s.core.Join(ctx, m, group))
+	}
 	return group, nil
 }
 
 func (s *Server) fillConsumer(ctx context.Context, p *session, settings *v2.Settings) error {
 	sub := settings.GetSubscription()
-	group, err := s.join(ctx, p, sub)
+	group, err := s.join(ctx, p, sub, isLite(settings.GetClientType()))
 	if err != nil {
 		return err
 	}
-	if settings.GetClientType() == v2.ClientType_PUSH_CONSUMER && !p.denied {
+	if isLite(settings.GetClientType()) {
+		if err := s.fillLite(ctx, p, sub, group); err != nil {
+			return err
+		}
+	}
+	if isPush(settings.GetClientType()) && !p.denied {
 		s.notePushConsumer(ctx, sub.GetGroup().GetName()) // it gets messages before its first heartbeat
 	}
 	language := languageOf(ctx, settings)
@@ -118,7 +128,9 @@ func (s *Server) fillConsumer(ctx context.Context, p *session, settings *v2.Sett
 	} else if !sub.GetFifo() && settings.GetClientType() == v2.ClientType_PUSH_CONSUMER {
 		sub.ReceiveBatchSize = new(int32(backlogBatch))
 	}
-	if settings.GetClientType() != v2.ClientType_SIMPLE_CONSUMER || sub.LongPollingTimeout == nil {
+	isSimple := settings.GetClientType() == v2.ClientType_SIMPLE_CONSUMER ||
+		settings.GetClientType() == v2.ClientType_LITE_SIMPLE_CONSUMER
+	if !isSimple || sub.LongPollingTimeout == nil {
 		sub.LongPollingTimeout = durationpb.New(pushPolling(language, s.o.PushPolling))
 	}
 	version := cmp.Or(settings.GetUserAgent().GetVersion(), header(ctx, "x-mq-client-version"))

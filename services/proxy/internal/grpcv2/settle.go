@@ -95,6 +95,9 @@ func (s *Server) ChangeInvisibleDuration(
 		if err := checkInvisible(d, 0); err != nil {
 			return err
 		}
+		if req.GetSuspend() {
+			return r.broker.Coordinator.Suspend(ctx, sub.Group, sub.Topic, r.handle, d.AsDuration())
+		}
 		return r.broker.Node.ChangeInvisible(ctx, sub.Group, sub.Topic, r.handle, d.AsDuration())
 	}
 	status := s.settle(ctx, "ChangeInvisibleDuration", "postpone", req, change)

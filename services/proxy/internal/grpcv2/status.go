@@ -62,8 +62,12 @@ func codeOf(err error) v2.Code {
 		return v2.Code_MESSAGE_NOT_FOUND
 	case core.ErrFull.Reason: // push consumers pause for a second after it, and for 20 ms after TOO_MANY_REQUESTS
 		return v2.Code_INTERNAL_SERVER_ERROR
-	case core.ErrLite.Reason:
-		return v2.Code_UNSUPPORTED
+	case coordinator.ErrNoLiteGroup.Reason:
+		return v2.Code_ILLEGAL_CONSUMER_GROUP
+	case coordinator.ErrOtherParent.Reason:
+		return v2.Code_ILLEGAL_TOPIC
+	case coordinator.ErrLiteQuota.Reason:
+		return v2.Code_LITE_SUBSCRIPTION_QUOTA_EXCEEDED
 	case route.ErrNoTopic.Reason:
 		return v2.Code_TOPIC_NOT_FOUND
 	case route.ErrNoGroup.Reason:

@@ -2,6 +2,7 @@ package grpcv2
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
@@ -36,6 +38,7 @@ type session struct {
 	checks         chan *v2.RecoverOrphanedTransactionCommand
 	stalled        atomic.Bool // it has not taken the last check
 
+	lost       losses
 	pollLonger chan time.Duration // see askToWait
 	polling    time.Duration      // the last of these
 }
@@ -77,7 +80,7 @@ func (s *Server) Telemetry(stream v2.MessagingService_TelemetryServer) error {
 	p := &session{
 		namespace: strings.ToValidUTF8(header(ctx, "x-mq-namespace"), ""),
 		language:  languageOf(ctx, nil), checks: make(chan *v2.RecoverOrphanedTransactionCommand),
-		pollLonger: make(chan time.Duration, 1),
+		pollLonger: make(chan time.Duration, 1), lost: losses{ready: make(chan struct{}, 1)},
 	}
 	p.who, p.ID, p.Ask = who, ownID(ctx), p.ask
 	s.core.Clients.Add(1)
@@ -123,6 +126,9 @@ func (s *Server) converse(ctx context.Context, stream v2.MessagingService_Teleme
 		case check := <-p.checks:
 			err = stream.Send(checkCommand(check))
 			continue
+		case <-p.lost.ready:
+			err = p.lost.send(stream)
+			continue
 		case <-changed:
 			changed = s.core.Gate.Changed()
 			if again, err := s.review(ctx, stream, p, answer); err != nil {
@@ -159,10 +165,12 @@ func (s *Server) converse(ctx context.Context, stream v2.MessagingService_Teleme
 func (s *Server) accept(
 	ctx context.Context, stream v2.MessagingService_TelemetryServer, p *session, settings *v2.Settings,
 ) error {
-	if err := s.refuseLiteSettings(ctx, stream, settings); err != nil {
-		return err
+	err := s.fill(ctx, p, settings)
+	if errors.Is(err, coordinator.ErrNoLiteGroup) || errors.Is(err, coordinator.ErrOtherParent) {
+		s.logFailure(ctx, "Telemetry", err)
+		_ = stream.Send(&v2.TelemetryCommand{Status: statusOf(err)}) // the error says the same
 	}
-	return s.fill(ctx, p, settings)
+	return err
 }
 
 func checkCommand(check *v2.RecoverOrphanedTransactionCommand) *v2.TelemetryCommand {

@@ -1,0 +1,70 @@
+package coordinator
+
+import (
+	"context"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+)
+
+// Errors of calls about lite topics.
+var (
+	// ErrNoLiteGroup: the group is bound to no parent topic.
+	ErrNoLiteGroup = errdefs.New(errdefs.FailedPrecondition, "NO_LITE_GROUP", "the group is not a lite group")
+	// ErrOtherParent: the group is bound to another parent topic.
+	ErrOtherParent = errdefs.New(errdefs.FailedPrecondition, "OTHER_PARENT_TOPIC", "the group is bound to another topic")
+	// ErrLiteQuota: the member or the broker group would have too many lite subscriptions.
+	ErrLiteQuota = errdefs.New(errdefs.ResourceExhausted, "TOO_MANY_LITE_SUBSCRIPTIONS", "too many lite subscriptions")
+	// ErrRepeatLite: Request.LiteToken does not count at this coordinator. The caller repeats the member's lite topics
+	// with SyncLite, and receives with the new token.
+	ErrRepeatLite = errdefs.New(errdefs.FailedPrecondition, "REPEAT_LITE_TOPICS",
+		"the coordinator may not know the lite topics of the member")
+
+	errNoLiteSupport = errdefs.New(errdefs.FailedPrecondition, "OLD_RELEASE", "the coordinator has no lite topics").
+				WithRemedy("upgrade the broker group")
+)
+
+// Types of the coordinator's API for lite topics.
+type (
+	// LiteChange is a change of the lite topics that a member subscribes to.
+	LiteChange = configsyncv1.SyncLiteRequest
+	// LiteStart is the place in a lite topic at which a group goes on.
+	LiteStart = configsyncv1.LiteStart
+	// LiteResult has the token for Request.LiteToken, and the lite topics that other members have taken.
+	LiteResult = configsyncv1.SyncLiteResponse
+)
+
+// SyncLite changes the lite topics of a member. The member keeps them for three minutes after its last SyncLite or
+// Receive.
+func (c *Client) SyncLite(ctx context.Context, change *LiteChange) (*LiteResult, error) {
+	result, err := call(ctx, c, service.SyncLite, change)
+	if errdefs.ClassOf(err) == errdefs.Unimplemented {
+		return nil, errNoLiteSupport
+	}
+	return result, err
+}
+
+// Suspend is ChangeInvisible for all that a delivery holds of a lite topic, and counts no attempt. For a message of
+// any other topic it is the same as ChangeInvisible.
+func (c *Client) Suspend(ctx context.Context, group, topic, handle string, d time.Duration) error {
+	return c.postpone(ctx, group, topic, &report{Handle: handle, Suspend: true}, d)
+}
+
+// topicOf returns the topic that the handles of a run name.
+func (f *fetch) topicOf(r *run) string {
+	if r.GetLiteTopic() != "" {
+		return rocketmq.LiteQueue(f.req.Topic, r.GetLiteTopic())
+	}
+	return f.req.Topic
+}
+
+// refuseAll gives back what a coordinator of release 4 has leased from the parent topic itself.
+func (f *fetch) refuseAll() error {
+	for _, r := range f.lease.GetRuns() {
+		f.giveBack(r, r.GetQueueOffset())
+	}
+	f.c.post(f.back)
+	return errNoLiteSupport
+}

@@ -1,0 +1,28 @@
+package inflight
+
+// KeepOrder makes a queue ordered before its first lease.
+func (q *Queue) KeepOrder() { q.ordered = true }
+
+// Suspend puts off all that a delivery holds, given one of its offsets. That is no failure of these messages, so no
+// attempt counts, and they come again together. It may overtake Sent.
+func (q *Queue) Suspend(now, offset int64, delivery uint64, until int64) Result {
+	named, result := q.current(offset, delivery)
+	if named == nil {
+		return result
+	}
+	l := named.lease
+	for i := range q.open {
+		e := &q.open[i]
+		if e != named && (!e.of(delivery) || e.phase == moving || e.phase == due) {
+			continue
+		}
+		if e.count() || e.phase == sent {
+			e.excused, e.suspicion = e.excused+1, 0
+		}
+		q.setPhase(e, postponed)
+		e.until = until
+	}
+	q.wake = min(q.wake, until)
+	l.report(now)
+	return Applied
+}

@@ -1,0 +1,302 @@
+package core
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/internal/ctxlock"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+const (
+	// overtakeTime is how long after a change of one lite topic a list may still come that was made before it.
+	overtakeTime = 2 * time.Second
+	// maxGivenUp bounds what an incomplete copy notes beside the member's lite topics.
+	maxGivenUp = 10_000
+)
+
+var errBrokerGone = errdefs.New(errdefs.Unavailable, "BROKER_GROUP_DOWN", "a broker group of the topic has no master").
+	WithRemedy("try again when it has one")
+
+// IsLite reports whether a group's settings (may be nil) bind it to the lite topics of this topic.
+func (s Subscription) IsLite(group *config.Group) bool {
+	return group.GetAttributes()[rocketmq.AttributeLiteParent] == s.Topic
+}
+
+// CheckLite returns why a lite consumer cannot use a group with these settings (may be nil), or nil.
+func (s Subscription) CheckLite(group *config.Group) error {
+	switch bound := group.GetAttributes()[rocketmq.AttributeLiteParent]; {
+	case bound == "":
+		return coordinator.ErrNoLiteGroup.With("group", s.Group).WithRemedy(
+			"bind it: `tandemctl group update %s --attribute %s=%.127s`", s.Group, rocketmq.AttributeLiteParent, s.Topic)
+	case bound != s.Topic:
+		return coordinator.ErrOtherParent.With("group", s.Group).With("bound_topic", bound).
+			WithRemedy("bind the consumer to that topic, or use another group")
+	}
+	return nil
+}
+
+// LiteMember is the proxy's copy of the lite topics that a consumer subscribes to. The proxy repeats them at a new
+// coordinator, and at one that has missed a change. Its methods may be called concurrently.
+type LiteMember struct {
+	Subscription
+	clientID string
+	notify   func(lost []string)
+	calls    ctxlock.Lock // keeps the calls of SyncLite in order
+
+	mu sync.Mutex
+	// names is true for the member's lite topics. Until the member has listed them all, the copy is not complete, and
+	// names is false for the ones that it has given up.
+	names    map[string]bool
+	complete bool
+	changed  map[string]time.Time     // when single lite topics were lately added or removed
+	pruned   time.Time                // when changed last lost its old entries
+	tokens   map[*route.Broker]uint64 // of the coordinators that have all of the copy
+}
+
+// NewLiteMember returns an empty copy. notify tells the consumer of lite topics that other members have taken from it.
+func NewLiteMember(sub Subscription, clientID string, notify func(lost []string)) *LiteMember {
+	return &LiteMember{
+		Subscription: sub, clientID: clientID, notify: notify, calls: ctxlock.New(),
+		names: map[string]bool{}, tokens: map[*route.Broker]uint64{},
+	}
+}
+
+// SyncLite passes a change on to all broker groups of the parent topic. One of them is enough unless offsets move: the
+// others get the member's lite topics before its next receive there. It sets the names of group, topic and member.
+func (c *Core) SyncLite(ctx context.Context, m *LiteMember, change *coordinator.LiteChange) error {
+	t, err := c.Topic(ctx, m.Topic)
+	if err != nil {
+		return err
+	}
+	change.Group, change.Topic, change.ClientId = m.Group, m.Topic, m.clientID
+	return m.calls.Do(ctx, func() error {
+		if change.GetReplace() && m.isOvertaken(change.GetAdd(), time.Now()) {
+			change = m.repetition()
+		}
+		needsAll := len(t.Shares) == 1 || change.GetStart() != nil
+		results, errs := route.AskAll(t.Shares, func(s route.Share) (*coordinator.LiteResult, error) {
+			return c.syncAt(ctx, s.Broker, change, needsAll)
+		})
+		err := syncFailure(errs, needsAll)
+		if err == nil {
+			m.apply(change, time.Now())
+		} else {
+			m.undo(change)
+		}
+		for i, s := range t.Shares {
+			m.answered(s.Broker, results[i], err == nil && change.GetReplace())
+		}
+		return err
+	})
+}
+
+func (c *Core) syncAt(
+	ctx context.Context, b *route.Broker, change *coordinator.LiteChange, needed bool,
+) (*coordinator.LiteResult, error) {
+	if !needed {
+		if b.Gone() {
+			return nil, errBrokerGone.With("broker", b.Name)
+		}
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, memberTimeout)
+		defer cancel()
+	}
+	if _, err := c.GroupAt(ctx, b, change.GetGroup()); err != nil {
+		return nil, err
+	}
+	return b.Coordinator.SyncLite(ctx, change)
+}
+
+// syncFailure returns the error of a change from the errors of the broker groups.
+func syncFailure(errs []error, needsAll bool) (outage error) {
+	some := false
+	for _, err := range errs {
+		if err != nil && !Outage(err) {
+			return err
+		}
+		some, outage = some || err == nil, cmp.Or(outage, err)
+	}
+	if some && !needsAll {
+		return nil
+	}
+	return outage
+}
+
+// isOvertaken reports whether a list differs from the copy only in the lite topics that have just changed. Clients
+// send the list from a timer, and enter a change in it only when they have the answer.
+func (m *LiteMember) isOvertaken(list []string, now time.Time) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.prune(now); len(m.changed) == 0 {
+		return false
+	}
+	listed := make(map[string]bool, len(list))
+	for _, name := range list {
+		if listed[name] = true; !m.names[name] && m.changed[name].IsZero() {
+			return false
+		}
+	}
+	for name, subscribed := range m.names {
+		if subscribed && !listed[name] && m.changed[name].IsZero() {
+			return false
+		}
+	}
+	return true
+}
+
+func (m *LiteMember) prune(now time.Time) {
+	m.pruned = now
+	maps.DeleteFunc(m.changed, func(_ string, at time.Time) bool { return now.Sub(at) > overtakeTime })
+	if len(m.changed) == 0 {
+		m.changed = nil
+	}
+}
+
+// apply enters a change that has succeeded.
+func (m *LiteMember) apply(change *coordinator.LiteChange, now time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if change.GetReplace() {
+		m.names, m.complete = make(map[string]bool, len(change.GetAdd())), true
+	}
+	for _, name := range change.GetAdd() {
+		m.names[name] = true
+	}
+	for _, name := range change.GetRemove() {
+		m.giveUp(name)
+	}
+	if !change.GetAsked() || len(change.GetAdd())+len(change.GetRemove()) != 1 {
+		return
+	}
+	if now.Sub(m.pruned) > overtakeTime {
+		m.prune(now)
+	}
+	if m.changed == nil {
+		m.changed = map[string]time.Time{}
+	}
+	for _, names := range [...][]string{change.GetAdd(), change.GetRemove()} {
+		for _, name := range names {
+			m.changed[name] = now
+		}
+	}
+}
+
+// undo follows a change that has failed. Some coordinators may have made it, and the next repetition takes it back.
+func (m *LiteMember) undo(change *coordinator.LiteChange) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	clear(m.tokens)
+	for _, name := range change.GetAdd() {
+		if change.GetAsked() && !m.names[name] {
+			m.giveUp(name)
+		}
+	}
+}
+
+func (m *LiteMember) giveUp(name string) {
+	delete(m.names, name)
+	if !m.complete && len(m.names) < maxGivenUp {
+		m.names[name] = false
+	}
+}
+
+// answered takes the result of a call, which is nil if that has failed. hasAll says that the call had all of the copy.
+func (m *LiteMember) answered(b *route.Broker, result *coordinator.LiteResult, hasAll bool) {
+	m.mu.Lock()
+	if hasAll || m.tokens[b] == result.GetToken() {
+		m.tokens[b] = result.GetToken()
+	} else {
+		m.tokens[b] = 0
+	}
+	m.mu.Unlock()
+	m.lose(result.GetLost())
+}
+
+// lose tells the consumer of the lite topics that it has lost. Each broker group reports them, and it is told once.
+func (m *LiteMember) lose(names []string) {
+	var news []string
+	m.mu.Lock()
+	for _, name := range names {
+		if subscribed, known := m.names[name]; subscribed || !known && !m.complete {
+			news = append(news, name)
+			m.giveUp(name)
+		}
+	}
+	m.mu.Unlock()
+	if len(news) > 0 {
+		m.notify(news)
+	}
+}
+
+// repetition returns all that the copy says.
+func (m *LiteMember) repetition() *coordinator.LiteChange {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	change := &coordinator.LiteChange{Group: m.Group, Topic: m.Topic, ClientId: m.clientID, Replace: m.complete}
+	for name, subscribed := range m.names {
+		if subscribed {
+			change.Add = append(change.Add, name)
+		} else {
+			change.Remove = append(change.Remove, name)
+		}
+	}
+	return change
+}
+
+// token returns 0 if the coordinator of a broker group may lack a part of the copy.
+func (m *LiteMember) token(b *route.Broker) uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.tokens[b]
+}
+
+// repeatAt repeats the copy at a broker group, unless another call has replaced the stale token meanwhile.
+func (m *LiteMember) repeatAt(ctx context.Context, b *route.Broker, stale uint64) (token uint64, _ error) {
+	err := m.calls.Do(ctx, func() error {
+		if token = m.token(b); token != stale && token != 0 {
+			return nil
+		}
+		ctx, cancel := context.WithTimeout(ctx, memberTimeout) // the member's other calls wait for it
+		defer cancel()
+		result, err := b.Coordinator.SyncLite(ctx, m.repetition())
+		m.answered(b, result, true)
+		token = result.GetToken()
+		return err
+	})
+	return token, err
+}
+
+// receive receives at a broker group whose coordinator has the member's lite topics.
+func (m *LiteMember) receive(
+	ctx context.Context, b *route.Broker, request coordinator.Request,
+) (batch *coordinator.Batch, err error) {
+	end, isStale := time.Now().Add(request.Wait), false
+	for request.LiteToken = m.token(b); ; isStale = true {
+		if isStale || request.LiteToken == 0 {
+			if request.LiteToken, err = m.repeatAt(ctx, b, request.LiteToken); err != nil {
+				return nil, err
+			}
+		}
+		request.Wait = max(time.Until(end), 0)
+		batch, err = b.Node.Receive(ctx, request)
+		if errors.Is(err, coordinator.ErrRepeatLite) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		if m.lose(batch.LostLiteTopics); len(batch.Messages) == 0 || m.token(b) == request.LiteToken {
+			return batch, nil
+		}
+		batch.Done(0) // the coordinator has missed a change, so the member may have given these lite topics up
+	}
+}
