@@ -1189,7 +1189,9 @@ type GetRequest struct {
 	// Answer with `records` in place of `messages`.
 	Raw bool `protobuf:"varint,7,opt,name=raw,proto3" json:"raw,omitempty"`
 	// The consumer group for which GetTraffic counts the messages, 255 bytes at most; empty: they are not counted.
-	Group         string `protobuf:"bytes,8,opt,name=group,proto3" json:"group,omitempty"`
+	Group string `protobuf:"bytes,8,opt,name=group,proto3" json:"group,omitempty"`
+	// For proxies: further groups that get the same messages, and for which GetTraffic counts them too; 1,024 at most.
+	FurtherGroups []string `protobuf:"bytes,9,rep,name=further_groups,json=furtherGroups,proto3" json:"further_groups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1278,6 +1280,13 @@ func (x *GetRequest) GetGroup() string {
 		return x.Group
 	}
 	return ""
+}
+
+func (x *GetRequest) GetFurtherGroups() []string {
+	if x != nil {
+		return x.FurtherGroups
+	}
+	return nil
 }
 
 type GetManyRequest struct {
@@ -2757,7 +2766,7 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\rslave_timeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\fslaveTimeout\x12\x18\n" +
 	"\aclosing\x18\x06 \x01(\bR\aclosing\x12>\n" +
 	"\rflush_timeout\x18\a \x01(\v2\x19.google.protobuf.DurationR\fflushTimeout\x12#\n" +
-	"\rtakes_batches\x18\b \x01(\bR\ftakesBatches\"\xe7\x01\n" +
+	"\rtakes_batches\x18\b \x01(\bR\ftakesBatches\"\x8e\x02\n" +
 	"\n" +
 	"GetRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
@@ -2768,7 +2777,8 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\n" +
 	"tag_filter\x18\x06 \x01(\tR\ttagFilter\x12\x10\n" +
 	"\x03raw\x18\a \x01(\bR\x03raw\x12\x14\n" +
-	"\x05group\x18\b \x01(\tR\x05group\"E\n" +
+	"\x05group\x18\b \x01(\tR\x05group\x12%\n" +
+	"\x0efurther_groups\x18\t \x03(\tR\rfurtherGroups\"E\n" +
 	"\x0eGetManyRequest\x123\n" +
 	"\x05reads\x18\x01 \x03(\v2\x1d.tandem.storage.v1.GetRequestR\x05reads\"K\n" +
 	"\x0fGetManyResponse\x128\n" +

@@ -58,6 +58,9 @@ func (s *Message) get(
 	if g.Group = req.GetGroup(); len(g.Group) > rocketmq.MaxGroup {
 		return nil, 0, errdefs.Invalid("group", "has %d bytes, more than %d", len(g.Group), rocketmq.MaxGroup)
 	}
+	if err := checkFurtherGroups(req.GetFurtherGroups()); err != nil {
+		return nil, 0, err
+	}
 	g.Layout = into
 	g.HardBytes -= used
 	g.MaxBytes = min(g.MaxBytes, g.HardBytes, room)
@@ -68,6 +71,7 @@ func (s *Message) get(
 	if err != nil {
 		return nil, 0, err
 	}
+	s.Traffic.ReadFor(req.GetFurtherGroups(), g.Topic, r.Records)
 	resp := &storagev1.GetResponse{
 		Status:          storagev1.GetStatus(r.Status),
 		NextQueueOffset: r.Next, MinQueueOffset: r.Min, MaxQueueOffset: r.Max, SlaveHints: hintsOf(r.Hints),
@@ -81,6 +85,18 @@ func (s *Message) get(
 		resp.Messages = storedOf(r.Records)
 	}
 	return resp, countRead(who, r.Records...), nil
+}
+
+func checkFurtherGroups(groups []string) error {
+	if len(groups) > maxReads {
+		return errdefs.Invalid("further_groups", "has %d entries, more than %d", len(groups), maxReads)
+	}
+	for _, group := range groups {
+		if group == "" || len(group) > rocketmq.MaxGroup {
+			return errdefs.Invalid("further_groups", "a name has %d bytes, not 1 to %d", len(group), rocketmq.MaxGroup)
+		}
+	}
+	return nil
 }
 
 func bytesOf(records []store.Record) [][]byte {

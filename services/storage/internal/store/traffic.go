@@ -53,6 +53,17 @@ func (t Traffic) read(now time.Time, g *Get, records []Record) {
 	t.Read.Add(now, len(records), bytes, traffic.Name{Group: g.Group}, traffic.Name{Topic: topic, Group: g.Group})
 }
 
+// ReadFor counts the records of a Get for further groups that receive them.
+func (t Traffic) ReadFor(groups []string, topic string, records []Record) {
+	if len(groups) == 0 || len(records) == 0 {
+		return
+	}
+	now := time.Now()
+	for _, group := range groups {
+		t.read(now, &Get{Topic: topic, Group: group}, records)
+	}
+}
+
 // put counts a message if it is one that a consumer has failed on.
 func (t Traffic) put(now time.Time, m *Message) {
 	group, failed := strings.CutPrefix(m.Topic, rocketmq.RetryPrefix)
