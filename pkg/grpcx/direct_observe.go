@@ -11,11 +11,18 @@ import (
 
 // observer makes the spans and metrics of one side of direct calls, as gRPC does for a connection. A nil one makes none.
 type observer struct {
-	handler stats.Handler
-	client  bool
+	handler   stats.Handler
+	providers Providers
+	client    bool
 	// Without spans, the handler makes the same labels for every call of a method, so they are made once.
 	untraced bool
-	labelled sync.Map // destination -> context.Context
+	labelled sync.Map // destination -> *labels
+}
+
+// labels is what all untraced calls of a method have in common.
+type labels struct {
+	tagged  context.Context //nolint:containedctx // where the handler keeps the labels
+	success []sample
 }
 
 type destination struct {
@@ -25,7 +32,7 @@ type destination struct {
 
 func newObserver(h stats.Handler, p Providers, client bool) *observer {
 	_, untraced := p.orDefault().TracerProvider.(tracenoop.TracerProvider)
-	return &observer{handler: h, client: client, untraced: untraced}
+	return &observer{handler: h, providers: p, client: client, untraced: untraced}
 }
 
 // observation is one side of a call that has begun.
@@ -33,6 +40,7 @@ type observation struct {
 	by     *observer
 	tagged context.Context //nolint:containedctx // where the handler keeps span and labels
 	began  time.Time
+	labels *labels // nil: the call is traced
 }
 
 // begin returns the context in which the call goes on.
@@ -43,13 +51,14 @@ func (o *observer) begin(ctx context.Context, to destination) (context.Context, 
 	case !o.untraced:
 		began := time.Now()
 		ctx = o.tag(ctx, to)
-		return ctx, observation{o, ctx, began}
+		return ctx, observation{o, ctx, began, nil}
 	}
-	tagged, ok := o.labelled.Load(to)
+	known, ok := o.labelled.Load(to)
 	if !ok {
-		tagged, _ = o.labelled.LoadOrStore(to, o.tag(context.Background(), to))
+		known, _ = o.labelled.LoadOrStore(to, &labels{o.tag(context.Background(), to), samplesOf(o.providers, o.client, to)})
 	}
-	return ctx, observation{o, tagged.(context.Context), time.Now()} //nolint:errcheck // the map holds nothing else
+	l := known.(*labels) //nolint:errcheck // the map holds nothing else
+	return ctx, observation{o, l.tagged, time.Now(), l}
 }
 
 func (o *observer) tag(ctx context.Context, to destination) context.Context {
@@ -63,7 +72,12 @@ func (o *observer) tag(ctx context.Context, to destination) context.Context {
 }
 
 func (o observation) end(err error) {
-	if o.by != nil {
+	if o.labels != nil && err == nil {
+		took := time.Since(o.began).Seconds()
+		for _, s := range o.labels.success {
+			s.histogram.Record(context.Background(), took*s.perSecond, s.labels...)
+		}
+	} else if o.by != nil {
 		o.by.handler.HandleRPC(o.tagged, &stats.End{Client: o.by.client, BeginTime: o.began, EndTime: time.Now(), Error: err})
 	}
 }
