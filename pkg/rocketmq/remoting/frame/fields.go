@@ -13,12 +13,21 @@ const usualFields = 16
 
 // Field returns the value of a field in Fields or in List, or "".
 func (c *Command) Field(name string) string {
-	for i := range c.List {
-		if c.List[i].Name == name {
-			return c.List[i].Value
-		}
+	if i := index(c.List, name); i >= 0 {
+		return c.List[i].Value
 	}
 	return c.Fields[name]
+}
+
+// index returns the place of a name in a list, or -1.
+func index(list []Field, name string) int {
+	for i := range list {
+		// The names in a send have one letter each, and comparing that letter needs no call.
+		if other := list[i].Name; len(other) == len(name) && (name == "" || other[0] == name[0]) && other == name {
+			return i
+		}
+	}
+	return -1
 }
 
 // SortedFields returns Fields and List together, sorted by name, in the memory of room if that is enough.
@@ -71,7 +80,7 @@ func (p *Parser) List() []Field {
 	text, list := string(p.text), make([]Field, 0, len(p.ends)/2)
 	for i, at := 0, 0; i < len(p.ends); i, at = i+2, p.ends[i+1] {
 		f := Field{text[at:p.ends[i]], text[p.ends[i]:p.ends[i+1]]}
-		if earlier := slices.IndexFunc(list, func(other Field) bool { return other.Name == f.Name }); earlier >= 0 {
+		if earlier := index(list, f.Name); earlier >= 0 {
 			list[earlier] = f
 		} else {
 			list = append(list, f)
