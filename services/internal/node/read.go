@@ -16,6 +16,9 @@ type Consumer interface {
 	// the position may mean other messages. The request states MaxMessages and MaxBytes. Records of a backlog may have
 	// been read ahead, but only by a call with the same pointer by; so pass a new one after each check.
 	Read(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room) (Records, error)
+	// ReadTogether is Read for a pull that a new message has woken beside others. Equal requests of different groups may
+	// get the same response, which their callers must not change.
+	ReadTogether(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room) (Records, error)
 	// Receive leases the next messages to a member of a group. The batch is empty when the wait is over.
 	Receive(ctx context.Context, req coordinator.Request) (*coordinator.Batch, error)
 	// Ack finishes leased messages, and returns an error or nil for each handle.
@@ -28,7 +31,7 @@ type Consumer interface {
 
 // NewConsumer returns the Consumer of a client, whose Options.InProcess should be Coordinators(n).
 func NewConsumer(n *network.Network, c *coordinator.Client) Consumer {
-	return consumer{c, n, new(readAhead)}
+	return consumer{c, n, new(readAhead), new(jointReads)}
 }
 
 // consumer leaves the search for nodes, the detours and the retries to its client.
@@ -36,6 +39,7 @@ type consumer struct {
 	*coordinator.Client
 	network *network.Network
 	ahead   *readAhead
+	joint   *jointReads
 }
 
 // Room is what a reader wants left free in the buffer of its records, bytes.
@@ -50,7 +54,7 @@ type Room struct {
 type Records struct {
 	*storagev1.GetResponse
 	// Buffer has all records, with their Room. The caller may return it to gRPC's pool. It is nil if the records have
-	// come over gRPC.
+	// come over gRPC, or belong to several callers.
 	Buffer *[]byte
 }
 

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/pkg/turn"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
@@ -65,7 +64,7 @@ type conn struct {
 
 	lines turn.Lines // of its sends
 	// abandonSends ends the sends that the client waits for. The others outlive the connection.
-	awaitedSends, otherSends sendContexts
+	awaitedSends, otherSends sharedContexts
 	abandonSends             context.CancelFunc
 
 	presences map[string]*presence // by consumer group; groups.mu guards it and introduced
@@ -115,7 +114,7 @@ func newConn(s *Server, nc net.Conn, port Port) *conn {
 		reads: make(chan struct{}, parallelReads), closed: make(chan struct{}), backlog: newBacklog(),
 	}
 	awaited, abandon := context.WithCancel(context.Background())
-	c.awaitedSends, c.otherSends = sendContexts{parent: awaited}, sendContexts{parent: context.Background()}
+	c.awaitedSends, c.otherSends = sharedContexts{parent: awaited}, sharedContexts{parent: context.Background()}
 	c.abandonSends = abandon
 	if c.from.IsValid() {
 		c.remote = c.from.String()
@@ -250,13 +249,12 @@ func (c *conn) next(in *bufio.Reader) error {
 		}
 		return nil
 	}
-	go func() {
-		grpcx.GrowStack()
+	c.s.workers.run(func() {
 		if c.work(k, r, cost) {
 			c.gather()
 			c.write()
 		}
-	}()
+	})
 	return nil
 }
 

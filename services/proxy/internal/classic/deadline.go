@@ -76,6 +76,9 @@ func (r *request) sharedID() string {
 // boundedFor returns the context of a request that has come now. A send that its client waits for has the client's
 // time.
 func (s *Server) boundedFor(r *request, now time.Time) (context.Context, context.CancelFunc) {
+	if r.Code == pullMessage || r.Code == litePull {
+		return s.boundedPull(), func() {}
+	}
 	if !r.sends() {
 		return bounded()
 	}
@@ -91,26 +94,29 @@ func (s *Server) boundedFor(r *request, now time.Time) (context.Context, context
 	return contexts.within(now, deadline.Sub(now)), func() {}
 }
 
-// sendContexts lets the sends that come at about the same time share a context, and so a timer.
-type sendContexts struct {
-	parent context.Context //nolint:containedctx // it has the life of the connection
-	last   atomic.Pointer[sendContext]
+// boundedPull is bounded for a step of a pull, which is too short to pay for a timer of its own.
+func (s *Server) boundedPull() context.Context { return s.pullTimes.within(time.Now(), requestTime) }
+
+// sharedContexts lets the requests that come at about the same time share a context, and so a timer.
+type sharedContexts struct {
+	parent context.Context //nolint:containedctx // it has the life of its owner
+	last   atomic.Pointer[sharedContext]
 }
 
-type sendContext struct {
-	ctx      context.Context    //nolint:containedctx // it is handed to the next sends
-	cancel   context.CancelFunc // not called: a send may use ctx until its deadline
+type sharedContext struct {
+	ctx      context.Context    //nolint:containedctx // it is handed to the next requests
+	cancel   context.CancelFunc // not called: a request may use ctx until its deadline
 	deadline time.Time
 }
 
 // within returns a context that ends after limit, or up to a 64th of it earlier.
-func (s *sendContexts) within(now time.Time, limit time.Duration) context.Context {
+func (s *sharedContexts) within(now time.Time, limit time.Duration) context.Context {
 	deadline := now.Add(limit)
 	if last := s.last.Load(); last != nil && !last.deadline.After(deadline) && deadline.Sub(last.deadline) < limit/64 {
 		return last.ctx
 	}
 	ctx, cancel := context.WithDeadline(s.parent, deadline)
-	s.last.Store(&sendContext{ctx, cancel, deadline})
+	s.last.Store(&sharedContext{ctx, cancel, deadline})
 	return ctx
 }
 

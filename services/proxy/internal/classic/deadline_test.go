@@ -13,7 +13,7 @@ func pass(d time.Duration) { time.Sleep(d) } //nolint:forbidigo // fake time
 func TestSendsOfAMomentShareAContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit = 640 * time.Millisecond
-		contexts := &sendContexts{parent: t.Context()}
+		contexts := &sharedContexts{parent: t.Context()}
 		first := contexts.within(time.Now(), limit)
 		pass(9 * time.Millisecond)
 		if contexts.within(time.Now(), limit) != first {

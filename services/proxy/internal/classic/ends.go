@@ -50,6 +50,13 @@ func (e *ends) watch(p *pull) {
 	x.pulls[p] = struct{}{}
 }
 
+// watchers returns the number of pulls that wait at a queue.
+func (e *ends) watchers(q queue) int {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return len(e.of(q).pulls)
+}
+
 func (e *ends) forget(p *pull) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -25,9 +25,7 @@ func (s *Server) forbiddenSince(p *pull) error {
 	if p.group == toolsGroup || p.subscription != nil {
 		return nil
 	}
-	ctx, cancel := bounded()
-	defer cancel()
-	group, _ := s.core.GroupAt(ctx, p.broker.Broker, p.group)
+	group, _ := s.core.GroupAt(s.boundedPull(), p.broker.Broker, p.group)
 	return checkForbidden(group, p)
 }
 

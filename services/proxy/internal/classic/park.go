@@ -170,10 +170,7 @@ func (w *wakeups) run() {
 			p.resume()
 			return
 		}
-		go func() {
-			grpcx.GrowStack()
-			p.resume()
-		}()
+		s.workers.run(p.resume)
 		switch {
 		case n%resumedAtOnce != 0:
 		case s.resumed.Load() > s.o.MaxMemory/4:

@@ -54,6 +54,7 @@ type pull struct {
 	version        int64
 	bounds         bounds
 	kind           position.Kind // as far as the request shows it
+	woken          bool          // it has been parked
 	expressionType string
 	parking
 }
@@ -152,6 +153,7 @@ func (s *Server) hold(p *pull) (answer, error) {
 // holdOn goes on with a pull that was parked.
 func (s *Server) holdOn(p *pull) (answer, error) {
 	p.state.Store(looking)
+	p.woken = true
 	if err := p.interruption(); err != nil {
 		return answer{}, err
 	}
@@ -300,8 +302,7 @@ func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ code, body []
 	if err != nil {
 		return systemError, nil, 0, err
 	}
-	ctx, cancel := bounded()
-	defer cancel()
+	ctx := p.conn.s.boundedPull()
 	room, err := p.conn.awaitRoom(ctx, int(p.bytes))
 	if err != nil {
 		return systemError, nil, 0, err
@@ -309,8 +310,12 @@ func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ code, body []
 	defer p.conn.freeRoom(room)
 	e := p.conn.encoder(p.broker)
 	e.onlyIPv4 = p.r.Language == frame.CPP
+	from := node.Consumer.Read
+	if selector == nil && p.woken && p.broker.ends.watchers(p.queue) > 1 {
+		from = node.Consumer.ReadTogether
+	}
 	read := func(req *storagev1.GetRequest) (node.Records, error) {
-		got, err := p.broker.Node.Read(ctx, by, req, e.room())
+		got, err := from(p.broker.Node.Consumer, ctx, by, req, e.room())
 		if err == nil {
 			err = p.r.checkPulled(p.topic, got.GetResponse)
 		}
@@ -394,8 +399,10 @@ func (p *pull) answer(cursor *cursor, c code, body []byte) answer {
 			cursor.conn.notify(cursor.group)
 		})
 	}
-	return answer{code: c, body: body, fields: map[string]string{
-		"suggestWhichBrokerId": "0", "nextBeginOffset": itoa(p.next),
-		"minOffset": itoa(p.bounds.min), "maxOffset": itoa(max(p.bounds.max, p.next)),
+	return answer{code: c, body: body, list: []frame.Field{
+		{Name: "maxOffset", Value: itoa(max(p.bounds.max, p.next))},
+		{Name: "minOffset", Value: itoa(p.bounds.min)},
+		{Name: "nextBeginOffset", Value: itoa(p.next)},
+		{Name: "suggestWhichBrokerId", Value: "0"},
 	}}
 }

@@ -73,10 +73,12 @@ type Server struct {
 	memory   atomic.Int64 // bytes
 	resumed  atomic.Int64 // bytes of the pulls that run after a wait
 	wakeups  wakeups
+	workers  workers
 	pacer    grpcx.Pacer
 	resolved sync.Map // the host of an advertised address -> netip.Addr
 
 	sendTimes sendTimes
+	pullTimes sharedContexts                    // see boundedPull
 	successor atomic.Pointer[map[string]string] // see HandOver
 
 	stopping  chan struct{} // closed when Run begins to stop
@@ -98,6 +100,7 @@ func New(o Options, c *core.Core) (*Server, error) {
 		s.brokers = append(s.brokers, newBroker(s, b))
 	}
 	s.makeLanes()
+	s.pullTimes.parent = route.Untraced(context.Background())
 	s.groups, s.clients = newGroups(s.brokers), newClients()
 	set := instrument.New(o.Meter)
 	set.Gauge("proxy.classic.connections", "{connection}", "Connections of classic clients", func() int64 {
@@ -190,6 +193,7 @@ func (s *Server) Run(ctx context.Context) error {
 	s.mu.Unlock()
 	all.Wait()
 	s.readers.Wait()
+	s.workers.stop()
 	return nil
 }
 

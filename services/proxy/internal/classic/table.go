@@ -33,6 +33,7 @@ const (
 	replyWithLongNames = 324
 	sendBatch          = 320
 	updateOffset       = 15
+	pullMessage        = 11
 	litePull           = 361
 	// To clients.
 	checkTransaction = 39
@@ -98,7 +99,7 @@ func producerRequests() []kind {
 
 func consumerRequests() []kind {
 	return []kind{
-		{code: 11, name: "PULL_MESSAGE", handle: (*Server).pull, about: "pull, with long polling", right: aPuller},
+		{code: pullMessage, name: "PULL_MESSAGE", handle: (*Server).pull, about: "pull, with long polling", right: aPuller},
 		{
 			code: litePull, name: "LITE_PULL_MESSAGE", handle: (*Server).pull,
 			right: aPuller, about: "pull, with long polling",

@@ -69,7 +69,7 @@ func (c *conn) answerInPlace(r *request, a answer) (mustWrite bool) {
 	all := (*r.buffer)[:headerRoom+len(a.body)]
 	header := frame.Append(all[:0:headerRoom], &frame.Command{
 		Encoding: r.Encoding, Code: int32(a.code), Opaque: r.Opaque, Flag: frame.FlagResponse, Fields: a.fields,
-		Language: frame.Java, Version: remoting.Version,
+		List: a.list, Language: frame.Java, Version: remoting.Version,
 	}, len(a.body))
 	frames := all[headerRoom-len(header):]
 	copy(frames, header)

@@ -1,0 +1,79 @@
+package classic
+
+import (
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/grpcx"
+)
+
+const (
+	// maxIdleWorkers bounds the goroutines that wait for work. No budget counts their stacks.
+	maxIdleWorkers = 256
+	// workerTime is how long a goroutine waits for work at most.
+	workerTime = time.Second
+)
+
+// workers reuses goroutines, as a new one needs a larger stack before it can carry out a request. The zero value is
+// ready, and its methods may be called concurrently.
+type workers struct {
+	mu      sync.Mutex
+	idle    []chan func() // the last one is used first, as its stack is most likely in the CPU's cache
+	timer   *time.Timer   // runs dismiss; nil: it is not due
+	stopped bool
+}
+
+// run runs f beside the caller, at once.
+func (w *workers) run(f func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	last := len(w.idle) - 1
+	if last < 0 {
+		go w.work(f)
+		return
+	}
+	w.idle[last] <- f
+	w.idle = w.idle[:last]
+}
+
+func (w *workers) work(f func()) {
+	for next := make(chan func(), 1); f != nil; f = <-next {
+		grpcx.GrowStack() // the collector shrinks the stacks of idle goroutines
+		f()
+		if !w.rest(next) {
+			return
+		}
+	}
+}
+
+// rest reports whether a goroutine may wait for more work on that channel.
+func (w *workers) rest(next chan func()) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.stopped || len(w.idle) >= maxIdleWorkers {
+		return false
+	}
+	if w.timer == nil {
+		w.timer = time.AfterFunc(workerTime, w.dismiss)
+	}
+	w.idle = append(w.idle, next)
+	return true
+}
+
+// dismiss ends the goroutines that wait for work.
+func (w *workers) dismiss() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, next := range w.idle {
+		close(next)
+	}
+	w.idle, w.timer = nil, nil
+}
+
+// stop has each goroutine end when it has no work.
+func (w *workers) stop() {
+	w.mu.Lock()
+	w.stopped = true
+	w.mu.Unlock()
+	w.dismiss()
+}
