@@ -269,7 +269,7 @@ func (a *app) openQueues() error {
 	a.queues, err = queue.Open(a.fs, c.StorePathRootDir, queue.Options{
 		FileSize: int64(c.MappedFileSizeConsumeQueue), Clean: a.recovery.Clean, Taken: a.recovery.Taken, Checkpoint: a.log.Checkpoint(),
 		Light: c.EnableLmq, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "consumequeue"),
-		Deleted: a.deleted,
+		Deleted: a.newDeletions().deleted,
 	})
 	if err != nil {
 		return fmt.Errorf("storePathRootDir %s: %w", c.StorePathRootDir, err)

@@ -64,7 +64,8 @@ type Options struct {
 	// Taken says that RocketMQ has used the folder last. It has then built the units that Tandem had left to it, and after a clean stop its
 	// other kinds of queues hold all of the log. When the log is empty it is in another folder, and the queues are not truncated.
 	Taken bool
-	// Deleted reports whether a topic is deleted, and whether that is known; see Tidy. It may be nil.
+	// Deleted reports whether a topic is deleted, and whether that is known; see Tidy. It may take long, and may
+	// be nil.
 	Deleted    func(topic string) (deleted, known bool)
 	Checkpoint Checkpoint   // may be nil
 	Log        *slog.Logger // may be nil

@@ -59,10 +59,20 @@ func (s *Set) Tidy() error {
 	return nil
 }
 
+// verdict is an answer of Options.Deleted.
+type verdict struct{ deleted, known bool }
+
 func (s *Set) sortOut() error {
+	verdicts := map[string]verdict{}
+	for _, q := range s.all() { // without a lock, as a truncation must not wait for the answers
+		if _, asked := verdicts[q.topic]; !asked {
+			deleted, known := s.o.Deleted(q.topic)
+			verdicts[q.topic] = verdict{deleted, known}
+		}
+	}
 	s.flushing.Lock()
 	defer s.flushing.Unlock()
-	gone, items, back := s.planTidy()
+	gone, items, back := s.planTidy(verdicts)
 	for _, q := range back {
 		s.writing.Lock() // for one queue at a time: the dispatcher goes on in between
 		err := q.row.Unshelve()
@@ -90,7 +100,7 @@ func (s *Set) sortOut() error {
 }
 
 // planTidy returns the queues that go to the shelf with their items, and the ones that come back. s.flushing is held.
-func (s *Set) planTidy() (gone []*Queue, items []shelf.Item, back []*Queue) {
+func (s *Set) planTidy(verdicts map[string]verdict) (gone []*Queue, items []shelf.Item, back []*Queue) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	if s.err != nil || !s.settled || s.dropped {
@@ -98,7 +108,7 @@ func (s *Set) planTidy() (gone []*Queue, items []shelf.Item, back []*Queue) {
 	}
 	work := int64(0)
 	for _, q := range s.all() {
-		deleted, known := s.o.Deleted(q.topic)
+		deleted, known := verdicts[q.topic].deleted, verdicts[q.topic].known
 		shelved, idle := q.row.Shelved(), q.deletedAt == q.max
 		if q.deletedAt = None; deleted {
 			q.deletedAt = q.max
