@@ -19,6 +19,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/accounts"
 	"github.com/tandemlog/tandem/services/configsync/internal/coordinator"
 	"github.com/tandemlog/tandem/services/configsync/internal/deletion"
+	"github.com/tandemlog/tandem/services/configsync/internal/expiry"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry/disk"
@@ -217,6 +218,9 @@ func (a *app) openCoordinator() (err error) {
 	}
 	if a.queues != nil {
 		o.Storage, a.marks.List = a.queues, a.queues.List
+		o.Expiry = &expiry.Expirer{
+			Tables: a.registry, Storage: a.queues, Deletions: a.marks, Minute: c.LiteExpiryMinute, Log: a.env.Logger,
+		}
 	}
 	a.groups, err = coordinator.Open(a.fs, filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir), o)
 	return err
@@ -273,6 +277,7 @@ func (a *app) openServer() error {
 	a.gate = a.newGate(discovery)
 	topics := rpc.NewTopic(a.registry, a.marks.DeleteTopic, a.role)
 	topics.Source, topics.LiteGate = a.topicSource, a.gate.Check
+	topics.Deleted = a.groups.TopicDeleted
 	configsyncv1.RegisterTopicServiceServer(a.server, topics)
 	groups := rpc.NewGroup(a.registry, a.marks.DeleteGroup, a.role)
 	groups.LiteGate = a.gate.Check

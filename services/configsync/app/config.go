@@ -38,6 +38,7 @@ type Config struct {
 	MaxTopicQueueNums           int           `yaml:"maxTopicQueueNums"`
 	RouteGraceTime              time.Duration `yaml:"routeGraceTime"`
 	EnableLmq                   bool          `yaml:"enableLmq"`
+	LiteExpiryMinute            time.Duration `yaml:"liteExpiryMinute"`
 
 	TLS    grpcx.TLSSection `yaml:"tls"`
 	Rights authz.Section    `yaml:"rights"`
@@ -67,6 +68,7 @@ func defaultConfig() *Config {
 		BrokerRole: asyncMaster, Epoch: 1, StartWait: 3 * time.Second,
 		SyncInterval: time.Minute, SyncTimeout: 10 * time.Second,
 		FlushConsumerOffsetInterval: 5 * time.Second, MaxTopicQueueNums: 65535, RouteGraceTime: 45 * time.Second,
+		LiteExpiryMinute: time.Minute,
 	}
 }
 
@@ -101,6 +103,8 @@ func (c *Config) checkIdentity() error {
 		return errdefs.Invalid("maxTopicQueueNums", "%d is not within 1 and 65535", c.MaxTopicQueueNums)
 	case c.RouteGraceTime < 0 || c.RouteGraceTime > time.Hour:
 		return errdefs.Invalid("routeGraceTime", "%v is not within 0s and 1h", c.RouteGraceTime)
+	case c.LiteExpiryMinute < time.Millisecond || c.LiteExpiryMinute > time.Minute:
+		return errdefs.Invalid("liteExpiryMinute", "%v is not within 1ms and 1m", c.LiteExpiryMinute)
 	}
 	return nil
 }

@@ -62,6 +62,8 @@ var docs = authz.WithDocs(grpcx.WithTLSDocs(map[string]string{
 	"maxTopicQueueNums": "The most queues that a topic may have in this broker group. The range is 1 to 65535.",
 	"routeGraceTime": "How long proxies still accept sends to a queue after it was closed for writing. Keep it " +
 		"above the interval at which clients refresh their routes, which is 30s by default. The maximum is 1h.",
+	"liteExpiryMinute": "For tests: how long one minute of the topic attribute lite.topic.expiration lasts. The " +
+		"shortest expiry (15 minutes) and the pause between two checks (2 minutes) shrink with it.",
 	"enableLmq": "If true, consumer offsets are also saved in the form that a RocketMQ broker with enableLmq " +
 		"reads. A data directory that comes from such a broker does not need this setting.",
 }))

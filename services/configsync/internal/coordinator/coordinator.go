@@ -17,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/configsync/internal/expiry"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
@@ -75,7 +76,8 @@ type Options struct {
 	Role                Role
 	Tables              Tables
 	Deletions           Deletions
-	Storage             Storage // nil: none, and every call is refused
+	Storage             Storage         // nil: none, and every call is refused
+	Expiry              *expiry.Expirer // nil: no lite topic expires
 	StorageRole         func() storage.Role
 	Peers               []string         // the other nodes
 	Master              func() string    // whose offsets this node follows and has, or ""

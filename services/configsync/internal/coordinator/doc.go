@@ -20,6 +20,8 @@
 //
 // Lite topics (lite.go) are ordered subscriptions that exist only while messages are in flight.
 //
+// Lite topics expire by package expiry, which the leader calls (expiry.go).
+//
 // Dead letters go back to a retry topic by resend.go. Which of them did is kept in the storage's log (resendlog.go).
 //
 // Each group has its own lock, which is never held over I/O. The session's lock is taken after a group's.

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"log/slog"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
@@ -24,12 +26,15 @@ type leader struct {
 	c        *Coordinator
 	marks    marks
 	readable int64 // how far the log was readable at the last sweep
+
+	expiring ctxlock.Lock    // held while lite topics are chosen for an expiry
+	expiries *watermark.Mark // how many expiries the watch has brought
 }
 
 // lead serves until ctx ends, which it does after over is closed. An error is a failure of the disk.
 func (c *Coordinator) lead(ctx context.Context, epoch int64, over <-chan struct{}) error {
 	for pause := retries(); ; {
-		ld := &leader{c: c, marks: marks{lock: ctxlock.New()}}
+		ld := &leader{c: c, marks: marks{lock: ctxlock.New()}, expiring: ctxlock.New(), expiries: watermark.New(0)}
 		ld.session = newSession(c, ld, epoch, over, ctx.Done())
 		err := ld.takeOver(ctx)
 		if err == nil {
@@ -64,7 +69,7 @@ func (ld *leader) joinStandIns(ctx context.Context) {
 			ld.file.unreadable(err)
 		}
 		ld.startTimes.join(st.startTimes.all)
-		for _, x := range st.subscriptions {
+		for _, x := range slices.DeleteFunc(st.subscriptions, isOfLiteTopic) {
 			ld.joinSubscription(x)
 		}
 	}
@@ -94,6 +99,7 @@ func (ld *leader) serve(ctx context.Context) error {
 	children.Go(func() { ld.watch(ctx) })
 	children.Go(func() { ld.forwardRetries(ctx) })
 	children.Go(func() { ld.tend(ctx) })
+	children.Go(func() { ld.expireLite(ctx) })
 	if err := ld.sweep(ctx); err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"cmp"
 	"context"
+	"maps"
 	"math"
 	"slices"
 
@@ -208,11 +209,15 @@ func (m *liteMember) forgetLoss(name string) {
 // Any other move is a reset, which also ends the deliveries that are under way.
 func (c *Coordinator) moveLite(
 	ctx context.Context, group, parent string, moves map[string]*configsyncv1.LiteStart,
-) error {
+) (err error) {
 	ld, err := c.leading()
 	if err != nil {
 		return err
 	}
+	obeyed := ld.obeyedExpiries()
+	defer func() {
+		err = cmp.Or(err, ld.undoExpiredMoves(context.WithoutCancel(ctx), group, parent, maps.Keys(moves), obeyed))
+	}()
 	var commits []table.Commit
 	var resets []table.Reset
 	for name, start := range moves {

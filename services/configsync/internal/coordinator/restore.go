@@ -59,9 +59,14 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 		other := s.stateOf(snapshot)
 		s.undoLostCopies(other, shared, role)
 		s.startTimes.join(other.startTimes.all)
+		// No stand-in serves lite topics, and what an older snapshot has of one may be of its earlier life.
+		other.subscriptions = slices.DeleteFunc(other.subscriptions, isOfLiteTopic)
 		state.join(other, s.hasOffsets)
 	}
 	if err := s.truncate(ctx, state.subscriptions, shared); err != nil {
+		return err
+	}
+	if err := s.dropExpired(ctx, state, from.taken); err != nil {
 		return err
 	}
 	s.began = time.Now() // the grace of restored leases counts from when acknowledgements are taken

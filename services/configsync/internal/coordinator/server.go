@@ -8,6 +8,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/internal/position"
 )
@@ -21,6 +22,9 @@ type server interface {
 	knowsRetention() bool
 	// lacksLog reports whether the node lacks a part of its epoch's log before this offset.
 	lacksLog(end int64) bool
+
+	// followExpiries comes before each answer of the watch is used. It reports false if the session has ended.
+	followExpiries(ctx context.Context, ends storage.Ends) bool
 
 	// commit commits offsets. With wait, they are saved when it returns.
 	commit(ctx context.Context, cs []table.Commit, wait bool) error

@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/internal/ctxlock"
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
@@ -52,6 +53,7 @@ type session struct {
 	replayed sync.Map         // the callers that have repeated their reports since
 	pullers  *pullers
 
+	committing ctxlock.Lock // held by a sweep, so that its floors cannot follow the removal of an expired lite topic
 	committers committers
 	resent     *resendLog
 	followers  followers
@@ -111,7 +113,7 @@ func newSession(c *Coordinator, by server, epoch int64, over, done <-chan struct
 		epoch: epoch, over: over, done: done, began: time.Now(), issuers: map[int64]issuer{}, saved: new(snapshot),
 		ended: newSignal(), wanted: newSignal(), tried: newSignal(), resent: newResendLog(), urgent: make(chan struct{}, 1),
 		groups: map[string]*group{}, ends: storage.Ends{}, readers: map[string][]*subscription{},
-		parents: map[string]*liteParent{},
+		parents: map[string]*liteParent{}, committing: ctxlock.New(),
 	}
 	s.deliveries.Store(rand.Uint64()>>2 + 1)
 	s.identity = &configsyncv1.Serving{Session: rand.Uint64() | 1, Epoch: epoch}
@@ -168,6 +170,10 @@ func (s *session) close(ctx context.Context) error {
 
 // sweep forgets what has expired, saves what has changed, and commits the floors.
 func (s *session) sweep(ctx context.Context) error {
+	if err := s.committing.Acquire(context.WithoutCancel(ctx)); err != nil {
+		return err
+	}
+	defer s.committing.Release()
 	var out swept
 	next := &snapshot{
 		lineage: s.lineage.Tail(), unlisted: s.unlisted, delivery: s.deliveries.Load(), history: s.history, chain: s.chain,
@@ -242,6 +248,9 @@ func (s *session) watch(ctx context.Context) {
 	}
 	for pause := retries(); ; {
 		err := s.o.Storage.Watch(ctx, s.epoch, func(ends storage.Ends, more bool) {
+			if !s.server.followExpiries(ctx, ends) {
+				return
+			}
 			s.arrived(ends)
 			if !more {
 				pause.Reset()

@@ -131,10 +131,10 @@ func (c *Cleaner) look(ctx context.Context, now time.Time, topic string) (all []
 	delete(byGroup, markGroup)
 	delete(byGroup, goneGroup)
 	switch hadMessages := len(c.Marks.Starts(topic)) > 0; {
-	case len(gone) == 0, len(byGroup) == 0 && hadMessages && c.Marks.isGone(topic):
+	case len(gone) == 0, len(byGroup) == 0 && hadMessages && c.Marks.IsGone(topic):
 		delete(c.deleted, topic)
 		return nil, nil
-	case !c.Marks.isGone(topic): // it has been created again
+	case !c.Marks.IsGone(topic): // it has been created again
 		return gone, nil
 	case len(byGroup) == 0:
 		return slices.Concat(gone, ends), nil

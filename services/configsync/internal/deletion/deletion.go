@@ -145,8 +145,8 @@ func (m *Marks) Starts(topic string) []entry.QueueOffset {
 	return slices.DeleteFunc(slices.Collect(marks.All()), func(q entry.QueueOffset) bool { return q.Offset <= 0 })
 }
 
-// isGone reports whether a topic was deleted and not created since. A topic that the table merely lacks is not gone.
-func (m *Marks) isGone(topic string) bool {
+// IsGone reports whether a topic was deleted and not created since. A topic that the table merely lacks is not gone.
+func (m *Marks) IsGone(topic string) bool {
 	return m.Tables.Snapshot(entry.ConsumerOffsets).Offsets(topic, goneGroup).Any() &&
 		m.Tables.Snapshot(entry.Topics).Topic(topic) == nil
 }
@@ -158,7 +158,7 @@ func (m *Marks) Obsolete(topic string, offsets *entry.Offsets) bool {
 		return false
 	}
 	mark := m.Tables.Snapshot(entry.ConsumerOffsets).Offsets(topic, markGroup)
-	if !mark.Any() && !m.isGone(topic) { // release 4 sets only the first of these marks
+	if !mark.Any() && !m.IsGone(topic) { // release 4 sets only the first of these marks
 		return false
 	}
 	if offsets == nil {

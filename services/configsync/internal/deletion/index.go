@@ -42,9 +42,12 @@ func (x *index) entries(tables Tables, group string) (all []table.Entry) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	t := tables.Snapshot(entry.ConsumerOffsets)
-	changed, _, anew := x.follower.changes(t)
+	changed, deleted, anew := x.follower.changes(t)
 	if anew {
 		x.keys = map[string]map[string]bool{}
+	}
+	for _, expired := range deleted {
+		x.note(table.Entry{Key: expired.Key})
 	}
 	for e := range changed {
 		x.note(e)

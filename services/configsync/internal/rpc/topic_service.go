@@ -31,6 +31,8 @@ type Topic struct {
 	topics Topics
 	// Source says how far the node's table can be trusted; nil: answers do not say it.
 	Source func() configsyncv1.TableSource
+	// Deleted is called after a topic is deleted, before the answer; may be nil.
+	Deleted func(ctx context.Context, name string)
 }
 
 // NewTopic makes the service.
@@ -92,6 +94,9 @@ func (s *Topic) UpdateTopic(ctx context.Context, req *configsyncv1.UpdateTopicRe
 func (s *Topic) DeleteTopic(ctx context.Context, req *configsyncv1.DeleteTopicRequest) (*configsyncv1.DeleteTopicResponse, error) {
 	if err := s.delete(ctx, req.GetName(), condition(req.GetIfEtag(), req.GetIfTableVersion())); err != nil {
 		return nil, err
+	}
+	if s.Deleted != nil {
+		s.Deleted(ctx, req.GetName())
 	}
 	return &configsyncv1.DeleteTopicResponse{TableVersion: s.version()}, nil
 }

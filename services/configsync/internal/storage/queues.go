@@ -3,6 +3,7 @@ package storage
 import (
 	"context"
 	"math"
+	"strings"
 	"sync"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
 // ErrBeyondEnd refuses an offset after the queue's next one.
@@ -146,7 +148,7 @@ func (q *Queues) look(ctx context.Context, topic string, l *lookup, generation i
 		return
 	}
 	delete(q.running, topic)
-	if err == nil {
+	if err == nil && !strings.HasPrefix(topic, rocketmq.LiteQueuePrefix) { // the end of a lite topic falls when it expires
 		q.ends[topic], q.looked[topic] = l.ends, time.Now()
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/services/internal/liteexpiry"
 )
 
 // Watch calls changed with the bounds of all queues, also of lite topics, and then with those that change, until the
@@ -17,6 +18,9 @@ func (q *Queues) Watch(ctx context.Context, epoch int64, changed func(ends Ends,
 		if resp, err = stream.Recv(); err == nil && resp.GetEpoch() <= epoch {
 			ends := Ends{}
 			ends.add(resp.GetQueues())
+			if n := resp.GetLiteExpiries(); n > 0 { // each answer says which expiries come before it
+				ends[liteexpiry.Topic] = map[int32]Bounds{0: {Max: n}}
+			}
 			changed(ends, resp.GetMore())
 		}
 	}

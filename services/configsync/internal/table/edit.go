@@ -116,12 +116,13 @@ func (e *Edit) setUnknown(fields []entry.Field) {
 	}
 }
 
-// Delete takes a topic or a group out; false if it is not there.
+// Delete takes a topic, a group or the offsets in a lite topic out; false if it is not there.
 func (e *Edit) Delete(key string) bool {
 	old, ok := e.edit.Get(key)
-	if !ok || e.base.kind.Offsets() {
+	if !ok || e.base.kind.Offsets() && !isLiteKey(key) {
 		return false
 	}
+	e.next.derived = ""
 	e.next.sum -= e.hash(key, old.Value)
 	e.edit.Delete(key)
 	e.next.bury(key, e.counter)

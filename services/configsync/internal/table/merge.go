@@ -204,10 +204,19 @@ func followOffsets(own, master *Table) (*Table, Report, error) {
 func joinOffsets(own, other *Table, v entry.Version) (*Table, Report, error) {
 	var r Report
 	b := NewBuilder(own.kind)
+	ownOutdated, otherOutdated := own.outdated(other), other.outdated(own)
 	for e := range own.Ascend("") {
 		theirs, both := other.Get(e.Key)
 		switch {
-		case !both:
+		case ownOutdated(e.Key) && !both:
+			r.Removed++
+			continue
+		case ownOutdated(e.Key):
+			if !theirs.Value.Equal(e.Value) {
+				r.Updated++
+				e.Value = theirs.Value
+			}
+		case !both || otherOutdated(e.Key):
 			r.Ahead += width(e.Value)
 		default:
 			joined, ahead := joinValues(e.Value, theirs.Value)
@@ -221,7 +230,7 @@ func joinOffsets(own, other *Table, v entry.Version) (*Table, Report, error) {
 		b.put(e)
 	}
 	for e := range other.Ascend("") {
-		if _, both := own.Get(e.Key); !both {
+		if _, both := own.Get(e.Key); !both && !otherOutdated(e.Key) {
 			r.Added++
 			e.Change = min(e.Change, v.Counter)
 			b.put(e)
@@ -231,7 +240,7 @@ func joinOffsets(own, other *Table, v entry.Version) (*Table, Report, error) {
 	if other.version.Compare(own.version) > 0 {
 		unknown = other.unknown
 	}
-	r.Changed = r.Added+r.Updated > 0
+	r.Changed = r.Added+r.Updated+r.Removed > 0
 	return b.Table(v, FormFull, unknown), r, nil
 }
 

@@ -76,7 +76,7 @@ func (s *Store) liteBounds(q lite.Info, readable int64) (info QueueInfo, err err
 }
 
 // WatchWithLite is WatchQueues with the queues of lite topics. One that has expired has the offsets 0. expiries counts
-// the records of expiries, of which each one before the reported messages is readable.
+// the records of the expiries that come before the reported bounds.
 func (s *Store) WatchWithLite(ctx context.Context, changed func(queues []QueueInfo, expiries int64) error) error {
 	w, lw := s.queues.Watch(), s.queues.Lite().Watch()
 	defer w.Close()
@@ -89,8 +89,7 @@ func (s *Store) WatchWithLite(ctx context.Context, changed func(queues []QueueIn
 	})
 	for queues, first := s.queues.List(), true; ; queues, first = w.Take(queues[:0]), false {
 		news := s.look(&v, slices.AppendSeq(queues, maps.Keys(v.unsettled)))
-		news, unsettled := s.lookLite(news, names, first)
-		expiries, err := s.liteExpiries()
+		news, unsettled, expiries, err := s.lookBetweenExpiries(news, names, first)
 		if err == nil && (first || len(news) > 0) {
 			err = changed(news, expiries)
 		}
@@ -117,6 +116,20 @@ func (s *Store) WatchWithLite(ctx context.Context, changed func(queues []QueueIn
 	}
 }
 
+// lookBetweenExpiries is lookLite at a time when no lite topic expires, and also returns the number of expiries. A
+// caller that has obeyed an expiry would take the bounds from before it for the bounds of the next life.
+func (s *Store) lookBetweenExpiries(
+	others []QueueInfo, names []string, first bool,
+) (news []QueueInfo, unsettled []string, expiries int64, err error) {
+	expiries, err = s.liteExpiries()
+	for before := int64(-1); err == nil && before != expiries; {
+		news, unsettled = s.lookLite(others, names, first)
+		before = expiries
+		expiries, err = s.liteExpiries()
+	}
+	return news, unsettled, expiries, err
+}
+
 // lookLite appends the bounds of the named queues to news, and returns the names that need another look.
 func (s *Store) lookLite(news []QueueInfo, names []string, first bool) (_ []QueueInfo, unsettled []string) {
 	news = slices.Grow(news, len(names))
@@ -133,11 +146,13 @@ func (s *Store) lookLite(news []QueueInfo, names []string, first bool) (_ []Queu
 	return news, unsettled
 }
 
+// liteExpiries counts the readable records of expiries that the table has obeyed.
 func (s *Store) liteExpiries() (int64, error) {
+	obeyed := s.queues.Lite().Dispatched()
 	q := s.queues.Lookup(liteexpiry.Topic, 0)
 	if q == nil {
 		return 0, nil
 	}
-	_, count, err := s.bounds(q, s.log.Readable().Load())
+	_, count, err := s.bounds(q, min(obeyed, s.log.Readable().Load()))
 	return count, err
 }

@@ -24,6 +24,8 @@
 //
 // The queues of a deleted topic move to one shared file, the shelf (Tidy). They keep their units and offsets.
 //
+// The queues of lite topics are in the table of package lite, and follow the same calls.
+//
 // Package queuefile handles files and descriptors, and package summary the summary's text.
 //
 // A failed fsync is fatal; a full disk is not: what is gathered is taken back when it cannot be written, and can be tried

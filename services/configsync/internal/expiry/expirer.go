@@ -1,0 +1,216 @@
+package expiry
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/liteexpiry"
+)
+
+const (
+	// batch is how many lite topics expire in one step. The coordinator learns of no message while it obeys them.
+	batch = 2048
+	// batchRecords is how many records are obeyed in one change of the table. A record has up to about 200 names.
+	batchRecords = 64
+)
+
+// Tables are the node's tables.
+type Tables interface {
+	Snapshot(k entry.Kind) *table.Table
+	// Flush saves the commits that are gathered, so that Snapshot has them.
+	Flush(ctx context.Context) error
+	ExpireLite(ctx context.Context, queues []string, count int64) error
+}
+
+// Storage is the node's storage, see storage.Queues.
+type Storage interface {
+	IdleLite(ctx context.Context, parent string, before int64, size int32, token string) ([]*storagev1.Queue, string, error)
+	ExpireLite(ctx context.Context, queues []*storagev1.Queue, expiries int64) (int64, error)
+	LiteCreated(ctx context.Context) (map[string]int64, error)
+	Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error)
+}
+
+// Deletions say what calls have deleted, see package deletion.
+type Deletions interface {
+	// Deleted reports whether a group was deleted, and IsGone whether a topic was.
+	Deleted(group string) bool
+	IsGone(topic string) bool
+}
+
+// Coordinator is the leading coordinator.
+type Coordinator interface {
+	// LiteParents returns the topics of which it knows a lite topic or a lite group.
+	LiteParents() []string
+	// DescribeLite returns the end of a lite topic, and the groups in which a member gets it.
+	DescribeLite(parent, name string) (end int64, subscribers []string)
+	// AwaitExpiries returns when it watches the queues, and has called Follow for so many expiries.
+	AwaitExpiries(ctx context.Context, count int64) error
+}
+
+// Expirer carries expiries out. Its methods may be called concurrently, but only one of Round and RemoveAll at a time.
+type Expirer struct {
+	Tables    Tables
+	Storage   Storage
+	Deletions Deletions
+	// Minute is how long a minute of the attribute, and of the pause between two rounds, lasts.
+	Minute time.Duration
+	Log    *slog.Logger
+}
+
+// Interval returns the pause between two rounds.
+func (e *Expirer) Interval() time.Duration { return roundMinutes * e.Minute }
+
+func (e *Expirer) offsets() *table.Table { return e.Tables.Snapshot(entry.ConsumerOffsets) }
+
+// Obeyed returns the number of expiries whose offsets are removed.
+func (e *Expirer) Obeyed() int64 { return e.offsets().LiteExpiries() }
+
+// Follow obeys the expiries up to count. obey has to drop what the coordinator knows of the queues, and to call remove
+// when no commit for them is under way.
+func (e *Expirer) Follow(ctx context.Context, count int64, obey func(queues []string, remove func() error) error) error {
+	for from := e.Obeyed(); from < count; from = e.Obeyed() {
+		resp, err := e.Storage.Get(ctx, &storagev1.GetRequest{
+			Topic: liteexpiry.Topic, QueueOffset: from, MaxMessages: int32(min(count-from, batchRecords)),
+		})
+		if err != nil {
+			return fmt.Errorf("read expiry %d: %w", from, err)
+		}
+		next := resp.GetNextQueueOffset()
+		if next <= from {
+			return fmt.Errorf("read expiry %d: %v", from, resp.GetStatus())
+		}
+		if resp.GetStatus() == storagev1.GetStatus_GET_STATUS_OFFSET_TOO_SMALL && from > 0 {
+			e.Log.Warn("retention has removed expiries of lite topics that the offsets of this node have missed; "+
+				"reset the groups of lite topics whose names were used again", slog.Int64("count", next-from))
+		}
+		var queues []string
+		for _, m := range resp.GetMessages() {
+			for name := range liteexpiry.Names(m.GetMessage().GetBody()) {
+				queues = append(queues, string(name))
+			}
+		}
+		if err := obey(queues, func() error { return e.Tables.ExpireLite(ctx, queues, next) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Round expires what is due. With thorough it also looks for offsets without a queue.
+func (e *Expirer) Round(ctx context.Context, c Coordinator, thorough bool) (err error) {
+	for row := range e.Tables.Snapshot(entry.Topics).Ascend("") {
+		topic, _ := row.Value.(*entry.TopicConfig)
+		if life := Life(rocketmq.LiteExpiration(topic.Attributes), e.Minute); life > 0 {
+			before := max(time.Now().Add(-life).UnixMilli(), 1)
+			judge := func(q *storagev1.Queue) bool { return e.describe(c, q).Expires(life) }
+			err = errors.Join(err, e.expire(ctx, c, row.Key, before, thorough, judge))
+		}
+	}
+	for _, parent := range c.LiteParents() {
+		if e.Deletions.IsGone(parent) {
+			err = errors.Join(err, e.RemoveAll(ctx, c, parent))
+		}
+	}
+	return err
+}
+
+// RemoveAll expires all lite topics of a topic that has been deleted, unless it is created again.
+func (e *Expirer) RemoveAll(ctx context.Context, c Coordinator, parent string) error {
+	return e.expire(ctx, c, parent, 0, true, func(*storagev1.Queue) bool { return e.Deletions.IsGone(parent) })
+}
+
+// expire removes the lite topics of a parent that have been idle since before, ms, and that judge chooses.
+func (e *Expirer) expire(
+	ctx context.Context, c Coordinator, parent string, before int64, thorough bool, judge func(*storagev1.Queue) bool,
+) error {
+	for token := ""; ; {
+		idle, next, err := e.Storage.IdleLite(ctx, parent, before, batch, token)
+		if err == nil {
+			err = e.step(ctx, c, idle, judge)
+		}
+		if err != nil {
+			return fmt.Errorf("expire the lite topics of %s: %w", parent, err)
+		}
+		if token = next; token == "" {
+			break
+		}
+	}
+	if !thorough {
+		return nil
+	}
+	orphans, err := e.orphans(ctx, c, parent)
+	for some := range slices.Chunk(orphans, batch) {
+		if err == nil {
+			err = e.step(ctx, c, some, judge)
+		}
+	}
+	return err
+}
+
+// step expires the queues that judge chooses, and waits until their offsets are removed.
+func (e *Expirer) step(ctx context.Context, c Coordinator, queues []*storagev1.Queue, judge func(*storagev1.Queue) bool) error {
+	if len(queues) == 0 {
+		return nil
+	}
+	if err := c.AwaitExpiries(ctx, 0); err != nil {
+		return err
+	}
+	if err := e.Tables.Flush(ctx); err != nil {
+		return err
+	}
+	obeyed := e.Obeyed()
+	if queues = slices.DeleteFunc(queues, func(q *storagev1.Queue) bool { return !judge(q) }); len(queues) == 0 {
+		return nil
+	}
+	count, err := e.Storage.ExpireLite(ctx, queues, obeyed)
+	if err != nil {
+		return err
+	}
+	return c.AwaitExpiries(ctx, count)
+}
+
+// orphans returns the lite topics of a parent that have offsets and no queue.
+func (e *Expirer) orphans(ctx context.Context, c Coordinator, parent string) (all []*storagev1.Queue, _ error) {
+	last := ""
+	for row := range e.offsets().Prefix(rocketmq.LiteQueue(parent, ""), "") {
+		if last == "" {
+			if err := c.AwaitExpiries(ctx, 0); err != nil {
+				return nil, err
+			}
+		}
+		queue, _, _ := entry.SplitOffsetKey(row.Key)
+		if _, name, ok := rocketmq.SplitLiteQueue(queue); ok && queue != last && rocketmq.CheckLiteTopic(name) == nil {
+			if end, _ := c.DescribeLite(parent, name); end == 0 {
+				all = append(all, &storagev1.Queue{Topic: queue})
+			}
+		}
+		last = queue
+	}
+	return all, nil
+}
+
+// describe collects what decides about a queue. The offsets that a deleted group has left behind do not count.
+func (e *Expirer) describe(c Coordinator, q *storagev1.Queue) Lite {
+	l := Lite{
+		Min: q.GetMinQueueOffset(), Max: q.GetMaxQueueOffset(), Offsets: map[string]int64{},
+		Idle: time.Since(time.UnixMilli(q.GetLastStoreTimestamp())),
+	}
+	parent, name, _ := rocketmq.SplitLiteQueue(q.GetTopic())
+	_, l.Subscribers = c.DescribeLite(parent, name)
+	for row := range e.offsets().Prefix(entry.OffsetKey(q.GetTopic(), ""), "") {
+		_, group, _ := entry.SplitOffsetKey(row.Key)
+		offsets, _ := row.Value.(*entry.Offsets)
+		if at, ok := offsets.Get(0); ok && at.Offset != entry.NoOffset && !table.IsMark(group) && !e.Deletions.Deleted(group) {
+			l.Offsets[group] = at.Offset
+		}
+	}
+	return l
+}

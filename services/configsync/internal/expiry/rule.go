@@ -1,0 +1,46 @@
+package expiry
+
+import "time"
+
+// Times in minutes, as in RocketMQ.
+const (
+	shortestLife = 15
+	roundMinutes = 2
+)
+
+// Life returns for how long a lite topic may be idle, by its parent's attribute; 0: for ever. A minute of the
+// attribute lasts for minute.
+func Life(attribute, minute time.Duration) time.Duration {
+	if attribute <= 0 {
+		return 0
+	}
+	return max(attribute/time.Minute, shortestLife) * minute
+}
+
+// Lite is what decides about a lite topic.
+type Lite struct {
+	Min, Max int64         // of its queue; both are 0 if it has none
+	Idle     time.Duration // since its last message
+	// Offsets has the offset of each group that has one, and Subscribers the groups in which a member gets it.
+	Offsets     map[string]int64
+	Subscribers []string
+}
+
+// Expires reports whether the lite topic has been idle for its life, and no group that has an offset or a subscriber
+// in it has unread messages. Offsets without a queue go as well, unless a subscriber waits for the first message.
+func (l Lite) Expires(life time.Duration) bool {
+	if life <= 0 || l.Idle < life || l.Max == 0 && len(l.Subscribers) > 0 {
+		return false
+	}
+	for _, offset := range l.Offsets {
+		if max(offset, l.Min) < l.Max {
+			return false
+		}
+	}
+	for _, group := range l.Subscribers {
+		if max(l.Offsets[group], l.Min) < l.Max {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,49 @@
+package storage
+
+import (
+	"context"
+	"strings"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+)
+
+// IdleLite returns a page of the queues of a topic's lite topics whose last message was stored before a time, ms since
+// 1970; 0: all. It also returns the token of the next page, which is empty after the last one.
+func (q *Queues) IdleLite(
+	ctx context.Context, parent string, before int64, size int32, token string,
+) (idle []*storagev1.Queue, next string, _ error) {
+	resp, err := q.client.ListQueues(ctx,
+		&storagev1.ListQueuesRequest{LiteParent: parent, StoredBefore: before, PageSize: size, PageToken: token})
+	if err != nil || resp.GetLiteCount() == 0 { // a storage of release 4 lists all its queues, and counts none
+		return nil, "", grpcx.FromStatus(err)
+	}
+	return resp.GetQueues(), resp.GetNextPageToken(), nil
+}
+
+// ExpireLite has the queues removed that have not changed. expiries is how many expiries the caller has obeyed, and
+// the result is how many there are now.
+func (q *Queues) ExpireLite(ctx context.Context, queues []*storagev1.Queue, expiries int64) (int64, error) {
+	resp, err := q.client.ExpireLiteQueues(ctx, &storagev1.ExpireLiteQueuesRequest{Queues: queues, LiteExpiries: expiries})
+	return resp.GetLiteExpiries(), grpcx.FromStatus(err)
+}
+
+// LiteCreated returns when the first message of each lite topic was stored, ms since 1970, by the name of its queue.
+func (q *Queues) LiteCreated(ctx context.Context) (map[string]int64, error) {
+	created := map[string]int64{}
+	for req := (&storagev1.ListQueuesRequest{WithLite: true, PageSize: 10000}); ; {
+		resp, err := q.client.ListQueues(ctx, req)
+		if err != nil {
+			return nil, grpcx.FromStatus(err)
+		}
+		for _, x := range resp.GetQueues() {
+			if strings.HasPrefix(x.GetTopic(), rocketmq.LiteQueuePrefix) {
+				created[x.GetTopic()] = x.GetCreatedTimestamp()
+			}
+		}
+		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" {
+			return created, nil
+		}
+	}
+}
