@@ -44,6 +44,7 @@ type Core struct {
 	receives, parked, held atomic.Int64
 	lines                  lines
 	waits                  waits
+	renewals               renewals
 	unordered              sync.Map // the subscriptions of which warnOfLostOrder has warned
 	durations              metric.Float64Histogram
 	series                 sync.Map // Outcome -> *series

@@ -35,6 +35,9 @@ var (
 
 // Receiver is one receive of a client, from its arrival to its answer. It is for one goroutine at a time.
 type Receiver struct {
+	// Queue is the queue that the client has named. It only tells the receives of one consumer apart.
+	Queue int32
+
 	c    *Core
 	cost int64 // bytes of Core.Waiting; it holds them while parked
 	end  time.Time
@@ -93,33 +96,51 @@ func (r *Receiver) Receive(ctx context.Context, terms Terms, named string, wait 
 	}
 	r.unpark()
 	front, dismissed := c.lines.stopQueuing(&r.place)
+	key := r.keyOf(terms, named)
 	switch {
 	case r.refusal != nil:
 		return Batch{}, r.refusal
 	case r.Resumed() && (dismissed || r.left() == 0):
+		c.renewals.expect(key, time.Now())
 		return Batch{}, ErrNoMessage
 	case c.held.Load() >= c.mostHeld():
 		return Batch{}, r.refuse(ctx, LimitSlowConsumers, "slow consumers hold the memory of this proxy; add proxies")
 	}
-	key := lineKey{Subscription: terms.Subscription, client: terms.ClientID, isLite: terms.Lite != nil}
-	if terms.Renew {
-		key.broker = c.Broker(named)
-	}
+	renews := !r.Resumed() && c.renewals.take(key, time.Now())
 	if !front && r.left() > 0 {
-		front, _ = c.lines.enter(&r.place, key, false)
+		// A receive for which there is no memory polls in any case, as it must not be refused if it has messages.
+		mayQueue := renews && c.Waiting.Take(r.cost)
+		var wake *grpcx.Wakeup
+		if front, wake = c.lines.enter(&r.place, key.lineKey, mayQueue); wake != nil {
+			return Batch{}, r.park(ctx, wake, r.left())
+		}
+		if mayQueue {
+			c.Waiting.Give(r.cost)
+		}
 	}
 	if !front {
 		batch, err := c.Receive(ctx, terms, named, 0)
 		if r.left() == 0 || ctx.Err() != nil || !errors.Is(err, ErrNoMessage) && !Outage(err) {
 			return batch, err
 		}
-		if err := r.lineUp(ctx, key); err != nil {
+		if err := r.lineUp(ctx, key.lineKey); err != nil {
 			return Batch{}, err
 		}
 	}
 	batch, err := c.Receive(ctx, terms, named, r.left())
 	c.lines.leave(&r.place, err == nil)
 	return batch, err
+}
+
+func (r *Receiver) keyOf(terms Terms, named string) renewalKey {
+	key := lineKey{Subscription: terms.Subscription, client: terms.ClientID, isLite: terms.Lite != nil}
+	if terms.Renew {
+		key.broker = r.c.Broker(named)
+	}
+	if terms.AttemptID == "" {
+		return renewalKey{lineKey: key}
+	}
+	return renewalKey{key, r.Queue}
 }
 
 // mostHeld returns how many bytes of messages may wait for slow consumers. Half of that room is also the last fifth of

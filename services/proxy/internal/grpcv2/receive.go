@@ -23,7 +23,9 @@ const (
 
 // ReceiveMessage waits for messages and streams the status, the messages and the time.
 func (s *Server) ReceiveMessage(req *v2.ReceiveMessageRequest, stream v2.MessagingService_ReceiveMessageServer) error {
-	return s.answerReceive(s.core.Admit(proto.Size(req)), req, stream)
+	r := s.core.Admit(proto.Size(req))
+	r.Queue = req.GetMessageQueue().GetId()
+	return s.answerReceive(r, req, stream)
 }
 
 // answerReceive answers a receive, or suspends it. It is called anew after each suspension.
