@@ -17,7 +17,8 @@ import (
 )
 
 // In production a crowd runs on other machines. Here it shares the cores with the server and the timed sender, so it is
-// a process of its own that gets only the CPU time that they leave.
+// a process of its own that does not preempt them when it wakes. With a lower priority it would starve beside a busy
+// server, which would then have fewer requests to hold.
 
 const reportEvery = 100 * time.Millisecond
 
@@ -116,8 +117,8 @@ type crowdProcess struct {
 func (c crowd) spawn(addr, log string) *crowdProcess {
 	reports, out, err := os.Pipe()
 	must.Do(err)
-	defer out.Close()                                                     //nolint:errcheck // the child has its own descriptor
-	cmd := exec.Command("chrt", "--idle", "0", must.Get(os.Executable()), //nolint:noctx // the caller kills it
+	defer out.Close()                                                      //nolint:errcheck // the child has its own descriptor
+	cmd := exec.Command("chrt", "--batch", "0", must.Get(os.Executable()), //nolint:noctx // the caller kills it
 		"-scenes", c.name, "-"+c.name, fmt.Sprint(c.clients*idleQueues), "-crowd-at", addr)
 	cmd.Stdout = out
 	p := &crowdProcess{Process: must.Get(spawn.Start("the crowd", log, cmd))}

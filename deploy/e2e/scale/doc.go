@@ -9,9 +9,8 @@
 //
 // In the first two scenes a steady sender with a live consumer is timed before the clients come, and then for longer
 // than a request waits. No send may fail, and its p99 may double at most. With -rocketmq, both scenes are also played
-// on RocketMQ, and a p99 that is no worse than RocketMQ's holds too. The waiting clients get only the CPU time that the
-// server and the sender leave. At the end one message has to wake each consumer or group, which shows that the requests
-// were waiting.
+// on RocketMQ, and a p99 that is no worse than RocketMQ's holds too. The waiting clients are a process of their own.
+// At the end one message has to wake each consumer or group, which shows that the requests were waiting.
 //
 // In the other two, the processes of each node share half a core, and the log has maxLogSize. The best rate is the
 // highest that the same clients reach with several numbers of sends under way. Then they begin twice as many sends a

@@ -45,7 +45,8 @@ func (r *run) onRocketMQ(ctx context.Context, l *cluster.Launcher, c crowd) time
 	at := addresses{sender: addr, crowd: addr}
 	// The limits on waiting receives are lifted: by default RocketMQ keeps only 1,024 of a group.
 	settings := []string{
-		"bindAddress=127.0.0.1", "timerWheelEnable=false", "diskMaxUsedSpaceRatio=95",
+		"bindAddress=127.0.0.1", "diskMaxUsedSpaceRatio=95",
+		fmt.Sprint("timerWheelEnable=", !c.classic), // it refuses receives without its timer
 		fmt.Sprint("popPollingSize=", 2*r.receives), fmt.Sprint("maxPopPollingSize=", 2*r.receives),
 	}
 	if c.classic {

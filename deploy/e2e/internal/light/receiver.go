@@ -3,6 +3,7 @@ package light
 import (
 	"bufio"
 	"context"
+	"crypto/rand"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -147,6 +148,7 @@ func (r *Receiver) begin(queue int) {
 			Topic: &v2.Resource{Name: r.Topic}, Id: int32(queue), Broker: &v2.Broker{Name: brokerName},
 		},
 		FilterExpression: everything, BatchSize: 32, AutoRenew: true, LongPollingTimeout: durationpb.New(ReceiveWait),
+		AttemptId: new(rand.Text()),
 	})
 	r.mu.Lock()
 	defer r.mu.Unlock()
