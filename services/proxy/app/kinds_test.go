@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -105,5 +106,23 @@ func TestOtherTopicsHaveNoLiteTopics(t *testing.T) {
 		if got := m.GetUserProperties()[record.PropertyInnerMultiDispatch]; got != "%LMQ%plain" {
 			t.Errorf("the %s message names the light queues %q", m.GetBody(), got)
 		}
+	}
+}
+
+func TestARetryThatLeavesACrowdedQueueKeepsItsPriority(t *testing.T) {
+	t.Parallel()
+	const crowded = 5001
+	r := newRig(t, "PRIORITY")
+	backlog := make([]*v2.Message, crowded)
+	for i := range backlog {
+		backlog[i] = r.message("m", &props{Priority: new(int32(2))})
+	}
+	r.send(backlog...)
+	failed := r.take(crowded, &request{BatchSize: 32})[crowded-1]
+	r.expect(v2.Code_OK)(r.postpone(handleOf(failed), time.Millisecond))
+	retry := r.take(1, &request{})[0].GetSystemProperties()
+	if retry.GetMessageId() != failed.GetSystemProperties().GetMessageId() || retry.GetQueueOffset() != 0 ||
+		retry.GetQueueId() != 2 || retry.GetPriority() != 2 {
+		t.Errorf("got %v, want the first message in queue 2 of the retry topic", retry)
 	}
 }
