@@ -137,12 +137,12 @@ func (c *Client) move(ctx context.Context, d Delivery, to *target, retry bool) e
 			return n.Msg.Put(ctx, req)
 		}
 		resp, err := put()
-		if req.GetMessage().GetQueueId() != 0 && errdefs.ClassOf(nodes.Explain(err, n.Addr)) == errdefs.InvalidArgument {
+		invalid := func() bool { return errdefs.ClassOf(nodes.Explain(err, n.Addr)) == errdefs.InvalidArgument }
+		if req.GetMessage().GetQueueId() != 0 && invalid() {
 			req.Message.QueueId = new(int32(0)) // the storage does not know the new queues of the retry topic yet
 			resp, err = put()
 		}
-		if errdefs.ClassOf(nodes.Explain(err, n.Addr)) == errdefs.InvalidArgument ||
-			resp.GetResult().GetStatus() == client.StatusMessageIllegal {
+		if invalid() || resp.GetResult().GetStatus() == client.StatusMessageIllegal {
 			req.Message = copyOf(d, to.GetTopic()) // its properties leave no room for more
 			resp, err = put()
 		}

@@ -242,7 +242,8 @@ func checkPure(packs []*pack) []string {
 				world := i != except && slices.ContainsFunc(forbidden, func(dir string) bool { return under(i, dir) })
 				first, _, _ := strings.Cut(i, "/")
 				foreign := strings.Contains(first, ".") && !under(i, module) && i != statelessModule
-				durations := i == "time" && p.path == "pkg/rocketmq" && (f.name == "dedup.go" || f.name == "lite.go") // no clock
+				// These two files read no clock.
+				durations := i == "time" && p.path == "pkg/rocketmq" && (f.name == "dedup.go" || f.name == "lite.go")
 				if world && !durations || foreign {
 					bad = append(bad, fmt.Sprintf("%s/%s imports %s: the package is to be pure", p.path, f.name, i))
 				}

@@ -24,7 +24,8 @@ func TestLiteEntriesWaitForTheLastProxy(t *testing.T) {
 	}
 	topic := func(name, kind string) error {
 		_, err := m.topics().UpdateTopic(t.Context(), &configsyncv1.UpdateTopicRequest{
-			Topic: &configsyncv1.Topic{Name: name, Attributes: map[string]string{"message.type": kind}}, AllowMissing: true,
+			Topic:        &configsyncv1.Topic{Name: name, Attributes: map[string]string{"message.type": kind}},
+			AllowMissing: true,
 		})
 		return grpcx.FromStatus(err)
 	}
@@ -34,7 +35,8 @@ func TestLiteEntriesWaitForTheLastProxy(t *testing.T) {
 		})
 		return grpcx.FromStatus(err)
 	}
-	if err := errors.Join(topic("old", "LITE"), announce(false), topic("old", "lite"), topic("chat", "PRIORITY")); err != nil {
+	err := errors.Join(topic("old", "LITE"), announce(false), topic("old", "lite"), topic("chat", "PRIORITY"))
+	if err != nil {
 		t.Fatal(err)
 	}
 	for _, err := range []error{topic("chat", "LITE"), topic("new", "LITE"), group()} {

@@ -34,7 +34,8 @@ func (s *Server) termsOf(ctx context.Context, req *v2.ReceiveMessageRequest) (co
 	case t.Renew:
 		language := languageOf(ctx, nil)
 		t.Invisible, t.MaxOrdered = renewedFor(language), orderedBatch(language)
-		if p := s.consumer(ownID(ctx)); p != nil && p.fullAnswers.Load() >= backlogAfter && !s.hasPriorities(ctx, t.Topic) {
+		p := s.consumer(ownID(ctx))
+		if p != nil && p.fullAnswers.Load() >= backlogAfter && !s.hasPriorities(ctx, t.Topic) {
 			t.MaxMessages = min(req.GetBatchSize(), backlogBatch)
 		}
 	default:
