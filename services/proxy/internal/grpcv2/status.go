@@ -87,7 +87,11 @@ func codeOf(err error) v2.Code {
 	case grpcx.ReasonMessageTooLarge:
 		return v2.Code_MESSAGE_BODY_TOO_LARGE
 	}
-	switch errdefs.ClassOf(err) {
+	return codeOfClass(errdefs.ClassOf(err))
+}
+
+func codeOfClass(class errdefs.Class) v2.Code {
+	switch class {
 	case errdefs.InvalidArgument, errdefs.FailedPrecondition: // the Java client does not know PRECONDITION_FAILED
 		return v2.Code_BAD_REQUEST
 	case errdefs.NotFound:

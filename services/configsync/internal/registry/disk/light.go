@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/durable"
-	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry/journal"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
@@ -153,8 +152,8 @@ func (d *Disk) WriteCopy(t *table.Table) error {
 }
 
 func hasLiteOffsets(t *table.Table) bool {
-	for e := range t.Ascend(rocketmq.LiteQueuePrefix) {
-		return strings.HasPrefix(e.Key, rocketmq.LiteQueuePrefix)
+	for e := range t.Ascend(entry.LiteKeyPrefix) {
+		return strings.HasPrefix(e.Key, entry.LiteKeyPrefix)
 	}
 	return false
 }

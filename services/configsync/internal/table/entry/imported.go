@@ -60,6 +60,9 @@ func validateImported(key string, v Value) error {
 // LightGroupInKey is in the key of the offsets of a light group, whose name begins with %LMQ%.
 const LightGroupInKey = "@%LMQ%"
 
+// LiteKeyPrefix begins the key of each offset in a lite topic.
+const LiteKeyPrefix = rocketmq.LiteQueuePrefix
+
 // importedOffsetKey checks the names in topic@group. A broker does not check light groups and their queues.
 func importedOffsetKey(key string) error {
 	if strings.Contains(key, LightGroupInKey) {
