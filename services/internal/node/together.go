@@ -115,7 +115,7 @@ func (r *jointRead) lead(req *storagev1.GetRequest, from fetch) (Records, error)
 	req.FurtherGroups = r.groups
 	got, err := from(req)
 	if err == nil && r.pulls > 1 {
-		r.resp, got.Buffer = got.GetResponse, nil // nobody may patch the records where they lie, or reuse their buffer
+		r.resp, got.Buffer = got.GetResponse, nil // no pull may patch the shared records, or reuse their buffer
 	}
 	return got, err
 }

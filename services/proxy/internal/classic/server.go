@@ -100,7 +100,7 @@ func New(o Options, c *core.Core) (*Server, error) {
 		s.brokers = append(s.brokers, newBroker(s, b))
 	}
 	s.makeLanes()
-	s.pullTimes.parent = route.Untraced(context.Background())
+	s.pullTimes = sharedContexts{parent: route.Untraced(context.Background())}
 	s.groups, s.clients = newGroups(s.brokers), newClients()
 	set := instrument.New(o.Meter)
 	set.Gauge("proxy.classic.connections", "{connection}", "Connections of classic clients", func() int64 {
