@@ -165,7 +165,8 @@ func (s *store) noteServed() error {
 		s.note("topics of type BatchCQ are left out, and stay as they are for RocketMQ: %s", names(topics))
 	}
 	if s.light > 0 {
-		s.note("%d light queues (%%LMQ%%) can be read; puts enter them only with enableLmq: true", s.light)
+		s.note("%d light queues (%%LMQ%%) can be read; except for lite topics, puts enter them only with enableLmq: true",
+			s.light)
 	}
 	if len(s.log.files) > 0 && s.topics == 0 && !s.Own { // a young folder of Tandem has none after a crash
 		s.note("there are no queues: they are built from the log in consumequeue/; a broker that gets the folder back must read them there, without storePathConsumeQueue")

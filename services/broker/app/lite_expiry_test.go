@@ -52,9 +52,10 @@ func startExpiryRig(t *testing.T, sets ...string) *expiryRig {
 	r.ctx, r.tables = r.bounded(), closing(t, need(config.Dial(o.Config))(t))
 	r.members = closing(t, need(coordinator.Dial(o))(t))
 	r.storage = closing(t, need(client.Dial(r.ctx, o.Storage))(t))
-	need(r.tables.Topics().Create(r.ctx, &config.Topic{Name: "chats", ReadQueues: 1, WriteQueues: 1, Attributes: map[string]string{
+	parent := &config.Topic{Name: "chats", ReadQueues: 1, WriteQueues: 1, Attributes: map[string]string{
 		"message.type": "LITE", rocketmq.AttributeLiteExpiration: "1",
-	}}, nil))(t)
+	}}
+	need(r.tables.Topics().Create(r.ctx, parent, nil))(t)
 	bound := map[string]string{rocketmq.AttributeLiteParent: "chats"}
 	need(r.tables.Groups().Create(r.ctx, &config.Group{Name: "app", Attributes: bound}, nil))(t)
 	return r
@@ -68,7 +69,8 @@ func (r *expiryRig) send(name, body string) {
 }
 
 func (r *expiryRig) count() int64 {
-	return need(r.messages.ListQueues(r.ctx, &storagev1.ListQueuesRequest{LiteParent: "chats", PageSize: 1}))(r.t).GetLiteCount()
+	req := &storagev1.ListQueuesRequest{LiteParent: "chats", PageSize: 1}
+	return need(r.messages.ListQueues(r.ctx, req))(r.t).GetLiteCount()
 }
 
 func (r *expiryRig) hasOffset(name string) bool {

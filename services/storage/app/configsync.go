@@ -57,8 +57,8 @@ func (a *app) configSyncStatus(master bool) *storagev1.ConfigSyncStatus {
 	}
 }
 
-// deleted reports whether the table lacks a topic, and whether that is known. Behind a RocketMQ master it is not: the table
-// here need not be a copy of the master's table.
+// deleted reports whether the table lacks a topic, and whether that is known. Behind a RocketMQ master it is not:
+// the table here need not be a copy of the master's table.
 func (a *app) deleted(topic string) (deleted, known bool) {
 	if a.cfg.Master.Legacy && a.role.CheckWritable() != nil {
 		return false, false

@@ -162,7 +162,8 @@ func TestTheWatchShowsAnExpiry(t *testing.T) {
 			var resp *storagev1.WatchQueuesResponse
 			resp, err = stream.Recv()
 			for _, q := range resp.GetQueues() {
-				if q.GetTopic() == liteQueue("a") && q.GetMaxQueueOffset() == end && resp.GetLiteExpiries() == expiries {
+				if q.GetTopic() == liteQueue("a") && q.GetMaxQueueOffset() == end &&
+					resp.GetLiteExpiries() == expiries {
 					return
 				}
 			}
@@ -186,7 +187,8 @@ func TestAStopWritesRocketMQsFilesOfLiteTopics(t *testing.T) {
 	n.start().awaitWritable().mustExpire(0, n.liteQueues()[:2]...)
 	r := n.put([]byte("x"), into(liteQueue("a")))
 	n.halt()
-	b, err := os.ReadFile(filepath.Join(n.cfg.StorePathRootDir, "consumequeue", liteQueue("a"), "0", "00000000000000000000"))
+	dir := filepath.Join(n.cfg.StorePathRootDir, "consumequeue", liteQueue("a"), "0")
+	b, err := os.ReadFile(filepath.Join(dir, "00000000000000000000"))
 	if err != nil || len(b) != 2000 || queue.DecodeUnit(b).Offset != r.GetOffset() || queue.DecodeUnit(b[20:]).Valid() {
 		t.Errorf("the file begins with %.40x, %v", b, err)
 	}

@@ -92,7 +92,8 @@ func (ld *leader) followExpiries(ctx context.Context, ends storage.Ends) bool {
 			return false
 		}
 		if !logged {
-			ld.o.Log.Warn("new messages wait until the offsets of expired lite topics are removed", slog.Any("error", err))
+			ld.o.Log.Warn("new messages wait until the offsets of expired lite topics are removed",
+				slog.Any("error", err))
 		}
 	}
 }

@@ -32,7 +32,9 @@ type Tables interface {
 
 // Storage is the node's storage, see storage.Queues.
 type Storage interface {
-	IdleLite(ctx context.Context, parent string, before int64, size int32, token string) ([]*storagev1.Queue, string, error)
+	IdleLite(
+		ctx context.Context, parent string, before int64, size int32, token string,
+	) ([]*storagev1.Queue, string, error)
 	ExpireLite(ctx context.Context, queues []*storagev1.Queue, expiries int64) (int64, error)
 	LiteCreated(ctx context.Context) (map[string]int64, error)
 	Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error)
@@ -75,7 +77,9 @@ func (e *Expirer) Obeyed() int64 { return e.offsets().LiteExpiries() }
 
 // Follow obeys the expiries up to count. obey has to drop what the coordinator knows of the queues, and to call remove
 // when no commit for them is under way.
-func (e *Expirer) Follow(ctx context.Context, count int64, obey func(queues []string, remove func() error) error) error {
+func (e *Expirer) Follow(
+	ctx context.Context, count int64, obey func(queues []string, remove func() error) error,
+) error {
 	for from := e.Obeyed(); from < count; from = e.Obeyed() {
 		resp, err := e.Storage.Get(ctx, &storagev1.GetRequest{
 			Topic: liteexpiry.Topic, QueueOffset: from, MaxMessages: int32(min(count-from, batchRecords)),
@@ -156,7 +160,9 @@ func (e *Expirer) expire(
 }
 
 // step expires the queues that judge chooses, and waits until their offsets are removed.
-func (e *Expirer) step(ctx context.Context, c Coordinator, queues []*storagev1.Queue, judge func(*storagev1.Queue) bool) error {
+func (e *Expirer) step(
+	ctx context.Context, c Coordinator, queues []*storagev1.Queue, judge func(*storagev1.Queue) bool,
+) error {
 	if len(queues) == 0 {
 		return nil
 	}
@@ -208,7 +214,8 @@ func (e *Expirer) describe(c Coordinator, q *storagev1.Queue) Lite {
 	for row := range e.offsets().Prefix(entry.OffsetKey(q.GetTopic(), ""), "") {
 		_, group, _ := entry.SplitOffsetKey(row.Key)
 		offsets, _ := row.Value.(*entry.Offsets)
-		if at, ok := offsets.Get(0); ok && at.Offset != entry.NoOffset && !table.IsMark(group) && !e.Deletions.Deleted(group) {
+		at, ok := offsets.Get(0)
+		if ok && at.Offset != entry.NoOffset && !table.IsMark(group) && !e.Deletions.Deleted(group) {
 			l.Offsets[group] = at.Offset
 		}
 	}

@@ -109,7 +109,8 @@ func (w *walk) expire(subscribers []string) {
 func (w *walk) failOver(own, peer *table.Table) {
 	w.epoch++
 	var err error
-	if w.offsets, _, err = table.Adopt(table.Source{Table: own}, []table.Source{{Table: peer}}, w.epoch, 0); err != nil {
+	w.offsets, _, err = table.Adopt(table.Source{Table: own}, []table.Source{{Table: peer}}, w.epoch, 0)
+	if err != nil {
 		w.Fatal(err)
 	}
 }
@@ -118,7 +119,8 @@ func TestNoOffsetHidesAMessageOfTheNextLife(t *testing.T) {
 	groups, expiries := []string{"g", "h"}, int64(0)
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 2))
-		w := &walk{T: t, epoch: 1, offsets: table.New(entry.ConsumerOffsets), got: map[string]map[int]bool{"g": {}, "h": {}}}
+		w := &walk{T: t, epoch: 1, offsets: table.New(entry.ConsumerOffsets)}
+		w.got = map[string]map[int]bool{"g": {}, "h": {}}
 		for range 100 {
 			w.copies = append(w.copies, w.offsets)
 			switch dice := r.IntN(20); {

@@ -25,7 +25,8 @@ func (q *Queues) IdleLite(
 // ExpireLite has the queues removed that have not changed. expiries is how many expiries the caller has obeyed, and
 // the result is how many there are now.
 func (q *Queues) ExpireLite(ctx context.Context, queues []*storagev1.Queue, expiries int64) (int64, error) {
-	resp, err := q.client.ExpireLiteQueues(ctx, &storagev1.ExpireLiteQueuesRequest{Queues: queues, LiteExpiries: expiries})
+	req := &storagev1.ExpireLiteQueuesRequest{Queues: queues, LiteExpiries: expiries}
+	resp, err := q.client.ExpireLiteQueues(ctx, req)
 	return resp.GetLiteExpiries(), grpcx.FromStatus(err)
 }
 

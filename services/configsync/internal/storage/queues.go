@@ -148,7 +148,8 @@ func (q *Queues) look(ctx context.Context, topic string, l *lookup, generation i
 		return
 	}
 	delete(q.running, topic)
-	if err == nil && !strings.HasPrefix(topic, rocketmq.LiteQueuePrefix) { // the end of a lite topic falls when it expires
+	// The end of a lite topic is not kept, as it falls when the lite topic expires.
+	if err == nil && !strings.HasPrefix(topic, rocketmq.LiteQueuePrefix) {
 		q.ends[topic], q.looked[topic] = l.ends, time.Now()
 	}
 }

@@ -209,7 +209,8 @@ func (d *Dispatcher) gather() (back int64, err error) {
 	}
 	for _, u := range light {
 		if lite.Is(u.Queue) {
-			d.queues.GatherLite(u.Queue, u.Offset, queue.Unit{Offset: d.pos, Size: v.Size, TagsCode: code}, v.StoreTimestamp)
+			unit := queue.Unit{Offset: d.pos, Size: v.Size, TagsCode: code}
+			d.queues.GatherLite(u.Queue, u.Offset, unit, v.StoreTimestamp)
 			continue
 		}
 		back, err := d.queues.Gather(u.Queue, 0, u.Offset, d.pos, v.Size, code)

@@ -40,7 +40,8 @@ func (s *Message) listPage(
 		after = store.QueueInfo{}
 	}
 	l := store.LiteList{
-		Parent: parent, After: after.Topic, Below: req.GetBelowOffset(), StoredBefore: req.GetStoredBefore(), Limit: limit,
+		Parent: parent, After: after.Topic, Below: req.GetBelowOffset(), StoredBefore: req.GetStoredBefore(),
+		Limit: limit,
 	}
 	for err == nil && len(queues) < limit {
 		var some []store.QueueInfo

@@ -20,7 +20,8 @@ func (s *Message) WatchQueues(
 		}
 		first = false
 		for {
-			resp := &storagev1.WatchQueuesResponse{More: len(changed) > maxPage, Epoch: s.Epoch(), LiteExpiries: expiries}
+			resp := &storagev1.WatchQueuesResponse{More: len(changed) > maxPage, Epoch: s.Epoch()}
+			resp.LiteExpiries = expiries
 			for _, q := range changed[:min(len(changed), maxPage)] {
 				resp.Queues = append(resp.Queues, queueOf(q))
 			}

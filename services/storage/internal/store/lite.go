@@ -16,7 +16,7 @@ import (
 const DefaultMaxLiteTopics = 1_000_000
 
 const (
-	// maxExpiryBody is the length at which the body of an expiry's record ends, bytes. It fits into any file of the log.
+	// maxExpiryBody is where the body of an expiry's record ends, bytes, so that it fits into any file of the log.
 	maxExpiryBody = 2 << 10
 	// keptAhead is how many entries liteCursors may have beyond twice of what its last pruning has left.
 	keptAhead = 256

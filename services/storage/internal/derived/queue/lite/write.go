@@ -259,5 +259,6 @@ func (t *Table) Beyond(end int64) bool {
 	all := t.all()
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	return t.dispatched > end || t.lastEnded >= end || slices.ContainsFunc(all, func(q *Queue) bool { return q.End > end })
+	return t.dispatched > end || t.lastEnded >= end ||
+		slices.ContainsFunc(all, func(q *Queue) bool { return q.End > end })
 }
