@@ -123,6 +123,9 @@ routeGraceTime: 45s
 # If true, consumer offsets are also saved in the form that a RocketMQ broker with enableLmq reads.
 # A data directory that comes from such a broker does not need this setting.
 enableLmq: false
+# For tests: how long one minute of the topic attribute lite.topic.expiration lasts. The shortest
+# expiry (15 minutes) and the pause between two checks (2 minutes) shrink with it.
+liteExpiryMinute: 1m0s
 tls:
   # The PEM file with this node's certificate, for its gRPC port and for its calls to other nodes.
   # If it is empty, the node does not use TLS.

@@ -112,6 +112,12 @@ enabledAppendPropCRC: true
 # If true, a message also enters the light message queues (LMQ) that its property
 # INNER_MULTI_DISPATCH names.
 enableLmq: false
+# The largest number of lite topics in the broker group. Beyond it, the first message of a new lite
+# topic is refused. Each lite topic takes up to 1 KiB of memory.
+maxLiteTopics: 1000000
+# Up to this number of lite topics, a clean stop writes RocketMQ's queue files for them, 12 KiB
+# each. Only a RocketMQ broker that gets the data directory needs these files.
+maxLiteTopicFiles: 20000
 # How far in the future the delivery time of a message may be, in seconds. The maximum is 40 days.
 timerMaxDelaySec: 259200
 # The size of the files in timerlog/, which Tandem writes so that RocketMQ can take the data
