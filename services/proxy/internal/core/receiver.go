@@ -11,7 +11,7 @@ import (
 
 const (
 	// ReceiveCost is what a parked receive holds beside its request: gRPC's stream and the client's headers, bytes.
-	ReceiveCost = 7 << 10
+	ReceiveCost = 8 << 10
 	// limitPause is how long a receive is kept at a limit. Push consumers ask again 20 ms after TOO_MANY_REQUESTS.
 	limitPause = time.Second
 	// pollsPerSecond bounds the polls of the receives that have no place in a line.
