@@ -6,6 +6,7 @@
 //	AppendRaw (slave)─┘   one copy; unlock ─┘    Run: flusher ──▶ Flushed ──▶ puts, reports
 //	                                             Run: next file ahead, checkpoint
 //	View, FileAt: leases on files                SetReadable ──▶ Readable ──▶ dispatch, readers
+//	Fetch, AwaitTurn: cold readers use the disk and the processors within bounds
 //	Truncate, Reset: marks closed with ErrTruncated, new ones made
 //	DropBefore: the oldest files removed, without a wait for their readers
 //	Overwrite: rotten bytes replaced in place, while the file has no readers

@@ -24,8 +24,10 @@ type Span struct{ From, To int64 }
 type fetches struct{ running, waiting chan struct{} }
 
 func newFetches() fetches {
-	return fetches{make(chan struct{}, maxFetches), make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))}
+	return fetches{make(chan struct{}, maxFetches), make(chan struct{}, halfOfProcessors())}
 }
+
+func halfOfProcessors() int { return max(1, runtime.GOMAXPROCS(0)/2) }
 
 // Cached reports whether a View of the n bytes from offset on needs no disk. It is true for what the log does not have.
 func (l *Log) Cached(offset int64, n int) bool {
@@ -37,9 +39,17 @@ func (l *Log) Cached(offset int64, n int) bool {
 // Callers beyond maxFetches wait for their turn, without a lease. The only error is that ctx has ended: the Views
 // report all others.
 func (l *Log) Fetch(ctx context.Context, spans []Span) error {
-	spans = l.join(spans)
+	if spans = l.join(spans); len(spans) == 0 {
+		return nil
+	}
+	l.turns.noteFetch(spans[len(spans)-1].To)
 	return inTurn(ctx, l.fetches.running, func() error {
+		turn, err := l.AwaitTurn(ctx, spans[0].From) // a request costs about as much CPU as the copies
+		if err != nil {
+			return err
+		}
 		l.each(ctx, spans, (*mappedfile.File).Request)
+		turn.End()
 		return inTurn(ctx, l.fetches.waiting, func() error {
 			l.each(ctx, spans, (*mappedfile.File).Load)
 			return ctx.Err()

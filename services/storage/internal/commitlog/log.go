@@ -41,6 +41,7 @@ type Log struct {
 	tailEnd atomic.Int64  // end of that file
 
 	fetches fetches
+	turns   *turns
 
 	flushMu sync.Mutex // one flush or truncation at a time
 	kept    *Kept      // by Rollback, for the truncation that follows; guarded by flushMu

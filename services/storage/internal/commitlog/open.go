@@ -52,7 +52,7 @@ func Open(fsys vfs.FS, root string, o Options) (l *Log, r *Recovery, err error) 
 	o = o.withDefaults()
 	l = &Log{
 		fsys: fsys, root: root, o: o, faulted: make(chan struct{}), kick: make(chan struct{}, 1),
-		made: -1, unqueued: -1, fetches: newFetches(),
+		made: -1, unqueued: -1, fetches: newFetches(), turns: newTurns(halfOfProcessors()),
 	}
 	l.writer = &overwrite.Writer{FS: fsys, Root: root, Grace: o.Grace, Log: o.Log}
 	l.ahead.Store(o.Ahead)

@@ -174,3 +174,30 @@ func TestViewsTakeNoPageFault(t *testing.T) {
 		t.Errorf("%d records of 56; %+v", found, c)
 	}
 }
+
+func TestAColdReadLetsASendFinishFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _ := coldRig(t, 8, 128<<10)
+		if n, err := r.read(t.Context(), 0, 0, 1); n != 1 || err != nil {
+			t.Fatal(n, err)
+		}
+		if err := r.BeginEpoch(r.log.End(), r.log.End()); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := r.Put(t.Context(), msg("live"), byStore); err != nil {
+			t.Fatal(err)
+		}
+		var read atomic.Int64
+		go func() {
+			n, _ := r.read(t.Context(), 0, 0, 1)
+			read.Add(int64(n))
+		}()
+		synctest.Wait()
+		before := read.Load()
+		r.log.SetReadable(r.log.End())
+		synctest.Wait()
+		if before != 0 || read.Load() != 1 {
+			t.Errorf("%d messages were read during the send, and %d in all; want 0 and 1", before, read.Load())
+		}
+	})
+}

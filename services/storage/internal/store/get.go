@@ -156,6 +156,11 @@ func (s *Store) collect(ctx context.Context, q *queue.Queue, g *Get, r *GetResul
 	if err := s.fetch(ctx, picks); err != nil {
 		return err
 	}
+	turn, err := s.log.AwaitTurn(ctx, picks[0].Offset)
+	if err != nil {
+		return err
+	}
+	defer turn.End()
 	free := g.buffer(size, len(picks))
 	r.Records = slices.Grow(g.Records[:0], len(picks))
 	for _, p := range picks {

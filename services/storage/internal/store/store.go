@@ -32,6 +32,8 @@ type Log interface {
 	// Cached reports whether a View of the n bytes from offset on needs no disk. Fetch reads the spans from the disk.
 	Cached(offset int64, n int) bool
 	Fetch(ctx context.Context, spans []commitlog.Span) error
+	// AwaitTurn holds a reader of old messages back for a moment, so that sends find a free processor.
+	AwaitTurn(ctx context.Context, offset int64) (*commitlog.Turn, error)
 	// Unreadable returns an error when the disk could not read some of the n bytes from offset on for a View.
 	Unreadable(offset int64, n int) error
 	FirstOffset() int64

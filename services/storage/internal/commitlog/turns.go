@@ -1,0 +1,133 @@
+package commitlog
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+)
+
+// A disk with a limit delivers in bursts, and the readers of a burst keep all processors busy. Go looks at the network
+// only every 10 ms then, so each step of a send waits that long. Therefore, while the log grows, cold readers work in
+// turns: on half of the processors, and there for half of the time. They also wait for sends that are under way, but
+// keep a third of the time even if sends never end.
+
+const (
+	// coldLife is how long a Fetch makes its part of the log cold, and how long a log that has grown counts as growing.
+	coldLife = time.Second
+	// liveBytes at the end of the log are never cold.
+	liveBytes = 4 << 20
+	// longestPause bounds each wait for sends, and the work for which one rest is taken.
+	longestPause = 5 * time.Millisecond
+	// shortestRest is the shortest rest that is worth a timer.
+	shortestRest = 500 * time.Microsecond
+)
+
+// sighting is an offset, and when it was noted.
+type sighting struct {
+	offset int64
+	at     time.Time
+}
+
+// turns decides who is a cold reader, and has the turns that are free.
+type turns struct {
+	// fetched is the highest offset that was lately read from the disk. A reader is cold if it is nearer to that
+	// offset than to the end of the log: the disk reads ahead, so a cold reader may go far without a Fetch.
+	fetched atomic.Pointer[sighting]
+	grown   atomic.Pointer[sighting] // the end of the log, and when a cold reader first saw it
+	free    chan *Turn
+}
+
+// Turn is the permission to use a processor for a cold read. Other reads get a nil Turn.
+type Turn struct {
+	free      chan<- *Turn
+	began     time.Time
+	restUntil time.Time
+	workUntil time.Time // before that, sends are not waited for again
+}
+
+func newTurns(count int) *turns {
+	t := &turns{free: make(chan *Turn, count)}
+	for range count {
+		t.free <- &Turn{free: t.free}
+	}
+	return t
+}
+
+// noteFetch notes that the disk is asked for bytes before an offset.
+func (t *turns) noteFetch(offset int64) {
+	if last, now := t.fetched.Load(), time.Now(); last == nil || offset >= last.offset || now.Sub(last.at) > coldLife {
+		t.fetched.Store(&sighting{offset, now})
+	}
+}
+
+// needed reports whether a read at an offset is cold, and the log grows.
+func (t *turns) needed(offset, end int64) bool {
+	fetched := t.fetched.Load()
+	if fetched == nil || offset >= min((fetched.offset+end)/2, end-liveBytes) {
+		return false
+	}
+	now, grown := time.Now(), t.grown.Load()
+	switch {
+	case now.Sub(fetched.at) > coldLife:
+		t.fetched.CompareAndSwap(fetched, nil)
+		return false
+	case grown == nil:
+		t.grown.Store(&sighting{offset: end})
+		return false
+	case grown.offset != end:
+		t.grown.Store(&sighting{end, now})
+		return true
+	}
+	return now.Sub(grown.at) <= coldLife
+}
+
+// AwaitTurn returns when the caller may copy records from an offset on. It must have fetched them, and calls End when
+// it has its copies. The only error is that ctx has ended.
+func (l *Log) AwaitTurn(ctx context.Context, offset int64) (*Turn, error) {
+	var t *Turn
+	if !l.turns.needed(offset, l.End()) {
+		return t, nil
+	}
+	select {
+	case t = <-l.turns.free:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	if rest := time.Until(t.restUntil); rest > shortestRest {
+		select {
+		case <-time.After(rest):
+		case <-ctx.Done():
+		}
+	}
+	if !time.Now().Before(t.workUntil) {
+		t.workUntil = l.awaitSends(ctx)
+	}
+	t.began = time.Now()
+	if earliest := t.began.Add(-2 * shortestRest); t.restUntil.Before(earliest) { // idle time is not saved up
+		t.restUntil = earliest
+	}
+	if err := ctx.Err(); err != nil {
+		t.free <- t
+		return nil, err
+	}
+	return t, nil
+}
+
+// awaitSends waits for the sends that are under way, and returns until when further ones are not waited for.
+func (l *Log) awaitSends(ctx context.Context) (workUntil time.Time) {
+	began := time.Now()
+	_ = l.Readable().WaitUntil(ctx, l.End(), began.Add(longestPause)) // the read goes on in any case
+	waited := time.Since(began)
+	if l.Readable().Load() < l.End() { // sends overlap, so waiting finds no gap between them
+		return began.Add(2 * waited)
+	}
+	return began.Add(waited + waited/4)
+}
+
+// End passes the turn on. The next reader rests for as long as this one has worked.
+func (t *Turn) End() {
+	if t != nil {
+		t.restUntil = t.restUntil.Add(2 * min(time.Since(t.began), longestPause))
+		t.free <- t
+	}
+}
