@@ -222,7 +222,7 @@ func (s *Server) RegisterService(d *grpc.ServiceDesc, impl any) {
 			return
 		}
 	}
-	s.grpc.RegisterService(s.decode.bound(d), impl)
+	s.grpc.RegisterService(poolReplies(s.decode.bound(d), s.opts.LargeReplies), impl)
 	s.direct.register(d, impl, s.opts.Uncopied)
 }
 

@@ -178,7 +178,7 @@ func storedOf(rs []store.Record) []*storagev1.StoredMessage {
 	for i := range rs {
 		v := &rs[i].View
 		m := &storagev1.Message{
-			Topic: validUTF8(v.Topic), QueueId: &v.QueueID, Body: v.Body, Flag: v.Flag,
+			Topic: validUTF8(v.Topic), QueueId: new(v.QueueID), Body: v.Body, Flag: v.Flag,
 			BornTimestamp: v.BornTimestamp, SysFlag: v.SysFlag, Properties: map[string]string{},
 		}
 		record.EachProperty(v.Properties, func(name, value []byte) bool {

@@ -27,9 +27,11 @@ func (s *Message) GetMany(ctx context.Context, req *storagev1.GetManyRequest) (*
 	if err != nil {
 		return nil, err
 	}
+	into, done := replyLayout(ctx)
+	defer done()
 	resp, used := &storagev1.GetManyResponse{}, 0
 	for _, read := range req.GetReads() {
-		result, size, err := s.get(ctx, who, rights.Sub, read, used, room-used, store.Layout{})
+		result, size, err := s.get(ctx, who, rights.Sub, read, used, room-used, into)
 		if err == nil {
 			resp.Results = append(resp.Results, result)
 		} else if len(resp.GetResults()) == 0 {

@@ -133,7 +133,9 @@ func (s *Message) Get(ctx context.Context, req *storagev1.GetRequest) (*storagev
 	if err != nil {
 		return nil, err
 	}
-	resp, _, err := s.get(ctx, who, anyOf, req, 0, room, store.Layout{})
+	into, done := replyLayout(ctx)
+	defer done()
+	resp, _, err := s.get(ctx, who, anyOf, req, 0, room, into)
 	return resp, err
 }
 

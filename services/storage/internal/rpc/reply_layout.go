@@ -1,0 +1,22 @@
+package rpc
+
+import (
+	"context"
+	"sync"
+
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/services/storage/internal/store"
+)
+
+// wideRead is the number of messages for which a proxy asks when it reads ahead.
+const wideRead = 512
+
+// wideLists has memory for the decoded records of a read, which is as large as small messages themselves.
+var wideLists = sync.Pool{New: func() any { return new([wideRead]store.Record) }}
+
+// replyLayout lets the reads of a call make little garbage. The handler calls done when it has built its reply.
+func replyLayout(ctx context.Context) (_ store.Layout, done func()) {
+	list, _ := wideLists.Get().(*[wideRead]store.Record)
+	buffer := func(size int) []byte { return grpcx.ReplyBuffer(ctx, size) }
+	return store.Layout{Records: list[:], Buffer: buffer}, func() { wideLists.Put(list) }
+}
