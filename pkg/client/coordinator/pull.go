@@ -7,6 +7,8 @@ import (
 	"io"
 	"time"
 
+	"google.golang.org/grpc"
+
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -106,9 +108,17 @@ func (c *Client) AtStorageOf(ctx context.Context, by *Serving, read func(storage
 // storage at the address.
 func (c *Client) Pull(
 	ctx context.Context, by *Serving, req *storagev1.GetRequest, inProcess func(addr string) InProcessRead,
+) (*storagev1.GetResponse, error) {
+	return c.PullWith(ctx, by, req, inProcess)
+}
+
+// PullWith is Pull with options for the gRPC call to the serving storage.
+func (c *Client) PullWith(
+	ctx context.Context, by *Serving, req *storagev1.GetRequest, inProcess func(addr string) InProcessRead,
+	opts ...grpc.CallOption,
 ) (resp *storagev1.GetResponse, err error) {
 	err = c.persist(ctx, sourceOf(by.GetEpoch(), by.StandIn), func(m *master) (err error) {
-		resp, err = c.get(ctx, m, req, inProcess(m.Addr))
+		resp, err = c.get(ctx, m, req, inProcess(m.Addr), opts...)
 		return err
 	})
 	if id := resp.GetEpochId(); err == nil && id != 0 && by.GetEpochId() != 0 && id != by.GetEpochId() {

@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc"
+
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
@@ -79,7 +81,7 @@ func (c *Client) persist(ctx context.Context, s source, f func(*master) error) e
 // get reads at a storage, or at the slave that this master has named for these messages. inProcess is nil unless the
 // storage runs in this process.
 func (c *Client) get(
-	ctx context.Context, m *master, req *storagev1.GetRequest, inProcess InProcessRead,
+	ctx context.Context, m *master, req *storagev1.GetRequest, inProcess InProcessRead, opts ...grpc.CallOption,
 ) (resp *storagev1.GetResponse, err error) {
 	if resp = c.detours.FromSlave(ctx, c.detours.Remembered(req), req); resp != nil {
 		return resp, nil
@@ -87,7 +89,7 @@ func (c *Client) get(
 	if inProcess != nil {
 		resp, err = nodes.InProcess(ctx, c.storages.Set, m.Addr, m.Watch(), inProcess)
 	} else {
-		resp, err = m.Msg.Get(ctx, req)
+		resp, err = m.Msg.Get(ctx, req, opts...)
 	}
 	c.detours.Remember(req, resp)
 	return resp, err

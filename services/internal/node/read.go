@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"google.golang.org/grpc"
+
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/network"
@@ -19,6 +21,8 @@ type Consumer interface {
 	// ReadTogether is Read for a pull that a new message has woken beside others. Equal requests of different groups may
 	// get the same response, which their callers must not change.
 	ReadTogether(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room) (Records, error)
+	// Scan is Read for a caller that may go on at another offset than the answer names. Nothing is read ahead for it.
+	Scan(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room) (Records, error)
 	// Receive leases the next messages to a member of a group. The batch is empty when the wait is over.
 	Receive(ctx context.Context, req coordinator.Request) (*coordinator.Batch, error)
 	// Ack finishes leased messages, and returns an error or nil for each handle.
@@ -53,8 +57,8 @@ type Room struct {
 // Records is the result of a read. Its records are checked copies. A storage of release 2 sends messages instead.
 type Records struct {
 	*storagev1.GetResponse
-	// Buffer has all records, with their Room. The caller may return it to gRPC's pool. It is nil if the records have
-	// come over gRPC, or belong to several callers.
+	// Buffer has all records, with their Room. The caller may return it to gRPC's pool. It is nil if the records lie
+	// elsewhere, as after a single read over gRPC, or belong to several callers.
 	Buffer *[]byte
 }
 
@@ -63,17 +67,25 @@ func (c consumer) Read(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room,
 ) (Records, error) {
 	req.Raw = true
-	return c.ahead.read(ctx, by, req, func(req *storagev1.GetRequest) (Records, error) {
-		return c.fetch(ctx, by, req, room)
+	return c.ahead.read(ctx, by, req, room, func(req *storagev1.GetRequest, opts ...grpc.CallOption) (Records, error) {
+		return c.fetch(ctx, by, req, room, opts...)
 	})
+}
+
+// Scan implements Consumer.
+func (c consumer) Scan(
+	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room,
+) (Records, error) {
+	req.Raw = true
+	return c.fetch(ctx, by, req, room)
 }
 
 // fetch reads at the storage that serves just now.
 func (c consumer) fetch(
-	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room,
+	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room, opts ...grpc.CallOption,
 ) (Records, error) {
 	var buffer *[]byte
-	resp, err := c.Pull(ctx, by, req, func(addr string) coordinator.InProcessRead {
+	resp, err := c.PullWith(ctx, by, req, func(addr string) coordinator.InProcessRead {
 		storage := storageAt(c.network, addr)
 		if storage == nil {
 			return nil
@@ -83,7 +95,7 @@ func (c consumer) fetch(
 			buffer = got.Buffer
 			return got.GetResponse, err
 		}
-	})
+	}, opts...)
 	if err != nil {
 		return Records{}, err
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -17,11 +18,11 @@ import (
 // backlog, one call fetches the messages of many pulls.
 
 const (
-	// aheadMessages and aheadBytes bound one read ahead.
+	// aheadMessages and aheadBytes bound one read ahead. Its reply fits a pooled buffer of 256 KiB.
 	aheadMessages = 512
-	aheadBytes    = 512 << 10
+	aheadBytes    = 248 << 10
 	// maxAhead is for how many queues of a broker group messages are held at a time. Others are read pull by pull.
-	maxAhead = 32
+	maxAhead = 64
 	// aheadPace is how soon a pull must follow the last one to start a read ahead. A slower consumer gains nothing.
 	aheadPace = 100 * time.Millisecond
 	// aheadTime is how long messages wait for their pulls.
@@ -45,7 +46,9 @@ func keyOf(by *coordinator.Serving, req *storagev1.GetRequest, offset int64) ahe
 type run struct {
 	key     aheadKey
 	rest    *storagev1.GetResponse // what has been read and not handed out; nil: nothing
+	wire    *wireReply             // has the records of rest
 	expires time.Time
+	pulled  time.Time // when its last pull was answered
 }
 
 // readAhead holds the runs of one broker group. The zero value is empty.
@@ -53,49 +56,61 @@ type readAhead struct {
 	mu      sync.Mutex
 	runs    map[aheadKey]*run // a pull removes its run while it uses it
 	holding int               // the runs that have a rest or are reading one
+	crowded bool              // since the last sweep, a run has found no place
 	sweeper *time.Timer       // nil while there are no runs
 }
 
 // fetch reads at the storage.
 type fetch func(*storagev1.GetRequest) (Records, error)
 
+// fetchWith is a fetch that takes options for its gRPC call.
+type fetchWith func(*storagev1.GetRequest, ...grpc.CallOption) (Records, error)
+
 // read answers a request as the storage would have answered it at most aheadTime ago.
 func (a *readAhead) read(
-	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, from fetch,
+	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room, from fetchWith,
 ) (got Records, err error) {
 	r, holds := a.take(keyOf(by, req, req.GetQueueOffset()))
 	if holds {
-		got.GetResponse, err = r.next(req, from)
+		got, err = r.next(req, room, from)
 	}
 	// A wide read may have failed at a damaged record that lies beyond this request.
 	if !holds || err != nil && ctx.Err() == nil && !errors.Is(err, coordinator.ErrOtherLog) {
 		got, err = from(req)
 	}
-	if err != nil || r.rest == nil && !isWorthReadingAhead(req, got) {
+	inProcess := got.Buffer != nil && r.wire == nil // such a read costs no call
+	if err != nil || r.rest == nil && (inProcess || !isWorthReadingAhead(req, got)) {
 		a.put(nil, holds)
 		return got, err
 	}
-	r.key = keyOf(by, req, got.GetNextQueueOffset())
+	r.key, r.pulled = keyOf(by, req, got.GetNextQueueOffset()), time.Now()
 	if r.rest == nil {
-		r.expires = time.Now().Add(aheadPace)
+		r.expires = r.pulled.Add(aheadPace)
 	}
 	a.put(new(r), holds)
 	return got, nil
 }
 
 // next hands out the first part of the rest, which it reads if there is none.
-func (r *run) next(req *storagev1.GetRequest, from fetch) (first *storagev1.GetResponse, err error) {
+func (r *run) next(req *storagev1.GetRequest, room Room, from fetchWith) (Records, error) {
 	if r.rest == nil {
 		wide := proto.CloneOf(req)
 		wide.MaxMessages, wide.MaxBytes = aheadMessages, aheadBytes
-		got, err := from(wide)
+		r.wire = newWireReply()
+		got, err := from(wide, grpc.ForceCodecV2(r.wire))
 		if err != nil {
-			return nil, err
+			return Records{}, err
 		}
 		r.rest, r.expires = got.GetResponse, time.Now().Add(aheadTime)
 	}
-	first, r.rest, err = split(r.rest, req)
-	return first, err
+	first, rest, err := split(r.rest, req)
+	if r.rest = rest; rest == nil {
+		defer r.wire.free()
+	}
+	if err != nil || len(first.GetRecords()) == 0 {
+		return Records{GetResponse: first}, err
+	}
+	return inOneBuffer(first, room), nil
 }
 
 // take removes the run that a pull continues. holds says that the run has a rest, or may read one.
@@ -107,7 +122,11 @@ func (a *readAhead) take(key aheadKey) (_ run, holds bool) {
 		return run{}, false
 	}
 	a.remove(r)
-	if time.Now().After(r.expires) || a.holding >= maxAhead {
+	if time.Now().After(r.expires) {
+		return run{}, false
+	}
+	if a.holding >= maxAhead {
+		a.crowded = true
 		return run{}, false
 	}
 	a.holding++
@@ -144,16 +163,17 @@ func (a *readAhead) remove(r *run) {
 	}
 }
 
-// sweep frees the runs whose consumers have not gone on.
+// sweep frees the runs whose consumers have not gone on. While places are short, a pause is enough for that.
 func (a *readAhead) sweep() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	now := time.Now()
 	for _, r := range a.runs {
-		if now.After(r.expires) {
+		if now.After(r.expires) || a.crowded && now.Sub(r.pulled) >= aheadPace {
 			a.remove(r)
 		}
 	}
+	a.crowded = false
 	if len(a.runs) == 0 {
 		a.runs, a.sweeper = nil, nil
 	} else {
@@ -161,10 +181,10 @@ func (a *readAhead) sweep() {
 	}
 }
 
-// isWorthReadingAhead reports whether one call could serve several pulls like this one. A read within the process costs
-// no call. The records of a light queue state the offsets of another queue, so split could not divide them.
+// isWorthReadingAhead reports whether one call could serve several pulls like this one. The records of a light queue
+// state the offsets of another queue, so split could not divide them.
 func isWorthReadingAhead(req *storagev1.GetRequest, got Records) bool {
-	if got.Buffer != nil || record.IsLight(req.GetTopic()) || req.GetMaxMessages() > aheadMessages/2 {
+	if record.IsLight(req.GetTopic()) || req.GetMaxMessages() > aheadMessages/2 {
 		return false
 	}
 	count, size := len(got.GetRecords()), 0

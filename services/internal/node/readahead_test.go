@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -41,7 +42,7 @@ func newBacklog(count int, bodySize func() int) *backlog {
 func small() int { return 10 }
 
 // get answers by the storage's rules.
-func (b *backlog) get(req *storagev1.GetRequest) (Records, error) {
+func (b *backlog) get(req *storagev1.GetRequest, _ ...grpc.CallOption) (Records, error) {
 	b.calls++
 	resp := &storagev1.GetResponse{NextQueueOffset: req.GetQueueOffset(), MaxQueueOffset: int64(len(b.records))}
 	for size := 0; resp.GetNextQueueOffset() < resp.GetMaxQueueOffset(); resp.NextQueueOffset++ {
@@ -68,7 +69,7 @@ func pullAt(offset int64) *storagev1.GetRequest {
 // pull makes so many pulls from an offset, or fewer if one fails, and returns the next offset.
 func (b *backlog) pull(by *coordinator.Serving, offset int64, pulls int) int64 {
 	for range pulls {
-		got, err := b.read(context.Background(), by, pullAt(offset), b.get)
+		got, err := b.read(context.Background(), by, pullAt(offset), Room{}, b.get)
 		if err != nil {
 			break
 		}
@@ -95,7 +96,7 @@ func TestEachAnswerIsTheStoragesOwn(t *testing.T) {
 				req := pullAt(offset)
 				req.MaxMessages, req.MaxBytes = 1+random.Int32N(40), 1+random.Int32N(60_000)
 				want, _ := b.get(req)
-				got, err := b.read(t.Context(), by, req, b.get)
+				got, err := b.read(t.Context(), by, req, Room{}, b.get)
 				if err != nil || !proto.Equal(got.GetResponse, want.GetResponse) && !endsARead(got, want) {
 					t.Fatalf("seed %d, offset %d: %d records up to %d, want %d up to %d: %v", seed, offset,
 						len(got.GetRecords()), got.GetNextQueueOffset(), len(want.GetRecords()), want.GetNextQueueOffset(), err)
@@ -125,7 +126,7 @@ func TestNothingThatWasReadBeforeACheckIsUsedAfterIt(t *testing.T) {
 		b := newBacklog(1000, small)
 		offset := b.pull(new(coordinator.Serving), 0, 3)
 		b.records = newBacklog(1000, func() int { return 500 }).records
-		got, err := b.read(t.Context(), new(coordinator.Serving), pullAt(offset), b.get)
+		got, err := b.read(t.Context(), new(coordinator.Serving), pullAt(offset), Room{}, b.get)
 		if err != nil || len(got.GetRecords()[0]) < 500 {
 			t.Errorf("got a record of the old log: %v", err)
 		}
@@ -169,6 +170,21 @@ func TestWhatIsReadAheadIsBoundedAndFreed(t *testing.T) {
 		synctest.Wait()
 		if holding, runs := b.size(); holding != 0 || runs != 0 {
 			t.Errorf("%d queues hold messages, and %d runs are left", holding, runs)
+		}
+	})
+}
+
+func TestConsumersThatHaveLeftGiveWayToABusyOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, by := newBacklog(1000, small), new(coordinator.Serving)
+		for range maxAhead {
+			b.pull(new(coordinator.Serving), 0, 3)
+		}
+		offset := b.pull(by, 0, 2)
+		<-time.After(aheadPace + 1)
+		b.calls = 0
+		if b.pull(by, offset, 17); b.calls != 2 {
+			t.Errorf("%d calls for 17 pulls", b.calls)
 		}
 	})
 }

@@ -311,7 +311,9 @@ func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ code, body []
 	e := p.conn.encoder(p.broker)
 	e.onlyIPv4 = p.r.Language == frame.CPP
 	from := node.Consumer.Read
-	if selector == nil && p.woken && p.broker.ends.watchers(p.queue) > 1 {
+	if selector != nil {
+		from = node.Consumer.Scan
+	} else if p.woken && p.broker.ends.watchers(p.queue) > 1 {
 		from = node.Consumer.ReadTogether
 	}
 	read := func(req *storagev1.GetRequest) (node.Records, error) {
