@@ -153,7 +153,7 @@ func table() map[string]string {
 		"services/configsync/internal/remoting/serve":    "rocketmq/remoting rocketmq/remoting/frame table table/entry table/jsonfile backoff",
 		"services/configsync/internal/remoting/register": "rocketmq rocketmq/remoting rocketmq/remoting/frame table table/entry rocketmq/fastjson watermark backoff",
 		"services/configsync/internal/rpc":               "grpcx/authz rights own nearest rocketmq rocketmq/fastjson grpcx gen watermark identity",
-		"services/configsync/internal/rpc/offset":        "grpcx/authz rights deletion registry storage table table/entry rpc/paging gen rocketmq backoff",
+		"services/configsync/internal/rpc/offset":        "grpcx/authz rights deletion registry storage table table/entry rpc/paging gen rocketmq backoff services/internal/ctxlock",
 		"services/configsync/internal/rpc/paging":        "",
 		"services/ledger":                                "own grpcx service",
 		"services/ledger/app":                            "own pkg gen",

@@ -118,7 +118,7 @@ func (c *Coordinator) DescribeGroup(
 	}
 	resp := &configsyncv1.DescribeGroupResponse{}
 	if g := s.find(req.GetGroup()); g != nil {
-		resp = g.describe(s.now())
+		resp = g.describe(s.now(), req, g.showsLite(authz.From(ctx)))
 		g.mu.Unlock()
 	}
 	s.pullers.describe(req.GetGroup(), resp)
@@ -158,7 +158,9 @@ func dropTopics[T interface{ GetTopic() string }](all []T, hidden func(string) b
 	return slices.DeleteFunc(all, func(x T) bool { return hidden(x.GetTopic()) })
 }
 
-func (g *group) describe(now int64) *configsyncv1.DescribeGroupResponse {
+func (g *group) describe(
+	now int64, req *configsyncv1.DescribeGroupRequest, withLite bool,
+) *configsyncv1.DescribeGroupResponse {
 	resp := &configsyncv1.DescribeGroupResponse{Mixed: g.isMixed(now)}
 	held := map[string]int32{}
 	for _, topic := range slices.Sorted(maps.Keys(g.topics)) {
@@ -176,7 +178,7 @@ func (g *group) describe(now int64) *configsyncv1.DescribeGroupResponse {
 		}
 	}
 	size := 0
-	for i, id := range slices.Sorted(maps.Keys(g.members)) {
+	for i, id := range g.membersFor(req, withLite) {
 		resp.MemberCount++
 		if i < maxListed && size < maxListedBytes {
 			m := g.members[id]
@@ -184,6 +186,9 @@ func (g *group) describe(now int64) *configsyncv1.DescribeGroupResponse {
 				ClientId: id, Address: m.address, Subscriptions: m.subscriptions, InFlight: held[id],
 				Silence: duration(now - m.Seen), Protocol: m.protocol,
 			})
+			if withLite {
+				g.lite.describeMember(resp.GetMembers()[i], req.GetClientId() != "")
+			}
 			size += proto.Size(resp.GetMembers()[i])
 		}
 	}

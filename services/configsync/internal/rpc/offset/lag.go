@@ -7,10 +7,13 @@ import (
 	"strconv"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/deletion"
 	"github.com/tandemlog/tandem/services/configsync/internal/rpc/paging"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
@@ -32,30 +35,30 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 		return nil, err
 	}
 	who := authz.From(ctx)
-	who.Checks()
-	if req.GetGroup() != "" {
-		if err := who.Check(authz.See, rights.Group(req.GetGroup())); err != nil {
-			return nil, err
-		}
+	if err := checkLagRequest(who, req); err != nil {
+		return nil, err
 	}
 	resp := &configsyncv1.ListLagResponse{}
 	bytes := 0
-	ends, retries := storage.NewTopicEnds(s.queues), &retryCounts{queues: s.queues, group: req.GetGroup()}
-	for at, queues := range s.withRetryTopics(max(key, req.GetTopicPrefix()), req.GetGroup()) {
+	rows := &lagRows{
+		s: s, ends: storage.NewTopicEnds(s.queues), retries: &retryCounts{queues: s.queues, group: req.GetGroup()},
+		lite: s.newLiteRows(req.GetLiteTopic(), req.GetFresh()), toRead: req.GetIncludeUncommitted(),
+	}
+	for at, queues := range s.withRetryTopics(max(key, req.GetTopicPrefix()), req.GetGroup(), rows.lite) {
 		topic, group, _ := entry.SplitOffsetKey(at)
 		if !strings.HasPrefix(topic, req.GetTopicPrefix()) {
 			break
 		}
 		if req.GetGroup() != "" && group != req.GetGroup() || deletion.IsMark(topic, group) ||
+			req.GetLiteTopic() != "" && topic != req.GetTopicPrefix() ||
 			!who.May(authz.See, rights.Group(group)) || !who.SeesIn(group, topic) {
 			continue
 		}
-		waiting := retries.of(ctx, topic, group)
-		bounds, err := ends.Of(ctx, topic)
+		lags, err := rows.of(ctx, topic, group, queues)
 		if err != nil {
 			return nil, err
 		}
-		for _, l := range s.lags(group, topic, queues, bounds, waiting, req.GetIncludeUncommitted()) {
+		for _, l := range lags {
 			if at == key && l.GetQueueId() <= queue {
 				continue
 			}
@@ -64,11 +67,52 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 				resp.NextPageToken = paging.Token(strconv.Itoa(int(last.GetQueueId())) + " " + entry.OffsetKey(last.GetTopic(), last.GetGroup()))
 				return resp, nil
 			}
-			bytes += len(at) + len(l.GetRetries().GetOldestMessageId()) + lagSize
+			bytes += len(at) + len(l.GetRetries().GetOldestMessageId()) + proto.Size(l.GetLite()) + lagSize
 			resp.Lags = append(resp.Lags, l)
 		}
 	}
 	return resp, nil
+}
+
+func checkLagRequest(who *authz.Caller, req *configsyncv1.ListLagRequest) error {
+	who.Checks()
+	if req.GetGroup() != "" {
+		if err := who.Check(authz.See, rights.Group(req.GetGroup())); err != nil {
+			return err
+		}
+	}
+	if req.GetLiteTopic() == "" {
+		return nil
+	}
+	if req.GetTopicPrefix() == "" {
+		return errdefs.Invalid("topic_prefix", "is empty").WithRemedy("name the parent topic of lite_topic")
+	}
+	return rocketmq.CheckLiteTopic(req.GetLiteTopic())
+}
+
+// lagRows makes the rows of the lag. It serves one call or one scrape.
+type lagRows struct {
+	s       *Service
+	ends    *storage.TopicEnds
+	retries *retryCounts
+	lite    *liteRows
+	toRead  bool // as in Service.lags
+}
+
+// of returns the rows of a group that has these offsets in a topic.
+func (r *lagRows) of(ctx context.Context, topic, group string, offsets *entry.Offsets) ([]*configsyncv1.Lag, error) {
+	switch row, err := r.lite.of(ctx, topic, group); {
+	case row != nil:
+		return []*configsyncv1.Lag{proto.CloneOf(row)}, nil // later calls may get the same row
+	case err != nil || r.lite.name != "":
+		return nil, err
+	}
+	waiting := r.retries.of(ctx, topic, group)
+	bounds, err := r.ends.Of(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	return r.s.lags(group, topic, offsets, bounds, waiting, r.toRead), nil
 }
 
 // lagSize is what a Lag takes beside its names, at most.

@@ -29,8 +29,9 @@ func isRetryTopic(topic, group string) bool {
 }
 
 // withRetryTopics is AllOffsets, with empty offsets for the retry topic of a group, or of each for "", that has none.
-func (s *Service) withRetryTopics(from, group string) iter.Seq2[string, *entry.Offsets] {
-	var keys []string
+// In place of the offsets in lite topics it has the keys of the lite groups' rows.
+func (s *Service) withRetryTopics(from, group string, lite *liteRows) iter.Seq2[string, *entry.Offsets] {
+	keys := slices.DeleteFunc(lite.keys(group), func(key string) bool { return key < from })
 	groups := s.delays.Snapshot(entry.Groups)
 	for e := range s.delays.Snapshot(entry.Topics).Prefix(rocketmq.RetryPrefix+group, "") {
 		name := strings.TrimPrefix(e.Key, rocketmq.RetryPrefix)
@@ -45,7 +46,7 @@ func (s *Service) withRetryTopics(from, group string) iter.Seq2[string, *entry.O
 	slices.Sort(keys)
 	return func(yield func(string, *entry.Offsets) bool) {
 		keys, none := keys, entry.NewOffsets()
-		for key, offsets := range s.tables.AllOffsets(from) {
+		for key, offsets := range s.withoutLiteTopics(from) {
 			for ; len(keys) > 0 && keys[0] <= key; keys = keys[1:] {
 				if keys[0] < key && !yield(keys[0], none) {
 					return

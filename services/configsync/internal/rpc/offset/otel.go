@@ -40,10 +40,14 @@ func (s *Service) Measure(m metric.Meter) error {
 		if err != nil {
 			return nil // another node measures
 		}
+		lite := s.newLiteRows("", false)
+		if err := lite.countAll(ctx); err != nil {
+			return fmt.Errorf("measure the lag in lite topics: %w", err)
+		}
 		ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 		defer cancel()
 		ends := storage.NewTopicEnds(s.queues)
-		lags, err := s.topicLags(ctx, ends)
+		lags, err := s.topicLags(ctx, ends, lite)
 		if err != nil {
 			return fmt.Errorf("measure consumer lag: %w", err)
 		}
@@ -85,23 +89,22 @@ func (l topicLag) attributes() metric.MeasurementOption {
 }
 
 // topicLags returns the lags of all groups.
-func (s *Service) topicLags(ctx context.Context, ends *storage.TopicEnds) ([]topicLag, error) {
+func (s *Service) topicLags(ctx context.Context, ends *storage.TopicEnds, lite *liteRows) ([]topicLag, error) {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
 	var all []topicLag
-	retries := &retryCounts{queues: s.queues}
-	for at, offsets := range s.withRetryTopics("", "") {
+	rows := &lagRows{s: s, ends: ends, retries: &retryCounts{queues: s.queues}, lite: lite, toRead: true}
+	for at, offsets := range s.withRetryTopics("", "", lite) {
 		topic, group, _ := entry.SplitOffsetKey(at)
-		if !offsets.Any() && !isRetryTopic(topic, group) || deletion.IsMark(topic, group) ||
-			s.isDeleted(group, topic, offsets) {
+		if !lite.has(topic, group) && (!offsets.Any() && !isRetryTopic(topic, group) || deletion.IsMark(topic, group) ||
+			s.isDeleted(group, topic, offsets)) {
 			continue
 		}
-		waiting := retries.of(ctx, topic, group)
-		bounds, err := ends.Of(ctx, topic)
+		lags, err := rows.of(ctx, topic, group, offsets)
 		if err != nil {
 			return nil, err
 		}
-		if lags := s.lags(group, topic, offsets, bounds, waiting, true); len(lags) > 0 || offsets.Any() {
+		if len(lags) > 0 || offsets.Any() {
 			all = append(all, sumLags(group, topic, lags))
 		}
 	}
@@ -113,7 +116,11 @@ func sumLags(group, topic string, lags []*configsyncv1.Lag) topicLag {
 	for _, l := range lags {
 		sum.messages[left] += l.GetLag()
 		sum.ends += l.GetMaxOffset()
-		if l.GetLag() > l.GetRetries().GetMessages() {
+		if delayed := l.GetLite().GetMostDelayed(); len(delayed) > 0 {
+			if stored := delayed[0].GetOldestStored(); stored != nil {
+				sum.oldest = stored.AsTime().UnixMilli()
+			}
+		} else if l.GetLag() > l.GetRetries().GetMessages() {
 			sum.floors = append(sum.floors,
 				storage.Position{Topic: topic, Queue: l.GetQueueId(), Offset: max(l.GetOffset(), l.GetMinOffset())})
 		}
@@ -136,10 +143,19 @@ func (s *Service) Run(ctx context.Context) error {
 			continue
 		}
 		if log, err := s.queues.Log(ctx); err == nil && log.First != seen {
-			if _, err := s.topicLags(ctx, storage.NewTopicEnds(s.queues)); err == nil { // else the next look tries again
+			if s.lookAtAll(ctx) == nil { // else the next look tries again
 				seen = log.First
 			}
 		}
 	}
 	return nil
+}
+
+func (s *Service) lookAtAll(ctx context.Context) error {
+	lite := s.newLiteRows("", true)
+	if err := lite.countAll(ctx); err != nil {
+		return err
+	}
+	_, err := s.topicLags(ctx, storage.NewTopicEnds(s.queues), lite)
+	return err
 }

@@ -29,6 +29,16 @@ func (s *Service) Reset(ctx context.Context, req *configsyncv1.ResetRequest) (*c
 	if _, _, err := s.role.LeadingEpoch(); err != nil {
 		return nil, err
 	}
+	parent := s.liteGroupOf(req.GetGroup()).Parent
+	if parent != "" && !req.GetDryRun() {
+		defer s.lite.resets.Add(1)
+	}
+	if parent == req.GetTopic() {
+		return s.resetLite(ctx, req)
+	}
+	if err := s.checkLiteReset(req); err != nil {
+		return nil, err
+	}
 	ends := storage.NewTopicEnds(s.queues)
 	bounds, err := ends.Of(ctx, req.GetTopic())
 	if err != nil {

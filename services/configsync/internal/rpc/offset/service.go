@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/ctxlock"
 )
 
 // Role says what this node may do.
@@ -54,6 +55,7 @@ type Queues interface {
 	Bounds(ctx context.Context, topic string, queue int32) storage.Bounds
 	Log(ctx context.Context) (storage.Log, error)
 	List(ctx context.Context, topic string, below int64) (storage.Ends, error)
+	LiteTopics(ctx context.Context, parent, name string) (map[string]storage.LiteTopic, error)
 	Search(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error)
 	StoreTimes(ctx context.Context, positions []storage.Position) ([]int64, error)
 	Retries(ctx context.Context, group string) (map[string]*storagev1.GroupRetries, error)
@@ -73,6 +75,10 @@ type Coordinator interface {
 	CommitAhead(ctx context.Context, id uint64, cs []table.Commit) error
 	// Account returns the messages that a group has left in a queue, and those that retention has taken from it.
 	Account(group, topic string, at entry.QueueOffset, b storage.Bounds) (lag, removed int64)
+	// LiteSubscriptions returns the lite topics of a parent that the members of a group have subscribed to.
+	LiteSubscriptions(group, parent string) []string
+	// DescribeLite adds to each of these lite topics its subscribers in a group, and what is in flight there.
+	DescribeLite(group, parent string, topics []*configsyncv1.LiteTopicLag)
 	// Forget drops what it knows of where a group stands.
 	Forget(group string)
 	// Removed drops what it knows of the places whose offsets these resets have removed.
@@ -104,11 +110,15 @@ type Service struct {
 	role      Role
 	queues    Queues // nil: none
 	stored    storeTimes
+	lite      liteCounts
 }
 
 // New makes the service; queues may be nil: then no offset is beyond an end, and Reset takes only offsets.
 func New(t Consumers, d Delays, deletions Deletions, r Role, q Queues) *Service {
-	return &Service{tables: t, delays: d, deletions: deletions, role: r, queues: q}
+	return &Service{
+		tables: t, delays: d, deletions: deletions, role: r, queues: q,
+		lite: liteCounts{lock: ctxlock.New(), byParent: map[string]*liteCount{}},
+	}
 }
 
 // maxBatch bounds the offsets of a request.

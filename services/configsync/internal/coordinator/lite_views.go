@@ -1,0 +1,96 @@
+package coordinator
+
+import (
+	"maps"
+	"slices"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+)
+
+// This file shows operators the lite topics of a group. Nothing in it changes what a member gets.
+
+// maxListedLite bounds the names of lite topics in the description of a member.
+const maxListedLite = 10_000
+
+// findLite returns a group's state for the lite topics of a parent, with the group locked; or nil.
+func (c *Coordinator) findLite(group, parent string) *liteGroup {
+	s := c.session.Load()
+	if s == nil {
+		return nil
+	}
+	g := s.find(group)
+	if g == nil {
+		return nil
+	}
+	lg := g.liteOf(parent)
+	if lg == nil {
+		g.mu.Unlock()
+	}
+	return lg
+}
+
+// LiteSubscriptions returns the lite topics of a parent that the members of a group have subscribed to, in any order.
+func (c *Coordinator) LiteSubscriptions(group, parent string) []string {
+	lg := c.findLite(group, parent)
+	if lg == nil {
+		return nil
+	}
+	defer lg.g.mu.Unlock()
+	return slices.AppendSeq(make([]string, 0, len(lg.holders.all)), maps.Keys(lg.holders.all))
+}
+
+// DescribeLite adds to each of these lite topics its subscribers in a group, and what is in flight there.
+func (c *Coordinator) DescribeLite(group, parent string, topics []*configsyncv1.LiteTopicLag) {
+	lg := c.findLite(group, parent)
+	if lg == nil {
+		return
+	}
+	defer lg.g.mu.Unlock()
+	now := lg.g.s.now()
+	for _, t := range topics {
+		t.Subscribers = int32(len(lg.served(t.GetName())))
+		if lg.terms.Wildcard {
+			t.Subscribers = int32(len(lg.members.all))
+		}
+		sub, q := lg.g.reader(rocketmq.LiteQueue(parent, t.GetName()), 0)
+		if q == nil {
+			continue
+		}
+		sub.refresh()
+		d, sum := q.withProgress(now, &configsyncv1.GroupQueue{}), q.Summarize(now, map[string]int32{})
+		t.Offset = max(t.GetOffset(), q.Floor())
+		t.Oldest, t.Stalled, t.InFlight = d.GetOldest(), d.GetStalled(), sum.Invisible+sum.Due
+	}
+}
+
+// showsLite reports whether a group has lite topics that the caller may see.
+func (g *group) showsLite(who *authz.Caller) bool {
+	return g.lite != nil && (who.MayWatch() || who.SeesIn(g.name, g.lite.parent))
+}
+
+// membersFor returns the ids of the members that the request for a description asks for, sorted.
+func (g *group) membersFor(req *configsyncv1.DescribeGroupRequest, withLite bool) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(g.members)), func(id string) bool {
+		switch {
+		case req.GetClientId() != "" && id != req.GetClientId():
+			return true
+		case req.GetLiteTopic() == "":
+			return false
+		}
+		return !withLite || g.lite.members.all[id] == nil || !g.lite.gets(g.lite.members.all[id], req.GetLiteTopic())
+	})
+}
+
+// describeMember adds the number of a member's lite topics to its description, and their names if they are asked for.
+func (lg *liteGroup) describeMember(d *configsyncv1.GroupMember, withNames bool) {
+	m := lg.members.all[d.GetClientId()]
+	if m == nil {
+		return
+	}
+	d.LiteTopicCount = int32(len(m.names.all))
+	if withNames {
+		d.LiteTopics = slices.Sorted(maps.Keys(m.names.all))[:min(len(m.names.all), maxListedLite)]
+	}
+}

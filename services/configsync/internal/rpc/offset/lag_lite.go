@@ -1,0 +1,294 @@
+package offset
+
+import (
+	"context"
+	"iter"
+	"maps"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/ctxlock"
+)
+
+// This file adds lite groups to the lag. The offsets of such a group in all lite topics become one row of the parent.
+
+const (
+	// allLiteTopics is the queue id of a row that stands for the lite topics of a parent.
+	allLiteTopics = -1
+	// A count that has visited at least keptFrom queues and offsets is used again, for keptEach for each of them, and
+	// for keptAtMost. So counting takes a few percent of one core, however many tools and scrapes ask.
+	keptFrom   = 2000
+	keptEach   = 25 * time.Microsecond
+	keptAtMost = 30 * time.Second
+	// liteTimeout bounds what a scrape waits for the counts of all parents.
+	liteTimeout = 6 * time.Second
+)
+
+// liteCounts keeps the expensive counts. Its lock is held during a count, so that callers who come together share one.
+type liteCounts struct {
+	lock     ctxlock.Lock
+	byParent map[string]*liteCount
+	resets   atomic.Int64 // the calls that have reset lite topics
+}
+
+// liteCount is where the lite groups of a parent stand. It does not change once it is made.
+type liteCount struct {
+	rows    map[string]*configsyncv1.Lag // by group
+	visited int
+	until   time.Time
+	// A reset or a change of the groups outdates a count.
+	resets int64
+	groups entry.Version
+}
+
+// liteGroupOf returns what a group's settings say about lite topics.
+func (s *Service) liteGroupOf(group string) rocketmq.LiteGroup {
+	if config := s.delays.Snapshot(entry.Groups).Group(group); config != nil {
+		return rocketmq.LiteGroupOf(config.Attributes)
+	}
+	return rocketmq.LiteGroup{}
+}
+
+// liteGroups returns the lite groups whose parent topic exists, by parent.
+func (s *Service) liteGroups() map[string][]string {
+	all, topics := map[string][]string{}, s.delays.Snapshot(entry.Topics)
+	for e := range s.delays.Snapshot(entry.Groups).Ascend("") {
+		if config, ok := e.Value.(*entry.GroupConfig); ok {
+			if parent := config.Attributes[rocketmq.AttributeLiteParent]; parent != "" && topics.Topic(parent) != nil {
+				all[parent] = append(all[parent], e.Key)
+			}
+		}
+	}
+	return all
+}
+
+// withoutLiteTopics is AllOffsets that steps over the offsets in lite topics without visiting them.
+func (s *Service) withoutLiteTopics(from string) iter.Seq2[string, *entry.Offsets] {
+	const after = rocketmq.LiteQueuePrefix + "\xff"
+	return func(yield func(string, *entry.Offsets) bool) {
+		reached := false
+		for key, offsets := range s.tables.AllOffsets(from) {
+			if reached = strings.HasPrefix(key, rocketmq.LiteQueuePrefix) && key < after; reached {
+				break
+			}
+			if !yield(key, offsets) {
+				return
+			}
+		}
+		if reached {
+			s.tables.AllOffsets(after)(yield)
+		}
+	}
+}
+
+// liteRows gives the rows of lite groups. It serves one call or one scrape, and counts each parent once at most.
+type liteRows struct {
+	s       *Service
+	groups  map[string][]string // by parent
+	counted map[string]*liteCount
+	name    string // only this lite topic; empty: all
+	fresh   bool
+}
+
+func (s *Service) newLiteRows(name string, fresh bool) *liteRows {
+	return &liteRows{s: s, groups: s.liteGroups(), counted: map[string]*liteCount{}, name: name, fresh: fresh}
+}
+
+// keys returns the keys under which the rows of a group, or of all groups for "", stand among the offsets.
+func (r *liteRows) keys(only string) (keys []string) {
+	for parent, groups := range r.groups {
+		for _, group := range groups {
+			if only == "" || group == only {
+				keys = append(keys, entry.OffsetKey(parent, group))
+			}
+		}
+	}
+	return keys
+}
+
+// has reports whether a group is bound to a topic.
+func (r *liteRows) has(topic, group string) bool {
+	return r.groups[topic] != nil && r.s.liteGroupOf(group).Parent == topic
+}
+
+// of returns the row of a group in a topic, or nil unless the group is bound to that topic.
+func (r *liteRows) of(ctx context.Context, topic, group string) (*configsyncv1.Lag, error) {
+	if !r.has(topic, group) {
+		return nil, nil
+	}
+	count, err := r.count(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	return count.rows[group], nil
+}
+
+// countAll counts all parents now, so that their time is not taken from the other topics of a scrape.
+func (r *liteRows) countAll(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, liteTimeout)
+	defer cancel()
+	for parent := range r.groups {
+		if _, err := r.count(ctx, parent); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *liteRows) count(ctx context.Context, parent string) (_ *liteCount, err error) {
+	switch {
+	case r.counted[parent] != nil:
+	case r.name != "":
+		r.counted[parent], err = r.s.countLite(ctx, parent, r.name)
+	default:
+		r.counted[parent], err = r.s.keptCount(ctx, parent, r.fresh)
+	}
+	return r.counted[parent], err
+}
+
+// keptCount returns the last count of a parent while that may be used, and otherwise a new one.
+func (s *Service) keptCount(ctx context.Context, parent string, fresh bool) (*liteCount, error) {
+	if err := s.lite.lock.Acquire(ctx); err != nil {
+		return nil, err
+	}
+	defer s.lite.lock.Release()
+	resets, groups := s.lite.resets.Load(), s.delays.Snapshot(entry.Groups).Version()
+	maps.DeleteFunc(s.lite.byParent, func(_ string, c *liteCount) bool {
+		return time.Now().After(c.until) || c.resets != resets || c.groups != groups
+	})
+	if kept := s.lite.byParent[parent]; kept != nil && !fresh {
+		return kept, nil
+	}
+	delete(s.lite.byParent, parent)
+	count, err := s.countLite(ctx, parent, "")
+	if err == nil && count.visited >= keptFrom {
+		count.resets, count.groups = resets, groups
+		count.until = time.Now().Add(min(time.Duration(count.visited)*keptEach, keptAtMost))
+		s.lite.byParent[parent] = count
+	}
+	return count, err
+}
+
+// countLite compares the offsets of a parent's lite groups with its lite topics, or with one of them. It reads the
+// offsets first, so that a message which arrives meanwhile is counted.
+func (s *Service) countLite(ctx context.Context, parent, only string) (*liteCount, error) {
+	groups := s.liteGroups()[parent]
+	count := &liteCount{rows: map[string]*configsyncv1.Lag{}}
+	if s.queues == nil {
+		for _, group := range groups {
+			count.rows[group] = &configsyncv1.Lag{
+				Group: group, Topic: parent, QueueId: allLiteTopics, Offset: -1, MinOffset: -1, MaxOffset: -1, Lag: -1,
+				Lite: &configsyncv1.LiteLag{},
+			}
+		}
+		return count, nil
+	}
+	offsets := s.liteOffsets(parent, only, groups)
+	topics, err := s.queues.LiteTopics(ctx, parent, only)
+	if err != nil {
+		return nil, err
+	}
+	var messages int64
+	for _, t := range topics {
+		messages += t.Max - t.Min
+	}
+	config := s.delays.Snapshot(entry.Topics).Topic(parent)
+	count.visited = len(topics)
+	for _, group := range groups {
+		row := s.liteRow(ctx, group, parent, topics, offsets[group])
+		row.Hidden = config != nil && config.Perm&entry.PermRead == 0
+		row.Lite.Unsubscribed = int64(len(topics)) - row.GetLite().GetTopics()
+		row.Lite.UnsubscribedMessages = messages - (row.GetMaxOffset() - row.GetMinOffset())
+		count.rows[group] = row
+		count.visited += int(row.GetLite().GetTopics())
+	}
+	return count, nil
+}
+
+// liteOffsets returns the offsets that these groups have in the lite topics of a parent, or in one of them, by group
+// and lite topic.
+func (s *Service) liteOffsets(parent, only string, groups []string) map[string]map[string]entry.QueueOffset {
+	all := map[string]map[string]entry.QueueOffset{}
+	for _, group := range groups {
+		all[group] = map[string]entry.QueueOffset{}
+	}
+	queues := rocketmq.LiteQueue(parent, "")
+	prefix := queues
+	if only != "" {
+		prefix = entry.OffsetKey(queues+only, "")
+	}
+	for key, offsets := range s.tables.AllOffsets(prefix) {
+		if !strings.HasPrefix(key, prefix) {
+			break
+		}
+		topic, group, _ := entry.SplitOffsetKey(key)
+		if at, known := offsets.Get(0); known && at.Offset != entry.NoOffset && all[group] != nil {
+			all[group][strings.TrimPrefix(topic, queues)] = at
+		}
+	}
+	return all
+}
+
+// liteRow sums up the lite topics that a group reads. It adds the subscribed ones to offsets.
+func (s *Service) liteRow(
+	ctx context.Context, group, parent string, topics map[string]storage.LiteTopic, offsets map[string]entry.QueueOffset,
+) *configsyncv1.Lag {
+	none := entry.QueueOffset{Offset: entry.NoOffset}
+	subscribe := func(name string) {
+		if _, known := offsets[name]; !known {
+			offsets[name] = none
+		}
+	}
+	if s.liteGroupOf(group).Wildcard {
+		for name := range topics {
+			subscribe(name)
+		}
+	}
+	for _, name := range s.Coordinator.LiteSubscriptions(group, parent) {
+		subscribe(name)
+	}
+	sum := newLiteSum(group, parent)
+	for name, at := range offsets {
+		t, exists := topics[name]
+		if !exists {
+			continue
+		}
+		var lag, removed int64
+		if at.Offset < t.Max || t.Min > 0 { // most lite topics are idle, and need no look at the coordinator
+			lag, removed = s.Coordinator.Account(group, rocketmq.LiteQueue(parent, name), at, t.Bounds)
+		}
+		sum.add(name, t, at.Offset, lag, removed)
+	}
+	sum.narrow()
+	s.findLiteTimes(ctx, parent, sum.delayed)
+	row := sum.row()
+	s.Coordinator.DescribeLite(group, parent, row.GetLite().GetMostDelayed())
+	s.Coordinator.DescribeLite(group, parent, row.GetLite().GetLargest())
+	return row
+}
+
+// findLiteTimes reads the store times that the list of the lite topics has not given. They stay unknown if the storage
+// does not answer, as the lag is right without them.
+func (s *Service) findLiteTimes(ctx context.Context, parent string, all []delayedTopic) {
+	var positions []storage.Position
+	var asked []*delayedTopic
+	for i := range all {
+		if d := &all[i]; d.oldest == 0 {
+			positions = append(positions, storage.Position{Topic: rocketmq.LiteQueue(parent, d.name), Offset: d.offset})
+			asked = append(asked, d)
+		}
+	}
+	if len(positions) == 0 {
+		return
+	}
+	if times, err := s.queues.StoreTimes(ctx, positions); err == nil {
+		for i, d := range asked {
+			d.oldest = times[i]
+		}
+	}
+}

@@ -1,0 +1,190 @@
+package offset
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// liteWorld is a node with the parent topic chat, and the group g that is bound to it.
+type liteWorld struct {
+	Consumers
+	Delays
+	Queues
+	Coordinator
+
+	tables     map[entry.Kind]*table.Table
+	offsets    map[string]int64 // by key
+	topics     map[string]storage.LiteTopic
+	subscribed []string
+	onList     func()
+
+	lists, heads, visits int
+}
+
+func newLiteWorld(t *testing.T, wildcard bool) (*liteWorld, *Service) {
+	attributes := map[string]string{rocketmq.AttributeLiteParent: "chat"}
+	if wildcard {
+		attributes[rocketmq.AttributeLiteWildcard] = "true"
+	}
+	w := &liteWorld{
+		tables: map[entry.Kind]*table.Table{}, offsets: map[string]int64{}, topics: map[string]storage.LiteTopic{},
+	}
+	for kind, e := range map[entry.Kind]table.Entry{
+		entry.Topics: {Key: "chat", Value: &entry.TopicConfig{Name: "chat", Perm: entry.PermRead}},
+		entry.Groups: {Key: "g", Value: &entry.GroupConfig{Name: "g", Attributes: attributes}},
+	} {
+		b := table.NewBuilder(kind)
+		if err := b.Add(e); err != nil {
+			t.Fatal(err)
+		}
+		w.tables[kind] = b.Table(entry.Version{}, table.New(kind).Form(), nil)
+	}
+	s := New(w, w, liteDeletions{}, open{}, w)
+	s.Coordinator = w
+	return w, s
+}
+
+type liteDeletions struct{ noDeletions }
+
+func (liteDeletions) Deleted(string) bool                  { return false }
+func (liteDeletions) Obsolete(string, *entry.Offsets) bool { return false }
+
+func liteKey(name string) string { return entry.OffsetKey(rocketmq.LiteQueue("chat", name), "g") }
+
+func (w *liteWorld) Snapshot(k entry.Kind) *table.Table { return w.tables[k] }
+
+func (w *liteWorld) AllOffsets(from string) iter.Seq2[string, *entry.Offsets] {
+	return func(yield func(string, *entry.Offsets) bool) {
+		for _, key := range slices.Sorted(maps.Keys(w.offsets)) {
+			if key < from {
+				continue
+			}
+			w.visits++
+			if !yield(key, entry.NewOffsets(entry.QueueOffset{Offset: w.offsets[key]})) {
+				return
+			}
+		}
+	}
+}
+
+func (w *liteWorld) ResetOffsets(_ context.Context, rs []table.Reset) (uint32, error) {
+	for _, r := range rs {
+		w.offsets[entry.OffsetKey(r.Topic, r.Group)] = r.Offset
+	}
+	return 1, nil
+}
+
+func (w *liteWorld) LiteTopics(context.Context, string, string) (map[string]storage.LiteTopic, error) {
+	w.lists++
+	if w.onList != nil {
+		defer w.onList()
+	}
+	return maps.Clone(w.topics), nil
+}
+
+func (*liteWorld) List(context.Context, string, int64) (storage.Ends, error) { return nil, nil }
+
+// StoreTimes says that each message which needs a read was stored at 5 ms.
+func (w *liteWorld) StoreTimes(_ context.Context, positions []storage.Position) ([]int64, error) {
+	w.heads += len(positions)
+	return slices.Repeat([]int64{5}, len(positions)), nil
+}
+
+func (*liteWorld) Account(_, _ string, at entry.QueueOffset, b storage.Bounds) (lag, removed int64) {
+	return b.Max - max(at.Offset, b.Min), 0
+}
+
+func (w *liteWorld) LiteSubscriptions(_, _ string) []string                 { return w.subscribed }
+func (*liteWorld) DescribeLite(_, _ string, _ []*configsyncv1.LiteTopicLag) {}
+func (*liteWorld) WasReset(context.Context, table.Reset, uint32) []string   { return nil }
+
+func listLag(t *testing.T, s *Service, req *configsyncv1.ListLagRequest) (all []*configsyncv1.Lag) {
+	t.Helper()
+	for {
+		resp, err := s.ListLag(t.Context(), req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		all, req.PageToken = append(all, resp.GetLags()...), resp.GetNextPageToken()
+		if req.GetPageToken() == "" {
+			return all
+		}
+	}
+}
+
+func TestLiteTopicsAreOneRowOfTheirParent(t *testing.T) {
+	w, s := newLiteWorld(t, false)
+	for i, name := range []string{"left", "subscribed", "waiting", "finished"} {
+		w.topics[name] = storage.LiteTopic{Bounds: storage.Bounds{Max: 3}, Created: int64(10 + i), Last: 20}
+	}
+	w.offsets = map[string]int64{liteKey("left"): 1, liteKey("finished"): 3, liteKey("expired"): 1, "a@g": 0, "z@g": 0}
+	w.subscribed = []string{"subscribed", "unused"}
+	rows := listLag(t, s, &configsyncv1.ListLagRequest{PageSize: 1})
+	if len(rows) != 3 || rows[1].GetTopic() != "chat" || rows[1].GetLag() != 5 {
+		t.Fatalf("the rows are %v, want a, then chat with a lag of 5, then z", rows)
+	}
+	lite := rows[1].GetLite()
+	got := fmt.Sprintln(lite.GetTopics(), lite.GetBehind(), lite.GetUnsubscribed(), lite.GetUnsubscribedMessages(),
+		lite.GetMostDelayed()[0].GetName(), lite.GetLargest()[0].GetName())
+	if got != "3 2 1 3 left subscribed\n" {
+		t.Errorf("the sum is %v", lite)
+	}
+}
+
+func TestManyLiteTopicsHaveABoundedCost(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		const n = 5000
+		w, s := newLiteWorld(t, true)
+		for i := range int64(n) {
+			name := fmt.Sprint("s", i)
+			w.topics[name], w.offsets[liteKey(name)] = storage.LiteTopic{Bounds: storage.Bounds{Max: 3}, Last: 100 + i}, 1
+		}
+		w.topics["s77"] = storage.LiteTopic{Bounds: storage.Bounds{Max: 9}, Last: 2 * n}
+		w.topics["s88"] = storage.LiteTopic{Bounds: storage.Bounds{Max: 2}, Last: 1}
+		row := listLag(t, s, &configsyncv1.ListLagRequest{})[0]
+		if lite := row.GetLite(); row.GetLag() != 2*n+5 || len(lite.GetMostDelayed()) != shownLite ||
+			lite.GetMostDelayed()[0].GetName() != "s88" || lite.GetLargest()[0].GetName() != "s77" || w.heads > 2*soughtLite {
+			t.Errorf("after %d reads the row is %v", w.heads, row)
+		}
+		w.visits = 0
+		listLag(t, s, &configsyncv1.ListLagRequest{})
+		if w.lists != 1 || w.visits > 1 {
+			t.Errorf("a second call has led to %d lists in all, and has visited %d offsets", w.lists, w.visits)
+		}
+		listLag(t, s, &configsyncv1.ListLagRequest{Fresh: true})
+		<-time.After(keptAtMost)
+		listLag(t, s, &configsyncv1.ListLagRequest{})
+		if w.lists != 3 {
+			t.Errorf("a fresh call and a late one have led to %d lists in all, want 3", w.lists)
+		}
+	})
+}
+
+func TestAResetLeavesNoOffsetInALiteTopicThatExpiresMeanwhile(t *testing.T) {
+	w, s := newLiteWorld(t, false)
+	for _, name := range []string{"stays", "expires", "reused"} {
+		w.topics[name] = storage.LiteTopic{Bounds: storage.Bounds{Max: 2}, Created: 1, Last: 2}
+	}
+	w.onList = func() {
+		delete(w.topics, "expires")
+		w.topics["reused"] = storage.LiteTopic{Bounds: storage.Bounds{Max: 5}, Created: 7, Last: 8}
+	}
+	_, err := s.Reset(t.Context(),
+		&configsyncv1.ResetRequest{Group: "g", Topic: "chat", To: &configsyncv1.ResetRequest_Latest{Latest: true}})
+	want := map[string]int64{liteKey("stays"): 2, liteKey("expires"): entry.NoOffset, liteKey("reused"): entry.NoOffset}
+	if err != nil || !maps.Equal(w.offsets, want) {
+		t.Errorf("the offsets are %v (%v), want %v", w.offsets, err, want)
+	}
+}

@@ -1,0 +1,135 @@
+package offset
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// maxLiteSearches bounds the lite topics in which one reset searches for a time. Each search can read from the disk.
+const maxLiteSearches = 10_000
+
+// Errors of resets of lite groups.
+var (
+	errLiteReset = errdefs.New(errdefs.FailedPrecondition, "LITE_RESET_REFUSED", "this reset does not fit a lite group")
+	errLiteQueue = errLiteReset.WithMsg("a lite group has an offset in each lite topic, and none in the parent's queues").
+			WithRemedy("reset all lite topics to the first message, to the end or to a time; or name one lite topic " +
+			"(`tandemctl offset reset --lite-topic NAME`)")
+)
+
+// checkLiteReset refuses the reset of one lite topic for a group that would not read it.
+func (s *Service) checkLiteReset(req *configsyncv1.ResetRequest) error {
+	parent, _, isLite := rocketmq.SplitLiteQueue(req.GetTopic())
+	if !isLite || s.liteGroupOf(req.GetGroup()).Parent == parent {
+		return nil
+	}
+	return errLiteReset.WithMsg("the group %s is not bound to the lite topics of %s", req.GetGroup(), parent).
+		WithRemedy("check both names: `tandemctl group get %s` shows its %s", req.GetGroup(), rocketmq.AttributeLiteParent)
+}
+
+// resetLite resets a lite group in all lite topics of its parent, also in the ones that have no subscriber yet.
+func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest) (*configsyncv1.ResetResponse, error) {
+	if _, byNumber := req.GetTo().(*configsyncv1.ResetRequest_Offset); byNumber || req.QueueId != nil {
+		return nil, errLiteQueue.With("group", req.GetGroup())
+	}
+	if s.queues == nil {
+		return nil, errNoStorage
+	}
+	if _, err := s.target(ctx, req, 0, map[int32]storage.Bounds{}); err != nil { // it checks the request
+		return nil, err
+	}
+	parent, group := req.GetTopic(), req.GetGroup()
+	offsets := s.liteOffsets(parent, "", []string{group})[group]
+	topics, err := s.queues.LiteTopics(ctx, parent, "")
+	if err != nil {
+		return nil, err
+	}
+	targets, err := s.liteTargets(ctx, req, topics)
+	if err != nil {
+		return nil, err
+	}
+	sum := &configsyncv1.ResetOffset{QueueId: allLiteTopics}
+	resp := &configsyncv1.ResetResponse{Offsets: []*configsyncv1.ResetOffset{sum}}
+	var rs []table.Reset
+	for _, name := range slices.Sorted(maps.Keys(topics)) {
+		at, known := offsets[name]
+		first, to := topics[name].Min, targets[name]
+		sum.OldOffset, sum.NewOffset = sum.GetOldOffset()+max(at.Offset, first), sum.GetNewOffset()+to
+		// A needless offset would count as lag, and would keep a lite topic without subscribers from expiring.
+		if known || to > first {
+			rs = append(rs, table.Reset{Topic: rocketmq.LiteQueue(parent, name), Group: group, Offset: to})
+		}
+	}
+	if req.GetDryRun() || len(rs) == 0 {
+		return resp, nil
+	}
+	epoch, err := s.reset(ctx, rs)
+	if err != nil {
+		return nil, err
+	}
+	err = s.undoExpired(context.WithoutCancel(ctx), parent, rs, topics)
+	resp.UnconfirmedPeers = s.Coordinator.WasReset(ctx, rs[0], epoch) // all were saved in one change
+	return resp, err
+}
+
+// liteTargets returns the offset that each lite topic is to get.
+func (s *Service) liteTargets(
+	ctx context.Context, req *configsyncv1.ResetRequest, topics map[string]storage.LiteTopic,
+) (map[string]int64, error) {
+	targets, at := make(map[string]int64, len(topics)), max(req.GetTime().AsTime().UnixMilli(), 0)
+	var around []string // the lite topics that may have messages from before and after the time
+	for name, t := range topics {
+		switch {
+		case req.GetEarliest(), req.GetTime() != nil && t.Created >= at:
+			targets[name] = t.Min
+		case req.GetLatest(), 0 < t.Last && t.Last < at:
+			targets[name] = t.Max
+		default:
+			around = append(around, name)
+		}
+	}
+	if len(around) > maxLiteSearches {
+		return nil, errLiteReset.WithMsg("%d lite topics have messages from before and after that time, and one reset "+
+			"searches %d at most", len(around), maxLiteSearches).
+			WithRemedy("reset to the first message or to the end, or reset single lite topics")
+	}
+	for _, name := range around {
+		to, err := s.queues.Search(ctx, rocketmq.LiteQueue(req.GetTopic(), name), 0, at)
+		if err != nil {
+			return nil, err
+		}
+		targets[name] = to
+	}
+	return targets, nil
+}
+
+// undoExpired removes the offsets that a reset has written for lite topics which have expired since they were listed.
+// A later lite topic of such a name begins at 0, and the group would skip its first messages.
+func (s *Service) undoExpired(
+	ctx context.Context, parent string, rs []table.Reset, listed map[string]storage.LiteTopic,
+) error {
+	ctx, cancel := context.WithTimeout(ctx, liteTimeout)
+	defer cancel()
+	now, err := s.queues.LiteTopics(ctx, parent, "")
+	if err != nil {
+		return err
+	}
+	var removals []table.Reset
+	for _, r := range rs {
+		_, name, _ := rocketmq.SplitLiteQueue(r.Topic)
+		if t, exists := now[name]; !exists || t.Created != listed[name].Created {
+			removals = append(removals, table.Reset{Topic: r.Topic, Group: r.Group, Offset: entry.NoOffset})
+		}
+	}
+	if len(removals) > 0 {
+		_, err = s.reset(ctx, removals)
+	}
+	return err
+}
