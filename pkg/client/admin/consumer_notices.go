@@ -150,7 +150,12 @@ func readLeftOvers(ctx context.Context, b *Broker) (leftOvers, error) {
 			return nil
 		}
 		key, sum := queueKey{l.GetTopic(), l.GetQueueId()}, all.of(l.GetGroup())
-		if sum.lag += l.GetLag(); readers[key] == nil {
+		sum.lag += l.GetLag()
+		if lite := l.GetLite(); lite != nil {
+			sum.arrived = later(sum.arrived, timeOf(lite.GetNewestStored()))
+			return nil
+		}
+		if readers[key] == nil {
 			h.want(key.topic, key.id, l.GetMaxOffset()-1, func(head *client.Head) {
 				for _, r := range readers[key] {
 					r.arrived = later(r.arrived, time.UnixMilli(head.GetStoreTimestamp()))

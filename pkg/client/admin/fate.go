@@ -119,7 +119,7 @@ func (c *Cluster) MessageStates(ctx context.Context, m Message) ([]GroupState, e
 	if err != nil {
 		return nil, err
 	}
-	resp, err := co.Progress(ctx, progressRequest(m, ""))
+	groups, err := progressInGroups(ctx, co, m)
 	if err != nil {
 		return nil, err
 	}
@@ -129,7 +129,7 @@ func (c *Cluster) MessageStates(ctx context.Context, m Message) ([]GroupState, e
 		return nil, err
 	}
 	var all []GroupState
-	for _, g := range resp.GetGroups() {
+	for _, g := range groups {
 		s := GroupState{Group: g.GetGroup(), Progress: progressOf(g.GetProgress(), earlierAttempts(m), at)}
 		if s.State == StateFinished {
 			if last, ok := lastCopy(copies, m, s.Group); ok {
@@ -143,6 +143,21 @@ func (c *Cluster) MessageStates(ctx context.Context, m Message) ([]GroupState, e
 		all = append(all, s)
 	}
 	return all, nil
+}
+
+// progressInGroups asks for a message in its queue and, for lite groups, in its lite topic.
+func progressInGroups(ctx context.Context, co *coordinator.Client, m Message) ([]*configsyncv1.GroupProgress, error) {
+	resp, err := co.Progress(ctx, progressRequest(m, ""))
+	queue, offset, isLite := m.litePlace()
+	if err != nil || !isLite {
+		return resp.GetGroups(), err
+	}
+	lite, err := co.Progress(ctx, &configsyncv1.GetProgressRequest{Topic: queue, QueueOffset: offset})
+	all := slices.Concat(resp.GetGroups(), lite.GetGroups())
+	slices.SortStableFunc(all, func(a, b *configsyncv1.GroupProgress) int {
+		return strings.Compare(a.GetGroup(), b.GetGroup())
+	})
+	return all, err
 }
 
 func progressRequest(m Message, group string) *configsyncv1.GetProgressRequest {

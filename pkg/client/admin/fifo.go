@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
 // ErrFIFOLag refuses a change of the queues that a FIFO topic sends to. It would move message groups to other queues,
@@ -23,7 +24,10 @@ var ErrFIFOLag = errdefs.New(errdefs.FailedPrecondition, "FIFO_HAS_LAG", "messag
 // Bits of a topic's permission.
 const permWrite, permRead = 2, 4
 
-func isFIFO(t *config.Topic) bool { return typeOf(t) == "FIFO" }
+// isFIFO includes parent topics, as a change of their queues moves lite topics like message groups.
+func isFIFO(t *config.Topic) bool {
+	return typeOf(t) == rocketmq.TypeFIFO || typeOf(t) == rocketmq.TypeLite
+}
 
 func writable(t *config.Topic) bool { return t.GetPerm()&permWrite != 0 && t.GetWriteQueues() > 0 }
 
@@ -160,10 +164,11 @@ func guardFIFO(ctx context.Context, brokers []*Broker, topic string) error {
 	}
 	var whom []string
 	for _, group := range slices.Sorted(maps.Keys(waiting)) {
-		whom = append(whom, fmt.Sprintf("%d for %s", waiting[group], group))
-	}
-	if n := waiting[""]; n > 0 {
-		whom = []string{fmt.Sprintf("%d that no group has read", n)}
+		if group == "" {
+			whom = append(whom, fmt.Sprintf("%d that no group has read", waiting[group]))
+		} else {
+			whom = append(whom, fmt.Sprintf("%d for %s", waiting[group], group))
+		}
 	}
 	return ErrFIFOLag.WithMsg("the queues of the FIFO topic %s stay as they are: new messages could overtake those "+
 		"that wait, %s", topic, firstNames(whom))
@@ -172,7 +177,7 @@ func guardFIFO(ctx context.Context, brokers []*Broker, topic string) error {
 // Waiting is messages of a topic that a consumer group has not finished.
 type Waiting struct {
 	Topic string `json:"topic"`
-	// Group is empty for a topic in which no consumer group has offsets.
+	// Group is empty for a topic in which no consumer group has offsets, and for lite topics without a subscriber.
 	Group    string `json:"group,omitempty"`
 	Messages int64  `json:"messages,string"`
 }
@@ -181,6 +186,9 @@ type Waiting struct {
 type backlog struct {
 	held map[string]int64
 	left map[string]map[string]int64
+	// unsubscribed counts the messages in lite topics that wait for a first subscriber, for the topics that only lite
+	// groups read. With several such groups it is the least of their counts.
+	unsubscribed map[string]int64
 }
 
 var errRetriesUnknown = errdefs.New(errdefs.Unavailable, "INDEX_BEHIND",
@@ -189,21 +197,24 @@ var errRetriesUnknown = errdefs.New(errdefs.Unavailable, "INDEX_BEHIND",
 
 // readBacklog reads the backlog of a topic, or of all for "".
 func readBacklog(ctx context.Context, b *Broker, topic string) (backlog, error) {
-	l := backlog{held: map[string]int64{}, left: map[string]map[string]int64{}}
+	l := backlog{held: map[string]int64{}, left: map[string]map[string]int64{}, unsubscribed: map[string]int64{}}
 	tables, err := b.Config()
 	if err != nil {
 		return l, err
 	}
-	err = tables.Offsets().LagOfAllQueues(ctx, "", topic, func(row *config.Lag) error {
+	req := &config.LagRequest{TopicPrefix: topic, IncludeUncommitted: true, Fresh: true}
+	err = tables.Offsets().ListLag(ctx, req, func(row *config.Lag) error {
 		if topic != "" && row.GetTopic() != topic { // it was asked for as a prefix
 			return nil
 		}
 		if row.GetRetries().GetUnknown() {
 			return errRetriesUnknown
 		}
+		unsubscribed := row.GetLite().GetUnsubscribedMessages()
 		if l.left[row.GetTopic()] == nil {
-			l.left[row.GetTopic()] = map[string]int64{}
+			l.left[row.GetTopic()], l.unsubscribed[row.GetTopic()] = map[string]int64{}, unsubscribed
 		}
+		l.unsubscribed[row.GetTopic()] = min(l.unsubscribed[row.GetTopic()], unsubscribed)
 		l.left[row.GetTopic()][row.GetGroup()] += max(row.GetLag(), 0)
 		l.held[row.GetTopic()] += row.GetRetries().GetMessages()
 		return nil
@@ -265,6 +276,9 @@ func (l backlog) waiting(readers map[string][]string) (all []Waiting) {
 	for _, topic := range slices.Sorted(maps.Keys(l.held)) {
 		if len(readers[topic]) == 0 && l.held[topic] > 0 {
 			all = append(all, Waiting{topic, "", l.held[topic]})
+		}
+		if n := l.unsubscribed[topic]; n > 0 {
+			all = append(all, Waiting{topic, "", n})
 		}
 		for _, group := range readers[topic] {
 			n, began := l.left[topic][group]

@@ -28,7 +28,9 @@ type GroupDescription struct {
 	MemberCount int           `json:"memberCount"`
 	// Queues lists the queues of the group's topics and retry topics, by topic, broker group and queue.
 	Queues []GroupQueue `json:"queues"`
-	Lag    int64        `json:"lag"`
+	// Lite is set for a lite group. Its lag is a part of Lag.
+	Lite *LiteLag `json:"lite,omitempty"`
+	Lag  int64    `json:"lag"`
 	// WaitingRetries is the part of Lag that classic consumers have failed on, and that waits for its delay.
 	WaitingRetries int64 `json:"waitingRetries"`
 	// Oldest is when the oldest message of the lag was stored; zero without lag.
@@ -79,6 +81,8 @@ type GroupMember struct {
 	// Holds counts its unacknowledged messages. It is 0 for a classic consumer, which does not report them.
 	Holds         int            `json:"holds"`
 	Subscriptions []Subscription `json:"subscriptions"`
+	// LiteTopics counts the lite topics that it has subscribed to.
+	LiteTopics int `json:"liteTopics,omitempty"`
 }
 
 // Subscription is a topic that a member reads, and its filter.
@@ -87,12 +91,15 @@ type Subscription struct {
 	Filter string `json:"filter"`
 }
 
-// GroupQueue is where a consumer group stands in a queue.
+// GroupQueue is where a consumer group stands in a queue, or in a lite topic.
 type GroupQueue struct {
 	Broker  string `json:"broker"`
 	Topic   string `json:"topic"`
 	QueueID int32  `json:"queueId"`
 	Lag     int64  `json:"lag"`
+	// LiteTopic is set where the queue is a lite topic of Topic. Subscribers then counts the members that get it.
+	LiteTopic   string `json:"liteTopic,omitempty"`
+	Subscribers int32  `json:"subscribers,omitempty"`
 	// InFlight is the part of Lag that was handed out.
 	InFlight int32 `json:"inFlight"`
 	// WaitingRetries is the part of Lag that is not in the queue yet: retries that wait for their delay.
@@ -182,6 +189,7 @@ func (d *GroupDescription) add(p *groupPart) {
 			d.Oldest = earlier(d.Oldest, q.Oldest.Stored)
 		}
 	}
+	d.addLite(p)
 	d.Oldest = earlier(d.Oldest, timeOf(p.retries.GetOldestStored()))
 	for _, t := range p.GetTallies() {
 		d.Filtered += t.GetFiltered()
@@ -209,6 +217,7 @@ func (d *GroupDescription) addMember(m *configsyncv1.GroupMember, at time.Time, 
 	}
 	x := &d.Members[i]
 	x.Address, x.Holds = cmp.Or(x.Address, m.GetAddress()), x.Holds+int(m.GetInFlight())
+	x.LiteTopics = max(x.LiteTopics, int(m.GetLiteTopicCount())) // each broker group knows all of them
 	x.Protocol = cmp.Or(x.Protocol, map[configsyncv1.MemberProtocol]string{
 		configsyncv1.MemberProtocol_MEMBER_PROTOCOL_GO:      "Go",
 		configsyncv1.MemberProtocol_MEMBER_PROTOCOL_GRPC:    "gRPC",

@@ -46,6 +46,8 @@ const (
 	FindingSameID        = "SAME_CLIENT_ID"
 	FindingTopicsDiffer  = "TOPICS_DIFFER"
 	FindingStandIn       = "SLAVE_STANDS_IN"
+	FindingNoParent      = "PARENT_TOPIC_MISSING"
+	FindingNoSubscriber  = "LITE_TOPIC_NOT_SUBSCRIBED"
 )
 
 const (
@@ -83,6 +85,7 @@ func examineGroup(d *GroupDescription, parts []In[*groupPart]) []Finding {
 	e.topics()
 	e.subscriptions()
 	e.filters()
+	e.liteTopics()
 	e.queues()
 	if !slices.ContainsFunc(e.found, func(f Finding) bool { return !f.Notice }) {
 		e.behind()
@@ -165,6 +168,9 @@ func (e *examination) settings() {
 			hidden[q.Topic] += q.Lag
 		}
 	}
+	if e.Lite != nil && e.Lite.hidden > 0 {
+		hidden[e.Lite.Parent] += e.Lite.hidden
+	}
 	for _, topic := range slices.Sorted(maps.Keys(hidden)) {
 		e.add(FindingHidden, fmt.Sprintf("queues of %s that consumers may not read have %s", topic, messages(hidden[topic])),
 			"raise its read queues, or permit reading: `tandemctl topic update "+topic+" --read-queues N --perm rw`")
@@ -193,6 +199,8 @@ func (e *examination) members() {
 	case committed >= 0 && (committed < silentAfter || e.Lag == 0):
 		e.keep(Finding{FindingNoMembers, "the group has no members; a consumer that commits offsets by itself did so " +
 			human.Duration(committed) + " ago", "", true})
+	case e.Lag == 0 && e.Lite != nil && e.Lite.UnsubscribedMessages > 0:
+		e.keep(Finding{FindingNoMembers, "the group has no members", "", true})
 	case e.Lag == 0:
 		e.keep(Finding{FindingNoMembers, "the group has no members, and nothing to consume", "", true})
 	default:

@@ -31,6 +31,9 @@ type groupPart struct {
 	lags          []*config.Lag
 	dead          []*configsyncv1.DeadLetterQueue
 
+	lite       *config.Lag // the row of a lite group's parent topic, which lags lacks; may be nil
+	liteTopics []GroupQueue
+
 	queues   []GroupQueue
 	removed  int64
 	retries  *configsyncv1.WaitingRetries // nil: none wait
@@ -79,6 +82,7 @@ func readGroupPart(ctx context.Context, b *Broker, group string) (*groupPart, er
 		return nil, err
 	}
 	p.dead = dead.GetQueues()
+	p.takeLiteRow()
 	p.joinQueues()
 	return p, p.readHeads(ctx, storage.Reader())
 }
@@ -182,6 +186,7 @@ func (p *groupPart) wantLast(h *headReads, topic string, n int64, use func(*clie
 // readHeads completes the part with what the storage knows.
 func (p *groupPart) readHeads(ctx context.Context, r *client.Reader) error {
 	var h headReads
+	p.wantLiteHeads(&h)
 	for i := range p.queues {
 		q := &p.queues[i]
 		for _, u := range [...]*Unfinished{q.Oldest, q.MostFailed} {

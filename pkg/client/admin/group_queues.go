@@ -14,7 +14,7 @@ import (
 
 // queues finds the messages that hold a consumer group up.
 func (e *examination) queues() {
-	for _, q := range e.Queues {
+	for _, q := range e.served() {
 		if q.Oldest == nil {
 			continue
 		}
@@ -75,7 +75,7 @@ func (e *examination) retries() {
 // behind names an old lag. Retries that wait for their delay are none: more members would not get them sooner.
 func (e *examination) behind() {
 	var oldest time.Time
-	for _, q := range e.Queues {
+	for _, q := range e.served() {
 		if q.Oldest != nil && q.queued() > 0 {
 			oldest = earlier(oldest, q.Oldest.Stored)
 		}
@@ -107,6 +107,9 @@ func (e *examination) blocks(q GroupQueue) bool {
 
 func (e *examination) place(q GroupQueue) string {
 	place := fmt.Sprintf("queue %d of %s", q.QueueID, q.Topic)
+	if q.LiteTopic != "" {
+		place = "lite topic " + shownID(q.LiteTopic) + " of " + q.Topic
+	}
 	if len(e.parts) > 1 {
 		place += " in " + q.Broker
 	}
@@ -122,11 +125,7 @@ func (e *examination) blocked(q GroupQueue) {
 	if q.locked {
 		doing = fmt.Sprintf("the classic consumer %q has the queue, and does not get past it", u.Holder)
 	}
-	skip := fmt.Sprintf("offset reset --group %s --topic %s --queue %d --to %d",
-		e.Group, q.Topic, q.QueueID, u.QueueOffset+1)
-	if q.Broker != "" {
-		skip += " --broker " + q.Broker
-	}
+	skip := e.resetCommand(q, strconv.FormatInt(u.QueueOffset+1, 10))
 	e.add(FindingBlocked, fmt.Sprintf("the ordered %s is stuck at message %s%s, with %s behind it: %s",
 		e.place(q), shownID(u.ID), since, messages(q.queued()-1), doing),
 		look(u)+", and fix or restart the consumer; or skip it for good: `tandemctl "+skip+"`")

@@ -70,6 +70,8 @@ type LagSum struct {
 	Hidden int64 `json:"hidden,string,omitempty"`
 	// WaitingRetries counts the messages in Lag that classic consumers have failed on, and that wait for their delay.
 	WaitingRetries int64 `json:"waitingRetries,string,omitempty"`
+	// Lite says that the topic is the parent of a lite group. Queues then counts the lite topics that the group reads.
+	Lite bool `json:"lite,omitempty"`
 	// RetriesUnknown says that the storage cannot count them now, so that Lag lacks them.
 	RetriesUnknown bool `json:"retriesUnknown,omitempty"`
 }
@@ -88,7 +90,14 @@ func SumLag(rows []In[*config.Lag]) (sums []In[LagSum]) {
 			sum.Unknown++
 			continue
 		}
-		sum.Lag, sum.Most = sum.Lag+l.GetLag(), max(sum.Most, l.GetLag())
+		most := l.GetLag()
+		if lite := l.GetLite(); lite != nil {
+			sum.Lite, sum.Queues, most = true, int(lite.GetTopics()), 0
+			for _, t := range lite.GetLargest() {
+				most = max(most, t.GetLag())
+			}
+		}
+		sum.Lag, sum.Most = sum.Lag+l.GetLag(), max(sum.Most, most)
 		sum.WaitingRetries += l.GetRetries().GetMessages()
 		sum.RetriesUnknown = sum.RetriesUnknown || l.GetRetries().GetUnknown()
 		sum.Removed += removedUnread(l)

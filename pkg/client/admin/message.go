@@ -3,11 +3,13 @@ package admin
 import (
 	"cmp"
 	"context"
+	"strconv"
 
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/compression"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
@@ -23,6 +25,20 @@ func (m Message) property(name string) string { return m.GetMessage().GetPropert
 // ID returns the id that the producer got.
 func (m Message) ID() string {
 	return cmp.Or(m.property(record.PropertyUniqueKey), m.GetOffsetMessageId())
+}
+
+// LiteTopic returns the name of the message's lite topic, or "".
+func (m Message) LiteTopic() string { return m.property(rocketmq.PropertyLiteTopic) }
+
+// Priority returns the message's priority in decimal, or "" if it has none.
+func (m Message) Priority() string { return m.property(rocketmq.PropertyPriority) }
+
+// litePlace returns the light queue of a message that was read from its parent topic, and its offset in that queue.
+func (m Message) litePlace() (queue string, offset int64, ok bool) {
+	queue = rocketmq.LiteQueue(m.GetMessage().GetTopic(), m.LiteTopic())
+	offset, err := strconv.ParseInt(m.property(record.PropertyInnerMultiQueueOffset), 10, 64)
+	return queue, offset, err == nil && offset >= 0 && rocketmq.CheckLiteTopic(m.LiteTopic()) == nil &&
+		m.property(record.PropertyInnerMultiDispatch) == queue
 }
 
 // TraceID returns the id of the trace in which the message was sent, or "" if none was recorded.
