@@ -163,7 +163,7 @@ func TestFeaturesThatTandemLacksAreNamed(t *testing.T) {
 	t.Parallel()
 	c := newRig(t, "").classic()
 	c.says(c.call(3, 513, nil, ""), "no static topics")
-	c.says(c.call(3, 200074, nil, ""), "no lite topics")
+	c.says(c.call(3, 200079, nil, ""), "no dispatch to trigger")
 	c.says(c.call(17, 11, with(pullFields(0, long), "topic", "%LMQ%home%light"), ""), "no light queues.*MQTT")
 }
 

@@ -266,6 +266,11 @@ func classicRows(setup *classicClient) map[int32]*row {
 	add(1, nil, "", needs{getCluster}, 204) // no such producer group
 	add(0, nil, "", needs{getTopic}, 351, 202, 300)
 	add(0, fields{"consumerGroup": group}, "", needs{getGroup + "-classic"}, 208, 203)
+	lite := fields{"parentTopic": "$", "liteTopic": "a", "group": "$-none", "clientId": "c"}
+	add(0, nil, "", needs{getCluster}, 200074)
+	add(29, lite, "", needs{getTopic}, 200075, 200076) // the topic has another type
+	add(26, lite, "", needs{getGroup + "-none", getTopic}, 200077)
+	add(26, lite, "", needs{getGroup + "-none"}, 200078)
 	add(1, nil, "", needs{getGroup}, 307) // these two name no member
 	add(1, fields{"msgId": stored.Fields["msgId"]}, "", needs{"Update Group:$", getTopic}, 309)
 	add(1, fields{"msgId": stored.Fields["msgId"]}, "", needs{"Update Topic:$"}, 323) // it is no transaction

@@ -35,6 +35,7 @@ const (
 	queryNotFound     code = 22
 	badSubscription   code = 23
 	groupNotExist     code = 26
+	invalidParameter  code = 29
 	consumerNotOnline code = 206
 	goAway            code = 1500
 	tooManyLiteTopics code = 2017
@@ -48,7 +49,7 @@ var codeNames = map[code]string{
 	pullRetry: "PULL_RETRY_IMMEDIATELY", pullOffsetMoved: "PULL_OFFSET_MOVED", queryNotFound: "QUERY_NOT_FOUND",
 	badSubscription: "SUBSCRIPTION_PARSE_FAILED", groupNotExist: "SUBSCRIPTION_GROUP_NOT_EXIST",
 	consumerNotOnline: "CONSUMER_NOT_ONLINE", systemBusy: "SYSTEM_BUSY", goAway: "GO_AWAY",
-	tooManyLiteTopics: "LMQ_QUOTA_EXCEEDED",
+	tooManyLiteTopics: "LMQ_QUOTA_EXCEEDED", invalidParameter: "INVALID_PARAMETER",
 }
 
 // String returns RocketMQ's name.

@@ -206,9 +206,7 @@ func (s *Server) topicStats(ctx context.Context, r *request) (answer, error) {
 func (b *broker) queues(ctx context.Context, topic string) (map[int32]bounds, error) {
 	all := map[int32]bounds{}
 	for req := (&storagev1.ListQueuesRequest{Topic: topic}); ; {
-		resp, err := read(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.ListQueuesResponse, error) {
-			return m.ListQueues(ctx, req)
-		})
+		resp, err := b.listQueues(ctx, req)
 		for _, q := range resp.GetQueues() {
 			all[q.GetQueueId()] = bounds{q.GetMinQueueOffset(), q.GetMaxQueueOffset()}
 		}

@@ -38,7 +38,7 @@ func (s *Server) consumeStats(ctx context.Context, r *request) (answer, error) {
 			end := lag.GetMaxOffset() + lag.GetRetries().GetMessages()
 			offset, last := end-lag.GetLag(), int64(0)
 			timed++
-			if timed <= maxTimed {
+			if timed <= maxTimed && lag.GetLite() == nil {
 				if last, err = b.storeTime(ctx, queue{lag.GetTopic(), lag.GetQueueId()}, offset-1); err != nil {
 					return answer{}, err
 				}
@@ -93,6 +93,9 @@ func (r *request) lagsAt(ctx context.Context, b *broker, group string, topics []
 func (b *broker) withAllQueues(
 	ctx context.Context, group string, t *config.Topic, lags []*config.Lag,
 ) (_ []*config.Lag, err error) {
+	if len(lags) == 1 && lags[0].GetLite() != nil { // a lite group reads no queue of its parent topic
+		return lags, nil
+	}
 	var ends map[int32]bounds
 	offsets, listed := map[int32]int64{}, map[int32]bool{}
 	if len(lags) == 0 { // else only queues without any message are missing

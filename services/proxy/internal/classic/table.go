@@ -45,7 +45,7 @@ const (
 // table lists the requests. A page of the manual is made of it: TestTheSupportPage says how.
 func table() []kind {
 	return slices.Concat(producerRequests(), consumerRequests(), messageRequests(), brokerRequests(), toolRequests(),
-		changeRequests(), routeRequests(), accountRequests(), unsupportedRequests())
+		changeRequests(), routeRequests(), accountRequests(), liteRequests(), unsupportedRequests())
 }
 
 // filtered describes an answer that leaves out the names which the caller may not see.
@@ -331,13 +331,12 @@ func unsupportedRequests() []kind {
 		{code: 401, name: "SET_MESSAGE_REQUEST_MODE", about: "`setConsumeMode`", right: anAccount},
 		{code: 200050, name: "POP_MESSAGE", about: "POP consumption", right: anAccount},
 		lacking("static topics", 513, "UPDATE_AND_CREATE_STATIC_TOPIC"),
-		lacking(liteTopics, 200074, "GET_BROKER_LITE_INFO"), lacking(liteTopics, 200075, "GET_PARENT_TOPIC_INFO"),
-		lacking(liteTopics, 200076, "GET_LITE_TOPIC_INFO"), lacking(liteTopics, 200077, "GET_LITE_CLIENT_INFO"),
-		lacking(liteTopics, 200078, "GET_LITE_GROUP_INFO"), lacking(liteTopics, 200079, "TRIGGER_LITE_DISPATCH"),
+		{
+			code: 200079, name: "TRIGGER_LITE_DISPATCH", right: anAccount, about: "`triggerLiteDispatch`",
+			lacks: "dispatch to trigger, as it offers each lite topic with messages to its subscribers",
+		},
 	}
 }
-
-const liteTopics = "lite topics"
 
 // lacking is a request for a feature that Tandem does not have.
 func lacking(feature string, code int32, name string) kind {

@@ -39,7 +39,7 @@ func supportPage() string {
 	}{
 		{"Name server and producers", producerRequests()},
 		{"Consumers", consumerRequests()},
-		{"Tools", slices.Concat(messageRequests(), brokerRequests(), toolRequests())},
+		{"Tools", slices.Concat(messageRequests(), brokerRequests(), toolRequests(), liteRequests())},
 		{
 			"Tools that change something\n\nIf ACLs are not enforced, the proxy refuses the requests in this table " +
 				"unless you set\n`proxy.classic.allowAdmin: true`.",

@@ -1,0 +1,285 @@
+package classic
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+)
+
+// This file answers mqadmin's commands about lite topics. A figure that Tandem does not measure is -1.
+
+func liteRequests() []kind {
+	const parentField = "parentTopic"
+	onParent := right{"any right on the topic", func(r *request) error {
+		return r.needTopic(authz.See, r.Fields[parentField])
+	}}
+	onGroupAndParent := right{"any right on the group and on the topic", func(r *request) error {
+		return r.needBoth(authz.See, r.Fields["group"], r.Fields[parentField])
+	}}
+	return []kind{
+		{
+			code: 200074, name: "GET_BROKER_LITE_INFO", handle: (*Server).brokerLiteInfo,
+			right: getCluster, about: "`getBrokerLiteInfo`",
+		},
+		{
+			code: 200075, name: "GET_PARENT_TOPIC_INFO", handle: (*Server).parentTopicInfo,
+			right: onTopic(authz.See).and(filtered), about: "`getParentTopicInfo`",
+		},
+		{
+			code: 200076, name: "GET_LITE_TOPIC_INFO", handle: (*Server).liteTopicInfo,
+			right: onParent.and(filtered), about: "`getLiteTopicInfo`",
+		},
+		{
+			code: 200077, name: "GET_LITE_CLIENT_INFO", handle: (*Server).liteClientInfo,
+			right: onGroupAndParent, about: "`getLiteClientInfo`",
+		},
+		{
+			code: 200078, name: "GET_LITE_GROUP_INFO", handle: (*Server).liteGroupInfo,
+			right: onGroup(authz.See, "group").and("any right on its parent topic"), about: "`getLiteGroupInfo`",
+		},
+	}
+}
+
+// parentTopic returns the entry of a topic of the type LITE.
+func (b *broker) parentTopic(ctx context.Context, name string) (*config.Topic, error) {
+	t, err := b.Tables().Topics().Get(ctx, name)
+	switch kind := rocketmq.TopicType(t.GetAttributes()); {
+	case errdefs.ClassOf(err) == errdefs.NotFound:
+		return nil, refuse(topicNotExist, "the topic %s does not exist on %s", name, b.Name)
+	case err == nil && kind != rocketmq.TypeLite:
+		return nil, refuse(invalidParameter, "the topic %s has the type %s, so it has no lite topics", name, kind)
+	}
+	return t, err
+}
+
+// parentOf returns the topic that a lite group is bound to.
+func (b *broker) parentOf(ctx context.Context, group string) (string, error) {
+	g, err := b.Tables().Groups().Get(ctx, group)
+	parent := rocketmq.LiteGroupOf(g.GetAttributes()).Parent
+	switch {
+	case errdefs.ClassOf(err) == errdefs.NotFound:
+		return "", refuse(groupNotExist, "the group %s does not exist on %s", group, b.Name)
+	case err == nil && parent == "":
+		return "", refuse(invalidParameter, "the group %s is no lite group, as it lacks the attribute %s",
+			group, rocketmq.AttributeLiteParent)
+	}
+	return parent, err
+}
+
+// liteGroups returns the lite groups that the caller may see, by parent topic.
+func (r *request) liteGroups(ctx context.Context, b *broker) (map[string][]string, error) {
+	all := map[string][]string{}
+	return all, b.Tables().Groups().List(ctx, "", func(g *config.Group) error {
+		if parent := rocketmq.LiteGroupOf(g.GetAttributes()).Parent; parent != "" && r.sees(rights.Group(g.GetName())) {
+			all[parent] = append(all[parent], g.GetName())
+		}
+		return nil
+	})
+}
+
+// listQueues asks for one page of the broker group's queues.
+func (b *broker) listQueues(ctx context.Context, req *storagev1.ListQueuesRequest) (*storagev1.ListQueuesResponse, error) {
+	return read(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.ListQueuesResponse, error) {
+		return m.ListQueues(ctx, req)
+	})
+}
+
+// expiryMinutes returns the expiry of a parent's lite topics as RocketMQ has it: -1 means never.
+func expiryMinutes(t *config.Topic) int64 {
+	if d := rocketmq.LiteExpiration(t.GetAttributes()); d > 0 {
+		return int64(d / time.Minute)
+	}
+	return -1
+}
+
+func (s *Server) brokerLiteInfo(ctx context.Context, r *request) (answer, error) {
+	b := r.broker()
+	if r.err != nil {
+		return answer{}, r.err
+	}
+	expiries := map[string]int64{}
+	err := b.Tables().Topics().List(ctx, "", func(t *config.Topic) error {
+		if rocketmq.TopicType(t.GetAttributes()) == rocketmq.TypeLite {
+			expiries[t.GetName()] = expiryMinutes(t)
+		}
+		return nil
+	})
+	if err != nil {
+		return answer{}, err
+	}
+	count, limit := int64(0), int64(-1)
+	for parent := range expiries {
+		resp, err := b.listQueues(ctx, &storagev1.ListQueuesRequest{LiteParent: parent, PageSize: 1})
+		if err != nil {
+			return answer{}, err
+		}
+		count, limit = count+resp.GetLiteCount(), resp.GetLiteLimit()
+	}
+	groups, err := r.liteGroups(ctx, b)
+	if err != nil {
+		return answer{}, err
+	}
+	return jsonAnswer(object{
+		"storeType": "default", "maxLmqNum": limit, "currentLmqNum": count, "topicMeta": expiries, "groupMeta": groups,
+		"liteSubscriptionCount": -1, "orderInfoCount": -1, "cqTableSize": -1, "offsetTableSize": -1, "eventMapSize": -1,
+	})
+}
+
+func (s *Server) parentTopicInfo(ctx context.Context, r *request) (answer, error) {
+	b, parent := r.broker(), r.topic("topic")
+	if r.err != nil {
+		return answer{}, r.err
+	}
+	t, err := b.parentTopic(ctx, parent)
+	if err != nil {
+		return answer{}, err
+	}
+	resp, err := b.listQueues(ctx, &storagev1.ListQueuesRequest{LiteParent: parent, PageSize: 1})
+	if err != nil {
+		return answer{}, err
+	}
+	groups, err := r.liteGroups(ctx, b)
+	if err != nil {
+		return answer{}, err
+	}
+	return jsonAnswer(object{
+		"topic": parent, "ttl": expiryMinutes(t), "groups": append([]string{}, groups[parent]...), "lmqNum": -1,
+		"liteTopicCount": resp.GetLiteCount(),
+	})
+}
+
+// liteTopicInfo says that a lite topic is sharded to the broker group if it has messages there.
+func (s *Server) liteTopicInfo(ctx context.Context, r *request) (answer, error) {
+	b, parent, name := r.broker(), r.topic("parentTopic"), r.Fields["liteTopic"]
+	if r.fail(rocketmq.CheckLiteTopic(name)); r.err != nil {
+		return answer{}, r.err
+	}
+	if _, err := b.parentTopic(ctx, parent); err != nil {
+		return answer{}, err
+	}
+	resp, err := b.listQueues(ctx, &storagev1.ListQueuesRequest{Topic: rocketmq.LiteQueue(parent, name)})
+	if err != nil {
+		return answer{}, err
+	}
+	var q *storagev1.Queue
+	if len(resp.GetQueues()) > 0 {
+		q = resp.GetQueues()[0]
+	}
+	groups, err := r.liteGroups(ctx, b)
+	if err != nil {
+		return answer{}, err
+	}
+	subscribers := []object{}
+	for _, group := range groups[parent] {
+		d, err := b.Coordinator.DescribeSubscribers(ctx, group, name)
+		if err != nil {
+			return answer{}, err
+		}
+		for _, m := range d.GetMembers() {
+			subscribers = append(subscribers, object{"clientId": m.GetClientId(), "group": group})
+		}
+	}
+	return jsonAnswer(object{
+		"parentTopic": parent, "liteTopic": name, "subscriber": subscribers, "shardingToBroker": q != nil,
+		"topicOffset": object{
+			"minOffset": q.GetMinQueueOffset(), "maxOffset": q.GetMaxQueueOffset(),
+			"lastUpdateTimestamp": q.GetLastStoreTimestamp(),
+		},
+	})
+}
+
+func (s *Server) liteClientInfo(ctx context.Context, r *request) (answer, error) {
+	const defaultCount = 1000
+	b, parent, group, id := r.broker(), r.topic("parentTopic"), r.group("group"), r.text("clientId")
+	most := max(r.optional("maxCount", defaultCount), 0)
+	if r.err != nil {
+		return answer{}, r.err
+	}
+	bound, err := b.parentOf(ctx, group)
+	if err != nil {
+		return answer{}, err
+	}
+	if bound != parent {
+		return answer{}, refuse(invalidParameter, "the group %s is not bound to the topic %s", group, parent)
+	}
+	d, err := b.Coordinator.DescribeMember(ctx, group, id)
+	if err != nil {
+		return answer{}, err
+	}
+	info := object{
+		"parentTopic": parent, "group": group, "clientId": id, "liteTopicCount": -1, "lastAccessTime": -1,
+		"lastConsumeTime": -1,
+	}
+	if i := slices.IndexFunc(d.GetMembers(), func(m *configsyncv1.GroupMember) bool { return m.GetClientId() == id }); i >= 0 {
+		m := d.GetMembers()[i]
+		info["liteTopicCount"] = m.GetLiteTopicCount()
+		info["liteTopicSet"] = m.GetLiteTopics()[:min(int64(len(m.GetLiteTopics())), most)]
+		info["lastAccessTime"] = time.Now().Add(-m.GetSilence().AsDuration()).UnixMilli()
+	}
+	return jsonAnswer(info)
+}
+
+func (s *Server) liteGroupInfo(ctx context.Context, r *request) (answer, error) {
+	b, group, name, most := r.broker(), r.group("group"), r.Fields["liteTopic"], max(r.optional("topK", 0), 0)
+	if r.err != nil {
+		return answer{}, r.err
+	}
+	parent, err := b.parentOf(ctx, group)
+	if err != nil {
+		return answer{}, err
+	}
+	if err := r.needTopic(authz.See, parent); err != nil {
+		return answer{}, err
+	}
+	var row *config.Lag
+	req := &config.LagRequest{Group: group, TopicPrefix: parent, LiteTopic: name}
+	if err := b.Tables().Offsets().ListLag(ctx, req, func(l *config.Lag) error {
+		if l.GetLite() != nil {
+			row = l
+		}
+		return nil
+	}); err != nil {
+		return answer{}, err
+	}
+	info := object{
+		"group": group, "parentTopic": parent, "liteTopic": name, "totalLagCount": row.GetLag(),
+		"earliestUnconsumedTimestamp": -1,
+	}
+	if delayed := row.GetLite().GetMostDelayed(); len(delayed) > 0 {
+		info["earliestUnconsumedTimestamp"] = oldestStored(delayed[0])
+	}
+	if name == "" {
+		info["lagCountTopK"] = shownLags(row.GetLite().GetLargest(), most)
+		info["lagTimestampTopK"] = shownLags(row.GetLite().GetMostDelayed(), most)
+	} else if row.GetLite().GetTopics() > 0 {
+		info["liteTopicOffsetWrapper"] = object{
+			"brokerOffset": row.GetMaxOffset(), "consumerOffset": row.GetMaxOffset() - row.GetLag(),
+		}
+	}
+	return jsonAnswer(info)
+}
+
+func oldestStored(t *configsyncv1.LiteTopicLag) int64 {
+	if t.GetOldestStored() == nil {
+		return -1
+	}
+	return t.GetOldestStored().AsTime().UnixMilli()
+}
+
+func shownLags(topics []*configsyncv1.LiteTopicLag, most int64) []object {
+	all := []object{}
+	for _, t := range topics[:min(int64(len(topics)), most)] {
+		all = append(all, object{
+			"liteTopic": t.GetName(), "lagCount": t.GetLag(), "earliestUnconsumedTimestamp": oldestStored(t),
+		})
+	}
+	return all
+}
