@@ -197,7 +197,7 @@ func table() map[string]string {
 		"services/tandemctl/internal/aclimport":  "rights rocketmq rocketmq/remoting",
 		"services/tandemctl/internal/contexts":   "client/admin nearest durable vfs",
 		"services/tandemctl/internal/console":    "operation rights client client/admin client/admin/diagnosis client/config client/ledger human rocketmq backoff version gen",
-		"services/tandemctl/internal/operation":  "client/admin client/config human gen",
+		"services/tandemctl/internal/operation":  "client client/admin client/config human rocketmq gen",
 		"services/tandemctl/internal/reference":  "",
 		"services/tandemctl/internal/bench":      "client client/ledger",
 		"deploy/e2e/clients":                     "internal/must",

@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/human"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
 // consumeFlags are the flags of consume.
@@ -96,7 +97,9 @@ func (a *app) consume(ctx context.Context, f *consumeFlags) error {
 		if err != nil {
 			return wrapUsage(err)
 		}
-		a.adviseUnlisted(ctx, n, f.o.Group)
+		if err := a.checkConsumingGroup(ctx, n, f.o.Group); err != nil {
+			return err
+		}
 		err = member.Run(ctx)
 		if cause := context.Cause(ctx); !errors.Is(cause, errEnough) && !errors.Is(cause, context.Canceled) {
 			err = cmp.Or(err, cause)
@@ -125,17 +128,23 @@ func (a *app) consumedGroup(ctx context.Context, named bool) (n admin.Nodes, err
 	return n, err
 }
 
-// adviseUnlisted says that a group is not in the table. It adds no entry: one would admit the group at proxies that
-// run without autoCreateSubscriptionGroup.
-func (a *app) adviseUnlisted(ctx context.Context, n admin.Nodes, group string) {
-	err := a.withConfigAt(n.ConfigSyncs, func(c *config.Client) error {
-		_, err := c.Groups().Get(ctx, group)
+// checkConsumingGroup refuses a lite group, and says that a group is not in the table. It adds no entry: one would
+// admit the group at proxies that run without autoCreateSubscriptionGroup.
+func (a *app) checkConsumingGroup(ctx context.Context, n admin.Nodes, group string) error {
+	var g *config.Group
+	err := a.withConfigAt(n.ConfigSyncs, func(c *config.Client) (err error) {
+		g, err = c.Groups().Get(ctx, group)
 		return err
 	})
+	if parent := rocketmq.LiteGroupOf(g.GetAttributes()).Parent; parent != "" {
+		return wrapUsage(errdefs.Invalid("--group", "%s is a lite group, which only lite consumers can join", group).
+			WithRemedy("name another group, or follow a lite topic: `tandemctl tail --topic %s --lite-topic NAME`", parent))
+	}
 	if errdefs.ClassOf(err) == errdefs.NotFound { // the receives report other failures
 		sayf(a.errOut, "the group %s is not in the group table: it has the default settings, and keeps its offsets\n", group)
 		a.advise("`tandemctl group create " + group + "` adds it")
 	}
+	return nil
 }
 
 // refused reports a failed call of a member. What lasts until someone acts is said once, with its remedy.

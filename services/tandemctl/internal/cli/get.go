@@ -15,11 +15,13 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
 // readFlags are those that get and tail share.
 type readFlags struct {
 	topic  string
+	lite   string // --lite-topic; resolve then makes topic its light queue
 	queue  int32
 	from   string
 	filter string
@@ -35,6 +37,24 @@ func (f *readFlags) register(cmd *cobra.Command, from, maxUsage string, maxDefau
 	fs.StringVar(&f.from, "from", from,
 		"queue `offset` to begin with: first (or earliest), last, next (or latest), a number, or -N for the last N")
 	offer(cmd, "from", "first", "last", "next")
+	fs.StringVar(&f.lite, liteTopicFlag, "", "only the lite topic of this `name`; --topic names its parent")
+}
+
+// resolve puts the light queue of --lite-topic in place of the topic.
+func (f *readFlags) resolve(cmd *cobra.Command) (err error) {
+	if other := firstGiven(cmd, "queue", "key", "id", "offset"); other != "" && cmd.Flags().Changed(liteTopicFlag) {
+		return usagef("--%s does not go with --%s: leave one of them out", other, liteTopicFlag)
+	}
+	f.topic, err = liteQueue(cmd, f.topic, f.lite)
+	return err
+}
+
+// topicWords names a topic, or the lite topic that a light queue stands for.
+func topicWords(topic string) string {
+	if parent, name, isLite := rocketmq.SplitLiteQueue(topic); isLite {
+		return "lite topic " + name + " of " + parent
+	}
+	return "topic " + topic
 }
 
 // registerOutput adds the flags that do not name a position.
@@ -92,11 +112,15 @@ func (a *app) getCommand() *cobra.Command {
 			"  tandemctl get --topic demo --queue 0 --from 1000 --max 5\n" +
 			"  tandemctl get --topic demo --from -3 --raw\n" +
 			"  tandemctl get --topic demo --since 10m\n" +
+			"  tandemctl get --topic chat --lite-topic session-7\n" +
 			"  tandemctl get --id 7F000001A3C2E91B04D5000003E80001\n" +
 			"  tandemctl get --topic demo --key order-17 --since 2h\n" +
 			"  tandemctl get --offset 4096 -o json",
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := f.resolve(cmd); err != nil {
+				return err
+			}
 			if firstGiven(cmd, "key", "id", "since", "until") != "" {
 				s, err := k.search(cmd, &f)
 				if err != nil {
@@ -243,6 +267,11 @@ func namedQueues[Q any](f *readFlags, list func(topic string) ([]Q, error), queu
 	switch {
 	case len(some) > 0 || err != nil:
 		return some, err
+	case f.lite != "":
+		return nil, errdefs.Newf(errdefs.NotFound, "NO_TOPIC", "there is no %s: it has had no message, or has expired",
+			topicWords(f.topic)).
+			WithRemedy("check both names; `tandemctl get --topic %s` shows the messages of all its lite topics",
+				rocketmq.ParentOrSelf(f.topic))
 	case len(all) > 0:
 		return nil, errdefs.Newf(errdefs.NotFound, "NO_QUEUE", "topic %s has no queue %d with messages", f.topic, f.queue).
 			WithRemedy("leave --queue out for all, or see `tandemctl queues --topic %s`", f.topic)
@@ -268,6 +297,7 @@ type messagePrinter struct {
 	f    *readFlags
 	rows *stream
 	n    int
+	kind func(admin.Message) string // the cell of the column before the body; nil: there is none
 }
 
 func (a *app) printer(f *readFlags) *messagePrinter {
@@ -287,10 +317,34 @@ func (p *messagePrinter) print(m *client.StoredMessage) error {
 	case p.a.json():
 		return printJSON(p.a.out, m)
 	}
-	p.rows.row(itoa(m.GetMessage().GetQueueId()), itoa(m.GetQueueOffset()), itoa(m.GetOffset()), itoa(m.GetSize()),
-		stamp(m.GetStoreTimestamp()), orDash(m.GetMessage().GetTag()),
-		orDash(strings.Join(m.GetMessage().GetKeys(), " ")), bodyCell(body, p.f.full))
+	row := []string{
+		itoa(m.GetMessage().GetQueueId()), itoa(m.GetQueueOffset()), itoa(m.GetOffset()), itoa(m.GetSize()),
+		stamp(m.GetStoreTimestamp()), orDash(m.GetMessage().GetTag()), orDash(strings.Join(m.GetMessage().GetKeys(), " ")),
+	}
+	if p.n == 1 {
+		p.addKindColumn(admin.Message{StoredMessage: m})
+	}
+	if p.kind != nil {
+		row = append(row, cell(p.kind(admin.Message{StoredMessage: m})))
+	}
+	p.rows.row(append(row, bodyCell(body, p.f.full))...)
 	return nil
+}
+
+// addKindColumn adds a column before the body if the first message has a lite topic or a priority.
+func (p *messagePrinter) addKindColumn(first admin.Message) {
+	var name string
+	switch {
+	case first.LiteTopic() != "":
+		name, p.kind = "LITE TOPIC", admin.Message.LiteTopic
+	case first.Priority() != "":
+		name, p.kind = "PRIORITY", admin.Message.Priority
+	default:
+		return
+	}
+	last := len(p.rows.header) - 1
+	p.rows.header = slices.Insert(p.rows.header, last, name)
+	p.rows.widths = slices.Insert(p.rows.widths, last, max(len(name), len(p.kind(first))))
 }
 
 func orDash(s string) string { return cmp.Or(s, "-") }

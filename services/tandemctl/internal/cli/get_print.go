@@ -21,7 +21,8 @@ type foundPrinter struct {
 	brokers bool // it names the broker group of each
 	n       int
 	rows    [][]string
-	traced  bool // one of the rows has a trace id
+	// One of the rows has a trace id, a lite topic, a priority.
+	traced, lite, prioritized bool
 }
 
 // messageExtras follow the fields of a stored message in JSON.
@@ -56,10 +57,11 @@ func (p *foundPrinter) print(m admin.Message, states ...admin.GroupState) error 
 		topic, queue, offset = topic+" (not delivered yet)", "-", "-"
 	}
 	p.traced = p.traced || m.TraceID() != ""
+	p.lite, p.prioritized = p.lite || m.LiteTopic() != "", p.prioritized || m.Priority() != ""
 	p.rows = append(p.rows, []string{
 		m.Broker, cell(topic), queue, offset, itoa(m.GetOffset()), itoa(m.GetSize()), stamp(m.GetStoreTimestamp()),
 		cell(m.GetMessage().GetTag()), cell(strings.Join(m.GetMessage().GetKeys(), " ")), cell(m.ID()), cell(m.TraceID()),
-		bodyCell(body, p.f.full),
+		cell(m.LiteTopic()), cell(m.Priority()), bodyCell(body, p.f.full),
 	})
 	if len(p.rows) == pageRows {
 		p.flush()
@@ -84,10 +86,13 @@ func (p *foundPrinter) flush() {
 	if len(p.rows) > 0 {
 		p.a.tableWithout([]string{
 			"BROKER", "TOPIC", "QUEUE", "QUEUE OFFSET", "OFFSET", "SIZE", "STORED (UTC)", "TAG", "KEYS", "MESSAGE ID",
-			"TRACE ID", "BODY",
-		}, p.rows, map[string]bool{"BROKER": !p.brokers, "TOPIC": p.f.topic != "", "TRACE ID": !p.traced})
+			"TRACE ID", "LITE TOPIC", "PRIORITY", "BODY",
+		}, p.rows, map[string]bool{
+			"BROKER": !p.brokers, "TOPIC": p.f.topic != "", "TRACE ID": !p.traced, "LITE TOPIC": !p.lite,
+			"PRIORITY": !p.prioritized,
+		})
 	}
-	p.rows, p.traced = nil, false
+	p.rows, p.traced, p.lite, p.prioritized = nil, false, false, false
 }
 
 // tableWithout writes a table without the columns that are marked.

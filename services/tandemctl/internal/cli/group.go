@@ -26,14 +26,16 @@ func (a *app) groupCommand() *cobra.Command {
 		a: a, what: "group", about: groupObeys, of: groupsOf, flags: func() entryFlags[*config.Group] { return &groupFlags{} },
 		header: []string{"GROUP", "CONSUMES", "BROADCAST", "ORDERLY", "RETRY QUEUES", "RETRIES", "TIMEOUT", "BROKER", "ATTRIBUTES"},
 		row:    groupRow, remark: groupRemark,
-		changed: func(cmd *cobra.Command, _ *admin.Cluster, _ []admin.In[admin.Change[*config.Group]]) {
+		changed: func(cmd *cobra.Command, c *admin.Cluster, changes []admin.In[admin.Change[*config.Group]]) {
 			a.adviseKept(cmd, groupKept, rocketmq.GroupAttributes())
+			a.adviseOnLiteGroup(cmd, c, changes[0].Value)
 		},
 		question: func(g *config.Group) string { return "Delete the group " + g.GetName() + "?" },
 	}
 	cmd.AddCommand(
 		k.list("  tandemctl group list --prefix bill"), k.get(), a.describeCommand(), a.membersCommand(),
-		k.create("  tandemctl group create billing --consume-enable=false"),
+		k.create("  tandemctl group create billing --consume-enable=false\n"+
+			"  tandemctl group create sessions --lite-parent chat --lite-exclusive --orderly"),
 		k.update("  tandemctl group update billing --consume-enable=false"),
 		k.remove("Remove a consumer group; its offsets stay, and it has no lag until it is used again"),
 	)
@@ -65,9 +67,11 @@ type groupFlags struct {
 	broker, slowBroker                           int64
 	retryPolicy                                  string
 	attributes, forbidden                        []string
+	lite                                         liteGroupFlags
 }
 
 func (f *groupFlags) register(cmd *cobra.Command) {
+	f.lite.register(cmd)
 	fs := cmd.Flags()
 	fs.BoolVar(&f.consume, "consume-enable", true, "the consumer group may consume")
 	fs.StringSliceVar(&f.forbidden, "forbidden-topics", nil,
@@ -92,6 +96,9 @@ gRPC and POP consumers, and the sharing consumer of Tandem's Go client, also obe
 --retry-max-times, --consume-timeout and the attribute consume.from (earliest or latest). Through the
 proxy they obey --retry-policy too, and push consumers keep a message for 3 hours if
 --consume-timeout is shorter.
+
+The flags --priority-factor and --lite-* set attributes, and keep the other attributes unless
+--attribute is given.
 
 Classic push consumers get no messages of --forbidden-topics. As in RocketMQ, other consumers still
 get them. All other settings are only stored for RocketMQ.`
@@ -139,12 +146,19 @@ func (f *groupFlags) entry(cmd *cobra.Command, name string) (g *config.Group, fi
 		{"broker-id", "broker_id", func() { g.BrokerId = f.broker }},
 		{"slow-broker-id", "which_broker_when_consume_slowly", func() { g.WhichBrokerWhenConsumeSlowly = &f.slowBroker }},
 		{"retry-policy", "retry_policy_json", func() { g.RetryPolicyJson = f.retryPolicy }},
-		{"attribute", "attributes", func() { g.Attributes, err = pairs("attribute", f.attributes) }},
 	} {
 		if cmd.Flags().Changed(field.flag) {
 			field.set()
 			fields = append(fields, field.name)
 		}
+	}
+	attributes, err := pairs("attribute", f.attributes)
+	if err != nil {
+		return nil, nil, err
+	}
+	given, err := f.lite.addTo(cmd, attributes)
+	if given || cmd.Flags().Changed("attribute") {
+		g.Attributes, fields = attributes, append(fields, "attributes")
 	}
 	return g, fields, err
 }

@@ -2,8 +2,10 @@ package cli
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -20,6 +22,7 @@ func (a *app) describeCommand() *cobra.Command {
 		Use:   "describe GROUP",
 		Short: "Show the members and the lag of a consumer group, and say why it is stuck",
 		Long: "Show the members of a consumer group, its lag, and the oldest unfinished message of each queue with lag.\n" +
+			"For a lite group, it shows the 20 most delayed lite topics in place of queues.\n" +
 			"The last lines say what holds the group up, and what to do. They do not change the exit code.",
 		Example: "  tandemctl group describe billing\n  tandemctl group describe billing -o json",
 		Args:    oneName("group"),
@@ -60,6 +63,10 @@ func (a *app) showGroup(d *admin.GroupDescription, brokers, all, complete bool) 
 		d.Filtered, d.DeadLetters, d.Resent, d.Removed, d.WaitingRetries)
 	a.showGroupMembers(d, all)
 	a.showGroupQueues(d, brokers, all)
+	if d.Lite != nil {
+		sayf(a.out, "\nlite topics of %s: %s\n", d.Lite.Parent, liteWords(d.Lite))
+		a.showLiteTopics(d.Lite, d.At, brokers)
+	}
 	say(a.out)
 	for _, f := range d.Findings {
 		if f.Notice {
@@ -93,10 +100,11 @@ func (a *app) showGroupMembers(d *admin.GroupDescription, all bool) {
 		}
 		rows = append(rows, []string{
 			cell(m.ClientID), orDash(m.Protocol), cell(m.Address), human.Duration(d.At.Sub(m.LastCall)), holds,
-			orDash(strings.Join(topics, ", ")),
+			itoa(m.LiteTopics), orDash(strings.Join(topics, ", ")),
 		})
 	}
-	a.section([]string{"MEMBER", "PROTOCOL", "ADDRESS", "SILENT", "HOLDS", "TOPICS"}, rows, nil, all)
+	a.section([]string{"MEMBER", "PROTOCOL", "ADDRESS", "SILENT", "HOLDS", "LITE TOPICS", "TOPICS"}, rows,
+		map[string]bool{"LITE TOPICS": d.Lite == nil}, all)
 }
 
 func (a *app) showGroupQueues(d *admin.GroupDescription, brokers, all bool) {
@@ -119,6 +127,36 @@ func (a *app) showGroupQueues(d *admin.GroupDescription, brokers, all bool) {
 	a.section([]string{
 		"BROKER", "TOPIC", "QUEUE", "LAG", "AGE", "OLDEST MESSAGE", "STATE", "ATTEMPTS", "HOLDER", "NEXT DELIVERY",
 	}, rows, map[string]bool{"BROKER": !brokers}, all)
+}
+
+// liteWords sums up the lite topics that a group reads.
+func liteWords(l *admin.LiteLag) string {
+	return fmt.Sprintf("%d read, %d with lag, %d without a subscriber so far", l.Topics, l.Behind, l.Unsubscribed)
+}
+
+// showLiteTopics writes the most delayed lite topics of a group, as they were at a time.
+func (a *app) showLiteTopics(l *admin.LiteLag, at time.Time, brokers bool) {
+	var rows [][]string
+	identified := false
+	for _, q := range l.MostDelayed {
+		u, age := q.Oldest, "-"
+		if !u.Stored.IsZero() {
+			age = human.Duration(max(at.Sub(u.Stored), 0))
+		}
+		identified = identified || u.ID != ""
+		rows = append(rows, []string{
+			q.Broker, cell(q.LiteTopic), itoa(q.Lag), age, itoa(q.Subscribers), cell(u.ID), string(u.State),
+			attemptsCell(u.Progress), cell(u.Holder), orDash(u.NextDelivery(at)),
+		})
+	}
+	a.section([]string{
+		"BROKER", "LITE TOPIC", "LAG", "AGE", "SUBSCRIBERS", "OLDEST MESSAGE", "STATE", "ATTEMPTS", "HOLDER",
+		"NEXT DELIVERY",
+	}, rows, map[string]bool{"BROKER": !brokers, "OLDEST MESSAGE": !identified}, true)
+	if more := l.Behind - int64(len(rows)); more > 0 {
+		sayf(a.out, "and %d more that are less delayed; `tandemctl offset list --topic %s --lite-topic NAME` shows one\n",
+			more, l.Parent)
+	}
 }
 
 // section writes a table of a description, if it has rows.

@@ -26,6 +26,7 @@ func (a *app) offsetCommand() *cobra.Command {
 // offsetFlags say which offsets are meant.
 type offsetFlags struct {
 	group, topic string
+	lite         string
 	queue        int32
 }
 
@@ -44,9 +45,17 @@ func (a *app) offsetListCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List the offset and the lag of each consumer group in each queue",
-		Args:  noArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return a.offsetList(cmd.Context(), &f) },
+		Long: "List the offset and the lag of each consumer group in each queue. A lite group has one row, with the\n" +
+			"sums of its lite topics.",
+		Args: noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if _, err := liteQueue(cmd, f.topic, f.lite); err != nil {
+				return err
+			}
+			return a.offsetList(cmd.Context(), &f)
+		},
 	}
+	cmd.Flags().StringVar(&f.lite, liteTopicFlag, "", "only the lite topic of this `name`; --topic names its parent")
 	a.groupAndTopic(cmd, &f, "only this consumer group", "only topics with this prefix")
 	return a.localFlag(cmd)
 }
@@ -54,14 +63,32 @@ func (a *app) offsetListCommand() *cobra.Command {
 func (a *app) offsetList(ctx context.Context, f *offsetFlags) error {
 	return a.withCluster(ctx, func(c *admin.Cluster) error {
 		list := a.clusterListing(c, a.out, "TOPIC", "GROUP", "QUEUE", "OFFSET", "FIRST", "NEXT", "LAG")
-		rows, failed := c.Offsets(ctx, f.group, f.topic)
+		rows, failed := f.offsets(ctx, c)
 		for _, row := range rows {
 			l := row.Value
-			list.add(row.Broker, l, l.GetTopic(), l.GetGroup(), itoa(l.GetQueueId()), itoa(l.GetOffset()),
+			list.add(row.Broker, l, l.GetTopic(), l.GetGroup(), f.queueCell(l.GetQueueId()), itoa(l.GetOffset()),
 				unlessNone(l.GetMinOffset()), unlessNone(l.GetMaxOffset()), unlessNone(l.GetLag()))
 		}
 		return list.end("no offsets there", failed)
 	})
+}
+
+func (f *offsetFlags) offsets(ctx context.Context, c *admin.Cluster) ([]admin.In[*config.Lag], error) {
+	if f.lite != "" {
+		return c.LiteTopicOffsets(ctx, f.group, f.topic, f.lite)
+	}
+	return c.Offsets(ctx, f.group, f.topic)
+}
+
+// queueCell writes a queue id, or the lite topics that a row stands for.
+func (f *offsetFlags) queueCell(id int32) string {
+	switch {
+	case f.lite != "":
+		return f.lite
+	case id < 0:
+		return "lite"
+	}
+	return itoa(id)
 }
 
 // unlessNone writes -1, which says that it is not known, as a dash.
@@ -80,7 +107,7 @@ func (a *app) offsetLagCommand() *cobra.Command {
 		Short: "Show the lag of each consumer group in each topic",
 		Long: "Show how many messages each consumer group has left in the topics in which it has an offset. The lag\n" +
 			"counts new messages, unacknowledged messages, and messages that wait for a retry. A queue without an\n" +
-			"offset counts in full.\n\n" +
+			"offset counts in full. For a lite group, QUEUES counts the lite topics that it reads.\n\n" +
 			"The column NOTE marks a consumer group that has new messages and no members, or that has new dead\n" +
 			"letters. Further notes count the messages in queues that consumers may not read, and the messages\n" +
 			"that retention has deleted unread since the last reset.",
@@ -108,7 +135,7 @@ func (a *app) offsetLag(ctx context.Context, f *offsetFlags, least int64) error 
 				continue
 			}
 			lag, most := itoa(s.Lag), itoa(s.Most)
-			if s.Unknown == s.Queues {
+			if s.Unknown > 0 && s.Unknown == s.Queues {
 				lag, most = "-", "-"
 			}
 			l.add(sum.Broker, s, s.Topic, s.Group, itoa(s.Queues), lag, most)
@@ -183,9 +210,12 @@ func (a *app) offsetResetCommand() *cobra.Command {
 		Short: "Reset the offsets of a consumer group, after showing what changes and asking",
 		Long: "Set the offsets of a consumer group in all queues of a topic, or in one queue. The command first\n" +
 			"shows what would change. Consumers of Tandem's Go client continue at the new offsets within seconds,\n" +
-			"and their commits from before the reset are refused. Stop RocketMQ's consumers before the reset.",
+			"and their commits from before the reset are refused. Stop RocketMQ's consumers before the reset.\n\n" +
+			"A lite group is reset in all lite topics of its parent topic, or with --lite-topic in one. Its\n" +
+			"consumers can keep running.",
 		Example: "  tandemctl offset reset --group billing --topic orders --to first\n" +
 			"  tandemctl offset reset --group billing --topic orders --queue 3 --to 1200 --yes\n" +
+			"  tandemctl offset reset --group sessions --topic chat --lite-topic session-7 --to first\n" +
 			"  tandemctl offset reset --group billing --topic orders --time 2h --dry-run\n" +
 			"  tandemctl offset reset --group billing --topic orders --time 2026-05-01T12:00:00Z",
 		Args: noArgs,
@@ -194,6 +224,7 @@ func (a *app) offsetResetCommand() *cobra.Command {
 	a.groupAndTopic(cmd, &f.offsetFlags, "consumer group", "topic")
 	fs := cmd.Flags()
 	fs.Int32Var(&f.queue, "queue", -1, "queue `id`; -1: all queues")
+	fs.StringVar(&f.lite, liteTopicFlag, "", "only the lite topic of this `name`; --topic names its parent")
 	fs.StringVar(&f.to, "to", "", "`place` to continue at: first (or earliest), next (or latest), or a queue offset")
 	fs.StringVar(&f.time, "time", "", "go on at the first message stored at or after this `time`: 2h (ago), 2026-05-01T12:00:00Z, milliseconds since 1970")
 	yesFlag(cmd, &f.yes)
@@ -209,6 +240,8 @@ func (f *resetFlags) request(now time.Time) (*config.ResetRequest, error) {
 	switch {
 	case f.queue < -1:
 		return nil, usagef("--queue %d is negative", f.queue)
+	case f.queue >= 0 && f.lite != "":
+		return nil, usagef("--queue does not go with --%s: leave one of them out", liteTopicFlag)
 	case f.queue >= 0:
 		req.QueueId = &f.queue
 	}
@@ -240,6 +273,9 @@ func (a *app) offsetReset(cmd *cobra.Command, f *resetFlags) error {
 	if err != nil {
 		return err
 	}
+	if req.Topic, err = liteQueue(cmd, f.topic, f.lite); err != nil {
+		return err
+	}
 	return a.withTables(cmd.Context(), func(c *admin.Cluster) error {
 		question := fmt.Sprintf("Set the offsets of %s in %s so?", f.group, f.topic)
 		return a.previewed(f.dryRun, f.yes, question, func(w io.Writer, dry bool) error {
@@ -250,7 +286,7 @@ func (a *app) offsetReset(cmd *cobra.Command, f *resetFlags) error {
 				for _, peer := range r.Value.Lacking {
 					cmd.PrintErrf("%s lacks this reset: reset again if it becomes master before it has caught up\n", peer)
 				}
-				showReset(l, r.Broker, r.Value.Offsets)
+				f.showReset(l, r.Broker, r.Value.Offsets)
 			}
 			err := l.end("", failed)
 			if failed != nil && len(resets) > 0 && dry && !f.dryRun {
@@ -262,7 +298,7 @@ func (a *app) offsetReset(cmd *cobra.Command, f *resetFlags) error {
 }
 
 // showReset lists what a reset does to each queue of a broker group.
-func showReset(l clusterListing, broker string, offsets []*config.ResetOffset) {
+func (f *resetFlags) showReset(l clusterListing, broker string, offsets []*config.ResetOffset) {
 	for _, o := range offsets {
 		change := "-"
 		switch d := o.GetNewOffset() - o.GetOldOffset(); {
@@ -271,6 +307,6 @@ func showReset(l clusterListing, broker string, offsets []*config.ResetOffset) {
 		case d != 0:
 			change = fmt.Sprintf("%+d", d)
 		}
-		l.add(broker, o, itoa(o.GetQueueId()), unlessNone(o.GetOldOffset()), itoa(o.GetNewOffset()), change)
+		l.add(broker, o, f.queueCell(o.GetQueueId()), unlessNone(o.GetOldOffset()), itoa(o.GetNewOffset()), change)
 	}
 }

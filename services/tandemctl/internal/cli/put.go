@@ -14,14 +14,13 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/admin"
-	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/human"
+	"github.com/tandemlog/tandem/services/tandemctl/internal/operation"
 )
 
 // putFlags are the flags of put.
@@ -38,6 +37,7 @@ type putFlags struct {
 	quiet  bool
 	trace  bool
 	later  waitFlags
+	kind   operation.Kind
 }
 
 func (a *app) putCommand() *cobra.Command {
@@ -53,11 +53,13 @@ func (a *app) putCommand() *cobra.Command {
 		Example: "  tandemctl put --topic demo hello\n" +
 			"  tandemctl put --topic demo --tag t --key order-7 --acks 2 hello\n" +
 			"  tandemctl put --topic demo --delay 30s later\n" +
+			"  tandemctl put --topic jobs --priority 2 urgent\n" +
+			"  tandemctl put --topic chat --lite-topic session-7 hello\n" +
 			"  tandemctl put --topic orders --property DEDUP_KEY=order-7 paid   # once within the topic's window\n" +
 			"  tandemctl put --topic demo --count 100000 --number --stream --quiet load\n" +
 			"  seq 1000 | tandemctl put --topic demo -f - --batch 100",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := f.later.parse(cmd); err != nil {
+			if err := cmp.Or(f.later.parse(cmd), f.checkKind(cmd)); err != nil {
 				return err
 			}
 			if f.later.at != "" && time.Since(f.later.when) > 0 {
@@ -67,6 +69,7 @@ func (a *app) putCommand() *cobra.Command {
 		},
 	}
 	f.later.register(cmd)
+	f.registerKind(cmd)
 	fs := cmd.Flags()
 	fs.StringVarP(&f.topic, "topic", "t", "", "topic (required)")
 	fs.Int32Var(&f.queue, "queue", -1, "queue `id`; -1: the storage chooses in turn")
@@ -98,18 +101,16 @@ func (a *app) put(ctx context.Context, f *putFlags, args []string) error {
 	if f.number {
 		bodies = numbered(bodies)
 	}
-	props, err := pairs("property", f.properties)
+	props, err := f.allProperties()
 	if err != nil {
 		return err
 	}
-	for name, value := range props {
-		if value == "" || !utf8.ValidString(name+"="+value) {
-			return errdefs.Invalid("--property", "%.64q has no value, or is not UTF-8", name).
-				WithRemedy("give it a text, or leave it out")
-		}
-	}
 	return a.withGroup(ctx, func(n admin.Nodes, c *client.Client) error {
-		remark := a.watchTopic(ctx, n, f.topic, props)
+		like := &client.Message{Topic: f.topic, Tag: f.tag, Keys: f.keys, Properties: props}
+		remark, err := a.watchTopic(ctx, n, like, f.kind)
+		if err != nil {
+			return err
+		}
 		ctx, giveUp := context.WithCancel(ctx)
 		defer giveUp()
 		t := &tally{a: a, quiet: f.quiet, counts: map[client.Status]int{}, began: time.Now(), giveUp: giveUp}
@@ -122,7 +123,7 @@ func (a *app) put(ctx context.Context, f *putFlags, args []string) error {
 			ctx = withTrace(ctx)
 			defer t.reportUntraced()
 		}
-		messages := f.messages(bodies, props)
+		messages := f.messages(bodies, like)
 		p := c.Producer(o)
 		switch {
 		case f.stream:
@@ -242,11 +243,13 @@ func lines(r io.ReadCloser, failed *error) iter.Seq[[]byte] {
 	}
 }
 
-// messages makes a message of each body.
-func (f *putFlags) messages(bodies iter.Seq[[]byte], props map[string]string) iter.Seq[*client.Message] {
+// messages makes a message of each body, which is otherwise like the given one.
+func (f *putFlags) messages(bodies iter.Seq[[]byte], like *client.Message) iter.Seq[*client.Message] {
 	return func(yield func(*client.Message) bool) {
 		for body := range bodies {
-			m := &client.Message{Topic: f.topic, Body: body, Tag: f.tag, Keys: f.keys, Properties: props}
+			m := &client.Message{
+				Topic: f.topic, Body: body, Tag: f.tag, Keys: f.keys, Properties: like.GetProperties(), QueueId: like.QueueId,
+			}
 			if f.queue >= 0 {
 				m.QueueId = &f.queue
 			}

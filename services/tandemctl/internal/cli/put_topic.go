@@ -2,49 +2,111 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"time"
+	"unicode/utf8"
 
+	"github.com/spf13/cobra"
+
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/tandemctl/internal/operation"
 )
 
-// lookTime bounds a look at the topic of a send. The send works also while no config sync node leads.
+// lookTime bounds a look at the topic of a plain send. The send works also while no config sync node leads.
 const lookTime = 300 * time.Millisecond
 
-// lookAtTopic returns the entry of a topic in a broker group, or nil. known is false if the table could not be read.
-func (a *app) lookAtTopic(ctx context.Context, n admin.Nodes, name string) (topic *config.Topic, known bool) {
-	ctx, cancel := context.WithTimeout(ctx, lookTime)
+// lookAtTopic returns the entry of a topic in a broker group, or nil if the table has none.
+func (a *app) lookAtTopic(ctx context.Context, n admin.Nodes, name string, wait time.Duration) (*config.Topic, error) {
+	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	o := a.clusterOptions()
 	o.Broker, o.OnRetry = "", nil
 	c, err := admin.OpenAt(ctx, admin.Layout{Brokers: []admin.Nodes{n}}, o)
 	if err != nil {
-		return nil, false
+		return nil, err
 	}
 	defer func() { _ = c.Close() }()  // nothing is lost by a failed goodbye
 	found, err := c.Topics(ctx, name) // unlike a Get, a list leaves no denial in the audit log
 	for _, t := range found {
 		if t.Value.GetName() == name {
-			return t.Value, true
+			return t.Value, nil
 		}
 	}
-	return nil, err == nil
+	return nil, err
 }
 
-// watchTopic looks at the topic before messages are sent to it. Its result, called after a message was stored, says
-// what the sender may not have meant: that the topic is new, or that it ignores the DEDUP_KEY.
-func (a *app) watchTopic(ctx context.Context, n admin.Nodes, name string, properties map[string]string) func() {
-	topic, known := a.lookAtTopic(ctx, n, name)
+// watchTopic looks at the topic before messages like m are sent to it, and gives m its kind. Its result, called after a
+// message was stored, says what the sender may not have meant: that the topic is new, or that it ignores the DEDUP_KEY.
+func (a *app) watchTopic(ctx context.Context, n admin.Nodes, m *client.Message, kind operation.Kind) (func(), error) {
+	name, isPlain, patience := m.GetTopic(), kind == operation.Kind{}, a.timeout
+	if isPlain {
+		patience = lookTime
+	}
+	topic, unknown := a.lookAtTopic(ctx, n, name, patience)
+	if unknown != nil && !isPlain {
+		return nil, fmt.Errorf("read the type of the topic %s: %w", name, unknown)
+	}
+	if err := kind.Fits(name, topic); err != nil {
+		return nil, flagError(err)
+	}
+	if err := kind.Apply(m, topic); err != nil {
+		return nil, flagError(err)
+	}
 	return func() {
-		if known && topic == nil {
-			if topic, _ = a.lookAtTopic(ctx, n, name); topic != nil {
+		if unknown == nil && topic == nil {
+			if topic, _ = a.lookAtTopic(ctx, n, name, lookTime); topic != nil {
 				sayf(a.errOut, "tandemctl: the topic %s did not exist, and this send has created it\n", name)
 			}
 		}
-		if topic != nil && properties[rocketmq.PropertyDedupKey] != "" && windowOf(topic) == 0 {
+		if topic != nil && m.GetProperties()[rocketmq.PropertyDedupKey] != "" && windowOf(topic) == 0 {
 			a.advise("DEDUP_KEY has no effect, because the topic " + name + " has no deduplication window. " +
 				"Set one with `tandemctl topic update " + name + " --dedup-window 2m`.")
 		}
+		if kind.LiteTopic != "" && len(topic.GetElsewhere()) > 0 {
+			a.advise(operation.LiteOrderAdvice)
+		}
+	}, nil
+}
+
+func (f *putFlags) registerKind(cmd *cobra.Command) {
+	fs := cmd.Flags()
+	fs.StringVar(&f.kind.Priority, "priority", "",
+		"`number` from 0 on, for a topic of the type PRIORITY; a larger one is more urgent")
+	fs.StringVar(&f.kind.LiteTopic, liteTopicFlag, "", "`name` of the lite topic, for a topic of the type LITE")
+}
+
+// checkKind refuses a priority or a lite topic that is wrong, or that the other flags contradict.
+func (f *putFlags) checkKind(cmd *cobra.Command) error {
+	given := firstGiven(cmd, "priority", liteTopicFlag)
+	switch other := firstGiven(cmd, "delay", "at", "level", "half"); {
+	case given == "":
+		return nil
+	case given != firstGiven(cmd, liteTopicFlag, "priority"):
+		return usagef("--priority and --%s exclude each other", liteTopicFlag)
+	case f.kind == operation.Kind{}:
+		return usagef("--%s is empty: give it a value, or leave it out", given)
+	case other != "":
+		return usagef("--%s and --%s exclude each other", given, other)
+	case given == "priority" && cmd.Flags().Changed("queue"):
+		return usagef("--priority chooses the queue: leave --queue out")
+	case given == liteTopicFlag && f.batch > 0:
+		return usagef("--%s and --batch exclude each other; --stream sends many messages quickly", liteTopicFlag)
 	}
+	return flagError(f.kind.Check())
+}
+
+// allProperties returns the properties of --property.
+func (f *putFlags) allProperties() (map[string]string, error) {
+	all, err := pairs("property", f.properties)
+	for name, value := range all {
+		if value == "" || !utf8.ValidString(name+"="+value) {
+			return nil, errdefs.Invalid("--property", "%.64q has no value, or is not UTF-8", name).
+				WithRemedy("give it a text, or leave it out")
+		}
+	}
+	return all, err
 }

@@ -14,11 +14,16 @@ func (a *app) skipped(topic string, queue int32, from, to int64) {
 
 // unread reports the groups that retention has overtaken, and those whose messages lie in hidden queues.
 func (a *app) unread(c *admin.Cluster, sums []admin.In[admin.LagSum]) {
+	noted := map[string]bool{} // lite groups
 	for _, sum := range sums {
 		s := sum.Value
 		if s.Removed > 0 && !a.json() {
 			sayf(a.errOut, "! retention has removed %s of %s%s before group %s read them; LAG does not count them\n",
 				human.Plural(int(s.Removed), "message"), s.Topic, in(c, sum.Broker), s.Group)
+		}
+		if s.Lite && s.Lag > 0 && !a.json() && !noted[s.Group] {
+			noted[s.Group] = true
+			sayf(a.errOut, "note: `tandemctl group describe %s` shows the most delayed lite topics of %s\n", s.Group, s.Topic)
 		}
 		if s.WaitingRetries > 0 && !a.json() {
 			sayf(a.errOut, "note: the lag of group %s%s includes %s whose retry is not due yet; "+

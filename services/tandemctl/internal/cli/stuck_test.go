@@ -30,6 +30,8 @@ func TestStuckGroups(t *testing.T) {
 		s.scene("poison", poisonMessage)
 		s.scene("idle", idleGroup)
 		s.scene("retries", waitingRetries)
+		s.scene("priorities", priorities)
+		s.scene("lite", liteTopics)
 	})
 	t.Run("details", func(t *testing.T) {
 		t.Parallel()

@@ -21,7 +21,12 @@ func (a *app) tailCommand() *cobra.Command {
 		Example: "  tandemctl tail --topic demo\n" +
 			"  tandemctl tail --topic demo --queue 0 --from first --max 100 --raw",
 		Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.tail(cmd.Context(), &f) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := f.resolve(cmd); err != nil {
+				return err
+			}
+			return a.tail(cmd.Context(), &f)
+		},
 	}
 	f.register(cmd, "next", "end after this many messages; 0: never", 0)
 	return cmd
@@ -74,7 +79,7 @@ func (t *tailer) discover(ctx context.Context) error {
 			return err // later the followers say what is wrong
 		}
 		if first && len(qs) == 0 && !t.a.json() && !t.f.raw {
-			sayf(t.a.errOut, "no messages of topic %s yet, waiting\n", t.f.topic)
+			sayf(t.a.errOut, "no messages of %s yet, waiting\n", topicWords(t.f.topic))
 		}
 		if first && len(qs) > 0 && ownPlace(t.f.from) == "next" && !t.a.json() && !t.f.raw {
 			say(t.a.errOut, "waiting for new messages (--from first shows what is there)")

@@ -23,7 +23,7 @@ func (a *app) topicCommand() *cobra.Command {
 	})
 	k := entryCommands[*config.Topic]{
 		about: topicTypes + "\n\n" + aboutWindow,
-		force: "change the queues of a FIFO topic although messages of it wait: their order can break",
+		force: "change the queues of a FIFO or LITE topic although messages of it wait: their order can break",
 		a:     a, what: "topic", of: topicsOf, flags: func() entryFlags[*config.Topic] { return &topicFlags{} },
 		header: []string{"TOPIC", "READ QUEUES", "WRITE QUEUES", "PERM", "FILTER", "ORDER", "ATTRIBUTES"},
 		row:    topicRow, changed: a.adviseOnTopic, question: func(t *config.Topic) string {
@@ -34,9 +34,11 @@ func (a *app) topicCommand() *cobra.Command {
 	}
 	cmd.AddCommand(
 		k.list("  tandemctl topic list --prefix order\n  tandemctl topic list --local --addr 10.0.0.2:10921   # as a slave has them"),
-		k.get(),
+		k.get(), a.describeTopicCommand(),
 		k.create("  tandemctl topic create orders --queues 8\n"+
 			"  tandemctl topic create payments --type FIFO\n"+
+			"  tandemctl topic create jobs --type PRIORITY --queues 3\n"+
+			"  tandemctl topic create chat --type LITE --lite-expiry 2h\n"+
 			"  tandemctl topic create invoices --dedup-window 2m\n"+
 			"  tandemctl topic create archive --perm r"),
 		k.update("  tandemctl topic update orders --queues 16\n"+
@@ -48,13 +50,14 @@ func (a *app) topicCommand() *cobra.Command {
 }
 
 const topicTypes = `For RocketMQ's clients, a topic has one message type: NORMAL (the default), FIFO, DELAY,
-TRANSACTION, or MIXED for all of them. For ordered messages give --type FIFO, which sets the
-attribute message.type. The numbers of queues apply to each broker group. The queues of a FIFO topic
-can change only while none of its messages waits, unless --force is given.`
+TRANSACTION, MIXED for these four, PRIORITY or LITE. For ordered messages give --type FIFO, which sets
+the attribute message.type. A PRIORITY topic has as many priorities as queues. A LITE topic is the
+parent of lite topics. The numbers of queues apply to each broker group. The queues of a FIFO or LITE
+topic can change only while none of its messages waits, unless --force is given.`
 
 const typeFlag, typeAttribute = "type", "message.type"
 
-var messageTypes = []string{"NORMAL", "FIFO", "DELAY", "TRANSACTION", "MIXED"}
+var messageTypes = []string{"NORMAL", "FIFO", "DELAY", "TRANSACTION", "PRIORITY", "LITE", "MIXED"}
 
 // addType adds the attribute that --type stands for.
 func (f *topicFlags) addType(attributes map[string]string) error {
@@ -80,12 +83,12 @@ func topicRow(t *config.Topic) []string {
 
 // topicFlags are the fields of a topic.
 type topicFlags struct {
-	queues, read, write int32
-	perm, filter        string
-	sysFlag             int32
-	order               bool
-	attributes          []string
-	window, kind        string
+	queues, read, write  int32
+	perm, filter         string
+	sysFlag              int32
+	order                bool
+	attributes           []string
+	window, kind, expiry string
 }
 
 func (f *topicFlags) register(cmd *cobra.Command) {
@@ -101,6 +104,8 @@ func (f *topicFlags) register(cmd *cobra.Command) {
 	fs.StringVar(&f.window, windowFlag, "",
 		"drop duplicates that are sent within this `time`, 1s to 1h; 0 turns deduplication off")
 	fs.StringVar(&f.kind, typeFlag, "", "`type` of the topic's messages: "+strings.Join(messageTypes, ", "))
+	fs.StringVar(&f.expiry, expiryFlag, "",
+		"delete a lite topic that is read to its end, after this `time` without messages: 15m to 30d, or never")
 	offer(cmd, typeFlag, messageTypes...)
 	offer(cmd, "perm", "rw", "r", "w", "-")
 	offer(cmd, "filter-type", "SINGLE_TAG", "MULTI_TAG")
@@ -156,7 +161,7 @@ func (f *topicFlags) entry(cmd *cobra.Command, name string) (t *config.Topic, fi
 		t.Order = f.order
 		fields = append(fields, "order")
 	}
-	if given("attribute") || given(windowFlag) || given(typeFlag) {
+	if given("attribute") || given(windowFlag) || given(typeFlag) || given(expiryFlag) {
 		if t.Attributes, err = f.allAttributes(cmd); err != nil {
 			return nil, nil, err
 		}

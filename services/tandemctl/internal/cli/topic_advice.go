@@ -33,6 +33,9 @@ func (a *app) adviseOnTopic(cmd *cobra.Command, c *admin.Cluster, changes []admi
 	if kind := t.GetAttributes()["message.type"]; cmd.Flags().Changed("attribute") && kind != "" && kind != "NORMAL" {
 		a.advise("message.type=" + kind + " holds for clients of the proxy; other sends are not refused for it")
 	}
+	if cmd.Flags().Changed(expiryFlag) && rocketmq.TopicType(t.GetAttributes()) != rocketmq.TypeLite {
+		a.advise("--" + expiryFlag + " has no effect, because the topic's type is not LITE")
+	}
 	if read := t.GetReadQueues(); changesQueues(cmd) && t.GetWriteQueues() > read && t.GetPerm()&operation.PermWrite != 0 {
 		a.advise(fmt.Sprintf("the topic has more queues for writers than for readers: a send that names queue %d or a "+
 			"higher one is stored and not read. Other messages go to the %s that are read",

@@ -20,11 +20,14 @@ const windowFlag = "dedup-window"
 const aboutWindow = `With --dedup-window, a broker group drops a duplicate that is sent within that time. The flag sets
 the attribute dedup.window. Like --type, it keeps the other attributes unless --attribute is given.`
 
-// allAttributes returns the attributes of --attribute, --type and --dedup-window.
+// allAttributes returns the attributes of --attribute, --type, --lite-expiry and --dedup-window.
 func (f *topicFlags) allAttributes(cmd *cobra.Command) (map[string]string, error) {
 	all, err := pairs("attribute", f.attributes)
 	if err == nil && cmd.Flags().Changed(typeFlag) {
 		err = f.addType(all)
+	}
+	if err == nil && cmd.Flags().Changed(expiryFlag) {
+		err = f.addExpiry(cmd, all)
 	}
 	if err != nil || !cmd.Flags().Changed(windowFlag) {
 		return all, err
@@ -49,7 +52,7 @@ func (f *topicFlags) allAttributes(cmd *cobra.Command) (map[string]string, error
 // onlyAttribute names the attributes that an update changes; empty: it replaces all, or none.
 func onlyAttribute(cmd *cobra.Command) string {
 	var names []string
-	for flag, attribute := range map[string]string{windowFlag: rocketmq.AttributeDedupWindow, typeFlag: typeAttribute} {
+	for flag, attribute := range attributeOfFlag {
 		if cmd.Flags().Changed(flag) && !cmd.Flags().Changed("attribute") {
 			names = append(names, attribute)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/operation"
 )
 
@@ -102,7 +103,7 @@ func parseTime(field, text string, now time.Time) (time.Time, error) {
 
 // searchBody is the page of a search.
 type searchBody struct {
-	ID, Topic, Key, Tags, Since, Until string
+	ID, Topic, LiteTopic, Key, Tags, Since, Until string
 
 	Searched, OldestFirst bool
 	Notices               []notice
@@ -114,7 +115,7 @@ func searchPage(r *http.Request, v *view) (page, error) {
 	field := func(name string) string { return strings.TrimSpace(r.FormValue(name)) }
 	body := &searchBody{
 		ID: field("id"), Topic: field("topic"), Key: field("key"), Tags: field("tags"),
-		Since: field("since"), Until: field("until"),
+		Since: field("since"), Until: field("until"), LiteTopic: field("lite_topic"),
 	}
 	if body.ID+body.Topic+body.Key != "" {
 		body.Notices = notices(body.search(r, v)) // the form stays, to be corrected
@@ -135,6 +136,15 @@ func (b *searchBody) search(r *http.Request, v *view) error {
 	}
 	s := admin.Search{
 		Topic: b.Topic, ID: b.ID, Key: b.Key, Tags: b.Tags, Since: since, Until: until, Max: from.skip + messagesShown,
+	}
+	if b.LiteTopic != "" {
+		if err := operation.CheckLiteTopic(b.LiteTopic); err != nil {
+			return err
+		}
+		if b.Key+b.ID != "" {
+			return errdefs.Invalid("lite_topic", "does not go with a key or an id").WithRemedy("leave one of them empty")
+		}
+		s.Topic = rocketmq.LiteQueue(b.Topic, b.LiteTopic)
 	}
 	if b.OldestFirst = s.OldestFirst(); b.OldestFirst {
 		s.Since = cmp.Or(from.at, since)

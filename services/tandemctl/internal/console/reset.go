@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/operation"
 )
 
@@ -32,6 +33,10 @@ func resetAction() *action {
 				Name: "queue", Label: "Queue", remote: []string{"queue_id"},
 				Hint: "Leave it empty for all queues, or name one, such as `broker-a/3`.",
 			},
+			{
+				Name: operation.FieldLiteTopic, Label: "Lite topic",
+				Hint: "For a lite group: leave it empty for all lite topics of the topic, or name one.",
+			},
 		},
 	}
 }
@@ -49,6 +54,13 @@ func resetOf(c *admin.Cluster, f form, now time.Time) (*reset, error) {
 		return nil, err
 	}
 	r, at := &reset{req: &config.ResetRequest{Group: f.get("group"), Topic: f.get("topic")}}, f.get("at")
+	lite := f.get(operation.FieldLiteTopic)
+	if lite != "" {
+		if err := operation.CheckLiteTopic(lite); err != nil {
+			return nil, err
+		}
+		r.req.Topic = rocketmq.LiteQueue(f.get("topic"), lite)
+	}
 	switch to {
 	case "time":
 		t, err := parseTime("at", at, now)
@@ -61,7 +73,7 @@ func resetOf(c *admin.Cluster, f form, now time.Time) (*reset, error) {
 		if _, err := strconv.ParseInt(at, 10, 64); err != nil || !operation.ResetTo(r.req, at) {
 			return nil, errdefs.Invalid("at", "%.64q is no offset", at).WithRemedy("write a whole number from 0 on")
 		}
-		if f.get("queue") == "" {
+		if f.get("queue")+lite == "" {
 			return nil, errdefs.Invalid("queue", "is empty").WithRemedy("name the queue that has this offset")
 		}
 		r.target = "offset " + at
@@ -115,7 +127,14 @@ func planReset(ctx context.Context, c *admin.Cluster, f form) (*plan, error) {
 		return nil, err
 	}
 	preview, err := r.run(ctx, c, true)
-	if errdefs.ClassOf(err) == errdefs.NotFound {
+	place, lite := f.get("topic"), f.get(operation.FieldLiteTopic)
+	if lite != "" {
+		place = "the lite topic " + lite + " of " + place
+	}
+	if errdefs.ClassOf(err) == errdefs.NotFound && lite != "" {
+		return nil, errdefs.Invalid(operation.FieldLiteTopic, "%.64q has had no message, or has expired", lite).
+			WithRemedy("check its name and the topic")
+	} else if errdefs.ClassOf(err) == errdefs.NotFound {
 		return nil, errdefs.Invalid("topic", "%.64q has no such queues yet", r.req.GetTopic()).
 			WithRemedy("check the name and the queue; a queue appears with its first message")
 	} else if err != nil {
@@ -123,7 +142,7 @@ func planReset(ctx context.Context, c *admin.Cluster, f form) (*plan, error) {
 	}
 	group, e := r.req.GetGroup(), effectOf(preview)
 	p := &plan{
-		Question: fmt.Sprintf("Reset the offsets of %s in %s to %s?", group, r.req.GetTopic(), r.target),
+		Question: fmt.Sprintf("Reset the offsets of %s in %s to %s?", group, place, r.target),
 		About:    "These figures change while producers and consumers run. Consumers continue at the new offsets.",
 		Button:   "Reset offsets", Table: e.table, Notices: e.notices(),
 	}
@@ -164,6 +183,9 @@ func effectOf(resets []admin.In[admin.OffsetReset]) effect {
 		for _, o := range in.Value.Offsets {
 			from, to := o.GetOldOffset(), o.GetNewOffset()
 			row := []string{fmt.Sprintf("%s/%d", in.Broker, o.GetQueueId()), count(from), count(to), "none"}
+			if o.GetQueueId() < 0 {
+				row[0] = in.Broker + ", all lite topics"
+			}
 			e.queues++
 			switch {
 			case from < 0:

@@ -174,6 +174,8 @@ func (t *tables) sum(last *tables, now time.Time) {
 		for _, row := range rows {
 			if s := groups.in(broker, row.GetName()); row.ConsumeEnable != nil && !row.GetConsumeEnable() {
 				s.Kind = "disabled"
+			} else if isLiteGroup(row) && s.Kind != "disabled" {
+				s.Kind = "lite"
 			} else if row.GetConsumeMessageOrderly() && s.Kind == "" {
 				s.Kind = "fifo"
 			}

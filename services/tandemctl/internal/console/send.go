@@ -31,6 +31,8 @@ func sendAction() *action {
 				remote: []string{"message.properties"},
 			},
 			{Name: "delay", Label: "Delay", Hint: "Leave it empty to deliver at once, or write a time such as `30s` or `2d`."},
+			{Name: operation.FieldPriority, Label: "Priority", Hint: "For a topic of the type PRIORITY: a number from `0` on."},
+			{Name: operation.FieldLiteTopic, Label: "Lite topic", Hint: "For a topic of the type LITE: the lite topic's name."},
 			{Name: "broker", Label: "Broker group", Hint: "Leave it empty for the first one that takes sends to the topic."},
 		},
 	}
@@ -109,18 +111,28 @@ func planSend(ctx context.Context, c *admin.Cluster, f form) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	kind := operation.Kind{Priority: f.get(operation.FieldPriority), LiteTopic: f.get(operation.FieldLiteTopic)}
+	if delay > 0 && kind != (operation.Kind{}) {
+		return nil, errdefs.Invalid("delay", "does not go with a priority or a lite topic").WithRemedy("leave it empty")
+	}
+	if err := cmp.Or(kind.Check(), kind.Fits(m.GetTopic(), to.Value)); err != nil {
+		return nil, err
+	}
 	p := &plan{
 		Question: fmt.Sprintf("Send this message to %s on %s?", m.GetTopic(), to.Broker), Button: "Send",
 		About:   "Every consumer group of the topic gets it like any other message. This cannot be undone.",
 		Notices: sendNotices(m, to.Value),
 	}
-	for _, name := range []string{"body", "tag", "keys", "delay"} {
+	for _, name := range []string{"body", "tag", "keys", "delay", operation.FieldPriority, operation.FieldLiteTopic} {
 		if one := f.field(name); one.Value != "" {
 			p.Table.Rows = append(p.Table.Rows, []string{one.Label, one.Value})
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.GetProperties())) {
 		p.Table.Rows = append(p.Table.Rows, []string{"Property", name + "=" + m.GetProperties()[name]})
+	}
+	if err := kind.Apply(m, to.Value); err != nil {
+		return nil, err
 	}
 	if delay > 0 {
 		m = client.WithDelay(m, delay)
@@ -136,7 +148,11 @@ func sendNotices(m *client.Message, t *config.Topic) (all []notice) {
 		all = append(all, notice{Tone: toneWarn, Reason: "The topic has no deduplication window, so `" +
 			rocketmq.PropertyDedupKey + "` has no effect."})
 	}
-	if config.Ordered(t) {
+	if rocketmq.TopicType(t.GetAttributes()) == rocketmq.TypeLite {
+		if len(t.GetElsewhere()) > 0 {
+			all = append(all, notice{Tone: toneWarn, Reason: operation.LiteOrderAdvice})
+		}
+	} else if config.Ordered(t) {
 		all = append(all, notice{Tone: toneWarn, Reason: "The topic is ordered. This message goes to any of its " +
 			"queues, and later messages of that queue can wait for it."})
 	}

@@ -16,10 +16,12 @@ import (
 type setting[E admin.Entry] struct {
 	field // its Value is the default for a new entry
 
-	// column is the setting's field in an update. Of the field attributes, only the named attribute is changed.
+	// column is the setting's field in an update. Of the field attributes, only the named attributes are changed.
 	column, attribute string
 	get               func(E) string
 	set               func(E, form) error
+	// matters reports whether the setting is worth a row for an entry; nil: it always is.
+	matters func(E) bool
 }
 
 // settings is all that the console shows and changes of topics, or of consumer groups.
@@ -39,6 +41,8 @@ type settings[E admin.Entry] struct {
 // differs is the value of a setting in which the broker groups do not agree.
 const differs = "differs by broker group"
 
+func (s setting[E]) shownFor(e E) bool { return s.matters == nil || s.matters(e) }
+
 // value returns a setting as the broker groups have it.
 func (s setting[E]) value(found []admin.In[E]) string {
 	if slices.ContainsFunc(found, func(in admin.In[E]) bool { return s.get(in.Value) != s.get(found[0].Value) }) {
@@ -53,6 +57,9 @@ func (k settings[E]) show(found []admin.In[E]) (t table) {
 		return t
 	}
 	for _, s := range k.all {
+		if !slices.ContainsFunc(found, func(in admin.In[E]) bool { return s.shownFor(in.Value) }) {
+			continue
+		}
 		text := s.text(s.value(found))
 		if text == differs {
 			var each []string
@@ -132,7 +139,9 @@ func (k settings[E]) planCreate(ctx context.Context, c *admin.Cluster, f form) (
 	p := &plan{Question: fmt.Sprintf("Create the %s %s?", k.noun, name), Button: "Create", Notices: k.warn(f)}
 	for _, s := range k.all {
 		errs = append(errs, s.set(e, f))
-		p.Table.Rows = append(p.Table.Rows, []string{s.Label, f.field(s.Name).Shown()})
+		if s.shownFor(e) {
+			p.Table.Rows = append(p.Table.Rows, []string{s.Label, f.field(s.Name).Shown()})
+		}
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, err

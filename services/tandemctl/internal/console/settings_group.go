@@ -30,6 +30,9 @@ func groupSettings() settings[*config.Group] {
 			numberSetting(field{Name: "consume_timeout_minutes", Label: "Timeout in minutes", Value: "15"},
 				1, math.MaxInt32, func(g *config.Group) **int32 { return &g.ConsumeTimeoutMinutes }),
 			startSetting(),
+			factorSetting(),
+			parentSetting(),
+			modelSetting(),
 		},
 	}
 }
@@ -87,9 +90,17 @@ func startSetting() setting[*config.Group] {
 	}
 }
 
-func warnOfGroup(f form) []notice {
-	if f.changed("consume_enable") && f.get("consume_enable") == "no" {
-		return []notice{{Reason: "Its members will get no messages, and its lag will grow.", Tone: toneWarn}}
+func warnOfGroup(f form) (all []notice) {
+	warn := func(when bool, text string) {
+		if when {
+			all = append(all, notice{Reason: text, Tone: toneWarn})
+		}
 	}
-	return nil
+	warn(f.changed("consume_enable") && f.get("consume_enable") == "no",
+		"Its members will get no messages, and its lag will grow.")
+	warn(f.changed("parent") && f.field("name").Fixed,
+		"Its present consumers will be refused, because they do not fit the new parent topic.")
+	warn(f.changed("parent") && f.get("parent") != "" && f.get("consume_message_orderly") == "no",
+		"Push consumers keep the order of a lite topic only if the consumer group consumes in order.")
+	return all
 }

@@ -34,6 +34,7 @@ func topicSettings() settings[*config.Topic] {
 				"queues that you remove are read to their end.", func(t *config.Topic) *int32 { return &t.ReadQueues }),
 			permSetting(),
 			windowSetting(),
+			expirySetting(),
 		},
 	}
 }
@@ -41,8 +42,10 @@ func topicSettings() settings[*config.Topic] {
 func typeSetting() setting[*config.Topic] {
 	return setting[*config.Topic]{
 		field: field{Name: "type", Label: "Type", Value: "NORMAL", Options: []option{
-			{"NORMAL", "NORMAL"}, {"FIFO", "FIFO"}, {"DELAY", "DELAY"}, {"TRANSACTION", "TRANSACTION"}, {"MIXED", "MIXED"},
-		}, Hint: "RocketMQ's gRPC clients can send only messages of this type. MIXED takes all types."},
+			{"NORMAL", "NORMAL"}, {"FIFO", "FIFO"}, {"DELAY", "DELAY"}, {"TRANSACTION", "TRANSACTION"},
+			{"PRIORITY", "PRIORITY"}, {"LITE", "LITE"}, {"MIXED", "MIXED"},
+		}, Hint: "RocketMQ's gRPC clients can send only messages of this type. MIXED takes the first four types. " +
+			"A PRIORITY topic has as many priorities as queues."},
 		column: "attributes", attribute: attributeType,
 		get: func(t *config.Topic) string {
 			return cmp.Or(strings.ToUpper(t.GetAttributes()[attributeType]), "NORMAL")
@@ -126,7 +129,9 @@ func warnOfTopic(f form) (all []notice) {
 		before, err := strconv.Atoi(f.field("read_queues").Was)
 		warn(readErr == nil && (int(read) < before || err != nil),
 			"Unread messages in the queues that you remove are hidden from consumers until you add those queues again.")
-		warn(f.changed("type") && f.get("type") != "MIXED", "gRPC clients can no longer send messages of other types.")
+		was := f.field("type").Was
+		warn(f.changed("type") && (f.get("type") != "MIXED" || was == rocketmq.TypePriority || was == rocketmq.TypeLite),
+			"gRPC clients can no longer send messages of other types.")
 	}
 	return all
 }

@@ -2,14 +2,18 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
 // row is a subject in a list.
@@ -95,6 +99,20 @@ type topicBody struct {
 	Pages    listing
 	Settings table
 	Marks    *marks
+
+	Lite       []liteTable // of the lite groups with the largest lag
+	LiteTopics int64
+}
+
+// shownLiteGroups bounds the lite groups whose most delayed lite topics the page of their parent topic shows.
+const shownLiteGroups = 3
+
+// liteTable is the most delayed lite topics of a lite group at a time.
+type liteTable struct {
+	*admin.LiteLag
+
+	Group string
+	At    time.Time
 }
 
 func topicPage(r *http.Request, v *view) (page, error) {
@@ -114,6 +132,7 @@ func topicPage(r *http.Request, v *view) (page, error) {
 	k := topicSettings()
 	body.Settings = k.show(k.sampled(t.topicRows, s))
 	groups := subjects{}
+	var lags []admin.In[*config.Lag]
 	for _, broker := range s.Brokers {
 		for _, q := range t.queueRows.rows[broker] {
 			if q.GetTopic() == s.Name {
@@ -123,6 +142,7 @@ func topicPage(r *http.Request, v *view) (page, error) {
 		for _, l := range t.lagRows.rows[broker] {
 			if l.GetTopic() == s.Name {
 				groups.in(broker, l.GetGroup()).Lag += max(0, l.GetLag())
+				lags = append(lags, admin.In[*config.Lag]{Broker: broker, Value: l})
 			}
 		}
 	}
@@ -131,7 +151,28 @@ func topicPage(r *http.Request, v *view) (page, error) {
 		return cmp.Or(cmp.Compare(b.Lag, a.Lag), cmp.Compare(a.Name, b.Name))
 	})
 	body.Groups, body.Others = first(body.Groups)
+	lite := admin.SumLiteLag(lags, t.lagRows.asked)
+	for _, g := range body.Groups {
+		if lite[g.Name] != nil && len(body.Lite) < shownLiteGroups {
+			body.Lite = append(body.Lite, liteTable{lite[g.Name], g.Name, t.lagRows.asked})
+		}
+	}
+	if strings.EqualFold(s.Kind, rocketmq.TypeLite) {
+		body.LiteTopics = v.countLiteTopics(r.Context(), s.Name)
+	}
 	return page{Template: "topic", Title: s.Name, Every: listRefresh, Body: body}, nil
+}
+
+// countLiteTopics counts in the broker groups that answer soon. The page's notices name the others.
+func (v *view) countLiteTopics(ctx context.Context, parent string) int64 {
+	c, err := v.reached()
+	if err != nil {
+		return 0
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	n, _ := c.CountLiteTopics(ctx, parent)
+	return n
 }
 
 // first returns as many rows as a page has, and the number of the others.
@@ -149,7 +190,8 @@ type groupBody struct {
 	Others   int64 // members that are not listed
 	Pages    listing
 	Settings table
-	Topic    string // the only topic of applications that it reads; else empty
+	Topic    string     // the only topic of applications that it reads; else empty
+	Delayed  *liteTable // nil unless it is a lite group
 }
 
 func onlyTopic(queues []admin.GroupQueue) (topic string) {
@@ -187,6 +229,9 @@ func groupPage(r *http.Request, v *view) (page, error) {
 	body.Charts = []plot{chart("Consumed", "/s", t.times, s.rates, toneOK), chart("Lag", "", t.times, s.lags, toneWarn)}
 	k := groupSettings()
 	body.Settings, body.Topic = k.show(k.sampled(t.groupRows, s)), onlyTopic(d.Queues)
+	if d.Lite != nil {
+		body.Topic, body.Delayed = d.Lite.Parent, &liteTable{d.Lite, d.Group, d.At}
+	}
 	// On a page of many queues, those that wait are not to be missed.
 	slices.SortStableFunc(d.Queues, func(a, b admin.GroupQueue) int { return cmp.Compare(min(b.Lag, 1), min(a.Lag, 1)) })
 	d.Queues, body.Pages = pageOf(r.URL, d.Queues)

@@ -92,10 +92,11 @@ func (v *topicAdvisor) adviseOrder(ctx context.Context, c *config.Client, t *con
 type backlog struct {
 	ends    map[int32]int64            // by queue; empty without a storage
 	offsets map[string]map[int32]int64 // by group and queue
+	lite    map[string]int64           // the lag of lite groups, which read no queue of the topic
 }
 
 func backlogOf(ctx context.Context, c *config.Client, topic string) backlog {
-	b := backlog{ends: map[int32]int64{}, offsets: map[string]map[int32]int64{}}
+	b := backlog{ends: map[int32]int64{}, offsets: map[string]map[int32]int64{}, lite: map[string]int64{}}
 	// The ends of all queues that the storage has are what a group without offsets would be reset to.
 	ends, _ := c.Offsets().Reset(ctx, &config.ResetRequest{
 		Group: "tandemctl", Topic: topic, To: &configsyncv1.ResetRequest_Latest{Latest: true}, DryRun: true,
@@ -105,6 +106,10 @@ func backlogOf(ctx context.Context, c *config.Client, topic string) backlog {
 	}
 	err := c.Offsets().Lag(ctx, "", topic, func(l *config.Lag) error {
 		if l.GetTopic() != topic { // it was asked for as a prefix
+			return nil
+		}
+		if l.GetLite() != nil {
+			b.offsets[l.GetGroup()], b.lite[l.GetGroup()] = b.ends, max(l.GetLag(), 0)
 			return nil
 		}
 		if b.offsets[l.GetGroup()] == nil {
@@ -131,6 +136,9 @@ func (b backlog) waitsIn(queue int32) bool {
 
 // unread counts the messages after a group's offsets, in the queues from first on.
 func (b backlog) unread(group string, first int32) (n int64) {
+	if first == 0 {
+		n = b.lite[group]
+	}
 	for queue, end := range b.ends {
 		if queue >= first {
 			n += max(end-max(b.offsets[group][queue], 0), 0)

@@ -1,0 +1,82 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
+)
+
+func TestWrongFlagsForLiteTopicsAndPrioritiesAreNamed(t *testing.T) {
+	for line, want := range map[string]string{
+		"put -t t --priority -1 x":                                     `--priority: cannot be "-1"`,
+		"put -t t --priority= x":                                       "--priority is empty",
+		"put -t t --priority 1 --delay 1s x":                           "--priority and --delay exclude each other",
+		"put -t t --priority 1 --queue 0 x":                            "leave --queue out",
+		"put -t t --priority 1 --lite-topic a x":                       "--priority and --lite-topic exclude each other",
+		"put -t t --lite-topic a.b x":                                  `--lite-topic: cannot be "a.b"`,
+		"put -t t --lite-topic a --batch 2 x":                          "--lite-topic and --batch exclude each other",
+		"get --lite-topic a":                                           "--lite-topic needs --topic",
+		"get -t t --lite-topic a --key k":                              "--key does not go with --lite-topic",
+		"tail -t t --lite-topic=":                                      `--lite-topic: cannot be ""`,
+		"offset reset -g g -t t --lite-topic a --queue 1 --to first":   "--queue does not go with --lite-topic",
+		"topic create t --lite-expiry 1h":                              "--lite-expiry needs --type LITE",
+		"topic create t --type LITE --lite-expiry 60":                  "from `15m` to `30d`",
+		"group create g --lite-exclusive":                              "--lite-exclusive needs --lite-parent",
+		"group create g --lite-parent t --lite-quota 0":                "--lite-quota 0 is neither",
+		"group create g --lite-parent t --attribute lite.bind.topic=u": "--lite-parent contradicts --attribute",
+		"group update g --lite-exclusive --lite-wildcard":              "exclude each other",
+		"group update g --priority-factor 101":                         "--priority-factor 101 is not within 0 and 100",
+	} {
+		if r := ctl(t, "127.0.0.1:1", "", strings.Fields(line)...); r.code != exitUsage || !hasAll(r, []string{want}) {
+			t.Errorf("%s: exit code %d, %s; want a usage error with %q", line, r.code, r.err, want)
+		}
+	}
+}
+
+// priorities is a scene of TestStuckGroups.
+func priorities(s *stage) {
+	s.run("topic create jobs --type priority --queues 3", exitOK, "message.type=PRIORITY")
+	s.run("put --broker broker-a -t jobs --priority 7 urgent", exitOK)
+	s.run("put --broker broker-a -t jobs x", exitUsage, "--priority: is missing")
+	s.run("put --broker broker-a -t jobs --lite-topic a x", exitUsage, "jobs has the type PRIORITY")
+	s.soon("get -t jobs --queue 2", "PRIORITY BODY", "7 urgent")
+	s.run("topic describe jobs", exitOK, "1 message stored, priorities from 0 to 2")
+}
+
+// liteTopics is a scene of TestStuckGroups.
+func liteTopics(s *stage) {
+	s.run("topic create chat --type LITE --lite-expiry 2h", exitOK, "lite.topic.expiration=120")
+	s.run("group create rooms --lite-parent chat --orderly", exitOK, "lite.bind.topic=chat")
+	s.run("group create audit --lite-parent chat", exitOK, "--orderly")
+	s.run("group update audit --lite-wildcard", exitOK, "lite.bind.topic=chat", "lite.sub.wildcard=true")
+	s.run("put --broker broker-a -t chat --lite-topic old --count 2 --number x", exitOK)
+	s.run("put --broker broker-b -t chat --lite-topic big --count 3 y", exitOK)
+	s.soon("topic describe chat", "2 lite topics (expiry: 2h)", "audit 5 2 read, 2 with lag", "rooms 0 0 read")
+	s.run("get -t chat --lite-topic old --from 1", exitOK, "LITE TOPIC BODY", "old x 2")
+	s.run("get -t chat --lite-topic none", exitFailed, "there is no lite topic none of chat")
+	s.run("group describe rooms", exitOK, "no lag", "does not count 5 messages in 2 lite topics")
+	s.metric(1, "lag_messages", "audit", "3")
+	if text := s.metrics(1) + s.run("queues", exitOK).out + s.run("offset lag", exitOK).out; strings.Contains(text, "LMQ") {
+		s.t.Errorf("a light queue is listed as a topic: %s", text)
+	}
+
+	_, err := s.cos[0].SyncLite(s.t.Context(),
+		&configsyncv1.SyncLiteRequest{Group: "rooms", Topic: "chat", ClientId: "worker-1", Add: []string{"old"}, Asked: true})
+	s.must(err)
+	s.run("group describe rooms", exitOK, "a lag of 2 messages", "1 read, 1 with lag, 1 without a subscriber")
+	held := s.take(0, 1, coordinator.Request{Group: "rooms", Topic: "chat", Lite: true})
+	s.run("group describe rooms", exitOK, "broker-a old 2", "in flight 1 worker-1")
+	s.must(s.cos[0].Ack(s.t.Context(), "rooms", "chat", held[0].Handle)[0])
+	s.soon("offset list -g rooms -t chat --lite-topic old", "chat rooms old 1 0 2 1")
+
+	s.run("offset reset -g rooms -t chat --to 1 --broker broker-a --yes", exitFailed, "--lite-topic NAME")
+	s.run("offset reset -g other -t chat --lite-topic old --to first --yes", exitFailed, "not bound")
+	s.run("offset reset -g rooms -t chat --lite-topic old --to first --yes", exitOK, "old 1 0 -1")
+	s.run("offset reset -g audit -t chat --to next --yes", exitOK, "broker-a lite 0 2 +2", "broker-b lite 0 3 +3")
+	s.run("group describe audit", exitOK, "no lag")
+	s.run("offset reset -g audit -t chat --time 1h --yes", exitOK, "lite 3 0 -3")
+	s.run("offset lag -g audit", exitOK, "broker-b chat audit 1 3 3")
+	s.run("topic update chat --queues 2", exitFailed, "5 for audit")
+}
