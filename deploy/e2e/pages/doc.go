@@ -1,5 +1,5 @@
-// Package pages has only tests. They run the commands of README.md and of the getting-started pages with the real
-// programs, as a reader of an unpacked archive would: in an empty folder, and without Go.
+// Package pages has only tests. They run the commands of README.md, of the getting-started pages and of two guides with
+// the real programs, as a reader of an unpacked archive would: in an empty folder, and without Go.
 //
 // One bash runs the ```sh blocks of a page in order, and stops at the first command that fails. It leaves out a block
 // that follows the line `<!-- not run: reason -->`. A ```text block after a ```sh block, before the next heading, shows

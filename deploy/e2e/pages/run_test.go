@@ -65,7 +65,10 @@ func TestCommandsOfThePages(t *testing.T) {
 	if err != nil || len(pages) == 0 {
 		t.Fatalf("there are no getting-started pages: %v", err)
 	}
-	for _, page := range append(pages, filepath.Join(root, "README.md")) {
+	for _, name := range []string{"README.md", "deploy/docs/guides/priority.md", "deploy/docs/guides/lite-topics.md"} {
+		pages = append(pages, filepath.Join(root, name))
+	}
+	for _, page := range pages {
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			text, err := os.ReadFile(page)
 			must(t, err)
