@@ -86,7 +86,9 @@ func (r *request) liteGroups(ctx context.Context, b *broker) (map[string][]strin
 }
 
 // listQueues asks for one page of the broker group's queues.
-func (b *broker) listQueues(ctx context.Context, req *storagev1.ListQueuesRequest) (*storagev1.ListQueuesResponse, error) {
+func (b *broker) listQueues(
+	ctx context.Context, req *storagev1.ListQueuesRequest,
+) (*storagev1.ListQueuesResponse, error) {
 	return read(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.ListQueuesResponse, error) {
 		return m.ListQueues(ctx, req)
 	})
@@ -218,7 +220,8 @@ func (s *Server) liteClientInfo(ctx context.Context, r *request) (answer, error)
 		"parentTopic": parent, "group": group, "clientId": id, "liteTopicCount": -1, "lastAccessTime": -1,
 		"lastConsumeTime": -1,
 	}
-	if i := slices.IndexFunc(d.GetMembers(), func(m *configsyncv1.GroupMember) bool { return m.GetClientId() == id }); i >= 0 {
+	isMeant := func(m *configsyncv1.GroupMember) bool { return m.GetClientId() == id }
+	if i := slices.IndexFunc(d.GetMembers(), isMeant); i >= 0 {
 		m := d.GetMembers()[i]
 		info["liteTopicCount"] = m.GetLiteTopicCount()
 		info["liteTopicSet"] = m.GetLiteTopics()[:min(int64(len(m.GetLiteTopics())), most)]

@@ -58,8 +58,9 @@ func liteTopics(s *stage) {
 	s.run("get -t chat --lite-topic none", exitFailed, "there is no lite topic none of chat")
 	s.run("group describe rooms", exitOK, "no lag", "does not count 5 messages in 2 lite topics")
 	s.metric(1, "lag_messages", "audit", "3")
-	if text := s.metrics(1) + s.run("queues", exitOK).out + s.run("offset lag", exitOK).out; strings.Contains(text, "LMQ") {
-		s.t.Errorf("a light queue is listed as a topic: %s", text)
+	lists := s.metrics(1) + s.run("queues", exitOK).out + s.run("offset lag", exitOK).out
+	if strings.Contains(lists, "LMQ") {
+		s.t.Errorf("a light queue is listed as a topic: %s", lists)
 	}
 
 	_, err := s.cos[0].SyncLite(s.t.Context(),
@@ -72,6 +73,7 @@ func liteTopics(s *stage) {
 	s.soon("offset list -g rooms -t chat --lite-topic old", "chat rooms old 1 0 2 1")
 
 	s.run("offset reset -g rooms -t chat --to 1 --broker broker-a --yes", exitFailed, "--lite-topic NAME")
+	s.run("offset reset -g rooms -t chat --lite-topic none --to first --yes", exitFailed, "no lite topic none of chat")
 	s.run("offset reset -g other -t chat --lite-topic old --to first --yes", exitFailed, "not bound")
 	s.run("offset reset -g rooms -t chat --lite-topic old --to first --yes", exitOK, "old 1 0 -1")
 	s.run("offset reset -g audit -t chat --to next --yes", exitOK, "broker-a lite 0 2 +2", "broker-b lite 0 3 +3")

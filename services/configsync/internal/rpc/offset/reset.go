@@ -60,7 +60,7 @@ func (s *Service) Reset(ctx context.Context, req *configsyncv1.ResetRequest) (*c
 	}
 	switch {
 	case len(rs) == 0:
-		return nil, errNothing.With("group", req.GetGroup()).With("topic", req.GetTopic())
+		return nil, nothingToReset(req)
 	case req.GetDryRun():
 		return resp, nil
 	}

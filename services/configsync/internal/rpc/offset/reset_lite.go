@@ -34,6 +34,15 @@ func (s *Service) checkLiteReset(req *configsyncv1.ResetRequest) error {
 		WithRemedy("check both names: `tandemctl group get %s` shows its %s", req.GetGroup(), rocketmq.AttributeLiteParent)
 }
 
+// nothingToReset is the error for a reset in a topic, or a lite topic, that has neither queues nor offsets.
+func nothingToReset(req *configsyncv1.ResetRequest) error {
+	if parent, name, isLite := rocketmq.SplitLiteQueue(req.GetTopic()); isLite {
+		return errNothing.WithMsg("there is no lite topic %s of %s: it has had no message, or has expired", name, parent).
+			WithRemedy("check both names")
+	}
+	return errNothing.With("group", req.GetGroup()).With("topic", req.GetTopic())
+}
+
 // resetLite resets a lite group in all lite topics of its parent, also in the ones that have no subscriber yet.
 func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest) (*configsyncv1.ResetResponse, error) {
 	if _, byNumber := req.GetTo().(*configsyncv1.ResetRequest_Offset); byNumber || req.QueueId != nil {
