@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
@@ -23,6 +24,8 @@ const (
 	thoroughEvery = 8
 	// expiryPatience bounds the wait for the watch to bring an expiry.
 	expiryPatience = 10 * time.Second
+	// removalTime bounds the removal of a deleted topic's lite topics. Later rounds do the rest.
+	removalTime = 2 * time.Minute
 )
 
 // expireLite runs the rounds of the expiry while the node leads.
@@ -43,7 +46,11 @@ func (c *Coordinator) TopicDeleted(ctx context.Context, topic string) {
 	if err != nil || c.o.Expiry == nil {
 		return
 	}
-	if err := ld.expiring.Do(ctx, func() error { return c.o.Expiry.RemoveAll(ctx, ld, topic) }); err != nil {
+	// The removal goes on when its caller has gone, as the topic may be created again before the next round.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removalTime)
+	defer cancel()
+	deleted := time.Now().UnixMilli()
+	if err := ld.expiring.Do(ctx, func() error { return c.o.Expiry.RemoveAll(ctx, ld, topic, deleted) }); err != nil {
 		c.o.Log.Warn("the next round of the expiry removes the lite topics of a deleted topic",
 			slog.String("topic", topic), slog.Any("error", err))
 	}
@@ -69,13 +76,79 @@ func (ld *leader) AwaitExpiries(ctx context.Context, count int64) error {
 	return ld.expiries.WaitUntil(ctx, count, time.Now().Add(expiryPatience))
 }
 
-// followExpiries obeys the expiries that come before an answer of the watch, and reports whether it has. Until then,
-// offsets of an earlier life could hide the messages in that answer.
-func (ld *leader) followExpiries(ctx context.Context, ends storage.Ends) bool {
-	count := ends.Max(liteexpiry.Topic, 0)
-	if count <= ld.expiries.Load() || ld.o.Expiry == nil {
-		return true
+// heldBack has the news of lite topics that wait until the expiries before them are obeyed. Until then, offsets of an
+// earlier life could hide their messages.
+type heldBack struct {
+	added chan struct{} // capacity 1
+
+	mu   sync.Mutex
+	news []heldNews // the oldest first
+	busy bool       // some are taken out, and not passed on yet
+}
+
+// heldNews are the bounds of lite topics after so many expiries.
+type heldNews struct {
+	expiries int64
+	ends     storage.Ends
+}
+
+// holdBack takes the lite topics out of an answer of the watch if they have to wait. Other topics never wait.
+func (ld *leader) holdBack(ends storage.Ends) {
+	h, count := &ld.held, ends.Max(liteexpiry.Topic, 0)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !h.busy && len(h.news) == 0 && (count == 0 || ld.o.Expiry == nil || count <= ld.obeyedExpiries()) {
+		ld.expiries.Advance(count)
+		return
 	}
+	if n := len(h.news); n == 0 || h.news[n-1].expiries != count {
+		h.news = append(h.news, heldNews{count, storage.Ends{}})
+	}
+	for topic, queues := range ends {
+		if _, _, isLite := splitLite(topic); isLite {
+			h.news[len(h.news)-1].ends[topic] = queues
+			delete(ends, topic)
+		}
+	}
+	select {
+	case h.added <- struct{}{}:
+	default:
+	}
+}
+
+// holdBack has nothing to do, as a stand-in hands out no message of a lite topic.
+func (*standIn) holdBack(storage.Ends) {}
+
+// next returns the oldest news, after the news before them have been passed on.
+func (h *heldBack) next() (news heldNews, ok bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.busy = len(h.news) > 0; h.busy {
+		news, h.news = h.news[0], slices.Clone(h.news[1:])
+	}
+	return news, h.busy
+}
+
+// followExpiries obeys the expiries that the watch reports, and passes on what has waited for them.
+func (ld *leader) followExpiries(ctx context.Context) {
+	for {
+		select {
+		case <-ld.held.added:
+		case <-ctx.Done():
+			return
+		}
+		for news, ok := ld.held.next(); ok; news, ok = ld.held.next() {
+			if !ld.obeyExpiries(ctx, news.expiries) {
+				return
+			}
+			ld.arrivedLite(news.ends)
+			ld.expiries.Advance(news.expiries)
+		}
+	}
+}
+
+// obeyExpiries tries until count expiries are obeyed. It reports false if ctx ends before.
+func (ld *leader) obeyExpiries(ctx context.Context, count int64) bool {
 	obey := func(queues []string, remove func() error) error {
 		return ld.committing.Do(ctx, func() error {
 			ld.forgetLite(queues...)
@@ -84,22 +157,15 @@ func (ld *leader) followExpiries(ctx context.Context, ends storage.Ends) bool {
 	}
 	for pause, logged := retries(), false; ; logged = true {
 		err := ld.o.Expiry.Follow(ctx, count, obey)
-		if err == nil {
-			ld.expiries.Advance(count)
-			return true
-		}
-		if !pause.Wait(ctx) {
-			return false
+		if err == nil || !pause.Wait(ctx) {
+			return err == nil
 		}
 		if !logged {
-			ld.o.Log.Warn("new messages wait until the offsets of expired lite topics are removed",
+			ld.o.Log.Warn("new lite messages wait until the offsets of expired lite topics are removed",
 				slog.Any("error", err))
 		}
 	}
 }
-
-// followExpiries has nothing to do, as a stand-in hands out no message of a lite topic.
-func (*standIn) followExpiries(context.Context, storage.Ends) bool { return true }
 
 func isOfLiteTopic(x saved) bool {
 	_, name, _ := splitLite(x.topic)
@@ -112,10 +178,12 @@ func (s *session) dropExpired(ctx context.Context, st *state, taken int64) error
 	if s.o.Expiry == nil || s.obeyedExpiries() == 0 || !slices.ContainsFunc(st.subscriptions, isOfLiteTopic) {
 		return nil
 	}
-	created, err := s.o.Expiry.Storage.LiteCreated(ctx)
+	lives, err := s.o.Expiry.Storage.LiteQueues(ctx)
 	st.subscriptions = slices.DeleteFunc(st.subscriptions, func(x saved) bool {
-		at, exists := created[x.topic]
-		return isOfLiteTopic(x) && (!exists || at > taken)
+		life := lives[x.topic]
+		beyond := func(q *queue) bool { return q.Next() > life.GetMaxQueueOffset() }
+		return isOfLiteTopic(x) &&
+			(life == nil || life.GetCreatedTimestamp() > taken || slices.ContainsFunc(x.queues, beyond))
 	})
 	return err
 }

@@ -29,12 +29,14 @@ type leader struct {
 
 	expiring ctxlock.Lock    // held while lite topics are chosen for an expiry
 	expiries *watermark.Mark // how many expiries the watch has brought
+	held     heldBack
 }
 
 // lead serves until ctx ends, which it does after over is closed. An error is a failure of the disk.
 func (c *Coordinator) lead(ctx context.Context, epoch int64, over <-chan struct{}) error {
 	for pause := retries(); ; {
 		ld := &leader{c: c, marks: marks{lock: ctxlock.New()}, expiring: ctxlock.New(), expiries: watermark.New(0)}
+		ld.held.added = make(chan struct{}, 1)
 		ld.session = newSession(c, ld, epoch, over, ctx.Done())
 		err := ld.takeOver(ctx)
 		if err == nil {
@@ -100,6 +102,7 @@ func (ld *leader) serve(ctx context.Context) error {
 	children.Go(func() { ld.forwardRetries(ctx) })
 	children.Go(func() { ld.tend(ctx) })
 	children.Go(func() { ld.expireLite(ctx) })
+	children.Go(func() { ld.followExpiries(ctx) })
 	if err := ld.sweep(ctx); err != nil {
 		return err
 	}

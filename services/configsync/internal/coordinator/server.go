@@ -23,8 +23,8 @@ type server interface {
 	// lacksLog reports whether the node lacks a part of its epoch's log before this offset.
 	lacksLog(end int64) bool
 
-	// followExpiries comes before each answer of the watch is used. It reports false if the session has ended.
-	followExpiries(ctx context.Context, ends storage.Ends) bool
+	// holdBack takes out of an answer of the watch what has to wait for an expiry of lite topics.
+	holdBack(ends storage.Ends)
 
 	// commit commits offsets. With wait, they are saved when it returns.
 	commit(ctx context.Context, cs []table.Commit, wait bool) error

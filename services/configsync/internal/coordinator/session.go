@@ -248,9 +248,7 @@ func (s *session) watch(ctx context.Context) {
 	}
 	for pause := retries(); ; {
 		err := s.o.Storage.Watch(ctx, s.epoch, func(ends storage.Ends, more bool) {
-			if !s.server.followExpiries(ctx, ends) {
-				return
-			}
+			s.server.holdBack(ends)
 			s.arrived(ends)
 			if !more {
 				pause.Reset()

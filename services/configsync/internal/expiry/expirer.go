@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// batch is how many lite topics expire in one step. The coordinator learns of no message while it obeys them.
+	// batch is how many lite topics expire in one step. New lite messages wait while it is obeyed.
 	batch = 2048
 	// batchRecords is how many records are obeyed in one change of the table. A record has up to about 200 names.
 	batchRecords = 64
@@ -36,7 +36,7 @@ type Storage interface {
 		ctx context.Context, parent string, before int64, size int32, token string,
 	) ([]*storagev1.Queue, string, error)
 	ExpireLite(ctx context.Context, queues []*storagev1.Queue, expiries int64) (int64, error)
-	LiteCreated(ctx context.Context) (map[string]int64, error)
+	LiteQueues(ctx context.Context) (map[string]*storagev1.Queue, error)
 	Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error)
 }
 
@@ -120,15 +120,18 @@ func (e *Expirer) Round(ctx context.Context, c Coordinator, thorough bool) (err 
 	}
 	for _, parent := range c.LiteParents() {
 		if e.Deletions.IsGone(parent) {
-			err = errors.Join(err, e.RemoveAll(ctx, c, parent))
+			err = errors.Join(err, e.RemoveAll(ctx, c, parent, 0))
 		}
 	}
 	return err
 }
 
-// RemoveAll expires all lite topics of a topic that has been deleted, unless it is created again.
-func (e *Expirer) RemoveAll(ctx context.Context, c Coordinator, parent string) error {
-	return e.expire(ctx, c, parent, 0, true, func(*storagev1.Queue) bool { return e.Deletions.IsGone(parent) })
+// RemoveAll expires all lite topics of a topic that has been deleted. If it is created again meanwhile, the lite topics
+// stay that have had a message since deleted, ms since 1970.
+func (e *Expirer) RemoveAll(ctx context.Context, c Coordinator, parent string, deleted int64) error {
+	return e.expire(ctx, c, parent, 0, true, func(q *storagev1.Queue) bool {
+		return q.GetLastStoreTimestamp() < deleted || e.Deletions.IsGone(parent)
+	})
 }
 
 // expire removes the lite topics of a parent that have been idle since before, ms, and that judge chooses.

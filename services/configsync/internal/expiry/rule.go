@@ -1,6 +1,10 @@
 package expiry
 
-import "time"
+import (
+	"maps"
+	"slices"
+	"time"
+)
 
 // Times in minutes, as in RocketMQ.
 const (
@@ -27,10 +31,15 @@ type Lite struct {
 }
 
 // Expires reports whether the lite topic has been idle for its life, and no group that has an offset or a subscriber
-// in it has unread messages. Offsets without a queue go as well, unless a subscriber waits for the first message.
+// in it has unread messages. Offsets without a queue go as well, unless a subscriber waits for the first message
+// and they would hide none.
 func (l Lite) Expires(life time.Duration) bool {
-	if life <= 0 || l.Idle < life || l.Max == 0 && len(l.Subscribers) > 0 {
+	if life <= 0 || l.Idle < life {
 		return false
+	}
+	if l.Max == 0 && len(l.Subscribers) > 0 {
+		offsets := slices.Collect(maps.Values(l.Offsets))
+		return slices.ContainsFunc(offsets, func(offset int64) bool { return offset > 0 })
 	}
 	for _, offset := range l.Offsets {
 		if max(offset, l.Min) < l.Max {

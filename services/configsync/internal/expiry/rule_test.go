@@ -31,6 +31,7 @@ func TestExpires(t *testing.T) {
 		"known to no group":    {Lite{Max: 3, Idle: time.Hour}, true},
 		"emptied by retention": {Lite{Min: 3, Max: 3, Idle: time.Hour, Offsets: unread}, true},
 		"offsets alone":        {Lite{Idle: time.Hour, Offsets: read}, true},
+		"stale offsets":        {Lite{Idle: time.Hour, Offsets: read, Subscribers: subscribed}, true},
 		"young":                {Lite{Max: 3, Idle: time.Hour - 1, Offsets: read}, false},
 		"unread":               {Lite{Max: 3, Idle: time.Hour, Offsets: unread}, false},
 		"subscribed":           {Lite{Max: 3, Idle: time.Hour, Subscribers: subscribed}, false},

@@ -30,9 +30,9 @@ func (q *Queues) ExpireLite(ctx context.Context, queues []*storagev1.Queue, expi
 	return resp.GetLiteExpiries(), grpcx.FromStatus(err)
 }
 
-// LiteCreated returns when the first message of each lite topic was stored, ms since 1970, by the name of its queue.
-func (q *Queues) LiteCreated(ctx context.Context) (map[string]int64, error) {
-	created := map[string]int64{}
+// LiteQueues returns the queues of all lite topics by their names.
+func (q *Queues) LiteQueues(ctx context.Context) (map[string]*storagev1.Queue, error) {
+	all := map[string]*storagev1.Queue{}
 	for req := (&storagev1.ListQueuesRequest{WithLite: true, PageSize: 10000}); ; {
 		resp, err := q.client.ListQueues(ctx, req)
 		if err != nil {
@@ -40,11 +40,11 @@ func (q *Queues) LiteCreated(ctx context.Context) (map[string]int64, error) {
 		}
 		for _, x := range resp.GetQueues() {
 			if strings.HasPrefix(x.GetTopic(), rocketmq.LiteQueuePrefix) {
-				created[x.GetTopic()] = x.GetCreatedTimestamp()
+				all[x.GetTopic()] = x
 			}
 		}
 		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" {
-			return created, nil
+			return all, nil
 		}
 	}
 }

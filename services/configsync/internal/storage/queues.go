@@ -41,6 +41,7 @@ type Queues struct {
 	ends       Ends
 	looked     map[string]time.Time // when the ends of each topic came
 	running    map[string]*lookup
+	below      map[int64]Ends // the last final answer of Below, by its offset, if it is long
 }
 
 // lookup is one call for a topic that several wait for.
@@ -67,6 +68,7 @@ func (q *Queues) Forget() {
 	clear(q.ends)
 	clear(q.looked)
 	clear(q.running)
+	q.below = nil
 }
 
 // Allow returns nil when offset is at most the queue's end, and ErrBeyondEnd, with the end, when the storage says that it is not.
@@ -177,10 +179,16 @@ func (q *Queues) list(ctx context.Context, req *storagev1.ListQueuesRequest) (En
 }
 
 // Below returns the ends that all queues have below an offset of the log. They are final when all messages below it are
-// readable and in their queues; until then they may be too low.
+// readable and in their queues; until then they may be too low. The caller must not change them.
 func (q *Queues) Below(ctx context.Context, offset int64) (ends Ends, final bool, err error) {
 	if offset <= 0 { // to List, 0 means the complete log
 		return Ends{}, true, nil
+	}
+	q.mu.Lock()
+	ends, generation := q.below[offset], q.generation
+	q.mu.Unlock()
+	if ends != nil {
+		return ends, true, nil
 	}
 	st, err := q.admin.Status(ctx, &storagev1.StatusRequest{})
 	if err != nil {
@@ -188,7 +196,29 @@ func (q *Queues) Below(ctx context.Context, offset int64) (ends Ends, final bool
 	}
 	marks := st.GetWatermarks()
 	ends, err = q.list(ctx, &storagev1.ListQueuesRequest{BelowOffset: offset, WithLite: true})
-	return ends, min(marks.GetReadableOffset(), marks.GetDispatchedOffset()) >= offset, err
+	final = min(marks.GetReadableOffset(), marks.GetDispatchedOffset()) >= offset
+	if final && len(ends) > longList {
+		q.keepBelow(offset, ends, generation)
+	}
+	return ends, final, err
+}
+
+// A new master asks for the same ends once for each table of each node. A list of more than longList topics, as lite
+// topics make it, is kept for keptList.
+const longList, keptList = 10_000, 3 * time.Second
+
+func (q *Queues) keepBelow(offset int64, ends Ends, generation int64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.generation != generation {
+		return
+	}
+	q.below = map[int64]Ends{offset: ends}
+	time.AfterFunc(keptList, func() {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		delete(q.below, offset)
+	})
 }
 
 // Search returns the queue offset of the first message that was stored at or after a time, ms since 1970.

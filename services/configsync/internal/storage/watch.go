@@ -18,6 +18,7 @@ func (q *Queues) Watch(ctx context.Context, epoch int64, changed func(ends Ends,
 		if resp, err = stream.Recv(); err == nil && resp.GetEpoch() <= epoch {
 			ends := Ends{}
 			ends.add(resp.GetQueues())
+			delete(ends, liteexpiry.Topic)
 			if n := resp.GetLiteExpiries(); n > 0 { // each answer says which expiries come before it
 				ends[liteexpiry.Topic] = map[int32]Bounds{0: {Max: n}}
 			}

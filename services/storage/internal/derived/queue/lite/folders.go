@@ -12,6 +12,7 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
@@ -63,8 +64,9 @@ func (t *Table) Settle(found Found) error {
 	for i, name := range folders {
 		t.settle(name, next[i])
 	}
+	hadAll := t.exported || t.rebuilt // else RocketMQ may never have had a folder
 	for _, q := range all {
-		if found.Taken && found.Complete && !q.filed && !q.ended.Load() && q.End <= found.End {
+		if found.Taken && found.Complete && hadAll && !q.filed && !q.ended.Load() && q.End <= found.End {
 			t.remove(q)
 		}
 	}
@@ -182,7 +184,10 @@ func (t *Table) Export(ctx context.Context, fileSize int64) (err error) {
 		}
 		return nil
 	})
-	return errors.Join(err, t.fsys.SyncDir(t.queuesDir()))
+	if err := errors.Join(err, t.fsys.SyncDir(t.queuesDir()), durable.MkdirAll(t.fsys, t.dir())); err != nil {
+		return err
+	}
+	return durable.WriteFile(t.fsys, filepath.Join(t.dir(), exportedFile), nil)
 }
 
 func (t *Table) export(s *state, fileSize int64) error {

@@ -15,9 +15,10 @@ import (
 )
 
 const (
-	tableFile = "table"
-	magic     = "TLT1"
-	sumSize   = 4
+	tableFile    = "table"
+	exportedFile = "exported"
+	magic        = "TLT1"
+	sumSize      = 4
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -116,7 +117,8 @@ func (t *Table) removeOthers() error {
 	removed := false
 	for _, info := range infos {
 		name := filepath.Join(t.dir(), info.Name)
-		if !(t.hasFile && info.Name == tableFile) && (t.file == nil || name != t.file.name) {
+		t.exported = t.exported || info.Name == exportedFile
+		if (!t.hasFile || info.Name != tableFile) && (t.file == nil || name != t.file.name) {
 			err, removed = errors.Join(err, t.fsys.Remove(name)), true
 		}
 	}

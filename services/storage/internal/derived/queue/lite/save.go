@@ -155,13 +155,7 @@ func (t *Table) saveQueues(queues []*Queue, rows []byte) ([]byte, error) {
 		}
 	}
 	t.mu.RUnlock()
-	w := writer{t: t}
-	for i := range states {
-		if err := w.save(&states[i]); err != nil {
-			return nil, err
-		}
-	}
-	if err := w.flush(); err != nil {
+	if err := t.writeUnits(states); err != nil {
 		return nil, err
 	}
 	t.mu.Lock()
@@ -178,6 +172,24 @@ func (t *Table) saveQueues(queues []*Queue, rows []byte) ([]byte, error) {
 		}
 	}
 	return rows, nil
+}
+
+// writeUnits writes what the file lacks of some queues. After an error, their new extents are free again.
+func (t *Table) writeUnits(states []state) (err error) {
+	w, size := writer{t: t}, int64(0)
+	if t.file != nil {
+		size = t.file.size
+	}
+	for i := 0; i < len(states) && err == nil; i++ {
+		err = w.save(&states[i])
+	}
+	if err == nil {
+		err = w.flush()
+	}
+	if err != nil && t.file != nil {
+		t.file.size = size
+	}
+	return err
 }
 
 // writer writes units. It gathers the new extents, which follow each other, into few writes.

@@ -88,6 +88,7 @@ type Table struct {
 	folders  []string // found below consumequeue/, until Settle
 	stale    []string // folders below consumequeue/ that are out of date
 	rebuilt  bool     // the table's file did not count at Open
+	exported bool     // all queues had their folders at the last stop
 	watchers []*Watcher
 }
 
