@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"log/slog"
+	"runtime"
 	"sync"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
@@ -132,9 +133,7 @@ func (g *group) sweep(now int64, out *swept) {
 		g.lite.sweep(now)
 	}
 	g.topics = shrunk(g.topics, &g.peak)
-	for _, sub := range g.topics {
-		sub.sweep(now, out)
-	}
+	now = g.sweepTopics(now, out)
 	if out.saving {
 		g.save(now, out)
 	}
@@ -147,6 +146,25 @@ func (g *group) sweep(now int64, out *swept) {
 		defer g.s.mu.Unlock()
 		delete(g.s.groups, g.name)
 	}
+}
+
+// sweptAtOnce is how many subscriptions a sweep visits before it lets the calls of the group in.
+const sweptAtOnce = 128
+
+// sweepTopics sweeps the subscriptions, and returns the time after that. It releases the group's lock in between, as
+// a lite group may have thousands of them.
+func (g *group) sweepTopics(now int64, out *swept) int64 {
+	count := 0
+	for _, sub := range g.topics {
+		sub.sweep(now, out)
+		if count++; count%sweptAtOnce == 0 {
+			g.mu.Unlock()
+			runtime.Gosched()
+			g.mu.Lock()
+			now = g.s.now()
+		}
+	}
+	return now
 }
 
 // save adds to a snapshot what has changed in the group's subscriptions, or all of them.

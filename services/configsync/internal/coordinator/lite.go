@@ -46,6 +46,8 @@ type liteGroup struct {
 	turn     int           // rotates the holders that an offer begins with
 
 	log liteLog
+	// markedAt is the stamp of the last snapshot that may lack a member's liteChanging row; 0: there was no such row.
+	markedAt int64
 }
 
 // liteMember is a member of a lite group.
@@ -53,6 +55,7 @@ type liteMember struct {
 	id      string
 	token   uint64
 	seen    int64
+	gaveUp  int64           // when it last gave a lite topic up; 0: not within liteQuietTime
 	names   shrinking[bool] // its lite topics; true while one is in ready
 	ready   []string        // the oldest first; it may have names that the member has given up
 	waiters []*waiter
@@ -182,6 +185,7 @@ func (lg *liteGroup) sweep(now int64) {
 		lg.anchor.drop()
 		return
 	}
+	lg.serve(now)
 	for _, m := range lg.members.all {
 		if len(m.waiters) == 0 && now-m.seen > liteMemberTimeout {
 			lg.forget(m)
@@ -192,9 +196,12 @@ func (lg *liteGroup) sweep(now int64) {
 				m.forgetLoss(name)
 			}
 		}
+		if m.gaveUp > 0 && now-m.gaveUp > liteQuietTime {
+			m.gaveUp = 0
+			lg.note(m, liteQuiet, "")
+		}
 		lg.serveMember(now, m)
 	}
-	lg.serve(now)
 }
 
 // leave forgets a member that has left its group, and ends its calls.
@@ -251,7 +258,7 @@ func (lg *liteGroup) remove(m *liteMember, name string) {
 	m.names.remove(name)
 	lg.release(m, name)
 	lg.g.s.liteSubscriptions.Add(-1)
-	lg.note(m, liteRemoved, name)
+	lg.noteRemoval(m, name)
 	if len(m.ready) > 2*len(m.names.all) { // a member that never receives must not pile names up
 		m.ready = nil
 		for name, isReady := range m.names.all {

@@ -1,12 +1,22 @@
 package coordinator
 
 import (
+	"context"
+	"time"
+
 	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
 // Snapshots keep the lite topics of members as a log of changes. A proxy that crashes with its coordinator cannot
 // repeat them, and clients do so only every 30 s.
+//
+// A crash loses the last changes, and a member must not get a lite topic that it has given up. So the first removal
+// marks the member as changing, and its call waits until a snapshot has the mark. Further removals cost nothing. After a
+// crash such a member gets only what its proxy or its client repeats.
+
+// liteQuietTime is how long after its last removal a member counts as changing, milliseconds.
+const liteQuietTime = minute
 
 // liteChange is the kind of a row in that log. Each row has a text.
 type liteChange byte
@@ -17,6 +27,8 @@ const (
 	liteOfMember                   // the next rows are about this member
 	liteAdded                      // it has subscribed to this lite topic
 	liteRemoved                    // it has given up this lite topic
+	liteChanging                   // it may give lite topics up that a snapshot still has
+	liteQuiet                      // it no longer does
 	liteLeft                       // it has gone
 )
 
@@ -43,6 +55,30 @@ func (lg *liteGroup) note(m *liteMember, change liteChange, name string) {
 	log.rows = appendLiteRow(log.rows, change, name)
 }
 
+func (lg *liteGroup) noteRemoval(m *liteMember, name string) {
+	s := lg.g.s
+	if m.gaveUp == 0 {
+		lg.note(m, liteChanging, "")
+		lg.markedAt = s.version.Load()
+		s.sweepSoon()
+	}
+	m.gaveUp = s.now()
+	lg.note(m, liteRemoved, name)
+}
+
+// awaitSnapshot waits a moment until a snapshot after a stamp is saved, and a peer that follows this node has it.
+func (c *Coordinator) awaitSnapshot(ctx context.Context, after int64) {
+	deadline := time.Now().Add(startWait)
+	for seen := c.file.changes.Load(); c.file.latest().stamp() <= after; seen++ {
+		if c.file.changes.WaitUntil(ctx, seen+1, deadline) != nil {
+			return
+		}
+	}
+	if time.Since(time.UnixMilli(c.askedAt.Load())) < fetchSilence && c.slaveSince.Load() == nil {
+		_ = c.copied.WaitUntil(ctx, after+1, deadline) // a slow peer must not stop the members
+	}
+}
+
 // save adds to a snapshot what has changed in the subscriptions of the members, or all of them.
 func (lg *liteGroup) save(out *swept) {
 	log := lg.log
@@ -56,14 +92,23 @@ func (lg *liteGroup) save(out *swept) {
 	out.lite = appendLiteRow(appendLiteRow(out.lite, liteInGroup, lg.g.name), liteAnew, "")
 	for id, m := range lg.members.all {
 		out.lite = appendLiteRow(out.lite, liteOfMember, id)
+		if m.gaveUp > 0 {
+			out.lite = appendLiteRow(out.lite, liteChanging, "")
+		}
 		for name := range m.names.all {
 			out.lite = appendLiteRow(out.lite, liteAdded, name)
 		}
 	}
 }
 
-// liteSets are the lite topics of a group's members, by member.
-type liteSets map[string]map[string]bool
+// liteSet is the lite topics of a member in a snapshot.
+type liteSet struct {
+	names      map[string]bool
+	isChanging bool
+}
+
+// liteSets has the members of a group, by client id.
+type liteSets map[string]*liteSet
 
 // readLite applies the rows that end a record.
 func (st *state) readLite(r *packed.Reader) {
@@ -78,17 +123,21 @@ func (st *state) readLite(r *packed.Reader) {
 		case sets == nil:
 			r.Failf("the lite topics of the group %.255q change before they begin", group)
 		case change == liteOfMember:
-			member = text
+			if member = text; sets[member] == nil {
+				sets[member] = &liteSet{names: map[string]bool{}}
+			}
+		case sets[member] == nil:
+			r.Failf("the lite topics of the group %.255q change without a member", group)
+		case change == liteChanging, change == liteQuiet:
+			sets[member].isChanging = change == liteChanging
 		case change == liteLeft:
 			delete(sets, member)
 		case change == liteRemoved:
-			delete(sets[member], text)
+			delete(sets[member].names, text)
 		case rocketmq.CheckLiteTopic(text) != nil:
 			r.Failf("%.255q is not the name of a lite topic", text)
-		case sets[member] == nil:
-			sets[member] = map[string]bool{text: true}
 		default:
-			sets[member][text] = true
+			sets[member].names[text] = true
 		}
 	}
 }
@@ -109,9 +158,12 @@ func (s *session) resumeLite(all map[string]liteSets) {
 
 func (lg *liteGroup) resume(now int64, sets liteSets) {
 	lg.anchor.refresh()
-	for id, names := range sets {
+	for id, set := range sets {
+		if set.isChanging && lg.g.s.crashed {
+			continue
+		}
 		m := lg.member(id, now)
-		for name := range names {
+		for name := range set.names {
 			lg.add(m, name)
 		}
 	}

@@ -66,15 +66,19 @@ func (c *Coordinator) SyncLite(
 	if err != nil {
 		return nil, err
 	}
-	resp := &configsyncv1.SyncLiteResponse{}
+	resp, markedAt := &configsyncv1.SyncLiteResponse{}, int64(0)
 	err = s.withLiteMember(req, func(lg *liteGroup, m *liteMember) error {
 		lg.takeUp(m, req)
 		for name := range moves {
 			lg.offer(name)
 		}
 		resp.Token, resp.Lost, m.untold = m.token, m.untold, nil
+		markedAt = lg.markedAt
 		return nil
 	})
+	if markedAt > 0 && req.GetAsked() {
+		c.awaitSnapshot(ctx, markedAt)
+	}
 	return resp, cmp.Or(err, s.kept())
 }
 

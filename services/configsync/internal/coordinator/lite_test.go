@@ -246,6 +246,7 @@ func TestLiteSubscriptionsAndAttemptsSurviveAFailover(t *testing.T) {
 		r.sync("one", &liteRequest{Remove: []string{"given-up"}, Asked: true})
 		_, err := r.c.Leave(r.ctx(), &configsyncv1.LeaveRequest{Group: "G", ClientId: "gone"})
 		r.must(err)
+		pass((liteQuietTime + 1000) * time.Millisecond)
 		r.putLite("a", 1)
 		r.settle(later, time.Minute, r.expectLite("one", "a0")...)
 		r.putLite("b", 1)
@@ -262,6 +263,26 @@ func TestLiteSubscriptionsAndAttemptsSurviveAFailover(t *testing.T) {
 		r.check(r.ack(held...), "a handle from before the failover is refused")
 		r.expectLite("one", "b1")
 		r.check(r.expectLiteAfter(56*time.Second, "one", "a0")[0].Attempt == 2, "the first attempt is forgotten")
+	})
+}
+
+func TestACrashGivesNoLiteTopicBackToAMemberThatHasGivenItUp(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.bind()
+		r.subscribe("one", "a", "b", "c")
+		r.snapshot()
+		r.sync("one", &liteRequest{Remove: []string{"a"}, Asked: true})
+		snapshot := r.c.file.latest().data
+		r.sync("one", &liteRequest{Remove: []string{"b"}, Asked: true})
+		r.handOver(0)
+		r.putLite("c", 1)
+		r.ack(r.expectLite("one", "c0")...) // a planned change loses nothing
+
+		r.restart(snapshot, r.log.Readable)
+		r.putLite("a", 1)
+		r.putLite("b", 1)
+		pass(replayWait * time.Millisecond)
+		r.expectLite("one", "")
 	})
 }
 

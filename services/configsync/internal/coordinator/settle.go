@@ -210,7 +210,8 @@ func (s *session) lacksCopy(x *configsyncv1.Settlement) bool {
 // stray takes a report about a message that a truncation or a restore has removed. A restored node cannot check its
 // seal, but the caller has the right to hold the group's queue anyway.
 func (c *cursor) stray(r receipt.Receipt) {
-	if t := c.s.o.Tables.Snapshot(entry.Topics).Topic(r.Topic); t == nil || r.QueueID >= t.ReadQueues {
+	t := c.s.o.Tables.Snapshot(entry.Topics).Topic(rocketmq.ParentOrSelf(r.Topic))
+	if t == nil || r.QueueID >= t.ReadQueues || !isSoundLite(&r) {
 		return
 	}
 	if _, started := c.s.offsetIn(groupQueue{r.Group, r.Topic, r.QueueID}); !started {

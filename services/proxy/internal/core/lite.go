@@ -19,6 +19,9 @@ import (
 const (
 	// overtakeTime is how long after a change of one lite topic a list may still come that was made before it.
 	overtakeTime = 2 * time.Second
+	// copyTime is how long a copy counts after the last change that has come its way. Clients list their lite topics
+	// every 30 s, so after that time a balancer is passing the changes to other proxies.
+	copyTime = 75 * time.Second
 	// maxGivenUp bounds what an incomplete copy notes beside the member's lite topics.
 	maxGivenUp = 10_000
 )
@@ -57,6 +60,7 @@ type LiteMember struct {
 	// names is false for the ones that it has given up.
 	names    map[string]bool
 	complete bool
+	synced   time.Time                // of the last SyncLite
 	changed  map[string]time.Time     // when single lite topics were lately added or removed
 	pruned   time.Time                // when changed last lost its old entries
 	tokens   map[*route.Broker]uint64 // of the coordinators that have all of the copy
@@ -79,6 +83,7 @@ func (c *Core) SyncLite(ctx context.Context, m *LiteMember, change *coordinator.
 	}
 	change.Group, change.Topic, change.ClientId = m.Group, m.Topic, m.clientID
 	return m.calls.Do(ctx, func() error {
+		m.expire(time.Now(), true)
 		if change.GetReplace() && m.isOvertaken(change.GetAdd(), time.Now()) {
 			change = m.repetition()
 		}
@@ -129,6 +134,18 @@ func syncFailure(errs []error, needsAll bool) (outage error) {
 		return nil
 	}
 	return outage
+}
+
+// expire empties a copy that is out of date. isSync says that the caller brings a change.
+func (m *LiteMember) expire(now time.Time, isSync bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if now.Sub(m.synced) > copyTime {
+		m.names, m.complete = map[string]bool{}, false
+	}
+	if isSync {
+		m.synced = now
+	}
 }
 
 // isOvertaken reports whether a list differs from the copy only in the lite topics that have just changed. Clients
@@ -265,6 +282,7 @@ func (m *LiteMember) repeatAt(ctx context.Context, b *route.Broker, stale uint64
 		if token = m.token(b); token != stale && token != 0 {
 			return nil
 		}
+		m.expire(time.Now(), false)
 		ctx, cancel := context.WithTimeout(ctx, memberTimeout) // the member's other calls wait for it
 		defer cancel()
 		result, err := b.Coordinator.SyncLite(ctx, m.repetition())

@@ -1,0 +1,59 @@
+package core
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
+)
+
+func TestAListOfLiteTopicsUndoesNoChangeThatHasOvertakenIt(t *testing.T) {
+	m, now := NewLiteMember(Subscription{"g", "t"}, "c", nil), time.Now()
+	m.apply(&coordinator.LiteChange{Add: []string{"a", "b"}, Replace: true}, now)
+	m.apply(&coordinator.LiteChange{Add: []string{"c"}, Asked: true}, now)
+	m.apply(&coordinator.LiteChange{Remove: []string{"a"}, Asked: true}, now)
+	for _, c := range []struct {
+		list  []string
+		after time.Duration
+		want  bool
+	}{
+		{[]string{"a", "b"}, 0, true},
+		{[]string{"b"}, time.Second, true},
+		{[]string{"c"}, time.Second, false},
+		{[]string{"b", "d"}, time.Second, false},
+		{[]string{"a", "b"}, overtakeTime + time.Second, false},
+	} {
+		if got := m.isOvertaken(c.list, now.Add(c.after)); got != c.want {
+			t.Errorf("%q after %v is overtaken: %v", c.list, c.after, got)
+		}
+	}
+}
+
+func TestAnIncompleteCopyRepeatsOnlyWhatItHasSeen(t *testing.T) {
+	var told []string
+	m, now := NewLiteMember(Subscription{"g", "t"}, "c", func(lost []string) { told = append(told, lost...) }), time.Now()
+	m.expire(now, true)
+	m.apply(&coordinator.LiteChange{Add: []string{"a", "lost"}, Asked: true}, now)
+	m.undo(&coordinator.LiteChange{Add: []string{"a", "failed"}, Asked: true})
+	m.lose([]string{"lost"})
+	m.lose([]string{"lost"}) // from a second broker group
+	got := m.repetition()
+	slices.Sort(got.GetRemove())
+	if got.GetReplace() || !slices.Equal(got.GetAdd(), []string{"a"}) ||
+		!slices.Equal(got.GetRemove(), []string{"failed", "lost"}) || len(told) != 1 {
+		t.Errorf("it repeats %v, and has told of %q", got, told)
+	}
+	m.apply(&coordinator.LiteChange{Add: []string{"a"}, Replace: true}, now)
+	m.expire(now.Add(copyTime+time.Second), false)
+	if got := m.repetition(); got.GetReplace() || len(got.GetAdd()) > 0 {
+		t.Errorf("a copy that is out of date repeats %v", got)
+	}
+}
+
+func TestTheMembersOfALiteGroupShareNoLine(t *testing.T) {
+	ls := &lines{most: 10, front: 5}
+	if l := ls.find(lineKey{client: "c", isLite: true}); l.key.client != "c" {
+		t.Errorf("the line is %+v", l.key)
+	}
+}
