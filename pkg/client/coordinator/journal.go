@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// journalTime is how long a report is kept after a later one. The coordinator takes a snapshot every second.
+	// journalTime is how long a report is kept while the coordinator answers. It takes a snapshot every second.
 	journalTime  = 5 * time.Second
 	journalLimit = 1 << 17 // reports
 
@@ -52,9 +52,24 @@ func (j *journal) add(reports []*report, resp *configsyncv1.SettleResponse) {
 			j.entries = append(j.entries, journaled{reports[i], resp.GetVersion(), now})
 		}
 	}
+	j.trim(now)
+}
+
+// answered notes that a coordinator has answered a call, and so has taken snapshots since the older reports.
+func (j *journal) answered(now time.Time) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.trim(now)
+}
+
+// trim drops the old reports. The caller holds the lock.
+func (j *journal) trim(now time.Time) {
 	for len(j.entries) > journalLimit || len(j.entries) > 0 && now.Sub(j.entries[0].at) > journalTime {
 		j.forgotten = max(j.forgotten, j.entries[0].version)
 		j.entries[0], j.entries = journaled{}, j.entries[1:]
+	}
+	if len(j.entries) == 0 {
+		j.entries = nil
 	}
 }
 
@@ -84,6 +99,9 @@ func (j *journal) since(version int64) (reports []*report, end configsyncv1.Repl
 func (c *Client) afterReplay(ctx context.Context, n *node, f func() error) error {
 	err := f()
 	if err == nil {
+		if !n.standsIn.Load() { // the master may return, and ask for the reports
+			c.journal.answered(time.Now())
+		}
 		return nil
 	}
 	refusal := errdefs.As(nodes.Explain(err, n.addr))

@@ -174,7 +174,8 @@ func (c *Client) ConfirmCopy(ctx context.Context, group, topic string, put *clie
 	}
 	_, liteTopic, _ := rocketmq.SplitLiteQueue(topic)
 	resp, err := call(ctx, c, service.ConfirmCopy, &configsyncv1.ConfirmCopyRequest{
-		Group: group, Topic: rocketmq.ParentOrSelf(topic), LiteTopic: liteTopic, CopyEnd: put.GetOffset() + int64(put.GetSize()),
+		Group: group, Topic: rocketmq.ParentOrSelf(topic), LiteTopic: liteTopic,
+		CopyEnd: put.GetOffset() + int64(put.GetSize()),
 	})
 	switch {
 	case errdefs.ClassOf(err) != errdefs.Unimplemented:

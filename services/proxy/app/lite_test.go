@@ -53,7 +53,8 @@ func (r *rig) takeLite(ctx context.Context, acknowledge bool, want ...string) (a
 		r.expect(v2.Code_OK)(got, err)
 		for _, m := range got.messages {
 			all, bodies = append(all, m), append(bodies, string(m.GetBody()))
-			if m.GetTopic().GetName() != r.name.GetName() || m.GetSystemProperties().GetLiteTopic() != string(m.GetBody()[:1]) {
+			liteTopic := m.GetSystemProperties().GetLiteTopic()
+			if m.GetTopic().GetName() != r.name.GetName() || liteTopic != string(m.GetBody()[:1]) {
 				r.t.Errorf("the message is %v", m)
 			}
 			if acknowledge {
@@ -83,7 +84,8 @@ func TestALiteConsumerGetsItsLiteTopics(t *testing.T) {
 		sub.GetMaxLiteTopicSize() != rocketmq.MaxLiteTopic || !sub.GetFifo() {
 		t.Fatalf("the settings are %v, %v", settings, err)
 	}
-	assigned, err := r.QueryAssignment(r.ctx(), &v2.QueryAssignmentRequest{Topic: r.name, Group: r.name, Endpoints: endpoints})
+	assigned, err := r.QueryAssignment(r.ctx(),
+		&v2.QueryAssignmentRequest{Topic: r.name, Group: r.name, Endpoints: endpoints})
 	if all := assigned.GetAssignments(); err != nil || len(all) != 1 || all[0].GetMessageQueue().GetId() != -1 {
 		t.Fatalf("the assignment is %v, %v", assigned, err)
 	}
@@ -108,7 +110,8 @@ func TestALiteConsumerGetsItsLiteTopics(t *testing.T) {
 	r.expect(v2.Code_OK)(r.deadLetter(handleOf(again)))
 	dead := &v2.Resource{Name: rocketmq.DeadLetterPrefix + r.name.GetName()}
 	letter := r.take(1, &request{Group: &v2.Resource{Name: "reads-dead"}, MessageQueue: &v2.MessageQueue{Topic: dead}})[0]
-	if sys := letter.GetSystemProperties(); sys.GetLiteTopic() != "a" || sys.GetDeadLetterQueue().GetTopic() != r.name.GetName() {
+	sys := letter.GetSystemProperties()
+	if sys.GetLiteTopic() != "a" || sys.GetDeadLetterQueue().GetTopic() != r.name.GetName() {
 		t.Errorf("the dead letter is %v", letter)
 	}
 
@@ -120,7 +123,7 @@ func TestALiteConsumerGetsItsLiteTopics(t *testing.T) {
 	r.take(4, &request{Group: &v2.Resource{Name: r.name.GetName() + "-ordinary"}})
 }
 
-func TestALiteConsumerIsToldWhenAnotherTakesItsLiteTopic(t *testing.T) {
+func TestALiteConsumerLearnsWhenAnotherTakesItsLiteTopic(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, "LITE")
 	r.bindGroup(rocketmq.AttributeLiteModel, rocketmq.LiteExclusive)

@@ -178,7 +178,7 @@ func (lg *liteGroup) serveMember(now int64, m *liteMember) {
 	}
 }
 
-// giveBackLite ends the leases of an answer that was not sent. A member that misses a loss is told again when it
+// giveBackLite ends the leases of an answer that was not sent. A loss is reported again when the member
 // repeats its lite topics.
 func (w *waiter) giveBackLite() {
 	g := w.sub.g

@@ -12,8 +12,8 @@ import (
 // repeat them, and clients do so only every 30 s.
 //
 // A crash loses the last changes, and a member must not get a lite topic that it has given up. So the first removal
-// marks the member as changing, and its call waits until a snapshot has the mark. Further removals cost nothing. After a
-// crash such a member gets only what its proxy or its client repeats.
+// marks the member as changing, and its call waits until a snapshot has the mark. Further removals cost nothing. After
+// a crash such a member gets only what its proxy or its client repeats.
 
 // liteQuietTime is how long after its last removal a member counts as changing, milliseconds.
 const liteQuietTime = minute
@@ -99,6 +99,20 @@ func (lg *liteGroup) save(out *swept) {
 			out.lite = appendLiteRow(out.lite, liteAdded, name)
 		}
 	}
+}
+
+// liteWave is the least number of lite topics whose end is worth a new base.
+const liteWave = 256
+
+// hasLiteWaveEnded reports whether the last of many lite topics in flight, or of many subscriptions, has just gone.
+// Without a new base, an idle coordinator would keep their records for ever. Only sweep calls it.
+func (s *session) hasLiteWaveEnded() (ended bool) {
+	for i, count := range [...]int64{s.liteOpen.Load(), s.liteSubscriptions.Load()} {
+		if s.litePeaks[i] = max(s.litePeaks[i], count); count == 0 && s.litePeaks[i] >= liteWave {
+			s.litePeaks[i], ended = 0, true
+		}
+	}
+	return ended
 }
 
 // liteSet is the lite topics of a member in a snapshot.

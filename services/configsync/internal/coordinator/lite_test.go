@@ -153,7 +153,7 @@ func TestAnExclusiveGroupGivesALiteTopicToTheLatestSubscriber(t *testing.T) {
 		r.expectLiteAfter(time.Second, "one", "a!")
 		synctest.Wait()
 		lost := r.sync("one", &liteRequest{Add: []string{"a"}, Replace: true}).GetLost()
-		r.check(slices.Equal(lost, []string{"a"}), "a late repetition is told of %q", lost)
+		r.check(slices.Equal(lost, []string{"a"}), "a late repetition has lost %q", lost)
 		r.sync("three", &liteRequest{Add: []string{"a"}, Replace: true})
 		r.expectLite("one", "")
 		r.expectLite("three", "")
@@ -210,7 +210,8 @@ func TestSuspendingALiteTopicCountsNoAttempt(t *testing.T) {
 		r.putLite("a", 2)
 		held := r.expectLite("one", "a0 a1")
 		for range 3 {
-			r.send(0, 0, &configsyncv1.Settlement{Handle: held[0].handle, Outcome: later, Invisible: seconds(2), Suspend: true})
+			x := &configsyncv1.Settlement{Handle: held[0].handle, Outcome: later, Invisible: seconds(2), Suspend: true}
+			r.send(0, 0, x)
 			held = r.expectLiteAfter(2*time.Second, "one", "a0 a1")
 			r.check(held[0].Attempt == 1 && held[0].action == deliver, "%+v", held[0])
 		}
@@ -365,9 +366,11 @@ func TestAnIdleLiteTopicIsOnlyANameAndAnExpiredOneIsNothing(t *testing.T) {
 		pass(10 * time.Second)
 		s := r.c.session.Load()
 		g := s.find("G")
-		r.check(len(g.topics) == 1 && g.peak <= 8 && g.lite.members.all["one"].ready == nil, "%d subscriptions", len(g.topics))
+		left, peak, ready := len(g.topics), g.peak, g.lite.members.all["one"].ready
 		g.mu.Unlock()
+		r.check(left == 1 && peak <= 8 && ready == nil, "%d subscriptions, with room for %d", left, peak)
 		size := len(r.snapshot())
+		r.check(size < 20*count, "the snapshot has %d bytes", size)
 		r.check(len(r.snapshot()) == size, "the snapshot grows while all is idle")
 
 		s.forgetLite(topics...)
@@ -376,5 +379,6 @@ func TestAnIdleLiteTopicIsOnlyANameAndAnExpiredOneIsNothing(t *testing.T) {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
 		r.check(len(s.parents)+len(s.groups) == 0 && s.liteSubscriptions.Load()+s.liteOpen.Load() == 0, "state is left")
+		r.check(len(r.c.file.latest().data) < count, "the snapshot has %d bytes", len(r.c.file.latest().data))
 	})
 }

@@ -72,6 +72,7 @@ type session struct {
 	// liteOpen counts the lite topics that have a subscription, and liteSubscriptions the lite topics of all members.
 	liteOpen          quota
 	liteSubscriptions atomic.Int64
+	litePeaks         [2]int64 // of these two, see hasLiteWaveEnded
 
 	urgent  chan struct{} // asks for a snapshot before the next tick
 	ended   *signal       // the last snapshot is taken
@@ -184,7 +185,7 @@ func (s *session) sweep(ctx context.Context) error {
 	}
 	if s.dirty.Swap(false) {
 		s.version.Store(next.stamp())
-		out.saving, out.isBase = true, s.saved.needsBase()
+		out.saving, out.isBase = true, s.hasLiteWaveEnded() || s.saved.needsBase()
 	}
 	for _, g := range s.allGroups() {
 		g.mu.Lock()

@@ -238,7 +238,7 @@ func (m *LiteMember) answered(b *route.Broker, result *coordinator.LiteResult, h
 	m.lose(result.GetLost())
 }
 
-// lose tells the consumer of the lite topics that it has lost. Each broker group reports them, and it is told once.
+// lose tells the consumer of the lite topics that it has lost. Each broker group reports them; it learns of them once.
 func (m *LiteMember) lose(names []string) {
 	var news []string
 	m.mu.Lock()

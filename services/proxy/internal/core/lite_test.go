@@ -31,8 +31,9 @@ func TestAListOfLiteTopicsUndoesNoChangeThatHasOvertakenIt(t *testing.T) {
 }
 
 func TestAnIncompleteCopyRepeatsOnlyWhatItHasSeen(t *testing.T) {
-	var told []string
-	m, now := NewLiteMember(Subscription{"g", "t"}, "c", func(lost []string) { told = append(told, lost...) }), time.Now()
+	var notices []string
+	m := NewLiteMember(Subscription{"g", "t"}, "c", func(lost []string) { notices = append(notices, lost...) })
+	now := time.Now()
 	m.expire(now, true)
 	m.apply(&coordinator.LiteChange{Add: []string{"a", "lost"}, Asked: true}, now)
 	m.undo(&coordinator.LiteChange{Add: []string{"a", "failed"}, Asked: true})
@@ -41,8 +42,8 @@ func TestAnIncompleteCopyRepeatsOnlyWhatItHasSeen(t *testing.T) {
 	got := m.repetition()
 	slices.Sort(got.GetRemove())
 	if got.GetReplace() || !slices.Equal(got.GetAdd(), []string{"a"}) ||
-		!slices.Equal(got.GetRemove(), []string{"failed", "lost"}) || len(told) != 1 {
-		t.Errorf("it repeats %v, and has told of %q", got, told)
+		!slices.Equal(got.GetRemove(), []string{"failed", "lost"}) || len(notices) != 1 {
+		t.Errorf("it repeats %v, and has reported %q", got, notices)
 	}
 	m.apply(&coordinator.LiteChange{Add: []string{"a"}, Replace: true}, now)
 	m.expire(now.Add(copyTime+time.Second), false)

@@ -33,7 +33,7 @@ const (
 	liteGeneration = 10_000
 	// liteCopyTime is how long a connection keeps the lite topics of a silent consumer, as its coordinators do.
 	liteCopyTime = 3 * time.Minute
-	// maxUntold bounds the notices that wait for a stream. A consumer is told again when it repeats its lite topics.
+	// maxUntold bounds the notices that wait for a stream. They come again when the consumer repeats its lite topics.
 	maxUntold = 10_000
 )
 
@@ -107,7 +107,7 @@ func (c *connection) forgetLite(key liteKey) {
 	delete(c.lite, key)
 }
 
-// losses are the lite topics that a consumer has yet to be told to unsubscribe from.
+// losses are the lite topics that a consumer has lost, and whose notices wait for its stream.
 type losses struct {
 	mu    sync.Mutex
 	names []string
