@@ -19,6 +19,7 @@ import (
 // The pinned clients, named language-version.
 const (
 	Java    = "java-5.2.0"
+	JavaNew = "java-5.2.2"
 	JavaOld = "java-5.0.8"
 	Python  = "python-5.1.2"
 	Node    = "node-1.0.8"
@@ -77,15 +78,7 @@ func (c *Client) recipe() (files []string, steps [][]string, run []string) {
 	}
 	switch language, version, _ := strings.Cut(c.Name, "-"); language {
 	case "java":
-		files = []string{"pom.xml", "GrpcClient.java", "Suite.java"}
-		steps = [][]string{
-			{"mvn", "-q", "-B", "-Drelease=" + version, "dependency:copy-dependencies", "-DoutputDirectory=lib"},
-			{"javac", "-nowarn", "-encoding", "UTF-8", "-cp", "lib/*", "GrpcClient.java", "Suite.java"},
-		}
-		run = []string{
-			"java", "-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dfile.encoding=UTF-8", "-Duser.home=.",
-			"-Drocketmq.log.level=WARN", "-cp", c.Classpath(), "GrpcClient",
-		}
+		return c.javaRecipe(version)
 	case "classic":
 		if c.Name == ClassicCpp {
 			return c.pythonRecipe("classic/cpp_client.py", "rocketmq=="+strings.TrimPrefix(version, "cpp-"))
@@ -108,6 +101,25 @@ func (c *Client) recipe() (files []string, steps [][]string, run []string) {
 		run = []string{filepath.Join(c.Dir, "target", "debug", "grpc_client")}
 	}
 	return files, steps, run
+}
+
+// javaRecipe is recipe for the gRPC client for Java. The first class is run, and it has the scenarios of the others.
+func (c *Client) javaRecipe(version string) (files []string, steps [][]string, run []string) {
+	sources := []string{"GrpcClient.java", "Suite.java"}
+	if c.Name != JavaOld {
+		sources = append([]string{"Lite.java", "Priority.java"}, sources...)
+	}
+	if c.Name == JavaNew {
+		sources = append([]string{"RecentLite.java"}, sources...)
+	}
+	steps = [][]string{
+		{"mvn", "-q", "-B", "-Drelease=" + version, "dependency:copy-dependencies", "-DoutputDirectory=lib"},
+		append([]string{"javac", "-nowarn", "-encoding", "UTF-8", "-cp", "lib/*"}, sources...),
+	}
+	return append([]string{"pom.xml"}, sources...), steps, []string{
+		"java", "-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dfile.encoding=UTF-8", "-Duser.home=.",
+		"-Drocketmq.log.level=WARN", "-cp", c.Classpath(), strings.TrimSuffix(sources[0], ".java"),
+	}
 }
 
 // pythonRecipe is recipe for a program that needs one package.

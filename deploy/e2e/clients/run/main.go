@@ -61,11 +61,12 @@ func main() {
 	flag.Parse()
 	if *quick {
 		*who, *where = clients.Java+",python,node,go,"+clients.Classic+","+clients.ClassicGo+",mqadmin", "two"
-		*only = "send-receive,push,sql-filter,fifo-retry,three-topics,recall,tx-check,err,request-reply,admin"
+		*only = "send-receive,push,sql-filter,fifo-retry,three-topics,recall,tx-check,err,request-reply,admin," +
+			"priority-order,lite-push"
 	}
 	r.Main(func(ctx context.Context) {
 		all := []string{
-			clients.Java, clients.JavaOld, clients.Python, clients.Node, clients.Rust, clients.Go,
+			clients.JavaNew, clients.Java, clients.JavaOld, clients.Python, clients.Node, clients.Rust, clients.Go,
 			clients.Classic, clients.ClassicOld, clients.ClassicVIP, clients.ClassicGo, clients.ClassicGoNext,
 			clients.ClassicCpp, clients.Admin,
 		}

@@ -56,8 +56,8 @@ func grants(stem string, scenarios, brokers []string) map[string][]string {
 	add := func(role string, texts ...string) { roles[role] = append(roles[role], texts...) }
 	for _, scenario := range scenarios {
 		switch scenario {
-		case "retry-dlq": // only to read the dead letters
-			add("consumer", "Sub Topic:%DLQ%"+stem+"-retry-dlq")
+		case "retry-dlq", "lite-dead-letter": // only to read the dead letters
+			add("consumer", "Sub Topic:%DLQ%"+stem+"-"+scenario)
 		case "request-reply":
 			add("consumer", "Pub Topic:"+replyTopic)
 		case "trace": // Sub only to read the traces

@@ -12,13 +12,13 @@ import (
 )
 
 // scenarios are begun in this order, several at a time: the long ones first.
-var scenarios = []string{
+var scenarios = append([]string{
 	"retry-dlq", "tx-check", "tx-rollback", "restart", "steady", "share", "send-receive", "push", "tag-filter",
 	"sql-filter", "fifo", "fifo-retry", "three-topics", "delay-time", "recall", "tx-commit", "invisible",
 	"change-invisible", "new-group", "tls", "err-topic", "err-name", "err-body", "err-delay", "err-type",
 	"err-secret", "err-right", "batch", "send-kinds", "delay-level", "broadcast", "request-reply", "assignment", "trace", "admin",
 	"failover",
-}
+}, featureScenarios...)
 
 // classicOnly and grpcOnly are the scenarios that the other protocol has no calls for.
 var (
@@ -66,6 +66,8 @@ func applies(scenario, client, layout string) bool {
 	switch {
 	case layout == failover || scenario == "failover":
 		return layout == failover && scenario == "failover" && client == clients.ClassicCpp
+	case slices.Contains(featureScenarios, scenario):
+		return hasFeature(scenario, client, layout)
 	case clients.IsClassic(client):
 		return appliesToClassic(scenario, client, layout)
 	case slices.Contains(classicOnly, scenario) || scenario == "admin":
@@ -89,6 +91,8 @@ var reasons = map[string]string{
 	"err-body":  "exceeds the threshold|CODE: 13",
 	"err-delay": "40012|CODE: 13",
 	"err-type":  "40014|type not match",
+
+	"priority-type": "40014|type not match",
 	// Classic clients and Python keep the reason of a refused route in their logs.
 	"err-secret": "the secret is wrong|route",
 	"err-right":  "tandemctl rights grant .*-consumer --action Pub",
@@ -103,6 +107,10 @@ func rightReason(scenario, detail string) bool {
 
 // create makes the topics of a scenario in all broker groups, and its consumer group in the first.
 func (s *site) create(ctx context.Context, scenario, name string) {
+	if slices.Contains(featureScenarios, scenario) {
+		s.createFeature(ctx, scenario, name)
+		return
+	}
 	topics, kind, group := []string{name}, "NORMAL", &config.Group{Name: name}
 	switch scenario {
 	case "fifo", "fifo-retry":

@@ -1,5 +1,6 @@
 import java.nio.charset.StandardCharsets;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
@@ -13,7 +14,9 @@ import org.apache.rocketmq.client.producer.RequestCallback;
 import org.apache.rocketmq.client.utils.MessageUtil;
 import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.Message;
+import org.apache.rocketmq.common.message.MessageAccessor;
 import org.apache.rocketmq.common.message.MessageExt;
+import org.apache.rocketmq.common.message.MessageQueue;
 
 /** RemotingClient with the scenarios that need a newer client than 4.4.0. */
 public final class Recent extends RemotingClient {
@@ -22,6 +25,8 @@ public final class Recent extends RemotingClient {
         all.put("send-receive", Recent::litePull);
         all.put("request-reply", Recent::requestReply);
         all.put("trace", Recent::trace);
+        all.put("priority-stored", Recent::priorityStored);
+        all.put("lite-stored", Recent::liteStored);
         run(args, all);
     }
 
@@ -85,6 +90,41 @@ public final class Recent extends RemotingClient {
         asker.shutdown();
         replier.shutdown();
         return "10 replies";
+    }
+
+    /** The topic has four queues. The client's own choice of a queue does not count. */
+    static String priorityStored(String topic) throws Exception {
+        String property = "_SYS_MSG_PRIORITY_";
+        Map<String, Integer> wanted = Map.of("0", 0, "2", 2, "3", 3, "100", 3), found = new ConcurrentHashMap<>();
+        DefaultMQProducer p = producer();
+        for (String priority : wanted.keySet()) {
+            int queue = p.send(message(topic, "one", m -> MessageAccessor.putProperty(m, property, priority)))
+                .getMessageQueue().getQueueId();
+            Suite.check(queue == wanted.get(priority), "priority " + priority + " went to queue " + queue);
+        }
+        p.shutdown();
+        consuming(consumer(topic, topic, "*"), m -> {
+            found.put(m.getProperty(property), m.getQueueId());
+            return true;
+        }, () -> Suite.await(60, wanted, () -> found));
+        return "queues by priority: " + found;
+    }
+
+    /** All messages go to one queue of the parent, so each lite topic is in one broker group. */
+    static String liteStored(String topic) throws Exception {
+        Map<String, String> wanted = new HashMap<>(), found = new ConcurrentHashMap<>();
+        DefaultMQProducer p = producer();
+        MessageQueue queue = p.fetchPublishMessageQueues(topic).get(0);
+        for (String body : List.of("a 0", "b 0", "a 1")) {
+            p.send(message(topic, body, m -> MessageAccessor.putProperty(m, "__LITE_TOPIC", body.substring(0, 1))), queue);
+            wanted.put(body, "%LMQ%$" + topic + "$" + body);
+        }
+        p.shutdown();
+        consuming(consumer(topic, topic, "*"), m -> {
+            found.put(body(m), m.getProperty("INNER_MULTI_DISPATCH") + " " + m.getProperty("INNER_MULTI_QUEUE_OFFSET"));
+            return true;
+        }, () -> Suite.await(60, wanted, () -> found));
+        return "each record names its light queue and its offset there";
     }
 
     /** A trace message has records that end with 2, whose fields end with 1; the first is the kind. */

@@ -19,6 +19,7 @@ func scenarios() map[string]func(*scene) string {
 	return map[string]func(*scene) string{
 		"send-receive": sendReceive, "push": pushAll, "delay-time": delayTime, "recall": recall, "retry-dlq": retryDLQ,
 		"tx-commit": txCommit, "tx-check": txCheck,
+		"priority-order": priorityOrder, "lite-push": litePush, "lite-suspend": liteSuspend,
 		"tag-filter": func(s *scene) string { return filtered(s, rmq.NewFilterExpression("tag0 || tag2"), 40) },
 		"sql-filter": func(s *scene) string { return filtered(s, sql, 10) },
 		"err-secret": func(s *scene) string { return s.refusedAs("impostor") },
