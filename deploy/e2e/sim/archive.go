@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/sim/apps"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
+	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
@@ -125,7 +126,9 @@ func (r *run) addRemoved(ctx context.Context, s *judge.Stored, readable map[stri
 			}
 		}
 	}
-	for _, stream := range slices.DeleteFunc(apps.Streams(), func(s apps.Stream) bool { return s.Classic }) {
+	// The count of a lite topic goes when the lite topic expires.
+	uncounted := func(s apps.Stream) bool { return s.Classic || s.Type == v2.MessageType_LITE }
+	for _, stream := range slices.DeleteFunc(apps.Streams(), uncounted) {
 		rows, err := r.cluster.Lag(ctx, stream.Topic, "")
 		if err != nil {
 			return err

@@ -43,20 +43,34 @@ func (r *run) createTables(ctx context.Context) error {
 		}
 	}
 	for _, s := range append(apps.Streams(), apps.Stream{Topic: probeTopic, Type: v2.MessageType_NORMAL}) {
-		topic := newTopic(s.Topic)
-		topic.Attributes = map[string]string{"message.type": s.Type.String()}
-		if s.Once {
-			topic.Attributes["dedup.window"] = "1h"
-		}
-		group := &config.Group{Name: s.Topic, RetryMaxTimes: new(int32(apps.Retries))}
-		if s.Type == v2.MessageType_FIFO { // a dead letter would let later messages pass
-			group.ConsumeMessageOrderly, group.RetryMaxTimes = true, new(int32(-1))
-		}
-		if err := create(topic, group); err != nil {
+		if err := create(tablesOf(s)); err != nil {
 			return fmt.Errorf("create the topic and the group %s: %w", s.Topic, err)
 		}
 	}
 	return nil
+}
+
+// tablesOf returns the topic and the group of a stream.
+func tablesOf(s apps.Stream) (*config.Topic, *config.Group) {
+	topic, group := newTopic(s.Topic), &config.Group{Name: s.Topic, RetryMaxTimes: new(int32(apps.Retries))}
+	topic.Attributes = map[string]string{"message.type": s.Type.String()}
+	if s.Once {
+		topic.Attributes["dedup.window"] = "1h"
+	}
+	if s.Type == v2.MessageType_FIFO { // a dead letter would let later messages pass
+		group.ConsumeMessageOrderly, group.RetryMaxTimes = true, new(int32(-1))
+	}
+	if s.Type == v2.MessageType_LITE {
+		topic.Attributes["lite.topic.expiration"] = fmt.Sprint(int(apps.LiteExpiry / world.LiteExpiryMinute))
+		group.ConsumeMessageOrderly, group.Attributes = true, map[string]string{"lite.bind.topic": s.Topic}
+	}
+	if s.Lite == apps.Exclusive {
+		group.Attributes["lite.sub.model"] = "Exclusive"
+	}
+	if s.Lite == apps.Wildcard {
+		group.Attributes["lite.sub.wildcard"] = "true"
+	}
+	return topic, group
 }
 
 func newTopic(name string) *config.Topic {

@@ -34,6 +34,8 @@ type Stream struct {
 	Topic   string
 	Type    v2.MessageType
 	Classic bool
+	// Lite is the model of the group, if the type is LITE. Its members use gRPC, also beside a classic producer.
+	Lite LiteModel
 	// Once gives the topic a window for repeats.
 	Once bool
 	// Reset lets the operator reset the group. That can skip messages, so most groups are spared.
@@ -53,6 +55,10 @@ func Streams() []Stream {
 		{Topic: "classic-fifo", Type: v2.MessageType_FIFO, Classic: true},
 		{Topic: "classic-delay", Type: v2.MessageType_DELAY, Classic: true},
 		{Topic: "classic-tx", Type: v2.MessageType_TRANSACTION, Classic: true},
+		{Topic: "priority", Type: v2.MessageType_PRIORITY},
+		{Topic: "lite-shared", Type: v2.MessageType_LITE, Lite: Shared},
+		{Topic: "lite-exclusive", Type: v2.MessageType_LITE, Lite: Exclusive, Classic: true},
+		{Topic: "lite-wildcard", Type: v2.MessageType_LITE, Lite: Wildcard, Once: true},
 	}
 }
 
@@ -110,9 +116,17 @@ func (a *Apps) Run(ctx context.Context, sending <-chan struct{}) {
 		var p producer
 		if s.Classic {
 			p = a.newClassicProducer(s)
-			all.Go(func() { a.newStreamConsumer(s).run(ctx) })
 		} else {
 			p = a.newGRPCProducer(s)
+		}
+		switch {
+		case s.Type == v2.MessageType_LITE:
+			for place := range liteMembers {
+				all.Go(func() { a.runLiteMembers(ctx, sending, s, place) })
+			}
+		case s.Classic:
+			all.Go(func() { a.newStreamConsumer(s).run(ctx) })
+		default:
 			all.Go(func() { a.consumeByGRPC(ctx, sending, s) })
 		}
 		all.Go(func() { p.run(ctx) })
@@ -156,7 +170,7 @@ func (c client) noteServed() {
 
 func (c client) logf(format string, args ...any) { c.o.Log(c.name, fmt.Sprintf(format, args...)) }
 
-// listen is the listener of all consumers. It never fails in an ordered topic, where it would have to wait.
+// listen is the listener of all consumers. It never fails in a FIFO topic, where it would have to wait.
 func (c client) listen(s Stream, body []byte, from string) (failed bool, acked func()) {
 	id := IDOf(body)
 	failed = s.Type != v2.MessageType_FIFO && (strings.HasSuffix(id, poison) || rand.N(failOnceIn) == 0)

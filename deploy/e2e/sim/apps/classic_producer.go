@@ -54,6 +54,9 @@ func (p *classicProducer) send(ctx context.Context, m judge.Message, body []byte
 	if !m.Due.IsZero() {
 		properties = record.AppendProperty(properties, "TIMER_DELIVER_MS", fmt.Sprint(m.Due.UnixMilli()))
 	}
+	if m.Expiry > 0 {
+		properties = record.AppendProperty(properties, "__LITE_TOPIC", m.Key)
+	}
 	if m.Transactional {
 		properties = record.AppendProperty(record.AppendProperty(properties, "TRAN_MSG", "true"), "PGROUP", p.group)
 		sysFlag = record.TransactionPrepared

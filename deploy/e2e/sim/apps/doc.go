@@ -8,6 +8,9 @@
 // One topic has further classic consumers: one that broadcasts, keeps its offsets in a file and is away from time to
 // time, and the members of new groups with consume.from=earliest.
 //
+// The groups of lite topics have two members each, which subscribe and unsubscribe, suspend, crash and are replaced.
+// Their producers turn from one session to the next, so that lite topics expire and their names are used again.
+//
 // What this package does not do: it has no gRPC push consumer and no batches. A classic consumer is the only member of
 // its group, so it divides and locks no queues.
 package apps

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
@@ -15,18 +16,45 @@ type grpcClient struct {
 	client
 	at       int
 	receives int
+	// link is used in place of the connections that all applications share, if it is set. conn is its last connection.
+	link *link
+	conn *grpc.ClientConn
 }
 
 func newGRPCClient(c client) *grpcClient { return &grpcClient{client: c, at: rand.N(len(c.conns))} }
 
 func (c *grpcClient) proxy() v2.MessagingServiceClient {
+	if c.link != nil {
+		c.conn, c.at = c.link.get()
+		return v2.NewMessagingServiceClient(c.conn)
+	}
 	return v2.NewMessagingServiceClient(c.conns[c.at])
 }
 
 // nextBroker names the broker groups in turn, as a simple consumer does with the queues of its route.
 func (c *grpcClient) nextBroker() *v2.Broker {
 	c.receives++
-	return &v2.Broker{Name: c.o.Brokers[c.receives%len(c.o.Brokers)]}
+	return &v2.Broker{Name: c.lastBroker()}
+}
+
+func (c *grpcClient) lastBroker() string { return c.o.Brokers[c.receives%len(c.o.Brokers)] }
+
+// follow opens a Telemetry stream with these settings, and hands each command to obey until the stream ends.
+func (c *grpcClient) follow(ctx context.Context, settings *v2.Settings, obey func(*v2.TelemetryCommand)) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := c.proxy().Telemetry(c.signed(ctx))
+	if err != nil {
+		return err
+	}
+	err = stream.Send(&v2.TelemetryCommand{Command: &v2.TelemetryCommand_Settings{Settings: settings}})
+	for err == nil {
+		var command *v2.TelemetryCommand
+		if command, err = stream.Recv(); err == nil {
+			obey(command)
+		}
+	}
+	return err
 }
 
 func (c *grpcClient) signed(ctx context.Context) context.Context {
@@ -41,6 +69,9 @@ func (c *grpcClient) result(status *v2.Status, err error) error {
 	if err != nil {
 		err = fmt.Errorf("at %s: %w", c.o.Proxies[c.at], err)
 		c.at = (c.at + 1) % len(c.conns)
+		if c.link != nil {
+			c.link.drop(c.conn)
+		}
 	}
 	return err
 }

@@ -116,7 +116,9 @@ func (c simpleConsumer) ack(ctx context.Context, m *v2.SystemProperties) (ok boo
 	defer cancel()
 	resp, err := c.proxy().AckMessage(c.signed(ctx), &v2.AckMessageRequest{
 		Group: resource(c.group), Topic: resource(c.topic),
-		Entries: []*v2.AckMessageEntry{{MessageId: m.GetMessageId(), ReceiptHandle: m.GetReceiptHandle()}},
+		Entries: []*v2.AckMessageEntry{
+			{MessageId: m.GetMessageId(), ReceiptHandle: m.GetReceiptHandle(), LiteTopic: m.LiteTopic},
+		},
 	})
 	if err = c.result(resp.GetStatus(), err); err != nil {
 		c.logf("cannot acknowledge %s: %v", m.GetMessageId(), err)
@@ -124,12 +126,14 @@ func (c simpleConsumer) ack(ctx context.Context, m *v2.SystemProperties) (ok boo
 	return err == nil
 }
 
+// putOff has a message come again after retryPause. For a lite topic that is a suspension.
 func (c simpleConsumer) putOff(ctx context.Context, m *v2.SystemProperties) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	resp, err := c.proxy().ChangeInvisibleDuration(c.signed(ctx), &v2.ChangeInvisibleDurationRequest{
 		Group: resource(c.group), Topic: resource(c.topic), MessageId: m.GetMessageId(),
 		ReceiptHandle: m.GetReceiptHandle(), InvisibleDuration: durationpb.New(retryPause),
+		LiteTopic: m.LiteTopic, Suspend: new(m.LiteTopic != nil),
 	})
 	if err = c.result(resp.GetStatus(), err); err != nil {
 		c.logf("cannot put %s off: %v", m.GetMessageId(), err)

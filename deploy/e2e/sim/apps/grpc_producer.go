@@ -26,8 +26,14 @@ func (p *grpcProducer) send(ctx context.Context, m judge.Message, body []byte) (
 		MessageId: m.ID, MessageType: p.stream.Type, BornTimestamp: timestamppb.Now(),
 		BodyEncoding: v2.Encoding_IDENTITY,
 	}
-	if m.Key != "" {
+	switch p.stream.Type {
+	case v2.MessageType_FIFO:
 		system.MessageGroup = &m.Key
+	case v2.MessageType_LITE:
+		system.LiteTopic = &m.Key
+	case v2.MessageType_PRIORITY:
+		system.Priority = new(int32(len(body) % priorities)) // each try of a message has the same
+	default:
 	}
 	if !m.Due.IsZero() {
 		system.DeliveryTimestamp = timestamppb.New(m.Due)
@@ -70,25 +76,15 @@ func (p *grpcProducer) run(ctx context.Context) {
 }
 
 func (p *grpcProducer) answerChecks(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	c := p.checker
-	stream, err := c.proxy().Telemetry(c.signed(ctx))
-	if err != nil {
-		return err
-	}
 	topics := []*v2.Resource{resource(p.stream.Topic)}
-	err = stream.Send(&v2.TelemetryCommand{Command: &v2.TelemetryCommand_Settings{Settings: &v2.Settings{
+	settings := &v2.Settings{
 		ClientType: v2.ClientType_PRODUCER.Enum(),
 		PubSub:     &v2.Settings_Publishing{Publishing: &v2.Publishing{Topics: topics}},
-	}}})
-	for err == nil {
-		var command *v2.TelemetryCommand
-		command, err = stream.Recv()
+	}
+	return p.checker.follow(ctx, settings, func(command *v2.TelemetryCommand) {
 		if check := command.GetRecoverOrphanedTransactionCommand(); check != nil {
 			id := IDOf(check.GetMessage().GetBody())
-			p.end(ctx, c, id, check.GetTransactionId(), v2.TransactionSource_SOURCE_SERVER_CHECK)
+			p.end(ctx, p.checker, id, check.GetTransactionId(), v2.TransactionSource_SOURCE_SERVER_CHECK)
 		}
-	}
-	return err
+	})
 }

@@ -20,6 +20,8 @@ const (
 	longestDelay = 20 * time.Second
 	longestBody  = 1000
 	poisonOnceIn = 50
+	// priorities are more than a topic has queues.
+	priorities = 3
 )
 
 // producer is a protocol's side of a producer.
@@ -32,7 +34,7 @@ type producer interface {
 
 func (a *Apps) produce(ctx context.Context, sending <-chan struct{}, s Stream, p producer) {
 	c := a.newClient(s, "producer")
-	for n := 1; backoff.Sleep(ctx, rand.N(longestPause)); n++ {
+	for n := 1; backoff.Sleep(ctx, s.pause()); n++ {
 		select {
 		case <-sending:
 			return
@@ -50,6 +52,14 @@ func (a *Apps) produce(ctx context.Context, sending <-chan struct{}, s Stream, p
 	}
 }
 
+// pause is twice as long on average for priorities and lite topics, which keeps the simulation fast.
+func (s Stream) pause() time.Duration {
+	if s.Type == v2.MessageType_LITE || s.Type == v2.MessageType_PRIORITY {
+		return rand.N(2 * longestPause)
+	}
+	return rand.N(longestPause)
+}
+
 func (s Stream) message(n int) judge.Message {
 	m := judge.Message{ID: fmt.Sprint(s.Topic, "-", n), Topic: s.Topic, Once: s.Once}
 	switch s.Type {
@@ -59,6 +69,9 @@ func (s Stream) message(n int) judge.Message {
 		m.Due = time.Now().Add(rand.N(longestDelay)).Truncate(time.Millisecond)
 	case v2.MessageType_TRANSACTION:
 		m.Transactional = true
+	case v2.MessageType_LITE:
+		m.Key, m.Expiry = liteTopicOf(n), LiteExpiry
+		fallthrough
 	default:
 		if n%poisonOnceIn == 0 {
 			m.ID += poison

@@ -7,5 +7,7 @@
 // A message that retention has removed counts as stored. If it was not consumed, the cluster must have counted it as
 // removed, or its classic consumer must not have passed it while it was there.
 //
+// A lite topic may expire with unconsumed messages if its group has neither an offset nor a subscription there.
+//
 // What this package does not do: it calls no node, and waits for nothing.
 package judge

@@ -15,6 +15,8 @@ const (
 	Uncounted Check = "uncounted"
 	// Reordered: a message has come before an earlier one of its key.
 	Reordered Check = "reordered"
+	// Unsubscribed: a message of a lite topic has come to a member that had no subscription to it.
+	Unsubscribed Check = "unsubscribed"
 	// Early: a delayed message has come before its time.
 	Early Check = "early"
 	// Uncommitted: the message of a transaction has come without a commit.

@@ -18,6 +18,7 @@ type History struct {
 	risks     []period
 	resets    []Reset
 	audiences []*Audience
+	members   []*LiteMember
 	states    map[string][]State // by broker group
 	changes   map[Entry]change
 }
@@ -34,6 +35,8 @@ type Message struct {
 	ID, Topic string
 	// Key is the ordering key; empty: it has none.
 	Key string
+	// Expiry is set if Key names a lite topic, which expires after so long without a message.
+	Expiry time.Duration
 	// Due is the time of a delayed message.
 	Due time.Time
 	// Transactional messages wait for a commit.

@@ -24,7 +24,7 @@ func (h *History) Missing(s Stored) (all []Finding) {
 	var overtaken []*message
 	for _, m := range h.messages {
 		_, removed := s.Removed[m.ID]
-		skipped := m.consumed().IsZero() && !h.retryAtRisk(m) && !h.passedByReset(m)
+		skipped := m.consumed().IsZero() && !h.retryAtRisk(m) && !h.passedByReset(m) && !h.mayHaveExpired(m, s)
 		switch r, undone := h.undoneReset(m); {
 		case len(s.Copies[m.ID]) == 0:
 			if h.promised(m) {
@@ -101,7 +101,7 @@ func (h *History) Wrong(s Stored) (all []Finding) {
 		if m.Transactional && !m.commit {
 			all = append(all, Findingf(Uncommitted, "%s has come at %s", m.ID, h.clock(first)))
 		}
-		if key := [2]string{m.Topic, m.Key}; m.Key != "" && h.promised(m) {
+		if key := [2]string{m.Topic, m.Key}; m.Key != "" && h.promised(m) && !s.Dead[m.ID] {
 			if before := last[key]; before != nil && before.order() > m.order() {
 				all = append(all, Findingf(Reordered, "%s has come at %s, before %s", m.ID, h.clock(first), before.ID))
 			}
@@ -111,7 +111,7 @@ func (h *History) Wrong(s Stored) (all []Finding) {
 			all = append(all, h.undoneAck(m, copies[0])...)
 		}
 	}
-	return all
+	return append(all, h.unsubscribed()...)
 }
 
 func mostInOneGroup(brokers []string) (most int) {
@@ -123,8 +123,10 @@ func mostInOneGroup(brokers []string) (most int) {
 	return most
 }
 
-// order is the place of the message's first delivery among all deliveries. Those of one batch have the same time.
-func (m *message) order() int { return m.deliveries[0].number }
+// order is the place of a consumed message's first success among all deliveries. A batch's deliveries have one time.
+func (m *message) order() int {
+	return m.deliveries[slices.IndexFunc(m.deliveries, func(d delivery) bool { return !d.failed })].number
+}
 
 // resetTime is how long after its call a reset may take effect.
 const resetTime = 30 * time.Second

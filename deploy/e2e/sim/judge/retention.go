@@ -46,7 +46,8 @@ func (h *History) passedBy(s Stored, m *message) *message {
 	place := s.Removed[m.ID]
 	for _, later := range h.messages {
 		at := s.Removed[later.ID]
-		if at.Queue == place.Queue && at.Offset > place.Offset && len(s.Copies[later.ID]) == 1 &&
+		otherLiteTopic := m.Expiry > 0 && later.Key != m.Key
+		if !otherLiteTopic && at.Queue == place.Queue && at.Offset > place.Offset && len(s.Copies[later.ID]) == 1 &&
 			len(later.deliveries) > 0 && later.deliveries[0].at.Before(place.Seen) {
 			return later
 		}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/telemetry"
@@ -37,6 +38,9 @@ const (
 	LogFileSize = 64 << 10
 	MaxLogSize  = 4 * LogFileSize
 )
+
+// LiteExpiryMinute is how long a minute of lite.topic.expiration lasts, so that lite topics expire in a short run.
+const LiteExpiryMinute = 4 * time.Second
 
 // ClusterKey is the content of each service's key file.
 const ClusterKey = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
@@ -82,7 +86,7 @@ func storageWith(keys ...string) program {
 func (w *World) broker(g *Group, id int) program {
 	keys := []string{
 		key("nodes", list(g.Nodes, StoragePort)), key("node", id), key("brokerName", g.Name),
-		key("storePathRootDir", Folder),
+		key("storePathRootDir", Folder), key("configsync.liteExpiryMinute", LiteExpiryMinute),
 	}
 	if g.Witness != nil {
 		keys = append(keys, key("witness", g.Witness.Address(StoragePort)))
@@ -149,7 +153,8 @@ func (w *World) configSync(g *Group, id int) program {
 	keys := append(w.rightsKeys("home"),
 		key("brokerName", g.Name), key("brokerId", id), key("storePathRootDir", Folder),
 		key("listen", m.Address(ConfigSyncPort)), key("advertise", m.Address(ConfigSyncPort)),
-		key("peers", list(g.Nodes, ConfigSyncPort)), key("storage.address", m.Address(StoragePort)))
+		key("peers", list(g.Nodes, ConfigSyncPort)), key("storage.address", m.Address(StoragePort)),
+		key("liteExpiryMinute", LiteExpiryMinute))
 	return programOf(configsync.Spec(version), func(c *configsync.Config) service.Common { return c.Common }, keys...)
 }
 
