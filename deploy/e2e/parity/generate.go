@@ -26,6 +26,14 @@ func generate(seed uint64, number int) scenario {
 	g.Type = oneOf(g, normal, fifo, delay, transactional, transactional, mixed, mixed, mixed)
 	g.Queues, g.Window, g.LongNames = oneOf[int32](g, 1, 2, 4), g.chance(35), g.chance(4)
 	g.Sender = oneOf(g, classic, classic, grpc)
+	switch number % featureEvery {
+	case featureEvery - 2:
+		g.addPriorities()
+		return g.scenario
+	case featureEvery - 1:
+		g.addLiteTopics()
+		return g.scenario
+	}
 	if g.Type == transactional || g.Type == mixed {
 		g.Checker = oneOf(g, "", "", "", "slow", "counts", throws, "hangs")
 		g.Peer = g.Checker == throws || g.Checker == "hangs" || g.chance(20)

@@ -24,6 +24,7 @@ func TestASeedAndANumberGiveOneScenario(t *testing.T) {
 func features(s scenario) (all []string) {
 	for _, st := range s.Steps {
 		all = append(all, "limit "+st.Limit, s.Sender+" "+st.How, s.Sender+" cancel "+st.Cancel)
+		all = append(all, s.Sender+" type "+s.Type)
 		if st.Slow {
 			all = append(all, s.Sender+" slow, early "+st.Early)
 		}
@@ -58,7 +59,8 @@ func TestAThousandScenariosCombineAllFeatures(t *testing.T) {
 		for _, feature := range []string{"slow, early rollback", "checker counts", "checker throws", "checker hangs"} {
 			want = append(want, client+" "+feature)
 		}
-		for _, kind := range []string{push, orderly, grpcPush, grpcFIFO, grpcSimple} {
+		want = append(want, client+" type "+priority, client+" type "+lite)
+		for _, kind := range []string{push, orderly, grpcPush, grpcFIFO, grpcSimple, grpcLite} {
 			want = append(want, client+" to "+kind, "dead letter of "+kind)
 		}
 	}
@@ -119,6 +121,7 @@ func TestTheSampleOfCIHasTheHardCases(t *testing.T) {
 	}
 	for _, want := range []string{
 		"slow, early rollback", "transaction again", "checker throws", "transaction relay same", "dead letter of",
+		"type " + priority,
 	} {
 		if !slices.ContainsFunc(have, func(feature string) bool { return strings.Contains(feature, want) }) {
 			t.Errorf("the sample has no %q: choose another seed here and in the Makefile", want)

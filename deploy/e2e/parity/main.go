@@ -109,7 +109,7 @@ func (p *parity) prepare(ctx context.Context, j *judge, l *cluster.Launcher, num
 	starts, started := errgroup.WithContext(ctx)
 	starts.Go(func() error {
 		return must.Try(func() {
-			j.rocket.start(started, filepath.Join(p.Root, "rocketmq"))
+			j.rocket.start(started, filepath.Join(p.Root, "rocketmq"), t.lite)
 			j.rocket.create(started, t)
 		})
 	})

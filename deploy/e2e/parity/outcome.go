@@ -134,8 +134,8 @@ func (o *observer) add(e event) {
 		details.part = "attempt " + e.Values["attempt"]
 		note(whole, map[string]string{attempts: e.Values["attempt"]})
 		note(details, o.normal(e))
-		if c := o.consumer(e.Who); c.ordered() && c.Topic == in && st.OrderKey != "" {
-			note(subject{kind: orderKind, who: e.Who, label: st.OrderKey}, map[string]string{"label": e.Label})
+		if order := o.consumer(e.Who).orderOf(st); order != "" {
+			note(subject{kind: orderKind, who: e.Who, label: order}, map[string]string{"label": e.Label})
 		}
 	case checkKind:
 		topic := o.roles.Replace(e.Values["topic"])

@@ -20,6 +20,7 @@ var rules = []rule{
 	{"Filters that RocketMQ does not understand", oddFilter},
 	{"Messages near the limits of size", lostAtTheLimit},
 	{"The delay of a retried message", keptDelay},
+	{"Priorities and lite topics", copiedFeature},
 }
 
 func (f finding) step() step { return f.scenario.step(f.label) }
@@ -138,4 +139,14 @@ func keptDelay(f finding) bool {
 	again := f.part != "attempt 1" || f.scenario.Consumers[0].Relay != "" // retried, or sent on with a level
 	return f.property("TIMER_DELAY_SEC", "TIMER_DELAY_MS", "TIMER_DELIVER_MS") && f.rocket == none &&
 		f.step().Timer != "" && again
+}
+
+// copiedFeature covers a retry or a dead letter that keeps its priority, or that names no light queue.
+func copiedFeature(f finding) bool {
+	if f.kind != deadKind && (f.kind != deliveryKind || f.part == "attempt 1") {
+		return false
+	}
+	return f.property("_SYS_MSG_PRIORITY_") && f.rocket == none && f.step().Priority != nil &&
+		f.tandem == strconv.Itoa(int(*f.step().Priority)) ||
+		f.property("INNER_MULTI_DISPATCH", "INNER_MULTI_QUEUE_OFFSET") && f.tandem == none
 }

@@ -16,6 +16,7 @@ const (
 
 	push, orderly, broadcast, pull = "push", "orderly", "broadcast", "pull"
 	grpcPush, grpcFIFO, grpcSimple = "grpc-push", "grpc-fifo", "grpc-simple"
+	grpcLite                       = "grpc-lite"
 
 	plainly, async, oneway, batch, transaction = "sync", "async", "oneway", "batch", "transaction"
 
@@ -64,6 +65,11 @@ type consumer struct {
 	Relay       string `json:"relay,omitempty"`
 	Batch       int    `json:"batch"` // messages that it asks for at once
 	InvisibleMs int64  `json:"invisibleMs,omitempty"`
+	// ByPriority says that the order of all its deliveries is compared.
+	ByPriority bool `json:"byPriority,omitempty"`
+	// LiteTopics are the subscriptions of a lite consumer, and Model is the model of its group.
+	LiteTopics []string `json:"liteTopics,omitempty"`
+	Model      string   `json:"model,omitempty"`
 }
 
 // step is one send, and what the application does with its message later.
@@ -83,6 +89,8 @@ type step struct {
 	Size           int               `json:"size,omitempty"`
 	Noise          bool              `json:"noise,omitempty"` // the body cannot be compressed
 	OrderKey       string            `json:"orderKey,omitempty"`
+	LiteTopic      string            `json:"liteTopic,omitempty"`
+	Priority       *int32            `json:"priority,omitempty"`
 
 	Level   int    `json:"level,omitempty"`
 	Timer   string `json:"timer,omitempty"` // how DelayMs is given: as the time "at", in "ms" or in "seconds"
@@ -179,8 +187,8 @@ func (s scenario) watch() (longest time.Duration) {
 	return longest
 }
 
-// quick reports whether the scenario waits little enough for CI.
-func (s scenario) quick() bool { return s.watch() < checkMax*checkInterval }
+// quick reports whether the scenario waits little enough for CI. Lite topics need the start of a further JVM.
+func (s scenario) quick() bool { return s.Type != lite && s.watch() < checkMax*checkInterval }
 
 // names returns the names on the server of all topics and groups of a play, by their roles. The length of a name is
 // the same in all plays, since it counts towards limits.

@@ -41,6 +41,14 @@ var sameSettings = []string{
 // server is where applications connect.
 type server struct{ name, nameServer, endpoint string }
 
+// serverFor returns where a scenario is played on RocketMQ.
+func (r *rocket) serverFor(s scenario) server {
+	if s.Type == lite {
+		return server{r.name, r.nameServer, r.liteEndpoint}
+	}
+	return r.server
+}
+
 // tables are the topics and groups of some plays.
 type tables struct {
 	topics []*config.Topic
@@ -48,6 +56,8 @@ type tables struct {
 	// own are the topics of retries and dead letters. RocketMQ would create them by itself, but would then send all
 	// its topics to the name server for each.
 	own []string
+	// lite says that a topic has the type LITE.
+	lite bool
 }
 
 func (t *tables) add(s scenario, number, round int) {
@@ -61,13 +71,14 @@ func (t *tables) add(s scenario, number, round int) {
 			&config.Topic{Name: names[role], ReadQueues: s.Queues, WriteQueues: s.Queues, Attributes: attributes})
 	}
 	topic(in, s.Type)
+	t.lite = t.lite || s.Type == lite
 	for _, c := range s.Consumers {
 		if c.Topic == out {
 			topic(out, mixed)
 		}
 		t.groups = append(t.groups, &config.Group{
 			Name: names[c.Name], RetryMaxTimes: proto.Int32(max(1, c.Retries)), RetryPolicyJson: retryPolicy,
-			ConsumeMessageOrderly: c.Kind == grpcFIFO,
+			ConsumeMessageOrderly: c.Kind == grpcFIFO || c.Kind == grpcLite, Attributes: c.groupAttributes(names[in]),
 			ConsumeTimeoutMinutes: proto.Int32(int32(consumeTimeout.Minutes())),
 		})
 		if !c.byGRPC() {
@@ -108,15 +119,16 @@ func startTandem(ctx context.Context, l *cluster.Launcher, t tables) server {
 	return server{"tandem", node.ProxyAddr, node.ProxyAddr}
 }
 
-// rocket is RocketMQ: a name server, and a broker with the proxy in its process.
+// rocket is RocketMQ: a name server, and a broker with the proxy in its process. Lite topics need a second proxy.
 type rocket struct {
 	server
-	broker    string
-	ports     *spawn.Ports
-	processes []*spawn.Process
+	liteEndpoint string
+	broker       string
+	ports        *spawn.Ports
+	processes    []*spawn.Process
 }
 
-func (r *rocket) start(ctx context.Context, dir string) {
+func (r *rocket) start(ctx context.Context, dir string, withLite bool) {
 	q := rocketmq.ResolveProxy(ctx, dir, rocketVersion)
 	port := must.Get(r.ports.Take(1 + rocketmq.ProxyPorts))
 	r.server = server{"rocketmq", spawn.Loopback(port), rocketmq.Endpoint(port + 1)}
@@ -133,7 +145,7 @@ func (r *rocket) start(ctx context.Context, dir string) {
 	start("name server", q.NameServer(dir+"/names", port, append(flags, "-Xmx256m"), "bindAddress=127.0.0.1"),
 		rocketmq.Ready)
 	start("broker", q.Proxy(dir+"/broker", dir+"/broker/store", port+1, r.nameServer, append(flags, "-Xms1g", "-Xmx2g"),
-		slices.Concat(sameSettings, []string{
+		slices.Concat(sameSettings, rocketmq.LiteSettings, []string{
 			"namesrvAddr=" + r.nameServer, "bindAddress=127.0.0.1",
 			fmt.Sprint("transactionTimeOut=", transactionTimeout.Milliseconds()),
 			fmt.Sprint("transactionCheckInterval=", checkInterval.Milliseconds()),
@@ -145,7 +157,12 @@ func (r *rocket) start(ctx context.Context, dir string) {
 			"enablePropertyFilter=true", "recallMessageEnable=true", "enableMixedMessageType=true",
 			// A busy or a full machine must not make it refuse requests.
 			"brokerFastFailureEnable=false", "osPageCacheBusyTimeOutMills=60000", "diskMaxUsedSpaceRatio=95",
-		})...), "startup successfully")
+		})...), rocketmq.ProxyReady)
+	if withLite {
+		port := must.Get(r.ports.Take(rocketmq.ClusterProxyPorts))
+		r.liteEndpoint = spawn.Loopback(port)
+		start("proxy", q.ClusterProxy(dir+"/proxy", port, r.nameServer, append(flags, "-Xmx1g")), rocketmq.ProxyReady)
+	}
 }
 
 func (r *rocket) close() {
@@ -171,8 +188,12 @@ func (r *rocket) create(ctx context.Context, t tables) {
 		topics = append(topics, object{"topicName": name, "readQueueNums": 1, "writeQueueNums": 1, "perm": 6})
 	}
 	for _, group := range t.groups {
+		attributes := object{}
+		for name, value := range group.GetAttributes() {
+			attributes["+"+name] = value
+		}
 		groups = append(groups, object{
-			"groupName": group.GetName(), "retryMaxTimes": group.GetRetryMaxTimes(),
+			"groupName": group.GetName(), "attributes": attributes, "retryMaxTimes": group.GetRetryMaxTimes(),
 			"consumeMessageOrderly": group.GetConsumeMessageOrderly(), "consumeTimeoutMinute": consumeTimeout.Minutes(),
 			"groupRetryPolicy": json.RawMessage(retryPolicy),
 		})

@@ -34,6 +34,7 @@ import org.apache.rocketmq.remoting.protocol.heartbeat.MessageModel;
 final class ClassicClients {
     private static final int POLL_MS = 1000;
     private static final int LATER_TIMES = 2;
+    private static final String LITE_TOPIC = "__LITE_TOPIC";
 
     private final Play play;
     private final Map<String, Message> objects = new HashMap<>();
@@ -76,6 +77,9 @@ final class ClassicClients {
         for (String topic : play.order.scenario.consumers.stream().map(c -> c.topic).distinct().toList()) {
             var hello = new Message(play.name(topic), "a", play.body(Play.HELLO));
             hello.putUserProperty(Play.HELLO, "yes");
+            if (play.order.scenario.type.equals("LITE")) {
+                MessageAccessor.putProperty(hello, LITE_TOPIC, Play.HELLO);
+            }
             plain.send(hello);
         }
     }
@@ -121,6 +125,12 @@ final class ClassicClients {
             message.setKeys(step.keys.stream().map(Order::expand).toList());
         }
         Play.properties(step).forEach((name, value) -> MessageAccessor.putProperty(message, name, value));
+        if (step.priority != null) {
+            MessageAccessor.putProperty(message, "_SYS_MSG_PRIORITY_", step.priority.toString());
+        }
+        if (!step.liteTopic.isEmpty()) {
+            MessageAccessor.putProperty(message, LITE_TOPIC, step.liteTopic);
+        }
         if (step.level != 0) {
             message.setDelayTimeLevel(step.level);
         }

@@ -8,6 +8,7 @@ import org.apache.rocketmq.client.apis.ClientServiceProvider;
 import org.apache.rocketmq.client.apis.consumer.ConsumeResult;
 import org.apache.rocketmq.client.apis.consumer.FilterExpression;
 import org.apache.rocketmq.client.apis.consumer.FilterExpressionType;
+import org.apache.rocketmq.client.apis.consumer.LitePushConsumer;
 import org.apache.rocketmq.client.apis.consumer.SimpleConsumer;
 import org.apache.rocketmq.client.apis.message.Message;
 import org.apache.rocketmq.client.apis.message.MessageBuilder;
@@ -79,6 +80,12 @@ final class GrpcClients {
         if (!step.orderKey.isEmpty()) {
             builder.setMessageGroup(Order.expand(step.orderKey));
         }
+        if (step.priority != null) {
+            builder.setPriority(step.priority);
+        }
+        if (!step.liteTopic.isEmpty()) {
+            builder.setLiteTopic(Order.expand(step.liteTopic));
+        }
         if (!step.timer.isEmpty()) {
             builder.setDeliveryTimestamp(play.schedule(step));
         }
@@ -141,6 +148,8 @@ final class GrpcClients {
         values.put("tag", message.getTag().orElse(null));
         values.put("keys", message.getKeys().toString());
         values.put("message group", message.getMessageGroup().orElse(null));
+        values.put("lite topic", message.getLiteTopic().orElse(null));
+        values.put("priority", message.getPriority().map(String::valueOf).orElse(null));
         values.put("delivery time", message.getDeliveryTimestamp().map(time -> "present").orElse(null));
         return values;
     }
@@ -148,6 +157,10 @@ final class GrpcClients {
     void consume(Order.Consumer c) throws Exception {
         if (!c.relay.isEmpty()) {
             relay = producer(c.name, "out");
+        }
+        if (c.kind.equals("grpc-lite")) {
+            consumeLite(c);
+            return;
         }
         var subscriptions = Map.of(play.name(c.topic), new FilterExpression(Order.expand(c.tags + c.sql),
             c.sql.isEmpty() ? FilterExpressionType.TAG : FilterExpressionType.SQL92));
@@ -168,6 +181,19 @@ final class GrpcClients {
                 received = play.attempt(c.name, "", "receive", () -> receive(c, consumer));
             }
         });
+    }
+
+    private void consumeLite(Order.Consumer c) throws Exception {
+        LitePushConsumer consumer = start(PROVIDER.newLitePushConsumerBuilder().setClientConfiguration(configuration())
+            .setConsumerGroup(play.name(c.name)).bindTopic(play.name(c.topic)).setConsumptionThreadCount(4)
+            .setMessageListener(message -> listen(c, message) ? ConsumeResult.SUCCESS : ConsumeResult.FAILURE)
+            ::build);
+        if (!c.model.equals("wildcard")) {
+            consumer.subscribeLite(Play.HELLO);
+        }
+        for (String liteTopic : c.liteTopics) {
+            consumer.subscribeLite(liteTopic);
+        }
     }
 
     private void receive(Order.Consumer c, SimpleConsumer consumer) throws ClientException {

@@ -16,6 +16,7 @@ public final class Order {
 
     /** What one application does. */
     public static final class Scenario {
+        public String type = "";
         public String sender = "";
         public String checker = "";
         public boolean peer;
@@ -37,6 +38,8 @@ public final class Order {
         public String relay = "";
         public int batch;
         public long invisibleMs;
+        public List<String> liteTopics = List.of();
+        public String model = "";
     }
 
     /** One send, and what the application does with its message later. */
@@ -54,6 +57,8 @@ public final class Order {
         public int size;
         public boolean noise;
         public String orderKey = "";
+        public String liteTopic = "";
+        public Integer priority;
         public int level;
         public String timer = "";
         public long delayMs;
