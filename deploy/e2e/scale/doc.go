@@ -4,16 +4,24 @@
 //	receives   one node holds 100,000 idle receives of 1,000 gRPC consumers in 50 groups
 //	clients    three nodes get twice the sends of 1 KiB that they can carry, from 2,000 clients that also pull
 //	large      the same with bodies of 4 MiB from 64 clients
+//	lite       three nodes serve 100,000 lite topics to 100 members, and then lose their master
+//	waves      ten waves of 100,000 lite topics come and expire on one node
+//	urgent     urgent messages pass a backlog of a million on one node
 //
-// Each process has the memory limit that the Helm chart gives it, by a cgroup, and its files are on a disk.
+// In the first four scenes each process has the memory limit that the Helm chart gives it, by a cgroup. Files are
+// in the folder for temporary files, which should be on a disk.
 //
 // In the first two scenes a steady sender with a live consumer is timed before the clients come, and then for longer
 // than a request waits. No send may fail, and its p99 may double at most. With -rocketmq, both scenes are also played
 // on RocketMQ, and a p99 that is no worse than RocketMQ's holds too. The waiting clients are a process of their own.
 // At the end one message has to wake each consumer or group, which shows that the requests were waiting.
 //
-// In the other two, the processes of each node share half a core, and the log has maxLogSize. The best rate is the
+// In the next two, the processes of each node share half a core, and the log has maxLogSize. The best rate is the
 // highest that the same clients reach with several numbers of sends under way. Then they begin twice as many sends a
 // second for -duration, whether or not they get answers. A send counts if it is confirmed within 3 s, which is the Java
 // client's timeout. The clients stay at the first master's proxy.
+//
+// The scene lite is played with 100 lite topics and with the full number, each time on new servers and with the same
+// number of messages. Live memory is the heap and the stacks after a garbage collection. With -rocketmq, one broker of
+// RocketMQ and its proxy play the scene too, without the failover.
 package main

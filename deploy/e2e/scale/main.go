@@ -19,6 +19,7 @@ const (
 
 type run struct {
 	*harness.Run
+	featureSizes
 	duration        time.Duration
 	pulls, receives int
 	clients         int
@@ -31,7 +32,8 @@ type run struct {
 
 func main() {
 	r := &run{Run: harness.New("scale").WithForm()}
-	scenes := harness.ScenesFlag("all", "pulls", "receives", "clients", "large")
+	scenes := harness.ScenesFlag("all", "pulls", "receives", "clients", "large", "lite", "waves", "urgent")
+	r.defineFlags()
 	flag.DurationVar(&r.duration, "duration", 10*time.Minute, "length of each overload")
 	flag.IntVar(&r.pulls, "pulls", 200_000, "parked pulls")
 	flag.IntVar(&r.receives, "receives", 100_000, "idle receives")
@@ -53,6 +55,7 @@ func main() {
 	r.Main(func(ctx context.Context) {
 		must.Hold(min(r.pulls, r.receives) >= idleQueues && r.clients >= 1 && r.cores >= 0.01 && r.duration >= time.Second,
 			"-pulls and -receives must be %d or more, -clients 1, -cores 0.01 and -duration 1s", idleQueues)
+		r.checkSizes()
 		r.Scenes(scenes(), func(name string, l *cluster.Launcher) {
 			switch name {
 			case "pulls", "receives":
@@ -61,6 +64,12 @@ func main() {
 				r.overload(ctx, l, manyClients(r.clients))
 			case "large":
 				r.overload(ctx, l, largeBodies)
+			case "lite":
+				r.manyLiteTopics(ctx, l)
+			case "waves":
+				r.playWaves(ctx, l)
+			case "urgent":
+				r.urgent(ctx, l)
 			}
 		})
 	})

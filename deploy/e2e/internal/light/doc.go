@@ -5,6 +5,7 @@
 //	Producer   sends over some connections: as fast as they are confirmed, or at a fixed rate
 //	Consumer   a classic push consumer with fixed queues
 //	Receiver   a gRPC client whose receives wait
+//	Member     a gRPC client that sends, subscribes to lite topics, receives and acknowledges
 //
 // It reads no routes and divides no queues: the caller names the broker's address and the queues.
 package light

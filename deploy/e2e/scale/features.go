@@ -1,0 +1,141 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/pkg/client/config"
+)
+
+// featureSizes are the sizes of the scenes lite, waves and urgent.
+type featureSizes struct {
+	liteTopics, members, rocketLiteTopics int
+	waves, waveNodes                      int
+	backlog                               int
+}
+
+func (s *featureSizes) defineFlags() {
+	flag.IntVar(&s.liteTopics, "lite-topics", 100_000, "lite topics of the scene lite, and of each wave")
+	flag.IntVar(&s.members, "members", 100, "members of the lite group")
+	flag.IntVar(&s.rocketLiteTopics, "rocketmq-lite-topics", 20_000, "lite topics on RocketMQ, with -rocketmq")
+	flag.IntVar(&s.waves, "waves", 10, "waves of lite topics")
+	flag.IntVar(&s.waveNodes, "wave-nodes", 1, "nodes of the scene waves")
+	flag.IntVar(&s.backlog, "backlog", 1_000_000, "messages that an urgent one has to pass")
+}
+
+func (s *featureSizes) checkSizes() {
+	must.Hold(s.members >= 1 && s.members <= fewLiteTopics && min(s.liteTopics, s.rocketLiteTopics) >= fewLiteTopics,
+		"-members must be 1 to %d, and -lite-topics and -rocketmq-lite-topics %[1]d or more", fewLiteTopics)
+	must.Hold(s.waves >= 2 && s.waveNodes >= 1 && s.backlog >= 1,
+		"-waves must be 2 or more, and -wave-nodes and -backlog 1 or more")
+}
+
+// featureName is the name of the topic and of the group in these scenes.
+const featureName, featureQueues = "feature", 4
+
+// onGroup calls play with a running group that has these tables, and whose last node has a proxy. Its processes have no
+// limits. Only their logs remain afterwards.
+func (r *run) onGroup(
+	ctx context.Context, l *cluster.Launcher, nodes int, t featureTables, settings []string,
+	play func(*cluster.Cluster),
+) {
+	storage := []string{"mappedFileSizeCommitLog=128MiB"}
+	if nodes > 1 {
+		storage = append(storage, "ha.masterRole=SYNC_MASTER", "ha.required=1", "ha.refuseWithoutReplicas=true",
+			fmt.Sprint("ha.failover=", nodes > 2))
+	}
+	c := l.Group(nodes, storage...)
+	err := must.Try(func() {
+		c.AddSyncs()
+		last := c.Nodes[nodes-1]
+		last.Add(cluster.Proxy)
+		for _, setting := range slices.Concat(settings, r.settings) {
+			service, rest, _ := strings.Cut(setting, ".")
+			must.Hold(slices.Contains([]string{cluster.Storage, cluster.ConfigSync, cluster.Proxy}, service),
+				"-set %s: begin the key with storage., configsync. or proxy.", setting)
+			for _, n := range c.Nodes {
+				n.Set(service, rest)
+			}
+		}
+		must.Do(errors.Join(c.Heal(), c.Connect(ctx, 0)))
+		must.Hold(must.Get(c.Ready(ctx)) == 0, "node 0 has not become the first master")
+		must.Do(c.AddProxy(ctx, last))
+		must.Get(c.Config.Topics().Create(ctx, t.topic, nil))
+		must.Get(c.Config.Groups().Create(ctx, t.group, nil))
+		play(c)
+		must.Do(l.Deaths())
+	})
+	err = errors.Join(err, l.Close())
+	for _, n := range c.Nodes {
+		err = errors.Join(err, os.RemoveAll(n.Dir))
+	}
+	must.Do(err)
+}
+
+// featureTables are the topic and the group of a scene.
+type featureTables struct {
+	topic *config.Topic
+	group *config.Group
+}
+
+func newFeatureTables(messageType string) featureTables {
+	return featureTables{
+		&config.Topic{
+			Name: featureName, ReadQueues: featureQueues, WriteQueues: featureQueues,
+			Attributes: map[string]string{"message.type": messageType},
+		},
+		&config.Group{Name: featureName},
+	}
+}
+
+// proxyOf returns the address of the proxy that onGroup has started.
+func proxyOf(c *cluster.Cluster) string { return c.Nodes[len(c.Nodes)-1].ProxyAddr }
+
+// memory is what processes hold, in bytes.
+type memory struct {
+	// live is the heap and the stacks after a garbage collection.
+	live float64
+	// resident is the anonymous memory, which also has the collector's reserve.
+	resident float64
+}
+
+var liveMemory = regexp.MustCompile(`(?m)^# (?:HeapAlloc|Stack) = (\d+)`)
+
+func memoryOfAll(ctx context.Context, processes []*faults.Process) (sum memory) {
+	for _, p := range processes {
+		var profile string
+		for range 2 { // pools lose their content only in the second collection
+			profile = must.Get(harness.Fetch(ctx, "http://"+p.Debug+"/debug/pprof/heap?gc=1&debug=1"))
+		}
+		figures := liveMemory.FindAllStringSubmatch(profile, -1)
+		must.Hold(len(figures) == 2, "the heap profile of %s lacks its statistics", p.Name)
+		for _, figure := range figures {
+			sum.live += must.Get(strconv.ParseFloat(figure[1], 64))
+		}
+		sum.resident += must.Get(cluster.Memory(p.PID(), "RssAnon")) * (1 << 20)
+	}
+	return sum
+}
+
+// saveHeaps saves the heap profiles of a group's processes, if profiles are asked for.
+func (r *run) saveHeaps(ctx context.Context, c *cluster.Cluster, name string) {
+	if r.profile == "" {
+		return
+	}
+	must.Do(os.MkdirAll(r.profile, 0o755))
+	s := &site{Cluster: c, run: r, scene: name}
+	for _, p := range s.processes() {
+		s.saveProfile(ctx, p, "heap", "heap")
+	}
+}

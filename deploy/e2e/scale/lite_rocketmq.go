@@ -1,0 +1,126 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strconv"
+
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
+	"github.com/tandemlog/tandem/pkg/spawn"
+)
+
+// liteOnRocketMQ plays the scene lite on one broker of RocketMQ, without the failover. Both sizes use the same servers,
+// and the small size comes first. Its messages warm the compilers up.
+func (r *run) liteOnRocketMQ(ctx context.Context, l *cluster.Launcher) {
+	r.Say("starting RocketMQ %s", rocketVersion)
+	must.Do(rocketmq.Installed())
+	dir := l.Dir + "/rocketmq"
+	defer os.RemoveAll(dir) //nolint:errcheck // the end of the run removes what is left
+	site := &liteRocket{ports: spawn.NewPorts()}
+	defer site.close()
+	site.start(ctx, dir, l.Dir)
+	ctx, leave := context.WithCancel(ctx)
+	defer leave()
+	g := joinLiteGroup(ctx, site.endpoint, r.members)
+	defer g.consume(ctx)()
+	var few, many liteFigures
+	what := fmt.Sprintf("lite on RocketMQ, %d and %d: ", fewLiteTopics, r.rocketLiteTopics)
+	// What RocketMQ cannot take is a figure, and no failure of the run.
+	err := must.Try(func() {
+		few.latency, few.memory = r.timeLite(ctx, g, site.broker, fewLiteTopics, r.rocketLiteTopics), site.memory(ctx)
+		g.acked.Store(0)
+		many.latency = r.timeLite(ctx, g, site.broker, r.rocketLiteTopics, r.rocketLiteTopics)
+		many.memory = site.memory(ctx)
+	})
+	must.Do(context.Cause(ctx))
+	if err != nil {
+		r.Note(what+"has failed", "%.200s", err.Error())
+		return
+	}
+	for _, percent := range []int{50, 99} {
+		text, _ := compareTimes(few, many, percent)
+		r.Note(fmt.Sprintf("%sp%d from send to listener", what, percent), "%s", text)
+	}
+	r.Note(what+"live memory for each", "%.0f bytes", bytesEach(few, many, r.rocketLiteTopics).live)
+}
+
+// liteRocket is RocketMQ with lite topics: a name server, a broker, and a proxy in a process of its own.
+type liteRocket struct {
+	ports            *spawn.Ports
+	processes        []*spawn.Process
+	pids             []int
+	broker, endpoint string
+}
+
+func (s *liteRocket) start(ctx context.Context, dir, logs string) {
+	q := rocketmq.ResolveProxy(ctx, dir, rocketVersion)
+	ctx, cancel := context.WithTimeout(ctx, 2*cluster.Patience)
+	defer cancel()
+	start := func(name string, cmd *exec.Cmd, ready string) {
+		p := must.Get(spawn.Start(name, logs+"/"+name+".log", cmd))
+		s.processes, s.pids = append(s.processes, p), append(s.pids, cmd.Process.Pid)
+		must.Do(p.Printed(ctx, ready))
+	}
+	port := must.Get(s.ports.Take(1 + rocketmq.BrokerPorts + rocketmq.ClusterProxyPorts))
+	nameServer, proxyPort := spawn.Loopback(port), port+1+rocketmq.BrokerPorts
+	s.broker, _ = rocketmq.Addresses(port + 1)
+	s.endpoint = spawn.Loopback(proxyPort)
+	start("nameserver", q.NameServer(dir+"/names", port, rocketmq.Quick, "bindAddress=127.0.0.1"), rocketmq.Ready)
+	settings := slices.Concat(rocketmq.LiteSettings, []string{
+		"namesrvAddr=" + nameServer, "bindAddress=127.0.0.1", "timerWheelEnable=false", "diskMaxUsedSpaceRatio=95",
+		"brokerFastFailureEnable=false", "osPageCacheBusyTimeOutMills=60000", "maxLiteSubscriptionCount=10000000",
+	})
+	start("rocketmq", q.Broker(dir, dir+"/store", port+1, rocketmq.Recommended, settings...), rocketmq.Ready)
+	s.createTables(ctx)
+	start("proxy", q.ClusterProxy(dir+"/proxy", proxyPort, nameServer, rocketmq.Recommended), rocketmq.ProxyReady)
+}
+
+func (s *liteRocket) createTables(ctx context.Context) {
+	const createTopic, createGroup = 17, 200
+	conn := must.Get(remoting.Connect(ctx, new(net.Dialer).DialContext, s.broker, 1<<20))
+	defer conn.Close() //nolint:errcheck // all answers have come
+	attributes := map[string]string{}
+	for name, value := range liteTables().group.GetAttributes() {
+		attributes["+"+name] = value
+	}
+	_, _, err := conn.Call(ctx, createGroup, nil, must.Get(json.Marshal(map[string]any{
+		"groupName": featureName, "consumeMessageOrderly": true, "attributes": attributes,
+	})))
+	must.Dof(err, "create the group on RocketMQ")
+	queues := strconv.Itoa(featureQueues)
+	_, _, err = conn.Call(ctx, createTopic, map[string]string{
+		"topic": featureName, "defaultTopic": "TBW102", "readQueueNums": queues, "writeQueueNums": queues, "perm": "6",
+		"topicFilterType": "SINGLE_TAG", "order": "false", "attributes": "+message.type=LITE",
+	}, nil)
+	must.Dof(err, "create the topic on RocketMQ")
+}
+
+var histogramTotal = regexp.MustCompile(`(?m)^Total +\d+ +(\d+)`)
+
+// memory returns the live objects of the broker and the proxy. Their heaps have a fixed size, so resident memory would
+// say nothing.
+func (s *liteRocket) memory(ctx context.Context) (sum memory) {
+	for _, pid := range s.pids[1:] {
+		histogram := must.Get(cluster.Output(ctx, "", "jcmd", strconv.Itoa(pid), "GC.class_histogram"))
+		total := histogramTotal.FindStringSubmatch(histogram)
+		must.Hold(total != nil, "jcmd has printed no total: %.200s", histogram)
+		sum.live += must.Get(strconv.ParseFloat(total[1], 64))
+	}
+	return sum
+}
+
+func (s *liteRocket) close() {
+	for _, p := range s.processes {
+		_ = p.Kill() // it may have ended by itself
+	}
+	s.ports.Release()
+}
