@@ -59,7 +59,7 @@ interop: build ## Tandem beside the real RocketMQ 4.9.7 to 5.5.0, in both direct
 FORM ?= services
 
 .PHONY: clients
-clients: build ## RocketMQ's official Java, Python, Node, Go and Rust clients, the classic ones (also C++) and mqadmin against the proxy (CLIENTS=java ONLY=push,fifo LAYOUTS=one FORM=broker RIGHTS=1; Java 17, Maven, pip, npm, Cargo).
+clients: build ## RocketMQ's official Java, Python, Node, Go and Rust clients, the classic ones (also C++) and mqadmin against the proxy (CLIENTS=java ONLY=push,lite,priority LAYOUTS=one FORM=broker RIGHTS=1; Java 17, Maven, pip, npm, Cargo).
 	@go run ./deploy/e2e/clients/run -bin $(BIN) -form $(FORM) -clients "$(CLIENTS)" -only "$(ONLY)" -layouts "$(LAYOUTS)" $(if $(filter-out 0,$(RIGHTS)),-rights)
 
 .PHONY: parity
@@ -110,7 +110,7 @@ retention: build ## 200 MB/s into a log of 4 GiB on small disks, with a reading 
 	@go run ./deploy/e2e/retention -bin $(BIN) -duration $(DURATION) -rate $(or $(RATE),200)
 
 .PHONY: scale
-scale: build ## 200,000 parked pulls, 100,000 idle receives, and twice the load that nodes can carry (SCENES=pulls,receives,clients,large FORM=broker DURATION=10m ROCKETMQ=1 PROFILE=folder; root, cgroups v1).
+scale: build ## 200,000 parked pulls, 100,000 idle receives, twice the load that nodes can carry, 100,000 lite topics, their expiry, and an urgent message behind a million (SCENES=pulls,receives,clients,large,lite,waves,urgent FORM=broker DURATION=10m ROCKETMQ=1 PROFILE=folder; root, cgroups v1).
 	@go run ./deploy/e2e/scale -bin $(BIN) -form $(FORM) -scenes $(SCENES) -duration $(DURATION) -profile "$(PROFILE)" $(if $(filter-out 0,$(ROCKETMQ)),-rocketmq)
 
 .PHONY: delivery
