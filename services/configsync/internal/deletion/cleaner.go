@@ -135,7 +135,7 @@ func (c *Cleaner) look(ctx context.Context, now time.Time, topic string) (all []
 		delete(c.deleted, topic)
 		return nil, nil
 	case !c.Marks.IsGone(topic): // it has been created again
-		return gone, nil
+		return nil, c.Marks.endGone(ctx, topic, gone)
 	case len(byGroup) == 0:
 		return slices.Concat(gone, ends), nil
 	}

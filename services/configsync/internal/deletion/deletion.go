@@ -151,6 +151,18 @@ func (m *Marks) IsGone(topic string) bool {
 		m.Tables.Snapshot(entry.Topics).Topic(topic) == nil
 }
 
+// endGone applies the resets that remove the mark of a topic which has been created again.
+func (m *Marks) endGone(ctx context.Context, topic string, resets []table.Reset) error {
+	if err := m.Role.Enter(); err != nil {
+		return err
+	}
+	defer m.Role.Leave()
+	if _, err := m.Tables.ResetOffsets(ctx, resets); err != nil || m.Tables.Snapshot(entry.Topics).Topic(topic) != nil {
+		return err
+	}
+	return m.set(ctx, table.Commit{Topic: topic, Group: goneGroup}) // the resets have crossed another deletion
+}
+
 // Obsolete reports whether a group's offsets are in a deleted topic. They are not if the group has read messages that
 // came after the deletion, as a storage that does not follow the table of topics takes such messages.
 func (m *Marks) Obsolete(topic string, offsets *entry.Offsets) bool {
