@@ -286,7 +286,9 @@ func (a *app) openServer() error {
 	a.offsets.Coordinator = a.groups
 	configsyncv1.RegisterCoordinatorServiceServer(a.server, a.groups)
 	configsyncv1.RegisterOffsetServiceServer(a.server, a.offsets)
-	configsyncv1.RegisterConfigAdminServiceServer(a.server, rpc.NewAdmin(a.registry, a.role, a.masters, a.status))
+	admin := rpc.NewAdmin(a.registry, a.role, a.masters, a.status)
+	admin.LiteGate = a.gate.Check
+	configsyncv1.RegisterConfigAdminServiceServer(a.server, admin)
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery)
 	clusterv1.RegisterProxyRegistryServiceServer(a.server, discovery)
 	return a.offsets.Measure(a.env.MeterProvider.Meter(scope + "offset"))

@@ -35,16 +35,21 @@ func TestLiteEntriesWaitForTheLastProxy(t *testing.T) {
 		})
 		return grpcx.FromStatus(err)
 	}
+	imported := func() error {
+		_, err := m.importText(configsyncv1.Kind_KIND_TOPICS, configsyncv1.ImportMode_IMPORT_MODE_MERGE,
+			`{"topicConfigTable":{"in":{"topicName":"in","attributes":{"message.type":"LITE"}}}}`)
+		return grpcx.FromStatus(err)
+	}
 	err := errors.Join(topic("old", "LITE"), announce(false), topic("old", "lite"), topic("chat", "PRIORITY"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, err := range []error{topic("chat", "LITE"), topic("new", "LITE"), group()} {
+	for _, err := range []error{topic("chat", "LITE"), topic("new", "LITE"), group(), imported()} {
 		if !errors.Is(err, upgrade.ErrOldRelease) || !strings.Contains(err.Error(), "the proxy :8081 on h") {
 			t.Errorf("%v, want a refusal that names the proxy", err)
 		}
 	}
-	if err := errors.Join(announce(true), topic("chat", "LITE"), group()); err != nil {
+	if err := errors.Join(announce(true), topic("chat", "LITE"), group(), imported()); err != nil {
 		t.Error(err)
 	}
 }

@@ -41,6 +41,9 @@ type Peers interface {
 type Admin struct {
 	configsyncv1.UnimplementedConfigAdminServiceServer
 
+	// LiteGate refuses to import lite entries while that is not safe; nil: it always is.
+	LiteGate func(context.Context) error
+
 	tables AdminTables
 	role   Role
 	peers  Peers
@@ -111,6 +114,9 @@ func (s *Admin) Import(stream grpc.ClientStreamingServer[configsyncv1.ImportRequ
 	}
 	tables, o, err := readImport(stream)
 	if err != nil {
+		return err
+	}
+	if err := s.passGate(stream.Context(), tables); err != nil {
 		return err
 	}
 	if err := s.role.Enter(); err == nil {

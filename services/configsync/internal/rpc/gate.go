@@ -41,3 +41,21 @@ func (s *entries[C, M]) passGate(ctx context.Context, old table.Entry, next C) e
 	}
 	return s.LiteGate(ctx)
 }
+
+// passGate asks LiteGate if an import makes an entry a lite one. An import that repairs a table is not held up.
+func (s *Admin) passGate(ctx context.Context, imported []*table.Table) error {
+	if s.LiteGate == nil || s.mayHeal() {
+		return nil
+	}
+	for _, t := range imported {
+		for e := range t.Ascend("") {
+			if !isLite(e.Value) {
+				continue
+			}
+			if old, _ := s.tables.Snapshot(t.Kind()).Get(e.Key); !isLite(old.Value) {
+				return s.LiteGate(ctx)
+			}
+		}
+	}
+	return nil
+}

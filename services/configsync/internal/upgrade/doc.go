@@ -8,5 +8,5 @@
 // since this process started, or the tables have lite entries already. Other silent addresses do not count, as this
 // node may have no way to reach them.
 //
-// What this package does not do: it does not check imports, and it does not keep an old program from joining later.
+// What this package does not do: it does not keep an old program from joining later.
 package upgrade
