@@ -63,6 +63,9 @@ func (s *Message) get(
 	if err := checkFurtherGroups(req.GetFurtherGroups()); err != nil {
 		return nil, 0, err
 	}
+	if who.Unrestricted() { // only a proxy reads for other groups
+		g.FurtherGroups = req.GetFurtherGroups()
+	}
 	g.Layout = into
 	g.HardBytes -= used
 	g.MaxBytes = min(g.MaxBytes, g.HardBytes, room)
@@ -73,7 +76,6 @@ func (s *Message) get(
 	if err != nil {
 		return nil, 0, err
 	}
-	s.Traffic.ReadFor(req.GetFurtherGroups(), g.Topic, r.Records)
 	resp := &storagev1.GetResponse{
 		Status:          storagev1.GetStatus(r.Status),
 		NextQueueOffset: r.Next, MinQueueOffset: r.Min, MaxQueueOffset: r.Max, SlaveHints: hintsOf(r.Hints),

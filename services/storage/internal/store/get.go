@@ -39,6 +39,8 @@ type Get struct {
 	HardBytes int
 	Filter    record.TagFilter
 	Group     string // for which the messages are counted; empty: none
+	// FurtherGroups receive the same records, which are counted for them too.
+	FurtherGroups []string
 	Layout
 }
 
@@ -118,10 +120,13 @@ func (s *Store) Get(ctx context.Context, g *Get) (GetResult, error) {
 	if len(r.Records) > 0 {
 		r.Status, r.Hints = Found, s.hints(q, &r, readable)
 		if g.Group != "" {
-			s.traffic.read(s.o.Now(), g, r.Records)
+			s.traffic.read(s.o.Now(), g.Topic, g.Group, r.Records)
+		}
+		for _, group := range g.FurtherGroups {
+			s.traffic.read(s.o.Now(), g.Topic, group, r.Records)
 		}
 	}
-	s.metrics.got(ctx, len(r.Records))
+	s.metrics.got(ctx, len(r.Records)*(1+len(g.FurtherGroups)))
 	return r, nil
 }
 

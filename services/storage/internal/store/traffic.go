@@ -44,24 +44,13 @@ func (t Traffic) measure(set *instrument.Set, now func() time.Time, deleted func
 		each(t.dropped, messages))
 }
 
-func (t Traffic) read(now time.Time, g *Get, records []Record) {
+func (t Traffic) read(now time.Time, topic, group string, records []Record) {
 	var bytes int64
 	for i := range records {
 		bytes += int64(len(records[i].Bytes))
 	}
-	topic := rocketmq.ParentOrSelf(g.Topic) // no lite topic has a series of its own
-	t.Read.Add(now, len(records), bytes, traffic.Name{Group: g.Group}, traffic.Name{Topic: topic, Group: g.Group})
-}
-
-// ReadFor counts the records of a Get for further groups that receive them.
-func (t Traffic) ReadFor(groups []string, topic string, records []Record) {
-	if len(groups) == 0 || len(records) == 0 {
-		return
-	}
-	now := time.Now()
-	for _, group := range groups {
-		t.read(now, &Get{Topic: topic, Group: group}, records)
-	}
+	topic = rocketmq.ParentOrSelf(topic) // no lite topic has a series of its own
+	t.Read.Add(now, len(records), bytes, traffic.Name{Group: group}, traffic.Name{Topic: topic, Group: group})
 }
 
 // put counts a message if it is one that a consumer has failed on.
