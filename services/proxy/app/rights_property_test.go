@@ -199,13 +199,16 @@ func (w *world) fill(topic string) {
 	w.kill("z", "%DLQ%a", twice.GetTag())
 }
 
-// locate finds the last copy of each specimen, and reports whether all are where they were sent.
-func (w *world) locate() bool {
+// locate finds the last copy of each specimen, and describes those that are not where they were sent.
+func (w *world) locate() (missing []string) {
 	reader := w.broker.Client.Reader()
 	queues, err := reader.Queues(w.ctx(), "")
 	w.must(err)
 	for _, q := range queues {
-		resp, _ := reader.Get(w.ctx(), &client.GetRequest{Topic: q.GetTopic(), QueueId: q.GetQueueId(), MaxMessages: 1024})
+		resp, err := reader.Get(w.ctx(), &client.GetRequest{Topic: q.GetTopic(), QueueId: q.GetQueueId(), MaxMessages: 1024})
+		if err != nil {
+			w.t.Logf("read the topic %s: %v", q.GetTopic(), err)
+		}
 		for _, m := range resp.GetMessages() {
 			for _, s := range w.specimens {
 				if s.marker == string(m.GetMessage().GetBody()) && m.GetOffset() >= s.GetOffset() {
@@ -214,10 +217,13 @@ func (w *world) locate() bool {
 			}
 		}
 	}
-	return !slices.ContainsFunc(w.specimens, func(s *specimen) bool {
-		return s.stored != s.in && (s.GetMessage().GetProperties()["REAL_TOPIC"] != s.in ||
-			s.stored == "SCHEDULE_TOPIC_XXXX" && s.GetMessage().GetQueueId() == 0)
-	})
+	for _, s := range w.specimens {
+		if s.stored != s.in && (s.GetMessage().GetProperties()["REAL_TOPIC"] != s.in ||
+			s.stored == "SCHEDULE_TOPIC_XXXX" && s.GetMessage().GetQueueId() == 0) {
+			missing = append(missing, fmt.Sprintf("%s is in %q, not in %q", s.marker, s.stored, s.in))
+		}
+	}
+	return missing
 }
 
 // ways returns each way to ask for one message as an account, which is in the group own. Each yields its answer.
@@ -341,7 +347,10 @@ func newWorld(t *testing.T) *world {
 	for _, topic := range someTopics {
 		w.fill(topic)
 	}
-	w.must(group.Await(w.ctx(), "all copies", w.locate))
+	var missing []string
+	if err := group.Await(w.ctx(), "all copies", func() bool { missing = w.locate(); return missing == nil }); err != nil {
+		t.Fatal(err, missing)
+	}
 	w.admin.eventually(12, fields{"topic": "b", "key": w.specimens[0].marker, "maxNum": "1"}, "", succeeds)
 	return w
 }
