@@ -42,7 +42,7 @@ func (l *Log) Fetch(ctx context.Context, spans []Span) error {
 	if spans = l.join(spans); len(spans) == 0 {
 		return nil
 	}
-	l.turns.noteFetch(spans[len(spans)-1].To)
+	l.turns.noteFetch(spans[0].From) // the later spans may be in memory
 	return inTurn(ctx, l.fetches.running, func() error {
 		turn, err := l.AwaitTurn(ctx, spans[0].From) // a request costs about as much CPU as the copies
 		if err != nil {

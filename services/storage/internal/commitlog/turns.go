@@ -9,7 +9,7 @@ import (
 // A disk with a limit delivers in bursts, and the readers of a burst keep all processors busy. Go looks at the network
 // only every 10 ms then, so each step of a send waits that long. Therefore, while the log grows, cold readers work in
 // turns: on half of the processors, and there for half of the time. They also wait for sends that are under way, but
-// keep a third of the time even if sends never end.
+// keep a fifth of the time even if sends never end.
 
 const (
 	// coldLife is how long a Fetch makes its part of the log cold, and how long a log that has grown counts as growing.
@@ -18,6 +18,8 @@ const (
 	liveBytes = 4 << 20
 	// longestPause bounds each wait for sends, and the work for which one rest is taken.
 	longestPause = 5 * time.Millisecond
+	// turnPatience is after what a reader goes on without a turn, as the holders may be waiting for the disk.
+	turnPatience = 250 * time.Millisecond
 	// shortestRest is the shortest rest that is worth a timer.
 	shortestRest = 500 * time.Microsecond
 )
@@ -53,7 +55,7 @@ func newTurns(count int) *turns {
 	return t
 }
 
-// noteFetch notes that the disk is asked for bytes before an offset.
+// noteFetch notes that the disk is asked for the bytes at an offset.
 func (t *turns) noteFetch(offset int64) {
 	if last, now := t.fetched.Load(), time.Now(); last == nil || offset >= last.offset || now.Sub(last.at) > coldLife {
 		t.fetched.Store(&sighting{offset, now})
@@ -90,6 +92,8 @@ func (l *Log) AwaitTurn(ctx context.Context, offset int64) (*Turn, error) {
 	}
 	select {
 	case t = <-l.turns.free:
+	case <-time.After(turnPatience):
+		return t, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -117,11 +121,7 @@ func (l *Log) AwaitTurn(ctx context.Context, offset int64) (*Turn, error) {
 func (l *Log) awaitSends(ctx context.Context) (workUntil time.Time) {
 	began := time.Now()
 	_ = l.Readable().WaitUntil(ctx, l.End(), began.Add(longestPause)) // the read goes on in any case
-	waited := time.Since(began)
-	if l.Readable().Load() < l.End() { // sends overlap, so waiting finds no gap between them
-		return began.Add(2 * waited)
-	}
-	return began.Add(waited + waited/4)
+	return time.Now().Add(time.Since(began) / 4)
 }
 
 // End passes the turn on. The next reader rests for as long as this one has worked.

@@ -22,7 +22,8 @@ func coldLog(t *testing.T) *commitlog.Log {
 		put(t, l, sized(i, 1<<20))
 	}
 	l.SetReadable(l.End())
-	if err := l.Fetch(t.Context(), []commitlog.Span{{From: 0, To: 1000}}); err != nil {
+	sparse := []commitlog.Span{{From: 0, To: 1000}, {From: l.End() - 1000, To: l.End()}}
+	if err := l.Fetch(t.Context(), sparse); err != nil {
 		t.Fatal(err)
 	}
 	return l
@@ -65,11 +66,26 @@ func TestColdReadersLeaveProcessorsToSends(t *testing.T) {
 	})
 }
 
+func TestReadersThatHangInTheDiskStopNoOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := coldLog(t)
+		put(t, l, numbered(0, 10))
+		l.SetReadable(l.End())
+		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+		defer cancel()
+		for i := range max(1, runtime.GOMAXPROCS(0)/2) + 1 {
+			if _, err := l.AwaitTurn(ctx, 0); err != nil {
+				t.Fatalf("reader %d: %v", i, err)
+			}
+		}
+	})
+}
+
 func TestAColdReaderKeepsItsShareOfTheTime(t *testing.T) {
 	for name, c := range map[string]struct {
 		confirmed bool
 		percent   int
-	}{"sends are confirmed at once": {true, 50}, "sends never end": {false, 33}} {
+	}{"sends are confirmed at once": {true, 50}, "sends never end": {false, 20}} {
 		t.Run(name, func(t *testing.T) {
 			defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 			synctest.Test(t, func(t *testing.T) {
