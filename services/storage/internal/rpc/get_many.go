@@ -27,8 +27,7 @@ func (s *Message) GetMany(ctx context.Context, req *storagev1.GetManyRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	into, done := replyLayout(ctx)
-	defer done()
+	into := replyLayout(ctx)
 	resp, used := &storagev1.GetManyResponse{}, 0
 	for _, read := range req.GetReads() {
 		result, size, err := s.get(ctx, who, rights.Sub, read, used, room-used, into)

@@ -133,8 +133,12 @@ func (s *Message) Get(ctx context.Context, req *storagev1.GetRequest) (*storagev
 	if err != nil {
 		return nil, err
 	}
-	into, done := replyLayout(ctx)
-	defer done()
+	into := replyLayout(ctx)
+	if req.GetMaxMessages() == wideRead {
+		list, _ := wideLists.Get().(*[wideRead]store.Record)
+		defer releaseList(list)
+		into.Records = list[:]
+	}
 	resp, _, err := s.get(ctx, who, anyOf, req, 0, room, into)
 	return resp, err
 }

@@ -14,9 +14,13 @@ const wideRead = 512
 // wideLists has memory for the decoded records of a read, which is as large as small messages themselves.
 var wideLists = sync.Pool{New: func() any { return new([wideRead]store.Record) }}
 
-// replyLayout lets the reads of a call make little garbage. The handler calls done when it has built its reply.
-func replyLayout(ctx context.Context) (_ store.Layout, done func()) {
-	list, _ := wideLists.Get().(*[wideRead]store.Record)
-	buffer := func(size int) []byte { return grpcx.ReplyBuffer(ctx, size) }
-	return store.Layout{Records: list[:], Buffer: buffer}, func() { wideLists.Put(list) }
+// replyLayout lets the reads of a call make little garbage.
+func replyLayout(ctx context.Context) store.Layout {
+	return store.Layout{Buffer: func(size int) []byte { return grpcx.ReplyBuffer(ctx, size) }}
+}
+
+// releaseList gives a list back to wideLists. It keeps no buffer alive there.
+func releaseList(list *[wideRead]store.Record) {
+	clear(list[:])
+	wideLists.Put(list)
 }
