@@ -67,6 +67,10 @@ func (r *run) onRocketMQ(ctx context.Context, l *cluster.Launcher, c crowd) time
 	if w.crowd.Failed > 0 {
 		r.Say("RocketMQ's first refusal: %s", w.crowd.FirstError)
 	}
+	if w.held*100 < c.clients*idleQueues*98 || w.crowd.Failed > 0 {
+		r.Note(c.name+": RocketMQ's p99 is no bound", "it has not held as many requests")
+		return 0
+	}
 	return w.beside.Percentile(99)
 }
 

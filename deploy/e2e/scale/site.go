@@ -62,6 +62,7 @@ func (r *run) onSite(ctx context.Context, l *cluster.Launcher, nodes int, cores 
 }
 
 func (s *site) start(ctx context.Context, l *cluster.Launcher, nodes int, cores float64) {
+	// On a busy disk the removal of a file takes about a second, so with small files it would fall behind the large sends.
 	settings := []string{"maxLogSize=1GiB", "mappedFileSizeCommitLog=512MiB"}
 	if nodes > 1 {
 		settings = append(settings,

@@ -186,7 +186,7 @@ func (s *Server) makeLanes() {
 	}
 }
 
-// laneSize leaves half of the memory of requests outside the lanes.
+// laneSize divides half of the memory of requests among the lanes. A lane takes a larger body too, but only one.
 func (s *Server) laneSize() int64 {
 	return min(laneBytes, s.o.MaxMemory/int64(max(4, 2*len(s.brokers))))
 }

@@ -16,21 +16,19 @@ func TestTheBudgetsOfAProxyFitIntoItsHeap(t *testing.T) {
 	}
 }
 
-func TestPollsDoNotPileUpBeyondTheMemory(t *testing.T) {
-	const most, front = 800 << 20, 5000
-	for used, want := range map[int64]int{
-		0: 2*10_000 + spareRunning - front, most: most / 8 / runningCost, 2 * most: leastRunning,
-	} {
-		c := &Core{o: Options{MaxReceives: 10_000}, lines: lines{front: front}}
+func TestOnlyPollsThatPileUpAreRefusedForMemory(t *testing.T) {
+	const most = 800 << 20
+	for used, want := range map[int64]int{0: most / 8 * 9 / pollCost, most: most / 8 / pollCost, 2 * most: leastPolls} {
+		c := &Core{o: Options{MaxReceives: 10_000}}
 		c.Waiting.most = most
 		c.Waiting.used.Store(used)
-		c.receives.Store(front)
+		c.receives.Store(10_000) // such as those that wait for their quota
 		polls := 0
-		for c.Admit(0).Crowded() == nil {
+		for c.beginPoll() {
 			polls++
 		}
-		if polls != want {
-			t.Errorf("beside %d bytes that wait, %d polls have begun, want %d", used, polls, want)
+		if err := c.Admit(0).Crowded(); polls != want || err != nil {
+			t.Errorf("beside %d bytes that wait, %d polls have begun, want %d; a new receive gets %v", used, polls, want, err)
 		}
 	}
 }

@@ -42,6 +42,7 @@ type Core struct {
 
 	o                      Options
 	receives, parked, held atomic.Int64
+	polls                  atomic.Int64 // under way
 	lines                  lines
 	waits                  waits
 	renewals               renewals

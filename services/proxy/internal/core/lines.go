@@ -81,11 +81,11 @@ func (ls *lines) enter(p *place, key lineKey, mayQueue bool) (front bool, wake *
 	return false, nil
 }
 
-// frontSize returns how many receives are in front, in all lines together.
-func (ls *lines) frontSize() int {
+// has reports whether a consumer has a line of its own.
+func (ls *lines) has(key lineKey) bool {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	return ls.front
+	return ls.all[key] != nil
 }
 
 // stopQueuing takes a receive from behind. It reports whether the receive has moved to the front, or was dismissed.

@@ -18,10 +18,10 @@ const (
 	pollsPerSecond = 2000
 	// spareRunning is how many receives may be at work beside twice MaxReceives.
 	spareRunning = 4096
-	// runningCost is what a receive holds while it polls: two more goroutines and a call, bytes.
-	runningCost = 32 << 10
-	// leastRunning is how many receives may be at work outside the front of the lines, however little memory is left.
-	leastRunning = 1024
+	// pollCost is what a receive holds while it polls: two more goroutines and a call, bytes.
+	pollCost = 32 << 10
+	// leastPolls is how many polls may be under way, however little memory is left.
+	leastPolls = 1024
 )
 
 // Errors of a Receiver.
@@ -73,18 +73,32 @@ func (r *Receiver) Pause() (wake *grpcx.Wakeup, until time.Time) { return r.wake
 
 // Crowded returns ErrFull if so many receives are at work, and not parked, that a new one must not begin.
 func (r *Receiver) Crowded() error {
-	c := r.c
-	running := c.receives.Load() - c.parked.Load()
-	if r.Resumed() || running <= leastRunning {
-		return nil
-	}
-	// Near the heap's limit the collector slows the polls down, and they would pile up until the process has no memory.
-	polling, room := running-int64(c.lines.frontSize()), c.Waiting.withReserve()-c.Waiting.used.Load()
-	if running > 2*int64(c.o.MaxReceives)+spareRunning || polling > max(leastRunning, room/runningCost) {
+	if c := r.c; !r.Resumed() && c.receives.Load()-c.parked.Load() > 2*int64(c.o.MaxReceives)+spareRunning {
 		c.Limits.Reach(LimitWaiting)
 		return ErrFull
 	}
 	return nil
+}
+
+// beginPoll counts a poll if there is memory for it. Near the heap's limit the collector slows the polls down, and they
+// would pile up until the process has no memory.
+func (c *Core) beginPoll() bool {
+	room := c.Waiting.withReserve() - c.Waiting.used.Load()
+	if c.polls.Add(1) > max(leastPolls, room/pollCost) {
+		c.polls.Add(-1)
+		c.Limits.Reach(LimitWaiting)
+		return false
+	}
+	return true
+}
+
+// poll receives without a wait.
+func (c *Core) poll(ctx context.Context, terms Terms, named string) (Batch, error) {
+	if !c.beginPoll() {
+		return Batch{}, ErrFull
+	}
+	defer c.polls.Add(-1)
+	return c.Receive(ctx, terms, named, 0)
 }
 
 // Receive is Core.Receive for a receive that may have to wait without a goroutine. After ErrParked the caller waits as
@@ -109,7 +123,8 @@ func (r *Receiver) Receive(ctx context.Context, terms Terms, named string, wait 
 	renews := !r.Resumed() && c.renewals.take(key, time.Now())
 	if !front && r.left() > 0 {
 		// A receive for which there is no memory polls in any case, as it must not be refused if it has messages.
-		mayQueue := renews && c.Waiting.Take(r.cost)
+		// So does one in a shared line, whose front may belong to a member that gets no messages.
+		mayQueue := renews && c.lines.has(key.lineKey) && c.Waiting.Take(r.cost)
 		var wake *grpcx.Wakeup
 		if front, wake = c.lines.enter(&r.place, key.lineKey, mayQueue); wake != nil {
 			return Batch{}, r.park(ctx, wake, r.left())
@@ -119,7 +134,7 @@ func (r *Receiver) Receive(ctx context.Context, terms Terms, named string, wait 
 		}
 	}
 	if !front {
-		batch, err := c.Receive(ctx, terms, named, 0)
+		batch, err := c.poll(ctx, terms, named)
 		if r.left() == 0 || ctx.Err() != nil || !errors.Is(err, ErrNoMessage) && !Outage(err) {
 			return batch, err
 		}
