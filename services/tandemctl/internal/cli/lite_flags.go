@@ -157,7 +157,7 @@ func (a *app) adviseOnLiteGroup(cmd *cobra.Command, c *admin.Cluster, change adm
 	}
 	if parent == "" && was != "" && !cmd.Flags().Changed(parentFlag) {
 		a.advise(fmt.Sprintf("--attribute replaces all attributes, so the group is no lite group any more: "+
-			"`tandemctl group update %s --%s %s` binds it again", g.GetName(), parentFlag, was))
+			"`tandemctl group update %s --lite-parent %s` binds it again", g.GetName(), was))
 	}
 	if parent == "" || parent == was {
 		return

@@ -13,13 +13,13 @@ import (
 // otherNames are the names that commands have in the tools of RocketMQ and Kafka.
 var otherNames = map[string][]string{
 	"put": {"send", "produce"}, "topic": {"topics"}, "group": {"groups", "consumer-group"}, "offset": {"offsets"},
-	"rights": {"acl"}, "list": {"ls"}, "update": {"alter"}, "topic get": {"describe"},
+	"rights": {"acl"}, "list": {"ls"}, "update": {"alter"},
 }
 
 // addAliases gives the commands below cmd their other names.
 func addAliases(cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {
-		sub.Aliases = slices.Concat(sub.Aliases, otherNames[sub.Name()], otherNames[cmd.Name()+" "+sub.Name()])
+		sub.Aliases = slices.Concat(sub.Aliases, otherNames[sub.Name()])
 		addAliases(sub)
 	}
 }

@@ -34,7 +34,7 @@ func (a *app) topicCommand() *cobra.Command {
 	}
 	cmd.AddCommand(
 		k.list("  tandemctl topic list --prefix order\n  tandemctl topic list --local --addr 10.0.0.2:10921   # as a slave has them"),
-		k.get(), a.describeTopicCommand(),
+		k.get(), a.describeTopicCommand(&k),
 		k.create("  tandemctl topic create orders --queues 8\n"+
 			"  tandemctl topic create payments --type FIFO\n"+
 			"  tandemctl topic create jobs --type PRIORITY --queues 3\n"+

@@ -20,62 +20,56 @@ const shownLiteGroups = 3
 
 // topicDescription is what a topic holds in all broker groups, and where its consumer groups stand.
 type topicDescription struct {
-	Topic    string    `json:"topic"`
-	Type     string    `json:"type"`
-	At       time.Time `json:"at"`
-	Messages int64     `json:"messages"`
-	// LiteTopics and LiteExpiry are set for a topic of the type LITE.
-	LiteTopics *int64 `json:"liteTopics,omitempty"`
-	LiteExpiry string `json:"liteExpiry,omitempty"`
-	// Priorities is set for a topic of the type PRIORITY.
-	Priorities int32 `json:"priorities,omitempty"`
+	Topic, Type string
+	At          time.Time
+	Messages    int64
+	// LiteTopics and LiteExpiry are set for a topic of the type LITE, and Priorities for the type PRIORITY.
+	LiteTopics *int64
+	LiteExpiry string
+	Priorities int32
 	// Groups has the largest lag first.
-	Groups []topicReader `json:"groups"`
+	Groups []topicReader
 }
 
 // topicReader is a consumer group of a topic.
 type topicReader struct {
-	Group string         `json:"group"`
-	Lag   int64          `json:"lag"`
-	Lite  *admin.LiteLag `json:"lite,omitempty"`
+	Group string
+	Lag   int64
+	Lite  *admin.LiteLag
 }
 
-func (a *app) describeTopicCommand() *cobra.Command {
+// describeTopicCommand writes what topic get does, and adds to it for two types of topics.
+func (a *app) describeTopicCommand(k *entryCommands[*config.Topic]) *cobra.Command {
 	var all bool
-	cmd := &cobra.Command{
-		Use:   "describe TOPIC",
-		Short: "Show what a topic holds, and the lag of its consumer groups",
-		Long: "Show how many messages a topic holds, and the lag of each consumer group that reads it. For a topic of\n" +
-			"the type LITE, the command also counts the lite topics, and shows the most delayed ones of the three\n" +
-			"lite groups with the largest lag.",
-		Example: "  tandemctl topic describe orders\n  tandemctl topic describe chat -o json",
-		Args:    oneName("topic"), ValidArgsFunction: completeNames(a, topicsOf),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withCluster(cmd.Context(), func(c *admin.Cluster) error {
-				d, failed := describeTopic(cmd.Context(), c, args[0])
-				switch {
-				case d == nil:
-				case a.json():
-					return cmp.Or(printJSON(a.out, d), failed)
-				default:
-					a.showTopic(d, c.Clustered(), all)
-				}
-				return failed
-			})
-		},
-	}
+	const short = "Show the settings of a topic, and what a topic of the type LITE or PRIORITY holds"
+	cmd := k.one("describe", short, func(cmd *cobra.Command, name string) error {
+		return a.withCluster(cmd.Context(), func(c *admin.Cluster) error {
+			found, err := c.TopicTable().Get(cmd.Context(), name)
+			if err = k.show(c, found, err); len(found) == 0 || a.json() {
+				return err
+			}
+			t := found[0].Value
+			if kind := rocketmq.TopicType(t.GetAttributes()); kind != rocketmq.TypeLite && kind != rocketmq.TypePriority {
+				return err
+			}
+			d, failed := describeTopic(cmd.Context(), c, t)
+			a.showTopic(d, c.Clustered(), all)
+			return cmp.Or(err, failed)
+		})
+	})
+	cmd.Long = "Show the settings of a topic, as `tandemctl topic get` does. For the types LITE and PRIORITY, the\n" +
+		"table is followed by the number of messages and the lag of each consumer group. For the type LITE, the\n" +
+		"command also counts the lite topics, and shows the most delayed ones of the three lite groups with\n" +
+		"the largest lag. With -o json it writes only the settings; `tandemctl group describe` has the rest."
+	cmd.Example = "  tandemctl topic describe chat"
 	cmd.Flags().BoolVar(&all, "all", false, "list all consumer groups, and the most delayed lite topics of each")
-	return cmd
+	return a.localFlag(cmd)
 }
 
-// describeTopic asks all broker groups. With an error, a description covers the ones that have answered.
-func describeTopic(ctx context.Context, c *admin.Cluster, name string) (*topicDescription, error) {
-	found, noEntry := c.TopicTable().Get(ctx, name)
-	if len(found) == 0 {
-		return nil, noEntry
-	}
-	t := found[0].Value
-	d := &topicDescription{Topic: name, Type: rocketmq.TopicType(t.GetAttributes()), Groups: []topicReader{}}
+// describeTopic asks all broker groups. With an error, the description covers the ones that have answered.
+func describeTopic(ctx context.Context, c *admin.Cluster, t *config.Topic) (*topicDescription, error) {
+	name := t.GetName()
+	d := &topicDescription{Topic: name, Type: rocketmq.TopicType(t.GetAttributes())}
 	queues, noQueues := c.Queues(ctx, name)
 	for _, q := range queues {
 		d.Messages += q.Value.GetMaxQueueOffset() - q.Value.GetMinQueueOffset()
@@ -99,11 +93,11 @@ func describeTopic(ctx context.Context, c *admin.Cluster, name string) (*topicDe
 		d.Groups[len(d.Groups)-1].Lag += sum.Value.Lag
 	}
 	slices.SortStableFunc(d.Groups, func(a, b topicReader) int { return cmp.Compare(b.Lag, a.Lag) })
-	return d, cmp.Or(noEntry, noQueues, noCount, noLag)
+	return d, cmp.Or(noQueues, noCount, noLag)
 }
 
 func (a *app) showTopic(d *topicDescription, brokers, all bool) {
-	sayf(a.out, "topic %s: type %s, %s stored", d.Topic, d.Type, human.Plural(int(d.Messages), "message"))
+	sayf(a.out, "\ntopic %s: type %s, %s stored", d.Topic, d.Type, human.Plural(int(d.Messages), "message"))
 	if d.LiteTopics != nil {
 		sayf(a.out, ", %s (expiry: %s)", human.Plural(int(*d.LiteTopics), "lite topic"), d.LiteExpiry)
 	}

@@ -42,8 +42,13 @@ func topicSettings() settings[*config.Topic] {
 func typeSetting() setting[*config.Topic] {
 	return setting[*config.Topic]{
 		field: field{Name: "type", Label: "Type", Value: "NORMAL", Options: []option{
-			{"NORMAL", "NORMAL"}, {"FIFO", "FIFO"}, {"DELAY", "DELAY"}, {"TRANSACTION", "TRANSACTION"},
-			{"PRIORITY", "PRIORITY"}, {"LITE", "LITE"}, {"MIXED", "MIXED"},
+			{"NORMAL", "NORMAL"},
+			{"FIFO", "FIFO"},
+			{"DELAY", "DELAY"},
+			{"TRANSACTION", "TRANSACTION"},
+			{"PRIORITY", "PRIORITY"},
+			{"LITE", "LITE"},
+			{"MIXED", "MIXED"},
 		}, Hint: "RocketMQ's gRPC clients can send only messages of this type. MIXED takes the first four types. " +
 			"A PRIORITY topic has as many priorities as queues."},
 		column: "attributes", attribute: attributeType,
