@@ -45,6 +45,8 @@ type liteGroup struct {
 	offered  []*liteMember // the members that have got a ready lite topic since the last serve
 	turn     int           // rotates the holders that an offer begins with
 
+	warned int64 // no warning about a limit is logged before
+
 	log liteLog
 	// markedAt is the stamp of the last snapshot that may lack a member's liteChanging row; 0: there was no such row.
 	markedAt int64
@@ -52,8 +54,11 @@ type liteGroup struct {
 
 // liteMember is a member of a lite group.
 type liteMember struct {
-	id      string
+	id string
+	// token has a random number for this record in its upper half, and counts the changes that the application has
+	// asked for in its lower half. By that count a proxy sees changes that have come through another one.
 	token   uint64
+	isExact bool // it is from a coordinator's last snapshot, so a proxy need not repeat it
 	seen    int64
 	gaveUp  int64           // when it last gave a lite topic up; 0: not within liteQuietTime
 	names   shrinking[bool] // its lite topics; true while one is in ready
@@ -63,6 +68,7 @@ type liteMember struct {
 	lost     shrinking[int64]
 	untold   []string
 	attempts [8]uint64 // the attempt ids of its last answers
+	searched bool      // for an attempt id from before this session
 }
 
 // splitLite is rocketmq.SplitLiteQueue that also takes the topic of an anchor, whose name is empty.
@@ -101,13 +107,13 @@ func (s *session) liteParentOf(name string) string {
 func (s *session) checkBinding(name, parent string) error {
 	switch bound := s.liteParentOf(name); {
 	case bound == "":
-		return errNoLiteGroup.With("group", name).WithRemedy("bind it: `tandemctl group update %s --attribute %s=%s`",
-			name, rocketmq.AttributeLiteParent, parent)
+		return errNoLiteGroup.With("group", name).
+			WithRemedy("bind it: `tandemctl group update %s --create --lite-parent %s`", name, parent)
 	case bound != parent:
 		return errOtherParent.With("group", name).With("bound_topic", bound)
 	case s.o.Tables.Snapshot(entry.Topics).Topic(parent) == nil:
 		return errNoTopic.With("topic", parent).
-			WithRemedy("create it: `tandemctl topic create %s --attribute message.type=LITE`", parent)
+			WithRemedy("create it: `tandemctl topic create %s --type LITE`", parent)
 	}
 	return nil
 }
@@ -219,7 +225,7 @@ func (lg *liteGroup) leave(id string, now int64) {
 func (lg *liteGroup) member(id string, now int64) *liteMember {
 	m := lg.members.all[id]
 	if m == nil {
-		m = &liteMember{id: id, token: rand.Uint64() | 1}
+		m = &liteMember{id: id, token: uint64(rand.Uint32()|1) << 32}
 		lg.members.put(id, m)
 	}
 	m.seen = now

@@ -1,8 +1,6 @@
 package coordinator
 
 import (
-	"maps"
-
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 )
@@ -35,16 +33,6 @@ func (s *session) liteBounds(parent, name string) storage.Bounds {
 		return p.ends.all[name]
 	}
 	return storage.Bounds{}
-}
-
-// liteEnds returns a copy of the bounds of all lite topics in a parent topic.
-func (s *session) liteEnds(parent string) map[string]storage.Bounds {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	if p := s.parents[parent]; p != nil {
-		return maps.Clone(p.ends.all)
-	}
-	return nil
 }
 
 // withLiteGroups calls f for each lite group of a parent topic, with the group locked.

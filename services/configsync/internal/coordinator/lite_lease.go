@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"cmp"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -17,6 +18,9 @@ import (
 // liteLinger is how long the subscription of a lite topic stays after its last use, milliseconds. The slaves must have
 // its offset before they get a snapshot without it.
 const liteLinger = 5000
+
+// The last liteReserve places for lite topics in flight are left to groups that have at most liteShare.
+const liteReserve, liteShare = 10_000, 1000
 
 var errRepeatLite = errdefs.New(errdefs.FailedPrecondition, "REPEAT_LITE_TOPICS",
 	"the coordinator may not know the lite topics of the member").WithRemedy("repeat them with SyncLite")
@@ -34,7 +38,8 @@ func (s *session) enterLite(req *configsyncv1.LeaseRequest) (*waiter, error) {
 		return nil, err
 	}
 	w.lite, w.lease.Ordered = lg.member(req.GetClientId(), now), true
-	if token := req.GetLiteToken(); token != 0 && token != w.lite.token {
+	isExact := w.lite.isExact && now < recovery
+	if token := req.GetLiteToken(); token != 0 && token>>32 != w.lite.token>>32 && !isExact {
 		return nil, errRepeatLite
 	}
 	lg.anchor.noteCaller(now, req.GetCaller())
@@ -49,12 +54,14 @@ func (s *session) enterLite(req *configsyncv1.LeaseRequest) (*waiter, error) {
 }
 
 // repeat gives a call what an earlier request with its attempt id still holds. That needs a search, which most calls
-// are spared. The attempt ids of the members are not in a snapshot, so a new session searches for a while.
+// are spared. The attempt ids of the members are not in a snapshot, so a new session searches once for each.
 func (lg *liteGroup) repeat(now int64, w *waiter) {
-	if !w.lease.MayRepeat() ||
-		!w.req.GetRenew() && now > minute && !slices.Contains(w.lite.attempts[:], w.lease.Attempt) {
+	m := w.lite
+	isNew := (m.searched || now > minute) && !slices.Contains(m.attempts[:], w.lease.Attempt)
+	if !w.lease.MayRepeat() || !w.req.GetRenew() && isNew {
 		return
 	}
+	m.searched = true
 	for _, sub := range lg.g.topics {
 		if sub.liteTopic != "" && sub.parent == lg.parent && lg.gets(w.lite, sub.liteTopic) {
 			sub.refresh()
@@ -78,13 +85,15 @@ func (lg *liteGroup) take(now int64, w *waiter) bool {
 	if s.closed.Load() || !s.server.keepsOrder() || w.lease.Blocked(now) || s.pullers.serve(lg.g.name) {
 		return len(w.lost) > 0
 	}
-	for room := int(cmp.Or(w.req.GetMaxMessages(), defaultBatch)); room > 0 && len(from.ready) > 0; lg.pop(from) {
+	var refused []string // they wait behind the others, which may be in flight already
+	room := int(cmp.Or(w.req.GetMaxMessages(), defaultBatch))
+	for ; room > 0 && len(from.ready) > 0 && len(refused) < maxBatch; lg.pop(from) {
 		if !lg.gets(m, from.ready[0]) {
 			continue
 		}
 		sub, err := lg.open(from.ready[0])
-		if err != nil { // too many lite topics are in flight, so this one waits
-			break
+		if err != nil {
+			refused = append(refused, from.ready[0])
 		}
 		if sub == nil {
 			continue
@@ -94,11 +103,27 @@ func (lg *liteGroup) take(now int64, w *waiter) bool {
 			break
 		}
 	}
+	lg.putBack(now, from, refused)
 	if len(w.runs) > 0 && w.lease.Attempt != 0 {
 		copy(m.attempts[1:], m.attempts[:])
 		m.attempts[0] = w.lease.Attempt
 	}
 	return len(w.runs)+len(w.lost) > 0
+}
+
+// putBack returns lite topics to a ready list, as too many are in flight. The sweeps try them again.
+func (lg *liteGroup) putBack(now int64, m *liteMember, names []string) {
+	for _, name := range names {
+		if !m.names.all[name] {
+			m.names.put(name, true)
+			m.ready = append(m.ready, name)
+		}
+	}
+	if len(names) > 0 && now >= lg.warned {
+		lg.warned = now + 10*minute
+		lg.g.s.o.Log.Warn("too many lite topics are in flight, and further ones wait",
+			slog.String("group", lg.g.name), slog.Int("lite_topics", len(lg.g.topics)-1))
+	}
 }
 
 // takeLite leases from a lite topic, and returns the room that the answer has left. isLeft says that the lite topic has
@@ -136,6 +161,8 @@ func (lg *liteGroup) open(name string) (_ *subscription, err error) {
 		sub.setLiteBounds(b)
 	} else if max(g.s.savedLiteOffset(g.name, topic), b.Min) >= b.Max {
 		return nil, nil
+	} else if len(g.topics) > liteShare && g.s.liteOpen.Load() >= maxCount-liteReserve {
+		return nil, errFull
 	} else if sub, err = g.subscribe(saved{topic: topic}); err != nil {
 		return nil, err
 	}

@@ -30,6 +30,7 @@ const (
 	liteChanging                   // it may give lite topics up that a snapshot still has
 	liteQuiet                      // it no longer does
 	liteLeft                       // it has gone
+	liteLost                       // another member has taken this lite topic from it
 )
 
 func appendLiteRow(b []byte, change liteChange, text string) []byte {
@@ -98,6 +99,9 @@ func (lg *liteGroup) save(out *swept) {
 		for name := range m.names.all {
 			out.lite = appendLiteRow(out.lite, liteAdded, name)
 		}
+		for name := range m.lost.all {
+			out.lite = appendLiteRow(out.lite, liteLost, name)
+		}
 	}
 }
 
@@ -117,7 +121,7 @@ func (s *session) hasLiteWaveEnded() (ended bool) {
 
 // liteSet is the lite topics of a member in a snapshot.
 type liteSet struct {
-	names      map[string]bool
+	names      map[string]bool // false for one that it has lost
 	isChanging bool
 }
 
@@ -128,7 +132,7 @@ type liteSets map[string]*liteSet
 func (st *state) readLite(r *packed.Reader) {
 	var group, member string
 	for r.Left() > 0 && r.Err() == nil {
-		change, text := liteChange(r.Uvarint(uint64(liteLeft))), r.Text()
+		change, text := liteChange(r.Uvarint(uint64(liteLost))), r.Text()
 		switch sets := st.lite[group]; {
 		case change == liteInGroup:
 			group = text
@@ -151,7 +155,7 @@ func (st *state) readLite(r *packed.Reader) {
 		case rocketmq.CheckLiteTopic(text) != nil:
 			r.Failf("%.255q is not the name of a lite topic", text)
 		default:
-			sets[member].names[text] = true
+			sets[member].names[text] = change == liteAdded
 		}
 	}
 }
@@ -173,12 +177,14 @@ func (s *session) resumeLite(all map[string]liteSets) {
 func (lg *liteGroup) resume(now int64, sets liteSets) {
 	lg.anchor.refresh()
 	for id, set := range sets {
-		if set.isChanging && lg.g.s.crashed {
-			continue
-		}
-		m := lg.member(id, now)
-		for name := range set.names {
-			lg.add(m, name)
+		m, crashed := lg.member(id, now), lg.g.s.crashed
+		m.isExact = !crashed
+		for name, has := range set.names {
+			if !has {
+				m.lost.put(name, now)
+			} else if !set.isChanging || !crashed {
+				lg.add(m, name)
+			}
 		}
 	}
 }

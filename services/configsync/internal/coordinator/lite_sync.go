@@ -69,6 +69,9 @@ func (c *Coordinator) SyncLite(
 	resp, markedAt := &configsyncv1.SyncLiteResponse{}, int64(0)
 	err = s.withLiteMember(req, func(lg *liteGroup, m *liteMember) error {
 		lg.takeUp(m, req)
+		if req.GetAsked() {
+			m.token = m.token>>32<<32 | uint64(uint32(m.token)+1)
+		}
 		for name := range moves {
 			lg.offer(name)
 		}
@@ -133,9 +136,11 @@ func (lg *liteGroup) giveUp(
 ) map[string]*configsyncv1.LiteStart {
 	moves, first := map[string]*configsyncv1.LiteStart{}, &configsyncv1.LiteStart{}
 	for _, name := range req.GetRemove() {
+		_, has := m.names.all[name]
+		_, isLost := m.lost.all[name]
 		lg.remove(m, name)
-		m.forgetLoss(name)
-		if req.GetAsked() && lg.terms.ResetOnUnsubscribe {
+		// A member that has lost a lite topic must not rewind it for the new holder. A repeated call finds no holder.
+		if req.GetAsked() && lg.terms.ResetOnUnsubscribe && (has || !isLost && len(lg.holders.all[name]) == 0) {
 			moves[name] = first
 		}
 	}
@@ -189,6 +194,7 @@ func (lg *liteGroup) evictOthers(m *liteMember, name string) (evicted bool) {
 		if other != m {
 			lg.remove(other, name)
 			other.noteLoss(name, lg.g.s.now())
+			lg.note(other, liteLost, name)
 			lg.offered, evicted = append(lg.offered, other), true
 		}
 	}

@@ -163,6 +163,43 @@ func TestAnExclusiveGroupGivesALiteTopicToTheLatestSubscriber(t *testing.T) {
 	})
 }
 
+func TestAMemberThatHasLostALiteTopicNeitherRegainsNorRewindsIt(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.bind(rocketmq.AttributeLiteModel, rocketmq.LiteExclusive, rocketmq.AttributeLiteResetUnsubscribe, "true")
+		r.subscribe("one", "a")
+		r.snapshot()
+		r.subscribe("two", "a", "b")
+		r.sync("two", &liteRequest{Remove: []string{"b"}, Asked: true})
+		r.restart(r.snapshot(), r.log.Readable)
+		lost := r.sync("one", &liteRequest{Add: []string{"a"}, Replace: true}).GetLost()
+		r.check(slices.Equal(lost, []string{"a"}), "after a crash it has lost %q", lost)
+		token := r.sync("two", &liteRequest{Add: []string{"a"}, Replace: true}).GetToken()
+		r.putLite("a", 1)
+		r.ack(r.expectLiteAfter(inflight.Grace*time.Millisecond, "two", "a0")...)
+		r.sync("one", &liteRequest{Remove: []string{"a"}, Asked: true})
+		r.handOver(0)
+		got, err := r.tryLite("two", &request{LiteToken: token}) // a planned change needs no repetition
+		r.check(err == nil && got.text == "", "it gets %q, %v", got.text, err)
+	})
+}
+
+func TestLiteTopicsWaitAtTheLimitAndASmallGroupHasAReserve(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.bind()
+		r.subscribe("one", "a", "b")
+		open := &r.c.session.Load().liteOpen
+		open.Add(maxCount - 1)
+		r.putLite("a", 1)
+		held := r.expectLite("one", "a0")
+		r.putLite("b", 1)
+		r.putLite("a", 1)
+		r.ack(held...)
+		r.expectLite("one", "a1")
+		open.Add(-1)
+		r.expectLite("one", "b0")
+	})
+}
+
 func TestOffsetOptionsOfALiteTopic(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.bind(rocketmq.AttributeLiteResetUnsubscribe, "true")
@@ -374,7 +411,7 @@ func TestAnIdleLiteTopicIsOnlyANameAndAnExpiredOneIsNothing(t *testing.T) {
 		r.check(len(r.snapshot()) == size, "the snapshot grows while all is idle")
 
 		s.forgetLite(topics...)
-		r.check(len(s.liteEnds("T")) == 0, "ends are left")
+		r.check(s.liteBounds("T", names[0]).Max == 0, "ends are left")
 		pass(2 * idleTimeout * time.Millisecond)
 		s.mu.RLock()
 		defer s.mu.RUnlock()

@@ -73,10 +73,8 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 	s.restored, s.losses.all, s.tallies.all = from.stamp(), state.losses.all, state.tallies.all
 	s.version.Store(from.stamp())
 	s.pullers.restoreLocks(from.locks, !s.crashed && from.locks != nil, time.Now().UnixMilli()-from.taken)
-	for _, x := range state.subscriptions[:min(len(state.subscriptions), maxCount)] {
-		if err := s.resume(x, state.members[x.group]); err != nil {
-			return err
-		}
+	for _, x := range state.subscriptions {
+		_ = s.resume(x, state.members[x.group]) // at a limit, the group goes on from its committed offsets
 	}
 	s.resumeLite(state.lite)
 	if from.delivery > 0 { // far above the numbers that a crash has lost, or that other sessions from this snapshot use

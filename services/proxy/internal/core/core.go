@@ -47,6 +47,7 @@ type Core struct {
 	waits                  waits
 	renewals               renewals
 	unordered              sync.Map // the subscriptions of which warnOfLostOrder has warned
+	liteGroups             sync.Map // the lite subscriptions that have had a member which this proxy did not know
 	durations              metric.Float64Histogram
 	series                 sync.Map // Outcome -> *series
 }

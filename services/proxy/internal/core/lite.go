@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -22,6 +23,10 @@ const (
 	// copyTime is how long a copy counts after the last change that has come its way. Clients list their lite topics
 	// every 30 s, so after that time a balancer is passing the changes to other proxies.
 	copyTime = 75 * time.Second
+	// spreadTime is how long a copy stays in doubt after a change has come through another proxy.
+	spreadTime = 5 * time.Minute
+	// foreignToken is of no coordinator. With it, a receive asks whether the copy has to be repeated.
+	foreignToken = 2 << 32
 	// maxGivenUp bounds what an incomplete copy notes beside the member's lite topics.
 	maxGivenUp = 10_000
 )
@@ -39,7 +44,7 @@ func (s Subscription) CheckLite(group *config.Group) error {
 	switch bound := group.GetAttributes()[rocketmq.AttributeLiteParent]; {
 	case bound == "":
 		return coordinator.ErrNoLiteGroup.With("group", s.Group).WithRemedy(
-			"bind it: `tandemctl group update %s --attribute %s=%.127s`", s.Group, rocketmq.AttributeLiteParent, s.Topic)
+			"bind it: `tandemctl group update %s --create --lite-parent %.127s`", s.Group, s.Topic)
 	case bound != s.Topic:
 		return coordinator.ErrOtherParent.With("group", s.Group).With("bound_topic", bound).
 			WithRemedy("bind the consumer to that topic, or use another group")
@@ -60,10 +65,13 @@ type LiteMember struct {
 	// names is false for the ones that it has given up.
 	names    map[string]bool
 	complete bool
-	synced   time.Time                // of the last SyncLite
-	changed  map[string]time.Time     // when single lite topics were lately added or removed
-	pruned   time.Time                // when changed last lost its old entries
-	tokens   map[*route.Broker]uint64 // of the coordinators that have all of the copy
+	synced   time.Time // when the copy was last known to be up to date
+	// spreadUntil is how long a balancer is taken to spread the member's changes over the proxies. Meanwhile the copy
+	// may have lite topics that the member has given up, so it is not complete, and only removals are repeated.
+	spreadUntil time.Time
+	changed     map[string]time.Time     // when single lite topics were lately added or removed
+	pruned      time.Time                // when changed last lost its old entries
+	tokens      map[*route.Broker]uint64 // of the coordinators that have all of the copy
 }
 
 // NewLiteMember returns an empty copy. notify tells the consumer of lite topics that other members have taken from it.
@@ -91,14 +99,14 @@ func (c *Core) SyncLite(ctx context.Context, m *LiteMember, change *coordinator.
 		results, errs := route.AskAll(t.Shares, func(s route.Share) (*coordinator.LiteResult, error) {
 			return c.syncAt(ctx, s.Broker, change, needsAll)
 		})
-		err := syncFailure(errs, needsAll)
+		err := syncFailure(errs, needsAll || change.GetAsked() && c.missesRewind(ctx, m.Group, t.Shares, errs))
 		if err == nil {
 			m.apply(change, time.Now())
 		} else {
 			m.undo(change)
 		}
 		for i, s := range t.Shares {
-			m.answered(s.Broker, results[i], err == nil && change.GetReplace())
+			m.answered(s.Broker, change, results[i], err == nil && change.GetReplace())
 		}
 		return err
 	})
@@ -119,6 +127,17 @@ func (c *Core) syncAt(
 		return nil, err
 	}
 	return b.Coordinator.SyncLite(ctx, change)
+}
+
+// missesRewind reports whether a broker group has failed a change of a group that rewinds at such changes.
+func (c *Core) missesRewind(ctx context.Context, name string, shares []route.Share, errs []error) bool {
+	answered := slices.Index(errs, nil)
+	if answered < 0 || errors.Join(errs...) == nil {
+		return false
+	}
+	group, err := c.GroupAt(ctx, shares[answered].Broker, name)
+	terms := rocketmq.LiteGroupOf(group.GetAttributes())
+	return err != nil || terms.ResetOnTakeover || terms.ResetOnUnsubscribe
 }
 
 // syncFailure returns the error of a change from the errors of the broker groups.
@@ -143,7 +162,7 @@ func (m *LiteMember) expire(now time.Time, isSync bool) {
 	if now.Sub(m.synced) > copyTime {
 		m.names, m.complete = map[string]bool{}, false
 	}
-	if isSync {
+	if isSync && !m.complete { // only the next list renews a complete copy
 		m.synced = now
 	}
 }
@@ -183,7 +202,7 @@ func (m *LiteMember) apply(change *coordinator.LiteChange, now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if change.GetReplace() {
-		m.names, m.complete = make(map[string]bool, len(change.GetAdd())), true
+		m.names, m.complete, m.synced = make(map[string]bool, len(change.GetAdd())), now.After(m.spreadUntil), now
 	}
 	for _, name := range change.GetAdd() {
 		m.names[name] = true
@@ -227,19 +246,34 @@ func (m *LiteMember) giveUp(name string) {
 }
 
 // answered takes the result of a call, which is nil if that has failed. hasAll says that the call had all of the copy.
-func (m *LiteMember) answered(b *route.Broker, result *coordinator.LiteResult, hasAll bool) {
+func (m *LiteMember) answered(
+	b *route.Broker, change *coordinator.LiteChange, result *coordinator.LiteResult, hasAll bool,
+) {
 	m.mu.Lock()
-	if hasAll || m.tokens[b] == result.GetToken() {
-		m.tokens[b] = result.GetToken()
-	} else {
-		m.tokens[b] = 0
+	before, token := m.tokens[b], result.GetToken()
+	expected := uint32(before)
+	if change.GetAsked() {
+		expected++
+	}
+	isSame := isSameRecord(before, token)
+	if isSame && uint32(token) != expected {
+		m.spreadUntil, m.complete = time.Now().Add(spreadTime), false
+	}
+	if hasAll || isSame || result == nil {
+		m.tokens[b] = token
+	} else if before != 0 {
+		m.tokens[b] = foreignToken
 	}
 	m.mu.Unlock()
-	m.lose(result.GetLost())
+	m.lose(b, result.GetLost())
 }
 
+// isSameRecord compares the upper halves of two tokens. The lower half counts the changes of the record.
+func isSameRecord(a, b uint64) bool { return a != 0 && a>>32 == b>>32 }
+
 // lose tells the consumer of the lite topics that it has lost. Each broker group reports them; it learns of them once.
-func (m *LiteMember) lose(names []string) {
+// The other broker groups may have missed the takeover, so they get the copy again.
+func (m *LiteMember) lose(at *route.Broker, names []string) {
 	var news []string
 	m.mu.Lock()
 	for _, name := range names {
@@ -247,6 +281,9 @@ func (m *LiteMember) lose(names []string) {
 			news = append(news, name)
 			m.giveUp(name)
 		}
+	}
+	if len(news) > 0 {
+		maps.DeleteFunc(m.tokens, func(b *route.Broker, _ uint64) bool { return b != at })
 	}
 	m.mu.Unlock()
 	if len(news) > 0 {
@@ -259,11 +296,12 @@ func (m *LiteMember) repetition() *coordinator.LiteChange {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	change := &coordinator.LiteChange{Group: m.Group, Topic: m.Topic, ClientId: m.clientID, Replace: m.complete}
+	isSpread := time.Now().Before(m.spreadUntil)
 	for name, subscribed := range m.names {
-		if subscribed {
-			change.Add = append(change.Add, name)
-		} else {
+		if !subscribed {
 			change.Remove = append(change.Remove, name)
+		} else if !isSpread {
+			change.Add = append(change.Add, name)
 		}
 	}
 	return change
@@ -279,14 +317,15 @@ func (m *LiteMember) token(b *route.Broker) uint64 {
 // repeatAt repeats the copy at a broker group, unless another call has replaced the stale token meanwhile.
 func (m *LiteMember) repeatAt(ctx context.Context, b *route.Broker, stale uint64) (token uint64, _ error) {
 	err := m.calls.Do(ctx, func() error {
-		if token = m.token(b); token != stale && token != 0 {
+		if token = m.token(b); token != 0 && token != foreignToken && !isSameRecord(token, stale) {
 			return nil
 		}
 		m.expire(time.Now(), false)
 		ctx, cancel := context.WithTimeout(ctx, memberTimeout) // the member's other calls wait for it
 		defer cancel()
-		result, err := b.Coordinator.SyncLite(ctx, m.repetition())
-		m.answered(b, result, true)
+		change := m.repetition()
+		result, err := b.Coordinator.SyncLite(ctx, change)
+		m.answered(b, change, result, true)
 		token = result.GetToken()
 		return err
 	})
@@ -312,7 +351,7 @@ func (m *LiteMember) receive(
 		if err != nil {
 			return nil, err
 		}
-		if m.lose(batch.LostLiteTopics); len(batch.Messages) == 0 || m.token(b) == request.LiteToken {
+		if m.lose(b, batch.LostLiteTopics); len(batch.Messages) == 0 || m.token(b) != 0 {
 			return batch, nil
 		}
 		batch.Done(0) // the coordinator has missed a change, so the member may have given these lite topics up

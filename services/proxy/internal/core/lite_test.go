@@ -37,8 +37,8 @@ func TestAnIncompleteCopyRepeatsOnlyWhatItHasSeen(t *testing.T) {
 	m.expire(now, true)
 	m.apply(&coordinator.LiteChange{Add: []string{"a", "lost"}, Asked: true}, now)
 	m.undo(&coordinator.LiteChange{Add: []string{"a", "failed"}, Asked: true})
-	m.lose([]string{"lost"})
-	m.lose([]string{"lost"}) // from a second broker group
+	m.lose(nil, []string{"lost"})
+	m.lose(nil, []string{"lost"}) // from a second broker group
 	got := m.repetition()
 	slices.Sort(got.GetRemove())
 	if got.GetReplace() || !slices.Equal(got.GetAdd(), []string{"a"}) ||
@@ -49,6 +49,25 @@ func TestAnIncompleteCopyRepeatsOnlyWhatItHasSeen(t *testing.T) {
 	m.expire(now.Add(copyTime+time.Second), false)
 	if got := m.repetition(); got.GetReplace() || len(got.GetAdd()) > 0 {
 		t.Errorf("a copy that is out of date repeats %v", got)
+	}
+}
+
+func TestACopyRepeatsNoLiteTopicOnceAChangeHasComeThroughAnotherProxy(t *testing.T) {
+	const record = 7 << 32
+	m := NewLiteMember(Subscription{"g", "t"}, "c", nil)
+	sync := func(change *coordinator.LiteChange, token uint64) *coordinator.LiteChange {
+		m.apply(change, time.Now())
+		m.answered(nil, change, &coordinator.LiteResult{Token: token}, change.GetReplace())
+		return m.repetition()
+	}
+	sync(&coordinator.LiteChange{Add: []string{"a"}, Replace: true}, record+5)
+	if got := sync(&coordinator.LiteChange{Add: []string{"b"}, Asked: true}, record+6); len(got.GetAdd()) != 2 {
+		t.Errorf("after its own change it repeats %v", got)
+	}
+	sync(&coordinator.LiteChange{Add: []string{"c"}, Asked: true}, record+8)
+	got := sync(&coordinator.LiteChange{Add: []string{"c"}, Replace: true}, record+8)
+	if got.GetReplace() || len(got.GetAdd()) > 0 {
+		t.Errorf("it repeats %v", got)
 	}
 }
 

@@ -124,6 +124,9 @@ func Outage(err error) bool {
 func (r *receive) at(ctx context.Context, b *route.Broker, wait time.Duration) (Batch, error) {
 	group, err := r.c.GroupAt(ctx, b, r.terms.Group)
 	isLite := r.terms.Lite != nil || r.terms.IsLite(group)
+	if isLite && r.terms.Lite == nil {
+		r.c.liteGroups.Store(r.terms.Subscription, true)
+	}
 	if err == nil && !isLite {
 		err = r.c.AlignStart(ctx, b, r.topic, r.terms.Group)
 	}
