@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
@@ -46,7 +47,7 @@ func (r *run) playWaves(ctx context.Context, l *cluster.Launcher) {
 		for wave := 1; wave <= r.waves; wave++ {
 			r.playWave(ctx, c, g, wave)
 			if wave == 1 || wave == r.waves {
-				must.Sleep(ctx, waveSettleTime)
+				settle(ctx, c, fmt.Sprint("other-", wave))
 				first, last = last, r.remainders(ctx, c)
 				r.saveHeaps(ctx, c, fmt.Sprint("wave-", wave))
 			}
@@ -81,6 +82,16 @@ func (r *run) playWave(ctx context.Context, c *cluster.Cluster, g *liteGroup, wa
 	awaitLiteTopics(ctx, c, 0)
 	r.Say("wave %d is made after %.1f s, consumed after %.1f s, and gone after %.1f s%s",
 		wave, made.Seconds(), consumed.Seconds(), time.Since(began).Seconds(), failures(g.failures.Take()))
+}
+
+// settle waits while a new group commits offsets, as in a cluster that is in use. A node keeps the previous version
+// of its offsets as a backup, so without further changes that version would stay, with a part of the wave.
+func settle(ctx context.Context, c *cluster.Cluster, group string) {
+	for offset := range int64(waveSettleTime / time.Second) {
+		commit := &config.Offset{Group: group, Topic: featureName, Offset: offset}
+		must.Get(c.Config.Offsets().Commit(ctx, commit, true))
+		must.Sleep(ctx, time.Second)
+	}
 }
 
 // awaitLiteTopics waits until each node has so many lite topics.
