@@ -37,11 +37,15 @@ func (s *Set) Run(ctx context.Context) error {
 	t := time.NewTicker(s.o.FlushInterval)
 	defer t.Stop()
 	full := false
+	var last pace
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-t.C:
+			if s.postpones(&last) {
+				continue
+			}
 			err := s.Flush()
 			if err == nil {
 				err = s.Tidy()

@@ -184,7 +184,13 @@ func (t *Table) Export(ctx context.Context, fileSize int64) (err error) {
 		}
 		return nil
 	})
-	if err := errors.Join(err, t.fsys.SyncDir(t.queuesDir()), durable.MkdirAll(t.fsys, t.dir())); err != nil {
+	if err == nil {
+		err = t.syncFolders(ctx, all)
+	}
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(t.fsys.SyncDir(t.queuesDir()), durable.MkdirAll(t.fsys, t.dir())); err != nil {
 		return err
 	}
 	return durable.WriteFile(t.fsys, filepath.Join(t.dir(), exportedFile), nil)
@@ -218,7 +224,7 @@ func (t *Table) export(s *state, fileSize int64) error {
 			return err
 		}
 	}
-	return errors.Join(t.fsys.SyncDir(dir), t.fsys.SyncDir(filepath.Dir(dir)))
+	return nil
 }
 
 // exportFile writes the file that begins at the queue offset from.
@@ -238,9 +244,6 @@ func (t *Table) exportFile(s *state, from, perFile int64) error {
 	}
 	if err == nil {
 		err = s.bytes(max(from, s.Min), min(from+perFile, s.Max), write)
-	}
-	if err == nil {
-		err = f.Sync()
 	}
 	return errors.Join(err, f.Close())
 }

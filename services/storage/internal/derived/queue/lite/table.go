@@ -59,8 +59,9 @@ type Queue struct {
 // Table is the queues of all lite topics. Gather, Commit, Discard, Mend, Truncate and Settle exclude each other. All
 // other methods may be called at any time.
 type Table struct {
-	fsys vfs.FS
-	root string
+	fsys   vfs.FS
+	root   string
+	syncFS func(fd int) error // syncs the file system of a file
 
 	events []event // gathered
 	names  []byte  // the names in events

@@ -1,0 +1,78 @@
+package lite
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"strconv"
+	"sync/atomic"
+	"testing"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
+)
+
+// countedFS counts syncs, and its files claim to have descriptors.
+type countedFS struct {
+	vfs.FS
+	syncs atomic.Int32
+}
+
+func (c *countedFS) SyncDir(dir string) error {
+	c.syncs.Add(1)
+	return c.FS.SyncDir(dir)
+}
+
+func (c *countedFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
+	f, err := c.FS.OpenFile(name, flag, perm)
+	return countedFile{f, c}, err
+}
+
+type countedFile struct {
+	vfs.File
+	fsys *countedFS
+}
+
+func (countedFile) Fd() (uintptr, bool) { return 0, true }
+
+func (f countedFile) Sync() error {
+	f.fsys.syncs.Add(1)
+	return f.File.Sync()
+}
+
+func TestAnExportOfManyQueuesSyncsOnceAndKeepsItsDeadline(t *testing.T) {
+	table, disk := newTable(t)
+	fsys := &countedFS{FS: disk}
+	table.fsys = fsys
+	var log []entry
+	for i := range fewFolders + 1 {
+		log = append(log, entry{rocketmq.LiteQueue("p", strconv.Itoa(i)), 0})
+	}
+	readLog(table, log, 0)
+	isComplete := func() bool {
+		_, err := disk.Stat("/s/tandem/lite/" + exportedFile)
+		return err == nil
+	}
+
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	table.syncFS = func(int) error {
+		cancel()
+		<-t.Context().Done()
+		return nil
+	}
+	if err := table.Export(ctx, 10*unit.Size); !errors.Is(err, context.Canceled) || isComplete() {
+		t.Fatalf("with a sync that hangs: %v, complete: %v", err, isComplete())
+	}
+
+	calls := 0
+	table.syncFS = func(int) error {
+		calls++
+		return nil
+	}
+	check(t, table.Export(t.Context(), 10*unit.Size))
+	if calls != 1 || fsys.syncs.Load() > 10 || !isComplete() {
+		t.Errorf("%d syncs of the file system and %d others, complete: %v", calls, fsys.syncs.Load(), isComplete())
+	}
+}
