@@ -41,8 +41,11 @@ type Queues struct {
 	ends       Ends
 	looked     map[string]time.Time // when the ends of each topic came
 	running    map[string]*lookup
-	below      map[int64]Ends // the last final answer of Below, by its offset, if it is long
+	below      map[reach]Ends // the last answer of Below, if it is long
 }
+
+// reach has the offset of the log that Below was asked for, and the one up to which its answer is complete.
+type reach struct{ asked, complete int64 }
 
 // lookup is one call for a topic that several wait for.
 type lookup struct {
@@ -185,39 +188,42 @@ func (q *Queues) Below(ctx context.Context, offset int64) (ends Ends, final bool
 		return Ends{}, true, nil
 	}
 	q.mu.Lock()
-	ends, generation := q.below[offset], q.generation
+	generation := q.generation
 	q.mu.Unlock()
-	if ends != nil {
-		return ends, true, nil
-	}
 	st, err := q.admin.Status(ctx, &storagev1.StatusRequest{})
 	if err != nil {
 		return nil, false, err
 	}
 	marks := st.GetWatermarks()
-	ends, err = q.list(ctx, &storagev1.ListQueuesRequest{BelowOffset: offset, WithLite: true})
-	final = min(marks.GetReadableOffset(), marks.GetDispatchedOffset()) >= offset
-	if final && len(ends) > longList {
-		q.keepBelow(offset, ends, generation)
+	complete := min(marks.GetReadableOffset(), marks.GetDispatchedOffset(), offset)
+	q.mu.Lock()
+	ends = q.below[reach{offset, complete}]
+	q.mu.Unlock()
+	if ends != nil {
+		return ends, complete == offset, nil
 	}
-	return ends, final, err
+	ends, err = q.list(ctx, &storagev1.ListQueuesRequest{BelowOffset: offset, WithLite: true})
+	if len(ends) > longList {
+		q.keepBelow(reach{offset, complete}, ends, generation)
+	}
+	return ends, complete == offset, err
 }
 
-// A new master asks for the same ends once for each table of each node. A list of more than longList topics, as lite
-// topics make it, is kept for keptList.
+// A new master asks for the same ends once for each table of each node, and repeatedly while it waits for a slave. A
+// list of more than longList topics, as lite topics make it, is kept for keptList.
 const longList, keptList = 10_000, 3 * time.Second
 
-func (q *Queues) keepBelow(offset int64, ends Ends, generation int64) {
+func (q *Queues) keepBelow(r reach, ends Ends, generation int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.generation != generation {
 		return
 	}
-	q.below = map[int64]Ends{offset: ends}
+	q.below = map[reach]Ends{r: ends}
 	time.AfterFunc(keptList, func() {
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		delete(q.below, offset)
+		delete(q.below, r)
 	})
 }
 

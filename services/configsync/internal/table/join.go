@@ -44,6 +44,8 @@ func joinPeer(own, peer *Table, state, nowMS int64) (*Table, Report, error) {
 	newest := own.version
 	if peer.version.Compare(newest) > 0 {
 		newest = peer.version
+	} else if own.Sum() == peer.Sum() {
+		return own, Report{}, nil
 	}
 	next, r, err := joinOffsets(own, peer, newest)
 	if err != nil {

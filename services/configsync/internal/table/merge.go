@@ -205,8 +205,12 @@ func joinOffsets(own, other *Table, v entry.Version) (*Table, Report, error) {
 	var r Report
 	b := NewBuilder(own.kind)
 	ownOutdated, otherOutdated := own.outdated(other), other.outdated(own)
+	onlyTheirs := other.Len()
 	for e := range own.Ascend("") {
 		theirs, both := other.Get(e.Key)
+		if both {
+			onlyTheirs--
+		}
 		switch {
 		case ownOutdated(e.Key) && !both:
 			r.Removed++
@@ -230,6 +234,9 @@ func joinOffsets(own, other *Table, v entry.Version) (*Table, Report, error) {
 		b.put(e)
 	}
 	for e := range other.Ascend("") {
+		if onlyTheirs == 0 {
+			break
+		}
 		if _, both := own.Get(e.Key); !both && !otherOutdated(e.Key) {
 			r.Added++
 			e.Change = min(e.Change, v.Counter)
