@@ -116,3 +116,22 @@ func TestLiteTopicsExpireOnceTheyAreRead(t *testing.T) {
 	r.must(r.tables.Topics().Delete(r.ctx, "chats", config.Condition{}))
 	eventually(t, "the removal of the lite topics", func() bool { return r.count() == 0 && !r.hasOffset("a") })
 }
+
+func TestAnImportedOffsetHidesNoMessageOfALiteTopic(t *testing.T) {
+	t.Parallel()
+	r := startExpiryRig(t, "configsync.liteExpiryMinute=1m")
+	file := &config.File{
+		Kind: configsyncv1.Kind_KIND_CONSUMER_OFFSETS, Name: "consumerOffset.json",
+		Data: []byte(`{"offsetTable":{"%LMQ%$chats$gone@app":{0:1},"%LMQ%$chats$there@app":{0:1}}}`),
+	}
+	r.send("there", "read")
+	eventually(t, "the queue", func() bool {
+		req := &storagev1.ListQueuesRequest{LiteParent: "chats"}
+		queues := need(r.messages.ListQueues(r.ctx, req))(t).GetQueues()
+		return len(queues) == 1 && queues[0].GetMaxQueueOffset() == 1
+	})
+	need(need(r.tables.Admin(""))(t).Import(r.ctx, []*config.File{file}, false, false))(t)
+	if gone, there := r.hasOffset("gone"), r.hasOffset("there"); gone || !there {
+		t.Errorf("an offset without a queue is imported: %v; one within its queue: %v", gone, there)
+	}
+}

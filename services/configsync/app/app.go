@@ -277,7 +277,7 @@ func (a *app) openServer() error {
 	a.gate = a.newGate(discovery)
 	topics := rpc.NewTopic(a.registry, a.marks.DeleteTopic, a.role)
 	topics.Source, topics.LiteGate = a.topicSource, a.gate.Check
-	topics.Deleted = a.groups.TopicDeleted
+	topics.Deleted, topics.FinishDeletion = a.groups.TopicDeleted, a.groups.FinishDeletion
 	configsyncv1.RegisterTopicServiceServer(a.server, topics)
 	groups := rpc.NewGroup(a.registry, a.marks.DeleteGroup, a.role)
 	groups.LiteGate = a.gate.Check
@@ -287,7 +287,7 @@ func (a *app) openServer() error {
 	configsyncv1.RegisterCoordinatorServiceServer(a.server, a.groups)
 	configsyncv1.RegisterOffsetServiceServer(a.server, a.offsets)
 	admin := rpc.NewAdmin(a.registry, a.role, a.masters, a.status)
-	admin.LiteGate = a.gate.Check
+	admin.LiteGate, admin.WithoutExpired = a.gate.Check, a.groups.WithoutExpired
 	configsyncv1.RegisterConfigAdminServiceServer(a.server, admin)
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery)
 	clusterv1.RegisterProxyRegistryServiceServer(a.server, discovery)

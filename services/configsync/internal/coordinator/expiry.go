@@ -56,6 +56,34 @@ func (c *Coordinator) TopicDeleted(ctx context.Context, topic string) {
 	}
 }
 
+// FinishDeletion removes the lite topics that a crash has left of a deleted topic. It comes before the topic is created
+// again, as no round would remove them afterwards. The caller has not entered the role.
+func (c *Coordinator) FinishDeletion(ctx context.Context, topic string) error {
+	if c.o.Expiry == nil || !c.o.Expiry.Deletions.IsGone(topic) {
+		return nil
+	}
+	ld, err := c.leading()
+	if err != nil {
+		return err
+	}
+	if err := ld.expiring.Do(ctx, func() error { return c.o.Expiry.RemoveAll(ctx, ld, topic, 0) }); err != nil {
+		return unreachable(err)
+	}
+	return nil
+}
+
+// WithoutExpired returns a table of consumer offsets as it may be imported, see expiry.Expirer.ForImport.
+func (c *Coordinator) WithoutExpired(ctx context.Context, imported *table.Table) (*table.Table, error) {
+	if c.o.Expiry == nil {
+		return imported, nil
+	}
+	t, err := c.o.Expiry.ForImport(ctx, imported)
+	if err != nil {
+		return nil, unreachable(err)
+	}
+	return t, nil
+}
+
 // LiteParents implements expiry.Coordinator.
 func (ld *leader) LiteParents() []string {
 	ld.mu.RLock()
@@ -175,8 +203,14 @@ func isOfLiteTopic(x saved) bool {
 // dropExpired takes out what a snapshot has of lite topics that have expired since it was taken, at a time in ms
 // since 1970. An expiry that the table has not obeyed yet is left to followExpiries.
 func (s *session) dropExpired(ctx context.Context, st *state, taken int64) error {
-	if s.o.Expiry == nil || s.obeyedExpiries() == 0 || !slices.ContainsFunc(st.subscriptions, isOfLiteTopic) {
+	if s.o.Expiry == nil || !slices.ContainsFunc(st.subscriptions, isOfLiteTopic) {
 		return nil
+	}
+	if s.obeyedExpiries() == 0 { // followExpiries cannot name the lite topics of records that retention has removed
+		records, err := s.o.Storage.List(ctx, liteexpiry.Topic, 0)
+		if err != nil || records[liteexpiry.Topic][0].Min == 0 {
+			return err
+		}
 	}
 	lives, err := s.o.Expiry.Storage.LiteQueues(ctx)
 	st.subscriptions = slices.DeleteFunc(st.subscriptions, func(x saved) bool {
@@ -212,4 +246,15 @@ func (ld *leader) undoExpiredMoves(
 		}
 	}
 	return ld.write(ctx, resets)
+}
+
+// withoutLite returns a copy of ends that keeps no memory for lite topics.
+func withoutLite(ends storage.Ends) storage.Ends {
+	others := storage.Ends{}
+	for topic, queues := range ends {
+		if _, _, isLite := splitLite(topic); !isLite {
+			others[topic] = queues
+		}
+	}
+	return others
 }

@@ -246,6 +246,7 @@ func (s *session) truncatedEnds(ctx context.Context) (storage.Ends, error) {
 		return nil, unreachable(err)
 	}
 	if final {
+		ends = withoutLite(ends)
 		s.truncated.Store(&ends)
 	}
 	return ends, nil

@@ -81,31 +81,55 @@ func (e *Expirer) Follow(
 	ctx context.Context, count int64, obey func(queues []string, remove func() error) error,
 ) error {
 	for from := e.Obeyed(); from < count; from = e.Obeyed() {
-		resp, err := e.Storage.Get(ctx, &storagev1.GetRequest{
-			Topic: liteexpiry.Topic, QueueOffset: from, MaxMessages: int32(min(count-from, batchRecords)),
-		})
+		queues, next, removed, err := e.read(ctx, from, count)
 		if err != nil {
-			return fmt.Errorf("read expiry %d: %w", from, err)
+			return err
 		}
-		next := resp.GetNextQueueOffset()
-		if next <= from {
-			return fmt.Errorf("read expiry %d: %v", from, resp.GetStatus())
+		// Any lite topic may have expired. An offset that is older than a removed record is of no use anyway, as
+		// retention has also removed the messages before it.
+		if removed {
+			queues = liteQueuesOf(e.offsets())
 		}
-		if resp.GetStatus() == storagev1.GetStatus_GET_STATUS_OFFSET_TOO_SMALL && from > 0 {
-			e.Log.Warn("retention has removed expiries of lite topics that the offsets of this node have missed; "+
-				"reset the groups of lite topics whose names were used again", slog.Int64("count", next-from))
-		}
-		var queues []string
-		for _, m := range resp.GetMessages() {
-			for name := range liteexpiry.Names(m.GetMessage().GetBody()) {
-				queues = append(queues, string(name))
-			}
+		if removed && len(queues) > 0 {
+			e.Log.Warn("retention has removed expiries that the offsets of this node have missed; "+
+				"groups read these lite topics from their first message", slog.Int("lite_topics", len(queues)))
 		}
 		if err := obey(queues, func() error { return e.Tables.ExpireLite(ctx, queues, next) }); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// read returns the queues that some of the expiries [from, count) name, and the number of the next expiry. removed says
+// that retention has removed the records before that one.
+func (e *Expirer) read(ctx context.Context, from, count int64) (queues []string, next int64, removed bool, _ error) {
+	resp, err := e.Storage.Get(ctx, &storagev1.GetRequest{
+		Topic: liteexpiry.Topic, QueueOffset: from, MaxMessages: int32(min(count-from, batchRecords)),
+	})
+	if err != nil {
+		return nil, 0, false, fmt.Errorf("read expiry %d: %w", from, err)
+	}
+	if next = resp.GetNextQueueOffset(); next <= from {
+		return nil, 0, false, fmt.Errorf("read expiry %d: %v", from, resp.GetStatus())
+	}
+	for _, m := range resp.GetMessages() {
+		for name := range liteexpiry.Names(m.GetMessage().GetBody()) {
+			queues = append(queues, string(name))
+		}
+	}
+	return queues, next, resp.GetStatus() == storagev1.GetStatus_GET_STATUS_OFFSET_TOO_SMALL, nil
+}
+
+// liteQueuesOf returns the queues of the lite topics in which a table has offsets.
+func liteQueuesOf(t *table.Table) (queues []string) {
+	for row := range t.Prefix(rocketmq.LiteQueuePrefix, "") {
+		queue, _, _ := entry.SplitOffsetKey(row.Key)
+		if _, _, isLite := rocketmq.SplitLiteQueue(queue); isLite {
+			queues = append(queues, queue)
+		}
+	}
+	return slices.Compact(queues)
 }
 
 // Round expires what is due. With thorough it also looks for offsets without a queue.

@@ -48,6 +48,8 @@ type Admin struct {
 	role   Role
 	peers  Peers
 	status func() *configsyncv1.StatusResponse
+	// WithoutExpired takes the offsets of expired lite topics out of an imported table; may be nil.
+	WithoutExpired func(ctx context.Context, imported *table.Table) (*table.Table, error)
 }
 
 // NewAdmin makes the service; status composes one Status answer.
@@ -127,7 +129,7 @@ func (s *Admin) Import(stream grpc.ClientStreamingServer[configsyncv1.ImportRequ
 	resp := &configsyncv1.ImportResponse{}
 	for _, t := range tables {
 		if t.Kind() == entry.ConsumerOffsets {
-			if t, err = deletion.ForImport(t, s.tables.Snapshot(t.Kind())); err != nil {
+			if t, err = s.offsetsToImport(stream.Context(), t); err != nil {
 				return err
 			}
 		}
@@ -141,6 +143,16 @@ func (s *Admin) Import(stream grpc.ClientStreamingServer[configsyncv1.ImportRequ
 		})
 	}
 	return stream.SendAndClose(resp)
+}
+
+// offsetsToImport leaves out what would hide messages here.
+func (s *Admin) offsetsToImport(ctx context.Context, t *table.Table) (_ *table.Table, err error) {
+	if s.WithoutExpired != nil {
+		if t, err = s.WithoutExpired(ctx, t); err != nil {
+			return nil, err
+		}
+	}
+	return deletion.ForImport(t, s.tables.Snapshot(t.Kind()))
 }
 
 // mayHeal reports whether the node does not accept changes because a table is broken: an import may repair it.

@@ -7,6 +7,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/identity"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -33,6 +34,8 @@ type Topic struct {
 	Source func() configsyncv1.TableSource
 	// Deleted is called after a topic is deleted, before the answer; may be nil.
 	Deleted func(ctx context.Context, name string)
+	// FinishDeletion is called before a topic of the type LITE may be created; may be nil.
+	FinishDeletion func(ctx context.Context, name string) error
 }
 
 // NewTopic makes the service.
@@ -71,8 +74,18 @@ var topicFields = []field[*topicConfig, *wireTopic]{
 	}},
 }
 
+func (s *Topic) prepareCreation(ctx context.Context, t *wireTopic) error {
+	if s.FinishDeletion == nil || rocketmq.TopicType(t.GetAttributes()) != rocketmq.TypeLite {
+		return nil
+	}
+	return s.FinishDeletion(ctx, t.GetName())
+}
+
 // CreateTopic implements TopicService.
 func (s *Topic) CreateTopic(ctx context.Context, req *configsyncv1.CreateTopicRequest) (*configsyncv1.CreateTopicResponse, error) {
+	if err := s.prepareCreation(ctx, req.GetTopic()); err != nil {
+		return nil, err
+	}
 	e, err := s.create(ctx, req.GetTopic(), req.GetIfTableVersion())
 	if err != nil {
 		return nil, err
@@ -82,6 +95,9 @@ func (s *Topic) CreateTopic(ctx context.Context, req *configsyncv1.CreateTopicRe
 
 // UpdateTopic implements TopicService.
 func (s *Topic) UpdateTopic(ctx context.Context, req *configsyncv1.UpdateTopicRequest) (*configsyncv1.UpdateTopicResponse, error) {
+	if err := s.prepareCreation(ctx, req.GetTopic()); err != nil {
+		return nil, err
+	}
 	asked := condition(req.GetIfEtag(), req.GetIfTableVersion())
 	e, err := s.update(ctx, req.GetTopic(), req.GetUpdateMask().GetPaths(), req.GetAllowMissing(), asked)
 	if err != nil {

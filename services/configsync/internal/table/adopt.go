@@ -93,7 +93,7 @@ func (e *Edit) clamp(sources []Source) (int, error) {
 		for q := range asOffsets(i.Value).All() {
 			// Sharing members may have finished a message above an offset that has not moved.
 			_, held := sources[0].held(i.Key, q.Queue)
-			if end := reached(sources, i.Key, q.Queue); q.Offset > end || held {
+			if end := reached(sources, i.Key, q); q.Offset > end || held {
 				low = append(low, entry.QueueOffset{Queue: q.Queue, Resets: epoch, Offset: min(q.Offset, end)})
 			}
 		}
@@ -110,17 +110,25 @@ func (e *Edit) clamp(sources []Source) (int, error) {
 	return lowered, nil
 }
 
-// reached returns the highest offset of a queue that a source has reached within its limit.
-func reached(sources []Source, key string, queue int32) int64 {
-	end := int64(entry.NoOffset)
+// reached returns the highest offset of a queue that a source has reached within its limit. It looks no further once
+// one has reached the joined offset.
+func reached(sources []Source, key string, joined entry.QueueOffset) int64 {
+	end, queue := int64(entry.NoOffset), joined.Queue
 	for _, s := range sources {
+		if end >= joined.Offset {
+			break
+		}
 		e, _ := s.Table.Get(key)
 		q, ok := asOffsets(e.Value).Get(queue)
 		if mark, held := s.held(key, queue); held {
 			q.Offset = min(q.Offset, mark)
 		}
 		if ok && q.Offset > end {
-			end = max(end, min(q.Offset, s.Limit.of(s.Table.kind, key, queue)))
+			limit := s.Limit.of(s.Table.kind, key, queue)
+			if q.Offset > limit && s.Table.version.State == 0 && isLiteTopicKey(key) {
+				limit = 0 // RocketMQ expires a lite topic without a record, so this may be an earlier life's offset
+			}
+			end = max(end, min(q.Offset, limit))
 		}
 	}
 	return end

@@ -14,6 +14,13 @@ const expiriesKey = liteexpiry.Topic + "@" + markPrefix + "EXPIRED"
 
 func isLiteKey(key string) bool { return strings.HasPrefix(key, rocketmq.LiteQueuePrefix) }
 
+// isLiteTopicKey is isLiteKey without the other light queues, which never expire.
+func isLiteTopicKey(key string) bool {
+	queue, _, _ := entry.SplitOffsetKey(key)
+	_, _, isLite := rocketmq.SplitLiteQueue(queue)
+	return isLite
+}
+
 // LiteExpiries returns how many expiries of lite topics the table of consumer offsets has obeyed.
 func (t *Table) LiteExpiries() int64 {
 	e, _ := t.Get(expiriesKey)

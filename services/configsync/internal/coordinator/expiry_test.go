@@ -1,0 +1,117 @@
+package coordinator
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/expiry"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/internal/liteexpiry"
+)
+
+// liteLives is a storage with these queues of lite topics. Their parent T is deleted.
+type liteLives struct {
+	expiry.Storage
+	expiry.Deletions
+	queues map[string]*storagev1.Queue
+}
+
+func (l liteLives) LiteQueues(context.Context) (map[string]*storagev1.Queue, error) {
+	return l.queues, nil
+}
+
+func (l liteLives) IdleLite(context.Context, string, int64, int32, string) (all []*storagev1.Queue, _ string, _ error) {
+	for topic := range l.queues {
+		all = append(all, &storagev1.Queue{Topic: topic})
+	}
+	return all, "", nil
+}
+
+func (l liteLives) ExpireLite(_ context.Context, queues []*storagev1.Queue, expiries int64) (int64, error) {
+	for _, q := range queues {
+		delete(l.queues, q.GetTopic())
+	}
+	return expiries, nil
+}
+
+func (liteLives) IsGone(topic string) bool { return topic == "T" }
+
+func (r *rig) leaderWithLives(queues map[string]*storagev1.Queue) *leader {
+	ld, err := r.c.leading()
+	r.must(err)
+	lives := liteLives{queues: queues}
+	e := &expiry.Expirer{Tables: r.tables, Storage: lives, Deletions: lives}
+	ld.o.Expiry, r.c.o.Expiry = e, e
+	return ld
+}
+
+func inT(name string) string { return rocketmq.LiteQueue("T", name) }
+
+func TestASnapshotLosesTheEarlierLivesOfLiteTopics(t *testing.T) {
+	const taken = 100
+	all, kept := []string{"T", inT("same"), inT("gone"), inT("younger"), inT("shorter")}, []string{"T", inT("same")}
+	for name, c := range map[string]struct {
+		obeyed, removed int64 // expiries
+		want            []string
+	}{"no expiry": {0, 0, all}, "obeyed": {1, 0, kept}, "removed by retention": {0, 1, kept}} {
+		simulate(t, func(r *rig) {
+			ld := r.leaderWithLives(map[string]*storagev1.Queue{
+				inT("same"):    {MaxQueueOffset: 3, CreatedTimestamp: taken},
+				inT("younger"): {MaxQueueOffset: 3, CreatedTimestamp: taken + 1},
+				inT("shorter"): {MaxQueueOffset: 2, CreatedTimestamp: taken},
+			})
+			r.begins[place{liteexpiry.Topic, 0}] = c.removed
+			r.put(liteexpiry.Topic, 0, 1)
+			r.must(r.tables.ExpireLite(r.ctx(), nil, c.obeyed))
+			st := &state{}
+			for _, topic := range all {
+				q := &queue{}
+				q.Follow(1, 0, 3)
+				st.subscriptions = append(st.subscriptions, saved{topic: topic, queues: []*queue{q}})
+			}
+			r.must(ld.dropExpired(r.ctx(), st, taken))
+			var got []string
+			for _, x := range st.subscriptions {
+				got = append(got, x.topic)
+			}
+			r.check(slices.Equal(got, c.want), "%s: %v are left", name, got)
+		})
+	}
+}
+
+func TestAMoveDuringAnExpiryLeavesNoOffsetOfTheEarlierLife(t *testing.T) {
+	simulate(t, func(r *rig) {
+		ld := r.leaderWithLives(nil)
+		r.putLite("kept", 3)
+		r.putLite("reused", 1)
+		r.must(r.tables.ExpireLite(r.ctx(), nil, 1))
+		names := []string{"kept", "reused", "gone"}
+		for _, name := range names {
+			r.must(ld.commit(r.ctx(), []table.Commit{{Topic: inT(name), Group: "G", Offset: 3}}, true))
+		}
+		for _, c := range []struct {
+			obeyed int64 // before the move
+			want   []int64
+		}{{1, []int64{3, 3, 3}}, {0, []int64{3, 0, 0}}} {
+			r.must(ld.undoExpiredMoves(r.ctx(), "G", "T", slices.Values(names), c.obeyed))
+			for i, name := range names {
+				got := ld.savedLiteOffset("G", inT(name))
+				r.check(got == c.want[i], "after %d expiries, %s has the offset %d", c.obeyed, name, got)
+			}
+		}
+	})
+}
+
+func TestACreationFinishesTheDeletionOfAParent(t *testing.T) {
+	simulate(t, func(r *rig) {
+		queues := map[string]*storagev1.Queue{inT("a"): {}}
+		r.leaderWithLives(queues)
+		r.must(r.c.FinishDeletion(r.ctx(), "other"))
+		r.check(len(queues) == 1, "a topic that is not deleted has lost a lite topic")
+		r.must(r.c.FinishDeletion(r.ctx(), "T"))
+		r.check(len(queues) == 0, "the lite topics %v are left", queues)
+	})
+}

@@ -1,0 +1,56 @@
+package expiry
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// ForImport returns a table of consumer offsets without the offsets that may be of an earlier life of a lite topic, as
+// they would hide its messages. An expiry that the local table has not obeyed yet is left to Follow.
+func (e *Expirer) ForImport(ctx context.Context, imported *table.Table) (*table.Table, error) {
+	queues := liteQueuesOf(imported)
+	if len(queues) == 0 {
+		return imported, nil
+	}
+	lives, err := e.Storage.LiteQueues(ctx)
+	if err != nil {
+		return nil, err
+	}
+	ends := make(map[string]int64, len(queues)) // the highest offset that counts in each queue
+	for _, queue := range queues {
+		ends[queue] = lives[queue].GetMaxQueueOffset()
+	}
+	for from := imported.LiteExpiries(); from < e.Obeyed(); {
+		expired, next, removed, err := e.read(ctx, from, e.Obeyed())
+		if err != nil {
+			return nil, err
+		}
+		if from = next; removed {
+			expired, from = queues, e.Obeyed()
+		}
+		for _, queue := range expired {
+			if _, known := ends[queue]; known {
+				ends[queue] = 0
+			}
+		}
+	}
+	b, dropped := table.NewBuilder(entry.ConsumerOffsets), 0
+	for row := range imported.Ascend("") {
+		queue, _, _ := entry.SplitOffsetKey(row.Key)
+		offsets, _ := row.Value.(*entry.Offsets)
+		at, _ := offsets.Get(0)
+		if end, isLite := ends[queue]; isLite && at.Offset > end {
+			dropped++
+		} else if err := b.Add(row); err != nil {
+			return nil, err
+		}
+	}
+	if dropped > 0 {
+		e.Log.Warn("an import leaves out offsets of lite topics that may have expired since the export",
+			slog.Int("offsets", dropped))
+	}
+	return b.Table(imported.Version(), imported.Form(), imported.Unknown()), nil
+}
