@@ -2,6 +2,7 @@ package offset
 
 import (
 	"context"
+	"fmt"
 	"iter"
 	"maps"
 	"strings"
@@ -128,16 +129,17 @@ func (r *liteRows) of(ctx context.Context, topic, group string) (*configsyncv1.L
 	return count.rows[group], nil
 }
 
-// countAll counts all parents now, so that their time is not taken from the other topics of a scrape.
-func (r *liteRows) countAll(ctx context.Context) error {
+// countAll counts all parents now, so that their time is not taken from the other topics of a scrape. A parent
+// whose count fails has no rows afterwards, so that the other topics are still measured.
+func (r *liteRows) countAll(ctx context.Context) (failed error) {
 	ctx, cancel := context.WithTimeout(ctx, liteTimeout)
 	defer cancel()
 	for parent := range r.groups {
 		if _, err := r.count(ctx, parent); err != nil {
-			return err
+			r.counted[parent], failed = &liteCount{}, fmt.Errorf("count the lite topics of %s: %w", parent, err)
 		}
 	}
-	return nil
+	return failed
 }
 
 func (r *liteRows) count(ctx context.Context, parent string) (_ *liteCount, err error) {

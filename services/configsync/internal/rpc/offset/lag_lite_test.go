@@ -2,12 +2,15 @@ package offset
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"maps"
 	"slices"
 	"testing"
 	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -29,6 +32,7 @@ type liteWorld struct {
 	topics     map[string]storage.LiteTopic
 	subscribed []string
 	onList     func()
+	failure    error
 
 	lists, heads, visits int
 }
@@ -91,7 +95,7 @@ func (w *liteWorld) LiteTopics(context.Context, string, string) (map[string]stor
 	if w.onList != nil {
 		defer w.onList()
 	}
-	return maps.Clone(w.topics), nil
+	return maps.Clone(w.topics), w.failure
 }
 
 func (*liteWorld) List(context.Context, string, int64) (storage.Ends, error) { return nil, nil }
@@ -186,5 +190,31 @@ func TestAResetLeavesNoOffsetInALiteTopicThatExpiresMeanwhile(t *testing.T) {
 	want := map[string]int64{liteKey("stays"): 2, liteKey("expires"): entry.NoOffset, liteKey("reused"): entry.NoOffset}
 	if err != nil || !maps.Equal(w.offsets, want) {
 		t.Errorf("the offsets are %v (%v), want %v", w.offsets, err, want)
+	}
+}
+
+func TestAResetToATimeLeavesAbandonedLiteTopicsAlone(t *testing.T) {
+	w, s := newLiteWorld(t, false)
+	for _, name := range []string{"subscribed", "abandoned"} {
+		w.topics[name] = storage.LiteTopic{Bounds: storage.Bounds{Max: 2}, Created: 1, Last: 2}
+	}
+	w.subscribed = []string{"subscribed"}
+	to := &configsyncv1.ResetRequest_Time{Time: timestamppb.New(time.UnixMilli(3))}
+	_, err := s.Reset(t.Context(), &configsyncv1.ResetRequest{Group: "g", Topic: "chat", To: to})
+	if want := map[string]int64{liteKey("subscribed"): 2}; err != nil || !maps.Equal(w.offsets, want) {
+		t.Errorf("the offsets are %v (%v), want %v", w.offsets, err, want)
+	}
+}
+
+func TestOtherTopicsAreMeasuredWhenLiteTopicsCannotBeCounted(t *testing.T) {
+	w, s := newLiteWorld(t, true)
+	w.offsets["orders@g"], w.failure = 0, context.DeadlineExceeded
+	lite := s.newLiteRows("", false)
+	if err := lite.countAll(t.Context()); !errors.Is(err, w.failure) {
+		t.Errorf("the count ends with %v", err)
+	}
+	lags, err := s.topicLags(t.Context(), storage.NewTopicEnds(w), lite)
+	if err != nil || len(lags) != 1 || lags[0].topic != "orders" {
+		t.Errorf("the lags are %v (%v), want only the lag in orders", lags, err)
 	}
 }

@@ -41,9 +41,7 @@ func (s *Service) Measure(m metric.Meter) error {
 			return nil // another node measures
 		}
 		lite := s.newLiteRows("", false)
-		if err := lite.countAll(ctx); err != nil {
-			return fmt.Errorf("measure the lag in lite topics: %w", err)
-		}
+		uncounted := lite.countAll(ctx)
 		ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 		defer cancel()
 		ends := storage.NewTopicEnds(s.queues)
@@ -62,7 +60,7 @@ func (s *Service) Measure(m metric.Meter) error {
 				}
 			}
 		}
-		return nil
+		return uncounted
 	}, all...)
 	return err
 }
@@ -153,9 +151,7 @@ func (s *Service) Run(ctx context.Context) error {
 
 func (s *Service) lookAtAll(ctx context.Context) error {
 	lite := s.newLiteRows("", true)
-	if err := lite.countAll(ctx); err != nil {
-		return err
-	}
+	uncounted := lite.countAll(ctx)
 	_, err := s.topicLags(ctx, storage.NewTopicEnds(s.queues), lite)
-	return err
+	return cmp.Or(err, uncounted)
 }

@@ -43,7 +43,8 @@ func nothingToReset(req *configsyncv1.ResetRequest) error {
 	return errNothing.With("group", req.GetGroup()).With("topic", req.GetTopic())
 }
 
-// resetLite resets a lite group in all lite topics of its parent, also in the ones that have no subscriber yet.
+// resetLite resets a lite group in all lite topics of its parent. Only a reset to the end includes the lite topics
+// in which the group has neither an offset nor a subscriber: unread messages after an offset keep them from expiring.
 func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest) (*configsyncv1.ResetResponse, error) {
 	if _, byNumber := req.GetTo().(*configsyncv1.ResetRequest_Offset); byNumber || req.QueueId != nil {
 		return nil, errLiteQueue.With("group", req.GetGroup())
@@ -60,6 +61,9 @@ func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest)
 	if err != nil {
 		return nil, err
 	}
+	if !req.GetLatest() && !s.liteGroupOf(group).Wildcard {
+		topics = onlyRead(topics, offsets, s.Coordinator.LiteSubscriptions(group, parent))
+	}
 	targets, err := s.liteTargets(ctx, req, topics)
 	if err != nil {
 		return nil, err
@@ -71,7 +75,6 @@ func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest)
 		at, known := offsets[name]
 		first, to := topics[name].Min, targets[name]
 		sum.OldOffset, sum.NewOffset = sum.GetOldOffset()+max(at.Offset, first), sum.GetNewOffset()+to
-		// A needless offset would count as lag, and would keep a lite topic without subscribers from expiring.
 		if known || to > first {
 			rs = append(rs, table.Reset{Topic: rocketmq.LiteQueue(parent, name), Group: group, Offset: to})
 		}
@@ -86,6 +89,19 @@ func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest)
 	err = s.undoExpired(context.WithoutCancel(ctx), parent, rs, topics)
 	resp.UnconfirmedPeers = s.Coordinator.WasReset(ctx, rs[0], epoch) // all were saved in one change
 	return resp, err
+}
+
+// onlyRead returns the lite topics in which a group has an offset or a subscriber.
+func onlyRead(
+	topics map[string]storage.LiteTopic, offsets map[string]entry.QueueOffset, subscribed []string,
+) map[string]storage.LiteTopic {
+	read := map[string]storage.LiteTopic{}
+	for _, name := range slices.AppendSeq(subscribed, maps.Keys(offsets)) {
+		if t, exists := topics[name]; exists {
+			read[name] = t
+		}
+	}
+	return read
 }
 
 // liteTargets returns the offset that each lite topic is to get.
