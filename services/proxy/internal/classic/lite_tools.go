@@ -27,7 +27,7 @@ func liteRequests() []kind {
 	return []kind{
 		{
 			code: 200074, name: "GET_BROKER_LITE_INFO", handle: (*Server).brokerLiteInfo,
-			right: getCluster, about: "`getBrokerLiteInfo`",
+			right: getCluster.and(filtered), about: "`getBrokerLiteInfo`",
 		},
 		{
 			code: 200075, name: "GET_PARENT_TOPIC_INFO", handle: (*Server).parentTopicInfo,
@@ -78,7 +78,8 @@ func (b *broker) parentOf(ctx context.Context, group string) (string, error) {
 func (r *request) liteGroups(ctx context.Context, b *broker) (map[string][]string, error) {
 	all := map[string][]string{}
 	return all, b.Tables().Groups().List(ctx, "", func(g *config.Group) error {
-		if parent := rocketmq.LiteGroupOf(g.GetAttributes()).Parent; parent != "" && r.sees(rights.Group(g.GetName())) {
+		parent := rocketmq.LiteGroupOf(g.GetAttributes()).Parent
+		if parent != "" && r.sees(rights.Group(g.GetName())) && r.sees(rights.Topic(parent)) {
 			all[parent] = append(all[parent], g.GetName())
 		}
 		return nil
@@ -109,7 +110,7 @@ func (s *Server) brokerLiteInfo(ctx context.Context, r *request) (answer, error)
 	}
 	expiries := map[string]int64{}
 	err := b.Tables().Topics().List(ctx, "", func(t *config.Topic) error {
-		if rocketmq.TopicType(t.GetAttributes()) == rocketmq.TypeLite {
+		if rocketmq.TopicType(t.GetAttributes()) == rocketmq.TypeLite && r.sees(rights.Topic(t.GetName())) {
 			expiries[t.GetName()] = expiryMinutes(t)
 		}
 		return nil
