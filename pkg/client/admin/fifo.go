@@ -170,8 +170,13 @@ func guardFIFO(ctx context.Context, brokers []*Broker, topic string) error {
 			whom = append(whom, fmt.Sprintf("%d for %s", waiting[group], group))
 		}
 	}
-	return ErrFIFOLag.WithMsg("the queues of the FIFO topic %s stay as they are: new messages could overtake those "+
-		"that wait, %s", topic, firstNames(whom))
+	const text = "the queues of the %s topic %s stay as they are: new messages could overtake those that wait, %s"
+	if slices.ContainsFunc(parts, func(p In[backlog]) bool { return p.Value.unsubscribed[topic] > 0 }) {
+		return ErrFIFOLag.WithMsg(text, "parent", topic, firstNames(whom)).WithRemedy("subscribe to its unread lite "+
+			"topics, or skip them: `tandemctl offset reset --group GROUP --topic %s --to next`. Then %s",
+			topic, ErrFIFOLag.Remedy)
+	}
+	return ErrFIFOLag.WithMsg(text, "FIFO", topic, firstNames(whom))
 }
 
 // Waiting is messages of a topic that a consumer group has not finished.
@@ -186,8 +191,8 @@ type Waiting struct {
 type backlog struct {
 	held map[string]int64
 	left map[string]map[string]int64
-	// unsubscribed counts the messages in lite topics that wait for a first subscriber, for the topics that only lite
-	// groups read. With several such groups it is the least of their counts.
+	// unsubscribed counts the messages in lite topics that wait for a subscriber. With several lite groups it is the
+	// least of their counts, which may include messages that another of them has read.
 	unsubscribed map[string]int64
 }
 
@@ -210,11 +215,14 @@ func readBacklog(ctx context.Context, b *Broker, topic string) (backlog, error) 
 		if row.GetRetries().GetUnknown() {
 			return errRetriesUnknown
 		}
-		unsubscribed := row.GetLite().GetUnsubscribedMessages()
 		if l.left[row.GetTopic()] == nil {
-			l.left[row.GetTopic()], l.unsubscribed[row.GetTopic()] = map[string]int64{}, unsubscribed
+			l.left[row.GetTopic()] = map[string]int64{}
 		}
-		l.unsubscribed[row.GetTopic()] = min(l.unsubscribed[row.GetTopic()], unsubscribed)
+		if lite := row.GetLite(); lite != nil {
+			if least, known := l.unsubscribed[row.GetTopic()]; !known || lite.GetUnsubscribedMessages() < least {
+				l.unsubscribed[row.GetTopic()] = lite.GetUnsubscribedMessages()
+			}
+		}
 		l.left[row.GetTopic()][row.GetGroup()] += max(row.GetLag(), 0)
 		l.held[row.GetTopic()] += row.GetRetries().GetMessages()
 		return nil

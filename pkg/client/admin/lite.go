@@ -23,7 +23,7 @@ type LiteLag struct {
 	// Topics counts the lite topics in which the group has an offset or a subscriber, and Behind the ones with lag.
 	Topics int64 `json:"topics"`
 	Behind int64 `json:"behind"`
-	// Unsubscribed counts the parent's other lite topics. Their messages wait for a first subscriber, and are no lag.
+	// Unsubscribed counts the parent's other lite topics. Their messages wait for a subscriber, and are no lag.
 	Unsubscribed         int64 `json:"unsubscribed"`
 	UnsubscribedMessages int64 `json:"unsubscribedMessages"`
 	// MostDelayed has the 20 lite topics whose oldest unfinished messages have waited longest, the oldest first.
@@ -167,8 +167,8 @@ func (e *examination) liteTopics() {
 			"its lag: `tandemctl " + e.resetCommand(q, "next") + "`", true})
 	}
 	if l.UnsubscribedMessages > 0 {
-		e.keep(Finding{FindingNoSubscriber, fmt.Sprintf("the lag does not count %s in %s of %s that no member has "+
-			"subscribed to", messages(l.UnsubscribedMessages), human.Plural(int(l.Unsubscribed), "lite topic"),
+		e.keep(Finding{FindingNoSubscriber, fmt.Sprintf("the lag does not count %s in %s of %s in which the group has "+
+			"neither an offset nor a subscriber", messages(l.UnsubscribedMessages), human.Plural(int(l.Unsubscribed), "lite topic"),
 			l.Parent), "", true})
 	}
 }

@@ -52,8 +52,9 @@ type Retirement struct {
 	// Delayed and Transactions count the messages that wait for their time, or for an outcome.
 	Delayed      int64 `json:"delayed,string"`
 	Transactions int64 `json:"transactions,string"`
-	// Unread are dead letters, topics in which no consumer group has offsets, and lite topics that have had no
-	// subscriber. Nothing waits for them, so they do not hold the removal up; they are lost with the group.
+	// Unread are dead letters, topics in which no consumer group has offsets, and lite topics with neither an
+	// offset nor a subscriber. Nothing waits for them, so they do not hold the removal up; they are lost with the
+	// group.
 	Unread []Waiting `json:"unread,omitempty"`
 	// GraceEnd is when the group stores the last send of a producer that still has an old route; zero: that is past.
 	GraceEnd time.Time `json:"graceEnd,omitzero"`

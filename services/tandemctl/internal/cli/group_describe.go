@@ -131,7 +131,7 @@ func (a *app) showGroupQueues(d *admin.GroupDescription, brokers, all bool) {
 
 // liteWords sums up the lite topics that a group reads.
 func liteWords(l *admin.LiteLag) string {
-	return fmt.Sprintf("%d read, %d with lag, %d without a subscriber so far", l.Topics, l.Behind, l.Unsubscribed)
+	return fmt.Sprintf("%d read, %d with lag, %d without a subscriber or an offset", l.Topics, l.Behind, l.Unsubscribed)
 }
 
 // showLiteTopics writes the most delayed lite topics of a group, as they were at a time.

@@ -81,4 +81,9 @@ func liteTopics(s *stage) {
 	s.run("offset reset -g audit -t chat --time 1h --yes", exitOK, "lite 3 0 -3")
 	s.run("offset lag -g audit", exitOK, "broker-b chat audit 1 3 3")
 	s.run("topic update chat --queues 2", exitFailed, "5 for audit")
+
+	s.run("group delete audit --yes", exitOK)
+	s.run("offset reset -g rooms -t chat --lite-topic old --to next --yes", exitOK)
+	s.run("offset reset -g ordinary -t chat --to next --yes", exitOK)
+	s.run("topic update chat --queues 2", exitFailed, "parent topic chat", "3 that no group has read")
 }

@@ -31,6 +31,14 @@ func (a *app) queuesCommand() *cobra.Command {
 // topicWidth is the width of the topics' column.
 const topicWidth = 40
 
+// queueJSON is a queue without the fields that only lite topics have.
+type queueJSON struct {
+	Topic string `json:"topic"`
+	ID    int32  `json:"queueId"`
+	First int64  `json:"minQueueOffset,string"`
+	Next  int64  `json:"maxQueueOffset,string"`
+}
+
 func (a *app) queues(ctx context.Context, topic string, wide bool) error {
 	return a.withCluster(ctx, func(c *admin.Cluster) error {
 		rows, failed := c.Queues(ctx, topic)
@@ -42,7 +50,8 @@ func (a *app) queues(ctx context.Context, topic string, wide bool) error {
 				name = middle(name, topicWidth)
 			}
 			first, next := q.GetMinQueueOffset(), q.GetMaxQueueOffset()
-			l.add(row.Broker, q, name, itoa(q.GetQueueId()), itoa(first), itoa(next), itoa(next-first))
+			shown := queueJSON{q.GetTopic(), q.GetQueueId(), first, next}
+			l.add(row.Broker, shown, name, itoa(q.GetQueueId()), itoa(first), itoa(next), itoa(next-first))
 		}
 		return l.end(a.hint("no queues yet; `tandemctl put --topic demo hello` makes one"), failed)
 	})

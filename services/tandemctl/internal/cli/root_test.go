@@ -131,9 +131,9 @@ demo   1      0      1     1
 demo   2      0      1     1
 `, "")
 	ctl(t, s.Addr(), "", "queues", "--topic", "demo", "-o", "json").want(t, exitOK,
-		`{"topic":"demo","queueId":0,"minQueueOffset":"0","maxQueueOffset":"2","lastStoreTimestamp":"0","createdTimestamp":"0"}
-{"topic":"demo","queueId":1,"minQueueOffset":"0","maxQueueOffset":"1","lastStoreTimestamp":"0","createdTimestamp":"0"}
-{"topic":"demo","queueId":2,"minQueueOffset":"0","maxQueueOffset":"1","lastStoreTimestamp":"0","createdTimestamp":"0"}
+		`{"topic":"demo","queueId":0,"minQueueOffset":"0","maxQueueOffset":"2"}
+{"topic":"demo","queueId":1,"minQueueOffset":"0","maxQueueOffset":"1"}
+{"topic":"demo","queueId":2,"minQueueOffset":"0","maxQueueOffset":"1"}
 `, "")
 	ctl(t, s.Addr(), "", "flush").want(t, exitOK, "ADDRESS          FLUSHED\nADDR  20\n", "", s.Addr())
 	ctl(t, s.Addr(), "", "flush", "-o", "json").want(t, exitOK, `{"address":"ADDR","flushedOffset":"20"}`+"\n", "", s.Addr())
