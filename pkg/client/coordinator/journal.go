@@ -55,7 +55,8 @@ func (j *journal) add(reports []*report, resp *configsyncv1.SettleResponse) {
 	j.trim(now)
 }
 
-// answered notes that a coordinator has answered a call, and so has taken snapshots since the older reports.
+// answered notes that a leader has answered a lease. It has then got any replay, which other calls do not ask for, and
+// has taken snapshots since the older reports.
 func (j *journal) answered(now time.Time) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -99,9 +100,6 @@ func (j *journal) since(version int64) (reports []*report, end configsyncv1.Repl
 func (c *Client) afterReplay(ctx context.Context, n *node, f func() error) error {
 	err := f()
 	if err == nil {
-		if !n.standsIn.Load() { // the master may return, and ask for the reports
-			c.journal.answered(time.Now())
-		}
 		return nil
 	}
 	refusal := errdefs.As(nodes.Explain(err, n.addr))

@@ -126,6 +126,9 @@ func (c *Client) lease(
 			return err
 		})
 	})
+	if err == nil && resp.StandIn == nil {
+		c.journal.answered(time.Now())
+	}
 	if err != nil && c.life.Err() != nil {
 		return nil, asked, nodes.ErrClosed
 	}

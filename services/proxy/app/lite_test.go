@@ -140,6 +140,18 @@ func TestALiteConsumerLearnsWhenAnotherTakesItsLiteTopic(t *testing.T) {
 	other.takeLite(other.as("later"), true, "a0")
 }
 
+func TestAProxyDoesNotRepeatALiteTopicThatWasGivenUpAtAnotherOne(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "LITE")
+	r.bindGroup()
+	other := r.twin()
+	r.expect(v2.Code_OK)(r.syncLite(r.ctx(), partialAdd, "a", "b"))
+	other.expect(v2.Code_OK)(other.syncLite(other.ctx(), partialRemove, "a"))
+	r.sendLite("a0", "b0")
+	r.takeLite(r.ctx(), true, "b0")
+	r.expectNothing()
+}
+
 func TestALiteConsumerOfAnotherGroupDoesNotStart(t *testing.T) {
 	t.Parallel()
 	for _, code := range []v2.Code{v2.Code_ILLEGAL_CONSUMER_GROUP, v2.Code_ILLEGAL_TOPIC} {

@@ -39,7 +39,7 @@ func (s *session) enterLite(req *configsyncv1.LeaseRequest) (*waiter, error) {
 	}
 	w.lite, w.lease.Ordered = lg.member(req.GetClientId(), now), true
 	isExact := w.lite.isExact && now < recovery
-	if token := req.GetLiteToken(); token != 0 && token>>32 != w.lite.token>>32 && !isExact {
+	if token := req.GetLiteToken(); token != 0 && token != w.lite.token && !isExact {
 		return nil, errRepeatLite
 	}
 	lg.anchor.noteCaller(now, req.GetCaller())

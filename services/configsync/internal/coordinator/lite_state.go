@@ -108,12 +108,12 @@ func (lg *liteGroup) save(out *swept) {
 // liteWave is the least number of lite topics whose end is worth a new base.
 const liteWave = 256
 
-// hasLiteWaveEnded reports whether the last of many lite topics in flight, or of many subscriptions, has just gone.
+// hasLiteWaveEnded reports whether most of many lite topics in flight, or of many subscriptions, have just gone.
 // Without a new base, an idle coordinator would keep their records for ever. Only sweep calls it.
 func (s *session) hasLiteWaveEnded() (ended bool) {
 	for i, count := range [...]int64{s.liteOpen.Load(), s.liteSubscriptions.Load()} {
-		if s.litePeaks[i] = max(s.litePeaks[i], count); count == 0 && s.litePeaks[i] >= liteWave {
-			s.litePeaks[i], ended = 0, true
+		if s.litePeaks[i] = max(s.litePeaks[i], count); s.litePeaks[i] >= max(liteWave, 4*count) {
+			s.litePeaks[i], ended = count, true
 		}
 	}
 	return ended

@@ -93,8 +93,9 @@ func (c *Core) SyncLite(ctx context.Context, m *LiteMember, change *coordinator.
 	return m.calls.Do(ctx, func() error {
 		m.expire(time.Now(), true)
 		if change.GetReplace() && m.isOvertaken(change.GetAdd(), time.Now()) {
-			change = m.repetition()
+			change = m.contents(true) // the list has just confirmed them
 		}
+		hasAll := change.GetReplace() || m.isBlank()
 		needsAll := len(t.Shares) == 1 || change.GetStart() != nil
 		results, errs := route.AskAll(t.Shares, func(s route.Share) (*coordinator.LiteResult, error) {
 			return c.syncAt(ctx, s.Broker, change, needsAll)
@@ -106,7 +107,7 @@ func (c *Core) SyncLite(ctx context.Context, m *LiteMember, change *coordinator.
 			m.undo(change)
 		}
 		for i, s := range t.Shares {
-			m.answered(s.Broker, change, results[i], err == nil && change.GetReplace())
+			m.answered(s.Broker, change, results[i], err == nil && hasAll)
 		}
 		return err
 	})
@@ -291,12 +292,21 @@ func (m *LiteMember) lose(at *route.Broker, names []string) {
 	}
 }
 
-// repetition returns all that the copy says.
-func (m *LiteMember) repetition() *coordinator.LiteChange {
+// isBlank reports whether the copy says nothing yet.
+func (m *LiteMember) isBlank() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return !m.complete && len(m.names) == 0
+}
+
+// repetition returns what the copy says and may be trusted with.
+func (m *LiteMember) repetition() *coordinator.LiteChange { return m.contents(false) }
+
+func (m *LiteMember) contents(isConfirmed bool) *coordinator.LiteChange {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	change := &coordinator.LiteChange{Group: m.Group, Topic: m.Topic, ClientId: m.clientID, Replace: m.complete}
-	isSpread := time.Now().Before(m.spreadUntil)
+	isSpread := !isConfirmed && time.Now().Before(m.spreadUntil)
 	for name, subscribed := range m.names {
 		if !subscribed {
 			change.Remove = append(change.Remove, name)
@@ -314,15 +324,27 @@ func (m *LiteMember) token(b *route.Broker) uint64 {
 	return m.tokens[b]
 }
 
-// repeatAt repeats the copy at a broker group, unless another call has replaced the stale token meanwhile.
+// repeatAt repeats the copy at a broker group, unless another call has replaced the stale token meanwhile. An empty
+// change comes first: if the coordinator still has the same record, only another proxy has changed it.
 func (m *LiteMember) repeatAt(ctx context.Context, b *route.Broker, stale uint64) (token uint64, _ error) {
 	err := m.calls.Do(ctx, func() error {
-		if token = m.token(b); token != 0 && token != foreignToken && !isSameRecord(token, stale) {
+		if token = m.token(b); token != 0 && token != foreignToken && token != stale {
 			return nil
 		}
-		m.expire(time.Now(), false)
 		ctx, cancel := context.WithTimeout(ctx, memberTimeout) // the member's other calls wait for it
 		defer cancel()
+		if token != 0 && token != foreignToken {
+			probe := &coordinator.LiteChange{Group: m.Group, Topic: m.Topic, ClientId: m.clientID}
+			result, err := b.Coordinator.SyncLite(ctx, probe)
+			if err != nil {
+				return err
+			}
+			m.answered(b, probe, result, false)
+			if token = m.token(b); token == result.GetToken() {
+				return nil
+			}
+		}
+		m.expire(time.Now(), false)
 		change := m.repetition()
 		result, err := b.Coordinator.SyncLite(ctx, change)
 		m.answered(b, change, result, true)
