@@ -101,7 +101,7 @@ resources:
     limits: {cpu: 2, memory: 512Mi}
   proxy:
     requests: {cpu: 100m, memory: 256Mi}
-    limits: {cpu: 4, memory: 2Gi}
+    limits: {cpu: 4, memory: 1Gi}
   ledger:
     requests: {cpu: 100m, memory: 256Mi}
     limits: {cpu: 4, memory: 1Gi}

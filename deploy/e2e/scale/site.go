@@ -21,7 +21,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 )
 
-// chartMemory has the limits of the Helm chart in MiB, by program.
+// chartMemory has the limits of the Helm chart in MiB, by program. A separate proxy has twice the chart's limit,
+// which the sizing page demands for 100,000 idle receives.
 var chartMemory = map[string]int{"broker": 2048, cluster.Storage: 2048, cluster.ConfigSync: 512, cluster.Proxy: 2048}
 
 func memoryOf(p *faults.Process) int { return chartMemory[filepath.Base(p.Bin)] }
