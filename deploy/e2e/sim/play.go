@@ -80,7 +80,7 @@ func Play(ctx context.Context, o Options) (Result, error) {
 	running.Wait()
 	time.Sleep(time.Minute) // for the timers that closed clients have left; the bubble fails if a goroutine stays
 	r.result.Simulated, r.result.Confirmed, r.result.Digest = simulated, r.history.Confirmed(), r.digest.Sum64()
-	r.result.Abandoned = r.world.Abandoned()
+	r.result.Exercised, r.result.Abandoned = r.history.Exercised(), r.world.Abandoned()
 	return r.result, err
 }
 

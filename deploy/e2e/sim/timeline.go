@@ -22,6 +22,7 @@ type Result struct {
 	Simulated time.Duration
 	// Confirmed counts messages.
 	Confirmed int
+	judge.Exercised
 	// Abandoned says that a fault has made a process exit before its goroutines had ended.
 	Abandoned bool
 	// Digest is a hash of all lines of the timeline. Two runs with the same history have the same digest.

@@ -99,6 +99,9 @@ func (m *liteMember) consume(ctx context.Context) {
 		var ids []string
 		for _, message := range batch {
 			ids = append(ids, IDOf(message.GetBody()))
+			if message.GetSystemProperties().GetQueueOffset() == 0 {
+				m.o.History.BeginsLiteTopic(IDOf(message.GetBody()))
+			}
 		}
 		if m.record != nil {
 			m.record.Received(c.lastBroker(), began, ids...)

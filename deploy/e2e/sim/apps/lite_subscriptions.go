@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/sim/judge"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
@@ -71,9 +72,7 @@ func (m *liteMember) keepSubscriptions(ctx context.Context, sending <-chan struc
 	for closed := false; ctx.Err() == nil; {
 		if time.Since(repeated) >= syncInterval {
 			repeated = time.Now()
-			if all := m.held(); !m.sync(ctx, c, v2.LiteSubscriptionAction_COMPLETE_ADD, all...) && m.record != nil {
-				m.record.Doubt(all...)
-			}
+			m.sync(ctx, c, judge.List, m.held()...)
 		}
 		if m.stream.Lite != Wildcard {
 			m.change(ctx, c, closed)
@@ -104,26 +103,30 @@ func (m *liteMember) change(ctx context.Context, c *grpcClient, toAll bool) {
 	switch {
 	case !slices.Contains(m.held(), name):
 		m.subscribe(ctx, c, name)
-	case m.sync(ctx, c, v2.LiteSubscriptionAction_PARTIAL_REMOVE, name):
+	case m.sync(ctx, c, judge.Unsubscribe, name):
 		m.hold(name, false)
-		m.record.Unsubscribed(name)
-	default:
-		m.record.Doubt(name)
 	}
 }
 
 func (m *liteMember) subscribe(ctx context.Context, c *grpcClient, name string) {
-	if slices.Contains(m.held(), name) {
-		return
-	}
-	confirmed := m.record.Subscribe(name)
-	if m.sync(ctx, c, v2.LiteSubscriptionAction_PARTIAL_ADD, name) {
+	if !slices.Contains(m.held(), name) && m.sync(ctx, c, judge.Subscribe, name) {
 		m.hold(name, true)
-		confirmed()
 	}
 }
 
-func (m *liteMember) sync(ctx context.Context, c *grpcClient, action v2.LiteSubscriptionAction, names ...string) bool {
+var liteActions = map[judge.LiteAction]v2.LiteSubscriptionAction{
+	judge.Subscribe:   v2.LiteSubscriptionAction_PARTIAL_ADD,
+	judge.Unsubscribe: v2.LiteSubscriptionAction_PARTIAL_REMOVE,
+	judge.List:        v2.LiteSubscriptionAction_COMPLETE_ADD,
+}
+
+// sync makes a call, and notes it in the history.
+func (m *liteMember) sync(ctx context.Context, c *grpcClient, what judge.LiteAction, names ...string) (ok bool) {
+	if m.record != nil {
+		answered := m.record.Call(what, names...)
+		defer func() { answered(ok) }()
+	}
+	action := liteActions[what]
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	service := c.proxy()

@@ -62,6 +62,7 @@ func (s Stream) pause() time.Duration {
 
 func (s Stream) message(n int) judge.Message {
 	m := judge.Message{ID: fmt.Sprint(s.Topic, "-", n), Topic: s.Topic, Once: s.Once}
+	m.Prioritized = s.Type == v2.MessageType_PRIORITY
 	switch s.Type {
 	case v2.MessageType_FIFO:
 		m.Key = fmt.Sprint("key-", rand.N(orderingKeys))

@@ -37,6 +37,8 @@ type Message struct {
 	Key string
 	// Expiry is set if Key names a lite topic, which expires after so long without a message.
 	Expiry time.Duration
+	// Prioritized says that the message has a priority.
+	Prioritized bool
 	// Due is the time of a delayed message.
 	Due time.Time
 	// Transactional messages wait for a commit.
@@ -51,6 +53,7 @@ type message struct {
 	tries           int
 	decided, commit bool
 	deliveries      []delivery
+	isFirst         bool // it has had the offset 0 of its lite topic
 }
 
 type delivery struct {
@@ -146,4 +149,34 @@ func (h *History) Confirmed() (n int) {
 		}
 	}
 	return n
+}
+
+// Exercised counts what a run has given the checks of lite topics and priorities to judge.
+type Exercised struct {
+	// LiteDeliveries have reached a listener, also in a wildcard group.
+	LiteDeliveries int
+	// LiteExpiries are those after which a member has seen the lite topic begin again.
+	LiteExpiries       int
+	PriorityDeliveries int
+}
+
+// Exercised returns the counts so far.
+func (h *History) Exercised() (e Exercised) {
+	defer h.lock()()
+	begun := map[[2]string]bool{} // by topic and lite topic
+	for _, m := range h.messages {
+		if m.Expiry > 0 {
+			e.LiteDeliveries += len(m.deliveries)
+		}
+		if m.Prioritized {
+			e.PriorityDeliveries += len(m.deliveries)
+		}
+		if key := [2]string{m.Topic, m.Key}; m.isFirst {
+			if begun[key] {
+				e.LiteExpiries++
+			}
+			begun[key] = true
+		}
+	}
+	return e
 }

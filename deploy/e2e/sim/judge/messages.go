@@ -101,7 +101,9 @@ func (h *History) Wrong(s Stored) (all []Finding) {
 		if m.Transactional && !m.commit {
 			all = append(all, Findingf(Uncommitted, "%s has come at %s", m.ID, h.clock(first)))
 		}
-		if key := [2]string{m.Topic, m.Key}; m.Key != "" && h.promised(m) && !s.Dead[m.ID] {
+		// A lite topic goes on after a dead letter, so a late success with that message has no place in the order.
+		givenUp := m.Expiry > 0 && s.Dead[m.ID]
+		if key := [2]string{m.Topic, m.Key}; m.Key != "" && h.promised(m) && !givenUp {
 			if before := last[key]; before != nil && before.order() > m.order() {
 				all = append(all, Findingf(Reordered, "%s has come at %s, before %s", m.ID, h.clock(first), before.ID))
 			}

@@ -98,6 +98,8 @@ func readJSON(name string, into any) error {
 func (o outcome) describe(timeline string) string {
 	line := fmt.Sprintf("%v: %.1f minutes and %d messages in %.0f s of CPU", o.job, o.Simulated.Minutes(), o.Confirmed,
 		o.CPU.Seconds())
+	line += fmt.Sprintf("; %d lite deliveries, %d lite expiries, %d priority deliveries",
+		o.LiteDeliveries, o.LiteExpiries, o.PriorityDeliveries)
 	if len(o.Failures) == 0 {
 		return line + "\n"
 	}
