@@ -67,9 +67,13 @@ final class Priority extends GrpcClient {
 
     private static String overtake(String topic) throws Exception {
         send(topic, "0a 0b 0c 0d");
-        try (SimpleConsumer consumer = simple(topic, topic, "*")) {
+        try (SimpleConsumer consumer = simple(topic, topic, "*");
+            SimpleConsumer witness = simple(topic, topic + "-2", "*")) {
+            same(next(witness, 4, 4), "0a 0b 0c 0d");
             same(next(consumer, 2, 1), "0a 0b");
             send(topic, "2a");
+            // The coordinator learns of a message a moment after its producer. Another group shows that it has.
+            same(next(witness, 1, 1), "2a");
             same(next(consumer, 3, 1), "2a 0c 0d");
         }
         return "a later urgent message passes the backlog";

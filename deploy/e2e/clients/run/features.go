@@ -55,6 +55,8 @@ func featureGroups(scenario, name string) []*config.Group {
 	switch scenario {
 	case "priority-factor":
 		attributes["priority.factor"] = "0"
+	case "priority-overtake":
+		return []*config.Group{{Name: name}, {Name: name + "-2"}}
 	case "lite-groups":
 		return []*config.Group{lite(name, attributes), lite(name+"-2", attributes), {Name: name + "-plain"}}
 	case "lite-exclusive":
@@ -78,8 +80,11 @@ func (s *site) createFeature(ctx context.Context, scenario, name string) {
 	kind, _, _ := strings.Cut(strings.ToUpper(scenario), "-")
 	for _, g := range s.groups {
 		must.Do(g.AddTopic(ctx, name, kind))
-		if scenario == "priority-type" {
+		switch scenario {
+		case "priority-type":
 			must.Do(g.AddTopic(ctx, name+"-normal", "NORMAL"))
+		case "lite-refusals":
+			must.Do(g.AddTopic(ctx, name+"-2", kind))
 		}
 		for _, group := range featureGroups(scenario, name) {
 			must.Get(g.Config.Groups().Create(ctx, group, nil))

@@ -8,6 +8,7 @@ import (
 	"net/http/httputil"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -121,13 +122,28 @@ func (s *site) balanceCalls() {
 	var h2c http.Protocols
 	h2c.SetUnencryptedHTTP2(true)
 	silent := slog.NewLogLogger(slog.DiscardHandler, slog.LevelError) // clients cancel their streams
-	server := &http.Server{Protocols: &h2c, ErrorLog: silent, Handler: &httputil.ReverseProxy{
+	server := &http.Server{Protocols: &h2c, ErrorLog: silent, Handler: inOrder(&httputil.ReverseProxy{
 		Transport: &http.Transport{Protocols: &h2c}, ErrorLog: silent,
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.Out.URL.Scheme, r.Out.URL.Host = "http", s.proxy(s.turn.Add(1)).ProxyAddr
 		},
-	}}
+	})}
 	_ = server.Serve(s.balancer) // until close
+}
+
+// inOrder passes on a client's calls of SyncLiteSubscription one at a time. Node and Java 5.2.2 send an empty list at
+// their start and do not wait for the answer. At a slower proxy it would undo the first subscription for 30 s.
+func inOrder(next http.Handler) http.Handler {
+	var locks sync.Map // by client id
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasSuffix(r.URL.Path, "/SyncLiteSubscription") {
+			lock, _ := locks.LoadOrStore(r.Header.Get("X-Mq-Client-Id"), new(sync.Mutex))
+			mu, _ := lock.(*sync.Mutex)
+			mu.Lock()
+			defer mu.Unlock()
+		}
+		next.ServeHTTP(w, r)
+	})
 }
 
 // restartProxies stops the proxy that has the clients and starts it again, until ctx ends.
