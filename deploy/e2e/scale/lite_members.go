@@ -55,6 +55,8 @@ type liteGroup struct {
 	members  []*light.Member
 	producer *light.Member
 	names    atomic.Pointer[liteNames] // that the members want
+	// syncing has a lock for each member, so that an older set never replaces a newer one.
+	syncing []sync.Mutex
 
 	// deliveries has the times from send to listener. Its failures are messages at the wrong member.
 	deliveries light.Tally
@@ -76,6 +78,7 @@ func newMember(ctx context.Context, addr, id string) *light.Member {
 func joinLiteGroup(ctx context.Context, addr string, members int) *liteGroup {
 	const kind = v2.ClientType_LITE_PUSH_CONSUMER
 	g := &liteGroup{producer: newMember(ctx, addr, "producer"), newest: make([]atomic.Int64, members)}
+	g.syncing = make([]sync.Mutex, members)
 	g.names.Store(&liteNames{})
 	for i := range members {
 		m := newMember(ctx, addr, fmt.Sprint("member-", i))
@@ -108,18 +111,16 @@ func (g *liteGroup) note(ctx context.Context, err error) {
 	}
 }
 
-// sync sends a member's set, and sends it again if the set has changed meanwhile.
+// sync sends a member's set.
 func (g *liteGroup) sync(ctx context.Context, member int) error {
-	for {
-		names := g.names.Load()
-		var own []string
-		for n := member; n < names.count; n += len(g.members) {
-			own = append(own, names.name(n))
-		}
-		if err := g.members[member].Subscribe(ctx, own); err != nil || g.names.Load() == names {
-			return err
-		}
+	g.syncing[member].Lock()
+	defer g.syncing[member].Unlock()
+	names := g.names.Load()
+	var own []string
+	for n := member; n < names.count; n += len(g.members) {
+		own = append(own, names.name(n))
 	}
+	return g.members[member].Subscribe(ctx, own)
 }
 
 // subscribe divides lite topics among the members, in place of those that they had.

@@ -58,7 +58,8 @@ func (r *run) urgent(ctx context.Context, l *cluster.Launcher) {
 		r.Check("urgent: backlog at the end", left, fmt.Sprint(">= ", r.backlog), left >= r.backlog)
 		r.checkFailures("urgent: failed calls of the consumer", got)
 		r.Note("urgent: p50 from send to listener", "%v", rounded(got.Percentile(50)))
-		r.Within("urgent: longest time from send to listener", got.Percentile(100), urgentWithin)
+		r.Note("urgent: p99 from send to listener", "%v", rounded(got.Percentile(99)))
+		r.Within("urgent: maximum from send to listener", got.Percentile(100), urgentWithin)
 	})
 }
 

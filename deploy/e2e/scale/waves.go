@@ -7,12 +7,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/grpcx"
@@ -44,31 +44,43 @@ func (r *run) playWaves(ctx context.Context, l *cluster.Launcher) {
 		defer leave()
 		g := joinLiteGroup(ctx, proxyOf(c), r.members)
 		var first, last []remainder
+		var kept int
 		for wave := 1; wave <= r.waves; wave++ {
-			r.playWave(ctx, c, g, wave)
+			kept = r.playWave(ctx, c, g, wave)
 			if wave == 1 || wave == r.waves {
 				settle(ctx, c, fmt.Sprint("other-", wave))
 				first, last = last, r.remainders(ctx, c)
 				r.saveHeaps(ctx, c, fmt.Sprint("wave-", wave))
 			}
 		}
-		for i, a := range first {
-			b := last[i].value
-			what := fmt.Sprintf("waves, first and last: %s", a.what)
-			if found := fmt.Sprintf("%.0f, %.0f", a.value, b); a.slack < 0 {
-				r.Note(what, "%s", found)
-			} else {
-				bound := max(mostGrowth*a.value, a.value+a.slack)
-				r.Check(what, found, fmt.Sprintf("<= %.0f", bound), b <= bound)
-			}
-		}
+		r.compareRemainders(first, last)
+		r.Note("waves: subscriptions that outlast the last expiry", "%d (not judged: the members still list them)", kept)
+		left := liteSubscriptions(ctx, c, g)
+		r.Check("waves: subscriptions after the members have dropped them", left, "0", left == 0)
 		r.checkFailures("waves: messages at the wrong member", g.deliveries.Take())
 	})
 }
 
+func (r *run) compareRemainders(first, last []remainder) {
+	for i, a := range first {
+		b := last[i].value
+		what, found := "waves, first and last: "+a.what, fmt.Sprintf("%.0f, %.0f", a.value, b)
+		if a.value > 0 {
+			found += fmt.Sprintf(" (%+.0f %%)", 100*(b/a.value-1))
+		}
+		if a.slack < 0 {
+			r.Note(what, "%s, not judged", found)
+		} else {
+			bound := max(mostGrowth*a.value, a.value+a.slack)
+			r.Check(what, found, fmt.Sprintf("<= %.0f", bound), b <= bound)
+		}
+	}
+}
+
 // playWave makes new lite topics, has them consumed, and waits until they have expired. The members receive only when
-// all lite topics are there, so their subscriptions have to keep the first ones from expiring.
-func (r *run) playWave(ctx context.Context, c *cluster.Cluster, g *liteGroup, wave int) {
+// all lite topics are there, so their subscriptions have to keep the first ones from expiring. They stay subscribed
+// through the expiry, and kept is how many subscriptions it has left: a member has those until it drops them or goes.
+func (r *run) playWave(ctx context.Context, c *cluster.Cluster, g *liteGroup, wave int) (kept int) {
 	began, acked := time.Now(), int(g.acked.Load())
 	g.subscribe(ctx, liteNames{fmt.Sprint("wave-", wave), r.liteTopics})
 	g.fill(ctx, proxyOf(c), r.liteTopics)
@@ -78,10 +90,26 @@ func (r *run) playWave(ctx context.Context, c *cluster.Cluster, g *liteGroup, wa
 	defer stop()
 	g.awaitAcks(ctx, acked+r.liteTopics)
 	consumed := time.Since(began)
-	g.subscribe(ctx, liteNames{})
 	awaitLiteTopics(ctx, c, 0)
+	kept = liteSubscriptions(ctx, c, g)
+	g.subscribe(ctx, liteNames{})
 	r.Say("wave %d is made after %.1f s, consumed after %.1f s, and gone after %.1f s%s",
 		wave, made.Seconds(), consumed.Seconds(), time.Since(began).Seconds(), failures(g.failures.Take()))
+	return kept
+}
+
+// liteSubscriptions returns how many subscriptions the coordinator has for the members.
+func liteSubscriptions(ctx context.Context, c *cluster.Cluster, g *liteGroup) (count int) {
+	conn := must.Get(grpcx.Dial(c.SyncAddrs[0], grpcx.ClientOptions{}))
+	resp, err := configsyncv1.NewCoordinatorServiceClient(conn).DescribeGroup(ctx,
+		&configsyncv1.DescribeGroupRequest{Group: featureName})
+	must.Do(errors.Join(err, conn.Close()))
+	members := resp.GetMembers()
+	must.Hold(len(members) == len(g.members), "the coordinator knows %d of %d members", len(members), len(g.members))
+	for _, m := range members {
+		count += int(m.GetLiteTopicCount())
+	}
+	return count
 }
 
 // settle waits while a new group commits offsets, as in a cluster that is in use. A node keeps the previous version
@@ -129,25 +157,37 @@ func (r *run) remainders(ctx context.Context, c *cluster.Cluster) []remainder {
 		}
 	}
 	r.Say("large files beside the log: %v", files.large)
-	return []remainder{
+	all := []remainder{
 		{"live memory, KiB", held.live / kib, 0},
-		{"resident memory, KiB", held.resident / kib, notJudged},
 		{"open files and sockets", float64(open), 0},
 		{"files and folders", files.entries, 0},
 		{"files without the tables, KiB", files.others / kib, 4},
 		{"tables, KiB", files.tables / kib, 4},
-		{"the log, with its queues and its index, KiB", files.log / kib, notJudged},
+		{"resident memory, KiB", held.resident / kib, notJudged},
 	}
+	for i, part := range withLog {
+		all = append(all, remainder{part.what + ", KiB", files.exempt[i].bytes / kib, notJudged},
+			remainder{part.what + ", files", files.exempt[i].files, notJudged})
+	}
+	return all
 }
 
-// folderSizes are bytes, and the number of entries. What retention removes with the commitLog counts only as log.
+// withLog are the commitLog, and what retention removes with it.
+var withLog = [...]struct{ what, prefix string }{
+	{"commitLog", "commitlog/"},
+	{"key index", "index/"},
+	{"the parent's queues", "consumequeue/" + featureName + "/"},
+	{"system queues, with the expiries", "consumequeue/rmq_sys_"},
+}
+
+// folderSizes are bytes, and the number of entries. The parts in withLog count only in exempt.
 type folderSizes struct {
-	log, tables, others, entries float64
-	large                        []string
+	tables, others, entries float64
+	exempt                  [len(withLog)]struct{ bytes, files float64 }
+	large                   []string
 }
 
 func (s *folderSizes) add(dir string) {
-	withLog := []string{"commitlog/", "index/", "consumequeue/" + featureName + "/", "consumequeue/rmq_sys_"}
 	must.Do(filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		var info fs.FileInfo
 		if err == nil {
@@ -159,9 +199,14 @@ func (s *folderSizes) add(dir string) {
 			return err
 		}
 		name, size := strings.TrimPrefix(path, dir+"/"), float64(info.Size())
-		if slices.ContainsFunc(withLog, func(prefix string) bool { return strings.HasPrefix(name, prefix) }) {
-			s.log += size
-			return nil
+		for i, part := range withLog {
+			if strings.HasPrefix(name, part.prefix) {
+				if !entry.IsDir() {
+					s.exempt[i].bytes += size
+					s.exempt[i].files++
+				}
+				return nil
+			}
 		}
 		s.entries++
 		if size >= largeFile {
