@@ -46,8 +46,8 @@ type Core struct {
 	lines                  lines
 	waits                  waits
 	renewals               renewals
-	unordered              sync.Map // the subscriptions of which warnOfLostOrder has warned
-	liteGroups             sync.Map // the lite subscriptions that have had a member which this proxy did not know
+	unordered              Generations[Subscription, bool] // the subscriptions of which warnOfLostOrder has warned
+	liteGroups             Generations[Subscription, bool] // whether the group was lite at its last receive
 	durations              metric.Float64Histogram
 	series                 sync.Map // Outcome -> *series
 }

@@ -2,6 +2,7 @@ package core
 
 import (
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -75,5 +76,17 @@ func TestTheMembersOfALiteGroupShareNoLine(t *testing.T) {
 	ls := &lines{most: 10, front: 5}
 	if l := ls.find(lineKey{client: "c", isLite: true}); l.key.client != "c" {
 		t.Errorf("the line is %+v", l.key)
+	}
+}
+
+func TestAProxyForgetsOldLiteGroups(t *testing.T) {
+	r := &Receiver{c: &Core{}}
+	for i := range 2*generationSize + 1 {
+		r.c.liteGroups.Put(Subscription{strconv.Itoa(i), "t"}, true)
+	}
+	for i, want := range map[int]bool{0: false, generationSize: true, 2 * generationSize: true} {
+		if got := r.keyOf(Terms{Subscription: Subscription{strconv.Itoa(i), "t"}}, "").isLite; got != want {
+			t.Errorf("group %d counts as a lite group: %v", i, got)
+		}
 	}
 }

@@ -84,7 +84,7 @@ func (c *Core) warnOfLostOrder(ctx context.Context, sub Subscription, t route.To
 	if group.GetConsumeMessageOrderly() || t.Type != "FIFO" {
 		return
 	}
-	if _, warned := c.unordered.LoadOrStore(sub, true); !warned {
+	if warned := c.unordered.Put(sub, true); !warned {
 		c.o.Log.WarnContext(ctx, "a group without order consumes a FIFO topic, so its members get message groups out of order",
 			"group", sub.Group, "topic", sub.Topic,
 			"remedy", fmt.Sprintf("run `tandemctl group update %s --orderly`, and restart its consumers", sub.Group))

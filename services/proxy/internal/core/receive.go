@@ -124,8 +124,8 @@ func Outage(err error) bool {
 func (r *receive) at(ctx context.Context, b *route.Broker, wait time.Duration) (Batch, error) {
 	group, err := r.c.GroupAt(ctx, b, r.terms.Group)
 	isLite := r.terms.Lite != nil || r.terms.IsLite(group)
-	if isLite && r.terms.Lite == nil {
-		r.c.liteGroups.Store(r.terms.Subscription, true)
+	if group != nil && r.terms.Lite == nil && r.c.liteGroups.Get(r.terms.Subscription) != isLite {
+		r.c.liteGroups.Put(r.terms.Subscription, isLite)
 	}
 	if err == nil && !isLite {
 		err = r.c.AlignStart(ctx, b, r.topic, r.terms.Group)

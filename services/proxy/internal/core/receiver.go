@@ -149,9 +149,7 @@ func (r *Receiver) Receive(ctx context.Context, terms Terms, named string, wait 
 
 func (r *Receiver) keyOf(terms Terms, named string) renewalKey {
 	key := lineKey{Subscription: terms.Subscription, client: terms.ClientID, isLite: terms.Lite != nil}
-	if !key.isLite {
-		_, key.isLite = r.c.liteGroups.Load(terms.Subscription)
-	}
+	key.isLite = key.isLite || r.c.liteGroups.Get(terms.Subscription)
 	if terms.Renew {
 		key.broker = r.c.Broker(named)
 	}

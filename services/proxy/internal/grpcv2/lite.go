@@ -29,46 +29,19 @@ func isPush(t v2.ClientType) bool {
 }
 
 const (
-	// liteGeneration is how many lite consumers a proxy remembers at least.
-	liteGeneration = 10_000
 	// liteCopyTime is how long a connection keeps the lite topics of a silent consumer, as its coordinators do.
 	liteCopyTime = 3 * time.Minute
 	// maxUntold bounds the notices that wait for a stream. They come again when the consumer repeats its lite topics.
 	maxUntold = 10_000
 )
 
-// generations remembers at least the latest liteGeneration keys. When newer is full, it replaces older; a client that
-// still runs enters newer again with its next call.
-type generations[K comparable, V any] struct {
-	mu           sync.RWMutex
-	newer, older map[K]V
-}
-
-func (g *generations[K, V]) put(key K, value V) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.newer == nil || len(g.newer) >= liteGeneration {
-		g.newer, g.older = map[K]V{}, g.newer
-	}
-	g.newer[key] = value
-}
-
-func (g *generations[K, V]) get(key K) V {
-	g.mu.RLock()
-	defer g.mu.RUnlock()
-	if value, known := g.newer[key]; known {
-		return value
-	}
-	return g.older[key]
-}
-
 // liteKey is the ownID of a client, and its group.
 type liteKey struct{ client, group string }
 
 // liteClients is what a proxy knows of the clients that have shown themselves as lite consumers.
 type liteClients struct {
-	known   generations[liteKey, bool]
-	refusal generations[string, error] // of the last settings, by ownID
+	known   core.Generations[liteKey, bool]
+	refusal core.Generations[string, error] // of the last settings, by ownID
 }
 
 // liteCopy is the lite topics of a consumer as one connection has shown them. A consumer that connects anew may have
@@ -148,13 +121,13 @@ func (l *losses) send(stream v2.MessagingService_TelemetryServer) error {
 // fillLite completes the settings of a lite consumer. It fails if the group is not bound to the consumer's topic.
 func (s *Server) fillLite(ctx context.Context, p *session, sub *v2.Subscription, group *config.Group) (err error) {
 	name := sub.GetGroup().GetName()
-	s.lite.known.put(liteKey{p.ID, name}, true)
+	s.lite.known.Put(liteKey{p.ID, name}, true)
 	for _, e := range sub.GetSubscriptions() {
 		if !p.denied { // else the group's settings are not for it to know
 			err = cmp.Or(err, core.Subscription{Group: name, Topic: e.GetTopic().GetName()}.CheckLite(group))
 		}
 	}
-	s.lite.refusal.put(ownID(ctx), err)
+	s.lite.refusal.Put(ownID(ctx), err)
 	quota := int32(rocketmq.DefaultLiteQuota)
 	if terms := rocketmq.LiteGroupOf(group.GetAttributes()); terms.Parent != "" {
 		quota = terms.Quota
@@ -179,7 +152,7 @@ func (s *Server) SyncLiteSubscription(
 		if err != nil {
 			return err
 		}
-		s.lite.known.put(liteKey{ownID(ctx), sub.Group}, true)
+		s.lite.known.Put(liteKey{ownID(ctx), sub.Group}, true)
 		return s.core.SyncLite(ctx, s.liteMember(ctx, sub), change)
 	})
 	return &v2.SyncLiteSubscriptionResponse{Status: status}, nil
@@ -187,7 +160,7 @@ func (s *Server) SyncLiteSubscription(
 
 // checkLiteGroup keeps a lite consumer from creating an ordinary group. The coordinators check the binding again.
 func (s *Server) checkLiteGroup(ctx context.Context, sub core.Subscription) error {
-	if s.lite.known.get(liteKey{ownID(ctx), sub.Group}) {
+	if s.lite.known.Get(liteKey{ownID(ctx), sub.Group}) {
 		return nil
 	}
 	group, err := s.core.Group(ctx, sub.Group)

@@ -26,7 +26,7 @@ func (s *Server) asMember(
 		if key := (liteKey{ownID(ctx), group}); !isBeat {
 			connectionOf(ctx).forgetLite(key)
 		} else if isLite(beat.GetClientType()) {
-			s.lite.known.put(key, true)
+			s.lite.known.Put(key, true)
 		}
 		if isPush(beat.GetClientType()) {
 			s.notePushConsumer(ctx, group)

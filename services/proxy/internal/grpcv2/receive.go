@@ -47,7 +47,7 @@ func (s *Server) answerReceive(
 		if err = cmp.Or(r.Crowded(), err); err != nil {
 			return err
 		}
-		if s.lite.known.get(liteKey{ownID(ctx), terms.Group}) {
+		if s.lite.known.Get(liteKey{ownID(ctx), terms.Group}) {
 			terms.Lite = s.liteMember(ctx, terms.Subscription)
 		}
 		if r.Resumed() && stream.Context().Err() != nil {

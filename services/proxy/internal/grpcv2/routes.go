@@ -21,7 +21,7 @@ func (s *Server) QueryRoute(ctx context.Context, req *v2.QueryRouteRequest) (*v2
 	resp.Status = s.call(ctx, "QueryRoute", req, func(ctx context.Context) error {
 		// Java's lite consumer does not show why it got no settings. It tries again, and shows why it got no route.
 		err := cmp.Or(core.CheckTopic(req.GetTopic().GetName()), checkEndpoints(req.GetEndpoints()),
-			s.lite.refusal.get(ownID(ctx)))
+			s.lite.refusal.Get(ownID(ctx)))
 		if err != nil {
 			return err
 		}
@@ -53,7 +53,7 @@ func (s *Server) QueryAssignment(
 			return err
 		}
 		group, err := s.core.Group(ctx, sub.Group)
-		if s.lite.known.get(liteKey{ownID(ctx), sub.Group}) {
+		if s.lite.known.Get(liteKey{ownID(ctx), sub.Group}) {
 			err = cmp.Or(err, sub.CheckLite(group))
 		}
 		if err != nil {
