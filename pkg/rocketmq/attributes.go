@@ -80,7 +80,7 @@ func GroupAttributes() Attributes {
 		AttributeLiteModel:            {Values: []string{LiteShared, LiteExclusive}},
 		AttributeLiteResetExclusive:   boolean,
 		AttributeLiteResetUnsubscribe: boolean,
-		AttributeLiteWildcard:         {Check: checkLiteWildcard},
+		AttributeLiteWildcard:         {Check: func(string) error { return nil }}, // any value turns it on
 		AttributeLiteQuota: number(AttributeLiteQuota, -1, math.MaxInt64,
 			"write the number of lite topics that a member may subscribe to, or -1 for no quota"),
 		AttributeLiteEvents: number(AttributeLiteEvents, 10, math.MaxInt64, "leave it out, or write 10 or more"),

@@ -145,11 +145,3 @@ func checkLiteParent(topic string) error {
 	return errdefs.Invalid("attributes", "%s=%.130q is no topic that can have lite topics", AttributeLiteParent, topic).
 		WithRemedy("name a topic of the type %s", TypeLite)
 }
-
-func checkLiteWildcard(value string) error {
-	if strings.EqualFold(value, "false") {
-		return errdefs.Invalid("attributes", "%s=%s would turn the wildcard on, as any value does in RocketMQ",
-			AttributeLiteWildcard, value).WithRemedy("leave it out, or write true")
-	}
-	return nil
-}

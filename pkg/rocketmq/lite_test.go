@@ -51,7 +51,7 @@ func TestAttributesOfLiteTopicsAndPriorities(t *testing.T) {
 		AttributeLiteResetUnsubscribe: {"true false", "yes"},
 		AttributeLiteQuota:            {"-1 0 5000000000", "-2 many"},
 		AttributeLiteEvents:           {"10", "9"},
-		AttributeLiteWildcard:         {"true *", "false"},
+		AttributeLiteWildcard:         {"true * false", ""},
 	} {
 		for value := range strings.FieldsSeq(values.taken) {
 			if err := all.Check(name, value); err != nil {

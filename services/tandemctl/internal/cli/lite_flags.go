@@ -107,6 +107,9 @@ func (f *liteGroupFlags) check(cmd *cobra.Command, all map[string]string) error 
 		return usagef("--%s %.127q cannot have lite topics; name a topic of the type LITE", parentFlag, f.parent)
 	case needsParent != "" && cmd.Name() == "create" && f.parent+all[rocketmq.AttributeLiteParent] == "":
 		return usagef("--%s needs --%s TOPIC, which makes the group a lite group", needsParent, parentFlag)
+	case strings.EqualFold(all[rocketmq.AttributeLiteWildcard], "false"):
+		return usagef("%s=false would turn the wildcard on, as any value does in RocketMQ; use --%s=false",
+			rocketmq.AttributeLiteWildcard, wildcardFlag)
 	case f.exclusive && f.wildcard:
 		return usagef("--%s and --%s exclude each other: members of a wildcard group subscribe to nothing",
 			exclusiveFlag, wildcardFlag)
