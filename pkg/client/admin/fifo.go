@@ -164,9 +164,12 @@ func guardFIFO(ctx context.Context, brokers []*Broker, topic string) error {
 	}
 	var whom []string
 	for _, group := range slices.Sorted(maps.Keys(waiting)) {
-		if group == "" {
+		switch {
+		case group == "" && slices.ContainsFunc(parts, func(p In[backlog]) bool { return p.Value.isUpperBound }):
+			whom = append(whom, fmt.Sprintf("at most %d that no group has read", waiting[group]))
+		case group == "":
 			whom = append(whom, fmt.Sprintf("%d that no group has read", waiting[group]))
-		} else {
+		default:
 			whom = append(whom, fmt.Sprintf("%d for %s", waiting[group], group))
 		}
 	}
@@ -194,6 +197,7 @@ type backlog struct {
 	// unsubscribed counts the messages in lite topics that wait for a subscriber. With several lite groups it is the
 	// least of their counts, which may include messages that another of them has read.
 	unsubscribed map[string]int64
+	isUpperBound bool // a topic has several lite groups
 }
 
 var errRetriesUnknown = errdefs.New(errdefs.Unavailable, "INDEX_BEHIND",
@@ -219,7 +223,8 @@ func readBacklog(ctx context.Context, b *Broker, topic string) (backlog, error) 
 			l.left[row.GetTopic()] = map[string]int64{}
 		}
 		if lite := row.GetLite(); lite != nil {
-			if least, known := l.unsubscribed[row.GetTopic()]; !known || lite.GetUnsubscribedMessages() < least {
+			least, known := l.unsubscribed[row.GetTopic()]
+			if l.isUpperBound = l.isUpperBound || known; !known || lite.GetUnsubscribedMessages() < least {
 				l.unsubscribed[row.GetTopic()] = lite.GetUnsubscribedMessages()
 			}
 		}

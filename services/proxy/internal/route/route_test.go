@@ -15,20 +15,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
-// The queues are those of Guava's Hashing.consistentHash(key.hashCode(), n) for 4, 16 and 65,535 queues.
-func TestKeysGetRocketMQsQueues(t *testing.T) {
-	for key, want := range map[string][3]int32{
-		"group0":             {1, 7, 9773},
-		"order-1234567890":   {1, 7, 21728},
-		"polygenelubricants": {2, 2, 39408},
-		"你好 🚀":               {3, 15, 59262},
-	} {
-		if got := [3]int32{keyQueue(key, 4), keyQueue(key, 16), keyQueue(key, 65535)}; got != want {
-			t.Errorf("%s: %v, want %v", key, got, want)
-		}
-	}
-}
-
 func TestCache(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		const trip = 10 * time.Millisecond

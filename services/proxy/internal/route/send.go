@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
-	"unicode/utf16"
 
 	"github.com/cespare/xxhash/v2"
 	"go.opentelemetry.io/otel/attribute"
@@ -65,7 +64,7 @@ func (c *Cluster) Send(ctx context.Context, t Topic, batch Batch) (*Broker, []*c
 			WithRemedy("permit it: `tandemctl topic update %s --perm rw`", t.Name)
 	}
 	if batch.Key != "" {
-		share, queue := nth(t.Shares, keyQueue(batch.Key, queues(t.Shares)))
+		share, queue := nth(t.Shares, rocketmq.KeyQueue(batch.Key, queues(t.Shares)))
 		results, err := share.Put(ctx, queue, batch, false)
 		return share.Broker, results, err
 	}
@@ -222,22 +221,4 @@ func (batch *Batch) inTurn(shares []Share, round uint32) (*Broker, int32) {
 // PriorityQueue returns the queue for a priority. It goes by the topic's entry, as a wiped broker group stores sends.
 func (s Share) PriorityQueue(priority int32) int32 {
 	return rocketmq.PriorityQueue(priority, min(s.Config.GetWriteQueues(), s.Config.GetReadQueues()))
-}
-
-// keyQueue chooses among n queues as RocketMQ's proxy does, by Guava's consistentHash of Java's hashCode of the key:
-// a key keeps its queue when a broker is taken over or given back.
-func keyQueue(key string, n int32) int32 {
-	var hash int32
-	for _, unit := range utf16.Encode([]rune(key)) {
-		hash = 31*hash + int32(unit)
-	}
-	state, queue := uint64(hash), int32(0)
-	for {
-		state = 2862933555777941757*state + 1
-		next := float64(queue+1) / (float64(int32(state>>33)+1) / (1 << 31))
-		if next < 0 || next >= float64(n) {
-			return queue
-		}
-		queue = int32(next)
-	}
 }

@@ -27,6 +27,7 @@ func TestWrongFlagsForLiteTopicsAndPrioritiesAreNamed(t *testing.T) {
 		"group create g --lite-parent t --lite-quota 0":                "--lite-quota 0 is neither",
 		"group create g --lite-parent t --attribute lite.bind.topic=u": "--lite-parent contradicts --attribute",
 		"group update g --lite-exclusive --lite-wildcard":              "exclude each other",
+		"group update g --attribute lite.sub.wildcard=false":           "would turn the wildcard on",
 		"group update g --priority-factor 101":                         "--priority-factor 101 is not within 0 and 100",
 	} {
 		if r := ctl(t, "127.0.0.1:1", "", strings.Fields(line)...); r.code != exitUsage || !hasAll(r, []string{want}) {
@@ -51,10 +52,12 @@ func liteTopics(s *stage) {
 	s.run("group create rooms --lite-parent chat --orderly", exitOK, "lite.bind.topic=chat")
 	s.run("group create audit --lite-parent chat", exitOK, "--orderly")
 	s.run("group update audit --lite-wildcard", exitOK, "lite.bind.topic=chat", "lite.sub.wildcard=true")
-	s.run("put --broker broker-a -t chat --lite-topic old --count 2 --number x", exitOK)
-	s.run("put --broker broker-b -t chat --lite-topic big --count 3 y", exitOK)
+	s.run("put -t chat --lite-topic tom --count 2 --number x", exitOK)
+	s.run("put --broker broker-a -t chat --lite-topic long y", exitUsage, "long belongs to the broker group broker-b")
+	s.run("put --broker broker-b -t chat --lite-topic long --count 3 y", exitOK)
+	s.soon("queues -t chat", "broker-a chat 0 0 2 2", "broker-b chat 13 0 3 3") // where the proxies store them
 	s.soon("topic describe chat", "2 lite topics (expiry: 2h)", "audit 5 2 read, 2 with lag", "rooms 0 0 read")
-	s.run("get -t chat --lite-topic old --from 1", exitOK, "LITE TOPIC BODY", "old x 2")
+	s.run("get -t chat --lite-topic tom --from 1", exitOK, "LITE TOPIC BODY", "tom x 2")
 	s.run("get -t chat --lite-topic none", exitFailed, "there is no lite topic none of chat")
 	s.run("group describe rooms", exitOK, "no lag", "does not count 5 messages in 2 lite topics")
 	s.metric(1, "lag_messages", "audit", "3")
@@ -64,18 +67,18 @@ func liteTopics(s *stage) {
 	}
 
 	_, err := s.cos[0].SyncLite(s.t.Context(),
-		&configsyncv1.SyncLiteRequest{Group: "rooms", Topic: "chat", ClientId: "worker-1", Add: []string{"old"}, Asked: true})
+		&configsyncv1.SyncLiteRequest{Group: "rooms", Topic: "chat", ClientId: "worker-1", Add: []string{"tom"}, Asked: true})
 	s.must(err)
 	s.run("group describe rooms", exitOK, "a lag of 2 messages", "1 read, 1 with lag, 1 without a subscriber")
 	held := s.take(0, 1, coordinator.Request{Group: "rooms", Topic: "chat", Lite: true})
-	s.run("group describe rooms", exitOK, "broker-a old 2", "in flight 1 worker-1")
+	s.run("group describe rooms", exitOK, "broker-a tom 2", "in flight 1 worker-1")
 	s.must(s.cos[0].Ack(s.t.Context(), "rooms", "chat", held[0].Handle)[0])
-	s.soon("offset list -g rooms -t chat --lite-topic old", "chat rooms old 1 0 2 1")
+	s.soon("offset list -g rooms -t chat --lite-topic tom", "chat rooms tom 1 0 2 1")
 
 	s.run("offset reset -g rooms -t chat --to 1 --broker broker-a --yes", exitFailed, "--lite-topic NAME")
 	s.run("offset reset -g rooms -t chat --lite-topic none --to first --yes", exitFailed, "no lite topic none of chat")
-	s.run("offset reset -g other -t chat --lite-topic old --to first --yes", exitFailed, "not bound")
-	s.run("offset reset -g rooms -t chat --lite-topic old --to first --yes", exitOK, "old 1 0 -1")
+	s.run("offset reset -g other -t chat --lite-topic tom --to first --yes", exitFailed, "not bound")
+	s.run("offset reset -g rooms -t chat --lite-topic tom --to first --yes", exitOK, "tom 1 0 -1")
 	s.run("offset reset -g audit -t chat --to next --yes", exitOK, "broker-a lite 0 2 +2", "broker-b lite 0 3 +3")
 	s.run("group describe audit", exitOK, "no lag")
 	s.run("offset reset -g audit -t chat --time 1h --yes", exitOK, "lite 3 0 -3")
@@ -83,7 +86,9 @@ func liteTopics(s *stage) {
 	s.run("topic update chat --queues 2", exitFailed, "5 for audit")
 
 	s.run("group delete audit --yes", exitOK)
-	s.run("offset reset -g rooms -t chat --lite-topic old --to next --yes", exitOK)
+	s.run("offset reset -g rooms -t chat --lite-topic tom --to next --yes", exitOK)
 	s.run("offset reset -g ordinary -t chat --to next --yes", exitOK)
-	s.run("topic update chat --queues 2", exitFailed, "parent topic chat", "3 that no group has read")
+	s.run("topic update chat --queues 2", exitFailed, "parent topic chat", "wait, 3 that no group has read")
+	s.run("group create halls --lite-parent chat", exitOK)
+	s.run("topic update chat --queues 2", exitFailed, "wait, at most 3 that no group has read")
 }

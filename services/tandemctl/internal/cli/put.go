@@ -18,7 +18,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tandemlog/tandem/pkg/client"
-	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/human"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/operation"
 )
@@ -105,8 +104,12 @@ func (a *app) put(ctx context.Context, f *putFlags, args []string) error {
 	if err != nil {
 		return err
 	}
-	return a.withGroup(ctx, func(n admin.Nodes, c *client.Client) error {
-		like := &client.Message{Topic: f.topic, Tag: f.tag, Keys: f.keys, Properties: props}
+	n, queue, err := a.destination(ctx, f)
+	if err != nil {
+		return err
+	}
+	return a.withNodes(ctx, n, func(c *client.Client) error {
+		like := &client.Message{Topic: f.topic, Tag: f.tag, Keys: f.keys, Properties: props, QueueId: queue}
 		remark, err := a.watchTopic(ctx, n, like, f.kind)
 		if err != nil {
 			return err

@@ -2,7 +2,9 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 	"unicode/utf8"
 
@@ -39,6 +41,37 @@ func (a *app) lookAtTopic(ctx context.Context, n admin.Nodes, name string, wait 
 	return nil, err
 }
 
+// destination returns the broker group of a put, and the queue if a lite topic decides it. With --queue, the sender
+// chooses the place of a lite topic, as a classic producer does.
+func (a *app) destination(ctx context.Context, f *putFlags) (n admin.Nodes, queue *int32, err error) {
+	if f.kind.LiteTopic == "" || f.queue >= 0 {
+		n, err = a.oneGroup(ctx)
+		return n, nil, err
+	}
+	err = a.withCluster(ctx, func(c *admin.Cluster) error {
+		if _, err := c.Broker(""); errors.Is(err, admin.ErrMixedClusters) {
+			return err
+		}
+		place, err := operation.FindLitePlace(ctx, c, f.topic, f.kind.LiteTopic)
+		if err != nil {
+			return err
+		}
+		brokers := c.Brokers()
+		if place == nil { // any broker group says what is wrong with the topic
+			n = brokers[0].Nodes
+			return nil
+		}
+		i := slices.IndexFunc(brokers, func(b *admin.Broker) bool { return b.Name == place.Broker })
+		if i < 0 {
+			return flagError(place.Refuse(f.kind.LiteTopic).
+				WithRemedy("send it to %s, or give --queue to choose another place", place.Broker))
+		}
+		n, queue = brokers[i].Nodes, &place.Queue
+		return nil
+	})
+	return n, queue, err
+}
+
 // watchTopic looks at the topic before messages like m are sent to it, and gives m its kind. Its result, called after a
 // message was stored, says what the sender may not have meant: that the topic is new, or that it ignores the DEDUP_KEY.
 func (a *app) watchTopic(ctx context.Context, n admin.Nodes, m *client.Message, kind operation.Kind) (func(), error) {
@@ -65,9 +98,6 @@ func (a *app) watchTopic(ctx context.Context, n admin.Nodes, m *client.Message, 
 		if topic != nil && m.GetProperties()[rocketmq.PropertyDedupKey] != "" && windowOf(topic) == 0 {
 			a.advise("DEDUP_KEY has no effect, because the topic " + name + " has no deduplication window. " +
 				"Set one with `tandemctl topic update " + name + " --dedup-window 2m`.")
-		}
-		if kind.LiteTopic != "" && len(topic.GetElsewhere()) > 0 {
-			a.advise(operation.LiteOrderAdvice)
 		}
 	}, nil
 }

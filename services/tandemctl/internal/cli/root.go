@@ -176,19 +176,19 @@ func (a *app) options(addrs []string) client.Options {
 
 // with calls f with a client of the storages of one broker group. Of several, --broker must choose it.
 func (a *app) with(ctx context.Context, f func(*client.Client) error) error {
-	return a.withGroup(ctx, func(_ admin.Nodes, c *client.Client) error { return f(c) })
-}
-
-// withGroup is with for a command that also needs the other nodes of the broker group.
-func (a *app) withGroup(ctx context.Context, f func(admin.Nodes, *client.Client) error) error {
 	n, err := a.oneGroup(ctx)
-	if err == nil && len(n.Storages) == 0 {
-		err = admin.ErrNoStorage
-	}
 	if err != nil {
 		return err
 	}
-	return a.withStorages(ctx, n.Storages, func(c *client.Client) error { return f(n, c) })
+	return a.withNodes(ctx, n, f)
+}
+
+// withNodes calls f with a client of a broker group's storages.
+func (a *app) withNodes(ctx context.Context, n admin.Nodes, f func(*client.Client) error) error {
+	if len(n.Storages) == 0 {
+		return admin.ErrNoStorage
+	}
+	return a.withStorages(ctx, n.Storages, f)
 }
 
 // withEach calls f with a client for commands about each node: of the storages that were named, else of all.

@@ -26,13 +26,15 @@ func TestFormsCreateLiteTopicsAndLiteGroups(t *testing.T) {
 		t.Errorf("the group is %v, want the attributes %v in both broker groups", groups, want)
 	}
 
-	d.post("/send", "step=review&topic=chat&body=x&lite_topic=a", 200, "Lite topic")
+	d.post("/send", "step=review&topic=chat&body=x&lite_topic=a", 200, "Lite topic", "to chat on b?")
+	d.post("/send", "step=review&topic=chat&body=x&lite_topic=b", 200, "to chat on a?")
 	for _, x := range [][3]string{
 		{"/topic/create", "name=n&expiry=2h", "only in a topic of the type LITE"},
 		{"/topic/create", "name=n&type=LITE&expiry=5m", `cannot be "5m"`},
 		{"/group/create", "name=n&model=exclusive", "Parent topic is empty"},
 		{"/send", "topic=chat&body=x", "Lite topic is missing"},
 		{"/send", "topic=chat&body=x&lite_topic=a.b", `Lite topic cannot be "a.b"`},
+		{"/send", "topic=chat&body=x&lite_topic=a&broker=a", "a belongs to the broker group b"},
 		{"/send", "topic=chat&body=x&lite_topic=a&delay=1s", "Delay does not go with"},
 		{"/send", "topic=t&body=x&priority=1", "Priority needs a topic of the type PRIORITY"},
 		{"/reset", "group=chat&topic=chat&to=latest&lite_topic=a.b", `Lite topic cannot be "a.b"`},

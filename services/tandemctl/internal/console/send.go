@@ -33,7 +33,7 @@ func sendAction() *action {
 			{Name: "delay", Label: "Delay", Hint: "Leave it empty to deliver at once, or write a time such as `30s` or `2d`."},
 			{Name: operation.FieldPriority, Label: "Priority", Hint: "For a topic of the type PRIORITY: a number from `0` on."},
 			{Name: operation.FieldLiteTopic, Label: "Lite topic", Hint: "For a topic of the type LITE: the lite topic's name."},
-			{Name: "broker", Label: "Broker group", Hint: "Leave it empty for the first one that takes sends to the topic."},
+			{Name: "broker", Label: "Broker group", Hint: "Leave it empty to have one chosen that takes this message."},
 		},
 	}
 }
@@ -102,20 +102,44 @@ func destinationOf(ctx context.Context, c *admin.Cluster, topic, broker string) 
 		WithRemedy("leave it empty, or write %s", strings.Join(open, " or "))
 }
 
+// placeLiteTopic checks the kind of a message, and returns its broker group. The message of a lite topic gets the
+// broker group and the queue that the proxies use. For other messages the result is the chosen broker group.
+func placeLiteTopic(
+	ctx context.Context, c *admin.Cluster, m *client.Message, kind operation.Kind, chosen string,
+) (string, error) {
+	if err := kind.Check(); err != nil || kind.LiteTopic == "" {
+		return chosen, err
+	}
+	place, err := operation.FindLitePlace(ctx, c, m.GetTopic(), kind.LiteTopic)
+	if place == nil {
+		return chosen, err
+	}
+	isKnown := slices.ContainsFunc(c.Brokers(), func(b *admin.Broker) bool { return b.Name == place.Broker })
+	if !isKnown || chosen != "" && chosen != place.Broker {
+		return "", place.Refuse(kind.LiteTopic)
+	}
+	m.QueueId = &place.Queue
+	return place.Broker, nil
+}
+
 func planSend(ctx context.Context, c *admin.Cluster, f form) (*plan, error) {
 	m, delay, err := messageOf(f)
 	if err != nil {
 		return nil, err
 	}
-	to, err := destinationOf(ctx, c, m.GetTopic(), f.get("broker"))
+	kind := operation.Kind{Priority: f.get(operation.FieldPriority), LiteTopic: f.get(operation.FieldLiteTopic)}
+	broker, err := placeLiteTopic(ctx, c, m, kind, f.get("broker"))
 	if err != nil {
 		return nil, err
 	}
-	kind := operation.Kind{Priority: f.get(operation.FieldPriority), LiteTopic: f.get(operation.FieldLiteTopic)}
+	to, err := destinationOf(ctx, c, m.GetTopic(), broker)
+	if err != nil {
+		return nil, err
+	}
 	if delay > 0 && kind != (operation.Kind{}) {
 		return nil, errdefs.Invalid("delay", "does not go with a priority or a lite topic").WithRemedy("leave it empty")
 	}
-	if err := cmp.Or(kind.Check(), kind.Fits(m.GetTopic(), to.Value)); err != nil {
+	if err := kind.Fits(m.GetTopic(), to.Value); err != nil {
 		return nil, err
 	}
 	p := &plan{
@@ -148,11 +172,7 @@ func sendNotices(m *client.Message, t *config.Topic) (all []notice) {
 		all = append(all, notice{Tone: toneWarn, Reason: "The topic has no deduplication window, so `" +
 			rocketmq.PropertyDedupKey + "` has no effect."})
 	}
-	if rocketmq.TopicType(t.GetAttributes()) == rocketmq.TypeLite {
-		if len(t.GetElsewhere()) > 0 {
-			all = append(all, notice{Tone: toneWarn, Reason: operation.LiteOrderAdvice})
-		}
-	} else if config.Ordered(t) {
+	if config.Ordered(t) && rocketmq.TopicType(t.GetAttributes()) != rocketmq.TypeLite {
 		all = append(all, notice{Tone: toneWarn, Reason: "The topic is ordered. This message goes to any of its " +
 			"queues, and later messages of that queue can wait for it."})
 	}

@@ -17,10 +17,6 @@ const (
 	FieldLiteTopic = "lite_topic"
 )
 
-// LiteOrderAdvice follows a send to a lite topic whose parent is in several broker groups.
-const LiteOrderAdvice = "The parent topic is in several broker groups. Applications may send this lite topic to " +
-	"another one, and then this message has no order among theirs."
-
 // Kind is the priority or the lite topic of a message, as a user has written it. An empty text means none.
 type Kind struct{ Priority, LiteTopic string }
 
