@@ -166,10 +166,13 @@ func (ld *leader) prepareTarget(ctx context.Context, group, topic string) error 
 	return ld.commit(ctx, []table.Commit{{Topic: topic, Group: group, Offset: first}}, true)
 }
 
-// put waits until the storage knows a topic that was just created.
+// put waits until the storage knows a topic, or a further queue, that was just created.
 func (ld *leader) put(ctx context.Context, m *storagev1.Message, acks int32) error {
 	for pause := retries(); ; {
-		if err := ld.o.Storage.Put(ctx, m, acks); errdefs.ReasonOf(err) != errNoTopic.Reason || !pause.Wait(ctx) {
+		err := ld.o.Storage.Put(ctx, m, acks)
+		e := errdefs.As(err)
+		lacksQueue := e != nil && m.GetQueueId() > 0 && strings.HasSuffix(e.Field, "queue_id")
+		if errdefs.ReasonOf(err) != errNoTopic.Reason && !lacksQueue || !pause.Wait(ctx) {
 			return err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
@@ -39,6 +40,7 @@ type resend struct {
 	*configsyncv1.ResendResult
 	offset int64
 	copy   *storagev1.Message // nil: there is nothing to send
+	levels int32              // how many queues the retry topic needs for the priorities; 0: the copy has no priority
 }
 
 func (r *resend) refuse(format string, args ...any) {
@@ -126,27 +128,17 @@ func (ld *leader) passOver(req *configsyncv1.ResendDeadLettersRequest, r *resend
 // putResends stores the copies in order. Slaves confirm only the end, and with it all that the log has before it.
 func (ld *leader) putResends(ctx context.Context, req *configsyncv1.ResendDeadLettersRequest, all []*resend) error {
 	note := &resendNote{ID: rand.Text(), Group: req.GetGroup(), Queue: req.GetQueueId(), Begin: map[string]int64{}}
-	for _, r := range all {
-		if r.copy != nil {
-			note.Begin[r.GetTopic()] = 0
-		}
-	}
-	if len(note.Begin) == 0 {
+	if !slices.ContainsFunc(all, func(r *resend) bool { return r.copy != nil }) {
 		return nil
 	}
 	acks, err := ld.copyAcks(ctx, true)
 	if err != nil {
 		return err
 	}
-	for topic := range note.Begin {
-		ends, err := ld.o.Storage.List(ctx, topic, 0)
-		if err != nil {
-			return unreachable(err)
-		}
-		if err := ld.prepareTarget(ctx, note.Group, topic); err != nil {
+	for _, r := range all {
+		if err := ld.prepareResend(ctx, note, r); err != nil {
 			return err
 		}
-		note.Begin[topic] = ends.Max(topic, 0)
 	}
 	if err := ld.beginResend(ctx, note, acks); err != nil {
 		return err
@@ -172,6 +164,25 @@ func (ld *leader) putResends(ctx context.Context, req *configsyncv1.ResendDeadLe
 	return nil
 }
 
+// prepareResend makes the queue of a copy ready, and enters its end in the begin.
+func (ld *leader) prepareResend(ctx context.Context, note *resendNote, r *resend) error {
+	topic, queue := r.GetTopic(), r.copy.GetQueueId()
+	if _, prepared := note.Begin[beginKey(topic, queue)]; prepared || r.copy == nil {
+		return nil
+	}
+	ends, err := ld.o.Storage.List(ctx, topic, 0)
+	if err != nil {
+		return unreachable(err)
+	}
+	if r.levels > 0 {
+		if err := ld.ensureQueues(ctx, topic, r.levels); err != nil {
+			return err
+		}
+	}
+	note.Begin[beginKey(topic, queue)] = ends.Max(topic, queue)
+	return ld.prepareTarget(ctx, note.Group, topic)
+}
+
 // retryReaders is what the coordinator knows of the consumers of a group.
 type retryReaders struct {
 	s       *session
@@ -181,6 +192,7 @@ type retryReaders struct {
 	classic bool            // it reads %RETRY%group
 	sharing bool            // it reads %RETRY%group_topic
 	refusal string          // why it reads neither
+	remedy  string          // for the refusal; empty: the usual one
 }
 
 // retryReaders goes by the members, and without any by those that were last there. If that is the wrong kind,
@@ -206,7 +218,9 @@ func (ld *leader) retryReaders(name string) *retryReaders {
 	}
 	switch pullers, pushed := ld.pullers.kinds(name); {
 	case ld.liteParentOf(name) != "" && len(r.topics) == 0:
-		r.refusal = "its members read lite topics; send the messages again to their lite topics"
+		r.refusal = "its members read lite topics, and a copy in a lite topic would reach other groups too"
+		r.remedy = "take the messages with `tandemctl dlq export` and send them with `tandemctl put --lite-topic`, " +
+			"or read a lite topic again with `tandemctl offset reset --lite-topic`"
 	case pullers && (!members || ld.pullers.serve(name)):
 		r.classic = pushed
 		if !pushed {
@@ -248,7 +262,8 @@ func (rs *retryReaders) plan(who *authz.Caller, r *resend, m *storagev1.StoredMe
 	}
 	if !rs.classic && !rs.sharing && (rs.refusal != "" || props[rocketmq.PropertyDeadTopic] == "") {
 		return errNoRetryTopic.WithMsg("the group %s reads no retry topic: %s", rs.group,
-			cmp.Or(rs.refusal, "it has no members, and none that it had is known to read one"))
+			cmp.Or(rs.refusal, "it has no members, and none that it had is known to read one")).
+			WithRemedy("%s", cmp.Or(rs.remedy, errNoRetryTopic.Remedy))
 	}
 	r.Topic = receipt.Retry.Topic(rs.group, origin)
 	if rs.classic {
@@ -277,8 +292,18 @@ func (rs *retryReaders) plan(who *authz.Caller, r *resend, m *storagev1.StoredMe
 			delete(r.copy.GetProperties(), name)
 		}
 		r.copy.Properties[rocketmq.PropertyResent] = fmt.Sprintf(resentMark, queue, r.offset)
+		rs.keepPriority(r, origin)
 	}
 	return nil
+}
+
+// keepPriority gives a copy the queue of its priority, as a retry has. Classic consumers know no priorities.
+func (rs *retryReaders) keepPriority(r *resend, origin string) {
+	t := rs.s.o.Tables.Snapshot(entry.Topics).Topic(origin)
+	priority, ok := rocketmq.ParsePriority(r.copy.GetProperties()[rocketmq.PropertyPriority])
+	if ok && !rs.classic && hasPriorities(t) {
+		r.levels, r.copy.QueueId = t.ReadQueues, new(rocketmq.PriorityQueue(priority, min(t.ReadQueues, t.WriteQueues)))
+	}
 }
 
 // otherReader returns a group that would get a retry of a topic too: the pullers of a_b have the same retry topic as

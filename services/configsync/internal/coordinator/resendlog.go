@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"sort"
+	"strconv"
+	"strings"
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -32,12 +34,26 @@ const (
 type resendNote struct {
 	ID    string `json:"id"` // the same in a begin and its end
 	Group string `json:"group"`
-	// Begin has the retry topics, each with a queue offset before which it has none of the copies. An end has none.
+	// Begin has, by beginKey, a queue offset before which a queue has none of the copies. An end has none.
 	Begin map[string]int64 `json:"begin,omitempty"`
 	Queue int32            `json:"queue"`
 	Sent  offsetSet        `json:"sent,omitempty"`
 
 	stored int64 // ms since 1970
+}
+
+// beginKey names a queue of a retry topic. Only copies with a priority go to another queue than 0.
+func beginKey(topic string, queue int32) string {
+	if queue == 0 {
+		return topic
+	}
+	return fmt.Sprint(topic, "/", queue)
+}
+
+func splitBeginKey(key string) (topic string, queue int32) {
+	topic, number, _ := strings.Cut(key, "/")
+	id, _ := strconv.ParseInt(number, 10, 32) // without a number it is queue 0
+	return topic, int32(id)
 }
 
 // offsetSet is ranges [begin, end) of queue offsets, ascending and with gaps between them.
@@ -112,7 +128,7 @@ const resentMark = "%d:%d"
 // readResends brings the session's resendLog up to date for a group, or for all with "". The caller has its lock.
 func (s *session) readResends(ctx context.Context, group string) error {
 	l := s.resent
-	err := s.readOn(ctx, resendTopic, &l.next, func(m *storagev1.StoredMessage) bool {
+	err := s.readOn(ctx, resendTopic, 0, &l.next, func(m *storagev1.StoredMessage) bool {
 		l.read(m.GetMessage().GetBody(), m.GetStoreTimestamp())
 		return true
 	})
@@ -129,9 +145,10 @@ func (s *session) readResends(ctx context.Context, group string) error {
 
 // findCopies searches the retry topics of a begin. It takes those out of the note that can get no further copy.
 func (s *session) findCopies(ctx context.Context, n *resendNote) error {
-	for topic, next := range n.Begin {
+	for key, next := range n.Begin {
+		topic, queue := splitBeginKey(key)
 		over := false
-		err := s.readOn(ctx, topic, &next, func(m *storagev1.StoredMessage) bool {
+		err := s.readOn(ctx, topic, queue, &next, func(m *storagev1.StoredMessage) bool {
 			var id int32
 			var offset int64
 			mark := m.GetMessage().GetProperties()[rocketmq.PropertyResent]
@@ -142,9 +159,9 @@ func (s *session) findCopies(ctx context.Context, n *resendNote) error {
 			over = m.GetStoreTimestamp() > n.stored+copiesWithin.Milliseconds()
 			return !over
 		})
-		n.Begin[topic] = next
+		n.Begin[key] = next
 		if over {
-			delete(n.Begin, topic)
+			delete(n.Begin, key)
 		}
 		if err != nil {
 			return err
@@ -153,11 +170,13 @@ func (s *session) findCopies(ctx context.Context, n *resendNote) error {
 	return nil
 }
 
-// readOn calls f with the messages of a topic's queue 0 from *next on, until it returns false, and moves *next.
-func (s *session) readOn(ctx context.Context, topic string, next *int64, f func(*storagev1.StoredMessage) bool) error {
+// readOn calls f with the messages of a queue from *next on, until it returns false, and moves *next.
+func (s *session) readOn(
+	ctx context.Context, topic string, queue int32, next *int64, f func(*storagev1.StoredMessage) bool,
+) error {
 	for {
 		resp, err := s.o.Storage.Get(ctx, &storagev1.GetRequest{
-			Topic: topic, QueueOffset: max(*next, 0), MaxMessages: maxBatch, MaxBytes: maxCopyBytes,
+			Topic: topic, QueueId: queue, QueueOffset: max(*next, 0), MaxMessages: maxBatch, MaxBytes: maxCopyBytes,
 		})
 		if err != nil {
 			return fmt.Errorf("read which dead letters were resent, in topic %s: %w", topic, err)
