@@ -233,6 +233,7 @@ func (*LiteStart_Timestamp) isLiteStart_Place() {}
 type SyncLiteResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Stands for this coordinator's record of the member, see LeaseRequest.lite_token.
+	// A stand-in answers with 0, so that the caller repeats the member's subscriptions at the master.
 	Token uint64 `protobuf:"fixed64,1,opt,name=token,proto3" json:"token,omitempty"`
 	// Lite topics that another member of an exclusive group has taken from this one.
 	Lost          []string `protobuf:"bytes,2,rep,name=lost,proto3" json:"lost,omitempty"`

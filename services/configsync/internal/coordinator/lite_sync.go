@@ -75,7 +75,10 @@ func (c *Coordinator) SyncLite(
 		for name := range moves {
 			lg.offer(name)
 		}
-		resp.Token, resp.Lost, m.untold = m.token, m.untold, nil
+		if s.server.keepsOrder() { // the master does not learn of a change at a stand-in
+			resp.Token = m.token
+		}
+		resp.Lost, m.untold = m.untold, nil
 		markedAt = lg.markedAt
 		return nil
 	})

@@ -61,6 +61,16 @@ func TestAStandInSharesMessages(t *testing.T) {
 	})
 }
 
+func TestAStandInGivesNoTokenForLiteTopics(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.bind()
+		r.subscribe("one", "a")
+		r.loseMaster(r.snapshot())
+		token := r.sync("one", &liteRequest{Remove: []string{"a"}, Asked: true}).GetToken()
+		r.check(token == 0, "the token %x would let the caller skip the repetition at the master", token)
+	})
+}
+
 func TestAStandInNeverSkips(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.setGroup(func(*entry.GroupConfig) {})

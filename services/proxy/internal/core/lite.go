@@ -260,7 +260,7 @@ func (m *LiteMember) answered(
 	if isSame && uint32(token) != expected {
 		m.spreadUntil, m.complete = time.Now().Add(spreadTime), false
 	}
-	if hasAll || isSame || result == nil {
+	if hasAll || isSame || token == 0 {
 		m.tokens[b] = token
 	} else if before != 0 {
 		m.tokens[b] = foreignToken

@@ -53,6 +53,15 @@ func TestAnIncompleteCopyRepeatsOnlyWhatItHasSeen(t *testing.T) {
 	}
 }
 
+func TestACopyIsRepeatedAfterAChangeAtAStandIn(t *testing.T) {
+	m := NewLiteMember(Subscription{"g", "t"}, "c", nil)
+	m.answered(nil, &coordinator.LiteChange{Add: []string{"a"}}, &coordinator.LiteResult{Token: 7 << 32}, true)
+	m.answered(nil, &coordinator.LiteChange{Remove: []string{"a"}, Asked: true}, &coordinator.LiteResult{}, false)
+	if token := m.token(nil); token != 0 {
+		t.Errorf("the next receive would go to the master with the token %x", token)
+	}
+}
+
 func TestACopyRepeatsNoLiteTopicOnceAChangeHasComeThroughAnotherProxy(t *testing.T) {
 	const record = 7 << 32
 	m := NewLiteMember(Subscription{"g", "t"}, "c", nil)
