@@ -55,7 +55,7 @@ func (j *journal) add(reports []*report, resp *configsyncv1.SettleResponse) {
 	j.trim(now)
 }
 
-// answered notes that a leader has answered a lease. It has then got any replay, which other calls do not ask for, and
+// answered notes that a leader has answered a lease. It has then got any replay, which not every call asks for, and
 // has taken snapshots since the older reports.
 func (j *journal) answered(now time.Time) {
 	j.mu.Lock()

@@ -1,10 +1,16 @@
 package coordinator
 
 import (
+	"context"
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 func TestAnIdleClientForgetsItsReportsWhileTheCoordinatorAnswers(t *testing.T) {
@@ -20,5 +26,58 @@ func TestAnIdleClientForgetsItsReportsWhileTheCoordinatorAnswers(t *testing.T) {
 	_, newer := j.since(8)
 	if j.entries != nil || older != configsyncv1.Replay_REPLAY_INCOMPLETE || newer != configsyncv1.Replay_REPLAY_COMPLETE {
 		t.Errorf("it has %d reports; the replays end with %v and %v", len(j.entries), older, newer)
+	}
+}
+
+// answeringNode answers each lease with resp, or refuses it if that is nil.
+type answeringNode struct {
+	service
+	grpc.ClientStream
+	resp *configsyncv1.LeaseResponse
+}
+
+func (n answeringNode) Lease(
+	context.Context, *configsyncv1.LeaseRequest, ...grpc.CallOption,
+) (grpc.ServerStreamingClient[configsyncv1.LeaseResponse], error) {
+	if n.resp == nil {
+		return nil, errdefs.Invalid("group", "is refused")
+	}
+	return n, nil
+}
+
+func (n answeringNode) Recv() (*configsyncv1.LeaseResponse, error) { return n.resp, nil }
+
+// A master that returns after a stand-in may still ask for the reports.
+func TestOnlyALeadersAnswerToALeaseDropsOldReports(t *testing.T) {
+	for name, x := range map[string]struct {
+		resp *configsyncv1.LeaseResponse
+		kept int
+	}{
+		"a leader":   {&configsyncv1.LeaseResponse{}, 0},
+		"a stand-in": {&configsyncv1.LeaseResponse{StandIn: new(int64(0))}, 1},
+		"a refusal":  {nil, 1},
+	} {
+		testkit.Bubble(t, func(t *testing.T) {
+			const addr = "127.0.0.1:1"
+			l, err := newLeaders(config.Options{Addresses: []string{addr}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer l.Close()
+			n, err := l.Get(addr)
+			if err != nil {
+				t.Fatal(err)
+			}
+			n.conns[0].service = answeringNode{resp: x.resp}
+			c := &Client{leaders: l, life: t.Context()}
+			c.journal.add([]*report{{}}, &configsyncv1.SettleResponse{Ordered: []int32{0}, Version: 7})
+			<-time.After(2 * journalTime)
+			if _, _, err := c.lease(t.Context(), &Request{}, time.Now(), time.Now()); (err != nil) != (x.resp == nil) {
+				t.Fatalf("%s: %v", name, err)
+			}
+			if reports, _ := c.journal.since(7); len(reports) != x.kept {
+				t.Errorf("after %s it has %d reports", name, len(reports))
+			}
+		})
 	}
 }
