@@ -193,6 +193,7 @@ func TestOnlyChangedSettingsMustHaveAnEffect(t *testing.T) {
 		"fileReservedTime":   topic("new", attributes{"reserve.time": "3600"}),
 		"mean message.type":  topic("new", attributes{"+message.type": "FIFO"}),
 		"earliest or latest": group(attributes{"consume.from": "last"}, ""),
+		"a lite group":       group(attributes{"consume.from": "latest", "lite.bind.topic": "old"}, ""),
 		"out of range":       group(attributes{"priority.factor": "101"}, ""),
 		"EXPONENTIAL":        group(nil, `{"type":"LINEAR"}`),
 		"no retry policy":    group(nil, `{"customizedRetryPolicy":{"next":["1s"]}}`),

@@ -72,6 +72,11 @@ var groupFields = []field[*groupConfig, *wireGroup]{
 		func(c *groupConfig, g *wireGroup) { c.ConsumeTimeoutMinutes = g.GetConsumeTimeoutMinutes() }),
 	plain(forbiddenTopics, func(*groupConfig, *wireGroup) {}), // they stand beside the entries, and save sets them
 	{"attributes", func(c *groupConfig, g *wireGroup) error {
+		if isLiteFromLatest(g.GetAttributes()) && !isLiteFromLatest(c.Attributes) { // an imported group stays changeable
+			return errdefs.Invalid("attributes", "consume.from=latest would have no effect, as a lite group "+
+				"begins each lite topic at its first message").WithRemedy("leave it out; subscribe with an offset " +
+				"option, or skip the present messages with `tandemctl offset reset --to next`")
+		}
 		return setAttributes(&c.Attributes, g.GetAttributes(), rocketmq.GroupAttributes())
 	}},
 	{"retry_policy_json", func(c *groupConfig, g *wireGroup) error {
@@ -85,6 +90,10 @@ var groupFields = []field[*groupConfig, *wireGroup]{
 		c.RetryPolicy = policy
 		return checkRetryPolicy(policy)
 	}},
+}
+
+func isLiteFromLatest(attributes map[string]string) bool {
+	return attributes[rocketmq.AttributeLiteParent] != "" && attributes["consume.from"] == "latest"
 }
 
 // wire returns a group with the topics that are forbidden to it now.
