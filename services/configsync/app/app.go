@@ -287,7 +287,8 @@ func (a *app) openServer() error {
 	configsyncv1.RegisterCoordinatorServiceServer(a.server, a.groups)
 	configsyncv1.RegisterOffsetServiceServer(a.server, a.offsets)
 	admin := rpc.NewAdmin(a.registry, a.role, a.masters, a.status)
-	admin.LiteGate, admin.WithoutExpired = a.gate.Check, a.groups.WithoutExpired
+	admin.LiteGate = a.gate.Check
+	admin.WithoutExpired, admin.BetweenExpiries = a.groups.WithoutExpired, a.groups.BetweenExpiries
 	configsyncv1.RegisterConfigAdminServiceServer(a.server, admin)
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery)
 	clusterv1.RegisterProxyRegistryServiceServer(a.server, discovery)

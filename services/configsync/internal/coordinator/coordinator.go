@@ -23,6 +23,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/ctxlock"
 )
 
 // Role says whether this node leads.
@@ -113,13 +114,19 @@ type Coordinator struct {
 	// olderAskedAt is askedAt of the peers that know no marks.
 	olderAskedAt atomic.Int64
 
+	// obeying is held while expiries are obeyed. It is taken before the role is entered.
+	obeying ctxlock.Lock
+
 	slaveSince atomic.Pointer[time.Time] // nil while the node leads
 	called     chan struct{}             // capacity 1: a consumer wants the node to stand in
 }
 
 // Open reads the snapshot in dir, which exists and is locked by this process.
 func Open(fsys vfs.FS, dir string, o Options) (*Coordinator, error) {
-	c := &Coordinator{o: o, file: openFile(fsys, dir, o.Log), copied: watermark.New(0), called: make(chan struct{}, 1)}
+	c := &Coordinator{
+		o: o, file: openFile(fsys, dir, o.Log), copied: watermark.New(0), called: make(chan struct{}, 1),
+		obeying: ctxlock.New(),
+	}
 	return c, c.measure()
 }
 

@@ -84,6 +84,12 @@ func (c *Coordinator) WithoutExpired(ctx context.Context, imported *table.Table)
 	return t, nil
 }
 
+// BetweenExpiries calls f while no expiry is obeyed, so that a later one removes the offsets that f has written. The
+// caller has not entered the role.
+func (c *Coordinator) BetweenExpiries(ctx context.Context, f func() error) error {
+	return c.obeying.Do(ctx, f)
+}
+
 // LiteParents implements expiry.Coordinator.
 func (ld *leader) LiteParents() []string {
 	ld.mu.RLock()
@@ -184,7 +190,7 @@ func (ld *leader) obeyExpiries(ctx context.Context, count int64) bool {
 		})
 	}
 	for pause, logged := retries(), false; ; logged = true {
-		err := ld.o.Expiry.Follow(ctx, count, obey)
+		err := ld.c.obeying.Do(ctx, func() error { return ld.o.Expiry.Follow(ctx, count, obey) })
 		if err == nil || !pause.Wait(ctx) {
 			return err == nil
 		}

@@ -2,13 +2,17 @@ package coordinator
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/expiry"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/internal/liteexpiry"
 )
 
@@ -103,6 +107,60 @@ func TestAMoveDuringAnExpiryLeavesNoOffsetOfTheEarlierLife(t *testing.T) {
 			}
 		}
 	})
+}
+
+// Get has one expiry, of the lite topic a.
+func (liteLives) Get(context.Context, *storagev1.GetRequest) (*storagev1.GetResponse, error) {
+	m := &storagev1.Message{Body: liteexpiry.Append(nil, inT("a"))}
+	return &storagev1.GetResponse{NextQueueOffset: 1, Messages: []*storagev1.StoredMessage{{Message: m}}}, nil
+}
+
+func TestAnExpiryDuringAnImportRemovesTheImportedOffset(t *testing.T) {
+	simulate(t, func(r *rig) {
+		ld, obeyed := r.leaderWithLives(nil), make(chan bool, 1)
+		r.must(r.c.BetweenExpiries(r.ctx(), func() error {
+			go func() { obeyed <- ld.obeyExpiries(r.ctx(), 1) }()
+			synctest.Wait()
+			r.commitLite("a", 3)
+			return nil
+		}))
+		r.check(<-obeyed && ld.savedLiteOffset("G", inT("a")) == 0, "the offset of the earlier life is left")
+	})
+}
+
+// idleLives is liteLives whose parent is not deleted.
+type idleLives struct{ liteLives }
+
+func (idleLives) IsGone(string) bool { return false }
+
+func (l idleLives) IdleLite(context.Context, string, int64, int32, string) ([]*storagev1.Queue, string, error) {
+	return slices.Collect(maps.Values(l.queues)), "", nil
+}
+
+func (idleLives) Deleted(string) bool { return false }
+
+func TestAWildcardGroupWithoutMembersKeepsItsUnreadLiteTopics(t *testing.T) {
+	for parent, want := range map[string][]string{"T": {inT("unread")}, "other": nil} {
+		simulate(t, func(r *rig) {
+			r.setTopic(func(c *entry.TopicConfig) {
+				c.Attributes = map[string]string{rocketmq.AttributeLiteExpiration: "1"}
+			})
+			r.bind(rocketmq.AttributeLiteWildcard, "true", rocketmq.AttributeLiteParent, parent)
+			queues := map[string]*storagev1.Queue{}
+			for name, first := range map[string]int64{"unread": 0, "read": 0, "removed": 1} {
+				r.putLite(name, 1)
+				queues[inT(name)] = &storagev1.Queue{Topic: inT(name), MinQueueOffset: first, MaxQueueOffset: 1}
+			}
+			r.commitLite("read", 1)
+			ld, err := r.c.leading()
+			r.must(err)
+			lives := idleLives{liteLives{queues: queues}}
+			e := &expiry.Expirer{Tables: r.tables, Storage: lives, Deletions: lives, Minute: time.Minute}
+			r.must(e.Round(r.ctx(), ld, false))
+			got := slices.Sorted(maps.Keys(queues))
+			r.check(slices.Equal(got, want), "with a group of %s, %v are left", parent, got)
+		})
+	}
 }
 
 func TestACreationFinishesTheDeletionOfAParent(t *testing.T) {

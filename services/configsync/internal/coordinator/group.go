@@ -74,16 +74,24 @@ func (s *session) use(name string) (*group, error) {
 		}
 		s.mu.Lock()
 		full := len(s.groups) >= maxCount
-		if !full && s.groups[name] == nil {
-			s.groups[name] = &group{
-				s: s, name: name, starting: ctxlock.New(), topics: map[string]*subscription{}, used: s.now(),
-			}
+		if !full {
+			s.ensureGroup(name)
 		}
 		s.mu.Unlock()
 		if full {
 			return nil, errFull.With("groups", maxCount)
 		}
 	}
+}
+
+// ensureGroup returns a group, a new one if need be. The caller holds the session's lock.
+func (s *session) ensureGroup(name string) *group {
+	if s.groups[name] == nil {
+		s.groups[name] = &group{
+			s: s, name: name, starting: ctxlock.New(), topics: map[string]*subscription{}, used: s.now(),
+		}
+	}
+	return s.groups[name]
 }
 
 // touch notes a call of a member.

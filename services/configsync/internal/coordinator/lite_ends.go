@@ -52,10 +52,10 @@ func (s *session) withLiteGroups(parent string, f func(*liteGroup)) {
 	}
 }
 
-// liteReaders returns the groups in which a member gets a lite topic.
+// liteReaders returns the groups in which a member has subscribed to a lite topic.
 func (s *session) liteReaders(parent, name string) (groups []string) {
 	s.withLiteGroups(parent, func(lg *liteGroup) {
-		if lg.isRead(name) {
+		if len(lg.holders.all[name]) > 0 {
 			groups = append(groups, lg.g.name)
 		}
 	})

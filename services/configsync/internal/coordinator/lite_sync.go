@@ -125,7 +125,8 @@ func (lg *liteGroup) admit(m *liteMember, req *configsyncv1.SyncLiteRequest, add
 	case after <= before:
 	case int64(after) > quota:
 		return errLiteQuota.WithMsg("the member would have %d lite topics, and its group allows %d", after, lg.terms.Quota).
-			WithRemedy("unsubscribe from others, or raise the attribute %s of the group", rocketmq.AttributeLiteQuota)
+			WithRemedy("unsubscribe from others, or raise the quota: `tandemctl group update %s --lite-quota %d`",
+				lg.g.name, after)
 	case lg.g.s.liteSubscriptions.Load()+int64(after-before) > maxLiteSubscriptions:
 		return errLiteQuota.WithMsg("the broker group has reached its limit of %d lite subscriptions", maxLiteSubscriptions).
 			WithRemedy("unsubscribe from lite topics that are finished, or use a wildcard group")

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
@@ -371,6 +372,8 @@ func TestRefusalsOfLiteSubscriptions(t *testing.T) {
 		refused(rocketmq.ErrLiteTopicName, "a", "b.c")
 		r.subscribe("one", "a", "b", "a")
 		refused(errLiteQuota, "b", "c")
+		_, over := r.trySync("one", &liteRequest{Add: []string{"c"}, Asked: true})
+		r.check(strings.Contains(errdefs.As(over).Remedy, "group update G --lite-quota 3"), "the remedy of %v", over)
 		r.c.session.Load().liteSubscriptions.Add(maxLiteSubscriptions)
 		r.subscribe("one", "b")
 		_, err := r.trySync("two", &liteRequest{Add: []string{"a"}, Replace: true})

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"iter"
 	"log/slog"
 	"slices"
 	"time"
@@ -15,7 +16,7 @@ import (
 
 // This file keeps what the coordinator notes about resets; holds.go has the other kind of table.Mark.
 
-// rescanTime is how often the table is searched although it has no new reset: a peer's offsets can bring older ones.
+// rescanTime is how often the complete table is searched. That repeats what has failed, and reaches new pullers.
 const rescanTime = 30 * time.Second
 
 // marks is the state behind the marks of a leader.
@@ -79,16 +80,14 @@ func (ld *leader) markResets(ctx context.Context, group, topic string) {
 
 // tend looks after resets and marks while the node leads.
 func (ld *leader) tend(ctx context.Context) {
-	var seen uint32
-	var scanned time.Time
+	var sc scanner
 	for backoff.Sleep(ctx, saveInterval) {
-		offsets := ld.o.Tables.Snapshot(entry.ConsumerOffsets)
-		held := false
-		if offsets.ResetEpoch() != seen || time.Since(scanned) >= rescanTime {
-			held, seen, scanned = ld.scan(offsets, seen), offsets.ResetEpoch(), time.Now()
-		}
+		held, beyond := ld.scan(sc.next(ld.o.Tables.Snapshot(entry.ConsumerOffsets), time.Now()))
 		if err := ld.releaseHolds(ctx, held); err != nil {
 			ld.o.Log.Debug("held offsets are not released", slog.Any("error", err))
+		}
+		if err := ld.rewindBeyondEnd(ctx, beyond); err != nil { // the next search of the complete table finds them again
+			ld.o.Log.Debug("offsets in lite topics are not checked", slog.Any("error", err))
 		}
 		if err := ld.endBroadcastResets(ctx); err != nil {
 			ld.o.Log.Debug("the offsets of a broadcasting group are not removed", slog.Any("error", err))
@@ -96,10 +95,30 @@ func (ld *leader) tend(ctx context.Context) {
 	}
 }
 
-// scan tells pullers of the resets that came by an import or from a peer, and reports whether an offset is held. It
-// offers the lite topics that were reset after the reset epoch seen.
-func (ld *leader) scan(offsets *table.Table, seen uint32) (held bool) {
-	for e := range offsets.Ascend("") {
+// scanner chooses the entries of the table of offsets that a scan has to look at.
+type scanner struct {
+	version  entry.Version // of the table at the last scan
+	epoch    uint32        // its reset epoch
+	complete time.Time     // when all entries were last chosen
+}
+
+// next returns the entries that have changed since its last call, or all of them, and the reset epoch of that call.
+func (sc *scanner) next(offsets *table.Table, now time.Time) (_ iter.Seq[table.Entry], seen uint32) {
+	before := *sc
+	sc.version, sc.epoch = offsets.Version(), offsets.ResetEpoch()
+	if now.Sub(sc.complete) < rescanTime {
+		if changes, known := offsets.Since(before.version); known {
+			return slices.Values(changes.Entries), before.epoch
+		}
+	}
+	sc.complete = now
+	return offsets.Ascend(""), before.epoch
+}
+
+// scan tells pullers of the resets that came by an import or from a peer, and offers the lite topics that were reset
+// after the reset epoch seen. It reports whether an offset is held, and which ones may lie beyond a lite topic's end.
+func (ld *leader) scan(entries iter.Seq[table.Entry], seen uint32) (held bool, beyond []table.Commit) {
+	for e := range entries {
 		queues, _ := e.Value.(*entry.Offsets)
 		topic, group, _ := entry.SplitOffsetKey(e.Key)
 		if table.Held.Is(group) {
@@ -110,8 +129,11 @@ func (ld *leader) scan(offsets *table.Table, seen uint32) (held bool) {
 				ld.liteMoved(group, topic)
 			}
 		}
+		if at, _ := queues.Get(0); ld.isBeyondWatch(topic, group, at.Offset) {
+			beyond = append(beyond, table.Commit{Topic: topic, Group: group, Offset: at.Offset, Resets: at.Resets})
+		}
 	}
-	return held
+	return held, beyond
 }
 
 // endBroadcastResets removes the offsets that were only there to tell broadcasting pullers of a reset.

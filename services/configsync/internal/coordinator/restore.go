@@ -74,7 +74,7 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 	s.version.Store(from.stamp())
 	s.pullers.restoreLocks(from.locks, !s.crashed && from.locks != nil, time.Now().UnixMilli()-from.taken)
 	for _, x := range state.subscriptions {
-		_ = s.resume(x, state.members[x.group]) // at a limit, the group goes on from its committed offsets
+		s.resume(x, state.members[x.group])
 	}
 	s.resumeLite(state.lite)
 	if from.delivery > 0 { // far above the numbers that a crash has lost, or that other sessions from this snapshot use
@@ -146,12 +146,13 @@ func (s *session) keepIssuers(from *snapshot, shared int64) {
 	maps.Copy(s.issuers, s.unlisted)
 }
 
-// resume goes on with a subscription of a snapshot, and with the members of its group.
-func (s *session) resume(x saved, members map[string]*inflight.Member) error {
-	g, err := s.use(x.group)
-	if err != nil {
-		return err
-	}
+// resume goes on with a subscription of a snapshot, and with the members of its group. The limits only refuse new
+// ones: the snapshots of several nodes can exceed them together.
+func (s *session) resume(x saved, members map[string]*inflight.Member) {
+	s.mu.Lock()
+	g := s.ensureGroup(x.group)
+	s.mu.Unlock()
+	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.members == nil {
 		g.members = make(map[string]*member, len(members))
@@ -160,8 +161,8 @@ func (s *session) resume(x saved, members map[string]*inflight.Member) error {
 		}
 		s.members.Add(int64(len(members)))
 	}
-	_, err = g.subscribe(x)
-	return err
+	s.quotaOf(x.topic).Add(1)
+	g.addSubscription(x)
 }
 
 // keyOf derives the key of receipts from an epoch's random id, which later masters know and a proxy's clients do not.

@@ -72,17 +72,22 @@ func (sub *subscription) topic() string { return sub.stored[receipt.Original] }
 
 // subscribe adds a topic to the group, with the queues that a snapshot has of it.
 func (g *group) subscribe(x saved) (*subscription, error) {
-	s, topic := g.s, x.topic
-	parent, liteTopic, isLite := splitLite(topic)
-	if err := s.quotaOf(liteTopic).take("subscriptions"); err != nil {
+	if err := g.s.quotaOf(x.topic).take("subscriptions"); err != nil {
 		return nil, err
 	}
+	return g.addSubscription(x), nil
+}
+
+// addSubscription is subscribe for a subscription that its quota counts already.
+func (g *group) addSubscription(x saved) *subscription {
+	s, topic := g.s, x.topic
+	parent, liteTopic, isLite := splitLite(topic)
 	sub := &subscription{g: g, queues: x.queues, copyEnd: x.copyEnd, used: s.now(), attempts: map[uint64]*waiter{}}
 	g.topics[topic] = sub
 	if isLite {
 		sub.stored[receipt.Original], sub.parent, sub.liteTopic = topic, parent, liteTopic
 		sub.startLite(x.callers)
-		return sub, nil
+		return sub
 	}
 	sub.awaitCallers(x.callers)
 	s.mu.Lock()
@@ -92,12 +97,12 @@ func (g *group) subscribe(x saved) (*subscription, error) {
 		sub.stored[source], s.readers[name] = name, append(s.readers[name], sub)
 		sub.setBounds(name, s.ends[name])
 	}
-	return sub, nil
+	return sub
 }
 
 // quotaOf keeps lite topics from using up the subscriptions of other groups.
-func (s *session) quotaOf(liteTopic string) *quota {
-	if liteTopic != "" {
+func (s *session) quotaOf(topic string) *quota {
+	if _, liteTopic, _ := splitLite(topic); liteTopic != "" {
 		return &s.liteOpen
 	}
 	return &s.subscribed
@@ -109,7 +114,7 @@ func (sub *subscription) drop() {
 	if sub.writer != nil {
 		sub.g.ended = append(sub.g.ended, sub.topic())
 	}
-	s.quotaOf(sub.liteTopic).Add(-1)
+	s.quotaOf(sub.topic()).Add(-1)
 	s.dirty.Store(true)
 	if sub.parent != "" {
 		sub.endLite()

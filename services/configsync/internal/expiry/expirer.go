@@ -51,7 +51,7 @@ type Deletions interface {
 type Coordinator interface {
 	// LiteParents returns the topics of which it knows a lite topic or a lite group.
 	LiteParents() []string
-	// DescribeLite returns the end of a lite topic, and the groups in which a member gets it.
+	// DescribeLite returns the end of a lite topic, and the groups in which a member has subscribed to it.
 	DescribeLite(parent, name string) (end int64, subscribers []string)
 	// AwaitExpiries returns when it watches the queues, and has called Follow for so many expiries.
 	AwaitExpiries(ctx context.Context, count int64) error
@@ -134,11 +134,14 @@ func liteQueuesOf(t *table.Table) (queues []string) {
 
 // Round expires what is due. With thorough it also looks for offsets without a queue.
 func (e *Expirer) Round(ctx context.Context, c Coordinator, thorough bool) (err error) {
+	var wildcards wildcardGroups
 	for row := range e.Tables.Snapshot(entry.Topics).Ascend("") {
 		topic, _ := row.Value.(*entry.TopicConfig)
 		if life := Life(rocketmq.LiteExpiration(topic.Attributes), e.Minute); life > 0 {
 			before := max(time.Now().Add(-life).UnixMilli(), 1)
-			judge := func(q *storagev1.Queue) bool { return e.describe(c, q).Expires(life) }
+			judge := func(q *storagev1.Queue) bool {
+				return e.describe(c, q, wildcards.of(e.Tables.Snapshot(entry.Groups), row.Key)).Expires(life)
+			}
 			err = errors.Join(err, e.expire(ctx, c, row.Key, before, thorough, judge))
 		}
 	}
@@ -230,14 +233,37 @@ func (e *Expirer) orphans(ctx context.Context, c Coordinator, parent string) (al
 	return all, nil
 }
 
-// describe collects what decides about a queue. The offsets that a deleted group has left behind do not count.
-func (e *Expirer) describe(c Coordinator, q *storagev1.Queue) Lite {
+// wildcardGroups finds the wildcard groups of parent topics, and searches each version of the table once.
+type wildcardGroups struct {
+	table    *table.Table
+	byParent map[string][]string
+}
+
+func (w *wildcardGroups) of(groups *table.Table, parent string) []string {
+	if w.table != groups {
+		w.table, w.byParent = groups, map[string][]string{}
+		for row := range groups.Ascend("") {
+			config, _ := row.Value.(*entry.GroupConfig)
+			if terms := rocketmq.LiteGroupOf(config.Attributes); terms.Wildcard {
+				w.byParent[terms.Parent] = append(w.byParent[terms.Parent], row.Key)
+			}
+		}
+	}
+	return w.byParent[parent]
+}
+
+// describe collects what decides about a queue. The offsets that a deleted group has left behind do not count. A
+// wildcard group subscribes to every lite topic that has a queue, also while it has no member.
+func (e *Expirer) describe(c Coordinator, q *storagev1.Queue, wildcards []string) Lite {
 	l := Lite{
 		Min: q.GetMinQueueOffset(), Max: q.GetMaxQueueOffset(), Offsets: map[string]int64{},
 		Idle: time.Since(time.UnixMilli(q.GetLastStoreTimestamp())),
 	}
 	parent, name, _ := rocketmq.SplitLiteQueue(q.GetTopic())
 	_, l.Subscribers = c.DescribeLite(parent, name)
+	if l.Max > 0 {
+		l.Subscribers = append(l.Subscribers, wildcards...)
+	}
 	for row := range e.offsets().Prefix(entry.OffsetKey(q.GetTopic(), ""), "") {
 		_, group, _ := entry.SplitOffsetKey(row.Key)
 		offsets, _ := row.Value.(*entry.Offsets)

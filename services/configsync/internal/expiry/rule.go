@@ -25,7 +25,7 @@ func Life(attribute, minute time.Duration) time.Duration {
 type Lite struct {
 	Min, Max int64         // of its queue; both are 0 if it has none
 	Idle     time.Duration // since its last message
-	// Offsets has the offset of each group that has one, and Subscribers the groups in which a member gets it.
+	// Offsets has the offset of each group that has one, and Subscribers the groups that subscribe to it.
 	Offsets     map[string]int64
 	Subscribers []string
 }

@@ -50,6 +50,8 @@ type Admin struct {
 	status func() *configsyncv1.StatusResponse
 	// WithoutExpired takes the offsets of expired lite topics out of an imported table; may be nil.
 	WithoutExpired func(ctx context.Context, imported *table.Table) (*table.Table, error)
+	// BetweenExpiries calls f while the offsets of no lite topic expire; may be nil.
+	BetweenExpiries func(ctx context.Context, f func() error) error
 }
 
 // NewAdmin makes the service; status composes one Status answer.
@@ -121,19 +123,35 @@ func (s *Admin) Import(stream grpc.ClientStreamingServer[configsyncv1.ImportRequ
 	if err := s.passGate(stream.Context(), tables); err != nil {
 		return err
 	}
+	resp := &configsyncv1.ImportResponse{}
+	apply := func() error { return s.importAll(stream.Context(), tables, o, resp) }
+	if s.BetweenExpiries != nil { // an expiry after WithoutExpired would miss the imported offsets
+		err = s.BetweenExpiries(stream.Context(), apply)
+	} else {
+		err = apply()
+	}
+	if err != nil {
+		return err
+	}
+	return stream.SendAndClose(resp)
+}
+
+// importAll imports the tables, and adds the result of each to resp.
+func (s *Admin) importAll(
+	ctx context.Context, tables []*table.Table, o registry.ImportOptions, resp *configsyncv1.ImportResponse,
+) (err error) {
 	if err := s.role.Enter(); err == nil {
 		defer s.role.Leave()
 	} else if !s.mayHeal() || !o.Replace {
 		return err
 	}
-	resp := &configsyncv1.ImportResponse{}
 	for _, t := range tables {
 		if t.Kind() == entry.ConsumerOffsets {
-			if t, err = s.offsetsToImport(stream.Context(), t); err != nil {
+			if t, err = s.offsetsToImport(ctx, t); err != nil {
 				return err
 			}
 		}
-		r, err := s.tables.Import(stream.Context(), t, o)
+		r, err := s.tables.Import(ctx, t, o)
 		if err != nil {
 			return err
 		}
@@ -142,7 +160,7 @@ func (s *Admin) Import(stream grpc.ClientStreamingServer[configsyncv1.ImportRequ
 			Unchanged: int64(r.Same), Kept: int64(r.Kept),
 		})
 	}
-	return stream.SendAndClose(resp)
+	return nil
 }
 
 // offsetsToImport leaves out what would hide messages here.
