@@ -24,7 +24,7 @@ func (a *app) describeOther(ctx context.Context, addr string) (*clusterv1.Descri
 	if err != nil {
 		return nil, err
 	}
-	defer conn.Close()
+	defer conn.Close() //nolint:errcheck // the answer has come, or is given up
 	resp, err := clusterv1.NewDiscoveryServiceClient(conn).Describe(ctx, &clusterv1.DescribeRequest{})
 	return resp, grpcx.FromStatus(err)
 }
