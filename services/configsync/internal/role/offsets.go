@@ -77,7 +77,8 @@ func (m *Manager) adopt(ctx context.Context, r storage.Role, k entry.Kind, pulle
 	if err != nil {
 		return err
 	}
-	n, err := m.tables.Adopt(ctx, k, r.Epoch, table.Source{Limit: limit, Held: lacksRetries(r, own)}, peers)
+	source := table.Source{Limit: limit, Held: lacksRetries(r, own), Inherited: m.tables.Inherited(k)}
+	n, err := m.tables.Adopt(ctx, k, r.Epoch, source, peers)
 	if n > 0 {
 		m.o.Log.Warn("offsets beyond the end of the log have been reset",
 			slog.String("kind", k.String()), slog.Int("offsets", n), slog.Int64("epoch", r.Epoch))

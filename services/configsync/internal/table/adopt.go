@@ -30,6 +30,8 @@ type Source struct {
 	Limit Limit
 	// Held: the present log may lack retries that the master of that epoch has stored, so its Held marks limit too.
 	Held bool
+	// Inherited: the state of its version may be an epoch of RocketMQ's controller.
+	Inherited bool
 }
 
 func (s Source) held(key string, queue int32) (int64, bool) {
@@ -125,7 +127,7 @@ func reached(sources []Source, key string, joined entry.QueueOffset) int64 {
 		}
 		if ok && q.Offset > end {
 			limit := s.Limit.of(s.Table.kind, key, queue)
-			if q.Offset > limit && s.Table.version.State == 0 && isLiteTopicKey(key) {
+			if q.Offset > limit && (s.Inherited || s.Table.version.State == 0) && isLiteTopicKey(key) {
 				limit = 0 // RocketMQ expires a lite topic without a record, so this may be an earlier life's offset
 			}
 			end = max(end, min(q.Offset, limit))
