@@ -24,6 +24,9 @@ import (
 // tidyBatch bounds the folders that one Tidy removes.
 const tidyBatch = 4096
 
+// sectorSize is how many bytes a power loss keeps or loses together.
+const sectorSize = 512
+
 func (t *Table) queuesDir() string { return filepath.Join(t.root, "consumequeue") }
 
 func (t *Table) folder(name string) string { return filepath.Join(t.queuesDir(), name, "0") }
@@ -206,7 +209,7 @@ func (t *Table) export(s *state, fileSize int64) error {
 		return err
 	}
 	next, last, err := t.folderEnd(s.Name)
-	if err != nil || next == s.Max && (emptied || last.Is(want)) {
+	if err != nil || next == s.Max && (emptied || last.Is(want)) && !t.hasGap(s, fileSize) {
 		return err
 	}
 	dir := t.folder(s.Name)
@@ -225,6 +228,32 @@ func (t *Table) export(s *state, fileSize int64) error {
 		}
 	}
 	return nil
+}
+
+// hasGap reports whether a queue's folder lacks a unit before its last one, or cannot be read. A power loss leaves such
+// gaps in the files of an Export that has ended before its sync.
+func (t *Table) hasGap(s *state, fileSize int64) bool {
+	if t.exported || s.Max*unit.Size <= min(sectorSize, fileSize) {
+		return false
+	}
+	perFile := fileSize / unit.Size
+	for from := s.Min - s.Min%perFile; from < s.Max; from += perFile {
+		name := filepath.Join(t.folder(s.Name), mappedfile.Name(from*unit.Size))
+		f, err := t.fsys.OpenFile(name, os.O_RDONLY|vfs.Brief, 0)
+		if err != nil {
+			return true
+		}
+		b := make([]byte, min(perFile, s.Max-from)*unit.Size)
+		if _, err = f.ReadAt(b, 0); errors.Join(err, f.Close()) != nil {
+			return true
+		}
+		for u := range slices.Chunk(b, unit.Size) {
+			if !unit.Decode(u).Valid() {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // exportFile writes the file that begins at the queue offset from.

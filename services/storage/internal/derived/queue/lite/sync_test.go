@@ -1,13 +1,18 @@
 package lite
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io/fs"
+	"os"
+	"path/filepath"
 	"strconv"
 	"sync/atomic"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
@@ -74,5 +79,33 @@ func TestAnExportOfManyQueuesSyncsOnceAndKeepsItsDeadline(t *testing.T) {
 	check(t, table.Export(t.Context(), 10*unit.Size))
 	if calls != 1 || fsys.syncs.Load() > 10 || !isComplete() {
 		t.Errorf("%d syncs of the file system and %d others, complete: %v", calls, fsys.syncs.Load(), isComplete())
+	}
+}
+
+func TestAnExportRewritesWhatAPowerLossHasLeftOut(t *testing.T) {
+	const perFile = 100
+	for _, lost := range []string{"units", "file"} {
+		table, disk := newTable(t)
+		var log []entry
+		for i := range int64(perFile + 1) {
+			log = append(log, entry{rocketmq.LiteQueue("p", "a"), i})
+		}
+		readLog(table, log, 0)
+		check(t, table.Export(t.Context(), perFile*unit.Size))
+		name := filepath.Join(table.folder(log[0].name), mappedfile.Name(0))
+		want, err := durable.ReadFile(disk, name)
+		check(t, err)
+		if lost == "file" {
+			check(t, disk.Remove(name))
+		} else {
+			f, err := disk.OpenFile(name, os.O_RDWR, 0)
+			check(t, err)
+			_, err = f.WriteAt(make([]byte, 512), 512)
+			check(t, errors.Join(err, f.Close()))
+		}
+		check(t, table.Export(t.Context(), perFile*unit.Size))
+		if got, err := durable.ReadFile(disk, name); !bytes.Equal(got, want) {
+			t.Errorf("the lost %s did not come back: %v", lost, err)
+		}
 	}
 }
