@@ -46,15 +46,15 @@ func (k *keeper) Put(_ context.Context, m *storagev1.Message, _ int32) error {
 	k.failIn--
 	fails := k.failIn == 0
 	stored := !fails || k.applied
-	if stored {
-		k.messages[m.GetTopic()] = append(k.messages[m.GetTopic()], &storagev1.StoredMessage{
-			Message: proto.CloneOf(m), QueueOffset: int64(len(k.messages[m.GetTopic()])),
+	if queue := beginKey(m.GetTopic(), m.GetQueueId()); stored {
+		k.messages[queue] = append(k.messages[queue], &storagev1.StoredMessage{
+			Message: proto.CloneOf(m), QueueOffset: int64(len(k.messages[queue])),
 			StoreTimestamp: time.Now().UnixMilli(), ReconsumeTimes: m.GetReconsumeTimes(),
 		})
 	}
 	k.lock.Unlock()
 	if stored {
-		k.put(m.GetTopic(), 0, 1)
+		k.put(m.GetTopic(), m.GetQueueId(), 1)
 	}
 	if fails {
 		return errChanging
@@ -65,7 +65,7 @@ func (k *keeper) Put(_ context.Context, m *storagev1.Message, _ int32) error {
 func (k *keeper) Get(_ context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
 	k.lock.Lock()
 	defer k.lock.Unlock()
-	all := k.messages[req.GetTopic()]
+	all := k.messages[beginKey(req.GetTopic(), req.GetQueueId())]
 	from := min(int(req.GetQueueOffset()), len(all))
 	to := min(from+int(req.GetMaxMessages()), len(all))
 	return &storagev1.GetResponse{Messages: all[from:to], NextQueueOffset: int64(to)}, nil
@@ -115,6 +115,28 @@ func TestAResendThatFailsAtEachStep(t *testing.T) {
 			r.check(slices.Equal(got, []byte{0, 1, 3}) && k.waiting() == 1, "case %d: copies %v, %d wait", i, got, k.waiting())
 		})
 	}
+}
+
+func TestCopiesWithPrioritiesAreFoundAfterACrash(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.withPriorities("100")
+		k := withDeadLetters(r, 0)
+		for i, priority := range []string{"2", "0", "3"} {
+			r.must(k.Put(r.t.Context(), &storagev1.Message{Topic: "%DLQ%G", Body: []byte{byte(i)}, Properties: map[string]string{
+				rocketmq.PropertyDeadTopic: "T", rocketmq.PropertyPriority: priority,
+			}}, 0))
+		}
+		k.failIn = 4 // the third copy
+		_, err := k.resend(0, 1, 2)
+		r.check(err != nil, "no put has failed")
+		r.handOver(time.Second)
+		r.check(k.waiting() == 1, "%d wait", k.waiting())
+		_, err = k.resend(0, 1, 2)
+		r.must(err)
+		for i, queue := range []string{"%RETRY%G_T/2", "%RETRY%G_T", "%RETRY%G_T/3"} {
+			r.check(slices.Equal(k.bodies(queue), []byte{byte(i)}), "%s has %v", queue, k.bodies(queue))
+		}
+	})
 }
 
 func TestResendsThatAreRefused(t *testing.T) {
