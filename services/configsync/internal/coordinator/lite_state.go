@@ -1,7 +1,9 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/packed"
@@ -103,6 +105,14 @@ func (lg *liteGroup) save(out *swept) {
 			out.lite = appendLiteRow(out.lite, liteLost, name)
 		}
 	}
+	if !lg.terms.Exclusive {
+		return
+	}
+	for name, holders := range lg.holders.all { // the ones that wait subscribe once more, in their order
+		for _, m := range holders[1:] {
+			out.lite = appendLiteRow(appendLiteRow(out.lite, liteOfMember, m.id), liteAdded, name)
+		}
+	}
 }
 
 // liteWave is the least number of lite topics whose end is worth a new base.
@@ -121,7 +131,7 @@ func (s *session) hasLiteWaveEnded() (ended bool) {
 
 // liteSet is the lite topics of a member in a snapshot.
 type liteSet struct {
-	names      map[string]bool // false for one that it has lost
+	names      map[string]int // the number of each one's last liteAdded row; 0 for one that it has lost
 	isChanging bool
 }
 
@@ -142,7 +152,7 @@ func (st *state) readLite(r *packed.Reader) {
 			r.Failf("the lite topics of the group %.255q change before they begin", group)
 		case change == liteOfMember:
 			if member = text; sets[member] == nil {
-				sets[member] = &liteSet{names: map[string]bool{}}
+				sets[member] = &liteSet{names: map[string]int{}}
 			}
 		case sets[member] == nil:
 			r.Failf("the lite topics of the group %.255q change without a member", group)
@@ -154,8 +164,11 @@ func (st *state) readLite(r *packed.Reader) {
 			delete(sets[member].names, text)
 		case rocketmq.CheckLiteTopic(text) != nil:
 			r.Failf("%.255q is not the name of a lite topic", text)
+		case change == liteLost:
+			sets[member].names[text] = 0
 		default:
-			sets[member].names[text] = change == liteAdded
+			st.liteAdded++
+			sets[member].names[text] = st.liteAdded
 		}
 	}
 }
@@ -179,12 +192,20 @@ func (lg *liteGroup) resume(now int64, sets liteSets) {
 	for id, set := range sets {
 		m, crashed := lg.member(id, now), lg.g.s.crashed
 		m.isExact = !crashed
-		for name, has := range set.names {
-			if !has {
+		for name, row := range set.names {
+			if row == 0 {
 				m.lost.put(name, now)
 			} else if !set.isChanging || !crashed {
 				lg.add(m, name)
 			}
 		}
+	}
+	if !lg.terms.Exclusive {
+		return
+	}
+	for name, holders := range lg.holders.all {
+		slices.SortFunc(holders, func(a, b *liteMember) int {
+			return cmp.Compare(sets[a.id].names[name], sets[b.id].names[name])
+		})
 	}
 }

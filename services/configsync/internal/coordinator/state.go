@@ -121,6 +121,7 @@ type state struct {
 	subscriptions []saved                                // by group and topic
 	members       map[string]map[string]*inflight.Member // by group and id
 	lite          map[string]liteSets                    // by group
+	liteAdded     int                                    // counts the rows of that kind
 }
 
 // rebuild applies the changes of a snapshot to its base. It returns the state as its coordinator had it, with the times
