@@ -127,7 +127,7 @@ func (s *Server) fillLite(ctx context.Context, p *session, sub *v2.Subscription,
 			err = cmp.Or(err, core.Subscription{Group: name, Topic: e.GetTopic().GetName()}.CheckLite(group))
 		}
 	}
-	s.lite.refusal.Put(ownID(ctx), err)
+	_ = s.lite.refusal.Put(ownID(ctx), err) // it returns the earlier refusal
 	quota := int32(rocketmq.DefaultLiteQuota)
 	if terms := rocketmq.LiteGroupOf(group.GetAttributes()); terms.Parent != "" {
 		quota = terms.Quota
