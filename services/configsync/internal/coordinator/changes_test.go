@@ -31,6 +31,8 @@ func (r *rig) checkRebuilt() {
 	var live state
 	live.losses.all, live.tallies.all = s.losses.all, s.tallies.all
 	for _, g := range s.allGroups() {
+		g.mu.Lock() // else nothing orders these reads before the next sweep
+		defer g.mu.Unlock()
 		for _, sub := range g.topics {
 			live.subscriptions = append(live.subscriptions,
 				saved{group: g.name, topic: sub.topic(), callers: sub.callers.list(), queues: sub.queues})
