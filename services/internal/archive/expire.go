@@ -1,0 +1,129 @@
+package archive
+
+import "slices"
+
+const (
+	hour int64 = 60 * 60 * 1000
+	day        = 24 * hour
+
+	// A mark permits a deletion between the first two ages. It stays until the third, so that it is still seen while a
+	// deletion is on its way.
+	markRipe  = day
+	markStale = 2 * day
+	markGone  = 3 * day
+)
+
+// Policy says how long the archive keeps what.
+type Policy struct {
+	// Window is how far back a restore can go.
+	Window int64
+	// Topics has the present retention of every topic that exists. It is nil while the master has no current table.
+	Topics map[string]int64
+}
+
+// expired reports whether all topics of a pack have expired. A deleted topic keeps the retention that the index notes.
+func (p Policy) expired(pack Pack, now int64) bool {
+	for topic, keep := range pack.Topics {
+		if present, ok := p.Topics[topic]; ok {
+			keep = present
+		}
+		if now-pack.Newest <= keep {
+			return false
+		}
+	}
+	return true
+}
+
+// Expire returns what the master with a history lists in a new mark, and what it deletes, in any order. The contents
+// are just listed. Of the packs and indexes they may have only the ones that end within one stretch of the log.
+func (c Contents) Expire(h History, p Policy, now int64) (mark, remove []Name) {
+	if p.Topics == nil || !c.Leads(h.Last()) {
+		return nil, nil
+	}
+	marked, ripe := map[Name]bool{}, map[Name]bool{}
+	for _, m := range c.all(KindMark) {
+		age := now - m.Time
+		if age >= markGone {
+			remove = append(remove, m)
+		}
+		if age < markStale {
+			for _, n := range c.Marked[m] {
+				marked[n], ripe[n] = true, ripe[n] || age >= markRipe
+			}
+		}
+	}
+	for _, n := range c.unneeded(h, p, now) {
+		if ripe[n] {
+			remove = append(remove, n)
+		} else if !marked[n] {
+			mark = append(mark, n)
+		}
+	}
+	return mark, remove
+}
+
+// unneeded returns the objects that no restore, topic or pin needs. It returns none before the history has a point, or
+// while an index is unread, as its packs would seem to belong to no segment.
+func (c Contents) unneeded(h History, p Policy, now int64) []Name {
+	points := c.Points(h)
+	inUse, kept, ok := c.segmentsInUse(p, now)
+	if !ok || len(points) == 0 {
+		return nil
+	}
+	// Every point that exists counts, so a point goes before its bytes do.
+	needed := End
+	for _, n := range c.all(KindPoint) {
+		needed = min(needed, n.From)
+	}
+	start := now - p.Window
+	oldest, _ := pointAt(points, start)
+	pins, packed := c.all(KindPin), c.packedByEpoch()
+	return slices.DeleteFunc(slices.Clone(c.Names), func(n Name) bool {
+		stays := n.To > needed || slices.ContainsFunc(pins, func(pin Name) bool { return !n.within(pin.Range).empty() })
+		switch n.Kind {
+		case KindPoint:
+			return n.Time >= start || n == oldest
+		case KindTail:
+			return (stays || n.Time >= start) && !packed[n.Epoch].has(n.Range)
+		case KindPack:
+			keep, indexed := kept[n]
+			return stays || keep || !indexed && n.Time >= start
+		case KindIndex:
+			return stays || inUse[n]
+		default:
+			return true
+		}
+	})
+}
+
+// segmentsInUse returns the indexes that still have a pack, and for each pack that an index names whether its topics
+// keep it. It reports false if an index is unread.
+func (c Contents) segmentsInUse(p Policy, now int64) (inUse, kept map[Name]bool, ok bool) {
+	inUse, kept = map[Name]bool{}, map[Name]bool{}
+	present := setOf(c.Names, KindPack)
+	for _, index := range c.all(KindIndex) {
+		if len(c.Packs[index]) == 0 {
+			return nil, nil, false
+		}
+		for _, pack := range c.Packs[index] {
+			inUse[index] = inUse[index] || present[pack.Name]
+			kept[pack.Name] = kept[pack.Name] || !p.expired(pack, now)
+		}
+	}
+	return inUse, kept, true
+}
+
+// packedByEpoch returns the lasting segments of each epoch, unclipped. They replace a tail in every history.
+func (c Contents) packedByEpoch() map[Epoch]Cover {
+	indexes := map[Epoch][]Name{}
+	for _, n := range c.Lasting() {
+		if n.Kind == KindIndex {
+			indexes[n.Epoch] = append(indexes[n.Epoch], n)
+		}
+	}
+	packed := map[Epoch]Cover{}
+	for e, names := range indexes {
+		packed[e] = History{{Epoch: e}}.Cover(names, KindIndex).merged()
+	}
+	return packed
+}

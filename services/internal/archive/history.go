@@ -1,0 +1,149 @@
+package archive
+
+import (
+	"cmp"
+	"math"
+	"slices"
+)
+
+// Range is the bytes of a log from the offset From up to, and without, the offset To.
+type Range struct{ From, To int64 }
+
+func (r Range) empty() bool { return r.From >= r.To }
+
+func (r Range) within(o Range) Range { return Range{max(r.From, o.From), min(r.To, o.To)} }
+
+// Epoch is the period of one master. The random ID distinguishes two epochs that have the same number.
+type Epoch struct {
+	Number int64
+	ID     uint64
+}
+
+// Entry is an epoch of a log, and the offset at which it began.
+type Entry struct {
+	Epoch
+	Start int64
+}
+
+// History is the epochs of a log, oldest first. Bytes before the first start count as the first epoch's.
+type History []Entry
+
+// Last returns the newest epoch, or the zero value if there is none.
+func (h History) Last() Epoch {
+	if len(h) == 0 {
+		return Epoch{}
+	}
+	return h[len(h)-1].Epoch
+}
+
+// span returns the bytes of entry i. The last entry has no end.
+func (h History) span(i int) Range {
+	r := Range{0, math.MaxInt64}
+	if i > 0 {
+		r.From = h[i].Start
+	}
+	if i+1 < len(h) {
+		r.To = h[i+1].Start
+	}
+	return r
+}
+
+func (h History) spanOf(e Epoch) (Range, bool) {
+	i, ok := slices.BinarySearchFunc(h, e.Number, func(x Entry, n int64) int { return cmp.Compare(x.Number, n) })
+	if !ok || h[i].Epoch != e {
+		return Range{}, false
+	}
+	return h.span(i), true
+}
+
+// Clip returns the bytes of a tail, pack, index or gap that belong to this history, and whether there are any.
+func (h History) Clip(n Name) (Range, bool) {
+	span, _ := h.spanOf(n.Epoch)
+	r := n.within(span)
+	return r, !r.empty()
+}
+
+// Has reports whether a point describes a state that a log with this history has had.
+func (h History) Has(point Name) bool {
+	span, ok := h.spanOf(point.Epoch)
+	return ok && point.To <= span.To
+}
+
+// firstPart returns a name for the beginning of r, as far as one epoch has written it. The history is not empty.
+func (h History) firstPart(kind Kind, r Range, now int64) Name {
+	i := len(h) - 1
+	for i > 0 && h[i].Start > r.From {
+		i--
+	}
+	return Name{Kind: kind, Range: r.within(h.span(i)), Epoch: h[i].Epoch, Time: now}
+}
+
+// Piece is the part of an object that belongs to a history.
+type Piece struct {
+	Range
+	Object Name
+}
+
+// Cover is pieces in the order of their first offsets. They may overlap.
+type Cover []Piece
+
+// Cover clips the objects of the given kinds to this history.
+func (h History) Cover(names []Name, of ...Kind) Cover {
+	var c Cover
+	for _, n := range names {
+		if !slices.Contains(of, n.Kind) {
+			continue
+		}
+		if r, ok := h.Clip(n); ok {
+			c = append(c, Piece{r, n})
+		}
+	}
+	slices.SortStableFunc(c, func(a, b Piece) int { return cmp.Compare(a.From, b.From) })
+	return c
+}
+
+// Lacks returns the first stretch of r that no piece has, and whether there is one.
+func (c Cover) Lacks(r Range) (Range, bool) {
+	for _, p := range c {
+		if p.From > r.From {
+			r.To = min(r.To, p.From)
+			break
+		}
+		r.From = max(r.From, p.To)
+	}
+	return r, !r.empty()
+}
+
+func (c Cover) has(r Range) bool {
+	_, lacks := c.Lacks(r)
+	return !lacks
+}
+
+// merged joins the pieces that touch, which makes many calls of Lacks cheap. The result names no objects.
+func (c Cover) merged() Cover {
+	var out Cover
+	for _, p := range c {
+		if last := len(out) - 1; last >= 0 && p.From <= out[last].To {
+			out[last].To = max(out[last].To, p.To)
+		} else {
+			out = append(out, Piece{Range: p.Range})
+		}
+	}
+	return out
+}
+
+// chain returns the fewest pieces that follow each other from an offset on, and the offset that they reach.
+func (c Cover) chain(at int64) (pieces []Piece, reach int64) {
+	for {
+		best := Piece{Range: Range{at, at}}
+		for ; len(c) > 0 && c[0].From <= at; c = c[1:] {
+			if c[0].To > best.To || c[0].To == best.To && c[0].Object.Kind == KindIndex {
+				best.To, best.Object = c[0].To, c[0].Object
+			}
+		}
+		if best.empty() {
+			return pieces, at
+		}
+		pieces, at = append(pieces, best), best.To
+	}
+}
