@@ -180,3 +180,50 @@ func TestExpire(t *testing.T) {
 		}
 	}
 }
+
+func TestALostEpochObjectIsNoticed(t *testing.T) {
+	for _, kind := range []Kind{KindTail, KindPoint} {
+		c := bucket(alone, named(KindTail, one, 0, 15, 0), named(KindPoint, one, 0, 15, 0), named(kind, two, 15, 30, 0))
+		if h, err := c.History(0); !errors.Is(err, ErrMissing) {
+			t.Errorf("a %s of a higher epoch: got %v, %v", kind, h, err)
+		}
+		if c.Leads(one) || c.Leads(two) {
+			t.Errorf("a %s of a higher epoch: a master may delete", kind)
+		}
+		if h, err := c.History(one.ID); err != nil || !slices.Equal(h, alone) {
+			t.Errorf("a choice of the earlier epoch: got %v, %v", h, err)
+		}
+	}
+	if !bucket(alone, Pin(two, 10, 0)).Leads(one) {
+		t.Error("the epoch of a restored group counts in its parent's archive")
+	}
+}
+
+func TestAnUnreadMarkMayNameAnything(t *testing.T) {
+	point, log := named(KindPoint, one, 0, 100, 0), Log{alone, 0, 250, 100}
+	c := bucket(alone, named(KindIndex, one, 0, 100, 0), named(KindTail, one, 0, 100, 0), point)
+	c.Names = append(c.Names, named(KindMark, one, 0, 0, 0))
+	if c.MayRemove(log, 100) || c.MayWrite(log, point) {
+		t.Error("a segment that may be marked counts as cover")
+	}
+	if mark, _ := c.Expire(alone, Policy{Window: day, Topics: map[string]int64{}}, hour); len(mark) > 0 {
+		t.Errorf("expiry marks %q", brief(mark))
+	}
+	if next := c.Uploads(Log{alone, 100, 250, 100}, 0); len(next) > 0 {
+		t.Errorf("the master writes %q", brief(next))
+	}
+}
+
+func TestMergedCoverHasTheSameBytes(t *testing.T) {
+	var c Cover
+	for _, r := range []Range{{1, 3}, {3, 6}, {4, 5}, {7, 8}, {10, 12}} {
+		c = append(c, Piece{Range: r})
+	}
+	for from := range int64(14) {
+		for to := range int64(14) {
+			if r := (Range{from, to}); c.merged().has(r) != c.has(r) {
+				t.Errorf("%v: got %t", r, !c.has(r))
+			}
+		}
+	}
+}

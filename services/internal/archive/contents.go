@@ -26,8 +26,14 @@ type Pack struct {
 
 // Lasting returns the names without the tails and segments that may vanish even if they are needed or pinned.
 // These are the marked ones, whose deletion may be on its way, and each index of which a pack is marked or missing.
+// A mark that is unread may name any of them.
 func (c Contents) Lasting() []Name {
-	marked := make(map[Name]bool, len(c.Names))
+	if c.hasUnreadMark() {
+		return slices.DeleteFunc(slices.Clone(c.Names), func(n Name) bool {
+			return n.Kind == KindTail || n.Kind == KindPack || n.Kind == KindIndex
+		})
+	}
+	marked := map[Name]bool{}
 	for _, names := range c.Marked {
 		for _, n := range names {
 			if n.Kind != KindPoint {
@@ -36,6 +42,10 @@ func (c Contents) Lasting() []Name {
 		}
 	}
 	return c.committed(slices.DeleteFunc(slices.Clone(c.Names), func(n Name) bool { return marked[n] }))
+}
+
+func (c Contents) hasUnreadMark() bool {
+	return slices.ContainsFunc(c.Names, func(n Name) bool { return n.Kind == KindMark && len(c.Marked[n]) == 0 })
 }
 
 // committed returns names without the indexes that are unread, or of which a pack is not among the names.
@@ -89,11 +99,13 @@ func pointAt(points []Name, time int64) (Name, bool) {
 	return points[i], true
 }
 
-// Newest returns the announced epochs that have the highest number. Several are the sign of a copied folder.
+// Newest returns the epochs that have the highest number. Several are the sign of a copied folder. Every name counts,
+// so that the loss of an epoch object does not make an earlier master the newest.
 func (c Contents) Newest() []Epoch {
 	var newest []Epoch
-	for _, n := range c.all(KindEpoch) {
+	for _, n := range c.Names {
 		switch {
+		case n.Kind == KindPin: // Its epoch belongs to another log.
 		case len(newest) == 0 || n.Epoch.Number > newest[0].Number:
 			newest = []Epoch{n.Epoch}
 		case n.Epoch.Number == newest[0].Number && !slices.Contains(newest, n.Epoch):
@@ -104,7 +116,7 @@ func (c Contents) Newest() []Epoch {
 }
 
 // Leads reports whether an epoch is announced, and no other has the same number or a higher one.
-func (c Contents) Leads(e Epoch) bool { return slices.Equal(c.Newest(), []Epoch{e}) }
+func (c Contents) Leads(e Epoch) bool { return c.announced(e) && slices.Equal(c.Newest(), []Epoch{e}) }
 
 func (c Contents) announced(e Epoch) bool {
 	return slices.ContainsFunc(c.Names, func(n Name) bool { return n.Kind == KindEpoch && n.Epoch == e })

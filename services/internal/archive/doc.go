@@ -1,9 +1,17 @@
 // Package archive decides what a broker group writes to its archive in object storage, what a restore reads, and what
-// may be deleted. No program calls it yet: it is the rules for the storage's upload and expiry, and for a restore.
+// may be deleted. No program calls it yet: it holds the rules for the storage's upload and expiry, and for a restore.
 //
 // It promises that a restored log is a stretch of a master's log, that no consumer skips a message in it, that the
 // archive has no hole except a recorded gap, and that nothing is deleted which a restore, a topic or a pin needs. The
 // conditions are under "Limits". Offsets are in bytes of the log; times and durations are in milliseconds.
+//
+// # Terms
+//
+// An [Epoch] is the period of one master, and a [History] lists the epochs of a log with their first offsets. After a
+// forced change of the master, two histories can have different bytes at the same offset. Readable is the offset up to
+// which consumers see messages. The tables are the topics, groups and accounts. New bytes are uploaded twice: within
+// seconds as tails, and later as a segment, which is an index with its packs. A range is covered if such objects have
+// all its bytes. The restore window is how far back a restore can go.
 //
 // # Objects
 //
@@ -27,20 +35,20 @@
 //     overwrites nothing, without a lease or a conditional put. A node that archives must begin a new epoch whenever it
 //     starts as master: a copy of its folder would otherwise write other bytes under the same id.
 //  2. Only bytes below Readable are uploaded, but a change of the master can still truncate them. So each reader clips
-//     objects to a history ([History.Clip]). A restore takes the history of the highest epoch, and asks if there are
-//     two ([Contents.History]).
+//     objects to a history ([History.Clip]). A restore takes the history of the highest epoch, and the operator must
+//     choose if two have that number ([Contents.History]).
 //  3. A master first writes its epoch. Then it uploads from the first byte that is not covered within its own history
 //     ([Contents.Uploads]). It leaves out what lies below the first offset of a point ([Contents.Floor]), as that has
 //     been archived, and may have expired.
 //  4. A point is taken in this order: the first offset, the consumer offsets, the end, the tables ([TakePoint]). So its
-//     range has each delayed message that retention moves forward, no offset passes its end, and it knows the topic of
-//     each record. It is written once its range is covered, and all before is in segments or gaps
-//     ([Contents.MayWrite]).
+//     range has each delayed message that retention copies to the log's end, no consumer offset passes its end, and it
+//     knows the topic of each record. It is written once its range is covered, and all earlier bytes are in segments or
+//     gaps ([Contents.MayWrite]).
 //  5. A master or slave removes a local file only if it has itself seen that segments cover it, or that it lies below
 //     the floor ([Contents.MayRemove]).
 //  6. No send waits for the bucket, so a nearly full disk overrides rule 5. The master records the gap before it
 //     uploads anything else. An archive that is turned on for an older log begins with a gap from offset 0.
-//  7. Only a master with a current table that finds no other epoch as high as its own deletes ([Contents.Expire]). It
+//  7. A master deletes only if its topics are current and no other epoch is as high as its own ([Contents.Expire]). It
 //     marks an object first, and deletes it between one and two days later if it is still unneeded. Rules 3 to 5 do not
 //     count a marked object as cover ([Contents.Lasting]). A mark goes after three days. The table below says what
 //     stays.
@@ -48,7 +56,7 @@
 //     the log from that point's first offset up to the first later record, but at least to the point's end
 //     ([Contents.Restore]). If it cannot, it fails with the cause and the last good time.
 //  9. A restored group has a new log id and an archive of its own. In its parent's archive it only writes a [Pin]. It
-//     lists that archive afterwards, and relies only on what is lasting then.
+//     lists that archive afterwards, and relies only on the packs that are lasting then. Their indexes stay with them.
 //
 // # What stays
 //
@@ -68,14 +76,16 @@
 //   - A master on a copied folder looks like a forced change of the master. If its epoch is the highest, restores
 //     follow it, and it expires objects by its own table. The group's master sees that it no longer [Contents.Leads],
 //     and deletes nothing until it has a higher epoch.
-//   - A pin keeps all objects in its range, whatever the retention of their topics.
+//   - A history must keep its old epochs after their local files are gone, or their objects no longer belong to it.
+//   - A pin keeps all segments in its range, whatever the retention of their topics. They still replace its tails.
+//   - Packs whose index the bucket has lost look like an unfinished upload, and do not get their topics' retention.
 //   - A longer retention saves a pack only if the master that the bucket knows as the newest has it before it deletes.
 //   - If a forced change goes back beyond all points, the new history cannot be restored until it has a point, and
 //     segments that have expired are recorded as a gap.
-//   - The loss of the very last tails cannot be noticed, as no later object shows that they existed.
+//   - The loss of a point, or of the very last tails, cannot be noticed, as no later object shows that they existed.
 //
 // The tests play nodes, forced changes, copied folders and an unreliable bucket against these rules (model_test.go),
-// and show what breaks without each of them (faults_test.go).
+// check the promises (checks_test.go), and show what breaks without each of them (faults_test.go).
 //
 // What this package does not do: it has no clock, reads and writes nothing, and does not know the bytes of any object.
 package archive

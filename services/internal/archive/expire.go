@@ -34,8 +34,8 @@ func (p Policy) expired(pack Pack, now int64) bool {
 	return true
 }
 
-// Expire returns what the master with a history lists in a new mark, and what it deletes, in any order. The contents
-// are just listed. Of the packs and indexes they may have only the ones that end within one stretch of the log.
+// Expire returns the names that a master writes into a new mark, and the names that it deletes, in any order. The
+// contents must come from a fresh listing. It may leave out the packs and indexes that end outside a chosen range.
 func (c Contents) Expire(h History, p Policy, now int64) (mark, remove []Name) {
 	if p.Topics == nil || !c.Leads(h.Last()) {
 		return nil, nil
@@ -114,14 +114,14 @@ func (c Contents) segmentsInUse(p Policy, now int64) (inUse, kept map[Name]bool,
 }
 
 // packedByEpoch returns the lasting segments of each epoch, unclipped. They replace a tail in every history.
-func (c Contents) packedByEpoch() map[Epoch]Cover {
+func (c Contents) packedByEpoch() map[Epoch]stretches {
 	indexes := map[Epoch][]Name{}
 	for _, n := range c.Lasting() {
 		if n.Kind == KindIndex {
 			indexes[n.Epoch] = append(indexes[n.Epoch], n)
 		}
 	}
-	packed := map[Epoch]Cover{}
+	packed := map[Epoch]stretches{}
 	for e, names := range indexes {
 		packed[e] = History{{Epoch: e}}.Cover(names, KindIndex).merged()
 	}

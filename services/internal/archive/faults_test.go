@@ -126,8 +126,8 @@ var faults = []struct {
 		r.uploads = func(c Contents, l Log, now int64) []Name { return silent(c, l).Uploads(l, now) }
 		r.mayWrite = func(c Contents, l Log, p Name) bool { return silent(c, l).MayWrite(l, p) }
 	}},
-	{"7 a deposed master deletes", "deleted", 10, expireWithout(func(n Name, h History) bool {
-		return n.Kind == KindEpoch && n.Epoch != h.Last()
+	{"7 a deposed master deletes", "deleted", 12, expireWithout(func(n Name, h History) bool {
+		return n.Kind != KindPin && n.Epoch != h.Last() && n.Epoch.Number >= h.Last().Number
 	})},
 	{"7 expiry ignores the window", "deleted", 0, func(r *rules) {
 		r.expire = func(c Contents, h History, p Policy, now int64) (mark, remove []Name) {
@@ -157,6 +157,13 @@ var faults = []struct {
 	}},
 	{"8 store times end the log before the point", "skip", 2, func(r *rules) {
 		r.endsBefore = func(p Plan, _, storeTime int64) bool { return storeTime > p.Time }
+	}},
+	{"8 a restore succeeds although the archive ends too early", "short", 0, func(r *rules) {
+		r.restore = func(c Contents, h History, time int64) (Plan, error) {
+			p, err := c.Restore(h, time)
+			p.Short = nil
+			return p, err
+		}
 	}},
 	{"9 expiry ignores pins", "deleted", 7, expireWithout(func(n Name, _ History) bool { return n.Kind == KindPin })},
 	{"9 a restored group relies on marked objects", "deleted", 4, func(r *rules) {

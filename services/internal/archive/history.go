@@ -119,14 +119,22 @@ func (c Cover) has(r Range) bool {
 	return !lacks
 }
 
-// merged joins the pieces that touch, which makes many calls of Lacks cheap. The result names no objects.
-func (c Cover) merged() Cover {
-	var out Cover
+// stretches are sorted ranges that do not touch each other. Expired segments can leave thousands of them.
+type stretches []Range
+
+func (s stretches) has(r Range) bool {
+	i, _ := slices.BinarySearchFunc(s, r.To, func(x Range, to int64) int { return cmp.Compare(x.To, to) })
+	return r.empty() || i < len(s) && s[i].From <= r.From
+}
+
+// merged joins the pieces that touch, for a caller that asks about many ranges.
+func (c Cover) merged() stretches {
+	var out stretches
 	for _, p := range c {
 		if last := len(out) - 1; last >= 0 && p.From <= out[last].To {
 			out[last].To = max(out[last].To, p.To)
 		} else {
-			out = append(out, Piece{Range: p.Range})
+			out = append(out, p.Range)
 		}
 	}
 	return out

@@ -2,7 +2,6 @@ package archive
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -36,6 +35,9 @@ type object struct {
 	tableEnd int64
 }
 
+// progress is how far a master's log was readable at a time.
+type progress struct{ time, readable int64 }
+
 type node struct {
 	history         History
 	log             []record // from offset 0; the node has only those from first on
@@ -47,6 +49,7 @@ type node struct {
 	listed          int64
 	uploaded        int64 // the end of what the bucket has confirmed to it in this epoch
 	cutOff, away    int64 // until when it cannot reach the bucket, and the master
+	progress        []progress
 	point           *Name
 	saved           object
 }
@@ -209,7 +212,7 @@ func (w *world) beginEpoch(n *node, number int64) {
 	}
 	e := Epoch{number, w.epochID(w, number)}
 	n.history = append(h, Entry{e, n.end()})
-	n.master, n.sync, n.point, n.uploaded = true, w.chance(2), nil, 0
+	n.master, n.sync, n.point, n.uploaded, n.progress = true, w.chance(2), nil, 0, nil
 	w.masters[e] = append(w.masters[e], n)
 }
 
@@ -274,6 +277,7 @@ func (w *world) work(n *node) {
 	if !n.sync {
 		n.readable = n.end()
 	}
+	n.progress = append(n.progress, progress{w.now, n.readable})
 	n.consumed += w.rnd.Int64N(n.readable - n.consumed + 1)
 	if w.chance(30) {
 		n.keep = maps.Clone(n.keep)
@@ -477,130 +481,5 @@ func (w *world) restoreChild() {
 			w.pinned[pin] = append(w.pinned[pin], name)
 			w.seen["pin"]++
 		}
-	}
-}
-
-// checkGap wants a full disk as the cause of a gap. A history that has lost all its points also takes expired
-// segments for a gap.
-func (w *world) checkGap(records []record) {
-	w.seen["gap"]++
-	for _, r := range records {
-		if !w.forced[r.id] && !w.indexed[r.id] {
-			w.fail("hole: record %d is lost although no disk was full", r.id)
-		}
-	}
-}
-
-// checkDeletion judges a pack by the tables of the newest masters that the bucket knows.
-func (w *world) checkDeletion(c Contents, name Name) {
-	w.seen["deleted "+string(name.Kind)]++
-	for _, packs := range c.Packs {
-		if !slices.ContainsFunc(packs, func(p Pack) bool { return p.Name == name }) {
-			continue
-		}
-		for _, e := range c.Newest() {
-			for _, r := range w.objects[name].records {
-				if w.now-r.time <= w.masters[e][0].keep[r.topic] {
-					w.fail("deleted: record %d has not expired", r.id)
-				}
-			}
-		}
-	}
-}
-
-func (w *world) check() {
-	for _, names := range w.pinned {
-		for _, name := range names {
-			if _, ok := w.objects[name]; !ok {
-				w.fail("deleted: %v is pinned", name)
-			}
-		}
-	}
-	c := w.list()
-	if _, err := c.History(0); errors.Is(err, ErrAmbiguous) {
-		w.seen["question"]++
-	}
-	for _, e := range c.Newest() {
-		h, err := c.History(e.ID)
-		if err != nil {
-			w.fail("history: %v", err)
-			return
-		}
-		w.checkRestore(c, h, End)
-		w.checkRestore(c, h, w.now-w.rnd.Int64N(window))
-		w.checkNoHole(c, h)
-	}
-}
-
-// checkNoHole wants each record before the newest point to have been in a segment, or to lie in a recorded gap.
-func (w *world) checkNoHole(c Contents, h History) {
-	point, _ := pointAt(c.Points(h), End)
-	log, gaps := w.masters[h.Last()][0].log, h.Cover(c.Names, KindGap)
-	for at := range min(point.From, int64(len(log))) {
-		if !w.indexed[log[at].id] && !gaps.has(Range{at, at + 1}) {
-			w.fail("hole: offset %d is neither archived nor in a gap", at)
-		}
-	}
-}
-
-// read carries a plan out.
-func (w *world) read(p Plan) ([]record, error) {
-	var log []record
-	for _, piece := range p.Pieces {
-		o := w.objects[piece.Object]
-		for _, pack := range o.packs {
-			if _, ok := w.objects[pack.Name]; !ok {
-				w.fail("missing: the plan needs %v", pack.Name)
-			}
-		}
-		for at := piece.From; at < piece.To; at++ {
-			r := o.records[at-piece.Object.From]
-			if w.endsBefore(p, at, r.time) {
-				return log, nil
-			}
-			log = append(log, r)
-		}
-	}
-	return log, p.Short
-}
-
-func (w *world) checkRestore(c Contents, h History, time int64) {
-	plan, err := w.restore(c, h, time)
-	var log []record
-	if err == nil {
-		log, err = w.read(plan)
-	}
-	switch {
-	case errors.Is(err, ErrNoPoint):
-		w.checkNoPoint(h, time)
-	case errors.Is(err, ErrMissing):
-		w.fail("missing: %v", err)
-	}
-	if err != nil {
-		return
-	}
-	w.seen["restore"]++
-	from, end, point := plan.Point.From, plan.Point.From+int64(len(log)), w.objects[plan.Point]
-	i := slices.IndexFunc(w.masters[h.Last()], func(m *node) bool {
-		return end <= m.end() && slices.Equal(log, m.log[from:end])
-	})
-	switch read := int64(len(point.consumed)); {
-	case i < 0:
-		w.fail("prefix: the restore of %d to %d is no master's log", from, end)
-	case read > end || !slices.Equal(point.consumed, w.masters[h.Last()][i].log[:read]):
-		w.fail("skip: the consumer is at %d in a log up to %d, or has read another log", read, end)
-	case time == End && end < w.masters[h.Last()][i].uploaded:
-		w.fail("short: the restore ends at %d, before what its master has uploaded", end)
-	case !hasWaiting(log):
-		w.fail("waiting: the delayed message is not within %d to %d", from, end)
-	case point.tableEnd < plan.Point.To:
-		w.fail("topics: the table is older than the point's log")
-	}
-}
-
-// checkNoPoint fails if a master has deleted the last of its own points that a time within the window needs.
-func (w *world) checkNoPoint(h History, time int64) {
-	if first, ok := w.firstPoint[h.Last()]; ok && first <= time {
-		w.fail("deleted: no point is left for a time within the window")
 	}
 }

@@ -49,7 +49,8 @@ func (p Plan) EndsBefore(offset, storeTime int64) bool {
 	return offset >= p.Point.To && storeTime > p.Time
 }
 
-// History returns the history of the epoch with an id. The id 0 stands for the newest epoch.
+// History returns the history of the epoch with an id. The id 0 stands for the newest epoch. It returns
+// [ErrMissing] if other objects show a newest epoch whose own object is lost or unread.
 func (c Contents) History(id uint64) (History, error) {
 	if newest := c.Newest(); id == 0 && len(newest) > 0 {
 		if len(newest) > 1 {
@@ -61,6 +62,9 @@ func (c Contents) History(id uint64) (History, error) {
 		if h := c.Histories[n]; n.Epoch.ID == id && h.Last() == n.Epoch {
 			return h, nil
 		}
+	}
+	if slices.ContainsFunc(c.Newest(), func(e Epoch) bool { return e.ID == id }) {
+		return nil, ErrMissing.With("epoch", id).WithRemedy("put the epoch's object back, or choose an earlier epoch")
 	}
 	return nil, ErrNoEpoch.With("id", id)
 }
@@ -107,15 +111,15 @@ func (c Contents) breakAt(h History, points []Name, offset int64) *errdefs.Error
 
 // withLastGood adds the time of the newest point that can be restored and is not later than a time.
 func withLastGood(err *errdefs.Error, points []Name, cover Cover, time int64) error {
-	cover = cover.merged()
+	covered := cover.merged()
 	for _, p := range points {
 		if p.Time > time {
 			continue
 		}
-		if cover.has(p.Range) {
+		if covered.has(p.Range) {
 			return err.With("last_good_time", p.Time)
 		}
-		time = p.Time - 1 // a restore to a later time would choose this point again
+		time = p.Time - 1 // A restore to a later time would choose this point again.
 	}
 	return err
 }

@@ -27,12 +27,16 @@ func (c Contents) Floor(l Log) int64 {
 // Uploads returns what a master writes next: its epoch, or a gap, or else at most one tail and one index, which may be
 // written at the same time. An index stands for its segment, whose packs go first. The caller fills in the sums, and
 // may end a tail at an earlier record. It asks once in each interval, and again at once while it has a backlog.
+// Only the epoch is written while a mark is unread, as everything would seem to be missing.
 func (c Contents) Uploads(l Log, now int64) []Name {
 	if len(l.History) == 0 {
 		return nil
 	}
 	if own := l.History.Last(); !c.announced(own) {
 		return []Name{{Kind: KindEpoch, Epoch: own, Time: now}}
+	}
+	if c.hasUnreadMark() {
+		return nil
 	}
 	lasting, floor := c.Lasting(), c.Floor(l)
 	if r, ok := l.History.Cover(lasting, KindIndex, KindGap).Lacks(Range{floor, l.First}); ok {
