@@ -35,8 +35,9 @@ type Disk struct {
 	dir  string
 	kind entry.Kind
 
-	copies  atomic.Bool // the table is also written for a broker with enableLmq
-	ofSlave bool        // a RocketMQ broker that had the folder was a slave
+	copies   atomic.Bool  // the table is also written for a broker with enableLmq
+	copySize atomic.Int64 // of the last such file
+	ofSlave  bool         // a RocketMQ broker that had the folder was a slave
 
 	journal *journal.Journal
 	saved   *table.Table // in the JSON file; nil: something else

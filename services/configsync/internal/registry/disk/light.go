@@ -144,7 +144,9 @@ func (d *Disk) WriteCopy(t *table.Table) error {
 	if !d.copies.Load() {
 		return nil
 	}
-	data := jsonfile.AppendLightFile(nil, t)
+	size := d.copySize.Load() // a buffer that grows from nothing would allocate five times the file's size
+	data := jsonfile.AppendLightFile(make([]byte, 0, size+size/8), t)
+	d.copySize.Store(int64(len(data)))
 	if err := durable.WriteFile(d.fsys, filepath.Join(d.dir, shape.LightOffsetsFile), data); err != nil {
 		return fmt.Errorf("write %s: %w", shape.LightOffsetsFile, err)
 	}
