@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"math"
 	"os"
 	"regexp"
 	"slices"
@@ -110,20 +111,30 @@ type memory struct {
 	resident float64
 }
 
+// collections is of how many garbage collections the least result counts. Pools lose their content only in the second
+// one, and a node that is just saving its tables holds their text for a moment.
+const collections = 8
+
 var liveMemory = regexp.MustCompile(`(?m)^# (?:HeapAlloc|Stack) = (\d+)`)
 
 func memoryOfAll(ctx context.Context, processes []*faults.Process) (sum memory) {
 	for _, p := range processes {
-		var profile string
-		for range 2 { // pools lose their content only in the second collection
-			profile = must.Get(harness.Fetch(ctx, "http://"+p.Debug+"/debug/pprof/heap?gc=1&debug=1"))
+		live := math.Inf(1)
+		for range collections {
+			live = min(live, liveMemoryOf(ctx, p))
 		}
-		figures := liveMemory.FindAllStringSubmatch(profile, -1)
-		must.Hold(len(figures) == 2, "the heap profile of %s lacks its statistics", p.Name)
-		for _, figure := range figures {
-			sum.live += must.Get(strconv.ParseFloat(figure[1], 64))
-		}
+		sum.live += live
 		sum.resident += must.Get(cluster.Memory(p.PID(), "RssAnon")) * (1 << 20)
+	}
+	return sum
+}
+
+func liveMemoryOf(ctx context.Context, p *faults.Process) (sum float64) {
+	profile := must.Get(harness.Fetch(ctx, "http://"+p.Debug+"/debug/pprof/heap?gc=1&debug=1"))
+	figures := liveMemory.FindAllStringSubmatch(profile, -1)
+	must.Hold(len(figures) == 2, "the heap profile of %s lacks its statistics", p.Name)
+	for _, figure := range figures {
+		sum += must.Get(strconv.ParseFloat(figure[1], 64))
 	}
 	return sum
 }
