@@ -29,7 +29,7 @@ type featureSizes struct {
 func (s *featureSizes) defineFlags() {
 	flag.IntVar(&s.liteTopics, "lite-topics", 100_000, "lite topics of the scene lite, and of each wave")
 	flag.IntVar(&s.members, "members", 100, "members of the lite group")
-	flag.IntVar(&s.rocketLiteTopics, "rocketmq-lite-topics", 20_000, "lite topics on RocketMQ, with -rocketmq")
+	flag.IntVar(&s.rocketLiteTopics, "rocketmq-lite-topics", 10_000, "lite topics on RocketMQ, with -rocketmq")
 	flag.IntVar(&s.waves, "waves", 10, "waves of lite topics")
 	flag.IntVar(&s.waveNodes, "wave-nodes", 1, "nodes of the scene waves")
 	flag.IntVar(&s.backlog, "backlog", 1_000_000, "messages that an urgent one has to pass")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/light"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -23,8 +24,9 @@ const (
 	shortExpiry = "configsync.liteExpiryMinute=100ms"
 	// mostGrowth is by how much a remainder may be larger after the last wave than after the first.
 	mostGrowth = 1.1
-	// waveSettleTime lets the nodes save their queues, which they do every 10 s, after the first and the last wave.
-	waveSettleTime = 13 * time.Second
+	// waveSettleTime follows the first and the last wave. In it the nodes save their queues, which they do every 10 s.
+	// A receive also ends in it, and with that answer the proxy drops the reports that it has kept for a failover.
+	waveSettleTime = light.ReceiveWait + 3*time.Second
 	// largeFile is the size from which a file that a wave has left is named.
 	largeFile = 64 << 10
 )
@@ -48,7 +50,7 @@ func (r *run) playWaves(ctx context.Context, l *cluster.Launcher) {
 		for wave := 1; wave <= r.waves; wave++ {
 			kept = r.playWave(ctx, c, g, wave)
 			if wave == 1 || wave == r.waves {
-				settle(ctx, c, fmt.Sprint("other-", wave))
+				settle(ctx, c, g, fmt.Sprint("other-", wave))
 				first, last = last, r.remainders(ctx, c)
 				r.saveHeaps(ctx, c, fmt.Sprint("wave-", wave))
 			}
@@ -112,9 +114,10 @@ func liteSubscriptions(ctx context.Context, c *cluster.Cluster, g *liteGroup) (c
 	return count
 }
 
-// settle waits while a new group commits offsets, as in a cluster that is in use. A node keeps the previous version
-// of its offsets as a backup, so without further changes that version would stay, with a part of the wave.
-func settle(ctx context.Context, c *cluster.Cluster, group string) {
+// settle waits while the members receive and a new group commits offsets, as in a cluster that is in use. A node keeps
+// the previous version of its offsets as a backup, so without further changes it would keep a part of the wave.
+func settle(ctx context.Context, c *cluster.Cluster, g *liteGroup, group string) {
+	defer g.consume(ctx)()
 	for offset := range int64(waveSettleTime / time.Second) {
 		commit := &config.Offset{Group: group, Topic: featureName, Offset: offset}
 		must.Get(c.Config.Offsets().Commit(ctx, commit, true))
