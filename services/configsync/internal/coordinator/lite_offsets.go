@@ -30,7 +30,7 @@ func (s *session) isBeyondWatch(topic, group string, offset int64) bool {
 		rocketmq.CheckLiteTopic(name) == nil
 }
 
-// rewindBeyondEnd resets those of the offsets to 0 that lie beyond the end of their lite topics.
+// rewindBeyondEnd resets an offset to 0 if it lies beyond the end of its lite topic.
 func (ld *leader) rewindBeyondEnd(ctx context.Context, all []table.Commit) error {
 	if len(all) == 0 {
 		return nil
