@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
@@ -23,7 +24,6 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/internal/ctxlock"
 )
 
 // Role says whether this node leads.
@@ -42,7 +42,7 @@ type Tables interface {
 	Offsets(topic, group string) []entry.QueueOffset
 	AllOffsets(from string) iter.Seq2[string, *entry.Offsets]
 	CommitOffsets(ctx context.Context, cs []table.Commit, wait bool) (registry.CommitResult, error)
-	CommitAhead(ctx context.Context, epoch int64, cs []table.Commit) error
+	CommitAhead(ctx context.Context, epoch, expiries int64, cs []table.Commit) error
 	ResetOffsets(ctx context.Context, rs []table.Reset) (uint32, error)
 	CheckComplete(k entry.Kind) error
 	PutTopic(ctx context.Context, t *entry.TopicConfig, c registry.Condition) (table.Entry, error)
@@ -114,8 +114,9 @@ type Coordinator struct {
 	// olderAskedAt is askedAt of the peers that know no marks.
 	olderAskedAt atomic.Int64
 
-	// obeying is held while expiries are obeyed. It is taken before the role is entered.
-	obeying ctxlock.Lock
+	// obeying is held entirely while expiries are obeyed, and in part by each caller of BetweenExpiries. It is taken
+	// before the role is entered, and before a group is locked.
+	obeying *semaphore.Weighted
 
 	slaveSince atomic.Pointer[time.Time] // nil while the node leads
 	called     chan struct{}             // capacity 1: a consumer wants the node to stand in
@@ -125,7 +126,7 @@ type Coordinator struct {
 func Open(fsys vfs.FS, dir string, o Options) (*Coordinator, error) {
 	c := &Coordinator{
 		o: o, file: openFile(fsys, dir, o.Log), copied: watermark.New(0), called: make(chan struct{}, 1),
-		obeying: ctxlock.New(),
+		obeying: semaphore.NewWeighted(entirely),
 	}
 	return c, c.measure()
 }

@@ -2,15 +2,14 @@ package coordinator
 
 import (
 	"context"
-	"iter"
 	"log/slog"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
-	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -26,6 +25,8 @@ const (
 	expiryPatience = 10 * time.Second
 	// removalTime bounds the removal of a deleted topic's lite topics. Later rounds do the rest.
 	removalTime = 2 * time.Minute
+	// entirely is the weight of Coordinator.obeying that excludes all other holders.
+	entirely = math.MaxInt64
 )
 
 // expireLite runs the rounds of the expiry while the node leads.
@@ -84,10 +85,19 @@ func (c *Coordinator) WithoutExpired(ctx context.Context, imported *table.Table)
 	return t, nil
 }
 
-// BetweenExpiries calls f while no expiry is obeyed, so that a later one removes the offsets that f has written. The
-// caller has not entered the role.
+// BetweenExpiries calls f while no expiry is obeyed, so that a later one removes the offsets that f has written. f
+// must both ask the storage about a lite topic and write its offset. Calls run concurrently, but must not be nested.
+// The caller has not entered the role.
 func (c *Coordinator) BetweenExpiries(ctx context.Context, f func() error) error {
-	return c.obeying.Do(ctx, f)
+	return c.holdObeying(ctx, 1, f)
+}
+
+func (c *Coordinator) holdObeying(ctx context.Context, weight int64, f func() error) error {
+	if err := c.obeying.Acquire(ctx, weight); err != nil {
+		return err
+	}
+	defer c.obeying.Release(weight)
+	return f()
 }
 
 // LiteParents implements expiry.Coordinator.
@@ -190,7 +200,7 @@ func (ld *leader) obeyExpiries(ctx context.Context, count int64) bool {
 		})
 	}
 	for pause, logged := retries(), false; ; logged = true {
-		err := ld.c.obeying.Do(ctx, func() error { return ld.o.Expiry.Follow(ctx, count, obey) })
+		err := ld.c.holdObeying(ctx, entirely, func() error { return ld.o.Expiry.Follow(ctx, count, obey) })
 		if err == nil || !pause.Wait(ctx) {
 			return err == nil
 		}
@@ -206,7 +216,7 @@ func isOfLiteTopic(x saved) bool {
 	return name != ""
 }
 
-// dropExpired takes out what a snapshot has of lite topics that have expired since it was taken, at a time in ms
+// dropExpired takes out what a snapshot has of lite topics that have expired since a leader took it, at a time in ms
 // since 1970. An expiry that the table has not obeyed yet is left to followExpiries.
 func (s *session) dropExpired(ctx context.Context, st *state, taken int64) error {
 	if s.o.Expiry == nil || !slices.ContainsFunc(st.subscriptions, isOfLiteTopic) {
@@ -230,28 +240,6 @@ func (s *session) dropExpired(ctx context.Context, st *state, taken int64) error
 
 func (s *session) obeyedExpiries() int64 {
 	return s.o.Tables.Snapshot(entry.ConsumerOffsets).LiteExpiries()
-}
-
-// undoExpiredMoves follows a move of a group in lite topics. If one has expired meanwhile, the move may have put an
-// offset of its earlier life back. obeyed is obeyedExpiries before the move.
-func (ld *leader) undoExpiredMoves(
-	ctx context.Context, group, parent string, names iter.Seq[string], obeyed int64,
-) error {
-	if ld.obeyedExpiries() == obeyed {
-		return nil
-	}
-	var resets []table.Reset
-	for name := range names {
-		topic := rocketmq.LiteQueue(parent, name)
-		ends, err := ld.o.Storage.List(ctx, topic, 0)
-		if err != nil {
-			return unreachable(err)
-		}
-		if ld.savedLiteOffset(group, topic) > ends.Max(topic, 0) {
-			resets = append(resets, table.Reset{Topic: topic, Group: group})
-		}
-	}
-	return ld.write(ctx, resets)
 }
 
 // withoutLite returns a copy of ends that keeps no memory for lite topics.

@@ -54,6 +54,12 @@ func (r *rig) leaderWithLives(queues map[string]*storagev1.Queue) *leader {
 
 func inT(name string) string { return rocketmq.LiteQueue("T", name) }
 
+// commitLite saves an offset of G past the coordinator, as an import does.
+func (r *rig) commitLite(name string, offset int64) {
+	_, err := r.tables.CommitOffsets(r.t.Context(), []table.Commit{{Topic: inT(name), Group: "G", Offset: offset}}, true)
+	r.must(err)
+}
+
 func TestASnapshotLosesTheEarlierLivesOfLiteTopics(t *testing.T) {
 	const taken = 100
 	all, kept := []string{"T", inT("same"), inT("gone"), inT("younger"), inT("shorter")}, []string{"T", inT("same")}
@@ -84,29 +90,6 @@ func TestASnapshotLosesTheEarlierLivesOfLiteTopics(t *testing.T) {
 			r.check(slices.Equal(got, c.want), "%s: %v are left", name, got)
 		})
 	}
-}
-
-func TestAMoveDuringAnExpiryLeavesNoOffsetOfTheEarlierLife(t *testing.T) {
-	simulate(t, func(r *rig) {
-		ld := r.leaderWithLives(nil)
-		r.putLite("kept", 3)
-		r.putLite("reused", 1)
-		r.must(r.tables.ExpireLite(r.ctx(), nil, 1))
-		names := []string{"kept", "reused", "gone"}
-		for _, name := range names {
-			r.must(ld.commit(r.ctx(), []table.Commit{{Topic: inT(name), Group: "G", Offset: 3}}, true))
-		}
-		for _, c := range []struct {
-			obeyed int64 // before the move
-			want   []int64
-		}{{1, []int64{3, 3, 3}}, {0, []int64{3, 0, 0}}} {
-			r.must(ld.undoExpiredMoves(r.ctx(), "G", "T", slices.Values(names), c.obeyed))
-			for i, name := range names {
-				got := ld.savedLiteOffset("G", inT(name))
-				r.check(got == c.want[i], "after %d expiries, %s has the offset %d", c.obeyed, name, got)
-			}
-		}
-	})
 }
 
 // Get has one expiry, of the lite topic a.

@@ -27,6 +27,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/configsync/internal/deletion"
+	"github.com/tandemlog/tandem/services/configsync/internal/expiry"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
@@ -70,6 +71,7 @@ type rig struct {
 	storage Storage  // nil: the rig
 	// These count from the next start on.
 	slave      bool
+	expiry     *expiry.Expirer
 	succession *storagev1.Succession
 	peer       *grpc.ClientConn // at which every peer answers; nil: none does
 	masterLost time.Time        // zero: the slave has followed no master since its start
@@ -126,7 +128,7 @@ func (r *rig) start() {
 		BrokerName: "b", Role: r, Tables: r.tables, Storage: cmp.Or[Storage](r.storage, r), Log: slog.New(slog.NewTextHandler(&r.logged, nil)),
 		Deletions:   &deletion.Marks{Tables: r.tables, Role: r},
 		StorageRole: r.role, Master: func() string { return "" }, MasterLost: func() time.Time { return r.masterLost },
-		Peers: r.silent, Unpolled: func() []string { return r.silent },
+		Expiry: r.expiry, Peers: r.silent, Unpolled: func() []string { return r.silent },
 		Dial: func(string) (*grpc.ClientConn, error) {
 			if r.peer == nil {
 				return nil, errChanging
@@ -270,11 +272,21 @@ func (r *rig) Get(_ context.Context, req *storagev1.GetRequest) (*storagev1.GetR
 	}
 	resp.NextQueueOffset = min(b.Max, req.GetQueueOffset()+int64(req.GetMaxMessages()))
 	for offset := req.GetQueueOffset(); offset < resp.GetNextQueueOffset(); offset++ {
-		resp.Messages = append(resp.Messages, &storagev1.StoredMessage{QueueOffset: offset, Message: &storagev1.Message{
-			Body: []byte{byte(offset)}, Properties: map[string]string{rocketmq.PropertyRetryTopic: "T"},
-		}})
+		resp.Messages = append(resp.Messages, &storagev1.StoredMessage{
+			QueueOffset: offset, Offset: r.positionOf(place{req.GetTopic(), req.GetQueueId()}, offset),
+			Message: &storagev1.Message{
+				Body: []byte{byte(offset)}, Properties: map[string]string{rocketmq.PropertyRetryTopic: "T"},
+			},
+		})
 	}
 	return resp, nil
+}
+
+// positionOf returns where a message is in the log.
+func (r *rig) positionOf(at place, offset int64) int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.positions[at][offset]
 }
 
 func (r *rig) Put(_ context.Context, m *storagev1.Message, _ int32) error {

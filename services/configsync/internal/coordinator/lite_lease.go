@@ -238,13 +238,6 @@ func (sub *subscription) startLite(callers []uint64) {
 	sub.setLiteBounds(g.s.liteBounds(sub.parent, sub.liteTopic))
 }
 
-// acknowledgesLite reports whether a report finishes a message of a lite topic. After a crash the snapshot often lacks
-// the whole subscription of such a message.
-func acknowledgesLite(x *configsyncv1.Settlement) bool {
-	r, _ := receipt.Parse(x.GetHandle()) // a malformed handle has no topic
-	return x.GetOutcome() == configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED && rocketmq.ParentOrSelf(r.Topic) != r.Topic
-}
-
 // endLite completes the end of the subscription of an anchor or a lite topic.
 func (sub *subscription) endLite() {
 	switch lg := sub.g.liteOf(sub.parent); {

@@ -3,7 +3,6 @@ package coordinator
 import (
 	"cmp"
 	"context"
-	"maps"
 	"math"
 	"slices"
 
@@ -219,26 +218,37 @@ func (m *liteMember) forgetLoss(name string) {
 	}
 }
 
-// moveLite saves where a group goes on in lite topics, and waits a moment for the peers. A move forward is a commit.
-// Any other move is a reset, which also ends the deliveries that are under way.
+// moveLite saves where a group goes on in lite topics, and waits a moment for the peers.
 func (c *Coordinator) moveLite(
 	ctx context.Context, group, parent string, moves map[string]*configsyncv1.LiteStart,
-) (err error) {
+) error {
 	ld, err := c.leading()
 	if err != nil {
 		return err
 	}
-	obeyed := ld.obeyedExpiries()
-	defer func() {
-		err = cmp.Or(err, ld.undoExpiredMoves(context.WithoutCancel(ctx), group, parent, maps.Keys(moves), obeyed))
-	}()
+	var last table.Commit
+	err = c.BetweenExpiries(ctx, func() (err error) {
+		last, err = ld.saveMoves(ctx, group, parent, moves)
+		return err
+	})
+	if err == nil && last.Topic != "" {
+		c.awaitPeers(ctx, startWait, last)
+	}
+	return err
+}
+
+// saveMoves returns an offset of the last change that it has saved, if any. A move forward is a commit. Any other move
+// is a reset, which also ends the deliveries that are under way.
+func (ld *leader) saveMoves(
+	ctx context.Context, group, parent string, moves map[string]*configsyncv1.LiteStart,
+) (last table.Commit, err error) {
 	var commits []table.Commit
 	var resets []table.Reset
 	for name, start := range moves {
 		topic := rocketmq.LiteQueue(parent, name)
 		offset, err := ld.liteOffset(ctx, topic, start)
 		if err != nil {
-			return unreachable(err)
+			return last, unreachable(err)
 		}
 		switch reached := ld.liteReached(group, topic); {
 		case offset < reached:
@@ -248,17 +258,14 @@ func (c *Coordinator) moveLite(
 		}
 	}
 	if len(commits) > 0 {
-		err = ld.saveStart(ctx, commits)
+		last, err = commits[0], ld.commit(ctx, commits, true)
 	}
 	if err != nil || len(resets) == 0 {
-		return err
+		return last, err
 	}
-	if err := ld.write(ctx, resets); err != nil {
-		return err
-	}
+	err = ld.write(ctx, resets)
 	at, _ := ld.o.Tables.Snapshot(entry.ConsumerOffsets).Offset(resets[0].Topic, group, 0)
-	c.awaitPeers(ctx, startWait, table.Commit{Topic: resets[0].Topic, Group: group, Resets: at.Resets})
-	return nil
+	return table.Commit{Topic: resets[0].Topic, Group: group, Resets: at.Resets}, err
 }
 
 // liteOffset returns the offset of a place in a lite topic. It asks the storage, as the watch may not show the message

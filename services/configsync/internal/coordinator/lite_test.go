@@ -74,6 +74,7 @@ func (r *rig) tryLite(member string, req *request) (got liteAnswer, _ error) {
 				QueueOffset: run.GetQueueOffset() + i, ResetEpoch: run.GetResetEpoch(), Attempt: run.GetAttempts() + 1,
 				Delivery: run.GetDelivery(),
 			}
+			x.Position = r.positionOf(place{x.Topic, 0}, x.QueueOffset)
 			got.messages = append(got.messages, message{x, x.Handle(a.resp.GetKey()), run.GetAction()})
 			words = append(words, fmt.Sprint(run.GetLiteTopic(), x.QueueOffset))
 		}

@@ -82,12 +82,9 @@ func (ld *leader) markResets(ctx context.Context, group, topic string) {
 func (ld *leader) tend(ctx context.Context) {
 	var sc scanner
 	for backoff.Sleep(ctx, saveInterval) {
-		held, beyond := ld.scan(sc.next(ld.o.Tables.Snapshot(entry.ConsumerOffsets), time.Now()))
+		held := ld.scan(sc.next(ld.o.Tables.Snapshot(entry.ConsumerOffsets), time.Now()))
 		if err := ld.releaseHolds(ctx, held); err != nil {
 			ld.o.Log.Debug("held offsets are not released", slog.Any("error", err))
-		}
-		if err := ld.rewindBeyondEnd(ctx, beyond); err != nil { // the next search of the complete table finds them again
-			ld.o.Log.Debug("offsets in lite topics are not checked", slog.Any("error", err))
 		}
 		if err := ld.endBroadcastResets(ctx); err != nil {
 			ld.o.Log.Debug("the offsets of a broadcasting group are not removed", slog.Any("error", err))
@@ -116,8 +113,8 @@ func (sc *scanner) next(offsets *table.Table, now time.Time) (_ iter.Seq[table.E
 }
 
 // scan tells pullers of the resets that came by an import or from a peer, and offers the lite topics that were reset
-// after the reset epoch seen. It reports whether an offset is held, and which ones may lie beyond a lite topic's end.
-func (ld *leader) scan(entries iter.Seq[table.Entry], seen uint32) (held bool, beyond []table.Commit) {
+// after the reset epoch seen. It reports whether an offset is held.
+func (ld *leader) scan(entries iter.Seq[table.Entry], seen uint32) (held bool) {
 	for e := range entries {
 		queues, _ := e.Value.(*entry.Offsets)
 		topic, group, _ := entry.SplitOffsetKey(e.Key)
@@ -129,11 +126,8 @@ func (ld *leader) scan(entries iter.Seq[table.Entry], seen uint32) (held bool, b
 				ld.liteMoved(group, topic)
 			}
 		}
-		if at, _ := queues.Get(0); ld.isBeyondWatch(topic, group, at.Offset) {
-			beyond = append(beyond, table.Commit{Topic: topic, Group: group, Offset: at.Offset, Resets: at.Resets})
-		}
 	}
-	return held, beyond
+	return held
 }
 
 // endBroadcastResets removes the offsets that were only there to tell broadcasting pullers of a reset.

@@ -66,7 +66,8 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 	if err := s.truncate(ctx, state.subscriptions, shared); err != nil {
 		return err
 	}
-	if err := s.dropExpired(ctx, state, from.taken); err != nil {
+	// A stand-in obeys no expiry, so its snapshot knows only as much of them as the version that it began with.
+	if err := s.dropExpired(ctx, state, min(from.taken, from.version)); err != nil {
 		return err
 	}
 	s.began = time.Now() // the grace of restored leases counts from when acknowledgements are taken

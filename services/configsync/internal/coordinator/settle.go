@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -140,14 +141,34 @@ func (c *Coordinator) Settle(ctx context.Context, req *configsyncv1.SettleReques
 	if err != nil {
 		return nil, err
 	}
+	if s.recovering() && slices.ContainsFunc(req.GetSettlements(), isAboutLiteTopic) {
+		err = c.BetweenExpiries(ctx, func() error {
+			s.settleAll(req, resp, s.outlivedReports(ctx, req.GetSettlements()))
+			return nil
+		})
+	} else {
+		s.settleAll(req, resp, nil)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if req.GetReplay() > configsyncv1.Replay_REPLAY_MORE {
+		s.endReplay(req.GetCaller(), req.GetReplay() == configsyncv1.Replay_REPLAY_COMPLETE)
+	}
+	resp.Version = s.version.Load()
+	return resp, s.kept()
+}
+
+// settleAll applies the reports that resp does not refuse yet. The outlived ones restore no lost delivery.
+func (s *session) settleAll(req *configsyncv1.SettleRequest, resp *configsyncv1.SettleResponse, outlived map[int]bool) {
 	at := cursor{s: s}
 	for i, x := range req.GetSettlements() {
 		if _, denied := resp.GetRefused()[int32(i)]; denied {
 			continue
 		}
-		switch ordered, err := at.settle(x, req.GetReplay() != 0); {
+		switch ordered, err := at.settle(x, req.GetReplay() != 0, s.recovering() && !outlived[i]); {
 		case err != nil:
-			c.events[eventRefused].Add(1)
+			s.events[eventRefused].Add(1)
 			resp.Refused[int32(i)] = errdefs.As(err).Msg
 			if cancelled(err) {
 				resp.Cancelled = append(resp.Cancelled, int32(i))
@@ -158,16 +179,10 @@ func (c *Coordinator) Settle(ctx context.Context, req *configsyncv1.SettleReques
 		}
 	}
 	at.close()
-	if req.GetReplay() > configsyncv1.Replay_REPLAY_MORE {
-		s.endReplay(req.GetCaller(), req.GetReplay() == configsyncv1.Replay_REPLAY_COMPLETE)
-	}
-	resp.Version = s.version.Load()
-	return resp, s.kept()
 }
 
-// settle applies a report, and says whether its queue is ordered.
-func (c *cursor) settle(x *configsyncv1.Settlement, replay bool) (ordered bool, err error) {
-	recovering := c.s.recovering()
+// settle applies a report, and says whether its queue is ordered. With recovering, it may be about a lost delivery.
+func (c *cursor) settle(x *configsyncv1.Settlement, replay, recovering bool) (ordered bool, err error) {
 	r, q, err := c.seek(x.GetHandle(), recovering && (x.GetTerms() != nil || acknowledgesLite(x)))
 	if errors.Is(err, errReset) && q != nil && x.GetOutcome() >= configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED {
 		q.Voided(c.s.now(), r.Delivery)

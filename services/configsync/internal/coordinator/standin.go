@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/liteexpiry"
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
@@ -37,6 +38,9 @@ var errUnknownGroup = errdefs.New(errdefs.Unavailable, "GROUP_WAITS_FOR_MASTER",
 type standIn struct {
 	*session
 	dismiss func() // ends the session
+	// expiries is how many expiries both the table and the log had at the start. An offset in a lite topic may be of an
+	// earlier life once the table has more.
+	expiries int64
 }
 
 // StandIn describes this node if it stands in, or would at the call of a consumer. Otherwise it returns nil.
@@ -110,6 +114,13 @@ func (st *standIn) takeOver(ctx context.Context) error {
 	if st.lineage.Last().Epoch != st.epoch {
 		return errChanging
 	}
+	if obeyed := st.obeyedExpiries(); obeyed > 0 {
+		records, err := st.o.Storage.List(ctx, liteexpiry.Topic, 0)
+		if err != nil {
+			return err
+		}
+		st.expiries = min(obeyed, records.Max(liteexpiry.Topic, 0))
+	}
 	return st.restore(ctx, role, inheritance{newest: st.file.latest()})
 }
 
@@ -131,7 +142,7 @@ func (st *standIn) lacksLog(end int64) bool { return end > st.o.StorageRole().Re
 
 // commit always saves the offsets, and leaves the version of their table as it is.
 func (st *standIn) commit(ctx context.Context, cs []table.Commit, _ bool) error {
-	return st.o.Tables.CommitAhead(ctx, st.epoch, cs)
+	return st.o.Tables.CommitAhead(ctx, st.epoch, st.expiries, cs)
 }
 
 // beginSnapshot keeps the version, so that a later snapshot of the master counts for more than any of this slave.

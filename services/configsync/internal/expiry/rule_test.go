@@ -1,6 +1,7 @@
 package expiry
 
 import (
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -158,5 +159,28 @@ func TestASlaveDropsTheOffsetsOfAnExpiredLiteTopic(t *testing.T) {
 		if err != nil || got.Sum() != w.offsets.Sum() || got.Len() != 3 {
 			t.Errorf("full: %v: the slave has %d entries, %v", d.Full, got.Len(), err)
 		}
+	}
+}
+
+func TestASlaveKeepsNoOffsetThatItHadAheadOverAnExpiry(t *testing.T) {
+	w := &walk{T: t, epoch: 1, offsets: table.New(entry.ConsumerOffsets), expiries: 1}
+	w.edit(func(e *table.Edit) { e.Commit(table.Commit{Topic: "orders", Group: "g", Offset: 5}) })
+	e := w.offsets.Edit(w.epoch, 0)
+	e.Commit(table.Commit{Topic: walkQueue, Group: "g", Offset: 5})
+	ahead, _ := e.Done()
+	full := ahead.Full()
+	full.To = w.offsets.Version() // as a stand-in saves it
+	slave, _, err := table.Follow(w.offsets, full, table.FollowOptions{})
+	if err != nil || slave.Len() != 2 {
+		t.Fatalf("the slave has %d entries, %v", slave.Len(), err)
+	}
+	w.follow()
+	change, _ := w.offsets.Since(slave.Version())
+	got, _, err := table.Follow(slave, change, table.FollowOptions{})
+	if errors.Is(err, table.ErrOtherContent) {
+		got, _, err = table.Follow(got, w.offsets.Full(), table.FollowOptions{})
+	}
+	if _, kept := got.Offset(walkQueue, "g", 0); err != nil || kept || got.LiteExpiries() != 1 {
+		t.Errorf("after %d expiries, the offset of the earlier life is kept: %v (%v)", got.LiteExpiries(), kept, err)
 	}
 }

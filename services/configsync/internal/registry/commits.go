@@ -214,14 +214,17 @@ func withGathered(own *table.Table, byGroup map[queueKey][]entry.QueueOffset) (*
 
 // CommitAhead saves commits that a slave has taken in place of a master, and which count in the log of an epoch. The
 // table keeps its version, so the next master finds them ahead of its own offsets. Commits from before a reset are left
-// out.
-func (r *Registry) CommitAhead(ctx context.Context, epoch int64, batch []table.Commit) error {
+// out. So are commits in lite topics, unless the table has obeyed exactly as many expiries as the caller knows.
+func (r *Registry) CommitAhead(ctx context.Context, epoch, expiries int64, batch []table.Commit) error {
 	return r.stores[entry.ConsumerOffsets].do(ctx, change{apply: func(own *table.Table) (*table.Table, error) {
 		if own.Version().State != epoch {
 			return nil, ErrPrecondition.WithField("version").With("have", own.Version()).With("epoch", epoch)
 		}
 		byGroup := map[queueKey][]entry.QueueOffset{}
 		for _, c := range batch {
+			if table.IsLiteTopic(c.Topic) && own.LiteExpiries() != expiries {
+				continue
+			}
 			have, exists := own.Offset(c.Topic, c.Group, c.Queue)
 			if q, outcome := c.Judge(have, exists); outcome == table.Taken && (!exists || q != have) {
 				group := queueKey{topic: c.Topic, group: c.Group}

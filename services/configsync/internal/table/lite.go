@@ -17,7 +17,12 @@ func isLiteKey(key string) bool { return strings.HasPrefix(key, rocketmq.LiteQue
 // isLiteTopicKey is isLiteKey without the other light queues, which never expire.
 func isLiteTopicKey(key string) bool {
 	queue, _, _ := entry.SplitOffsetKey(key)
-	_, _, isLite := rocketmq.SplitLiteQueue(queue)
+	return IsLiteTopic(queue)
+}
+
+// IsLiteTopic reports whether the topic of an offset is the queue of a lite topic.
+func IsLiteTopic(topic string) bool {
+	_, _, isLite := rocketmq.SplitLiteQueue(topic)
 	return isLite
 }
 

@@ -122,7 +122,8 @@ func followDelta(own *Table, d *Delta) (*Table, Report, error) {
 	next := e.table()
 	r.Changed = true
 	r.OtherContent = next.Sum() != d.Sum
-	if r.OtherContent && !own.kind.Offsets() {
+	// A delta of an expiry cannot name the offsets that only this node has. A join with the full table drops them.
+	if r.OtherContent && (!own.kind.Offsets() || next.LiteExpiries() > own.LiteExpiries()) {
 		return own, Report{}, ErrOtherContent.With("kind", own.kind).With("version", d.To)
 	}
 	return next, r, nil

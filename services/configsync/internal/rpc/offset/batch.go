@@ -15,10 +15,14 @@ func (s *Service) session(id uint64) (standsIn bool, _ error) {
 	return s.Coordinator.Session(id)
 }
 
-// commitBatch takes the checked commits of a request, and lowers offsets where it says so.
+// commitBatch takes the commits of a request, and lowers offsets where it says so.
 func (s *Service) commitBatch(
-	ctx context.Context, req *configsyncv1.CommitBatchRequest, cs []table.Commit,
+	ctx context.Context, req *configsyncv1.CommitBatchRequest,
 ) (*configsyncv1.CommitBatchResponse, error) {
+	cs, err := s.commits(ctx, req.GetOffsets(), "offsets")
+	if err != nil {
+		return nil, err
+	}
 	if err := s.role.Enter(); err != nil {
 		return nil, err
 	}

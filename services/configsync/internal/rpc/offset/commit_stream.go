@@ -70,7 +70,8 @@ func (s *Service) readCommits(ctx context.Context, stream grpc.BidiStreamingServ
 			return errdefs.Invalid("offsets", "%d offsets, not up to %d", n, maxBatch).With("sequence", next)
 		}
 		d := done{sequence: next}
-		if d.failures, err = s.commitSome(ctx, req); err != nil {
+		isLite := slices.ContainsFunc(req.GetOffsets(), inLiteTopic)
+		if d.failures, err = inOneLife(ctx, s, isLite, (*Service).commitSome, req); err != nil {
 			return err
 		}
 		select {

@@ -31,7 +31,6 @@ type liteWorld struct {
 	offsets    map[string]int64 // by key
 	topics     map[string]storage.LiteTopic
 	subscribed []string
-	onList     func()
 	failure    error
 
 	lists, heads, visits int
@@ -92,9 +91,6 @@ func (w *liteWorld) ResetOffsets(_ context.Context, rs []table.Reset) (uint32, e
 
 func (w *liteWorld) LiteTopics(context.Context, string, string) (map[string]storage.LiteTopic, error) {
 	w.lists++
-	if w.onList != nil {
-		defer w.onList()
-	}
 	return maps.Clone(w.topics), w.failure
 }
 
@@ -113,6 +109,8 @@ func (*liteWorld) Account(_, _ string, at entry.QueueOffset, b storage.Bounds) (
 func (w *liteWorld) LiteSubscriptions(_, _ string) []string                 { return w.subscribed }
 func (*liteWorld) DescribeLite(_, _ string, _ []*configsyncv1.LiteTopicLag) {}
 func (*liteWorld) WasReset(context.Context, table.Reset, uint32) []string   { return nil }
+
+func (*liteWorld) BetweenExpiries(_ context.Context, f func() error) error { return f() }
 
 func listLag(t *testing.T, s *Service, req *configsyncv1.ListLagRequest) (all []*configsyncv1.Lag) {
 	t.Helper()
@@ -174,23 +172,6 @@ func TestManyLiteTopicsHaveABoundedCost(t *testing.T) {
 			t.Errorf("a fresh call and a late one have led to %d lists in all, want 3", w.lists)
 		}
 	})
-}
-
-func TestAResetLeavesNoOffsetInALiteTopicThatExpiresMeanwhile(t *testing.T) {
-	w, s := newLiteWorld(t, false)
-	for _, name := range []string{"stays", "expires", "reused"} {
-		w.topics[name] = storage.LiteTopic{Bounds: storage.Bounds{Max: 2}, Created: 1, Last: 2}
-	}
-	w.onList = func() {
-		delete(w.topics, "expires")
-		w.topics["reused"] = storage.LiteTopic{Bounds: storage.Bounds{Max: 5}, Created: 7, Last: 8}
-	}
-	_, err := s.Reset(t.Context(),
-		&configsyncv1.ResetRequest{Group: "g", Topic: "chat", To: &configsyncv1.ResetRequest_Latest{Latest: true}})
-	want := map[string]int64{liteKey("stays"): 2, liteKey("expires"): entry.NoOffset, liteKey("reused"): entry.NoOffset}
-	if err != nil || !maps.Equal(w.offsets, want) {
-		t.Errorf("the offsets are %v (%v), want %v", w.offsets, err, want)
-	}
 }
 
 func TestAResetToATimeLeavesAbandonedLiteTopicsAlone(t *testing.T) {

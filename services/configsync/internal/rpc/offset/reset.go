@@ -33,9 +33,31 @@ func (s *Service) Reset(ctx context.Context, req *configsyncv1.ResetRequest) (*c
 	if parent != "" && !req.GetDryRun() {
 		defer s.lite.resets.Add(1)
 	}
+	write := (*Service).resetTopic
 	if parent == req.GetTopic() {
-		return s.resetLite(ctx, req)
+		write = (*Service).resetLite
 	}
+	isLite := parent == req.GetTopic() || table.IsLiteTopic(req.GetTopic())
+	saved, err := inOneLife(ctx, s, isLite && !req.GetDryRun(), write, req)
+	if err != nil {
+		return nil, err
+	}
+	resp := &configsyncv1.ResetResponse{Offsets: saved.offsets}
+	if len(saved.resets) > 0 && s.queues != nil { // all were saved in one change
+		resp.UnconfirmedPeers = s.Coordinator.WasReset(ctx, saved.resets[0], saved.epoch)
+	}
+	return resp, nil
+}
+
+// savedReset is what a reset has done.
+type savedReset struct {
+	offsets []*configsyncv1.ResetOffset
+	resets  []table.Reset // none after a dry run
+	epoch   uint32
+}
+
+// resetTopic resets a group in the queues of a topic, or in one lite topic.
+func (s *Service) resetTopic(ctx context.Context, req *configsyncv1.ResetRequest) (*savedReset, error) {
 	if err := s.checkLiteReset(req); err != nil {
 		return nil, err
 	}
@@ -44,7 +66,7 @@ func (s *Service) Reset(ctx context.Context, req *configsyncv1.ResetRequest) (*c
 	if err != nil {
 		return nil, err
 	}
-	resp := &configsyncv1.ResetResponse{}
+	out := &savedReset{}
 	var rs []table.Reset
 	for _, q := range s.resetQueues(req, bounds) {
 		to, err := s.target(ctx, req, q, bounds)
@@ -55,23 +77,21 @@ func (s *Service) Reset(ctx context.Context, req *configsyncv1.ResetRequest) (*c
 		if have, ok := s.tables.Offset(req.GetTopic(), req.GetGroup(), q); ok {
 			old = have.Offset
 		}
-		resp.Offsets = append(resp.Offsets, &configsyncv1.ResetOffset{QueueId: q, OldOffset: old, NewOffset: to})
+		out.offsets = append(out.offsets, &configsyncv1.ResetOffset{QueueId: q, OldOffset: old, NewOffset: to})
 		rs = append(rs, table.Reset{Topic: req.GetTopic(), Group: req.GetGroup(), Queue: q, Offset: to})
 	}
 	switch {
 	case len(rs) == 0:
 		return nil, nothingToReset(req)
 	case req.GetDryRun():
-		return resp, nil
+		return out, nil
 	}
 	if err := s.deletions.Use(ctx, req.GetGroup()); err != nil {
 		return nil, err
 	}
-	epoch, err := s.reset(ctx, rs)
-	if err == nil && s.queues != nil {
-		resp.UnconfirmedPeers = s.Coordinator.WasReset(ctx, rs[0], epoch) // all were saved in one change
-	}
-	return resp, err
+	out.resets = rs
+	out.epoch, err = s.reset(ctx, rs)
+	return out, err
 }
 
 func (s *Service) reset(ctx context.Context, rs []table.Reset) (uint32, error) {

@@ -45,7 +45,7 @@ func nothingToReset(req *configsyncv1.ResetRequest) error {
 
 // resetLite resets a lite group in all lite topics of its parent. Only a reset to the end includes the lite topics
 // in which the group has neither an offset nor a subscriber: unread messages after an offset keep them from expiring.
-func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest) (*configsyncv1.ResetResponse, error) {
+func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest) (*savedReset, error) {
 	if _, byNumber := req.GetTo().(*configsyncv1.ResetRequest_Offset); byNumber || req.QueueId != nil {
 		return nil, errLiteQueue.With("group", req.GetGroup())
 	}
@@ -69,7 +69,7 @@ func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest)
 		return nil, err
 	}
 	sum := &configsyncv1.ResetOffset{QueueId: allLiteTopics}
-	resp := &configsyncv1.ResetResponse{Offsets: []*configsyncv1.ResetOffset{sum}}
+	out := &savedReset{offsets: []*configsyncv1.ResetOffset{sum}}
 	var rs []table.Reset
 	for _, name := range slices.Sorted(maps.Keys(topics)) {
 		at, known := offsets[name]
@@ -80,15 +80,11 @@ func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest)
 		}
 	}
 	if req.GetDryRun() || len(rs) == 0 {
-		return resp, nil
+		return out, nil
 	}
-	epoch, err := s.reset(ctx, rs)
-	if err != nil {
-		return nil, err
-	}
-	err = s.undoExpired(context.WithoutCancel(ctx), parent, rs, topics)
-	resp.UnconfirmedPeers = s.Coordinator.WasReset(ctx, rs[0], epoch) // all were saved in one change
-	return resp, err
+	out.resets = rs
+	out.epoch, err = s.reset(ctx, rs)
+	return out, err
 }
 
 // onlyRead returns the lite topics in which a group has an offset or a subscriber.
@@ -133,28 +129,4 @@ func (s *Service) liteTargets(
 		targets[name] = to
 	}
 	return targets, nil
-}
-
-// undoExpired removes the offsets that a reset has written for lite topics which have expired since they were listed.
-// A later lite topic of such a name begins at 0, and the group would skip its first messages.
-func (s *Service) undoExpired(
-	ctx context.Context, parent string, rs []table.Reset, listed map[string]storage.LiteTopic,
-) error {
-	ctx, cancel := context.WithTimeout(ctx, liteTimeout)
-	defer cancel()
-	now, err := s.queues.LiteTopics(ctx, parent, "")
-	if err != nil {
-		return err
-	}
-	var removals []table.Reset
-	for _, r := range rs {
-		_, name, _ := rocketmq.SplitLiteQueue(r.Topic)
-		if t, exists := now[name]; !exists || t.Created != listed[name].Created {
-			removals = append(removals, table.Reset{Topic: r.Topic, Group: r.Group, Offset: entry.NoOffset})
-		}
-	}
-	if len(removals) > 0 {
-		_, err = s.reset(ctx, removals)
-	}
-	return err
 }

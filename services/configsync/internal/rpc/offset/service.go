@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"slices"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -73,6 +74,8 @@ type Coordinator interface {
 	// in.
 	Session(id uint64) (standsIn bool, _ error)
 	CommitAhead(ctx context.Context, id uint64, cs []table.Commit) error
+	// BetweenExpiries calls f while the offsets of no lite topic expire. The caller has not entered the role.
+	BetweenExpiries(ctx context.Context, f func() error) error
 	// Account returns the messages that a group has left in a queue, and those that retention has taken from it.
 	Account(group, topic string, at entry.QueueOffset, b storage.Bounds) (lag, removed int64)
 	// LiteSubscriptions returns the lite topics of a parent that the members of a group have subscribed to.
@@ -130,6 +133,12 @@ var errWasReset = errdefs.New(errdefs.FailedPrecondition, "OFFSET_WAS_RESET", "t
 
 // Commit implements OffsetService.
 func (s *Service) Commit(ctx context.Context, req *configsyncv1.CommitRequest) (*configsyncv1.CommitResponse, error) {
+	return inOneLife(ctx, s, inLiteTopic(req.GetOffset()), (*Service).commitOne, req)
+}
+
+func (s *Service) commitOne(
+	ctx context.Context, req *configsyncv1.CommitRequest,
+) (*configsyncv1.CommitResponse, error) {
 	offsets := [...]*configsyncv1.ConsumerOffset{req.GetOffset()}
 	cs, err := s.commits(ctx, offsets[:], "offset")
 	if err != nil {
@@ -157,11 +166,7 @@ func (s *Service) CommitBatch(ctx context.Context, req *configsyncv1.CommitBatch
 	case standsIn && !req.GetLower():
 		return s.commitAhead(ctx, req)
 	}
-	cs, err := s.commits(ctx, req.GetOffsets(), "offsets")
-	if err != nil {
-		return nil, err
-	}
-	return s.commitBatch(ctx, req, cs)
+	return inOneLife(ctx, s, slices.ContainsFunc(req.GetOffsets(), inLiteTopic), (*Service).commitBatch, req)
 }
 
 // commits checks offsets of a request; field names them.

@@ -1,0 +1,24 @@
+package coordinator
+
+import (
+	"fmt"
+	"testing"
+)
+
+func TestARestoreKeepsSubscriptionsBeyondTheLimits(t *testing.T) {
+	simulate(t, func(r *rig) {
+		ld, err := r.c.leading()
+		r.must(err)
+		s := newSession(r.c, ld, 1, nil, nil)
+		s.subscribed.Add(maxCount)
+		s.liteOpen.Add(maxCount)
+		for i := range maxCount {
+			s.groups[fmt.Sprint(i)] = nil
+		}
+		for _, topic := range []string{"T", inT("a")} {
+			s.resume(saved{group: "G", topic: topic}, nil)
+			r.check(s.groups["G"] != nil && s.groups["G"].topics[topic] != nil, "%s is dropped", topic)
+		}
+		r.check(s.subscribed.Load() == maxCount+1 && s.liteOpen.Load() == maxCount+1, "they are not counted")
+	})
+}
