@@ -117,6 +117,10 @@ func lostAtTheLimit(f finding) bool {
 	}
 	switch f.kind {
 	case deliveryKind:
+		// When the broker refuses a retry, the classic client sends it by itself, and without these properties.
+		if c.Kind == push && f.part != "attempt 1" && f.property("ORIGIN_MESSAGE_ID", "TRAN_MSG") {
+			return f.rocket == none
+		}
 		return f.part == "" && f.tandem == attemptsAt(c, st) &&
 			(f.rocket == none || strings.HasPrefix(f.tandem, f.rocket))
 	case deadKind:
