@@ -132,12 +132,19 @@ failover: build ## How soon the next leader acknowledges after a kill -9, and wh
 # Lint has vet. Tests wait for much of their time, so more of them run at once than a small machine has cores.
 GOTEST := go test -vet=off -shuffle=on
 
-# Each of these takes seconds of CPU and has many goroutines, so only make race runs them.
+# Each of these takes seconds, so only make race runs them. None may be in a package of NO_RACE.
 HEAVY := NoRequestReturnsAMessageOfADeniedTopic GoldenStoresOpenedAndClosed CheckSaysWhatTheNextStartDoes \
   ADivergingFolderIsTruncated SloppyPeers WhatRocketMQLeftWaitingIsDeliveredOnce WhatWaitsEntersAQueueThatIsRead \
   MasterOnAFullDisk SlaveOnAFullDisk ARestartWithoutAFreeByte TheMastersDiskIsGone RottenRecords EightSlaves \
   ASlaveStartsWhereTheMastersLogDoes AnotherLogIsRefused CapturedMasterBreaksOff AStopUnderLoad FiftyTransfers \
-  ListsOfLargeEntries LagMetric
+  ListsOfLargeEntries LagMetric ForcedChanges AStoppedSlaveHasAllInItsQueues AMasterWithoutSpaceForItsQueuesIsReplaced \
+  TheSlaveTakesOverFromALoneMasterThatRestartsOnAFullDisk ForgedAcks AFolderOfAnother MembersOutliveTheirEntry \
+  AllMembersAreReplaced LargestBody TransfersUnderWriters TablesAboveFourMiB MoreThanAReplyHolds ClientsThatVanish \
+  AStalledMemberKeepsTheOrder WrongAnswersOfAJavaMaster RoutesWhileABrokerGroupIsDown RetriesFollowAGroupToGRPC \
+  AFolderWithLiteTopicsMovesInAndBack AResendThatFailsAtEachStep PatchingAndEncodingGiveTheSameBytes \
+  TransactionsAgreeWithAPlainModel EveryCrashIsFollowedByTheFullQueues TheTableFollowsFromTheLogAlone \
+  RocketMQsFolderOpenedAndClosedIsTheSame ASlowSlaveDelaysNoOther LargeRequestsWaitForMemory BenchEndsAtAnError \
+  DecodedElementsHoldMemoryWhileTheyAreUsed
 
 .PHONY: test
 test: ## Unit and service tests, with a sample of each sweep and without the heaviest; builds no program.
