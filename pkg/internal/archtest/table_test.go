@@ -12,7 +12,7 @@ const (
 
 // testOnly packages may be imported by tests and by whoever has the right to anything.
 func testOnly() []string {
-	return []string{"pkg/testkit", "pkg/testkit/release", "pkg/testkit/rightstest", "pkg/vfs/memfs", "pkg/service/servicetest", "pkg/client/clienttest", "pkg/client/clienttest/configtest", "services/storage/internal/topics/topicstest", "pkg/internal/archtest", "services/internal/programtest"}
+	return []string{"pkg/testkit", "pkg/testkit/release", "pkg/testkit/rightstest", "pkg/vfs/memfs", "pkg/service/servicetest", "pkg/client/clienttest", "pkg/client/clienttest/configtest", "services/storage/internal/topics/topicstest", "pkg/internal/archtest", "services/internal/programtest", "services/internal/archive/bucket/buckettest"}
 }
 
 // table says for each package what it may import of this module. A short name is a package of the same service, for one
@@ -176,6 +176,10 @@ func table() map[string]string {
 		"services/internal/ctxlock":                      "",
 		"services/internal/position":                     "gen",
 		"services/internal/archive":                      "",
+		"services/internal/archive/bucket":               "durable network vfs",
+		"services/internal/archive/bucket/buckettest":    "services/internal/archive/bucket",
+		"services/internal/archive/object":               "packed rocketmq/record services/internal/archive",
+		"services/internal/archive/remote":               "services/internal/archive services/internal/archive/bucket services/internal/archive/object",
 		"services/internal/liteexpiry":                   "rocketmq",
 		"services/internal/tablechunk":                   "packed rocketmq/fastjson",
 		"services/internal/node":                         "network packedbatch turn client client/coordinator backoff grpcx rocketmq rocketmq/record gen",

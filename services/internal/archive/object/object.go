@@ -1,0 +1,134 @@
+package object
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"math"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/packed"
+	"github.com/tandemlog/tandem/services/internal/archive"
+)
+
+// ErrDamaged is an object that is not what was written.
+var ErrDamaged = errdefs.New(errdefs.DataLoss, "ARCHIVE_DAMAGED", "an object of the archive is damaged").
+	WithRemedy("put the original object back, or restore to the last good time")
+
+// Object is the bytes for a bucket, and their name with its sum.
+type Object struct {
+	Name archive.Name
+	Data []byte
+}
+
+func header(n archive.Name) []byte {
+	return fmt.Appendf(nil, "tandem-archive 1 %s %d %d %d %016x %d\n",
+		n.Kind, n.From, n.To, n.Epoch.Number, n.Epoch.ID, n.Time)
+}
+
+func sumOf(data []byte) [16]byte {
+	sum := sha256.Sum256(data)
+	return [16]byte(sum[:16])
+}
+
+// Seal makes an object of a copy of body. A tail's body is its range of the log, and a gap and a pin have none.
+func Seal(n archive.Name, body []byte) Object {
+	data := append(header(n), body...)
+	n.Sum = sumOf(data)
+	return Object{n, data}
+}
+
+// Body checks an object against its name, and returns what [Seal] was given.
+func (o Object) Body() ([]byte, error) {
+	body, ok := bytes.CutPrefix(o.Data, header(o.Name))
+	if !ok || sumOf(o.Data) != o.Name.Sum ||
+		o.Name.Kind == archive.KindTail && int64(len(body)) != o.Name.To-o.Name.From {
+		return nil, ErrDamaged.With("object", o.Name)
+	}
+	return body, nil
+}
+
+// EncodeHistory returns the body of an epoch object.
+func EncodeHistory(h archive.History) []byte {
+	b := appendNumbers(nil, int64(len(h)))
+	for _, e := range h {
+		b = appendNumbers(binary.BigEndian.AppendUint64(b, e.ID), e.Number, e.Start)
+	}
+	return b
+}
+
+// ParseHistory is the inverse of [EncodeHistory].
+func ParseHistory(body []byte) (archive.History, error) {
+	r := packed.NewReader(body, false)
+	var h archive.History
+	var last archive.Entry
+	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
+		var e archive.Entry
+		e.ID, e.Number, e.Start = binary.BigEndian.Uint64(fixed(r, 8)), number(r), number(r)
+		if e.ID == 0 || e.Number <= last.Number || e.Start < last.Start {
+			r.Failf("the epochs are not in order")
+		}
+		h, last = append(h, e), e
+	}
+	return h, finish(r)
+}
+
+// EncodeMark returns the body of a mark.
+func EncodeMark(names []archive.Name) []byte {
+	var b []byte
+	for _, n := range names {
+		b = append(append(b, n.String()...), '\n')
+	}
+	return b
+}
+
+// ParseMark is the inverse of [EncodeMark].
+func ParseMark(body []byte) ([]archive.Name, error) {
+	var names []archive.Name
+	for line := range bytes.Lines(body) {
+		key, ended := bytes.CutSuffix(line, []byte("\n"))
+		n, err := archive.Parse(string(key))
+		if err != nil || !ended {
+			return nil, ErrDamaged.With("line", len(names)+1)
+		}
+		names = append(names, n)
+	}
+	return names, nil
+}
+
+// appendNumbers appends varints without a sign. A negative number takes ten bytes, and only [signed] reads it.
+func appendNumbers(b []byte, numbers ...int64) []byte {
+	for _, n := range numbers {
+		b = binary.AppendUvarint(b, uint64(n))
+	}
+	return b
+}
+
+func number(r *packed.Reader) int64 { return int64(r.Uvarint(math.MaxInt64)) }
+func signed(r *packed.Reader) int64 { return int64(r.Uvarint(math.MaxUint64)) }
+
+// appendBytes appends data after its length. Unlike a text, it need not be UTF-8.
+func appendBytes[T string | []byte](b []byte, data T) []byte {
+	return append(appendNumbers(b, int64(len(data))), data...)
+}
+
+func takeBytes(r *packed.Reader) []byte { return r.Take(r.Count()) }
+
+// fixed returns n bytes, which are zeros after an error.
+func fixed(r *packed.Reader, n int) []byte {
+	if b := r.Take(n); len(b) == n {
+		return b
+	}
+	return make([]byte, n)
+}
+
+func finish(r *packed.Reader) error {
+	if r.Err() == nil && r.Left() > 0 {
+		r.Failf("bytes follow the end")
+	}
+	if err := r.Err(); err != nil {
+		return ErrDamaged.Wrap(err)
+	}
+	return nil
+}

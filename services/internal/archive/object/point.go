@@ -1,0 +1,80 @@
+package object
+
+import (
+	"bytes"
+	"compress/gzip"
+	"io"
+	"maps"
+	"slices"
+
+	"github.com/tandemlog/tandem/pkg/packed"
+)
+
+// maxPoint bounds the content of a point after decompression.
+const maxPoint = 1 << 30
+
+// Point is what a restored folder needs besides the log. Its range and its time are in its name.
+type Point struct {
+	// FileSize is the size of the log's files.
+	FileSize int64
+	// Starts has the queues that had messages before the point's first offset.
+	Starts []Start
+	// Tables has the files that config sync exports, by their names: topics.json, subscriptionGroup.json,
+	// consumerOffset.json and delayOffset.json. A restore needs all four.
+	Tables map[string][]byte
+	// Accounts is the rights document as it is exported. It is empty unless this group is the home of accounts.
+	Accounts []byte
+}
+
+// Start is the queue offset of the first message that a queue has, or will get, from a log's first offset on.
+type Start struct {
+	Topic  string `json:"topic"`
+	Queue  int32  `json:"queue"`
+	Offset int64  `json:"offset"`
+}
+
+// Encode returns the body of a point. Equal points have equal bodies.
+func (p Point) Encode() []byte {
+	b := appendNumbers(nil, p.FileSize, int64(len(p.Starts)))
+	for _, s := range p.Starts {
+		b = appendNumbers(appendBytes(b, s.Topic), int64(s.Queue), s.Offset)
+	}
+	b = appendNumbers(appendBytes(b, p.Accounts), int64(len(p.Tables)))
+	var body bytes.Buffer
+	// The level is valid, and a buffer takes every write.
+	w, _ := gzip.NewWriterLevel(&body, gzip.BestSpeed)
+	_, _ = w.Write(b)
+	for _, name := range slices.Sorted(maps.Keys(p.Tables)) {
+		_, _ = w.Write(appendNumbers(appendBytes(nil, name), int64(len(p.Tables[name]))))
+		_, _ = w.Write(p.Tables[name])
+	}
+	_ = w.Close()
+	return body.Bytes()
+}
+
+// ParsePoint is the inverse of [Point.Encode].
+func ParsePoint(body []byte) (Point, error) {
+	z, err := gzip.NewReader(bytes.NewReader(body))
+	if err == nil {
+		body, err = io.ReadAll(io.LimitReader(z, maxPoint))
+	}
+	if err != nil {
+		return Point{}, ErrDamaged.Wrap(err)
+	}
+	r := packed.NewReader(body, false)
+	p := Point{FileSize: number(r), Tables: map[string][]byte{}}
+	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
+		p.Starts = append(p.Starts, Start{string(takeBytes(r)), int32(signed(r)), number(r)})
+	}
+	if accounts := takeBytes(r); len(accounts) > 0 {
+		p.Accounts = accounts
+	}
+	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
+		name := string(takeBytes(r))
+		p.Tables[name] = takeBytes(r)
+	}
+	if p.FileSize < 1 || p.FileSize > 1<<40 {
+		r.Failf("no log has files of %d bytes", p.FileSize)
+	}
+	return p, finish(r)
+}

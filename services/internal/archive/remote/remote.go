@@ -1,0 +1,179 @@
+package remote
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/url"
+	"strconv"
+	"strings"
+	"sync/atomic"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/archive/bucket"
+	"github.com/tandemlog/tandem/services/internal/archive/object"
+)
+
+// Log names the log of a broker group.
+type Log struct {
+	Cluster, Broker string
+	ID              uint64
+}
+
+func (l Log) prefix() string { return archive.Prefix(l.Cluster, l.Broker, l.ID) }
+
+// String returns the cluster, the broker group and the id, with slashes between them.
+func (l Log) String() string { return fmt.Sprintf("%s/%s/%016x", l.Cluster, l.Broker, l.ID) }
+
+// Logs returns the logs that have objects in a bucket, in the order of their keys. It makes a request for each.
+func Logs(ctx context.Context, b bucket.Bucket) ([]Log, error) {
+	var logs []Log
+	for after, more := "", true; more; {
+		more = false
+		err := b.List(ctx, "", after, func(key string, _ int64) bool {
+			parts := strings.SplitN(key, "/", 5)
+			if len(parts) < 5 {
+				return true
+			}
+			// Other programs' folders are skipped as well. The byte after the slash is '0'.
+			folder := strings.Join(parts[:4], "/")
+			after, more = folder+"0", true
+			id, _ := strconv.ParseUint(parts[2], 16, 64)
+			if l := (Log{unescape(parts[0]), unescape(parts[1]), id}); l.prefix() == folder+"/" {
+				logs = append(logs, l)
+			}
+			return false
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return logs, nil
+}
+
+// unescape returns the empty name for "%", and for any other text that is not escaped properly.
+func unescape(text string) string {
+	name, _ := url.PathUnescape(text)
+	return name
+}
+
+// Archive is the archive of one log. All methods may be called concurrently.
+type Archive struct {
+	bucket bucket.Bucket
+	prefix string
+	// known has the packs of the indexes in the last listing for a node, so that the next one need not read them.
+	known atomic.Pointer[map[archive.Name][]archive.Pack]
+}
+
+// New returns the archive of a log. It makes no request.
+func New(b bucket.Bucket, l Log) *Archive { return &Archive{bucket: b, prefix: l.prefix()} }
+
+// Key returns the key of an object in the bucket.
+func (a *Archive) Key(n archive.Name) string { return a.prefix + n.String() }
+
+// Write stores an object with a body from package object, and returns its name with the sum, and its size.
+func (a *Archive) Write(ctx context.Context, n archive.Name, body []byte) (archive.Name, int64, error) {
+	o := object.Seal(n, body)
+	return o.Name, int64(len(o.Data)), a.bucket.Put(ctx, a.Key(o.Name), o.Data)
+}
+
+// Segment is a segment that was written.
+type Segment struct {
+	// Index is the name of its index, with the sum.
+	Index archive.Name
+	Packs []archive.Pack
+	// Size is the bytes of all its objects.
+	Size int64
+}
+
+// WriteSegment packs the range of an index, which log reads from its first offset on. It stores the packs, and then the
+// index. A repeat with the same name, bytes and retentions writes the same objects. Package object states the memory.
+func (a *Archive) WriteSegment(
+	ctx context.Context, index archive.Name, log io.Reader, retention func(topic string) int64,
+) (Segment, error) {
+	var packs int64
+	x, err := object.Packer{Retention: retention, Emit: func(o object.Object) error {
+		packs += int64(len(o.Data))
+		return a.bucket.Put(ctx, a.Key(o.Name), o.Data)
+	}}.Pack(index, log)
+	if err != nil {
+		return Segment{}, err
+	}
+	index, size, err := a.Write(ctx, index, x.Encode())
+	return Segment{index, x.Packs(), packs + size}, err
+}
+
+// Delete removes an object, which need not exist.
+func (a *Archive) Delete(ctx context.Context, n archive.Name) error {
+	return a.bucket.Delete(ctx, a.Key(n))
+}
+
+// Read returns the body of an object. The error is [object.ErrDamaged] or [bucket.ErrNoObject] if the bucket works.
+func (a *Archive) Read(ctx context.Context, n archive.Name) ([]byte, error) {
+	data, err := a.bucket.Get(ctx, a.Key(n), 0, bucket.All)
+	if err != nil {
+		return nil, err
+	}
+	return object.Object{Name: n, Data: data}.Body()
+}
+
+func read[T any](ctx context.Context, a *Archive, n archive.Name, parse func([]byte) (T, error)) (T, error) {
+	var none T
+	body, err := a.Read(ctx, n)
+	if err != nil {
+		return none, err
+	}
+	v, err := parse(body)
+	if err != nil {
+		return none, errdefs.As(err).With("object", n)
+	}
+	return v, nil
+}
+
+// ReadPoint reads a point.
+func (a *Archive) ReadPoint(ctx context.Context, n archive.Name) (object.Point, error) {
+	return read(ctx, a, n, object.ParsePoint)
+}
+
+// ReadHistory reads an epoch object.
+func (a *Archive) ReadHistory(ctx context.Context, n archive.Name) (archive.History, error) {
+	return read(ctx, a, n, object.ParseHistory)
+}
+
+// ReadIndex reads an index.
+func (a *Archive) ReadIndex(ctx context.Context, n archive.Name) (object.Index, error) {
+	return read(ctx, a, n, func(body []byte) (object.Index, error) { return object.ParseIndex(n, body) })
+}
+
+// ReadPart returns the log's bytes of a part of an index.
+func (a *Archive) ReadPart(ctx context.Context, p object.Part) ([]byte, error) {
+	return p.Unpack(func(n archive.Name) ([]byte, error) { return a.bucket.Get(ctx, a.Key(n), 0, bucket.All) })
+}
+
+// List calls each for the objects of a kind that end beyond an offset, in the order of their keys, until it returns
+// false. The offset is [Everything] for points, and for the kinds whose range may be empty.
+func (a *Archive) List(
+	ctx context.Context, kind archive.Kind, offset int64, each func(n archive.Name, size int64) bool,
+) error {
+	var after string
+	if offset != Everything {
+		after = a.prefix + archive.After(kind, offset)
+	}
+	return a.bucket.List(ctx, a.prefix+string(kind)+"/", after, func(key string, size int64) bool {
+		n, err := archive.Parse(strings.TrimPrefix(key, a.prefix))
+		return err != nil || each(n, size)
+	})
+}
+
+// Everything is the offset with which [Archive.List] leaves out no object.
+const Everything = -1
+
+// Size returns the bytes of all objects. It lists them all, so it takes a request for each 1,000 of them.
+func (a *Archive) Size(ctx context.Context) (total int64, err error) {
+	err = a.bucket.List(ctx, a.prefix, "", func(_ string, size int64) bool {
+		total += size
+		return true
+	})
+	return total, err
+}
