@@ -17,14 +17,15 @@ import (
 type Config struct {
 	service.Common
 
-	BrokerClusterName string        `yaml:"brokerClusterName"`
-	BrokerName        string        `yaml:"brokerName"`
-	Nodes             []string      `yaml:"nodes"`
-	Node              string        `yaml:"node"`
-	Witness           string        `yaml:"witness"`
-	StorePathRootDir  string        `yaml:"storePathRootDir"`
-	FileReservedTime  storage.Hours `yaml:"fileReservedTime"`
-	Rights            authz.Section `yaml:"rights"`
+	BrokerClusterName string          `yaml:"brokerClusterName"`
+	BrokerName        string          `yaml:"brokerName"`
+	Nodes             []string        `yaml:"nodes"`
+	Node              string          `yaml:"node"`
+	Witness           string          `yaml:"witness"`
+	StorePathRootDir  string          `yaml:"storePathRootDir"`
+	FileReservedTime  storage.Hours   `yaml:"fileReservedTime"`
+	Archive           storage.Archive `yaml:"archive"`
+	Rights            authz.Section   `yaml:"rights"`
 
 	Storage    storage.Config    `yaml:"storage"`
 	ConfigSync configsync.Config `yaml:"configsync"`
@@ -42,7 +43,7 @@ func defaultConfig() *Config {
 	s := storage.Spec("").NewConfig()
 	c := &Config{
 		Common: s.Common, BrokerClusterName: s.BrokerClusterName, BrokerName: s.BrokerName,
-		StorePathRootDir: s.StorePathRootDir, Rights: s.Rights,
+		StorePathRootDir: s.StorePathRootDir, Archive: s.Archive, Rights: s.Rights,
 		Storage: *s, ConfigSync: *configsync.Spec("").NewConfig(), Proxy: *proxy.Spec("").NewConfig(),
 	}
 	c.ShutdownTimeout = defaultShutdown

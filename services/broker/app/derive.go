@@ -66,6 +66,9 @@ func (c *Config) deriveShared(d service.Deriver) {
 	d.Inherit("storage.enableLmq", "configsync.enableLmq")
 	d.Inherit("storage.brokerClusterName", "proxy.classic.clusterName")
 	d.Inherit("fileReservedTime", "storage.fileReservedTime")
+	for _, key := range []string{"url", "credentialsFile", "interval", "keep", "restoreWindow", "backlogRate"} {
+		d.Inherit("archive."+key, "storage.archive."+key)
+	}
 	for _, key := range []string{"maxMessageSize", "defaultTopicQueueNums"} {
 		d.Inherit("storage."+key, "proxy."+key)
 	}

@@ -47,11 +47,17 @@ var quotedKey = regexp.MustCompile("`[\\w.]+`")
 // docs describes all keys. Where a service's description names another key, it gets that key's name in a broker's file.
 func docs() map[string]string {
 	all := maps.Clone(ownDocs)
+	for key, doc := range storage.Spec("").Docs {
+		if strings.HasPrefix(key, "archive.") {
+			all[key] = doc
+		}
+	}
+	top := maps.Clone(all)
 	for section, keys := range map[string]map[string]string{
 		"storage": storage.Spec("").Docs, "configsync": configsync.Spec("").Docs, "proxy": proxy.Spec("").Docs,
 	} {
 		rename := func(quoted string) string {
-			if key := strings.Trim(quoted, "`"); keys[key] != "" && ownDocs[key] == "" {
+			if key := strings.Trim(quoted, "`"); keys[key] != "" && top[key] == "" {
 				return "`" + section + "." + key + "`"
 			}
 			return quoted

@@ -49,6 +49,7 @@ type Config struct {
 	SyncFlushTimeout               time.Duration `yaml:"syncFlushTimeout"`
 
 	Retention
+	Archive Archive `yaml:"archive"`
 
 	// Messages.
 	MaxMessageSize        service.Size `yaml:"maxMessageSize"`
@@ -158,6 +159,7 @@ func defaultConfig() *Config {
 		HASendHeartbeatInterval: 5 * time.Second, HAHousekeepingInterval: 20 * time.Second,
 		HATransferBatchSize: 32 << 10, HASlaveFallbehindMax: 256 << 20, SlaveTimeout: 5 * time.Second,
 		Retention: Retention{CleanResourceInterval: time.Second},
+		Archive:   defaultArchive(),
 		Delivery:  defaultDelivery(),
 		HA: HA{
 			Required: 1, StartWait: 3 * time.Second, RollbackKeep: 1 << 30, FrameSize: 256 << 10, MaxSlaves: 16, StartFrom: fromFirst,
@@ -174,7 +176,7 @@ func (c *Config) Validate() error {
 		c.checkIdentity, c.checkListeners, c.checkFiles, c.checkTimes, c.checkPeers, c.checkWitness, c.checkFailover,
 		c.checkTLS, c.checkRights,
 		c.checkSlaveRead,
-		c.checkRetention,
+		c.checkRetention, c.checkArchive,
 		c.checkIndex, c.checkDelivery, c.checkDedup,
 	} {
 		if err := check(); err != nil {

@@ -48,7 +48,19 @@ var docs = authz.WithDocs(grpcx.WithTLSDocs(map[string]string{
 	"maxLogSize": "When the commit log is larger than this, its oldest files are deleted even if they have not " +
 		"expired. The size must hold at least two files. 0 turns the rule off.",
 	"cleanResourceInterval": "How often the node looks for files to delete. The range is 1ms to 30m.",
-	"maxMessageSize":        "The largest message body that the storage accepts.",
+	"archive.url": "Where the broker group archives its messages, topics, consumer groups, offsets and accounts: a " +
+		"directory as file:///PATH, or an S3-compatible bucket as s3://BUCKET/PREFIX. Use the same value on all " +
+		"nodes. If it is empty, nothing is archived.",
+	"archive.credentialsFile": "The file with the access key of the bucket. If it is empty, the node uses the " +
+		"variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.",
+	"archive.interval": "How often the master uploads new messages. The loss of all nodes loses the messages of " +
+		"about this time. The range is 100ms to 10m.",
+	"archive.keep": "How long the archive keeps messages, such as 365d. It also keeps what a restore within " +
+		"`archive.restoreWindow` needs. With 0, `fileReservedTime` applies, and if that is 0 too, no message expires.",
+	"archive.restoreWindow": "How far back in time a restore can go, such as 7d. The minimum is 1h.",
+	"archive.backlogRate": "How much of a backlog the master uploads in a second, such as after the archive was " +
+		"turned on or could not be reached. New messages do not count against it. 0 means no limit.",
+	"maxMessageSize": "The largest message body that the storage accepts.",
 	"defaultTopicQueueNums": "The number of queues of a topic that a send creates. A storage without config sync " +
 		"gives every topic this many queues.",
 	"autoCreateTopicEnable": "If true, a send to an unknown topic creates the topic, and otherwise the send is " +

@@ -856,6 +856,9 @@ type StatusResponse struct {
 	DiskForecast *DiskForecast `protobuf:"bytes,46,opt,name=disk_forecast,json=diskForecast,proto3" json:"disk_forecast,omitempty"`
 	// The storage runs within the program `broker`, whose configuration has other names for its keys.
 	InBroker bool `protobuf:"varint,47,opt,name=in_broker,json=inBroker,proto3" json:"in_broker,omitempty"`
+	// Unset: the node has no archive.url, or is of release 4 or older. It then uploads nothing as a master, and removes
+	// files of its log whether an archive has them or not.
+	Archive *ArchiveStatus `protobuf:"bytes,48,opt,name=archive,proto3" json:"archive,omitempty"`
 	// How this process checks its callers.
 	Rights        *v1.GuardStatus `protobuf:"bytes,50,opt,name=rights,proto3" json:"rights,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1177,6 +1180,13 @@ func (x *StatusResponse) GetInBroker() bool {
 		return x.InBroker
 	}
 	return false
+}
+
+func (x *StatusResponse) GetArchive() *ArchiveStatus {
+	if x != nil {
+		return x.Archive
+	}
+	return nil
 }
 
 func (x *StatusResponse) GetRights() *v1.GuardStatus {
@@ -2878,7 +2888,7 @@ var File_tandem_storage_v1_storage_admin_service_proto protoreflect.FileDescript
 
 const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\n" +
-	"-tandem/storage/v1/storage_admin_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a#tandem/authz/v1/guard_service.proto\x1a\x1btandem/authz/v1/right.proto\x1a\x1etandem/storage/v1/damage.proto\x1a(tandem/storage/v1/delivery_service.proto\x1a'tandem/storage/v1/message_service.proto\x1a+tandem/storage/v1/replication_service.proto\x1a!tandem/storage/v1/retention.proto\x1a#tandem/storage/v1/tables_note.proto\"\x0f\n" +
+	"-tandem/storage/v1/storage_admin_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a#tandem/authz/v1/guard_service.proto\x1a\x1btandem/authz/v1/right.proto\x1a\x1ftandem/storage/v1/archive.proto\x1a\x1etandem/storage/v1/damage.proto\x1a(tandem/storage/v1/delivery_service.proto\x1a'tandem/storage/v1/message_service.proto\x1a+tandem/storage/v1/replication_service.proto\x1a!tandem/storage/v1/retention.proto\x1a#tandem/storage/v1/tables_note.proto\"\x0f\n" +
 	"\rStatusRequest\"\xf6\x01\n" +
 	"\n" +
 	"Watermarks\x12!\n" +
@@ -2937,7 +2947,7 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"fromOffset\x12\x1b\n" +
 	"\tto_offset\x18\x02 \x01(\x03R\btoOffset\x12\x12\n" +
 	"\x04unit\x18\x03 \x01(\tR\x04unit\x12\x19\n" +
-	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\xbf\x10\n" +
+	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\xfb\x10\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -2990,7 +3000,8 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\vtables_note\x18- \x01(\v2\x1d.tandem.storage.v1.TablesNoteR\n" +
 	"tablesNote\x12D\n" +
 	"\rdisk_forecast\x18. \x01(\v2\x1f.tandem.storage.v1.DiskForecastR\fdiskForecast\x12\x1b\n" +
-	"\tin_broker\x18/ \x01(\bR\binBroker\x124\n" +
+	"\tin_broker\x18/ \x01(\bR\binBroker\x12:\n" +
+	"\aarchive\x180 \x01(\v2 .tandem.storage.v1.ArchiveStatusR\aarchive\x124\n" +
 	"\x06rights\x182 \x01(\v2\x1c.tandem.authz.v1.GuardStatusR\x06rights\x1a@\n" +
 	"\x12OtherRequiredEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x03R\x03key\x12\x14\n" +
@@ -3203,12 +3214,13 @@ var file_tandem_storage_v1_storage_admin_service_proto_goTypes = []any{
 	(*StartedAnew)(nil),           // 42: tandem.storage.v1.StartedAnew
 	(*DeliveryStatus)(nil),        // 43: tandem.storage.v1.DeliveryStatus
 	(*TablesNote)(nil),            // 44: tandem.storage.v1.TablesNote
-	(*v1.GuardStatus)(nil),        // 45: tandem.authz.v1.GuardStatus
-	(*StoredMessage)(nil),         // 46: tandem.storage.v1.StoredMessage
-	(*ScrubRequest)(nil),          // 47: tandem.storage.v1.ScrubRequest
-	(*RepairRequest)(nil),         // 48: tandem.storage.v1.RepairRequest
-	(*ScrubResponse)(nil),         // 49: tandem.storage.v1.ScrubResponse
-	(*RepairResponse)(nil),        // 50: tandem.storage.v1.RepairResponse
+	(*ArchiveStatus)(nil),         // 45: tandem.storage.v1.ArchiveStatus
+	(*v1.GuardStatus)(nil),        // 46: tandem.authz.v1.GuardStatus
+	(*StoredMessage)(nil),         // 47: tandem.storage.v1.StoredMessage
+	(*ScrubRequest)(nil),          // 48: tandem.storage.v1.ScrubRequest
+	(*RepairRequest)(nil),         // 49: tandem.storage.v1.RepairRequest
+	(*ScrubResponse)(nil),         // 50: tandem.storage.v1.ScrubResponse
+	(*RepairResponse)(nil),        // 51: tandem.storage.v1.RepairResponse
 }
 var file_tandem_storage_v1_storage_admin_service_proto_depIdxs = []int32{
 	1,  // 0: tandem.storage.v1.SlaveStatus.state:type_name -> tandem.storage.v1.LinkState
@@ -3241,49 +3253,50 @@ var file_tandem_storage_v1_storage_admin_service_proto_depIdxs = []int32{
 	34, // 27: tandem.storage.v1.StatusResponse.dedup:type_name -> tandem.storage.v1.DedupStatus
 	44, // 28: tandem.storage.v1.StatusResponse.tables_note:type_name -> tandem.storage.v1.TablesNote
 	10, // 29: tandem.storage.v1.StatusResponse.disk_forecast:type_name -> tandem.storage.v1.DiskForecast
-	45, // 30: tandem.storage.v1.StatusResponse.rights:type_name -> tandem.authz.v1.GuardStatus
-	37, // 31: tandem.storage.v1.DiskForecast.full_in:type_name -> google.protobuf.Duration
-	38, // 32: tandem.storage.v1.ConfigSyncStatus.stands_in_since:type_name -> google.protobuf.Timestamp
-	37, // 33: tandem.storage.v1.FailoverStatus.silence:type_name -> google.protobuf.Duration
-	37, // 34: tandem.storage.v1.FailoverStatus.timeout:type_name -> google.protobuf.Duration
-	13, // 35: tandem.storage.v1.FailoverStatus.witness:type_name -> tandem.storage.v1.WitnessStatus
-	38, // 36: tandem.storage.v1.WitnessedPair.last_call:type_name -> google.protobuf.Timestamp
-	38, // 37: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
-	37, // 38: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
-	9,  // 39: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
-	0,  // 40: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
-	6,  // 41: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
-	46, // 42: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	32, // 43: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
-	37, // 44: tandem.storage.v1.DedupStatus.longest_window:type_name -> google.protobuf.Duration
-	37, // 45: tandem.storage.v1.DedupStatus.shortened_to:type_name -> google.protobuf.Duration
-	2,  // 46: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
-	16, // 47: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
-	18, // 48: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
-	20, // 49: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
-	22, // 50: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
-	24, // 51: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
-	26, // 52: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
-	28, // 53: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
-	30, // 54: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
-	47, // 55: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
-	48, // 56: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
-	9,  // 57: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
-	17, // 58: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
-	19, // 59: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
-	21, // 60: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
-	23, // 61: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
-	25, // 62: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
-	27, // 63: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
-	29, // 64: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
-	31, // 65: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
-	49, // 66: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
-	50, // 67: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
-	57, // [57:68] is the sub-list for method output_type
-	46, // [46:57] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	45, // 30: tandem.storage.v1.StatusResponse.archive:type_name -> tandem.storage.v1.ArchiveStatus
+	46, // 31: tandem.storage.v1.StatusResponse.rights:type_name -> tandem.authz.v1.GuardStatus
+	37, // 32: tandem.storage.v1.DiskForecast.full_in:type_name -> google.protobuf.Duration
+	38, // 33: tandem.storage.v1.ConfigSyncStatus.stands_in_since:type_name -> google.protobuf.Timestamp
+	37, // 34: tandem.storage.v1.FailoverStatus.silence:type_name -> google.protobuf.Duration
+	37, // 35: tandem.storage.v1.FailoverStatus.timeout:type_name -> google.protobuf.Duration
+	13, // 36: tandem.storage.v1.FailoverStatus.witness:type_name -> tandem.storage.v1.WitnessStatus
+	38, // 37: tandem.storage.v1.WitnessedPair.last_call:type_name -> google.protobuf.Timestamp
+	38, // 38: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
+	37, // 39: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
+	9,  // 40: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
+	0,  // 41: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
+	6,  // 42: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
+	47, // 43: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	32, // 44: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
+	37, // 45: tandem.storage.v1.DedupStatus.longest_window:type_name -> google.protobuf.Duration
+	37, // 46: tandem.storage.v1.DedupStatus.shortened_to:type_name -> google.protobuf.Duration
+	2,  // 47: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
+	16, // 48: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
+	18, // 49: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
+	20, // 50: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
+	22, // 51: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
+	24, // 52: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
+	26, // 53: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
+	28, // 54: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
+	30, // 55: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
+	48, // 56: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
+	49, // 57: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
+	9,  // 58: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
+	17, // 59: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
+	19, // 60: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
+	21, // 61: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
+	23, // 62: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
+	25, // 63: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
+	27, // 64: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
+	29, // 65: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
+	31, // 66: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
+	50, // 67: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
+	51, // 68: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
+	58, // [58:69] is the sub-list for method output_type
+	47, // [47:58] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_storage_admin_service_proto_init() }
@@ -3291,6 +3304,7 @@ func file_tandem_storage_v1_storage_admin_service_proto_init() {
 	if File_tandem_storage_v1_storage_admin_service_proto != nil {
 		return
 	}
+	file_tandem_storage_v1_archive_proto_init()
 	file_tandem_storage_v1_damage_proto_init()
 	file_tandem_storage_v1_delivery_service_proto_init()
 	file_tandem_storage_v1_message_service_proto_init()

@@ -60,7 +60,7 @@ func TestTheConfigurationPageIsCurrent(t *testing.T) {
 // writeBroker lists the keys of a single node. A node of a group shows which defaults follow from other keys.
 func writeBroker(page *strings.Builder, single, inGroup service.Description) {
 	fmt.Fprintf(page, "\n## broker\n\n%s\n", sectionTexts["broker"])
-	for _, section := range []string{"", "storage", "configsync", "proxy"} {
+	for _, section := range []string{"", "archive", "storage", "configsync", "proxy"} {
 		if section != "" {
 			fmt.Fprintf(page, "\n### The broker's section %s\n", section)
 		}

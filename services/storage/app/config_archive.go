@@ -1,0 +1,37 @@
+package app
+
+import (
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/service"
+)
+
+// Archive are the keys of the archive in object storage. It is off unless URL is set.
+type Archive struct {
+	URL             string        `yaml:"url"`
+	CredentialsFile string        `yaml:"credentialsFile"`
+	Interval        time.Duration `yaml:"interval"`
+	Keep            Hours         `yaml:"keep"`
+	RestoreWindow   Hours         `yaml:"restoreWindow"`
+	BacklogRate     service.Size  `yaml:"backlogRate"`
+}
+
+func defaultArchive() Archive {
+	return Archive{Interval: 5 * time.Second, RestoreWindow: Hours(7 * 24 * time.Hour), BacklogRate: 32 << 20}
+}
+
+func (c *Config) checkArchive() error {
+	switch a := c.Archive; {
+	case a.Interval < 100*time.Millisecond || a.Interval > 10*time.Minute:
+		return errdefs.Invalid("archive.interval", "%v is not within 100ms and 10m", a.Interval)
+	case a.Keep < 0:
+		return errdefs.Invalid("archive.keep", "%v is negative", a.Keep).WithRemedy("0 stands for fileReservedTime")
+	case a.RestoreWindow < Hours(time.Hour):
+		return errdefs.Invalid("archive.restoreWindow", "%v is below 1h", a.RestoreWindow)
+	case a.BacklogRate != 0 && a.BacklogRate < 1<<10:
+		return errdefs.Invalid("archive.backlogRate", "%d bytes in a second are below 1KiB", a.BacklogRate).
+			WithRemedy("write a unit, such as 32MiB; 0 means no limit")
+	}
+	return nil
+}
