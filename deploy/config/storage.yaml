@@ -94,6 +94,27 @@ diskSpaceCleanForciblyRatio: 0
 maxLogSize: "0"
 # How often the node looks for files to delete. The range is 1ms to 30m.
 cleanResourceInterval: 1s
+archive:
+  # Where the broker group archives its messages, topics, consumer groups, offsets and accounts: a
+  # directory that all nodes have mounted, or an S3-compatible bucket as s3://BUCKET/PREFIX, with
+  # options such as ?endpoint=https://HOST&region=NAME. Use the same value on all nodes. If it is
+  # empty, nothing is archived.
+  url: ""
+  # A file that sets AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for the bucket. If the key is
+  # empty, the node uses the environment variables of these names.
+  credentialsFile: ""
+  # How often the master uploads new messages. The loss of all nodes loses the messages of about
+  # this time. The range is 100ms to 10m.
+  interval: 5s
+  # How long the archive keeps messages, such as 365d. It also keeps what a restore within
+  # `archive.restoreWindow` needs. With 0, `fileReservedTime` applies, and if that is 0 too, no
+  # message expires.
+  keep: "0"
+  # How far back in time a restore can go, such as 7d. The minimum is 1h.
+  restoreWindow: 168h
+  # How much of a backlog the master uploads in a second, such as after the archive was turned on or
+  # could not be reached. New messages do not count against it. 0 means no limit.
+  backlogRate: 32MiB
 # The largest message body that the storage accepts.
 maxMessageSize: 4MiB
 # The number of queues of a topic that a send creates. A storage without config sync gives every

@@ -55,7 +55,7 @@ func (c *Config) Validate() error {
 	c.ShutdownTimeout = cmp.Or(c.ShutdownTimeout, defaultShutdown)
 	common := service.Common{Telemetry: c.Telemetry, ShutdownTimeout: c.ShutdownTimeout / parts, FS: c.FS}
 	c.Storage.Common, c.ConfigSync.Common, c.Proxy.Common = common, common, common
-	err := inSection("storage", c.Storage.Validate())
+	err := cmp.Or(c.Archive.Validate(), inSection("storage", c.Storage.Validate()))
 	if !c.Storage.WitnessOnly() {
 		err = cmp.Or(err, inSection("configsync", c.ConfigSync.Validate()), inSection("proxy", c.Proxy.Validate()),
 			c.checkRights())

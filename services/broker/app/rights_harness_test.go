@@ -50,14 +50,15 @@ func inBothForms(t *testing.T, test func(t *testing.T, g *guarded)) {
 	}
 }
 
-func startGuarded(t *testing.T, asBroker bool) *guarded {
+func startGuarded(t *testing.T, asBroker bool, sets ...string) *guarded {
 	t.Helper()
 	g := &guarded{t: t, Cluster: rightstest.New(t), log: &servicetest.Record{}, auditFile: filepath.Join(t.TempDir(), "audit")}
-	l := load(t, "", "", "storage.listen="+freeNodes(t, 1)[0], "proxy.listen="+servicetest.FreeAddr(t),
+	sets = append(sets, "storage.listen="+freeNodes(t, 1)[0], "proxy.listen="+servicetest.FreeAddr(t),
 		"storePathRootDir="+t.TempDir(), "telemetry.debugListen=127.0.0.1:0", "telemetry.logLevel=debug",
 		"storage.mappedFileSizeCommitLog=1MiB", "storage.maxMessageSize=128KiB", "storage.mappedFileSizeConsumeQueue=2000",
 		"storage.defaultTopicQueueNums=1", "storage.transactionTimeOut=100ms", "storage.transactionCheckInterval=100ms",
 		"storage.transactionCheckMax=1000", "rights.mode=enforce", "rights.keyFile="+g.KeyFile, "rights.auditFile="+g.auditFile)
+	l := load(t, "", "", sets...)
 	l.has(t)
 	c := l.Config
 	g.storage, g.sync, g.proxy = c.Storage.Advertise, c.ConfigSync.Advertise, c.Proxy.Listen

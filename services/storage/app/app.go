@@ -26,6 +26,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/telemetry"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	groupnode "github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/storage/internal/archiver"
 	"github.com/tandemlog/tandem/services/storage/internal/check/folder"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/configlink"
@@ -75,6 +76,7 @@ type app struct {
 	handback  *delivery.Handback
 	syncConn  *grpc.ClientConn   // to the config sync node; nil: there is none
 	cleaner   *retention.Cleaner // nil: retention is off
+	archiver  *archiver.Archiver // nil: there is no archive
 	rights    *authz.Guard
 	witness   *witness.Keeper
 	server    *grpcx.Server
@@ -110,7 +112,7 @@ func (a *app) build() ([]service.Actor, error) {
 	}
 	for _, open := range []func() error{
 		a.openGuard, a.openLog, a.openQueues, a.openReplication, a.openTopics, a.openRepeats, a.openConfigLink,
-		a.openRole, a.openDelivery, a.openRetention, a.openWitness, a.openServer,
+		a.openRole, a.openDelivery, a.openArchive, a.openRetention, a.openWitness, a.openServer,
 	} {
 		if err := open(); err != nil {
 			return nil, err
@@ -144,6 +146,9 @@ func (a *app) build() ([]service.Actor, error) {
 	}
 	if a.cleaner != nil {
 		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "retention", Run: a.cleaner.Run})
+	}
+	if a.archiver != nil {
+		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "archive", Run: a.archiver.Run})
 	}
 	return append(actors,
 		service.Actor{Name: "handback", Run: a.handback.Run}, service.Actor{Name: "delivery", Run: a.delivery.Run},
@@ -389,7 +394,9 @@ func (a *app) openRole() error {
 		Recovery: mastership.Recovery{Clean: a.recovery.Clean, Lost: a.recovery.Lost, Unfinished: a.recovery.Unfinished},
 		Stopping: func() bool { return a.env.Stopping() || a.log.Err() != nil }, // a failed log ends the process
 		BootID:   a.bootID(),
-		Log:      a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "role"), Seeder: retained{a},
+		// Else a copy of this folder could archive other bytes in the same epoch.
+		NeverResume: c.Archive.URL != "",
+		Log:         a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "role"), Seeder: retained{a},
 	}, roleLog{commitlog.Intact{Log: a.log}, a.dispatch, a.damage, a.repeats}, links{a.master, a}, a.slave, a.peers)
 	if err != nil {
 		return err

@@ -176,7 +176,7 @@ func (c *Config) Validate() error {
 		c.checkIdentity, c.checkListeners, c.checkFiles, c.checkTimes, c.checkPeers, c.checkWitness, c.checkFailover,
 		c.checkTLS, c.checkRights,
 		c.checkSlaveRead,
-		c.checkRetention, c.checkArchive,
+		c.checkRetention, c.Archive.Validate,
 		c.checkIndex, c.checkDelivery, c.checkDedup,
 	} {
 		if err := check(); err != nil {

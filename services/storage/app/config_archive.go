@@ -5,6 +5,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 )
 
 // Archive are the keys of the archive in object storage. It is off unless URL is set.
@@ -21,8 +22,12 @@ func defaultArchive() Archive {
 	return Archive{Interval: 5 * time.Second, RestoreWindow: Hours(7 * 24 * time.Hour), BacklogRate: 32 << 20}
 }
 
-func (c *Config) checkArchive() error {
-	switch a := c.Archive; {
+// Validate checks the keys. It refuses an address that has a password, so a valid one may be shown.
+func (a *Archive) Validate() error {
+	if err := bucket.CheckURL(a.URL); a.URL != "" && err != nil {
+		return errdefs.As(err).WithField("archive.url")
+	}
+	switch {
 	case a.Interval < 100*time.Millisecond || a.Interval > 10*time.Minute:
 		return errdefs.Invalid("archive.interval", "%v is not within 100ms and 10m", a.Interval)
 	case a.Keep < 0:

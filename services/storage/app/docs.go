@@ -49,10 +49,11 @@ var docs = authz.WithDocs(grpcx.WithTLSDocs(map[string]string{
 		"expired. The size must hold at least two files. 0 turns the rule off.",
 	"cleanResourceInterval": "How often the node looks for files to delete. The range is 1ms to 30m.",
 	"archive.url": "Where the broker group archives its messages, topics, consumer groups, offsets and accounts: a " +
-		"directory as file:///PATH, or an S3-compatible bucket as s3://BUCKET/PREFIX. Use the same value on all " +
-		"nodes. If it is empty, nothing is archived.",
-	"archive.credentialsFile": "The file with the access key of the bucket. If it is empty, the node uses the " +
-		"variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.",
+		"directory that all nodes have mounted, or an S3-compatible bucket as s3://BUCKET/PREFIX, with options " +
+		"such as ?endpoint=https://HOST&region=NAME. Use the same value on all nodes. If it is empty, nothing is " +
+		"archived.",
+	"archive.credentialsFile": "A file that sets AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for the bucket. If " +
+		"the key is empty, the node uses the environment variables of these names.",
 	"archive.interval": "How often the master uploads new messages. The loss of all nodes loses the messages of " +
 		"about this time. The range is 100ms to 10m.",
 	"archive.keep": "How long the archive keeps messages, such as 365d. It also keeps what a restore within " +

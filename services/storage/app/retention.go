@@ -33,6 +33,7 @@ func (a *app) openRetention() error {
 	a.env.Logger.Info("retention is on: old files of the log are removed", "policy", a.cfg.describe())
 	a.cleaner, err = retention.New(retention.Options{
 		Policy: p, Interval: a.cfg.CleanResourceInterval,
+		Archived: a.archived, ArchiveGrace: 3 * a.cfg.Archive.Interval,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "retention"),
 	}, a.log, retained{a}, retained{a})
 	return err

@@ -102,7 +102,7 @@ func (a *app) status() *storagev1.StatusResponse {
 	out.Retention, out.StartedAnew = a.retentionStatus(), startedAnew(st.Upstream.Gap)
 	out.Indexes, out.Delivery, out.Dedup = a.indexes(), a.deliveryStatus(), a.dedupStatus()
 	out.TopicTable, out.ConfigSync = topicTable(a.topics.State()), a.configSyncStatus(st.Role.Master())
-	out.TablesNote = a.configLink.Note()
+	out.TablesNote, out.Archive = a.configLink.Note(), a.archiveStatus()
 	out.GroupSize = int32(len(a.cfg.HA.Peers))
 	out.UnreachedPeers = st.Unreached
 	if s := st.Succession; st.Writable && s != nil {

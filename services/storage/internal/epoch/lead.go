@@ -21,6 +21,8 @@ type LeadState struct {
 	N, Required int
 	// Clean: the last stop was clean and nothing has happened since.
 	Clean bool
+	// NeverResume: the node begins a new epoch also after a clean stop.
+	NeverResume bool
 	// Promote: an operator asks for it; otherwise a master starts. Force: allowDataLoss.
 	Promote, Force bool
 	// Asked is the epoch that Peers have been asked to promise; the zero value before that.
@@ -148,7 +150,7 @@ func (w disabledRules) resumes(s LeadState) bool {
 	l := s.Lineage
 	unchanged := s.Clean && l.Writable && l.Complete() && len(l.Epochs) > 0 && l.Promised == l.Epochs.Last()
 	replaced := Outranked(l, s.Peers) || Contested(l, s.Peers)
-	return unchanged && !replaced && !s.Promote && !s.Failover && w.mayContinue(s)
+	return unchanged && !replaced && !s.Promote && !s.Failover && !s.NeverResume && w.mayContinue(s)
 }
 
 // countQuorum lets the node wait until enough peers have responded, or have promised once they were asked to.

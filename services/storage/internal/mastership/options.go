@@ -59,6 +59,7 @@ type Options struct {
 	SyncFlush             bool
 	TLS                   bool // raw links are encrypted where the other end can do that too
 	AllowDataLoss         bool
+	NeverResume           bool          // a master begins a new epoch also after a clean stop
 	StartWait             time.Duration // 3 s
 	RollbackKeep          int64         // bytes of all kept ranges
 	MaxFrame              int32         // largest frame granted and taken, bytes

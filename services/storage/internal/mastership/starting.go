@@ -136,6 +136,7 @@ func (m *Manager) leadState() epoch.LeadState {
 		Lineage: m.lin, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.log.FileSize(),
 		Sync: m.o.MasterRole == epoch.RoleSyncMaster, N: m.set.N(), Required: m.o.Required,
 		Clean: m.clean, Force: m.o.AllowDataLoss && !m.o.Failover, NodeID: m.o.NodeID,
+		NeverResume: m.o.NeverResume,
 	}
 	m.consult(func(e *epoch.Elector, self epoch.Self) { s.Failover, s.Agreed = true, e.Agreed(self) })
 	if m.order != nil {

@@ -1,6 +1,7 @@
 package retention
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -56,8 +57,13 @@ type Holds interface {
 type Options struct {
 	Policy   Policy
 	Interval time.Duration // between two rounds
-	Log      *slog.Logger
-	Meter    metric.Meter
+	// Archived returns the first offset that the archive lacks, or None, without waiting. It is called while the files
+	// before the offset due are to go. It is nil without an archive.
+	Archived func(due int64) int64
+	// ArchiveGrace is how long files may wait for the archive before that is reported. A node has to look first.
+	ArchiveGrace time.Duration
+	Log          *slog.Logger
+	Meter        metric.Meter
 }
 
 // State is what a Cleaner has done since its start, and what it cannot do now. Sizes are in bytes.
@@ -83,6 +89,7 @@ type Cleaner struct {
 	expired  int64           // Facts.Expired
 	followed int64           // first offset of the indexes
 	others   sample          // bytes of other files on the disk, before a removal
+	awaited  time.Time       // since when files wait for the archive; zero: they do not
 
 	mu    sync.Mutex
 	state State
@@ -128,6 +135,11 @@ func (c *Cleaner) Round(ctx context.Context) {
 	s.Held, s.Reason, s.Remedy, s.Oldest = 0, "", "", time.Time{}
 	if err := c.clean(ctx, &s); err != nil {
 		s.Reason, s.Remedy = ReasonFailed, fmt.Sprintf("it is tried again; remove the cause: %v", err)
+	}
+	if s.Reason != ReasonArchiveLacks {
+		c.awaited = time.Time{}
+	} else if c.awaited = cmp.Or(c.awaited, time.Now()); time.Since(c.awaited) < c.o.ArchiveGrace {
+		s.Held, s.Reason, s.Remedy = 0, "", ""
 	}
 	if s.Reason != "" && s.Reason != was {
 		c.o.Log.WarnContext(ctx, "files that are due stay", "reason", s.Reason, "bytes", s.Held, "remedy", s.Remedy)
@@ -183,7 +195,7 @@ func (c *Cleaner) facts() (f Facts, peer int64) {
 	now := time.Now()
 	f = Facts{
 		First: c.log.FirstOffset(), End: c.history.Load(), FileSize: c.log.FileSize(), Hour: now.Hour(),
-		Dispatched: min(c.indexes.Dispatched(), c.log.Flushed().Load()), Waiting: None,
+		Dispatched: min(c.indexes.Dispatched(), c.log.Flushed().Load()), Waiting: None, Archive: None,
 	}
 	f.Peer, peer = c.holds.Peer()
 	// A file is as old as the next sound first record after it: that is the same on all nodes, and in a copy.
@@ -216,7 +228,11 @@ func (c *Cleaner) space(f *Facts) (others int64, err error) {
 
 // decide applies the rule. Only when files are to go does it secure the indexes and look for waiting messages.
 func (c *Cleaner) decide(ctx context.Context, f *Facts) (d Decision, err error) {
-	if d = Decide(c.o.Policy, *f); d.First == f.First {
+	if d = Decide(c.o.Policy, *f); d.First > f.First && c.o.Archived != nil {
+		f.Archive = c.o.Archived(d.First)
+		d = Decide(c.o.Policy, *f)
+	}
+	if d.First == f.First {
 		return d, nil
 	}
 	if err = c.indexes.Secure(d.First + d.Held); err != nil {
@@ -252,6 +268,9 @@ func remedy(reason string, f Facts, peer int64) string {
 	case ReasonMessagesWait:
 		return fmt.Sprintf("a message may wait from offset %d on: give the master its slaves, the same retention keys, "+
 			"and room for twice what waits", f.Waiting)
+	case ReasonArchiveLacks:
+		return fmt.Sprintf("wait: this node has not seen the log from %d on in the archive. If that lasts, give all nodes "+
+			"the same archive.url, and see what `tandemctl status` says about the archive", f.Archive)
 	case ReasonSizeTooSmall:
 		return fmt.Sprintf("raise maxLogSize to two files of the log, %d bytes, or more; the next start refuses less",
 			MinFiles*f.FileSize)

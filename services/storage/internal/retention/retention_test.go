@@ -41,12 +41,15 @@ func TestDecide(t *testing.T) {
 		"peer":            {size, func(f f) { f.Peer = 250 }, Decision{200, BySize, 400, ReasonPeerLacks, ""}},
 		"peer, ratio":     {force, func(f f) { f.Peer, f.Used, f.Free = 150, 8800, 1200 }, Decision{100, "", 300, ReasonPeerLacks, ""}},
 		"peer, disk full": {size, func(f f) { f.Peer, f.Free = 150, 50 }, Decision{300, ByDisk, 300, ReasonPeerLacks, ReasonPeerLacks}},
+		"archive":         {size, func(f f) { f.Archive = 250 }, Decision{200, BySize, 400, ReasonArchiveLacks, ""}},
+		"archive, ratio":  {force, func(f f) { f.Archive, f.Used, f.Free = 150, 8800, 1200 }, Decision{100, "", 300, ReasonArchiveLacks, ""}},
+		"archive, full":   {size, func(f f) { f.Archive, f.Free = 150, 50 }, Decision{300, ByDisk, 300, ReasonArchiveLacks, ReasonArchiveLacks}},
 		"waiting":         {age, func(f f) { f.Waiting, f.Free = 150, 0 }, Decision{100, "", 300, ReasonMessagesWait, ""}},
 		"waiting, forced": {force, func(f f) { f.Waiting, f.Free = 150, 0 }, Decision{300, ByDisk, 0, "", ReasonMessagesWait}},
 	} {
 		facts := Facts{
 			First: 100, End: 1050, FileSize: 100, Expired: 400, Hour: 12, Used: 1000, Free: 9000,
-			Dispatched: 1050, Peer: None, Waiting: None,
+			Dispatched: 1050, Peer: None, Waiting: None, Archive: None,
 		}
 		tc.change(&facts)
 		if got := Decide(tc.policy, facts); got != tc.want {
@@ -140,6 +143,23 @@ func TestAFullDiskOverridesAPeerLoudly(t *testing.T) {
 		if s.Overridden != ReasonPeerLacks || s.Forced != 100 || s.Held != 600 ||
 			strings.Count(log, "level=ERROR") != 1 || strings.Count(log, "node 7") != 1 {
 			t.Errorf("%+v\n%s", s, log)
+		}
+	})
+}
+
+func TestFilesWaitForTheArchive(t *testing.T) {
+	inWorld(t, Policy{Size: 300}, func(t *testing.T, w *world) {
+		archived := int64(0)
+		w.o.Archived, w.o.ArchiveGrace = func(int64) int64 { return archived }, time.Minute
+		w.after(t, 0, 0, "")
+		archived = 200
+		w.after(t, time.Minute, 200, ReasonArchiveLacks)
+		w.used = 9900
+		w.after(t, releaseTime, 300, ReasonArchiveLacks)
+		archived = 900
+		w.after(t, 0, 700, "")
+		if s := w.State(); s.Overridden != ReasonArchiveLacks || s.Forced != 100 || strings.Count(w.logged.String(), "level=WARN") != 1 {
+			t.Errorf("%+v\n%s", s, w.logged.String())
 		}
 	})
 }

@@ -13,6 +13,7 @@ const None int64 = math.MaxInt64
 const (
 	ReasonPeerLacks     = "PEER_LACKS"
 	ReasonMessagesWait  = "MESSAGES_WAIT"
+	ReasonArchiveLacks  = "ARCHIVE_LACKS"
 	ReasonNotDispatched = "NOT_DISPATCHED"
 	ReasonSizeTooSmall  = "SIZE_TOO_SMALL"
 	ReasonFailed        = "REMOVAL_FAILED"
@@ -60,6 +61,8 @@ type Facts struct {
 	Dispatched int64
 	// Peer is the first offset that a peer in sync lacks, Waiting the first undelivered message's offset; or None.
 	Peer, Waiting int64
+	// Archive is the first offset that the archive lacks, or None.
+	Archive int64
 }
 
 // Decision says what to remove.
@@ -83,12 +86,13 @@ func Decide(p Policy, f Facts) Decision {
 	age, size, disk := p.due(f, room)
 	due := min(max(age, size, disk), f.fileOf(f.End-1))
 	d := Decision{First: due}
-	peer, waiting := f.fileOf(f.Peer), f.fileOf(f.Waiting)
+	peer, waiting, archive := f.fileOf(f.Peer), f.fileOf(f.Waiting), f.fileOf(f.Archive)
 	if p.ForceAbove > 0 {
 		d.hold(max(waiting, room), ReasonMessagesWait)
 	} else {
 		d.hold(waiting, ReasonMessagesWait)
 	}
+	d.hold(max(archive, room), ReasonArchiveLacks)
 	d.hold(max(peer, room), ReasonPeerLacks)
 	d.hold(f.fileOf(f.Dispatched-1), ReasonNotDispatched)
 	if d.Reason == "" && p.Size > 0 && p.Size < MinFiles*f.FileSize {
@@ -100,6 +104,8 @@ func Decide(p Policy, f Facts) Decision {
 	case d.First == f.First:
 	case d.First > waiting:
 		d.Cause, d.Overridden = ByDisk, ReasonMessagesWait
+	case d.First > archive:
+		d.Cause, d.Overridden = ByDisk, ReasonArchiveLacks
 	case d.First > peer:
 		d.Cause, d.Overridden = ByDisk, ReasonPeerLacks
 	case d.First <= age:

@@ -1,0 +1,125 @@
+package app
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/archive/bucket"
+	"github.com/tandemlog/tandem/services/internal/archive/object"
+	"github.com/tandemlog/tandem/services/storage/internal/archiver"
+	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
+	"github.com/tandemlog/tandem/services/storage/internal/retention"
+)
+
+// archiveNote has the address at which this node has found its archive. An empty folder there is not mounted.
+const archiveNote = "tandem/archive.url"
+
+// openArchive makes no request, so a start never waits for the bucket.
+func (a *app) openArchive() error {
+	c := a.cfg
+	if c.Archive.URL == "" {
+		return nil
+	}
+	note := filepath.Join(c.StorePathRootDir, archiveNote)
+	saved, _ := durable.ReadFile(a.fs, note) // Without it, an empty folder counts as a new archive.
+	var noted atomic.Bool
+	noted.Store(string(saved) == c.Archive.URL)
+	b, err := bucket.Open(bucket.Config{
+		URL: c.Archive.URL, CredentialsFile: c.Archive.CredentialsFile, Used: noted.Load(),
+		FS: a.env.Machine.FS, Network: a.env.Machine.Network,
+	})
+	if errors.Is(err, bucket.ErrNoCredentials) {
+		return errdefs.As(err).WithField("archive.credentialsFile")
+	} else if err != nil {
+		return err
+	}
+	a.env.Defer("archive", func(error) error { b.Close(); return nil })
+	o := archiver.Options{
+		Cluster: c.BrokerClusterName, Broker: c.BrokerName, URL: c.Archive.URL, Bucket: b, Node: archivedNode{a},
+		Interval: c.Archive.Interval, Keep: time.Duration(cmp.Or(c.Archive.Keep, c.FileReservedTime)),
+		Window: time.Duration(c.Archive.RestoreWindow), BacklogRate: int64(c.Archive.BacklogRate),
+		Found: func() {
+			if !noted.Load() { // After a failure, as on a full disk, the next listing tries again.
+				noted.Store(durable.WriteFile(a.fs, note, []byte(c.Archive.URL)) == nil)
+			}
+		},
+		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "archive"),
+	}
+	if a.syncConn != nil {
+		o.Tables = archiver.ConfigSync{Conn: a.syncConn, Cluster: c.BrokerClusterName, Broker: c.BrokerName}
+	}
+	a.env.Logger.Info("the archive is on", "url", c.Archive.URL)
+	a.archiver, err = archiver.New(o)
+	return err
+}
+
+// archived is retention.Options.Archived. A slave of a RocketMQ master holds nothing, as that master uploads nothing.
+func (a *app) archived(due int64) int64 {
+	if a.archiver == nil || a.cfg.Master.Legacy && !a.role.State().Role.Master() {
+		return retention.None
+	}
+	return a.archiver.Archived(due)
+}
+
+// archiveStatus is nil without an archive.
+func (a *app) archiveStatus() *storagev1.ArchiveStatus {
+	if a.archiver == nil {
+		return nil
+	}
+	return a.archiver.Status()
+}
+
+// archivedNode is archiver.Node.
+type archivedNode struct{ *app }
+
+// State takes the end of the queues for Readable, which itself may lie within a record.
+func (n archivedNode) State() archiver.State {
+	out := archiver.State{Written: n.log.Written()}
+	out.Log = archive.Log{First: n.log.FirstOffset(), FileSize: n.log.FileSize()}
+	out.Log.Readable = max(n.dispatch.Dispatched().Load(), out.Log.First)
+	st := n.role.State()
+	out.Master, out.Writable = st.Role.Master(), st.Writable
+	for _, e := range st.Lineage.Epochs {
+		out.Log.History = append(out.Log.History,
+			archive.Entry{Epoch: archive.Epoch{Number: e.Epoch, ID: uint64(e.ID)}, Start: e.Start})
+	}
+	return out
+}
+
+// ReadAt reads as a consumer of old messages does, so it takes neither the disk nor a processor from sends.
+func (n archivedNode) ReadAt(ctx context.Context, b []byte, offset int64) error {
+	if !n.log.Cached(offset, len(b)) {
+		if err := n.log.Fetch(ctx, []commitlog.Span{{From: offset, To: offset + int64(len(b))}}); err != nil {
+			return err
+		}
+	}
+	turn, err := n.log.AwaitTurn(ctx, offset)
+	if err != nil {
+		return err
+	}
+	defer turn.End()
+	view, release, err := commitlog.Intact{Log: n.log}.View(offset, len(b))
+	defer release()
+	if copy(b, view) < len(b) {
+		return cmp.Or(err, io.ErrUnexpectedEOF)
+	}
+	return n.log.Unreadable(offset, len(b)) // The disk may have failed during the copy.
+}
+
+func (n archivedNode) Starts(first int64) ([]object.Start, error) {
+	queues, err := n.queueStarts(first)
+	starts := make([]object.Start, len(queues))
+	for i, q := range queues {
+		starts[i] = object.Start{Topic: q.Topic, Queue: q.ID, Offset: q.Offset}
+	}
+	return starts, err
+}

@@ -1,0 +1,110 @@
+package archiver
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/archive/bucket"
+	"github.com/tandemlog/tandem/services/internal/archive/object"
+	"github.com/tandemlog/tandem/services/internal/archive/remote"
+)
+
+// rolePolls is how many times in an interval the node's role is looked at.
+const rolePolls = 5
+
+// State is a node at one moment.
+type State struct {
+	// Log has a Readable that is the end of a record, and was read before the history.
+	Log archive.Log
+	// Written is closed by a truncation.
+	Written *watermark.Mark
+	// Master is the node's role, and Writable says that it takes sends.
+	Master, Writable bool
+}
+
+// Node is the storage.
+type Node interface {
+	State() State
+	// ReadAt fills b with bytes of one file of the log.
+	ReadAt(ctx context.Context, b []byte, offset int64) error
+	// Starts returns where the queues start. It fails unless the log begins at first.
+	Starts(first int64) ([]object.Start, error)
+}
+
+// Options of an Archiver.
+type Options struct {
+	Cluster, Broker string
+	// URL is the bucket's address, which is only shown.
+	URL    string
+	Bucket bucket.Bucket
+	Node   Node
+	// Tables is nil for a storage without config sync.
+	Tables Tables
+	// Interval is the time between tails. Keep is the retention of all topics, and 0 keeps them for ever.
+	Interval, Keep, Window time.Duration
+	// BacklogRate is in bytes a second, and 0 is no limit.
+	BacklogRate int64
+	// Found is called whenever the bucket has shown that it has this log's archive.
+	Found func()
+	Log   *slog.Logger
+	Meter metric.Meter
+}
+
+// Archiver is a node's side of the archive. Its methods may be called concurrently.
+type Archiver struct {
+	o       Options
+	session atomic.Pointer[session] // nil while the log has no epoch
+	// untouched is the log's first offset before retention could have removed a file, or -1 before it has asked.
+	untouched atomic.Int64
+	logged    sync.Map // by reason, the time when a failure was last logged
+}
+
+// New makes an Archiver. It makes no request.
+func New(o Options) (*Archiver, error) {
+	o.Log = o.Log.With("component", "archive")
+	a := &Archiver{o: o}
+	a.untouched.Store(-1)
+	return a, a.instrument()
+}
+
+// Run has a session for each role of the node until ctx ends. It returns nil.
+func (a *Archiver) Run(ctx context.Context) error {
+	var log remote.Log
+	var objects *remote.Archive // outlasts a session, as it remembers the indexes that it has read
+	for ctx.Err() == nil {
+		st := a.o.Node.State()
+		if len(st.Log.History) == 0 {
+			backoff.Sleep(ctx, a.o.Interval/rolePolls)
+			continue
+		}
+		if now := (remote.Log{Cluster: a.o.Cluster, Broker: a.o.Broker, ID: st.Log.History[0].ID}); now != log {
+			log, objects = now, remote.New(a.o.Bucket, now)
+		}
+		s := newSession(a, objects, st)
+		a.session.Store(s)
+		s.run(ctx)
+		a.session.Store(nil)
+	}
+	return nil
+}
+
+// Archived returns the offset, at most due, below which the node may remove its files. It does not wait: what the
+// node has yet to see in the archive, it looks for in the background.
+func (a *Archiver) Archived(due int64) int64 {
+	first := a.o.Node.State().Log.First
+	a.untouched.CompareAndSwap(-1, first)
+	if s := a.session.Load(); s != nil {
+		return s.archived(first, due)
+	}
+	return first
+}
+
+func now() int64 { return time.Now().UnixMilli() }

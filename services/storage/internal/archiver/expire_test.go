@@ -1,0 +1,114 @@
+package archiver
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
+	"github.com/tandemlog/tandem/services/internal/archive/object"
+)
+
+// live writes a file a day in two halves, and keeps the last full one.
+func (n *node) live(days int) {
+	for range 2 * days {
+		next := time.Now().Add(day / 2)
+		n.put(perFile/2).retain(max(n.end()-n.end()%fileSize-fileSize, 0), false)
+		elapse(time.Until(next))
+	}
+}
+
+func oldest(names []archive.Name) (from int64) {
+	from = archive.End
+	for _, n := range names {
+		from = min(from, n.From)
+	}
+	return from
+}
+
+func TestExpiry(t *testing.T) {
+	for name, tc := range map[string]struct {
+		keep    time.Duration
+		prepare func(w *world, m *node)
+		// The first offsets of the packs and of the indexes, in files, and whether tails and points are deleted.
+		packs, indexes int64
+		deletes        bool
+	}{
+		"by the window":   {time.Hour, func(*world, *node) {}, 7, 6, true},
+		"by the messages": {8 * day, func(*world, *node) {}, 3, 1, true},
+		"never":           {0, func(*world, *node) {}, 0, 0, true},
+		"pinned": {time.Hour, func(w *world, _ *node) {
+			_, _, _ = w.objects.Write(w.Context(), archive.Pin(archive.Epoch{Number: 1, ID: 7}, fileSize, now()-1), nil)
+		}, 0, 0, true},
+		"stale tables": {time.Hour, func(_ *world, m *node) { m.change(func() { m.stale = true }) }, 0, 0, false},
+		"another master": {time.Hour, func(_ *world, m *node) {
+			other := m.copy(0).promote().start()
+			other.stop()
+		}, 0, 0, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				w.options.Interval, w.options.Window, w.options.Keep = 10*time.Minute, day, tc.keep
+				m := w.newMaster()
+				tc.prepare(w, m)
+				m.start().live(12)
+				packs, indexes := oldest(w.all(archive.KindPack))/fileSize, oldest(w.all(archive.KindIndex))/fileSize
+				if packs != tc.packs || indexes != tc.indexes || (w.bucket.Requests(buckettest.Delete) > 0) != tc.deletes {
+					w.Errorf("packs from file %d on, indexes from %d on, %d deletions", packs, indexes,
+						w.bucket.Requests(buckettest.Delete))
+				}
+				if !tc.deletes {
+					return
+				}
+				tails, marks := len(w.all(archive.KindTail)), len(w.all(archive.KindMark))
+				if got := m.well().GetSizeBytes(); got != w.size() || tails > 4 || marks > 20 {
+					w.Errorf("the size is %d, want %d; %d tails, %d marks", got, w.size(), tails, marks)
+				}
+				for _, back := range []time.Duration{day, day / 3} {
+					point, _, log := w.restore(now() - back.Milliseconds())
+					if !slices.Equal(log, m.data[point.From:]) {
+						w.Errorf("a restore to %v ago has other bytes", back)
+					}
+				}
+			})
+		})
+	}
+}
+
+// TestAYearOfObjectsCostsAStartLittle has a segment for each hour of a year, and a pin on the first month.
+func TestAYearOfObjectsCostsAStartLittle(t *testing.T) {
+	inWorld(t, func(w *world) {
+		const hours, localFiles = 365 * 24, 3
+		w.options.Keep, w.options.Interval = 365*day, time.Minute
+		m, ctx := w.newMaster(), w.Context()
+		own := m.history.Last()
+		_, _, _ = w.objects.Write(ctx, archive.Name{Kind: archive.KindEpoch, Epoch: own}, object.EncodeHistory(m.history))
+		m.data = make([]byte, hours*fileSize)
+		for i := range int64(hours) {
+			n := archive.Name{Kind: archive.KindPack, Epoch: own, Time: now() - (hours-i)*time.Hour.Milliseconds()}
+			n.Range = archive.Range{From: i * fileSize, To: (i + 1) * fileSize}
+			pack, _, _ := w.objects.Write(ctx, n, nil)
+			index := object.Index{{Range: n.Range, Packs: []object.Pack{
+				{Pack: archive.Pack{Name: pack, Newest: n.Time, Topics: map[string]int64{"T": 1}}},
+			}}}
+			n.Kind = archive.KindIndex
+			_, _, _ = w.objects.Write(ctx, n, index.Encode())
+		}
+		m.first = (hours - localFiles) * fileSize
+		point := archive.Name{Kind: archive.KindPoint, Range: archive.Range{From: m.first, To: m.end()}, Epoch: own, Time: now() - 1}
+		_, _, _ = w.objects.Write(ctx, point, object.Point{FileSize: fileSize}.Encode())
+		_, _, _ = w.objects.Write(ctx, archive.Pin(archive.Epoch{Number: 1, ID: 7}, 720*fileSize, now()-1), nil)
+
+		before := w.bucket.Requests()
+		m.promote().put(1).start().well()
+		if n := w.bucket.Requests() - before; n > 25 {
+			w.Errorf("%d requests for a start", n)
+		}
+		before = w.bucket.Requests()
+		elapse(50 * time.Minute) // This has a pass of expiry, and the rest of the count.
+		if n, got := w.bucket.Requests()-before, m.well().GetSizeBytes(); n > 40 || got != w.size() {
+			w.Errorf("%d requests after the start; the size is %d, want %d", n, got, w.size())
+		}
+	})
+}

@@ -1,0 +1,64 @@
+package archiver
+
+import (
+	"context"
+	"sync/atomic"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/services/internal/archive/bucket"
+)
+
+// instrument makes the instruments of this package, and has the bucket count its failures.
+func (a *Archiver) instrument() error {
+	set, b := instrument.New(a.o.Meter), &counted{Bucket: a.o.Bucket}
+	a.o.Bucket = b
+	set.Total("storage.archive.failed_requests", "{request}", "Requests to the archive that have failed.", b.failed.Load)
+	set.Gauge("storage.archive.failing", "{node}", "1 while something is wrong with the archive; Status says what.",
+		func() int64 { return instrument.OneIf(a.Status().GetFailure() != nil) })
+	ofMaster := func(name, unit, about string, read func(*storagev1.ArchiveStatus) int64) {
+		set.Gauges(name, unit, about, func(observe instrument.Observe) {
+			if st := a.Status(); st.GetUploads() {
+				observe(read(st))
+			}
+		})
+	}
+	ofMaster("storage.archive.behind", "By", "Bytes of the log that the archive lacks.",
+		(*storagev1.ArchiveStatus).GetBehindBytes)
+	ofMaster("storage.archive.delay", "s", "How long the first byte that the archive lacks has waited.",
+		func(st *storagev1.ArchiveStatus) int64 { return st.GetBehind().GetSeconds() })
+	ofMaster("storage.archive.size", "By", "Bytes of all objects in the archive.", (*storagev1.ArchiveStatus).GetSizeBytes)
+	ofMaster("storage.archive.gaps", "{gap}", "Parts of the log that the archive has lost, within the restore window.",
+		func(st *storagev1.ArchiveStatus) int64 { return int64(len(st.GetGaps())) })
+	return set.Err()
+}
+
+// counted is a bucket that counts the requests that fail, unless their caller has given up.
+type counted struct {
+	bucket.Bucket
+	failed atomic.Int64
+}
+
+func (c *counted) note(ctx context.Context, err error) error {
+	if err != nil && ctx.Err() == nil {
+		c.failed.Add(1)
+	}
+	return err
+}
+
+func (c *counted) Put(ctx context.Context, key string, data []byte) error {
+	return c.note(ctx, c.Bucket.Put(ctx, key, data))
+}
+
+func (c *counted) Get(ctx context.Context, key string, offset, length int64) ([]byte, error) {
+	data, err := c.Bucket.Get(ctx, key, offset, length)
+	return data, c.note(ctx, err)
+}
+
+func (c *counted) List(ctx context.Context, prefix, after string, each func(string, int64) bool) error {
+	return c.note(ctx, c.Bucket.List(ctx, prefix, after, each))
+}
+
+func (c *counted) Delete(ctx context.Context, key string) error {
+	return c.note(ctx, c.Bucket.Delete(ctx, key))
+}

@@ -1,0 +1,198 @@
+package archiver
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/archive/object"
+)
+
+const (
+	// pointEvery is the time between two points unless topics, groups or accounts change. Six intervals may be less.
+	pointEvery = 30 * time.Second
+	// tablesGrace is how long config sync may take to lead before that is a failure.
+	tablesGrace = 10 * time.Second
+	// tablesTimeout bounds the calls for one point.
+	tablesTimeout = time.Minute
+)
+
+// pointer is the task that takes and writes points.
+type pointer struct {
+	*session
+	// last is the newest point that was taken, and versions are its tables'. body is nil once it is written.
+	last     archive.Name
+	versions Versions
+	body     []byte
+
+	startsAt int64
+	starts   []object.Start
+	accounts []byte
+	failing  time.Time // since when no point can be taken
+}
+
+func (p *pointer) step(ctx context.Context) error {
+	if p.body != nil {
+		return p.writeIfCovered(ctx)
+	}
+	err := p.takeIfDue(ctx)
+	switch {
+	case err == nil:
+		p.failing = time.Time{}
+	case p.failing.IsZero():
+		p.failing = time.Now()
+		return errChanged
+	case time.Since(p.failing) < tablesGrace:
+		return errChanged
+	default:
+		return err
+	}
+	if p.body == nil {
+		return nil
+	}
+	defer p.wakeUpload.send()
+	return p.writeIfCovered(ctx)
+}
+
+func (p *pointer) takeIfDue(ctx context.Context) error {
+	age := time.Duration(now()-p.last.Time) * time.Millisecond
+	var listed bool
+	var log archive.Range
+	err := p.look(func(k *knowledge, l archive.Log) {
+		listed, log = !k.listed.IsZero(), archive.Range{From: max(l.First, k.Floor(l)), To: l.Readable}
+	})
+	// A clock that was set back must not stop the points. Half an interval lets each regular step through.
+	if err != nil || !listed || age.Abs() < p.o.Interval/2 {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, tablesTimeout)
+	defer cancel()
+	v, err := p.tableVersions(ctx)
+	if err != nil {
+		return err
+	}
+	changed := log != p.last.Range || v.Offsets != p.versions.Offsets
+	if p.last.Kind != "" && v.Names == p.versions.Names && v.Accounts == p.versions.Accounts &&
+		(!changed || age.Abs() < min(pointEvery, 6*p.o.Interval)) {
+		return nil
+	}
+	src := &source{pointer: p, ctx: ctx, now: v, point: object.Point{Tables: map[string][]byte{}}}
+	n := archive.TakePoint(p.epoch, src)
+	if src.err != nil {
+		return src.err
+	}
+	// The node must have led, and without a restart, during all exports.
+	if after, err := p.tableVersions(ctx); err != nil || after.Process != v.Process {
+		return cmp.Or(err, errChanged)
+	}
+	p.last, p.versions, p.body, p.accounts = n, v, src.point.Encode(), src.point.Accounts
+	return nil
+}
+
+// tableVersions fails unless the tables are current.
+func (s *session) tableVersions(ctx context.Context) (Versions, error) {
+	if s.o.Tables == nil {
+		return Versions{}, nil
+	}
+	v, err := s.o.Tables.Versions(ctx, s.epoch.Number)
+	if err != nil {
+		return v, errNoTables.Wrap(err)
+	}
+	return v, nil
+}
+
+func (p *pointer) writeIfCovered(ctx context.Context) error {
+	var covered bool
+	err := p.look(func(k *knowledge, l archive.Log) {
+		covered = k.fresh() && k.MayWrite(l, p.last)
+		first := l.First
+		if l.First = p.last.From; !covered && k.fresh() && !k.MayRemove(l, first) {
+			p.last, p.body = archive.Name{}, nil // A part of its range is lost.
+		}
+		p.progress.pointWaits = !covered
+	})
+	if err != nil || !covered {
+		return err
+	}
+	if err := p.write(ctx, p.last, p.body); err != nil {
+		return err
+	}
+	p.body = nil
+	return nil
+}
+
+// source fills a point for [archive.TakePoint], and keeps the first error.
+type source struct {
+	*pointer
+	ctx   context.Context //nolint:containedctx // archive.Source has no place for it
+	now   Versions
+	point object.Point
+	err   error
+}
+
+func (s *source) First() (first int64) {
+	var local int64
+	var floor archive.Name
+	s.err = s.look(func(k *knowledge, l archive.Log) {
+		local, first, s.point.FileSize = l.First, max(l.First, k.Floor(l)), l.FileSize
+		for _, n := range k.Points(l.History) {
+			if n.From == first {
+				floor = n
+			}
+		}
+	})
+	if s.err != nil || first == s.startsAt {
+		s.point.Starts = s.starts
+		return first
+	}
+	if first > local { // The queues know only where they start in this node's log, which has older files.
+		var earlier object.Point
+		earlier, s.err = s.objects.ReadPoint(s.ctx, floor)
+		s.point.Starts = earlier.Starts
+	} else if s.point.Starts, s.err = s.o.Node.Starts(first); s.err != nil {
+		s.err = errNoTables.WithMsg("the starts of the queues are not known").Wrap(s.err).
+			WithRemedy("see what `tandemctl status` says about this node's retention and queues")
+	}
+	if s.err == nil {
+		s.startsAt, s.starts = first, s.point.Starts
+	}
+	return first
+}
+
+func (s *source) SaveOffsets() {
+	s.export(configsyncv1.Kind_KIND_CONSUMER_OFFSETS, configsyncv1.Kind_KIND_DELAY_OFFSETS)
+}
+
+func (s *source) Readable() (readable int64) {
+	s.err = cmp.Or(s.err, s.look(func(_ *knowledge, l archive.Log) { readable = l.Readable }))
+	return readable
+}
+
+func (s *source) SaveTables() {
+	s.export(configsyncv1.Kind_KIND_TOPICS, configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS)
+	switch {
+	case s.err != nil, s.now.Accounts == "":
+	case s.now.Accounts == s.versions.Accounts: // Each export is a line in the audit log.
+		s.point.Accounts = s.accounts
+	default:
+		if s.point.Accounts, s.err = s.o.Tables.Accounts(s.ctx); s.err != nil {
+			s.err = errNoTables.Wrap(s.err)
+		}
+	}
+}
+
+func (s *source) Now() int64 { return now() }
+
+func (s *source) export(kinds ...configsyncv1.Kind) {
+	if s.err != nil || s.o.Tables == nil {
+		return
+	}
+	files, err := s.o.Tables.Export(s.ctx, kinds...)
+	if err != nil {
+		s.err = errNoTables.Wrap(err)
+	}
+	maps.Copy(s.point.Tables, files)
+}

@@ -1,0 +1,219 @@
+package archiver
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sort"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/archive/remote"
+)
+
+// longestRetry is the longest pause after a failed request.
+const longestRetry = 30 * time.Second
+
+// errChanged is no failure: the log or the role has changed under a step, and the next one decides anew.
+var errChanged = errors.New("the log has changed")
+
+// session is the work of a node with one log and one role.
+type session struct {
+	*Archiver
+	objects *remote.Archive
+	logID   uint64
+	epoch   archive.Epoch // zero unless the node is the master
+	written *watermark.Mark
+	began   time.Time
+
+	wakeUpload, wakePack, wakePoint signal
+	pacer                           pacer
+
+	mu       sync.Mutex // guards the following, and is never held during a request
+	known    knowledge
+	wanted   int64 // retention waits for the archive up to this offset; 0: it does not
+	readable int64
+	progress progress
+	size     size
+	failures [tasks]failure
+}
+
+func newSession(a *Archiver, objects *remote.Archive, st State) *session {
+	s := &session{
+		Archiver: a, objects: objects, logID: st.Log.History[0].ID, written: st.Written, began: time.Now(),
+		wakeUpload: make(signal, 1), wakePack: make(signal, 1), wakePoint: make(signal, 1),
+		pacer: pacer{rate: a.o.BacklogRate, readable: st.Log.Readable},
+	}
+	if st.Writable {
+		s.epoch = st.Log.History.Last()
+	}
+	return s
+}
+
+func (s *session) master() bool { return s.epoch != archive.Epoch{} }
+
+// lasts reports whether a state belongs to the session. A master that refuses sends for a while keeps its session.
+func (s *session) lasts(st State) bool {
+	h := st.Log.History
+	if s.master() {
+		return st.Master && h.Last() == s.epoch && s.written.Err() == nil
+	}
+	return !st.Writable && len(h) > 0 && h[0].ID == s.logID
+}
+
+func (s *session) run(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	start := func(t task, wake signal, step func(context.Context) error) {
+		retry := backoff.Backoff{Min: min(s.o.Interval, time.Second), Max: longestRetry}
+		running.Go(func() { s.repeat(ctx, t, s.o.Interval, retry, wake, step) })
+	}
+	if s.master() {
+		start(taskUpload, s.wakeUpload, (&uploader{session: s, seen: s.pacer.readable}).step)
+		start(taskPack, s.wakePack, (&packer{session: s}).step)
+		start(taskPoint, s.wakePoint, (&pointer{session: s}).step)
+		start(taskCount, nil, s.count)
+		running.Go(func() {
+			if backoff.Sleep(ctx, firstExpiry) {
+				s.repeat(ctx, taskExpire, expireEvery, backoff.Backoff{Min: time.Minute, Max: time.Hour}, nil, s.expire)
+			}
+		})
+	} else {
+		pause := backoff.Backoff{Min: s.o.Interval, Max: time.Hour}
+		start(taskUpload, nil, (&follower{session: s, pause: pause}).step)
+	}
+	for backoff.Sleep(ctx, s.o.Interval/rolePolls) {
+		if !s.lasts(s.o.Node.State()) {
+			return
+		}
+	}
+}
+
+// signal wakes a task before its time.
+type signal chan struct{}
+
+func (c signal) send() {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// repeat takes the steps of a task until ctx ends, and reports how they go.
+func (s *session) repeat(
+	ctx context.Context, t task, every time.Duration, retry backoff.Backoff, wake signal,
+	step func(context.Context) error,
+) {
+	for ctx.Err() == nil {
+		next := time.After(every)
+		switch err := step(ctx); {
+		case ctx.Err() != nil:
+		case err == nil:
+			s.report(t, nil)
+			retry.Reset()
+			select {
+			case <-next:
+			case <-wake:
+			case <-ctx.Done():
+			}
+		case errors.Is(err, errChanged):
+			retry.Wait(ctx)
+		default:
+			s.report(t, err)
+			retry.Wait(ctx)
+		}
+	}
+}
+
+// look calls f under the lock with what is known of the archive, and with the log. The log is read under the lock too:
+// an older Readable would not reach the newest point, and the floor would be lost.
+func (s *session) look(f func(k *knowledge, l archive.Log)) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	st := s.o.Node.State()
+	if !s.lasts(st) {
+		return errChanged
+	}
+	if s.master() { // Queues that are built again must not lower it either.
+		s.readable = max(s.readable, st.Log.Readable)
+		st.Log.Readable = s.readable
+	}
+	st.Log.History = withEmptyEpochs(st.Log.History, s.known.announced)
+	f(&s.known, st.Log)
+	return nil
+}
+
+// uploads returns the names that are due. There are none without a fresh listing.
+func (s *session) uploads() (due []archive.Name, err error) {
+	err = s.look(func(k *knowledge, l archive.Log) {
+		if k.fresh() {
+			due = k.Uploads(l, now())
+		}
+	})
+	return due, err
+}
+
+// write stores an object, and adds it to what is known.
+func (s *session) write(ctx context.Context, n archive.Name, body []byte) error {
+	n, size, err := s.objects.Write(ctx, n, body)
+	if err != nil {
+		return err
+	}
+	return s.confirmed(confirmation{name: n}, size)
+}
+
+func (s *session) confirmed(c confirmation, size int64) error {
+	return s.look(func(k *knowledge, l archive.Log) {
+		k.add(c)
+		s.size.bytes += size
+		s.progress.measure(k, l)
+	})
+}
+
+func (s *session) archived(first, due int64) int64 {
+	_ = s.look(func(k *knowledge, l archive.Log) { // A session that has ended permits nothing.
+		if k.fresh() && k.MayRemove(l, first+l.FileSize) {
+			files := sort.Search(int((due-first)/l.FileSize), func(i int) bool {
+				return !k.MayRemove(l, first+int64(i+1)*l.FileSize)
+			})
+			first += int64(files) * l.FileSize
+		}
+		if first < due {
+			s.wanted = due
+		}
+	})
+	return first
+}
+
+// follower is the task of a node that is not the master.
+type follower struct {
+	*session
+	asked     int64 // what retention wanted at the last listing
+	pause     backoff.Backoff
+	notBefore time.Time
+}
+
+// step lists until the archive is found, and while retention waits. The pauses grow unless more files become due, so
+// an idle group gets quiet even if its master does not archive.
+func (f *follower) step(ctx context.Context) error {
+	f.mu.Lock()
+	wanted := f.wanted
+	found := slices.ContainsFunc(f.known.Names, func(n archive.Name) bool { return n.Kind == archive.KindEpoch })
+	failed := f.failures[taskUpload].err != nil
+	f.wanted = 0
+	f.mu.Unlock()
+	if wanted > f.asked {
+		f.asked = wanted
+		f.pause.Reset()
+	} else if !failed && (found && wanted == 0 || time.Now().Before(f.notBefore)) {
+		return nil
+	}
+	f.notBefore = time.Now().Add(f.pause.Next())
+	damagedMark, err := f.list(ctx)
+	return errors.Join(err, damagedMark)
+}

@@ -1,0 +1,66 @@
+package archiver
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/services/internal/archive"
+)
+
+const (
+	// pageSize is how many names a request lists, and freePages how many requests the count makes without a pause.
+	pageSize, freePages = 1000, 4
+	// idlePause is the time between the later requests while the log does not grow.
+	idlePause = 3 * time.Minute
+)
+
+// size is the bytes of the objects that a session has written, and of the older ones that it has counted.
+type size struct {
+	bytes int64
+	last  string // the last name that is counted
+	done  bool
+}
+
+// count lists the whole archive once. It takes its time, as a year has millions of objects.
+func (s *session) count(ctx context.Context) error {
+	s.mu.Lock()
+	at := s.size
+	s.mu.Unlock()
+	if at.done {
+		return nil
+	}
+	prefix, listed, readable := archive.Prefix(s.o.Cluster, s.o.Broker, s.logID), 0, s.o.Node.State().Log.Readable
+	err := s.o.Bucket.List(ctx, prefix, prefix+at.last, func(key string, bytes int64) bool {
+		key = strings.TrimPrefix(key, prefix)
+		s.mu.Lock()
+		if n, err := archive.Parse(key); err == nil && n.Time < s.began.UnixMilli() {
+			s.size.bytes += bytes
+		}
+		s.size.last = key
+		s.mu.Unlock()
+		if listed++; listed%pageSize != 0 || listed < freePages*pageSize {
+			return true
+		}
+		s.report(taskCount, nil)
+		pause, was := idlePause, readable
+		if readable = s.o.Node.State().Log.Readable; readable > was {
+			pause = s.o.Interval
+		}
+		return backoff.Sleep(ctx, pause)
+	})
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.size.done = err == nil
+	return err
+}
+
+// deleted subtracts an object that has been counted.
+func (s *session) deleted(n archive.Name, bytes int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.size.done || n.Time >= s.began.UnixMilli() || n.String() <= s.size.last {
+		s.size.bytes = max(s.size.bytes-bytes, 0)
+	}
+}

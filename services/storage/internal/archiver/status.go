@@ -1,0 +1,215 @@
+package archiver
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/archive/bucket"
+)
+
+// The failures that do not come from the bucket.
+var (
+	errOtherMaster = errdefs.New(errdefs.FailedPrecondition, "ARCHIVE_OTHER_MASTER",
+		"another master has written to the archive, so restores may follow it, and this master deletes nothing").
+		WithRemedy("stop the master that does not belong to this broker group, or give it another archive.url; " +
+			"then restart the right master until its epoch is above the other one's")
+	errNoTables = errdefs.New(errdefs.Unavailable, "ARCHIVE_NO_TABLES",
+		"the config sync node has no current tables, so topics, groups, offsets and accounts are not archived").
+		WithRemedy("start the config sync node beside this master; `tandemctl config status` says why it does not lead")
+	errDamagedMark = errdefs.New(errdefs.DataLoss, "ARCHIVE_MARK_DAMAGED",
+		"a list of objects that are to be deleted is damaged, so nothing is uploaded and no local file is removed").
+		WithRemedy("delete that object from the archive; the master deletes it by itself when it is three days old")
+	errDamagedIndex = errdefs.New(errdefs.DataLoss, "ARCHIVE_INDEX_DAMAGED",
+		"an index is damaged, so its messages cannot be restored, and the objects near it do not expire").
+		WithRemedy("put the original object back, or delete it to give its messages up")
+	errUnreadable = errdefs.New(errdefs.DataLoss, "ARCHIVE_LOG_UNREADABLE", "the log cannot be read for the archive").
+			WithRemedy("run `tandemctl scrub` and `tandemctl repair` for this node, or promote another one")
+)
+
+const (
+	// quietTime is how long a failure that comes and goes is not logged again.
+	quietTime = 10 * time.Minute
+	// maxGaps bounds the gaps in a status, and maxSamples what is remembered of a backlog's age.
+	maxGaps, maxSamples = 16, 1024
+)
+
+// task is a source of failures. The status shows the first one that has any.
+type task int
+
+const (
+	taskUpload task = iota
+	taskPack
+	taskPoint
+	taskLead
+	taskExpire
+	taskCount
+	tasks
+)
+
+type failure struct {
+	err    *errdefs.Error
+	since  time.Time
+	logged bool // its reason has been logged, so the end of all failures is logged too
+}
+
+// report notes how a task's last step went. It logs a reason that no task has had, and the end of all failures.
+func (s *session) report(t task, err error) {
+	e := errdefs.As(err)
+	if e == nil && err != nil {
+		e = bucket.ErrUnavailable.Wrap(err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	was := s.failures[t]
+	if e == nil {
+		s.failures[t] = failure{}
+		if f := &s.failures[taskExpire]; was.err != nil && f.err != nil && f.err.Reason == was.err.Reason {
+			*f = failure{} // The bucket is back, and expiry may not try for an hour.
+		}
+		if was.logged && !slices.ContainsFunc(s.failures[:], func(f failure) bool { return f.err != nil }) {
+			s.o.Log.Info("the archive works again")
+		}
+		return
+	}
+	f := failure{e, cmp.Or(was.since, time.Now()), was.logged}
+	same := slices.IndexFunc(s.failures[:], func(f failure) bool { return f.err != nil && f.err.Reason == e.Reason })
+	last, _ := s.logged.Load(e.Reason)
+	if at, _ := last.(time.Time); same >= 0 {
+		f.logged = s.failures[same].logged
+	} else if time.Since(at) >= quietTime {
+		f.logged = true
+		s.logged.Store(e.Reason, time.Now())
+		s.o.Log.Warn("something is wrong with the archive", "reason", e.Reason, "error", cause(e), "remedy", e.Remedy)
+	}
+	s.failures[t] = f
+}
+
+func cause(e *errdefs.Error) string { return e.WithRemedy("").Error() }
+
+// checkLead reports another master.
+func (s *session) checkLead() {
+	s.mu.Lock()
+	others := slices.DeleteFunc(s.known.Newest(), func(e archive.Epoch) bool {
+		return e == s.epoch || e.Number < s.epoch.Number
+	})
+	s.progress.leads = s.known.Leads(s.epoch)
+	s.mu.Unlock()
+	if len(others) == 0 {
+		s.report(taskLead, nil)
+	} else {
+		s.report(taskLead, errOtherMaster.With("epoch", s.epoch.Number).With("other_epoch", others[0].Number))
+	}
+}
+
+// began returns the time of the archive's first epoch object.
+func (k *knowledge) began() int64 {
+	var first archive.Name
+	for _, n := range k.Names {
+		// Of two objects for one epoch, the writer may know only the later one.
+		if n.Kind == archive.KindEpoch &&
+			(first.Kind == "" || cmp.Or(cmp.Compare(n.Epoch.Number, first.Epoch.Number), cmp.Compare(first.Time, n.Time)) < 0) {
+			first = n
+		}
+	}
+	return first.Time
+}
+
+// progress is how far a master has got. It is measured by the tasks, so a status costs little.
+type progress struct {
+	measured, leads, pointWaits bool
+	complete, start             int64
+	until, point                time.Time
+	gaps                        archive.Cover
+	// samples are the values of Readable that the archive has yet to reach.
+	samples []sample
+}
+
+type sample struct {
+	readable int64
+	at       time.Time
+}
+
+func (p *progress) sample(readable int64) {
+	if n := len(p.samples); n == maxSamples || n > 0 && p.samples[n-1].readable == readable {
+		p.samples = p.samples[:n-1]
+	}
+	p.samples = append(p.samples, sample{readable, time.Now()})
+}
+
+func (p *progress) measure(k *knowledge, l archive.Log) {
+	if k.listed.IsZero() {
+		return
+	}
+	cover := l.History.Cover(k.Lasting(), archive.KindIndex, archive.KindTail, archive.KindGap)
+	lacking, _ := cover.Lacks(archive.Range{From: k.Floor(l), To: l.Readable})
+	p.measured, p.complete = true, min(lacking.From, l.Readable)
+	for len(p.samples) > 0 && p.samples[0].readable <= p.complete {
+		p.until, p.samples = p.samples[0].at, p.samples[1:]
+	}
+	if p.point = (time.Time{}); len(k.Points(l.History)) > 0 {
+		p.point = time.UnixMilli(k.Points(l.History)[0].Time)
+	}
+	p.start, p.gaps = 0, nil
+	began := k.began()
+	for _, gap := range l.History.Cover(k.Names, archive.KindGap) {
+		if last := len(p.gaps) - 1; gap.Object.Time <= began {
+			p.start = max(p.start, gap.To)
+		} else if last >= 0 && gap.From <= p.gaps[last].To {
+			p.gaps[last].To, p.gaps[last].Object = max(gap.To, p.gaps[last].To), gap.Object
+		} else {
+			p.gaps = append(p.gaps, gap)
+		}
+	}
+}
+
+// Status says what the node knows of the archive. It makes no request.
+func (a *Archiver) Status() *storagev1.ArchiveStatus {
+	out, s := &storagev1.ArchiveStatus{Url: a.o.URL}, a.session.Load()
+	if s == nil {
+		return out
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if i := slices.IndexFunc(s.failures[:], func(f failure) bool { return f.err != nil }); i >= 0 {
+		f := s.failures[i]
+		out.Failure = &storagev1.ArchiveFailure{
+			Reason: f.err.Reason, Message: cause(f.err), Remedy: f.err.Remedy, Since: stamp(f.since),
+		}
+	}
+	st, p := a.o.Node.State(), &s.progress
+	if !s.master() || !s.lasts(st) {
+		return out
+	}
+	out.Uploads, out.Leads, out.SizeBytes = true, p.leads, s.size.bytes
+	out.CompleteOffset, out.StartOffset, out.NewestPoint = p.complete, p.start, stamp(p.point)
+	out.BehindBytes = max(st.Log.Readable-max(p.complete, st.Log.First), 0)
+	until := p.until
+	if p.measured && p.complete >= st.Log.Readable {
+		until = time.Now()
+	}
+	out.CompleteUntil, out.Behind = stamp(until), durationpb.New(0)
+	if out.BehindBytes > 0 {
+		out.Behind = durationpb.New(time.Since(cmp.Or(until, s.began)))
+	}
+	for _, gap := range p.gaps[max(len(p.gaps)-maxGaps, 0):] {
+		if at := time.UnixMilli(gap.Object.Time); time.Since(at) <= a.o.Window {
+			out.Gaps = append(out.Gaps, &storagev1.ArchiveGap{FromOffset: gap.From, ToOffset: gap.To, Time: stamp(at)})
+		}
+	}
+	return out
+}
+
+// stamp is nil for the zero time.
+func stamp(t time.Time) *timestamppb.Timestamp {
+	if t.IsZero() {
+		return nil
+	}
+	return timestamppb.New(t)
+}

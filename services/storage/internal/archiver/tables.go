@@ -1,0 +1,90 @@
+package archiver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/grpc"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/services/internal/tablenote"
+)
+
+// Tables is the config sync node beside the storage.
+type Tables interface {
+	// Versions fails unless the node leads in the storage's epoch, as only then its tables are current.
+	Versions(ctx context.Context, epoch int64) (Versions, error)
+	// Export returns tables as RocketMQ's files, by their names.
+	Export(ctx context.Context, kinds ...configsyncv1.Kind) (map[string][]byte, error)
+	// Accounts returns the rights document.
+	Accounts(ctx context.Context) ([]byte, error)
+}
+
+// Versions change with the content of the tables.
+type Versions struct {
+	// Names stands for the topics and the groups.
+	Names   [2]uint64
+	Offsets uint64
+	// Accounts is empty unless the broker group keeps the accounts of its cluster, and there are some.
+	Accounts string
+	// Process changes when the node restarts.
+	Process int64
+}
+
+// ConfigSync is [Tables] over gRPC.
+type ConfigSync struct {
+	Conn            grpc.ClientConnInterface
+	Cluster, Broker string
+}
+
+// Versions implements [Tables].
+func (c ConfigSync) Versions(ctx context.Context, epoch int64) (Versions, error) {
+	// The span is not sampled: a trace in each interval would bury the traces of sends.
+	ctx = trace.ContextWithSpanContext(ctx,
+		trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}}))
+	st, err := configsyncv1.NewConfigAdminServiceClient(c.Conn).Status(ctx, &configsyncv1.StatusRequest{})
+	switch {
+	case err != nil:
+		return Versions{}, err
+	case st.GetCluster() != c.Cluster || st.GetBrokerName() != c.Broker:
+		return Versions{}, fmt.Errorf("it belongs to %s of cluster %s", st.GetBrokerName(), st.GetCluster())
+	case !st.GetOpen() || st.GetStorageAddress() != "" && st.GetEpoch() != epoch: // It may have a fixed role.
+		return Versions{}, fmt.Errorf("it does not lead in epoch %d", epoch)
+	}
+	noted := tablenote.Versions(st)
+	v := Versions{
+		Names:   [2]uint64{noted.GetTopics().GetSum(), noted.GetGroups().GetSum()},
+		Offsets: noted.GetOffsets().GetSum(), Process: st.GetStartedAt().AsTime().UnixNano(),
+	}
+	if r := st.GetRights(); st.GetKeepsAccounts() && r.GetDocumentId() != "" {
+		v.Accounts = fmt.Sprintf("%s %d %d", r.GetDocumentId(), r.GetEpoch(), r.GetCounter())
+	}
+	return v, nil
+}
+
+// Export implements [Tables].
+func (c ConfigSync) Export(ctx context.Context, kinds ...configsyncv1.Kind) (map[string][]byte, error) {
+	stream, err := configsyncv1.NewConfigAdminServiceClient(c.Conn).Export(ctx, &configsyncv1.ExportRequest{Kinds: kinds})
+	if err != nil {
+		return nil, err
+	}
+	files := map[string][]byte{}
+	for {
+		part, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
+			return files, nil
+		} else if err != nil {
+			return nil, err
+		}
+		files[part.GetFileName()] = append(files[part.GetFileName()], part.GetData()...)
+	}
+}
+
+// Accounts implements [Tables].
+func (c ConfigSync) Accounts(ctx context.Context) ([]byte, error) {
+	export, err := configsyncv1.NewRightsServiceClient(c.Conn).ExportRights(ctx, &configsyncv1.ExportRightsRequest{})
+	return export.GetDocument(), err
+}

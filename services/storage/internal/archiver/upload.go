@@ -1,0 +1,263 @@
+package archiver
+
+import (
+	"context"
+	"io"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/archive/object"
+)
+
+const (
+	// tailSize bounds a tail, unless a single record is larger.
+	tailSize = 16 << 20
+	// readSize is how much of the log is read at a time.
+	readSize = 256 << 10
+	// checkEvery is after how many intervals a master that has something to write looks for another master.
+	checkEvery = 12
+	// maxCredit bounds the bytes that new messages save up for their packs.
+	maxCredit = 256 << 20
+)
+
+// uploader is the task that lists, and writes the epoch, gaps and tails.
+type uploader struct {
+	*session
+	seen        int64 // Readable at the last step; what the archive lacks below it is a backlog
+	checked     time.Time
+	damagedMark error
+}
+
+// step writes until the archive has what is readable now, or the next bytes are left to their segment.
+func (u *uploader) step(ctx context.Context) error {
+	backlog, err := u.prepare(ctx)
+	for err == nil {
+		var due []archive.Name
+		if due, err = u.uploads(); err != nil || len(due) == 0 {
+			break
+		}
+		if due[len(due)-1].Kind == archive.KindIndex {
+			u.wakePack.send()
+		}
+		n := due[0]
+		if n.Kind == archive.KindIndex || n.Kind == archive.KindTail && n.From >= u.seen {
+			break
+		}
+		if err = u.upload(ctx, n, backlog); err == nil && u.damagedMark == nil {
+			u.report(taskUpload, nil) // A backlog can make the step last for hours.
+			u.wakePoint.send()
+		}
+	}
+	if err == nil {
+		return u.damagedMark
+	}
+	return err
+}
+
+// prepare lists if there is something to decide and no fresh listing. It returns the offset at which the backlog ends.
+func (u *uploader) prepare(ctx context.Context) (backlog int64, err error) {
+	var busy, fresh, wanted bool
+	backlog = u.seen
+	err = u.look(func(k *knowledge, l archive.Log) {
+		u.seen, wanted, u.wanted = l.Readable, u.wanted > 0, 0
+		u.progress.sample(l.Readable)
+		u.progress.measure(k, l)
+		busy, fresh = len(k.Uploads(l, now())) > 0, k.fresh()
+		wanted = wanted || u.progress.pointWaits || k.listed.IsZero()
+	})
+	if err == nil && fresh && busy && time.Since(u.checked) >= checkEvery*u.o.Interval {
+		fresh, err = u.checkEpochs(ctx)
+	}
+	if err == nil && (u.damagedMark != nil || !fresh && (busy || wanted)) {
+		var damaged error
+		if damaged, err = u.list(ctx); err == nil {
+			u.checked, u.damagedMark = time.Now(), damaged
+			u.wakePoint.send()
+		}
+	}
+	if err == nil {
+		err = u.look(u.progress.measure)
+		u.checkLead()
+	}
+	return backlog, err
+}
+
+// checkEpochs learns of other masters. It reports false if the bucket has lost what the node knows it to have.
+func (u *uploader) checkEpochs(ctx context.Context) (intact bool, err error) {
+	epochs, err := u.names(ctx, archive.KindEpoch)
+	if err != nil {
+		return false, err
+	}
+	u.checked = time.Now()
+	intact = slices.ContainsFunc(epochs, func(n archive.Name) bool { return n.Epoch == u.epoch })
+	return intact, u.look(func(k *knowledge, _ archive.Log) {
+		k.Names = append(slices.DeleteFunc(k.Names, func(n archive.Name) bool { return n.Kind == archive.KindEpoch }),
+			epochs...)
+		if !intact {
+			k.listed = time.Time{}
+		}
+	})
+}
+
+func (u *uploader) upload(ctx context.Context, n archive.Name, backlog int64) error {
+	switch n.Kind {
+	case archive.KindEpoch:
+		return u.announce(ctx, n)
+	case archive.KindGap:
+		return u.recordGap(ctx, n)
+	default:
+		return u.writeTail(ctx, n, backlog)
+	}
+}
+
+func (u *uploader) announce(ctx context.Context, n archive.Name) error {
+	var history archive.History
+	if err := u.look(func(_ *knowledge, l archive.Log) { history = l.History }); err != nil {
+		return err
+	}
+	if err := u.write(ctx, n, object.EncodeHistory(history)); err != nil {
+		return err
+	}
+	u.o.Found()
+	u.checkLead()
+	return nil
+}
+
+// recordGap gives a gap the time at which the archive began if the files were gone before that, and else a later one.
+// So each later master can tell a loss from the archive's start.
+func (u *uploader) recordGap(ctx context.Context, n archive.Name) error {
+	var start, early bool
+	err := u.look(func(k *knowledge, l archive.Log) {
+		// Until the earlier epochs are readable, their points give no floor, and expired segments would look like a gap.
+		early = l.Readable < l.History[len(l.History)-1].Start
+		untouched := u.untouched.Load()
+		if untouched < 0 {
+			untouched = l.First
+		}
+		start = n.From < untouched && !slices.ContainsFunc(k.Names, func(n archive.Name) bool {
+			return n.Kind == archive.KindPoint || n.Kind == archive.KindIndex
+		})
+		if n.Time = max(n.Time, k.began()+1); start {
+			n.To, n.Time = min(n.To, untouched), k.began()
+		}
+	})
+	if err != nil || early {
+		return errChanged
+	}
+	if err = u.write(ctx, n, nil); err == nil && !start {
+		u.o.Log.ErrorContext(ctx, "the archive has a gap: a part of the log was removed before it was archived",
+			"from", n.From, "to", n.To, "remedy", "restore only to times before or after the gap; give the disk "+
+				"room for the time that the archive may be unavailable")
+	}
+	return err
+}
+
+// writeTail writes the first bytes of a tail's range, up to the end of a record.
+func (u *uploader) writeTail(ctx context.Context, n archive.Name, backlog int64) error {
+	log := &reader{session: u.session, ctx: ctx, at: n.From, paced: backlog}
+	var data []byte
+	for complete, all := 0, int(n.To-n.From); ; {
+		had := len(data)
+		data = append(data, make([]byte, min(tailSize, all-had))...)
+		if _, err := io.ReadFull(log, data[had:]); err != nil {
+			return err
+		}
+		if complete = len(data); complete < all {
+			complete = object.Complete(data, n.From)
+		}
+		if complete > 0 {
+			n.To = n.From + int64(complete)
+			return u.write(ctx, n, data[:complete])
+		}
+	}
+}
+
+// packer is the task that writes segments.
+type packer struct {
+	*session
+	failed archive.Name // the last segment, unless it was written
+}
+
+func (p *packer) step(ctx context.Context) error {
+	due, err := p.uploads()
+	if err != nil || len(due) == 0 || due[len(due)-1].Kind != archive.KindIndex {
+		return err
+	}
+	n := due[len(due)-1]
+	// The same name makes the same packs, so a repeat leaves none behind.
+	if f := p.failed; f.Epoch == n.Epoch && f.From == n.From && f.To <= n.To {
+		n = f
+	}
+	p.failed = n
+	log := &reader{session: p.session, ctx: ctx, at: n.From, paced: math.MaxInt64}
+	segment, err := p.objects.WriteSegment(ctx, n, log, func(string) int64 { return p.keep() })
+	if err != nil {
+		return err
+	}
+	p.failed = archive.Name{}
+	err = p.confirmed(confirmation{segment.Index, segment.Packs}, segment.Size)
+	for _, task := range []signal{p.wakePack, p.wakeUpload, p.wakePoint} {
+		task.send()
+	}
+	return err
+}
+
+// keep returns the retention of each topic in milliseconds.
+func (a *Archiver) keep() int64 {
+	if a.o.Keep == 0 {
+		return math.MaxInt64
+	}
+	return a.o.Keep.Milliseconds()
+}
+
+// reader reads the session's log within one file. Below the offset paced, it keeps to the rate of a backlog.
+type reader struct {
+	*session
+	ctx       context.Context //nolint:containedctx // io.Reader has no place for it
+	at, paced int64
+}
+
+func (r *reader) Read(b []byte) (int, error) {
+	b = b[:min(len(b), readSize)]
+	if r.at < r.paced {
+		pause := r.pacer.reserve(min(int64(len(b)), r.paced-r.at), r.o.Node.State().Log.Readable)
+		if pause > 0 && !backoff.Sleep(r.ctx, pause) {
+			return 0, r.ctx.Err()
+		}
+	}
+	err := r.o.Node.ReadAt(r.ctx, b, r.at)
+	switch {
+	case r.written.Err() != nil, err != nil && r.at < r.o.Node.State().Log.First:
+		return 0, errChanged
+	case err != nil:
+		return 0, errUnreadable.With("offset", r.at).Wrap(err)
+	}
+	r.at += int64(len(b))
+	return len(b), nil
+}
+
+// pacer spreads reads over time. Each new byte of the log pays for one, so a backlog shrinks at any rate of sends.
+type pacer struct {
+	mu                     sync.Mutex
+	rate, readable, credit int64
+	free                   time.Time
+}
+
+// reserve returns how long to wait before n bytes are read.
+func (p *pacer) reserve(n, readable int64) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.credit, p.readable = min(p.credit+max(readable-p.readable, 0), maxCredit), max(readable, p.readable)
+	paid := min(n, p.credit)
+	p.credit -= paid
+	if p.rate == 0 || paid == n {
+		return 0
+	}
+	pause := max(time.Until(p.free), 0)
+	p.free = time.Now().Add(pause + time.Duration(n-paid)*time.Second/time.Duration(p.rate))
+	return pause
+}
