@@ -119,7 +119,7 @@ func table() map[string]string {
 		"services/storage/internal/dedup":                   "rocketmq rocketmq/record derived derived/waiting packed vfs backoff",
 		"services/storage/internal/traffic":                 "",
 		"services/storage/internal/retention":               "backoff watermark",
-		"services/storage/internal/archiver":                "backoff watermark gen services/internal/tablenote services/internal/archive services/internal/archive/bucket services/internal/archive/object services/internal/archive/remote",
+		"services/storage/internal/archiver":                "backoff durable vfs watermark gen services/internal/tablenote services/internal/archive services/internal/archive/bucket services/internal/archive/object services/internal/archive/remote",
 		"services/storage/internal/rollback":                "rocketmq/record commitlog mappedfile vfs",
 		"services/storage/internal/topics":                  "grpcx/authz rights topics/chunk watermark grpcx gen backoff dedup rocketmq rocketmq/record",
 		"services/storage/internal/topics/chunk":            "packed rocketmq services/internal/tablechunk",

@@ -45,6 +45,7 @@ func (a *app) openArchive() error {
 	a.env.Defer("archive", func(error) error { b.Close(); return nil })
 	o := archiver.Options{
 		Cluster: c.BrokerClusterName, Broker: c.BrokerName, URL: c.Archive.URL, Bucket: b, Node: archivedNode{a},
+		Tables:   archiver.Saved{FS: a.fs, Root: c.StorePathRootDir},
 		Interval: c.Archive.Interval, Keep: time.Duration(cmp.Or(c.Archive.Keep, c.FileReservedTime)),
 		Window: time.Duration(c.Archive.RestoreWindow), BacklogRate: int64(c.Archive.BacklogRate),
 		Found: func() {

@@ -2,6 +2,7 @@ package app
 
 import (
 	"bytes"
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"strings"
@@ -94,6 +95,11 @@ func TestAGroupArchivesThroughAChangeOfTheMaster(t *testing.T) {
 		file := want[at:min(at+point.FileSize, int64(len(want)))]
 		if err := (archivedNode{next.app}).ReadAt(t.Context(), file, first+at); err != nil {
 			t.Fatal(err)
+		}
+	}
+	for _, file := range []string{"topics.json", "subscriptionGroup.json", "consumerOffset.json", "delayOffset.json"} {
+		if !json.Valid(point.Tables[file]) {
+			t.Errorf("without config sync, %s is %q", file, point.Tables[file])
 		}
 	}
 	if name.From+int64(len(log)) != next.end64() || !bytes.HasSuffix(log, want) || name.From > 0 && len(point.Starts) != 1 {

@@ -46,7 +46,6 @@ type Options struct {
 	URL    string
 	Bucket bucket.Bucket
 	Node   Node
-	// Tables is nil for a storage without config sync.
 	Tables Tables
 	// Interval is the time between tails. Keep is the retention of all topics, and 0 keeps them for ever.
 	Interval, Keep, Window time.Duration

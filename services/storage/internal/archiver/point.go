@@ -94,9 +94,6 @@ func (p *pointer) takeIfDue(ctx context.Context) error {
 
 // tableVersions fails unless the tables are current.
 func (s *session) tableVersions(ctx context.Context) (Versions, error) {
-	if s.o.Tables == nil {
-		return Versions{}, nil
-	}
 	v, err := s.o.Tables.Versions(ctx, s.epoch.Number)
 	if err != nil {
 		return v, errNoTables.Wrap(err)
@@ -187,7 +184,7 @@ func (s *source) SaveTables() {
 func (s *source) Now() int64 { return now() }
 
 func (s *source) export(kinds ...configsyncv1.Kind) {
-	if s.err != nil || s.o.Tables == nil {
+	if s.err != nil {
 		return
 	}
 	files, err := s.o.Tables.Export(s.ctx, kinds...)

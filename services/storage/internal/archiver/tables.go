@@ -5,15 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"path/filepath"
 
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/internal/tablenote"
 )
 
-// Tables is the config sync node beside the storage.
+// Tables is where the topics, groups, offsets and accounts come from.
 type Tables interface {
 	// Versions fails unless the node leads in the storage's epoch, as only then its tables are current.
 	Versions(ctx context.Context, epoch int64) (Versions, error)
@@ -34,7 +38,7 @@ type Versions struct {
 	Process int64
 }
 
-// ConfigSync is [Tables] over gRPC.
+// ConfigSync is [Tables] for a storage with a config sync node beside it.
 type ConfigSync struct {
 	Conn            grpc.ClientConnInterface
 	Cluster, Broker string
@@ -87,4 +91,39 @@ func (c ConfigSync) Export(ctx context.Context, kinds ...configsyncv1.Kind) (map
 func (c ConfigSync) Accounts(ctx context.Context) ([]byte, error) {
 	export, err := configsyncv1.NewRightsServiceClient(c.Conn).ExportRights(ctx, &configsyncv1.ExportRightsRequest{})
 	return export.GetDocument(), err
+}
+
+// Saved is [Tables] for a storage without config sync: the files that it has found in its folder, which nothing changes.
+type Saved struct {
+	FS   vfs.FS
+	Root string
+}
+
+// Versions implements [Tables].
+func (Saved) Versions(context.Context, int64) (Versions, error) { return Versions{}, nil }
+
+// Accounts implements [Tables].
+func (Saved) Accounts(context.Context) ([]byte, error) { return nil, nil }
+
+// Export implements [Tables]. A file that is missing is an empty table, as a restore needs all four.
+func (s Saved) Export(_ context.Context, kinds ...configsyncv1.Kind) (map[string][]byte, error) {
+	type table struct{ file, field string }
+	tables := map[configsyncv1.Kind]table{
+		configsyncv1.Kind_KIND_TOPICS:              {"topics.json", "topicConfigTable"},
+		configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS: {"subscriptionGroup.json", "subscriptionGroupTable"},
+		configsyncv1.Kind_KIND_CONSUMER_OFFSETS:    {"consumerOffset.json", "offsetTable"},
+		configsyncv1.Kind_KIND_DELAY_OFFSETS:       {"delayOffset.json", "offsetTable"},
+	}
+	files := map[string][]byte{}
+	for _, kind := range kinds {
+		t := tables[kind]
+		data, err := durable.ReadFile(s.FS, filepath.Join(s.Root, "config", t.file))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+		if files[t.file] = data; len(data) == 0 {
+			files[t.file] = fmt.Appendf(nil, "{%q:{}}", t.field)
+		}
+	}
+	return files, nil
 }
