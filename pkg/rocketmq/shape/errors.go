@@ -28,6 +28,9 @@ var (
 	// ErrImportUnfinished: the folder has an ImportingFile.
 	ErrImportUnfinished = refusal("IMPORT_UNFINISHED", "an import into the folder runs, or was interrupted").
 				WithRemedy("wait for `import-dledger`, or run it again")
+	// ErrRestoreUnfinished: the folder has a RestoringFile.
+	ErrRestoreUnfinished = refusal("RESTORE_UNFINISHED", "a restore into the folder runs, or was interrupted").
+				WithRemedy("wait for `tandemctl restore`, or run it again")
 	// ErrQueuesInRocksDB: storeType=defaultRocksDB.
 	ErrQueuesInRocksDB = refusal("QUEUES_IN_ROCKSDB", "the broker keeps its queues in RocksDB (storeType=defaultRocksDB)").
 				WithRemedy("have the broker write files: export its tables with `mqadmin rocksDBConfigToJson`, stop it, move consumequeue/ away, set storeType=default and start it once; " +

@@ -112,10 +112,13 @@ func (d dir) has(name string) bool {
 }
 
 // usable reports whether each of the names in d is a folder or is not there; "" is d itself. Else it refuses, whoever has used d.
-// It also refuses the folder of an unfinished import.
+// It also refuses the folder of an unfinished import or restore.
 func (f *Folder) usable(d dir, names ...string) bool {
 	if d.has(ImportingFile) {
 		f.refuse(ErrImportUnfinished.With("folder", d.path), false)
+	}
+	if d.has(RestoringFile) {
+		f.refuse(ErrRestoreUnfinished.With("folder", d.path), false)
 	}
 	for _, name := range names {
 		path := d.sub(name).path

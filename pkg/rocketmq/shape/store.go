@@ -22,6 +22,9 @@ const AdoptedFile = "tandem/adopted"
 // ImportingFile is in a folder until `import-dledger` has finished it.
 const ImportingFile = "import-dledger.unfinished"
 
+// RestoringFile is in a folder until `tandemctl restore --archive` has finished it.
+const RestoringFile = "restore.unfinished"
+
 // Store looks at the folder root, which need not exist, as a storage does before its start.
 func Store(fsys vfs.FS, root string) (*Folder, error) {
 	s := &store{Folder: &Folder{}, dir: dir{fsys, root}}

@@ -1,5 +1,6 @@
 // Package archive decides what a broker group writes to its archive in object storage, what a restore reads, and what
-// may be deleted. No program calls it yet: it holds the rules for the storage's upload and expiry, and for a restore.
+// may be deleted. It holds the rules for the storage's upload and expiry, and for a restore. The packages below it
+// store objects (bucket), know their bytes (object), list them (remote) and make a folder of them (restore, newfolder).
 //
 // It promises that a restored log is a stretch of a master's log, that no consumer skips a message in it, that the
 // archive has no hole except a recorded gap, and that nothing is deleted which a restore, a topic or a pin needs. The

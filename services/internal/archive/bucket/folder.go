@@ -11,10 +11,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
@@ -36,6 +36,8 @@ type folder struct {
 	calls   chan struct{}
 	// marked is set once the marker must exist, and swept once the remains of crashed puts are removed.
 	marked, swept atomic.Bool
+	// synced has the folders whose names this process has made durable.
+	synced sync.Map
 }
 
 func newFolder(root string, c Config) *folder {
@@ -117,7 +119,7 @@ func (f *folder) Put(ctx context.Context, key string, data []byte) error {
 	_, err := call(ctx, f, func(ctx context.Context, l limit) (any, error) {
 		l.renew(int64(len(data)))
 		name, incoming := filepath.Join(f.root, key), filepath.Join(f.root, incomingName)
-		if err := f.prepare(incoming, filepath.Dir(name)); err != nil {
+		if err := f.prepare(incoming, filepath.Dir(key)); err != nil {
 			return nil, err
 		}
 		temp := filepath.Join(incoming, fmt.Sprintf("%016x", rand.Uint64()))
@@ -137,7 +139,7 @@ func (f *folder) Put(ctx context.Context, key string, data []byte) error {
 	return err
 }
 
-// prepare makes the marker and the folders for a put.
+// prepare makes the marker and the folders for a put. dir is below the root.
 func (f *folder) prepare(incoming, dir string) error {
 	if !f.marked.Load() {
 		if err := errors.Join(f.write(filepath.Join(f.root, markerName), 0, nil), f.fs.SyncDir(f.root)); err != nil {
@@ -153,7 +155,21 @@ func (f *folder) prepare(incoming, dir string) error {
 			}
 		}
 	}
-	return errors.Join(durable.MkdirAll(f.fs, incoming), durable.MkdirAll(f.fs, dir))
+	if err := errors.Join(f.fs.MkdirAll(incoming, 0o755), f.fs.MkdirAll(filepath.Join(f.root, dir), 0o755)); err != nil {
+		return err
+	}
+	if _, ok := f.synced.Load(dir); ok {
+		return nil
+	}
+	// A folder that exists may be the work of another put, or of a killed process, that has not synced it.
+	for above := dir; above != filepath.Dir(above); {
+		above = filepath.Dir(above)
+		if err := f.fs.SyncDir(filepath.Join(f.root, above)); err != nil {
+			return err
+		}
+	}
+	f.synced.Store(dir, true)
+	return nil
 }
 
 func (f *folder) write(name string, flag int, data []byte) error {

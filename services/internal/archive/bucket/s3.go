@@ -186,6 +186,9 @@ func (s *s3) explain(ctx context.Context, key string, err error) error {
 			err = e.Err
 		}
 		return ErrUnavailable.With("server", s.core.EndpointURL()).Wrap(err)
+	case answer.StatusCode == http.StatusNotFound && answer.XMLName.Local == "":
+		// The library takes any such page for a missing object, also one of a proxy whose server is away.
+		return ErrUnavailable.WithMsg("the server does not answer as S3 does").With("server", s.core.EndpointURL())
 	case answer.Code == "NoSuchKey":
 		return ErrNoObject.With("key", key)
 	}

@@ -89,7 +89,7 @@ type Packer struct {
 func (p Packer) Pack(index archive.Name, log io.Reader) (Index, error) {
 	var x Index
 	var window []byte
-	usual := int64(cmp.Or(p.PartSize, partSize))
+	usual := int64(max(cmp.Or(p.PartSize, partSize), record.BlankSize))
 	for at, want := index.From, usual; at < index.To; {
 		had, size := len(window), int(min(max(want, int64(len(window))), index.To-at))
 		if size > cap(window) {

@@ -1,16 +1,17 @@
 package backup
 
 import (
-	"fmt"
 	"time"
+
+	"github.com/tandemlog/tandem/services/internal/archive/newfolder"
+	"github.com/tandemlog/tandem/services/internal/archive/object"
 )
 
 // Names in an archive.
 const (
 	manifestName = "backup.json"
 	sumsName     = "SHA256SUMS"
-	tablesDir    = "config"
-	logDir       = "commitlog"
+	tablesDir    = newfolder.TablesDir
 )
 
 // format is the version of archives that this package writes and reads.
@@ -31,13 +32,9 @@ type Manifest struct {
 }
 
 // Start is the queue offset of the first message that a queue has, or will get, in the log.
-type Start struct {
-	Topic  string `json:"topic"`
-	Queue  int32  `json:"queue"`
-	Offset int64  `json:"offset"`
-}
+type Start = object.Start
 
 // logFile returns the name of the file that begins at offset, and how many bytes of the log it has.
 func (m *Manifest) logFile(offset int64) (name string, size int64) {
-	return fmt.Sprintf("%s/%020d", logDir, offset), min(m.FileSize, m.End-offset)
+	return newfolder.LogFile(offset), min(m.FileSize, m.End-offset)
 }

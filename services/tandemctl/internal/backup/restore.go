@@ -6,25 +6,22 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/internal/archive/newfolder"
 )
 
 // Errors of Check and Restore.
 var (
 	ErrDamaged = errdefs.New(errdefs.DataLoss, "BACKUP_DAMAGED", "this is no complete backup").
 			WithRemedy("use a file as `tandemctl backup` wrote it; unpack it first if it was compressed")
-	ErrNotEmpty = errdefs.New(errdefs.FailedPrecondition, "FOLDER_NOT_EMPTY", "the folder is not empty").
-			WithRemedy("name a new or empty folder")
+	ErrNotEmpty = newfolder.ErrNotEmpty
 )
 
 // maxSmall bounds the entries that are held in memory: the manifest and a table.
@@ -44,18 +41,12 @@ func Check(r io.Reader) (*Manifest, error) {
 // Restore makes dir, which is empty or missing, the folder of a node with the content of an archive. After an error in
 // the archive dir is empty.
 func Restore(r io.Reader, dir string) (m *Manifest, err error) {
-	entries, err := os.ReadDir(dir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	disk, stage := vfs.OS(), filepath.Join(dir, staging)
+	if err := newfolder.CheckEmpty(disk, dir); err != nil {
 		return nil, err
 	}
-	for _, e := range entries {
-		if e.Name() != "lost+found" {
-			return nil, ErrNotEmpty.With("folder", dir).With("has", e.Name())
-		}
-	}
-	disk, stage := vfs.OS(), filepath.Join(dir, staging)
 	defer func() { err = errors.Join(err, os.RemoveAll(stage), disk.SyncDir(dir)) }()
-	folders := []string{"tandem", tablesDir, logDir}
+	folders := []string{newfolder.OwnDir, tablesDir, newfolder.LogDir}
 	for _, name := range folders {
 		if err := durable.MkdirAll(disk, filepath.Join(stage, name)); err != nil {
 			return nil, err
@@ -67,10 +58,8 @@ func Restore(r io.Reader, dir string) (m *Manifest, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if m.First > 0 {
-		if err := durable.WriteChecked(disk, filepath.Join(stage, "tandem", "starts"), m.startsFile()); err != nil {
-			return nil, err
-		}
+	if err := newfolder.WriteStarts(disk, stage, m.First, m.Starts); err != nil {
+		return nil, err
 	}
 	for _, name := range folders {
 		from := filepath.Join(stage, name)
@@ -79,16 +68,6 @@ func Restore(r io.Reader, dir string) (m *Manifest, err error) {
 		}
 	}
 	return m, nil
-}
-
-// startsFile returns tandem/starts. A queue of which retention has left nothing would begin at 0 without it, below the
-// offsets of its consumers.
-func (m *Manifest) startsFile() []byte {
-	b := fmt.Appendf(nil, "queues 1\nfilesize 0\ndispatched %d\n", m.First)
-	for _, s := range m.Starts {
-		b = fmt.Appendf(b, "%d %d %d %s\n", s.Offset, s.Offset, s.Queue, s.Topic)
-	}
-	return b
 }
 
 // writeFile makes a durable file of that size, with zeros after data.
@@ -103,9 +82,6 @@ func writeFile(name string, size int64, data io.Reader) error {
 	return errors.Join(err, f.Close())
 }
 
-// tableEpoch matches the epoch in the version of a table, which is the first field of its file.
-var tableEpoch = regexp.MustCompile(`(?s)^(.*?"dataVersion":\s*\{[^{}]*"stateVersion":\s*)\d+`)
-
 // read calls save with each file of a node's folder. Names are the expected ones, never the archive's.
 func read(r io.Reader, save func(name string, size int64, data io.Reader) error) (*Manifest, error) {
 	in := &entries{tar: tar.NewReader(r)}
@@ -113,14 +89,13 @@ func read(r io.Reader, save func(name string, size int64, data io.Reader) error)
 	if err != nil {
 		return nil, err
 	}
-	for _, table := range []string{"topics", "subscriptionGroup", "consumerOffset", "delayOffset"} {
-		name := tablesDir + "/" + table + ".json"
+	for _, table := range newfolder.Tables {
+		name := tablesDir + "/" + table
 		data, err := in.small(name)
 		if err != nil {
 			return nil, err
 		}
-		// The new group begins with epoch 1, and config sync does not lead with a table of a later one.
-		data = tableEpoch.ReplaceAll(data, []byte("${1}0"))
+		data = newfolder.Table(data)
 		if err := save(name, int64(len(data)), bytes.NewReader(data)); err != nil {
 			return nil, err
 		}

@@ -121,7 +121,7 @@ func (s Source) manifest(ctx context.Context, before *client.NodeStatus) (*Manif
 	queues, err := s.Log.ListAllQueues(ctx)
 	for _, q := range queues {
 		if q.GetMinQueueOffset() > 0 {
-			m.Starts = append(m.Starts, Start{q.GetTopic(), q.GetQueueId(), q.GetMinQueueOffset()})
+			m.Starts = append(m.Starts, Start{Topic: q.GetTopic(), Queue: q.GetQueueId(), Offset: q.GetMinQueueOffset()})
 		}
 	}
 	return m, err

@@ -128,34 +128,62 @@ func (a *app) showBackup(w io.Writer, done string, m *backup.Manifest) error {
 	return nil
 }
 
+const afterRestore = "start the first node on this folder, and the others on empty ones. " +
+	"Raise fileReservedTime before, or retention removes the messages that are older by now"
+
 func (a *app) restoreCommand() *cobra.Command {
 	var dryRun bool
+	var from archiveFlags
+	var when string
 	cmd := &cobra.Command{
-		Use:   "restore FILE FOLDER",
-		Short: "Unpack a backup into the data directory of a node",
+		Use:   "restore (FILE | --archive URL [--time TIME]) FOLDER",
+		Short: "Unpack a backup or an archive into the data directory of a node",
 		Long: "Check a file that `tandemctl backup` wrote, or with - stdin, and unpack it into an empty folder. No node is called.\n" +
-			"Start the first node of the broker group on that folder, and all others on empty ones.",
+			"Start the first node of the broker group on that folder, and all others on empty ones.\n\n" +
+			"With --archive, restore a broker group from its archive, to the end or to a time. The archive is not\n" +
+			"changed. After an interruption, the same command goes on; until then no node starts on the folder.",
 		Example: "  tandemctl restore broker-a.tar /var/lib/tandem\n" +
-			"  gunzip < broker-a.tar.gz | tandemctl restore --dry-run -",
+			"  gunzip < broker-a.tar.gz | tandemctl restore --dry-run -\n" +
+			"  tandemctl restore --archive s3://backups/tandem --time 2026-05-01T12:00:00Z /var/lib/tandem",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) != 2 && (len(args) != 1 || !dryRun) || slices.Contains(args, "") {
-				return usagef("%s takes a backup and a folder; with --dry-run a backup alone", cmd.CommandPath())
+			changed := cmd.Flags().Changed
+			switch {
+			case !changed("archive") && slices.ContainsFunc([]string{"time", "log", "epoch", "credentials-file"}, changed):
+				return usagef("--time, --log, --epoch and --credentials-file need --archive")
+			case !changed("archive"):
+				return a.restoreBackup(cmd, args, dryRun)
+			case dryRun:
+				return usagef("--dry-run is for a backup; `tandemctl archive verify` checks an archive")
+			case len(args) != 1 || args[0] == "":
+				return usagef("%s --archive takes one folder", cmd.CommandPath())
+			case changed("time") && when == "": // An unset shell variable must not choose the end.
+				return usagef("--time is empty; leave it out to restore all that the archive has")
 			}
-			if dryRun {
-				return a.readBackup(cmd.Context(), args[0], "complete", backup.Check)
-			}
-			err := a.readBackup(cmd.Context(), args[0], "restored", func(r io.Reader) (*backup.Manifest, error) {
-				return backup.Restore(r, args[1])
-			})
-			if err == nil {
-				a.advise("start the first node on this folder, and the others on empty ones. " +
-					"Raise fileReservedTime before, or retention removes the messages that are older by now")
-			}
-			return err
+			return a.restoreArchive(cmd.Context(), &from, when, args[0])
 		},
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only check that the backup is complete and unchanged")
+	cmd.Flags().StringVar(&when, "time", "",
+		"restore the archive to this `time`: 2h (ago), 2026-05-01T12:00:00Z, milliseconds since 1970")
+	from.add(cmd)
+	from.addProgress(cmd)
 	return cmd
+}
+
+func (a *app) restoreBackup(cmd *cobra.Command, args []string, dryRun bool) error {
+	if len(args) != 2 && (len(args) != 1 || !dryRun) || slices.Contains(args, "") {
+		return usagef("%s takes a backup and a folder; with --dry-run a backup alone", cmd.CommandPath())
+	}
+	if dryRun {
+		return a.readBackup(cmd.Context(), args[0], "complete", backup.Check)
+	}
+	err := a.readBackup(cmd.Context(), args[0], "restored", func(r io.Reader) (*backup.Manifest, error) {
+		return backup.Restore(r, args[1])
+	})
+	if err == nil {
+		a.advise(afterRestore)
+	}
+	return err
 }
 
 func (a *app) readBackup(ctx context.Context, name, done string, read func(io.Reader) (*backup.Manifest, error)) error {

@@ -107,7 +107,7 @@ func (a *app) root() *cobra.Command {
 		a.queuesCommand(), a.flushCommand(), a.rangeCommand(), a.promoteCommand(),
 		a.demoteCommand(), a.rollbackCommand(), a.scrubCommand(), a.repairCommand(), a.benchCommand(), a.ledgerCommand(), a.topicCommand(), a.groupCommand(), a.offsetCommand(), a.configCommand(), a.playgroundCommand())
 	root.AddCommand(a.consoleCommand())
-	root.AddCommand(a.backupCommand(), a.restoreCommand())
+	root.AddCommand(a.backupCommand(), a.restoreCommand(), a.archiveCommand())
 	root.AddCommand(a.retireCommand(), a.contextCommand())
 	addAliases(root)
 	return root

@@ -1,0 +1,141 @@
+package object
+
+import (
+	"bytes"
+	"compress/gzip"
+	"encoding/hex"
+	"errors"
+	"io"
+	"os"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/internal/archive"
+)
+
+var (
+	epoch   = archive.Epoch{Number: 3, ID: 0xcd}
+	history = archive.History{{Epoch: archive.Epoch{Number: 1, ID: 0xab}}, {Epoch: epoch, Start: 4096}}
+	point   = Point{FileSize: 4096, Starts: []Start{{"T", 1, 7}}, Tables: map[string][]byte{"topics.json": []byte("{}")}}
+)
+
+func nameOf(kind archive.Kind, from, size int) archive.Name {
+	return archive.Name{Kind: kind, Range: archive.Range{From: int64(from), To: int64(from + size)}, Epoch: epoch, Time: 9}
+}
+
+func exampleIndex(t testing.TB) (archive.Name, Index) {
+	t.Helper()
+	log := record.Append(nil, &record.Draft{Topic: "T", QueueID: 1, Body: []byte("x")}, false)
+	record.Stamp(log, 7, 4096, 100)
+	log = record.AppendBlank(log, record.BlankSize)
+	x, _ := pack(t, log, 4096, 0)
+	return nameOf(archive.KindIndex, 4096, len(log)), x
+}
+
+func TestTheExamplesOfTheFormat(t *testing.T) {
+	page, err := os.ReadFile("FORMAT.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	z, err := gzip.NewReader(bytes.NewReader(point.Encode()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	plain, _ := io.ReadAll(z)
+	_, x := exampleIndex(t)
+	for name, body := range map[string][]byte{"epoch": EncodeHistory(history), "point": plain, "index": x.Encode()} {
+		_, text, _ := strings.Cut(string(page), "```hex "+name+"\n")
+		text, _, _ = strings.Cut(text, "```")
+		if got := hex.EncodeToString(body); got != strings.Join(strings.Fields(text), "") {
+			t.Errorf("the %s is %s", name, got)
+		}
+	}
+	const tail = "tandem-archive 1 tail 4096 4098 3 00000000000000cd 9\nab"
+	if o := Seal(nameOf(archive.KindTail, 4096, 2), []byte("ab")); string(o.Data) != tail {
+		t.Errorf("a tail is %q", o.Data)
+	}
+}
+
+func TestAnObjectMustMatchItsName(t *testing.T) {
+	o := Seal(nameOf(archive.KindTail, 10, 4), []byte("abcd"))
+	if body, err := o.Body(); string(body) != "abcd" || err != nil {
+		t.Fatalf("%q, %v", body, err)
+	}
+	moved := o
+	moved.Name.Range = archive.Range{From: 14, To: 18}
+	bad := []Object{moved, Seal(nameOf(archive.KindTail, 10, 5), []byte("abcd"))}
+	for i := range o.Data {
+		flipped := bytes.Clone(o.Data)
+		flipped[i] ^= 1
+		bad = append(bad, Object{o.Name, o.Data[:i]}, Object{o.Name, flipped})
+	}
+	for _, o := range bad {
+		if _, err := o.Body(); !errors.Is(err, ErrDamaged) {
+			t.Errorf("%q: %v", o.Data, err)
+		}
+	}
+}
+
+func TestBodiesAreReadBack(t *testing.T) {
+	same := func(got, want any, err error) {
+		t.Helper()
+		if err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("got %+v, %v; want %+v", got, err, want)
+		}
+	}
+	h, err := ParseHistory(EncodeHistory(history))
+	same(h, history, err)
+	full := point
+	full.Accounts = []byte("accounts")
+	p, err := ParsePoint(full.Encode())
+	same(p, full, err)
+	names := []archive.Name{nameOf(archive.KindTail, 1, 2), nameOf(archive.KindPoint, 3, 4)}
+	marked, err := ParseMark(EncodeMark(names))
+	same(marked, names, err)
+	n, x := exampleIndex(t)
+	index, err := ParseIndex(n, x.Encode())
+	same(index, x, err)
+}
+
+// FuzzParse gives each parser the same bytes. What one accepts must be written in the same way again.
+func FuzzParse(f *testing.F) {
+	n, x := exampleIndex(f)
+	for _, body := range [][]byte{EncodeHistory(history), EncodeMark([]archive.Name{n}), x.Encode(), point.Encode()} {
+		for size := range len(body) + 1 {
+			f.Add(body[:size])
+		}
+	}
+	f.Fuzz(func(t *testing.T, body []byte) {
+		check := func(err error, encode func() []byte) {
+			if err != nil && !errors.Is(err, ErrDamaged) || err == nil && !bytes.Equal(encode(), body) {
+				t.Errorf("%x: %v", body, err)
+			}
+		}
+		h, err := ParseHistory(body)
+		check(err, func() []byte { return EncodeHistory(h) })
+		names, err := ParseMark(body)
+		check(err, func() []byte { return EncodeMark(names) })
+		var zipped bytes.Buffer
+		w, _ := gzip.NewWriterLevel(&zipped, gzip.HuffmanOnly)
+		w.Write(body)
+		w.Close()
+		for _, data := range [][]byte{body, zipped.Bytes()} {
+			_, err = ParsePoint(data)
+			check(err, func() []byte { return body })
+		}
+		x, err := ParseIndex(n, body)
+		check(err, func() []byte { return body })
+		for _, part := range x {
+			for _, p := range part.Packs {
+				_, _, err := p.FindBlock(body, n.From)
+				check(err, func() []byte { return body })
+				blocks, _ := p.Blocks()
+				for _, b := range blocks {
+					b.scatter(body, make([]byte, n.To-n.From), n.From)
+				}
+			}
+		}
+	})
+}

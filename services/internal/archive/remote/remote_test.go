@@ -1,0 +1,140 @@
+package remote
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/archive/bucket"
+	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
+	"github.com/tandemlog/tandem/services/internal/archive/object"
+)
+
+var (
+	epoch   = archive.Epoch{Number: 1, ID: 7}
+	history = archive.History{{Epoch: epoch}}
+)
+
+type rig struct {
+	*Archive
+	t *testing.T
+	b *buckettest.Bucket
+}
+
+// newRig has an archive of so many files of 10 bytes, each with a tail, a segment, and a point for the last two files.
+func newRig(t *testing.T, files int64) rig {
+	b := buckettest.New()
+	r := rig{New(b, Log{"c", "a", 7}), t, b}
+	r.write(archive.KindEpoch, 0, 0, object.EncodeHistory(history))
+	for at := int64(0); at < 10*files; at += 10 {
+		r.write(archive.KindTail, at, at+10, make([]byte, 10))
+		r.write(archive.KindPoint, max(at-10, 0), at+10, nil)
+		index := archive.Name{Kind: archive.KindIndex, Range: archive.Range{From: at, To: at + 10}, Epoch: epoch}
+		if _, err := r.WriteSegment(t.Context(), index, bytes.NewReader(make([]byte, 10)), nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return r
+}
+
+func (r rig) write(kind archive.Kind, from, to int64, body []byte) archive.Name {
+	n := archive.Name{Kind: kind, Range: archive.Range{From: from, To: to}, Epoch: epoch, Time: to}
+	n, _, err := r.Write(r.t.Context(), n, body)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return n
+}
+
+// ends describes a listing by the kinds and the ends of its objects.
+func ends(l Listing, err error) string {
+	var text []string
+	for _, n := range l.Names {
+		text = append(text, fmt.Sprint(n.Kind, n.To))
+	}
+	return fmt.Sprint(text, err)
+}
+
+func TestANodeListsOnlyWhatItsLogNeeds(t *testing.T) {
+	r := newRig(t, 100)
+	r.write(archive.KindTail, 1000, 1003, []byte("abc"))
+	log := archive.Log{History: history, First: 900, Readable: 1003, FileSize: 10}
+	l, err := r.ForNode(t.Context(), log, true)
+	const want = "[epoch0 point1000 index990 index1000 pack990 pack1000 tail1003] <nil>"
+	if got := ends(l, err); got != want || len(l.Uploads(log, 1003)) != 0 || !l.MayRemove(log, 1000) {
+		t.Errorf("a master lists %s, and would upload %v", got, l.Uploads(log, 1003))
+	}
+	if lists, gets := r.b.Requests(buckettest.List), r.b.Requests(buckettest.Get); lists != 7 || gets != 2 {
+		t.Errorf("%d listings and %d gets", lists, gets)
+	}
+	log.Readable = 995
+	got := ends(r.ForNode(t.Context(), log, false))
+	if want := "[epoch0 point1000 point990 index980 index990 index1000 pack980 pack990 pack1000] <nil>"; got != want {
+		t.Errorf("a slave that lags lists %s", got)
+	}
+	if gets := r.b.Requests(buckettest.Get); gets != 3 {
+		t.Errorf("known indexes are read again: %d gets", gets)
+	}
+}
+
+func TestExpiryListsOneStretchOfSegments(t *testing.T) {
+	r := newRig(t, 3)
+	pin := r.write(archive.KindPin, 0, 5, nil)
+	mark := r.write(archive.KindMark, 0, 0, object.EncodeMark([]archive.Name{pin}))
+	r.b.Put(t.Context(), r.prefix+"tail/notes.txt", nil)
+	l, err := r.ForExpiry(t.Context(), archive.Range{From: 10, To: 20})
+	const want = "[mark0 tail10 tail20 tail30 point30 point20 point10 pack20 index20 pin5 epoch0] <nil>"
+	if got := ends(l, err); got != want || !slices.Equal(l.Marked[mark], []archive.Name{pin}) || len(l.Packs) != 1 {
+		t.Errorf("%s with %+v", got, l)
+	}
+}
+
+func TestAListingIsCompleteOrFails(t *testing.T) {
+	r := newRig(t, 2)
+	for fail := 1; ; fail++ {
+		n := 0
+		r.b.SetFunc(func(buckettest.Op, string) buckettest.Fault {
+			if n++; n == fail {
+				return buckettest.Failing
+			}
+			return buckettest.None
+		})
+		l, err := r.ForRestore(t.Context(), 0, func(archive.Contents) int64 { return 0 })
+		if n < fail {
+			if plan, _ := l.Restore(history, archive.End); err != nil || len(plan.Pieces) != 2 || len(l.Histories) != 1 {
+				t.Errorf("%+v, %v", plan, err)
+			}
+			break
+		} else if !errors.Is(err, bucket.ErrUnavailable) {
+			t.Errorf("request %d fails: %v", fail, err)
+		}
+	}
+	r.b.Set(buckettest.FlippedBit)
+	l, err := r.ForRestore(t.Context(), 0, func(archive.Contents) int64 { return 0 })
+	if err != nil || len(l.Damaged) != 3 || len(l.Packs)+len(l.Histories) != 0 {
+		t.Errorf("damaged objects must stay unread: %+v, %v", l, err)
+	}
+}
+
+func TestTheLogsOfABucket(t *testing.T) {
+	b := buckettest.New()
+	want := []Log{{"", "a", 1}, {"c", "a.b/c", 1}, {"c", "a", 1}, {"c", "a", 0xff << 56}}
+	for _, l := range want {
+		for i := range 3 {
+			b.Put(t.Context(), fmt.Sprint(l.prefix(), "tail/", i), nil)
+		}
+	}
+	for _, key := range []string{"README", "c/a/x/v1/tail/1", "c/b/0000000000000001/v2/tail/1", "c/%zz/0000000000000001/v1/a"} {
+		b.Put(t.Context(), key, nil)
+	}
+	if got, err := Logs(t.Context(), b); !slices.Equal(got, want) || err != nil || b.Requests(buckettest.List) != 8 {
+		t.Errorf("%v, %v, with %d listings", got, err, b.Requests(buckettest.List))
+	}
+	if got := want[2].String(); !strings.HasSuffix(got, "c/a/0000000000000001") {
+		t.Errorf("a log is written as %s", got)
+	}
+}

@@ -1,0 +1,19 @@
+// Package restore makes a node's folder of an archive, says what an archive can restore, and verifies it.
+//
+// [Run] needs nothing but the bucket, and changes nothing in it. It either makes a folder with all that the archive has
+// up to the chosen time, or fails with the cause and the last good time. Each byte is checked before it is written.
+// It reads three parts or tails at a time, which takes about 200 MiB (see package object).
+//
+// # An interrupted restore
+//
+// The file restore.unfinished is made first and removed last, and no node starts on a folder that has it. It names the
+// log, the epoch, and the range of the log that is on the disk. Those bytes are the same for every point of that
+// history, so the next restore keeps them, even if the archive has grown or another time is chosen.
+//
+// # Accounts
+//
+// The accounts keep their version. Processes of other broker groups that have a newer one then keep it and report it,
+// so that a restore does not bring revoked rights back unnoticed.
+//
+// What this package does not do: it writes no pin, as a restored group does not read its parent's archive.
+package restore

@@ -1,0 +1,269 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/archive/bucket"
+	"github.com/tandemlog/tandem/services/internal/archive/object"
+	"github.com/tandemlog/tandem/services/internal/archive/remote"
+)
+
+// Summary says what can be restored of a history.
+type Summary struct {
+	Identity
+	// Oldest and Newest are the times of the first and the last point that can be restored. Every time between them
+	// can, unless there is a gap or a problem. They are zero if there is no such point.
+	Oldest time.Time `json:"oldest,omitzero"`
+	Newest time.Time `json:"newest,omitzero"`
+	// End is the offset at which the archive ends, and EndTime is when it was last written.
+	End     int64     `json:"end"`
+	EndTime time.Time `json:"endTime,omitzero"`
+	// Size is the bytes of the log's objects.
+	Size int64 `json:"size"`
+	// Gaps are the ranges in the restore window that were never archived.
+	Gaps []Gap `json:"gaps"`
+	// Problems are the missing and damaged objects, and why the end cannot be restored.
+	Problems []error `json:"-"`
+}
+
+// Gap is a range of the log that was removed before it was archived.
+type Gap struct {
+	From int64     `json:"from"`
+	To   int64     `json:"to"`
+	Time time.Time `json:"time"`
+}
+
+// List returns a summary for each chosen log, and several where masters have the same epoch number. It reads no
+// messages, so it finds objects that are missing, but not all that are damaged.
+func List(ctx context.Context, s Source) ([]Summary, error) {
+	return summarize(ctx, s, func(a *remote.Archive) (remote.Listing, error) {
+		return a.ForRestore(ctx, s.Epoch, oldestFirst)
+	})
+}
+
+// Verify is [List] after it has read and checked every object. It calls progress with the bytes of the current log.
+func Verify(ctx context.Context, s Source, progress func(done, total int64)) ([]Summary, error) {
+	return summarize(ctx, s, func(a *remote.Archive) (remote.Listing, error) {
+		l, err := a.ForRestore(ctx, s.Epoch, func(archive.Contents) int64 { return remote.Everything })
+		for _, kind := range []archive.Kind{archive.KindMark, archive.KindPin} {
+			if err == nil {
+				err = a.List(ctx, kind, remote.Everything, func(n archive.Name, size int64) bool {
+					l.Names, l.Sizes[n] = append(l.Names, n), size
+					return true
+				})
+			}
+		}
+		if err != nil {
+			return l, err
+		}
+		v := &verifier{archive: a, listing: l, progress: progress}
+		err = v.run(ctx)
+		return v.listing, err
+	})
+}
+
+func summarize(ctx context.Context, s Source, list func(*remote.Archive) (remote.Listing, error)) ([]Summary, error) {
+	logs, err := s.logs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var all []Summary
+	for _, log := range logs {
+		a := s.open(log)
+		l, err := list(a)
+		if err != nil {
+			return nil, err
+		}
+		size, err := a.Size(ctx)
+		if err != nil {
+			return nil, err
+		}
+		epochs := l.Newest()
+		if s.Epoch != 0 || len(epochs) == 0 {
+			epochs = []archive.Epoch{{ID: s.Epoch}}
+		}
+		for _, e := range epochs {
+			summary := Summary{Identity: identityOf(log, e.ID), Size: size, Gaps: []Gap{}}
+			summary.describe(l, e.ID)
+			all = append(all, summary)
+		}
+	}
+	return all, nil
+}
+
+func (s *Summary) describe(l remote.Listing, epoch uint64) {
+	for _, n := range l.Names {
+		if err := l.Damaged[n]; err != nil {
+			s.Problems = append(s.Problems, err)
+		}
+	}
+	c := l.Contents
+	c.Names = slices.Clone(c.Names)
+	for n := range l.Damaged {
+		distrust(&c, n)
+	}
+	h, err := historyOf(l, epoch)
+	if err != nil {
+		s.Problems = append(s.Problems, err)
+		return
+	}
+	// Marks are not read, and must not make everything seem to vanish.
+	c.Names = slices.DeleteFunc(c.Names, func(n archive.Name) bool { return n.Kind == archive.KindMark })
+	points, cover := c.Points(h), h.Cover(c.Lasting(), archive.KindIndex, archive.KindTail)
+	if len(points) == 0 {
+		s.Problems = append(s.Problems, errNoPointYet)
+		return
+	}
+	window, written := archive.Range{From: archive.End}, points[0].Time
+	for _, p := range points {
+		window = archive.Range{From: min(window.From, p.From), To: max(window.To, p.To)}
+	}
+	for _, p := range h.Cover(c.Names, archive.KindIndex, archive.KindTail, archive.KindGap) {
+		if p.To > window.To {
+			window.To, written = p.To, max(written, p.Object.Time)
+		}
+		if p.Object.Kind == archive.KindGap && p.To > window.From {
+			s.Gaps = append(s.Gaps, Gap{p.From, p.To, timeOf(p.Object.Time)})
+		}
+	}
+	s.End, s.EndTime = window.To, timeOf(written)
+	if newest, ok := lastGood(c, h, archive.End, l.Damaged); ok {
+		s.Newest = timeOf(newest)
+	}
+	for _, p := range slices.Backward(points) {
+		if _, lacks := cover.Lacks(p.Range); !lacks && l.Damaged[p] == nil {
+			s.Oldest = timeOf(p.Time)
+			break
+		}
+	}
+	s.findHoles(l, h, window)
+	if _, err := c.Restore(h, archive.End); errors.Is(err, archive.ErrGap) {
+		gap := archive.ErrGap.With("offset", errdefs.As(err).Meta["offset"])
+		s.Problems = append(s.Problems, withLastGood(gap, c, h, archive.End, l.Damaged))
+	}
+}
+
+// findHoles notes the ranges of the window for which no object is listed, not even a damaged one.
+func (s *Summary) findHoles(l remote.Listing, h archive.History, window archive.Range) {
+	c := l.Contents
+	c.Names = slices.DeleteFunc(slices.Clone(c.Names), func(n archive.Name) bool { return n.Kind == archive.KindMark })
+	names := c.Lasting()
+	for n := range l.Damaged {
+		names = append(names, n)
+	}
+	cover := h.Cover(names, archive.KindIndex, archive.KindTail, archive.KindGap)
+	for hole, ok := cover.Lacks(window); ok; hole, ok = cover.Lacks(archive.Range{From: hole.To, To: window.To}) {
+		s.Problems = append(s.Problems, archive.ErrMissing.With("from", hole.From).With("to", hole.To))
+	}
+}
+
+// verifier reads the objects of a listing, and notes in it those that are damaged.
+type verifier struct {
+	archive  *remote.Archive
+	listing  remote.Listing
+	progress func(done, total int64)
+
+	mu          sync.Mutex
+	done, total int64
+}
+
+func (v *verifier) run(ctx context.Context) error {
+	indexed := map[archive.Name]bool{}
+	for _, packs := range v.listing.Packs {
+		for _, p := range packs {
+			indexed[p.Name] = true
+		}
+	}
+	for _, size := range v.listing.Sizes {
+		v.total += size
+	}
+	needed := oldestFirst(v.listing.Contents)
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(readers)
+	for _, n := range v.listing.Names {
+		if indexed[n] {
+			continue
+		}
+		g.Go(func() error {
+			err := v.check(ctx, n, needed)
+			v.count(n)
+			// Expiry may delete an object meanwhile, but no segment that a point needs.
+			if errors.Is(err, bucket.ErrNoObject) && (n.Kind != archive.KindIndex || n.To <= needed) {
+				return nil
+			} else if !lost(err) {
+				return err
+			}
+			v.mu.Lock()
+			defer v.mu.Unlock()
+			v.listing.Damaged[n] = err
+			return nil
+		})
+	}
+	return g.Wait()
+}
+
+func (v *verifier) count(n archive.Name) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.done += v.listing.Sizes[n]
+	v.progress(min(v.done, v.total), v.total)
+}
+
+// check reads an object, and with an index also its packs.
+func (v *verifier) check(ctx context.Context, n archive.Name, needed int64) error {
+	switch n.Kind {
+	case archive.KindEpoch:
+		_, err := v.archive.ReadHistory(ctx, n)
+		return err
+	case archive.KindPoint:
+		p, err := v.archive.ReadPoint(ctx, n)
+		if err == nil {
+			_, err = filesOf(n, p, "")
+		}
+		return err
+	case archive.KindIndex:
+		index, err := v.archive.ReadIndex(ctx, n)
+		for _, part := range index {
+			if failed := v.checkPart(ctx, part, n.To > needed); failed != nil && !lost(failed) {
+				return failed
+			} else if err == nil {
+				err = failed
+			}
+		}
+		return err
+	default:
+		_, err := v.archive.Read(ctx, n)
+		return err
+	}
+}
+
+// checkPart unpacks a part. Of one that no restore needs, some packs may have expired; the others are read alone.
+func (v *verifier) checkPart(ctx context.Context, part object.Part, needed bool) error {
+	listed := slices.DeleteFunc(slices.Clone(part.Packs), func(p object.Pack) bool {
+		_, ok := v.listing.Sizes[p.Name]
+		return !ok
+	})
+	defer func() {
+		for _, p := range listed {
+			v.count(p.Name)
+		}
+	}()
+	if needed || len(listed) == len(part.Packs) {
+		_, err := v.archive.ReadPart(ctx, part)
+		return err
+	}
+	for _, p := range listed {
+		if _, err := v.archive.Read(ctx, p.Name); err != nil {
+			return err
+		}
+	}
+	return nil
+}

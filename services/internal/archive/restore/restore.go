@@ -1,0 +1,307 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/archive/object"
+	"github.com/tandemlog/tandem/services/internal/archive/remote"
+)
+
+// readers is how many parts or tails are in memory at a time.
+const readers = 3
+
+// Options describe a restore.
+type Options struct {
+	Source
+	// Time is the moment to restore. The zero value is the end of the archive.
+	Time time.Time
+	// Folder, on FS, is missing or empty, or has an interrupted restore.
+	FS     vfs.FS
+	Folder string
+	// Progress, unless it is nil, gets the offset that is reached, and the range that is expected.
+	Progress func(at int64, of archive.Range)
+}
+
+// Result is what a restored folder has.
+type Result struct {
+	Identity
+	// Time is the time of its last message, or of its tables if that is later.
+	Time time.Time `json:"time"`
+	// TablesTime is the time of its topics, groups, consumer offsets and accounts.
+	TablesTime time.Time `json:"tablesTime"`
+	// The log is the bytes from First up to End. An interrupted restore had left Resumed of them.
+	First   int64 `json:"first"`
+	End     int64 `json:"end"`
+	Resumed int64 `json:"resumed"`
+	// Tables and Accounts say whether it has any.
+	Tables   bool `json:"tables"`
+	Accounts bool `json:"accounts"`
+}
+
+// run is a restore.
+type run struct {
+	Options
+	archive *remote.Archive
+	listing remote.Listing
+	history archive.History
+	time    int64
+	// bad has the objects that could not be read, and cause is the error of the last one.
+	bad   map[archive.Name]error
+	cause error
+	// newest is the highest store time that was seen after the point's end.
+	newest int64
+}
+
+// Run restores a folder. If an earlier time can be restored in place of one that fails, the error names it as
+// "last_good_time". The folder is left as it was unless the restore has begun to copy.
+func Run(ctx context.Context, o Options) (Result, error) {
+	if err := checkFolder(o.FS, o.Folder); err != nil {
+		return Result{}, err
+	}
+	logs, err := o.logs(ctx)
+	if err != nil {
+		return Result{}, err
+	} else if len(logs) > 1 {
+		return Result{}, ErrSeveralLogs.With("logs", logs)
+	}
+	r := &run{Options: o, archive: o.open(logs[0]), time: archive.End, bad: map[archive.Name]error{}}
+	if !o.Time.IsZero() {
+		r.time = o.Time.UnixMilli()
+	}
+	if r.listing, err = r.archive.ForRestore(ctx, o.Epoch, r.firstNeeded); err != nil {
+		return Result{}, err
+	}
+	if r.history, err = historyOf(r.listing, o.Epoch); err != nil {
+		return Result{}, err
+	}
+	result, err := r.restore(ctx, identityOf(logs[0], r.history.Last().ID))
+	if err != nil {
+		return Result{}, r.explain(ctx, err)
+	}
+	return result, nil
+}
+
+// firstNeeded returns the first offset of the point that the restore will choose.
+func (r *run) firstNeeded(c archive.Contents) int64 {
+	h, _ := c.History(r.Epoch) // Without a history there is no point, and Run reports why.
+	for _, p := range c.Points(h) {
+		if p.Time <= r.time {
+			return p.From
+		}
+	}
+	return archive.End
+}
+
+func (r *run) restore(ctx context.Context, id Identity) (_ Result, err error) {
+	plan, err := r.listing.Restore(r.history, r.time)
+	if err != nil {
+		return Result{}, err
+	}
+	point, err := r.archive.ReadPoint(ctx, plan.Point)
+	var files map[string][]byte
+	if err == nil {
+		files, err = filesOf(plan.Point, point, id.Broker)
+	}
+	if err != nil {
+		r.bad[plan.Point] = err
+		return Result{}, err
+	}
+	f, err := openFolder(r.FS, r.Folder, id, plan.Point.Range, point.FileSize)
+	if err != nil {
+		return Result{}, err
+	}
+	defer func() { err = errors.Join(err, f.close()) }()
+	resumed := f.End - f.First
+	for err = r.copyLog(ctx, plan, f); lost(err); err = r.copyLog(ctx, plan, f) {
+		// Other objects may have the same bytes.
+		r.cause = err
+		if plan, err = r.listing.Restore(r.history, r.time); err != nil {
+			break
+		}
+	}
+	if err != nil {
+		return Result{}, errors.Join(err, f.save())
+	}
+	return Result{
+		Identity: id, Time: timeOf(max(r.newest, plan.Point.Time)), TablesTime: timeOf(plan.Point.Time),
+		First: f.First, End: f.End, Resumed: resumed, Tables: len(point.Tables) > 0, Accounts: len(point.Accounts) > 0,
+	}, f.finish(files, point.Starts)
+}
+
+// chunk is checked bytes of the log, or why an object does not give them.
+type chunk struct {
+	object archive.Name
+	from   int64
+	data   []byte
+	err    error
+}
+
+// copyLog appends the bytes of a plan that the folder lacks. It distrusts an object that it finds lost.
+func (r *run) copyLog(ctx context.Context, plan archive.Plan, f *folder) error {
+	expected := plan.Point.Range
+	if r.time == archive.End && len(plan.Pieces) > 0 {
+		expected.To = plan.Pieces[len(plan.Pieces)-1].To
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var all sync.WaitGroup
+	defer all.Wait()
+	defer cancel()
+	chunks, from := make(chan chan chunk, readers-1), f.End
+	all.Go(func() {
+		defer close(chunks)
+		r.fetch(ctx, plan.Pieces, from, func(read func() chunk) {
+			done := make(chan chunk, 1)
+			select {
+			case chunks <- done:
+				all.Go(func() { done <- read() })
+			case <-ctx.Done():
+			}
+		})
+	})
+	r.report(f.End, expected)
+	for done := range chunks {
+		c := <-done
+		if lost(c.err) {
+			r.bad[c.object] = c.err
+			distrust(&r.listing.Contents, c.object)
+		}
+		if err := cmp.Or(ctx.Err(), c.err); err != nil { // After a cancellation, a chunk may have been left out.
+			return err
+		}
+		n := r.before(plan, c)
+		if err := f.append(c.data[:n]); err != nil || n < len(c.data) {
+			return err
+		}
+		r.report(f.End, expected)
+	}
+	return cmp.Or(ctx.Err(), plan.Short)
+}
+
+func (r *run) report(at int64, of archive.Range) {
+	if r.Progress != nil {
+		r.Progress(at, archive.Range{From: of.From, To: max(of.To, at)})
+	}
+}
+
+// fetch calls start with a function for each chunk of the pieces from an offset on.
+func (r *run) fetch(ctx context.Context, pieces []archive.Piece, from int64, start func(func() chunk)) {
+	for _, p := range pieces {
+		// read has the object's bytes of a range, of which the piece may need only some.
+		add := func(has archive.Range, read func() ([]byte, error)) {
+			if first, end := max(has.From, p.From, from), min(has.To, p.To); first < end && ctx.Err() == nil {
+				start(func() chunk {
+					data, err := read()
+					if err == nil {
+						data = data[first-has.From : end-has.From]
+					}
+					return chunk{p.Object, first, data, err}
+				})
+			}
+		}
+		if p.To <= from || ctx.Err() != nil {
+			continue
+		}
+		if p.Object.Kind == archive.KindTail {
+			add(p.Object.Range, func() ([]byte, error) { return r.archive.Read(ctx, p.Object) })
+			continue
+		}
+		index, err := r.archive.ReadIndex(ctx, p.Object)
+		if err != nil {
+			add(p.Object.Range, func() ([]byte, error) { return nil, err })
+			return
+		}
+		for _, part := range index {
+			add(part.Range, func() ([]byte, error) { return r.archive.ReadPart(ctx, part) })
+		}
+	}
+}
+
+// before returns how many bytes of a chunk lie before the record that ends the restore.
+func (r *run) before(plan archive.Plan, c chunk) int {
+	var v record.View
+	for at := max(plan.Point.To-c.from, 0); at < int64(len(c.data)); {
+		size, sound := object.Next(c.data[at:], c.from+at, &v)
+		if sound && plan.EndsBefore(c.from+at, v.StoreTimestamp) {
+			return int(at)
+		} else if sound {
+			r.newest = max(r.newest, v.StoreTimestamp)
+		}
+		at += int64(max(size, 1)) // A damaged length is passed, and the search for the next record begins.
+	}
+	return len(c.data)
+}
+
+// explain adds to the failure of a restore which object is at fault, and which time can be restored instead.
+func (r *run) explain(ctx context.Context, err error) error {
+	if errors.Is(err, archive.ErrNoPoint) {
+		points := r.listing.Points(r.history)
+		if len(points) == 0 {
+			return errNoPointYet
+		}
+		oldest := slices.MinFunc(points, func(a, b archive.Name) int { return cmp.Compare(a.Time, b.Time) })
+		return archive.ErrNoPoint.With("time", timeText(r.time)).With("oldest_time", timeText(oldest.Time))
+	}
+	missing := errors.Is(err, archive.ErrMissing)
+	if !lost(err) && !missing && !errors.Is(err, archive.ErrGap) && !errors.Is(err, archive.ErrTooLate) {
+		return err
+	}
+	if missing {
+		err = cmp.Or(r.cause, damagedAt(r.listing, errdefs.As(err).Meta["offset"]), err)
+	}
+	e := *errdefs.As(err)
+	e.Meta = maps.Clone(e.Meta)
+	delete(e.Meta, lastGoodKey)
+	// Earlier points need bytes that the restore has not listed.
+	all, err := r.archive.ForRestore(ctx, r.history.Last().ID, oldestFirst)
+	if err != nil {
+		return errors.Join(&e, err)
+	}
+	for n := range r.bad {
+		distrust(&all.Contents, n)
+	}
+	return withLastGood(&e, all.Contents, r.history, r.time, r.bad)
+}
+
+var errNoPointYet = archive.ErrNoPoint.WithMsg("the archive has no point of this history yet").
+	WithRemedy("wait until the master has uploaded its log, or choose an earlier epoch")
+
+// damagedAt returns the error of a damaged index that has an offset, or nil.
+func damagedAt(l remote.Listing, offset string) error {
+	at, _ := strconv.ParseInt(offset, 10, 64) // The rules have written it.
+	for _, n := range l.Names {
+		if err := l.Damaged[n]; err != nil && n.From <= at && at < n.To {
+			return err
+		}
+	}
+	return nil
+}
+
+func withLastGood(
+	e *errdefs.Error, c archive.Contents, h archive.History, at int64, bad map[archive.Name]error,
+) *errdefs.Error {
+	good, ok := lastGood(c, h, at, bad)
+	switch {
+	case errors.Is(e, archive.ErrTooLate):
+		e = e.WithRemedy("leave out --time to restore all that the archive has")
+	case errors.Is(e, archive.ErrGap):
+	case ok:
+		e = e.WithRemedy("put the original object back, or restore with --time %s", timeText(good))
+	default:
+		e = e.WithRemedy("put the original object back; no earlier time can be restored")
+	}
+	if ok {
+		e = e.With(lastGoodKey, timeText(good))
+	}
+	return e
+}

@@ -1,0 +1,27 @@
+package app
+
+import (
+	"context"
+
+	"github.com/tandemlog/tandem/services/internal/archive/bucket"
+	"github.com/tandemlog/tandem/services/internal/archive/restore"
+)
+
+type (
+	// Bucket holds an archive.
+	Bucket = bucket.Bucket
+	// BucketConfig says which bucket to open.
+	BucketConfig = bucket.Config
+	// Source is an archive, and a choice among its logs.
+	Source = restore.Source
+	// RestoreOptions describe a restore.
+	RestoreOptions = restore.Options
+	// Restored is what a restored folder has.
+	Restored = restore.Result
+)
+
+// OpenBucket opens a folder or an S3 bucket.
+func OpenBucket(c BucketConfig) (Bucket, error) { return bucket.Open(c) }
+
+// Restore does what `tandemctl restore --archive` does.
+func Restore(ctx context.Context, o RestoreOptions) (Restored, error) { return restore.Run(ctx, o) }

@@ -1,0 +1,202 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/human"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/archive/bucket"
+	"github.com/tandemlog/tandem/services/internal/archive/restore"
+)
+
+// archiveFlags name an archive, and choose among its logs.
+type archiveFlags struct {
+	url, credentials, log, epoch string
+	progress                     bool
+}
+
+func (f *archiveFlags) add(cmd *cobra.Command) {
+	fs := cmd.Flags()
+	fs.StringVar(&f.url, "archive", "", "the archive's folder or s3:// `URL`, as in the nodes' archive.url")
+	fs.StringVar(&f.credentials, "credentials-file", "",
+		"`file` with the bucket's credentials; empty: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+	fs.StringVar(&f.log, "log", "", "`id` of the log, where a broker group has several")
+	fs.StringVar(&f.epoch, "epoch", "", "`id` of the epoch whose history counts; empty: the newest")
+}
+
+func (f *archiveFlags) addProgress(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&f.progress, "progress", false, "show progress even if stderr is no terminal")
+}
+
+// withArchive calls use with the chosen archive.
+func (a *app) withArchive(f *archiveFlags, use func(restore.Source) error) error {
+	s := restore.Source{Broker: a.broker, Log: f.log, Patience: a.timeout}
+	var err error
+	if s.Epoch, err = strconv.ParseUint(cmp.Or(f.epoch, "0"), 16, 64); err != nil {
+		return usagef("--epoch %q is no id of an epoch; `tandemctl archive list` shows them", f.epoch)
+	}
+	s.Bucket, err = bucket.Open(bucket.Config{
+		URL: f.url, CredentialsFile: f.credentials, Getenv: a.env, Timeout: a.timeout,
+	})
+	if err != nil {
+		return wrapUsage(err)
+	}
+	defer s.Bucket.Close()
+	return use(s)
+}
+
+func (a *app) archiveCommand() *cobra.Command {
+	list := a.archiveSubcommand(false, &cobra.Command{
+		Use:   "list --archive URL",
+		Short: "Show what an archive can restore",
+		Long: "Show each log in an archive: the times between which it can be restored, when it was last written, its\n" +
+			"size, and its gaps. The command exits with 1 if an object is missing or the end cannot be restored.",
+		Example: "  tandemctl archive list --archive s3://backups/tandem",
+	})
+	verify := a.archiveSubcommand(true, &cobra.Command{
+		Use:   "verify --archive URL",
+		Short: "Read and check every object of an archive",
+		Long: "Download every object of an archive, compare its checksum, and check that the log has no hole. The\n" +
+			"command exits with 1 if an object is missing or damaged, or the end cannot be restored.",
+		Example: "  tandemctl archive verify --archive /mnt/archive/tandem --broker broker-a",
+	})
+	return a.parent(&cobra.Command{
+		Use:   "archive",
+		Short: "List and verify the archive in a bucket or a folder",
+		Long: "List and verify an archive that broker groups write with archive.url. No node is called, and nothing is\n" +
+			"changed. `tandemctl restore --archive` restores it.",
+	}, list, verify)
+}
+
+func (a *app) archiveSubcommand(verify bool, cmd *cobra.Command) *cobra.Command {
+	var f archiveFlags
+	f.add(cmd)
+	if verify {
+		f.addProgress(cmd)
+	}
+	cmd.Annotations, cmd.Args = callsNoCluster, takes(0, 1, "the archive with --archive")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 1 && f.url == "" {
+			f.url, args = args[0], nil
+		}
+		if len(args) > 0 || f.url == "" {
+			return usagef("%s takes one archive, with --archive", cmd.CommandPath())
+		}
+		return a.withArchive(&f, func(s restore.Source) error {
+			return a.inspectArchive(cmd.Context(), s, verify, a.progress(f.progress))
+		})
+	}
+	return cmd
+}
+
+func (a *app) inspectArchive(ctx context.Context, s restore.Source, verify bool, p *progress) (err error) {
+	var all []restore.Summary
+	if verify {
+		all, err = restore.Verify(ctx, s, func(done, total int64) {
+			if total != p.end {
+				p.start(0, total)
+			}
+			p.at(done)
+		})
+		p.clear()
+	} else {
+		all, err = restore.List(ctx, s)
+	}
+	if err != nil {
+		return err
+	}
+	l := a.listing(a.out, "CLUSTER", "BROKER", "LOG", "EPOCH", "OLDEST", "NEWEST", "LAST WRITTEN", "SIZE", "GAPS")
+	for _, s := range all {
+		l.add(summaryJSON(s), s.Cluster, s.Broker, s.Log, s.Epoch, archiveTime(s.Oldest), archiveTime(s.Newest),
+			archiveTime(s.EndTime), human.Size(s.Size), itoa(len(s.Gaps)))
+	}
+	if err := l.end("", nil); err != nil {
+		return err
+	}
+	for _, s := range all {
+		for _, g := range s.Gaps {
+			sayf(a.errOut, "%s/%s: the log from offset %d to %d was removed before it was archived, by %s\n",
+				s.Broker, s.Log, g.From, g.To, archiveTime(g.Time))
+		}
+		for _, problem := range s.Problems {
+			a.tell(fmt.Errorf("%s/%s: %w", s.Broker, s.Log, problem))
+			err = errReported
+		}
+	}
+	if verify && err == nil && !a.json() {
+		say(a.out, "verified: every object is complete and unchanged")
+	}
+	return err
+}
+
+func summaryJSON(s restore.Summary) any {
+	type problem struct {
+		Reason  string `json:"reason"`
+		Message string `json:"message"`
+	}
+	problems := []problem{}
+	for _, err := range s.Problems {
+		problems = append(problems, problem{errdefs.ReasonOf(err), err.Error()})
+	}
+	return struct {
+		restore.Summary
+		Problems []problem `json:"problems"`
+	}{s, problems}
+}
+
+// archiveTime writes a time exactly, and as --time reads it.
+func archiveTime(t time.Time) string {
+	if t.IsZero() {
+		return "-"
+	}
+	return t.UTC().Format("2006-01-02T15:04:05.000Z")
+}
+
+// restoreArchive restores a folder to the time in when, or to the end of the archive.
+func (a *app) restoreArchive(ctx context.Context, f *archiveFlags, when, folder string) (err error) {
+	p := a.progress(f.progress)
+	o := restore.Options{FS: vfs.OS(), Folder: folder, Progress: func(at int64, of archive.Range) {
+		if p.began.IsZero() { // What an interrupted restore has left does not count for the rate.
+			p.start(at, of.To)
+		}
+		p.end = of.To
+		p.at(at)
+	}}
+	if when != "" {
+		if o.Time, err = parseTime(when, time.Now()); err != nil {
+			return err
+		} else if o.Time.IsZero() {
+			return usagef("--time %q is before every archive", when)
+		}
+	}
+	return a.withArchive(f, func(s restore.Source) error {
+		o.Source = s
+		r, err := restore.Run(ctx, o)
+		p.clear()
+		if err != nil {
+			if !p.began.IsZero() {
+				say(a.errOut, "tandemctl: the folder is unfinished; the next restore into it goes on from there")
+			}
+			return err
+		}
+		tables := "no topics and offsets, as its storage had no config sync node"
+		if r.Tables {
+			tables = "topics and offsets as of " + stamp(r.TablesTime.UnixMilli()) + " UTC"
+		}
+		err = a.result(r, "restored: %s of cluster %s as of %s UTC, %s of log; %s",
+			r.Broker, r.Cluster, stamp(r.Time.UnixMilli()), human.Size(r.End-r.First), tables)
+		a.advise(afterRestore)
+		if r.Accounts {
+			a.advise("the folder has the accounts of that time; the nodes need the same rights.keyFile as before")
+		}
+		return err
+	})
+}
