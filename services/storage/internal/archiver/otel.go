@@ -16,21 +16,24 @@ func (a *Archiver) instrument() error {
 	set.Total("storage.archive.failed_requests", "{request}", "Requests to the archive that have failed.", b.failed.Load)
 	set.Gauge("storage.archive.failing", "{node}", "1 while something is wrong with the archive; Status says what.",
 		func() int64 { return instrument.OneIf(a.Status().GetFailure() != nil) })
-	ofMaster := func(name, unit, about string, read func(*storagev1.ArchiveStatus) int64) {
-		set.Gauges(name, unit, about, func(observe instrument.Observe) {
-			if st := a.Status(); st.GetUploads() {
-				observe(read(st))
-			}
-		})
-	}
-	ofMaster("storage.archive.behind", "By", "Bytes of the log that the archive lacks.",
-		(*storagev1.ArchiveStatus).GetBehindBytes)
-	ofMaster("storage.archive.delay", "s", "How long the first byte that the archive lacks has waited.",
-		func(st *storagev1.ArchiveStatus) int64 { return st.GetBehind().GetSeconds() })
-	ofMaster("storage.archive.size", "By", "Bytes of all objects in the archive.", (*storagev1.ArchiveStatus).GetSizeBytes)
-	ofMaster("storage.archive.gaps", "{gap}", "Parts of the log that the archive has lost, within the restore window.",
-		func(st *storagev1.ArchiveStatus) int64 { return int64(len(st.GetGaps())) })
+	set.Gauges("storage.archive.behind", "By", "Bytes of the log that the archive lacks.",
+		a.onMaster((*storagev1.ArchiveStatus).GetBehindBytes))
+	set.Gauges("storage.archive.delay", "s", "How long the first byte that the archive lacks has waited.",
+		a.onMaster(func(st *storagev1.ArchiveStatus) int64 { return st.GetBehind().GetSeconds() }))
+	set.Gauges("storage.archive.size", "By", "Bytes of all objects in the archive.",
+		a.onMaster((*storagev1.ArchiveStatus).GetSizeBytes))
+	set.Gauges("storage.archive.gaps", "{gap}", "Parts of the log that the archive has lost, within the restore window.",
+		a.onMaster(func(st *storagev1.ArchiveStatus) int64 { return int64(len(st.GetGaps())) }))
 	return set.Err()
+}
+
+// onMaster reads a gauge that only the node which uploads has.
+func (a *Archiver) onMaster(read func(*storagev1.ArchiveStatus) int64) func(instrument.Observe) {
+	return func(observe instrument.Observe) {
+		if st := a.Status(); st.GetUploads() {
+			observe(read(st))
+		}
+	}
 }
 
 // counted is a bucket that counts the requests that fail, unless their caller has given up.

@@ -93,7 +93,7 @@ func (c ConfigSync) Accounts(ctx context.Context) ([]byte, error) {
 	return export.GetDocument(), err
 }
 
-// Saved is [Tables] for a storage without config sync: the files that it has found in its folder, which nothing changes.
+// Saved is [Tables] for a storage without config sync. It reads the files in the folder, which nothing changes.
 type Saved struct {
 	FS   vfs.FS
 	Root string
