@@ -34,14 +34,17 @@ func (r *run) account(ctx context.Context) {
 		if err == nil {
 			open = slices.Concat(r.history.Missing(stored), r.lags(ctx), r.differingLogs(ctx), r.differingTables(ctx))
 		}
+		if len(open) == 0 && r.world.Archive {
+			open = r.archivesBehind(ctx)
+		}
 		if len(open) == 0 || time.Since(began) > drainBound {
-			r.report(append(open, r.history.Wrong(stored)...)...)
+			r.report(slices.Concat(open, r.history.Wrong(stored), r.history.SkippedByRestores())...)
 			return
 		}
 	}
 }
 
-// readLogs reads the topics of the applications, and their dead letters. The archives add what retention has removed.
+// readLogs reads the applications' topics and dead letters. The transcripts add what retention has removed.
 func (r *run) readLogs(ctx context.Context) (judge.Stored, error) {
 	stored := judge.Stored{Copies: map[string][]string{}, Dead: map[string]bool{}}
 	readable := map[string][]entry{} // by broker group

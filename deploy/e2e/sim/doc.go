@@ -11,8 +11,12 @@
 // layout must bear the faults. At the end the logs are read, and package judge accounts for each message.
 //
 // Every third seed (2, 5, 8 and so on) enforces rights, and every fourth (4, 8, 12) has retention. With retention the
-// masters' logs are archived during the run, so that the judge still knows each message that was stored, and one
+// masters' logs are transcribed during the run, so that the judge still knows each message that was stored, and one
 // consumer is so slow that it reads where files are removed.
+//
+// Three runs in four archive into a bucket, which refuses, loses, delays and repeats calls during the episodes. About
+// every 20 s, and at the end, each group is restored from the bucket to the end and to a time. The judge compares the
+// folders with all logs that the nodes' disks have had. No run is long enough for the archive to delete an object.
 //
 // The seed chooses the faults, their targets and their times. With the runtime of package replay it chooses all else
 // too, so a program mostly plays the same history for a seed again. On an unchanged Go a seed plays nearly the same

@@ -58,6 +58,7 @@ func (r *run) playEpisode(ctx context.Context, n int) bool {
 	e.operating = startTask(during, e.operate)
 	background.Go(func() { r.playLatestGroup(during, fmt.Sprint("latest-", n), latest) })
 	background.Go(func() { r.playEarliestGroup(during, fmt.Sprint("earliest-", n)) })
+	background.Go(func() { r.disturbBucket(during) })
 	time.Sleep(e.between(3*time.Second, 12*time.Second))
 	e.harmAndHeal(ctx, startLatest)
 	stop()

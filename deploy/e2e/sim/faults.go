@@ -163,7 +163,12 @@ func (e *episode) reset(m *world.Machine) {
 	}))
 }
 
-func (e *episode) fill(m *world.Machine) { e.harmDisks("full", m, (*world.Service).Fill) }
+func (e *episode) fill(m *world.Machine) {
+	unlock := e.restorer.lock()
+	e.restorer.filled = true
+	unlock()
+	e.harmDisks("full", m, (*world.Service).Fill)
+}
 
 func (e *episode) makeReadOnly(m *world.Machine) {
 	e.harmDisks("read-only", m, (*world.Service).MakeReadOnly)

@@ -81,6 +81,7 @@ func (r *run) probe(ctx context.Context, g *world.Group, b *admin.Broker) {
 // observe takes a status. The one before was taken at the time last. The caller holds the situation's lock.
 func (r *run) observe(status *admin.Status, last time.Time) {
 	s := r.now
+	r.excuseGaps(status)
 	if problems := problemsOf(status); problems != s.problems {
 		s.problems = problems
 		r.log("status", problems)

@@ -88,7 +88,9 @@ func (e *episode) operate(ctx context.Context) {
 		case r.world.Rights && rand.N(2) == 0:
 			r.changeAccount(call, "account-"+name)
 		case choice < 8:
-			create(call, r, r.cluster.TopicTable(), newTopic("topic-"+name))
+			if create(call, r, r.cluster.TopicTable(), newTopic("topic-"+name)) {
+				r.putFirstMessage(call, "topic-"+name)
+			}
 		case choice < 12:
 			create(call, r, r.cluster.GroupTable(), &config.Group{Name: "group-" + name})
 		case choice < 17:

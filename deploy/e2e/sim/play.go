@@ -57,8 +57,9 @@ type run struct {
 	watching *task // runs watch
 	// accounts are those that the last check has found, and that the operator has not touched since.
 	accounts []*config.Account
-	// archives have what retention removes, by broker group. They belong to watch while that runs.
-	archives map[string]*archive
+	// transcripts have what retention removes, by broker group. They belong to watch while that runs.
+	transcripts map[string]*transcript
+	restorer    *restorer
 }
 
 // Play plays one seed. It must be called in a bubble, and no goroutine is left when it returns, unless
@@ -81,6 +82,9 @@ func Play(ctx context.Context, o Options) (Result, error) {
 	time.Sleep(time.Minute) // for the timers that closed clients have left; the bubble fails if a goroutine stays
 	r.result.Simulated, r.result.Confirmed, r.result.Digest = simulated, r.history.Confirmed(), r.digest.Sum64()
 	r.result.Exercised, r.result.Abandoned = r.history.Exercised(), r.world.Abandoned()
+	if r.world.Archive {
+		r.result.Disturbed = r.world.Bucket.Disturbed()
+	}
 	return r.result, err
 }
 
@@ -89,7 +93,8 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	_, _ = fmt.Fprint(stream, o.Layout.Name, o.Form) // a hash does not fail
 	r := &run{
 		Options: o, timeline: newTimeline(o.Timeline), history: judge.New(),
-		dice: rand.New(rand.NewPCG(o.Seed, stream.Sum64())), archives: map[string]*archive{},
+		dice: rand.New(rand.NewPCG(o.Seed, stream.Sum64())), transcripts: map[string]*transcript{},
+		restorer: newRestorer(),
 	}
 	if r.kinds, err = chooseKinds(o.Faults); err != nil {
 		return nil, err
@@ -102,12 +107,13 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	r.world = world.New(world.Options{
 		Layout: o.Layout, Form: o.Form, SyncFlush: r.dice.IntN(4) == 0, DiskSync: diskSync, Log: r.log,
 		Rights: o.Seed%3 == 2, Retention: o.Seed%4 == 0,
+		Archive: archives(o.Seed, stream.Sum64()), Uploading: r.seeLogs,
 		WitnessSync: pick(r.dice, []time.Duration{0, 0, 0, 10, 100, 600}) * time.Millisecond,
 		Failed:      func(service string, err error) { r.reportf(judge.ProcessFails, "%s: %v", service, err) },
 	})
 	r.now, r.clients = newSituation(r.world), r.world.Net.NewHost()
-	r.logFault("run", "seed %d, layout %s, form %s, SYNC_FLUSH %t, rights %t, retention %t",
-		o.Seed, o.Layout.Name, o.Form, r.world.SyncFlush, r.world.Rights, r.world.Retention)
+	r.logFault("run", "seed %d, layout %s, form %s, SYNC_FLUSH %t, rights %t, retention %t, archive %t",
+		o.Seed, o.Layout.Name, o.Form, r.world.SyncFlush, r.world.Rights, r.world.Retention, r.world.Archive)
 	r.logFault("run", "a sync of a separate witness takes %v", r.world.WitnessSync)
 	for _, m := range r.world.Machines {
 		r.logf("run", "%s is %s", m.Name, m.Host.Addr)
@@ -139,6 +145,10 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	}
 	return r, nil
 }
+
+// archives leaves one run in four without an archive, as only such a master resumes its epoch after a stop. It has dice
+// of its own, so that it changes no plan of faults.
+func archives(seed, stream uint64) bool { return rand.New(rand.NewPCG(stream, seed)).IntN(4) > 0 }
 
 // openCluster makes the operator's client, for the present addresses of the nodes.
 func (r *run) openCluster(ctx context.Context) (*admin.Cluster, error) {
@@ -176,14 +186,15 @@ func (r *run) play(ctx context.Context) {
 	}
 }
 
-// watch monitors the cluster, and archives its logs, until ctx ends.
+// watch monitors the cluster, transcribes its logs and restores its archive, until ctx ends.
 func (r *run) watch(ctx context.Context) {
-	var archiving sync.WaitGroup
-	defer archiving.Wait()
-	archiving.Go(func() {
-		for r.world.Retention && backoff.Sleep(ctx, archiveInterval) {
-			_ = r.archiveLogs(ctx) // a fault or a removal was in the way, and the next look comes soon enough
+	var beside sync.WaitGroup
+	defer beside.Wait()
+	beside.Go(func() {
+		for r.world.Retention && backoff.Sleep(ctx, transcriptInterval) {
+			_ = r.transcribeLogs(ctx) // a fault or a removal was in the way, and the next look comes soon enough
 		}
 	})
+	beside.Go(func() { r.watchArchive(ctx) })
 	r.monitor(ctx)
 }

@@ -47,6 +47,9 @@ func play(t *testing.T, o Options, layout, form string, judged func(Result)) {
 	if o.Form, err = world.FindForm(form); err != nil {
 		t.Fatal(err)
 	}
+	for name, value := range world.BucketEnvironment() {
+		t.Setenv(name, value)
+	}
 	prepareBubble(t, o.Seed)
 	var result Result
 	defer func() {

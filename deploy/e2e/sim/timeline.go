@@ -23,6 +23,8 @@ type Result struct {
 	// Confirmed counts messages.
 	Confirmed int
 	judge.Exercised
+	// Disturbed counts the calls to the bucket that had a mishap.
+	Disturbed int
 	// Abandoned says that a fault has made a process exit before its goroutines had ended.
 	Abandoned bool
 	// Digest is a hash of all lines of the timeline. Two runs with the same history have the same digest.

@@ -5,7 +5,7 @@ import "fmt"
 // Check names a promise.
 type Check string
 
-// The checks. Those of messages, acknowledgements and tables are made in this package.
+// The checks. Those of messages, acknowledgements, tables and restores are made in this package.
 const (
 	// Lost: a confirmed message is in no queue, and retention has not removed it.
 	Lost Check = "lost"
@@ -47,6 +47,16 @@ const (
 	LogsDiffer Check = "logs-differ"
 	// TablesDiffer: the config sync nodes of a healthy group have different tables.
 	TablesDiffer Check = "tables-differ"
+	// RestoreFails: the archive cannot be restored, and neither its beginning, its end nor a full disk explains that.
+	RestoreFails Check = "restore-fails"
+	// RestoreDiffers: a restored log is no stretch of a node's log, or ends elsewhere than at its time.
+	RestoreDiffers Check = "restore-differs"
+	// RestoreSkips: a restored consumer offset lies beyond its queue's end, or beyond an unconsumed message.
+	RestoreSkips Check = "restore-skips"
+	// RestoreLacksTopic: a restored folder lacks the topic of a record that is older than its tables.
+	RestoreLacksTopic Check = "restore-lacks-topic"
+	// ArchiveBehind: the producers have stopped, and a restore lacks a part of the master's log.
+	ArchiveBehind Check = "archive-behind"
 	// ProcessFails: a process has ended by itself, or has stopped with an error.
 	ProcessFails Check = "process-fails"
 	// CallFails: a call of the simulation itself has failed at a healthy cluster.

@@ -21,12 +21,17 @@ type History struct {
 	members   []*LiteMember
 	states    map[string][]State // by broker group
 	changes   map[Entry]change
+
+	logs         map[string]*logs // by broker group
+	restores     int
+	restoreSkips []restoreSkip
 }
 
 // New begins a history.
 func New() *History {
 	return &History{
 		began: time.Now(), byID: map[string]*message{}, states: map[string][]State{}, changes: map[Entry]change{},
+		logs: map[string]*logs{},
 	}
 }
 
@@ -151,18 +156,20 @@ func (h *History) Confirmed() (n int) {
 	return n
 }
 
-// Exercised counts what a run has given the checks of lite topics and priorities to judge.
+// Exercised counts what a run has given the checks of lite topics, priorities and restores to judge.
 type Exercised struct {
 	// LiteDeliveries have reached a listener, also in a wildcard group.
 	LiteDeliveries int
 	// LiteExpiries are those after which a member has seen the lite topic begin again.
 	LiteExpiries       int
 	PriorityDeliveries int
+	Restores           int
 }
 
 // Exercised returns the counts so far.
 func (h *History) Exercised() (e Exercised) {
 	defer h.lock()()
+	e.Restores = h.restores
 	begun := map[[2]string]bool{} // by topic and lite topic
 	for _, m := range h.messages {
 		if m.Expiry > 0 {

@@ -100,6 +100,7 @@ func (o outcome) describe(timeline string) string {
 		o.CPU.Seconds())
 	line += fmt.Sprintf("; %d lite deliveries, %d lite expiries, %d priority deliveries",
 		o.LiteDeliveries, o.LiteExpiries, o.PriorityDeliveries)
+	line += fmt.Sprintf(", %d restores, %d disturbed calls to the bucket", o.Restores, o.Disturbed)
 	if len(o.Failures) == 0 {
 		return line + "\n"
 	}

@@ -91,7 +91,7 @@ func (w *World) broker(g *Group, id int) program {
 	if g.Witness != nil {
 		keys = append(keys, key("witness", g.Witness.Address(StoragePort)))
 	}
-	keys = slices.Concat(keys, w.rightsKeys("home"))
+	keys = slices.Concat(keys, w.rightsKeys("home"), w.archiveKeys())
 	return brokerWith(slices.Concat(keys, prefixed("storage.", w.storageKeys()), prefixed("proxy.", w.proxyKeys()))...)
 }
 
@@ -106,6 +106,13 @@ func (w *World) rightsKeys(further ...string) []string {
 		keys = append(keys, key(name, list(w.Groups[0].Nodes, ConfigSyncPort)))
 	}
 	return prefixed("rights.", keys)
+}
+
+func (w *World) archiveKeys() []string {
+	if !w.Archive {
+		return nil
+	}
+	return []string{key("archive.url", w.Bucket.url())}
 }
 
 // storageKeys are the storage's keys in both forms. Files are small, so that a run has many of them.
@@ -145,7 +152,7 @@ func (w *World) storage(g *Group, id int) program {
 	if g.Witness != nil {
 		keys = append(keys, key("ha.witness", g.Witness.Address(StoragePort)))
 	}
-	return storageWith(append(keys, w.rightsKeys()...)...)
+	return storageWith(slices.Concat(keys, w.rightsKeys(), w.archiveKeys())...)
 }
 
 func (w *World) configSync(g *Group, id int) program {

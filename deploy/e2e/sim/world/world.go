@@ -24,6 +24,9 @@ type Options struct {
 	Rights bool
 	// Retention limits each log to MaxLogSize.
 	Retention bool
+	// Archive has all groups archive into the Bucket. Uploading is called when an object arrives there.
+	Archive   bool
+	Uploading func()
 	// WitnessSync is how long each sync takes at a witness that is a process of its own.
 	WitnessSync time.Duration
 	// Log takes each line that a process logs, and a line for each of its starts and ends.
@@ -41,6 +44,8 @@ type World struct {
 	Groups   []*Group
 	// Proxies are the machines that have a proxy.
 	Proxies []*Machine
+	// Bucket is nil without an archive.
+	Bucket *Bucket
 
 	// mu guards the state of all machines, services and processes. No goroutine waits while it holds mu.
 	mu        sync.Mutex
@@ -91,6 +96,9 @@ func New(o Options) *World {
 		m.install("proxy", w.proxy)
 		w.Proxies = append(w.Proxies, m)
 	}
+	if o.Archive {
+		w.Bucket = &Bucket{w: w, host: w.Net.NewHost(), objects: objects{}}
+	}
 	return w
 }
 
@@ -111,6 +119,9 @@ func (w *World) placeWitnesses() {
 
 // Run runs all services until ctx ends. It then kills them, and waits until their goroutines have ended.
 func (w *World) Run(ctx context.Context) {
+	if w.Archive {
+		w.running.Go(func() { w.Bucket.run(ctx) })
+	}
 	for _, m := range w.Machines {
 		for _, s := range m.Services {
 			w.running.Go(func() { s.supervise(ctx) })

@@ -18,8 +18,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
-// archiveInterval lets the archive look several times at each message before retention removes it.
-const archiveInterval = 3 * time.Second
+// transcriptInterval lets the transcript look several times at each message before retention removes it.
+const transcriptInterval = 3 * time.Second
 
 // entry is a message in a queue.
 type entry struct {
@@ -39,28 +39,28 @@ func (e entry) addTo(s judge.Stored, broker string) {
 	}
 }
 
-// archive is the log of a broker group as it would be without retention. Each look replaces the part that the master
-// has, so that a message which was truncated leaves the archive too.
-type archive struct {
+// transcript is the log of a broker group as it would be without retention. Each look replaces the part that the master
+// has, so that a message which was truncated leaves the transcript too.
+type transcript struct {
 	epoch   int64
 	first   int64 // of the master's log at the last look
 	longest int64 // the furthest end that the log has had
 	entries []entry
 }
 
-func (r *run) archiveLogs(ctx context.Context) (err error) {
+func (r *run) transcribeLogs(ctx context.Context) (err error) {
 	for _, g := range r.world.Groups {
-		if r.archives[g.Name] == nil {
-			r.archives[g.Name] = &archive{}
+		if r.transcripts[g.Name] == nil {
+			r.transcripts[g.Name] = &transcript{}
 		}
-		call, cancel := context.WithTimeout(ctx, archiveInterval)
-		err = errors.Join(err, r.archiveLog(call, r.now.viewOf(g).master, r.archives[g.Name]))
+		call, cancel := context.WithTimeout(ctx, transcriptInterval)
+		err = errors.Join(err, r.transcribeLog(call, r.now.viewOf(g).master, r.transcripts[g.Name]))
 		cancel()
 	}
 	return err
 }
 
-func (r *run) archiveLog(ctx context.Context, master *world.Machine, a *archive) error {
+func (r *run) transcribeLog(ctx context.Context, master *world.Machine, a *transcript) error {
 	began := time.Now()
 	node, status, err := r.statusOf(ctx, master)
 	if err != nil {
@@ -109,14 +109,14 @@ func entriesIn(log []byte, first int64, seen time.Time) (all []entry, _ error) {
 
 // addRemoved adds what retention has removed to s, and takes it out of readable, which was read before.
 func (r *run) addRemoved(ctx context.Context, s *judge.Stored, readable map[string][]entry) error {
-	if err := r.archiveLogs(ctx); err != nil {
+	if err := r.transcribeLogs(ctx); err != nil {
 		return err
 	}
 	s.Removed, s.Counted = map[string]judge.Removal{}, map[string]int64{}
 	for _, g := range r.world.Groups {
-		removed := func(e entry) bool { return e.offset < r.archives[g.Name].first }
+		removed := func(e entry) bool { return e.offset < r.transcripts[g.Name].first }
 		readable[g.Name] = slices.DeleteFunc(readable[g.Name], removed)
-		for _, e := range r.archives[g.Name].entries {
+		for _, e := range r.transcripts[g.Name].entries {
 			if !removed(e) {
 				break
 			}

@@ -1,0 +1,241 @@
+package judge
+
+import (
+	"maps"
+	"slices"
+	"time"
+)
+
+// Queue is a queue or a lite topic in a broker group.
+type Queue struct {
+	Topic string
+	ID    int32
+}
+
+// Place is a position in a queue.
+type Place struct {
+	Queue
+	Offset int64
+}
+
+// Record is a record of a log.
+type Record struct {
+	// Offset and Sum, a hash of its bytes, distinguish it from all other records.
+	Offset int64
+	Sum    uint64
+	Stored time.Time
+	// ID is that of an application's message, also in its retries and dead letters.
+	ID, Topic string
+	// Places are in its queue, and in its lite topic.
+	Places []Place
+}
+
+type recordID struct {
+	offset int64
+	sum    uint64
+}
+
+func (r Record) id() recordID { return recordID{r.Offset, r.Sum} }
+
+// logs is every log that the nodes of a broker group have had, also what was truncated.
+type logs struct {
+	// before has the predecessor of each record; the zero value if that is not known.
+	before map[recordID]recordID
+	// removals has each first offset that was higher than all before.
+	removals []removal
+}
+
+type removal struct {
+	at    time.Time
+	first int64
+}
+
+// removedBy returns the highest first offset that a node had at a time.
+func (l *logs) removedBy(t time.Time) (first int64) {
+	for _, r := range l.removals {
+		if !r.at.After(t) {
+			first = r.first
+		}
+	}
+	return first
+}
+
+func (h *History) logsOf(broker string) *logs {
+	if h.logs[broker] == nil {
+		h.logs[broker] = &logs{before: map[recordID]recordID{}}
+	}
+	return h.logs[broker]
+}
+
+// SeeLog notes that a node's log begins at first, and has these records one after the other.
+func (h *History) SeeLog(broker string, first int64, stretch []Record) {
+	defer h.lock()()
+	l := h.logsOf(broker)
+	if first > l.removedBy(time.Now()) {
+		l.removals = append(l.removals, removal{time.Now(), first})
+	}
+	for i, r := range stretch {
+		if i > 0 {
+			l.before[r.id()] = stretch[i-1].id()
+		} else if _, known := l.before[r.id()]; !known {
+			l.before[r.id()] = recordID{}
+		}
+	}
+}
+
+// Restore is a folder that was restored from the archive of a broker group.
+type Restore struct {
+	Broker string
+	// To is the time that was asked for; zero: the end.
+	To time.Time
+	// Tables is when its tables were saved, and TablesEnd the end of the log then.
+	Tables    time.Time
+	TablesEnd int64
+	// End is where the log is said to end, and Reached where its records do.
+	End, Reached int64
+	Records      []Record
+	// Starts has where the queues begin that had earlier messages.
+	Starts map[Queue]int64
+	// Offsets are by consumer group.
+	Offsets map[string][]Place
+	Topics  map[string]bool
+}
+
+// restoreSkip is a message that a restored group would not get, unless the rest of the run excuses that.
+type restoreSkip struct {
+	*message
+	finding Finding
+}
+
+// seenWithin is how long after a removal SeeLog knows of it.
+const seenWithin = 2 * time.Second
+
+// CheckRestore judges a restore, apart from skipped messages: SkippedByRestores returns those. toEnd is the restore of
+// the same objects to their end, and may be r itself.
+func (h *History) CheckRestore(r, toEnd Restore) (all []Finding) {
+	defer h.lock()()
+	h.restores++
+	name := "the restore of " + r.Broker + " to the end"
+	if !r.To.IsZero() {
+		name = "the restore of " + r.Broker + " to " + h.clock(r.To)
+	}
+	name += ", with the tables of " + h.clock(r.Tables) + ","
+	all = slices.Concat(h.strangeLog(r), h.wrongEnd(r, toEnd), h.lackingTopics(r), h.wrongOffsets(r, name))
+	for i := range all {
+		all[i].Text = name + " " + all[i].Text
+	}
+	return all
+}
+
+func (h *History) strangeLog(r Restore) []Finding {
+	if r.Reached != r.End || r.End < r.TablesEnd {
+		return []Finding{Findingf(RestoreDiffers, "ends at %d, its records at %d, and its tables need %d",
+			r.End, r.Reached, r.TablesEnd)}
+	}
+	for i, record := range r.Records {
+		before, known := h.logsOf(r.Broker).before[record.id()]
+		if !known || i > 0 && before != r.Records[i-1].id() {
+			return []Finding{Findingf(RestoreDiffers, "has a log that no node has had, from %d on", record.Offset)}
+		}
+	}
+	return nil
+}
+
+// wrongEnd checks that a restore to a time ends before the first later record that its tables do not need.
+func (h *History) wrongEnd(r, toEnd Restore) []Finding {
+	if r.To.IsZero() {
+		return nil
+	}
+	later := func(record Record) bool { return record.Offset >= r.TablesEnd && record.Stored.After(r.To) }
+	if r.Tables.After(r.To) || slices.ContainsFunc(r.Records, later) {
+		return []Finding{Findingf(RestoreDiffers, "has tables or records of a later time")}
+	}
+	i := slices.IndexFunc(toEnd.Records, func(record Record) bool { return record.Offset >= r.End })
+	if i >= 0 && !later(toEnd.Records[i]) {
+		next := toEnd.Records[i]
+		return []Finding{Findingf(RestoreDiffers, "lacks the record at %d of %s", next.Offset, h.clock(next.Stored))}
+	}
+	return nil
+}
+
+// lackingTopics demands the topics of the applications, and the operator's topics that no fault may have undone. A
+// record after the tables' end may be of a topic that is newer than they are.
+func (h *History) lackingTopics(r Restore) []Finding {
+	for _, record := range r.Records {
+		if record.Offset >= r.TablesEnd || r.Topics[record.Topic] {
+			continue
+		}
+		m, c := h.byID[record.ID], h.changes[Entry{r.Broker, record.Topic}]
+		if m != nil && m.Topic == record.Topic || c.exists && changeKept(h.states[r.Broker], c.at) {
+			return []Finding{Findingf(RestoreLacksTopic, "lacks %s, the topic at %d", record.Topic, record.Offset)}
+		}
+	}
+	return nil
+}
+
+// queued is a record in a queue.
+type queued struct {
+	*Record
+	offset int64
+}
+
+// queues returns the records of each queue since it last began, as a lite topic begins again after its expiry.
+func (r Restore) queues() map[Queue][]queued {
+	all := map[Queue][]queued{}
+	for i := range r.Records {
+		for _, p := range r.Records[i].Places {
+			if q := all[p.Queue]; len(q) > 0 && p.Offset <= q[len(q)-1].offset {
+				all[p.Queue] = nil
+			}
+			all[p.Queue] = append(all[p.Queue], queued{&r.Records[i], p.Offset})
+		}
+	}
+	return all
+}
+
+// wrongOffsets returns the offsets beyond the end of their queue, and notes the messages that offsets skip.
+func (h *History) wrongOffsets(r Restore, name string) (all []Finding) {
+	queues, removed := r.queues(), h.logsOf(r.Broker).removedBy(r.Tables.Add(seenWithin))
+	moved := map[string]int64{} // where the last retry or dead letter of a message is
+	for _, record := range r.Records {
+		if m := h.byID[record.ID]; m != nil && m.Topic != record.Topic {
+			moved[record.ID] = record.Offset
+		}
+	}
+	for _, group := range slices.Sorted(maps.Keys(r.Offsets)) {
+		for _, at := range r.Offsets[group] {
+			q, end := queues[at.Queue], r.Starts[at.Queue]
+			if len(q) > 0 {
+				end = q[len(q)-1].offset + 1
+			}
+			if at.Offset > end {
+				all = append(all, Findingf(RestoreSkips, "has %s at %v, where the queue ends at %d", group, at, end))
+			}
+			for _, e := range q {
+				m := h.byID[e.ID]
+				if e.offset >= at.Offset || m == nil || m.Topic != group || e.Topic != group ||
+					e.Offset < removed || moved[e.ID] > e.Offset {
+					continue
+				}
+				// The time of the tables is rounded down to a millisecond.
+				if first := m.consumed(); first.IsZero() || first.Sub(r.Tables) > time.Millisecond {
+					h.restoreSkips = append(h.restoreSkips, restoreSkip{m, Findingf(RestoreSkips,
+						"%s has %s at %v, past %s at %d, which it had not consumed", name, group, at, m.ID, e.offset)})
+				}
+			}
+		}
+	}
+	return all
+}
+
+// SkippedByRestores returns the messages that a restored group would never have got. It is asked at the end of a run,
+// when all resets and risks are known.
+func (h *History) SkippedByRestores() (all []Finding) {
+	defer h.lock()()
+	for _, s := range h.restoreSkips {
+		if !h.retryAtRisk(s.message) && !h.passedByReset(s.message) {
+			all = append(all, s.finding)
+		}
+	}
+	return all
+}

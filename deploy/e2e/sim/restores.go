@@ -1,0 +1,283 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"hash/crc64"
+	"math/rand/v2"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/sim/apps"
+	"github.com/tandemlog/tandem/deploy/e2e/sim/judge"
+	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/vfs"
+)
+
+const (
+	// restorePause is the longest between two restores, and restoreBack how far back most restores to a time go.
+	restorePause, restoreBack = 40 * time.Second, time.Minute
+	reasonGap                 = "ARCHIVE_GAP"
+)
+
+// restorer reads the logs on the nodes' disks, and judges restores from the bucket by them.
+type restorer struct {
+	mu     sync.Mutex // guards the following
+	buffer []byte
+	last   map[*world.Machine]judge.Record // that was seen in each log
+	// filled says that a disk has been full, which may leave a gap.
+	filled bool
+	// oldest has for each group the earliest time that has been restored.
+	oldest map[*world.Group]time.Time
+}
+
+func newRestorer() *restorer {
+	return &restorer{
+		buffer: make([]byte, world.LogFileSize),
+		last:   map[*world.Machine]judge.Record{}, oldest: map[*world.Group]time.Time{},
+	}
+}
+
+func (s *restorer) lock() (unlock func()) {
+	s.mu.Lock()
+	return s.mu.Unlock
+}
+
+// disturbBucket may let the bucket misbehave now and then until ctx ends. That is no fault that excuses anything, as
+// neither sends nor consumers may wait for the bucket.
+func (r *run) disturbBucket(ctx context.Context) {
+	for r.world.Archive && backoff.Sleep(ctx, rand.N(30*time.Second)) {
+		onceIn, mishaps := 2+rand.N(4), world.Mishaps()
+		if rand.N(3) == 0 { // an outage
+			onceIn, mishaps = 1, mishaps[rand.N(len(mishaps)):][:1]
+		}
+		r.logFault("BUCKET", "one call in %d is %v", onceIn, mishaps)
+		mend := r.world.Bucket.Disturb(onceIn, mishaps...)
+		backoff.Sleep(ctx, rand.N(45*time.Second))
+		mend()
+		r.logFault("BUCKET", "works")
+	}
+}
+
+// putFirstMessage gives a new topic a record, so that restores must have the topic.
+func (r *run) putFirstMessage(ctx context.Context, topic string) {
+	for _, b := range r.cluster.Brokers() {
+		if storages, err := b.Storage(); err == nil && r.world.Archive {
+			_, err = storages.Producer(client.ProducerOptions{}).Put(ctx, &client.Message{Topic: topic, Body: []byte(topic)})
+			r.logf("operator", "puts a message into %s; the error: %v", topic, err)
+		}
+	}
+}
+
+// excuseGaps takes the gaps that a full disk explains out of a status, which would report them for days.
+func (r *run) excuseGaps(status *admin.Status) {
+	defer r.restorer.lock()()
+	status.Problems = slices.DeleteFunc(status.Problems, func(p admin.Problem) bool {
+		return r.restorer.filled && strings.HasSuffix(p.Reason, reasonGap) && !strings.Contains(p.Reason, "; ")
+	})
+}
+
+// seeLogs tells the judge what is new on the disk of each node. It reads a truncated log again from its beginning.
+func (r *run) seeLogs() {
+	s := r.restorer
+	defer s.lock()()
+	for _, g := range r.world.Groups {
+		for _, m := range g.Nodes {
+			disk, last := m.Disk(), s.last[m]
+			first, _ := world.FirstOffset(disk)
+			records, _ := readRecords(disk, last.Offset, s.buffer)
+			if len(records) == 0 || records[0].Sum != last.Sum {
+				records, _ = readRecords(disk, first, s.buffer)
+			}
+			if r.history.SeeLog(g.Name, first, records); len(records) > 0 {
+				s.last[m] = records[len(records)-1]
+			}
+		}
+	}
+}
+
+var sums = crc64.MakeTable(crc64.ECMA)
+
+// readRecords returns the records of the log on a disk from an offset on, and where they end.
+func readRecords(disk vfs.FS, at int64, buffer []byte) (all []judge.Record, end int64) {
+	var v record.View
+	var data []byte
+	for {
+		if len(data) == 0 {
+			data = world.ReadLog(disk, at, buffer)
+		}
+		size, kind, err := record.CheckView(data, at, record.CheckOptions{CRC: true, Offset: true}, &v)
+		if err != nil || kind == record.End {
+			return all, at
+		}
+		if kind == record.Record {
+			all = append(all, recordOf(&v, crc64.Checksum(data[:size], sums)))
+		}
+		data, at = data[size:], at+int64(size)
+	}
+}
+
+func recordOf(v *record.View, sum uint64) judge.Record {
+	r := judge.Record{
+		Offset: v.PhysicalOffset, Sum: sum, Stored: time.UnixMilli(v.StoreTimestamp),
+		ID: apps.IDOf(v.Body), Topic: string(v.Topic),
+	}
+	if record.Queued(v.SysFlag) {
+		r.Places = []judge.Place{{Queue: judge.Queue{Topic: r.Topic, ID: v.QueueID}, Offset: v.QueueOffset}}
+		units, _ := v.LightUnits()
+		for _, u := range units {
+			r.Places = append(r.Places, judge.Place{Queue: judge.Queue{Topic: string(u.Queue)}, Offset: u.Offset})
+		}
+	}
+	return r
+}
+
+// watchArchive restores now and then, as if all nodes were lost, until ctx ends.
+func (r *run) watchArchive(ctx context.Context) {
+	next := time.Now().Add(rand.N(restorePause))
+	for r.world.Archive && backoff.Sleep(ctx, lookInterval) {
+		if r.seeLogs(); time.Now().After(next) {
+			next = time.Now().Add(rand.N(restorePause))
+			for _, g := range r.world.Groups {
+				r.checkRestores(context.WithoutCancel(ctx), g)
+			}
+		}
+	}
+}
+
+// checkRestores restores a group to the end, and to a time. It returns the first of the two, if that is possible.
+func (r *run) checkRestores(ctx context.Context, g *world.Group) (toEnd judge.Restore) {
+	snapshot := r.world.Bucket.Snapshot()
+	back := []time.Duration{restoreBack, restoreBack, time.Since(r.began)}[rand.N(3)]
+	for _, to := range []time.Time{{}, time.Now().Add(-rand.N(back)).Truncate(time.Millisecond)} {
+		restored, err := snapshot.Restore(ctx, g, to)
+		var folder judge.Restore
+		if err == nil {
+			folder, err = readRestored(restored, to)
+		}
+		when := "the end"
+		if !to.IsZero() {
+			when = strconv.FormatFloat(to.Sub(r.began).Seconds(), 'f', 3, 64)
+		}
+		r.logf("restore", "%s to %s: %d to %d; the error: %v", g.Name, when, restored.First, restored.End, err)
+		if !r.restorer.accepts(g, to, toEnd, restored, err) {
+			r.reportf(judge.RestoreFails, "the restore of %s to %s: %v", g.Name, when, err)
+		}
+		if err != nil {
+			continue
+		}
+		if to.IsZero() {
+			toEnd = folder
+		}
+		r.report(r.history.CheckRestore(folder, toEnd)...)
+	}
+	return toEnd
+}
+
+// accepts reports whether a restore has succeeded, or has failed for a reason that the run explains.
+func (s *restorer) accepts(g *world.Group, to time.Time, toEnd judge.Restore, got world.Restored, err error) bool {
+	defer s.lock()()
+	oldest, begun := s.oldest[g]
+	switch errdefs.ReasonOf(err) {
+	case "ARCHIVE_NO_LOG", "ARCHIVE_NO_EPOCH", "ARCHIVE_NO_POINT":
+		return !begun || !to.IsZero() && to.Before(oldest)
+	case "ARCHIVE_TOO_LATE":
+		return !to.IsZero() && !slices.ContainsFunc(toEnd.Records, func(r judge.Record) bool { return r.Stored.After(to) })
+	case reasonGap:
+		return s.filled
+	}
+	if err == nil && (!begun || got.TablesTime.Before(oldest)) {
+		s.oldest[g] = got.TablesTime
+	}
+	return err == nil
+}
+
+// archivesBehind restores each group of a quiet cluster, and demands the whole log of its master.
+func (r *run) archivesBehind(ctx context.Context) (all []judge.Finding) {
+	r.seeLogs()
+	for _, g := range r.world.Groups {
+		toEnd := r.checkRestores(ctx, g)
+		unlock := r.restorer.lock()
+		want := r.restorer.last[r.now.viewOf(g).master]
+		unlock()
+		if n := len(toEnd.Records); n == 0 || toEnd.Records[n-1].Sum != want.Sum {
+			all = append(all, judge.Findingf(judge.ArchiveBehind,
+				"the restore of %s ends at %d, without the master's last record at %d", g.Name, toEnd.End, want.Offset))
+		}
+	}
+	return all
+}
+
+// The lines of a restored folder's files. The tables are not quite JSON.
+var (
+	topicName    = regexp.MustCompile(`"topicName":\s*"([^"]+)"`)
+	groupOffsets = regexp.MustCompile(`"([^"@]+)@([^"]+)":\s*\{([^}]*)\}`)
+	queueOffset  = regexp.MustCompile(`(\d+)"?:\s*(\d+)`)
+	queueStart   = regexp.MustCompile(`(?m)^(\d+) \d+ (\d+) (\S+)$`)
+)
+
+func readRestored(from world.Restored, to time.Time) (judge.Restore, error) {
+	r := judge.Restore{
+		Broker: from.Broker, To: to, Tables: from.TablesTime, TablesEnd: from.TablesEnd, End: from.End,
+		Starts: map[judge.Queue]int64{}, Offsets: map[string][]judge.Place{}, Topics: map[string]bool{},
+	}
+	r.Records, r.Reached = readRecords(from.Disk, from.First, make([]byte, world.LogFileSize))
+	var failed error
+	find := func(file string, pattern *regexp.Regexp) [][]string {
+		text, err := durable.ReadFile(from.Disk, path.Join(world.Folder, file))
+		failed = errors.Join(failed, err)
+		return pattern.FindAllStringSubmatch(string(text), -1)
+	}
+	number := func(text string) int64 {
+		n, err := strconv.ParseInt(text, 10, 64)
+		failed = errors.Join(failed, err)
+		return n
+	}
+	for _, m := range find("config/topics.json", topicName) {
+		r.Topics[m[1]] = true
+	}
+	for _, group := range find("config/consumerOffset.json", groupOffsets) {
+		for _, m := range queueOffset.FindAllStringSubmatch(group[3], -1) {
+			q := judge.Queue{Topic: group[1], ID: int32(number(m[1]))}
+			r.Offsets[group[2]] = append(r.Offsets[group[2]], judge.Place{Queue: q, Offset: number(m[2])})
+		}
+	}
+	if from.First > 0 {
+		for _, m := range find("tandem/starts", queueStart) {
+			r.Starts[judge.Queue{Topic: m[3], ID: int32(number(m[2]))}] = number(m[1])
+		}
+	}
+	obeyExpiries(r)
+	return r, failed
+}
+
+// The records that expire lite topics, and the group whose offset says how many of them the table has obeyed.
+const expiryTopic, expiryGroup = "rmq_sys_TANDEM_LITE_EXPIRY", "CID_RMQ_SYS_TANDEM_EXPIRED"
+
+// obeyExpiries removes the offsets in lite topics that have expired since, as config sync does before it serves them.
+func obeyExpiries(r judge.Restore) {
+	var obeyed int64
+	for _, at := range r.Offsets[expiryGroup] {
+		obeyed = at.Offset
+	}
+	for _, record := range r.Records {
+		if record.Topic != expiryTopic || record.Places[0].Offset < obeyed {
+			continue
+		}
+		names := strings.Fields(record.ID) // the body has no space, so the id is all of it
+		for group, places := range r.Offsets {
+			r.Offsets[group] = slices.DeleteFunc(places, func(p judge.Place) bool { return slices.Contains(names, p.Topic) })
+		}
+	}
+}

@@ -1,0 +1,228 @@
+package world
+
+import (
+	"bytes"
+	"context"
+	"encoding/xml"
+	"fmt"
+	"io"
+	"maps"
+	"math/rand/v2"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/sim/simnet"
+	"github.com/tandemlog/tandem/pkg/backoff"
+)
+
+const (
+	bucketName = "archive"
+	bucketPort = 9000
+	// pageSize is small, so that listings have several pages.
+	pageSize = 20
+	// A call takes up to callTime, and a late one up to lateTime, which outlasts the timeout of a node and a failover.
+	callTime, lateTime = 40 * time.Millisecond, time.Minute
+)
+
+// BucketEnvironment is what the environment must have in a run with an archive. The bucket checks no signature.
+func BucketEnvironment() map[string]string {
+	return map[string]string{"AWS_ACCESS_KEY_ID": "simulated", "AWS_SECRET_ACCESS_KEY": "simulated", "NO_PROXY": "*"}
+}
+
+// Mishap is what goes wrong with a call to the bucket.
+type Mishap string
+
+// The mishaps. An unanswered call ends when its caller gives up.
+const (
+	Refused    Mishap = "refused"     // it fails, and has no effect
+	Lost       Mishap = "lost"        // it has no answer and no effect
+	AnswerLost Mishap = "answer lost" // it has its effect, and its connection breaks
+	Late       Mishap = "late"        // it fails, and has its effect later
+	Slow       Mishap = "slow"        // it has its effect and its answer later, even if the caller is gone
+	Repeated   Mishap = "repeated"    // it succeeds, and has its effect again later
+)
+
+// Mishaps are all that can be played.
+func Mishaps() []Mishap { return []Mishap{Refused, Lost, AnswerLost, Late, Slow, Repeated} }
+
+// Bucket is a server that speaks as much S3 as the nodes use. No fault of a machine's links touches it, so a master
+// that is cut off goes on uploading.
+type Bucket struct {
+	w       *World
+	host    *simnet.Host
+	effects sync.WaitGroup
+
+	mu       sync.Mutex // guards the following
+	objects  objects
+	mishaps  []Mishap
+	onceIn   int
+	happened int
+}
+
+// objects never change, so a copy of the map is a snapshot.
+type objects map[string][]byte
+
+func (o objects) keys(prefix, after string) (keys []string) {
+	for key := range o {
+		if strings.HasPrefix(key, prefix) && key > after {
+			keys = append(keys, key)
+		}
+	}
+	slices.Sort(keys)
+	return keys
+}
+
+func (b *Bucket) lock() (unlock func()) {
+	b.mu.Lock()
+	return b.mu.Unlock
+}
+
+func (b *Bucket) url() string {
+	server := netip.AddrPortFrom(b.host.Addr, bucketPort)
+	return fmt.Sprintf("s3://%s?endpoint=http://%s&region=simulated&pathStyle=true", bucketName, server)
+}
+
+// Disturb gives one call in onceIn one of the mishaps, until mend is called. It replaces an earlier disturbance.
+func (b *Bucket) Disturb(onceIn int, mishaps ...Mishap) (mend func()) {
+	defer b.lock()()
+	b.onceIn, b.mishaps = onceIn, mishaps
+	return func() { b.Disturb(0) }
+}
+
+// Disturbed returns how many calls have had a mishap.
+func (b *Bucket) Disturbed() int {
+	defer b.lock()()
+	return b.happened
+}
+
+func (b *Bucket) nextMishap() Mishap {
+	defer b.lock()()
+	if b.onceIn == 0 || rand.N(b.onceIn) > 0 {
+		return ""
+	}
+	b.happened++
+	return b.mishaps[rand.N(len(b.mishaps))]
+}
+
+// run serves until ctx ends.
+func (b *Bucket) run(ctx context.Context) {
+	listener, err := b.host.NewSockets().Listen(fmt.Sprint(":", bucketPort))
+	if err != nil {
+		b.w.Failed("bucket", err)
+		return
+	}
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { b.serve(ctx, w, r) })}
+	context.AfterFunc(ctx, func() { _ = server.Close() }) // the listener is open
+	_ = server.Serve(listener)                            // it ends with Close
+	b.effects.Wait()
+}
+
+func (b *Bucket) serve(ctx context.Context, w http.ResponseWriter, r *http.Request) {
+	key := strings.TrimPrefix(strings.TrimPrefix(r.URL.Path, "/"+bucketName), "/")
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		panic(http.ErrAbortHandler)
+	}
+	if r.Method == http.MethodPut {
+		b.w.Uploading()
+	}
+	change := func() { b.change(r.Method, key, body) }
+	later := func() {
+		b.effects.Go(func() {
+			backoff.Sleep(ctx, rand.N(lateTime))
+			change()
+		})
+	}
+	backoff.Sleep(ctx, rand.N(callTime))
+	mishap := b.nextMishap()
+	if mishap != "" {
+		b.w.Log("bucket", fmt.Sprintf("%s: %s %s from %s", mishap, r.Method, r.URL.RequestURI(), r.RemoteAddr))
+	}
+	switch mishap {
+	case Late:
+		later()
+		fallthrough
+	case Refused:
+		answerError(w, http.StatusServiceUnavailable, "SlowDown")
+		return
+	case Lost:
+		<-r.Context().Done()
+		panic(http.ErrAbortHandler)
+	case AnswerLost:
+		change()
+		panic(http.ErrAbortHandler)
+	case Slow:
+		backoff.Sleep(ctx, rand.N(lateTime))
+	case Repeated:
+		later()
+	}
+	change()
+	b.answer(w, r, key)
+}
+
+func (b *Bucket) change(method, key string, body []byte) {
+	defer b.lock()()
+	switch method {
+	case http.MethodPut:
+		b.objects[key] = body
+	case http.MethodDelete:
+		delete(b.objects, key)
+	}
+}
+
+func (b *Bucket) answer(w http.ResponseWriter, r *http.Request, key string) {
+	unlock := b.lock()
+	data, exists := b.objects[key]
+	unlock()
+	switch {
+	case r.Method == http.MethodPut:
+	case r.Method == http.MethodDelete:
+		w.WriteHeader(http.StatusNoContent)
+	case key == "":
+		_ = xml.NewEncoder(w).Encode(b.list(r.URL.Query())) // the caller may be gone
+	case exists:
+		http.ServeContent(w, r, "", time.Now(), bytes.NewReader(data))
+	default:
+		answerError(w, http.StatusNotFound, "NoSuchKey")
+	}
+}
+
+func answerError(w http.ResponseWriter, status int, code string) {
+	w.WriteHeader(status)
+	_, _ = fmt.Fprintf(w, "<Error><Code>%s</Code></Error>", code) // the caller may be gone
+}
+
+type listed struct {
+	Key  string
+	Size int
+}
+
+type listing struct {
+	XMLName               xml.Name `xml:"ListBucketResult"`
+	IsTruncated           bool
+	NextContinuationToken string
+	Contents              []listed
+}
+
+func (b *Bucket) list(query url.Values) (page listing) {
+	defer b.lock()()
+	keys := b.objects.keys(query.Get("prefix"), max(query.Get("start-after"), query.Get("continuation-token")))
+	if len(keys) > pageSize {
+		keys, page.IsTruncated, page.NextContinuationToken = keys[:pageSize], true, keys[pageSize-1]
+	}
+	for _, key := range keys {
+		page.Contents = append(page.Contents, listed{key, len(b.objects[key])})
+	}
+	return page
+}
+
+// Snapshot returns what the bucket would have if all nodes were lost now.
+func (b *Bucket) Snapshot() Snapshot {
+	defer b.lock()()
+	return Snapshot{maps.Clone(b.objects)}
+}
