@@ -25,6 +25,7 @@ WEBTOOLS := $(TOOLS)/biome-2.6.11-typescript-7.1.2
 CHARTS   := $(TOOLS)/helm-4.2.0-shellcheck-0.11.0
 KUBE     := $(TOOLS)/kubernetes-1.34.3
 PROM     := $(TOOLS)/prometheus-2.34.0
+MINIO    := $(TOOLS)/minio-2025.01.20
 ACTIONS  := $(TOOLS)/actionlint-1.7.12
 RELEASER := $(TOOLS)/goreleaser-2.11.2
 # The tests of whole services take longest, so they start first.
@@ -121,6 +122,10 @@ delivery: build ## 1 million delayed messages and 100,000 transactions through c
 .PHONY: monitoring
 monitoring: build $(PROM) ## The alerts and dashboards in a real Prometheus: silent when healthy and in a rolling restart, each alert for its fault (SCENES=healthy,outage; micromamba).
 	@$$([ $$(id -u) = 0 ] || echo unshare -Urm) go run ./deploy/e2e/monitoring -bin $(BIN) -prometheus $(PROM)/bin/prometheus -scenes $(SCENES)
+
+.PHONY: archive
+archive: build $(MINIO) ## All nodes are destroyed under load from RocketMQ's Java clients, and restored from a real MinIO; RocketMQ starts on the result (FORM=broker SCENES=refused,loss SHORT=1; Java 17, Maven, micromamba; 2 minutes).
+	@go run ./deploy/e2e/archive -bin $(BIN) -minio $(MINIO)/bin/minio -form $(FORM) -scenes $(SCENES) $(if $(filter-out 0,$(SHORT)),-short)
 
 KILLS ?= 100
 
@@ -301,6 +306,9 @@ $(KUBE):
 
 $(PROM):
 	@$(CONDA) prometheus=2.34.0 || { rm -rf $@; exit 1; }
+
+$(MINIO):
+	@$(CONDA) minio-server=2025.01.20.14.49.07 || { rm -rf $@; exit 1; }
 
 $(ACTIONS):
 	@$(CONDA) actionlint=1.7.12 || { rm -rf $@; exit 1; }

@@ -1,0 +1,276 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/clients"
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+)
+
+const (
+	bucket = "site"
+	// lossBound is two of the default archive.interval.
+	lossBound = 10 * time.Second
+	// orderPause makes 300 messages a second, and shortOrderPause 120.
+	orderPause, shortOrderPause = 20 * time.Millisecond, 50 * time.Millisecond
+	// shortLoad is longer than lossBound, so that the bound says something.
+	shortLoad = 13 * time.Second
+	// The topic doomed has so many messages when it is deleted.
+	doomed, doomedMessages = "doomed", 50
+	fileSize               = "mappedFileSizeCommitLog=524288"
+)
+
+// The histories of the clients.
+const before, after, atRocketMQ = "before", "after", "rocketmq"
+
+// loss is the scene in which all nodes are lost.
+type loss struct {
+	*run
+	home     string // of the clients
+	programs map[string][]string
+	ordered  int
+
+	beforeDeletion, destroyed time.Time
+	// promised is until when the master had said that the archive is complete.
+	promised time.Time
+}
+
+// restored is what `tandemctl restore -o json` prints.
+type restored struct {
+	Log        string
+	First, End int64
+}
+
+func (s *loss) play(ctx context.Context, l *cluster.Launcher) {
+	s.home = filepath.Join(s.Root, "clients")
+	s.programs = clients.SteadyJava(ctx, s.home)
+	// Maven works during the load, which mostly waits.
+	var q *rocketmq.RocketMQ
+	resolved := make(chan error, 1)
+	go func() { resolved <- must.Try(func() { q = rocketmq.Resolve(ctx, s.Root, rocketMQVersion) }) }()
+	s.minio.create(ctx, bucket)
+	s.loadAndDestroy(ctx, l)
+	s.succeed(ctx, s.minio.flags(bucket, s.minio.credentials, "archive", "verify")...)
+	objects, began := s.minio.objects(ctx, bucket), time.Now()
+	first := s.restore(ctx, "second/n0")
+	s.Note("restored from so many objects", "%.1f MiB in %v; %d", float64(first.End-first.First)/(1<<20),
+		time.Since(began).Round(time.Millisecond), len(objects))
+	s.restore(ctx, "rocketmq/store")
+	var all map[message]bool
+	s.Stage("second", func(l *cluster.Launcher) { all = s.goOn(ctx, l) })
+	s.Stage("earlier", func(l *cluster.Launcher) { s.undoDeletion(ctx, l, first.Log) })
+	must.Do(<-resolved)
+	s.serveByRocketMQ(ctx, q, filepath.Join(s.Root, "rocketmq"), all)
+	s.Stage("third", func(l *cluster.Launcher) { s.restoreAgain(ctx, l, first.Log, all) })
+	now := s.minio.objects(ctx, bucket)
+	maps.DeleteFunc(now, func(key, _ string) bool { return !strings.Contains(key, first.Log) })
+	s.Check("objects of the first group at the end", len(now), "unchanged", maps.Equal(now, objects))
+}
+
+// restore restores into a folder below the run's.
+func (s *loss) restore(ctx context.Context, folder string, flags ...string) (result restored) {
+	words := s.minio.flags(bucket, s.minio.credentials, "restore", "-o", "json", filepath.Join(s.Root, folder))
+	text := s.succeed(ctx, append(words, flags...)...)
+	must.Do(json.NewDecoder(strings.NewReader(text)).Decode(&result))
+	return result
+}
+
+// interval is the default of archive.interval, unless the run is short.
+func (s *loss) interval() time.Duration {
+	if s.short {
+		return time.Second
+	}
+	return 5 * time.Second
+}
+
+func (s *loss) startGroup(ctx context.Context, l *cluster.Launcher) *cluster.Cluster {
+	settings := append(s.minio.settings(bucket, s.minio.credentials),
+		fileSize, "maxMessageSize=256KiB", "transactionTimeOut=2s", "transactionCheckInterval=2s",
+		fmt.Sprint("archive.interval=", s.interval()))
+	return must.Get(l.Start(ctx, 3, settings...))
+}
+
+func (s *loss) loadAndDestroy(ctx context.Context, l *cluster.Launcher) {
+	c := s.startGroup(ctx, l)
+	createTables(ctx, c)
+	must.Do(c.AddTopic(ctx, doomed, "NORMAL"))
+	for n := range doomedMessages {
+		m := &client.Message{Topic: doomed, Body: []byte(message{doomed, n}.body())}
+		must.Do(harness.Confirmed(c.Client.Producer(client.ProducerOptions{}).Put(ctx, m)))
+	}
+	apps := s.startApps(ctx, c, before)
+	pause, length := orderPause, s.duration
+	if s.short {
+		pause, length = shortOrderPause, shortLoad
+	}
+	var load harness.Load
+	defer load.Cancel()
+	load.Repeat(ctx, pause, func(context.Context) { s.order(apps) })
+	s.Say("the clients send for %v", length)
+	must.Sleep(ctx, length/2)
+	s.beforeDeletion = time.Now()
+	must.Sleep(ctx, time.Millisecond) // times in the archive have no finer steps
+	must.Do(c.Config.Topics().Delete(ctx, doomed, config.Condition{}))
+	deleted := time.Now()
+	if !s.short {
+		s.Say("the master is killed")
+		must.Do(c.KillMaster(ctx, must.Get(c.Ready(ctx))))
+	}
+	must.Sleep(ctx, length/2)
+	// The loss comes shortly before the next upload, when it costs the most.
+	must.Get(c.Master(ctx, "a point after the deletion, and an upload that is due", func(st *client.NodeStatus) bool {
+		a := st.GetArchive()
+		s.promised = a.GetCompleteUntil().AsTime()
+		return a.GetNewestPoint().AsTime().After(deleted) && a.GetBehind().AsDuration() > s.interval()*9/10
+	}))
+	s.destroyed = time.Now()
+	s.destroy(c, apps)
+}
+
+// destroy kills all nodes and clients, and deletes the nodes' folders.
+func (s *loss) destroy(c *cluster.Cluster, apps []app) {
+	s.Say("all nodes are killed, and their folders deleted")
+	must.Do(c.Deaths())
+	var all []*faults.Process
+	for _, n := range c.Nodes {
+		all = append(all, n.Processes()...)
+	}
+	faults.Kill(all...)
+	for _, a := range apps {
+		kill(a.Process)
+	}
+	for _, n := range c.Nodes {
+		must.Do(os.RemoveAll(n.Dir))
+	}
+}
+
+// goOn runs the clients at the restored group, and then destroys that too. It returns the messages that it had.
+func (s *loss) goOn(ctx context.Context, l *cluster.Launcher) (all map[message]bool) {
+	c := s.startGroup(ctx, l)
+	s.Say("the restored group serves")
+	_, err := c.Config.Topics().Get(ctx, doomed)
+	s.Check("the deleted topic in a restore to the end", presence(err), "absent", presence(err) == "absent")
+	// The new messages get queue offsets that lost ones had, so an offset beyond the restored end would skip them.
+	apps := s.startApps(ctx, c, after)
+	var lost, skipped []string
+	var window time.Duration
+	err = c.Await(ctx, "each message at each group", func() bool {
+		must.Sleep(ctx, 300*time.Millisecond)
+		d := c.Status(ctx, must.Get(c.Ready(ctx))).GetDelivery()
+		all = stored(ctx, c, topics...)
+		lost, window = s.lost(all)
+		skipped = s.skipped(all)
+		return d.GetLevelMessages()+d.GetTimedMessages()+d.GetOpenTransactions() == 0 && len(lost)+len(skipped) == 0
+	})
+	sent := s.read(before).sent
+	s.Note("confirmed before the loss", "%d", len(sent))
+	s.Within("the oldest lost message was confirmed before the loss by", window, lossBound)
+	s.None("lost, although the status had them in the archive", lost)
+	s.None("skipped by a consumer group, or rolled back and stored", skipped)
+	must.Do(err)
+	s.awaitArchived(ctx, c)
+	s.destroy(c, apps)
+	return all
+}
+
+func presence(err error) string {
+	switch {
+	case err == nil:
+		return "present"
+	case errdefs.ClassOf(err) == errdefs.NotFound:
+		return "absent"
+	}
+	return err.Error()
+}
+
+// lost returns the confirmed messages that are missing although the archive was said to have them, and how long before
+// the loss the oldest of all missing ones was confirmed.
+func (s *loss) lost(all map[message]bool) (promised []string, window time.Duration) {
+	for m, at := range s.read(before).sent {
+		if all[m] || m.kind() == "rollback" {
+			continue
+		}
+		if window = max(window, s.destroyed.Sub(at)); at.Before(s.promised.Add(-dispatchTime)) {
+			promised = append(promised, fmt.Sprint(m, ", ", m.kind(), ", confirmed at ", at.Format(time.StampMilli)))
+		}
+	}
+	return promised, window.Round(time.Millisecond)
+}
+
+// dispatchTime is within what consumers can see a confirmed message. The status speaks of what they can see.
+const dispatchTime = 2 * time.Second
+
+// skipped returns the stored messages that a group has got neither before the loss nor after it.
+func (s *loss) skipped(all map[message]bool) (skipped []string) {
+	first, second := s.read(before), s.read(after)
+	for m := range all {
+		for _, name := range clientNames {
+			d := delivery{name + "-" + m.topic(), m}
+			if !first.consumed[d] && !second.consumed[d] || m.kind() == "rollback" {
+				skipped = append(skipped, fmt.Sprint(d, ", ", m.kind()))
+			}
+		}
+	}
+	return skipped
+}
+
+func (s *loss) awaitArchived(ctx context.Context, c *cluster.Cluster) {
+	end := c.Status(ctx, must.Get(c.Ready(ctx))).GetWatermarks().GetWrittenOffset()
+	must.Get(c.Master(ctx, "an archive with the whole log", func(st *client.NodeStatus) bool {
+		return st.GetArchive().GetCompleteOffset() >= end && st.GetArchive().GetNewestPoint() != nil
+	}))
+}
+
+// startAlone starts one node without an archive on a restored folder, as for a drill.
+func startAlone(ctx context.Context, l *cluster.Launcher, from restored) *cluster.Cluster {
+	c := must.Get(l.Start(ctx, 1, fileSize, "maxMessageSize=256KiB"))
+	must.Get(c.Master(ctx, "the queues of the restored log", func(st *client.NodeStatus) bool {
+		return st.GetWatermarks().GetDispatchedOffset() >= from.End
+	}))
+	return c
+}
+
+func (s *loss) undoDeletion(ctx context.Context, l *cluster.Launcher, log string) {
+	// The bucket has the restored group's log too by now.
+	text, code := s.tandemctl(ctx, s.minio.flags(bucket, s.minio.credentials, "restore", l.Dir)...)
+	s.Check("a restore that names neither of two logs", fmt.Sprint("exits with ", code), "asks for --log",
+		code != 0 && strings.Contains(text, "--log"))
+	from := s.restore(ctx, "earlier/n0", "--log", log, "--time", fmt.Sprint(s.beforeDeletion.UnixMilli()))
+	c := startAlone(ctx, l, from)
+	_, err := c.Config.Topics().Get(ctx, doomed)
+	s.Check("the deleted topic in a restore to a time before", presence(err), "present", err == nil)
+	n := len(stored(ctx, c, doomed))
+	s.Check("its messages", n, fmt.Sprint(doomedMessages), n == doomedMessages)
+}
+
+// restoreAgain restores the group that had been restored. Its own archive must have its parent's messages too.
+func (s *loss) restoreAgain(ctx context.Context, l *cluster.Launcher, parent string, all map[message]bool) {
+	var log string
+	for key := range s.minio.objects(ctx, bucket) {
+		if id := strings.Split(key, "/")[3]; id != parent { // after the prefix, the cluster and the broker group
+			log = id
+		}
+	}
+	got := stored(ctx, startAlone(ctx, l, s.restore(ctx, "third/n0", "--log", log)), topics...)
+	var lacking []string
+	for m := range all {
+		if !got[m] {
+			lacking = append(lacking, fmt.Sprint(m))
+		}
+	}
+	s.None("lacking after the restored group is restored in turn", lacking)
+}

@@ -1,0 +1,101 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"flag"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
+	"github.com/tandemlog/tandem/pkg/spawn"
+)
+
+type run struct {
+	*harness.Run
+	short    bool
+	duration time.Duration
+	minio    *server
+	ports    *spawn.Ports
+	// others are the processes that are not Tandem's.
+	others []*spawn.Process
+}
+
+func main() {
+	r := &run{Run: harness.New("archive").WithForm(), ports: spawn.NewPorts()}
+	program := flag.String("minio", "minio", "the MinIO server")
+	flag.BoolVar(&r.short, "short", false, "play it in less than a minute")
+	flag.DurationVar(&r.duration, "duration", time.Minute, "of the load, unless -short is set")
+	scenes := harness.ScenesFlag("all", "refused", "loss")
+	r.Main(func(ctx context.Context) {
+		must.Do(rocketmq.Installed())
+		defer func() { kill(r.others...) }()
+		r.minio = r.startMinIO(ctx, must.Get(exec.LookPath(*program)))
+		r.Scenes(scenes(), func(name string, l *cluster.Launcher) {
+			if name == "refused" {
+				r.playRefused(ctx, l)
+			} else {
+				(&loss{run: r}).play(ctx, l)
+			}
+		})
+		r.None("logs and outputs with a secret", r.filesWithSecrets())
+	})
+}
+
+// start starts a process that is not Tandem's, and ends with the run.
+func (r *run) start(name string, cmd *exec.Cmd) *spawn.Process {
+	p := must.Get(spawn.Start(name, filepath.Join(r.Root, name+".log"), cmd))
+	r.others = append(r.others, p)
+	return p
+}
+
+func kill(all ...*spawn.Process) {
+	for _, p := range all {
+		_ = p.Kill() // it may have ended
+	}
+}
+
+// output returns all that a command prints, and its exit code. The text is also kept in a log.
+func (r *run) output(cmd *exec.Cmd) (text string, code int) {
+	out, err := cmd.CombinedOutput()
+	if _, exited := errors.AsType[*exec.ExitError](err); !exited {
+		must.Do(err)
+	}
+	log := must.Get(os.OpenFile(filepath.Join(r.Root, "commands.log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600))
+	_, err = log.WriteString("$ " + cmd.String() + "\n" + string(out))
+	must.Do(errors.Join(err, log.Close()))
+	return string(out), cmd.ProcessState.ExitCode()
+}
+
+func (r *run) tandemctl(ctx context.Context, args ...string) (text string, code int) {
+	return r.output(exec.CommandContext(ctx, filepath.Join(r.Bin, "tandemctl"), args...))
+}
+
+// succeed runs a command of tandemctl that must not fail.
+func (r *run) succeed(ctx context.Context, args ...string) string {
+	text, code := r.tandemctl(ctx, args...)
+	must.Hold(code == 0, "tandemctl %s exits with %d:\n%s", strings.Join(args, " "), code, text)
+	return text
+}
+
+func (r *run) filesWithSecrets() (names []string) {
+	must.Do(filepath.WalkDir(r.Root, func(name string, _ fs.DirEntry, err error) error {
+		if err != nil || filepath.Ext(name) != ".log" {
+			return err
+		}
+		text, err := os.ReadFile(name)
+		if bytes.Contains(text, []byte(secret)) || bytes.Contains(text, []byte(wrongSecret)) {
+			names = append(names, name)
+		}
+		return err
+	}))
+	return names
+}

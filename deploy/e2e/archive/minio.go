@@ -1,0 +1,82 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/pkg/spawn"
+)
+
+const accessKey, secret, wrongSecret = "archiver", "the-right-secret-of-this-run", "a-wrong-secret-of-this-run"
+
+// server is a MinIO on loopback.
+type server struct {
+	addr   string
+	client *minio.Client
+	// credentials and wrongCredentials are files.
+	credentials, wrongCredentials string
+}
+
+func (r *run) startMinIO(ctx context.Context, program string) *server {
+	dir := filepath.Join(r.Root, "minio")
+	must.Do(os.MkdirAll(dir, 0o755))
+	file := func(name, secret string) string {
+		text := fmt.Sprintf("[default]\naws_access_key_id = %s\naws_secret_access_key = %s\n", accessKey, secret)
+		must.Do(os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+		return filepath.Join(dir, name)
+	}
+	s := &server{
+		addr:        spawn.Loopback(must.Get(r.ports.Take(1))),
+		credentials: file("credentials", secret), wrongCredentials: file("wrong-credentials", wrongSecret),
+	}
+	cmd := exec.CommandContext(ctx, program, "server", "--quiet", "--address", s.addr, filepath.Join(dir, "data"))
+	cmd.Env = []string{
+		"HOME=" + dir, "MINIO_ROOT_USER=" + accessKey, "MINIO_ROOT_PASSWORD=" + secret,
+		"MINIO_UPDATE=off", "MINIO_BROWSER=off", "MINIO_CALLHOME_ENABLE=off",
+	}
+	ctx, cancel := context.WithTimeout(ctx, cluster.Patience)
+	defer cancel()
+	must.Do(r.start("minio", cmd).Await(ctx, "being ready", func() (bool, error) {
+		_, err := harness.Fetch(ctx, "http://"+s.addr+"/minio/health/cluster")
+		return err == nil, nil
+	}))
+	s.client = must.Get(minio.New(s.addr, &minio.Options{Creds: credentials.NewStaticV4(accessKey, secret, "")}))
+	return s
+}
+
+func (s *server) create(ctx context.Context, bucket string) {
+	must.Do(s.client.MakeBucket(ctx, bucket, minio.MakeBucketOptions{}))
+}
+
+func (s *server) url(bucket string) string {
+	return "s3://" + bucket + "/tandem?endpoint=http://" + s.addr
+}
+
+// settings are a storage's.
+func (s *server) settings(bucket, credentials string) []string {
+	return []string{"archive.url=" + s.url(bucket), "archive.credentialsFile=" + credentials}
+}
+
+// flags are tandemctl's, after the words of a command.
+func (s *server) flags(bucket, credentials string, command ...string) []string {
+	return append(command, "--archive", s.url(bucket), "--credentials-file", credentials)
+}
+
+// objects returns the checksum and the time of each object by its key.
+func (s *server) objects(ctx context.Context, bucket string) map[string]string {
+	all := map[string]string{}
+	for o := range s.client.ListObjectsIter(ctx, bucket, minio.ListObjectsOptions{Recursive: true}) {
+		must.Do(o.Err)
+		all[o.Key] = fmt.Sprint(o.ETag, o.LastModified)
+	}
+	return all
+}
