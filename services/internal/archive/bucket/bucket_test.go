@@ -92,7 +92,8 @@ func behaves(t *testing.T, b bucket.Bucket) {
 			t.Errorf("%+v: %v", tc, got)
 		}
 	}
-	for r, want := range map[[2]int64]string{{0, bucket.All}: "<a/%2E/3>", {0, 1}: "<", {3, 3}: "%2E", {7, 9}: "3>", {9, 1}: ""} {
+	ranges := map[[2]int64]string{{0, bucket.All}: "<a/%2E/3>", {0, 1}: "<", {3, 3}: "%2E", {7, 9}: "3>", {9, 1}: ""}
+	for r, want := range ranges {
 		if got, err := b.Get(ctx, "a/%2E/3", r[0], r[1]); string(got) != want || err != nil {
 			t.Errorf("the range %v: %q, %v", r, got, err)
 		}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/md5"
+	"crypto/tls"
 	"encoding/base64"
 	"errors"
 	"io"
@@ -114,7 +115,7 @@ func (s *s3) Get(ctx context.Context, key string, offset, length int64) ([]byte,
 	} else if err != nil {
 		return nil, s.explain(ctx, key, err)
 	}
-	defer body.Close()
+	defer body.Close() //nolint:errcheck // It is only read.
 	if info.Size > maxObject {
 		return nil, errTooLarge.With("key", key)
 	}
@@ -177,15 +178,17 @@ var errorCode = regexp.MustCompile(`^[A-Z][a-zA-Z]{2,50}$`)
 func (s *s3) explain(ctx context.Context, key string, err error) error {
 	answer, answered := errors.AsType[minio.ErrorResponse](err)
 	switch {
-	case err == nil, errdefs.As(err) != nil:
-		return err
+	case err == nil:
+		return nil
+	case errdefs.As(err) != nil:
+		return errdefs.As(err)
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case !answered:
 		if e, ok := errors.AsType[*url.Error](err); ok {
 			err = e.Err
 		}
-		return ErrUnavailable.With("server", s.core.EndpointURL()).Wrap(err)
+		return unreached(err).With("server", s.core.EndpointURL())
 	case answer.StatusCode == http.StatusNotFound && answer.XMLName.Local == "":
 		// The library takes any such page for a missing object, also one of a proxy whose server is away.
 		return ErrUnavailable.WithMsg("the server does not answer as S3 does").With("server", s.core.EndpointURL())
@@ -195,6 +198,16 @@ func (s *s3) explain(ctx context.Context, key string, err error) error {
 	e := causeOf(answer).With("bucket", s.bucket).With("status", answer.StatusCode)
 	if errorCode.MatchString(answer.Code) {
 		e = e.With("code", answer.Code)
+	}
+	return e
+}
+
+func unreached(err error) *errdefs.Error {
+	e := ErrUnavailable.Wrap(err)
+	if errors.Is(err, http.ErrSchemeMismatch) {
+		return e.WithRemedy("write endpoint=http://HOST:PORT for a server without TLS")
+	} else if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		return e.WithRemedy("check the endpoint's name, and name the file with its CA in SSL_CERT_FILE")
 	}
 	return e
 }

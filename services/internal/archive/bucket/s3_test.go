@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -28,7 +29,7 @@ import (
 
 const accessKey, secretKey = "AKIAKEY", "se/cr+et="
 
-// server speaks enough of S3 for a bucket "b.1". It is also the network of its clients, and lets them reach only itself.
+// server speaks enough of S3 for a bucket "b.1". It is also its clients' network, and lets them reach only itself.
 type server struct {
 	*httptest.Server
 	t       *testing.T
@@ -162,6 +163,21 @@ func TestTheErrorsOfAServer(t *testing.T) {
 	failsWith(t, b, bucket.ErrUnavailable)
 	s.answer(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
 	withoutCredentials(t, failsWith(t, b, bucket.ErrUnavailable))
+}
+
+func TestAServerThatDoesNotFitItsAddress(t *testing.T) {
+	plain, secure := newServer(t), &server{t: t}
+	secure.Server = httptest.NewUnstartedServer(secure)
+	secure.Config.ErrorLog = log.New(io.Discard, "", 0)
+	secure.StartTLS()
+	defer secure.Close()
+	for remedy, s := range map[string]*server{"endpoint=http://": plain, "SSL_CERT_FILE": secure} {
+		c := s.config("")
+		c.URL = strings.Replace(c.URL, "http://", "", 1)
+		if err := open(t, c).Put(t.Context(), "a", nil); !strings.Contains(fmt.Sprint(err), remedy) {
+			t.Errorf("%v, want the remedy %s", err, remedy)
+		}
+	}
 }
 
 func TestAFrozenServer(t *testing.T) {

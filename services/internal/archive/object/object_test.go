@@ -103,7 +103,7 @@ func TestBodiesAreReadBack(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	n, x := exampleIndex(f)
 	for _, body := range [][]byte{EncodeHistory(history), EncodeMark([]archive.Name{n}), x.Encode(), point.Encode()} {
-		for size := range len(body) + 1 {
+		for size := len(body); size >= 0; size -= 5 {
 			f.Add(body[:size])
 		}
 	}

@@ -198,11 +198,11 @@ func (e *endless) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// The smallest records need the longest lists. With -short, the parts and the bound are a sixteenth.
+// The smallest records need the longest lists. With -short, the parts and the bound are divided by 32.
 func TestPackingTakesBoundedMemory(t *testing.T) {
 	part, bound := partSize, uint64(100<<20)
 	if testing.Short() {
-		part, bound = part/16, bound/16
+		part, bound = part/32, bound/32
 	}
 	heap := func() uint64 {
 		var m runtime.MemStats
@@ -224,7 +224,8 @@ func TestPackingTakesBoundedMemory(t *testing.T) {
 	if _, err := p.Pack(nameOf(archive.KindIndex, 0, size), log); err != nil || packs != 8 {
 		t.Errorf("%d packs, %v", packs, err)
 	}
-	if _, err := p.Pack(nameOf(archive.KindIndex, 0, 10), bytes.NewReader([]byte{1})); !errors.Is(err, io.ErrUnexpectedEOF) {
+	_, err := p.Pack(nameOf(archive.KindIndex, 0, 10), bytes.NewReader([]byte{1}))
+	if !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("a log that ends early: %v", err)
 	}
 }

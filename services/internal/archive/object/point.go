@@ -20,7 +20,7 @@ type Point struct {
 	// Starts has the queues that had messages before the point's first offset.
 	Starts []Start
 	// Tables has the files that config sync exports, by their names: topics.json, subscriptionGroup.json,
-	// consumerOffset.json and delayOffset.json. A storage without config sync has none.
+	// consumerOffset.json and delayOffset.json. A restore needs all four.
 	Tables map[string][]byte
 	// Accounts is the rights document as it is exported. It is empty if there are no accounts.
 	Accounts []byte

@@ -128,7 +128,9 @@ func TestTheLogsOfABucket(t *testing.T) {
 			b.Put(t.Context(), fmt.Sprint(l.prefix(), "tail/", i), nil)
 		}
 	}
-	for _, key := range []string{"README", "c/a/x/v1/tail/1", "c/b/0000000000000001/v2/tail/1", "c/%zz/0000000000000001/v1/a"} {
+	for _, key := range []string{
+		"README", "c/a/x/v1/tail/1", "c/b/0000000000000001/v2/tail/1", "c/%zz/0000000000000001/v1/a",
+	} {
 		b.Put(t.Context(), key, nil)
 	}
 	if got, err := Logs(t.Context(), b); !slices.Equal(got, want) || err != nil || b.Requests(buckettest.List) != 8 {

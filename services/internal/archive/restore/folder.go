@@ -217,11 +217,10 @@ func filesOf(n archive.Name, p object.Point, broker string) (map[string][]byte, 
 	}
 	files := map[string][]byte{}
 	for _, name := range newfolder.Tables {
-		if table := p.Tables[name]; len(table) > 0 {
-			files[newfolder.TablesDir+"/"+name] = newfolder.Table(table)
-		} else if len(p.Tables) > 0 { // A storage without config sync has none.
+		if len(p.Tables[name]) == 0 {
 			return nil, damaged.WithMsg("a point lacks the table %s", name)
 		}
+		files[newfolder.TablesDir+"/"+name] = newfolder.Table(p.Tables[name])
 	}
 	if len(p.Accounts) > 0 {
 		d, err := rights.DecodeFile(p.Accounts)

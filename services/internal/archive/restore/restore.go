@@ -41,12 +41,10 @@ type Result struct {
 	// TablesTime is the time of its topics, groups, consumer offsets and accounts.
 	TablesTime time.Time `json:"tablesTime"`
 	// The log is the bytes from First up to End. An interrupted restore had left Resumed of them.
-	First   int64 `json:"first"`
-	End     int64 `json:"end"`
-	Resumed int64 `json:"resumed"`
-	// Tables and Accounts say whether it has any.
-	Tables   bool `json:"tables"`
-	Accounts bool `json:"accounts"`
+	First    int64 `json:"first"`
+	End      int64 `json:"end"`
+	Resumed  int64 `json:"resumed"`
+	Accounts bool  `json:"accounts"`
 }
 
 // run is a restore.
@@ -135,7 +133,7 @@ func (r *run) restore(ctx context.Context, id Identity) (_ Result, err error) {
 	}
 	return Result{
 		Identity: id, Time: timeOf(max(r.newest, plan.Point.Time)), TablesTime: timeOf(plan.Point.Time),
-		First: f.First, End: f.End, Resumed: resumed, Tables: len(point.Tables) > 0, Accounts: len(point.Accounts) > 0,
+		First: f.First, End: f.End, Resumed: resumed, Accounts: len(point.Accounts) > 0,
 	}, f.finish(files, point.Starts)
 }
 

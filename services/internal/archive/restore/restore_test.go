@@ -51,16 +51,11 @@ func TestALogWithoutMessages(t *testing.T) {
 	m.restores(m.options(memfs.New(), 0), 4, 4, 4)
 }
 
-func TestAPointHasAllTablesOrNone(t *testing.T) {
+func TestAPointNeedsAllTables(t *testing.T) {
 	m := usual(t)
-	p := object.Point{FileSize: fileSize}
-	m.write(m.name(archive.KindPoint, 0, 13), p.Encode())
-	if r, err := Run(t.Context(), m.options(memfs.New(), 0)); err != nil || r.Tables || r.End != offsetOf(14) {
-		t.Errorf("of a storage without config sync: %+v, %v", r, err)
-	}
-	p.Tables = map[string][]byte{"topics.json": []byte("{}")}
+	p := object.Point{FileSize: fileSize, Tables: map[string][]byte{"topics.json": []byte("{}")}}
 	m.write(m.name(archive.KindPoint, 0, 14), p.Encode())
-	m.fails(m.options(memfs.New(), 0), object.ErrDamaged, 130)
+	m.fails(m.options(memfs.New(), 0), object.ErrDamaged, 120)
 }
 
 // A clock that has stepped forward must not end the log before the messages that consumer offsets count.

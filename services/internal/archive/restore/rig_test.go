@@ -183,10 +183,11 @@ func (m *master) has(fsys vfs.FS, from, to, point int) {
 		}
 	}
 	if !maps.Equal(got, want) {
-		m.t.Errorf("the folder has other files or bytes than the records %d to %d: %v", from, to, slices.Sorted(maps.Keys(got)))
+		m.t.Errorf("the folder differs from the records %d to %d: %v", from, to, slices.Sorted(maps.Keys(got)))
 	}
 	starts, _, _ := durable.ReadChecked(fsys, dir+"/tandem/starts")
-	if want := fmt.Sprintf("dispatched %d\n%d %[2]d 0 T\n", offsetOf(from), from/2); strings.HasSuffix(string(starts), want) != (from > 0) {
+	lines := fmt.Sprintf("dispatched %d\n%d %[2]d 0 T\n", offsetOf(from), from/2)
+	if strings.HasSuffix(string(starts), lines) != (from > 0) {
 		m.t.Errorf("the starts are %q", starts)
 	}
 	if unfinished(m.t, fsys) {

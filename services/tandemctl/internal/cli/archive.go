@@ -187,12 +187,8 @@ func (a *app) restoreArchive(ctx context.Context, f *archiveFlags, when, folder 
 			}
 			return err
 		}
-		tables := "no topics and offsets, as its storage had no config sync node"
-		if r.Tables {
-			tables = "topics and offsets as of " + stamp(r.TablesTime.UnixMilli()) + " UTC"
-		}
-		err = a.result(r, "restored: %s of cluster %s as of %s UTC, %s of log; %s",
-			r.Broker, r.Cluster, stamp(r.Time.UnixMilli()), human.Size(r.End-r.First), tables)
+		err = a.result(r, "restored: %s of cluster %s as of %s UTC, %s of log; topics and offsets as of %s UTC",
+			r.Broker, r.Cluster, stamp(r.Time.UnixMilli()), human.Size(r.End-r.First), stamp(r.TablesTime.UnixMilli()))
 		a.advise(afterRestore)
 		if r.Accounts {
 			a.advise("the folder has the accounts of that time; the nodes need the same rights.keyFile as before")

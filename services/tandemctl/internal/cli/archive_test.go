@@ -96,7 +96,8 @@ func TestArchiveCommandLines(t *testing.T) {
 		"a user or a password":  {"archive", "verify", "s3://key:hidden@bucket"},
 		"has an unknown option": {"archive", "list", "s3://bucket?secret=hidden"},
 	} {
-		if r := ctl(t, "", "", args...); r.code != exitUsage || !strings.Contains(r.err, want) || strings.Contains(r.err, "hidden") {
+		r := ctl(t, "", "", args...)
+		if r.code != exitUsage || !strings.Contains(r.err, want) || strings.Contains(r.err, "hidden") {
 			t.Errorf("%v: %+v", args, r)
 		}
 	}
