@@ -23,7 +23,11 @@ const (
 )
 
 // Trend is how the use of a disk has grown. Its zero value has no samples.
-type Trend struct{ samples []usage }
+type Trend struct {
+	samples []usage
+	// unarchived counts the newest samples in a row at which files have waited for the archive.
+	unarchived int
+}
 
 // usage is the end of the log, which removals do not lower, and the bytes of all other files on the disk.
 type usage struct{ end, others int64 }
@@ -31,6 +35,13 @@ type usage struct{ end, others int64 }
 // Add takes a sample; the caller adds one each SampleInterval.
 func (t *Trend) Add(end, others int64) {
 	t.samples = append(t.samples[max(0, len(t.samples)+1-maxSamples):], usage{end, others})
+}
+
+// Held notes why files that are due have stayed at the newest sample; "" if none has.
+func (t *Trend) Held(reason string) {
+	if t.unarchived++; reason != ReasonArchiveLacks {
+		t.unarchived = 0
+	}
 }
 
 // rates returns the least growth of the log and of the other files in the last periods, in bytes a second.
@@ -59,8 +70,12 @@ type Disk struct {
 }
 
 // Forecast returns when the disk will be full in spite of a policy, and at which rate in bytes a second it fills. The
-// rate is 0 if that is not within the hour.
+// rate is 0 if that is not within the hour. The policy does not count while files wait for the archive: only a nearly
+// full disk removes them, and their messages are then lost to a restore.
 func (t *Trend) Forecast(p Policy, d Disk) (in time.Duration, rate int64) {
+	if t.unarchived > 1 { // a single sample may have met a node that was just looking into the archive
+		p = Policy{}
+	}
 	room := d.Unused + d.Free - d.Free%d.FileSize // the log grows only by whole files
 	for _, o := range outlooks {
 		log, others := t.rates(o.period)

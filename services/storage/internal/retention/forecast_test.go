@@ -52,3 +52,21 @@ func TestSpaceForLessThanAFileIsNoRoom(t *testing.T) {
 		t.Errorf("the disk is full in %v, want 18 minutes", in)
 	}
 }
+
+func TestForecastDoesNotCountOnFilesThatWaitForTheArchive(t *testing.T) {
+	const mib = 1 << 20
+	var trend Trend
+	for i := range int64(periods + 1) {
+		trend.Add(i*100*mib, 0)
+	}
+	for i, step := range []struct {
+		reason string
+		fills  bool
+	}{{"", false}, {ReasonArchiveLacks, false}, {ReasonArchiveLacks, true}, {ReasonArchiveLacks, true}, {"", false}} {
+		trend.Held(step.reason)
+		_, rate := trend.Forecast(Policy{Size: 512 * mib}, Disk{Free: 512 * mib, Length: 512 * mib, FileSize: 64 * mib})
+		if rate > 0 != step.fills {
+			t.Errorf("step %d: the disk fills at %d", i, rate)
+		}
+	}
+}
