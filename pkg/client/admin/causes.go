@@ -18,11 +18,17 @@ const (
 	diskFault                       // a node cannot write
 	diskFilling                     // the disk of a node will soon be full
 	closedGroup                     // the topics of a broker group permit no send
+	archiveFault                    // the archive of a broker group lacks messages
 	nodeEffect                      // a node cannot play its role
 	peerEffect                      // a node or a proxy misses another node
 	groupEffect                     // the broker group lacks a master, a leader or failover
 	ledgerEffect                    // a ledger member misses another member
 )
+
+// sparesNodes reports whether all nodes still play their roles in spite of such a finding.
+func (k findingKind) sparesNodes() bool {
+	return k == ownCause || k == diskFilling || k == archiveFault
+}
 
 // diskFaults are the reasons of a node that cannot write, with what they mean. %s is the node.
 var diskFaults = map[string]string{
@@ -125,12 +131,15 @@ func (c *cause) explains(f Problem) bool {
 		return first.kind == diskFault && first.Broker == f.Broker && codeOf(first.Reason) == codeOf(f.Reason)
 	case diskFilling: // the nodes of a broker group fill alike
 		return (first.kind == diskFault || first.kind == diskFilling) && first.Broker == f.Broker
+	case archiveFault: // the nodes share the bucket, and retention waits for it
+		return first.kind == archiveFault && first.Broker == f.Broker &&
+			(f.Notice || codeOf(first.Reason) == codeOf(f.Reason))
 	case closedGroup:
 		return false
 	case ledgerEffect:
 		return first.ofLedger()
 	default:
-		harmless := first.kind == ownCause || first.kind == diskFilling || first.kind == closedGroup
+		harmless := first.kind.sparesNodes() || first.kind == closedGroup
 		return c.concerns(f.Broker) && !harmless && !first.ofLedger()
 	}
 }

@@ -38,7 +38,7 @@ func (s *Status) examineBroker(b *BrokerStatus, storages []diagnosis.Storage) {
 		for _, f := range g.Findings {
 			s.finding(groupEffect, b.Name, "", "failover is not ready: "+f.Reason, f.Remedy)
 		}
-		for _, f := range g.Dedup {
+		for _, f := range slices.Concat(g.Dedup, g.Archive) {
 			s.fault(b.Name, "", f.Reason, f.Remedy)
 		}
 	}
@@ -46,6 +46,7 @@ func (s *Status) examineBroker(b *BrokerStatus, storages []diagnosis.Storage) {
 	for _, v := range storages {
 		s.examineStorage(b, v)
 	}
+	s.examineArchive(b)
 	for _, n := range b.ConfigSyncs {
 		s.examineConfigSync(b, n)
 	}
@@ -112,8 +113,35 @@ func (s *Status) examineStorage(b *BrokerStatus, v diagnosis.Storage) {
 			p.kind = peerEffect
 		case !p.Notice:
 			p.kind = kindOf(f.Reason)
+		case codeOf(f.Reason) == diagnosis.ReasonArchiveLacks:
+			p.kind = archiveFault
 		}
 		s.Problems = append(s.Problems, p)
+	}
+}
+
+// examineArchive adds what the storages find wrong with the archive. The master comes first, as it knows the most.
+func (s *Status) examineArchive(b *BrokerStatus) {
+	first := len(s.Problems)
+	for _, v := range b.Storages {
+		if v.Status.GetArchive() == nil {
+			continue
+		}
+		hindering := diagnosis.Hindrances(v.Status)
+		var found []Problem
+		for _, f := range diagnosis.Examine(v.Storage, s.At).Archive {
+			p := Problem{Broker: b.Name, Address: v.Addr, Reason: f.Reason, Remedy: f.Remedy, kind: archiveFault}
+			p.Notice = !slices.Contains(hindering, codeOf(f.Reason))
+			if codeOf(f.Reason) == diagnosis.ReasonArchiveNoTables {
+				p.kind = peerEffect
+			}
+			found = append(found, p)
+		}
+		at := len(s.Problems)
+		if v.Addr == b.Master {
+			at = first
+		}
+		s.Problems = slices.Insert(s.Problems, at, found...)
 	}
 }
 

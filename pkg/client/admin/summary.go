@@ -178,7 +178,7 @@ func (b *BrokerStatus) risk(c *cause) string {
 	lost := slices.ContainsFunc(c.outages, func(o outage) bool { return !strings.HasPrefix(o.name, "the config sync") })
 	spare, waits := diagnosis.SpareSlaves(master)
 	switch {
-	case master == nil, len(c.outages) == 0 && (c.findings[0].kind == ownCause || c.findings[0].kind == diskFilling):
+	case master == nil, len(c.outages) == 0 && c.findings[0].kind.sparesNodes():
 	case lost && waits && spare == b.silentInSync():
 		return "A second failure would stop them."
 	case diagnosis.GroupReason(master) != "", lost && !b.hasFailover():

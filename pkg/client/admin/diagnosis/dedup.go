@@ -34,10 +34,7 @@ func (f *findings) dedup(d *storagev1.DedupStatus) {
 
 // withoutDedup names the storages of the group of s that know no windows, if another one has topics with a window.
 func withoutDedup(s *client.NodeStatus, all []Storage) (f findings) {
-	group := slices.DeleteFunc(slices.Clone(all), func(v Storage) bool {
-		return v.Err != nil || v.Status == nil || WitnessOnly(v.Status) ||
-			v.Status.GetCluster() != s.GetCluster() || v.Status.GetBrokerName() != s.GetBrokerName()
-	})
+	group := groupOf(s, all)
 	if !slices.ContainsFunc(group, func(v Storage) bool { return v.Status.GetDedup().GetTopics() > 0 }) {
 		return nil
 	}

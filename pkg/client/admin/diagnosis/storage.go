@@ -20,7 +20,7 @@ type findings []Finding
 func (f *findings) add(reason, remedy string) { *f = append(*f, Finding{reason, remedy}) }
 
 // Report is what is wrong with a storage, by subject.
-type Report struct{ Role, Upstream, Slaves, Retention, Other findings }
+type Report struct{ Role, Upstream, Slaves, Retention, Archive, Other findings }
 
 // Examine says what is wrong with a storage that has answered.
 func Examine(v Storage, now time.Time) (r Report) {
@@ -37,14 +37,15 @@ func Examine(v Storage, now time.Time) (r Report) {
 	r.Slaves.inSync(s)
 	r.Slaves.required(s)
 	r.Retention.retention(s, now)
+	r.Archive.archive(s.GetArchive(), now)
 	r.Other.dedup(s.GetDedup())
 	r.Other.delivery(s.GetDelivery())
 	r.Other.peers(s)
 	r.Other.witness(s)
 	r.Other.standIn(s, now)
-	r.Other.filling(s.GetDiskForecast())
+	r.Other.filling(s)
 	r.Other.losses(v.Addr, s)
-	for _, f := range []findings{r.Role, r.Upstream, r.Slaves, r.Retention, r.Other} {
+	for _, f := range []findings{r.Role, r.Upstream, r.Slaves, r.Retention, r.Archive, r.Other} {
 		f.nameKeys(s)
 	}
 	return r
@@ -62,11 +63,15 @@ func AboutOthers(v Storage, now time.Time) []Finding {
 // ReasonDiskFilling is the reason of a storage whose disk will be full within the hour.
 const ReasonDiskFilling = "DISK_FILLING"
 
-func (f *findings) filling(d *storagev1.DiskForecast) {
-	if d != nil {
+func (f *findings) filling(s *client.NodeStatus) {
+	remedy := "free space on the disk or enlarge it, or keep fewer messages: set maxLogSize, or lower fileReservedTime"
+	if s.GetRetention().GetReason() == ReasonArchiveLacks {
+		remedy = "let the archive catch up, as retention waits for it; or free space on the disk or enlarge it"
+	}
+	if d := s.GetDiskForecast(); d != nil {
 		f.add(fmt.Sprintf("the disk fills at %s/s and will be full in about %s: %s", human.Size(d.GetBytesPerSecond()),
 			human.Plural(max(1, int(d.GetFullIn().AsDuration().Round(time.Minute).Minutes())), "minute"), ReasonDiskFilling),
-			"free space on the disk or enlarge it, or keep fewer messages: set maxLogSize, or lower fileReservedTime")
+			remedy)
 	}
 }
 
@@ -108,13 +113,13 @@ func (f *findings) inSync(s *client.NodeStatus) {
 	}
 }
 
-// Healthy reports whether all nodes serve, replicate and keep the windows of their topics, their config sync nodes
-// work, and their groups would survive the loss of the master where failover is on. Damage and truncations do not
+// Healthy reports whether all nodes serve, replicate, archive and keep the windows of their topics, their config sync
+// nodes work, and their groups would survive the loss of the master where failover is on. Damage and truncations do not
 // count, nor does a disk that is nearly full, unless it will be full within the hour.
 func Healthy(all []Storage) bool {
 	return !slices.ContainsFunc(all, func(v Storage) bool { return hindered(v.Status) || LacksConfigSync(v) }) &&
 		!slices.ContainsFunc(bestInformed(all), func(s *client.NodeStatus) bool {
-			return GroupReason(s) != "" || len(withoutDedup(s, all)) > 0
+			return GroupReason(s) != "" || len(withoutDedup(s, all)) > 0 || len(withoutArchive(s, all)) > 0
 		})
 }
 
@@ -190,13 +195,13 @@ const reasonRole = "ROLE_NOT_AS_CONFIGURED"
 func hindered(s *client.NodeStatus) bool {
 	r, master := s.GetReason(), s.GetRole() != storagev1.Role_ROLE_SLAVE && !WitnessOnly(s)
 	return master && !s.GetOpen() || r != "" && r != reasonSlave && r != reasonRole || shortened(s) ||
-		lacksSlaves(s) || s.GetDiskForecast() != nil ||
+		lacksSlaves(s) || s.GetDiskForecast() != nil || !ArchiveWorks(s) ||
 		s.GetUpstream().GetReason() != "" || s.GetFailover().GetWitness().GetReason() != "" ||
 		slices.ContainsFunc(s.GetSlaves(), func(l *storagev1.SlaveStatus) bool { return l.GetReason() != "" })
 }
 
-// Hindrances are the reasons that keep a storage, a link of it, its config sync node or its witness from working. A
-// Finding about one of them ends with it.
+// Hindrances are the reasons that keep a storage, a link of it, its config sync node, its witness or its archive from
+// working. A Finding about one of them ends with it.
 func Hindrances(s *client.NodeStatus) []string {
 	all := []string{
 		s.GetReason(), s.GetUpstream().GetReason(), ConfigSyncOf(s).GetReason(), s.GetFailover().GetWitness().GetReason(),
@@ -213,6 +218,7 @@ func Hindrances(s *client.NodeStatus) []string {
 	if shortened(s) {
 		all = append(all, reasonShortened)
 	}
+	all = append(all, archiveHindrances(s.GetArchive())...)
 	return slices.DeleteFunc(all, func(r string) bool { return r == "" || r == reasonSlave || r == reasonRole })
 }
 

@@ -30,7 +30,9 @@ on the same ports. With --broker each node is one process with a proxy of its ow
 change between the two forms. With --ledger the playground starts a ledger of three nodes instead.
 
 Automatic failover is on if the master is synchronous and has at least twice as many slaves as
---acks. With --witness it is on for a pair: a master, one slave, and a witness without messages.`
+--acks. With --witness it is on for a pair: a master, one slave, and a witness without messages.
+
+With --archive the master archives into the folder "archive" within --dir.`
 
 func (a *app) playgroundCommand() *cobra.Command {
 	var f playground.Options
@@ -43,6 +45,7 @@ func (a *app) playgroundCommand() *cobra.Command {
 		Example: "  tandemctl playground\n" +
 			"  tandemctl playground --broker\n" +
 			"  tandemctl playground --witness\n" +
+			"  tandemctl playground --archive\n" +
 			"  tandemctl playground --ledger\n" +
 			"  tandemctl playground --rights\n" +
 			"  tandemctl playground --slaves 3 --acks 2 --dir ./play\n" +
@@ -60,6 +63,7 @@ func (a *app) playgroundCommand() *cobra.Command {
 		"use an asynchronous master, whose sends wait for no slave; implied by --slaves 0")
 	fs.BoolVar(&f.NoFailover, "no-failover", false, "turn automatic failover off: a slave becomes master only by promote")
 	fs.BoolVar(&f.Witness, "witness", false, "a pair with a witness; without this flag as --dir has it")
+	fs.BoolVar(&f.Archive, "archive", false, "archive into a folder; without this flag as --dir has it")
 	fs.StringVar(&f.Dir, "dir", "", "`folder` for data, configs and logs; empty: a new one among the temporary files")
 	fs.StringVar(&f.From, "from", "", "begin with a copy of this `store` folder that RocketMQ (or Tandem) wrote")
 	fs.BoolVar(&anyPorts, "any-ports", false, "take random ports, and leave the usual ones to other programs")
@@ -89,6 +93,9 @@ func completePlayground(cmd *cobra.Command, f playground.Options) playground.Opt
 	}
 	if !cmd.Flags().Changed("witness") {
 		f.Witness = f.Slaves == 1 && playground.WitnessIn(f.Dir)
+	}
+	if !cmd.Flags().Changed("archive") {
+		f.Archive = playground.ArchiveIn(f.Dir)
 	}
 	f.Async = f.Async || f.Slaves == 0 && !f.Ledger // a sync master would wait for a slave
 	return f
@@ -173,6 +180,12 @@ func (p *play) leave() {
 	if p.Ledger {
 		how = "--ledger"
 	}
+	if playground.ArchiveIn(p.Dir) {
+		names += " " + playground.ArchiveDir
+	}
+	if p.Archive {
+		how += " --archive"
+	}
 	if p.Rights {
 		how, names = how+" --rights", names+" "+playground.RightsDir
 	}
@@ -200,6 +213,7 @@ func (p *play) introduce() {
 	sayf(w, "\nTry, in another terminal:\n\n")
 	p.listExports(w, endpoint)
 	sayf(w, "  %[1]s put --topic demo hello\n  %[1]s get --topic demo\n  %[1]s status\n", p.a.name())
+	p.introduceArchive(w)
 	p.introduceConsole(w)
 	if slave := p.slave(); slave != nil {
 		victim, then := slave, "then send, and look at the status"
@@ -216,6 +230,14 @@ func (p *play) introduce() {
 		sayf(p.a.errOut, "tandemctl: the examples cannot be written: %v\n", err)
 	}
 	say(w, "Ctrl-C stops everything.")
+}
+
+// introduceArchive prints how to look at the archive, and how to try a restore.
+func (p *play) introduceArchive(w io.Writer) {
+	if p.Archive {
+		sayf(w, "  %[1]s archive list --archive %[2]s\n  %[1]s restore --archive %[2]s ./restored\n",
+			p.a.name(), shellWord(p.ArchiveURL()))
+	}
 }
 
 // slave returns one of the slaves, or nil.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -28,7 +29,8 @@ witness, it shows the pairs that the witness serves.
 Each cause is one problem. Its first line begins with ! and says whether sends work, and the line
 with -> says what to do. It is a problem when a node is down, when a broker group refuses sends,
 when automatic failover is on and not ready, when a config sync node fails, when a storage cannot
-keep the deduplication window of a topic, and when a disk will be full within the hour.
+keep the deduplication window of a topic, and when a disk will be full within the hour. It is also a
+problem when an archive fails, is 15 minutes behind, has a gap, or is not set alike on all nodes.
 
 Notes do not change the exit code. They name damaged records, truncated messages, consumer groups
 that have new messages and no members, and dead letters of the last hour.
@@ -242,6 +244,8 @@ func (p page) storage(v diagnosis.Storage) {
 	p.witnessedPairs(s)
 	p.retention(s.GetRetention())
 	p.findings(found.Retention)
+	p.archive(s)
+	p.findings(found.Archive)
 	p.delivery(s.GetDelivery())
 	p.dedup(s.GetDedup())
 	p.findings(found.Other)
@@ -270,6 +274,17 @@ func (p page) groups(all []diagnosis.Storage) {
 			say(p.w, "dedup: not all storages drop duplicates")
 			p.findings(g.Dedup)
 		}
+		if len(g.Archive) > 0 {
+			say(p.w, "archive: not all storages use it")
+			p.findings(g.Archive)
+		}
+	}
+}
+
+// archive shows where a node archives, and for a master how far it has come.
+func (p page) archive(s *client.NodeStatus) {
+	if a := s.GetArchive(); a != nil {
+		sayf(p.w, "  archive %s: %s\n", a.GetUrl(), cmp.Or(diagnosis.Archive(s), "only a writable master uploads"))
 	}
 }
 

@@ -98,6 +98,9 @@ func (p page) brokerGroup(b admin.BrokerStatus) {
 		p.rows([]string{"STORAGE", "ID", "ROLE", "STATE", "EPOCH", "WRITTEN", "LAG", "DISK FREE", "VERSION"}, storages...)
 	}
 	p.witness(b.Witness)
+	if i := slices.IndexFunc(b.Storages, func(s admin.StorageStatus) bool { return s.Addr == b.Master }); i >= 0 {
+		p.archive(b.Storages[i].Status)
+	}
 	if len(configSyncs) > 0 {
 		p.rows([]string{"CONFIG SYNC", "ID", "ROLE", "STATE", "EPOCH", "TOPICS", "GROUPS"}, configSyncs...)
 	}

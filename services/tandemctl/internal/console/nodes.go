@@ -15,11 +15,14 @@ import (
 	"github.com/tandemlog/tandem/pkg/version"
 )
 
-// nodeFacts are the settings that a storage reports, and how full its disk is.
-var nodeFacts = []struct {
+// nodeFact is a row of a nodeTable.
+type nodeFact struct {
 	label string
 	of    func(*client.NodeStatus) string
-}{
+}
+
+// nodeFacts are the settings that a storage reports, and how full its disk is.
+var nodeFacts = []nodeFact{
 	{"Node id", func(s *client.NodeStatus) string { return fmt.Sprint(s.GetNodeId()) }},
 	{"Role", func(s *client.NodeStatus) string { return client.RoleName(s.GetRole()) }},
 	{"Version", func(s *client.NodeStatus) string { return version.Numbered(s.GetVersion()) }},
@@ -53,6 +56,15 @@ var nodeFacts = []struct {
 	{"ACL", func(s *client.NodeStatus) string { return cmp.Or(s.GetRights().GetMode(), "off") }},
 }
 
+// factsOf returns the rows of a broker group. The archive has one only if a node uses it.
+func factsOf(g admin.BrokerStatus) []nodeFact {
+	if !slices.ContainsFunc(g.Storages, func(n admin.StorageStatus) bool { return n.Status.GetArchive() != nil }) {
+		return nodeFacts
+	}
+	url := func(s *client.NodeStatus) string { return cmp.Or(s.GetArchive().GetUrl(), "off") }
+	return append(slices.Clone(nodeFacts), nodeFact{"Archive", url})
+}
+
 // nodeTable is the nodes of one broker group, side by side.
 type nodeTable struct {
 	Name  string
@@ -69,7 +81,7 @@ func nodesPage(_ *http.Request, v *view) (page, error) {
 		for _, n := range g.Storages {
 			t.Head = append(t.Head, n.Addr)
 		}
-		for _, fact := range nodeFacts {
+		for _, fact := range factsOf(g) {
 			row := []string{fact.label}
 			for _, n := range g.Storages {
 				if n.Status == nil {

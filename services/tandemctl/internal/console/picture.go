@@ -104,6 +104,7 @@ func brokerFigure(g admin.BrokerStatus, last *figure, now time.Time) *figure {
 			b.Chips = append([]chip{c}, b.Chips...)
 		}
 		b.Chips = append(b.Chips, witnessChips(s.Status)...)
+		b.Chips = append(b.Chips, archiveChips(s.Status)...)
 	}
 	f.Root = f.source(g, last)
 	for _, s := range g.Storages {
@@ -250,6 +251,20 @@ func witnessChips(s *storagev1.StatusResponse) (all []chip) {
 	}
 	for _, pair := range s.GetWitnessedPairs() {
 		all = append(all, chip{"witness of " + pair.GetBrokerName(), toneIdle})
+	}
+	return all
+}
+
+// archiveChips say how far the archive of a master has come, and that a node cannot work with its archive.
+func archiveChips(s *storagev1.StatusResponse) (all []chip) {
+	if state := diagnosis.Archive(s); state != "" {
+		all = append(all, chip{"archive: " + state, toneOK})
+		if !diagnosis.ArchiveWorks(s) {
+			all[0].Tone = toneBad
+		}
+	}
+	if failure := s.GetArchive().GetFailure(); failure != nil {
+		all = append(all, chip{"archive: " + failure.GetReason(), toneBad})
 	}
 	return all
 }

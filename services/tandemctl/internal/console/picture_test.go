@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/admin"
@@ -95,5 +97,26 @@ func TestPictureOfAPairWithOneCopy(t *testing.T) {
 	want := []chip{{"witness: NO_WITNESS", toneBad}, {"witness of other", toneIdle}}
 	if f.Verdict.Text != "one copy" || !strings.HasSuffix(f.Facts, "witness w:1") || !slices.Equal(f.Root.Chips, want) {
 		t.Errorf("%v, %q, %v", f.Verdict, f.Facts, f.Root.Chips)
+	}
+}
+
+func TestPictureOfAnArchive(t *testing.T) {
+	s := group(1, "master", "n0")
+	g := s.Brokers[0]
+	if len(factsOf(g)) != len(nodeFacts) || len(new(replication).next(s).Figures[0].Root.Chips) > 0 {
+		t.Error("a group without an archive shows one")
+	}
+	g.Storages[0].Status.Archive = &storagev1.ArchiveStatus{
+		Url: "s3://b", Uploads: true, BehindBytes: 5, SizeBytes: 9, Gaps: []*storagev1.ArchiveGap{{}},
+		NewestPoint: timestamppb.Now(),
+	}
+	g.Storages[1].Status.Archive = &storagev1.ArchiveStatus{Failure: &storagev1.ArchiveFailure{Reason: "ARCHIVE_DENIED"}}
+	root := new(replication).next(s).Figures[0].Root
+	want := []chip{{"archive: 0s (5 B) behind, 9 B stored, 1 gap", toneBad}, {"archive: ARCHIVE_DENIED", toneBad}}
+	if got := slices.Concat(root.Chips, root.Children[0].Chips); !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+	if row := factsOf(g)[len(nodeFacts)]; row.of(g.Storages[0].Status) != "s3://b" {
+		t.Errorf("the row %s lacks the address", row.label)
 	}
 }

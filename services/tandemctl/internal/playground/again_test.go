@@ -40,7 +40,7 @@ func TestPlaygroundAgain(t *testing.T) {
 	t.Run("brokers, and separate services in their folder", func(t *testing.T) {
 		t.Parallel()
 		playAgain(t, bin, []playRun{
-			{[]string{"--broker", "--slaves", "1"}, []string{put, "promote --yes NODE"}, "", syscall.SIGINT},
+			{[]string{"--broker", "--slaves", "1", "--archive"}, []string{put, "promote --yes NODE"}, "", syscall.SIGINT},
 			{nil, []string{put}, "slave-1 is the master", syscall.SIGINT},
 			{[]string{"--broker"}, []string{put}, "slave-1 is the master", syscall.SIGINT},
 		})

@@ -48,6 +48,7 @@ type brokerFile struct {
 		Listen                string `yaml:"listen"`
 		AutoCreateTopicEnable bool   `yaml:"autoCreateTopicEnable"`
 	} `yaml:"proxy"`
+	Archive   *archiveSection  `yaml:"archive,omitempty"`
 	Telemetry telemetrySection `yaml:"telemetry"`
 	Rights    *rightsSection   `yaml:"rights,omitempty"`
 }
@@ -56,7 +57,7 @@ func (p *Playground) brokerConfig(n *Process) any {
 	s := p.storageSettings(n)
 	c := brokerFile{
 		BrokerClusterName: s.BrokerClusterName, BrokerName: s.BrokerName, Nodes: s.HA.Peers, Node: n.Listen,
-		Witness: s.HA.Witness, StorePathRootDir: n.Dir, Telemetry: s.Telemetry, Rights: s.Rights,
+		Witness: s.HA.Witness, StorePathRootDir: n.Dir, Archive: s.Archive, Telemetry: s.Telemetry, Rights: s.Rights,
 	}
 	c.Storage.BrokerRole, c.Storage.HAListen = p.masterRole(), n.HAListen
 	c.Storage.MappedFileSizeCommitLog, c.Storage.MaxMessageSize = s.MappedFileSizeCommitLog, s.MaxMessageSize

@@ -20,6 +20,7 @@ type storageFile struct {
 	MappedFileSizeCommitLog int64            `yaml:"mappedFileSizeCommitLog,omitempty"`
 	MaxMessageSize          int64            `yaml:"maxMessageSize,omitempty"`
 	ConfigSync              *addressSection  `yaml:"configsync,omitempty"`
+	Archive                 *archiveSection  `yaml:"archive,omitempty"`
 	HA                      haSection        `yaml:"ha"`
 	Telemetry               telemetrySection `yaml:"telemetry"`
 	Rights                  *rightsSection   `yaml:"rights,omitempty"`
@@ -57,7 +58,7 @@ func (p *Playground) storageSettings(n *Process) storageFile {
 		Telemetry: telemetrySection{DebugListen: n.DebugListen},
 		Rights:    p.rightsSection(),
 	}
-	c.HA.Witness = p.witnessAddress()
+	c.HA.Witness, c.Archive = p.witnessAddress(), p.archiveSection()
 	if len(p.ConfigSyncs) > 0 {
 		c.ConfigSync = &addressSection{Address: p.ConfigSyncs[n.ID].Listen}
 	}

@@ -20,6 +20,7 @@ type Options struct {
 	Broker                            bool // each node is one process
 	Rights                            bool // rights.mode is enforce
 	Witness                           bool // the nodes are a pair, and a further process is its witness
+	Archive                           bool // the nodes archive into ArchiveDir
 	UsualPorts                        bool // new nodes get the default ports of their services where these are free
 	Slaves, Acks                      int
 	Async                             bool
@@ -68,6 +69,8 @@ func (o *Options) check() error {
 		return invalidf("--no-failover is about storages: a ledger always elects its leader")
 	case o.Ledger && (o.From != "" || o.Async):
 		return invalidf("--from and --async are about storages: they do not go with --ledger")
+	case o.Ledger && o.Archive:
+		return invalidf("--archive is about storages: it does not go with --ledger")
 	}
 	return checkStore(o.From)
 }

@@ -130,7 +130,7 @@ func (p *Playground) prepare() error {
 			return err
 		}
 	}
-	err := p.choosePorts()
+	err := errors.Join(p.prepareArchive(), p.choosePorts())
 	for _, n := range p.all() {
 		err = errors.Join(err, n.writeConfig())
 	}

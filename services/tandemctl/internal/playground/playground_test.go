@@ -2,8 +2,10 @@ package playground
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/goccy/go-yaml"
@@ -111,5 +113,23 @@ func TestTableProgress(t *testing.T) {
 		if got := tableProgress(all); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
+	}
+}
+
+func TestAllNodesArchiveIntoOneFolder(t *testing.T) {
+	node := []*Process{{}}
+	p := &Playground{Options: Options{Archive: true, Dir: t.TempDir()}, Nodes: node, ConfigSyncs: node, Proxies: node}
+	if ArchiveIn(p.Dir) || p.prepareArchive() != nil || !ArchiveIn(p.Dir) {
+		t.Error("the folder of the archive is not made, or not found again")
+	}
+	for _, c := range []any{p.storageConfig(node[0]), p.brokerConfig(node[0])} {
+		got, err := yaml.Marshal(c)
+		if want := "\narchive:\n  url: " + p.Dir + "/archive\n"; err != nil || !strings.Contains(string(got), want) {
+			t.Errorf("%v\n%s", err, got)
+		}
+	}
+	ledger := Options{Archive: true, Ledger: true, FileSize: 4096}
+	if err := ledger.check(); !strings.Contains(fmt.Sprint(err), "--archive") {
+		t.Errorf("a ledger with an archive: %v", err)
 	}
 }

@@ -1,0 +1,159 @@
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/human"
+	"github.com/tandemlog/tandem/pkg/version"
+)
+
+// Reasons of a storage that concern its archive.
+const (
+	// ReasonArchiveLacks is why retention keeps files that are not archived yet.
+	ReasonArchiveLacks = "ARCHIVE_LACKS"
+	// ReasonArchiveNoTables is why a master without its config sync node archives no topics and offsets.
+	ReasonArchiveNoTables = "ARCHIVE_NO_TABLES"
+)
+
+// Reasons that follow from what the storages report.
+const (
+	reasonArchiveBehind  = "ARCHIVE_BEHIND"
+	reasonArchiveGap     = "ARCHIVE_GAP"
+	reasonArchiveNotSet  = "ARCHIVE_NOT_SET"
+	reasonArchiveDiffers = "ARCHIVE_DIFFERS"
+	reasonNoArchive      = "ARCHIVE_NOT_SUPPORTED"
+)
+
+// An archive that is further behind than usualArchiveLag gets a note. farBehind, which makes it a problem, lies above
+// the longest archive.interval.
+const (
+	usualArchiveLag = time.Minute
+	farBehind       = 15 * time.Minute
+)
+
+// Archive says in a few words how far the archive of a master is behind, and gives its size and its gaps. It is empty
+// for a node that does not upload.
+func Archive(s *client.NodeStatus) string {
+	a := s.GetArchive()
+	if !a.GetUploads() {
+		return ""
+	}
+	state := "up to date"
+	switch {
+	case a.GetBehindBytes() > 0:
+		state = fmt.Sprintf("%s (%s) behind", human.Duration(a.GetBehind().AsDuration()), human.Size(a.GetBehindBytes()))
+	case a.GetCompleteUntil() == nil:
+		return "not reached yet"
+	}
+	gaps := "no gaps"
+	if n := len(a.GetGaps()); n > 0 {
+		gaps = human.Plural(n, "gap")
+	}
+	text := fmt.Sprintf("%s, %s stored, %s", state, human.Size(a.GetSizeBytes()), gaps)
+	if a.GetNewestPoint() == nil {
+		text += ", nothing to restore yet"
+	}
+	return text
+}
+
+// ArchiveWorks reports whether a node finds nothing wrong with its archive, or has none.
+func ArchiveWorks(s *client.NodeStatus) bool { return len(archiveHindrances(s.GetArchive())) == 0 }
+
+func archiveHindrances(a *storagev1.ArchiveStatus) (reasons []string) {
+	if failure := a.GetFailure(); failure != nil {
+		reasons = append(reasons, failure.GetReason())
+	} else if a.GetBehind().AsDuration() > farBehind {
+		reasons = append(reasons, reasonArchiveBehind)
+	}
+	if len(a.GetGaps()) > 0 {
+		reasons = append(reasons, reasonArchiveGap)
+	}
+	return reasons
+}
+
+// archive adds why a node's archive lacks messages. The lag of one that fails is not a finding of its own.
+func (f *findings) archive(a *storagev1.ArchiveStatus, now time.Time) {
+	const catchUp = "wait if it uploads a backlog, or raise archive.backlogRate; else check the link to the bucket"
+	behind := a.GetBehind().AsDuration()
+	lag := fmt.Sprintf("%s (%s) behind", human.Duration(behind), human.Size(a.GetBehindBytes()))
+	switch failure := a.GetFailure(); {
+	case failure != nil:
+		text := "the archive fails"
+		if behind > usualArchiveLag {
+			text += " and is " + lag
+		}
+		f.add(text+": "+strings.TrimSuffix(failure.GetMessage(), ".")+": "+failure.GetReason(), failure.GetRemedy())
+	case behind > farBehind:
+		f.add("the archive is "+lag+": "+reasonArchiveBehind, catchUp)
+	case behind > usualArchiveLag:
+		f.add("the archive is "+lag, catchUp)
+	}
+	f.gaps(a.GetGaps(), now)
+}
+
+func (f *findings) gaps(gaps []*storagev1.ArchiveGap, now time.Time) {
+	if len(gaps) == 0 {
+		return
+	}
+	var lost int64
+	for _, g := range gaps {
+		lost += g.GetToOffset() - g.GetFromOffset()
+	}
+	last := gaps[len(gaps)-1]
+	f.add(fmt.Sprintf("%s of the log left the disk before they were archived, in %s, last from %d to %d, %s: %s",
+		human.Size(lost), human.Plural(len(gaps), "gap"), last.GetFromOffset(), last.GetToOffset(),
+		human.Ago(now, last.GetTime().AsTime()), reasonArchiveGap),
+		"no restore brings these messages back; enlarge the disk, so that it outlasts a failure of the archive. "+
+			"A gap is reported until it is older than archive.restoreWindow")
+}
+
+// groupOf returns the storages that have answered, and are in the broker group of s.
+func groupOf(s *client.NodeStatus, all []Storage) []Storage {
+	return slices.DeleteFunc(slices.Clone(all), func(v Storage) bool {
+		return v.Err != nil || v.Status == nil || WitnessOnly(v.Status) ||
+			v.Status.GetCluster() != s.GetCluster() || v.Status.GetBrokerName() != s.GetBrokerName()
+	})
+}
+
+// withoutArchive names the storages of the group of s that do not use its archive. That is the archive of s, or else
+// of the first storage that has one.
+func withoutArchive(s *client.NodeStatus, all []Storage) (f findings) {
+	group := groupOf(s, all)
+	urlOf := func(s *client.NodeStatus) string { return strings.TrimRight(s.GetArchive().GetUrl(), "/") }
+	url := urlOf(s)
+	for i := 0; url == "" && i < len(group); i++ {
+		url = urlOf(group[i].Status)
+	}
+	var old, unset, other []string
+	for _, v := range group {
+		switch own, reported := urlOf(v.Status), v.Status.GetVersion(); {
+		case own == url:
+		case own != "":
+			other = append(other, v.Addr+" uses "+own)
+		case version.Numbered(reported) != reported: // only releases up to 4 report no number
+			old = append(old, v.Addr)
+		default:
+			unset = append(unset, v.Addr)
+		}
+	}
+	const effect = "such a node archives nothing as master, and removes files that the archive lacks"
+	if len(old) > 0 {
+		f.add(fmt.Sprintf("the group has an archive, but release 4 or older runs on %s; %s: %s",
+			strings.Join(old, ", "), effect, reasonNoArchive), "upgrade there, and set archive.url to "+url)
+	}
+	if len(unset) > 0 {
+		f.add(fmt.Sprintf("the group has an archive, but archive.url is not set on %s; %s: %s",
+			strings.Join(unset, ", "), effect, reasonArchiveNotSet), "set archive.url to "+url+" there, and restart")
+	}
+	if len(other) > 0 {
+		f.add(fmt.Sprintf("the group's archive is %s, but %s; a failover would split the archive: %s",
+			url, strings.Join(other, ", "), reasonArchiveDiffers),
+			"give all nodes the same archive.url, and restart them one by one")
+	}
+	return f
+}
