@@ -24,7 +24,8 @@ const (
 
 // startCluster starts broker-a as brokers, broker-b as separate services with one proxy, a ledger, and their loads.
 func (s *site) startCluster(ctx context.Context) {
-	a, b := s.group(cluster.Broker, 3), s.group(cluster.Services, 3, "brokerName=broker-b")
+	archive := "archive.url=" + s.archiveFolder()
+	a, b := s.group(cluster.Broker, 3, archive), s.group(cluster.Services, 3, archive, "brokerName=broker-b")
 	var storages, syncs []string
 	for i, name := range []string{"broker-a/", "broker-b/"} {
 		for _, n := range s.groups[i].Nodes {

@@ -32,7 +32,7 @@ func scenes() map[string]scene {
 	return map[string]scene{
 		"slave": (*site).slave, "masters": (*site).masters, "configsync": (*site).configSync, "tables": (*site).tables,
 		"disk": (*site).disk, "retention": (*site).retention, "damage": (*site).damage, "consumers": (*site).consumers,
-		"ledger": (*site).ledger, "witness": (*site).witness, "dedup": (*site).dedup,
+		"ledger": (*site).ledger, "witness": (*site).witness, "dedup": (*site).dedup, "archive": (*site).archive,
 	}
 }
 
@@ -171,6 +171,34 @@ func (s *site) retention(ctx context.Context) []fault {
 			must.Do(put(ctx, c, topic, fileSize*9/10, nil))
 		}
 	}, []string{"TandemRemovedEarly", `TandemMessagesRemoved consumer_group="slow"`}}}
+}
+
+func (s *site) archive(ctx context.Context) []fault {
+	dir := s.archiveFolder()
+	c := s.group(cluster.Mixed, 2, "archive.url="+dir, "archive.interval=300ms", "maxLogSize=8MiB")
+	s.start(ctx)
+	must.Get(c.Master(ctx, "an archive in use", func(st *client.NodeStatus) bool {
+		return st.GetArchive().GetNewestPoint() != nil
+	}))
+	return []fault{{
+		"a slave without archive.url", func() {
+			c.Nodes[1].Set(cluster.Storage, "archive.url=")
+			restart(c.Nodes[1].Storage())
+			must.Get(c.Ready(ctx))
+		}, []string{`TandemArchiveNotSet tandem_node="1"`, "no TandemArchiveFailing", "no TandemArchiveBehind"},
+	}, {
+		"the archive's folder gone", func() {
+			must.Do(os.Rename(dir, dir+".gone"))
+			must.Do(put(ctx, c, topic, 1, nil))
+		}, []string{"TandemArchiveFailing", "TandemArchiveBehind", "no TandemArchiveGap", "no TandemPutsFailing"},
+	}, {
+		"more messages than the disk holds, and the folder back", func() {
+			for range diskSize / fileSize {
+				must.Do(await(ctx, "room for a put", func() bool { return put(ctx, c, topic, fileSize*9/10, nil) == nil }))
+			}
+			must.Do(os.Rename(dir+".gone", dir))
+		}, []string{"TandemArchiveGap"},
+	}}
 }
 
 func (s *site) damage(ctx context.Context) []fault {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
@@ -49,6 +51,13 @@ func (s *site) group(form cluster.Form, nodes int, settings ...string) *cluster.
 	c.AddSyncs()
 	s.groups = append(s.groups, c)
 	return c
+}
+
+// archiveFolder makes the folder for the site's archive.
+func (s *site) archiveFolder() string {
+	dir := filepath.Join(s.Root, s.namespace, "archive")
+	must.Do(os.MkdirAll(dir, 0o755))
+	return dir
 }
 
 // start starts the groups, and gives each the topic.

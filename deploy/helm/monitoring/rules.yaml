@@ -290,6 +290,63 @@ groups:
             Raise dedupMemory on the group's storages, within the memory that they have. Or shorten the window with
             `tandemctl topic update TOPIC --dedup-window TIME`.
 
+      # Archives
+
+      - alert: TandemArchiveFailing
+        expr: |
+          max by (namespace, tandem_cluster, tandem_broker) (
+            storage_archive_failing * on (job, instance) group_left (tandem_cluster, tandem_broker) tandem:node:info
+          ) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A node of {{ $labels.tandem_broker }} cannot work with its archive."
+          runbook: >-
+            Sends go on. `tandemctl status` gives the cause and the remedy, such as wrong credentials, a full bucket, or
+            another master that writes to it. Retention keeps the files that the archive lacks, so watch the disks.
+
+      - alert: TandemArchiveBehind
+        expr: |
+          max by (namespace, tandem_cluster, tandem_broker) (
+            (storage_archive_delay_seconds > 900)
+            * on (job, instance) group_left (tandem_cluster, tandem_broker) tandem:node:info
+          )
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The archive of {{ $labels.tandem_broker }} is {{ $value | humanizeDuration }} behind."
+          runbook: >-
+            The loss of all nodes would lose these messages. `tandemctl status` says whether uploads fail. A backlog
+            only needs time, or a higher archive.backlogRate. Otherwise the link to the bucket is too slow.
+
+      - alert: TandemArchiveGap
+        expr: |
+          max by (namespace, tandem_cluster, tandem_broker) (
+            storage_archive_gaps * on (job, instance) group_left (tandem_cluster, tandem_broker) tandem:node:info
+          ) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Messages of {{ $labels.tandem_broker }} left the disk before they were archived."
+          runbook: >-
+            No restore brings them back. `tandemctl archive list` shows the gaps and what can be restored. Enlarge the
+            disks, so that they outlast a failure of the archive. The alert ends after archive.restoreWindow.
+
+      # Only a node with archive.url has storage_archive_failing.
+      - alert: TandemArchiveNotSet
+        expr: |
+          (storage_role_open unless on (job, instance) storage_archive_failing)
+          * on (job, instance) group_left (tandem_cluster, tandem_broker, tandem_node) tandem:node:info
+          and on (namespace, tandem_cluster, tandem_broker) (
+            storage_archive_failing * on (job, instance) group_left (tandem_cluster, tandem_broker) tandem:node:info
+          )
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.tandem_node }} of {{ $labels.tandem_broker }} does not use the group's archive."
+          runbook: >-
+            As master it archives nothing, and it removes files that the archive lacks. Give it the archive.url of the
+            other nodes, and restart it. A node of release 4 needs an upgrade first.
+
       # Config sync and proxies
 
       - alert: TandemNoConfigSyncLeader
