@@ -5,6 +5,9 @@
 #
 # Data lies in named volumes, or in the folders that TANDEM_MASTER_DATA and the like name; TANDEM_UID and TANDEM_GID are their owner.
 # Messages are kept for 72 hours, or for TANDEM_RETENTION; 0 keeps them for ever.
+# TANDEM_ARCHIVE_URL turns on the archive: a bucket, with TANDEM_ARCHIVE_ACCESS_KEY and TANDEM_ARCHIVE_SECRET_KEY, or
+# file:///archive, which is a named volume, or the folder that TANDEM_ARCHIVE_DATA names. For HTTPS,
+# TANDEM_ARCHIVE_CA names a file of CA certificates, as the images have none.
 # A config sync node has the folder of its storage, as in RocketMQ. The storages run with ha.failover: "master" is only
 # the first master. The nodes know each other by their names here, so give clients on the host all three ports of a service.
 # `make compose-demo` runs the demo's story on this file. Ports on the host, gRPC and debug:
@@ -33,6 +36,9 @@ x-storage: &storage
   image: tandem/storage:latest
   environment:
     TANDEM_STORAGE_FILE_RESERVED_TIME: ${TANDEM_RETENTION:-72h}
+    TANDEM_STORAGE_ARCHIVE_URL: ${TANDEM_ARCHIVE_URL:-}
+    AWS_ACCESS_KEY_ID: ${TANDEM_ARCHIVE_ACCESS_KEY:-}
+    AWS_SECRET_ACCESS_KEY: ${TANDEM_ARCHIVE_SECRET_KEY:-}
 
 x-configsync: &configsync
   <<: *node
@@ -49,18 +55,24 @@ services:
     ports: ["127.0.0.1:${TANDEM_MASTER_PORT:-10911}:10911", "127.0.0.1:${TANDEM_MASTER_DEBUG_PORT:-10913}:10913"]
     volumes:
       - ${TANDEM_MASTER_DATA:-master}:/data
+      - ${TANDEM_ARCHIVE_DATA:-archive}:/archive
+      - ${TANDEM_ARCHIVE_CA:-/dev/null}:/etc/ssl/cert.pem:ro
       - ./config/storage-master.yaml:/etc/tandem.yaml:ro
   slave1:
     <<: *storage
     ports: ["127.0.0.1:${TANDEM_SLAVE1_PORT:-11911}:10911", "127.0.0.1:${TANDEM_SLAVE1_DEBUG_PORT:-11913}:10913"]
     volumes:
       - ${TANDEM_SLAVE1_DATA:-slave1}:/data
+      - ${TANDEM_ARCHIVE_DATA:-archive}:/archive
+      - ${TANDEM_ARCHIVE_CA:-/dev/null}:/etc/ssl/cert.pem:ro
       - ./config/storage-slave1.yaml:/etc/tandem.yaml:ro
   slave2:
     <<: *storage
     ports: ["127.0.0.1:${TANDEM_SLAVE2_PORT:-12911}:10911", "127.0.0.1:${TANDEM_SLAVE2_DEBUG_PORT:-12913}:10913"]
     volumes:
       - ${TANDEM_SLAVE2_DATA:-slave2}:/data
+      - ${TANDEM_ARCHIVE_DATA:-archive}:/archive
+      - ${TANDEM_ARCHIVE_CA:-/dev/null}:/etc/ssl/cert.pem:ro
       - ./config/storage-slave2.yaml:/etc/tandem.yaml:ro
 
   config-master:
@@ -129,6 +141,7 @@ volumes:
   master:
   slave1:
   slave2:
+  archive:
   ledger0:
   ledger1:
   ledger2:

@@ -11,6 +11,8 @@ ENTRYPOINT ["/tandem"]
 # A node also has tandemctl, for `docker exec` and `kubectl exec`.
 FROM service AS storage
 COPY tandemctl /usr/local/bin/
+# As /data, for an archive in a volume.
+COPY --chown=65532:65532 data /archive
 
 FROM storage AS broker
 # The default folder, ./data, is then the volume itself.

@@ -54,8 +54,16 @@ rights:
   home: "" # the broker group that takes changes of accounts; empty: the first. It cannot change
   allowPlainText: false # rights without TLS between the nodes, in a network that you trust
 
+# The archive of all groups, in object storage: deploy/docs/guides/archive.md. Its other keys go below storage.archive.
+archive:
+  url: "" # such as s3://BUCKET/PREFIX; empty: none
+  # A Secret with the file `credentials` and, for HTTPS, ca.crt: the images have no CA certificates of their own.
+  credentialsSecret: ""
+
 # For `helm template` only: the broker group whose first claim is made, with a pod that unpacks a backup into it.
 restore: ""
+# With these flags of `tandemctl restore`, such as [--archive, URL], that pod restores from an archive instead.
+restoreFlags: []
 
 # The keys of the services, as in deploy/config. The chart sets names, addresses and the folder.
 storage:

@@ -59,6 +59,7 @@ func TestChartConfiguresThePrograms(t *testing.T) {
 		`{"name":"c","nodes":5,"volume":{"size":"1Ti"},"storage":{"ha":{"required":2}}}]`
 	const pairs = "--set nodes=2,groups[0].name=a,groups[1].name=b,groups[1].storage.ha.refuseWithoutReplicas=true"
 	const secure = " --set tls.nodeSecret=n,rights.keySecret=k,ledger.nodes=3"
+	const archive = "--set archive.url=s3://bucket/mq,archive.credentialsSecret=a"
 	for flags, want := range map[string]int{ // containers
 		three + secure: 4,
 		pairs + secure: 5,
@@ -78,6 +79,9 @@ func TestChartConfiguresThePrograms(t *testing.T) {
 		"--set ledger.nodes=7 --set-json groups=[]":                                                                      1,
 		"--set antiAffinity=required,image.registry=example.com,storage.maxMessageSize=1MiB,storage.fileReservedTime=48": 1,
 		"--set form=services,storage.brokerRole=ASYNC_MASTER,storage.maxMessageSize=2097152":                             3,
+
+		archive + ",nodes=2": 2,
+		archive + ",nodes=2,form=services,storage.archive.keep=30d": 4,
 
 		"--set storage.dedupMemory=512MiB":               1,
 		"--set storage.dedupMemory=512MiB,form=services": 3,
@@ -140,6 +144,11 @@ func mountSecrets(t *testing.T, c container, config string) string {
 		t.Fatal(err)
 	}
 	files := map[string]string{"tls.crt": cert + ".crt", "ca.crt": cert + ".crt", "tls.key": cert + ".key", "cluster.key": key}
+	files["credentials"] = filepath.Join(t.TempDir(), "credentials")
+	const credentials = "AWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=b\n"
+	if err := os.WriteFile(files["credentials"], []byte(credentials), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	for _, mount := range c.VolumeMounts {
 		for name, file := range files {
 			config = strings.ReplaceAll(config, " "+mount.MountPath+"/"+name, " "+file)
@@ -212,6 +221,32 @@ func TestChartRestoresIntoTheFirstClaim(t *testing.T) {
 	}
 	if out, err := helm(t, "template mq", groups); err != nil || strings.Contains(out, "restore") {
 		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+// Only the programs that archive, their check and a restore get the archive's address and its Secret.
+func TestChartConfiguresTheArchive(t *testing.T) {
+	const values = "--set archive.url=s3://b/mq,archive.credentialsSecret=key,nodes=2,ledger.nodes=3,proxies=1,form="
+	const restore = "-s templates/restore.yaml --set restore=broker-a"
+	const url, mount, volume, ca = "url: s3://b/mq", "mountPath: /archive-key", "secretName", "/archive-key/ca.crt"
+	for flags, counts := range map[string]map[string]int{
+		"":                        {url: 2, mount: 2, volume: 2, ca: 2, "credentialsFile: /archive-key/credentials": 2},
+		"-s templates/nodes.yaml": {url: 1, mount: 1, volume: 1, ca: 1},
+		"--set archive=null":      {"archive": 0}, // as after --reuse-values
+		restore:                   {"archive": 0},
+		restore + ",restoreFlags={--archive,s3://b/mq}": {
+			`"broker-a","--credentials-file=/archive-key/credentials","--archive","s3://b/mq","/data"]`: 1,
+			mount: 1, volume: 1, ca: 1, "stdin": 0,
+		},
+	} {
+		for _, form := range []string{"broker", "services"} {
+			out, err := helm(t, "template mq", values+form+" "+flags)
+			for text, want := range counts {
+				if got := strings.Count(out, text); err != nil || got != want {
+					t.Errorf("%s %s: %q is there %d times, want %d: %v", form, flags, text, got, want, err)
+				}
+			}
+		}
 	}
 }
 

@@ -78,6 +78,17 @@ the port of another group, a client with an old route would commit its offsets t
 {{/* The keys that the chart sets for a service, in either form. The values have the last word. */}}
 {{- define "tandem.keys.storage" -}}
 readyOnlyInSync: true
+{{- with .root.Values.archive }}
+{{- if or .url .credentialsSecret }}
+archive:
+  {{- with .url }}
+  url: {{ quote . }}
+  {{- end }}
+  {{- if .credentialsSecret }}
+  credentialsFile: /archive-key/credentials
+  {{- end }}
+{{- end }}
+{{- end }}
 {{- if .root.Values.tls.nodeSecret }}
 tls: {{ include "tandem.nodeTLS" .root | nindent 2 }}
 ha:

@@ -54,7 +54,8 @@ volumes:
           fieldRef:
             fieldPath: metadata.annotations['tandem/{{ . }}.yaml']
         {{- end }}
-  {{- range $name, $secret := dict
+  {{- $archives := and (has .component (list "node" "check" "restore")) (not (.group).isWitness) (ne (toString .program) "ledger") }}
+  {{- range $name, $secret := dict "archive-key" (and $archives ($values.archive).credentialsSecret)
     "tls-node" $values.tls.nodeSecret "tls-proxy" $values.tls.proxySecret "rights" $values.rights.keySecret }}
   {{- if $secret }}
   - name: {{ $name }}
@@ -82,7 +83,8 @@ terminationMessagePolicy: FallbackToLogsOnError
 {{- define "tandem.container" -}}
 {{- $values := .root.Values }}
 {{- $name := .check | default .program }}
-{{- $kind := empty (.group).isWitness | ternary .program "witness" -}}
+{{- $kind := empty (.group).isWitness | ternary .program "witness" }}
+{{- $archives := and ($values.archive).credentialsSecret (has $kind (list "broker" "storage")) -}}
 name: {{ $name }}
 {{ include "tandem.image" . }}
 args:
@@ -120,6 +122,9 @@ env:
   - {name: TANDEMCTL_KEY_FILE, value: /rights/cluster.key}
   {{- end }}
   {{- end }}
+  {{- if $archives }}
+  - {name: SSL_CERT_FILE, value: /archive-key/ca.crt}
+  {{- end }}
   {{- range $values.pod.env }}
   - {{ toJson . }}
   {{- end }}
@@ -137,6 +142,9 @@ volumeMounts:
   {{- end }}
   {{- if $values.rights.keySecret }}
   - {name: rights, mountPath: /rights, readOnly: true}
+  {{- end }}
+  {{- if $archives }}
+  - {name: archive-key, mountPath: /archive-key, readOnly: true}
   {{- end }}
   {{- range $values.pod.volumeMounts }}
   - {{ toJson . }}

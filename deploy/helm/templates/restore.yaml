@@ -25,13 +25,42 @@ spec:
   volumes:
     - name: data
       persistentVolumeClaim: {claimName: {{ $claim.metadata.name }}}
+    {{- if $.Values.restoreFlags }}
+    {{- range $spec.volumes }}
+    {{- if not (has .name (list "config" "tls-node" "tls-proxy" "rights")) }}
+    - {{ toJson . }}
+    {{- end }}
+    {{- end }}
+    {{- end }}
   containers:
     - name: restore
       {{- include "tandem.image" $pod | nindent 6 }}
+      {{- $key := and $.Values.restoreFlags ($.Values.archive).credentialsSecret }}
+      {{- with $.Values.restoreFlags }}
+      {{- $command := list "tandemctl" "restore" "--progress" "--broker" $group.name }}
+      {{- if $key }}
+        {{- $command = append $command "--credentials-file=/archive-key/credentials" }}
+      {{- end }}
+      command: {{ concat $command . (list "/data") | toJson }}
+      env:
+        {{- if $key }}
+        - {name: SSL_CERT_FILE, value: /archive-key/ca.crt}
+        {{- end }}
+        {{- range $.Values.pod.env }}
+        - {{ toJson . }}
+        {{- end }}
+      {{- else }}
       command: [tandemctl, restore, "-", /data]
       stdin: true
       stdinOnce: true
+      {{- end }}
       resources: {{ get $.Values.resources $pod.program | toJson }}
       volumeMounts:
         - {name: data, mountPath: /data}
+        {{- if $key }}
+        - {name: archive-key, mountPath: /archive-key, readOnly: true}
+        {{- end }}
+        {{- range $.Values.restoreFlags | empty | ternary list $.Values.pod.volumeMounts }}
+        - {{ toJson . }}
+        {{- end }}
 {{- end }}
