@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
@@ -15,6 +16,8 @@ type consumer struct {
 	cluster *site
 	at      offsets
 	read    map[int]int // how often it got each message, by number
+
+	committedAt time.Time
 }
 
 // offsets are the next ones, by queue.
@@ -75,6 +78,7 @@ func (c *consumer) queue(ctx context.Context, side string, queue int32, until in
 	}
 	offset := &configsyncv1.ConsumerOffset{Group: readers, Topic: topic, QueueId: queue, Offset: c.at[queue]}
 	must.Get(c.cluster.offsets(configOf(side)).Commit(ctx, &configsyncv1.CommitRequest{Offset: offset}))
+	c.committedAt = time.Now()
 	return n
 }
 

@@ -13,12 +13,15 @@
 //	                   │ ╚═════▶ slave2            ▲╲       ╱▲
 //	                config-master, -slave1, -slave2    ledger2
 //
-// Then the master of a second group, a pair, is killed. No node takes over, and an application gets its backlog from
-// the slave.
+// Meanwhile the master of a second group, a pair, is killed. No node takes over, and an application gets its backlog
+// from the slave.
 //
 // Then a ledger of three elects its leader, which is killed under load; the next one is left alone with entries that no other node
 // has, killed too, and has them truncated by the third when it is back. At the end each acknowledged append is stored exactly once, where its
 // client got, and all three logs are equal.
+//
+// At last the folders of the first group's nodes are deleted. The group is restored from the archive that it has kept
+// in a folder all along, with every acknowledged message and the consumer's offsets.
 //
 // The nodes are processes on loopback, or the containers of deploy/compose.yaml with -compose; those of the pair are
 // always processes. It exits with 0 only when everything held.

@@ -12,8 +12,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 )
 
-// archive has a store that RocketMQ wrote.
-const archive = "services/storage/app/testdata/golden/rocketmq-5.3.3-crash.tar.gz"
+// goldenStore is a store that RocketMQ wrote.
+const goldenStore = "services/storage/app/testdata/golden/rocketmq-5.3.3-crash.tar.gz"
 
 func main() {
 	r := harness.New("demo")
@@ -27,7 +27,7 @@ func main() {
 func run(ctx context.Context, r *harness.Run, l *cluster.Launcher, compose string) {
 	golden := filepath.Join(l.Dir, "golden")
 	step("A store that a real RocketMQ wrote")
-	harness.Unpack(ctx, archive, golden, "--strip-components=1")
+	harness.Unpack(ctx, goldenStore, golden, "--strip-components=1")
 	c := newSite(ctx, l, compose)
 	defer c.stopAll()
 	s := &story{
@@ -35,15 +35,15 @@ func run(ctx context.Context, r *harness.Run, l *cluster.Launcher, compose strin
 		writer: c.group.Client.Producer(client.ProducerOptions{}),
 	}
 	g := &group{cluster: c}
-	aPair := func(ctx context.Context) { r.Stage("pair", func(l *cluster.Launcher) { playPair(ctx, l) }) }
 	for _, act := range []func(context.Context){
-		s.takeOver, s.transfer, s.killSlaves, s.killMaster, s.changeMaster, s.useProxy,
-		s.readFromSlave, s.verify, s.verifyTables, aPair, g.run,
+		s.takeOver, s.transfer, s.killSlaves, s.killMaster, s.changeMaster, new(pair).beside(r, s.useProxy),
+		s.readFromSlave, s.verify, s.awaitArchive, s.verifyTables, g.run, s.restore,
 	} {
 		act(ctx)
 	}
 	fmt.Printf("\nDEMO OK: %d messages acknowledged, all 3 nodes killed in turn and back, 3 logs of %s are the same bytes;\n"+
 		"         a pair's consumer went on without a master;\n"+
-		"         %d appends acknowledged, all 3 ledgers killed and back, 3 logs of %d entries are equal (%.1f s)\n",
+		"         %d appends acknowledged, all 3 ledgers killed and back, 3 logs of %d entries are equal;\n"+
+		"         all 3 nodes deleted, and restored from their archive (%.1f s)\n",
 		s.sent.Count(harness.Stored), size(s.end), len(g.load.acked), g.end+1, time.Since(r.Began).Seconds())
 }

@@ -49,8 +49,9 @@ func (p *processes) stopAll() { _ = p.Stop() } // all is proved by now
 
 // containers are the units of a compose file.
 type containers struct {
-	file  string
-	units map[string]*unit
+	file    string
+	archive string // the folder that the storages have as /archive
+	units   map[string]*unit
 }
 
 func (d *containers) compose(args ...string) error {
@@ -58,6 +59,7 @@ func (d *containers) compose(args ...string) error {
 	cmd.Env = append(os.Environ(), fmt.Sprintf("TANDEM_UID=%d", os.Getuid()), fmt.Sprintf("TANDEM_GID=%d", os.Getgid()))
 	cmd.Env = append(cmd.Env, "TANDEM_RETENTION=0") // the store that RocketMQ wrote is older than 72 hours
 	cmd.Env = append(cmd.Env, "COMPOSE_PROFILES=ledger")
+	cmd.Env = append(cmd.Env, "TANDEM_ARCHIVE_URL=file:///archive", "TANDEM_ARCHIVE_DATA="+d.archive)
 	for name, u := range d.units {
 		_, port, _ := net.SplitHostPort(u.addr)
 		_, debug, _ := net.SplitHostPort(u.Debug)

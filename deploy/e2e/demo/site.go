@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"os"
+	"path/filepath"
 	"time"
 
 	"google.golang.org/grpc"
@@ -29,16 +30,21 @@ type site struct {
 	names   []string // storages
 	configs []string // the config sync nodes beside them
 	ledgers []string
+	archive string // the folder of the group's archive
 	group   *cluster.Cluster
 	units   map[string]*unit
 	conns   map[string]*grpc.ClientConn
 }
 
 func newSite(ctx context.Context, l *cluster.Launcher, compose string) *site {
+	archive := filepath.Join(l.Dir, "archive")
+	must.Do(os.MkdirAll(archive, 0o755))
 	c := &site{
 		names: []string{"master", "slave1", "slave2"}, ledgers: []string{"ledger0", "ledger1", "ledger2"},
 		units: map[string]*unit{}, conns: map[string]*grpc.ClientConn{},
-		group: l.Group(3, "brokerClusterName=demo", "ha.required=1", "ha.failover=true"),
+		archive: archive,
+		group: l.Group(3, "brokerClusterName=demo", "ha.required=1", "ha.failover=true",
+			"archive.url="+archive, "archive.interval=250ms"),
 	}
 	c.group.AddSyncs("brokerClusterName=demo")
 	for i, n := range c.group.Nodes {
@@ -52,7 +58,7 @@ func newSite(ctx context.Context, l *cluster.Launcher, compose string) *site {
 	c.units["proxy"] = &unit{first.Add(cluster.Proxy, "autoCreateTopicEnable=true"), l.Dir, first.ProxyAddr}
 	c.nodes = (&processes{l, c.units})
 	if compose != "" {
-		c.nodes = &containers{file: compose, units: c.units}
+		c.nodes = &containers{file: compose, archive: archive, units: c.units}
 	}
 	for name, u := range c.units {
 		must.Do(os.MkdirAll(u.folder, 0o755))

@@ -17,7 +17,7 @@ import (
 // story is the demo's state from act to act.
 type story struct {
 	cluster *site
-	golden  string // the unpacked archive: what RocketMQ wrote, never changed
+	golden  string // what RocketMQ wrote, never changed
 	taken   int64  // end of RocketMQ's part of the log
 	end     int64  // end of the log at the end
 	sent    *harness.Puts
@@ -60,7 +60,7 @@ func (s *story) transfer(ctx context.Context) {
 }
 
 // phase is how long the load runs before, during and after an absence.
-const phase = 600 * time.Millisecond
+const phase = 400 * time.Millisecond
 
 func (s *story) killSlaves(ctx context.Context) {
 	step("Synchronous puts while each slave in turn is killed with -9")
