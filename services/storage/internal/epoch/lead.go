@@ -86,7 +86,7 @@ func (w disabledRules) decideLead(s LeadState) LeadDecision {
 	if d, done := w.overtaken(s); done {
 		return d
 	}
-	if w.resumes(s) {
+	if w.unreplaced(s) && !s.NeverResume {
 		return LeadDecision{Action: LeadContinue, Epoch: s.Lineage.Promised}
 	}
 	if !s.Promote {
@@ -144,13 +144,13 @@ func (s LeadState) nodes() int {
 	return nodes
 }
 
-// resumes reports whether a master goes on in its epoch: it was stopped cleanly, and no peer that responds knows of a
-// master that was promoted meanwhile.
-func (w disabledRules) resumes(s LeadState) bool {
+// unreplaced reports whether a master could go on in its epoch: it was stopped cleanly, and no peer that responds
+// knows of a master that was promoted meanwhile.
+func (w disabledRules) unreplaced(s LeadState) bool {
 	l := s.Lineage
 	unchanged := s.Clean && l.Writable && l.Complete() && len(l.Epochs) > 0 && l.Promised == l.Epochs.Last()
 	replaced := Outranked(l, s.Peers) || Contested(l, s.Peers)
-	return unchanged && !replaced && !s.Promote && !s.Failover && !s.NeverResume && w.mayContinue(s)
+	return unchanged && !replaced && !s.Promote && !s.Failover && w.mayContinue(s)
 }
 
 // countQuorum lets the node wait until enough peers have responded, or have promised once they were asked to.
@@ -273,7 +273,7 @@ func lostLog(s LeadState) (LeadDecision, bool) {
 
 // countNodes lets the node wait until enough peers have responded that no acknowledged record can be missing.
 func (w disabledRules) countNodes(s LeadState) (LeadDecision, bool) {
-	peers, complete := 0, 0
+	peers, complete, remember := 0, 0, 0
 	for _, h := range s.Peers {
 		if s.Asked.Number > 0 && !h.Accepted {
 			continue
@@ -281,6 +281,9 @@ func (w disabledRules) countNodes(s LeadState) (LeadDecision, bool) {
 		peers++
 		if h.Complete {
 			complete++
+		}
+		if !h.blank() {
+			remember++
 		}
 	}
 	if w.complete(s.Lineage) {
@@ -301,6 +304,9 @@ func (w disabledRules) countNodes(s LeadState) (LeadDecision, bool) {
 		}
 		need = s.N
 	case complete >= need:
+		return LeadDecision{}, false
+	case s.NeverResume && w.unreplaced(s) && remember >= s.Required:
+		// No promotion can have passed all these peers by, so this log still has every confirmed record.
 		return LeadDecision{}, false
 	case s.Promote && !w.enabled(ruleQuorum), !s.Promote && !w.enabled(ruleStartQuorum) && w.complete(s.Lineage):
 		return LeadDecision{}, false

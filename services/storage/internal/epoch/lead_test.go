@@ -89,3 +89,30 @@ func TestResumes(t *testing.T) {
 		}
 	}
 }
+
+func TestAMasterThatNeverResumesNeedsOnlyTheSlavesThatConfirm(t *testing.T) {
+	unclean := PeerState{Epochs: List{{1, 0, 1}}, Promised: Key{1, 1}, End: 100, Accepted: true}
+	for name, tc := range map[string]struct {
+		change func(*LeadState)
+		leads  bool
+	}{
+		"one is down, one has lost power": {func(*LeadState) {}, true},
+		"three of five are down":          {func(s *LeadState) { s.N, s.Peers[0].Complete = 5, true }, true},
+		"both slaves are down":            {func(s *LeadState) { s.Peers = nil }, false},
+		"the slave has lost its folder":   {func(s *LeadState) { s.Peers[0] = PeerState{Accepted: true} }, false},
+		"the slave does not promise":      {func(s *LeadState) { s.Peers[0].Accepted = false }, false},
+		"a crash":                         {func(s *LeadState) { s.Clean = false }, false},
+	} {
+		s := startingMaster(unclean)
+		s.Clean, s.Lineage.Writable, s.NeverResume = true, true, true
+		tc.change(&s)
+		d := DecideLead(s)
+		if d.Action == LeadAsk {
+			s.Asked = Key{d.Epoch.Number, 2}
+			d = DecideLead(s)
+		}
+		if tc.leads && (d.Action != LeadNow || d.Epoch.Number != 2) || !tc.leads && d.Action != LeadWait {
+			t.Errorf("%s: %+v", name, d)
+		}
+	}
+}

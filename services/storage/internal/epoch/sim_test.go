@@ -80,6 +80,7 @@ type simConfig struct {
 	acks     bool // puts bring their own
 	force    bool // operators do
 	change   bool // ha.required changes, node by node
+	archive  bool // a master never resumes its epoch
 }
 
 // simRecord is one record's life.
@@ -224,7 +225,10 @@ func (s *simState) poll(m int) []PeerState {
 
 func (s *simState) leadState(m int) LeadState {
 	n := &s.n[m]
-	return LeadState{Lineage: n.lin, First: n.first, End: n.end, Sync: true, N: s.c.nodes, Required: n.required, Clean: n.clean}
+	return LeadState{
+		Lineage: n.lin, First: n.first, End: n.end, Sync: true, N: s.c.nodes, Required: n.required, Clean: n.clean,
+		NeverResume: s.c.archive,
+	}
 }
 
 // tryLead is mastership's starting loop; half stops it after so many promises (-1: never).

@@ -47,6 +47,7 @@ func walk(w disabledRules, seed uint64) (*simState, []simAct) {
 	if c.change = seed>>2%4 == 3; c.change && seed>>4%2 == 0 {
 		c = simConfig{nodes: 3, required: 1 + r.IntN(2), refuse: c.refuse, keep: simRecords, change: true}
 	}
+	c.archive = w == 0 && seed>>6%4 == 3 // Some missing rules show only when a master resumes.
 	s := newSim(w, c)
 	var tr, planned []simAct
 	if c.change && seed>>5%2 == 0 {
