@@ -148,7 +148,7 @@ func (a *app) build() ([]service.Actor, error) {
 		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "retention", Run: a.cleaner.Run})
 	}
 	if a.archiver != nil {
-		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "archive", Run: a.archiver.Run})
+		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "archive", Run: a.runArchive})
 	}
 	return append(actors,
 		service.Actor{Name: "handback", Run: a.handback.Run}, service.Actor{Name: "delivery", Run: a.delivery.Run},

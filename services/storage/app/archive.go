@@ -23,6 +23,9 @@ import (
 // archiveNote has the address at which this node has found its archive. An empty folder there is not mounted.
 const archiveNote = "tandem/archive.url"
 
+// lastUpload is the longest that a stop waits for the archive.
+const lastUpload = 2 * time.Second
+
 // openArchive makes no request, so a start never waits for the bucket.
 func (a *app) openArchive() error {
 	c := a.cfg
@@ -60,6 +63,19 @@ func (a *app) openArchive() error {
 	}
 	a.env.Logger.Info("the archive is on", "url", c.Archive.URL)
 	a.archiver, err = archiver.New(o)
+	return err
+}
+
+// runArchive ends after the last put, and before the queues do.
+func (a *app) runArchive(ctx context.Context) error {
+	err := a.archiver.Run(ctx)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(lastUpload, a.env.ActorBudget()/4))
+	defer cancel()
+	if a.role.State().Writable && a.log.Err() == nil {
+		// The queues do not get there if no slave has confirmed the last puts.
+		_ = a.dispatch.Dispatched().WaitUntil(ctx, a.log.End(), time.Now().Add(lastUpload/4))
+		a.archiver.Finish(ctx)
+	}
 	return err
 }
 

@@ -1,8 +1,6 @@
 package app
 
 import (
-	"bytes"
-	"encoding/json"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,10 +8,8 @@ import (
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
-	"github.com/tandemlog/tandem/services/internal/archive/object"
-	"github.com/tandemlog/tandem/services/internal/archive/remote"
+	"github.com/tandemlog/tandem/services/internal/archive/restore"
 )
 
 func archivesTo(dir string) func(*Config) {
@@ -31,43 +27,19 @@ func (n *node) awaitArchived() *storagev1.StatusResponse {
 	})
 }
 
-// restored returns the newest point of the archive in a folder, and the log from its first offset on.
-func restored(t *testing.T, dir string) (archive.Name, object.Point, []byte) {
+// restored starts a node on a restore of the archive in a folder.
+func restored(t *testing.T, dir string) *node {
 	t.Helper()
-	ok := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	ctx := t.Context()
 	b, err := bucket.Open(bucket.Config{URL: dir})
-	ok(err)
-	logs, err := remote.Logs(ctx, b)
-	if ok(err); len(logs) != 1 {
-		t.Fatalf("the archive has the logs %v", logs)
+	if err != nil {
+		t.Fatal(err)
 	}
-	objects := remote.New(b, logs[0])
-	l, err := objects.ForRestore(ctx, 0, func(archive.Contents) int64 { return 0 })
-	ok(err)
-	history, err := l.History(0)
-	ok(err)
-	plan, err := l.Restore(history, archive.End)
-	ok(err)
-	var log []byte
-	for _, piece := range plan.Pieces {
-		data, err := objects.Read(ctx, piece.Object)
-		if ok(err); piece.Object.Kind == archive.KindIndex {
-			index, err := object.ParseIndex(piece.Object, data)
-			ok(err)
-			data, err = objects.ReadPart(ctx, index[0]) // These files are smaller than a part.
-			ok(err)
-		}
-		log = append(log, data[piece.From-piece.Object.From:piece.To-piece.Object.From]...)
+	n := alone(t)
+	o := restore.Options{Source: restore.Source{Bucket: b}, FS: n.fs, Folder: n.cfg.StorePathRootDir}
+	if _, err := restore.Run(t.Context(), o); err != nil {
+		t.Fatal(err)
 	}
-	point, err := objects.ReadPoint(ctx, plan.Point)
-	ok(err)
-	return plan.Point, point, log
+	return n.start().awaitWritable()
 }
 
 func TestAGroupArchivesThroughAChangeOfTheMaster(t *testing.T) {
@@ -76,6 +48,7 @@ func TestAGroupArchivesThroughAChangeOfTheMaster(t *testing.T) {
 	nodes := group(t, syncMaster, 1, archivesTo(dir), keeps(2))
 	old, next := nodes[0].start(), nodes[1].start()
 	old.awaitWritable().awaitSlaves(1)
+	old.put([]byte("removed"), later())
 	old.putLarge(14)
 	for _, n := range nodes {
 		n.awaitRetention(old.end64())
@@ -83,28 +56,34 @@ func TestAGroupArchivesThroughAChangeOfTheMaster(t *testing.T) {
 	if _, err := next.promote(false); err != nil {
 		t.Fatal(err)
 	}
-	next.awaitWritable().putLarge(1)
+	next.awaitWritable().put([]byte("kept"), later())
 	if a := next.awaitArchived().GetArchive(); len(a.GetGaps()) > 0 || a.GetStartOffset() > 0 || a.GetUrl() != dir {
 		t.Errorf("%v", a)
 	}
-	next.awaitMetric(14*60<<10, "storage_archive_size_bytes")
-	name, point, log := restored(t, dir)
-	first := next.status().GetWatermarks().GetFirstOffset()
-	want := make([]byte, next.end64()-first)
-	for at := int64(0); at < int64(len(want)); at += point.FileSize {
-		file := want[at:min(at+point.FileSize, int64(len(want)))]
-		if err := (archivedNode{next.app}).ReadAt(t.Context(), file, first+at); err != nil {
-			t.Fatal(err)
-		}
+	next.awaitMetric(8*60<<10, "storage_archive_size_bytes") // The removed files were archived before the change.
+	n := restored(t, dir)
+	if got := n.queued(laterTopic); n.end64() != next.end64() || len(got) == 0 ||
+		string(got[len(got)-1].GetMessage().GetBody()) != "kept" || n.put([]byte("new"), later()).GetQueueOffset() != 2 {
+		t.Errorf("the restored log ends at %d of %d, with %v", n.end64(), next.end64(), got)
 	}
-	for _, file := range []string{"topics.json", "subscriptionGroup.json", "consumerOffset.json", "delayOffset.json"} {
-		if !json.Valid(point.Tables[file]) {
-			t.Errorf("without config sync, %s is %q", file, point.Tables[file])
-		}
-	}
-	if name.From+int64(len(log)) != next.end64() || !bytes.HasSuffix(log, want) || name.From > 0 && len(point.Starts) != 1 {
-		t.Errorf("%d bytes are restored from %d on, with the starts %v", len(log), name.From, point.Starts)
-	}
+}
+
+func TestAStoppedNodeIsRestoredWithAllThatWaits(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	n := alone(t, archivesTo(dir)).start().awaitWritable()
+	n.awaitArchived()
+	n.halt()
+	n.change(func(c *Config) { c.Archive.Interval = 10 * time.Minute })
+	n.start().awaitWritable().put([]byte("plain"), later())
+	n.put([]byte("delayed"), later("DELAY=18"))
+	half := n.half("half")
+	n.halt()
+
+	n = restored(t, dir)
+	n.awaitWaiting(1, 0, 1)
+	n.wantEnd(half, true, "")
+	n.wantBodies(laterTopic, "plain", "half")
 }
 
 func TestAFolderThatIsNotMountedHoldsTheFiles(t *testing.T) {

@@ -2,6 +2,7 @@ package archiver
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -57,13 +58,14 @@ type Options struct {
 	Meter metric.Meter
 }
 
-// Archiver is a node's side of the archive. Its methods may be called concurrently.
+// Archiver is a node's side of the archive. Archived and Status may be called at any time.
 type Archiver struct {
 	o       Options
 	session atomic.Pointer[session] // nil while the log has no epoch
 	// untouched is the log's first offset before retention could have removed a file, or -1 before it has asked.
 	untouched atomic.Int64
 	logged    sync.Map // by reason, the time when a failure was last logged
+	last      *session // the newest one, also after its end; only Run and Finish use it
 }
 
 // New makes an Archiver. It makes no request.
@@ -76,23 +78,45 @@ func New(o Options) (*Archiver, error) {
 
 // Run has a session for each role of the node until ctx ends. It returns nil.
 func (a *Archiver) Run(ctx context.Context) error {
-	var log remote.Log
-	var objects *remote.Archive // outlasts a session, as it remembers the indexes that it has read
 	for ctx.Err() == nil {
 		st := a.o.Node.State()
 		if len(st.Log.History) == 0 {
 			backoff.Sleep(ctx, a.o.Interval/rolePolls)
 			continue
 		}
-		if now := (remote.Log{Cluster: a.o.Cluster, Broker: a.o.Broker, ID: st.Log.History[0].ID}); now != log {
-			log, objects = now, remote.New(a.o.Bucket, now)
-		}
-		s := newSession(a, objects, st)
+		s := a.next(st)
 		a.session.Store(s)
 		s.run(ctx)
 		a.session.Store(nil)
 	}
 	return nil
+}
+
+// next makes the session for a state that has an epoch. It takes over the indexes that the last one has read.
+func (a *Archiver) next(st State) *session {
+	log := remote.Log{Cluster: a.o.Cluster, Broker: a.o.Broker, ID: st.Log.History[0].ID}
+	objects := remote.New(a.o.Bucket, log)
+	if a.last != nil && a.last.logID == log.ID {
+		objects = a.last.objects
+	}
+	a.last = newSession(a, objects, st)
+	return a.last
+}
+
+// Finish has a master upload the end of its log, as it may be the last one. It is called after Run has returned, and
+// gives up when ctx ends, or at once if uploads have been failing.
+func (a *Archiver) Finish(ctx context.Context) {
+	st, s := a.o.Node.State(), a.last
+	if !st.Writable || len(st.Log.History) == 0 {
+		return
+	}
+	if s == nil || !s.master() || !s.lasts(st) {
+		s = a.next(st)
+	}
+	if err := s.finish(ctx); err != nil && !errors.Is(err, errChanged) && s.progress.complete < st.Log.Readable {
+		a.o.Log.WarnContext(ctx, "the node stops, and the archive may lack the end of its log", "error", err,
+			"remedy", "keep the nodes' folders until a master has started again and has uploaded it")
+	}
 }
 
 // Archived returns the offset, at most due, below which the node may remove its files. It does not wait: what the

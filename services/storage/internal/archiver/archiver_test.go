@@ -1,6 +1,7 @@
 package archiver
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -35,6 +36,43 @@ func TestEachIntervalHasATail(t *testing.T) {
 			w.Errorf("after a restart the size is %d, want %d", got, w.size())
 		}
 	})
+}
+
+func TestAStopUploadsTheEnd(t *testing.T) {
+	for name, tc := range map[string]struct {
+		prepare func(w *world, m *node)
+		took    time.Duration
+		lacks   bool
+	}{
+		"a tail":          {prepare: func(*world, *node) {}},
+		"a whole file":    {prepare: func(_ *world, m *node) { m.put(2 * perFile) }},
+		"a new master":    {prepare: func(_ *world, m *node) { m.promote() }},
+		"a frozen bucket": {func(w *world, _ *node) { w.bucket.Set(buckettest.Frozen) }, time.Second, true},
+		"a bucket that is known to fail": {func(w *world, m *node) {
+			w.bucket.Set(buckettest.Failing)
+			m.put(1)
+			elapse(interval)
+			w.bucket.Set(buckettest.Frozen)
+		}, 0, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				m := w.newMaster().put(1).start()
+				tc.prepare(w, m)
+				m.put(1).stop()
+				ctx, cancel := context.WithTimeout(w.Context(), time.Second)
+				defer cancel()
+				began := time.Now()
+				m.Finish(ctx)
+				if took := time.Since(began); took != tc.took || (m.lines("may lack the end") == 1) != tc.lacks {
+					w.Errorf("it takes %v\n%s", took, m.logged.String())
+				}
+				if !tc.lacks {
+					w.restores(m, 0)
+				}
+			})
+		})
+	}
 }
 
 func TestALongTailEndsWithARecord(t *testing.T) {

@@ -10,7 +10,8 @@
 //	expire  marks and deletes
 //	count   adds up the size
 //
-// Any other node only lists, when it starts and when retention asks ([Archiver.Archived]).
+// Any other node only lists, when it starts and when retention asks ([Archiver.Archived]). A master that stops
+// makes a last upload ([Archiver.Finish]).
 //
 // What this package does not do: it takes no part in a send or a start, removes no local file, and reads no message
 // from the archive. All topics have the same retention.

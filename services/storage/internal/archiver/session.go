@@ -94,6 +94,23 @@ func (s *session) run(ctx context.Context) {
 	}
 }
 
+// finish takes the steps that bring the log's end into the archive. No task runs beside it.
+func (s *session) finish(ctx context.Context) error {
+	if failed := s.failures[taskUpload].err; failed != nil {
+		return failed
+	}
+	u, p := &uploader{session: s, checked: time.Now()}, &packer{session: s}
+	for ctx.Err() == nil {
+		if err := u.step(ctx); err != nil || s.progress.complete >= u.seen {
+			return err
+		}
+		if err := p.step(ctx); err != nil { // Bytes whose segment is due get no tail.
+			return err
+		}
+	}
+	return ctx.Err()
+}
+
 // signal wakes a task before its time.
 type signal chan struct{}
 
