@@ -202,6 +202,16 @@ func TestAFrozenBucketHoldsTheFiles(t *testing.T) {
 	})
 }
 
+// Config sync gives up its role when the storage's status is late, and a decision about a long log takes its time.
+func TestAStatusDoesNotWaitForADecision(t *testing.T) {
+	inWorld(t, func(w *world) {
+		m := w.newMaster().put(1).start()
+		if err := m.session.Load().look(func(*knowledge, archive.Log) { m.well() }); err != nil {
+			w.Error(err)
+		}
+	})
+}
+
 func TestEachFailureIsLoggedOnce(t *testing.T) {
 	for _, e := range []*errdefs.Error{
 		bucket.ErrDenied, bucket.ErrNoBucket, bucket.ErrFull, bucket.ErrThrottled, bucket.ErrTimeout,

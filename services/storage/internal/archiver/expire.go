@@ -196,7 +196,7 @@ func (p *pass) decide(ctx context.Context, l remote.Listing, test func(archive.N
 		object.EncodeMark(mark))
 	if err == nil {
 		p.mu.Lock()
-		defer p.mu.Unlock()
+		defer p.unlock()
 		p.size.bytes += size
 	}
 	return err

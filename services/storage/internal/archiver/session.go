@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sort"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
@@ -36,9 +37,21 @@ type session struct {
 	known    knowledge
 	wanted   int64 // retention waits for the archive up to this offset; 0: it does not
 	readable int64
+	facts
+
+	shown atomic.Pointer[facts] // a copy for the status, as a decision about a long log can hold mu for seconds
+}
+
+// facts are what a status is made of.
+type facts struct {
 	progress progress
 	size     size
 	failures [tasks]failure
+}
+
+func (s *session) unlock() {
+	s.shown.Store(new(s.facts))
+	s.mu.Unlock()
 }
 
 func newSession(a *Archiver, objects *remote.Archive, st State) *session {
@@ -47,6 +60,7 @@ func newSession(a *Archiver, objects *remote.Archive, st State) *session {
 		wakeUpload: make(signal, 1), wakePack: make(signal, 1), wakePoint: make(signal, 1),
 		pacer: pacer{rate: a.o.BacklogRate, readable: st.Log.Readable},
 	}
+	s.shown.Store(&facts{})
 	if st.Writable {
 		s.epoch = st.Log.History.Last()
 	}
@@ -151,7 +165,7 @@ func (s *session) repeat(
 // an older Readable would not reach the newest point, and the floor would be lost.
 func (s *session) look(f func(k *knowledge, l archive.Log)) error {
 	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.unlock()
 	st := s.o.Node.State()
 	if !s.lasts(st) {
 		return errChanged
@@ -223,7 +237,7 @@ func (f *follower) step(ctx context.Context) error {
 	found := slices.ContainsFunc(f.known.Names, func(n archive.Name) bool { return n.Kind == archive.KindEpoch })
 	failed := f.failures[taskUpload].err != nil
 	f.wanted = 0
-	f.mu.Unlock()
+	f.unlock()
 	if wanted > f.asked {
 		f.asked = wanted
 		f.pause.Reset()

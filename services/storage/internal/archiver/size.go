@@ -27,7 +27,7 @@ type size struct {
 func (s *session) count(ctx context.Context) error {
 	s.mu.Lock()
 	at := s.size
-	s.mu.Unlock()
+	s.unlock()
 	if at.done {
 		return nil
 	}
@@ -39,7 +39,7 @@ func (s *session) count(ctx context.Context) error {
 			s.size.bytes += bytes
 		}
 		s.size.last = key
-		s.mu.Unlock()
+		s.unlock()
 		if listed++; listed%pageSize != 0 || listed < freePages*pageSize {
 			return true
 		}
@@ -51,7 +51,7 @@ func (s *session) count(ctx context.Context) error {
 		return backoff.Sleep(ctx, pause)
 	})
 	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.unlock()
 	s.size.done = err == nil
 	return err
 }
@@ -59,7 +59,7 @@ func (s *session) count(ctx context.Context) error {
 // deleted subtracts an object that has been counted.
 func (s *session) deleted(n archive.Name, bytes int64) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.unlock()
 	if s.size.done || n.Time >= s.began.UnixMilli() || n.String() <= s.size.last {
 		s.size.bytes = max(s.size.bytes-bytes, 0)
 	}

@@ -66,7 +66,7 @@ func (s *session) report(t task, err error) {
 		e = bucket.ErrUnavailable.Wrap(err)
 	}
 	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.unlock()
 	was := s.failures[t]
 	if e == nil {
 		s.failures[t] = failure{}
@@ -100,7 +100,7 @@ func (s *session) checkLead() {
 		return e == s.epoch || e.Number < s.epoch.Number
 	})
 	s.progress.leads = s.known.Leads(s.epoch)
-	s.mu.Unlock()
+	s.unlock()
 	if len(others) == 0 {
 		s.report(taskLead, nil)
 	} else {
@@ -169,25 +169,24 @@ func (p *progress) measure(k *knowledge, l archive.Log) {
 	}
 }
 
-// Status says what the node knows of the archive. It makes no request.
+// Status says what the node knows of the archive. It makes no request, and waits for no task.
 func (a *Archiver) Status() *storagev1.ArchiveStatus {
 	out, s := &storagev1.ArchiveStatus{Url: a.o.URL}, a.session.Load()
 	if s == nil {
 		return out
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if i := slices.IndexFunc(s.failures[:], func(f failure) bool { return f.err != nil }); i >= 0 {
-		f := s.failures[i]
+	shown := s.shown.Load()
+	if i := slices.IndexFunc(shown.failures[:], func(f failure) bool { return f.err != nil }); i >= 0 {
+		f := shown.failures[i]
 		out.Failure = &storagev1.ArchiveFailure{
 			Reason: f.err.Reason, Message: cause(f.err), Remedy: f.err.Remedy, Since: stamp(f.since),
 		}
 	}
-	st, p := a.o.Node.State(), &s.progress
+	st, p := a.o.Node.State(), &shown.progress
 	if !s.master() || !s.lasts(st) {
 		return out
 	}
-	out.Uploads, out.Leads, out.SizeBytes = true, p.leads, s.size.bytes
+	out.Uploads, out.Leads, out.SizeBytes = true, p.leads, shown.size.bytes
 	out.CompleteOffset, out.StartOffset, out.NewestPoint = p.complete, p.start, stamp(p.point)
 	out.BehindBytes = max(st.Log.Readable-max(p.complete, st.Log.First), 0)
 	until := p.until
