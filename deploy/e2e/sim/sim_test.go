@@ -25,8 +25,11 @@ var (
 	resultFile = flag.String("result", "", "a file for the result, as JSON")
 )
 
-// prepareBubble makes the next bubble follow a seed, where the runtime allows that.
+// prepareBubble gives the next bubble its environment, and makes it follow a seed where the runtime allows that.
 func prepareBubble(t *testing.T, seed uint64) {
+	for name, value := range world.BucketEnvironment() {
+		t.Setenv(name, value)
+	}
 	if replay.Available() {
 		cpus := runtime.GOMAXPROCS(1)
 		t.Cleanup(func() { runtime.GOMAXPROCS(cpus) })
@@ -46,9 +49,6 @@ func play(t *testing.T, o Options, layout, form string, judged func(Result)) {
 	}
 	if o.Form, err = world.FindForm(form); err != nil {
 		t.Fatal(err)
-	}
-	for name, value := range world.BucketEnvironment() {
-		t.Setenv(name, value)
 	}
 	prepareBubble(t, o.Seed)
 	var result Result
