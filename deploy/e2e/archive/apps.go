@@ -92,6 +92,11 @@ func (s *loss) startApp(ctx context.Context, name, endpoints, history string, gr
 	return app{s.start(name+"-"+history, cmd), name, input, again}
 }
 
+// consumes leaves the ordered classic group out of a short run, as a restored group lets it wait about 30 s for its queues.
+func (s *loss) consumes(name, topic string) bool {
+	return !s.short || name != classicClient || topic != "fifo"
+}
+
 // startApps starts both clients with their groups, and waits until each has sent a message.
 func (s *loss) startApps(ctx context.Context, c *cluster.Cluster, history string) (all []app) {
 	var proxies []string
@@ -102,13 +107,18 @@ func (s *loss) startApps(ctx context.Context, c *cluster.Cluster, history string
 	for _, name := range clientNames {
 		var groups []string
 		for _, topic := range topics {
-			groups = append(groups, name+"-"+topic+":"+topic+":*")
+			if s.consumes(name, topic) {
+				groups = append(groups, name+"-"+topic+":"+topic+":*")
+			}
 		}
 		all = append(all, s.startApp(ctx, name, strings.Join(proxies, ";"), history, groups...))
 	}
 	must.Do(c.Await(ctx, "a first send of each client", func() bool {
 		for i := range all {
 			s.retryStart(&all[i])
+		}
+		if s.ordered%10 == 9 { // nothing should have to wait for these messages
+			s.ordered++
 		}
 		s.order(all)
 		must.Sleep(ctx, 200*time.Millisecond)

@@ -13,5 +13,5 @@
 // The scene refused gives a node wrong credentials, and a bucket that does not exist. No log or output of any scene
 // may have a secret.
 //
-// With -short the load is brief, and the master is not killed before the loss.
+// With -short the load is brief, the master is not killed before the loss, and no classic group is ordered.
 package main

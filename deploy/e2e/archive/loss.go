@@ -15,7 +15,6 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -43,6 +42,7 @@ type loss struct {
 	home     string // of the clients
 	programs map[string][]string
 	ordered  int
+	peer     *peer
 
 	beforeDeletion, destroyed time.Time
 	// promised is until when the master had said that the archive is complete.
@@ -58,10 +58,7 @@ type restored struct {
 func (s *loss) play(ctx context.Context, l *cluster.Launcher) {
 	s.home = filepath.Join(s.Root, "clients")
 	s.programs = clients.SteadyJava(ctx, s.home)
-	// Maven works during the load, which mostly waits.
-	var q *rocketmq.RocketMQ
-	resolved := make(chan error, 1)
-	go func() { resolved <- must.Try(func() { q = rocketmq.Resolve(ctx, s.Root, rocketMQVersion) }) }()
+	s.peer = s.resolvePeer(ctx)
 	s.minio.create(ctx, bucket)
 	s.loadAndDestroy(ctx, l)
 	s.succeed(ctx, s.minio.flags(bucket, s.minio.credentials, "archive", "verify")...)
@@ -70,12 +67,13 @@ func (s *loss) play(ctx context.Context, l *cluster.Launcher) {
 	s.Note("restored from so many objects", "%.1f MiB in %v; %d", float64(first.End-first.First)/(1<<20),
 		time.Since(began).Round(time.Millisecond), len(objects))
 	s.restore(ctx, "rocketmq/store")
+	s.peer.startBroker(ctx, filepath.Join(s.Root, "rocketmq/store"))
 	var all map[message]bool
 	s.Stage("second", func(l *cluster.Launcher) { all = s.goOn(ctx, l) })
+	s.peer.startReader(ctx)
 	s.Stage("earlier", func(l *cluster.Launcher) { s.undoDeletion(ctx, l, first.Log) })
-	must.Do(<-resolved)
-	s.serveByRocketMQ(ctx, q, filepath.Join(s.Root, "rocketmq"), all)
 	s.Stage("third", func(l *cluster.Launcher) { s.restoreAgain(ctx, l, first.Log, all) })
+	s.peer.check(ctx, all)
 	now := s.minio.objects(ctx, bucket)
 	maps.DeleteFunc(now, func(key, _ string) bool { return !strings.Contains(key, first.Log) })
 	s.Check("objects of the first group at the end", len(now), "unchanged", maps.Equal(now, objects))
@@ -126,6 +124,7 @@ func (s *loss) loadAndDestroy(ctx context.Context, l *cluster.Launcher) {
 	must.Sleep(ctx, time.Millisecond) // times in the archive have no finer steps
 	must.Do(c.Config.Topics().Delete(ctx, doomed, config.Condition{}))
 	deleted := time.Now()
+	s.peer.startNameServer()
 	if !s.short {
 		s.Say("the master is killed")
 		must.Do(c.KillMaster(ctx, must.Get(c.Ready(ctx))))
@@ -220,6 +219,9 @@ func (s *loss) skipped(all map[message]bool) (skipped []string) {
 	for m := range all {
 		for _, name := range clientNames {
 			d := delivery{name + "-" + m.topic(), m}
+			if !s.consumes(name, m.topic()) {
+				continue
+			}
 			if !first.consumed[d] && !second.consumed[d] || m.kind() == "rollback" {
 				skipped = append(skipped, fmt.Sprint(d, ", ", m.kind()))
 			}

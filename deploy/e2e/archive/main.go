@@ -32,7 +32,7 @@ type run struct {
 func main() {
 	r := &run{Run: harness.New("archive").WithForm(), ports: spawn.NewPorts()}
 	program := flag.String("minio", "minio", "the MinIO server")
-	flag.BoolVar(&r.short, "short", false, "play it in less than a minute")
+	flag.BoolVar(&r.short, "short", false, "play it with a brief load, as CI does")
 	flag.DurationVar(&r.duration, "duration", time.Minute, "of the load, unless -short is set")
 	scenes := harness.ScenesFlag("all", "refused", "loss")
 	r.Main(func(ctx context.Context) {

@@ -14,38 +14,67 @@ import (
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
-const rocketMQVersion = "5.3.3"
+const rocketMQVersion, loopback = "5.3.3", "bindAddress=127.0.0.1"
 
 var smallJVM = slices.Clip(append([]string{"-Xms128m", "-Xmx512m", "-XX:MaxDirectMemorySize=512m"}, rocketmq.Quick...))
 
-// serveByRocketMQ starts RocketMQ on the restored folder in dir. A new group must get each message that Tandem has
-// served from the same restore. Delayed messages and transactions may have been waiting, so they are left out.
-func (s *loss) serveByRocketMQ(ctx context.Context, q *rocketmq.RocketMQ, dir string, all map[message]bool) {
-	ctx, cancel := context.WithTimeout(ctx, 2*cluster.Patience)
+// peer is RocketMQ on a restored folder. Each of its steps works beside the scene, and the next one waits for it.
+type peer struct {
+	*loss
+	resolved      chan error
+	q             *rocketmq.RocketMQ
+	port          int // of the name server
+	names, broker *spawn.Process
+	reader        app
+}
+
+func (s *loss) resolvePeer(ctx context.Context) *peer {
+	p := &peer{loss: s, resolved: make(chan error, 1), port: must.Get(s.ports.Take(1))}
+	go func() { p.resolved <- must.Try(func() { p.q = rocketmq.Resolve(ctx, s.Root, rocketMQVersion) }) }()
+	return p
+}
+
+func (p *peer) startNameServer() {
+	must.Do(<-p.resolved)
+	p.names = p.start("namesrv", p.q.NameServer(filepath.Join(p.Root, "namesrv"), p.port, smallJVM, loopback))
+}
+
+func awaitReady(ctx context.Context, p *spawn.Process) {
+	ctx, cancel := context.WithTimeout(ctx, cluster.Patience)
 	defer cancel()
-	port := must.Get(s.ports.Take(1))
-	names := s.start("namesrv", q.NameServer(filepath.Join(dir, "namesrv"), port, smallJVM, "bindAddress=127.0.0.1"))
-	must.Do(names.Printed(ctx, rocketmq.Ready))
-	broker := s.start("rocketmq", q.Broker(filepath.Join(dir, "broker"), filepath.Join(dir, "store"),
-		must.Get(s.ports.Take(rocketmq.BrokerPorts)), smallJVM, "namesrvAddr="+spawn.Loopback(port), fileSize,
+	must.Do(p.Printed(ctx, rocketmq.Ready))
+}
+
+func (p *peer) startBroker(ctx context.Context, store string) {
+	awaitReady(ctx, p.names)
+	p.broker = p.start("rocketmq", p.q.Broker(filepath.Join(p.Root, "broker"), store,
+		must.Get(p.ports.Take(rocketmq.BrokerPorts)), smallJVM, "namesrvAddr="+spawn.Loopback(p.port), fileSize,
 		"maxMessageSize=262144", "timerWheelEnable=false", "maxHashSlotNum=5000", "maxIndexNum=100000",
 		"diskMaxUsedSpaceRatio=95"))
-	must.Do(broker.Printed(ctx, rocketmq.Ready))
-	s.Say("RocketMQ %s runs on the restored folder", rocketMQVersion)
-	reader := s.startApp(ctx, classicClient, spawn.Loopback(port), atRocketMQ, "new-normal:normal:*", "new-fifo:fifo:*")
-	defer func() { kill(reader.Process, broker, names) }()
+}
+
+func (p *peer) startReader(ctx context.Context) {
+	awaitReady(ctx, p.broker)
+	p.Say("RocketMQ %s runs on the restored folder", rocketMQVersion)
+	p.reader = p.startApp(ctx, classicClient, spawn.Loopback(p.port), atRocketMQ, "new-normal:normal:*", "new-fifo:fifo:*")
+}
+
+// check demands that new groups get each message that Tandem has served from the same restore. Delayed messages and
+// transactions may have been waiting, so they are left out.
+func (p *peer) check(ctx context.Context, all map[message]bool) {
 	var due []delivery
-	for m := range s.read(before).sent {
+	for m := range p.read(before).sent {
 		if all[m] && m.kind() == "good" && m.topic() != "tx" {
 			due = append(due, delivery{"new-" + m.topic(), m})
 		}
 	}
 	total, limit := len(due), wait.Limit{Patience: cluster.Patience, Pause: 200 * time.Millisecond}
 	_ = limit.Until(ctx, "the messages at RocketMQ's consumer", func() bool { // the check has the result
-		s.retryStart(&reader)
-		consumed := s.read(atRocketMQ).consumed
+		p.retryStart(&p.reader)
+		consumed := p.read(atRocketMQ).consumed
 		due = slices.DeleteFunc(due, func(d delivery) bool { return consumed[d] })
 		return len(due) == 0
 	})
-	s.Check("served by RocketMQ from the restored folder", total-len(due), fmt.Sprint(total), total > 0 && len(due) == 0)
+	kill(p.reader.Process, p.broker, p.names)
+	p.Check("served by RocketMQ from the restored folder", total-len(due), fmt.Sprint(total), total > 0 && len(due) == 0)
 }
