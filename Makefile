@@ -237,7 +237,7 @@ ci-code: ## The first half of ci: lint, lint-deploy, test, test-long and race (a
 	@for target in lint lint-deploy test test-long race; do .ci/stage $$target $(MAKE) $$target; done
 
 .PHONY: ci-system
-ci-system: build ## The second half: the demo, the console, automatic failover, one version of RocketMQ beside it, its clients, the simulation (Java 17, Maven, pip, npm, Chromium).
+ci-system: build ## The second half: the demo, the console, automatic failover, a restore from MinIO, one version of RocketMQ beside it, its clients, the simulation (Java 17, Maven, pip, npm, Chromium, micromamba).
 	@$(MAKE) -j 2 ci-processes ci-simulation
 
 # Simulated time does not mind a wait for the CPU, so the simulation takes only what the other stages leave.
@@ -260,6 +260,7 @@ ci-processes:
 	@.ci/stage torture-proxy-once go run ./deploy/e2e/tortureproxy -bin $(BIN) -form mixed -duration 60s -scenes once
 	@.ci/stage torture-proxy go run ./deploy/e2e/tortureproxy -bin $(BIN) -form mixed -duration 60s -back 15s \
 	  -scenes rolling,pairs -steps sync-master-down,async-forced,reset-back
+	@.ci/stage archive $(MAKE) -o build archive SHORT=1 FORM=mixed
 	@.ci/stage interop go run ./deploy/e2e/interop -bin $(BIN)
 	@.ci/stage clients go run ./deploy/e2e/clients/run -bin $(BIN) -form mixed -quick -rights
 	@.ci/stage parity go run ./deploy/e2e/parity -bin $(BIN) -form broker -quick -seed 2 -count 24
