@@ -57,9 +57,11 @@ func (s *story) killConfigSync(ctx context.Context) {
 	open := a.sendMany(ctx, "meanwhile")
 	say("%s reports CONFIG_SYNC_DOWN and takes %d sends; no config sync node leads", old, len(open))
 	a.receiveAll(ctx, open)
+	received := time.Since(began).Round(time.Millisecond)
+	s.cluster.await(ctx, old, "handing over", func(st *storagev1.StatusResponse) bool { return !st.GetOpen() })
 	epoch := s.awaitMaster(ctx)
-	say("no operator acts: %s is master of epoch %d, and the group has all of them %v after the kill",
-		s.leads, epoch, time.Since(began).Round(time.Millisecond))
+	say("no operator acts: the group has all of them %v after the kill, and %s becomes master of epoch %d",
+		received, s.leads, epoch)
 	s.cluster.start(configOf(old))
 	s.cluster.awaitConfig(ctx, configOf(old), "following", func(st *configsyncv1.StatusResponse) bool {
 		return st.GetMasterAddress() != ""
