@@ -107,6 +107,9 @@ func (lg *liteGroup) admit(m *liteMember, req *configsyncv1.SyncLiteRequest, add
 	if lg.terms.Wildcard && req.GetAsked() {
 		return errWildcard.With("group", lg.g.name)
 	}
+	if req.GetAsked() && len(req.GetRemove()) > 0 && !lg.g.s.server.keepsOrder() {
+		return errNoUnsubscription
+	}
 	before, after := len(m.names.all), len(added)
 	if !req.GetReplace() {
 		after = before

@@ -31,6 +31,11 @@ var errUnknownGroup = errdefs.New(errdefs.Unavailable, "GROUP_WAITS_FOR_MASTER",
 	"the broker group has no master, and this slave does not know the consumer group, which may be newer than its tables").
 	WithRemedy("start the master, or promote a slave")
 
+// errNoUnsubscription is needed because a master that this slave cannot reach would go on delivering to the member.
+var errNoUnsubscription = errdefs.New(errdefs.Unavailable, "GROUP_WAITS_FOR_MASTER",
+	"the broker group has no master, and a slave cannot end a subscription to a lite topic").
+	WithRemedy("try again when it has one")
+
 // standIn serves consumers at a slave that has lost its master, from the first call of a consumer on. It may repeat
 // messages and never skips one, so it needs no election. Its commits stay ahead in its own table until a master adopts
 // them, and the next coordinator joins its snapshot with the master's. It gives no lock and no ordered message,

@@ -66,8 +66,18 @@ func TestAStandInGivesNoTokenForLiteTopics(t *testing.T) {
 		r.bind()
 		r.subscribe("one", "a")
 		r.loseMaster(r.snapshot())
-		token := r.sync("one", &liteRequest{Remove: []string{"a"}, Asked: true}).GetToken()
+		token := r.subscribe("one", "b").GetToken()
 		r.check(token == 0, "the token %x would let the caller skip the repetition at the master", token)
+	})
+}
+
+func TestAStandInConfirmsNoUnsubscription(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.bind()
+		r.subscribe("one", "a")
+		r.loseMaster(r.snapshot())
+		_, err := r.trySync("one", &liteRequest{Remove: []string{"a"}, Asked: true})
+		r.check(errors.Is(err, errNoUnsubscription), "got %v, while a master may go on delivering", err)
 	})
 }
 
