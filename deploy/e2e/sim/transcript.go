@@ -21,6 +21,9 @@ import (
 // transcriptInterval lets the transcript look several times at each message before retention removes it.
 const transcriptInterval = 3 * time.Second
 
+// leastKept is how much of a log retention keeps. It removes whole files, and counts the last file as full.
+const leastKept = world.MaxLogSize - 2*world.LogFileSize
+
 // entry is a message in a queue.
 type entry struct {
 	id, topic string
@@ -46,6 +49,20 @@ type transcript struct {
 	first   int64 // of the master's log at the last look
 	longest int64 // the furthest end that the log has had
 	entries []entry
+}
+
+// countOutlived counts the removed copies whose next copy lies so far behind that the master may not have had both.
+func (a *transcript) countOutlived(outlived map[string]int) {
+	last := map[string]int64{}
+	for _, e := range a.entries {
+		if e.dead() {
+			continue
+		}
+		if before, repeats := last[e.id]; repeats && before < a.first && e.offset-before >= leastKept {
+			outlived[e.id]++
+		}
+		last[e.id] = e.offset
+	}
 }
 
 func (r *run) transcribeLogs(ctx context.Context) (err error) {
@@ -80,8 +97,7 @@ func (r *run) transcribeLog(ctx context.Context, master *world.Machine, a *trans
 	}
 	a.epoch, a.first, a.longest = diagnosis.LastEpoch(status), first, max(a.longest, end)
 	a.entries = append(slices.DeleteFunc(a.entries, func(e entry) bool { return e.offset >= first }), entries...)
-	// Retention removes whole files, and counts the last file as full.
-	if first > 0 && a.longest-first < world.MaxLogSize-2*world.LogFileSize {
+	if first > 0 && a.longest-first < leastKept {
 		r.reportf(judge.Lost, "%s has removed its log before %d, which has never gone beyond %d",
 			master.Name, first, a.longest)
 	}
@@ -112,8 +128,9 @@ func (r *run) addRemoved(ctx context.Context, s *judge.Stored, readable map[stri
 	if err := r.transcribeLogs(ctx); err != nil {
 		return err
 	}
-	s.Removed, s.Counted = map[string]judge.Removal{}, map[string]int64{}
+	s.Removed, s.Outlived, s.Counted = map[string]judge.Removal{}, map[string]int{}, map[string]int64{}
 	for _, g := range r.world.Groups {
+		r.transcripts[g.Name].countOutlived(s.Outlived)
 		removed := func(e entry) bool { return e.offset < r.transcripts[g.Name].first }
 		readable[g.Name] = slices.DeleteFunc(readable[g.Name], removed)
 		for _, e := range r.transcripts[g.Name].entries {

@@ -51,7 +51,7 @@ func tell(t *testing.T, want Check, stories map[string]func(story)) {
 		t.Run(name, func(t *testing.T) {
 			testkit.Bubble(t, func(t *testing.T) {
 				s := story{New(), Stored{Copies: map[string][]string{}, Dead: map[string]bool{}}, map[Entry]bool{}}
-				s.Removed, s.Counted = map[string]Removal{}, map[string]int64{}
+				s.Removed, s.Outlived, s.Counted = map[string]Removal{}, map[string]int{}, map[string]int64{}
 				play(s)
 				got := slices.Concat(s.Missing(s.Stored), s.Wrong(s.Stored), s.CheckTables(s.entries))
 				if want == "" && len(got) > 0 || want != "" && (len(got) != 1 || got[0].Check != want) {
@@ -135,11 +135,19 @@ func TestStoredTwice(t *testing.T) {
 			s.consume("m")
 		}
 	}
+	afterRemoval := func(tries int, brokers ...string) func(story) {
+		return func(s story) {
+			stored(true, tries, brokers...)(s)
+			s.Outlived["m"] = 1
+		}
+	}
 	tell(t, StoredTwice, map[string]func(story){
 		"by one try": stored(false, 1, "a", "a"), "within a window": stored(true, 2, "a", "a"),
+		"twice after a removal": afterRemoval(3, "a", "a", "a"),
 	})
 	tell(t, "", map[string]func(story){
 		"by two tries": stored(false, 2, "a", "a"), "in two broker groups": stored(true, 1, "a", "b"),
+		"after retention has removed the first copy": afterRemoval(2, "a", "a"),
 	})
 }
 

@@ -13,6 +13,8 @@ type Stored struct {
 	Dead map[string]bool
 	// Removed are the messages among Copies of which retention has removed every copy.
 	Removed map[string]Removal
+	// Outlived counts the copies of a message that retention may have removed before its next copy was stored.
+	Outlived map[string]int
 	// Counted has, by topic, how many messages the cluster reports as removed before the group finished them. It lacks
 	// the topics whose consumers commit offsets themselves, as the manual promises no exact count for these.
 	Counted map[string]int64
@@ -87,7 +89,7 @@ func (h *History) Wrong(s Stored) (all []Finding) {
 	last := map[[2]string]*message{} // the last promised message of each topic and key
 	for _, m := range h.messages {
 		copies, first := s.Copies[m.ID], m.consumed()
-		if n := mostInOneGroup(copies); n > m.tries || n > 1 && m.Once {
+		if n := mostInOneGroup(copies); n > m.tries || n-s.Outlived[m.ID] > 1 && m.Once {
 			all = append(all, Findingf(StoredTwice, "%s, sent at %s in %d tries, is stored in %v",
 				m.ID, h.clock(m.sent), m.tries, copies))
 		}
