@@ -24,7 +24,7 @@ type Record struct {
 	Offset int64
 	Sum    uint64
 	Stored time.Time
-	// ID is that of an application's message, also in its retries and dead letters.
+	// ID is the id of an application's message, also in its retries and dead letters.
 	ID, Topic string
 	// Places are in its queue, and in its lite topic.
 	Places []Place
