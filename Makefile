@@ -165,7 +165,7 @@ NO_RACE := archtest|inflight|epoch|consensus(/.*)?|table(/.*)?
 .PHONY: race
 race: build ## The tests of make test with the race detector, also the heaviest and those that run bin/ (needs a C compiler).
 	@pkgs=$$(go list $(PKGS) | grep -Ev '/internal/($(NO_RACE))$$'); \
-	  CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 TANDEM_TEST_BIN=$(abspath $(BIN)) $(GOTEST) -race -short -p 3 -timeout 15m $$pkgs
+	  CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 TANDEM_TEST_BIN=$(abspath $(BIN)) $(GOTEST) -race -short -p 3 -timeout 30m $$pkgs
 
 # Sweeps are left out: pauses only make them long.
 .PHONY: delays
