@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 )
 
-// ArchiveDir is the folder of the archive, within that of the playground.
+// ArchiveDir is the folder of the archive, within the folder of the playground.
 const ArchiveDir = "archive"
 
 // ArchiveIn reports whether the playground in dir has an archive.
