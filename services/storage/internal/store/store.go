@@ -155,6 +155,7 @@ type Store struct {
 	queues   Queues
 	topics   Topics
 	guard    Guard
+	archive  Archive // nil: there is none
 	metrics  *metrics
 	traffic  Traffic
 	ids      idSource
