@@ -105,7 +105,7 @@ func (c Contents) Newest() []Epoch {
 	var newest []Epoch
 	for _, n := range c.Names {
 		switch {
-		case n.Kind == KindPin: // Its epoch belongs to another log.
+		case n.Kind == KindPin, n.Kind == KindParents: // They have a restored log's first epoch, whoever wrote them.
 		case len(newest) == 0 || n.Epoch.Number > newest[0].Number:
 			newest = []Epoch{n.Epoch}
 		case n.Epoch.Number == newest[0].Number && !slices.Contains(newest, n.Epoch):

@@ -18,15 +18,16 @@
 //
 // Objects never change. Each has a [Name] with a range of the log, an epoch, a time and a checksum (FORMAT.md).
 //
-//	kind   content
-//	epoch  the History of a master, which is its list of epochs
-//	tail   the newest bytes of the log, as they are
-//	pack   records of a segment, sorted by queue
-//	index  the list of a segment's packs; it is written after them, and commits them
-//	point  the consumer offsets and the tables, for the log's range at that moment
-//	gap    nothing; its range had left the master's disk before it was in a segment
-//	mark   the names that expiry is going to delete
-//	pin    nothing; a restored group needs its range
+//	kind     content
+//	epoch    the History of a master, which is its list of epochs
+//	tail     the newest bytes of the log, as they are
+//	pack     records of a segment, sorted by queue
+//	index    the list of a segment's packs; it is written after them, and commits them
+//	point    the consumer offsets and the tables, for the log's range at that moment
+//	gap      nothing; its range had left the master's disk before it was in a segment
+//	mark     the names that expiry is going to delete
+//	pin      nothing; a restored group needs its range
+//	parents  the archives that have the older bytes of a restored group's log
 //
 // A segment ends with its file, with its epoch, or an hour after its first tail.
 //
@@ -56,8 +57,9 @@
 //  8. A restore to a time takes the newest point of the history that is not later, by epoch and then by time. It takes
 //     the log from that point's first offset up to the first later record, but at least to the point's end
 //     ([Contents.Restore]). If it cannot, it fails with the cause and the last good time.
-//  9. A restored group has a new log id and an archive of its own. In its parent's archive it only writes a [Pin]. It
-//     lists that archive afterwards, and relies only on the packs that are lasting then. Their indexes stay with them.
+//  9. A restored group has a new log id and an archive of its own. In its parent's archive it only writes a [Pin], which
+//     it renews within [PinLife]. That keeps the packs that are lasting when it is written, and their indexes. Package
+//     parents says who writes it, and how the nodes learn of the parent.
 //
 // # What stays
 //
@@ -68,7 +70,8 @@
 //	tail             until segments have its bytes; without them, while it is needed or within the window
 //	pack             while it is needed, or one of its topics has not expired; without an index, within the window
 //	index            while it is needed, or one of its packs exists
-//	epoch, gap, pin  always; a restored group removes its own pin
+//	pin              for 30 days; a restored group replaces its own pin
+//	the other kinds  always
 //
 // # Limits
 //

@@ -77,7 +77,7 @@ func (c Contents) unneeded(h History, p Policy, now int64) []Name {
 	}
 	start := now - p.Window
 	oldest, _ := pointAt(points, start)
-	pins, packed := c.all(KindPin), c.packedByEpoch()
+	pins, packed := slices.DeleteFunc(c.all(KindPin), func(n Name) bool { return !Holds(n, now) }), c.packedByEpoch()
 	return slices.DeleteFunc(slices.Clone(c.Names), func(n Name) bool {
 		stays := n.To > needed || slices.ContainsFunc(pins, func(pin Name) bool { return !n.within(pin.Range).empty() })
 		switch n.Kind {
@@ -90,6 +90,8 @@ func (c Contents) unneeded(h History, p Policy, now int64) []Name {
 			return stays || keep || !indexed && n.Time >= start
 		case KindIndex:
 			return stays || inUse[n]
+		case KindPin:
+			return Holds(n, now)
 		default:
 			return true
 		}

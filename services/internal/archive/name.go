@@ -22,17 +22,18 @@ type Kind string
 
 // The kinds of objects. The package comment describes them.
 const (
-	KindEpoch Kind = "epoch"
-	KindTail  Kind = "tail"
-	KindPack  Kind = "pack"
-	KindIndex Kind = "index"
-	KindPoint Kind = "point"
-	KindGap   Kind = "gap"
-	KindMark  Kind = "mark"
-	KindPin   Kind = "pin"
+	KindEpoch   Kind = "epoch"
+	KindTail    Kind = "tail"
+	KindPack    Kind = "pack"
+	KindIndex   Kind = "index"
+	KindPoint   Kind = "point"
+	KindGap     Kind = "gap"
+	KindMark    Kind = "mark"
+	KindPin     Kind = "pin"
+	KindParents Kind = "parents"
 )
 
-var kinds = []Kind{KindEpoch, KindTail, KindPack, KindIndex, KindPoint, KindGap, KindMark, KindPin}
+var kinds = []Kind{KindEpoch, KindTail, KindPack, KindIndex, KindPoint, KindGap, KindMark, KindPin, KindParents}
 
 // Name identifies an object within the archive of one log.
 type Name struct {

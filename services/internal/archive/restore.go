@@ -124,6 +124,12 @@ func withLastGood(err *errdefs.Error, points []Name, cover Cover, time int64) er
 	return err
 }
 
+// PinLife is how long a pin holds. A restored group renews its pins, so one that is gone holds nothing for ever.
+const PinLife = 30 * day
+
+// Holds reports whether a name is a pin that has not lapsed.
+func Holds(n Name, now int64) bool { return n.Kind == KindPin && now-n.Time < PinLife }
+
 // Pin returns the pin, without its sum, by which a restored group keeps its parent's objects below an offset. The
 // epoch is the first one of the restored group, so its id is that group's log id.
 func Pin(child Epoch, offset, now int64) Name {

@@ -25,6 +25,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/telemetry"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	groupnode "github.com/tandemlog/tandem/services/internal/node"
 	"github.com/tandemlog/tandem/services/storage/internal/archiver"
 	"github.com/tandemlog/tandem/services/storage/internal/check/folder"
@@ -77,6 +78,7 @@ type app struct {
 	syncConn  *grpc.ClientConn   // to the config sync node; nil: there is none
 	cleaner   *retention.Cleaner // nil: retention is off
 	archiver  *archiver.Archiver // nil: there is no archive
+	parents   *parents.Finder    // the same
 	rights    *authz.Guard
 	witness   *witness.Keeper
 	server    *grpcx.Server

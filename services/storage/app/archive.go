@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
+	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/storage/internal/archiver"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/retention"
@@ -36,19 +37,21 @@ func (a *app) openArchive() error {
 	saved, _ := durable.ReadFile(a.fs, note) // Without it, an empty folder counts as a new archive.
 	var noted atomic.Bool
 	noted.Store(string(saved) == c.Archive.URL)
-	b, err := bucket.Open(bucket.Config{
+	config := bucket.Config{
 		URL: c.Archive.URL, CredentialsFile: c.Archive.CredentialsFile, Used: noted.Load(),
 		FS: a.env.Machine.FS, Network: a.env.Machine.Network,
-	})
+	}
+	b, err := bucket.Open(config)
 	if errors.Is(err, bucket.ErrNoCredentials) {
 		return errdefs.As(err).WithField("archive.credentialsFile")
 	} else if err != nil {
 		return err
 	}
-	a.env.Defer("archive", func(error) error { b.Close(); return nil })
+	a.parents = parents.NewFinder(b, config, a.fs, c.StorePathRootDir)
+	a.env.Defer("archive", func(error) error { a.parents.Close(); b.Close(); return nil })
 	o := archiver.Options{
 		Cluster: c.BrokerClusterName, Broker: c.BrokerName, URL: c.Archive.URL, Bucket: b, Node: archivedNode{a},
-		Tables:   archiver.Saved{FS: a.fs, Root: c.StorePathRootDir},
+		Tables: archiver.Saved{FS: a.fs, Root: c.StorePathRootDir}, Parents: a.parents,
 		Interval: c.Archive.Interval, Keep: time.Duration(cmp.Or(c.Archive.Keep, c.FileReservedTime)),
 		Window: time.Duration(c.Archive.RestoreWindow), BacklogRate: int64(c.Archive.BacklogRate),
 		Found: func() {

@@ -15,5 +15,6 @@
 // The accounts keep their version. Processes of other broker groups that have a newer one then keep it and report it,
 // so that a restore does not bring revoked rights back unnoticed.
 //
-// What this package does not do: it writes no pin, as a restored group does not read its parent's archive.
+// What this package does not do: it writes no pin. It leaves the list of the folder's parents, and the restored group
+// pins them (package parents).
 package restore

@@ -18,6 +18,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/newfolder"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
+	"github.com/tandemlog/tandem/services/internal/archive/parents"
 )
 
 const (
@@ -185,7 +186,7 @@ func (f *folder) closeFile() error {
 func (f *folder) close() error { return errors.Join(f.closeFile(), f.lock.Close()) }
 
 // finish writes the other files, and lets a node start on the folder.
-func (f *folder) finish(files map[string][]byte, starts []object.Start) error {
+func (f *folder) finish(files map[string][]byte, starts []object.Start, older []parents.Parent) error {
 	if err := errors.Join(f.save(), f.fs.SyncDir(f.path(newfolder.LogDir))); err != nil {
 		return err
 	}
@@ -202,6 +203,11 @@ func (f *folder) finish(files map[string][]byte, starts []object.Start) error {
 	}
 	if err := newfolder.WriteStarts(f.fs, f.dir, f.First, starts); err != nil {
 		return err
+	}
+	if len(older) > 0 {
+		if err := durable.WriteChecked(f.fs, f.path(parents.File), parents.Encode(older)); err != nil {
+			return err
+		}
 	}
 	if err := f.fs.Remove(f.path(shape.RestoringFile)); err != nil {
 		return err

@@ -30,6 +30,9 @@ type Summary struct {
 	Size int64 `json:"size"`
 	// Gaps are the ranges in the restore window that were never archived.
 	Gaps []Gap `json:"gaps"`
+	// Pins are those of the groups that were restored from this log. Parents are the logs from which it was restored.
+	Pins    []Pin    `json:"pins"`
+	Parents []string `json:"parents"`
 	// Problems are the missing and damaged objects, and why the end cannot be restored.
 	Problems []error `json:"-"`
 }
@@ -93,6 +96,9 @@ func summarize(ctx context.Context, s Source, list func(*remote.Archive) (remote
 		for _, e := range epochs {
 			summary := Summary{Identity: identityOf(log, e.ID), Size: size, Gaps: []Gap{}}
 			summary.describe(l, e.ID)
+			if err := summary.relatives(ctx, a); err != nil {
+				return nil, err
+			}
 			all = append(all, summary)
 		}
 	}

@@ -45,11 +45,14 @@ type Result struct {
 	End      int64 `json:"end"`
 	Resumed  int64 `json:"resumed"`
 	Accounts bool  `json:"accounts"`
+	// ParentsLost says that the log was restored from another one, and that its list of those is damaged.
+	ParentsLost bool `json:"parentsLost,omitempty"`
 }
 
 // run is a restore.
 type run struct {
 	Options
+	log     remote.Log
 	archive *remote.Archive
 	listing remote.Listing
 	history archive.History
@@ -73,7 +76,7 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	} else if len(logs) > 1 {
 		return Result{}, ErrSeveralLogs.With("logs", logs)
 	}
-	r := &run{Options: o, archive: o.open(logs[0]), time: archive.End, bad: map[archive.Name]error{}}
+	r := &run{Options: o, log: logs[0], archive: o.open(logs[0]), time: archive.End, bad: map[archive.Name]error{}}
 	if !o.Time.IsZero() {
 		r.time = o.Time.UnixMilli()
 	}
@@ -115,6 +118,10 @@ func (r *run) restore(ctx context.Context, id Identity) (_ Result, err error) {
 		r.bad[plan.Point] = err
 		return Result{}, err
 	}
+	older, parentsLost, err := r.parentsOf(ctx, plan.Point)
+	if err != nil {
+		return Result{}, err
+	}
 	f, err := openFolder(r.FS, r.Folder, id, plan.Point.Range, point.FileSize)
 	if err != nil {
 		return Result{}, err
@@ -133,8 +140,8 @@ func (r *run) restore(ctx context.Context, id Identity) (_ Result, err error) {
 	}
 	return Result{
 		Identity: id, Time: timeOf(max(r.newest, plan.Point.Time)), TablesTime: timeOf(plan.Point.Time),
-		First: f.First, End: f.End, Resumed: resumed, Accounts: len(point.Accounts) > 0,
-	}, f.finish(files, point.Starts)
+		First: f.First, End: f.End, Resumed: resumed, Accounts: len(point.Accounts) > 0, ParentsLost: parentsLost,
+	}, f.finish(files, point.Starts, older)
 }
 
 // chunk is checked bytes of the log, or why an object does not give them.

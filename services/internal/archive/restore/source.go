@@ -28,6 +28,8 @@ var (
 // Source is an archive, and a choice among its contents. What is not chosen is left empty.
 type Source struct {
 	Bucket bucket.Bucket
+	// URL is where a restored group finds the bucket if that is not its own archive. It may be empty.
+	URL string
 	// Broker is the name of a broker group, and Log is ID, BROKER/ID or CLUSTER/BROKER/ID.
 	Broker, Log string
 	// Epoch is the id of the epoch whose history counts. The default is the newest.

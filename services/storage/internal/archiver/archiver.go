@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
+	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
 )
 
@@ -48,6 +49,8 @@ type Options struct {
 	Bucket bucket.Bucket
 	Node   Node
 	Tables Tables
+	// Parents may be nil if the log cannot be a restored one.
+	Parents *parents.Finder
 	// Interval is the time between tails. Keep is the retention of all topics, and 0 keeps them for ever.
 	Interval, Keep, Window time.Duration
 	// BacklogRate is in bytes a second, and 0 is no limit.

@@ -1,13 +1,14 @@
 // Package archiver keeps a broker group's archive in object storage, by the rules of package archive.
 // ../../docs/ARCHIVE.md describes what an operator sees, and states the memory and the requests.
 //
-// A session lasts while the node has one log and one role. A master's session has five tasks, which share what they
+// A session lasts while the node has one log and one role. A master's session has six tasks, which share what they
 // know of the archive and wait for each other nowhere else:
 //
 //	upload  lists the archive, and writes the epoch, gaps and tails
 //	pack    writes segments
 //	point   takes points, and writes each once the archive has its range
 //	expire  marks and deletes
+//	pin     pins the archives from which the group was restored
 //	count   adds up the size
 //
 // Any other node only lists, when it starts and when retention asks ([Archiver.Archived]). A master that stops

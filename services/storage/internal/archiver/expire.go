@@ -68,7 +68,9 @@ func (p *pass) run(ctx context.Context) (err error) {
 		case archive.KindTail:
 			p.tails = append(p.tails, n)
 		case archive.KindPin:
-			p.pinned = max(p.pinned, n.To)
+			if archive.Holds(n, now()) {
+				p.pinned = max(p.pinned, n.To)
+			}
 		case archive.KindPoint:
 			p.needed = min(p.needed, n.From)
 		default:
@@ -77,7 +79,7 @@ func (p *pass) run(ctx context.Context) (err error) {
 		return n.Kind == archive.KindTail
 	})
 	err = p.decide(ctx, p.rest, func(n archive.Name) bool {
-		return n.Kind == archive.KindPoint || n.Kind == archive.KindMark
+		return n.Kind == archive.KindPoint || n.Kind == archive.KindMark || n.Kind == archive.KindPin
 	})
 	for from := p.next(0); err == nil && from < archive.End; {
 		var to int64

@@ -41,6 +41,15 @@ func TestExpiry(t *testing.T) {
 		"pinned": {time.Hour, func(w *world, _ *node) {
 			_, _, _ = w.objects.Write(w.Context(), archive.Pin(archive.Epoch{Number: 1, ID: 7}, fileSize, now()-1), nil)
 		}, 0, 0, true},
+		"a pin lapses": {time.Hour, func(w *world, _ *node) {
+			pin := archive.Pin(archive.Epoch{Number: 1, ID: 7}, fileSize, now()-archive.PinLife+day.Milliseconds())
+			_, _, _ = w.objects.Write(w.Context(), pin, nil)
+			w.Cleanup(func() {
+				if left := w.all(archive.KindPin); len(left) > 0 {
+					w.Errorf("%v is left", left)
+				}
+			})
+		}, 7, 6, true},
 		"stale tables": {time.Hour, func(_ *world, m *node) { m.change(func() { m.stale = true }) }, 0, 0, false},
 		"another master": {time.Hour, func(_ *world, m *node) {
 			other := m.copy(0).promote().start()

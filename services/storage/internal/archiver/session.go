@@ -26,6 +26,7 @@ type session struct {
 	*Archiver
 	objects *remote.Archive
 	logID   uint64
+	first   archive.Epoch
 	epoch   archive.Epoch // zero unless the node is the master
 	written *watermark.Mark
 	began   time.Time
@@ -57,6 +58,7 @@ func (s *session) unlock() {
 func newSession(a *Archiver, objects *remote.Archive, st State) *session {
 	s := &session{
 		Archiver: a, objects: objects, logID: st.Log.History[0].ID, written: st.Written, began: time.Now(),
+		first:      st.Log.History[0].Epoch,
 		wakeUpload: make(signal, 1), wakePack: make(signal, 1), wakePoint: make(signal, 1),
 		pacer: pacer{rate: a.o.BacklogRate, readable: st.Log.Readable},
 	}
@@ -100,6 +102,10 @@ func (s *session) run(ctx context.Context) {
 	} else {
 		pause := backoff.Backoff{Min: s.o.Interval, Max: time.Hour}
 		start(taskUpload, nil, (&follower{session: s, pause: pause}).step)
+	}
+	if s.o.Parents != nil {
+		retry := backoff.Backoff{Min: s.o.Interval, Max: 10 * time.Minute}
+		running.Go(func() { s.repeat(ctx, taskParents, pinEvery, retry, nil, (&pinner{session: s}).step) })
 	}
 	for backoff.Sleep(ctx, s.o.Interval/rolePolls) {
 		if !s.lasts(s.o.Node.State()) {

@@ -48,6 +48,7 @@ const (
 	taskPack
 	taskPoint
 	taskLead
+	taskParents
 	taskExpire
 	taskCount
 	tasks

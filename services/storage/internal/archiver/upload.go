@@ -2,6 +2,7 @@ package archiver
 
 import (
 	"context"
+	"errors"
 	"io"
 	"math"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
+	"github.com/tandemlog/tandem/services/internal/archive/parents"
 )
 
 const (
@@ -117,6 +119,10 @@ func (u *uploader) upload(ctx context.Context, n archive.Name, backlog int64) er
 func (u *uploader) announce(ctx context.Context, n archive.Name) error {
 	var history archive.History
 	if err := u.look(func(_ *knowledge, l archive.Log) { history = l.History }); err != nil {
+		return err
+	}
+	// A damaged list must not stop the archive. The task of the parents reports it.
+	if err := u.publishParents(ctx); err != nil && !errors.Is(err, parents.ErrDamaged) {
 		return err
 	}
 	if err := u.write(ctx, n, object.EncodeHistory(history)); err != nil {

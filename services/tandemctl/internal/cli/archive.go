@@ -23,11 +23,16 @@ type archiveFlags struct {
 	progress                     bool
 }
 
-func (f *archiveFlags) add(cmd *cobra.Command) {
+func (f *archiveFlags) addAddress(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.StringVar(&f.url, "archive", "", "the archive's folder or s3:// `URL`, as in the nodes' archive.url")
 	fs.StringVar(&f.credentials, "credentials-file", "",
 		"`file` with the bucket's credentials; empty: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+}
+
+func (f *archiveFlags) add(cmd *cobra.Command) {
+	f.addAddress(cmd)
+	fs := cmd.Flags()
 	fs.StringVar(&f.log, "log", "", "`id` of the log, where a broker group has several")
 	fs.StringVar(&f.epoch, "epoch", "", "`id` of the epoch whose history counts; empty: the newest")
 }
@@ -43,10 +48,9 @@ func (a *app) withArchive(f *archiveFlags, use func(restore.Source) error) error
 	if s.Epoch, err = strconv.ParseUint(cmp.Or(f.epoch, "0"), 16, 64); err != nil {
 		return usagef("--epoch %q is no id of an epoch; `tandemctl archive list` shows them", f.epoch)
 	}
-	s.Bucket, err = bucket.Open(bucket.Config{
-		URL: f.url, CredentialsFile: f.credentials, Getenv: a.env, Timeout: a.timeout,
-	})
-	if err != nil {
+	config := bucket.Config{URL: f.url, CredentialsFile: f.credentials, Getenv: a.env, Timeout: a.timeout}
+	s.URL = config.Portable()
+	if s.Bucket, err = bucket.Open(config); err != nil {
 		return wrapUsage(err)
 	}
 	defer s.Bucket.Close()
@@ -58,7 +62,7 @@ func (a *app) archiveCommand() *cobra.Command {
 		Use:   "list --archive URL",
 		Short: "Show what an archive can restore",
 		Long: "Show each log in an archive: the times between which it can be restored, when it was last written, its\n" +
-			"size, and its gaps. The command exits with 1 if an object is missing or the end cannot be restored.",
+			"size, its gaps and its pins. The command exits with 1 if an object is missing or the end cannot be restored.",
 		Example: "  tandemctl archive list --archive s3://backups/tandem",
 	})
 	verify := a.archiveSubcommand(true, &cobra.Command{
@@ -71,9 +75,9 @@ func (a *app) archiveCommand() *cobra.Command {
 	return a.parent(&cobra.Command{
 		Use:   "archive",
 		Short: "List and verify the archive in a bucket or a folder",
-		Long: "List and verify an archive that broker groups write with archive.url. No node is called, and nothing is\n" +
-			"changed. `tandemctl restore --archive` restores it.",
-	}, list, verify)
+		Long: "List and verify an archive that broker groups write with archive.url. No node is called, and only\n" +
+			"`unpin` changes something. `tandemctl restore --archive` restores it.",
+	}, list, verify, a.unpinCommand())
 }
 
 func (a *app) archiveSubcommand(verify bool, cmd *cobra.Command) *cobra.Command {
@@ -126,6 +130,7 @@ func (a *app) inspectArchive(ctx context.Context, s restore.Source, verify bool,
 			sayf(a.errOut, "%s/%s: the log from offset %d to %d was removed before it was archived, by %s\n",
 				s.Broker, s.Log, g.From, g.To, archiveTime(g.Time))
 		}
+		a.tellRelatives(s)
 		for _, problem := range s.Problems {
 			a.tell(fmt.Errorf("%s/%s: %w", s.Broker, s.Log, problem))
 			err = errReported
@@ -190,6 +195,10 @@ func (a *app) restoreArchive(ctx context.Context, f *archiveFlags, when, folder 
 		err = a.result(r, "restored: %s of cluster %s as of %s UTC, %s of log; topics and offsets as of %s UTC",
 			r.Broker, r.Cluster, stamp(r.Time.UnixMilli()), human.Size(r.End-r.First), stamp(r.TablesTime.UnixMilli()))
 		a.advise(afterRestore)
+		if r.ParentsLost {
+			a.advise("this log was itself restored, and its list of parents is damaged: consumers cannot read the " +
+				"messages from before that restore")
+		}
 		if r.Accounts {
 			a.advise("the folder has the accounts of that time; the nodes need the same rights.keyFile as before")
 		}

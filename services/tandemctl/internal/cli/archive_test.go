@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/internal/archive"
@@ -65,6 +66,17 @@ func TestArchiveCommands(t *testing.T) {
 	check(exitFailed, "does not exist", "archive", "list", filepath.Join(dir, "none"))
 	check(exitFailed, "has=[c/a/00000000000000ab]", "archive", "list", dir, "--broker", "b")
 
+	b, _ := bucket.Open(bucket.Config{URL: dir})
+	pin := archive.Pin(archive.Epoch{Number: 1, ID: 0xcd}, 4096, time.Now().UnixMilli())
+	if _, _, err := remote.New(b, remote.Log{Cluster: "c", Broker: "a", ID: 0xab}).Write(t.Context(), pin, nil); err != nil {
+		t.Fatal(err)
+	}
+	check(exitFailed, "not confirmed", "archive", "unpin", "--archive", dir, "cd")
+	check(exitOK, "pinned below offset 4096 by the restored log 00000000000000cd", "archive", "list", dir)
+	check(exitOK, "its own archive is elsewhere", "archive", "unpin", "--archive", dir, "-y", "cd")
+	check(exitFailed, "no restored log with this id", "archive", "unpin", "--archive", dir, "-y", "cd")
+	check(exitOK, `"pins":[]`, "archive", "list", dir, "-o", "json")
+
 	if err := os.Truncate(tail, 100); err != nil {
 		t.Fatal(err)
 	}
@@ -92,6 +104,7 @@ func TestArchiveCommandLines(t *testing.T) {
 		"is for a backup":       {"restore", "--archive", dir, "--dry-run", dir},
 		"is no id of an epoch":  {"restore", "--archive", dir, "--epoch", "x", dir},
 		"no address of an":      {"restore", "--archive", "", dir},
+		"is no id of a log":     {"archive", "unpin", "--archive", dir, "x"},
 		"takes one archive":     {"archive", "list"},
 		"a user or a password":  {"archive", "verify", "s3://key:hidden@bucket"},
 		"has an unknown option": {"archive", "list", "s3://bucket?secret=hidden"},

@@ -1,0 +1,157 @@
+package parents
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/archive/bucket"
+	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
+	"github.com/tandemlog/tandem/services/internal/archive/remote"
+)
+
+var (
+	child      = remote.Log{Cluster: "east", Broker: "a", ID: 7}
+	childEpoch = archive.Epoch{Number: 1, ID: 7}
+)
+
+func example() Parent {
+	return Parent{
+		URL: "/mnt/archive", Log: remote.Log{Cluster: "east", Broker: "a", ID: 0xab},
+		History: archive.History{
+			{Epoch: archive.Epoch{Number: 1, ID: 0xab}}, {Epoch: archive.Epoch{Number: 3, ID: 0xcd}, Start: 4096},
+		},
+		Range: archive.Range{To: 8192}, Time: 1700000000000,
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestTheExampleOfTheFormat(t *testing.T) {
+	page, err := os.ReadFile("FORMAT.md")
+	must(t, err)
+	_, text, _ := strings.Cut(string(page), "```json")
+	text = strings.NewReplacer("`", "", "\n", "").Replace(text)
+	if got := string(Encode([]Parent{example()})); got != text+"\n" {
+		t.Errorf("written as %s", got)
+	}
+	if got, err := Parse([]byte(text)); err != nil || !reflect.DeepEqual(got, []Parent{example()}) {
+		t.Errorf("read as %+v, %v", got, err)
+	}
+	for old, changed := range map[string]string{
+		`"version":1`: `"version":2`, `"from":0`: `"from":1`, `"to":8192`: `"to":0`, `"number":3`: `"number":1`,
+		`"log":"0`: `"log":"x`, `"history"`: `"other"`, `]}`: ``,
+	} {
+		if _, err := Parse([]byte(strings.Replace(text, old, changed, 1))); !errors.Is(err, ErrDamaged) {
+			t.Errorf("%s: %v", changed, err)
+		}
+	}
+}
+
+func TestExtend(t *testing.T) {
+	for first, want := range map[int64][]archive.Range{
+		0: nil, 4096: {{To: 4096}}, 8192: {{To: 8192}}, 12288: {{To: 8192}, {From: 8192, To: 12288}},
+	} {
+		var got []archive.Range
+		for _, p := range Extend([]Parent{example()}, Parent{Log: child, Range: archive.Range{To: first}}) {
+			got = append(got, p.Range)
+		}
+		if !reflect.DeepEqual(got, want) {
+			t.Errorf("a log from %d on has the parents %v", first, got)
+		}
+	}
+}
+
+func announce(t *testing.T, b bucket.Bucket, l remote.Log) {
+	t.Helper()
+	n := archive.Name{Kind: archive.KindEpoch, Epoch: archive.Epoch{Number: 1, ID: l.ID}}
+	_, _, err := remote.New(b, l).Write(t.Context(), n, nil)
+	must(t, err)
+}
+
+// node returns the Finder of a node, whose folder was restored if there is a list.
+func node(t *testing.T, b bucket.Bucket, list ...Parent) *Finder {
+	t.Helper()
+	fsys := memfs.New()
+	must(t, durable.MkdirAll(fsys, "/node/tandem"))
+	if len(list) > 0 {
+		must(t, durable.WriteChecked(fsys, "/node/"+File, Encode(list)))
+	}
+	f := NewFinder(b, bucket.Config{URL: "/own"}, fsys, "/node")
+	t.Cleanup(f.Close)
+	return f
+}
+
+func finds(t *testing.T, f *Finder, own remote.Log, want int) []Found {
+	t.Helper()
+	found, err := f.Find(t.Context(), own)
+	if err != nil || len(found) != want {
+		t.Fatalf("found %+v, %v; want %d parents", found, err, want)
+	}
+	return found
+}
+
+func TestAGroupLearnsOfItsParentPinsItAndGivesItUp(t *testing.T) {
+	b, ctx, p := buckettest.New(), t.Context(), example()
+	announce(t, b, p.Log)
+	restored, slave := node(t, b, p), node(t, b)
+	finds(t, restored, child, 1)
+	finds(t, restored, p.Log, 0)
+	if _, err := slave.Find(ctx, child); !errors.Is(err, ErrUnknown) {
+		t.Fatalf("before the archive has begun: %v", err)
+	}
+	for now := range int64(2) {
+		must(t, restored.Publish(ctx, child, childEpoch, now))
+	}
+	found := finds(t, slave, child, 1)[0]
+	for _, step := range [][2]int64{{5, 5}, {renewAfter, 5}, {renewAfter + 5, renewAfter + 5}} {
+		must(t, found.Pin(ctx, childEpoch, step[0]))
+		if pins, _ := Pins(ctx, found.Archive); len(pins) != 1 || pins[0].Time != step[1] || pins[0].To != p.To {
+			t.Fatalf("at %d the pins are %v", step[0], pins)
+		}
+	}
+	must(t, found.Pin(ctx, archive.Epoch{Number: 1, ID: 8}, 0))
+	if u, err := Unpin(ctx, b, child.ID, 0); err != nil || !u.Detached || len(u.From) != 1 {
+		t.Fatalf("%+v, %v", u, err)
+	}
+	must(t, restored.Publish(ctx, child, childEpoch, 9))
+	finds(t, restored, child, 0)
+	if pins, _ := Pins(ctx, found.Archive); len(pins) != 1 || pins[0].Epoch.ID != 8 {
+		t.Errorf("the pins are %v, want only the other group's", pins)
+	}
+}
+
+func TestAParentAtAnotherAddress(t *testing.T) {
+	own, ctx, p := buckettest.New(), t.Context(), example()
+	p.URL = t.TempDir()
+	other, err := bucket.Open(bucket.Config{URL: p.URL})
+	must(t, err)
+	announce(t, other, p.Log)
+	found := finds(t, node(t, own, p), child, 1)[0]
+	must(t, found.Pin(ctx, childEpoch, 1))
+	if pins, _ := Pins(ctx, remote.New(other, p.Log)); len(pins) != 1 || len(own.Objects()) > 0 {
+		t.Errorf("the pins are %v", pins)
+	}
+
+	must(t, os.RemoveAll(filepath.Join(p.URL, "east")))
+	must(t, found.Pin(ctx, childEpoch, 1))
+	if logs, _ := remote.Logs(ctx, other); len(logs) > 0 {
+		t.Errorf("a pin has brought the deleted %v back", logs)
+	}
+
+	p.URL = t.TempDir()
+	if err := finds(t, node(t, own, p), child, 1)[0].Pin(ctx, childEpoch, 1); !errors.Is(err, bucket.ErrNoBucket) {
+		t.Errorf("a folder that is not mounted: %v", err)
+	}
+}

@@ -1,0 +1,62 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/archive/parents"
+	"github.com/tandemlog/tandem/services/internal/archive/remote"
+)
+
+// parentsOf returns the parents of a group that is restored from a point. A damaged list of the log's own parents does
+// not stop the restore, which needs none of their objects; lost reports it.
+func (r *run) parentsOf(ctx context.Context, point archive.Name) (list []parents.Parent, lost bool, err error) {
+	earlier, _, err := parents.Read(ctx, r.archive)
+	if lost = errors.Is(err, parents.ErrDamaged); err != nil && !lost {
+		return nil, false, err
+	}
+	for i, p := range earlier {
+		if here, err := parents.Exists(ctx, r.open(p.Log)); err != nil {
+			return nil, false, err
+		} else if here {
+			earlier[i].URL = r.URL
+		}
+	}
+	return parents.Extend(earlier, parents.Parent{
+		URL: r.URL, Log: r.log, History: r.history, Range: archive.Range{To: point.From}, Time: point.Time,
+	}), lost, nil
+}
+
+// Pin keeps the objects of a log for a group that was restored from it.
+type Pin struct {
+	// Log is the id of the restored group's log, and To the offset below which it keeps the objects.
+	Log string `json:"log"`
+	To  int64  `json:"to"`
+	// Until is when the pin lapses unless it is renewed.
+	Until time.Time `json:"until"`
+}
+
+// relatives adds the pins that have not lapsed, and the parents.
+func (s *Summary) relatives(ctx context.Context, a *remote.Archive) error {
+	pins, err := parents.Pins(ctx, a)
+	if err != nil {
+		return err
+	}
+	s.Pins, s.Parents = []Pin{}, []string{}
+	for _, n := range pins {
+		if archive.Holds(n, time.Now().UnixMilli()) {
+			s.Pins = append(s.Pins, Pin{fmt.Sprintf("%016x", n.Epoch.ID), n.To, timeOf(n.Time + archive.PinLife)})
+		}
+	}
+	list, _, err := parents.Read(ctx, a)
+	for _, p := range list {
+		s.Parents = append(s.Parents, p.Log.String())
+	}
+	if errors.Is(err, parents.ErrDamaged) {
+		s.Problems, err = append(s.Problems, err), nil
+	}
+	return err
+}

@@ -1,0 +1,65 @@
+package restore
+
+import (
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/archive/parents"
+	"github.com/tandemlog/tandem/services/internal/archive/remote"
+)
+
+func TestARestoredFolderNamesAllItsAncestors(t *testing.T) {
+	parentsAfter := func(m *master, log, url string) ([]parents.Parent, Result) {
+		t.Helper()
+		fsys, objects := memfs.New(), len(m.bucket.Objects())
+		o := m.options(fsys, 0)
+		o.Log, o.URL = log, url
+		r, err := Run(t.Context(), o)
+		must(t, err)
+		data, _, err := durable.ReadChecked(fsys.CrashClone(memfs.OnlySynced), dir+"/"+parents.File)
+		must(t, err)
+		list, err := parents.Parse(data)
+		if must(t, err); len(m.bucket.Objects()) != objects {
+			t.Error("a restore has written to the bucket")
+		}
+		return list, r
+	}
+	parent := func(id uint64, url string, from, to int) parents.Parent {
+		return parents.Parent{
+			URL: url, Log: remote.Log{Cluster: "c", Broker: "a", ID: id}, Time: 120,
+			History: archive.History{{Epoch: archive.Epoch{Number: 1, ID: id}}},
+			Range:   archive.Range{From: offsetOf(from), To: offsetOf(to)},
+		}
+	}
+	first := usual(t)
+	list, _ := parentsAfter(first, "", "/old")
+	if want := []parents.Parent{parent(1, "/old", 0, 4)}; !reflect.DeepEqual(list, want) {
+		t.Errorf("the parents are %+v", list)
+	}
+
+	second := newMaster(t, first.bucket, "a", 2)
+	second.write(second.name(archive.KindParents, 0, 0), parents.Encode(list))
+	second.tail(8, 12)
+	second.point(8, 12)
+	const log = "0000000000000002"
+	list, _ = parentsAfter(second, log, "/new")
+	if want := []parents.Parent{parent(1, "/new", 0, 4), parent(2, "/new", 4, 8)}; !reflect.DeepEqual(list, want) {
+		t.Errorf("the parents of the second restore are %+v", list)
+	}
+
+	first.write(archive.Pin(second.epoch, offsetOf(4), time.Now().UnixMilli()), nil)
+	first.write(archive.Pin(archive.Epoch{Number: 1, ID: 3}, offsetOf(4), 0), nil)
+	all, err := List(t.Context(), Source{Bucket: first.bucket})
+	if must(t, err); len(all[0].Pins) != 1 || all[0].Pins[0].Log != log || len(all[1].Parents) != 1 {
+		t.Errorf("the list is %+v", all)
+	}
+
+	harms["changed"](second, second.key(archive.KindParents, 0))
+	if list, r := parentsAfter(second, log, "/new"); len(list) != 1 || !r.ParentsLost {
+		t.Errorf("with a damaged list: %+v, %+v", list, r)
+	}
+}

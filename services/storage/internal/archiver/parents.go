@@ -1,0 +1,72 @@
+package archiver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/archive/parents"
+	"github.com/tandemlog/tandem/services/internal/archive/remote"
+)
+
+// pinEvery is the time between two renewals of the pins.
+const pinEvery = 24 * time.Hour
+
+// pinner is the task that makes a restored group's parents known, and on a master keeps their objects.
+type pinner struct {
+	*session
+	warned bool
+}
+
+func (s *session) log() remote.Log {
+	return remote.Log{Cluster: s.o.Cluster, Broker: s.o.Broker, ID: s.logID}
+}
+
+// publishParents makes no request unless the node's folder was restored.
+func (s *session) publishParents(ctx context.Context) error {
+	if s.o.Parents == nil {
+		return nil
+	}
+	return s.o.Parents.Publish(ctx, s.log(), s.first, now())
+}
+
+func (p *pinner) step(ctx context.Context) error {
+	if !p.master() { // The restored node may have lost its role before it reached the bucket.
+		return p.publishParents(ctx)
+	}
+	// A group that cannot write its own archive is a drill, or has a failure that says more.
+	var begun, restored bool
+	err := p.look(func(k *knowledge, l archive.Log) {
+		begun, restored = k.began() != 0, l.First > 0
+	})
+	if err != nil || !restored {
+		return err
+	} else if !begun {
+		return errChanged
+	}
+	found, err := p.o.Parents.Find(ctx, p.log())
+	if err != nil || len(found) == 0 {
+		return err
+	}
+	for _, parent := range found {
+		if now()-parent.Time <= p.keep() { // Otherwise all its messages have expired, and the pin may lapse.
+			err = cmp.Or(err, p.pin(ctx, parent))
+		}
+	}
+	return err
+}
+
+func (p *pinner) pin(ctx context.Context, parent parents.Found) error {
+	err := parent.Pin(ctx, p.first, now())
+	if !errors.Is(err, parents.ErrReadOnly) {
+		return err
+	}
+	if e := errdefs.As(err); !p.warned { // Such credentials are a valid choice, so this is no failure.
+		p.warned = true
+		p.o.Log.WarnContext(ctx, "a parent's messages may expire", "error", cause(e), "remedy", e.Remedy)
+	}
+	return nil
+}

@@ -1,0 +1,82 @@
+package cli
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/archive/parents"
+	"github.com/tandemlog/tandem/services/internal/archive/restore"
+)
+
+var errNoPin = errdefs.New(errdefs.NotFound, "ARCHIVE_NO_PIN", "no restored log with this id has a pin or a parent here").
+	WithRemedy("`tandemctl archive list` shows the pins")
+
+// tellRelatives says from which logs a log was restored, and which restored ones need it.
+func (a *app) tellRelatives(s restore.Summary) {
+	if len(s.Parents) > 0 {
+		sayf(a.errOut, "%s/%s: restored; its older messages are in %s\n", s.Broker, s.Log, strings.Join(s.Parents, ", "))
+	}
+	for _, p := range s.Pins {
+		sayf(a.errOut, "%s/%s: pinned below offset %d by the restored log %s, until %s unless that renews it\n",
+			s.Broker, s.Log, p.To, p.Log, archiveTime(p.Until))
+	}
+}
+
+func (a *app) unpinCommand() *cobra.Command {
+	var f archiveFlags
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "unpin --archive URL LOG",
+		Short: "Make a restored broker group give up its parent's messages",
+		Long: "A restored broker group reads older messages from the log that it was restored from, and pins them there.\n" +
+			"This command removes the pins of the restored group with the id LOG, so that those messages can expire.\n" +
+			"If the group's own archive is at this address, it also stops reading them. Otherwise, run the command\n" +
+			"for that address too, or a group that still runs pins them again.",
+		Example:     "  tandemctl archive unpin --archive s3://backups/tandem 5f0c3a9e1b7d2468",
+		Annotations: callsNoCluster, Args: takes(1, 1, "the id of a restored log"),
+	}
+	f.addAddress(cmd)
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		id, err := strconv.ParseUint(args[0], 16, 64)
+		if err != nil {
+			return usagef("%q is no id of a log; `tandemctl archive list` shows them", args[0])
+		}
+		return a.withArchive(&f, func(s restore.Source) error {
+			err := a.confirm(yes, "The consumers of the log %016x lose the archived messages from before its restore. Go on?", id)
+			if err != nil {
+				return err
+			}
+			u, err := parents.Unpin(cmd.Context(), s.Bucket, id, time.Now().UnixMilli())
+			if err != nil {
+				return err
+			}
+			return a.showUnpinned(fmt.Sprintf("%016x", id), u)
+		})
+	}
+	return cmd
+}
+
+func (a *app) showUnpinned(log string, u parents.Unpinned) error {
+	if len(u.From) == 0 && !u.Detached {
+		return errNoPin.With("log", log)
+	}
+	out := struct {
+		Log      string   `json:"log"`
+		Unpinned []string `json:"unpinned"`
+		Detached bool     `json:"detached"`
+	}{log, []string{}, u.Detached}
+	for _, l := range u.From {
+		out.Unpinned = append(out.Unpinned, l.String())
+	}
+	err := a.result(out, "unpinned: the log %s holds nothing in this archive", log)
+	if !u.Detached {
+		a.advise("its own archive is elsewhere: if its broker group still runs, repeat this with that group's archive.url")
+	}
+	return err
+}
