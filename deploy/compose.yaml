@@ -6,8 +6,8 @@
 # Data lies in named volumes, or in the folders that TANDEM_MASTER_DATA and the like name; TANDEM_UID and TANDEM_GID are their owner.
 # Messages are kept for 72 hours, or for TANDEM_RETENTION; 0 keeps them for ever.
 # TANDEM_ARCHIVE_URL turns on the archive: a bucket, with TANDEM_ARCHIVE_ACCESS_KEY and TANDEM_ARCHIVE_SECRET_KEY, or
-# file:///archive, which is a named volume, or the folder that TANDEM_ARCHIVE_DATA names. For HTTPS,
-# TANDEM_ARCHIVE_CA names a file of CA certificates, as the images have none.
+# file:///archive, which is a named volume, or the folder that TANDEM_ARCHIVE_DATA names. If the bucket has
+# a private CA, TANDEM_ARCHIVE_CA names the file with its certificate.
 # A config sync node has the folder of its storage, as in RocketMQ. The storages run with ha.failover: "master" is only
 # the first master. The nodes know each other by their names here, so give clients on the host all three ports of a service.
 # `make compose-demo` runs the demo's story on this file. Ports on the host, gRPC and debug:

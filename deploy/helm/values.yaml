@@ -57,7 +57,7 @@ rights:
 # The archive of all groups, in object storage: deploy/docs/guides/archive.md. Its other keys go below storage.archive.
 archive:
   url: "" # such as s3://BUCKET/PREFIX; empty: none
-  # A Secret with the file `credentials` and, for HTTPS, ca.crt: the images have no CA certificates of their own.
+  # A Secret with the file `credentials` and, if the bucket has a private CA, ca.crt.
   credentialsSecret: ""
 
 # For `helm template` only: the broker group whose first claim is made, with a pod that unpacks a backup into it.

@@ -57,9 +57,9 @@ func TopicAttributes() Attributes {
 			},
 			AnyCase: true, Lacks: "other types of topics",
 		},
-		"queue.type":     {Values: []string{"SimpleCQ"}, Lacks: "other types of queues"},
-		"cleanup.policy": {Values: []string{"DELETE"}, Lacks: "compaction"},
-		"reserve.time":   {Values: []string{"-1"}, Lacks: "retention by topic: fileReservedTime holds for all"},
+		"queue.type":         {Values: []string{"SimpleCQ"}, Lacks: "other types of queues"},
+		"cleanup.policy":     {Values: []string{"DELETE"}, Lacks: "compaction"},
+		AttributeReserveTime: {Check: checkReserveTime},
 		AttributeLiteExpiration: number(AttributeLiteExpiration, -1, maxLiteMinutes,
 			"write minutes from 1 to 43200 (30 days), or -1 for never"),
 		AttributeDedupWindow: {Check: func(value string) error {

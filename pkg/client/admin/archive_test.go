@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
@@ -128,5 +129,18 @@ func TestADiskThatFillsForTheArchiveNamesIt(t *testing.T) {
 	c.master().DiskForecast = &storagev1.DiskForecast{}
 	if p := c.status().Problems[0]; !strings.HasPrefix(p.Remedy, "let the archive catch up") {
 		t.Errorf("%+v", p)
+	}
+}
+
+func TestARollingRestartMayTurnTheArchiveOn(t *testing.T) {
+	for ago, healthy := range map[time.Duration]bool{time.Minute: true, time.Hour: false} {
+		c := archivingScene()
+		c.master().Archive, c.storages[1].Status.Archive = nil, nil
+		c.storages[2].Status.StartedAt = timestamppb.New(time.Now().Add(-ago))
+		s := c.status()
+		if s.Healthy() != healthy || diagnosis.Healthy(c.storages) != healthy ||
+			len(s.Problems) != 1 || !strings.HasSuffix(s.Problems[0].Reason, "ARCHIVE_NOT_SET") {
+			t.Errorf("%v after a restart: %+v", ago, s.Problems)
+		}
 	}
 }

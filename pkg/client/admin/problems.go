@@ -38,8 +38,12 @@ func (s *Status) examineBroker(b *BrokerStatus, storages []diagnosis.Storage) {
 		for _, f := range g.Findings {
 			s.finding(groupEffect, b.Name, "", "failover is not ready: "+f.Reason, f.Remedy)
 		}
-		for _, f := range slices.Concat(g.Dedup, g.Archive) {
+		for _, f := range g.Dedup {
 			s.fault(b.Name, "", f.Reason, f.Remedy)
+		}
+		for _, f := range g.Archive {
+			s.fault(b.Name, "", f.Reason, f.Remedy)
+			s.Problems[len(s.Problems)-1].Notice = g.Restarts
 		}
 	}
 	before := len(s.Problems)

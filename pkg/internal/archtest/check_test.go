@@ -242,8 +242,9 @@ func checkPure(packs []*pack) []string {
 				world := i != except && slices.ContainsFunc(forbidden, func(dir string) bool { return under(i, dir) })
 				first, _, _ := strings.Cut(i, "/")
 				foreign := strings.Contains(first, ".") && !under(i, module) && i != statelessModule
-				// These two files read no clock.
-				durations := i == "time" && p.path == "pkg/rocketmq" && (f.name == "dedup.go" || f.name == "lite.go")
+				// These files read no clock.
+				durations := i == "time" && p.path == "pkg/rocketmq" &&
+					slices.Contains([]string{"dedup.go", "lite.go", "retention.go"}, f.name)
 				if world && !durations || foreign {
 					bad = append(bad, fmt.Sprintf("%s/%s imports %s: the package is to be pure", p.path, f.name, i))
 				}

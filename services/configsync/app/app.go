@@ -276,7 +276,7 @@ func (a *app) openServer() error {
 	discovery := rpc.NewDiscovery(a.describe)
 	a.gate = a.newGate(discovery)
 	topics := rpc.NewTopic(a.registry, a.marks.DeleteTopic, a.role)
-	topics.Source, topics.LiteGate = a.topicSource, a.gate.Check
+	topics.Source, topics.LiteGate, topics.Keeps = a.topicSource, a.gate.Check, a.queues.Keeps
 	topics.Deleted, topics.FinishDeletion = a.groups.TopicDeleted, a.groups.FinishDeletion
 	configsyncv1.RegisterTopicServiceServer(a.server, topics)
 	groups := rpc.NewGroup(a.registry, a.marks.DeleteGroup, a.role)

@@ -39,6 +39,9 @@ type fakeStorage struct {
 	// retries answers ListRetries; nil: the storage is of release 3.
 	retries func() (*storagev1.ListRetriesResponse, error)
 
+	retention *storagev1.RetentionStatus
+	archive   *storagev1.ArchiveStatus
+
 	upstream *storagev1.UpstreamStatus
 	watcher  string // the address that the last watch has named
 
@@ -108,7 +111,7 @@ func (f *fakeStorage) status() (*storagev1.StatusResponse, <-chan struct{}) {
 		st.Epochs = []*storagev1.Epoch{{Epoch: f.epoch, StartOffset: 1000, Id: 7}}
 	}
 	st.Watermarks = &storagev1.Watermarks{ReadableOffset: 1000, DispatchedOffset: 1000, WrittenOffset: 1000}
-	st.LogId = f.logID
+	st.LogId, st.Retention, st.Archive = f.logID, f.retention, f.archive
 	if f.elects {
 		st.Failover = &storagev1.FailoverStatus{Witness: f.witness}
 	}

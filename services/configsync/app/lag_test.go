@@ -190,7 +190,7 @@ func TestOnlyChangedSettingsMustHaveAnEffect(t *testing.T) {
 		"compaction":         topic("new", attributes{"cleanup.policy": "COMPACTION"}),
 		"SimpleCQ":           topic("old", attributes{"queue.type": "BatchCQ"}),
 		"FIFO":               topic("new", attributes{"message.type": "NONSENSE"}),
-		"fileReservedTime":   topic("new", attributes{"reserve.time": "3600"}),
+		"whole hours":        topic("new", attributes{"reserve.time": "0"}),
 		"mean message.type":  topic("new", attributes{"+message.type": "FIFO"}),
 		"earliest or latest": group(attributes{"consume.from": "last"}, ""),
 		"a lite group":       group(attributes{"consume.from": "latest", "lite.bind.topic": "old"}, ""),

@@ -56,7 +56,8 @@ var docs = authz.WithDocs(grpcx.WithTLSDocs(map[string]string{
 		"the key is empty, the node uses the environment variables of these names.",
 	"archive.interval": "How often the master uploads new messages. The loss of all nodes loses the messages of " +
 		"about this time. The range is 100ms to 10m.",
-	"archive.keep": "How long the archive keeps messages, such as 365d. It also keeps what a restore within " +
+	"archive.keep": "How long the archive keeps messages, such as 365d, unless their topic has its own retention. " +
+		"It also keeps what a restore within " +
 		"`archive.restoreWindow` needs. With 0, `fileReservedTime` applies, and if that is 0 too, no message expires.",
 	"archive.restoreWindow": "How far back in time a restore can go, such as 7d. The minimum is 1h.",
 	"archive.backlogRate": "How much of a backlog the master uploads in a second, such as after the archive was " +

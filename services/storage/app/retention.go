@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/service"
@@ -82,7 +84,7 @@ func (r retained) Waiting(ctx context.Context, due, expired int64) (int64, error
 	if st.Writable {
 		// What is not moved now holds its file. Below half of the log, moving costs less than it frees.
 		_ = r.delivery.Move(ctx, min(due, expired), retention.None)
-		_ = r.delivery.Move(ctx, due, (r.log.End()-r.log.FirstOffset())/2)
+		_ = r.delivery.Move(ctx, due, (r.log.End()-r.heldFrom(ctx, due))/2)
 	}
 	at, err := r.delivery.Floor(ctx, 0)
 	if err == nil && len(c.HA.Peers) > 1 {
@@ -100,6 +102,21 @@ func (r retained) Waiting(ctx context.Context, due, expired int64) (int64, error
 		return r.delivery.Floor(ctx, up.First)
 	}
 	return at, nil
+}
+
+// heldFrom returns where the log would begin if no file waited for the archive. Such files must not make a move seem
+// cheap: each move lets more of the log become due, so the same messages would be copied until the disk is full.
+func (r retained) heldFrom(ctx context.Context, due int64) int64 {
+	first := r.log.FirstOffset()
+	if r.archiver == nil {
+		return first
+	}
+	floor, err := r.delivery.Floor(ctx, 0)
+	if err != nil {
+		return r.log.End()
+	}
+	floor = min(floor, due)
+	return max(first, floor-floor%r.log.FileSize())
 }
 
 // unconfirmed is a floor that holds once slaves have the log up to basis; until then safe holds.
@@ -166,6 +183,7 @@ func (a *app) retentionStatus() *storagev1.RetentionStatus {
 	return &storagev1.RetentionStatus{
 		Policy: a.cfg.describe(), OldestStoredAt: stamp(s.Oldest), RemovedBytes: s.Removed, ForcedBytes: s.Forced,
 		HeldBytes: s.Held, Reason: s.Reason, Remedy: s.Remedy, Overridden: s.Overridden,
+		MaxAge: durationpb.New(time.Duration(a.cfg.FileReservedTime)),
 	}
 }
 

@@ -9,6 +9,7 @@ package storagev1
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
@@ -41,7 +42,9 @@ type RetentionStatus struct {
 	Remedy string `protobuf:"bytes,7,opt,name=remedy,proto3" json:"remedy,omitempty"`
 	// What was still needed when a full disk last forced a removal: PEER_LACKS, MESSAGES_WAIT or ARCHIVE_LACKS; empty:
 	// nothing was.
-	Overridden    string `protobuf:"bytes,8,opt,name=overridden,proto3" json:"overridden,omitempty"`
+	Overridden string `protobuf:"bytes,8,opt,name=overridden,proto3" json:"overridden,omitempty"`
+	// fileReservedTime; 0: no file is removed for its age. Unset: the node is of release 4 or older.
+	MaxAge        *durationpb.Duration `protobuf:"bytes,9,opt,name=max_age,json=maxAge,proto3" json:"max_age,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -132,6 +135,13 @@ func (x *RetentionStatus) GetOverridden() string {
 	return ""
 }
 
+func (x *RetentionStatus) GetMaxAge() *durationpb.Duration {
+	if x != nil {
+		return x.MaxAge
+	}
+	return nil
+}
+
 // StartedAnew says that a slave has emptied its log, because its upstream had removed the bytes that came next.
 type StartedAnew struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -198,7 +208,7 @@ var File_tandem_storage_v1_retention_proto protoreflect.FileDescriptor
 
 const file_tandem_storage_v1_retention_proto_rawDesc = "" +
 	"\n" +
-	"!tandem/storage/v1/retention.proto\x12\x11tandem.storage.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa6\x02\n" +
+	"!tandem/storage/v1/retention.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xda\x02\n" +
 	"\x0fRetentionStatus\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12D\n" +
 	"\x10oldest_stored_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x0eoldestStoredAt\x12#\n" +
@@ -210,7 +220,8 @@ const file_tandem_storage_v1_retention_proto_rawDesc = "" +
 	"\x06remedy\x18\a \x01(\tR\x06remedy\x12\x1e\n" +
 	"\n" +
 	"overridden\x18\b \x01(\tR\n" +
-	"overridden\"{\n" +
+	"overridden\x122\n" +
+	"\amax_age\x18\t \x01(\v2\x19.google.protobuf.DurationR\x06maxAge\"{\n" +
 	"\vStartedAnew\x12\x1f\n" +
 	"\vfrom_offset\x18\x01 \x01(\x03R\n" +
 	"fromOffset\x12\x1b\n" +
@@ -234,15 +245,17 @@ var file_tandem_storage_v1_retention_proto_goTypes = []any{
 	(*RetentionStatus)(nil),       // 0: tandem.storage.v1.RetentionStatus
 	(*StartedAnew)(nil),           // 1: tandem.storage.v1.StartedAnew
 	(*timestamppb.Timestamp)(nil), // 2: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 3: google.protobuf.Duration
 }
 var file_tandem_storage_v1_retention_proto_depIdxs = []int32{
 	2, // 0: tandem.storage.v1.RetentionStatus.oldest_stored_at:type_name -> google.protobuf.Timestamp
-	2, // 1: tandem.storage.v1.StartedAnew.time:type_name -> google.protobuf.Timestamp
-	2, // [2:2] is the sub-list for method output_type
-	2, // [2:2] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	3, // 1: tandem.storage.v1.RetentionStatus.max_age:type_name -> google.protobuf.Duration
+	2, // 2: tandem.storage.v1.StartedAnew.time:type_name -> google.protobuf.Timestamp
+	3, // [3:3] is the sub-list for method output_type
+	3, // [3:3] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_retention_proto_init() }

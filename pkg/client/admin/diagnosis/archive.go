@@ -120,6 +120,17 @@ func groupOf(s *client.NodeStatus, all []Storage) []Storage {
 	})
 }
 
+// rollout is how long after the start of a storage its group may be in a rolling restart.
+const rollout = 30 * time.Minute
+
+// restarts reports whether a storage of the group of s has started recently. An archive is turned on one node at a
+// time, and whoever does that waits for a healthy group after each node.
+func restarts(s *client.NodeStatus, all []Storage) bool {
+	return slices.ContainsFunc(groupOf(s, all), func(v Storage) bool {
+		return time.Since(v.Status.GetStartedAt().AsTime()).Abs() < rollout
+	})
+}
+
 // withoutArchive names the storages of the group of s that do not use its archive. That is the archive of s, or else
 // of the first storage that has one.
 func withoutArchive(s *client.NodeStatus, all []Storage) (f findings) {

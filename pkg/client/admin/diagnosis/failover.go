@@ -43,6 +43,7 @@ type Group struct {
 	ConfigSync          string    // what is wrong with its config sync nodes; empty: nothing
 	Dedup               []Finding // its storages that would not obey the windows of its topics
 	Archive             []Finding // its storages that do not use its archive
+	Restarts            bool      // a storage has started recently, so the findings of Archive are only notes
 }
 
 // Groups sums up each group of the storages that answered.
@@ -50,6 +51,7 @@ func Groups(all []Storage) (groups []Group) {
 	for _, s := range bestInformed(all) {
 		g := Group{Cluster: s.GetCluster(), BrokerName: s.GetBrokerName(), ConfigSync: groupConfigSync(s, all)}
 		g.Dedup, g.Archive = withoutDedup(s, all), withoutArchive(s, all)
+		g.Restarts = restarts(s, all)
 		switch f, reason := s.GetFailover(), GroupReason(s); {
 		case f == nil:
 			g.Failover = "off; no node takes over by itself if the master is lost (ha.failover)"

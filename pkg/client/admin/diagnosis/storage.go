@@ -119,7 +119,8 @@ func (f *findings) inSync(s *client.NodeStatus) {
 func Healthy(all []Storage) bool {
 	return !slices.ContainsFunc(all, func(v Storage) bool { return hindered(v.Status) || LacksConfigSync(v) }) &&
 		!slices.ContainsFunc(bestInformed(all), func(s *client.NodeStatus) bool {
-			return GroupReason(s) != "" || len(withoutDedup(s, all)) > 0 || len(withoutArchive(s, all)) > 0
+			return GroupReason(s) != "" || len(withoutDedup(s, all)) > 0 ||
+				len(withoutArchive(s, all)) > 0 && !restarts(s, all)
 		})
 }
 

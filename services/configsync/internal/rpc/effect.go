@@ -1,14 +1,17 @@
 package rpc
 
 import (
+	"context"
 	"encoding/json"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/nearest"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
 )
 
 // This file refuses settings that would not have their effect. Only what a call changes is checked: a table from
@@ -41,6 +44,11 @@ func attributesOf(topic string) rocketmq.Attributes {
 				WithRemedy("set it on the topic that producers send to")
 		}}
 	}
+	if !rocketmq.TakesReserveTime(topic) {
+		known[rocketmq.AttributeReserveTime] = rocketmq.Attribute{
+			Values: []string{"-1"}, Lacks: "retention for a single topic of the system",
+		}
+	}
 	if !rocketmq.CanBeLiteParent(topic) {
 		all := rocketmq.TopicAttributes()
 		known[rocketmq.AttributeType] = rocketmq.Attribute{Check: func(kind string) error {
@@ -52,6 +60,26 @@ func attributesOf(topic string) rocketmq.Attributes {
 		}}
 	}
 	return known
+}
+
+// retentionOf returns the retention of a topic, or 0 for the default and for any other config.
+func retentionOf(name string, config any) time.Duration {
+	if t, ok := config.(*topicConfig); ok {
+		return rocketmq.ReserveTime(name, t.Attributes[rocketmq.AttributeReserveTime])
+	}
+	return 0
+}
+
+// checkRetention asks Keeps if a change gives a topic another retention.
+func (s *entries[C, M]) checkRetention(ctx context.Context, name string, old table.Entry, next C) error {
+	retention := retentionOf(name, next)
+	if s.Keeps == nil || retention == 0 || retention == retentionOf(name, old.Value) {
+		return nil
+	}
+	if _, _, err := s.role.LeadingEpoch(); err != nil { // the caller goes on to the leader
+		return err
+	}
+	return s.Keeps(ctx, retention)
 }
 
 // misspelt returns the known name from which a name differs by a slip, such as the plus sign of mqadmin.

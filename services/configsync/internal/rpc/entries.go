@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -82,6 +83,8 @@ type entries[C interface{ Clone() C }, M message] struct {
 	remove Remove
 	// LiteGate refuses to make an entry a lite one while that is not safe; nil: it always is.
 	LiteGate func(context.Context) error
+	// Keeps refuses a topic's retention that the broker group cannot keep; nil: it keeps each.
+	Keeps func(context.Context, time.Duration) error
 }
 
 func (s *entries[C, M]) version() *configsyncv1.DataVersion {
@@ -108,6 +111,9 @@ func (s *entries[C, M]) put(ctx context.Context, m M, old table.Entry, paths []s
 		return table.Entry{}, underField(s.what, err)
 	}
 	if err := s.passGate(ctx, old, next); err != nil {
+		return table.Entry{}, err
+	}
+	if err := s.checkRetention(ctx, m.GetName(), old, next); err != nil {
 		return table.Entry{}, err
 	}
 	if err := s.role.Enter(); err != nil {

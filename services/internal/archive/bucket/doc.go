@@ -15,6 +15,8 @@
 // AWS_SESSION_TOKEN. The file has these names with their values, in the form of AWS's credentials file or of a shell's
 // variables. It is read again every minute. No error has a credential, and an address that has one is refused.
 //
+// A server is verified with the machine's CAs, or those in SSL_CERT_FILE. Without any, Mozilla's are built in.
+//
 // # A folder that is not mounted
 //
 // A mount point without its disk looks like a new, empty folder. So the first put makes the file tandem.archive there.

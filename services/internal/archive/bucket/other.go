@@ -1,6 +1,7 @@
 package bucket
 
 import (
+	"cmp"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -20,7 +21,8 @@ func (c Config) Portable() string {
 	if c.Getenv == nil {
 		c.Getenv = os.Getenv
 	}
-	if endpoint := c.Getenv("AWS_ENDPOINT_URL"); !a.options.Has("endpoint") && serverURL.MatchString(endpoint) {
+	endpoint := cmp.Or(c.Getenv("AWS_ENDPOINT_URL_S3"), c.Getenv("AWS_ENDPOINT_URL"))
+	if !a.options.Has("endpoint") && serverURL.MatchString(endpoint) {
 		a.options.Set("endpoint", endpoint)
 	}
 	a.options.Del("role")

@@ -1,6 +1,7 @@
 package bucket
 
 import (
+	"crypto/x509"
 	"errors"
 	"path/filepath"
 	"testing"
@@ -24,5 +25,18 @@ func TestANotedAddressCannotNameARole(t *testing.T) {
 	own := Config{URL: "/own", Getenv: func(string) string { return "" }}
 	if _, err := own.OpenOther("s3://bucket?endpoint=127.0.0.1:1&role=http://127.0.0.1:1"); !errors.Is(err, ErrNoCredentials) {
 		t.Error(err)
+	}
+}
+
+func TestAMachineWithoutCAsGetsTheBundle(t *testing.T) {
+	none := x509.NewCertPool()
+	bundled := orBundle(none)
+	if bundled.Equal(none) || !orBundle(nil).Equal(bundled) {
+		t.Error("no CA is trusted")
+	}
+	own := x509.NewCertPool()
+	own.AddCert(&x509.Certificate{Raw: []byte("own")})
+	if orBundle(own) != own {
+		t.Error("the machine's CAs are replaced")
 	}
 }

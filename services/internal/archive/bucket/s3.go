@@ -40,6 +40,9 @@ func openS3(a address, c Config) (Bucket, error) {
 		Proxy: http.ProxyFromEnvironment, DialContext: c.Network.Dial, DisableCompression: true,
 		MaxIdleConnsPerHost: 16, IdleConnTimeout: 15 * time.Second, TLSHandshakeTimeout: c.Timeout,
 	}}
+	if !plain {
+		s.transport.TLSClientConfig = &tls.Config{RootCAs: roots()}
+	}
 	provider, err := providerOf(a, c)
 	if err != nil {
 		return nil, err
@@ -69,7 +72,9 @@ func providerOf(a address, c Config) (credentials.Provider, error) {
 		server = ""
 	}
 	// A proxy would see the credentials, and would answer with its own machine's role.
-	transport := &http.Transport{DialContext: c.Network.Dial, DisableKeepAlives: true}
+	transport := &http.Transport{
+		DialContext: c.Network.Dial, DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots()},
+	}
 	return role{&credentials.IAM{Endpoint: server, Client: &http.Client{Transport: transport, Timeout: c.Timeout}}}, nil
 }
 

@@ -7,10 +7,12 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/internal/archive"
@@ -45,6 +47,8 @@ type Result struct {
 	End      int64 `json:"end"`
 	Resumed  int64 `json:"resumed"`
 	Accounts bool  `json:"accounts"`
+	// NewTopics have messages in the log, and were created after TablesTime, so the tables lack them.
+	NewTopics []string `json:"newTopics,omitempty"`
 	// ParentsLost says that the log was restored from another one, and that its list of those is damaged.
 	ParentsLost bool `json:"parentsLost,omitempty"`
 }
@@ -60,8 +64,9 @@ type run struct {
 	// bad has the objects that could not be read, and cause is the error of the last one.
 	bad   map[archive.Name]error
 	cause error
-	// newest is the highest store time that was seen after the point's end.
-	newest int64
+	// newest is the highest store time that was seen after the point's end, and written has the topics there.
+	newest  int64
+	written map[string]bool
 }
 
 // Run restores a folder. If an earlier time can be restored in place of one that fails, the error names it as
@@ -77,6 +82,7 @@ func Run(ctx context.Context, o Options) (Result, error) {
 		return Result{}, ErrSeveralLogs.With("logs", logs)
 	}
 	r := &run{Options: o, log: logs[0], archive: o.open(logs[0]), time: archive.End, bad: map[archive.Name]error{}}
+	r.written = map[string]bool{}
 	if !o.Time.IsZero() {
 		r.time = o.Time.UnixMilli()
 	}
@@ -141,7 +147,21 @@ func (r *run) restore(ctx context.Context, id Identity) (_ Result, err error) {
 	return Result{
 		Identity: id, Time: timeOf(max(r.newest, plan.Point.Time)), TablesTime: timeOf(plan.Point.Time),
 		First: f.First, End: f.End, Resumed: resumed, Accounts: len(point.Accounts) > 0, ParentsLost: parentsLost,
+		NewTopics: r.newTopics(point),
 	}, f.finish(files, point.Starts, older)
+}
+
+// newTopics returns the topics of applications that have messages after a point, and are not in its table. Their
+// settings cannot be guessed: a wrong type or number of queues would break the order of their messages.
+func (r *run) newTopics(p object.Point) []string {
+	known, _ := object.ParseTopics(p.Tables[object.TopicsTable]) // A node reports a table that it cannot read.
+	if len(known) == 0 {                                         // The storage ran without config sync.
+		return nil
+	}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.written)), func(topic string) bool {
+		_, has := known[topic]
+		return has || rocketmq.IsInternalTopic(topic) || strings.HasPrefix(topic, rocketmq.RetryPrefix)
+	})
 }
 
 // chunk is checked bytes of the log, or why an object does not give them.
@@ -241,6 +261,9 @@ func (r *run) before(plan archive.Plan, c chunk) int {
 			return int(at)
 		} else if sound {
 			r.newest = max(r.newest, v.StoreTimestamp)
+			if !r.written[string(v.Topic)] { // Only a new key is allocated.
+				r.written[string(v.Topic)] = true
+			}
 		}
 		at += int64(max(size, 1)) // A damaged length is passed, and the search for the next record begins.
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -333,5 +334,17 @@ func TestVerifyReadsEveryObjectAndAcceptsExpiry(t *testing.T) {
 			t.Errorf("%s is changed: %+v, %v", key, all, err)
 		}
 		m.bucket.Put(t.Context(), key, data)
+	}
+}
+
+func TestATopicThatIsNewerThanThePointIsNamed(t *testing.T) {
+	m := usual(t)
+	p := object.Point{FileSize: fileSize, Tables: map[string][]byte{}}
+	for _, name := range newfolder.Tables {
+		p.Tables[name] = []byte(`{"topicConfigTable":{"T":{}}}`)
+	}
+	m.write(m.name(archive.KindPoint, 4, 13), p.Encode())
+	if r, err := Run(t.Context(), m.options(memfs.New(), 0)); err != nil || !slices.Equal(r.NewTopics, []string{"U"}) {
+		t.Errorf("%+v, %v", r, err)
 	}
 }

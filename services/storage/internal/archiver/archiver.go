@@ -51,7 +51,7 @@ type Options struct {
 	Tables Tables
 	// Parents may be nil if the log cannot be a restored one.
 	Parents *parents.Finder
-	// Interval is the time between tails. Keep is the retention of all topics, and 0 keeps them for ever.
+	// Interval is the time between tails. Keep is the default retention of topics, and 0 keeps them for ever.
 	Interval, Keep, Window time.Duration
 	// BacklogRate is in bytes a second, and 0 is no limit.
 	BacklogRate int64
@@ -66,9 +66,10 @@ type Archiver struct {
 	o       Options
 	session atomic.Pointer[session] // nil while the log has no epoch
 	// untouched is the log's first offset before retention could have removed a file, or -1 before it has asked.
-	untouched atomic.Int64
-	logged    sync.Map // by reason, the time when a failure was last logged
-	last      *session // the newest one, also after its end; only Run and Finish use it
+	untouched  atomic.Int64
+	logged     sync.Map                   // by reason, the time when a failure was last logged
+	retentions atomic.Pointer[retentions] // the last ones that were read
+	last       *session                   // the newest one, also after its end; only Run and Finish use it
 }
 
 // New makes an Archiver. It makes no request.
@@ -76,6 +77,7 @@ func New(o Options) (*Archiver, error) {
 	o.Log = o.Log.With("component", "archive")
 	a := &Archiver{o: o}
 	a.untouched.Store(-1)
+	a.retentions.Store(a.retentionsOf(nil))
 	return a, a.instrument()
 }
 

@@ -15,5 +15,5 @@
 // makes a last upload ([Archiver.Finish]).
 //
 // What this package does not do: it takes no part in a send or a start, removes no local file, and reads no message
-// from the archive. All topics have the same retention.
+// from the archive.
 package archiver

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -23,16 +24,18 @@ const (
 )
 
 // pass is one round of expiry. It reads only the segments that may have expired, which are the oldest ones that no pin
-// keeps, and those that replace tails.
+// keeps and that do not rest, and those that replace tails.
 type pass struct {
 	*session
-	history archive.History
+	history  archive.History
+	topics   *retentions
+	shortest int64
 	// rest has all but the segments. tails are taken out of its names, and sorted by their ends.
 	rest  remote.Listing
 	tails []archive.Name
 	// Pins keep the segments up to pinned, and points those beyond needed.
 	pinned, needed int64
-	young          bool // a segment has been met that has not expired, and so no later one has
+	young          bool // a segment has been met that is within the shortest retention, and so is each later one
 	marked         int
 	damaged        error
 }
@@ -46,9 +49,11 @@ func (s *session) expire(ctx context.Context) error {
 	if err != nil || !listed {
 		return errChanged
 	}
-	if _, err := s.tableVersions(ctx); err != nil { // The task of the points reports it.
+	if p.topics, err = s.currentRetentions(ctx); err != nil { // The task of the points reports it.
 		return errChanged
 	}
+	p.shortest, _ = p.topics.bounds()
+	s.rests.renew(p.topics.own, now())
 	if err = p.run(ctx); ctx.Err() != nil {
 		return errChanged
 	}
@@ -101,7 +106,7 @@ func (p *pass) tailsAfter(offset int64) []archive.Name {
 func (p *pass) next(offset int64) int64 {
 	next := archive.End
 	if !p.young {
-		next = max(offset, p.pinned)
+		next = p.rests.skip(max(offset, p.pinned))
 	}
 	if tails := p.tailsAfter(offset); len(tails) > 0 {
 		next = min(next, tails[0].To-1)
@@ -125,6 +130,9 @@ func (p *pass) stretch(ctx context.Context, from int64) (to int64, err error) {
 	if err != nil {
 		return 0, err
 	}
+	if p.needed < archive.End { // Above the first offset of a point, a master may still write segments.
+		p.rests.learn(l.Contents, archive.Range{From: from, To: min(to, p.needed)}, now())
+	}
 	tails := p.tailsAfter(from)
 	for _, n := range tails[:len(tails)-len(p.tailsAfter(to))] {
 		l.Names, l.Sizes[n] = append(l.Names, n), p.rest.Sizes[n]
@@ -147,7 +155,8 @@ func (p *pass) readIndexes(ctx context.Context, l *remote.Listing, from int64) (
 	for i := 0; err == nil && i < len(indexes); i++ {
 		n := indexes[i]
 		tails := p.tailsAfter(n.From)
-		matters := !p.young && n.To > p.pinned || len(tails) > 0 && tails[0].To <= n.To
+		mayExpire := !p.young && n.To > p.pinned && p.rests.skip(n.To-1) < n.To
+		matters := mayExpire || len(tails) > 0 && tails[0].To <= n.To
 		if !matters && n.To > from+1 && (i == 0 || n.To > indexes[i-1].To) {
 			return n.To - 1, nil
 		}
@@ -164,12 +173,12 @@ func (p *pass) readPacks(ctx context.Context, n archive.Name) ([]archive.Pack, e
 		p.damaged = errDamagedIndex.With("key", p.objects.Key(n))
 		return nil, nil
 	}
-	packs, retention := index.Packs(), map[string]int64{"": p.keep()}
+	packs := index.Packs()
 	for i, pack := range packs {
-		// One entry stands for all topics, as they have the same retention.
+		// One entry stands for all topics, which bounds the memory.
 		if len(pack.Topics) > 0 {
-			packs[i].Topics = retention
-			p.young = p.young || now()-pack.Newest <= p.keep()
+			packs[i].Topics = map[string]int64{"": p.topics.ofPack(pack)}
+			p.young = p.young || now()-pack.Newest <= p.shortest
 		}
 	}
 	p.young = p.young || n.To > p.needed
@@ -184,6 +193,11 @@ func (p *pass) decide(ctx context.Context, l remote.Listing, test func(archive.N
 	mark, remove := l.Expire(p.history, policy, now())
 	other := func(n archive.Name) bool { return !test(n) }
 	for _, n := range slices.DeleteFunc(remove, other) {
+		if n.Kind == archive.KindPack { // A pass can last for hours, and a longer retention must save what is left.
+			if topics, err := p.currentRetentions(ctx); err != nil || !maps.Equal(topics.own, p.topics.own) {
+				return errChanged
+			}
+		}
 		if err := p.objects.Delete(ctx, n); err != nil {
 			return err
 		}

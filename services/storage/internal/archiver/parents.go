@@ -51,8 +51,13 @@ func (p *pinner) step(ctx context.Context) error {
 	if err != nil || len(found) == 0 {
 		return err
 	}
+	topics, unknown := p.currentRetentions(ctx)
+	longest := archive.End
+	if unknown == nil {
+		_, longest = topics.bounds()
+	}
 	for _, parent := range found {
-		if now()-parent.Time <= p.keep() { // Otherwise all its messages have expired, and the pin may lapse.
+		if now()-parent.Time <= longest { // Otherwise all its messages have expired, and the pin may lapse.
 			err = cmp.Or(err, p.pin(ctx, parent))
 		}
 	}

@@ -33,6 +33,7 @@ type session struct {
 
 	wakeUpload, wakePack, wakePoint signal
 	pacer                           pacer
+	rests                           rests // only expiry uses them
 
 	mu       sync.Mutex // guards the following, and is never held during a request
 	known    knowledge
@@ -103,6 +104,7 @@ func (s *session) run(ctx context.Context) {
 		pause := backoff.Backoff{Min: s.o.Interval, Max: time.Hour}
 		start(taskUpload, nil, (&follower{session: s, pause: pause}).step)
 	}
+	running.Go(func() { s.followRetentions(ctx) })
 	if s.o.Parents != nil {
 		retry := backoff.Backoff{Min: s.o.Interval, Max: 10 * time.Minute}
 		running.Go(func() { s.repeat(ctx, taskParents, pinEvery, retry, nil, (&pinner{session: s}).step) })
@@ -119,7 +121,7 @@ func (s *session) finish(ctx context.Context) error {
 	if failed := s.failures[taskUpload].err; failed != nil {
 		return failed
 	}
-	u, p := &uploader{session: s, checked: time.Now()}, &packer{session: s}
+	u, p := &uploader{session: s, checked: time.Now()}, &packer{session: s, last: true}
 	for ctx.Err() == nil {
 		if err := u.step(ctx); err != nil || s.progress.complete >= u.seen {
 			return err

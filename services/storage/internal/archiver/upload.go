@@ -186,6 +186,7 @@ func (u *uploader) writeTail(ctx context.Context, n archive.Name, backlog int64)
 type packer struct {
 	*session
 	failed archive.Name // the last segment, unless it was written
+	last   bool         // the node stops, and has no time to ask for the topics
 }
 
 func (p *packer) step(ctx context.Context) error {
@@ -200,7 +201,11 @@ func (p *packer) step(ctx context.Context) error {
 	}
 	p.failed = n
 	log := &reader{session: p.session, ctx: ctx, at: n.From, paced: math.MaxInt64}
-	segment, err := p.objects.WriteSegment(ctx, n, log, func(string) int64 { return p.keep() })
+	topics := p.retentions.Load()
+	if !p.last {
+		topics, _ = p.likelyRetentions(ctx, retentionsWait)
+	}
+	segment, err := p.objects.WriteSegment(ctx, n, log, topics.noted)
 	if err != nil {
 		return err
 	}
@@ -210,14 +215,6 @@ func (p *packer) step(ctx context.Context) error {
 		task.send()
 	}
 	return err
-}
-
-// keep returns the retention of each topic in milliseconds.
-func (a *Archiver) keep() int64 {
-	if a.o.Keep == 0 {
-		return math.MaxInt64
-	}
-	return a.o.Keep.Milliseconds()
 }
 
 // reader reads the session's log within one file. Below the offset paced, it keeps to the rate of a backlog.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -77,11 +78,15 @@ type node struct {
 	master, stale   bool
 	topics, offsets uint64
 	accounts        string
-	exported        int // the exports of the accounts
+	names           []string       // the topics that get the records in turn
+	days            map[string]int // the table of topics, with their retentions
+	exported        int            // the exports of the accounts
 }
 
 // newMaster returns the first master, which does not archive yet.
-func (w *world) newMaster() *node { return (&node{w: w, written: watermark.New(0)}).promote() }
+func (w *world) newMaster() *node {
+	return (&node{w: w, written: watermark.New(0), names: []string{"T"}, days: map[string]int{"T": 0}}).promote()
+}
 
 // copy returns a slave that has the node's log up to an offset.
 func (n *node) copy(end int64) *node {
@@ -89,7 +94,7 @@ func (n *node) copy(end int64) *node {
 	defer n.mu.Unlock()
 	return &node{
 		w: n.w, written: watermark.New(0), data: slices.Clone(n.data[:end]), first: n.first,
-		history: slices.Clone(n.history), topics: n.topics, offsets: n.offsets,
+		history: slices.Clone(n.history), topics: n.topics, offsets: n.offsets, names: n.names, days: maps.Clone(n.days),
 	}
 }
 
@@ -146,6 +151,7 @@ func (n *node) put(count int) *node {
 		d.Body = bytes.Repeat([]byte{byte(n.history.Last().ID)}, recordSize-record.EncodedSize(d, false))
 		for range count {
 			at := int64(len(n.data))
+			d.Topic = n.names[int(at/recordSize)%len(n.names)]
 			n.data = record.Append(n.data, d, false)
 			record.Stamp(n.data[at:], at/recordSize, at, now())
 		}
@@ -204,7 +210,12 @@ func (n *node) Export(_ context.Context, kinds ...configsyncv1.Kind) (map[string
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if kinds[0] == configsyncv1.Kind_KIND_TOPICS {
-		return map[string][]byte{"topics": fmt.Append(nil, n.topics)}, nil
+		var entries []string
+		for name, days := range n.days {
+			entries = append(entries, fmt.Sprintf(`%q:{"attributes":{"reserve.time":"%d"}}`, name, 24*days))
+		}
+		table := `{"topicConfigTable":{` + strings.Join(entries, ",") + "}}"
+		return map[string][]byte{"topics": fmt.Append(nil, n.topics), object.TopicsTable: []byte(table)}, nil
 	}
 	return map[string][]byte{"offsets": fmt.Append(nil, n.offsets)}, nil
 }

@@ -228,17 +228,20 @@ func (c *Cleaner) space(f *Facts) (others int64, err error) {
 
 // decide applies the rule. Only when files are to go does it secure the indexes and look for waiting messages.
 func (c *Cleaner) decide(ctx context.Context, f *Facts) (d Decision, err error) {
-	if d = Decide(c.o.Policy, *f); d.First > f.First && c.o.Archived != nil {
-		f.Archive = c.o.Archived(d.First)
-		d = Decide(c.o.Policy, *f)
-	}
-	if d.First == f.First {
+	if d = Decide(c.o.Policy, *f); d.First == f.First {
 		return d, nil
+	}
+	// Messages are also moved out of files that wait for the archive. A slave with a full disk has to remove those, and
+	// only the master can move what waits in them.
+	due := d.First
+	if c.o.Archived != nil {
+		f.Archive = c.o.Archived(due)
+		d = Decide(c.o.Policy, *f)
 	}
 	if err = c.indexes.Secure(d.First + d.Held); err != nil {
 		return d, err
 	}
-	if f.Waiting, err = c.holds.Waiting(ctx, d.First, f.Expired); err != nil {
+	if f.Waiting, err = c.holds.Waiting(ctx, due, f.Expired); err != nil {
 		return d, fmt.Errorf("look for waiting messages: %w", err)
 	}
 	return Decide(c.o.Policy, *f), nil

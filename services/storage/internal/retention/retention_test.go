@@ -60,6 +60,7 @@ func TestDecide(t *testing.T) {
 
 // world has ten files of 100 bytes, begun an hour apart, on a disk that does not release space by itself.
 type world struct {
+	moved int64 // the offset before which waiting messages were last moved
 	*Cleaner
 	mark                     *watermark.Mark
 	began                    time.Time
@@ -75,12 +76,15 @@ func (w *world) Written() *watermark.Mark        { return w.mark }
 func (w *world) Flushed() *watermark.Mark        { return w.mark }
 func (w *world) Space() (_, _, _ int64, _ error) { return 1000 - w.first, w.used, 10000 - w.used, nil }
 
-func (w *world) DropBefore(to int64) (int64, error)                   { w.first = to; return to, nil }
-func (w *world) Dispatched() int64                                    { return w.mark.Load() }
-func (w *world) Secure(int64) error                                   { return w.secure() }
-func (w *world) Follow() error                                        { w.indexed = w.first; return nil }
-func (w *world) Peer() (_, _ int64)                                   { return w.lacks, 7 }
-func (w *world) Waiting(context.Context, int64, int64) (int64, error) { return w.undelivered, nil }
+func (w *world) DropBefore(to int64) (int64, error) { w.first = to; return to, nil }
+func (w *world) Dispatched() int64                  { return w.mark.Load() }
+func (w *world) Secure(int64) error                 { return w.secure() }
+func (w *world) Follow() error                      { w.indexed = w.first; return nil }
+func (w *world) Peer() (_, _ int64)                 { return w.lacks, 7 }
+func (w *world) Waiting(_ context.Context, due, _ int64) (int64, error) {
+	w.moved = due
+	return w.undelivered, nil
+}
 
 func (w *world) Begun(start int64) (time.Time, bool) {
 	return w.began.Add(time.Duration(start/100) * time.Hour), start != w.damaged
@@ -187,4 +191,15 @@ func TestASizeBelowTwoFilesRemovesNothing(t *testing.T) {
 		}
 	})
 	inWorld(t, Policy{Size: 200}, func(t *testing.T, w *world) { w.after(t, 0, 800, "") })
+}
+
+// A slave's full disk overrides its wait for the archive, but not for messages that the master has yet to move.
+func TestWaitingMessagesAreMovedWhileFilesWaitForTheArchive(t *testing.T) {
+	inWorld(t, Policy{Size: 300}, func(t *testing.T, w *world) {
+		w.o.Archived = func(int64) int64 { return 0 }
+		w.after(t, 0, 0, ReasonArchiveLacks)
+		if w.moved != 700 {
+			t.Errorf("the messages before %d were moved, want those of all files that are due", w.moved)
+		}
+	})
 }

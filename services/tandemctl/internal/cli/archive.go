@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -195,6 +196,10 @@ func (a *app) restoreArchive(ctx context.Context, f *archiveFlags, when, folder 
 		err = a.result(r, "restored: %s of cluster %s as of %s UTC, %s of log; topics and offsets as of %s UTC",
 			r.Broker, r.Cluster, stamp(r.Time.UnixMilli()), human.Size(r.End-r.First), stamp(r.TablesTime.UnixMilli()))
 		a.advise(afterRestore)
+		if len(r.NewTopics) > 0 {
+			a.advise("these topics were created in the last seconds, so only their messages are restored; create them " +
+				"again with the same type and queues: " + strings.Join(r.NewTopics, ", "))
+		}
 		if r.ParentsLost {
 			a.advise("this log was itself restored, and its list of parents is damaged: consumers cannot read the " +
 				"messages from before that restore")

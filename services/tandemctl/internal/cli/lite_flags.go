@@ -33,6 +33,7 @@ var attributeOfFlag = map[string]string{
 	expiryFlag: rocketmq.AttributeLiteExpiration, parentFlag: rocketmq.AttributeLiteParent,
 	exclusiveFlag: rocketmq.AttributeLiteModel, wildcardFlag: rocketmq.AttributeLiteWildcard,
 	quotaFlag: rocketmq.AttributeLiteQuota, factorFlag: rocketmq.AttributePriorityFactor,
+	retentionFlag: rocketmq.AttributeReserveTime,
 }
 
 // setAttribute sets the attribute of a flag unless --attribute contradicts it. An empty value removes the attribute.

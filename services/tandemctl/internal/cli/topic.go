@@ -22,7 +22,7 @@ func (a *app) topicCommand() *cobra.Command {
 			"  tandemctl topic update orders --perm r",
 	})
 	k := entryCommands[*config.Topic]{
-		about: topicTypes + "\n\n" + aboutWindow,
+		about: topicTypes + "\n\n" + aboutWindow + "\n\n" + aboutRetention,
 		force: "change the queues of a FIFO or LITE topic although messages of it wait: their order can break",
 		a:     a, what: "topic", of: topicsOf, flags: func() entryFlags[*config.Topic] { return &topicFlags{} },
 		header: []string{"TOPIC", "READ QUEUES", "WRITE QUEUES", "PERM", "FILTER", "ORDER", "ATTRIBUTES"},
@@ -43,6 +43,7 @@ func (a *app) topicCommand() *cobra.Command {
 			"  tandemctl topic create archive --perm r"),
 		k.update("  tandemctl topic update orders --queues 16\n"+
 			"  tandemctl topic update orders --dedup-window 2m\n"+
+			"  tandemctl topic update orders --retention 365d\n"+
 			"  tandemctl topic update orders --perm r --create"),
 		k.remove("Remove a topic and its consumer offsets; its messages stay, and consumer groups start after them"),
 	)
@@ -77,7 +78,7 @@ func topicsOf(c *admin.Cluster) admin.Table[*config.Topic] { return c.TopicTable
 func topicRow(t *config.Topic) []string {
 	return []string{
 		t.GetName(), itoa(t.GetReadQueues()), itoa(t.GetWriteQueues()), operation.PermText(t.GetPerm()),
-		strings.TrimPrefix(t.GetFilterType().String(), "TOPIC_FILTER_TYPE_"), yesNo(t.GetOrder()), attributeText(t.GetAttributes()),
+		strings.TrimPrefix(t.GetFilterType().String(), "TOPIC_FILTER_TYPE_"), yesNo(t.GetOrder()), topicAttributes(t),
 	}
 }
 
@@ -89,6 +90,7 @@ type topicFlags struct {
 	order                bool
 	attributes           []string
 	window, kind, expiry string
+	retention            string
 }
 
 func (f *topicFlags) register(cmd *cobra.Command) {
@@ -106,6 +108,8 @@ func (f *topicFlags) register(cmd *cobra.Command) {
 	fs.StringVar(&f.kind, typeFlag, "", "`type` of the topic's messages: "+strings.Join(messageTypes, ", "))
 	fs.StringVar(&f.expiry, expiryFlag, "",
 		"delete a lite topic that is read to its end, after this `time` without messages: 15m to 30d, or never")
+	fs.StringVar(&f.retention, retentionFlag, "",
+		"keep the messages for this `time` in whole hours or days, or forever; default returns to archive.keep")
 	offer(cmd, typeFlag, messageTypes...)
 	offer(cmd, "perm", "rw", "r", "w", "-")
 	offer(cmd, "filter-type", "SINGLE_TAG", "MULTI_TAG")
@@ -161,7 +165,7 @@ func (f *topicFlags) entry(cmd *cobra.Command, name string) (t *config.Topic, fi
 		t.Order = f.order
 		fields = append(fields, "order")
 	}
-	if given("attribute") || given(windowFlag) || given(typeFlag) || given(expiryFlag) {
+	if given("attribute") || given(windowFlag) || given(typeFlag) || given(expiryFlag) || given(retentionFlag) {
 		if t.Attributes, err = f.allAttributes(cmd); err != nil {
 			return nil, nil, err
 		}

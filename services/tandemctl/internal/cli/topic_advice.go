@@ -43,6 +43,7 @@ func (a *app) adviseOnTopic(cmd *cobra.Command, c *admin.Cluster, changes []admi
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), adviceTime)
 	defer cancel()
+	a.adviseOnRetention(cmd, changes)
 	a.adviseOnWindow(ctx, cmd, c, changes)
 	operation.AdviseOnQueues(ctx, c, changes, a.advise)
 }

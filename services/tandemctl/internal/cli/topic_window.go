@@ -20,7 +20,7 @@ const windowFlag = "dedup-window"
 const aboutWindow = `With --dedup-window, a broker group drops a duplicate that is sent within that time. The flag sets
 the attribute dedup.window. Like --type, it keeps the other attributes unless --attribute is given.`
 
-// allAttributes returns the attributes of --attribute, --type, --lite-expiry and --dedup-window.
+// allAttributes returns the attributes of --attribute, --type, --lite-expiry, --retention and --dedup-window.
 func (f *topicFlags) allAttributes(cmd *cobra.Command) (map[string]string, error) {
 	all, err := pairs("attribute", f.attributes)
 	if err == nil && cmd.Flags().Changed(typeFlag) {
@@ -28,6 +28,9 @@ func (f *topicFlags) allAttributes(cmd *cobra.Command) (map[string]string, error
 	}
 	if err == nil && cmd.Flags().Changed(expiryFlag) {
 		err = f.addExpiry(cmd, all)
+	}
+	if err == nil && cmd.Flags().Changed(retentionFlag) {
+		err = f.addRetention(all)
 	}
 	if err != nil || !cmd.Flags().Changed(windowFlag) {
 		return all, err

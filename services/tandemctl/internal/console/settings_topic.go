@@ -34,6 +34,7 @@ func topicSettings() settings[*config.Topic] {
 				"queues that you remove are read to their end.", func(t *config.Topic) *int32 { return &t.ReadQueues }),
 			permSetting(),
 			windowSetting(),
+			retentionSetting(),
 			expirySetting(),
 		},
 	}
@@ -118,6 +119,21 @@ func windowSetting() setting[*config.Topic] {
 	}
 }
 
+func retentionSetting() setting[*config.Topic] {
+	return setting[*config.Topic]{
+		field: field{Name: "retention", Label: "Retention", Value: operation.DefaultRetention, Hint: "The archive keeps " +
+			"the messages for this time. Write `default`, `forever`, or whole hours or days, such as `365d`."},
+		column: "attributes", attribute: rocketmq.AttributeReserveTime, get: operation.RetentionText,
+		set: func(t *config.Topic, f form) error {
+			hours, err := operation.ParseRetention("retention", cmp.Or(f.get("retention"), operation.DefaultRetention))
+			if hours != "" {
+				t.Attributes[rocketmq.AttributeReserveTime] = hours
+			}
+			return err
+		},
+	}
+}
+
 func warnOfTopic(f form) (all []notice) {
 	warn := func(when bool, text string) {
 		if when {
@@ -134,6 +150,8 @@ func warnOfTopic(f form) (all []notice) {
 		before, err := strconv.Atoi(f.field("read_queues").Was)
 		warn(readErr == nil && (int(read) < before || err != nil),
 			"Unread messages in the queues that you remove are hidden from consumers until you add those queues again.")
+		warn(f.changed("retention") && f.get("retention") != "forever",
+			"Archived messages that are older than the new retention are deleted after a day, and cannot be brought back.")
 		was := f.field("type").Was
 		warn(f.changed("type") && (f.get("type") != "MIXED" || was == rocketmq.TypePriority || was == rocketmq.TypeLite),
 			"gRPC clients can no longer send messages of other types.")
