@@ -106,9 +106,9 @@ archive:
   # How often the master uploads new messages. The loss of all nodes loses the messages of about
   # this time. The range is 100ms to 10m.
   interval: 5s
-  # How long the archive keeps messages, such as 365d. It also keeps what a restore within
-  # `archive.restoreWindow` needs. With 0, `fileReservedTime` applies, and if that is 0 too, no
-  # message expires.
+  # How long the archive keeps messages, such as 365d, unless their topic has its own retention. It
+  # also keeps what a restore within `archive.restoreWindow` needs. With 0, `fileReservedTime`
+  # applies, and if that is 0 too, no message expires.
   keep: "0"
   # How far back in time a restore can go, such as 7d. The minimum is 1h.
   restoreWindow: 168h

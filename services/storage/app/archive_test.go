@@ -3,6 +3,7 @@ package app
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -141,5 +142,41 @@ func TestAMasterThatArchivesNeverResumesItsEpoch(t *testing.T) {
 		if got := restart(); got <= before {
 			t.Errorf("%s: epoch %d after %d", name, got, before)
 		}
+	}
+}
+
+func TestARestoredGroupPinsItsParentOnlyWithAnArchive(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	old := alone(t, archivesTo(dir), keeps(2)).start().awaitWritable()
+	old.putLarge(14)
+	old.awaitRetention(old.end64())
+	old.halt()
+	old.start().awaitWritable().awaitArchived()
+	first := old.status().GetWatermarks().GetFirstOffset()
+	old.halt()
+
+	n := restored(t, dir)
+	n.halt()
+	b, _ := bucket.Open(bucket.Config{URL: dir})
+	summaries := func() []restore.Summary {
+		all, err := restore.List(t.Context(), restore.Source{Bucket: b})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return all
+	}
+	if all := summaries(); len(all) != 1 || len(all[0].Pins) > 0 {
+		t.Fatalf("after a drill, the archive has %+v", all)
+	}
+	n.change(archivesTo(dir))
+	n.start().awaitWritable().awaitArchived()
+	n.await("the pin", func(*storagev1.StatusResponse) bool {
+		return slices.ContainsFunc(summaries(), func(s restore.Summary) bool {
+			return len(s.Pins) == 1 && s.Pins[0].To == first
+		})
+	})
+	if all := summaries(); len(all) != 2 || len(all[0].Parents)+len(all[1].Parents) != 1 {
+		t.Errorf("the archive has %+v", all)
 	}
 }
