@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/clients"
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/client"
@@ -40,6 +41,11 @@ func (m message) topic() string {
 // kind is also the tag. The producer leaves an open transaction to the checks, which commit it.
 func (m message) kind() string {
 	switch tenth := m.number % 10; {
+	case m.stream == oldStream && m.number == poisoned:
+		return "poison"
+	case m.stream == oldStream && tenth == 3:
+		return "flaky"
+	case m.stream == oldStream, m.stream == newStream:
 	case m.topic() == "normal" && tenth == 0:
 		return "delayed"
 	case m.topic() == "tx" && tenth == 0:
@@ -52,7 +58,11 @@ func (m message) kind() string {
 
 // body is also the line that makes a client send the message.
 func (m message) body() string {
-	return fmt.Sprintf("%s %s %d %s 0 %s", m.topic(), m.stream, m.number, m.kind(), strings.Repeat("x", 2<<10))
+	size := 2 << 10
+	if strings.HasPrefix(m.stream, bulkStream) {
+		size = bulkBody
+	}
+	return fmt.Sprintf("%s %s %d %s 0 %s", m.topic(), m.stream, m.number, m.kind(), strings.Repeat("x", size))
 }
 
 func createTables(ctx context.Context, c *cluster.Cluster) {
@@ -65,6 +75,19 @@ func createTables(ctx context.Context, c *cluster.Cluster) {
 	}
 }
 
+// apps starts the clients of a scene.
+type apps struct {
+	*run
+	home     string
+	programs map[string][]string
+}
+
+// installApps compiles the clients in a folder of the scene.
+func (r *run) installApps(ctx context.Context, l *cluster.Launcher) apps {
+	home := filepath.Join(l.Dir, "clients")
+	return apps{r, home, clients.SteadyJava(ctx, home)}
+}
+
 // app is a running client.
 type app struct {
 	*spawn.Process
@@ -75,7 +98,7 @@ type app struct {
 
 // retryStart starts a client again that has ended. On a busy machine its first call can time out, which it does not
 // survive.
-func (s *loss) retryStart(a *app) {
+func (s *apps) retryStart(a *app) {
 	if a.Ended() {
 		s.Say("%s has not started, and tries again", a.Name)
 		*a = a.again()
@@ -83,7 +106,7 @@ func (s *loss) retryStart(a *app) {
 }
 
 // startApp starts a client with groups, each as NAME:TOPIC:TAGS. It notes its events in the file history.
-func (s *loss) startApp(ctx context.Context, name, endpoints, history string, groups ...string) app {
+func (s *apps) startApp(ctx context.Context, name, endpoints, history string, groups ...string) app {
 	words := s.programs[name]
 	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
 	cmd.Args, cmd.Dir = append(append(cmd.Args, endpoints, history), groups...), s.home
@@ -132,9 +155,9 @@ func (s *loss) startApps(ctx context.Context, c *cluster.Cluster, history string
 }
 
 // order has each client send a message to each topic. One goroutine at a time calls it.
-func (s *loss) order(apps []app) {
+func (s *loss) order(all []app) {
 	s.ordered++
-	for _, a := range apps {
+	for _, a := range all {
 		for _, topic := range topics {
 			// A client that has ended sends nothing, which fails the scene.
 			_, _ = fmt.Fprintln(a.input, message{topic + "-" + a.name, s.ordered}.body())
@@ -148,29 +171,34 @@ type delivery struct {
 	message
 }
 
-// history is what clients have noted.
-type history struct {
+// notes are what clients have written into a history.
+type notes struct {
 	sent     map[message]time.Time // confirmed
 	consumed map[delivery]bool
 }
 
-func (s *loss) read(name string) history {
-	h := history{map[message]time.Time{}, map[delivery]bool{}}
+func (s *apps) read(name string) notes {
+	h := notes{map[message]time.Time{}, map[delivery]bool{}}
 	text, _ := os.ReadFile(filepath.Join(s.home, name)) // a client may not have begun
 	for line := range strings.Lines(string(text)) {
-		var at int64
-		var who, what string
-		var d delivery
-		_, err := fmt.Sscan(line, &at, &who, &what, &d.group, &d.stream, &d.number)
-		switch {
-		case err != nil || !strings.HasSuffix(line, "\n"):
-		case what == "sent":
-			h.sent[d.message] = time.UnixMilli(at)
-		case what == "consumed":
+		switch at, what, d := parseNote(line); what {
+		case "sent":
+			h.sent[d.message] = at
+		case "consumed":
 			h.consumed[d] = true
 		}
 	}
 	return h
+}
+
+// parseNote reads a line of a history. What has happened is empty unless the line is complete.
+func parseNote(line string) (at time.Time, what string, d delivery) {
+	var millis int64
+	_, err := fmt.Sscan(line, &millis, new(string), &what, &d.group, &d.stream, &d.number)
+	if err != nil || !strings.HasSuffix(line, "\n") {
+		what = ""
+	}
+	return time.UnixMilli(millis), what, d
 }
 
 // stored returns the messages in the queues of topics.

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/clients"
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
@@ -38,11 +37,9 @@ const before, after, atRocketMQ = "before", "after", "rocketmq"
 
 // loss is the scene in which all nodes are lost.
 type loss struct {
-	*run
-	home     string // of the clients
-	programs map[string][]string
-	ordered  int
-	peer     *peer
+	apps
+	ordered int
+	peer    *peer
 
 	beforeDeletion, destroyed time.Time
 	// promised is until when the master had said that the archive is complete.
@@ -53,19 +50,24 @@ type loss struct {
 type restored struct {
 	Log        string
 	First, End int64
+	took       time.Duration
+}
+
+func (r restored) String() string { return throughput(r.End-r.First, r.took) }
+
+func throughput(bytes int64, took time.Duration) string {
+	mb := float64(bytes) / 1e6
+	return fmt.Sprintf("%.1f MB in %.1f s: %.0f MB/s", mb, took.Seconds(), mb/took.Seconds())
 }
 
 func (s *loss) play(ctx context.Context, l *cluster.Launcher) {
-	s.home = filepath.Join(s.Root, "clients")
-	s.programs = clients.SteadyJava(ctx, s.home)
 	s.peer = s.resolvePeer(ctx)
 	s.minio.create(ctx, bucket)
 	s.loadAndDestroy(ctx, l)
 	s.succeed(ctx, s.minio.flags(bucket, s.minio.credentials, "archive", "verify")...)
-	objects, began := s.minio.objects(ctx, bucket), time.Now()
+	objects := s.minio.objects(ctx, bucket)
 	first := s.restore(ctx, "second/n0")
-	s.Note("restored from so many objects", "%.1f MiB in %v; %d", float64(first.End-first.First)/(1<<20),
-		time.Since(began).Round(time.Millisecond), len(objects))
+	s.Note(fmt.Sprintf("restored from %d objects", len(objects)), "%v", first)
 	s.restore(ctx, "rocketmq/store")
 	s.peer.startBroker(ctx, filepath.Join(s.Root, "rocketmq/store"))
 	var all map[message]bool
@@ -79,10 +81,16 @@ func (s *loss) play(ctx context.Context, l *cluster.Launcher) {
 	s.Check("objects of the first group at the end", len(now), "unchanged", maps.Equal(now, objects))
 }
 
-// restore restores into a folder below the run's.
-func (s *loss) restore(ctx context.Context, folder string, flags ...string) (result restored) {
-	words := s.minio.flags(bucket, s.minio.credentials, "restore", "-o", "json", filepath.Join(s.Root, folder))
-	text := s.succeed(ctx, append(words, flags...)...)
+func (s *loss) restore(ctx context.Context, folder string, flags ...string) restored {
+	return s.restoreFrom(ctx, bucket, folder, flags...)
+}
+
+// restoreFrom restores into a folder below the run's.
+func (r *run) restoreFrom(ctx context.Context, bucket, folder string, flags ...string) (result restored) {
+	words := r.minio.flags(bucket, r.minio.credentials, "restore", "-o", "json", filepath.Join(r.Root, folder))
+	began := time.Now()
+	text := r.succeed(ctx, append(words, flags...)...)
+	result.took = time.Since(began)
 	must.Do(json.NewDecoder(strings.NewReader(text)).Decode(&result))
 	return result
 }
@@ -110,14 +118,14 @@ func (s *loss) loadAndDestroy(ctx context.Context, l *cluster.Launcher) {
 		m := &client.Message{Topic: doomed, Body: []byte(message{doomed, n}.body())}
 		must.Do(harness.Confirmed(c.Client.Producer(client.ProducerOptions{}).Put(ctx, m)))
 	}
-	apps := s.startApps(ctx, c, before)
+	running := s.startApps(ctx, c, before)
 	pause, length := orderPause, s.duration
 	if s.short {
 		pause, length = shortOrderPause, shortLoad
 	}
 	var load harness.Load
 	defer load.Cancel()
-	load.Repeat(ctx, pause, func(context.Context) { s.order(apps) })
+	load.Repeat(ctx, pause, func(context.Context) { s.order(running) })
 	s.Say("the clients send for %v", length)
 	must.Sleep(ctx, length/2)
 	s.beforeDeletion = time.Now()
@@ -137,11 +145,11 @@ func (s *loss) loadAndDestroy(ctx context.Context, l *cluster.Launcher) {
 		return a.GetNewestPoint().AsTime().After(deleted) && a.GetBehind().AsDuration() > s.interval()*9/10
 	}))
 	s.destroyed = time.Now()
-	s.destroy(c, apps)
+	s.destroy(c, running)
 }
 
 // destroy kills all nodes and clients, and deletes the nodes' folders.
-func (s *loss) destroy(c *cluster.Cluster, apps []app) {
+func (s *loss) destroy(c *cluster.Cluster, running []app) {
 	s.Say("all nodes are killed, and their folders deleted")
 	must.Do(c.Deaths())
 	var all []*faults.Process
@@ -149,7 +157,7 @@ func (s *loss) destroy(c *cluster.Cluster, apps []app) {
 		all = append(all, n.Processes()...)
 	}
 	faults.Kill(all...)
-	for _, a := range apps {
+	for _, a := range running {
 		kill(a.Process)
 	}
 	for _, n := range c.Nodes {
@@ -164,7 +172,7 @@ func (s *loss) goOn(ctx context.Context, l *cluster.Launcher) (all map[message]b
 	_, err := c.Config.Topics().Get(ctx, doomed)
 	s.Check("the deleted topic in a restore to the end", presence(err), "absent", presence(err) == "absent")
 	// The new messages get queue offsets that lost ones had, so an offset beyond the restored end would skip them.
-	apps := s.startApps(ctx, c, after)
+	running := s.startApps(ctx, c, after)
 	var lost, skipped []string
 	var window time.Duration
 	err = c.Await(ctx, "each message at each group", func() bool {
@@ -181,8 +189,8 @@ func (s *loss) goOn(ctx context.Context, l *cluster.Launcher) (all map[message]b
 	s.None("lost, although the status had them in the archive", lost)
 	s.None("skipped by a consumer group, or rolled back and stored", skipped)
 	must.Do(err)
-	s.awaitArchived(ctx, c)
-	s.destroy(c, apps)
+	awaitArchived(ctx, c)
+	s.destroy(c, running)
 	return all
 }
 
@@ -230,7 +238,7 @@ func (s *loss) skipped(all map[message]bool) (skipped []string) {
 	return skipped
 }
 
-func (s *loss) awaitArchived(ctx context.Context, c *cluster.Cluster) {
+func awaitArchived(ctx context.Context, c *cluster.Cluster) {
 	end := c.Status(ctx, must.Get(c.Ready(ctx))).GetWatermarks().GetWrittenOffset()
 	must.Get(c.Master(ctx, "an archive with the whole log", func(st *client.NodeStatus) bool {
 		return st.GetArchive().GetCompleteOffset() >= end && st.GetArchive().GetNewestPoint() != nil

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,12 +20,19 @@ import (
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
+var (
+	allScenes   = []string{"refused", "loss", "history", "cost", "year"}
+	shortScenes = []string{"refused", "loss"}
+)
+
 type run struct {
 	*harness.Run
 	short    bool
 	duration time.Duration
-	minio    *server
-	ports    *spawn.Ports
+	// The sizes of the scenes history, cost and year.
+	megabytes, rounds, sends, segments int
+	minio                              *server
+	ports                              *spawn.Ports
 	// others are the processes that are not Tandem's.
 	others []*spawn.Process
 }
@@ -32,18 +40,35 @@ type run struct {
 func main() {
 	r := &run{Run: harness.New("archive").WithForm(), ports: spawn.NewPorts()}
 	program := flag.String("minio", "minio", "the MinIO server")
-	flag.BoolVar(&r.short, "short", false, "play it with a brief load, as CI does")
+	flag.BoolVar(&r.short, "short", false, "play only refused and loss, with a brief load, as CI does")
 	flag.DurationVar(&r.duration, "duration", time.Minute, "of the load, unless -short is set")
-	scenes := harness.ScenesFlag("all", "refused", "loss")
+	flag.IntVar(&r.megabytes, "megabytes", 5000, "of the messages that the scene history reads")
+	flag.IntVar(&r.rounds, "rounds", 7, "of the scene cost")
+	flag.IntVar(&r.sends, "sends", 100_000, "to each group in a round of the scene cost")
+	flag.IntVar(&r.segments, "segments", 80_000, "in the archive of the scene year")
+	scenes := harness.ScenesFlag("all", allScenes...)
 	r.Main(func(ctx context.Context) {
+		must.Hold(r.megabytes >= 100 && min(r.rounds, r.sends, r.segments) >= 1,
+			"-megabytes must be 100 or more, and -rounds, -sends and -segments 1")
 		must.Do(rocketmq.Installed())
 		defer func() { kill(r.others...) }()
 		r.minio = r.startMinIO(ctx, must.Get(exec.LookPath(*program)))
-		r.Scenes(scenes(), func(name string, l *cluster.Launcher) {
-			if name == "refused" {
+		names := scenes()
+		if r.short && slices.Equal(names, allScenes) {
+			names = shortScenes
+		}
+		r.Scenes(names, func(name string, l *cluster.Launcher) {
+			switch name {
+			case "refused":
 				r.playRefused(ctx, l)
-			} else {
-				(&loss{run: r}).play(ctx, l)
+			case "loss":
+				(&loss{apps: r.installApps(ctx, l)}).play(ctx, l)
+			case "history":
+				(&history{apps: r.installApps(ctx, l)}).play(ctx, l)
+			case "cost":
+				r.playCost(ctx, l)
+			case "year":
+				r.playYear(ctx, l)
 			}
 		})
 		r.None("logs and outputs with a secret", r.filesWithSecrets())
@@ -55,6 +80,16 @@ func (r *run) start(name string, cmd *exec.Cmd) *spawn.Process {
 	p := must.Get(spawn.Start(name, filepath.Join(r.Root, name+".log"), cmd))
 	r.others = append(r.others, p)
 	return p
+}
+
+// discard ends groups and deletes their folders, which would else take the disk from the next scene. Their logs stay.
+func discard(all ...*cluster.Cluster) {
+	for _, c := range all {
+		must.Do(errors.Join(c.Deaths(), c.Close()))
+		for _, n := range c.Nodes {
+			must.Do(os.RemoveAll(n.Dir))
+		}
+	}
 }
 
 func kill(all ...*spawn.Process) {

@@ -57,6 +57,11 @@ func (s *server) create(ctx context.Context, bucket string) {
 	must.Do(s.client.MakeBucket(ctx, bucket, minio.MakeBucketOptions{}))
 }
 
+// remove deletes a bucket with its objects.
+func (s *server) remove(ctx context.Context, bucket string) {
+	must.Do(s.client.RemoveBucketWithOptions(ctx, bucket, minio.RemoveBucketOptions{ForceDelete: true}))
+}
+
 func (s *server) url(bucket string) string {
 	return "s3://" + bucket + "/tandem?endpoint=http://" + s.addr
 }

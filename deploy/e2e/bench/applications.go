@@ -2,26 +2,19 @@ package main
 
 import (
 	"context"
-	"embed"
 	"errors"
 	"fmt"
 	"maps"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
-
-//go:embed java
-var javaSources embed.FS
 
 const (
 	applicationsID, classicID = "applications", "classic"
@@ -36,7 +29,7 @@ const (
 	firstSends = 5000
 )
 
-// javaClient is one of RocketMQ's, with the program that makes the loads by it.
+// javaClient is one of RocketMQ's, with the class of the program that makes the loads by it.
 type javaClient struct{ rows, name, class string }
 
 var (
@@ -281,14 +274,7 @@ func (r *rig) java(ctx context.Context, client javaClient) javaProgram {
 		if err := rocketmq.Installed(); err != nil {
 			must.Do(absent{err})
 		}
-		dir := r.folder(&r.inPart)
-		installed := clients.Install(ctx, client.name)
-		must.Do(os.CopyFS(dir, javaSources))
-		dir = filepath.Join(dir, "java")
-		must.Get(cluster.Output(ctx, dir, "javac", "-Xlint:all,-path,-processing", "-Werror", "-cp", installed.Classpath(),
-			"Loads.java", client.class+".java"))
-		cmd := exec.CommandContext(ctx, "java", "-Xms1g", "-Xmx1g", "-Duser.home="+dir, "-Drocketmq.log.level=WARN",
-			"-cp", dir+":"+installed.Classpath(), client.class)
+		cmd := clients.Loads(ctx, r.folder(&r.inPart), client.name)
 		if client.rows == rightsID {
 			cmd.Env = append(os.Environ(), "TANDEM_ACCESS_KEY="+account, "TANDEM_SECRET_KEY="+secret)
 		}

@@ -217,7 +217,7 @@ func table() map[string]string {
 		"deploy/e2e/tortureproxy":                "pkg gen cluster clients faults internal/harness internal/must",
 		"deploy/e2e/bench/load":                  "client client/ledger grpcx/authz testkit/worker",
 		"deploy/e2e/interop":                     "pkg gen cluster faults rocketmq internal/harness internal/must internal/wait",
-		"deploy/e2e/archive":                     "pkg gen clients cluster faults rocketmq internal/harness internal/must internal/wait",
+		"deploy/e2e/archive":                     "pkg gen clients cluster faults rocketmq internal/harness internal/light internal/must internal/wait",
 		"deploy/e2e/quotas":                      "pkg gen cluster internal/harness internal/must",
 		"deploy/e2e/parity":                      "pkg gen clients cluster rocketmq internal/harness internal/must",
 		"deploy/e2e/monitoring":                  "pkg gen cluster faults internal/harness internal/must internal/wait",
