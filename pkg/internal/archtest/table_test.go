@@ -115,7 +115,7 @@ func table() map[string]string {
 		"services/storage/internal/replication/wire":        "",
 		"services/storage/internal/replication/link":        "replication/wire watermark",
 		"services/storage/internal/replication/acks":        "watermark",
-		"services/storage/internal/store":                   "rocketmq/record watermark commitlog derived/queue derived/keyindex derived/waiting vfs rocketmq traffic dedup derived/queue/lite services/internal/liteexpiry",
+		"services/storage/internal/store":                   "rocketmq/record watermark commitlog derived/queue derived/keyindex derived/waiting vfs rocketmq traffic dedup derived/queue/lite services/internal/liteexpiry backoff",
 		"services/storage/internal/dedup":                   "rocketmq rocketmq/record derived derived/waiting packed vfs backoff",
 		"services/storage/internal/traffic":                 "",
 		"services/storage/internal/retention":               "backoff watermark",

@@ -833,8 +833,11 @@ type SkipRequest struct {
 	Matches []int64 `protobuf:"varint,3,rep,packed,name=matches,proto3" json:"matches,omitempty"`
 	// The queue's first offset, if a read has found messages removed. Those count as removed, not as filtered.
 	MinQueueOffset int64 `protobuf:"varint,4,opt,name=min_queue_offset,json=minQueueOffset,proto3" json:"min_queue_offset,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The offsets [gap_begin, gap_end) lie in a gap of the archive. They count as removed too.
+	GapBegin      int64 `protobuf:"varint,5,opt,name=gap_begin,json=gapBegin,proto3" json:"gap_begin,omitempty"`
+	GapEnd        int64 `protobuf:"varint,6,opt,name=gap_end,json=gapEnd,proto3" json:"gap_end,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SkipRequest) Reset() {
@@ -891,6 +894,20 @@ func (x *SkipRequest) GetMatches() []int64 {
 func (x *SkipRequest) GetMinQueueOffset() int64 {
 	if x != nil {
 		return x.MinQueueOffset
+	}
+	return 0
+}
+
+func (x *SkipRequest) GetGapBegin() int64 {
+	if x != nil {
+		return x.GapBegin
+	}
+	return 0
+}
+
+func (x *SkipRequest) GetGapEnd() int64 {
+	if x != nil {
+		return x.GapEnd
 	}
 	return 0
 }
@@ -954,9 +971,11 @@ type Settlement struct {
 	CopyEnd   int64 `protobuf:"varint,6,opt,name=copy_end,json=copyEnd,proto3" json:"copy_end,omitempty"`
 	CopyEpoch int64 `protobuf:"varint,7,opt,name=copy_epoch,json=copyEpoch,proto3" json:"copy_epoch,omitempty"`
 	// With OUTCOME_POSTPONED in a lite topic: all that the delivery holds is postponed, and no attempt counts.
-	Suspend       bool `protobuf:"varint,8,opt,name=suspend,proto3" json:"suspend,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Suspend bool `protobuf:"varint,8,opt,name=suspend,proto3" json:"suspend,omitempty"`
+	// With OUTCOME_RETURNED: the message waits for the archive, so its queue hands out nothing for a moment.
+	ArchivePending bool `protobuf:"varint,9,opt,name=archive_pending,json=archivePending,proto3" json:"archive_pending,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Settlement) Reset() {
@@ -1041,6 +1060,13 @@ func (x *Settlement) GetCopyEpoch() int64 {
 func (x *Settlement) GetSuspend() bool {
 	if x != nil {
 		return x.Suspend
+	}
+	return false
+}
+
+func (x *Settlement) GetArchivePending() bool {
+	if x != nil {
+		return x.ArchivePending
 	}
 	return false
 }
@@ -2509,14 +2535,16 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	" \x01(\x03H\x00R\astandIn\x88\x01\x01\x12\x12\n" +
 	"\x04lite\x18\v \x01(\bR\x04lite\x12(\n" +
 	"\x10lost_lite_topics\x18\f \x03(\tR\x0elostLiteTopicsB\v\n" +
-	"\t_stand_in\"{\n" +
+	"\t_stand_in\"\xb1\x01\n" +
 	"\vSkipRequest\x12\x16\n" +
 	"\x06handle\x18\x01 \x01(\tR\x06handle\x12\x10\n" +
 	"\x03end\x18\x02 \x01(\x03R\x03end\x12\x18\n" +
 	"\amatches\x18\x03 \x03(\x03R\amatches\x12(\n" +
-	"\x10min_queue_offset\x18\x04 \x01(\x03R\x0eminQueueOffset\"\"\n" +
+	"\x10min_queue_offset\x18\x04 \x01(\x03R\x0eminQueueOffset\x12\x1b\n" +
+	"\tgap_begin\x18\x05 \x01(\x03R\bgapBegin\x12\x17\n" +
+	"\agap_end\x18\x06 \x01(\x03R\x06gapEnd\"\"\n" +
 	"\fSkipResponse\x12\x12\n" +
-	"\x04held\x18\x01 \x03(\x03R\x04held\"\xdd\x02\n" +
+	"\x04held\x18\x01 \x03(\x03R\x04held\"\x86\x03\n" +
 	"\n" +
 	"Settlement\x12\x16\n" +
 	"\x06handle\x18\x01 \x01(\tR\x06handle\x127\n" +
@@ -2527,7 +2555,8 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\bcopy_end\x18\x06 \x01(\x03R\acopyEnd\x12\x1d\n" +
 	"\n" +
 	"copy_epoch\x18\a \x01(\x03R\tcopyEpoch\x12\x18\n" +
-	"\asuspend\x18\b \x01(\bR\asuspend\"\xa1\x01\n" +
+	"\asuspend\x18\b \x01(\bR\asuspend\x12'\n" +
+	"\x0farchive_pending\x18\t \x01(\bR\x0earchivePending\"\xa1\x01\n" +
 	"\rSettleRequest\x12B\n" +
 	"\vsettlements\x18\x01 \x03(\v2 .tandem.configsync.v1.SettlementR\vsettlements\x12\x16\n" +
 	"\x06caller\x18\x02 \x01(\x06R\x06caller\x124\n" +

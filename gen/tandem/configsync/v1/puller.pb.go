@@ -1347,8 +1347,11 @@ type QueryPositionResponse struct {
 	// Without an offset, at a stand-in that does not know the group: settings that only the master has may decide where
 	// the group begins. A puller that leaves its start to the broker waits for a master.
 	StartNeedsMaster bool `protobuf:"varint,11,opt,name=start_needs_master,json=startNeedsMaster,proto3" json:"start_needs_master,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// first_offset may be too low, as the storage does not know yet where its archive begins. A puller that would begin
+	// there asks again later.
+	FirstOffsetUnknown bool `protobuf:"varint,12,opt,name=first_offset_unknown,json=firstOffsetUnknown,proto3" json:"first_offset_unknown,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *QueryPositionResponse) Reset() {
@@ -1458,6 +1461,13 @@ func (x *QueryPositionResponse) GetStartNeedsMaster() bool {
 	return false
 }
 
+func (x *QueryPositionResponse) GetFirstOffsetUnknown() bool {
+	if x != nil {
+		return x.FirstOffsetUnknown
+	}
+	return false
+}
+
 var File_tandem_configsync_v1_puller_proto protoreflect.FileDescriptor
 
 const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
@@ -1558,7 +1568,7 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"GroupStart\x12!\n" +
 	"\ttimestamp\x18\x01 \x01(\x03H\x00R\ttimestamp\x88\x01\x01B\f\n" +
 	"\n" +
-	"_timestamp\"\xda\x03\n" +
+	"_timestamp\"\x8c\x04\n" +
 	"\x15QueryPositionResponse\x12\x1b\n" +
 	"\x06offset\x18\x01 \x01(\x03H\x00R\x06offset\x88\x01\x01\x12\x1f\n" +
 	"\vreset_epoch\x18\x02 \x01(\rR\n" +
@@ -1572,7 +1582,8 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\trewind_to\x18\t \x01(\x03R\brewindTo\x12)\n" +
 	"\x0einstead_of_end\x18\n" +
 	" \x01(\x03H\x01R\finsteadOfEnd\x88\x01\x01\x12,\n" +
-	"\x12start_needs_master\x18\v \x01(\bR\x10startNeedsMasterB\t\n" +
+	"\x12start_needs_master\x18\v \x01(\bR\x10startNeedsMaster\x120\n" +
+	"\x14first_offset_unknown\x18\f \x01(\bR\x12firstOffsetUnknownB\t\n" +
 	"\a_offsetB\x11\n" +
 	"\x0f_instead_of_end*V\n" +
 	"\n" +

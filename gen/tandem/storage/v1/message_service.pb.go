@@ -118,6 +118,8 @@ const (
 	GetStatus_GET_STATUS_OFFSET_OVERFLOW GetStatus = 5
 	// No such queue.
 	GetStatus_GET_STATUS_NO_QUEUE GetStatus = 6
+	// The message is only in the archive, which has not answered yet. Ask for the same offset again after a pause.
+	GetStatus_GET_STATUS_ARCHIVE_PENDING GetStatus = 7
 )
 
 // Enum value maps for GetStatus.
@@ -130,6 +132,7 @@ var (
 		4: "GET_STATUS_OFFSET_TOO_SMALL",
 		5: "GET_STATUS_OFFSET_OVERFLOW",
 		6: "GET_STATUS_NO_QUEUE",
+		7: "GET_STATUS_ARCHIVE_PENDING",
 	}
 	GetStatus_value = map[string]int32{
 		"GET_STATUS_UNSPECIFIED":        0,
@@ -139,6 +142,7 @@ var (
 		"GET_STATUS_OFFSET_TOO_SMALL":   4,
 		"GET_STATUS_OFFSET_OVERFLOW":    5,
 		"GET_STATUS_NO_QUEUE":           6,
+		"GET_STATUS_ARCHIVE_PENDING":    7,
 	}
 )
 
@@ -1192,6 +1196,9 @@ type GetRequest struct {
 	Group string `protobuf:"bytes,8,opt,name=group,proto3" json:"group,omitempty"`
 	// For proxies: further groups that get the same messages, and for which GetTraffic counts them too; 1,024 at most.
 	FurtherGroups []string `protobuf:"bytes,9,rep,name=further_groups,json=furtherGroups,proto3" json:"further_groups,omitempty"`
+	// The longest wait for the archive, in milliseconds, 2,000 at most. If it is set, the answer after that time is
+	// GET_STATUS_ARCHIVE_PENDING and no error.
+	ArchiveWaitMs *int32 `protobuf:"varint,10,opt,name=archive_wait_ms,json=archiveWaitMs,proto3,oneof" json:"archive_wait_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1287,6 +1294,13 @@ func (x *GetRequest) GetFurtherGroups() []string {
 		return x.FurtherGroups
 	}
 	return nil
+}
+
+func (x *GetRequest) GetArchiveWaitMs() int32 {
+	if x != nil && x.ArchiveWaitMs != nil {
+		return *x.ArchiveWaitMs
+	}
+	return 0
 }
 
 type GetManyRequest struct {
@@ -1503,7 +1517,7 @@ type GetResponse struct {
 	Messages []*StoredMessage       `protobuf:"bytes,2,rep,name=messages,proto3" json:"messages,omitempty"`
 	// Where to read on.
 	NextQueueOffset int64 `protobuf:"varint,3,opt,name=next_queue_offset,json=nextQueueOffset,proto3" json:"next_queue_offset,omitempty"`
-	// First and next queue offset of the queue.
+	// First and next queue offset of the queue, with the archive. The first is 0 while the archive's is not known.
 	MinQueueOffset int64 `protobuf:"varint,4,opt,name=min_queue_offset,json=minQueueOffset,proto3" json:"min_queue_offset,omitempty"`
 	MaxQueueOffset int64 `protobuf:"varint,5,opt,name=max_queue_offset,json=maxQueueOffset,proto3" json:"max_queue_offset,omitempty"`
 	// Where the next messages are better read, best first.
@@ -1511,7 +1525,9 @@ type GetResponse struct {
 	// The records as they are in the log, in RocketMQ's format. Those of a light queue name their own topic and queue.
 	Records [][]byte `protobuf:"bytes,7,rep,name=records,proto3" json:"records,omitempty"`
 	// The id of the log's last epoch after the read; 0: unknown. Another log can have other messages at these offsets.
-	EpochId       uint64 `protobuf:"fixed64,8,opt,name=epoch_id,json=epochId,proto3" json:"epoch_id,omitempty"`
+	EpochId uint64 `protobuf:"fixed64,8,opt,name=epoch_id,json=epochId,proto3" json:"epoch_id,omitempty"`
+	// With GET_STATUS_NO_MATCHED_MESSAGE: the messages up to next_queue_offset are gone, although earlier ones remain.
+	Gap           bool `protobuf:"varint,9,opt,name=gap,proto3" json:"gap,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1600,6 +1616,13 @@ func (x *GetResponse) GetEpochId() uint64 {
 		return x.EpochId
 	}
 	return 0
+}
+
+func (x *GetResponse) GetGap() bool {
+	if x != nil {
+		return x.Gap
+	}
+	return false
 }
 
 // SlaveHint is advice of a writable master with slaveReadEnable to a reader of old messages: a slave has the messages
@@ -2012,16 +2035,21 @@ func (x *ListQueuesRequest) GetStoredBefore() int64 {
 }
 
 type Queue struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Topic          string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
-	QueueId        int32                  `protobuf:"varint,2,opt,name=queue_id,json=queueId,proto3" json:"queue_id,omitempty"`
-	MinQueueOffset int64                  `protobuf:"varint,3,opt,name=min_queue_offset,json=minQueueOffset,proto3" json:"min_queue_offset,omitempty"`
-	MaxQueueOffset int64                  `protobuf:"varint,4,opt,name=max_queue_offset,json=maxQueueOffset,proto3" json:"max_queue_offset,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Topic   string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	QueueId int32                  `protobuf:"varint,2,opt,name=queue_id,json=queueId,proto3" json:"queue_id,omitempty"`
+	// The first offset in the node's log.
+	MinQueueOffset int64 `protobuf:"varint,3,opt,name=min_queue_offset,json=minQueueOffset,proto3" json:"min_queue_offset,omitempty"`
+	MaxQueueOffset int64 `protobuf:"varint,4,opt,name=max_queue_offset,json=maxQueueOffset,proto3" json:"max_queue_offset,omitempty"`
 	// Of a lite topic: when its last message and its first one were stored, milliseconds since 1970; 0: unknown.
 	LastStoreTimestamp int64 `protobuf:"varint,5,opt,name=last_store_timestamp,json=lastStoreTimestamp,proto3" json:"last_store_timestamp,omitempty"`
 	CreatedTimestamp   int64 `protobuf:"varint,6,opt,name=created_timestamp,json=createdTimestamp,proto3" json:"created_timestamp,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// So many offsets before min_queue_offset are read from the archive.
+	Archived int64 `protobuf:"varint,7,opt,name=archived,proto3" json:"archived,omitempty"`
+	// The node does not know yet where the archive begins. archived then equals min_queue_offset, and may be too high.
+	ArchiveUnknown bool `protobuf:"varint,8,opt,name=archive_unknown,json=archiveUnknown,proto3" json:"archive_unknown,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Queue) Reset() {
@@ -2094,6 +2122,20 @@ func (x *Queue) GetCreatedTimestamp() int64 {
 		return x.CreatedTimestamp
 	}
 	return 0
+}
+
+func (x *Queue) GetArchived() int64 {
+	if x != nil {
+		return x.Archived
+	}
+	return 0
+}
+
+func (x *Queue) GetArchiveUnknown() bool {
+	if x != nil {
+		return x.ArchiveUnknown
+	}
+	return false
 }
 
 type ListQueuesResponse struct {
@@ -2389,8 +2431,10 @@ type SearchOffsetRequest struct {
 	QueueId int32                  `protobuf:"varint,2,opt,name=queue_id,json=queueId,proto3" json:"queue_id,omitempty"`
 	// Milliseconds since 1970, the store's clock.
 	StoreTimestamp int64 `protobuf:"varint,3,opt,name=store_timestamp,json=storeTimestamp,proto3" json:"store_timestamp,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Search only the node's log, and not the archive.
+	Local         bool `protobuf:"varint,4,opt,name=local,proto3" json:"local,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SearchOffsetRequest) Reset() {
@@ -2444,11 +2488,18 @@ func (x *SearchOffsetRequest) GetStoreTimestamp() int64 {
 	return 0
 }
 
+func (x *SearchOffsetRequest) GetLocal() bool {
+	if x != nil {
+		return x.Local
+	}
+	return false
+}
+
 type SearchOffsetResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Queue offset of the first message stored at or after that time; max_queue_offset where there is none.
 	QueueOffset int64 `protobuf:"varint,1,opt,name=queue_offset,json=queueOffset,proto3" json:"queue_offset,omitempty"`
-	// First and next queue offset of the queue.
+	// First and next queue offset of the queue, as in GetResponse.
 	MinQueueOffset int64 `protobuf:"varint,2,opt,name=min_queue_offset,json=minQueueOffset,proto3" json:"min_queue_offset,omitempty"`
 	MaxQueueOffset int64 `protobuf:"varint,3,opt,name=max_queue_offset,json=maxQueueOffset,proto3" json:"max_queue_offset,omitempty"`
 	unknownFields  protoimpl.UnknownFields
@@ -2766,7 +2817,7 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\rslave_timeout\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\fslaveTimeout\x12\x18\n" +
 	"\aclosing\x18\x06 \x01(\bR\aclosing\x12>\n" +
 	"\rflush_timeout\x18\a \x01(\v2\x19.google.protobuf.DurationR\fflushTimeout\x12#\n" +
-	"\rtakes_batches\x18\b \x01(\bR\ftakesBatches\"\x8e\x02\n" +
+	"\rtakes_batches\x18\b \x01(\bR\ftakesBatches\"\xcf\x02\n" +
 	"\n" +
 	"GetRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
@@ -2778,7 +2829,10 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"tag_filter\x18\x06 \x01(\tR\ttagFilter\x12\x10\n" +
 	"\x03raw\x18\a \x01(\bR\x03raw\x12\x14\n" +
 	"\x05group\x18\b \x01(\tR\x05group\x12%\n" +
-	"\x0efurther_groups\x18\t \x03(\tR\rfurtherGroups\"E\n" +
+	"\x0efurther_groups\x18\t \x03(\tR\rfurtherGroups\x12+\n" +
+	"\x0farchive_wait_ms\x18\n" +
+	" \x01(\x05H\x00R\rarchiveWaitMs\x88\x01\x01B\x12\n" +
+	"\x10_archive_wait_ms\"E\n" +
 	"\x0eGetManyRequest\x123\n" +
 	"\x05reads\x18\x01 \x03(\v2\x1d.tandem.storage.v1.GetRequestR\x05reads\"K\n" +
 	"\x0fGetManyResponse\x128\n" +
@@ -2795,7 +2849,7 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x0freconsume_times\x18\b \x01(\x05R\x0ereconsumeTimes\x12>\n" +
 	"\x1bprepared_transaction_offset\x18\t \x01(\x03R\x19preparedTransactionOffset\x12*\n" +
 	"\x11offset_message_id\x18\n" +
-	" \x01(\tR\x0foffsetMessageId\"\xf5\x02\n" +
+	" \x01(\tR\x0foffsetMessageId\"\x87\x03\n" +
 	"\vGetResponse\x124\n" +
 	"\x06status\x18\x01 \x01(\x0e2\x1c.tandem.storage.v1.GetStatusR\x06status\x12<\n" +
 	"\bmessages\x18\x02 \x03(\v2 .tandem.storage.v1.StoredMessageR\bmessages\x12*\n" +
@@ -2805,7 +2859,8 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\vslave_hints\x18\x06 \x03(\v2\x1c.tandem.storage.v1.SlaveHintR\n" +
 	"slaveHints\x12\x18\n" +
 	"\arecords\x18\a \x03(\fR\arecords\x12\x19\n" +
-	"\bepoch_id\x18\b \x01(\x06R\aepochId\"S\n" +
+	"\bepoch_id\x18\b \x01(\x06R\aepochId\x12\x10\n" +
+	"\x03gap\x18\t \x01(\bR\x03gap\"S\n" +
 	"\tSlaveHint\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12,\n" +
 	"\x12until_queue_offset\x18\x02 \x01(\x03R\x10untilQueueOffset\"\xc5\x01\n" +
@@ -2837,14 +2892,16 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\twith_lite\x18\x05 \x01(\bR\bwithLite\x12\x1f\n" +
 	"\vlite_parent\x18\x06 \x01(\tR\n" +
 	"liteParent\x12#\n" +
-	"\rstored_before\x18\a \x01(\x03R\fstoredBefore\"\xeb\x01\n" +
+	"\rstored_before\x18\a \x01(\x03R\fstoredBefore\"\xb0\x02\n" +
 	"\x05Queue\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
 	"\bqueue_id\x18\x02 \x01(\x05R\aqueueId\x12(\n" +
 	"\x10min_queue_offset\x18\x03 \x01(\x03R\x0eminQueueOffset\x12(\n" +
 	"\x10max_queue_offset\x18\x04 \x01(\x03R\x0emaxQueueOffset\x120\n" +
 	"\x14last_store_timestamp\x18\x05 \x01(\x03R\x12lastStoreTimestamp\x12+\n" +
-	"\x11created_timestamp\x18\x06 \x01(\x03R\x10createdTimestamp\"\xac\x01\n" +
+	"\x11created_timestamp\x18\x06 \x01(\x03R\x10createdTimestamp\x12\x1a\n" +
+	"\barchived\x18\a \x01(\x03R\barchived\x12'\n" +
+	"\x0farchive_unknown\x18\b \x01(\bR\x0earchiveUnknown\"\xac\x01\n" +
 	"\x12ListQueuesResponse\x120\n" +
 	"\x06queues\x18\x01 \x03(\v2\x18.tandem.storage.v1.QueueR\x06queues\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x1d\n" +
@@ -2863,11 +2920,12 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x06queues\x18\x01 \x03(\v2\x18.tandem.storage.v1.QueueR\x06queues\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x03R\x05epoch\x12#\n" +
-	"\rlite_expiries\x18\x04 \x01(\x03R\fliteExpiries\"o\n" +
+	"\rlite_expiries\x18\x04 \x01(\x03R\fliteExpiries\"\x85\x01\n" +
 	"\x13SearchOffsetRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
 	"\bqueue_id\x18\x02 \x01(\x05R\aqueueId\x12'\n" +
-	"\x0fstore_timestamp\x18\x03 \x01(\x03R\x0estoreTimestamp\"\x8d\x01\n" +
+	"\x0fstore_timestamp\x18\x03 \x01(\x03R\x0estoreTimestamp\x12\x14\n" +
+	"\x05local\x18\x04 \x01(\bR\x05local\"\x8d\x01\n" +
 	"\x14SearchOffsetResponse\x12!\n" +
 	"\fqueue_offset\x18\x01 \x01(\x03R\vqueueOffset\x12(\n" +
 	"\x10min_queue_offset\x18\x02 \x01(\x03R\x0eminQueueOffset\x12(\n" +
@@ -2893,7 +2951,7 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"&PUT_STATUS_IN_SYNC_REPLICAS_NOT_ENOUGH\x10\x05\x12\x18\n" +
 	"\x14PUT_STATUS_DISK_FULL\x10\x06\x12\x1e\n" +
 	"\x1aPUT_STATUS_MESSAGE_ILLEGAL\x10\a\x12\x19\n" +
-	"\x15PUT_STATUS_NOT_MASTER\x10\b*\xd9\x01\n" +
+	"\x15PUT_STATUS_NOT_MASTER\x10\b*\xf9\x01\n" +
 	"\tGetStatus\x12\x1a\n" +
 	"\x16GET_STATUS_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10GET_STATUS_FOUND\x10\x01\x12!\n" +
@@ -2901,7 +2959,8 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x19GET_STATUS_NO_NEW_MESSAGE\x10\x03\x12\x1f\n" +
 	"\x1bGET_STATUS_OFFSET_TOO_SMALL\x10\x04\x12\x1e\n" +
 	"\x1aGET_STATUS_OFFSET_OVERFLOW\x10\x05\x12\x17\n" +
-	"\x13GET_STATUS_NO_QUEUE\x10\x062\xaf\x0e\n" +
+	"\x13GET_STATUS_NO_QUEUE\x10\x06\x12\x1e\n" +
+	"\x1aGET_STATUS_ARCHIVE_PENDING\x10\a2\xaf\x0e\n" +
 	"\x0eMessageService\x12\x8f\x01\n" +
 	"\x03Put\x12\x1d.tandem.storage.v1.PutRequest\x1a\x1e.tandem.storage.v1.PutResponse\"I\x92\xf5\x18Ehandler: Pub on the topic and its light queues, Create on a new topic\x12h\n" +
 	"\bPutBatch\x12\".tandem.storage.v1.PutBatchRequest\x1a#.tandem.storage.v1.PutBatchResponse\"\x13\x92\xf5\x18\x0fhandler: as Put\x12\x81\x01\n" +
@@ -3063,6 +3122,7 @@ func file_tandem_storage_v1_message_service_proto_init() {
 	file_tandem_storage_v1_message_service_proto_msgTypes[4].OneofWrappers = []any{}
 	file_tandem_storage_v1_message_service_proto_msgTypes[6].OneofWrappers = []any{}
 	file_tandem_storage_v1_message_service_proto_msgTypes[9].OneofWrappers = []any{}
+	file_tandem_storage_v1_message_service_proto_msgTypes[11].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

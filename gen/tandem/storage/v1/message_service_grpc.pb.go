@@ -50,11 +50,13 @@ type MessageServiceClient interface {
 	// PutStream appends many messages over one stream. Answers are cumulative: one answer covers every
 	// request up to its sequence, in order; requests with another status than the rest are listed.
 	PutStream(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[PutStreamRequest, PutStreamResponse], error)
-	// Get reads messages of a queue from a queue offset. It does not wait. A topic that may not be read is PERMISSION_DENIED, NO_PERMISSION,
-	// a queue behind its read queues INVALID_ARGUMENT.
+	// Get reads messages of a queue from a queue offset. It does not wait for new ones. A topic that may not be read is
+	// PERMISSION_DENIED, NO_PERMISSION, a queue behind its read queues INVALID_ARGUMENT. Messages that have left the log
+	// come from the archive. UNAVAILABLE with ARCHIVE_UNAVAILABLE: it has not answered within two seconds. That also
+	// holds for GetByOffset and SearchOffset, and says nothing about the node.
 	Get(ctx context.Context, in *GetRequest, opts ...grpc.CallOption) (*GetResponse, error)
 	// GetMany makes several Gets in one call. It answers the first ones, at least one: it stops after 1 MiB of records,
-	// and before a read that fails. Only the failure of the first read is an error.
+	// and before a read that fails. Only the failure of the first read is an error. No read waits for the archive.
 	GetMany(ctx context.Context, in *GetManyRequest, opts ...grpc.CallOption) (*GetManyResponse, error)
 	// GetStream reads a queue from a queue offset and goes on with each new message until the caller ends it.
 	GetStream(ctx context.Context, in *GetStreamRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[GetStreamResponse], error)
@@ -277,11 +279,13 @@ type MessageServiceServer interface {
 	// PutStream appends many messages over one stream. Answers are cumulative: one answer covers every
 	// request up to its sequence, in order; requests with another status than the rest are listed.
 	PutStream(grpc.BidiStreamingServer[PutStreamRequest, PutStreamResponse]) error
-	// Get reads messages of a queue from a queue offset. It does not wait. A topic that may not be read is PERMISSION_DENIED, NO_PERMISSION,
-	// a queue behind its read queues INVALID_ARGUMENT.
+	// Get reads messages of a queue from a queue offset. It does not wait for new ones. A topic that may not be read is
+	// PERMISSION_DENIED, NO_PERMISSION, a queue behind its read queues INVALID_ARGUMENT. Messages that have left the log
+	// come from the archive. UNAVAILABLE with ARCHIVE_UNAVAILABLE: it has not answered within two seconds. That also
+	// holds for GetByOffset and SearchOffset, and says nothing about the node.
 	Get(context.Context, *GetRequest) (*GetResponse, error)
 	// GetMany makes several Gets in one call. It answers the first ones, at least one: it stops after 1 MiB of records,
-	// and before a read that fails. Only the failure of the first read is an error.
+	// and before a read that fails. Only the failure of the first read is an error. No read waits for the archive.
 	GetMany(context.Context, *GetManyRequest) (*GetManyResponse, error)
 	// GetStream reads a queue from a queue offset and goes on with each new message until the caller ends it.
 	GetStream(*GetStreamRequest, grpc.ServerStreamingServer[GetStreamResponse]) error

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -30,7 +31,7 @@ func (s *Message) GetMany(ctx context.Context, req *storagev1.GetManyRequest) (*
 	into := replyLayout(ctx)
 	resp, used := &storagev1.GetManyResponse{}, 0
 	for _, read := range req.GetReads() {
-		result, size, err := s.get(ctx, who, rights.Sub, read, used, room-used, into)
+		result, size, err := s.get(ctx, who, rights.Sub, read, used, room-used, 0, into)
 		if err == nil {
 			resp.Results = append(resp.Results, result)
 		} else if len(resp.GetResults()) == 0 {
@@ -45,11 +46,30 @@ func (s *Message) GetMany(ctx context.Context, req *storagev1.GetManyRequest) (*
 	return resp, nil
 }
 
+// getOne makes the read of a Get. A caller that names no wait may not know ArchivePending, and gets an error instead.
+func (s *Message) getOne(
+	ctx context.Context, who *authz.Caller, anyOf rights.Action, req *storagev1.GetRequest, room int, into store.Layout,
+) (*storagev1.GetResponse, error) {
+	wait := store.ArchivePatience
+	if req.ArchiveWaitMs != nil {
+		if req.GetArchiveWaitMs() < 0 {
+			return nil, errdefs.Invalid("archive_wait_ms", "%d is negative", req.GetArchiveWaitMs())
+		}
+		wait = min(wait, time.Duration(req.GetArchiveWaitMs())*time.Millisecond)
+	}
+	resp, _, err := s.get(ctx, who, anyOf, req, 0, room, wait, into)
+	if resp.GetStatus() == storagev1.GetStatus_GET_STATUS_ARCHIVE_PENDING && req.ArchiveWaitMs == nil {
+		return nil, store.ErrArchiveUnavailable.With("topic", req.GetTopic()).With("queue_id", req.GetQueueId()).
+			With("queue_offset", req.GetQueueOffset())
+	}
+	return resp, err
+}
+
 // get makes one read for a reply that has so many bytes of records already, and returns the bytes that it adds.
 // room is what the caller's quota leaves.
 func (s *Message) get(
 	ctx context.Context, who *authz.Caller, anyOf rights.Action, req *storagev1.GetRequest, used, room int,
-	into store.Layout,
+	archiveWait time.Duration, into store.Layout,
 ) (*storagev1.GetResponse, int, error) {
 	g, err := s.getOf(req.GetTopic(), req.GetQueueId(), req.GetQueueOffset(), req.GetTagFilter(),
 		req.GetMaxMessages(), req.GetMaxBytes())
@@ -65,7 +85,7 @@ func (s *Message) get(
 	if who.Unrestricted() { // only a proxy reads for other groups
 		g.FurtherGroups = req.GetFurtherGroups()
 	}
-	g.Layout = into
+	g.Layout, g.ArchiveWait = into, archiveWait
 	g.HardBytes -= used
 	g.MaxBytes = min(g.MaxBytes, g.HardBytes, room)
 	r, err := s.store.Get(ctx, g)
@@ -76,7 +96,7 @@ func (s *Message) get(
 		return nil, 0, err
 	}
 	resp := &storagev1.GetResponse{
-		Status:          storagev1.GetStatus(r.Status),
+		Status: storagev1.GetStatus(r.Status), Gap: r.Gap,
 		NextQueueOffset: r.Next, MinQueueOffset: r.Min, MaxQueueOffset: r.Max, SlaveHints: hintsOf(r.Hints),
 	}
 	if s.EpochID != nil { // after the read: an epoch is in the lineage before the log has its bytes

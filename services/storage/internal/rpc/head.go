@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"math"
+	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -12,7 +13,11 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
-const maxHeads = 1024
+const (
+	maxHeads = 1024
+	// headsPatience bounds the wait of one call for the archive. Metrics ask for heads, and must not time out.
+	headsPatience = 500 * time.Millisecond
+)
 
 // FindTopics implements MessageService.
 func (s *Message) FindTopics(
@@ -32,11 +37,13 @@ func (s *Message) GetHeads(ctx context.Context, req *storagev1.GetHeadsRequest) 
 	}
 	resp, who := &storagev1.GetHeadsResponse{}, authz.From(ctx)
 	watches := who.MayWatch()
+	wait, cancel := context.WithTimeout(ctx, headsPatience)
+	defer cancel()
 	for _, at := range req.GetPositions() {
 		if err := ctx.Err(); err != nil { // old messages come from the disk
 			return nil, err
 		}
-		h, err := s.store.Head(at.GetTopic(), at.GetQueueId(), at.GetQueueOffset(), func(v *record.View) bool {
+		h, err := s.store.AwaitHead(wait, at.GetTopic(), at.GetQueueId(), at.GetQueueOffset(), func(v *record.View) bool {
 			return watches || who.May(authz.See, rights.Topic(at.GetTopic())) &&
 				who.MayRead(rights.Sub|rights.Get, described(at.GetTopic(), v))
 		})

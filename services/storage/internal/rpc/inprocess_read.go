@@ -28,7 +28,7 @@ func (s *InProcess) Read(ctx context.Context, req *storagev1.GetRequest, room no
 			got.Buffer = mem.DefaultBufferPool().Get(room.Front + size)
 			return (*got.Buffer)[room.Front:]
 		}}
-		got.GetResponse, _, err = s.service.get(ctx, nil, rights.Sub, req, 0, math.MaxInt, into)
+		got.GetResponse, err = s.service.getOne(ctx, nil, rights.Sub, req, math.MaxInt, into)
 		return got, err
 	})
 }

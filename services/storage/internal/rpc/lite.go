@@ -57,7 +57,7 @@ func (s *Message) listPage(
 func queueOf(q store.QueueInfo) *storagev1.Queue {
 	return &storagev1.Queue{
 		Topic: validUTF8([]byte(q.Topic)), QueueId: q.ID, MinQueueOffset: q.Min, MaxQueueOffset: q.Max,
-		LastStoreTimestamp: q.Last, CreatedTimestamp: q.Created,
+		LastStoreTimestamp: q.Last, CreatedTimestamp: q.Created, Archived: q.Archived, ArchiveUnknown: q.ArchiveUnknown,
 	}
 }
 

@@ -47,10 +47,13 @@ type Reader interface {
 	CheckQueued(r *store.Record) error
 	GetByKey(ctx context.Context, g *store.KeyGet) (found []store.Record, more bool, err error)
 	FindTopics(ctx context.Context, messageID string) ([]string, error)
-	Head(topic string, queueID int32, queueOffset int64, shown func(*record.View) bool) (store.Head, error)
+	AwaitHead(
+		ctx context.Context, topic string, queueID int32, queueOffset int64, shown func(*record.View) bool,
+	) (store.Head, error)
 	ListQueues(topic string, after store.QueueInfo, below int64, limit int) ([]store.QueueInfo, error)
 	WatchQueues(ctx context.Context, changed func([]store.QueueInfo) error) error
 	SearchOffset(topic string, queueID int32, storeTime int64) (int64, store.QueueInfo, error)
+	SearchWithArchive(ctx context.Context, topic string, queueID int32, storeTime int64) (int64, store.QueueInfo, error)
 }
 
 // Message implements MessageService.
@@ -139,8 +142,7 @@ func (s *Message) Get(ctx context.Context, req *storagev1.GetRequest) (*storagev
 		defer releaseList(list)
 		into.Records = list[:]
 	}
-	resp, _, err := s.get(ctx, who, anyOf, req, 0, room, into)
-	return resp, err
+	return s.getOne(ctx, who, anyOf, req, room, into)
 }
 
 func hintsOf(hints []store.SlaveHint) (out []*storagev1.SlaveHint) {
@@ -157,6 +159,7 @@ func (s *Message) GetStream(req *storagev1.GetStreamRequest, stream grpc.ServerS
 		return err
 	}
 	ctx := stream.Context()
+	g.ArchiveWait = store.ArchivePatience
 	for who, maxBytes := authz.From(ctx), g.MaxBytes; ; {
 		room, err := who.AwaitReceive(ctx, time.Minute)
 		if err != nil {
@@ -181,7 +184,11 @@ func (s *Message) GetStream(req *storagev1.GetStreamRequest, stream grpc.ServerS
 			}
 		case store.OffsetTooSmall, store.OffsetOverflow:
 			return errOffsetOutside.With("queue_offset", g.QueueOffset).With("min", r.Min).With("max", r.Max)
-		case store.NoMatchedMessage, store.NoNewMessage, store.NoQueue:
+		case store.NoMatchedMessage:
+			if r.Gap { // the caller learns of it as of any removal
+				return errOffsetOutside.With("queue_offset", g.QueueOffset).With("min", r.Next).With("max", r.Max)
+			}
+		case store.NoNewMessage, store.NoQueue, store.ArchivePending:
 		}
 		if r.Status != store.NoQueue {
 			g.QueueOffset = r.Next
@@ -261,7 +268,9 @@ func (s *Message) ListQueues(ctx context.Context, req *storagev1.ListQueuesReque
 }
 
 // SearchOffset implements MessageService.
-func (s *Message) SearchOffset(_ context.Context, req *storagev1.SearchOffsetRequest) (*storagev1.SearchOffsetResponse, error) {
+func (s *Message) SearchOffset(
+	ctx context.Context, req *storagev1.SearchOffsetRequest,
+) (*storagev1.SearchOffsetResponse, error) {
 	switch {
 	case req.GetTopic() == "":
 		return nil, errdefs.Invalid("topic", "is empty")
@@ -270,11 +279,20 @@ func (s *Message) SearchOffset(_ context.Context, req *storagev1.SearchOffsetReq
 	case req.GetStoreTimestamp() < 0:
 		return nil, errdefs.Invalid("store_timestamp", "%d is negative", req.GetStoreTimestamp())
 	}
-	offset, q, err := s.store.SearchOffset(req.GetTopic(), req.GetQueueId(), req.GetStoreTimestamp())
+	var offset int64
+	var q store.QueueInfo
+	var err error
+	if req.GetLocal() {
+		offset, q, err = s.store.SearchOffset(req.GetTopic(), req.GetQueueId(), req.GetStoreTimestamp())
+	} else {
+		offset, q, err = s.store.SearchWithArchive(ctx, req.GetTopic(), req.GetQueueId(), req.GetStoreTimestamp())
+	}
 	if err != nil {
 		return nil, err
 	}
-	return &storagev1.SearchOffsetResponse{QueueOffset: offset, MinQueueOffset: q.Min, MaxQueueOffset: q.Max}, nil
+	return &storagev1.SearchOffsetResponse{
+		QueueOffset: offset, MinQueueOffset: q.Min - q.Archived, MaxQueueOffset: q.Max,
+	}, nil
 }
 
 // getOf checks a read. Bounds are filled in where the caller left them 0.

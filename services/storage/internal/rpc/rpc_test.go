@@ -98,6 +98,12 @@ func (r *recorder) SearchOffset(topic string, queueID int32, storeTime int64) (i
 	return storeTime / 2, store.QueueInfo{Topic: topic, ID: queueID, Min: 1, Max: 9}, nil
 }
 
+func (r *recorder) SearchWithArchive(
+	_ context.Context, topic string, queueID int32, storeTime int64,
+) (int64, store.QueueInfo, error) {
+	return r.SearchOffset(topic, queueID, storeTime)
+}
+
 func newService(r *recorder) *rpc.Message { return rpc.NewMessage(r, nil, 1<<20) }
 
 func wireMessage(topic, body string) *storagev1.Message {
@@ -463,6 +469,6 @@ func (*recorder) WatchQueues(context.Context, func([]store.QueueInfo) error) err
 
 func (*recorder) FindTopics(context.Context, string) ([]string, error) { return nil, nil }
 
-func (*recorder) Head(string, int32, int64, func(*record.View) bool) (store.Head, error) {
+func (*recorder) AwaitHead(context.Context, string, int32, int64, func(*record.View) bool) (store.Head, error) {
 	return store.Head{}, nil
 }

@@ -53,7 +53,7 @@ var (
 	ErrArchiveUnavailable = errdefs.New(errdefs.Unavailable, "ARCHIVE_UNAVAILABLE",
 		"the message is only in the archive, which has not answered yet").
 		WithRemedy("try again; `tandemctl status` says whether the archive fails")
-	// ErrArchiveDamaged says that a block is missing from the bucket, or has other bytes than its index states.
+	// ErrArchiveDamaged says that a block has other bytes than its index states, or that a record in it is damaged.
 	ErrArchiveDamaged = errdefs.New(errdefs.DataLoss, record.ErrCorrupt.Reason, "the record is damaged in the archive").
 				WithRemedy("find the object with `tandemctl archive verify` and put a copy back, or skip the message")
 )

@@ -18,7 +18,7 @@ const lookAgain = 50 * time.Millisecond
 func (s *Store) WatchQueues(ctx context.Context, changed func([]QueueInfo) error) error {
 	w := s.queues.Watch()
 	defer w.Close()
-	v := view{shown: map[*queue.Queue][2]int64{}, unsettled: map[*queue.Queue]bool{}}
+	v := s.newView()
 	for queues, first := s.queues.List(), true; ; queues, first = w.Take(queues[:0]), false {
 		if news := s.look(&v, slices.AppendSeq(queues, maps.Keys(v.unsettled))); first || len(news) > 0 {
 			if err := changed(news); err != nil {
@@ -32,6 +32,8 @@ func (s *Store) WatchQueues(ctx context.Context, changed func([]QueueInfo) error
 		select {
 		case <-w.News():
 		case <-again:
+		case <-v.archive:
+			s.unsettleAll(&v)
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -40,8 +42,30 @@ func (s *Store) WatchQueues(ctx context.Context, changed func([]QueueInfo) error
 
 // view is what a caller of WatchQueues has seen.
 type view struct {
-	shown     map[*queue.Queue][2]int64
+	shown     map[*queue.Queue]shownBounds
 	unsettled map[*queue.Queue]bool // they need another look
+	archive   <-chan struct{}       // closed when the archive's first offsets change; nil without an archive
+}
+
+type shownBounds struct {
+	min, max, archived int64
+	archiveUnknown     bool
+}
+
+func (s *Store) newView() view {
+	v := view{shown: map[*queue.Queue]shownBounds{}, unsettled: map[*queue.Queue]bool{}}
+	if s.archive != nil {
+		v.archive = s.archive.Changed()
+	}
+	return v
+}
+
+// unsettleAll has the next look include all queues, after a change of the archive.
+func (s *Store) unsettleAll(v *view) {
+	v.archive = s.archive.Changed()
+	for q := range v.shown {
+		v.unsettled[q] = true
+	}
 }
 
 // look returns the queues whose bounds differ from the bounds that were last shown.
@@ -53,9 +77,11 @@ func (s *Store) look(v *view, queues []*queue.Queue) (news []QueueInfo) {
 		if err != nil || hi < built {
 			v.unsettled[q] = true
 		}
-		if was, known := v.shown[q]; err == nil && (!known || was != [2]int64{lo, hi}) {
-			v.shown[q] = [2]int64{lo, hi}
-			news = append(news, QueueInfo{Topic: q.Topic(), ID: q.ID(), Min: lo, Max: hi})
+		info := s.infoOf(q, lo, hi)
+		now := shownBounds{lo, hi, info.Archived, info.ArchiveUnknown}
+		if was, known := v.shown[q]; err == nil && (!known || was != now) {
+			v.shown[q] = now
+			news = append(news, info)
 		}
 	}
 	return news

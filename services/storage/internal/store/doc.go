@@ -13,6 +13,9 @@
 // The get rule: readers see what lies completely below Readable, by queue offset, filtered by tag. Each record is
 // copied once, into the reader's buffer if it has one (Layout), and checked there.
 //
+// Below the local first offset of a queue, readers get its messages from the Archive, if there is one. While that
+// cannot answer they wait, and no message counts as gone. The node's own work reads only the local log.
+//
 // Queue offsets are given inside the append lock from one cursor per queue. Begin of an epoch sets the cursors up from
 // the queues and from the part of the log that is not dispatched yet, so no offset is given twice or left out.
 //

@@ -12,7 +12,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/lite"
 )
 
 // GetStatus says what a read met; its numbers are the same as in the proto's GetStatus.
@@ -26,6 +25,7 @@ const (
 	OffsetTooSmall   GetStatus = 4
 	OffsetOverflow   GetStatus = 5
 	NoQueue          GetStatus = 6
+	ArchivePending   GetStatus = 7
 )
 
 // Get asks for messages of a queue.
@@ -41,6 +41,8 @@ type Get struct {
 	Group     string // for which the messages are counted; empty: none
 	// FurtherGroups receive the same records, which are counted for them too.
 	FurtherGroups []string
+	// ArchiveWait is the longest wait for the archive, after which the status is ArchivePending.
+	ArchiveWait time.Duration
 	Layout
 }
 
@@ -59,8 +61,9 @@ type GetResult struct {
 	Status   GetStatus
 	Records  []Record
 	Next     int64 // queue offset to read on from
-	Min, Max int64 // first and next queue offset that readers may see
+	Min, Max int64 // first and next queue offset that readers may see, with the archive
 	Hints    []SlaveHint
+	Gap      bool // with NoMatchedMessage: the messages up to Next are gone
 }
 
 // Record is a copy of a record and its decoded view, whose slices point into it.
@@ -68,6 +71,8 @@ type Record struct {
 	Offset int64
 	Bytes  []byte
 	View   record.View
+
+	archived bool
 }
 
 // maxScan bounds the units that one Get looks at, so that a filter that matches nothing ends.
@@ -99,10 +104,15 @@ func (s *Store) Get(ctx context.Context, g *Get) (GetResult, error) {
 		return GetResult{}, err
 	}
 	r := GetResult{Next: g.QueueOffset, Min: lo, Max: hi}
+	if s.archive != nil {
+		r.Min, _ = s.oldest(q, lo)
+	}
 	switch {
-	case g.QueueOffset < lo:
-		r.Status, r.Next = OffsetTooSmall, lo
+	case g.QueueOffset < r.Min:
+		r.Status, r.Next = OffsetTooSmall, r.Min
 		return r, nil
+	case g.QueueOffset < lo:
+		return s.getArchived(ctx, q, g, r, lo)
 	case g.QueueOffset > hi && !s.mayLag(g, q.Max()):
 		r.Status, r.Next = OffsetOverflow, hi
 		return r, nil
@@ -112,22 +122,29 @@ func (s *Store) Get(ctx context.Context, g *Get) (GetResult, error) {
 	}
 	if err := s.collect(ctx, q, g, &r); err != nil {
 		if s.removed(q, r.Next) {
-			return s.Get(ctx, g) // OffsetTooSmall now
+			return s.Get(ctx, g) // OffsetTooSmall now, or in the archive
 		}
 		return GetResult{}, err
 	}
 	r.Status = NoMatchedMessage
 	if len(r.Records) > 0 {
 		r.Status, r.Hints = Found, s.hints(q, &r, readable)
+	}
+	s.count(ctx, g, r.Records)
+	return r, nil
+}
+
+// count notes the records of a read in the traffic and the metrics.
+func (s *Store) count(ctx context.Context, g *Get, records []Record) {
+	if len(records) > 0 {
 		if g.Group != "" {
-			s.traffic.read(s.o.Now(), g.Topic, g.Group, r.Records)
+			s.traffic.read(s.o.Now(), g.Topic, g.Group, records)
 		}
 		for _, group := range g.FurtherGroups {
-			s.traffic.read(s.o.Now(), g.Topic, group, r.Records)
+			s.traffic.read(s.o.Now(), g.Topic, group, records)
 		}
 	}
-	s.metrics.got(ctx, len(r.Records)*(1+len(g.FurtherGroups)))
-	return r, nil
+	s.metrics.got(ctx, len(records)*(1+len(g.FurtherGroups)))
 }
 
 // removed reports whether retention has removed the message at a queue offset.
@@ -348,7 +365,9 @@ func (s *Store) WaitNew(ctx context.Context, topic string, queueID int32, queueO
 	}
 }
 
-// GetByOffset reads the record that starts at offset; size is its size where known, else 0.
+var errOtherSize = ErrNoRecord.WithMsg("the record there has another size")
+
+// GetByOffset reads the record that starts at offset in the local log; size is its size where known, else 0.
 func (s *Store) GetByOffset(offset int64, size int) (Record, error) {
 	readable := s.log.Readable().Load()
 	if offset < 0 || offset >= readable {
@@ -380,7 +399,7 @@ func (s *Store) GetByOffset(offset int64, size int) (Record, error) {
 	case kind != record.Record:
 		return Record{}, ErrNoRecord.With("offset", offset)
 	case size > 0 && size != n:
-		return Record{}, ErrNoRecord.With("offset", offset).With("size", n).WithMsg("the record there has another size")
+		return Record{}, errOtherSize.With("offset", offset).With("size", n)
 	}
 	r := Record{Offset: offset, Bytes: append([]byte(nil), b[:n]...)}
 	return r, record.Decode(r.Bytes, &r.View)
@@ -390,23 +409,34 @@ func (s *Store) GetByOffset(offset int64, size int) (Record, error) {
 const readablePatience = 2 * time.Second
 
 // AwaitByOffset is GetByOffset for a caller that may have the offset from a put, whose answer can come before Readable
-// has followed. The writable master waits for that, for half of the caller's time at most.
+// has followed. The writable master waits for that, for half of the caller's time at most. It also reads the archive.
 func (s *Store) AwaitByOffset(ctx context.Context, offset int64, size int) (Record, error) {
 	r, err := s.GetByOffset(offset, size)
+	if err != nil && s.archive != nil && offset >= 0 && offset < s.log.FirstOffset() {
+		return s.archivedByOffset(ctx, offset, size, err)
+	}
 	early := errors.Is(err, ErrNotReadable) || errors.Is(err, ErrRotten) // Readable may lie inside the record
 	if !early || offset < 0 || offset >= s.log.End() || s.guard.CheckWritable() != nil {
 		return r, err
 	}
-	wait := readablePatience
-	if deadline, ok := ctx.Deadline(); ok {
-		wait = min(wait, time.Until(deadline)/2)
-	}
-	_ = s.log.Readable().WaitUntil(ctx, s.log.End(), time.Now().Add(wait)) // the read says what is wrong
+	until := time.Now().Add(patience(ctx, readablePatience))
+	_ = s.log.Readable().WaitUntil(ctx, s.log.End(), until) // the read says what is wrong
 	return s.GetByOffset(offset, size)
+}
+
+// patience shortens a wait to half of the caller's time, so that the answer still reaches it.
+func patience(ctx context.Context, wait time.Duration) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		return min(wait, time.Until(deadline)/2)
+	}
+	return wait
 }
 
 // CheckQueued returns ErrNoRecord unless the queue that a record claims names it. The record must be dispatched.
 func (s *Store) CheckQueued(r *Record) error {
+	if r.archived && record.Queued(r.View.SysFlag) { // the archive finds no record within the body of another
+		return nil
+	}
 	if q := s.queues.Lookup(string(r.View.Topic), r.View.QueueID); q != nil {
 		var unit [1]queue.Unit
 		if n, err := q.Read(r.View.QueueOffset, unit[:]); err == nil && n == 1 && unit[0].Offset == r.Offset {
@@ -432,45 +462,4 @@ func (s *Store) maxBody() int {
 		return s.o.Limits.MaxBody
 	}
 	return record.DefaultMaxBody
-}
-
-// QueueInfo is one line of the list of queues.
-type QueueInfo struct {
-	Topic    string
-	ID       int32
-	Min, Max int64
-	// Created and Last are the store times of the first and the last message of a lite topic, ms.
-	Created, Last int64
-}
-
-// ListQueues returns up to limit queues in the order of topic and id, behind the given one; topic restricts the list. below
-// bounds the messages that count to those that lie completely below that offset of the log; 0: all that are readable.
-// The queue of a lite topic is listed only by its name.
-func (s *Store) ListQueues(topic string, after QueueInfo, below int64, limit int) ([]QueueInfo, error) {
-	if lite.Is(topic) && after.Topic < topic {
-		return s.listOneLite(topic, below)
-	}
-	readable := s.readableBelow(below)
-	var out []QueueInfo
-	from := QueueInfo{Topic: topic}
-	if after.Topic >= topic {
-		from = after
-	}
-	for q := range s.queues.From(from.Topic, from.ID) {
-		if topic != "" && q.Topic() != topic {
-			break
-		}
-		if q.Topic() == after.Topic && q.ID() == after.ID {
-			continue
-		}
-		lo, hi, err := s.bounds(q, readable)
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, QueueInfo{Topic: q.Topic(), ID: q.ID(), Min: lo, Max: hi})
-		if len(out) == limit {
-			break
-		}
-	}
-	return out, nil
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/internal/liteexpiry"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/lite"
 )
 
@@ -81,7 +80,7 @@ func (s *Store) WatchWithLite(ctx context.Context, changed func(queues []QueueIn
 	w, lw := s.queues.Watch(), s.queues.Lite().Watch()
 	defer w.Close()
 	defer lw.Close()
-	v := view{shown: map[*queue.Queue][2]int64{}, unsettled: map[*queue.Queue]bool{}}
+	v := s.newView()
 	var names []string
 	s.queues.Lite().Each("", "", func(q lite.Info) bool {
 		names = append(names, q.Name)
@@ -104,6 +103,8 @@ func (s *Store) WatchWithLite(ctx context.Context, changed func(queues []QueueIn
 		case <-w.News():
 		case <-lw.News():
 		case <-again:
+		case <-v.archive:
+			s.unsettleAll(&v)
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}

@@ -13,7 +13,7 @@ import (
 var ErrNoQueue = errdefs.New(errdefs.NotFound, "NO_QUEUE", "no such queue").WithField("topic")
 
 // SearchOffset returns the queue offset of the first message that was stored at or after storeTime, ms since 1970, or the next
-// offset where there is none. Store times of one queue grow, as far as the clock of its masters did.
+// offset where there is none. Store times of one queue grow, as far as the clock of its masters did. It searches the local log.
 func (s *Store) SearchOffset(topic string, queueID int32, storeTime int64) (offset int64, info QueueInfo, err error) {
 	info = QueueInfo{Topic: topic, ID: queueID}
 	q := s.queues.Lookup(topic, queueID)
@@ -23,10 +23,11 @@ func (s *Store) SearchOffset(topic string, queueID int32, storeTime int64) (offs
 	if q == nil {
 		return 0, info, ErrNoQueue.With("topic", topic).With("queue_id", queueID)
 	}
-	if info.Min, info.Max, err = s.bounds(q, s.log.Readable().Load()); err != nil {
+	first, last, err := s.bounds(q, s.log.Readable().Load())
+	if err != nil {
 		return 0, info, err
 	}
-	first, last := info.Min, info.Max
+	info = s.infoOf(q, first, last)
 	for first < last {
 		mid := first + (last-first)/2
 		at, stored, err := s.storedFrom(q, mid, last)
