@@ -11,6 +11,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -245,7 +246,7 @@ func readBacklog(ctx context.Context, b *Broker, topic string) (backlog, error) 
 	}
 	queues, err := storage.Reader().Queues(ctx, topic)
 	for _, q := range queues {
-		l.held[q.GetTopic()] += q.GetMaxQueueOffset() - q.GetMinQueueOffset()
+		l.held[q.GetTopic()] += q.GetMaxQueueOffset() - client.Oldest(q)
 	}
 	return l, err
 }

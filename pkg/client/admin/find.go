@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
+	"errors"
 	"math"
 	"slices"
 	"strconv"
@@ -150,7 +151,7 @@ func (f finder) everywhere(ctx context.Context) (all []Message, _ error) {
 		return nil, err
 	}
 	if len(topics) == 0 {
-		return f.byOffsetID(ctx), nil
+		return f.byOffsetID(ctx)
 	}
 	var denied error
 	for _, topic := range topics {
@@ -175,21 +176,24 @@ func (f finder) everywhere(ctx context.Context) (all []Message, _ error) {
 }
 
 // byOffsetID finds the message whose id of store host and offset is the one that is searched for.
-func (f finder) byOffsetID(ctx context.Context) []Message {
+func (f finder) byOffsetID(ctx context.Context) ([]Message, error) {
 	const digits = 16 // of the offset, after 16 or 40 of the host
 	if _, err := hex.DecodeString(f.ID); err != nil || len(f.ID) != 16+digits && len(f.ID) != 40+digits {
-		return nil
+		return nil, nil
 	}
 	offset, err := strconv.ParseInt(f.ID[len(f.ID)-digits:], 16, 64)
 	if err != nil {
-		return nil
+		return nil, nil //nolint:nilerr // it is another kind of id
 	}
-	m, _ := f.r.GetByOffset(ctx, offset) // most ids name no record
+	m, err := f.r.GetByOffset(ctx, offset)
+	if errors.Is(err, client.ErrArchiveUnavailable) { // other errors do not count, as most ids name no record
+		return nil, err
+	}
 	if at := m.GetStoreTimestamp(); m.GetOffsetMessageId() != f.ID || at < millis(f.Since) ||
 		at > cmp.Or(millis(f.Until), at) {
-		return nil
+		return nil, nil
 	}
-	return f.append(nil, m)
+	return f.append(nil, m), nil
 }
 
 func (f finder) byTime(ctx context.Context) (all []Message, _ error) {
@@ -201,7 +205,7 @@ func (f finder) byTime(ctx context.Context) (all []Message, _ error) {
 		if f.Queue != nil && q.GetQueueId() != *f.Queue {
 			continue
 		}
-		s, err := span{q.GetMinQueueOffset(), q.GetMaxQueueOffset()}.stored(f.Since, f.Until, func(at int64) (int64, error) {
+		s, err := span{client.Oldest(q), q.GetMaxQueueOffset()}.stored(f.Since, f.Until, func(at int64) (int64, error) {
 			return f.r.SearchOffset(ctx, f.Topic, q.GetQueueId(), at)
 		})
 		if err != nil {

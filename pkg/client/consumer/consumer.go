@@ -203,6 +203,8 @@ func (c *Consumer) begin(ctx context.Context, q *queue, there *client.Queue, fir
 		return there.GetMaxQueueOffset(), nil
 	case c.o.From == AtTime:
 		return c.reader.SearchOffset(ctx, c.o.Topic, q.id, max(c.o.Time.UnixMilli(), 0))
+	case c.o.From == Oldest:
+		return client.Oldest(there), nil
 	}
 	return there.GetMinQueueOffset(), nil
 }
@@ -325,7 +327,7 @@ func (c *Consumer) outside(ctx context.Context, id int32, next int64) int64 {
 		return next // the next try meets the same
 	}
 	for _, q := range qs {
-		if first := q.GetMinQueueOffset(); q.GetQueueId() == id && next < first {
+		if first := client.Oldest(q); q.GetQueueId() == id && next < first {
 			c.moved(id, next, first)
 			return first
 		}

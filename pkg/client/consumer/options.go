@@ -30,12 +30,14 @@ type From uint8
 
 // Places to begin.
 const (
-	// First is the queue's first message.
+	// First is the queue's first message in the storage's log. It does not reach into an archive.
 	First From = iota
 	// Last is behind the last message that is there when the consumer starts; a queue that comes later begins at its first one.
 	Last
 	// AtTime is the first message that was stored at or after Options.Time.
 	AtTime
+	// Oldest is the queue's first message, also if only the archive has it.
+	Oldest
 )
 
 // Options of a consumer.
@@ -102,8 +104,8 @@ func (o *Options) check() error {
 		return errdefs.Invalid("topic", "is empty")
 	case (o.Each == nil) == (o.Batch == nil):
 		return errdefs.Invalid("each", "and batch: exactly one of them is to be set")
-	case o.From > AtTime:
-		return errdefs.Invalid("from", "%d is none of First, Last, AtTime", o.From)
+	case o.From > Oldest:
+		return errdefs.Invalid("from", "%d is none of First, Last, AtTime, Oldest", o.From)
 	case (o.From == AtTime) == o.Time.IsZero():
 		return errdefs.Invalid("time", "goes with AtTime, and AtTime with it")
 	case o.CommitInterval < 0 || o.CommitInterval > mostCommitInterval:

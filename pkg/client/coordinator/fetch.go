@@ -28,6 +28,9 @@ var errBehind = errdefs.New(errdefs.Unavailable, "STORAGE_BEHIND", "the storage 
 var errUnreadable = errdefs.New(errdefs.DataLoss, "MESSAGE_UNREADABLE", "the storage cannot read a leased message").
 	WithRemedy("look for damage: `tandemctl scrub`")
 
+// noWait keeps a queue that waits for the archive from holding up the others. It never changes.
+var noWait int32
+
 type run = configsyncv1.LeasedRun
 
 // fetch reads the messages of one lease.
@@ -42,6 +45,7 @@ type fetch struct {
 	leases           []leaseStart // of out
 	back             []*report
 	ahead            map[*run]*client.GetResponse // the first read of a run, where it is made already
+	pending          []*run                       // these have met a message that waits for the archive
 }
 
 // all reads the runs, gives back what it has not read, and starts the copies. Messages may come with an error.
@@ -55,7 +59,7 @@ func (f *fetch) all(ctx context.Context) (err error) {
 	for stopped := false; len(runs) > 0; {
 		r := runs[0]
 		runs = runs[1:]
-		if stopped || f.bytes >= maxBatchBytes {
+		if stopped || f.bytes >= maxBatchBytes || f.followsPending(r) {
 			f.giveBack(r, r.GetQueueOffset())
 			continue
 		}
@@ -73,12 +77,23 @@ func (f *fetch) all(ctx context.Context) (err error) {
 		}
 	}
 	if !f.lease.GetRepeated() { // else only an answer that gets through without them ends their lease
-		f.c.post(f.back)
+		if len(f.pending) > 0 && len(f.out) == 0 { // the next lease comes at once, and must not repeat this one
+			f.c.settle(ctx, f.back...)
+		} else {
+			f.c.post(f.back)
+		}
 		f.back = nil
 	}
 	f.c.moveLater(ctx, f.dead, false)
 	f.c.moveLater(ctx, f.retry, true)
 	return err
+}
+
+// followsPending reports whether an earlier run of the same queue waits for the archive. Nothing may overtake it.
+func (f *fetch) followsPending(r *run) bool {
+	return slices.ContainsFunc(f.pending, func(other *run) bool {
+		return other.GetSource() == r.GetSource() && other.GetQueueId() == r.GetQueueId()
+	})
 }
 
 // readAhead makes the first reads of several runs in one call. What that does not yield is read run by run, which also
@@ -116,9 +131,15 @@ func (f *fetch) readAhead(ctx context.Context, all []*run) {
 
 func (f *fetch) source() source { return sourceOf(f.lease.GetEpoch(), f.lease.StandIn) }
 
-// shows reports whether a read has got past an offset. What a stand-in has removed, its master may still have.
+// shows reports whether a read has got past an offset, or waits for the archive there. What a stand-in has removed,
+// its master may still have.
 func (f *fetch) shows(resp *client.GetResponse, offset int64) bool {
-	return resp.GetNextQueueOffset() > offset && (f.lease.StandIn == nil || offset >= resp.GetMinQueueOffset())
+	return isPending(resp) || resp.GetNextQueueOffset() > offset &&
+		(f.lease.StandIn == nil || offset >= resp.GetMinQueueOffset() && !resp.GetGap())
+}
+
+func isPending(resp *client.GetResponse) bool {
+	return resp.GetStatus() == storagev1.GetStatus_GET_STATUS_ARCHIVE_PENDING
 }
 
 func singles(r *run) []*run {
@@ -141,19 +162,24 @@ func (f *fetch) handle(r *run, offset, position int64, attempt int32) string {
 }
 
 func (f *fetch) giveBack(r *run, from int64) {
+	pending := slices.Contains(f.pending, r)
 	for offset := from; offset < endOf(r); offset++ {
-		f.back = append(f.back, &report{Handle: f.handle(r, offset, 0, 0), Outcome: returned})
+		f.back = append(f.back, &report{Handle: f.handle(r, offset, 0, 0), Outcome: returned, ArchivePending: pending})
 	}
 }
 
 // read takes the messages of a run that pass the filter, and has the coordinator finish the others.
 func (f *fetch) read(ctx context.Context, r *run) error {
-	found, end, first, err := f.scan(ctx, r)
+	var gone removed
+	found, end, err := f.scan(ctx, r, &gone)
 	if err != nil {
 		return err
 	}
 	if end > endOf(r) || int64(len(found)) < end-r.GetQueueOffset() {
-		req := &configsyncv1.SkipRequest{Handle: f.handle(r, r.GetQueueOffset(), 0, 0), End: end, MinQueueOffset: first}
+		req := &configsyncv1.SkipRequest{
+			Handle: f.handle(r, r.GetQueueOffset(), 0, 0), End: end,
+			MinQueueOffset: gone.below, GapBegin: gone.gapBegin, GapEnd: gone.gapEnd,
+		}
 		for _, m := range found {
 			req.Matches = append(req.Matches, m.GetQueueOffset())
 		}
@@ -194,9 +220,15 @@ func (f *fetch) take(r *run, m *client.StoredMessage) {
 	*to = append(*to, Delivery{m, f.handle(r, m.GetQueueOffset(), m.GetOffset(), before), before})
 }
 
+// removed says which of the messages that were to be read are gone.
+type removed struct {
+	below            int64 // where the queue begins
+	gapBegin, gapEnd int64 // a gap of the archive
+}
+
 // scan returns the matches from the start of a run up to end. It reads beyond the run where the filter leaves room.
-// first is where the queue begins, if retention has taken what was to be read.
-func (f *fetch) scan(ctx context.Context, r *run) (found []*client.StoredMessage, end, first int64, err error) {
+// It stops before a message that waits for the archive.
+func (f *fetch) scan(ctx context.Context, r *run, gone *removed) (found []*client.StoredMessage, end int64, err error) {
 	limit, room := max(endOf(r), r.GetScanEnd()), int(r.GetCount())+max(f.spare, 0)
 	end = r.GetQueueOffset()
 	for want, scans := r.GetCount(), 0; end < limit && scans < maxScans; want = min(4*want, maxGet) {
@@ -211,10 +243,16 @@ func (f *fetch) scan(ctx context.Context, r *run) (found []*client.StoredMessage
 		}
 		resp, err := f.get(ctx, r, end, int32(min(int64(want), limit-end)))
 		if err != nil {
-			return nil, 0, 0, err
+			return nil, 0, err
 		}
-		if end < resp.GetMinQueueOffset() {
-			first = resp.GetMinQueueOffset()
+		switch {
+		case isPending(resp):
+			f.pending = append(f.pending, r)
+			return found, end, nil
+		case resp.GetGap() && gone.gapEnd == 0:
+			gone.gapBegin, gone.gapEnd = end, resp.GetNextQueueOffset()
+		case end < resp.GetMinQueueOffset():
+			gone.below = resp.GetMinQueueOffset()
 		}
 		for _, m := range resp.GetMessages() {
 			if m.GetQueueOffset() >= limit || !f.matches(r, m) {
@@ -222,18 +260,19 @@ func (f *fetch) scan(ctx context.Context, r *run) (found []*client.StoredMessage
 			}
 			found, f.bytes = append(found, m), f.bytes+int(m.GetSize())
 			if len(found) == room || f.bytes >= maxBatchBytes {
-				return found, m.GetQueueOffset() + 1, first, nil
+				return found, m.GetQueueOffset() + 1, nil
 			}
 		}
 		end = min(resp.GetNextQueueOffset(), limit)
 	}
-	return found, end, first, nil
+	return found, end, nil
 }
 
 func (f *fetch) request(r *run, from int64, count int32) *client.GetRequest {
 	return &client.GetRequest{
 		Topic: receipt.Source(r.GetSource()).Topic(f.req.Group, f.topicOf(r)), QueueId: r.GetQueueId(),
 		QueueOffset: from, MaxMessages: count, MaxBytes: maxGetBytes, TagFilter: f.req.Tags, Group: f.req.Group,
+		ArchiveWaitMs: &noWait,
 	}
 }
 

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -83,6 +84,12 @@ func (c *Client) Receive(ctx context.Context, r Request) (*Batch, error) {
 	r.MaxMessages = cmp.Or(r.MaxMessages, defaultBatch)
 	for pause := (backoff.Backoff{Min: 20 * time.Millisecond, Max: answerTime / 2}); ; {
 		lease, asked, err := c.lease(ctx, &r, waitEnd, effortEnd)
+		if errors.Is(err, client.ErrArchiveUnavailable) { // a new group's start is in the archive
+			if time.Now().Before(waitEnd) && pause.Wait(ctx) {
+				continue
+			}
+			return &Batch{}, nil
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -106,6 +113,8 @@ func (c *Client) Receive(ctx context.Context, r Request) (*Batch, error) {
 			return b, nil
 		case err != nil && (over || !outage(err) || !pause.Wait(ctx)):
 			return nil, err
+		case len(f.pending) > 0 && lease.GetRepeated(): // its queue cannot pause, as the request keeps the messages
+			pause.Wait(ctx)
 		}
 	}
 }

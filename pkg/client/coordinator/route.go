@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -217,7 +218,8 @@ func (l *leaders) do(ctx context.Context, until time.Time, f func(*node) error) 
 func outage(err error) bool {
 	reason := errdefs.ReasonOf(err)
 	return reason == nodes.ReasonNotMaster ||
-		errdefs.ClassOf(err) == errdefs.Unavailable && reason != ErrCopyNotConfirmed.Reason
+		errdefs.ClassOf(err) == errdefs.Unavailable && reason != ErrCopyNotConfirmed.Reason &&
+			reason != client.ErrArchiveUnavailable.Reason
 }
 
 // call makes a unary call at the node that leads.

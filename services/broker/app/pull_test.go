@@ -37,16 +37,18 @@ type readRig struct {
 	stored  int64 // messages
 }
 
-func startReadRig(tb testing.TB, asBroker bool) *readRig {
+func startReadRig(tb testing.TB, asBroker bool, sets ...string) *readRig {
 	tb.Helper()
 	r, ports := &readRig{TB: tb, log: &servicetest.Record{}}, spawn.NewPorts()
 	tb.Cleanup(ports.Release)
 	first, err := ports.Take(toConfigSync + 1)
 	r.must(err)
-	l := load(tb, "", "", "storage.listen="+spawn.Loopback(first), "proxy.listen="+servicetest.FreeAddr(tb),
-		"storePathRootDir="+tb.TempDir(), "telemetry.debugListen=127.0.0.1:0",
+	l := load(tb, "", "", append([]string{
+		"storage.listen=" + spawn.Loopback(first), "proxy.listen=" + servicetest.FreeAddr(tb),
+		"storePathRootDir=" + tb.TempDir(), "telemetry.debugListen=127.0.0.1:0",
 		"storage.mappedFileSizeCommitLog=8MiB", "storage.mappedFileSizeConsumeQueue=200000",
-		"proxy.classic.sendMsgTimeout=1m") // a test writes hundreds of sends at once
+		"proxy.classic.sendMsgTimeout=1m", // a test writes hundreds of sends at once
+	}, sets...)...)
 	r.must(l.err)
 	r.cfg = l.Config
 	if c := r.cfg; asBroker {

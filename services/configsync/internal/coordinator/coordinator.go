@@ -65,6 +65,7 @@ type Storage interface {
 	Watch(ctx context.Context, epoch int64, changed func(ends storage.Ends, more bool)) error
 	Log(ctx context.Context) (storage.Log, error)
 	Search(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error)
+	SearchLocal(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error)
 	Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error)
 	Put(ctx context.Context, m *storagev1.Message, acks int32) error
 }

@@ -62,7 +62,8 @@ func (s *session) deadLetterQueues(
 		}
 		for _, id := range slices.Sorted(maps.Keys(bounds)) {
 			b := bounds[id]
-			begin := min(max(b.Min, s.deletedUpTo(topic, id)), b.Max)
+			// The log of resends is local, so archived dead letters would seem to wait again.
+			begin := min(max(b.Local(), s.deletedUpTo(topic, id)), b.Max)
 			all = append(all, &configsyncv1.DeadLetterQueue{Group: group, QueueId: id, Begin: begin, End: b.Max})
 		}
 	}

@@ -83,6 +83,8 @@ type rig struct {
 	log       storage.Log
 	positions map[place][]int64
 	begins    map[place]int64
+	archived  int64  // so many messages from the beginning of each queue on are only in the archive
+	unknown   bool   // where the archive begins is not known
 	refused   []byte // the bodies that Put fails on
 
 	putting  sync.Mutex // put is for one goroutine at a time
@@ -239,9 +241,16 @@ func (r *rig) ends(below int64) storage.Ends {
 			ends[at.topic] = map[int32]storage.Bounds{}
 		}
 		end, _ := slices.BinarySearch(all, below)
-		ends[at.topic][at.id] = storage.Bounds{Min: r.begins[at], Max: int64(end)}
+		ends[at.topic][at.id] = r.bounds(at, int64(end))
 	}
 	return ends
+}
+
+func (r *rig) bounds(at place, end int64) storage.Bounds {
+	if r.unknown {
+		return storage.Bounds{Max: end, Archived: r.begins[at] + r.archived, MinUnknown: true}
+	}
+	return storage.Bounds{Min: r.begins[at], Max: end, Archived: r.archived}
 }
 
 func (r *rig) List(_ context.Context, _ string, below int64) (storage.Ends, error) {
@@ -261,6 +270,14 @@ func (r *rig) Search(_ context.Context, topic string, id int32, storeTime int64)
 		return 0, nil
 	}
 	return cmp.Or(r.firstRecent, r.ends(math.MaxInt64).Max(topic, id)), nil
+}
+
+func (r *rig) SearchLocal(ctx context.Context, topic string, id int32, storeTime int64) (int64, error) {
+	offset, err := r.Search(ctx, topic, id, storeTime)
+	if r.archived > 0 {
+		offset = max(offset, r.ends(math.MaxInt64)[topic][id].Local())
+	}
+	return offset, err
 }
 
 // Get returns retries of topic T whose body is their queue offset.
@@ -325,7 +342,7 @@ func (r *rig) put(topic string, id int32, n int) {
 	r.watching.Lock()
 	defer r.watching.Unlock()
 	if r.watcher != nil {
-		r.watcher(storage.Ends{topic: {id: {Min: r.begins[at], Max: int64(len(r.positions[at]))}}}, false)
+		r.watcher(storage.Ends{topic: {id: r.bounds(at, int64(len(r.positions[at])))}}, false)
 	}
 }
 

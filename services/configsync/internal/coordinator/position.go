@@ -133,6 +133,9 @@ func (s *session) findStart(ctx context.Context, q groupQueue, started bool, res
 		return err
 	}
 	resp.FirstOffset = firsts[q.id]
+	if resp.FirstOffsetUnknown, err = s.firstUnknown(ctx, q.topic, map[int32]int64{q.id: firsts[q.id]}); err != nil {
+		return err
+	}
 	resp.Started = started && !s.hasHistory(q, firsts[q.id])
 	resp.BeginsAtFirst = resp.GetStarted() || starts[q.id] <= firsts[q.id]
 	resp.StartNeedsMaster = !started && !isRetry(q.topic) && s.server.startNeedsMaster(q.group, firsts, starts)
@@ -213,7 +216,7 @@ func (s *session) describeTruncation(
 	if s.history.Time < since {
 		return t, nil
 	}
-	firstRecent, err := s.o.Storage.Search(ctx, q.topic, q.id, since)
+	firstRecent, err := s.o.Storage.SearchLocal(ctx, q.topic, q.id, since)
 	if err != nil && !errors.Is(err, storage.ErrNoQueue) {
 		return t, unreachable(err)
 	}

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"maps"
 	"math/rand/v2"
@@ -267,6 +268,9 @@ func (s *session) watch(ctx context.Context) {
 
 // unreachable keeps a failure of the storage from looking like one of this node.
 func unreachable(err error) *errdefs.Error {
+	if errors.Is(err, storage.ErrArchiveUnavailable) { // the storage is there
+		return errdefs.As(err)
+	}
 	e := storage.ErrUnreachable.WithMsg("%s: %v", storage.ErrUnreachable.Msg, err)
 	if errdefs.ClassOf(err) == errdefs.Unimplemented {
 		return e.WithRemedy("upgrade the storage")

@@ -247,6 +247,9 @@ func apply(q *inflight.Queue, now int64, r receipt.Receipt, x *configsyncv1.Sett
 	case outcome == configsyncv1.Outcome_OUTCOME_POSTPONED:
 		return q.Postpone(now, r.QueueOffset, r.Delivery, now+millis(x.GetInvisible())), eventPostponed
 	case outcome == configsyncv1.Outcome_OUTCOME_RETURNED:
+		if x.GetArchivePending() {
+			q.Pause(now)
+		}
 		return q.Return(r.QueueOffset, r.Delivery, transit == configsyncv1.Transit_TRANSIT_LEFT_OUT), eventReturned
 	case transit == configsyncv1.Transit_TRANSIT_UNDER_WAY:
 		q.Prolong(now, r.QueueOffset, r.Delivery)
@@ -289,13 +292,29 @@ func (c *Coordinator) Skip(ctx context.Context, req *configsyncv1.SkipRequest) (
 		if first := min(req.GetMinQueueOffset(), q.End()); first > q.Floor() { // the watch has yet to show it
 			at.sub.setBounds(at.sub.stored[r.Source], map[int32]storage.Bounds{r.QueueID: {Min: first, Max: q.End()}})
 		}
-		finished := q.Next() - int64(q.Open())
+		finished := q.Next() - int64(q.Open()) + at.countGap(r, req)
 		resp.Held = q.Skip(s.now(), r.Delivery, r.QueueOffset, req.GetEnd(), req.GetMatches())
 		if n := q.Next() - int64(q.Open()) - finished; n > 0 {
 			at.sub.noteFiltered(n, r.Source)
 		}
 	}
 	return resp, s.kept()
+}
+
+// countGap counts the unfinished offsets that a Skip has found in a gap of the archive as removed, and returns them.
+func (c *cursor) countGap(r receipt.Receipt, req *configsyncv1.SkipRequest) int64 {
+	if c.sub == nil || req.GetGapEnd() == 0 {
+		return 0
+	}
+	i, known := c.sub.search(r.Source, r.QueueID)
+	if !known {
+		return 0
+	}
+	q := c.sub.queues[i]
+	begin, end := max(req.GetGapBegin(), r.QueueOffset), min(req.GetGapEnd(), req.GetEnd(), q.End())
+	c.s.countRemoved(groupQueue{r.Group, c.sub.stored[r.Source], q.id}, q.ResetEpoch(), end,
+		func(from, to int64) int64 { return q.Unfinished(max(from, begin), to) })
+	return q.Unfinished(begin, end)
 }
 
 // PrepareCopy implements CoordinatorService.

@@ -168,7 +168,7 @@ func (st *standIn) adaptBeginning(ctx context.Context, group, topic string, from
 	if from.since != nil {
 		since = min(since, *from.since)
 	}
-	from.since = &since
+	from.since, from.local = &since, from.since == nil || since < *from.since
 	return from, nil
 }
 
@@ -194,13 +194,14 @@ func (st *standIn) startNeedsMaster(group string, firsts, starts map[int32]int64
 	return !st.knowsGroup(group) && (st.o.MasterLost().IsZero() || !maps.Equal(firsts, starts))
 }
 
-// latestSafeStart returns the first message after the last snapshot from the master. It returns 0 for an unknown
-// group if the slave has not seen a master since its own start, as the group may then have settings and a backlog.
+// latestSafeStart returns the first local message after the last snapshot from the master. An unknown group may have
+// settings and a backlog if the slave has not seen a master since its own start, so it gets all local messages.
 func (st *standIn) latestSafeStart(ctx context.Context, q groupQueue) (int64, error) {
 	if !st.knowsGroup(q.group) && st.o.MasterLost().IsZero() {
-		return 0, nil
+		firsts, err := st.starts(ctx, q.topic, localFirst)
+		return firsts[q.id], err
 	}
-	offset, err := st.o.Storage.Search(ctx, q.topic, q.id, st.file.latest().version)
+	offset, err := st.o.Storage.SearchLocal(ctx, q.topic, q.id, st.file.latest().version)
 	if err != nil {
 		return 0, unreachable(err)
 	}

@@ -18,6 +18,8 @@ import (
 const (
 	earliest = configsyncv1.StartPosition_START_POSITION_EARLIEST
 	latest   = configsyncv1.StartPosition_START_POSITION_LATEST
+	// localFirst is the first message in the storage's log. Only earliest reaches into the archive.
+	localFirst = configsyncv1.StartPosition(-1)
 	// recentBytes of the log stand for what RocketMQ takes to be in memory.
 	recentBytes = 4 << 30
 )
@@ -85,6 +87,8 @@ type beginning struct {
 	position configsyncv1.StartPosition
 	// since is a time from which it gets all messages, as when it has started in another broker group; may be nil.
 	since *int64
+	// local says that since is a precaution and no wish of the group, so it does not reach into the archive.
+	local bool
 	// chosen has the offsets at which a puller has begun already, by queue.
 	chosen map[int32]int64
 	// keepsHistory leaves the group new to the queues that markHistory has noted, as their pullers choose a place.
@@ -109,10 +113,10 @@ func (g *group) fixStart(ctx context.Context, topic string, from beginning) erro
 	if err != nil {
 		return err
 	}
-	starts, err := s.starts(ctx, topic, start)
+	starts, err := s.certainStarts(ctx, topic, start)
 	if err == nil && from.since != nil {
 		since = min(since, max(*from.since, 0))
-		err = s.goBack(ctx, topic, starts, since)
+		err = s.goBack(ctx, topic, starts, since, from.local || since == 0) // 0 stands for a time that is not known
 	}
 	if errors.Is(err, errNoTopic) && !awaited {
 		g.awaited = append(g.awaited[max(0, len(g.awaited)-maxKept+1):], topic)
@@ -173,25 +177,62 @@ func (s *session) starts(ctx context.Context, topic string, start configsyncv1.S
 	}
 	for id, b := range ends[topic] {
 		first := starts[id] // of the topic as it was last created
-		young := b.Min <= first && old.Max(topic, id) <= first
-		starts[id] = max(first, b.Max)
-		if start == earliest || start != latest && young {
+		young := b.Local() <= first && old.Max(topic, id) <= first
+		switch {
+		case start == earliest:
 			starts[id] = max(first, b.Min)
+		case start == localFirst, start != latest && young:
+			starts[id] = max(first, b.Local())
+		default:
+			starts[id] = max(first, b.Max)
 		}
 	}
 	maps.DeleteFunc(starts, func(id int32, _ int64) bool { return id < 0 || id >= entry.MaxQueues })
 	return starts, nil
 }
 
+// certainStarts is starts for offsets that are saved. One that is too low would count expired messages as lost.
+func (s *session) certainStarts(
+	ctx context.Context, topic string, start configsyncv1.StartPosition,
+) (map[int32]int64, error) {
+	starts, err := s.starts(ctx, topic, start)
+	if err != nil || start != earliest {
+		return starts, err
+	}
+	unknown, err := s.firstUnknown(ctx, topic, starts)
+	if unknown {
+		return nil, storage.ErrArchiveUnavailable.With("topic", topic)
+	}
+	return starts, err
+}
+
+// firstUnknown reports whether one of these first offsets may lie before the first message of the archive.
+func (s *session) firstUnknown(ctx context.Context, topic string, firsts map[int32]int64) (bool, error) {
+	ends, err := s.o.Storage.List(ctx, topic, 0)
+	if err != nil {
+		return false, unreachable(err)
+	}
+	for id, first := range firsts {
+		if b := ends[topic][id]; b.MinUnknown && first < b.Local() {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
 // goBack lowers starts to the first messages that were stored since a time, but not to a deleted topic's messages.
-func (s *session) goBack(ctx context.Context, topic string, starts map[int32]int64, since int64) error {
-	firsts, err := s.starts(ctx, topic, earliest)
+func (s *session) goBack(ctx context.Context, topic string, starts map[int32]int64, since int64, local bool) error {
+	limit, search := earliest, s.o.Storage.Search
+	if local {
+		limit, search = localFirst, s.o.Storage.SearchLocal
+	}
+	firsts, err := s.starts(ctx, topic, limit)
 	if err != nil {
 		return err
 	}
 	for id, start := range starts {
 		if start > firsts[id] {
-			found, err := s.o.Storage.Search(ctx, topic, id, since)
+			found, err := search(ctx, topic, id, since)
 			if err != nil {
 				return unreachable(err)
 			}

@@ -48,6 +48,8 @@ type Queue struct {
 	waiting    [2]backlog // the due entries: those for a batch, and those that go alone
 	hold       int64      // before this time an ordered queue gives nothing
 	stray      int64      // the same while a member may be at work on a batch of a lost log
+	paused     int64      // before this time no queue gives anything, as its messages wait for the archive
+	pause      int64      // the length of the last such pause
 	voided     int        // messages that a member held at a reset and has not reported about
 	used       bool       // this coordinator has handed out messages
 	newFirst   bool       // new messages get the larger half of the next batch
@@ -139,7 +141,7 @@ func (q *Queue) Follow(now int64, resetEpoch uint32, offset int64) {
 		}
 		q.MarkUnsaved()
 		q.remove(0, len(q.open))
-		q.resetEpoch, q.next = resetEpoch, q.begin
+		q.resetEpoch, q.next, q.paused = resetEpoch, q.begin, 0
 	}
 	q.finishBelow(offset)
 }
@@ -172,6 +174,23 @@ func (q *Queue) finishBelow(offset int64) {
 // Stray notes that a member has messages that the log has lost. It works them off all the same, so an ordered queue
 // waits as after a reset.
 func (q *Queue) Stray(now int64) { q.stray = now + afterReset }
+
+// The bounds of a pause, in milliseconds.
+const shortestPause, longestPause = 10, 500
+
+// Pause makes the queue give nothing for a moment, because its messages wait for the archive. Receives then wait for
+// the other queues. A pause that follows closely on another is twice as long.
+func (q *Queue) Pause(now int64) {
+	switch {
+	case now < q.paused:
+		return
+	case now < q.paused+max(q.pause, 5*shortestPause):
+		q.pause = min(max(2*q.pause, shortestPause), longestPause)
+	default:
+		q.pause = shortestPause
+	}
+	q.paused = now + q.pause
+}
 
 // Truncate forgets the offsets from end on, before the first call: they belong to other messages now.
 func (q *Queue) Truncate(end int64) {

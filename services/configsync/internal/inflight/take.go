@@ -69,7 +69,9 @@ func (q *Queue) Repeat(now int64, l *Lease) (runs []Run) {
 }
 
 // Due returns a time before which Take and TakeAlone give nothing, unless the queue is changed.
-func (q *Queue) Due(maxOpen int32) int64 {
+func (q *Queue) Due(maxOpen int32) int64 { return max(q.due(maxOpen), q.paused) }
+
+func (q *Queue) due(maxOpen int32) int64 {
 	waiting := q.waiting[0].count + q.waiting[alone].count
 	switch {
 	case len(q.open) == 0 && q.fresh(maxOpen) == 0:

@@ -21,8 +21,22 @@ var ErrBeyondEnd = errdefs.New(errdefs.OutOfRange, "OFFSET_BEYOND_END", "the off
 // ErrNoQueue is the storage's answer about a queue that has never had a message.
 var ErrNoQueue = errdefs.New(errdefs.NotFound, "NO_QUEUE", "there is no such queue")
 
-// Bounds are the first and the next offset of a queue.
-type Bounds struct{ Min, Max int64 }
+// ErrArchiveUnavailable says that an answer depends on an archive that the storage cannot read now.
+var ErrArchiveUnavailable = errdefs.New(errdefs.Unavailable, "ARCHIVE_UNAVAILABLE",
+	"the storage does not know yet where the queue begins in the archive").
+	WithRemedy("try again; `tandemctl status` says whether the archive fails")
+
+// Bounds are the first and the next offset of a queue. Only what lies below Min is gone.
+type Bounds struct {
+	Min, Max int64
+	// Archived offsets from Min on are only in the archive.
+	Archived int64
+	// MinUnknown says that Min is 0 because the storage does not know yet where the archive begins.
+	MinUnknown bool
+}
+
+// Local returns the first offset in the storage's log.
+func (b Bounds) Local() int64 { return b.Min + b.Archived }
 
 // Ends are the bounds of queues: by topic, then by queue.
 type Ends map[string]map[int32]Bounds
@@ -230,5 +244,12 @@ func (q *Queues) keepBelow(r reach, ends Ends, generation int64) {
 // Search returns the queue offset of the first message that was stored at or after a time, ms since 1970.
 func (q *Queues) Search(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error) {
 	resp, err := q.client.SearchOffset(ctx, &storagev1.SearchOffsetRequest{Topic: topic, QueueId: queue, StoreTimestamp: storeTime})
+	return resp.GetQueueOffset(), err
+}
+
+// SearchLocal is Search without the archive, so it never waits for a bucket.
+func (q *Queues) SearchLocal(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error) {
+	resp, err := q.client.SearchOffset(ctx,
+		&storagev1.SearchOffsetRequest{Topic: topic, QueueId: queue, StoreTimestamp: storeTime, Local: true})
 	return resp.GetQueueOffset(), err
 }

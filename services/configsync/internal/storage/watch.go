@@ -33,7 +33,10 @@ func (e Ends) add(queues []*storagev1.Queue) {
 		if e[x.GetTopic()] == nil {
 			e[x.GetTopic()] = map[int32]Bounds{}
 		}
-		e[x.GetTopic()][x.GetQueueId()] = Bounds{x.GetMinQueueOffset(), x.GetMaxQueueOffset()}
+		e[x.GetTopic()][x.GetQueueId()] = Bounds{
+			Min: x.GetMinQueueOffset() - x.GetArchived(), Max: x.GetMaxQueueOffset(),
+			Archived: x.GetArchived(), MinUnknown: x.GetArchiveUnknown(),
+		}
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client"
 )
 
 // ends follows the bounds of a broker group's queues, for the pulls that wait there.
@@ -85,7 +86,7 @@ func (e *ends) arrived(resp *storagev1.WatchQueuesResponse) {
 	defer e.mu.Unlock()
 	for _, q := range resp.GetQueues() {
 		x := e.of(queue{q.GetTopic(), q.GetQueueId()})
-		x.bounds = bounds{q.GetMinQueueOffset(), q.GetMaxQueueOffset()}
+		x.bounds = bounds{client.Oldest(q), q.GetMaxQueueOffset()}
 		x.changed()
 	}
 	if !e.live && !resp.GetMore() {

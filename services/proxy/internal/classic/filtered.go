@@ -66,7 +66,7 @@ func (s *sieve) nextRead() int32 {
 // add takes the result of a read. The next offset of kept becomes the first one that the answer does not cover.
 func (s *sieve) add(resp *storagev1.GetResponse) error {
 	if s.kept == nil {
-		s.kept = &storagev1.GetResponse{Status: resp.GetStatus()}
+		s.kept = &storagev1.GetResponse{Status: resp.GetStatus(), Gap: resp.GetGap()}
 	}
 	k, i := s.kept, -1
 	k.NextQueueOffset, k.MinQueueOffset, k.MaxQueueOffset =

@@ -12,6 +12,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
@@ -208,7 +209,7 @@ func (b *broker) queues(ctx context.Context, topic string) (map[int32]bounds, er
 	for req := (&storagev1.ListQueuesRequest{Topic: topic}); ; {
 		resp, err := b.listQueues(ctx, req)
 		for _, q := range resp.GetQueues() {
-			all[q.GetQueueId()] = bounds{q.GetMinQueueOffset(), q.GetMaxQueueOffset()}
+			all[q.GetQueueId()] = bounds{client.Oldest(q), q.GetMaxQueueOffset()}
 		}
 		req.PageToken = resp.GetNextPageToken()
 		if req.GetPageToken() == "" {

@@ -9,6 +9,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/internal/position"
@@ -29,6 +30,9 @@ var (
 	errStartNeedsMaster = errdefs.New(errdefs.Unavailable, "GROUP_WAITS_FOR_MASTER",
 		"the broker group has no master, and the slave does not know where the consumer group is to start").
 		WithRemedy("start the master, or promote a slave")
+	errFirstUnknown = client.ErrArchiveUnavailable.
+			WithMsg("the group starts at the first message, and the storage has not read where its archive begins").
+			WithRemedy("the client asks again; `tandemctl status` says whether the archive fails")
 )
 
 // queryOffset says where a client takes a queue up. After QUERY_NOT_FOUND it goes by its consumeFromWhere.
@@ -65,6 +69,8 @@ func (s *Server) queryOffset(ctx context.Context, r *request) (answer, error) {
 		offset = position.NoOffset
 	case at.GetStartNeedsMaster() && from == fromLast && st.member != nil:
 		return answer{}, errStartNeedsMaster.With("group", q.group)
+	case atFirst && at.GetFirstOffsetUnknown():
+		return answer{}, errFirstUnknown.With("topic", q.topic)
 	case atFirst:
 		offset = at.GetFirstOffset()
 	case from == fromLast && at.InsteadOfEnd != nil:
@@ -217,12 +223,15 @@ func (s *Server) earliestTime(ctx context.Context, r *request) (answer, error) {
 	return answer{fields: map[string]string{"timestamp": itoa(at)}}, err
 }
 
-// storeTime returns when a message was stored, or 0 if the queue lacks it or may not be read.
+// storeTime returns when a message was stored, or 0 if the queue lacks it, may not be read, or waits for the
+// archive.
 func (b *broker) storeTime(ctx context.Context, q queue, offset int64) (int64, error) {
 	if offset < 0 {
 		return 0, nil
 	}
-	resp, err := b.get(ctx, &storagev1.GetRequest{Topic: q.topic, QueueId: q.id, QueueOffset: offset, MaxMessages: 1})
+	resp, err := b.get(ctx, &storagev1.GetRequest{
+		Topic: q.topic, QueueId: q.id, QueueOffset: offset, MaxMessages: 1, ArchiveWaitMs: &archiveWaitMs,
+	})
 	if class := errdefs.ClassOf(err); class == errdefs.PermissionDenied || class == errdefs.InvalidArgument {
 		return 0, nil
 	}

@@ -36,6 +36,10 @@ const (
 	movedTime = 11 * time.Second
 	// outagePause is how long a held pull waits before it asks a broker group again that has not answered.
 	outagePause = 250 * time.Millisecond
+	// A held pull whose messages wait for the archive asks again after pauses that grow between these two.
+	shortestArchivePause, longestArchivePause = 10 * time.Millisecond, 500 * time.Millisecond
+	// archiveWait is how long the storage waits for the archive for a pull that is not held.
+	archiveWait = 500 * time.Millisecond
 )
 
 var errNotYet = fmt.Errorf(
@@ -56,6 +60,7 @@ type pull struct {
 	kind           position.Kind // as far as the request shows it
 	woken          bool          // it has been parked
 	expressionType string
+	archivePause   time.Duration // until the next look; 0 unless the last read has waited for the archive
 	parking
 }
 
@@ -146,6 +151,9 @@ func (s *Server) hold(p *pull) (answer, error) {
 	}
 	if err := p.interruption(); err != nil {
 		return answer{}, err
+	}
+	if p.archivePause > 0 { // nothing pokes the pull when the archive has answered
+		wait = min(wait, p.archivePause)
 	}
 	return answer{}, p.pause(wait)
 }
@@ -325,7 +333,7 @@ func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ code, body []
 	}
 	req := &storagev1.GetRequest{
 		Topic: p.topic, QueueId: p.id, QueueOffset: p.next, MaxMessages: p.most, MaxBytes: min(p.bytes, int32(room)),
-		TagFilter: sub.tags, Group: countedGroup(p.group),
+		TagFilter: sub.tags, Group: countedGroup(p.group), ArchiveWaitMs: p.archiveWait(),
 	}
 	var got node.Records
 	if selector == nil {
@@ -336,8 +344,7 @@ func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ code, body []
 	if err != nil {
 		return systemError, nil, 0, err
 	}
-	// The master may have more messages than its slave, at either end.
-	if by.StandIn != nil && (p.next < got.GetMinQueueOffset() || p.next > got.GetMaxQueueOffset()) {
+	if by.StandIn != nil && lacks(got.GetResponse, p.next) { // the master may have more messages than its slave
 		return pullNotFound, nil, 0, nil
 	}
 	body, buffer, count, err := e.body(got)
@@ -352,13 +359,33 @@ func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ code, body []
 	return p.advance(got.GetResponse, count), body, count, nil
 }
 
+// lacks reports whether a read has found that the queue does not have an offset.
+func lacks(resp *storagev1.GetResponse, offset int64) bool {
+	return offset < resp.GetMinQueueOffset() || offset > resp.GetMaxQueueOffset() || resp.GetGap()
+}
+
+var noWaitMs, archiveWaitMs = int32(0), int32(archiveWait / time.Millisecond)
+
+// archiveWait says how long the storage is to wait for the archive. A held pull is parked instead, so that it keeps no
+// other pull of its connection from reading. Another pull would be repeated at once after an early answer.
+func (p *pull) archiveWait() *int32 {
+	if p.hold > 0 {
+		return &noWaitMs
+	}
+	return &archiveWaitMs
+}
+
 // advance takes the offsets of a read, and returns the code for it.
 func (p *pull) advance(resp *storagev1.GetResponse, count int) code {
 	from := p.next
 	p.next, p.bounds = resp.GetNextQueueOffset(), bounds{resp.GetMinQueueOffset(), resp.GetMaxQueueOffset()}
+	pause := p.archivePause
+	p.archivePause = 0
 	switch status := resp.GetStatus(); {
 	case count > 0:
 		return success
+	case status == storagev1.GetStatus_GET_STATUS_ARCHIVE_PENDING:
+		p.archivePause = min(max(2*pause, shortestArchivePause), longestArchivePause)
 	case status != storagev1.GetStatus_GET_STATUS_FOUND && status != storagev1.GetStatus_GET_STATUS_NO_MATCHED_MESSAGE:
 		if p.next != from {
 			return pullOffsetMoved

@@ -2,9 +2,11 @@ package core
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
@@ -115,10 +117,10 @@ func (r *receive) sources(named string) (brokers []*route.Broker) {
 	return brokers
 }
 
-// Outage reports whether a broker group did not answer.
+// Outage reports whether a broker group did not answer. One that waits for its archive has answered.
 func Outage(err error) bool {
 	class := errdefs.ClassOf(err)
-	return class == errdefs.Unavailable || class == errdefs.DeadlineExceeded
+	return class == errdefs.Unavailable && !errors.Is(err, client.ErrArchiveUnavailable) || class == errdefs.DeadlineExceeded
 }
 
 func (r *receive) at(ctx context.Context, b *route.Broker, wait time.Duration) (Batch, error) {

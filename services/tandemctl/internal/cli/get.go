@@ -216,7 +216,7 @@ func (a *app) getQueue(
 		return err
 	}
 	r, q := storage.Reader(), in.Value
-	at, err := f.start(q.GetMinQueueOffset(), q.GetMaxQueueOffset())
+	at, err := f.start(client.Oldest(q), q.GetMaxQueueOffset())
 	for left := f.max; left > 0 && err == nil; {
 		var resp *client.GetResponse
 		resp, err = r.Get(ctx, &client.GetRequest{
@@ -227,6 +227,9 @@ func (a *app) getQueue(
 		}
 		switch resp.GetStatus() {
 		case storagev1.GetStatus_GET_STATUS_FOUND, storagev1.GetStatus_GET_STATUS_NO_MATCHED_MESSAGE:
+			if resp.GetGap() {
+				a.skipped(f.topic, q.GetQueueId(), at, resp.GetNextQueueOffset())
+			}
 		case storagev1.GetStatus_GET_STATUS_OFFSET_TOO_SMALL:
 			a.skipped(f.topic, q.GetQueueId(), at, resp.GetNextQueueOffset())
 		case storagev1.GetStatus_GET_STATUS_OFFSET_OVERFLOW:

@@ -2,9 +2,11 @@ package cli
 
 import (
 	"context"
+	"slices"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 )
 
@@ -37,21 +39,34 @@ type queueJSON struct {
 	ID    int32  `json:"queueId"`
 	First int64  `json:"minQueueOffset,string"`
 	Next  int64  `json:"maxQueueOffset,string"`
+	// Archived offsets before First are read from the archive.
+	Archived       int64 `json:"archived,string,omitempty"`
+	ArchiveUnknown bool  `json:"archiveUnknown,omitempty"`
 }
 
 func (a *app) queues(ctx context.Context, topic string, wide bool) error {
 	return a.withCluster(ctx, func(c *admin.Cluster) error {
 		rows, failed := c.Queues(ctx, topic)
-		l := a.clusterListing(c, a.out, "TOPIC", "QUEUE", "FIRST", "NEXT", "MESSAGES")
+		columns := []string{"TOPIC", "QUEUE", "FIRST", "NEXT", "MESSAGES"}
+		if slices.ContainsFunc(rows, func(q admin.In[*client.Queue]) bool { return q.Value.GetArchived() > 0 }) {
+			columns = append(columns, "ONLY IN ARCHIVE")
+		}
+		l := a.clusterListing(c, a.out, columns...)
 		for _, row := range rows {
 			q := row.Value
 			name := q.GetTopic()
 			if !wide {
 				name = middle(name, topicWidth)
 			}
-			first, next := q.GetMinQueueOffset(), q.GetMaxQueueOffset()
-			shown := queueJSON{q.GetTopic(), q.GetQueueId(), first, next}
-			l.add(row.Broker, shown, name, itoa(q.GetQueueId()), itoa(first), itoa(next), itoa(next-first))
+			first, next, archived := client.Oldest(q), q.GetMaxQueueOffset(), itoa(q.GetArchived())
+			if q.GetArchiveUnknown() {
+				archived = "up to " + archived
+			}
+			shown := queueJSON{
+				q.GetTopic(), q.GetQueueId(), q.GetMinQueueOffset(), next, q.GetArchived(), q.GetArchiveUnknown(),
+			}
+			cells := []string{name, itoa(q.GetQueueId()), itoa(first), itoa(next), itoa(next - first), archived}
+			l.add(row.Broker, shown, cells[:len(columns)]...)
 		}
 		return l.end(a.hint("no queues yet; `tandemctl put --topic demo hello` makes one"), failed)
 	})

@@ -106,7 +106,7 @@ func (t *tailer) follow(ctx context.Context, q *client.Queue, first bool) error 
 	from := q.GetMinQueueOffset()
 	if first {
 		var err error
-		if from, err = t.f.start(q.GetMinQueueOffset(), q.GetMaxQueueOffset()); err != nil {
+		if from, err = t.f.start(client.Oldest(q), q.GetMaxQueueOffset()); err != nil {
 			return err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/human"
@@ -72,7 +73,7 @@ func describeTopic(ctx context.Context, c *admin.Cluster, t *config.Topic) (*top
 	d := &topicDescription{Topic: name, Type: rocketmq.TopicType(t.GetAttributes())}
 	queues, noQueues := c.Queues(ctx, name)
 	for _, q := range queues {
-		d.Messages += q.Value.GetMaxQueueOffset() - q.Value.GetMinQueueOffset()
+		d.Messages += q.Value.GetMaxQueueOffset() - client.Oldest(q.Value)
 	}
 	var noCount error
 	switch d.Type {

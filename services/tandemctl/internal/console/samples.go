@@ -215,7 +215,7 @@ func (t *tables) sumQueues(last *tables, topics subjects) {
 		}
 		for _, q := range rows {
 			growth[q.GetTopic()] += q.GetMaxQueueOffset()
-			topics.in(broker, q.GetTopic()).Messages += q.GetMaxQueueOffset() - q.GetMinQueueOffset()
+			topics.in(broker, q.GetTopic()).Messages += q.GetMaxQueueOffset() - client.Oldest(q)
 		}
 		seconds := t.queueRows.seconds(last.queueRows, broker)
 		for topic, n := range growth {

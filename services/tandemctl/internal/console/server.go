@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/human"
@@ -112,7 +113,8 @@ func parse(allow Permits) map[string]*template.Template {
 	layout := template.Must(template.New("layout.html").Funcs(template.FuncMap{
 		"asset": func(name string) string { return assets[name] },
 		"count": count, "short": short, "clock": clock, "stamp": stamp, "href": href, "spans": spans, "visible": visible,
-		"size": human.Size, "duration": human.Duration, "plural": human.Plural, "join": strings.Join,
+		"oldest": client.Oldest,
+		"size":   human.Size, "duration": human.Duration, "plural": human.Plural, "join": strings.Join,
 		"allows": allow.Has,
 	}).ParseFS(files, "templates/layout.html"))
 	all := map[string]*template.Template{}

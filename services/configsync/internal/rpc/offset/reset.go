@@ -138,6 +138,9 @@ func (s *Service) target(ctx context.Context, req *configsyncv1.ResetRequest, qu
 		if bounds == nil {
 			return 0, errNoStorage
 		}
+		if b.MinUnknown {
+			return 0, storage.ErrArchiveUnavailable.With("queue_id", queue)
+		}
 		return b.Min, onlyTrue("earliest", to.Earliest)
 	case *configsyncv1.ResetRequest_Latest:
 		if bounds == nil {
