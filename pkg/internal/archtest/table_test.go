@@ -81,7 +81,7 @@ func table() map[string]string {
 		"pkg/internal/archtest":            "",
 
 		"services/storage":                                  "own grpcx service",
-		"services/storage/app":                              "own pkg gen services/internal/node services/internal/archive services/internal/archive/bucket services/internal/archive/object services/internal/archive/parents",
+		"services/storage/app":                              "own pkg gen services/internal/node services/internal/archive services/internal/archive/bucket services/internal/archive/object services/internal/archive/parents services/internal/archive/remote",
 		"services/storage/internal/commitlog":               "rocketmq/record mappedfile durable watermark vfs identity commitlog/checkpoint commitlog/recovery commitlog/truncation commitlog/overwrite",
 		"services/storage/internal/commitlog/checkpoint":    "durable mappedfile vfs",
 		"services/storage/internal/commitlog/truncation":    "mappedfile durable vfs",
@@ -120,6 +120,7 @@ func table() map[string]string {
 		"services/storage/internal/traffic":                 "",
 		"services/storage/internal/retention":               "backoff watermark",
 		"services/storage/internal/archiver":                "backoff durable rocketmq vfs watermark gen services/internal/tablenote services/internal/archive services/internal/archive/bucket services/internal/archive/object services/internal/archive/remote services/internal/archive/parents",
+		"services/storage/internal/catalogue":               "store backoff durable packed rocketmq/record vfs gen services/internal/archive services/internal/archive/bucket services/internal/archive/object services/internal/archive/remote",
 		"services/storage/internal/rollback":                "rocketmq/record commitlog mappedfile vfs",
 		"services/storage/internal/topics":                  "grpcx/authz rights topics/chunk watermark grpcx gen backoff dedup rocketmq rocketmq/record",
 		"services/storage/internal/topics/chunk":            "packed rocketmq services/internal/tablechunk",

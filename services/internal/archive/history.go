@@ -13,6 +13,9 @@ func (r Range) empty() bool { return r.From >= r.To }
 
 func (r Range) within(o Range) Range { return Range{max(r.From, o.From), min(r.To, o.To)} }
 
+// Overlaps reports whether two ranges have a byte in common.
+func (r Range) Overlaps(o Range) bool { return !r.within(o).empty() }
+
 // Epoch is the period of one master. The random ID distinguishes two epochs that have the same number.
 type Epoch struct {
 	Number int64

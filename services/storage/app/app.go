@@ -28,6 +28,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	groupnode "github.com/tandemlog/tandem/services/internal/node"
 	"github.com/tandemlog/tandem/services/storage/internal/archiver"
+	"github.com/tandemlog/tandem/services/storage/internal/catalogue"
 	"github.com/tandemlog/tandem/services/storage/internal/check/folder"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/configlink"
@@ -86,6 +87,7 @@ type app struct {
 	built     bool
 
 	configLink *configlink.Link
+	catalogue  *catalogue.Catalogue // nil: there is no archive
 
 	unconfirmed  unconfirmed               // of the goroutine of retention
 	queuesBehind bool                      // the queues could not follow a truncation of the log
@@ -150,7 +152,8 @@ func (a *app) build() ([]service.Actor, error) {
 		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "retention", Run: a.cleaner.Run})
 	}
 	if a.archiver != nil {
-		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "archive", Run: a.runArchive})
+		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "archive", Run: a.runArchive},
+			service.Actor{Name: "catalogue", Run: a.catalogue.Run})
 	}
 	return append(actors,
 		service.Actor{Name: "handback", Run: a.handback.Run}, service.Actor{Name: "delivery", Run: a.delivery.Run},

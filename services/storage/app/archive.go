@@ -64,6 +64,10 @@ func (a *app) openArchive() error {
 	if a.syncConn != nil {
 		o.Tables = archiver.ConfigSync{Conn: a.syncConn, Cluster: c.BrokerClusterName, Broker: c.BrokerName}
 	}
+	if err := a.openCatalogue(b); err != nil {
+		return err
+	}
+	o.ReadFailure = a.catalogue.Failure
 	a.env.Logger.Info("the archive is on", "url", c.Archive.URL)
 	a.archiver, err = archiver.New(o)
 	return err
@@ -84,11 +88,13 @@ func (a *app) runArchive(ctx context.Context) error {
 
 // archived is retention.Options.Archived. A slave of a RocketMQ master holds nothing, as that master uploads nothing.
 func (a *app) archived(due int64) int64 {
-	if a.archiver == nil || a.cfg.Master.Legacy && !a.role.State().Role.Master() {
+	if a.archiver == nil || a.followsRocketMQ() {
 		return retention.None
 	}
-	return a.archiver.Archived(due)
+	return a.catalogue.Reach(a.archiver.Archived(due))
 }
+
+func (a *app) followsRocketMQ() bool { return a.cfg.Master.Legacy && !a.role.State().Role.Master() }
 
 // archiveStatus is nil without an archive.
 func (a *app) archiveStatus() *storagev1.ArchiveStatus {

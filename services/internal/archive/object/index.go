@@ -160,23 +160,56 @@ func (p *Pack) Blocks() ([]Block, error) {
 
 // FindBlock returns the block with the record that begins at a log offset, and whether the pack has that record.
 // The data is the bytes at [Pack.Map].
-func (p *Pack) FindBlock(data []byte, offset int64) (Block, bool, error) {
+func (p *Pack) FindBlock(data []byte, offset int64) (found Block, ok bool, err error) {
 	blocks, err := p.Blocks()
 	if err == nil {
-		err = p.Map.Check(data)
+		err = p.eachRecord(data, len(blocks), offset+1, func(at int64, block int) {
+			if at == offset {
+				found, ok = blocks[block], true
+			}
+		})
 	}
-	if err != nil || len(blocks) == 0 {
-		return Block{}, false, err
+	return found, ok && err == nil, err
+}
+
+// BlocksWithin returns the blocks that have records in a range of the log. First, Count and Log describe only these
+// records, and the other fields the entire block. The data is the bytes at [Pack.Map].
+func (p *Pack) BlocksWithin(data []byte, r archive.Range) ([]Block, error) {
+	blocks, err := p.Blocks()
+	if err != nil {
+		return nil, err
+	}
+	for i := range blocks {
+		blocks[i].Count = 0
+	}
+	err = p.eachRecord(data, len(blocks), r.To, func(at int64, block int) {
+		switch b := &blocks[block]; {
+		case at < r.From:
+			b.First++
+		case b.Count == 0:
+			b.Count, b.Log = 1, archive.Range{From: at, To: min(b.Log.To, r.To)}
+		default:
+			b.Count++
+		}
+	})
+	return slices.DeleteFunc(blocks, func(b Block) bool { return b.Count == 0 }), err
+}
+
+// eachRecord calls f with the log offset and the block number of each record in a map that begins below an offset.
+func (p *Pack) eachRecord(data []byte, blocks int, below int64, f func(at int64, block int)) error {
+	if err := p.Map.Check(data); err != nil || blocks == 0 {
+		return err
 	}
 	r := packed.NewReader(data, false)
-	for at := p.Name.From; r.Left() > 0 && at <= offset; {
+	for at := p.Name.From; r.Left() > 0; {
 		at += number(r)
-		b := blocks[r.Uvarint(uint64(len(blocks)-1))]
+		block := int(r.Uvarint(uint64(blocks - 1)))
 		if r.Err() != nil {
-			return Block{}, false, finish(r)
-		} else if at == offset {
-			return b, true, nil
+			return finish(r)
+		} else if at >= below {
+			break
 		}
+		f(at, block)
 	}
-	return Block{}, false, nil
+	return nil
 }

@@ -151,6 +151,18 @@ func (a *Archive) ReadPart(ctx context.Context, p object.Part) ([]byte, error) {
 	return p.Unpack(func(n archive.Name) ([]byte, error) { return a.bucket.Get(ctx, a.Key(n), 0, bucket.All) })
 }
 
+// ReadPlace returns a block or the map of a pack, and fails as [Archive.Read] does.
+func (a *Archive) ReadPlace(ctx context.Context, pack archive.Name, p object.Place) ([]byte, error) {
+	if p.Size == 0 {
+		return nil, nil
+	}
+	data, err := a.bucket.Get(ctx, a.Key(pack), p.At, p.Size)
+	if err == nil && p.Check(data) != nil {
+		return nil, object.ErrDamaged.With("object", pack).With("at", p.At)
+	}
+	return data, err
+}
+
 // List calls each for the objects of a kind that end beyond an offset, in the order of their keys, until it returns
 // false. The offset is [Everything] for points, and for the kinds whose range may be empty.
 func (a *Archive) List(

@@ -10,6 +10,7 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/internal/archive"
@@ -57,8 +58,10 @@ type Options struct {
 	BacklogRate int64
 	// Found is called whenever the bucket has shown that it has this log's archive.
 	Found func()
-	Log   *slog.Logger
-	Meter metric.Meter
+	// ReadFailure, which may be nil, says why old messages cannot be read. The status shows it if it has no other.
+	ReadFailure func() *storagev1.ArchiveFailure
+	Log         *slog.Logger
+	Meter       metric.Meter
 }
 
 // Archiver is a node's side of the archive. Archived and Status may be called at any time.

@@ -173,6 +173,9 @@ func (p *progress) measure(k *knowledge, l archive.Log) {
 // Status says what the node knows of the archive. It makes no request, and waits for no task.
 func (a *Archiver) Status() *storagev1.ArchiveStatus {
 	out, s := &storagev1.ArchiveStatus{Url: a.o.URL}, a.session.Load()
+	if a.o.ReadFailure != nil {
+		out.Failure = a.o.ReadFailure()
+	}
 	if s == nil {
 		return out
 	}

@@ -57,8 +57,8 @@ type Holds interface {
 type Options struct {
 	Policy   Policy
 	Interval time.Duration // between two rounds
-	// Archived returns the first offset that the archive lacks, or None, without waiting. It is called while the files
-	// before the offset due are to go. It is nil without an archive.
+	// Archived returns the first offset that the archive lacks, or None, and waits for a second at most. It is called
+	// while the files before the offset due are to go. It is nil without an archive.
 	Archived func(due int64) int64
 	// ArchiveGrace is how long files may wait for the archive before that is reported. A node has to look first.
 	ArchiveGrace time.Duration

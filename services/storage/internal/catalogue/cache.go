@@ -1,0 +1,235 @@
+package catalogue
+
+import (
+	"container/list"
+	"context"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/services/storage/internal/store"
+)
+
+const (
+	// entryCost is the memory of an entry without its value.
+	entryCost = 512
+	// maxWaiting bounds the entries that wait for room.
+	maxWaiting = 4096
+	// failurePause is how long a failure is the answer. It outlasts the pause of a caller that did not wait for it.
+	failurePause = 2 * time.Second
+)
+
+// errPending says that a fetch is under way, or that there is no room to start it.
+var errPending = store.ErrArchiveUnavailable.WithRetry(50 * time.Millisecond)
+
+// key names an entry. The meaning of its numbers depends on the kind.
+type key struct {
+	kind  kind
+	id    uint64
+	at    int64
+	queue queueKey
+}
+
+type kind byte
+
+const (
+	kindPage kind = iota
+	kindRows
+	kindIndex
+	kindMap
+	kindBlocks
+	kindRecords
+	kindRead
+	kindRecord
+	kindSearch
+)
+
+// fetch says how to get a value. Its cost is the memory that it is expected to take, and load returns the real one.
+type fetch[T any] struct {
+	key  key
+	cost int64
+	load func(context.Context) (T, int64, error)
+}
+
+type entry struct {
+	fetch[any]
+	done  chan struct{} // closed when value and err are set
+	value any
+	err   error
+	until time.Time // the end of its lease, or of its failure
+	in    *list.List
+	place *list.Element
+}
+
+// cache runs fetches, and keeps their values within a number of bytes. An entry waits for room, runs, is leased, and is
+// then idle. Only idle entries are evicted, so more readers than fit take turns, and each has time to use its value.
+type cache struct {
+	limit   int64
+	fetches int
+	lease   time.Duration
+
+	mu                    sync.Mutex
+	spawn                 func(func(context.Context)) // nil unless the catalogue runs
+	entries               map[key]*entry
+	waiting, leased, idle list.List
+	running               int
+	used, held            int64 // held is the part of used that is running or leased
+	timer                 *time.Timer
+}
+
+// setSpawn begins the work of the cache, or ends it with nil.
+func (c *cache) setSpawn(spawn func(func(context.Context))) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.spawn = spawn; spawn != nil {
+		c.entries = map[key]*entry{}
+	} else if c.timer != nil {
+		c.timer.Stop()
+	}
+}
+
+// get returns a value, and waits for it until ctx ends. The fetch goes on after that.
+func (f fetch[T]) get(ctx context.Context, c *cache) (value T, err error) {
+	e := c.request(f.boxed(), false)
+	if e == nil {
+		return value, errPending
+	}
+	select {
+	case <-e.done:
+	case <-ctx.Done():
+		if !e.finished() {
+			return value, errPending
+		}
+	}
+	value, _ = e.value.(T)
+	return value, e.err
+}
+
+func (f fetch[T]) boxed() fetch[any] {
+	return fetch[any]{f.key, f.cost + entryCost, func(ctx context.Context) (any, int64, error) { return f.load(ctx) }}
+}
+
+func (e *entry) finished() bool {
+	select {
+	case <-e.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// request returns the entry for a fetch, or nil without room. What no reader waits for yet gets only half of the room.
+func (c *cache) request(f fetch[any], ahead bool) *entry {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e := c.entries[f.key]; e != nil {
+		if e.err == nil || time.Now().Before(e.until) {
+			if e.in == &c.idle {
+				c.idle.MoveToBack(e.place)
+			}
+			return e
+		}
+		c.evict(e)
+	}
+	c.advance()
+	if c.spawn == nil || c.waiting.Len() >= maxWaiting ||
+		ahead && (c.waiting.Len() > 0 || c.running >= c.fetches/2 || c.held+f.cost > c.limit/2) {
+		return nil
+	}
+	e := &entry{fetch: f, done: make(chan struct{})}
+	c.entries[f.key] = e
+	e.move(&c.waiting)
+	c.advance()
+	return e
+}
+
+// release ends the lease of a value that its reader has used.
+func (c *cache) release(k key) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e := c.entries[k]; e != nil && e.in == &c.leased {
+		c.held -= e.cost
+		e.move(&c.idle)
+		c.advance()
+	}
+}
+
+// advance ends leases, starts the entries that have room, and evicts what is too much. c.mu is held.
+func (c *cache) advance() {
+	for e := front(&c.leased); e != nil && !time.Now().Before(e.until); e = front(&c.leased) {
+		c.held -= e.cost
+		e.move(&c.idle)
+	}
+	for e := front(&c.waiting); e != nil && c.spawn != nil && c.running < c.fetches; e = front(&c.waiting) {
+		if c.limit > 0 && c.held > 0 && c.held+e.cost > c.limit {
+			c.advanceAfterLease()
+			break
+		}
+		e.move(nil)
+		c.running, c.used, c.held = c.running+1, c.used+e.cost, c.held+e.cost
+		c.spawn(func(ctx context.Context) { c.run(ctx, e) })
+	}
+	for c.used > c.limit && c.idle.Len() > 0 {
+		c.evict(front(&c.idle))
+	}
+}
+
+func (c *cache) advanceAfterLease() {
+	e := front(&c.leased)
+	switch {
+	case e == nil:
+	case c.timer != nil:
+		c.timer.Reset(time.Until(e.until))
+	default:
+		c.timer = time.AfterFunc(time.Until(e.until), func() {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			c.advance()
+		})
+	}
+}
+
+func (c *cache) run(ctx context.Context, e *entry) {
+	value, size, err := e.load(ctx)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.running, c.used, c.held = c.running-1, c.used-e.cost, c.held-e.cost
+	if e.load, e.value, e.err = nil, value, err; err != nil {
+		e.cost, e.until = entryCost, time.Now().Add(failurePause)
+		e.move(&c.idle)
+	} else {
+		e.cost, e.until = size+entryCost, time.Now().Add(c.lease)
+		c.held += e.cost
+		e.move(&c.leased)
+	}
+	c.used += e.cost
+	close(e.done)
+	c.advance()
+}
+
+func (c *cache) evict(e *entry) {
+	e.move(nil)
+	c.used -= e.cost
+	delete(c.entries, e.key)
+}
+
+func (c *cache) size() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.used
+}
+
+func (e *entry) move(to *list.List) {
+	if e.in != nil {
+		e.in.Remove(e.place)
+	}
+	if e.in = to; to != nil {
+		e.place = to.PushBack(e)
+	}
+}
+
+func front(l *list.List) (e *entry) {
+	if l.Len() > 0 {
+		e, _ = l.Front().Value.(*entry)
+	}
+	return e
+}

@@ -1,0 +1,217 @@
+package catalogue
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/archive/remote"
+	"github.com/tandemlog/tandem/services/storage/internal/store"
+)
+
+// reachPatience is how long retention waits for the catalogue, before it tries again in its next round.
+const reachPatience = time.Second
+
+// Node is the storage. First, EpochID and QueueFirst are called for every read.
+type Node interface {
+	// First returns the first offset of the log.
+	First() int64
+	// FileSize returns the size of its files.
+	FileSize() int64
+	// History returns the epochs of the log, and EpochID the id of the last one.
+	History() archive.History
+	EpochID() uint64
+	// QueueFirst returns the queue offset of the first message that a queue has, or will get, from a log offset on.
+	QueueFirst(topic string, queueID int32, offset int64) (int64, error)
+}
+
+// Source is an archive that has a range of the node's log. The range begins and ends with a file.
+type Source struct {
+	archive.Range
+	Log     remote.Log
+	Archive *remote.Archive
+	// History is nil for the group's own archive, whose range has no end.
+	History archive.History
+}
+
+// Options of a Catalogue.
+type Options struct {
+	// Folder is where the pages are. Everything else in it is removed.
+	FS     vfs.FS
+	Folder string
+	// URL is the address of the archive. Pages that were made for another one are dropped.
+	URL  string
+	Node Node
+	// Sources returns the archives of a log, oldest first. It returns [ErrBehind] while no master has begun its archive.
+	Sources func(ctx context.Context, logID uint64) ([]Source, error)
+	// Keep returns the present retention of a topic in milliseconds, if the node knows it.
+	Keep  func(topic string) (int64, bool)
+	Log   *slog.Logger
+	Meter metric.Meter
+}
+
+// Catalogue reads a node's archived records. All methods may be called concurrently, also before Run.
+type Catalogue struct {
+	o        Options
+	pageSize int
+	view     atomic.Pointer[view] // nil until it is loaded
+	// records has blocks, objects has pages, indexes and maps, and lists has what they say about one queue. calls keeps
+	// nothing: it has the reads that wait for the others.
+	records, objects, lists, calls cache
+
+	// wake has the keeper look for work. urge also ends its long pause while the archive is behind.
+	wake, urge chan struct{}
+	wanted     atomic.Pointer[want]
+	reload     atomic.Bool // a page could not be read
+	fetched    atomic.Int64
+
+	mu       sync.Mutex // guards the following, and is never held during a request
+	changed  chan struct{}
+	missed   map[archive.Range]bool // the segments in which a read has missed an object
+	trails   [2]map[position]trail  // the newer ones first
+	failures [tasks]failure
+	logged   map[string]time.Time
+}
+
+// want is the offset up to which retention waits for the catalogue. A later epoch may have a shorter log.
+type want struct {
+	offset int64
+	epoch  uint64
+}
+
+// New makes a Catalogue. It touches neither the disk nor the bucket.
+func New(o Options) (*Catalogue, error) {
+	o.Log = o.Log.With("component", "catalogue")
+	c := &Catalogue{
+		o: o, pageSize: pageSize,
+		records: cache{limit: 64 << 20, fetches: 128, lease: 5 * time.Second},
+		objects: cache{limit: 32 << 20, fetches: 64}, lists: cache{limit: 32 << 20, fetches: 1024},
+		calls: cache{fetches: 4096},
+		wake:  make(chan struct{}, 1), urge: make(chan struct{}, 1), changed: make(chan struct{}),
+		missed: map[archive.Range]bool{}, trails: [2]map[position]trail{{}, {}}, logged: map[string]time.Time{},
+	}
+	set := instrument.New(o.Meter)
+	set.Total("storage.archive.read", "By", "Bytes of messages that were fetched from the archive.", c.fetched.Load)
+	set.Gauge("storage.archive.cache", "By", "Memory for what is read from the archive.",
+		func() int64 { return c.records.size() + c.objects.size() + c.lists.size() })
+	return c, set.Err()
+}
+
+// Run keeps the catalogue, and runs the fetches, until ctx ends. It returns nil.
+func (c *Catalogue) Run(ctx context.Context) error {
+	var running sync.WaitGroup
+	defer running.Wait()
+	for _, cache := range []*cache{&c.records, &c.objects, &c.lists, &c.calls} {
+		cache.setSpawn(func(f func(context.Context)) { running.Go(func() { f(ctx) }) })
+		defer cache.setSpawn(nil)
+	}
+	(&keeper{Catalogue: c, unchecked: archive.End}).run(ctx)
+	return nil
+}
+
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// Changed implements store.Archive.
+func (c *Catalogue) Changed() <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.changed
+}
+
+func (c *Catalogue) publish(v *view) {
+	c.view.Store(v)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	close(c.changed)
+	c.changed = make(chan struct{})
+}
+
+// nothing is the view of a log that has lost no file.
+var nothing = &view{}
+
+// viewUpTo returns the view if it knows the node's history up to an offset. Otherwise it wakes the keeper.
+func (c *Catalogue) viewUpTo(offset int64) *view {
+	if offset == 0 {
+		return nothing
+	}
+	if v := c.view.Load(); v != nil && v.reach() >= offset && c.fits(v) {
+		return v
+	}
+	signal(c.wake)
+	return nil
+}
+
+// fits reports whether the pages belong to the node's history. That changes only together with its last epoch.
+func (c *Catalogue) fits(v *view) bool {
+	if id := c.o.Node.EpochID(); len(v.pages) == 0 || id != 0 && id == v.epoch.Load() {
+		return true
+	}
+	h := c.o.Node.History()
+	if fingerprint(c.o.URL, h, v.reach()) != v.pages[len(v.pages)-1].history {
+		return false
+	}
+	v.epoch.Store(h.Last().ID)
+	return true
+}
+
+// Reach returns how far retention may remove files, given that the archive has them up to an offset. It waits a moment
+// for the catalogue to get there, so that the messages of a file can be read as soon as the file is gone.
+func (c *Catalogue) Reach(offset int64) int64 {
+	first := c.o.Node.First()
+	if offset <= first {
+		return offset
+	}
+	w := want{offset, c.o.Node.EpochID()}
+	if before := c.wanted.Swap(&w); before == nil || *before != w {
+		signal(c.urge)
+	}
+	patience := time.NewTimer(reachPatience)
+	defer patience.Stop()
+	for changed := c.Changed(); c.viewUpTo(offset) == nil; changed = c.Changed() {
+		select {
+		case <-changed:
+		case <-patience.C:
+			return first
+		}
+	}
+	return offset
+}
+
+// extentOf returns what a view has of the queue that the node has in a log with a first offset.
+func (c *Catalogue) extentOf(v *view, q queueKey, first int64) (e extent, ok bool, err error) {
+	if e = v.extent(q); !e.live {
+		return e, false, nil
+	}
+	// The queue may have begun again in the local log, or in a gap. Rows of files that are still there show that too.
+	local, err := c.o.Node.QueueFirst(q.topic, q.id, first)
+	return e, e.first < local && (e.end <= local || e.last >= first), err
+}
+
+// First implements store.Archive.
+func (c *Catalogue) First(topic string, queueID int32) (int64, bool) {
+	first := c.o.Node.First()
+	v := c.viewUpTo(first)
+	if v == nil {
+		return store.NotArchived, false
+	}
+	e, ok, err := c.extentOf(v, queueKey{topic, queueID}, first)
+	if !ok {
+		e = extent{first: store.NotArchived, from: first}
+	}
+	if err != nil || e.first > 0 && v.doubt(archive.Range{To: e.from}) != nil {
+		return store.NotArchived, false
+	}
+	return e.first, true
+}

@@ -1,0 +1,28 @@
+// Package catalogue finds and reads the records that only the archive has, on a master or a slave. It implements
+// store.Archive. ../../docs/ARCHIVE.md says what an operator sees, and states the memory and the requests.
+//
+// A read descends four levels:
+//
+//	level    says                                            is
+//	view     where each queue begins, and which pages exist  in memory
+//	page     which queue offsets each of its segments has    a local file (FORMAT.md)
+//	index    which blocks a segment has                      in the bucket
+//	block    the records                                     in the bucket
+//
+// A view and its pages never change. One goroutine, the keeper, makes new ones. It adds segments until the catalogue
+// reaches the local log, and retention waits for that ([Catalogue.Reach]). It also sweeps: it finds out which packs
+// have expired, by the marks of expiry and by the reads that miss a pack. Readers share three bounded caches.
+//
+// It promises that a record belongs to the node's own history, and to the queue since that last began at 0. It reports
+// a message as absent only if it lies in a recorded gap, or its pack is missing and was marked or is older than its
+// retention. On any doubt, the reader has to wait.
+//
+// # Limits
+//
+//   - A node that builds its catalogue takes a missing index below the newest point's first offset for an expired one.
+//   - If a queue began again within a gap or an expired segment, and its offsets have passed the earlier ones by the
+//     next message that still exists, the earlier messages count as its own.
+//
+// What this package does not do: it writes nothing to the bucket, reads no tail, and checks no record beyond the
+// checksum of its block.
+package catalogue

@@ -1,0 +1,202 @@
+package catalogue
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"unsafe"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/archive/object"
+)
+
+// block is a block of a pack, clipped to the node's history.
+type block struct {
+	object.Block
+	pack archive.Name
+}
+
+func (b block) end() int64 { return b.First + b.Count }
+func (b block) key() key   { return key{kind: kindRecords, id: idOf(b.pack), at: b.At} }
+
+func sizeOf[T any](s []T) int64 { return int64(cap(s)) * int64(unsafe.Sizeof(s[0])) }
+
+// twice repeats a request whose answer is damaged, as that may have happened on the way.
+func twice[T any](request func() (T, error)) (T, error) {
+	value, err := request()
+	if errors.Is(err, object.ErrDamaged) {
+		return request()
+	}
+	return value, err
+}
+
+func (r reader) segmentsOf(ctx context.Context, p page) ([]segment, error) {
+	return fetch[[]segment]{key{kind: kindPage, id: p.serial}, p.size, func(context.Context) ([]segment, int64, error) {
+		_, segments, err := r.readPage(p)
+		if err != nil {
+			if r.v == r.view.Load() { // The keeper loads the pages again, and builds what is broken.
+				r.reload.Store(true)
+				signal(r.wake)
+			}
+			return nil, 0, errDisk.Wrap(err)
+		}
+		return segments, 2*p.size + sizeOf(segments), nil
+	}}.get(ctx, &r.objects)
+}
+
+// rowsOf returns the rows of a queue in a page that have not expired, and belong to an extent.
+func (r reader) rowsOf(ctx context.Context, p page, q queueKey, e extent) ([]row, error) {
+	load := func(ctx context.Context) (rows []row, size int64, err error) {
+		segments, err := r.segmentsOf(ctx, p)
+		for i := range segments {
+			segments[i].eachRow(func(of queueKey, row row) {
+				if row.segment = int32(i); of == q && row.blocks > 0 {
+					rows = append(rows, row)
+				}
+			})
+		}
+		return rows, sizeOf(rows), err
+	}
+	rows, err := fetch[[]row]{key: key{kind: kindRows, id: p.serial, queue: q}, load: load}.get(ctx, &r.lists)
+	for len(rows) > 0 && rows[0].at < e.from {
+		rows = rows[1:]
+	}
+	return rows, err
+}
+
+func (r reader) indexOf(ctx context.Context, s *segment) (object.Index, error) {
+	// The topics of each pack become a map.
+	n, cost := s.Object, 4*s.size
+	source := r.v.sourceAt(s.From)
+	load := func(ctx context.Context) (object.Index, int64, error) {
+		index, err := twice(func() (object.Index, error) { return source.Archive.ReadIndex(ctx, n) })
+		if r.noteFetch(ctx, n, err); errors.Is(err, object.ErrDamaged) {
+			err = faultOf(n, true)
+		}
+		return index, cost, err
+	}
+	return fetch[object.Index]{key{kind: kindIndex, id: idOf(n)}, cost, load}.get(ctx, &r.objects)
+}
+
+func (r reader) readPlace(ctx context.Context, pack archive.Name, p object.Place) ([]byte, error) {
+	data, err := twice(func() ([]byte, error) { return r.v.sourceAt(pack.From).Archive.ReadPlace(ctx, pack, p) })
+	r.noteFetch(ctx, pack, err)
+	return data, err
+}
+
+func (r reader) mapOf(ctx context.Context, p *object.Pack) ([]byte, error) {
+	n, place := p.Name, p.Map
+	return fetch[[]byte]{key{kind: kindMap, id: idOf(n)}, place.Size, func(ctx context.Context) ([]byte, int64, error) {
+		data, err := r.readPlace(ctx, n, place)
+		return data, place.Size, err
+	}}.get(ctx, &r.objects)
+}
+
+// blocksOf returns the blocks of a row.
+func (r reader) blocksOf(ctx context.Context, q queueKey, of row) ([]block, error) {
+	p := r.v.pages[r.v.pageAt(of.at)]
+	load := func(ctx context.Context) (blocks []block, size int64, err error) {
+		segments, err := r.segmentsOf(ctx, p)
+		if err != nil {
+			return nil, 0, err
+		}
+		s := &segments[of.segment]
+		index, err := r.indexOf(ctx, s)
+		if err != nil {
+			return nil, 0, err
+		}
+		mapOf := func(p *object.Pack) ([]byte, error) { return r.mapOf(ctx, p) }
+		failed, err := s.eachBlock(index, q.topic, mapOf, func(p *object.Pack, b object.Block) {
+			if b.Topic == q.topic && b.Queue == q.id && b.Log.From >= of.at && len(blocks) < int(of.blocks) {
+				b.Topic = q.topic
+				blocks = append(blocks, block{b, p.Name})
+			}
+		})
+		if errors.Is(err, object.ErrDamaged) {
+			err = faultOf(failed, true)
+		}
+		return blocks, sizeOf(blocks), err
+	}
+	return fetch[[]block]{key: key{kindBlocks, p.serial, of.at, q}, load: load}.get(ctx, &r.lists)
+}
+
+// eachBlock calls f for the blocks of queues within the segment, in the order of the log for each queue. With a topic,
+// it leaves out the packs that lack it. It returns the name of the pack at which it fails.
+func (s *segment) eachBlock(
+	index object.Index, topic string, mapOf func(*object.Pack) ([]byte, error), f func(*object.Pack, object.Block),
+) (archive.Name, error) {
+	for _, part := range index {
+		for i := range part.Packs {
+			p := &part.Packs[i]
+			if _, has := p.Topics[topic]; !has && topic != "" || !part.Overlaps(s.Range) {
+				continue
+			}
+			blocks, err := s.clip(part, p, mapOf)
+			if err != nil {
+				return p.Name, err
+			}
+			for _, b := range blocks {
+				if b.Topic != "" && b.Queue != object.NoQueue {
+					f(p, b)
+				}
+			}
+		}
+	}
+	return archive.Name{}, nil
+}
+
+// clip returns the blocks of a pack, as far as they lie within the segment.
+func (s *segment) clip(part object.Part, p *object.Pack, mapOf func(*object.Pack) ([]byte, error)) (
+	[]object.Block, error,
+) {
+	if s.From <= part.From && part.To <= s.To {
+		return p.Blocks()
+	}
+	if !slices.Contains(s.gone, idOf(p.Name)) {
+		data, err := mapOf(p)
+		if err != nil {
+			return nil, err
+		}
+		return p.BlocksWithin(data, s.Range)
+	}
+	// The map has expired, so only the first record of a block has a known place.
+	blocks, err := p.Blocks()
+	for i := range blocks {
+		blocks[i].Count = 1
+	}
+	return slices.DeleteFunc(blocks, func(b object.Block) bool { return b.Log.From < s.From || b.Log.From >= s.To }), err
+}
+
+// contents is all records of a block, and the queue offset of the first one.
+type contents struct {
+	first   int64
+	records [][]byte
+}
+
+func (r reader) fetchOf(b block) fetch[contents] {
+	return fetch[contents]{b.key(), b.Size, func(ctx context.Context) (all contents, size int64, err error) {
+		data, err := r.readPlace(ctx, b.pack, b.Place)
+		r.fetched.Add(int64(len(data)))
+		var v record.View
+		for rest := data; len(rest) > 0 && record.Decode(rest, &v) == nil; rest = rest[v.Size:] {
+			if len(all.records) == 0 {
+				all = contents{v.QueueOffset, make([][]byte, 0, min(b.Count, b.Size))}
+			}
+			all.records = append(all.records, rest[:v.Size:v.Size])
+		}
+		return all, sizeOf(data) + sizeOf(all.records), err
+	}}
+}
+
+// recordsOf returns the records of a block from a queue offset on.
+func (r reader) recordsOf(ctx context.Context, b block, from int64) ([][]byte, error) {
+	all, err := r.fetchOf(b).get(ctx, &r.records)
+	if err != nil {
+		return nil, err
+	}
+	if from < all.first || b.end() > all.first+int64(len(all.records)) {
+		return nil, object.ErrDamaged.With("object", b.pack).With("at", b.At)
+	}
+	return all.records[from-all.first : b.end()-all.first], nil
+}

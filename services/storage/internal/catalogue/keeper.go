@@ -1,0 +1,225 @@
+package catalogue
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/internal/archive"
+)
+
+// sweptFile has the time of the last sweep, in Unix milliseconds.
+const sweptFile = "swept"
+
+// keeper is the goroutine that makes the views.
+type keeper struct {
+	*Catalogue
+	v       *view // the published one
+	history archive.History
+	serial  uint64
+	// marks has what the marks in the sources say about segments.
+	marks map[archive.Name][]marked
+	// swept is when the last complete sweep began. The pages beyond unchecked may have missed a mark.
+	swept     time.Time
+	unchecked int64
+}
+
+func (k *keeper) run(ctx context.Context) {
+	retry := backoff.Backoff{Min: 100 * time.Millisecond, Max: 30 * time.Second}
+	var failing time.Time
+	for ctx.Err() == nil {
+		err := k.step(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		k.report(taskKeep, err)
+		pause, wake := retry.Next(), k.urge
+		switch {
+		case err == nil:
+			retry.Reset()
+			pause, wake, failing = quietTime, k.wake, time.Time{}
+		case failing.IsZero():
+			failing = time.Now()
+		case errors.Is(err, ErrBehind): // It can last for ever, and an idle group has to get quiet.
+			pause = max(pause, min(time.Since(failing)/2, quietTime))
+		}
+		if err != nil && !backoff.Sleep(ctx, min(pause, time.Second)) {
+			return
+		}
+		timer := time.NewTimer(pause - time.Second)
+		select {
+		case <-timer.C:
+		case <-wake:
+		case <-ctx.Done():
+		}
+		timer.Stop()
+	}
+}
+
+// step does what is due. It makes no request if nothing is.
+func (k *keeper) step(ctx context.Context) error {
+	target := k.o.Node.First()
+	k.history = k.o.Node.History()
+	if w := k.wanted.Load(); w != nil && w.epoch == k.history.Last().ID {
+		target = max(target, w.offset)
+	}
+	if target == 0 {
+		return nil
+	} else if len(k.history) == 0 {
+		return ErrBehind
+	}
+	if k.reload.Swap(false) || k.v == nil || !k.fits(k.v) {
+		if err := k.load(ctx); err != nil {
+			k.reload.Store(true)
+			return err
+		}
+	}
+	pause := sweepEvery
+	if k.v.fault != nil {
+		pause = quietTime / 2
+	}
+	due := len(k.v.pages) > 0 && time.Since(k.swept).Abs() >= pause
+	if due || k.v.sources == nil || k.v.sources[len(k.v.sources)-1].Log.ID != k.history[0].ID {
+		if err := k.findSources(ctx); err != nil {
+			return err
+		}
+	}
+	var behind error
+	for behind == nil && k.v.reach() < target {
+		behind = k.extend(ctx, target)
+	}
+	if behind != nil && !errors.Is(behind, ErrBehind) {
+		return behind
+	}
+	if err := k.sweep(ctx, due); err != nil {
+		return err
+	}
+	return behind
+}
+
+// load makes the view from the newest pages that follow each other, as far as they are sound and fit the history.
+func (k *keeper) load(ctx context.Context) error {
+	files, err := k.o.FS.ReadDir(k.o.Folder)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return errDisk.Wrap(err)
+	}
+	newest := map[int64]page{}
+	for _, f := range files {
+		var p page
+		if _, err := fmt.Sscanf(f.Name, pageName, &p.From, &p.serial); err == nil && p.name() == f.Name {
+			newest[p.From], k.serial = p, max(k.serial, p.serial)
+		}
+	}
+	v := &view{queues: map[queueKey]int{}}
+	if k.v != nil {
+		v.sources = k.v.sources
+	}
+	for p, ok := newest[0]; ok && ctx.Err() == nil; p, ok = newest[v.reach()] {
+		p, segments, err := k.readPage(p)
+		if vfs.IsScarce(err) {
+			return errDisk.Wrap(err)
+		} else if err != nil || p.history != fingerprint(k.o.URL, k.history, p.To) ||
+			len(v.pages) > 0 && p.parents != v.pages[0].parents {
+			k.o.Log.InfoContext(ctx, "the catalogue of the archive is built again", "from", p.From, "error", err)
+			break
+		}
+		for i := range segments {
+			v.learn(&p, &segments[i])
+		}
+		v.pages = append(v.pages, p)
+	}
+	if k.v == nil {
+		text, _ := durable.ReadFile(k.o.FS, filepath.Join(k.o.Folder, sweptFile)) // Without it, all pages are checked.
+		ms, _ := strconv.ParseInt(string(text), 10, 64)
+		k.swept = time.UnixMilli(ms)
+	}
+	if ctx.Err() == nil {
+		k.commit(v)
+	}
+	return ctx.Err()
+}
+
+// commit publishes a view, and removes the files that it does not need.
+func (k *keeper) commit(v *view) {
+	if k.v = v; v.fault == nil {
+		k.report(taskFault, nil)
+	} else {
+		k.report(taskFault, v.fault)
+	}
+	k.publish(v)
+	needed := map[string]bool{sweptFile: true}
+	for _, p := range v.pages {
+		needed[p.name()] = true
+	}
+	files, _ := k.o.FS.ReadDir(k.o.Folder) // What stays is removed the next time.
+	for _, f := range files {
+		if !needed[f.Name] {
+			_ = k.o.FS.Remove(filepath.Join(k.o.Folder, f.Name))
+		}
+	}
+}
+
+// findSources drops all pages if they were made for other parents.
+func (k *keeper) findSources(ctx context.Context) error {
+	sources, err := k.o.Sources(ctx, k.history[0].ID)
+	if err != nil {
+		return err
+	}
+	v := k.v.clone()
+	if len(v.pages) > 0 && v.pages[0].parents != parentsOf(sources) {
+		v = &view{queues: map[queueKey]int{}}
+	}
+	v.sources = sources
+	k.commit(v)
+	return nil
+}
+
+func parentsOf(sources []Source) (sum uint64) {
+	for _, s := range sources[:len(sources)-1] {
+		sum ^= fingerprint(fmt.Sprint(s.Log, s.Range), s.History, s.To)
+	}
+	return sum
+}
+
+// write makes a new version of a page, which counts from the next load on.
+func (k *keeper) write(p *page, segments []segment) error {
+	k.serial++
+	p.serial, p.history, p.parents = k.serial, fingerprint(k.o.URL, k.history, p.To), parentsOf(k.v.sources)
+	data := p.encode(segments)
+	p.size = int64(len(data))
+	return k.writeFile(p.name(), data)
+}
+
+func (k *keeper) writeFile(name string, data []byte) error {
+	err := durable.MkdirAll(k.o.FS, k.o.Folder)
+	if err == nil {
+		err = durable.WriteFile(k.o.FS, filepath.Join(k.o.Folder, name), data)
+	}
+	if err != nil {
+		return errDisk.Wrap(err)
+	}
+	return nil
+}
+
+// segments reads a page of the view.
+func (k *keeper) segments(p page) ([]segment, error) {
+	_, segments, err := k.readPage(p)
+	if err != nil {
+		k.reload.Store(true)
+		return nil, errDisk.Wrap(err)
+	}
+	return segments, nil
+}
+
+func (k *keeper) setSwept(at time.Time) {
+	k.swept, k.unchecked = at, archive.End
+	// An older time only makes the next start check more.
+	_ = k.writeFile(sweptFile, strconv.AppendInt(nil, at.UnixMilli(), 10))
+}

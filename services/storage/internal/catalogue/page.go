@@ -1,0 +1,216 @@
+package catalogue
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"hash/fnv"
+	"math"
+	"path/filepath"
+	"slices"
+
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/packed"
+	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/archive/object"
+)
+
+// pageSize is the bytes from which a page is full.
+const pageVersion, pageSize = 1, 256 << 10
+
+type queueKey struct {
+	topic string
+	id    int32
+}
+
+// page is what memory has of a page. The pages follow each other from offset 0 on.
+type page struct {
+	archive.Range
+	// serial distinguishes the versions of a page, so that a reader of an older view does not read a newer one.
+	serial uint64
+	// history and parents are fingerprints of what the segments were chosen by.
+	history, parents uint64
+	size             int64
+	// live says that it has records which may still exist, and faulty that one of its segments has a fault.
+	live, faulty bool
+}
+
+// segment is the part of an archived segment that belongs to the node's log.
+type segment struct {
+	archive.Piece
+	// size is the bytes of the index, and packs the number of packs that the bucket has listed.
+	size, packs int64
+	// gone has the ids of the packs that have expired.
+	gone []uint64
+	// fault names an object that is missing or damaged without an explanation. Its kind is empty otherwise.
+	fault   archive.Name
+	damaged bool
+	// rows are encoded, by topic, queue and log offset. They are empty if the index has never been read.
+	rows []byte
+}
+
+// row is blocks of one queue in one segment whose queue offsets are consecutive.
+type row struct {
+	// at is the log offset of the first record, and first to end are the queue offsets.
+	at, first, end int64
+	newest         int64
+	// keep is the topic's retention as the index notes it.
+	keep int64
+	// blocks is 0 if they have expired. Such a row only shows where a queue has begun again.
+	blocks int32
+	// segment is the position in the page. It is not stored.
+	segment int32
+}
+
+// idOf shortens the name of an object.
+func idOf(n archive.Name) uint64 { return binary.BigEndian.Uint64(n.Sum[:]) }
+
+// fingerprint stands for the address of an archive, and the epochs that have written the bytes below an offset.
+func fingerprint(url string, h archive.History, below int64) uint64 {
+	sum := fnv.New64a()
+	b := []byte(url)
+	for i, e := range h {
+		if i == 0 || e.Start < below && (i == len(h)-1 || h[i+1].Start > e.Start) {
+			b = appendNumbers(b, int64(e.ID), e.Start)
+		}
+	}
+	_, _ = sum.Write(b) // A hash takes every write.
+	return sum.Sum64()
+}
+
+func appendNumbers(b []byte, numbers ...int64) []byte {
+	for _, n := range numbers {
+		b = binary.AppendUvarint(b, uint64(n))
+	}
+	return b
+}
+
+func number(r *packed.Reader) int64 { return int64(r.Uvarint(math.MaxUint64)) }
+
+type queueRow struct {
+	queueKey
+	row
+}
+
+// add appends a block to the rows, which are in the order of the log for each queue.
+func add(rows []queueRow, b object.Block, keep int64, gone bool) []queueRow {
+	q, blocks := queueKey{b.Topic, b.Queue}, int32(1)
+	if gone {
+		blocks = 0
+	}
+	if len(rows) > 0 {
+		if r := &rows[len(rows)-1]; r.queueKey == q && r.end == b.First && (r.blocks == 0) == gone {
+			r.end, r.newest, r.keep, r.blocks = r.end+b.Count, max(r.newest, b.Newest), max(r.keep, keep), r.blocks+blocks
+			return rows
+		}
+	}
+	return append(rows, queueRow{q, row{b.Log.From, b.First, b.First + b.Count, b.Newest, keep, blocks, 0}})
+}
+
+// setRows encodes rows. A topic is left out where it repeats, and times are differences.
+func (s *segment) setRows(rows []queueRow) {
+	slices.SortFunc(rows, func(a, b queueRow) int {
+		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.id, b.id), cmp.Compare(a.at, b.at))
+	})
+	s.rows = nil
+	var last queueRow
+	for _, r := range rows {
+		topic := r.topic
+		if topic == last.topic {
+			topic = ""
+		}
+		s.rows = appendNumbers(packed.AppendText(s.rows, topic),
+			int64(r.id), r.at-s.From, r.first, r.end-r.first, int64(r.blocks))
+		s.rows = binary.AppendVarint(binary.AppendVarint(s.rows, r.newest-last.newest), r.keep-last.keep)
+		last = r
+	}
+}
+
+// eachRow decodes the rows, whose page has passed its checksum.
+func (s *segment) eachRow(f func(queueKey, row)) {
+	var q queueKey
+	var r row
+	for in := packed.NewReader(s.rows, false); in.Left() > 0 && in.Err() == nil; {
+		if topic := in.Take(in.Count()); len(topic) > 0 {
+			q.topic = string(topic)
+		}
+		q.id, r.at, r.first = int32(number(in)), s.From+number(in), number(in)
+		r.end, r.blocks = r.first+number(in), int32(number(in))
+		r.newest, r.keep = r.newest+in.Varint(), r.keep+in.Varint()
+		f(q, r)
+	}
+}
+
+func (s *segment) live() (live bool) {
+	s.eachRow(func(_ queueKey, r row) { live = live || r.blocks > 0 })
+	return live || s.fault.Kind != ""
+}
+
+func (s *segment) append(b []byte) []byte {
+	fault, damaged := "", int64(0)
+	if s.fault.Kind != "" {
+		fault = s.fault.String()
+	}
+	if s.damaged {
+		damaged = 1
+	}
+	b = packed.AppendText(packed.AppendText(b, s.Object.String()), fault)
+	b = appendNumbers(b, damaged, s.From, s.To, s.size, s.packs, int64(len(s.gone)))
+	for _, id := range s.gone {
+		b = binary.AppendUvarint(b, id)
+	}
+	return append(appendNumbers(b, int64(len(s.rows))), s.rows...)
+}
+
+func parseSegment(r *packed.Reader) (s segment) {
+	var err error
+	if s.Object, err = archive.Parse(r.Text()); err != nil {
+		r.Fail(err)
+	}
+	s.fault, _ = archive.Parse(r.Text()) // The empty text is no name.
+	s.damaged, s.From, s.To, s.size, s.packs = number(r) != 0, number(r), number(r), number(r), number(r)
+	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
+		s.gone = append(s.gone, r.Uvarint(math.MaxUint64))
+	}
+	s.rows = r.Take(r.Count())
+	return s
+}
+
+const pageName = "%016x-%016x"
+
+func (p page) name() string { return fmt.Sprintf(pageName, p.From, p.serial) }
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+func (p page) encode(segments []segment) []byte {
+	b := appendNumbers(nil, pageVersion, p.From, p.To, int64(p.history), int64(p.parents))
+	for i := range segments {
+		b = segments[i].append(b)
+	}
+	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+}
+
+// readPage returns the segments of the page with a first offset and a serial, and the page as its file describes it.
+func (c *Catalogue) readPage(p page) (page, []segment, error) {
+	file := filepath.Join(c.o.Folder, p.name())
+	data, err := durable.ReadFile(c.o.FS, file)
+	if err != nil {
+		return p, nil, err
+	}
+	body := data[:max(len(data)-4, 0)]
+	r := packed.NewReader(body, false)
+	if len(data) < 4 || crc32.Checksum(body, castagnoli) != binary.BigEndian.Uint32(data[len(body):]) ||
+		number(r) != pageVersion || number(r) != p.From {
+		return p, nil, durable.ErrCorrupt.With("file", file)
+	}
+	p.To, p.history, p.parents, p.size = number(r), uint64(number(r)), uint64(number(r)), int64(len(data))
+	var segments []segment
+	for r.Left() > 0 && r.Err() == nil {
+		segments = append(segments, parseSegment(r))
+	}
+	if r.Err() != nil || p.To <= p.From {
+		return p, nil, durable.ErrCorrupt.With("file", file)
+	}
+	return p, segments, nil
+}

@@ -1,0 +1,295 @@
+package catalogue
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"slices"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/archive/object"
+	"github.com/tandemlog/tandem/services/storage/internal/store"
+)
+
+const (
+	// A reader that has come through n blocks has n more fetched ahead, within these bounds.
+	aheadBlocks, aheadBytes = 32, 8 << 20
+	// maxTrails is how many blocks are entered before a reader's trail may be forgotten.
+	maxTrails = 8192
+)
+
+var errNotLoaded = store.ErrArchiveUnavailable.WithMsg("the catalogue of the archive does not reach the local log yet")
+
+// reader answers one call from a view, for a log with a first offset.
+type reader struct {
+	*Catalogue
+	v     *view
+	first int64
+}
+
+// ended returns a context with which a fetch is started, and not waited for.
+func ended() context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return ctx
+}
+
+// answer tries a call in memory. Otherwise it runs in the background, so that it takes all its steps even if the caller
+// does not wait.
+func answer[T any](ctx context.Context, c *Catalogue, k key, call func(context.Context, reader) (T, error)) (T, error) {
+	try := func(ctx context.Context) (value T, size int64, err error) {
+		for {
+			first := c.o.Node.First()
+			v := c.viewUpTo(first)
+			if v == nil || v != nothing && v.sources == nil {
+				signal(c.urge)
+				return value, 0, errNotLoaded
+			}
+			// A newer view may explain a failure, and may have what has left the log meanwhile.
+			value, err = call(ctx, reader{c, v, first})
+			if now := c.o.Node.First(); now == first && v == c.viewUpTo(now) {
+				return value, 0, err
+			}
+		}
+	}
+	k.id = uint64(c.o.Node.First()) // An answer for an earlier first offset lacks messages.
+	value, _, err := try(ended())
+	if err == error(errPending) { //nolint:errorlint // Other errors have the same reason.
+		value, err = fetch[T]{key: k, load: try}.get(ctx, &c.calls)
+	}
+	switch {
+	case err == nil, errors.Is(err, store.ErrNoRecord), errors.Is(err, store.ErrArchiveUnavailable):
+		return value, err
+	case errors.Is(err, object.ErrDamaged):
+		return value, store.ErrArchiveDamaged.Wrap(err)
+	}
+	return value, store.ErrArchiveUnavailable.Wrap(err)
+}
+
+// Read implements store.Archive.
+func (c *Catalogue) Read(ctx context.Context, topic string, queueID int32, offset int64) (store.Archived, error) {
+	q := queueKey{topic, queueID}
+	return answer(ctx, c, key{kind: kindRead, at: offset, queue: q},
+		func(ctx context.Context, r reader) (store.Archived, error) {
+			b, ok, err := r.locate(ctx, q, offset, math.MinInt64)
+			if !ok {
+				return store.Archived{First: store.NotArchived}, err
+			}
+			r.follow(q, offset, b)
+			from := max(offset, b.First)
+			records, err := r.recordsOf(ctx, b, from)
+			return store.Archived{First: from, Records: records}, err
+		})
+}
+
+// Search implements store.Archive.
+func (c *Catalogue) Search(ctx context.Context, topic string, queueID int32, storeTime int64) (int64, error) {
+	q := queueKey{topic, queueID}
+	return answer(ctx, c, key{kind: kindSearch, at: storeTime, queue: q},
+		func(ctx context.Context, r reader) (int64, error) {
+			for from := int64(0); ; {
+				b, ok, err := r.locate(ctx, q, from, storeTime)
+				if !ok {
+					return store.NotArchived, err
+				} else if b.Oldest >= storeTime {
+					return b.First, nil
+				}
+				records, err := r.recordsOf(ctx, b, b.First)
+				if errors.Is(err, object.ErrDamaged) {
+					return b.First, nil
+				} else if err != nil {
+					return store.NotArchived, err
+				}
+				var v record.View
+				for i, data := range records {
+					if record.Decode(data, &v) != nil || v.StoreTimestamp >= storeTime {
+						return b.First + int64(i), nil
+					}
+				}
+				from = b.end() // Its later records were truncated.
+			}
+		})
+}
+
+// Record implements store.Archive.
+func (c *Catalogue) Record(ctx context.Context, offset int64) ([]byte, error) {
+	return answer(ctx, c, key{kind: kindRecord, at: offset}, func(ctx context.Context, r reader) ([]byte, error) {
+		if offset < 0 || offset >= r.v.reach() {
+			return nil, store.ErrNoRecord.With("offset", offset)
+		}
+		segments, err := r.segmentsOf(ctx, r.v.pages[r.v.pageAt(offset)])
+		i := slices.IndexFunc(segments, func(s segment) bool { return s.From <= offset && offset < s.To })
+		if i < 0 || segments[i].packs == 0 && segments[i].fault.Kind == "" && !segments[i].live() {
+			return nil, err
+		}
+		b, ok, err := r.blockAt(ctx, &segments[i], offset)
+		if !ok {
+			return nil, err
+		}
+		all, err := r.fetchOf(b).get(ctx, &r.records)
+		var v record.View
+		for _, data := range all.records {
+			if record.Decode(data, &v) == nil && v.PhysicalOffset == offset {
+				return data, nil
+			}
+		}
+		if err == nil {
+			err = store.ErrNoRecord.With("offset", offset)
+		}
+		return nil, err
+	})
+}
+
+// blockAt returns the block with the record at a log offset. It returns neither that nor an error if it has expired.
+func (r reader) blockAt(ctx context.Context, s *segment, offset int64) (b block, ok bool, err error) {
+	index, err := r.indexOf(ctx, s)
+	if err != nil {
+		return b, false, err
+	}
+	var failed error
+	absent := error(store.ErrNoRecord.With("offset", offset))
+	part := index[slices.IndexFunc(index, func(p object.Part) bool { return offset < p.To })]
+	for _, p := range part.Packs {
+		blocks, err := p.Blocks()
+		if err == nil && !slices.ContainsFunc(blocks, func(b object.Block) bool {
+			return b.Topic != "" && b.Log.From <= offset && offset < b.Log.To
+		}) {
+			continue
+		}
+		if slices.Contains(s.gone, idOf(p.Name)) {
+			absent = nil
+			continue
+		}
+		data, err := r.mapOf(ctx, &p)
+		if err == nil {
+			b.Block, ok, err = p.FindBlock(data, offset)
+		}
+		if b.pack = p.Name; ok {
+			return b, true, nil
+		}
+		failed = cmp.Or(failed, err) // It does not matter if another pack has the record.
+	}
+	return b, false, cmp.Or(failed, absent)
+}
+
+// locate returns the first block of a queue that has an offset from a given one on, and may have a record that was
+// stored at or after a time.
+func (r reader) locate(ctx context.Context, q queueKey, offset, time int64) (b block, ok bool, err error) {
+	var found row
+	e, ok, err := r.extentOf(r.v, q, r.first)
+	if ok && err == nil {
+		found, ok, err = r.find(ctx, q, e, func(r row) bool { return r.end > offset && r.newest >= time })
+	}
+	if err != nil {
+		return b, false, err
+	} else if !ok {
+		return b, false, r.v.doubt(archive.Range{To: r.first})
+	}
+	if found.first > offset {
+		if err := r.v.doubt(archive.Range{To: found.at}); err != nil {
+			return b, false, err
+		}
+	}
+	blocks, err := r.blocksOf(ctx, q, found)
+	if i := slices.IndexFunc(blocks, func(b block) bool { return b.end() > offset && b.Newest >= time }); i >= 0 {
+		return blocks[i], true, nil
+	} else if err == nil {
+		err = errDisk.WithMsg("a page of the catalogue does not fit its index")
+	}
+	return b, false, err
+}
+
+// find returns the first row of a queue that passes a test, which all later rows pass too.
+func (r reader) find(ctx context.Context, q queueKey, e extent, test func(row) bool) (found row, ok bool, err error) {
+	for lo, hi := r.v.pageAt(e.from), r.v.pageAt(e.last)+1; lo < hi; {
+		mid := (lo + hi) / 2
+		var rows []row
+		next := mid
+		for ; next < hi && len(rows) == 0; next++ { // A page without the queue decides nothing.
+			if rows, err = r.rowsOf(ctx, r.v.pages[next], q, e); err != nil {
+				return found, false, err
+			}
+		}
+		switch i := slices.IndexFunc(rows, test); {
+		case len(rows) == 0:
+			hi = mid
+		case i < 0:
+			lo = next
+		case i > 0:
+			return rows[i], true, nil
+		default:
+			found, ok, hi = rows[0], true, mid
+		}
+	}
+	return found, ok, nil
+}
+
+// position is a queue offset at which a block ends.
+type position struct {
+	queue  queueKey
+	offset int64
+}
+
+// trail is how a reader has come to a position: through so many blocks in a row, of which the last has a key.
+type trail struct {
+	blocks int
+	last   key
+}
+
+// follow notes that a reader is at an offset of a block. One that has just left another block no longer needs that,
+// and gets the next ones fetched ahead.
+func (r reader) follow(q queueKey, offset int64, b block) {
+	from, to := position{q, offset}, position{q, b.end()}
+	r.mu.Lock()
+	t, entered := r.trails[0][from]
+	if !entered {
+		t, entered = r.trails[1][from]
+	}
+	if len(r.trails[0]) >= maxTrails {
+		r.trails = [2]map[position]trail{{}, r.trails[0]}
+	}
+	if _, noted := r.trails[0][to]; entered || !noted {
+		r.trails[0][to] = trail{min(t.blocks+1, aheadBlocks), b.key()}
+	}
+	r.mu.Unlock()
+	if entered {
+		r.records.release(t.last)
+		r.records.request(r.fetchOf(b).boxed(), false) // It goes before those that can wait.
+		r.fetchAhead(q, b, t.blocks)
+	}
+}
+
+// fetchAhead starts the fetches for some blocks after a given one, or for the pages and indexes that list them.
+func (r reader) fetchAhead(q queueKey, after block, blocks int) {
+	ctx, e, room := ended(), r.v.extent(q), int64(aheadBytes)
+	for _, p := range r.v.pages[r.v.pageAt(after.Log.From) : r.v.pageAt(e.last)+1] {
+		rows, err := r.rowsOf(ctx, p, q, e)
+		for _, row := range rows {
+			if row.end <= after.end() {
+				continue
+			}
+			list, err := r.blocksOf(ctx, q, row)
+			if err != nil {
+				blocks, room = blocks-int(row.blocks), room-int64(row.blocks)*after.Size
+			}
+			for _, b := range list {
+				if b.First >= after.end() {
+					blocks, room = blocks-1, room-b.Size
+					if blocks < 0 || room < 0 || r.records.request(r.fetchOf(b).boxed(), true) == nil {
+						return
+					}
+				}
+			}
+			if blocks <= 0 || room <= 0 {
+				return
+			}
+		}
+		if err != nil { // The page is on its way, and counts as a block.
+			if blocks--; blocks <= 0 {
+				return
+			}
+		}
+	}
+}

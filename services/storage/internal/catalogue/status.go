@@ -1,0 +1,125 @@
+package catalogue
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/archive/bucket"
+	"github.com/tandemlog/tandem/services/internal/archive/object"
+)
+
+// ErrBehind says that the archive has neither a segment nor a gap for bytes that the node no longer has.
+var ErrBehind = errdefs.New(errdefs.Unavailable, "ARCHIVE_BEHIND_LOG",
+	"the archive does not reach this node's log yet, so consumers of older messages wait").
+	WithRemedy("let the master catch up; it needs the same archive.url, and `tandemctl status` says what it lacks")
+
+var (
+	errMissing = errdefs.New(errdefs.DataLoss, "ARCHIVE_OBJECT_MISSING",
+		"an object is missing although it has not expired, so consumers of its messages wait").
+		WithRemedy("put the object back, or reset the consumers' offsets to a later time")
+	errDamagedIndex = errdefs.New(errdefs.DataLoss, "ARCHIVE_INDEX_DAMAGED",
+		"the list of a segment's messages is damaged, so their consumers wait").
+		WithRemedy("put the original object back, or reset the consumers' offsets to a later time")
+	errDisk = errdefs.New(errdefs.Unavailable, "ARCHIVE_CATALOGUE_FAILS",
+		"the catalogue of the archive cannot be kept on the local disk, so consumers of old messages may wait").
+		WithRemedy("make room on the disk, or check it")
+)
+
+func faultOf(n archive.Name, damaged bool) *errdefs.Error {
+	if damaged {
+		return errDamagedIndex.With("object", n)
+	}
+	return errMissing.With("object", n)
+}
+
+const (
+	// grace is how long a failure that may pass by itself is not shown.
+	grace = 10 * time.Second
+	// quietTime is how long a read's failure is shown, and how long a reason is not logged again.
+	quietTime = 10 * time.Minute
+)
+
+// task is a source of failures. The status shows the first one that has any.
+type task int
+
+const (
+	taskFault  task = iota // what the view has found
+	taskDamage             // a read has met damage
+	taskKeep
+	taskFetch
+	tasks
+)
+
+type failure struct {
+	err         *errdefs.Error
+	since, last time.Time
+}
+
+func (f failure) shown(t task) bool {
+	return f.err != nil && (t == taskFault || t == taskDamage || f.last.Sub(f.since) >= grace) &&
+		(t == taskFault || t == taskKeep || time.Since(f.last) < quietTime)
+}
+
+// report notes how a task's last step went.
+func (c *Catalogue) report(t task, err error) {
+	e := errdefs.As(err)
+	if e == nil && err != nil {
+		e = bucket.ErrUnavailable.Wrap(err)
+	}
+	c.mu.Lock()
+	f := &c.failures[t]
+	if e == nil || time.Since(f.last) > 2*quietTime && t != taskFault {
+		*f = failure{}
+	}
+	if e != nil {
+		*f = failure{e, cmp.Or(f.since, time.Now()), time.Now()}
+	}
+	// A lasting failure is logged once.
+	log := f.shown(t) && time.Since(c.logged[e.Reason]) > 2*quietTime
+	if f.shown(t) {
+		c.logged[e.Reason] = time.Now()
+	}
+	c.mu.Unlock()
+	if log {
+		c.o.Log.Warn("old messages cannot be read from the archive",
+			"reason", e.Reason, "error", e.WithRemedy("").Error(), "remedy", e.Remedy)
+	}
+}
+
+// noteFetch takes the result of a reader's request for an object. The keeper finds out why one is missing.
+func (c *Catalogue) noteFetch(ctx context.Context, n archive.Name, err error) {
+	switch {
+	case ctx.Err() != nil:
+	case errors.Is(err, bucket.ErrNoObject):
+		c.mu.Lock()
+		c.missed[n.Range] = true
+		c.mu.Unlock()
+		signal(c.wake)
+	case errors.Is(err, object.ErrDamaged):
+		c.report(taskDamage, errdefs.As(err).WithRemedy("put the original object back, or skip its messages"))
+	default:
+		c.report(taskFetch, err)
+	}
+}
+
+// Failure returns why old messages cannot be read, or nil. It makes no request.
+func (c *Catalogue) Failure() *storagev1.ArchiveFailure {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for t, f := range c.failures {
+		if f.shown(task(t)) {
+			return &storagev1.ArchiveFailure{
+				Reason: f.err.Reason, Message: f.err.WithRemedy("").Error(), Remedy: f.err.Remedy,
+				Since: timestamppb.New(f.since),
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,101 @@
+package catalogue
+
+import (
+	"maps"
+	"slices"
+	"sort"
+	"sync/atomic"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/archive"
+)
+
+// view is the catalogue at one moment. It does not change once it is published, except for epoch.
+type view struct {
+	pages []page
+	// queues has the position of each queue's extent, so that loading a row takes only one lookup.
+	queues  map[queueKey]int
+	extents []extent
+	// sources follow each other, and the last one is the group's own archive. They are nil until the bucket has answered.
+	sources []Source
+	// fault is the first one among the segments. A segment whose index has never been read may have any message:
+	// unreadFrom has the first offsets of these segments, and unread the fault of one.
+	fault, unread *errdefs.Error
+	unreadFrom    []int64
+	// epoch is the id of the last epoch of a history that the pages are known to fit.
+	epoch atomic.Uint64
+}
+
+// extent is what the archive has of a queue since that last began again.
+type extent struct {
+	// first is the lowest queue offset that has not expired, and end follows the highest one.
+	first, end int64
+	// from and last are the log offsets of the rows that have these two.
+	from, last int64
+	live       bool
+}
+
+// reach returns the offset up to which the view knows the log.
+func (v *view) reach() int64 {
+	if len(v.pages) == 0 {
+		return 0
+	}
+	return v.pages[len(v.pages)-1].To
+}
+
+// pageAt returns the position of the page with a log offset, or the number of pages.
+func (v *view) pageAt(offset int64) int {
+	return sort.Search(len(v.pages), func(i int) bool { return v.pages[i].To > offset })
+}
+
+func (v *view) sourceAt(offset int64) Source {
+	return v.sources[slices.IndexFunc(v.sources, func(s Source) bool { return s.To > offset })]
+}
+
+func (v *view) clone() *view {
+	return &view{
+		pages: slices.Clone(v.pages), queues: maps.Clone(v.queues), extents: slices.Clone(v.extents),
+		sources: v.sources,
+		fault:   v.fault, unread: v.unread, unreadFrom: slices.Clone(v.unreadFrom),
+	}
+}
+
+// learn takes in the next segment of the log, which lies in a page.
+func (v *view) learn(p *page, s *segment) {
+	if s.fault.Kind != "" {
+		err := faultOf(s.fault, s.damaged)
+		if p.live, p.faulty = true, true; v.fault == nil {
+			v.fault = err
+		}
+		if len(s.rows) == 0 {
+			v.unread, v.unreadFrom = err, append(v.unreadFrom, s.From)
+		}
+	}
+	s.eachRow(func(q queueKey, r row) {
+		i, known := v.queues[q]
+		if !known {
+			i, v.extents = len(v.extents), append(v.extents, extent{})
+			v.queues[q] = i
+		}
+		e := &v.extents[i]
+		if !e.live || r.first < e.end { // An offset that goes back leaves the earlier messages to a deleted topic.
+			e.first, e.from, e.live = r.first, r.at, r.blocks > 0
+		}
+		e.end, e.last, p.live = r.end, r.at, p.live || r.blocks > 0
+	})
+}
+
+// doubt returns an error if a range of the log has a segment of which the view knows nothing.
+func (v *view) doubt(r archive.Range) error {
+	if i, _ := slices.BinarySearch(v.unreadFrom, r.From); i < len(v.unreadFrom) && v.unreadFrom[i] < r.To {
+		return v.unread
+	}
+	return nil
+}
+
+func (v *view) extent(q queueKey) extent {
+	if i, known := v.queues[q]; known {
+		return v.extents[i]
+	}
+	return extent{}
+}
