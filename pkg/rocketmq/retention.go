@@ -32,5 +32,6 @@ func checkReserveTime(value string) error {
 	if value == "-1" {
 		return nil
 	}
-	return number(AttributeReserveTime, 1, math.MaxInt64, "write whole hours from 1 on, or -1 for the default").Check(value)
+	const remedy = "write whole hours from 1 on, or -1 for the default"
+	return number(AttributeReserveTime, 1, math.MaxInt64, remedy).Check(value)
 }

@@ -57,9 +57,9 @@
 //  8. A restore to a time takes the newest point of the history that is not later, by epoch and then by time. It takes
 //     the log from that point's first offset up to the first later record, but at least to the point's end
 //     ([Contents.Restore]). If it cannot, it fails with the cause and the last good time.
-//  9. A restored group has a new log id and an archive of its own. In its parent's archive it only writes a [Pin], which
-//     it renews within [PinLife]. That keeps the packs that are lasting when it is written, and their indexes. Package
-//     parents says who writes it, and how the nodes learn of the parent.
+//  9. A restored group has a new log id and an archive of its own. In its parent's archive it only writes a [Pin],
+//     which it renews within [PinLife]. That keeps the packs that are lasting when it is written, and their indexes.
+//     Package parents says who writes it, and how the nodes learn of the parent.
 //
 // # What stays
 //

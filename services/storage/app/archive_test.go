@@ -180,3 +180,22 @@ func TestARestoredGroupPinsItsParentOnlyWithAnArchive(t *testing.T) {
 		t.Errorf("the archive has %+v", all)
 	}
 }
+
+// More waits than maxLogSize allows, so each move makes the copies due again.
+func TestWhatWaitsIsMovedOnceWhileTheArchiveFails(t *testing.T) {
+	t.Parallel()
+	const size, waiting = 60 << 10, 14
+	n := alone(t, archivesTo(filepath.Join(t.TempDir(), "missing")), keeps(2)).start().awaitWritable()
+	for range waiting {
+		n.put(make([]byte, size), later("DELAY=18"))
+	}
+	n.putLarge(waiting + 2)
+	n.await("the move", func(s *storagev1.StatusResponse) bool {
+		return s.GetWatermarks().GetWrittenOffset() > (3*waiting+2)*size
+	})
+	n.await("the reason", func(s *storagev1.StatusResponse) bool { return s.GetRetention().GetReason() == "ARCHIVE_LACKS" })
+	n.awaitWaiting(waiting, 0, 0)
+	if end := n.end64(); end > (4*waiting+2)*size {
+		t.Errorf("the log has grown to %d messages", end/size)
+	}
+}

@@ -7,7 +7,7 @@
 //     master does so before it writes its epoch. Slaves, which start empty, and later restores read it there.
 //  3. The master pins each parent's range, and renews the pins ([Finder.Pin]). A pin lapses without that, so a
 //     forgotten drill holds nothing for ever.
-//  4. An operator ends all this with [Unpin], which writes an empty list. The newest list counts, also against the file.
+//  4. An operator ends all this with [Unpin], which writes an empty list. The newest list counts, even over the file.
 //
 // A parent is looked for in the group's own bucket first, and only then at its noted address. So the address that a
 // restore has used need not work on the nodes, and a parent's objects can be copied to the group's bucket.

@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/restore"
 )
 
-var errNoPin = errdefs.New(errdefs.NotFound, "ARCHIVE_NO_PIN", "no restored log with this id has a pin or a parent here").
+var errNoPin = errdefs.New(errdefs.NotFound, "ARCHIVE_NO_PIN", "no restored log with this id has a pin here").
 	WithRemedy("`tandemctl archive list` shows the pins")
 
 // tellRelatives says from which logs a log was restored, and which restored ones need it.
@@ -48,7 +48,7 @@ func (a *app) unpinCommand() *cobra.Command {
 			return usagef("%q is no id of a log; `tandemctl archive list` shows them", args[0])
 		}
 		return a.withArchive(&f, func(s restore.Source) error {
-			err := a.confirm(yes, "The consumers of the log %016x lose the archived messages from before its restore. Go on?", id)
+			err := a.confirm(yes, "The log %016x loses the archived messages from before its restore. Go on?", id)
 			if err != nil {
 				return err
 			}
