@@ -93,8 +93,8 @@ func NewShared(co Coordinator, o SharedOptions) (*Shared, error) {
 		return nil, errdefs.Invalid("topic", "is empty")
 	case o.Each == nil:
 		return nil, errdefs.Invalid("each", "is nil")
-	case o.From > Last:
-		return nil, errdefs.Invalid("from", "is neither First nor Last").
+	case o.From == AtTime || o.From > Oldest:
+		return nil, errdefs.Invalid("from", "is none of First, Last, Oldest").
 			WithRemedy("to begin at a time, set the group's offsets with `tandemctl offset reset`")
 	case o.Concurrency < 0 || o.Concurrency > mostConcurrency:
 		return nil, errdefs.Invalid("concurrency", "%d is not within 0 and %d", o.Concurrency, mostConcurrency)
