@@ -179,6 +179,27 @@ func TestARestoredGroupPinsItsParentOnlyWithAnArchive(t *testing.T) {
 	if all := summaries(); len(all) != 2 || len(all[0].Parents)+len(all[1].Parents) != 1 {
 		t.Errorf("the archive has %+v", all)
 	}
+	if got := n.queued("Large"); len(got) != 14 {
+		t.Errorf("%d messages with the parent's", len(got))
+	}
+}
+
+func TestEachNodeReadsARemovedFileAtOnceAndAfterARestart(t *testing.T) {
+	t.Parallel()
+	nodes := group(t, syncMaster, 1, archivesTo(t.TempDir()), keeps(2))
+	master, slave := nodes[0].start(), nodes[1].start()
+	master.awaitWritable().awaitSlaves(1)
+	master.put([]byte("removed"), later())
+	master.putLarge(14)
+	for _, n := range nodes {
+		n.awaitRetention(master.end64())
+		n.wantBodies(laterTopic, "removed")
+		if got := n.queued("Large"); len(got) != 14 {
+			t.Errorf("%d messages", len(got))
+		}
+	}
+	slave.halt()
+	slave.start().wantBodies(laterTopic, "removed")
 }
 
 // More waits than maxLogSize allows, so each move makes the copies due again.

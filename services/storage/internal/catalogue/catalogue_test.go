@@ -64,7 +64,7 @@ func (w *world) expired(topic string, file int64) {
 func TestARestartReadsNoIndexAndAnIdleNodeIsQuiet(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		before := w.bucket.Requests()
-		if first, known := w.start().Catalogue.First("a", 0); first != 0 || !known || w.bucket.Requests() != before {
+		if first, known := w.start().First("a", 0); first != 0 || !known || w.bucket.Requests() != before {
 			t.Errorf("the queue begins at %d (%t) after %d requests", first, known, w.bucket.Requests()-before)
 		}
 		pass(24 * time.Hour)
@@ -84,7 +84,7 @@ func TestWithoutItsCatalogueANodeKnowsNothing(t *testing.T) {
 		pass(time.Minute)
 		w.wantFailure("ARCHIVE_UNAVAILABLE")
 		w.waits(qa, 0)
-		_, known := w.Catalogue.First("a", 0)
+		_, known := w.First("a", 0)
 		_, searchErr := w.Search(t.Context(), "a", 0, 0)
 		if _, err := w.Record(t.Context(), 0); known || !errors.Is(err, store.ErrArchiveUnavailable) ||
 			!errors.Is(searchErr, store.ErrArchiveUnavailable) {

@@ -103,10 +103,10 @@ func (c *Catalogue) Search(ctx context.Context, topic string, queueID int32, sto
 					return store.NotArchived, err
 				}
 				var v record.View
-				for i, data := range records {
-					if record.Decode(data, &v) != nil || v.StoreTimestamp >= storeTime {
-						return b.First + int64(i), nil
-					}
+				if i := slices.IndexFunc(records, func(data []byte) bool {
+					return record.Decode(data, &v) != nil || v.StoreTimestamp >= storeTime
+				}); i >= 0 {
+					return b.First + int64(i), nil
 				}
 				from = b.end() // Its later records were truncated.
 			}

@@ -338,7 +338,7 @@ func (w *world) verify(q queueKey) {
 	if len(want) > 0 {
 		first = want[0].offset
 	}
-	if got, known := w.Catalogue.First(q.topic, q.id); got != first || !known {
+	if got, known := w.First(q.topic, q.id); got != first || !known {
 		w.t.Fatalf("%v begins at %d (%t), want %d", q, got, known, first)
 	}
 	local, _ := node{w}.QueueFirst(q.topic, q.id, w.first)
