@@ -175,7 +175,9 @@ type contents struct {
 }
 
 func (r reader) fetchOf(b block) fetch[contents] {
-	return fetch[contents]{b.key(), b.Size, func(ctx context.Context) (all contents, size int64, err error) {
+	// An allocation is rounded up by a quarter at most, and each record takes a slice.
+	cost := b.Size + b.Size/4 + b.Count*int64(unsafe.Sizeof([]byte(nil)))
+	return fetch[contents]{b.key(), cost, func(ctx context.Context) (all contents, size int64, err error) {
 		data, err := r.readPlace(ctx, b.pack, b.Place)
 		r.fetched.Add(int64(len(data)))
 		var v record.View
