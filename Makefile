@@ -149,7 +149,7 @@ HEAVY := NoRequestReturnsAMessageOfADeniedTopic GoldenStoresOpenedAndClosed Chec
   AFolderWithLiteTopicsMovesInAndBack AResendThatFailsAtEachStep PatchingAndEncodingGiveTheSameBytes \
   TransactionsAgreeWithAPlainModel EveryCrashIsFollowedByTheFullQueues TheTableFollowsFromTheLogAlone \
   RocketMQsFolderOpenedAndClosedIsTheSame ASlowSlaveDelaysNoOther LargeRequestsWaitForMemory BenchEndsAtAnError \
-  DecodedElementsHoldMemoryWhileTheyAreUsed
+  DecodedElementsHoldMemoryWhileTheyAreUsed ABrokerGroupThatMissesAnUnsubscriptionDoesNotGoOnDelivering
 
 .PHONY: test
 test: ## Unit and service tests, with a sample of each sweep and without the heaviest; builds no program.

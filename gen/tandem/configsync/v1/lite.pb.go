@@ -37,7 +37,11 @@ type SyncLiteRequest struct {
 	// takes lite topics from other members of an exclusive group, and moves offsets.
 	Asked bool `protobuf:"varint,7,opt,name=asked,proto3" json:"asked,omitempty"`
 	// With asked: where the group goes on in the added lite topics; unset: at its offset, or at the first message.
-	Start         *LiteStart `protobuf:"bytes,8,opt,name=start,proto3" json:"start,omitempty"`
+	Start *LiteStart `protobuf:"bytes,8,opt,name=start,proto3" json:"start,omitempty"`
+	// A random number of the proxy's copy of the member's lite topics, through which the call comes; 0: there is no copy.
+	CopyId uint64 `protobuf:"fixed64,9,opt,name=copy_id,json=copyId,proto3" json:"copy_id,omitempty"`
+	// The call repeats that copy, and not a list of the client. It adds nothing if the copy may have missed a removal.
+	FromCopy      bool `protobuf:"varint,10,opt,name=from_copy,json=fromCopy,proto3" json:"from_copy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -126,6 +130,20 @@ func (x *SyncLiteRequest) GetStart() *LiteStart {
 		return x.Start
 	}
 	return nil
+}
+
+func (x *SyncLiteRequest) GetCopyId() uint64 {
+	if x != nil {
+		return x.CopyId
+	}
+	return 0
+}
+
+func (x *SyncLiteRequest) GetFromCopy() bool {
+	if x != nil {
+		return x.FromCopy
+	}
+	return false
 }
 
 // LiteStart is a place in a lite topic. A place outside its messages counts as the nearest end.
@@ -289,7 +307,7 @@ var File_tandem_configsync_v1_lite_proto protoreflect.FileDescriptor
 
 const file_tandem_configsync_v1_lite_proto_rawDesc = "" +
 	"\n" +
-	"\x1ftandem/configsync/v1/lite.proto\x12\x14tandem.configsync.v1\"\xeb\x01\n" +
+	"\x1ftandem/configsync/v1/lite.proto\x12\x14tandem.configsync.v1\"\xa1\x02\n" +
 	"\x0fSyncLiteRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1b\n" +
@@ -298,7 +316,10 @@ const file_tandem_configsync_v1_lite_proto_rawDesc = "" +
 	"\x06remove\x18\x05 \x03(\tR\x06remove\x12\x18\n" +
 	"\areplace\x18\x06 \x01(\bR\areplace\x12\x14\n" +
 	"\x05asked\x18\a \x01(\bR\x05asked\x125\n" +
-	"\x05start\x18\b \x01(\v2\x1f.tandem.configsync.v1.LiteStartR\x05start\"d\n" +
+	"\x05start\x18\b \x01(\v2\x1f.tandem.configsync.v1.LiteStartR\x05start\x12\x17\n" +
+	"\acopy_id\x18\t \x01(\x06R\x06copyId\x12\x1b\n" +
+	"\tfrom_copy\x18\n" +
+	" \x01(\bR\bfromCopy\"d\n" +
 	"\tLiteStart\x12\x18\n" +
 	"\x06offset\x18\x01 \x01(\x03H\x00R\x06offset\x12\x14\n" +
 	"\x04tail\x18\x02 \x01(\x03H\x00R\x04tail\x12\x1e\n" +

@@ -61,6 +61,7 @@ type liteMember struct {
 	isExact bool // it is from a coordinator's last snapshot, so a proxy need not repeat it
 	seen    int64
 	gaveUp  int64           // when it last gave a lite topic up; 0: not within liteQuietTime
+	trusted uint64          // the only copy that knows all its removals, or anyCopy or noCopy
 	names   shrinking[bool] // its lite topics; true while one is in ready
 	ready   []string        // the oldest first; it may have names that the member has given up
 	waiters []*waiter
@@ -203,7 +204,7 @@ func (lg *liteGroup) sweep(now int64) {
 			}
 		}
 		if m.gaveUp > 0 && now-m.gaveUp > liteQuietTime {
-			m.gaveUp = 0
+			m.gaveUp, m.trusted = 0, anyCopy
 			lg.note(m, liteQuiet, "")
 		}
 		lg.serveMember(now, m)

@@ -3,7 +3,9 @@ package coordinator
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/packed"
@@ -16,9 +18,19 @@ import (
 // A crash loses the last changes, and a member must not get a lite topic that it has given up. So the first removal
 // marks the member as changing, and its call waits until a snapshot has the mark. Further removals cost nothing. After
 // a crash such a member gets only what its proxy or its client repeats.
+//
+// A member may call several proxies, and each keeps a copy of its lite topics. A copy that has missed a removal must
+// not bring the lite topic back. So the mark also names the one copy that may be repeated.
 
-// liteQuietTime is how long after its last removal a member counts as changing, milliseconds.
-const liteQuietTime = minute
+// liteQuietTime is how long after its last removal a member counts as changing, milliseconds. By then, proxies have
+// dropped the copies that no list of the client has renewed.
+const liteQuietTime = 3 * minute / 2
+
+// Values of liteMember.trusted that are not the id of a copy.
+const (
+	anyCopy uint64 = 0
+	noCopy  uint64 = math.MaxUint64
+)
 
 // liteChange is the kind of a row in that log. Each row has a text.
 type liteChange byte
@@ -59,14 +71,20 @@ func (lg *liteGroup) note(m *liteMember, change liteChange, name string) {
 }
 
 func (lg *liteGroup) noteRemoval(m *liteMember, name string) {
-	s := lg.g.s
-	if m.gaveUp == 0 {
-		lg.note(m, liteChanging, "")
-		lg.markedAt = s.version.Load()
-		s.sweepSoon()
-	}
-	m.gaveUp = s.now()
+	lg.markChanging(m, m.trusted)
+	m.gaveUp = lg.g.s.now()
 	lg.note(m, liteRemoved, name)
+}
+
+// markChanging has the next snapshot say that a member is changing, and which copy is trusted, unless one says so.
+func (lg *liteGroup) markChanging(m *liteMember, trusted uint64) {
+	if m.gaveUp > 0 && m.trusted == trusted {
+		return
+	}
+	m.trusted = trusted
+	lg.note(m, liteChanging, strconv.FormatUint(trusted, 16))
+	lg.markedAt = lg.g.s.version.Load()
+	lg.g.s.sweepSoon()
 }
 
 // awaitSnapshot waits a moment until a snapshot after a stamp is saved, and a peer that follows this node has it.
@@ -96,7 +114,7 @@ func (lg *liteGroup) save(out *swept) {
 	for id, m := range lg.members.all {
 		out.lite = appendLiteRow(out.lite, liteOfMember, id)
 		if m.gaveUp > 0 {
-			out.lite = appendLiteRow(out.lite, liteChanging, "")
+			out.lite = appendLiteRow(out.lite, liteChanging, strconv.FormatUint(m.trusted, 16))
 		}
 		for name := range m.names.all {
 			out.lite = appendLiteRow(out.lite, liteAdded, name)
@@ -133,6 +151,7 @@ func (s *session) hasLiteWaveEnded() (ended bool) {
 type liteSet struct {
 	names      map[string]int // the number of each one's last liteAdded row; 0 for one that it has lost
 	isChanging bool
+	trusted    uint64
 }
 
 // liteSets has the members of a group, by client id.
@@ -158,6 +177,7 @@ func (st *state) readLite(r *packed.Reader) {
 			r.Failf("the lite topics of the group %.255q change without a member", group)
 		case change == liteChanging, change == liteQuiet:
 			sets[member].isChanging = change == liteChanging
+			sets[member].trusted, _ = strconv.ParseUint(text, 16, 64) // an empty text gives anyCopy
 		case change == liteLeft:
 			delete(sets, member)
 		case change == liteRemoved:
@@ -192,6 +212,9 @@ func (lg *liteGroup) resume(now int64, sets liteSets) {
 	for id, set := range sets {
 		m, crashed := lg.member(id, now), lg.g.s.crashed
 		m.isExact = !crashed
+		if m.trusted = set.trusted; m.trusted != anyCopy {
+			m.gaveUp = now
+		}
 		for name, row := range set.names {
 			if row == 0 {
 				m.lost.put(name, now)

@@ -57,6 +57,7 @@ func (c *Coordinator) SyncLite(
 			return err
 		}
 		moves = lg.giveUp(m, req, added)
+		lg.trust(m, req)
 		return nil
 	})
 	if err == nil && len(moves) > 0 {
@@ -171,10 +172,30 @@ func (lg *liteGroup) giveUp(
 	return moves
 }
 
+// trust notes which copy of a member's lite topics knows all its removals, after a request has made its own.
+func (lg *liteGroup) trust(m *liteMember, req *configsyncv1.SyncLiteRequest) {
+	through := cmp.Or(req.GetCopyId(), noCopy)
+	switch {
+	case req.GetFromCopy():
+	case req.GetReplace() && m.gaveUp > 0:
+		lg.markChanging(m, through)
+	case req.GetReplace():
+		m.trusted = through
+	case req.GetAsked() && len(req.GetRemove()) > 0:
+		if !m.trusts(through) {
+			through = noCopy
+		}
+		lg.markChanging(m, through)
+		m.gaveUp = lg.g.s.now()
+	}
+}
+
+func (m *liteMember) trusts(copyID uint64) bool { return m.trusted == anyCopy || m.trusted == copyID }
+
 // takeUp adds the lite topics of a request. A repetition that was made before a takeover must not undo it, so a lite
 // topic that the member has lost is only named again.
 func (lg *liteGroup) takeUp(m *liteMember, req *configsyncv1.SyncLiteRequest) {
-	if lg.terms.Wildcard {
+	if lg.terms.Wildcard || req.GetFromCopy() && !m.trusts(req.GetCopyId()) {
 		return
 	}
 	for _, name := range req.GetAdd() {

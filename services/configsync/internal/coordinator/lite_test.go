@@ -326,6 +326,38 @@ func TestACrashGivesNoLiteTopicBackToAMemberThatHasGivenItUp(t *testing.T) {
 	})
 }
 
+func TestACopyThatHasMissedARemovalBringsNoLiteTopicBack(t *testing.T) {
+	const first, second = 1, 2
+	for _, crashes := range []bool{false, true} {
+		simulate(t, func(r *rig) {
+			r.bind()
+			repeat := func(id uint64, names ...string) {
+				r.sync("one", &liteRequest{Add: names, CopyId: id, FromCopy: true})
+			}
+			r.sync("one", &liteRequest{Add: []string{"a", "b", "c"}, Asked: true, CopyId: first})
+			r.snapshot()
+			r.sync("one", &liteRequest{Remove: []string{"a"}, Asked: true, CopyId: second})
+			r.sync("one", &liteRequest{Remove: []string{"b"}, Asked: true, CopyId: first})
+			if crashes {
+				r.restart(r.c.file.latest().data, r.log.Readable)
+				pass(replayWait * time.Millisecond)
+			}
+			for _, name := range []string{"a", "b", "missed", "listed"} {
+				r.putLite(name, 1)
+			}
+			pass(inflight.Grace * time.Millisecond)
+			repeat(first, "a", "c")
+			repeat(second, "b")
+			r.expectLite("one", "")
+
+			r.sync("one", &liteRequest{Add: []string{"listed"}, Replace: true, CopyId: second})
+			repeat(first, "a")
+			repeat(second, "listed", "missed")
+			r.expectLite("one", "listed0 missed0")
+		})
+	}
+}
+
 func TestABatchOfALiteTopicThatTheSnapshotLacksIsNotHandedOutTwice(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.bind()

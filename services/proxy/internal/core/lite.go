@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/client/config"
@@ -57,6 +59,7 @@ func (s Subscription) CheckLite(group *config.Group) error {
 type LiteMember struct {
 	Subscription
 	clientID string
+	copyID   uint64
 	notify   func(lost []string)
 	calls    ctxlock.Lock // keeps the calls of SyncLite in order
 
@@ -72,24 +75,27 @@ type LiteMember struct {
 	changed     map[string]time.Time     // when single lite topics were lately added or removed
 	pruned      time.Time                // when changed last lost its old entries
 	tokens      map[*route.Broker]uint64 // of the coordinators that have all of the copy
+	// replaced says when the lite topics at a broker group were last replaced as a whole.
+	replaced map[*route.Broker]time.Time
 }
 
 // NewLiteMember returns an empty copy. notify tells the consumer of lite topics that other members have taken from it.
 func NewLiteMember(sub Subscription, clientID string, notify func(lost []string)) *LiteMember {
 	return &LiteMember{
-		Subscription: sub, clientID: clientID, notify: notify, calls: ctxlock.New(),
-		names: map[string]bool{}, tokens: map[*route.Broker]uint64{},
+		Subscription: sub, clientID: clientID, copyID: rand.Uint64(), notify: notify, calls: ctxlock.New(),
+		names: map[string]bool{}, tokens: map[*route.Broker]uint64{}, replaced: map[*route.Broker]time.Time{},
 	}
 }
 
 // SyncLite passes a change on to all broker groups of the parent topic. One of them is enough unless offsets move: the
-// others get the member's lite topics before its next receive there. It sets the names of group, topic and member.
+// others get the member's lite topics before its next receive there. That receive may go through another proxy, so a
+// removal needs every group that is not gone. SyncLite sets the names of group, topic and member.
 func (c *Core) SyncLite(ctx context.Context, m *LiteMember, change *coordinator.LiteChange) error {
 	t, err := c.Topic(ctx, m.Topic)
 	if err != nil {
 		return err
 	}
-	change.Group, change.Topic, change.ClientId = m.Group, m.Topic, m.clientID
+	change.Group, change.Topic, change.ClientId, change.CopyId = m.Group, m.Topic, m.clientID, m.copyID
 	return m.calls.Do(ctx, func() error {
 		m.expire(time.Now(), true)
 		if change.GetReplace() && m.isOvertaken(change.GetAdd(), time.Now()) {
@@ -97,10 +103,17 @@ func (c *Core) SyncLite(ctx context.Context, m *LiteMember, change *coordinator.
 		}
 		hasAll := change.GetReplace() || m.isBlank()
 		needsAll := len(t.Shares) == 1 || change.GetStart() != nil
+		removes := change.GetAsked() && len(change.GetRemove()) > 0
+		var missesNeeded atomic.Bool
 		results, errs := route.AskAll(t.Shares, func(s route.Share) (*coordinator.LiteResult, error) {
-			return c.syncAt(ctx, s.Broker, change, needsAll)
+			needed := needsAll || removes && !s.Broker.GoneForAll()
+			result, err := c.syncAt(ctx, m, t, s.Broker, change, needed)
+			if err != nil && needed {
+				missesNeeded.Store(true)
+			}
+			return result, err
 		})
-		err := syncFailure(errs, needsAll || change.GetAsked() && c.missesRewind(ctx, m.Group, t.Shares, errs))
+		err := syncFailure(errs, missesNeeded.Load() || change.GetAsked() && c.missesRewind(ctx, m.Group, t.Shares, errs))
 		if err == nil {
 			m.apply(change, time.Now())
 		} else {
@@ -114,7 +127,7 @@ func (c *Core) SyncLite(ctx context.Context, m *LiteMember, change *coordinator.
 }
 
 func (c *Core) syncAt(
-	ctx context.Context, b *route.Broker, change *coordinator.LiteChange, needed bool,
+	ctx context.Context, m *LiteMember, t route.Topic, b *route.Broker, change *coordinator.LiteChange, needed bool,
 ) (*coordinator.LiteResult, error) {
 	if !needed {
 		if b.Gone() {
@@ -126,6 +139,14 @@ func (c *Core) syncAt(
 	}
 	if _, err := c.GroupAt(ctx, b, change.GetGroup()); err != nil {
 		return nil, err
+	}
+	if change.GetReplace() {
+		return m.replaceAt(ctx, b, change)
+	}
+	if m.isBehind(t, b) {
+		if err := m.renewAt(ctx, b); err != nil {
+			return nil, err
+		}
 	}
 	return b.Coordinator.SyncLite(ctx, change)
 }
@@ -305,7 +326,9 @@ func (m *LiteMember) repetition() *coordinator.LiteChange { return m.contents(fa
 func (m *LiteMember) contents(isConfirmed bool) *coordinator.LiteChange {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	change := &coordinator.LiteChange{Group: m.Group, Topic: m.Topic, ClientId: m.clientID, Replace: m.complete}
+	change := &coordinator.LiteChange{
+		Group: m.Group, Topic: m.Topic, ClientId: m.clientID, CopyId: m.copyID, FromCopy: !isConfirmed, Replace: m.complete,
+	}
 	isSpread := !isConfirmed && time.Now().Before(m.spreadUntil)
 	for name, subscribed := range m.names {
 		if !subscribed {
@@ -356,9 +379,12 @@ func (m *LiteMember) repeatAt(ctx context.Context, b *route.Broker, stale uint64
 
 // receive receives at a broker group whose coordinator has the member's lite topics.
 func (m *LiteMember) receive(
-	ctx context.Context, b *route.Broker, request coordinator.Request,
+	ctx context.Context, t route.Topic, b *route.Broker, request coordinator.Request,
 ) (batch *coordinator.Batch, err error) {
 	end, isStale := time.Now().Add(request.Wait), false
+	if err := m.catchUp(ctx, t, b); err != nil {
+		return nil, err
+	}
 	for request.LiteToken = m.token(b); ; isStale = true {
 		if isStale || request.LiteToken == 0 {
 			if request.LiteToken, err = m.repeatAt(ctx, b, request.LiteToken); err != nil {
@@ -368,7 +394,9 @@ func (m *LiteMember) receive(
 		request.Wait = max(time.Until(end), 0)
 		batch, err = b.Node.Receive(ctx, request)
 		if errors.Is(err, coordinator.ErrRepeatLite) {
-			continue
+			if err = m.catchUp(ctx, t, b); err == nil {
+				continue
+			}
 		}
 		if err != nil {
 			return nil, err

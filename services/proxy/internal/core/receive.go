@@ -33,6 +33,8 @@ type Terms struct {
 	Renew bool
 	// Lite is set for a client that is known to be a lite consumer. Any member of a lite group is treated as one.
 	Lite *LiteMember
+	// Copies is set for any other client, as its group may turn out to be a lite group.
+	Copies LiteCopies
 }
 
 // request returns what the coordinator is asked, without the filter and the wait.
@@ -129,8 +131,12 @@ func (r *receive) at(ctx context.Context, b *route.Broker, wait time.Duration) (
 	if group != nil && r.terms.Lite == nil && r.c.liteGroups.Get(r.terms.Subscription) != isLite {
 		r.c.liteGroups.Put(r.terms.Subscription, isLite)
 	}
-	if err == nil && !isLite {
+	switch {
+	case err != nil:
+	case !isLite:
 		err = r.c.AlignStart(ctx, b, r.topic, r.terms.Group)
+	case r.terms.Copies != nil:
+		err = r.terms.Copies.LiteMember(ctx, r.terms.Subscription).catchUp(ctx, r.topic, b)
 	}
 	if err != nil {
 		return Batch{}, err
@@ -147,7 +153,7 @@ func (r *receive) at(ctx context.Context, b *route.Broker, wait time.Duration) (
 	}
 	var batch *coordinator.Batch
 	if r.terms.Lite != nil {
-		batch, err = r.terms.Lite.receive(ctx, b, request)
+		batch, err = r.terms.Lite.receive(ctx, r.topic, b, request)
 	} else {
 		batch, err = b.Node.Receive(ctx, request)
 	}

@@ -51,8 +51,8 @@ type liteCopy struct {
 	used   time.Time
 }
 
-// liteMember returns the copy of the caller's lite topics.
-func (s *Server) liteMember(ctx context.Context, sub core.Subscription) *core.LiteMember {
+// LiteMember returns the copy of the caller's lite topics.
+func (s *Server) LiteMember(ctx context.Context, sub core.Subscription) *core.LiteMember {
 	c, key, now := connectionOf(ctx), liteKey{ownID(ctx), sub.Group}, time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -153,7 +153,7 @@ func (s *Server) SyncLiteSubscription(
 			return err
 		}
 		s.lite.known.Put(liteKey{ownID(ctx), sub.Group}, true)
-		return s.core.SyncLite(ctx, s.liteMember(ctx, sub), change)
+		return s.core.SyncLite(ctx, s.LiteMember(ctx, sub), change)
 	})
 	return &v2.SyncLiteSubscriptionResponse{Status: status}, nil
 }

@@ -48,7 +48,9 @@ func (s *Server) answerReceive(
 			return err
 		}
 		if s.lite.known.Get(liteKey{ownID(ctx), terms.Group}) {
-			terms.Lite = s.liteMember(ctx, terms.Subscription)
+			terms.Lite = s.LiteMember(ctx, terms.Subscription)
+		} else {
+			terms.Copies = s
 		}
 		if r.Resumed() && stream.Context().Err() != nil {
 			return core.ErrNoMessage

@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -88,6 +89,17 @@ func (b *Broker) Down() bool { return b.found.down.Load() }
 func (b *Broker) Gone() bool {
 	at := b.found.upAt.Load()
 	return b.Down() && at != nil && time.Since(*at) > electionTime
+}
+
+// GoneForAll reports whether the group is Gone, and no other proxy is known to reach its master.
+func (b *Broker) GoneForAll() bool { return b.Gone() && !b.found.servesOthers.Load() }
+
+// BackAt returns when the group was last Gone. That is the present while it is, and the zero time if it never was.
+func (b *Broker) BackAt() time.Time {
+	if b.Gone() {
+		return time.Now()
+	}
+	return *cmp.Or(b.found.backAt.Load(), &time.Time{})
 }
 
 // Receivable reports whether the group is up or a slave stands in, and no receive has lately met an outage there.

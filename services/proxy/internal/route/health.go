@@ -31,6 +31,8 @@ type health struct {
 	// These are the opposites of up and leads, but false until the first poll has ended.
 	down, leaderless atomic.Bool
 	upAt             atomic.Pointer[time.Time] // the last poll that found a master, or the start of the polls
+	backAt           atomic.Pointer[time.Time] // see Broker.BackAt
+	servesOthers     atomic.Bool               // another proxy reaches the master that this one lacks
 	served           atomic.Pointer[servedWord]
 	contacts         contacts
 	// withoutTable counts the storages that judge puts without the topic table.
@@ -89,10 +91,15 @@ func (b *Broker) poll(ctx context.Context, find func(context.Context) (string, e
 
 func (c *Cluster) pollMaster(ctx context.Context, b *Broker, log *slog.Logger) {
 	b.found.upAt.Store(new(time.Now()))
+	isNew := true // other proxies may have found the group Gone before this one started
 	find := func(ctx context.Context) (string, error) {
 		master, err := b.storage.FindMaster(ctx)
 		if err == nil {
+			if b.Gone() || isNew && b.Down() {
+				b.found.backAt.Store(new(time.Now()))
+			}
 			b.found.upAt.Store(new(time.Now()))
+			isNew = false
 		}
 		return master, err
 	}

@@ -57,6 +57,9 @@ func (a *Announcer) WatchMasters(ctx context.Context, leave func(Leave)) error {
 				others, remembered = now, time.Now()
 			}
 		}
+		for _, b := range a.Cluster.brokers {
+			b.found.servesOthers.Store(lacks && slices.ContainsFunc(reports, b.isReachedBy))
+		}
 		patience, cutOff := a.Cluster.cutOff(own, reports)
 		if !lacks || !cutOff {
 			since = time.Time{}
@@ -78,6 +81,12 @@ func (a *Announcer) WatchMasters(ctx context.Context, leave func(Leave)) error {
 }
 
 func (b *Broker) lacksMaster() bool { return b.Down() || b.Leaderless() }
+
+func (b *Broker) isReachedBy(p *clusterv1.Proxy) bool {
+	return runs(p) && slices.ContainsFunc(p.GetRoutes(), func(r *clusterv1.Route) bool {
+		return r.GetName() == b.Name && r.GetHasMaster()
+	})
+}
 
 func (c *Cluster) noteLeft(left bool) {
 	switch {
