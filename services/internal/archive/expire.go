@@ -1,6 +1,9 @@
 package archive
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 const (
 	hour int64 = 60 * 60 * 1000
@@ -19,6 +22,8 @@ type Policy struct {
 	Window int64
 	// Topics has the present retention of every topic that exists. It is nil while the master has no current table.
 	Topics map[string]int64
+	// Hour is how long an hour of a mark's age lasts, so that a simulation reaches deletions. 0 is a real hour.
+	Hour int64
 }
 
 // expired reports whether all topics of a pack have expired. A deleted topic keeps the retention that the index notes.
@@ -42,7 +47,7 @@ func (c Contents) Expire(h History, p Policy, now int64) (mark, remove []Name) {
 	}
 	marked, ripe := map[Name]bool{}, map[Name]bool{}
 	for _, m := range c.all(KindMark) {
-		age := now - m.Time
+		age := (now - m.Time) * (hour / cmp.Or(p.Hour, hour))
 		if age >= markGone {
 			remove = append(remove, m)
 		}

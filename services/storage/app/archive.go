@@ -53,7 +53,7 @@ func (a *app) openArchive() error {
 		Cluster: c.BrokerClusterName, Broker: c.BrokerName, URL: c.Archive.URL, Bucket: b, Node: archivedNode{a},
 		Tables: archiver.Saved{FS: a.fs, Root: c.StorePathRootDir}, Parents: a.parents,
 		Interval: c.Archive.Interval, Keep: time.Duration(cmp.Or(c.Archive.Keep, c.FileReservedTime)),
-		Window: time.Duration(c.Archive.RestoreWindow), BacklogRate: int64(c.Archive.BacklogRate),
+		Window: time.Duration(c.Archive.RestoreWindow), Hour: c.Archive.Hour, BacklogRate: int64(c.Archive.BacklogRate),
 		Found: func() {
 			if !noted.Load() { // After a failure, as on a full disk, the next listing tries again.
 				noted.Store(durable.WriteFile(a.fs, note, []byte(c.Archive.URL)) == nil)

@@ -16,6 +16,8 @@ type Archive struct {
 	Keep            Hours         `yaml:"keep"`
 	RestoreWindow   Hours         `yaml:"restoreWindow"`
 	BacklogRate     service.Size  `yaml:"backlogRate"`
+	// Hour is how long an hour of expiry lasts in a simulation. No key sets it, and 0 is a real hour.
+	Hour time.Duration `yaml:"-"`
 }
 
 func defaultArchive() Archive {

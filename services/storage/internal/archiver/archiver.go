@@ -1,6 +1,7 @@
 package archiver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -54,6 +55,9 @@ type Options struct {
 	Parents *parents.Finder
 	// Interval is the time between tails. Keep is the default retention of topics, and 0 keeps them for ever.
 	Interval, Keep, Window time.Duration
+	// Hour is how long an hour of expiry lasts: of each retention, of the window, and of the ages of marks and
+	// listings. It divides an hour, and 0 is a real one.
+	Hour time.Duration
 	// BacklogRate is in bytes a second, and 0 is no limit.
 	BacklogRate int64
 	// Found is called whenever the bucket has shown that it has this log's archive.
@@ -62,6 +66,11 @@ type Options struct {
 	ReadFailure func() *storagev1.ArchiveFailure
 	Log         *slog.Logger
 	Meter       metric.Meter
+}
+
+// scaled returns how long a period of expiry lasts.
+func (o *Options) scaled(d time.Duration) time.Duration {
+	return d / (time.Hour / cmp.Or(o.Hour, time.Hour))
 }
 
 // Archiver is a node's side of the archive. Archived and Status may be called at any time.
@@ -78,6 +87,7 @@ type Archiver struct {
 // New makes an Archiver. It makes no request.
 func New(o Options) (*Archiver, error) {
 	o.Log = o.Log.With("component", "archive")
+	o.Keep, o.Window = o.scaled(o.Keep), o.scaled(o.Window)
 	a := &Archiver{o: o}
 	a.untouched.Store(-1)
 	a.retentions.Store(a.retentionsOf(nil))

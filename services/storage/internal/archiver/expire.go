@@ -41,7 +41,7 @@ type pass struct {
 }
 
 func (s *session) expire(ctx context.Context) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, listingLife, errChanged)
+	ctx, cancel := context.WithTimeoutCause(ctx, s.o.scaled(listingLife), errChanged)
 	defer cancel()
 	p := &pass{session: s, needed: archive.End}
 	var listed bool
@@ -190,6 +190,7 @@ func (p *pass) readPacks(ctx context.Context, n archive.Name) ([]archive.Pack, e
 func (p *pass) decide(ctx context.Context, l remote.Listing, test func(archive.Name) bool) error {
 	l.Marked = marksOf(l.Marked, test)
 	policy := archive.Policy{Window: p.o.Window.Milliseconds(), Topics: map[string]int64{}}
+	policy.Hour = p.o.Hour.Milliseconds()
 	mark, remove := l.Expire(p.history, policy, now())
 	other := func(n archive.Name) bool { return !test(n) }
 	for _, n := range slices.DeleteFunc(remove, other) {

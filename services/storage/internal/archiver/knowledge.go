@@ -21,6 +21,8 @@ type knowledge struct {
 	archive.Contents
 	// listed is when the listing began, and zero if another one is needed.
 	listed time.Time
+	// life is how long the listing counts.
+	life time.Duration
 	// announced is the history of the newest epoch object that is not beyond the node's own history.
 	announced archive.History
 	// meanwhile has the writes that a listing under way may miss, and is nil without one.
@@ -33,7 +35,7 @@ type confirmation struct {
 	packs []archive.Pack
 }
 
-func (k *knowledge) fresh() bool { return time.Since(k.listed) < listingLife }
+func (k *knowledge) fresh() bool { return time.Since(k.listed) < k.life }
 
 // add also forgets what the object replaces, so memory follows the local log and not the archive.
 func (k *knowledge) add(c confirmation) {
@@ -134,7 +136,7 @@ func (s *session) list(ctx context.Context) (damagedMark, err error) {
 	}
 	return damagedMark, s.look(func(k *knowledge, _ archive.Log) {
 		missed := k.meanwhile
-		*k = knowledge{Contents: listing.Contents, listed: began, announced: announced}
+		*k = knowledge{Contents: listing.Contents, listed: began, life: s.o.scaled(listingLife), announced: announced}
 		for _, c := range missed {
 			k.add(c)
 		}

@@ -44,7 +44,7 @@ func (a *Archiver) retentionsOf(topics map[string]time.Duration) *retentions {
 		if keep == rocketmq.Forever {
 			r.own[name] = math.MaxInt64
 		} else if keep != 0 {
-			r.own[name] = keep.Milliseconds()
+			r.own[name] = a.o.scaled(keep).Milliseconds()
 		}
 	}
 	return r

@@ -96,8 +96,9 @@ func (s *session) run(ctx context.Context) {
 		start(taskPoint, s.wakePoint, (&pointer{session: s}).step)
 		start(taskCount, nil, s.count)
 		running.Go(func() {
-			if backoff.Sleep(ctx, firstExpiry) {
-				s.repeat(ctx, taskExpire, expireEvery, backoff.Backoff{Min: time.Minute, Max: time.Hour}, nil, s.expire)
+			retry := backoff.Backoff{Min: s.o.scaled(time.Minute), Max: s.o.scaled(time.Hour)}
+			if backoff.Sleep(ctx, s.o.scaled(firstExpiry)) {
+				s.repeat(ctx, taskExpire, s.o.scaled(expireEvery), retry, nil, s.expire)
 			}
 		})
 	} else {
