@@ -88,6 +88,10 @@ simulate: ## Whole clusters under faults on a simulated network, disks and clock
 	@go run ./deploy/e2e/sim/run -program $(BIN)/sim.test -out $(BIN)/simulate -seeds $(or $(SEEDS),1) -layout $(or $(LAYOUT),all) \
 	  -form $(if $(filter file,$(origin FORM)),all,$(FORM)) -duration $(DURATION) -faults "$(FAULTS)" $(if $(filter-out 0,$(TWICE)),-twice)
 
+.PHONY: simulate-mutants
+simulate-mutants: ## Leaves out each rule of the archive in turn, and shows the check of the simulation that then fails (RULE=7).
+	@go run ./deploy/e2e/sim/mutants -out $(BIN)/mutants -only "$(RULE)" $$(go run ./deploy/e2e/sim/replay/overlay $(BIN)/overlay)
+
 SCENES ?= all
 
 .PHONY: failover-scenes

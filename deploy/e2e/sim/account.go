@@ -38,7 +38,7 @@ func (r *run) account(ctx context.Context) {
 			open = r.archivesBehind(ctx)
 		}
 		if len(open) == 0 || time.Since(began) > drainBound {
-			r.report(slices.Concat(open, r.history.Wrong(stored), r.history.SkippedByRestores())...)
+			r.report(slices.Concat(open, r.history.Wrong(stored), r.history.LackedByRestores())...)
 			return
 		}
 	}

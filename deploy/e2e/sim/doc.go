@@ -16,7 +16,8 @@
 //
 // Three runs in four archive into a bucket, which refuses, loses, delays and repeats calls during the episodes. About
 // every 20 s, and at the end, each group is restored from the bucket to the end and to a time. The judge compares the
-// folders with all logs that the nodes' disks have had. No run is long enough for the archive to delete an object.
+// folders with all logs that the nodes' disks have had. From three minutes on, such a run also has forced changes and
+// slow tables, and with an even seed the hours of expiry last seconds. An auditor judges each gap and each deletion.
 //
 // The seed chooses the faults, their targets and their times. With the runtime of package replay it chooses all else
 // too, so a program mostly plays the same history for a seed again. On an unchanged Go a seed plays nearly the same

@@ -36,6 +36,8 @@ type episode struct {
 	faults    int // that have begun
 	operating *task
 	calls     int // of the operator
+	// forcing keeps the operator from changing accounts, as a forced change undoes what peers have confirmed.
+	forcing bool
 }
 
 // emptied is a machine that has come back with an empty folder.
@@ -50,6 +52,9 @@ func (r *run) playEpisode(ctx context.Context, n int) bool {
 	e := &episode{run: r, dice: rand.New(rand.NewPCG(r.dice.Uint64(), 0)), targets: machineSet{}, number: n}
 	began := time.Now()
 	r.now.beginEpisode()
+	unlock := r.restorer.lock()
+	clear(r.restorer.filled)
+	unlock()
 	r.logf("run", "episode %d begins", n)
 	var background sync.WaitGroup
 	during, stop := context.WithCancel(ctx)
@@ -104,6 +109,9 @@ func (e *episode) family() []faultKind {
 	f := pick(e.dice, []family{outage, outage, outage, links, disksAndRoles, anyFamily, anyFamily})
 	if e.Layout.Witness && e.dice.IntN(10) == 0 {
 		f = addresses
+	}
+	if e.longArchive && e.dice.IntN(4) == 0 {
+		f = archiving
 	}
 	kinds := slices.DeleteFunc(slices.Clone(e.kinds), func(k faultKind) bool { return k.family != f })
 	if len(kinds) == 0 {

@@ -19,6 +19,8 @@ const (
 	links
 	disksAndRoles
 	addresses
+	// archiving is played only in long runs with an archive, or by name.
+	archiving
 )
 
 // faultKind harms a machine. It has noted each harm when play returns.
@@ -46,7 +48,9 @@ func faultKinds() []faultKind {
 		{"full", disksAndRoles, local((*episode).fill)},
 		{"read-only", disksAndRoles, local((*episode).makeReadOnly)},
 		{"new-address", addresses, func(ctx context.Context, e *episode, m *world.Machine) { e.replace(ctx, m) }},
-		{"promote", disksAndRoles, func(ctx context.Context, e *episode, m *world.Machine) { e.promote(ctx, m) }},
+		{"promote", disksAndRoles, func(ctx context.Context, e *episode, m *world.Machine) { e.promote(ctx, m, false) }},
+		{"force", archiving, func(ctx context.Context, e *episode, m *world.Machine) { e.force(ctx, m) }},
+		{"slow-tables", archiving, local((*episode).slowTables)},
 	}
 	if !replay.Available() {
 		return kinds
@@ -59,10 +63,11 @@ func faultKinds() []faultKind {
 	}...)
 }
 
-func chooseKinds(names []string) ([]faultKind, error) {
+// chooseKinds returns the named kinds. Without names it returns all, with or without the family archiving.
+func chooseKinds(names []string, withArchiving bool) ([]faultKind, error) {
 	all := faultKinds()
 	if len(names) == 0 {
-		return all, nil
+		return slices.DeleteFunc(all, func(k faultKind) bool { return k.family == archiving && !withArchiving }), nil
 	}
 	var known []string
 	for _, k := range all {
@@ -165,7 +170,7 @@ func (e *episode) reset(m *world.Machine) {
 
 func (e *episode) fill(m *world.Machine) {
 	unlock := e.restorer.lock()
-	e.restorer.filled = true
+	e.restorer.filled[m] = true
 	unlock()
 	e.harmDisks("full", m, (*world.Service).Fill)
 }

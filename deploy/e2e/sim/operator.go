@@ -85,7 +85,7 @@ func (e *episode) operate(ctx context.Context) {
 		// Most entries that it deletes are of the episode before.
 		name, earlier := fmt.Sprint(e.number, "-", e.calls), fmt.Sprint(e.number-1, "-", e.calls)
 		switch choice := rand.N(20); {
-		case r.world.Rights && rand.N(2) == 0:
+		case r.world.Rights && !e.forcing && rand.N(2) == 0:
 			r.changeAccount(call, "account-"+name)
 		case choice < 8:
 			if create(call, r, r.cluster.TopicTable(), newTopic("topic-"+name)) {
@@ -188,8 +188,8 @@ func (r *run) adminOf(m *world.Machine) (*client.Admin, error) {
 	return storages.Admin(m.Address(world.StoragePort))
 }
 
-// promote is `tandemctl promote`, never with --force.
-func (r *run) promote(ctx context.Context, m *world.Machine) {
+// promote is `tandemctl promote`.
+func (r *run) promote(ctx context.Context, m *world.Machine, force bool) {
 	if r.groupOf(m) == nil || !m.Services[0].Running() {
 		return
 	}
@@ -201,7 +201,7 @@ func (r *run) promote(ctx context.Context, m *world.Machine) {
 	if status, err := node.Status(ctx); r.Layout.Required == 0 && (err != nil || len(status.GetEpochs()) == 0) {
 		return // an empty node of an asynchronous pair would begin a log of its own, which no operator wants
 	}
-	promoted, err := node.Promote(ctx, false)
+	promoted, err := node.Promote(ctx, force)
 	r.logFault("PROMOTE", "%s: %v; the error: %v", m.Name, promoted, err)
 	if !promoted.GetPlanned() && !promoted.GetAlreadyOpen() {
 		r.now.promote(r.groupOf(m), promoted.GetEpoch())
@@ -212,7 +212,7 @@ func (r *run) promote(ctx context.Context, m *world.Machine) {
 func (r *run) replaceLostMasters(ctx context.Context) {
 	for _, g := range r.world.Groups {
 		if v := r.now.viewOf(g); !v.serves && v.best != nil {
-			r.promote(ctx, v.best)
+			r.promote(ctx, v.best, false)
 		}
 	}
 }

@@ -48,6 +48,8 @@ type run struct {
 	busy    bool // goroutines are late now and then, on all machines
 	history *judge.History
 	now     *situation
+	// longArchive says that the run has an archive, and is at least a longRun.
+	longArchive bool
 
 	clients *simnet.Host
 	apps    *apps.Apps
@@ -96,7 +98,9 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 		dice: rand.New(rand.NewPCG(o.Seed, stream.Sum64())), transcripts: map[string]*transcript{},
 		restorer: newRestorer(),
 	}
-	if r.kinds, err = chooseKinds(o.Faults); err != nil {
+	archive := archives(o.Seed, stream.Sum64())
+	r.longArchive = archive && o.Duration >= longRun
+	if r.kinds, err = chooseKinds(o.Faults, r.longArchive); err != nil {
 		return nil, err
 	}
 	var diskSync time.Duration
@@ -107,17 +111,12 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	r.world = world.New(world.Options{
 		Layout: o.Layout, Form: o.Form, SyncFlush: r.dice.IntN(4) == 0, DiskSync: diskSync, Log: r.log,
 		Rights: o.Seed%3 == 2, Retention: o.Seed%4 == 0,
-		Archive: archives(o.Seed, stream.Sum64()), Uploading: r.seeLogs,
+		Archive: archive, Auditor: auditor{r}, Expiry: r.longArchive && o.Seed%2 == 0,
 		WitnessSync: pick(r.dice, []time.Duration{0, 0, 0, 10, 100, 600}) * time.Millisecond,
 		Failed:      func(service string, err error) { r.reportf(judge.ProcessFails, "%s: %v", service, err) },
 	})
 	r.now, r.clients = newSituation(r.world), r.world.Net.NewHost()
-	r.logFault("run", "seed %d, layout %s, form %s, SYNC_FLUSH %t, rights %t, retention %t, archive %t",
-		o.Seed, o.Layout.Name, o.Form, r.world.SyncFlush, r.world.Rights, r.world.Retention, r.world.Archive)
-	r.logFault("run", "a sync of a separate witness takes %v", r.world.WitnessSync)
-	for _, m := range r.world.Machines {
-		r.logf("run", "%s is %s", m.Name, m.Host.Addr)
-	}
+	r.logSettings()
 	var proxies, brokers []string
 	for _, g := range r.world.Groups {
 		brokers = append(brokers, g.Name)
@@ -145,6 +144,19 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	}
 	return r, nil
 }
+
+func (r *run) logSettings() {
+	w := r.world
+	r.logFault("run", "seed %d, layout %s, form %s, SYNC_FLUSH %t, rights %t, retention %t, archive %t, expiry %t",
+		r.Seed, w.Layout.Name, w.Form, w.SyncFlush, w.Rights, w.Retention, w.Archive, w.Expiry)
+	r.logFault("run", "a sync of a separate witness takes %v", w.WitnessSync)
+	for _, m := range w.Machines {
+		r.logf("run", "%s is %s", m.Name, m.Host.Addr)
+	}
+}
+
+// longRun is the Duration from which a run has the time for the archive's expiry, and for its faults.
+const longRun = 3 * time.Minute
 
 // archives leaves one run in four without an archive, as only such a master resumes its epoch after a stop. It has dice
 // of its own, so that it changes no plan of faults.

@@ -36,8 +36,11 @@ type restorer struct {
 	mu     sync.Mutex // guards the following
 	buffer []byte
 	last   map[*world.Machine]judge.Record // that was seen in each log
-	// filled says that a disk has been full, which may leave a gap.
-	filled bool
+	// filled are the machines whose disk has been full in this episode, and forced has for each broker group the
+	// offset below which such a disk has removed its files.
+	filled machineSet
+	forced map[string]int64
+	gaps   []world.Object
 	// oldest has for each group the earliest time that has been restored.
 	oldest map[*world.Group]time.Time
 }
@@ -46,6 +49,7 @@ func newRestorer() *restorer {
 	return &restorer{
 		buffer: make([]byte, world.LogFileSize),
 		last:   map[*world.Machine]judge.Record{}, oldest: map[*world.Group]time.Time{},
+		filled: machineSet{}, forced: map[string]int64{},
 	}
 }
 
@@ -57,7 +61,11 @@ func (s *restorer) lock() (unlock func()) {
 // disturbBucket may let the bucket misbehave now and then until ctx ends. That is no fault that excuses anything, as
 // neither sends nor consumers may wait for the bucket.
 func (r *run) disturbBucket(ctx context.Context) {
-	for r.world.Archive && backoff.Sleep(ctx, rand.N(30*time.Second)) {
+	calm := 30 * time.Second
+	if r.world.Expiry { // else few passes would end while their marks are ripe
+		calm = 90 * time.Second
+	}
+	for r.world.Archive && backoff.Sleep(ctx, rand.N(calm)) {
 		onceIn, mishaps := 2+rand.N(4), world.Mishaps()
 		if rand.N(3) == 0 { // an outage
 			onceIn, mishaps = 1, mishaps[rand.N(len(mishaps)):][:1]
@@ -80,11 +88,11 @@ func (r *run) putFirstMessage(ctx context.Context, topic string) {
 	}
 }
 
-// excuseGaps takes the gaps that a full disk explains out of a status, which would report them for days.
+// excuseGaps takes the gaps out of a status, which would report them for days. The auditor has judged them.
 func (r *run) excuseGaps(status *admin.Status) {
 	defer r.restorer.lock()()
 	status.Problems = slices.DeleteFunc(status.Problems, func(p admin.Problem) bool {
-		return r.restorer.filled && strings.HasSuffix(p.Reason, reasonGap) && !strings.Contains(p.Reason, "; ")
+		return r.restorer.hasGap(p.Broker) && strings.HasSuffix(p.Reason, reasonGap) && !strings.Contains(p.Reason, "; ")
 	})
 }
 
@@ -96,6 +104,9 @@ func (r *run) seeLogs() {
 		for _, m := range g.Nodes {
 			disk, last := m.Disk(), s.last[m]
 			first, _ := world.FirstOffset(disk)
+			if s.filled[m] {
+				s.forced[g.Name] = max(s.forced[g.Name], first)
+			}
 			records, _ := readRecords(disk, last.Offset, s.buffer)
 			if len(records) == 0 || records[0].Sum != last.Sum {
 				records, _ = readRecords(disk, first, s.buffer)
@@ -159,9 +170,9 @@ func (r *run) watchArchive(ctx context.Context) {
 // checkRestores restores a group to the end, and to a time. It returns the first of the two, if that is possible.
 func (r *run) checkRestores(ctx context.Context, g *world.Group) (toEnd judge.Restore) {
 	snapshot := r.world.Bucket.Snapshot()
-	back := []time.Duration{restoreBack, restoreBack, time.Since(r.began)}[rand.N(3)]
-	for _, to := range []time.Time{{}, time.Now().Add(-rand.N(back)).Truncate(time.Millisecond)} {
-		restored, err := snapshot.Restore(ctx, g, to)
+	epoch := r.chooseEpoch(ctx, snapshot, g)
+	for _, to := range []time.Time{{}, r.timeToRestore()} {
+		restored, err := snapshot.Restore(ctx, g, epoch, to)
 		var folder judge.Restore
 		if err == nil {
 			folder, err = readRestored(restored, to)
@@ -171,7 +182,7 @@ func (r *run) checkRestores(ctx context.Context, g *world.Group) (toEnd judge.Re
 			when = strconv.FormatFloat(to.Sub(r.began).Seconds(), 'f', 3, 64)
 		}
 		r.logf("restore", "%s to %s: %d to %d; the error: %v", g.Name, when, restored.First, restored.End, err)
-		if !r.restorer.accepts(g, to, toEnd, restored, err) {
+		if !r.accepts(g, to, toEnd, restored, err) {
 			r.reportf(judge.RestoreFails, "the restore of %s to %s: %v", g.Name, when, err)
 		}
 		if err != nil {
@@ -185,17 +196,40 @@ func (r *run) checkRestores(ctx context.Context, g *world.Group) (toEnd judge.Re
 	return toEnd
 }
 
+// timeToRestore is mostly recent. Else it is any time of the run, or the earliest one in the window.
+func (r *run) timeToRestore() time.Time {
+	all := time.Since(r.began)
+	back := []time.Duration{
+		rand.N(restoreBack), rand.N(restoreBack), rand.N(all), min(rand.N(all), r.world.Hours(world.WindowHours)),
+	}[rand.N(4)]
+	return time.Now().Add(time.Millisecond - back).Truncate(time.Millisecond)
+}
+
+// chooseEpoch returns 0, unless several masters have the highest epoch. A restore must then ask, and gets any of them.
+func (r *run) chooseEpoch(ctx context.Context, snapshot world.Snapshot, g *world.Group) uint64 {
+	ids := snapshot.NewestEpochs(g)
+	if len(ids) < 2 {
+		return 0
+	}
+	if _, err := snapshot.Restore(ctx, g, 0, time.Time{}); errdefs.ReasonOf(err) != "ARCHIVE_AMBIGUOUS" {
+		r.reportf(judge.RestoreDiffers, "the restore of %s does not ask for one of the epochs %x: %v", g.Name, ids, err)
+	}
+	r.logf("restore", "%s has the epochs %x", g.Name, ids)
+	return ids[rand.N(len(ids))]
+}
+
 // accepts reports whether a restore has succeeded, or has failed for a reason that the run explains.
-func (s *restorer) accepts(g *world.Group, to time.Time, toEnd judge.Restore, got world.Restored, err error) bool {
+func (r *run) accepts(g *world.Group, to time.Time, toEnd judge.Restore, got world.Restored, err error) bool {
+	s := r.restorer
 	defer s.lock()()
 	oldest, begun := s.oldest[g]
 	switch errdefs.ReasonOf(err) {
 	case "ARCHIVE_NO_LOG", "ARCHIVE_NO_EPOCH", "ARCHIVE_NO_POINT":
-		return !begun || !to.IsZero() && to.Before(oldest)
+		return !begun || !to.IsZero() && (to.Before(oldest) || time.Since(to) > r.world.Hours(world.WindowHours))
 	case "ARCHIVE_TOO_LATE":
 		return !to.IsZero() && !slices.ContainsFunc(toEnd.Records, func(r judge.Record) bool { return r.Stored.After(to) })
 	case reasonGap:
-		return s.filled
+		return s.hasGap(g.Name)
 	}
 	if err == nil && (!begun || got.TablesTime.Before(oldest)) {
 		s.oldest[g] = got.TablesTime

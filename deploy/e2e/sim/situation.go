@@ -65,6 +65,7 @@ type past struct {
 	lostCopy   machineSet                   // of those, the ones that may have lost messages
 	wasAlone   machineSet                   // they may have the only copy of messages
 	promoted   bool                         // a promotion was not a planned one, or has failed
+	forced     bool                         // a node has become the master with its own log, whatever the others had
 }
 
 func newSituation(w *world.World) *situation {
@@ -143,6 +144,12 @@ func (s *situation) promote(g *world.Group, epoch int64) {
 	s.touch(nil)
 }
 
+// force notes that the log and the tables of a node prevail, whatever the other nodes have.
+func (s *situation) force() {
+	defer s.lock()()
+	s.promoted, s.forced, s.forfeited = true, true, time.Now()
+}
+
 // noticeTime is within what the status of a group knows of a fault.
 const noticeTime = 10 * time.Second
 
@@ -166,7 +173,7 @@ func (s *situation) vouch(g *world.Group) {
 func (s *situation) mayLoseMessages() bool {
 	defer s.lock()()
 	required := s.world.Layout.Required
-	return required == 0 && s.promoted ||
+	return s.forced || required == 0 && s.promoted ||
 		slices.ContainsFunc(s.world.Groups, func(g *world.Group) bool { return s.lostCopy.count(g.Nodes) > required })
 }
 

@@ -246,6 +246,7 @@ func table() map[string]string {
 		"deploy/e2e/sim":                         "pkg gen vfs/memfs sim/apps sim/judge sim/replay sim/simnet sim/world",
 		"deploy/e2e/sim/apps":                    "pkg gen sim/judge",
 		"deploy/e2e/sim/judge":                   "",
+		"deploy/e2e/sim/mutants":                 "internal/must sim/judge",
 		"deploy/e2e/sim/replay":                  "",
 		"deploy/e2e/sim/replay/overlay":          "internal/must",
 		"deploy/e2e/sim/run":                     "sim sim/judge sim/world",

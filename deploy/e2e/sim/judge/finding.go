@@ -47,7 +47,7 @@ const (
 	LogsDiffer Check = "logs-differ"
 	// TablesDiffer: the config sync nodes of a healthy group have different tables.
 	TablesDiffer Check = "tables-differ"
-	// RestoreFails: the archive cannot be restored, and neither its beginning, its end nor a full disk explains that.
+	// RestoreFails: the archive cannot be restored, and neither its window, its end nor a gap explains that.
 	RestoreFails Check = "restore-fails"
 	// RestoreDiffers: a restored log is no stretch of a node's log, or ends elsewhere than at its time.
 	RestoreDiffers Check = "restore-differs"
@@ -57,6 +57,12 @@ const (
 	RestoreLacksTopic Check = "restore-lacks-topic"
 	// ArchiveBehind: the producers have stopped, and a restore lacks a part of the master's log.
 	ArchiveBehind Check = "archive-behind"
+	// ArchiveGap: the archive records a gap that no full disk explains.
+	ArchiveGap Check = "archive-gap"
+	// ExpiredEarly: a pack is deleted before each of its messages has been expired for a day.
+	ExpiredEarly Check = "expired-early"
+	// DeposedDeletes: a master deletes objects, although the bucket has long had another epoch that is as high.
+	DeposedDeletes Check = "deposed-deletes"
 	// ProcessFails: a process has ended by itself, or has stopped with an error.
 	ProcessFails Check = "process-fails"
 	// CallFails: a call of the simulation itself has failed at a healthy cluster.

@@ -25,13 +25,15 @@ type History struct {
 	logs         map[string]*logs // by broker group
 	restores     int
 	restoreSkips []restoreSkip
+	lackedTopics []lackedTopic
+	deleted      map[string]int // objects, by their kinds
 }
 
 // New begins a history.
 func New() *History {
 	return &History{
 		began: time.Now(), byID: map[string]*message{}, states: map[string][]State{}, changes: map[Entry]change{},
-		logs: map[string]*logs{},
+		logs: map[string]*logs{}, deleted: map[string]int{},
 	}
 }
 
@@ -156,7 +158,7 @@ func (h *History) Confirmed() (n int) {
 	return n
 }
 
-// Exercised counts what a run has given the checks of lite topics, priorities and restores to judge.
+// Exercised counts what a run has given the checks of lite topics, priorities and the archive to judge.
 type Exercised struct {
 	// LiteDeliveries have reached a listener, also in a wildcard group.
 	LiteDeliveries int
@@ -164,12 +166,17 @@ type Exercised struct {
 	LiteExpiries       int
 	PriorityDeliveries int
 	Restores           int
+	// DeletedObjects have left the bucket by expiry, and DeletedPacks are among them.
+	DeletedObjects, DeletedPacks int
 }
 
 // Exercised returns the counts so far.
 func (h *History) Exercised() (e Exercised) {
 	defer h.lock()()
-	e.Restores = h.restores
+	e.Restores, e.DeletedPacks = h.restores, h.deleted["pack"]
+	for _, n := range h.deleted {
+		e.DeletedObjects += n
+	}
 	begun := map[[2]string]bool{} // by topic and lite topic
 	for _, m := range h.messages {
 		if m.Expiry > 0 {

@@ -43,6 +43,8 @@ type logs struct {
 	before map[recordID]recordID
 	// removals has each first offset that was higher than all before.
 	removals []removal
+	// announced are the epochs in the bucket.
+	announced []*announcement
 }
 
 type removal struct {
@@ -107,11 +109,18 @@ type restoreSkip struct {
 	finding Finding
 }
 
+// lackedTopic is a topic of the operator that a restore lacks. That is wrong unless a fault may have undone it.
+type lackedTopic struct {
+	broker  string
+	created time.Time
+	finding Finding
+}
+
 // seenWithin is how long after a removal SeeLog knows of it.
 const seenWithin = 2 * time.Second
 
-// CheckRestore judges a restore, apart from skipped messages: SkippedByRestores returns those. toEnd is the restore of
-// the same objects to their end, and may be r itself.
+// CheckRestore judges a restore, apart from what LackedByRestores returns. toEnd is the restore of the same objects to
+// their end, and may be r itself.
 func (h *History) CheckRestore(r, toEnd Restore) (all []Finding) {
 	defer h.lock()()
 	h.restores++
@@ -120,7 +129,7 @@ func (h *History) CheckRestore(r, toEnd Restore) (all []Finding) {
 		name = "the restore of " + r.Broker + " to " + h.clock(r.To)
 	}
 	name += ", with the tables of " + h.clock(r.Tables) + ","
-	all = slices.Concat(h.strangeLog(r), h.wrongEnd(r, toEnd), h.lackingTopics(r), h.wrongOffsets(r, name))
+	all = slices.Concat(h.strangeLog(r), h.wrongEnd(r, toEnd), h.lackingTopics(r, name), h.wrongOffsets(r, name))
 	for i := range all {
 		all[i].Text = name + " " + all[i].Text
 	}
@@ -158,16 +167,19 @@ func (h *History) wrongEnd(r, toEnd Restore) []Finding {
 	return nil
 }
 
-// lackingTopics demands the topics of the applications, and the operator's topics that no fault may have undone. A
-// record after the tables' end may be of a topic that is newer than they are.
-func (h *History) lackingTopics(r Restore) []Finding {
+// lackingTopics returns a topic of the applications that is lacking, and notes the operator's. A record after the
+// tables' end may be of a topic that is newer than they are.
+func (h *History) lackingTopics(r Restore, name string) []Finding {
 	for _, record := range r.Records {
 		if record.Offset >= r.TablesEnd || r.Topics[record.Topic] {
 			continue
 		}
-		m, c := h.byID[record.ID], h.changes[Entry{r.Broker, record.Topic}]
-		if m != nil && m.Topic == record.Topic || c.exists && changeKept(h.states[r.Broker], c.at) {
+		if m := h.byID[record.ID]; m != nil && m.Topic == record.Topic {
 			return []Finding{Findingf(RestoreLacksTopic, "lacks %s, the topic at %d", record.Topic, record.Offset)}
+		}
+		if c := h.changes[Entry{r.Broker, record.Topic}]; c.exists {
+			h.lackedTopics = append(h.lackedTopics, lackedTopic{r.Broker, c.at, Findingf(RestoreLacksTopic,
+				"%s lacks %s, the topic at %d", name, record.Topic, record.Offset)})
 		}
 	}
 	return nil
@@ -179,10 +191,11 @@ type queued struct {
 	offset int64
 }
 
-// queues returns the records of each queue since it last began, as a lite topic begins again after its expiry.
+// queues returns the records of each queue since it last began, as a lite topic begins again after its expiry. It ends
+// at the tables' end, as another restore with the same tables may have no more.
 func (r Restore) queues() map[Queue][]queued {
 	all := map[Queue][]queued{}
-	for i := range r.Records {
+	for i := 0; i < len(r.Records) && r.Records[i].Offset < r.TablesEnd; i++ {
 		for _, p := range r.Records[i].Places {
 			if q := all[p.Queue]; len(q) > 0 && p.Offset <= q[len(q)-1].offset {
 				all[p.Queue] = nil
@@ -209,7 +222,7 @@ func (h *History) wrongOffsets(r Restore, name string) (all []Finding) {
 				end = q[len(q)-1].offset + 1
 			}
 			if at.Offset > end {
-				all = append(all, Findingf(RestoreSkips, "has %s at %v, where the queue ends at %d", group, at, end))
+				all = append(all, Findingf(RestoreSkips, "has %s at %v, and needs the queue only up to %d", group, at, end))
 			}
 			for _, e := range q {
 				m := h.byID[e.ID]
@@ -228,10 +241,15 @@ func (h *History) wrongOffsets(r Restore, name string) (all []Finding) {
 	return all
 }
 
-// SkippedByRestores returns the messages that a restored group would never have got. It is asked at the end of a run,
-// when all resets and risks are known.
-func (h *History) SkippedByRestores() (all []Finding) {
+// LackedByRestores returns the operator's topics and the messages that a restored group would never have got. It is
+// asked at the end of a run, when all faults, resets and risks are known.
+func (h *History) LackedByRestores() (all []Finding) {
 	defer h.lock()()
+	for _, t := range h.lackedTopics {
+		if changeKept(h.states[t.broker], t.created) {
+			all = append(all, t.finding)
+		}
+	}
 	for _, s := range h.restoreSkips {
 		if !h.retryAtRisk(s.message) && !h.passedByReset(s.message) {
 			all = append(all, s.finding)

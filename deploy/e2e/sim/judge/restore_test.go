@@ -59,6 +59,13 @@ func TestRestores(t *testing.T) {
 			offset(r, 3)
 			r.Records[3].ID, r.Records[3].Topic = "m2", "retries"
 		}, ""},
+		"beyond the tables' end": {func(_ *History, r *Restore) {
+			r.Offsets["u"] = []Place{{Queue{Topic: "t"}, 4}}
+		}, RestoreSkips},
+		"a new topic": {func(h *History, r *Restore) {
+			r.Records[2].ID, r.Records[2].Topic = "first", "new"
+			h.Change(Entry{"a", "new"}, true)
+		}, RestoreLacksTopic},
 		"beyond the end": {func(_ *History, r *Restore) { r.Offsets["u"] = []Place{{Queue{Topic: "t"}, 5}} }, RestoreSkips},
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
@@ -66,7 +73,12 @@ func TestRestores(t *testing.T) {
 			r := toEnd
 			r.Records = slices.Clone(r.Records)
 			tc.change(h, &r)
-			found := append(h.CheckRestore(r, toEnd), h.SkippedByRestores()...)
+			found := h.CheckRestore(r, toEnd)
+			for range 2 { // only now it turns out that the leader has saved its tables
+				h.Observe("a", State{Leaders: []string{"a0"}, Steady: true})
+				time.Sleep(saveTime)
+			}
+			found = append(found, h.LackedByRestores()...)
 			if tc.want == "" && len(found) > 0 || tc.want != "" && (len(found) != 1 || found[0].Check != tc.want) {
 				t.Errorf("%s: want %q, found %v", name, tc.want, found)
 			}

@@ -101,6 +101,7 @@ func (o outcome) describe(timeline string) string {
 	line += fmt.Sprintf("; %d lite deliveries, %d lite expiries, %d priority deliveries",
 		o.LiteDeliveries, o.LiteExpiries, o.PriorityDeliveries)
 	line += fmt.Sprintf(", %d restores, %d disturbed calls to the bucket", o.Restores, o.Disturbed)
+	line += fmt.Sprintf(", %d expired objects, %d expired packs", o.DeletedObjects, o.DeletedPacks)
 	if len(o.Failures) == 0 {
 		return line + "\n"
 	}

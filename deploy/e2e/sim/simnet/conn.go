@@ -2,6 +2,7 @@ package simnet
 
 import (
 	"io"
+	"math/rand/v2"
 	"net"
 	"net/netip"
 	"os"
@@ -141,9 +142,17 @@ func (c *conn) Write(b []byte) (int, error) {
 
 func (c *conn) send(data []byte) {
 	if p := c.peer; !p.closed && p.resetAt.IsZero() {
-		p.in = append(p.in, segment{c.host().arrival(p.host()).Add(c.owner.stalled()), data})
+		p.in = append(p.in, segment{c.host().arrival(p.host()).Add(c.owner.stalled() + c.portDelay()), data})
 		p.arm()
 	}
+}
+
+func (c *conn) portDelay() time.Duration {
+	h := c.host()
+	if most := h.slowPorts[c.local.Port()] + h.slowPorts[c.remote.Port()]; most > 0 && c.peer.host() == h {
+		return rand.N(most)
+	}
+	return 0
 }
 
 // CloseWrite ends the sending side, as *net.TCPConn does.

@@ -33,6 +33,7 @@ type Host struct {
 	links     map[*Host]link // to other hosts
 	listeners map[uint16]*listener
 	dials     int
+	slowPorts map[uint16]time.Duration
 }
 
 // link counts its faults, as they may overlap.
@@ -47,7 +48,7 @@ func (n *Net) NewHost() *Host {
 	defer n.mu.Unlock()
 	h := &Host{
 		Addr: netip.AddrFrom4([4]byte{192, 0, 2, byte(len(n.hosts) + 1)}),
-		net:  n, links: map[*Host]link{}, listeners: map[uint16]*listener{},
+		net:  n, links: map[*Host]link{}, listeners: map[uint16]*listener{}, slowPorts: map[uint16]time.Duration{},
 	}
 	n.hosts = append(n.hosts, h)
 	return h
@@ -68,6 +69,13 @@ func (h *Host) Cut(to *Host) (heal func()) { return h.harm(to, link{cuts: 1}) }
 
 // Slow delays what h sends to another host by up to that long, until heal is called.
 func (h *Host) Slow(to *Host, most time.Duration) (heal func()) { return h.harm(to, link{delay: most}) }
+
+// SlowPort delays both directions of the connections from h to a port of its own by up to that long, until heal is
+// called.
+func (h *Host) SlowPort(port uint16, most time.Duration) (heal func()) {
+	h.net.change(func() { h.slowPorts[port] += most })
+	return func() { h.net.change(func() { h.slowPorts[port] -= most }) }
+}
 
 func (h *Host) harm(to *Host, by link) (heal func()) {
 	add := func(cuts int, delay time.Duration) {

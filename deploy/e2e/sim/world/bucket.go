@@ -27,6 +27,8 @@ const (
 	pageSize = 20
 	// A call takes up to callTime, and a late one up to lateTime, which outlasts the timeout of a node and a failover.
 	callTime, lateTime = 40 * time.Millisecond, time.Minute
+	// CallHours is within how many hours the archive's rules need a call to take effect.
+	CallHours = 6
 )
 
 // BucketEnvironment is what the environment must have in a run with an archive. The bucket checks no signature.
@@ -44,11 +46,12 @@ const (
 	AnswerLost Mishap = "answer lost" // it has its effect, and its connection breaks
 	Late       Mishap = "late"        // it fails, and has its effect later
 	Slow       Mishap = "slow"        // it has its effect and its answer later, even if the caller is gone
+	AnswerLate Mishap = "answer late" // it has its effect, and its answer is outdated when it comes
 	Repeated   Mishap = "repeated"    // it succeeds, and has its effect again later
 )
 
 // Mishaps are all that can be played.
-func Mishaps() []Mishap { return []Mishap{Refused, Lost, AnswerLost, Late, Slow, Repeated} }
+func Mishaps() []Mishap { return []Mishap{Refused, Lost, AnswerLost, Late, Slow, AnswerLate, Repeated} }
 
 // Bucket is a server that speaks as much S3 as the nodes use. No fault of a machine's links touches it, so a master
 // that is cut off goes on uploading.
@@ -128,13 +131,11 @@ func (b *Bucket) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	if err != nil {
 		panic(http.ErrAbortHandler)
 	}
-	if r.Method == http.MethodPut {
-		b.w.Uploading()
-	}
-	change := func() { b.change(r.Method, key, body) }
+	change := b.arrive(r, key, body)
+	wait := func() { backoff.Sleep(ctx, rand.N(min(lateTime, b.w.Hours(CallHours)-callTime))) }
 	later := func() {
 		b.effects.Go(func() {
-			backoff.Sleep(ctx, rand.N(lateTime))
+			wait()
 			change()
 		})
 	}
@@ -157,38 +158,63 @@ func (b *Bucket) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 		change()
 		panic(http.ErrAbortHandler)
 	case Slow:
-		backoff.Sleep(ctx, rand.N(lateTime))
+		wait()
 	case Repeated:
 		later()
 	}
 	change()
-	b.answer(w, r, key)
-}
-
-func (b *Bucket) change(method, key string, body []byte) {
-	defer b.lock()()
-	switch method {
-	case http.MethodPut:
-		b.objects[key] = body
-	case http.MethodDelete:
-		delete(b.objects, key)
+	send := b.answer(w, r, key)
+	if mishap == AnswerLate {
+		wait()
 	}
+	send()
 }
 
-func (b *Bucket) answer(w http.ResponseWriter, r *http.Request, key string) {
+// arrive returns the effect of a call. The auditor is never called under the lock.
+func (b *Bucket) arrive(r *http.Request, key string, body []byte) (change func()) {
+	node, _, _ := strings.Cut(r.RemoteAddr, ":")
+	switch audit := b.w.Auditor; r.Method {
+	case http.MethodPut:
+		audit.Uploading()
+		return func() {
+			unlock := b.lock()
+			b.objects[key] = body
+			unlock()
+			audit.Stored(node, objectOf(key))
+		}
+	case http.MethodDelete:
+		audit.Deleting(node, objectOf(key))
+		return func() {
+			unlock := b.lock()
+			data, existed := b.objects[key]
+			indexed := b.objects.indexed(key)
+			delete(b.objects, key)
+			unlock()
+			if existed {
+				audit.Deleted(objectOf(key), data, indexed)
+			}
+		}
+	}
+	return func() {}
+}
+
+// answer looks at the objects now, and returns what sends the answer.
+func (b *Bucket) answer(w http.ResponseWriter, r *http.Request, key string) (send func()) {
 	unlock := b.lock()
 	data, exists := b.objects[key]
 	unlock()
 	switch {
 	case r.Method == http.MethodPut:
+		return func() {}
 	case r.Method == http.MethodDelete:
-		w.WriteHeader(http.StatusNoContent)
+		return func() { w.WriteHeader(http.StatusNoContent) }
 	case key == "":
-		_ = xml.NewEncoder(w).Encode(b.list(r.URL.Query())) // the caller may be gone
+		page := b.list(r.URL.Query())
+		return func() { _ = xml.NewEncoder(w).Encode(page) } // the caller may be gone
 	case exists:
-		http.ServeContent(w, r, "", time.Now(), bytes.NewReader(data))
+		return func() { http.ServeContent(w, r, "", time.Now(), bytes.NewReader(data)) }
 	default:
-		answerError(w, http.StatusNotFound, "NoSuchKey")
+		return func() { answerError(w, http.StatusNotFound, "NoSuchKey") }
 	}
 }
 

@@ -42,6 +42,20 @@ const (
 // LiteExpiryMinute is how long a minute of lite.topic.expiration lasts, so that lite topics expire in a short run.
 const LiteExpiryMinute = 4 * time.Second
 
+// ExpiryHour is how long an hour of expiry lasts with Options.Expiry. The first packs then go after about four minutes.
+const ExpiryHour = 2 * time.Second
+
+// archive.keep and archive.restoreWindow, in hours.
+const KeepHours, WindowHours = 90, 48
+
+// Hours returns how long some hours of the archive's expiry last.
+func (w *World) Hours(n int) time.Duration {
+	if w.Expiry {
+		return time.Duration(n) * ExpiryHour
+	}
+	return time.Duration(n) * time.Hour
+}
+
 // ClusterKey is the content of each service's key file.
 const ClusterKey = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 
@@ -53,7 +67,8 @@ const (
 // program runs a service until ctx ends, which stands for SIGTERM.
 type program func(ctx context.Context, m service.Machine, log io.Writer) error
 
-// programOf does what service.Main does with these -set flags. common finds the keys that all services have.
+// programOf does what service.Main does with these -set flags. common finds the keys that all services have, and
+// sets what no key can.
 func programOf[C any](spec service.Spec[C], common func(*C) service.Common, keys ...string) program {
 	keys = append(keys, "telemetry.debugListen=") // it would listen on the real machine
 	return func(ctx context.Context, m service.Machine, log io.Writer) error {
@@ -74,12 +89,24 @@ func programOf[C any](spec service.Spec[C], common func(*C) service.Common, keys
 	}
 }
 
-func brokerWith(keys ...string) program {
-	return programOf(broker.Spec(version), func(c *broker.Config) service.Common { return c.Common }, keys...)
+func (w *World) brokerWith(keys ...string) program {
+	return programOf(broker.Spec(version), func(c *broker.Config) service.Common {
+		w.hastenExpiry(&c.Storage.Archive)
+		return c.Common
+	}, keys...)
 }
 
-func storageWith(keys ...string) program {
-	return programOf(storage.Spec(version), func(c *storage.Config) service.Common { return c.Common }, keys...)
+func (w *World) storageWith(keys ...string) program {
+	return programOf(storage.Spec(version), func(c *storage.Config) service.Common {
+		w.hastenExpiry(&c.Archive)
+		return c.Common
+	}, keys...)
+}
+
+func (w *World) hastenExpiry(c *storage.Archive) {
+	if w.Expiry {
+		c.Hour = ExpiryHour
+	}
 }
 
 // broker leaves to the program what follows from `nodes`.
@@ -92,7 +119,7 @@ func (w *World) broker(g *Group, id int) program {
 		keys = append(keys, key("witness", g.Witness.Address(StoragePort)))
 	}
 	keys = slices.Concat(keys, w.rightsKeys("home"), w.archiveKeys())
-	return brokerWith(slices.Concat(keys, prefixed("storage.", w.storageKeys()), prefixed("proxy.", w.proxyKeys()))...)
+	return w.brokerWith(slices.Concat(keys, prefixed("storage.", w.storageKeys()), prefixed("proxy.", w.proxyKeys()))...)
 }
 
 // rightsKeys switch rights on, if the cluster has them. The further keys get the addresses of the accounts' home, which
@@ -112,7 +139,9 @@ func (w *World) archiveKeys() []string {
 	if !w.Archive {
 		return nil
 	}
-	return []string{key("archive.url", w.Bucket.url())}
+	return []string{
+		key("archive.url", w.Bucket.url()), key("archive.keep", KeepHours), key("archive.restoreWindow", WindowHours),
+	}
 }
 
 // storageKeys are the storage's keys in both forms. Files are small, so that a run has many of them.
@@ -152,7 +181,7 @@ func (w *World) storage(g *Group, id int) program {
 	if g.Witness != nil {
 		keys = append(keys, key("ha.witness", g.Witness.Address(StoragePort)))
 	}
-	return storageWith(slices.Concat(keys, w.rightsKeys(), w.archiveKeys())...)
+	return w.storageWith(slices.Concat(keys, w.rightsKeys(), w.archiveKeys())...)
 }
 
 func (w *World) configSync(g *Group, id int) program {
@@ -169,9 +198,9 @@ func (w *World) witness() program {
 	keys := []string{"brokerRole=WITNESS", fmt.Sprint("listen=:", StoragePort), key("storePathRootDir", Folder)}
 	keys = append(keys, w.rightsKeys("source")...)
 	if w.Form == Brokers {
-		return brokerWith(prefixed("storage.", keys)...)
+		return w.brokerWith(prefixed("storage.", keys)...)
 	}
-	return storageWith(keys...)
+	return w.storageWith(keys...)
 }
 
 func (w *World) proxy() program {

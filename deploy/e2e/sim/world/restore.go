@@ -27,12 +27,13 @@ type Restored struct {
 	TablesEnd int64
 }
 
-// Restore does what `tandemctl restore --archive` does, to a time or with the zero time to the end. The disk loses
-// power afterwards.
-func (s Snapshot) Restore(ctx context.Context, g *Group, to time.Time) (Restored, error) {
+// Restore does what `tandemctl restore --archive` does, to a time or with the zero time to the end. The epoch 0 is
+// the newest. The disk loses power afterwards.
+func (s Snapshot) Restore(ctx context.Context, g *Group, epoch uint64, to time.Time) (Restored, error) {
 	disk := memfs.New()
 	result, err := tandemctl.Restore(ctx, tandemctl.RestoreOptions{
-		Source: tandemctl.Source{Bucket: readOnly(s), Broker: g.Name}, Time: to, FS: disk, Folder: Folder,
+		Source: tandemctl.Source{Bucket: readOnly(s), Broker: g.Name, Epoch: epoch},
+		Time:   to, FS: disk, Folder: Folder,
 	})
 	if err != nil {
 		return Restored{}, err

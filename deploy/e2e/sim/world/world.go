@@ -24,9 +24,11 @@ type Options struct {
 	Rights bool
 	// Retention limits each log to MaxLogSize.
 	Retention bool
-	// Archive has all groups archive into the Bucket. Uploading is called when an object arrives there.
-	Archive   bool
-	Uploading func()
+	// Archive has all groups archive into the Bucket, which tells the Auditor what it is asked to change.
+	Archive bool
+	Auditor Auditor
+	// Expiry makes an hour of the archive's expiry last only ExpiryHour.
+	Expiry bool
 	// WitnessSync is how long each sync takes at a witness that is a process of its own.
 	WitnessSync time.Duration
 	// Log takes each line that a process logs, and a line for each of its starts and ends.

@@ -1,0 +1,115 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/sim/judge"
+)
+
+// mutant leaves out a rule of package archive.
+type mutant struct {
+	// name begins with the number of the rule.
+	name string
+	// The code is run after a text that the file has once.
+	file, after, code string
+	// The run fails one of the checks.
+	run    run
+	checks []judge.Check
+}
+
+// run is the flags of the test program.
+type run struct {
+	seed                 uint64
+	layout, form, faults string
+	duration             time.Duration
+}
+
+const rules = "services/internal/archive/"
+
+func mutants() []mutant {
+	all := append(mutantsOfHistories(), mutantsOfPoints()...)
+	return append(all, mutantsOfRemovals()...)
+}
+
+func mutantsOfHistories() []mutant {
+	rivals := func(seed uint64) run { return run{seed, "async", "broker", "force", 3 * time.Minute} }
+	wrongLog := []judge.Check{judge.RestoreDiffers, judge.RestoreFails}
+	return []mutant{{
+		name: "1 names have no id of the epoch", run: rivals(1), checks: wrongLog,
+		file: "services/storage/app/archive.go", after: "ID: uint64(e.ID)}, Start: e.Start})",
+		code: "out.Log.History[len(out.Log.History)-1].ID = uint64(e.Epoch)",
+	}, {
+		name: "1 an object spans two epochs", run: rivals(1), checks: wrongLog,
+		file: rules + "history.go", after: "h[i].Start > r.From {\n\t\ti--\n\t}",
+		code: "return Name{Kind: kind, Range: r, Epoch: h[i].Epoch, Time: now}",
+	}, {
+		name: "2 a restore does not clip", run: rivals(1), checks: wrongLog,
+		file: rules + "restore.go", after: "cover := h.Cover(c.committed(c.Names), KindIndex, KindTail)",
+		code: `cover = nil
+			for _, e := range h { cover = append(cover, History{e}.Cover(c.committed(c.Names), KindIndex, KindTail)...) }
+			slices.SortStableFunc(cover, func(a, b Piece) int { return int(a.From - b.From) })`,
+	}, {
+		name: "3 another history counts as uploaded", run: rivals(1),
+		checks: []judge.Check{judge.RestoreFails, judge.ArchiveBehind},
+		file:   rules + "upload.go", after: "lasting, floor := c.Lasting(), c.Floor(l)",
+		code: "for _, n := range lasting { n.Epoch = l.History.Last(); lasting = append(lasting, n) }",
+	}, {
+		name: "8 a restore takes a truncated point", run: rivals(1),
+		checks: []judge.Check{judge.RestoreDiffers, judge.RestoreSkips, judge.RestoreFails},
+		file:   rules + "history.go", after: "span, ok := h.spanOf(point.Epoch)",
+		code: "return ok",
+	}}
+}
+
+func mutantsOfPoints() []mutant {
+	slowTables := func(seed uint64) run { return run{seed, "async", "services", "slow-tables", 2 * time.Minute} }
+	const point = "; return Name{Kind: KindPoint, Range: Range{first, end}, Epoch: e, Time: s.Now()}"
+	return []mutant{{
+		name: "4 the offsets are read after the end", run: slowTables(5), checks: []judge.Check{judge.RestoreSkips},
+		file: rules + "upload.go", after: "first := s.First()",
+		code: "end := s.Readable(); s.SaveOffsets(); s.SaveTables()" + point,
+	}, {
+		name: "4 the topics are read first", run: slowTables(2), checks: []judge.Check{judge.RestoreLacksTopic},
+		file: rules + "upload.go", after: "first := s.First()",
+		code: "s.SaveTables(); s.SaveOffsets(); end := s.Readable()" + point,
+	}}
+}
+
+func mutantsOfRemovals() []mutant {
+	expiry := func(seed uint64) run { return run{seed, "async", "broker", "reset", 7 * time.Minute} }
+	return []mutant{{
+		name: "5 files go without an index", run: expiry(8), checks: []judge.Check{judge.ArchiveGap},
+		file: rules + "upload.go", after: "MayRemove(l Log, offset int64) bool {",
+		code: "return offset <= l.Readable",
+	}, {
+		name: "7 a deposed master deletes", run: run{4, "async", "broker", "force", 5 * time.Minute},
+		checks: []judge.Check{judge.DeposedDeletes},
+		file:   rules + "contents.go", after: "Leads(e Epoch) bool {",
+		code: "return c.announced(e)",
+	}, {
+		name: "7 expiry does not mark first", run: expiry(4), checks: []judge.Check{judge.ExpiredEarly},
+		file: rules + "expire.go", after: "range c.unneeded(h, p, now) {",
+		code: "ripe[n] = true",
+	}, {
+		name: "7 expiry ignores the window", run: expiry(4), checks: []judge.Check{judge.RestoreFails},
+		file: rules + "expire.go", after: "start := now - p.Window",
+		code: "start = now",
+	}}
+}
+
+// variable names the mutant that the program runs with.
+const variable = "TANDEM_MUTANT"
+
+// declaration is the further file of a package that has mutants.
+func declaration(pkg string) string {
+	return fmt.Sprintf("package %s\n\nimport \"os\"\n\nvar mutant = os.Getenv(%q)\n", pkg, variable)
+}
+
+func (m mutant) addTo(source string) (string, error) {
+	if n := strings.Count(source, m.after); n != 1 {
+		return "", fmt.Errorf("the mutant %q needs %q once in %s, which has it %d times", m.name, m.after, m.file, n)
+	}
+	return strings.Replace(source, m.after, fmt.Sprintf("%s\nif mutant == %q {\n%s\n}\n", m.after, m.name, m.code), 1), nil
+}

@@ -1,0 +1,128 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/sim/judge"
+	"github.com/tandemlog/tandem/deploy/e2e/sim/simnet"
+	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
+)
+
+// The faults of this file aim at the rules of the archive.
+
+// Each master of a forced change gets a put of up to strayBody bytes within each strayPause.
+const strayPause, strayBody = time.Second, 1000
+
+// mostRestarts has room for the epoch numbers that a promotion skips.
+const mostRestarts = 8
+
+// force cuts a slave off from the other nodes, and promotes it with --force. The old master does not learn of that, so
+// both go on uploading the same range. It needs a healthy group without a witness, and anywhere else it only kills m.
+func (e *episode) force(ctx context.Context, m *world.Machine) {
+	if e.Layout.Witness || e.faults > 1 {
+		e.kill(m)
+		return
+	}
+	e.operating.stop()
+	e.forcing = true
+	e.operating.start()
+	g := e.world.Groups[0]
+	old := e.now.viewOf(g).master
+	rival := pick(e.dice, slices.DeleteFunc(slices.Clone(g.Nodes), func(n *world.Machine) bool { return n == old }))
+	var others []*simnet.Host
+	for _, n := range g.Nodes {
+		if n != rival {
+			others = append(others, n.Host)
+		}
+	}
+	h := &harm{text: rival.Name + " is cut off from the other nodes, for a forced change", machines: g.Nodes, severe: true}
+	e.logFault("FAULT", "%s", h.text)
+	e.now.add(h)
+	h.heal = inTurn(each(others, cutBothWays(rival))...)
+	stopPuts := inTurn(each([]*world.Machine{old, rival}, func(n *world.Machine) func() {
+		return startTask(ctx, func(ctx context.Context) { e.putInto(ctx, n) }).stop
+	})...)
+	if e.Layout.Required == 0 && e.dice.IntN(2) == 0 {
+		e.forceAndReturn(ctx, old, rival)
+	} else {
+		time.Sleep(e.between(time.Second, 30*time.Second))
+		e.promote(ctx, rival, true)
+		time.Sleep(e.between(5*time.Second, time.Minute))
+	}
+	stopPuts()
+	e.heal(h)
+	e.now.force()
+	e.awaitPuts() // a further fault could give the nodes equal epochs, which only an operator resolves
+}
+
+// forceAndReturn promotes the rival in an asynchronous pair, and then takes that back. Each restart raises the old
+// master's epoch, first to the rival's number and then beyond it. So bytes return into the history that had left it.
+func (e *episode) forceAndReturn(ctx context.Context, old, rival *world.Machine) {
+	mend := func() {}
+	if e.world.Archive { // the rival has the old epoch's last bytes and its own first ones to upload at once
+		mend = e.world.Bucket.Disturb(1, world.Refused)
+	}
+	time.Sleep(e.between(time.Second, 4*time.Second))
+	start := inTurn(each(old.Services, (*world.Service).Kill)...)
+	e.promote(ctx, rival, true)
+	time.Sleep(e.between(time.Second, 4*time.Second))
+	mend()
+	time.Sleep(e.between(5*time.Second, 25*time.Second))
+	start()
+	for range mostRestarts {
+		e.logFault("FAULT", "%s starts again as a master", old.Name)
+		e.now.force()
+		time.Sleep(e.between(noticeTime, 3*noticeTime))
+		if e.epochOf(ctx, old) > e.epochOf(ctx, rival) {
+			return
+		}
+		inTurn(each(old.Services, (*world.Service).Kill)...)()
+	}
+	e.reportf(judge.CallFails, "%d restarts have not given %s the highest epoch", mostRestarts, old.Name)
+}
+
+// epochOf returns 0 if the node does not answer.
+func (r *run) epochOf(ctx context.Context, m *world.Machine) int64 {
+	_, status, _ := r.statusOf(ctx, m)
+	return diagnosis.LastEpoch(status)
+}
+
+// putInto is a producer that knows only one node.
+func (r *run) putInto(ctx context.Context, m *world.Machine) {
+	node, err := client.Dial(ctx, client.Options{
+		Addresses: []string{m.Address(world.StoragePort)}, Network: r.access.Network, Credentials: r.access.Credentials,
+	})
+	if err != nil {
+		r.reportf(judge.CallFails, "connect to %s: %v", m.Name, err)
+		return
+	}
+	defer node.Close() //nolint:errcheck // the run does not depend on it
+	for p := node.Producer(client.ProducerOptions{}); backoff.Sleep(ctx, rand.N(strayPause)); {
+		call, cancel := context.WithTimeout(ctx, probeTimeout)
+		body := fmt.Appendf(nil, "%s %*s", probeTopic, rand.N(strayBody), m.Name)
+		_, _ = p.Put(call, &client.Message{Topic: probeTopic, Body: body}) // only a master takes it
+		cancel()
+	}
+}
+
+// slowTables delays the calls of a master to its config sync node, so that commits, sends and new topics fall between
+// the steps of a point. It excuses nothing, as no client waits for these calls. A broker makes them in memory, so there
+// it only kills m.
+func (e *episode) slowTables(m *world.Machine) {
+	if e.Form == world.Brokers {
+		e.kill(m)
+		return
+	}
+	m, most := e.now.viewOf(pick(e.dice, e.world.Groups)).master, time.Second<<e.dice.IntN(3)
+	h := e.begin(fmt.Sprintf("the storage of %s has up to %v to and from its config sync node", m.Name, most))
+	h.heal = m.Host.SlowPort(world.ConfigSyncPort, most)
+	time.Sleep(e.between(20*time.Second, 50*time.Second))
+	e.heal(h)
+}
