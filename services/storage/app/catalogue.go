@@ -20,6 +20,7 @@ func (a *app) openCatalogue(b bucket.Bucket) (err error) {
 	c := a.cfg
 	a.catalogue, err = catalogue.New(catalogue.Options{
 		FS: a.fs, Folder: filepath.Join(c.StorePathRootDir, catalogueFolder), URL: c.Archive.URL, Node: readingNode{a},
+		Hour: c.Archive.Hour,
 		Sources: func(ctx context.Context, logID uint64) ([]catalogue.Source, error) {
 			return a.archiveSources(ctx, b, remote.Log{Cluster: c.BrokerClusterName, Broker: c.BrokerName, ID: logID})
 		},

@@ -52,7 +52,9 @@ type Options struct {
 	// Sources returns the archives of a log, oldest first. It returns [ErrBehind] while no master has begun its archive.
 	Sources func(ctx context.Context, logID uint64) ([]Source, error)
 	// Keep returns the present retention of a topic in milliseconds, if the node knows it.
-	Keep  func(topic string) (int64, bool)
+	Keep func(topic string) (int64, bool)
+	// Hour is how long an hour of expiry lasts, as for the archiver. 0 is a real one.
+	Hour  time.Duration
 	Log   *slog.Logger
 	Meter metric.Meter
 }

@@ -81,7 +81,7 @@ func (k *keeper) step(ctx context.Context) error {
 			return err
 		}
 	}
-	pause := sweepEvery
+	pause := k.o.scaled(sweepEvery)
 	if k.v.fault != nil {
 		pause = quietTime / 2
 	}

@@ -2,6 +2,7 @@ package catalogue
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -20,6 +21,11 @@ const (
 	// six hours for late calls and for clocks that differ.
 	markRipe, markOutlasts = 18 * time.Hour, 12 * time.Hour
 )
+
+// scaled returns how long a period of expiry lasts.
+func (o *Options) scaled(d time.Duration) time.Duration {
+	return d / (time.Hour / cmp.Or(o.Hour, time.Hour))
+}
 
 // marked is a pack or an index that a mark names.
 type marked struct {
@@ -91,11 +97,11 @@ func (k *keeper) sweep(ctx context.Context, due bool) (err error) {
 		if err := k.readMarks(ctx); err != nil {
 			return err
 		}
-		if k.unchecked == archive.End && time.Since(k.swept).Abs() > markOutlasts {
+		if k.unchecked == archive.End && time.Since(k.swept).Abs() > k.o.scaled(markOutlasts) {
 			k.unchecked = 0
 		}
 		for mark, all := range k.marks {
-			for i := 0; i < len(all) && time.Since(time.UnixMilli(mark.Time)) >= markRipe; i++ {
+			for i := 0; i < len(all) && time.Since(time.UnixMilli(mark.Time)) >= k.o.scaled(markRipe); i++ {
 				suspect(all[i])
 			}
 		}
