@@ -85,7 +85,7 @@ func readTopic(ctx context.Context, b *admin.Broker, topic string, found func(en
 		return err
 	}
 	for _, q := range queues {
-		for next := q.GetMinQueueOffset(); next < q.GetMaxQueueOffset(); {
+		for next := client.Oldest(q); next < q.GetMaxQueueOffset(); {
 			resp, err := reader.Get(ctx, &client.GetRequest{Topic: topic, QueueId: q.GetQueueId(), QueueOffset: next})
 			if err != nil {
 				return err

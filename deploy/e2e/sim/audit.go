@@ -52,9 +52,6 @@ func (a auditor) Deleted(o world.Object, data []byte, indexed bool) {
 	})...)
 }
 
-// keep returns the retention of a topic in the archive.
-func (r *run) keep(string) time.Duration { return r.world.Hours(world.KeepHours) }
-
 // recordsInPack finds the records by their checksums, as a pack has them as they are in the log.
 func recordsInPack(data []byte) (all []judge.Record) {
 	var v record.View

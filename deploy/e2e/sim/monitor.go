@@ -203,6 +203,8 @@ func (r *run) checkBounds(served map[string]time.Time, stalls func(c judge.Check
 		bound := consumerBound
 		if strings.HasSuffix(name, "producer") {
 			bound = producerBound
+		} else if r.world.Archive && r.world.Retention && time.Since(r.world.Bucket.LastMishap()) < bound {
+			continue // it may wait for an old message
 		}
 		if waited(served[name]) > bound {
 			text := fmt.Sprintf("was not served for %.0f s", time.Since(served[name]).Seconds())

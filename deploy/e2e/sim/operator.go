@@ -27,6 +27,8 @@ const (
 	operatorPause, operatorTimeout = 8 * time.Second, 4 * time.Second
 	// resetBy is how far back a reset goes.
 	resetBy = 10 * time.Second
+	// farResetBy goes back beyond a log with retention.
+	farResetBy = time.Minute
 )
 
 // createTables creates the topics and groups of the applications, as soon as there is a master.
@@ -43,7 +45,11 @@ func (r *run) createTables(ctx context.Context) error {
 		}
 	}
 	for _, s := range append(apps.Streams(), apps.Stream{Topic: probeTopic, Type: v2.MessageType_NORMAL}) {
-		if err := create(tablesOf(s)); err != nil {
+		topic, group := tablesOf(s)
+		if hours, own := r.ownHours[s.Topic]; own {
+			topic.Attributes["reserve.time"] = fmt.Sprint(hours)
+		}
+		if err := create(topic, group); err != nil {
 			return fmt.Errorf("create the topic and the group %s: %w", s.Topic, err)
 		}
 	}
@@ -126,13 +132,17 @@ func remove[E admin.Entry](ctx context.Context, r *run, table admin.Table[E], na
 
 func (r *run) resetGroup(ctx context.Context) {
 	streams := slices.DeleteFunc(apps.Streams(), func(s apps.Stream) bool { return !s.Reset })
-	reset := judge.Reset{Topic: streams[rand.N(len(streams))].Topic, To: time.Now().Add(-resetBy), Asked: time.Now()}
+	by := resetBy
+	if r.fallsBehind() {
+		by = farResetBy
+	}
+	reset := judge.Reset{Topic: streams[rand.N(len(streams))].Topic, To: time.Now().Add(-by), Asked: time.Now()}
 	done, err := r.cluster.Reset(ctx, &config.ResetRequest{
 		Group: reset.Topic, Topic: reset.Topic, To: &configsyncv1.ResetRequest_Time{Time: timestamppb.New(reset.To)},
 	})
 	reset.Saved = err == nil && len(done) == len(r.world.Groups) &&
 		!slices.ContainsFunc(done, func(in admin.In[admin.OffsetReset]) bool { return len(in.Value.Lacking) > 0 })
-	r.logf("operator", "resets %s by %v: %v; the error: %v", reset.Topic, resetBy, done, err)
+	r.logf("operator", "resets %s by %v: %v; the error: %v", reset.Topic, by, done, err)
 	r.history.Reset(reset)
 }
 

@@ -62,6 +62,8 @@ type run struct {
 	// transcripts have what retention removes, by broker group. They belong to watch while that runs.
 	transcripts map[string]*transcript
 	restorer    *restorer
+	// ownHours has the topics with a retention of their own.
+	ownHours map[string]int
 }
 
 // Play plays one seed. It must be called in a bubble, and no goroutine is left when it returns, unless
@@ -116,6 +118,7 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 		Failed:      func(service string, err error) { r.reportf(judge.ProcessFails, "%s: %v", service, err) },
 	})
 	r.now, r.clients = newSituation(r.world), r.world.Net.NewHost()
+	r.ownHours = r.chooseRetentions()
 	r.logSettings()
 	var proxies, brokers []string
 	for _, g := range r.world.Groups {
@@ -126,7 +129,7 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	}
 	r.apps, err = apps.New(apps.Options{
 		Network: network.New(r.world.WithNames(r.clients.NewSockets())), Proxies: proxies, Brokers: brokers,
-		History: r.history, SlowConsumer: r.world.Retention, Log: r.log,
+		History: r.history, SlowConsumer: r.world.Retention, Absences: r.fallsBehind(), Log: r.log,
 	})
 	if err != nil {
 		return nil, err
@@ -150,6 +153,7 @@ func (r *run) logSettings() {
 	r.logFault("run", "seed %d, layout %s, form %s, SYNC_FLUSH %t, rights %t, retention %t, archive %t, expiry %t",
 		r.Seed, w.Layout.Name, w.Form, w.SyncFlush, w.Rights, w.Retention, w.Archive, w.Expiry)
 	r.logFault("run", "a sync of a separate witness takes %v", w.WitnessSync)
+	r.logf("run", "the topics' own retentions in hours: %v", r.ownHours)
 	for _, m := range w.Machines {
 		r.logf("run", "%s is %s", m.Name, m.Host.Addr)
 	}

@@ -59,7 +59,7 @@ func (s *restorer) lock() (unlock func()) {
 }
 
 // disturbBucket may let the bucket misbehave now and then until ctx ends. That is no fault that excuses anything, as
-// neither sends nor consumers may wait for the bucket.
+// only a consumer of old messages may wait for the bucket.
 func (r *run) disturbBucket(ctx context.Context) {
 	calm := 30 * time.Second
 	if r.world.Expiry { // else few passes would end while their marks are ripe

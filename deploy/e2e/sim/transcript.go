@@ -28,7 +28,8 @@ const leastKept = world.MaxLogSize - 2*world.LogFileSize
 type entry struct {
 	id, topic string
 	queue     int32
-	offset    int64     // in the log
+	offset    int64 // in the log
+	stored    time.Time
 	seen      time.Time // when the master last had it
 }
 
@@ -117,13 +118,15 @@ func entriesIn(log []byte, first int64, seen time.Time) (all []entry, _ error) {
 		topic := strings.TrimPrefix(string(v.Topic), rocketmq.DeadLetterPrefix)
 		if kind == record.Record && record.Queued(v.SysFlag) &&
 			slices.ContainsFunc(streams, func(s apps.Stream) bool { return s.Topic == topic }) {
-			all = append(all, entry{apps.IDOf(v.Body), string(v.Topic), v.QueueID, v.PhysicalOffset, seen})
+			stored := time.UnixMilli(v.StoreTimestamp)
+			all = append(all, entry{apps.IDOf(v.Body), string(v.Topic), v.QueueID, v.PhysicalOffset, stored, seen})
 		}
 	}
 	return all, nil
 }
 
-// addRemoved adds what retention has removed to s, and takes it out of readable, which was read before.
+// addRemoved adds what retention has removed to s, and takes it out of readable, which was read before. A message
+// that the archive must serve is not removed, so it is lost unless it is readable.
 func (r *run) addRemoved(ctx context.Context, s *judge.Stored, readable map[string][]entry) error {
 	if err := r.transcribeLogs(ctx); err != nil {
 		return err
@@ -131,18 +134,25 @@ func (r *run) addRemoved(ctx context.Context, s *judge.Stored, readable map[stri
 	s.Removed, s.Outlived, s.Counted = map[string]judge.Removal{}, map[string]int{}, map[string]int64{}
 	for _, g := range r.world.Groups {
 		r.transcripts[g.Name].countOutlived(s.Outlived)
-		removed := func(e entry) bool { return e.offset < r.transcripts[g.Name].first }
-		readable[g.Name] = slices.DeleteFunc(readable[g.Name], removed)
+		first, removed := r.transcripts[g.Name].first, map[int64]bool{}
 		for _, e := range r.transcripts[g.Name].entries {
-			if !removed(e) {
-				break
+			until, still := r.readableUntil(g.Name, e)
+			if e.offset >= first || still {
+				continue
 			}
+			removed[e.offset] = true
 			if e.addTo(*s, g.Name); !e.dead() {
 				queue := fmt.Sprint(e.topic, "/", g.Name, "/", e.queue)
-				s.Removed[e.id] = judge.Removal{Queue: queue, Offset: e.offset, Seen: e.seen}
+				s.Removed[e.id] = judge.Removal{Queue: queue, Offset: e.offset, Seen: until}
 			}
 		}
+		readable[g.Name] = slices.DeleteFunc(readable[g.Name], func(e entry) bool {
+			return removed[e.offset] || e.offset < first && !r.servedByArchive(g.Name, e)
+		})
 	}
+	unlock := r.restorer.lock()
+	s.Gaps = len(r.restorer.gaps) > 0
+	unlock()
 	// The count of a lite topic goes when the lite topic expires.
 	uncounted := func(s apps.Stream) bool { return s.Classic || s.Type == v2.MessageType_LITE }
 	for _, stream := range slices.DeleteFunc(apps.Streams(), uncounted) {

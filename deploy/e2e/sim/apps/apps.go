@@ -72,6 +72,8 @@ type Options struct {
 	History *judge.History
 	// SlowConsumer lets the first stream's consumer fall behind, so that it reads where retention removes.
 	SlowConsumer bool
+	// Absences keep the consumers of all streams but lite topics away now and then, until retention has passed them.
+	Absences bool
 	// Log takes what a client sees.
 	Log func(client, line string)
 }
@@ -125,7 +127,7 @@ func (a *Apps) Run(ctx context.Context, sending <-chan struct{}) {
 				all.Go(func() { a.runLiteMembers(ctx, sending, s, place) })
 			}
 		case s.Classic:
-			all.Go(func() { a.newStreamConsumer(s).run(ctx) })
+			all.Go(func() { a.newStreamConsumer(s, sending).run(ctx) })
 		default:
 			all.Go(func() { a.consumeByGRPC(ctx, sending, s) })
 		}

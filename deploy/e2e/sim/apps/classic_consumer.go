@@ -46,6 +46,7 @@ type classicConsumer struct {
 	retries     bool
 	broadcasts  bool
 	file        offsetFile // only if it broadcasts
+	absences    absences
 	listener    func(context.Context, queue, *record.View)
 }
 
@@ -73,9 +74,10 @@ func newClassicConsumer(c client, group, model, from string, topics ...string) c
 	}
 }
 
-func (a *Apps) newStreamConsumer(s Stream) classicConsumer {
+func (a *Apps) newStreamConsumer(s Stream, sending <-chan struct{}) classicConsumer {
 	retries := rocketmq.RetryPrefix + s.Topic
 	c := newClassicConsumer(a.newClient(s, "consumer"), s.Topic, clustering, fromFirst, s.Topic, retries)
+	c.absences = a.newAbsences(sending)
 	c.listener = func(ctx context.Context, q queue, v *record.View) { c.consume(ctx, s, q, v) }
 	return c
 }
@@ -115,6 +117,7 @@ func (c classicConsumer) positions() (all []*position) {
 
 func (c classicConsumer) follow(ctx context.Context, p *position) {
 	for ctx.Err() == nil {
+		c.absences.await(ctx, c.client)
 		step := c.pull
 		if p.next.Load() == unknown {
 			step = c.takeUp

@@ -31,10 +31,12 @@ type simpleConsumer struct {
 	group, topic string
 	// slowUntil makes it take fewer messages than are sent, until it is closed; nil: it is not slow.
 	slowUntil <-chan struct{}
+	absences  absences
 }
 
 func (a *Apps) consumeByGRPC(ctx context.Context, sending <-chan struct{}, s Stream) {
 	c := simpleConsumer{grpcClient: newGRPCClient(a.newClient(s, "consumer")), group: s.Topic, topic: s.Topic}
+	c.absences = a.newAbsences(sending)
 	if a.o.SlowConsumer && s == Streams()[0] {
 		c.slowUntil = sending
 	}
@@ -51,7 +53,7 @@ func (a *Apps) consumeByGRPC(ctx context.Context, sending <-chan struct{}, s Str
 
 // ConsumeLatest is a member of a new group with consume.from=latest, until ctx ends.
 func (a *Apps) ConsumeLatest(ctx context.Context, group string, created time.Time, report func(...judge.Finding)) {
-	c := simpleConsumer{newGRPCClient(client{a, group + "/consumer"}), group, Streams()[0].Topic, nil}
+	c := simpleConsumer{grpcClient: newGRPCClient(client{a, group + "/consumer"}), group: group, topic: Streams()[0].Topic}
 	c.logf("starts")
 	c.run(ctx, func(m *v2.Message) {
 		report(a.o.History.DeliverToLatest(IDOf(m.GetBody()), group, created)...)
@@ -61,6 +63,7 @@ func (a *Apps) ConsumeLatest(ctx context.Context, group string, created time.Tim
 
 func (c simpleConsumer) run(ctx context.Context, handle func(*v2.Message)) {
 	for ctx.Err() == nil {
+		c.absences.await(ctx, c.client)
 		batch, err := c.receive(ctx, c.pace(ctx))
 		for _, m := range batch {
 			handle(m)

@@ -5,7 +5,8 @@
 // Where the history leaves it open whether a promise held, it did.
 //
 // A message that retention has removed counts as stored. If it was not consumed, the cluster must have counted it as
-// removed, or its classic consumer must not have passed it while it was there.
+// removed, or its classic consumer must not have passed it while it was there. With an archive, only a recorded gap and
+// the end of a topic's retention remove a message, unless it is of a lite topic.
 //
 // A lite topic may expire with unconsumed messages if its group has neither an offset nor a subscription there.
 //

@@ -18,6 +18,8 @@ type Stored struct {
 	// Counted has, by topic, how many messages the cluster reports as removed before the group finished them. It lacks
 	// the topics whose consumers commit offsets themselves, as the manual promises no exact count for these.
 	Counted map[string]int64
+	// Gaps says that an archive has a gap, which may have taken the retry of a message that is still stored.
+	Gaps bool
 }
 
 // Missing returns what has not arrived. It may be asked again while the consumers catch up.
@@ -27,6 +29,7 @@ func (h *History) Missing(s Stored) (all []Finding) {
 	for _, m := range h.messages {
 		_, removed := s.Removed[m.ID]
 		skipped := m.consumed().IsZero() && !h.retryAtRisk(m) && !h.passedByReset(m) && !h.mayHaveExpired(m, s)
+		skipped = skipped && (removed || !s.Gaps || len(m.deliveries) == 0)
 		switch r, undone := h.undoneReset(m); {
 		case len(s.Copies[m.ID]) == 0:
 			if h.promised(m) {

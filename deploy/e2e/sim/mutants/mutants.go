@@ -96,6 +96,14 @@ func mutantsOfRemovals() []mutant {
 		name: "7 expiry ignores the window", run: expiry(4), checks: []judge.Check{judge.RestoreFails},
 		file: rules + "expire.go", after: "start := now - p.Window",
 		code: "start = now",
+	}, {
+		name: "7 a pack goes although a point needs it", run: expiry(4), checks: []judge.Check{judge.RestoreFails},
+		file: rules + "expire.go", after: "start := now - p.Window",
+		code: "needed = End",
+	}, {
+		name: "7 a pack goes although its topic is kept", run: expiry(4), checks: []judge.Check{judge.ExpiredEarly},
+		file: rules + "expire.go", after: "expired(pack Pack, now int64) bool {",
+		code: "return true",
 	}}
 }
 

@@ -65,6 +65,7 @@ type Bucket struct {
 	mishaps  []Mishap
 	onceIn   int
 	happened int
+	last     time.Time // of a mishap
 }
 
 // objects never change, so a copy of the map is a snapshot.
@@ -103,12 +104,18 @@ func (b *Bucket) Disturbed() int {
 	return b.happened
 }
 
+// LastMishap returns when a call last had one.
+func (b *Bucket) LastMishap() time.Time {
+	defer b.lock()()
+	return b.last
+}
+
 func (b *Bucket) nextMishap() Mishap {
 	defer b.lock()()
 	if b.onceIn == 0 || rand.N(b.onceIn) > 0 {
 		return ""
 	}
-	b.happened++
+	b.happened, b.last = b.happened+1, time.Now()
 	return b.mishaps[rand.N(len(b.mishaps))]
 }
 
