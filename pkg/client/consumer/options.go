@@ -30,7 +30,7 @@ type From uint8
 
 // Places to begin.
 const (
-	// First is the queue's first message in the storage's log. For a shared consumer it is the same as Oldest.
+	// First is the queue's first message in the storage's log. It does not reach into an archive.
 	First From = iota
 	// Last is behind the last message that is there when the consumer starts; a queue that comes later begins at its first one.
 	Last

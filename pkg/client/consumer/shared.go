@@ -104,7 +104,7 @@ func NewShared(co Coordinator, o SharedOptions) (*Shared, error) {
 	r := coordinator.Request{
 		Group: o.Group, Topic: o.Topic, ClientID: fmt.Sprintf("%s@%d@%.8s", host, os.Getpid(), rand.Text()),
 		Invisible: memberTimeout, Renew: true, Wait: pollFor, Ordered: o.Ordered, MaxAttempts: o.MaxAttempts,
-		Start: coordinator.StartEarliest, Tags: o.Filter,
+		Start: coordinator.StartEarliest, StartLocal: o.From == First, Tags: o.Filter,
 	}
 	if o.From == Last {
 		r.Start = coordinator.StartLatest
@@ -142,7 +142,9 @@ func (s *Shared) Run(ctx context.Context) error {
 func (s *Shared) heartbeats(ctx context.Context) {
 	member := &coordinator.Member{
 		Group: s.o.Group, ClientId: s.request.ClientID, Protocol: coordinator.ProtocolGo,
-		Subscriptions: []*coordinator.Subscription{{Topic: s.o.Topic, Filter: s.o.Filter, Start: s.request.Start}},
+		Subscriptions: []*coordinator.Subscription{
+			{Topic: s.o.Topic, Filter: s.o.Filter, Start: s.request.Start, StartLocal: s.request.StartLocal},
+		},
 	}
 	for pause := firstHeartbeat; backoff.Sleep(ctx, pause); pause = heartbeatEvery {
 		if err := s.co.Heartbeat(ctx, member); err != nil {

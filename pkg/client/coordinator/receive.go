@@ -50,6 +50,8 @@ type Request struct {
 	MaxAttempts int32
 	// Start counts where the group has no offset in the topic.
 	Start Start
+	// StartLocal keeps StartEarliest from reaching into the archive.
+	StartLocal bool
 	// Tags is a tag expression: empty or `*` for all, else tags joined by `||`. Match, unless nil, must hold too.
 	// Messages that do not pass are finished for the group.
 	Tags  string
@@ -129,7 +131,7 @@ func (c *Client) lease(
 				Group: r.Group, Topic: r.Topic, QueueId: r.QueueID, ClientId: r.ClientID, AttemptId: r.AttemptID,
 				MaxMessages: r.MaxMessages, Invisible: durationpb.New(r.Invisible), Renew: r.Renew,
 				Wait: durationpb.New(max(0, time.Until(waitEnd))), Ordered: r.Ordered, MaxAttempts: r.MaxAttempts,
-				Start: r.Start, Filter: cmp.Or(r.Filter, r.Tags), Caller: c.journal.caller,
+				Start: r.Start, StartLocal: r.StartLocal, Filter: cmp.Or(r.Filter, r.Tags), Caller: c.journal.caller,
 				MinConsumeTimeout: durationpb.New(r.MinConsumeTimeout), Lite: r.Lite, LiteToken: r.LiteToken,
 			})
 			return err

@@ -396,7 +396,9 @@ type LeaseRequest struct {
 	Lite bool `protobuf:"varint,16,opt,name=lite,proto3" json:"lite,omitempty"`
 	// With lite: the token from the caller's last SyncLite for this member; 0: none. A coordinator that has another one
 	// answers FAILED_PRECONDITION with REPEAT_LITE_TOPICS, so that the caller repeats the member's subscriptions.
-	LiteToken     uint64 `protobuf:"fixed64,17,opt,name=lite_token,json=liteToken,proto3" json:"lite_token,omitempty"`
+	LiteToken uint64 `protobuf:"fixed64,17,opt,name=lite_token,json=liteToken,proto3" json:"lite_token,omitempty"`
+	// With START_POSITION_EARLIEST: the first message in the storage's log, and not in its archive.
+	StartLocal    bool `protobuf:"varint,18,opt,name=start_local,json=startLocal,proto3" json:"start_local,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -548,6 +550,13 @@ func (x *LeaseRequest) GetLiteToken() uint64 {
 		return x.LiteToken
 	}
 	return 0
+}
+
+func (x *LeaseRequest) GetStartLocal() bool {
+	if x != nil {
+		return x.StartLocal
+	}
+	return false
 }
 
 // LeasedRun is consecutive messages of one queue.
@@ -1488,8 +1497,10 @@ type Subscription struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Topic string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	// Tag or SQL92 expression, only to be shown and compared; its first 256 bytes are kept.
-	Filter        string        `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
-	Start         StartPosition `protobuf:"varint,3,opt,name=start,proto3,enum=tandem.configsync.v1.StartPosition" json:"start,omitempty"`
+	Filter string        `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
+	Start  StartPosition `protobuf:"varint,3,opt,name=start,proto3,enum=tandem.configsync.v1.StartPosition" json:"start,omitempty"`
+	// As in LeaseRequest.
+	StartLocal    bool `protobuf:"varint,4,opt,name=start_local,json=startLocal,proto3" json:"start_local,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1543,6 +1554,13 @@ func (x *Subscription) GetStart() StartPosition {
 		return x.Start
 	}
 	return StartPosition_START_POSITION_UNSPECIFIED
+}
+
+func (x *Subscription) GetStartLocal() bool {
+	if x != nil {
+		return x.StartLocal
+	}
+	return false
 }
 
 type HeartbeatRequest struct {
@@ -2482,7 +2500,7 @@ var File_tandem_configsync_v1_coordinator_service_proto protoreflect.FileDescrip
 
 const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\n" +
-	".tandem/configsync/v1/coordinator_service.proto\x12\x14tandem.configsync.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a&tandem/configsync/v1/dead_letter.proto\x1a\x1ftandem/configsync/v1/lite.proto\x1a#tandem/configsync/v1/progress.proto\x1a!tandem/configsync/v1/puller.proto\x1a#tandem/configsync/v1/stand_in.proto\"\xea\x04\n" +
+	".tandem/configsync/v1/coordinator_service.proto\x12\x14tandem.configsync.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a&tandem/configsync/v1/dead_letter.proto\x1a\x1ftandem/configsync/v1/lite.proto\x1a#tandem/configsync/v1/progress.proto\x1a!tandem/configsync/v1/puller.proto\x1a#tandem/configsync/v1/stand_in.proto\"\x8b\x05\n" +
 	"\fLeaseRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -2503,7 +2521,9 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\x13min_consume_timeout\x18\x0f \x01(\v2\x19.google.protobuf.DurationR\x11minConsumeTimeout\x12\x12\n" +
 	"\x04lite\x18\x10 \x01(\bR\x04lite\x12\x1d\n" +
 	"\n" +
-	"lite_token\x18\x11 \x01(\x06R\tliteTokenB\v\n" +
+	"lite_token\x18\x11 \x01(\x06R\tliteToken\x12\x1f\n" +
+	"\vstart_local\x18\x12 \x01(\bR\n" +
+	"startLocalB\v\n" +
 	"\t_queue_id\"\xdf\x02\n" +
 	"\tLeasedRun\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\rR\x06source\x12\x19\n" +
@@ -2590,11 +2610,13 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\n" +
 	"lite_topic\x18\x04 \x01(\tR\tliteTopic\")\n" +
 	"\x13ConfirmCopyResponse\x12\x12\n" +
-	"\x04held\x18\x01 \x01(\bR\x04held\"w\n" +
+	"\x04held\x18\x01 \x01(\bR\x04held\"\x98\x01\n" +
 	"\fSubscription\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x16\n" +
 	"\x06filter\x18\x02 \x01(\tR\x06filter\x129\n" +
-	"\x05start\x18\x03 \x01(\x0e2#.tandem.configsync.v1.StartPositionR\x05start\"\x83\x02\n" +
+	"\x05start\x18\x03 \x01(\x0e2#.tandem.configsync.v1.StartPositionR\x05start\x12\x1f\n" +
+	"\vstart_local\x18\x04 \x01(\bR\n" +
+	"startLocal\"\x83\x02\n" +
 	"\x10HeartbeatRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1b\n" +
 	"\tclient_id\x18\x02 \x01(\tR\bclientId\x12H\n" +

@@ -33,6 +33,7 @@ func TestOnlyAGroupThatAsksStartsInTheArchive(t *testing.T) {
 		r.check(!at.GetBeginsAtFirst() && at.GetFirstOffset() == 0, "a puller gets %v", at)
 		r.expect(&request{})
 		r.expect(&request{Group: "earliest", Start: earliest, MaxMessages: 1}, 0)
+		r.expect(&request{Group: "local", Start: earliest, StartLocal: true, MaxMessages: 1}, 6)
 		_, err := r.c.AlignStart(r.ctx(), &configsyncv1.AlignStartRequest{
 			Group: "elsewhere", Topic: "T", StartTimestamp: new(int64(0)),
 		})

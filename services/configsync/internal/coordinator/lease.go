@@ -89,7 +89,7 @@ func (s *session) enter(ctx context.Context, req *configsyncv1.LeaseRequest) (*w
 	if req.GetLite() {
 		return s.enterLite(req)
 	}
-	sub, err := s.subscription(ctx, req.GetGroup(), req.GetTopic(), req.GetStart())
+	sub, err := s.subscription(ctx, req.GetGroup(), req.GetTopic(), startOf(req.GetStart(), req.GetStartLocal()))
 	if err != nil {
 		return nil, err
 	}

@@ -29,7 +29,7 @@ func (c *Coordinator) Heartbeat(
 		if err == nil {
 			err = cmp.Or(entry.ValidateTopicName(x.GetTopic()), within("subscriptions.start", x.GetStart(), 0, latest))
 			kept = append(kept, &configsyncv1.Subscription{
-				Topic: x.GetTopic(), Filter: shown(x.GetFilter()), Start: x.GetStart(),
+				Topic: x.GetTopic(), Filter: shown(x.GetFilter()), Start: x.GetStart(), StartLocal: x.GetStartLocal(),
 			})
 		}
 	}
@@ -46,7 +46,7 @@ func (c *Coordinator) Heartbeat(
 		if x.GetTopic() == s.liteParentOf(req.GetGroup()) { // a lite group has no offsets in its parent topic
 			continue
 		}
-		switch sub, err := s.subscription(ctx, req.GetGroup(), x.GetTopic(), x.GetStart()); {
+		switch sub, err := s.subscription(ctx, req.GetGroup(), x.GetTopic(), startOf(x.GetStart(), x.GetStartLocal())); {
 		case err == nil:
 			sub.g.mu.Unlock()
 		case !errors.Is(err, errNoTopic): // another broker may have the topic

@@ -26,6 +26,14 @@ const (
 
 var errNoTopic = errdefs.New(errdefs.NotFound, "TOPIC_NOT_FOUND", "there is no such topic")
 
+// startOf joins the two fields by which a request says where a group starts.
+func startOf(start configsyncv1.StartPosition, local bool) configsyncv1.StartPosition {
+	if local && start == earliest {
+		return localFirst
+	}
+	return start
+}
+
 // subscription returns a group's state in a topic, refreshed and with the group locked.
 func (s *session) subscription(
 	ctx context.Context, name, topic string, start configsyncv1.StartPosition,
