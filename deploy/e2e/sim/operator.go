@@ -142,6 +142,11 @@ func (r *run) resetGroup(ctx context.Context) {
 	})
 	reset.Saved = err == nil && len(done) == len(r.world.Groups) &&
 		!slices.ContainsFunc(done, func(in admin.In[admin.OffsetReset]) bool { return len(in.Value.Lacking) > 0 })
+	for _, in := range done {
+		for _, o := range in.Value.Offsets {
+			reset.Forward = reset.Forward || o.GetNewOffset() > o.GetOldOffset()
+		}
+	}
 	r.logf("operator", "resets %s by %v: %v; the error: %v", reset.Topic, by, done, err)
 	r.history.Reset(reset)
 }

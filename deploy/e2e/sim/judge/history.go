@@ -139,6 +139,8 @@ type Reset struct {
 	Asked time.Time
 	// Saved says that all nodes of all broker groups have it.
 	Saved bool
+	// Forward says that it has found the group before its time in some queue.
+	Forward bool
 }
 
 // Reset notes a reset, whatever its answer was.

@@ -165,8 +165,18 @@ func TestResets(t *testing.T) {
 			}
 		}
 	}
-	tell(t, ResetUndone, map[string]func(story){"all nodes have it": reset(true, false)})
-	tell(t, "", map[string]func(story){"obeyed": reset(true, true), "a node lacks it": reset(false, false)})
+	twice := func(forward bool) func(story) {
+		return func(s story) {
+			reset(true, false)(s)
+			s.Reset(Reset{Topic: m.Topic, To: time.Now(), Asked: time.Now(), Saved: true, Forward: forward})
+		}
+	}
+	tell(t, ResetUndone, map[string]func(story){
+		"all nodes have it": reset(true, false), "the next one finds the group at the end": twice(false),
+	})
+	tell(t, "", map[string]func(story){
+		"obeyed": reset(true, true), "a node lacks it": reset(false, false), "the next one goes forward": twice(true),
+	})
 }
 
 // during plays an event in the first state, which lasts for some seconds, and then passes through the other states.

@@ -76,14 +76,20 @@ func (h *History) passedByReset(m *message) bool {
 
 // undoneReset returns a reset after which the message should have come again, and has not.
 func (h *History) undoneReset(m *message) (Reset, bool) {
-	for _, r := range h.resets {
+	for i, r := range h.resets {
 		covered := r.Saved && r.Topic == m.Topic && m.sent.After(r.To) && h.promised(m) && m.confirmed.Before(r.Asked)
 		if covered && !slices.ContainsFunc(m.deliveries, func(d delivery) bool { return !d.at.Before(r.Asked) }) &&
-			!h.atRisk(r.Asked, r.Asked) {
+			!h.atRisk(r.Asked, r.Asked) && !passedByNext(h.resets[i+1:], m) {
 			return r, true
 		}
 	}
 	return Reset{}, false
+}
+
+// passedByNext reports whether the next reset of a message's topic has taken the group forward past the message.
+func passedByNext(later []Reset, m *message) bool {
+	i := slices.IndexFunc(later, func(r Reset) bool { return r.Topic == m.Topic })
+	return i >= 0 && later[i].Forward && !m.sent.After(later[i].To)
 }
 
 // Wrong returns what has arrived, or is stored, and should not have.
