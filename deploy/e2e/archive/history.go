@@ -194,10 +194,12 @@ func (s *history) startConsumers(ctx context.Context) {
 	for _, n := range s.Nodes {
 		proxies = append(proxies, n.ProxyAddr)
 	}
-	// Else the classic client takes 100 MiB for each queue. The gRPC client takes a batch for each.
+	// Else the classic client takes 100 MiB for each queue.
 	s.programs[classicClient] = append([]string{"env", "STEADY_SLOW=1"}, s.programs[classicClient]...)
 	for _, name := range clientNames {
-		s.programs[name][slices.Index(s.programs[name], "-Xmx256m")] = "-Xmx1g"
+		// The gRPC client keeps a batch of each queue, which a small heap would copy again and again.
+		heap := slices.Index(s.programs[name], "-Xmx256m")
+		s.programs[name] = slices.Replace(s.programs[name], heap, heap+1, "-Xms1500m", "-Xmx1500m", "-Xmn750m")
 		for _, topic := range []string{"fifo", "normal"} {
 			request := &config.ResetRequest{
 				Group: name + "-" + topic, Topic: topic, To: &configsyncv1.ResetRequest_Earliest{Earliest: true},

@@ -151,7 +151,10 @@ public class Steady {
     }
 
     private static String[] words(MessageView m) {
-        return StandardCharsets.UTF_8.decode(m.getBody()).toString().split(" ");
+        var body = m.getBody();
+        byte[] bytes = new byte[body.remaining()];
+        body.get(bytes); // a decoder would read this buffer byte by byte
+        return new String(bytes, StandardCharsets.UTF_8).split(" ");
     }
 
     private static boolean work(String group, MessageView m) {
