@@ -123,6 +123,9 @@ func (r *run) succeed(ctx context.Context, args ...string) string {
 
 func (r *run) filesWithSecrets() (names []string) {
 	must.Do(filepath.WalkDir(r.Root, func(name string, _ fs.DirEntry, err error) error {
+		if name == filepath.Join(r.Root, "minio", "data") { // MinIO may be deleting there
+			return fs.SkipDir
+		}
 		if err != nil || filepath.Ext(name) != ".log" {
 			return err
 		}
