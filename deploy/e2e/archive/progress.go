@@ -96,8 +96,8 @@ func (p *progress) String() string {
 		p.groups[grpcClient+"-fifo"].done, p.groups[classicClient+"-fifo"].done)
 }
 
-// patiently repeats a call until it succeeds.
+// patiently repeats a call until it succeeds. The catalogue of a year can take minutes.
 func patiently[T any](ctx context.Context, what string, call func(context.Context) (T, error)) (T, error) {
-	limit := wait.Limit{Patience: cluster.Patience, Pause: 10 * time.Millisecond}
+	limit := wait.Limit{Patience: 5 * cluster.Patience, Pause: 10 * time.Millisecond}
 	return wait.Status(ctx, limit, what, call, func(T) bool { return true })
 }
