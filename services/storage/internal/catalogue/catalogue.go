@@ -185,6 +185,10 @@ func (c *Catalogue) Reach(offset int64) int64 {
 		select {
 		case <-changed:
 		case <-patience.C:
+			// A busy log asks for more in each round, so a slow catalogue might never get there in time.
+			if v := c.view.Load(); v != nil && c.fits(v) {
+				return min(max(first, v.reach()-v.reach()%c.o.Node.FileSize()), offset)
+			}
 			return first
 		}
 	}

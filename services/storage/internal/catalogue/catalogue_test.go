@@ -235,6 +235,104 @@ func TestADamagedIndexIsNoGap(t *testing.T) {
 	})
 }
 
+func TestALostIndexIsNoGap(t *testing.T) {
+	for _, file := range []int64{0, 3, 9} {
+		inWorld(t, func(t *testing.T, w *world) {
+			w.stop()
+			w.must(w.fs.RemoveAll(folder))
+			w.point(w.end())
+			m, index := w.firstIn(qa, file), w.list(archive.KindIndex)[file]
+			body, err := w.objects.Read(t.Context(), index)
+			w.must(err)
+			w.delete(index)
+			for range 2 { // The second catalogue loads the pages.
+				w.start().waits(qa, m.offset)
+				w.wantFailure("ARCHIVE_OBJECT_MISSING")
+			}
+			first, known := w.First("a", 0)
+			if _, err := w.Record(t.Context(), m.at); known && first > 0 || !errors.Is(err, store.ErrArchiveUnavailable) {
+				t.Errorf("the queue begins at %d (%t), and its record gets %v", first, known, err)
+			}
+			w.write(index, body)
+			pass(2 * quietTime)
+			w.wantFailure("")
+			w.verify(qa)
+		})
+	}
+}
+
+func TestThePacksOfAnUnfinishedUploadHoldNoReader(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		from := w.end()
+		w.fill(1, 100, qa)
+		w.delete(w.list(archive.KindIndex)[10])
+		w.packed = from
+		w.lose()
+		w.point(w.end())
+		w.remove(w.end()).verify(qa)
+		w.wantFailure("")
+	})
+}
+
+func TestRetentionFollowsACatalogueThatIsAlwaysLate(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.bucket.delay.Store(int64(2 * reachPatience))
+		for range 3 {
+			want := w.end()
+			w.fill(1, 100, qa)
+			if got := w.Reach(w.end()); got != want {
+				t.Errorf("retention may go to %d, want %d", got, want)
+			}
+			pass(10 * time.Second)
+		}
+	})
+}
+
+func TestAParentThatBeginsToFailHoldsNoFile(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.parentFails.Store(true)
+		pass(2 * sweepEvery)
+		w.fill(1, 100, qa)
+		w.Reach(w.end())
+		pass(time.Second)
+		w.remove(w.end()).verify(qa)
+		w.wantFailure("ARCHIVE_PARENT_FAILS")
+	})
+}
+
+func (w *world) fillDisk() {
+	disk, _ := w.fs.(*memfs.FS)
+	disk.SetHook(func(op memfs.Op) memfs.Action {
+		if op.Kind.Mutates() {
+			return memfs.FailBefore(vfs.ErrNoSpace)
+		}
+		return memfs.Proceed
+	})
+}
+
+func TestAMissingPackDoesNotHideWhatHoldsRetention(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.delete(w.packsOf("a", 0)...)
+		w.waits(qa, 0)
+		w.wantFailure("ARCHIVE_OBJECT_MISSING")
+		w.fillDisk()
+		w.fill(1, 100, qa)
+		w.Reach(w.end())
+		pass(time.Minute)
+		w.wantFailure("ARCHIVE_CATALOGUE_FAILS")
+	})
+}
+
+func TestAMissingPackThatCannotBeNotedIsReported(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.fillDisk()
+		w.delete(w.packsOf("a", 0)...)
+		w.waits(qa, 0)
+		pass(time.Minute)
+		w.wantFailure("ARCHIVE_CATALOGUE_FAILS")
+	})
+}
+
 func TestADamagedPageIsBuiltAgain(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
 		files, _ := w.fs.ReadDir(folder)

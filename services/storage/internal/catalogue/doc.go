@@ -19,7 +19,8 @@
 //
 // # Limits
 //
-//   - A node that builds its catalogue takes a missing index below the newest point's first offset for an expired one.
+//   - A node that builds its catalogue notices a lost index only by its packs. If they are gone too, and lay below the
+//     newest point's first offset, it takes the segment for an expired one. The master's expiry deletes such packs.
 //   - If a queue began again within a gap or an expired segment, and its offsets have passed the earlier ones by the
 //     next message that still exists, the earlier messages count as its own.
 //

@@ -101,15 +101,16 @@ func (k *keeper) excuses(
 	ctx context.Context, source Source, r archive.Range,
 ) (floor int64, gaps []archive.Name, err error) {
 	if source.History != nil {
-		return source.To, nil, nil
+		floor = source.To
+	} else {
+		err = source.Archive.List(ctx, archive.KindPoint, remote.Everything, func(n archive.Name, _ int64) bool {
+			if k.history.Has(n) {
+				floor = n.From
+			}
+			return !k.history.Has(n)
+		})
 	}
-	err = source.Archive.List(ctx, archive.KindPoint, remote.Everything, func(n archive.Name, _ int64) bool {
-		if k.history.Has(n) {
-			floor = n.From
-		}
-		return !k.history.Has(n)
-	})
-	if err == nil && floor < r.To {
+	if err == nil {
 		err = source.Archive.List(ctx, archive.KindGap, r.From, func(n archive.Name, _ int64) bool {
 			gaps = append(gaps, n)
 			return true
@@ -137,6 +138,9 @@ func (k *keeper) choose(ctx context.Context, source Source, r archive.Range) (ch
 		indexes, sizes[n] = append(indexes, n), size
 		return n.From < r.To
 	})
+	if err != nil {
+		return nil, 0, err
+	}
 	// Of two uploads of the same bytes the later one counts, as a master repeats a segment that has lost a pack.
 	slices.SortFunc(indexes, func(a, b archive.Name) int { return cmp.Compare(b.Time, a.Time) })
 	cover, absent := h.Cover(indexes, archive.KindIndex), h.Cover(gaps, archive.KindGap)
@@ -157,11 +161,48 @@ func (k *keeper) choose(ctx context.Context, source Source, r archive.Range) (ch
 			hole.To = min(hole.To, cover[0].From)
 		}
 		if open, ok := absent.Lacks(archive.Range{From: max(to, floor), To: hole.To}); ok {
-			return chosen, open.From, err
+			to = open.From
+			break
 		}
 		to = hole.To
 	}
+	chosen, err = withLost(ctx, source.Archive, h, archive.Range{From: r.From, To: to}, chosen, absent)
 	return chosen, to, err
+}
+
+// withLost adds the segments in a range that have packs, but neither an index nor a gap. Expiry deletes an index only
+// after its packs, so the bucket has lost it. The name of such an index has no sum.
+func withLost(
+	ctx context.Context, objects *remote.Archive, h archive.History, r archive.Range,
+	chosen []segment, gaps archive.Cover,
+) ([]segment, error) {
+	known := slices.Clone(gaps)
+	for _, s := range chosen {
+		known = append(known, s.Piece)
+	}
+	slices.SortFunc(known, func(a, b archive.Piece) int { return cmp.Compare(a.From, b.From) })
+	hole, ok := known.Lacks(r)
+	if !ok {
+		return chosen, nil
+	}
+	var indexes []archive.Name
+	err := objects.List(ctx, archive.KindPack, hole.From, func(n archive.Name, _ int64) bool {
+		n.Kind, n.Sum = archive.KindIndex, [16]byte{}
+		if len(indexes) == 0 || n != indexes[len(indexes)-1] {
+			indexes = append(indexes, n)
+		}
+		return n.From < r.To
+	})
+	for _, p := range h.Cover(indexes, archive.KindIndex) {
+		for {
+			if hole, ok = known.Lacks(archive.Range{From: max(p.From, r.From), To: min(p.To, r.To)}); !ok {
+				break
+			}
+			chosen, r.From = append(chosen, segment{Piece: archive.Piece{Range: hole, Object: p.Object}}), hole.To
+		}
+	}
+	slices.SortFunc(chosen, func(a, b segment) int { return cmp.Compare(a.From, b.From) })
+	return chosen, err
 }
 
 // check compares segments with what a source has.
@@ -207,6 +248,9 @@ func (c *check) all(ctx context.Context, segments []segment) error {
 
 // describe makes the rows of a segment from its index. If an object fails for good, it notes the fault instead.
 func (c *check) describe(ctx context.Context, s *segment) error {
+	if err := c.findLost(ctx, s); err != nil {
+		return err
+	}
 	objects, next := c.source.Archive, *s
 	next.packs, next.fault, next.damaged = int64(len(c.listed[family(s.Object)])), archive.Name{}, false
 	failed := s.Object
@@ -238,6 +282,19 @@ func (c *check) describe(ctx context.Context, s *segment) error {
 	next.setRows(all)
 	*s = next
 	return nil
+}
+
+// findLost completes the name of an index that was lost, if it has been put back.
+func (c *check) findLost(ctx context.Context, s *segment) error {
+	if s.Object.Sum != [16]byte{} {
+		return nil
+	}
+	return c.source.Archive.List(ctx, archive.KindIndex, s.Object.To-1, func(n archive.Name, size int64) bool {
+		if family(n) == family(s.Object) {
+			s.Object, s.size = n, size
+		}
+		return n.To == s.Object.To
+	})
 }
 
 // expired reports whether expiry may have deleted a topic's records, by the noted retention or the present one.

@@ -1,6 +1,7 @@
 package catalogue
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -86,9 +87,11 @@ func (k *keeper) step(ctx context.Context) error {
 		pause = quietTime / 2
 	}
 	due := len(k.v.pages) > 0 && time.Since(k.swept).Abs() >= pause
-	if due || k.v.sources == nil || k.v.sources[len(k.v.sources)-1].Log.ID != k.history[0].ID {
-		if err := k.findSources(ctx); err != nil {
-			return err
+	known := k.v.sources != nil && k.v.sources[len(k.v.sources)-1].Log.ID == k.history[0].ID
+	var refresh error // The known sources stay in use, so that a parent which fails does not hold retention.
+	if due || !known {
+		if refresh = k.findSources(ctx); refresh != nil && !known {
+			return refresh
 		}
 	}
 	var behind error
@@ -98,10 +101,10 @@ func (k *keeper) step(ctx context.Context) error {
 	if behind != nil && !errors.Is(behind, ErrBehind) {
 		return behind
 	}
-	if err := k.sweep(ctx, due); err != nil {
+	if err := k.sweep(ctx, due && refresh == nil); err != nil {
 		return err
 	}
-	return behind
+	return cmp.Or(refresh, behind)
 }
 
 // load makes the view from the newest pages that follow each other, as far as they are sound and fit the history.

@@ -50,9 +50,9 @@ const (
 type task int
 
 const (
-	taskFault  task = iota // what the view has found
+	taskKeep   task = iota // it holds retention, so a fault that stays for months must not hide it
+	taskFault              // what the view has found
 	taskDamage             // a read has met damage
-	taskKeep
 	taskFetch
 	tasks
 )

@@ -84,6 +84,13 @@ func (k *keeper) sweep(ctx context.Context, due bool) (err error) {
 	missed := maps.Clone(k.missed)
 	clear(k.missed)
 	k.mu.Unlock()
+	defer func() {
+		if err != nil { // Otherwise the next step would succeed, and the failure would never be shown.
+			k.mu.Lock()
+			defer k.mu.Unlock()
+			maps.Copy(k.missed, missed)
+		}
+	}()
 	suspects := map[int][]marked{} // by the position of their page
 	suspect := func(m marked) {
 		for i := k.v.pageAt(m.From); i < len(k.v.pages) && k.v.pages[i].From < m.To; i++ {

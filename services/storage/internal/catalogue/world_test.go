@@ -22,6 +22,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
+	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
@@ -68,6 +69,7 @@ type world struct {
 	partSize, pageSize int
 	room               int64 // for blocks; 0 leaves the default
 	parents            []Source
+	parentFails        atomic.Bool
 	*Catalogue
 	stop func()
 
@@ -139,6 +141,9 @@ func (w *world) launch() {
 	c, err := New(Options{
 		FS: w.fs, Folder: w.folder, URL: "here", Node: node{w}, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
 		Sources: func(_ context.Context, id uint64) ([]Source, error) {
+			if w.parentFails.Load() {
+				return nil, parents.ErrFails
+			}
 			own := Source{Range: archive.Range{To: archive.End}, Log: remote.Log{ID: id}, Archive: w.objects}
 			for _, p := range w.parents {
 				own.From = p.To
