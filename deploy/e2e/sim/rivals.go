@@ -36,11 +36,16 @@ func (e *episode) force(ctx context.Context, m *world.Machine) {
 	g := e.world.Groups[0]
 	old := e.now.viewOf(g).master
 	rival := pick(e.dice, slices.DeleteFunc(slices.Clone(g.Nodes), func(n *world.Machine) bool { return n == old }))
+	returns := e.Layout.Required == 0 && e.dice.IntN(2) == 0
 	var others []*simnet.Host
-	for _, n := range g.Nodes {
-		if n != rival {
+	for _, n := range e.world.Machines {
+		if n != rival && (returns || slices.Contains(g.Nodes, n)) {
 			others = append(others, n.Host)
 		}
+	}
+	if returns {
+		// The old master's log is never truncated, so it cannot tell that a classic consumer has an offset of the rival's.
+		others = append(others, e.clients)
 	}
 	h := &harm{text: rival.Name + " is cut off from the other nodes, for a forced change", machines: g.Nodes, severe: true}
 	e.logFault("FAULT", "%s", h.text)
@@ -49,7 +54,7 @@ func (e *episode) force(ctx context.Context, m *world.Machine) {
 	stopPuts := inTurn(each([]*world.Machine{old, rival}, func(n *world.Machine) func() {
 		return startTask(ctx, func(ctx context.Context) { e.putInto(ctx, n) }).stop
 	})...)
-	if e.Layout.Required == 0 && e.dice.IntN(2) == 0 {
+	if returns {
 		e.forceAndReturn(ctx, old, rival)
 	} else {
 		time.Sleep(e.between(time.Second, 30*time.Second))
