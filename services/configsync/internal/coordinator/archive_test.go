@@ -100,6 +100,18 @@ func TestAQueueThatWaitsForTheArchivePauses(t *testing.T) {
 	})
 }
 
+func TestAMessageBeforeAGapCountsWhenItIsRemovedLater(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 10)
+		r.settle(later, time.Second, r.expect(&request{MaxMessages: 1}, 0)...)
+		run := r.lease(&request{MaxMessages: 4})
+		_, err := r.c.Skip(r.ctx(), &configsyncv1.SkipRequest{Handle: run[0].handle, End: 7, GapBegin: 1, GapEnd: 7})
+		r.must(err)
+		r.retain(7)
+		r.check(r.removed() == 7, "%d messages count as removed", r.removed())
+	})
+}
+
 func TestAGapCountsAsRemovedAndEndsNoOtherLease(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 10)

@@ -73,7 +73,7 @@ func (l *losses) count(
 	if l.unlogged == nil {
 		l.unlogged = map[[2]string]int64{}
 	}
-	l.put(at, loss{resetEpoch, begin, x.count + n})
+	l.put(at, loss{resetEpoch, max(begin, x.upTo), x.count + n})
 	l.unlogged[[2]string{at.group, at.topic}] += n
 	return x.count + n, true
 }

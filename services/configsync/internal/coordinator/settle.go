@@ -292,8 +292,11 @@ func (c *Coordinator) Skip(ctx context.Context, req *configsyncv1.SkipRequest) (
 		if first := min(req.GetMinQueueOffset(), q.End()); first > q.Floor() { // the watch has yet to show it
 			at.sub.setBounds(at.sub.stored[r.Source], map[int32]storage.Bounds{r.QueueID: {Min: first, Max: q.End()}})
 		}
-		finished := q.Next() - int64(q.Open()) + at.countGap(r, req)
+		finished := q.Next() - int64(q.Open())
+		begin, end := max(req.GetGapBegin(), r.QueueOffset), min(req.GetGapEnd(), req.GetEnd(), q.End())
+		inGap := q.Unfinished(begin, end)
 		resp.Held = q.Skip(s.now(), r.Delivery, r.QueueOffset, req.GetEnd(), req.GetMatches())
+		finished += at.countGap(r, inGap-q.Unfinished(begin, end), end)
 		if n := q.Next() - int64(q.Open()) - finished; n > 0 {
 			at.sub.noteFiltered(n, r.Source)
 		}
@@ -301,9 +304,10 @@ func (c *Coordinator) Skip(ctx context.Context, req *configsyncv1.SkipRequest) (
 	return resp, s.kept()
 }
 
-// countGap counts the unfinished offsets that a Skip has found in a gap of the archive as removed, and returns them.
-func (c *cursor) countGap(r receipt.Receipt, req *configsyncv1.SkipRequest) int64 {
-	if c.sub == nil || req.GetGapEnd() == 0 {
+// countGap counts as removed the n offsets that a Skip has finished in a gap of the archive, and returns n. The count
+// stays open from the queue's floor on, as earlier messages may be unfinished, and may be removed later.
+func (c *cursor) countGap(r receipt.Receipt, n, end int64) int64 {
+	if c.sub == nil || n == 0 {
 		return 0
 	}
 	i, known := c.sub.search(r.Source, r.QueueID)
@@ -311,10 +315,9 @@ func (c *cursor) countGap(r receipt.Receipt, req *configsyncv1.SkipRequest) int6
 		return 0
 	}
 	q := c.sub.queues[i]
-	begin, end := max(req.GetGapBegin(), r.QueueOffset), min(req.GetGapEnd(), req.GetEnd(), q.End())
-	c.s.countRemoved(groupQueue{r.Group, c.sub.stored[r.Source], q.id}, q.ResetEpoch(), end,
-		func(from, to int64) int64 { return q.Unfinished(max(from, begin), to) })
-	return q.Unfinished(begin, end)
+	c.s.countRemoved(groupQueue{r.Group, c.sub.stored[r.Source], q.id}, q.ResetEpoch(), min(end, q.Floor()),
+		func(counted, _ int64) int64 { return min(n, max(end-counted, 0)) })
+	return n
 }
 
 // PrepareCopy implements CoordinatorService.
