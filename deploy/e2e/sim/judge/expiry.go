@@ -56,7 +56,7 @@ func (h *History) CheckDeleter(broker, node string, listingAge time.Duration) []
 
 // CheckDeleted counts an object that has left the bucket, and judges the records of a pack. lasts returns for how long
 // the bucket must have a record of a topic.
-func (h *History) CheckDeleted(broker, kind string, records []Record, lasts func(topic string) time.Duration) []Finding {
+func (h *History) CheckDeleted(broker, kind string, records []Record, lasts func(string) time.Duration) []Finding {
 	defer h.lock()()
 	h.deleted[kind]++
 	for _, r := range records {

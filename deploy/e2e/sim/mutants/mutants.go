@@ -51,7 +51,7 @@ func mutantsOfHistories() []mutant {
 			for _, e := range h { cover = append(cover, History{e}.Cover(c.committed(c.Names), KindIndex, KindTail)...) }
 			slices.SortStableFunc(cover, func(a, b Piece) int { return int(a.From - b.From) })`,
 	}, {
-		name: "3 another history counts as uploaded", run: rivals(1),
+		name: "3 another history counts as uploaded", run: rivals(9),
 		checks: []judge.Check{judge.RestoreFails, judge.ArchiveBehind},
 		file:   rules + "upload.go", after: "lasting, floor := c.Lasting(), c.Floor(l)",
 		code: "for _, n := range lasting { n.Epoch = l.History.Last(); lasting = append(lasting, n) }",
@@ -71,7 +71,7 @@ func mutantsOfPoints() []mutant {
 		file: rules + "upload.go", after: "first := s.First()",
 		code: "end := s.Readable(); s.SaveOffsets(); s.SaveTables()" + point,
 	}, {
-		name: "4 the topics are read first", run: slowTables(2), checks: []judge.Check{judge.RestoreLacksTopic},
+		name: "4 the topics are read first", run: slowTables(10), checks: []judge.Check{judge.RestoreLacksTopic},
 		file: rules + "upload.go", after: "first := s.First()",
 		code: "s.SaveTables(); s.SaveOffsets(); end := s.Readable()" + point,
 	}}
@@ -81,8 +81,8 @@ func mutantsOfRemovals() []mutant {
 	expiry := func(seed uint64) run { return run{seed, "async", "broker", "reset", 7 * time.Minute} }
 	return []mutant{{
 		name: "5 files go without an index", run: expiry(8), checks: []judge.Check{judge.ArchiveGap},
-		file: rules + "upload.go", after: "MayRemove(l Log, offset int64) bool {",
-		code: "return offset <= l.Readable",
+		file: "services/storage/app/archive.go", after: "archived(due int64) int64 {",
+		code: "return retention.None", // the catalogue, for which retention waits too, also needs the indexes
 	}, {
 		name: "7 a deposed master deletes", run: run{4, "async", "broker", "force", 5 * time.Minute},
 		checks: []judge.Check{judge.DeposedDeletes},
