@@ -39,7 +39,8 @@ func (a *Archiver) retentionsOf(topics map[string]time.Duration) *retentions {
 	if a.o.Keep != 0 {
 		r.usual = a.o.Keep.Milliseconds()
 	}
-	_, r.unlisted = a.o.Tables.(Saved)
+	_, isSaved := a.o.Tables.(Saved)
+	r.unlisted = isSaved && topics != nil // Before the first table, any topic may have a longer retention.
 	for name, keep := range topics {
 		if keep == rocketmq.Forever {
 			r.own[name] = math.MaxInt64

@@ -77,6 +77,16 @@ func TestThreeTopicsWithThreeTimesThatChangeMidway(t *testing.T) {
 	})
 }
 
+func TestNoRetentionIsKnownBeforeATableIsRead(t *testing.T) {
+	a := &Archiver{o: Options{Tables: Saved{}, Keep: time.Hour}}
+	if _, known := a.retentionsOf(nil).present("orders"); known {
+		t.Error("the default counts although the topic may have a longer retention")
+	}
+	if keep, known := a.retentionsOf(map[string]time.Duration{}).present("orders"); !known || keep != 3_600_000 {
+		t.Errorf("an empty table gives %d, %v", keep, known)
+	}
+}
+
 func TestExpiryDoesNotReadWhatALongRetentionKeepsInEachPass(t *testing.T) {
 	inWorld(t, func(w *world) {
 		const files = 60
