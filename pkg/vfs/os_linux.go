@@ -55,7 +55,18 @@ func (osFS) MkdirAll(dir string, perm fs.FileMode) error {
 	return classify(dir, os.MkdirAll(dir, perm))
 }
 
-func (o osFS) ReadDir(dir string) ([]Info, error) {
+func (o osFS) ReadDir(dir string) ([]Info, error) { return o.readDir(dir, true) }
+
+// ReadNames is ReadDir for a folder with many files. Of a regular file it may return only the name, which spares a
+// system call for each.
+func ReadNames(fsys FS, dir string) ([]Info, error) {
+	if o, ok := fsys.(osFS); ok {
+		return o.readDir(dir, false)
+	}
+	return fsys.ReadDir(dir)
+}
+
+func (o osFS) readDir(dir string, describesFiles bool) ([]Info, error) {
 	var entries []fs.DirEntry
 	err := spare.open(0, func() (err error) {
 		entries, err = os.ReadDir(dir)
@@ -66,6 +77,10 @@ func (o osFS) ReadDir(dir string) ([]Info, error) {
 	}
 	infos := make([]Info, 0, len(entries))
 	for _, e := range entries {
+		if !describesFiles && e.Type().IsRegular() {
+			infos = append(infos, Info{Name: e.Name()})
+			continue
+		}
 		info, err := o.Stat(filepath.Join(dir, e.Name()))
 		if errors.Is(err, fs.ErrNotExist) {
 			continue // removed since, or a link to nowhere

@@ -236,14 +236,19 @@ func (f *folder) walk(ctx context.Context, dir, prefix, after string, each func(
 	if err != nil {
 		return false, err
 	}
-	for _, e := range entries {
-		key, more := dir+e.Name, true
-		switch {
-		case !strings.HasPrefix(key, prefix):
-		case e.Dir && (key > after || strings.HasPrefix(after, key)):
-			more, err = f.walk(ctx, key, prefix, after, each)
-		case !e.Dir && key > after:
-			more = each(key, e.Size)
+	entries = slices.DeleteFunc(entries, func(e vfs.Info) bool {
+		key := dir + e.Name
+		return !strings.HasPrefix(key, prefix) || key <= after && (!e.Dir || !strings.HasPrefix(after, key))
+	})
+	for page := range slices.Chunk(entries, sizesAtOnce) {
+		page, err := call(ctx, f, func(context.Context, limit) ([]vfs.Info, error) { return f.withSizes(dir, page) })
+		more := err == nil
+		for i := 0; more && i < len(page); i++ {
+			if key := dir + page[i].Name; page[i].Dir {
+				more, err = f.walk(ctx, key, prefix, after, each)
+			} else {
+				more = each(key, page[i].Size)
+			}
 		}
 		if !more {
 			return false, err
@@ -252,9 +257,27 @@ func (f *folder) walk(ctx context.Context, dir, prefix, after string, each func(
 	return true, nil
 }
 
+// sizesAtOnce is how many files a listing looks at before it delivers them, as most listings end long before the last.
+const sizesAtOnce = 256
+
+// withSizes returns entries with the sizes of their files, and without the files that have been deleted meanwhile.
+func (f *folder) withSizes(dir string, entries []vfs.Info) (found []vfs.Info, err error) {
+	for _, e := range entries {
+		if !e.Dir {
+			if e, err = f.fs.Stat(filepath.Join(f.root, dir, e.Name)); errors.Is(err, fs.ErrNotExist) {
+				continue
+			} else if err != nil {
+				return nil, err
+			}
+		}
+		found = append(found, e)
+	}
+	return found, nil
+}
+
 // readDir returns the entries in the order of their keys. The names of folders end with a slash.
 func (f *folder) readDir(dir string) ([]vfs.Info, error) {
-	entries, err := f.fs.ReadDir(filepath.Join(f.root, dir))
+	entries, err := vfs.ReadNames(f.fs, filepath.Join(f.root, dir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
