@@ -179,7 +179,7 @@ func (f finder) everywhere(ctx context.Context) (all []Message, _ error) {
 func (f finder) byOffsetID(ctx context.Context) ([]Message, error) {
 	const digits = 16 // of the offset, after 16 or 40 of the host
 	if _, err := hex.DecodeString(f.ID); err != nil || len(f.ID) != 16+digits && len(f.ID) != 40+digits {
-		return nil, nil
+		return nil, nil //nolint:nilerr // it is another kind of id
 	}
 	offset, err := strconv.ParseInt(f.ID[len(f.ID)-digits:], 16, 64)
 	if err != nil {

@@ -166,6 +166,7 @@ func (b *Bucket) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 		panic(http.ErrAbortHandler)
 	case Slow:
 		wait()
+	case AnswerLate: // its wait follows the call
 	case Repeated:
 		later()
 	}

@@ -46,7 +46,10 @@ const LiteExpiryMinute = 4 * time.Second
 const ExpiryHour = 2 * time.Second
 
 // archive.keep and archive.restoreWindow, in hours.
-const KeepHours, WindowHours = 90, 48
+const (
+	KeepHours   = 90
+	WindowHours = 48
+)
 
 // Hours returns how long some hours of the archive's expiry last.
 func (w *World) Hours(n int) time.Duration {

@@ -106,7 +106,7 @@ func (c *Core) SyncLite(ctx context.Context, m *LiteMember, change *coordinator.
 		removes := change.GetAsked() && len(change.GetRemove()) > 0
 		var missesNeeded atomic.Bool
 		results, errs := route.AskAll(t.Shares, func(s route.Share) (*coordinator.LiteResult, error) {
-			needed := needsAll || removes && !s.Broker.GoneForAll()
+			needed := needsAll || removes && !s.GoneForAll()
 			result, err := c.syncAt(ctx, m, t, s.Broker, change, needed)
 			if err != nil && needed {
 				missesNeeded.Store(true)
