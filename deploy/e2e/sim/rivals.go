@@ -30,6 +30,7 @@ func (e *episode) force(ctx context.Context, m *world.Machine) {
 		e.kill(m)
 		return
 	}
+	defer e.history.Split(time.Now())
 	e.operating.stop()
 	e.forcing = true
 	e.operating.start()

@@ -23,6 +23,7 @@ type History struct {
 	changes   map[Entry]change
 
 	logs         map[string]*logs // by broker group
+	splits       []period
 	restores     int
 	restoreSkips []restoreSkip
 	lackedTopics []lackedTopic

@@ -42,12 +42,25 @@ func TestUnsubscribed(t *testing.T) {
 			leave(s, member)
 			s.deliver(member, time.Now())
 		},
+		"it has left after a forced change": func(s story) {
+			member := s.subscriber("m", "a", false)
+			s.Split(time.Now())
+			s.pass(1, complete)
+			leave(s, member)
+			s.deliver(member, time.Now())
+		},
 		"it was taken over": func(s story) { s.deliver(takeOver(s, true, complete), time.Now()) },
 	})
 	tell(t, "", map[string]func(story){
 		"a subscriber":             func(s story) { s.deliver(s.subscriber("m", "a", true), time.Now()) },
 		"a shared group":           func(s story) { s.deliver(takeOver(s, false, complete), time.Now()) },
 		"a takeover, then a fault": func(s story) { s.deliver(takeOver(s, true, ledByB), time.Now()) },
+		"it has left while there were two masters": func(s story) {
+			member, began := s.subscriber("m", "a", false), time.Now()
+			leave(s, member)
+			s.Split(began)
+			s.deliver(member, time.Now())
+		},
 		"it has taken it back": func(s story) {
 			first := takeOver(s, true, complete)
 			first.Call(Subscribe, "a")(true)

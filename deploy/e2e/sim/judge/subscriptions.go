@@ -78,11 +78,23 @@ func (h *History) obeyed(c *liteCall, r liteReceive) bool {
 		h.calm(r.broker, c.period) && ackKept(h.states[r.broker], c.to, r.to)
 }
 
+// Split notes that since a time an operator has forced a second master, and that one of the two has prevailed by now.
+// The changes at the other one are lost.
+func (h *History) Split(since time.Time) {
+	defer h.lock()()
+	h.splits = append(h.splits, period{since, time.Now()})
+}
+
+func (h *History) inSplit(c *liteCall) bool {
+	return slices.ContainsFunc(h.splits, func(p period) bool { return !c.to.Before(p.from) && !c.from.After(p.to) })
+}
+
 // mayHold reports whether the member has asked for a lite topic, and has not certainly given it up before a receive.
 func (m *LiteMember) mayHold(liteTopic string, r liteReceive) bool {
 	for i, asked := range m.calls {
 		ends := func(c *liteCall) bool {
 			return c.ok && c.drops(liteTopic) && c.to.Before(r.from) && m.history.over(asked, r.broker, c.from) &&
+				!m.history.inSplit(c) &&
 				(c.action == Unsubscribe || !m.mayOvertake(c, r.broker) && m.history.obeyed(c, r))
 		}
 		if asked.wants(liteTopic) && !asked.from.After(r.to) && !slices.ContainsFunc(m.calls[i+1:], ends) {

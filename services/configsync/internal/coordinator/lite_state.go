@@ -194,24 +194,24 @@ func (st *state) readLite(r *packed.Reader) {
 }
 
 // resumeLite gives the members their lite topics back, in the groups whose anchors the session has resumed.
-func (s *session) resumeLite(all map[string]liteSets) {
+func (s *session) resumeLite(all map[string]liteSets, isExact bool) {
 	for name, sets := range all {
 		g := s.find(name)
 		if g == nil {
 			continue
 		}
 		if g.lite != nil {
-			g.lite.resume(s.now(), sets)
+			g.lite.resume(s.now(), sets, isExact)
 		}
 		g.mu.Unlock()
 	}
 }
 
-func (lg *liteGroup) resume(now int64, sets liteSets) {
+func (lg *liteGroup) resume(now int64, sets liteSets, isExact bool) {
 	lg.anchor.refresh()
 	for id, set := range sets {
 		m, crashed := lg.member(id, now), lg.g.s.crashed
-		m.isExact = !crashed
+		m.isExact = isExact
 		if m.trusted = set.trusted; m.trusted != anyCopy {
 			m.gaveUp = now
 		}

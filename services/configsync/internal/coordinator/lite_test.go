@@ -358,6 +358,24 @@ func TestACopyThatHasMissedARemovalBringsNoLiteTopicBack(t *testing.T) {
 	}
 }
 
+func TestLiteTopicsAreRepeatedAfterAnEpochThatTheLogLacks(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.bind()
+		token := r.subscribe("one", "a").GetToken()
+		r.putLite("b", 1)
+		r.handOver(0)
+		_, err := r.tryLite("one", &request{LiteToken: token})
+		r.check(err == nil, "after a planned change: %v", err)
+
+		start := r.log.Readable
+		r.putLite("b", 1)
+		r.stop()
+		r.restart(r.c.file.latest().data, start)
+		_, err = r.tryLite("one", &request{LiteToken: token})
+		r.check(errors.Is(err, errRepeatLite), "after another master's log has prevailed: %v", err)
+	})
+}
+
 func TestABatchOfALiteTopicThatTheSnapshotLacksIsNotHandedOutTwice(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.bind()

@@ -77,7 +77,9 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 	for _, x := range state.subscriptions {
 		s.resume(x, state.members[x.group])
 	}
-	s.resumeLite(state.lite)
+	// The coordinator of an epoch that the log lacks may have led beside another one, which has taken changes too.
+	wasAlone := slices.ContainsFunc(s.lineage, func(e lineage.Entry) bool { return e.Epoch == from.epoch() })
+	s.resumeLite(state.lite, wasAlone && !s.crashed)
 	if from.delivery > 0 { // far above the numbers that a crash has lost, or that other sessions from this snapshot use
 		s.deliveries.Store(from.delivery + 1<<32 + rand.Uint64N(1<<40))
 	}
