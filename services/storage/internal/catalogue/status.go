@@ -23,7 +23,8 @@ var ErrBehind = errdefs.New(errdefs.Unavailable, "ARCHIVE_BEHIND_LOG",
 var (
 	errMissing = errdefs.New(errdefs.DataLoss, "ARCHIVE_OBJECT_MISSING",
 		"an object is missing although it has not expired, so consumers of its messages wait").
-		WithRemedy("put the object back, or reset the consumers' offsets to a later time")
+		WithRemedy("put the object back, which the node notices within five minutes, " +
+			"or reset the consumers' offsets to a later time")
 	errDamagedIndex = errdefs.New(errdefs.DataLoss, "ARCHIVE_INDEX_DAMAGED",
 		"the list of a segment's messages is damaged, so their consumers wait").
 		WithRemedy("put the original object back, or reset the consumers' offsets to a later time")

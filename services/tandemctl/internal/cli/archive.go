@@ -63,7 +63,8 @@ func (a *app) archiveCommand() *cobra.Command {
 		Use:   "list --archive URL",
 		Short: "Show what an archive can restore",
 		Long: "Show each log in an archive: the times between which it can be restored, when it was last written, its\n" +
-			"size, its gaps and its pins. The command exits with 1 if an object is missing or the end cannot be restored.",
+			"size, its gaps and its pins. The command exits with 1 if an object that a restore needs is missing, or the\n" +
+			"end cannot be restored. `verify` also checks the objects with older messages.",
 		Example: "  tandemctl archive list --archive s3://backups/tandem",
 	})
 	verify := a.archiveSubcommand(true, &cobra.Command{
@@ -139,6 +140,9 @@ func (a *app) inspectArchive(ctx context.Context, s restore.Source, verify bool,
 	}
 	if verify && err == nil && !a.json() {
 		say(a.out, "verified: every object is complete and unchanged")
+		if len(all) == 1 && len(all[0].Parents) > 0 {
+			a.advise("the logs with its older messages are not checked: name each of them with --log")
+		}
 	}
 	return err
 }
@@ -196,6 +200,10 @@ func (a *app) restoreArchive(ctx context.Context, f *archiveFlags, when, folder 
 		err = a.result(r, "restored: %s of cluster %s as of %s UTC, %s of log; topics and offsets as of %s UTC",
 			r.Broker, r.Cluster, stamp(r.Time.UnixMilli()), human.Size(r.End-r.First), stamp(r.TablesTime.UnixMilli()))
 		a.advise(afterRestore)
+		if r.First > 0 {
+			a.advise("the folder has what the nodes had on their disks. Older messages stay in the archive: " +
+				"set archive.url before consumers start, or they skip those")
+		}
 		if len(r.NewTopics) > 0 {
 			a.advise("these topics were created in the last seconds, so only their messages are restored; create them " +
 				"again with the same type and queues: " + strings.Join(r.NewTopics, ", "))

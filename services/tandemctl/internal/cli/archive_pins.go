@@ -35,8 +35,8 @@ func (a *app) unpinCommand() *cobra.Command {
 		Short: "Make a restored broker group give up its parent's messages",
 		Long: "A restored broker group reads older messages from the log that it was restored from, and pins them there.\n" +
 			"This command removes the pins of the restored group with the id LOG, so that those messages can expire.\n" +
-			"If the group's own archive is at this address, it also stops reading them. Otherwise, run the command\n" +
-			"for that address too, or a group that still runs pins them again.",
+			"If the group's own archive is at this address, it stops reading them within an hour. Otherwise, run the\n" +
+			"command for that address too, or a group that still runs pins them again.",
 		Example:     "  tandemctl archive unpin --archive s3://backups/tandem 5f0c3a9e1b7d2468",
 		Annotations: callsNoCluster, Args: takes(1, 1, "the id of a restored log"),
 	}

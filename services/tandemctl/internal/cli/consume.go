@@ -39,17 +39,15 @@ func (a *app) consumeCommand() *cobra.Command {
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			f.configNamed = cmd.Flags().Changed("config-addr")
-			if cmd.Flags().Changed("from") { // only a group that asks for the first message gets the archive
-				f.o.From = consumer.Oldest
-			}
 			return a.consume(cmd.Context(), &f)
 		},
 	}
 	fs := cmd.Flags()
 	fs.StringVarP(&f.o.Group, "group", "g", "", "consumer group (required)")
 	f.registerOutput(cmd, "end after this many messages; 0: never", 0)
-	fs.StringVar(&f.from, "from", "first",
-		"`place` where a new consumer group begins: first (or earliest), or next (or latest)")
+	fs.StringVar(&f.from, "from", "",
+		"`place` where a new consumer group begins: first (or earliest), or next (or latest); "+
+			"empty: the first message on the disk, and not in the archive")
 	fs.BoolVar(&f.o.Ordered, "ordered", false, "one message of a queue at a time, in the whole group")
 	fs.BoolVar(&f.reject, "reject", false, "fail each message, to try retries and dead letters")
 	fs.Int32Var(&f.o.MaxAttempts, "attempts", 0, "deliveries before a dead letter; 0: as the group says, -1: no limit")
@@ -64,7 +62,9 @@ func (a *app) consume(ctx context.Context, f *consumeFlags) error {
 		return usagef("--group is missing; `tandemctl tail` reads without one")
 	case ownPlace(f.from) == "next":
 		f.o.From = consumer.Last
-	case ownPlace(f.from) != "first":
+	case ownPlace(f.from) == "first":
+		f.o.From = consumer.Oldest
+	case f.from != "":
 		return usagef("--from %q is neither first nor next; `tandemctl offset reset` moves a group", f.from)
 	}
 	if err := f.check(); err != nil {
