@@ -153,7 +153,8 @@ HEAVY := NoRequestReturnsAMessageOfADeniedTopic GoldenStoresOpenedAndClosed Chec
   AFolderWithLiteTopicsMovesInAndBack AResendThatFailsAtEachStep PatchingAndEncodingGiveTheSameBytes \
   TransactionsAgreeWithAPlainModel EveryCrashIsFollowedByTheFullQueues TheTableFollowsFromTheLogAlone \
   RocketMQsFolderOpenedAndClosedIsTheSame ASlowSlaveDelaysNoOther LargeRequestsWaitForMemory BenchEndsAtAnError \
-  DecodedElementsHoldMemoryWhileTheyAreUsed ABrokerGroupThatMissesAnUnsubscriptionDoesNotGoOnDelivering
+  DecodedElementsHoldMemoryWhileTheyAreUsed ABrokerGroupThatMissesAnUnsubscriptionDoesNotGoOnDelivering \
+  ConsumersWaitForTheArchiveAndThenReadIt
 
 .PHONY: test
 test: ## Unit and service tests, with a sample of each sweep and without the heaviest; builds no program.
