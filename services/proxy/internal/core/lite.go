@@ -382,26 +382,28 @@ func (m *LiteMember) receive(
 	ctx context.Context, t route.Topic, b *route.Broker, request coordinator.Request,
 ) (batch *coordinator.Batch, err error) {
 	end, isStale := time.Now().Add(request.Wait), false
-	if err := m.catchUp(ctx, t, b); err != nil {
-		return nil, err
-	}
 	for request.LiteToken = m.token(b); ; isStale = true {
+		if err := m.catchUp(ctx, t, b); err != nil {
+			return nil, err
+		}
 		if isStale || request.LiteToken == 0 {
 			if request.LiteToken, err = m.repeatAt(ctx, b, request.LiteToken); err != nil {
 				return nil, err
 			}
 		}
-		request.Wait = max(time.Until(end), 0)
+		asked := time.Now()
+		request.Wait = max(end.Sub(asked), 0)
 		batch, err = b.Node.Receive(ctx, request)
 		if errors.Is(err, coordinator.ErrRepeatLite) {
-			if err = m.catchUp(ctx, t, b); err == nil {
-				continue
-			}
+			continue
 		}
 		if err != nil {
 			return nil, err
 		}
-		if m.lose(b, batch.LostLiteTopics); len(batch.Messages) == 0 || m.token(b) != 0 {
+		m.lose(b, batch.LostLiteTopics)
+		// A call that has begun during an outage ends at the returning coordinator, whatever other calls have told it since.
+		isInformed := request.LiteToken != 0 && m.token(b) != 0 && (len(t.Shares) == 1 || asked.After(b.BackAt()))
+		if len(batch.Messages) == 0 || isInformed {
 			return batch, nil
 		}
 		batch.Done(0) // the coordinator has missed a change, so the member may have given these lite topics up
