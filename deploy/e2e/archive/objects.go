@@ -151,8 +151,8 @@ func (y *year) writeSegment(segment int64) {
 		places = numbers(places, min(q, 1)*yearRecord, blank+q)
 	}
 	mapPlace := add(nil, places)
-	sum := sha256.Sum256(bytes.Join(records, nil))
-	index := append(numbers(append(numbers(nil, 1), sum[:]...), yearSegment, 1), y.put(n, pack)...)
+	sum := crc32.Checksum(bytes.Join(records, nil), crc32.MakeTable(crc32.Castagnoli))
+	index := append(numbers(binary.BigEndian.AppendUint32(numbers(nil, 1), sum), yearSegment, 1), y.put(n, pack)...)
 	index = numbers(withLength(numbers(index, at, 1), yearTopic), 400*day)
 	n.kind = "index"
 	y.put(n, withLength(append(index, mapPlace...), string(blocks)))

@@ -19,8 +19,8 @@ type Index []Part
 // Part is a stretch of a segment that is packed and unpacked in memory. It does not divide a sound record.
 type Part struct {
 	archive.Range
-	// Sum is the SHA-256 of the log's bytes.
-	Sum [32]byte
+	// CRC is of the log's bytes. It shows that the packs fit together, as each of them has a SHA-256 in its name.
+	CRC uint32
 	// Packs has a pack for each retention.
 	Packs []Pack
 }
@@ -78,7 +78,7 @@ func (x Index) Packs() []archive.Pack {
 func (x Index) Encode() []byte {
 	b := appendNumbers(nil, int64(len(x)))
 	for _, part := range x {
-		b = appendNumbers(append(b, part.Sum[:]...), part.To-part.From, int64(len(part.Packs)))
+		b = appendNumbers(binary.BigEndian.AppendUint32(b, part.CRC), part.To-part.From, int64(len(part.Packs)))
 		for _, p := range part.Packs {
 			b = appendNumbers(append(b, p.Name.Sum[:]...), p.Newest, int64(len(p.Topics)))
 			for _, topic := range slices.Sorted(maps.Keys(p.Topics)) {
@@ -96,7 +96,7 @@ func ParseIndex(n archive.Name, body []byte) (Index, error) {
 	var x Index
 	at := n.From
 	for i := r.Count(); i > 0 && r.Err() == nil; i-- {
-		part := Part{Sum: [32]byte(fixed(r, 32))}
+		part := Part{CRC: binary.BigEndian.Uint32(fixed(r, 4))}
 		part.Range = archive.Range{From: at, To: at + int64(r.Uvarint(uint64(min(maxPart, n.To-at))))}
 		for j := r.Count(); j > 0 && r.Err() == nil; j-- {
 			part.Packs = append(part.Packs, parsePack(r, n))

@@ -2,7 +2,6 @@ package object
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"errors"
 	"hash/crc32"
 	"io"
@@ -128,7 +127,7 @@ type item struct {
 
 // part emits the packs of the bytes at a log offset.
 func (p Packer) part(index archive.Name, data []byte, at int64) (Part, error) {
-	part := Part{Range: archive.Range{From: at, To: at + int64(len(data))}, Sum: sha256.Sum256(data)}
+	part := Part{Range: archive.Range{From: at, To: at + int64(len(data))}, CRC: crc32.Checksum(data, castagnoli)}
 	items := itemsByTopic(data, at)
 	groups := map[int64]map[string]int64{}
 	for _, topic := range slices.Sorted(maps.Keys(items)) {
@@ -233,7 +232,7 @@ func (b *Block) takes(topic string, it item) bool {
 		(it.queue == NoQueue || it.offset == b.First+b.Count)
 }
 
-// Unpack returns the log's bytes of a part, which it has compared with the part's sum. It calls fetch for one pack at a
+// Unpack returns the log's bytes of a part, which it has compared with the part's CRC. It calls fetch for one pack at a
 // time, and returns its errors.
 func (p Part) Unpack(fetch func(archive.Name) ([]byte, error)) ([]byte, error) {
 	out := make([]byte, p.To-p.From)
@@ -250,7 +249,7 @@ func (p Part) Unpack(fetch func(archive.Name) ([]byte, error)) ([]byte, error) {
 			return nil, ErrDamaged.With("object", pack.Name)
 		}
 	}
-	if sha256.Sum256(out) != p.Sum {
+	if crc32.Checksum(out, castagnoli) != p.CRC {
 		return nil, ErrDamaged.WithMsg("the packs of a segment do not give its bytes").With("offset", p.From)
 	}
 	return out, nil
