@@ -401,7 +401,7 @@ func (m *LiteMember) receive(
 			return nil, err
 		}
 		m.lose(b, batch.LostLiteTopics)
-		// A call that has begun during an outage ends at the returning coordinator, whatever other calls have told it since.
+		// A call that has begun during an outage ends at the returning coordinator, whatever other calls have done there.
 		isInformed := request.LiteToken != 0 && m.token(b) != 0 && (len(t.Shares) == 1 || asked.After(b.BackAt()))
 		if len(batch.Messages) == 0 || isInformed {
 			return batch, nil

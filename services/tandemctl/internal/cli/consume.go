@@ -45,9 +45,9 @@ func (a *app) consumeCommand() *cobra.Command {
 	fs := cmd.Flags()
 	fs.StringVarP(&f.o.Group, "group", "g", "", "consumer group (required)")
 	f.registerOutput(cmd, "end after this many messages; 0: never", 0)
-	fs.StringVar(&f.from, "from", "",
+	fs.StringVar(&f.from, "from", "first",
 		"`place` where a new consumer group begins: first (or earliest), or next (or latest); "+
-			"empty: the first message on the disk, and not in the archive")
+			"only if it is given does first reach into the archive")
 	fs.BoolVar(&f.o.Ordered, "ordered", false, "one message of a queue at a time, in the whole group")
 	fs.BoolVar(&f.reject, "reject", false, "fail each message, to try retries and dead letters")
 	fs.Int32Var(&f.o.MaxAttempts, "attempts", 0, "deliveries before a dead letter; 0: as the group says, -1: no limit")
@@ -62,9 +62,7 @@ func (a *app) consume(ctx context.Context, f *consumeFlags) error {
 		return usagef("--group is missing; `tandemctl tail` reads without one")
 	case ownPlace(f.from) == "next":
 		f.o.From = consumer.Last
-	case ownPlace(f.from) == "first":
-		f.o.From = consumer.Oldest
-	case f.from != "":
+	case ownPlace(f.from) != "first":
 		return usagef("--from %q is neither first nor next; `tandemctl offset reset` moves a group", f.from)
 	}
 	if err := f.check(); err != nil {
