@@ -39,6 +39,9 @@ func (a *app) consumeCommand() *cobra.Command {
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			f.configNamed = cmd.Flags().Changed("config-addr")
+			if cmd.Flags().Changed("from") { // only a group that asks for the first message gets the archive
+				f.o.From = consumer.Oldest
+			}
 			return a.consume(cmd.Context(), &f)
 		},
 	}
