@@ -30,7 +30,7 @@ type Summary struct {
 	Size int64 `json:"size"`
 	// Gaps are the ranges in the restore window that were never archived.
 	Gaps []Gap `json:"gaps"`
-	// Pins are those of the groups that were restored from this log. Parents are the logs from which it was restored.
+	// Pins belong to the groups that were restored from this log. Parents are the logs from which it was restored.
 	Pins    []Pin    `json:"pins"`
 	Parents []string `json:"parents"`
 	// Problems are the missing and damaged objects, and why the end cannot be restored.
