@@ -78,7 +78,7 @@ type world struct {
 	mu       sync.Mutex
 	first    int64
 	history  archive.History
-	messages map[queueKey][]*message // with those of deleted topics
+	messages map[queueKey][]*message // includes the messages of deleted topics
 	keep     map[string]int64
 }
 
