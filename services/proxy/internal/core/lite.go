@@ -22,8 +22,8 @@ import (
 const (
 	// overtakeTime is how long after a change of one lite topic a list may still come that was made before it.
 	overtakeTime = 2 * time.Second
-	// copyTime is how long a copy counts after the last change that has come its way. Clients list their lite topics
-	// every 30 s, so after that time a balancer is passing the changes to other proxies.
+	// copyTime is how long a copy counts after the last list, or without one after its first entry. Clients list their
+	// lite topics every 30 s, so after that time a balancer is passing the changes to other proxies.
 	copyTime = 75 * time.Second
 	// spreadTime is how long a copy stays in doubt after a change has come through another proxy.
 	spreadTime = 5 * time.Minute
@@ -97,9 +97,11 @@ func (c *Core) SyncLite(ctx context.Context, m *LiteMember, change *coordinator.
 	}
 	change.Group, change.Topic, change.ClientId, change.CopyId = m.Group, m.Topic, m.clientID, m.copyID
 	return m.calls.Do(ctx, func() error {
-		m.expire(time.Now(), true)
+		m.expire(time.Now())
 		if change.GetReplace() && m.isOvertaken(change.GetAdd(), time.Now()) {
 			change = m.contents(true) // the list has just confirmed them
+		} else if change.GetReplace() {
+			change.Add = m.withoutGivenUp(change.GetAdd())
 		}
 		hasAll := change.GetReplace() || m.isBlank()
 		needsAll := len(t.Shares) == 1 || change.GetStart() != nil
@@ -177,14 +179,14 @@ func syncFailure(errs []error, needsAll bool) (outage error) {
 	return outage
 }
 
-// expire empties a copy that is out of date. isSync says that the caller brings a change.
-func (m *LiteMember) expire(now time.Time, isSync bool) {
+// expire empties a copy that is out of date. A change does not renew it, as it says nothing about the older entries.
+func (m *LiteMember) expire(now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if now.Sub(m.synced) > copyTime {
 		m.names, m.complete = map[string]bool{}, false
 	}
-	if isSync && !m.complete { // only the next list renews a complete copy
+	if !m.complete && len(m.names) == 0 {
 		m.synced = now
 	}
 }
@@ -209,6 +211,20 @@ func (m *LiteMember) isOvertaken(list []string, now time.Time) bool {
 		}
 	}
 	return true
+}
+
+// withoutGivenUp takes from a list what the member has just given up. An incomplete copy knows too little for
+// isOvertaken. While changes are spread, the member may have subscribed again at another proxy.
+func (m *LiteMember) withoutGivenUp(list []string) []string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.changed) == 0 || time.Now().Before(m.spreadUntil) {
+		return list
+	}
+	return slices.DeleteFunc(slices.Clone(list), func(name string) bool {
+		subscribed, known := m.names[name]
+		return known && !subscribed && !m.changed[name].IsZero()
+	})
 }
 
 func (m *LiteMember) prune(now time.Time) {
@@ -367,7 +383,7 @@ func (m *LiteMember) repeatAt(ctx context.Context, b *route.Broker, stale uint64
 				return nil
 			}
 		}
-		m.expire(time.Now(), false)
+		m.expire(time.Now())
 		change := m.repetition()
 		result, err := b.Coordinator.SyncLite(ctx, change)
 		m.answered(b, change, result, true)
@@ -383,6 +399,9 @@ func (m *LiteMember) receive(
 ) (batch *coordinator.Batch, err error) {
 	end, isStale := time.Now().Add(request.Wait), false
 	for request.LiteToken = m.token(b); ; isStale = true {
+		if !awaitReturn(ctx, t, b, end) {
+			return &coordinator.Batch{}, ctx.Err()
+		}
 		if err := m.catchUp(ctx, t, b); err != nil {
 			return nil, err
 		}
@@ -401,7 +420,7 @@ func (m *LiteMember) receive(
 			return nil, err
 		}
 		m.lose(b, batch.LostLiteTopics)
-		// A call that has begun during an outage ends at the returning coordinator, whatever other calls have done there.
+		// A call that has begun during an outage ends at the returning coordinator, whatever others have done there.
 		isInformed := request.LiteToken != 0 && m.token(b) != 0 && (len(t.Shares) == 1 || asked.After(b.BackAt()))
 		if len(batch.Messages) == 0 || isInformed {
 			return batch, nil

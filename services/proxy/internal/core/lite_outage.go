@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -55,6 +56,20 @@ func (m *LiteMember) renewAt(ctx context.Context, b *route.Broker) error {
 	result, err := m.replaceAt(ctx, b, change)
 	m.answered(b, change, result, true)
 	return err
+}
+
+// awaitReturn waits while one of several broker groups is gone, and reports whether it is there. Such a group gives no
+// lite messages, and each receive there would empty the copy, which the other groups need.
+func awaitReturn(ctx context.Context, t route.Topic, b *route.Broker, end time.Time) bool {
+	if deadline, ok := ctx.Deadline(); ok && deadline.Add(-answerTime).Before(end) {
+		end = deadline.Add(-answerTime)
+	}
+	for len(t.Shares) > 1 && b.Gone() {
+		if left := time.Until(end); left <= 0 || !backoff.Sleep(ctx, min(left, rejoinEvery)) {
+			return false
+		}
+	}
+	return true
 }
 
 // catchUp renews a broker group that is behind, before a receive there.

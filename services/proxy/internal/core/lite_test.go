@@ -35,7 +35,7 @@ func TestAnIncompleteCopyRepeatsOnlyWhatItHasSeen(t *testing.T) {
 	var notices []string
 	m := NewLiteMember(Subscription{"g", "t"}, "c", func(lost []string) { notices = append(notices, lost...) })
 	now := time.Now()
-	m.expire(now, true)
+	m.expire(now)
 	m.apply(&coordinator.LiteChange{Add: []string{"a", "lost"}, Asked: true}, now)
 	m.undo(&coordinator.LiteChange{Add: []string{"a", "failed"}, Asked: true})
 	m.lose(nil, []string{"lost"})
@@ -47,7 +47,7 @@ func TestAnIncompleteCopyRepeatsOnlyWhatItHasSeen(t *testing.T) {
 		t.Errorf("it repeats %v, and has reported %q", got, notices)
 	}
 	m.apply(&coordinator.LiteChange{Add: []string{"a"}, Replace: true}, now)
-	m.expire(now.Add(copyTime+time.Second), false)
+	m.expire(now.Add(copyTime + time.Second))
 	if got := m.repetition(); got.GetReplace() || len(got.GetAdd()) > 0 {
 		t.Errorf("a copy that is out of date repeats %v", got)
 	}

@@ -45,6 +45,14 @@ func (t Terms) request() coordinator.Request {
 	}
 }
 
+// liteMember returns the copy for a member of a lite group.
+func (t Terms) liteMember(ctx context.Context) *LiteMember {
+	if t.Lite != nil {
+		return t.Lite
+	}
+	return t.Copies.LiteMember(ctx, t.Subscription)
+}
+
 // Batch is at least one message, and the broker group that they came from.
 type Batch struct {
 	*coordinator.Batch
@@ -131,12 +139,8 @@ func (r *receive) at(ctx context.Context, b *route.Broker, wait time.Duration) (
 	if group != nil && r.terms.Lite == nil && r.c.liteGroups.Get(r.terms.Subscription) != isLite {
 		r.c.liteGroups.Put(r.terms.Subscription, isLite)
 	}
-	switch {
-	case err != nil:
-	case !isLite:
+	if err == nil && !isLite {
 		err = r.c.AlignStart(ctx, b, r.topic, r.terms.Group)
-	case r.terms.Copies != nil:
-		err = r.terms.Copies.LiteMember(ctx, r.terms.Subscription).catchUp(ctx, r.topic, b)
 	}
 	if err != nil {
 		return Batch{}, err
@@ -148,12 +152,10 @@ func (r *receive) at(ctx context.Context, b *route.Broker, wait time.Duration) (
 	if group.GetConsumeMessageOrderly() && r.terms.MaxOrdered > 0 {
 		request.MaxMessages = r.terms.MaxOrdered
 	}
-	if isLite { // lite topics have no filters
-		request.Lite, request.Tags, request.Match = true, "", nil
-	}
 	var batch *coordinator.Batch
-	if r.terms.Lite != nil {
-		batch, err = r.terms.Lite.receive(ctx, r.topic, b, request)
+	if isLite {
+		request.Lite, request.Tags, request.Match = true, "", nil // lite topics have no filters
+		batch, err = r.terms.liteMember(ctx).receive(ctx, r.topic, b, request)
 	} else {
 		batch, err = b.Node.Receive(ctx, request)
 	}
