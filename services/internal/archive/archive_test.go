@@ -181,6 +181,56 @@ func TestExpire(t *testing.T) {
 	}
 }
 
+func TestAPackWithoutAnIndexStaysUnlessItIsReplaced(t *testing.T) {
+	pack := named(KindPack, one, 0, 60, 1)
+	first, second := named(KindIndex, one, 0, 15, 2), named(KindIndex, one, 15, 100, 2)
+	for _, c := range []struct {
+		name         string
+		h            History
+		more, beside []Name
+		goes         bool
+	}{
+		{name: "its index is lost", h: alone},
+		{name: "an index has a part of it", h: alone, more: []Name{first}},
+		{name: "a tail is no segment", h: alone, more: []Name{named(KindTail, one, 0, 60, 0)}},
+		{name: "an index of another history", h: alone, more: []Name{named(KindIndex, two, 0, 100, 2)}},
+		{name: "other indexes", h: alone, more: []Name{first, second}, goes: true},
+		{name: "an index of the next stretch", h: alone, more: []Name{first}, beside: []Name{second}, goes: true},
+		{name: "a gap", h: alone, more: []Name{named(KindGap, one, 0, 100, 2)}, goes: true},
+		{name: "its beginning is in the history", h: changed},
+		{name: "the rest is truncated", h: changed, more: []Name{first}, goes: true},
+		{name: "another history", h: History{{two, 0}}, goes: true},
+		{name: "it came after a later point", h: alone, more: []Name{named(KindPoint, one, 100, 100, -day)}, goes: true},
+	} {
+		b := bucket(c.h, append(c.more, pack, named(KindPoint, c.h.Last(), 100, 100, 0))...)
+		b.Beside = c.beside
+		mark, _ := b.Expire(c.h, Policy{Window: day, Topics: map[string]int64{}}, 100*day)
+		if slices.Contains(mark, pack) != c.goes {
+			t.Errorf("%s: marks %q", c.name, brief(mark))
+		}
+	}
+}
+
+func TestAnIndexOutlastsThePacksThatItReplaces(t *testing.T) {
+	index, pack := named(KindIndex, one, 0, 100, 2), named(KindPack, one, 0, 60, 1)
+	for _, c := range []struct {
+		more, beside []Name
+		want         string
+	}{
+		{want: "index 0-100"},
+		{more: []Name{pack}, want: "pack 0-60"},
+		{beside: []Name{pack}},
+		{beside: []Name{pack, named(KindIndex, one, 0, 60, 1)}, want: "index 0-100"},
+	} {
+		b := bucket(alone, append(c.more, index, named(KindPoint, one, 100, 100, 3))...)
+		b.Names = slices.DeleteFunc(b.Names, func(n Name) bool { return n == b.Packs[index][0].Name })
+		b.Beside = c.beside
+		if mark, _ := b.Expire(alone, Policy{Window: day, Topics: map[string]int64{}}, 100*day); brief(mark) != c.want {
+			t.Errorf("with %q beside %q: marks %q", brief(c.more), brief(c.beside), brief(mark))
+		}
+	}
+}
+
 func TestALostEpochObjectIsNoticed(t *testing.T) {
 	for _, kind := range []Kind{KindTail, KindPoint} {
 		c := bucket(alone, named(KindTail, one, 0, 15, 0), named(KindPoint, one, 0, 15, 0), named(kind, two, 15, 30, 0))

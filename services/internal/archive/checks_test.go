@@ -54,6 +54,17 @@ func (w *world) check() {
 		w.checkRestore(c, h, End)
 		w.checkRestore(c, h, w.now-w.rnd.Int64N(window))
 		w.checkNoHole(c, h)
+		w.checkNoLeak(c, h)
+	}
+}
+
+// checkNoLeak fails if an unfinished upload looks like a lost index, and so would stay for ever.
+func (w *world) checkNoLeak(c Contents, h History) {
+	for _, n := range c.Lost(h) {
+		r, _ := h.Clip(n)
+		if point, _ := pointAt(c.Points(h), End); r.To <= point.From {
+			w.fail("leak: %v has no index, and nothing replaces it", n)
+		}
 	}
 }
 

@@ -13,6 +13,9 @@ type Contents struct {
 	Histories map[Name]History
 	Packs     map[Name][]Pack
 	Marked    map[Name][]Name
+	// Beside has the packs and indexes that a listing for expiry leaves out, and that share a file of the log with
+	// those among the names.
+	Beside []Name
 }
 
 // Pack is what an index says about one of its packs.

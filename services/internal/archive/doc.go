@@ -63,13 +63,14 @@
 //
 // # What stays
 //
-// Bytes are needed if they are pinned, or lie beyond the first offset of any point that still exists.
+// Bytes are needed if they are pinned, or lie beyond the first offset of any point that still exists. A pack without an
+// index is replaced if its bytes in the master's history lie in segments or gaps, or below a much older point.
 //
 //	kind             stays
 //	point            within the restore window, and as the newest one before it
 //	tail             until segments have its bytes; without them, while it is needed or within the window
-//	pack             while it is needed, or one of its topics has not expired; without an index, within the window
-//	index            while it is needed, or one of its packs exists
+//	pack             while it is needed, or one of its topics has not expired; without an index, until it is replaced
+//	index            while it is needed, one of its packs exists, or it overlaps a pack without an index
 //	pin              for 30 days; a restored group replaces its own pin
 //	the other kinds  always
 //
@@ -82,7 +83,7 @@
 //     and deletes nothing until it has a higher epoch.
 //   - A history must keep its old epochs after their local files are gone, or their objects no longer belong to it.
 //   - A pin keeps all segments in its range, whatever the retention of their topics. They still replace its tails.
-//   - Packs whose index the bucket has lost look like an unfinished upload, and do not get their topics' retention.
+//   - Packs whose index the bucket has lost never expire ([Contents.Lost]), unless another index has their range.
 //   - A longer retention saves a pack only if the master that the bucket knows as the newest has it before it deletes.
 //   - If a forced change goes back beyond all points, the new history cannot be restored until it has a point, and
 //     segments that have expired are recorded as a gap.

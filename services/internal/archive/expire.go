@@ -14,6 +14,9 @@ const (
 	markRipe  = day
 	markStale = 2 * day
 	markGone  = 3 * day
+
+	// maxSkew bounds by how much the nodes' clocks differ.
+	maxSkew = 6 * hour
 )
 
 // Policy says how long the archive keeps what.
@@ -40,7 +43,8 @@ func (p Policy) expired(pack Pack, now int64) bool {
 }
 
 // Expire returns the names that a master writes into a new mark, and the names that it deletes, in any order. The
-// contents must come from a fresh listing. It may leave out the packs and indexes that end outside a chosen range.
+// contents must come from a fresh listing. It may leave out the packs and indexes that end outside a chosen range,
+// except for [Contents.Beside].
 func (c Contents) Expire(h History, p Policy, now int64) (mark, remove []Name) {
 	if p.Topics == nil || !c.Leads(h.Last()) {
 		return nil, nil
@@ -83,6 +87,8 @@ func (c Contents) unneeded(h History, p Policy, now int64) []Name {
 	start := now - p.Window
 	oldest, _ := pointAt(points, start)
 	pins, packed := slices.DeleteFunc(c.all(KindPin), func(n Name) bool { return !Holds(n, now) }), c.packedByEpoch()
+	loose := c.unindexed()
+	lost := setOf(c.unreplaced(h, loose), KindPack)
 	return slices.DeleteFunc(slices.Clone(c.Names), func(n Name) bool {
 		stays := n.To > needed || slices.ContainsFunc(pins, func(pin Name) bool { return !n.within(pin.Range).empty() })
 		switch n.Kind {
@@ -91,15 +97,47 @@ func (c Contents) unneeded(h History, p Policy, now int64) []Name {
 		case KindTail:
 			return (stays || n.Time >= start) && !packed[n.Epoch].has(n.Range)
 		case KindPack:
-			keep, indexed := kept[n]
-			return stays || keep || !indexed && n.Time >= start
-		case KindIndex:
-			return stays || inUse[n]
+			return stays || kept[n] || lost[n]
+		case KindIndex: // It may be the only proof that a pack without an index is replaced.
+			return stays || inUse[n] ||
+				slices.ContainsFunc(loose, func(pack Name) bool { return pack.Epoch == n.Epoch && pack.Overlaps(n.Range) })
 		case KindPin:
 			return Holds(n, now)
 		default:
 			return true
 		}
+	})
+}
+
+// Lost returns the packs that have no index, and bytes of a history that nothing else accounts for. Below the first
+// offset of a point, the bucket has lost their index. Beyond it, their upload may be unfinished.
+func (c Contents) Lost(h History) []Name { return c.unreplaced(h, c.unindexed()) }
+
+// unindexed returns the packs that no index names. An index that is not read counts for all packs of its upload.
+func (c Contents) unindexed() []Name {
+	all, named := slices.Concat(c.Names, c.Beside), map[Name]bool{}
+	for _, n := range all {
+		for _, pack := range c.Packs[n] {
+			named[pack.Name] = true
+		}
+		if n.Kind == KindIndex && len(c.Packs[n]) == 0 {
+			named[n.Upload()] = true
+		}
+	}
+	return slices.DeleteFunc(all, func(n Name) bool { return n.Kind != KindPack || named[n] || named[n.Upload()] })
+}
+
+// unreplaced returns the packs with bytes of a history that lie in no segment and no gap. A pack that is younger than a
+// point beyond it is replaced too: a deposed master has repeated a segment, which may have expired by now.
+func (c Contents) unreplaced(h History, packs []Name) []Name {
+	if len(packs) == 0 {
+		return nil
+	}
+	cover, points := h.Cover(slices.Concat(c.Names, c.Beside), KindIndex, KindGap).merged(), c.Points(h)
+	return slices.DeleteFunc(slices.Clone(packs), func(n Name) bool {
+		r, _ := h.Clip(n)
+		return cover.has(r) ||
+			slices.ContainsFunc(points, func(p Name) bool { return p.From >= r.To && n.Time-p.Time > maxSkew })
 	})
 }
 

@@ -452,7 +452,11 @@ func (w *world) expireOn(n *node) {
 		from := w.rnd.Int64N(n.end())
 		to := from + w.rnd.Int64N(n.end())
 		part.Names = slices.DeleteFunc(slices.Clone(c.Names), func(name Name) bool {
-			return (name.Kind == KindPack || name.Kind == KindIndex) && (name.To <= from || name.To > to)
+			out := (name.Kind == KindPack || name.Kind == KindIndex) && (name.To <= from || name.To > to)
+			if out && name.To > from-from%fileSize && name.From < to-to%fileSize+fileSize {
+				part.Beside = append(part.Beside, name)
+			}
+			return out
 		})
 	}
 	mark, remove := w.expire(part, n.history, Policy{Window: window, Topics: n.keep}, w.now)

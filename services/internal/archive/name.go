@@ -78,6 +78,12 @@ func (n Name) String() string {
 		n.Kind, first, second, n.From, n.Epoch.Number, n.Epoch.ID, n.Sum)
 }
 
+// Upload returns what an index and its packs have in common, as the name of a pack without a sum.
+func (n Name) Upload() Name {
+	n.Kind, n.Sum = KindPack, [16]byte{}
+	return n
+}
+
 // After returns the key, without the [Prefix], after which a listing finds the objects of a kind that end beyond an
 // offset. It does not apply to points, which are sorted by time.
 func After(kind Kind, offset int64) string {

@@ -82,7 +82,7 @@ func (a *Archive) ForNode(ctx context.Context, log archive.Log, master bool) (Li
 // ForExpiry returns what expiry needs, with the segments that end after ends.From and not after ends.To.
 func (a *Archive) ForExpiry(ctx context.Context, ends archive.Range) (Listing, error) {
 	l := a.lister()
-	l.list(ctx, archive.End, Everything, archive.KindMark, archive.KindTail, archive.KindPoint)
+	l.list(ctx, archive.End, Everything, archive.KindMark, archive.KindTail, archive.KindPoint, archive.KindGap)
 	l.list(ctx, ends.To, ends.From, archive.KindPack, archive.KindIndex)
 	l.list(ctx, archive.End, Everything, archive.KindPin, archive.KindEpoch)
 	return l.result()

@@ -2,8 +2,10 @@ package restore
 
 import (
 	"context"
+	"encoding/hex"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -151,6 +153,7 @@ func (s *Summary) describe(l remote.Listing, epoch uint64) {
 		}
 	}
 	s.findHoles(l, h, window)
+	s.findLostIndexes(l, h, window.From)
 	if _, err := c.Restore(h, archive.End); errors.Is(err, archive.ErrGap) {
 		gap := archive.ErrGap.With("offset", errdefs.As(err).Meta["offset"])
 		s.Problems = append(s.Problems, withLastGood(gap, c, h, archive.End, l.Damaged))
@@ -168,6 +171,22 @@ func (s *Summary) findHoles(l remote.Listing, h archive.History, window archive.
 	cover := h.Cover(names, archive.KindIndex, archive.KindTail, archive.KindGap)
 	for hole, ok := cover.Lacks(window); ok; hole, ok = cover.Lacks(archive.Range{From: hole.To, To: window.To}) {
 		s.Problems = append(s.Problems, archive.ErrMissing.With("from", hole.From).With("to", hole.To))
+	}
+}
+
+var errLostIndex = archive.ErrMissing.
+	WithMsg("an index is missing, so the messages in its packs cannot be read, and never expire").
+	WithRemedy("put the index back, or delete these packs to give their messages up")
+
+// findLostIndexes notes the packs before the window that have no index.
+func (s *Summary) findLostIndexes(l remote.Listing, h archive.History, window int64) {
+	noted := map[archive.Name]bool{}
+	for _, n := range l.Lost(h) {
+		if r, _ := h.Clip(n); r.To <= window && !noted[n.Upload()] {
+			noted[n.Upload()] = true
+			packs := strings.TrimSuffix(n.String(), hex.EncodeToString(n.Sum[:])) + "*"
+			s.Problems = append(s.Problems, errLostIndex.With("from", r.From).With("to", r.To).With("packs", packs))
+		}
 	}
 }
 

@@ -337,6 +337,28 @@ func TestVerifyReadsEveryObjectAndAcceptsExpiry(t *testing.T) {
 	}
 }
 
+func TestVerifyNamesALostIndexThatNoRestoreNeeds(t *testing.T) {
+	m := usual(t)
+	for _, key := range []string{m.key(archive.KindPoint, 2), m.key(archive.KindPoint, 6), m.key(archive.KindIndex, 4)} {
+		harms["missing"](m, key)
+	}
+	m.write(m.name(archive.KindPack, 8, 12), nil) // This upload is not finished yet.
+	problems := func() []error {
+		all, err := Verify(t.Context(), Source{Bucket: m.bucket}, func(_, _ int64) {})
+		must(t, err)
+		return all[0].Problems
+	}
+	if got := problems(); len(got) != 1 || !errors.Is(got[0], archive.ErrMissing) ||
+		!strings.Contains(m.key(archive.KindPack, 4), "/v1/"+strings.TrimSuffix(errdefs.As(got[0]).Meta["packs"], "*")) {
+		t.Errorf("verify says %v", got)
+	}
+	m.segment(0, 2)
+	m.segment(2, 4)
+	if got := problems(); len(got) > 0 {
+		t.Errorf("with other segments for the bytes, verify says %v", got)
+	}
+}
+
 func TestATopicThatIsNewerThanThePointIsNamed(t *testing.T) {
 	m := usual(t)
 	p := object.Point{FileSize: fileSize, Tables: map[string][]byte{}}

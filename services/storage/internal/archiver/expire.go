@@ -28,6 +28,7 @@ const (
 type pass struct {
 	*session
 	history  archive.History
+	fileSize int64
 	topics   *retentions
 	shortest int64
 	// rest has all but the segments. tails are taken out of its names, and sorted by their ends.
@@ -45,7 +46,9 @@ func (s *session) expire(ctx context.Context) error {
 	defer cancel()
 	p := &pass{session: s, needed: archive.End}
 	var listed bool
-	err := s.look(func(k *knowledge, l archive.Log) { p.history, listed = l.History, !k.listed.IsZero() })
+	err := s.look(func(k *knowledge, l archive.Log) {
+		p.history, p.fileSize, listed = l.History, l.FileSize, !k.listed.IsZero()
+	})
 	if err != nil || !listed {
 		return errChanged
 	}
@@ -127,6 +130,9 @@ func (p *pass) stretch(ctx context.Context, from int64) (to int64, err error) {
 		}
 		return n.To <= to
 	})
+	if err == nil && from < p.needed {
+		l.Beside, err = p.beside(ctx, archive.Range{From: from, To: to})
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -138,6 +144,23 @@ func (p *pass) stretch(ctx context.Context, from int64) (to int64, err error) {
 		l.Names, l.Sizes[n] = append(l.Names, n), p.rest.Sizes[n]
 	}
 	return to, p.decide(ctx, l, func(n archive.Name) bool { _, has := l.Sizes[n]; return has })
+}
+
+// beside returns the packs and indexes that end outside a stretch, and in its first or its last file.
+func (p *pass) beside(ctx context.Context, ends archive.Range) (names []archive.Name, err error) {
+	for _, kind := range []archive.Kind{archive.KindIndex, archive.KindPack} {
+		err = p.objects.List(ctx, kind, ends.From-ends.From%p.fileSize, func(n archive.Name, _ int64) bool {
+			near := n.From/p.fileSize <= ends.To/p.fileSize
+			if near && (n.To <= ends.From || n.To > ends.To) {
+				names = append(names, n)
+			}
+			return near
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return names, nil
 }
 
 // readIndexes adds the indexes after an offset while they matter, and returns up to which offset it has them all.

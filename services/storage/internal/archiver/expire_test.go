@@ -85,6 +85,37 @@ func TestExpiry(t *testing.T) {
 	}
 }
 
+// A pass takes the segments of the first file in two stretches, and an unfinished upload overlaps both.
+func TestExpiryKeepsOnlyThePacksWhoseIndexIsLost(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.options.Interval, w.options.Window, w.options.Keep = 10*time.Minute, day, time.Hour
+		m, ctx := w.newMaster(), w.Context()
+		own := m.history.Last()
+		write := func(kind archive.Kind, from, to int64, body []byte) archive.Name {
+			n := archive.Name{Kind: kind, Range: archive.Range{From: from, To: to}, Epoch: own, Time: now() - 1}
+			n, _, _ = w.objects.Write(ctx, n, body)
+			return n
+		}
+		write(archive.KindEpoch, 0, 0, object.EncodeHistory(m.history))
+		for i := range int64(stretchSize + 2) {
+			pack := archive.Pack{Name: write(archive.KindPack, i, i+1, nil), Topics: map[string]int64{"T": 1}}
+			write(archive.KindIndex, i, i+1, object.Index{{Range: pack.Name.Range, Packs: []object.Pack{{Pack: pack}}}}.Encode())
+		}
+		write(archive.KindPack, 0, stretchSize+2, nil)
+		lost := write(archive.KindPack, fileSize, 2*fileSize, nil)
+		write(archive.KindPack, 2*fileSize, 3*fileSize, nil)
+		write(archive.KindGap, 2*fileSize, 3*fileSize, nil)
+		m.data, m.first = make([]byte, 3*fileSize), 3*fileSize
+		write(archive.KindPoint, m.first, m.first, object.Point{FileSize: fileSize}.Encode())
+		m.promote().start()
+		elapse(5 * day)
+		if packs, indexes := w.all(archive.KindPack), w.all(archive.KindIndex); len(indexes) > 0 ||
+			!slices.Equal(packs, []archive.Name{lost}) {
+			w.Errorf("%d indexes are left, and the packs %v", len(indexes), packs)
+		}
+	})
+}
+
 // TestAYearOfObjectsCostsAStartLittle has a segment for each hour of a year, and a pin on the first month.
 func TestAYearOfObjectsCostsAStartLittle(t *testing.T) {
 	inWorld(t, func(w *world) {

@@ -28,7 +28,7 @@ var (
 		WithRemedy("delete that object from the archive; the master deletes it by itself when it is three days old")
 	errDamagedIndex = errdefs.New(errdefs.DataLoss, "ARCHIVE_INDEX_DAMAGED",
 		"an index is damaged, so its messages cannot be restored, and the objects near it do not expire").
-		WithRemedy("put the original object back, or delete it to give its messages up")
+		WithRemedy("put the original object back, or delete it and its packs to give its messages up")
 	errUnreadable = errdefs.New(errdefs.DataLoss, "ARCHIVE_LOG_UNREADABLE", "the log cannot be read for the archive").
 			WithRemedy("run `tandemctl scrub` and `tandemctl repair` for this node, or promote another one")
 )
