@@ -135,6 +135,8 @@ func (f *folder) openFile() (err error) {
 	return f.file.Truncate(f.fileSize)
 }
 
+func (f *folder) end() int64 { return f.End }
+
 func (f *folder) append(data []byte) error {
 	for len(data) > 0 {
 		if f.file == nil {

@@ -70,7 +70,7 @@ type run struct {
 }
 
 // Run restores a folder. If an earlier time can be restored in place of one that fails, the error names it as
-// "last_good_time". The folder is left as it was unless the restore has begun to copy.
+// "last_good_time". A time that the archive does not reach leaves the folder as it was.
 func Run(ctx context.Context, o Options) (Result, error) {
 	if err := checkFolder(o.FS, o.Folder); err != nil {
 		return Result{}, err
@@ -128,20 +128,18 @@ func (r *run) restore(ctx context.Context, id Identity) (_ Result, err error) {
 	if err != nil {
 		return Result{}, err
 	}
+	if plan.Short != nil { // Only the records after the point show whether the archive reaches the time.
+		if err := r.copyLog(ctx, &trial{plan.Point.To}); err != nil {
+			return Result{}, err
+		}
+	}
 	f, err := openFolder(r.FS, r.Folder, id, plan.Point.Range, point.FileSize)
 	if err != nil {
 		return Result{}, err
 	}
 	defer func() { err = errors.Join(err, f.close()) }()
 	resumed := f.End - f.First
-	for err = r.copyLog(ctx, plan, f); lost(err); err = r.copyLog(ctx, plan, f) {
-		// Other objects may have the same bytes.
-		r.cause = err
-		if plan, err = r.listing.Restore(r.history, r.time); err != nil {
-			break
-		}
-	}
-	if err != nil {
+	if err := r.copyLog(ctx, f); err != nil {
 		return Result{}, errors.Join(err, f.save())
 	}
 	return Result{
@@ -172,8 +170,38 @@ type chunk struct {
 	err    error
 }
 
-// copyLog appends the bytes of a plan that the folder lacks. It distrusts an object that it finds lost.
-func (r *run) copyLog(ctx context.Context, plan archive.Plan, f *folder) error {
+// target takes the bytes of the log from its end on.
+type target interface {
+	end() int64
+	append(data []byte) error
+}
+
+// trial is a target that keeps nothing.
+type trial struct{ at int64 }
+
+func (t *trial) end() int64 { return t.at }
+
+func (t *trial) append(data []byte) error {
+	t.at += int64(len(data))
+	return nil
+}
+
+// copyLog appends the bytes that a target lacks. In place of a lost object it takes others that have the same bytes.
+func (r *run) copyLog(ctx context.Context, f target) error {
+	for {
+		plan, err := r.listing.Restore(r.history, r.time)
+		if err != nil {
+			return err
+		}
+		if err = r.copyPlan(ctx, plan, f); !lost(err) {
+			return err
+		}
+		r.cause = err
+	}
+}
+
+// copyPlan distrusts an object that it finds lost.
+func (r *run) copyPlan(ctx context.Context, plan archive.Plan, f target) error {
 	expected := plan.Point.Range
 	if r.time == archive.End && len(plan.Pieces) > 0 {
 		expected.To = plan.Pieces[len(plan.Pieces)-1].To
@@ -182,7 +210,7 @@ func (r *run) copyLog(ctx context.Context, plan archive.Plan, f *folder) error {
 	var all sync.WaitGroup
 	defer all.Wait()
 	defer cancel()
-	chunks, from := make(chan chan chunk, readers-1), f.End
+	chunks, from := make(chan chan chunk, readers-1), f.end()
 	all.Go(func() {
 		defer close(chunks)
 		r.fetch(ctx, plan.Pieces, from, func(read func() chunk) {
@@ -194,7 +222,7 @@ func (r *run) copyLog(ctx context.Context, plan archive.Plan, f *folder) error {
 			}
 		})
 	})
-	r.report(f.End, expected)
+	r.report(f, expected)
 	for done := range chunks {
 		c := <-done
 		if lost(c.err) {
@@ -208,14 +236,14 @@ func (r *run) copyLog(ctx context.Context, plan archive.Plan, f *folder) error {
 		if err := f.append(c.data[:n]); err != nil || n < len(c.data) {
 			return err
 		}
-		r.report(f.End, expected)
+		r.report(f, expected)
 	}
 	return cmp.Or(ctx.Err(), plan.Short)
 }
 
-func (r *run) report(at int64, of archive.Range) {
-	if r.Progress != nil {
-		r.Progress(at, archive.Range{From: of.From, To: max(of.To, at)})
+func (r *run) report(f target, of archive.Range) {
+	if _, isTrial := f.(*trial); r.Progress != nil && !isTrial {
+		r.Progress(f.end(), archive.Range{From: of.From, To: max(of.To, f.end())})
 	}
 }
 

@@ -45,6 +45,21 @@ func TestARestoreToEachTime(t *testing.T) {
 	}
 }
 
+func TestARefusedTimeLeavesNoFolder(t *testing.T) {
+	m := usual(t)
+	refuses := func(ms int64, want error, lastGood int64) {
+		o := m.options(memfs.New(), ms)
+		m.fails(o, want, lastGood)
+		if _, err := o.FS.Stat(dir); err == nil {
+			t.Errorf("%v has left a folder", want)
+		}
+	}
+	refuses(19, archive.ErrNoPoint, 0)
+	refuses(141, archive.ErrTooLate, 120)
+	m.write(m.name(archive.KindGap, 14, 16), nil)
+	refuses(141, archive.ErrGap, 120)
+}
+
 func TestALogWithoutMessages(t *testing.T) {
 	m := newMaster(t, buckettest.New(), "a", 1)
 	m.fails(m.options(memfs.New(), 0), archive.ErrNoPoint, 0)
