@@ -115,8 +115,8 @@ func (a *app) build() ([]service.Actor, error) {
 		return nil, err
 	}
 	for _, open := range []func() error{
-		a.openGuard, a.openLog, a.openQueues, a.openReplication, a.openTopics, a.openRepeats, a.openConfigLink,
-		a.openRole, a.openDelivery, a.openArchive, a.openRetention, a.openWitness, a.openServer,
+		a.checkParents, a.openGuard, a.openLog, a.openQueues, a.openReplication, a.openTopics, a.openRepeats,
+		a.openConfigLink, a.openRole, a.openDelivery, a.openArchive, a.openRetention, a.openWitness, a.openServer,
 	} {
 		if err := open(); err != nil {
 			return nil, err

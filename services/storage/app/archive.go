@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"io/fs"
 	"path/filepath"
 	"sync/atomic"
 	"time"
@@ -26,6 +27,24 @@ const archiveNote = "tandem/archive.url"
 
 // lastUpload is the longest that a stop waits for the archive.
 const lastUpload = 2 * time.Second
+
+var errArchiveNeeded = errdefs.New(errdefs.FailedPrecondition, "ARCHIVE_NEEDED",
+	"this folder was restored from an archive that has older messages, and consumers would skip those")
+
+// checkParents refuses a restored folder without the archive that has its older messages.
+func (a *app) checkParents() error {
+	if a.cfg.Archive.URL != "" {
+		return nil
+	}
+	file := filepath.Join(a.cfg.StorePathRootDir, parents.File)
+	if _, err := a.fs.Stat(file); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return errArchiveNeeded.WithRemedy("set archive.url on all nodes; or give those messages up, as for a drill: "+
+		"delete %s, or restore with --skip-older", file)
+}
 
 // openArchive makes no request, so a start never waits for the bucket.
 func (a *app) openArchive() error {

@@ -9,7 +9,9 @@ import (
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
+	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/archive/restore"
 )
 
@@ -28,7 +30,7 @@ func (n *node) awaitArchived() *storagev1.StatusResponse {
 	})
 }
 
-// restored starts a node on a restore of the archive in a folder.
+// restored returns a node whose folder is a restore of the archive in dir.
 func restored(t *testing.T, dir string) *node {
 	t.Helper()
 	b, err := bucket.Open(bucket.Config{URL: dir})
@@ -40,7 +42,7 @@ func restored(t *testing.T, dir string) *node {
 	if _, err := restore.Run(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}
-	return n.start().awaitWritable()
+	return n
 }
 
 func TestAGroupArchivesThroughAChangeOfTheMaster(t *testing.T) {
@@ -63,6 +65,10 @@ func TestAGroupArchivesThroughAChangeOfTheMaster(t *testing.T) {
 	}
 	next.awaitMetric(8*60<<10, "storage_archive_size_bytes") // The removed files were archived before the change.
 	n := restored(t, dir)
+	if err := n.fs.Remove(filepath.Join(n.cfg.StorePathRootDir, parents.File)); err != nil && !os.IsNotExist(err) {
+		t.Fatal(err)
+	}
+	n.start().awaitWritable()
 	if got := n.queued(laterTopic); n.end64() != next.end64() || len(got) == 0 ||
 		string(got[len(got)-1].GetMessage().GetBody()) != "kept" || n.put([]byte("new"), later()).GetQueueOffset() != 2 {
 		t.Errorf("the restored log ends at %d of %d, with %v", n.end64(), next.end64(), got)
@@ -81,7 +87,7 @@ func TestAStoppedNodeIsRestoredWithAllThatWaits(t *testing.T) {
 	half := n.half("half")
 	n.halt()
 
-	n = restored(t, dir)
+	n = restored(t, dir).start().awaitWritable()
 	n.awaitWaiting(1, 0, 1)
 	n.wantEnd(half, true, "")
 	n.wantBodies(laterTopic, "plain", "half")
@@ -145,7 +151,7 @@ func TestAMasterThatArchivesNeverResumesItsEpoch(t *testing.T) {
 	}
 }
 
-func TestARestoredGroupPinsItsParentOnlyWithAnArchive(t *testing.T) {
+func TestARestoredGroupNeedsItsParentAndPinsIt(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	old := alone(t, archivesTo(dir), keeps(2)).start().awaitWritable()
@@ -157,7 +163,9 @@ func TestARestoredGroupPinsItsParentOnlyWithAnArchive(t *testing.T) {
 	old.halt()
 
 	n := restored(t, dir)
-	n.halt()
+	if err := n.tryStart(); errdefs.ReasonOf(err) != "ARCHIVE_NEEDED" || !strings.Contains(err.Error(), parents.File) {
+		t.Fatalf("a start without archive.url: %v", err)
+	}
 	b, _ := bucket.Open(bucket.Config{URL: dir})
 	summaries := func() []restore.Summary {
 		all, err := restore.List(t.Context(), restore.Source{Bucket: b})
@@ -167,7 +175,7 @@ func TestARestoredGroupPinsItsParentOnlyWithAnArchive(t *testing.T) {
 		return all
 	}
 	if all := summaries(); len(all) != 1 || len(all[0].Pins) > 0 {
-		t.Fatalf("after a drill, the archive has %+v", all)
+		t.Fatalf("after the restore, the archive has %+v", all)
 	}
 	n.change(archivesTo(dir))
 	n.start().awaitWritable().awaitArchived()

@@ -1,8 +1,8 @@
 // Package parents says in which other archives a restored group has its older messages, and keeps them there (rule 9
 // of package archive). FORMAT.md describes the list.
 //
-//  1. A restore leaves the list in the folder ([File]). It changes nothing in any bucket, so a drill without
-//     archive.url leaves no trace.
+//  1. A restore leaves the list in the folder ([File]). It changes nothing in any bucket. No node starts on such a
+//     folder without archive.url, as its consumers would skip the parents' messages.
 //  2. A node that has the file copies it into the group's own archive, unless that has a list ([Finder.Publish]). A
 //     master does so before it writes its epoch. Slaves, which start empty, and later restores read it there.
 //  3. The master pins each parent's range, and renews the pins ([Finder.Pin]). A pin lapses without that, so a

@@ -14,9 +14,17 @@ import (
 // parentsOf returns the parents of a group that is restored from a point. A damaged list of the log's own parents does
 // not stop the restore, which needs none of their objects; lost reports it.
 func (r *run) parentsOf(ctx context.Context, point archive.Name) (list []parents.Parent, lost bool, err error) {
+	if r.SkipOlder {
+		return nil, false, nil
+	}
 	earlier, _, err := parents.Read(ctx, r.archive)
 	if lost = errors.Is(err, parents.ErrDamaged); err != nil && !lost {
 		return nil, false, err
+	}
+	if len(earlier) == 0 && !lost {
+		if has, err := r.hasSegmentBefore(ctx, point.From); err != nil || !has {
+			return nil, false, err
+		}
 	}
 	for i, p := range earlier {
 		if here, err := parents.Exists(ctx, r.open(p.Log)); err != nil {
@@ -28,6 +36,19 @@ func (r *run) parentsOf(ctx context.Context, point archive.Name) (list []parents
 	return parents.Extend(earlier, parents.Parent{
 		URL: r.URL, Log: r.log, History: r.history, Range: archive.Range{To: point.From}, Time: point.Time,
 	}), lost, nil
+}
+
+// hasSegmentBefore reports whether an index or a pack begins before an offset at which a file begins.
+func (r *run) hasSegmentBefore(ctx context.Context, offset int64) (has bool, err error) {
+	for _, kind := range []archive.Kind{archive.KindIndex, archive.KindPack} {
+		if err == nil && !has {
+			err = r.archive.List(ctx, kind, remote.Everything, func(n archive.Name, _ int64) bool {
+				has = n.From < offset
+				return false
+			})
+		}
+	}
+	return has, err
 }
 
 // Pin keeps the objects of a log for a group that was restored from it.

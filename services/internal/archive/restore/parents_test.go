@@ -8,6 +8,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
 )
@@ -61,5 +62,28 @@ func TestARestoredFolderNamesAllItsAncestors(t *testing.T) {
 	harms["changed"](second, second.key(archive.KindParents, 0))
 	if list, r := parentsAfter(second, log, "/new"); len(list) != 1 || !r.ParentsLost {
 		t.Errorf("with a damaged list: %+v, %+v", list, r)
+	}
+}
+
+func TestAnArchiveWithoutOlderMessagesIsNoParent(t *testing.T) {
+	m, fsys := newMaster(t, buckettest.New(), "a", 1), memfs.New()
+	m.write(m.name(archive.KindGap, 0, 4), nil)
+	m.segment(4, 8)
+	m.point(4, 8)
+	m.restores(m.options(fsys, 0), 4, 8, 8)
+	if _, err := fsys.Stat(dir + "/" + parents.File); err == nil {
+		t.Error("the folder has a list of parents")
+	}
+}
+
+func TestOlderMessagesCanBeGivenUp(t *testing.T) {
+	m := usual(t)
+	for _, skip := range []bool{false, true} {
+		o := m.options(memfs.New(), 0)
+		o.SkipOlder = skip
+		r := m.restores(o, 4, 14, 12)
+		if _, err := o.FS.Stat(dir + "/" + parents.File); (err != nil) != skip || r.NeedsArchive == skip {
+			t.Errorf("SkipOlder is %t: %+v, %v", skip, r, err)
+		}
 	}
 }

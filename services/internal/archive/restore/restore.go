@@ -31,6 +31,8 @@ type Options struct {
 	// Folder, on FS, is missing or empty, or has an interrupted restore.
 	FS     vfs.FS
 	Folder string
+	// SkipOlder gives up the messages that had left the nodes' disks, so the folder needs no archive.
+	SkipOlder bool
 	// Progress, unless it is nil, gets the offset that is reached, and the range that is expected.
 	Progress func(at int64, of archive.Range)
 }
@@ -49,6 +51,8 @@ type Result struct {
 	Accounts bool  `json:"accounts"`
 	// NewTopics have messages in the log, and were created after TablesTime, so the tables lack them.
 	NewTopics []string `json:"newTopics,omitempty"`
+	// NeedsArchive says that only the archive has the older messages, so a node does not start without archive.url.
+	NeedsArchive bool `json:"needsArchive"`
 	// ParentsLost says that the log was restored from another one, and that its list of those is damaged.
 	ParentsLost bool `json:"parentsLost,omitempty"`
 }
@@ -145,7 +149,7 @@ func (r *run) restore(ctx context.Context, id Identity) (_ Result, err error) {
 	return Result{
 		Identity: id, Time: timeOf(max(r.newest, plan.Point.Time)), TablesTime: timeOf(plan.Point.Time),
 		First: f.First, End: f.End, Resumed: resumed, Accounts: len(point.Accounts) > 0, ParentsLost: parentsLost,
-		NewTopics: r.newTopics(point),
+		NewTopics: r.newTopics(point), NeedsArchive: len(older) > 0,
 	}, f.finish(files, point.Starts, older)
 }
 

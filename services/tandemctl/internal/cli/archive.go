@@ -21,7 +21,7 @@ import (
 // archiveFlags name an archive, and choose among its logs.
 type archiveFlags struct {
 	url, credentials, log, epoch string
-	progress                     bool
+	progress, skipOlder          bool
 }
 
 func (f *archiveFlags) addAddress(cmd *cobra.Command) {
@@ -188,7 +188,7 @@ func (a *app) restoreArchive(ctx context.Context, f *archiveFlags, when, folder 
 		}
 	}
 	return a.withArchive(f, func(s restore.Source) error {
-		o.Source = s
+		o.Source, o.SkipOlder = s, f.skipOlder
 		r, err := restore.Run(ctx, o)
 		p.clear()
 		if err != nil {
@@ -200,9 +200,9 @@ func (a *app) restoreArchive(ctx context.Context, f *archiveFlags, when, folder 
 		err = a.result(r, "restored: %s of cluster %s as of %s UTC, %s of log; topics and offsets as of %s UTC",
 			r.Broker, r.Cluster, stamp(r.Time.UnixMilli()), human.Size(r.End-r.First), stamp(r.TablesTime.UnixMilli()))
 		a.advise(afterRestore)
-		if r.First > 0 {
+		if r.NeedsArchive {
 			a.advise("the folder has what the nodes had on their disks. Older messages stay in the archive: " +
-				"set archive.url before consumers start, or they skip those")
+				"the nodes need archive.url, unless you restore with --skip-older")
 		}
 		if len(r.NewTopics) > 0 {
 			a.advise("these topics were created in the last seconds, so only their messages are restored; create them " +

@@ -98,6 +98,7 @@ func TestArchiveCommandLines(t *testing.T) {
 	dir := t.TempDir()
 	for want, args := range map[string][]string{
 		"need --archive":        {"restore", "--time", "1h", "a.tar", dir},
+		"older needs --archive": {"restore", "--skip-older", "a.tar", dir},
 		"takes one folder":      {"restore", "--archive", dir, ""},
 		"--time is empty":       {"restore", "--archive", dir, "--time", "", dir},
 		"is none of":            {"restore", "--archive", dir, "--time", "yesterday", dir},

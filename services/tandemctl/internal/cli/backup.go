@@ -150,6 +150,8 @@ func (a *app) restoreCommand() *cobra.Command {
 			switch {
 			case !changed("archive") && slices.ContainsFunc([]string{"time", "log", "epoch", "credentials-file"}, changed):
 				return usagef("--time, --log, --epoch and --credentials-file need --archive")
+			case !changed("archive") && from.skipOlder:
+				return usagef("--skip-older needs --archive")
 			case !changed("archive"):
 				return a.restoreBackup(cmd, args, dryRun)
 			case dryRun:
@@ -165,6 +167,8 @@ func (a *app) restoreCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only check that the backup is complete and unchanged")
 	cmd.Flags().StringVar(&when, "time", "",
 		"restore the archive to this `time`: 2h (ago), 2026-05-01T12:00:00Z, milliseconds since 1970")
+	cmd.Flags().BoolVar(&from.skipOlder, "skip-older", false,
+		"give up the messages that only the archive has, so that nodes start without archive.url, as for a drill")
 	from.add(cmd)
 	from.addProgress(cmd)
 	return cmd
