@@ -24,7 +24,7 @@ const (
 )
 
 // ArchiveStatus is what a node knows of its broker group's archive in object storage. Only the writable master uploads.
-// Any other node sets only the address and the failure: it reads the archive when a file of its log is due for removal.
+// Any other node sets only the address and the failures: it reads the archive when a file of its log is due for removal.
 type ArchiveStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// archive.url, which has no credentials.
@@ -52,7 +52,9 @@ type ArchiveStatus struct {
 	// master or asks, and this node deletes nothing. It is also false until this master has reached the bucket.
 	Leads bool `protobuf:"varint,11,opt,name=leads,proto3" json:"leads,omitempty"`
 	// Unset: nothing is wrong.
-	Failure       *ArchiveFailure `protobuf:"bytes,12,opt,name=failure,proto3" json:"failure,omitempty"`
+	Failure *ArchiveFailure `protobuf:"bytes,12,opt,name=failure,proto3" json:"failure,omitempty"`
+	// Why this node cannot read old messages. It is also the `failure` if nothing else is wrong.
+	ReadFailure   *ArchiveFailure `protobuf:"bytes,13,opt,name=read_failure,json=readFailure,proto3" json:"read_failure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -167,6 +169,13 @@ func (x *ArchiveStatus) GetLeads() bool {
 func (x *ArchiveStatus) GetFailure() *ArchiveFailure {
 	if x != nil {
 		return x.Failure
+	}
+	return nil
+}
+
+func (x *ArchiveStatus) GetReadFailure() *ArchiveFailure {
+	if x != nil {
+		return x.ReadFailure
 	}
 	return nil
 }
@@ -310,7 +319,7 @@ var File_tandem_storage_v1_archive_proto protoreflect.FileDescriptor
 
 const file_tandem_storage_v1_archive_proto_rawDesc = "" +
 	"\n" +
-	"\x1ftandem/storage/v1/archive.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x84\x04\n" +
+	"\x1ftandem/storage/v1/archive.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xca\x04\n" +
 	"\rArchiveStatus\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x18\n" +
 	"\auploads\x18\x02 \x01(\bR\auploads\x12'\n" +
@@ -325,7 +334,8 @@ const file_tandem_storage_v1_archive_proto_rawDesc = "" +
 	"\fstart_offset\x18\n" +
 	" \x01(\x03R\vstartOffset\x12\x14\n" +
 	"\x05leads\x18\v \x01(\bR\x05leads\x12;\n" +
-	"\afailure\x18\f \x01(\v2!.tandem.storage.v1.ArchiveFailureR\afailure\"z\n" +
+	"\afailure\x18\f \x01(\v2!.tandem.storage.v1.ArchiveFailureR\afailure\x12D\n" +
+	"\fread_failure\x18\r \x01(\v2!.tandem.storage.v1.ArchiveFailureR\vreadFailure\"z\n" +
 	"\n" +
 	"ArchiveGap\x12\x1f\n" +
 	"\vfrom_offset\x18\x01 \x01(\x03R\n" +
@@ -364,13 +374,14 @@ var file_tandem_storage_v1_archive_proto_depIdxs = []int32{
 	3, // 2: tandem.storage.v1.ArchiveStatus.newest_point:type_name -> google.protobuf.Timestamp
 	1, // 3: tandem.storage.v1.ArchiveStatus.gaps:type_name -> tandem.storage.v1.ArchiveGap
 	2, // 4: tandem.storage.v1.ArchiveStatus.failure:type_name -> tandem.storage.v1.ArchiveFailure
-	3, // 5: tandem.storage.v1.ArchiveGap.time:type_name -> google.protobuf.Timestamp
-	3, // 6: tandem.storage.v1.ArchiveFailure.since:type_name -> google.protobuf.Timestamp
-	7, // [7:7] is the sub-list for method output_type
-	7, // [7:7] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	2, // 5: tandem.storage.v1.ArchiveStatus.read_failure:type_name -> tandem.storage.v1.ArchiveFailure
+	3, // 6: tandem.storage.v1.ArchiveGap.time:type_name -> google.protobuf.Timestamp
+	3, // 7: tandem.storage.v1.ArchiveFailure.since:type_name -> google.protobuf.Timestamp
+	8, // [8:8] is the sub-list for method output_type
+	8, // [8:8] is the sub-list for method input_type
+	8, // [8:8] is the sub-list for extension type_name
+	8, // [8:8] is the sub-list for extension extendee
+	0, // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_archive_proto_init() }

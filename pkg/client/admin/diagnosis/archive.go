@@ -70,10 +70,21 @@ func archiveHindrances(a *storagev1.ArchiveStatus) (reasons []string) {
 	} else if a.GetBehind().AsDuration() > farBehind {
 		reasons = append(reasons, reasonArchiveBehind)
 	}
+	if read := furtherFailure(a); read != nil {
+		reasons = append(reasons, read.GetReason())
+	}
 	if len(a.GetGaps()) > 0 {
 		reasons = append(reasons, reasonArchiveGap)
 	}
 	return reasons
+}
+
+// furtherFailure returns the failure of reads if the archive also fails for another reason.
+func furtherFailure(a *storagev1.ArchiveStatus) *storagev1.ArchiveFailure {
+	if a.GetReadFailure().GetReason() == a.GetFailure().GetReason() {
+		return nil
+	}
+	return a.GetReadFailure()
 }
 
 // archive adds why a node's archive lacks messages. The lag of one that fails is not a finding of its own.
@@ -92,6 +103,10 @@ func (f *findings) archive(a *storagev1.ArchiveStatus, now time.Time) {
 		f.add("the archive is "+lag+": "+reasonArchiveBehind, catchUp)
 	case behind > usualArchiveLag:
 		f.add("the archive is "+lag, catchUp)
+	}
+	if read := furtherFailure(a); read != nil {
+		f.add("old messages cannot be read: "+strings.TrimSuffix(read.GetMessage(), ".")+": "+read.GetReason(),
+			read.GetRemedy())
 	}
 	f.gaps(a.GetGaps(), now)
 }

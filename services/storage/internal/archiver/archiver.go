@@ -62,7 +62,7 @@ type Options struct {
 	BacklogRate int64
 	// Found is called whenever the bucket has shown that it has this log's archive.
 	Found func()
-	// ReadFailure, which may be nil, says why old messages cannot be read. The status shows it if it has no other.
+	// ReadFailure, which may be nil, says why old messages cannot be read.
 	ReadFailure func() *storagev1.ArchiveFailure
 	Log         *slog.Logger
 	Meter       metric.Meter

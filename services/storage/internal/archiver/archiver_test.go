@@ -7,12 +7,25 @@ import (
 	"testing"
 	"time"
 
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 )
+
+func TestAFailureOfUploadsHidesNoFailureOfReads(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.options.ReadFailure = func() *storagev1.ArchiveFailure { return &storagev1.ArchiveFailure{Reason: "READ"} }
+		m := w.newMaster().start()
+		m.change(func() { m.stale = true }).put(1)
+		elapse(time.Minute)
+		if st := m.Status(); st.GetFailure().GetReason() != "ARCHIVE_NO_TABLES" || st.GetReadFailure().GetReason() != "READ" {
+			w.Errorf("%v", st)
+		}
+	})
+}
 
 func TestEachIntervalHasATail(t *testing.T) {
 	inWorld(t, func(w *world) {

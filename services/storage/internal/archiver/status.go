@@ -174,7 +174,8 @@ func (p *progress) measure(k *knowledge, l archive.Log) {
 func (a *Archiver) Status() *storagev1.ArchiveStatus {
 	out, s := &storagev1.ArchiveStatus{Url: a.o.URL}, a.session.Load()
 	if a.o.ReadFailure != nil {
-		out.Failure = a.o.ReadFailure()
+		out.ReadFailure = a.o.ReadFailure()
+		out.Failure = out.ReadFailure
 	}
 	if s == nil {
 		return out

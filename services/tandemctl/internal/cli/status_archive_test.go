@@ -30,6 +30,10 @@ func TestStatusWithAnArchive(t *testing.T) {
 		},
 		{&archive{CompleteUntil: now, Gaps: []*storagev1.ArchiveGap{{ToOffset: 9, Time: now}}}, exitFailed, "stored, 1 gap"},
 		{&archive{Failure: failure}, exitFailed, "! the archive fails: no access: ARCHIVE_DENIED\n    -> mend the key"},
+		{
+			&archive{Failure: failure, ReadFailure: &storagev1.ArchiveFailure{Reason: "ARCHIVE_DAMAGED", Message: "a bit"}},
+			exitFailed, "-> mend the key\n  ! old messages cannot be read: a bit: ARCHIVE_DAMAGED",
+		},
 	} {
 		tc.archive.Url, tc.archive.Uploads = "s3://b", true
 		report(s, electing("", asMaster, func(s *client.NodeStatus) { s.Archive = tc.archive }))
