@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/consumer"
@@ -104,12 +105,26 @@ func (a *app) consume(ctx context.Context, f *consumeFlags) error {
 		if err := a.checkConsumingGroup(ctx, n, f.o.Group); err != nil {
 			return err
 		}
-		err = member.Run(ctx)
+		err = t.runMember(ctx, member, n)
 		if cause := context.Cause(ctx); !errors.Is(cause, errEnough) && !errors.Is(cause, context.Canceled) {
 			err = cmp.Or(err, cause)
 		}
 		return err
 	})
+}
+
+// runMember runs a member, and meanwhile watches the archive of its broker group.
+func (t *tailer) runMember(ctx context.Context, member *consumer.Shared, n admin.Nodes) error {
+	watching, stop := context.WithCancel(ctx)
+	defer t.wg.Wait()
+	defer stop()
+	t.wg.Go(func() {
+		_ = t.a.withNodes(watching, n, func(c *client.Client) error { // the member reports storages that fail
+			t.watchArchive(watching, c)
+			return nil
+		})
+	})
+	return member.Run(ctx)
 }
 
 // consumedGroup returns the nodes that consume speaks to. Config sync nodes that the user has named win, except in a

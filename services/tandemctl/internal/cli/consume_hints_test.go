@@ -19,10 +19,15 @@ import (
 type refusingNode struct {
 	pb.UnimplementedCoordinatorServiceServer
 	pb.UnimplementedSubscriptionGroupServiceServer
-	refusal func() error
+	refusal func(*pb.LeaseRequest) error
 }
 
 func startRefusingNode(t *testing.T, refusal func() error) string {
+	t.Helper()
+	return startLeasingNode(t, func(*pb.LeaseRequest) error { return refusal() })
+}
+
+func startLeasingNode(t *testing.T, refusal func(*pb.LeaseRequest) error) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -36,8 +41,8 @@ func startRefusingNode(t *testing.T, refusal func() error) string {
 	return ln.Addr().String()
 }
 
-func (n *refusingNode) Lease(*pb.LeaseRequest, pb.CoordinatorService_LeaseServer) error {
-	return grpcx.ToStatus(n.refusal())
+func (n *refusingNode) Lease(req *pb.LeaseRequest, _ pb.CoordinatorService_LeaseServer) error {
+	return grpcx.ToStatus(n.refusal(req))
 }
 
 func (*refusingNode) Heartbeat(context.Context, *pb.HeartbeatRequest) (*pb.HeartbeatResponse, error) {

@@ -112,6 +112,9 @@ func (a *app) getFound(ctx context.Context, f *readFlags, s admin.Search) error 
 			say(a.errOut, "older messages match too; raise --max")
 		case len(found) == 0 && failed == nil:
 			say(a.errOut, "no message matches")
+			if s.Key+s.ID != "" {
+				a.adviseOnSearch(ctx, c)
+			}
 		}
 		return failed
 	})

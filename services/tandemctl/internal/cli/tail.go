@@ -59,6 +59,9 @@ func (a *app) tail(ctx context.Context, f *readFlags) error {
 		ctx, end := context.WithCancelCause(ctx)
 		defer end(nil)
 		t := &tailer{a: a, f: f, r: c.Reader(), printer: a.printer(f), end: end, running: map[int32]bool{}}
+		if ownPlace(f.from) != "next" {
+			t.wg.Go(func() { t.watchArchive(ctx, c) })
+		}
 		err := t.discover(ctx)
 		end(err)
 		t.wg.Wait()

@@ -46,4 +46,5 @@ func (a *app) adviseOnTopic(cmd *cobra.Command, c *admin.Cluster, changes []admi
 	a.adviseOnRetention(cmd, changes)
 	a.adviseOnWindow(ctx, cmd, c, changes)
 	operation.AdviseOnQueues(ctx, c, changes, a.advise)
+	operation.AdviseOnArchive(ctx, c, changes, a.advise)
 }

@@ -174,4 +174,5 @@ func adviseOnTopic(
 			before.GetReadQueues() == after.GetReadQueues() && before.GetWriteQueues() == after.GetWriteQueues()
 	})
 	operation.AdviseOnQueues(ctx, c, resized, advise)
+	operation.AdviseOnArchive(ctx, c, changes, advise)
 }

@@ -1,0 +1,53 @@
+package cli
+
+import (
+	"context"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/services/tandemctl/internal/operation"
+)
+
+// archivePoll is the pause between two questions of a reader about the archive.
+const archivePoll = 5 * time.Second
+
+// adviseOnSearch says that a search by key or id has left out messages that only an archive has.
+func (a *app) adviseOnSearch(ctx context.Context, c *admin.Cluster) {
+	ctx, cancel := context.WithTimeout(ctx, adviceTime)
+	defer cancel()
+	removes := func(st *client.NodeStatus) bool {
+		return st.GetArchive() != nil && st.GetWatermarks().GetFirstOffset() > 0
+	}
+	for _, b := range c.Brokers() {
+		if storages, err := b.Storage(); err == nil && operation.FindStorage(ctx, storages, removes) != nil {
+			a.advise("keys and ids are searched only on the nodes' disks. Find an archived message by its time, " +
+				"with --topic, --since and --until, or by its offset message id alone")
+			return
+		}
+	}
+}
+
+// watchArchive says why archived messages do not come, as a read of them only waits. It returns when ctx ends, or if
+// the storages have no archive.
+func (t *tailer) watchArchive(ctx context.Context, c *client.Client) {
+	for said := false; ; {
+		var answered, archives bool
+		round, cancel := context.WithTimeout(ctx, archivePoll)
+		failure := operation.FindStorage(round, c, func(st *client.NodeStatus) bool {
+			answered, archives = true, archives || st.GetArchive() != nil
+			return st.GetArchive().GetReadFailure() != nil
+		}).GetArchive().GetReadFailure()
+		cancel()
+		if failure != nil && !said {
+			t.mu.Lock()
+			say(t.a.errOut, "tandemctl: messages that only the archive has may wait: "+failure.GetMessage())
+			t.a.advise(failure.GetRemedy())
+			t.mu.Unlock()
+		}
+		if said = failure != nil; answered && !archives || !backoff.Sleep(ctx, archivePoll) {
+			return
+		}
+	}
+}
