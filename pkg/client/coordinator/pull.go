@@ -125,5 +125,22 @@ func (c *Client) PullWith(
 		c.master.Store(nil) // it may be the storage that is behind
 		return nil, ErrOtherLog
 	}
+	// The master may have what a stand-in lacks.
+	if err == nil && resp.GetGap() && req.GetGroup() != "" && by.StandIn == nil {
+		if err := c.reportGap(ctx, req, resp); err != nil {
+			return nil, err
+		}
+	}
 	return resp, err
+}
+
+// reportGap has the offsets that a read has passed counted as removed. The puller's next commit would hide them.
+func (c *Client) reportGap(ctx context.Context, req *storagev1.GetRequest, resp *storagev1.GetResponse) error {
+	_, err := call(ctx, c, service.QueryPosition, &configsyncv1.QueryPositionRequest{
+		Group: req.GetGroup(), Queue: &configsyncv1.TopicQueue{Topic: req.GetTopic(), QueueId: req.GetQueueId()},
+		Gap: &configsyncv1.PassedGap{
+			Begin: req.GetQueueOffset(), End: resp.GetNextQueueOffset(), MinQueueOffset: resp.GetMinQueueOffset(),
+		},
+	})
+	return err
 }

@@ -1060,7 +1060,9 @@ type QueryPositionRequest struct {
 	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	Queue *TopicQueue            `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
 	// Where a puller is; the answer then has a verdict, and nothing about a first offset.
-	Claim         *PositionClaim `protobuf:"bytes,3,opt,name=claim,proto3" json:"claim,omitempty"`
+	Claim *PositionClaim `protobuf:"bytes,3,opt,name=claim,proto3" json:"claim,omitempty"`
+	// In place of a question: a puller passes these offsets, and they count as removed. The answer is empty.
+	Gap           *PassedGap `protobuf:"bytes,4,opt,name=gap,proto3" json:"gap,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1116,6 +1118,75 @@ func (x *QueryPositionRequest) GetClaim() *PositionClaim {
 	return nil
 }
 
+func (x *QueryPositionRequest) GetGap() *PassedGap {
+	if x != nil {
+		return x.Gap
+	}
+	return nil
+}
+
+// PassedGap is the offsets [begin, end) of a queue, which lie in a gap of the archive.
+type PassedGap struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Begin int64                  `protobuf:"varint,1,opt,name=begin,proto3" json:"begin,omitempty"`
+	End   int64                  `protobuf:"varint,2,opt,name=end,proto3" json:"end,omitempty"`
+	// The queue's first offset.
+	MinQueueOffset int64 `protobuf:"varint,3,opt,name=min_queue_offset,json=minQueueOffset,proto3" json:"min_queue_offset,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *PassedGap) Reset() {
+	*x = PassedGap{}
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PassedGap) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PassedGap) ProtoMessage() {}
+
+func (x *PassedGap) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PassedGap.ProtoReflect.Descriptor instead.
+func (*PassedGap) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *PassedGap) GetBegin() int64 {
+	if x != nil {
+		return x.Begin
+	}
+	return 0
+}
+
+func (x *PassedGap) GetEnd() int64 {
+	if x != nil {
+		return x.End
+	}
+	return 0
+}
+
+func (x *PassedGap) GetMinQueueOffset() int64 {
+	if x != nil {
+		return x.MinQueueOffset
+	}
+	return 0
+}
+
 // PositionClaim is where a puller is in a queue, and what is known of how it got there.
 type PositionClaim struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1139,7 +1210,7 @@ type PositionClaim struct {
 
 func (x *PositionClaim) Reset() {
 	*x = PositionClaim{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[13]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1151,7 +1222,7 @@ func (x *PositionClaim) String() string {
 func (*PositionClaim) ProtoMessage() {}
 
 func (x *PositionClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[13]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1164,7 +1235,7 @@ func (x *PositionClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PositionClaim.ProtoReflect.Descriptor instead.
 func (*PositionClaim) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{13}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PositionClaim) GetCommitted() int64 {
@@ -1235,7 +1306,7 @@ type PositionBasis struct {
 
 func (x *PositionBasis) Reset() {
 	*x = PositionBasis{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[14]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1247,7 +1318,7 @@ func (x *PositionBasis) String() string {
 func (*PositionBasis) ProtoMessage() {}
 
 func (x *PositionBasis) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[14]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1260,7 +1331,7 @@ func (x *PositionBasis) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PositionBasis.ProtoReflect.Descriptor instead.
 func (*PositionBasis) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{14}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PositionBasis) GetHistory() uint64 {
@@ -1288,7 +1359,7 @@ type GroupStart struct {
 
 func (x *GroupStart) Reset() {
 	*x = GroupStart{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[15]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1300,7 +1371,7 @@ func (x *GroupStart) String() string {
 func (*GroupStart) ProtoMessage() {}
 
 func (x *GroupStart) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[15]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1313,7 +1384,7 @@ func (x *GroupStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStart.ProtoReflect.Descriptor instead.
 func (*GroupStart) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{15}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GroupStart) GetTimestamp() int64 {
@@ -1356,7 +1427,7 @@ type QueryPositionResponse struct {
 
 func (x *QueryPositionResponse) Reset() {
 	*x = QueryPositionResponse{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[16]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1368,7 +1439,7 @@ func (x *QueryPositionResponse) String() string {
 func (*QueryPositionResponse) ProtoMessage() {}
 
 func (x *QueryPositionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[16]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1381,7 +1452,7 @@ func (x *QueryPositionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryPositionResponse.ProtoReflect.Descriptor instead.
 func (*QueryPositionResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{16}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *QueryPositionResponse) GetOffset() int64 {
@@ -1546,11 +1617,16 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\arenewal\x18\x05 \x01(\bR\arenewal\x12\x18\n" +
 	"\aaddress\x18\x06 \x01(\tR\aaddress\"J\n" +
 	"\x12LockQueuesResponse\x124\n" +
-	"\x04held\x18\x01 \x03(\v2 .tandem.configsync.v1.TopicQueueR\x04held\"\x9f\x01\n" +
+	"\x04held\x18\x01 \x03(\v2 .tandem.configsync.v1.TopicQueueR\x04held\"\xd2\x01\n" +
 	"\x14QueryPositionRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x126\n" +
 	"\x05queue\x18\x02 \x01(\v2 .tandem.configsync.v1.TopicQueueR\x05queue\x129\n" +
-	"\x05claim\x18\x03 \x01(\v2#.tandem.configsync.v1.PositionClaimR\x05claim\"\xbf\x02\n" +
+	"\x05claim\x18\x03 \x01(\v2#.tandem.configsync.v1.PositionClaimR\x05claim\x121\n" +
+	"\x03gap\x18\x04 \x01(\v2\x1f.tandem.configsync.v1.PassedGapR\x03gap\"]\n" +
+	"\tPassedGap\x12\x14\n" +
+	"\x05begin\x18\x01 \x01(\x03R\x05begin\x12\x10\n" +
+	"\x03end\x18\x02 \x01(\x03R\x03end\x12(\n" +
+	"\x10min_queue_offset\x18\x03 \x01(\x03R\x0eminQueueOffset\"\xbf\x02\n" +
 	"\rPositionClaim\x12\x1c\n" +
 	"\tcommitted\x18\x01 \x01(\x03R\tcommitted\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\x03R\x04next\x129\n" +
@@ -1610,7 +1686,7 @@ func file_tandem_configsync_v1_puller_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_configsync_v1_puller_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tandem_configsync_v1_puller_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_tandem_configsync_v1_puller_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_tandem_configsync_v1_puller_proto_goTypes = []any{
 	(PullerKind)(0),               // 0: tandem.configsync.v1.PullerKind
 	(Verdict)(0),                  // 1: tandem.configsync.v1.Verdict
@@ -1627,16 +1703,17 @@ var file_tandem_configsync_v1_puller_proto_goTypes = []any{
 	(*LockQueuesRequest)(nil),     // 12: tandem.configsync.v1.LockQueuesRequest
 	(*LockQueuesResponse)(nil),    // 13: tandem.configsync.v1.LockQueuesResponse
 	(*QueryPositionRequest)(nil),  // 14: tandem.configsync.v1.QueryPositionRequest
-	(*PositionClaim)(nil),         // 15: tandem.configsync.v1.PositionClaim
-	(*PositionBasis)(nil),         // 16: tandem.configsync.v1.PositionBasis
-	(*GroupStart)(nil),            // 17: tandem.configsync.v1.GroupStart
-	(*QueryPositionResponse)(nil), // 18: tandem.configsync.v1.QueryPositionResponse
-	(*durationpb.Duration)(nil),   // 19: google.protobuf.Duration
+	(*PassedGap)(nil),             // 15: tandem.configsync.v1.PassedGap
+	(*PositionClaim)(nil),         // 16: tandem.configsync.v1.PositionClaim
+	(*PositionBasis)(nil),         // 17: tandem.configsync.v1.PositionBasis
+	(*GroupStart)(nil),            // 18: tandem.configsync.v1.GroupStart
+	(*QueryPositionResponse)(nil), // 19: tandem.configsync.v1.QueryPositionResponse
+	(*durationpb.Duration)(nil),   // 20: google.protobuf.Duration
 }
 var file_tandem_configsync_v1_puller_proto_depIdxs = []int32{
 	3,  // 0: tandem.configsync.v1.Puller.subscriptions:type_name -> tandem.configsync.v1.PullerSubscription
 	4,  // 1: tandem.configsync.v1.QueueLock.queue:type_name -> tandem.configsync.v1.TopicQueue
-	19, // 2: tandem.configsync.v1.QueueLock.age:type_name -> google.protobuf.Duration
+	20, // 2: tandem.configsync.v1.QueueLock.age:type_name -> google.protobuf.Duration
 	2,  // 3: tandem.configsync.v1.PullerReport.pullers:type_name -> tandem.configsync.v1.Puller
 	5,  // 4: tandem.configsync.v1.PullerReport.locks:type_name -> tandem.configsync.v1.QueueLock
 	6,  // 5: tandem.configsync.v1.RelayPullersRequest.report:type_name -> tandem.configsync.v1.PullerReport
@@ -1647,17 +1724,18 @@ var file_tandem_configsync_v1_puller_proto_depIdxs = []int32{
 	4,  // 10: tandem.configsync.v1.LockQueuesRequest.queues:type_name -> tandem.configsync.v1.TopicQueue
 	4,  // 11: tandem.configsync.v1.LockQueuesResponse.held:type_name -> tandem.configsync.v1.TopicQueue
 	4,  // 12: tandem.configsync.v1.QueryPositionRequest.queue:type_name -> tandem.configsync.v1.TopicQueue
-	15, // 13: tandem.configsync.v1.QueryPositionRequest.claim:type_name -> tandem.configsync.v1.PositionClaim
-	16, // 14: tandem.configsync.v1.PositionClaim.basis:type_name -> tandem.configsync.v1.PositionBasis
-	0,  // 15: tandem.configsync.v1.PositionClaim.kind:type_name -> tandem.configsync.v1.PullerKind
-	17, // 16: tandem.configsync.v1.PositionClaim.start:type_name -> tandem.configsync.v1.GroupStart
-	11, // 17: tandem.configsync.v1.QueryPositionResponse.serving:type_name -> tandem.configsync.v1.Serving
-	1,  // 18: tandem.configsync.v1.QueryPositionResponse.verdict:type_name -> tandem.configsync.v1.Verdict
-	19, // [19:19] is the sub-list for method output_type
-	19, // [19:19] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	16, // 13: tandem.configsync.v1.QueryPositionRequest.claim:type_name -> tandem.configsync.v1.PositionClaim
+	15, // 14: tandem.configsync.v1.QueryPositionRequest.gap:type_name -> tandem.configsync.v1.PassedGap
+	17, // 15: tandem.configsync.v1.PositionClaim.basis:type_name -> tandem.configsync.v1.PositionBasis
+	0,  // 16: tandem.configsync.v1.PositionClaim.kind:type_name -> tandem.configsync.v1.PullerKind
+	18, // 17: tandem.configsync.v1.PositionClaim.start:type_name -> tandem.configsync.v1.GroupStart
+	11, // 18: tandem.configsync.v1.QueryPositionResponse.serving:type_name -> tandem.configsync.v1.Serving
+	1,  // 19: tandem.configsync.v1.QueryPositionResponse.verdict:type_name -> tandem.configsync.v1.Verdict
+	20, // [20:20] is the sub-list for method output_type
+	20, // [20:20] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_puller_proto_init() }
@@ -1675,15 +1753,15 @@ func file_tandem_configsync_v1_puller_proto_init() {
 		(*RelayPullersResponse_Note)(nil),
 	}
 	file_tandem_configsync_v1_puller_proto_msgTypes[9].OneofWrappers = []any{}
-	file_tandem_configsync_v1_puller_proto_msgTypes[15].OneofWrappers = []any{}
 	file_tandem_configsync_v1_puller_proto_msgTypes[16].OneofWrappers = []any{}
+	file_tandem_configsync_v1_puller_proto_msgTypes[17].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_configsync_v1_puller_proto_rawDesc), len(file_tandem_configsync_v1_puller_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   17,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -126,3 +126,23 @@ func TestAGapCountsAsRemovedAndEndsNoOtherLease(t *testing.T) {
 		r.expect(&request{}, 0, 8, 9)
 	})
 }
+
+func TestAGapThatAPullerPassesCountsOnce(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 10)
+		_, err := r.c.QueryPosition(r.ctx(), &configsyncv1.QueryPositionRequest{
+			Group: "G", Queue: &configsyncv1.TopicQueue{Topic: "T"},
+			Claim: &configsyncv1.PositionClaim{Start: &configsyncv1.GroupStart{}},
+		})
+		r.must(err)
+		r.archive(1, 8, true)
+		for range 2 {
+			_, err = r.c.QueryPosition(r.ctx(), &configsyncv1.QueryPositionRequest{
+				Group: "G", Queue: &configsyncv1.TopicQueue{Topic: "T"},
+				Gap: &configsyncv1.PassedGap{Begin: 3, End: 7, MinQueueOffset: 1},
+			})
+			r.must(err)
+			r.check(r.removed() == 1+4, "%d messages count as removed", r.removed())
+		}
+	})
+}

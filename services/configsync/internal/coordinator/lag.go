@@ -6,6 +6,8 @@ import (
 	"math"
 	"strings"
 
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
@@ -133,6 +135,24 @@ func (c *Coordinator) Account(group, topic string, at entry.QueueOffset, b stora
 		}
 	}
 	return lag, s.countRemoved(groupQueue{group, topic, at.Queue}, at.Resets, begin, unfinished)
+}
+
+// passGap counts as removed the offsets in a gap of the archive that a puller's group has not committed.
+func (s *session) passGap(q groupQueue, gap *configsyncv1.PassedGap) error {
+	first, begin, end := gap.GetMinQueueOffset(), gap.GetBegin(), gap.GetEnd()
+	if first < 0 || begin < first || end < begin || end > maxCounted {
+		return errdefs.Invalid("gap", "%d to %d is no range of a queue that begins at %d", begin, end, first)
+	}
+	at, _ := s.offsetIn(q)
+	if at.Offset == entry.NoOffset || !s.server.knowsRetention() || s.pullers.broadcast(q.group) {
+		return nil
+	}
+	// What lies before the queue's first offset is counted too, as nothing below the gap's end is looked at again.
+	s.countRemoved(q, at.Resets, end, func(counted, _ int64) int64 {
+		from := max(counted, at.Offset)
+		return max(first-from, 0) + max(end-max(from, begin), 0)
+	})
+	return nil
 }
 
 // reader returns the group's state in a queue of a stored topic, or nil.

@@ -32,6 +32,9 @@ func (c *Coordinator) QueryPosition(
 		return nil, err
 	}
 	q, claim := groupQueue{req.GetGroup(), req.GetQueue().GetTopic(), req.GetQueue().GetQueueId()}, req.GetClaim()
+	if gap := req.GetGap(); gap != nil {
+		return &positionResponse{}, s.passGap(q, gap)
+	}
 	if err := s.server.preparePuller(ctx, q, claim); err != nil {
 		return nil, err
 	}
