@@ -165,12 +165,9 @@ func guardFIFO(ctx context.Context, brokers []*Broker, topic string) error {
 	}
 	var whom []string
 	for _, group := range slices.Sorted(maps.Keys(waiting)) {
-		switch {
-		case group == "" && slices.ContainsFunc(parts, func(p In[backlog]) bool { return p.Value.isUpperBound }):
-			whom = append(whom, fmt.Sprintf("at most %d that no group has read", waiting[group]))
-		case group == "":
+		if group == "" {
 			whom = append(whom, fmt.Sprintf("%d that no group has read", waiting[group]))
-		default:
+		} else {
 			whom = append(whom, fmt.Sprintf("%d for %s", waiting[group], group))
 		}
 	}
@@ -195,10 +192,8 @@ type Waiting struct {
 type backlog struct {
 	held map[string]int64
 	left map[string]map[string]int64
-	// unsubscribed counts the messages in lite topics that wait for a subscriber. With several lite groups it is the
-	// least of their counts, which may include messages that another of them has read.
+	// unsubscribed counts the messages in lite topics in which no lite group has an offset or a subscriber.
 	unsubscribed map[string]int64
-	isUpperBound bool // a topic has several lite groups
 }
 
 var errRetriesUnknown = errdefs.New(errdefs.Unavailable, "INDEX_BEHIND",
@@ -224,10 +219,7 @@ func readBacklog(ctx context.Context, b *Broker, topic string) (backlog, error) 
 			l.left[row.GetTopic()] = map[string]int64{}
 		}
 		if lite := row.GetLite(); lite != nil {
-			least, known := l.unsubscribed[row.GetTopic()]
-			if l.isUpperBound = l.isUpperBound || known; !known || lite.GetUnsubscribedMessages() < least {
-				l.unsubscribed[row.GetTopic()] = lite.GetUnsubscribedMessages()
-			}
+			l.unsubscribed[row.GetTopic()] = lite.GetUnclaimedMessages()
 		}
 		l.left[row.GetTopic()][row.GetGroup()] += max(row.GetLag(), 0)
 		l.held[row.GetTopic()] += row.GetRetries().GetMessages()

@@ -1282,9 +1282,11 @@ type LiteLag struct {
 	Unsubscribed         int64 `protobuf:"varint,5,opt,name=unsubscribed,proto3" json:"unsubscribed,omitempty"`
 	UnsubscribedMessages int64 `protobuf:"varint,6,opt,name=unsubscribed_messages,json=unsubscribedMessages,proto3" json:"unsubscribed_messages,omitempty"`
 	// When the newest message of the lag was stored.
-	NewestStored  *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=newest_stored,json=newestStored,proto3" json:"newest_stored,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	NewestStored *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=newest_stored,json=newestStored,proto3" json:"newest_stored,omitempty"`
+	// The part of unsubscribed_messages in whose lite topics no other lite group has an offset or a subscriber either.
+	UnclaimedMessages int64 `protobuf:"varint,8,opt,name=unclaimed_messages,json=unclaimedMessages,proto3" json:"unclaimed_messages,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *LiteLag) Reset() {
@@ -1364,6 +1366,13 @@ func (x *LiteLag) GetNewestStored() *timestamppb.Timestamp {
 		return x.NewestStored
 	}
 	return nil
+}
+
+func (x *LiteLag) GetUnclaimedMessages() int64 {
+	if x != nil {
+		return x.UnclaimedMessages
+	}
+	return 0
 }
 
 // LiteTopicLag is where a lite group stands in one lite topic.
@@ -2056,7 +2065,7 @@ const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"\x06hidden\x18\t \x01(\bR\x06hidden\x12>\n" +
 	"\aretries\x18\n" +
 	" \x01(\v2$.tandem.configsync.v1.WaitingRetriesR\aretries\x121\n" +
-	"\x04lite\x18\v \x01(\v2\x1d.tandem.configsync.v1.LiteLagR\x04lite\"\xd8\x02\n" +
+	"\x04lite\x18\v \x01(\v2\x1d.tandem.configsync.v1.LiteLagR\x04lite\"\x87\x03\n" +
 	"\aLiteLag\x12\x16\n" +
 	"\x06topics\x18\x01 \x01(\x03R\x06topics\x12\x16\n" +
 	"\x06behind\x18\x02 \x01(\x03R\x06behind\x12E\n" +
@@ -2064,7 +2073,8 @@ const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"\alargest\x18\x04 \x03(\v2\".tandem.configsync.v1.LiteTopicLagR\alargest\x12\"\n" +
 	"\funsubscribed\x18\x05 \x01(\x03R\funsubscribed\x123\n" +
 	"\x15unsubscribed_messages\x18\x06 \x01(\x03R\x14unsubscribedMessages\x12?\n" +
-	"\rnewest_stored\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\fnewestStored\"\xdf\x02\n" +
+	"\rnewest_stored\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\fnewestStored\x12-\n" +
+	"\x12unclaimed_messages\x18\b \x01(\x03R\x11unclaimedMessages\"\xdf\x02\n" +
 	"\fLiteTopicLag\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x1d\n" +

@@ -90,5 +90,8 @@ func liteTopics(s *stage) {
 	s.run("offset reset -g ordinary -t chat --to next --yes", exitOK)
 	s.run("topic update chat --queues 2", exitFailed, "parent topic chat", "wait, 3 that no group has read")
 	s.run("group create halls --lite-parent chat", exitOK)
-	s.run("topic update chat --queues 2", exitFailed, "wait, at most 3 that no group has read")
+	s.run("put --broker broker-a -t chat --lite-topic sue z", exitOK)
+	s.soon("get -t chat --lite-topic sue", "sue z")
+	s.run("offset reset -g halls -t chat --lite-topic sue --to next --yes", exitOK)
+	s.run("topic update chat --queues 2", exitFailed, "wait, 3 that no group has read")
 }

@@ -209,7 +209,27 @@ func (s *Service) countLite(ctx context.Context, parent, only string) (*liteCoun
 		count.rows[group] = row
 		count.visited += int(row.GetLite().GetTopics())
 	}
+	unclaimed := unclaimedMessages(topics, offsets)
+	for _, row := range count.rows {
+		row.Lite.UnclaimedMessages = unclaimed
+	}
 	return count, nil
+}
+
+// unclaimedMessages counts the messages of the lite topics that no group reads. read is by group and lite topic.
+func unclaimedMessages(topics map[string]storage.LiteTopic, read map[string]map[string]entry.QueueOffset) (n int64) {
+	claimed := map[string]bool{}
+	for _, names := range read {
+		for name := range names {
+			claimed[name] = true
+		}
+	}
+	for name, t := range topics {
+		if !claimed[name] {
+			n += t.Max - t.Min
+		}
+	}
+	return n
 }
 
 // liteOffsets returns the offsets that these groups have in the lite topics of a parent, or in one of them, by group

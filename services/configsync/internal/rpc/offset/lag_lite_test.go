@@ -145,6 +145,27 @@ func TestLiteTopicsAreOneRowOfTheirParent(t *testing.T) {
 	}
 }
 
+func TestOnlyTheLiteTopicsThatNoGroupReadsAreUnclaimed(t *testing.T) {
+	w, s := newLiteWorld(t, false)
+	groups := table.NewBuilder(entry.Groups)
+	for _, name := range []string{"g", "h"} {
+		config := &entry.GroupConfig{Name: name, Attributes: map[string]string{rocketmq.AttributeLiteParent: "chat"}}
+		if err := groups.Add(table.Entry{Key: name, Value: config}); err != nil {
+			t.Fatal(err)
+		}
+		w.offsets[entry.OffsetKey(rocketmq.LiteQueue("chat", "of-"+name), name)] = 1
+	}
+	w.tables[entry.Groups] = groups.Table(entry.Version{}, table.New(entry.Groups).Form(), nil)
+	for _, name := range []string{"of-g", "of-h", "subscribed", "waiting"} {
+		w.topics[name] = storage.LiteTopic{Bounds: storage.Bounds{Min: 1, Max: 4}}
+	}
+	w.subscribed = []string{"subscribed"}
+	lite := listLag(t, s, &configsyncv1.ListLagRequest{Group: "h"})[0].GetLite()
+	if lite.GetUnsubscribedMessages() != 6 || lite.GetUnclaimedMessages() != 3 {
+		t.Errorf("the sum is %v", lite)
+	}
+}
+
 func TestManyLiteTopicsHaveABoundedCost(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		const n = 5000
