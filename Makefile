@@ -141,6 +141,9 @@ failover: build ## How soon the next leader acknowledges after a kill -9, and wh
 # Lint has vet. Tests wait for much of their time, so more of them run at once than a small machine has cores.
 GOTEST := go test -vet=off -shuffle=on
 
+# A regular expression that matches any word of a list.
+any = ($(subst $() ,|,$(1)))
+
 # Each of these takes seconds, so only make race runs them. None may be in a package of NO_RACE.
 HEAVY := NoRequestReturnsAMessageOfADeniedTopic GoldenStoresOpenedAndClosed CheckSaysWhatTheNextStartDoes \
   ADivergingFolderIsTruncated SloppyPeers WhatRocketMQLeftWaitingIsDeliveredOnce WhatWaitsEntersAQueueThatIsRead \
@@ -158,19 +161,31 @@ HEAVY := NoRequestReturnsAMessageOfADeniedTopic GoldenStoresOpenedAndClosed Chec
 
 .PHONY: test
 test: ## Unit and service tests, with a sample of each sweep and without the heaviest; builds no program.
-	@$(GOTEST) -short -p 4 -parallel 4 -timeout 9m -skip '^Test($(subst $() ,|,$(HEAVY)))$$' $(PKGS)
+	@$(GOTEST) -short -p 4 -parallel 4 -timeout 9m -skip '^Test$(call any,$(HEAVY))$$' $(PKGS)
 
 .PHONY: test-long
 test-long: ## What make test shortens or skips: whole sweeps, planted faults, large files, installed programs.
 	@args=$$(.ci/long-tests); $(GOTEST) -timeout 15m $$args
 
 # One goroutine runs each test of these packages, so the race detector would only make them ten times as long.
-NO_RACE := archtest|inflight|epoch|consensus(/.*)?|table(/.*)?
+NO_RACE := archtest inflight epoch consensus(/.*)? table(/.*)? archive archive/object check/folder \
+  filter aclimport position reference rocketmq/record rocketmq/fastjson testkit/release
+
+# The same holds for these tests of other packages. Each runs in make test or in make test-long.
+NO_RACE_TESTS := EveryCrashIsFollowedByTheFullQueues RocketMQsFolderThroughTheLog EachStepFails CrashAtEveryStep \
+  QueuesBuiltFromRocketMQsLogAloneAreRocketMQs NewestQueueFileOfRocketMQsFolderDeleted ReserveNotesHowFarIsWritten \
+  StoresThatJavaMisreads CrashWhileRecovering RecordsAtEveryCrash GoldenStores TornRecord EachStepOfATruncationFails \
+  TheFilterAgreesWithAPlainMap AMessageTakesAtMost32Bytes TheBoundOnMemoryShortensTheWindow CrashPointsOfTheIndex \
+  RocketMQsFilesAreRebuiltAndKeptByteForByte WrongFilesAreRebuilt
+
+# By default the detector maps its own memory anew for each allocation above 64 KiB, which costs page faults.
+RACE_OPTIONS := atexit_sleep_ms=0 clear_shadow_mmap_threshold=8388608
 
 .PHONY: race
 race: build ## The tests of make test with the race detector, also the heaviest and those that run bin/ (needs a C compiler).
-	@pkgs=$$(go list $(PKGS) | grep -Ev '/internal/($(NO_RACE))$$'); \
-	  CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 TANDEM_TEST_BIN=$(abspath $(BIN)) $(GOTEST) -race -short -p 3 -timeout 30m $$pkgs
+	@pkgs=$$(go list $(PKGS) | grep -Ev '/(internal|pkg)/$(call any,$(NO_RACE))$$'); \
+	  CGO_ENABLED=1 GORACE='$(RACE_OPTIONS)' TANDEM_TEST_BIN=$(abspath $(BIN)) \
+	  $(GOTEST) -race -short -p 3 -timeout 30m -skip '^Test$(call any,$(NO_RACE_TESTS))$$' $$pkgs
 
 # Sweeps are left out: pauses only make them long.
 .PHONY: delays

@@ -38,7 +38,7 @@ func scenarios() []scenario {
 }
 
 // optional are the scenarios that are played only by name or with -all.
-var optional = []string{"joined", "inplace", "imported"}
+var optional = []string{"joined", "inplace", "imported", "controlled", "stopped", "shapes"}
 
 // turn is a scenario with one version.
 type turn struct {
