@@ -19,8 +19,21 @@ import (
 
 const rocketVersion, warmUpTopic = "5.5.0", "warm-up"
 
-// onRocketMQ plays a crowd on one broker of RocketMQ, and returns the p99 of a send beside it. For a crowd of gRPC
-// clients the broker has the proxy in its process.
+// rocketMQBound returns RocketMQ's p99 of a send beside a crowd. A crowd that it cannot hold is halved, at most twice,
+// which only makes the bound stricter.
+func (r *run) rocketMQBound(ctx context.Context, l *cluster.Launcher, c crowd) time.Duration {
+	for range 3 {
+		if p99 := r.onRocketMQ(ctx, l, c); p99 > 0 {
+			return p99
+		}
+		c.clients = (c.clients + 1) / 2
+		c.woken = min(c.woken, c.clients)
+	}
+	return 0
+}
+
+// onRocketMQ plays a crowd on one broker of RocketMQ, and returns the p99 of a send beside it, or 0 if the broker has
+// not held the crowd. For a crowd of gRPC clients the broker has the proxy in its process.
 func (r *run) onRocketMQ(ctx context.Context, l *cluster.Launcher, c crowd) time.Duration {
 	r.Say("starting RocketMQ %s", rocketVersion)
 	must.Do(rocketmq.Installed())
@@ -36,7 +49,7 @@ func (r *run) onRocketMQ(ctx context.Context, l *cluster.Launcher, c crowd) time
 		}
 	}()
 	start := func(name string, cmd *exec.Cmd, ready string) {
-		p := must.Get(spawn.Start(name, l.Dir+"/"+name+".log", cmd))
+		p := must.Get(spawn.Start(name, fmt.Sprintf("%s/%s-%s-%d.log", l.Dir, name, c.name, c.clients), cmd))
 		processes = append(processes, p)
 		must.Do(p.Printed(ctx, ready))
 	}

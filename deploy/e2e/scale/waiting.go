@@ -33,7 +33,7 @@ type addresses struct{ sender, crowd string }
 func (r *run) besideWaiting(ctx context.Context, l *cluster.Launcher, c crowd) {
 	var rocketP99 time.Duration
 	if r.rocketMQ {
-		rocketP99 = r.onRocketMQ(ctx, l, c)
+		rocketP99 = r.rocketMQBound(ctx, l, c)
 	}
 	r.onSite(ctx, l, 1, 0, func(s *site) {
 		at := addresses{sender: s.proxy(), crowd: s.proxy()}
