@@ -89,15 +89,30 @@ func (w disabledRules) decideAnswer(o Own, a FollowAnswer) Plan {
 	}
 	p.DropLinks = p.Truncate || p.Reset || !slices.Equal(o.Lineage.Epochs, a.Epochs) || !slices.Equal(o.Path, a.Path)
 	p.Next.Epochs, p.Next.Writable = slices.Clone(a.Epochs), false // another node is master of the last epoch
-	if p.Truncate || p.Reset {
-		p.Next.Held = min(p.Next.Held, p.At)
-	}
-	if a.WritableMaster && !o.Copying { // the group has gone on without what this node has lost
-		p.Next.Held = min(p.Next.Held, o.End)
-	}
+	p.Next.Held = o.heldAfter(a, p)
 	p.Next.Promised = higher(a.Epochs.Last(), p.Next.Promised)
 	p.Next.Required, p.Next.Elected = o.Lineage.Required.Follows(a.Required, a.WritableMaster && !o.Copying), a.Elected
 	return p
+}
+
+// heldAfter returns Lineage.Held of a node that has carried out a plan.
+func (o Own) heldAfter(a FollowAnswer, p Plan) int64 {
+	held := o.Lineage.Held
+	if p.Truncate || p.Reset {
+		held = min(held, p.At)
+	}
+	if o.Copying {
+		return held
+	}
+	if a.WritableMaster { // the group has gone on without what this node has lost
+		return min(held, o.End)
+	}
+	// Bytes that the upstream's epochs have replaced are not missing, and would pass for bytes of those epochs. The
+	// node may have truncated them itself, and have crashed before it could save that.
+	if at, common := Part(o.Lineage.Epochs, held, a.Epochs, held); common > 0 {
+		return at
+	}
+	return held
 }
 
 func refused(reason, remedy string) Plan { return Plan{Refused: true, Reason: reason, Remedy: remedy} }

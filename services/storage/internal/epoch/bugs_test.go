@@ -109,3 +109,11 @@ func TestTwoCandidatesOfOneNumber(t *testing.T) {
 		t.Errorf("the node that promised the other candidate follows %d and has promised %v", s.n[0].link, s.n[0].lin.Promised)
 	}
 }
+
+// TestACrashAfterATruncationIsNoLostLog: the node goes on following a demoted master, and can then be promoted.
+func TestACrashAfterATruncationIsNoLostLog(t *testing.T) {
+	c := conf(1, false, 0)
+	c.force = true
+	settledAfter(t, c, "put 0; sync 0 1; power 0 2; boot 0 1 1; force 1 3 2; power 2; demote 1 1; "+
+		"follow 0 1 3; boot 0; follow 0 1")
+}
