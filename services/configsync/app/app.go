@@ -183,7 +183,7 @@ func (a *app) openRole() error {
 	a.syncer = syncer.New(syncer.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise, Peers: c.others(),
 		Interval: c.SyncInterval, Timeout: c.SyncTimeout, Epoch: func() int64 { return a.role.Floor() },
-		SaveLineage: lineages.Save, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "syncer"),
+		SaveLineage: lineages.Follow, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "syncer"),
 		LogID: a.logID,
 	}, a.registry, a.client)
 	if err := a.newMasters(); err != nil {
@@ -213,7 +213,7 @@ func (a *app) openCoordinator() (err error) {
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, Role: a.role, Tables: a.registry,
 		StorageRole: a.source.Role, Peers: c.others(), Master: a.syncer.CurrentMaster, Dial: a.conns.Get,
 		Unpolled: func() []string { return a.role.State().Unpolled }, Deletions: a.marks,
-		NodeID: c.BrokerID, MasterLost: a.syncer.Lost, LogID: a.logID,
+		NodeID: c.BrokerID, MasterLost: a.syncer.Lost, LogID: a.logID, Lineages: a.role.Lineages,
 		StartWait: c.StartWait, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "coordinator"),
 	}
 	if a.queues != nil {

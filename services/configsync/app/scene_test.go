@@ -128,7 +128,7 @@ func (n *simNode) start() {
 	p := &simParts{registry: tables, cancel: cancel}
 	p.syncer = syncer.New(syncer.Options{
 		Cluster: self.Cluster, BrokerName: self.BrokerName, NodeID: self.NodeID, Address: self.Address, Peers: peers,
-		Epoch: func() int64 { return p.role.Floor() }, SaveLineage: lineages.Save, Log: log,
+		Epoch: func() int64 { return p.role.Floor() }, SaveLineage: lineages.Follow, Log: log,
 	}, tables, dial)
 	p.role = role.New(role.Options{
 		Address: self.Address, Peers: peers, StartWait: 3 * time.Second, Lineages: lineages, Log: log, Probe: true,

@@ -45,6 +45,7 @@ type Claim struct {
 	Start       *Start // nil unless a consumer of a group without an offset begins here
 	Kind        Kind
 	Broadcaster string // the client id of a consumer that broadcasts; otherwise empty
+	Commits     bool   // it has sent a commit, which shows even before its heartbeat that it does not broadcast
 	// CopyEnd is where the client's last retry that no slave has confirmed ends in the log, in bytes; 0: there is none.
 	// It belongs to the connection, so the caller of Position.Claim fills it in.
 	CopyEnd int64

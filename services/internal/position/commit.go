@@ -14,6 +14,7 @@ type commits struct {
 	// mayBeStale says that the consumer has been sent elsewhere on this connection, so commits from its old place may
 	// still come. Nothing shows when the last of them has come, so it stays set.
 	mayBeStale bool
+	seen       bool // a commit has counted, even if it was dropped since
 }
 
 // restart drops the pending commit, because the consumer is given an offset to go on from.
@@ -67,7 +68,7 @@ func (p *Position) showsSeekBackwards(offset int64) bool {
 }
 
 func (p *Position) takeCommit(offset int64) {
-	p.commits.pending, p.place.unfinished = offset, offset
+	p.commits.pending, p.commits.seen, p.place.unfinished = offset, true, offset
 	if p.place.hasPulled {
 		return
 	}

@@ -135,6 +135,17 @@
 // The lowest of these offsets counts. So a consumer that has followed and has passed its old place repeats nothing once
 // the truncation is no longer recent. One that pulls before its heartbeat is judged as unknown, and again by its name.
 //
+// # A rival
+//
+// A slave is promoted by force and serves consumers, and then the old master prevails with its own log. Nothing was
+// truncated there, but the offsets of those consumers name other messages.
+//
+//  1. While a peer has not responded to the coordinator, it may be such a rival ([Situation.OtherLog]). A consumer that
+//     is ahead of its group's offset and has no basis is moved there, before a commit of it can pass over messages.
+//     If it commits and its group has no offset, it is rewound to where a new group would begin.
+//  2. When the rival responds, the coordinator begins a new [History] at the point where the logs part. That is a
+//     truncation like any other, so it also rewinds the consumers that broadcast.
+//
 // # Without a master
 //
 // A slave that stands in ([StandIn]) may lack the end of the log, and with it a consumer's retries. It moves such a
@@ -152,6 +163,8 @@
 //   - An unknown consumer misses a truncation that the table under "A rewind" does not cover. A broadcasting one is
 //     unknown if its client id has changed, or if the coordinator has lost or dropped its [Reader] or the [Link].
 //     Of two clients with one id, the second can miss a truncation that is no longer recent.
+//   - A rival that never responds rewinds no broadcasting consumer. The first step under "A rival" is missing where
+//     masters are elected, and at a coordinator that has served since before the rival's promotion.
 //   - A truncation may only be assumed ([Takeover.History]). A broadcasting consumer that is known to have missed it
 //     repeats all messages since the end of the last epoch of which the coordinator has a snapshot.
 //   - A pull or broadcasting consumer without a basis can miss a reset back to exactly its place while the order for an

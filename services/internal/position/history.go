@@ -5,7 +5,7 @@ import "time"
 // History names the last truncation: the last point at which the log may have lost messages that were readable. The
 // zero value says that there has been none. A coordinator keeps its History in its snapshots.
 type History struct {
-	ID   uint64 // the id of the master's epoch that began at that point
+	ID   uint64 // the id of the master's epoch that began at that point; random after a rival
 	At   int64  // the point, as an offset of the log in bytes
 	Time int64  // when it happened, in ms since 1970; 0: long ago
 }

@@ -71,6 +71,10 @@ type Situation struct {
 
 	// AllBroadcast says that all members of the group broadcast, as far as their heartbeats have shown.
 	AllBroadcast bool
+	// OtherLog says that a consumer without a basis may come from another master's log, wherever its group is.
+	OtherLog bool
+	// NewStart is where a new group would begin. It counts only if BeginsAnew is true.
+	NewStart int64
 	// HasFollowed says that FollowsReset has been true for the claim's broadcaster since the last reset.
 	HasFollowed bool
 }
@@ -149,7 +153,8 @@ func (s Situation) goesByGroup(c Claim) bool { return s.Group.Offset != NoOffset
 // messages. The end of the truncated queue would not be far enough back: the consumer may have failed on an earlier
 // message and gone on, and the retry of that message may be lost too.
 func (s Situation) mustReturnToGroup(c Claim) bool {
-	return s.goesByGroup(c) && c.Next > s.Group.Offset && (s.missedTruncation(c) || s.mayLackRetry(c))
+	return s.goesByGroup(c) && c.Next > s.Group.Offset &&
+		(s.missedTruncation(c) || s.OtherLog && !c.Basis.Known || s.mayLackRetry(c))
 }
 
 // mustRewind reports whether a consumer that has no group's offset to return to has read beyond a truncation.

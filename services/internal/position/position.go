@@ -120,7 +120,7 @@ func (p *Position) Claim() (Claim, Ticket) {
 	return Claim{
 		Unfinished: p.place.unfinished, Next: next,
 		Basis: p.origin.basis, Chosen: p.origin.chosen, Start: p.origin.start,
-		Kind: p.client.Kind, Broadcaster: p.client.Broadcaster,
+		Kind: p.client.Kind, Broadcaster: p.client.Broadcaster, Commits: p.commits.seen,
 	}, p.checks.doubts
 }
 

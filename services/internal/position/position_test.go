@@ -188,3 +188,16 @@ func TestAPullAllocatesNothing(t *testing.T) {
 		t.Fatalf("%v, with %v allocations", p.State(), allocations)
 	}
 }
+
+func TestAClaimShowsACommitThatAnOrderHasDropped(t *testing.T) {
+	p := position.New()
+	if claim, _ := p.Claim(); claim.Commits {
+		t.Errorf("before a commit: %+v", claim)
+	}
+	p.NoteCommit(position.Client{}, 20, time.Time{})
+	_, ticket := p.Claim()
+	p.TakeAnswer(position.Answer{Verdict: position.Rewind}, ticket)
+	if claim, _ := p.Claim(); !claim.Commits || p.HasCommit() {
+		t.Errorf("after the order: %+v", claim)
+	}
+}

@@ -68,10 +68,21 @@ func (s Situation) Points(c Claim) (points []int64) {
 	return points
 }
 
+// BeginsAnew reports whether a consumer may be about to give its group a first offset that counts in another log. Where
+// that log parts from the present one is not known, so the consumer goes back to where a new group would begin.
+func (s Situation) BeginsAnew(c Claim) bool {
+	_, isCertain := s.firstMissed(c)
+	isFirstCommit := c.Commits && s.Group.Offset == NoOffset && c.Kind != Plain && !c.broadcasts()
+	return s.OtherLog && isFirstCommit && !c.Chosen && !isCertain && !s.knowsPresentLog(c)
+}
+
 // RewindTo returns where a consumer that cannot return to its group's offset reads on. That is c.Next if it has read
 // nothing that a truncation may have removed.
 func (s Situation) RewindTo(c Claim) int64 {
 	to := c.Next
+	if s.BeginsAnew(c) {
+		to = min(to, s.NewStart)
+	}
 	_, isCertain := s.firstMissed(c)
 	for _, point := range s.Points(c) {
 		if end := s.Memory.Ends[point]; isCertain || c.Next-end <= MaxGuess {

@@ -8,7 +8,7 @@ import configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 func (c Claim) Proto() *configsyncv1.PositionClaim {
 	m := &configsyncv1.PositionClaim{
 		Committed: c.Unfinished, Next: c.Next, Chosen: c.Chosen, Kind: configsyncv1.PullerKind(c.Kind),
-		Broadcaster: c.Broadcaster, CopyEnd: c.CopyEnd,
+		Broadcaster: c.Broadcaster, CopyEnd: c.CopyEnd, Commits: c.Commits,
 	}
 	if c.Basis.Known {
 		m.Basis = &configsyncv1.PositionBasis{History: c.Basis.History, ResetEpoch: c.Basis.Resets}
@@ -23,7 +23,7 @@ func (c Claim) Proto() *configsyncv1.PositionClaim {
 func ClaimOf(m *configsyncv1.PositionClaim) Claim {
 	c := Claim{
 		Unfinished: m.GetCommitted(), Next: m.GetNext(), Chosen: m.GetChosen(), Kind: Kind(m.GetKind()),
-		Broadcaster: m.GetBroadcaster(), CopyEnd: m.GetCopyEnd(),
+		Broadcaster: m.GetBroadcaster(), CopyEnd: m.GetCopyEnd(), Commits: m.GetCommits(),
 	}
 	if basis := m.GetBasis(); basis != nil {
 		c.Basis = Basis{Known: true, History: basis.GetHistory(), Resets: basis.GetResetEpoch()}

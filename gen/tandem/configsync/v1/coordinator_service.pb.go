@@ -714,8 +714,10 @@ type LeaseResponse struct {
 	Lite bool `protobuf:"varint,11,opt,name=lite,proto3" json:"lite,omitempty"`
 	// As SyncLiteResponse.lost. They end the wait.
 	LostLiteTopics []string `protobuf:"bytes,12,rep,name=lost_lite_topics,json=lostLiteTopics,proto3" json:"lost_lite_topics,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The id of the epoch, as another master may have the same number; 0: not known.
+	EpochId       uint64 `protobuf:"fixed64,13,opt,name=epoch_id,json=epochId,proto3" json:"epoch_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LeaseResponse) Reset() {
@@ -830,6 +832,13 @@ func (x *LeaseResponse) GetLostLiteTopics() []string {
 		return x.LostLiteTopics
 	}
 	return nil
+}
+
+func (x *LeaseResponse) GetEpochId() uint64 {
+	if x != nil {
+		return x.EpochId
+	}
+	return 0
 }
 
 type SkipRequest struct {
@@ -1300,7 +1309,9 @@ type PrepareCopyResponse struct {
 	// ConfirmCopy must follow the put.
 	Confirm bool `protobuf:"varint,5,opt,name=confirm,proto3" json:"confirm,omitempty"`
 	// The topic has priorities: the retry goes to the queue with the id of the original's queue, and not to queue 0.
-	KeepsQueue    bool `protobuf:"varint,6,opt,name=keeps_queue,json=keepsQueue,proto3" json:"keeps_queue,omitempty"`
+	KeepsQueue bool `protobuf:"varint,6,opt,name=keeps_queue,json=keepsQueue,proto3" json:"keeps_queue,omitempty"`
+	// See LeaseResponse.
+	EpochId       uint64 `protobuf:"fixed64,7,opt,name=epoch_id,json=epochId,proto3" json:"epoch_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1375,6 +1386,13 @@ func (x *PrepareCopyResponse) GetKeepsQueue() bool {
 		return x.KeepsQueue
 	}
 	return false
+}
+
+func (x *PrepareCopyResponse) GetEpochId() uint64 {
+	if x != nil {
+		return x.EpochId
+	}
+	return 0
 }
 
 type ConfirmCopyRequest struct {
@@ -2539,7 +2557,7 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\aexcused\x18\n" +
 	" \x01(\x05R\aexcused\x12\x1d\n" +
 	"\n" +
-	"lite_topic\x18\v \x01(\tR\tliteTopic\"\xa9\x03\n" +
+	"lite_topic\x18\v \x01(\tR\tliteTopic\"\xc4\x03\n" +
 	"\rLeaseResponse\x123\n" +
 	"\x04runs\x18\x01 \x03(\v2\x1f.tandem.configsync.v1.LeasedRunR\x04runs\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -2554,7 +2572,8 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\bstand_in\x18\n" +
 	" \x01(\x03H\x00R\astandIn\x88\x01\x01\x12\x12\n" +
 	"\x04lite\x18\v \x01(\bR\x04lite\x12(\n" +
-	"\x10lost_lite_topics\x18\f \x03(\tR\x0elostLiteTopicsB\v\n" +
+	"\x10lost_lite_topics\x18\f \x03(\tR\x0elostLiteTopics\x12\x19\n" +
+	"\bepoch_id\x18\r \x01(\x06R\aepochIdB\v\n" +
 	"\t_stand_in\"\xb1\x01\n" +
 	"\vSkipRequest\x12\x16\n" +
 	"\x06handle\x18\x01 \x01(\tR\x06handle\x12\x10\n" +
@@ -2594,7 +2613,7 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\x06handle\x18\x01 \x01(\tR\x06handle\x12\x14\n" +
 	"\x05retry\x18\x02 \x01(\bR\x05retry\x12\x1f\n" +
 	"\vmay_confirm\x18\x03 \x01(\bR\n" +
-	"mayConfirm\"\xac\x01\n" +
+	"mayConfirm\"\xc7\x01\n" +
 	"\x13PrepareCopyResponse\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x12\n" +
 	"\x04acks\x18\x02 \x01(\x05R\x04acks\x12\x1a\n" +
@@ -2602,7 +2621,8 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\x05epoch\x18\x04 \x01(\x03R\x05epoch\x12\x18\n" +
 	"\aconfirm\x18\x05 \x01(\bR\aconfirm\x12\x1f\n" +
 	"\vkeeps_queue\x18\x06 \x01(\bR\n" +
-	"keepsQueue\"z\n" +
+	"keepsQueue\x12\x19\n" +
+	"\bepoch_id\x18\a \x01(\x06R\aepochId\"z\n" +
 	"\x12ConfirmCopyRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x19\n" +

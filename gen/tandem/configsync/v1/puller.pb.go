@@ -1203,7 +1203,9 @@ type PositionClaim struct {
 	// The end in the log of the last retry or dead letter of its client that no slave has confirmed, bytes.
 	CopyEnd int64 `protobuf:"varint,7,opt,name=copy_end,json=copyEnd,proto3" json:"copy_end,omitempty"`
 	// It has found no offset, and begins here. If the group is new to the topic, this decides all its queues.
-	Start         *GroupStart `protobuf:"bytes,8,opt,name=start,proto3" json:"start,omitempty"`
+	Start *GroupStart `protobuf:"bytes,8,opt,name=start,proto3" json:"start,omitempty"`
+	// It has sent a commit for this queue, so it does not broadcast.
+	Commits       bool `protobuf:"varint,9,opt,name=commits,proto3" json:"commits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1292,6 +1294,13 @@ func (x *PositionClaim) GetStart() *GroupStart {
 		return x.Start
 	}
 	return nil
+}
+
+func (x *PositionClaim) GetCommits() bool {
+	if x != nil {
+		return x.Commits
+	}
+	return false
 }
 
 // PositionBasis is the state in which a position was right.
@@ -1626,7 +1635,7 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\tPassedGap\x12\x14\n" +
 	"\x05begin\x18\x01 \x01(\x03R\x05begin\x12\x10\n" +
 	"\x03end\x18\x02 \x01(\x03R\x03end\x12(\n" +
-	"\x10min_queue_offset\x18\x03 \x01(\x03R\x0eminQueueOffset\"\xbf\x02\n" +
+	"\x10min_queue_offset\x18\x03 \x01(\x03R\x0eminQueueOffset\"\xd9\x02\n" +
 	"\rPositionClaim\x12\x1c\n" +
 	"\tcommitted\x18\x01 \x01(\x03R\tcommitted\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\x03R\x04next\x129\n" +
@@ -1635,7 +1644,8 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\x04kind\x18\x05 \x01(\x0e2 .tandem.configsync.v1.PullerKindR\x04kind\x12 \n" +
 	"\vbroadcaster\x18\x06 \x01(\tR\vbroadcaster\x12\x19\n" +
 	"\bcopy_end\x18\a \x01(\x03R\acopyEnd\x126\n" +
-	"\x05start\x18\b \x01(\v2 .tandem.configsync.v1.GroupStartR\x05start\"J\n" +
+	"\x05start\x18\b \x01(\v2 .tandem.configsync.v1.GroupStartR\x05start\x12\x18\n" +
+	"\acommits\x18\t \x01(\bR\acommits\"J\n" +
 	"\rPositionBasis\x12\x18\n" +
 	"\ahistory\x18\x01 \x01(\x06R\ahistory\x12\x1f\n" +
 	"\vreset_epoch\x18\x02 \x01(\rR\n" +

@@ -59,16 +59,17 @@ type place struct {
 // rig is a coordinator with real tables on a simulated clock. It is also the role, and a storage whose messages have
 // one byte each. Group G and topic T are the defaults.
 type rig struct {
-	t       *testing.T
-	c       *Coordinator
-	fs      *memfs.FS
-	tables  *registry.Registry
-	logged  servicetest.Record
-	stop    func()
-	slow    time.Duration // how long Below takes
-	over    chan struct{}
-	silent  []string // peers that do not respond
-	storage Storage  // nil: the rig
+	t        *testing.T
+	c        *Coordinator
+	fs       *memfs.FS
+	tables   *registry.Registry
+	logged   servicetest.Record
+	stop     func()
+	slow     time.Duration // how long Below takes
+	over     chan struct{}
+	silent   []string     // peers that do not respond
+	followed lineage.List // the lineage that is saved for the offsets
+	storage  Storage      // nil: the rig
 	// These count from the next start on.
 	slave      bool
 	expiry     *expiry.Expirer
@@ -130,7 +131,8 @@ func (r *rig) start() {
 		BrokerName: "b", Role: r, Tables: r.tables, Storage: cmp.Or[Storage](r.storage, r), Log: slog.New(slog.NewTextHandler(&r.logged, nil)),
 		Deletions:   &deletion.Marks{Tables: r.tables, Role: r},
 		StorageRole: r.role, Master: func() string { return "" }, MasterLost: func() time.Time { return r.masterLost },
-		Expiry: r.expiry, Peers: r.silent, Unpolled: func() []string { return r.silent },
+		Lineages: func() []lineage.List { return []lineage.List{r.followed} },
+		Expiry:   r.expiry, Peers: r.silent, Unpolled: func() []string { return r.silent },
 		Dial: func(string) (*grpc.ClientConn, error) {
 			if r.peer == nil {
 				return nil, errChanging

@@ -25,6 +25,7 @@ type leader struct {
 	*session
 	c        *Coordinator
 	marks    marks
+	hearing  hearing
 	readable int64 // how far the log was readable at the last sweep
 
 	expiring ctxlock.Lock    // held while lite topics are chosen for an expiry
@@ -32,15 +33,18 @@ type leader struct {
 	held     heldBack
 }
 
-// lead serves until ctx ends, which it does after over is closed. An error is a failure of the disk.
+// lead serves until ctx ends, which it does after over is closed, or until it finds a rival: the next session begins a
+// new history then. An error is a failure of the disk.
 func (c *Coordinator) lead(ctx context.Context, epoch int64, over <-chan struct{}) error {
+	ctx, end := context.WithCancel(ctx)
+	defer end()
 	for pause := retries(); ; {
 		ld := &leader{c: c, marks: marks{lock: ctxlock.New()}, expiring: ctxlock.New(), expiries: watermark.New(0)}
 		ld.held.added = make(chan struct{}, 1)
 		ld.session = newSession(c, ld, epoch, over, ctx.Done())
 		err := ld.takeOver(ctx)
 		if err == nil {
-			return ld.serve(ctx)
+			return ld.serve(ctx, end)
 		}
 		if !pause.Wait(ctx) {
 			return nil
@@ -56,7 +60,9 @@ func (ld *leader) takeOver(ctx context.Context) error {
 	if ld.lineage.Last().Epoch != ld.epoch {
 		return errChanging
 	}
-	return ld.restore(ctx, role, ld.c.gatherSnapshots(ctx))
+	found := ld.c.gatherSnapshots(ctx)
+	ld.hearing = newHearing(found)
+	return ld.restore(ctx, role, found)
 }
 
 // joinStandIns adds what slaves have done in this leader's place while it hung, or while they could not reach it.
@@ -92,12 +98,16 @@ func (ld *leader) joinSubscription(x saved) {
 	sub.serve(ld.now())
 }
 
-// serve runs the session and the leader's own tasks until ctx ends.
-func (ld *leader) serve(ctx context.Context) error {
+// serve runs the session and the leader's own tasks until ctx ends, which end brings about.
+func (ld *leader) serve(ctx context.Context, end context.CancelFunc) error {
 	var children sync.WaitGroup
 	defer children.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
+	defer end()
+	children.Go(func() {
+		if ld.findRival(ctx) {
+			end()
+		}
+	})
 	children.Go(func() { ld.watch(ctx) })
 	children.Go(func() { ld.forwardRetries(ctx) })
 	children.Go(func() { ld.tend(ctx) })
@@ -209,7 +219,9 @@ func (ld *leader) prepareCopy(
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.PrepareCopyResponse{Topic: topic, Acks: acks, Epoch: ld.epoch, Confirm: confirm}, nil
+	return &configsyncv1.PrepareCopyResponse{
+		Topic: topic, Acks: acks, Epoch: ld.epoch, EpochId: ld.identity.GetEpochId(), Confirm: confirm,
+	}, nil
 }
 
 // copyAcks returns how many slaves must confirm a copy. That is at least one wherever another node may become master:

@@ -76,6 +76,7 @@ func (c *Coordinator) lease(
 			Runs: w.runs, BrokerName: c.o.BrokerName, Epoch: s.epoch, Key: s.issuers[s.epoch].key,
 			MaxAttempts: w.lease.MaxAttempts, Ordered: w.lease.Ordered, Waited: durationpb.New(max(0, w.got.Sub(began))),
 			Repeated: w.repeat, KnowsTransit: true, StandIn: s.identity.StandIn, Lite: w.lite != nil, LostLiteTopics: w.lost,
+			EpochId: s.identity.GetEpochId(),
 		})
 	}
 	if err != nil {

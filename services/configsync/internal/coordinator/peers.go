@@ -40,6 +40,11 @@ func (c *Coordinator) FetchSnapshot(
 	if err := c.o.LogID.Admit(req.GetLogId()); err != nil {
 		return err
 	}
+	if req.GetWait() {
+		if err := c.admitFollower(stream.Context(), req); err != nil {
+			return err
+		}
+	}
 	if s := c.session.Load(); s != nil {
 		if st, standsIn := s.server.(*standIn); standsIn && !req.GetWait() { // the caller leads, or is about to
 			c.slaveSince.Store(new(time.Now()))
@@ -210,26 +215,34 @@ func (c *Coordinator) copySnapshots(ctx context.Context) error {
 
 // gatherSnapshots returns the snapshots of this node and of the peers that respond.
 func (c *Coordinator) gatherSnapshots(ctx context.Context) inheritance {
-	own, anyVersion := c.file.latest(), int64(-1) // a stand-in that began without a snapshot has the version 0
-	if own.epoch() == 0 {
-		anyVersion = 0 // below that, a peer of release 4 that has no snapshot fails
-	}
-	found, errs := make([]*snapshot, len(c.o.Peers)), make([]error, len(c.o.Peers))
+	own := c.file.latest()
+	all, silent := c.fetchAll(ctx, c.o.Peers)
+	all = append(all, own)
+	newest := slices.MaxFunc(all, (*snapshot).compare)
+	others := slices.DeleteFunc(slices.Clone(all), func(s *snapshot) bool {
+		return s.lineage.Last() != newest.lineage.Last() || bytes.HasPrefix(newest.data, s.data)
+	})
+	return inheritance{newest: newest, others: others, all: all, silent: silent}
+}
+
+// fetchAll returns the snapshots that peers have, of whichever epoch, and the peers that do not respond.
+func (c *Coordinator) fetchAll(ctx context.Context, peers []string) (found []*snapshot, silent []string) {
+	found, silent = make([]*snapshot, len(peers)), slices.Clone(peers)
 	var all sync.WaitGroup
-	for i, addr := range c.o.Peers {
+	for i, addr := range peers {
 		silence := fetchWait // it has just responded, and may be taking its last snapshot
 		if slices.Contains(c.o.Unpolled(), addr) {
 			silence = pollSilence
 		}
-		all.Go(func() { found[i], errs[i] = c.fetch(ctx, addr, own.epoch(), anyVersion, silence) })
+		all.Go(func() {
+			if s, err := c.fetch(ctx, addr, 0, 0, silence); err == nil {
+				found[i], silent[i] = s, ""
+			}
+		})
 	}
 	all.Wait()
-	found = slices.DeleteFunc(append(found, own), func(s *snapshot) bool { return s == nil })
-	newest := slices.MaxFunc(found, (*snapshot).compare)
-	others := slices.DeleteFunc(found, func(s *snapshot) bool {
-		return s.lineage.Last() != newest.lineage.Last() || bytes.HasPrefix(newest.data, s.data)
-	})
-	return inheritance{newest: newest, others: others, allResponded: errors.Join(errs...) == nil}
+	return slices.DeleteFunc(found, func(s *snapshot) bool { return s == nil }),
+		slices.DeleteFunc(silent, func(addr string) bool { return addr == "" })
 }
 
 // Moved lets the members and the pullers of a group follow a reset.

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -152,12 +154,22 @@ func (s *session) findStart(ctx context.Context, q groupQueue, started bool, res
 	return err
 }
 
+// newStart returns the offset at which a group without one would begin in a queue; math.MaxInt64 stands for the end.
+func (s *session) newStart(ctx context.Context, q groupQueue) (int64, error) {
+	_, started := s.offsetIn(q)
+	var at positionResponse
+	if err := s.findStart(ctx, q, started, &at); err != nil || !at.GetBeginsAtFirst() {
+		return math.MaxInt64, err
+	}
+	return at.GetFirstOffset(), nil
+}
+
 // judge completes a response with the verdict on a claim.
 func (s *session) judge(
 	ctx context.Context, q groupQueue, group position.Group, claim position.Claim, resp *positionResponse,
 ) (err error) {
 	now := position.Situation{
-		Group: group, AllBroadcast: s.pullers.broadcast(q.group),
+		Group: group, AllBroadcast: s.pullers.broadcast(q.group), OtherLog: s.mayComeFromOtherLog(),
 		HasFollowed: s.followers.has(q, group.Resets, claim.Broadcaster),
 	}
 	if now.StandIn, err = s.server.describeQueue(ctx, q); err != nil {
@@ -168,6 +180,11 @@ func (s *session) judge(
 	}
 	if err := s.recall(ctx, q, claim, &now); err != nil {
 		return err
+	}
+	if now.BeginsAnew(claim) {
+		if now.NewStart, err = s.newStart(ctx, q); err != nil {
+			return err
+		}
 	}
 	verdict := now.Judge(claim)
 	if s.broadcasters.set(q, claim.Broadcaster, now.Remember(claim, verdict)) {
@@ -236,9 +253,16 @@ func nextHistory(from *snapshot, log lineage.List, role storage.Role, hasOffsets
 	}
 	if from.data != nil {
 		t.Saved = &from.history
-		t.ContinuesSnapshot = from.lineage.Last() == last || from.epoch() < last.Epoch && role.Continues(from.epoch())
+		t.ContinuesSnapshot = from.lineage.Last() == last || role.Continues(from.epoch()) && from.precedes(log)
 	}
 	return t.History(now)
+}
+
+// precedes reports whether the snapshot's epoch is an earlier one of a log, and not a rival's with the same number. A
+// lineage drops an epoch without messages. Such an epoch looks like a rival's if it has begun a history.
+func (s *snapshot) precedes(log lineage.List) bool {
+	own, last := s.lineage.Last(), log.Last()
+	return own.Epoch < last.Epoch && (slices.Contains(log, own) || own.Start == last.Start && own.ID != s.history.ID)
 }
 
 // truncatedEnds returns the queues as they were at the point of the history. Ends that are too low only repeat

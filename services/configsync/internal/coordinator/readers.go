@@ -70,3 +70,22 @@ func (rs *readers) restore(all map[hash]reader) {
 	maps.DeleteFunc(all, func(_ hash, x reader) bool { return x.checked < oldest })
 	rs.all = all
 }
+
+// joinRewinds takes over the rewinds of another coordinator from further on than those that are known. A client keeps
+// the offset from before a rewind in its file, whichever log prevails.
+func (rs *readers) joinRewinds(others map[hash]reader) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for key, other := range others {
+		x := rs.all[key]
+		if other.RewoundFrom <= x.RewoundFrom {
+			continue
+		}
+		if x.RewoundFrom == 0 || other.RewoundTo < x.RewoundTo {
+			x.RewoundTo = other.RewoundTo
+		}
+		x.RewoundFrom, x.checked = other.RewoundFrom, max(x.checked, other.checked)
+		rs.makeRoom(maxReaders, func(x reader) int64 { return x.checked })
+		rs.put(key, x)
+	}
+}

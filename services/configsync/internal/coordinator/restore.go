@@ -26,8 +26,8 @@ const askAgain = 10 * time.Millisecond
 type inheritance struct {
 	newest *snapshot   // it knows most of what leaders have done
 	others []*snapshot // of the same epoch; they may have what stand-ins have done
-	// allResponded says that no peer can hide a newer snapshot.
-	allResponded bool
+	all    []*snapshot // of any epoch
+	silent []string    // the peers that can hide a newer snapshot, or a rival's
 }
 
 // restore starts the session from snapshots, as far as they count in the present log. s.lineage is set.
@@ -36,7 +36,7 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 	hasOffsets := s.o.Tables.Snapshot(entry.ConsumerOffsets).Len() > 0
 	s.identity.EpochId, s.history = s.lineage.Last().ID, nextHistory(from, s.lineage, role, hasOffsets, time.Now())
 	s.dirty.Store(true)
-	shared := s.lineage.Shared(from.epoch(), []lineage.List{from.lineage})
+	shared := s.sharedWith(from)
 	for _, e := range s.lineage {
 		s.issuers[e.Epoch] = issuer{s.keyOf(e), s.lineage.Shared(e.Epoch, nil)}
 	}
@@ -48,12 +48,14 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 	}
 	s.keepIssuers(from, shared)
 	s.keepTruncations(from, shared)
+	s.endRivals(found.all)
 	// A promotion skips an epoch. A coordinator that led in between has saved a newer snapshot before its first call, so
 	// only a silent peer can hide one.
-	s.crashed = !from.last || s.epoch > from.epoch()+1 && !found.allResponded
+	s.crashed = !from.last || s.epoch > from.epoch()+1 && len(found.silent) > 0
 	state := s.stateOf(from)
 	s.undoLostCopies(state, shared, role)
 	s.broadcasters.restore(state.broadcasters.all)
+	s.joinRewinds(found.all, from.lineage)
 	s.startTimes.join(state.startTimes.all)
 	for _, snapshot := range found.others {
 		other := s.stateOf(snapshot)
@@ -84,6 +86,11 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 		s.deliveries.Store(from.delivery + 1<<32 + rand.Uint64N(1<<40))
 	}
 	return nil
+}
+
+// sharedWith returns the offset below which the log of a snapshot is the present one.
+func (s *session) sharedWith(other *snapshot) int64 {
+	return s.lineage.Shared(other.epoch(), []lineage.List{other.lineage})
 }
 
 // keepTruncations takes over what a snapshot knows of truncations, and adds the one with which the session begins. That

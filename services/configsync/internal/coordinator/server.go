@@ -48,6 +48,8 @@ type server interface {
 	preparePuller(ctx context.Context, q groupQueue, claim *configsyncv1.PositionClaim) error
 	// lastReset returns the marks of a group's last reset, which has this number, or nil if they are missing.
 	lastReset(ctx context.Context, q groupQueue, resets uint32) *position.ResetMark
+	// hasSilentPeers reports whether a leader has yet to see the snapshot of a peer.
+	hasSilentPeers() bool
 	// describeQueue says how much a stand-in has of a queue. A leader returns nil.
 	describeQueue(ctx context.Context, q groupQueue) (*position.StandIn, error)
 }

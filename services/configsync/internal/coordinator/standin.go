@@ -61,7 +61,7 @@ func (c *Coordinator) StandIn() *configsyncv1.StandIn {
 	// The offsets of another epoch may count messages that this log lacks, or has in another order.
 	epoch := role.Log.Last().Epoch
 	if role.Master || epoch == 0 || c.o.Tables.Snapshot(entry.ConsumerOffsets).Version().State != epoch ||
-		min(time.Since(*since), time.Since(c.o.MasterLost())) < wait {
+		min(time.Since(*since), time.Since(c.o.MasterLost())) < wait || role.Log.Conflicts(epoch, c.o.Lineages()) {
 		return nil
 	}
 	for _, k := range [...]entry.Kind{entry.Topics, entry.Groups, entry.ConsumerOffsets} {
@@ -142,6 +142,9 @@ func (*standIn) keepsOrder() bool { return false }
 
 // knowsRetention is false, as the master may have what this slave has removed, and the other way round.
 func (*standIn) knowsRetention() bool { return false }
+
+// hasSilentPeers is false, as a stand-in asks none. After a crash it doubts all who connect anew.
+func (*standIn) hasSilentPeers() bool { return false }
 
 func (st *standIn) lacksLog(end int64) bool { return end > st.o.StorageRole().Readable }
 

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
@@ -45,6 +46,20 @@ func Open(fsys vfs.FS, dir string, used func(epoch int64) bool, log *slog.Logger
 
 // All returns the saved lineages. The caller must not change them.
 func (f *File) All() []List { return *f.lists.Load() }
+
+// ErrConflict says that the node's offsets count in the log of another epoch with the same number.
+var ErrConflict = errdefs.New(errdefs.FailedPrecondition, "EPOCH_CONFLICT",
+	"this node's offsets are of another epoch with the master's number").
+	WithRemedy("promote the node whose log is to be kept, or start this one on an empty folder")
+
+// Follow is Save for the lineage of another node. It fails with ErrConflict, and saves nothing, where that would make
+// the local offsets pass for offsets of that node's log.
+func (f *File) Follow(l List) error {
+	if epoch := l.Last().Epoch; l.Conflicts(epoch, f.All()) && f.used(epoch) {
+		return ErrConflict.With("epoch", epoch)
+	}
+	return f.Save(l)
+}
 
 // Save returns nil once the tail of l is saved. It drops the other lineages that are not used.
 func (f *File) Save(l List) error {

@@ -53,6 +53,13 @@ func (l List) start(i int) int64 {
 	return l[i].Start
 }
 
+// Conflicts reports whether known has the lineage of an epoch, and l has another epoch with that number. Two masters
+// that do not reach each other can choose the same one. Where they are the first ones, LogID keeps the logs apart.
+func (l List) Conflicts(epoch int64, known []List) bool {
+	other := Find(known, epoch)
+	return len(other) > 1 && slices.ContainsFunc(l, func(e Entry) bool { return e.Epoch == epoch && e != other.Last() })
+}
+
 // Find returns the list that ends with an epoch, or nil.
 func Find(lists []List, epoch int64) List {
 	for _, l := range lists {

@@ -131,11 +131,26 @@ func (m *Manager) takeOver(ctx context.Context, r storage.Role, pulled []peerOff
 	if err = cmp.Or(err, m.checkHasTables(r), m.checkNotBehind()); err != nil {
 		return err
 	}
-	if err := m.o.Lineages.Save(r.Lineage); err != nil {
-		if !m.begun(r.Epoch) {
-			return err
+	if err := m.adoptAll(ctx, r, pulled, broken); err != nil {
+		return err
+	}
+	if err := m.lowerStates(ctx, r, r.Epoch, entry.Topics, entry.Groups); err != nil {
+		return err
+	}
+	return m.tables.Lead(ctx, r.Epoch)
+}
+
+// adoptAll makes the offsets count in the log of this epoch, and saves its lineage. That comes first, unless the node
+// has followed another master with this number: its lineage is needed until its offsets have been lowered.
+func (m *Manager) adoptAll(ctx context.Context, r storage.Role, pulled []peerOffsets, broken []entry.Kind) error {
+	conflicts := r.Lineage.Conflicts(r.Epoch, m.Lineages())
+	if !conflicts {
+		if err := m.o.Lineages.Save(r.Lineage); err != nil {
+			if !m.begun(r.Epoch) {
+				return err
+			}
+			m.o.Log.Warn("the epoch goes on without a saved lineage", slog.Any("error", err))
 		}
-		m.o.Log.Warn("the epoch goes on without a saved lineage", slog.Any("error", err))
 	}
 	if err := m.lowerStates(ctx, r, 0, offsetKinds()...); err != nil { // they count as those of any broker
 		return err
@@ -146,10 +161,10 @@ func (m *Manager) takeOver(ctx context.Context, r storage.Role, pulled []peerOff
 			return err
 		}
 	}
-	if err := m.lowerStates(ctx, r, r.Epoch, entry.Topics, entry.Groups); err != nil {
-		return err
+	if conflicts {
+		return m.o.Lineages.Save(r.Lineage)
 	}
-	return m.tables.Lead(ctx, r.Epoch)
+	return nil
 }
 
 func reasonOf(err error) string {

@@ -36,16 +36,17 @@ func (p peerOffsets) stoodIn(r storage.Role) bool {
 }
 
 // lacksRetries reports whether the present log may lack retries that were on no slave in the epoch of t.
-func lacksRetries(r storage.Role, t *table.Table) bool {
+func lacksRetries(r storage.Role, t *table.Table, known []lineage.List) bool {
 	epoch := t.Version().State
-	return !r.Continues(epoch) && (!r.Succession.GetSameNode() || r.Succession.GetPreviousEpoch() != epoch)
+	return r.Lineage.Conflicts(epoch, known) ||
+		!r.Continues(epoch) && (!r.Succession.GetSameNode() || r.Succession.GetPreviousEpoch() != epoch)
 }
 
 // adopt joins the peers' tables of kind k into the local one, and gives it a version of this epoch. Each table counts as
 // far as the log of its epoch is the present one. imported: an operator has just brought the local table.
 func (m *Manager) adopt(ctx context.Context, r storage.Role, k entry.Kind, pulled []peerOffsets, imported bool) error {
 	own, start := m.tables.Snapshot(k), r.Lineage.Last().Start
-	current := own.Version().State == r.Epoch
+	current := own.Version().State == r.Epoch && !r.Lineage.Conflicts(r.Epoch, m.Lineages())
 	var peers []table.Source
 	for _, p := range pulled {
 		if p.table.Kind() != k {
@@ -60,7 +61,7 @@ func (m *Manager) adopt(ctx context.Context, r storage.Role, k entry.Kind, pulle
 		if err != nil {
 			return err
 		}
-		peers = append(peers, table.Source{Table: p.table, Limit: limit, Held: lacksRetries(r, p.table)})
+		peers = append(peers, table.Source{Table: p.table, Limit: limit, Held: lacksRetries(r, p.table, p.lineages)})
 	}
 	below := shared(r, own, m.Lineages())
 	// A broker that had the folder writes the table without its epoch, and counts in this node's log.
@@ -77,7 +78,7 @@ func (m *Manager) adopt(ctx context.Context, r storage.Role, k entry.Kind, pulle
 	if err != nil {
 		return err
 	}
-	source := table.Source{Limit: limit, Held: lacksRetries(r, own), Inherited: m.tables.Inherited(k)}
+	source := table.Source{Limit: limit, Held: lacksRetries(r, own, m.Lineages()), Inherited: m.tables.Inherited(k)}
 	n, err := m.tables.Adopt(ctx, k, r.Epoch, source, peers)
 	if n > 0 {
 		m.o.Log.Warn("offsets beyond the end of the log have been reset",

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
@@ -61,5 +62,33 @@ func TestALiteOffsetOfControllerModeBeyondTheEndIsOfAnEarlierLife(t *testing.T) 
 		if at, _ := tables.offsets.Offset(topic, "g", 0); at.Offset != want || err != nil {
 			t.Errorf("inherited %v: the offset is %d, %v", inherited, at.Offset, err)
 		}
+	}
+}
+
+// oneQueue has a message of the topic t at each offset of the log.
+type oneQueue struct{ Queues }
+
+func (oneQueue) Below(_ context.Context, offset int64) (storage.Ends, bool, error) {
+	return storage.Ends{"t": {0: {Max: offset}}}, true, nil
+}
+
+func TestOffsetsOfAnotherEpochWithTheSameNumberAreLowered(t *testing.T) {
+	e := table.New(entry.ConsumerOffsets).Edit(3, 0)
+	e.Commit(table.Commit{Topic: "t", Group: "g", Offset: 90})
+	tables, log := new(adopting), slog.New(slog.DiscardHandler)
+	tables.offsets, _ = e.Done()
+	first := lineage.Entry{Epoch: 1, ID: 1}
+	lineages := lineage.Open(memfs.New(), "/", func(int64) bool { return true }, log)
+	if err := lineages.Save(lineage.List{first, {Epoch: 3, Start: 20, ID: 2}}); err != nil {
+		t.Fatal(err)
+	}
+	m := &Manager{o: Options{Lineages: lineages, Log: log}, tables: tables, queues: oneQueue{}}
+	role := storage.Role{Epoch: 3, Lineage: lineage.List{first, {Epoch: 3, Start: 70, ID: 3}}}
+	err := m.takeOver(t.Context(), role, nil, nil)
+	if at, _ := tables.offsets.Offset("t", "g", 0); at.Offset != 20 || err != nil {
+		t.Errorf("the offset is %d, %v", at.Offset, err)
+	}
+	if saved := lineage.Find(m.Lineages(), 3); saved.Last() != role.Lineage.Last() {
+		t.Errorf("the saved lineage is %v", saved)
 	}
 }

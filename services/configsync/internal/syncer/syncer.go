@@ -3,6 +3,7 @@ package syncer
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -44,7 +45,7 @@ type Options struct {
 	LogID               *lineage.LogID
 	// Epoch is the lowest epoch that may be followed.
 	Epoch func() int64
-	// SaveLineage saves the lineage of a master's epoch.
+	// SaveLineage saves the lineage of a master's epoch. After lineage.ErrConflict that master is not followed.
 	SaveLineage func(lineage.List) error
 	Log         *slog.Logger
 	Meter       metric.Meter
@@ -121,15 +122,17 @@ func (s *Syncer) follow(ctx context.Context, addr string, a Answer) error {
 	if err != nil {
 		return err
 	}
-	s.o.Log.Info("follows", slog.String("master", addr), slog.Int64("epoch", a.Epoch))
-	s.followed.Store(max(s.followed.Load(), a.Epoch))
 	se := newSession(s, client)
 	if a.PollsCaller {
 		se.lineage = lineage.Find(a.Lineages, a.Epoch)
-		if err := s.o.SaveLineage(se.lineage); err != nil { // merge tries again where it needs it
+		if err := s.o.SaveLineage(se.lineage); errors.Is(err, lineage.ErrConflict) {
+			return err
+		} else if err != nil { // merge tries again where it needs it
 			s.o.Log.Debug("the master's lineage is not saved yet", slog.Any("error", err))
 		}
 	}
+	s.o.Log.Info("follows", slog.String("master", addr), slog.Int64("epoch", a.Epoch))
+	s.followed.Store(max(s.followed.Load(), a.Epoch))
 	s.set(addr, se)
 	defer s.set("", nil)
 	err = se.run(ctx)

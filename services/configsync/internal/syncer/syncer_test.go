@@ -3,6 +3,7 @@ package syncer
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -13,8 +14,11 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 )
 
 var errFaulted = errdefs.New(errdefs.Unavailable, "REGISTRY_FAULTED", "the disk failed, nothing is saved any more")
@@ -120,4 +124,41 @@ func TestInSyncEndsWithTheSession(t *testing.T) {
 			}
 		}
 	})
+}
+
+// leaderOf leads in the last epoch of a log.
+type leaderOf struct {
+	steadyPeer
+	log lineage.List
+}
+
+func (p leaderOf) Check(
+	context.Context, *configsyncv1.CheckRequest, ...grpc.CallOption,
+) (*configsyncv1.CheckResponse, error) {
+	return &configsyncv1.CheckResponse{
+		Leading: true, Epoch: p.log.Last().Epoch, PollsCaller: true, Lineages: wire.Lineages([]lineage.List{p.log}),
+	}, nil
+}
+
+func TestAnotherEpochWithTheNumberOfTheOffsetsIsNotFollowed(t *testing.T) {
+	first, own := lineage.Entry{Epoch: 1, ID: 1}, lineage.Entry{Epoch: 3, Start: 20, ID: 2}
+	for masters, follows := range map[lineage.Entry]bool{
+		own: true, {Epoch: 3, Start: 70, ID: 3}: false, {Epoch: 4, Start: 70, ID: 3}: true,
+	} {
+		testkit.Bubble(t, func(t *testing.T) {
+			lineages := lineage.Open(memfs.New(), "/", func(int64) bool { return true }, slog.New(slog.DiscardHandler))
+			if err := lineages.Save(lineage.List{first, own}); err != nil {
+				t.Fatal(err)
+			}
+			o := Options{Peers: []string{"peer:1"}, SaveLineage: lineages.Follow}
+			s := New(o, new(ownTables), func(string) (configsyncv1.ConfigSyncServiceClient, error) {
+				return leaderOf{log: lineage.List{first, masters}}, nil
+			})
+			go func() { _ = s.Follow(t.Context()) }()
+			<-time.After(time.Second)
+			if saved := lineage.Find(lineages.All(), 3); (s.Master() != "") != follows || saved.Last() != own {
+				t.Errorf("at the master of %v it follows %q, and its offsets count in %v", masters, s.Master(), saved)
+			}
+		})
+	}
 }

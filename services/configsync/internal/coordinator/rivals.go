@@ -1,0 +1,131 @@
+package coordinator
+
+import (
+	"context"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/position"
+)
+
+// A rival is a master that has served from a log which the present one does not continue, as after a forced promotion
+// that has not prevailed. The present log was never truncated, but to the rival's consumers it is as if it had been.
+// Only the rival's snapshot shows that there was one.
+
+// isRival reports whether a snapshot is of a history that the session neither has nor has ended, and whose epochs the
+// log lacks.
+func (s *session) isRival(other *snapshot) bool {
+	id := other.history.ID
+	if id == 0 || id == s.history.ID || other.epoch() > s.epoch {
+		return false
+	}
+	for _, e := range s.lineage {
+		if e.ID == id || e == other.lineage.Last() {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(s.chain, func(link position.Link) bool { return link.From == id })
+}
+
+// endRivals begins a new history for each rival among the snapshots, at the point where the logs part.
+func (s *session) endRivals(all []*snapshot) {
+	for _, other := range all {
+		if !s.isRival(other) {
+			continue
+		}
+		at := s.sharedWith(other)
+		s.o.Log.Warn("another master has served consumers from a log that is given up; classic consumers go back",
+			slog.Int64("epoch", other.epoch()), slog.Int64("offset", at))
+		s.chain = s.chain.Extend(position.Link{From: s.history.ID, At: at})
+		s.chain = s.chain.Extend(position.Link{From: other.history.ID, At: at})
+		// The id of the epoch may name the history that ends here.
+		s.history = position.History{ID: rand.Uint64() | 1, At: at, Time: time.Now().UnixMilli()}
+	}
+}
+
+// joinRewinds adds the rewinds of broadcasting pullers from the snapshots that are not of the last epoch of a log.
+func (s *session) joinRewinds(all []*snapshot, log lineage.List) {
+	for _, other := range all {
+		if other.data != nil && other.lineage.Last() != log.Last() {
+			s.broadcasters.joinRewinds(s.stateOf(other).broadcasters.all)
+			s.dirty.Store(true)
+		}
+	}
+}
+
+// mayComeFromOtherLog reports whether a puller that connects anew may have read in another log, wherever its group is.
+// Where masters are elected, a peer is silent after every election, so that alone is no reason for a doubt.
+func (s *session) mayComeFromOtherLog() bool {
+	isRecent := time.Since(time.UnixMilli(s.history.Time)) < position.AwayTime
+	return isRecent || s.server.hasSilentPeers() && !s.o.StorageRole().Failover
+}
+
+// hearing is what a leader knows of the snapshots of its peers.
+type hearing struct {
+	silent   []string // the peers that did not respond when it began
+	versions []int64  // of the snapshots that it began with; 0 stands for none
+	complete *signal  // all peers have responded, and none is a rival
+}
+
+func newHearing(found inheritance) hearing {
+	h := hearing{silent: found.silent, versions: []int64{0}, complete: newSignal()}
+	for _, s := range found.all {
+		h.versions = append(h.versions, s.version)
+	}
+	if len(h.silent) == 0 {
+		h.complete.fire()
+	}
+	return h
+}
+
+func (ld *leader) hasSilentPeers() bool {
+	select {
+	case <-ld.hearing.complete.done:
+		return false
+	default:
+		return true
+	}
+}
+
+// findRival asks the silent peers until all have responded or ctx ends. It reports whether one of them is a rival.
+func (ld *leader) findRival(ctx context.Context) bool {
+	for pause, silent := retries(), ld.hearing.silent; len(silent) > 0; {
+		if !pause.Wait(ctx) {
+			return false
+		}
+		var found []*snapshot
+		if found, silent = ld.c.fetchAll(ctx, silent); slices.ContainsFunc(found, ld.isRival) {
+			return true
+		}
+		ld.joinRewinds(found, ld.lineage)
+	}
+	ld.hearing.complete.fire()
+	return false
+}
+
+// admitFollower keeps a rival from replacing its snapshot before the leader has seen it. The wait is bounded, as the
+// caller may be a node that the leader does not reach, or another peer may stay silent.
+func (c *Coordinator) admitFollower(ctx context.Context, req *configsyncv1.FetchSnapshotRequest) error {
+	ld, leads := c.currentServer().(*leader)
+	if !leads {
+		if _, _, err := c.o.Role.LeadingEpoch(); err == nil {
+			return errChanging // the next session has yet to see the snapshots
+		}
+		return nil
+	}
+	if req.GetEpoch() >= ld.epoch || slices.Contains(ld.hearing.versions, req.GetVersion()) || !ld.hasSilentPeers() {
+		return nil
+	}
+	select {
+	case <-ld.hearing.complete.done:
+	case <-time.After(fetchWait):
+	case <-ld.done:
+		return errChanging
+	case <-ctx.Done():
+	}
+	return ctx.Err()
+}
