@@ -129,7 +129,7 @@ func (f *fetch) readAhead(ctx context.Context, all []*run) {
 	})
 }
 
-func (f *fetch) source() source { return sourceOf(f.lease.GetEpoch(), f.lease.StandIn) }
+func (f *fetch) source() source { return sourceOf(f.lease, f.lease.StandIn) }
 
 // shows reports whether a read has got past an offset, or waits for the archive there. What a stand-in has removed,
 // its master may still have.

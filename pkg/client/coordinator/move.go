@@ -50,7 +50,7 @@ func (c *Client) DeadLetter(ctx context.Context, group, topic, handle string) er
 		return err
 	}
 	d := Delivery{Handle: handle, Attempt: r.Attempt}
-	err = c.persist(ctx, source{epoch: to.GetEpoch()}, func(n *master) error {
+	err = c.persist(ctx, sourceOf(to, nil), func(n *master) error {
 		resp, err := n.Msg.GetByOffset(ctx, &storagev1.GetByOffsetRequest{Offset: r.Position})
 		d.StoredMessage = resp.GetMessage()
 		return err
@@ -127,7 +127,7 @@ func (c *Client) move(ctx context.Context, d Delivery, to *target, retry bool) e
 	}
 	var result *client.Result
 	id, began, tried := record.NewPutID(), time.Now(), false
-	err := c.persist(ctx, source{epoch: to.GetEpoch()}, func(n *master) error {
+	err := c.persist(ctx, sourceOf(to, nil), func(n *master) error {
 		var repeat *storagev1.Repeat
 		if tried {
 			repeat = &storagev1.Repeat{FirstTryTimestamp: began.UnixMilli(), AgeMs: time.Since(began).Milliseconds()}

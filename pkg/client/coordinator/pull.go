@@ -100,7 +100,7 @@ func (c *Client) AtStorage(ctx context.Context, epoch int64, read func(storagev1
 
 // AtStorageOf is AtStorage for the epoch of a coordinator, or for the storage beside one that stands in.
 func (c *Client) AtStorageOf(ctx context.Context, by *Serving, read func(storagev1.MessageServiceClient) error) error {
-	return c.persist(ctx, sourceOf(by.GetEpoch(), by.StandIn), func(m *master) error { return read(m.Msg) })
+	return c.persist(ctx, sourceOf(by, by.StandIn), func(m *master) error { return read(m.Msg) })
 }
 
 // Pull reads at a position that a coordinator has checked, from a slave where the master asks for that. It fails with
@@ -117,7 +117,7 @@ func (c *Client) PullWith(
 	ctx context.Context, by *Serving, req *storagev1.GetRequest, inProcess func(addr string) InProcessRead,
 	opts ...grpc.CallOption,
 ) (resp *storagev1.GetResponse, err error) {
-	err = c.persist(ctx, sourceOf(by.GetEpoch(), by.StandIn), func(m *master) (err error) {
+	err = c.persist(ctx, sourceOf(by, by.StandIn), func(m *master) (err error) {
 		resp, err = c.get(ctx, m, req, inProcess(m.Addr), opts...)
 		return err
 	})

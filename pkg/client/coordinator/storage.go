@@ -14,18 +14,26 @@ import (
 )
 
 // source says at which storage the offsets of a coordinator count: at the master of its epoch or of a later one, or at
-// the slave beside which it stands in. An earlier master may have other messages at the same queue offsets.
+// the slave beside which it stands in. An earlier master may have other messages at the same queue offsets, and so may
+// another one whose epoch has the same number.
 type source struct {
 	epoch    int64
+	epochID  uint64 // 0: not known
 	standsIn bool
 	nodeID   int64 // of that slave
 }
 
-func sourceOf(epoch int64, standIn *int64) source {
+// ofEpoch is a coordinator's answer that names its epoch.
+type ofEpoch interface {
+	GetEpoch() int64
+	GetEpochId() uint64
+}
+
+func sourceOf(by ofEpoch, standIn *int64) source {
 	if standIn == nil {
-		return source{epoch: epoch}
+		return source{epoch: by.GetEpoch(), epochID: by.GetEpochId()}
 	}
-	return source{epoch, true, *standIn}
+	return source{epoch: by.GetEpoch(), standsIn: true, nodeID: *standIn}
 }
 
 // master is a storage that was found for a source.
@@ -37,7 +45,10 @@ type master struct {
 }
 
 func (m *master) serves(s source) bool {
-	return m != nil && (m.source == s || !m.standsIn && !s.standsIn && m.epoch >= s.epoch)
+	if m == nil || m.standsIn || s.standsIn {
+		return m != nil && m.source == s
+	}
+	return m.epoch > s.epoch || m.epoch == s.epoch && (s.epochID == 0 || m.epochID == s.epochID)
 }
 
 // atStorage calls f with the storage of a source.
@@ -50,7 +61,7 @@ func (c *Client) atStorage(ctx context.Context, s source, f func(*master) error)
 			if s.standsIn {
 				found.Node, err = c.storages.Numbered(ctx, s.nodeID, s.epoch)
 			} else {
-				found.Node, err = c.storages.MasterOf(ctx, s.epoch)
+				found.Node, err = c.storages.MasterOf(ctx, s.epoch, s.epochID)
 			}
 			return found, err
 		})

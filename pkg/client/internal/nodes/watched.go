@@ -2,9 +2,12 @@ package nodes
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 )
 
 // Watched returns a connection whose calls end as unreachable when replaced reports that another node has taken the
@@ -16,14 +19,21 @@ func Watched(conn grpc.ClientConnInterface, replaced func() bool) *Watch {
 	}
 }
 
-// MasterOf returns the writable master, if its epoch is at least this one.
-func (s Storages) MasterOf(ctx context.Context, epoch int64) (*Node, error) {
+// MasterOf returns the writable master, if its epoch is at least this one, and if its log has no other epoch with this
+// number. An id of 0 stands for any.
+func (s Storages) MasterOf(ctx context.Context, epoch int64, id uint64) (*Node, error) {
 	best, replies := s.search(ctx)
 	if best == nil {
 		return nil, noMaster(replies)
 	}
+	isOther := func(e *storagev1.Epoch) bool { return e.GetEpoch() == epoch && id != 0 && e.GetId() != id }
 	for _, r := range replies {
-		if r.Node == best && lastEpoch(r.Status) >= epoch {
+		switch {
+		case r.Node != best:
+		case slices.ContainsFunc(r.Status.GetEpochs(), isOther):
+			return nil, ErrNoMaster.WithMsg("the log of %s has another epoch %d than the coordinator", best.Addr, epoch).
+				WithRemedy("look for two masters: `tandemctl status`")
+		case lastEpoch(r.Status) >= epoch:
 			return best, nil
 		}
 	}
