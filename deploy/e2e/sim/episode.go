@@ -69,6 +69,10 @@ func (r *run) playEpisode(ctx context.Context, n int) bool {
 	stop()
 	e.operating.stop()
 	background.Wait()
+	if e.forcing {
+		time.Sleep(noticeTime)
+		r.resolveConflict(ctx, r.world.Groups[0], began)
+	}
 	if !r.recover(ctx, e.emptied) {
 		return false
 	}

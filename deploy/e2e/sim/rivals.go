@@ -37,16 +37,11 @@ func (e *episode) force(ctx context.Context, m *world.Machine) {
 	g := e.world.Groups[0]
 	old := e.now.viewOf(g).master
 	rival := pick(e.dice, slices.DeleteFunc(slices.Clone(g.Nodes), func(n *world.Machine) bool { return n == old }))
-	returns := e.Layout.Required == 0 && e.dice.IntN(2) == 0
 	var others []*simnet.Host
-	for _, n := range e.world.Machines {
-		if n != rival && (returns || slices.Contains(g.Nodes, n)) {
+	for _, n := range g.Nodes {
+		if n != rival {
 			others = append(others, n.Host)
 		}
-	}
-	if returns {
-		// The old master's log is never truncated, so it cannot tell that a classic consumer has an offset of the rival's.
-		others = append(others, e.clients)
 	}
 	h := &harm{text: rival.Name + " is cut off from the other nodes, for a forced change", machines: g.Nodes, severe: true}
 	e.logFault("FAULT", "%s", h.text)
@@ -55,7 +50,7 @@ func (e *episode) force(ctx context.Context, m *world.Machine) {
 	stopPuts := inTurn(each([]*world.Machine{old, rival}, func(n *world.Machine) func() {
 		return startTask(ctx, func(ctx context.Context) { e.putInto(ctx, n) }).stop
 	})...)
-	if returns {
+	if e.Layout.Required == 0 && e.dice.IntN(2) == 0 {
 		e.forceAndReturn(ctx, old, rival)
 	} else {
 		time.Sleep(e.between(time.Second, 30*time.Second))
@@ -65,11 +60,11 @@ func (e *episode) force(ctx context.Context, m *world.Machine) {
 	stopPuts()
 	e.heal(h)
 	e.now.force()
-	e.awaitPuts() // a further fault could give the nodes equal epochs, which only an operator resolves
 }
 
 // forceAndReturn promotes the rival in an asynchronous pair, and then takes that back. Each restart raises the old
 // master's epoch, first to the rival's number and then beyond it. So bytes return into the history that had left it.
+// Every other time it stops at the rival's number, and the operator has to resolve the conflict.
 func (e *episode) forceAndReturn(ctx context.Context, old, rival *world.Machine) {
 	mend := func() {}
 	if e.world.Archive { // the rival has the old epoch's last bytes and its own first ones to upload at once
@@ -82,16 +77,39 @@ func (e *episode) forceAndReturn(ctx context.Context, old, rival *world.Machine)
 	mend()
 	time.Sleep(e.between(5*time.Second, 25*time.Second))
 	start()
+	lead := e.dice.Int64N(2)
 	for range mostRestarts {
 		e.logFault("FAULT", "%s starts again as a master", old.Name)
 		e.now.force()
 		time.Sleep(e.between(noticeTime, 3*noticeTime))
-		if e.epochOf(ctx, old) > e.epochOf(ctx, rival) {
+		if e.epochOf(ctx, old) >= e.epochOf(ctx, rival)+lead {
 			return
 		}
 		inTurn(each(old.Services, (*world.Service).Kill)...)()
 	}
 	e.reportf(judge.CallFails, "%d restarts have not given %s the highest epoch", mostRestarts, old.Name)
+}
+
+// resolveConflict keeps the log of either node where two have epochs with the same number. A master that still accepts
+// writes is demoted first, as it would take a promotion for done.
+func (r *run) resolveConflict(ctx context.Context, g *world.Group, since time.Time) {
+	for _, kept := range g.Nodes {
+		if _, status, _ := r.statusOf(ctx, kept); status.GetReason() != "EPOCH_CONFLICT" {
+			continue
+		}
+		if v := r.now.viewOf(g); v.serves && rand.N(2) == 0 {
+			kept = v.master
+			node, err := r.adminOf(kept)
+			if err == nil {
+				_, err = node.Demote(ctx)
+			}
+			r.logFault("DEMOTE", "%s; the error: %v", kept.Name, err)
+		}
+		r.promote(ctx, kept, true)
+		r.now.force()
+		r.history.Split(since)
+		return
+	}
 }
 
 // epochOf returns 0 if the node does not answer.
