@@ -33,7 +33,7 @@ func TestALeaseIsNotReadInAnotherEpochWithItsNumber(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer c.Close() //nolint:errcheck // it has nothing to send
+		defer c.Close()
 		n, err := c.storages.Get(addrs[0])
 		if err != nil {
 			t.Fatal(err)
