@@ -97,6 +97,21 @@ func TestWithoutItsCatalogueANodeKnowsNothing(t *testing.T) {
 	})
 }
 
+func TestAFailedReadIsShownOnlyWhileReadersTry(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.start()
+		w.bucket.Set(buckettest.Failing)
+		for range 5 {
+			pass(time.Minute)
+			w.waits(qa, 0)
+		}
+		w.wantFailure("ARCHIVE_UNAVAILABLE")
+		w.bucket.Set(buckettest.None)
+		pass(2 * time.Minute)
+		w.wantFailure("")
+	})
+}
+
 func TestAReaderWaitsUntilTheGapIsRecorded(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		lost := w.put(qa, 10, false)

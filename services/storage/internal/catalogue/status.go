@@ -43,8 +43,11 @@ func faultOf(n archive.Name, damaged bool) *errdefs.Error {
 const (
 	// grace is how long a failure that may pass by itself is not shown.
 	grace = 10 * time.Second
-	// quietTime is how long a read's failure is shown, and how long a reason is not logged again.
+	// quietTime is how long damage that a read has met is shown, and how long a reason is not logged again.
 	quietTime = 10 * time.Minute
+	// fetchShown is how long a reader's failed request is shown. It outlasts the timeout of the reader's next request.
+	// If the reader has left, no request shows that the bucket is back.
+	fetchShown = 90 * time.Second
 )
 
 // task is a source of failures. The status shows the first one that has any.
@@ -64,8 +67,20 @@ type failure struct {
 }
 
 func (f failure) shown(t task) bool {
-	return f.err != nil && (t == taskFault || t == taskDamage || f.last.Sub(f.since) >= grace) &&
-		(t == taskFault || t == taskKeep || time.Since(f.last) < quietTime)
+	if f.err == nil {
+		return false
+	}
+	lasts := f.last.Sub(f.since) >= grace
+	switch t {
+	case taskKeep:
+		return lasts
+	case taskDamage:
+		return time.Since(f.last) < quietTime
+	case taskFetch:
+		return lasts && time.Since(f.last) < fetchShown
+	default:
+		return true
+	}
 }
 
 // report notes how a task's last step went.
