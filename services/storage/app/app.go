@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -115,8 +116,8 @@ func (a *app) build() ([]service.Actor, error) {
 		return nil, err
 	}
 	for _, open := range []func() error{
-		a.checkParents, a.openGuard, a.openLog, a.openQueues, a.openReplication, a.openTopics, a.openRepeats,
-		a.openConfigLink, a.openRole, a.openDelivery, a.openArchive, a.openRetention, a.openWitness, a.openServer,
+		a.openGuard, a.openLog, a.openQueues, a.openReplication, a.openTopics, a.openRepeats, a.openConfigLink,
+		a.openRole, a.openDelivery, a.openArchive, a.openRetention, a.openWitness, a.openServer,
 	} {
 		if err := open(); err != nil {
 			return nil, err
@@ -194,7 +195,7 @@ func (a *app) lastPuts(ctx context.Context) error {
 
 func (a *app) openLog() error {
 	c := a.cfg
-	err := checkFolder(a.fs, "storePathRootDir", c.StorePathRootDir)
+	err := cmp.Or(checkFolder(a.fs, "storePathRootDir", c.StorePathRootDir), a.checkParents())
 	if err != nil {
 		return err
 	}
