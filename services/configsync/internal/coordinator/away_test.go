@@ -28,11 +28,12 @@ func (r *rig) withPeer(snapshot []byte, f func()) {
 	configsyncv1.RegisterCoordinatorServiceServer(server, peer)
 	go func() { _ = server.Serve(listener) }()
 	defer server.Stop()
-	r.peer, err = grpc.NewClient("passthrough:///peer", grpc.WithTransportCredentials(insecure.NewCredentials()),
+	conn, err := grpc.NewClient("passthrough:///peer", grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }))
 	r.must(err)
+	r.peer.Store(conn)
 	f()
-	r.must(r.peer.Close())
+	r.must(conn.Close())
 }
 
 // masterReturns restarts the node as the master of its epoch with one snapshot, beside a peer that has another.

@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -74,8 +75,8 @@ type rig struct {
 	slave      bool
 	expiry     *expiry.Expirer
 	succession *storagev1.Succession
-	peer       *grpc.ClientConn // at which every peer answers; nil: none does
-	masterLost time.Time        // zero: the slave has followed no master since its start
+	peer       atomic.Pointer[grpc.ClientConn] // at which every peer answers; nil: none does
+	masterLost time.Time                       // zero: the slave has followed no master since its start
 	// firstRecent is the offset from which on messages are younger than the test; 0: none is.
 	firstRecent int64
 
@@ -134,10 +135,10 @@ func (r *rig) start() {
 		Lineages: func() []lineage.List { return []lineage.List{r.followed} },
 		Expiry:   r.expiry, Peers: r.silent, Unpolled: func() []string { return r.silent },
 		Dial: func(string) (*grpc.ClientConn, error) {
-			if r.peer == nil {
-				return nil, errChanging
+			if peer := r.peer.Load(); peer != nil {
+				return peer, nil
 			}
-			return r.peer, nil
+			return nil, errChanging
 		},
 	})
 	r.must(err)
