@@ -50,7 +50,8 @@ func (f *File) All() []List { return *f.lists.Load() }
 // ErrConflict says that the node's offsets count in the log of another epoch with the same number.
 var ErrConflict = errdefs.New(errdefs.FailedPrecondition, "EPOCH_CONFLICT",
 	"this node's offsets are of another epoch with the master's number").
-	WithRemedy("promote the node whose log is to be kept, or start this one on an empty folder")
+	WithRemedy("promote the node whose log is to be kept, after demoting it if it accepts writes, " +
+		"or start this one on an empty folder")
 
 // Follow is Save for the lineage of another node. It fails with ErrConflict, and saves nothing, where that would make
 // the local offsets pass for offsets of that node's log.

@@ -173,7 +173,7 @@ func (w disabledRules) checkEpochs(u Upstream, r FollowRequest) (a FollowAnswer,
 		}
 	}
 	if theirs.Number == mine.Number && theirs.ID != mine.ID && w.enabled(ruleLowRef) && !w.outvoted(u.Lineage.Elected, u.Lineage.Epochs, r.Epochs) {
-		return refuse(ReasonEpochConflict, "the slave knows another epoch %d: promote the node whose log is to be kept", mine.Number), down, true
+		return refuse(ReasonEpochConflict, "the slave knows another epoch %d: %s", mine.Number, RemedyEpochConflict), down, true
 	}
 	if master && !down && !u.Writable && w.enabled(ruleNotWritable) {
 		return refuse(ReasonNotWritable, "this master does not serve yet: its Status says what it waits for"), down, true

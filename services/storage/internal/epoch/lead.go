@@ -11,6 +11,9 @@ const (
 	ReasonLogLost        = "LOG_LOST"
 )
 
+// RemedyEpochConflict says how to end a conflict. Promoting a node that accepts writes begins no new epoch.
+const RemedyEpochConflict = "promote the node whose log is to be kept, with --force; if it accepts writes, demote it first"
+
 // LeadState is all that decides whether a node may be master.
 type LeadState struct {
 	Lineage Lineage
@@ -201,7 +204,7 @@ func (w disabledRules) compareEpochs(s LeadState) (LeadDecision, bool) {
 		if k := h.HighestEpoch(); k.Number > 0 && k.Number == own.Number && k.ID != own.ID && !w.outvoted(elected, s.Lineage.Epochs, h.Epochs) {
 			return LeadDecision{
 				Action: LeadWait, Reason: ReasonEpochConflict,
-				Remedy: fmt.Sprintf("node %d knows another epoch %d: promote the node whose log is to be kept", h.NodeID, k.Number),
+				Remedy: fmt.Sprintf("node %d knows another epoch %d: %s", h.NodeID, k.Number, RemedyEpochConflict),
 			}, true
 		}
 	}

@@ -93,7 +93,7 @@ func (m *Manager) stopWrites() error {
 	if err := m.save(next); err != nil {
 		return err
 	}
-	m.setWritable(false, epoch.ReasonEpochConflict, "promote the node whose log is to be kept")
+	m.setWritable(false, epoch.ReasonEpochConflict, epoch.RemedyEpochConflict)
 	m.log.SetAhead(false)
 	m.dropFollowers(ErrSteppedDown)
 	return nil
