@@ -129,3 +129,10 @@ func (m *osMapping) readEachPage(off, n int64) {
 		_, _ = m.file.f.ReadAt(b[:], at) // the caller meets the failure when it touches the page
 	}
 }
+
+// Uncache takes the synced pages of a file out of the page cache. It is advice, which a file system may ignore.
+func Uncache(f File) {
+	if fd, ok := f.Fd(); ok {
+		_ = unix.Fadvise(int(fd), 0, 0, unix.FADV_DONTNEED)
+	}
+}

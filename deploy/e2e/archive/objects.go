@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"compress/gzip"
-	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
@@ -12,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/zeebo/xxh3"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -121,9 +122,9 @@ func (y *year) put(n name, body []byte) []byte {
 	if n.kind == "point" {
 		first, second = math.MaxInt64-n.time, n.to
 	}
-	sum := sha256.Sum256(data)
+	sum := xxh3.Hash128(data).Bytes()
 	key := fmt.Sprintf("%016x-%016x-%016x-%016x-%016x-%x",
-		first, second, n.from, y.epoch.GetEpoch(), y.epoch.GetId(), sum[:16])
+		first, second, n.from, y.epoch.GetEpoch(), y.epoch.GetId(), sum)
 	must.Do(os.WriteFile(filepath.Join(y.dir, n.kind, key), data, 0o644))
 	y.objects++
 	return sum[:16]

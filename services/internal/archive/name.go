@@ -43,7 +43,7 @@ type Name struct {
 	Epoch Epoch
 	// Time is when the object was made.
 	Time int64
-	// Sum is the first half of the SHA-256 of the object's content.
+	// Sum is the XXH3-128 of the object's content.
 	Sum [16]byte
 }
 

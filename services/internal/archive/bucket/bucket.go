@@ -20,7 +20,7 @@ const All = -1
 // Bucket holds objects by keys, whose parts are separated by slashes. All methods may be called concurrently. A put or
 // a deletion that fails may still take effect, also later.
 type Bucket interface {
-	// Put stores an object completely or not at all. The data must not change afterwards, even if the call fails.
+	// Put stores an object completely or not at all. A call that has failed may go on reading the data.
 	Put(ctx context.Context, key string, data []byte) error
 	// Get returns length bytes from an offset on, or fewer if the object ends before. With [All], the offset is 0.
 	// It returns [ErrNoObject] only if the bucket is there and lacks the object.

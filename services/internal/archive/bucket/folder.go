@@ -180,6 +180,7 @@ func (f *folder) write(name string, flag int, data []byte) error {
 	if _, err = file.WriteAt(data, 0); err == nil {
 		err = file.Sync()
 	}
+	vfs.Uncache(file) // An object is seldom read, and the log needs the memory.
 	return errors.Join(err, file.Close())
 }
 

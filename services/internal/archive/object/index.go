@@ -19,7 +19,7 @@ type Index []Part
 // Part is a stretch of a segment that is packed and unpacked in memory. It does not divide a sound record.
 type Part struct {
 	archive.Range
-	// CRC is of the log's bytes. It shows that the packs fit together, as each of them has a SHA-256 in its name.
+	// CRC is of the log's bytes. It shows that the packs fit together, as each of them has a sum in its name.
 	CRC uint32
 	// Packs has a pack for each retention.
 	Packs []Pack

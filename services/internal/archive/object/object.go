@@ -2,10 +2,11 @@ package object
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
 	"math"
+
+	"github.com/zeebo/xxh3"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/packed"
@@ -27,17 +28,12 @@ func header(n archive.Name) []byte {
 		n.Kind, n.From, n.To, n.Epoch.Number, n.Epoch.ID, n.Time)
 }
 
-func sumOf(data []byte) [16]byte {
-	sum := sha256.Sum256(data)
-	return [16]byte(sum[:16])
-}
+// sumOf finds damage. A cryptographic hash would protect no better, as whoever can change an object can also rename
+// it, and would take more of the master's CPU than all other work of an upload.
+func sumOf(data []byte) [16]byte { return xxh3.Hash128(data).Bytes() }
 
 // Seal makes an object of a copy of body. A tail's body is its range of the log, and a gap and a pin have none.
-func Seal(n archive.Name, body []byte) Object {
-	data := append(header(n), body...)
-	n.Sum = sumOf(data)
-	return Object{n, data}
-}
+func Seal(n archive.Name, body []byte) Object { return new(Buffers).Seal(n, body) }
 
 // Body checks an object against its name, and returns what [Seal] was given.
 func (o Object) Body() ([]byte, error) {

@@ -53,8 +53,10 @@ func TestTheExamplesOfTheFormat(t *testing.T) {
 		}
 	}
 	const tail = "tandem-archive 1 tail 4096 4098 3 00000000000000cd 9\nab"
-	if o := Seal(nameOf(archive.KindTail, 4096, 2), []byte("ab")); string(o.Data) != tail {
-		t.Errorf("a tail is %q", o.Data)
+	const sum = "74076efebc28e0cbae02f3eeaab78810" // from xxhsum -H2
+	o := Seal(nameOf(archive.KindTail, 4096, 2), []byte("ab"))
+	if string(o.Data) != tail || hex.EncodeToString(o.Name.Sum[:]) != sum {
+		t.Errorf("a tail is %q, with the sum %x", o.Data, o.Name.Sum)
 	}
 }
 

@@ -2,6 +2,7 @@ package object
 
 import (
 	"cmp"
+	"encoding/binary"
 	"errors"
 	"hash/crc32"
 	"io"
@@ -77,8 +78,10 @@ func Complete(window []byte, at int64) int {
 type Packer struct {
 	// Retention returns how long a topic is kept. It is asked once for each topic of a part.
 	Retention func(topic string) int64
-	// Emit gets each pack, and may keep it.
+	// Emit gets each pack. The next one overwrites its bytes.
 	Emit func(Object) error
+	// Buffers may be nil.
+	Buffers *Buffers
 	// PartSize is 32 MiB if it is 0.
 	PartSize int
 }
@@ -88,13 +91,11 @@ type Packer struct {
 func (p Packer) Pack(index archive.Name, log io.Reader) (Index, error) {
 	var x Index
 	var window []byte
+	p.Buffers = cmp.Or(p.Buffers, new(Buffers))
 	usual := int64(max(cmp.Or(p.PartSize, partSize), record.BlankSize))
 	for at, want := index.From, usual; at < index.To; {
 		had, size := len(window), int(min(max(want, int64(len(window))), index.To-at))
-		if size > cap(window) {
-			window = append(make([]byte, 0, size), window...)
-		}
-		window = window[:size]
+		window = p.Buffers.Window(had, size)
 		if _, err := io.ReadFull(log, window[had:]); err != nil {
 			return nil, err
 		}
@@ -146,7 +147,7 @@ func (p Packer) part(index archive.Name, data []byte, at int64) (Part, error) {
 	index.Kind = archive.KindPack
 	for _, keep := range slices.Sorted(maps.Keys(groups)) {
 		pack := Pack{Pack: archive.Pack{Name: index, Topics: groups[keep]}}
-		if err := p.Emit(pack.fill(data, at, items)); err != nil {
+		if err := p.Emit(pack.fill(p.Buffers, data, at, items)); err != nil {
 			return Part{}, err
 		}
 		// Only a restore needs the bytes that are no record, so they go with the shortest retention.
@@ -182,7 +183,7 @@ func itemsByTopic(data []byte, at int64) map[string]*[]item {
 }
 
 // fill completes a pack that has its name and its topics, and returns its object.
-func (p *Pack) fill(data []byte, at int64, items map[string]*[]item) Object {
+func (p *Pack) fill(buffers *Buffers, data []byte, at int64, items map[string]*[]item) Object {
 	topics := slices.DeleteFunc(p.topicNumbers(), func(t string) bool { return items[t] == nil })
 	size, count := 0, 0
 	for _, topic := range topics {
@@ -191,7 +192,7 @@ func (p *Pack) fill(data []byte, at int64, items map[string]*[]item) Object {
 		}
 	}
 	// The part's offset distinguishes two packs of a segment that have equal bytes.
-	out := slices.Grow(appendNumbers(header(p.Name), at), size+8*count+8)
+	out := appendNumbers(buffers.begin(p.Name, size+8*count+2*binary.MaxVarintLen64), at)
 	var blocks []Block
 	places := make([][2]int32, 0, count)
 	for _, topic := range topics {

@@ -22,7 +22,7 @@ func pack(t testing.TB, log []byte, from, partSize int) (Index, map[archive.Name
 	n, packs := nameOf(archive.KindIndex, from, len(log)), map[archive.Name][]byte{}
 	x, err := Packer{
 		PartSize: partSize, Retention: func(topic string) int64 { return int64(len(topic)) },
-		Emit: func(o Object) error { packs[o.Name] = o.Data; return nil },
+		Emit: func(o Object) error { packs[o.Name] = bytes.Clone(o.Data); return nil },
 	}.Pack(n, bytes.NewReader(log))
 	if err == nil {
 		x, err = ParseIndex(n, x.Encode())

@@ -74,8 +74,23 @@ func (a *Archive) Key(n archive.Name) string { return a.prefix + n.String() }
 
 // Write stores an object with a body from package object, and returns its name with the sum, and its size.
 func (a *Archive) Write(ctx context.Context, n archive.Name, body []byte) (archive.Name, int64, error) {
-	o := object.Seal(n, body)
-	return o.Name, int64(len(o.Data)), a.bucket.Put(ctx, a.Key(o.Name), o.Data)
+	return a.WriteWith(ctx, n, body, new(object.Buffers))
+}
+
+// WriteWith is like [Archive.Write], and makes the object in the caller's memory.
+func (a *Archive) WriteWith(
+	ctx context.Context, n archive.Name, body []byte, buffers *object.Buffers,
+) (archive.Name, int64, error) {
+	o := buffers.Seal(n, body)
+	return o.Name, int64(len(o.Data)), a.put(ctx, o, buffers)
+}
+
+func (a *Archive) put(ctx context.Context, o object.Object, buffers *object.Buffers) error {
+	err := a.bucket.Put(ctx, a.Key(o.Name), o.Data)
+	if err != nil {
+		buffers.Abandon() // The put may still take effect.
+	}
+	return err
 }
 
 // Segment is a segment that was written.
@@ -90,12 +105,12 @@ type Segment struct {
 // WriteSegment packs the range of an index, which log reads from its first offset on. It stores the packs, and then the
 // index. A repeat with the same name, bytes and retentions writes the same objects. Package object states the memory.
 func (a *Archive) WriteSegment(
-	ctx context.Context, index archive.Name, log io.Reader, retention func(topic string) int64,
+	ctx context.Context, index archive.Name, log io.Reader, retention func(topic string) int64, buffers *object.Buffers,
 ) (Segment, error) {
 	var packs int64
-	x, err := object.Packer{Retention: retention, Emit: func(o object.Object) error {
+	x, err := object.Packer{Retention: retention, Buffers: buffers, Emit: func(o object.Object) error {
 		packs += int64(len(o.Data))
-		return a.bucket.Put(ctx, a.Key(o.Name), o.Data)
+		return a.put(ctx, o, buffers)
 	}}.Pack(index, log)
 	if err != nil {
 		return Segment{}, err

@@ -2,8 +2,10 @@ package remote
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -34,7 +36,7 @@ func newRig(t *testing.T, files int64) rig {
 		r.write(archive.KindTail, at, at+10, make([]byte, 10))
 		r.write(archive.KindPoint, max(at-10, 0), at+10, nil)
 		index := archive.Name{Kind: archive.KindIndex, Range: archive.Range{From: at, To: at + 10}, Epoch: epoch}
-		if _, err := r.WriteSegment(t.Context(), index, bytes.NewReader(make([]byte, 10)), nil); err != nil {
+		if _, err := r.WriteSegment(t.Context(), index, bytes.NewReader(make([]byte, 10)), nil, new(object.Buffers)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -138,5 +140,72 @@ func TestTheLogsOfABucket(t *testing.T) {
 	}
 	if got := want[2].String(); !strings.HasSuffix(got, "c/a/0000000000000001") {
 		t.Errorf("a log is written as %s", got)
+	}
+}
+
+// writers write a stretch of the log that has only one byte value, each in its way.
+func (r rig) writers(b *object.Buffers, size int64) map[string]func(value byte) error {
+	log := make([]byte, size)
+	name := func(kind archive.Kind, value byte) archive.Name {
+		for i := range log {
+			log[i] = value
+		}
+		return archive.Name{Kind: kind, Range: archive.Range{To: size}, Epoch: epoch, Time: int64(value)}
+	}
+	return map[string]func(byte) error{
+		"a tail": func(value byte) error {
+			_, _, err := r.WriteWith(r.t.Context(), name(archive.KindTail, value), log, b)
+			return err
+		},
+		"a segment": func(value byte) error {
+			_, err := r.WriteSegment(r.t.Context(), name(archive.KindIndex, value), bytes.NewReader(log), nil, b)
+			return err
+		},
+	}
+}
+
+func TestAPutThatArrivesLateHasItsOwnBytes(t *testing.T) {
+	r := newRig(t, 0)
+	for what, write := range r.writers(new(object.Buffers), 1000) {
+		r.b.Set(buckettest.Late)
+		failed := write(1)
+		r.b.Set(buckettest.None)
+		if err := write(2); failed == nil || err != nil {
+			t.Fatalf("%s: %v, and then %v", what, failed, err)
+		}
+	}
+	r.b.Deliver()
+	objects := r.b.Objects()
+	for key := range objects {
+		n, err := archive.Parse(strings.TrimPrefix(key, r.prefix))
+		if err == nil {
+			_, err = r.Read(t.Context(), n)
+		}
+		if err != nil {
+			t.Errorf("%s: %v", key, err)
+		}
+	}
+	if len(objects) != 6 {
+		t.Errorf("there are %d objects, want an epoch, two tails, two packs and an index", len(objects))
+	}
+}
+
+// discarding is a bucket that keeps nothing.
+type discarding struct{ bucket.Bucket }
+
+func (discarding) Put(context.Context, string, []byte) error { return nil }
+
+func TestTheNextUploadTakesNoNewMemory(t *testing.T) {
+	const size = 1 << 20
+	r := rig{Archive: New(discarding{}, Log{}), t: t}
+	for what, write := range r.writers(new(object.Buffers), size) {
+		var before, after runtime.MemStats
+		err := write(1)
+		runtime.ReadMemStats(&before)
+		err = errors.Join(err, write(2))
+		runtime.ReadMemStats(&after)
+		if took := after.TotalAlloc - before.TotalAlloc; err != nil || took > size/4 {
+			t.Errorf("%s of %d bytes takes %d new ones: %v", what, size, took, err)
+		}
 	}
 }

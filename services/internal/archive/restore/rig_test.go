@@ -99,7 +99,7 @@ func (m *master) tail(from, to int) {
 
 func (m *master) segment(from, to int) {
 	_, err := m.archive.WriteSegment(m.t.Context(), m.name(archive.KindIndex, from, to),
-		bytes.NewReader(m.log[offsetOf(from):]), func(topic string) int64 { return int64(topic[0]) })
+		bytes.NewReader(m.log[offsetOf(from):]), func(topic string) int64 { return int64(topic[0]) }, new(object.Buffers))
 	must(m.t, err)
 }
 

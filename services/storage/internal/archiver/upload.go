@@ -24,7 +24,21 @@ const (
 	checkEvery = 12
 	// maxCredit bounds the bytes that new messages save up for their packs.
 	maxCredit = 256 << 20
+	// buffersAge is the time after which a task lets go of its buffers, so that a quiet node does not hold them.
+	buffersAge = time.Minute
 )
+
+// buffers is the memory that a task keeps from one step to the next.
+type buffers struct {
+	object.Buffers
+	since time.Time
+}
+
+func (b *buffers) expire() {
+	if time.Since(b.since) >= buffersAge {
+		*b = buffers{since: time.Now()}
+	}
+}
 
 // uploader is the task that lists, and writes the epoch, gaps and tails.
 type uploader struct {
@@ -32,10 +46,12 @@ type uploader struct {
 	seen        int64 // Readable at the last step; what the archive lacks below it is a backlog
 	checked     time.Time
 	damagedMark error
+	buffers     buffers
 }
 
 // step writes until the archive has what is readable now, or the next bytes are left to their segment.
 func (u *uploader) step(ctx context.Context) error {
+	u.buffers.expire()
 	backlog, err := u.prepare(ctx)
 	for err == nil {
 		var due []archive.Name
@@ -168,7 +184,7 @@ func (u *uploader) writeTail(ctx context.Context, n archive.Name, backlog int64)
 	var data []byte
 	for complete, all := 0, int(n.To-n.From); ; {
 		had := len(data)
-		data = append(data, make([]byte, min(tailSize, all-had))...)
+		data = u.buffers.Window(had, min(had+tailSize, all))
 		if _, err := io.ReadFull(log, data[had:]); err != nil {
 			return err
 		}
@@ -177,7 +193,11 @@ func (u *uploader) writeTail(ctx context.Context, n archive.Name, backlog int64)
 		}
 		if complete > 0 {
 			n.To = n.From + int64(complete)
-			return u.write(ctx, n, data[:complete])
+			n, size, err := u.objects.WriteWith(ctx, n, data[:complete], &u.buffers.Buffers)
+			if err != nil {
+				return err
+			}
+			return u.confirmed(confirmation{name: n}, size)
 		}
 	}
 }
@@ -185,11 +205,13 @@ func (u *uploader) writeTail(ctx context.Context, n archive.Name, backlog int64)
 // packer is the task that writes segments.
 type packer struct {
 	*session
-	failed archive.Name // the last segment, unless it was written
-	last   bool         // the node stops, and has no time to ask for the topics
+	failed  archive.Name // the last segment, unless it was written
+	last    bool         // the node stops, and has no time to ask for the topics
+	buffers buffers
 }
 
 func (p *packer) step(ctx context.Context) error {
+	p.buffers.expire()
 	due, err := p.uploads()
 	if err != nil || len(due) == 0 || due[len(due)-1].Kind != archive.KindIndex {
 		return err
@@ -205,7 +227,7 @@ func (p *packer) step(ctx context.Context) error {
 	if !p.last {
 		topics, _ = p.likelyRetentions(ctx, retentionsWait)
 	}
-	segment, err := p.objects.WriteSegment(ctx, n, log, topics.noted)
+	segment, err := p.objects.WriteSegment(ctx, n, log, topics.noted, &p.buffers.Buffers)
 	if err != nil {
 		return err
 	}
