@@ -179,6 +179,25 @@ func TestAPutSyncsTheFoldersOfAKilledProcess(t *testing.T) {
 	must(t, err)
 }
 
+func TestTheRemainsOfAKilledPutGoWithoutAnotherStart(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		const remains = "/mnt/incoming.tmp/1"
+		fsys := disk(t)
+		must(t, fsys.MkdirAll(filepath.Dir(remains), 0o755))
+		f, err := fsys.OpenFile(remains, os.O_RDWR|os.O_CREATE, 0o644)
+		must(t, err)
+		must(t, f.Close())
+		b := open(t, bucket.Config{URL: "/mnt", FS: fsys})
+		for _, stays := range []bool{true, true, false} { // Another master may be writing a young file.
+			must(t, b.Put(t.Context(), "a/b", nil))
+			if _, err := fsys.Stat(remains); (err == nil) != stays {
+				t.Errorf("at %v: %v", time.Now(), err)
+			}
+			<-time.After(13 * time.Hour)
+		}
+	})
+}
+
 func TestAFullFolder(t *testing.T) {
 	fsys := disk(t)
 	fsys.SetQuota(8 << 10)

@@ -34,8 +34,10 @@ type folder struct {
 	root    string
 	timeout time.Duration
 	calls   chan struct{}
-	// marked is set once the marker must exist, and swept once the remains of crashed puts are removed.
-	marked, swept atomic.Bool
+	// marked is set once the marker must exist.
+	marked atomic.Bool
+	// swept is the hour since 1970 in which the remains of crashed puts were last removed.
+	swept atomic.Int64
 	// synced has the folders whose names this process has made durable.
 	synced sync.Map
 }
@@ -147,7 +149,7 @@ func (f *folder) prepare(incoming, dir string) error {
 		}
 		f.marked.Store(true)
 	}
-	if !f.swept.Swap(true) {
+	if hour := time.Now().Unix() / 3600; f.swept.Swap(hour) != hour {
 		remains, _ := f.fs.ReadDir(incoming) // They only take space, so a failure does not stop the put.
 		for _, r := range remains {
 			if time.Since(r.ModTime) > 24*time.Hour {
