@@ -78,9 +78,8 @@ func Complete(window []byte, at int64) int {
 type Packer struct {
 	// Retention returns how long a topic is kept. It is asked once for each topic of a part.
 	Retention func(topic string) int64
-	// Emit gets each pack. The next one overwrites its bytes.
-	Emit func(Object) error
-	// Buffers may be nil.
+	// Emit gets each pack. The next one overwrites its bytes, unless Emit calls [Buffers.Abandon].
+	Emit    func(Object) error
 	Buffers *Buffers
 	// PartSize is 32 MiB if it is 0.
 	PartSize int
@@ -91,7 +90,6 @@ type Packer struct {
 func (p Packer) Pack(index archive.Name, log io.Reader) (Index, error) {
 	var x Index
 	var window []byte
-	p.Buffers = cmp.Or(p.Buffers, new(Buffers))
 	usual := int64(max(cmp.Or(p.PartSize, partSize), record.BlankSize))
 	for at, want := index.From, usual; at < index.To; {
 		had, size := len(window), int(min(max(want, int64(len(window))), index.To-at))

@@ -21,7 +21,7 @@ func pack(t testing.TB, log []byte, from, partSize int) (Index, map[archive.Name
 	t.Helper()
 	n, packs := nameOf(archive.KindIndex, from, len(log)), map[archive.Name][]byte{}
 	x, err := Packer{
-		PartSize: partSize, Retention: func(topic string) int64 { return int64(len(topic)) },
+		PartSize: partSize, Buffers: new(Buffers), Retention: func(topic string) int64 { return int64(len(topic)) },
 		Emit: func(o Object) error { packs[o.Name] = bytes.Clone(o.Data); return nil },
 	}.Pack(n, bytes.NewReader(log))
 	if err == nil {
@@ -220,6 +220,7 @@ func TestPackingTakesBoundedMemory(t *testing.T) {
 		packs++
 		return nil
 	}}
+	p.Buffers = new(Buffers)
 	size := 8 * (part - part%len(log.record))
 	if _, err := p.Pack(nameOf(archive.KindIndex, 0, size), log); err != nil || packs != 8 {
 		t.Errorf("%d packs, %v", packs, err)

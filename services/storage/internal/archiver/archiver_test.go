@@ -2,6 +2,8 @@ package archiver
 
 import (
 	"context"
+	"errors"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -393,6 +395,28 @@ func TestAnIdleGroupIsQuiet(t *testing.T) {
 		}
 		if n := w.bucket.Requests() - before; n > 9*60/2 {
 			w.Errorf("%d requests in nine hours", n)
+		}
+	})
+}
+
+func TestAQuietMasterLetsGoOfItsBuffers(t *testing.T) {
+	inWorld(t, func(w *world) {
+		m := w.newMaster().put(perFile + 1)
+		a, err := New(Options{Node: m, Tables: m, Interval: interval, Found: func() {}, Log: slog.New(slog.DiscardHandler)})
+		if err != nil {
+			w.Fatal(err)
+		}
+		s := newSession(a, w.objects, m.State())
+		u, p := &uploader{session: s}, &packer{session: s, last: true}
+		for _, holds := range []bool{true, true, false} {
+			if err := errors.Join(u.step(w.Context()), p.step(w.Context()), u.step(w.Context())); err != nil {
+				w.Fatal(err)
+			}
+			tail, segment := cap(u.buffers.Window(0, 0)), cap(p.buffers.Window(0, 0))
+			if tail > 0 != holds || segment > 0 != holds {
+				w.Errorf("at %v the tasks hold %d and %d bytes", time.Now(), tail, segment)
+			}
+			elapse(buffersAge / 2)
 		}
 	})
 }

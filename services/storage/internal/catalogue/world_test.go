@@ -233,7 +233,8 @@ func (w *world) pack(from, to int64) {
 	for _, n := range w.names(archive.KindIndex, from, to) {
 		index, err := object.Packer{
 			PartSize: w.partSize, Retention: func(topic string) int64 { return year.Milliseconds() * int64(topic[0]) },
-			Emit: func(o object.Object) error { return w.bucket.Put(w.t.Context(), w.objects.Key(o.Name), o.Data) },
+			Emit:    func(o object.Object) error { return w.bucket.Put(w.t.Context(), w.objects.Key(o.Name), o.Data) },
+			Buffers: new(object.Buffers),
 		}.Pack(n, bytes.NewReader(w.log[n.From:]))
 		w.must(err)
 		w.write(n, index.Encode())
