@@ -96,10 +96,15 @@ func (s series) catches(ctx context.Context, m mutant) bool {
 	for range seeds {
 		failed := s.play(ctx, r, m.name)
 		for _, c := range m.checks {
-			if slices.Contains(failed, c) && !slices.Contains(s.play(ctx, r, ""), c) {
-				fmt.Printf(rowFormat, m.name, r.seed, r.layout, r.form, r.faults, c)
-				return true
+			if !slices.Contains(failed, c) {
+				continue
 			}
+			text, control := fmt.Sprint(c), s.play(ctx, r, "")
+			if len(control) > 0 {
+				text = fmt.Sprint("THE RUN FAILS WITHOUT THE MUTANT: ", control)
+			}
+			fmt.Printf(rowFormat, m.name, r.seed, r.layout, r.form, r.faults, text)
+			return len(control) == 0
 		}
 		r.seed += seedStep
 	}
