@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/sim/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
@@ -47,8 +48,9 @@ func (e entry) addTo(s judge.Stored, broker string) {
 // has, so that a message which was truncated leaves the transcript too.
 type transcript struct {
 	epoch   int64
-	first   int64 // of the master's log at the last look
-	longest int64 // the furthest end that the log has had
+	epochs  []*storagev1.Epoch // of the master's log at the last look
+	first   int64              // of the master's log at the last look
+	longest int64              // the furthest end that the log has had
 	entries []entry
 }
 
@@ -97,12 +99,29 @@ func (r *run) transcribeLog(ctx context.Context, master *world.Machine, a *trans
 		return err
 	}
 	a.epoch, a.first, a.longest = diagnosis.LastEpoch(status), first, max(a.longest, end)
-	a.entries = append(slices.DeleteFunc(a.entries, func(e entry) bool { return e.offset >= first }), entries...)
+	a.entries = append(slices.DeleteFunc(a.entries, func(e entry) bool {
+		// A rival that prevails may have removed its own files beyond the offset at which the logs part.
+		return e.offset >= first || isReplaced(e.offset, a.epochs, status.GetEpochs())
+	}), entries...)
+	a.epochs = status.GetEpochs()
 	if first > 0 && a.longest-first < leastKept {
 		r.reportf(judge.Lost, "%s has removed its log before %d, which has never gone beyond %d",
 			master.Name, first, a.longest)
 	}
 	return nil
+}
+
+// isReplaced reports whether two logs have different epochs at an offset.
+func isReplaced(offset int64, before, now []*storagev1.Epoch) bool {
+	idIn := func(epochs []*storagev1.Epoch) uint64 {
+		for _, e := range slices.Backward(epochs) {
+			if e.GetStartOffset() <= offset {
+				return e.GetId()
+			}
+		}
+		return 0
+	}
+	return idIn(now) != 0 && idIn(before) != 0 && idIn(now) != idIn(before)
 }
 
 // entriesIn returns the messages of the applications' topics, and their dead letters, in a log that begins at first.
