@@ -2048,6 +2048,9 @@ type Queue struct {
 	Archived int64 `protobuf:"varint,7,opt,name=archived,proto3" json:"archived,omitempty"`
 	// The node does not know yet where the archive begins. archived then equals min_queue_offset, and may be too high.
 	ArchiveUnknown bool `protobuf:"varint,8,opt,name=archive_unknown,json=archiveUnknown,proto3" json:"archive_unknown,omitempty"`
+	// With a below_offset before the node's log: so many of the last archived offsets may not lie below it.
+	// max_queue_offset still counts them. With archive_unknown these are all.
+	ArchivedBeyond int64 `protobuf:"varint,9,opt,name=archived_beyond,json=archivedBeyond,proto3" json:"archived_beyond,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2136,6 +2139,13 @@ func (x *Queue) GetArchiveUnknown() bool {
 		return x.ArchiveUnknown
 	}
 	return false
+}
+
+func (x *Queue) GetArchivedBeyond() int64 {
+	if x != nil {
+		return x.ArchivedBeyond
+	}
+	return 0
 }
 
 type ListQueuesResponse struct {
@@ -2892,7 +2902,7 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\twith_lite\x18\x05 \x01(\bR\bwithLite\x12\x1f\n" +
 	"\vlite_parent\x18\x06 \x01(\tR\n" +
 	"liteParent\x12#\n" +
-	"\rstored_before\x18\a \x01(\x03R\fstoredBefore\"\xb0\x02\n" +
+	"\rstored_before\x18\a \x01(\x03R\fstoredBefore\"\xd9\x02\n" +
 	"\x05Queue\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
 	"\bqueue_id\x18\x02 \x01(\x05R\aqueueId\x12(\n" +
@@ -2901,7 +2911,8 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x14last_store_timestamp\x18\x05 \x01(\x03R\x12lastStoreTimestamp\x12+\n" +
 	"\x11created_timestamp\x18\x06 \x01(\x03R\x10createdTimestamp\x12\x1a\n" +
 	"\barchived\x18\a \x01(\x03R\barchived\x12'\n" +
-	"\x0farchive_unknown\x18\b \x01(\bR\x0earchiveUnknown\"\xac\x01\n" +
+	"\x0farchive_unknown\x18\b \x01(\bR\x0earchiveUnknown\x12'\n" +
+	"\x0farchived_beyond\x18\t \x01(\x03R\x0earchivedBeyond\"\xac\x01\n" +
 	"\x12ListQueuesResponse\x120\n" +
 	"\x06queues\x18\x01 \x03(\v2\x18.tandem.storage.v1.QueueR\x06queues\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x1d\n" +

@@ -209,10 +209,12 @@ func (s *session) recall(ctx context.Context, q groupQueue, claim position.Claim
 			now.Memory.Ends[point] = now.Truncation.End
 		case point > 0: // to List, 0 means the complete log
 			ends, err := s.o.Storage.List(ctx, q.topic, point)
+			if err == nil {
+				now.Memory.Ends[point], err = ends.KnownMax(q.topic, q.id)
+			}
 			if err != nil {
 				return unreachable(err)
 			}
-			now.Memory.Ends[point] = ends.Max(q.topic, q.id)
 		}
 	}
 	return nil
@@ -231,7 +233,9 @@ func (s *session) describeTruncation(
 	if err != nil {
 		return t, err
 	}
-	t.End = ends.Max(q.topic, q.id)
+	if t.End, err = ends.KnownMax(q.topic, q.id); err != nil {
+		return t, unreachable(err)
+	}
 	since := time.Now().Add(-position.AwayTime).UnixMilli()
 	if s.history.Time < since {
 		return t, nil

@@ -33,6 +33,8 @@ type Bounds struct {
 	Archived int64
 	// MinUnknown says that Min is 0 because the storage does not know yet where the archive begins.
 	MinUnknown bool
+	// MaxUnknown says the same of Max, if the list was asked for below an offset that only the archive has.
+	MaxUnknown bool
 }
 
 // Local returns the first offset in the storage's log.
@@ -43,6 +45,25 @@ type Ends map[string]map[int32]Bounds
 
 // Max returns the next offset of a queue, 0 where the storage has no such queue.
 func (e Ends) Max(topic string, queue int32) int64 { return e[topic][queue].Max }
+
+// KnownMax is Max, and fails with ErrArchiveUnavailable while the storage cannot say it.
+func (e Ends) KnownMax(topic string, queue int32) (int64, error) {
+	if e[topic][queue].MaxUnknown {
+		return 0, ErrArchiveUnavailable
+	}
+	return e.Max(topic, queue), nil
+}
+
+func (e Ends) hasUnknownMax() bool {
+	for _, queues := range e {
+		for _, b := range queues {
+			if b.MaxUnknown {
+				return true
+			}
+		}
+	}
+	return false
+}
 
 // Queues asks a storage for its queues and keeps their ends. Safe for concurrent use.
 type Queues struct {
@@ -196,7 +217,8 @@ func (q *Queues) list(ctx context.Context, req *storagev1.ListQueuesRequest) (En
 }
 
 // Below returns the ends that all queues have below an offset of the log. They are final when all messages below it are
-// readable and in their queues; until then they may be too low. The caller must not change them.
+// readable and in their queues, or in the catalogue of the archive; until then they may be too low. The caller must not
+// change them.
 func (q *Queues) Below(ctx context.Context, offset int64) (ends Ends, final bool, err error) {
 	if offset <= 0 { // to List, 0 means the complete log
 		return Ends{}, true, nil
@@ -217,6 +239,9 @@ func (q *Queues) Below(ctx context.Context, offset int64) (ends Ends, final bool
 		return ends, complete == offset, nil
 	}
 	ends, err = q.list(ctx, &storagev1.ListQueuesRequest{BelowOffset: offset, WithLite: true})
+	if ends.hasUnknownMax() {
+		return ends, false, nil
+	}
 	if len(ends) > longList {
 		q.keepBelow(reach{offset, complete}, ends, generation)
 	}

@@ -33,9 +33,11 @@ func (e Ends) add(queues []*storagev1.Queue) {
 		if e[x.GetTopic()] == nil {
 			e[x.GetTopic()] = map[int32]Bounds{}
 		}
+		beyond := x.GetArchivedBeyond()
 		e[x.GetTopic()][x.GetQueueId()] = Bounds{
-			Min: x.GetMinQueueOffset() - x.GetArchived(), Max: x.GetMaxQueueOffset(),
-			Archived: x.GetArchived(), MinUnknown: x.GetArchiveUnknown(),
+			Min: x.GetMinQueueOffset() - x.GetArchived(), Max: x.GetMaxQueueOffset() - beyond,
+			Archived: x.GetArchived() - beyond, MinUnknown: x.GetArchiveUnknown(),
+			MaxUnknown: x.GetArchiveUnknown() && beyond > 0,
 		}
 	}
 }

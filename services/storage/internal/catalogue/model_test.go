@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/testkit"
@@ -158,6 +159,7 @@ func (p *play) check() {
 		if m.at >= p.first {
 			continue
 		}
+		p.checkBeyond(q, p.Int64N(p.first))
 		if got, err := p.Record(ctx, m.at); err != nil || m.gone && got != nil || !m.gone && !bytes.Equal(got, p.bytesOf(m)) {
 			p.t.Fatalf("the record %+v has %d bytes: %v", m, len(got), err)
 		}
@@ -167,5 +169,20 @@ func (p *play) check() {
 	}
 	if f := p.Failure(); f != nil {
 		p.t.Fatal(f)
+	}
+}
+
+// checkBeyond wants no message passed that lies beyond a log offset, and none repeated from an earlier file.
+func (p *play) checkBeyond(q queueKey, at int64) {
+	synctest.Wait() // Earlier reads may be fetching ahead.
+	requests := p.bucket.Requests()
+	got, err := p.Beyond(p.t.Context(), q.topic, q.id, at)
+	if err != nil || p.bucket.Requests() != requests {
+		p.t.Fatalf("%v beyond %d: %v, after %d requests", q, at, err, p.bucket.Requests()-requests)
+	}
+	for _, m := range p.archived(q) {
+		if m.offset < got && m.at+int64(m.size) > at || m.offset >= got && m.at < at-at%p.fileSize {
+			p.t.Fatalf("%v goes on at %d beyond %d, and has the message %+v", q, got, at, m)
+		}
 	}
 }

@@ -113,6 +113,38 @@ func (c *Catalogue) Search(ctx context.Context, topic string, queueID int32, sto
 		})
 }
 
+// Beyond implements store.Archive. It reads only pages, so that a new master does not wait for the bucket.
+func (c *Catalogue) Beyond(ctx context.Context, topic string, queueID int32, offset int64) (int64, error) {
+	q, r := queueKey{topic, queueID}, reader{Catalogue: c, first: c.o.Node.First()}
+	if r.v = c.viewUpTo(r.first); r.v == nil {
+		signal(c.urge)
+		return 0, errNotLoaded
+	}
+	e, ok, err := r.extentOf(r.v, q, r.first)
+	from, found := offset, row{first: store.NotArchived, at: r.first}
+	if err == nil && offset < r.v.reach() {
+		from, err = r.segmentStart(ctx, offset)
+	}
+	if err == nil && ok && e.last >= from {
+		var first row
+		if first, ok, err = r.find(ctx, q, e, func(r row) bool { return r.at >= from }); ok {
+			found = first
+		}
+	}
+	return found.first, cmp.Or(err, r.v.doubt(archive.Range{From: from, To: found.at}))
+}
+
+// segmentStart returns where the segment with a log offset begins. In a gap it returns the offset.
+func (r reader) segmentStart(ctx context.Context, offset int64) (int64, error) {
+	segments, err := r.segmentsOf(ctx, r.v.pages[r.v.pageAt(offset)])
+	for _, s := range segments {
+		if s.From <= offset && offset < s.To {
+			return s.From, nil
+		}
+	}
+	return offset, err
+}
+
 // Record implements store.Archive.
 func (c *Catalogue) Record(ctx context.Context, offset int64) ([]byte, error) {
 	return answer(ctx, c, key{kind: kindRecord, at: offset}, func(ctx context.Context, r reader) ([]byte, error) {

@@ -51,6 +51,7 @@ type Reader interface {
 		ctx context.Context, topic string, queueID int32, queueOffset int64, shown func(*record.View) bool,
 	) (store.Head, error)
 	ListQueues(topic string, after store.QueueInfo, below int64, limit int) ([]store.QueueInfo, error)
+	CountArchivedBeyond(ctx context.Context, queues []store.QueueInfo, below int64)
 	WatchQueues(ctx context.Context, changed func([]store.QueueInfo) error) error
 	SearchOffset(topic string, queueID int32, storeTime int64) (int64, store.QueueInfo, error)
 	SearchWithArchive(ctx context.Context, topic string, queueID int32, storeTime int64) (int64, store.QueueInfo, error)
@@ -257,6 +258,7 @@ func (s *Message) ListQueues(ctx context.Context, req *storagev1.ListQueuesReque
 		qs = qs[:size]
 		resp.NextPageToken = queueToken(qs[size-1])
 	}
+	s.store.CountArchivedBeyond(ctx, qs, req.GetBelowOffset())
 	for _, q := range qs {
 		resp.Queues = append(resp.Queues, queueOf(q))
 	}

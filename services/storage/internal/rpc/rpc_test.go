@@ -104,6 +104,8 @@ func (r *recorder) SearchWithArchive(
 	return r.SearchOffset(topic, queueID, storeTime)
 }
 
+func (*recorder) CountArchivedBeyond(context.Context, []store.QueueInfo, int64) {}
+
 func newService(r *recorder) *rpc.Message { return rpc.NewMessage(r, nil, 1<<20) }
 
 func wireMessage(topic, body string) *storagev1.Message {

@@ -188,6 +188,28 @@ func (s *Store) SearchWithArchive(
 	return min(offset, archived), info, nil
 }
 
+// CountArchivedBeyond completes the queues that ListQueues has returned for an offset of the log. If that lies before
+// the local log, their ends are too high by the archived messages from there on, which a consumer would skip that goes
+// back to those ends.
+func (s *Store) CountArchivedBeyond(ctx context.Context, queues []QueueInfo, below int64) {
+	if s.archive == nil || below <= 0 || below >= s.log.FirstOffset() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience(ctx, ArchivePatience))
+	defer cancel()
+	for i := range queues {
+		q := &queues[i]
+		if q.Archived == 0 {
+			continue
+		}
+		first, err := s.archive.Beyond(ctx, q.Topic, q.ID, below)
+		if err != nil || q.ArchiveUnknown {
+			first, q.Archived, q.ArchiveUnknown = 0, q.Min, true
+		}
+		q.ArchivedBeyond = min(max(q.Min-first, 0), q.Archived)
+	}
+}
+
 // beginsBefore reports whether the local log is known to have all messages that were stored from a time on.
 func (s *Store) beginsBefore(storeTime int64) bool {
 	if storeTime == math.MaxInt64 {

@@ -131,6 +131,18 @@ func (a fakeArchive) Search(_ context.Context, _ string, _ int32, storeTime int6
 	return store.NotArchived, nil
 }
 
+func (a fakeArchive) Beyond(_ context.Context, _ string, _ int32, offset int64) (int64, error) {
+	if a.damaged || a.loading {
+		return 0, store.ErrArchiveUnavailable
+	}
+	for at := a.expired; at < firstLocal; at++ {
+		if a.records[at].Offset >= offset {
+			return at, nil
+		}
+	}
+	return store.NotArchived, nil
+}
+
 func (a *archivedRig) storedAt(at int64) int64 { return a.records[at].View.StoreTimestamp }
 
 // expect reads, and checks the status, the first and the next offset, and the messages.
@@ -260,6 +272,27 @@ func TestOnlyASearchBeforeTheLogNeedsTheArchive(t *testing.T) {
 		if got, _, err := a.SearchWithArchive(t.Context(), "T", 0, 0); !errors.Is(err, store.ErrArchiveUnavailable) {
 			t.Errorf("without the bucket: found %d, %v", got, err)
 		}
+	})
+}
+
+func TestTheEndBelowAnOffsetMayLieInTheArchive(t *testing.T) {
+	withArchive(t, func(t *testing.T, a *archivedRig) {
+		endBelow := func(at, want int64, unknown bool) {
+			t.Helper()
+			queues, err := a.ListQueues("T", store.QueueInfo{}, a.records[at].Offset, 1)
+			a.CountArchivedBeyond(t.Context(), queues, a.records[at].Offset)
+			if err != nil || queues[0].Max-queues[0].ArchivedBeyond != want || queues[0].ArchiveUnknown != unknown {
+				t.Errorf("below message %d: %+v, %v; want the end %d", at, queues, err, want)
+			}
+		}
+		for at := int64(1); at < inQueue; at++ {
+			endBelow(at, at, false)
+		}
+		a.set(false, 4)
+		endBelow(2, 4, false)
+		a.damaged = true
+		endBelow(6, 0, true)
+		endBelow(firstLocal, firstLocal, false)
 	})
 }
 

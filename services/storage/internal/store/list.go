@@ -13,6 +13,8 @@ type QueueInfo struct {
 	// Archived offsets before Min are read from the archive. With ArchiveUnknown it equals Min, and may be too high.
 	Archived       int64
 	ArchiveUnknown bool
+	// ArchivedBeyond is set by CountArchivedBeyond.
+	ArchivedBeyond int64
 	// Created and Last are the store times of the first and the last message of a lite topic, ms.
 	Created, Last int64
 }

@@ -1,0 +1,43 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"google.golang.org/grpc"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+)
+
+// listing is a storage with one queue, and a log that is readable up to offset 1000.
+type listing struct {
+	storagev1.MessageServiceClient
+	storagev1.StorageAdminServiceClient
+	queue *storagev1.Queue
+}
+
+func (l listing) ListQueues(
+	context.Context, *storagev1.ListQueuesRequest, ...grpc.CallOption,
+) (*storagev1.ListQueuesResponse, error) {
+	return &storagev1.ListQueuesResponse{Queues: []*storagev1.Queue{l.queue}}, nil
+}
+
+func (listing) Status(context.Context, *storagev1.StatusRequest, ...grpc.CallOption) (*storagev1.StatusResponse, error) {
+	return &storagev1.StatusResponse{Watermarks: &storagev1.Watermarks{ReadableOffset: 1000, DispatchedOffset: 1000}}, nil
+}
+
+func TestAnEndBeforeTheLocalLogLeavesOutLaterArchivedMessages(t *testing.T) {
+	l := listing{queue: &storagev1.Queue{Topic: "T", MinQueueOffset: 8, MaxQueueOffset: 8, Archived: 6, ArchivedBeyond: 3}}
+	q := &Queues{client: l, admin: l}
+	ends, final, err := q.Below(t.Context(), 100)
+	if got := ends["T"][0]; err != nil || !final || got != (Bounds{Min: 2, Max: 5, Archived: 3}) {
+		t.Errorf("%+v, final: %t, %v", got, final, err)
+	}
+	l.queue.Archived, l.queue.ArchivedBeyond, l.queue.ArchiveUnknown = 8, 8, true
+	ends, final, err = q.Below(t.Context(), 100)
+	_, unknown := ends.KnownMax("T", 0)
+	if err != nil || final || ends.Max("T", 0) != 0 || !errors.Is(unknown, ErrArchiveUnavailable) {
+		t.Errorf("without a catalogue: %+v, final: %t, %v, %v", ends, final, err, unknown)
+	}
+}
