@@ -253,7 +253,8 @@ func (r *rig) bounds(at place, end int64) storage.Bounds {
 	if r.unknown {
 		return storage.Bounds{Max: end, Archived: r.begins[at] + r.archived, MinUnknown: true}
 	}
-	return storage.Bounds{Min: r.begins[at], Max: end, Archived: r.archived}
+	beyond := min(max(r.begins[at]+r.archived-end, 0), r.archived)
+	return storage.Bounds{Min: r.begins[at], Max: end, Archived: r.archived - beyond, Beyond: beyond}
 }
 
 func (r *rig) List(_ context.Context, _ string, below int64) (storage.Ends, error) {

@@ -244,7 +244,8 @@ func (s *session) describeTruncation(
 	if err != nil && !errors.Is(err, storage.ErrNoQueue) {
 		return t, unreachable(err)
 	}
-	t.Recent = firstRecent <= t.End
+	// Archived messages count as recent if all local ones are.
+	t.Recent = firstRecent <= t.End+ends[q.topic][q.id].Beyond
 	return t, nil
 }
 

@@ -132,6 +132,19 @@ func TestATruncationMovesAllReadersBack(t *testing.T) {
 	})
 }
 
+func TestARecentTruncationMayLieInTheArchive(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 70)
+		r.commit(15)
+		r.restart(r.snapshot(), 20)
+		const far = 2 * position.MaxGuess // so only the age of the truncation sends it back
+		r.put("T", 0, far)
+		r.firstRecent, r.archived = 20, 40
+		at := r.position(0, &claim{Committed: far, Next: far, Broadcaster: "a"})
+		r.check(at.GetVerdict() == rewind && at.GetRewindTo() == 20, "a broadcasting puller: %v", at)
+	})
+}
+
 func TestACompleteLogMovesNoReader(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 70)

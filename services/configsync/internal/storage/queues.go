@@ -33,9 +33,11 @@ type Bounds struct {
 	Archived int64
 	// MinUnknown says that Min is 0 because the storage does not know yet where the archive begins.
 	MinUnknown bool
-	// MaxUnknown says the same of Max, if the list was asked for below an offset that only the archive has.
-	MaxUnknown bool
+	// Beyond is for a list below an offset that only the archive has: so many archived offsets follow Max.
+	Beyond int64
 }
+
+func (b Bounds) isMaxUnknown() bool { return b.MinUnknown && b.Beyond > 0 }
 
 // Local returns the first offset in the storage's log.
 func (b Bounds) Local() int64 { return b.Min + b.Archived }
@@ -48,7 +50,7 @@ func (e Ends) Max(topic string, queue int32) int64 { return e[topic][queue].Max 
 
 // KnownMax is Max, and fails with ErrArchiveUnavailable while the storage cannot say it.
 func (e Ends) KnownMax(topic string, queue int32) (int64, error) {
-	if e[topic][queue].MaxUnknown {
+	if e[topic][queue].isMaxUnknown() {
 		return 0, ErrArchiveUnavailable
 	}
 	return e.Max(topic, queue), nil
@@ -57,7 +59,7 @@ func (e Ends) KnownMax(topic string, queue int32) (int64, error) {
 func (e Ends) hasUnknownMax() bool {
 	for _, queues := range e {
 		for _, b := range queues {
-			if b.MaxUnknown {
+			if b.isMaxUnknown() {
 				return true
 			}
 		}

@@ -36,8 +36,7 @@ func (e Ends) add(queues []*storagev1.Queue) {
 		beyond := x.GetArchivedBeyond()
 		e[x.GetTopic()][x.GetQueueId()] = Bounds{
 			Min: x.GetMinQueueOffset() - x.GetArchived(), Max: x.GetMaxQueueOffset() - beyond,
-			Archived: x.GetArchived() - beyond, MinUnknown: x.GetArchiveUnknown(),
-			MaxUnknown: x.GetArchiveUnknown() && beyond > 0,
+			Archived: x.GetArchived() - beyond, MinUnknown: x.GetArchiveUnknown(), Beyond: beyond,
 		}
 	}
 }
