@@ -142,7 +142,13 @@ func (c *Client) move(ctx context.Context, d Delivery, to *target, retry bool) e
 			req.Message.QueueId = new(int32(0)) // the storage does not know the new queues of the retry topic yet
 			resp, err = put()
 		}
-		if invalid() || resp.GetResult().GetStatus() == client.StatusMessageIllegal {
+		tooLarge := func() bool { return invalid() || resp.GetResult().GetStatus() == client.StatusMessageIllegal }
+		if !retry && tooLarge() { // the origin may still fit once, as in RocketMQ's dead letters
+			delete(req.GetMessage().GetProperties(), rocketmq.PropertyDeadTopic)
+			delete(req.GetMessage().GetProperties(), propertyDeadID)
+			resp, err = put()
+		}
+		if tooLarge() {
 			req.Message = copyOf(d, to.GetTopic()) // its properties leave no room for more
 			resp, err = put()
 		}
@@ -199,6 +205,8 @@ func copyOf(d Delivery, topic string) *client.Message {
 	}
 }
 
+const propertyDeadID = "DLQ_ORIGIN_MESSAGE_ID"
+
 // addOrigin notes where a copy is from, and how its original has waited.
 func addOrigin(props map[string]string, d Delivery, retry bool) {
 	m := d.GetMessage()
@@ -212,7 +220,7 @@ func addOrigin(props map[string]string, d Delivery, retry bool) {
 	props[rocketmq.PropertyRetryTopic] = m.GetTopic()
 	rocketmq.DropFalseOrigins(props)
 	if !retry {
-		props[rocketmq.PropertyDeadTopic], props["DLQ_ORIGIN_MESSAGE_ID"] = m.GetTopic(), id
+		props[rocketmq.PropertyDeadTopic], props[propertyDeadID] = m.GetTopic(), id
 	}
 	record.Fit(props)
 }
