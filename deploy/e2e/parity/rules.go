@@ -19,6 +19,7 @@ var rules = []rule{
 	{"A retried transaction that is forwarded", retriedAndSentOn},
 	{"Filters that RocketMQ does not understand", oddFilter},
 	{"Messages near the limits of size", lostAtTheLimit},
+	{"Messages near the limits of size", refusedAtTheLimit},
 	{"The delay of a retried message", keptDelay},
 	{"Priorities and lite topics", copiedFeature},
 }
@@ -129,6 +130,17 @@ func lostAtTheLimit(f finding) bool {
 		return f.aspect == result && f.rocket == none && f.tandem == "OK"
 	}
 	return false
+}
+
+// refusedAtTheLimit is a send whose properties fit into a record, but not together with those that RocketMQ adds.
+func refusedAtTheLimit(f finding) bool {
+	st := f.step()
+	refused := f.onRocket.value(subject{sendKind, "sender", st.Label, ""}, result) == "code 13"
+	if !refused || !strings.HasPrefix(st.Properties["long"], "v{32") {
+		return false
+	}
+	return f.kind == sendKind && f.aspect == result && f.tandem == "OK" ||
+		f.kind == deliveryKind && f.part == "" && f.rocket == none && f.tandem == attemptsAt(f.consumer(), st)
 }
 
 // attemptsAt returns the attempts that a consumer makes at one delivery of a step's message.
