@@ -33,6 +33,9 @@ const (
 	FieldElsewhere = "tandemElsewhere"
 )
 
+// PropertyDeadID of a dead letter is the id of the message that it is a copy of.
+const PropertyDeadID = "DLQ_ORIGIN_MESSAGE_ID"
+
 // PropertyRetryTopic of a retry, and PropertyDeadTopic of a dead letter, name the topic that it is from.
 const (
 	PropertyRetryTopic = "RETRY_TOPIC"

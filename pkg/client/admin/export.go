@@ -53,7 +53,7 @@ func (d DeadLetter) Export() Exported {
 			return true
 		case rocketmq.PropertyRetryTopic, rocketmq.PropertyDeadTopic:
 			return value == e.Topic
-		case "ORIGIN_MESSAGE_ID", "DLQ_ORIGIN_MESSAGE_ID":
+		case "ORIGIN_MESSAGE_ID", rocketmq.PropertyDeadID:
 			return value == e.ID
 		}
 		return false

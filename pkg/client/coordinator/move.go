@@ -145,7 +145,7 @@ func (c *Client) move(ctx context.Context, d Delivery, to *target, retry bool) e
 		tooLarge := func() bool { return invalid() || resp.GetResult().GetStatus() == client.StatusMessageIllegal }
 		if !retry && tooLarge() { // the origin may still fit once, as in RocketMQ's dead letters
 			delete(req.GetMessage().GetProperties(), rocketmq.PropertyDeadTopic)
-			delete(req.GetMessage().GetProperties(), propertyDeadID)
+			delete(req.GetMessage().GetProperties(), rocketmq.PropertyDeadID)
 			resp, err = put()
 		}
 		if tooLarge() {
@@ -205,8 +205,6 @@ func copyOf(d Delivery, topic string) *client.Message {
 	}
 }
 
-const propertyDeadID = "DLQ_ORIGIN_MESSAGE_ID"
-
 // addOrigin notes where a copy is from, and how its original has waited.
 func addOrigin(props map[string]string, d Delivery, retry bool) {
 	m := d.GetMessage()
@@ -220,7 +218,7 @@ func addOrigin(props map[string]string, d Delivery, retry bool) {
 	props[rocketmq.PropertyRetryTopic] = m.GetTopic()
 	rocketmq.DropFalseOrigins(props)
 	if !retry {
-		props[rocketmq.PropertyDeadTopic], props[propertyDeadID] = m.GetTopic(), id
+		props[rocketmq.PropertyDeadTopic], props[rocketmq.PropertyDeadID] = m.GetTopic(), id
 	}
 	record.Fit(props)
 }

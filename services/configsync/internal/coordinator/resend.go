@@ -24,7 +24,7 @@ const (
 	maxResendBytes = 4 << 20 // the last message may add to it
 
 	// Only the dead letters of sharing members have this property and rocketmq.PropertyDeadTopic.
-	propertyDeadID = "DLQ_ORIGIN_MESSAGE_ID"
+	propertyDeadID = rocketmq.PropertyDeadID
 
 	resent       = configsyncv1.ResendOutcome_RESEND_OUTCOME_SENT
 	resentBefore = configsyncv1.ResendOutcome_RESEND_OUTCOME_SENT_BEFORE

@@ -29,7 +29,7 @@ func header(n archive.Name) []byte {
 }
 
 // sumOf finds damage. A cryptographic hash would protect no better, as whoever can change an object can also rename
-// it, and would take more of the master's CPU than all other work of an upload.
+// it, and SHA-256 can take two fifths of the CPU of an upload.
 func sumOf(data []byte) [16]byte { return xxh3.Hash128(data).Bytes() }
 
 // Seal makes an object of a copy of body. A tail's body is its range of the log, and a gap and a pin have none.

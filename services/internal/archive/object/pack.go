@@ -79,7 +79,8 @@ type Packer struct {
 	// Retention returns how long a topic is kept. It is asked once for each topic of a part.
 	Retention func(topic string) int64
 	// Emit gets each pack. The next one overwrites its bytes, unless Emit calls [Buffers.Abandon].
-	Emit    func(Object) error
+	Emit func(Object) error
+	// Buffers holds the part and the pack. It must be set.
 	Buffers *Buffers
 	// PartSize is 32 MiB if it is 0.
 	PartSize int

@@ -31,7 +31,7 @@ const (
 	propLiteTopic    = rocketmq.PropertyLiteTopic
 	propPriority     = rocketmq.PropertyPriority
 	propDeadTopic    = rocketmq.PropertyDeadTopic
-	propDeadID       = "DLQ_ORIGIN_MESSAGE_ID"
+	propDeadID       = rocketmq.PropertyDeadID
 	propTraceParent  = record.PropertyTraceParent // a user property, where OpenTelemetry's instrumentations look for it
 )
 

@@ -188,9 +188,9 @@ func (s *Store) SearchWithArchive(
 	return min(offset, archived), info, nil
 }
 
-// CountArchivedBeyond completes the queues that ListQueues has returned for an offset of the log. If that lies before
-// the local log, their ends are too high by the archived messages from there on, which a consumer would skip that goes
-// back to those ends.
+// CountArchivedBeyond completes the queues that ListQueues has returned for an offset of the log. If the offset lies
+// before the local log, a queue's end still counts the archived messages beyond the offset. A consumer that went back
+// only to that end would skip these messages.
 func (s *Store) CountArchivedBeyond(ctx context.Context, queues []QueueInfo, below int64) {
 	if s.archive == nil || below <= 0 || below >= s.log.FirstOffset() {
 		return
