@@ -41,6 +41,8 @@ linters:
           msg: wait for the event
         - pattern: ^os\.Exit$
           msg: return an exit code to main
+        - pattern: ^crc32\.(ChecksumIEEE|IEEETable|NewIEEE)$
+          msg: use pkg/ieeecrc, which does not lower the processor's clock
     nolintlint:
       require-explanation: true
       require-specific: true
@@ -65,6 +67,9 @@ linters:
     rules:
       - path: (main\.go|deploy/e2e/|services/tandemctl/)
         linters: [forbidigo]
+      - path: (_test\.go|pkg/ieeecrc/)
+        linters: [forbidigo]
+        text: pkg/ieeecrc
       - path: _test\.go
         linters: [noctx, errcheck, bodyclose]
 formatters:

@@ -3,6 +3,8 @@ package record
 import (
 	"hash/crc32"
 	"math/bits"
+
+	"github.com/tandemlog/tandem/pkg/ieeecrc"
 )
 
 const (
@@ -17,22 +19,22 @@ const (
 )
 
 // BodyCRC returns the checksum of a body as records store it: CRC-32 IEEE, lower 31 bits; 0 for an empty body.
-func BodyCRC(body []byte) uint32 { return crc32.ChecksumIEEE(body) & crcMask }
+func BodyCRC(body []byte) uint32 { return ieeecrc.Sum(body) & crcMask }
 
 // recordCRC returns the checksum over everything before the record's `__CRC32#` property.
-func recordCRC(rec []byte) uint32 { return crc32.ChecksumIEEE(rec[:len(rec)-CRCSize]) & crcMask }
+func recordCRC(rec []byte) uint32 { return ieeecrc.Sum(rec[:len(rec)-CRCSize]) & crcMask }
 
 // sums returns the checksums of the body, and of everything before the record's `__CRC32#` property where sealed says that
 // there is one. Of a long record the body is read once: crc(ab) = crc(a) shifted by b's length xor crc(b).
 func (v *View) sums(rec []byte, sealed bool) (body, record uint32) {
-	body = crc32.ChecksumIEEE(v.Body)
+	body = ieeecrc.Sum(v.Body)
 	switch at := len(rec) - len(v.Properties) - 2 - len(v.Topic) - 1 - v.topicExtra(); { // of the body's end
 	case !sealed:
 	case len(v.Body) <= directCRC:
 		record = recordCRC(rec)
 	default:
-		record = shiftCRC(crc32.ChecksumIEEE(rec[:at-len(v.Body)]), len(v.Body)) ^ body
-		record = crc32.Update(record, crc32.IEEETable, rec[at:len(rec)-CRCSize]) & crcMask
+		record = shiftCRC(ieeecrc.Sum(rec[:at-len(v.Body)]), len(v.Body)) ^ body
+		record = ieeecrc.Update(record, rec[at:len(rec)-CRCSize]) & crcMask
 	}
 	return body & crcMask, record
 }
@@ -106,7 +108,7 @@ func storedCRC(rec []byte) uint32 {
 
 // rawCRC is the CRC without the inversions at its beginning and end, which make it linear:
 // rawCRC(a) xor rawCRC(b) = rawCRC(a xor b) for a and b of one length.
-func rawCRC(b []byte) uint32 { return ^crc32.Update(^uint32(0), crc32.IEEETable, b) }
+func rawCRC(b []byte) uint32 { return ^ieeecrc.Update(^uint32(0), b) }
 
 // shiftCRC returns what n zero bytes behind its input make of a raw checksum.
 func shiftCRC(crc uint32, n int) uint32 {

@@ -3,11 +3,11 @@ package entrylog
 import (
 	"encoding/binary"
 	"errors"
-	"hash/crc32"
 	"io"
 	"io/fs"
 	"os"
 
+	"github.com/tandemlog/tandem/pkg/ieeecrc"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/meta"
@@ -36,7 +36,7 @@ func (l *Log) NoteCommitted(i raft.Index) {
 	var b [committedSize]byte
 	binary.BigEndian.PutUint64(b[:], uint64(i))
 	binary.BigEndian.PutUint64(b[8:], uint64(u.Term))
-	binary.BigEndian.PutUint32(b[16:], crc32.ChecksumIEEE(b[:16]))
+	binary.BigEndian.PutUint32(b[16:], ieeecrc.Sum(b[:16]))
 	_, _ = l.note.WriteAt(b[:], 0) // the last checkpoint has an older one
 }
 
@@ -59,7 +59,7 @@ func (l *Log) noted() (raft.Index, error) {
 		return raft.NoIndex, err
 	}
 	i, t := raft.Index(binary.BigEndian.Uint64(b[:])), raft.Term(binary.BigEndian.Uint64(b[8:]))
-	if n < committedSize || binary.BigEndian.Uint32(b[16:]) != crc32.ChecksumIEEE(b[:16]) || i <= l.known.Base.Index || i > l.end.Index {
+	if n < committedSize || binary.BigEndian.Uint32(b[16:]) != ieeecrc.Sum(b[:16]) || i <= l.known.Base.Index || i > l.end.Index {
 		return raft.NoIndex, nil // a power loss tore it, or the entries behind it are gone
 	}
 	u, ok, err := l.unit(i)

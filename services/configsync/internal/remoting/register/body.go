@@ -2,9 +2,9 @@ package register
 
 import (
 	"fmt"
-	"hash/crc32"
 	"strconv"
 
+	"github.com/tandemlog/tandem/pkg/ieeecrc"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -21,7 +21,7 @@ func Registration(
 	body = appendTopics(nil, name, v, topics)
 	fields = identity(cluster, name, addr)
 	fields["haServerAddr"], fields["compressed"] = haAddr, "false"
-	fields["bodyCrc32"] = strconv.Itoa(int(crc32.ChecksumIEEE(body) & 0x7fffffff))
+	fields["bodyCrc32"] = strconv.Itoa(int(ieeecrc.Sum(body) & 0x7fffffff))
 	return fields, body
 }
 

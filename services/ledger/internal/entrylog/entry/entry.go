@@ -5,6 +5,7 @@ import (
 	"hash/crc32"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/ieeecrc"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
@@ -76,7 +77,7 @@ func Prepare(b []byte, channel int32) {
 	binary.BigEndian.PutUint32(b[0:], magicEntry)
 	binary.BigEndian.PutUint32(b[4:], uint32(len(b)))
 	binary.BigEndian.PutUint32(b[32:], uint32(channel))
-	binary.BigEndian.PutUint32(b[40:], crc32.ChecksumIEEE(b[HeaderSize:]))
+	binary.BigEndian.PutUint32(b[40:], ieeecrc.Sum(b[HeaderSize:]))
 	binary.BigEndian.PutUint32(b[44:], uint32(len(b)-HeaderSize))
 }
 
@@ -90,7 +91,7 @@ func Stamp(b []byte, index raft.Index, term raft.Term, pos int64, synced bool) {
 	binary.BigEndian.PutUint64(b[16:], uint64(term))
 	binary.BigEndian.PutUint64(b[24:], uint64(pos))
 	if binary.BigEndian.Uint32(b[40:]) == 0 {
-		binary.BigEndian.PutUint32(b[40:], crc32.ChecksumIEEE(b[HeaderSize:]))
+		binary.BigEndian.PutUint32(b[40:], ieeecrc.Sum(b[HeaderSize:]))
 	}
 	bit := uint32(0)
 	if synced {
@@ -117,7 +118,7 @@ func Read(b []byte) (Header, error) {
 		return h, ErrCorrupt.With("field", "size").With("size", h.Size).With("have", len(b))
 	}
 	if h.Sealed || h.BodyCRC != 0 {
-		if sum := crc32.ChecksumIEEE(b[HeaderSize:h.Size]); sum != h.BodyCRC {
+		if sum := ieeecrc.Sum(b[HeaderSize:h.Size]); sum != h.BodyCRC {
 			return h, ErrCorrupt.With("field", "bodyCrc").With("want", h.BodyCRC).With("got", sum).With("index", h.Index)
 		}
 	}

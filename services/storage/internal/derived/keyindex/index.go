@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"log/slog"
 	"math"
 	"os"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/ieeecrc"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
@@ -201,7 +201,7 @@ func (x *Index) put(keys []key) {
 		e.prev = x.table.push(f, x.layout.slotAt(k.hash))
 		x.tail = e.append(x.tail)
 	}
-	f.Sum = crc32.Update(f.Sum, crc32.IEEETable, x.tail[from:])
+	f.Sum = ieeecrc.Update(f.Sum, x.tail[from:])
 	x.unsaved = true
 }
 

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
-	"hash/crc32"
 
+	"github.com/tandemlog/tandem/pkg/ieeecrc"
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
@@ -82,7 +82,7 @@ func (t *table) load(ctx context.Context, d folder, f file, next int32) (file, e
 			t.push(&f, d.layout.slotAt(e.hash))
 			f.EndOffset = e.offset
 		}
-		f.Sum = crc32.Update(f.Sum, crc32.IEEETable, b)
+		f.Sum = ieeecrc.Update(f.Sum, b)
 	}
 	for pos := 0; pos < len(t.slots); pos += chunk {
 		b := buf[:min(chunk, len(t.slots)-pos)]

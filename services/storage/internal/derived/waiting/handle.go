@@ -3,8 +3,8 @@ package waiting
 import (
 	"encoding/binary"
 	"encoding/hex"
-	"hash/crc32"
 
+	"github.com/tandemlog/tandem/pkg/ieeecrc"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
@@ -52,7 +52,7 @@ func (t Ticket) Handle() string {
 	for _, n := range [...]uint64{uint64(t.pack()), t.Key ^ t.serial, third} {
 		b = binary.BigEndian.AppendUint64(b, n)
 	}
-	return hex.EncodeToString(binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b)))
+	return hex.EncodeToString(binary.BigEndian.AppendUint32(b, ieeecrc.Sum(b)))
 }
 
 // ParseHandle undoes Ticket.Handle for that queue. The entry has only Ref and Key, and Due if it has no serial.

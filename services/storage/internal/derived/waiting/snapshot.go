@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 
+	"github.com/tandemlog/tandem/pkg/ieeecrc"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
@@ -64,13 +65,13 @@ func (t *Table) snapshot(at anchor) (b []byte, files map[string]bool) {
 		}
 		files[fileName(p.First)] = true
 	}
-	return binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b)), files
+	return binary.BigEndian.AppendUint32(b, ieeecrc.Sum(b)), files
 }
 
 // loadSnapshot returns nil when b is not what snapshot has made.
 func loadSnapshot(files entryFiles, b []byte) (*Table, anchor) {
 	n := len(b) - crc32.Size
-	if n < 0 || crc32.ChecksumIEEE(b[:n]) != binary.BigEndian.Uint32(b[n:]) {
+	if n < 0 || ieeecrc.Sum(b[:n]) != binary.BigEndian.Uint32(b[n:]) {
 		return nil, anchor{}
 	}
 	r := bytes.NewReader(b[:n])
