@@ -1,6 +1,6 @@
 version: "2"
 run:
-  timeout: 20m
+  timeout: 60m # make ci gives the linter only idle time
 linters:
   default: none
   enable:

@@ -253,18 +253,19 @@ ci: ## What CI runs: ci-code, then ci-system, with the time of each stage.
 	@.ci/stage ci-system $(MAKE) ci-system
 
 .PHONY: ci-code
-ci-code: ## The first half of ci: lint, lint-deploy, test, test-long and race (a C compiler, pip, npm, micromamba).
-	@for target in lint lint-deploy test test-long race; do .ci/stage $$target $(MAKE) $$target; done
+ci-code: ## The first half of ci: lint-deploy, test, test-long and race (a C compiler, micromamba).
+	@for target in lint-deploy test test-long race; do .ci/stage $$target $(MAKE) $$target; done
 
 .PHONY: ci-system
-ci-system: build ## The second half: the demo, the console, automatic failover, a restore from MinIO, one version of RocketMQ beside it, its clients, the simulation (Java 17, Maven, pip, npm, Chromium, micromamba).
-	@$(MAKE) -j 2 ci-processes ci-simulation
+ci-system: build ## The second half: the demo, the console, automatic failover, a restore from MinIO, one version of RocketMQ beside it, its clients, the simulation and lint (Java 17, Maven, pip, npm, Chromium, micromamba).
+	@$(MAKE) -j 2 ci-processes ci-background
 
-# Simulated time does not mind a wait for the CPU, so the simulation takes only what the other stages leave.
-.PHONY: ci-simulation
-ci-simulation:
+# Neither simulated time nor a linter minds a wait for the CPU, so they take only what the other stages leave.
+.PHONY: ci-background
+ci-background:
 	@nice -n 19 .ci/stage simulate $(MAKE) simulate SEEDS=8 DURATION=150s
 	@nice -n 19 .ci/stage simulated-scenes $(BIN)/sim.test -test.timeout 30m
+	@nice -n 19 .ci/stage lint $(MAKE) lint
 
 .PHONY: ci-processes
 ci-processes:
