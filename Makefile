@@ -128,7 +128,7 @@ monitoring: build $(PROM) ## The alerts and dashboards in a real Prometheus: sil
 	@$$([ $$(id -u) = 0 ] || echo unshare -Urm) go run ./deploy/e2e/monitoring -bin $(BIN) -prometheus $(PROM)/bin/prometheus -scenes $(SCENES)
 
 .PHONY: archive
-archive: build $(MINIO) ## All nodes are destroyed under load from RocketMQ's Java clients, and restored from a real MinIO; 5 GB of old messages are read from it; its cost for sends and starts (FORM=broker SCENES=refused,loss,history,cost,year SHORT=1; Java 17, Maven, micromamba; 20 minutes).
+archive: build $(MINIO) ## All nodes are destroyed under load from RocketMQ's Java clients, and restored from a real MinIO; 5 GB of old messages are read from it; its cost for sends and starts (FORM=broker SCENES=refused,loss,history,cost,year SHORT=1; Java 17, Maven, micromamba; 25 minutes).
 	@go run ./deploy/e2e/archive -bin $(BIN) -minio $(MINIO)/bin/minio -form $(FORM) -scenes $(SCENES) $(if $(filter-out 0,$(SHORT)),-short)
 
 KILLS ?= 100

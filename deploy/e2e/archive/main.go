@@ -43,7 +43,7 @@ func main() {
 	flag.BoolVar(&r.short, "short", false, "play only refused and loss, with a brief load, as CI does")
 	flag.DurationVar(&r.duration, "duration", time.Minute, "of the load, unless -short is set")
 	flag.IntVar(&r.megabytes, "megabytes", 5000, "of the messages that the scene history reads")
-	flag.IntVar(&r.rounds, "rounds", 7, "of the scene cost")
+	flag.IntVar(&r.rounds, "rounds", 21, "of the scene cost")
 	flag.IntVar(&r.sends, "sends", 100_000, "to each group in a round of the scene cost")
 	flag.IntVar(&r.segments, "segments", 80_000, "in the archive of the scene year")
 	scenes := harness.ScenesFlag("all", allScenes...)
