@@ -37,6 +37,10 @@ const (
 	TLSAccept  = "accept"  // It takes TLS and plain text, and calls others in plain text.
 	TLSDial    = "dial"    // It takes both, and calls others by TLS.
 	TLSRequire = "require" // It speaks only TLS.
+
+	// TLSModeDoc describes the key tls.mode.
+	TLSModeDoc = "require (or empty): only TLS; for a rolling change, accept: take plain text too, and call in plain text; " +
+		"dial: take both, and call by TLS"
 )
 
 // TLS is what servers and clients are made with.
