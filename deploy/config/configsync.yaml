@@ -10,10 +10,14 @@ telemetry:
   # Selects where metrics are pushed: none or otlp. If it is empty, the variable
   # OTEL_METRICS_EXPORTER decides, and then `telemetry.exporter`.
   metricsExporter: ""
-  # The gRPC address of an OTLP collector, as host:port or as an http or https URL. If it is empty,
-  # the variable OTEL_EXPORTER_OTLP_ENDPOINT is used.
+  # The address of an OTLP collector, as host:port or as an http or https URL. If it is empty, the
+  # variable OTEL_EXPORTER_OTLP_ENDPOINT is used.
   endpoint: ""
-  # The fraction of new traces that the process records, from 0 to 1.
+  # How the collector is called: grpc, http/protobuf or http/json. If it is empty, the variable
+  # OTEL_EXPORTER_OTLP_PROTOCOL decides, and the default is grpc.
+  protocol: ""
+  # The fraction of new traces that the process records, from 0 to 1. Rare events, such as
+  # elections, are recorded at any ratio.
   sampleRatio: 1.0
   # The lowest level of the lines that the process logs: debug, info, warn or error.
   logLevel: info

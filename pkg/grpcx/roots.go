@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
 // rootVerbs begin the names of the methods that store a message or change something on an operator's request.
@@ -35,6 +37,13 @@ func (p callTracers) Tracer(name string, o ...trace.TracerOption) trace.Tracer {
 type callTracer struct{ trace.Tracer }
 
 func (t callTracer) Start(ctx context.Context, name string, o ...trace.SpanStartOption) (context.Context, trace.Span) {
+	if tracing.Requested(ctx) {
+		if beginsTrace(name) {
+			o = append(slices.Clip(o), trace.WithNewRoot(), trace.WithAttributes(tracing.RequestedKey.Bool(true)))
+		} else {
+			ctx = tracing.Untraced(ctx)
+		}
+	}
 	if span := trace.SpanFromContext(ctx); !span.SpanContext().IsValid() && !beginsTrace(name) {
 		return ctx, span
 	}

@@ -33,6 +33,9 @@ type collector struct {
 // settle notes how an export went.
 func (c *collector) settle(signal string, err error) {
 	where, remedy := c.config.collectorOf(signal), "check telemetry.endpoint, and that an OTLP collector listens there for gRPC"
+	if c.config.overHTTP(signal) {
+		remedy = "check the endpoint and its path, and that an OTLP collector listens there for HTTP"
+	}
 	if c.config.exporterOf(signal) == Stdout {
 		where, remedy = Stdout, "check where standard output goes"
 	}

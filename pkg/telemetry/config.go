@@ -40,9 +40,11 @@ type Config struct {
 	// OTEL_METRICS_EXPORTER, or else Exporter.
 	TracesExporter  string `yaml:"tracesExporter"`
 	MetricsExporter string `yaml:"metricsExporter"`
-	// Endpoint of the OTLP collector (gRPC): host:port is plain text, http:// and https:// say so. Empty: the value of
+	// Endpoint of the OTLP collector: host:port is plain text, http:// and https:// say so. Empty: the value of
 	// OTEL_EXPORTER_OTLP_ENDPOINT, or of the variables for TRACES and METRICS alone.
 	Endpoint string `yaml:"endpoint"`
+	// Protocol is grpc, http/protobuf or http/json. Empty: the value of OTEL_EXPORTER_OTLP_PROTOCOL, or else grpc.
+	Protocol string `yaml:"protocol"`
 	// SampleRatio is the part of the traces that begin here that is recorded, 0 to 1; the sampling of a caller is followed.
 	SampleRatio float64 `yaml:"sampleRatio"`
 	// LogLevel is info, debug, warn or error.
@@ -74,11 +76,14 @@ var Docs = map[string]string{
 		"OTEL_TRACES_EXPORTER decides, and then `telemetry.exporter`.",
 	"metricsExporter": "Selects where metrics are pushed: none or otlp. If it is empty, the variable " +
 		"OTEL_METRICS_EXPORTER decides, and then `telemetry.exporter`.",
-	"endpoint": "The gRPC address of an OTLP collector, as host:port or as an http or https URL. If it is empty, " +
+	"endpoint": "The address of an OTLP collector, as host:port or as an http or https URL. If it is empty, " +
 		"the variable OTEL_EXPORTER_OTLP_ENDPOINT is used.",
-	"sampleRatio": "The fraction of new traces that the process records, from 0 to 1.",
-	"logLevel":    "The lowest level of the lines that the process logs: debug, info, warn or error.",
-	"logFormat":   "The format of the lines that the process logs: text or json.",
+	"protocol": "How the collector is called: grpc, http/protobuf or http/json. If it is empty, the variable " +
+		"OTEL_EXPORTER_OTLP_PROTOCOL decides, and the default is grpc.",
+	"sampleRatio": "The fraction of new traces that the process records, from 0 to 1. Rare events, such as " +
+		"elections, are recorded at any ratio.",
+	"logLevel":  "The lowest level of the lines that the process logs: debug, info, warn or error.",
+	"logFormat": "The format of the lines that the process logs: text or json.",
 	"debugListen": "The address of the debug port, which serves metrics, health checks and profiles without a " +
 		"login. An empty value closes the port.",
 	"hideNames": "If true, /metrics leaves out the series that name a topic or a consumer group.",
@@ -98,6 +103,7 @@ func (c *Config) Validate() error {
 		{"exporter", &c.Exporter, []string{None, Stdout, OTLP}},
 		{"tracesExporter", &c.TracesExporter, []string{None, Stdout, OTLP}},
 		{"metricsExporter", &c.MetricsExporter, []string{None, OTLP}},
+		{"protocol", &c.Protocol, []string{protocolGRPC, protocolProtobuf, protocolJSON}},
 		{"logLevel", &c.LogLevel, []string{Info, Debug, Warn, Error}},
 		{"logFormat", &c.LogFormat, []string{Text, JSON}},
 	} {
@@ -124,7 +130,7 @@ func (c *Config) Validate() error {
 // checkEndpoint checks that a signal which is to go to a collector has one. With the exporter otlp, one is enough.
 func (c *Config) checkEndpoint(field string) error {
 	missing := errdefs.Invalid(field, "is empty, and the exporter is otlp").
-		WithRemedy("set it to the collector's gRPC address, such as 127.0.0.1:4317")
+		WithRemedy("set it to the collector's address, such as 127.0.0.1:4317")
 	wanted, found := false, false
 	for _, signal := range []string{signalSpans, signalMetrics} {
 		if cmp.Or(c.keyOf(signal), environmentExporter(signal), c.Exporter) != OTLP {

@@ -11,9 +11,6 @@ import (
 	"go.opentelemetry.io/otel/sdk/resource"
 )
 
-// defaultCollector is OpenTelemetry's, for a signal that only a variable has turned on.
-const defaultCollector = "http://localhost:4317"
-
 // variable returns the name of OpenTelemetry's variable for a signal: pattern with TRACES or METRICS for its *.
 func variable(pattern, signal string) string {
 	return strings.Replace(pattern, "*", map[string]string{signalSpans: "TRACES", signalMetrics: "METRICS"}[signal], 1)
@@ -66,8 +63,11 @@ func (c *Config) Traced() bool { return c.exporterOf(signalSpans) != None }
 // collectorOf returns where a signal goes with the exporter otlp; "": nowhere.
 func (c *Config) collectorOf(signal string) string {
 	_, value := environmentEndpoint(signal)
-	if c.Endpoint == "" && value == "" && environmentExporter(signal) == OTLP {
-		return defaultCollector
+	if c.Endpoint == "" && value == "" && environmentExporter(signal) == OTLP { // OpenTelemetry's default applies.
+		if c.overHTTP(signal) {
+			return "http://localhost:" + httpPort
+		}
+		return "http://localhost:" + grpcPort
 	}
 	return cmp.Or(c.Endpoint, value)
 }
@@ -106,12 +106,8 @@ func (c *Config) reportIgnored(log *slog.Logger) {
 		if name := variable("OTEL_*_EXPORTER", signal); word(name) != "" && environmentExporter(signal) == "" {
 			ignored(name, "use otlp or none, or console for traces")
 		}
-		name := variable("OTEL_EXPORTER_OTLP_*_PROTOCOL", signal)
-		if word(name) == "" {
-			name = "OTEL_EXPORTER_OTLP_PROTOCOL"
-		}
-		if c.exporterOf(signal) == OTLP && cmp.Or(word(name), "grpc") != "grpc" {
-			ignored(name, "OTLP is sent by gRPC only: name the collector's gRPC port, usually 4317")
+		if _, why := c.protocolOf(signal); why != "" && c.exporterOf(signal) == OTLP {
+			ignored(protocolVariable(signal), why)
 		}
 	}
 }

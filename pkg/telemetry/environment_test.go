@@ -63,7 +63,7 @@ func TestEachSignalHasASwitch(t *testing.T) {
 		{traces: "none", env: "TRACES_EXPORTER=otlp"},
 		{both: "otlp", env: "SDK_DISABLED=TRUE"},
 		{env: "TRACES_EXPORTER=zipkin", want: "ignored"},
-		{both: "otlp", env: "EXPORTER_OTLP_PROTOCOL=http/protobuf", want: "spans metrics ignored"},
+		{both: "otlp", env: "EXPORTER_OTLP_PROTOCOL=thrift", want: "spans metrics ignored"},
 	} {
 		t.Run(c.both+"/"+c.traces+"/"+c.metrics+"/"+c.env, func(t *testing.T) {
 			metrics, log := &countedMetrics{}, newLines()

@@ -3,6 +3,7 @@ package telemetry
 import (
 	"context"
 	"errors"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,6 +13,7 @@ import (
 
 const (
 	spanQueue     = 2048
+	eventReserve  = 256 // further places for the spans of rare events, so that a flood of sends does not displace them
 	spanBatch     = 512
 	exportTimeout = 5 * time.Second
 	batchDelay    = 2 * time.Second
@@ -41,8 +43,11 @@ type spanGate struct {
 func newSpanGate(export sdktrace.SpanExporter, delay time.Duration, to *collector) *spanGate {
 	g := &spanGate{export: export, to: to}
 	g.closed, g.close = context.WithCancelCause(context.Background())
+	if ms, err := strconv.ParseInt(word("OTEL_BSP_SCHEDULE_DELAY"), 10, 32); err == nil && ms > 0 {
+		delay = time.Duration(ms) * time.Millisecond
+	}
 	g.SpanProcessor = sdktrace.NewBatchSpanProcessor((*countedExporter)(g),
-		sdktrace.WithMaxQueueSize(spanQueue), sdktrace.WithMaxExportBatchSize(spanBatch),
+		sdktrace.WithMaxQueueSize(spanQueue+eventReserve), sdktrace.WithMaxExportBatchSize(spanBatch),
 		sdktrace.WithBatchTimeout(delay), sdktrace.WithExportTimeout(exportTimeout))
 	return g
 }
@@ -52,7 +57,7 @@ func (g *spanGate) OnEnd(s sdktrace.ReadOnlySpan) {
 	if !s.SpanContext().IsSampled() {
 		return
 	}
-	if g.pending.Add(1) > spanQueue {
+	if n := g.pending.Add(1); n > spanQueue+eventReserve || n > spanQueue && !ofEvent(s) {
 		g.pending.Add(-1)
 		g.full.Add(1)
 		return

@@ -18,8 +18,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/exporters/otlp/otlpmetric/otlpmetricgrpc"
-	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracegrpc"
 	otelprom "go.opentelemetry.io/otel/exporters/prometheus"
 	"go.opentelemetry.io/otel/exporters/stdout/stdouttrace"
 	"go.opentelemetry.io/otel/metric"
@@ -133,11 +131,7 @@ func (t *Telemetry) openTraces(ctx context.Context, c *Config, service string, r
 		delay = promptDelay
 		export, err = stdouttrace.New(stdouttrace.WithWriter(w))
 	case OTLP:
-		opts := []otlptracegrpc.Option{otlptracegrpc.WithTimeout(exportTimeout)}
-		if url := c.endpointOf(signalSpans); url != "" {
-			opts = append(opts, otlptracegrpc.WithEndpointURL(url))
-		}
-		export, err = otlptracegrpc.New(ctx, opts...)
+		export, err = c.spanExporter(ctx)
 	default:
 		t.TracerProvider = noop.NewTracerProvider()
 		return nil
@@ -175,13 +169,7 @@ func (t *Telemetry) openMetrics(ctx context.Context, c *Config, res *resource.Re
 	}
 	opts := []sdkmetric.Option{sdkmetric.WithResource(res), sdkmetric.WithReader(prom)}
 	if c.exporterOf(signalMetrics) == OTLP {
-		options := []otlpmetricgrpc.Option{
-			otlpmetricgrpc.WithTimeout(exportTimeout), otlpmetricgrpc.WithRetry(otlpmetricgrpc.RetryConfig{}), // the next ones come soon
-		}
-		if url := c.endpointOf(signalMetrics); url != "" {
-			options = append(options, otlpmetricgrpc.WithEndpointURL(url))
-		}
-		export, err := otlpmetricgrpc.New(ctx, options...)
+		export, err := c.metricExporter(ctx)
 		if err != nil {
 			return fmt.Errorf("make metrics exporter: %w", err)
 		}

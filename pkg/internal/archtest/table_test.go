@@ -16,7 +16,8 @@ func testOnly() []string {
 }
 
 // table says for each package what it may import of this module. A short name is a package of the same service, for one
-// under deploy/e2e one beside it, or else one under pkg/. errdefs is free for all, instrument for all that are not pure.
+// under deploy/e2e one beside it, or else one under pkg/. errdefs is free for all, instrument and tracing for all that
+// are not pure.
 func table() map[string]string {
 	return map[string]string{
 		"pkg/watermark":                    "",
@@ -25,6 +26,8 @@ func table() map[string]string {
 		"pkg/packedbatch":                  "gen rocketmq/record",
 		"pkg/errdefs":                      "",
 		"pkg/instrument":                   "",
+		"pkg/tracing":                      "",
+		"pkg/testkit/spantest":             "",
 		"pkg/network":                      "",
 		"pkg/vfs":                          "",
 		"pkg/vfs/memfs":                    "vfs",

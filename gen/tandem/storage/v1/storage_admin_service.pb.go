@@ -2828,7 +2828,10 @@ type Succession struct {
 	// The log has every message that was readable in that epoch. Otherwise it may lack the last ones.
 	Complete bool `protobuf:"varint,2,opt,name=complete,proto3" json:"complete,omitempty"`
 	// This node was the master of that epoch too.
-	SameNode      bool `protobuf:"varint,3,opt,name=same_node,json=sameNode,proto3" json:"same_node,omitempty"`
+	SameNode bool `protobuf:"varint,3,opt,name=same_node,json=sameNode,proto3" json:"same_node,omitempty"`
+	// The span of this change of the master, as a W3C traceparent. Config sync's takeover joins that trace. It is empty if
+	// the change was not recorded, or is more than a minute old.
+	TraceParent   string `protobuf:"bytes,4,opt,name=trace_parent,json=traceParent,proto3" json:"trace_parent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2882,6 +2885,13 @@ func (x *Succession) GetSameNode() bool {
 		return x.SameNode
 	}
 	return false
+}
+
+func (x *Succession) GetTraceParent() string {
+	if x != nil {
+		return x.TraceParent
+	}
+	return ""
 }
 
 var File_tandem_storage_v1_storage_admin_service_proto protoreflect.FileDescriptor
@@ -3120,12 +3130,13 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\fmemory_bytes\x18\x04 \x01(\x03R\vmemoryBytes\x12!\n" +
 	"\fmemory_limit\x18\x05 \x01(\x03R\vmemoryLimit\x12<\n" +
 	"\fshortened_to\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\vshortenedTo\x12\x1a\n" +
-	"\bbuilding\x18\a \x01(\bR\bbuilding\"l\n" +
+	"\bbuilding\x18\a \x01(\bR\bbuilding\"\x8f\x01\n" +
 	"\n" +
 	"Succession\x12%\n" +
 	"\x0eprevious_epoch\x18\x01 \x01(\x03R\rpreviousEpoch\x12\x1a\n" +
 	"\bcomplete\x18\x02 \x01(\bR\bcomplete\x12\x1b\n" +
-	"\tsame_node\x18\x03 \x01(\bR\bsameNode*k\n" +
+	"\tsame_node\x18\x03 \x01(\bR\bsameNode\x12!\n" +
+	"\ftrace_parent\x18\x04 \x01(\tR\vtraceParent*k\n" +
 	"\x04Role\x12\x14\n" +
 	"\x10ROLE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11ROLE_ASYNC_MASTER\x10\x01\x12\x14\n" +

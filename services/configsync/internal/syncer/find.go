@@ -6,12 +6,11 @@ import (
 	"sync"
 	"time"
 
-	"go.opentelemetry.io/otel/trace"
-
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 )
@@ -119,7 +118,7 @@ func (s *Syncer) Probe(ctx context.Context, addr string) Probe {
 	if err != nil {
 		return Probe{Unreachable: true}
 	}
-	ctx, cancel := context.WithTimeout(untraced(ctx), s.o.Timeout)
+	ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), s.o.Timeout)
 	defer cancel()
 	versions := s.versions([]entry.Kind{entry.Topics, entry.Groups})
 	resp, err := client.Check(ctx, &configsyncv1.CheckRequest{Caller: s.caller(true), Versions: versions})
@@ -134,10 +133,4 @@ func (s *Syncer) Probe(ctx context.Context, addr string) Probe {
 		}
 	}
 	return p
-}
-
-// untraced gives calls a parent span that is not sampled: the traces of probes would outnumber all others.
-func untraced(ctx context.Context) context.Context {
-	parent := trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}}
-	return trace.ContextWithSpanContext(ctx, trace.NewSpanContext(parent))
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
-	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // requestTime bounds the work on a request. Clients wait 3 s, and the Java client then closes its connection.
@@ -100,7 +100,7 @@ func New(o Options, c *core.Core) (*Server, error) {
 		s.brokers = append(s.brokers, newBroker(s, b))
 	}
 	s.makeLanes()
-	s.pullTimes = sharedContexts{parent: route.Untraced(context.Background())}
+	s.pullTimes = sharedContexts{parent: tracing.Untraced(context.Background())}
 	s.groups, s.clients = newGroups(s.brokers), newClients()
 	set := instrument.New(o.Meter)
 	set.Gauge("proxy.classic.connections", "{connection}", "Connections of classic clients", func() int64 {
@@ -174,7 +174,7 @@ func (s *Server) Accept(ctx context.Context, ln net.Listener, port Port, secure 
 // Run keeps the streams to the broker groups until ctx ends. Then it answers what is under way, and closes all
 // connections.
 func (s *Server) Run(ctx context.Context) error {
-	ctx = route.Untraced(ctx)
+	ctx = tracing.Untraced(ctx)
 	var all sync.WaitGroup
 	all.Go(func() { s.resolveHosts(ctx) })
 	all.Go(func() { s.followRights(ctx) })
@@ -208,7 +208,7 @@ func isClosed(ch <-chan struct{}) bool {
 
 // bounded returns the context of a request. It does not end with the connection: a one-way send outlives that.
 func bounded() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(route.Untraced(context.Background()), requestTime)
+	return context.WithTimeout(tracing.Untraced(context.Background()), requestTime)
 }
 
 // handle is the frame of every request: it carries it out, and measures and logs the outcome.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -55,7 +56,7 @@ func (ps *Producers) Run(ctx context.Context, failed func(error)) {
 	for _, relay := range ps.relays {
 		all.Go(func() {
 			for pause := (backoff.Backoff{Min: time.Second, Max: time.Minute}); ; pause.Wait(ctx) {
-				err := relay.Run(route.Untraced(ctx))
+				err := relay.Run(tracing.Untraced(ctx))
 				if ctx.Err() != nil {
 					return
 				}

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -94,7 +95,7 @@ func (s *Server) RenewForSilent(ctx context.Context) error {
 	defer ticker.Stop()
 	var renewals errgroup.Group
 	renewals.SetLimit(parallelRenewals)
-	for ctx = route.Untraced(ctx); ; {
+	for ctx = tracing.Untraced(ctx); ; {
 		select {
 		case <-ctx.Done():
 			return renewals.Wait()

@@ -12,9 +12,9 @@ import (
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
-	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 const (
@@ -67,7 +67,7 @@ func (s *Server) askToWait(ownID string, polling time.Duration) {
 // Telemetry answers the settings of a client and sends it checks. When the proxy stops, the stream ends with OK, and
 // the client opens one at another proxy.
 func (s *Server) Telemetry(stream v2.MessagingService_TelemetryServer) error {
-	ctx, who := s.identify(route.Untraced(stream.Context()), "Telemetry")
+	ctx, who := s.identify(tracing.Untraced(stream.Context()), "Telemetry")
 	if err := refuseStream(stream, who); err != nil {
 		return err
 	}

@@ -10,8 +10,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
-	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // withParent returns ctx with the span that a W3C traceparent names as the parent, if it names one.
@@ -30,7 +30,7 @@ func (s *Server) startCall(ctx context.Context, method string) (context.Context,
 	}
 	ctx = withParent(ctx, header(ctx, propTraceParent))
 	if method != "SendMessage" && !trace.SpanContextFromContext(ctx).IsValid() {
-		return route.Untraced(ctx), nil
+		return tracing.Untraced(ctx), nil
 	}
 	name := v2.MessagingService_ServiceDesc.ServiceName + "/" + method
 	return s.o.Tracer.Start(ctx, name, trace.WithSpanKind(trace.SpanKindServer), trace.WithAttributes(

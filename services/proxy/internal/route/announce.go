@@ -11,6 +11,7 @@ import (
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
 // goodbyeTimeout is how long a config sync node that does not answer holds up the proxy's stop.
@@ -65,7 +66,7 @@ func (a *Announcer) Describe(context.Context, *clusterv1.DescribeRequest) (*clus
 // Run reports to each config sync node until ctx ends, and then that the proxy stops. Failures are not logged: the
 // polls report a node that is away, and one of release 2 lacks the call.
 func (a *Announcer) Run(ctx context.Context) error {
-	ctx = Untraced(ctx)
+	ctx = tracing.Untraced(ctx)
 	var all sync.WaitGroup
 	for _, b := range a.Cluster.brokers {
 		for _, addr := range b.nodes.ConfigSyncs {

@@ -20,6 +20,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/pkg/network"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/internal/node"
 )
 
@@ -133,7 +134,7 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 		return nil, err
 	}
 	var lookups sync.WaitGroup
-	background, cancel := context.WithCancel(Untraced(context.WithoutCancel(ctx)))
+	background, cancel := context.WithCancel(tracing.Untraced(context.WithoutCancel(ctx)))
 	c := &Cluster{
 		o:      o,
 		dialer: dialer,
@@ -205,12 +206,6 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 		b.Node.Appender = &b.inProcess
 	}
 	return b, nil
-}
-
-// Untraced returns a context whose calls begin no trace, here or in the services that answer them.
-func Untraced(ctx context.Context) context.Context {
-	parent := trace.SpanContextConfig{TraceID: trace.TraceID{15: 1}, SpanID: trace.SpanID{7: 1}}
-	return trace.ContextWithSpanContext(ctx, trace.NewSpanContext(parent))
 }
 
 // Close ends the lookups and closes all connections.

@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
 const (
@@ -48,7 +49,7 @@ type servedWord struct {
 
 // Run polls the broker groups until ctx ends.
 func (c *Cluster) Run(ctx context.Context) error {
-	ctx = Untraced(ctx)
+	ctx = tracing.Untraced(ctx)
 	var all sync.WaitGroup
 	for _, b := range c.brokers {
 		log := c.o.Log.With(slog.String("broker", b.Name))

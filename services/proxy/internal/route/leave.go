@@ -16,6 +16,7 @@ import (
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
 // A proxy that cannot reach a serving master leaves, so that its clients go to another proxy. It leaves on the word
@@ -45,7 +46,7 @@ type Leave struct {
 
 // WatchMasters calls leave about once a second until ctx ends or the proxy drains.
 func (a *Announcer) WatchMasters(ctx context.Context, leave func(Leave)) error {
-	ctx = Untraced(ctx)
+	ctx = tracing.Untraced(ctx)
 	var others []*clusterv1.Proxy
 	var remembered, since time.Time // since: others say that a master serves which this proxy lacks
 	for draw := rand.Int(); backoff.Sleep(ctx, probeEvery); {

@@ -8,6 +8,7 @@ import (
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
 // Drain says to the other proxies that this one will stop, and looks for one that classic clients reach at other
@@ -15,7 +16,7 @@ import (
 func (a *Announcer) Drain(ctx context.Context, handOver func(map[string]string)) {
 	a.draining.Store(true)
 	draw := rand.Int()
-	for ctx = Untraced(ctx); ctx.Err() == nil; backoff.Sleep(ctx, probeEvery) {
+	for ctx = tracing.Untraced(ctx); ctx.Err() == nil; backoff.Sleep(ctx, probeEvery) {
 		if reports, ok := a.reports(ctx); ok {
 			handOver(successor(a.report(), reports, draw))
 		}

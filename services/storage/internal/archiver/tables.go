@@ -8,11 +8,11 @@ import (
 	"io/fs"
 	"path/filepath"
 
-	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/internal/tablenote"
 )
@@ -46,9 +46,8 @@ type ConfigSync struct {
 
 // Versions implements [Tables].
 func (c ConfigSync) Versions(ctx context.Context, epoch int64) (Versions, error) {
-	// The span is not sampled: a trace in each interval would bury the traces of sends.
-	ctx = trace.ContextWithSpanContext(ctx,
-		trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}}))
+	// A trace in each interval would bury the traces of sends.
+	ctx = tracing.Untraced(ctx)
 	st, err := configsyncv1.NewConfigAdminServiceClient(c.Conn).Status(ctx, &configsyncv1.StatusRequest{})
 	switch {
 	case err != nil:

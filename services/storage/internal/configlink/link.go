@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
-	"go.opentelemetry.io/otel/trace"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/topics"
@@ -140,9 +140,8 @@ func (l *Link) probeNow() {
 
 // Run probes until ctx ends; it returns nil.
 func (l *Link) Run(ctx context.Context) error {
-	// Run below a span that is not sampled: a trace of each probe would bury the traces of puts.
-	ctx = trace.ContextWithSpanContext(ctx,
-		trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}}))
+	// A trace of each probe would bury the traces of puts.
+	ctx = tracing.Untraced(ctx)
 	var saving sync.WaitGroup
 	defer saving.Wait()
 	saving.Go(func() { l.saveNotes(ctx) })

@@ -7,8 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"go.opentelemetry.io/otel/trace"
-
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -68,9 +67,8 @@ func (m *Manager) request(key epoch.Key) epoch.PromiseRequest {
 
 // runHeartbeats is the clock of the Elector, until ctx ends.
 func (m *Manager) runHeartbeats(ctx context.Context) {
-	// Run below a span that is not sampled: a trace of each heartbeat would bury the traces of puts.
-	ctx = trace.ContextWithSpanContext(ctx,
-		trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}}))
+	// A trace of each heartbeat would bury the traces of puts.
+	ctx = tracing.Untraced(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for peer := range m.beats {

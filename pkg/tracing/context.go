@@ -1,0 +1,58 @@
+package tracing
+
+import (
+	"context"
+	"crypto/rand"
+
+	"go.opentelemetry.io/otel/propagation"
+	"go.opentelemetry.io/otel/trace"
+)
+
+const (
+	parentHeader = "traceparent"
+	// The entry of the header tracestate with which Request marks a parent span that does not exist.
+	stateKey, stateRequested = "tandem", "requested"
+)
+
+// Recorded reports whether ctx belongs to a trace that is recorded.
+func Recorded(ctx context.Context) bool { return trace.SpanContextFromContext(ctx).IsSampled() }
+
+// Untraced returns a context whose calls have no spans and begin no trace, here or in the services that answer them.
+func Untraced(ctx context.Context) context.Context {
+	parent := trace.SpanContextConfig{TraceID: trace.TraceID{15: 1}, SpanID: trace.SpanID{7: 1}}
+	return trace.ContextWithSpanContext(ctx, trace.NewSpanContext(parent))
+}
+
+// Request is for a caller that exports no spans itself. A node records each send, append or change that is made with
+// the returned context, whatever its ratio of samples is, and the node's span is the root of a new trace.
+func Request(ctx context.Context) context.Context {
+	parent := trace.SpanContextConfig{TraceFlags: trace.FlagsSampled}
+	parent.TraceState, _ = parent.TraceState.Insert(stateKey, stateRequested) // The entry is valid.
+	// A node that does not know the mark records its spans below this parent.
+	_, _ = rand.Read(parent.TraceID[:]) // It never fails; crypto/rand ends the process instead.
+	_, _ = rand.Read(parent.SpanID[:])
+	return trace.ContextWithSpanContext(ctx, trace.NewSpanContext(parent))
+}
+
+// Requested reports whether the span of ctx was made by Request, in this process or in its caller.
+func Requested(ctx context.Context) bool {
+	return trace.SpanContextFromContext(ctx).TraceState().Get(stateKey) == stateRequested
+}
+
+// Parent returns the span of ctx as a W3C traceparent, or "" if ctx has no recorded trace.
+func Parent(ctx context.Context) string {
+	if !Recorded(ctx) {
+		return ""
+	}
+	carrier := propagation.MapCarrier{}
+	propagation.TraceContext{}.Inject(ctx, carrier)
+	return carrier[parentHeader]
+}
+
+// WithParent returns ctx with the span that a W3C traceparent names. If the text is empty or malformed, it returns ctx.
+func WithParent(ctx context.Context, traceParent string) context.Context {
+	if traceParent == "" {
+		return ctx
+	}
+	return propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{parentHeader: traceParent})
+}
