@@ -10,6 +10,7 @@ import (
 	_ "github.com/tandemlog/tandem/gen/tandem/authz/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -268,7 +269,9 @@ type KindCheck struct {
 	Version *TableVersion `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
 	// All that changed after the caller's version, as the only chunk of a Fetch would have it; unset where that was not asked for, is
 	// the complete table, or has more than 64 KiB: then Fetch it.
-	Delta         []byte `protobuf:"bytes,4,opt,name=delta,proto3" json:"delta,omitempty"`
+	Delta []byte `protobuf:"bytes,4,opt,name=delta,proto3" json:"delta,omitempty"`
+	// The sampled changes within `delta`. It is unset if there are none.
+	Trace         *TransferTrace `protobuf:"bytes,5,opt,name=trace,proto3" json:"trace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -327,6 +330,13 @@ func (x *KindCheck) GetVersion() *TableVersion {
 func (x *KindCheck) GetDelta() []byte {
 	if x != nil {
 		return x.Delta
+	}
+	return nil
+}
+
+func (x *KindCheck) GetTrace() *TransferTrace {
+	if x != nil {
+		return x.Trace
 	}
 	return nil
 }
@@ -592,7 +602,9 @@ type TransferHeader struct {
 	// The transfer is the complete table; else what changed after the caller's version.
 	Full bool `protobuf:"varint,3,opt,name=full,proto3" json:"full,omitempty"`
 	// Epoch of the sender, as in CheckResponse.
-	Epoch         int64 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Epoch int64 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// The sampled changes within the transfer. It is unset if there are none, and for a caller that asks any role.
+	Trace         *TransferTrace `protobuf:"bytes,5,opt,name=trace,proto3" json:"trace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -655,6 +667,68 @@ func (x *TransferHeader) GetEpoch() int64 {
 	return 0
 }
 
+func (x *TransferHeader) GetTrace() *TransferTrace {
+	if x != nil {
+		return x.Trace
+	}
+	return nil
+}
+
+// TransferTrace lets a slave add its spans to the traces of the changes that it receives. No node stores it.
+type TransferTrace struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At most 256 changes of the last minute, oldest first.
+	Changes []*TransferTrace_Change `protobuf:"bytes,1,rep,name=changes,proto3" json:"changes,omitempty"`
+	// When the master began to send the transfer, by its own clock.
+	SendTime      *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=send_time,json=sendTime,proto3" json:"send_time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TransferTrace) Reset() {
+	*x = TransferTrace{}
+	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TransferTrace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TransferTrace) ProtoMessage() {}
+
+func (x *TransferTrace) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TransferTrace.ProtoReflect.Descriptor instead.
+func (*TransferTrace) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_config_sync_service_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *TransferTrace) GetChanges() []*TransferTrace_Change {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+func (x *TransferTrace) GetSendTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.SendTime
+	}
+	return nil
+}
+
 type WatchRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Caller *Caller                `protobuf:"bytes,1,opt,name=caller,proto3" json:"caller,omitempty"`
@@ -667,7 +741,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[8]
+	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -679,7 +753,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[8]
+	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -692,7 +766,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_config_sync_service_proto_rawDescGZIP(), []int{8}
+	return file_tandem_configsync_v1_config_sync_service_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *WatchRequest) GetCaller() *Caller {
@@ -727,7 +801,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[9]
+	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -739,7 +813,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[9]
+	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -752,7 +826,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_config_sync_service_proto_rawDescGZIP(), []int{9}
+	return file_tandem_configsync_v1_config_sync_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *WatchResponse) GetHeader() *TransferHeader {
@@ -782,7 +856,7 @@ type Lineage_Epoch struct {
 
 func (x *Lineage_Epoch) Reset() {
 	*x = Lineage_Epoch{}
-	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[10]
+	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -794,7 +868,7 @@ func (x *Lineage_Epoch) String() string {
 func (*Lineage_Epoch) ProtoMessage() {}
 
 func (x *Lineage_Epoch) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[10]
+	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -831,11 +905,75 @@ func (x *Lineage_Epoch) GetId() uint64 {
 	return 0
 }
 
+// Change is a change of the table whose trace is recorded.
+type TransferTrace_Change struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The span of the master's save, as a W3C traceparent.
+	TraceParent string `protobuf:"bytes,1,opt,name=trace_parent,json=traceParent,proto3" json:"trace_parent,omitempty"`
+	// The version with which the change was saved.
+	Version *DataVersion `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
+	// The name of the first entry that it has changed.
+	Entry         string `protobuf:"bytes,3,opt,name=entry,proto3" json:"entry,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TransferTrace_Change) Reset() {
+	*x = TransferTrace_Change{}
+	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TransferTrace_Change) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TransferTrace_Change) ProtoMessage() {}
+
+func (x *TransferTrace_Change) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_config_sync_service_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TransferTrace_Change.ProtoReflect.Descriptor instead.
+func (*TransferTrace_Change) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_config_sync_service_proto_rawDescGZIP(), []int{8, 0}
+}
+
+func (x *TransferTrace_Change) GetTraceParent() string {
+	if x != nil {
+		return x.TraceParent
+	}
+	return ""
+}
+
+func (x *TransferTrace_Change) GetVersion() *DataVersion {
+	if x != nil {
+		return x.Version
+	}
+	return nil
+}
+
+func (x *TransferTrace_Change) GetEntry() string {
+	if x != nil {
+		return x.Entry
+	}
+	return ""
+}
+
 var File_tandem_configsync_v1_config_sync_service_proto protoreflect.FileDescriptor
 
 const file_tandem_configsync_v1_config_sync_service_proto_rawDesc = "" +
 	"\n" +
-	".tandem/configsync/v1/config_sync_service.proto\x12\x14tandem.configsync.v1\x1a\x1btandem/authz/v1/right.proto\x1a tandem/configsync/v1/table.proto\"\xd8\x01\n" +
+	".tandem/configsync/v1/config_sync_service.proto\x12\x14tandem.configsync.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1btandem/authz/v1/right.proto\x1a tandem/configsync/v1/table.proto\"\xd8\x01\n" +
 	"\x06Caller\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -850,12 +988,13 @@ const file_tandem_configsync_v1_config_sync_service_proto_rawDesc = "" +
 	"\x06caller\x18\x01 \x01(\v2\x1c.tandem.configsync.v1.CallerR\x06caller\x12>\n" +
 	"\bversions\x18\x02 \x03(\v2\".tandem.configsync.v1.TableVersionR\bversions\x12\x16\n" +
 	"\x06deltas\x18\x03 \x01(\bR\x06deltas\x12#\n" +
-	"\roffsets_ahead\x18\x04 \x01(\bR\foffsetsAhead\"\xca\x01\n" +
+	"\roffsets_ahead\x18\x04 \x01(\bR\foffsetsAhead\"\x85\x02\n" +
 	"\tKindCheck\x12.\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1a.tandem.configsync.v1.KindR\x04kind\x129\n" +
 	"\x06result\x18\x02 \x01(\x0e2!.tandem.configsync.v1.CheckResultR\x06result\x12<\n" +
 	"\aversion\x18\x03 \x01(\v2\".tandem.configsync.v1.TableVersionR\aversion\x12\x14\n" +
-	"\x05delta\x18\x04 \x01(\fR\x05delta\"\xed\x01\n" +
+	"\x05delta\x18\x04 \x01(\fR\x05delta\x129\n" +
+	"\x05trace\x18\x05 \x01(\v2#.tandem.configsync.v1.TransferTraceR\x05trace\"\xed\x01\n" +
 	"\rCheckResponse\x125\n" +
 	"\x05kinds\x18\x01 \x03(\v2\x1f.tandem.configsync.v1.KindCheckR\x05kinds\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x03R\x05epoch\x12\x18\n" +
@@ -875,12 +1014,20 @@ const file_tandem_configsync_v1_config_sync_service_proto_rawDesc = "" +
 	"\x04have\x18\x03 \x01(\v2\".tandem.configsync.v1.TableVersionR\x04have\"c\n" +
 	"\rFetchResponse\x12<\n" +
 	"\x06header\x18\x01 \x01(\v2$.tandem.configsync.v1.TransferHeaderR\x06header\x12\x14\n" +
-	"\x05chunk\x18\x02 \x01(\fR\x05chunk\"\x96\x01\n" +
+	"\x05chunk\x18\x02 \x01(\fR\x05chunk\"\xd1\x01\n" +
 	"\x0eTransferHeader\x12<\n" +
 	"\aversion\x18\x01 \x01(\v2\".tandem.configsync.v1.TableVersionR\aversion\x12\x1c\n" +
 	"\tunchanged\x18\x02 \x01(\bR\tunchanged\x12\x12\n" +
 	"\x04full\x18\x03 \x01(\bR\x04full\x12\x14\n" +
-	"\x05epoch\x18\x04 \x01(\x03R\x05epoch\"\xac\x01\n" +
+	"\x05epoch\x18\x04 \x01(\x03R\x05epoch\x129\n" +
+	"\x05trace\x18\x05 \x01(\v2#.tandem.configsync.v1.TransferTraceR\x05trace\"\x8e\x02\n" +
+	"\rTransferTrace\x12D\n" +
+	"\achanges\x18\x01 \x03(\v2*.tandem.configsync.v1.TransferTrace.ChangeR\achanges\x127\n" +
+	"\tsend_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bsendTime\x1a~\n" +
+	"\x06Change\x12!\n" +
+	"\ftrace_parent\x18\x01 \x01(\tR\vtraceParent\x12;\n" +
+	"\aversion\x18\x02 \x01(\v2!.tandem.configsync.v1.DataVersionR\aversion\x12\x14\n" +
+	"\x05entry\x18\x03 \x01(\tR\x05entry\"\xac\x01\n" +
 	"\fWatchRequest\x124\n" +
 	"\x06caller\x18\x01 \x01(\v2\x1c.tandem.configsync.v1.CallerR\x06caller\x12.\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x1a.tandem.configsync.v1.KindR\x04kind\x126\n" +
@@ -912,52 +1059,61 @@ func file_tandem_configsync_v1_config_sync_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_configsync_v1_config_sync_service_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_tandem_configsync_v1_config_sync_service_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_tandem_configsync_v1_config_sync_service_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_tandem_configsync_v1_config_sync_service_proto_goTypes = []any{
-	(CheckResult)(0),       // 0: tandem.configsync.v1.CheckResult
-	(*Caller)(nil),         // 1: tandem.configsync.v1.Caller
-	(*CheckRequest)(nil),   // 2: tandem.configsync.v1.CheckRequest
-	(*KindCheck)(nil),      // 3: tandem.configsync.v1.KindCheck
-	(*CheckResponse)(nil),  // 4: tandem.configsync.v1.CheckResponse
-	(*Lineage)(nil),        // 5: tandem.configsync.v1.Lineage
-	(*FetchRequest)(nil),   // 6: tandem.configsync.v1.FetchRequest
-	(*FetchResponse)(nil),  // 7: tandem.configsync.v1.FetchResponse
-	(*TransferHeader)(nil), // 8: tandem.configsync.v1.TransferHeader
-	(*WatchRequest)(nil),   // 9: tandem.configsync.v1.WatchRequest
-	(*WatchResponse)(nil),  // 10: tandem.configsync.v1.WatchResponse
-	(*Lineage_Epoch)(nil),  // 11: tandem.configsync.v1.Lineage.Epoch
-	(*TableVersion)(nil),   // 12: tandem.configsync.v1.TableVersion
-	(Kind)(0),              // 13: tandem.configsync.v1.Kind
+	(CheckResult)(0),              // 0: tandem.configsync.v1.CheckResult
+	(*Caller)(nil),                // 1: tandem.configsync.v1.Caller
+	(*CheckRequest)(nil),          // 2: tandem.configsync.v1.CheckRequest
+	(*KindCheck)(nil),             // 3: tandem.configsync.v1.KindCheck
+	(*CheckResponse)(nil),         // 4: tandem.configsync.v1.CheckResponse
+	(*Lineage)(nil),               // 5: tandem.configsync.v1.Lineage
+	(*FetchRequest)(nil),          // 6: tandem.configsync.v1.FetchRequest
+	(*FetchResponse)(nil),         // 7: tandem.configsync.v1.FetchResponse
+	(*TransferHeader)(nil),        // 8: tandem.configsync.v1.TransferHeader
+	(*TransferTrace)(nil),         // 9: tandem.configsync.v1.TransferTrace
+	(*WatchRequest)(nil),          // 10: tandem.configsync.v1.WatchRequest
+	(*WatchResponse)(nil),         // 11: tandem.configsync.v1.WatchResponse
+	(*Lineage_Epoch)(nil),         // 12: tandem.configsync.v1.Lineage.Epoch
+	(*TransferTrace_Change)(nil),  // 13: tandem.configsync.v1.TransferTrace.Change
+	(*TableVersion)(nil),          // 14: tandem.configsync.v1.TableVersion
+	(Kind)(0),                     // 15: tandem.configsync.v1.Kind
+	(*timestamppb.Timestamp)(nil), // 16: google.protobuf.Timestamp
+	(*DataVersion)(nil),           // 17: tandem.configsync.v1.DataVersion
 }
 var file_tandem_configsync_v1_config_sync_service_proto_depIdxs = []int32{
 	1,  // 0: tandem.configsync.v1.CheckRequest.caller:type_name -> tandem.configsync.v1.Caller
-	12, // 1: tandem.configsync.v1.CheckRequest.versions:type_name -> tandem.configsync.v1.TableVersion
-	13, // 2: tandem.configsync.v1.KindCheck.kind:type_name -> tandem.configsync.v1.Kind
+	14, // 1: tandem.configsync.v1.CheckRequest.versions:type_name -> tandem.configsync.v1.TableVersion
+	15, // 2: tandem.configsync.v1.KindCheck.kind:type_name -> tandem.configsync.v1.Kind
 	0,  // 3: tandem.configsync.v1.KindCheck.result:type_name -> tandem.configsync.v1.CheckResult
-	12, // 4: tandem.configsync.v1.KindCheck.version:type_name -> tandem.configsync.v1.TableVersion
-	3,  // 5: tandem.configsync.v1.CheckResponse.kinds:type_name -> tandem.configsync.v1.KindCheck
-	5,  // 6: tandem.configsync.v1.CheckResponse.lineages:type_name -> tandem.configsync.v1.Lineage
-	11, // 7: tandem.configsync.v1.Lineage.epochs:type_name -> tandem.configsync.v1.Lineage.Epoch
-	1,  // 8: tandem.configsync.v1.FetchRequest.caller:type_name -> tandem.configsync.v1.Caller
-	13, // 9: tandem.configsync.v1.FetchRequest.kind:type_name -> tandem.configsync.v1.Kind
-	12, // 10: tandem.configsync.v1.FetchRequest.have:type_name -> tandem.configsync.v1.TableVersion
-	8,  // 11: tandem.configsync.v1.FetchResponse.header:type_name -> tandem.configsync.v1.TransferHeader
-	12, // 12: tandem.configsync.v1.TransferHeader.version:type_name -> tandem.configsync.v1.TableVersion
-	1,  // 13: tandem.configsync.v1.WatchRequest.caller:type_name -> tandem.configsync.v1.Caller
-	13, // 14: tandem.configsync.v1.WatchRequest.kind:type_name -> tandem.configsync.v1.Kind
-	12, // 15: tandem.configsync.v1.WatchRequest.have:type_name -> tandem.configsync.v1.TableVersion
-	8,  // 16: tandem.configsync.v1.WatchResponse.header:type_name -> tandem.configsync.v1.TransferHeader
-	2,  // 17: tandem.configsync.v1.ConfigSyncService.Check:input_type -> tandem.configsync.v1.CheckRequest
-	6,  // 18: tandem.configsync.v1.ConfigSyncService.Fetch:input_type -> tandem.configsync.v1.FetchRequest
-	9,  // 19: tandem.configsync.v1.ConfigSyncService.Watch:input_type -> tandem.configsync.v1.WatchRequest
-	4,  // 20: tandem.configsync.v1.ConfigSyncService.Check:output_type -> tandem.configsync.v1.CheckResponse
-	7,  // 21: tandem.configsync.v1.ConfigSyncService.Fetch:output_type -> tandem.configsync.v1.FetchResponse
-	10, // 22: tandem.configsync.v1.ConfigSyncService.Watch:output_type -> tandem.configsync.v1.WatchResponse
-	20, // [20:23] is the sub-list for method output_type
-	17, // [17:20] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	14, // 4: tandem.configsync.v1.KindCheck.version:type_name -> tandem.configsync.v1.TableVersion
+	9,  // 5: tandem.configsync.v1.KindCheck.trace:type_name -> tandem.configsync.v1.TransferTrace
+	3,  // 6: tandem.configsync.v1.CheckResponse.kinds:type_name -> tandem.configsync.v1.KindCheck
+	5,  // 7: tandem.configsync.v1.CheckResponse.lineages:type_name -> tandem.configsync.v1.Lineage
+	12, // 8: tandem.configsync.v1.Lineage.epochs:type_name -> tandem.configsync.v1.Lineage.Epoch
+	1,  // 9: tandem.configsync.v1.FetchRequest.caller:type_name -> tandem.configsync.v1.Caller
+	15, // 10: tandem.configsync.v1.FetchRequest.kind:type_name -> tandem.configsync.v1.Kind
+	14, // 11: tandem.configsync.v1.FetchRequest.have:type_name -> tandem.configsync.v1.TableVersion
+	8,  // 12: tandem.configsync.v1.FetchResponse.header:type_name -> tandem.configsync.v1.TransferHeader
+	14, // 13: tandem.configsync.v1.TransferHeader.version:type_name -> tandem.configsync.v1.TableVersion
+	9,  // 14: tandem.configsync.v1.TransferHeader.trace:type_name -> tandem.configsync.v1.TransferTrace
+	13, // 15: tandem.configsync.v1.TransferTrace.changes:type_name -> tandem.configsync.v1.TransferTrace.Change
+	16, // 16: tandem.configsync.v1.TransferTrace.send_time:type_name -> google.protobuf.Timestamp
+	1,  // 17: tandem.configsync.v1.WatchRequest.caller:type_name -> tandem.configsync.v1.Caller
+	15, // 18: tandem.configsync.v1.WatchRequest.kind:type_name -> tandem.configsync.v1.Kind
+	14, // 19: tandem.configsync.v1.WatchRequest.have:type_name -> tandem.configsync.v1.TableVersion
+	8,  // 20: tandem.configsync.v1.WatchResponse.header:type_name -> tandem.configsync.v1.TransferHeader
+	17, // 21: tandem.configsync.v1.TransferTrace.Change.version:type_name -> tandem.configsync.v1.DataVersion
+	2,  // 22: tandem.configsync.v1.ConfigSyncService.Check:input_type -> tandem.configsync.v1.CheckRequest
+	6,  // 23: tandem.configsync.v1.ConfigSyncService.Fetch:input_type -> tandem.configsync.v1.FetchRequest
+	10, // 24: tandem.configsync.v1.ConfigSyncService.Watch:input_type -> tandem.configsync.v1.WatchRequest
+	4,  // 25: tandem.configsync.v1.ConfigSyncService.Check:output_type -> tandem.configsync.v1.CheckResponse
+	7,  // 26: tandem.configsync.v1.ConfigSyncService.Fetch:output_type -> tandem.configsync.v1.FetchResponse
+	11, // 27: tandem.configsync.v1.ConfigSyncService.Watch:output_type -> tandem.configsync.v1.WatchResponse
+	25, // [25:28] is the sub-list for method output_type
+	22, // [22:25] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_config_sync_service_proto_init() }
@@ -972,7 +1128,7 @@ func file_tandem_configsync_v1_config_sync_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_configsync_v1_config_sync_service_proto_rawDesc), len(file_tandem_configsync_v1_config_sync_service_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   11,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
