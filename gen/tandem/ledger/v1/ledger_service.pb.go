@@ -225,8 +225,10 @@ type AppendResponse struct {
 	CommittedIndex int64       `protobuf:"varint,4,opt,name=committed_index,json=committedIndex,proto3" json:"committed_index,omitempty"`
 	Generation     *Generation `protobuf:"bytes,5,opt,name=generation,proto3" json:"generation,omitempty"`
 	MembersIndex   int64       `protobuf:"varint,6,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The trace in which the node has recorded the append, as 32 hex digits. It is empty if the node has recorded none.
+	TraceId       string `protobuf:"bytes,7,opt,name=trace_id,json=traceId,proto3" json:"trace_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AppendResponse) Reset() {
@@ -299,6 +301,13 @@ func (x *AppendResponse) GetMembersIndex() int64 {
 		return x.MembersIndex
 	}
 	return 0
+}
+
+func (x *AppendResponse) GetTraceId() string {
+	if x != nil {
+		return x.TraceId
+	}
+	return ""
 }
 
 type AppendBatchRequest struct {
@@ -380,8 +389,10 @@ type AppendBatchResponse struct {
 	CommittedIndex  int64       `protobuf:"varint,4,opt,name=committed_index,json=committedIndex,proto3" json:"committed_index,omitempty"`
 	Generation      *Generation `protobuf:"bytes,5,opt,name=generation,proto3" json:"generation,omitempty"`
 	MembersIndex    int64       `protobuf:"varint,6,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The trace in which the node has recorded the append, as 32 hex digits. It is empty if the node has recorded none.
+	TraceId       string `protobuf:"bytes,7,opt,name=trace_id,json=traceId,proto3" json:"trace_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AppendBatchResponse) Reset() {
@@ -456,6 +467,13 @@ func (x *AppendBatchResponse) GetMembersIndex() int64 {
 	return 0
 }
 
+func (x *AppendBatchResponse) GetTraceId() string {
+	if x != nil {
+		return x.TraceId
+	}
+	return ""
+}
+
 type AppendStreamRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Number of the first body of this request; the stream begins where the caller likes, from 1, and each next request follows
@@ -469,8 +487,11 @@ type AppendStreamRequest struct {
 	AfterIndex int64  `protobuf:"varint,5,opt,name=after_index,json=afterIndex,proto3" json:"after_index,omitempty"`
 	// In the first request, which then has no bodies: the stream carries the Appends of many callers, who each wait for their own. The
 	// server answers it at once.
-	Shared        bool   `protobuf:"varint,6,opt,name=shared,proto3" json:"shared,omitempty"`
-	GroupId       uint64 `protobuf:"fixed64,7,opt,name=group_id,json=groupId,proto3" json:"group_id,omitempty"`
+	Shared  bool   `protobuf:"varint,6,opt,name=shared,proto3" json:"shared,omitempty"`
+	GroupId uint64 `protobuf:"fixed64,7,opt,name=group_id,json=groupId,proto3" json:"group_id,omitempty"`
+	// The caller's span for this request, as a W3C traceparent. The node ignores a malformed value. Without a value, a
+	// request of a sampled stream begins a trace that has a link to the stream's span.
+	TraceParent   string `protobuf:"bytes,8,opt,name=trace_parent,json=traceParent,proto3" json:"trace_parent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -554,6 +575,13 @@ func (x *AppendStreamRequest) GetGroupId() uint64 {
 	return 0
 }
 
+func (x *AppendStreamRequest) GetTraceParent() string {
+	if x != nil {
+		return x.TraceParent
+	}
+	return ""
+}
+
 type AppendStreamResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Every body up to this number is committed.
@@ -568,9 +596,11 @@ type AppendStreamResponse struct {
 	// Term of the leader that answers.
 	Term int64 `protobuf:"varint,6,opt,name=term,proto3" json:"term,omitempty"`
 	// Of a shared stream: the server is about to stop. It takes and answers what comes until the client closes the stream.
-	Closing       bool        `protobuf:"varint,7,opt,name=closing,proto3" json:"closing,omitempty"`
-	Generation    *Generation `protobuf:"bytes,8,opt,name=generation,proto3" json:"generation,omitempty"`
-	MembersIndex  int64       `protobuf:"varint,9,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
+	Closing      bool        `protobuf:"varint,7,opt,name=closing,proto3" json:"closing,omitempty"`
+	Generation   *Generation `protobuf:"bytes,8,opt,name=generation,proto3" json:"generation,omitempty"`
+	MembersIndex int64       `protobuf:"varint,9,opt,name=members_index,json=membersIndex,proto3" json:"members_index,omitempty"`
+	// The trace in which the node has recorded the append of all these indexes, as in AppendResponse.
+	TraceId       string `protobuf:"bytes,10,opt,name=trace_id,json=traceId,proto3" json:"trace_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -666,6 +696,13 @@ func (x *AppendStreamResponse) GetMembersIndex() int64 {
 		return x.MembersIndex
 	}
 	return 0
+}
+
+func (x *AppendStreamResponse) GetTraceId() string {
+	if x != nil {
+		return x.TraceId
+	}
+	return ""
 }
 
 // LedgerEntry is a committed entry.
@@ -1398,7 +1435,7 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"\x04body\x18\x01 \x01(\fR\x04body\x12\x18\n" +
 	"\achannel\x18\x02 \x01(\x05R\achannel\x122\n" +
 	"\x03key\x18\x03 \x01(\v2 .tandem.ledger.v1.IdempotenceKeyR\x03key\x12\x19\n" +
-	"\bgroup_id\x18\x04 \x01(\x06R\agroupId\"\xe2\x01\n" +
+	"\bgroup_id\x18\x04 \x01(\x06R\agroupId\"\xfd\x01\n" +
 	"\x0eAppendResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x03R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x03R\x04term\x12\x1a\n" +
@@ -1407,12 +1444,13 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x05 \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
 	"generation\x12#\n" +
-	"\rmembers_index\x18\x06 \x01(\x03R\fmembersIndex\"\x95\x01\n" +
+	"\rmembers_index\x18\x06 \x01(\x03R\fmembersIndex\x12\x19\n" +
+	"\btrace_id\x18\a \x01(\tR\atraceId\"\x95\x01\n" +
 	"\x12AppendBatchRequest\x12\x16\n" +
 	"\x06bodies\x18\x01 \x03(\fR\x06bodies\x12\x18\n" +
 	"\achannel\x18\x02 \x01(\x05R\achannel\x122\n" +
 	"\x03key\x18\x03 \x01(\v2 .tandem.ledger.v1.IdempotenceKeyR\x03key\x12\x19\n" +
-	"\bgroup_id\x18\x04 \x01(\x06R\agroupId\"\xfa\x01\n" +
+	"\bgroup_id\x18\x04 \x01(\x06R\agroupId\"\x95\x02\n" +
 	"\x13AppendBatchResponse\x12\x18\n" +
 	"\aindexes\x18\x01 \x03(\x03R\aindexes\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x03R\x04term\x12)\n" +
@@ -1421,7 +1459,8 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x05 \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
 	"generation\x12#\n" +
-	"\rmembers_index\x18\x06 \x01(\x03R\fmembersIndex\"\xd4\x01\n" +
+	"\rmembers_index\x18\x06 \x01(\x03R\fmembersIndex\x12\x19\n" +
+	"\btrace_id\x18\a \x01(\tR\atraceId\"\xf7\x01\n" +
 	"\x13AppendStreamRequest\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x16\n" +
 	"\x06bodies\x18\x02 \x03(\fR\x06bodies\x12\x18\n" +
@@ -1430,7 +1469,8 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"\vafter_index\x18\x05 \x01(\x03R\n" +
 	"afterIndex\x12\x16\n" +
 	"\x06shared\x18\x06 \x01(\bR\x06shared\x12\x19\n" +
-	"\bgroup_id\x18\a \x01(\x06R\agroupId\"\xd0\x02\n" +
+	"\bgroup_id\x18\a \x01(\x06R\agroupId\x12!\n" +
+	"\ftrace_parent\x18\b \x01(\tR\vtraceParent\"\xeb\x02\n" +
 	"\x14AppendStreamResponse\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x18\n" +
 	"\aindexes\x18\x02 \x03(\x03R\aindexes\x12'\n" +
@@ -1442,7 +1482,9 @@ const file_tandem_ledger_v1_ledger_service_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\b \x01(\v2\x1c.tandem.ledger.v1.GenerationR\n" +
 	"generation\x12#\n" +
-	"\rmembers_index\x18\t \x01(\x03R\fmembersIndex\"\xb3\x01\n" +
+	"\rmembers_index\x18\t \x01(\x03R\fmembersIndex\x12\x19\n" +
+	"\btrace_id\x18\n" +
+	" \x01(\tR\atraceId\"\xb3\x01\n" +
 	"\vLedgerEntry\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x03R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x03R\x04term\x12\x12\n" +

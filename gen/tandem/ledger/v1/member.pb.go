@@ -218,7 +218,10 @@ type Envelope struct {
 	GroupIdSettled bool   `protobuf:"varint,12,opt,name=group_id_settled,json=groupIdSettled,proto3" json:"group_id_settled,omitempty"`
 	// Of a voter whose members have never changed: FNV-1a of their ids in order, each followed by a zero byte, with the lowest bit
 	// set. 0: nothing is said. A voter refuses a message with another sum than its own.
-	PeersSum      uint64 `protobuf:"fixed64,13,opt,name=peers_sum,json=peersSum,proto3" json:"peers_sum,omitempty"`
+	PeersSum uint64 `protobuf:"fixed64,13,opt,name=peers_sum,json=peersSum,proto3" json:"peers_sum,omitempty"`
+	// The sender's span for this request, as a W3C traceparent. It is empty unless the request belongs to a recorded
+	// trace. The receiver ignores a malformed value.
+	TraceParent   string `protobuf:"bytes,14,opt,name=trace_parent,json=traceParent,proto3" json:"trace_parent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -342,6 +345,13 @@ func (x *Envelope) GetPeersSum() uint64 {
 		return x.PeersSum
 	}
 	return 0
+}
+
+func (x *Envelope) GetTraceParent() string {
+	if x != nil {
+		return x.TraceParent
+	}
+	return ""
 }
 
 // GroupRef names the group that an order is meant for, as Status has shown it. A node of another one answers WRONG_GROUP, and
@@ -548,7 +558,7 @@ var File_tandem_ledger_v1_member_proto protoreflect.FileDescriptor
 
 const file_tandem_ledger_v1_member_proto_rawDesc = "" +
 	"\n" +
-	"\x1dtandem/ledger/v1/member.proto\x12\x10tandem.ledger.v1\"\x83\x03\n" +
+	"\x1dtandem/ledger/v1/member.proto\x12\x10tandem.ledger.v1\"\xa6\x03\n" +
 	"\bEnvelope\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\tR\x04from\x12\x0e\n" +
@@ -565,7 +575,8 @@ const file_tandem_ledger_v1_member_proto_rawDesc = "" +
 	" \x01(\bR\aremoved\x12\x19\n" +
 	"\bgroup_id\x18\v \x01(\x06R\agroupId\x12(\n" +
 	"\x10group_id_settled\x18\f \x01(\bR\x0egroupIdSettled\x12\x1b\n" +
-	"\tpeers_sum\x18\r \x01(\x06R\bpeersSum\"l\n" +
+	"\tpeers_sum\x18\r \x01(\x06R\bpeersSum\x12!\n" +
+	"\ftrace_parent\x18\x0e \x01(\tR\vtraceParent\"l\n" +
 	"\bGroupRef\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x06R\x02id\x12<\n" +
