@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -10,11 +11,14 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/console"
+	"github.com/tandemlog/tandem/services/tandemctl/internal/traces"
 )
 
 const defaultConsoleAddr = "127.0.0.1:10980"
@@ -24,6 +28,7 @@ type consoleFlags struct {
 	console.Options
 
 	listen, cert, key string
+	otlpListen        string
 	ledger, allow     []string
 	allowResend       bool
 }
@@ -43,9 +48,12 @@ func (a *app) consoleCommand() *cobra.Command {
 			"  topics    create and change topics\n" +
 			"  groups    create and change consumer groups\n\n" +
 			"Each action asks first. With ACL (rights.mode), each visitor logs in with an account, and acts with the\n" +
-			"rights of that account. The credentials of this command are not used.",
+			"rights of that account. The credentials of this command are not used.\n\n" +
+			"With --otlp-listen it also receives OpenTelemetry traces, keeps the latest ones in memory, and draws them.\n" +
+			"With ACL, only administrators see them.",
 		Example: "  tandemctl console --addr 10.0.0.1:8081\n" +
 			"  tandemctl console --allow all\n" +
+			"  tandemctl console --otlp-listen 127.0.0.1:4317\n" +
 			"  tandemctl console --listen :10980 --host tandem.example.com --allow resend,offsets\n" +
 			"  tandemctl console --ledger 10.0.0.1:20911,10.0.0.2:20911,10.0.0.3:20911",
 		Args: noArgs,
@@ -59,6 +67,8 @@ func (a *app) consoleCommand() *cobra.Command {
 	}
 	fs := cmd.Flags()
 	fs.StringVar(&f.listen, "listen", defaultConsoleAddr, "`address` to serve on, host:port; port 0: a free one")
+	fs.StringVar(&f.otlpListen, "otlp-listen", "",
+		"`address` at which to receive OTLP traces by gRPC and HTTP, host:port; empty: none")
 	fs.StringSliceVar(&f.Hosts, "host", nil, "`names` under which browsers call the console, besides its address")
 	fs.StringSliceVar(&f.allow, "allow", nil, "`actions` to offer: all, or some of resend, send, offsets, topics, groups")
 	fs.BoolVar(&f.allowResend, "allow-changes", false, "the same as --allow resend; it allows no other action")
@@ -78,13 +88,7 @@ func (a *app) console(ctx context.Context, addresses []string, f consoleFlags) (
 	}
 	o := a.clusterOptions()
 	o.Ledger, o.OnRetry, o.Credentials = trimmed(f.ledger), nil, nil
-	f.Open = func(ctx context.Context, login console.Login) (*admin.Cluster, error) {
-		o := o
-		if login.Account != "" {
-			o.Credentials = authz.Account(login.Account, login.Secret)
-		}
-		return admin.Open(ctx, addresses, o)
-	}
+	f.Open, f.CheckAdmin = consoleOpener(addresses, o), adminCheck(o)
 	// Nodes that are down are for the page to show. A wrong command line is not.
 	if c, err := f.Open(ctx, console.Login{}); err == nil {
 		_ = c.Close() // nothing is lost by a failed goodbye
@@ -95,12 +99,16 @@ func (a *app) console(ctx context.Context, addresses []string, f consoleFlags) (
 	if err != nil {
 		return err
 	}
+	otlp, err := f.otlpListener(ctx)
+	if err != nil {
+		return errors.Join(err, l.Close())
+	}
 	f.Log = log.New(a.errOut, "", 0)
 	mode := "read-only"
 	if len(f.Allow) > 0 {
 		mode = "changes allowed: " + f.Allow.String()
 	}
-	if at, ok := l.Addr().(*net.TCPAddr); ok && !at.IP.IsLoopback() {
+	if beyondLoopback(l) {
 		sayf(a.errOut, "The console listens beyond loopback. Without ACL, all who reach it can read every message.\n")
 		if len(f.Allow) > 0 {
 			sayf(a.errOut, "They can then also use these actions: %s.\n", f.Allow)
@@ -110,7 +118,62 @@ func (a *app) console(ctx context.Context, addresses []string, f consoleFlags) (
 		}
 	}
 	sayf(a.out, "Console: %s  (%s; Ctrl-C ends it)\n", url, mode)
-	return console.Serve(ctx, l, f.Options)
+	servers, ctx := errgroup.WithContext(ctx)
+	if otlp != nil {
+		sayf(a.out, "Traces:  %straces  (received by OTLP at %s)\n", url, otlp.Addr())
+		if beyondLoopback(otlp) {
+			sayf(a.errOut, "The OTLP port has neither TLS nor a login. All who reach it can add spans.\n")
+		}
+		f.Traces = traces.NewStore()
+		servers.Go(func() error { return traces.Serve(ctx, otlp, f.Traces) })
+	}
+	servers.Go(func() error { return console.Serve(ctx, l, f.Options) })
+	return servers.Wait()
+}
+
+func beyondLoopback(l net.Listener) bool {
+	at, ok := l.Addr().(*net.TCPAddr)
+	return ok && !at.IP.IsLoopback()
+}
+
+// consoleOpener connects each visitor to the cluster. The options must have no credentials.
+func consoleOpener(addresses []string, o admin.Options) console.Opener {
+	return func(ctx context.Context, login console.Login) (*admin.Cluster, error) {
+		o := o
+		if login.Account != "" {
+			o.Credentials = authz.Account(login.Account, login.Secret)
+		}
+		return admin.Open(ctx, addresses, o)
+	}
+}
+
+// adminCheck recognizes an administrator by asking for a node's denials. Every service has that call, a ledger too, and
+// refuses it to other accounts even in the mode audit.
+func adminCheck(o admin.Options) console.AdminCheck {
+	return func(ctx context.Context, login console.Login, address string) error {
+		c, err := config.Dial(config.Options{
+			Addresses: []string{address}, TLS: o.TLS, Credentials: authz.Account(login.Account, login.Secret),
+		})
+		if err != nil {
+			return err
+		}
+		defer func() { _ = c.Close() }() // nothing is lost by a failed goodbye
+		_, err = c.Rights().Process(ctx, address, true)
+		return err
+	}
+}
+
+// otlpListener listens for spans. It returns nil without --otlp-listen.
+func (f *consoleFlags) otlpListener(ctx context.Context) (l net.Listener, err error) {
+	if f.otlpListen != "" {
+		if _, _, err := net.SplitHostPort(f.otlpListen); err != nil {
+			return nil, usagef("--otlp-listen %q is not host:port, such as 127.0.0.1:4317", f.otlpListen)
+		}
+		if l, err = new(net.ListenConfig).Listen(ctx, "tcp", f.otlpListen); err != nil {
+			return nil, fmt.Errorf("%w; choose another address with --otlp-listen", err)
+		}
+	}
+	return l, nil
 }
 
 // listener listens as the flags say, and returns where a browser on this machine finds that.
@@ -150,5 +213,8 @@ func (f *consoleFlags) listener(ctx context.Context) (_ net.Listener, url string
 
 // introduceConsole prints how to open the console on a playground.
 func (p *play) introduceConsole(w io.Writer) {
+	if p.Traces { // The playground serves the console itself.
+		return
+	}
 	sayf(w, "  %s console   # then watch it in a browser: http://%s/\n", p.a.name(), defaultConsoleAddr)
 }

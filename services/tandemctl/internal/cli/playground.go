@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/tandemlog/tandem/services/tandemctl/internal/playground"
 )
@@ -32,7 +33,9 @@ change between the two forms. With --ledger the playground starts a ledger of th
 Automatic failover is on if the master is synchronous and has at least twice as many slaves as
 --acks. With --witness it is on for a pair: a master, one slave, and a witness without messages.
 
-With --archive the master archives into the folder "archive" within --dir.`
+With --archive the master archives into the folder "archive" within --dir.
+
+With --traces the playground also serves the web console, which shows the traces of all nodes.`
 
 func (a *app) playgroundCommand() *cobra.Command {
 	var f playground.Options
@@ -44,6 +47,7 @@ func (a *app) playgroundCommand() *cobra.Command {
 		Long:  playgroundHelp,
 		Example: "  tandemctl playground\n" +
 			"  tandemctl playground --broker\n" +
+			"  tandemctl playground --traces\n" +
 			"  tandemctl playground --witness\n" +
 			"  tandemctl playground --archive\n" +
 			"  tandemctl playground --ledger\n" +
@@ -69,6 +73,7 @@ func (a *app) playgroundCommand() *cobra.Command {
 	fs.BoolVar(&anyPorts, "any-ports", false, "take random ports, and leave the usual ones to other programs")
 	fs.BoolVar(&f.Broker, "broker", false, "one process for each node: its storage, config sync node and proxy")
 	fs.StringVar(&f.BrokerBin, "broker-bin", "", "the broker `binary`; empty: beside tandemctl, or in PATH")
+	fs.BoolVar(&f.Traces, "traces", false, "record traces, and serve a console that shows them")
 	fs.BoolVar(&f.Rights, "rights", false, "enforce ACLs, and create an admin account")
 	fs.BoolVar(&f.Ledger, "ledger", false, "a ledger's group of three nodes instead of storages")
 	fs.StringVar(&f.LedgerBin, "ledger-bin", "", "the ledger `binary`; empty: beside tandemctl, or in PATH")
@@ -106,6 +111,10 @@ type play struct {
 	*playground.Playground
 
 	a *app
+
+	// With --traces, the servers are the receiver of the spans and the console.
+	servers     errgroup.Group
+	serverStops []context.CancelFunc
 }
 
 func (a *app) playground(ctx context.Context, o playground.Options, runsFor time.Duration) error {
@@ -114,15 +123,15 @@ func (a *app) playground(ctx context.Context, o playground.Options, runsFor time
 	if err != nil {
 		return wrapUsage(err)
 	}
-	p := &play{opened, a}
-	err = errors.Join(p.run(ctx, runsFor), p.Stop(context.WithoutCancel(ctx), a.hurry))
+	p := &play{Playground: opened, a: a}
+	err = errors.Join(p.run(ctx, runsFor), p.Stop(context.WithoutCancel(ctx), a.hurry), p.stopServers())
 	p.leave()
 	return errors.Join(err, p.Close())
 }
 
 // run starts the nodes and returns when ctx or runsFor ends, or a node does not start.
 func (p *play) run(ctx context.Context, runsFor time.Duration) error {
-	switch err := p.Start(ctx); {
+	switch err := p.start(ctx); {
 	case ctx.Err() != nil:
 		return nil // Ctrl-C is how it ends
 	case err != nil && p.Ledger:
@@ -140,8 +149,8 @@ func (p *play) run(ctx context.Context, runsFor time.Duration) error {
 		defer end()
 	}
 	return p.Supervise(ctx, func(n *playground.Process) {
-		sayf(p.a.out, "\n%s (pid %d) has ended: %v\n  start it again:  %s -config %s\n  its log:         %s\n",
-			n.Name, n.PID(), n.Wait(), n.Bin, n.Config, n.LogFile)
+		sayf(p.a.out, "\n%s (pid %d) has ended: %v\n  start it again:  %s\n  its log:         %s\n",
+			n.Name, n.PID(), n.Wait(), p.restartCommand(n), n.LogFile)
 	})
 }
 
@@ -186,6 +195,9 @@ func (p *play) leave() {
 	if p.Archive {
 		how += " --archive"
 	}
+	if p.Traces {
+		how += " --traces"
+	}
 	if p.Rights {
 		how, names = how+" --rights", names+" "+playground.RightsDir
 	}
@@ -223,6 +235,7 @@ func (p *play) introduce() {
 		sayf(w, "  kill -9 %d   # %s; %s\n", victim.PID(), victim.Name, then)
 	}
 	say(w)
+	p.introduceTraces(w, "put --topic demo hello")
 	file := filepath.Join(filepath.Dir(p.Nodes[0].Config), examplesFile)
 	if err := os.WriteFile(file, p.examples(endpoint), 0o600); err == nil { // it may have the admin's secret
 		sayf(w, "More commands and example programs are in %s\n", file)
@@ -348,5 +361,7 @@ func (p *play) introduceLedger() {
 		"  %[1]s ledger append --count 100000 --number --stream -q load\n", p.a.name())
 	p.introduceConsole(w)
 	sayf(w, "  kill -9 PID   # of the leader, in the middle of that: nothing is lost, and nothing is stored twice\n")
-	sayf(w, "  curl -s http://%s/metrics\n\nCtrl-C stops everything.\n", p.Nodes[0].DebugListen)
+	sayf(w, "  curl -s http://%s/metrics\n\n", p.Nodes[0].DebugListen)
+	p.introduceTraces(w, "ledger append hello")
+	say(w, "Ctrl-C stops everything.")
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/human"
+	"github.com/tandemlog/tandem/services/tandemctl/internal/traces"
 )
 
 //go:embed templates static
@@ -41,6 +42,10 @@ type Options struct {
 	Hosts []string
 	// Allow are the actions that the console offers; none: it is read-only.
 	Allow Permits
+	// Traces has the traces to show. If it is nil, their page says how to turn them on.
+	Traces *traces.Store
+	// CheckAdmin is needed with Traces.
+	CheckAdmin AdminCheck
 	// Log gets a line for each confirmed action, and what goes wrong with connections; nil: the standard logger.
 	Log *log.Logger
 }
@@ -98,12 +103,12 @@ func Serve(ctx context.Context, l net.Listener, o Options) error {
 func newServer(o Options, start func(Login) *view) *server {
 	o.Log = cmp.Or(o.Log, log.Default())
 	return &server{
-		Options: o, visitors: newVisitors(start), templates: parse(o.Allow), calls: make(chan struct{}, maxCalls),
+		Options: o, visitors: newVisitors(start), templates: parse(o), calls: make(chan struct{}, maxCalls),
 	}
 }
 
 // parse returns the template of each page. It panics on a mistake in them: they are part of the program.
-func parse(allow Permits) map[string]*template.Template {
+func parse(o Options) map[string]*template.Template {
 	assets := map[string]string{}
 	names, _ := fs.Glob(files, "static/*") // the pattern is well formed
 	for _, name := range names {
@@ -115,7 +120,8 @@ func parse(allow Permits) map[string]*template.Template {
 		"count": count, "short": short, "clock": clock, "stamp": stamp, "href": href, "spans": spans, "visible": visible,
 		"oldest": client.Oldest,
 		"size":   human.Size, "duration": human.Duration, "plural": human.Plural, "join": strings.Join,
-		"allows": allow.Has,
+		"allows": o.Allow.Has, "hasTraces": func() bool { return o.Traces != nil },
+		"counted": counted, "elapsed": elapsed, "spanName": spanName,
 	}).ParseFS(files, "templates/layout.html"))
 	all := map[string]*template.Template{}
 	names, _ = fs.Glob(files, "templates/*")
@@ -135,6 +141,7 @@ var tabs = []tab{
 	{"Messages", "/messages"},
 	{"Delayed", "/delayed"},
 	{"Dead letters", "/dead-letters"},
+	{"Traces", "/traces"},
 	{"Nodes", "/nodes"},
 }
 
@@ -150,6 +157,8 @@ func (s *server) handler() http.Handler {
 	mux.Handle("GET /dead-letters", s.show("/dead-letters", s.asking(askTime, s.deadLettersPage)))
 	mux.Handle("GET /delayed", s.show("/delayed", waitingPage))
 	mux.Handle("GET /nodes", s.show("/nodes", nodesPage))
+	mux.Handle("GET /traces", s.show("/traces", s.withTraces(s.tracesPage)))
+	mux.Handle("GET /trace", s.show("/traces", s.withTraces(s.tracePage)))
 	const resend = "dlq resend"
 	mux.Handle("GET /resend", s.show("/dead-letters", s.permitted(Resend, resend, s.asking(askTime, confirmPage))))
 	mux.Handle("POST /resend", s.show("/dead-letters", s.permitted(Resend, resend, s.asking(resendTime, s.resendPage))))

@@ -44,6 +44,7 @@ type view struct {
 	// staleTables and staleMarks have a token when an action has outdated them.
 	staleTables, staleMarks chan struct{}
 	questions               questions
+	traceAccess             traceAccess
 
 	tried     chan struct{} // closed after the first try to connect; then the next two are set
 	tryErr    error
@@ -162,6 +163,7 @@ func (v *view) watchStatus(ctx context.Context, c *admin.Cluster) {
 	var pause time.Duration
 	for refusals := 0; backoff.Sleep(ctx, pause); {
 		s := c.Status(ctx)
+		v.traceAccess.observe(s)
 		pause = statusIdle
 		if time.Since(time.Unix(0, v.looked.Load())) < 2*listRefresh {
 			pause = statusWatched

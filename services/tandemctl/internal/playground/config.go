@@ -30,10 +30,6 @@ type addressSection struct {
 	Address string `yaml:"address"`
 }
 
-type telemetrySection struct {
-	DebugListen string `yaml:"debugListen"`
-}
-
 type haSection struct {
 	Peers    []string `yaml:"peers"`
 	Required int      `yaml:"required"`
@@ -55,7 +51,7 @@ func (p *Playground) storageSettings(n *Process) storageFile {
 		BrokerClusterName: "playground", BrokerName: "broker-a", BrokerID: n.ID, BrokerRole: "SLAVE",
 		StorePathRootDir: n.Dir, Listen: n.Listen, HAListen: n.HAListen,
 		HA:        haSection{Peers: Addresses(p.Nodes), Required: max(p.Acks, 1), Failover: p.Failover()},
-		Telemetry: telemetrySection{DebugListen: n.DebugListen},
+		Telemetry: p.telemetrySection(n),
 		Rights:    p.rightsSection(),
 	}
 	c.HA.Witness, c.Archive = p.witnessAddress(), p.archiveSection()
@@ -91,7 +87,7 @@ func (p *Playground) configSyncConfig(n *Process) any {
 	return configSyncFile{
 		BrokerClusterName: "playground", BrokerName: "broker-a", BrokerID: n.ID, StorePathRootDir: n.Dir, Listen: n.Listen,
 		Peers: Addresses(p.ConfigSyncs), Storage: addressSection{p.Nodes[n.ID].Listen},
-		Telemetry: telemetrySection{DebugListen: n.DebugListen},
+		Telemetry: p.telemetrySection(n),
 		Rights:    p.rightsSection(),
 	}
 }
@@ -111,7 +107,7 @@ func (p *Playground) proxyConfig(n *Process) any {
 	return proxyFile{
 		Listen: n.Listen, Storages: Addresses(p.Nodes), ConfigSyncs: Addresses(p.ConfigSyncs),
 		AutoCreateTopicEnable: true, Classic: map[string]any{"allowAdmin": true},
-		Telemetry: telemetrySection{DebugListen: n.DebugListen},
+		Telemetry: p.telemetrySection(n),
 		Rights:    p.rightsSection(),
 	}
 }
@@ -138,7 +134,7 @@ type ledgerFile struct {
 
 func (p *Playground) ledgerConfig(n *Process) any {
 	c := ledgerFile{
-		Group: "playground", SelfID: n.Name, StorePath: n.Dir, Listen: n.Listen, Telemetry: telemetrySection{DebugListen: n.DebugListen},
+		Group: "playground", SelfID: n.Name, StorePath: n.Dir, Listen: n.Listen, Telemetry: p.telemetrySection(n),
 		Rights: p.rightsSection(),
 	}
 	for _, peer := range p.Nodes {

@@ -21,6 +21,7 @@ type Options struct {
 	Rights                            bool // rights.mode is enforce
 	Witness                           bool // the nodes are a pair, and a further process is its witness
 	Archive                           bool // the nodes archive into ArchiveDir
+	Traces                            bool // the nodes export their spans to Playground.OTLPListen
 	UsualPorts                        bool // new nodes get the default ports of their services where these are free
 	Slaves, Acks                      int
 	Async                             bool

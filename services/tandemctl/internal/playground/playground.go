@@ -33,6 +33,9 @@ type Playground struct {
 	Master      *Process   // the storage that accepted writes when Start returned
 	Secret      string     // of Admin, with Rights
 
+	// With Traces, the caller receives the spans and serves the console at these addresses.
+	OTLPListen, ConsoleListen string
+
 	lock  io.Closer
 	ports *spawn.Ports  // held as long as the playground runs
 	exits chan *Process // each process once, when it has ended
@@ -148,6 +151,9 @@ func (p *Playground) choosePorts() error {
 	for _, n := range p.services() {
 		all = append(all, &n.Listen, &n.HAListen, &n.DebugListen)
 	}
+	if p.Traces {
+		all = append(all, &p.OTLPListen, &p.ConsoleListen)
+	}
 	var taken []string
 	for _, addr := range all {
 		taken = append(taken, *addr)
@@ -192,6 +198,10 @@ func (p *Playground) takeUsualPorts() {
 	for i, n := range p.Proxies {
 		take(&n.Listen, 8081+i*apart)
 	}
+	if p.Traces {
+		take(&p.OTLPListen, 4317)
+		take(&p.ConsoleListen, 10980)
+	}
 }
 
 // Start starts all processes and waits until they work together. Stop must follow, also after an error.
@@ -210,8 +220,12 @@ func (p *Playground) Start(ctx context.Context) error {
 	if err := p.await(ctx, "the last run did not stop in time", p.lastRun); err != nil {
 		return err
 	}
+	env := childEnv(os.Environ())
+	if p.Traces {
+		env = tracingEnv(env)
+	}
 	for _, n := range p.all() {
-		if err := n.start(p.exits); err != nil {
+		if err := n.start(env, p.exits); err != nil {
 			return err
 		}
 	}

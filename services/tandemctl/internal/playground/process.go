@@ -82,9 +82,9 @@ func (n *Process) writeConfig() error {
 }
 
 // start starts the process, which is sent to exits when it has ended.
-func (n *Process) start(exits chan<- *Process) (err error) {
+func (n *Process) start(env []string, exits chan<- *Process) (err error) {
 	cmd := exec.Command(n.Bin, "-config", n.Config) //nolint:noctx // Stop ends it
-	cmd.Env = childEnv(os.Environ())
+	cmd.Env = env
 	// In a process group of its own it does not get Ctrl-C, so the playground can stop the nodes in order.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 	if n.Process, err = spawn.Start(n.Name, n.LogFile, cmd); err != nil {

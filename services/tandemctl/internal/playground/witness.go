@@ -49,7 +49,7 @@ type witnessRole struct {
 func (p *Playground) witnessConfig(n *Process) any {
 	c := witnessFile{
 		BrokerClusterName: "playground", StorePathRootDir: n.Dir,
-		Telemetry: telemetrySection{DebugListen: n.DebugListen}, Rights: p.rightsSection(),
+		Telemetry: p.telemetrySection(n), Rights: p.rightsSection(),
 	}
 	if c.Rights != nil {
 		c.Rights.Source = Addresses(p.ConfigSyncs)

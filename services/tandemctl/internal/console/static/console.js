@@ -62,7 +62,10 @@ function show(page) {
   const before = places();
   document.title = page.title;
   copyAttributes(document.body, page.body);
+  // A span that arrives late moves the rows below it, so the open rows are remembered by their ids.
+  const wasOpen = new Map([...document.querySelectorAll(".span")].map((row) => [row.id, row.hasAttribute("open")]));
   morph(document.body, page.body);
+  for (const row of document.querySelectorAll(".span")) row.toggleAttribute("open", wasOpen.get(row.id) ?? false);
   if (calm.matches) return;
   for (const [id, { node, x, y }] of places()) {
     const was = before.get(id);
