@@ -19,6 +19,7 @@ LDFLAGS  := -s -w -X main.version=$(VERSION)
 
 BUF      := $(TOOLS)/buf-1.75.0
 LINT     := $(TOOLS)/golangci-lint-2.15.0
+APIDIFF  := $(TOOLS)/apidiff-2c960c75c82f
 GRPCURL  := $(TOOLS)/grpcurl-1.9.3
 PYTOOLS  := $(TOOLS)/ruff-0.17.8-mypy-2.5.0
 WEBTOOLS := $(TOOLS)/biome-2.6.11-typescript-7.1.2
@@ -103,7 +104,7 @@ torture-ledger: build ## Whole ledgers killed, frozen, cut off, wiped, with a fu
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -duration $(DURATION) -seed $(or $(SEED),0)
 
 .PHONY: ledger-scenes
-ledger-scenes: build ## A ledger under load has all nodes replaced, is upgraded from releases 1 to 4, and takes 20 million entries into 1 GiB (SCENES=replace,upgrade1,upgrade2,upgrade3,upgrade4,purge).
+ledger-scenes: build ## A ledger under load has all nodes replaced, is upgraded from releases 1 to 5, and takes 20 million entries into 1 GiB (SCENES=replace,upgrade1,upgrade2,upgrade3,upgrade4,upgrade5,purge).
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -scenes $(SCENES)
 
 .PHONY: torture-proxy
@@ -221,10 +222,11 @@ reference: ## Generate the reference pages for keys and commands, and the exampl
 	@go test -vet=off -count=1 ./services/tandemctl/internal/reference -update
 
 .PHONY: lint
-lint: $(BUF) $(LINT) $(PYTOOLS) $(WEBTOOLS) ## Lint protos and code; check that the protos keep what the releases had, and that gen/ and go.mod are up to date.
+lint: $(BUF) $(LINT) $(APIDIFF) $(PYTOOLS) $(WEBTOOLS) ## Lint protos and code; check that the protos and pkg/ keep what the releases had, and that gen/ and go.mod are up to date.
 	$(BUF) lint
 	$(BUF) format --diff --exit-code
 	for image in proto/release*.binpb; do $(BUF) breaking --against $$image; done
+	.ci/exports $(APIDIFF)
 	@rm -rf .gen-check && $(BUF) generate -o .gen-check && diff -r gen .gen-check/gen >/dev/null || \
 	  { rm -rf .gen-check; echo 'gen/ does not match proto/: run make generate and commit'; exit 1; }
 	@rm -rf .gen-check
@@ -236,7 +238,7 @@ lint: $(BUF) $(LINT) $(PYTOOLS) $(WEBTOOLS) ## Lint protos and code; check that 
 	cd services/tandemctl/internal/console && $(abspath $(WEBTOOLS))/node_modules/.bin/biome ci --error-on-warnings static
 	$(WEBTOOLS)/node_modules/.bin/tsc --noEmit --allowJs --checkJs --strict --target es2024 --moduleDetection force \
 	  services/tandemctl/internal/console/static/console.js
-	$(PYTOOLS)/bin/ruff check -q --no-cache --line-length 120 --select E,F,W,B,I deploy/e2e/clients/steady deploy/e2e/clients/programs/classic
+	$(PYTOOLS)/bin/ruff check -q --no-cache --line-length 120 --select E,F,W,B,I .ci/exports deploy/e2e/clients/steady deploy/e2e/clients/programs/classic
 	$(PYTOOLS)/bin/mypy --strict --ignore-missing-imports --cache-dir /dev/null deploy/e2e/clients/steady/steady.py deploy/e2e/clients/programs/classic/cpp_client.py
 	go mod tidy -diff
 
@@ -303,13 +305,16 @@ kubernetes: build $(CHARTS) $(KUBE) ## The Helm chart on a single-node cluster o
 	@PATH="$(abspath $(CHARTS))/bin:$(abspath $(KUBE))/bin:$$PATH" go run ./deploy/e2e/kubernetes -scenes $(SCENES) $(if $(filter file,$(origin FORM)),,-form $(FORM))
 
 .PHONY: tools
-tools: $(BUF) $(LINT) $(GRPCURL) ## Install the pinned tools into .bin/.
+tools: $(BUF) $(LINT) $(APIDIFF) $(GRPCURL) ## Install the pinned tools into .bin/.
 
 $(BUF):
 	@GOBIN=$(CURDIR)/$(TOOLS) go install github.com/bufbuild/buf/cmd/buf@v1.75.0 && mv $(TOOLS)/buf $@
 
 $(LINT):
 	@GOBIN=$(CURDIR)/$(TOOLS) go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0 && mv $(TOOLS)/golangci-lint $@
+
+$(APIDIFF):
+	@GOBIN=$(CURDIR)/$(TOOLS) go install golang.org/x/exp/cmd/apidiff@v0.0.0-20261211212107-2c960c75c82f && mv $(TOOLS)/apidiff $@
 
 $(PYTOOLS):
 	@python3 -m venv $@ && $@/bin/pip install -q ruff==0.17.8 mypy==2.5.0 || { rm -rf $@; exit 1; }

@@ -17,6 +17,7 @@
 //  2. Run `make test` and `go test ./deploy/e2e/monitoring` with TANDEM_RECORD_RELEASE=1, which writes its lists.
 //     Remove the lines that are no promise to users, and the metrics that a test shows only now and then.
 //  3. Run `buf build --exclude-source-info -o proto/releaseN.binpb`. `make lint` compares the protos with each image.
+//     Run `make tools` and `.ci/exports .bin/apidiff-* N`. `make lint` compares the names of pkg/ with each record.
 //  4. Let its binaries write the folders that the tests in services/*/app/release*_test.go describe. Pack them as
 //     services/{storage,ledger,broker}/app/testdata/golden/releaseN-SERVICE.tar.gz, beside a text for Stored, and
 //     export its tables to services/configsync/app/testdata/releaseN. A ledger whose members change keeps their

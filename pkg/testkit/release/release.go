@@ -26,6 +26,7 @@ var all = []Release{
 	{2, "a6b26c9"},
 	{3, "49120c69"},
 	{4, "07bc0d2e"},
+	{5, "aca3a0a5"},
 }
 
 // Name is what the files and folders of the release are called: release1.

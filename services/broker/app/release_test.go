@@ -52,10 +52,10 @@ func unpackReleased(t *testing.T, from release.Release) *released {
 	return &released{&operator{t: t, keyFile: filepath.Join(dir, "cluster.key")}, from, dir, freeNodes(t, 1)[0]}
 }
 
-func (r *released) startOn(folder string) {
+func (r *released) startOn(folder string, args ...string) {
 	r.t.Helper()
-	r.start(r.dir, "-set", "storePathRootDir="+folder, "-set", "storage.listen="+r.addr,
-		"-set", "storage.mappedFileSizeCommitLog=0", "-set", "storage.maxMessageSize=2KiB").ready()
+	r.start(r.dir, append(args, "-set", "storePathRootDir="+folder, "-set", "storage.listen="+r.addr,
+		"-set", "storage.mappedFileSizeCommitLog=0", "-set", "storage.maxMessageSize=2KiB")...).ready()
 	r.open(r.addr)
 }
 
@@ -101,8 +101,7 @@ func mustRun(t *testing.T, dir, program string, args ...string) {
 
 func (r *released) hasMessagesAndTables() {
 	t, ctx := r.t, r.t.Context()
-	b := need(r.cluster.Broker(""))(t)
-	reader, tables := need(b.Storage())(t).Reader(), need(b.Config())(t)
+	reader := need(need(r.cluster.Broker(""))(t).Storage())(t).Reader()
 	queues := release.Stored[storagev1.Queue](t, r.from, "broker", "queue")
 	var messages []*storagev1.StoredMessage
 	for _, q := range queues {
@@ -116,13 +115,20 @@ func (r *released) hasMessagesAndTables() {
 		messages = append(messages, need(reader.Get(ctx, get))(t).GetMessages()...)
 	}
 	release.Same(t, "messages", messages, release.Stored[storagev1.StoredMessage](t, r.from, "broker", "message"))
-	for _, want := range release.Stored[configsyncv1.Topic](t, r.from, "broker", "topic") {
+	r.hasTables("")
+}
+
+// hasTables compares the topics, groups and offsets that the release has stored under words with a prefix.
+func (r *released) hasTables(prefix string) {
+	t, ctx := r.t, r.t.Context()
+	tables := need(need(r.cluster.Broker(""))(t).Config())(t)
+	for _, want := range release.Stored[configsyncv1.Topic](t, r.from, "broker", prefix+"topic") {
 		release.Same(t, "topics", []*config.Topic{need(tables.Topics().Get(ctx, want.GetName()))(t)}, []*config.Topic{want})
 	}
-	for _, want := range release.Stored[config.Group](t, r.from, "broker", "group") {
+	for _, want := range release.Stored[config.Group](t, r.from, "broker", prefix+"group") {
 		release.Same(t, "groups", []*config.Group{need(tables.Groups().Get(ctx, want.GetName()))(t)}, []*config.Group{want})
 	}
-	for _, want := range release.Stored[config.Offset](t, r.from, "broker", "offset") {
+	for _, want := range release.Stored[config.Offset](t, r.from, "broker", prefix+"offset") {
 		have := need(tables.Offsets().Query(ctx, want.GetGroup(), want.GetTopic()))(t)
 		if len(have) != 1 || have[0].GetOffset() != want.GetOffset() {
 			t.Errorf("the offsets are %v, the release had %v", have, want)
