@@ -4,8 +4,13 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/telemetry"
+	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/spantest"
+	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
 func TestTheSamplerOfTheEnvironment(t *testing.T) {
@@ -34,5 +39,68 @@ func TestTheSamplerOfTheEnvironment(t *testing.T) {
 		if err != nil || span.SpanContext().IsSampled() != c.sampled || strings.Contains(log.String(), "is ignored") != c.warned {
 			t.Errorf("%v: sampled %v, %v; log %q", c, span.SpanContext().IsSampled(), err, log.String())
 		}
+	}
+}
+
+func TestEventsAreRecordedAtAnyRatioAndAtABoundedRate(t *testing.T) {
+	for _, c := range []struct {
+		sampler string
+		ratio   float64
+		want    [3]int // of a flood of events, of a single event of another kind, and of a flood 30 s later
+	}{
+		{"", 0, [3]int{20, 1, 3}},
+		{"", 1, [3]int{20, 1, 3}},
+		{"always_off", 1, [3]int{}},
+		{"always_off", 0, [3]int{}},
+		{"parentbased_always_off", 1, [3]int{}},
+	} {
+		t.Setenv("OTEL_TRACES_SAMPLER", c.sampler)
+		testkit.Bubble(t, func(t *testing.T) {
+			tel := open(t, telemetry.Config{
+				Exporter: telemetry.Stdout, SampleRatio: c.ratio, SpanWriter: io.Discard, LogWriter: io.Discard,
+			})
+			recorded := func(name string, events int) (n int) {
+				for range events {
+					if ctx, _ := tracing.StartEvent(t.Context(), tel.TracerProvider.Tracer(""), name); tracing.Recorded(ctx) {
+						n++
+					}
+				}
+				return n
+			}
+			got := [3]int{recorded("connection", 100), recorded("election", 1)}
+			backoff.Sleep(t.Context(), 31*time.Second)
+			got[2] = recorded("connection", 100)
+			if err := tel.Shutdown(t.Context()); err != nil || got != c.want {
+				t.Errorf("%v: got %v, %v", c, got, err)
+			}
+		})
+	}
+}
+
+// heldWriter writes nothing until it is released.
+type heldWriter struct {
+	io.Writer
+	released chan struct{}
+}
+
+func (w heldWriter) Write(p []byte) (int, error) {
+	<-w.released
+	return w.Writer.Write(p)
+}
+
+func TestAFloodOfSendsDisplacesNoEvent(t *testing.T) {
+	received := &spantest.Recorder{}
+	out := heldWriter{received.Writer("node"), make(chan struct{})}
+	tel := open(t, telemetry.Config{Exporter: telemetry.Stdout, SampleRatio: 1, SpanWriter: out, LogWriter: io.Discard})
+	spans(tel, 3000)
+	tracer := tel.TracerProvider.Tracer("")
+	ctx, election := tracing.StartEvent(t.Context(), tracer, "election")
+	_, vote := tracing.StartStep(ctx, tracer, "vote")
+	vote.End()
+	election.End()
+	close(out.released)
+	received.AwaitTree(t, "election\n vote")
+	if err := tel.Shutdown(t.Context()); err != nil || tel.DroppedSpans() == 0 {
+		t.Errorf("%v, and %d spans were dropped", err, tel.DroppedSpans())
 	}
 }

@@ -62,7 +62,7 @@ func (g *spanGate) OnEnd(s sdktrace.ReadOnlySpan) {
 		g.full.Add(1)
 		return
 	}
-	g.SpanProcessor.OnEnd(s)
+	g.SpanProcessor.OnEnd(cleanSpan{s})
 }
 
 // Shutdown implements sdktrace.SpanProcessor: what is not out when ctx ends is dropped and counted.

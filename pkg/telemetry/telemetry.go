@@ -144,7 +144,8 @@ func (t *Telemetry) openTraces(ctx context.Context, c *Config, service string, r
 	t.tracing = func(service string) *sdktrace.TracerProvider {
 		named := resource.NewSchemaless(append(res.Attributes(), serviceName(service))...)
 		return sdktrace.NewTracerProvider(
-			sdktrace.WithResource(named), sdktrace.WithSampler(sample), sdktrace.WithSpanProcessor(t.gate))
+			sdktrace.WithResource(named), sdktrace.WithSampler(sample), sdktrace.WithSpanProcessor(t.gate),
+			sdktrace.WithIDGenerator(randomIDs{}))
 	}
 	t.tracers = t.tracing(service)
 	t.TracerProvider = t.tracers

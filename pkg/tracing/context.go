@@ -30,7 +30,7 @@ func Request(ctx context.Context) context.Context {
 	parent.TraceState, _ = parent.TraceState.Insert(stateKey, stateRequested) // The entry is valid.
 	// A node that does not know the mark records its spans below this parent.
 	_, _ = rand.Read(parent.TraceID[:]) // It never fails; crypto/rand ends the process instead.
-	_, _ = rand.Read(parent.SpanID[:])
+	parent.SpanID = RootID(parent.TraceID)
 	return trace.ContextWithSpanContext(ctx, trace.NewSpanContext(parent))
 }
 
@@ -55,4 +55,18 @@ func WithParent(ctx context.Context, traceParent string) context.Context {
 		return ctx
 	}
 	return propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{parentHeader: traceParent})
+}
+
+// RootID returns the id of the root span of a trace that one of Tandem's services has begun.
+func RootID(id trace.TraceID) trace.SpanID { return trace.SpanID(id[:8]) }
+
+// WithRoot returns a context whose calls join a requested trace, below its root. traceID is the id in hex, as a node
+// has returned it. If the id is empty or malformed, WithRoot returns ctx.
+func WithRoot(ctx context.Context, traceID string) context.Context {
+	id, err := trace.TraceIDFromHex(traceID)
+	if err != nil {
+		return ctx
+	}
+	root := trace.SpanContextConfig{TraceID: id, SpanID: RootID(id), TraceFlags: trace.FlagsSampled}
+	return trace.ContextWithSpanContext(ctx, trace.NewSpanContext(root))
 }

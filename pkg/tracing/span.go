@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net"
+	"strconv"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
@@ -73,4 +75,14 @@ func errorType(err error) string {
 		other = "CANCELLED"
 	}
 	return cmp.Or(errdefs.ReasonOf(err), other)
+}
+
+// Server returns OpenTelemetry's attributes for the address of a peer, which is host:port.
+func Server(address string) []attribute.KeyValue {
+	host, port, _ := net.SplitHostPort(address) // The port is empty after an error.
+	number, err := strconv.Atoi(port)
+	if err != nil {
+		return []attribute.KeyValue{attribute.String("server.address", address)}
+	}
+	return []attribute.KeyValue{attribute.String("server.address", host), attribute.Int("server.port", number)}
 }
