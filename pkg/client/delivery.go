@@ -56,6 +56,7 @@ func (p *Producer) repeat(ctx context.Context, try func(context.Context, *nodes.
 	defer cancel()
 	deadline, _ := ctx.Deadline() // bounded gave it one
 	r := p.newRetry(time.Until(deadline))
+	defer r.TraceWait(ctx, nodes.WaitForMaster)
 	n, err := p.c.nodes.Guess()
 	for err == nil {
 		if err = nodes.Explain(try(ctx, n), n.Addr); err == nil || attempt.Judge(err, true) == attempt.NotStored {

@@ -25,6 +25,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/pkg/turn"
 )
 
@@ -166,12 +167,13 @@ func (p *Producer) do(ctx context.Context, lost error, try call) error {
 	defer cancel()
 	deadline, _ := ctx.Deadline() // bounded gave it one
 	r := p.newRetry(time.Until(deadline))
+	defer r.TraceWait(ctx, nodes.WaitForMaster)
 	t := turn.From(ctx)
 	maybe := lost != nil // an earlier try may have stored it
 	if maybe {
 		t.Repeat()
 	}
-	n, err := p.masterInTurn(ctx, t)
+	n, err := p.masterInTurn(ctx, r, t)
 	if maybe && err == nil {
 		n, err = nextInTurn(ctx, r, t, n, lost)
 	}
@@ -202,7 +204,10 @@ func (p *Producer) do(ctx context.Context, lost error, try call) error {
 			break
 		}
 		// The first put of a line searches for the master, and the others wait for that.
-		if ended := t.AwaitOrMove(ctx, nil); ended != nil && !errors.Is(ended, turn.ErrMoved) {
+		failed := time.Now()
+		ended := t.AwaitOrMove(ctx, nil)
+		r.Waited(ctx, failed, err, ended)
+		if ended != nil && !errors.Is(ended, turn.ErrMoved) {
 			break
 		}
 		n, err = nextInTurn(ctx, r, t, n, err)
@@ -214,7 +219,15 @@ func (p *Producer) do(ctx context.Context, lost error, try call) error {
 }
 
 // masterInTurn returns the node that is taken for the master, when the put may leave for it by a call of its own.
-func (p *Producer) masterInTurn(ctx context.Context, t *turn.Turn) (*nodes.Node, error) {
+func (p *Producer) masterInTurn(ctx context.Context, r *nodes.Retry[*nodes.Node], t *turn.Turn) (*nodes.Node, error) {
+	if t != nil && tracing.Recorded(ctx) {
+		began, master := time.Now(), p.c.nodes.Chosen()
+		defer func() {
+			if p.c.nodes.Chosen() != master { // An earlier put of the line has searched for the master.
+				r.Waited(ctx, began, nil, nil)
+			}
+		}()
+	}
 	for awaited := ""; ; {
 		n, err := p.c.nodes.Guess()
 		if err != nil || t == nil || n.Addr == awaited {
@@ -275,7 +288,9 @@ func tryOf(m *Message, began time.Time, maybe bool) *Message {
 // prepare returns the message as it goes out: with the trace of ctx, a UNIQ_KEY and a put id where it may be sent twice,
 // and its sender where it is a half message. The caller's message is not changed.
 func (p *Producer) prepare(ctx context.Context, m *Message) *Message {
-	traced := trace.SpanContextFromContext(ctx).IsValid()
+	// A requested trace has no span yet. The storage gives the message its own span as the parent.
+	traced := trace.SpanContextFromContext(ctx).IsValid() && !tracing.Requested(ctx) &&
+		sizeOf(m)-len(m.GetBody()) <= record.MaxTracedProperties
 	keyed := p.o.Resend && m.GetProperties()[record.PropertyUniqueKey] == ""
 	signed := strings.EqualFold(m.GetProperties()[propertyHalf], "true") &&
 		m.GetProperties()[rocketmq.PropertySender] == ""

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
 // putSpans starts the spans of puts, named and attributed as OpenTelemetry's conventions for messaging ask.
@@ -64,6 +65,9 @@ func endPutSpan(span trace.Span, m *Message, r *Result, err error) {
 		} else {
 			status := StatusName(r.GetStatus())
 			span.SetAttributes(attribute.String("tandem.put.status", status), attribute.Int64("tandem.offset", r.GetOffset()))
+			if r.GetStatus() != StatusOK {
+				tracing.Fail(span, status, r.GetReason())
+			}
 		}
 	}
 	span.End()

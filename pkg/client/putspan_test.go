@@ -23,11 +23,11 @@ func TestAttributes(t *testing.T) {
 		more     map[string]string
 	}{
 		{1, errdefs.New(errdefs.Unavailable, "UNREACHABLE", "gone"), map[string]string{"error.type": "UNREACHABLE"}},
-		{3, nil, map[string]string{"messaging.batch.message_count": "3", "tandem.offset": "0", "tandem.put.status": "UNSPECIFIED"}},
+		{3, nil, map[string]string{"messaging.batch.message_count": "3", "tandem.offset": "0", "tandem.put.status": "PUT_OK"}},
 	} {
 		spans.Reset()
 		_, span := m.Start(t.Context(), "t", tc.messages)
-		endPutSpan(span, nil, nil, tc.err)
+		endPutSpan(span, nil, &Result{Status: StatusOK}, tc.err)
 		got := map[string]string{}
 		for _, a := range spans.GetSpans()[0].Attributes {
 			got[string(a.Key)] = a.Value.String()

@@ -110,6 +110,7 @@ func (r *reporter) allow(now time.Time) (int, bool) {
 
 // ended is called at the end of each call.
 func (r *reporter) ended(ctx context.Context, method string, err error, took time.Duration) {
+	markFailure(ctx, method, err)
 	slow := r.slow >= 0 && took >= r.slow
 	if (err == nil && !slow) || errors.Is(err, errPanic) {
 		return

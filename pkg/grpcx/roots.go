@@ -1,12 +1,14 @@
 package grpcx
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
 
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
@@ -48,4 +50,15 @@ func (t callTracer) Start(ctx context.Context, name string, o ...trace.SpanStart
 		return ctx, span
 	}
 	return t.Tracer.Start(ctx, name, o...)
+}
+
+// markFailure gives the server's span of a failed send or change the status ERROR. OpenTelemetry's handler leaves a
+// refusal to the caller's span, but many callers export no spans.
+func markFailure(ctx context.Context, fullMethod string, err error) {
+	if err == nil {
+		return
+	}
+	if span := trace.SpanFromContext(ctx); span.IsRecording() && beginsTrace(strings.TrimPrefix(fullMethod, "/")) {
+		tracing.Fail(span, cmp.Or(errdefs.ReasonOf(err), callCode(err).String()), err.Error())
+	}
 }

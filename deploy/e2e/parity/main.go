@@ -34,6 +34,7 @@ type parity struct {
 	replays         int
 	only, ref       string
 	quick, verbose  bool
+	traces          bool
 
 	mu                     sync.Mutex
 	played, replayed, late int
@@ -51,6 +52,7 @@ func main() {
 	flag.StringVar(&p.only, "only", "", "play only the scenarios with these numbers, such as 17,40")
 	flag.StringVar(&p.ref, "ref", "", "play this commit of Tandem in place of -bin")
 	flag.BoolVar(&p.quick, "quick", false, "leave out the scenarios that wait for long")
+	flag.BoolVar(&p.traces, "traces", false, "let Tandem trace half of the sends")
 	flag.BoolVar(&p.verbose, "v", false, "print each scenario with its outcomes")
 	p.Main(p.run)
 }
@@ -77,6 +79,9 @@ func (p *parity) run(ctx context.Context) {
 	p.Say("seed %d, %d scenarios; starting RocketMQ %s and Tandem", p.seed, len(numbers), rocketVersion)
 	defer j.rocket.close()
 	p.Stage("tandem", func(l *cluster.Launcher) {
+		if p.traces {
+			l.Common = append(l.Common, "telemetry.tracesExporter=stdout", "telemetry.sampleRatio=0.5")
+		}
 		j.players = startPlayers(p.prepare(ctx, j, l, numbers), filepath.Join(p.Root, "clients.log"))
 		defer j.players.process.Kill() //nolint:errcheck // it may have ended
 		p.playAll(ctx, j, l, numbers)

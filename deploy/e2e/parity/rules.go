@@ -11,6 +11,7 @@ import (
 var rules = []rule{
 	{"Codes of refusals", betterCode},
 	{"Bookkeeping properties", bookkeeping},
+	{"Trace context", addedTraceContext},
 	{"Properties of gRPC dead letters", deadLetterProperties},
 	{"A timed message that is forwarded", uselessHandle},
 	{"Who is asked first", askedFirst},
@@ -41,6 +42,10 @@ func bookkeeping(f finding) bool {
 		f.property("PGROUP") && (f.step().How != transaction || f.rocket == "<"+out+">") ||
 		f.property("DELAY") && (f.kind == deadKind || f.rocket == "-1") ||
 		f.property("TRANSACTION_CHECK_TIMES") && f.kind != checkKind
+}
+
+func addedTraceContext(f finding) bool {
+	return f.property("traceparent") && f.rocket == none
 }
 
 func deadLetterProperties(f finding) bool {

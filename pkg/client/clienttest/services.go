@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -21,12 +22,17 @@ import (
 )
 
 // Put implements MessageService.
-func (s *Storage) Put(_ context.Context, req *storagev1.PutRequest) (*storagev1.PutResponse, error) {
+func (s *Storage) Put(ctx context.Context, req *storagev1.PutRequest) (*storagev1.PutResponse, error) {
 	r, err := s.put(req.GetMessage())
 	if err != nil {
 		return nil, err
 	}
 	r.AckedSlaves = req.GetAcks()
+	for _, parent := range metadata.ValueFromIncomingContext(ctx, "traceparent") {
+		if parts := strings.Split(parent, "-"); len(parts) == 4 && r.TraceId == nil {
+			r.TraceId = &parts[1]
+		}
+	}
 	return &storagev1.PutResponse{Result: r}, nil
 }
 

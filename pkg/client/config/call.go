@@ -50,6 +50,7 @@ func (c *Client) change(ctx context.Context, again bool, f call) error {
 	defer cancel()
 	deadline, _ := ctx.Deadline() // bounded gave it one
 	r := nodes.NewRetry(c.set, time.Until(deadline), c.o.OnRetry)
+	defer r.TraceWait(ctx, nodes.WaitForMaster)
 	n, err := c.set.known(ctx)
 	if err != nil {
 		n, err = r.Next(ctx, nil, err)

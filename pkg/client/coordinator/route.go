@@ -199,6 +199,7 @@ func (l *leaders) Close() error {
 func (l *leaders) do(ctx context.Context, until time.Time, f func(*node) error) error {
 	n, err := l.Guess()
 	retry := nodes.NewRetry(l, time.Until(until), nil)
+	defer retry.TraceWait(ctx, nodes.WaitForMaster)
 	for err == nil {
 		if err = f(n); err == nil {
 			return nil

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
 // The first call waits for silent addresses for surveyTimeout at most, and for stragglerWait after the first answer.
@@ -123,7 +124,10 @@ func (r *Roster) Survey(ctx context.Context) error {
 		return nil
 	}
 	select {
-	case <-r.surveys.DoChan("", func() (any, error) { r.survey(context.WithoutCancel(ctx)); return nil, nil }):
+	case <-r.surveys.DoChan("", func() (any, error) {
+		r.survey(tracing.Untraced(context.WithoutCancel(ctx)))
+		return nil, nil
+	}):
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()

@@ -13,6 +13,9 @@ const (
 	DefaultMaxBody = 4 << 20
 	// MaxProperties is the most that a record can hold, bytes, its `__CRC32#` property included.
 	MaxProperties = 32767
+	// MaxTracedProperties is the size of properties up to which a message is given a trace context, bytes. Beyond it,
+	// the context might take the room that the message or its retries need.
+	MaxTracedProperties = MaxProperties - 2<<10
 )
 
 // MaxBatch returns the largest number of messages in a batch where maxMessageSize is maxBody. RocketMQ bounds only the

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
@@ -187,8 +188,14 @@ func newMessaging(c *Config, env *service.Env, shared *core.Core) (*grpcv2.Serve
 		CheckTypes: c.EnableTopicMessageTypeCheck, MaxBody: int(c.MaxMessageSize), MaxDelay: c.MaxDelayTime,
 		MinInvisible: c.MinInvisibleTime, PushPolling: c.LongPollingTimeout, Log: env.Logger,
 	}
-	if c.Telemetry.Traced() {
-		o.Tracer = env.TracerProvider.Tracer(scope + "grpcv2")
-	}
+	o.Tracer = tracer(c, env, "grpcv2")
 	return grpcv2.New(o, shared)
+}
+
+// tracer returns the tracer of a part of the service, or nil if no spans are exported.
+func tracer(c *Config, env *service.Env, part string) trace.Tracer {
+	if !c.Telemetry.Traced() {
+		return nil
+	}
+	return env.TracerProvider.Tracer(scope + part)
 }

@@ -106,7 +106,7 @@ func newClassicFront(c *Config, env *service.Env, shared *core.Core, main net.Li
 		Advertise: map[string]string{}, Ports: map[string]uint16{}, MaxPulled: c.Classic.MaxPullMessages,
 		CreateTopics: c.AutoCreateTopicEnable, Queues: c.DefaultTopicQueueNums, MaxBody: int(c.MaxMessageSize),
 		MaxMemory: max(min(512<<20, env.MemoryLimit()/4), 4*int64(c.MaxMessageSize)),
-		Log:       env.Logger, Meter: env.MeterProvider.Meter(scope + "classic"), Traced: c.Telemetry.Traced(),
+		Log:       env.Logger, Meter: env.MeterProvider.Meter(scope + "classic"), Tracer: tracer(c, env, "classic"),
 		SendTimeout: c.Classic.SendMsgTimeout, MaxPulledBytes: int32(c.Classic.MaxPullBytes),
 	}
 	for _, entry := range c.Classic.Advertise {

@@ -1,24 +1,38 @@
 package app
 
 import (
-	"strings"
 	"testing"
 
-	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit/spantest"
+	"github.com/tandemlog/tandem/pkg/tracing"
 )
+
+func tracedRig(t *testing.T) (*rig, *spantest.Recorder) {
+	spans := &spantest.Recorder{}
+	return newRig(t, "NORMAL", func(c *Config) {
+		c.Telemetry.TracesExporter, c.Telemetry.SpanWriter = "stdout", spans.Writer("proxy")
+	}), spans
+}
 
 func TestAClassicSendIsFoundByItsIDInTheApplicationsTrace(t *testing.T) {
 	t.Parallel()
-	const traceID, id = "0af7651916cd43dd8448eb211c80319c", "7F00000100002A9F00000000000000AB"
-	spans := &servicetest.Record{}
-	r := newRig(t, "NORMAL", func(c *Config) { c.Telemetry.TracesExporter, c.Telemetry.SpanWriter = "stdout", spans })
-	r.classic().put("traced", "UNIQ_KEY="+id, "traceparent=00-"+traceID+"-b7ad6b7169203331-01")
-	r.must(r.broker.Await(r.ctx(), "the span of the send", func() bool {
-		for line := range strings.Lines(spans.String()) {
-			if strings.Contains(line, `"Name":"put `) && strings.Contains(line, traceID) && strings.Contains(line, id) {
-				return true
-			}
-		}
-		return false
-	}))
+	const id = "7F00000100002A9F00000000000000AB"
+	r, spans := tracedRig(t)
+	ctx, order := spans.Provider("shop").Tracer("").Start(t.Context(), "order")
+	r.classic().put("traced", "UNIQ_KEY="+id, "traceparent="+tracing.Parent(ctx))
+	order.End()
+	spans.AwaitTree(t, `
+		order | @shop
+		  SendMessage | @proxy network.protocol.name=remoting messaging.message.id=`+id+`
+		    put `+r.name.GetName()+` | messaging.message.id=`+id)
+}
+
+func TestAClassicSendThatTheProxyRefusesHasAnErrorSpan(t *testing.T) {
+	t.Parallel()
+	r, spans := tracedRig(t)
+	c := r.classic()
+	c.begin(310, with(c.sendFields(), "e", "99"), "for a queue that the topic lacks")()
+	spans.AwaitTree(t, "SendMessage | ERROR error.type=SERVICE_NOT_AVAILABLE")
+	c.begin(320, with(c.sendFields(), "b", "rubbish"), "this text is not a list of messages")()
+	spans.AwaitTree(t, "SendMessage | ERROR messaging.destination.name=rubbish")
 }

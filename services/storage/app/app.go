@@ -13,7 +13,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc"
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
@@ -29,6 +28,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	groupnode "github.com/tandemlog/tandem/services/internal/node"
 	"github.com/tandemlog/tandem/services/storage/internal/archiver"
+	"github.com/tandemlog/tandem/services/storage/internal/arrival"
 	"github.com/tandemlog/tandem/services/storage/internal/catalogue"
 	"github.com/tandemlog/tandem/services/storage/internal/check/folder"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
@@ -57,6 +57,7 @@ type app struct {
 	env *service.Env
 	fs  vfs.FS
 
+	arrivals  *arrival.Tracer // nil: no spans are exported
 	slaveLogs slaveLogs
 	stalls    stalls
 
@@ -116,8 +117,8 @@ func (a *app) build() ([]service.Actor, error) {
 		return nil, err
 	}
 	for _, open := range []func() error{
-		a.openGuard, a.openLog, a.openQueues, a.openReplication, a.openTopics, a.openRepeats, a.openConfigLink,
-		a.openRole, a.openDelivery, a.openArchive, a.openRetention, a.openWitness, a.openServer,
+		a.openGuard, a.openArrivals, a.openLog, a.openQueues, a.openReplication, a.openTopics, a.openRepeats,
+		a.openConfigLink, a.openRole, a.openDelivery, a.openArchive, a.openRetention, a.openWitness, a.openServer,
 	} {
 		if err := open(); err != nil {
 			return nil, err
@@ -216,7 +217,7 @@ func (a *app) openLog() error {
 	a.log, a.recovery, err = commitlog.Open(a.fs, c.StorePathRootDir, commitlog.Options{
 		FileSize: int64(c.MappedFileSizeCommitLog), SyncFlush: c.FlushDiskType == syncFlush,
 		FlushInterval: c.FlushIntervalCommitLog, FlushLeastPages: int64(c.FlushCommitLogLeastPages),
-		FlushThoroughInterval: c.FlushCommitLogThoroughInterval, BootID: a.bootID(),
+		FlushThoroughInterval: c.FlushCommitLogThoroughInterval, BootID: a.bootID(), Synced: a.synced,
 		Unreadable: func(from, to int64) { a.damage.Record(damage.ByDisk, from, to) },
 		Log:        a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "commitlog"),
 	})
@@ -286,15 +287,8 @@ func (a *app) openQueues() error {
 		return fmt.Errorf("storePathRootDir %s: %w", c.StorePathRootDir, err)
 	}
 	a.env.Defer("consumequeue", func(error) error { return a.queues.Close() })
-	traced := a.observer()
 	a.dispatch, err = derived.New(derived.Options{
-		DelayLevels: c.levels, ForeignFiles: c.Master.Legacy,
-		Observe: func(offset int64, v *record.View) {
-			a.repeats.Observe(v)
-			if traced != nil {
-				traced(offset, v)
-			}
-		},
+		DelayLevels: c.levels, ForeignFiles: c.Master.Legacy, Observe: a.observe,
 		Bad: func(offset, next int64) { a.damage.Record(damage.ByDispatch, offset, next) },
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "dispatch"),
 	}, a.log, a.queues)
@@ -326,7 +320,7 @@ func (a *app) openReplication() error {
 		Heartbeat: c.HASendHeartbeatInterval, Housekeeping: c.HAHousekeepingInterval,
 		Congestion: c.HA.CongestionControl, Log: a.env.Logger, Meter: meter, TLS: connect,
 		Dial: a.env.Machine.Network.Dial,
-	}, sink{Log: a.log, sync: c.FlushDiskType == syncFlush})
+	}, a.slaveSink())
 	return nil
 }
 
@@ -403,6 +397,7 @@ func (a *app) openRole() error {
 		// Else a copy of this folder could archive other bytes in the same epoch.
 		NeverResume: c.Archive.URL != "",
 		Log:         a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "role"), Seeder: retained{a},
+		Tracer: a.tracer("role"),
 	}, roleLog{commitlog.Intact{Log: a.log}, a.dispatch, a.damage, a.repeats}, links{a.master, a}, a.slave, a.peers)
 	if err != nil {
 		return err
@@ -414,8 +409,8 @@ func (a *app) openRole() error {
 		Limits: record.Limits{MaxBody: int(c.MaxMessageSize)}, Confirming: a.confirming(),
 		Keys: a.addKeyIndex(), LightQueues: c.EnableLmq, MaxLiteTopics: c.MaxLiteTopics, Waiting: c.waitingRules(),
 		Repeats: a.repeats, Withdrawn: a.withdrawn,
-		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "store"), Tracer: a.tracer(),
-		Deleted: a.deleted,
+		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "store"), Tracer: a.tracer("store"),
+		Deleted: a.deleted, SlavesAt: a.master.SlavesAt,
 	}, a.log, a.master, a.queues, a.topics, a.role)
 	return err
 }
@@ -428,8 +423,6 @@ var roles = map[string]epoch.Role{
 func (a *app) providers() grpcx.Providers {
 	return grpcx.Providers{TracerProvider: a.env.TracerProvider, MeterProvider: a.env.MeterProvider}
 }
-
-func (a *app) tracer() trace.Tracer { return a.env.TracerProvider.Tracer(scope + "store") }
 
 func (a *app) openServer() error {
 	var err error

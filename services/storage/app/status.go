@@ -106,7 +106,9 @@ func (a *app) status() *storagev1.StatusResponse {
 	out.GroupSize = int32(len(a.cfg.HA.Peers))
 	out.UnreachedPeers = st.Unreached
 	if s := st.Succession; st.Writable && s != nil {
-		out.Succession = &storagev1.Succession{PreviousEpoch: s.Previous, Complete: s.Complete, SameNode: s.SameNode}
+		out.Succession = &storagev1.Succession{
+			PreviousEpoch: s.Previous, Complete: s.Complete, SameNode: s.SameNode, TraceParent: st.ChangeTrace(),
+		}
 	}
 	out.WitnessedPairs = a.witnessedPairs()
 	out.DiskForecast, out.InBroker = a.stalls.forecast.Load(), a.env.IsPart()

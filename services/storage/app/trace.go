@@ -1,44 +1,67 @@
 package app
 
 import (
-	"context"
-	"time"
-
-	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/storage/internal/arrival"
+	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
 
-// traceAge is how long after its put a message's append on a slave belongs to the put's trace: what a slave catches up
-// with later does not matter in a trace, and there may be millions of it.
-const traceAge = time.Minute
-
-// observer looks at each record as it is dispatched; nil when no traces are collected.
-func (a *app) observer() func(int64, *record.View) {
+// tracer returns the tracer of a part of the service, or nil if no spans are exported.
+func (a *app) tracer(part string) trace.Tracer {
 	if !a.cfg.Telemetry.Traced() {
 		return nil
 	}
-	return a.joinTrace
+	return a.env.TracerProvider.Tracer(scope + part)
 }
 
-// joinTrace adds a slave's append to the trace of the put, which came along in the message's properties. What was in
-// the log before this process is no append of its own.
-func (a *app) joinTrace(offset int64, v *record.View) {
-	if offset < a.recovery.End || time.Since(time.UnixMilli(v.StoreTimestamp)) > traceAge {
-		return
+// openArrivals prepares the spans of the messages that this node receives as a slave.
+func (a *app) openArrivals() error {
+	if tracer := a.tracer("store"); tracer != nil {
+		a.arrivals = arrival.New(tracer, a.cfg.BrokerID, a.cfg.FlushDiskType == syncFlush)
 	}
-	parent, ok := v.Property(record.PropertyTraceParent)
-	if !ok || a.role.CheckWritable() == nil {
-		return
+	return nil
+}
+
+// synced is called after each flush of the log.
+func (a *app) synced(to int64) {
+	if a.arrivals != nil {
+		a.arrivals.Flushed(to)
 	}
-	ctx := propagation.TraceContext{}.Extract(context.Background(), propagation.MapCarrier{record.PropertyTraceParent: string(parent)})
-	if !trace.SpanContextFromContext(ctx).IsSampled() {
-		return
+}
+
+// observe is called with each record that is dispatched.
+func (a *app) observe(offset int64, v *record.View) {
+	a.repeats.Observe(v)
+	if a.arrivals != nil && offset < a.log.OwnFrom() {
+		a.arrivals.Observe(offset, v)
 	}
-	_, span := a.tracer().Start(ctx, "slave append", trace.WithSpanKind(trace.SpanKindInternal), trace.WithAttributes(
-		attribute.Int64("offset", offset), attribute.String("topic", string(v.Topic)), attribute.Int64("node_id", a.cfg.BrokerID),
-	))
-	span.End()
+}
+
+// slaveSink returns the log as a slave appends to it.
+func (a *app) slaveSink() replication.Sink {
+	plain := sink{Log: a.log, sync: a.cfg.FlushDiskType == syncFlush}
+	if a.arrivals == nil {
+		return plain
+	}
+	return timedSink{plain, a.arrivals}
+}
+
+// timedSink notes the times of a slave's appends.
+type timedSink struct {
+	sink
+	arrivals *arrival.Tracer
+}
+
+// AppendRaw implements replication.Sink.
+func (s timedSink) AppendRaw(offset int64, bodies [][]byte) (int, error) {
+	end := offset
+	for _, body := range bodies {
+		end += int64(len(body))
+	}
+	s.arrivals.Received(offset, end)
+	n, err := s.sink.AppendRaw(offset, bodies)
+	s.arrivals.Written(offset + int64(n))
+	return n, err
 }

@@ -1,181 +1,218 @@
 package app
 
 import (
-	"encoding/json"
-	"errors"
-	"io"
-	"slices"
+	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
-	"go.opentelemetry.io/otel/trace"
-
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/telemetry"
-	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
+	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/spantest"
+	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
-// span is a span as the stdout exporter writes it.
-type span struct {
-	Name        string
-	SpanContext struct{ TraceID, SpanID string }
-	Parent      struct{ SpanID string }
-	SpanKind    trace.SpanKind
-	Attributes  []struct {
-		Key   string
-		Value struct{ Value any }
-	}
-	Events   []struct{ Name string }
-	Resource []struct {
-		Key   string
-		Value struct{ Value any }
+// tracedBy lets nodes export to spans as n0, n1 and so on. Their ratio is 0, so they only follow their callers.
+func tracedBy(spans *spantest.Recorder) func(*Config) {
+	return func(c *Config) {
+		c.Telemetry.Exporter, c.Telemetry.SampleRatio = telemetry.Stdout, 0
+		c.Telemetry.SpanWriter, c.Telemetry.ShutdownTimeout = spans.Writer(fmt.Sprint("n", c.BrokerID)), testkit.Patience
+		c.SlaveTimeout, c.HAHousekeepingInterval = testkit.Patience, testkit.Patience
 	}
 }
 
-func (s *span) attribute(key string) any {
-	for _, a := range s.Attributes {
-		if a.Key == key {
-			return a.Value.Value
-		}
+// tracedPut puts a message by a client that exports to spans, or with nil by a client that requests a trace.
+func tracedPut(n *node, spans *spantest.Recorder, properties map[string]string) *client.Result {
+	n.t.Helper()
+	ctx, o := tracing.Request(n.t.Context()), client.Options{Addresses: []string{n.cfg.Listen}}
+	if spans != nil {
+		ctx, o.TracerProvider = n.t.Context(), spans.Provider("client")
 	}
-	return nil
-}
-
-// spanLog is what an exporter writes.
-type spanLog struct{ servicetest.Record }
-
-// spans decodes it.
-func (r *spanLog) spans(t testing.TB) []span {
-	t.Helper()
-	var out []span
-	for d := json.NewDecoder(strings.NewReader(r.String())); ; {
-		var s span
-		err := d.Decode(&s)
-		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-			return out
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		out = append(out, s)
-	}
-}
-
-// traced makes a node export its spans.
-func traced(n *node) *spanLog {
-	r := &spanLog{}
-	n.cfg.Telemetry.Exporter, n.cfg.Telemetry.SpanWriter = telemetry.Stdout, r
-	return r
-}
-
-// tracedClient is a client that exports its spans.
-func tracedClient(t testing.TB, addrs ...string) (*client.Client, *spanLog) {
-	t.Helper()
-	r := &spanLog{}
-	tel, err := telemetry.Open(t.Context(), "client", "test", telemetry.Config{
-		Exporter: telemetry.Stdout, SpanWriter: r, SampleRatio: 1, LogWriter: io.Discard,
-	})
+	c, err := client.Dial(ctx, o)
 	if err != nil {
-		t.Fatal(err)
+		n.t.Fatal(err)
 	}
-	c, err := client.Dial(t.Context(), client.Options{Addresses: addrs, TracerProvider: tel.TracerProvider})
+	defer c.Close()
+	m := &client.Message{Topic: "TopicTrace", Body: []byte("a private body"), Properties: properties}
+	result, err := c.Producer(client.ProducerOptions{}).Put(ctx, m)
 	if err != nil {
-		t.Fatal(err)
+		n.t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		if err := errors.Join(c.Close(), tel.Shutdown(t.Context())); err != nil {
-			t.Error(err)
-		}
-	})
-	return c, r
+	return result
+}
+
+func startInSync(g []*node) {
+	for _, n := range g {
+		n.start()
+	}
+	g[0].awaitWritable().awaitSlaves(int32(len(g) - 1))
 }
 
 // TestASyncPutIsOneTrace follows one put from the client through the master to the slave's log.
 func TestASyncPutIsOneTrace(t *testing.T) {
 	t.Parallel()
-	g := group(t, syncMaster, 1)
-	atMaster, atSlave := traced(g[0]), traced(g[1])
-	g[0].start()
-	g[1].start()
-	g[0].awaitWritable().awaitSlaves(1)
-	c, atClient := tracedClient(t, g[0].cfg.Listen)
-	res, err := c.Producer(client.ProducerOptions{}).Put(t.Context(), &client.Message{Topic: "TopicTrace", Body: []byte("one")})
-	if err != nil || res.GetStatus() != client.StatusOK {
-		t.Fatalf("put: %v, %v", res, err)
+	spans := &spantest.Recorder{}
+	g := group(t, syncMaster, 1, tracedBy(spans))
+	startInSync(g)
+	r := tracedPut(g[0], spans, nil)
+	tree := spans.AwaitTree(t, fmt.Sprintf(`
+		put TopicTrace | @client messaging.message.id=%[1]s
+		  Put | @client
+		    Put | @n0 messaging.message.id=%[1]s
+		      wait for slaves | acks=1 tandem.slaves.confirmed=[1] tandem.slaves.behind=[]
+		  slave append | @n1 offset=%d topic=TopicTrace node_id=1 tandem.bytes=%d
+		    receive
+		    write`, r.GetMessageId(), r.GetOffset(), r.GetSize()))
+	text := tree.Tree(spantest.Span.Details)
+	if len(tree) != 7 || tree[0].Trace != r.GetTraceId() || !strings.Contains(text, "[appended]") ||
+		strings.Contains(text, "private") {
+		t.Errorf("the result is %v, and the trace:\n%s", r, text)
 	}
-	g[1].awaitEnd(g[0].end64())
+	if tree.Named("receive")[0].End.After(tree.Named("wait for slaves")[0].End) {
+		t.Errorf("the slave has received the message after it has confirmed it:\n%s", text)
+	}
 
-	var put, call, server, appended *span
-	find := func(r *spanLog, ok func(*span) bool) *span {
-		var found *span
-		eventually(t, "the span", func() bool {
-			for _, s := range r.spans(t) {
-				if ok(&s) {
-					found = &s
-				}
-			}
-			return found != nil
-		})
-		return found
+	r = tracedPut(g[0], nil, nil)
+	tree = spans.AwaitTree(t, `
+		Put | @n0 tandem.trace.requested=true
+		  wait for slaves
+		  slave append | @n1`)
+	if root := tree.Named("Put")[0]; root.Trace != r.GetTraceId() ||
+		!strings.Contains(tracing.Parent(tracing.WithRoot(t.Context(), root.Trace)), "-"+root.ID+"-") {
+		t.Errorf("the result %v does not lead to the root %v", r, root)
 	}
-	put = find(atClient, func(s *span) bool { return s.Name == "put TopicTrace" })
-	call = find(atClient, func(s *span) bool { return strings.HasSuffix(s.Name, "MessageService/Put") })
-	server = find(atMaster, func(s *span) bool { return strings.HasSuffix(s.Name, "MessageService/Put") })
-	if last := len(server.Events) - 1; last < 0 || server.Events[last].Name != "acked" { // else the slave was quicker than the put
-		wait := find(atMaster, func(s *span) bool { return s.Name == "wait for slaves" })
-		if wait.Parent.SpanID != server.SpanContext.SpanID {
-			t.Errorf("the wait for slaves is no child of %q", server.Name)
-		}
-	}
-	appended = find(atSlave, func(s *span) bool { return s.Name == "slave append" })
-	for name, s := range map[string]*span{"call": call, "server": server, "slave append": appended} {
-		if s.SpanContext.TraceID != put.SpanContext.TraceID {
-			t.Errorf("%s is of another trace", name)
-		}
-	}
-	for _, link := range []struct {
-		name          string
-		child, parent *span
-	}{{"client's call", call, put}, {"server span", server, call}, {"slave append", appended, put}} {
-		if link.child.Parent.SpanID != link.parent.SpanContext.SpanID {
-			t.Errorf("%s is no child of %q", link.name, link.parent.Name)
-		}
-	}
-	if len(server.Events) == 0 || server.Events[0].Name != "appended" {
-		t.Errorf("the append is no event of the server's span: %v", server.Events)
-	}
-	for _, s := range []*span{put, server} {
-		if got := s.attribute("messaging.message.id"); got != res.GetMessageId() || res.GetTraceId() != s.SpanContext.TraceID {
-			t.Errorf("%s of trace %s names the message %v; the result: %v", s.Name, s.SpanContext.TraceID, got, res)
-		}
-	}
-	if got := appended.attribute("offset"); got != float64(res.GetOffset()) {
-		t.Errorf("the slave appended at %v, the master at %d", got, res.GetOffset())
-	}
-	for _, s := range slices.Concat(atMaster.spans(t), atSlave.spans(t), atClient.spans(t)) {
-		if s.SpanContext.TraceID != put.SpanContext.TraceID {
-			t.Errorf("%s is of a trace without a message", s.Name)
-		}
-	}
-	same(t, g[0], g[1])
 }
 
-// TestUncollectedTracesCostNothing: neither a slave without an exporter nor one that catches up with what is long past makes
-// anything of the trace contexts in the messages.
-func TestUncollectedTracesCostNothing(t *testing.T) {
-	a := &app{cfg: &Config{}, recovery: &commitlog.Recovery{}}
-	a.cfg.Telemetry.Exporter = telemetry.None
-	if a.observer() != nil {
-		t.Error("records are looked at although no traces are collected")
+func TestATraceTellsASlowLinkFromASlowDisk(t *testing.T) {
+	t.Parallel()
+	const delay = 200 * time.Millisecond
+	spans, disk := &spantest.Recorder{}, memfs.New()
+	g := group(t, syncMaster, 1, tracedBy(spans), func(c *Config) { c.FlushDiskType = syncFlush })
+	g[1].fs = disk
+	link := behind(g[0])
+	startInSync(g)
+	g[0].fill(1)
+	slowIn := func(step string) {
+		t.Helper()
+		tree := spans.AwaitTree(t, `
+			Put | messaging.message.id=`+tracedPut(g[0], nil, nil).GetMessageId()+`
+			  wait for flush | @n0
+			  wait for slaves
+			  slave append | @n1
+			    receive
+			    write
+			    flush`)
+		if tree.Named(step)[0].Duration() < delay/2 {
+			t.Errorf("the delay is not in %q:\n%s", step, tree.Tree(spantest.Span.Details))
+		}
 	}
-	a.cfg.Telemetry.Exporter = telemetry.Stdout
-	props := record.AppendProperty(nil, record.PropertyTraceParent, "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01")
-	old := &record.View{Properties: props, StoreTimestamp: time.Now().Add(-2 * traceAge).UnixMilli()}
-	observe := a.observer()
-	if n := testing.AllocsPerRun(10, func() { observe(0, old) }); n != 0 {
-		t.Errorf("%v allocations for a message of long ago", n)
+	link.Delay(testkit.Down, delay)
+	slowIn("receive")
+	link.Delay(testkit.Down, 0)
+	disk.SetHook(func(op memfs.Op) memfs.Action {
+		if op.Kind == memfs.KindSync && strings.Contains(op.Name, "commitlog") {
+			backoff.Sleep(t.Context(), 3*delay) // The flusher may begin before the write has returned.
+		}
+		return memfs.Proceed
+	})
+	slowIn("flush")
+	disk.SetHook(nil)
+}
+
+func TestAFailedPutHasErrorSpans(t *testing.T) {
+	t.Parallel()
+	spans := &spantest.Recorder{}
+	g := group(t, syncMaster, 1, tracedBy(spans), func(c *Config) { c.SlaveTimeout = 50 * time.Millisecond })
+	link := behind(g[0])
+	startInSync(g)
+	link.Stall(testkit.Down)
+	tracedPut(g[0], spans, nil)
+	spans.AwaitTree(t, `
+		put TopicTrace | ERROR error.type=FLUSH_SLAVE_TIMEOUT
+		  Put | @client
+		    Put | @n0 ERROR error.type=FLUSH_SLAVE_TIMEOUT
+		      wait for slaves | ERROR tandem.slaves.confirmed=[] tandem.slaves.behind=[1]`)
+	link.Resume(testkit.Down)
+
+	tracedPut(g[1], spans, nil)
+	spans.AwaitTree(t, `
+		Put | @client ERROR
+		  Put | @n1 ERROR error.type=NOT_MASTER`)
+}
+
+func TestATraceTakesNoRoomFromProperties(t *testing.T) {
+	t.Parallel()
+	spans := &spantest.Recorder{}
+	n := alone(t, tracedBy(spans)).start().awaitWritable()
+	full := map[string]string{"UNIQ_KEY": "1", "a": strings.Repeat("a", record.MaxProperties-40)}
+	for _, exporter := range []*spantest.Recorder{spans, nil} {
+		if r := tracedPut(n, exporter, full); r.GetStatus() != client.StatusOK {
+			t.Error(r)
+		}
+	}
+}
+
+func TestAFormerMasterReturnsInOneTrace(t *testing.T) {
+	t.Parallel()
+	spans := &spantest.Recorder{}
+	g := group(t, asyncMaster, 1, tracedBy(spans), func(c *Config) { c.HA.MasterRole = asyncMaster })
+	startInSync(g)
+	g[0].fill(5)
+	shared := g[0].end64()
+	g[1].awaitEnd(shared)
+	g[1].halt()
+	tracedPut(g[0], nil, nil)
+	lost := g[0].end64()
+	g[0].halt()
+
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
+	defer cancel()
+	if _, err := g[1].start().admin().Promote(ctx, &storagev1.PromoteRequest{Force: true}); err != nil {
+		t.Fatal(err)
+	}
+	g[1].fill(20)
+	spans.AwaitTree(t, `
+		promotion | @n1 tandem.change.forced=true
+		  master change | tandem.change.cause=operator tandem.epoch=*
+		    begin epoch`)
+
+	end := g[1].end64()
+	g[0].start()
+	spans.AwaitTree(t, fmt.Sprintf(`
+		slave connection | @n0 tandem.trace.event=true server.address=127.0.0.1
+		  handshake | tandem.log.end=%[2]d tandem.peer.log.end=%[3]d
+		  truncate | tandem.offset.from=%[1]d tandem.offset.to=%[2]d tandem.bytes=%[4]d
+		  connect
+		  catch up | tandem.offset.from=%[1]d tandem.offset.to=%[3]d tandem.bytes=%[5]d`,
+		shared, lost, end, lost-shared, end-shared))
+	g[0].halt()
+	if own := spans.Spans().Named("slave append"); len(own) > 0 {
+		t.Errorf("no slave has received the traced message, but: %v", own)
+	}
+}
+
+func TestASlaveThatIsRefusedAgainAndAgainLeavesOneTrace(t *testing.T) {
+	t.Parallel()
+	spans := &spantest.Recorder{}
+	master := alone(t).start().awaitWritable()
+	master.fill(1)
+	s := follower(t, 1, master, tracedBy(spans), func(c *Config) { c.MappedFileSizeCommitLog *= 2 }).start()
+	eventually(t, "three attempts", func() bool {
+		calls, _ := master.metric("rpc_server_call_duration_seconds_count", "ReplicationService/Follow")
+		return calls >= 3
+	})
+	s.halt()
+	spans.AwaitTree(t, `
+		slave connection | ERROR error.type=FILE_SIZE_DIFFERS
+		  handshake | ERROR`)
+	refused := func(s spantest.Span) bool { return s.Attributes["error.type"] == "FILE_SIZE_DIFFERS" }
+	if all := spans.Spans().Named("slave connection").Where(refused); len(all) != 1 {
+		t.Errorf("there are %d traces", len(all))
 	}
 }

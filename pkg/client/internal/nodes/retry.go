@@ -9,6 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/roster"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
 const (
@@ -50,6 +51,7 @@ type Retry[N comparable] struct {
 	hops    int
 	tries   int
 	until   time.Time
+	wait    *wait // nil until a traced call has waited
 }
 
 // NewRetry returns a retry that ends after limit; onRetry is called before each pause and may be nil.
@@ -60,6 +62,13 @@ func NewRetry[N comparable](all Cluster[N], limit time.Duration, onRetry func(er
 // Next returns the node for the next try, or the last error. Another node than from is tried at once, the same one, and
 // whatever comes after a few hops, only after a pause.
 func (r *Retry[N]) Next(ctx context.Context, from N, last error) (N, error) {
+	began := time.Now()
+	n, err := r.next(tracing.Untraced(ctx), from, last)
+	r.Waited(ctx, began, last, err)
+	return n, err
+}
+
+func (r *Retry[N]) next(ctx context.Context, from N, last error) (N, error) {
 	var none N
 	if IsDenial(last) {
 		return none, last

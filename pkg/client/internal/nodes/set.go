@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/roster"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
 // ErrClosed is what calls of a closed client end with; pkg/client has it under its own name too.
@@ -198,6 +199,7 @@ func (s *Set[N, S]) Survey(ctx context.Context, addrs []string) []Reply[N, S] {
 func (s *Set[N, S]) Search(
 	ctx context.Context, addrs []string, takes func(S) (epoch int64, ok bool), named func(S) string,
 ) (best N, replies []Reply[N, S]) {
+	ctx = tracing.Untraced(ctx)
 	replies = s.poll(ctx, addrs, takes)
 	if best = newest(replies, takes); best != *new(N) {
 		return best, replies

@@ -17,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/roster"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
 // ErrNoMaster says that none of the nodes that answered is a writable master; pkg/client has it under its own name too.
@@ -206,7 +207,7 @@ func (s Storages) WritableMaster(ctx context.Context) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	ask, cancel := context.WithTimeout(ctx, surveyTimeout)
+	ask, cancel := context.WithTimeout(tracing.Untraced(ctx), surveyTimeout)
 	defer cancel()
 	st, err := storagev1.NewStorageAdminServiceClient(n.watch).Status(ask, &storagev1.StatusRequest{})
 	if err == nil && isWritableMaster(st) {

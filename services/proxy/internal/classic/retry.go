@@ -22,6 +22,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/internal/node"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
@@ -173,8 +174,11 @@ func (b *broker) putCopy(
 	if checkTopic(origin) != nil {
 		origin = m.GetTopic()
 	}
-	// The copy would get the traceparent of route.Untraced.
-	put, cancel := context.WithTimeout(trace.ContextWithSpanContext(ctx, trace.SpanContext{}), copyTime)
+	put := trace.ContextWithSpanContext(ctx, trace.SpanContext{}) // Else the copy would get the parent of tracing.Untraced.
+	if b.s.o.Tracer != nil {                                      // The copy stays in its message's trace.
+		put = tracing.WithParent(put, m.GetProperties()[record.PropertyTraceParent])
+	}
+	put, cancel := context.WithTimeout(put, copyTime)
 	defer cancel()
 	results, err := b.put(put, queueID, route.Batch{Messages: []node.Message{node.MessageOf(m)}},
 		b.serving.Load().StandIn != nil)

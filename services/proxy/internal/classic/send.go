@@ -10,8 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"go.opentelemetry.io/otel/propagation"
-
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -132,9 +130,6 @@ func (s *Server) send(ctx context.Context, r *request) (answer, error) {
 		return answer{}, err
 	}
 	first := &messages[0]
-	if s.o.Traced { // a put begins a trace, or goes on with the application's
-		ctx = propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier(node.DecodeProperties(first.Properties)))
-	}
 	if isRetry(first.Topic) && len(messages) == 1 { // a consumer whose send back has failed
 		group := strings.TrimPrefix(first.Topic, rocketmq.RetryPrefix)
 		result, err := s.retrySent(ctx, r.conn, b, group, first.Proto(), maxAttempts)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
+	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -44,8 +45,8 @@ type Options struct {
 	MaxMemory      int64 // bytes that all connections may hold
 	// SendTimeout is the time that producers give a send.
 	SendTimeout time.Duration
-	// Traced says that spans are exported. A send then follows the property traceparent of its message.
-	Traced bool
+	// Tracer makes the spans of sends; nil: no spans are exported.
+	Tracer trace.Tracer
 	// OldClient is called before a route goes to a client that uses the VIP channel by default; may be nil.
 	OldClient func()
 
@@ -236,11 +237,19 @@ func (s *Server) handle(k *kind, r *request) (a answer) {
 	return a
 }
 
-// begin checks the right of a request, and calls its handler.
-func (s *Server) begin(k *kind, r *request) (a answer, _ error) {
+// begin gives a request its context, and carries it out.
+func (s *Server) begin(k *kind, r *request) (answer, error) {
 	r.began = time.Now()
 	ctx, cancel := s.boundedFor(r, r.began)
 	defer cancel()
+	if s.o.Tracer != nil && r.sends() {
+		return s.tracedSend(ctx, k, r)
+	}
+	return s.carryOut(ctx, k, r)
+}
+
+// carryOut checks the right of a request, and calls its handler.
+func (s *Server) carryOut(ctx context.Context, k *kind, r *request) (a answer, _ error) {
 	err := r.refused
 	if err == nil {
 		r.kind, r.who = k, r.conn.peer.ByFields(k.name, r.Command, r.body)

@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/internal/node"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
@@ -23,7 +24,7 @@ func (s *Server) SendMessage(ctx context.Context, req *v2.SendMessageRequest) (*
 	messages, resp := req.GetMessages(), &v2.SendMessageResponse{}
 	if s.o.Tracer != nil && len(messages) > 0 {
 		m := messages[0]
-		ctx = withParent(ctx, cmp.Or(m.GetUserProperties()[propTraceParent], m.GetSystemProperties().GetTraceContext()))
+		ctx = tracing.WithParent(ctx, cmp.Or(m.GetUserProperties()[propTraceParent], m.GetSystemProperties().GetTraceContext()))
 	}
 	resp.Status = s.call(ctx, "SendMessage", req, func(ctx context.Context) (err error) {
 		if s.o.Tracer != nil && len(messages) > 0 {

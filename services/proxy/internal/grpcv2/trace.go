@@ -6,7 +6,6 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 	otelcodes "go.opentelemetry.io/otel/codes"
-	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
@@ -14,21 +13,13 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
-// withParent returns ctx with the span that a W3C traceparent names as the parent, if it names one.
-func withParent(ctx context.Context, traceParent string) context.Context {
-	if traceParent == "" {
-		return ctx
-	}
-	return propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{propTraceParent: traceParent})
-}
-
 // startCall starts the span of a call, below the header traceparent or else the parent in ctx. Without either, only a
 // send begins a trace: polls and heartbeats would outnumber the messages. The span is nil where there is none.
 func (s *Server) startCall(ctx context.Context, method string) (context.Context, trace.Span) {
 	if s.o.Tracer == nil {
 		return ctx, nil
 	}
-	ctx = withParent(ctx, header(ctx, propTraceParent))
+	ctx = tracing.WithParent(ctx, header(ctx, propTraceParent))
 	if method != "SendMessage" && !trace.SpanContextFromContext(ctx).IsValid() {
 		return tracing.Untraced(ctx), nil
 	}
@@ -42,7 +33,7 @@ func (s *Server) startStep(ctx context.Context, traceParent, step string, sub co
 	if s.o.Tracer == nil {
 		return nil
 	}
-	parent := withParent(context.Background(), traceParent)
+	parent := tracing.WithParent(context.Background(), traceParent)
 	if !trace.SpanContextFromContext(parent).IsSampled() {
 		return nil
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -17,7 +18,7 @@ import (
 func (s *Server) EndTransaction(
 	ctx context.Context, req *v2.EndTransactionRequest,
 ) (*v2.EndTransactionResponse, error) {
-	status := s.call(withParent(ctx, req.GetTraceContext()), "EndTransaction", req, func(ctx context.Context) error {
+	status := s.call(tracing.WithParent(ctx, req.GetTraceContext()), "EndTransaction", req, func(ctx context.Context) error {
 		topic := req.GetTopic().GetName()
 		if err := core.CheckTopic(topic); err != nil {
 			return err

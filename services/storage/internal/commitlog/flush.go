@@ -52,6 +52,9 @@ func (l *Log) flush() error {
 		if l.Err() != nil {
 			return l.Err()
 		}
+		if l.o.Synced != nil {
+			l.o.Synced(min(f.End(), to))
+		}
 		m.flushed.Advance(min(f.End(), to))
 	}
 	l.metrics.flushed(time.Since(began))

@@ -42,6 +42,8 @@ type Options struct {
 	// BootID identifies this run of the machine, and of the disk (vfs.Run); it goes into the abort file. Empty: no crash
 	// counts as one of the process alone.
 	BootID string
+	// Synced is called with the offset up to which the log has become durable, before Flushed shows it. It may be nil.
+	Synced func(to int64)
 	// Unreadable is called with the offset of the first page of each part of the log that the disk cannot read. It may be nil.
 	Unreadable func(from, to int64)
 	Now        func() time.Time

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
@@ -20,6 +21,7 @@ type envelope struct {
 type task struct {
 	cancel context.CancelCauseFunc
 	done   chan struct{}
+	begun  time.Time
 }
 
 // Run is the actor. It works until ctx ends, and is called once.
@@ -86,9 +88,10 @@ func (m *Manager) handle(in input) (err error) {
 	case operatorLeft:
 		if m.order != nil {
 			m.order.force = false
+			m.abandonChange(ErrHalfWay)
 		}
 	case *takeOverCall:
-		in.election, err = m.takeOver(in.from)
+		in.election, err = m.takeOver(in.from, in.caller)
 	case *demoteCall:
 		in.result, err = m.demote()
 	default:
@@ -154,18 +157,18 @@ func (m *Manager) handleReport(in input) error {
 // startTask starts the task of the current role.
 func (m *Manager) startTask(ctx context.Context) {
 	m.setPath(nil)
-	el, master := m.election, m.master.addr
+	el, master, begun := m.election, m.master.addr, m.begun
 	run := func(ctx context.Context) { m.runSlave(ctx, master) }
 	switch {
 	case m.writable:
-		run = m.runMaster
+		run = func(ctx context.Context) { m.runMaster(ctx, begun) }
 	case m.lin.Role.Master():
 		run = m.runStart
 	case el != nil:
 		run = func(ctx context.Context) { el.failure = m.runElection(ctx, el) }
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	t := &task{cancel: cancel, done: make(chan struct{})}
+	ctx, cancel := context.WithCancelCause(m.withChange(ctx))
+	t := &task{cancel: cancel, done: make(chan struct{}), begun: time.Now()}
 	m.task = t
 	go func() {
 		defer close(t.done)
@@ -200,6 +203,7 @@ func (m *Manager) setPath(above []int64) {
 // finish ends all puts and links at the end of the process; the role stays.
 func (m *Manager) finish() error {
 	m.settle(ErrStopping)
+	m.abandonChange(ErrStopping)
 	m.setWritable(false, ErrStopping.Reason, "start the storage again")
 	m.dropFollowers(ErrStopping)
 	m.log.SetAhead(false)
@@ -214,6 +218,7 @@ func (m *Manager) stepDown(next epoch.Lineage, reason error) error {
 	}
 	m.clean = false
 	m.settle(reason)
+	m.abandonChange(reason)
 	m.setWritable(false, errdefs.ReasonOf(reason), "send to the master")
 	m.log.SetAhead(false)
 	m.dropFollowers(reason)

@@ -7,6 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
@@ -76,7 +79,7 @@ func (m *Manager) tick() {
 		m.stopTask(errMasterChanged)
 	case m.lin.Role.Master(), m.election != nil:
 	case stands:
-		m.stand(stand, false)
+		m.stand(stand, false, trace.SpanContext{})
 	case found != was:
 		m.stopTask(errMasterChanged)
 	}
@@ -91,8 +94,8 @@ func (m *Manager) agree() {
 	}
 }
 
-// stand makes the slave a candidate.
-func (m *Manager) stand(d epoch.Stand, planned bool) *election {
+// stand makes the slave a candidate. caller is the span of the master that has asked for a planned change.
+func (m *Manager) stand(d epoch.Stand, planned bool, caller trace.SpanContext) *election {
 	m.stopTask(errCandidate)
 	m.dropFollowers(errCandidate)
 	r, _ := m.Readiness()
@@ -101,6 +104,7 @@ func (m *Manager) stand(d epoch.Stand, planned bool) *election {
 		begun: time.Now(), silence: r.Silence, done: make(chan error, 1),
 	}
 	m.election = el
+	m.traceElection(caller, el)
 	next := m.lin
 	next.Candidate = el.key
 	if err := m.save(next); err != nil {
@@ -118,6 +122,9 @@ func (m *Manager) conclude(err error) {
 	el := m.election
 	m.election = nil
 	el.done <- err
+	if err != nil {
+		m.abandonChange(err)
+	}
 	switch {
 	case err == nil:
 		m.metrics.elections.add("elected")
@@ -177,6 +184,8 @@ func (m *Manager) decideElected(el *election, r round) epoch.LeadDecision {
 func (m *Manager) collectPromises(
 	ctx context.Context, req epoch.PromiseRequest, deadline time.Duration, decide func(round) epoch.LeadDecision,
 ) round {
+	ctx, span := m.step(ctx, "collect promises", trace.WithAttributes(epochKey.Int64(req.Epoch.Number)))
+	defer span.End()
 	var alive []string
 	m.consult(func(e *epoch.Elector, s epoch.Self) {
 		for peer, addr := range m.o.Peers {
@@ -206,6 +215,8 @@ func (m *Manager) collectPromises(
 	if m.o.Pair != nil && decide(r).Action == epoch.LeadWait {
 		m.askToBeElected(ctx, req.Epoch, deadline)
 	}
+	span.SetAttributes(attribute.StringSlice("tandem.peers.responded", r.From),
+		attribute.StringSlice("tandem.peers.silent", without(m.o.Peers, r.From...)))
 	return r
 }
 

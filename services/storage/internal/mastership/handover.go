@@ -4,8 +4,11 @@ import (
 	"context"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -49,6 +52,11 @@ func (m *Manager) handOver(ctx context.Context) string {
 
 // askSuccessors asks one slave after the other to take over, and returns the address of the one that did, or "".
 func (m *Manager) askSuccessors(ctx context.Context, successors []int) string {
+	if len(successors) == 0 || !m.State().leads {
+		return ""
+	}
+	ctx, span := tracing.StartEvent(ctx, m.o.Tracer, "hand over", trace.WithAttributes(nodeKey.Int64(m.o.NodeID)))
+	defer span.End()
 	ctx, cancel := context.WithTimeout(ctx, handOverWait)
 	defer cancel()
 	begun := time.Now()
@@ -64,6 +72,7 @@ func (m *Manager) askSuccessors(ctx context.Context, successors []int) string {
 		}
 		m.slog.Warn("not handed over", "to", addr, "error", err)
 	}
+	tracing.Fail(span, ErrNotTakenOver.Reason, "no slave has taken over")
 	return ""
 }
 
@@ -81,7 +90,7 @@ func (m *Manager) OnTakeOver(ctx context.Context, r epoch.DrainRequest) (int64, 
 		return 0, err
 	}
 	defer release()
-	call := &takeOverCall{from: r.Epoch}
+	call := &takeOverCall{from: r.Epoch, caller: trace.SpanContextFromContext(ctx)}
 	if err := m.send(ctx, call); err != nil {
 		return 0, err
 	}
@@ -98,10 +107,10 @@ func (m *Manager) decideTakeOver(from epoch.Key) (d epoch.Stand, ok bool) {
 	return d, ok
 }
 
-func (m *Manager) takeOver(from epoch.Key) (*election, error) {
+func (m *Manager) takeOver(from epoch.Key, caller trace.SpanContext) (*election, error) {
 	d, ok := m.decideTakeOver(from)
 	if !ok {
 		return nil, ErrNotTakenOver
 	}
-	return m.stand(d, true), nil
+	return m.stand(d, true, caller), nil
 }

@@ -1,6 +1,8 @@
 package mastership
 
 import (
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -37,12 +39,14 @@ type (
 		seen     epoch.Lineage
 		decision epoch.LeadDecision
 		order    *order
+		caller   trace.SpanContext
 	}
 	// operatorLeft takes the force from a promotion that is waited for no longer.
 	operatorLeft struct{}
 	// takeOverCall makes a slave of the epoch from a candidate.
 	takeOverCall struct {
-		from epoch.Key
+		from   epoch.Key
+		caller trace.SpanContext
 
 		election *election
 	}

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/storage/internal/controlstream"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
@@ -48,6 +50,9 @@ type Manager struct {
 	st      State
 	elector *epoch.Elector // nil without ha.failover
 
+	tracedPromise atomic.Pointer[promiseTrace]
+	linkFailures  map[string]bool // owned by the task; see isNewLinkOutcome
+
 	// Owned by the actor.
 	lin         epoch.Lineage
 	led         epoch.Key // the last epoch of which this node is known to have been master
@@ -61,6 +66,7 @@ type Manager struct {
 	hold        *hold  // puts are held back though the node is a writable master
 	order       *order // a promotion that is under way
 	election    *election
+	change      trace.Span // of the election or the promotion; nil: there is none
 	master      master
 	refusedVote logOnce
 	copies      epoch.PairStatus // at the last tick
@@ -78,7 +84,7 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 		slog:  o.Log.With("component", "role"),
 		inbox: make(chan envelope), ended: make(chan struct{}), followers: map[int64]*follower{}, clean: o.Recovery.Clean,
 		replicator: replicator, process: uint64(randomID()), ticks: newSignal(), st: State{upstreamID: epoch.None},
-		acks: links, witnessBeat: newSignal(), goesAlone: newSignal(),
+		acks: links, witnessBeat: newSignal(), goesAlone: newSignal(), linkFailures: map[string]bool{},
 	}
 	if o.Pair != nil {
 		m.acks = o.Pair.Acks

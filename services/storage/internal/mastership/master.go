@@ -5,16 +5,19 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/storage/internal/controlstream"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
-// runMaster is the task of a writable master.
-func (m *Manager) runMaster(ctx context.Context) {
+// runMaster is the task of a writable master, whose log ended at the offset begun when it became writable.
+func (m *Manager) runMaster(ctx context.Context, begun int64) {
 	l := m.State().Lineage
-	ctx, cancel := context.WithCancel(ctx)
+	traced, cancel := context.WithCancel(ctx)
 	defer cancel()
+	ctx = tracing.Untraced(traced)
 	var wg sync.WaitGroup
+	wg.Go(func() { m.completeChange(traced, begun) })
 	wg.Go(func() {
 		controlstream.Raise(ctx, m.log, m.acks, epoch.Progress{
 			Required: m.o.Required, OwnStart: l.Epochs[len(l.Epochs)-1].Start, SyncFlush: m.o.SyncFlush,
@@ -93,6 +96,7 @@ func (m *Manager) stopWrites() error {
 	if err := m.save(next); err != nil {
 		return err
 	}
+	m.abandonChange(ErrSteppedDown)
 	m.setWritable(false, epoch.ReasonEpochConflict, epoch.RemedyEpochConflict)
 	m.log.SetAhead(false)
 	m.dropFollowers(ErrSteppedDown)

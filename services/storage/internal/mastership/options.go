@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
+	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -89,9 +90,10 @@ type Options struct {
 
 	HoldMost time.Duration // that a master holds puts back, 30 s
 
-	NewID func() epoch.ID
-	Log   *slog.Logger
-	Meter metric.Meter
+	NewID  func() epoch.ID
+	Log    *slog.Logger
+	Meter  metric.Meter
+	Tracer trace.Tracer // nil: no spans
 
 	neverAlone bool // RefuseWithoutReplicas as it was configured
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -41,7 +42,7 @@ type round struct {
 
 // Poll asks all peers for their state.
 func (s peerSet) Poll(ctx context.Context) round {
-	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
+	ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), s.Timeout)
 	defer cancel()
 	return s.ask(ctx, s.Self, func(round) {})
 }

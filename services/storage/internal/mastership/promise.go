@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
@@ -61,6 +63,9 @@ func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoc
 		h = m.onHeartbeat(r)
 		h.Unlisted = unlisted
 		return h, nil
+	}
+	if span := trace.SpanContextFromContext(ctx); span.IsSampled() {
+		m.tracedPromise.Store(&promiseTrace{epoch: r.Epoch.Number, span: span})
 	}
 	call := &promiseCall{request: r}
 	if err = m.send(ctx, call); errors.Is(err, ErrTooFar) && m.set.N() > 1 {

@@ -4,7 +4,11 @@ import (
 	"context"
 	"time"
 
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -48,7 +52,10 @@ type Promoted struct {
 
 // Promote makes this node the writable master by the rule of epoch.DecideLead; force is allowDataLoss for this call.
 // After ErrHalfWay the node goes on as a starting master does, also after a restart, but no longer by force.
-func (m *Manager) Promote(ctx context.Context, force bool) (Promoted, error) {
+func (m *Manager) Promote(ctx context.Context, force bool) (_ Promoted, err error) {
+	ctx, span := tracing.StartEvent(ctx, m.o.Tracer, "promotion",
+		trace.WithAttributes(nodeKey.Int64(m.o.NodeID), attribute.Bool("tandem.change.forced", force)))
+	defer func() { tracing.End(span, err) }()
 	if !m.promoting.CompareAndSwap(false, true) {
 		return Promoted{}, ErrNotPromoted.With("reason", "PROMOTION_RUNNING").WithRemedy("wait until the promotion that runs has ended")
 	}
@@ -109,6 +116,9 @@ func (m *Manager) assess(ctx context.Context, force bool) (epoch.LeadState, roun
 
 // fetchRest has the writable master at addr hold its puts back and waits until this node has all of its log.
 func (m *Manager) fetchRest(ctx context.Context, addr string, end int64) (release func(), err error) {
+	_, span := m.step(ctx, "drain old master", trace.WithAttributes(tracing.Server(addr)...))
+	defer func() { tracing.End(span, err) }()
+	ctx = tracing.Untraced(ctx) // The call Drain ends by its cancellation, which would look like a failure.
 	if err := m.waitCaughtUp(ctx, end, catchUpWait); err != nil {
 		return nil, err
 	}
@@ -175,7 +185,8 @@ func (m *Manager) placeOrder(ctx context.Context, s epoch.LeadState, r round, pl
 		return ErrNotPromoted.With("reason", d.Reason).WithRemedy("%s%s", d.Remedy, r.Absent())
 	}
 	o := &order{force: s.Force, planned: planned, done: make(chan error, 1)}
-	if err := m.send(ctx, promoteCall{seen: s.Lineage, decision: d, order: o}); err != nil {
+	call := promoteCall{seen: s.Lineage, decision: d, order: o, caller: trace.SpanContextFromContext(ctx)}
+	if err := m.send(ctx, call); err != nil {
 		return err
 	}
 	most := promoteWait
@@ -216,6 +227,7 @@ func (m *Manager) claim(c promoteCall) error {
 	m.slog.Info("promotion begins", "force", c.order.force, "candidate_epoch", next.Candidate.Number)
 	m.clean, m.order = false, c.order
 	m.stopTask(ErrPromoting)
+	m.beginChange(c.caller, "operator", time.Now())
 	m.setWritable(false, ErrPromoting.Reason, "wait: this node is about to accept writes")
 	return nil
 }

@@ -38,7 +38,9 @@ type purpose struct {
 
 // session is one Follow to its end: ask, compare where the histories have no epochs in common, do what the answer asks
 // for, and stream.
-func (m *Manager) session(ctx context.Context, addr string, why purpose) error {
+func (m *Manager) session(ctx context.Context, addr string, why purpose) (err error) {
+	ctx, steps := m.traceLink(ctx, addr)
+	defer func() { steps.end(ctx, err) }()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if err := m.log.Ready(); err != nil {
@@ -54,10 +56,12 @@ func (m *Manager) session(ctx context.Context, addr string, why purpose) error {
 			Lineage: st.lineage, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.fileSize(), ComparedTo: compared,
 			Copying: why.copying, Source: why.source, Path: st.path,
 		}
+		steps.begin("handshake")
 		fs, a, err := m.ask(ctx, addr, own, st.downstream)
 		if err != nil {
 			return err
 		}
+		steps.answered(own, a)
 		p := epoch.DecideAnswer(own, a)
 		if want := m.o.FileSize; !p.Refused && own.FileSize == 0 && want != 0 && a.FileSize != want {
 			p = epoch.Plan{Refused: true, Reason: epoch.ReasonFileSize, Remedy: fmt.Sprintf(
@@ -76,22 +80,24 @@ func (m *Manager) session(ctx context.Context, addr string, why purpose) error {
 		case gone:
 			return ErrNoUpstream
 		case p.Compare:
+			steps.begin("compare", logRange(p.CompareFrom, p.CompareTo)...)
 			if compared, err = m.compare(ctx, addr, p); err != nil {
 				return err
 			}
 			continue
 		}
-		return m.replicate(ctx, addr, fs, own, a, p)
+		return m.replicate(ctx, addr, fs, own, a, p, steps)
 	}
 }
 
 // replicate carries out the plan and streams. A node that empties its log is incomplete until it has caught up.
 func (m *Manager) replicate(
-	ctx context.Context, addr string, fs FollowStream, own epoch.Own, a epoch.FollowAnswer, p epoch.Plan,
+	ctx context.Context, addr string, fs FollowStream, own epoch.Own, a epoch.FollowAnswer, p epoch.Plan, steps *linkTrace,
 ) error {
 	if p.Reset {
 		p.Next = epoch.Emptied(p.Next)
 	}
+	steps.beginPlan(own, p)
 	err := m.carryOut(ctx, own, a, p)
 	if first := m.log.FirstOffset(); err == nil && first > 0 && first == m.log.End() && m.o.Seeder != nil {
 		err = m.o.Seeder.Seed(ctx, addr, first)
@@ -100,7 +106,7 @@ func (m *Manager) replicate(
 		fs.Close()
 		return err
 	}
-	err = m.stream(ctx, addr, fs, a, p, own.Copying)
+	err = m.stream(ctx, addr, fs, a, p, own.Copying, steps)
 	if errors.Is(err, errCopied) && own.Lineage.Complete() { // it has exchanged its log for a better-ranked one
 		m.becomeComplete(ctx, p.Next, a.End)
 	}
@@ -246,7 +252,9 @@ func (m *Manager) truncate(p epoch.Plan) error {
 }
 
 // stream receives until the link ends, by whichever side, and returns why.
-func (m *Manager) stream(ctx context.Context, addr string, fs FollowStream, a epoch.FollowAnswer, p epoch.Plan, copying bool) error {
+func (m *Manager) stream(
+	ctx context.Context, addr string, fs FollowStream, a epoch.FollowAnswer, p epoch.Plan, copying bool, steps *linkTrace,
+) error {
 	m.linkUp(addr, a)
 	m.slog.Info("following", "upstream", addr, "action", a.Action.String(), "from", m.log.End(), "upstream_end", a.End)
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -261,8 +269,9 @@ func (m *Manager) stream(ctx context.Context, addr string, fs FollowStream, a ep
 	}
 	wg.Go(func() { cancel(m.listen(fs, learned, progress)) })
 	args := replication.StreamArgs{Addr: a.HAAddress, Token: &a.Token, Frame: int(a.FrameSize), TLS: a.TLS}
+	traceCatchUp := steps.catchUp(&args, a.End)
 	if copying {
-		return m.pull(ctx, args, func(ctx context.Context) {
+		return m.pull(ctx, args, traceCatchUp, func(ctx context.Context) {
 			if m.log.Written().Wait(ctx, a.End) == nil {
 				cancel(errCopied)
 			}
@@ -271,7 +280,7 @@ func (m *Manager) stream(ctx context.Context, addr string, fs FollowStream, a ep
 	return m.pull(ctx, args,
 		func(ctx context.Context) { controlstream.Apply(ctx, m.log, learned) },
 		func(ctx context.Context) { m.becomeComplete(ctx, p.Next, p.Want) },
-		m.watchStall)
+		m.watchStall, traceCatchUp)
 }
 
 // pull streams beside others until the stream or ctx ends.

@@ -166,7 +166,10 @@ func (m *Manager) followLegacy(ctx context.Context) error {
 	}
 	m.linkUp(m.o.MasterAddress, epoch.FollowAnswer{End: m.log.End()})
 	learned := watermark.New(watermark.Max)
-	err := m.pull(ctx, args, func(ctx context.Context) { controlstream.Apply(ctx, m.log, learned) })
+	ctx, steps := m.traceLink(ctx, args.Addr)
+	traceConnect := steps.catchUp(&args, 0) // RocketMQ does not say where its log ends.
+	err := m.pull(ctx, args, traceConnect, func(ctx context.Context) { controlstream.Apply(ctx, m.log, learned) })
+	steps.end(ctx, err)
 	if e := errdefs.As(err); e != nil && e.Class == errdefs.FailedPrecondition { // it can never be followed as it is
 		return &refusal{e}
 	}

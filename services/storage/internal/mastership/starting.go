@@ -5,7 +5,10 @@ import (
 	"errors"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -100,7 +103,9 @@ func (m *Manager) tryOpen(
 
 // openNow begins the epoch of w at the end of the log. It first truncates a record that a slave's stream left
 // incomplete: no other node has more of it, as this log ranks best.
-func (m *Manager) openNow(ctx context.Context, w won) error {
+func (m *Manager) openNow(ctx context.Context, w won) (err error) {
+	_, span := m.step(ctx, "begin epoch", trace.WithAttributes(epochKey.Int64(w.decision.Epoch.Number)))
+	defer func() { tracing.End(span, err) }()
 	complete, err := m.log.CompleteEnd()
 	if err == nil && complete < w.end {
 		m.slog.Info("incomplete record truncated", "end", w.end, "to", complete)
@@ -184,6 +189,7 @@ func (m *Manager) lead(w won) error {
 		m.slog.Info("accepts writes again as master", "epoch", d.Epoch.Number, "end", end, "role", next.Role.String(),
 			"unreached_peers", w.unreached)
 	}
+	m.traceLead(d.Epoch, end)
 	m.update(func(s *State) { s.Unreached, s.Succession = w.unreached, succession })
 	m.clean, m.begun, m.led = false, end, next.Epochs.Last()
 	m.setPath(nil)

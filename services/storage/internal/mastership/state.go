@@ -2,6 +2,7 @@ package mastership
 
 import (
 	"slices"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
@@ -56,12 +57,14 @@ type State struct {
 	// Succession says how the last epoch began, on a writable master whose process has begun it; else nil.
 	Succession *epoch.Succession
 
-	leads       bool   // the node is master of the last epoch, whether or not it holds puts back
-	cannotServe string // why such a master counts as silent
-	upstreamID  int64  // epoch.None without a link
-	promotion   int64  // the number of the epoch with which a standby has become master; 0: not known
-	stopping    bool
-	rival       rival
+	leads        bool   // the node is master of the last epoch, whether or not it holds puts back
+	cannotServe  string // why such a master counts as silent
+	upstreamID   int64  // epoch.None without a link
+	promotion    int64  // the number of the epoch with which a standby has become master; 0: not known
+	stopping     bool
+	rival        rival
+	changeParent string // see ChangeTrace
+	changedAt    time.Time
 	// The peers, and the node at master.address, that do not list this master.
 	peersOmit, sourceOmits []string
 }

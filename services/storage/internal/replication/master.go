@@ -252,6 +252,9 @@ func (m *Master) InSync() int { return m.acks.InSync() }
 // twentieth of the housekeeping interval.
 func (m *Master) InSyncChanged() *watermark.Mark { return m.acks.Changes() }
 
+// SlavesAt names the slaves that have confirmed the log up to offset, and the other connected slaves.
+func (m *Master) SlavesAt(offset int64) (confirmed, behind []string) { return m.acks.SlavesAt(offset) }
+
 // CountAt counts the slaves that have confirmed the log up to offset, and those that did so after a flush.
 func (m *Master) CountAt(offset int64) (acked, flushed int) { return m.acks.CountAt(offset) }
 

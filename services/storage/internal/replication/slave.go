@@ -75,6 +75,8 @@ type StreamArgs struct {
 	// EmptyReport is what a slave with an empty log reports to a RocketMQ master: 0 or 1. RocketMQ answers 0 with its newest
 	// file only and 1 with everything from byte 1; byte 0 of a log is always 00 and is put there by the slave.
 	EmptyReport int64
+	// Connected gets the time at which the first report was sent. It must have room for that, or be nil.
+	Connected chan<- time.Time
 }
 
 // LinkStatus is the link as the slave sees it.
@@ -187,6 +189,9 @@ func (s *Slave) stream(ctx context.Context, a StreamArgs) error {
 	if err := up.out.Open(a.Token); err != nil {
 		up.end(err)
 		return err
+	}
+	if a.Connected != nil {
+		a.Connected <- time.Now()
 	}
 
 	var wg sync.WaitGroup

@@ -9,12 +9,10 @@ import (
 	"strconv"
 	"strings"
 
-	"go.opentelemetry.io/otel/propagation"
-	"go.opentelemetry.io/otel/trace"
-
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
@@ -26,13 +24,7 @@ type caller struct {
 }
 
 func callerOf(ctx context.Context) caller {
-	c := caller{host: bornHost(ctx)}
-	if trace.SpanContextFromContext(ctx).IsSampled() {
-		carrier := propagation.MapCarrier{}
-		propagation.TraceContext{}.Inject(ctx, carrier)
-		c.traceParent = carrier[record.PropertyTraceParent]
-	}
-	return c
+	return caller{host: bornHost(ctx), traceParent: tracing.Parent(ctx)}
 }
 
 // messageOf checks what only the wire shape can get wrong and encodes the properties; field names the message in the
@@ -116,7 +108,8 @@ func propertiesOf(from caller, field string, m *storagev1.Message) ([]byte, erro
 	if b, err = appendNamed(b, field, "keys", record.PropertyKeys, strings.Join(m.GetKeys(), " "), props); err != nil {
 		return nil, err
 	}
-	if _, set := props[record.PropertyTraceParent]; !set && from.traceParent != "" {
+	if _, set := props[record.PropertyTraceParent]; !set && from.traceParent != "" &&
+		len(b) <= record.MaxTracedProperties {
 		b = record.AppendProperty(b, record.PropertyTraceParent, from.traceParent)
 	}
 	return b, nil

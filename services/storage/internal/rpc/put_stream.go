@@ -20,6 +20,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/packedbatch"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
@@ -118,11 +119,15 @@ func flushOf(req *storagev1.PutStreamRequest) time.Duration {
 func (s *Message) answer(ctx context.Context, ps []store.Pending) (*storagev1.PutStreamResponse, error) {
 	answer := &storagev1.PutStreamResponse{Results: make([]*storagev1.PutResult, len(ps))}
 	results := make([]storagev1.PutResult, len(ps)) // in one piece, as they come and go together
+	waits := [2]context.Context{ctx, ctx}           // of the first message, and of the others
+	if tracing.Recorded(ctx) {                      // They travel together, so only the first one's waits have spans.
+		waits[1] = tracing.Untraced(ctx)
+	}
 	for i := range ps {
 		r := ps[i].Result
 		if r.Status != postponed {
 			var err error
-			if r, err = s.store.Finish(ctx, &ps[i]); err != nil {
+			if r, err = s.store.Finish(waits[min(i, 1)], &ps[i]); err != nil {
 				return nil, err
 			}
 		}

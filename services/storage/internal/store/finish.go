@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -34,6 +33,9 @@ func (s *Store) finish(ctx context.Context, p *Pending) error {
 }
 
 func (s *Store) wait(ctx context.Context, p *Pending) error {
+	if trace.SpanFromContext(ctx).IsRecording() {
+		return s.waitTraced(ctx, p)
+	}
 	if p.flushed != nil {
 		if err := s.waitFlushed(ctx, p); err != nil {
 			return err
@@ -49,7 +51,6 @@ func (s *Store) waitFlushed(ctx context.Context, p *Pending) error {
 	err := p.flushed.WaitUntilOr(ctx, p.next, p.flushBy, p.Expired)
 	switch {
 	case err == nil:
-		event(ctx, "flushed")
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case errdefs.ClassOf(err) == errdefs.DataLoss: // the log has failed
@@ -62,7 +63,6 @@ func (s *Store) waitFlushed(ctx context.Context, p *Pending) error {
 
 func (s *Store) waitAcked(ctx context.Context, p *Pending) error {
 	if p.acked.Load() >= p.next {
-		event(ctx, "acked")
 		return nil
 	}
 	if n := p.from.InSync(); n < p.acks {
@@ -70,21 +70,7 @@ func (s *Store) waitAcked(ctx context.Context, p *Pending) error {
 		p.Err = errTooFew.With("in_sync", n).With("required", p.acks)
 		return nil
 	}
-	if trace.SpanFromContext(ctx).IsRecording() {
-		return s.waitTraced(ctx, p)
-	}
 	return s.judge(ctx, p, p.acked.WaitUntilOr(ctx, p.next, p.deadline, p.Expired))
-}
-
-// waitTraced is the wait for slaves with a span of its own.
-func (s *Store) waitTraced(ctx context.Context, p *Pending) error {
-	ctx, span := s.metrics.tracer.Start(ctx, "wait for slaves", trace.WithAttributes(attribute.Int("acks", p.acks)))
-	defer span.End()
-	err := p.acked.WaitUntilOr(ctx, p.next, p.deadline, p.Expired)
-	if err == nil {
-		span.AddEvent("acked")
-	}
-	return s.judge(ctx, p, err)
 }
 
 // judge makes a status of how the wait for slaves ended.
@@ -98,10 +84,4 @@ func (s *Store) judge(ctx context.Context, p *Pending, err error) error {
 		p.Err = errSlaveTimeout.With("offset", p.Offset).With("required", p.acks)
 	}
 	return nil
-}
-
-func event(ctx context.Context, name string) {
-	if span := trace.SpanFromContext(ctx); span.IsRecording() {
-		span.AddEvent(name)
-	}
 }

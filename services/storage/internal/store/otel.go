@@ -7,8 +7,6 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
-	"go.opentelemetry.io/otel/trace"
-	tracenoop "go.opentelemetry.io/otel/trace/noop"
 
 	"github.com/tandemlog/tandem/pkg/instrument"
 )
@@ -24,7 +22,6 @@ type metrics struct {
 	read            metric.Int64Counter
 	duration        metric.Float64Histogram
 	byStatus        [NotMaster + 1][]metric.RecordOption
-	tracer          trace.Tracer
 }
 
 var statusNames = [NotMaster + 1]string{
@@ -40,11 +37,8 @@ func (s Status) String() string {
 	return statusNames[s]
 }
 
-func newMetrics(m metric.Meter, t trace.Tracer) (*metrics, error) {
-	if t == nil {
-		t = tracenoop.Tracer{}
-	}
-	out := &metrics{tracer: t}
+func newMetrics(m metric.Meter) (*metrics, error) {
+	out := &metrics{}
 	for i := range out.byStatus {
 		set := attribute.NewSet(attribute.String("status", statusNames[i]))
 		out.byStatus[i] = []metric.RecordOption{metric.WithAttributeSet(set)}

@@ -123,6 +123,8 @@ type Options struct {
 	Log           *slog.Logger
 	Meter         metric.Meter
 	Tracer        trace.Tracer
+	// SlavesAt names the slaves that have confirmed an offset, and the others, for a span. It may be nil.
+	SlavesAt func(offset int64) (confirmed, behind []string)
 }
 
 // Errors of this package.
@@ -210,7 +212,7 @@ func New(o Options, log Log, replicas Replicas, queues Queues, topics Topics, gu
 		since = func(t time.Time) time.Duration { return o.Now().Sub(t) }
 	}
 	o.Limits.NoCRC = !o.AppendPropCRC
-	m, err := newMetrics(o.Meter, o.Tracer)
+	m, err := newMetrics(o.Meter)
 	if err != nil {
 		return nil, err
 	}

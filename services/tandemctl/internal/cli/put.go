@@ -19,6 +19,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/human"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/operation"
 )
 
@@ -123,7 +124,7 @@ func (a *app) put(ctx context.Context, f *putFlags, args []string) error {
 		}
 		t.shareTraces = f.trace || f.stream || f.batch > 0
 		if f.trace {
-			ctx = withTrace(ctx)
+			ctx = tracing.Request(ctx)
 			defer t.reportUntraced()
 		}
 		messages := f.messages(bodies, like)
@@ -265,7 +266,7 @@ func (f *putFlags) messages(bodies iter.Seq[[]byte], like *client.Message) iter.
 
 func (a *app) putEach(ctx context.Context, p *client.Producer, messages iter.Seq[*client.Message], t *tally) error {
 	for m := range messages {
-		one, cancel := context.WithTimeout(ctx, a.timeout)
+		one, cancel := context.WithTimeout(t.inTrace(ctx), a.timeout)
 		r, err := p.Put(one, m)
 		cancel()
 		if err != nil {
@@ -280,7 +281,7 @@ func (a *app) putEach(ctx context.Context, p *client.Producer, messages iter.Seq
 
 func (a *app) putBatches(ctx context.Context, p *client.Producer, messages iter.Seq[*client.Message], size int, t *tally) error {
 	for batch := range chunks(messages, size) {
-		one, cancel := context.WithTimeout(ctx, a.timeout)
+		one, cancel := context.WithTimeout(t.inTrace(ctx), a.timeout)
 		rs, err := p.PutBatch(one, batch)
 		cancel()
 		for _, r := range rs {
@@ -358,7 +359,7 @@ type tally struct {
 	reason  string
 	group   *group // set where slaves were too few
 
-	traced      bool   // a result has named a trace
+	firstTrace  string // the first trace that a result has named
 	shareTraces bool   // several rows may be of one
 	rowsTrace   string // of the last rows, until it is printed
 
@@ -384,7 +385,7 @@ func (t *tally) retrying(err error, _ time.Duration) {
 
 func (t *tally) add(r *client.Result) error {
 	t.total++
-	t.trouble, t.traced = trouble{}, t.traced || r.GetTraceId() != ""
+	t.trouble, t.firstTrace = trouble{}, cmp.Or(t.firstTrace, r.GetTraceId())
 	t.counts[r.GetStatus()]++
 	if r.GetRepeat() {
 		t.repeats++

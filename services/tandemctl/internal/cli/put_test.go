@@ -156,7 +156,7 @@ func TestPutNamesItsTrace(t *testing.T) {
 	s := clienttest.Start(t, clienttest.Options{})
 	plain := ctl(t, s.Addr(), "", "put", "-t", "t", "--count", "2", "x")
 	traced := ctl(t, s.Addr(), "", "put", "-t", "u", "--count", "2", "--queue", "0", "--trace", "x")
-	parent := s.Stored("u", 0)[0].GetMessage().GetProperties()["traceparent"]
+	parent := s.Stored("u", 0)[1].GetMessage().GetProperties()["traceparent"] // It joins the first message's trace.
 	if len(parent) != 55 || !strings.HasSuffix(parent, "-01") || traced.err != "trace "+parent[3:35]+"\n" {
 		t.Errorf("the message has the traceparent %q; stderr: %q", parent, traced.err)
 	}

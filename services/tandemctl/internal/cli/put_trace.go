@@ -2,19 +2,17 @@ package cli
 
 import (
 	"context"
-	"crypto/rand"
-
-	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
-// withTrace returns a context whose calls are of a new, sampled trace. Nodes follow that, whatever their sampleRatio.
-func withTrace(ctx context.Context) context.Context {
-	c := trace.SpanContextConfig{TraceFlags: trace.FlagsSampled}
-	_, _ = rand.Read(c.TraceID[:]) // never fails; crypto/rand ends the process instead
-	_, _ = rand.Read(c.SpanID[:])
-	return trace.ContextWithSpanContext(ctx, trace.NewSpanContext(c))
+// inTrace returns the context of the next send. With --trace, all sends join the trace that the first one has begun.
+func (t *tally) inTrace(ctx context.Context) context.Context {
+	if !tracing.Requested(ctx) {
+		return ctx
+	}
+	return tracing.WithRoot(ctx, t.firstTrace)
 }
 
 // tracedRow prints a row. The id of a trace follows the last of its rows.
@@ -39,8 +37,8 @@ func (t *tally) nameTrace() {
 
 // reportUntraced says that --trace had no effect.
 func (t *tally) reportUntraced() {
-	if t.total > 0 && !t.traced {
+	if t.total > 0 && t.firstTrace == "" {
 		say(t.a.errOut, "tandemctl: the master has recorded no trace")
-		t.a.advise("set telemetry.exporter and telemetry.endpoint on the nodes")
+		t.a.advise("set telemetry.exporter and telemetry.endpoint on the nodes, or start the playground with --traces")
 	}
 }

@@ -2,6 +2,8 @@ package acks
 
 import (
 	"net/netip"
+	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -296,6 +298,25 @@ func (t *Tracker) CountAt(offset int64) (acked, flushed int) {
 		}
 	}
 	return acked, flushed
+}
+
+// SlavesAt names the slaves that have the log up to offset, and the other slaves that count. A slave's name is its node
+// id, or the address of a plain slave.
+func (t *Tracker) SlavesAt(offset int64) (confirmed, behind []string) {
+	for _, m := range t.counting.Load().members {
+		name := strconv.FormatInt(m.Key.Node, 10)
+		if m.Key.Node < 0 {
+			name = m.Key.Addr.String()
+		}
+		if m.ack.Load() >= offset {
+			confirmed = append(confirmed, name)
+		} else {
+			behind = append(behind, name)
+		}
+	}
+	slices.Sort(confirmed)
+	slices.Sort(behind)
+	return confirmed, behind
 }
 
 // acks returns the best report of each slave, the highest first.

@@ -1,0 +1,62 @@
+package classic
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"strings"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/propagation"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/internal/node"
+)
+
+var serverSpan = []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindServer)}
+
+// tracedSend carries out a send within a span, which begins a trace or goes on with the application's trace.
+func (s *Server) tracedSend(ctx context.Context, k *kind, r *request) (answer, error) {
+	if properties := r.firstProperties(); strings.Contains(properties, record.PropertyTraceParent) {
+		ctx = propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier(node.DecodeProperties([]byte(properties))))
+	}
+	ctx, span := s.o.Tracer.Start(ctx, "SendMessage", serverSpan...)
+	defer span.End()
+	a, err := s.carryOut(ctx, k, r)
+	if !span.IsRecording() {
+		return a, err
+	}
+	span.SetAttributes(attribute.String("messaging.system", "rocketmq"),
+		attribute.String("messaging.operation.name", "send"), attribute.String("messaging.operation.type", "send"),
+		attribute.String("messaging.destination.name", fmt.Sprintf("%.127s", r.Field(r.sendNames().topic))),
+		attribute.String("messaging.message.id", fmt.Sprintf("%.128s", r.uniqueKey())),
+		attribute.String("network.protocol.name", "remoting"))
+	switch {
+	case err != nil:
+		tracing.Fail(span, codeOf(err).String(), remarkOf(err))
+	case a.code != success:
+		tracing.Fail(span, a.code.String(), a.remark)
+	}
+	return a, err
+}
+
+// firstProperties returns the properties of a send's first message, or "" if they are malformed or too long.
+func (r *request) firstProperties() string {
+	if !r.isBatch() {
+		if text := r.Field(r.sendNames().properties); len(text) <= record.MaxProperties {
+			return text
+		}
+		return ""
+	}
+	if len(r.body) < batchedHead {
+		return ""
+	}
+	size := min(int(binary.BigEndian.Uint32(r.body)), len(r.body))
+	first, err := parseBatch(r.body[:size], func(int) error { return nil })
+	if err != nil || len(first) == 0 {
+		return ""
+	}
+	return string(first[0].Properties)
+}

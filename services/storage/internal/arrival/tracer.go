@@ -1,0 +1,150 @@
+package arrival
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/tracing"
+)
+
+// maxAge is how long after its put a message's arrival belongs to the put's trace. A slave may catch up with millions
+// of older messages, and the trace of its connection accounts for them.
+const maxAge = time.Minute
+
+// Tracer makes the spans of the messages that a slave receives. All methods may be called concurrently.
+type Tracer struct {
+	tracer    trace.Tracer
+	node      int64
+	syncFlush bool
+
+	mu                         sync.Mutex
+	received, written, flushed timeline
+	last                       traced
+}
+
+// traced is a record that has got spans.
+type traced struct {
+	end       int64 // of the record
+	appendEnd int64 // of the append that completed the record
+	parent    trace.SpanID
+}
+
+// New returns the tracer of a node. With syncFlush, the node confirms bytes only after it has flushed them.
+func New(tracer trace.Tracer, node int64, syncFlush bool) *Tracer {
+	return &Tracer{tracer: tracer, node: node, syncFlush: syncFlush}
+}
+
+// Received notes that the bytes between two offsets have come from the upstream, and are about to be written.
+func (t *Tracer) Received(from, to int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if from != t.received.end() { // The log was truncated, or this node has been master in between.
+		t.received.restart(from)
+		t.written.restart(from)
+		t.flushed.restart(from)
+		t.last = traced{}
+	}
+	t.received.add(to, time.Now())
+}
+
+// Written notes that the log has been written up to an offset.
+func (t *Tracer) Written(to int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.written.add(to, time.Now())
+}
+
+// Flushed notes that the log is durable up to an offset.
+func (t *Tracer) Flushed(to int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.syncFlush {
+		t.flushed.add(min(to, t.received.end()), time.Now())
+	}
+}
+
+// Observe makes the spans of a received record if its trace is sampled. The record must be readable.
+func (t *Tracer) Observe(offset int64, v *record.View) {
+	stored := time.UnixMilli(v.StoreTimestamp + 1) // It is rounded up, so that no span begins before its put.
+	parent, ok := v.Property(record.PropertyTraceParent)
+	if !ok || len(parent) == 0 || parent[len(parent)-1] == '0' || time.Since(stored) > maxAge {
+		return // The flags 00 need no parser.
+	}
+	ctx := tracing.WithParent(context.Background(), string(parent))
+	if !tracing.Recorded(ctx) {
+		return
+	}
+	at, ok := t.take(offset+int64(v.Size), trace.SpanContextFromContext(ctx).SpanID())
+	if !ok {
+		return
+	}
+	began := earlier(stored, at.received)
+	ctx, span := t.tracer.Start(ctx, "slave append", trace.WithTimestamp(began), trace.WithAttributes(
+		attribute.Int64("offset", offset), attribute.String("topic", string(v.Topic)),
+		attribute.Int64("node_id", t.node), attribute.Int("tandem.bytes", int(v.Size))))
+	receiving := t.step(ctx, "receive", began, at.received)
+	if from, to := later(began, at.busyFrom), earlier(at.busyTo, at.received); from.Before(to) {
+		t.step(receiving, "wait for disk", from, to)
+	}
+	t.step(ctx, "write", at.received, at.written)
+	if t.syncFlush {
+		t.step(ctx, "flush", at.written, at.confirmed)
+	}
+	span.End(trace.WithTimestamp(at.confirmed))
+}
+
+func (t *Tracer) step(ctx context.Context, name string, from, to time.Time) context.Context {
+	ctx, span := t.tracer.Start(ctx, name, trace.WithTimestamp(from))
+	span.End(trace.WithTimestamp(to))
+	return ctx
+}
+
+// times say when a record passed each stage.
+type times struct {
+	received, written, confirmed time.Time
+	// The slave stored the preceding append in this period. A master holds a small frame back until then.
+	busyFrom, busyTo time.Time
+}
+
+// take returns the times of the record that ends at an offset, unless they are unknown or its spans exist already.
+// The messages of a batch that arrive together share their spans.
+func (t *Tracer) take(end int64, parent trace.SpanID) (times, bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	received, preceding := t.received.reached(end)
+	if received.at.IsZero() || end <= t.last.end || received.offset == t.last.appendEnd && parent == t.last.parent {
+		return times{}, false
+	}
+	t.last = traced{end: end, appendEnd: received.offset, parent: parent}
+	confirming := &t.written
+	if t.syncFlush {
+		confirming = &t.flushed
+	}
+	written, _ := t.written.reached(end)
+	confirmed, _ := confirming.reached(end)
+	busy, _ := confirming.reached(preceding.offset)
+	// The flusher and the dispatcher may overtake the goroutine that has written the record.
+	at := times{received: received.at, confirmed: cmp.Or(confirmed.at, time.Now()), busyFrom: preceding.at, busyTo: busy.at}
+	at.written = earlier(cmp.Or(written.at, at.confirmed), at.confirmed)
+	return at, true
+}
+
+func earlier(a, b time.Time) time.Time {
+	if a.Before(b) {
+		return a
+	}
+	return b
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}

@@ -1,0 +1,40 @@
+package store
+
+import (
+	"cmp"
+	"context"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandemlog/tandem/pkg/tracing"
+)
+
+// waitTraced is wait for a put whose trace is recorded.
+func (s *Store) waitTraced(ctx context.Context, p *Pending) error {
+	put := trace.SpanFromContext(ctx)
+	if p.flushed != nil {
+		_, span := tracing.StartStep(ctx, s.o.Tracer, "wait for flush")
+		err := s.waitFlushed(ctx, p)
+		tracing.End(span, cmp.Or(err, p.Err))
+		if err != nil || p.Status != PutOK {
+			return err
+		}
+		put.AddEvent("flushed")
+	}
+	if p.acked == nil || p.Status != PutOK {
+		return nil
+	}
+	_, span := tracing.StartStep(ctx, s.o.Tracer, "wait for slaves", trace.WithAttributes(attribute.Int("acks", p.acks)))
+	err := s.waitAcked(ctx, p)
+	if s.o.SlavesAt != nil {
+		confirmed, behind := s.o.SlavesAt(p.next)
+		span.SetAttributes(attribute.StringSlice("tandem.slaves.confirmed", confirmed),
+			attribute.StringSlice("tandem.slaves.behind", behind))
+	}
+	if err == nil && p.Status == PutOK {
+		span.AddEvent("acked")
+	}
+	tracing.End(span, cmp.Or(err, p.Err))
+	return err
+}
