@@ -6,12 +6,15 @@ import (
 	"sync"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/client/internal/attempt"
 	"github.com/tandemlog/tandem/pkg/client/internal/group"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/client/internal/share"
 	"github.com/tandemlog/tandem/pkg/client/internal/stream"
+	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
 const (
@@ -28,6 +31,8 @@ type Outcome struct {
 	Sequence uint64
 	Index    int64
 	Err      error
+	// TraceID names the trace in which the leader has recorded the append. It is empty if the leader has recorded none.
+	TraceID string
 }
 
 // Sender appends many entries, in order, over one stream. Its Run does the work; Appender.Stream runs one for the length of a
@@ -38,6 +43,8 @@ type Sender struct {
 	core   *stream.Sender[pending, int64, ledgerv1.AppendStreamRequest, ledgerv1.AppendStreamResponse]
 	node   *group.Node // of the stream that is open, and
 	limits *Bounds     // what it takes
+	// traceID is that of the last answer. The goroutine of Run reports its outcomes before it reads the next answer.
+	traceID string
 
 	mu         sync.Mutex
 	lastReport time.Time // when a node last reported the commit index
@@ -47,7 +54,8 @@ type Sender struct {
 type pending struct {
 	body  []byte
 	done  func(Outcome)
-	after int64 // known to be committed when it was sent first
+	after int64      // known to be committed when it was sent first
+	span  trace.Span // nil unless Send was called within a recorded trace
 }
 
 type (
@@ -63,7 +71,7 @@ func (a *Appender) Sender() *Sender {
 	}
 	s.core = stream.New(options{
 		MaxItems: a.o.MaxInFlight, MaxBytes: a.o.MaxInFlightBytes, Resend: s.id != nil,
-		Request: s.request, Renew: s.renew, Read: s.read, Moved: a.c.nodes.Moved, Report: report,
+		Request: s.request, Renew: s.renew, Read: s.read, Moved: a.c.nodes.Moved, Report: s.report,
 		NotTaken: func(err error, _, _ uint64) (uint64, bool) { return nodes.NotTaken(err), false },
 		Unknown:  ErrAppendUnknown, Stalled: ErrStalled, Ended: errEnded,
 	})
@@ -80,15 +88,28 @@ func (a *Appender) Stream(ctx context.Context, f func(*Sender) error) error {
 // stream's share of what the node has under way for all of them.
 // done gets the outcome, in the order of the sequences, from the goroutine of Run: it must not call Send, Await or Flush. It may
 // be nil. The body must not be changed until then. After an error done is never called.
+// If ctx has a recorded trace, the entry gets a span there, below which the nodes record its replication.
 func (s *Sender) Send(ctx context.Context, body []byte, done func(Outcome)) (uint64, error) {
+	entry := pending{body: body, done: done}
+	if tracing.Recorded(ctx) && !tracing.Requested(ctx) {
+		ctx, entry.span = tracing.StartStep(ctx, s.a.c.tracer, "append", single...)
+	}
+	sequence, err := s.send(ctx, entry)
+	if err != nil && entry.span != nil {
+		endSpan(entry.span, err)
+	}
+	return sequence, err
+}
+
+func (s *Sender) send(ctx context.Context, entry pending) (uint64, error) {
 	bounds, err := s.a.c.limits(ctx)
 	if err != nil {
 		return 0, err
 	}
-	if err := checkBody(body, bounds); err != nil {
+	if err := checkBody(entry.body, bounds); err != nil {
 		return 0, err
 	}
-	return s.core.Send(ctx, pending{body: body, done: done}, len(body))
+	return s.core.Send(ctx, entry, len(entry.body))
 }
 
 // Await returns when every entry up to sequence has its outcome and its callback has returned, or with the error of ctx.
@@ -158,7 +179,7 @@ func (s *Sender) session(ctx context.Context, n *group.Node) (progress bool, err
 	if s.id != nil {
 		limit = min(limit, s.a.c.o.TryTimeout)
 	}
-	if s.limits, err = s.a.c.ask(ctx, n); err != nil {
+	if s.limits, err = s.a.c.ask(tracing.Untraced(ctx), n); err != nil {
 		return false, err
 	}
 	s.node = n
@@ -182,7 +203,7 @@ func (s *Sender) renew(ctx context.Context) bool {
 		return false
 	}
 	s.reported()
-	_, _ = s.a.c.ask(ctx, s.node) // where it fails the stream does too, or an old index is good enough
+	_, _ = s.a.c.ask(tracing.Untraced(ctx), s.node) // where it fails the stream does too, or an old index is good enough
 	return true
 }
 
@@ -199,10 +220,11 @@ func (s *Sender) request(number uint64, waiting []*item) (*ledgerv1.AppendStream
 		Sequence: number, Channel: s.a.o.Channel, ClientId: s.id, GroupId: s.a.c.nodes.ID(),
 	}
 	now := s.a.c.committed.Load()
+	var parent requestParent
 	for size := 0; len(req.Bodies) < len(waiting) && len(req.Bodies) < most; {
 		i := waiting[len(req.Bodies)]
 		size += len(i.Value.body) + bodyRoom
-		if len(req.Bodies) > 0 && size > bound {
+		if len(req.Bodies) > 0 && size > bound || !parent.admit(i.Value.span) {
 			break
 		}
 		if !i.Maybe {
@@ -210,23 +232,49 @@ func (s *Sender) request(number uint64, waiting []*item) (*ledgerv1.AppendStream
 		}
 		req.Bodies = append(req.Bodies, i.Value.body)
 	}
+	req.TraceParent = parent.text
 	req.AfterIndex = waiting[0].Value.after // the oldest of them: it only grows
 	return req, len(req.GetBodies())
+}
+
+// requestParent is the span below which the leader records a request: that of the request's first sampled entry.
+type requestParent struct {
+	span trace.SpanContext
+	text string
+}
+
+// admit reports whether the entry with this span may join the request. An entry of the same trace joins with a link.
+// An entry of another trace needs its own request, so that its trace shows the replication too.
+func (p *requestParent) admit(span trace.Span) bool {
+	switch {
+	case span == nil:
+	case p.text == "":
+		p.span, p.text = span.SpanContext(), tracing.Parent(trace.ContextWithSpan(context.Background(), span))
+	case p.span.TraceID() == span.SpanContext().TraceID():
+		span.AddLink(trace.Link{SpanContext: p.span})
+	default:
+		return false
+	}
+	return true
 }
 
 func (s *Sender) read(r *ledgerv1.AppendStreamResponse) (last uint64, indexes share.Answers[int64]) {
 	s.a.c.learn(r.GetCommittedIndex())
 	s.reported()
+	s.traceID = r.GetTraceId()
 	return r.GetSequence(), share.Answers[int64]{
 		Results: r.GetIndexes(), Calls: int(r.GetWindowEntries()), Bytes: int(r.GetWindowBytes()),
 	}
 }
 
 // report hands an entry its outcome.
-func report(i *item, err error) {
-	o := Outcome{Sequence: i.Sequence, Index: i.Answer, Err: err}
+func (s *Sender) report(i *item, err error) {
+	o := Outcome{Sequence: i.Sequence, Index: i.Answer, Err: err, TraceID: s.traceID}
 	if err != nil {
-		o.Index = -1
+		o.Index, o.TraceID = -1, ""
+	}
+	if i.Value.span != nil {
+		endSpan(i.Value.span, err)
 	}
 	if i.Value.done != nil {
 		i.Value.done(o)
