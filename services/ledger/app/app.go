@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+	"go.opentelemetry.io/otel/trace/noop"
 	"golang.org/x/sys/unix"
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
@@ -192,7 +194,7 @@ func (a *app) openNode() error {
 	a.node, err = node.New(node.Options{
 		Core: core, Members: a.connectMembers, Now: bootClock,
 		Async: c.Flush == flushAsync, FlushInterval: c.FlushFileInterval,
-		Log: a.env.Logger,
+		Log: a.env.Logger, Tracer: a.tracer("node"),
 	}, a.recovery.Start, a.log, a.transport)
 	if err == nil {
 		a.connectAtStart()
@@ -210,6 +212,14 @@ func (a *app) openAppends() error {
 		Log: a.env.Logger,
 	}, a.recovery.Start, a.node, a.log)
 	return err
+}
+
+// tracer returns the tracer of a part, or nil without an exporter, so that the part does no work for spans.
+func (a *app) tracer(part string) trace.Tracer {
+	if _, off := a.env.TracerProvider.(noop.TracerProvider); off {
+		return nil
+	}
+	return a.env.TracerProvider.Tracer(scope + part)
 }
 
 func (a *app) providers() grpcx.Providers {
@@ -230,7 +240,7 @@ func (a *app) openServer() error {
 		return err
 	}
 	a.rights.Register(a.server)
-	t := rpc.Telemetry{Refused: a.refused, Meter: a.env.MeterProvider.Meter(scope + "rpc")}
+	t := rpc.Telemetry{Refused: a.refused, Meter: a.env.MeterProvider.Meter(scope + "rpc"), Tracer: a.tracer("rpc")}
 	ledger, err := rpc.NewLedger(a.appender, a.node, a.log, rpc.Limits{
 		MaxBody: int(c.MaxBodySize), MaxBatchEntries: c.MaxBatchEntries, MaxBatchBytes: int64(c.MaxBatchSize), MaxReply: int(c.MaxReplySize),
 		AppendTimeout: c.AppendTimeout, Leaderless: 2 * c.MaxElectionTimeout,

@@ -38,6 +38,9 @@ type PeerStatus struct {
 	CaughtUp        bool // it could be promoted
 }
 
+// Committed returns the commit index, which the next Ready publishes.
+func (c *Core) Committed() raft.Index { return c.committed }
+
 // Status copies what there is to see.
 func (c *Core) Status() Status {
 	s := Status{

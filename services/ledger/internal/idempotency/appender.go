@@ -14,11 +14,12 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/node"
+	"github.com/tandemlog/tandem/services/ledger/internal/spans"
 )
 
 // Group is what an Appender needs of node.Node.
 type Group interface {
-	ProposeIn(ctx context.Context, term raft.Term, entries []raft.Entry) (node.Proposal, error)
+	ProposeIn(ctx context.Context, term raft.Term, entries []raft.Entry, callers ...*spans.Caller) (node.Proposal, error)
 	Read(ctx context.Context) (raft.Index, error)
 	Soft() consensus.SoftState
 	Committed() *watermark.Mark
@@ -185,7 +186,7 @@ func (a *Appender) serve(ctx context.Context, batch []*Pending) {
 	}
 	got, err := node.Proposal{First: raft.Mark{Term: term}}, error(nil)
 	if len(b.entries) > 0 {
-		got, err = a.propose(ctx, term, b.entries)
+		got, err = a.propose(ctx, term, &b)
 	}
 	switch {
 	case err != nil && ctx.Err() != nil && errors.Is(err, ctx.Err()):
@@ -223,10 +224,10 @@ func (a *Appender) settle(ctx context.Context) {
 
 // propose gives entries to the node. Where too much is not committed yet it waits a while, so that who streams is slowed down
 // and not refused.
-func (a *Appender) propose(ctx context.Context, term raft.Term, entries []raft.Entry) (node.Proposal, error) {
+func (a *Appender) propose(ctx context.Context, term raft.Term, b *proposal) (node.Proposal, error) {
 	deadline := time.Now().Add(pendingWait)
 	for {
-		got, err := a.group.ProposeIn(ctx, term, entries)
+		got, err := a.group.ProposeIn(ctx, term, b.entries, b.callers...)
 		if !errors.Is(err, node.ErrPendingFull) || time.Now().After(deadline) {
 			return got, err
 		}
@@ -239,6 +240,7 @@ func (a *Appender) propose(ctx context.Context, term raft.Term, entries []raft.E
 type proposal struct {
 	entries []raft.Entry
 	parts   []part
+	callers []*spans.Caller
 	keys    runs // of the entries, by their place among them
 }
 
@@ -252,6 +254,15 @@ type part struct {
 func (b *proposal) add(p *Pending) {
 	b.parts = append(b.parts, part{p: p, first: len(b.entries)})
 	b.entries = append(b.entries, p.entries...)
+	b.addCaller(p)
+}
+
+// addCaller notes the trace of the request whose entries were added last, if that request is sampled.
+func (b *proposal) addCaller(p *Pending) {
+	if p.caller != nil {
+		p.caller.Last = len(b.entries) - 1
+		b.callers = append(b.callers, p.caller)
+	}
 }
 
 // lookup finds out which entries of a request are new and adds those to the batch: all or, with an error, none.
@@ -314,7 +325,10 @@ func (a *Appender) sort(p *Pending, b *proposal) error {
 		}
 		key.Sequence++
 	}
-	b.entries = fresh
+	if len(fresh) > len(b.entries) {
+		b.entries = fresh
+		b.addCaller(p)
+	}
 	b.parts = append(b.parts, at)
 	return nil
 }

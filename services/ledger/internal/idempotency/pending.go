@@ -9,6 +9,7 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/entry"
 	"github.com/tandemlog/tandem/services/ledger/internal/node"
+	"github.com/tandemlog/tandem/services/ledger/internal/spans"
 )
 
 // Errors of this package. Errors of package node, such as ErrNotLeader, come through and mean that nothing was done.
@@ -36,6 +37,8 @@ type Request struct {
 	Client *Client
 	First  uint64
 	After  raft.Index // committed before the first attempt
+	// Caller is nil unless the append is sampled.
+	Caller *spans.Caller
 }
 
 // Result has the indexes of the entries of a request.
@@ -59,6 +62,7 @@ type Pending struct {
 	after   raft.Index
 	entries []raft.Entry
 	bytes   int64
+	caller  *spans.Caller
 
 	state    atomic.Int32
 	done     chan struct{} // closed when what follows is set
@@ -70,7 +74,7 @@ type Pending struct {
 
 // newPending makes the entries of a request; the bodies are copied.
 func newPending(r *Request) *Pending {
-	p := &Pending{entries: make([]raft.Entry, len(r.Bodies)), after: r.After, done: make(chan struct{})}
+	p := &Pending{entries: make([]raft.Entry, len(r.Bodies)), after: r.After, caller: r.Caller, done: make(chan struct{})}
 	var key *Key
 	if r.Client != nil {
 		p.keyed, p.first = true, Key{*r.Client, r.First}

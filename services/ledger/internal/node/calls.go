@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
+	"github.com/tandemlog/tandem/services/ledger/internal/spans"
 )
 
 type callKind uint8
@@ -31,6 +34,9 @@ type call struct {
 	index   raft.Index
 	change  consensus.Change
 	hard    raft.HardState // bootstrap, enlist: the group, and then all that was saved
+
+	callers []*spans.Caller   // the sampled callers of a proposal
+	span    trace.SpanContext // of the caller of a transfer
 
 	record  *raft.Record
 	first   raft.Mark
@@ -90,9 +96,12 @@ func (n *Node) Propose(ctx context.Context, entries []raft.Entry) (Proposal, err
 }
 
 // ProposeIn is Propose in the leadership of one term: ErrNotLeader when this node leads in another one by now.
-func (n *Node) ProposeIn(ctx context.Context, term raft.Term, entries []raft.Entry) (Proposal, error) {
+// The traces of the callers, which are given in the order of their entries, show the replication.
+func (n *Node) ProposeIn(
+	ctx context.Context, term raft.Term, entries []raft.Entry, callers ...*spans.Caller,
+) (Proposal, error) {
 	c := n.newCall(callPropose)
-	c.entries, c.term = entries, term
+	c.entries, c.term, c.callers = entries, term, callers
 	if err := n.do(ctx, c); err != nil {
 		return Proposal{}, n.ended(ctx, c, err)
 	}
@@ -139,7 +148,7 @@ func (n *Node) readIndex(ctx context.Context) (raft.Index, error) {
 // leads on.
 func (n *Node) Transfer(ctx context.Context, to raft.NodeID) error {
 	c := n.newCall(callTransfer)
-	c.target = to
+	c.target, c.span = to, trace.SpanContextFromContext(ctx)
 	return n.finish(ctx, c)
 }
 

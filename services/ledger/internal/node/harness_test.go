@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -31,6 +32,19 @@ type member struct {
 	node *node.Node
 	stop context.CancelFunc
 	done chan error // what Run returned
+
+	flushDelay atomic.Int64 // a time.Duration
+}
+
+// slowLog is a member's log, whose flushes take the member's flushDelay.
+type slowLog struct {
+	*entrylog.Log
+	delay *atomic.Int64
+}
+
+func (l slowLog) Sync() error {
+	pass(time.Duration(l.delay.Load()))
+	return l.Log.Sync()
 }
 
 // cluster is a group in one bubble of fake time.
@@ -80,7 +94,7 @@ func (c *cluster) start(id raft.NodeID, fsys *memfs.FS, bootstrap bool) *member 
 		c.tune(&o)
 	}
 	m := &member{id: id, c: c, fsys: fsys, log: log, done: make(chan error, 1)}
-	m.node, err = node.New(o, r.Start, log, m)
+	m.node, err = node.New(o, r.Start, slowLog{log, &m.flushDelay}, m)
 	if err != nil {
 		c.t.Fatal(err)
 	}

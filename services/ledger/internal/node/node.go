@@ -8,10 +8,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/push"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
+	"github.com/tandemlog/tandem/services/ledger/internal/spans"
 )
 
 const (
@@ -82,6 +85,8 @@ type Options struct {
 	MaxPushBytes int64
 	MaxCalls     int
 	Log          *slog.Logger
+	// Tracer makes the spans of appends, elections and returning followers. If it is nil, there are none.
+	Tracer trace.Tracer
 }
 
 func (o Options) withDefaults() Options {
@@ -102,11 +107,12 @@ func (o Options) withDefaults() Options {
 
 // Node is one member. Deliver, the calls and the accessors may be used by anybody at any time; Run once.
 type Node struct {
-	o    Options
-	core *consensus.Core
-	log  Log
-	net  Transport
-	in   inbox
+	o     Options
+	core  *consensus.Core
+	log   Log
+	net   Transport
+	in    inbox
+	spans *spans.Observer
 
 	calls       sync.Pool // of *call
 	committed   *watermark.Mark
@@ -149,7 +155,9 @@ func New(o Options, start consensus.Start, log Log, net Transport) (*Node, error
 		reads: pendingReads{waiting: map[uint64]*readGroup{}},
 		in:    inbox{wake: make(chan struct{}, 1), maxMessages: o.MaxMessages, maxPushBytes: o.MaxPushBytes, maxCalls: o.MaxCalls},
 	}
-	soft := core.Status().SoftState
+	status := core.Status()
+	n.spans = spans.New(o.Tracer, &status, time.Duration(o.Core.ElectionMax)*time.Millisecond)
+	soft := status.SoftState
 	n.soft.Store(&soft)
 	n.fills.Store(new(make(chan struct{})))
 	n.sharePurgeable()
@@ -167,4 +175,7 @@ func (n *Node) HandedOver() uint64 { return n.transferred.Load() }
 
 // Deliver takes a message from a peer; false: it was dropped. Its entries, which must be complete payloads that Append may
 // complete in place, belong to the node from then on.
-func (n *Node) Deliver(m raft.Message) bool { return n.in.deliver(&m) }
+func (n *Node) Deliver(m raft.Message) bool {
+	n.spans.Stamp(&m)
+	return n.in.deliver(&m)
+}

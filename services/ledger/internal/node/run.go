@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
+	"github.com/tandemlog/tandem/services/ledger/internal/spans"
 )
 
 // Run drives the node until ctx ends (nil) or the log fails (its error). Then all that waits is ended with ErrStopped.
@@ -67,8 +68,10 @@ func (n *Node) turn(ctx context.Context) error {
 		if n.round.control[i].Type == raft.Heartbeat {
 			n.core.SetFull(n.lacksRoom())
 		}
-		if !n.refusesTransfer(&n.round.control[i]) {
-			n.core.Step(now, n.round.control[i])
+		if m := &n.round.control[i]; n.refusesTransfer(m) {
+			n.spans.Dropped(m, n.room.why)
+		} else {
+			n.step(now, m)
 		}
 	}
 	for i := range n.round.pushes {
@@ -83,6 +86,7 @@ func (n *Node) turn(ctx context.Context) error {
 	if err := n.work(ctx); err != nil {
 		return err
 	}
+	n.spans.EndRound()
 	n.report(n.round.calls)
 	return nil
 }
@@ -93,10 +97,16 @@ func (n *Node) stepPush(now raft.Ticks, m *raft.Message) {
 	for i := range m.Entries {
 		bytes += int64(m.Entries[i].Size)
 	}
-	if n.reserve(len(m.Entries), bytes) != nil {
+	if err := n.reserve(len(m.Entries), bytes); err != nil {
+		n.spans.Dropped(m, err)
 		return
 	}
-	n.core.Step(now, *m)
+	n.step(now, m)
+}
+
+func (n *Node) step(now raft.Ticks, m *raft.Message) {
+	verdict := n.core.Step(now, *m)
+	n.spans.Stepped(m, verdict, n.core.Committed())
 }
 
 // work does Readies until nothing is left to do.
@@ -120,6 +130,7 @@ func (n *Node) work(ctx context.Context) error {
 
 // carryOut does one Ready, in the order of package consensus.
 func (n *Node) carryOut(ctx context.Context, r *consensus.Ready) error {
+	n.spans.Begin(r)
 	if err := n.save(ctx, r); err != nil {
 		return err
 	}
@@ -127,14 +138,17 @@ func (n *Node) carryOut(ctx context.Context, r *consensus.Ready) error {
 		n.o.Members(s.Record)
 	}
 	if len(r.Messages) > 0 {
+		n.spans.Sending(r.Messages)
 		n.net.Send(r.Messages)
 	}
 	if !n.o.Async && len(r.Entries) > 0 {
-		if err := n.log.Sync(); err != nil {
+		if err := n.spans.Disk(spans.Flush, r, n.log.Sync); err != nil {
 			return fmt.Errorf("sync entries: %w", err)
 		}
 	}
+	n.spans.Saved()
 	if len(r.Promises) > 0 {
+		n.spans.Sending(r.Promises)
 		n.net.Send(r.Promises)
 	}
 	n.publish(r)
@@ -155,12 +169,12 @@ func (n *Node) save(ctx context.Context, r *consensus.Ready) error {
 				return fmt.Errorf("sync the entries that earn the vote: %w", err)
 			}
 		}
-		if err := n.retryWhileFull(ctx, func() error { return n.log.SaveHard(*r.HardState) }); err != nil {
+		if err := n.store(ctx, spans.SaveVote, r, func() error { return n.log.SaveHard(*r.HardState) }); err != nil {
 			return fmt.Errorf("save hard state: %w", err)
 		}
 	}
 	if r.Truncation != nil {
-		if err := n.retryWhileFull(ctx, func() error { return n.log.Truncate(*r.Truncation) }); err != nil {
+		if err := n.store(ctx, spans.Truncate, r, func() error { return n.log.Truncate(*r.Truncation) }); err != nil {
 			return fmt.Errorf("truncate log: %w", err)
 		}
 		if r.Truncation.Reset {
@@ -174,14 +188,20 @@ func (n *Node) save(ctx context.Context, r *consensus.Ready) error {
 	if len(r.Entries) == 0 {
 		return nil
 	}
-	err := n.log.Append(r.Entries)
+	write := func() error { return n.log.Append(r.Entries) }
+	err := n.spans.Disk(spans.Write, r, write)
 	if errdefs.ClassOf(err) == errdefs.ResourceExhausted {
-		err = n.retryWhileFull(ctx, func() error { return n.log.Append(r.Entries) })
+		err = n.retryWhileFull(ctx, write)
 	}
 	if err != nil {
 		return fmt.Errorf("append entries: %w", err)
 	}
 	return nil
+}
+
+// store is retryWhileFull for a step that traces show.
+func (n *Node) store(ctx context.Context, step spans.DiskStep, r *consensus.Ready, f func() error) error {
+	return n.retryWhileFull(ctx, func() error { return n.spans.Disk(step, r, f) })
 }
 
 // retryWhileFull repeats f as long as the disk is full. The node sends nothing meanwhile: it must not acknowledge what f writes.
@@ -193,6 +213,7 @@ func (n *Node) retryWhileFull(ctx context.Context, f func() error) error {
 			return err
 		}
 		if n.full.Swap(&err) == nil {
+			n.spans.Abort(err)
 			close(*n.fills.Swap(new(make(chan struct{}))))
 			n.o.Log.ErrorContext(ctx, "disk is full, the node waits for space", "error", err)
 		}
@@ -290,6 +311,7 @@ func (n *Node) stopped(cause error) {
 	if cause != nil {
 		err = ErrStopped.Wrap(cause)
 	}
+	n.spans.Abort(err)
 	for _, c := range n.in.close(err) {
 		c.done <- err
 	}

@@ -59,6 +59,7 @@ func (n *Node) serveOne(now raft.Ticks, c *call) {
 			return
 		}
 		n.transfer = c
+		n.spans.Transferring(c.span, c.target)
 	case callCheckChange, callChange:
 		c.done <- n.change(now, c)
 	default:
@@ -101,6 +102,7 @@ func (n *Node) propose(now raft.Ticks, c *call) error {
 		return refusal(r, n.Soft().Leader)
 	}
 	c.first, c.mark = first, n.inEpoch(first.Term)
+	n.spans.Proposed(first.Index, c.callers)
 	return nil
 }
 

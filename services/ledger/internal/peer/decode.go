@@ -9,6 +9,9 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/entry"
 )
 
+// maxTraceParent bounds the trace context that a message takes into the node's inbox. Today's form has 55 bytes.
+const maxTraceParent = 256
+
 // decoder turns what another member sent into a message, or refuses it.
 type decoder struct {
 	group    string
@@ -34,6 +37,9 @@ func (d *decoder) openAny(t raft.MessageType, e *ledgerv1.Envelope) (raft.Messag
 	m.FromKey, m.ToKey, m.RecordIndex = raft.Key(e.GetFromKey()), raft.Key(e.GetToKey()), raft.Index(e.GetMembersIndex())
 	m.Generation, m.Removed = DecodeGeneration(e.GetGeneration()), e.GetRemoved()
 	m.Group, m.PeersSum = raft.Identity{ID: e.GetGroupId(), Settled: e.GetGroupIdSettled()}, e.GetPeersSum()
+	if parent := e.GetTraceParent(); len(parent) <= maxTraceParent {
+		m.TraceParent = parent
+	}
 	switch {
 	case e.GetGroup() != d.group+raft.Suffix(m.Generation, m.RecordIndex > 0):
 		return m, ErrGroup.With("got", e.GetGroup()).With("want", d.group)

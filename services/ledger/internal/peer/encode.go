@@ -11,7 +11,7 @@ func envelopeOf(group string, m *raft.Message) *ledgerv1.Envelope {
 		Group: group + raft.Suffix(m.Generation, m.RecordIndex > 0), From: string(m.From), To: string(m.To),
 		Term: int64(m.Term), Learner: m.Learner, Generation: EncodeGeneration(m.Generation),
 		FromKey: uint64(m.FromKey), ToKey: uint64(m.ToKey), MembersIndex: int64(m.RecordIndex), Removed: m.Removed,
-		GroupId: m.Group.ID, GroupIdSettled: m.Group.Settled, PeersSum: m.PeersSum,
+		GroupId: m.Group.ID, GroupIdSettled: m.Group.Settled, PeersSum: m.PeersSum, TraceParent: m.TraceParent,
 	}
 }
 

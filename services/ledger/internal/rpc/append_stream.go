@@ -16,8 +16,10 @@ import (
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/idempotency"
+	"github.com/tandemlog/tandem/services/ledger/internal/spans"
 )
 
 const (
@@ -38,6 +40,7 @@ type underWay struct {
 	first    uint64 // its first sequence
 	last     uint64
 	deadline time.Time
+	span     trace.Span
 }
 
 type appendStream = grpc.BidiStreamingServer[ledgerv1.AppendStreamRequest, ledgerv1.AppendStreamResponse]
@@ -71,6 +74,7 @@ func (s *Ledger) AppendStream(stream appendStream) error {
 		}
 		first = nil
 	}
+	defer in.endSpans()
 	go in.run(ctx, first, cancel)
 	answer := &ledgerv1.AppendStreamResponse{}
 	for {
@@ -97,21 +101,25 @@ func (s *Ledger) AppendStream(stream appendStream) error {
 }
 
 // settle waits for p and adds it to the answer, which it sends when nothing more is committed; then it returns the next one.
+// A recorded request has an answer of its own, which names its trace.
 func (r *streamReader) settle(ctx context.Context, p *underWay, answer *ledgerv1.AppendStreamResponse) (*ledgerv1.AppendStreamResponse, error) {
-	if len(answer.GetIndexes()) > 0 && !p.Committed() {
+	id := traceID(p.span)
+	if len(answer.GetIndexes()) > 0 && (!p.Committed() || id != "") {
 		if err := r.answer(answer); err != nil {
+			tracing.End(p.span, err)
 			return nil, err
 		}
 		answer = &ledgerv1.AppendStreamResponse{}
 	}
 	done, err := finish(ctx, p)
+	tracing.End(p.span, err)
 	if err != nil {
-		return nil, r.s.fail(from(r.notTaken(ctx, p, err), err))
+		return nil, r.s.failAppend(ctx, from(r.notTaken(ctx, p, err), err))
 	}
 	r.s.appended(ctx, &done)
-	answer.Sequence, answer.Term = p.last, int64(done.Term)
+	answer.Sequence, answer.Term, answer.TraceId = p.last, int64(done.Term), id
 	answer.Indexes = indexesOf(answer.Indexes, done.Indexes)
-	if len(r.pending) > 0 && len(answer.Indexes) < streamAnswer {
+	if len(r.pending) > 0 && len(answer.Indexes) < streamAnswer && id == "" {
 		return answer, nil
 	}
 	return &ledgerv1.AppendStreamResponse{}, r.answer(answer)
@@ -150,8 +158,9 @@ type streamReader struct {
 	mu     sync.Mutex
 	halted bool // nothing is queued any more: what was is in pending
 
-	client []byte
-	next   uint64 // 0: before the first request
+	client   []byte
+	next     uint64 // 0: before the first request
+	recorded int    // requests that were recorded because the stream is sampled
 }
 
 // ended returns why the reader has ended. A panic goes on here, where the server's interceptors recover it.
@@ -192,22 +201,17 @@ func (r *streamReader) run(ctx context.Context, req *ledgerv1.AppendStreamReques
 			return
 		}
 		if err != nil {
-			r.err = r.s.fail(from(req.GetSequence(), err))
+			r.err = r.s.failAppend(ctx, from(req.GetSequence(), err))
 			return
 		}
 	}
 }
 
-// notTaken ends the queueing and returns the number from which on nothing was appended, after p has failed with err: what came
-// behind p, queued already, may have been taken all the same.
-func (r *streamReader) notTaken(ctx context.Context, p *underWay, err error) uint64 {
+// halt ends the queueing and takes the requests that are under way.
+func (r *streamReader) halt() []underWay {
 	r.mu.Lock()
 	r.halted = true
 	r.mu.Unlock()
-	next := p.first
-	if errors.Is(err, idempotency.ErrUnknown) {
-		next = p.last + 1
-	}
 	var behind []underWay
 	for more := true; more; {
 		select {
@@ -219,6 +223,17 @@ func (r *streamReader) notTaken(ctx context.Context, p *underWay, err error) uin
 		default:
 			more = false
 		}
+	}
+	return behind
+}
+
+// notTaken ends the queueing and returns the number from which on nothing was appended, after p has failed with err: what came
+// behind p, queued already, may have been taken all the same.
+func (r *streamReader) notTaken(ctx context.Context, p *underWay, err error) uint64 {
+	behind := r.halt()
+	next := p.first
+	if errors.Is(err, idempotency.ErrUnknown) {
+		next = p.last + 1
 	}
 	now, cancel := context.WithCancel(ctx)
 	cancel()
@@ -232,6 +247,7 @@ func (r *streamReader) notTaken(ctx context.Context, p *underWay, err error) uin
 		if errors.Is(errs[i], idempotency.ErrUnknown) {
 			_, errs[i] = q.Wait(ctx)
 		}
+		tracing.End(q.span, errs[i])
 		if errs[i] == nil || errors.Is(errs[i], idempotency.ErrUnknown) {
 			next = q.last + 1
 		}
@@ -249,17 +265,21 @@ func from(sequence uint64, err error) error {
 
 // begin checks a request and queues it; it returns when the stream may go on.
 func (r *streamReader) begin(ctx context.Context, req *ledgerv1.AppendStreamRequest) error {
+	span := r.startRequest(req)
 	request, err := r.check(req)
 	if err == nil {
 		err = r.who.Pace(ctx, len(request.Bodies), sizeOf(request.Bodies)) // the stream is not read meanwhile
 	}
 	if err != nil {
+		tracing.End(span, err)
 		return err
 	}
-	p := underWay{first: req.GetSequence(), deadline: time.Now().Add(r.s.limits.AppendTimeout)}
+	request.Caller = spans.CallerOf(span)
+	p := underWay{span: span, first: req.GetSequence(), deadline: time.Now().Add(r.s.limits.AppendTimeout)}
 	p.last = p.first + uint64(len(req.GetBodies())) - 1
 	r.next = p.last + 1
 	if err := r.queue(request, &p); err != nil {
+		tracing.End(span, err)
 		return err
 	}
 	return r.place.Ready(ctx)

@@ -18,6 +18,7 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/idempotency"
 	"github.com/tandemlog/tandem/services/ledger/internal/peer"
 	"github.com/tandemlog/tandem/services/ledger/internal/refusal"
+	"github.com/tandemlog/tandem/services/ledger/internal/spans"
 )
 
 // Appender takes appends: see idempotency.Appender.
@@ -61,12 +62,15 @@ type Ledger struct {
 	limits  Limits
 	refused *refusal.Tally
 	meters  instruments
+	tracer  trace.Tracer
 }
 
 // NewLedger makes the service.
 func NewLedger(a Appender, r Reader, log Log, limits Limits, o Telemetry) (*Ledger, error) {
 	meters, err := newInstruments(o.Meter)
-	return &Ledger{appends: a, reads: r, log: log, limits: limits, refused: o.Refused, meters: meters}, err
+	return &Ledger{
+		appends: a, reads: r, log: log, limits: limits, refused: o.Refused, meters: meters, tracer: o.Tracer,
+	}, err
 }
 
 // fail counts an error and adds the address of the leader that it names, and the generation.
@@ -130,38 +134,40 @@ func withLeader(err error, members *raft.Record) error {
 // Append implements LedgerService.
 func (s *Ledger) Append(ctx context.Context, req *ledgerv1.AppendRequest) (*ledgerv1.AppendResponse, error) {
 	if err := s.checkID(req.GetGroupId()); err != nil {
-		return nil, s.fail(err)
+		return nil, s.failAppend(ctx, err)
 	}
 	r, err := s.request([][]byte{req.GetBody()}, req.GetChannel(), req.GetKey(), "body")
 	if err != nil {
-		return nil, s.fail(err)
+		return nil, s.failAppend(ctx, err)
 	}
 	done, err := s.append(ctx, r)
 	if err != nil {
-		return nil, s.fail(err)
+		return nil, s.failAppend(ctx, err)
 	}
 	return &ledgerv1.AppendResponse{
 		Index: int64(done.Indexes[0]), Term: int64(done.Term), Repeated: done.Repeated > 0, CommittedIndex: s.committed(),
 		Generation: s.generation(), MembersIndex: s.membersIndex(),
+		TraceId: traceID(trace.SpanFromContext(ctx)),
 	}, nil
 }
 
 // AppendBatch implements LedgerService.
 func (s *Ledger) AppendBatch(ctx context.Context, req *ledgerv1.AppendBatchRequest) (*ledgerv1.AppendBatchResponse, error) {
 	if err := s.checkID(req.GetGroupId()); err != nil {
-		return nil, s.fail(err)
+		return nil, s.failAppend(ctx, err)
 	}
 	r, err := s.request(req.GetBodies(), req.GetChannel(), req.GetKey(), "bodies")
 	if err != nil {
-		return nil, s.fail(err)
+		return nil, s.failAppend(ctx, err)
 	}
 	done, err := s.append(ctx, r)
 	if err != nil {
-		return nil, s.fail(err)
+		return nil, s.failAppend(ctx, err)
 	}
 	return &ledgerv1.AppendBatchResponse{
 		Indexes: indexesOf(nil, done.Indexes), Term: int64(done.Term), RepeatedEntries: int32(done.Repeated),
 		CommittedIndex: s.committed(), Generation: s.generation(), MembersIndex: s.membersIndex(),
+		TraceId: traceID(trace.SpanFromContext(ctx)),
 	}, nil
 }
 
@@ -186,6 +192,7 @@ func (s *Ledger) append(ctx context.Context, r idempotency.Request) (idempotency
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	r.Caller = spans.CallerOf(trace.SpanFromContext(ctx))
 	p, err := s.appends.Append(r)
 	if err != nil {
 		return idempotency.Result{}, err

@@ -5,15 +5,17 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
+	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/services/ledger/internal/refusal"
 )
 
-// Telemetry is where a service counts.
+// Telemetry is where a service counts and traces.
 type Telemetry struct {
 	Refused *refusal.Tally
 	Meter   metric.Meter
+	Tracer  trace.Tracer // If it is nil, the requests of streams have no spans.
 }
 
 // instruments count what was appended for clients of this node.

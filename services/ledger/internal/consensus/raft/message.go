@@ -68,6 +68,10 @@ type Message struct {
 	Nonce   uint64
 	ReadID  uint64
 
+	// The driver uses these two fields for its traces. The core neither reads nor sets them.
+	TraceParent string // the sender's span, as a W3C traceparent
+	Arrived     int64  // when the message reached this node, in Unix nanoseconds
+
 	Refused Reason
 	Force   bool
 	Reset   bool
