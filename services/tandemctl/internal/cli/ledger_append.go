@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 	"github.com/tandemlog/tandem/pkg/human"
+	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
 // appendFlags are the flags of ledger append.
@@ -20,6 +21,7 @@ type appendFlags struct {
 	noKey   bool
 	channel int32
 	quiet   bool
+	trace   bool
 }
 
 func (a *app) ledgerAppendCommand() *cobra.Command {
@@ -28,7 +30,8 @@ func (a *app) ledgerAppendCommand() *cobra.Command {
 		Use:   "append [BODY...]",
 		Short: "Append entries and print the index of each",
 		Long: "Append one entry whose body is the arguments, or all of stdin when there are none;\n" +
-			"with -f one entry for each line of a file (- is stdin). It is tried again until --timeout, and stored exactly once.\n\n" +
+			"with -f one entry for each line of a file (- is stdin). It is tried again until --timeout, and stored exactly once.\n" +
+			"If the leader records a trace of an append, the trace id is printed on stderr.\n\n" +
 			"An entry is there to stay once its index is printed. Exit code 1 with APPEND_UNKNOWN: it may be stored, now or later.",
 		Example: "  tandemctl ledger append hello\n" +
 			"  tandemctl ledger append --count 100000 --number --stream --quiet load\n" +
@@ -43,6 +46,8 @@ func (a *app) ledgerAppendCommand() *cobra.Command {
 	fs.BoolVar(&f.stream, "stream", false, "append over one stream, without waiting for one entry before the next")
 	fs.BoolVar(&f.noKey, "no-key", false, "without an idempotence key: what may be stored already is not sent again")
 	fs.Int32Var(&f.channel, "channel", 0, "user field, stored with each entry")
+	fs.BoolVar(&f.trace, "trace", false,
+		"have the nodes record a trace of each call, or of a stream's first requests, whatever their sampleRatio")
 	fs.BoolVarP(&f.quiet, "quiet", "q", false, "print only the totals at the end")
 	return cmd
 }
@@ -58,9 +63,15 @@ func (a *app) ledgerAppend(ctx context.Context, f *appendFlags, args []string) e
 	if f.number {
 		bodies = numbered(bodies)
 	}
+	if f.trace {
+		ctx = tracing.Request(ctx)
+	}
 	return a.withLedger(func(c *ledger.Client) error {
 		t := &appendTally{a: a, quiet: f.quiet, began: time.Now()}
 		appender := c.Appender(ledger.AppenderOptions{NoKey: f.noKey, Channel: f.channel, OnRetry: func(err error, _ time.Duration) { t.trouble.tell(a, err) }})
+		if f.trace {
+			defer t.reportUntraced()
+		}
 		var err error
 		switch {
 		case f.stream:
@@ -89,10 +100,11 @@ func numbered(bodies iter.Seq[[]byte]) iter.Seq[[]byte] {
 
 // appended is a line of append's JSON.
 type appended struct {
-	Index    int64 `json:"index,string"`
-	Term     int64 `json:"term,string,omitempty"` // 0: over a stream it is not reported
-	Size     int   `json:"size"`
-	Repeated bool  `json:"repeated,omitempty"`
+	Index    int64  `json:"index,string"`
+	Term     int64  `json:"term,string,omitempty"` // 0: over a stream it is not reported
+	Size     int    `json:"size"`
+	Repeated bool   `json:"repeated,omitempty"`
+	TraceID  string `json:"traceId,omitempty"`
 }
 
 // appendTally prints where entries stand and sums them up.
@@ -105,6 +117,9 @@ type appendTally struct {
 	began  time.Time
 
 	trouble trouble
+
+	traced    bool   // An answer has named a trace.
+	rowsTrace string // the trace of the last rows, until it is printed
 }
 
 func (t *appendTally) each(ctx context.Context, ap *ledger.Appender, bodies iter.Seq[[]byte]) error {
@@ -116,9 +131,10 @@ func (t *appendTally) each(ctx context.Context, ap *ledger.Appender, bodies iter
 			t.failed++
 			return err
 		}
-		if err := t.add(appended{r.GetIndex(), r.GetTerm(), len(body), r.GetRepeated()}); err != nil {
+		if err := t.add(appended{r.GetIndex(), r.GetTerm(), len(body), r.GetRepeated(), r.GetTraceId()}); err != nil {
 			return err
 		}
+		t.nameTrace()
 	}
 	return nil
 }
@@ -133,7 +149,8 @@ func (t *appendTally) batches(ctx context.Context, ap *ledger.Appender, bodies i
 			return err
 		}
 		for i, index := range r.GetIndexes() {
-			if err := t.add(appended{Index: index, Term: r.GetTerm(), Size: len(batch[i])}); err != nil {
+			row := appended{Index: index, Term: r.GetTerm(), Size: len(batch[i]), TraceID: r.GetTraceId()}
+			if err := t.add(row); err != nil {
 				return err
 			}
 		}
@@ -148,7 +165,7 @@ func (t *appendTally) stream(ctx context.Context, ap *ledger.Appender, bodies it
 			if err != nil {
 				t.failed++
 			} else {
-				err = t.add(appended{Index: o.Index, Size: len(body)})
+				err = t.add(appended{Index: o.Index, Size: len(body), TraceID: o.TraceID})
 			}
 			done(err)
 		})
@@ -158,7 +175,7 @@ func (t *appendTally) stream(ctx context.Context, ap *ledger.Appender, bodies it
 
 func (t *appendTally) add(e appended) error {
 	t.total++
-	t.trouble = trouble{}
+	t.trouble, t.traced = trouble{}, t.traced || e.TraceID != ""
 	switch {
 	case t.quiet:
 		return nil
@@ -180,12 +197,33 @@ func (t *appendTally) add(e appended) error {
 	if e.Repeated {
 		note = "an earlier try had come through"
 	}
+	if e.TraceID != t.rowsTrace {
+		t.nameTrace()
+	}
+	t.rowsTrace = e.TraceID
 	t.rows.row(itoa(e.Index), term, itoa(e.Size), note)
 	return nil
 }
 
+// nameTrace prints the id of a trace after the last of its rows. It writes to stderr, as scripts read the table.
+func (t *appendTally) nameTrace() {
+	if t.rowsTrace != "" {
+		sayf(t.a.errOut, "trace %s\n", t.rowsTrace)
+		t.rowsTrace = ""
+	}
+}
+
+// reportUntraced says so if --trace had no effect.
+func (t *appendTally) reportUntraced() {
+	if t.total > 0 && !t.traced {
+		say(t.a.errOut, "tandemctl: the leader has recorded no trace")
+		t.a.advise("set telemetry.exporter and telemetry.endpoint on the nodes")
+	}
+}
+
 // end prints the sum of several and returns the error of the command.
 func (t *appendTally) end(err error) error {
+	t.nameTrace()
 	if !t.a.json() && (t.total+t.failed > 1 || t.quiet) {
 		took := time.Since(t.began)
 		sayf(t.a.out, "%d of %d committed in %s (%.0f/s)\n", t.total, t.total+t.failed, human.Duration(took), float64(t.total)/took.Seconds())
