@@ -25,6 +25,7 @@
 //	idle      100,000 idle queues beside 8: see below
 //	rights    enforced rights beside none, for puts and for Java clients that sign in both cases; a catch-up over TLS
 //	dedup     sends and puts with dedup.window beside none; ten million messages in a window: see below
+//	traces    64 classic sends under way, with a ratio of samples of 0.01, of 1, and a frozen collector, beside no exporter
 //	production     capacity, synchronous flush, catch-up, fan-out and idle clients, beside RocketMQ 5.5: see below
 //	applications   loads of RocketMQ's Java client for gRPC, beside RocketMQ 5.5: see below
 //	classic        the same with its classic Java client

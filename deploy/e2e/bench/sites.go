@@ -121,12 +121,16 @@ func (r *rig) startStub(ctx context.Context) *site {
 
 // startTandem starts a server of Tandem's on a new folder, with further settings of the storages.
 func (v *revision) startTandem(ctx context.Context, server string, settings ...string) *site {
+	server, traceSetting, traced := strings.Cut(server, withTraces)
 	form, programs := cluster.Broker, []string{"broker"}
 	if server == toServices {
 		form, programs = cluster.Services, []string{cluster.Proxy, cluster.Storage, cluster.ConfigSync}
 	}
 	l := v.launcher(ctx, &v.inPart, programs...)
 	l.Form, l.Common = form, []string{"shutdownTimeout=5m"} // a stop syncs the file of each new queue
+	if traced {
+		l.Common = append(l.Common, v.exportKeys(ctx, traceSetting)...)
+	}
 	if server == toGuarded {
 		v.needs(rightsPackage)
 		must.Do(l.Secure(enforced))
