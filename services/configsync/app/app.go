@@ -30,6 +30,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/rpc/offset"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
+	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
 	"github.com/tandemlog/tandem/services/configsync/internal/upgrade"
 	"github.com/tandemlog/tandem/services/configsync/internal/upstream"
 	groupnode "github.com/tandemlog/tandem/services/internal/node"
@@ -129,7 +130,7 @@ func (a *app) openTables() error {
 	a.registry, err = registry.Open(a.fs, dir, registry.Options{
 		SaveInterval: a.cfg.FlushConsumerOffsetInterval, MaxQueues: int32(a.cfg.MaxTopicQueueNums),
 		RouteGrace: a.cfg.RouteGraceTime, LightCopy: a.cfg.EnableLmq, OfSlave: a.cfg.BrokerID != 0,
-		Logger: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "registry"),
+		Logger: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "registry"), Tracer: a.tracer(),
 	})
 	if err != nil {
 		return fmt.Errorf("open the tables in %s: %w", dir, err)
@@ -184,7 +185,7 @@ func (a *app) openRole() error {
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise, Peers: c.others(),
 		Interval: c.SyncInterval, Timeout: c.SyncTimeout, Epoch: func() int64 { return a.role.Floor() },
 		SaveLineage: lineages.Follow, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "syncer"),
-		LogID: a.logID,
+		LogID: a.logID, Tracer: a.tracer(),
 	}, a.registry, a.client)
 	if err := a.newMasters(); err != nil {
 		return err
@@ -196,7 +197,7 @@ func (a *app) openRole() error {
 	a.role = role.New(role.Options{
 		Address: c.Advertise, Peers: c.others(), StartWait: c.StartWait, Lineages: lineages, Log: a.env.Logger,
 		Probe: a.queues != nil, // without a storage a node becomes master only at its start
-		Lacks: a.lacks,
+		Lacks: a.lacks, Tracer: a.tracer(),
 	}, a.source, a.registry, a.syncer, a.masters, epochs, a.roleQueues())
 	set := instrument.New(a.env.MeterProvider.Meter(scope + "role"))
 	set.Gauge("configsync.leading", "{node}", "1 on the node that leads its broker group, else 0", func() int64 {
@@ -215,6 +216,7 @@ func (a *app) openCoordinator() (err error) {
 		Unpolled: func() []string { return a.role.State().Unpolled }, Deletions: a.marks,
 		NodeID: c.BrokerID, MasterLost: a.syncer.Lost, LogID: a.logID, Lineages: a.role.Lineages,
 		StartWait: c.StartWait, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "coordinator"),
+		Tracer: a.tracer(), TakeoverSpan: a.role.ClaimTakeoverSpan,
 	}
 	if a.queues != nil {
 		o.Storage, a.marks.List = a.queues, a.queues.List
@@ -240,6 +242,10 @@ func (a *app) client(addr string) (configsyncv1.ConfigSyncServiceClient, error) 
 		return nil, err
 	}
 	return configsyncv1.NewConfigSyncServiceClient(conn), nil
+}
+
+func (a *app) tracer() tabletrace.Tracer {
+	return tabletrace.NewTracer(a.env.TracerProvider.Tracer(scope+"tabletrace"), a.cfg.BrokerID)
 }
 
 func (a *app) providers() grpcx.Providers {

@@ -39,6 +39,8 @@ type fakeStorage struct {
 	// retries answers ListRetries; nil: the storage is of release 3.
 	retries func() (*storagev1.ListRetriesResponse, error)
 
+	traceParent string // the span of the change of the master
+
 	retention *storagev1.RetentionStatus
 	archive   *storagev1.ArchiveStatus
 
@@ -120,6 +122,9 @@ func (f *fakeStorage) status() (*storagev1.StatusResponse, <-chan struct{}) {
 		st.Watermarks = &storagev1.Watermarks{ReadableOffset: f.end - f.hidden, DispatchedOffset: f.end - f.hidden}
 	}
 	st.Upstream = f.upstream
+	if f.traceParent != "" {
+		st.Succession = &storagev1.Succession{TraceParent: f.traceParent}
+	}
 	if f.master {
 		st.Role, st.Open = storagev1.Role_ROLE_SYNC_MASTER, true
 	}

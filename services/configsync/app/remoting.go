@@ -30,7 +30,7 @@ func (a *app) newMasters() error {
 	o := follow.Options{
 		Address: c.Master.Address, Interval: c.SyncInterval, Timeout: c.SyncTimeout, MaxFrame: int(c.Remoting.MaxFrame),
 		TakeLower: c.Master.TakeLowerOffsets, Dial: dial, Credentials: credentials,
-		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "remoting/follow"),
+		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "remoting/follow"), Tracer: a.tracer(),
 	}
 	if c.Storage.Address != "" {
 		o.Permit = func() error { return upstream.Permit(a.source.Role()) }

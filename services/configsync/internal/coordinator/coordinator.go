@@ -24,6 +24,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
 )
 
 // Role says whether this node leads.
@@ -90,6 +91,8 @@ type Options struct {
 	StartWait           time.Duration // longest wait for the last messages of the log to become readable
 	Log                 *slog.Logger
 	Meter               metric.Meter
+	Tracer              tabletrace.Tracer
+	TakeoverSpan        func() string // returns the parent for the span of the start; may be nil
 }
 
 var (

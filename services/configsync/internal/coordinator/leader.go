@@ -9,7 +9,10 @@ import (
 	"sync"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
@@ -38,15 +41,17 @@ type leader struct {
 func (c *Coordinator) lead(ctx context.Context, epoch int64, over <-chan struct{}) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
+	starting := c.traceStart(ctx)
 	for pause := retries(); ; {
 		ld := &leader{c: c, marks: marks{lock: ctxlock.New()}, expiring: ctxlock.New(), expiries: watermark.New(0)}
 		ld.held.added = make(chan struct{}, 1)
 		ld.session = newSession(c, ld, epoch, over, ctx.Done())
 		err := ld.takeOver(ctx)
 		if err == nil {
-			return ld.serve(ctx, end)
+			return ld.serve(ctx, end, starting)
 		}
 		if !pause.Wait(ctx) {
+			tracing.End(starting, err)
 			return nil
 		}
 		c.o.Log.Warn("the coordinator cannot start yet", slog.Any("error", err))
@@ -98,8 +103,9 @@ func (ld *leader) joinSubscription(x saved) {
 	sub.serve(ld.now())
 }
 
-// serve runs the session and the leader's own tasks until ctx ends, which end brings about.
-func (ld *leader) serve(ctx context.Context, end context.CancelFunc) error {
+// serve runs the session and the leader's own tasks until ctx ends, which end brings about. It ends the span
+// starting when consumers can be served.
+func (ld *leader) serve(ctx context.Context, end context.CancelFunc, starting trace.Span) error {
 	var children sync.WaitGroup
 	defer children.Wait()
 	defer end()
@@ -113,7 +119,9 @@ func (ld *leader) serve(ctx context.Context, end context.CancelFunc) error {
 	children.Go(func() { ld.tend(ctx) })
 	children.Go(func() { ld.expireLite(ctx) })
 	children.Go(func() { ld.followExpiries(ctx) })
-	if err := ld.sweep(ctx); err != nil {
+	err := ld.sweep(ctx)
+	tracing.End(starting, err)
+	if err != nil {
 		return err
 	}
 	ld.c.session.Store(ld.session)

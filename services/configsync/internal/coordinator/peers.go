@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 )
 
@@ -287,7 +289,9 @@ func (c *Coordinator) awaitPeers(
 	if deadline, ok := ctx.Deadline(); ok {
 		wait = min(wait, time.Until(deadline)/2)
 	}
-	ctx, cancel := context.WithTimeout(ctx, wait)
+	_, span := c.o.Tracer.Step(ctx, "wait for peers")
+	defer span.End()
+	ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), wait)
 	defer cancel()
 	req := &configsyncv1.QueryRequest{Group: at.Group, Topic: at.Topic, QueueId: &at.Queue}
 	missing := slices.Clone(c.o.Peers)
@@ -305,5 +309,9 @@ func (c *Coordinator) awaitPeers(
 		})
 	}
 	all.Wait()
-	return slices.DeleteFunc(missing, func(addr string) bool { return addr == "" })
+	missing = slices.DeleteFunc(missing, func(addr string) bool { return addr == "" })
+	if len(missing) > 0 {
+		tracing.Fail(span, "UNCONFIRMED", "these peers have not confirmed the offset: "+strings.Join(missing, ", "))
+	}
+	return missing
 }

@@ -105,7 +105,7 @@ func (r *Registry) DeleteGroup(ctx context.Context, name string, c Condition) er
 func (r *Registry) put(ctx context.Context, key string, v entry.Value, forbid map[string][]string, c Condition,
 ) (table.Entry, error) {
 	var made table.Entry
-	err := r.stores[v.Kind()].do(ctx, change{apply: func(t *table.Table) (*table.Table, error) {
+	err := r.stores[v.Kind()].do(ctx, change{key: key, apply: func(t *table.Table) (*table.Table, error) {
 		if err := c.check(t, key); err != nil {
 			return nil, err
 		}
@@ -122,7 +122,7 @@ func (r *Registry) put(ctx context.Context, key string, v entry.Value, forbid ma
 
 func (r *Registry) remove(ctx context.Context, kind entry.Kind, key string, c Condition) error {
 	c.Update = true
-	return r.stores[kind].do(ctx, change{apply: func(t *table.Table) (*table.Table, error) {
+	return r.stores[kind].do(ctx, change{key: key, apply: func(t *table.Table) (*table.Table, error) {
 		if err := c.check(t, key); err != nil {
 			return nil, err
 		}

@@ -22,6 +22,7 @@ type commits struct {
 	saving  map[queueKey]entry.QueueOffset // the offsets that are being saved; read only
 	round   int64                          // grows when pending becomes saving
 	saved   atomic.Int64                   // rounds that are saved
+	sampled []sampledCaller                // the callers of pending commits whose traces are recorded
 
 	saver chan struct{} // capacity 1: serializes saves
 }
@@ -57,7 +58,7 @@ func (r *Registry) CommitOffsets(ctx context.Context, batch []table.Commit, wait
 			return CommitResult{}, err
 		}
 	}
-	result, round := r.gather(batch)
+	result, round := r.gather(ctx, batch)
 	r.metrics.committed(result)
 	if wait {
 		return result, r.saveRound(ctx, round)
@@ -72,7 +73,7 @@ func (r *Registry) pendingCommits() int {
 }
 
 // gather judges commits against what is known and keeps those that are taken. round is that with which they are saved.
-func (r *Registry) gather(batch []table.Commit) (result CommitResult, round int64) {
+func (r *Registry) gather(ctx context.Context, batch []table.Commit) (result CommitResult, round int64) {
 	c := &r.commits
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -90,7 +91,8 @@ func (r *Registry) gather(batch []table.Commit) (result CommitResult, round int6
 			return result, 0
 		}
 	}
-	for _, commit := range batch {
+	firstNew := -1
+	for i, commit := range batch {
 		have, exists := c.offset(saved, keyOf(commit))
 		q, outcome := commit.Judge(have, exists)
 		switch outcome {
@@ -98,12 +100,18 @@ func (r *Registry) gather(batch []table.Commit) (result CommitResult, round int6
 			result.Taken++
 			if !exists || q != have {
 				c.pending[keyOf(commit)] = q
+				if firstNew < 0 {
+					firstNew = i
+				}
 			}
 		case table.Lower:
 			result.Lower++
 		case table.Staled:
 			result.Staled++
 		}
+	}
+	if firstNew >= 0 {
+		c.noteCaller(ctx, batch[firstNew])
 	}
 	return result, c.round + 1
 }
@@ -160,11 +168,12 @@ func (r *Registry) saveRound(ctx context.Context, round int64) error {
 	c.mu.Lock()
 	c.saving, c.pending = c.pending, make(map[queueKey]entry.QueueOffset, len(c.pending))
 	c.round++
-	begun := c.round
+	begun, sampled := c.round, c.sampled
+	c.sampled = nil
 	c.mu.Unlock()
 	var err error
 	if len(c.saving) > 0 {
-		err = r.stores[entry.ConsumerOffsets].do(ctx, change{apply: r.withSaving})
+		err = r.stores[entry.ConsumerOffsets].submit(ctx, change{apply: r.withSaving, sampled: sampled})
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -20,6 +20,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/registry/disk"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
 )
 
 // commitInterval is the longest that a commit stays unsaved while the disk is well.
@@ -29,6 +30,7 @@ const commitInterval = 200 * time.Millisecond
 type Options struct {
 	Logger *slog.Logger
 	Meter  metric.Meter
+	Tracer tabletrace.Tracer
 
 	SaveInterval time.Duration // between two writings of a JSON file, 5 s
 	MaxQueues    int32         // of a topic, 65,535

@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/registry/journal"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
 )
 
 const (
@@ -39,6 +40,8 @@ type store struct {
 	size int        // of the JSON file, for the next one; belongs to flush
 	full chunkCache // for slaves
 
+	recent tabletrace.Recent
+
 	stateMu sync.Mutex
 	state   KindState
 }
@@ -51,6 +54,9 @@ type change struct {
 	heals func(own *table.Table) bool
 	done  chan struct{}
 	err   error
+
+	key     string // the name of the entry, if the change is about a single one
+	sampled []sampledCaller
 }
 
 func (s *store) checkComplete() error {
@@ -62,6 +68,12 @@ func (s *store) checkComplete() error {
 
 // do has a change applied and saved. When ctx ends before its turn came nothing has happened.
 func (s *store) do(ctx context.Context, c change) error {
+	c.noteCaller(ctx)
+	return s.submit(ctx, c)
+}
+
+// submit is do for a change whose sampled callers are noted already.
+func (s *store) submit(ctx context.Context, c change) error {
 	c.done = make(chan struct{})
 	if err := s.enqueue(&c); err != nil {
 		return err
@@ -78,7 +90,7 @@ func (s *store) do(ctx context.Context, c change) error {
 		return c.err
 	}
 	// The caller before may have done it already; else it is in the next batches.
-	for s.write() {
+	for s.write(ctx) {
 		select {
 		case <-c.done:
 			<-s.writer
@@ -118,7 +130,7 @@ func (s *store) withdraw(c *change) bool {
 }
 
 // write does the changes that wait, up to maxBatch, and answers them; false: there were none. The caller has the turn.
-func (s *store) write() bool {
+func (s *store) write(ctx context.Context) bool {
 	s.mu.Lock()
 	n := min(len(s.waiting), maxBatch)
 	batch := s.waiting[:n:n]
@@ -127,9 +139,12 @@ func (s *store) write() bool {
 	if n == 0 {
 		return false
 	}
-	start := s.table.Load()
+	start, began := s.table.Load(), time.Now()
 	next, healed := s.apply(start, batch)
-	if err := s.save(start, next, healed); err != nil {
+	s.startSpans(ctx, batch, began, next.Version())
+	err := s.save(start, next, healed)
+	s.endSpans(batch, err)
+	if err != nil {
 		for _, c := range batch {
 			if c.err == nil {
 				c.err = err
@@ -157,6 +172,7 @@ func (s *store) apply(t *table.Table, batch []*change) (next *table.Table, heale
 			c.err = err
 			continue
 		}
+		c.noteEffect(t, after)
 		t = after
 		healed = healed || heals
 	}

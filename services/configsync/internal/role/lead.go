@@ -26,15 +26,19 @@ func (m *Manager) lead(ctx context.Context, r storage.Role) error {
 	defer m.endTakeOver()
 	var pulled []peerOffsets
 	broken := slices.DeleteFunc(offsetKinds(), func(k entry.Kind) bool { return m.tables.CheckComplete(k) == nil })
+	var err error
+	spans := m.traceTakeover(ctx, r)
+	defer func() { spans.end(cmp.Or(err, ctx.Err(), error(ErrSuperseded))) }() // A success has ended them before.
 	for pause := m.backoff(); ; {
-		err := m.checkSuperseded(r, false)
+		attempt := spans.attempt(ctx)
+		err = m.checkSuperseded(r, false)
 		if err == nil {
 			var more []peerOffsets
-			more, err = m.pollAll(ctx, r)
+			more, err = m.pollAll(attempt, r)
 			pulled = append(pulled, more...)
 		}
 		if err == nil && ctx.Err() == nil {
-			err = m.takeOver(ctx, r, pulled, broken)
+			err = m.takeOver(attempt, r, pulled, broken)
 		}
 		switch {
 		case ctx.Err() != nil:
@@ -43,6 +47,7 @@ func (m *Manager) lead(ctx context.Context, r storage.Role) error {
 			if !m.acceptWrites(r.Epoch) {
 				return nil
 			}
+			spans.end(nil)
 			m.pollLate(ctx, r)
 			m.stopWrites()
 			return nil
@@ -52,6 +57,7 @@ func (m *Manager) lead(ctx context.Context, r storage.Role) error {
 			m.o.Log.Warn("does not lead", slog.Any("error", err))
 			return nil // and follows
 		}
+		spans.retry(ctx, err)
 		m.refuse(reasonOf(err), remedyOf(err))
 		if errors.Is(err, ErrBehind) || errors.Is(err, ErrNoTables) { // consumers wait for the next poll
 			pause.Reset()
@@ -131,13 +137,14 @@ func (m *Manager) takeOver(ctx context.Context, r storage.Role, pulled []peerOff
 	if err = cmp.Or(err, m.checkHasTables(r), m.checkNotBehind()); err != nil {
 		return err
 	}
-	if err := m.adoptAll(ctx, r, pulled, broken); err != nil {
+	err = m.step(ctx, "adopt offsets", func(ctx context.Context) error { return m.adoptAll(ctx, r, pulled, broken) })
+	if err != nil {
 		return err
 	}
 	if err := m.lowerStates(ctx, r, r.Epoch, entry.Topics, entry.Groups); err != nil {
 		return err
 	}
-	return m.tables.Lead(ctx, r.Epoch)
+	return m.step(ctx, "begin epoch", func(ctx context.Context) error { return m.tables.Lead(ctx, r.Epoch) })
 }
 
 // adoptAll makes the offsets count in the log of this epoch, and saves its lineage. That comes first, unless the node

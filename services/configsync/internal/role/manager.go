@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
 	"github.com/tandemlog/tandem/services/internal/tablenote"
 )
 
@@ -95,6 +96,7 @@ type Options struct {
 	// MinBackoff and MaxBackoff bound the pause before a peer is asked again (200 ms, 30 s).
 	MinBackoff, MaxBackoff time.Duration
 	Log                    *slog.Logger
+	Tracer                 tabletrace.Tracer
 }
 
 // Errors.
@@ -160,6 +162,8 @@ type Manager struct {
 	asked     map[string]chan struct{} // by peer: it was added to unpolled
 	leadCount *watermark.Mark
 	live      liveness
+
+	takeoverSpan atomic.Pointer[string] // See ClaimTakeoverSpan.
 }
 
 // leadership is one period in which the node is the master of an epoch, or a slave.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
@@ -107,7 +108,7 @@ func (m *Manager) limit(ctx context.Context, t *table.Table, below int64) (table
 		return none, nil
 	}
 	for deadline := time.Now().Add(m.o.StartWait); ; {
-		ends, final, err := m.queues.Below(ctx, below)
+		ends, final, err := m.queues.Below(tracing.Untraced(ctx), below)
 		switch {
 		case err != nil:
 			return nil, err

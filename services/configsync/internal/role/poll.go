@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
 )
 
 var errOldAnswer = errdefs.New(errdefs.DataLoss, "OLD_ANSWER", "the table is not the one that the peer reported")
@@ -44,8 +46,19 @@ func (m *Manager) pollFirst(ctx context.Context, peer string, r storage.Role) ([
 			m.awaitDead(ctx, peer)
 		})
 	}
-	for pause := m.backoff(); ; {
-		pulled, err := m.poll(ctx, peer, r, false)
+	var err error
+	steps, span := m.o.Tracer.Step(ctx, "poll peer", tabletrace.Server(peer)...)
+	defer func() { tracing.End(span, err) }()
+	untraced := tracing.Untraced(ctx)
+	for pause, attempts := m.backoff(), 1; ; attempts++ {
+		span.SetAttributes(tabletrace.AttemptsKey.Int(attempts))
+		var a syncer.Answer
+		var pulled []peerOffsets
+		if a, err = m.askForPromise(steps, peer); err == nil {
+			pulled, err = m.takeAnswer(steps, peer, a, r, false)
+			// Only the first answer gets spans.
+			steps = untraced //nolint:fatcontext // It is replaced, not nested.
+		}
 		if err == nil {
 			m.polled(peer)
 			return pulled, nil
@@ -73,14 +86,12 @@ func (m *Manager) polled(peer string) {
 	delete(m.unpolled, peer)
 }
 
-// poll joins a peer's topics and groups into the local ones, and returns its offsets where they differ. writable: this
-// node accepts writes already, so only the offsets count.
-func (m *Manager) poll(ctx context.Context, peer string, r storage.Role, writable bool) ([]peerOffsets, error) {
-	a, err := m.peers.Ask(ctx, peer, !writable)
-	if err == nil {
-		err = m.checkAnswer(peer, a, r)
-	}
-	if err != nil {
+// takeAnswer joins a peer's topics and groups into the local ones, and returns its offsets where they differ. If this
+// node is writable already, only the offsets count.
+func (m *Manager) takeAnswer(
+	ctx context.Context, peer string, a syncer.Answer, r storage.Role, writable bool,
+) ([]peerOffsets, error) {
+	if err := m.checkAnswer(peer, a, r); err != nil {
 		return nil, err
 	}
 	var pulled []peerOffsets
@@ -148,7 +159,11 @@ func (m *Manager) pollLate(ctx context.Context, r storage.Role) {
 
 // pollOffsets polls a peer once and adopts its offsets, while this node accepts writes.
 func (m *Manager) pollOffsets(ctx context.Context, peer string, r storage.Role) {
-	pulled, err := m.poll(ctx, peer, r, true)
+	var pulled []peerOffsets
+	a, err := m.peers.Ask(ctx, peer, false)
+	if err == nil {
+		pulled, err = m.takeAnswer(ctx, peer, a, r, true)
+	}
 	for _, p := range pulled {
 		err = cmp.Or(err, m.adopt(ctx, r, p.table.Kind(), pulled, false))
 	}

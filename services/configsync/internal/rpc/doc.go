@@ -1,5 +1,6 @@
-// Package rpc is the only door of a config sync node for clients and peers: the gRPC services ConfigSyncService, TopicService,
-// SubscriptionGroupService, OffsetService and ConfigAdminService.
+// Package rpc has the gRPC services for the tables and for discovery: ConfigSyncService, TopicService,
+// SubscriptionGroupService, ConfigAdminService, DiscoveryService and ProxyRegistryService. OffsetService is in the
+// child package offset. The packages coordinator and accounts have their own gRPC services.
 //
 // A handler checks the request field by field, asks the role where it changes something, calls the owner of the data (registry) and
 // translates the answer. It returns errdefs errors; the interceptors of pkg/grpcx make codes and details of them. No reply exceeds

@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/chunk"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
 	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 )
 
@@ -49,6 +50,7 @@ type SyncTables interface {
 	CheckComplete(k entry.Kind) error
 	Changes(k entry.Kind) *watermark.Mark
 	Fetch(k entry.Kind, have entry.Version, sum uint64) (registry.Reply, error)
+	SampledChanges(k entry.Kind, from, to entry.Version) []tabletrace.Change
 }
 
 // Self is who this node is.
@@ -178,13 +180,14 @@ const maxLittle = 64 << 10
 
 // addDelta puts what changed after version v into an answer, where that is little.
 func (s *Sync) addDelta(k entry.Kind, v *configsyncv1.TableVersion, out *configsyncv1.KindCheck) {
-	r, err := s.tables.Fetch(k, wire.VersionOf(v.GetDataVersion()), v.GetSum())
+	have := wire.VersionOf(v.GetDataVersion())
+	r, err := s.tables.Fetch(k, have, v.GetSum())
 	if err != nil || r.Unchanged || r.Full {
 		return // Fetch will report it
 	}
 	for b := range r.Chunks {
 		if chunk.Last(b) && len(b) <= maxLittle {
-			out.Delta = b
+			out.Delta, out.Trace = b, wire.Trace(s.tables.SampledChanges(k, have, r.Version), time.Now())
 			out.Version = &configsyncv1.TableVersion{Kind: v.GetKind(), DataVersion: wire.Version(r.Version), Sum: r.Sum}
 		}
 		return
@@ -227,12 +230,16 @@ func (s *Sync) transfer(k entry.Kind, have *configsyncv1.TableVersion, epoch int
 	h := &configsyncv1.TransferHeader{
 		Version: &configsyncv1.TableVersion{Kind: wire.Kind(k), DataVersion: wire.Version(r.Version), Sum: r.Sum},
 		Full:    r.Full, Unchanged: r.Unchanged, Epoch: epoch,
+		Trace: wire.Trace(s.tables.SampledChanges(k, version, r.Version), time.Now()),
 	}
 	return h, r.Chunks, nil
 }
 
 // send sends a header and, with it and after it, chunks. It stops when over is closed.
 func (s *Sync) send(over <-chan struct{}, h *configsyncv1.TransferHeader, chunks iter.Seq[[]byte], send func(*configsyncv1.TransferHeader, []byte) error) error {
+	if over == nil { // The caller asks any role, so it is no slave and makes no spans of the transfer.
+		h.Trace = nil
+	}
 	if h.GetUnchanged() {
 		return send(h, nil)
 	}

@@ -21,6 +21,7 @@ import (
 // session is the time with one master.
 type session struct {
 	s      *Syncer
+	master string // its address
 	client configsyncv1.ConfigSyncServiceClient
 	again  chan struct{} // a round is wanted soon
 	end    context.CancelCauseFunc
@@ -28,8 +29,8 @@ type session struct {
 	lineage lineage.List
 }
 
-func newSession(s *Syncer, c configsyncv1.ConfigSyncServiceClient) *session {
-	return &session{s: s, client: c, again: make(chan struct{}, 1)}
+func newSession(s *Syncer, master string, c configsyncv1.ConfigSyncServiceClient) *session {
+	return &session{s: s, master: master, client: c, again: make(chan struct{}, 1)}
 }
 
 // run returns when the master is none any more, does not answer, or ctx ends; never nil.
@@ -91,17 +92,20 @@ func (se *session) watch(ctx context.Context, k entry.Kind, full bool) (took boo
 		req.Have = se.s.have(k)
 	}
 	dog.start()
+	m := se.measure(k, full)
 	stream, err := se.client.Watch(ctx, req)
 	if err != nil {
 		return false, dog.cause(err)
 	}
 	recv := func() (part, error) { return stream.Recv() }
 	for {
-		if err := se.take(ctx, k, recv, dog); err != nil {
+		if err := se.take(ctx, m, recv, dog); err != nil {
 			return took, dog.cause(err)
 		}
 		took = true
 		dog.rest() // until the next change there is nothing to receive
+		m = se.measure(k, false)
+		m.pushed = true
 	}
 }
 
@@ -137,6 +141,7 @@ func (se *session) want() {
 func (se *session) round(ctx context.Context) error {
 	cctx, cancel := context.WithTimeout(ctx, se.s.o.Timeout)
 	defer cancel()
+	asked := time.Now()
 	resp, err := se.client.Check(cctx, &configsyncv1.CheckRequest{
 		Caller: se.s.caller(false), Versions: se.s.versions(entry.Kinds()), Deltas: true,
 	})
@@ -161,7 +166,8 @@ func (se *session) round(ctx context.Context) error {
 			se.s.kinds[k].Succeeded(progress.Unchanged)
 		default:
 			all.Go(func() {
-				if err := se.fetch(ctx, k, resp.GetKinds()[i], resp.GetEpoch()); leaves(err) && ctx.Err() == nil {
+				err := se.fetch(ctx, k, resp.GetKinds()[i], resp.GetEpoch(), asked)
+				if leaves(err) && ctx.Err() == nil {
 					se.end(err)
 				}
 			})
@@ -171,13 +177,15 @@ func (se *session) round(ctx context.Context) error {
 	return nil
 }
 
-// fetch brings one kind up to date.
-func (se *session) fetch(ctx context.Context, k entry.Kind, c *configsyncv1.KindCheck, epoch int64) error {
+// fetch brings one kind up to date, after a Check that was sent at the time asked.
+func (se *session) fetch(
+	ctx context.Context, k entry.Kind, c *configsyncv1.KindCheck, epoch int64, asked time.Time,
+) error {
 	st := se.s.kinds[k]
 	var err error
 	switch r := c.GetResult(); r {
 	case configsyncv1.CheckResult_CHECK_RESULT_CHANGED:
-		if err = se.takeDelta(ctx, k, c, epoch); errors.Is(err, table.ErrGap) {
+		if err = se.takeDelta(ctx, k, c, epoch, asked); errors.Is(err, table.ErrGap) {
 			err = se.transfer(ctx, k, se.s.have(k))
 		}
 		if errors.Is(err, table.ErrGap) || errors.Is(err, table.ErrOtherContent) {

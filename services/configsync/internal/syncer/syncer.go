@@ -17,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
 	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 )
 
@@ -49,6 +50,7 @@ type Options struct {
 	SaveLineage func(lineage.List) error
 	Log         *slog.Logger
 	Meter       metric.Meter
+	Tracer      tabletrace.Tracer
 }
 
 // Syncer keeps the tables of a slave. Follow is for one goroutine at a time; the rest may be called concurrently.
@@ -57,6 +59,7 @@ type Syncer struct {
 	tables Tables
 	dial   Dial
 	kinds  map[entry.Kind]*kindState
+	spans  transferSpans
 
 	followed atomic.Int64 // highest epoch of a master that was followed
 
@@ -78,6 +81,7 @@ func New(o Options, t Tables, dial Dial) *Syncer {
 	}
 	s := &Syncer{
 		o: o, tables: t, dial: dial, kinds: map[entry.Kind]*kindState{}, silentSince: map[string]time.Time{},
+		spans: transferSpans{tracer: o.Tracer},
 	}
 	for _, k := range entry.Kinds() {
 		s.kinds[k] = &kindState{}
@@ -122,7 +126,7 @@ func (s *Syncer) follow(ctx context.Context, addr string, a Answer) error {
 	if err != nil {
 		return err
 	}
-	se := newSession(s, client)
+	se := newSession(s, addr, client)
 	if a.PollsCaller {
 		se.lineage = lineage.Find(a.Lineages, a.Epoch)
 		if err := s.o.SaveLineage(se.lineage); errors.Is(err, lineage.ErrConflict) {
@@ -136,6 +140,7 @@ func (s *Syncer) follow(ctx context.Context, addr string, a Answer) error {
 	s.set(addr, se)
 	defer s.set("", nil)
 	err = se.run(ctx)
+	s.spans.endSession(ctx)
 	for _, k := range s.kinds {
 		k.Detached()
 	}

@@ -8,10 +8,12 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/configsync/internal/progress"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/chunk"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
 	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 )
 
@@ -31,23 +33,26 @@ type part interface {
 }
 
 // take receives one transfer and merges it. nil: the table is at least what was sent, and saved.
-func (se *session) take(ctx context.Context, k entry.Kind, recv func() (part, error), dog *watchdog) error {
-	s, st := se.s, se.s.kinds[k]
-	h, d, err := receive(k, recv, dog)
+func (se *session) take(ctx context.Context, m *measurement, recv func() (part, error), dog *watchdog) (err error) {
+	s, k, st := se.s, m.Kind, se.s.kinds[m.Kind]
+	defer func() { s.spans.record(ctx, m, dog.cause(err)) }()
+	h, d, err := receive(k, m.observe(recv), dog)
 	if err == nil {
 		err = s.checkEpoch(h.GetEpoch())
 	}
 	if err != nil {
 		return err
 	}
+	m.Fetched = time.Now()
 	st.apply.Lock() // a round and the watch stream may bring the same
 	defer st.apply.Unlock()
 	own := s.tables.Snapshot(k)
+	m.From = own.Version()
 	if d == nil || s.tables.CheckComplete(k) == nil && own.Version().Equal(d.To) && own.Sum() == d.Sum {
 		st.Succeeded(progress.Unchanged)
 		return nil
 	}
-	report, err := se.merge(ctx, d)
+	report, err := se.merge(tracing.Untraced(ctx), d) // The measurement has the time of the save.
 	if err != nil {
 		return err
 	}
@@ -119,26 +124,41 @@ func (se *session) transfer(ctx context.Context, k entry.Kind, have *configsyncv
 	defer dog.end()
 	dog.start()
 	req := &configsyncv1.FetchRequest{Caller: se.s.caller(false), Kind: wire.Kind(k), Have: have}
-	stream, err := se.client.Fetch(ctx, req)
+	m := se.measure(k, have == nil)
+	stream, err := se.client.Fetch(tracing.Untraced(ctx), req)
 	if err != nil {
 		return dog.cause(err)
 	}
-	return dog.cause(se.take(ctx, k, func() (part, error) { return stream.Recv() }, dog))
+	return dog.cause(se.take(ctx, m, func() (part, error) { return stream.Recv() }, dog))
 }
 
 // takeDelta merges the delta that came with the answer of Check. ErrGap: there is none, or it does not begin at what is here now.
-func (se *session) takeDelta(ctx context.Context, k entry.Kind, c *configsyncv1.KindCheck, epoch int64) error {
+func (se *session) takeDelta(
+	ctx context.Context, k entry.Kind, c *configsyncv1.KindCheck, epoch int64, asked time.Time,
+) error {
 	if len(c.GetDelta()) == 0 {
 		return table.ErrGap
 	}
 	ctx, dog := newWatchdog(ctx, se.s.o.Timeout)
 	defer dog.end()
-	p := &configsyncv1.FetchResponse{Header: &configsyncv1.TransferHeader{Version: c.GetVersion(), Epoch: epoch}, Chunk: c.GetDelta()}
-	return dog.cause(se.take(ctx, k, func() (part, error) { return p, nil }, dog))
+	m := se.measure(k, false)
+	m.Began = asked
+	h := &configsyncv1.TransferHeader{Version: c.GetVersion(), Epoch: epoch, Trace: c.GetTrace()}
+	p := &configsyncv1.FetchResponse{Header: h, Chunk: c.GetDelta()}
+	return dog.cause(se.take(ctx, m, func() (part, error) { return p, nil }, dog))
 }
 
 // Pull returns a peer's table, whatever the peer's role.
 func (s *Syncer) Pull(ctx context.Context, addr string, k entry.Kind) (*table.Table, error) {
+	_, span := s.o.Tracer.Step(ctx, tabletrace.FetchSpan, append(tabletrace.Server(addr), tabletrace.Table(k))...)
+	var m measurement
+	t, err := s.pull(tracing.Untraced(ctx), addr, k, &m)
+	span.SetAttributes(tabletrace.Version(m.To), tabletrace.BytesKey.Int(m.Bytes))
+	tracing.End(span, err)
+	return t, err
+}
+
+func (s *Syncer) pull(ctx context.Context, addr string, k entry.Kind, m *measurement) (*table.Table, error) {
 	client, err := s.dial(addr)
 	if err != nil {
 		return nil, err
@@ -150,7 +170,7 @@ func (s *Syncer) Pull(ctx context.Context, addr string, k entry.Kind) (*table.Ta
 	if err != nil {
 		return nil, dog.cause(err)
 	}
-	_, d, err := receive(k, func() (part, error) { return stream.Recv() }, dog)
+	_, d, err := receive(k, m.observe(func() (part, error) { return stream.Recv() }), dog)
 	switch {
 	case err != nil:
 		return nil, dog.cause(err)
@@ -160,7 +180,8 @@ func (s *Syncer) Pull(ctx context.Context, addr string, k entry.Kind) (*table.Ta
 	return d.Table()
 }
 
-// have is what this node has of a kind; nil where that is broken: then everything is asked for.
+// have returns the version of a local table for a request. It returns nil if the table is broken, so that the request
+// asks for the complete table.
 func (s *Syncer) have(k entry.Kind) *configsyncv1.TableVersion {
 	if s.tables.CheckComplete(k) != nil {
 		return nil

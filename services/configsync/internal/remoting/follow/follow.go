@@ -17,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/jsonfile"
+	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
 )
 
 // Tables are the node's own.
@@ -40,8 +41,9 @@ type Options struct {
 	// Credentials are a user of the master's.
 	Credentials remoting.Credentials
 
-	Log   *slog.Logger
-	Meter metric.Meter
+	Log    *slog.Logger
+	Meter  metric.Meter
+	Tracer tabletrace.Tracer
 }
 
 // Errors.
@@ -178,20 +180,29 @@ func (f *Follower) round(ctx context.Context) error {
 	answered := false
 	failed := map[entry.Kind]error{}
 	var errs []error
+	var events []tabletrace.Copy
 	for _, k := range entry.Kinds() {
-		t, err := f.ask(ctx, &conn, k)
+		c := tabletrace.Copy{Kind: k, Master: f.o.Address, Reason: tabletrace.RocketMQMaster, Began: time.Now()}
+		before, changed := f.State(k), false
+		t, size, err := f.ask(ctx, &conn, k)
 		answered = answered || err == nil
 		if err == nil {
-			err = f.take(ctx, k, t)
+			c.Fetched, c.To = time.Now(), t.Version()
+			changed, err = f.take(ctx, k, t)
 		}
 		if ctx.Err() != nil {
 			return ctx.Err()
+		}
+		c.Ended, c.Bytes, c.Err = time.Now(), size, err
+		if isEvent(c, before, changed) {
+			events = append(events, c)
 		}
 		if err != nil {
 			failed[k] = err
 			errs = append(errs, err)
 		}
 	}
+	f.o.Tracer.RecordFullSync(ctx, events)
 	f.end(ctx, answered, failed, nil)
 	return errors.Join(errs...)
 }
@@ -221,14 +232,15 @@ var codes = map[entry.Kind]int32{
 	entry.DelayOffsets: remoting.GetAllDelayOffset, entry.Groups: remoting.GetAllSubscriptionGroupConfig,
 }
 
-// ask asks for one table over *conn, which is opened where it is nil and nil where it broke.
-func (f *Follower) ask(ctx context.Context, conn **remoting.Conn, k entry.Kind) (*table.Table, error) {
+// ask asks for one table over *conn, which is opened where it is nil and nil where it broke. It also returns the size
+// of the answer.
+func (f *Follower) ask(ctx context.Context, conn **remoting.Conn, k entry.Kind) (*table.Table, int, error) {
 	ctx, cancel := context.WithTimeout(ctx, f.o.Timeout)
 	defer cancel()
 	if *conn == nil {
 		c, err := remoting.Connect(ctx, f.o.Dial, f.o.Address, f.o.MaxFrame)
 		if err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 		c.Credentials = f.o.Credentials
 		*conn = c
@@ -239,16 +251,17 @@ func (f *Follower) ask(ctx context.Context, conn **remoting.Conn, k entry.Kind) 
 			hangUp(*conn)
 			*conn = nil
 		}
-		return nil, err
+		return nil, 0, err
 	}
-	return jsonfile.DecodeForeign(k, body)
+	t, err := jsonfile.DecodeForeign(k, body)
+	return t, len(body), err
 }
 
 // take takes the master's table by the rules of its kind.
-func (f *Follower) take(ctx context.Context, k entry.Kind, t *table.Table) error {
+func (f *Follower) take(ctx context.Context, k entry.Kind, t *table.Table) (changed bool, _ error) {
 	report, err := f.tables.FollowJava(ctx, t, table.JavaOptions{TakeLower: f.o.TakeLower})
 	if err != nil {
-		return err
+		return false, err
 	}
 	lower := report.LowerCount
 	if f.o.TakeLower {
@@ -269,12 +282,13 @@ func (f *Follower) take(ctx context.Context, k entry.Kind, t *table.Table) error
 		f.o.Log.WarnContext(ctx, "offsets of the RocketMQ master are lower and were not taken", slog.String("kind", k.String()),
 			slog.Int("offsets", lower), slog.String("remedy", ErrLower.Remedy))
 	}
-	return nil
+	return report.Changed, nil
 }
 
 // Pull returns the master's table and changes nothing.
 func (f *Follower) Pull(ctx context.Context, k entry.Kind) (*table.Table, error) {
 	var conn *remoting.Conn
 	defer func() { hangUp(conn) }()
-	return f.ask(ctx, &conn, k)
+	t, _, err := f.ask(ctx, &conn, k)
+	return t, err
 }

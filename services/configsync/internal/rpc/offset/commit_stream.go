@@ -15,11 +15,15 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 )
 
 // streamWindow bounds the requests of one stream that are done and not answered yet.
 const streamWindow = 1024
+
+// tracedRequests bounds the requests of one stream whose saves appear in the trace of its caller.
+const tracedRequests = 16
 
 // done is a request of a stream that was dealt with.
 type done struct {
@@ -55,7 +59,11 @@ func (s *Service) CommitStream(stream grpc.BidiStreamingServer[configsyncv1.Comm
 
 // readCommits returns nil when the client has closed its side.
 func (s *Service) readCommits(ctx context.Context, stream grpc.BidiStreamingServer[configsyncv1.CommitStreamRequest, configsyncv1.CommitStreamResponse], finished chan<- done) error {
+	untraced := tracing.Untraced(ctx)
 	for next := uint64(1); ; next++ {
+		if next > tracedRequests {
+			ctx = untraced //nolint:fatcontext // It is replaced, not nested.
+		}
 		req, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
 			return nil

@@ -1,0 +1,90 @@
+package role
+
+import (
+	"context"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
+	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
+)
+
+// maxTracedTakeover is the time after which a takeover that goes on failing ends its span, so that it is exported.
+const maxTracedTakeover = 30 * time.Second
+
+// takeoverTrace has the spans of one takeover. The first attempt shows its steps, and all others share one span.
+type takeoverTrace struct {
+	tracer   tabletrace.Tracer
+	began    time.Time
+	attempts int
+	span     trace.Span
+	retries  trace.Span // It is nil until an attempt has failed.
+}
+
+// traceTakeover starts the span of a takeover, within the storage's trace of the change of the master if it has one.
+func (m *Manager) traceTakeover(ctx context.Context, r storage.Role) *takeoverTrace {
+	t := &takeoverTrace{tracer: m.o.Tracer, began: time.Now()}
+	ctx, t.span = t.tracer.EventSince(tracing.WithParent(ctx, r.Succession.GetTraceParent()), t.began,
+		"config sync takeover", attribute.Int64("tandem.epoch", r.Epoch))
+	m.takeoverSpan.Store(new(tracing.Parent(ctx)))
+	return t
+}
+
+// ClaimTakeoverSpan returns the span of the last takeover as a W3C traceparent. Further calls return "".
+func (m *Manager) ClaimTakeoverSpan() string {
+	if parent := m.takeoverSpan.Swap(nil); parent != nil {
+		return *parent
+	}
+	return ""
+}
+
+// attempt returns the context for the next attempt.
+func (t *takeoverTrace) attempt(ctx context.Context) context.Context {
+	if t.attempts++; t.attempts > 1 {
+		return ctx
+	}
+	return trace.ContextWithSpan(ctx, t.span)
+}
+
+// retry notes that an attempt has failed, and that another one follows.
+func (t *takeoverTrace) retry(ctx context.Context, err error) {
+	if t.retries == nil {
+		_, t.retries = t.tracer.Step(trace.ContextWithSpan(ctx, t.span), "retry takeover")
+	}
+	t.retries.SetAttributes(attribute.String("tandem.config.reason", reasonOf(err)))
+	if time.Since(t.began) > maxTracedTakeover {
+		t.end(err)
+	}
+}
+
+// end ends the spans. Only its first call has an effect.
+func (t *takeoverTrace) end(err error) {
+	if t.retries != nil {
+		tracing.End(t.retries, err)
+	}
+	t.span.SetAttributes(tabletrace.AttemptsKey.Int(t.attempts))
+	tracing.End(t.span, err)
+}
+
+// askForPromise tells a peer that this node is about to lead. Only a call that the peer answers gets a span.
+func (m *Manager) askForPromise(ctx context.Context, peer string) (syncer.Answer, error) {
+	began := time.Now()
+	a, err := m.peers.Ask(tracing.Untraced(ctx), peer, true)
+	if err == nil {
+		_, span := m.o.Tracer.StepSince(ctx, began, "ask for promise")
+		span.End()
+	}
+	return a, err
+}
+
+// step runs a step of the takeover within a span.
+func (m *Manager) step(ctx context.Context, name string, run func(context.Context) error) error {
+	ctx, span := m.o.Tracer.Step(ctx, name)
+	err := run(ctx)
+	tracing.End(span, err)
+	return err
+}

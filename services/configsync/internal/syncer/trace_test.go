@@ -1,0 +1,56 @@
+package syncer
+
+import (
+	"errors"
+	"io"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/testkit/spantest"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
+	"github.com/tandemlog/tandem/services/configsync/internal/wire"
+)
+
+func TestFetchBeginsWithinTheWaitWhateverTheMastersClockSays(t *testing.T) {
+	for sent, want := range map[int64]int64{5: 10, 15: 15, 25: 20} {
+		trace := &configsyncv1.TransferTrace{SendTime: &timestamppb.Timestamp{Seconds: sent}}
+		if got := startOfPush(trace, time.Unix(10, 0), time.Unix(20, 0)).Unix(); got != want {
+			t.Errorf("a transfer that was sent at %d begins at %d, want %d", sent, got, want)
+		}
+	}
+}
+
+func TestFetchThatKeepsFailingIsTracedOnce(t *testing.T) {
+	spans := &spantest.Recorder{}
+	s := New(Options{Tracer: tabletrace.NewTracer(spans.Provider("slave").Tracer("test"), 1)}, nil, nil)
+	header := &configsyncv1.TransferHeader{
+		Full: true, Version: &configsyncv1.TableVersion{Kind: wire.Kind(entry.Topics)},
+		Trace: wire.Trace([]tabletrace.Change{{Parent: "malformed", Version: entry.Version{Counter: 1}}}, time.Now()),
+	}
+	ctx, dog := newWatchdog(t.Context(), time.Hour)
+	defer dog.end()
+	for range 3 {
+		m := &measurement{Copy: tabletrace.Copy{Kind: entry.Topics, Began: time.Now()}, broken: true}
+		onlyHeader := func() (part, error) {
+			if m.header != nil {
+				return nil, io.EOF
+			}
+			return &configsyncv1.FetchResponse{Header: header}, nil
+		}
+		if err := newSession(s, "master:1", nil).take(ctx, m, onlyHeader, dog); !errors.Is(err, errStopped) {
+			t.Fatal(err)
+		}
+		s.spans.endSession(ctx)
+	}
+	spans.AwaitTree(t, `
+		full config sync | ERROR
+		  copy table | tandem.config.reason=broken_table ERROR
+		    fetch table | error.type=* ERROR`)
+	if all := spans.Spans(); len(all) != 3 {
+		t.Errorf("there are further spans:\n%s", all.Tree(spantest.Span.Details))
+	}
+}

@@ -1,0 +1,65 @@
+package tabletrace
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+const (
+	// MaxChanges bounds the sampled changes of one table that a node remembers, or takes from a transfer.
+	MaxChanges = 256
+	// maxAge keeps a slave that returns late from adding spans to traces that ended long ago.
+	maxAge = time.Minute
+)
+
+// Change is a saved change whose trace is recorded.
+type Change struct {
+	Parent  string        // the span of the master's save, as a W3C traceparent
+	Version entry.Version // the version with which it was saved
+	Entry   string        // the first entry that it has changed, if there is one
+}
+
+// Recent remembers the newest sampled changes of one table. Its zero value is ready, and all methods may be called
+// concurrently.
+type Recent struct {
+	mu      sync.Mutex
+	changes []datedChange
+}
+
+type datedChange struct {
+	Change
+	added time.Time
+}
+
+// Add remembers a change, and forgets the oldest one if there are too many.
+func (r *Recent) Add(c Change) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.changes) == MaxChanges {
+		r.changes = r.changes[1:]
+	}
+	r.changes = append(r.changes, datedChange{c, time.Now()})
+}
+
+// ForgetAfter forgets the changes after a version, because their save has failed.
+func (r *Recent) ForgetAfter(v entry.Version) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.changes = slices.DeleteFunc(r.changes, func(c datedChange) bool { return c.Version.Compare(v) > 0 })
+}
+
+// Between returns the changes that a transfer from one version to another contains.
+func (r *Recent) Between(from, to entry.Version) []Change {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var found []Change
+	for _, c := range r.changes {
+		if c.Version.Compare(from) > 0 && c.Version.Compare(to) <= 0 && time.Since(c.added) < maxAge {
+			found = append(found, c.Change)
+		}
+	}
+	return found
+}
