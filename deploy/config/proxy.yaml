@@ -39,6 +39,9 @@ shutdownTimeout: 9s
 # The address to which applications connect. It is the endpoint for RocketMQ's gRPC clients, and the
 # name server for its classic clients.
 listen: "127.0.0.1:8081"
+# A second address like `listen`, for applications that come through a port mapping. If it is set,
+# `classic.advertise` does not apply to the clients of `listen`.
+externalListen: ""
 # The gRPC addresses of all storages. With several broker groups, write each entry as
 # NAME/host:port, where NAME is the name of the broker group. Use the same list on all proxies.
 storages: ["127.0.0.1:10911"]

@@ -31,11 +31,11 @@ const scope = "github.com/tandemlog/tandem/proxy/"
 
 // build opens the listener and wires the parts.
 func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, error) {
-	ln, err := env.Listen("listen", c.Listen)
+	listeners, err := openListeners(c, env)
 	if err != nil {
 		return nil, err
 	}
-	ln = limitUnsent{ln}
+	ln := limitUnsent{joinListeners(listeners)}
 	gate, err := openGate(c, env)
 	if err != nil {
 		return nil, err
@@ -45,11 +45,11 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 		return nil, err
 	}
 	cluster := shared.Cluster
-	front, err := newClassicFront(c, env, shared, ln)
+	front, err := newClassicFront(c, env, shared, listeners)
 	if err != nil {
 		return nil, err
 	}
-	warnIfOpen(c, env, ln, front.ports)
+	warnIfOpen(c, env, listeners, front.ports)
 	accounts := followAccounts(c, env, gate.Guard, ln)
 	ready := func(ctx context.Context) error { return cmp.Or(cluster.Ready(ctx), accounts.Ready(ctx)) }
 	var stopping atomic.Bool

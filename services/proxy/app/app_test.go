@@ -40,6 +40,7 @@ func TestConfig(t *testing.T) {
 		"configsyncs[0]":        func(c *Config) { c.ConfigSyncs = c.Storages },
 		"classic.listen[0]":     func(c *Config) { c.Classic.Listen = []string{c.Listen} },
 		"classic.listen[1]":     func(c *Config) { c.Classic.Listen = []string{"broker-a/:1", "broker-b/:2"} },
+		"externalListen":        func(c *Config) { c.ExternalListen = "127.0.0.1:8079" },
 		"classic.advertise[0]":  func(c *Config) { c.Classic.Advertise = []string{"0.0.0.0:8081"} },
 		"classic.advertise[1]":  func(c *Config) { c.Classic.Advertise = []string{"a:1", "b:1"} },
 		"maxMessageSize":        func(c *Config) { c.MaxMessageSize = 0 },

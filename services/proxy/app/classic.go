@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -50,6 +51,12 @@ func splitEntry(entry string) (broker, addr string) {
 // checkClassic needs the broker groups.
 func (c *Config) checkClassic() error {
 	taken, advertised := []identity.Own{{Key: "listen", Address: c.Listen}}, map[string]bool{}
+	if c.ExternalListen != "" {
+		if err := c.checkExternalListen(); err != nil {
+			return err
+		}
+		taken = append(taken, identity.Own{Key: "externalListen", Address: c.ExternalListen})
+	}
 	for i, entry := range c.Classic.Listen {
 		key := fmt.Sprintf("classic.listen[%d]", i)
 		if err := c.checkEntry(key, entry); err != nil {
@@ -80,6 +87,22 @@ func (c *Config) checkClassic() error {
 	return identity.CheckName("classic.clusterName", c.Classic.ClusterName)
 }
 
+// checkExternalListen demands a port that tells external clients from the others, also on their VIP channels.
+func (c *Config) checkExternalListen() error {
+	if err := identity.CheckAddress("externalListen", c.ExternalListen); err != nil {
+		return err
+	}
+	port := func(addr string) int {
+		number, _ := strconv.Atoi(addr[strings.LastIndex(addr, ":")+1:]) // CheckAddress reports a wrong port.
+		return number
+	}
+	if slices.Contains([]int{-vipDistance, 0, vipDistance}, port(c.ExternalListen)-port(c.Listen)) {
+		return errdefs.Invalid("externalListen", "its port is the port of listen, or two away from it").
+			WithRemedy("choose another port, such as 18081")
+	}
+	return nil
+}
+
 func (c *Config) checkEntry(key, entry string) error {
 	broker, addr := splitEntry(entry)
 	if broker != "" && !slices.ContainsFunc(c.brokers, func(a route.Addresses) bool { return a.Name == broker }) {
@@ -100,7 +123,15 @@ type classicPort struct {
 	classic.Port
 }
 
-func newClassicFront(c *Config, env *service.Env, shared *core.Core, main net.Listener) (*classicFront, error) {
+// allPorts returns the ports that serve both protocols, followed by those of classic.listen.
+func allPorts(main []net.Listener, further []classicPort) (all []classicPort) {
+	for _, ln := range main {
+		all = append(all, classicPort{Listener: ln})
+	}
+	return append(all, further...)
+}
+
+func newClassicFront(c *Config, env *service.Env, shared *core.Core, main []net.Listener) (*classicFront, error) {
 	o := classic.Options{
 		ClusterName: c.Classic.ClusterName, AllowAdmin: c.Classic.AllowAdmin,
 		Advertise: map[string]string{}, Ports: map[string]uint16{}, MaxPulled: c.Classic.MaxPullMessages,
@@ -112,6 +143,9 @@ func newClassicFront(c *Config, env *service.Env, shared *core.Core, main net.Li
 	for _, entry := range c.Classic.Advertise {
 		broker, addr := splitEntry(entry)
 		o.Advertise[broker] = addr
+	}
+	if c.ExternalListen != "" {
+		o.InternalPorts = []int{portOf(main[0]), portOf(main[0]) - vipDistance}
 	}
 	front := &classicFront{}
 	for i, entry := range c.Classic.Listen {

@@ -38,15 +38,15 @@ type vipPort struct {
 }
 
 // newVIPPorts finds the VIP ports that the configuration lacks, and marks those among the further ports.
-func newVIPPorts(c *Config, env *service.Env, main net.Listener, further []classicPort) *vipPorts {
-	all := append([]classicPort{{Listener: main}}, further...)
+func newVIPPorts(c *Config, env *service.Env, main []net.Listener, further []classicPort) *vipPorts {
+	all := allPorts(main, further)
 	for i, port := range further {
 		further[i].VIP = slices.ContainsFunc(all, port.isBelow)
 	}
-	v := &vipPorts{log: env.Logger, network: env.Machine.Network, atStart: portOf(main) == defaultPort}
+	v := &vipPorts{log: env.Logger, network: env.Machine.Network, atStart: portOf(main[0]) == defaultPort}
 	for i, port := range all {
 		at, err := netip.ParseAddrPort(port.Addr().String())
-		isVIP := i > 0 && further[i-1].VIP
+		isVIP := i >= len(main) && further[i-len(main)].VIP
 		hasVIP := slices.ContainsFunc(all, func(other classicPort) bool { return other.isBelow(port) })
 		if err != nil || !c.Classic.VIPChannel || isVIP || hasVIP || at.Port() <= vipDistance {
 			continue

@@ -22,9 +22,10 @@ import (
 type Config struct {
 	service.Common
 
-	Listen      string   `yaml:"listen"`
-	Storages    []string `yaml:"storages"`
-	ConfigSyncs []string `yaml:"configsyncs"`
+	Listen         string   `yaml:"listen"`
+	ExternalListen string   `yaml:"externalListen"`
+	Storages       []string `yaml:"storages"`
+	ConfigSyncs    []string `yaml:"configsyncs"`
 
 	AutoCreateTopicEnable       bool  `yaml:"autoCreateTopicEnable"`
 	DefaultTopicQueueNums       int32 `yaml:"defaultTopicQueueNums"`

@@ -6,6 +6,8 @@ import "github.com/tandemlog/tandem/pkg/grpcx/authz"
 var docs = authz.WithDocs(map[string]string{
 	"listen": "The address to which applications connect. It is the endpoint for RocketMQ's gRPC clients, and the " +
 		"name server for its classic clients.",
+	"externalListen": "A second address like `listen`, for applications that come through a port mapping. If it is " +
+		"set, `classic.advertise` does not apply to the clients of `listen`.",
 	"storages": "The gRPC addresses of all storages. With several broker groups, write each entry as " +
 		"NAME/host:port, where NAME is the name of the broker group. Use the same list on all proxies.",
 	"configsyncs": "The gRPC addresses of all config sync nodes, written like the entries of `storages`.",

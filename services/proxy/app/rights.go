@@ -52,11 +52,11 @@ func openGate(c *Config, env *service.Env) (*access.Gate, error) {
 }
 
 // warnIfOpen logs one line if rights are off and one of the ports can be reached from other machines.
-func warnIfOpen(c *Config, env *service.Env, main net.Listener, others []classicPort) {
+func warnIfOpen(c *Config, env *service.Env, main []net.Listener, others []classicPort) {
 	if c.Rights.On() || c.TLS.RequireClientCert {
 		return
 	}
-	for _, ln := range append([]classicPort{{Listener: main}}, others...) {
+	for _, ln := range allPorts(main, others) {
 		if a, ok := ln.Addr().(*net.TCPAddr); ok && !a.IP.IsLoopback() {
 			env.Logger.Warn("access keys are not checked: every client that reaches the port may send and receive",
 				slog.String("listen", a.String()), slog.Bool("may_administer", c.Classic.AllowAdmin),

@@ -5,6 +5,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"time"
 
@@ -13,8 +14,14 @@ import (
 
 // address returns the host:port at which the client of a connection reaches a broker group.
 func (c *conn) address(b *broker) string {
-	return cmp.Or(b.advertised, c.storeHost(b).String())
+	if b.advertised == "" || c.internal() {
+		return c.storeHost(b).String()
+	}
+	return b.advertised
 }
+
+// internal reports whether the client has connected to one of Options.InternalPorts.
+func (c *conn) internal() bool { return slices.Contains(c.s.o.InternalPorts, int(c.local.Port())) }
 
 // Addresses returns the host:port at which clients reach each broker group, as far as that follows from the options and
 // from the address that the proxy listens on.
@@ -43,6 +50,9 @@ func (c *conn) routeAddress(b *broker) string {
 // storeHost is address as records and message ids hold it. Tools connect there to read a message by its id.
 func (c *conn) storeHost(b *broker) netip.AddrPort {
 	ip := c.local.Addr()
+	if c.internal() {
+		return netip.AddrPortFrom(ip, cmp.Or(c.s.o.Ports[b.Name], c.local.Port()))
+	}
 	if found, ok := c.s.resolved.Load(b.host); ok {
 		ip, _ = found.(netip.Addr)
 	}

@@ -31,6 +31,8 @@ type Options struct {
 	ClusterName string
 	// Advertise has the host:port at which clients reach a broker group, by its name; "" stands for all other groups.
 	Advertise map[string]string
+	// InternalPorts are the ports whose clients reach the proxy directly, so that Advertise does not apply to them.
+	InternalPorts []int
 	// Ports has the port that serves only one broker group, by its name.
 	Ports map[string]uint16
 	// CreateTopics lets a send create its topic, with at most Queues queues in each broker group.
