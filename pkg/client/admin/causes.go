@@ -161,7 +161,9 @@ func (s *Status) problemOf(c *cause) (Problem, []Problem) {
 	}
 	p.Reason = strings.Join(reasons, "; ")
 	what, effect := s.headline(c), s.effectOn(c)
-	if len(c.outages) > 0 {
+	if names := s.groupsOutOfReach(c); names != nil {
+		what, p.Remedy = "This machine reaches no node of "+joinAnd(names)+".", outOfReachRemedy
+	} else if len(c.outages) > 0 {
 		p.Remedy = c.outageRemedy()
 	}
 	if what != "" {

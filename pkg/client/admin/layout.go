@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 )
@@ -21,6 +22,8 @@ type Layout struct {
 
 	from  []string // the addresses that have led to it
 	mixed error    // ErrMixedClusters, or nil
+
+	silentProxies []string // the given addresses that are taken for proxies that do not run
 }
 
 // Nodes are the addresses of one broker group. The given ones come first, then the master's.
@@ -77,10 +80,13 @@ type placing struct {
 	named     []string // all addresses that the answers lead to
 	reporters []string // the config sync nodes whose reports of proxies count
 	misplaced error
+
+	silentProxies []string
 }
 
 func (s *survey) place() *placing {
-	p := s.placeAs(s.everyGroup || slices.ContainsFunc(s.given, s.isProxy))
+	p := s.placeAs(s.everyGroup || slices.ContainsFunc(s.given, s.isProxy) ||
+		slices.ContainsFunc(s.given, s.isSilentProxy))
 	if !p.clustered && (len(p.groups) > 1 || p.silentElsewhere()) {
 		p = s.placeAs(true)
 	}
@@ -89,6 +95,20 @@ func (s *survey) place() *placing {
 }
 
 func (s *survey) isProxy(addr string) bool { return s.answers[addr].GetKind() == proxyKind }
+
+// isSilentProxy reports whether a silent address has the usual port of a proxy, and a config sync node can say whether
+// other proxies run.
+func (s *survey) isSilentProxy(addr string) bool {
+	if s.answers[addr] != nil || s.names[addr] != "" || !strings.HasSuffix(addr, ":8081") {
+		return false
+	}
+	for _, said := range s.answers {
+		if said.GetKind() == configKind {
+			return true
+		}
+	}
+	return false
+}
 
 // placeAs takes reports of proxies only from members: a node of another cluster at an old address would lead to all
 // broker groups of that one.
@@ -326,6 +346,8 @@ func (p *placing) placeSilent() {
 			p.add(p.groups[knows], addr, p.groups[knows].kindOf(addr), true)
 		case p.names[addr] != "":
 			p.add(p.byName(p.names[addr]), addr, likely, true)
+		case p.isSilentProxy(addr):
+			p.silentProxies = append(p.silentProxies, addr)
 		case misses >= 0:
 			p.add(p.groups[misses], addr, likely, true)
 		case slices.ContainsFunc(p.given, p.isProxy) || len(p.groups) == 0: // another proxy, most likely
@@ -364,6 +386,7 @@ func (g *placedGroup) misses(kind clusterv1.NodeKind) bool {
 
 func (p *placing) layout() Layout {
 	l := Layout{Clustered: p.clustered, Unplaced: p.unplaced, from: p.entries, mixed: p.mixed()}
+	l.silentProxies = p.silentProxies
 	for _, addr := range p.given {
 		if p.isProxy(addr) {
 			l.Proxies = append(l.Proxies, addr)

@@ -80,6 +80,17 @@ func (s *Status) examineProxies() {
 	}
 }
 
+// examineSilentProxies adds the given proxies that do not answer, if no proxy is known. A proxy that was stopped in
+// order has no report, so nothing else would show that applications have no way in.
+func (s *Status) examineSilentProxies(addresses []string) {
+	if len(s.Proxies) > 0 {
+		return
+	}
+	for _, addr := range addresses {
+		s.finding(proxyDown, "", addr, "the proxy does not answer", "start it; its log says why it has ended")
+	}
+}
+
 func (s *Status) examineRoute(p ProxyStatus, r *clusterv1.Route) {
 	i := slices.IndexFunc(s.Brokers, func(b BrokerStatus) bool {
 		return b.Name == r.GetName() || r.GetUnnamed() && len(s.Brokers) == 1

@@ -132,6 +132,7 @@ func (c *Cluster) Status(ctx context.Context) *Status {
 		s.Proxies = append(s.Proxies, proxyStatus(report))
 	}
 	s.examineProxies()
+	s.examineSilentProxies(c.Layout().silentProxies)
 	c.examineTables(ctx, s, brokers)
 	s.examineLedger()
 	s.examineRights()

@@ -100,12 +100,15 @@ func (s *Status) effectOn(c *cause) string {
 
 // whySendsFail ends a sentence that begins with "Sends"; "" if they work. The findings must still be in s.Problems.
 func (s *Status) whySendsFail(b *BrokerStatus) string {
+	const noProxyReaches = "of RocketMQ's clients fail, because no proxy reaches the master"
 	master := b.master()
 	reach, miss := s.proxiesOf(b)
 	spare, waits := diagnosis.SpareSlaves(master)
 	switch {
 	case len(b.Storages) == 0:
-	case master == nil && b.masterMayBeHidden(len(reach) > 0):
+	case s.outOfReach(b) && len(reach) == 0 && len(miss) > 0:
+		return noProxyReaches
+	case s.outOfReach(b), master == nil && b.masterMayBeHidden(len(reach) > 0):
 		return "may work, but this machine cannot ask the master"
 	case master == nil && b.elects():
 		return "fail until the broker group has elected a new master"
@@ -120,8 +123,9 @@ func (s *Status) whySendsFail(b *BrokerStatus) string {
 	case slices.ContainsFunc(s.Problems, func(p Problem) bool { return p.kind == closedGroup && p.Broker == b.Name }):
 		return "fail"
 	case len(reach) == 0 && len(miss) > 0:
-		return "of RocketMQ's clients fail, because no proxy reaches the master"
-	case len(s.Proxies) > 0 && !slices.ContainsFunc(s.Proxies, func(p ProxyStatus) bool { return p.Up }):
+		return noProxyReaches
+	case slices.ContainsFunc(s.Problems, func(p Problem) bool { return p.kind == proxyDown }) &&
+		!slices.ContainsFunc(s.Proxies, func(p ProxyStatus) bool { return p.Up }):
 		return "of RocketMQ's clients fail, because no proxy runs"
 	}
 	return ""

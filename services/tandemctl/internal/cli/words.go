@@ -122,9 +122,12 @@ func (a *app) hint(text string) string { return commands(text, a.name()) }
 
 func commands(text, name string) string { return strings.ReplaceAll(text, "`tandemctl ", "`"+name+" ") }
 
+// imageEntryPoint is the path of each program in its container image. No user types it.
+const imageEntryPoint = "/tandem"
+
 // name is how the user starts this program.
 func (a *app) name() string {
-	if a.self == "" {
+	if a.self == "" || a.self == imageEntryPoint {
 		return "tandemctl"
 	}
 	return shellWord(a.self)

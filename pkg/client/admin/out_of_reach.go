@@ -1,0 +1,36 @@
+package admin
+
+import (
+	"slices"
+	"strings"
+)
+
+const outOfReachRemedy = "If the nodes run in containers or behind a port mapping, run this command in their " +
+	"network, or add to --addr the addresses at which this machine reaches them. Otherwise start the nodes."
+
+// outOfReach reports whether the silence of a whole broker group says nothing about its nodes: this machine cannot
+// resolve their names, or a proxy reaches the master. A refused connection shows that a node does not run.
+func (s *Status) outOfReach(b *BrokerStatus) bool {
+	reaching, _ := s.proxiesOf(b)
+	conclusive := func(v StorageStatus) bool {
+		why, _ := Unreached(v.Err)
+		if strings.HasPrefix(why, "dial tcp: lookup ") {
+			return false
+		}
+		return v.Err == nil || len(reaching) == 0 || strings.HasSuffix(why, "connection refused") ||
+			outage{err: v.Err}.refuses()
+	}
+	return len(b.Storages) > 0 && !slices.ContainsFunc(b.Storages, conclusive) &&
+		!slices.ContainsFunc(b.ConfigSyncs, responded)
+}
+
+// groupsOutOfReach returns the names of the broker groups of an outage if all of them are out of reach, or else nil.
+func (s *Status) groupsOutOfReach(c *cause) (names []string) {
+	for _, b := range c.brokers {
+		if len(c.outages) == 0 || !s.outOfReach(b) {
+			return nil
+		}
+		names = append(names, b.Name)
+	}
+	return names
+}
