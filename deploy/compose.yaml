@@ -1,26 +1,50 @@
-# A sync master and two slaves, each with the config sync node beside it, and a proxy, all in separate containers: make
-# images, then docker compose -f deploy/compose.yaml up -d. A ledger of three is optional:
-# docker compose -f deploy/compose.yaml run --rm bootstrap starts it and makes it a group, once; later commands include it
-# with COMPOSE_PROFILES=ledger.
+# A master and two slaves, each with a config sync node beside it, and a proxy, all in separate containers.
+# docs/guides/containers.md explains the ports and the variables. After `make images`:
 #
-# Data lies in named volumes, or in the folders that TANDEM_MASTER_DATA and the like name; TANDEM_UID and TANDEM_GID are their owner.
-# Messages are kept for 72 hours, or for TANDEM_RETENTION; 0 keeps them for ever.
-# TANDEM_ARCHIVE_URL turns on the archive: a bucket, with TANDEM_ARCHIVE_ACCESS_KEY and TANDEM_ARCHIVE_SECRET_KEY, or
-# file:///archive, which is a named volume, or the folder that TANDEM_ARCHIVE_DATA names. If the bucket has
-# a private CA, TANDEM_ARCHIVE_CA names the file with its certificate.
-# A config sync node has the folder of its storage, as in RocketMQ. The storages run with ha.failover: "master" is only
-# the first master. The nodes know each other by their names here, so give clients on the host all three ports of a service.
-# `make compose-demo` runs the demo's story on this file. Ports on the host, gRPC and debug:
-#
-#   master 10911 10913    config-master 10921 10923    ledger0 20911 20913
-#   slave1 11911 11913    config-slave1 11921 11923    ledger1 21911 21913
-#   slave2 12911 12913    config-slave2 12921 12923    ledger2 22911 22913
-#   proxy   8081  8083    (the endpoint of RocketMQ's gRPC clients, and the name server of its classic ones)
+#   docker compose -f deploy/compose.yaml up -d                                starts them
+#   docker compose -f deploy/compose.yaml --env-file deploy/traces.env up -d   adds the console, which shows traces
+#   docker compose -f deploy/compose.yaml run --rm bootstrap                   adds a new ledger of three nodes
+#   docker compose -f deploy/compose.yaml --profile '*' down -v                removes everything, with the data
 name: tandem
+
+# A variable without a value is passed on if it is set, and otherwise stays unset.
+x-telemetry: &telemetry
+  OTEL_SDK_DISABLED:
+  OTEL_SERVICE_NAME:
+  OTEL_RESOURCE_ATTRIBUTES:
+  OTEL_TRACES_EXPORTER:
+  OTEL_TRACES_SAMPLER:
+  OTEL_TRACES_SAMPLER_ARG:
+  OTEL_METRICS_EXPORTER:
+  OTEL_METRIC_EXPORT_INTERVAL:
+  OTEL_METRIC_EXPORT_TIMEOUT:
+  OTEL_BSP_SCHEDULE_DELAY:
+  OTEL_BSP_EXPORT_TIMEOUT:
+  OTEL_BSP_MAX_QUEUE_SIZE:
+  OTEL_BSP_MAX_EXPORT_BATCH_SIZE:
+  OTEL_EXPORTER_OTLP_ENDPOINT:
+  OTEL_EXPORTER_OTLP_PROTOCOL:
+  OTEL_EXPORTER_OTLP_HEADERS:
+  OTEL_EXPORTER_OTLP_INSECURE:
+  OTEL_EXPORTER_OTLP_COMPRESSION:
+  OTEL_EXPORTER_OTLP_TIMEOUT:
+  OTEL_EXPORTER_OTLP_TRACES_ENDPOINT:
+  OTEL_EXPORTER_OTLP_TRACES_PROTOCOL:
+  OTEL_EXPORTER_OTLP_TRACES_HEADERS:
+  OTEL_EXPORTER_OTLP_TRACES_INSECURE:
+  OTEL_EXPORTER_OTLP_TRACES_COMPRESSION:
+  OTEL_EXPORTER_OTLP_TRACES_TIMEOUT:
+  OTEL_EXPORTER_OTLP_METRICS_ENDPOINT:
+  OTEL_EXPORTER_OTLP_METRICS_PROTOCOL:
+  OTEL_EXPORTER_OTLP_METRICS_HEADERS:
+  OTEL_EXPORTER_OTLP_METRICS_INSECURE:
+  OTEL_EXPORTER_OTLP_METRICS_COMPRESSION:
+  OTEL_EXPORTER_OTLP_METRICS_TIMEOUT:
 
 x-node: &node
   user: "${TANDEM_UID:-65532}:${TANDEM_GID:-65532}"
   command: ["-config", "/etc/tandem.yaml"]
+  environment: *telemetry
   read_only: true
   cap_drop: [ALL]
   restart: unless-stopped
@@ -35,6 +59,8 @@ x-storage: &storage
   <<: *node
   image: tandem/storage:latest
   environment:
+    <<: *telemetry
+    TANDEMCTL_ADDR: proxy:8081,master:10911,slave1:10911,slave2:10911
     TANDEM_STORAGE_FILE_RESERVED_TIME: ${TANDEM_RETENTION:-72h}
     TANDEM_STORAGE_ARCHIVE_URL: ${TANDEM_ARCHIVE_URL:-}
     AWS_ACCESS_KEY_ID: ${TANDEM_ARCHIVE_ACCESS_KEY:-}
@@ -47,6 +73,9 @@ x-configsync: &configsync
 x-ledger: &ledger
   <<: *node
   image: tandem/ledger:latest
+  environment:
+    <<: *telemetry
+    TANDEMCTL_LEDGER_ADDR: ledger0:20911,ledger1:20911,ledger2:20911
   profiles: [ledger, bootstrap]
 
 services:
@@ -97,14 +126,31 @@ services:
   proxy:
     <<: *node
     image: tandem/proxy:latest
+    hostname: proxy
+    # The host's clients arrive at externalListen, so that only they get routes to 127.0.0.1.
     ports:
-      - "127.0.0.1:${TANDEM_PROXY_PORT:-8081}:8081"
+      - "127.0.0.1:${TANDEM_PROXY_PORT:-8081}:18081"
       - "127.0.0.1:${TANDEM_PROXY_DEBUG_PORT:-8083}:8083"
       # Java clients up to 4.5.0 send two ports lower. With another TANDEM_PROXY_PORT this is any free port, unless set.
-      - "127.0.0.1:${TANDEM_PROXY_VIP_PORT:-${TANDEM_PROXY_PORT:+7979-}8079}:8079"
-    command: ["-config", "/etc/tandem.yaml", "-set", "classic.advertise=127.0.0.1:${TANDEM_PROXY_PORT:-8081}"]
+      - "127.0.0.1:${TANDEM_PROXY_VIP_PORT:-${TANDEM_PROXY_PORT:+7979-}8079}:18079"
+    command: >-
+      -config /etc/tandem.yaml
+      -set externalListen=0.0.0.0:18081 -set classic.advertise=127.0.0.1:${TANDEM_PROXY_PORT:-8081}
     volumes:
       - ./config/proxy-compose.yaml:/etc/tandem.yaml:ro
+
+  # The web console with its trace viewer. traces.env makes the other services send their spans here.
+  console:
+    image: tandem/tandemctl:latest
+    command: >-
+      console --addr proxy:8081,master:10911,slave1:10911,slave2:10911
+      --listen 0.0.0.0:10980 --otlp-listen 0.0.0.0:4318
+    ports: ["127.0.0.1:${TANDEM_CONSOLE_PORT:-10980}:10980", "127.0.0.1:${TANDEM_OTLP_PORT:-4318}:4318"]
+    read_only: true
+    cap_drop: [ALL]
+    restart: unless-stopped
+    profiles: [traces]
+    depends_on: [proxy]
 
   ledger0:
     <<: *ledger

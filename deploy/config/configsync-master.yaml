@@ -9,4 +9,5 @@ peers: [config-master:10921, config-slave1:10921, config-slave2:10921]
 storage:
   address: master:10911
 telemetry:
+  instance: config-master
   debugListen: 0.0.0.0:10923

@@ -7,4 +7,5 @@ listen: 0.0.0.0:20911
 mappedFileSizeForEntryData: 64MiB
 mappedFileSizeForEntryIndex: 8MiB
 telemetry:
+  instance: ledger2
   debugListen: 0.0.0.0:20913

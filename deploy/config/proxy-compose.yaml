@@ -6,4 +6,5 @@ autoCreateTopicEnable: true
 classic:
   allowAdmin: true
 telemetry:
+  instance: proxy
   debugListen: 0.0.0.0:8083

@@ -15,4 +15,5 @@ ha:
 configsync:
   address: config-master:10921
 telemetry:
+  instance: master
   debugListen: 0.0.0.0:10913

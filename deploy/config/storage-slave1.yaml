@@ -15,4 +15,5 @@ ha:
 configsync:
   address: config-slave1:10921
 telemetry:
+  instance: slave1
   debugListen: 0.0.0.0:10913

@@ -15,4 +15,5 @@ ha:
 configsync:
   address: config-slave2:10921
 telemetry:
+  instance: slave2
   debugListen: 0.0.0.0:10913
