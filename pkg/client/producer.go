@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/propagation"
-	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/peer"
 	grpcstatus "google.golang.org/grpc/status"
@@ -288,9 +287,7 @@ func tryOf(m *Message, began time.Time, maybe bool) *Message {
 // prepare returns the message as it goes out: with the trace of ctx, a UNIQ_KEY and a put id where it may be sent twice,
 // and its sender where it is a half message. The caller's message is not changed.
 func (p *Producer) prepare(ctx context.Context, m *Message) *Message {
-	// A requested trace has no span yet. The storage gives the message its own span as the parent.
-	traced := trace.SpanContextFromContext(ctx).IsValid() && !tracing.Requested(ctx) &&
-		sizeOf(m)-len(m.GetBody()) <= record.MaxTracedProperties
+	traced := tracing.InTrace(ctx) && sizeOf(m)-len(m.GetBody()) <= record.MaxTracedProperties
 	keyed := p.o.Resend && m.GetProperties()[record.PropertyUniqueKey] == ""
 	signed := strings.EqualFold(m.GetProperties()[propertyHalf], "true") &&
 		m.GetProperties()[rocketmq.PropertySender] == ""

@@ -39,15 +39,14 @@ func (p callTracers) Tracer(name string, o ...trace.TracerOption) trace.Tracer {
 type callTracer struct{ trace.Tracer }
 
 func (t callTracer) Start(ctx context.Context, name string, o ...trace.SpanStartOption) (context.Context, trace.Span) {
-	if tracing.Requested(ctx) {
-		if beginsTrace(name) {
-			o = append(slices.Clip(o), trace.WithNewRoot(), trace.WithAttributes(tracing.RequestedKey.Bool(true)))
-		} else {
-			ctx = tracing.Untraced(ctx)
-		}
-	}
-	if span := trace.SpanFromContext(ctx); !span.SpanContext().IsValid() && !beginsTrace(name) {
-		return ctx, span
+	switch parent, requested := trace.SpanFromContext(ctx), tracing.Requested(ctx); {
+	case requested && beginsTrace(name):
+		o = append(slices.Clip(o), trace.WithNewRoot(), trace.WithAttributes(tracing.RequestedKey.Bool(true)))
+	case requested:
+		ctx = tracing.Untraced(ctx)
+		return ctx, trace.SpanFromContext(ctx)
+	case !tracing.InTrace(ctx) && (parent.SpanContext().IsValid() || !beginsTrace(name)):
+		return ctx, parent // An application's sampler may ignore the parent, so it is not asked about an untraced call.
 	}
 	return t.Tracer.Start(ctx, name, o...)
 }

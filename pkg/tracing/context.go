@@ -17,10 +17,17 @@ const (
 // Recorded reports whether ctx belongs to a trace that is recorded.
 func Recorded(ctx context.Context) bool { return trace.SpanContextFromContext(ctx).IsSampled() }
 
+// untraced is a parent span that is not sampled.
+var untraced = trace.SpanFromContext(trace.ContextWithSpanContext(context.Background(),
+	trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{15: 1}, SpanID: trace.SpanID{7: 1}})))
+
 // Untraced returns a context whose calls have no spans and begin no trace, here or in the services that answer them.
-func Untraced(ctx context.Context) context.Context {
-	parent := trace.SpanContextConfig{TraceID: trace.TraceID{15: 1}, SpanID: trace.SpanID{7: 1}}
-	return trace.ContextWithSpanContext(ctx, trace.NewSpanContext(parent))
+func Untraced(ctx context.Context) context.Context { return trace.ContextWithSpan(ctx, untraced) }
+
+// InTrace reports whether ctx belongs to a real trace, which may be unsampled. After Untraced or Request it does not.
+func InTrace(ctx context.Context) bool {
+	span := trace.SpanContextFromContext(ctx)
+	return span.IsValid() && span.TraceID() != untraced.SpanContext().TraceID() && !Requested(ctx)
 }
 
 // Request is for a caller that exports no spans itself. A node records each send, append or change that is made with

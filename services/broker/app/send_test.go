@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/pkg/testkit/spantest"
 )
 
 // sendFrame returns a send of the Java client.
@@ -46,9 +47,19 @@ func (r *readRig) awaitMasterFound(t *testing.T) {
 
 func TestSendsOfAConnectionAreStoredInTheirOrder(t *testing.T) {
 	t.Parallel()
-	for _, asBroker := range []bool{false, true} {
+	collector, stop, err := new(spantest.Recorder).Listen(t.Context(), "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(stop)
+	// Traced sends take another way to the log than the sends between them.
+	traced := []string{"telemetry.tracesExporter=otlp", "telemetry.endpoint=" + collector, "telemetry.sampleRatio=0.2"}
+	for _, form := range []struct {
+		asBroker bool
+		sets     []string
+	}{{false, nil}, {true, nil}, {false, traced}, {true, traced}} {
 		const sends = 500
-		r := startReadRig(t, asBroker)
+		r := startReadRig(t, form.asBroker, form.sets...)
 		c, frames := r.pullClient(), []byte(nil)
 		for n := range int64(sends) {
 			frames = append(frames, sendFrame(n)...)
@@ -67,7 +78,7 @@ func TestSendsOfAConnectionAreStoredInTheirOrder(t *testing.T) {
 			r.must(err)
 			for _, m := range got.GetMessages() {
 				if n, _ := strconv.ParseInt(string(m.GetMessage().GetBody()), 10, 64); n != at%sends {
-					t.Fatalf("broker %v: send %d is stored at %d", asBroker, n, at)
+					t.Fatalf("%+v: send %d is stored at %d", form, n, at)
 				}
 				at++
 			}

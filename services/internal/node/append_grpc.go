@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc/status"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/packedbatch"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/pkg/turn"
 )
 
@@ -38,6 +40,9 @@ func (a *grpcAppender) Append(ctx context.Context, p Put) ([]*client.Result, err
 			return nil, grpcx.FromStatus(status.FromContextError(ctx.Err()).Err())
 		}
 		defer a.large.Release(weight)
+	}
+	if span := trace.SpanContextFromContext(ctx); span.IsValid() && !span.IsSampled() {
+		ctx = tracing.Untraced(ctx) // Only a recorded send gives its messages a trace context.
 	}
 	if p.Turn != nil {
 		ctx = turn.With(ctx, p.Turn)

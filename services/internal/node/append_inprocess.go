@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc/status"
 
 	"github.com/tandemlog/tandem/pkg/client"
@@ -58,7 +59,8 @@ func (a *InProcessAppender) Append(ctx context.Context, p Put) ([]*client.Result
 	master := a.master.Load()
 	local := a.storageOf(master)
 	// The search for an earlier try would hold up the other puts of this process, and so would a large batch.
-	if local == nil || p.repeated || p.large() ||
+	// Only calls make the spans of a put whose trace is recorded.
+	if local == nil || p.repeated || p.large() || trace.SpanFromContext(ctx).IsRecording() ||
 		p.Retries == EvenIfUnknown && slices.ContainsFunc(p.Messages, lacksID) {
 		return a.Else.Append(ctx, p)
 	}

@@ -104,7 +104,7 @@ func newCore(ctx context.Context, c *Config, env *service.Env, gate *access.Gate
 	cluster, err := route.New(ctx, route.Options{
 		Brokers: c.brokers, TLS: c.BrokerTLS.tls(), Credentials: gate.Credentials(), MaxMessage: c.maxBrokerMessage(),
 		CreateTopics: c.AutoCreateTopicEnable, CreateGroups: c.AutoCreateSubscriptionGroup, Queues: c.DefaultTopicQueueNums,
-		Traced: c.Telemetry.Traced(), Log: env.Logger, Tracer: env.TracerProvider, Meter: env.MeterProvider.Meter(scope + "route"),
+		Log: env.Logger, Tracer: env.TracerProvider, Meter: env.MeterProvider.Meter(scope + "route"),
 		Network: env.Machine.Network,
 	})
 	if err != nil {

@@ -12,8 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"go.opentelemetry.io/otel/trace"
-
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
@@ -174,11 +172,7 @@ func (b *broker) putCopy(
 	if checkTopic(origin) != nil {
 		origin = m.GetTopic()
 	}
-	put := trace.ContextWithSpanContext(ctx, trace.SpanContext{}) // Else the copy would get the parent of tracing.Untraced.
-	if b.s.o.Tracer != nil {                                      // The copy stays in its message's trace.
-		put = tracing.WithParent(put, m.GetProperties()[record.PropertyTraceParent])
-	}
-	put, cancel := context.WithTimeout(put, copyTime)
+	put, cancel := context.WithTimeout(tracing.Untraced(ctx), copyTime) // The copy keeps its message's trace context.
 	defer cancel()
 	results, err := b.put(put, queueID, route.Batch{Messages: []node.Message{node.MessageOf(m)}},
 		b.serving.Load().StandIn != nil)

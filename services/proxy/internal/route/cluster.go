@@ -45,8 +45,6 @@ type Options struct {
 	// CreateTopics and CreateGroups add unknown names to the tables; a topic gets Queues queues in each broker group.
 	CreateTopics, CreateGroups bool
 	Queues                     int32
-	// Traced says that spans are exported.
-	Traced bool
 	// Network is that of this process.
 	Network *network.Network
 
@@ -201,10 +199,8 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 		groups:   cache[config.Group]{fetch: tables.Groups().Get, spawn: c.spawn},
 	}
 	b.topics.fetch, b.topics.spawn = b.fetchTopic, c.spawn
-	if !c.o.Traced { // only calls make the spans of a put
-		b.inProcess.Else, b.inProcess.Refusal, b.inProcess.Network = b.Node.Appender, r.Refusal, c.o.Network
-		b.Node.Appender = &b.inProcess
-	}
+	b.inProcess.Else, b.inProcess.Refusal, b.inProcess.Network = b.Node.Appender, r.Refusal, c.o.Network
+	b.Node.Appender = &b.inProcess
 	return b, nil
 }
 
