@@ -195,6 +195,7 @@ func (t *try) run(ctx context.Context) error {
 	deadline, _ := ctx.Deadline() // the caller gave it one
 	limit := cmp.Or(t.a.o.RetryFor, time.Until(deadline))
 	r := nodes.NewRetry(t.a.c.nodes, limit, t.a.o.OnRetry)
+	defer r.TraceWait(ctx, nodes.WaitForLeader)
 	n, err := t.a.c.nodes.Guess()
 	if err == nil && t.last != nil {
 		n, err = r.Next(ctx, n, t.last)

@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/client/internal/share"
 	"github.com/tandemlog/tandem/pkg/client/internal/stream"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
@@ -45,6 +46,7 @@ type Sender struct {
 	limits *Bounds     // what it takes
 	// traceID is that of the last answer. The goroutine of Run reports its outcomes before it reads the next answer.
 	traceID string
+	wait    leaderWait // the last one; it belongs to the goroutine of Run
 
 	mu         sync.Mutex
 	lastReport time.Time // when a node last reported the commit index
@@ -56,6 +58,7 @@ type pending struct {
 	done  func(Outcome)
 	after int64      // known to be committed when it was sent first
 	span  trace.Span // nil unless Send was called within a recorded trace
+	began time.Time  // of the span
 }
 
 type (
@@ -93,6 +96,7 @@ func (s *Sender) Send(ctx context.Context, body []byte, done func(Outcome)) (uin
 	entry := pending{body: body, done: done}
 	if tracing.Recorded(ctx) && !tracing.Requested(ctx) {
 		ctx, entry.span = tracing.StartStep(ctx, s.a.c.tracer, "append", single...)
+		entry.began = time.Now()
 	}
 	sequence, err := s.send(ctx, entry)
 	if err != nil && entry.span != nil {
@@ -136,11 +140,11 @@ func (s *Sender) run(ctx context.Context) error {
 			return ctx.Err()
 		}
 		if idled {
-			r = s.newRetry()
+			r, s.wait = s.newRetry(), leaderWait{}
 		}
 		progress, ended := s.session(ctx, n)
 		if progress {
-			r = s.newRetry()
+			r, s.wait = s.newRetry(), leaderWait{}
 		}
 		switch oldest := s.core.Oldest(); {
 		case ctx.Err() != nil:
@@ -152,7 +156,11 @@ func (s *Sender) run(ctx context.Context) error {
 		case judge(ended, true) == attempt.NotStored:
 			return ended
 		}
+		from := cmp.Or(s.wait.from, time.Now())
 		n, err = r.Next(ctx, n, ended)
+		if errdefs.ClassOf(ended) != errdefs.ResourceExhausted && !nodes.IsDenial(ended) {
+			s.wait = leaderWait{from: from, to: time.Now(), failure: err}
+		}
 	}
 	return err
 }
@@ -267,6 +275,26 @@ func (s *Sender) read(r *ledgerv1.AppendStreamResponse) (last uint64, indexes sh
 	}
 }
 
+// leaderWait is a time in which a Sender had no leader.
+type leaderWait struct {
+	from, to time.Time
+	failure  error // why no leader was found
+}
+
+// traceWait shows in the trace of an entry the part of the last wait that has delayed the entry.
+func (s *Sender) traceWait(entry *pending) {
+	if !s.wait.to.After(entry.began) {
+		return
+	}
+	from := s.wait.from
+	if entry.began.After(from) {
+		from = entry.began
+	}
+	ctx := trace.ContextWithSpan(context.Background(), entry.span)
+	_, span := tracing.StartStep(ctx, s.a.c.tracer, nodes.WaitForLeader, trace.WithTimestamp(from))
+	tracing.End(span, s.wait.failure, trace.WithTimestamp(s.wait.to))
+}
+
 // report hands an entry its outcome.
 func (s *Sender) report(i *item, err error) {
 	o := Outcome{Sequence: i.Sequence, Index: i.Answer, Err: err, TraceID: s.traceID}
@@ -274,6 +302,7 @@ func (s *Sender) report(i *item, err error) {
 		o.Index, o.TraceID = -1, ""
 	}
 	if i.Value.span != nil {
+		s.traceWait(&i.Value)
 		endSpan(i.Value.span, err)
 	}
 	if i.Value.done != nil {
