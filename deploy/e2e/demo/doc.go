@@ -20,6 +20,9 @@
 // has, killed too, and has them truncated by the third when it is back. At the end each acknowledged append is stored exactly once, where its
 // client got, and all three logs are equal.
 //
+// On the way, the demo requests one trace each of a message, a new topic and a ledger entry, and prints them as trees.
+// Each must have the spans of both slaves or followers.
+//
 // At last the folders of the first group's nodes are deleted. The group is restored from the archive that it has kept
 // in a folder all along, with every acknowledged message and the consumer's offsets.
 //

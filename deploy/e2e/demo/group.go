@@ -33,9 +33,7 @@ func memberID(i int) string { return fmt.Sprintf("n%d", i) }
 
 func (g *group) id(unit string) string { return memberID(slices.Index(g.cluster.ledgers, unit)) }
 
-func (g *group) others(unit string) []string {
-	return slices.DeleteFunc(slices.Clone(g.cluster.ledgers), func(n string) bool { return n == unit })
-}
+func (g *group) others(unit string) []string { return without(g.cluster.ledgers, unit) }
 
 // run tells the ledger's part.
 func (g *group) run(ctx context.Context) {
@@ -49,6 +47,7 @@ func (g *group) run(ctx context.Context) {
 	g.killLeader(ctx)
 	g.leaveTail(ctx)
 	g.prove(ctx)
+	g.traceAppend(ctx)
 }
 
 func (g *group) begin(ctx context.Context) {

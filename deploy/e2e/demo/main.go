@@ -28,6 +28,7 @@ func run(ctx context.Context, r *harness.Run, l *cluster.Launcher, compose strin
 	golden := filepath.Join(l.Dir, "golden")
 	step("A store that a real RocketMQ wrote")
 	harness.Unpack(ctx, goldenStore, golden, "--strip-components=1")
+	setTraceVariables()
 	c := newSite(ctx, l, compose)
 	defer c.stopAll()
 	s := &story{
@@ -37,6 +38,7 @@ func run(ctx context.Context, r *harness.Run, l *cluster.Launcher, compose strin
 	g := &group{cluster: c}
 	for _, act := range []func(context.Context){
 		s.takeOver, s.transfer, s.killSlaves, s.killMaster, s.changeMaster, new(pair).beside(r, s.useProxy),
+		s.traceCommitLog, s.traceConfigSync,
 		s.readFromSlave, s.verify, s.awaitArchive, s.verifyTables, g.run, s.restore,
 	} {
 		act(ctx)

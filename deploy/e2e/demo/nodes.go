@@ -2,15 +2,18 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"net"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/pkg/testkit/spantest"
 )
 
 // unit is one process of the cluster, or the container of the compose service of its name.
@@ -23,8 +26,26 @@ type unit struct {
 // processes are units as processes on loopback.
 type processes struct {
 	*cluster.Launcher
-	units map[string]*unit
+	units         map[string]*unit
+	received      spantest.Recorder
+	stopReceiving func()
 }
+
+// newProcesses makes the units send their spans to the demo, by OTLP.
+func newProcesses(ctx context.Context, l *cluster.Launcher, units map[string]*unit) *processes {
+	p := &processes{Launcher: l, units: units}
+	collector, stop, err := p.received.Listen(ctx, "127.0.0.1:0")
+	must.Do(err)
+	p.stopReceiving = stop
+	for name, u := range units {
+		u.Settings = slices.Concat(u.Settings, []string{
+			"telemetry.tracesExporter=otlp", "telemetry.endpoint=http://" + collector, "telemetry.instance=" + name,
+		})
+	}
+	return p
+}
+
+func (p *processes) spans() spantest.Spans { return p.received.Spans() }
 
 func (p *processes) named(names []string) (all []*faults.Process) {
 	for _, name := range names {
@@ -45,7 +66,10 @@ func (p *processes) stop(names ...string) {
 	must.Do(p.Deaths())
 }
 
-func (p *processes) stopAll() { _ = p.Stop() } // all is proved by now
+func (p *processes) stopAll() {
+	_ = p.Stop() // all is proved by now
+	p.stopReceiving()
+}
 
 // containers are the units of a compose file.
 type containers struct {
@@ -54,11 +78,11 @@ type containers struct {
 	units   map[string]*unit
 }
 
-func (d *containers) compose(args ...string) error {
+func (d *containers) compose(args ...string) (output string, _ error) {
 	cmd := exec.Command("docker", append([]string{"compose", "-f", d.file}, args...)...) //nolint:noctx // short
 	cmd.Env = append(os.Environ(), fmt.Sprintf("TANDEM_UID=%d", os.Getuid()), fmt.Sprintf("TANDEM_GID=%d", os.Getgid()))
 	cmd.Env = append(cmd.Env, "TANDEM_RETENTION=0") // the store that RocketMQ wrote is older than 72 hours
-	cmd.Env = append(cmd.Env, "COMPOSE_PROFILES=ledger")
+	cmd.Env = append(cmd.Env, "COMPOSE_PROFILES=ledger", "OTEL_TRACES_EXPORTER=console")
 	cmd.Env = append(cmd.Env, "TANDEM_ARCHIVE_URL=file:///archive", "TANDEM_ARCHIVE_DATA="+d.archive)
 	for name, u := range d.units {
 		_, port, _ := net.SplitHostPort(u.addr)
@@ -69,25 +93,37 @@ func (d *containers) compose(args ...string) error {
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
 	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("docker compose %s: %w: %s", strings.Join(args, " "), err, strings.TrimSpace(out.String()))
+		return "", fmt.Errorf("docker compose %s: %w: %s", strings.Join(args, " "), err, strings.TrimSpace(out.String()))
 	}
-	return nil
+	return out.String(), nil
+}
+
+// spans reads the spans from the containers' logs, because a container cannot reach a port on the host's loopback.
+func (d *containers) spans() spantest.Spans {
+	var printed spantest.Recorder
+	for line := range strings.Lines(must.Get(d.compose("logs", "--no-color"))) {
+		if container, span, _ := strings.Cut(line, " | "); strings.HasPrefix(span, `{"Name":`) {
+			name := strings.TrimSuffix(strings.TrimPrefix(strings.TrimSpace(container), "tandem-"), "-1")
+			must.Get(printed.Writer(name).Write([]byte(span)))
+		}
+	}
+	return printed.Spans()
 }
 
 func (d *containers) start(names ...string) {
-	must.Do(d.compose(append([]string{"up", "-d", "--no-deps"}, names...)...))
+	must.Get(d.compose(append([]string{"up", "-d", "--no-deps"}, names...)...))
 }
 
 func (d *containers) stop(names ...string) {
-	must.Do(d.compose(append([]string{"stop", "-t", "20"}, names...)...))
+	must.Get(d.compose(append([]string{"stop", "-t", "20"}, names...)...))
 }
 
 func (d *containers) kill(names ...string) {
-	must.Do(d.compose(append([]string{"kill", "-s", "KILL"}, names...)...))
+	must.Get(d.compose(append([]string{"kill", "-s", "KILL"}, names...)...))
 }
 
 func (d *containers) stopAll() {
-	if err := d.compose("down", "-v", "-t", "20"); err != nil {
+	if _, err := d.compose("down", "-v", "-t", "20"); err != nil {
 		fmt.Fprintln(os.Stderr, "demo:", err)
 	}
 }

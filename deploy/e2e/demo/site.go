@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -14,6 +15,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/testkit/spantest"
 )
 
 // nodes runs units by their names.
@@ -22,6 +24,7 @@ type nodes interface {
 	stop(names ...string) // SIGTERM, and waits
 	kill(names ...string) // -9
 	stopAll()
+	spans() spantest.Spans // all that the units have exported
 }
 
 // site is the units and the connections to them.
@@ -56,8 +59,9 @@ func newSite(ctx context.Context, l *cluster.Launcher, compose string) *site {
 	}
 	first := c.group.Nodes[0]
 	c.units["proxy"] = &unit{first.Add(cluster.Proxy, "autoCreateTopicEnable=true"), l.Dir, first.ProxyAddr}
-	c.nodes = (&processes{l, c.units})
-	if compose != "" {
+	if compose == "" {
+		c.nodes = newProcesses(ctx, l, c.units)
+	} else {
 		c.nodes = &containers{file: compose, archive: archive, units: c.units}
 	}
 	for name, u := range c.units {
@@ -66,6 +70,10 @@ func newSite(ctx context.Context, l *cluster.Launcher, compose string) *site {
 	}
 	must.Do(c.group.Connect(ctx, 0))
 	return c
+}
+
+func without(units []string, unit string) []string {
+	return slices.DeleteFunc(slices.Clone(units), func(n string) bool { return n == unit })
 }
 
 // configOf is the config sync node beside a storage.
