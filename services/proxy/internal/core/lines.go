@@ -60,8 +60,9 @@ func (ls *lines) find(key lineKey) *line {
 	return &line{key: key}
 }
 
-// enter puts a receive in front if there is room, and reports whether it has. Otherwise, with mayQueue, it puts the
-// receive behind, and returns what is fired when that ends. The result is nil if no receive of the line is in front.
+// enter puts a receive at the front of its line if the front has room, and reports whether it has done so. Otherwise,
+// with mayQueue, the receive waits behind the front, and wake fires when that wait ends. A receive cannot wait in a
+// line whose front is empty, and wake is then nil.
 func (ls *lines) enter(p *place, key lineKey, mayQueue bool) (front bool, wake *grpcx.Wakeup) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()

@@ -59,8 +59,9 @@ func (n *notes) observe(now time.Time, role Role, f finding) {
 	n.settling, n.since = f.versions, now
 }
 
-// awaitLeader lowers the note in the end to what must not be lost. The master may then hand over to a slave that lacks
-// only offsets, or changes too late to be noted: that is better than consumers that wait for ever.
+// awaitLeader reduces the note to the versions of topics, groups and accounts once no config sync node has led for
+// n.patience. The master may then hand over to a slave that lacks only offsets, or changes that came too late for the
+// note. Losing those is better than letting consumers wait for ever.
 func (n *notes) awaitLeader(now time.Time, number int64) {
 	if n.leaderless.IsZero() {
 		n.leaderless = now
