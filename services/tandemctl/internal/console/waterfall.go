@@ -15,7 +15,7 @@ import (
 
 const (
 	// traceSettleTime is how long after its latest span the page of a trace still looks for further spans.
-	traceSettleTime = 15 * time.Second
+	traceSettleTime = time.Minute
 	// maxIndent bounds the indentation, so that the names in a deep tree stay readable.
 	maxIndent = 12
 	// processHues is the number of the classes hue0, hue1 and so on in the style sheet.
@@ -45,6 +45,16 @@ type waterfallRow struct {
 	Indent, Hue int
 	Related     []spanLink
 	MoreLinks   int
+}
+
+// Peer returns the other node of a span, if it names one. A leader's spans for its followers differ only in that.
+func (row *waterfallRow) Peer() string {
+	for _, a := range row.Attributes {
+		if a.Key == "tandem.peer.id" {
+			return a.Value
+		}
+	}
+	return ""
 }
 
 // spanLink is a link from or to the span of a row.

@@ -47,7 +47,7 @@ type Row struct {
 // Tree returns each span once, followed by its children in the order in which they started.
 func (t Trace) Tree() []Row {
 	spans := slices.SortedFunc(slices.Values(t.Spans), func(a, b *Span) int {
-		return cmp.Or(a.Start.Compare(b.Start), cmp.Compare(a.SpanID, b.SpanID))
+		return cmp.Or(a.Start.Compare(b.Start), a.End.Compare(b.End), cmp.Compare(a.SpanID, b.SpanID))
 	})
 	children, known, placed := map[string][]*Span{}, map[string]bool{}, map[*Span]bool{}
 	for _, s := range spans {
