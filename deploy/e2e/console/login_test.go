@@ -45,7 +45,7 @@ func testLogin(t *testing.T) {
 		queues, _ := shop.Reader().Queues(ctx, "orders")
 		return slices.ContainsFunc(queues, func(q *client.Queue) bool { return q.GetMaxQueueOffset() > 0 })
 	}))
-	base, _ := serve(t, "--addr", c.Nodes[0].ProxyAddr, "--key-file", l.KeyFile())
+	base, _ := serve(t, "--addr", c.Nodes[0].ProxyAddr, "--key-file", l.KeyFile(), "--otlp-listen=127.0.0.1:0")
 	b := newBrowser(t, base)
 	logIn := func(account, secret string) int {
 		b.fill("[name=account]", account)
@@ -71,6 +71,8 @@ func testLogin(t *testing.T) {
 	b.visit("/")
 	b.awaitText("#verdict", "healthy")
 	b.shoot("logged-in")
+	b.visit("/traces")
+	b.shows("main", "No trace has arrived")
 	b.follow(".visitor button")
 	b.visit("/topics")
 	b.shows("h1", "Log in")
@@ -94,6 +96,8 @@ func testLogin(t *testing.T) {
 	}
 	b.shows(".notice", "shop lacks", "Group:payroll", "tandemctl rights grant")
 	b.shoot("denied")
+	b.open("/traces")
+	b.shows(".notice", "only administrators")
 	b.visit("/topics")
 	gone := &configsyncv1.RightsChange_Delete{Delete: &configsyncv1.DeleteAccount{}}
 	must(t, c.ChangeRights(ctx, &config.RightsChange{Account: "shop", Change: gone}))

@@ -14,12 +14,13 @@ import (
 func TestConsoleRefusesWrongFlags(t *testing.T) {
 	s := clienttest.Start(t, clienttest.Options{})
 	for args, want := range map[string]string{
-		"--listen 8080":                    `--listen "8080" is not host:port`,
-		"--host https://tandem.example":    "is no host name",
-		"--https-cert c.pem":               "go together",
-		"--https-cert /none --https-key k": "/none",
-		"--allow topics,reset":             `"reset" is no action`,
-		"--addr no-port":                   "no-port",
+		"--listen 8080":                           `--listen "8080" is not host:port`,
+		"--host https://tandem.example":           "is no host name",
+		"--https-cert c.pem":                      "go together",
+		"--https-cert /none --https-key k":        "/none",
+		"--allow topics,reset":                    `"reset" is no action`,
+		"--listen 127.0.0.1:0 --otlp-listen 4317": `--otlp-listen "4317" is not host:port`,
+		"--addr no-port":                          "no-port",
 	} {
 		if r := ctl(t, s.Addr(), "", strings.Fields("console "+args)...); r.code != 2 || !strings.Contains(r.err, want) {
 			t.Errorf("%s: %+v", args, r)
