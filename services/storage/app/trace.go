@@ -1,6 +1,8 @@
 package app
 
 import (
+	"time"
+
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
@@ -19,7 +21,8 @@ func (a *app) tracer(part string) trace.Tracer {
 // openArrivals prepares the spans of the messages that this node receives as a slave.
 func (a *app) openArrivals() error {
 	if tracer := a.tracer("store"); tracer != nil {
-		a.arrivals = arrival.New(tracer, a.cfg.BrokerID, a.cfg.FlushDiskType == syncFlush)
+		connected := func() time.Time { return a.slave.Status().ConnectedAt }
+		a.arrivals = arrival.New(tracer, a.cfg.BrokerID, a.cfg.FlushDiskType == syncFlush, connected)
 	}
 	return nil
 }

@@ -182,6 +182,8 @@ func TestAFormerMasterReturnsInOneTrace(t *testing.T) {
 		  master change | tandem.change.cause=operator tandem.epoch=*
 		    begin epoch`)
 
+	missed := tracedPut(g[1], nil, nil)
+	g[1].fill(20)
 	end := g[1].end64()
 	g[0].start()
 	spans.AwaitTree(t, fmt.Sprintf(`
@@ -191,9 +193,14 @@ func TestAFormerMasterReturnsInOneTrace(t *testing.T) {
 		  connect
 		  catch up | tandem.offset.from=%[1]d tandem.offset.to=%[3]d tandem.bytes=%[5]d`,
 		shared, lost, end, lost-shared, end-shared))
+	spans.AwaitTree(t, `
+		Put | messaging.message.id=`+missed.GetMessageId()+`
+		  slave append | @n0
+		    receive
+		      wait for connection`)
 	g[0].halt()
-	if own := spans.Spans().Named("slave append"); len(own) > 0 {
-		t.Errorf("no slave has received the traced message, but: %v", own)
+	if all := spans.Spans().Named("slave append"); len(all) != 1 {
+		t.Errorf("no slave has received the truncated message, but there are the spans %v", all)
 	}
 }
 

@@ -10,6 +10,7 @@
 //	  write                                 ├───┤
 //	  flush                                     ├────────────────┤ only with SYNC_FLUSH
 //
+// If the slave had no link when the master stored the record, receive has the child "wait for connection".
 // The start of receive is the record's store time, so it comes from the master's clock. All other times are local.
 //
 // What this package does not do: it traces no message that is older than a minute, or than the times that it keeps.

@@ -22,6 +22,7 @@ type Tracer struct {
 	tracer    trace.Tracer
 	node      int64
 	syncFlush bool
+	connected func() time.Time
 
 	mu                         sync.Mutex
 	received, written, flushed timeline
@@ -36,8 +37,9 @@ type traced struct {
 }
 
 // New returns the tracer of a node. With syncFlush, the node confirms bytes only after it has flushed them.
-func New(tracer trace.Tracer, node int64, syncFlush bool) *Tracer {
-	return &Tracer{tracer: tracer, node: node, syncFlush: syncFlush}
+// connected returns when the node's last link began.
+func New(tracer trace.Tracer, node int64, syncFlush bool, connected func() time.Time) *Tracer {
+	return &Tracer{tracer: tracer, node: node, syncFlush: syncFlush, connected: connected}
 }
 
 // Received notes that the bytes between two offsets have come from the upstream, and are about to be written.
@@ -89,6 +91,9 @@ func (t *Tracer) Observe(offset int64, v *record.View) {
 		attribute.Int64("offset", offset), attribute.String("topic", string(v.Topic)),
 		attribute.Int64("node_id", t.node), attribute.Int("tandem.bytes", int(v.Size))))
 	receiving := t.step(ctx, "receive", began, at.received)
+	if connected := t.connected(); connected.After(began) && !connected.After(at.received) {
+		t.step(receiving, "wait for connection", began, connected)
+	}
 	if from, to := later(began, at.busyFrom), earlier(at.busyTo, at.received); from.Before(to) {
 		t.step(receiving, "wait for disk", from, to)
 	}

@@ -16,6 +16,8 @@ const (
 	unsampled = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-00"
 )
 
+func longAgo() time.Time { return time.Time{} }
+
 // stored returns a record of 100 bytes that the master has just stored.
 func stored(parent string) *record.View {
 	return &record.View{
@@ -27,7 +29,7 @@ func stored(parent string) *record.View {
 func TestEachStageHasItsOwnTime(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		spans := &spantest.Recorder{}
-		tracer := New(spans.Provider("slave").Tracer(""), 1, true)
+		tracer := New(spans.Provider("slave").Tracer(""), 1, true, longAgo)
 		after := func(ms time.Duration) *Tracer { backoff.Sleep(t.Context(), ms*time.Millisecond); return tracer }
 		tracer.Received(0, 130) // The record begins at 100, and comes in two parts.
 		tracer.Written(130)
@@ -48,7 +50,7 @@ func TestEachStageHasItsOwnTime(t *testing.T) {
 
 func TestWhichRecordsGetSpans(t *testing.T) {
 	spans := &spantest.Recorder{}
-	tracer := New(spans.Provider("slave").Tracer(""), 1, false)
+	tracer := New(spans.Provider("slave").Tracer(""), 1, false, longAgo)
 	check := func(what string, offset int64, parent string, want int) {
 		t.Helper()
 		before := len(spans.Spans().Named("slave append"))
@@ -79,7 +81,7 @@ func TestWhichRecordsGetSpans(t *testing.T) {
 }
 
 func TestUncollectedTracesCostNothing(t *testing.T) {
-	tracer, old, plain := New(nil, 1, false), stored(sampled), stored(unsampled)
+	tracer, old, plain := New(nil, 1, false, longAgo), stored(sampled), stored(unsampled)
 	old.StoreTimestamp -= 2 * maxAge.Milliseconds()
 	tracer.Received(0, 100)
 	if n := testing.AllocsPerRun(10, func() { tracer.Observe(0, old); tracer.Observe(0, plain) }); n != 0 {

@@ -241,6 +241,19 @@ func TestAMasterHandsOver(t *testing.T) {
 	})
 }
 
+func TestAMasterHandsOverRightAfterItsPromotion(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := electing(t, 3)
+		if _, err := c.nodes[2].m.Promote(t.Context(), false); err != nil {
+			t.Fatal(err)
+		}
+		if d, err := c.served().m.Demote(t.Context()); err != nil || d.Successor == "" {
+			t.Errorf("no slave has taken over: %+v, %v", d, err)
+		}
+		c.nothingLost()
+	})
+}
+
 func TestAnOperatorNeedsNoVotes(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := electing(t, 3)

@@ -45,9 +45,27 @@ func (m *Manager) runRelief(ctx context.Context) {
 
 // handOver returns the address of the slave that has taken over, or "".
 func (m *Manager) handOver(ctx context.Context) string {
-	var successors []int
-	m.consult(func(e *epoch.Elector, s epoch.Self) { successors = e.Successors(s) })
-	return m.askSuccessors(ctx, successors)
+	return m.askSuccessors(ctx, m.findSuccessors(ctx))
+}
+
+// findSuccessors returns the slaves that may take over. In the first moments of an epoch, the last heartbeats do not
+// show yet that the slaves follow it, so the master asks them again.
+func (m *Manager) findSuccessors(ctx context.Context) (successors []int) {
+	const polls, pause = 20, 25 * time.Millisecond
+	for range polls {
+		young := false
+		m.consult(func(e *epoch.Elector, s epoch.Self) {
+			successors, young = e.Successors(s), s.Writable && s.Now.Sub(m.st.changedAt) < 2*e.Interval()
+		})
+		if len(successors) > 0 || !young || m.links.InSync() == 0 {
+			break
+		}
+		m.beatNow()
+		if !backoff.Sleep(ctx, pause) {
+			break
+		}
+	}
+	return successors
 }
 
 // askSuccessors asks one slave after the other to take over, and returns the address of the one that did, or "".
@@ -55,7 +73,7 @@ func (m *Manager) askSuccessors(ctx context.Context, successors []int) string {
 	if len(successors) == 0 || !m.State().leads {
 		return ""
 	}
-	ctx, span := tracing.StartEvent(ctx, m.o.Tracer, "hand over", trace.WithAttributes(nodeKey.Int64(m.o.NodeID)))
+	ctx, span := tracing.StartEvent(ctx, m.o.Tracer, "hand over", trace.WithAttributes(m.nodeAttribute()))
 	defer span.End()
 	ctx, cancel := context.WithTimeout(ctx, handOverWait)
 	defer cancel()

@@ -54,7 +54,7 @@ type Promoted struct {
 // After ErrHalfWay the node goes on as a starting master does, also after a restart, but no longer by force.
 func (m *Manager) Promote(ctx context.Context, force bool) (_ Promoted, err error) {
 	ctx, span := tracing.StartEvent(ctx, m.o.Tracer, "promotion",
-		trace.WithAttributes(nodeKey.Int64(m.o.NodeID), attribute.Bool("tandem.change.forced", force)))
+		trace.WithAttributes(m.nodeAttribute(), attribute.Bool("tandem.change.forced", force)))
 	defer func() { tracing.End(span, err) }()
 	if !m.promoting.CompareAndSwap(false, true) {
 		return Promoted{}, ErrNotPromoted.With("reason", "PROMOTION_RUNNING").WithRemedy("wait until the promotion that runs has ended")

@@ -190,7 +190,7 @@ func (m *Manager) lead(w won) error {
 			"unreached_peers", w.unreached)
 	}
 	m.traceLead(d.Epoch, end)
-	m.update(func(s *State) { s.Unreached, s.Succession = w.unreached, succession })
+	m.update(func(s *State) { s.Unreached, s.Succession, s.changedAt = w.unreached, succession, time.Now() })
 	m.clean, m.begun, m.led = false, end, next.Epochs.Last()
 	m.setPath(nil)
 	m.links.Open(next.Epochs[len(next.Epochs)-1].Start)

@@ -63,8 +63,8 @@ type State struct {
 	promotion    int64  // the number of the epoch with which a standby has become master; 0: not known
 	stopping     bool
 	rival        rival
-	changeParent string // see ChangeTrace
-	changedAt    time.Time
+	changeParent string    // see ChangeTrace
+	changedAt    time.Time // when the node last began to accept writes
 	// The peers, and the node at master.address, that do not list this master.
 	peersOmit, sourceOmits []string
 }

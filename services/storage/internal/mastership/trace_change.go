@@ -2,6 +2,7 @@ package mastership
 
 import (
 	"context"
+	"strconv"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -15,10 +16,12 @@ import (
 // holds it in Manager.change, and gives it to the candidate's task as the parent of its steps. When the epoch has
 // begun, the master's task takes the span over and ends it.
 
-const (
-	nodeKey  = attribute.Key("tandem.node.id")
-	epochKey = attribute.Key("tandem.epoch")
-)
+const epochKey = attribute.Key("tandem.epoch")
+
+// nodeAttribute is a text, because the same attribute names the members of a ledger.
+func (m *Manager) nodeAttribute() attribute.KeyValue {
+	return attribute.String("tandem.node.id", strconv.FormatInt(m.o.NodeID, 10))
+}
 
 const (
 	// slavesPatience and writePatience bound how long the trace of a change stays open for slaves, and then for a write.
@@ -38,8 +41,7 @@ func (m *Manager) beginChange(parent trace.SpanContext, cause string, began time
 	m.abandonChange(ErrOvertaken)
 	ctx, span := tracing.StartEvent(trace.ContextWithSpanContext(context.Background(), parent), m.o.Tracer,
 		"master change", trace.WithTimestamp(began), trace.WithAttributes(
-			nodeKey.Int64(m.o.NodeID), attribute.String("tandem.change.cause", cause),
-			attribute.Int64("tandem.change.previous_epoch", m.lin.Epochs.Last().Number)))
+			m.nodeAttribute(), attribute.String("tandem.change.cause", cause)))
 	m.change = span
 	return ctx
 }
@@ -63,7 +65,7 @@ func (m *Manager) traceLead(key epoch.Key, end int64) {
 	}
 	m.change.SetAttributes(epochKey.Int64(key.Number), attribute.Int64("tandem.log.end", end))
 	parent := tracing.Parent(trace.ContextWithSpan(context.Background(), m.change))
-	m.update(func(s *State) { s.changeParent, s.changedAt = parent, time.Now() })
+	m.update(func(s *State) { s.changeParent = parent })
 }
 
 // ChangeTrace returns the W3C traceparent of the change that has just made this node master, or "".
