@@ -15,7 +15,7 @@ import (
 // rootVerbs begin the names of the methods that store a message or change something on an operator's request.
 var rootVerbs = []string{
 	"Put", "Append", "Recall", "EndTransaction", "Create", "Update", "Delete", "Reset", "Import", "Promote", "Demote",
-	"Repair", "Bootstrap", "Purge", "Change", "TransferLeadership",
+	"Repair", "Bootstrap", "Purge", "Change", "TransferLeadership", "Remove",
 }
 
 // beginsTrace reports whether a call, named SERVICE/METHOD, may begin a trace. Tandem's other calls are mostly polls

@@ -44,7 +44,7 @@ type Sender struct {
 	core   *stream.Sender[pending, int64, ledgerv1.AppendStreamRequest, ledgerv1.AppendStreamResponse]
 	node   *group.Node // of the stream that is open, and
 	limits *Bounds     // what it takes
-	// traceID is that of the last answer. The goroutine of Run reports its outcomes before it reads the next answer.
+	// traceID names the trace of the last answer. The goroutine of Run reports its outcomes before it reads the next answer.
 	traceID string
 	wait    leaderWait // the last one; it belongs to the goroutine of Run
 

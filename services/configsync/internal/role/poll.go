@@ -47,7 +47,7 @@ func (m *Manager) pollFirst(ctx context.Context, peer string, r storage.Role) ([
 		})
 	}
 	var err error
-	steps, span := m.o.Tracer.Step(ctx, "poll peer", tabletrace.Server(peer)...)
+	steps, span := m.o.Tracer.Step(ctx, "poll peer", tracing.Server(peer)...)
 	defer func() { tracing.End(span, err) }()
 	untraced := tracing.Untraced(ctx)
 	for pause, attempts := m.backoff(), 1; ; attempts++ {

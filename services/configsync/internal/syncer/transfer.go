@@ -150,7 +150,7 @@ func (se *session) takeDelta(
 
 // Pull returns a peer's table, whatever the peer's role.
 func (s *Syncer) Pull(ctx context.Context, addr string, k entry.Kind) (*table.Table, error) {
-	_, span := s.o.Tracer.Step(ctx, tabletrace.FetchSpan, append(tabletrace.Server(addr), tabletrace.Table(k))...)
+	_, span := s.o.Tracer.Step(ctx, tabletrace.FetchSpan, append(tracing.Server(addr), tabletrace.Table(k))...)
 	var m measurement
 	t, err := s.pull(tracing.Untraced(ctx), addr, k, &m)
 	span.SetAttributes(tabletrace.Version(m.To), tabletrace.BytesKey.Int(m.Bytes))

@@ -55,7 +55,7 @@ func (t Tracer) RecordFullSync(ctx context.Context, copies []Copy) {
 	}
 	first := slices.MinFunc(copies, func(a, b Copy) int { return a.Began.Compare(b.Began) })
 	last := slices.MaxFunc(copies, func(a, b Copy) int { return a.Ended.Compare(b.Ended) })
-	ctx, span := t.EventSince(ctx, first.Began, "full config sync", Server(first.Master)...)
+	ctx, span := t.EventSince(ctx, first.Began, "full config sync", tracing.Server(first.Master)...)
 	var bytes int
 	var err error
 	for _, c := range copies {
@@ -76,7 +76,7 @@ func (t Tracer) recordCopy(ctx context.Context, c Copy, about ...attribute.KeyVa
 		span.SetAttributes(attribute.String("tandem.config.reason", string(c.Reason)))
 	}
 	_, step := t.StepSince(ctx, c.Began, FetchSpan, about...)
-	step.SetAttributes(append(Server(c.Master), BytesKey.Int(c.Bytes))...)
+	step.SetAttributes(append(tracing.Server(c.Master), BytesKey.Int(c.Bytes))...)
 	if !c.Fetched.IsZero() {
 		step.End(trace.WithTimestamp(c.Fetched))
 		_, step = t.StepSince(ctx, c.Fetched, SaveSpan, about...)

@@ -2,7 +2,6 @@ package tabletrace
 
 import (
 	"context"
-	"net"
 	"strconv"
 	"time"
 
@@ -34,7 +33,7 @@ type Tracer struct {
 
 // NewTracer returns the Tracer of a node.
 func NewTracer(tracer trace.Tracer, nodeID int64) Tracer {
-	return Tracer{tracer: tracer, node: attribute.Int64("tandem.node.id", nodeID)}
+	return Tracer{tracer: tracer, node: attribute.String("tandem.node.id", strconv.FormatInt(nodeID, 10))}
 }
 
 // Step is tracing.StartStep for work that begins now.
@@ -68,14 +67,4 @@ func Table(k entry.Kind) attribute.KeyValue { return attribute.Stringer("tandem.
 // Version returns the attribute for the version that a span saves or fetches.
 func Version(v entry.Version) attribute.KeyValue {
 	return attribute.Stringer("tandem.config.version", v)
-}
-
-// Server returns the attributes that name the other node by its address.
-func Server(address string) []attribute.KeyValue {
-	host, port, _ := net.SplitHostPort(address)
-	number, err := strconv.Atoi(port)
-	if err != nil {
-		return []attribute.KeyValue{attribute.String("server.address", address)}
-	}
-	return []attribute.KeyValue{attribute.String("server.address", host), attribute.Int("server.port", number)}
 }

@@ -114,7 +114,7 @@ func (r *streamReader) settle(ctx context.Context, p *underWay, answer *ledgerv1
 	done, err := finish(ctx, p)
 	tracing.End(p.span, err)
 	if err != nil {
-		return nil, r.s.failAppend(ctx, from(r.notTaken(ctx, p, err), err))
+		return nil, r.s.fail(from(r.notTaken(ctx, p, err), err))
 	}
 	r.s.appended(ctx, &done)
 	answer.Sequence, answer.Term, answer.TraceId = p.last, int64(done.Term), id
@@ -201,7 +201,7 @@ func (r *streamReader) run(ctx context.Context, req *ledgerv1.AppendStreamReques
 			return
 		}
 		if err != nil {
-			r.err = r.s.failAppend(ctx, from(req.GetSequence(), err))
+			r.err = r.s.fail(from(req.GetSequence(), err))
 			return
 		}
 	}

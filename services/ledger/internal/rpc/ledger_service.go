@@ -134,15 +134,15 @@ func withLeader(err error, members *raft.Record) error {
 // Append implements LedgerService.
 func (s *Ledger) Append(ctx context.Context, req *ledgerv1.AppendRequest) (*ledgerv1.AppendResponse, error) {
 	if err := s.checkID(req.GetGroupId()); err != nil {
-		return nil, s.failAppend(ctx, err)
+		return nil, s.fail(err)
 	}
 	r, err := s.request([][]byte{req.GetBody()}, req.GetChannel(), req.GetKey(), "body")
 	if err != nil {
-		return nil, s.failAppend(ctx, err)
+		return nil, s.fail(err)
 	}
 	done, err := s.append(ctx, r)
 	if err != nil {
-		return nil, s.failAppend(ctx, err)
+		return nil, s.fail(err)
 	}
 	return &ledgerv1.AppendResponse{
 		Index: int64(done.Indexes[0]), Term: int64(done.Term), Repeated: done.Repeated > 0, CommittedIndex: s.committed(),
@@ -154,15 +154,15 @@ func (s *Ledger) Append(ctx context.Context, req *ledgerv1.AppendRequest) (*ledg
 // AppendBatch implements LedgerService.
 func (s *Ledger) AppendBatch(ctx context.Context, req *ledgerv1.AppendBatchRequest) (*ledgerv1.AppendBatchResponse, error) {
 	if err := s.checkID(req.GetGroupId()); err != nil {
-		return nil, s.failAppend(ctx, err)
+		return nil, s.fail(err)
 	}
 	r, err := s.request(req.GetBodies(), req.GetChannel(), req.GetKey(), "bodies")
 	if err != nil {
-		return nil, s.failAppend(ctx, err)
+		return nil, s.fail(err)
 	}
 	done, err := s.append(ctx, r)
 	if err != nil {
-		return nil, s.failAppend(ctx, err)
+		return nil, s.fail(err)
 	}
 	return &ledgerv1.AppendBatchResponse{
 		Indexes: indexesOf(nil, done.Indexes), Term: int64(done.Term), RepeatedEntries: int32(done.Repeated),

@@ -1,14 +1,12 @@
 package rpc
 
 import (
-	"cmp"
 	"context"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
-	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
@@ -21,15 +19,6 @@ func traceID(span trace.Span) string {
 		return ""
 	}
 	return span.SpanContext().TraceID().String()
-}
-
-// failAppend is fail for an append. It gives the call's span the status ERROR, which gRPC's instrumentation does only
-// for the faults of a server.
-func (s *Ledger) failAppend(ctx context.Context, err error) error {
-	if span := trace.SpanFromContext(ctx); span.IsRecording() {
-		tracing.Fail(span, cmp.Or(errdefs.ReasonOf(err), "_OTHER"), err.Error())
-	}
-	return s.fail(err)
 }
 
 // startRequest starts the span of a stream's request, below the span that the request names. A stream may last for
