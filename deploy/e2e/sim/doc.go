@@ -19,6 +19,8 @@
 // folders with all logs that the nodes' disks have had. From three minutes on, such a run also has forced changes and
 // slow tables, and with an even seed the hours of expiry last seconds. An auditor judges each gap and each deletion.
 //
+// In one run of three all processes export spans, and each trace is checked at the end.
+//
 // The seed chooses the faults, their targets and their times. With the runtime of package replay it chooses all else
 // too, so a program mostly plays the same history for a seed again. On an unchanged Go a seed plays nearly the same
 // faults again, but not the same history.

@@ -84,6 +84,7 @@ func Play(ctx context.Context, o Options) (Result, error) {
 	stop()
 	running.Wait()
 	time.Sleep(time.Minute) // for the timers that closed clients have left; the bubble fails if a goroutine stays
+	r.checkTraces()
 	r.result.Simulated, r.result.Confirmed, r.result.Digest = simulated, r.history.Confirmed(), r.digest.Sum64()
 	r.result.Exercised, r.result.Abandoned = r.history.Exercised(), r.world.Abandoned()
 	if r.world.Archive {
@@ -112,7 +113,7 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	}
 	r.world = world.New(world.Options{
 		Layout: o.Layout, Form: o.Form, SyncFlush: r.dice.IntN(4) == 0, DiskSync: diskSync, Log: r.log,
-		Rights: o.Seed%3 == 2, Retention: o.Seed%4 == 0,
+		Rights: o.Seed%3 == 2, Retention: o.Seed%4 == 0, Spans: chooseSpans(o.Seed, stream.Sum64()),
 		Archive: archive, Auditor: auditor{r}, Expiry: r.longArchive && o.Seed%2 == 0,
 		WitnessSync: pick(r.dice, []time.Duration{0, 0, 0, 10, 100, 600}) * time.Millisecond,
 		Failed:      func(service string, err error) { r.reportf(judge.ProcessFails, "%s: %v", service, err) },

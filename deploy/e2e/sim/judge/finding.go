@@ -47,6 +47,8 @@ const (
 	LogsDiffer Check = "logs-differ"
 	// TablesDiffer: the config sync nodes of a healthy group have different tables.
 	TablesDiffer Check = "tables-differ"
+	// TraceWrong: a trace is in fragments, is too large, has a negative duration, or holds a secret.
+	TraceWrong Check = "trace-wrong"
 	// RestoreFails: the archive cannot be restored, and neither its window, its end nor a gap explains that.
 	RestoreFails Check = "restore-fails"
 	// RestoreDiffers: a restored log is no stretch of a node's log, or ends elsewhere than at its time.

@@ -67,20 +67,24 @@ const (
 	version = "simulated"
 )
 
-// program runs a service until ctx ends, which stands for SIGTERM.
-type program func(ctx context.Context, m service.Machine, log io.Writer) error
+// program runs a service until ctx ends, which stands for SIGTERM. If spans is nil, it exports none.
+type program func(ctx context.Context, m service.Machine, log, spans io.Writer) error
 
 // programOf does what service.Main does with these -set flags. common finds the keys that all services have, and
 // sets what no key can.
 func programOf[C any](spec service.Spec[C], common func(*C) service.Common, keys ...string) program {
 	keys = append(keys, "telemetry.debugListen=") // it would listen on the real machine
-	return func(ctx context.Context, m service.Machine, log io.Writer) error {
-		cfg, _, err := service.Load(spec, m.FS, "", keys...)
+	return func(ctx context.Context, m service.Machine, log, spans io.Writer) error {
+		all := keys
+		if spans != nil {
+			all = append(slices.Clip(keys), "telemetry.tracesExporter=stdout", "telemetry.sampleRatio=0.1")
+		}
+		cfg, _, err := service.Load(spec, m.FS, "", all...)
 		if err != nil {
 			return err
 		}
 		c := common(cfg)
-		c.Telemetry.LogWriter = log
+		c.Telemetry.LogWriter, c.Telemetry.SpanWriter = log, spans
 		t, err := telemetry.Open(ctx, "tandem-"+spec.Name, version, c.Telemetry)
 		if err != nil {
 			return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"regexp"
 	"strings"
 	"syscall"
@@ -98,9 +99,13 @@ func (s *Service) start(ctx context.Context) *process {
 	machine := service.Machine{
 		Network: network.New(p.sockets), FS: s.disk, BootID: func(string) string { return bootID }, Started: time.Now(),
 	}
+	var spans io.Writer
+	if m.w.Spans != nil {
+		spans = m.w.Spans.Writer(s.Name)
+	}
 	m.w.running.Go(func() {
 		p.goroutines.Enter()
-		err := s.program(ctx, machine, p)
+		err := s.program(ctx, machine, p, spans)
 		p.exit(err)
 		if errors.Is(err, service.ErrShutdownTimeout) {
 			p.abandon()

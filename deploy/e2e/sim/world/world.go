@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/sim/simnet"
+	"github.com/tandemlog/tandem/pkg/testkit/spantest"
 )
 
 // separateProxies is the number of machines that have only a proxy, in the form Services.
@@ -31,6 +32,8 @@ type Options struct {
 	Expiry bool
 	// WitnessSync is how long each sync takes at a witness that is a process of its own.
 	WitnessSync time.Duration
+	// Spans takes the spans of all processes; nil: they export none.
+	Spans *spantest.Recorder
 	// Log takes each line that a process logs, and a line for each of its starts and ends.
 	Log func(service, line string)
 	// Failed is called when a process panics, or ends with an error or by itself although no fault explains that.

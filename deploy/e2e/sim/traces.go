@@ -1,0 +1,65 @@
+package sim
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strings"
+
+	"github.com/tandemlog/tandem/deploy/e2e/sim/judge"
+	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
+	"github.com/tandemlog/tandem/pkg/testkit/spantest"
+)
+
+// mostSpans is more than any trace needs that has no span for each poll.
+const mostSpans = 500
+
+// chooseSpans returns a recorder for one run in three. It has dice of its own, so that it changes no plan of faults.
+func chooseSpans(seed, stream uint64) *spantest.Recorder {
+	if rand.New(rand.NewPCG(^stream, seed)).IntN(3) > 0 {
+		return nil
+	}
+	return &spantest.Recorder{}
+}
+
+// checkTraces judges the spans after all processes have ended. Even a killed process ends and exports its spans here,
+// so a missing parent is a span that the program never ends.
+func (r *run) checkTraces() {
+	if r.world.Spans == nil {
+		return
+	}
+	all, traces := r.world.Spans.Spans(), map[string]spantest.Spans{}
+	var ids []string
+	for _, s := range all {
+		if traces[s.Trace] = append(traces[s.Trace], s); len(traces[s.Trace]) == 1 {
+			ids = append(ids, s.Trace)
+		}
+	}
+	r.logf("run", "%d traces have %d spans", len(ids), len(all))
+	if len(all.Named("master change")) == 0 {
+		r.reportf(judge.TraceWrong, "no master has left a trace")
+	}
+	for _, id := range ids {
+		if flaw := flawOf(traces[id], r.world.Abandoned()); flaw != "" {
+			r.reportf(judge.TraceWrong, "a trace %s:\n%.4000s", flaw, traces[id].Tree(spantest.Span.Details))
+			return
+		}
+	}
+}
+
+// flawOf says what is wrong with a trace, or returns "". A process that was abandoned has kept some spans to itself.
+func flawOf(trace spantest.Spans, abandoned bool) string {
+	secret := func(s spantest.Span) bool {
+		return strings.Contains(s.Details(), world.ClusterKey) || strings.Contains(s.Details(), "the secret of")
+	}
+	switch {
+	case len(trace) > mostSpans:
+		return "has too many spans"
+	case !abandoned && len(trace.Orphans()) > 0:
+		return "is in fragments"
+	case slices.ContainsFunc(trace, func(s spantest.Span) bool { return s.Duration() < 0 }):
+		return "has a span that ends before it starts"
+	case slices.ContainsFunc(trace, secret):
+		return "holds a secret"
+	}
+	return ""
+}
