@@ -205,7 +205,7 @@ func (p *Producer) do(ctx context.Context, lost error, try call) error {
 		// The first put of a line searches for the master, and the others wait for that.
 		failed := time.Now()
 		ended := t.AwaitOrMove(ctx, nil)
-		r.Waited(ctx, failed, err, ended)
+		r.Waited(failed, err, ended)
 		if ended != nil && !errors.Is(ended, turn.ErrMoved) {
 			break
 		}
@@ -223,7 +223,7 @@ func (p *Producer) masterInTurn(ctx context.Context, r *nodes.Retry[*nodes.Node]
 		began, master := time.Now(), p.c.nodes.Chosen()
 		defer func() {
 			if p.c.nodes.Chosen() != master { // An earlier put of the line has searched for the master.
-				r.Waited(ctx, began, nil, nil)
+				r.Waited(began, nil, nil)
 			}
 		}()
 	}

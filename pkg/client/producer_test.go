@@ -8,8 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/testkit"
-
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	"go.opentelemetry.io/otel/trace"
@@ -18,6 +16,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/clienttest"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/spantest"
 )
 
 func TestPutCarriesTheTrace(t *testing.T) {
@@ -303,5 +303,18 @@ func TestPutOnABrokenConnectionIsUnknown(t *testing.T) {
 	_, err := c.Producer(client.ProducerOptions{}).Put(t.Context(), message(1))
 	if !errors.Is(err, client.ErrOutcomeUnknown) || !errors.Is(err, client.ErrUnreachable) || a.Calls("Put") != 1 {
 		t.Errorf("got %v after %d puts", err, a.Calls("Put"))
+	}
+}
+
+func TestAStreamedPutThatWaitsForAMasterHasOneSpanForIt(t *testing.T) {
+	spans, node := &spantest.Recorder{}, clienttest.Start(t, clienttest.Options{Slave: true})
+	c := dial(t, client.Options{TracerProvider: spans.Provider("client")}, node)
+	p := c.Producer(client.ProducerOptions{OnRetry: func(error, time.Duration) { node.SetMaster(true, "") }})
+	err := p.Stream(t.Context(), func(s *client.Sender) error {
+		_, err := s.Send(t.Context(), message(1), nil)
+		return err
+	})
+	if tree := spans.AwaitTree(t, "put t\n wait for master"); err != nil || len(tree) != 2 {
+		t.Errorf("%v; the spans are %v", err, tree)
 	}
 }

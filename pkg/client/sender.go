@@ -26,8 +26,9 @@ type Outcome struct {
 // Sender puts many messages, in order, over one stream. Its Run does the work; Producer.Stream runs one for the length of a
 // function. All methods may be called concurrently; messages keep the order of the calls to Send.
 type Sender struct {
-	p    *Producer
-	core *stream.Sender[pending, *Result, storagev1.PutStreamRequest, storagev1.PutStreamResponse]
+	p     *Producer
+	core  *stream.Sender[pending, *Result, storagev1.PutStreamRequest, storagev1.PutStreamResponse]
+	retry *nodes.Retry[*nodes.Node] // It belongs to the goroutine of Run.
 }
 
 // pending is one message on its way.
@@ -36,7 +37,7 @@ type pending struct {
 	message *Message // as it goes out
 	done    func(Outcome)
 	span    trace.Span
-	began   time.Time // of a message with a put id
+	began   time.Time // of a message with a put id or a recorded span
 	size    int       // of message in a request, bytes, rounded up
 }
 
@@ -47,7 +48,8 @@ type (
 
 // Sender returns a sender; nothing moves until its Run is called.
 func (p *Producer) Sender() *Sender {
-	return &Sender{p: p, core: stream.New(options{
+	s := &Sender{p: p}
+	s.core = stream.New(options{
 		MaxItems: p.o.MaxInFlight, MaxBytes: p.o.MaxInFlightBytes, Resend: p.o.Resend, Renumber: true,
 		Request: p.request,
 		Read: func(r *storagev1.PutStreamResponse) (uint64, share.Answers[*Result]) {
@@ -56,9 +58,10 @@ func (p *Producer) Sender() *Sender {
 		Judge: func(r *Result) (stored, elsewhere bool) {
 			return Stored(r.GetStatus()), r.GetStatus() == StatusNotMaster
 		},
-		NotTaken: notTaken, Moved: p.c.nodes.Moved, Report: report,
+		NotTaken: notTaken, Moved: p.c.nodes.Moved, Report: s.report,
 		Unknown: ErrOutcomeUnknown, Stalled: ErrStalled, Ended: errEnded, Refused: errNotMaster,
-	})}
+	})
+	return s
 }
 
 // Stream runs a Sender while f uses it and returns when every message has its outcome. The error is f's or the
@@ -81,7 +84,7 @@ func (s *Sender) Send(ctx context.Context, m *Message, done func(Outcome)) (uint
 	spanCtx, span := s.p.c.spans.Start(ctx, m.GetTopic(), 1)
 	e := pending{given: m, message: s.p.prepare(spanCtx, m), done: done, span: span}
 	e.size = sizeOf(e.message)
-	if e.message.GetPutId() != 0 {
+	if e.message.GetPutId() != 0 || span.IsRecording() {
 		e.began = time.Now()
 	}
 	var seq uint64
@@ -113,7 +116,7 @@ func (s *Sender) Close() { s.core.Close() }
 func (s *Sender) Run(ctx context.Context) error { return s.core.Run(ctx, s.run) }
 
 func (s *Sender) run(ctx context.Context) error {
-	r := s.p.newRetry(s.p.c.o.Timeout)
+	s.retry = s.p.newRetry(s.p.c.o.Timeout)
 	for {
 		idled, more := s.core.Wait(ctx)
 		if !more {
@@ -125,7 +128,7 @@ func (s *Sender) run(ctx context.Context) error {
 			progress, err = s.core.Session(ctx, n.Addr, s.p.c.o.Timeout+s.p.o.SlaveTimeout, n.Msg.PutStream)
 		}
 		if progress || idled {
-			r = s.p.newRetry(s.p.c.o.Timeout)
+			s.retry = s.p.newRetry(s.p.c.o.Timeout)
 		}
 		switch {
 		case err == nil || s.core.Oldest() == nil:
@@ -135,7 +138,7 @@ func (s *Sender) run(ctx context.Context) error {
 		case hopeless(err):
 			return err
 		}
-		if _, err := r.Next(ctx, n, err); err != nil {
+		if _, err := s.retry.Next(ctx, n, err); err != nil {
 			return err
 		}
 	}
@@ -207,12 +210,13 @@ func notTaken(err error, open, last uint64) (from uint64, culprit bool) {
 }
 
 // report hands a message its outcome.
-func report(i *item, err error) {
+func (s *Sender) report(i *item, err error) {
 	o := Outcome{Sequence: i.Sequence, Message: i.Value.given, Result: i.Answer, Err: err}
 	if status := i.Answer.GetStatus(); i.Maybe && err == nil && !Stored(status) {
 		o.Result = nil
 		o.Err = ErrOutcomeUnknown.Wrap(errdefs.New(errdefs.FailedPrecondition, StatusName(status), "a later try was refused"))
 	}
+	s.retry.TraceWaitSince(i.Value.span, i.Value.began, nodes.WaitForMaster)
 	endPutSpan(i.Value.span, i.Value.message, o.Result, o.Err)
 	if i.Value.done != nil {
 		i.Value.done(o)

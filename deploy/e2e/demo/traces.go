@@ -8,8 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"go.opentelemetry.io/otel/trace/noop"
-
 	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
@@ -52,10 +50,7 @@ func (s *story) traceConfigSync(ctx context.Context) {
 			})
 		})
 	}
-	tables := must.Get(config.Dial(config.Options{
-		Addresses:      []string{s.cluster.addr(master)},
-		TracerProvider: noop.NewTracerProvider(), // Without a provider, the client passes no trace context on.
-	}))
+	tables := must.Get(config.Dial(config.Options{Addresses: []string{s.cluster.addr(master)}}))
 	defer func() { _ = tables.Close() }() // Nothing is sent any more.
 	must.Get(tables.Topics().Create(tracing.Request(ctx), &config.Topic{Name: "DemoTraced"}, nil))
 	s.cluster.showTrace(ctx, "CreateTopic", slaves, "fetch table", "save table")

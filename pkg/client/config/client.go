@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/trace"
 
@@ -84,6 +85,9 @@ func Dial(o Options) (*Client, error) {
 	o.Timeout = cmp.Or(max(o.Timeout, 0), defaultTimeout)
 	o.TryTimeout = cmp.Or(max(o.TryTimeout, 0), defaultTry)
 	o.MaxMessage = cmp.Or(max(o.MaxMessage, 0), grpcx.DefaultMaxMessage)
+	if o.TracerProvider == nil {
+		o.TracerProvider = otel.GetTracerProvider()
+	}
 	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{
 		TLS: o.TLS, Credentials: o.Credentials, MaxMessage: o.MaxMessage, Timeout: o.Timeout,
 		Providers: grpcx.Providers{TracerProvider: o.TracerProvider, MeterProvider: o.MeterProvider},

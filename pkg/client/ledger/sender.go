@@ -14,7 +14,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/client/internal/share"
 	"github.com/tandemlog/tandem/pkg/client/internal/stream"
-	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
@@ -46,7 +45,7 @@ type Sender struct {
 	limits *Bounds     // what it takes
 	// traceID names the trace of the last answer. The goroutine of Run reports its outcomes before it reads the next answer.
 	traceID string
-	wait    leaderWait // the last one; it belongs to the goroutine of Run
+	retry   *nodes.Retry[*group.Node] // It belongs to the goroutine of Run
 
 	mu         sync.Mutex
 	lastReport time.Time // when a node last reported the commit index
@@ -132,7 +131,7 @@ func (s *Sender) Close() { s.core.Close() }
 func (s *Sender) Run(ctx context.Context) error { return s.core.Run(ctx, s.run) }
 
 func (s *Sender) run(ctx context.Context) error {
-	r := s.newRetry()
+	s.retry = s.newRetry()
 	n, err := s.first(ctx)
 	for err == nil {
 		idled, more := s.core.Wait(ctx)
@@ -140,11 +139,11 @@ func (s *Sender) run(ctx context.Context) error {
 			return ctx.Err()
 		}
 		if idled {
-			r, s.wait = s.newRetry(), leaderWait{}
+			s.retry = s.newRetry()
 		}
 		progress, ended := s.session(ctx, n)
 		if progress {
-			r, s.wait = s.newRetry(), leaderWait{}
+			s.retry = s.newRetry()
 		}
 		switch oldest := s.core.Oldest(); {
 		case ctx.Err() != nil:
@@ -156,11 +155,7 @@ func (s *Sender) run(ctx context.Context) error {
 		case judge(ended, true) == attempt.NotStored:
 			return ended
 		}
-		from := cmp.Or(s.wait.from, time.Now())
-		n, err = r.Next(ctx, n, ended)
-		if errdefs.ClassOf(ended) != errdefs.ResourceExhausted && !nodes.IsDenial(ended) {
-			s.wait = leaderWait{from: from, to: time.Now(), failure: err}
-		}
+		n, err = s.retry.Next(ctx, n, ended)
 	}
 	return err
 }
@@ -245,7 +240,7 @@ func (s *Sender) request(number uint64, waiting []*item) (*ledgerv1.AppendStream
 	return req, len(req.GetBodies())
 }
 
-// requestParent is the span below which the leader records a request: that of the request's first sampled entry.
+// requestParent is the span below which the leader records a request: the span of the request's first sampled entry.
 type requestParent struct {
 	span trace.SpanContext
 	text string
@@ -275,26 +270,6 @@ func (s *Sender) read(r *ledgerv1.AppendStreamResponse) (last uint64, indexes sh
 	}
 }
 
-// leaderWait is a time in which a Sender had no leader.
-type leaderWait struct {
-	from, to time.Time
-	failure  error // why no leader was found
-}
-
-// traceWait shows in the trace of an entry the part of the last wait that has delayed the entry.
-func (s *Sender) traceWait(entry *pending) {
-	if !s.wait.to.After(entry.began) {
-		return
-	}
-	from := s.wait.from
-	if entry.began.After(from) {
-		from = entry.began
-	}
-	ctx := trace.ContextWithSpan(context.Background(), entry.span)
-	_, span := tracing.StartStep(ctx, s.a.c.tracer, nodes.WaitForLeader, trace.WithTimestamp(from))
-	tracing.End(span, s.wait.failure, trace.WithTimestamp(s.wait.to))
-}
-
 // report hands an entry its outcome.
 func (s *Sender) report(i *item, err error) {
 	o := Outcome{Sequence: i.Sequence, Index: i.Answer, Err: err, TraceID: s.traceID}
@@ -302,7 +277,7 @@ func (s *Sender) report(i *item, err error) {
 		o.Index, o.TraceID = -1, ""
 	}
 	if i.Value.span != nil {
-		s.traceWait(&i.Value)
+		s.retry.TraceWaitSince(i.Value.span, i.Value.began, nodes.WaitForLeader)
 		endSpan(i.Value.span, err)
 	}
 	if i.Value.done != nil {

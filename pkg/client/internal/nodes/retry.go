@@ -51,7 +51,7 @@ type Retry[N comparable] struct {
 	hops    int
 	tries   int
 	until   time.Time
-	wait    *wait // nil until a traced call has waited
+	wait    *wait // nil until the call has waited
 }
 
 // NewRetry returns a retry that ends after limit; onRetry is called before each pause and may be nil.
@@ -64,7 +64,7 @@ func NewRetry[N comparable](all Cluster[N], limit time.Duration, onRetry func(er
 func (r *Retry[N]) Next(ctx context.Context, from N, last error) (N, error) {
 	began := time.Now()
 	n, err := r.next(tracing.Untraced(ctx), from, last)
-	r.Waited(ctx, began, last, err)
+	r.Waited(began, last, err)
 	return n, err
 }
 

@@ -17,7 +17,7 @@ const (
 	WaitForLeader = "wait for leader"
 )
 
-// wait is the time that a traced call has spent without a node that takes changes.
+// wait is the time that a call has spent without a node that takes changes.
 type wait struct {
 	from, to time.Time
 	cause    error // why the first try failed; it may be nil
@@ -26,9 +26,9 @@ type wait struct {
 
 // Waited notes that the call has waited for a node from a time until now, because of cause. failure is nil if the call
 // has got a node. Next calls it too.
-func (r *Retry[N]) Waited(ctx context.Context, from time.Time, cause, failure error) {
+func (r *Retry[N]) Waited(from time.Time, cause, failure error) {
 	busy := cause != nil && errdefs.ClassOf(cause) == errdefs.ResourceExhausted
-	if !trace.SpanFromContext(ctx).IsRecording() || busy || IsDenial(cause) {
+	if busy || IsDenial(cause) {
 		return
 	}
 	if r.wait == nil {
@@ -39,11 +39,19 @@ func (r *Retry[N]) Waited(ctx context.Context, from time.Time, cause, failure er
 
 // TraceWait adds one span for all waits of the call to the trace of ctx. It is called when the call is over.
 func (r *Retry[N]) TraceWait(ctx context.Context, name string) {
-	if r.wait == nil {
+	r.TraceWaitSince(trace.SpanFromContext(ctx), time.Time{}, name)
+}
+
+// TraceWaitSince is TraceWait for one item of a stream, which has waited only since it began. r may be nil.
+func (r *Retry[N]) TraceWaitSince(parent trace.Span, began time.Time, name string) {
+	if r == nil || r.wait == nil || !parent.IsRecording() || !r.wait.to.After(began) {
 		return
 	}
-	tracer := trace.SpanFromContext(ctx).TracerProvider().Tracer("github.com/tandemlog/tandem/pkg/client")
-	_, span := tracer.Start(ctx, name, trace.WithTimestamp(r.wait.from))
+	if began.Before(r.wait.from) {
+		began = r.wait.from
+	}
+	tracer := parent.TracerProvider().Tracer("github.com/tandemlog/tandem/pkg/client")
+	_, span := tracer.Start(trace.ContextWithSpan(context.Background(), parent), name, trace.WithTimestamp(began))
 	if reason := errdefs.ReasonOf(r.wait.cause); reason != "" {
 		span.SetAttributes(attribute.String("tandem.wait.reason", reason))
 	}
