@@ -34,7 +34,9 @@ func (w *World) newMachine(name string) *Machine {
 func (m *Machine) install(name string, configure func() program) {
 	m.Services = append(m.Services, &Service{
 		Name: m.Name + "/" + name, machine: m, released: make(chan struct{}, 1), disk: newDisk(),
-		program: func(ctx context.Context, on service.Machine, log io.Writer) error { return configure()(ctx, on, log) },
+		program: func(ctx context.Context, on service.Machine, log, spans io.Writer) error {
+			return configure()(ctx, on, log, spans)
+		},
 	})
 }
 
