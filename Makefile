@@ -65,8 +65,8 @@ clients: build ## RocketMQ's official Java, Python, Node, Go and Rust clients, t
 	@go run ./deploy/e2e/clients/run -bin $(BIN) -form $(FORM) -clients "$(CLIENTS)" -only "$(ONLY)" -layouts "$(LAYOUTS)" $(if $(filter-out 0,$(RIGHTS)),-rights)
 
 .PHONY: parity
-parity: build ## Generated applications on RocketMQ 5.5 and on Tandem; what they see is compared (COUNT=1000 SEED=n ONLY=17,40 FORM=broker REF=commit; Java 17, Maven; 10 to 15 minutes).
-	@go run ./deploy/e2e/parity -bin $(BIN) -form $(FORM) -count $(or $(COUNT),1000) -seed $(or $(SEED),0) -only "$(ONLY)" -ref "$(REF)"
+parity: build ## Generated applications on RocketMQ 5.5 and on Tandem; what they see is compared (COUNT=1000 SEED=n ONLY=17,40 FORM=broker REF=commit TRACES=1; Java 17, Maven; 10 to 15 minutes).
+	@go run ./deploy/e2e/parity -bin $(BIN) -form $(FORM) -count $(or $(COUNT),1000) -seed $(or $(SEED),0) -only "$(ONLY)" -ref "$(REF)" $(if $(filter-out 0,$(TRACES)),-traces)
 
 .PHONY: quotas
 quotas: build ## An account sends ten times its quota through the proxy, and another's p99 stays within 1.5 times (FORM=broker; 3 minutes on a quiet machine).
@@ -239,7 +239,7 @@ lint: $(BUF) $(LINT) $(APIDIFF) $(PYTOOLS) $(WEBTOOLS) ## Lint protos and code; 
 	$(WEBTOOLS)/node_modules/.bin/tsc --noEmit --allowJs --checkJs --strict --target es2024 --moduleDetection force \
 	  services/tandemctl/internal/console/static/console.js
 	$(PYTOOLS)/bin/ruff check -q --no-cache --line-length 120 --select E,F,W,B,I .ci/exports deploy/e2e/clients/steady deploy/e2e/clients/programs/classic
-	$(PYTOOLS)/bin/mypy --strict --ignore-missing-imports --cache-dir /dev/null deploy/e2e/clients/steady/steady.py deploy/e2e/clients/programs/classic/cpp_client.py
+	$(PYTOOLS)/bin/mypy --strict --ignore-missing-imports --cache-dir /dev/null .ci/exports deploy/e2e/clients/steady/steady.py deploy/e2e/clients/programs/classic/cpp_client.py
 	go mod tidy -diff
 
 .PHONY: lint-deploy

@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"google.golang.org/grpc"
 )
 
 // The protocols of OTLP.
@@ -22,6 +23,9 @@ const (
 
 // The standard ports of a collector.
 const grpcPort, httpPort = "4317", "4318"
+
+// noTXT spares the lookup of a TXT record, for which a container's resolver may take longer than an export may.
+var noTXT = grpc.WithDisableServiceConfig()
 
 // protocolVariable returns the name of the variable that chooses the protocol of a signal.
 func protocolVariable(signal string) string {
@@ -65,7 +69,7 @@ func (c *Config) spanExporter(ctx context.Context) (sdktrace.SpanExporter, error
 	url := c.endpointOf(signalSpans)
 	protocol, _ := c.protocolOf(signalSpans)
 	if protocol == protocolGRPC {
-		options := []otlptracegrpc.Option{otlptracegrpc.WithTimeout(exportTimeout)}
+		options := []otlptracegrpc.Option{otlptracegrpc.WithTimeout(exportTimeout), otlptracegrpc.WithDialOption(noTXT)}
 		if url != "" {
 			options = append(options, otlptracegrpc.WithEndpointURL(url))
 		}
@@ -88,6 +92,7 @@ func (c *Config) metricExporter(ctx context.Context) (sdkmetric.Exporter, error)
 	if !c.overHTTP(signalMetrics) {
 		options := []otlpmetricgrpc.Option{
 			otlpmetricgrpc.WithTimeout(exportTimeout), otlpmetricgrpc.WithRetry(otlpmetricgrpc.RetryConfig{}),
+			otlpmetricgrpc.WithDialOption(noTXT),
 		}
 		if url != "" {
 			options = append(options, otlpmetricgrpc.WithEndpointURL(url))
