@@ -124,6 +124,9 @@ func (p *Producer) put(ctx context.Context, m *Message) (*Result, error) {
 // shareOrCall puts m over a shared stream and returns its result. Where that cannot be, it has alone carry the put out,
 // and returns no result.
 func (p *Producer) shareOrCall(ctx context.Context, m *Message, began time.Time, alone call) (*Result, error) {
+	if tracing.Recorded(ctx) { // Only its own call has spans, also for the time behind earlier puts.
+		return nil, p.do(ctx, nil, alone)
+	}
 	n, err := p.c.nodes.Guess()
 	if err != nil {
 		return nil, err
@@ -218,12 +221,14 @@ func (p *Producer) do(ctx context.Context, lost error, try call) error {
 }
 
 // masterInTurn returns the node that is taken for the master, when the put may leave for it by a call of its own.
-func (p *Producer) masterInTurn(ctx context.Context, r *nodes.Retry[*nodes.Node], t *turn.Turn) (*nodes.Node, error) {
+func (p *Producer) masterInTurn(
+	ctx context.Context, r *nodes.Retry[*nodes.Node], t *turn.Turn,
+) (_ *nodes.Node, failure error) {
 	if t != nil && tracing.Recorded(ctx) {
 		began, master := time.Now(), p.c.nodes.Chosen()
 		defer func() {
-			if p.c.nodes.Chosen() != master { // An earlier put of the line has searched for the master.
-				r.Waited(began, nil, nil)
+			if failure != nil || p.c.nodes.Chosen() != master { // An earlier put of the line has searched for the master.
+				r.Waited(began, nil, failure)
 			}
 		}()
 	}

@@ -33,6 +33,9 @@ type collector struct {
 // settle notes how an export went.
 func (c *collector) settle(signal string, err error) {
 	where, remedy := c.config.collectorOf(signal), "check telemetry.endpoint, and that an OTLP collector listens there for gRPC"
+	if u := collectorURL(where); u != nil {
+		where = u.Redacted()
+	}
 	if c.config.overHTTP(signal) {
 		remedy = "check the endpoint and its path, and that an OTLP collector listens there for HTTP"
 	}
@@ -57,7 +60,7 @@ func (c *collector) settle(signal string, err error) {
 	switch {
 	case before == 0 && len(c.failing) > 0:
 		c.log.Warn("telemetry cannot be exported; it is tried again, and what fails is dropped", slog.String("endpoint", where),
-			slog.String("signal", signal), slog.String("error", err.Error()), slog.String("remedy", remedy))
+			slog.String("signal", signal), slog.String("error", cleanText(err.Error())), slog.String("remedy", remedy))
 	case before > 0 && len(c.failing) == 0:
 		c.log.Info("telemetry is exported again", slog.String("endpoint", where), slog.Int64("dropped_spans", c.dropped()))
 	}

@@ -92,3 +92,20 @@ func TestAClientsTextLosesNoSpan(t *testing.T) {
 		t.Errorf("the spans are %.200v", got)
 	}
 }
+
+func TestAFailedExportLogsNeitherAPasswordNorAWholeAnswer(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, strings.Repeat("rubbish ", 1<<15), http.StatusInternalServerError)
+	}))
+	defer server.Close()
+	log := newLines()
+	tel := open(t, telemetry.Config{
+		TracesExporter: telemetry.OTLP, Endpoint: strings.Replace(server.URL, "//", "//shop:hunter2@", 1),
+		Protocol: "http/protobuf", SampleRatio: 1, LogWriter: log, ShutdownTimeout: patience,
+	})
+	spans(tel, 1)
+	err := tel.Shutdown(t.Context())
+	if text := log.String(); err != nil || !strings.Contains(text, "rubbish") || strings.Contains(text, "hunter2") || len(text) > 4096 {
+		t.Errorf("%v; the log has %d bytes: %.500s", err, len(text), text)
+	}
+}

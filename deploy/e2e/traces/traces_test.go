@@ -51,8 +51,15 @@ func start(t *testing.T, bin string, form cluster.Form) *group {
 	l := cluster.NewLauncher(bin, t.TempDir())
 	t.Cleanup(func() { _ = l.Close() })
 	l.Form, l.Common = form, []string{"telemetry.tracesExporter=otlp", "telemetry.endpoint=" + collector}
+	const patient = "classic.sendMsgTimeout=1m" // Classic sends outlast an election.
+	if form == cluster.Broker {
+		l.Common = append(l.Common, "proxy."+patient)
+	}
 	g.Cluster, err = l.Start(t.Context(), 3, "mappedFileSizeCommitLog=8MiB")
 	must(t, err)
+	for _, n := range g.Nodes {
+		n.Set(cluster.Proxy, patient)
+	}
 	must(t, g.AddTopic(t.Context(), "orders", "NORMAL"))
 	g.connect()
 	return g
@@ -81,6 +88,12 @@ func (g *group) send() string {
 	return system.GetMessageId()
 }
 
+func (g *group) classicProducer() *light.Producer {
+	return &light.Producer{
+		Conns: []*light.Conn{light.NewConn(g.t.Context(), g.proxy.ProxyAddr)}, Topics: []string{"orders"}, Queues: 1, Body: 8,
+	}
+}
+
 func TestTraces(t *testing.T) {
 	t.Setenv("OTEL_BSP_SCHEDULE_DELAY", "50")
 	bin := programs(t)
@@ -88,6 +101,7 @@ func TestTraces(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			g := start(t, bin, form)
+			g.checkTables()
 			g.checkSends()
 			g.checkIdle()
 			g.checkHandOver()
@@ -95,6 +109,19 @@ func TestTraces(t *testing.T) {
 			g.checkPromotion()
 		})
 	}
+}
+
+func (g *group) checkTables() {
+	const copied = `
+		    copy table | tandem.config.entry=orders
+		      fetch table
+		      save table`
+	g.spans.AwaitTree(g.t, `
+		CreateTopic
+		  save table | tandem.config.table=topics tandem.config.entry=orders`+copied+copied)
+	g.spans.Await(g.t, "the first synchronization of both slaves", func(all spantest.Spans) bool {
+		return len(all.Named("full config sync")) >= 2
+	})
 }
 
 func (g *group) checkSends() {
@@ -111,10 +138,7 @@ func (g *group) checkSends() {
 		      receive
 		      write`, (master+1)%3, (master+2)%3)
 	g.spans.AwaitTree(g.t, "SendMessage | messaging.message.id="+g.send()+stored)
-	classic := light.Producer{
-		Conns: []*light.Conn{light.NewConn(g.t.Context(), g.proxy.ProxyAddr)}, Topics: []string{"orders"}, Queues: 1, Body: 8,
-	}
-	_, err := classic.Place()
+	_, err := g.classicProducer().Place()
 	must(g.t, err)
 	g.spans.AwaitTree(g.t, "SendMessage | network.protocol.name=remoting"+stored)
 }
@@ -131,6 +155,9 @@ func (g *group) checkIdle() {
 
 func (g *group) checkFailover() {
 	faults.Kill(g.master().Processes()...)
+	const pipelined = 3
+	killed, classic := time.Now(), make(chan time.Duration, 1)
+	go func() { classic <- g.classicProducer().Flood(g.t.Context(), pipelined, pipelined, cluster.Patience) }()
 	send := g.spans.AwaitTree(g.t, `
 		SendMessage | messaging.message.id=`+g.send()+`
 		  put orders
@@ -139,6 +166,10 @@ func (g *group) checkFailover() {
 	if len(send.Named("wait for master")) != 1 || len(send.Named("Status")) != 0 {
 		g.t.Errorf("the wait is not one span:\n%s", send.Tree(spantest.Span.Details))
 	}
+	<-classic
+	g.spans.Await(g.t, "a wait in the trace of each send", func(all spantest.Spans) bool {
+		return len(all.Named("wait for master").Where(func(s spantest.Span) bool { return s.End.After(killed) })) > pipelined
+	})
 	change := g.spans.AwaitTree(g.t, `
 		master change | tandem.change.cause=failover tandem.epoch=*
 		  detect silent master

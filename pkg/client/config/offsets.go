@@ -5,6 +5,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
 // Types of offsets.
@@ -82,7 +83,7 @@ func (o *Offsets) Reset(ctx context.Context, req *ResetRequest) ([]*ResetOffset,
 func (o *Offsets) ResetWithPeers(ctx context.Context, req *ResetRequest) ([]*ResetOffset, []string, error) {
 	service := o.once
 	if req.GetDryRun() {
-		service = o.again
+		service, ctx = o.again, tracing.Untraced(ctx) // It is a question, whose refusal is an ordinary answer.
 	}
 	resp, err := service.Reset(ctx, req)
 	return resp.GetOffsets(), resp.GetUnconfirmedPeers(), err

@@ -106,7 +106,8 @@ func (t *linkTrace) end(ctx context.Context, err error) {
 	if errors.Is(err, errCopied) {
 		err = nil
 	}
-	if t.ended || len(t.steps) == 0 || !m.isNewLinkOutcome(err) {
+	abandoned := len(t.steps) == 1 && errdefs.ClassOf(err) == errdefs.Canceled // The node has learned of another master.
+	if t.ended || len(t.steps) == 0 || abandoned || !m.isNewLinkOutcome(err) {
 		return
 	}
 	t.ended = true

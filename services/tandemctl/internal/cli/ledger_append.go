@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,7 +71,7 @@ func (a *app) ledgerAppend(ctx context.Context, f *appendFlags, args []string) e
 		t := &appendTally{a: a, quiet: f.quiet, began: time.Now()}
 		appender := c.Appender(ledger.AppenderOptions{NoKey: f.noKey, Channel: f.channel, OnRetry: func(err error, _ time.Duration) { t.trouble.tell(a, err) }})
 		if f.trace {
-			defer t.reportUntraced()
+			defer t.reportTrace()
 		}
 		var err error
 		switch {
@@ -118,8 +119,8 @@ type appendTally struct {
 
 	trouble trouble
 
-	traced    bool   // An answer has named a trace.
-	rowsTrace string // the trace of the last rows, until it is printed
+	firstTrace string // the first trace that an answer has named
+	rowsTrace  string // the trace of the last rows, until it is printed
 }
 
 func (t *appendTally) each(ctx context.Context, ap *ledger.Appender, bodies iter.Seq[[]byte]) error {
@@ -175,7 +176,7 @@ func (t *appendTally) stream(ctx context.Context, ap *ledger.Appender, bodies it
 
 func (t *appendTally) add(e appended) error {
 	t.total++
-	t.trouble, t.traced = trouble{}, t.traced || e.TraceID != ""
+	t.trouble, t.firstTrace = trouble{}, cmp.Or(t.firstTrace, e.TraceID)
 	switch {
 	case t.quiet:
 		return nil
@@ -213,11 +214,14 @@ func (t *appendTally) nameTrace() {
 	}
 }
 
-// reportUntraced says so if --trace had no effect.
-func (t *appendTally) reportUntraced() {
-	if t.total > 0 && !t.traced {
+// reportTrace says so if --trace had no effect, or names the first trace if no row has done so.
+func (t *appendTally) reportTrace() {
+	if t.quiet && t.firstTrace != "" {
+		sayf(t.a.errOut, "trace %s\n", t.firstTrace)
+	}
+	if t.total > 0 && t.firstTrace == "" {
 		say(t.a.errOut, "tandemctl: the leader has recorded no trace")
-		t.a.advise("set telemetry.exporter and telemetry.endpoint on the nodes")
+		t.a.advise(untracedAdvice)
 	}
 }
 

@@ -125,7 +125,7 @@ func (a *app) put(ctx context.Context, f *putFlags, args []string) error {
 		t.shareTraces = f.trace || f.stream || f.batch > 0
 		if f.trace {
 			ctx = tracing.Request(ctx)
-			defer t.reportUntraced()
+			defer t.reportTrace()
 		}
 		messages := f.messages(bodies, like)
 		p := c.Producer(o)

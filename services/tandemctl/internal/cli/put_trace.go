@@ -7,6 +7,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
+const untracedAdvice = "the nodes need an exporter (telemetry.tracesExporter, or `playground --traces`), " +
+	"and another sampler than always_off"
+
 // inTrace returns the context of the next send. With --trace, all sends join the trace that the first one has begun.
 func (t *tally) inTrace(ctx context.Context) context.Context {
 	if !tracing.Requested(ctx) {
@@ -35,10 +38,13 @@ func (t *tally) nameTrace() {
 	}
 }
 
-// reportUntraced says that --trace had no effect.
-func (t *tally) reportUntraced() {
+// reportTrace says that --trace had no effect, or names the trace if no row has done so.
+func (t *tally) reportTrace() {
+	if t.quiet && t.firstTrace != "" {
+		sayf(t.a.errOut, "trace %s\n", t.firstTrace)
+	}
 	if t.total > 0 && t.firstTrace == "" {
 		say(t.a.errOut, "tandemctl: the master has recorded no trace")
-		t.a.advise("set telemetry.exporter and telemetry.endpoint on the nodes, or start the playground with --traces")
+		t.a.advise(untracedAdvice)
 	}
 }

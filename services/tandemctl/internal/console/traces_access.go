@@ -106,6 +106,12 @@ func (s *server) withTraces(makePage maker) maker {
 		if s.Traces == nil {
 			return page{Template: "tracesoff", Title: "Traces"}, nil
 		}
+		if v.cluster.Load() != nil && v.traceAccess.acl.Load() == nil { // The visitor has only just logged in.
+			select {
+			case <-v.observed:
+			case <-r.Context().Done():
+			}
+		}
 		if err := v.traceAccess.check(r.Context(), v.login, s.CheckAdmin, time.Now()); err != nil {
 			return page{Every: retryAfter(err)}, err
 		}

@@ -45,6 +45,7 @@ type view struct {
 	staleTables, staleMarks chan struct{}
 	questions               questions
 	traceAccess             traceAccess
+	observed                chan struct{} // closed when traceAccess has seen the first status
 
 	tried     chan struct{} // closed after the first try to connect; then the next two are set
 	tryErr    error
@@ -55,7 +56,7 @@ type view struct {
 }
 
 func newView(login Login) *view {
-	v := &view{login: login, tried: make(chan struct{})}
+	v := &view{login: login, tried: make(chan struct{}), observed: make(chan struct{})}
 	v.staleTables, v.staleMarks = make(chan struct{}, 1), make(chan struct{}, 1)
 	connecting := notice{Reason: "Connecting…", Tone: toneIdle}
 	v.replication.Store(new(replication).blank(chip{"connecting", toneIdle}, connecting))
@@ -164,6 +165,9 @@ func (v *view) watchStatus(ctx context.Context, c *admin.Cluster) {
 	for refusals := 0; backoff.Sleep(ctx, pause); {
 		s := c.Status(ctx)
 		v.traceAccess.observe(s)
+		if pause == 0 {
+			close(v.observed)
+		}
 		pause = statusIdle
 		if time.Since(time.Unix(0, v.looked.Load())) < 2*listRefresh {
 			pause = statusWatched
