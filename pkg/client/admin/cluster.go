@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 )
 
 // Errors about the choice of a broker group.
@@ -23,7 +24,14 @@ var (
 
 // Cluster is the broker groups that some addresses lead to. All methods may be called concurrently.
 type Cluster struct {
-	o         Options
+	*topology
+
+	o      Options
+	caller *authz.Caller // If it is nil, results show everything that the nodes show.
+}
+
+// topology is what all views of a cluster share.
+type topology struct {
 	addresses []string
 	conns     *grpcx.Conns // of discovery and Status
 	probes    probes
@@ -59,7 +67,7 @@ func open(ctx context.Context, addresses []string, o Options, find func(*Cluster
 	if err != nil {
 		return nil, err
 	}
-	c := &Cluster{o: o, addresses: slices.Clone(addresses), conns: conns}
+	c := &Cluster{o: o, topology: &topology{addresses: slices.Clone(addresses), conns: conns}}
 	c.probes.open(context.WithoutCancel(ctx))
 	if err = find(c); err == nil && o.Broker != "" {
 		_, err = c.Broker(o.Broker)
@@ -68,6 +76,20 @@ func open(ctx context.Context, addresses []string, o Options, find func(*Cluster
 		return nil, nodes.Join(err, c.Close())
 	}
 	return c, nil
+}
+
+// For returns a view of the cluster, for a server that acts with its own credentials on behalf of a caller. The view
+// acts on one broker group unless broker is "". Its results show only what the caller may see, whereas its safety checks
+// see everything. The server checks the right to make the call. The view shares the connections, and is not closed.
+func (c *Cluster) For(broker string, caller *authz.Caller) (*Cluster, error) {
+	view := &Cluster{topology: c.topology, o: c.o, caller: caller}
+	if broker != "" {
+		if _, err := c.Broker(broker); err != nil {
+			return nil, err
+		}
+		view.o.Broker = broker
+	}
+	return view, nil
 }
 
 // Refresh finds the nodes again; Status does so by itself. A failure leaves the cluster as it was.

@@ -54,7 +54,14 @@ func (a *app) withCluster(ctx context.Context, f func(*admin.Cluster) error) err
 		return wrapUsage(err)
 	}
 	defer func() { _ = c.Close() }() // nothing is lost by a failed goodbye
-	err = f(c)
+	return a.clusterError(c, f(c))
+}
+
+// reach is an *admin.Cluster or an *adminAPI.
+type reach interface{ Clustered() bool }
+
+// clusterError prepares the error of a command for its user.
+func (a *app) clusterError(c reach, err error) error {
 	if errors.Is(err, admin.ErrSeveralBrokers) {
 		return &usageError{errdefs.As(err).WithRemedy("choose one with --broker NAME")}
 	}
@@ -123,7 +130,7 @@ type clusterListing struct {
 	clustered bool
 }
 
-func (a *app) clusterListing(c *admin.Cluster, w io.Writer, header ...string) clusterListing {
+func (a *app) clusterListing(c reach, w io.Writer, header ...string) clusterListing {
 	if c.Clustered() {
 		header = slices.Insert(slices.Clone(header), 0, "BROKER")
 		if i := slices.Index(header[1:], "BROKER"); i >= 0 { // a consumer group's brokerId
@@ -160,7 +167,7 @@ func printIn(w io.Writer, broker string, v any) error {
 }
 
 // in names a broker group after a statement, when the addresses mean a cluster.
-func in(c *admin.Cluster, brokers ...string) string {
+func in(c reach, brokers ...string) string {
 	if !c.Clustered() {
 		return ""
 	}

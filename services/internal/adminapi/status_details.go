@@ -1,0 +1,68 @@
+package adminapi
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/anypb"
+
+	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+)
+
+// A status travels in a trailer, and gRPC's libraries for most languages refuse trailers of more than 8 KiB.
+const (
+	detailsHeader, fullDetails = "tandem-error-details", "full"
+	usualStatusSize            = 4 << 10
+	fullStatusSize             = 4 << 20
+)
+
+// statusOf returns the gRPC status of a handler's error, or nil. done is what a failed change has achieved, or nil.
+func statusOf(ctx context.Context, err error, done proto.Message) error {
+	if err == nil {
+		return nil
+	}
+	s, room := status.Convert(grpcx.ToStatus(summarize(err))).Proto(), usualStatusSize
+	if slices.Contains(metadata.ValueFromIncomingContext(ctx, detailsHeader), fullDetails) {
+		room = fullStatusSize
+	}
+	s.Message = validText(s.GetMessage()[:min(len(s.GetMessage()), usualStatusSize/3)])
+	for _, detail := range []proto.Message{failureOf(err), done} {
+		if detail == nil || !detail.ProtoReflect().IsValid() {
+			continue
+		}
+		if packed, err := anypb.New(detail); err == nil && proto.Size(s)+proto.Size(packed) <= room {
+			s.Details = append(s.Details, packed)
+		}
+	}
+	return status.ErrorProto(s)
+}
+
+// summarize returns the one error that a caller sees first where broker groups have failed.
+func summarize(err error) error {
+	partial, ok := err.(*admin.PartialError) //nolint:errorlint // An error that wraps it is the summary already.
+	if !ok {
+		return err
+	}
+	var names []string
+	for _, f := range partial.Failed {
+		names = append(names, f.Broker)
+	}
+	failed, done := strings.Join(names, ","), strings.Join(partial.Done, ",")
+	first, typed := errors.AsType[*errdefs.Error](err)
+	switch {
+	case done != "":
+		return errdefs.Newf(errdefs.ClassOf(err), reasonPartial, "the call has succeeded in %s, but not in %s", done, failed).
+			With("failed_brokers", failed).With("done_brokers", done).Wrap(partial.Failed[0].Err).
+			WithRemedy("remove the cause, and repeat the call")
+	case typed:
+		return first.With("failed_brokers", failed)
+	}
+	return err
+}

@@ -1,0 +1,93 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/protobuf/proto"
+
+	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
+	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/services/internal/adminapi"
+)
+
+// adminAPI is a connection to tandem.admin.v1, at a proxy or in this process. Each request names app.broker.
+type adminAPI struct {
+	adminapi.Conn
+
+	clustered bool
+	brokers   []admin.Nodes // the broker groups on which the command acts
+}
+
+// Clustered reports whether the addresses mean the whole cluster, and not one broker group.
+func (api *adminAPI) Clustered() bool { return api.clustered }
+
+// missing returns the error for the broker groups that a response lacks, or nil.
+func (api *adminAPI) missing(failures []*adminv1.Failure) error {
+	var names []string
+	for _, b := range api.brokers {
+		names = append(names, b.Name)
+	}
+	return adminapi.Missing(names, failures)
+}
+
+// withAPI is withCluster for a command that calls tandem.admin.v1. It uses a proxy if the addresses are proxies that
+// admit the user, and otherwise runs the service in this process.
+func (a *app) withAPI(ctx context.Context, f func(*adminAPI) error) error {
+	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{
+		TLS: a.tls, Credentials: a.credentials, MaxMessage: int(a.maxMessage), Timeout: a.timeout,
+	})
+	if err == nil { // Otherwise withCluster reports the wrong flag.
+		conns := &grpcx.Conns{Dial: dialer.Dial}
+		defer func() { _ = conns.Close() }() // Nothing is under way any more.
+		if api := a.apiOfProxy(ctx, conns); api != nil {
+			return a.clusterError(api, f(api))
+		}
+	}
+	return a.withCluster(ctx, func(c *admin.Cluster) error {
+		conn, stop, err := adminapi.InProcess(c)
+		if err != nil {
+			return err
+		}
+		defer stop()
+		api := &adminAPI{Conn: conn, clustered: c.Clustered()}
+		for _, b := range c.Brokers() {
+			api.brokers = append(api.brokers, b.Nodes)
+		}
+		return f(api)
+	})
+}
+
+// apiOfProxy returns the API at the first address, or nil unless all addresses serve it for the same cluster.
+func (a *app) apiOfProxy(ctx context.Context, conns *grpcx.Conns) *adminAPI {
+	addresses := a.target.addresses
+	if a.local || len(addresses) == 0 || len(a.target.also) > 0 || !slices.Equal(bare(addresses), addresses) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(a.nodePatience(), a.timeout))
+	defer cancel()
+	layouts := make([]*adminv1.GetLayoutResponse, len(addresses))
+	asking, ctx := errgroup.WithContext(ctx)
+	for i, address := range addresses {
+		asking.Go(func() error {
+			conn, err := conns.Get(address)
+			if err == nil {
+				layouts[i], err = adminv1.NewClusterServiceClient(conn).GetLayout(ctx, &adminv1.GetLayoutRequest{Broker: a.broker})
+			}
+			return err
+		})
+	}
+	first, err := conns.Get(addresses[0])
+	differs := func(l *adminv1.GetLayoutResponse) bool { return !proto.Equal(l, layouts[0]) }
+	if errors.Join(err, asking.Wait()) != nil || slices.ContainsFunc(layouts, differs) {
+		return nil
+	}
+	api := &adminAPI{Conn: adminapi.Conn{ClientConnInterface: first}, clustered: true}
+	for _, b := range layouts[0].GetBrokers() {
+		api.brokers = append(api.brokers, admin.Nodes{Name: b.GetName(), Storages: b.GetStorages(), ConfigSyncs: b.GetConfigSyncs()})
+	}
+	return api
+}
