@@ -8,8 +8,11 @@ package adminv1
 
 import (
 	_ "github.com/tandemlog/tandem/gen/tandem/authz/v1"
+	v1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -112,6 +115,1147 @@ func (x *GetLayoutResponse) GetBrokers() []*GetLayoutResponse_BrokerGroup {
 	return nil
 }
 
+type GetClusterStatusRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Limits the answer to one broker group. If it is empty, the answer has all groups.
+	Broker string `protobuf:"bytes,1,opt,name=broker,proto3" json:"broker,omitempty"`
+	// How much the answer contains.
+	View StatusView `protobuf:"varint,2,opt,name=view,proto3,enum=tandem.admin.v1.StatusView" json:"view,omitempty"`
+	// How long a silent node is waited for. The default is about a second, and the proxy limits it to its own timeout.
+	NodeTimeout *durationpb.Duration `protobuf:"bytes,3,opt,name=node_timeout,json=nodeTimeout,proto3" json:"node_timeout,omitempty"`
+	// Leaves out the notices NO_MEMBERS and DEAD_LETTERS, for which the lag of all consumer groups is read. They are also
+	// left out while a broker group has no master, or if reading them takes more than twice node_timeout.
+	SkipConsumerNotices bool `protobuf:"varint,4,opt,name=skip_consumer_notices,json=skipConsumerNotices,proto3" json:"skip_consumer_notices,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
+}
+
+func (x *GetClusterStatusRequest) Reset() {
+	*x = GetClusterStatusRequest{}
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetClusterStatusRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetClusterStatusRequest) ProtoMessage() {}
+
+func (x *GetClusterStatusRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetClusterStatusRequest.ProtoReflect.Descriptor instead.
+func (*GetClusterStatusRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *GetClusterStatusRequest) GetBroker() string {
+	if x != nil {
+		return x.Broker
+	}
+	return ""
+}
+
+func (x *GetClusterStatusRequest) GetView() StatusView {
+	if x != nil {
+		return x.View
+	}
+	return StatusView_STATUS_VIEW_UNSPECIFIED
+}
+
+func (x *GetClusterStatusRequest) GetNodeTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.NodeTimeout
+	}
+	return nil
+}
+
+func (x *GetClusterStatusRequest) GetSkipConsumerNotices() bool {
+	if x != nil {
+		return x.SkipConsumerNotices
+	}
+	return false
+}
+
+type GetClusterStatusResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The state of the cluster.
+	Status *ClusterStatus `protobuf:"bytes,1,opt,name=status,proto3" json:"status,omitempty"`
+	// The broker groups of which no node has answered. The status has a problem for them too.
+	Missing       []*Failure `protobuf:"bytes,2,rep,name=missing,proto3" json:"missing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetClusterStatusResponse) Reset() {
+	*x = GetClusterStatusResponse{}
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetClusterStatusResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetClusterStatusResponse) ProtoMessage() {}
+
+func (x *GetClusterStatusResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetClusterStatusResponse.ProtoReflect.Descriptor instead.
+func (*GetClusterStatusResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *GetClusterStatusResponse) GetStatus() *ClusterStatus {
+	if x != nil {
+		return x.Status
+	}
+	return nil
+}
+
+func (x *GetClusterStatusResponse) GetMissing() []*Failure {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
+}
+
+type WatchClusterStatusRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Limits the answer to one broker group. If it is empty, the answer has all groups.
+	Broker string `protobuf:"bytes,1,opt,name=broker,proto3" json:"broker,omitempty"`
+	// How much the answer contains.
+	View StatusView `protobuf:"varint,2,opt,name=view,proto3,enum=tandem.admin.v1.StatusView" json:"view,omitempty"`
+	// How long a silent node is waited for. The default is about a second, and the proxy limits it to its own timeout.
+	NodeTimeout *durationpb.Duration `protobuf:"bytes,3,opt,name=node_timeout,json=nodeTimeout,proto3" json:"node_timeout,omitempty"`
+	// Leaves out the notices NO_MEMBERS and DEAD_LETTERS, for which the lag of all consumer groups is read. They are also
+	// left out while a broker group has no master, or if reading them takes more than twice node_timeout.
+	SkipConsumerNotices bool `protobuf:"varint,4,opt,name=skip_consumer_notices,json=skipConsumerNotices,proto3" json:"skip_consumer_notices,omitempty"`
+	// The time between two responses, from 100 ms to an hour. The default is a second.
+	Interval      *durationpb.Duration `protobuf:"bytes,5,opt,name=interval,proto3" json:"interval,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatchClusterStatusRequest) Reset() {
+	*x = WatchClusterStatusRequest{}
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatchClusterStatusRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatchClusterStatusRequest) ProtoMessage() {}
+
+func (x *WatchClusterStatusRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatchClusterStatusRequest.ProtoReflect.Descriptor instead.
+func (*WatchClusterStatusRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *WatchClusterStatusRequest) GetBroker() string {
+	if x != nil {
+		return x.Broker
+	}
+	return ""
+}
+
+func (x *WatchClusterStatusRequest) GetView() StatusView {
+	if x != nil {
+		return x.View
+	}
+	return StatusView_STATUS_VIEW_UNSPECIFIED
+}
+
+func (x *WatchClusterStatusRequest) GetNodeTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.NodeTimeout
+	}
+	return nil
+}
+
+func (x *WatchClusterStatusRequest) GetSkipConsumerNotices() bool {
+	if x != nil {
+		return x.SkipConsumerNotices
+	}
+	return false
+}
+
+func (x *WatchClusterStatusRequest) GetInterval() *durationpb.Duration {
+	if x != nil {
+		return x.Interval
+	}
+	return nil
+}
+
+type WatchClusterStatusResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The state of the cluster.
+	Status *ClusterStatus `protobuf:"bytes,1,opt,name=status,proto3" json:"status,omitempty"`
+	// The broker groups of which no node has answered. The status has a problem for them too.
+	Missing       []*Failure `protobuf:"bytes,2,rep,name=missing,proto3" json:"missing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatchClusterStatusResponse) Reset() {
+	*x = WatchClusterStatusResponse{}
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatchClusterStatusResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatchClusterStatusResponse) ProtoMessage() {}
+
+func (x *WatchClusterStatusResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatchClusterStatusResponse.ProtoReflect.Descriptor instead.
+func (*WatchClusterStatusResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *WatchClusterStatusResponse) GetStatus() *ClusterStatus {
+	if x != nil {
+		return x.Status
+	}
+	return nil
+}
+
+func (x *WatchClusterStatusResponse) GetMissing() []*Failure {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
+}
+
+type PromoteRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The storage's broker group. It is needed with node_id if the cluster has several groups.
+	Broker string `protobuf:"bytes,1,opt,name=broker,proto3" json:"broker,omitempty"`
+	// The storage. One of the two fields is required.
+	//
+	// Types that are valid to be assigned to Node:
+	//
+	//	*PromoteRequest_Address
+	//	*PromoteRequest_NodeId
+	Node isPromoteRequest_Node `protobuf_oneof:"node"`
+	// Changes nothing, and returns the warnings. Only a real call finds out whether the other storages agree.
+	ValidateOnly bool `protobuf:"varint,4,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	// Promotes the storage with its own commit log, whichever nodes answer. Confirmed messages, and changes of topics and
+	// consumer groups, are lost if only other nodes have them. Use it only if the missing nodes will not return.
+	Force         bool `protobuf:"varint,5,opt,name=force,proto3" json:"force,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PromoteRequest) Reset() {
+	*x = PromoteRequest{}
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PromoteRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PromoteRequest) ProtoMessage() {}
+
+func (x *PromoteRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PromoteRequest.ProtoReflect.Descriptor instead.
+func (*PromoteRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *PromoteRequest) GetBroker() string {
+	if x != nil {
+		return x.Broker
+	}
+	return ""
+}
+
+func (x *PromoteRequest) GetNode() isPromoteRequest_Node {
+	if x != nil {
+		return x.Node
+	}
+	return nil
+}
+
+func (x *PromoteRequest) GetAddress() string {
+	if x != nil {
+		if x, ok := x.Node.(*PromoteRequest_Address); ok {
+			return x.Address
+		}
+	}
+	return ""
+}
+
+func (x *PromoteRequest) GetNodeId() int64 {
+	if x != nil {
+		if x, ok := x.Node.(*PromoteRequest_NodeId); ok {
+			return x.NodeId
+		}
+	}
+	return 0
+}
+
+func (x *PromoteRequest) GetValidateOnly() bool {
+	if x != nil {
+		return x.ValidateOnly
+	}
+	return false
+}
+
+func (x *PromoteRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
+}
+
+type isPromoteRequest_Node interface {
+	isPromoteRequest_Node()
+}
+
+type PromoteRequest_Address struct {
+	// Its address, exactly as GetLayout or GetClusterStatus returns it.
+	Address string `protobuf:"bytes,2,opt,name=address,proto3,oneof"`
+}
+
+type PromoteRequest_NodeId struct {
+	// Its brokerId.
+	NodeId int64 `protobuf:"varint,3,opt,name=node_id,json=nodeId,proto3,oneof"`
+}
+
+func (*PromoteRequest_Address) isPromoteRequest_Node() {}
+
+func (*PromoteRequest_NodeId) isPromoteRequest_Node() {}
+
+type PromoteResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The storage's broker group.
+	Broker string `protobuf:"bytes,1,opt,name=broker,proto3" json:"broker,omitempty"`
+	// The storage's address.
+	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	// What an operator should know before this change.
+	Warnings []*RoleWarning `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// What the storage has done. It is not set with validate_only.
+	Result *v1.PromoteResponse `protobuf:"bytes,4,opt,name=result,proto3" json:"result,omitempty"`
+	// All that the storage reports about itself. It is set only with validate_only.
+	Report        *v1.StatusResponse `protobuf:"bytes,5,opt,name=report,proto3" json:"report,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PromoteResponse) Reset() {
+	*x = PromoteResponse{}
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PromoteResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PromoteResponse) ProtoMessage() {}
+
+func (x *PromoteResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PromoteResponse.ProtoReflect.Descriptor instead.
+func (*PromoteResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *PromoteResponse) GetBroker() string {
+	if x != nil {
+		return x.Broker
+	}
+	return ""
+}
+
+func (x *PromoteResponse) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *PromoteResponse) GetWarnings() []*RoleWarning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *PromoteResponse) GetResult() *v1.PromoteResponse {
+	if x != nil {
+		return x.Result
+	}
+	return nil
+}
+
+func (x *PromoteResponse) GetReport() *v1.StatusResponse {
+	if x != nil {
+		return x.Report
+	}
+	return nil
+}
+
+type DemoteRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The storage's broker group. It is needed with node_id if the cluster has several groups.
+	Broker string `protobuf:"bytes,1,opt,name=broker,proto3" json:"broker,omitempty"`
+	// The storage. One of the two fields is required.
+	//
+	// Types that are valid to be assigned to Node:
+	//
+	//	*DemoteRequest_Address
+	//	*DemoteRequest_NodeId
+	Node isDemoteRequest_Node `protobuf_oneof:"node"`
+	// Changes nothing, and returns the warnings.
+	ValidateOnly  bool `protobuf:"varint,4,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DemoteRequest) Reset() {
+	*x = DemoteRequest{}
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DemoteRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DemoteRequest) ProtoMessage() {}
+
+func (x *DemoteRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DemoteRequest.ProtoReflect.Descriptor instead.
+func (*DemoteRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *DemoteRequest) GetBroker() string {
+	if x != nil {
+		return x.Broker
+	}
+	return ""
+}
+
+func (x *DemoteRequest) GetNode() isDemoteRequest_Node {
+	if x != nil {
+		return x.Node
+	}
+	return nil
+}
+
+func (x *DemoteRequest) GetAddress() string {
+	if x != nil {
+		if x, ok := x.Node.(*DemoteRequest_Address); ok {
+			return x.Address
+		}
+	}
+	return ""
+}
+
+func (x *DemoteRequest) GetNodeId() int64 {
+	if x != nil {
+		if x, ok := x.Node.(*DemoteRequest_NodeId); ok {
+			return x.NodeId
+		}
+	}
+	return 0
+}
+
+func (x *DemoteRequest) GetValidateOnly() bool {
+	if x != nil {
+		return x.ValidateOnly
+	}
+	return false
+}
+
+type isDemoteRequest_Node interface {
+	isDemoteRequest_Node()
+}
+
+type DemoteRequest_Address struct {
+	// Its address, exactly as GetLayout or GetClusterStatus returns it.
+	Address string `protobuf:"bytes,2,opt,name=address,proto3,oneof"`
+}
+
+type DemoteRequest_NodeId struct {
+	// Its brokerId.
+	NodeId int64 `protobuf:"varint,3,opt,name=node_id,json=nodeId,proto3,oneof"`
+}
+
+func (*DemoteRequest_Address) isDemoteRequest_Node() {}
+
+func (*DemoteRequest_NodeId) isDemoteRequest_Node() {}
+
+type DemoteResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The storage's broker group.
+	Broker string `protobuf:"bytes,1,opt,name=broker,proto3" json:"broker,omitempty"`
+	// The storage's address.
+	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	// What an operator should know before this change.
+	Warnings []*RoleWarning `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// What the storage has done. It is not set with validate_only.
+	Result *v1.DemoteResponse `protobuf:"bytes,4,opt,name=result,proto3" json:"result,omitempty"`
+	// All that the storage reports about itself. It is set only with validate_only.
+	Report        *v1.StatusResponse `protobuf:"bytes,5,opt,name=report,proto3" json:"report,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DemoteResponse) Reset() {
+	*x = DemoteResponse{}
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DemoteResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DemoteResponse) ProtoMessage() {}
+
+func (x *DemoteResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DemoteResponse.ProtoReflect.Descriptor instead.
+func (*DemoteResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *DemoteResponse) GetBroker() string {
+	if x != nil {
+		return x.Broker
+	}
+	return ""
+}
+
+func (x *DemoteResponse) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *DemoteResponse) GetWarnings() []*RoleWarning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *DemoteResponse) GetResult() *v1.DemoteResponse {
+	if x != nil {
+		return x.Result
+	}
+	return nil
+}
+
+func (x *DemoteResponse) GetReport() *v1.StatusResponse {
+	if x != nil {
+		return x.Report
+	}
+	return nil
+}
+
+// RoleWarning is a risk of a promotion or a demotion. It does not stop the change.
+type RoleWarning struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A stable name. Promote has LOG_INCOMPLETE, ONE_COPY, MAYBE_ONE_COPY, CONFIG_SYNC_FAILS, CONFIG_SYNC_BEHIND,
+	// ELECTION_PENDING and FORCED. Demote has FAILOVER_OFF and FAILOVER_NOT_READY.
+	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
+	// The warning, for people.
+	Message       string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RoleWarning) Reset() {
+	*x = RoleWarning{}
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RoleWarning) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RoleWarning) ProtoMessage() {}
+
+func (x *RoleWarning) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RoleWarning.ProtoReflect.Descriptor instead.
+func (*RoleWarning) Descriptor() ([]byte, []int) {
+	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *RoleWarning) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *RoleWarning) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+type RetireBrokerRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The broker group. It is required.
+	Broker string `protobuf:"bytes,1,opt,name=broker,proto3" json:"broker,omitempty"`
+	// Also changes FIFO topics of which messages wait, which can break their order.
+	Force bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
+	// Changes nothing, and reports what would change. It cannot be combined with `wait`.
+	ValidateOnly bool `protobuf:"varint,3,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	// Goes on, with a response about every second, until the group is removable. Otherwise there is one response.
+	Wait          bool `protobuf:"varint,4,opt,name=wait,proto3" json:"wait,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetireBrokerRequest) Reset() {
+	*x = RetireBrokerRequest{}
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetireBrokerRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetireBrokerRequest) ProtoMessage() {}
+
+func (x *RetireBrokerRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetireBrokerRequest.ProtoReflect.Descriptor instead.
+func (*RetireBrokerRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *RetireBrokerRequest) GetBroker() string {
+	if x != nil {
+		return x.Broker
+	}
+	return ""
+}
+
+func (x *RetireBrokerRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
+}
+
+func (x *RetireBrokerRequest) GetValidateOnly() bool {
+	if x != nil {
+		return x.ValidateOnly
+	}
+	return false
+}
+
+func (x *RetireBrokerRequest) GetWait() bool {
+	if x != nil {
+		return x.Wait
+	}
+	return false
+}
+
+type RetireBrokerResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Whether the group can be taken out of all proxies and stopped. If it cannot, the other fields say why.
+	Removable bool `protobuf:"varint,1,opt,name=removable,proto3" json:"removable,omitempty"`
+	// Whether this step has begun the retirement, or would begin it.
+	Began bool `protobuf:"varint,2,opt,name=began,proto3" json:"began,omitempty"`
+	// The topics that this step has closed to sends in the group, or would close.
+	ChangedTopics []string `protobuf:"bytes,3,rep,name=changed_topics,json=changedTopics,proto3" json:"changed_topics,omitempty"`
+	// The topics that still take sends there.
+	HeldTopics []*HeldTopic `protobuf:"bytes,4,rep,name=held_topics,json=heldTopics,proto3" json:"held_topics,omitempty"`
+	// What consumer groups have not finished there, including retries.
+	Waiting []*RetireBrokerResponse_Backlog `protobuf:"bytes,5,rep,name=waiting,proto3" json:"waiting,omitempty"`
+	// Dead letters, and messages that no consumer group reads. They do not hold the removal up, and are lost with it.
+	Unread []*RetireBrokerResponse_Backlog `protobuf:"bytes,6,rep,name=unread,proto3" json:"unread,omitempty"`
+	// The number of entries of those four lists that the response has no room for.
+	OmittedEntries int32 `protobuf:"varint,7,opt,name=omitted_entries,json=omittedEntries,proto3" json:"omitted_entries,omitempty"`
+	// The number of delayed messages that are not due yet.
+	DelayedMessages int64 `protobuf:"varint,8,opt,name=delayed_messages,json=delayedMessages,proto3" json:"delayed_messages,omitempty"`
+	// The number of transactions without an outcome.
+	OpenTransactions int64 `protobuf:"varint,9,opt,name=open_transactions,json=openTransactions,proto3" json:"open_transactions,omitempty"`
+	// Until this time, producers with an old route can still send to the group. It is not set once it has passed.
+	GraceEndTime *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=grace_end_time,json=graceEndTime,proto3" json:"grace_end_time,omitempty"`
+	// Whether the group keeps the cluster's accounts, which must be moved first.
+	KeepsAccounts bool `protobuf:"varint,11,opt,name=keeps_accounts,json=keepsAccounts,proto3" json:"keeps_accounts,omitempty"`
+	// The broker groups whose witness is a node of this group. They need another witness first.
+	WitnessOf     []string `protobuf:"bytes,12,rep,name=witness_of,json=witnessOf,proto3" json:"witness_of,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetireBrokerResponse) Reset() {
+	*x = RetireBrokerResponse{}
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetireBrokerResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetireBrokerResponse) ProtoMessage() {}
+
+func (x *RetireBrokerResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetireBrokerResponse.ProtoReflect.Descriptor instead.
+func (*RetireBrokerResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *RetireBrokerResponse) GetRemovable() bool {
+	if x != nil {
+		return x.Removable
+	}
+	return false
+}
+
+func (x *RetireBrokerResponse) GetBegan() bool {
+	if x != nil {
+		return x.Began
+	}
+	return false
+}
+
+func (x *RetireBrokerResponse) GetChangedTopics() []string {
+	if x != nil {
+		return x.ChangedTopics
+	}
+	return nil
+}
+
+func (x *RetireBrokerResponse) GetHeldTopics() []*HeldTopic {
+	if x != nil {
+		return x.HeldTopics
+	}
+	return nil
+}
+
+func (x *RetireBrokerResponse) GetWaiting() []*RetireBrokerResponse_Backlog {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
+}
+
+func (x *RetireBrokerResponse) GetUnread() []*RetireBrokerResponse_Backlog {
+	if x != nil {
+		return x.Unread
+	}
+	return nil
+}
+
+func (x *RetireBrokerResponse) GetOmittedEntries() int32 {
+	if x != nil {
+		return x.OmittedEntries
+	}
+	return 0
+}
+
+func (x *RetireBrokerResponse) GetDelayedMessages() int64 {
+	if x != nil {
+		return x.DelayedMessages
+	}
+	return 0
+}
+
+func (x *RetireBrokerResponse) GetOpenTransactions() int64 {
+	if x != nil {
+		return x.OpenTransactions
+	}
+	return 0
+}
+
+func (x *RetireBrokerResponse) GetGraceEndTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.GraceEndTime
+	}
+	return nil
+}
+
+func (x *RetireBrokerResponse) GetKeepsAccounts() bool {
+	if x != nil {
+		return x.KeepsAccounts
+	}
+	return false
+}
+
+func (x *RetireBrokerResponse) GetWitnessOf() []string {
+	if x != nil {
+		return x.WitnessOf
+	}
+	return nil
+}
+
+// HeldTopic is a topic that a retirement or a reinstatement has left as it was.
+type HeldTopic struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The topic's name, or "*" for all topics.
+	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	// Why it was not changed, for people.
+	Message string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	// What the operator can do.
+	Remedy        string `protobuf:"bytes,3,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HeldTopic) Reset() {
+	*x = HeldTopic{}
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HeldTopic) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HeldTopic) ProtoMessage() {}
+
+func (x *HeldTopic) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HeldTopic.ProtoReflect.Descriptor instead.
+func (*HeldTopic) Descriptor() ([]byte, []int) {
+	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *HeldTopic) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *HeldTopic) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *HeldTopic) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
+type ReinstateBrokerRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The broker group. It is required.
+	Broker string `protobuf:"bytes,1,opt,name=broker,proto3" json:"broker,omitempty"`
+	// Also changes FIFO topics of which messages wait, which can break their order.
+	Force bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
+	// Changes nothing, and reports what would change. It cannot be combined with `wait`.
+	ValidateOnly bool `protobuf:"varint,3,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	// Goes on, with a response about every second, until the group is reinstated. Otherwise there is one response.
+	Wait          bool `protobuf:"varint,4,opt,name=wait,proto3" json:"wait,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReinstateBrokerRequest) Reset() {
+	*x = ReinstateBrokerRequest{}
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReinstateBrokerRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReinstateBrokerRequest) ProtoMessage() {}
+
+func (x *ReinstateBrokerRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReinstateBrokerRequest.ProtoReflect.Descriptor instead.
+func (*ReinstateBrokerRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *ReinstateBrokerRequest) GetBroker() string {
+	if x != nil {
+		return x.Broker
+	}
+	return ""
+}
+
+func (x *ReinstateBrokerRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
+}
+
+func (x *ReinstateBrokerRequest) GetValidateOnly() bool {
+	if x != nil {
+		return x.ValidateOnly
+	}
+	return false
+}
+
+func (x *ReinstateBrokerRequest) GetWait() bool {
+	if x != nil {
+		return x.Wait
+	}
+	return false
+}
+
+type ReinstateBrokerResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Whether the group is no longer being retired, or with validate_only would no longer be.
+	Reinstated bool `protobuf:"varint,1,opt,name=reinstated,proto3" json:"reinstated,omitempty"`
+	// Whether the group was not being retired, so that there was nothing to do.
+	Unchanged bool `protobuf:"varint,2,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
+	// The topics that this step has opened to sends in the group, or would open.
+	ChangedTopics []string `protobuf:"bytes,3,rep,name=changed_topics,json=changedTopics,proto3" json:"changed_topics,omitempty"`
+	// The topics that stay closed there. The group counts as being retired until there are none.
+	HeldTopics []*HeldTopic `protobuf:"bytes,4,rep,name=held_topics,json=heldTopics,proto3" json:"held_topics,omitempty"`
+	// The number of entries of those two lists that the response has no room for.
+	OmittedEntries int32 `protobuf:"varint,5,opt,name=omitted_entries,json=omittedEntries,proto3" json:"omitted_entries,omitempty"`
+	// Until this time, the old routes of the changed topics stay valid. It is not set if there are no such routes.
+	GraceEndTime  *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=grace_end_time,json=graceEndTime,proto3" json:"grace_end_time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReinstateBrokerResponse) Reset() {
+	*x = ReinstateBrokerResponse{}
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReinstateBrokerResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReinstateBrokerResponse) ProtoMessage() {}
+
+func (x *ReinstateBrokerResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReinstateBrokerResponse.ProtoReflect.Descriptor instead.
+func (*ReinstateBrokerResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *ReinstateBrokerResponse) GetReinstated() bool {
+	if x != nil {
+		return x.Reinstated
+	}
+	return false
+}
+
+func (x *ReinstateBrokerResponse) GetUnchanged() bool {
+	if x != nil {
+		return x.Unchanged
+	}
+	return false
+}
+
+func (x *ReinstateBrokerResponse) GetChangedTopics() []string {
+	if x != nil {
+		return x.ChangedTopics
+	}
+	return nil
+}
+
+func (x *ReinstateBrokerResponse) GetHeldTopics() []*HeldTopic {
+	if x != nil {
+		return x.HeldTopics
+	}
+	return nil
+}
+
+func (x *ReinstateBrokerResponse) GetOmittedEntries() int32 {
+	if x != nil {
+		return x.OmittedEntries
+	}
+	return 0
+}
+
+func (x *ReinstateBrokerResponse) GetGraceEndTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.GraceEndTime
+	}
+	return nil
+}
+
 // BrokerGroup is a master and its slaves.
 type GetLayoutResponse_BrokerGroup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -127,7 +1271,7 @@ type GetLayoutResponse_BrokerGroup struct {
 
 func (x *GetLayoutResponse_BrokerGroup) Reset() {
 	*x = GetLayoutResponse_BrokerGroup{}
-	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[2]
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -139,7 +1283,7 @@ func (x *GetLayoutResponse_BrokerGroup) String() string {
 func (*GetLayoutResponse_BrokerGroup) ProtoMessage() {}
 
 func (x *GetLayoutResponse_BrokerGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[2]
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -176,11 +1320,75 @@ func (x *GetLayoutResponse_BrokerGroup) GetConfigSyncs() []string {
 	return nil
 }
 
+// Backlog counts the messages of a topic that are left in the broker group.
+type RetireBrokerResponse_Backlog struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The topic's name.
+	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	// The consumer group that has not finished the messages, if there is one.
+	ConsumerGroup string `protobuf:"bytes,2,opt,name=consumer_group,json=consumerGroup,proto3" json:"consumer_group,omitempty"`
+	// The number of messages.
+	Messages      int64 `protobuf:"varint,3,opt,name=messages,proto3" json:"messages,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetireBrokerResponse_Backlog) Reset() {
+	*x = RetireBrokerResponse_Backlog{}
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetireBrokerResponse_Backlog) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetireBrokerResponse_Backlog) ProtoMessage() {}
+
+func (x *RetireBrokerResponse_Backlog) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetireBrokerResponse_Backlog.ProtoReflect.Descriptor instead.
+func (*RetireBrokerResponse_Backlog) Descriptor() ([]byte, []int) {
+	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{12, 0}
+}
+
+func (x *RetireBrokerResponse_Backlog) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *RetireBrokerResponse_Backlog) GetConsumerGroup() string {
+	if x != nil {
+		return x.ConsumerGroup
+	}
+	return ""
+}
+
+func (x *RetireBrokerResponse_Backlog) GetMessages() int64 {
+	if x != nil {
+		return x.Messages
+	}
+	return 0
+}
+
 var File_tandem_admin_v1_cluster_service_proto protoreflect.FileDescriptor
 
 const file_tandem_admin_v1_cluster_service_proto_rawDesc = "" +
 	"\n" +
-	"%tandem/admin/v1/cluster_service.proto\x12\x0ftandem.admin.v1\x1a\x1btandem/authz/v1/right.proto\"*\n" +
+	"%tandem/admin/v1/cluster_service.proto\x12\x0ftandem.admin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a$tandem/admin/v1/cluster_status.proto\x1a\x1dtandem/admin/v1/failure.proto\x1a\x1btandem/authz/v1/right.proto\x1a-tandem/storage/v1/storage_admin_service.proto\"*\n" +
 	"\x10GetLayoutRequest\x12\x16\n" +
 	"\x06broker\x18\x01 \x01(\tR\x06broker\"\xbf\x01\n" +
 	"\x11GetLayoutResponse\x12H\n" +
@@ -188,9 +1396,104 @@ const file_tandem_admin_v1_cluster_service_proto_rawDesc = "" +
 	"\vBrokerGroup\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bstorages\x18\x02 \x03(\tR\bstorages\x12!\n" +
-	"\fconfig_syncs\x18\x03 \x03(\tR\vconfigSyncs2q\n" +
+	"\fconfig_syncs\x18\x03 \x03(\tR\vconfigSyncs\"\xd4\x01\n" +
+	"\x17GetClusterStatusRequest\x12\x16\n" +
+	"\x06broker\x18\x01 \x01(\tR\x06broker\x12/\n" +
+	"\x04view\x18\x02 \x01(\x0e2\x1b.tandem.admin.v1.StatusViewR\x04view\x12<\n" +
+	"\fnode_timeout\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\vnodeTimeout\x122\n" +
+	"\x15skip_consumer_notices\x18\x04 \x01(\bR\x13skipConsumerNotices\"\x86\x01\n" +
+	"\x18GetClusterStatusResponse\x126\n" +
+	"\x06status\x18\x01 \x01(\v2\x1e.tandem.admin.v1.ClusterStatusR\x06status\x122\n" +
+	"\amissing\x18\x02 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\"\x8d\x02\n" +
+	"\x19WatchClusterStatusRequest\x12\x16\n" +
+	"\x06broker\x18\x01 \x01(\tR\x06broker\x12/\n" +
+	"\x04view\x18\x02 \x01(\x0e2\x1b.tandem.admin.v1.StatusViewR\x04view\x12<\n" +
+	"\fnode_timeout\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\vnodeTimeout\x122\n" +
+	"\x15skip_consumer_notices\x18\x04 \x01(\bR\x13skipConsumerNotices\x125\n" +
+	"\binterval\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\binterval\"\x88\x01\n" +
+	"\x1aWatchClusterStatusResponse\x126\n" +
+	"\x06status\x18\x01 \x01(\v2\x1e.tandem.admin.v1.ClusterStatusR\x06status\x122\n" +
+	"\amissing\x18\x02 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\"\xa2\x01\n" +
+	"\x0ePromoteRequest\x12\x16\n" +
+	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x1a\n" +
+	"\aaddress\x18\x02 \x01(\tH\x00R\aaddress\x12\x19\n" +
+	"\anode_id\x18\x03 \x01(\x03H\x00R\x06nodeId\x12#\n" +
+	"\rvalidate_only\x18\x04 \x01(\bR\fvalidateOnly\x12\x14\n" +
+	"\x05force\x18\x05 \x01(\bR\x05forceB\x06\n" +
+	"\x04node\"\xf4\x01\n" +
+	"\x0fPromoteResponse\x12\x16\n" +
+	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x18\n" +
+	"\aaddress\x18\x02 \x01(\tR\aaddress\x128\n" +
+	"\bwarnings\x18\x03 \x03(\v2\x1c.tandem.admin.v1.RoleWarningR\bwarnings\x12:\n" +
+	"\x06result\x18\x04 \x01(\v2\".tandem.storage.v1.PromoteResponseR\x06result\x129\n" +
+	"\x06report\x18\x05 \x01(\v2!.tandem.storage.v1.StatusResponseR\x06report\"\x8b\x01\n" +
+	"\rDemoteRequest\x12\x16\n" +
+	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x1a\n" +
+	"\aaddress\x18\x02 \x01(\tH\x00R\aaddress\x12\x19\n" +
+	"\anode_id\x18\x03 \x01(\x03H\x00R\x06nodeId\x12#\n" +
+	"\rvalidate_only\x18\x04 \x01(\bR\fvalidateOnlyB\x06\n" +
+	"\x04node\"\xf2\x01\n" +
+	"\x0eDemoteResponse\x12\x16\n" +
+	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x18\n" +
+	"\aaddress\x18\x02 \x01(\tR\aaddress\x128\n" +
+	"\bwarnings\x18\x03 \x03(\v2\x1c.tandem.admin.v1.RoleWarningR\bwarnings\x129\n" +
+	"\x06result\x18\x04 \x01(\v2!.tandem.storage.v1.DemoteResponseR\x06result\x129\n" +
+	"\x06report\x18\x05 \x01(\v2!.tandem.storage.v1.StatusResponseR\x06report\";\n" +
+	"\vRoleWarning\x12\x12\n" +
+	"\x04code\x18\x01 \x01(\tR\x04code\x12\x18\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"|\n" +
+	"\x13RetireBrokerRequest\x12\x16\n" +
+	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x14\n" +
+	"\x05force\x18\x02 \x01(\bR\x05force\x12#\n" +
+	"\rvalidate_only\x18\x03 \x01(\bR\fvalidateOnly\x12\x12\n" +
+	"\x04wait\x18\x04 \x01(\bR\x04wait\"\xab\x05\n" +
+	"\x14RetireBrokerResponse\x12\x1c\n" +
+	"\tremovable\x18\x01 \x01(\bR\tremovable\x12\x14\n" +
+	"\x05began\x18\x02 \x01(\bR\x05began\x12%\n" +
+	"\x0echanged_topics\x18\x03 \x03(\tR\rchangedTopics\x12;\n" +
+	"\vheld_topics\x18\x04 \x03(\v2\x1a.tandem.admin.v1.HeldTopicR\n" +
+	"heldTopics\x12G\n" +
+	"\awaiting\x18\x05 \x03(\v2-.tandem.admin.v1.RetireBrokerResponse.BacklogR\awaiting\x12E\n" +
+	"\x06unread\x18\x06 \x03(\v2-.tandem.admin.v1.RetireBrokerResponse.BacklogR\x06unread\x12'\n" +
+	"\x0fomitted_entries\x18\a \x01(\x05R\x0eomittedEntries\x12)\n" +
+	"\x10delayed_messages\x18\b \x01(\x03R\x0fdelayedMessages\x12+\n" +
+	"\x11open_transactions\x18\t \x01(\x03R\x10openTransactions\x12@\n" +
+	"\x0egrace_end_time\x18\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\fgraceEndTime\x12%\n" +
+	"\x0ekeeps_accounts\x18\v \x01(\bR\rkeepsAccounts\x12\x1d\n" +
+	"\n" +
+	"witness_of\x18\f \x03(\tR\twitnessOf\x1ab\n" +
+	"\aBacklog\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12%\n" +
+	"\x0econsumer_group\x18\x02 \x01(\tR\rconsumerGroup\x12\x1a\n" +
+	"\bmessages\x18\x03 \x01(\x03R\bmessages\"S\n" +
+	"\tHeldTopic\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x18\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\x12\x16\n" +
+	"\x06remedy\x18\x03 \x01(\tR\x06remedy\"\x7f\n" +
+	"\x16ReinstateBrokerRequest\x12\x16\n" +
+	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x14\n" +
+	"\x05force\x18\x02 \x01(\bR\x05force\x12#\n" +
+	"\rvalidate_only\x18\x03 \x01(\bR\fvalidateOnly\x12\x12\n" +
+	"\x04wait\x18\x04 \x01(\bR\x04wait\"\xa6\x02\n" +
+	"\x17ReinstateBrokerResponse\x12\x1e\n" +
+	"\n" +
+	"reinstated\x18\x01 \x01(\bR\n" +
+	"reinstated\x12\x1c\n" +
+	"\tunchanged\x18\x02 \x01(\bR\tunchanged\x12%\n" +
+	"\x0echanged_topics\x18\x03 \x03(\tR\rchangedTopics\x12;\n" +
+	"\vheld_topics\x18\x04 \x03(\v2\x1a.tandem.admin.v1.HeldTopicR\n" +
+	"heldTopics\x12'\n" +
+	"\x0fomitted_entries\x18\x05 \x01(\x05R\x0eomittedEntries\x12@\n" +
+	"\x0egrace_end_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\fgraceEndTime2\x83\x06\n" +
 	"\x0eClusterService\x12_\n" +
-	"\tGetLayout\x12!.tandem.admin.v1.GetLayoutRequest\x1a\".tandem.admin.v1.GetLayoutResponse\"\v\x92\xf5\x18\aaccountB9Z7github.com/tandemlog/tandem/gen/tandem/admin/v1;adminv1b\x06proto3"
+	"\tGetLayout\x12!.tandem.admin.v1.GetLayoutRequest\x1a\".tandem.admin.v1.GetLayoutResponse\"\v\x92\xf5\x18\aaccount\x12t\n" +
+	"\x10GetClusterStatus\x12(.tandem.admin.v1.GetClusterStatusRequest\x1a).tandem.admin.v1.GetClusterStatusResponse\"\v\x92\xf5\x18\aaccount\x12|\n" +
+	"\x12WatchClusterStatus\x12*.tandem.admin.v1.WatchClusterStatusRequest\x1a+.tandem.admin.v1.WatchClusterStatusResponse\"\v\x92\xf5\x18\aaccount0\x01\x12`\n" +
+	"\aPromote\x12\x1f.tandem.admin.v1.PromoteRequest\x1a .tandem.admin.v1.PromoteResponse\"\x12\x92\xf5\x18\x0eUpdate Cluster\x12]\n" +
+	"\x06Demote\x12\x1e.tandem.admin.v1.DemoteRequest\x1a\x1f.tandem.admin.v1.DemoteResponse\"\x12\x92\xf5\x18\x0eUpdate Cluster\x12h\n" +
+	"\fRetireBroker\x12$.tandem.admin.v1.RetireBrokerRequest\x1a%.tandem.admin.v1.RetireBrokerResponse\"\t\x92\xf5\x18\x05super0\x01\x12q\n" +
+	"\x0fReinstateBroker\x12'.tandem.admin.v1.ReinstateBrokerRequest\x1a(.tandem.admin.v1.ReinstateBrokerResponse\"\t\x92\xf5\x18\x05super0\x01B9Z7github.com/tandemlog/tandem/gen/tandem/admin/v1;adminv1b\x06proto3"
 
 var (
 	file_tandem_admin_v1_cluster_service_proto_rawDescOnce sync.Once
@@ -204,21 +1507,77 @@ func file_tandem_admin_v1_cluster_service_proto_rawDescGZIP() []byte {
 	return file_tandem_admin_v1_cluster_service_proto_rawDescData
 }
 
-var file_tandem_admin_v1_cluster_service_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_tandem_admin_v1_cluster_service_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_tandem_admin_v1_cluster_service_proto_goTypes = []any{
 	(*GetLayoutRequest)(nil),              // 0: tandem.admin.v1.GetLayoutRequest
 	(*GetLayoutResponse)(nil),             // 1: tandem.admin.v1.GetLayoutResponse
-	(*GetLayoutResponse_BrokerGroup)(nil), // 2: tandem.admin.v1.GetLayoutResponse.BrokerGroup
+	(*GetClusterStatusRequest)(nil),       // 2: tandem.admin.v1.GetClusterStatusRequest
+	(*GetClusterStatusResponse)(nil),      // 3: tandem.admin.v1.GetClusterStatusResponse
+	(*WatchClusterStatusRequest)(nil),     // 4: tandem.admin.v1.WatchClusterStatusRequest
+	(*WatchClusterStatusResponse)(nil),    // 5: tandem.admin.v1.WatchClusterStatusResponse
+	(*PromoteRequest)(nil),                // 6: tandem.admin.v1.PromoteRequest
+	(*PromoteResponse)(nil),               // 7: tandem.admin.v1.PromoteResponse
+	(*DemoteRequest)(nil),                 // 8: tandem.admin.v1.DemoteRequest
+	(*DemoteResponse)(nil),                // 9: tandem.admin.v1.DemoteResponse
+	(*RoleWarning)(nil),                   // 10: tandem.admin.v1.RoleWarning
+	(*RetireBrokerRequest)(nil),           // 11: tandem.admin.v1.RetireBrokerRequest
+	(*RetireBrokerResponse)(nil),          // 12: tandem.admin.v1.RetireBrokerResponse
+	(*HeldTopic)(nil),                     // 13: tandem.admin.v1.HeldTopic
+	(*ReinstateBrokerRequest)(nil),        // 14: tandem.admin.v1.ReinstateBrokerRequest
+	(*ReinstateBrokerResponse)(nil),       // 15: tandem.admin.v1.ReinstateBrokerResponse
+	(*GetLayoutResponse_BrokerGroup)(nil), // 16: tandem.admin.v1.GetLayoutResponse.BrokerGroup
+	(*RetireBrokerResponse_Backlog)(nil),  // 17: tandem.admin.v1.RetireBrokerResponse.Backlog
+	(StatusView)(0),                       // 18: tandem.admin.v1.StatusView
+	(*durationpb.Duration)(nil),           // 19: google.protobuf.Duration
+	(*ClusterStatus)(nil),                 // 20: tandem.admin.v1.ClusterStatus
+	(*Failure)(nil),                       // 21: tandem.admin.v1.Failure
+	(*v1.PromoteResponse)(nil),            // 22: tandem.storage.v1.PromoteResponse
+	(*v1.StatusResponse)(nil),             // 23: tandem.storage.v1.StatusResponse
+	(*v1.DemoteResponse)(nil),             // 24: tandem.storage.v1.DemoteResponse
+	(*timestamppb.Timestamp)(nil),         // 25: google.protobuf.Timestamp
 }
 var file_tandem_admin_v1_cluster_service_proto_depIdxs = []int32{
-	2, // 0: tandem.admin.v1.GetLayoutResponse.brokers:type_name -> tandem.admin.v1.GetLayoutResponse.BrokerGroup
-	0, // 1: tandem.admin.v1.ClusterService.GetLayout:input_type -> tandem.admin.v1.GetLayoutRequest
-	1, // 2: tandem.admin.v1.ClusterService.GetLayout:output_type -> tandem.admin.v1.GetLayoutResponse
-	2, // [2:3] is the sub-list for method output_type
-	1, // [1:2] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	16, // 0: tandem.admin.v1.GetLayoutResponse.brokers:type_name -> tandem.admin.v1.GetLayoutResponse.BrokerGroup
+	18, // 1: tandem.admin.v1.GetClusterStatusRequest.view:type_name -> tandem.admin.v1.StatusView
+	19, // 2: tandem.admin.v1.GetClusterStatusRequest.node_timeout:type_name -> google.protobuf.Duration
+	20, // 3: tandem.admin.v1.GetClusterStatusResponse.status:type_name -> tandem.admin.v1.ClusterStatus
+	21, // 4: tandem.admin.v1.GetClusterStatusResponse.missing:type_name -> tandem.admin.v1.Failure
+	18, // 5: tandem.admin.v1.WatchClusterStatusRequest.view:type_name -> tandem.admin.v1.StatusView
+	19, // 6: tandem.admin.v1.WatchClusterStatusRequest.node_timeout:type_name -> google.protobuf.Duration
+	19, // 7: tandem.admin.v1.WatchClusterStatusRequest.interval:type_name -> google.protobuf.Duration
+	20, // 8: tandem.admin.v1.WatchClusterStatusResponse.status:type_name -> tandem.admin.v1.ClusterStatus
+	21, // 9: tandem.admin.v1.WatchClusterStatusResponse.missing:type_name -> tandem.admin.v1.Failure
+	10, // 10: tandem.admin.v1.PromoteResponse.warnings:type_name -> tandem.admin.v1.RoleWarning
+	22, // 11: tandem.admin.v1.PromoteResponse.result:type_name -> tandem.storage.v1.PromoteResponse
+	23, // 12: tandem.admin.v1.PromoteResponse.report:type_name -> tandem.storage.v1.StatusResponse
+	10, // 13: tandem.admin.v1.DemoteResponse.warnings:type_name -> tandem.admin.v1.RoleWarning
+	24, // 14: tandem.admin.v1.DemoteResponse.result:type_name -> tandem.storage.v1.DemoteResponse
+	23, // 15: tandem.admin.v1.DemoteResponse.report:type_name -> tandem.storage.v1.StatusResponse
+	13, // 16: tandem.admin.v1.RetireBrokerResponse.held_topics:type_name -> tandem.admin.v1.HeldTopic
+	17, // 17: tandem.admin.v1.RetireBrokerResponse.waiting:type_name -> tandem.admin.v1.RetireBrokerResponse.Backlog
+	17, // 18: tandem.admin.v1.RetireBrokerResponse.unread:type_name -> tandem.admin.v1.RetireBrokerResponse.Backlog
+	25, // 19: tandem.admin.v1.RetireBrokerResponse.grace_end_time:type_name -> google.protobuf.Timestamp
+	13, // 20: tandem.admin.v1.ReinstateBrokerResponse.held_topics:type_name -> tandem.admin.v1.HeldTopic
+	25, // 21: tandem.admin.v1.ReinstateBrokerResponse.grace_end_time:type_name -> google.protobuf.Timestamp
+	0,  // 22: tandem.admin.v1.ClusterService.GetLayout:input_type -> tandem.admin.v1.GetLayoutRequest
+	2,  // 23: tandem.admin.v1.ClusterService.GetClusterStatus:input_type -> tandem.admin.v1.GetClusterStatusRequest
+	4,  // 24: tandem.admin.v1.ClusterService.WatchClusterStatus:input_type -> tandem.admin.v1.WatchClusterStatusRequest
+	6,  // 25: tandem.admin.v1.ClusterService.Promote:input_type -> tandem.admin.v1.PromoteRequest
+	8,  // 26: tandem.admin.v1.ClusterService.Demote:input_type -> tandem.admin.v1.DemoteRequest
+	11, // 27: tandem.admin.v1.ClusterService.RetireBroker:input_type -> tandem.admin.v1.RetireBrokerRequest
+	14, // 28: tandem.admin.v1.ClusterService.ReinstateBroker:input_type -> tandem.admin.v1.ReinstateBrokerRequest
+	1,  // 29: tandem.admin.v1.ClusterService.GetLayout:output_type -> tandem.admin.v1.GetLayoutResponse
+	3,  // 30: tandem.admin.v1.ClusterService.GetClusterStatus:output_type -> tandem.admin.v1.GetClusterStatusResponse
+	5,  // 31: tandem.admin.v1.ClusterService.WatchClusterStatus:output_type -> tandem.admin.v1.WatchClusterStatusResponse
+	7,  // 32: tandem.admin.v1.ClusterService.Promote:output_type -> tandem.admin.v1.PromoteResponse
+	9,  // 33: tandem.admin.v1.ClusterService.Demote:output_type -> tandem.admin.v1.DemoteResponse
+	12, // 34: tandem.admin.v1.ClusterService.RetireBroker:output_type -> tandem.admin.v1.RetireBrokerResponse
+	15, // 35: tandem.admin.v1.ClusterService.ReinstateBroker:output_type -> tandem.admin.v1.ReinstateBrokerResponse
+	29, // [29:36] is the sub-list for method output_type
+	22, // [22:29] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_tandem_admin_v1_cluster_service_proto_init() }
@@ -226,13 +1585,23 @@ func file_tandem_admin_v1_cluster_service_proto_init() {
 	if File_tandem_admin_v1_cluster_service_proto != nil {
 		return
 	}
+	file_tandem_admin_v1_cluster_status_proto_init()
+	file_tandem_admin_v1_failure_proto_init()
+	file_tandem_admin_v1_cluster_service_proto_msgTypes[6].OneofWrappers = []any{
+		(*PromoteRequest_Address)(nil),
+		(*PromoteRequest_NodeId)(nil),
+	}
+	file_tandem_admin_v1_cluster_service_proto_msgTypes[8].OneofWrappers = []any{
+		(*DemoteRequest_Address)(nil),
+		(*DemoteRequest_NodeId)(nil),
+	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_admin_v1_cluster_service_proto_rawDesc), len(file_tandem_admin_v1_cluster_service_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

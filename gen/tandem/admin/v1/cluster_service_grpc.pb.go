@@ -19,7 +19,13 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	ClusterService_GetLayout_FullMethodName = "/tandem.admin.v1.ClusterService/GetLayout"
+	ClusterService_GetLayout_FullMethodName          = "/tandem.admin.v1.ClusterService/GetLayout"
+	ClusterService_GetClusterStatus_FullMethodName   = "/tandem.admin.v1.ClusterService/GetClusterStatus"
+	ClusterService_WatchClusterStatus_FullMethodName = "/tandem.admin.v1.ClusterService/WatchClusterStatus"
+	ClusterService_Promote_FullMethodName            = "/tandem.admin.v1.ClusterService/Promote"
+	ClusterService_Demote_FullMethodName             = "/tandem.admin.v1.ClusterService/Demote"
+	ClusterService_RetireBroker_FullMethodName       = "/tandem.admin.v1.ClusterService/RetireBroker"
+	ClusterService_ReinstateBroker_FullMethodName    = "/tandem.admin.v1.ClusterService/ReinstateBroker"
 )
 
 // ClusterServiceClient is the client API for ClusterService service.
@@ -30,6 +36,30 @@ const (
 type ClusterServiceClient interface {
 	// GetLayout returns the broker groups and the addresses of their nodes. It waits for no node.
 	GetLayout(ctx context.Context, in *GetLayoutRequest, opts ...grpc.CallOption) (*GetLayoutResponse, error)
+	// GetClusterStatus asks all nodes, and says what is wrong and what to do about it. A node that is down is a finding,
+	// and no error. Findings name only the topics and consumer groups that the caller may see. The call fails with
+	// NO_SUCH_BROKER for an unknown broker group.
+	GetClusterStatus(ctx context.Context, in *GetClusterStatusRequest, opts ...grpc.CallOption) (*GetClusterStatusResponse, error)
+	// WatchClusterStatus sends the status at once, and then after each interval, until the caller cancels. Notices about
+	// consumer groups are renewed every ten seconds. If the stream ends with UNAVAILABLE, call again, at any proxy.
+	WatchClusterStatus(ctx context.Context, in *WatchClusterStatusRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchClusterStatusResponse], error)
+	// Promote makes a storage the master of its broker group. A master that takes sends hands over first, so that no
+	// message is lost. If the storage is the master already, nothing changes. Give the call a deadline of 30 seconds.
+	// It fails with NO_SUCH_NODE if the cluster has no such storage, and with NOT_PROMOTED or BEHIND_MASTER if the
+	// storage cannot take over safely. After PROMOTION_HALF_WAY the group refuses sends, and the storage keeps trying
+	// until it succeeds or is demoted.
+	Promote(ctx context.Context, in *PromoteRequest, opts ...grpc.CallOption) (*PromoteResponse, error)
+	// Demote makes a master a slave. With automatic failover another storage takes over. Without it, the group takes no
+	// sends until a storage is promoted. If the storage is a slave already, nothing changes. Give the call a deadline of
+	// 30 seconds. It fails with NO_SUCH_NODE if the cluster has no such storage.
+	Demote(ctx context.Context, in *DemoteRequest, opts ...grpc.CallOption) (*DemoteResponse, error)
+	// RetireBroker stops the sends to a broker group, and reports what still waits there. Consumers go on, and delayed
+	// messages are still delivered. Repeat the call, or set `wait`, until the group is removable. All broker groups must
+	// answer. It fails with LAST_BROKER_GROUP if no other group would take the sends, and with NO_SUCH_BROKER.
+	RetireBroker(ctx context.Context, in *RetireBrokerRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RetireBrokerResponse], error)
+	// ReinstateBroker takes RetireBroker back, so that the broker group takes sends again. All broker groups must answer.
+	// It fails with NO_SUCH_BROKER for an unknown broker group.
+	ReinstateBroker(ctx context.Context, in *ReinstateBrokerRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReinstateBrokerResponse], error)
 }
 
 type clusterServiceClient struct {
@@ -50,6 +80,93 @@ func (c *clusterServiceClient) GetLayout(ctx context.Context, in *GetLayoutReque
 	return out, nil
 }
 
+func (c *clusterServiceClient) GetClusterStatus(ctx context.Context, in *GetClusterStatusRequest, opts ...grpc.CallOption) (*GetClusterStatusResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetClusterStatusResponse)
+	err := c.cc.Invoke(ctx, ClusterService_GetClusterStatus_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterServiceClient) WatchClusterStatus(ctx context.Context, in *WatchClusterStatusRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchClusterStatusResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &ClusterService_ServiceDesc.Streams[0], ClusterService_WatchClusterStatus_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[WatchClusterStatusRequest, WatchClusterStatusResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ClusterService_WatchClusterStatusClient = grpc.ServerStreamingClient[WatchClusterStatusResponse]
+
+func (c *clusterServiceClient) Promote(ctx context.Context, in *PromoteRequest, opts ...grpc.CallOption) (*PromoteResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PromoteResponse)
+	err := c.cc.Invoke(ctx, ClusterService_Promote_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterServiceClient) Demote(ctx context.Context, in *DemoteRequest, opts ...grpc.CallOption) (*DemoteResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DemoteResponse)
+	err := c.cc.Invoke(ctx, ClusterService_Demote_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterServiceClient) RetireBroker(ctx context.Context, in *RetireBrokerRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RetireBrokerResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &ClusterService_ServiceDesc.Streams[1], ClusterService_RetireBroker_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[RetireBrokerRequest, RetireBrokerResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ClusterService_RetireBrokerClient = grpc.ServerStreamingClient[RetireBrokerResponse]
+
+func (c *clusterServiceClient) ReinstateBroker(ctx context.Context, in *ReinstateBrokerRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReinstateBrokerResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &ClusterService_ServiceDesc.Streams[2], ClusterService_ReinstateBroker_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ReinstateBrokerRequest, ReinstateBrokerResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ClusterService_ReinstateBrokerClient = grpc.ServerStreamingClient[ReinstateBrokerResponse]
+
 // ClusterServiceServer is the server API for ClusterService service.
 // All implementations must embed UnimplementedClusterServiceServer
 // for forward compatibility.
@@ -58,6 +175,30 @@ func (c *clusterServiceClient) GetLayout(ctx context.Context, in *GetLayoutReque
 type ClusterServiceServer interface {
 	// GetLayout returns the broker groups and the addresses of their nodes. It waits for no node.
 	GetLayout(context.Context, *GetLayoutRequest) (*GetLayoutResponse, error)
+	// GetClusterStatus asks all nodes, and says what is wrong and what to do about it. A node that is down is a finding,
+	// and no error. Findings name only the topics and consumer groups that the caller may see. The call fails with
+	// NO_SUCH_BROKER for an unknown broker group.
+	GetClusterStatus(context.Context, *GetClusterStatusRequest) (*GetClusterStatusResponse, error)
+	// WatchClusterStatus sends the status at once, and then after each interval, until the caller cancels. Notices about
+	// consumer groups are renewed every ten seconds. If the stream ends with UNAVAILABLE, call again, at any proxy.
+	WatchClusterStatus(*WatchClusterStatusRequest, grpc.ServerStreamingServer[WatchClusterStatusResponse]) error
+	// Promote makes a storage the master of its broker group. A master that takes sends hands over first, so that no
+	// message is lost. If the storage is the master already, nothing changes. Give the call a deadline of 30 seconds.
+	// It fails with NO_SUCH_NODE if the cluster has no such storage, and with NOT_PROMOTED or BEHIND_MASTER if the
+	// storage cannot take over safely. After PROMOTION_HALF_WAY the group refuses sends, and the storage keeps trying
+	// until it succeeds or is demoted.
+	Promote(context.Context, *PromoteRequest) (*PromoteResponse, error)
+	// Demote makes a master a slave. With automatic failover another storage takes over. Without it, the group takes no
+	// sends until a storage is promoted. If the storage is a slave already, nothing changes. Give the call a deadline of
+	// 30 seconds. It fails with NO_SUCH_NODE if the cluster has no such storage.
+	Demote(context.Context, *DemoteRequest) (*DemoteResponse, error)
+	// RetireBroker stops the sends to a broker group, and reports what still waits there. Consumers go on, and delayed
+	// messages are still delivered. Repeat the call, or set `wait`, until the group is removable. All broker groups must
+	// answer. It fails with LAST_BROKER_GROUP if no other group would take the sends, and with NO_SUCH_BROKER.
+	RetireBroker(*RetireBrokerRequest, grpc.ServerStreamingServer[RetireBrokerResponse]) error
+	// ReinstateBroker takes RetireBroker back, so that the broker group takes sends again. All broker groups must answer.
+	// It fails with NO_SUCH_BROKER for an unknown broker group.
+	ReinstateBroker(*ReinstateBrokerRequest, grpc.ServerStreamingServer[ReinstateBrokerResponse]) error
 	mustEmbedUnimplementedClusterServiceServer()
 }
 
@@ -70,6 +211,24 @@ type UnimplementedClusterServiceServer struct{}
 
 func (UnimplementedClusterServiceServer) GetLayout(context.Context, *GetLayoutRequest) (*GetLayoutResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetLayout not implemented")
+}
+func (UnimplementedClusterServiceServer) GetClusterStatus(context.Context, *GetClusterStatusRequest) (*GetClusterStatusResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetClusterStatus not implemented")
+}
+func (UnimplementedClusterServiceServer) WatchClusterStatus(*WatchClusterStatusRequest, grpc.ServerStreamingServer[WatchClusterStatusResponse]) error {
+	return status.Error(codes.Unimplemented, "method WatchClusterStatus not implemented")
+}
+func (UnimplementedClusterServiceServer) Promote(context.Context, *PromoteRequest) (*PromoteResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Promote not implemented")
+}
+func (UnimplementedClusterServiceServer) Demote(context.Context, *DemoteRequest) (*DemoteResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Demote not implemented")
+}
+func (UnimplementedClusterServiceServer) RetireBroker(*RetireBrokerRequest, grpc.ServerStreamingServer[RetireBrokerResponse]) error {
+	return status.Error(codes.Unimplemented, "method RetireBroker not implemented")
+}
+func (UnimplementedClusterServiceServer) ReinstateBroker(*ReinstateBrokerRequest, grpc.ServerStreamingServer[ReinstateBrokerResponse]) error {
+	return status.Error(codes.Unimplemented, "method ReinstateBroker not implemented")
 }
 func (UnimplementedClusterServiceServer) mustEmbedUnimplementedClusterServiceServer() {}
 func (UnimplementedClusterServiceServer) testEmbeddedByValue()                        {}
@@ -110,6 +269,93 @@ func _ClusterService_GetLayout_Handler(srv interface{}, ctx context.Context, dec
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ClusterService_GetClusterStatus_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetClusterStatusRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).GetClusterStatus(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_GetClusterStatus_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).GetClusterStatus(ctx, req.(*GetClusterStatusRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ClusterService_WatchClusterStatus_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(WatchClusterStatusRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(ClusterServiceServer).WatchClusterStatus(m, &grpc.GenericServerStream[WatchClusterStatusRequest, WatchClusterStatusResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ClusterService_WatchClusterStatusServer = grpc.ServerStreamingServer[WatchClusterStatusResponse]
+
+func _ClusterService_Promote_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PromoteRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).Promote(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_Promote_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).Promote(ctx, req.(*PromoteRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ClusterService_Demote_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DemoteRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).Demote(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_Demote_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).Demote(ctx, req.(*DemoteRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ClusterService_RetireBroker_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(RetireBrokerRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(ClusterServiceServer).RetireBroker(m, &grpc.GenericServerStream[RetireBrokerRequest, RetireBrokerResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ClusterService_RetireBrokerServer = grpc.ServerStreamingServer[RetireBrokerResponse]
+
+func _ClusterService_ReinstateBroker_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(ReinstateBrokerRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(ClusterServiceServer).ReinstateBroker(m, &grpc.GenericServerStream[ReinstateBrokerRequest, ReinstateBrokerResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ClusterService_ReinstateBrokerServer = grpc.ServerStreamingServer[ReinstateBrokerResponse]
+
 // ClusterService_ServiceDesc is the grpc.ServiceDesc for ClusterService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -121,7 +367,35 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "GetLayout",
 			Handler:    _ClusterService_GetLayout_Handler,
 		},
+		{
+			MethodName: "GetClusterStatus",
+			Handler:    _ClusterService_GetClusterStatus_Handler,
+		},
+		{
+			MethodName: "Promote",
+			Handler:    _ClusterService_Promote_Handler,
+		},
+		{
+			MethodName: "Demote",
+			Handler:    _ClusterService_Demote_Handler,
+		},
 	},
-	Streams:  []grpc.StreamDesc{},
+	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "WatchClusterStatus",
+			Handler:       _ClusterService_WatchClusterStatus_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "RetireBroker",
+			Handler:       _ClusterService_RetireBroker_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "ReinstateBroker",
+			Handler:       _ClusterService_ReinstateBroker_Handler,
+			ServerStreams: true,
+		},
+	},
 	Metadata: "tandem/admin/v1/cluster_service.proto",
 }
