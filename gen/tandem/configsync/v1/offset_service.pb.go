@@ -1049,7 +1049,10 @@ type ListLagRequest struct {
 	// Only the rows of this lite topic, in the parent that topic_prefix names in full.
 	LiteTopic string `protobuf:"bytes,6,opt,name=lite_topic,json=liteTopic,proto3" json:"lite_topic,omitempty"`
 	// With thousands of lite topics, a node answers with a sum that is a few seconds old. This has it count them anew.
-	Fresh         bool `protobuf:"varint,7,opt,name=fresh,proto3" json:"fresh,omitempty"`
+	Fresh bool `protobuf:"varint,7,opt,name=fresh,proto3" json:"fresh,omitempty"`
+	// Leaves out the rows before this topic's rows. Rows are in the order of the text `topic@group`. An older node ignores
+	// this field.
+	StartTopic    string `protobuf:"bytes,8,opt,name=start_topic,json=startTopic,proto3" json:"start_topic,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1131,6 +1134,13 @@ func (x *ListLagRequest) GetFresh() bool {
 		return x.Fresh
 	}
 	return false
+}
+
+func (x *ListLagRequest) GetStartTopic() string {
+	if x != nil {
+		return x.StartTopic
+	}
+	return ""
 }
 
 type Lag struct {
@@ -2040,7 +2050,7 @@ const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"new_offset\x18\x03 \x01(\x03R\tnewOffset\",\n" +
 	"\x14RemoveOffsetsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\"\x17\n" +
-	"\x15RemoveOffsetsResponse\"\xeb\x01\n" +
+	"\x15RemoveOffsetsResponse\"\x8c\x02\n" +
 	"\x0eListLagRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12!\n" +
 	"\ftopic_prefix\x18\x02 \x01(\tR\vtopicPrefix\x12\x1b\n" +
@@ -2050,7 +2060,9 @@ const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"\x13include_uncommitted\x18\x05 \x01(\bR\x12includeUncommitted\x12\x1d\n" +
 	"\n" +
 	"lite_topic\x18\x06 \x01(\tR\tliteTopic\x12\x14\n" +
-	"\x05fresh\x18\a \x01(\bR\x05fresh\"\xd9\x02\n" +
+	"\x05fresh\x18\a \x01(\bR\x05fresh\x12\x1f\n" +
+	"\vstart_topic\x18\b \x01(\tR\n" +
+	"startTopic\"\xd9\x02\n" +
 	"\x03Lag\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x19\n" +

@@ -44,7 +44,7 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 		s: s, ends: storage.NewTopicEnds(s.queues), retries: &retryCounts{queues: s.queues, group: req.GetGroup()},
 		lite: s.newLiteRows(req.GetLiteTopic(), req.GetFresh()), toRead: req.GetIncludeUncommitted(),
 	}
-	for at, queues := range s.withRetryTopics(max(key, req.GetTopicPrefix()), req.GetGroup(), rows.lite) {
+	for at, queues := range s.withRetryTopics(max(key, firstLagKey(req)), req.GetGroup(), rows.lite) {
 		topic, group, _ := entry.SplitOffsetKey(at)
 		if !strings.HasPrefix(topic, req.GetTopicPrefix()) {
 			break
@@ -72,6 +72,14 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 		}
 	}
 	return resp, nil
+}
+
+// firstLagKey returns the key of the offsets at which a list begins.
+func firstLagKey(req *configsyncv1.ListLagRequest) string {
+	if req.GetStartTopic() == "" {
+		return req.GetTopicPrefix()
+	}
+	return max(req.GetTopicPrefix(), entry.OffsetKey(req.GetStartTopic(), ""))
 }
 
 func checkLagRequest(who *authz.Caller, req *configsyncv1.ListLagRequest) error {
