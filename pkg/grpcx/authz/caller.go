@@ -263,6 +263,14 @@ func (c *Caller) May(anyOf rights.Action, on rights.Resource) bool {
 // MayWatch is May for Get on the server's cluster, which shows all names.
 func (c *Caller) MayWatch() bool { return c == nil || c.May(rights.Get, rights.Cluster(c.g.o.Cluster)) }
 
+// CheckWatch is Check for Get on the server's cluster.
+func (c *Caller) CheckWatch() error {
+	if c == nil {
+		return nil
+	}
+	return c.Check(rights.Get, rights.Cluster(c.g.o.Cluster))
+}
+
 // Hold is Check for a right that the call needs as long as it lasts: see Watch.
 func (c *Caller) Hold(anyOf rights.Action, on rights.Resource) error {
 	c.Checks()
