@@ -2,6 +2,7 @@ package config
 
 import (
 	"context"
+	"slices"
 
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
 
@@ -51,11 +52,21 @@ func (g *Groups) Get(ctx context.Context, name string) (*Group, error) {
 
 // List calls f with each group whose name begins with prefix; as Topics.List.
 func (g *Groups) List(ctx context.Context, prefix string, f func(*Group) error) error {
+	return g.ListAfter(ctx, prefix, "", f)
+}
+
+// ListAfter is List for the names that sort after a given name.
+func (g *Groups) ListAfter(ctx context.Context, prefix, after string, f func(*Group) error) error {
 	return pages(func(token string) ([]*Group, string, error) {
 		resp, err := g.read.ListSubscriptionGroups(ctx,
-			&configsyncv1.ListSubscriptionGroupsRequest{Prefix: prefix, PageToken: token})
-		return resp.GetGroups(), resp.GetNextPageToken(), err
+			&configsyncv1.ListSubscriptionGroupsRequest{Prefix: prefix, StartAfter: after, PageToken: token})
+		return namedAfter(after, resp.GetGroups()), resp.GetNextPageToken(), err
 	}, f)
+}
+
+// namedAfter drops the entries up to a name, which nodes that do not know start_after send too.
+func namedAfter[E interface{ GetName() string }](after string, page []E) []E {
+	return slices.DeleteFunc(page, func(e E) bool { return e.GetName() <= after })
 }
 
 // pages calls f with all that the pages of a list hold.

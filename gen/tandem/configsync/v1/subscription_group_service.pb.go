@@ -658,7 +658,9 @@ type ListSubscriptionGroupsRequest struct {
 	// Groups at most in one answer; 0: 1,000, never more than 1,024.
 	PageSize int32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// next_page_token of the answer before.
-	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Limits the list to the names that sort after this one. Older nodes ignore it.
+	StartAfter    string `protobuf:"bytes,4,opt,name=start_after,json=startAfter,proto3" json:"start_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -710,6 +712,13 @@ func (x *ListSubscriptionGroupsRequest) GetPageSize() int32 {
 func (x *ListSubscriptionGroupsRequest) GetPageToken() string {
 	if x != nil {
 		return x.PageToken
+	}
+	return ""
+}
+
+func (x *ListSubscriptionGroupsRequest) GetStartAfter() string {
+	if x != nil {
+		return x.StartAfter
 	}
 	return ""
 }
@@ -838,12 +847,14 @@ const file_tandem_configsync_v1_subscription_group_service_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\xa5\x01\n" +
 	"\x1cGetSubscriptionGroupResponse\x12=\n" +
 	"\x05group\x18\x01 \x01(\v2'.tandem.configsync.v1.SubscriptionGroupR\x05group\x12F\n" +
-	"\rtable_version\x18\x02 \x01(\v2!.tandem.configsync.v1.DataVersionR\ftableVersion\"s\n" +
+	"\rtable_version\x18\x02 \x01(\v2!.tandem.configsync.v1.DataVersionR\ftableVersion\"\x94\x01\n" +
 	"\x1dListSubscriptionGroupsRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x03 \x01(\tR\tpageToken\"\xd1\x01\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\x12\x1f\n" +
+	"\vstart_after\x18\x04 \x01(\tR\n" +
+	"startAfter\"\xd1\x01\n" +
 	"\x1eListSubscriptionGroupsResponse\x12?\n" +
 	"\x06groups\x18\x01 \x03(\v2'.tandem.configsync.v1.SubscriptionGroupR\x06groups\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12F\n" +

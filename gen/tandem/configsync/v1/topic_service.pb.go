@@ -955,7 +955,9 @@ type ListTopicsRequest struct {
 	// Topics at most in one answer; 0: 1,000, never more than 1,024.
 	PageSize int32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// next_page_token of the answer before.
-	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Limits the list to the names that sort after this one. Older nodes ignore it.
+	StartAfter    string `protobuf:"bytes,4,opt,name=start_after,json=startAfter,proto3" json:"start_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1007,6 +1009,13 @@ func (x *ListTopicsRequest) GetPageSize() int32 {
 func (x *ListTopicsRequest) GetPageToken() string {
 	if x != nil {
 		return x.PageToken
+	}
+	return ""
+}
+
+func (x *ListTopicsRequest) GetStartAfter() string {
+	if x != nil {
+		return x.StartAfter
 	}
 	return ""
 }
@@ -1140,12 +1149,14 @@ const file_tandem_configsync_v1_topic_service_proto_rawDesc = "" +
 	"\x10GetTopicResponse\x121\n" +
 	"\x05topic\x18\x01 \x01(\v2\x1b.tandem.configsync.v1.TopicR\x05topic\x12F\n" +
 	"\rtable_version\x18\x02 \x01(\v2!.tandem.configsync.v1.DataVersionR\ftableVersion\x129\n" +
-	"\x06source\x18\x03 \x01(\x0e2!.tandem.configsync.v1.TableSourceR\x06source\"g\n" +
+	"\x06source\x18\x03 \x01(\x0e2!.tandem.configsync.v1.TableSourceR\x06source\"\x88\x01\n" +
 	"\x11ListTopicsRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x03 \x01(\tR\tpageToken\"\xb9\x01\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\x12\x1f\n" +
+	"\vstart_after\x18\x04 \x01(\tR\n" +
+	"startAfter\"\xb9\x01\n" +
 	"\x12ListTopicsResponse\x123\n" +
 	"\x06topics\x18\x01 \x03(\v2\x1b.tandem.configsync.v1.TopicR\x06topics\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12F\n" +

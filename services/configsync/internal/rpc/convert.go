@@ -18,21 +18,29 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 )
 
+// listRequest asks for a page of topics or groups.
+type listRequest interface {
+	GetPrefix() string
+	GetStartAfter() string
+	GetPageToken() string
+	GetPageSize() int32
+}
+
 // page returns the entries of a list after a token in their wire form, and the token of the next page.
 func page[M proto.Message](
-	t *table.Table, visible func(name string) bool, prefix, token string, size int32, of func(table.Entry) M,
+	t *table.Table, visible func(name string) bool, req listRequest, of func(table.Entry) M,
 ) ([]M, string, error) {
-	limit, err := paging.Size(size)
+	limit, err := paging.Size(req.GetPageSize())
 	if err != nil {
 		return nil, "", err
 	}
-	after, err := paging.Parse(token)
+	after, err := paging.Parse(req.GetPageToken())
 	if err != nil {
 		return nil, "", err
 	}
 	var out []M
 	bytes := 0
-	for e := range t.Prefix(prefix, after) {
+	for e := range t.Prefix(req.GetPrefix(), max(after, req.GetStartAfter())) {
 		if !visible(e.Key) {
 			continue
 		}

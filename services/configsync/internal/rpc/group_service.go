@@ -141,7 +141,7 @@ func (s *Group) ListSubscriptionGroups(ctx context.Context, req *configsyncv1.Li
 		return nil, err
 	}
 	t := s.snapshot(entry.Groups)
-	groups, next, err := page(t, s.visible(ctx), req.GetPrefix(), req.GetPageToken(), req.GetPageSize(),
+	groups, next, err := page(t, s.visible(ctx), req,
 		func(e table.Entry) *wireGroup { return groupOf(t, e) })
 	if err != nil {
 		return nil, err

@@ -141,7 +141,7 @@ func (s *Topic) ListTopics(ctx context.Context, req *configsyncv1.ListTopicsRequ
 		return nil, err
 	}
 	t := s.snapshot(entry.Topics)
-	topics, next, err := page(t, s.visible(ctx), req.GetPrefix(), req.GetPageToken(), req.GetPageSize(), topicOf)
+	topics, next, err := page(t, s.visible(ctx), req, topicOf)
 	if err != nil {
 		return nil, err
 	}
