@@ -33,6 +33,9 @@ const (
 // ConfigAdminService shows what a node does and holds, and moves complete tables.
 type ConfigAdminServiceClient interface {
 	// Status reports role, versions, rounds and what keeps a table from being in sync.
+	//
+	// It does not compare this node with the others. tandem.admin.v1.ClusterService.GetClusterStatus judges the whole
+	// cluster.
 	Status(ctx context.Context, in *StatusRequest, opts ...grpc.CallOption) (*StatusResponse, error)
 	// Sync runs a round now and returns how it went.
 	Sync(ctx context.Context, in *SyncRequest, opts ...grpc.CallOption) (*SyncResponse, error)
@@ -131,6 +134,9 @@ type ConfigAdminService_DiffClient = grpc.ServerStreamingClient[DiffResponse]
 // ConfigAdminService shows what a node does and holds, and moves complete tables.
 type ConfigAdminServiceServer interface {
 	// Status reports role, versions, rounds and what keeps a table from being in sync.
+	//
+	// It does not compare this node with the others. tandem.admin.v1.ClusterService.GetClusterStatus judges the whole
+	// cluster.
 	Status(context.Context, *StatusRequest) (*StatusResponse, error)
 	// Sync runs a round now and returns how it went.
 	Sync(context.Context, *SyncRequest) (*SyncResponse, error)

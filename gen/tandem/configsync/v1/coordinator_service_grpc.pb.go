@@ -82,6 +82,9 @@ type CoordinatorServiceClient interface {
 	// ResendDeadLetters copies dead letters to the retry topic that their group reads, and remembers that in the log.
 	// FAILED_PRECONDITION with NO_RETRY_TOPIC: the group reads none. UNAVAILABLE with COPY_NOT_CONFIRMED while too few
 	// slaves are in sync.
+	//
+	// It does not look for dead letters in other queues or broker groups.
+	// tandem.admin.v1.MessageService.ResendDeadLetters does.
 	ResendDeadLetters(ctx context.Context, in *ResendDeadLettersRequest, opts ...grpc.CallOption) (*ResendDeadLettersResponse, error)
 	// RelayPullers is for a proxy whose clients are pullers. It names them as they come and go, and learns those of all
 	// proxies. The first response only has the epoch. When the stream breaks, its pullers stay for 40 s.
@@ -338,6 +341,9 @@ type CoordinatorServiceServer interface {
 	// ResendDeadLetters copies dead letters to the retry topic that their group reads, and remembers that in the log.
 	// FAILED_PRECONDITION with NO_RETRY_TOPIC: the group reads none. UNAVAILABLE with COPY_NOT_CONFIRMED while too few
 	// slaves are in sync.
+	//
+	// It does not look for dead letters in other queues or broker groups.
+	// tandem.admin.v1.MessageService.ResendDeadLetters does.
 	ResendDeadLetters(context.Context, *ResendDeadLettersRequest) (*ResendDeadLettersResponse, error)
 	// RelayPullers is for a proxy whose clients are pullers. It names them as they come and go, and learns those of all
 	// proxies. The first response only has the epoch. When the stream breaks, its pullers stay for 40 s.

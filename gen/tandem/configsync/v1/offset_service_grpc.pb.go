@@ -51,12 +51,18 @@ type OffsetServiceClient interface {
 	Query(ctx context.Context, in *QueryRequest, opts ...grpc.CallOption) (*QueryResponse, error)
 	// Reset sets offsets of a group in a topic, backwards too, and raises their reset epoch; durable when answered.
 	// A later commit with a higher offset and without a reset_epoch undoes it.
+	//
+	// It changes one broker group, and does not check whether the topic has queues in others. Use
+	// tandem.admin.v1.OffsetService.ResetOffsets.
 	Reset(ctx context.Context, in *ResetRequest, opts ...grpc.CallOption) (*ResetResponse, error)
 	// RemoveOffsets removes all offsets of a group, so that it begins as a new one; durable when answered. Consumers that
 	// still run commit new ones.
 	RemoveOffsets(ctx context.Context, in *RemoveOffsetsRequest, opts ...grpc.CallOption) (*RemoveOffsetsResponse, error)
 	// ListLag lists the offset of groups in each queue, as Query, and how much is behind it, by topic, group and queue. A page may
 	// have fewer queues than were asked for; only one without a next_page_token is the last.
+	//
+	// It covers one broker group, and by default leaves out queues without an offset.
+	// tandem.admin.v1.OffsetService.ListLag counts all that a consumer group will get.
 	ListLag(ctx context.Context, in *ListLagRequest, opts ...grpc.CallOption) (*ListLagResponse, error)
 	// CommitDelay sets offsets of delay levels, for the storage's delay schedule; durable when answered.
 	CommitDelay(ctx context.Context, in *CommitDelayRequest, opts ...grpc.CallOption) (*CommitDelayResponse, error)
@@ -197,12 +203,18 @@ type OffsetServiceServer interface {
 	Query(context.Context, *QueryRequest) (*QueryResponse, error)
 	// Reset sets offsets of a group in a topic, backwards too, and raises their reset epoch; durable when answered.
 	// A later commit with a higher offset and without a reset_epoch undoes it.
+	//
+	// It changes one broker group, and does not check whether the topic has queues in others. Use
+	// tandem.admin.v1.OffsetService.ResetOffsets.
 	Reset(context.Context, *ResetRequest) (*ResetResponse, error)
 	// RemoveOffsets removes all offsets of a group, so that it begins as a new one; durable when answered. Consumers that
 	// still run commit new ones.
 	RemoveOffsets(context.Context, *RemoveOffsetsRequest) (*RemoveOffsetsResponse, error)
 	// ListLag lists the offset of groups in each queue, as Query, and how much is behind it, by topic, group and queue. A page may
 	// have fewer queues than were asked for; only one without a next_page_token is the last.
+	//
+	// It covers one broker group, and by default leaves out queues without an offset.
+	// tandem.admin.v1.OffsetService.ListLag counts all that a consumer group will get.
 	ListLag(context.Context, *ListLagRequest) (*ListLagResponse, error)
 	// CommitDelay sets offsets of delay levels, for the storage's delay schedule; durable when answered.
 	CommitDelay(context.Context, *CommitDelayRequest) (*CommitDelayResponse, error)

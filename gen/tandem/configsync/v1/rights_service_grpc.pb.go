@@ -45,6 +45,8 @@ type RightsServiceClient interface {
 	// ChangeRights makes all changes or none. It is answered when as many peers of the home's leader have saved them as a
 	// put needs; else it is UNAVAILABLE RIGHTS_NOT_CONFIRMED, and the changes hold unless the master changes first. Every
 	// request can be repeated without harm.
+	//
+	// It does not check that only one broker group keeps accounts. Use tandem.admin.v1.AccountService.
 	ChangeRights(ctx context.Context, in *ChangeRightsRequest, opts ...grpc.CallOption) (*ChangeRightsResponse, error)
 	// ExplainRight says whether an account may do something, and by which rule. Only Super may ask about others.
 	ExplainRight(ctx context.Context, in *ExplainRightRequest, opts ...grpc.CallOption) (*ExplainRightResponse, error)
@@ -178,6 +180,8 @@ type RightsServiceServer interface {
 	// ChangeRights makes all changes or none. It is answered when as many peers of the home's leader have saved them as a
 	// put needs; else it is UNAVAILABLE RIGHTS_NOT_CONFIRMED, and the changes hold unless the master changes first. Every
 	// request can be repeated without harm.
+	//
+	// It does not check that only one broker group keeps accounts. Use tandem.admin.v1.AccountService.
 	ChangeRights(context.Context, *ChangeRightsRequest) (*ChangeRightsResponse, error)
 	// ExplainRight says whether an account may do something, and by which rule. Only Super may ask about others.
 	ExplainRight(context.Context, *ExplainRightRequest) (*ExplainRightResponse, error)

@@ -34,10 +34,19 @@ const (
 // disk when answered.
 type SubscriptionGroupServiceClient interface {
 	// CreateSubscriptionGroup adds a group; ALREADY_EXISTS where there is one of that name.
+	//
+	// It changes one broker group, and does not check that the other broker groups agree. Use
+	// tandem.admin.v1.ConsumerGroupService.CreateConsumerGroup.
 	CreateSubscriptionGroup(ctx context.Context, in *CreateSubscriptionGroupRequest, opts ...grpc.CallOption) (*CreateSubscriptionGroupResponse, error)
 	// UpdateSubscriptionGroup changes the fields that the mask names.
+	//
+	// It changes one broker group, and does not check that the other broker groups agree. Use
+	// tandem.admin.v1.ConsumerGroupService.UpdateConsumerGroup.
 	UpdateSubscriptionGroup(ctx context.Context, in *UpdateSubscriptionGroupRequest, opts ...grpc.CallOption) (*UpdateSubscriptionGroupResponse, error)
 	// DeleteSubscriptionGroup removes a group. Its offsets stay.
+	//
+	// It changes one broker group, and does not check that the other broker groups agree. Use
+	// tandem.admin.v1.ConsumerGroupService.DeleteConsumerGroup.
 	DeleteSubscriptionGroup(ctx context.Context, in *DeleteSubscriptionGroupRequest, opts ...grpc.CallOption) (*DeleteSubscriptionGroupResponse, error)
 	// GetSubscriptionGroup returns a group as this node has it.
 	GetSubscriptionGroup(ctx context.Context, in *GetSubscriptionGroupRequest, opts ...grpc.CallOption) (*GetSubscriptionGroupResponse, error)
@@ -111,10 +120,19 @@ func (c *subscriptionGroupServiceClient) ListSubscriptionGroups(ctx context.Cont
 // disk when answered.
 type SubscriptionGroupServiceServer interface {
 	// CreateSubscriptionGroup adds a group; ALREADY_EXISTS where there is one of that name.
+	//
+	// It changes one broker group, and does not check that the other broker groups agree. Use
+	// tandem.admin.v1.ConsumerGroupService.CreateConsumerGroup.
 	CreateSubscriptionGroup(context.Context, *CreateSubscriptionGroupRequest) (*CreateSubscriptionGroupResponse, error)
 	// UpdateSubscriptionGroup changes the fields that the mask names.
+	//
+	// It changes one broker group, and does not check that the other broker groups agree. Use
+	// tandem.admin.v1.ConsumerGroupService.UpdateConsumerGroup.
 	UpdateSubscriptionGroup(context.Context, *UpdateSubscriptionGroupRequest) (*UpdateSubscriptionGroupResponse, error)
 	// DeleteSubscriptionGroup removes a group. Its offsets stay.
+	//
+	// It changes one broker group, and does not check that the other broker groups agree. Use
+	// tandem.admin.v1.ConsumerGroupService.DeleteConsumerGroup.
 	DeleteSubscriptionGroup(context.Context, *DeleteSubscriptionGroupRequest) (*DeleteSubscriptionGroupResponse, error)
 	// GetSubscriptionGroup returns a group as this node has it.
 	GetSubscriptionGroup(context.Context, *GetSubscriptionGroupRequest) (*GetSubscriptionGroupResponse, error)

@@ -34,10 +34,19 @@ const (
 // TopicService keeps the table of topics. Changes go to the master (else NOT_MASTER); each is on its disk when answered.
 type TopicServiceClient interface {
 	// CreateTopic adds a topic; ALREADY_EXISTS where there is one of that name.
+	//
+	// It changes one broker group, and does not check that the other groups agree, or that further queues keep the order
+	// of a FIFO topic. Use tandem.admin.v1.TopicService.CreateTopic.
 	CreateTopic(ctx context.Context, in *CreateTopicRequest, opts ...grpc.CallOption) (*CreateTopicResponse, error)
 	// UpdateTopic changes the fields that the mask names.
+	//
+	// It changes one broker group, and does not check that a FIFO topic is consumed before its queues change, so it can
+	// break the order of messages. Use tandem.admin.v1.TopicService.UpdateTopic.
 	UpdateTopic(ctx context.Context, in *UpdateTopicRequest, opts ...grpc.CallOption) (*UpdateTopicResponse, error)
 	// DeleteTopic removes a topic. Its messages stay. A group loses its offsets once it stops reading the topic.
+	//
+	// It changes one broker group, and does not check what that does to the order of a FIFO topic that other groups keep.
+	// Use tandem.admin.v1.TopicService.DeleteTopic.
 	DeleteTopic(ctx context.Context, in *DeleteTopicRequest, opts ...grpc.CallOption) (*DeleteTopicResponse, error)
 	// GetTopic returns a topic as this node has it.
 	GetTopic(ctx context.Context, in *GetTopicRequest, opts ...grpc.CallOption) (*GetTopicResponse, error)
@@ -122,10 +131,19 @@ func (c *topicServiceClient) NoteElsewhere(ctx context.Context, in *NoteElsewher
 // TopicService keeps the table of topics. Changes go to the master (else NOT_MASTER); each is on its disk when answered.
 type TopicServiceServer interface {
 	// CreateTopic adds a topic; ALREADY_EXISTS where there is one of that name.
+	//
+	// It changes one broker group, and does not check that the other groups agree, or that further queues keep the order
+	// of a FIFO topic. Use tandem.admin.v1.TopicService.CreateTopic.
 	CreateTopic(context.Context, *CreateTopicRequest) (*CreateTopicResponse, error)
 	// UpdateTopic changes the fields that the mask names.
+	//
+	// It changes one broker group, and does not check that a FIFO topic is consumed before its queues change, so it can
+	// break the order of messages. Use tandem.admin.v1.TopicService.UpdateTopic.
 	UpdateTopic(context.Context, *UpdateTopicRequest) (*UpdateTopicResponse, error)
 	// DeleteTopic removes a topic. Its messages stay. A group loses its offsets once it stops reading the topic.
+	//
+	// It changes one broker group, and does not check what that does to the order of a FIFO topic that other groups keep.
+	// Use tandem.admin.v1.TopicService.DeleteTopic.
 	DeleteTopic(context.Context, *DeleteTopicRequest) (*DeleteTopicResponse, error)
 	// GetTopic returns a topic as this node has it.
 	GetTopic(context.Context, *GetTopicRequest) (*GetTopicResponse, error)

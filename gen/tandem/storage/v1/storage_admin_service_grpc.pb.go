@@ -39,6 +39,9 @@ const (
 // StorageAdminService shows what a storage does and proves what it holds.
 type StorageAdminServiceClient interface {
 	// Status tells role, watermarks, links and what keeps a link from replicating.
+	//
+	// It does not compare this node with the others. tandem.admin.v1.ClusterService.GetClusterStatus judges the whole
+	// cluster.
 	Status(ctx context.Context, in *StatusRequest, opts ...grpc.CallOption) (*StatusResponse, error)
 	// WatchStatus sends Status now and then every interval.
 	WatchStatus(ctx context.Context, in *WatchStatusRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchStatusResponse], error)
@@ -52,9 +55,15 @@ type StorageAdminServiceClient interface {
 	// meanwhile hands over: it holds its puts back until this node has all of its log, then follows. An error before the
 	// node has asked its peers changes nothing; afterwards (PROMOTION_HALF_WAY) puts are refused, and the node goes on by
 	// itself, also after a restart, until it accepts writes or is demoted. On a master that accepts writes it does nothing.
+	//
+	// It does not check which broker group the caller means, and must be sent to the node itself.
+	// tandem.admin.v1.ClusterService.Promote works at any proxy, and can be tried first.
 	Promote(ctx context.Context, in *PromoteRequest, opts ...grpc.CallOption) (*PromoteResponse, error)
 	// Demote makes a master a slave, durably: puts are refused, links to slaves end, and those puts that still wait end as
 	// FLUSH_SLAVE_TIMEOUT. No node is master then until a node is promoted. On a slave it does nothing.
+	//
+	// It does not check that another node can take over. tandem.admin.v1.ClusterService.Demote works at any proxy, and
+	// can be tried first.
 	Demote(ctx context.Context, in *DemoteRequest, opts ...grpc.CallOption) (*DemoteResponse, error)
 	// ListRollbacks lists the ranges that were truncated from this node's log and kept, by name.
 	ListRollbacks(ctx context.Context, in *ListRollbacksRequest, opts ...grpc.CallOption) (*ListRollbacksResponse, error)
@@ -239,6 +248,9 @@ type StorageAdminService_RepairClient = grpc.ServerStreamingClient[RepairRespons
 // StorageAdminService shows what a storage does and proves what it holds.
 type StorageAdminServiceServer interface {
 	// Status tells role, watermarks, links and what keeps a link from replicating.
+	//
+	// It does not compare this node with the others. tandem.admin.v1.ClusterService.GetClusterStatus judges the whole
+	// cluster.
 	Status(context.Context, *StatusRequest) (*StatusResponse, error)
 	// WatchStatus sends Status now and then every interval.
 	WatchStatus(*WatchStatusRequest, grpc.ServerStreamingServer[WatchStatusResponse]) error
@@ -252,9 +264,15 @@ type StorageAdminServiceServer interface {
 	// meanwhile hands over: it holds its puts back until this node has all of its log, then follows. An error before the
 	// node has asked its peers changes nothing; afterwards (PROMOTION_HALF_WAY) puts are refused, and the node goes on by
 	// itself, also after a restart, until it accepts writes or is demoted. On a master that accepts writes it does nothing.
+	//
+	// It does not check which broker group the caller means, and must be sent to the node itself.
+	// tandem.admin.v1.ClusterService.Promote works at any proxy, and can be tried first.
 	Promote(context.Context, *PromoteRequest) (*PromoteResponse, error)
 	// Demote makes a master a slave, durably: puts are refused, links to slaves end, and those puts that still wait end as
 	// FLUSH_SLAVE_TIMEOUT. No node is master then until a node is promoted. On a slave it does nothing.
+	//
+	// It does not check that another node can take over. tandem.admin.v1.ClusterService.Demote works at any proxy, and
+	// can be tried first.
 	Demote(context.Context, *DemoteRequest) (*DemoteResponse, error)
 	// ListRollbacks lists the ranges that were truncated from this node's log and kept, by name.
 	ListRollbacks(context.Context, *ListRollbacksRequest) (*ListRollbacksResponse, error)
