@@ -65,7 +65,7 @@ func (o *observer) tag(ctx context.Context, to destination) context.Context {
 	ctx = o.handler.TagRPC(ctx, &stats.RPCTagInfo{FullMethodName: to.method})
 	if o.client { // the headers name the server
 		o.handler.HandleRPC(ctx, &stats.OutHeader{Client: true, FullMethod: to.method, RemoteAddr: to.addr})
-	} else {
+	} else if to.addr != "" {
 		o.handler.HandleRPC(ctx, &stats.InHeader{FullMethod: to.method, LocalAddr: to.addr})
 	}
 	return ctx

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/grpc/status"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/tracing"
@@ -15,7 +16,8 @@ import (
 // rootVerbs begin the names of the methods that store a message or change something on an operator's request.
 var rootVerbs = []string{
 	"Put", "Append", "Recall", "EndTransaction", "Create", "Update", "Delete", "Reset", "Import", "Promote", "Demote",
-	"Repair", "Bootstrap", "Purge", "Change", "TransferLeadership", "Remove",
+	"Repair", "Bootstrap", "Purge", "Change", "TransferLeadership", "Remove", "Retire", "Resend", "Grant", "Revoke",
+	"Rotate",
 }
 
 // beginsTrace reports whether a call, named SERVICE/METHOD, may begin a trace. Tandem's other calls are mostly polls
@@ -58,6 +60,9 @@ func markFailure(ctx context.Context, fullMethod string, err error) {
 		return
 	}
 	if span := trace.SpanFromContext(ctx); span.IsRecording() && beginsTrace(strings.TrimPrefix(fullMethod, "/")) {
+		if errdefs.As(err) == nil && len(status.Convert(err).Details()) > 0 {
+			err = FromStatus(err) // The handler has made the status itself.
+		}
 		tracing.Fail(span, cmp.Or(errdefs.ReasonOf(err), callCode(err).String()), err.Error())
 	}
 }

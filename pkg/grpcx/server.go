@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"runtime/debug"
+	"strings"
 	"sync"
 	"time"
 
@@ -93,6 +94,8 @@ type ServerOptions struct {
 	MayTurnAway bool
 	// OwnCallTelemetry leaves the spans and metrics of calls to the handlers.
 	OwnCallTelemetry bool
+	// ObservedPackage is a protobuf package whose calls have the usual spans and metrics in spite of OwnCallTelemetry.
+	ObservedPackage string
 	// Direct is the address by which Dialers of this process name the server. Their calls with one request then go to
 	// the handlers without a connection, through the same interceptors; empty: none do.
 	Direct string
@@ -221,6 +224,9 @@ func (s *Server) RegisterService(d *grpc.ServiceDesc, impl any) {
 			s.refused = errors.Join(s.refused, err)
 			return
 		}
+	}
+	if o := &s.opts; o.OwnCallTelemetry && strings.HasPrefix(d.ServiceName, o.ObservedPackage+".") {
+		d = newObserver(o.Providers.serverHandler(), o.Providers, false).observe(d)
 	}
 	s.grpc.RegisterService(poolReplies(s.decode.bound(d), s.opts.LargeReplies), impl)
 	s.direct.register(d, impl, s.opts.Uncopied)

@@ -23,6 +23,7 @@ type line struct {
 	Method   string    `json:"method"`
 	Action   string    `json:"action,omitempty"`
 	Resource string    `json:"resource,omitempty"`
+	Target   string    `json:"target,omitempty"`
 	Change   string    `json:"change,omitempty"`
 	Decision string    `json:"decision"`
 	// DryRun marks a call that only says what it would change.
@@ -52,14 +53,10 @@ func (c *Caller) AuditChangeFor(account, address, change string, err error) {
 // AuditCall writes an admin call of another protocol to the audit log. Tandem's gRPC calls are written already.
 func (c *Caller) AuditCall(resource string, err error) {
 	if c != nil {
-		c.logCall(c.logName(c.find()), clip(resource), err)
+		l := c.callLine(c.logName(c.find()), "call", err)
+		l.Resource = clip(resource)
+		c.g.write(l)
 	}
-}
-
-func (c *Caller) logCall(account, resource string, err error) {
-	l := c.callLine(account, "call", err)
-	l.Resource = resource
-	c.g.write(l)
 }
 
 func (c *Caller) callLine(account, event string, err error) line {
@@ -150,6 +147,7 @@ func (a *auditLog) write(l line) {
 		{"method", l.Method},
 		{"action", l.Action},
 		{"resource", l.Resource},
+		{"target", l.Target},
 		{"change", l.Change},
 		{"decision", l.Decision},
 		{"reason", l.Reason},

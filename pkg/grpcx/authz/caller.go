@@ -227,13 +227,15 @@ func (c *Caller) decide(f *found, r right) rights.Decision {
 		return rights.Decision{Action: rights.Get, Resource: r.on}
 	case f.id == nil:
 		return rights.Decision{Action: r.anyOf & -r.anyOf, Resource: r.on}
+	case r.anyOf != See && r.on == rights.Cluster(c.g.o.Cluster):
+		return c.decideOnCluster(f.id, r.anyOf)
 	case r.anyOf != See:
 		return f.id.Decide(from, r.anyOf, r.on)
 	default:
 		if d := f.id.Decide(from, rights.All, r.on); d.Allowed {
 			return d
 		}
-		if d := f.id.Decide(from, rights.Get, rights.Cluster(c.g.o.Cluster)); d.Allowed {
+		if d := c.decideOnCluster(f.id, rights.Get); d.Allowed {
 			return d
 		}
 		return f.id.Decide(from, rights.Get, r.on)

@@ -2,7 +2,9 @@ package authz
 
 import (
 	"context"
+	"crypto/sha256"
 	"crypto/tls"
+	"errors"
 	"net"
 	"net/netip"
 	"strings"
@@ -85,13 +87,15 @@ func addressOf(p *peer.Peer) netip.AddrPort {
 func (g *Guard) callerOf(ctx context.Context, method string) *Caller {
 	c := &Caller{g: g, method: method}
 	values := metadata.ValueFromIncomingContext(ctx, grpcx.AuthorizationHeader)
-	if len(values) == 0 {
-		from, state := PeerOf(ctx)
-		c.from, c.proof = from, ByConnection(state)
-		return c
-	}
-	if p, ok := peer.FromContext(ctx); ok {
+	if p, ok := peer.FromContext(ctx); ok && g.o.Source != nil {
+		c.from = g.o.Source(p.Addr)
+	} else if ok {
 		c.from = addressOf(p)
+	}
+	if len(values) == 0 {
+		_, state := PeerOf(ctx)
+		c.proof = ByConnection(state)
+		return c
 	}
 	// HTTP's schemes have no case. Any other header fails as a wrong token does.
 	n := len(grpcx.BearerPrefix)
@@ -102,4 +106,16 @@ func (g *Guard) callerOf(ctx context.Context, method string) *Caller {
 		c.claimed = name
 	}
 	return c
+}
+
+// explainToken gives a remedy to the refusal of a bearer token that has the wrong form, as NAME:SECRET has. It looks at
+// the form alone, so the answer does not reveal whether a secret is right.
+func explainToken(token string, refusal error) error {
+	_, sum, _ := strings.Cut(token, ":")
+	wellFormed := len(sum) == 2*sha256.Size && strings.Trim(sum, "0123456789abcdef") == ""
+	if token == "" || wellFormed || !errors.Is(refusal, rights.ErrBadCredentials) {
+		return refusal
+	}
+	return rights.ErrBadCredentials.WithRemedy("send `authorization: Bearer NAME:TOKEN`, where TOKEN is not the secret " +
+		"but is made from it; `tandemctl account header` prints the header")
 }

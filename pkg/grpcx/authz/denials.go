@@ -86,7 +86,7 @@ func (c *Caller) deny(f *found, why cause, d rights.Decision) error {
 		case c.level == nodeOnly && errors.Is(f.err, rights.ErrNoCredentials): // a slave shows it in its status
 			return rights.ErrNoCredentials.WithRemedy("give every process the same rights.keyFile")
 		case f.id == nil:
-			return f.err
+			return explainToken(c.token, f.err)
 		case why.level == anyAccount:
 			return d.Err(why.account)
 		}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -27,6 +28,12 @@ type Options struct {
 	Service string
 	// Cluster and Ledger are the names that "Cluster" and "Ledger" stand for in the right of a method.
 	Cluster, Ledger string
+	// NodeClusters returns the cluster names of the nodes behind a proxy. For the admin API they take the place of
+	// Cluster, so that a rule means the same at the proxy as at the nodes. It may be nil, or return none.
+	NodeClusters func() []string
+	// Source returns the address that rules see for the remote address of a connection. If it is nil, they see the
+	// peer of the TCP connection.
+	Source func(remote net.Addr) netip.AddrPort
 	// SelfChecked are the full names of gRPC services whose handlers identify and check their callers themselves.
 	SelfChecked []string
 	Log         *slog.Logger         // nil: none

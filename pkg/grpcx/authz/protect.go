@@ -73,7 +73,7 @@ func (g *Guard) method(service, name string) (*method, error) {
 	}
 	var err error
 	m.Right, err = RightOf(desc)
-	m.audited = m.administers()
+	m.audited = m.administers() || desc.Input().Fields().ByName("validate_only") != nil
 	m.byRequest = slices.ContainsFunc(m.Needs, func(n Need) bool { return len(n.Path) > 0 })
 	return m, err
 }
@@ -175,14 +175,28 @@ func (m *method) call(ctx context.Context, c *Caller, req any, handler grpc.Unar
 		resp, err = nil, ErrUnchecked
 	}
 	if m.audited {
-		l := c.callLine(account, "call", err)
-		l.Resource = m.resources(req)
-		if preview, ok := req.(interface{ GetDryRun() bool }); ok {
-			l.DryRun = preview.GetDryRun()
-		}
-		m.g.write(l)
+		m.audit(c, account, req, err)
 	}
 	return resp, err
+}
+
+// audit writes a call that has ended to the audit log. The request may be nil.
+func (m *method) audit(c *Caller, account string, req any, err error) {
+	if errdefs.As(err) == nil {
+		err = grpcx.FromStatus(err) // A handler may have made the status itself.
+	}
+	l := c.callLine(account, "call", err)
+	l.Resource = m.resources(req)
+	switch preview := req.(type) {
+	case interface{ GetDryRun() bool }:
+		l.DryRun = preview.GetDryRun()
+	case interface{ GetValidateOnly() bool }:
+		l.DryRun = preview.GetValidateOnly()
+	}
+	if msg, ok := req.(proto.Message); ok && ofAdminAPI(m.name) {
+		l.Target = targetOf(msg)
+	}
+	m.g.write(l)
 }
 
 // resources lists what an admin call was about. The request may be nil.
@@ -190,7 +204,9 @@ func (m *method) resources(req any) string {
 	var all []string
 	for i := range m.Needs {
 		n := &m.Needs[i]
-		if msg, ok := req.(proto.Message); len(n.Path) == 0 {
+		if names := m.g.nodeClusters(m.name); n.Kind == rights.ClusterKind && len(names) > 0 {
+			all = append(all, rights.Cluster(strings.Join(names, ",")).String())
+		} else if msg, ok := req.(proto.Message); len(n.Path) == 0 {
 			all = append(all, m.fixed(n).String())
 		} else if ok {
 			_ = eachName(msg.ProtoReflect(), n.Path, func(name string) error {
@@ -229,8 +245,8 @@ func (m *method) stream(desc grpc.StreamDesc) grpc.StreamHandler {
 		if lost := s.lost.Load(); lost != nil && (err == nil || errors.Is(err, context.Canceled)) {
 			err = *lost
 		}
-		if m.audited {
-			c.logCall(account, m.resources(nil), err)
+		if m.audited && (!m.byRequest || s.passed.Load()) { // Otherwise the log has a denial.
+			m.audit(c, account, s.request, err)
 		}
 		return err
 	}
@@ -243,6 +259,7 @@ type stream struct {
 	c          *Caller
 	ctx        context.Context //nolint:containedctx // a stream has one
 	oneRequest bool
+	request    any                   // the one request of an audited call, once it is read
 	passed     atomic.Bool           // a request has passed its checks
 	lost       atomic.Pointer[error] // why a change has ended the stream
 }
@@ -260,6 +277,9 @@ func (s *stream) RecvMsg(req any) error {
 	err := s.ServerStream.RecvMsg(req)
 	if lost := s.lost.Load(); lost != nil && err == nil {
 		return *lost
+	}
+	if err == nil && s.oneRequest && s.m.audited {
+		s.request = req
 	}
 	if err == nil && s.m.byRequest {
 		if err = s.m.checkRequest(s.c, req, s.oneRequest); err == nil {

@@ -1,0 +1,61 @@
+package authz
+
+import (
+	"fmt"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/tandemlog/tandem/pkg/rights"
+)
+
+// ofAdminAPI reports whether a proxy carries a method out at the nodes on its caller's behalf.
+func ofAdminAPI(method string) bool { return strings.HasPrefix(method, "/tandem.admin.") }
+
+// nodeClusters returns the names that "Cluster" stands for in a method, or nil if it stands for Options.Cluster.
+func (g *Guard) nodeClusters(method string) []string {
+	if g.o.NodeClusters == nil || !ofAdminAPI(method) {
+		return nil
+	}
+	return g.o.NodeClusters()
+}
+
+// decideOnCluster allows an action only if it is allowed under each name of the cluster.
+func (c *Caller) decideOnCluster(id *rights.Identity, anyOf rights.Action) (d rights.Decision) {
+	names := c.g.nodeClusters(c.method)
+	if len(names) == 0 {
+		return id.Decide(c.from.Addr(), anyOf, rights.Cluster(c.g.o.Cluster))
+	}
+	for _, name := range names {
+		if d = id.Decide(c.from.Addr(), anyOf, rights.Cluster(name)); !d.Allowed {
+			break
+		}
+	}
+	return d
+}
+
+// targetFields say what a request of the admin API acts on. None of them holds a secret.
+var targetFields = []string{"broker", "node", "address", "name", "account.name", "group", "topic"}
+
+// targetOf describes a request of the admin API for the audit log, such as "broker=broker-a force".
+func targetOf(request proto.Message) string {
+	var parts []string
+	m := request.ProtoReflect()
+	for _, field := range targetFields {
+		if path, err := pathTo(field, m.Descriptor()); err == nil {
+			_ = eachName(m, path, func(name string) error {
+				if name != "" {
+					parts = append(parts, fmt.Sprintf("%s=%s", field, clip(name)))
+				}
+				return nil
+			})
+		}
+	}
+	for i, fields := 0, m.Descriptor().Fields(); i < fields.Len(); i++ {
+		if f := fields.Get(i); f.Kind() == protoreflect.BoolKind && m.Get(f).Equal(protoreflect.ValueOfBool(true)) {
+			parts = append(parts, string(f.Name()))
+		}
+	}
+	return strings.Join(parts, " ")
+}
