@@ -9,11 +9,16 @@ import (
 
 	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/rights"
 )
 
 // answerTime is the most that a call keeps of its caller's time, so that it can still name the groups that have failed.
 const answerTime = 500 * time.Millisecond
+
+// ErrOff is the answer of a proxy whose setting adminAPI keeps it from serving the API.
+var ErrOff = errdefs.New(errdefs.FailedPrecondition, "ADMIN_API_OFF", "the admin API is off at this proxy")
 
 // Server is what the services of tandem.admin.v1 share.
 type Server struct {
@@ -22,10 +27,13 @@ type Server struct {
 	// Admit refuses a call, or returns its context and a function that is called at its end. If Admit is nil, all calls
 	// are admitted.
 	Admit func(ctx context.Context, stream bool) (context.Context, func(), error)
+	// AwaitAccounts waits until this process checks its callers by a version of the accounts. It may be nil.
+	AwaitAccounts func(context.Context, rights.Version)
 }
 
 // Register adds all services to a gRPC server.
 func (s *Server) Register(to grpc.ServiceRegistrar) {
+	adminv1.RegisterAccountServiceServer(to, accountService{Server: s})
 	adminv1.RegisterClusterServiceServer(to, clusterService{Server: s})
 }
 
@@ -70,5 +78,9 @@ func (s *Server) run(
 	if err != nil {
 		return err
 	}
-	return handle(ctx, c)
+	err = handle(ctx, c)
+	if cause := errdefs.As(context.Cause(ctx)); cause != nil && (err != nil || stream) {
+		return cause // The proxy stops, or the caller has lost a right.
+	}
+	return err
 }
