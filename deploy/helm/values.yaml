@@ -38,6 +38,10 @@ service:
   port: 8081
   annotations: {}
 
+# The gRPC admin API at the Service. With auto, it is on while ACLs are enforced. Write "on" and "off" with their quotes.
+# With "on" and without enforced ACLs, every client may administer the cluster.
+adminAPI: auto
+
 # Classic clients have the Service as their name server.
 classic:
   host: "" # at which they reach the Service, named in routes. Empty: its name in the cluster

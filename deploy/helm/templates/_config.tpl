@@ -105,6 +105,9 @@ ha:
   {{- end }}
   {{- end }}
 {{- end }}
+{{- if ne (.root.Values.adminAPI | default "auto") "auto" }}
+adminAPI: {{ .root.Values.adminAPI | quote }}
+{{- end }}
 classic:
   clusterName: {{ .root.Values.clusterName | default .root.Release.Name | quote }}
   allowAdmin: {{ (.root.Values.classic).allowAdmin | default false }}

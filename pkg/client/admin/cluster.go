@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
@@ -36,6 +37,7 @@ type topology struct {
 	conns     *grpcx.Conns // of discovery and Status
 	probes    probes
 	compared  comparison
+	ownReport func() *clusterv1.Proxy // It is nil outside of a proxy.
 
 	refreshing sync.Mutex
 	mu         sync.Mutex // guards the following
@@ -96,11 +98,13 @@ func (c *Cluster) For(broker string, caller *authz.Caller) (*Cluster, error) {
 func (c *Cluster) Refresh(ctx context.Context) error {
 	c.refreshing.Lock()
 	defer c.refreshing.Unlock()
-	if len(c.addresses) == 0 && len(c.o.Ledger)+len(c.Layout().Brokers) > 0 {
-		return nil
-	}
 	s, err := newSurvey(c.addresses, c.o)
-	if err != nil {
+	switch {
+	case c.ownReport != nil:
+		s = c.ownSurvey()
+	case len(c.addresses) == 0 && len(c.o.Ledger)+len(c.Layout().Brokers) > 0:
+		return nil
+	case err != nil:
 		return err
 	}
 	l, err := s.run(ctx, c.conns, c.o)
@@ -112,6 +116,7 @@ func (c *Cluster) Refresh(ctx context.Context) error {
 		return nodes.ErrClosed
 	case err != nil:
 		return err
+	case s.withinProxy(): // Its report has the silent nodes too.
 	case len(s.failures) > 0: // what has fallen silent stays: its absence is what Status has to show
 		l = l.completedBy(c.layout)
 	}

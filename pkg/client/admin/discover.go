@@ -132,6 +132,10 @@ func (s *survey) run(ctx context.Context, conns *grpcx.Conns, o Options) (Layout
 			}
 			asked[addr] = true
 			pending++
+			if said := s.answers[addr]; said != nil { // A proxy knows its own answer.
+				asking.Go(func() { replies <- reply{addr, said, nil} })
+				continue
+			}
 			asking.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, limit)
 				defer cancel()

@@ -168,6 +168,9 @@ func (p *placing) proxies() (all []*clusterv1.Proxy) {
 			all = append(all, p.answers[addr].GetProxies()...)
 		}
 	}
+	if p.withinProxy() { // It takes its cluster key to no address that only a report names.
+		return all
+	}
 	for _, addr := range p.reporters {
 		if !slices.Contains(p.also, addr) || p.besideGiven(addr) {
 			reports = append(reports, p.answers[addr].GetProxies()...)
@@ -388,7 +391,7 @@ func (p *placing) layout() Layout {
 	l := Layout{Clustered: p.clustered, Unplaced: p.unplaced, from: p.entries, mixed: p.mixed()}
 	l.silentProxies = p.silentProxies
 	for _, addr := range p.given {
-		if p.isProxy(addr) {
+		if p.isProxy(addr) && addr != ownAddress {
 			l.Proxies = append(l.Proxies, addr)
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/grpcx"
@@ -37,6 +39,8 @@ type Options struct {
 	OnRetry func(broker string, err error)
 	// Network makes the connections; nil: the system does.
 	Network *network.Network
+	// TracerProvider makes the spans of calls to the nodes. If it is nil, there are none.
+	TracerProvider trace.TracerProvider
 }
 
 func (o Options) orDefault() Options {
@@ -48,14 +52,14 @@ func (o Options) orDefault() Options {
 func (o Options) storage(addresses []string) client.Options {
 	return client.Options{
 		Addresses: addresses, TLS: o.TLS, Credentials: o.Credentials, Timeout: o.Timeout, MaxMessage: o.MaxMessage,
-		Network: o.Network,
+		Network: o.Network, TracerProvider: o.TracerProvider,
 	}
 }
 
 func (o Options) config(n Nodes) config.Options {
 	c := config.Options{
 		Addresses: n.ConfigSyncs, TLS: o.TLS, Timeout: o.Timeout, MaxMessage: o.MaxMessage, Local: o.Local,
-		Credentials: o.Credentials, Network: o.Network,
+		Credentials: o.Credentials, Network: o.Network, TracerProvider: o.TracerProvider,
 	}
 	if o.OnRetry != nil {
 		c.OnRetry = func(err error, _ time.Duration) { o.OnRetry(n.Name, err) }
@@ -70,7 +74,7 @@ const reconnect = 300 * time.Millisecond
 func (o Options) conns() (*grpcx.Conns, error) {
 	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{
 		TLS: o.TLS, Credentials: o.Credentials, MaxMessage: o.MaxMessage, Timeout: o.Timeout, MaxBackoff: reconnect,
-		Network: o.Network,
+		Network: o.Network, Providers: grpcx.Providers{TracerProvider: o.TracerProvider},
 	})
 	if err != nil {
 		return nil, err

@@ -125,6 +125,9 @@ func (c *Cluster) Status(ctx context.Context) *Status {
 		s.examineBroker(&s.Brokers[i], storages[i])
 	}
 	var reports []*clusterv1.Proxy
+	if c.ownReport != nil {
+		reports = append(reports, c.ownReport())
+	}
 	for _, d := range described {
 		reports = append(reports, d.Status.GetProxies()...)
 	}

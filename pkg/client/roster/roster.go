@@ -86,6 +86,13 @@ func (r *Roster) Note(addr string, report Report) {
 // Refusal returns ErrOtherGroup or ErrUnsure for a node that is known not to be usable, else nil. It does not wait.
 func (r *Roster) Refusal(addr string) error { return (*r.refusals.Load())[addr] }
 
+// Chosen returns the group whose nodes are used. It is the zero value until a node has answered.
+func (r *Roster) Chosen() Group {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.verdict.group
+}
+
 // Admit returns nil when the node at addr may be called. It asks the nodes that it has to know for that, this one with
 // ask, whose error it returns.
 func (r *Roster) Admit(ctx context.Context, addr string, ask Ask) error {

@@ -71,6 +71,10 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 	env.SetReady(ready)
 	behind := []service.Actor{{Name: "brokers", Run: cluster.Run}, {Name: "checks", Run: messaging.RelayChecks}}
 	announcer := newAnnouncer(env, server, shared, ln, front)
+	api, err := serveAdminAPI(ctx, c, env, gate, announcer, adminRegistrar(c, env, server, allPorts(listeners, front.ports)))
+	if err != nil {
+		return nil, err
+	}
 	behind = append(behind, service.Actor{Name: "guard", Run: gate.Run}, service.Actor{Name: "accounts", Run: accounts.Run},
 		service.Actor{Name: "reach", Run: func(ctx context.Context) error {
 			return announcer.WatchMasters(ctx, func(l route.Leave) { leave(l, server, front) })
@@ -78,15 +82,20 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 		service.Actor{Name: "announce", Run: announcer.Run}, service.Actor{Name: "renewals", Run: messaging.RenewForSilent})
 	return slices.Concat(behind, front.actors(server), []service.Actor{
 		{Name: "grpc", Run: func(ctx context.Context) error { return server.Serve(ctx, ln) }},
-		{Name: "drain", Run: func(ctx context.Context) error {
-			<-ctx.Done()
-			stopping.Store(true)
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.DrainDelay)
-			defer cancel()
-			announcer.Drain(ctx, front.HandOver)
-			return nil
-		}},
+		api, drainer(c, &stopping, announcer, front),
 	}), nil
+}
+
+// drainer returns the actor that stops first. It sends the clients elsewhere while the proxy still serves.
+func drainer(c *Config, stopping *atomic.Bool, announcer *route.Announcer, front *classicFront) service.Actor {
+	return service.Actor{Name: "drain", Run: func(ctx context.Context) error {
+		<-ctx.Done()
+		stopping.Store(true)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.DrainDelay)
+		defer cancel()
+		announcer.Drain(ctx, front.HandOver)
+		return nil
+	}}
 }
 
 // ErrCutOff is why a proxy is not ready while it cannot reach a master that serves.
@@ -111,6 +120,7 @@ func newCore(ctx context.Context, c *Config, env *service.Env, gate *access.Gate
 		return nil, err
 	}
 	env.Defer("brokers", func(error) error { return cluster.Close() })
+	gate.NodeClusters = cluster.ClusterNames
 	return core.New(core.Options{
 		CheckTypes: c.EnableTopicMessageTypeCheck, MaxReceives: c.MaxReceives, MaxHeld: min(512<<20, env.MemoryLimit()/4),
 		MaxWaiting: maxWaiting(),
@@ -159,7 +169,8 @@ func newServer(
 ) (*grpcx.Server, error) {
 	return grpcx.NewServer(grpcx.ServerOptions{
 		TLS: c.TLS.TLS(), Permissive: c.AllowPlainText, Log: env.Logger, MaxMessage: c.maxMessage(), Ready: ready,
-		Providers: grpcx.Providers{MeterProvider: env.MeterProvider}, OwnCallTelemetry: true, ProxyProtocol: true,
+		Providers:        grpcx.Providers{MeterProvider: env.MeterProvider, TracerProvider: env.TracerProvider},
+		OwnCallTelemetry: true, ObservedPackage: adminPackage, ProxyProtocol: true,
 		OtherProtocol: classic, WatchLateAnswers: true, MemoryLimit: env.MemoryLimit(), Guard: shared.Gate,
 		MayTurnAway: true, PacedService: v2.MessagingService_ServiceDesc.ServiceName,
 		LargeRequests: []string{v2.MessagingService_SendMessage_FullMethodName},

@@ -39,7 +39,8 @@ type Config struct {
 	MaxReceives        int           `yaml:"maxReceives"`
 	DrainDelay         time.Duration `yaml:"drainDelay"`
 
-	Classic Classic `yaml:"classic"`
+	AdminAPI string  `yaml:"adminAPI"`
+	Classic  Classic `yaml:"classic"`
 
 	AllowPlainText bool      `yaml:"allowPlainText"`
 	TLS            PortTLS   `yaml:"tls"`
@@ -88,7 +89,7 @@ func defaultConfig() *Config {
 		Listen: "127.0.0.1:8081", Storages: []string{"127.0.0.1:10911"}, ConfigSyncs: []string{"127.0.0.1:10921"},
 		DefaultTopicQueueNums: 8, AutoCreateSubscriptionGroup: true, EnableTopicMessageTypeCheck: true,
 		MaxMessageSize: 4 << 20, MaxDelayTime: 24 * time.Hour, MinInvisibleTime: 10 * time.Second,
-		LongPollingTimeout: 5 * time.Second, MaxReceives: 10000, AllowPlainText: true,
+		LongPollingTimeout: 5 * time.Second, MaxReceives: 10000, AllowPlainText: true, AdminAPI: adminAuto,
 		Classic: Classic{
 			ClusterName: "DefaultCluster", VIPChannel: true, MaxPullMessages: 32, MaxPullBytes: 256 << 10,
 			SendMsgTimeout: 3 * time.Second,
@@ -112,6 +113,7 @@ func (c *Config) Validate() error {
 		within("longPollingTimeout", c.LongPollingTimeout, time.Second, 20*time.Second),
 		within("maxReceives", c.MaxReceives, 1, 1<<20),
 		c.checkClassic(),
+		c.checkAdminAPI(),
 		c.checkDrain(),
 		c.checkTLS(),
 	)

@@ -40,15 +40,18 @@ func namingTLS(err error, keys string) error {
 }
 
 func openGate(c *Config, env *service.Env) (*access.Gate, error) {
+	gate := &access.Gate{Cluster: rights.Cluster(c.Classic.ClusterName), Balancers: c.balancers}
 	guard, err := authz.Open(authz.Options{
 		Section: c.Rights, Service: "proxy", Cluster: c.Classic.ClusterName, Log: env.Logger, Meters: env.MeterProvider,
 		SelfChecked: []string{v2.MessagingService_ServiceDesc.ServiceName}, FS: env.Machine.FS,
+		Source: gate.Source, NodeClusters: func() []string { return gate.NodeClusters() },
 	})
 	if err != nil {
 		return nil, err
 	}
 	env.Defer("guard", func(error) error { return guard.Close() })
-	return &access.Gate{Guard: guard, Cluster: rights.Cluster(c.Classic.ClusterName), Balancers: c.balancers}, nil
+	gate.Guard = guard
+	return gate, nil
 }
 
 // warnIfOpen logs one line if rights are off and one of the ports can be reached from other machines.

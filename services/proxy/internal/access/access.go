@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/grpc/peer"
+
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
@@ -27,6 +29,8 @@ type Gate struct {
 	Cluster rights.Resource
 	// Balancers are trusted to name a client's address by the PROXY protocol.
 	Balancers []netip.Prefix
+	// NodeClusters returns the cluster names that the nodes have reported. It is set before the first call arrives.
+	NodeClusters func() []string
 }
 
 // Enforces reports whether denied requests fail.
@@ -45,11 +49,40 @@ func (g *Gate) Peer(remote net.Addr, state *tls.ConnectionState) *Peer {
 	if !g.On() {
 		return nil
 	}
+	return &Peer{gate: g, from: g.Source(remote), unsigned: authz.ByConnection(state)}
+}
+
+// Source returns the address of a connection's client. A PROXY header counts only if a trusted balancer has sent it.
+func (g *Gate) Source(remote net.Addr) netip.AddrPort {
 	from := addressOf(grpcx.TCPPeer(remote))
 	if slices.ContainsFunc(g.Balancers, func(p netip.Prefix) bool { return p.Contains(from.Addr()) }) {
 		from = addressOf(remote)
 	}
-	return &Peer{gate: g, from: from, unsigned: authz.ByConnection(state)}
+	return from
+}
+
+// AccountOrHost tells the callers of Tandem's own gRPC apart: by their account, and without one by their IP address.
+func (g *Gate) AccountOrHost(ctx context.Context) string {
+	name := authz.From(ctx).Name()
+	if p, ok := peer.FromContext(ctx); ok && (name == "" || name == rights.Anonymous) {
+		return "/" + g.Source(p.Addr).Addr().String() // No account has a slash.
+	}
+	return name
+}
+
+// AwaitVersion waits until this proxy decides by a version of the accounts or a later one, or until ctx ends.
+func (g *Gate) AwaitVersion(ctx context.Context, v rights.Version) {
+	for {
+		changed := g.Changed()
+		if d := g.Document(); d != nil && d.Version.Compare(v) >= 0 {
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // addressOf gives an address without IP one that no rule for loopback matches.

@@ -185,23 +185,9 @@ func (s *Server) changeAccounts(ctx context.Context, r *request, changes ...*con
 	default:
 	}
 	if v := resp.GetVersion(); err == nil {
-		s.awaitVersion(ctx, rights.Version{Epoch: v.GetEpoch(), Counter: v.GetCounter()})
+		s.core.Gate.AwaitVersion(ctx, rights.Version{Epoch: v.GetEpoch(), Counter: v.GetCounter()})
 	}
 	return answer{}, err
-}
-
-func (s *Server) awaitVersion(ctx context.Context, v rights.Version) {
-	for gate := s.core.Gate; ; {
-		changed := gate.Changed()
-		if gate.Document().Version.Compare(v) >= 0 {
-			return
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done(): // the change holds all the same
-			return
-		}
-	}
 }
 
 // accounts returns this proxy's copy.

@@ -36,7 +36,8 @@ type Announcer struct {
 	draining atomic.Bool
 }
 
-func (a *Announcer) report() *clusterv1.Proxy {
+// Report describes the proxy and its broker groups. The caller may change the result.
+func (a *Announcer) Report() *clusterv1.Proxy {
 	p := &clusterv1.Proxy{
 		Host: a.Host, Listen: a.Listen, Version: a.Version, StartedAt: timestamppb.New(a.Started),
 		Draining: a.draining.Load(), KnowsLiteTopics: true,
@@ -59,7 +60,7 @@ func (a *Announcer) report() *clusterv1.Proxy {
 // Describe implements DiscoveryService.
 func (a *Announcer) Describe(context.Context, *clusterv1.DescribeRequest) (*clusterv1.DescribeResponse, error) {
 	return &clusterv1.DescribeResponse{
-		Kind: clusterv1.NodeKind_NODE_KIND_PROXY, Proxies: []*clusterv1.Proxy{a.report()},
+		Kind: clusterv1.NodeKind_NODE_KIND_PROXY, Proxies: []*clusterv1.Proxy{a.Report()},
 	}, nil
 }
 
@@ -85,7 +86,7 @@ func (a *Announcer) reportTo(ctx context.Context, b *Broker, addr string) {
 	send := func(ctx context.Context, limit time.Duration, stopped bool) {
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
-		p := a.report()
+		p := a.Report()
 		p.Stopped = stopped
 		_ = node.AnnounceProxy(ctx, p)
 	}

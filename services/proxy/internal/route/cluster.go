@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -224,6 +225,16 @@ func (c *Cluster) Broker(name string) *Broker {
 		}
 	}
 	return nil
+}
+
+// ClusterNames returns the brokerClusterName of the broker groups that have answered, each name once.
+func (c *Cluster) ClusterNames() (names []string) {
+	for _, b := range c.brokers {
+		if name := b.roster.Chosen().Cluster; name != "" && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 var errNotReady = errdefs.New(errdefs.Unavailable, "NOT_READY", "no writable master was reached yet").

@@ -50,7 +50,7 @@ func (a *Announcer) WatchMasters(ctx context.Context, leave func(Leave)) error {
 	var others []*clusterv1.Proxy
 	var remembered, since time.Time // since: others say that a master serves which this proxy lacks
 	for draw := rand.Int(); backoff.Sleep(ctx, probeEvery); {
-		own, reports, lacks := a.report(), others, slices.ContainsFunc(a.Cluster.brokers, (*Broker).lacksMaster)
+		own, reports, lacks := a.Report(), others, slices.ContainsFunc(a.Cluster.brokers, (*Broker).lacksMaster)
 		if lacks {
 			reports = a.askOthers(ctx, others)
 		} else if time.Since(remembered) >= rememberEvery || time.Since(a.Started) < rememberEvery {
@@ -153,7 +153,7 @@ func heir(own *clusterv1.Proxy, reports []*clusterv1.Proxy, draw int) map[string
 // otherReports returns the reports of the other proxies that a config sync node has; false: none answers.
 func (a *Announcer) otherReports(ctx context.Context) ([]*clusterv1.Proxy, bool) {
 	reports, ok := a.reports(ctx)
-	own := a.report()
+	own := a.Report()
 	return slices.DeleteFunc(reports, func(p *clusterv1.Proxy) bool { return sameProxy(p, own) }), ok
 }
 

@@ -18,7 +18,7 @@ func (a *Announcer) Drain(ctx context.Context, handOver func(map[string]string))
 	draw := rand.Int()
 	for ctx = tracing.Untraced(ctx); ctx.Err() == nil; backoff.Sleep(ctx, probeEvery) {
 		if reports, ok := a.reports(ctx); ok {
-			handOver(successor(a.report(), reports, draw))
+			handOver(successor(a.Report(), reports, draw))
 		}
 	}
 }

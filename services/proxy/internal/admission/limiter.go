@@ -1,0 +1,126 @@
+package admission
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+)
+
+// ErrBusy refuses a call before it has done anything.
+var ErrBusy = errdefs.New(errdefs.ResourceExhausted, "TOO_MANY_ADMIN_CALLS", "too many admin calls are under way").
+	WithRemedy("make fewer calls at a time, close streams that you do not need, or ask another proxy").
+	WithRetry(200 * time.Millisecond)
+
+// bounds apply to one kind of call. The open calls that cannot run wait for their turn.
+type bounds struct {
+	open, running int64
+	duration      time.Duration
+}
+
+var (
+	unaryBounds  = bounds{open: 256, running: 32, duration: 10 * time.Minute}
+	streamBounds = bounds{open: 64, running: 64, duration: 24 * time.Hour}
+)
+
+// shares is the number of callers that it takes to use up a bound.
+const shares = 4
+
+// Limiter admits calls. Its methods may be called concurrently.
+type Limiter struct {
+	unary, streams *pool
+	stopped        context.Context //nolint:containedctx // Its end is a state of the limiter.
+	stop           context.CancelFunc
+}
+
+// NewLimiter returns a limiter without calls.
+func NewLimiter() *Limiter {
+	l := &Limiter{unary: newPool(unaryBounds), streams: newPool(streamBounds)}
+	l.stopped, l.stop = context.WithCancel(context.Background())
+	return l
+}
+
+// Run waits until ctx ends, and then ends all calls with the cause grpcx.ErrDraining.
+func (l *Limiter) Run(ctx context.Context) error {
+	<-ctx.Done()
+	l.stop()
+	return nil
+}
+
+// Admit waits for the turn of a call. It returns the call's context, and a function to call at its end.
+func (l *Limiter) Admit(ctx context.Context, caller string, stream bool) (context.Context, func(), error) {
+	p := l.unary
+	if stream {
+		p = l.streams
+	}
+	own := p.enter(caller)
+	if own == nil {
+		return nil, nil, ErrBusy
+	}
+	ctx, cancel := l.bounded(ctx, p.duration)
+	leave := func() { cancel(); p.leave(caller) }
+	if own.turns.Acquire(ctx, 1) == nil {
+		if p.all.turns.Acquire(ctx, 1) == nil {
+			return ctx, func() { p.all.turns.Release(1); own.turns.Release(1); leave() }, nil
+		}
+		own.turns.Release(1)
+	}
+	leave()
+	return nil, nil, context.Cause(ctx)
+}
+
+// bounded returns a context that ends after a time, or when the limiter stops.
+func (l *Limiter) bounded(ctx context.Context, limit time.Duration) (context.Context, func()) {
+	ctx, end := context.WithCancelCause(ctx)
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	forget := context.AfterFunc(l.stopped, func() { end(grpcx.ErrDraining) })
+	return ctx, func() { forget(); cancel(); end(nil) }
+}
+
+// pool counts the calls of one kind.
+type pool struct {
+	bounds
+
+	mu      sync.Mutex // guards the map and all counts
+	all     usage
+	callers map[string]*usage // only those with open calls
+}
+
+type usage struct {
+	open  int64
+	turns *semaphore.Weighted
+}
+
+func newPool(b bounds) *pool {
+	return &pool{bounds: b, all: usage{turns: semaphore.NewWeighted(b.running)}, callers: map[string]*usage{}}
+}
+
+// enter counts an open call, and returns its caller's usage. It returns nil if there is no room.
+func (p *pool) enter(caller string) *usage {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	own := p.callers[caller]
+	if own == nil {
+		own = &usage{turns: semaphore.NewWeighted(p.running / shares)}
+	}
+	if p.all.open == p.open || own.open == p.open/shares {
+		return nil
+	}
+	p.callers[caller] = own
+	p.all.open++
+	own.open++
+	return own
+}
+
+func (p *pool) leave(caller string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.all.open--
+	if p.callers[caller].open--; p.callers[caller].open == 0 {
+		delete(p.callers, caller)
+	}
+}

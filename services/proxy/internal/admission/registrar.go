@@ -1,0 +1,66 @@
+package admission
+
+import (
+	"context"
+	"slices"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+)
+
+const maxRequest = 256 << 10
+
+var errTooLarge = errdefs.Newf(errdefs.ResourceExhausted, grpcx.ReasonMessageTooLarge,
+	"an admin request may have %d KiB at most", maxRequest>>10).WithRemedy("divide it into several calls")
+
+// Registrar adds services to a server so that no handler sees a request that is refused or too large.
+type Registrar struct {
+	Server grpc.ServiceRegistrar
+	// Refusal is the answer to every call, unless it is nil.
+	Refusal error
+}
+
+// RegisterService implements grpc.ServiceRegistrar.
+func (r Registrar) RegisterService(d *grpc.ServiceDesc, impl any) {
+	checked := *d
+	checked.Methods, checked.Streams = slices.Clone(d.Methods), slices.Clone(d.Streams)
+	for i, m := range d.Methods {
+		checked.Methods[i].Handler = func(
+			srv any, ctx context.Context, read func(any) error, outer grpc.UnaryServerInterceptor,
+		) (any, error) {
+			return m.Handler(srv, ctx, func(request any) error { return r.receive(read, request) }, outer)
+		}
+	}
+	for i, m := range d.Streams {
+		checked.Streams[i].Handler = func(srv any, ss grpc.ServerStream) error {
+			return m.Handler(srv, checkedStream{ss, r})
+		}
+	}
+	r.Server.RegisterService(&checked, impl)
+}
+
+func (r Registrar) receive(read func(any) error, request any) error {
+	if r.Refusal != nil {
+		return grpcx.ToStatus(r.Refusal)
+	}
+	if err := read(request); err != nil {
+		return err
+	}
+	if m, ok := request.(proto.Message); ok && proto.Size(m) > maxRequest {
+		return grpcx.ToStatus(errTooLarge)
+	}
+	return nil
+}
+
+type checkedStream struct {
+	grpc.ServerStream
+
+	registrar Registrar
+}
+
+func (s checkedStream) RecvMsg(request any) error {
+	return s.registrar.receive(s.ServerStream.RecvMsg, request)
+}
