@@ -61,8 +61,17 @@ func (b *Broker) Coordinator() (*coordinator.Client, error) {
 	case len(b.Storages) == 0:
 		return nil, ErrNoStorage
 	}
+	return b.describer()
+}
+
+// describer is Coordinator for a caller that only describes groups, and so needs no storage.
+func (b *Broker) describer() (*coordinator.Client, error) {
+	storages := b.Storages
+	if len(storages) == 0 {
+		storages = b.ConfigSyncs // The client demands an address, which it then does not call.
+	}
 	return dialOnce(b, &b.coordinator, func() (*coordinator.Client, error) {
-		return coordinator.Dial(coordinator.Options{Storage: b.o.storage(b.Storages), Config: b.o.config(b.Nodes)})
+		return coordinator.Dial(coordinator.Options{Storage: b.o.storage(storages), Config: b.o.config(b.Nodes)})
 	})
 }
 

@@ -65,7 +65,7 @@ func later(a, b time.Time) time.Time {
 // and those with dead letters of the last hour that were not resent. It reads the lag of all consumer groups, so it
 // should not be polled as often as Status. With a *PartialError the notices cover the broker groups that have answered.
 func (c *Cluster) ConsumerNotices(ctx context.Context) ([]ConsumerNotice, error) {
-	parts, failed := Each(ctx, c, readLeftOvers)
+	parts, failed := eachWithLag(ctx, c.newLagScan(LagFilter{}), readLeftOvers)
 	all := leftOvers{}
 	var answered []*Broker
 	for _, part := range parts {
@@ -135,25 +135,24 @@ func (all leftOvers) notices(now time.Time, unread []string) (found []ConsumerNo
 }
 
 // readLeftOvers returns what waits in one broker group, by consumer group.
-func readLeftOvers(ctx context.Context, b *Broker) (leftOvers, error) {
+func readLeftOvers(ctx context.Context, b *Broker, lags []*config.Lag) (leftOvers, error) {
 	co, noCoordinator := b.Coordinator()
-	tables, noTables := b.Config()
 	storage, noStorage := b.Storage()
-	if err := cmp.Or(noCoordinator, noTables, noStorage); err != nil {
+	if err := cmp.Or(noCoordinator, noStorage); err != nil {
 		return nil, err
 	}
 	all, readers := leftOvers{}, map[queueKey][]*leftOver{}
 	var h headReads
-	err := tables.Offsets().LagOfAllQueues(ctx, "", "", func(l *config.Lag) error {
+	for _, l := range lags {
 		queued := l.GetLag() - l.GetRetries().GetMessages()
 		if queued <= 0 || l.GetMaxOffset() <= l.GetMinOffset() || rocketmq.IsInternalTopic(l.GetTopic()) {
-			return nil
+			continue
 		}
 		key, sum := queueKey{l.GetTopic(), l.GetQueueId()}, all.of(l.GetGroup())
 		sum.lag += l.GetLag()
 		if lite := l.GetLite(); lite != nil {
 			sum.arrived = later(sum.arrived, timeOf(lite.GetNewestStored()))
-			return nil
+			continue
 		}
 		if readers[key] == nil {
 			h.want(key.topic, key.id, l.GetMaxOffset()-1, func(head *client.Head) {
@@ -163,10 +162,6 @@ func readLeftOvers(ctx context.Context, b *Broker) (leftOvers, error) {
 			})
 		}
 		readers[key] = append(readers[key], sum)
-		return nil
-	})
-	if err != nil {
-		return nil, err
 	}
 	dead, err := co.DeadLetterQueues(ctx, "")
 	for _, q := range dead.GetQueues() {

@@ -9,9 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
-	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -148,15 +146,13 @@ func spareRetiring(ctx context.Context, steps []*step[*config.Topic], o ChangeOp
 
 // guardFIFO returns ErrFIFOLag if messages of a topic wait in one of these broker groups.
 func guardFIFO(ctx context.Context, brokers []*Broker, topic string) error {
-	parts, err := each(ctx, brokers, func(ctx context.Context, b *Broker) (backlog, error) {
-		return readBacklog(ctx, b, topic)
-	})
+	parts, err := readBacklogs(ctx, brokers, topic)
 	if err != nil {
 		return ErrFIFOLag.WithMsg("the lag of the FIFO topic %s is not known, and nothing was changed", topic).Wrap(err)
 	}
-	readers, waiting := readersOf(parts), map[string]int64{}
+	waiting := map[string]int64{}
 	for _, p := range parts {
-		for _, w := range p.Value.waiting(readers) {
+		for _, w := range p.Value.waiting {
 			waiting[w.Group] += w.Messages
 		}
 	}
@@ -186,115 +182,4 @@ type Waiting struct {
 	// Group is empty for a topic in which no consumer group has offsets, and for lite topics without a subscriber.
 	Group    string `json:"group,omitempty"`
 	Messages int64  `json:"messages,string"`
-}
-
-// backlog is what one broker group holds, and what the consumer groups have left of it; both by topic.
-type backlog struct {
-	held map[string]int64
-	left map[string]map[string]int64
-	// unsubscribed counts the messages in lite topics in which no lite group has an offset or a subscriber.
-	unsubscribed map[string]int64
-}
-
-var errRetriesUnknown = errdefs.New(errdefs.Unavailable, "INDEX_BEHIND",
-	"the storage cannot count the waiting retries now, so the lag may lack them").
-	WithRemedy("try again when `tandemctl status` no longer says that its index of waiting messages is behind")
-
-// readBacklog reads the backlog of a topic, or of all for "".
-func readBacklog(ctx context.Context, b *Broker, topic string) (backlog, error) {
-	l := backlog{held: map[string]int64{}, left: map[string]map[string]int64{}, unsubscribed: map[string]int64{}}
-	tables, err := b.Config()
-	if err != nil {
-		return l, err
-	}
-	req := &config.LagRequest{TopicPrefix: topic, IncludeUncommitted: true, Fresh: true}
-	err = tables.Offsets().ListLag(ctx, req, func(row *config.Lag) error {
-		if topic != "" && row.GetTopic() != topic { // it was asked for as a prefix
-			return nil
-		}
-		if row.GetRetries().GetUnknown() {
-			return errRetriesUnknown
-		}
-		if l.left[row.GetTopic()] == nil {
-			l.left[row.GetTopic()] = map[string]int64{}
-		}
-		if lite := row.GetLite(); lite != nil {
-			l.unsubscribed[row.GetTopic()] = lite.GetUnclaimedMessages()
-		}
-		l.left[row.GetTopic()][row.GetGroup()] += max(row.GetLag(), 0)
-		l.held[row.GetTopic()] += row.GetRetries().GetMessages()
-		return nil
-	})
-	if err != nil {
-		return l, err
-	}
-	if topic != "" && len(b.Storages) == 0 {
-		l.held[topic], err = heldOf(ctx, tables, topic)
-		return l, err
-	}
-	storage, err := b.Storage()
-	if err != nil {
-		return l, err
-	}
-	queues, err := storage.Reader().Queues(ctx, topic)
-	for _, q := range queues {
-		l.held[q.GetTopic()] += q.GetMaxQueueOffset() - client.Oldest(q)
-	}
-	return l, err
-}
-
-// heldOf counts the messages of a topic where no storage's address is known: they lie between
-// the places that a group without offsets would be reset to.
-func heldOf(ctx context.Context, c *config.Client, topic string) (n int64, _ error) {
-	first := &config.ResetRequest{To: &configsyncv1.ResetRequest_Earliest{Earliest: true}}
-	next := &config.ResetRequest{To: &configsyncv1.ResetRequest_Latest{Latest: true}}
-	for _, req := range []*config.ResetRequest{first, next} {
-		req.Group, req.Topic, req.DryRun = "tandemctl", topic, true
-		queues, err := c.Offsets().Reset(ctx, req)
-		if err != nil && errdefs.ClassOf(err) != errdefs.NotFound {
-			return 0, err
-		}
-		n = -n
-		for _, q := range queues {
-			n += q.GetNewOffset()
-		}
-	}
-	return n, nil
-}
-
-// readersOf returns, by topic, the consumer groups that have offsets in any broker group.
-func readersOf(parts []In[backlog]) map[string][]string {
-	readers := map[string][]string{}
-	for _, p := range parts {
-		for topic, groups := range p.Value.left {
-			readers[topic] = slices.AppendSeq(readers[topic], maps.Keys(groups))
-		}
-	}
-	for topic, groups := range readers {
-		slices.Sort(groups)
-		readers[topic] = slices.Compact(groups)
-	}
-	return readers
-}
-
-// waiting lists what is not finished, by topic and group. A reader without offsets here has all of a topic before it.
-func (l backlog) waiting(readers map[string][]string) (all []Waiting) {
-	for _, topic := range slices.Sorted(maps.Keys(l.held)) {
-		if len(readers[topic]) == 0 && l.held[topic] > 0 {
-			all = append(all, Waiting{topic, "", l.held[topic]})
-		}
-		if n := l.unsubscribed[topic]; n > 0 {
-			all = append(all, Waiting{topic, "", n})
-		}
-		for _, group := range readers[topic] {
-			n, began := l.left[topic][group]
-			if !began {
-				n = l.held[topic]
-			}
-			if n > 0 {
-				all = append(all, Waiting{topic, group, n})
-			}
-		}
-	}
-	return all
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 )
 
@@ -46,11 +47,11 @@ func TestRemaps(t *testing.T) {
 }
 
 func TestAGroupWithoutOffsetsHereHasAllBeforeIt(t *testing.T) {
-	here := backlog{
-		held: map[string]int64{"t": 7, "unread": 2, "empty": 0}, left: map[string]map[string]int64{"t": {"done": 0}},
+	queues := map[string][]*client.Queue{
+		"t": {{Topic: "t", MaxQueueOffset: 7}}, "unread": {{MaxQueueOffset: 2}}, "empty": {{}},
 	}
-	there := backlog{left: map[string]map[string]int64{"t": {"done": 3, "elsewhere": 0}}}
-	got := fmt.Sprint(here.waiting(readersOf([]In[backlog]{{"a", here}, {"b", there}})))
+	rows := append(unstartedRows("elsewhere", nil, queues["t"], nil), &config.Lag{Topic: "t", Group: "done"})
+	got := fmt.Sprint(newBacklog(rows, queues).waiting)
 	if got != "[{t elsewhere 7} {unread  2}]" {
 		t.Error(got)
 	}

@@ -11,8 +11,11 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/nearest"
+	"github.com/tandemlog/tandem/pkg/rights"
 )
 
 // ErrNoSuchGroup says that no broker group has settings, members, offsets or dead letters of a consumer group.
@@ -136,8 +139,13 @@ func (c *Cluster) DescribeGroup(ctx context.Context, group string) (*GroupDescri
 	if err := checkGroup(group); err != nil {
 		return nil, err
 	}
-	parts, err := Each(ctx, c, func(ctx context.Context, b *Broker) (*groupPart, error) {
-		return readGroupPart(ctx, b, group)
+	// The coordinators are asked first, so that the lag is not older than what they report as unfinished.
+	scan := c.newLagScan(LagFilter{Group: group})
+	begun := scanStep(ctx, scan, scan.chosen, func(ctx context.Context, b *Broker) (*groupPart, error) {
+		return c.beginGroupPart(ctx, b, group)
+	})
+	parts, err := eachWithLag(ctx, scan, func(ctx context.Context, b *Broker, lags []*config.Lag) (*groupPart, error) {
+		return begun[b.Name], begun[b.Name].complete(ctx, b, lags)
 	})
 	if len(parts) == 0 {
 		return nil, err
@@ -153,6 +161,30 @@ func (c *Cluster) DescribeGroup(ctx context.Context, group string) (*GroupDescri
 	slices.SortStableFunc(d.Queues, func(a, b GroupQueue) int { return cmp.Compare(a.Topic, b.Topic) })
 	d.Findings = examineGroup(d, parts)
 	return d, err
+}
+
+// Membership is who consumes in a consumer group.
+type Membership struct {
+	// Members and Count are as in GroupDescription.
+	Members []GroupMember
+	Count   int
+	// Reports are the answers of the broker groups' coordinators.
+	Reports []In[*configsyncv1.DescribeGroupResponse]
+}
+
+// Members asks all broker groups for the members of a consumer group. With a *PartialError the result covers the broker
+// groups that have answered.
+func (c *Cluster) Members(ctx context.Context, group string) (Membership, error) {
+	parts, err := Each(ctx, c, func(ctx context.Context, b *Broker) (*groupPart, error) {
+		return c.beginGroupPart(ctx, b, group)
+	})
+	var d GroupDescription
+	var reports []In[*configsyncv1.DescribeGroupResponse]
+	for _, p := range parts {
+		d.add(p.Value)
+		reports = append(reports, In[*configsyncv1.DescribeGroupResponse]{p.Broker, p.Value.Description})
+	}
+	return Membership{d.Members, max(d.MemberCount, len(d.Members)), reports}, err
 }
 
 // CheckGroup returns ErrNoSuchGroup for a consumer group that no broker group knows, and else nil.
@@ -173,6 +205,7 @@ func (c *Cluster) noSuchGroup(ctx context.Context, group string) error {
 	for _, o := range offsets {
 		names = append(names, o.Value.GetGroup())
 	}
+	names = slices.DeleteFunc(names, func(name string) bool { return !c.caller.May(authz.See, rights.Group(name)) })
 	slices.Sort(names)
 	e := ErrNoSuchGroup.WithMsg("the consumer group %s has no settings, members, offsets or dead letters", group)
 	if near := nearest.To(group, slices.Compact(names)); near != "" {

@@ -7,11 +7,15 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
@@ -26,6 +30,7 @@ const (
 type groupPart struct {
 	*coordinator.Description
 	group, broker string
+	caller        *authz.Caller
 	at            time.Time
 	settings      *config.Group // nil: the defaults
 	lags          []*config.Lag
@@ -46,45 +51,47 @@ func (p *groupPart) known() bool {
 	return p.settings != nil || len(p.lags)+len(p.dead)+len(p.GetMembers())+len(p.GetQueues()) > 0
 }
 
-func readGroupPart(ctx context.Context, b *Broker, group string) (*groupPart, error) {
-	co, err := b.Coordinator()
-	if err != nil {
+// beginGroupPart reads the members and the settings of a consumer group.
+func (c *Cluster) beginGroupPart(ctx context.Context, b *Broker, group string) (*groupPart, error) {
+	tables, noTables := b.Config()
+	co, err := b.describer()
+	if err = cmp.Or(noTables, err); err != nil {
 		return nil, err
 	}
-	tables, err := b.Config()
-	if err != nil {
-		return nil, err
-	}
-	storage, err := b.Storage()
-	if err != nil {
-		return nil, err
-	}
-	p := &groupPart{group: group, broker: b.Name}
+	p := &groupPart{group: group, broker: b.Name, caller: c.caller}
 	if p.Description, err = co.Describe(ctx, group); err != nil {
 		return nil, err
 	}
 	p.at = time.Now()
-	p.lags, err = collect(func(add func(*config.Lag) error) error {
-		return tables.Offsets().LagOfAllQueues(ctx, group, "", add)
-	})
-	if err != nil {
-		return nil, err
-	}
 	if p.settings, err = tables.Groups().Get(ctx, group); err != nil && errdefs.ClassOf(err) != errdefs.NotFound {
 		return nil, err
 	}
-	dead, err := co.DeadLetterQueues(ctx, group)
+	if !c.caller.MayWatch() {
+		p.Description = proto.CloneOf(p.Description) // A coordinator in this process shares the subscriptions.
+		hideTopics(p.Description, c.caller, group, rocketmq.LiteGroupOf(p.settings.GetAttributes()).Parent)
+	}
+	return p, nil
+}
+
+// complete adds the lag, the dead letters and the oldest messages.
+func (p *groupPart) complete(ctx context.Context, b *Broker, lags []*config.Lag) error {
+	co, noCoordinator := b.Coordinator()
+	storage, noStorage := b.Storage()
+	if err := cmp.Or(noCoordinator, noStorage); err != nil {
+		return err
+	}
+	dead, err := co.DeadLetterQueues(ctx, p.group)
 	if e := errdefs.As(err); e != nil && e.Class == errdefs.Unimplemented {
-		return nil, e.WithMsg("its nodes run a release that cannot describe groups").
+		return e.WithMsg("its nodes run a release that cannot describe groups").
 			WithRemedy("upgrade them; until then use `tandemctl group members` and `tandemctl offset lag`")
 	}
 	if err != nil {
-		return nil, err
+		return err
 	}
-	p.dead = dead.GetQueues()
+	p.lags, p.dead = lags, dead.GetQueues()
 	p.takeLiteRow()
 	p.joinQueues()
-	return p, p.readHeads(ctx, storage.Reader())
+	return p.readHeads(ctx, storage.Reader())
 }
 
 type queueKey struct {
@@ -101,19 +108,7 @@ func (p *groupPart) joinQueues() {
 	for _, l := range p.GetLockedQueues() {
 		locks[queueKey{l.GetQueue().GetTopic(), l.GetQueue().GetQueueId()}] = l
 	}
-	lags := slices.Clone(p.lags)
-	for key, q := range shared { // a retry topic has no offset before the first message is finished there
-		if q.GetFloor() < q.GetEnd() && !slices.ContainsFunc(p.lags, func(l *config.Lag) bool {
-			return l.GetQueueId() == key.id && l.GetTopic() == key.topic
-		}) {
-			left := max(0, q.GetEnd()-q.GetNext()) + int64(q.GetInFlight()+q.GetDue())
-			lags = append(lags, &config.Lag{Topic: key.topic, QueueId: key.id, MaxOffset: q.GetEnd(), Lag: left})
-		}
-	}
-	slices.SortFunc(lags, func(a, b *config.Lag) int {
-		return cmp.Or(cmp.Compare(a.GetTopic(), b.GetTopic()), cmp.Compare(a.GetQueueId(), b.GetQueueId()))
-	})
-	for _, l := range lags {
+	for _, l := range p.lags {
 		key := queueKey{l.GetTopic(), l.GetQueueId()}
 		p.queues, p.removed = append(p.queues, p.queue(l, shared[key], locks[key])), p.removed+l.GetRemoved()
 		p.retries = cmp.Or(l.GetRetries(), p.retries)
@@ -207,12 +202,14 @@ func (p *groupPart) readHeads(ctx context.Context, r *client.Reader) error {
 		p.wantLast(&h, topic, sampled, func(head *client.Head) { p.tags[topic][head.GetTag()]++ })
 	}
 	retries := map[string]int32{}
-	p.wantLast(&h, rocketmq.RetryPrefix+p.group, sampledRetries, func(head *client.Head) {
-		retries[head.GetMessageId()] = head.GetReconsumeTimes()
-	})
+	if p.caller.May(rights.Sub, rights.Topic(rocketmq.TopicSchedule)) { // followRetries reads that topic.
+		p.wantLast(&h, rocketmq.RetryPrefix+p.group, sampledRetries, func(head *client.Head) {
+			retries[head.GetMessageId()] = head.GetReconsumeTimes()
+		})
+	}
 	heads, err := r.Heads(ctx, h.positions)
 	for i, head := range heads {
-		if head.GetStoreTimestamp() > 0 {
+		if head.GetStoreTimestamp() > 0 && showsHead(ctx, p.caller, r, h.positions[i]) {
 			h.uses[i](head)
 		}
 	}
@@ -265,15 +262,12 @@ func (p *groupPart) followRetries(ctx context.Context, r *client.Reader, retries
 		if before, known := retries[id]; !known || n <= before || len(p.delayed) > maxAlike {
 			continue
 		}
-		resp, _ := r.Get(ctx, &client.GetRequest{
-			Topic: at.GetTopic(), QueueId: at.GetQueueId(), QueueOffset: at.GetQueueOffset(), MaxMessages: 1,
-		})
-		for _, m := range resp.GetMessages() { // other groups may fail on it too
-			if topic, _ := (Message{StoredMessage: m}).Destination(); topic == rocketmq.RetryPrefix+p.group {
-				p.delayed = append(p.delayed,
-					Unfinished{ID: id, Progress: Progress{State: StatePostponed, Attempts: n, Failures: n}})
-				delete(retries, id)
-			}
+		m, _ := messageAt(ctx, r, at)
+		topic, _ := m.Destination() // Other groups may fail on the message too.
+		if topic == rocketmq.RetryPrefix+p.group && p.caller.MayRead(rights.Sub, rights.MessageOf(topic, m.property)) {
+			p.delayed = append(p.delayed,
+				Unfinished{ID: id, Progress: Progress{State: StatePostponed, Attempts: n, Failures: n}})
+			delete(retries, id)
 		}
 	}
 }

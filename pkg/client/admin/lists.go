@@ -37,23 +37,13 @@ func listed[T any](
 // Offsets lists where a consumer group, or all for "", stands in the topics that begin with a prefix: a row for each
 // queue with an offset, by topic, group, broker group and queue.
 func (c *Cluster) Offsets(ctx context.Context, group, topicPrefix string) ([]In[*config.Lag], error) {
-	return lagOf(ctx, c.Brokers(), (*config.Offsets).Lag, group, topicPrefix)
+	return c.allLag(ctx, LagFilter{Group: group, TopicPrefix: topicPrefix, CommittedOnly: true})
 }
 
-// Lag is Offsets with what consumers have before them: also the queues of a topic in which a group has no offset yet.
+// Lag is Offsets with all that consumers will get. It also has the queues of a topic in which a group has no offset
+// yet, in every broker group.
 func (c *Cluster) Lag(ctx context.Context, group, topicPrefix string) ([]In[*config.Lag], error) {
-	return lagOf(ctx, c.Brokers(), (*config.Offsets).LagOfAllQueues, group, topicPrefix)
-}
-
-type lagLister func(o *config.Offsets, ctx context.Context, group, prefix string, f func(*config.Lag) error) error
-
-func lagOf(ctx context.Context, brokers []*Broker, list lagLister, group, prefix string) ([]In[*config.Lag], error) {
-	order := func(a, b *config.Lag) int {
-		return cmp.Or(cmp.Compare(a.GetTopic(), b.GetTopic()), cmp.Compare(a.GetGroup(), b.GetGroup()))
-	}
-	return listed(ctx, brokers, order, withConfig(func(ctx context.Context, c *config.Client) ([]*config.Lag, error) {
-		return collect(func(add func(*config.Lag) error) error { return list(c.Offsets(), ctx, group, prefix, add) })
-	}))
+	return c.allLag(ctx, LagFilter{Group: group, TopicPrefix: topicPrefix})
 }
 
 // LagSum is where a consumer group stands in the queues that a topic has in one broker group.
@@ -84,28 +74,32 @@ func SumLag(rows []In[*config.Lag]) (sums []In[LagSum]) {
 			sums[last].Value.Topic != l.GetTopic() || sums[last].Value.Group != l.GetGroup() {
 			sums, last = append(sums, In[LagSum]{row.Broker, LagSum{Topic: l.GetTopic(), Group: l.GetGroup()}}), last+1
 		}
-		sum := &sums[last].Value
-		sum.Queues++
-		if l.GetLag() < 0 {
-			sum.Unknown++
-			continue
-		}
-		most := l.GetLag()
-		if lite := l.GetLite(); lite != nil {
-			sum.Lite, sum.Queues, most = true, int(lite.GetTopics()), 0
-			for _, t := range lite.GetLargest() {
-				most = max(most, t.GetLag())
-			}
-		}
-		sum.Lag, sum.Most = sum.Lag+l.GetLag(), max(sum.Most, most)
-		sum.WaitingRetries += l.GetRetries().GetMessages()
-		sum.RetriesUnknown = sum.RetriesUnknown || l.GetRetries().GetUnknown()
-		sum.Removed += removedUnread(l)
-		if l.GetHidden() {
-			sum.Hidden += l.GetLag()
-		}
+		sums[last].Value = sums[last].Value.Plus(l)
 	}
 	return sums
+}
+
+// Plus returns the sum with one more row. The names stay as they are.
+func (s LagSum) Plus(row *config.Lag) LagSum {
+	if row.GetLag() < 0 {
+		s.Queues, s.Unknown = s.Queues+1, s.Unknown+1
+		return s
+	}
+	queues, most := 1, row.GetLag()
+	if lite := row.GetLite(); lite != nil {
+		s.Lite, queues, most = true, int(lite.GetTopics()), 0
+		for _, t := range lite.GetLargest() {
+			most = max(most, t.GetLag())
+		}
+	}
+	s.Queues, s.Lag, s.Most = s.Queues+queues, s.Lag+row.GetLag(), max(s.Most, most)
+	s.WaitingRetries += row.GetRetries().GetMessages()
+	s.RetriesUnknown = s.RetriesUnknown || row.GetRetries().GetUnknown()
+	s.Removed += removedUnread(row)
+	if row.GetHidden() {
+		s.Hidden += row.GetLag()
+	}
+	return s
 }
 
 // Queues lists the queues of a topic, or all for "", by topic, broker group and queue. The growth of their next

@@ -87,11 +87,7 @@ func SumLiteLag(rows []In[*config.Lag], at time.Time) map[string]*LiteLag {
 // LiteTopicOffsets lists where a lite group, or each for "", stands in one lite topic of a parent topic. A group that
 // has neither an offset nor a subscriber there has no row.
 func (c *Cluster) LiteTopicOffsets(ctx context.Context, group, parent, name string) ([]In[*config.Lag], error) {
-	list := func(o *config.Offsets, ctx context.Context, group, parent string, f func(*config.Lag) error) error {
-		return o.ListLag(ctx, &config.LagRequest{Group: group, TopicPrefix: parent, LiteTopic: name}, f)
-	}
-	rows, err := lagOf(ctx, c.Brokers(), list, group, parent)
-	return slices.DeleteFunc(rows, func(row In[*config.Lag]) bool { return row.Value.GetLite().GetTopics() == 0 }), err
+	return c.allLag(ctx, LagFilter{Group: group, Topic: parent, LiteTopic: name, CommittedOnly: true})
 }
 
 // CountLiteTopics returns how many lite topics a parent topic has in the broker groups that answer.

@@ -285,9 +285,7 @@ func (r *retiring) measure(ctx context.Context, out *Retirement) error {
 	if err != nil {
 		return err
 	}
-	parts, err := each(ctx, r.all, func(ctx context.Context, b *Broker) (backlog, error) {
-		return readBacklog(ctx, b, "")
-	})
+	parts, err := readBacklogs(ctx, r.all, "")
 	if err != nil {
 		return err
 	}
@@ -300,7 +298,7 @@ func (r *retiring) measure(ctx context.Context, out *Retirement) error {
 		out.Delayed = max(out.Delayed, d.GetLevelMessages()+d.GetTimedMessages()+s.GetWaitingMessages())
 		out.Transactions = max(out.Transactions, d.GetOpenTransactions())
 	}
-	for _, w := range parts[slices.Index(r.all, r.broker)].Value.waiting(readersOf(parts)) {
+	for _, w := range parts[slices.Index(r.all, r.broker)].Value.waiting {
 		switch {
 		case rocketmq.IsInternalTopic(w.Topic):
 		case w.Group == "":

@@ -233,5 +233,5 @@ func etag(m proto.Message) uint64 {
 }
 
 func queueName(k Key) string {
-	return k.Topic + " " + k.Group + " " + strconv.Itoa(1_000_000+int(k.Queue))
+	return k.Topic + "@" + k.Group + " " + strconv.Itoa(1_000_000+int(k.Queue))
 }

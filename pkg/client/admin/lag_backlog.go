@@ -1,0 +1,62 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+)
+
+var errRetriesUnknown = errdefs.New(errdefs.Unavailable, "INDEX_BEHIND",
+	"the storage cannot count the waiting retries now, so the lag may lack them").
+	WithRemedy("try again when `tandemctl status` no longer says that its index of waiting messages is behind")
+
+// backlog is what guards look at in one broker group: the lag, and the messages that have no reader yet.
+type backlog struct {
+	waiting []Waiting // by topic and consumer group
+	// unsubscribed counts, by parent, the messages in lite topics in which no group has an offset or a subscriber.
+	unsubscribed map[string]int64
+}
+
+// readBacklogs reads the backlog of a topic, or of all topics for "". It sees all consumer groups, whoever the caller is.
+func readBacklogs(ctx context.Context, brokers []*Broker, topic string) ([]In[backlog], error) {
+	s := newLagScan(brokers, LagFilter{Topic: topic, forGuard: true})
+	return eachWithLag(ctx, s, func(ctx context.Context, b *Broker, rows []*config.Lag) (backlog, error) {
+		if slices.ContainsFunc(rows, func(row *config.Lag) bool { return row.GetRetries().GetUnknown() }) {
+			return backlog{}, errRetriesUnknown
+		}
+		queues, err := storedQueues(ctx, b, topic)
+		return newBacklog(rows, queues), err
+	})
+}
+
+func newBacklog(rows []*config.Lag, queues map[string][]*client.Queue) backlog {
+	l := backlog{unsubscribed: map[string]int64{}}
+	sums, read := map[topicReader]LagSum{}, map[string]bool{}
+	for _, row := range rows {
+		r := readerOf(row.GetTopic(), row.GetGroup())
+		sums[r], read[row.GetTopic()] = sums[r].Plus(row), true
+		if lite := row.GetLite(); lite != nil {
+			l.unsubscribed[row.GetTopic()] = lite.GetUnclaimedMessages()
+		}
+	}
+	for r, sum := range sums {
+		topic, group := r.split()
+		l.waiting = append(l.waiting, Waiting{topic, group, sum.Lag})
+	}
+	for topic, stored := range queues {
+		unread := l.unsubscribed[topic]
+		if !read[topic] {
+			unread = storedMessages(stored)
+		}
+		l.waiting = append(l.waiting, Waiting{topic, "", unread})
+	}
+	l.waiting = slices.DeleteFunc(l.waiting, func(w Waiting) bool { return w.Messages == 0 })
+	slices.SortFunc(l.waiting, func(a, b Waiting) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Group, b.Group))
+	})
+	return l
+}

@@ -1,0 +1,214 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+)
+
+const (
+	// For more than fewTopics, one list of all queues is cheaper than a call for each topic.
+	fewTopics = 32
+	// unstartedAtOnce bounds the concurrent calls to one broker group.
+	unstartedAtOnce = 8
+)
+
+// addUnstarted adds the rows that a broker group does not report because a consumer group has no offset there yet.
+// readers are the readers that any broker group has reported.
+func (s *lagScan) addUnstarted(ctx context.Context, b *Broker, report lagReport, readers []topicReader) error {
+	tables, err := b.Config()
+	if err != nil || len(b.Storages) == 0 && !s.filter.forGuard { // Only a guard may wait for a master: see storedQueues.
+		return err
+	}
+	guessed, err := s.possibleRetryReaders(ctx, tables, readers, report.last)
+	if err != nil {
+		return err
+	}
+	lacking := slices.DeleteFunc(slices.AppendSeq(slices.Clone(readers), maps.Keys(guessed)),
+		func(r topicReader) bool { return report.rows[r] != nil })
+	queues, err := queuesOfReaders(ctx, b, lacking)
+	if err != nil {
+		return err
+	}
+	added := make([][]*config.Lag, len(lacking))
+	calls, ctx := errgroup.WithContext(ctx)
+	calls.SetLimit(unstartedAtOnce)
+	for i, r := range lacking {
+		topic, group := r.split()
+		if storedMessages(queues[topic]) == 0 {
+			continue
+		}
+		calls.Go(func() (err error) {
+			if origin := guessed[r]; origin != "" {
+				if reads, err := readsTopic(ctx, b, group, origin); !reads {
+					return err
+				}
+			}
+			added[i], err = readUnstarted(ctx, tables, r, queues[topic])
+			return err
+		})
+	}
+	err = calls.Wait()
+	for i, r := range lacking {
+		report.rows[r] = added[i]
+	}
+	return err
+}
+
+// possibleRetryReaders finds the retry topics without a reader, up to the reader last unless that is empty. The name
+// %RETRY%group_topic may be split at each underscore, so the result has each possible reader with the retried topic.
+func (s *lagScan) possibleRetryReaders(
+	ctx context.Context, tables *config.Client, readers []topicReader, last topicReader,
+) (map[topicReader]string, error) {
+	found, read := map[topicReader]string{}, map[string]bool{}
+	if max(string(s.after), s.filter.TopicPrefix) > rocketmq.RetryPrefix+"\xff" {
+		return found, nil
+	}
+	for _, r := range readers {
+		topic, _ := r.split()
+		read[topic] = true
+	}
+	return found, tables.Topics().List(ctx, rocketmq.RetryPrefix+s.filter.Group, func(t *config.Topic) error {
+		name := strings.TrimPrefix(t.GetName(), rocketmq.RetryPrefix)
+		for i := 1; i < len(name)-1 && !read[t.GetName()]; i++ {
+			if name[i] != '_' {
+				continue
+			}
+			if r := readerOf(t.GetName(), name[:i]); s.wants(r) && r <= cmp.Or(last, r) {
+				found[r] = name[i+1:]
+			}
+		}
+		return nil
+	})
+}
+
+// readsTopic reports whether a consumer group has started a topic in a broker group, as far as the credentials show.
+func readsTopic(ctx context.Context, b *Broker, group, topic string) (bool, error) {
+	report, err := newLagScan(nil, LagFilter{Group: group, Topic: topic}).report(ctx, b, 1)
+	if errdefs.ClassOf(err) == errdefs.PermissionDenied {
+		return false, nil
+	}
+	return len(report.rows) > 0, err
+}
+
+// readUnstarted returns a reader's rows in the queues of a topic that a broker group has not reported.
+func readUnstarted(
+	ctx context.Context, tables *config.Client, r topicReader, queues []*client.Queue,
+) ([]*config.Lag, error) {
+	topic, group := r.split()
+	settings, err := tables.Topics().Get(ctx, topic)
+	if err != nil && errdefs.ClassOf(err) != errdefs.NotFound {
+		return nil, err
+	}
+	begins, err := tables.Offsets().Query(ctx, group, topic) // The group may have started a moment ago.
+	switch {
+	case err != nil:
+	case len(begins) == 0:
+		begins, err = tables.Offsets().Starts(ctx, group, topic)
+	case settings == nil: // The offsets have outlived their topic.
+		return nil, nil
+	}
+	return unstartedRows(group, settings, queues, begins), err
+}
+
+// unstartedRows counts all messages of some queues from the group's beginning on. settings may be nil.
+func unstartedRows(
+	group string, settings *config.Topic, queues []*client.Queue, begins []*config.HeldOffset,
+) (rows []*config.Lag) {
+	begin := map[int32]int64{}
+	for _, at := range begins {
+		begin[at.GetQueueId()] = at.GetOffset()
+	}
+	for _, q := range queues {
+		id, end := q.GetQueueId(), q.GetMaxQueueOffset()
+		if first := max(client.Oldest(q), begin[id]); first < end {
+			rows = append(rows, &config.Lag{
+				Group: group, Topic: q.GetTopic(), QueueId: id, Offset: -1, MinOffset: first, MaxOffset: end, Lag: end - first,
+				Hidden: settings != nil && (id >= settings.GetReadQueues() || settings.GetPerm()&permRead == 0),
+			})
+		}
+	}
+	return rows
+}
+
+func storedMessages(queues []*client.Queue) (n int64) {
+	for _, q := range queues {
+		n += q.GetMaxQueueOffset() - client.Oldest(q)
+	}
+	return n
+}
+
+// queuesOfReaders returns at least the queues of these readers' topics, by topic.
+func queuesOfReaders(ctx context.Context, b *Broker, readers []topicReader) (map[string][]*client.Queue, error) {
+	queues := map[string][]*client.Queue{}
+	for _, r := range readers {
+		topic, _ := r.split()
+		queues[topic] = nil
+	}
+	if len(queues) > fewTopics {
+		return storedQueues(ctx, b, "")
+	}
+	for topic := range queues {
+		found, err := storedQueues(ctx, b, topic)
+		if err != nil {
+			return nil, err
+		}
+		queues[topic] = found[topic]
+	}
+	return queues, nil
+}
+
+// storedQueues returns the queues of a topic, or of all topics for "", by topic. Where no storage's address is known,
+// it asks the master's config sync node about one topic.
+func storedQueues(ctx context.Context, b *Broker, topic string) (map[string][]*client.Queue, error) {
+	var queues []*client.Queue
+	storage, err := b.Storage()
+	if err == nil {
+		queues, err = storage.Reader().Queues(ctx, topic)
+	} else if topic != "" {
+		queues, err = queuesByDryResets(ctx, b, topic)
+	}
+	byTopic := map[string][]*client.Queue{}
+	for _, q := range queues {
+		byTopic[q.GetTopic()] = append(byTopic[q.GetTopic()], q)
+	}
+	return byTopic, err
+}
+
+// queuesByDryResets finds the bounds of a topic's queues as the places to which a new group would be reset.
+func queuesByDryResets(ctx context.Context, b *Broker, topic string) (queues []*client.Queue, _ error) {
+	tables, err := b.Config()
+	if err != nil {
+		return nil, err
+	}
+	req := &config.ResetRequest{Group: "tandemctl", Topic: topic, DryRun: true}
+	req.To = &configsyncv1.ResetRequest_Earliest{Earliest: true}
+	firsts, err := tables.Offsets().Reset(ctx, req)
+	if errdefs.ClassOf(err) == errdefs.NotFound {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	first := map[int32]int64{}
+	for _, q := range firsts {
+		first[q.GetQueueId()] = q.GetNewOffset()
+	}
+	req.To = &configsyncv1.ResetRequest_Latest{Latest: true}
+	ends, err := tables.Offsets().Reset(ctx, req)
+	for _, q := range ends {
+		queues = append(queues, &client.Queue{
+			Topic: topic, QueueId: q.GetQueueId(), MinQueueOffset: first[q.GetQueueId()], MaxQueueOffset: q.GetNewOffset(),
+		})
+	}
+	return queues, err
+}
