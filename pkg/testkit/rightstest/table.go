@@ -57,9 +57,13 @@ type row struct {
 	right authz.Right
 }
 
-// Methods returns all methods of Tandem's protos that the test binary has.
+// Methods returns all methods of Tandem's protos that the test binary has, except those of the admin API. The proxy's
+// tests walk these, because they need complete requests.
 func Methods() (all []protoreflect.MethodDescriptor) {
 	protoregistry.GlobalFiles.RangeFiles(func(f protoreflect.FileDescriptor) bool {
+		if f.Package() == "tandem.admin.v1" {
+			return true
+		}
 		for i := 0; i < f.Services().Len() && strings.HasPrefix(string(f.Package()), "tandem."); i++ {
 			for methods, j := f.Services().Get(i).Methods(), 0; j < methods.Len(); j++ {
 				all = append(all, methods.Get(j))
