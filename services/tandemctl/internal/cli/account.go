@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/human"
 	"github.com/tandemlog/tandem/pkg/rights"
 )
@@ -31,7 +32,7 @@ func (a *app) accountCommand() *cobra.Command {
 	}, a.accountCreateCommand(), a.accountListCommand(), a.accountUpdateCommand(),
 		a.accountSwitchCommand("enable", "Let a disabled account in again", false),
 		a.accountSwitchCommand("disable", "Refuse an account and end its open streams; its secret and rules stay", true),
-		a.accountRotateCommand(), a.accountDeleteCommand(), a.whoAmICommand())
+		a.accountRotateCommand(), a.accountDeleteCommand(), a.whoAmICommand(), a.accountHeaderCommand())
 }
 
 // withRights calls f with the accounts of the cluster.
@@ -304,6 +305,27 @@ func (a *app) whoAmICommand() *cobra.Command {
 				say(a.out)
 				return a.printRules(one)
 			})
+		},
+	}
+}
+
+func (a *app) accountHeaderCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "header", Short: "Print the header with which a gRPC client identifies itself", Args: noArgs,
+		Long: "Print the header for grpcurl and for generated gRPC clients. It is made from TANDEMCTL_ACCOUNT and\n" +
+			"TANDEMCTL_SECRET, or from the cluster key, without a call to the cluster. Protect it like the secret.",
+		Example: "  tandemctl account header\n" +
+			"  tandemctl account header --key-file cluster.key",
+		RunE: func(*cobra.Command, []string) error {
+			if a.credentials == nil {
+				return usagef("there are no credentials; set %s and %s, or give --key-file", accountVar, secretVar)
+			}
+			value := grpcx.BearerPrefix + a.credentials.Token()
+			if a.json() {
+				return printJSON(a.out, map[string]string{grpcx.AuthorizationHeader: value})
+			}
+			sayf(a.out, "%s: %s\n", grpcx.AuthorizationHeader, value)
+			return nil
 		},
 	}
 }

@@ -293,3 +293,15 @@ func TestNoTextSteersTheTerminal(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 }
+
+func TestTheHeaderIsWhatTheCommandsSend(t *testing.T) {
+	n := startRightsNode(t)
+	if r, _ := n.ctl("", "account header"); r.code != exitUsage || !strings.Contains(r.err, accountVar) {
+		t.Errorf("without credentials: %+v", r)
+	}
+	n.env[accountVar], n.env[secretVar] = "alice", "secret"
+	n.ctl("", "account enable a")
+	if r, _ := n.ctl("", "account header"); r.code != exitOK || r.out != "authorization: "+n.token+"\n" {
+		t.Errorf("%+v", r)
+	}
+}
