@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"golang.org/x/sync/errgroup"
-	"google.golang.org/protobuf/proto"
 
 	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
@@ -67,7 +66,7 @@ func (a *app) apiOfProxy(ctx context.Context, conns *grpcx.Conns) *adminAPI {
 	if a.local || len(addresses) == 0 || len(a.target.also) > 0 || !slices.Equal(bare(addresses), addresses) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, min(a.nodePatience(), a.timeout))
+	ctx, cancel := context.WithTimeout(ctx, min(2*a.nodePatience(), a.timeout)) // The proxy may wait for a silent node.
 	defer cancel()
 	layouts := make([]*adminv1.GetLayoutResponse, len(addresses))
 	asking, ctx := errgroup.WithContext(ctx)
@@ -81,7 +80,9 @@ func (a *app) apiOfProxy(ctx context.Context, conns *grpcx.Conns) *adminAPI {
 		})
 	}
 	first, err := conns.Get(addresses[0])
-	differs := func(l *adminv1.GetLayoutResponse) bool { return !proto.Equal(l, layouts[0]) }
+	differs := func(l *adminv1.GetLayoutResponse) bool {
+		return !slices.Equal(nodesOfLayout(l), nodesOfLayout(layouts[0]))
+	}
 	if errors.Join(err, asking.Wait()) != nil || slices.ContainsFunc(layouts, differs) {
 		return nil
 	}
@@ -90,4 +91,15 @@ func (a *app) apiOfProxy(ctx context.Context, conns *grpcx.Conns) *adminAPI {
 		api.brokers = append(api.brokers, admin.Nodes{Name: b.GetName(), Storages: b.GetStorages(), ConfigSyncs: b.GetConfigSyncs()})
 	}
 	return api
+}
+
+// nodesOfLayout lists the nodes as NAME/host:port. It sorts them, because each proxy names the master that it knows first.
+func nodesOfLayout(l *adminv1.GetLayoutResponse) (all []string) {
+	for _, b := range l.GetBrokers() {
+		for _, address := range slices.Concat(b.GetStorages(), b.GetConfigSyncs()) {
+			all = append(all, b.GetName()+"/"+address)
+		}
+	}
+	slices.Sort(all)
+	return all
 }
