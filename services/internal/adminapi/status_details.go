@@ -20,6 +20,7 @@ import (
 const (
 	detailsHeader, fullDetails = "tandem-error-details", "full"
 	usualStatusSize            = 4 << 10
+	maxMessageSize             = 1500
 	fullStatusSize             = 4 << 20
 )
 
@@ -32,7 +33,13 @@ func statusOf(ctx context.Context, err error, done proto.Message) error {
 	if slices.Contains(metadata.ValueFromIncomingContext(ctx, detailsHeader), fullDetails) {
 		room = fullStatusSize
 	}
-	s.Message = validText(s.GetMessage()[:min(len(s.GetMessage()), usualStatusSize/3)])
+	s.Message = clipMessage(s.GetMessage())
+	if proto.Size(s) > room { // The error repeats a long text, perhaps from the request.
+		s.Details = nil
+		if e := errdefs.As(summarize(err)); e != nil {
+			s.Details = status.Convert(grpcx.ToStatus(errdefs.New(e.Class, e.Reason, ""))).Proto().GetDetails()
+		}
+	}
 	for _, detail := range []proto.Message{failureOf(err), done} {
 		if detail == nil || !detail.ProtoReflect().IsValid() {
 			continue
@@ -42,6 +49,20 @@ func statusOf(ctx context.Context, err error, done proto.Message) error {
 		}
 	}
 	return status.ErrorProto(s)
+}
+
+// clipMessage shortens the text of a status, which the trailer has a second time in percent-encoding.
+func clipMessage(text string) string {
+	size := 0
+	for i, b := range []byte(text) {
+		if size++; b < ' ' || b > '~' || b == '%' {
+			size += 2
+		}
+		if size > maxMessageSize {
+			return strings.ToValidUTF8(text[:i], "") + "..."
+		}
+	}
+	return text
 }
 
 // summarize returns the one error that a caller sees first where broker groups have failed.
