@@ -17,7 +17,7 @@ import (
 var rootVerbs = []string{
 	"Put", "Append", "Recall", "EndTransaction", "Create", "Update", "Delete", "Reset", "Import", "Promote", "Demote",
 	"Repair", "Bootstrap", "Purge", "Change", "TransferLeadership", "Remove", "Retire", "Resend", "Grant", "Revoke",
-	"Rotate",
+	"Rotate", "Reinstate", "CommitOffset",
 }
 
 // beginsTrace reports whether a call, named SERVICE/METHOD, may begin a trace. Tandem's other calls are mostly polls

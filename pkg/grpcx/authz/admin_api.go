@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/tandemlog/tandem/pkg/rights"
 )
@@ -35,10 +34,10 @@ func (c *Caller) decideOnCluster(id *rights.Identity, anyOf rights.Action) (d ri
 	return d
 }
 
-// targetFields say what a request of the admin API acts on. None of them holds a secret.
-var targetFields = []string{"broker", "node", "address", "name", "account.name", "group", "topic"}
+// targetFields are the texts that say what a request of the admin API acts on. None of them holds a secret.
+var targetFields = []string{"broker", "address", "name", "account.name", "group", "topic"}
 
-// targetOf describes a request of the admin API for the audit log, such as "broker=broker-a force".
+// targetOf describes a request of the admin API for the audit log, such as "broker=broker-a force=true".
 func targetOf(request proto.Message) string {
 	var parts []string
 	m := request.ProtoReflect()
@@ -53,8 +52,11 @@ func targetOf(request proto.Message) string {
 		}
 	}
 	for i, fields := 0, m.Descriptor().Fields(); i < fields.Len(); i++ {
-		if f := fields.Get(i); f.Kind() == protoreflect.BoolKind && m.Get(f).Equal(protoreflect.ValueOfBool(true)) {
-			parts = append(parts, string(f.Name()))
+		if f := fields.Get(i); m.Has(f) {
+			switch value := m.Get(f).Interface().(type) {
+			case bool, int32, int64:
+				parts = append(parts, fmt.Sprintf("%s=%v", f.Name(), value))
+			}
 		}
 	}
 	return strings.Join(parts, " ")
