@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -143,7 +144,7 @@ func newRigAt(t testing.TB, group func() (*cluster.Cluster, error), kind string,
 		return build(t.Context(), c, env)
 	})
 	r.must(err)
-	r.conn = servicetest.Dial(t, c.Listen)
+	r.conn = servicetest.Dial(t, strings.Replace(c.Listen, "0.0.0.0", "127.0.0.1", 1))
 	r.MessagingServiceClient = v2.NewMessagingServiceClient(r.conn)
 	t.Cleanup(func() {
 		if err := errors.Join(r.conn.Close(), r.running.Stop()); err != nil || t.Failed() {
