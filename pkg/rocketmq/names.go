@@ -19,6 +19,13 @@ const MaxClassicClientID = 4096
 // no messages, and RocketMQ ignores it.
 const TopicRetiring = "TANDEM_RETIRING"
 
+// StopsWhenRetired reports whether a topic takes no sends in a broker group that is being retired. Retries, dead
+// letters and the system's topics go on, so that the group can drain.
+func StopsWhenRetired(topic string) bool {
+	return !IsInternalTopic(topic) && topic != TopicRetiring && topic != TopicWiped &&
+		!strings.HasPrefix(topic, RetryPrefix) && !strings.HasPrefix(topic, DeadLetterPrefix)
+}
+
 // TopicWiped is in the topic table of a broker group, without any permission, from mqadmin's wipeWritePerm until its
 // addWritePerm: routes lead no producer there. It has no messages, and RocketMQ ignores it.
 const TopicWiped = "TANDEM_WRITE_PERM_WIPED"
