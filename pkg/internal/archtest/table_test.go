@@ -139,7 +139,7 @@ func table() map[string]string {
 		"services/configsync/internal/table/ptree":       "",
 		"services/configsync/internal/table/chunk":       "table table/entry packed services/internal/tablechunk",
 		"services/configsync/internal/table/jsonfile":    "table table/entry rocketmq rocketmq/fastjson",
-		"services/configsync/internal/registry":          "tabletrace table table/entry table/chunk table/jsonfile registry/disk registry/journal durable vfs watermark",
+		"services/configsync/internal/registry":          "tabletrace table table/entry table/chunk table/jsonfile registry/disk registry/journal durable rocketmq vfs watermark",
 		"services/configsync/internal/registry/disk":     "table table/entry rocketmq/fastjson rocketmq/shape table/chunk table/jsonfile registry/journal durable vfs",
 		"services/configsync/internal/registry/journal":  "vfs",
 		"services/configsync/internal/accounts":          "lineage grpcx grpcx/authz grpcx/authz/follow rights watermark backoff gen",

@@ -15,6 +15,8 @@ type Condition struct {
 	Update  bool           // the entry is there: else ErrNotFound
 	Etag    *uint64        // the entry is there with this Etag: else ErrPrecondition
 	Version *entry.Version // the table has this version: else ErrPrecondition
+	// Reinstate lets a topic get the write permission although the broker group is being retired.
+	Reinstate bool
 }
 
 func (c Condition) check(t *table.Table, key string) error {
@@ -110,7 +112,11 @@ func (r *Registry) put(ctx context.Context, key string, v entry.Value, forbid ma
 			return nil, err
 		}
 		e := t.Edit(r.epoch.Load(), r.nowMS())
-		if err := cmp.Or(e.Put(r.withNotes(t, key, v)), e.Forbid(forbid)); err != nil {
+		value := v
+		if !c.Reinstate {
+			value = closedIfRetiring(t, v)
+		}
+		if err := cmp.Or(e.Put(r.withNotes(t, key, value)), e.Forbid(forbid)); err != nil {
 			return nil, err
 		}
 		next, _ := e.Done()

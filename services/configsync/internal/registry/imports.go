@@ -30,10 +30,13 @@ func (r *Registry) Import(ctx context.Context, in *table.Table, o ImportOptions)
 			// Without a version: an import is not a step of a Java master's history.
 			b := table.NewBuilder(in.Kind())
 			for e := range in.Ascend("") {
-				e.Value = r.withNotes(own, e.Key, e.Value)
+				e.Value = r.withNotes(own, e.Key, closedIfRetiring(own, e.Value))
 				if err := b.Add(e); err != nil {
 					return nil, report, err
 				}
+			}
+			if err := keepRetiring(b, own, in); err != nil {
+				return nil, report, err
 			}
 			next, report, err = table.FollowJava(own, b.Table(entry.Version{}, table.FormFull, in.Unknown()),
 				table.JavaOptions{TakeLower: o.Replace}, r.nowMS())
@@ -79,7 +82,7 @@ func (r *Registry) addAll(own, in *table.Table) (*table.Table, table.Report, err
 		return nil, report, err
 	}
 	for x := range in.Ascend("") {
-		x.Value = r.withNotes(own, x.Key, x.Value)
+		x.Value = r.withNotes(own, x.Key, closedIfRetiring(own, x.Value))
 		old, had := own.Get(x.Key)
 		switch {
 		case !had:

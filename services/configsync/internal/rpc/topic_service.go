@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"slices"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -99,6 +100,9 @@ func (s *Topic) UpdateTopic(ctx context.Context, req *configsyncv1.UpdateTopicRe
 		return nil, err
 	}
 	asked := condition(req.GetIfEtag(), req.GetIfTableVersion())
+	// This is how the tools of all releases reinstate a broker group, topic by topic, before they delete its mark.
+	asked.Reinstate = asked.Etag != nil && !req.GetAllowMissing() &&
+		slices.Equal(req.GetUpdateMask().GetPaths(), []string{"perm"})
 	e, err := s.update(ctx, req.GetTopic(), req.GetUpdateMask().GetPaths(), req.GetAllowMissing(), asked)
 	if err != nil {
 		return nil, err

@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
 )
 
@@ -70,6 +71,11 @@ func (v *View) create(ctx context.Context, topic string, wait bool) error {
 			return nil
 		}
 		return ErrNotFound.With("topic", topic).WithRemedy("create it: `tandemctl topic create %s`; or set autoCreateTopicEnable", topic)
+	}
+	// Config sync would create the topic read-only, and the proxies would then create it in no other broker group.
+	if mark, ok := v.table.Load().get(rocketmq.TopicRetiring); ok && mark.perm == 0 && rocketmq.StopsWhenRetired(topic) {
+		return ErrNoPermission.WithMsg("the broker group is being retired, and gets no new topic").With("topic", topic).
+			WithRemedy("send to another broker group")
 	}
 	bound, cancel := context.WithTimeout(ctx, v.o.CreateTimeout)
 	defer cancel()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/storage/internal/topics"
 	"github.com/tandemlog/tandem/services/storage/internal/topics/topicstest"
 )
@@ -51,6 +52,19 @@ func TestCreatesOnce(t *testing.T) {
 		if n := r.fake.Creates("new"); n != 2 {
 			t.Errorf("%d creations", n)
 		}
+	})
+}
+
+func TestASendCreatesNoTopicInARetiredBrokerGroup(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := newRig(t, true, nil)
+		r.fake.Set(topic(rocketmq.TopicRetiring, 1, 1, 0))
+		synctest.Wait()
+		if _, err := r.WriteQueues(t.Context(), "new"); !errors.Is(err, topics.ErrNoPermission) || r.fake.Creates("new") > 0 {
+			t.Errorf("%v, with %d creations", err, r.fake.Creates("new"))
+		}
+		r.wantQueues("%RETRY%g", 5)
+		r.wantQueues("%DLQ%g", 5)
 	})
 }
 
