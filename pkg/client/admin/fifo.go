@@ -7,11 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
@@ -52,8 +52,8 @@ func remaps(before, after []*config.Topic) bool {
 
 // reviewTopic spares the broker groups that are being retired, and guards the order of a FIFO topic.
 func (c *Cluster) reviewTopic(ctx context.Context, steps []*step[*config.Topic], o ChangeOptions) error {
-	if len(c.Brokers()) > 1 {
-		spareRetiring(ctx, steps, o)
+	if err := c.spareRetiring(ctx, steps, o); err != nil {
+		return err
 	}
 	var before, after []*config.Topic
 	var holders []*Broker
@@ -87,7 +87,7 @@ func (c *Cluster) reviewTopic(ctx context.Context, steps []*step[*config.Topic],
 	if justStopped && !backoff.Sleep(ctx, proxyDelay) {
 		return ctx.Err()
 	}
-	return guardFIFO(ctx, holders, name)
+	return guardFIFO(ctx, c.caller, holders, name)
 }
 
 // proxyDelay is how long a proxy may go on storing sends after their topic has lost the permission.
@@ -121,31 +121,9 @@ func changesQueues(fields []string) bool {
 	return slices.Contains(fields, "read_queues") || slices.Contains(fields, "write_queues")
 }
 
-// spareRetiring keeps a change of all broker groups from bringing sends back to one that is being retired.
-func spareRetiring(ctx context.Context, steps []*step[*config.Topic], o ChangeOptions) {
-	var answering []*Broker
-	for _, s := range steps {
-		if s.err == nil {
-			answering = append(answering, s.broker)
-		}
-	}
-	marked, _ := each(ctx, answering, withConfig(func(ctx context.Context, c *config.Client) (*config.Topic, error) {
-		return c.Topics().Get(ctx, RetiringTopic) // the others fail with NotFound
-	}))
-	for _, s := range steps {
-		switch {
-		case !slices.ContainsFunc(marked, func(m In[*config.Topic]) bool { return m.Broker == s.broker.Name }):
-		case s.create || s.before == nil && o.Create:
-			s.chosen = false
-		case s.before != nil && !writable(s.before) && s.entry.Perm != nil:
-			s.entry = proto.CloneOf(s.entry)
-			s.entry.Perm = new(s.entry.GetPerm() &^ permWrite)
-		}
-	}
-}
-
-// guardFIFO returns ErrFIFOLag if messages of a topic wait in one of these broker groups.
-func guardFIFO(ctx context.Context, brokers []*Broker, topic string) error {
+// guardFIFO returns ErrFIFOLag if messages of a topic wait in one of these broker groups. It counts the messages
+// of all consumer groups, and names the groups that the caller may see.
+func guardFIFO(ctx context.Context, caller *authz.Caller, brokers []*Broker, topic string) error {
 	parts, err := readBacklogs(ctx, brokers, topic)
 	if err != nil {
 		return ErrFIFOLag.WithMsg("the lag of the FIFO topic %s is not known, and nothing was changed", topic).Wrap(err)
@@ -160,12 +138,19 @@ func guardFIFO(ctx context.Context, brokers []*Broker, topic string) error {
 		return nil
 	}
 	var whom []string
+	concealed := false
 	for _, group := range slices.Sorted(maps.Keys(waiting)) {
-		if group == "" {
+		switch {
+		case group == "":
 			whom = append(whom, fmt.Sprintf("%d that no group has read", waiting[group]))
-		} else {
+		case caller.May(authz.See, rights.Group(group)):
 			whom = append(whom, fmt.Sprintf("%d for %s", waiting[group], group))
+		default:
+			concealed = true
 		}
+	}
+	if concealed {
+		whom = append(whom, "some for consumer groups that this account may not see")
 	}
 	const text = "the queues of the %s topic %s stay as they are: new messages could overtake those that wait, %s"
 	if slices.ContainsFunc(parts, func(p In[backlog]) bool { return p.Value.unsubscribed[topic] > 0 }) {

@@ -1,4 +1,4 @@
-package operation
+package admin
 
 import (
 	"context"
@@ -8,67 +8,60 @@ import (
 	"strconv"
 	"strings"
 
-	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/human"
+	"github.com/tandemlog/tandem/pkg/rights"
 )
 
-// AdviseOnQueues calls advise where a change of a topic has hidden unread messages, or can break their order. It goes
-// by the broker groups that answer. Commands stand in back quotes.
-func AdviseOnQueues(
-	ctx context.Context, c *admin.Cluster, changes []admin.In[admin.Change[*config.Topic]], advise func(string),
-) {
-	for _, change := range changes {
-		v := topicAdvisor{advise: advise, old: change.Value.Before}
-		if c.Clustered() {
-			v.advise = func(text string) { advise(change.Broker + ": " + text) }
-		}
-		if b, err := c.Broker(change.Broker); err == nil {
-			if tables, err := b.Config(); err == nil {
-				v.changed(ctx, tables, change.Value.After)
-			}
-		}
+// warnOfQueues warns if a change of a topic hides unread messages in a broker group, or can break their order.
+func (c *Cluster) warnOfQueues(
+	ctx context.Context, b *Broker, change Change[*config.Topic], lag []*config.Lag,
+) []SettingsWarning {
+	v, t := topicAdvisor{broker: b.Name, caller: c.caller, old: change.Before}, change.After
+	queues, _ := storedQueues(ctx, b, t.GetName()) // Without them, the warnings go by the lag.
+	unread := newUnreadQueues(lag, queues[t.GetName()])
+	v.adviseHidden(t, unread)
+	if tables, err := b.Config(); err == nil && v.old != nil && queuesInUse(v.old) != queuesInUse(t) {
+		v.adviseOrder(ctx, tables, t, unread)
 	}
+	return v.warnings
 }
 
 // topicAdvisor says what a change of a topic in one broker group does that one may not expect.
 type topicAdvisor struct {
-	advise func(string)
-	old    *config.Topic // nil: the topic is new
+	broker   string
+	caller   *authz.Caller
+	warnings []SettingsWarning
+	old      *config.Topic // nil: the topic is new
 }
 
-func (v *topicAdvisor) changed(ctx context.Context, c *config.Client, t *config.Topic) {
-	b := backlogOf(ctx, c, t.GetName())
-	v.adviseHidden(t, b)
-	if v.old != nil && queuesInUse(v.old) != queuesInUse(t) {
-		v.adviseOrder(ctx, c, t, b)
-	}
+func (v *topicAdvisor) advise(code, message string) {
+	v.warnings = append(v.warnings, SettingsWarning{Code: code, Message: message, Broker: v.broker})
 }
-
-func queuesInUse(t *config.Topic) int32 { return min(t.GetReadQueues(), t.GetWriteQueues()) }
 
 // adviseHidden names the queues beyond the read queues that hold messages which a group has not read.
-func (v *topicAdvisor) adviseHidden(t *config.Topic, b backlog) {
+func (v *topicAdvisor) adviseHidden(t *config.Topic, b unreadQueues) {
 	var hidden []string
 	last := int32(0)
-	for _, q := range slices.Sorted(maps.Keys(b.ends)) {
-		if q >= t.GetReadQueues() && b.waitsIn(q) {
+	for _, q := range slices.Sorted(maps.Keys(b.queues)) {
+		if q >= t.GetReadQueues() {
 			hidden, last = append(hidden, strconv.Itoa(int(q))), q
 		}
 	}
 	if len(hidden) == 0 {
 		return
 	}
-	v.advise(fmt.Sprintf("the storage has messages in queue %s, which cannot be read now: "+
+	v.advise(WarnMessagesHidden, fmt.Sprintf("the storage has messages in queue %s, which cannot be read now: "+
 		"`tandemctl topic update %s --read-queues %d` shows them", strings.Join(hidden, ", "), t.GetName(), last+1))
 	if groups := b.behind(t.GetReadQueues()); len(groups) > 0 {
-		v.advise("they are unread by " + b.describe(groups, t.GetReadQueues()))
+		v.advise(WarnMessagesHidden, "they are unread by "+b.describe(v.caller, groups, t.GetReadQueues()))
 	}
 }
 
 // adviseOrder warns that message groups have moved to other queues while their earlier messages wait.
-func (v *topicAdvisor) adviseOrder(ctx context.Context, c *config.Client, t *config.Topic, b backlog) {
+func (v *topicAdvisor) adviseOrder(ctx context.Context, c *config.Client, t *config.Topic, b unreadQueues) {
 	groups := b.behind(0)
 	fifo := config.Ordered(t)
 	if !fifo {
@@ -79,87 +72,61 @@ func (v *topicAdvisor) adviseOrder(ctx context.Context, c *config.Client, t *con
 	}
 	waiting := "that no group has read yet"
 	if len(groups) > 0 {
-		waiting = "unread by " + b.describe(groups, 0)
-	} else if !fifo || !slices.ContainsFunc(slices.Collect(maps.Keys(b.ends)), b.waitsIn) {
+		waiting = "unread by " + b.describe(v.caller, groups, 0)
+	} else if !fifo || len(b.queues) == 0 {
 		return
 	}
-	v.advise(fmt.Sprintf("FIFO order can break: message groups have moved to other queues, so new messages can "+
-		"overtake those %s. To keep the order go back to %s, and change them when producers pause and the lag is 0",
-		waiting, human.Plural(int(queuesInUse(v.old)), "queue")))
+	v.advise(WarnOrderAtRisk, fmt.Sprintf("FIFO order can break: message groups have moved to other queues, so new "+
+		"messages can overtake those %s. To keep the order go back to %s, and change them when producers pause and "+
+		"the lag is 0", waiting, human.Plural(int(queuesInUse(v.old)), "queue")))
 }
 
-// backlog is how far the groups of a topic have read its queues.
-type backlog struct {
-	ends    map[int32]int64            // by queue; empty without a storage
-	offsets map[string]map[int32]int64 // by group and queue
-	lite    map[string]int64           // the lag of lite groups, which read no queue of the topic
+// unreadQueues is where the unread messages of a topic lie in one broker group.
+type unreadQueues struct {
+	queues map[int32]bool           // They have lag, or any message while no consumer group reads the topic.
+	lag    map[string][]*config.Lag // by consumer group
 }
 
-func backlogOf(ctx context.Context, c *config.Client, topic string) backlog {
-	b := backlog{ends: map[int32]int64{}, offsets: map[string]map[int32]int64{}, lite: map[string]int64{}}
-	// The ends of all queues that the storage has are what a group without offsets would be reset to.
-	ends, _ := c.Offsets().Reset(ctx, &config.ResetRequest{
-		Group: "tandemctl", Topic: topic, To: &configsyncv1.ResetRequest_Latest{Latest: true}, DryRun: true,
-	})
-	for _, q := range ends {
-		b.ends[q.GetQueueId()] = q.GetNewOffset()
+func newUnreadQueues(lag []*config.Lag, stored []*client.Queue) unreadQueues {
+	b := unreadQueues{queues: map[int32]bool{}, lag: map[string][]*config.Lag{}}
+	for _, row := range lag {
+		if row.GetLag() > 0 {
+			b.queues[row.GetQueueId()], b.lag[row.GetGroup()] = true, append(b.lag[row.GetGroup()], row)
+		}
 	}
-	err := c.Offsets().Lag(ctx, "", topic, func(l *config.Lag) error {
-		if l.GetTopic() != topic { // it was asked for as a prefix
-			return nil
+	for _, q := range stored {
+		if len(lag) == 0 && q.GetMaxQueueOffset() > client.Oldest(q) {
+			b.queues[q.GetQueueId()] = true
 		}
-		if l.GetLite() != nil {
-			b.offsets[l.GetGroup()], b.lite[l.GetGroup()] = b.ends, max(l.GetLag(), 0)
-			return nil
-		}
-		if b.offsets[l.GetGroup()] == nil {
-			b.offsets[l.GetGroup()] = map[int32]int64{}
-		}
-		b.offsets[l.GetGroup()][l.GetQueueId()] = l.GetOffset()
-		return nil
-	})
-	if err != nil {
-		clear(b.offsets) // every message counts as unread
 	}
 	return b
 }
 
-// waitsIn reports whether a queue has messages that some group has not read, or any while there is no group.
-func (b backlog) waitsIn(queue int32) bool {
-	for _, offsets := range b.offsets {
-		if offsets[queue] < b.ends[queue] {
-			return true
-		}
-	}
-	return len(b.offsets) == 0 && b.ends[queue] > 0
-}
-
-// unread counts the messages after a group's offsets, in the queues from first on.
-func (b backlog) unread(group string, first int32) (n int64) {
-	if first == 0 {
-		n = b.lite[group]
-	}
-	for queue, end := range b.ends {
-		if queue >= first {
-			n += max(end-max(b.offsets[group][queue], 0), 0)
+// unread returns a group's lag in the queues from first on. Lite topics count with the first queue.
+func (b unreadQueues) unread(group string, first int32) (n int64) {
+	for _, row := range b.lag[group] {
+		if max(row.GetQueueId(), 0) >= first {
+			n += row.GetLag()
 		}
 	}
 	return n
 }
 
 // behind returns the groups that have unread messages in the queues from first on, by name.
-func (b backlog) behind(first int32) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(b.offsets)), func(g string) bool { return b.unread(g, first) == 0 })
+func (b unreadQueues) behind(first int32) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(b.lag)), func(g string) bool { return b.unread(g, first) == 0 })
 }
 
-// describe names the first of these groups, with their unread messages.
-func (b backlog) describe(groups []string, first int32) string {
+// describe names the first of these groups that the caller may see, with their unread messages.
+func (b unreadQueues) describe(caller *authz.Caller, groups []string, first int32) string {
 	const most = 5
 	var parts []string
-	for _, g := range groups[:min(len(groups), most)] {
-		parts = append(parts, fmt.Sprintf("%s (%d)", g, b.unread(g, first)))
+	for _, g := range groups {
+		if len(parts) < most && caller.May(authz.See, rights.Group(g)) {
+			parts = append(parts, fmt.Sprintf("%s (%d)", g, b.unread(g, first)))
+		}
 	}
-	if more := len(groups) - most; more > 0 {
+	if more := len(groups) - len(parts); more > 0 {
 		parts = append(parts, human.Plural(more, "other group"))
 	}
 	return strings.Join(parts, ", ")

@@ -123,7 +123,7 @@ func takesSends(topics map[string]*config.Topic) bool {
 func (r *retiring) sentTo() (all []*config.Topic) {
 	topics := r.topics[r.broker.Name]
 	for _, name := range slices.Sorted(maps.Keys(topics)) {
-		if !rocketmq.IsInternalTopic(name) && name != RetiringTopic && name != rocketmq.TopicWiped && !ofConsumerGroup(name) {
+		if rocketmq.StopsWhenRetired(name) {
 			all = append(all, topics[name])
 		}
 	}
@@ -148,7 +148,7 @@ func (c *Cluster) Retire(ctx context.Context, name string, o RetireOptions) (*Re
 	if !slices.ContainsFunc(r.all, stays) {
 		return nil, ErrLastBroker
 	}
-	master, err := r.masterStatus(ctx)
+	master, err := r.broker.masterStatus(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -240,7 +240,7 @@ func (r *retiring) permit(ctx context.Context, topics []*config.Topic, write boo
 
 func (r *retiring) permitOne(ctx context.Context, t *config.Topic, write bool) (*config.Topic, error) {
 	if (isFIFO(t) || isFIFO(r.elsewhere(t.GetName()))) && !r.Force {
-		if err := guardFIFO(ctx, r.all, t.GetName()); err != nil {
+		if err := guardFIFO(ctx, nil, r.all, t.GetName()); err != nil { // Only a Super account retires.
 			return nil, err
 		}
 	}
@@ -255,8 +255,8 @@ func (r *retiring) permitOne(ctx context.Context, t *config.Topic, write bool) (
 		config.Condition{Etag: t.GetEtag()})
 }
 
-func (r *retiring) masterStatus(ctx context.Context) (*client.NodeStatus, error) {
-	storage, err := r.broker.Storage()
+func (b *Broker) masterStatus(ctx context.Context) (*client.NodeStatus, error) {
+	storage, err := b.Storage()
 	if err != nil {
 		return nil, err
 	}
@@ -281,7 +281,7 @@ func (r *retiring) measure(ctx context.Context, out *Retirement) error {
 	if len(out.Changed) > 0 && !r.DryRun && out.GraceEnd.IsZero() && !backoff.Sleep(ctx, settleTime) {
 		return ctx.Err()
 	}
-	first, err := r.masterStatus(ctx)
+	first, err := r.broker.masterStatus(ctx)
 	if err != nil {
 		return err
 	}
@@ -289,7 +289,7 @@ func (r *retiring) measure(ctx context.Context, out *Retirement) error {
 	if err != nil {
 		return err
 	}
-	last, err := r.masterStatus(ctx)
+	last, err := r.broker.masterStatus(ctx)
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rights"
 )
 
 // ErrExistsOtherwise says that a broker group has the entry that was to be created, with other settings.
@@ -31,7 +32,7 @@ type Entry interface {
 
 // entries is a table of one broker group.
 type entries[E Entry] interface {
-	List(ctx context.Context, prefix string, f func(E) error) error
+	ListAfter(ctx context.Context, prefix, after string, f func(E) error) error
 	Get(ctx context.Context, name string) (E, error)
 	Create(ctx context.Context, e E, ifVersion *config.Version) (E, error)
 	Update(ctx context.Context, e E, fields []string, allowMissing bool, c config.Condition) (E, error)
@@ -42,6 +43,10 @@ type entries[E Entry] interface {
 type Table[E Entry] struct {
 	c  *Cluster
 	of func(*config.Client) entries[E]
+	// resource is what the rights on an entry are about.
+	resource func(name string) rights.Resource
+	// warn adds the warnings that only this kind of entry has.
+	warn func(context.Context, *advice[E])
 	// made is what a node makes of a new entry, without what cannot be given.
 	made func(E) E
 	// review may alter the steps of a change, or refuse it; nil: there is nothing to review.
@@ -54,13 +59,16 @@ type Table[E Entry] struct {
 // messages of it wait, and a broker group that is being retired gets no new topic and no permission to write.
 func (c *Cluster) TopicTable() Table[*config.Topic] {
 	of := func(c *config.Client) entries[*config.Topic] { return c.Topics() }
-	return Table[*config.Topic]{c: c, of: of, made: madeTopic, review: c.reviewTopic, changed: noteElsewhere}
+	return Table[*config.Topic]{
+		c: c, of: of, resource: rights.Topic, warn: c.warnOfTopic, made: madeTopic,
+		review: c.reviewTopic, changed: noteElsewhere,
+	}
 }
 
 // GroupTable returns the consumer groups.
 func (c *Cluster) GroupTable() Table[*config.Group] {
 	of := func(c *config.Client) entries[*config.Group] { return c.Groups() }
-	return Table[*config.Group]{c: c, of: of, made: madeGroup}
+	return Table[*config.Group]{c: c, of: of, resource: rights.Group, warn: c.warnOfGroup, made: madeGroup}
 }
 
 // Topics lists the topics that begin with a prefix, by name and broker group.
@@ -77,7 +85,7 @@ func (c *Cluster) Groups(ctx context.Context, prefix string) ([]In[*config.Group
 func (t Table[E]) List(ctx context.Context, prefix string) ([]In[E], error) {
 	order := func(a, b E) int { return cmp.Compare(a.GetName(), b.GetName()) }
 	return listed(ctx, t.c.Brokers(), order, withConfig(func(ctx context.Context, c *config.Client) ([]E, error) {
-		return collect(func(add func(E) error) error { return t.of(c).List(ctx, prefix, add) })
+		return collect(func(add func(E) error) error { return t.listVisible(ctx, c, prefix, "", add) })
 	}))
 }
 
@@ -123,6 +131,10 @@ type ChangeOptions struct {
 	// given entry lacks it. Each broker group keeps its other attributes, also those that are set meanwhile.
 	// Several names have commas between them.
 	OnlyAttribute string
+	// ReplaceAttributes makes Patch remove all attributes that the given entry lacks.
+	ReplaceAttributes bool
+	// DryRun makes the checks and returns what would happen, but changes nothing.
+	DryRun bool
 }
 
 // Change is what became of an entry in one broker group. Before is nil where it is new.
@@ -223,6 +235,13 @@ func (t Table[E]) apply(ctx context.Context, steps []*step[E], o ChangeOptions) 
 			return nil, err
 		}
 	}
+	if o.Create {
+		var err error
+		if o.Create, err = t.mayCreate(steps); err != nil {
+			return nil, err
+		}
+	}
+	t = t.forOptions(o)
 	var brokers []*Broker
 	byBroker := map[*Broker]*step[E]{}
 	for _, s := range steps {
@@ -240,6 +259,19 @@ func (t Table[E]) apply(ctx context.Context, steps []*step[E], o ChangeOptions) 
 	return changes, err
 }
 
+// mayCreate checks the caller's right where an update would create the entry. A caller without that right must not
+// create an entry either that is deleted during the call.
+func (t Table[E]) mayCreate(steps []*step[E]) (allowed bool, _ error) {
+	for _, s := range steps {
+		resource := t.resource(s.entry.GetName())
+		if s.chosen && s.before == nil && s.err == nil {
+			return true, t.c.caller.Check(rights.Create, resource)
+		}
+		allowed = t.c.caller.May(rights.Create, resource)
+	}
+	return allowed, nil
+}
+
 func (t Table[E]) save(ctx context.Context, s *step[E], o ChangeOptions) (E, error) {
 	clustered := t.c.Clustered()
 	if class := errdefs.ClassOf(s.err); clustered && (class == errdefs.Unavailable || class == errdefs.DeadlineExceeded) {
@@ -248,6 +280,10 @@ func (t Table[E]) save(ctx context.Context, s *step[E], o ChangeOptions) (E, err
 	c, err := s.broker.Config()
 	if err != nil {
 		return nil, err
+	}
+	if clustered && !s.create && s.before != nil && o.Etag != 0 && o.Etag != s.before.GetEtag() &&
+		t.same(s.before, merged(s.before, overAttributes(s.before, s.entry, o), s.fields)) {
+		return s.before, nil // The call repeats a change that this broker group has taken.
 	}
 	if !s.create && o.OnlyAttribute != "" {
 		return updateAttribute(ctx, t.of(c), s, o)
@@ -275,7 +311,7 @@ func (t Table[E]) same(have, want E) bool {
 		}
 	}
 	for _, e := range []protoreflect.Message{a.ProtoReflect(), b.ProtoReflect()} {
-		for _, output := range []protoreflect.Name{"etag", "unknown_json", "grace", "elsewhere"} {
+		for _, output := range outputFields {
 			if f := e.Descriptor().Fields().ByName(output); f != nil {
 				e.Clear(f)
 			}
@@ -300,7 +336,7 @@ func (t Table[E]) Delete(ctx context.Context, name string, o ChangeOptions) ([]s
 				return false, err
 			}
 		}
-		return true, t.of(c).Delete(ctx, name, config.Condition{Etag: o.Etag})
+		return true, t.forOptions(o).of(c).Delete(ctx, name, config.Condition{Etag: o.Etag})
 	})))
 	var names []string
 	for _, d := range done {

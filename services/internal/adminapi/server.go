@@ -34,6 +34,8 @@ type Server struct {
 // Register adds all services to a gRPC server.
 func (s *Server) Register(to grpc.ServiceRegistrar) {
 	adminv1.RegisterAccountServiceServer(to, accountService{Server: s})
+	adminv1.RegisterConsumerGroupServiceServer(to, consumerGroupService{Server: s})
+	adminv1.RegisterTopicServiceServer(to, topicService{Server: s})
 	adminv1.RegisterClusterServiceServer(to, clusterService{Server: s})
 }
 

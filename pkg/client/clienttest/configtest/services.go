@@ -94,9 +94,18 @@ func changing[R any](n *Node, f func(g *Group) (R, error)) (R, error) {
 	return f(n.group)
 }
 
+// changingIf is changing for a request that may demand a version of the table. The fake's tables have no versions, so
+// it refuses only a negative one, with which a dry run asks.
+func changingIf[R any](n *Node, version *configsyncv1.DataVersion, f func(g *Group) (R, error)) (none R, _ error) {
+	if version.GetCounter() < 0 {
+		return none, errPrecondition.WithField("version")
+	}
+	return changing(n, f)
+}
+
 // CreateTopic implements TopicService.
 func (n *Node) CreateTopic(_ context.Context, req *configsyncv1.CreateTopicRequest) (*configsyncv1.CreateTopicResponse, error) {
-	return changing(n, func(g *Group) (*configsyncv1.CreateTopicResponse, error) {
+	return changingIf(n, req.GetIfTableVersion(), func(g *Group) (*configsyncv1.CreateTopicResponse, error) {
 		t := req.GetTopic()
 		if t.GetReadQueues() == 0 {
 			t.ReadQueues, t.WriteQueues = 16, 16
@@ -111,7 +120,7 @@ func (n *Node) CreateTopic(_ context.Context, req *configsyncv1.CreateTopicReque
 
 // UpdateTopic implements TopicService.
 func (n *Node) UpdateTopic(_ context.Context, req *configsyncv1.UpdateTopicRequest) (*configsyncv1.UpdateTopicResponse, error) {
-	return changing(n, func(g *Group) (*configsyncv1.UpdateTopicResponse, error) {
+	return changingIf(n, req.GetIfTableVersion(), func(g *Group) (*configsyncv1.UpdateTopicResponse, error) {
 		t, err := write(g.topics, req.GetTopic(), req.GetAllowMissing(), true, req.GetIfEtag(), req.GetUpdateMask().GetPaths(), stampTopic)
 		return &configsyncv1.UpdateTopicResponse{Topic: t}, err
 	})
@@ -145,7 +154,7 @@ func (n *Node) ListTopics(_ context.Context, req *configsyncv1.ListTopicsRequest
 
 // CreateSubscriptionGroup implements SubscriptionGroupService.
 func (n *Node) CreateSubscriptionGroup(_ context.Context, req *configsyncv1.CreateSubscriptionGroupRequest) (*configsyncv1.CreateSubscriptionGroupResponse, error) {
-	return changing(n, func(g *Group) (*configsyncv1.CreateSubscriptionGroupResponse, error) {
+	return changingIf(n, req.GetIfTableVersion(), func(g *Group) (*configsyncv1.CreateSubscriptionGroupResponse, error) {
 		s := req.GetGroup()
 		if s.ConsumeEnable == nil {
 			s.ConsumeEnable = new(true)
@@ -157,7 +166,7 @@ func (n *Node) CreateSubscriptionGroup(_ context.Context, req *configsyncv1.Crea
 
 // UpdateSubscriptionGroup implements SubscriptionGroupService.
 func (n *Node) UpdateSubscriptionGroup(_ context.Context, req *configsyncv1.UpdateSubscriptionGroupRequest) (*configsyncv1.UpdateSubscriptionGroupResponse, error) {
-	return changing(n, func(g *Group) (*configsyncv1.UpdateSubscriptionGroupResponse, error) {
+	return changingIf(n, req.GetIfTableVersion(), func(g *Group) (*configsyncv1.UpdateSubscriptionGroupResponse, error) {
 		s, err := write(g.groups, req.GetGroup(), req.GetAllowMissing(), true, req.GetIfEtag(), req.GetUpdateMask().GetPaths(), stampGroup)
 		return &configsyncv1.UpdateSubscriptionGroupResponse{Group: s}, err
 	})

@@ -128,7 +128,7 @@ func kindsFlag(cmd *cobra.Command, names *[]string) {
 }
 
 // completeNames completes the name of an entry of a table.
-func completeNames[E admin.Entry](a *app, of func(*admin.Cluster) admin.Table[E]) cobra.CompletionFunc {
+func completeNames[E admin.Entry](a *app, of func(*adminAPI, string) entryAPI[E]) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		if len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
@@ -137,8 +137,8 @@ func completeNames[E admin.Entry](a *app, of func(*admin.Cluster) admin.Table[E]
 		defer cancel()
 		var names []string
 		if a.aim(cmd) == nil { // the flags of cmd were not known before
-			_ = a.withCluster(ctx, func(c *admin.Cluster) error { // nothing to offer where no node answers
-				rows, err := of(c).List(ctx, prefix)
+			_ = a.withAPI(ctx, func(api *adminAPI) error { // nothing to offer where no node answers
+				rows, err := allEntries(ctx, of(api, a.broker), prefix)
 				for _, r := range rows {
 					names = append(names, r.Value.GetName())
 				}

@@ -26,13 +26,13 @@ type entryCommands[E admin.Entry] struct {
 	what     string // topic or group
 	about    string // what else the help of a change says
 	force    string // the help of --force; empty: no change is guarded
-	of       func(*admin.Cluster) admin.Table[E]
+	of       func(api *adminAPI, broker string) entryAPI[E]
 	flags    func() entryFlags[E]
 	header   []string
 	row      func(E) []string
-	remark   func(E) string                                                    // what no column has room for; may be nil
-	changed  func(*cobra.Command, *admin.Cluster, []admin.In[admin.Change[E]]) // advises after a change
-	question func(E) string                                                    // before a deletion
+	remark   func(E) string                               // what no column has room for; may be nil
+	changed  func(*cobra.Command, reach, changedEntry[E]) // advises after a change
+	question func(E) string                               // before a deletion
 }
 
 // noun names an entry in the help, where a bare "group" could be a broker group.
@@ -45,26 +45,26 @@ func (k *entryCommands[E]) list(example string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list", Short: "List " + k.noun() + "s by name", Example: example, Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return k.a.withCluster(cmd.Context(), func(c *admin.Cluster) error { return k.printAll(cmd.Context(), c, prefix) })
+			return k.a.withAPI(cmd.Context(), func(c *adminAPI) error { return k.printAll(cmd.Context(), c, prefix) })
 		},
 	}
 	cmd.Flags().StringVar(&prefix, "prefix", "", "only names with this prefix")
 	return k.a.localFlag(cmd)
 }
 
-func (k *entryCommands[E]) printAll(ctx context.Context, c *admin.Cluster, prefix string) error {
-	rows, err := k.of(c).List(ctx, prefix)
+func (k *entryCommands[E]) printAll(ctx context.Context, c *adminAPI, prefix string) error {
+	rows, err := allEntries(ctx, k.of(c, k.a.broker), prefix)
 	if err == nil && len(rows) == 0 && !k.a.json() {
 		say(k.a.errOut, k.a.hint("no "+k.what+"s; `tandemctl "+k.what+" create demo` makes one"))
 	}
 	l := k.listing(c, rows)
-	if err == nil {
-		k.a.markGroups(ctx, c, l.listing)
+	if err == nil && k.what == "group" {
+		_ = k.a.withCluster(ctx, func(c *admin.Cluster) error { k.a.markGroups(ctx, c, l.listing); return nil }) // Notes are optional.
 	}
 	return cmp.Or(k.print(c, l, rows), err)
 }
 
-func (k *entryCommands[E]) listing(c *admin.Cluster, rows []admin.In[E]) clusterListing {
+func (k *entryCommands[E]) listing(c *adminAPI, rows []admin.In[E]) clusterListing {
 	l := k.a.clusterListing(c, k.a.out, k.header...)
 	for _, r := range rows {
 		l.add(r.Broker, r.Value, k.row(r.Value)...)
@@ -73,7 +73,7 @@ func (k *entryCommands[E]) listing(c *admin.Cluster, rows []admin.In[E]) cluster
 }
 
 // print ends the listing of rows, and adds their remarks.
-func (k *entryCommands[E]) print(c *admin.Cluster, l clusterListing, rows []admin.In[E]) error {
+func (k *entryCommands[E]) print(c *adminAPI, l clusterListing, rows []admin.In[E]) error {
 	if err := l.end("", nil); err != nil || k.remark == nil || k.a.json() {
 		return err
 	}
@@ -86,7 +86,7 @@ func (k *entryCommands[E]) print(c *admin.Cluster, l clusterListing, rows []admi
 }
 
 // show writes one entry as the broker groups have it, and names those that have none. failed is returned.
-func (k *entryCommands[E]) show(c *admin.Cluster, rows []admin.In[E], failed error) error {
+func (k *entryCommands[E]) show(c *adminAPI, rows []admin.In[E], failed error) error {
 	if err := k.print(c, k.listing(c, rows), rows); err != nil || k.a.json() {
 		return cmp.Or(err, failed)
 	}
@@ -95,7 +95,7 @@ func (k *entryCommands[E]) show(c *admin.Cluster, rows []admin.In[E], failed err
 			sayf(k.a.out, "and kept as it is%s: %s\n", in(c, r.Broker), unknown)
 		}
 	}
-	for _, b := range c.Brokers() {
+	for _, b := range c.brokers {
 		if failed == nil && !slices.ContainsFunc(rows, func(r admin.In[E]) bool { return r.Broker == b.Name }) {
 			sayf(k.a.errOut, "%s is left out: it lacks this %s, or is being retired\n", b.Name, k.what)
 		}
@@ -113,32 +113,37 @@ func (k *entryCommands[E]) one(verb, short string, run func(cmd *cobra.Command, 
 
 func (k *entryCommands[E]) get() *cobra.Command {
 	return k.a.localFlag(k.one("get", "Show the settings of a "+k.noun(), func(cmd *cobra.Command, name string) error {
-		return k.a.withCluster(cmd.Context(), func(c *admin.Cluster) error {
-			rows, err := k.of(c).Get(cmd.Context(), name)
+		return k.a.withAPI(cmd.Context(), func(c *adminAPI) error {
+			rows, err := k.of(c, k.a.broker).get(cmd.Context(), name)
 			return k.show(c, rows, err)
 		})
 	}))
 }
 
 // change has a changed entry saved, and shows it.
-func (k *entryCommands[E]) change(
-	cmd *cobra.Command, save func(admin.Table[E]) ([]admin.In[admin.Change[E]], error),
-) error {
-	return k.a.withTables(cmd.Context(), func(c *admin.Cluster) error {
-		changes, err := save(k.of(c))
+func (k *entryCommands[E]) change(cmd *cobra.Command, e E, save func(entryAPI[E]) (changedEntry[E], error)) error {
+	// The service makes this check too, but a wrong flag is named even while no node answers.
+	if wrong := errdefs.As(admin.CheckSettings(e, cmd.Name() == "create")); wrong != nil {
+		_, attribute, _ := strings.Cut(wrong.Field, admin.AttributePath)
+		return usagef("%s", withFlags(cmd, attribute+" "+wrong.Msg))
+	}
+	err := k.a.withAPI(cmd.Context(), func(c *adminAPI) error {
+		done, err := save(k.of(c, k.a.broker))
 		if errors.Is(err, admin.ErrFIFOLag) {
 			return errdefs.As(err).WithRemedy("%s", withForceFlag(errdefs.As(err).Remedy))
 		}
-		if len(changes) == 0 {
+		if len(done.rows) == 0 {
 			return err
 		}
-		k.changed(cmd, c, changes)
-		var rows []admin.In[E]
-		for _, change := range changes {
-			rows = append(rows, admin.In[E]{Broker: change.Broker, Value: change.Value.After})
-		}
-		return k.show(c, rows, err)
+		k.a.adviseStoredOnly(cmd, done.warnings)
+		k.changed(cmd, c, done)
+		k.a.adviseOfWarnings(cmd, c, done.warnings)
+		return k.show(c, done.rows, err)
 	})
+	if _, partial := errors.AsType[*admin.PartialError](err); partial {
+		return err
+	}
+	return wrapUsage(err)
 }
 
 // withForceFlag names the flag in a remedy that offers force.
@@ -167,8 +172,8 @@ func (k *entryCommands[E]) create(example string) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return k.change(cmd, func(t admin.Table[E]) ([]admin.In[admin.Change[E]], error) {
-			return t.Create(cmd.Context(), e, o)
+		return k.change(cmd, e, func(t entryAPI[E]) (changedEntry[E], error) {
+			return t.create(cmd.Context(), e, o)
 		})
 	})
 	cmd.ValidArgsFunction = nil // the name is new
@@ -187,9 +192,9 @@ func (k *entryCommands[E]) update(example string) *cobra.Command {
 		if len(fields) == 0 && !o.Create {
 			return usagef("nothing to change is given; see %s --help", cmd.CommandPath())
 		}
-		o.OnlyAttribute = onlyAttribute(cmd)
-		return k.change(cmd, func(t admin.Table[E]) ([]admin.In[admin.Change[E]], error) {
-			return t.Update(cmd.Context(), e, fields, o)
+		o.ReplaceAttributes = cmd.Flags().Changed("attribute")
+		return k.change(cmd, e, func(t entryAPI[E]) (changedEntry[E], error) {
+			return t.update(cmd.Context(), e, append(fields, attributePaths(cmd)...), o)
 		})
 	})
 	f.register(cmd)
@@ -202,8 +207,8 @@ func (k *entryCommands[E]) remove(short string) *cobra.Command {
 	var yes bool
 	var o admin.ChangeOptions
 	cmd := k.one("delete", short, func(cmd *cobra.Command, name string) error {
-		return k.a.withCluster(cmd.Context(), func(c *admin.Cluster) error {
-			found, err := k.of(c).Get(cmd.Context(), name)
+		return k.a.withAPI(cmd.Context(), func(c *adminAPI) error {
+			found, err := k.of(c, k.a.broker).get(cmd.Context(), name)
 			if len(found) == 0 {
 				return err
 			}
@@ -215,7 +220,7 @@ func (k *entryCommands[E]) remove(short string) *cobra.Command {
 			if err := k.a.confirm(yes, "%s", question); err != nil {
 				return err
 			}
-			done, err := k.of(c).Delete(cmd.Context(), name, o)
+			done, err := k.of(c, k.a.broker).remove(cmd.Context(), name, o.Etag)
 			return cmp.Or(k.deleted(c, name, done), err)
 		})
 	})
@@ -224,7 +229,7 @@ func (k *entryCommands[E]) remove(short string) *cobra.Command {
 	return cmd
 }
 
-func (k *entryCommands[E]) deleted(c *admin.Cluster, name string, brokers []string) error {
+func (k *entryCommands[E]) deleted(c *adminAPI, name string, brokers []string) error {
 	if !k.a.json() && len(brokers) > 0 {
 		sayf(k.a.out, "the %s %s is deleted%s\n", k.what, name, in(c, brokers...))
 		return nil

@@ -3,13 +3,10 @@ package cli
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
-	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
 func (a *app) groupCommand() *cobra.Command {
@@ -26,10 +23,7 @@ func (a *app) groupCommand() *cobra.Command {
 		a: a, what: "group", about: groupObeys, of: groupsOf, flags: func() entryFlags[*config.Group] { return &groupFlags{} },
 		header: []string{"GROUP", "CONSUMES", "BROADCAST", "ORDERLY", "RETRY QUEUES", "RETRIES", "TIMEOUT", "BROKER", "ATTRIBUTES"},
 		row:    groupRow, remark: groupRemark,
-		changed: func(cmd *cobra.Command, c *admin.Cluster, changes []admin.In[admin.Change[*config.Group]]) {
-			a.adviseKept(cmd, groupKept, rocketmq.GroupAttributes())
-			a.adviseOnLiteGroup(cmd, c, changes[0].Value)
-		},
+		changed:  a.adviseOnLiteGroup,
 		question: func(g *config.Group) string { return "Delete the group " + g.GetName() + "?" },
 	}
 	cmd.AddCommand(
@@ -41,8 +35,6 @@ func (a *app) groupCommand() *cobra.Command {
 	)
 	return cmd
 }
-
-func groupsOf(c *admin.Cluster) admin.Table[*config.Group] { return c.GroupTable() }
 
 func groupRow(g *config.Group) []string {
 	return []string{
@@ -102,28 +94,6 @@ The flags --priority-factor and --lite-* set attributes, and keep the other attr
 
 Classic push consumers get no messages of --forbidden-topics. As in RocketMQ, other consumers still
 get them. All other settings are only stored for RocketMQ.`
-
-// groupKept are the flags of settings that nothing in Tandem obeys.
-const groupKept = "from-min broadcast notify retry-queues sys-flag broker-id slow-broker-id"
-
-// adviseKept says which of the flags, one word each, were given, and which attributes that are not known.
-func (a *app) adviseKept(cmd *cobra.Command, flags string, known rocketmq.Attributes) {
-	var kept []string
-	for flag := range strings.FieldsSeq(flags) {
-		if cmd.Flags().Changed(flag) {
-			kept = append(kept, "--"+flag)
-		}
-	}
-	attributes, _ := cmd.Flags().GetStringArray("attribute") // both kinds of entries have the flag
-	for _, pair := range attributes {
-		if name, _, _ := strings.Cut(pair, "="); !slices.Contains(known.Names(), name) {
-			kept = append(kept, "--attribute "+name)
-		}
-	}
-	if len(kept) > 0 {
-		a.advise("kept for RocketMQ, nothing in Tandem obeys it: " + strings.Join(kept, ", "))
-	}
-}
 
 func (f *groupFlags) entry(cmd *cobra.Command, name string) (g *config.Group, fields []string, err error) {
 	g = &config.Group{Name: name}

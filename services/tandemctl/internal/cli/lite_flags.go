@@ -1,14 +1,12 @@
 package cli
 
 import (
-	"context"
 	"fmt"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -70,14 +68,10 @@ func liteQueue(cmd *cobra.Command, topic, name string) (string, error) {
 }
 
 // addExpiry adds the attribute that --lite-expiry stands for.
-func (f *topicFlags) addExpiry(cmd *cobra.Command, all map[string]string) error {
+func (f *topicFlags) addExpiry(all map[string]string) error {
 	minutes, err := operation.ParseLiteExpiry(expiryFlag, f.expiry)
 	if err != nil {
 		return flagError(err)
-	}
-	typeKnown := cmd.Name() == "create" || all[rocketmq.AttributeType] != ""
-	if typeKnown && rocketmq.TopicType(all) != rocketmq.TypeLite {
-		return usagef("--%s needs --%s LITE: only such a topic has lite topics", expiryFlag, typeFlag)
 	}
 	return setAttribute(all, expiryFlag, minutes)
 }
@@ -101,32 +95,8 @@ func (f *liteGroupFlags) register(cmd *cobra.Command) {
 		"`percentage` of receives that go by priority; the others take all priorities in turn")
 }
 
-func (f *liteGroupFlags) check(cmd *cobra.Command, all map[string]string) error {
-	needsParent := firstGiven(cmd, exclusiveFlag, wildcardFlag, quotaFlag)
-	switch {
-	case f.parent != "" && !rocketmq.CanBeLiteParent(f.parent):
-		return usagef("--%s %.127q cannot have lite topics; name a topic of the type LITE", parentFlag, f.parent)
-	case needsParent != "" && cmd.Name() == "create" && f.parent+all[rocketmq.AttributeLiteParent] == "":
-		return usagef("--%s needs --%s TOPIC, which makes the group a lite group", needsParent, parentFlag)
-	case strings.EqualFold(all[rocketmq.AttributeLiteWildcard], "false"):
-		return usagef("%s=false would turn the wildcard on, as any value does in RocketMQ; use --%s=false",
-			rocketmq.AttributeLiteWildcard, wildcardFlag)
-	case f.exclusive && f.wildcard:
-		return usagef("--%s and --%s exclude each other: members of a wildcard group subscribe to nothing",
-			exclusiveFlag, wildcardFlag)
-	case f.quota < 1 && f.quota != -1:
-		return usagef("--%s %d is neither above 0 nor -1 for no limit", quotaFlag, f.quota)
-	case f.factor < 0 || f.factor > rocketmq.MaxPriorityFactor:
-		return usagef("--%s %d is not within 0 and %d", factorFlag, f.factor, rocketmq.MaxPriorityFactor)
-	}
-	return nil
-}
-
 // addTo adds the attributes of the flags that were given, and reports whether there were any.
 func (f *liteGroupFlags) addTo(cmd *cobra.Command, all map[string]string) (given bool, _ error) {
-	if err := f.check(cmd, all); err != nil {
-		return false, err
-	}
 	model, wildcard := rocketmq.LiteShared, ""
 	if f.exclusive {
 		model = rocketmq.LiteExclusive
@@ -152,30 +122,11 @@ func (f *liteGroupFlags) addTo(cmd *cobra.Command, all map[string]string) (given
 	return given, nil
 }
 
-// adviseOnLiteGroup says what keeps a lite group from working as its flags suggest.
-func (a *app) adviseOnLiteGroup(cmd *cobra.Command, c *admin.Cluster, change admin.Change[*config.Group]) {
-	g, was := change.After, rocketmq.LiteGroupOf(change.Before.GetAttributes()).Parent
-	parent := rocketmq.LiteGroupOf(g.GetAttributes()).Parent
-	if flag := firstGiven(cmd, exclusiveFlag, wildcardFlag, quotaFlag); flag != "" && parent == "" {
-		a.advise(fmt.Sprintf("--%s has no effect until --%s makes the group a lite group", flag, parentFlag))
-	}
-	if parent == "" && was != "" && !cmd.Flags().Changed(parentFlag) {
+// adviseOnLiteGroup says that --attribute has removed a lite group's parent topic in passing.
+func (a *app) adviseOnLiteGroup(cmd *cobra.Command, _ reach, done changedEntry[*config.Group]) {
+	g, was := done.rows[0].Value, rocketmq.LiteGroupOf(done.before[done.rows[0].Broker].GetAttributes()).Parent
+	if rocketmq.LiteGroupOf(g.GetAttributes()).Parent == "" && was != "" && !cmd.Flags().Changed(parentFlag) {
 		a.advise(fmt.Sprintf("--attribute replaces all attributes, so the group is no lite group any more: "+
 			"`tandemctl group update %s --lite-parent %s` binds it again", g.GetName(), was))
-	}
-	if parent == "" || parent == was {
-		return
-	}
-	if !g.GetConsumeMessageOrderly() {
-		a.advise("push consumers work on the messages of a lite topic in parallel; to keep their order, run " +
-			"`tandemctl group update " + g.GetName() + " --orderly`")
-	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), adviceTime)
-	defer cancel()
-	switch found, err := c.TopicTable().Get(ctx, parent); {
-	case errdefs.ClassOf(err) == errdefs.NotFound:
-		a.advise("the parent topic does not exist yet: `tandemctl topic create " + parent + " --type LITE` creates it")
-	case len(found) > 0 && rocketmq.TopicType(found[0].Value.GetAttributes()) != rocketmq.TypeLite:
-		a.advise("the topic " + parent + " has no lite topics, because its type is not LITE: the group gets no messages")
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/operation"
 )
@@ -72,8 +71,6 @@ func (f *topicFlags) addType(attributes map[string]string) error {
 	attributes[typeAttribute] = kind
 	return nil
 }
-
-func topicsOf(c *admin.Cluster) admin.Table[*config.Topic] { return c.TopicTable() }
 
 func topicRow(t *config.Topic) []string {
 	return []string{

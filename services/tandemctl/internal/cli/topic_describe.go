@@ -44,8 +44,8 @@ func (a *app) describeTopicCommand(k *entryCommands[*config.Topic]) *cobra.Comma
 	var all bool
 	const short = "Show the settings of a topic, and what a topic of the type LITE or PRIORITY holds"
 	cmd := k.one("describe", short, func(cmd *cobra.Command, name string) error {
-		return a.withCluster(cmd.Context(), func(c *admin.Cluster) error {
-			found, err := c.TopicTable().Get(cmd.Context(), name)
+		return a.withAPI(cmd.Context(), func(c *adminAPI) error {
+			found, err := topicsOf(c, a.broker).get(cmd.Context(), name)
 			if err = k.show(c, found, err); len(found) == 0 || a.json() {
 				return err
 			}
@@ -53,9 +53,11 @@ func (a *app) describeTopicCommand(k *entryCommands[*config.Topic]) *cobra.Comma
 			if kind := rocketmq.TopicType(t.GetAttributes()); kind != rocketmq.TypeLite && kind != rocketmq.TypePriority {
 				return err
 			}
-			d, failed := describeTopic(cmd.Context(), c, t)
-			a.showTopic(d, c.Clustered(), all)
-			return cmp.Or(err, failed)
+			return a.withCluster(cmd.Context(), func(c *admin.Cluster) error {
+				d, failed := describeTopic(cmd.Context(), c, t)
+				a.showTopic(d, c.Clustered(), all)
+				return cmp.Or(err, failed)
+			})
 		})
 	})
 	cmd.Long = "Show the settings of a topic, as `tandemctl topic get` does. For the types LITE and PRIORITY, the\n" +

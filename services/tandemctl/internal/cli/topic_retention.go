@@ -5,7 +5,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/operation"
@@ -34,19 +33,15 @@ func topicAttributes(t *config.Topic) string {
 	return fmt.Sprintf("%s (retention %s)", attributeText(t.GetAttributes()), operation.RetentionText(t))
 }
 
-// adviseOnRetention says that a retention was removed in passing, and what a new one does not cover.
-func (a *app) adviseOnRetention(cmd *cobra.Command, changes []admin.In[admin.Change[*config.Topic]]) {
-	t, given := changes[0].Value.After, cmd.Flags().Changed(retentionFlag)
-	if given && operation.Retention(t) > 0 && rocketmq.TopicType(t.GetAttributes()) == rocketmq.TypeLite {
-		a.advise("lite topics are not read from the archive, so their consumers get only what the nodes' disks have")
-	}
-	for _, change := range changes {
-		before := change.Value.Before
-		_, kept := change.Value.After.GetAttributes()[rocketmq.AttributeReserveTime]
-		if !kept && !given && operation.Retention(before) > 0 {
+// adviseOnRetention says that --attribute has removed a retention in passing.
+func (a *app) adviseOnRetention(cmd *cobra.Command, done changedEntry[*config.Topic]) {
+	for _, row := range done.rows {
+		before := done.before[row.Broker]
+		_, kept := row.Value.GetAttributes()[rocketmq.AttributeReserveTime]
+		if !kept && !cmd.Flags().Changed(retentionFlag) && operation.Retention(before) > 0 {
 			a.advise(fmt.Sprintf("--attribute replaces all attributes, and has removed the retention, so older messages "+
 				"may be deleted in a day: `tandemctl topic update %s --retention %s` sets it again",
-				t.GetName(), operation.RetentionText(before)))
+				before.GetName(), operation.RetentionText(before)))
 			return
 		}
 	}

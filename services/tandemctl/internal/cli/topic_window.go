@@ -1,10 +1,7 @@
 package cli
 
 import (
-	"context"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -27,7 +24,7 @@ func (f *topicFlags) allAttributes(cmd *cobra.Command) (map[string]string, error
 		err = f.addType(all)
 	}
 	if err == nil && cmd.Flags().Changed(expiryFlag) {
-		err = f.addExpiry(cmd, all)
+		err = f.addExpiry(all)
 	}
 	if err == nil && cmd.Flags().Changed(retentionFlag) {
 		err = f.addRetention(all)
@@ -52,15 +49,14 @@ func (f *topicFlags) allAttributes(cmd *cobra.Command) (map[string]string, error
 	return all, nil
 }
 
-// onlyAttribute names the attributes that an update changes; empty: it replaces all, or none.
-func onlyAttribute(cmd *cobra.Command) string {
-	var names []string
+// attributePaths names the attributes that the given flags set or remove, as paths of an update mask.
+func attributePaths(cmd *cobra.Command) (paths []string) {
 	for flag, attribute := range attributeOfFlag {
-		if cmd.Flags().Changed(flag) && !cmd.Flags().Changed("attribute") {
-			names = append(names, attribute)
+		if cmd.Flags().Changed(flag) {
+			paths = append(paths, admin.AttributePath+attribute)
 		}
 	}
-	return strings.Join(names, ",")
+	return paths
 }
 
 // windowOf returns the window of a topic, which may be nil; 0: it has none.
@@ -68,42 +64,18 @@ func windowOf(t *config.Topic) time.Duration {
 	return rocketmq.DedupWindow(t.GetName(), t.GetAttributes()[rocketmq.AttributeDedupWindow])
 }
 
-// adviseOnWindow says that a window was removed in passing, and what a new one does not cover.
-func (a *app) adviseOnWindow(
-	ctx context.Context, cmd *cobra.Command, c *admin.Cluster, changes []admin.In[admin.Change[*config.Topic]],
-) {
-	given, name := cmd.Flags().Changed, changes[0].Value.After.GetName()
+// adviseOnWindow says that --attribute has removed a window in passing.
+func (a *app) adviseOnWindow(cmd *cobra.Command, c reach, done changedEntry[*config.Topic]) {
 	var lost []string
-	was, set := "", false
-	for _, change := range changes {
-		before, after := change.Value.Before, change.Value.After
-		set = set || windowOf(after) > 0 && (given(windowFlag) || windowOf(after) != windowOf(before))
-		if _, kept := after.GetAttributes()[rocketmq.AttributeDedupWindow]; !kept && windowOf(before) > 0 {
-			lost, was = append(lost, change.Broker), before.GetAttributes()[rocketmq.AttributeDedupWindow]
+	was := ""
+	for _, row := range done.rows {
+		before := done.before[row.Broker]
+		if _, kept := row.Value.GetAttributes()[rocketmq.AttributeDedupWindow]; !kept && windowOf(before) > 0 {
+			lost, was = append(lost, row.Broker), before.GetAttributes()[rocketmq.AttributeDedupWindow]
 		}
 	}
-	if len(lost) > 0 && given("attribute") && !given(windowFlag) {
+	if len(lost) > 0 && !cmd.Flags().Changed(windowFlag) {
 		a.advise(fmt.Sprintf("--attribute replaces all attributes, and has removed the deduplication window%s: "+
-			"`tandemctl topic update %s --dedup-window %s` sets it again", in(c, lost...), name, was))
+			"`tandemctl topic update %s --dedup-window %s` sets it again", in(c, lost...), done.rows[0].Value.GetName(), was))
 	}
-	if set && (len(changes) > 1 || a.inOtherGroups(ctx, c, name, changes[0].Broker)) {
-		a.advise("the topic is in several broker groups: a duplicate that goes to another broker group than its first copy " +
-			"is not recognised")
-	}
-}
-
-// inOtherGroups reports whether another broker group has a topic, also one that --broker leaves out.
-func (a *app) inOtherGroups(ctx context.Context, c *admin.Cluster, topic, broker string) bool {
-	if len(c.Layout().Brokers) < 2 {
-		return false
-	}
-	o := a.clusterOptions()
-	o.Broker, o.OnRetry = "", nil
-	all, err := admin.OpenAt(ctx, c.Layout(), o)
-	if err != nil {
-		return false
-	}
-	defer func() { _ = all.Close() }()           // nothing is lost by a failed goodbye
-	found, _ := all.TopicTable().Get(ctx, topic) // advice goes by the groups that answer
-	return slices.ContainsFunc(found, func(t admin.In[*config.Topic]) bool { return t.Broker != broker })
 }

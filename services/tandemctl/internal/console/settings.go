@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,14 +35,23 @@ type settings[E admin.Entry] struct {
 	named               func(string) E
 	// warn says before a change what it does to applications.
 	warn func(form) []notice
-	// advise says what a change has done that one may not expect; it may be nil.
-	advise func(context.Context, *admin.Cluster, []admin.In[admin.Change[E]], func(string))
 }
 
 // differs is the value of a setting in which the broker groups do not agree.
 const differs = "differs by broker group"
 
 func (s setting[E]) shownFor(e E) bool { return s.matters == nil || s.matters(e) }
+
+// paths names the setting in an update mask.
+func (s setting[E]) paths() (all []string) {
+	if s.attribute == "" {
+		return []string{s.column}
+	}
+	for name := range strings.SplitSeq(s.attribute, ",") {
+		all = append(all, admin.AttributePath+name)
+	}
+	return all
+}
 
 // value returns a setting as the broker groups have it.
 func (s setting[E]) value(found []admin.In[E]) string {
@@ -89,9 +99,8 @@ func (k settings[E]) action(verb string, fixed bool) *action {
 		fields: []field{{Name: "name", Label: "Name", Fixed: fixed, remote: []string{k.command + ".name"}}},
 	}
 	for _, s := range k.all {
-		s.remote = []string{s.column, k.command + "." + s.column}
-		if s.attribute != "" {
-			s.remote = nil // the name would fit several settings
+		for _, path := range s.paths() {
+			s.remote = append(s.remote, path, k.command+"."+path)
 		}
 		a.fields = append(a.fields, s.field)
 	}
@@ -143,7 +152,7 @@ func (k settings[E]) planCreate(ctx context.Context, c *admin.Cluster, f form) (
 			p.Table.Rows = append(p.Table.Rows, []string{s.Label, f.field(s.Name).Shown()})
 		}
 	}
-	if err := errors.Join(errs...); err != nil {
+	if err := cmp.Or(errors.Join(errs...), admin.CheckSettings(e, true)); err != nil {
 		return nil, err
 	}
 	// Where only some broker groups have it, this completes a creation that has failed in the others.
@@ -152,8 +161,8 @@ func (k settings[E]) planCreate(ctx context.Context, c *admin.Cluster, f form) (
 	}
 	p.About = "It is created in every broker group that is not being retired."
 	p.do = func(ctx context.Context) (*report, error) {
-		changes, err := k.table(c).Create(ctx, e, admin.ChangeOptions{})
-		return k.report(ctx, c, "created", changes), err
+		changes, err := k.table(c).Add(ctx, e, admin.ChangeOptions{})
+		return k.report("created", changes), err
 	}
 	return p, nil
 }
@@ -180,12 +189,12 @@ func (k settings[E]) planUpdate(ctx context.Context, c *admin.Cluster, f form) (
 		errs = append(errs, errdefs.New(errdefs.InvalidArgument, "NO_CHANGE", "no setting was changed").
 			WithRemedy("change a setting, or cancel"))
 	}
-	if err := errors.Join(errs...); err != nil {
+	if err := cmp.Or(errors.Join(errs...), admin.CheckSettings(e, false)); err != nil {
 		return nil, err
 	}
 	p.do = func(ctx context.Context) (*report, error) {
 		changes, err := k.save(ctx, c, e, changed)
-		return k.report(ctx, c, "changed", changes), err
+		return k.report("changed", changes), err
 	}
 	return p, nil
 }
@@ -193,17 +202,12 @@ func (k settings[E]) planUpdate(ctx context.Context, c *admin.Cluster, f form) (
 // save changes these settings of an entry together, and keeps its other attributes.
 func (k settings[E]) save(
 	ctx context.Context, c *admin.Cluster, e E, changed []setting[E],
-) ([]admin.In[admin.Change[E]], error) {
-	var columns, attributes []string
+) (admin.Changed[E], error) {
+	var mask []string
 	for _, s := range changed {
-		if !slices.Contains(columns, s.column) {
-			columns = append(columns, s.column)
-		}
-		if s.attribute != "" {
-			attributes = append(attributes, s.attribute)
-		}
+		mask = append(mask, s.paths()...)
 	}
-	changes, err := k.table(c).Update(ctx, e, columns, admin.ChangeOptions{OnlyAttribute: strings.Join(attributes, ",")})
+	changes, err := k.table(c).Patch(ctx, e, mask, admin.ChangeOptions{})
 	if errors.Is(err, admin.ErrFIFOLag) {
 		err = errdefs.As(err).WithRemedy("pause its producers and wait for a lag of 0; or accept that the "+
 			"order can break, and use `tandemctl topic update %s --force`", e.GetName())
@@ -212,15 +216,13 @@ func (k settings[E]) save(
 }
 
 // report shows an entry as it is after a change; nil: no broker group has made the change.
-func (k settings[E]) report(
-	ctx context.Context, c *admin.Cluster, verb string, changes []admin.In[admin.Change[E]],
-) *report {
-	if len(changes) == 0 {
+func (k settings[E]) report(verb string, changed admin.Changed[E]) *report {
+	if len(changed.Changes) == 0 {
 		return nil
 	}
 	var after []admin.In[E]
 	var brokers []string
-	for _, change := range changes {
+	for _, change := range changed.Changes {
 		after = append(after, admin.In[E]{Broker: change.Broker, Value: change.Value.After})
 		brokers = append(brokers, change.Broker)
 	}
@@ -229,12 +231,12 @@ func (k settings[E]) report(
 		Text:  fmt.Sprintf("The %s %s is %s on %s.", k.noun, name, verb, strings.Join(brokers, ", ")),
 		Table: k.show(after), Links: []tab{{"Show the " + k.noun, href(k.path, "name", name)}},
 	}
-	if k.advise != nil {
-		ctx, cancel := context.WithTimeout(ctx, askTime)
-		defer cancel()
-		k.advise(ctx, c, changes, func(text string) {
-			done.Notices = append(done.Notices, notice{Reason: text, Tone: toneWarn})
-		})
+	for _, w := range changed.Warnings {
+		n := notice{Reason: w.Message, Tone: toneWarn}
+		if w.Broker != "" {
+			n.Where = w.Broker + ":"
+		}
+		done.Notices = append(done.Notices, n)
 	}
 	return done
 }

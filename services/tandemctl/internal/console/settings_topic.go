@@ -2,9 +2,7 @@ package console
 
 import (
 	"cmp"
-	"context"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -24,7 +22,7 @@ const (
 func topicSettings() settings[*config.Topic] {
 	return settings[*config.Topic]{
 		noun: "topic", path: "/topic", command: "topic", permit: Topics, maxName: rocketmq.MaxTopic,
-		table: (*admin.Cluster).TopicTable, warn: warnOfTopic, advise: adviseOnTopic,
+		table: (*admin.Cluster).TopicTable, warn: warnOfTopic,
 		named: func(name string) *config.Topic { return &config.Topic{Name: name, Attributes: map[string]string{}} },
 		all: []setting[*config.Topic]{
 			typeSetting(),
@@ -157,22 +155,4 @@ func warnOfTopic(f form) (all []notice) {
 			"gRPC clients can no longer send messages of other types.")
 	}
 	return all
-}
-
-func adviseOnTopic(
-	ctx context.Context, c *admin.Cluster, changes []admin.In[admin.Change[*config.Topic]], advise func(string),
-) {
-	window, resized := windowSetting().get, slices.Clone(changes)
-	if first := changes[0].Value; len(changes) > 1 && window(first.After) != noWindow &&
-		window(first.After) != window(first.Before) {
-		advise("The topic is in several broker groups. A duplicate that goes to another broker group than its first " +
-			"copy is not recognised.")
-	}
-	resized = slices.DeleteFunc(resized, func(in admin.In[admin.Change[*config.Topic]]) bool {
-		before, after := in.Value.Before, in.Value.After
-		return before == nil ||
-			before.GetReadQueues() == after.GetReadQueues() && before.GetWriteQueues() == after.GetWriteQueues()
-	})
-	operation.AdviseOnQueues(ctx, c, resized, advise)
-	operation.AdviseOnArchive(ctx, c, changes, advise)
 }

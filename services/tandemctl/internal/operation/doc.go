@@ -1,6 +1,5 @@
 // Package operation has what tandemctl's commands and its console share when they change a cluster: how times,
-// permissions, priorities, lite topics and the target of a reset are written, and the advice that follows a change of
-// a topic.
+// permissions, priorities, lite topics and the target of a reset are written.
 //
 // What this package does not do: it makes no change itself. That is the job of package admin.
 package operation

@@ -111,3 +111,5 @@ func LiteExpiryText(t *config.Topic) string {
 		return fmt.Sprintf("%dm", max(d, minLiteExpiry)/time.Minute)
 	}
 }
+
+func queuesInUse(t *config.Topic) int32 { return min(t.GetReadQueues(), t.GetWriteQueues()) }

@@ -1,0 +1,81 @@
+package adminapi
+
+import (
+	"context"
+
+	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
+	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/client/config"
+)
+
+type consumerGroupService struct {
+	adminv1.UnimplementedConsumerGroupServiceServer
+	*Server
+}
+
+func clusterGroup(rows []admin.In[*config.Group]) *adminv1.ClusterConsumerGroup {
+	name, brokers := byBroker(rows)
+	return &adminv1.ClusterConsumerGroup{Name: name, Brokers: brokers}
+}
+
+// CreateConsumerGroup implements ConsumerGroupService.
+func (s consumerGroupService) CreateConsumerGroup(
+	ctx context.Context, req *adminv1.CreateConsumerGroupRequest,
+) (*adminv1.CreateConsumerGroupResponse, error) {
+	type response = adminv1.CreateConsumerGroupResponse
+	return serve(ctx, s.Server, req.GetBroker(), func(ctx context.Context, c *admin.Cluster) (*response, error) {
+		o := admin.ChangeOptions{DryRun: req.GetValidateOnly()}
+		done, err := c.GroupTable().Add(ctx, req.GetGroup(), o)
+		_, after := beforeAndAfter(done)
+		return &response{Group: clusterGroup(after), Warnings: settingsWarnings(done.Warnings)}, err
+	})
+}
+
+// GetConsumerGroup implements ConsumerGroupService.
+func (s consumerGroupService) GetConsumerGroup(
+	ctx context.Context, req *adminv1.GetConsumerGroupRequest,
+) (*adminv1.GetConsumerGroupResponse, error) {
+	type response = adminv1.GetConsumerGroupResponse
+	return serve(ctx, s.Server, req.GetBroker(), func(ctx context.Context, c *admin.Cluster) (*response, error) {
+		rows, missing, err := getEntry(ctx, c.GroupTable(), req.GetName())
+		return &response{Group: clusterGroup(rows), Missing: missing}, err
+	})
+}
+
+// ListConsumerGroups implements ConsumerGroupService.
+func (s consumerGroupService) ListConsumerGroups(
+	ctx context.Context, req *adminv1.ListConsumerGroupsRequest,
+) (*adminv1.ListConsumerGroupsResponse, error) {
+	type response = adminv1.ListConsumerGroupsResponse
+	return serve(ctx, s.Server, req.GetBroker(), func(ctx context.Context, c *admin.Cluster) (*response, error) {
+		entries, next, missing, err := listEntries(ctx, c.GroupTable(), req, req.GetPrefix(), clusterGroup)
+		return &response{Groups: entries, NextPageToken: next, Missing: missing}, err
+	})
+}
+
+// UpdateConsumerGroup implements ConsumerGroupService.
+func (s consumerGroupService) UpdateConsumerGroup(
+	ctx context.Context, req *adminv1.UpdateConsumerGroupRequest,
+) (*adminv1.UpdateConsumerGroupResponse, error) {
+	type response = adminv1.UpdateConsumerGroupResponse
+	return serve(ctx, s.Server, req.GetBroker(), func(ctx context.Context, c *admin.Cluster) (*response, error) {
+		o := changeOptions(req)
+		o.ReplaceAttributes = req.GetReplaceAttributes()
+		done, err := c.GroupTable().Patch(ctx, req.GetGroup(), req.GetUpdateMask().GetPaths(), o)
+		before, after := beforeAndAfter(done)
+		return &response{
+			Group: clusterGroup(after), Previous: clusterGroup(before), Warnings: settingsWarnings(done.Warnings),
+		}, err
+	})
+}
+
+// DeleteConsumerGroup implements ConsumerGroupService.
+func (s consumerGroupService) DeleteConsumerGroup(
+	ctx context.Context, req *adminv1.DeleteConsumerGroupRequest,
+) (*adminv1.DeleteConsumerGroupResponse, error) {
+	type response = adminv1.DeleteConsumerGroupResponse
+	return serve(ctx, s.Server, req.GetBroker(), func(ctx context.Context, c *admin.Cluster) (*response, error) {
+		brokers, err := deleteEntry(ctx, c.GroupTable(), req.GetName(), req)
+		return &response{Brokers: brokers}, err
+	})
+}

@@ -1,0 +1,39 @@
+package cli
+
+import (
+	"testing"
+
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/services/internal/programtest"
+)
+
+// TestATeamChangesItsTopicAtAProxy has an account without rights on the other team's topic and consumer group.
+func TestATeamChangesItsTopicAtAProxy(t *testing.T) {
+	t.Parallel()
+	s := securedStage(t, programtest.Folder(t, "broker"))
+	g := s.groups[0]
+	s.must(g.AddProxy(t.Context(), g.Nodes[0]))
+	shop := &config.Account{Name: "shop", Rules: cluster.Grants("Update Topic:orders*", "All Group:billing")}
+	s.must(g.AddAccount(t.Context(), shop, teamSecret))
+	s.topic("orders")
+	s.topic("salaries")
+	s.put(0, text("orders", "", "an order"))
+	s.soon("get -t orders --raw --key-file "+g.KeyFile(), "an order")
+	s.run("group create payroll --key-file "+g.KeyFile(), exitOK)
+	s.run("offset commit -g payroll -t orders --queue 0 --offset 0 --key-file "+g.KeyFile(), exitOK)
+
+	s = s.at(g.Nodes[0].ProxyAddr)
+	s.as("shop", "topic list", exitOK, "orders")
+	s.as("shop", "topic list --prefix none", exitOK, "no topics")
+	s.as("shop", "group create billing", exitOK)
+	s.as("shop", "group list", exitOK, "billing")
+	s.as("shop", "topic update orders --type FIFO --create", exitOK)
+	// Only the proxy sees the other team's lag, so this answer also shows that the commands have called it.
+	s.as("shop", "topic update orders --queues 4", exitFailed, "consumer groups that this account may not see")
+	s.as("shop", "topic update orders --queues 4 --force", exitOK, "unread by 1 other group")
+	s.as("shop", "topic update orders2 --create", exitFailed, "--action Create")
+	s.as("shop", "topic get orders2", exitFailed, "there is no such entry")
+	s.as("shop", "topic delete orders --yes", exitFailed, "--action Delete")
+	s.as("shop", "topic get other", exitFailed, "access is denied")
+}
