@@ -11,6 +11,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
@@ -66,6 +68,11 @@ func (c *Cluster) CountDeadLetters(ctx context.Context, group string) ([]In[Dead
 	if err := checkGroup(cmp.Or(group, "any")); err != nil {
 		return nil, err
 	}
+	if c.caller.Checks(); group != "" {
+		if err := c.caller.Check(authz.See, rights.Group(group)); err != nil {
+			return nil, err
+		}
+	}
 	order := func(a, b DeadLetterCount) int { return cmp.Compare(a.Group, b.Group) }
 	return listed(ctx, c.Brokers(), order, func(ctx context.Context, b *Broker) (all []DeadLetterCount, _ error) {
 		co, err := b.Coordinator()
@@ -74,7 +81,7 @@ func (c *Cluster) CountDeadLetters(ctx context.Context, group string) ([]In[Dead
 		}
 		resp, err := co.DeadLetterQueues(ctx, group)
 		for _, q := range resp.GetQueues() {
-			if q.GetBegin() == q.GetEnd() {
+			if q.GetBegin() == q.GetEnd() || !c.caller.May(authz.See, rights.Group(q.GetGroup())) {
 				continue
 			}
 			if len(all) == 0 || all[len(all)-1].Group != q.GetGroup() {
@@ -90,37 +97,27 @@ func (c *Cluster) CountDeadLetters(ctx context.Context, group string) ([]In[Dead
 // DeadLetters returns the newest of the chosen dead letters, newest first: up to most, or 32 for 0. more says that
 // there are older ones.
 func (c *Cluster) DeadLetters(ctx context.Context, q DeadLetterQuery, most int) (all []DeadLetter, more bool, _ error) {
+	return c.DeadLetterPage(ctx, q, MessagePage{Max: most})
+}
+
+// DeadLetterPage is DeadLetters for one page of the chosen dead letters.
+func (c *Cluster) DeadLetterPage(
+	ctx context.Context, q DeadLetterQuery, p MessagePage,
+) (all []DeadLetter, more bool, _ error) {
 	if err := q.check(); err != nil {
 		return nil, false, err
 	}
-	most = min(cmp.Or(max(most, 0), defaultFound), 1<<30)
-	lists, err := Each(ctx, c, func(ctx context.Context, b *Broker) (all []DeadLetter, _ error) {
-		queues, err := chooseDeadLetters(ctx, b, q)
-		if err != nil {
-			return nil, err
-		}
+	return collectPage(ctx, c, p, false, func(ctx context.Context, b *Broker, page *collector[DeadLetter]) error {
+		rest := q
+		rest.Since, rest.Until = page.narrow(q.Since, q.Until)
+		queues, err := c.chooseDeadLetters(ctx, b, rest)
 		for _, dq := range queues {
-			left := most + 1
-			for i := len(dq.chosen) - 1; i >= 0 && left > 0; i-- {
-				some, err := dq.chosen[i].take(dq.getter(ctx), left, false)
-				if err != nil {
-					return nil, err
-				}
-				for _, m := range some {
-					all, left = append(all, dq.letter(m)), left-1
-				}
+			for i, full := len(dq.chosen)-1, false; i >= 0 && !full && err == nil; i-- {
+				full, err = scan(dq.chosen[i], dq.getter(ctx), page, dq.letter)
 			}
 		}
-		return all, nil
+		return err
 	})
-	for _, l := range lists {
-		all = append(all, l.Value...)
-	}
-	slices.SortStableFunc(all, func(a, b DeadLetter) int {
-		return cmp.Or(cmp.Compare(b.GetStoreTimestamp(), a.GetStoreTimestamp()), cmp.Compare(a.Broker, b.Broker),
-			cmp.Compare(b.GetOffset(), a.GetOffset()))
-	})
-	return all[:min(len(all), most)], len(all) > most, err
 }
 
 // EachDeadLetter calls f with all chosen dead letters: broker group after broker group, and oldest first in each. An
@@ -132,7 +129,7 @@ func (c *Cluster) EachDeadLetter(ctx context.Context, q DeadLetterQuery, f func(
 	var stopped error
 	partial := &PartialError{}
 	for _, b := range c.Brokers() {
-		queues, err := chooseDeadLetters(ctx, b, q)
+		queues, err := c.chooseDeadLetters(ctx, b, q)
 		for _, dq := range queues {
 			for i := 0; err == nil && i < len(dq.chosen); i++ {
 				err = dq.chosen[i].read(dq.getter(ctx), maxRead, func(m *client.StoredMessage) error {
@@ -161,6 +158,7 @@ type deadQueue struct {
 	*configsyncv1.DeadLetterQueue
 	b      *Broker
 	co     *coordinator.Client
+	reader callerReader
 	epoch  int64
 	chosen []span // ascending
 	// ids maps queue offsets to the query's ids that the queue has within the query's times, resent or not.
@@ -168,8 +166,15 @@ type deadQueue struct {
 }
 
 // chooseDeadLetters finds the offsets for a query. They end where the queues end now.
-func chooseDeadLetters(ctx context.Context, b *Broker, q DeadLetterQuery) (all []*deadQueue, _ error) {
+func (c *Cluster) chooseDeadLetters(ctx context.Context, b *Broker, q DeadLetterQuery) (all []*deadQueue, _ error) {
+	if err := c.caller.Check(authz.See, rights.Group(q.Group)); err != nil {
+		return nil, err
+	}
 	co, err := b.Coordinator()
+	if err != nil {
+		return nil, err
+	}
+	reader, err := c.readerOf(b)
 	if err != nil {
 		return nil, err
 	}
@@ -178,7 +183,7 @@ func chooseDeadLetters(ctx context.Context, b *Broker, q DeadLetterQuery) (all [
 		return nil, err
 	}
 	for _, described := range resp.GetQueues() {
-		dq := &deadQueue{DeadLetterQueue: described, b: b, co: co, epoch: resp.GetEpoch()}
+		dq := &deadQueue{DeadLetterQueue: described, b: b, co: co, reader: reader, epoch: resp.GetEpoch()}
 		s, err := span{dq.GetBegin(), dq.GetEnd()}.stored(q.Since, q.Until, func(at int64) (int64, error) {
 			resp, err := ask(ctx, dq, storagev1.MessageServiceClient.SearchOffset,
 				&storagev1.SearchOffsetRequest{Topic: dq.topic(), QueueId: dq.GetQueueId(), StoreTimestamp: at})
@@ -204,7 +209,9 @@ func (dq *deadQueue) topic() string { return rocketmq.DeadLetterPrefix + dq.GetG
 func (dq *deadQueue) getter(ctx context.Context) getter {
 	return func(req *client.GetRequest) (*client.GetResponse, error) {
 		req.Topic, req.QueueId = dq.topic(), dq.GetQueueId()
-		return ask(ctx, dq, storagev1.MessageServiceClient.Get, req)
+		return dq.reader.get(ctx, req, func(ctx context.Context, req *client.GetRequest) (*client.GetResponse, error) {
+			return ask(ctx, dq, storagev1.MessageServiceClient.Get, req)
+		})
 	}
 }
 
@@ -237,8 +244,13 @@ func (dq *deadQueue) chooseIDs(ctx context.Context, s span, ids []string) error 
 			return err
 		}
 		for i, head := range resp.GetHeads() {
-			if _, wanted := slices.BinarySearch(ids, head.GetMessageId()); wanted {
-				at := s.begin + int64(i)
+			if _, wanted := slices.BinarySearch(ids, head.GetMessageId()); !wanted {
+				continue
+			}
+			at := s.begin + int64(i)
+			if shown, err := dq.showsID(ctx, at); err != nil {
+				return err
+			} else if shown {
 				dq.ids[at], dq.chosen = head.GetMessageId(), append(dq.chosen, span{at, at + 1})
 			}
 		}

@@ -107,6 +107,9 @@ func (c *Cluster) MessageStates(ctx context.Context, m Message) ([]GroupState, e
 	if _, waits := m.Destination(); waits {
 		return nil, nil
 	}
+	if err := c.caller.CheckWatch(); err != nil {
+		return nil, err
+	}
 	b, err := c.Broker(m.Broker)
 	if err != nil {
 		return nil, err
@@ -115,7 +118,7 @@ func (c *Cluster) MessageStates(ctx context.Context, m Message) ([]GroupState, e
 	if err != nil {
 		return nil, err
 	}
-	storage, err := b.Storage()
+	reader, err := c.readerOf(b)
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +127,11 @@ func (c *Cluster) MessageStates(ctx context.Context, m Message) ([]GroupState, e
 		return nil, err
 	}
 	at := time.Now()
-	copies, err := finder{Search{ID: m.ID(), Max: maxRead}, b.Name, storage.Reader()}.everywhere(ctx)
+	copies := newCollector[Message](MessagePage{Max: maxRead}, true)
+	err = finder{Search{ID: m.ID(), Max: maxRead}, b.Name, reader}.everywhere(ctx, func(found Message) {
+		found.Message.Body = nil // Only the places of the copies matter, and their bodies may be large.
+		copies.add(found)
+	})
 	if err != nil && errdefs.ReasonOf(err) != "KEY_INDEX_DISABLED" {
 		return nil, err
 	}
@@ -132,7 +139,7 @@ func (c *Cluster) MessageStates(ctx context.Context, m Message) ([]GroupState, e
 	for _, g := range groups {
 		s := GroupState{Group: g.GetGroup(), Progress: progressOf(g.GetProgress(), earlierAttempts(m), at)}
 		if s.State == StateFinished {
-			if last, ok := lastCopy(copies, m, s.Group); ok {
+			if last, ok := lastCopy(copies.entries, m, s.Group); ok {
 				if s, err = stateOfCopy(ctx, co, last, s.Group); err != nil {
 					return nil, fmt.Errorf("follow the message in group %s: %w", g.GetGroup(), err)
 				}

@@ -5,13 +5,13 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
-	"math"
-	"slices"
 	"strconv"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
@@ -67,72 +67,79 @@ func millis(t time.Time) int64 {
 	return max(t.UnixMilli(), 1)
 }
 
-// keep sorts messages, and keeps one more than Max.
-func (s Search) keep(all []Message) []Message {
-	slices.SortStableFunc(all, func(a, b Message) int {
-		if !s.OldestFirst() {
-			a, b = b, a
-		}
-		return cmp.Or(cmp.Compare(a.GetStoreTimestamp(), b.GetStoreTimestamp()), cmp.Compare(a.Broker, b.Broker),
-			cmp.Compare(a.GetOffset(), b.GetOffset()))
-	})
-	return all[:min(len(all), s.Max+1)]
+// checkRights makes the checks that do not depend on what is found.
+func (s Search) checkRights(caller *authz.Caller) error {
+	switch {
+	case s.Topic == "":
+		return caller.CheckWatch()
+	case s.ID != "" || s.Key != "":
+		return caller.Check(lookUpActions, rights.Topic(s.Topic))
+	}
+	_, err := checkQueueRead(caller, s.Topic)
+	return err
 }
 
 // FindMessages searches all broker groups. more says that Search.Max has left matches out. It needs only storages, and
 // slaves serve it too.
 func (c *Cluster) FindMessages(ctx context.Context, s Search) (found []Message, more bool, _ error) {
+	return c.FindMessagePage(ctx, s, MessagePage{Max: s.Max})
+}
+
+// FindMessagePage is FindMessages for one page of the matches. The page's Max replaces the search's.
+func (c *Cluster) FindMessagePage(ctx context.Context, s Search, p MessagePage) (found []Message, more bool, _ error) {
 	if err := s.check(); err != nil {
 		return nil, false, err
 	}
-	s.Max = min(cmp.Or(s.Max, defaultFound), math.MaxInt32)
-	lists, err := Each(ctx, c, func(ctx context.Context, b *Broker) ([]Message, error) {
-		storage, err := b.Storage()
+	if err := s.checkRights(c.caller); err != nil {
+		return nil, false, err
+	}
+	return collectPage(ctx, c, p, s.OldestFirst(), func(ctx context.Context, b *Broker, page *collector[Message]) error {
+		r, err := c.readerOf(b)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		switch f := (finder{s, b.Name, storage.Reader()}); {
+		f := finder{s, b.Name, r}
+		f.Max = min(page.Max, maxRead-1)
+		f.Since, f.Until = page.narrow(s.Since, s.Until)
+		switch {
 		case s.Topic == "":
-			return f.everywhere(ctx)
+			return f.everywhere(ctx, func(m Message) { page.add(m) })
 		case s.ID != "" || s.Key != "":
-			return f.byKey(ctx, s.Topic)
+			return f.byKey(ctx, s.Topic, page.add)
 		default:
-			return f.byTime(ctx)
+			return f.byTime(ctx, page)
 		}
 	})
-	for _, l := range lists {
-		found = s.keep(append(found, l.Value...))
-	}
-	return found[:min(len(found), s.Max)], len(found) > s.Max, err
 }
 
-// finder searches one broker group. Its methods return up to one message more than Max.
+// finder searches one broker group.
 type finder struct {
 	Search
 	broker string
-	r      *client.Reader
+	r      callerReader
 }
 
-func (f finder) append(all []Message, stored ...*client.StoredMessage) []Message {
-	for _, m := range stored {
-		all = append(all, Message{f.broker, m})
-	}
-	return all
-}
+func (f finder) message(stored *client.StoredMessage) Message { return Message{f.broker, stored} }
 
-func (f finder) byKey(ctx context.Context, topic string) (all []Message, _ error) {
+// byKey calls add with the matches in a topic, newest first, until add returns false.
+func (f finder) byKey(ctx context.Context, topic string, add func(Message) bool) error {
 	req := &client.GetByKeyRequest{
 		Topic: topic, Key: f.Key + f.ID, Unique: f.ID != "", FromTimestamp: millis(f.Since), ToTimestamp: millis(f.Until),
+		MaxMessages: int32(min(f.Max+1, maxRead)),
 	}
-	for more := true; more && len(all) <= f.Max; more = req.GetBeforeOffset() > 0 {
-		req.MaxMessages = int32(min(f.Max+1-len(all), maxRead))
-		resp, err := f.r.GetByKey(ctx, req)
+	for more := true; more; more = req.GetBeforeOffset() > 0 {
+		resp, err := f.r.getByKey(ctx, req)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		all, req.BeforeOffset = f.append(all, resp.GetMessages()...), resp.GetNextBeforeOffset()
+		for _, m := range resp.GetMessages() {
+			if !add(f.message(m)) {
+				return nil
+			}
+		}
+		req.BeforeOffset = resp.GetNextBeforeOffset()
 	}
-	return all, nil
+	return nil
 }
 
 // isWaitingRoom reports whether a topic holds delayed or half messages.
@@ -141,88 +148,94 @@ func isWaitingRoom(topic string) bool {
 }
 
 // everywhere finds a message and its copies. It leaves out a delayed or half message that has reached its topic.
-func (f finder) everywhere(ctx context.Context) (all []Message, _ error) {
-	topics, err := f.r.FindTopics(ctx, f.ID)
+func (f finder) everywhere(ctx context.Context, add func(Message)) error {
+	topics, err := f.r.unchecked.FindTopics(ctx, f.ID)
 	if errdefs.ClassOf(err) == errdefs.Unimplemented && errdefs.As(err) != nil {
-		return nil, errdefs.As(err).WithMsg("this storage cannot search all topics").
-			WithRemedy("name the topic, or upgrade it")
+		return errdefs.As(err).WithMsg("this storage cannot search all topics").WithRemedy("name the topic, or upgrade it")
 	}
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if len(topics) == 0 {
-		return f.byOffsetID(ctx)
+		return f.byOffsetID(ctx, add)
 	}
 	var denied error
+	latest, waiting := map[string]int64{}, map[string]Message{} // Both are by destination.
 	for _, topic := range topics {
-		some, err := f.byKey(ctx, topic)
+		err := f.byKey(ctx, topic, func(m Message) bool {
+			destination, waits := m.Destination()
+			if latest[destination] = max(latest[destination], m.GetOffset()); !waits {
+				add(m)
+			} else if m.GetOffset() == latest[destination] {
+				waiting[destination] = m
+			}
+			return true
+		})
 		if err != nil && errdefs.ClassOf(err) != errdefs.PermissionDenied {
-			return nil, err
+			return err
 		}
-		all, denied = append(all, some...), cmp.Or(denied, err)
+		denied = cmp.Or(denied, err)
 	}
-	if len(all) == 0 { // else the copies that may not be read are left out
-		return nil, denied
+	if len(latest) == 0 { // else the copies that may not be read are left out
+		return denied
 	}
-	latest := map[string]int64{} // offset of the log, by topic
-	for _, m := range all {
-		topic, _ := m.Destination()
-		latest[topic] = max(latest[topic], m.GetOffset())
+	for destination, m := range waiting {
+		if m.GetOffset() == latest[destination] {
+			add(m)
+		}
 	}
-	return f.keep(slices.DeleteFunc(all, func(m Message) bool {
-		topic, waits := m.Destination()
-		return waits && m.GetOffset() < latest[topic]
-	})), nil
+	return nil
 }
 
-// byOffsetID finds the message whose id of store host and offset is the one that is searched for.
-func (f finder) byOffsetID(ctx context.Context) ([]Message, error) {
+// byOffsetID finds the message whose id of store host and offset is the one that is searched for. The host is only
+// compared, and never dialled.
+func (f finder) byOffsetID(ctx context.Context, add func(Message)) error {
 	const digits = 16 // of the offset, after 16 or 40 of the host
 	if _, err := hex.DecodeString(f.ID); err != nil || len(f.ID) != 16+digits && len(f.ID) != 40+digits {
-		return nil, nil //nolint:nilerr // it is another kind of id
+		return nil //nolint:nilerr // it is another kind of id
 	}
 	offset, err := strconv.ParseInt(f.ID[len(f.ID)-digits:], 16, 64)
 	if err != nil {
-		return nil, nil //nolint:nilerr // it is another kind of id
+		return nil //nolint:nilerr // it is another kind of id
 	}
-	m, err := f.r.GetByOffset(ctx, offset)
+	m, err := f.r.getByOffset(ctx, offset)
 	if errors.Is(err, client.ErrArchiveUnavailable) { // other errors do not count, as most ids name no record
-		return nil, err
+		return err
 	}
 	if at := m.GetStoreTimestamp(); m.GetOffsetMessageId() != f.ID || at < millis(f.Since) ||
 		at > cmp.Or(millis(f.Until), at) {
-		return nil, nil
+		return nil
 	}
-	return f.append(nil, m), nil
+	add(f.message(m))
+	return nil
 }
 
-func (f finder) byTime(ctx context.Context) (all []Message, _ error) {
-	queues, err := f.r.Queues(ctx, f.Topic)
+func (f finder) byTime(ctx context.Context, page *collector[Message]) error {
+	queues, err := f.r.unchecked.Queues(ctx, f.Topic)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	for _, q := range queues {
 		if f.Queue != nil && q.GetQueueId() != *f.Queue {
 			continue
 		}
 		s, err := span{client.Oldest(q), q.GetMaxQueueOffset()}.stored(f.Since, f.Until, func(at int64) (int64, error) {
-			return f.r.SearchOffset(ctx, f.Topic, q.GetQueueId(), at)
+			return f.r.unchecked.SearchOffset(ctx, f.Topic, q.GetQueueId(), at)
 		})
 		if err != nil {
-			return nil, err
+			return err
 		}
 		get := func(req *client.GetRequest) (*client.GetResponse, error) {
 			req.Topic, req.QueueId, req.TagFilter = f.Topic, q.GetQueueId(), f.Tags
-			return f.r.Get(ctx, req)
+			return f.r.get(ctx, req, f.r.unchecked.Get)
 		}
-		some, err := s.take(get, f.Max+1, f.OldestFirst())
+		_, err = scan(s, get, page, f.message)
 		if e := errdefs.As(err); e != nil && e.Field == "queue_id" && f.Queue == nil {
 			continue // the topic hides the queue
 		}
 		if err != nil {
-			return nil, err
+			return err
 		}
-		all = f.keep(f.append(all, some...))
 	}
-	return all, nil
+	return nil
 }

@@ -166,7 +166,7 @@ func TestSpans(t *testing.T) {
 		resp := &client.GetResponse{NextQueueOffset: max(req.GetQueueOffset(), 10)}
 		for ; resp.GetNextQueueOffset() < 100 && len(resp.GetMessages()) < min(3, int(req.GetMaxMessages())); resp.NextQueueOffset++ {
 			if at := resp.GetNextQueueOffset(); at%7 == 0 {
-				resp.Messages = append(resp.Messages, &client.StoredMessage{QueueOffset: at})
+				resp.Messages = append(resp.Messages, &client.StoredMessage{QueueOffset: at, Offset: at})
 			}
 		}
 		return resp, nil
@@ -183,11 +183,13 @@ func TestSpans(t *testing.T) {
 		{span{90, 200}, 9, true, []int64{91, 98}},
 		{span{30, 20}, 9, false, nil},
 	} {
-		all, err := tc.take(get, tc.n, tc.first)
+		page := newCollector[Message](MessagePage{Max: tc.n}, tc.first)
+		_, err := scan(tc.span, get, page, finder{}.message)
 		var got []int64
-		for _, m := range all {
+		for _, m := range page.entries {
 			got = append(got, m.GetQueueOffset())
 		}
+		slices.Sort(got)
 		if err != nil || !slices.Equal(got, tc.want) {
 			t.Errorf("%+v: %v, %v", tc, got, err)
 		}

@@ -65,6 +65,14 @@ func (r ResendResult) Total() (sum Resent) {
 // and properties, and get all their attempts anew. Each broker group remembers in its log what it has sent, so a call
 // that has failed or was interrupted can be repeated, and sends no message twice.
 func (c *Cluster) Resend(ctx context.Context, q DeadLetterQuery, o ResendOptions) (ResendResult, error) {
+	return c.ResendWithProgress(ctx, q, o, func(ResendResult) {})
+}
+
+// ResendWithProgress is Resend, and calls progress with the totals after each batch. These calls do not overlap, and
+// their argument is valid only until they return.
+func (c *Cluster) ResendWithProgress(
+	ctx context.Context, q DeadLetterQuery, o ResendOptions, progress func(ResendResult),
+) (ResendResult, error) {
 	if err := cmp.Or(q.check(), c.Layout().mixed); err != nil {
 		return ResendResult{}, err
 	}
@@ -73,9 +81,14 @@ func (c *Cluster) Resend(ctx context.Context, q DeadLetterQuery, o ResendOptions
 	found := map[string]bool{}
 	_, err := Each(ctx, c, func(ctx context.Context, b *Broker) (none struct{}, _ error) {
 		var done Resent
-		queues, err := chooseDeadLetters(ctx, b, q)
+		queues, err := c.chooseDeadLetters(ctx, b, q)
 		for i := 0; err == nil && i < len(queues); i++ {
-			err = queues[i].resend(ctx, o, &done)
+			err = queues[i].resend(ctx, o, &done, func() {
+				mu.Lock()
+				defer mu.Unlock()
+				result.set(b.Name, done)
+				progress(result)
+			})
 		}
 		mu.Lock()
 		defer mu.Unlock()
@@ -84,14 +97,24 @@ func (c *Cluster) Resend(ctx context.Context, q DeadLetterQuery, o ResendOptions
 				found[id] = true
 			}
 		}
-		if done.Sent+done.SentBefore+done.Refused > 0 {
-			result.Brokers = append(result.Brokers, In[Resent]{b.Name, done})
-		}
+		result.set(b.Name, done)
 		return none, err
 	})
-	slices.SortFunc(result.Brokers, func(a, b In[Resent]) int { return cmp.Compare(a.Broker, b.Broker) })
 	result.Missing = slices.DeleteFunc(slices.Clone(q.IDs), func(id string) bool { return found[id] })
 	return result, err
+}
+
+// set enters a copy of a broker group's totals.
+func (r *ResendResult) set(broker string, done Resent) {
+	done.Topics, done.Refusals = slices.Clone(done.Topics), slices.Clone(done.Refusals)
+	at, found := slices.BinarySearchFunc(r.Brokers, broker, func(b In[Resent], name string) int {
+		return cmp.Compare(b.Broker, name)
+	})
+	if found {
+		r.Brokers[at].Value = done
+	} else if done.Sent+done.SentBefore+done.Refused > 0 {
+		r.Brokers = slices.Insert(r.Brokers, at, In[Resent]{broker, done})
+	}
 }
 
 func offsetsIn(spans []span) (n int64) {
@@ -101,24 +124,42 @@ func offsetsIn(spans []span) (n int64) {
 	return n
 }
 
-func (dq *deadQueue) resend(ctx context.Context, o ResendOptions, done *Resent) error {
+func (dq *deadQueue) resend(ctx context.Context, o ResendOptions, done *Resent, progress func()) error {
 	var ranges []*configsyncv1.OffsetRange
 	if !o.Again {
 		ranges = dq.GetResent()
 	}
 	left := without(dq.chosen, ranges)
 	done.SentBefore += offsetsIn(dq.chosen) - offsetsIn(left)
-	req := &configsyncv1.ResendDeadLettersRequest{
-		Group: dq.GetGroup(), QueueId: dq.GetQueueId(), Again: o.Again, DryRun: o.DryRun,
-	}
-	for len(left)+len(req.GetQueueOffsets()) > 0 {
-		for len(left) > 0 && len(req.GetQueueOffsets()) < resendBatch {
-			req.QueueOffsets = append(req.QueueOffsets, left[0].begin)
-			left[0].begin++
-			if left[0].begin == left[0].end {
+	for len(left) > 0 {
+		var batch []int64
+		for n := 0; len(left) > 0 && n < resendBatch; n++ {
+			switch refusal, err := dq.resendRefusal(ctx, left[0].begin); {
+			case err != nil:
+				return err
+			case refusal != "":
+				done.add(&configsyncv1.ResendResult{Reason: refusal})
+			default:
+				batch = append(batch, left[0].begin)
+			}
+			if left[0].begin++; left[0].begin == left[0].end {
 				left = left[1:]
 			}
 		}
+		if err := dq.resendOffsets(ctx, o, batch, done); err != nil {
+			return err
+		}
+		progress()
+	}
+	return nil
+}
+
+// resendOffsets repeats its call for the rest where the coordinator takes only the first of some large messages.
+func (dq *deadQueue) resendOffsets(ctx context.Context, o ResendOptions, offsets []int64, done *Resent) error {
+	req := &configsyncv1.ResendDeadLettersRequest{
+		Group: dq.GetGroup(), QueueId: dq.GetQueueId(), QueueOffsets: offsets, Again: o.Again, DryRun: o.DryRun,
+	}
+	for len(req.GetQueueOffsets()) > 0 {
 		results, err := dq.co.Resend(ctx, req)
 		if err != nil {
 			return err
@@ -128,6 +169,7 @@ func (dq *deadQueue) resend(ctx context.Context, o ResendOptions, done *Resent) 
 				len(results), len(req.GetQueueOffsets()))
 		}
 		for _, r := range results {
+			concealOtherReader(dq.reader.caller, r)
 			done.add(r)
 		}
 		req.QueueOffsets = req.GetQueueOffsets()[len(results):]

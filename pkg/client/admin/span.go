@@ -2,7 +2,6 @@ package admin
 
 import (
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/client"
@@ -56,31 +55,40 @@ func (s span) read(get getter, batch int, f func(*client.StoredMessage) error) e
 
 var errEnough = errors.New("enough messages")
 
-// take returns the first or the last n messages of the span, ascending.
-func (s span) take(get getter, n int, first bool) (all []*client.StoredMessage, err error) {
-	if first {
-		err = s.read(get, n, func(m *client.StoredMessage) error {
-			if all = append(all, m); len(all) == n {
+// firstWindow is small, because a few large messages can fill a page.
+const firstWindow = 4
+
+// scan offers a span's messages to a page, in the page's direction, until no further message can belong to it. It
+// reports whether it has reached the page's end.
+func scan[E pageEntry](
+	s span, get getter, page *collector[E], entry func(*client.StoredMessage) E,
+) (full bool, _ error) {
+	if page.oldestFirst {
+		err := s.read(get, min(page.Max, maxRead)+1, func(m *client.StoredMessage) error {
+			if !page.add(entry(m)) {
 				return errEnough
 			}
 			return nil
 		})
 		if errors.Is(err, errEnough) {
-			err = nil
+			return true, nil
 		}
-		return all, err
+		return false, err
 	}
-	// A filter may leave few messages of a window, so the windows grow.
-	for size := int64(n); err == nil && s.begin < s.end && len(all) < n; size = max(size, min(2*size, 16*maxRead)) {
-		var some []*client.StoredMessage
-		window := span{max(s.begin, s.end-size), s.end}
-		err = window.read(get, maxRead, func(m *client.StoredMessage) error {
-			if some = append(some, m); len(some) > n {
-				some = some[1:]
+	// Storages read only forward. A filter may leave few messages of a window, so the windows grow.
+	for size := int64(firstWindow); s.begin < s.end; size = min(2*size, 16*maxRead) {
+		window, oldest := span{max(s.begin, s.end-size), s.end}, ""
+		err := window.read(get, maxRead, func(m *client.StoredMessage) error {
+			e := entry(m)
+			if page.add(e); oldest == "" {
+				oldest = e.SortKey()
 			}
 			return nil
 		})
-		all, s.end = slices.Concat(some, all), window.begin
+		if err != nil || oldest != "" && !page.reaches(oldest) {
+			return err == nil, err
+		}
+		s.end = window.begin
 	}
-	return all[max(0, len(all)-n):], err
+	return false, nil
 }

@@ -83,8 +83,8 @@ func (a *app) dlqListCommand() *cobra.Command {
 			if f.all && !cmd.Flags().Changed("max") {
 				most = mostListed
 			}
-			return a.withCluster(cmd.Context(), func(c *admin.Cluster) error {
-				return a.dlqList(cmd.Context(), c, q, most, full)
+			return a.withDeadLetters(cmd.Context(), func(api deadLetterAPI) error {
+				return a.dlqList(cmd.Context(), api, q, most, full)
 			})
 		},
 	}
@@ -99,10 +99,10 @@ func (a *app) dlqListCommand() *cobra.Command {
 const mostListed = 10_000
 
 func (a *app) dlqCounts(ctx context.Context) error {
-	return a.withCluster(ctx, func(c *admin.Cluster) error {
-		counts, failed := c.CountDeadLetters(ctx, "")
+	return a.withDeadLetters(ctx, func(api deadLetterAPI) error {
+		counts, failed := api.count(ctx)
 		l := a.listing(a.out, "GROUP", "WAITING", "RESENT")
-		if c.Clustered() {
+		if api.Clustered() {
 			l.header = slices.Insert(l.header, 0, "BROKER")
 		}
 		for _, n := range counts {
@@ -113,16 +113,17 @@ func (a *app) dlqCounts(ctx context.Context) error {
 			}
 		}
 		if failed == nil {
-			a.markGroups(ctx, c, l)
+			_ = a.withCluster(ctx, func(c *admin.Cluster) error { a.markGroups(ctx, c, l); return nil }) // Notes are optional.
 		}
 		return l.end("no consumer group has dead letters", failed)
 	})
 }
 
-func (a *app) dlqList(ctx context.Context, c *admin.Cluster, q admin.DeadLetterQuery, most int, full bool) error {
-	letters, more, failed := c.DeadLetters(ctx, q, most)
+func (a *app) dlqList(ctx context.Context, api deadLetterAPI, q admin.DeadLetterQuery, most int, full bool) error {
+	letters, more, failed := api.newest(ctx, q, most)
 	if len(letters) == 0 && failed == nil {
-		return a.noDeadLetters(ctx, c, q)
+		a.noDeadLetters(q)
+		return nil
 	}
 	var rows [][]string
 	for _, d := range letters {
@@ -142,7 +143,7 @@ func (a *app) dlqList(ctx context.Context, c *admin.Cluster, q admin.DeadLetterQ
 	if len(rows) > 0 {
 		a.tableWithout([]string{
 			"BROKER", "MESSAGE ID", "TOPIC", "DEAD SINCE (UTC)", "ATTEMPTS", "RESENT", "TAG", "KEYS", "BODY",
-		}, rows, map[string]bool{"BROKER": !c.Clustered()})
+		}, rows, map[string]bool{"BROKER": !api.Clustered()})
 	}
 	if more {
 		say(a.errOut, "there are older ones; raise --max, or take all with `tandemctl dlq export`")
@@ -150,17 +151,13 @@ func (a *app) dlqList(ctx context.Context, c *admin.Cluster, q admin.DeadLetterQ
 	return wrapUsage(failed)
 }
 
-// noDeadLetters says that none was chosen. That is an error for a group that does not exist.
-func (a *app) noDeadLetters(ctx context.Context, c *admin.Cluster, q admin.DeadLetterQuery) error {
-	if err := c.CheckGroup(ctx, q.Group); err != nil {
-		return err
-	}
+// noDeadLetters says that none was chosen.
+func (a *app) noDeadLetters(q admin.DeadLetterQuery) {
 	if len(q.IDs) > 0 || !q.Since.IsZero() || !q.Until.IsZero() || q.Waiting {
 		say(a.errOut, "no dead letter of the group "+q.Group+" matches")
 	} else {
 		say(a.errOut, "the group "+q.Group+" has no dead letters")
 	}
-	return nil
 }
 
 // missingDeadLetters is the error for ids that were asked for and not found; nil without any.
@@ -180,14 +177,15 @@ func missingDeadLetters(group string, ids []string) error {
 func (a *app) eachDeadLetter(
 	ctx context.Context, q admin.DeadLetterQuery, f func(admin.DeadLetter) error,
 ) (n int, _ error) {
-	err := a.withCluster(ctx, func(c *admin.Cluster) error {
+	err := a.withDeadLetters(ctx, func(api deadLetterAPI) error {
 		missing := slices.Clone(q.IDs)
-		err := c.EachDeadLetter(ctx, q, func(d admin.DeadLetter) error {
+		err := api.export(ctx, q, func(d admin.DeadLetter) error {
 			n, missing = n+1, slices.DeleteFunc(missing, func(id string) bool { return id == d.ID() })
 			return f(d)
 		})
 		if err == nil && n == 0 && len(missing) == 0 {
-			return a.noDeadLetters(ctx, c, q)
+			a.noDeadLetters(q)
+			return nil
 		}
 		if err == nil {
 			return missingDeadLetters(q.Group, missing)

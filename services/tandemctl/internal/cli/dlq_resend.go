@@ -89,7 +89,9 @@ func (a *app) dlqResendCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.withCluster(cmd.Context(), func(c *admin.Cluster) error { return a.dlqResend(cmd.Context(), c, q, o) })
+			return a.withDeadLetters(cmd.Context(), func(api deadLetterAPI) error {
+				return a.dlqResend(cmd.Context(), api, q, o)
+			})
 		},
 	}
 	f.register(cmd)
@@ -99,12 +101,13 @@ func (a *app) dlqResendCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *app) dlqResend(ctx context.Context, c *admin.Cluster, q admin.DeadLetterQuery, o admin.ResendOptions) error {
-	result, failed := c.Resend(ctx, q, o)
+func (a *app) dlqResend(ctx context.Context, api deadLetterAPI, q admin.DeadLetterQuery, o admin.ResendOptions) error {
+	result, failed := api.resend(ctx, q, o)
 	if len(result.Brokers)+len(result.Missing) == 0 && failed == nil {
-		return a.noDeadLetters(ctx, c, q)
+		a.noDeadLetters(q)
+		return nil
 	}
-	if err := a.showResent(result, c.Clustered(), o.DryRun); err != nil {
+	if err := a.showResent(result, api.Clustered(), o.DryRun); err != nil {
 		return err
 	}
 	for _, b := range result.Brokers {

@@ -46,6 +46,12 @@ func TestStuckGroups(t *testing.T) {
 		t.Parallel()
 		aTeamAndItsGroup(securedStage(t, bin))
 	})
+	t.Run("message API", func(t *testing.T) {
+		t.Parallel()
+		s := securedStage(t, bin)
+		messageRights(s)
+		largeBodies(s)
+	})
 	t.Run("failover", func(t *testing.T) {
 		t.Parallel()
 		// With a short timeout, a busy machine would change the master before the test does.
