@@ -39,12 +39,11 @@ var diskFaults = map[string]string{
 	"NO_MEMORY_TO_MAP":    "%s has no memory to map a file.",
 }
 
-// codeOf returns the last word of a finding's reason, where the reason of the node stands.
-func codeOf(reason string) string { return reason[strings.LastIndex(reason, " ")+1:] }
+const codeLedgerUnreachable = "LEDGER_MEMBER_UNREACHABLE"
 
 // kindOf classifies what keeps a node from working.
-func kindOf(reason string) findingKind {
-	switch code := codeOf(reason); {
+func kindOf(code string) findingKind {
+	switch {
 	case diskFaults[code] != "":
 		return diskFault
 	case code == diagnosis.ReasonDiskFilling:
@@ -120,7 +119,7 @@ func (c *cause) explains(f Problem) bool {
 		first = c.findings[0]
 	}
 	switch f.kind {
-	case ownCause: // several nodes often report the same
+	case ownCause: // Several nodes often report exactly the same, which is shown once.
 		return first.kind == ownCause && !f.Notice && first.Broker == f.Broker && first.Reason == f.Reason
 	case nodeDown:
 		return f.Broker != "" && len(c.outages) > 0 && c.concerns(f.Broker) || c.hasDown(f.Address) ||
@@ -128,12 +127,12 @@ func (c *cause) explains(f Problem) bool {
 	case proxyDown:
 		return c.hasDown(f.Address) || first.kind == proxyDown
 	case diskFault:
-		return first.kind == diskFault && first.Broker == f.Broker && codeOf(first.Reason) == codeOf(f.Reason)
+		return first.kind == diskFault && first.Broker == f.Broker && first.Code == f.Code
 	case diskFilling: // the nodes of a broker group fill alike
 		return (first.kind == diskFault || first.kind == diskFilling) && first.Broker == f.Broker
 	case archiveFault: // the nodes share the bucket, and retention waits for it
 		return first.kind == archiveFault && first.Broker == f.Broker &&
-			(f.Notice || codeOf(first.Reason) == codeOf(f.Reason))
+			(f.Notice || first.Code == f.Code)
 	case closedGroup:
 		return false
 	case ledgerEffect:
@@ -146,13 +145,13 @@ func (c *cause) explains(f Problem) bool {
 
 // ofLedger reports whether a finding is about a member of the ledger.
 func (p Problem) ofLedger() bool {
-	return p.kind == ledgerEffect || p.kind == nodeDown && strings.HasPrefix(p.Reason, "the ledger member")
+	return p.kind == ledgerEffect || p.Code == codeLedgerUnreachable
 }
 
 // problemOf makes the problem of a cause, and returns the findings that its summary does not quote.
 func (s *Status) problemOf(c *cause) (Problem, []Problem) {
 	first := c.findings[0]
-	p := Problem{Broker: first.Broker, Address: first.Address, Remedy: first.Remedy}
+	p := Problem{Code: first.Code, Broker: first.Broker, Address: first.Address, Remedy: first.Remedy}
 	var reasons []string
 	below := make([]Problem, len(c.findings))
 	for i, f := range c.findings {
@@ -167,16 +166,16 @@ func (s *Status) problemOf(c *cause) (Problem, []Problem) {
 		p.Remedy = c.outageRemedy()
 	}
 	if what != "" {
-		p.Summary = what + " " + effect
+		p.Summary = what + " " + effect.text("")
 		return p, below
 	}
 	if what = first.Reason; first.place() != "" {
 		what = cmp.Or(first.Address, first.Broker) + " reports: " + what
 	}
-	if work, rest, ok := strings.Cut(effect, " work."); ok {
-		p.Summary = work + " work, but " + what + "." + rest
+	if effect.working != "" {
+		p.Summary = effect.text(", but " + what)
 	} else {
-		p.Summary = effect + " " + what + "."
+		p.Summary = effect.text("") + " " + what + "."
 	}
 	if len(below) == 1 {
 		below = nil

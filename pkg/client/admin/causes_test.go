@@ -180,8 +180,8 @@ func TestABrokerGroupThatIsClosedToSends(t *testing.T) {
 		"wiped":             {topics{"a": both, rocketmq.TopicWiped: wiped}, 2, true},
 		"being retired":     {topics{"a": read, RetiringTopic: read}, 2, false},
 	} {
-		s := &Status{Problems: closedToSends([]In[tableCopy]{{"x", tableCopy{topics: tc.topics}}}, nil,
-			map[string]int64{"x": tc.count})}
+		s := &Status{Problems: visibleFindings(nil, closedToSends([]In[tableCopy]{{"x", tableCopy{topics: tc.topics}}}, nil,
+			map[string]int64{"x": tc.count}))}
 		if s.Healthy() == tc.problem {
 			t.Errorf("%s: %+v", name, s.Problems)
 		}
@@ -200,5 +200,28 @@ func TestWhichConsumerGroupsGetANotice(t *testing.T) {
 	}
 	if want := []string{"failing DEAD_LETTERS", "growing NO_MEMBERS"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestFindingsHaveACodeAndASubject(t *testing.T) {
+	for want, harm := range map[string]func(c *scene){
+		"STORAGE_UNREACHABLE a mq-1:10911 false":     func(c *scene) { c.kill(1) },
+		"CONFIG_SYNC_UNREACHABLE a mq-0:10921 false": func(c *scene) { c.killConfigSync(0) },
+		"PROXY_DOWN machine-mq-2:8081 false":         func(c *scene) { c.killProxy(2) },
+		"DISK_FULL a mq-0:10911 false":               func(c *scene) { c.master().Reason = "DISK_FULL" },
+		"NO_QUORUM a false":                          func(c *scene) { c.notReady("NO_QUORUM") },
+		// The text of this notice ends like the problem beside it.
+		"INDEX_FAILS a mq-0:10911 true": func(c *scene) {
+			c.master().Reason, c.master().Indexes = "DISK_FULL", []*storagev1.IndexStatus{{Error: "DISK_FULL"}}
+		},
+	} {
+		c := newScene(3)
+		harm(c)
+		s := c.status()
+		p := s.Problems[len(s.Problems)-1]
+		uncoded := slices.ContainsFunc(s.FindingsOf(p), func(f Problem) bool { return f.Code == "" })
+		if got := fmt.Sprintf("%s %s %t", p.Code, p.place(), p.Notice); got != want || uncoded {
+			t.Errorf("got %q, want %q; the findings are %+v", got, want, s.FindingsOf(p))
+		}
 	}
 }

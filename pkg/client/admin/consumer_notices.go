@@ -11,7 +11,9 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/human"
+	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
@@ -35,7 +37,7 @@ type ConsumerNotice struct {
 
 // Problem returns the notice as an entry for Status.Problems.
 func (n ConsumerNotice) Problem() Problem {
-	return Problem{Summary: n.Text, Reason: n.Text, Remedy: n.Remedy, Notice: true}
+	return Problem{Code: n.Code, Group: n.Group, Summary: n.Text, Reason: n.Text, Remedy: n.Remedy, Notice: true}
 }
 
 // leftOver is what waits for a consumer group.
@@ -65,7 +67,7 @@ func later(a, b time.Time) time.Time {
 // and those with dead letters of the last hour that were not resent. It reads the lag of all consumer groups, so it
 // should not be polled as often as Status. With a *PartialError the notices cover the broker groups that have answered.
 func (c *Cluster) ConsumerNotices(ctx context.Context) ([]ConsumerNotice, error) {
-	parts, failed := eachWithLag(ctx, c.newLagScan(LagFilter{}), readLeftOvers)
+	parts, failed := eachWithLag(ctx, c.newLagScan(LagFilter{}), c.readLeftOvers)
 	all := leftOvers{}
 	var answered []*Broker
 	for _, part := range parts {
@@ -134,8 +136,8 @@ func (all leftOvers) notices(now time.Time, unread []string) (found []ConsumerNo
 	return found
 }
 
-// readLeftOvers returns what waits in one broker group, by consumer group.
-func readLeftOvers(ctx context.Context, b *Broker, lags []*config.Lag) (leftOvers, error) {
+// readLeftOvers returns what waits in one broker group, by consumer group, as far as the caller may see it.
+func (c *Cluster) readLeftOvers(ctx context.Context, b *Broker, lags []*config.Lag) (leftOvers, error) {
 	co, noCoordinator := b.Coordinator()
 	storage, noStorage := b.Storage()
 	if err := cmp.Or(noCoordinator, noStorage); err != nil {
@@ -165,7 +167,7 @@ func readLeftOvers(ctx context.Context, b *Broker, lags []*config.Lag) (leftOver
 	}
 	dead, err := co.DeadLetterQueues(ctx, "")
 	for _, q := range dead.GetQueues() {
-		if q.GetWaiting() > 0 {
+		if q.GetWaiting() > 0 && c.caller.May(authz.See, rights.Group(q.GetGroup())) {
 			sum := all.of(q.GetGroup())
 			sum.dead += q.GetWaiting()
 			h.want(rocketmq.DeadLetterPrefix+q.GetGroup(), q.GetQueueId(), q.GetEnd()-1, func(head *client.Head) {

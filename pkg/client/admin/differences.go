@@ -13,6 +13,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
@@ -37,11 +38,39 @@ func readTables(ctx context.Context, c *config.Client) (tableCopy, error) {
 	})
 }
 
-// comparison is the last one of the broker groups' tables.
+// tableFinding is a finding about tables. Its Reason lacks the names, since each caller may see different ones.
+type tableFinding struct {
+	Problem
+
+	names    []string
+	resource func(name string) rights.Resource // It is nil if the finding is about no names.
+}
+
+// comparedTables is what was found in the tables that had these sums.
+type comparedTables struct {
+	sums  string
+	found []tableFinding
+}
+
+// comparison keeps the last comparison of the tables for each value of Options.Broker.
 type comparison struct {
-	mu       sync.Mutex
-	sums     string // of the tables that were compared
-	problems []Problem
+	mu   sync.Mutex
+	last map[string]comparedTables
+}
+
+func (c *comparison) get(broker string) comparedTables {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.last[broker]
+}
+
+func (c *comparison) set(broker string, t comparedTables) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.last == nil {
+		c.last = map[string]comparedTables{}
+	}
+	c.last[broker] = t
 }
 
 // examineTables adds what the tables of the broker groups with a leader refuse, and how they differ. The tables are
@@ -68,30 +97,24 @@ func (c *Cluster) examineTables(ctx context.Context, s *Status, brokers []*Broke
 	if len(led) == 0 {
 		return
 	}
-	last := &c.compared
-	last.mu.Lock()
-	known, first := last.sums == sums.String(), last.sums == ""
-	last.mu.Unlock()
-	if names := clusterNames(s); !known {
-		_, err := await(ctx, &c.probes, "tables", c.o.Patience, func(ctx context.Context) (bool, error) {
+	if last := c.compared.get(c.o.Broker); last.sums != sums.String() {
+		names, first := clusterNames(s), last.sums == ""
+		_, err := await(ctx, &c.probes, "tables "+c.o.Broker, c.o.Patience, func(ctx context.Context) (bool, error) {
 			copies, err := each(ctx, led, withConfig(readTables))
 			if err == nil {
 				found := slices.Concat(closedToSends(copies, names, topics), differences(copies, names))
-				last.mu.Lock()
-				defer last.mu.Unlock()
-				last.sums, last.problems = sums.String(), found
+				c.compared.set(c.o.Broker, comparedTables{sums.String(), found})
 			}
 			return true, err
 		})
 		if err != nil && len(led) > 1 && (first || !errors.Is(err, context.DeadlineExceeded)) {
 			s.Problems = append(s.Problems, Problem{
+				Code:   "TABLES_NOT_COMPARED",
 				Reason: "the tables of the broker groups are not compared yet: " + err.Error(), Remedy: "ask again", Notice: true,
 			})
 		}
 	}
-	last.mu.Lock()
-	defer last.mu.Unlock()
-	s.Problems = append(s.Problems, last.problems...)
+	s.Problems = append(s.Problems, visibleFindings(c.caller, c.compared.get(c.o.Broker).found)...)
 }
 
 // clusterNames are the names of the broker groups and their clusters, for each of which RocketMQ keeps a topic.
@@ -115,7 +138,7 @@ func ofApplications(topic string, ownNames []string) bool {
 
 // closedToSends finds the broker groups that take no send to any topic, unless they are being retired. counts has the
 // number of topics in each broker group: an account that sees only some of them cannot judge all.
-func closedToSends(copies []In[tableCopy], ownNames []string, counts map[string]int64) (found []Problem) {
+func closedToSends(copies []In[tableCopy], ownNames []string, counts map[string]int64) (found []tableFinding) {
 	for _, t := range copies {
 		var closed []string
 		open := int64(len(t.Value.topics)) < counts[t.Broker]
@@ -129,13 +152,13 @@ func closedToSends(copies []In[tableCopy], ownNames []string, counts map[string]
 			}
 		}
 		slices.Sort(closed)
-		p := Problem{Broker: t.Broker, kind: closedGroup}
+		p := tableFinding{Problem: Problem{Code: "BROKER_GROUP_READ_ONLY", Broker: t.Broker, kind: closedGroup}}
 		switch retiring := t.Value.topics[RetiringTopic] != nil; {
 		case config.Wipes(t.Value.topics[rocketmq.TopicWiped]):
 			p.Reason, p.Notice = "routes lead no producer to the broker group, after wipeWritePerm", retiring
 			p.Remedy = "`mqadmin addWritePerm -b " + t.Broker + "` takes that back"
 		case !open && !retiring && len(closed) > 0:
-			p.Reason = "no topic of the broker group permits sends: " + firstNames(closed)
+			p.Reason, p.names, p.resource = "no topic of the broker group permits sends", closed, rights.Topic
 			p.Remedy = "Permit sends with `tandemctl topic update TOPIC --perm rw`."
 		default:
 			continue
@@ -147,39 +170,48 @@ func closedToSends(copies []In[tableCopy], ownNames []string, counts map[string]
 
 // differences compares the tables of broker groups. Entries that contradict each other are faults. An entry that only
 // some groups have, and other numbers of queues, are valid in RocketMQ and only noted.
-func differences(copies []In[tableCopy], ownNames []string) (found []Problem) {
+func differences(copies []In[tableCopy], ownNames []string) (found []tableFinding) {
 	var active []In[tableCopy]
 	for _, t := range copies {
 		if t.Value.topics[RetiringTopic] == nil {
 			active = append(active, t)
 			continue
 		}
-		found = append(found, Problem{
-			Broker: t.Broker, Reason: "the broker group is being retired", Notice: true,
+		found = append(found, tableFinding{Problem: Problem{
+			Code: "BROKER_GROUP_RETIRING", Broker: t.Broker, Reason: "the broker group is being retired", Notice: true,
 			Remedy: "`tandemctl retire " + t.Broker + "` shows what still waits there",
-		})
+		}})
 	}
 	topics := func(t tableCopy) map[string]*config.Topic { return t.topics }
 	groups := func(t tableCopy) map[string]*config.Group { return t.groups }
 	own := func(name string) bool { return !ofApplications(name, ownNames) }
-	add := func(names []string, what, remedy string, notice bool) {
+	never := func(string) bool { return false }
+	add := func(resource func(string) rights.Resource, names []string, p Problem) {
 		if len(names) > 0 {
-			found = append(found, Problem{Reason: what + ": " + firstNames(names), Remedy: remedy, Notice: notice})
+			found = append(found, tableFinding{p, names, resource})
 		}
 	}
-	add(unlike(copies, topics, own, sameType), "topics have different types in the broker groups",
-		"`tandemctl topic get TOPIC` shows them; `tandemctl topic update` sets all alike", false)
-	add(unlike(copies, groups, func(string) bool { return false }, sameGroup),
-		"consumer groups have different settings in the broker groups",
-		"`tandemctl group get GROUP` shows them; `tandemctl group update` sets all alike", false)
-	add(unlike(active, topics, own, sameQueues), "topics have different queues or permissions in the broker groups",
-		"none, if that is meant; else `tandemctl topic update` sets all alike", true)
+	add(rights.Topic, unlike(copies, topics, own, sameType), Problem{
+		Code: "TOPIC_TYPES_DIFFER", Reason: "topics have different types in the broker groups",
+		Remedy: "`tandemctl topic get TOPIC` shows them; `tandemctl topic update` sets all alike",
+	})
+	add(rights.Group, unlike(copies, groups, never, sameGroup), Problem{
+		Code: "CONSUMER_GROUPS_DIFFER", Reason: "consumer groups have different settings in the broker groups",
+		Remedy: "`tandemctl group get GROUP` shows them; `tandemctl group update` sets all alike",
+	})
+	add(rights.Topic, unlike(active, topics, own, sameQueues), Problem{
+		Code: "TOPIC_QUEUES_DIFFER", Reason: "topics have different queues or permissions in the broker groups",
+		Remedy: "none, if that is meant; else `tandemctl topic update` sets all alike", Notice: true,
+	})
 	for _, t := range active {
-		add(lacking(t, copies, topics, own), t.Broker+" lacks topics that others have",
-			"none, if that is meant; else repeat `tandemctl topic create` or `tandemctl topic delete`", true)
-		add(lacking(t, copies, groups, func(string) bool { return false }),
-			t.Broker+" lacks consumer groups that others have",
-			"a proxy adds them when they are used; else repeat `tandemctl group create` or `tandemctl group delete`", true)
+		add(rights.Topic, lacking(t, copies, topics, own), Problem{
+			Code: "TOPICS_MISSING", Reason: t.Broker + " lacks topics that others have", Notice: true,
+			Remedy: "none, if that is meant; else repeat `tandemctl topic create` or `tandemctl topic delete`",
+		})
+		add(rights.Group, lacking(t, copies, groups, never), Problem{
+			Code: "CONSUMER_GROUPS_MISSING", Reason: t.Broker + " lacks consumer groups that others have", Notice: true,
+			Remedy: "a proxy adds them when they are used; else repeat `tandemctl group create` or `tandemctl group delete`",
+		})
 	}
 	return found
 }

@@ -1,9 +1,6 @@
 package admin
 
-import (
-	"slices"
-	"strings"
-)
+import "slices"
 
 const outOfReachRemedy = "If the nodes run in containers or behind a port mapping, run this command in their " +
 	"network, or add to --addr the addresses at which this machine reaches them. Otherwise start the nodes."
@@ -13,12 +10,8 @@ const outOfReachRemedy = "If the nodes run in containers or behind a port mappin
 func (s *Status) outOfReach(b *BrokerStatus) bool {
 	reaching, _ := s.proxiesOf(b)
 	conclusive := func(v StorageStatus) bool {
-		why, _ := Unreached(v.Err)
-		if strings.HasPrefix(why, "dial tcp: lookup ") {
-			return false
-		}
-		return v.Err == nil || len(reaching) == 0 || strings.HasSuffix(why, "connection refused") ||
-			outage{err: v.Err}.refuses()
+		failure := callFailureOf(v.Err)
+		return failure != nameUnresolved && (failure != nodeSilent || len(reaching) == 0)
 	}
 	return len(b.Storages) > 0 && !slices.ContainsFunc(b.Storages, conclusive) &&
 		!slices.ContainsFunc(b.ConfigSyncs, responded)

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
-	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
 // The ports of a broker lie at these distances from the port of its storage, unless the operator lays them out.
@@ -19,20 +18,35 @@ const (
 	toProxy      = 8081 - 10911
 )
 
+// lostPart says which part of a node is not reached.
+type lostPart int
+
+const (
+	lostNode lostPart = iota // The storage and its config sync node are both away, so a proxy may be away with them.
+	lostStorage
+	lostConfigSync
+	lostWitness
+)
+
 // outage is a node, or one of its services, that is not reached.
 type outage struct {
-	name      string   // as a sentence has it: mq-0, or "the witness mq-2:10911"
+	part      lostPart
+	place     string   // its host or its address
 	addresses []string // of its services, the storage first
-	node      bool     // the storage and its config sync node are both away, so a proxy may be away with them
 	err       error    // nil for a witness, of which the nodes report
 }
 
-// refuses reports whether the node runs, and only does not accept this caller.
-func (o outage) refuses() bool {
-	why, _ := Unreached(o.err)
-	return o.err != nil && (errdefs.ClassOf(o.err) != errdefs.Unavailable ||
-		strings.Contains(why, "tls") || strings.Contains(why, "certificate"))
+// name returns mq-0 for a whole node, and otherwise words such as "the witness mq-2:10911".
+func (o outage) name(article string) string {
+	if o.part == lostNode {
+		return o.place
+	}
+	nouns := map[lostPart]string{lostStorage: "storage", lostConfigSync: "config sync node", lostWitness: "witness"}
+	return article + " " + nouns[o.part] + " " + o.place
 }
+
+// refuses reports whether the node runs, and only does not accept this caller.
+func (o outage) refuses() bool { return callFailureOf(o.err) == callerRejected }
 
 func (c *cause) hasDown(addr string) bool {
 	return slices.ContainsFunc(c.outages, func(o outage) bool { return slices.Contains(o.addresses, addr) })
@@ -63,7 +77,9 @@ func (s *Status) outageCauses() (causes []*cause) {
 }
 
 func (c *cause) indexOf(o outage) int {
-	return slices.IndexFunc(c.outages, func(x outage) bool { return x.name == o.name || x.addresses[0] == o.addresses[0] })
+	return slices.IndexFunc(c.outages, func(x outage) bool {
+		return x.part == o.part && x.place == o.place || x.addresses[0] == o.addresses[0]
+	})
 }
 
 func (c *cause) add(o outage) {
@@ -82,19 +98,19 @@ func (b *BrokerStatus) outages() (all []outage) {
 	beside := b.silentPairs()
 	for _, v := range b.Storages {
 		if configSync, both := beside[v.Addr]; both {
-			all = append(all, outage{b.nameOf(v.Addr), []string{v.Addr, configSync}, true, v.Err})
+			all = append(all, outage{lostNode, b.nameOf(v.Addr), []string{v.Addr, configSync}, v.Err})
 		} else if v.Err != nil {
-			all = append(all, outage{name: "the storage " + v.Addr, addresses: []string{v.Addr}, err: v.Err})
+			all = append(all, outage{part: lostStorage, place: v.Addr, addresses: []string{v.Addr}, err: v.Err})
 		}
 	}
 	paired := slices.Collect(maps.Values(beside))
 	for _, n := range b.ConfigSyncs {
 		if n.Err != nil && !slices.Contains(paired, n.Addr) {
-			all = append(all, outage{name: "the config sync node " + n.Addr, addresses: []string{n.Addr}, err: n.Err})
+			all = append(all, outage{part: lostConfigSync, place: n.Addr, addresses: []string{n.Addr}, err: n.Err})
 		}
 	}
 	if w := b.Witness; w.GetReason() == "NO_WITNESS" {
-		all = append(all, outage{name: "the witness " + w.GetAddress(), addresses: []string{w.GetAddress()}})
+		all = append(all, outage{part: lostWitness, place: w.GetAddress(), addresses: []string{w.GetAddress()}})
 	}
 	return all
 }
@@ -150,7 +166,7 @@ func (s *Status) addProxies(causes []*cause) {
 	var nodes []*outage
 	for _, c := range causes {
 		for i := range c.outages {
-			if c.outages[i].node {
+			if c.outages[i].part == lostNode {
 				nodes = append(nodes, &c.outages[i])
 			}
 		}
@@ -201,7 +217,7 @@ func (c *cause) outageRemedy() string {
 	var particular string
 	for _, o := range c.outages {
 		_, remedy := Unreached(o.err)
-		names, particular = append(names, o.name), cmp.Or(particular, remedy)
+		names, particular = append(names, o.name("the")), cmp.Or(particular, remedy)
 		if o.refuses() && remedy != "" {
 			return remedy
 		}

@@ -8,8 +8,6 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
-	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/human"
 )
 
@@ -22,27 +20,29 @@ func (s *Status) examineBroker(b *BrokerStatus, storages []diagnosis.Storage) {
 	// A caller may have named only slaves, which follow a master that it has not asked.
 	mayBeServed := len(b.ConfigSyncs) == 0 && (diagnosis.Healthy(storages) || b.masterMayBeHidden(false))
 	if b.Master == "" && len(storages) > 0 && !mayBeServed {
-		s.finding(groupEffect, b.Name, "", "no master accepts writes: the group takes no messages", b.masterRemedy())
+		s.finding(groupEffect, diagnosis.ReasonNoMaster,
+			b.Name, "", "no master accepts writes: the group takes no messages", b.masterRemedy())
 	}
 	if b.Master != "" && b.Leader == "" && len(b.ConfigSyncs) > 0 {
-		s.finding(groupEffect, b.Name, "", "no config sync node leads: consumers of this group wait or go on at a slave",
+		s.finding(groupEffect, "NO_CONFIG_MASTER",
+			b.Name, "", "no config sync node leads: consumers of this group wait or go on at a slave",
 			"start the config sync node beside the master "+b.Master+", or fix what it reports")
 	}
 	// The leader learns of a change of the master a moment later, and consumers pause once more when it hands over.
 	if l := b.leader(); b.Master != "" && l != nil && l.Status.GetStorageAddress() != "" && l.Status.GetEpoch() < b.Epoch {
-		s.finding(groupEffect, b.Name, l.Addr,
+		s.finding(groupEffect, "CONFIG_MASTER_OUTDATED", b.Name, l.Addr,
 			fmt.Sprintf("the config sync node still leads in epoch %d, and the storages are in %d", l.Status.GetEpoch(), b.Epoch),
 			"wait a moment; if this stays, check that the config sync node is connected to its own storage")
 	}
 	for _, g := range diagnosis.Groups(storages) {
 		for _, f := range g.Findings {
-			s.finding(groupEffect, b.Name, "", "failover is not ready: "+f.Reason, f.Remedy)
+			s.finding(groupEffect, f.Code, b.Name, "", "failover is not ready: "+f.Reason, f.Remedy)
 		}
 		for _, f := range g.Dedup {
-			s.fault(b.Name, "", f.Reason, f.Remedy)
+			s.fault(f.Code, b.Name, "", f.Reason, f.Remedy)
 		}
 		for _, f := range g.Archive {
-			s.fault(b.Name, "", f.Reason, f.Remedy)
+			s.fault(f.Code, b.Name, "", f.Reason, f.Remedy)
 			s.Problems[len(s.Problems)-1].Notice = g.Restarts
 		}
 	}
@@ -56,7 +56,8 @@ func (s *Status) examineBroker(b *BrokerStatus, storages []diagnosis.Storage) {
 	}
 	explained := slices.ContainsFunc(s.Problems[before:], func(p Problem) bool { return !p.Notice })
 	if !explained && !diagnosis.Healthy(storages) && s.Healthy() {
-		s.finding(groupEffect, b.Name, "", "the group is not ready: "+cmp.Or(diagnosis.Groups(storages)[0].ConfigSync, b.Failover),
+		s.finding(groupEffect, "BROKER_GROUP_NOT_READY",
+			b.Name, "", "the group is not ready: "+cmp.Or(diagnosis.Groups(storages)[0].ConfigSync, b.Failover),
 			"`tandemctl status --addr "+cmp.Or(b.Master, storages[0].Addr)+"` shows each node's view")
 	}
 }
@@ -73,55 +74,46 @@ func (s *Status) examineDown(b *BrokerStatus, storages []diagnosis.Storage) {
 		addr, err = b.ConfigSyncs[0].Addr, b.ConfigSyncs[0].Err
 	}
 	why, remedy := Unreached(err)
-	s.finding(nodeDown, b.Name, "", fmt.Sprintf("no node of the broker group answers; %s: %s", addr, why),
+	s.finding(nodeDown, "BROKER_GROUP_UNREACHABLE",
+		b.Name, "", fmt.Sprintf("no node of the broker group answers; %s: %s", addr, why),
 		cmp.Or(remedy, "start its nodes. If they run, and this machine does not reach the addresses that they advertise, "+
 			"list the addresses at which it does"))
 }
 
-// Unreached returns in a few words why a node has not answered, and the error's own remedy, if that says more than
-// to start the node.
-func Unreached(err error) (why, remedy string) {
-	e := errdefs.As(err)
-	if e == nil {
-		return fmt.Sprint(err), ""
-	}
-	if !strings.HasSuffix(e.Msg, "connection refused") { // else the caller knows better: the node does not run
-		remedy = e.Remedy
-	}
-	why = strings.TrimPrefix(e.Msg, grpcx.UnreachableText)
-	why = strings.TrimPrefix(why, "dial tcp "+e.Meta["address"]+": connect: ")
-	return strings.Replace(why, " from "+e.Meta["address"], "", 1), remedy
-}
-
-func (s *Status) unreached(broker, addr, service string, err error) {
+func (s *Status) unreached(code, broker, addr, service string, err error) {
 	why, remedy := Unreached(err)
-	s.finding(nodeDown, broker, addr, "the "+service+" is not reached: "+why,
+	s.finding(nodeDown, code, broker, addr, "the "+service+" is not reached: "+why,
 		cmp.Or(remedy, "start it; its log says why it has ended"))
 }
 
 func (s *Status) examineStorage(b *BrokerStatus, v diagnosis.Storage) {
 	if v.Err != nil {
-		s.unreached(b.Name, v.Addr, "storage", v.Err)
+		s.unreached("STORAGE_UNREACHABLE", b.Name, v.Addr, "storage", v.Err)
 		return
 	}
 	r := diagnosis.Examine(v, s.At)
 	for i := range r.Upstream {
 		r.Upstream[i].Reason = "its link to " + v.Status.GetUpstream().GetAddress() + ": " + r.Upstream[i].Reason
 	}
-	hindering, aboutOthers := diagnosis.Hindrances(v.Status), diagnosis.AboutOthers(v, s.At)
-	for _, f := range slices.Concat(r.Role, r.Upstream, r.Slaves, r.Retention, r.Other) {
-		p := Problem{Broker: b.Name, Address: v.Addr, Reason: f.Reason, Remedy: f.Remedy}
-		p.Notice = !slices.ContainsFunc(hindering, func(reason string) bool { return strings.HasSuffix(f.Reason, reason) })
-		switch {
-		case slices.Contains(aboutOthers, f) && p.Notice, slices.Contains(r.Slaves, f) && !p.Notice:
-			p.kind = peerEffect
-		case !p.Notice:
-			p.kind = kindOf(f.Reason)
-		case codeOf(f.Reason) == diagnosis.ReasonArchiveLacks:
-			p.kind = archiveFault
+	hindering := diagnosis.Hindrances(v.Status)
+	add := func(found []diagnosis.Finding, aboutSlaves bool) {
+		for _, f := range found {
+			p := Problem{Code: f.Code, Broker: b.Name, Address: v.Addr, Reason: f.Reason, Remedy: f.Remedy}
+			p.Notice = !slices.Contains(hindering, f.Code)
+			switch {
+			case f.OfPeer && p.Notice, aboutSlaves && !p.Notice:
+				p.kind = peerEffect
+			case !p.Notice:
+				p.kind = kindOf(f.Code)
+			case f.Code == diagnosis.ReasonArchiveLacks:
+				p.kind = archiveFault
+			}
+			s.Problems = append(s.Problems, p)
 		}
-		s.Problems = append(s.Problems, p)
 	}
+	add(slices.Concat(r.Role, r.Upstream), false)
+	add(r.Slaves, true)
+	add(slices.Concat(r.Retention, r.Other), false)
 }
 
 // examineArchive adds what the storages find wrong with the archive. The master comes first, as it knows the most.
@@ -134,9 +126,9 @@ func (s *Status) examineArchive(b *BrokerStatus) {
 		hindering := diagnosis.Hindrances(v.Status)
 		var found []Problem
 		for _, f := range diagnosis.Examine(v.Storage, s.At).Archive {
-			p := Problem{Broker: b.Name, Address: v.Addr, Reason: f.Reason, Remedy: f.Remedy, kind: archiveFault}
-			p.Notice = !slices.Contains(hindering, codeOf(f.Reason))
-			if codeOf(f.Reason) == diagnosis.ReasonArchiveNoTables {
+			p := Problem{Code: f.Code, Broker: b.Name, Address: v.Addr, Reason: f.Reason, Remedy: f.Remedy, kind: archiveFault}
+			p.Notice = !slices.Contains(hindering, f.Code)
+			if f.Code == diagnosis.ReasonArchiveNoTables {
 				p.kind = peerEffect
 			}
 			found = append(found, p)
@@ -151,7 +143,7 @@ func (s *Status) examineArchive(b *BrokerStatus) {
 
 func (s *Status) examineConfigSync(b *BrokerStatus, n diagnosis.ConfigSync) {
 	if n.Err != nil {
-		s.unreached(b.Name, n.Addr, "config sync node", n.Err)
+		s.unreached("CONFIG_SYNC_UNREACHABLE", b.Name, n.Addr, "config sync node", n.Err)
 		return
 	}
 	st := n.Status
@@ -159,7 +151,7 @@ func (s *Status) examineConfigSync(b *BrokerStatus, n diagnosis.ConfigSync) {
 		return
 	}
 	if r := st.GetReason(); r != "" && r != "SLAVE" {
-		s.finding(kindOf(r), b.Name, n.Addr, "config sync: "+r, st.GetRemedy())
+		s.finding(kindOf(r), r, b.Name, n.Addr, "config sync: "+r, st.GetRemedy())
 		return
 	}
 	for _, k := range st.GetKinds() {
@@ -167,7 +159,7 @@ func (s *Status) examineConfigSync(b *BrokerStatus, n diagnosis.ConfigSync) {
 			k.GetState() == configsyncv1.SyncState_SYNC_STATE_BROKEN ||
 			k.GetState() == configsyncv1.SyncState_SYNC_STATE_LEADING && k.GetLastError() != ""
 		if failed {
-			s.finding(nodeEffect, b.Name, n.Addr, "the table of "+human.Table(k.GetKind())+": "+
+			s.finding(nodeEffect, "TABLE_NOT_IN_SYNC", b.Name, n.Addr, "the table of "+human.Table(k.GetKind())+": "+
 				strings.TrimSuffix(k.GetLastError(), "; "+k.GetRemedy()),
 				cmp.Or(k.GetRemedy(), "`tandemctl config status --addr "+n.Addr+"` shows its tables"))
 			break // the others mostly have the same cause
@@ -175,7 +167,7 @@ func (s *Status) examineConfigSync(b *BrokerStatus, n diagnosis.ConfigSync) {
 	}
 	if mixed := st.GetMixedGroups(); len(mixed) > 0 {
 		s.Problems = append(s.Problems, Problem{
-			Broker: b.Name, Address: n.Addr, Notice: true,
+			Code: FindingMixed, Broker: b.Name, Address: n.Addr, Notice: true,
 			Reason: "sharing members and consumers that commit offsets get the same messages in: " + strings.Join(mixed, ", "),
 			Remedy: "give the gRPC or POP consumers, which share queues, a consumer group of their own",
 		})
@@ -185,14 +177,14 @@ func (s *Status) examineConfigSync(b *BrokerStatus, n diagnosis.ConfigSync) {
 func (s *Status) examineLedger() {
 	for _, m := range s.Ledger {
 		if m.Err != nil {
-			s.unreached("", m.Addr, "ledger member", m.Err)
+			s.unreached(codeLedgerUnreachable, "", m.Addr, "ledger member", m.Err)
 			continue
 		}
 		if r := m.Status.GetReason(); r != "" {
-			s.finding(ledgerEffect, "", m.Addr, r, m.Status.GetRemedy())
+			s.finding(ledgerEffect, "LEDGER_MEMBER_FAILS", "", m.Addr, r, m.Status.GetRemedy())
 		}
 		for _, fault := range diagnosis.LinkFaults(m.Status, s.At) {
-			s.finding(ledgerEffect, "", m.Addr, fault,
+			s.finding(ledgerEffect, "LEDGER_LINK_FAILS", "", m.Addr, fault,
 				"start that member, or let this one reach it; `tandemctl ledger status` says more")
 		}
 	}

@@ -61,18 +61,18 @@ func (s *Status) examineProxies() {
 	var first *ProxyStatus
 	for i, p := range s.Proxies {
 		if !p.Up {
-			s.finding(proxyDown, "", p.Address,
+			s.finding(proxyDown, "PROXY_DOWN", "", p.Address,
 				"the proxy has not reported for "+human.Duration(p.Report.GetAge().AsDuration()),
 				"start it, or let it reach the config sync nodes; one that is gone for good is forgotten after 2 minutes")
 			continue
 		}
 		if first = cmp.Or(first, &s.Proxies[i]); !slices.Equal(first.Routes(), p.Routes()) {
-			s.fault("", p.Address, fmt.Sprintf("the proxy lists %s, and %s lists %s",
+			s.fault("PROXY_ROUTES_DIFFER", "", p.Address, fmt.Sprintf("the proxy lists %s, and %s lists %s",
 				strings.Join(p.Routes(), ", "), first.Address, strings.Join(first.Routes(), ", ")),
 				"give all proxies the same `storages` and `configsyncs`: else consumers miss messages, and FIFO order breaks")
 		}
 		for _, l := range p.Report.GetLimits() {
-			s.fault("", p.Address, l.GetProblem(), l.GetRemedy())
+			s.fault("PROXY_AT_LIMIT", "", p.Address, l.GetProblem(), l.GetRemedy())
 		}
 		for _, r := range p.Report.GetRoutes() {
 			s.examineRoute(p, r)
@@ -87,7 +87,8 @@ func (s *Status) examineSilentProxies(addresses []string) {
 		return
 	}
 	for _, addr := range addresses {
-		s.finding(proxyDown, "", addr, "the proxy does not answer", "start it; its log says why it has ended")
+		s.finding(proxyDown, "PROXY_DOWN",
+			"", addr, "the proxy does not answer", "start it; its log says why it has ended")
 	}
 }
 
@@ -102,11 +103,14 @@ func (s *Status) examineRoute(p ProxyStatus, r *clusterv1.Route) {
 		"`brokerTls`, and read its log"
 	switch b := s.Brokers[i]; {
 	case len(r.GetRefused()) > 0:
-		s.fault(b.Name, p.Address, "the proxy does not use "+strings.Join(r.GetRefused(), ", ")+", listed for this group",
+		s.fault("PROXY_REFUSES_NODES",
+			b.Name, p.Address, "the proxy does not use "+strings.Join(r.GetRefused(), ", ")+", listed for this group",
 			"list each node under its own broker group, as NAME/host:port")
 	case b.Master != "" && !r.GetHasMaster():
-		s.finding(peerEffect, b.Name, p.Address, "the proxy does not reach the master "+b.Master, remedy)
+		s.finding(peerEffect, "PROXY_MISSES_MASTER",
+			b.Name, p.Address, "the proxy does not reach the master "+b.Master, remedy)
 	case b.Leader != "" && !r.GetHasLeader():
-		s.finding(peerEffect, b.Name, p.Address, "the proxy does not reach the leading config sync node "+b.Leader, remedy)
+		s.finding(peerEffect, "PROXY_MISSES_CONFIG_MASTER",
+			b.Name, p.Address, "the proxy does not reach the leading config sync node "+b.Leader, remedy)
 	}
 }

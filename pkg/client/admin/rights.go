@@ -147,7 +147,7 @@ func (c *Cluster) RightsStatus(ctx context.Context, further []string, withDenial
 		}
 		if l.resp.GetSealedWithOtherKey() {
 			s.Problems = append(s.Problems, Problem{
-				Broker: l.broker.Name, Address: l.address, Notice: true,
+				Code: "RIGHTS_OLD_KEY", Broker: l.broker.Name, Address: l.address, Notice: true,
 				Reason: "some secrets are sealed with a cluster key that is not the first in its rights.keyFile",
 				Remedy: "remove no key until this notice is gone: the home's master seals them again with its own first key",
 			})
@@ -222,7 +222,7 @@ func (c *Cluster) askOthers(
 	all.Wait()
 	for i, err := range errs {
 		if err != nil {
-			s.fault(others[i], "it does not say how it checks rights: "+err.Error(), "")
+			s.fault("RIGHTS_UNKNOWN", others[i], "it does not say how it checks rights: "+err.Error(), "")
 		}
 	}
 	return caller.Close()
@@ -240,9 +240,9 @@ func fillIn(ctx context.Context, r *config.Rights, p *config.ProcessRights, with
 
 const modeOff = "off"
 
-func (s *RightsStatus) fault(p *config.ProcessRights, reason, remedy string) {
+func (s *RightsStatus) fault(code string, p *config.ProcessRights, reason, remedy string) {
 	s.Problems = append(s.Problems,
-		Problem{Broker: p.GetGroup(), Address: p.GetAddress(), Reason: reason, Remedy: remedy})
+		Problem{Code: code, Broker: p.GetGroup(), Address: p.GetAddress(), Reason: reason, Remedy: remedy})
 }
 
 // Healthy reports whether there are no problems but notices.
@@ -265,24 +265,28 @@ func (s *RightsStatus) examine() {
 		switch st := p.GetStatus(); {
 		case st == nil || !on:
 		case st.GetMode() == modeOff:
-			s.fault(p, "rights are off here, and on elsewhere", "set rights.mode and rights.keyFile")
+			s.fault("RIGHTS_OFF", p, "rights are off here, and on elsewhere", "set rights.mode and rights.keyFile")
 		case st.GetProblem() != "":
-			s.fault(p, st.GetProblem(), "")
+			s.fault("RIGHTS_OUT_OF_DATE", p, st.GetProblem(), "")
 		case !st.GetLoaded():
-			s.fault(p, "it has not loaded the accounts", "start all config sync nodes of the home, with rights on")
+			s.fault("RIGHTS_NOT_LOADED",
+				p, "it has not loaded the accounts", "start all config sync nodes of the home, with rights on")
 		case st.GetUnreadableAccounts() > 0:
-			s.fault(p, "no key opens the secrets of "+human.Plural(int(st.GetUnreadableAccounts()), "account"),
+			s.fault("RIGHTS_UNREADABLE",
+				p, "no key opens the secrets of "+human.Plural(int(st.GetUnreadableAccounts()), "account"),
 				"put the cluster key that has sealed them back into rights.keyFile, as its last line")
 		}
 	}
 	switch {
 	case len(homes) > 1:
-		s.fault(nil, "several broker groups keep accounts: "+strings.Join(homes, ", "), ErrSeveralHomes.Remedy)
+		s.fault(ErrSeveralHomes.Reason,
+			nil, "several broker groups keep accounts: "+strings.Join(homes, ", "), ErrSeveralHomes.Remedy)
 	case len(homes) == 1 && !led:
-		s.fault(nil, fmt.Sprintf("no node of %s takes changes of accounts", homes[0]), "see `tandemctl status`")
+		s.fault("RIGHTS_NO_MASTER",
+			nil, fmt.Sprintf("no node of %s takes changes of accounts", homes[0]), "see `tandemctl status`")
 	}
 	if len(ids) > 1 {
-		s.fault(nil, "the processes have accounts of different origins: "+strings.Join(ids, ", "),
+		s.fault("RIGHTS_OTHER_ID", nil, "the processes have accounts of different origins: "+strings.Join(ids, ", "),
 			"stop those that have the wrong ones, and remove their files tandem/rights and config/tandem/rights")
 	}
 }
@@ -294,7 +298,7 @@ func (s *Status) examineRights() {
 		if st.GetProblem() != "" {
 			s.Problems = append(s.Problems, Problem{
 				Broker: broker, Address: addr, Reason: st.GetProblem(), Remedy: "`tandemctl rights status` shows all processes",
-				Notice: st.GetMode() != "enforce",
+				Code: "RIGHTS_OUT_OF_DATE", Notice: st.GetMode() != "enforce",
 			})
 		}
 	}

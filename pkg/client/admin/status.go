@@ -65,6 +65,10 @@ type StorageStatus struct {
 
 // Problem is something that is wrong, and what to do about it. Commands in a remedy stand in back quotes.
 type Problem struct {
+	// Code is a stable name for programs. A problem has the code of the finding that is closest to its cause.
+	Code string `json:"-"`
+	// Group is the consumer group that a notice is about, if it is about one.
+	Group string `json:"-"`
 	// Broker and Address say where; either may be empty.
 	Broker  string `json:"broker,omitempty"`
 	Address string `json:"address,omitempty"`
@@ -88,12 +92,13 @@ func (s *Status) Healthy() bool {
 	return !slices.ContainsFunc(s.Problems, func(p Problem) bool { return !p.Notice })
 }
 
-func (s *Status) fault(broker, addr, reason, remedy string) {
-	s.finding(ownCause, broker, addr, reason, remedy)
+func (s *Status) fault(code, broker, addr, reason, remedy string) {
+	s.finding(ownCause, code, broker, addr, reason, remedy)
 }
 
-func (s *Status) finding(kind findingKind, broker, addr, reason, remedy string) {
-	s.Problems = append(s.Problems, Problem{Broker: broker, Address: addr, Reason: reason, Remedy: remedy, kind: kind})
+func (s *Status) finding(kind findingKind, code, broker, addr, reason, remedy string) {
+	s.Problems = append(s.Problems,
+		Problem{Code: code, Broker: broker, Address: addr, Reason: reason, Remedy: remedy, kind: kind})
 }
 
 // refreshEvery is how often Status looks for new nodes and broker groups.
@@ -118,9 +123,10 @@ func (c *Cluster) Status(ctx context.Context) *Status {
 	all.Wait()
 	s.At = time.Now()
 	if e := errdefs.As(c.Layout().mixed); e != nil {
-		s.fault("", "", e.Msg, e.Remedy)
+		s.fault(e.Reason, "", "", e.Msg, e.Remedy)
 	}
 	for i := range s.Brokers {
+		c.hideNames(storages[i], s.Brokers[i].ConfigSyncs)
 		s.Brokers[i].outline(storages[i])
 		s.examineBroker(&s.Brokers[i], storages[i])
 	}

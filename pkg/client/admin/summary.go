@@ -23,14 +23,14 @@ func (s *Status) headline(c *cause) string {
 	}
 	switch {
 	case len(c.outages) > 0:
-		var names []string
-		for _, o := range c.outages {
-			names = append(names, o.name)
+		names := []string{c.outages[0].name("The")}
+		for _, o := range c.outages[1:] {
+			names = append(names, o.name("the"))
 		}
 		if slices.ContainsFunc(c.outages, outage.refuses) {
-			return subject(names) + " did not accept the request for a status."
+			return joinAnd(names) + " did not accept the request for a status."
 		}
-		return subject(names) + isOrAre(names) + " down."
+		return joinAnd(names) + isOrAre(names) + " down."
 	case first.kind == proxyDown && len(places) > 1:
 		return "The proxies " + joinAnd(places) + " are down."
 	case first.kind == proxyDown:
@@ -38,21 +38,13 @@ func (s *Status) headline(c *cause) string {
 	case first.kind == nodeDown:
 		return "The ledger misses " + joinAnd(places) + "."
 	case first.kind == diskFault:
-		return fmt.Sprintf(diskFaults[codeOf(first.Reason)], joinAnd(places))
+		return fmt.Sprintf(diskFaults[first.Code], joinAnd(places))
 	case first.kind == closedGroup:
 		return "The broker group " + first.Broker + " is read-only."
 	case first.kind == diskFilling:
 		return "The disk of " + joinAnd(places) + " will be full within the hour."
 	}
 	return ""
-}
-
-// subject lists names at the beginning of a sentence. A host's name keeps its case.
-func subject(names []string) string {
-	if rest, ok := strings.CutPrefix(joinAnd(names), "the "); ok {
-		return "The " + rest
-	}
-	return joinAnd(names)
 }
 
 func isOrAre(names []string) string {
@@ -62,18 +54,33 @@ func isOrAre(names []string) string {
 	return " is"
 }
 
+// effect is what a cause means for applications.
+type effect struct {
+	working   string   // what works without an exception, such as "Sends"; it may be empty
+	sentences []string // what fails, and what is at risk
+}
+
+// text describes the effect. The clause, which may be empty, continues the sentence about what works.
+func (e effect) text(clause string) string {
+	if e.working == "" {
+		return strings.Join(e.sentences, " ")
+	}
+	return strings.Join(append([]string{e.working + " work" + clause + "."}, e.sentences...), " ")
+}
+
 // effectOn says whether the applications are served that a cause concerns.
-func (s *Status) effectOn(c *cause) string {
+func (s *Status) effectOn(c *cause) effect {
 	if len(c.outages) == 0 && c.findings[0].ofLedger() {
 		if slices.ContainsFunc(s.Ledger, func(m diagnosis.Member) bool { return m.Status.GetLeader() != "" }) {
-			return "Appends to the ledger work."
+			return effect{working: "Appends to the ledger"}
 		}
-		return "Appends to the ledger fail, because it has no leader."
+		return effect{sentences: []string{"Appends to the ledger fail, because it has no leader."}}
 	}
 	brokers := c.brokers
 	for i := 0; len(c.brokers) == 0 && i < len(s.Brokers); i++ {
 		brokers = append(brokers, &s.Brokers[i])
 	}
+	var working string
 	var sentences []string
 	failing := 0
 	for _, b := range brokers {
@@ -85,9 +92,12 @@ func (s *Status) effectOn(c *cause) string {
 			sentences = append(sentences, "Sends "+why+".")
 		}
 	}
-	if failing == 0 {
-		sentences = append(sentences, "Sends work"+s.exceptions(brokers)+".")
-	} else if slices.ContainsFunc(s.Brokers, func(b BrokerStatus) bool { return s.whySendsFail(&b) == "" }) {
+	switch cutOff := s.proxiesWithoutMaster(brokers); {
+	case failing == 0 && len(cutOff) == 0:
+		working = "Sends"
+	case failing == 0:
+		sentences = append(sentences, "Sends work, except through "+joinAnd(cutOff)+", where the master is not reached.")
+	case slices.ContainsFunc(s.Brokers, func(b BrokerStatus) bool { return s.whySendsFail(&b) == "" }):
 		sentences = append(sentences, "The other broker groups take sends.")
 	}
 	for _, b := range c.brokers {
@@ -95,7 +105,7 @@ func (s *Status) effectOn(c *cause) string {
 			sentences = appendNew(appendNew(sentences, b.risk(c)), s.limits(b)...)
 		}
 	}
-	return strings.Join(sentences, " ")
+	return effect{working, sentences}
 }
 
 // whySendsFail ends a sentence that begins with "Sends"; "" if they work. The findings must still be in s.Problems.
@@ -148,17 +158,13 @@ func (b *BrokerStatus) silentInSync() int {
 	return min(silent, counted)
 }
 
-// exceptions continues "Sends work" with the proxies that miss a master; "" if none does.
-func (s *Status) exceptions(brokers []*BrokerStatus) string {
-	var all []string
+// proxiesWithoutMaster returns the proxies that miss the master of one of the broker groups.
+func (s *Status) proxiesWithoutMaster(brokers []*BrokerStatus) (all []string) {
 	for _, b := range brokers {
 		_, miss := s.proxiesOf(b)
 		all = appendNew(all, miss...)
 	}
-	if len(all) == 0 {
-		return ""
-	}
-	return ", except through " + joinAnd(all) + ", where the master is not reached"
+	return all
 }
 
 // limits says what applications lack while sends work.
@@ -179,7 +185,7 @@ func (s *Status) limits(b *BrokerStatus) (sentences []string) {
 // risk says which further failure would stop sends, if the cause has taken a node or the readiness for failover away.
 func (b *BrokerStatus) risk(c *cause) string {
 	master := b.master()
-	lost := slices.ContainsFunc(c.outages, func(o outage) bool { return !strings.HasPrefix(o.name, "the config sync") })
+	lost := slices.ContainsFunc(c.outages, func(o outage) bool { return o.part != lostConfigSync })
 	spare, waits := diagnosis.SpareSlaves(master)
 	switch {
 	case master == nil, len(c.outages) == 0 && c.findings[0].kind.sparesNodes():
@@ -245,9 +251,9 @@ func (b *BrokerStatus) masterMayBeHidden(proxied bool) bool {
 			follows, missed = follows || linked, missed || !linked
 			continue
 		}
-		why, _ := Unreached(v.Err)
-		unasked = unasked || !strings.HasSuffix(why, "connection refused")
-		proxied = proxied || outage{err: v.Err}.refuses()
+		failure := callFailureOf(v.Err)
+		unasked = unasked || failure != portClosed
+		proxied = proxied || failure == callerRejected
 	}
 	asked := !slices.ContainsFunc(b.Storages, func(v StorageStatus) bool { return v.Err != nil })
 	return (unasked || asked) && !missed && (follows || proxied)

@@ -98,14 +98,16 @@ func (f *findings) archive(a *storagev1.ArchiveStatus, now time.Time) {
 		if behind > usualArchiveLag {
 			text += " and is " + lag
 		}
-		f.add(text+": "+strings.TrimSuffix(failure.GetMessage(), ".")+": "+failure.GetReason(), failure.GetRemedy())
+		f.add(failure.GetReason(),
+			text+": "+strings.TrimSuffix(failure.GetMessage(), ".")+": "+failure.GetReason(), failure.GetRemedy())
 	case behind > farBehind:
-		f.add("the archive is "+lag+": "+reasonArchiveBehind, catchUp)
+		f.add(reasonArchiveBehind, "the archive is "+lag+": "+reasonArchiveBehind, catchUp)
 	case behind > usualArchiveLag:
-		f.add("the archive is "+lag, catchUp)
+		f.add("ARCHIVE_LAGS", "the archive is "+lag, catchUp)
 	}
 	if read := furtherFailure(a); read != nil {
-		f.add("old messages cannot be read: "+strings.TrimSuffix(read.GetMessage(), ".")+": "+read.GetReason(),
+		f.add(read.GetReason(),
+			"old messages cannot be read: "+strings.TrimSuffix(read.GetMessage(), ".")+": "+read.GetReason(),
 			read.GetRemedy())
 	}
 	f.gaps(a.GetGaps(), now)
@@ -120,9 +122,10 @@ func (f *findings) gaps(gaps []*storagev1.ArchiveGap, now time.Time) {
 		lost += g.GetToOffset() - g.GetFromOffset()
 	}
 	last := gaps[len(gaps)-1]
-	f.add(fmt.Sprintf("%s of the log left the disk before they were archived, in %s, last from %d to %d, %s: %s",
-		human.Size(lost), human.Plural(len(gaps), "gap"), last.GetFromOffset(), last.GetToOffset(),
-		human.Ago(now, last.GetTime().AsTime()), reasonArchiveGap),
+	f.add(reasonArchiveGap,
+		fmt.Sprintf("%s of the log left the disk before they were archived, in %s, last from %d to %d, %s: %s",
+			human.Size(lost), human.Plural(len(gaps), "gap"), last.GetFromOffset(), last.GetToOffset(),
+			human.Ago(now, last.GetTime().AsTime()), reasonArchiveGap),
 		"no restore brings these messages back; enlarge the disk, so that it outlasts a failure of the archive. "+
 			"A gap is reported until it is older than archive.restoreWindow")
 }
@@ -169,16 +172,17 @@ func withoutArchive(s *client.NodeStatus, all []Storage) (f findings) {
 	}
 	const effect = "such a node archives nothing as master, and removes files that the archive lacks"
 	if len(old) > 0 {
-		f.add(fmt.Sprintf("the group has an archive, but release 4 or older runs on %s; %s: %s",
+		f.add(reasonNoArchive, fmt.Sprintf("the group has an archive, but release 4 or older runs on %s; %s: %s",
 			strings.Join(old, ", "), effect, reasonNoArchive), "upgrade there, and set archive.url to "+url)
 	}
 	if len(unset) > 0 {
-		f.add(fmt.Sprintf("the group has an archive, but archive.url is not set on %s; %s: %s",
+		f.add(reasonArchiveNotSet, fmt.Sprintf("the group has an archive, but archive.url is not set on %s; %s: %s",
 			strings.Join(unset, ", "), effect, reasonArchiveNotSet), "set archive.url to "+url+" there, and restart")
 	}
 	if len(other) > 0 {
-		f.add(fmt.Sprintf("the group's archive is %s, but %s; a failover would split the archive: %s",
-			url, strings.Join(other, ", "), reasonArchiveDiffers),
+		f.add(reasonArchiveDiffers,
+			fmt.Sprintf("the group's archive is %s, but %s; a failover would split the archive: %s",
+				url, strings.Join(other, ", "), reasonArchiveDiffers),
 			"give all nodes the same archive.url, and restart them one by one")
 	}
 	return f

@@ -35,8 +35,9 @@ func StandIn(who string, since *timestamppb.Timestamp, now time.Time) Finding {
 		text = who + " has served consumers in place of the master for " + human.Duration(now.Sub(since.AsTime()))
 	}
 	return Finding{
-		text + "; ordered queues, retries, dead letters and delayed messages wait",
-		"start the master with its config sync node, or `tandemctl promote` a slave",
+		Code: "SLAVE_STANDS_IN", OfPeer: true,
+		Reason: text + "; ordered queues, retries, dead letters and delayed messages wait",
+		Remedy: "start the master with its config sync node, or `tandemctl promote` a slave",
 	}
 }
 

@@ -20,14 +20,16 @@ func shortened(s *client.NodeStatus) bool { return s.GetDedup().GetShortenedTo()
 // dedup adds why a node remembers less than the windows of its topics ask for.
 func (f *findings) dedup(d *storagev1.DedupStatus) {
 	if to := d.GetShortenedTo(); to != nil {
-		f.add(fmt.Sprintf("duplicates are recognised for %s instead of %s, as dedupMemory (%s) is used up: %s",
-			human.Duration(to.AsDuration()), human.Duration(d.GetLongestWindow().AsDuration()),
-			human.Size(d.GetMemoryLimit()), reasonShortened),
+		f.add(reasonShortened,
+			fmt.Sprintf("duplicates are recognised for %s instead of %s, as dedupMemory (%s) is used up: %s",
+				human.Duration(to.AsDuration()), human.Duration(d.GetLongestWindow().AsDuration()),
+				human.Size(d.GetMemoryLimit()), reasonShortened),
 			"raise dedupMemory on the group's storages, within the memory that they have; "+
 				"or shorten the window: `tandemctl topic update TOPIC --dedup-window TIME`")
 	}
 	if d.GetBuilding() {
-		f.add("it is still reading its log for the deduplication windows; as master it may store a duplicate meanwhile",
+		f.add("DEDUP_BUILDING",
+			"it is still reading its log for the deduplication windows; as master it may store a duplicate meanwhile",
 			"none is needed: it ends by itself")
 	}
 }
@@ -40,8 +42,9 @@ func withoutDedup(s *client.NodeStatus, all []Storage) (f findings) {
 	}
 	for _, v := range group {
 		if v.Status.GetDedup() == nil {
-			f.add(fmt.Sprintf("topics have a deduplication window, but the storage %s is of release 3 or older, and stores every "+
-				"duplicate while it is master: %s", v.Addr, reasonNoDedup), "upgrade that storage")
+			f.add(reasonNoDedup,
+				fmt.Sprintf("topics have a deduplication window, but the storage %s is of release 3 or older, and stores every "+
+					"duplicate while it is master: %s", v.Addr, reasonNoDedup), "upgrade that storage")
 		}
 	}
 	return f

@@ -62,13 +62,13 @@ func Groups(all []Storage) (groups []Group) {
 				human.Duration(f.GetTimeout().AsDuration()) + " of silence"
 		case Writable(s) && f.GetWitness().GetAlone():
 			g.Failover = "not ready; the master confirms messages alone, so they have one copy"
-			g.Findings = []Finding{{reason, f.GetGroupRemedy()}}
+			g.Findings = []Finding{{Code: reason, Reason: reason, Remedy: f.GetGroupRemedy()}}
 		case Writable(s) || s.GetRole() == storagev1.Role_ROLE_SLAVE && !MissesMaster(s):
 			g.Failover = "not ready; the group would not survive the loss of its master"
-			g.Findings = []Finding{{reason, f.GetGroupRemedy()}}
+			g.Findings = []Finding{{Code: reason, Reason: reason, Remedy: f.GetGroupRemedy()}}
 		default:
 			g.Failover = "not ready; no master serves, and the group cannot elect one"
-			g.Findings = []Finding{{reason, f.GetGroupRemedy()}}
+			g.Findings = []Finding{{Code: reason, Reason: reason, Remedy: f.GetGroupRemedy()}}
 		}
 		g.Failover = InOwnKeys(s, g.Failover)
 		findings(g.Findings).nameKeys(s)

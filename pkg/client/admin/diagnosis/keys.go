@@ -31,6 +31,6 @@ func InOwnKeys(s *client.NodeStatus, text string) string {
 
 func (f findings) nameKeys(s *client.NodeStatus) {
 	for i := range f {
-		f[i] = Finding{InOwnKeys(s, f[i].Reason), InOwnKeys(s, f[i].Remedy)}
+		f[i].Reason, f[i].Remedy = InOwnKeys(s, f[i].Reason), InOwnKeys(s, f[i].Remedy)
 	}
 }

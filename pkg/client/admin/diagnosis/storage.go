@@ -13,11 +13,23 @@ import (
 )
 
 // Finding is something that is wrong, and what to do about it. Commands in a remedy stand in back quotes.
-type Finding struct{ Reason, Remedy string }
+type Finding struct {
+	Reason, Remedy string
+	// Code is a stable name for programs. It is the node's own reason if the node reports one.
+	Code string `json:"-"`
+	// OfPeer says that the failure of another node can cause the finding.
+	OfPeer bool `json:"-"`
+}
 
 type findings []Finding
 
-func (f *findings) add(reason, remedy string) { *f = append(*f, Finding{reason, remedy}) }
+func (f *findings) add(code, reason, remedy string) {
+	*f = append(*f, Finding{Code: code, Reason: reason, Remedy: remedy})
+}
+
+func (f *findings) addOfPeer(code, reason, remedy string) {
+	*f = append(*f, Finding{Code: code, Reason: reason, Remedy: remedy, OfPeer: true})
+}
 
 // Report is what is wrong with a storage, by subject.
 type Report struct{ Role, Upstream, Slaves, Retention, Archive, Other findings }
@@ -27,11 +39,11 @@ func Examine(v Storage, now time.Time) (r Report) {
 	s := v.Status
 	r.Role.role(s)
 	if u := s.GetUpstream(); u.GetAddress() != "" && u.GetReason() != "" {
-		r.Upstream.add(u.GetReason(), u.GetRemedy())
+		r.Upstream.add(u.GetReason(), u.GetReason(), u.GetRemedy())
 	}
 	for _, l := range s.GetSlaves() {
 		if l.GetReason() != "" {
-			r.Slaves.add(fmt.Sprintf("slave %d: %s", l.GetNodeId(), l.GetReason()), l.GetRemedy())
+			r.Slaves.add(l.GetReason(), fmt.Sprintf("slave %d: %s", l.GetNodeId(), l.GetReason()), l.GetRemedy())
 		}
 	}
 	r.Slaves.inSync(s)
@@ -53,11 +65,7 @@ func Examine(v Storage, now time.Time) (r Report) {
 
 // AboutOthers returns those findings of Examine that the failure of another node can cause.
 func AboutOthers(v Storage, now time.Time) []Finding {
-	var f findings
-	f.peers(v.Status)
-	f.standIn(v.Status, now)
-	f.nameKeys(v.Status)
-	return f
+	return slices.DeleteFunc(Examine(v, now).Other, func(f Finding) bool { return !f.OfPeer })
 }
 
 // ReasonDiskFilling is the reason of a storage whose disk will be full within the hour.
@@ -69,8 +77,9 @@ func (f *findings) filling(s *client.NodeStatus) {
 		remedy = "let the archive catch up, as retention waits for it; or free space on the disk or enlarge it"
 	}
 	if d := s.GetDiskForecast(); d != nil {
-		f.add(fmt.Sprintf("the disk fills at %s/s and will be full in about %s: %s", human.Size(d.GetBytesPerSecond()),
-			human.Plural(max(1, int(d.GetFullIn().AsDuration().Round(time.Minute).Minutes())), "minute"), ReasonDiskFilling),
+		f.add(ReasonDiskFilling,
+			fmt.Sprintf("the disk fills at %s/s and will be full in about %s: %s", human.Size(d.GetBytesPerSecond()),
+				human.Plural(max(1, int(d.GetFullIn().AsDuration().Round(time.Minute).Minutes())), "minute"), ReasonDiskFilling),
 			remedy)
 	}
 }
@@ -107,7 +116,7 @@ func lacksSlaves(s *client.NodeStatus) bool {
 
 func (f *findings) inSync(s *client.NodeStatus) {
 	if spare, _ := SpareSlaves(s); spare < 0 {
-		f.add(fmt.Sprintf("sends need %s in sync, and the master has %d: %s",
+		f.add(reasonTooFew, fmt.Sprintf("sends need %s in sync, and the master has %d: %s",
 			human.Plural(int(s.GetRequiredAcks()), "slave"), max(0, spare+int(s.GetRequiredAcks())), reasonTooFew),
 			"start the slaves, or wait until they have caught up")
 	}
@@ -130,10 +139,10 @@ func (f *findings) role(s *client.NodeStatus) {
 	linked := u.GetAddress() != ""
 	switch r := s.GetReason(); {
 	case (r == reasonSlave || r == reasonRole) && !linked && u.GetReason() != "": // it has found no master yet
-		f.add(u.GetReason(), u.GetRemedy())
+		f.add(u.GetReason(), u.GetReason(), u.GetRemedy())
 	case r == "", r == reasonSlave, r == reasonRole, linked && r == u.GetReason():
 	default:
-		f.add(r, s.GetRemedy())
+		f.add(r, r, s.GetRemedy())
 	}
 }
 
@@ -141,13 +150,13 @@ func (f *findings) role(s *client.NodeStatus) {
 func (f *findings) peers(s *client.NodeStatus) {
 	failover := s.GetFailover() // the group's own reason, and what the configuration asks for, are left out
 	if o := failover.GetObstacle(); o != "" && o != failover.GetGroupReason() && o != "PRIORITY_0" {
-		f.add("cannot take over: "+o, failover.GetObstacleRemedy())
+		f.addOfPeer(o, "cannot take over: "+o, failover.GetObstacleRemedy())
 	}
 	if c := ConfigSyncOf(s); c.GetReason() != "" {
-		f.add(fmt.Sprintf("its config sync node %s: %s", c.GetAddress(), c.GetReason()), c.GetRemedy())
+		f.addOfPeer(c.GetReason(), fmt.Sprintf("its config sync node %s: %s", c.GetAddress(), c.GetReason()), c.GetRemedy())
 	}
 	if peers := s.GetUnreachedPeers(); len(peers) > 0 {
-		f.add("no answer from "+strings.Join(peers, ", ")+" since this master started",
+		f.addOfPeer("PEERS_NOT_REACHED", "no answer from "+strings.Join(peers, ", ")+" since this master started",
 			"start them, or let this node reach them: one of them may have become master meanwhile")
 	}
 }
@@ -156,14 +165,15 @@ func (f *findings) peers(s *client.NodeStatus) {
 func (f *findings) retention(s *client.NodeStatus, now time.Time) {
 	r := s.GetRetention()
 	if r.GetReason() != "" {
-		f.add(fmt.Sprintf("%s of the log is due and stays: %s", human.Size(r.GetHeldBytes()), r.GetReason()), r.GetRemedy())
+		f.add(r.GetReason(),
+			fmt.Sprintf("%s of the log is due and stays: %s", human.Size(r.GetHeldBytes()), r.GetReason()), r.GetRemedy())
 	}
 	if n := r.GetForcedBytes(); n > 0 {
 		text := human.Size(n) + " removed early, as the disk was short of space"
 		if r.GetOverridden() != "" {
 			text += ", in spite of " + r.GetOverridden()
 		}
-		f.add(text, "enlarge the disk, or lower fileReservedTime or maxLogSize")
+		f.add("REMOVED_EARLY", text, "enlarge the disk, or lower fileReservedTime or maxLogSize")
 	}
 	if g := s.GetStartedAnew(); g != nil {
 		text := fmt.Sprintf("started anew %s, too far behind: it lacks all before %d, and never got the %s from %d on",
@@ -171,18 +181,19 @@ func (f *findings) retention(s *client.NodeStatus, now time.Time) {
 		if n := s.GetUpstream().GetDroppedBytes(); n > 0 {
 			text += "; " + human.Size(n) + " removed from this log and not kept"
 		}
-		f.add(text, "none is needed: it copies what its upstream still has")
+		f.add("STARTED_ANEW", text, "none is needed: it copies what its upstream still has")
 	}
 }
 
 func (f *findings) delivery(d *storagev1.DeliveryStatus) {
 	const usualDelay = 2 * time.Second
 	if behind := time.Duration(d.GetBehindMs()) * time.Millisecond; d.GetDelivering() && behind > usualDelay {
-		f.add("delayed messages are delivered "+human.Duration(behind)+" late",
+		f.add("DELIVERY_LATE", "delayed messages are delivered "+human.Duration(behind)+" late",
 			"wait if many were due at once; else look at the slaves and the disk, as deliveries are stored like sends")
 	}
 	if n := d.GetUndeliverable(); n > 0 {
-		f.add(human.Plural(int(n), "undeliverable message")+" set aside since the start", "the storage's log says why")
+		f.add("UNDELIVERABLE_MESSAGES",
+			human.Plural(int(n), "undeliverable message")+" set aside since the start", "the storage's log says why")
 	}
 }
 
@@ -202,7 +213,7 @@ func hindered(s *client.NodeStatus) bool {
 }
 
 // Hindrances are the reasons that keep a storage, a link of it, its config sync node, its witness or its archive from
-// working. A Finding about one of them ends with it.
+// working. A Finding about one of them has it as its Code.
 func Hindrances(s *client.NodeStatus) []string {
 	all := []string{
 		s.GetReason(), s.GetUpstream().GetReason(), ConfigSyncOf(s).GetReason(), s.GetFailover().GetWitness().GetReason(),
@@ -247,8 +258,9 @@ func (f *findings) damage(addr string, d *storagev1.KnownDamage) {
 		}
 		where = append(where, text+" ("+place.GetFoundBy()+")")
 	}
-	f.add(strings.Join(what, ", ")+": "+strings.Join(where, ", "), fmt.Sprintf("`tandemctl repair %[1]s --from PEER` takes the bytes of another node; "+
-		"`tandemctl scrub %[1]s` looks for more", addr))
+	f.add("LOG_DAMAGED",
+		strings.Join(what, ", ")+": "+strings.Join(where, ", "), fmt.Sprintf("`tandemctl repair %[1]s --from PEER` takes the bytes of another node; "+
+			"`tandemctl scrub %[1]s` looks for more", addr))
 }
 
 // indexes names the indexes that fail, or lag more than they do under load.
@@ -258,9 +270,9 @@ func (f *findings) indexes(all []*storagev1.IndexStatus) {
 		lacks := fmt.Sprintf("the index of %s lacks %s of the log", x.GetName(), human.Size(x.GetLagBytes()))
 		switch {
 		case x.GetError() != "":
-			f.add(lacks+" and cannot be written: "+x.GetError(), "remove the cause; the node keeps trying")
+			f.add("INDEX_FAILS", lacks+" and cannot be written: "+x.GetError(), "remove the cause; the node keeps trying")
 		case x.GetLagBytes() > usualLag:
-			f.add(lacks, "wait: it is being built")
+			f.add("INDEX_BEHIND", lacks, "wait: it is being built")
 		}
 	}
 }
@@ -270,16 +282,19 @@ func (f *findings) losses(addr string, s *client.NodeStatus) {
 	f.damage(addr, s.GetDamage())
 	f.indexes(s.GetIndexes())
 	if n := s.GetWaitingMessages(); n > 0 {
-		f.add("a broker left "+human.Plural(int(n), "message")+" waiting, which this storage does not deliver",
+		f.add("MESSAGES_LEFT_WAITING",
+			"a broker left "+human.Plural(int(n), "message")+" waiting, which this storage does not deliver",
 			"update the storage, or give the folder back to RocketMQ")
 	}
 	if s.GetDiskFree() < s.GetFileSize() {
-		f.add(fmt.Sprintf("the disk has no room for another log file (%s): sends fail with DISK_FULL once the last one is full",
-			human.Size(s.GetFileSize())),
+		f.add("DISK_NEARLY_FULL",
+			fmt.Sprintf("the disk has no room for another log file (%s): sends fail with DISK_FULL once the last one is full",
+				human.Size(s.GetFileSize())),
 			"free some space on it, or enlarge it; an empty log can take a lower mappedFileSizeCommitLog")
 	}
 	if !s.GetWhole() && s.GetWatermarks().GetWrittenOffset() > 0 {
-		f.add("the log may lack what it once had: the machine went down, files were damaged, or it is new",
+		f.add("LOG_INCOMPLETE",
+			"the log may lack what it once had: the machine went down, files were damaged, or it is new",
 			"a slave gets it from its master; force this node only if the others are lost for good")
 	}
 	for i, r := range s.GetRollbacks() {
@@ -287,7 +302,8 @@ func (f *findings) losses(addr string, s *client.NodeStatus) {
 		if i == len(s.GetRollbacks())-1 {
 			remedy = fmt.Sprintf("`tandemctl rollback list --addr %s` lists what is kept; `tandemctl rollback --help` says more", addr)
 		}
-		f.add(fmt.Sprintf("truncated from this log and kept: %d to %d, by epoch %d, %s under rollback/", r.GetFromOffset(), r.GetToOffset(), r.GetEpoch(), human.Size(r.GetSize())), remedy)
+		f.add("LOG_TRUNCATED",
+			fmt.Sprintf("truncated from this log and kept: %d to %d, by epoch %d, %s under rollback/", r.GetFromOffset(), r.GetToOffset(), r.GetEpoch(), human.Size(r.GetSize())), remedy)
 	}
 }
 
@@ -302,9 +318,10 @@ func (f *findings) required(s *client.NodeStatus) {
 		for _, id := range slices.Sorted(maps.Keys(other)) {
 			nodes = append(nodes, fmt.Sprintf("%d on node %d", other[id], id))
 		}
-		f.add(fmt.Sprintf("ha.required is %d here and %s", own, strings.Join(nodes, ", ")), "give all nodes the same, and restart them one by one")
+		f.add("REQUIRED_ACKS_DIFFER",
+			fmt.Sprintf("ha.required is %d here and %s", own, strings.Join(nodes, ", ")), "give all nodes the same, and restart them one by one")
 	} else if force.GetLeast() > 0 && (force.GetLeast() != own || force.GetMost() != own) {
-		f.add(fmt.Sprintf("ha.required is %d now, and not all nodes go by it yet", own),
+		f.add("REQUIRED_ACKS_CHANGING", fmt.Sprintf("ha.required is %d now, and not all nodes go by it yet", own),
 			"wait until all nodes of ha.peers are in sync; until then another master may need more nodes than later")
 	}
 }

@@ -27,10 +27,11 @@ func (f *findings) witness(s *client.NodeStatus) {
 	failover := s.GetFailover()
 	w := failover.GetWitness()
 	if r := w.GetReason(); r != "" && r != failover.GetGroupReason() && r != failover.GetObstacle() {
-		f.add("its witness "+w.GetAddress()+": "+r, w.GetRemedy())
+		f.add(r, "its witness "+w.GetAddress()+": "+r, w.GetRemedy())
 	}
 	if w.GetSameMachine() {
-		f.add("its witness "+w.GetAddress()+" runs on the same machine, so both can fail together",
+		f.add("WITNESS_ON_SAME_MACHINE",
+			"its witness "+w.GetAddress()+" runs on the same machine, so both can fail together",
 			"outside of tests, run the witness on a third machine")
 	}
 }

@@ -1,0 +1,64 @@
+package admin
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/rights"
+)
+
+// WithPatience returns a view of the cluster with another Options.Patience. Like the view of For, it is not closed.
+func (c *Cluster) WithPatience(patience time.Duration) *Cluster {
+	view := *c
+	view.o.Patience = patience
+	view.o = view.o.orDefault()
+	return &view
+}
+
+// hideNames removes from the nodes' answers the names that the nodes would not have shown to the caller. It changes
+// copies, because concurrent calls share the answers.
+func (c *Cluster) hideNames(storages []diagnosis.Storage, configSyncs []diagnosis.ConfigSync) {
+	for i, n := range storages {
+		if n.Status.GetDamage() == nil {
+			continue
+		}
+		storages[i].Status = proto.CloneOf(n.Status)
+		for _, place := range storages[i].Status.GetDamage().GetPlaces() {
+			topic, rest, isUnit := strings.Cut(place.GetUnit(), "/")
+			if isUnit && !c.caller.May(authz.See, rights.Topic(topic)) {
+				place.Unit = "(a topic)/" + rest
+			}
+		}
+	}
+	for i, n := range configSyncs {
+		if mixed := n.Status.GetMixedGroups(); len(mixed) > 0 {
+			configSyncs[i].Status = proto.CloneOf(n.Status)
+			configSyncs[i].Status.MixedGroups = namesSeenBy(c.caller, rights.Group, mixed)
+		}
+	}
+}
+
+// visibleFindings completes findings with the names that the caller may see. It leaves out a finding whose names are
+// all hidden.
+func visibleFindings(caller *authz.Caller, found []tableFinding) (problems []Problem) {
+	for _, f := range found {
+		if f.resource != nil {
+			names := namesSeenBy(caller, f.resource, f.names)
+			if len(names) == 0 {
+				continue
+			}
+			f.Reason += ": " + firstNames(names)
+		}
+		problems = append(problems, f.Problem)
+	}
+	return problems
+}
+
+func namesSeenBy(caller *authz.Caller, resource func(string) rights.Resource, names []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !caller.May(authz.See, resource(name)) })
+}
