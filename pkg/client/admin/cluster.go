@@ -29,6 +29,8 @@ type Cluster struct {
 
 	o      Options
 	caller *authz.Caller // If it is nil, results show everything that the nodes show.
+
+	patience time.Duration // If it is not 0, Status uses it in place of Options.Patience.
 }
 
 // topology is what all views of a cluster share.

@@ -99,7 +99,7 @@ func (c *Cluster) examineTables(ctx context.Context, s *Status, brokers []*Broke
 	}
 	if last := c.compared.get(c.o.Broker); last.sums != sums.String() {
 		names, first := clusterNames(s), last.sums == ""
-		_, err := await(ctx, &c.probes, "tables "+c.o.Broker, c.o.Patience, func(ctx context.Context) (bool, error) {
+		_, err := await(ctx, &c.probes, "tables "+c.o.Broker, c.statusPatience(), func(ctx context.Context) (bool, error) {
 			copies, err := each(ctx, led, withConfig(readTables))
 			if err == nil {
 				found := slices.Concat(closedToSends(copies, names, topics), differences(copies, names))

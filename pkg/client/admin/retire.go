@@ -140,6 +140,9 @@ func ofConsumerGroup(topic string) bool {
 // the group is Removable. All broker groups must answer. Where rights are on it needs a Super account, as no other
 // learns where the accounts are.
 func (c *Cluster) Retire(ctx context.Context, name string, o RetireOptions) (*Retirement, error) {
+	if err := c.caller.Strict().CheckSuper(); err != nil { // The nodes demand this in mode audit too.
+		return nil, err
+	}
 	r, err := c.retiring(ctx, name, o)
 	if err != nil {
 		return nil, err

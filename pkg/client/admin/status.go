@@ -225,10 +225,10 @@ func askAll[S any](
 	ctx context.Context, c *Cluster, all *sync.WaitGroup, question string, addresses []string,
 	ask func(context.Context, *grpc.ClientConn) (S, error),
 ) []diagnosis.Node[S] {
-	nodes := make([]diagnosis.Node[S], len(addresses))
+	nodes, patience := make([]diagnosis.Node[S], len(addresses)), c.statusPatience()
 	for i, addr := range addresses {
 		all.Go(func() {
-			st, err := await(ctx, &c.probes, question+" "+addr, c.o.Patience, func(ctx context.Context) (none S, _ error) {
+			st, err := await(ctx, &c.probes, question+" "+addr, patience, func(ctx context.Context) (none S, _ error) {
 				conn, err := c.conns.Get(addr)
 				if err != nil {
 					return none, err

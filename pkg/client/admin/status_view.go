@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -12,13 +13,15 @@ import (
 	"github.com/tandemlog/tandem/pkg/rights"
 )
 
-// WithPatience returns a view of the cluster with another Options.Patience. Like the view of For, it is not closed.
-func (c *Cluster) WithPatience(patience time.Duration) *Cluster {
+// WithStatusPatience returns a view whose Status waits this long for a silent node, up to Options.Timeout. Discovery,
+// which all views share, keeps Options.Patience. Like the view of For, it is not closed.
+func (c *Cluster) WithStatusPatience(patience time.Duration) *Cluster {
 	view := *c
-	view.o.Patience = patience
-	view.o = view.o.orDefault()
+	view.patience = min(patience, c.o.Timeout)
 	return &view
 }
+
+func (c *Cluster) statusPatience() time.Duration { return cmp.Or(c.patience, c.o.Patience) }
 
 // hideNames removes from the nodes' answers the names that the nodes would not have shown to the caller. It changes
 // copies, because concurrent calls share the answers.

@@ -36,6 +36,14 @@ func (api *adminAPI) missing(failures []*adminv1.Failure) error {
 // withAPI is withCluster for a command that calls tandem.admin.v1. It uses a proxy if the addresses are proxies that
 // admit the user, and otherwise runs the service in this process.
 func (a *app) withAPI(ctx context.Context, f func(*adminAPI) error) error {
+	if served, err := a.withProxyAPI(ctx, f); served {
+		return err
+	}
+	return a.withCluster(ctx, func(c *admin.Cluster) error { return withOwnAPI(c, f) })
+}
+
+// withProxyAPI calls f if the addresses are proxies that admit the user, and reports whether they are.
+func (a *app) withProxyAPI(ctx context.Context, f func(*adminAPI) error) (served bool, _ error) {
 	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{
 		TLS: a.tls, Credentials: a.credentials, MaxMessage: int(a.maxMessage), Timeout: a.timeout,
 	})
@@ -43,21 +51,24 @@ func (a *app) withAPI(ctx context.Context, f func(*adminAPI) error) error {
 		conns := &grpcx.Conns{Dial: dialer.Dial}
 		defer func() { _ = conns.Close() }() // Nothing is under way any more.
 		if api := a.apiOfProxy(ctx, conns); api != nil {
-			return a.clusterError(api, f(api))
+			return true, a.clusterError(api, f(api))
 		}
 	}
-	return a.withCluster(ctx, func(c *admin.Cluster) error {
-		conn, stop, err := adminapi.InProcess(c)
-		if err != nil {
-			return err
-		}
-		defer stop()
-		api := &adminAPI{Conn: conn, clustered: c.Clustered()}
-		for _, b := range c.Brokers() {
-			api.brokers = append(api.brokers, b.Nodes)
-		}
-		return f(api)
-	})
+	return false, nil
+}
+
+// withOwnAPI runs the service for a cluster in this process, and calls f with it.
+func withOwnAPI(c *admin.Cluster, f func(*adminAPI) error) error {
+	conn, stop, err := adminapi.InProcess(c)
+	if err != nil {
+		return err
+	}
+	defer stop()
+	api := &adminAPI{Conn: conn, clustered: c.Clustered()}
+	for _, b := range c.Brokers() {
+		api.brokers = append(api.brokers, b.Nodes)
+	}
+	return f(api)
 }
 
 // apiOfProxy returns the API at the first address, or nil unless all addresses serve it for the same cluster.

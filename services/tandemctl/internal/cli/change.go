@@ -6,19 +6,22 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
+	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
+	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
 	"github.com/tandemlog/tandem/pkg/human"
 )
 
-// changeTime is how long a change of the master may take unless --timeout says otherwise.
-const changeTime = 30 * time.Second
+const proxiedNodeHelp = "If --addr names a proxy, and NODE is written as `tandemctl status` shows it there,\n" +
+	"the proxy calls NODE. Otherwise this machine must reach NODE."
 
 // errNotConfirmed: the answer to a question was no.
 var errNotConfirmed = errors.New("not confirmed, nothing was done; --yes answers yes")
@@ -54,17 +57,49 @@ func oneNode(cmd *cobra.Command, args []string) error {
 // node calls f with a client of the node at addr, and with its admin.
 func (a *app) node(ctx context.Context, addr string, f func(*client.Client, *client.Admin) error) error {
 	return a.withStorages(ctx, []string{addr}, func(c *client.Client) error {
-		admin, err := c.Admin("")
+		node, err := c.Admin("")
 		if err != nil {
 			return err
 		}
-		return f(c, admin)
+		return f(c, node)
 	})
+}
+
+// withServiceOf calls f with a ClusterService that knows the storage at addr. That is the proxy's service if the user
+// has named a proxy that lists the storage, and otherwise a service in this process for that storage alone.
+func (a *app) withServiceOf(ctx context.Context, addr string, f func(adminv1.ClusterServiceClient) error) error {
+	// A proxy on another machine means another storage by a loopback address than the user does.
+	if a.target.named && (!onThisMachine(addr) || len(a.target.addresses) > 0 && onThisMachine(a.target.addresses[0])) {
+		known := false
+		_, err := a.withProxyAPI(ctx, func(api *adminAPI) error {
+			known = slices.ContainsFunc(api.brokers, func(b admin.Nodes) bool { return slices.Contains(b.Storages, addr) })
+			if !known {
+				return nil
+			}
+			return f(adminv1.NewClusterServiceClient(api))
+		})
+		if known {
+			return err
+		}
+	}
+	o := a.clusterOptions()
+	o.Broker = ""
+	c, err := admin.OpenAt(ctx, admin.Layout{Brokers: []admin.Nodes{{Storages: []string{addr}}}}, o)
+	if err != nil {
+		return wrapUsage(err)
+	}
+	defer func() { _ = c.Close() }() // Nothing is under way any more.
+	return withOwnAPI(c, func(api *adminAPI) error { return f(adminv1.NewClusterServiceClient(api)) })
+}
+
+func onThisMachine(addr string) bool {
+	host, _, _ := net.SplitHostPort(addr) // A wrong address is reported when it is dialled.
+	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }
 
 // changing bounds one order.
 func (a *app) changing(cmd *cobra.Command) (context.Context, context.CancelFunc) {
-	most := max(a.timeout, changeTime)
+	most := max(a.timeout, admin.RoleChangeTime)
 	if cmd.Flags().Changed("timeout") {
 		most = a.timeout
 	}
@@ -91,12 +126,13 @@ func (a *app) promoteCommand() *cobra.Command {
 			"the missing nodes will not return, and on the node with the highest epoch and offset in\n" +
 			"`tandemctl status`. It also gives up changes of topics and consumer groups that only unreachable\n" +
 			"config sync nodes have, even if NODE is the master already.\n\n" +
+			proxiedNodeHelp + "\n\n" +
 			"Exit code 1 with NOT_PROMOTED means that nothing has changed. With PROMOTION_HALF_WAY, sends are\n" +
 			"refused and NODE keeps trying: fix what it reports, or cancel with `tandemctl demote NODE`.",
 		Example: "  tandemctl promote 10.0.0.2:10911\n" +
 			"  tandemctl promote 10.0.0.2:10911 --force --yes",
 		Args: oneNode,
-		RunE: func(cmd *cobra.Command, args []string) error { return a.promote(cmd, args[0], force, yes) },
+		RunE: func(cmd *cobra.Command, args []string) error { return a.promote(cmd, trimmed(args)[0], force, yes) },
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "use the node's own log and whichever nodes respond: messages can be lost")
 	yesFlag(cmd, &yes)
@@ -104,29 +140,31 @@ func (a *app) promoteCommand() *cobra.Command {
 }
 
 func (a *app) promote(cmd *cobra.Command, addr string, force, yes bool) error {
-	return a.node(cmd.Context(), addr, func(_ *client.Client, admin *client.Admin) error {
-		st, err := admin.Status(cmd.Context())
+	return a.withServiceOf(cmd.Context(), addr, func(service adminv1.ClusterServiceClient) error {
+		req := &adminv1.PromoteRequest{Node: &adminv1.PromoteRequest_Address{Address: addr}, Force: force, ValidateOnly: true}
+		plan, err := service.Promote(cmd.Context(), req)
 		if err != nil {
-			return err
+			return wrapUsage(err)
 		}
-		question := promoteQuestion(addr, st, force)
-		if diagnosis.Writable(st) && force && st.GetConfigSync().GetBehind() {
-			question = addr + " is the master already.\n" + behindWarning(st, force) + "Force it?"
-		} else if diagnosis.Writable(st) {
-			yes = true // it will say that there is nothing to do
-		} else if yes {
-			sayf(a.errOut, "%s", oneCopyWarning(st, force)+promoteWarning(st)+behindWarning(st, force))
+		st := plan.GetReport()
+		warnings := diagnosis.PromotionWarnings(st, force)
+		for _, w := range warnings {
+			if yes && w.Serious && !diagnosis.Writable(st) {
+				say(a.errOut, w.Text)
+			}
 		}
-		if err := a.confirm(yes, "%s", question); err != nil {
+		nothingToDo := diagnosis.Writable(st) && len(warnings) == 0
+		if err := a.confirm(yes || nothingToDo, "%s", promoteQuestion(addr, st, force)); err != nil {
 			return err
 		}
 		ctx, cancel := a.changing(cmd)
 		defer cancel()
-		p, err := admin.Promote(ctx, force)
+		req.ValidateOnly = false
+		done, err := service.Promote(ctx, req)
 		if err != nil {
 			return err
 		}
-		how := "no master had to hand over"
+		p, how := done.GetResult(), "no master had to hand over"
 		switch {
 		case p.GetAlreadyOpen() && force && st.GetConfigSync().GetBehind():
 			return a.result(p, "%s is the master already; the changes that its tables lack are given up", addr)
@@ -148,16 +186,17 @@ func promoteQuestion(addr string, s *client.NodeStatus, force bool) string {
 	if u := s.GetUpstream(); u.GetAddress() != "" {
 		what += fmt.Sprintf("It follows %s: %s, %s behind.\n", u.GetAddress(), human.LinkState(u.GetState()), human.Size(u.GetLagBytes()))
 	}
-	if !s.GetWhole() {
-		what += "It may lack messages that it once had, as its machine went down or its folder is new.\n"
+	if diagnosis.Writable(s) {
+		what = addr + " is the master already.\n"
 	}
-	what += oneCopyWarning(s, force) + promoteWarning(s) + behindWarning(s, force)
-	if diagnosis.GroupReason(s) == diagnosis.ReasonNoMaster {
-		what += "The group is about to elect a master by itself (ha.failover): no promotion is needed.\n"
+	for _, w := range diagnosis.PromotionWarnings(s, force) {
+		what += w.Text + "\n"
 	}
-	if force {
-		return what + "By force it becomes master with this log and whichever nodes respond: what only others have is truncated there,\n" +
-			"and messages that were answered PUT_OK can be lost. Force it?"
+	switch {
+	case force && diagnosis.Writable(s):
+		return what + "Force it?"
+	case force:
+		return strings.TrimSuffix(what, "\n") + " Force it?"
 	}
 	return what + "Make it the master?"
 }
@@ -173,21 +212,23 @@ func (a *app) demoteCommand() *cobra.Command {
 			"With automatic failover, the master first hands over to a slave that is in sync. If no slave takes\n" +
 			"over, the broker group elects a master, which can be NODE again. Without automatic failover, no node\n" +
 			"takes sends until you promote one. To change the master without a pause, promote the new master\n" +
-			"instead.",
+			"instead.\n\n" + proxiedNodeHelp,
 		Example: "  tandemctl demote 10.0.0.1:10911",
 		Args:    oneNode,
-		RunE:    func(cmd *cobra.Command, args []string) error { return a.demote(cmd, args[0], yes) },
+		RunE:    func(cmd *cobra.Command, args []string) error { return a.demote(cmd, trimmed(args)[0], yes) },
 	}
 	yesFlag(cmd, &yes)
 	return cmd
 }
 
 func (a *app) demote(cmd *cobra.Command, addr string, yes bool) error {
-	return a.node(cmd.Context(), addr, func(_ *client.Client, admin *client.Admin) error {
-		st, err := admin.Status(cmd.Context())
+	return a.withServiceOf(cmd.Context(), addr, func(service adminv1.ClusterServiceClient) error {
+		req := &adminv1.DemoteRequest{Node: &adminv1.DemoteRequest_Address{Address: addr}, ValidateOnly: true}
+		plan, err := service.Demote(cmd.Context(), req)
 		if err != nil {
-			return err
+			return wrapUsage(err)
 		}
+		st := plan.GetReport()
 		if st.GetRole() == storagev1.Role_ROLE_SLAVE {
 			yes = true
 		}
@@ -196,7 +237,9 @@ func (a *app) demote(cmd *cobra.Command, addr string, yes bool) error {
 		}
 		ctx, cancel := a.changing(cmd)
 		defer cancel()
-		d, err := admin.Demote(ctx)
+		req.ValidateOnly = false
+		done, err := service.Demote(ctx, req)
+		d := done.GetResult()
 		switch {
 		case err != nil:
 			return err
@@ -210,14 +253,8 @@ func (a *app) demote(cmd *cobra.Command, addr string, yes bool) error {
 
 // demoteQuestion says what is about to happen.
 func demoteQuestion(addr string, s *client.NodeStatus) string {
-	then := "no node takes over by itself"
-	if f := s.GetFailover(); f.GetGroupReady() {
-		then = "a slave takes over"
-	} else if f != nil {
-		then = "the group may be left without a master (" + f.GetGroupReason() + ")"
-	}
 	return fmt.Sprintf("%s (%s/%d, %s) will take no more sends, and %s. Demote it?", addr, s.GetBrokerName(),
-		s.GetNodeId(), client.RoleName(s.GetRole()), then)
+		s.GetNodeId(), client.RoleName(s.GetRole()), diagnosis.AfterDemotion(s))
 }
 
 // successorText says who is master after a demotion, or how the group gets one.
@@ -229,49 +266,4 @@ func successorText(s *client.NodeStatus, successor string) string {
 		return "no node has taken over yet: `tandemctl status -w` shows the election"
 	}
 	return "`tandemctl promote NODE` makes a node master"
-}
-
-// oneCopyWarning says what a forced promotion gives up in a pair whose master has confirmed alone, or may have.
-func oneCopyWarning(s *client.NodeStatus, force bool) string {
-	const givenUp = "Every message that the other node has confirmed beyond offset %d is given up. If that node comes\n" +
-		"back, they are truncated from its log and kept (tandemctl rollback list). To lose none, start it instead.\n"
-	end := s.GetWatermarks().GetWrittenOffset()
-	switch {
-	case !force:
-		return ""
-	case diagnosis.LeftOut(s):
-		return fmt.Sprintf("The pair has one copy: the other node has gone on alone.\n"+givenUp, end)
-	case s.GetFailover().GetWitness().GetReason() != "":
-		return fmt.Sprintf("The witness cannot say whether the other node has gone on alone.\n"+givenUp, end) +
-			"Without the witness's record, the new master takes sends only once a second node follows it, which may be empty.\n"
-	}
-	return ""
-}
-
-// promoteWarning is about a slave whose config sync node could not lead; "" where it could, or there is none.
-func promoteWarning(s *client.NodeStatus) string {
-	c := diagnosis.ConfigSyncOf(s)
-	switch c.GetReason() {
-	case "CONFIG_SYNC_DOWN", "CONFIG_SYNC_UNFIT", "TOPIC_TABLE_STALE":
-	default:
-		return ""
-	}
-	text := fmt.Sprintf("Its config sync node %s does not work (%s). While this node is master without it,\n"+
-		"consumers wait or go on at a slave", c.GetAddress(), c.GetReason())
-	if s.GetFailover() != nil && s.GetConfigSync() != nil {
-		text += ", and after ha.configSyncTimeout it hands over again"
-	}
-	return text + ".\n"
-}
-
-// behindWarning is about a node whose config sync node lacks changes that a leader has had.
-func behindWarning(s *client.NodeStatus, force bool) string {
-	const lacks = "Its config sync node lacks changes of topics, groups or accounts. "
-	switch {
-	case !s.GetConfigSync().GetBehind():
-		return ""
-	case force:
-		return lacks + "Those that only silent config sync nodes\nhave are given up for good.\n"
-	}
-	return lacks + "It leads only after a peer\nhas given it these changes.\n"
 }

@@ -9,22 +9,19 @@ import (
 	"github.com/tandemlog/tandem/pkg/human"
 )
 
-// problems writes each problem with its remedy and, if detailed, with the findings that follow from it.
-func (p page) problems(s *admin.Status, problems []admin.Problem, detailed bool) {
-	for _, problem := range problems {
-		if problem.Notice {
-			p.reason("note: "+problem.Summary, problem.Remedy)
-			continue
-		}
-		say(p.w, "  ! "+problem.Summary) // in one line, for those who search it
-		if problem.Remedy != "" {
-			say(p.w, wrap("    -> ", commands(problem.Remedy, p.ctl), p.width))
-		}
-		for _, f := range s.FindingsOf(problem) {
-			if detailed {
-				say(p.w, wrap("       - ", strings.TrimPrefix(strings.TrimSpace(f.Broker+" "+f.Address)+": "+f.Reason, ": "), p.width))
-			}
-		}
+// problem writes a problem or a notice with its remedy, and with the findings that follow from it.
+func (p page) problem(problem admin.Problem, findings ...admin.Problem) {
+	if problem.Notice {
+		p.reason("note: "+problem.Summary, problem.Remedy)
+		return
+	}
+	say(p.w, "  ! "+problem.Summary) // in one line, for those who search it
+	if problem.Remedy != "" {
+		say(p.w, wrap("    -> ", commands(problem.Remedy, p.ctl), p.width))
+	}
+	for _, f := range findings {
+		place := strings.TrimSpace(f.Broker + " " + f.Address)
+		say(p.w, wrap("       - ", strings.TrimPrefix(place+": "+f.Reason, ": "), p.width))
 	}
 }
 
@@ -37,7 +34,9 @@ func faultsOf(s *admin.Status) []admin.Problem {
 func (p page) verdict(s *admin.Status) {
 	if all := faultsOf(s); len(all) > 0 {
 		sayf(p.w, "\n%s\n", human.Plural(len(all), "problem"))
-		p.problems(s, all, false)
+		for _, problem := range all {
+			p.problem(problem)
+		}
 	}
 }
 
@@ -47,13 +46,6 @@ func (a *app) consumerNotices(ctx context.Context, c *admin.Cluster) []admin.Con
 	defer cancel()
 	notices, _ := c.ConsumerNotices(ctx)
 	return notices
-}
-
-func asProblems(notices []admin.ConsumerNotice) (all []admin.Problem) {
-	for _, n := range notices {
-		all = append(all, n.Problem())
-	}
-	return all
 }
 
 // markGroups adds a last column NOTE to a table with a column GROUP, if one of its consumer groups has a notice.

@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 
+	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/human"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -58,14 +60,14 @@ func (a *app) retireCommand() *cobra.Command {
 func (a *app) retire(cmd *cobra.Command, f *retireFlags, name string) error {
 	ctx := cmd.Context()
 	a.everyGroup = true // the others take its sends
-	return a.withTables(ctx, func(c *admin.Cluster) error {
-		step, question := c.Retire, "Stop the sends to "+name+"?"
+	return wrapUsage(a.withAPI(ctx, func(api *adminAPI) error {
+		step, question := api.retire, "Stop the sends to "+name+"?"
 		if f.undo {
-			step, question = c.Reinstate, "Let "+name+" take sends again?"
+			step, question = api.reinstate, "Let "+name+" take sends again?"
 		}
 		plan, err := step(ctx, name, admin.RetireOptions{Force: f.Force, DryRun: true})
 		if err != nil {
-			return unfinished(err)
+			return err
 		}
 		if !f.DryRun && !f.yes && (f.undo || plan.Began || f.Force && len(plan.Changed) > 0) {
 			a.showRetirement(a.errOut, plan, f.undo, true)
@@ -78,24 +80,79 @@ func (a *app) retire(cmd *cobra.Command, f *retireFlags, name string) error {
 			return once(a)
 		}
 		return a.waitFor(cmd, "nothing holds "+name+" up", time.Second, once)
-	})
+	}))
 }
 
-// unfinished keeps the failure of one broker group from being reported as a partial result: there is none.
-func unfinished(err error) error {
-	if partial, ok := errors.AsType[*admin.PartialError](err); ok {
-		return &admin.PartialError{Failed: partial.Failed}
+// retirement is the result of one step, as the JSON output has it.
+type retirement struct {
+	admin.Retirement
+
+	Omitted int32 `json:"omittedEntries,omitempty"`
+}
+
+// retireStep is one call. The command repeats it by itself, so that --wait outlasts a failover or a lost proxy.
+type retireStep func(context.Context, string, admin.RetireOptions) (*retirement, error)
+
+func (api *adminAPI) retire(ctx context.Context, name string, o admin.RetireOptions) (*retirement, error) {
+	resp, err := onlyResponse(adminv1.NewClusterServiceClient(api).RetireBroker(ctx,
+		&adminv1.RetireBrokerRequest{Broker: name, Force: o.Force, ValidateOnly: o.DryRun}))
+	return retirementOf(name, resp), err
+}
+
+func (api *adminAPI) reinstate(ctx context.Context, name string, o admin.RetireOptions) (*retirement, error) {
+	resp, err := onlyResponse(adminv1.NewClusterServiceClient(api).ReinstateBroker(ctx,
+		&adminv1.ReinstateBrokerRequest{Broker: name, Force: o.Force, ValidateOnly: o.DryRun}))
+	if resp.GetUnchanged() {
+		return nil, admin.ErrNotRetiring
 	}
-	return err
+	return retirementOf(name, &adminv1.RetireBrokerResponse{
+		ChangedTopics: resp.GetChangedTopics(), HeldTopics: resp.GetHeldTopics(),
+		OmittedEntries: resp.GetOmittedEntries(), GraceEndTime: resp.GetGraceEndTime(),
+	}), err
 }
 
-type retireStep func(context.Context, string, admin.RetireOptions) (*admin.Retirement, error)
+// onlyResponse reads a stream that has one response to its end.
+func onlyResponse[R any](stream grpc.ServerStreamingClient[R], err error) (*R, error) {
+	if err != nil {
+		return nil, err
+	}
+	resp, err := stream.Recv()
+	if err != nil {
+		return nil, err
+	}
+	if _, err := stream.Recv(); !errors.Is(err, io.EOF) {
+		return resp, err
+	}
+	return resp, nil
+}
+
+func retirementOf(name string, resp *adminv1.RetireBrokerResponse) *retirement {
+	waitingOf := func(backlogs []*adminv1.RetireBrokerResponse_Backlog) (all []admin.Waiting) {
+		for _, b := range backlogs {
+			all = append(all, admin.Waiting{Topic: b.GetTopic(), Group: b.GetConsumerGroup(), Messages: b.GetMessages()})
+		}
+		return all
+	}
+	r := admin.Retirement{
+		Broker: name, Began: resp.GetBegan(), Changed: resp.GetChangedTopics(), Removable: resp.GetRemovable(),
+		Waiting: waitingOf(resp.GetWaiting()), Unread: waitingOf(resp.GetUnread()),
+		Delayed: resp.GetDelayedMessages(), Transactions: resp.GetOpenTransactions(),
+		Home: resp.GetKeepsAccounts(), WitnessOf: resp.GetWitnessOf(),
+	}
+	for _, h := range resp.GetHeldTopics() {
+		r.Held = append(r.Held, admin.HeldTopic{Topic: h.GetTopic(), Reason: h.GetMessage(), Remedy: h.GetRemedy()})
+	}
+	if end := resp.GetGraceEndTime(); end != nil {
+		r.GraceEnd = end.AsTime()
+	}
+	return &retirement{r, resp.GetOmittedEntries()}
+}
 
 func (a *app) retireOnce(ctx context.Context, f *retireFlags, name string, step retireStep) error {
 	r, err := step(ctx, name, f.RetireOptions)
 	switch {
 	case err != nil:
-		return unfinished(err)
+		return err
 	case a.json():
 		err = printJSON(a.out, r)
 	default:
@@ -107,7 +164,7 @@ func (a *app) retireOnce(ctx context.Context, f *retireFlags, name string, step 
 	return err
 }
 
-func (a *app) showRetirement(w io.Writer, r *admin.Retirement, undo, dry bool) {
+func (a *app) showRetirement(w io.Writer, r *retirement, undo, dry bool) {
 	p := a.page(w, time.Now())
 	if n := len(r.Changed); n > 0 {
 		verb := map[[2]bool]string{
@@ -119,6 +176,9 @@ func (a *app) showRetirement(w io.Writer, r *admin.Retirement, undo, dry bool) {
 	}
 	for _, h := range r.Held {
 		p.reason("topic "+h.Topic+": "+h.Reason, withForceFlag(h.Remedy))
+	}
+	if r.Omitted > 0 {
+		p.reason("note: the lists are too long, and lack "+human.Plural(int(r.Omitted), "more line"), "")
 	}
 	if undo {
 		if len(r.Held) == 0 && !dry {
@@ -149,7 +209,7 @@ func (a *app) showRetirement(w io.Writer, r *admin.Retirement, undo, dry bool) {
 }
 
 // waiting shows what a broker group still holds.
-func (p page) waiting(r *admin.Retirement) {
+func (p page) waiting(r *retirement) {
 	var rows [][]string
 	for _, w := range r.Waiting {
 		rows = append(rows, []string{w.Topic, w.Group, itoa(w.Messages)})

@@ -63,10 +63,19 @@ func (a *app) statusCommand() *cobra.Command {
 
 // status shows what the addresses lead to, once or again and again.
 func (a *app) status(ctx context.Context, every time.Duration) error {
+	once := func(api *adminAPI) error { return a.clusterStatus(ctx, api) }
+	if every == 0 {
+		if served, err := a.withProxyAPI(ctx, once); served {
+			return err
+		}
+	}
 	err := a.withCluster(ctx, func(cluster *admin.Cluster) error {
 		l := cluster.Layout()
 		if l.Clustered && len(l.Proxies)+len(a.addressesOf(cluster, configSyncsOf)) > 0 {
-			return a.clusterStatus(ctx, l, every)
+			if every > 0 {
+				return a.watchCluster(ctx, cluster, every)
+			}
+			return withOwnAPI(cluster, once)
 		}
 		return a.withStorages(ctx, a.addressesOf(cluster, storagesOf), func(c *client.Client) error {
 			if every > 0 && cluster.Brokers()[0].Name == "" {
@@ -99,7 +108,9 @@ func (a *app) storagesOnce(ctx context.Context, cluster *admin.Cluster, c *clien
 	if p := a.page(a.out, s.At); !a.json() {
 		p.verdict(s)
 		if s.Healthy() {
-			p.problems(s, asProblems(a.consumerNotices(ctx, cluster)), false)
+			for _, n := range a.consumerNotices(ctx, cluster) {
+				p.problem(n.Problem())
+			}
 		}
 	} else if nodesWork && err == nil { // no line of JSON says what is wrong
 		a.page(a.errOut, s.At).verdict(s)

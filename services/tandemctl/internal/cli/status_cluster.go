@@ -1,16 +1,13 @@
 package cli
 
 import (
-	"cmp"
-	"context"
 	"errors"
 	"io"
-	"slices"
 	"strings"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
@@ -18,88 +15,83 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
 	"github.com/tandemlog/tandem/pkg/human"
 	"github.com/tandemlog/tandem/pkg/version"
+	"github.com/tandemlog/tandem/services/internal/adminapi"
 )
 
-// statusPatience is how long a single status waits for a silent node of a cluster, at least.
-const statusPatience = 3 * time.Second
+// detailedProblem is a problem with the findings that follow from it, as the JSON output has it.
+type detailedProblem struct {
+	admin.Problem
 
-// noticeEvery is how often status -w looks at the consumer groups.
-const noticeEvery = 10 * time.Second
-
-// clusterStatus shows a cluster once, or again and again.
-func (a *app) clusterStatus(ctx context.Context, l admin.Layout, every time.Duration) error {
-	o := a.clusterOptions()
-	if every == 0 {
-		o.Patience = max(o.Patience, statusPatience)
-	}
-	c, err := admin.OpenAt(ctx, l, o)
-	if err != nil {
-		return wrapUsage(err)
-	}
-	defer func() { _ = c.Close() }() // nothing is lost by a failed goodbye
-	var notices []admin.Problem
-	var noticed time.Time
-	status := func() *admin.Status {
-		s := c.Status(ctx)
-		led := !slices.ContainsFunc(s.Brokers, func(b admin.BrokerStatus) bool { return b.Master == "" || b.Leader == "" })
-		if led && time.Since(noticed) > noticeEvery && (s.Healthy() || !a.repeats) {
-			notices, noticed = asProblems(a.consumerNotices(ctx, c)), time.Now()
-		}
-		s.AddNotices(notices...)
-		return s
-	}
-	if every > 0 {
-		return a.redraw(ctx, every, func(w io.Writer) error { return a.showCluster(w, status()) })
-	}
-	s := status()
-	if err := cmp.Or(ctx.Err(), a.showCluster(a.out, s)); err != nil || s.Healthy() {
-		return err
-	}
-	return errReported
+	Findings []admin.Problem `json:"findings,omitempty"`
 }
 
-func (a *app) showCluster(w io.Writer, s *admin.Status) error {
+func problemsOf(findings []*adminv1.ClusterFinding) []detailedProblem {
+	all := make([]detailedProblem, len(findings))
+	for i, f := range findings {
+		all[i].Problem = admin.Problem{
+			Broker: f.GetSubject().GetBroker(), Address: f.GetSubject().GetAddress(), Notice: f.GetNotice(),
+			Summary: f.GetSummary(), Reason: f.GetObservation(), Remedy: f.GetRemedy(),
+		}
+		for _, detail := range problemsOf(f.GetDetails()) {
+			all[i].Findings = append(all[i].Findings, detail.Problem)
+		}
+	}
+	return all
+}
+
+func (a *app) showCluster(w io.Writer, s *adminv1.ClusterStatus) error {
 	if a.json() {
 		return printCluster(w, s)
 	}
-	p := a.page(w, s.At)
-	for _, b := range s.Brokers {
+	p := a.page(w, s.GetTime().AsTime())
+	for _, b := range s.GetBrokers() {
 		p.brokerGroup(b)
 	}
-	p.proxies(s.Proxies)
-	p.problems(s, s.Problems, true)
-	verdict := "all is well"
-	if n := len(faultsOf(s)); n > 0 {
-		verdict = human.Plural(n, "problem")
+	p.proxies(s.GetProxies())
+	faults := 0
+	for _, problem := range problemsOf(s.GetFindings()) {
+		p.problem(problem.Problem, problem.Findings...)
+		if !problem.Notice {
+			faults++
+		}
 	}
-	if len(s.Problems) > 0 {
+	if n := s.GetOmittedFindings(); n > 0 {
+		p.reason("note: not shown: "+human.Plural(int(n), "more finding"), "")
+	}
+	verdict := "all is well"
+	if !isHealthy(s) {
+		verdict = human.Plural(faults, "problem")
+	}
+	if len(s.GetFindings()) > 0 {
 		say(w)
 	}
-	sayf(w, "%s: %s\n", human.Plural(len(s.Brokers), "broker group"), verdict)
+	sayf(w, "%s: %s\n", human.Plural(len(s.GetBrokers()), "broker group"), verdict)
 	return nil
 }
 
 const notReached = "not reached"
 
-func (p page) brokerGroup(b admin.BrokerStatus) {
-	if b.Failover == "" {
-		sayf(p.w, "%s  no storage answers\n", b.Name)
+func (p page) brokerGroup(b *adminv1.BrokerGroupStatus) {
+	if b.GetFailover() == "" {
+		sayf(p.w, "%s  no storage answers\n", b.GetName())
 	} else {
-		sayf(p.w, "%s  failover: %s\n", b.Name, b.Failover)
+		sayf(p.w, "%s  failover: %s\n", b.GetName(), b.GetFailover())
 	}
 	var storages, configSyncs [][]string
-	for _, s := range b.Storages {
+	for _, s := range b.GetStorages() {
 		storages = append(storages, storageRow(s))
 	}
-	for _, n := range b.ConfigSyncs {
+	for _, n := range b.GetConfigSyncs() {
 		configSyncs = append(configSyncs, configSyncRow(n))
 	}
 	if len(storages) > 0 {
 		p.rows([]string{"STORAGE", "ID", "ROLE", "STATE", "EPOCH", "WRITTEN", "LAG", "DISK FREE", "VERSION"}, storages...)
 	}
-	p.witness(b.Witness)
-	if i := slices.IndexFunc(b.Storages, func(s admin.StorageStatus) bool { return s.Addr == b.Master }); i >= 0 {
-		p.archive(b.Storages[i].Status)
+	p.witness(b.GetWitness())
+	for _, s := range b.GetStorages() {
+		if s.GetAddress() == b.GetMaster() {
+			p.archive(s.GetReport())
+		}
 	}
 	if len(configSyncs) > 0 {
 		p.rows([]string{"CONFIG SYNC", "ID", "ROLE", "STATE", "EPOCH", "TOPICS", "GROUPS"}, configSyncs...)
@@ -107,60 +99,61 @@ func (p page) brokerGroup(b admin.BrokerStatus) {
 	say(p.w)
 }
 
-func storageRow(v admin.StorageStatus) []string {
-	s := v.Status
-	if v.Err != nil {
-		return []string{v.Addr, "-", "-", notReached, "-", "-", "-", "-", "-"}
+func storageRow(v *adminv1.StorageStatus) []string {
+	s := v.GetReport()
+	if v.GetFailure() != nil {
+		return []string{v.GetAddress(), "-", "-", notReached, "-", "-", "-", "-", "-"}
 	}
 	state, lag := "sends refused", "-"
 	switch {
 	case diagnosis.Writable(s):
 		state = "writable"
-	case v.Follows != "":
-		state, lag = human.LinkState(v.Link), human.Size(v.LagBytes)
+	case v.GetFollows() != "":
+		state, lag = human.LinkState(v.GetReplication()), human.Size(v.GetLagBytes())
 	case s.GetRole() == storagev1.Role_ROLE_SLAVE:
 		state = "no master"
 	}
 	return []string{
-		v.Addr, itoa(s.GetNodeId()), client.RoleName(s.GetRole()), state, itoa(v.Epoch),
+		v.GetAddress(), itoa(s.GetNodeId()), client.RoleName(s.GetRole()), state, itoa(diagnosis.LastEpoch(s)),
 		itoa(s.GetWatermarks().GetWrittenOffset()), lag, human.Size(s.GetDiskFree()),
 		version.Numbered(s.GetVersion()),
 	}
 }
 
-func configSyncRow(n diagnosis.ConfigSync) []string {
-	s := n.Status
-	if n.Err != nil {
-		return []string{n.Addr, "-", "-", notReached, "-", "-", "-"}
+func configSyncRow(n *adminv1.ConfigSyncStatus) []string {
+	s := n.GetReport()
+	if n.GetFailure() != nil {
+		return []string{n.GetAddress(), "-", "-", notReached, "-", "-", "-"}
 	}
-	role, worst, entries := "slave", configsyncv1.SyncState_SYNC_STATE_UNSPECIFIED, map[configsyncv1.Kind]int64{}
+	role, entries := "slave", map[configsyncv1.Kind]int64{}
 	if s.GetMaster() {
 		role = "master"
 	}
 	for _, k := range s.GetKinds() {
-		worst, entries[k.GetKind()] = max(worst, k.GetState()), k.GetVersion().GetEntries()
+		entries[k.GetKind()] = k.GetVersion().GetEntries()
 	}
 	return []string{
-		n.Addr, itoa(s.GetNodeId()), role, syncName(worst), itoa(s.GetEpoch()),
+		n.GetAddress(), itoa(s.GetNodeId()), role, syncName(n.GetState()), itoa(s.GetEpoch()),
 		itoa(entries[configsyncv1.Kind_KIND_TOPICS]), itoa(entries[configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS]),
 	}
 }
 
-func (p page) proxies(all []admin.ProxyStatus) {
+func (p page) proxies(all []*adminv1.ProxyStatus) {
 	if len(all) == 0 {
 		sayf(p.w, "proxies  none has reported\n\n")
 		return
 	}
 	var rows [][]string
 	for _, proxy := range all {
-		r := proxy.Report
+		r := proxy.GetReport()
 		state := "up " + human.Duration(p.now.Sub(r.GetStartedAt().AsTime()))
-		if !proxy.Up {
+		if !proxy.GetUp() {
 			state = "silent " + human.Duration(r.GetAge().AsDuration())
 		}
 		rows = append(rows, []string{
-			preview([]byte(proxy.Address), 0), preview([]byte(r.GetHost()), 0), state,
-			preview([]byte(strings.Join(proxy.Routes(), ", ")), 0), preview([]byte(version.Numbered(r.GetVersion())), 0),
+			preview([]byte(proxy.GetAddress()), 0), preview([]byte(r.GetHost()), 0), state,
+			preview([]byte(strings.Join(admin.ProxyStatus{Report: r}.Routes(), ", ")), 0),
+			preview([]byte(version.Numbered(r.GetVersion())), 0),
 		})
 	}
 	say(p.w, "proxies")
@@ -169,31 +162,25 @@ func (p page) proxies(all []admin.ProxyStatus) {
 }
 
 // printCluster writes a line for each node, and a last one with the verdict and the problems.
-func printCluster(w io.Writer, s *admin.Status) (err error) {
-	add := func(broker, service, addr string, status proto.Message, failure error) {
-		err = errors.Join(err, printNode(w, nodeLine{Broker: broker, Service: service, Address: addr}, status, failure))
+func printCluster(w io.Writer, s *adminv1.ClusterStatus) (err error) {
+	add := func(broker, service, addr string, status proto.Message, failure *adminv1.Failure) {
+		line := nodeLine{Broker: broker, Service: service, Address: addr}
+		err = errors.Join(err, printNode(w, line, status, adminapi.ErrorOf(failure)))
 	}
-	for _, b := range s.Brokers {
-		for _, n := range b.Storages {
-			add(b.Name, "storage", n.Addr, n.Status, n.Err)
+	for _, b := range s.GetBrokers() {
+		for _, n := range b.GetStorages() {
+			add(b.GetName(), "storage", n.GetAddress(), n.GetReport(), n.GetFailure())
 		}
-		for _, n := range b.ConfigSyncs {
-			add(b.Name, "configsync", n.Addr, n.Status, n.Err)
+		for _, n := range b.GetConfigSyncs() {
+			add(b.GetName(), "configsync", n.GetAddress(), n.GetReport(), n.GetFailure())
 		}
 	}
-	for _, p := range s.Proxies {
-		add("", "proxy", p.Address, p.Report, nil)
-	}
-	type detailed struct {
-		admin.Problem
-		Findings []admin.Problem `json:"findings,omitempty"`
-	}
-	problems := make([]detailed, len(s.Problems))
-	for i, p := range s.Problems {
-		problems[i] = detailed{p, s.FindingsOf(p)}
+	for _, p := range s.GetProxies() {
+		add("", "proxy", p.GetAddress(), p.GetReport(), nil)
 	}
 	return errors.Join(err, printJSON(w, struct {
-		Healthy  bool       `json:"healthy"`
-		Problems []detailed `json:"problems"`
-	}{s.Healthy(), problems}))
+		Healthy  bool              `json:"healthy"`
+		Problems []detailedProblem `json:"problems"`
+		Omitted  int32             `json:"omittedProblems,omitempty"`
+	}{isHealthy(s), problemsOf(s.GetFindings()), s.GetOmittedFindings()}))
 }

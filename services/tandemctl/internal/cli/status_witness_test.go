@@ -73,7 +73,8 @@ func TestHintsAboutAPair(t *testing.T) {
 			t.Errorf("%q is missing in %q", want, got)
 		}
 	}
-	if got := oneCopyWarning(electing("", withWitness(&witness{Nodes: []int64{0, 1}})), true); got != "" {
+	complete := electing("", withWitness(&witness{Nodes: []int64{0, 1}}))
+	if got := promoteQuestion("a:1", complete, true); strings.Contains(got, "gone on alone") {
 		t.Errorf("a slave with all messages: %q", got)
 	}
 }

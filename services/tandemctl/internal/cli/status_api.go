@@ -1,0 +1,92 @@
+package cli
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/client/admin"
+)
+
+// statusPatience is how long a single status waits for a silent node of a cluster, at least.
+const statusPatience = 3 * time.Second
+
+// errWatchBroken says that the server of a watch has refused it, has gone away or hangs.
+var errWatchBroken = errors.New("the status is no longer sent")
+
+// clusterStatus shows a cluster once.
+func (a *app) clusterStatus(ctx context.Context, api *adminAPI) error {
+	service := adminv1.NewClusterServiceClient(api)
+	req := &adminv1.GetClusterStatusRequest{
+		Broker: a.broker, View: adminv1.StatusView_STATUS_VIEW_FULL, SkipConsumerNotices: a.repeats,
+		NodeTimeout: durationpb.New(max(a.nodePatience(), statusPatience)),
+	}
+	resp, err := service.GetClusterStatus(ctx, req)
+	if a.repeats && isHealthy(resp.GetStatus()) { // Only the last try of --wait is shown, so only that reads all lag.
+		req.SkipConsumerNotices = false
+		resp, err = service.GetClusterStatus(ctx, req)
+	}
+	if err != nil {
+		return err
+	}
+	if err := a.showCluster(a.out, resp.GetStatus()); err != nil || isHealthy(resp.GetStatus()) {
+		return err
+	}
+	return errReported
+}
+
+func isHealthy(s *adminv1.ClusterStatus) bool {
+	return s.GetVerdict() == adminv1.Verdict_VERDICT_HEALTHY
+}
+
+// watchCluster shows a cluster until Ctrl-C. While the proxy is away, the service in this process asks the nodes.
+func (a *app) watchCluster(ctx context.Context, c *admin.Cluster, every time.Duration) error {
+	return withOwnAPI(c, func(own *adminAPI) error {
+		// An address that has never served the API is not asked again, since a proxy would log each refusal.
+		proxyMayReturn := false
+		for {
+			served, err := a.withProxyAPI(ctx, func(api *adminAPI) error { return a.showWatch(ctx, api, every, false) })
+			proxyMayReturn = proxyMayReturn || served
+			if !served || errors.Is(err, errWatchBroken) {
+				err = a.showWatch(ctx, own, every, proxyMayReturn)
+			}
+			if err != nil && !errors.Is(err, errWatchBroken) || !backoff.Sleep(ctx, every) {
+				return err
+			}
+		}
+	})
+}
+
+// showWatch shows each status that a watch sends, or only the first one.
+func (a *app) showWatch(ctx context.Context, api *adminAPI, every time.Duration, onlyFirst bool) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	longestSilence := every + 5*a.nodePatience() // The nodes, the tables and the notices take up to four times as long.
+	watchdog := time.AfterFunc(longestSilence, cancel)
+	defer watchdog.Stop()
+	stream, err := adminv1.NewClusterServiceClient(api).WatchClusterStatus(ctx, &adminv1.WatchClusterStatusRequest{
+		Broker: a.broker, View: adminv1.StatusView_STATUS_VIEW_FULL, SkipConsumerNotices: onlyFirst,
+		NodeTimeout: durationpb.New(a.nodePatience()), Interval: durationpb.New(every),
+	})
+	if err != nil {
+		return errWatchBroken
+	}
+	for {
+		resp, err := stream.Recv()
+		if err != nil {
+			return errWatchBroken
+		}
+		var picture bytes.Buffer
+		err = a.showCluster(&picture, resp.GetStatus())
+		if err := cmp.Or(err, a.drawAll(picture.Bytes(), isTerminal(a.out) && !a.json(), every)); err != nil || onlyFirst {
+			return err
+		}
+		watchdog.Reset(longestSilence)
+	}
+}
