@@ -23,6 +23,17 @@ type Finding struct {
 	Remedy string `json:"remedy,omitempty"`
 	// Notice says that nothing need be wrong.
 	Notice bool `json:"notice,omitempty"`
+	// Subject is zero for a finding about the whole consumer group.
+	Subject FindingSubject `json:"-"`
+}
+
+// FindingSubject is what a finding is about, for programs. The fields that do not apply are empty.
+type FindingSubject struct {
+	Broker, Topic, LiteTopic string
+	MessageID, ClientID      string
+	// QueueID counts only with HasQueue.
+	QueueID  int32
+	HasQueue bool
 }
 
 // Codes of findings.
@@ -106,7 +117,17 @@ func examineGroup(d *GroupDescription, parts []In[*groupPart]) []Finding {
 	return e.found
 }
 
-func (e *examination) add(code, text, remedy string) { e.keep(Finding{code, text, remedy, false}) }
+func (e *examination) add(code, text, remedy string) {
+	e.addAbout(FindingSubject{}, code, text, remedy)
+}
+
+func (e *examination) addAbout(s FindingSubject, code, text, remedy string) {
+	e.keep(Finding{Code: code, Text: text, Remedy: remedy, Subject: s})
+}
+
+func (e *examination) noteAbout(s FindingSubject, code, text, remedy string) {
+	e.keep(Finding{Code: code, Text: text, Remedy: remedy, Subject: s, Notice: true})
+}
 
 func (e *examination) keep(f Finding) {
 	e.alike[f.Code]++
@@ -121,7 +142,8 @@ func (e *examination) standIns() {
 	for _, p := range e.parts {
 		if s := p.Value.GetStandIn(); s != nil {
 			f := diagnosis.StandIn(fmt.Sprintf("node %d of %s", s.GetNodeId(), p.Broker), s.GetSince(), e.At)
-			e.add(FindingStandIn, f.Reason, f.Remedy)
+			e.addAbout(FindingSubject{Broker: p.Broker}, FindingStandIn,
+				f.Reason, f.Remedy)
 		}
 	}
 }
@@ -172,7 +194,8 @@ func (e *examination) settings() {
 		hidden[e.Lite.Parent] += e.Lite.hidden
 	}
 	for _, topic := range slices.Sorted(maps.Keys(hidden)) {
-		e.add(FindingHidden, fmt.Sprintf("queues of %s that consumers may not read have %s", topic, messages(hidden[topic])),
+		e.addAbout(FindingSubject{Topic: topic}, FindingHidden,
+			fmt.Sprintf("queues of %s that consumers may not read have %s", topic, messages(hidden[topic])),
 			"raise its read queues, or permit reading: `tandemctl topic update "+topic+" --read-queues N --perm rw`")
 	}
 }
@@ -197,12 +220,13 @@ func (e *examination) members() {
 			"check that the consumers run and reach the cluster; a dead member is listed for 2 minutes")
 	case e.MemberCount > 0:
 	case committed >= 0 && (committed < silentAfter || e.Lag == 0):
-		e.keep(Finding{FindingNoMembers, "the group has no members; a consumer that commits offsets by itself did so " +
-			human.Duration(committed) + " ago", "", true})
+		e.noteAbout(FindingSubject{}, FindingNoMembers,
+			"the group has no members; a consumer that commits offsets by itself did so "+
+				human.Duration(committed)+" ago", "")
 	case e.Lag == 0 && e.Lite != nil && e.Lite.UnsubscribedMessages > 0:
-		e.keep(Finding{FindingNoMembers, "the group has no members", "", true})
+		e.noteAbout(FindingSubject{}, FindingNoMembers, "the group has no members", "")
 	case e.Lag == 0:
-		e.keep(Finding{FindingNoMembers, "the group has no members, and nothing to consume", "", true})
+		e.noteAbout(FindingSubject{}, FindingNoMembers, "the group has no members, and nothing to consume", "")
 	default:
 		e.add(FindingNoMembers, "the group has no members, and a lag of "+messages(e.Lag), start)
 	}
@@ -243,8 +267,9 @@ func (e *examination) subscriptions() {
 	filters, lags := e.filtersByTopic(), map[string]int64{}
 	for _, topic := range slices.Sorted(maps.Keys(filters)) {
 		if all := filters[topic]; len(all) > 1 {
-			e.add(FindingFiltersDiffer, fmt.Sprintf("members read %s with the filters %s: what one of them drops, no other gets",
-				topic, quoted(all)), "give all members the same filter, or each filter a group of its own")
+			e.addAbout(FindingSubject{Topic: topic}, FindingFiltersDiffer,
+				fmt.Sprintf("members read %s with the filters %s: what one of them drops, no other gets",
+					topic, quoted(all)), "give all members the same filter, or each filter a group of its own")
 		}
 	}
 	if len(e.Members) == 0 || slices.ContainsFunc(e.Members, func(m GroupMember) bool { return !m.subscriptionsKnown() }) {
@@ -256,7 +281,7 @@ func (e *examination) subscriptions() {
 		}
 	}
 	for _, topic := range slices.Sorted(maps.Keys(lags)) {
-		e.add(FindingNotSubscribed,
+		e.addAbout(FindingSubject{Topic: topic}, FindingNotSubscribed,
 			fmt.Sprintf("no member subscribes to %s, which has a lag of %s", topic, messages(lags[topic])),
 			"subscribe to it, or drop the lag: `tandemctl offset reset --group "+e.Group+" --topic "+topic+" --to next`")
 	}
@@ -322,14 +347,17 @@ func (e *examination) filter(s Subscription, use filterUse, seen map[string]int)
 	none := len(unseen) == len(wanted) && !use.matched
 	switch {
 	case none && use.missed > 0:
-		e.add(FindingNoMatch, fmt.Sprintf("the filter %q has matched nothing in %s, and has dropped %s%s",
-			s.Filter, s.Topic, messages(use.missed), tagWords(others, seen)), remedy)
+		e.addAbout(FindingSubject{Topic: s.Topic}, FindingNoMatch,
+			fmt.Sprintf("the filter %q has matched nothing in %s, and has dropped %s%s",
+				s.Filter, s.Topic, messages(use.missed), tagWords(others, seen)), remedy)
 	case none && len(wanted) > 0 && len(others) > 0:
-		e.add(FindingNoMatch, fmt.Sprintf("the filter %q matches none of the last messages of %s%s",
-			s.Filter, s.Topic, tagWords(others, seen)), remedy)
+		e.addAbout(FindingSubject{Topic: s.Topic}, FindingNoMatch,
+			fmt.Sprintf("the filter %q matches none of the last messages of %s%s",
+				s.Filter, s.Topic, tagWords(others, seen)), remedy)
 	case hint != "":
-		e.keep(Finding{FindingUnknownTag, fmt.Sprintf("none of the last messages of %s has the tag %s of the filter %q%s",
-			s.Topic, quoted(unseen), s.Filter, tagWords(others, seen)), remedy, true})
+		e.noteAbout(FindingSubject{Topic: s.Topic}, FindingUnknownTag,
+			fmt.Sprintf("none of the last messages of %s has the tag %s of the filter %q%s",
+				s.Topic, quoted(unseen), s.Filter, tagWords(others, seen)), remedy)
 	}
 }
 

@@ -38,8 +38,9 @@ func (e *examination) clientIDs() {
 	}
 	for _, id := range slices.Sorted(maps.Keys(addresses)) {
 		if all := addresses[id]; len(all) > 1 {
-			e.add(FindingSameID, fmt.Sprintf("%d members have the same client id %q, at %s: they take the same queues",
-				len(all), id, quoted(all)),
+			e.addAbout(FindingSubject{ClientID: id}, FindingSameID,
+				fmt.Sprintf("%d members have the same client id %q, at %s: they take the same queues",
+					len(all), id, quoted(all)),
 				"give each process an instance name of its own (setInstanceName, or -Drocketmq.client.name), and restart it")
 		}
 	}
@@ -65,8 +66,9 @@ func (e *examination) topics() {
 				others = append(others, m.ClientID)
 			}
 		}
-		e.add(FindingTopicsDiffer, fmt.Sprintf("%d of %d members do not subscribe to %s, so their share of its queues "+
-			"is not read: %s", len(others), len(members), topic, quoted(others)),
+		e.addAbout(FindingSubject{Topic: topic}, FindingTopicsDiffer,
+			fmt.Sprintf("%d of %d members do not subscribe to %s, so their share of its queues "+
+				"is not read: %s", len(others), len(members), topic, quoted(others)),
 			"subscribe all members to the same topics, or give each set of topics a group of its own")
 	}
 }

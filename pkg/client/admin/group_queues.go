@@ -23,20 +23,22 @@ func (e *examination) queues() {
 		case blocked:
 			e.blocked(q)
 		case poisonous(q.Oldest):
-			e.poison(q.Oldest, e.place(q))
+			e.poison(q.Oldest, q.subject(q.Oldest), e.place(q))
 		case q.Oldest.State == StateHeld && stalled >= heldAfter:
-			e.add(FindingHeld, fmt.Sprintf("message %s in %s has been unfinished for %s: %s", shownID(q.Oldest.ID),
-				e.place(q), human.Duration(stalled), e.doing(q.Oldest)),
+			e.addAbout(q.subject(q.Oldest), FindingHeld,
+				fmt.Sprintf("message %s in %s has been unfinished for %s: %s", shownID(q.Oldest.ID),
+					e.place(q), human.Duration(stalled), e.doing(q.Oldest)),
 				"check whether that member hangs, or forgets to acknowledge; later messages do not wait for this one")
 		}
 		if q.MostFailed != nil && poisonous(q.MostFailed) && !blocked {
-			e.poison(q.MostFailed, e.place(q))
+			e.poison(q.MostFailed, q.subject(q.MostFailed), e.place(q))
 		}
 	}
 	for _, p := range e.parts {
 		for _, u := range p.Value.delayed {
 			if poisonous(&u) {
-				e.poison(&u, rocketmq.RetryPrefix+e.Group)
+				topic := rocketmq.RetryPrefix + e.Group
+				e.poison(&u, FindingSubject{Broker: p.Broker, Topic: topic, MessageID: u.ID}, topic)
 			}
 		}
 	}
@@ -49,7 +51,8 @@ func (e *examination) retries() {
 	for _, p := range e.parts {
 		r := p.Value.retries
 		if r.GetUnknown() {
-			e.keep(Finding{FindingRetries, "in " + p.Broker + ", " + errRetriesUnknown.Msg, errRetriesUnknown.Remedy, true})
+			e.noteAbout(FindingSubject{Broker: p.Broker}, FindingRetries,
+				"in "+p.Broker+", "+errRetriesUnknown.Msg, errRetriesUnknown.Remedy)
 		}
 		if u := oldestRetry(r); r.GetMessages() > 0 && (oldest == nil || u.Stored.Before(oldest.Stored)) {
 			oldest = u
@@ -67,8 +70,9 @@ func (e *examination) retries() {
 	if next.After(e.At) {
 		due = "comes in " + human.Duration(next.Sub(e.At))
 	}
-	e.add(FindingRetries, fmt.Sprintf("%s after a consumer has failed; the next one %s. The oldest is message %s, with %s",
-		text, due, shownID(oldest.ID), human.Plural(int(oldest.Failures), "failure")),
+	e.addAbout(FindingSubject{MessageID: oldest.ID}, FindingRetries,
+		fmt.Sprintf("%s after a consumer has failed; the next one %s. The oldest is message %s, with %s",
+			text, due, shownID(oldest.ID), human.Plural(int(oldest.Failures), "failure")),
 		look(oldest)+", and fix the consumer. Retries come by themselves; after the last one a message is a dead letter")
 }
 
@@ -105,6 +109,14 @@ func (e *examination) blocks(q GroupQueue) bool {
 	}
 }
 
+// subject names one of the queue's messages.
+func (q *GroupQueue) subject(u *Unfinished) FindingSubject {
+	return FindingSubject{
+		Broker: q.Broker, Topic: q.Topic, LiteTopic: q.LiteTopic, QueueID: q.QueueID, HasQueue: q.LiteTopic == "",
+		MessageID: u.ID, ClientID: u.Holder,
+	}
+}
+
 func (e *examination) place(q GroupQueue) string {
 	place := fmt.Sprintf("queue %d of %s", q.QueueID, q.Topic)
 	if q.LiteTopic != "" {
@@ -126,12 +138,13 @@ func (e *examination) blocked(q GroupQueue) {
 		doing = fmt.Sprintf("the classic consumer %q has the queue, and does not get past it", u.Holder)
 	}
 	skip := e.resetCommand(q, strconv.FormatInt(u.QueueOffset+1, 10))
-	e.add(FindingBlocked, fmt.Sprintf("the ordered %s is stuck at message %s%s, with %s behind it: %s",
-		e.place(q), shownID(u.ID), since, messages(q.queued()-1), doing),
+	e.addAbout(q.subject(u), FindingBlocked,
+		fmt.Sprintf("the ordered %s is stuck at message %s%s, with %s behind it: %s",
+			e.place(q), shownID(u.ID), since, messages(q.queued()-1), doing),
 		look(u)+", and fix or restart the consumer; or skip it for good: `tandemctl "+skip+"`")
 }
 
-func (e *examination) poison(u *Unfinished, place string) {
+func (e *examination) poison(u *Unfinished, subject FindingSubject, place string) {
 	if u.ID != "" && e.poisoned[u.ID] { // a classic consumer commits a retry seconds after it has sent it back
 		return
 	}
@@ -142,7 +155,8 @@ func (e *examination) poison(u *Unfinished, place string) {
 	} else if u.Holder != "" {
 		end = "The group has no limit of attempts (--retry-max-times), so it comes again for ever"
 	}
-	e.add(FindingPoison, fmt.Sprintf("message %s in %s fails again and again: %s", shownID(u.ID), place, e.doing(u)),
+	e.addAbout(subject, FindingPoison,
+		fmt.Sprintf("message %s in %s fails again and again: %s", shownID(u.ID), place, e.doing(u)),
 		look(u)+", and fix the consumer. "+end)
 }
 

@@ -58,7 +58,7 @@ func checkLiteTopicOf(parent, name string) error {
 		return errdefs.Invalid("topic", "%.127q cannot have lite topics", parent).WithRemedy("name a topic of the type LITE")
 	}
 	if e := errdefs.As(rocketmq.CheckLiteTopic(name)); e != nil {
-		return e.WithField("lite_topic")
+		return errdefs.Invalid("lite_topic", "cannot be %.70q", name).WithRemedy("%s", e.Remedy)
 	}
 	return nil
 }

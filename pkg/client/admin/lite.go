@@ -147,8 +147,9 @@ func (e *examination) liteTopics() {
 	if e.Lite == nil {
 		for _, p := range e.parts {
 			if parent := rocketmq.LiteGroupOf(p.Value.settings.GetAttributes()).Parent; parent != "" {
-				e.add(FindingNoParent, "the group is bound to the topic "+parent+", which does not exist, or which "+
-					"this account may not see", "create it: `tandemctl topic create "+parent+" --type LITE`")
+				e.addAbout(FindingSubject{Topic: parent}, FindingNoParent,
+					"the group is bound to the topic "+parent+", which does not exist, or which "+
+						"this account may not see", "create it: `tandemctl topic create "+parent+" --type LITE`")
 				return
 			}
 		}
@@ -158,14 +159,16 @@ func (e *examination) liteTopics() {
 	if i := slices.IndexFunc(l.MostDelayed, func(q GroupQueue) bool { return q.Subscribers == 0 }); i >= 0 &&
 		e.MemberCount > 0 {
 		q := l.MostDelayed[i]
-		e.keep(Finding{FindingNoSubscriber, fmt.Sprintf("no member subscribes to the %s, which has a lag of %s",
-			e.place(q), messages(q.Lag)), "unread messages keep a lite topic from expiring. Subscribe to it, or drop " +
-			"its lag: `tandemctl " + e.resetCommand(q, "next") + "`", true})
+		e.noteAbout(q.subject(q.Oldest), FindingNoSubscriber,
+			fmt.Sprintf("no member subscribes to the %s, which has a lag of %s",
+				e.place(q), messages(q.Lag)), "unread messages keep a lite topic from expiring. Subscribe to it, or drop "+
+				"its lag: `tandemctl "+e.resetCommand(q, "next")+"`")
 	}
 	if l.UnsubscribedMessages > 0 {
-		e.keep(Finding{FindingNoSubscriber, fmt.Sprintf("the lag does not count %s in %s of %s in which the group has "+
-			"neither an offset nor a subscriber", messages(l.UnsubscribedMessages), human.Plural(int(l.Unsubscribed), "lite topic"),
-			l.Parent), "", true})
+		e.noteAbout(FindingSubject{Topic: l.Parent}, FindingNoSubscriber,
+			fmt.Sprintf("the lag does not count %s in %s of %s in which the group has "+
+				"neither an offset nor a subscriber", messages(l.UnsubscribedMessages), human.Plural(int(l.Unsubscribed), "lite topic"),
+				l.Parent), "")
 	}
 }
 

@@ -38,6 +38,7 @@ func (s *Server) Register(to grpc.ServiceRegistrar) {
 	adminv1.RegisterTopicServiceServer(to, topicService{Server: s})
 	adminv1.RegisterClusterServiceServer(to, clusterService{Server: s})
 	adminv1.RegisterMessageServiceServer(to, messageService{Server: s})
+	adminv1.RegisterOffsetServiceServer(to, offsetService{Server: s})
 }
 
 // serve is the frame of each unary method. The handler gets the cluster as the caller may see it, limited to a broker

@@ -650,7 +650,7 @@ type ListMembersResponse struct {
 	Members []*GroupMember `protobuf:"bytes,1,rep,name=members,proto3" json:"members,omitempty"`
 	// The number of all members.
 	MemberCount int32 `protobuf:"varint,2,opt,name=member_count,json=memberCount,proto3" json:"member_count,omitempty"`
-	// The reports, by broker group. They follow the last member. The lists of a report may continue on the next page.
+	// The reports, by broker group. Each page has all reports, with the next entries of their lists.
 	Reports []*ListMembersResponse_Report `protobuf:"bytes,3,rep,name=reports,proto3" json:"reports,omitempty"`
 	// The page_token of the next page. It is empty on the last page.
 	NextPageToken string `protobuf:"bytes,4,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`

@@ -11,7 +11,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/operation"
 )
 
@@ -44,8 +43,8 @@ func resetAction() *action {
 // reset is a reset of offsets in all broker groups, or in one.
 type reset struct {
 	req    *config.ResetRequest
-	broker *admin.Broker // nil: all
-	target string        // in words
+	broker string // It is empty for all broker groups.
+	target string // in words
 }
 
 func resetOf(c *admin.Cluster, f form, now time.Time) (*reset, error) {
@@ -55,12 +54,6 @@ func resetOf(c *admin.Cluster, f form, now time.Time) (*reset, error) {
 	}
 	r, at := &reset{req: &config.ResetRequest{Group: f.get("group"), Topic: f.get("topic")}}, f.get("at")
 	lite := f.get(operation.FieldLiteTopic)
-	if lite != "" {
-		if err := operation.CheckLiteTopic(lite); err != nil {
-			return nil, err
-		}
-		r.req.Topic = rocketmq.LiteQueue(f.get("topic"), lite)
-	}
 	switch to {
 	case "time":
 		t, err := parseTime("at", at, now)
@@ -85,7 +78,10 @@ func resetOf(c *admin.Cluster, f form, now time.Time) (*reset, error) {
 		operation.ResetTo(r.req, to)
 		r.target = map[string]string{"earliest": "the earliest message", "latest": "the end"}[to]
 	}
-	return r, r.limitTo(c, f.get("queue"))
+	if err := r.limitTo(c, f.get("queue")); err != nil {
+		return nil, err
+	}
+	return r, admin.LimitToLiteTopic(r.req, lite)
 }
 
 // limitTo takes a queue as the pages write it. Where there is one broker group, its name may be left out.
@@ -100,25 +96,17 @@ func (r *reset) limitTo(c *admin.Cluster, queue string) error {
 		return errdefs.Invalid("queue", "%.64q is no queue of this cluster", queue).
 			WithRemedy("write its broker group and its number, such as `%s/0`", c.Brokers()[0].Name)
 	}
-	r.broker, r.req.QueueId = b, new(int32(id))
+	r.broker, r.req.QueueId = b.Name, new(int32(id))
 	return nil
 }
 
 func (r *reset) run(ctx context.Context, c *admin.Cluster, dry bool) ([]admin.In[admin.OffsetReset], error) {
 	r.req.DryRun = dry
-	if r.broker == nil {
-		return c.Reset(ctx, r.req)
-	}
-	tables, err := r.broker.Config()
+	c, err := c.For(r.broker, nil)
 	if err != nil {
 		return nil, err
 	}
-	offsets, lacking, err := tables.Offsets().ResetWithPeers(ctx, r.req)
-	if err != nil {
-		return nil, err
-	}
-	done := admin.OffsetReset{Offsets: offsets, Lacking: lacking}
-	return []admin.In[admin.OffsetReset]{{Broker: r.broker.Name, Value: done}}, nil
+	return c.Reset(ctx, r.req)
 }
 
 func planReset(ctx context.Context, c *admin.Cluster, f form) (*plan, error) {
