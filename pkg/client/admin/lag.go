@@ -39,7 +39,6 @@ type LagFilter struct {
 }
 
 func (f LagFilter) check(caller *authz.Caller) error {
-	caller.Checks()
 	if f.Topic != "" && f.TopicPrefix != "" {
 		return errdefs.Invalid("topic_prefix", "cannot be combined with topic")
 	}
@@ -140,6 +139,7 @@ func newLagScan(brokers []*Broker, f LagFilter) *lagScan {
 func (c *Cluster) newLagScan(f LagFilter) *lagScan {
 	s := newLagScan(c.Brokers(), f)
 	s.caller = c.caller
+	s.caller.Checks() // Each row is checked, and there may be none.
 	if c.o.Broker != "" && !f.CommittedOnly {
 		s.others = slices.DeleteFunc(c.everyBroker(), func(b *Broker) bool { return b.Name == c.o.Broker })
 	}

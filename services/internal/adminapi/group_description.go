@@ -84,6 +84,31 @@ func (s offsetService) DescribeConsumerGroup(
 	})
 }
 
+// ListConsumerNotices implements OffsetService.
+func (s offsetService) ListConsumerNotices(
+	ctx context.Context, req *adminv1.ListConsumerNoticesRequest,
+) (*adminv1.ListConsumerNoticesResponse, error) {
+	type response = adminv1.ListConsumerNoticesResponse
+	type notice = adminv1.ListConsumerNoticesResponse_Notice
+	return serve(ctx, s.Server, req.GetBroker(), func(ctx context.Context, c *admin.Cluster) (*response, error) {
+		p, err := pageOf(req)
+		if err != nil {
+			return nil, err
+		}
+		found, err := c.ConsumerNotices(ctx)
+		out := &response{}
+		if out.Missing, err = missingOf(err); err != nil {
+			return nil, err
+		}
+		all := converted(found, func(n admin.ConsumerNotice) *notice {
+			finding := admin.Finding{Code: n.Code, Text: n.Text, Remedy: n.Remedy, Notice: true}
+			return &notice{Group: n.Group, Label: n.Mark, Finding: groupFindingOf(finding)}
+		})
+		out.NextPageToken = putPage(p, itemsOf("notices", all, (*notice).GetGroup, appendTo(&out.Notices)))
+		return out, nil
+	})
+}
+
 // ListMembers implements OffsetService.
 func (s offsetService) ListMembers(
 	ctx context.Context, req *adminv1.ListMembersRequest,

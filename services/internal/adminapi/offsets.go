@@ -3,6 +3,7 @@ package adminapi
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
@@ -55,6 +56,9 @@ func (s offsetService) CommitOffset(
 		held, err := c.Commit(ctx, &config.Offset{
 			Group: req.GetGroup(), Topic: req.GetTopic(), QueueId: req.GetQueueId(), Offset: req.GetOffset(),
 		}, admin.CommitOptions{Durable: req.GetDurable(), DryRun: req.GetValidateOnly()})
+		if e := errdefs.As(err); e != nil && strings.HasPrefix(e.Field, "offset.") { // The node's request nests its fields.
+			err = e.WithField(strings.TrimPrefix(e.Field, "offset."))
+		}
 		if err != nil {
 			return nil, err
 		}

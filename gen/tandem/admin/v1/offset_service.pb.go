@@ -563,6 +563,132 @@ func (x *DescribeConsumerGroupResponse) GetMissing() []*Failure {
 	return nil
 }
 
+type ListConsumerNoticesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Limits the answer to one broker group. If it is empty, the answer covers all broker groups.
+	Broker string `protobuf:"bytes,1,opt,name=broker,proto3" json:"broker,omitempty"`
+	// The most notices in the answer. The default is 500, and the limit is 10,000.
+	PageSize int32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	// The next_page_token of the previous answer. It is empty for the first page.
+	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListConsumerNoticesRequest) Reset() {
+	*x = ListConsumerNoticesRequest{}
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListConsumerNoticesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListConsumerNoticesRequest) ProtoMessage() {}
+
+func (x *ListConsumerNoticesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListConsumerNoticesRequest.ProtoReflect.Descriptor instead.
+func (*ListConsumerNoticesRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ListConsumerNoticesRequest) GetBroker() string {
+	if x != nil {
+		return x.Broker
+	}
+	return ""
+}
+
+func (x *ListConsumerNoticesRequest) GetPageSize() int32 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *ListConsumerNoticesRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
+type ListConsumerNoticesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The notices, by consumer group.
+	Notices []*ListConsumerNoticesResponse_Notice `protobuf:"bytes,1,rep,name=notices,proto3" json:"notices,omitempty"`
+	// The page_token of the next page. It is empty on the last page.
+	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// The broker groups that have not answered. The answer lacks their part.
+	Missing       []*Failure `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListConsumerNoticesResponse) Reset() {
+	*x = ListConsumerNoticesResponse{}
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListConsumerNoticesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListConsumerNoticesResponse) ProtoMessage() {}
+
+func (x *ListConsumerNoticesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListConsumerNoticesResponse.ProtoReflect.Descriptor instead.
+func (*ListConsumerNoticesResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ListConsumerNoticesResponse) GetNotices() []*ListConsumerNoticesResponse_Notice {
+	if x != nil {
+		return x.Notices
+	}
+	return nil
+}
+
+func (x *ListConsumerNoticesResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
+func (x *ListConsumerNoticesResponse) GetMissing() []*Failure {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
+}
+
 type ListMembersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Limits the answer to one broker group. If it is empty, the answer covers all broker groups.
@@ -581,7 +707,7 @@ type ListMembersRequest struct {
 
 func (x *ListMembersRequest) Reset() {
 	*x = ListMembersRequest{}
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[5]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -593,7 +719,7 @@ func (x *ListMembersRequest) String() string {
 func (*ListMembersRequest) ProtoMessage() {}
 
 func (x *ListMembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[5]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -606,7 +732,7 @@ func (x *ListMembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersRequest.ProtoReflect.Descriptor instead.
 func (*ListMembersRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{5}
+	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListMembersRequest) GetBroker() string {
@@ -662,7 +788,7 @@ type ListMembersResponse struct {
 
 func (x *ListMembersResponse) Reset() {
 	*x = ListMembersResponse{}
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[6]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -674,7 +800,7 @@ func (x *ListMembersResponse) String() string {
 func (*ListMembersResponse) ProtoMessage() {}
 
 func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[6]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -687,7 +813,7 @@ func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersResponse.ProtoReflect.Descriptor instead.
 func (*ListMembersResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{6}
+	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListMembersResponse) GetMembers() []*GroupMember {
@@ -747,7 +873,7 @@ type ListConsumerOffsetsRequest struct {
 
 func (x *ListConsumerOffsetsRequest) Reset() {
 	*x = ListConsumerOffsetsRequest{}
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[7]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -759,7 +885,7 @@ func (x *ListConsumerOffsetsRequest) String() string {
 func (*ListConsumerOffsetsRequest) ProtoMessage() {}
 
 func (x *ListConsumerOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[7]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -772,7 +898,7 @@ func (x *ListConsumerOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConsumerOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*ListConsumerOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{7}
+	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListConsumerOffsetsRequest) GetBroker() string {
@@ -838,7 +964,7 @@ type ListConsumerOffsetsResponse struct {
 
 func (x *ListConsumerOffsetsResponse) Reset() {
 	*x = ListConsumerOffsetsResponse{}
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[8]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -850,7 +976,7 @@ func (x *ListConsumerOffsetsResponse) String() string {
 func (*ListConsumerOffsetsResponse) ProtoMessage() {}
 
 func (x *ListConsumerOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[8]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -863,7 +989,7 @@ func (x *ListConsumerOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConsumerOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*ListConsumerOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{8}
+	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListConsumerOffsetsResponse) GetOffsets() []*ListConsumerOffsetsResponse_Offset {
@@ -909,7 +1035,7 @@ type CommitOffsetRequest struct {
 
 func (x *CommitOffsetRequest) Reset() {
 	*x = CommitOffsetRequest{}
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[9]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -921,7 +1047,7 @@ func (x *CommitOffsetRequest) String() string {
 func (*CommitOffsetRequest) ProtoMessage() {}
 
 func (x *CommitOffsetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[9]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -934,7 +1060,7 @@ func (x *CommitOffsetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitOffsetRequest.ProtoReflect.Descriptor instead.
 func (*CommitOffsetRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{9}
+	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CommitOffsetRequest) GetBroker() string {
@@ -996,7 +1122,7 @@ type CommitOffsetResponse struct {
 
 func (x *CommitOffsetResponse) Reset() {
 	*x = CommitOffsetResponse{}
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[10]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1008,7 +1134,7 @@ func (x *CommitOffsetResponse) String() string {
 func (*CommitOffsetResponse) ProtoMessage() {}
 
 func (x *CommitOffsetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[10]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1021,7 +1147,7 @@ func (x *CommitOffsetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitOffsetResponse.ProtoReflect.Descriptor instead.
 func (*CommitOffsetResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{10}
+	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CommitOffsetResponse) GetOffset() int64 {
@@ -1060,7 +1186,7 @@ type ResetOffsetsRequest struct {
 
 func (x *ResetOffsetsRequest) Reset() {
 	*x = ResetOffsetsRequest{}
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[11]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1072,7 +1198,7 @@ func (x *ResetOffsetsRequest) String() string {
 func (*ResetOffsetsRequest) ProtoMessage() {}
 
 func (x *ResetOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[11]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1085,7 +1211,7 @@ func (x *ResetOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*ResetOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{11}
+	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ResetOffsetsRequest) GetBroker() string {
@@ -1215,7 +1341,7 @@ type ResetOffsetsResponse struct {
 
 func (x *ResetOffsetsResponse) Reset() {
 	*x = ResetOffsetsResponse{}
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[12]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1227,7 +1353,7 @@ func (x *ResetOffsetsResponse) String() string {
 func (*ResetOffsetsResponse) ProtoMessage() {}
 
 func (x *ResetOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[12]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1240,7 +1366,7 @@ func (x *ResetOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*ResetOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{12}
+	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ResetOffsetsResponse) GetResults() []*ResetOffsetsResponse_Result {
@@ -1264,7 +1390,7 @@ type ListDelayOffsetsRequest struct {
 
 func (x *ListDelayOffsetsRequest) Reset() {
 	*x = ListDelayOffsetsRequest{}
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[13]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1276,7 +1402,7 @@ func (x *ListDelayOffsetsRequest) String() string {
 func (*ListDelayOffsetsRequest) ProtoMessage() {}
 
 func (x *ListDelayOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[13]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1289,7 +1415,7 @@ func (x *ListDelayOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDelayOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*ListDelayOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{13}
+	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListDelayOffsetsRequest) GetBroker() string {
@@ -1327,7 +1453,7 @@ type ListDelayOffsetsResponse struct {
 
 func (x *ListDelayOffsetsResponse) Reset() {
 	*x = ListDelayOffsetsResponse{}
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[14]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1339,7 +1465,7 @@ func (x *ListDelayOffsetsResponse) String() string {
 func (*ListDelayOffsetsResponse) ProtoMessage() {}
 
 func (x *ListDelayOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[14]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1352,7 +1478,7 @@ func (x *ListDelayOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDelayOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*ListDelayOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{14}
+	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListDelayOffsetsResponse) GetOffsets() []*ListDelayOffsetsResponse_Offset {
@@ -1392,7 +1518,7 @@ type ResetDelayOffsetRequest struct {
 
 func (x *ResetDelayOffsetRequest) Reset() {
 	*x = ResetDelayOffsetRequest{}
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[15]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1404,7 +1530,7 @@ func (x *ResetDelayOffsetRequest) String() string {
 func (*ResetDelayOffsetRequest) ProtoMessage() {}
 
 func (x *ResetDelayOffsetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[15]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1417,7 +1543,7 @@ func (x *ResetDelayOffsetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetDelayOffsetRequest.ProtoReflect.Descriptor instead.
 func (*ResetDelayOffsetRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{15}
+	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ResetDelayOffsetRequest) GetBroker() string {
@@ -1458,7 +1584,7 @@ type ResetDelayOffsetResponse struct {
 
 func (x *ResetDelayOffsetResponse) Reset() {
 	*x = ResetDelayOffsetResponse{}
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[16]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1470,7 +1596,7 @@ func (x *ResetDelayOffsetResponse) String() string {
 func (*ResetDelayOffsetResponse) ProtoMessage() {}
 
 func (x *ResetDelayOffsetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[16]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1483,7 +1609,7 @@ func (x *ResetDelayOffsetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetDelayOffsetResponse.ProtoReflect.Descriptor instead.
 func (*ResetDelayOffsetResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{16}
+	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ResetDelayOffsetResponse) GetOldOffset() int64 {
@@ -1491,6 +1617,70 @@ func (x *ResetDelayOffsetResponse) GetOldOffset() int64 {
 		return x.OldOffset
 	}
 	return 0
+}
+
+// Notice says why a consumer group needs a look.
+type ListConsumerNoticesResponse_Notice struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The consumer group.
+	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// A few words for a column of a table.
+	Label string `protobuf:"bytes,2,opt,name=label,proto3" json:"label,omitempty"`
+	// The finding. Its code is CODE_NO_MEMBERS or CODE_DEAD_LETTERS.
+	Finding       *GroupFinding `protobuf:"bytes,3,opt,name=finding,proto3" json:"finding,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListConsumerNoticesResponse_Notice) Reset() {
+	*x = ListConsumerNoticesResponse_Notice{}
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListConsumerNoticesResponse_Notice) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListConsumerNoticesResponse_Notice) ProtoMessage() {}
+
+func (x *ListConsumerNoticesResponse_Notice) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListConsumerNoticesResponse_Notice.ProtoReflect.Descriptor instead.
+func (*ListConsumerNoticesResponse_Notice) Descriptor() ([]byte, []int) {
+	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{6, 0}
+}
+
+func (x *ListConsumerNoticesResponse_Notice) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *ListConsumerNoticesResponse_Notice) GetLabel() string {
+	if x != nil {
+		return x.Label
+	}
+	return ""
+}
+
+func (x *ListConsumerNoticesResponse_Notice) GetFinding() *GroupFinding {
+	if x != nil {
+		return x.Finding
+	}
+	return nil
 }
 
 // Report is what the coordinator of one broker group knows about the members.
@@ -1506,7 +1696,7 @@ type ListMembersResponse_Report struct {
 
 func (x *ListMembersResponse_Report) Reset() {
 	*x = ListMembersResponse_Report{}
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[17]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1518,7 +1708,7 @@ func (x *ListMembersResponse_Report) String() string {
 func (*ListMembersResponse_Report) ProtoMessage() {}
 
 func (x *ListMembersResponse_Report) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[17]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1531,7 +1721,7 @@ func (x *ListMembersResponse_Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersResponse_Report.ProtoReflect.Descriptor instead.
 func (*ListMembersResponse_Report) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{6, 0}
+	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{8, 0}
 }
 
 func (x *ListMembersResponse_Report) GetBroker() string {
@@ -1561,7 +1751,7 @@ type ListConsumerOffsetsResponse_Offset struct {
 
 func (x *ListConsumerOffsetsResponse_Offset) Reset() {
 	*x = ListConsumerOffsetsResponse_Offset{}
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[18]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1573,7 +1763,7 @@ func (x *ListConsumerOffsetsResponse_Offset) String() string {
 func (*ListConsumerOffsetsResponse_Offset) ProtoMessage() {}
 
 func (x *ListConsumerOffsetsResponse_Offset) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[18]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1586,7 +1776,7 @@ func (x *ListConsumerOffsetsResponse_Offset) ProtoReflect() protoreflect.Message
 
 // Deprecated: Use ListConsumerOffsetsResponse_Offset.ProtoReflect.Descriptor instead.
 func (*ListConsumerOffsetsResponse_Offset) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{8, 0}
+	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{10, 0}
 }
 
 func (x *ListConsumerOffsetsResponse_Offset) GetBroker() string {
@@ -1618,7 +1808,7 @@ type ResetOffsetsResponse_Result struct {
 
 func (x *ResetOffsetsResponse_Result) Reset() {
 	*x = ResetOffsetsResponse_Result{}
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[19]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1630,7 +1820,7 @@ func (x *ResetOffsetsResponse_Result) String() string {
 func (*ResetOffsetsResponse_Result) ProtoMessage() {}
 
 func (x *ResetOffsetsResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[19]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1643,7 +1833,7 @@ func (x *ResetOffsetsResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffsetsResponse_Result.ProtoReflect.Descriptor instead.
 func (*ResetOffsetsResponse_Result) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{12, 0}
+	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{14, 0}
 }
 
 func (x *ResetOffsetsResponse_Result) GetBroker() string {
@@ -1682,7 +1872,7 @@ type ListDelayOffsetsResponse_Offset struct {
 
 func (x *ListDelayOffsetsResponse_Offset) Reset() {
 	*x = ListDelayOffsetsResponse_Offset{}
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[20]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1694,7 +1884,7 @@ func (x *ListDelayOffsetsResponse_Offset) String() string {
 func (*ListDelayOffsetsResponse_Offset) ProtoMessage() {}
 
 func (x *ListDelayOffsetsResponse_Offset) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[20]
+	mi := &file_tandem_admin_v1_offset_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1707,7 +1897,7 @@ func (x *ListDelayOffsetsResponse_Offset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDelayOffsetsResponse_Offset.ProtoReflect.Descriptor instead.
 func (*ListDelayOffsetsResponse_Offset) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{14, 0}
+	return file_tandem_admin_v1_offset_service_proto_rawDescGZIP(), []int{16, 0}
 }
 
 func (x *ListDelayOffsetsResponse_Offset) GetBroker() string {
@@ -1777,7 +1967,20 @@ const file_tandem_admin_v1_offset_service_proto_rawDesc = "" +
 	"\amembers\x18\x03 \x03(\v2\x1c.tandem.admin.v1.GroupMemberR\amembers\x123\n" +
 	"\x06queues\x18\x04 \x03(\v2\x1b.tandem.admin.v1.GroupQueueR\x06queues\x12&\n" +
 	"\x0fnext_page_token\x18\x05 \x01(\tR\rnextPageToken\x122\n" +
-	"\amissing\x18\x06 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\"\xa7\x01\n" +
+	"\amissing\x18\x06 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\"p\n" +
+	"\x1aListConsumerNoticesRequest\x12\x16\n" +
+	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x1b\n" +
+	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\"\xb7\x02\n" +
+	"\x1bListConsumerNoticesResponse\x12M\n" +
+	"\anotices\x18\x01 \x03(\v23.tandem.admin.v1.ListConsumerNoticesResponse.NoticeR\anotices\x12&\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x122\n" +
+	"\amissing\x18\x03 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\x1am\n" +
+	"\x06Notice\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
+	"\x05label\x18\x02 \x01(\tR\x05label\x127\n" +
+	"\afinding\x18\x03 \x01(\v2\x1d.tandem.admin.v1.GroupFindingR\afinding\"\xa7\x01\n" +
 	"\x12ListMembersRequest\x12\x16\n" +
 	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12'\n" +
@@ -1869,10 +2072,11 @@ const file_tandem_admin_v1_offset_service_proto_rawDesc = "" +
 	"\x0eLAG_VIEW_GROUP\x10\x01\x12\x12\n" +
 	"\x0eLAG_VIEW_TOPIC\x10\x02\x12\x13\n" +
 	"\x0fLAG_VIEW_BROKER\x10\x03\x12\x12\n" +
-	"\x0eLAG_VIEW_QUEUE\x10\x042\xb2\b\n" +
+	"\x0eLAG_VIEW_QUEUE\x10\x042\xcf\t\n" +
 	"\rOffsetService\x12v\n" +
 	"\aListLag\x12\x1f.tandem.admin.v1.ListLagRequest\x1a .tandem.admin.v1.ListLagResponse\"(\x92\xf5\x18$handler: See on each group and topic\x12\x8d\x01\n" +
-	"\x15DescribeConsumerGroup\x12-.tandem.admin.v1.DescribeConsumerGroupRequest\x1a..tandem.admin.v1.DescribeConsumerGroupResponse\"\x15\x92\xf5\x18\x11See Group:{group}\x12o\n" +
+	"\x15DescribeConsumerGroup\x12-.tandem.admin.v1.DescribeConsumerGroupRequest\x1a..tandem.admin.v1.DescribeConsumerGroupResponse\"\x15\x92\xf5\x18\x11See Group:{group}\x12\x9a\x01\n" +
+	"\x13ListConsumerNotices\x12+.tandem.admin.v1.ListConsumerNoticesRequest\x1a,.tandem.admin.v1.ListConsumerNoticesResponse\"(\x92\xf5\x18$handler: See on each group and topic\x12o\n" +
 	"\vListMembers\x12#.tandem.admin.v1.ListMembersRequest\x1a$.tandem.admin.v1.ListMembersResponse\"\x15\x92\xf5\x18\x11See Group:{group}\x12\x9a\x01\n" +
 	"\x13ListConsumerOffsets\x12+.tandem.admin.v1.ListConsumerOffsetsRequest\x1a,.tandem.admin.v1.ListConsumerOffsetsResponse\"(\x92\xf5\x18$handler: See on each group and topic\x12\x85\x01\n" +
 	"\fCommitOffset\x12$.tandem.admin.v1.CommitOffsetRequest\x1a%.tandem.admin.v1.CommitOffsetResponse\"(\x92\xf5\x18$Sub Group:{group}; Sub Topic:{topic}\x12\x8b\x01\n" +
@@ -1893,7 +2097,7 @@ func file_tandem_admin_v1_offset_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_admin_v1_offset_service_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_tandem_admin_v1_offset_service_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_tandem_admin_v1_offset_service_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_tandem_admin_v1_offset_service_proto_goTypes = []any{
 	(LagView)(0),                               // 0: tandem.admin.v1.LagView
 	(*ListLagRequest)(nil),                     // 1: tandem.admin.v1.ListLagRequest
@@ -1901,76 +2105,84 @@ var file_tandem_admin_v1_offset_service_proto_goTypes = []any{
 	(*Lag)(nil),                                // 3: tandem.admin.v1.Lag
 	(*DescribeConsumerGroupRequest)(nil),       // 4: tandem.admin.v1.DescribeConsumerGroupRequest
 	(*DescribeConsumerGroupResponse)(nil),      // 5: tandem.admin.v1.DescribeConsumerGroupResponse
-	(*ListMembersRequest)(nil),                 // 6: tandem.admin.v1.ListMembersRequest
-	(*ListMembersResponse)(nil),                // 7: tandem.admin.v1.ListMembersResponse
-	(*ListConsumerOffsetsRequest)(nil),         // 8: tandem.admin.v1.ListConsumerOffsetsRequest
-	(*ListConsumerOffsetsResponse)(nil),        // 9: tandem.admin.v1.ListConsumerOffsetsResponse
-	(*CommitOffsetRequest)(nil),                // 10: tandem.admin.v1.CommitOffsetRequest
-	(*CommitOffsetResponse)(nil),               // 11: tandem.admin.v1.CommitOffsetResponse
-	(*ResetOffsetsRequest)(nil),                // 12: tandem.admin.v1.ResetOffsetsRequest
-	(*ResetOffsetsResponse)(nil),               // 13: tandem.admin.v1.ResetOffsetsResponse
-	(*ListDelayOffsetsRequest)(nil),            // 14: tandem.admin.v1.ListDelayOffsetsRequest
-	(*ListDelayOffsetsResponse)(nil),           // 15: tandem.admin.v1.ListDelayOffsetsResponse
-	(*ResetDelayOffsetRequest)(nil),            // 16: tandem.admin.v1.ResetDelayOffsetRequest
-	(*ResetDelayOffsetResponse)(nil),           // 17: tandem.admin.v1.ResetDelayOffsetResponse
-	(*ListMembersResponse_Report)(nil),         // 18: tandem.admin.v1.ListMembersResponse.Report
-	(*ListConsumerOffsetsResponse_Offset)(nil), // 19: tandem.admin.v1.ListConsumerOffsetsResponse.Offset
-	(*ResetOffsetsResponse_Result)(nil),        // 20: tandem.admin.v1.ResetOffsetsResponse.Result
-	(*ListDelayOffsetsResponse_Offset)(nil),    // 21: tandem.admin.v1.ListDelayOffsetsResponse.Offset
-	(*Failure)(nil),                            // 22: tandem.admin.v1.Failure
-	(*LiteLag)(nil),                            // 23: tandem.admin.v1.LiteLag
-	(*GroupSummary)(nil),                       // 24: tandem.admin.v1.GroupSummary
-	(*GroupFinding)(nil),                       // 25: tandem.admin.v1.GroupFinding
-	(*GroupMember)(nil),                        // 26: tandem.admin.v1.GroupMember
-	(*GroupQueue)(nil),                         // 27: tandem.admin.v1.GroupQueue
-	(*timestamppb.Timestamp)(nil),              // 28: google.protobuf.Timestamp
-	(*v1.DescribeGroupResponse)(nil),           // 29: tandem.configsync.v1.DescribeGroupResponse
-	(*v1.Lag)(nil),                             // 30: tandem.configsync.v1.Lag
-	(*v1.ResetOffset)(nil),                     // 31: tandem.configsync.v1.ResetOffset
+	(*ListConsumerNoticesRequest)(nil),         // 6: tandem.admin.v1.ListConsumerNoticesRequest
+	(*ListConsumerNoticesResponse)(nil),        // 7: tandem.admin.v1.ListConsumerNoticesResponse
+	(*ListMembersRequest)(nil),                 // 8: tandem.admin.v1.ListMembersRequest
+	(*ListMembersResponse)(nil),                // 9: tandem.admin.v1.ListMembersResponse
+	(*ListConsumerOffsetsRequest)(nil),         // 10: tandem.admin.v1.ListConsumerOffsetsRequest
+	(*ListConsumerOffsetsResponse)(nil),        // 11: tandem.admin.v1.ListConsumerOffsetsResponse
+	(*CommitOffsetRequest)(nil),                // 12: tandem.admin.v1.CommitOffsetRequest
+	(*CommitOffsetResponse)(nil),               // 13: tandem.admin.v1.CommitOffsetResponse
+	(*ResetOffsetsRequest)(nil),                // 14: tandem.admin.v1.ResetOffsetsRequest
+	(*ResetOffsetsResponse)(nil),               // 15: tandem.admin.v1.ResetOffsetsResponse
+	(*ListDelayOffsetsRequest)(nil),            // 16: tandem.admin.v1.ListDelayOffsetsRequest
+	(*ListDelayOffsetsResponse)(nil),           // 17: tandem.admin.v1.ListDelayOffsetsResponse
+	(*ResetDelayOffsetRequest)(nil),            // 18: tandem.admin.v1.ResetDelayOffsetRequest
+	(*ResetDelayOffsetResponse)(nil),           // 19: tandem.admin.v1.ResetDelayOffsetResponse
+	(*ListConsumerNoticesResponse_Notice)(nil), // 20: tandem.admin.v1.ListConsumerNoticesResponse.Notice
+	(*ListMembersResponse_Report)(nil),         // 21: tandem.admin.v1.ListMembersResponse.Report
+	(*ListConsumerOffsetsResponse_Offset)(nil), // 22: tandem.admin.v1.ListConsumerOffsetsResponse.Offset
+	(*ResetOffsetsResponse_Result)(nil),        // 23: tandem.admin.v1.ResetOffsetsResponse.Result
+	(*ListDelayOffsetsResponse_Offset)(nil),    // 24: tandem.admin.v1.ListDelayOffsetsResponse.Offset
+	(*Failure)(nil),                            // 25: tandem.admin.v1.Failure
+	(*LiteLag)(nil),                            // 26: tandem.admin.v1.LiteLag
+	(*GroupSummary)(nil),                       // 27: tandem.admin.v1.GroupSummary
+	(*GroupFinding)(nil),                       // 28: tandem.admin.v1.GroupFinding
+	(*GroupMember)(nil),                        // 29: tandem.admin.v1.GroupMember
+	(*GroupQueue)(nil),                         // 30: tandem.admin.v1.GroupQueue
+	(*timestamppb.Timestamp)(nil),              // 31: google.protobuf.Timestamp
+	(*v1.DescribeGroupResponse)(nil),           // 32: tandem.configsync.v1.DescribeGroupResponse
+	(*v1.Lag)(nil),                             // 33: tandem.configsync.v1.Lag
+	(*v1.ResetOffset)(nil),                     // 34: tandem.configsync.v1.ResetOffset
 }
 var file_tandem_admin_v1_offset_service_proto_depIdxs = []int32{
 	0,  // 0: tandem.admin.v1.ListLagRequest.view:type_name -> tandem.admin.v1.LagView
 	3,  // 1: tandem.admin.v1.ListLagResponse.lags:type_name -> tandem.admin.v1.Lag
-	22, // 2: tandem.admin.v1.ListLagResponse.missing:type_name -> tandem.admin.v1.Failure
-	23, // 3: tandem.admin.v1.Lag.lite:type_name -> tandem.admin.v1.LiteLag
-	24, // 4: tandem.admin.v1.DescribeConsumerGroupResponse.summary:type_name -> tandem.admin.v1.GroupSummary
-	25, // 5: tandem.admin.v1.DescribeConsumerGroupResponse.findings:type_name -> tandem.admin.v1.GroupFinding
-	26, // 6: tandem.admin.v1.DescribeConsumerGroupResponse.members:type_name -> tandem.admin.v1.GroupMember
-	27, // 7: tandem.admin.v1.DescribeConsumerGroupResponse.queues:type_name -> tandem.admin.v1.GroupQueue
-	22, // 8: tandem.admin.v1.DescribeConsumerGroupResponse.missing:type_name -> tandem.admin.v1.Failure
-	26, // 9: tandem.admin.v1.ListMembersResponse.members:type_name -> tandem.admin.v1.GroupMember
-	18, // 10: tandem.admin.v1.ListMembersResponse.reports:type_name -> tandem.admin.v1.ListMembersResponse.Report
-	22, // 11: tandem.admin.v1.ListMembersResponse.missing:type_name -> tandem.admin.v1.Failure
-	19, // 12: tandem.admin.v1.ListConsumerOffsetsResponse.offsets:type_name -> tandem.admin.v1.ListConsumerOffsetsResponse.Offset
-	22, // 13: tandem.admin.v1.ListConsumerOffsetsResponse.missing:type_name -> tandem.admin.v1.Failure
-	28, // 14: tandem.admin.v1.ResetOffsetsRequest.time:type_name -> google.protobuf.Timestamp
-	20, // 15: tandem.admin.v1.ResetOffsetsResponse.results:type_name -> tandem.admin.v1.ResetOffsetsResponse.Result
-	21, // 16: tandem.admin.v1.ListDelayOffsetsResponse.offsets:type_name -> tandem.admin.v1.ListDelayOffsetsResponse.Offset
-	22, // 17: tandem.admin.v1.ListDelayOffsetsResponse.missing:type_name -> tandem.admin.v1.Failure
-	29, // 18: tandem.admin.v1.ListMembersResponse.Report.state:type_name -> tandem.configsync.v1.DescribeGroupResponse
-	30, // 19: tandem.admin.v1.ListConsumerOffsetsResponse.Offset.queue:type_name -> tandem.configsync.v1.Lag
-	31, // 20: tandem.admin.v1.ResetOffsetsResponse.Result.offsets:type_name -> tandem.configsync.v1.ResetOffset
-	1,  // 21: tandem.admin.v1.OffsetService.ListLag:input_type -> tandem.admin.v1.ListLagRequest
-	4,  // 22: tandem.admin.v1.OffsetService.DescribeConsumerGroup:input_type -> tandem.admin.v1.DescribeConsumerGroupRequest
-	6,  // 23: tandem.admin.v1.OffsetService.ListMembers:input_type -> tandem.admin.v1.ListMembersRequest
-	8,  // 24: tandem.admin.v1.OffsetService.ListConsumerOffsets:input_type -> tandem.admin.v1.ListConsumerOffsetsRequest
-	10, // 25: tandem.admin.v1.OffsetService.CommitOffset:input_type -> tandem.admin.v1.CommitOffsetRequest
-	12, // 26: tandem.admin.v1.OffsetService.ResetOffsets:input_type -> tandem.admin.v1.ResetOffsetsRequest
-	14, // 27: tandem.admin.v1.OffsetService.ListDelayOffsets:input_type -> tandem.admin.v1.ListDelayOffsetsRequest
-	16, // 28: tandem.admin.v1.OffsetService.ResetDelayOffset:input_type -> tandem.admin.v1.ResetDelayOffsetRequest
-	2,  // 29: tandem.admin.v1.OffsetService.ListLag:output_type -> tandem.admin.v1.ListLagResponse
-	5,  // 30: tandem.admin.v1.OffsetService.DescribeConsumerGroup:output_type -> tandem.admin.v1.DescribeConsumerGroupResponse
-	7,  // 31: tandem.admin.v1.OffsetService.ListMembers:output_type -> tandem.admin.v1.ListMembersResponse
-	9,  // 32: tandem.admin.v1.OffsetService.ListConsumerOffsets:output_type -> tandem.admin.v1.ListConsumerOffsetsResponse
-	11, // 33: tandem.admin.v1.OffsetService.CommitOffset:output_type -> tandem.admin.v1.CommitOffsetResponse
-	13, // 34: tandem.admin.v1.OffsetService.ResetOffsets:output_type -> tandem.admin.v1.ResetOffsetsResponse
-	15, // 35: tandem.admin.v1.OffsetService.ListDelayOffsets:output_type -> tandem.admin.v1.ListDelayOffsetsResponse
-	17, // 36: tandem.admin.v1.OffsetService.ResetDelayOffset:output_type -> tandem.admin.v1.ResetDelayOffsetResponse
-	29, // [29:37] is the sub-list for method output_type
-	21, // [21:29] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	25, // 2: tandem.admin.v1.ListLagResponse.missing:type_name -> tandem.admin.v1.Failure
+	26, // 3: tandem.admin.v1.Lag.lite:type_name -> tandem.admin.v1.LiteLag
+	27, // 4: tandem.admin.v1.DescribeConsumerGroupResponse.summary:type_name -> tandem.admin.v1.GroupSummary
+	28, // 5: tandem.admin.v1.DescribeConsumerGroupResponse.findings:type_name -> tandem.admin.v1.GroupFinding
+	29, // 6: tandem.admin.v1.DescribeConsumerGroupResponse.members:type_name -> tandem.admin.v1.GroupMember
+	30, // 7: tandem.admin.v1.DescribeConsumerGroupResponse.queues:type_name -> tandem.admin.v1.GroupQueue
+	25, // 8: tandem.admin.v1.DescribeConsumerGroupResponse.missing:type_name -> tandem.admin.v1.Failure
+	20, // 9: tandem.admin.v1.ListConsumerNoticesResponse.notices:type_name -> tandem.admin.v1.ListConsumerNoticesResponse.Notice
+	25, // 10: tandem.admin.v1.ListConsumerNoticesResponse.missing:type_name -> tandem.admin.v1.Failure
+	29, // 11: tandem.admin.v1.ListMembersResponse.members:type_name -> tandem.admin.v1.GroupMember
+	21, // 12: tandem.admin.v1.ListMembersResponse.reports:type_name -> tandem.admin.v1.ListMembersResponse.Report
+	25, // 13: tandem.admin.v1.ListMembersResponse.missing:type_name -> tandem.admin.v1.Failure
+	22, // 14: tandem.admin.v1.ListConsumerOffsetsResponse.offsets:type_name -> tandem.admin.v1.ListConsumerOffsetsResponse.Offset
+	25, // 15: tandem.admin.v1.ListConsumerOffsetsResponse.missing:type_name -> tandem.admin.v1.Failure
+	31, // 16: tandem.admin.v1.ResetOffsetsRequest.time:type_name -> google.protobuf.Timestamp
+	23, // 17: tandem.admin.v1.ResetOffsetsResponse.results:type_name -> tandem.admin.v1.ResetOffsetsResponse.Result
+	24, // 18: tandem.admin.v1.ListDelayOffsetsResponse.offsets:type_name -> tandem.admin.v1.ListDelayOffsetsResponse.Offset
+	25, // 19: tandem.admin.v1.ListDelayOffsetsResponse.missing:type_name -> tandem.admin.v1.Failure
+	28, // 20: tandem.admin.v1.ListConsumerNoticesResponse.Notice.finding:type_name -> tandem.admin.v1.GroupFinding
+	32, // 21: tandem.admin.v1.ListMembersResponse.Report.state:type_name -> tandem.configsync.v1.DescribeGroupResponse
+	33, // 22: tandem.admin.v1.ListConsumerOffsetsResponse.Offset.queue:type_name -> tandem.configsync.v1.Lag
+	34, // 23: tandem.admin.v1.ResetOffsetsResponse.Result.offsets:type_name -> tandem.configsync.v1.ResetOffset
+	1,  // 24: tandem.admin.v1.OffsetService.ListLag:input_type -> tandem.admin.v1.ListLagRequest
+	4,  // 25: tandem.admin.v1.OffsetService.DescribeConsumerGroup:input_type -> tandem.admin.v1.DescribeConsumerGroupRequest
+	6,  // 26: tandem.admin.v1.OffsetService.ListConsumerNotices:input_type -> tandem.admin.v1.ListConsumerNoticesRequest
+	8,  // 27: tandem.admin.v1.OffsetService.ListMembers:input_type -> tandem.admin.v1.ListMembersRequest
+	10, // 28: tandem.admin.v1.OffsetService.ListConsumerOffsets:input_type -> tandem.admin.v1.ListConsumerOffsetsRequest
+	12, // 29: tandem.admin.v1.OffsetService.CommitOffset:input_type -> tandem.admin.v1.CommitOffsetRequest
+	14, // 30: tandem.admin.v1.OffsetService.ResetOffsets:input_type -> tandem.admin.v1.ResetOffsetsRequest
+	16, // 31: tandem.admin.v1.OffsetService.ListDelayOffsets:input_type -> tandem.admin.v1.ListDelayOffsetsRequest
+	18, // 32: tandem.admin.v1.OffsetService.ResetDelayOffset:input_type -> tandem.admin.v1.ResetDelayOffsetRequest
+	2,  // 33: tandem.admin.v1.OffsetService.ListLag:output_type -> tandem.admin.v1.ListLagResponse
+	5,  // 34: tandem.admin.v1.OffsetService.DescribeConsumerGroup:output_type -> tandem.admin.v1.DescribeConsumerGroupResponse
+	7,  // 35: tandem.admin.v1.OffsetService.ListConsumerNotices:output_type -> tandem.admin.v1.ListConsumerNoticesResponse
+	9,  // 36: tandem.admin.v1.OffsetService.ListMembers:output_type -> tandem.admin.v1.ListMembersResponse
+	11, // 37: tandem.admin.v1.OffsetService.ListConsumerOffsets:output_type -> tandem.admin.v1.ListConsumerOffsetsResponse
+	13, // 38: tandem.admin.v1.OffsetService.CommitOffset:output_type -> tandem.admin.v1.CommitOffsetResponse
+	15, // 39: tandem.admin.v1.OffsetService.ResetOffsets:output_type -> tandem.admin.v1.ResetOffsetsResponse
+	17, // 40: tandem.admin.v1.OffsetService.ListDelayOffsets:output_type -> tandem.admin.v1.ListDelayOffsetsResponse
+	19, // 41: tandem.admin.v1.OffsetService.ResetDelayOffset:output_type -> tandem.admin.v1.ResetDelayOffsetResponse
+	33, // [33:42] is the sub-list for method output_type
+	24, // [24:33] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_tandem_admin_v1_offset_service_proto_init() }
@@ -1981,20 +2193,20 @@ func file_tandem_admin_v1_offset_service_proto_init() {
 	file_tandem_admin_v1_failure_proto_init()
 	file_tandem_admin_v1_group_description_proto_init()
 	file_tandem_admin_v1_offset_service_proto_msgTypes[2].OneofWrappers = []any{}
-	file_tandem_admin_v1_offset_service_proto_msgTypes[11].OneofWrappers = []any{
+	file_tandem_admin_v1_offset_service_proto_msgTypes[13].OneofWrappers = []any{
 		(*ResetOffsetsRequest_Offset)(nil),
 		(*ResetOffsetsRequest_Time)(nil),
 		(*ResetOffsetsRequest_Earliest)(nil),
 		(*ResetOffsetsRequest_Latest)(nil),
 	}
-	file_tandem_admin_v1_offset_service_proto_msgTypes[15].OneofWrappers = []any{}
+	file_tandem_admin_v1_offset_service_proto_msgTypes[17].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_admin_v1_offset_service_proto_rawDesc), len(file_tandem_admin_v1_offset_service_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   21,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,6 +21,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	OffsetService_ListLag_FullMethodName               = "/tandem.admin.v1.OffsetService/ListLag"
 	OffsetService_DescribeConsumerGroup_FullMethodName = "/tandem.admin.v1.OffsetService/DescribeConsumerGroup"
+	OffsetService_ListConsumerNotices_FullMethodName   = "/tandem.admin.v1.OffsetService/ListConsumerNotices"
 	OffsetService_ListMembers_FullMethodName           = "/tandem.admin.v1.OffsetService/ListMembers"
 	OffsetService_ListConsumerOffsets_FullMethodName   = "/tandem.admin.v1.OffsetService/ListConsumerOffsets"
 	OffsetService_CommitOffset_FullMethodName          = "/tandem.admin.v1.OffsetService/CommitOffset"
@@ -43,6 +44,9 @@ type OffsetServiceClient interface {
 	// DescribeConsumerGroup returns a consumer group's members and queues, and findings that say why it is stuck. It fails
 	// with NO_SUCH_GROUP if no broker group has settings, members, offsets or dead letters of it.
 	DescribeConsumerGroup(ctx context.Context, in *DescribeConsumerGroupRequest, opts ...grpc.CallOption) (*DescribeConsumerGroupResponse, error)
+	// ListConsumerNotices finds the consumer groups that need a look: the groups without members whose lag has grown in the
+	// last ten minutes, and the groups with dead letters of the last hour. It reads the lag of all consumer groups.
+	ListConsumerNotices(ctx context.Context, in *ListConsumerNoticesRequest, opts ...grpc.CallOption) (*ListConsumerNoticesResponse, error)
 	// ListMembers lists the running consumers of a consumer group. The list of an unknown consumer group is empty.
 	ListMembers(ctx context.Context, in *ListMembersRequest, opts ...grpc.CallOption) (*ListMembersResponse, error)
 	// ListConsumerOffsets lists the committed offsets. It omits the queues without an offset, so use ListLag for the lag.
@@ -84,6 +88,16 @@ func (c *offsetServiceClient) DescribeConsumerGroup(ctx context.Context, in *Des
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DescribeConsumerGroupResponse)
 	err := c.cc.Invoke(ctx, OffsetService_DescribeConsumerGroup_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *offsetServiceClient) ListConsumerNotices(ctx context.Context, in *ListConsumerNoticesRequest, opts ...grpc.CallOption) (*ListConsumerNoticesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListConsumerNoticesResponse)
+	err := c.cc.Invoke(ctx, OffsetService_ListConsumerNotices_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -164,6 +178,9 @@ type OffsetServiceServer interface {
 	// DescribeConsumerGroup returns a consumer group's members and queues, and findings that say why it is stuck. It fails
 	// with NO_SUCH_GROUP if no broker group has settings, members, offsets or dead letters of it.
 	DescribeConsumerGroup(context.Context, *DescribeConsumerGroupRequest) (*DescribeConsumerGroupResponse, error)
+	// ListConsumerNotices finds the consumer groups that need a look: the groups without members whose lag has grown in the
+	// last ten minutes, and the groups with dead letters of the last hour. It reads the lag of all consumer groups.
+	ListConsumerNotices(context.Context, *ListConsumerNoticesRequest) (*ListConsumerNoticesResponse, error)
 	// ListMembers lists the running consumers of a consumer group. The list of an unknown consumer group is empty.
 	ListMembers(context.Context, *ListMembersRequest) (*ListMembersResponse, error)
 	// ListConsumerOffsets lists the committed offsets. It omits the queues without an offset, so use ListLag for the lag.
@@ -196,6 +213,9 @@ func (UnimplementedOffsetServiceServer) ListLag(context.Context, *ListLagRequest
 }
 func (UnimplementedOffsetServiceServer) DescribeConsumerGroup(context.Context, *DescribeConsumerGroupRequest) (*DescribeConsumerGroupResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DescribeConsumerGroup not implemented")
+}
+func (UnimplementedOffsetServiceServer) ListConsumerNotices(context.Context, *ListConsumerNoticesRequest) (*ListConsumerNoticesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListConsumerNotices not implemented")
 }
 func (UnimplementedOffsetServiceServer) ListMembers(context.Context, *ListMembersRequest) (*ListMembersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListMembers not implemented")
@@ -268,6 +288,24 @@ func _OffsetService_DescribeConsumerGroup_Handler(srv interface{}, ctx context.C
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(OffsetServiceServer).DescribeConsumerGroup(ctx, req.(*DescribeConsumerGroupRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _OffsetService_ListConsumerNotices_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListConsumerNoticesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(OffsetServiceServer).ListConsumerNotices(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: OffsetService_ListConsumerNotices_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(OffsetServiceServer).ListConsumerNotices(ctx, req.(*ListConsumerNoticesRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -394,6 +432,10 @@ var OffsetService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DescribeConsumerGroup",
 			Handler:    _OffsetService_DescribeConsumerGroup_Handler,
+		},
+		{
+			MethodName: "ListConsumerNotices",
+			Handler:    _OffsetService_ListConsumerNotices_Handler,
 		},
 		{
 			MethodName: "ListMembers",

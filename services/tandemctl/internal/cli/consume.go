@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 
+	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
@@ -212,36 +215,36 @@ func (a *app) membersCommand() *cobra.Command {
 		Example: "  tandemctl group members billing",
 		Args:    oneName("group"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withCluster(cmd.Context(), func(c *admin.Cluster) error { return a.members(cmd.Context(), c, args[0]) })
+			return a.withAPI(cmd.Context(), func(api *adminAPI) error { return a.members(cmd.Context(), api, args[0]) })
 		},
 	}
 }
 
-func (a *app) members(ctx context.Context, c *admin.Cluster, group string) error {
-	all, failed := admin.Each(ctx, c, func(ctx context.Context, b *admin.Broker) (d *coordinator.Description, err error) {
-		n := b.Nodes
-		if len(n.Storages) == 0 { // the client wants one, and Describe does not call it
-			n.Storages = []string{defaultAddr}
+func (a *app) members(ctx context.Context, api *adminAPI, group string) error {
+	type report = adminv1.ListMembersResponse_Report
+	resp, failed := mergedPages(ctx, api, adminv1.NewOffsetServiceClient(api).ListMembers,
+		&adminv1.ListMembersRequest{Broker: a.broker, Group: group, IncludeReports: true})
+	var reports []*report
+	for _, part := range resp.GetReports() { // Each page has a part of each report.
+		if i := slices.IndexFunc(reports, func(r *report) bool { return r.GetBroker() == part.GetBroker() }); i >= 0 {
+			proto.Merge(reports[i], part)
+		} else {
+			reports = append(reports, part)
 		}
-		err = a.withCoordinator(n, nil, func(co *coordinator.Client) (err error) {
-			d, err = co.Describe(ctx, group)
-			return err
-		})
-		return d, err
-	})
-	l := a.clusterListing(c, a.out)
-	for i, d := range all {
+	}
+	l := a.clusterListing(api, a.out)
+	for i, r := range reports {
 		if a.json() {
-			l.add(d.Broker, d.Value)
+			l.add(r.GetBroker(), r.GetState())
 			continue
 		}
 		if i > 0 {
 			say(a.out)
 		}
-		if c.Clustered() {
-			sayf(a.out, "%s: ", d.Broker)
+		if api.Clustered() {
+			sayf(a.out, "%s: ", r.GetBroker())
 		}
-		a.showMembers(d.Value)
+		a.showMembers(r.GetState())
 	}
 	return l.end("", failed)
 }

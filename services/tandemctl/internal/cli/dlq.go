@@ -113,7 +113,7 @@ func (a *app) dlqCounts(ctx context.Context) error {
 			}
 		}
 		if failed == nil {
-			_ = a.withCluster(ctx, func(c *admin.Cluster) error { a.markGroups(ctx, c, l); return nil }) // Notes are optional.
+			a.markGroups(ctx, api.adminAPI, l)
 		}
 		return l.end("no consumer group has dead letters", failed)
 	})

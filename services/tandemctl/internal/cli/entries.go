@@ -59,7 +59,7 @@ func (k *entryCommands[E]) printAll(ctx context.Context, c *adminAPI, prefix str
 	}
 	l := k.listing(c, rows)
 	if err == nil && k.what == "group" {
-		_ = k.a.withCluster(ctx, func(c *admin.Cluster) error { k.a.markGroups(ctx, c, l.listing); return nil }) // Notes are optional.
+		k.a.markGroups(ctx, c, l.listing)
 	}
 	return cmp.Or(k.print(c, l, rows), err)
 }

@@ -9,8 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/human"
+	"github.com/tandemlog/tandem/services/internal/adminapi"
 )
 
 // shownRows bounds the members and the queues of a description, unless all are asked for.
@@ -27,16 +29,18 @@ func (a *app) describeCommand() *cobra.Command {
 		Example: "  tandemctl group describe billing\n  tandemctl group describe billing -o json",
 		Args:    oneName("group"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withCluster(cmd.Context(), func(c *admin.Cluster) error {
-				d, failed := c.DescribeGroup(cmd.Context(), args[0])
+			return a.withAPI(cmd.Context(), func(api *adminAPI) error {
+				resp, failed := mergedPages(cmd.Context(), api, adminv1.NewOffsetServiceClient(api).DescribeConsumerGroup,
+					&adminv1.DescribeConsumerGroupRequest{Broker: a.broker, Group: args[0]})
+				d := adminapi.GroupDescriptionFrom(resp)
 				switch {
 				case errors.Is(failed, admin.ErrNoSuchGroup): // without the advice about entries of the table
 					a.tell(failed)
 					return errReported
-				case d == nil:
+				case resp == nil:
 					return wrapUsage(failed)
 				case !a.json():
-					a.showGroup(d, c.Clustered(), all, failed == nil)
+					a.showGroup(d, api.Clustered(), all, failed == nil)
 				default:
 					if err := printJSON(a.out, struct {
 						*admin.GroupDescription

@@ -1,15 +1,22 @@
 package cli
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
+	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/services/internal/adminapi"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/operation"
 )
 
@@ -61,23 +68,30 @@ func (a *app) offsetListCommand() *cobra.Command {
 }
 
 func (a *app) offsetList(ctx context.Context, f *offsetFlags) error {
-	return a.withCluster(ctx, func(c *admin.Cluster) error {
-		list := a.clusterListing(c, a.out, "TOPIC", "GROUP", "QUEUE", "OFFSET", "FIRST", "NEXT", "LAG")
-		rows, failed := f.offsets(ctx, c)
-		for _, row := range rows {
-			l := row.Value
-			list.add(row.Broker, l, l.GetTopic(), l.GetGroup(), f.queueCell(l.GetQueueId()), itoa(l.GetOffset()),
+	req := &adminv1.ListConsumerOffsetsRequest{Broker: a.broker, Group: f.group, TopicPrefix: f.topic}
+	if f.lite != "" {
+		req.Topic, req.LiteTopic, req.TopicPrefix = f.topic, f.lite, ""
+	}
+	return a.withAPI(ctx, func(api *adminAPI) error {
+		list := a.clusterListing(api, a.out, "TOPIC", "GROUP", "QUEUE", "OFFSET", "FIRST", "NEXT", "LAG")
+		resp, failed := mergedPages(ctx, api, adminv1.NewOffsetServiceClient(api).ListConsumerOffsets, req)
+		sortByTopic(api, resp.GetOffsets(), func(o *adminv1.ListConsumerOffsetsResponse_Offset) string {
+			return o.GetQueue().GetTopic()
+		})
+		for _, row := range resp.GetOffsets() {
+			l := row.GetQueue()
+			list.add(row.GetBroker(), l, l.GetTopic(), l.GetGroup(), f.queueCell(l.GetQueueId()), itoa(l.GetOffset()),
 				unlessNone(l.GetMinOffset()), unlessNone(l.GetMaxOffset()), unlessNone(l.GetLag()))
 		}
 		return list.end("no offsets there", failed)
 	})
 }
 
-func (f *offsetFlags) offsets(ctx context.Context, c *admin.Cluster) ([]admin.In[*config.Lag], error) {
-	if f.lite != "" {
-		return c.LiteTopicOffsets(ctx, f.group, f.topic, f.lite)
+// sortByTopic sorts the rows of several broker groups. The rows of one keep the node's order, in which t1 precedes t.
+func sortByTopic[E any](api *adminAPI, rows []E, topic func(E) string) {
+	if len(api.brokers) > 1 {
+		slices.SortStableFunc(rows, func(a, b E) int { return cmp.Compare(topic(a), topic(b)) })
 	}
-	return c.Offsets(ctx, f.group, f.topic)
 }
 
 // queueCell writes a queue id, or the lite topics that a row stands for.
@@ -121,14 +135,19 @@ func (a *app) offsetLagCommand() *cobra.Command {
 }
 
 func (a *app) offsetLag(ctx context.Context, f *offsetFlags, least int64) error {
-	return a.withCluster(ctx, func(c *admin.Cluster) error {
-		rows, failed := c.Lag(ctx, f.group, f.topic)
-		sums := admin.SumLag(rows)
+	req := &adminv1.ListLagRequest{
+		Broker: a.broker, Group: f.group, TopicPrefix: f.topic, View: adminv1.LagView_LAG_VIEW_BROKER,
+	}
+	return a.withAPI(ctx, func(api *adminAPI) error {
+		resp, failed := mergedPages(ctx, api, adminv1.NewOffsetServiceClient(api).ListLag, req)
+		sortByTopic(api, resp.GetLags(), (*adminv1.Lag).GetTopic)
+		var sums []admin.In[admin.LagSum]
 		totals := map[[2]string]int64{} // --min is about all broker groups
-		for _, s := range sums {
-			totals[[2]string{s.Value.Topic, s.Value.Group}] += s.Value.Lag
+		for _, row := range resp.GetLags() {
+			sums = append(sums, admin.In[admin.LagSum]{Broker: row.GetBroker(), Value: adminapi.LagSumFrom(row)})
+			totals[[2]string{row.GetTopic(), row.GetGroup()}] += row.GetLag()
 		}
-		l := a.clusterListing(c, a.out, "TOPIC", "GROUP", "QUEUES", "LAG", "MOST IN ONE")
+		l := a.clusterListing(api, a.out, "TOPIC", "GROUP", "QUEUES", "LAG", "MOST IN ONE")
 		for _, sum := range sums {
 			s := sum.Value
 			if totals[[2]string{s.Topic, s.Group}] < least {
@@ -141,10 +160,10 @@ func (a *app) offsetLag(ctx context.Context, f *offsetFlags, least int64) error 
 			l.add(sum.Broker, s, s.Topic, s.Group, itoa(s.Queues), lag, most)
 		}
 		if failed == nil {
-			a.markGroups(ctx, c, l.listing)
+			a.markGroups(ctx, api, l.listing)
 		}
 		err := l.end("no offsets there", failed)
-		a.unread(c, sums)
+		a.unread(api, sums)
 		return err
 	})
 }
@@ -172,9 +191,11 @@ func (a *app) offsetCommitCommand() *cobra.Command {
 			if !cmd.Flags().Changed("queue") || !cmd.Flags().Changed("offset") || f.queue < 0 || offset < 0 {
 				return usagef("--queue and --offset are needed, from 0 on")
 			}
-			return a.withConfig(cmd.Context(), "", func(c *config.Client) error {
-				held, err := c.Offsets().Commit(cmd.Context(), &config.Offset{Group: f.group, Topic: f.topic, QueueId: f.queue, Offset: offset}, durable)
-				switch {
+			return a.withAPI(cmd.Context(), func(api *adminAPI) error {
+				resp, err := adminv1.NewOffsetServiceClient(api).CommitOffset(cmd.Context(), &adminv1.CommitOffsetRequest{
+					Broker: a.broker, Group: f.group, Topic: f.topic, QueueId: f.queue, Offset: offset, Durable: durable,
+				})
+				switch held := resp.GetOffset(); {
 				case err != nil:
 					return wrapUsage(err)
 				case a.json():
@@ -235,8 +256,8 @@ func (a *app) offsetResetCommand() *cobra.Command {
 }
 
 // request is what the flags ask for.
-func (f *resetFlags) request(now time.Time) (*config.ResetRequest, error) {
-	req := &config.ResetRequest{Group: f.group, Topic: f.topic}
+func (f *resetFlags) request(now time.Time) (*adminv1.ResetOffsetsRequest, error) {
+	req := &adminv1.ResetOffsetsRequest{Group: f.group, Topic: f.topic, LiteTopic: f.lite}
 	switch {
 	case f.queue < -1:
 		return nil, usagef("--queue %d is negative", f.queue)
@@ -245,13 +266,20 @@ func (f *resetFlags) request(now time.Time) (*config.ResetRequest, error) {
 	case f.queue >= 0:
 		req.QueueId = &f.queue
 	}
-	if f.time != "" {
+	switch offset, notNumber := strconv.ParseInt(f.to, 10, 64); {
+	case f.time != "":
 		t, err := parseTime(f.time, now)
 		if err != nil {
 			return nil, err
 		}
-		operation.ResetToTime(req, t)
-	} else if !operation.ResetTo(req, f.to) {
+		req.To = &adminv1.ResetOffsetsRequest_Time{Time: timestamppb.New(t)}
+	case f.to == "first" || f.to == "earliest":
+		req.To = &adminv1.ResetOffsetsRequest_Earliest{Earliest: true}
+	case f.to == "next" || f.to == "latest":
+		req.To = &adminv1.ResetOffsetsRequest_Latest{Latest: true}
+	case notNumber == nil && offset >= 0:
+		req.To = &adminv1.ResetOffsetsRequest_Offset{Offset: offset}
+	default:
 		return nil, usagef("--to %q is none of first, next, a queue offset; or give --time", f.to)
 	}
 	return req, nil
@@ -273,20 +301,21 @@ func (a *app) offsetReset(cmd *cobra.Command, f *resetFlags) error {
 	if err != nil {
 		return err
 	}
-	if req.Topic, err = liteQueue(cmd, f.topic, f.lite); err != nil {
+	if _, err := liteQueue(cmd, f.topic, f.lite); err != nil {
 		return err
 	}
-	return a.withTables(cmd.Context(), func(c *admin.Cluster) error {
+	err = a.withAPI(cmd.Context(), func(api *adminAPI) error {
 		question := fmt.Sprintf("Set the offsets of %s in %s so?", f.group, f.topic)
 		return a.previewed(f.dryRun, f.yes, question, func(w io.Writer, dry bool) error {
-			req.DryRun = dry
-			resets, failed := c.Reset(cmd.Context(), req)
-			l := a.clusterListing(c, w, "QUEUE", "FROM", "TO", "CHANGE")
+			req.Broker, req.ValidateOnly = a.broker, dry
+			resp, failed := adminapi.Achieved(adminv1.NewOffsetServiceClient(api).ResetOffsets(cmd.Context(), req))
+			resets := resp.GetResults()
+			l := a.clusterListing(api, w, "QUEUE", "FROM", "TO", "CHANGE")
 			for _, r := range resets {
-				for _, peer := range r.Value.Lacking {
+				for _, peer := range r.GetUnconfirmedPeers() {
 					cmd.PrintErrf("%s lacks this reset: reset again if it becomes master before it has caught up\n", peer)
 				}
-				f.showReset(l, r.Broker, r.Value.Offsets)
+				f.showReset(l, r.GetBroker(), r.GetOffsets())
 			}
 			err := l.end("", failed)
 			if failed != nil && len(resets) > 0 && dry && !f.dryRun {
@@ -295,6 +324,10 @@ func (a *app) offsetReset(cmd *cobra.Command, f *resetFlags) error {
 			return err
 		})
 	})
+	if _, partial := errors.AsType[*admin.PartialError](err); partial {
+		return err
+	}
+	return wrapUsage(err)
 }
 
 // showReset lists what a reset does to each queue of a broker group.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/human"
 )
@@ -49,14 +50,19 @@ func (a *app) consumerNotices(ctx context.Context, c *admin.Cluster) []admin.Con
 }
 
 // markGroups adds a last column NOTE to a table with a column GROUP, if one of its consumer groups has a notice.
-func (a *app) markGroups(ctx context.Context, c *admin.Cluster, l *listing) {
+func (a *app) markGroups(ctx context.Context, api *adminAPI, l *listing) {
 	column := slices.Index(l.header, "GROUP")
 	if column < 0 || len(l.rows) == 0 || a.local {
 		return
 	}
 	marks := map[string][]string{}
-	for _, n := range a.consumerNotices(ctx, c) {
-		marks[n.Group] = append(marks[n.Group], n.Mark)
+	ctx, cancel := context.WithTimeout(ctx, 2*a.nodePatience())
+	defer cancel()
+	// The marks only add to an answer, so a failure leaves them out.
+	resp, _ := mergedPages(ctx, api, adminv1.NewOffsetServiceClient(api).ListConsumerNotices,
+		&adminv1.ListConsumerNoticesRequest{Broker: a.broker})
+	for _, n := range resp.GetNotices() {
+		marks[n.GetGroup()] = append(marks[n.GetGroup()], n.GetLabel())
 	}
 	if !slices.ContainsFunc(l.rows, func(row []string) bool { return marks[row[column]] != nil }) {
 		return

@@ -13,7 +13,7 @@ func (a *app) skipped(topic string, queue int32, from, to int64) {
 }
 
 // unread reports the groups that retention has overtaken, and those whose messages lie in hidden queues.
-func (a *app) unread(c *admin.Cluster, sums []admin.In[admin.LagSum]) {
+func (a *app) unread(c reach, sums []admin.In[admin.LagSum]) {
 	noted := map[string]bool{} // lite groups
 	for _, sum := range sums {
 		s := sum.Value

@@ -42,6 +42,10 @@ func TestStuckGroups(t *testing.T) {
 		manyGroups(s)
 		oneBrokerGroupDown(s)
 	})
+	t.Run("lag", func(t *testing.T) {
+		t.Parallel()
+		allCountTheSameLag(newStage(t, bin, []int{1, 1}))
+	})
 	t.Run("team", func(t *testing.T) {
 		t.Parallel()
 		aTeamAndItsGroup(securedStage(t, bin))

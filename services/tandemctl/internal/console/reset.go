@@ -8,6 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -60,23 +63,26 @@ func resetOf(c *admin.Cluster, f form, now time.Time) (*reset, error) {
 		if err = cmp.Or(f.needed("at"), err); err != nil {
 			return nil, err
 		}
-		operation.ResetToTime(r.req, t)
+		r.req.To = &configsyncv1.ResetRequest_Time{Time: timestamppb.New(t)}
 		r.target = t.UTC().Format(time.DateTime) + " UTC"
 	case "offset":
-		if _, err := strconv.ParseInt(at, 10, 64); err != nil || !operation.ResetTo(r.req, at) {
+		offset, err := strconv.ParseInt(at, 10, 64)
+		if err != nil || offset < 0 {
 			return nil, errdefs.Invalid("at", "%.64q is no offset", at).WithRemedy("write a whole number from 0 on")
 		}
 		if f.get("queue")+lite == "" {
 			return nil, errdefs.Invalid("queue", "is empty").WithRemedy("name the queue that has this offset")
 		}
-		r.target = "offset " + at
+		r.req.To, r.target = &configsyncv1.ResetRequest_Offset{Offset: offset}, "offset "+at
 	default:
 		if at != "" {
 			return nil, errdefs.Invalid("at", "does not go with this choice").
 				WithRemedy("empty it, or choose to continue at a time or an offset")
 		}
-		operation.ResetTo(r.req, to)
-		r.target = map[string]string{"earliest": "the earliest message", "latest": "the end"}[to]
+		r.req.To, r.target = &configsyncv1.ResetRequest_Earliest{Earliest: true}, "the earliest message"
+		if to == "latest" {
+			r.req.To, r.target = &configsyncv1.ResetRequest_Latest{Latest: true}, "the end"
+		}
 	}
 	if err := r.limitTo(c, f.get("queue")); err != nil {
 		return nil, err

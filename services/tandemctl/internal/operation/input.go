@@ -6,11 +6,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"google.golang.org/protobuf/types/known/timestamppb"
-
-	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/pkg/client/config"
 )
 
 // ParseDuration reads what time.ParseDuration does, and days.
@@ -48,27 +43,6 @@ func ParseTime(text string, now time.Time) (time.Time, bool) {
 		}
 	}
 	return time.Time{}, false
-}
-
-// ResetTo sets the target of a reset: first or earliest, next or latest, or a queue offset. It reports whether the
-// place is one of them.
-func ResetTo(req *config.ResetRequest, place string) bool {
-	switch n, err := strconv.ParseInt(place, 10, 64); {
-	case place == "first" || place == "earliest":
-		req.To = &configsyncv1.ResetRequest_Earliest{Earliest: true}
-	case place == "next" || place == "latest":
-		req.To = &configsyncv1.ResetRequest_Latest{Latest: true}
-	case err == nil && n >= 0:
-		req.To = &configsyncv1.ResetRequest_Offset{Offset: n}
-	default:
-		return false
-	}
-	return true
-}
-
-// ResetToTime makes the first message that was stored at or after t the target of a reset.
-func ResetToTime(req *config.ResetRequest, t time.Time) {
-	req.To = &configsyncv1.ResetRequest_Time{Time: timestamppb.New(t)}
 }
 
 // Bits of a permission, as RocketMQ has them.

@@ -1,0 +1,55 @@
+package cli
+
+import (
+	"context"
+	"slices"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
+)
+
+// largestPageSize makes a command that needs a whole list take few calls.
+const largestPageSize = 10_000
+
+// listResponse is a page of a list in tandem.admin.v1.
+type listResponse interface {
+	proto.Message
+	GetNextPageToken() string
+	GetMissing() []*adminv1.Failure
+}
+
+// mergedPages reads all pages of a list, and returns them as one response, which is nil if a call has failed. If
+// broker groups are missing from any page, it returns the response with an *admin.PartialError.
+func mergedPages[Q proto.Message, R listResponse](
+	ctx context.Context, api *adminAPI, list func(context.Context, Q, ...grpc.CallOption) (R, error), req Q,
+) (all R, _ error) {
+	set := func(field protoreflect.Name, value any) {
+		m := req.ProtoReflect()
+		m.Set(m.Descriptor().Fields().ByName(field), protoreflect.ValueOf(value))
+	}
+	set("page_size", int32(largestPageSize))
+	var missing []*adminv1.Failure
+	for first := true; ; first = false {
+		page, err := list(ctx, req)
+		switch {
+		case err != nil:
+			return page, err
+		case first:
+			all = page
+		default:
+			proto.Merge(all, page)
+		}
+		for _, f := range page.GetMissing() {
+			if !slices.ContainsFunc(missing, func(m *adminv1.Failure) bool { return m.GetBroker() == f.GetBroker() }) {
+				missing = append(missing, f)
+			}
+		}
+		if page.GetNextPageToken() == "" {
+			return all, api.missing(missing)
+		}
+		set("page_token", page.GetNextPageToken())
+	}
+}
