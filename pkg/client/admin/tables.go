@@ -7,6 +7,7 @@ import (
 	"errors"
 	"reflect"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -183,6 +184,12 @@ func merged[E Entry](base, e E, fields []string) E {
 // plan reads the entry in all broker groups, also in those that are not chosen: they count for a review.
 func (t Table[E]) plan(ctx context.Context, e E, fields []string) []*step[E] {
 	chosen := t.c.Brokers()
+	if deadline, ok := ctx.Deadline(); ok && len(t.c.everyBroker()) > 1 {
+		// A silent broker group must leave the others time for the change.
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+	}
 	read, _ := each(ctx, t.c.everyBroker(), func(ctx context.Context, b *Broker) (*step[E], error) {
 		s := &step[E]{broker: b, entry: e, fields: fields}
 		s.chosen = slices.ContainsFunc(chosen, func(o *Broker) bool { return o.Name == b.Name })
