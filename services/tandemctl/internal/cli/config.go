@@ -138,7 +138,7 @@ func completeNames[E admin.Entry](a *app, of func(*adminAPI, string) entryAPI[E]
 		var names []string
 		if a.aim(cmd) == nil { // the flags of cmd were not known before
 			_ = a.withAPI(ctx, func(api *adminAPI) error { // nothing to offer where no node answers
-				rows, err := allEntries(ctx, of(api, a.broker), prefix)
+				rows, err := of(api, a.broker).list(ctx, prefix)
 				for _, r := range rows {
 					names = append(names, r.Value.GetName())
 				}

@@ -53,12 +53,12 @@ func (k *entryCommands[E]) list(example string) *cobra.Command {
 }
 
 func (k *entryCommands[E]) printAll(ctx context.Context, c *adminAPI, prefix string) error {
-	rows, err := allEntries(ctx, k.of(c, k.a.broker), prefix)
+	rows, err := k.of(c, k.a.broker).list(ctx, prefix)
 	if err == nil && len(rows) == 0 && !k.a.json() {
 		say(k.a.errOut, k.a.hint("no "+k.what+"s; `tandemctl "+k.what+" create demo` makes one"))
 	}
 	l := k.listing(c, rows)
-	if err == nil && k.what == "group" {
+	if err == nil {
 		k.a.markGroups(ctx, c, l.listing)
 	}
 	return cmp.Or(k.print(c, l, rows), err)

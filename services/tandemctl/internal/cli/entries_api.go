@@ -18,14 +18,11 @@ import (
 // the result of the broker groups that have answered.
 type entryAPI[E admin.Entry] interface {
 	get(ctx context.Context, name string) ([]admin.In[E], error)
-	page(ctx context.Context, prefix, token string) (rows []admin.In[E], next string, _ error)
+	list(ctx context.Context, prefix string) (rows []admin.In[E], _ error)
 	create(ctx context.Context, e E, o admin.ChangeOptions) (changedEntry[E], error)
 	update(ctx context.Context, e E, mask []string, o admin.ChangeOptions) (changedEntry[E], error)
 	remove(ctx context.Context, name string, etag uint64) (brokers []string, _ error)
 }
-
-// entryPageSize is the largest size, because each page waits anew for a broker group that is silent.
-const entryPageSize = 10_000
 
 // changedEntry is an entry in the broker groups that have taken a change.
 type changedEntry[E admin.Entry] struct {
@@ -39,16 +36,6 @@ func entryRows[E admin.Entry](byBroker map[string]E) (rows []admin.In[E]) {
 		rows = append(rows, admin.In[E]{Broker: broker, Value: byBroker[broker]})
 	}
 	return rows
-}
-
-// allEntries reads all pages of a list, and returns the last error.
-func allEntries[E admin.Entry](ctx context.Context, api entryAPI[E], prefix string) (all []admin.In[E], failed error) {
-	for token := ""; ; {
-		rows, next, err := api.page(ctx, prefix, token)
-		if all, token, failed = append(all, rows...), next, cmp.Or(err, failed); token == "" {
-			return all, failed
-		}
-	}
 }
 
 type topicAPI struct {
@@ -67,13 +54,13 @@ func (s topicAPI) get(ctx context.Context, name string) ([]admin.In[*config.Topi
 	return entryRows(resp.GetTopic().GetBrokers()), cmp.Or(err, s.api.missing(resp.GetMissing()))
 }
 
-func (s topicAPI) page(ctx context.Context, prefix, token string) (rows []admin.In[*config.Topic], _ string, _ error) {
-	resp, err := adminapi.Achieved(s.client.ListTopics(ctx,
-		&adminv1.ListTopicsRequest{Prefix: prefix, Broker: s.broker, PageSize: entryPageSize, PageToken: token}))
+func (s topicAPI) list(ctx context.Context, prefix string) (rows []admin.In[*config.Topic], _ error) {
+	resp, err := adminapi.Achieved(mergedPages(ctx, s.api, s.client.ListTopics,
+		&adminv1.ListTopicsRequest{Prefix: prefix, Broker: s.broker}))
 	for _, e := range resp.GetTopics() {
 		rows = append(rows, entryRows(e.GetBrokers())...)
 	}
-	return rows, resp.GetNextPageToken(), cmp.Or(err, s.api.missing(resp.GetMissing()))
+	return rows, err
 }
 
 func (s topicAPI) create(
@@ -117,13 +104,13 @@ func (s groupAPI) get(ctx context.Context, name string) ([]admin.In[*config.Grou
 	return entryRows(resp.GetGroup().GetBrokers()), cmp.Or(err, s.api.missing(resp.GetMissing()))
 }
 
-func (s groupAPI) page(ctx context.Context, prefix, token string) (rows []admin.In[*config.Group], _ string, _ error) {
-	resp, err := adminapi.Achieved(s.client.ListConsumerGroups(ctx,
-		&adminv1.ListConsumerGroupsRequest{Prefix: prefix, Broker: s.broker, PageSize: entryPageSize, PageToken: token}))
+func (s groupAPI) list(ctx context.Context, prefix string) (rows []admin.In[*config.Group], _ error) {
+	resp, err := adminapi.Achieved(mergedPages(ctx, s.api, s.client.ListConsumerGroups,
+		&adminv1.ListConsumerGroupsRequest{Prefix: prefix, Broker: s.broker}))
 	for _, e := range resp.GetGroups() {
 		rows = append(rows, entryRows(e.GetBrokers())...)
 	}
-	return rows, resp.GetNextPageToken(), cmp.Or(err, s.api.missing(resp.GetMissing()))
+	return rows, err
 }
 
 func (s groupAPI) create(

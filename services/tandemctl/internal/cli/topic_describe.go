@@ -8,11 +8,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tandemlog/tandem/pkg/client"
+	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/human"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/internal/adminapi"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/operation"
 )
 
@@ -53,11 +54,9 @@ func (a *app) describeTopicCommand(k *entryCommands[*config.Topic]) *cobra.Comma
 			if kind := rocketmq.TopicType(t.GetAttributes()); kind != rocketmq.TypeLite && kind != rocketmq.TypePriority {
 				return err
 			}
-			return a.withCluster(cmd.Context(), func(c *admin.Cluster) error {
-				d, failed := describeTopic(cmd.Context(), c, t)
-				a.showTopic(d, c.Clustered(), all)
-				return cmp.Or(err, failed)
-			})
+			d, failed := a.describeTopic(cmd.Context(), c, t)
+			a.showTopic(d, c.Clustered(), all)
+			return cmp.Or(err, failed)
 		})
 	})
 	cmd.Long = "Show the settings of a topic, as `tandemctl topic get` does. For the types LITE and PRIORITY, the\n" +
@@ -70,33 +69,25 @@ func (a *app) describeTopicCommand(k *entryCommands[*config.Topic]) *cobra.Comma
 }
 
 // describeTopic asks all broker groups. With an error, the description covers the ones that have answered.
-func describeTopic(ctx context.Context, c *admin.Cluster, t *config.Topic) (*topicDescription, error) {
+func (a *app) describeTopic(ctx context.Context, api *adminAPI, t *config.Topic) (*topicDescription, error) {
 	name := t.GetName()
-	d := &topicDescription{Topic: name, Type: rocketmq.TopicType(t.GetAttributes())}
-	queues, noQueues := c.Queues(ctx, name)
-	for _, q := range queues {
-		d.Messages += q.Value.GetMaxQueueOffset() - client.Oldest(q.Value)
-	}
-	var noCount error
+	size, noSize := adminapi.Achieved(adminv1.NewTopicServiceClient(api).GetTopicSize(ctx,
+		&adminv1.GetTopicSizeRequest{Name: name, Broker: a.broker}))
+	d := &topicDescription{Topic: name, Type: rocketmq.TopicType(t.GetAttributes()), Messages: size.GetMessages()}
 	switch d.Type {
 	case rocketmq.TypeLite:
-		d.LiteTopics, d.LiteExpiry = new(int64), operation.LiteExpiryText(t)
-		*d.LiteTopics, noCount = c.CountLiteTopics(ctx, name)
+		d.LiteTopics, d.LiteExpiry = new(size.GetLiteTopics()), operation.LiteExpiryText(t)
 	case rocketmq.TypePriority:
 		d.Priorities = min(t.GetReadQueues(), t.GetWriteQueues())
 	}
-	rows, noLag := c.Lag(ctx, "", name)
-	rows = slices.DeleteFunc(rows, func(row admin.In[*config.Lag]) bool { return row.Value.GetTopic() != name })
+	lag, noLag := mergedPages(ctx, api, adminv1.NewOffsetServiceClient(api).ListLag,
+		&adminv1.ListLagRequest{Broker: a.broker, Topic: name, View: adminv1.LagView_LAG_VIEW_TOPIC})
 	d.At = time.Now()
-	lite := admin.SumLiteLag(rows, d.At)
-	for _, sum := range admin.SumLag(rows) { // they are sorted by consumer group
-		if n := len(d.Groups); n == 0 || d.Groups[n-1].Group != sum.Value.Group {
-			d.Groups = append(d.Groups, topicReader{Group: sum.Value.Group, Lite: lite[sum.Value.Group]})
-		}
-		d.Groups[len(d.Groups)-1].Lag += sum.Value.Lag
+	for _, l := range lag.GetLags() {
+		d.Groups = append(d.Groups, topicReader{l.GetGroup(), l.GetLag(), adminapi.LiteLagFrom(l.GetLite())})
 	}
 	slices.SortStableFunc(d.Groups, func(a, b topicReader) int { return cmp.Compare(b.Lag, a.Lag) })
-	return d, cmp.Or(noQueues, noCount, noLag)
+	return d, cmp.Or(noSize, api.missing(size.GetMissing()), noLag)
 }
 
 func (a *app) showTopic(d *topicDescription, brokers, all bool) {
