@@ -99,7 +99,7 @@ func (r *reset) limitTo(c *admin.Cluster, queue string) error {
 	id, idErr := strconv.ParseInt(queue[slash+1:], 10, 32)
 	b, err := c.Broker(queue[:max(slash, 0)])
 	if idErr != nil || id < 0 || err != nil {
-		return errdefs.Invalid("queue", "%.64q is no queue of this cluster", queue).
+		return errdefs.Invalid("queue", "%.64q is no queue of this cluster", queue).Wrap(err).
 			WithRemedy("write its broker group and its number, such as `%s/0`", c.Brokers()[0].Name)
 	}
 	r.broker, r.req.QueueId = b.Name, new(int32(id))
