@@ -88,9 +88,9 @@ func sameRefusal(e *admin.PartialError) bool {
 		!slices.ContainsFunc(e.Failed, func(f *admin.BrokerError) bool { return errdefs.ReasonOf(f.Err) != first.Reason })
 }
 
-// withTables is withCluster for a command whose flags a node may refuse.
-func (a *app) withTables(ctx context.Context, f func(*admin.Cluster) error) error {
-	err := a.withCluster(ctx, f)
+// withTables is withAPI for a command whose flags a node may refuse.
+func (a *app) withTables(ctx context.Context, f func(*adminAPI) error) error {
+	err := a.withAPI(ctx, f)
 	if _, partial := errors.AsType[*admin.PartialError](err); partial {
 		return err
 	}

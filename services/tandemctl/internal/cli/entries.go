@@ -127,7 +127,7 @@ func (k *entryCommands[E]) change(cmd *cobra.Command, e E, save func(entryAPI[E]
 		_, attribute, _ := strings.Cut(wrong.Field, admin.AttributePath)
 		return usagef("%s", withFlags(cmd, attribute+" "+wrong.Msg))
 	}
-	err := k.a.withAPI(cmd.Context(), func(c *adminAPI) error {
+	return k.a.withTables(cmd.Context(), func(c *adminAPI) error {
 		done, err := save(k.of(c, k.a.broker))
 		if errors.Is(err, admin.ErrFIFOLag) {
 			return errdefs.As(err).WithRemedy("%s", withForceFlag(errdefs.As(err).Remedy))
@@ -140,10 +140,6 @@ func (k *entryCommands[E]) change(cmd *cobra.Command, e E, save func(entryAPI[E]
 		k.a.adviseOfWarnings(cmd, c, done.warnings)
 		return k.show(c, done.rows, err)
 	})
-	if _, partial := errors.AsType[*admin.PartialError](err); partial {
-		return err
-	}
-	return wrapUsage(err)
 }
 
 // withForceFlag names the flag in a remedy that offers force.

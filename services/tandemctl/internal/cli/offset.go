@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -304,7 +303,7 @@ func (a *app) offsetReset(cmd *cobra.Command, f *resetFlags) error {
 	if _, err := liteQueue(cmd, f.topic, f.lite); err != nil {
 		return err
 	}
-	err = a.withAPI(cmd.Context(), func(api *adminAPI) error {
+	return a.withTables(cmd.Context(), func(api *adminAPI) error {
 		question := fmt.Sprintf("Set the offsets of %s in %s so?", f.group, f.topic)
 		return a.previewed(f.dryRun, f.yes, question, func(w io.Writer, dry bool) error {
 			req.Broker, req.ValidateOnly = a.broker, dry
@@ -324,10 +323,6 @@ func (a *app) offsetReset(cmd *cobra.Command, f *resetFlags) error {
 			return err
 		})
 	})
-	if _, partial := errors.AsType[*admin.PartialError](err); partial {
-		return err
-	}
-	return wrapUsage(err)
 }
 
 // showReset lists what a reset does to each queue of a broker group.
