@@ -126,8 +126,8 @@ func (s *Status) examineArchive(b *BrokerStatus) {
 		hindering := diagnosis.Hindrances(v.Status)
 		var found []Problem
 		for _, f := range diagnosis.Examine(v.Storage, s.At).Archive {
-			p := Problem{Code: f.Code, Broker: b.Name, Address: v.Addr, Reason: f.Reason, Remedy: f.Remedy, kind: archiveFault}
-			p.Notice = !slices.Contains(hindering, f.Code)
+			p := Problem{Code: f.Code, Broker: b.Name, Address: v.Addr, Reason: f.Reason, Remedy: f.Remedy}
+			p.kind, p.Notice = archiveFault, !slices.Contains(hindering, f.Code)
 			if f.Code == diagnosis.ReasonArchiveNoTables {
 				p.kind = peerEffect
 			}

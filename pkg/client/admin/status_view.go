@@ -63,5 +63,7 @@ func visibleFindings(caller *authz.Caller, found []tableFinding) (problems []Pro
 }
 
 func namesSeenBy(caller *authz.Caller, resource func(string) rights.Resource, names []string) []string {
-	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !caller.May(authz.See, resource(name)) })
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		return !caller.May(authz.See, resource(name))
+	})
 }

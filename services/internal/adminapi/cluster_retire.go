@@ -99,7 +99,8 @@ func retirementOf(r *admin.Retirement) *adminv1.RetireBrokerResponse {
 
 func backlogsOf(waiting []admin.Waiting) (all []*adminv1.RetireBrokerResponse_Backlog) {
 	for _, w := range waiting {
-		all = append(all, &adminv1.RetireBrokerResponse_Backlog{Topic: w.Topic, ConsumerGroup: w.Group, Messages: w.Messages})
+		all = append(all,
+			&adminv1.RetireBrokerResponse_Backlog{Topic: w.Topic, ConsumerGroup: w.Group, Messages: w.Messages})
 	}
 	return fittingMessages(all)
 }

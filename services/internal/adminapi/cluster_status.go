@@ -208,7 +208,8 @@ func clusterFindingOf(p admin.Problem, details []admin.Problem, full bool) *admi
 
 func brokerStatusOf(b admin.BrokerStatus, full bool) *adminv1.BrokerGroupStatus {
 	out := &adminv1.BrokerGroupStatus{
-		Name: b.Name, Master: b.Master, ConfigSyncMaster: b.Leader, Epoch: b.Epoch, Failover: b.Failover, Witness: b.Witness,
+		Name: b.Name, Master: b.Master, ConfigSyncMaster: b.Leader, Epoch: b.Epoch,
+		Failover: b.Failover, Witness: b.Witness,
 	}
 	for _, n := range b.Storages {
 		if n.Addr == b.Master {

@@ -16,7 +16,9 @@ import (
 func TestOnlyAStorageOfTheLayoutIsPromoted(t *testing.T) {
 	master, outsider := clienttest.Start(t, clienttest.Options{}), clienttest.Start(t, clienttest.Options{})
 	slave := clienttest.Start(t, clienttest.Options{Slave: true})
-	layout := admin.Layout{Brokers: []admin.Nodes{{Name: "a", Storages: []string{master.Addr(), slave.Addr()}}, {Name: "b"}}}
+	layout := admin.Layout{Brokers: []admin.Nodes{
+		{Name: "a", Storages: []string{master.Addr(), slave.Addr()}}, {Name: "b"},
+	}}
 	c, err := admin.OpenAt(t.Context(), layout, admin.Options{Patience: admin.RoleChangeTime})
 	if err != nil {
 		t.Fatal(err)

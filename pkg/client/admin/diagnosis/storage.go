@@ -79,7 +79,8 @@ func (f *findings) filling(s *client.NodeStatus) {
 	if d := s.GetDiskForecast(); d != nil {
 		f.add(ReasonDiskFilling,
 			fmt.Sprintf("the disk fills at %s/s and will be full in about %s: %s", human.Size(d.GetBytesPerSecond()),
-				human.Plural(max(1, int(d.GetFullIn().AsDuration().Round(time.Minute).Minutes())), "minute"), ReasonDiskFilling),
+				human.Plural(max(1, int(d.GetFullIn().AsDuration().Round(time.Minute).Minutes())), "minute"),
+				ReasonDiskFilling),
 			remedy)
 	}
 }
@@ -259,7 +260,8 @@ func (f *findings) damage(addr string, d *storagev1.KnownDamage) {
 		where = append(where, text+" ("+place.GetFoundBy()+")")
 	}
 	f.add("LOG_DAMAGED",
-		strings.Join(what, ", ")+": "+strings.Join(where, ", "), fmt.Sprintf("`tandemctl repair %[1]s --from PEER` takes the bytes of another node; "+
+		strings.Join(what, ", ")+": "+strings.Join(where, ", "),
+		fmt.Sprintf("`tandemctl repair %[1]s --from PEER` takes the bytes of another node; "+
 			"`tandemctl scrub %[1]s` looks for more", addr))
 }
 
@@ -303,7 +305,8 @@ func (f *findings) losses(addr string, s *client.NodeStatus) {
 			remedy = fmt.Sprintf("`tandemctl rollback list --addr %s` lists what is kept; `tandemctl rollback --help` says more", addr)
 		}
 		f.add("LOG_TRUNCATED",
-			fmt.Sprintf("truncated from this log and kept: %d to %d, by epoch %d, %s under rollback/", r.GetFromOffset(), r.GetToOffset(), r.GetEpoch(), human.Size(r.GetSize())), remedy)
+			fmt.Sprintf("truncated from this log and kept: %d to %d, by epoch %d, %s under rollback/",
+				r.GetFromOffset(), r.GetToOffset(), r.GetEpoch(), human.Size(r.GetSize())), remedy)
 	}
 }
 
@@ -319,7 +322,8 @@ func (f *findings) required(s *client.NodeStatus) {
 			nodes = append(nodes, fmt.Sprintf("%d on node %d", other[id], id))
 		}
 		f.add("REQUIRED_ACKS_DIFFER",
-			fmt.Sprintf("ha.required is %d here and %s", own, strings.Join(nodes, ", ")), "give all nodes the same, and restart them one by one")
+			fmt.Sprintf("ha.required is %d here and %s", own, strings.Join(nodes, ", ")),
+			"give all nodes the same, and restart them one by one")
 	} else if force.GetLeast() > 0 && (force.GetLeast() != own || force.GetMost() != own) {
 		f.add("REQUIRED_ACKS_CHANGING", fmt.Sprintf("ha.required is %d now, and not all nodes go by it yet", own),
 			"wait until all nodes of ha.peers are in sync; until then another master may need more nodes than later")

@@ -141,7 +141,9 @@ func (a *app) promoteCommand() *cobra.Command {
 
 func (a *app) promote(cmd *cobra.Command, addr string, force, yes bool) error {
 	return a.withServiceOf(cmd.Context(), addr, func(service adminv1.ClusterServiceClient) error {
-		req := &adminv1.PromoteRequest{Node: &adminv1.PromoteRequest_Address{Address: addr}, Force: force, ValidateOnly: true}
+		req := &adminv1.PromoteRequest{
+			Node: &adminv1.PromoteRequest_Address{Address: addr}, Force: force, ValidateOnly: true,
+		}
 		plan, err := service.Promote(cmd.Context(), req)
 		if err != nil {
 			return wrapUsage(err)
