@@ -19,7 +19,7 @@ func (c *Config) checkRights() (err error) {
 	if c.balancers, err = rights.ParseSources(c.TrustedBalancers...); err != nil {
 		return errdefs.As(err).WithField("trustedBalancers")
 	}
-	ports, nodes := []string{c.Listen}, []string(nil)
+	ports, nodes := []string{c.Listen, c.ExternalListen}, []string(nil)
 	for _, entry := range c.Classic.Listen {
 		_, addr := splitEntry(entry)
 		ports = append(ports, addr)

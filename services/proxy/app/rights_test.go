@@ -374,6 +374,7 @@ func TestRightsNeedTLSBeyondLoopback(t *testing.T) {
 		"trustedBalancers":              func(c *Config) { c.TrustedBalancers = []string{"lb"} },
 		"rights.allowPlainText listen":  func(c *Config) { c.Listen = ":8081" },
 		"rights.allowPlainText classic": func(c *Config) { c.Classic.Listen = []string{"broker-a/:9876"} },
+		"rights.allowPlainText outside": func(c *Config) { c.ExternalListen = ":18081" },
 		"rights.allowPlainText nodes":   func(c *Config) { c.Storages = []string{"storage:10911"} },
 	} {
 		c := defaultConfig()
