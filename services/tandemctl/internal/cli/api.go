@@ -9,6 +9,7 @@ import (
 
 	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/services/internal/adminapi"
 )
@@ -94,7 +95,8 @@ func (a *app) apiOfProxy(ctx context.Context, conns *grpcx.Conns) *adminAPI {
 	differs := func(l *adminv1.GetLayoutResponse) bool {
 		return !slices.Equal(nodesOfLayout(l), nodesOfLayout(layouts[0]))
 	}
-	if errors.Join(err, asking.Wait()) != nil || slices.ContainsFunc(layouts, differs) {
+	err = errors.Join(err, asking.Wait())
+	if a.apiOff = errors.Is(err, adminapi.ErrOff); err != nil || slices.ContainsFunc(layouts, differs) {
 		return nil
 	}
 	api := &adminAPI{Conn: adminapi.Conn{ClientConnInterface: first}, clustered: true}
@@ -113,4 +115,12 @@ func nodesOfLayout(l *adminv1.GetLayoutResponse) (all []string) {
 	}
 	slices.Sort(all)
 	return all
+}
+
+// adviseOfAdminAPI names the proxy's setting if a command had to call the nodes itself, and has not reached them.
+func (a *app) adviseOfAdminAPI(err error) {
+	if a.apiOff && errdefs.ReasonOf(err) == grpcx.ReasonUnreachable {
+		a.advise("The proxy's admin API is off, so the nodes were called directly. If this machine reaches only the " +
+			"proxy, enforce ACLs there or set its `adminAPI` to on.")
+	}
 }

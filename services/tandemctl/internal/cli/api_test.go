@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"net"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 
 	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/services/internal/adminapi"
@@ -64,7 +66,8 @@ func TestTheAPIRunsInThisProcessUnlessAProxyServesIt(t *testing.T) {
 		"a proxy with the API off": {[]string{proxy("", adminapi.ErrOff)}, "a", true},
 		"a proxy without accounts": {[]string{proxy("", rights.ErrNotLoaded)}, "a", true},
 	} {
-		a := &app{out: newSyncBuffer(), errOut: newSyncBuffer(), env: func(string) string { return "" }}
+		told := newSyncBuffer()
+		a := &app{out: told, errOut: told, env: func(string) string { return "" }}
 		a.target.addresses, a.timeout = c.addresses, 5*time.Minute
 		var got *adminv1.GetLayoutResponse
 		var clustered bool
@@ -75,6 +78,10 @@ func TestTheAPIRunsInThisProcessUnlessAProxyServesIt(t *testing.T) {
 		})
 		if err != nil || len(got.GetBrokers()) != 1 || got.GetBrokers()[0].GetName() != c.want || clustered != c.clustered {
 			t.Errorf("%s: %v, clustered: %v, %v", name, got, clustered, err)
+		}
+		a.report(t.Context(), client.ErrUnreachable)
+		if strings.Contains(told.String(), "adminAPI") != strings.HasSuffix(name, "API off") {
+			t.Errorf("%s: a node out of reach is reported as %s", name, told)
 		}
 	}
 }

@@ -62,6 +62,7 @@ func (a *app) report(ctx context.Context, err error) int {
 		return exitUsage
 	}
 	a.tell(err)
+	a.adviseOfAdminAPI(err)
 	return exitFailed
 }
 

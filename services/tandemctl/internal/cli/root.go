@@ -46,6 +46,7 @@ type app struct {
 	broker     string // --broker
 	everyGroup bool   // --cluster
 	repeats    bool   // this is one try of --wait
+	apiOff     bool   // a proxy has refused the admin API because of its setting
 	context    string // --context
 	timeout    time.Duration
 	output     string
