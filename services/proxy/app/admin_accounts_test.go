@@ -32,7 +32,7 @@ func TestAccountsThroughTheAdminAPI(t *testing.T) {
 	const rule, question = `name:"$" rules{resource:"Topic:$" actions:"Pub"}`, `action:"Pub" resource:"Topic:$"`
 	change("GrantRights", rule)
 	first.adminSays("ExplainRight", question, "allowed", "most specific")
-	first.adminFails("ExplainRight", question+` name:"nobody"`, "ACCESS_DENIED")
+	first.adminFails("ExplainRight", question+` name:"unknown"`, "ACCESS_DENIED")
 	change("RevokeRights", rule)
 	admin.adminSays("ExplainRight", question+` name:"$"`, "no rule matches")
 
@@ -42,7 +42,7 @@ func TestAccountsThroughTheAdminAPI(t *testing.T) {
 	first.adminFails("WhoAmI", "", "BAD_CREDENTIALS")
 	second.adminSays("WhoAmI", "", "has_secret")
 	_, right := r.by(login{token: r.named("$:hush-2")}).admin("WhoAmI", "")
-	_, wrong := r.by(login{token: "nobody:hush-3"}).admin("WhoAmI", "")
+	_, wrong := r.by(login{token: "unknown:hush-3"}).admin("WhoAmI", "")
 	if right.Error() != wrong.Error() || !strings.Contains(errdefs.As(right).Remedy, "tandemctl account header") {
 		t.Errorf("a secret in place of the token gets %v, and a wrong one gets %v", right, wrong)
 	}

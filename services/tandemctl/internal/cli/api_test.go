@@ -66,8 +66,8 @@ func TestTheAPIRunsInThisProcessUnlessAProxyServesIt(t *testing.T) {
 		"a proxy with the API off": {[]string{proxy("", adminapi.ErrOff)}, "a", true},
 		"a proxy without accounts": {[]string{proxy("", rights.ErrNotLoaded)}, "a", true},
 	} {
-		told := newSyncBuffer()
-		a := &app{out: told, errOut: told, env: func(string) string { return "" }}
+		output := newSyncBuffer()
+		a := &app{out: output, errOut: output, env: func(string) string { return "" }}
 		a.target.addresses, a.timeout = c.addresses, 5*time.Minute
 		var got *adminv1.GetLayoutResponse
 		var clustered bool
@@ -80,8 +80,8 @@ func TestTheAPIRunsInThisProcessUnlessAProxyServesIt(t *testing.T) {
 			t.Errorf("%s: %v, clustered: %v, %v", name, got, clustered, err)
 		}
 		a.report(t.Context(), client.ErrUnreachable)
-		if strings.Contains(told.String(), "adminAPI") != strings.HasSuffix(name, "API off") {
-			t.Errorf("%s: a node out of reach is reported as %s", name, told)
+		if strings.Contains(output.String(), "adminAPI") != strings.HasSuffix(name, "API off") {
+			t.Errorf("%s: a node out of reach is reported as %s", name, output)
 		}
 	}
 }
