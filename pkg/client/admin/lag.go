@@ -203,7 +203,8 @@ type lagReport struct {
 
 // next returns the next batch, for which it reads about limit rows of each broker group.
 func (s *lagScan) next(ctx context.Context, limit int) (rows []In[*config.Lag]) {
-	reports := scanStep(ctx, s, slices.Concat(s.chosen, s.others), func(ctx context.Context, b *Broker) (lagReport, error) {
+	asked := slices.Concat(s.chosen, s.others)
+	reports := scanStep(ctx, s, asked, func(ctx context.Context, b *Broker) (lagReport, error) {
 		return s.report(ctx, b, limit)
 	})
 	readers, last := reportedReaders(reports)

@@ -21,7 +21,7 @@ type backlog struct {
 	unsubscribed map[string]int64
 }
 
-// readBacklogs reads the backlog of a topic, or of all topics for "". It sees all consumer groups, whoever the caller is.
+// readBacklogs reads the backlog of a topic, or of all topics for "". It sees all consumer groups.
 func readBacklogs(ctx context.Context, brokers []*Broker, topic string) ([]In[backlog], error) {
 	s := newLagScan(brokers, LagFilter{Topic: topic, forGuard: true})
 	return eachWithLag(ctx, s, func(ctx context.Context, b *Broker, rows []*config.Lag) (backlog, error) {

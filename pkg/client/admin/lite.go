@@ -167,8 +167,8 @@ func (e *examination) liteTopics() {
 	if l.UnsubscribedMessages > 0 {
 		e.noteAbout(FindingSubject{Topic: l.Parent}, FindingNoSubscriber,
 			fmt.Sprintf("the lag does not count %s in %s of %s in which the group has "+
-				"neither an offset nor a subscriber", messages(l.UnsubscribedMessages), human.Plural(int(l.Unsubscribed), "lite topic"),
-				l.Parent), "")
+				"neither an offset nor a subscriber", messages(l.UnsubscribedMessages),
+				human.Plural(int(l.Unsubscribed), "lite topic"), l.Parent), "")
 	}
 }
 

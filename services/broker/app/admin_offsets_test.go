@@ -7,6 +7,7 @@ import (
 	"time"
 
 	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
+	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
@@ -73,6 +74,20 @@ func TestOffsetServiceShowsOnlyWhatTheCallerMaySee(t *testing.T) {
 		t.Errorf("the team's totals are %v", lags)
 	}
 	g.is("another group's lag", errorOf(team.ListLag(g.ctx, &adminv1.ListLagRequest{Group: "payroll"})), rights.ErrDenied)
+}
+
+func TestOffsetServiceNamesTheSubjectOfAFinding(t *testing.T) {
+	t.Parallel()
+	g := startGuarded(t, true)
+	api := g.offsetAPI(g.root())
+	g.put(messageTo("orders"))
+	need(api.CommitOffset(g.ctx, &adminv1.CommitOffsetRequest{Group: "billing", Topic: "orders"}))(t)
+	writeOnly := &config.Topic{Name: "orders", Perm: new(int32(2))}
+	need(g.config(g.root()).Topics().Update(g.ctx, writeOnly, []string{"perm"}, false, config.Condition{}))(t)
+	f := need(api.DescribeConsumerGroup(g.ctx, &adminv1.DescribeConsumerGroupRequest{Group: "billing"}))(t).GetFindings()
+	if f[0].GetCode() != adminv1.GroupFinding_CODE_QUEUE_HIDDEN || f[0].GetTopic() != "orders" {
+		t.Errorf("the findings are %v", f)
+	}
 }
 
 func TestOffsetServiceValidatesAsItChanges(t *testing.T) {
