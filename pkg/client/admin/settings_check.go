@@ -56,7 +56,8 @@ func faultOfGroup(all map[string]string, isNew bool) (attribute, text string) {
 	case noQuota == nil && quota < 1 && quota != -1:
 		return rocketmq.AttributeLiteQuota, fmt.Sprintf("%d is neither above 0 nor -1 for no limit", quota)
 	case factor < 0 || factor > rocketmq.MaxPriorityFactor:
-		return rocketmq.AttributePriorityFactor, fmt.Sprintf("%d is not within 0 and %d", factor, rocketmq.MaxPriorityFactor)
+		return rocketmq.AttributePriorityFactor,
+			fmt.Sprintf("%d is not within 0 and %d", factor, rocketmq.MaxPriorityFactor)
 	}
 	return "", ""
 }

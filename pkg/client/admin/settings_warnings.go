@@ -175,9 +175,10 @@ func (c *Cluster) warnOfBrokers(ctx context.Context, a *advice[*config.Topic]) {
 	}
 	brokers := slices.DeleteFunc(c.Brokers(), func(b *Broker) bool { return changes[b.Name].After == nil })
 	scan := newLagScan(brokers, LagFilter{Topic: a.entry.GetName(), forGuard: true})
-	parts, _ := eachWithLag(ctx, scan, func(ctx context.Context, b *Broker, lag []*config.Lag) ([]SettingsWarning, error) {
+	warn := func(ctx context.Context, b *Broker, lag []*config.Lag) ([]SettingsWarning, error) {
 		return append(c.warnOfQueues(ctx, b, changes[b.Name], lag), c.warnOfArchive(ctx, b, changes[b.Name])...), nil
-	})
+	}
+	parts, _ := eachWithLag(ctx, scan, warn)
 	for _, part := range parts {
 		a.warnings = append(a.warnings, part.Value...)
 	}

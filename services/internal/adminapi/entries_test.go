@@ -78,7 +78,9 @@ func TestAnUpdateKeepsWhatItDoesNotName(t *testing.T) {
 		r.create("", &config.Topic{Name: name, Attributes: map[string]string{"message.type": "FIFO"}})
 		for try, stored := range []string{before, c.want} {
 			resp, err := r.UpdateTopic(t.Context(), &adminv1.UpdateTopicRequest{
-				Topic:             &config.Topic{Name: name, ReadQueues: 20, Attributes: map[string]string{"a.b": "1", "c": "2"}},
+				Topic: &config.Topic{
+					Name: name, ReadQueues: 20, Attributes: map[string]string{"a.b": "1", "c": "2"},
+				},
 				UpdateMask:        &fieldmaskpb.FieldMask{Paths: strings.Fields(c.mask)},
 				ReplaceAttributes: c.replace, ValidateOnly: try == 0,
 			})

@@ -60,7 +60,8 @@ func TestASendCreatesNoTopicInARetiredBrokerGroup(t *testing.T) {
 		r := newRig(t, true, nil)
 		r.fake.Set(topic(rocketmq.TopicRetiring, 1, 1, 0))
 		synctest.Wait()
-		if _, err := r.WriteQueues(t.Context(), "new"); !errors.Is(err, topics.ErrNoPermission) || r.fake.Creates("new") > 0 {
+		_, err := r.WriteQueues(t.Context(), "new")
+		if !errors.Is(err, topics.ErrNoPermission) || r.fake.Creates("new") > 0 {
 			t.Errorf("%v, with %d creations", err, r.fake.Creates("new"))
 		}
 		r.wantQueues("%RETRY%g", 5)

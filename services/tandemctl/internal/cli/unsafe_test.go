@@ -171,7 +171,8 @@ func prepareUnsafeRequests(s *stage) {
 // callAPI makes a call that is written as SERVICE/METHOD and the fields of its request in JSON, and returns its error.
 func (s *stage) callAPI(conn grpc.ClientConnInterface, call string) error {
 	path, fields, _ := strings.Cut("tandem.admin.v1."+call, " ")
-	found, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(strings.Replace(path, "/", ".", 1)))
+	name := protoreflect.FullName(strings.Replace(path, "/", ".", 1))
+	found, err := protoregistry.GlobalFiles.FindDescriptorByName(name)
 	s.must(err)
 	method, _ := found.(protoreflect.MethodDescriptor)
 	request := dynamicpb.NewMessage(method.Input())
