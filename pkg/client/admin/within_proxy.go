@@ -35,8 +35,8 @@ func (c *Cluster) RefreshIfDue(ctx context.Context) {
 		patience += c.o.Patience
 	}
 	c.probes.sweep()
-	// After a failure the known layout stays.
-	_, _ = await(ctx, &c.probes, "refresh", patience, func(ctx context.Context) (any, error) { return nil, c.Refresh(ctx) })
+	refresh := func(ctx context.Context) (any, error) { return nil, c.Refresh(ctx) }
+	_, _ = await(ctx, &c.probes, "refresh", patience, refresh) // After a failure the known layout stays.
 }
 
 // ownSurvey returns a survey in which the proxy has answered.

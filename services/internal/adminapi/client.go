@@ -39,7 +39,7 @@ func InProcess(c *admin.Cluster) (_ Conn, stop func(), _ error) {
 	return Conn{conn}, func() {
 		_ = conn.Close() // A pipe has nothing to flush.
 		server.Stop()
-		<-served
+		<-served //nolint:errcheck // A pipe ends only by Stop.
 	}, nil
 }
 
@@ -96,8 +96,8 @@ type achievedError struct {
 
 func (e *achievedError) Unwrap() error { return e.error }
 
-// Achieved takes the result of a change. If the change has failed in some broker groups, it returns the response for the
-// others together with the error.
+// Achieved takes the result of a change. If the change has failed in some broker groups, it returns the response for
+// the others together with the error.
 func Achieved[R proto.Message](response R, err error) (R, error) {
 	partial, ok := errors.AsType[*achievedError](err)
 	if !ok {

@@ -26,7 +26,9 @@ type failingService struct {
 	done *adminv1.GetLayoutResponse
 }
 
-func (s failingService) GetLayout(ctx context.Context, _ *adminv1.GetLayoutRequest) (*adminv1.GetLayoutResponse, error) {
+func (s failingService) GetLayout(
+	ctx context.Context, _ *adminv1.GetLayoutRequest,
+) (*adminv1.GetLayoutResponse, error) {
 	return nil, statusOf(ctx, s.err, s.done)
 }
 
@@ -97,7 +99,8 @@ func TestAPartialChangeNamesItsGroupsAndItsResult(t *testing.T) {
 		t.Errorf("%v, %v", got, err)
 	}
 	_, err = adminv1.NewClusterServiceClient(conn).GetLayout(t.Context(), &adminv1.GetLayoutRequest{})
-	if e := errdefs.As(grpcx.FromStatus(err)); e.Reason != reasonPartial || e.Meta["failed_brokers"] != "broker-0,broker-1" {
+	e := errdefs.As(grpcx.FromStatus(err))
+	if e.Reason != reasonPartial || e.Meta["failed_brokers"] != "broker-0,broker-1" {
 		t.Errorf("a generated client gets %v", e)
 	}
 }

@@ -41,7 +41,8 @@ func pageOf(req pagedRequest) (page, error) {
 	rest := proto.Clone(req).ProtoReflect()
 	rest.Clear(rest.Descriptor().Fields().ByName("page_size"))
 	rest.Clear(rest.Descriptor().Fields().ByName("page_token"))
-	filter, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend([]byte(rest.Descriptor().Name()), rest.Interface())
+	filter, err := proto.MarshalOptions{Deterministic: true}.
+		MarshalAppend([]byte(rest.Descriptor().Name()), rest.Interface())
 	p := page{size: min(cmp.Or(int(req.GetPageSize()), defaultPageSize), maxPageSize)}
 	p.filter = fmt.Sprintf("%08x", uint32(xxhash.Sum64(filter)))
 	if err != nil || req.GetPageToken() == "" {
@@ -65,7 +66,8 @@ func (p page) tokenAfter(key string) string {
 // take returns the entries of a page, and the next page's token or "". The entries are sorted by their keys, which are
 // unique and not empty.
 func take[E proto.Message](p page, sorted []E, key func(E) string) (entries []E, next string) {
-	first, found := slices.BinarySearchFunc(sorted, p.after, func(e E, after string) int { return cmp.Compare(key(e), after) })
+	first, found := slices.BinarySearchFunc(sorted, p.after,
+		func(e E, after string) int { return cmp.Compare(key(e), after) })
 	if found {
 		first++
 	}

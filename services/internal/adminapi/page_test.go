@@ -67,7 +67,8 @@ func FuzzPageToken(f *testing.F) {
 	f.Add("\xff=", int32(1<<30))
 	f.Fuzz(func(t *testing.T, text string, size int32) {
 		p, err := pageOf(&adminv1.ListTopicsRequest{PageToken: text, PageSize: size})
-		if err == nil && (p.size < 1 || p.size > maxPageSize) || err != nil && errdefs.ClassOf(err) != errdefs.InvalidArgument {
+		if err == nil && (p.size < 1 || p.size > maxPageSize) ||
+			err != nil && errdefs.ClassOf(err) != errdefs.InvalidArgument {
 			t.Fatalf("as a token: %+v, %v", p, err)
 		}
 		if p, err = pageOf(&adminv1.ListTopicsRequest{PageToken: first.tokenAfter(text)}); err != nil || p.after != text {

@@ -55,7 +55,9 @@ func serve[R proto.Message](
 }
 
 // serveStream is serve for a method that streams its responses.
-func serveStream(ctx context.Context, s *Server, broker string, handle func(context.Context, *admin.Cluster) error) error {
+func serveStream(
+	ctx context.Context, s *Server, broker string, handle func(context.Context, *admin.Cluster) error,
+) error {
 	return statusOf(ctx, s.run(ctx, broker, true, handle), nil)
 }
 

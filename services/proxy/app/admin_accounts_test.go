@@ -25,7 +25,8 @@ func TestAccountsThroughTheAdminAPI(t *testing.T) {
 	}
 	change("CreateAccount", `account{name:"$" quota{send_bytes:7001}} secret:"hush-1"`)
 	admin.adminFails("CreateAccount", `account{name:"$"} secret:"hush-2"`, "ACCOUNT_EXISTS")
-	change("UpdateAccount", `account{name:"$" super:true quota{send_messages:7002}} update_mask{paths:"quota.send_messages"}`)
+	change("UpdateAccount", `account{name:"$" super:true quota{send_messages:7002}}
+		update_mask{paths:"quota.send_messages"}`)
 	shown := first.adminSays("WhoAmI", "", "7001", "7002") + admin.adminSays("GetAccount", `name:"$"`, "7001") +
 		admin.adminSays("ListAccounts", "page_size:1", "next_page_token") + r.node().adminSays("WhoAmI", "", "@node")
 

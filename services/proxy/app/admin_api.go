@@ -67,7 +67,9 @@ func (c *Config) adminRefusal(risk string) error {
 }
 
 // adminRegistrar returns where the services of the admin API are registered, and warns if they are open to everybody.
-func adminRegistrar(c *Config, env *service.Env, server grpc.ServiceRegistrar, ports []classicPort) admission.Registrar {
+func adminRegistrar(
+	c *Config, env *service.Env, server grpc.ServiceRegistrar, ports []classicPort,
+) admission.Registrar {
 	risk := c.adminRisk(ports)
 	if c.AdminAPI == adminOn && risk != "" {
 		env.Logger.Warn("adminAPI is on and ACLs are not enforced: every client of this proxy may administer the cluster",

@@ -169,7 +169,8 @@ func TestTheAuditLogHasTheCallerAndTheResultOfEachChange(t *testing.T) {
 		`"resource":"Topic:$","target":"validate_only=true","decision":"allowed","dryRun":true,"version"`,
 		`"resource":"Topic:$","decision":"allowed","version"`,
 		`"target":"broker=x node_id=0 force=true","decision":"allowed","reason":"NO_SUCH_BROKER"`,
-		`"Group:$","target":"broker=x group=$ validate_only=true","decision":"allowed","dryRun":true,"reason":"NO_SUCH_BROKER"`,
+		`"Group:$","target":"broker=x group=$ validate_only=true","decision":"allowed","dryRun":true,` +
+			`"reason":"NO_SUCH_BROKER"`,
 	}
 	if !slices.EqualFunc(lines, want, func(line, part string) bool { return strings.Contains(line, user.named(part)) }) {
 		t.Errorf("the log has:\n%s", data)

@@ -169,7 +169,7 @@ func (r *rig) reflectedServices() string {
 // startEnforcingPair starts a pair that enforces ACLs, with other names than a proxy has by default.
 func startEnforcingPair(t *testing.T, ofConfigSync ...string) *cluster.Cluster {
 	must := (&rig{t: t}).must
-	dir, err := os.MkdirTemp(scratch, "walk")
+	dir, err := os.MkdirTemp(scratch, "walk") //nolint:usetesting // The folder scratch is in memory.
 	must(err)
 	l := cluster.NewLauncher(scratch, dir)
 	t.Cleanup(func() { _ = l.Close() })

@@ -71,7 +71,8 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 	env.SetReady(ready)
 	behind := []service.Actor{{Name: "brokers", Run: cluster.Run}, {Name: "checks", Run: messaging.RelayChecks}}
 	announcer := newAnnouncer(env, server, shared, ln, front)
-	api, err := serveAdminAPI(ctx, c, env, gate, announcer, adminRegistrar(c, env, server, allPorts(listeners, front.ports)))
+	registrar := adminRegistrar(c, env, server, allPorts(listeners, front.ports))
+	api, err := serveAdminAPI(ctx, c, env, gate, announcer, registrar)
 	if err != nil {
 		return nil, err
 	}

@@ -101,12 +101,13 @@ func (a *app) apiOfProxy(ctx context.Context, conns *grpcx.Conns) *adminAPI {
 	}
 	api := &adminAPI{Conn: adminapi.Conn{ClientConnInterface: first}, clustered: true}
 	for _, b := range layouts[0].GetBrokers() {
-		api.brokers = append(api.brokers, admin.Nodes{Name: b.GetName(), Storages: b.GetStorages(), ConfigSyncs: b.GetConfigSyncs()})
+		api.brokers = append(api.brokers,
+			admin.Nodes{Name: b.GetName(), Storages: b.GetStorages(), ConfigSyncs: b.GetConfigSyncs()})
 	}
 	return api
 }
 
-// nodesOfLayout lists the nodes as NAME/host:port. It sorts them, because each proxy names the master that it knows first.
+// nodesOfLayout lists the nodes as NAME/host:port. It sorts them, because each proxy has its own order.
 func nodesOfLayout(l *adminv1.GetLayoutResponse) (all []string) {
 	for _, b := range l.GetBrokers() {
 		for _, address := range slices.Concat(b.GetStorages(), b.GetConfigSyncs()) {
