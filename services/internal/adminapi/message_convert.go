@@ -72,13 +72,10 @@ var outcomeStates = map[admin.State]adminv1.MessageOutcome_State{
 }
 
 func messageOutcomeOf(s admin.GroupState) *adminv1.MessageOutcome {
-	out := &adminv1.MessageOutcome{
+	return &adminv1.MessageOutcome{
 		Group: s.Group, State: outcomeStates[s.State], Attempts: s.Attempts, Holder: s.Holder, Resent: s.Resent,
+		NextDeliveryTime: stampUnlessZero(s.Next),
 	}
-	if !s.Next.IsZero() {
-		out.NextDeliveryTime = timestamppb.New(s.Next)
-	}
-	return out
 }
 
 func resendResponseOf(result admin.ResendResult) *adminv1.ResendDeadLettersResponse {

@@ -42,14 +42,20 @@ func mergedPages[Q proto.Message, R listResponse](
 		default:
 			proto.Merge(all, page)
 		}
-		for _, f := range page.GetMissing() {
-			if !slices.ContainsFunc(missing, func(m *adminv1.Failure) bool { return m.GetBroker() == f.GetBroker() }) {
-				missing = append(missing, f)
-			}
-		}
+		missing = addMissing(missing, page.GetMissing())
 		if page.GetNextPageToken() == "" {
 			return all, api.missing(missing)
 		}
 		set("page_token", page.GetNextPageToken())
 	}
+}
+
+// addMissing adds the broker groups that a page lacks to those that earlier pages lacked.
+func addMissing(earlier, page []*adminv1.Failure) []*adminv1.Failure {
+	for _, f := range page {
+		if !slices.ContainsFunc(earlier, func(e *adminv1.Failure) bool { return e.GetBroker() == f.GetBroker() }) {
+			earlier = append(earlier, f)
+		}
+	}
+	return earlier
 }

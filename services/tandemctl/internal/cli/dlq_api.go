@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"slices"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -39,16 +38,6 @@ func deadLetterFilter(q admin.DeadLetterQuery) *adminv1.DeadLetterFilter {
 	return f
 }
 
-// addMissing adds the broker groups that a page lacks to those that earlier pages lacked.
-func addMissing(earlier, page []*adminv1.Failure) []*adminv1.Failure {
-	for _, f := range page {
-		if !slices.ContainsFunc(earlier, func(e *adminv1.Failure) bool { return e.GetBroker() == f.GetBroker() }) {
-			earlier = append(earlier, f)
-		}
-	}
-	return earlier
-}
-
 // eachResponse starts a streaming call, and calls f with each response.
 func eachResponse[Q, R any](
 	ctx context.Context, call func(context.Context, Q, ...grpc.CallOption) (grpc.ServerStreamingClient[R], error), req Q,
@@ -69,20 +58,13 @@ func eachResponse[Q, R any](
 }
 
 func (api deadLetterAPI) count(ctx context.Context) (all []admin.In[admin.DeadLetterCount], _ error) {
-	var missing []*adminv1.Failure
-	req := &adminv1.CountDeadLettersRequest{Broker: api.broker, PageSize: mostListed}
-	for more := true; more; more = req.GetPageToken() != "" {
-		resp, err := api.service.CountDeadLetters(ctx, req)
-		if err != nil {
-			return all, err
-		}
-		for _, n := range resp.GetCounts() {
-			count := admin.DeadLetterCount{Group: n.GetGroup(), Waiting: n.GetWaiting(), Resent: n.GetResent()}
-			all = append(all, admin.In[admin.DeadLetterCount]{Broker: n.GetBroker(), Value: count})
-		}
-		missing, req.PageToken = addMissing(missing, resp.GetMissing()), resp.GetNextPageToken()
+	resp, err := mergedPages(ctx, api.adminAPI, api.service.CountDeadLetters,
+		&adminv1.CountDeadLettersRequest{Broker: api.broker})
+	for _, n := range resp.GetCounts() {
+		count := admin.DeadLetterCount{Group: n.GetGroup(), Waiting: n.GetWaiting(), Resent: n.GetResent()}
+		all = append(all, admin.In[admin.DeadLetterCount]{Broker: n.GetBroker(), Value: count})
 	}
-	return all, api.missing(missing)
+	return all, err
 }
 
 // newest returns up to most dead letters, and whether there are older ones.
@@ -92,7 +74,7 @@ func (api deadLetterAPI) newest(
 	var missing []*adminv1.Failure
 	req := &adminv1.ListDeadLettersRequest{Broker: api.broker, Group: q.Group, Filter: deadLetterFilter(q)}
 	for more = true; more && len(all) < most; more = req.GetPageToken() != "" {
-		req.PageSize = int32(min(most-len(all), mostListed))
+		req.PageSize = int32(min(most-len(all), largestPageSize))
 		resp, err := api.service.ListDeadLetters(ctx, req)
 		if err != nil {
 			return all, false, err
