@@ -21,6 +21,8 @@ BUF      := $(TOOLS)/buf-1.75.0
 LINT     := $(TOOLS)/golangci-lint-2.15.0
 APIDIFF  := $(TOOLS)/apidiff-2c960c75c82f
 GRPCURL  := $(TOOLS)/grpcurl-1.9.3
+PROTODOC := $(TOOLS)/protoc-gen-doc-1.5.1
+PYGRPC   := $(TOOLS)/grpcio-tools-1.86.1
 PYTOOLS  := $(TOOLS)/ruff-0.17.8-mypy-2.5.0
 WEBTOOLS := $(TOOLS)/biome-2.6.11-typescript-7.1.2
 CHARTS   := $(TOOLS)/helm-4.2.0-shellcheck-0.11.0
@@ -71,6 +73,11 @@ parity: build ## Generated applications on RocketMQ 5.5 and on Tandem; what they
 .PHONY: quotas
 quotas: build ## An account sends ten times its quota through the proxy, and another's p99 stays within 1.5 times (FORM=broker; 3 minutes on a quiet machine).
 	@go run ./deploy/e2e/quotas -bin $(BIN) -form $(FORM)
+
+.PHONY: admin-api
+admin-api: build $(PYGRPC) $(GRPCURL) ## A Python program calls every method of the admin API, in both forms and through a failover; the guide's commands and programs run (pip, openssl).
+	@TANDEM_TEST_BIN=$(abspath $(BIN)) TANDEM_TEST_PYTHON=$(abspath $(PYGRPC))/bin/python TANDEM_TEST_GRPCURL=$(abspath $(GRPCURL)) \
+	  go test -vet=off -count=1 -v -timeout 6m -run 'TestPythonCallsEveryMethod|TestAdminAPIPages' ./deploy/e2e/adminapi ./deploy/e2e/pages
 
 CHROMIUM ?= chromium
 
@@ -215,7 +222,16 @@ pgo: ## Merge the profiles of broker that make bench PROFILE=folder took into se
 .PHONY: generate
 generate: $(BUF) ## Generate gen/ from proto/, and then the reference pages.
 	$(BUF) generate
-	@$(MAKE) reference
+	@$(MAKE) api-reference reference
+
+API_PAGES := deploy/docs/reference
+api-page   = $(BUF) generate -o $(API_PAGES) --template \
+  '{"version": "v2", "plugins": [{"local": "$(PROTODOC)", "out": ".", "strategy": "all", "opt": "proto/reference.tmpl,$(1)"}]}'
+
+.PHONY: api-reference
+api-reference: $(BUF) $(PROTODOC)
+	@$(call api-page,admin-api.md) --path proto/tandem/admin
+	@$(call api-page,node-api.md) --path proto/tandem --exclude-path proto/tandem/admin
 
 .PHONY: reference
 reference: ## Generate the reference pages for keys and commands, and the examples with every key, from the code.
@@ -229,6 +245,8 @@ lint: $(BUF) $(LINT) $(APIDIFF) $(PYTOOLS) $(WEBTOOLS) ## Lint protos and code; 
 	.ci/exports $(APIDIFF)
 	@rm -rf .gen-check && $(BUF) generate -o .gen-check && diff -r gen .gen-check/gen >/dev/null || \
 	  { rm -rf .gen-check; echo 'gen/ does not match proto/: run make generate and commit'; exit 1; }
+	@$(MAKE) api-reference API_PAGES=.gen-check && diff -q --to-file $(API_PAGES) .gen-check/*.md || \
+	  { rm -rf .gen-check; echo 'the API reference does not match proto/: run make generate and commit'; exit 1; }
 	@rm -rf .gen-check
 	$(LINT) fmt --diff
 	$(LINT) run ./...
@@ -238,8 +256,8 @@ lint: $(BUF) $(LINT) $(APIDIFF) $(PYTOOLS) $(WEBTOOLS) ## Lint protos and code; 
 	cd services/tandemctl/internal/console && $(abspath $(WEBTOOLS))/node_modules/.bin/biome ci --error-on-warnings static
 	$(WEBTOOLS)/node_modules/.bin/tsc --noEmit --allowJs --checkJs --strict --target es2024 --moduleDetection force \
 	  services/tandemctl/internal/console/static/console.js
-	$(PYTOOLS)/bin/ruff check -q --no-cache --line-length 120 --select E,F,W,B,I .ci/exports deploy/e2e/clients/steady deploy/e2e/clients/programs/classic
-	$(PYTOOLS)/bin/mypy --strict --ignore-missing-imports --cache-dir /dev/null .ci/exports deploy/e2e/clients/steady/steady.py deploy/e2e/clients/programs/classic/cpp_client.py
+	$(PYTOOLS)/bin/ruff check -q --no-cache --line-length 120 --select E,F,W,B,I .ci/exports deploy/e2e/clients/steady deploy/e2e/clients/programs/classic deploy/e2e/adminapi
+	$(PYTOOLS)/bin/mypy --strict --ignore-missing-imports --cache-dir /dev/null .ci/exports deploy/e2e/clients/steady/steady.py deploy/e2e/clients/programs/classic/cpp_client.py deploy/e2e/adminapi/*.py
 	go mod tidy -diff
 
 .PHONY: lint-deploy
@@ -273,6 +291,7 @@ ci-background:
 ci-processes:
 	@.ci/stage demo go run ./deploy/e2e/demo -bin $(BIN)
 	@TANDEM_TEST_BIN=$(abspath $(BIN)) .ci/stage e2e go test -vet=off -count=1 -timeout 5m ./deploy/e2e/...
+	@.ci/stage admin-api $(MAKE) -o build admin-api
 	@.ci/stage console $(MAKE) -o build console
 	@.ci/stage failover go run ./deploy/e2e/torture -bin $(BIN) -form mixed -short -noisy -parallel 5
 	@.ci/stage delivery go run ./deploy/e2e/delivery -bin $(BIN) -delayed 20000 -duration 15s -waiting 200000 \
@@ -305,7 +324,7 @@ kubernetes: build $(CHARTS) $(KUBE) ## The Helm chart on a single-node cluster o
 	@PATH="$(abspath $(CHARTS))/bin:$(abspath $(KUBE))/bin:$$PATH" go run ./deploy/e2e/kubernetes -scenes $(SCENES) $(if $(filter file,$(origin FORM)),,-form $(FORM))
 
 .PHONY: tools
-tools: $(BUF) $(LINT) $(APIDIFF) $(GRPCURL) ## Install the pinned tools into .bin/.
+tools: $(BUF) $(LINT) $(APIDIFF) $(GRPCURL) $(PROTODOC) ## Install the pinned tools into .bin/.
 
 $(BUF):
 	@GOBIN=$(CURDIR)/$(TOOLS) go install github.com/bufbuild/buf/cmd/buf@v1.75.0 && mv $(TOOLS)/buf $@
@@ -315,6 +334,12 @@ $(LINT):
 
 $(APIDIFF):
 	@GOBIN=$(CURDIR)/$(TOOLS) go install golang.org/x/exp/cmd/apidiff@v0.0.0-20261211212107-2c960c75c82f && mv $(TOOLS)/apidiff $@
+
+$(PROTODOC):
+	@GOBIN=$(CURDIR)/$(TOOLS) go install github.com/pseudomuto/protoc-gen-doc/cmd/protoc-gen-doc@v1.5.1 && mv $(TOOLS)/protoc-gen-doc $@
+
+$(PYGRPC):
+	@python3 -m venv $@ && $@/bin/pip install -q grpcio{,-tools,-status}==1.86.1 protobuf==7.37.1 googleapis-common-protos==1.76.0 || { rm -rf $@; exit 1; }
 
 $(PYTOOLS):
 	@python3 -m venv $@ && $@/bin/pip install -q ruff==0.17.8 mypy==2.5.0 || { rm -rf $@; exit 1; }

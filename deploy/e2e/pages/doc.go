@@ -9,5 +9,8 @@
 // A block whose last line starts the broker stands for the reader's first terminal: the broker keeps running, and the
 // page goes on when it is ready. A page that starts no broker gets one, as its reader has one from the quick start.
 //
+// A block that follows the line `<!-- file: name -->` is saved under that name. The admin API's guide has such programs.
+// It needs further tools, so only `make admin-api` runs it, together with the README's call of grpcurl.
+//
 // TANDEM_TEST_BIN names a folder with the programs. Without it, the test builds broker and tandemctl.
 package pages

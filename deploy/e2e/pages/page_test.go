@@ -17,6 +17,7 @@ type step struct {
 
 var (
 	notRun     = regexp.MustCompile(`^<!-- not run: \S.* -->$`)
+	savedFile  = regexp.MustCompile(`^<!-- file: (\S+) -->$`)
 	brokerLine = regexp.MustCompile(`(?m)^((?:bin/)?broker(?: +-(?:set|config|c|node) +\S+)*) *(?:#.*)?\z`)
 	sizeUnit   = regexp.MustCompile(`\b(?:[KMGT]i)?B\b`)
 )
@@ -51,11 +52,14 @@ func stepsOf(page string) (steps []step, err error) {
 			block = append(block, strings.TrimPrefix(lines[i], indent))
 		}
 		isRun := language == "sh" && (start == 0 || !notRun.MatchString(strings.TrimSpace(lines[start-1])))
-		switch {
+		switch file := savedFile.FindStringSubmatch(lines[max(start-1, 0)]); {
 		case i == len(lines):
 			return nil, fmt.Errorf("line %d: the block does not end", start+1)
 		case language == "bash", language == "shell", language == "console":
 			return nil, fmt.Errorf("line %d: a block of %s would not be run; write sh", start+1, language)
+		case file != nil:
+			save := fmt.Sprintf("cat >%s <<'END_OF_FILE'\n%s\nEND_OF_FILE", file[1], strings.Join(block, "\n"))
+			steps = append(steps, step{line: start + 1, commands: save})
 		case isRun:
 			steps = append(steps, step{line: start + 1, commands: strings.Join(block, "\n")})
 		case language == "text" && awaitsOutput:

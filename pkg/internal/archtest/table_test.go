@@ -246,6 +246,7 @@ func table() map[string]string {
 		"deploy/e2e/kubernetes":                  "pkg gen cluster clients internal/harness internal/must internal/wait",
 		"deploy/e2e/kubernetes/pause":            "",
 		"deploy/e2e/waiting":                     "client",
+		"deploy/e2e/adminapi":                    "",
 		"deploy/e2e/pages":                       "",
 		"deploy/e2e/traces":                      "",
 		"deploy/e2e/backup":                      "",

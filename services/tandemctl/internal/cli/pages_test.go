@@ -16,7 +16,7 @@ import (
 var (
 	quotedCommand = regexp.MustCompile("`(?:bin/)?tandemctl ([a-z-][^`]*)`")
 	shellBlock    = regexp.MustCompile("(?ms)^```sh$(.*?)^```$")
-	shellCommand  = regexp.MustCompile(`(?m)(?:^|[;|&(] *)(?:bin/)?tandemctl ([^#;|&>\n]*)`)
+	shellCommand  = regexp.MustCompile(`(?m)(?:^|[;|&(] *)(?:bin/)?tandemctl ([^#;|&>)\n]*)`)
 )
 
 // TestCommandsInPagesAndRemedies: each command of tandemctl that a page, a help text, a remedy or a comment names exists, and has the
