@@ -93,6 +93,8 @@ func (e *episode) operate(ctx context.Context) {
 		switch choice := rand.N(20); {
 		case r.world.Rights && !e.forcing && rand.N(2) == 0:
 			r.changeAccount(call, "account-"+name)
+		case choice < 3:
+			r.createAtProxy(call, "topic-"+name, choice == 0)
 		case choice < 8:
 			if create(call, r, r.cluster.TopicTable(), newTopic("topic-"+name)) {
 				r.putFirstMessage(call, "topic-"+name)

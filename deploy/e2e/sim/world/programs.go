@@ -224,6 +224,7 @@ func (w *World) proxyKeys() []string {
 		classic = append(classic, fmt.Sprint(g.Name, "/0.0.0.0:", firstClassicPort+i))
 	}
 	keys := []string{key("storages", strings.Join(storages, ",")), key("configsyncs", strings.Join(configSyncs, ","))}
+	keys = append(keys, "adminAPI=on")
 	if len(w.Groups) > 1 {
 		keys = append(keys, key("classic.listen", strings.Join(classic, ",")))
 	}
