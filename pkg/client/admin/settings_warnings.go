@@ -115,10 +115,7 @@ func (c *Cluster) warnOfGroup(ctx context.Context, a *advice[*config.Group]) {
 		"which_broker_when_consume_slowly")
 	before, g := a.changes[0].Value.Before, a.changes[0].Value.After
 	parent := rocketmq.LiteGroupOf(g.GetAttributes()).Parent
-	if name := needsLiteParent(a.entry.GetAttributes()); name != "" && parent == "" {
-		a.add(WarnNoEffect, AttributePath+name,
-			name+" has no effect until "+rocketmq.AttributeLiteParent+" makes the group a lite group")
-	}
+	warnOfLiteAttributes(a)
 	if parent == "" || parent == rocketmq.LiteGroupOf(before.GetAttributes()).Parent {
 		return
 	}
@@ -147,9 +144,7 @@ func (c *Cluster) warnOfTopic(ctx context.Context, a *advice[*config.Topic]) {
 		a.add(WarnOldRoute, "", "clients of the proxy that have the old route can still send by it until "+
 			g.GetEnd().AsTime().Format(time.RFC3339))
 	}
-	if name := rocketmq.AttributeLiteExpiration; a.sets(name) && typeOf(t) != rocketmq.TypeLite {
-		a.add(WarnNoEffect, AttributePath+name, name+" has no effect, because the topic's type is not LITE")
-	}
+	warnOfLiteExpiry(a)
 	if read := t.GetReadQueues(); resized && t.GetWriteQueues() > read && writable(t) {
 		a.add(WarnMessagesHidden, "write_queues", fmt.Sprintf("the topic has more queues for writers than for readers: a "+
 			"send that names queue %d or a higher one is stored and not read. Other messages go to the %s that are read",

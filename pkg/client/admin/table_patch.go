@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
 // AttributePath stands before an attribute's name in a mask of Patch, and in the field of a SettingsWarning.
@@ -29,22 +29,22 @@ type Changed[E Entry] struct {
 	Warnings []SettingsWarning
 }
 
-// Add is Create as operators get it: CheckSettings comes first, and the result has warnings.
+// Add is Create with warnings about the settings.
 func (t Table[E]) Add(ctx context.Context, e E, o ChangeOptions) (Changed[E], error) {
 	p, err := patchOf(e, nil, true)
-	if err = cmp.Or(err, CheckSettings(p.entry, true)); err != nil {
+	if err != nil {
 		return Changed[E]{}, err
 	}
 	changes, err := t.Create(ctx, p.entry, o)
 	return Changed[E]{changes, t.warnings(ctx, p, changes)}, err
 }
 
-// Patch is Update as operators get it: CheckSettings comes first, and the result has warnings. An empty mask names the
-// fields that are set. The path `attributes` sets the entry's attributes and keeps the others, and `attributes.NAME`
-// sets one, or removes it if the entry lacks it. ChangeOptions.OnlyAttribute is not used.
+// Patch is Update with warnings about the settings. An empty mask names the fields that are set. The path `attributes`
+// sets the entry's attributes and keeps the others, and `attributes.NAME` sets one, or removes it if the entry lacks
+// it. ChangeOptions.OnlyAttribute is not used.
 func (t Table[E]) Patch(ctx context.Context, e E, mask []string, o ChangeOptions) (Changed[E], error) {
 	p, err := patchOf(e, mask, o.ReplaceAttributes)
-	if err = cmp.Or(err, CheckSettings(p.entry, false)); err != nil {
+	if err != nil {
 		return Changed[E]{}, err
 	}
 	if len(p.fields) == 0 && !o.Create {
@@ -100,7 +100,17 @@ func patchOf[E Entry](e E, mask []string, replaceAttributes bool) (p patch[E], _
 	empty, _ := e.ProtoReflect().New().Interface().(E)
 	named := overAttributes(empty, e, ChangeOptions{OnlyAttribute: strings.Join(p.attributes, ",")})
 	p.entry = merged(empty, named, append([]string{"name"}, p.fields...))
-	return p, nil
+	return p, checkWildcard(p.entry)
+}
+
+// checkWildcard refuses a value that the nodes accept, and that would do the opposite of what it says.
+func checkWildcard[E Entry](e E) error {
+	const name = rocketmq.AttributeLiteWildcard
+	if g, ok := any(e).(*config.Group); ok && strings.EqualFold(g.GetAttributes()[name], "false") {
+		return errdefs.Invalid(requestField(e, AttributePath+name),
+			"false would turn the wildcard on, as any value does in RocketMQ").WithRemedy("remove the attribute")
+	}
+	return nil
 }
 
 // settableFields returns the fields that a change can set, and those of them that an entry has.

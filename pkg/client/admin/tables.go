@@ -150,6 +150,7 @@ type step[E Entry] struct {
 	entry  E     // to create; or, with fields, what to set
 	fields []string
 	create bool
+	done   bool // An earlier call has made the change here.
 }
 
 // after is the entry as it will be.
@@ -248,6 +249,7 @@ func (t Table[E]) apply(ctx context.Context, steps []*step[E], o ChangeOptions) 
 			return nil, err
 		}
 	}
+	t.markDone(steps, o)
 	t = t.forOptions(o)
 	var brokers []*Broker
 	byBroker := map[*Broker]*step[E]{}
@@ -264,6 +266,19 @@ func (t Table[E]) apply(ctx context.Context, steps []*step[E], o ChangeOptions) 
 		t.changed(ctx, steps, changes)
 	}
 	return changes, err
+}
+
+// markDone lets the repeat of an update with an etag complete a partial failure. Some broker group must still have the
+// etag, since otherwise two callers that have read the same entry could both succeed.
+func (t Table[E]) markDone(steps []*step[E], o ChangeOptions) {
+	hasEtag := func(s *step[E]) bool { return s.chosen && s.before.GetEtag() == o.Etag }
+	if o.Etag == 0 || !slices.ContainsFunc(steps, hasEtag) {
+		return
+	}
+	for _, s := range steps {
+		s.done = !s.create && s.before != nil && !hasEtag(s) &&
+			t.same(s.before, merged(s.before, overAttributes(s.before, s.entry, o), s.fields))
+	}
 }
 
 // mayCreate checks the caller's right where an update would create the entry. A caller without that right must not
@@ -288,9 +303,8 @@ func (t Table[E]) save(ctx context.Context, s *step[E], o ChangeOptions) (E, err
 	if err != nil {
 		return nil, err
 	}
-	if clustered && !s.create && s.before != nil && o.Etag != 0 && o.Etag != s.before.GetEtag() &&
-		t.same(s.before, merged(s.before, overAttributes(s.before, s.entry, o), s.fields)) {
-		return s.before, nil // The call repeats a change that this broker group has taken.
+	if s.done {
+		return s.before, nil
 	}
 	if !s.create && o.OnlyAttribute != "" {
 		return updateAttribute(ctx, t.of(c), s, o)

@@ -139,9 +139,8 @@ func TestARepeatCompletesAChangeOfATopic(t *testing.T) {
 	if _, err = r.UpdateTopic(t.Context(), update); err != nil || r.inB("t").GetReadQueues() != 20 {
 		t.Errorf("the repeat: %v", err)
 	}
-	update.Topic.ReadQueues = 21
 	if _, err = r.UpdateTopic(t.Context(), update); errdefs.ReasonOf(err) != "PRECONDITION_FAILED" {
-		t.Errorf("another change with the old etag: %v", err)
+		t.Errorf("the same values with an etag that no broker group has: %v", err)
 	}
 	for try, brokers := range []int{2, 2, 0} {
 		req := &adminv1.DeleteTopicRequest{Name: "t", AllowMissing: true, ValidateOnly: try == 0}

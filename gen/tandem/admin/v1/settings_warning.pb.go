@@ -30,7 +30,7 @@ type SettingsWarning struct {
 	// - ATTRIBUTE_REMOVED: `replace_attributes` has removed an attribute.
 	// - DUPLICATES_ACROSS_BROKERS: each broker group recognises only its own duplicates.
 	// - MESSAGES_HIDDEN: messages lie, or can be sent, beyond the read queues.
-	// - NO_EFFECT: a setting has no effect without another one.
+	// - NO_EFFECT: a setting has no effect together with the others, or its value is below the minimum.
 	// - NO_PARENT_TOPIC: a lite group's parent topic is missing, or has another type.
 	// - NOT_ARCHIVED: the retention does not keep the messages for their consumers.
 	// - OLD_ROUTE_IN_USE: the removed queues take sends until the end of the topic's `grace`.

@@ -463,8 +463,9 @@ type UpdateTopicRequest struct {
 	// Creates the topic in the broker groups that lack it, with the other settings of a broker group that has it. That
 	// also needs the right Create.
 	AllowMissing bool `protobuf:"varint,4,opt,name=allow_missing,json=allowMissing,proto3" json:"allow_missing,omitempty"`
-	// If it is not 0, a broker group takes the change only while its topic has this etag. A broker group that has the new
-	// values already counts as done.
+	// If it is not 0, a broker group takes the change only while its topic has this etag.
+	// As long as one broker group has the etag, those that have the new values count as done, so a repeat completes a
+	// partial failure. The repeat of a complete change fails with PRECONDITION_FAILED.
 	IfEtag uint64 `protobuf:"fixed64,5,opt,name=if_etag,json=ifEtag,proto3" json:"if_etag,omitempty"`
 	// Limits the change to one broker group. If it is empty, the call covers all broker groups.
 	Broker string `protobuf:"bytes,6,opt,name=broker,proto3" json:"broker,omitempty"`

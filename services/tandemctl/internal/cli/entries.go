@@ -121,12 +121,7 @@ func (k *entryCommands[E]) get() *cobra.Command {
 }
 
 // change has a changed entry saved, and shows it.
-func (k *entryCommands[E]) change(cmd *cobra.Command, e E, save func(entryAPI[E]) (changedEntry[E], error)) error {
-	// The service makes this check too, but a wrong flag is named even while no node answers.
-	if wrong := errdefs.As(admin.CheckSettings(e, cmd.Name() == "create")); wrong != nil {
-		_, attribute, _ := strings.Cut(wrong.Field, admin.AttributePath)
-		return usagef("%s", withFlags(cmd, attribute+" "+wrong.Msg))
-	}
+func (k *entryCommands[E]) change(cmd *cobra.Command, save func(entryAPI[E]) (changedEntry[E], error)) error {
 	return k.a.withTables(cmd.Context(), func(c *adminAPI) error {
 		done, err := save(k.of(c, k.a.broker))
 		if errors.Is(err, admin.ErrFIFOLag) {
@@ -168,7 +163,7 @@ func (k *entryCommands[E]) create(example string) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return k.change(cmd, e, func(t entryAPI[E]) (changedEntry[E], error) {
+		return k.change(cmd, func(t entryAPI[E]) (changedEntry[E], error) {
 			return t.create(cmd.Context(), e, o)
 		})
 	})
@@ -189,7 +184,7 @@ func (k *entryCommands[E]) update(example string) *cobra.Command {
 			return usagef("nothing to change is given; see %s --help", cmd.CommandPath())
 		}
 		o.ReplaceAttributes = cmd.Flags().Changed("attribute")
-		return k.change(cmd, e, func(t entryAPI[E]) (changedEntry[E], error) {
+		return k.change(cmd, func(t entryAPI[E]) (changedEntry[E], error) {
 			return t.update(cmd.Context(), e, append(fields, attributePaths(cmd)...), o)
 		})
 	})

@@ -68,10 +68,14 @@ func liteQueue(cmd *cobra.Command, topic, name string) (string, error) {
 }
 
 // addExpiry adds the attribute that --lite-expiry stands for.
-func (f *topicFlags) addExpiry(all map[string]string) error {
+func (f *topicFlags) addExpiry(cmd *cobra.Command, all map[string]string) error {
 	minutes, err := operation.ParseLiteExpiry(expiryFlag, f.expiry)
 	if err != nil {
 		return flagError(err)
+	}
+	typeKnown := cmd.Name() == "create" || all[rocketmq.AttributeType] != ""
+	if typeKnown && rocketmq.TopicType(all) != rocketmq.TypeLite {
+		return usagef("--%s needs --%s LITE: only such a topic has lite topics", expiryFlag, typeFlag)
 	}
 	return setAttribute(all, expiryFlag, minutes)
 }
@@ -95,8 +99,32 @@ func (f *liteGroupFlags) register(cmd *cobra.Command) {
 		"`percentage` of receives that go by priority; the others take all priorities in turn")
 }
 
+func (f *liteGroupFlags) check(cmd *cobra.Command, all map[string]string) error {
+	needsParent := firstGiven(cmd, exclusiveFlag, wildcardFlag, quotaFlag)
+	switch {
+	case f.parent != "" && !rocketmq.CanBeLiteParent(f.parent):
+		return usagef("--%s %.127q cannot have lite topics; name a topic of the type LITE", parentFlag, f.parent)
+	case needsParent != "" && cmd.Name() == "create" && f.parent+all[rocketmq.AttributeLiteParent] == "":
+		return usagef("--%s needs --%s TOPIC, which makes the group a lite group", needsParent, parentFlag)
+	case strings.EqualFold(all[rocketmq.AttributeLiteWildcard], "false"):
+		return usagef("%s=false would turn the wildcard on, as any value does in RocketMQ; use --%s=false",
+			rocketmq.AttributeLiteWildcard, wildcardFlag)
+	case f.exclusive && f.wildcard:
+		return usagef("--%s and --%s exclude each other: members of a wildcard group subscribe to nothing",
+			exclusiveFlag, wildcardFlag)
+	case f.quota < 1 && f.quota != -1:
+		return usagef("--%s %d is neither above 0 nor -1 for no limit", quotaFlag, f.quota)
+	case f.factor < 0 || f.factor > rocketmq.MaxPriorityFactor:
+		return usagef("--%s %d is not within 0 and %d", factorFlag, f.factor, rocketmq.MaxPriorityFactor)
+	}
+	return nil
+}
+
 // addTo adds the attributes of the flags that were given, and reports whether there were any.
 func (f *liteGroupFlags) addTo(cmd *cobra.Command, all map[string]string) (given bool, _ error) {
+	if err := f.check(cmd, all); err != nil {
+		return false, err
+	}
 	model, wildcard := rocketmq.LiteShared, ""
 	if f.exclusive {
 		model = rocketmq.LiteExclusive

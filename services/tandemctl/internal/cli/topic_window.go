@@ -24,7 +24,7 @@ func (f *topicFlags) allAttributes(cmd *cobra.Command) (map[string]string, error
 		err = f.addType(all)
 	}
 	if err == nil && cmd.Flags().Changed(expiryFlag) {
-		err = f.addExpiry(all)
+		err = f.addExpiry(cmd, all)
 	}
 	if err == nil && cmd.Flags().Changed(retentionFlag) {
 		err = f.addRetention(all)

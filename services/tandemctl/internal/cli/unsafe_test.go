@@ -57,19 +57,7 @@ var unsafeRequests = []struct{ name, broker, reason, text, call, command, form s
 		"/topic/create?name=%25DLQ%25u-new&window=1m",
 	},
 	{
-		"an expiry without lite topics", "", "INVALID_FIELD", "there are lite topics only in",
-		`TopicService/CreateTopic "topic":{"name":"u-new","attributes":{"lite.topic.expiration":"60"}}`,
-		"topic create u-new --lite-expiry 1h",
-		"/topic/create?name=u-new&expiry=1h",
-	},
-	{
-		"an exclusive group without a parent topic", "", "INVALID_FIELD", "which makes the group a lite group",
-		`ConsumerGroupService/CreateConsumerGroup "group":{"name":"u-new","attributes":{"lite.sub.model":"Exclusive"}}`,
-		"group create u-new --lite-exclusive",
-		"/group/create?name=u-new&model=exclusive",
-	},
-	{
-		"a parent topic of the system", "", "INVALID_FIELD", "cannot have lite topics",
+		"a parent topic of the system", "", "INVALID_FIELD", "of the type LITE",
 		`ConsumerGroupService/UpdateConsumerGroup "group":{"name":"u-pay","attributes":{"lite.bind.topic":"%DLQ%g"}}`,
 		"group update u-pay --lite-parent %DLQ%g",
 		"/group/change?name=u-pay&parent=%25DLQ%25g",
@@ -143,6 +131,26 @@ func TestUnsafeRequestsAreRefusedAlike(t *testing.T) {
 		if after := state(); after != before {
 			t.Fatalf("%s has changed\n%s\ninto\n%s", u.name, before, after)
 		}
+	}
+	checkLiteAttributes(s, proxy)
+}
+
+// checkLiteAttributes sets values with --attribute that the flags --lite-* refuse. Scripts rely on their success.
+func checkLiteAttributes(s *stage, proxy grpc.ClientConnInterface) {
+	const lite = "group create --lite-parent u-short "
+	for line, text := range map[string]string{
+		"topic create u-normal --attribute lite.topic.expiration=-1":           "type is not LITE",
+		"topic create u-short --type LITE --attribute lite.topic.expiration=1": "counts as 15 minutes",
+		"group create u-unbound --attribute lite.sub.model=Shared":             "has no effect until",
+		lite + "u-both --lite-wildcard --attribute lite.sub.model=Exclusive":   "has no effect with",
+		lite + "u-none --attribute lite.sub.client.quota=0":                    "quota=0",
+	} {
+		s.run(line, exitOK, text)
+	}
+	err := s.callAPI(proxy,
+		`ConsumerGroupService/UpdateConsumerGroup "group":{"name":"u-none","attributes":{"lite.sub.wildcard":"false"}}`)
+	if errdefs.ReasonOf(err) != "INVALID_FIELD" {
+		s.t.Errorf("a wildcard with the value false: %v", err)
 	}
 }
 

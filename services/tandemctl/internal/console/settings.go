@@ -1,7 +1,6 @@
 package console
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -152,7 +151,7 @@ func (k settings[E]) planCreate(ctx context.Context, c *admin.Cluster, f form) (
 			p.Table.Rows = append(p.Table.Rows, []string{s.Label, f.field(s.Name).Shown()})
 		}
 	}
-	if err := cmp.Or(errors.Join(errs...), admin.CheckSettings(e, true)); err != nil {
+	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
 	// Where only some broker groups have it, this completes a creation that has failed in the others.
@@ -189,7 +188,7 @@ func (k settings[E]) planUpdate(ctx context.Context, c *admin.Cluster, f form) (
 		errs = append(errs, errdefs.New(errdefs.InvalidArgument, "NO_CHANGE", "no setting was changed").
 			WithRemedy("change a setting, or cancel"))
 	}
-	if err := cmp.Or(errors.Join(errs...), admin.CheckSettings(e, false)); err != nil {
+	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
 	p.do = func(ctx context.Context) (*report, error) {

@@ -26,7 +26,7 @@ func groupSettings() settings[*config.Group] {
 			numberSetting(field{
 				Name: "retry_max_times", Label: "Retries", Value: "16",
 				Hint: "After this many retries a message becomes a dead letter. With `-1` it never does.",
-			}, -1, 10_000, func(g *config.Group) **int32 { return &g.RetryMaxTimes }),
+			}, -1, math.MaxInt32, func(g *config.Group) **int32 { return &g.RetryMaxTimes }),
 			numberSetting(field{Name: "consume_timeout_minutes", Label: "Timeout in minutes", Value: "15"},
 				1, math.MaxInt32, func(g *config.Group) **int32 { return &g.ConsumeTimeoutMinutes }),
 			startSetting(),

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/operation"
 )
@@ -24,6 +25,10 @@ func expirySetting() setting[*config.Topic] {
 			if text == operation.Never {
 				return nil
 			}
+			if f.get("type") != rocketmq.TypeLite {
+				return errdefs.Invalid("expiry", "only in a topic of the type LITE").
+					WithRemedy("choose that type, or write `never`")
+			}
 			t.Attributes[rocketmq.AttributeLiteExpiration], err = operation.ParseLiteExpiry("expiry", text)
 			return err
 		},
@@ -42,6 +47,9 @@ func parentSetting() setting[*config.Group] {
 			parent := f.get("parent")
 			if parent == "" {
 				return nil
+			}
+			if !rocketmq.CanBeLiteParent(parent) {
+				return errdefs.Invalid("parent", "cannot be %.64q", parent).WithRemedy("name a topic of the type LITE")
 			}
 			g.Attributes[rocketmq.AttributeLiteParent] = parent
 			return nil
@@ -70,6 +78,8 @@ func modelSetting() setting[*config.Group] {
 			text, err := f.choice("model")
 			switch {
 			case err != nil || text == shared:
+			case f.get("parent") == "":
+				err = errdefs.Invalid("parent", "is empty").WithRemedy("name one, as only a lite group has lite topics")
 			case text == exclusive:
 				g.Attributes[rocketmq.AttributeLiteModel] = rocketmq.LiteExclusive
 			default:
