@@ -163,7 +163,7 @@ func (s *Status) problemOf(c *cause) (Problem, []Problem) {
 	if names := s.groupsOutOfReach(c); names != nil {
 		what, p.Remedy = "This machine reaches no node of "+joinAnd(names)+".", outOfReachRemedy
 	} else if len(c.outages) > 0 {
-		p.Remedy = c.outageRemedy()
+		p.Remedy = s.outageRemedy(c)
 	}
 	if what != "" {
 		p.Summary = what + " " + effect.text("")

@@ -22,6 +22,7 @@ type scene struct {
 	storages    []diagnosis.Storage
 	configSyncs []diagnosis.ConfigSync
 	proxies     []*clusterv1.Proxy
+	withinProxy bool
 }
 
 func newScene(nodes int) *scene {
@@ -77,7 +78,7 @@ func (c *scene) killProxy(i int) { c.proxies[i].Age = durationpb.New(time.Minute
 func (c *scene) kill(i int) { c.killStorage(i); c.killConfigSync(i); c.killProxy(i) }
 
 func (c *scene) status() *Status {
-	s := &Status{Brokers: []BrokerStatus{{Name: "a", ConfigSyncs: c.configSyncs}}}
+	s := &Status{Brokers: []BrokerStatus{{Name: "a", ConfigSyncs: c.configSyncs}}, withinProxy: c.withinProxy}
 	s.Brokers[0].outline(c.storages)
 	s.examineBroker(&s.Brokers[0], c.storages)
 	for _, p := range c.proxies {

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/client"
@@ -33,6 +34,10 @@ func TestNodesThatAreOutOfReachAreNotCalledDown(t *testing.T) {
 		}
 		if s := c.status(); s.Healthy() || len(s.Problems) != 1 || s.Problems[0].Summary != tc.want {
 			t.Errorf("%+v: got %+v", tc, s.Problems)
+		}
+		c.withinProxy = true
+		if p := c.status().Problems[0]; strings.Contains(p.Summary+p.Remedy, "machine") {
+			t.Errorf("%+v: a proxy blames the caller's machine: %+v", tc, p)
 		}
 	}
 }

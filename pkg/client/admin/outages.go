@@ -212,7 +212,7 @@ func shifted(addr string, by int) string {
 }
 
 // outageRemedy says how to get the nodes back, and a master if the broker group cannot elect one.
-func (c *cause) outageRemedy() string {
+func (s *Status) outageRemedy(c *cause) string {
 	var names []string
 	var particular string
 	for _, o := range c.outages {
@@ -225,7 +225,8 @@ func (c *cause) outageRemedy() string {
 	remedy := "Start " + joinAnd(names) + ". "
 	switch {
 	case particular != "":
-		remedy += "If the process runs, check whether it hangs, and whether the network lets this machine reach it."
+		remedy += "If the process runs, check whether it hangs, and whether the network lets " +
+			s.observer() + " reach it."
 	case len(names) > 1:
 		remedy += "Their logs say why they have stopped."
 	default:
@@ -235,7 +236,7 @@ func (c *cause) outageRemedy() string {
 		if b.Master == "" && b.Failover != "" && !b.hasFailover() {
 			return remedy + " If the master stays down, make a slave the master with `tandemctl promote NODE`."
 		}
-		if b.Failover == "" && len(b.Storages) > 0 && particular == "" {
+		if b.Failover == "" && len(b.Storages) > 0 && particular == "" && !s.withinProxy {
 			return remedy + " If the nodes run, give --addr the addresses at which this machine reaches them."
 		}
 	}

@@ -30,7 +30,8 @@ type Status struct {
 	// Problems has one entry for each cause, and then the notices. FindingsOf returns the details of an entry.
 	Problems []Problem
 
-	details map[Problem][]Problem
+	details     map[Problem][]Problem
+	withinProxy bool // A proxy has asked the nodes, and not the user's machine.
 }
 
 // BrokerStatus is a broker group at one moment.
@@ -109,7 +110,7 @@ const refreshEvery = 2 * time.Second
 func (c *Cluster) Status(ctx context.Context) *Status {
 	c.refreshSoon()
 	brokers := c.Brokers()
-	s := &Status{Brokers: make([]BrokerStatus, len(brokers))}
+	s := &Status{Brokers: make([]BrokerStatus, len(brokers)), withinProxy: c.ownReport != nil}
 	storages := make([][]diagnosis.Storage, len(brokers))
 	var all sync.WaitGroup
 	describers := slices.Clone(c.Layout().Proxies)

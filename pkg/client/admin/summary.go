@@ -119,7 +119,7 @@ func (s *Status) whySendsFail(b *BrokerStatus) string {
 	case s.outOfReach(b) && len(reach) == 0 && len(miss) > 0:
 		return noProxyReaches
 	case s.outOfReach(b), master == nil && b.masterMayBeHidden(len(reach) > 0):
-		return "may work, but this machine cannot ask the master"
+		return "may work, but " + s.observer() + " cannot ask the master"
 	case master == nil && b.elects():
 		return "fail until the broker group has elected a new master"
 	case master == nil:
