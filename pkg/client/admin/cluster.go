@@ -29,6 +29,7 @@ type Cluster struct {
 
 	o      Options
 	caller *authz.Caller // If it is nil, results show everything that the nodes show.
+	isView bool          // For has made it.
 
 	patience time.Duration // If it is not 0, Status uses it in place of Options.Patience.
 }
@@ -86,7 +87,7 @@ func open(ctx context.Context, addresses []string, o Options, find func(*Cluster
 // acts on one broker group unless broker is "". Its results show only what the caller may see, whereas its safety checks
 // see everything. The server checks the right to make the call. The view shares the connections, and is not closed.
 func (c *Cluster) For(broker string, caller *authz.Caller) (*Cluster, error) {
-	view := &Cluster{topology: c.topology, o: c.o, caller: caller}
+	view := &Cluster{topology: c.topology, o: c.o, caller: caller, isView: true}
 	if broker != "" {
 		if _, err := c.Broker(broker); err != nil {
 			return nil, err

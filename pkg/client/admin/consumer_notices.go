@@ -67,7 +67,8 @@ func later(a, b time.Time) time.Time {
 // and those with dead letters of the last hour that were not resent. It reads the lag of all consumer groups, so it
 // should not be polled as often as Status. With a *PartialError the notices cover the broker groups that have answered.
 func (c *Cluster) ConsumerNotices(ctx context.Context) ([]ConsumerNotice, error) {
-	parts, failed := eachWithLag(ctx, c.newLagScan(LagFilter{}), c.readLeftOvers)
+	scan := c.newLagScan(LagFilter{})
+	parts, failed := eachWithLag(ctx, scan, c.readLeftOvers)
 	all := leftOvers{}
 	var answered []*Broker
 	for _, part := range parts {
@@ -85,7 +86,7 @@ func (c *Cluster) ConsumerNotices(ctx context.Context) ([]ConsumerNotice, error)
 	for _, b := range answered {
 		unread = withoutMembers(ctx, b, unread)
 	}
-	return all.notices(now, unread), failed
+	return all.notices(now, unread), c.withFailedOthers(scan, failed)
 }
 
 // growing returns the consumer groups whose lag has grown lately, with the largest lag first.

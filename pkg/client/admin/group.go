@@ -160,7 +160,7 @@ func (c *Cluster) DescribeGroup(ctx context.Context, group string) (*GroupDescri
 	d.MemberCount = max(d.MemberCount, len(d.Members))
 	slices.SortStableFunc(d.Queues, func(a, b GroupQueue) int { return cmp.Compare(a.Topic, b.Topic) })
 	d.Findings = examineGroup(d, parts)
-	return d, err
+	return d, c.withFailedOthers(scan, err)
 }
 
 // Membership is who consumes in a consumer group.

@@ -33,6 +33,9 @@ type LagFilter struct {
 	StartTopic string
 	// CommittedOnly chooses the queues in which a group has an offset, also if the group or the topic was deleted.
 	CommittedOnly bool
+	// BatchPairs, unless it is 0, ends a broker group's part of a batch after this many pairs of a topic and a consumer
+	// group. It saves work if the scan is likely to stop early.
+	BatchPairs int
 
 	// forGuard has lite topics counted anew, and finds the queues even where no storage's address is known.
 	forGuard bool
@@ -73,7 +76,7 @@ func (c *Cluster) ScanLag(ctx context.Context, f LagFilter, visit func([]In[*con
 	for more := true; more; {
 		more = visit(s.next(ctx, lagBatch)) && !s.ended
 	}
-	return s.failure()
+	return c.withFailedOthers(s, s.failureOf(s.chosen))
 }
 
 // allLag returns all rows that a filter chooses, by topic, consumer group, broker group and queue.
@@ -88,7 +91,7 @@ func (c *Cluster) allLag(ctx context.Context, f LagFilter) ([]In[*config.Lag], e
 			return cmp.Compare(a.Value.GetTopic(), b.Value.GetTopic())
 		})
 	}
-	return rows, s.failure()
+	return rows, s.failureOf(s.chosen)
 }
 
 // eachWithLag finishes a scan, and is Each for a function that needs the rows of its broker group.
@@ -121,7 +124,7 @@ func (r topicReader) split() (topic, group string) {
 type lagScan struct {
 	filter LagFilter
 	caller *authz.Caller
-	// The chosen broker groups give rows. The others only say who reads a topic, and may fail unnoticed.
+	// The chosen broker groups give rows. The others only say who reads a topic: see withFailedOthers.
 	chosen, others []*Broker
 	failed         map[string]error // by broker group
 	after          topicReader      // the end of the batch before
@@ -146,10 +149,10 @@ func (c *Cluster) newLagScan(f LagFilter) *lagScan {
 	return s
 }
 
-// failure returns nil or a *PartialError.
-func (s *lagScan) failure() error {
+// failureOf returns a *PartialError if one of these broker groups has failed, and otherwise nil.
+func (s *lagScan) failureOf(brokers []*Broker) error {
 	partial := &PartialError{}
-	for _, b := range s.chosen {
+	for _, b := range brokers {
 		if err := s.failed[b.Name]; err != nil {
 			partial.Failed = append(partial.Failed, &BrokerError{b.Name, err})
 		} else {
@@ -160,6 +163,16 @@ func (s *lagScan) failure() error {
 		return nil
 	}
 	return partial
+}
+
+// withFailedOthers returns the error of a finished scan. If a view's one broker group has answered, it names the others
+// that have failed, because the rows lack the consumer groups that have offsets only there. A cluster that was opened
+// with Options.Broker does not fail for another broker group.
+func (c *Cluster) withFailedOthers(s *lagScan, err error) error {
+	if err != nil || !c.isView || len(s.failed) == 0 {
+		return err
+	}
+	return s.failureOf(slices.Concat(s.chosen, s.others))
 }
 
 // scanStep calls f for the broker groups that have not failed yet, and returns the results by name. It keeps a quarter
@@ -270,7 +283,7 @@ func (s *lagScan) report(ctx context.Context, b *Broker, limit int) (lagReport, 
 		switch r := readerOf(row.GetTopic(), row.GetGroup()); {
 		case f.Topic != "" && row.GetTopic() != f.Topic && r > s.after: // The node takes the topic as a prefix.
 			return errEnoughRows
-		case limit <= 0 && r != previous:
+		case r != previous && (limit <= 0 || f.BatchPairs > 0 && len(report.rows) >= f.BatchPairs):
 			report.last = previous
 			return errEnoughRows
 		case s.wants(r) && (f.LiteTopic == "" || row.GetLite().GetTopics() > 0):

@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	// For more than fewTopics, one list of all queues is cheaper than a call for each topic.
+	// For more than fewTopics, one list of all queues or topics is cheaper than a call for each topic.
 	fewTopics = 32
 	// unstartedAtOnce bounds the concurrent calls to one broker group.
-	unstartedAtOnce = 8
+	unstartedAtOnce = 64
 )
 
 // addUnstarted adds the rows that a broker group does not report because a consumer group has no offset there yet.
@@ -40,12 +40,16 @@ func (s *lagScan) addUnstarted(ctx context.Context, b *Broker, report lagReport,
 	if err != nil {
 		return err
 	}
+	settings, err := settingsOfTopics(ctx, tables, slices.Collect(maps.Keys(queues)))
+	if err != nil {
+		return err
+	}
 	added := make([][]*config.Lag, len(lacking))
 	calls, ctx := errgroup.WithContext(ctx)
 	calls.SetLimit(unstartedAtOnce)
 	for i, r := range lacking {
 		topic, group := r.split()
-		if storedMessages(queues[topic]) == 0 {
+		if queues[topic] == nil {
 			continue
 		}
 		calls.Go(func() (err error) {
@@ -54,7 +58,7 @@ func (s *lagScan) addUnstarted(ctx context.Context, b *Broker, report lagReport,
 					return err
 				}
 			}
-			added[i], err = readUnstarted(ctx, tables, r, queues[topic])
+			added[i], err = readUnstarted(ctx, tables, r, settings[topic], queues[topic])
 			return err
 		})
 	}
@@ -101,24 +105,36 @@ func readsTopic(ctx context.Context, b *Broker, group, topic string) (bool, erro
 	return len(report.rows) > 0, err
 }
 
-// readUnstarted returns a reader's rows in the queues of a topic that a broker group has not reported.
+// settingsOfTopics returns at least the entries that a broker group has of these topics, by name.
+func settingsOfTopics(ctx context.Context, tables *config.Client, topics []string) (map[string]*config.Topic, error) {
+	settings := map[string]*config.Topic{}
+	if len(topics) > fewTopics {
+		return settings, tables.Topics().List(ctx, "", func(t *config.Topic) error {
+			settings[t.GetName()] = t
+			return nil
+		})
+	}
+	for _, topic := range topics {
+		t, err := tables.Topics().Get(ctx, topic)
+		if err != nil && errdefs.ClassOf(err) != errdefs.NotFound {
+			return nil, err
+		}
+		settings[topic] = t
+	}
+	return settings, nil
+}
+
+// readUnstarted returns a reader's rows in the queues of a topic that a broker group has not reported. settings may be
+// nil.
 func readUnstarted(
-	ctx context.Context, tables *config.Client, r topicReader, queues []*client.Queue,
+	ctx context.Context, tables *config.Client, r topicReader, settings *config.Topic, queues []*client.Queue,
 ) ([]*config.Lag, error) {
 	topic, group := r.split()
-	settings, err := tables.Topics().Get(ctx, topic)
-	if err != nil && errdefs.ClassOf(err) != errdefs.NotFound {
+	offsets, starts, err := tables.Offsets().QueryWithStarts(ctx, group, topic) // The group may have just started.
+	if outlivedTopic := len(offsets) > 0 && settings == nil; err != nil || outlivedTopic {
 		return nil, err
 	}
-	begins, err := tables.Offsets().Query(ctx, group, topic) // The group may have started a moment ago.
-	switch {
-	case err != nil:
-	case len(begins) == 0:
-		begins, err = tables.Offsets().Starts(ctx, group, topic)
-	case settings == nil: // The offsets have outlived their topic.
-		return nil, nil
-	}
-	return unstartedRows(group, settings, queues, begins), err
+	return unstartedRows(group, settings, queues, slices.Concat(starts, offsets)), nil
 }
 
 // unstartedRows counts all messages of some queues from the group's beginning on. settings may be nil.
@@ -148,22 +164,27 @@ func storedMessages(queues []*client.Queue) (n int64) {
 	return n
 }
 
-// queuesOfReaders returns at least the queues of these readers' topics, by topic.
+// queuesOfReaders returns the queues of these readers' topics, by topic. It leaves out the topics without messages.
 func queuesOfReaders(ctx context.Context, b *Broker, readers []topicReader) (map[string][]*client.Queue, error) {
-	queues := map[string][]*client.Queue{}
+	topics, queues := map[string]bool{}, map[string][]*client.Queue{}
 	for _, r := range readers {
 		topic, _ := r.split()
-		queues[topic] = nil
+		topics[topic] = true
 	}
-	if len(queues) > fewTopics {
-		return storedQueues(ctx, b, "")
+	asked := slices.Collect(maps.Keys(topics))
+	if len(asked) > fewTopics {
+		asked = []string{""}
 	}
-	for topic := range queues {
-		found, err := storedQueues(ctx, b, topic)
+	for _, name := range asked {
+		found, err := storedQueues(ctx, b, name)
 		if err != nil {
 			return nil, err
 		}
-		queues[topic] = found[topic]
+		for topic, stored := range found {
+			if topics[topic] && storedMessages(stored) > 0 {
+				queues[topic] = stored
+			}
+		}
 	}
 	return queues, nil
 }

@@ -49,6 +49,7 @@ func scanPage[E any](
 	entry func(lagPlace, lagRows) E,
 ) (entries []E, err error) {
 	f.StartTopic, _, _ = strings.Cut(p.after, "@")
+	f.BatchPairs = p.size + defaultPageSize // The scan also passes the earlier consumer groups of its first topic.
 	err = c.ScanLag(ctx, f, func(rows lagRows) bool {
 		for len(rows) > 0 && len(entries) <= p.size {
 			place, n := placeIn(view, rows[0]), 1

@@ -62,6 +62,10 @@ func TestEachViewOfTheLagHasEachMessageOnce(t *testing.T) {
 	if err != nil || resp.GetLags()[0].GetLag() != 5 || resp.GetMissing()[0].GetBroker() != "b" {
 		t.Errorf("without b: %v, %v", resp, err)
 	}
+	resp, err = api.ListLag(t.Context(), &adminv1.ListLagRequest{Broker: "a"})
+	if err != nil || len(resp.GetLags()) != 2 || len(resp.GetMissing()) != 1 {
+		t.Errorf("only a, while b cannot name its readers: %v, %v", resp, err)
+	}
 }
 
 func TestAScanOfSeveralBatchesHasEachQueueOnce(t *testing.T) {
@@ -75,6 +79,26 @@ func TestAScanOfSeveralBatchesHasEachQueueOnce(t *testing.T) {
 	resp, err := api.ListLag(t.Context(), &adminv1.ListLagRequest{})
 	if err != nil || resp.GetLags()[0].GetQueues() != 11_110 {
 		t.Error(resp, err)
+	}
+}
+
+func TestPagesWithinOneTopicHaveEachGroupOnce(t *testing.T) {
+	api, a, b := offsetsOfFakes(t)
+	const groups = 2500
+	for i := range groups {
+		[]*configtest.Group{a, a, b}[i%3].SetOffset(configtest.Key{Group: fmt.Sprint("g", i), Topic: "t"}, 0, 0)
+	}
+	var got []string
+	req := &adminv1.ListLagRequest{View: adminv1.LagView_LAG_VIEW_TOPIC}
+	for more := true; more; more = req.GetPageToken() != "" {
+		resp, err := api.ListLag(t.Context(), req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, req.PageToken = append(got, converted(resp.GetLags(), (*adminv1.Lag).GetGroup)...), resp.GetNextPageToken()
+	}
+	if len(got) != groups || !slices.IsSorted(got) || len(slices.Compact(got)) != groups {
+		t.Errorf("the pages have %d rows, want each of %d groups once and in order", len(got), groups)
 	}
 }
 

@@ -190,7 +190,8 @@ type ListLagResponse struct {
 	Lags []*Lag `protobuf:"bytes,1,rep,name=lags,proto3" json:"lags,omitempty"`
 	// The page_token of the next page. It is empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// The broker groups that have not answered. The answer lacks their part.
+	// The broker groups that have not answered. The answer lacks their part. With `broker` set, another broker group is
+	// named too, because the lag then lacks the topics that a consumer group has read only there.
 	Missing       []*Failure `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -485,7 +486,8 @@ type DescribeConsumerGroupResponse struct {
 	Queues []*GroupQueue `protobuf:"bytes,4,rep,name=queues,proto3" json:"queues,omitempty"`
 	// The page_token of the next page. It is empty on the last page.
 	NextPageToken string `protobuf:"bytes,5,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// The broker groups that have not answered. The answer lacks their part.
+	// The broker groups that have not answered. The answer lacks their part. With `broker` set, another broker group is
+	// named too, because the lag then lacks the topics that a consumer group has read only there.
 	Missing       []*Failure `protobuf:"bytes,6,rep,name=missing,proto3" json:"missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -632,7 +634,8 @@ type ListConsumerNoticesResponse struct {
 	Notices []*ListConsumerNoticesResponse_Notice `protobuf:"bytes,1,rep,name=notices,proto3" json:"notices,omitempty"`
 	// The page_token of the next page. It is empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// The broker groups that have not answered. The answer lacks their part.
+	// The broker groups that have not answered. The answer lacks their part. With `broker` set, another broker group is
+	// named too, because the lag then lacks the topics that a consumer group has read only there.
 	Missing       []*Failure `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -14,6 +14,12 @@ import (
 // largestPageSize makes a command that needs a whole list take few calls.
 const largestPageSize = 10_000
 
+// listRequest asks for a page of a list in tandem.admin.v1.
+type listRequest interface {
+	proto.Message
+	GetBroker() string
+}
+
 // listResponse is a page of a list in tandem.admin.v1.
 type listResponse interface {
 	proto.Message
@@ -22,8 +28,8 @@ type listResponse interface {
 }
 
 // mergedPages reads all pages of a list, and returns them as one response, which is nil if a call has failed. If
-// broker groups are missing from any page, it returns the response with an *admin.PartialError.
-func mergedPages[Q proto.Message, R listResponse](
+// chosen broker groups are missing from any page, it returns the response with an *admin.PartialError.
+func mergedPages[Q listRequest, R listResponse](
 	ctx context.Context, api *adminAPI, list func(context.Context, Q, ...grpc.CallOption) (R, error), req Q,
 ) (all R, _ error) {
 	set := func(field protoreflect.Name, value any) {
@@ -44,7 +50,8 @@ func mergedPages[Q proto.Message, R listResponse](
 		}
 		missing = addMissing(missing, page.GetMissing())
 		if page.GetNextPageToken() == "" {
-			return all, api.missing(missing)
+			unchosen := func(f *adminv1.Failure) bool { return isUnchosen(f, req.GetBroker()) }
+			return all, api.missing(slices.DeleteFunc(missing, unchosen))
 		}
 		set("page_token", page.GetNextPageToken())
 	}
@@ -58,4 +65,19 @@ func addMissing(earlier, page []*adminv1.Failure) []*adminv1.Failure {
 		}
 	}
 	return earlier
+}
+
+// isUnchosen reports whether a failure concerns a broker group that --broker has left out.
+func isUnchosen(f *adminv1.Failure, broker string) bool {
+	return broker != "" && f.GetBroker() != broker
+}
+
+// warnOfLowLag names the missing broker groups that --broker has left out. They do not make the command fail.
+func (a *app) warnOfLowLag(missing []*adminv1.Failure) {
+	for _, f := range addMissing(nil, missing) {
+		if isUnchosen(f, a.broker) {
+			a.advise("The lag may be too low: " + f.GetBroker() + " has not answered, so a topic does not count for a " +
+				"consumer group that has read it only there.")
+		}
+	}
 }

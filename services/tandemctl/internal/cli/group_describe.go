@@ -32,6 +32,7 @@ func (a *app) describeCommand() *cobra.Command {
 			return a.withAPI(cmd.Context(), func(api *adminAPI) error {
 				resp, failed := mergedPages(cmd.Context(), api, adminv1.NewOffsetServiceClient(api).DescribeConsumerGroup,
 					&adminv1.DescribeConsumerGroupRequest{Broker: a.broker, Group: args[0]})
+				defer a.warnOfLowLag(resp.GetMissing())
 				d := adminapi.GroupDescriptionFrom(resp)
 				switch {
 				case errors.Is(failed, admin.ErrNoSuchGroup): // without the advice about entries of the table

@@ -68,3 +68,41 @@ func allCountTheSameLag(s *stage) {
 	s.run("topic update chat --queues 4", exitFailed, "3 for lite")
 	s.lacks(s.run("offset list -g elsewhere", exitOK), "broker-b")
 }
+
+// The old messages of broker-b count for a group that starts at the latest message, until it asks there or is reset.
+func lateStartersDoNotBlockForEver(s *stage) {
+	s.topic("late")
+	for broker, name := range []string{"broker-a", "broker-b"} {
+		s.put(broker, text("late", "", "old"))
+		s.soon("queues -t late", name+" late 0 0 1")
+	}
+	s.run("topic update late --type FIFO", exitOK)
+	start := func(group string, broker int) {
+		s.take(broker, 0, coordinator.Request{Group: group, Topic: "late", Start: coordinator.StartLatest})
+	}
+	start("late-running", 0)
+	start("late-stopped", 0)
+	s.run("topic update late --queues 4", exitFailed, "1 for late-running", "1 for late-stopped")
+	start("late-running", 1)
+	s.run("offset reset -g late-stopped -t late --to next --yes", exitOK)
+	s.lacks(s.try("retire broker-b --dry-run"), "late-")
+	s.run("topic update late --queues 4", exitOK)
+}
+
+// So many topics are read from whole lists, and not one by one.
+func manyUnstartedTopics(s *stage) {
+	for i := range 33 {
+		topic := fmt.Sprint("wide", i)
+		s.put(1, text(topic, "", "x"))
+		s.run("offset commit -g wide --queue 0 --offset 0 --broker broker-a -t "+topic, exitOK)
+	}
+	s.run("topic update wide7 --perm w", exitOK)
+	s.soon("group describe wide", "a lag of 33 messages", "QUEUE_HIDDEN")
+}
+
+func lagWithoutTheOtherBrokerGroup(s *stage) {
+	s.groups[0].Nodes[0].Storage().Kill()
+	for _, line := range []string{"offset lag", "group describe one-queue"} {
+		s.run(line+" --broker broker-b", exitOK, "one-queue", "The lag may be too low: broker-a has not answered")
+	}
+}

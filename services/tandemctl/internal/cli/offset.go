@@ -163,6 +163,7 @@ func (a *app) offsetLag(ctx context.Context, f *offsetFlags, least int64) error 
 		}
 		err := l.end("no offsets there", failed)
 		a.unread(api, sums)
+		a.warnOfLowLag(resp.GetMissing())
 		return err
 	})
 }

@@ -44,7 +44,11 @@ func TestStuckGroups(t *testing.T) {
 	})
 	t.Run("lag", func(t *testing.T) {
 		t.Parallel()
-		allCountTheSameLag(newStage(t, bin, []int{1, 1}))
+		s := newStage(t, bin, []int{1, 1})
+		allCountTheSameLag(s)
+		lateStartersDoNotBlockForEver(s)
+		manyUnstartedTopics(s)
+		lagWithoutTheOtherBrokerGroup(s)
 	})
 	t.Run("team", func(t *testing.T) {
 		t.Parallel()

@@ -82,6 +82,7 @@ func (a *app) describeTopic(ctx context.Context, api *adminAPI, t *config.Topic)
 	}
 	lag, noLag := mergedPages(ctx, api, adminv1.NewOffsetServiceClient(api).ListLag,
 		&adminv1.ListLagRequest{Broker: a.broker, Topic: name, View: adminv1.LagView_LAG_VIEW_TOPIC})
+	a.warnOfLowLag(lag.GetMissing())
 	d.At = time.Now()
 	for _, l := range lag.GetLags() {
 		d.Groups = append(d.Groups, topicReader{l.GetGroup(), l.GetLag(), adminapi.LiteLagFrom(l.GetLite())})
