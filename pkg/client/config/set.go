@@ -88,6 +88,7 @@ func noMaster(replies []nodes.Reply[*node, *configsyncv1.StatusResponse]) error 
 	if err != nil {
 		return err
 	}
-	remedy = cmp.Or(remedy, "name all config sync nodes; `tandemctl status` says whether the master storage has its own")
+	remedy = cmp.Or(remedy, "during a failover, try again in a few seconds; otherwise check that the list of nodes has "+
+		"all config sync nodes, and ask `tandemctl status` whether the master storage has one")
 	return ErrNoMaster.WithMsg("no node takes changes: %s", why).WithRemedy("%s", remedy)
 }

@@ -28,7 +28,10 @@ func failureOf(err error) *adminv1.Failure {
 	causes := []error{errors.Unwrap(err)}
 	switch e := err.(type) { //nolint:errorlint // Each level of the error is converted by itself.
 	case *admin.PartialError:
-		f.Reason, f.DoneBrokers, causes = reasonPartial, e.Done, e.Unwrap()
+		f.DoneBrokers, causes = e.Done, e.Unwrap()
+		if len(e.Done) > 0 {
+			f.Reason = reasonPartial
+		}
 	case *admin.BrokerError:
 		f = failureOf(e.Err)
 		f.Broker = e.Broker
@@ -57,7 +60,7 @@ func ErrorOf(f *adminv1.Failure) error {
 	if f == nil {
 		return nil
 	}
-	if f.GetReason() == reasonPartial && len(f.GetCauses()) > 0 {
+	if listsBrokerGroups(f) {
 		return Missing(f.GetDoneBrokers(), f.GetCauses())
 	}
 	var causes []error
@@ -82,6 +85,11 @@ func ErrorOf(f *adminv1.Failure) error {
 		cause = context.Canceled
 	}
 	return &plainError{f.GetMessage(), cause}
+}
+
+// listsBrokerGroups reports whether a failure has no text of its own, and consists of the failures of broker groups.
+func listsBrokerGroups(f *adminv1.Failure) bool {
+	return f.GetMessage() == "" && len(f.GetCauses()) > 0 && f.GetCauses()[0].GetBroker() != ""
 }
 
 // plainError is an error without a reason. Its text includes its cause's text.

@@ -71,6 +71,7 @@ func TestErrorsArriveAsTheServerHadThem(t *testing.T) {
 		errSample, errSample.Wrap(context.DeadlineExceeded), errdefs.Invalid("name", "is empty"), context.Canceled,
 		errors.New("plain"), fmt.Errorf("while reading: %w", errSample), errors.Join(errSample, admin.ErrNoStorage),
 		failedInGroups(1, errors.Join(errSample, errSample)), failedInGroups(500, errSample),
+		&admin.PartialError{Failed: failedInGroups(2, errSample).Failed},
 	} {
 		client := adminv1.NewClusterServiceClient(Conn{failingService{err: sent}.dial(t)})
 		_, ofCall := client.GetLayout(t.Context(), &adminv1.GetLayoutRequest{})
@@ -102,6 +103,13 @@ func TestAPartialChangeNamesItsGroupsAndItsResult(t *testing.T) {
 	e := errdefs.As(grpcx.FromStatus(err))
 	if e.Reason != reasonPartial || e.Meta["failed_brokers"] != "broker-0,broker-1" {
 		t.Errorf("a generated client gets %v", e)
+	}
+}
+
+func TestAFailureOfAllGroupsIsNotCalledPartial(t *testing.T) {
+	failure := failureOf(&admin.PartialError{Failed: failedInGroups(2, errSample).Failed})
+	if failure.GetReason() != "" || len(failure.GetCauses()) != 2 {
+		t.Errorf("the failure is %v", failure)
 	}
 }
 
