@@ -90,9 +90,12 @@ func (r *Recorder) Listen(ctx context.Context, address string) (bound string, st
 	if err != nil {
 		return "", nil, err
 	}
-	server, served := grpc.NewServer(), make(chan error, 1)
+	server, served := grpc.NewServer(), make(chan struct{})
 	collectorv1.RegisterTraceServiceServer(server, receiver{to: r})
-	go func() { served <- server.Serve(listener) }()
+	go func() {
+		defer close(served)
+		_ = server.Serve(listener) // A test notices a failure by the spans that it misses.
+	}()
 	return listener.Addr().String(), func() { server.Stop(); <-served }, nil
 }
 
