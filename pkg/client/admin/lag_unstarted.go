@@ -44,29 +44,49 @@ func (s *lagScan) addUnstarted(ctx context.Context, b *Broker, report lagReport,
 	if err != nil {
 		return err
 	}
-	added := make([][]*config.Lag, len(lacking))
-	calls, ctx := errgroup.WithContext(ctx)
-	calls.SetLimit(unstartedAtOnce)
-	for i, r := range lacking {
-		topic, group := r.split()
-		if queues[topic] == nil {
-			continue
-		}
-		calls.Go(func() (err error) {
-			if origin := guessed[r]; origin != "" {
-				if reads, err := readsTopic(ctx, b, group, origin); !reads {
-					return err
-				}
-			}
-			added[i], err = readUnstarted(ctx, tables, r, settings[topic], queues[topic])
-			return err
-		})
+	lacking = slices.DeleteFunc(lacking, func(r topicReader) bool {
+		topic, _ := r.split()
+		return queues[topic] == nil
+	})
+	queries, err := queriesOfReaders(ctx, b, lacking, guessed)
+	if err != nil {
+		return err
 	}
-	err = calls.Wait()
-	for i, r := range lacking {
-		report.rows[r] = added[i]
+	results, err := tables.Offsets().QueryAll(ctx, queries)
+	for i, result := range results {
+		topic, group := queries[i].GetTopic(), queries[i].GetGroup()
+		// A group has offsets here if it has just started, or if its offsets have outlived the topic.
+		if len(result.GetOffsets()) == 0 || settings[topic] != nil {
+			begins := slices.Concat(result.GetStarts(), result.GetOffsets())
+			report.rows[readerOf(topic, group)] = unstartedRows(group, settings[topic], queues[topic], begins)
+		}
 	}
 	return err
+}
+
+// queriesOfReaders returns a query for the offsets of each reader. It leaves out a guessed reader of a retry topic
+// whose consumer group does not read the retried topic.
+func queriesOfReaders(
+	ctx context.Context, b *Broker, readers []topicReader, guessed map[topicReader]string,
+) ([]*configsyncv1.QueryRequest, error) {
+	queries := make([]*configsyncv1.QueryRequest, len(readers))
+	calls, ctx := errgroup.WithContext(ctx)
+	calls.SetLimit(unstartedAtOnce)
+	for i, r := range readers {
+		topic, group := r.split()
+		queries[i] = &configsyncv1.QueryRequest{Group: group, Topic: topic}
+		if origin := guessed[r]; origin != "" {
+			calls.Go(func() error {
+				reads, err := readsTopic(ctx, b, group, origin)
+				if !reads {
+					queries[i] = nil
+				}
+				return err
+			})
+		}
+	}
+	err := calls.Wait()
+	return slices.DeleteFunc(queries, func(q *configsyncv1.QueryRequest) bool { return q == nil }), err
 }
 
 // possibleRetryReaders finds the retry topics without a reader, up to the reader last unless that is empty. The name
@@ -122,19 +142,6 @@ func settingsOfTopics(ctx context.Context, tables *config.Client, topics []strin
 		settings[topic] = t
 	}
 	return settings, nil
-}
-
-// readUnstarted returns a reader's rows in the queues of a topic that a broker group has not reported. settings may be
-// nil.
-func readUnstarted(
-	ctx context.Context, tables *config.Client, r topicReader, settings *config.Topic, queues []*client.Queue,
-) ([]*config.Lag, error) {
-	topic, group := r.split()
-	offsets, starts, err := tables.Offsets().QueryWithStarts(ctx, group, topic) // The group may have just started.
-	if outlivedTopic := len(offsets) > 0 && settings == nil; err != nil || outlivedTopic {
-		return nil, err
-	}
-	return unstartedRows(group, settings, queues, slices.Concat(starts, offsets)), nil
 }
 
 // unstartedRows counts all messages of some queues from the group's beginning on. settings may be nil.

@@ -60,12 +60,6 @@ func (o *Offsets) Starts(ctx context.Context, group, topic string) ([]*HeldOffse
 	return resp.GetStarts(), err
 }
 
-// QueryWithStarts returns the results of Query and of Starts from one call. At most one of them has entries.
-func (o *Offsets) QueryWithStarts(ctx context.Context, group, topic string) (offsets, starts []*HeldOffset, _ error) {
-	resp, err := o.read.Query(ctx, &configsyncv1.QueryRequest{Group: group, Topic: topic})
-	return resp.GetOffsets(), resp.GetStarts(), err
-}
-
 // MayConsume reports whether consumption is enabled for a group, as it is for one that is not in the table.
 func (o *Offsets) MayConsume(ctx context.Context, group string) (bool, error) {
 	g, err := o.c.Groups().Get(ctx, group)

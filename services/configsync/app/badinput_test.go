@@ -122,6 +122,14 @@ func TestBadInput(t *testing.T) {
 				{Topic: topicA, Group: groupA, Offset: 70}, {Topic: topicA, Group: groupA, QueueId: 1, Offset: 1000},
 			}}))
 		}},
+		{"a batch without queries", "INVALID_FIELD", "queries", func() error {
+			return second(m.offsets().QueryBatch(ctx, &configsyncv1.QueryBatchRequest{}))
+		}},
+		{"a batch with one bad query", "INVALID_FIELD", "queries[1].queue_id", func() error {
+			return second(m.offsets().QueryBatch(ctx, &configsyncv1.QueryBatchRequest{Queries: []*configsyncv1.QueryRequest{
+				{Topic: topicA, Group: groupA}, {Topic: topicA, Group: groupA, QueueId: new(int32(-1))},
+			}}))
+		}},
 		{"a reset to nothing", "INVALID_FIELD", "to", func() error {
 			return second(m.offsets().Reset(ctx, &configsyncv1.ResetRequest{Topic: topicA, Group: groupA}))
 		}},

@@ -622,6 +622,96 @@ func (x *QueryResponse) GetStarts() []*QueryOffset {
 	return nil
 }
 
+type QueryBatchRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// From 1 to 128 queries.
+	Queries       []*QueryRequest `protobuf:"bytes,1,rep,name=queries,proto3" json:"queries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueryBatchRequest) Reset() {
+	*x = QueryBatchRequest{}
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueryBatchRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueryBatchRequest) ProtoMessage() {}
+
+func (x *QueryBatchRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueryBatchRequest.ProtoReflect.Descriptor instead.
+func (*QueryBatchRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *QueryBatchRequest) GetQueries() []*QueryRequest {
+	if x != nil {
+		return x.Queries
+	}
+	return nil
+}
+
+type QueryBatchResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One result for each query, in the order of the request.
+	Results       []*QueryResponse `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueryBatchResponse) Reset() {
+	*x = QueryBatchResponse{}
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueryBatchResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueryBatchResponse) ProtoMessage() {}
+
+func (x *QueryBatchResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueryBatchResponse.ProtoReflect.Descriptor instead.
+func (*QueryBatchResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *QueryBatchResponse) GetResults() []*QueryResponse {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
 type QueryOffset struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	QueueId int32                  `protobuf:"varint,1,opt,name=queue_id,json=queueId,proto3" json:"queue_id,omitempty"`
@@ -634,7 +724,7 @@ type QueryOffset struct {
 
 func (x *QueryOffset) Reset() {
 	*x = QueryOffset{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[10]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -646,7 +736,7 @@ func (x *QueryOffset) String() string {
 func (*QueryOffset) ProtoMessage() {}
 
 func (x *QueryOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[10]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -659,7 +749,7 @@ func (x *QueryOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryOffset.ProtoReflect.Descriptor instead.
 func (*QueryOffset) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{10}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *QueryOffset) GetQueueId() int32 {
@@ -706,7 +796,7 @@ type ResetRequest struct {
 
 func (x *ResetRequest) Reset() {
 	*x = ResetRequest{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[11]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -718,7 +808,7 @@ func (x *ResetRequest) String() string {
 func (*ResetRequest) ProtoMessage() {}
 
 func (x *ResetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[11]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -731,7 +821,7 @@ func (x *ResetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetRequest.ProtoReflect.Descriptor instead.
 func (*ResetRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{11}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ResetRequest) GetGroup() string {
@@ -849,7 +939,7 @@ type ResetResponse struct {
 
 func (x *ResetResponse) Reset() {
 	*x = ResetResponse{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[12]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -861,7 +951,7 @@ func (x *ResetResponse) String() string {
 func (*ResetResponse) ProtoMessage() {}
 
 func (x *ResetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[12]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -874,7 +964,7 @@ func (x *ResetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetResponse.ProtoReflect.Descriptor instead.
 func (*ResetResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{12}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ResetResponse) GetOffsets() []*ResetOffset {
@@ -903,7 +993,7 @@ type ResetOffset struct {
 
 func (x *ResetOffset) Reset() {
 	*x = ResetOffset{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[13]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -915,7 +1005,7 @@ func (x *ResetOffset) String() string {
 func (*ResetOffset) ProtoMessage() {}
 
 func (x *ResetOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[13]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -928,7 +1018,7 @@ func (x *ResetOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetOffset.ProtoReflect.Descriptor instead.
 func (*ResetOffset) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{13}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ResetOffset) GetQueueId() int32 {
@@ -961,7 +1051,7 @@ type RemoveOffsetsRequest struct {
 
 func (x *RemoveOffsetsRequest) Reset() {
 	*x = RemoveOffsetsRequest{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[14]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -973,7 +1063,7 @@ func (x *RemoveOffsetsRequest) String() string {
 func (*RemoveOffsetsRequest) ProtoMessage() {}
 
 func (x *RemoveOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[14]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -986,7 +1076,7 @@ func (x *RemoveOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*RemoveOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{14}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RemoveOffsetsRequest) GetGroup() string {
@@ -1004,7 +1094,7 @@ type RemoveOffsetsResponse struct {
 
 func (x *RemoveOffsetsResponse) Reset() {
 	*x = RemoveOffsetsResponse{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[15]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1016,7 +1106,7 @@ func (x *RemoveOffsetsResponse) String() string {
 func (*RemoveOffsetsResponse) ProtoMessage() {}
 
 func (x *RemoveOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[15]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1029,7 +1119,7 @@ func (x *RemoveOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*RemoveOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{15}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{17}
 }
 
 type ListLagRequest struct {
@@ -1059,7 +1149,7 @@ type ListLagRequest struct {
 
 func (x *ListLagRequest) Reset() {
 	*x = ListLagRequest{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[16]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1071,7 +1161,7 @@ func (x *ListLagRequest) String() string {
 func (*ListLagRequest) ProtoMessage() {}
 
 func (x *ListLagRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[16]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1084,7 +1174,7 @@ func (x *ListLagRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLagRequest.ProtoReflect.Descriptor instead.
 func (*ListLagRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{16}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListLagRequest) GetGroup() string {
@@ -1171,7 +1261,7 @@ type Lag struct {
 
 func (x *Lag) Reset() {
 	*x = Lag{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[17]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1183,7 +1273,7 @@ func (x *Lag) String() string {
 func (*Lag) ProtoMessage() {}
 
 func (x *Lag) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[17]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1196,7 +1286,7 @@ func (x *Lag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lag.ProtoReflect.Descriptor instead.
 func (*Lag) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{17}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Lag) GetGroup() string {
@@ -1301,7 +1391,7 @@ type LiteLag struct {
 
 func (x *LiteLag) Reset() {
 	*x = LiteLag{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[18]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1313,7 +1403,7 @@ func (x *LiteLag) String() string {
 func (*LiteLag) ProtoMessage() {}
 
 func (x *LiteLag) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[18]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1326,7 +1416,7 @@ func (x *LiteLag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LiteLag.ProtoReflect.Descriptor instead.
 func (*LiteLag) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{18}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *LiteLag) GetTopics() int64 {
@@ -1408,7 +1498,7 @@ type LiteTopicLag struct {
 
 func (x *LiteTopicLag) Reset() {
 	*x = LiteTopicLag{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[19]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1420,7 +1510,7 @@ func (x *LiteTopicLag) String() string {
 func (*LiteTopicLag) ProtoMessage() {}
 
 func (x *LiteTopicLag) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[19]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1433,7 +1523,7 @@ func (x *LiteTopicLag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LiteTopicLag.ProtoReflect.Descriptor instead.
 func (*LiteTopicLag) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{19}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *LiteTopicLag) GetName() string {
@@ -1518,7 +1608,7 @@ type WaitingRetries struct {
 
 func (x *WaitingRetries) Reset() {
 	*x = WaitingRetries{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[20]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1530,7 +1620,7 @@ func (x *WaitingRetries) String() string {
 func (*WaitingRetries) ProtoMessage() {}
 
 func (x *WaitingRetries) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[20]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1543,7 +1633,7 @@ func (x *WaitingRetries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingRetries.ProtoReflect.Descriptor instead.
 func (*WaitingRetries) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{20}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *WaitingRetries) GetMessages() int64 {
@@ -1605,7 +1695,7 @@ type ListLagResponse struct {
 
 func (x *ListLagResponse) Reset() {
 	*x = ListLagResponse{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[21]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1617,7 +1707,7 @@ func (x *ListLagResponse) String() string {
 func (*ListLagResponse) ProtoMessage() {}
 
 func (x *ListLagResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[21]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1630,7 +1720,7 @@ func (x *ListLagResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLagResponse.ProtoReflect.Descriptor instead.
 func (*ListLagResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{21}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListLagResponse) GetLags() []*Lag {
@@ -1661,7 +1751,7 @@ type DelayOffset struct {
 
 func (x *DelayOffset) Reset() {
 	*x = DelayOffset{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[22]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1673,7 +1763,7 @@ func (x *DelayOffset) String() string {
 func (*DelayOffset) ProtoMessage() {}
 
 func (x *DelayOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[22]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1686,7 +1776,7 @@ func (x *DelayOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DelayOffset.ProtoReflect.Descriptor instead.
 func (*DelayOffset) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{22}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DelayOffset) GetLevel() int32 {
@@ -1719,7 +1809,7 @@ type CommitDelayRequest struct {
 
 func (x *CommitDelayRequest) Reset() {
 	*x = CommitDelayRequest{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[23]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1731,7 +1821,7 @@ func (x *CommitDelayRequest) String() string {
 func (*CommitDelayRequest) ProtoMessage() {}
 
 func (x *CommitDelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[23]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1744,7 +1834,7 @@ func (x *CommitDelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitDelayRequest.ProtoReflect.Descriptor instead.
 func (*CommitDelayRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{23}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CommitDelayRequest) GetOffsets() []*DelayOffset {
@@ -1764,7 +1854,7 @@ type CommitDelayResponse struct {
 
 func (x *CommitDelayResponse) Reset() {
 	*x = CommitDelayResponse{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[24]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1776,7 +1866,7 @@ func (x *CommitDelayResponse) String() string {
 func (*CommitDelayResponse) ProtoMessage() {}
 
 func (x *CommitDelayResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[24]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1789,7 +1879,7 @@ func (x *CommitDelayResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitDelayResponse.ProtoReflect.Descriptor instead.
 func (*CommitDelayResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{24}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CommitDelayResponse) GetOffsets() []int64 {
@@ -1807,7 +1897,7 @@ type QueryDelayRequest struct {
 
 func (x *QueryDelayRequest) Reset() {
 	*x = QueryDelayRequest{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[25]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1819,7 +1909,7 @@ func (x *QueryDelayRequest) String() string {
 func (*QueryDelayRequest) ProtoMessage() {}
 
 func (x *QueryDelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[25]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1832,7 +1922,7 @@ func (x *QueryDelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryDelayRequest.ProtoReflect.Descriptor instead.
 func (*QueryDelayRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{25}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{27}
 }
 
 type QueryDelayResponse struct {
@@ -1845,7 +1935,7 @@ type QueryDelayResponse struct {
 
 func (x *QueryDelayResponse) Reset() {
 	*x = QueryDelayResponse{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[26]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1857,7 +1947,7 @@ func (x *QueryDelayResponse) String() string {
 func (*QueryDelayResponse) ProtoMessage() {}
 
 func (x *QueryDelayResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[26]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1870,7 +1960,7 @@ func (x *QueryDelayResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryDelayResponse.ProtoReflect.Descriptor instead.
 func (*QueryDelayResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{26}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *QueryDelayResponse) GetOffsets() []*DelayOffset {
@@ -1890,7 +1980,7 @@ type ResetDelayRequest struct {
 
 func (x *ResetDelayRequest) Reset() {
 	*x = ResetDelayRequest{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[27]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1902,7 +1992,7 @@ func (x *ResetDelayRequest) String() string {
 func (*ResetDelayRequest) ProtoMessage() {}
 
 func (x *ResetDelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[27]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1915,7 +2005,7 @@ func (x *ResetDelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetDelayRequest.ProtoReflect.Descriptor instead.
 func (*ResetDelayRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{27}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ResetDelayRequest) GetLevel() int32 {
@@ -1942,7 +2032,7 @@ type ResetDelayResponse struct {
 
 func (x *ResetDelayResponse) Reset() {
 	*x = ResetDelayResponse{}
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[28]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1954,7 +2044,7 @@ func (x *ResetDelayResponse) String() string {
 func (*ResetDelayResponse) ProtoMessage() {}
 
 func (x *ResetDelayResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[28]
+	mi := &file_tandem_configsync_v1_offset_service_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1967,7 +2057,7 @@ func (x *ResetDelayResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetDelayResponse.ProtoReflect.Descriptor instead.
 func (*ResetDelayResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{28}
+	return file_tandem_configsync_v1_offset_service_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ResetDelayResponse) GetOldOffset() int64 {
@@ -2022,7 +2112,11 @@ const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"\t_queue_id\"\x87\x01\n" +
 	"\rQueryResponse\x12;\n" +
 	"\aoffsets\x18\x01 \x03(\v2!.tandem.configsync.v1.QueryOffsetR\aoffsets\x129\n" +
-	"\x06starts\x18\x02 \x03(\v2!.tandem.configsync.v1.QueryOffsetR\x06starts\"a\n" +
+	"\x06starts\x18\x02 \x03(\v2!.tandem.configsync.v1.QueryOffsetR\x06starts\"Q\n" +
+	"\x11QueryBatchRequest\x12<\n" +
+	"\aqueries\x18\x01 \x03(\v2\".tandem.configsync.v1.QueryRequestR\aqueries\"S\n" +
+	"\x12QueryBatchResponse\x12=\n" +
+	"\aresults\x18\x01 \x03(\v2#.tandem.configsync.v1.QueryResponseR\aresults\"a\n" +
 	"\vQueryOffset\x12\x19\n" +
 	"\bqueue_id\x18\x01 \x01(\x05R\aqueueId\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x1f\n" +
@@ -2127,13 +2221,14 @@ const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\"3\n" +
 	"\x12ResetDelayResponse\x12\x1d\n" +
 	"\n" +
-	"old_offset\x18\x01 \x01(\x03R\toldOffset2\xc0\n" +
-	"\n" +
+	"old_offset\x18\x01 \x01(\x03R\toldOffset2\xdc\v\n" +
 	"\rOffsetService\x12\x8b\x01\n" +
 	"\x06Commit\x12#.tandem.configsync.v1.CommitRequest\x1a$.tandem.configsync.v1.CommitResponse\"6\x92\xf5\x182Sub Group:{offset.group}; Sub Topic:{offset.topic}\x12\x9c\x01\n" +
 	"\vCommitBatch\x12(.tandem.configsync.v1.CommitBatchRequest\x1a).tandem.configsync.v1.CommitBatchResponse\"8\x92\xf5\x184Sub Group:{offsets.group}; Sub Topic:{offsets.topic}\x12\xa5\x01\n" +
 	"\fCommitStream\x12).tandem.configsync.v1.CommitStreamRequest\x1a*.tandem.configsync.v1.CommitStreamResponse\":\x92\xf5\x186handler: Sub on the group and the topic of each offset(\x010\x01\x12z\n" +
-	"\x05Query\x12\".tandem.configsync.v1.QueryRequest\x1a#.tandem.configsync.v1.QueryResponse\"(\x92\xf5\x18$See Group:{group}; See Topic:{topic}\x12\x80\x01\n" +
+	"\x05Query\x12\".tandem.configsync.v1.QueryRequest\x1a#.tandem.configsync.v1.QueryResponse\"(\x92\xf5\x18$See Group:{group}; See Topic:{topic}\x12\x99\x01\n" +
+	"\n" +
+	"QueryBatch\x12'.tandem.configsync.v1.QueryBatchRequest\x1a(.tandem.configsync.v1.QueryBatchResponse\"8\x92\xf5\x184See Group:{queries.group}; See Topic:{queries.topic}\x12\x80\x01\n" +
 	"\x05Reset\x12\".tandem.configsync.v1.ResetRequest\x1a#.tandem.configsync.v1.ResetResponse\".\x92\xf5\x18*Update Group:{group}; Update Topic:{topic}\x12\x82\x01\n" +
 	"\rRemoveOffsets\x12*.tandem.configsync.v1.RemoveOffsetsRequest\x1a+.tandem.configsync.v1.RemoveOffsetsResponse\"\x18\x92\xf5\x18\x14Delete Group:{group}\x12\x80\x01\n" +
 	"\aListLag\x12$.tandem.configsync.v1.ListLagRequest\x1a%.tandem.configsync.v1.ListLagResponse\"(\x92\xf5\x18$handler: See on each group and topic\x12l\n" +
@@ -2155,7 +2250,7 @@ func file_tandem_configsync_v1_offset_service_proto_rawDescGZIP() []byte {
 	return file_tandem_configsync_v1_offset_service_proto_rawDescData
 }
 
-var file_tandem_configsync_v1_offset_service_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_tandem_configsync_v1_offset_service_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_tandem_configsync_v1_offset_service_proto_goTypes = []any{
 	(*ConsumerOffset)(nil),        // 0: tandem.configsync.v1.ConsumerOffset
 	(*CommitRequest)(nil),         // 1: tandem.configsync.v1.CommitRequest
@@ -2167,28 +2262,30 @@ var file_tandem_configsync_v1_offset_service_proto_goTypes = []any{
 	(*CommitFailure)(nil),         // 7: tandem.configsync.v1.CommitFailure
 	(*QueryRequest)(nil),          // 8: tandem.configsync.v1.QueryRequest
 	(*QueryResponse)(nil),         // 9: tandem.configsync.v1.QueryResponse
-	(*QueryOffset)(nil),           // 10: tandem.configsync.v1.QueryOffset
-	(*ResetRequest)(nil),          // 11: tandem.configsync.v1.ResetRequest
-	(*ResetResponse)(nil),         // 12: tandem.configsync.v1.ResetResponse
-	(*ResetOffset)(nil),           // 13: tandem.configsync.v1.ResetOffset
-	(*RemoveOffsetsRequest)(nil),  // 14: tandem.configsync.v1.RemoveOffsetsRequest
-	(*RemoveOffsetsResponse)(nil), // 15: tandem.configsync.v1.RemoveOffsetsResponse
-	(*ListLagRequest)(nil),        // 16: tandem.configsync.v1.ListLagRequest
-	(*Lag)(nil),                   // 17: tandem.configsync.v1.Lag
-	(*LiteLag)(nil),               // 18: tandem.configsync.v1.LiteLag
-	(*LiteTopicLag)(nil),          // 19: tandem.configsync.v1.LiteTopicLag
-	(*WaitingRetries)(nil),        // 20: tandem.configsync.v1.WaitingRetries
-	(*ListLagResponse)(nil),       // 21: tandem.configsync.v1.ListLagResponse
-	(*DelayOffset)(nil),           // 22: tandem.configsync.v1.DelayOffset
-	(*CommitDelayRequest)(nil),    // 23: tandem.configsync.v1.CommitDelayRequest
-	(*CommitDelayResponse)(nil),   // 24: tandem.configsync.v1.CommitDelayResponse
-	(*QueryDelayRequest)(nil),     // 25: tandem.configsync.v1.QueryDelayRequest
-	(*QueryDelayResponse)(nil),    // 26: tandem.configsync.v1.QueryDelayResponse
-	(*ResetDelayRequest)(nil),     // 27: tandem.configsync.v1.ResetDelayRequest
-	(*ResetDelayResponse)(nil),    // 28: tandem.configsync.v1.ResetDelayResponse
-	(*timestamppb.Timestamp)(nil), // 29: google.protobuf.Timestamp
-	(*MessageProgress)(nil),       // 30: tandem.configsync.v1.MessageProgress
-	(*durationpb.Duration)(nil),   // 31: google.protobuf.Duration
+	(*QueryBatchRequest)(nil),     // 10: tandem.configsync.v1.QueryBatchRequest
+	(*QueryBatchResponse)(nil),    // 11: tandem.configsync.v1.QueryBatchResponse
+	(*QueryOffset)(nil),           // 12: tandem.configsync.v1.QueryOffset
+	(*ResetRequest)(nil),          // 13: tandem.configsync.v1.ResetRequest
+	(*ResetResponse)(nil),         // 14: tandem.configsync.v1.ResetResponse
+	(*ResetOffset)(nil),           // 15: tandem.configsync.v1.ResetOffset
+	(*RemoveOffsetsRequest)(nil),  // 16: tandem.configsync.v1.RemoveOffsetsRequest
+	(*RemoveOffsetsResponse)(nil), // 17: tandem.configsync.v1.RemoveOffsetsResponse
+	(*ListLagRequest)(nil),        // 18: tandem.configsync.v1.ListLagRequest
+	(*Lag)(nil),                   // 19: tandem.configsync.v1.Lag
+	(*LiteLag)(nil),               // 20: tandem.configsync.v1.LiteLag
+	(*LiteTopicLag)(nil),          // 21: tandem.configsync.v1.LiteTopicLag
+	(*WaitingRetries)(nil),        // 22: tandem.configsync.v1.WaitingRetries
+	(*ListLagResponse)(nil),       // 23: tandem.configsync.v1.ListLagResponse
+	(*DelayOffset)(nil),           // 24: tandem.configsync.v1.DelayOffset
+	(*CommitDelayRequest)(nil),    // 25: tandem.configsync.v1.CommitDelayRequest
+	(*CommitDelayResponse)(nil),   // 26: tandem.configsync.v1.CommitDelayResponse
+	(*QueryDelayRequest)(nil),     // 27: tandem.configsync.v1.QueryDelayRequest
+	(*QueryDelayResponse)(nil),    // 28: tandem.configsync.v1.QueryDelayResponse
+	(*ResetDelayRequest)(nil),     // 29: tandem.configsync.v1.ResetDelayRequest
+	(*ResetDelayResponse)(nil),    // 30: tandem.configsync.v1.ResetDelayResponse
+	(*timestamppb.Timestamp)(nil), // 31: google.protobuf.Timestamp
+	(*MessageProgress)(nil),       // 32: tandem.configsync.v1.MessageProgress
+	(*durationpb.Duration)(nil),   // 33: google.protobuf.Duration
 }
 var file_tandem_configsync_v1_offset_service_proto_depIdxs = []int32{
 	0,  // 0: tandem.configsync.v1.CommitRequest.offset:type_name -> tandem.configsync.v1.ConsumerOffset
@@ -2196,49 +2293,53 @@ var file_tandem_configsync_v1_offset_service_proto_depIdxs = []int32{
 	0,  // 2: tandem.configsync.v1.CommitStreamRequest.offsets:type_name -> tandem.configsync.v1.ConsumerOffset
 	7,  // 3: tandem.configsync.v1.CommitStreamResponse.failures:type_name -> tandem.configsync.v1.CommitFailure
 	0,  // 4: tandem.configsync.v1.CommitFailure.offset:type_name -> tandem.configsync.v1.ConsumerOffset
-	10, // 5: tandem.configsync.v1.QueryResponse.offsets:type_name -> tandem.configsync.v1.QueryOffset
-	10, // 6: tandem.configsync.v1.QueryResponse.starts:type_name -> tandem.configsync.v1.QueryOffset
-	29, // 7: tandem.configsync.v1.ResetRequest.time:type_name -> google.protobuf.Timestamp
-	13, // 8: tandem.configsync.v1.ResetResponse.offsets:type_name -> tandem.configsync.v1.ResetOffset
-	20, // 9: tandem.configsync.v1.Lag.retries:type_name -> tandem.configsync.v1.WaitingRetries
-	18, // 10: tandem.configsync.v1.Lag.lite:type_name -> tandem.configsync.v1.LiteLag
-	19, // 11: tandem.configsync.v1.LiteLag.most_delayed:type_name -> tandem.configsync.v1.LiteTopicLag
-	19, // 12: tandem.configsync.v1.LiteLag.largest:type_name -> tandem.configsync.v1.LiteTopicLag
-	29, // 13: tandem.configsync.v1.LiteLag.newest_stored:type_name -> google.protobuf.Timestamp
-	29, // 14: tandem.configsync.v1.LiteTopicLag.oldest_stored:type_name -> google.protobuf.Timestamp
-	30, // 15: tandem.configsync.v1.LiteTopicLag.oldest:type_name -> tandem.configsync.v1.MessageProgress
-	31, // 16: tandem.configsync.v1.LiteTopicLag.stalled:type_name -> google.protobuf.Duration
-	29, // 17: tandem.configsync.v1.WaitingRetries.next_due:type_name -> google.protobuf.Timestamp
-	29, // 18: tandem.configsync.v1.WaitingRetries.oldest_stored:type_name -> google.protobuf.Timestamp
-	29, // 19: tandem.configsync.v1.WaitingRetries.oldest_due:type_name -> google.protobuf.Timestamp
-	17, // 20: tandem.configsync.v1.ListLagResponse.lags:type_name -> tandem.configsync.v1.Lag
-	22, // 21: tandem.configsync.v1.CommitDelayRequest.offsets:type_name -> tandem.configsync.v1.DelayOffset
-	22, // 22: tandem.configsync.v1.QueryDelayResponse.offsets:type_name -> tandem.configsync.v1.DelayOffset
-	1,  // 23: tandem.configsync.v1.OffsetService.Commit:input_type -> tandem.configsync.v1.CommitRequest
-	3,  // 24: tandem.configsync.v1.OffsetService.CommitBatch:input_type -> tandem.configsync.v1.CommitBatchRequest
-	5,  // 25: tandem.configsync.v1.OffsetService.CommitStream:input_type -> tandem.configsync.v1.CommitStreamRequest
-	8,  // 26: tandem.configsync.v1.OffsetService.Query:input_type -> tandem.configsync.v1.QueryRequest
-	11, // 27: tandem.configsync.v1.OffsetService.Reset:input_type -> tandem.configsync.v1.ResetRequest
-	14, // 28: tandem.configsync.v1.OffsetService.RemoveOffsets:input_type -> tandem.configsync.v1.RemoveOffsetsRequest
-	16, // 29: tandem.configsync.v1.OffsetService.ListLag:input_type -> tandem.configsync.v1.ListLagRequest
-	23, // 30: tandem.configsync.v1.OffsetService.CommitDelay:input_type -> tandem.configsync.v1.CommitDelayRequest
-	25, // 31: tandem.configsync.v1.OffsetService.QueryDelay:input_type -> tandem.configsync.v1.QueryDelayRequest
-	27, // 32: tandem.configsync.v1.OffsetService.ResetDelay:input_type -> tandem.configsync.v1.ResetDelayRequest
-	2,  // 33: tandem.configsync.v1.OffsetService.Commit:output_type -> tandem.configsync.v1.CommitResponse
-	4,  // 34: tandem.configsync.v1.OffsetService.CommitBatch:output_type -> tandem.configsync.v1.CommitBatchResponse
-	6,  // 35: tandem.configsync.v1.OffsetService.CommitStream:output_type -> tandem.configsync.v1.CommitStreamResponse
-	9,  // 36: tandem.configsync.v1.OffsetService.Query:output_type -> tandem.configsync.v1.QueryResponse
-	12, // 37: tandem.configsync.v1.OffsetService.Reset:output_type -> tandem.configsync.v1.ResetResponse
-	15, // 38: tandem.configsync.v1.OffsetService.RemoveOffsets:output_type -> tandem.configsync.v1.RemoveOffsetsResponse
-	21, // 39: tandem.configsync.v1.OffsetService.ListLag:output_type -> tandem.configsync.v1.ListLagResponse
-	24, // 40: tandem.configsync.v1.OffsetService.CommitDelay:output_type -> tandem.configsync.v1.CommitDelayResponse
-	26, // 41: tandem.configsync.v1.OffsetService.QueryDelay:output_type -> tandem.configsync.v1.QueryDelayResponse
-	28, // 42: tandem.configsync.v1.OffsetService.ResetDelay:output_type -> tandem.configsync.v1.ResetDelayResponse
-	33, // [33:43] is the sub-list for method output_type
-	23, // [23:33] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	12, // 5: tandem.configsync.v1.QueryResponse.offsets:type_name -> tandem.configsync.v1.QueryOffset
+	12, // 6: tandem.configsync.v1.QueryResponse.starts:type_name -> tandem.configsync.v1.QueryOffset
+	8,  // 7: tandem.configsync.v1.QueryBatchRequest.queries:type_name -> tandem.configsync.v1.QueryRequest
+	9,  // 8: tandem.configsync.v1.QueryBatchResponse.results:type_name -> tandem.configsync.v1.QueryResponse
+	31, // 9: tandem.configsync.v1.ResetRequest.time:type_name -> google.protobuf.Timestamp
+	15, // 10: tandem.configsync.v1.ResetResponse.offsets:type_name -> tandem.configsync.v1.ResetOffset
+	22, // 11: tandem.configsync.v1.Lag.retries:type_name -> tandem.configsync.v1.WaitingRetries
+	20, // 12: tandem.configsync.v1.Lag.lite:type_name -> tandem.configsync.v1.LiteLag
+	21, // 13: tandem.configsync.v1.LiteLag.most_delayed:type_name -> tandem.configsync.v1.LiteTopicLag
+	21, // 14: tandem.configsync.v1.LiteLag.largest:type_name -> tandem.configsync.v1.LiteTopicLag
+	31, // 15: tandem.configsync.v1.LiteLag.newest_stored:type_name -> google.protobuf.Timestamp
+	31, // 16: tandem.configsync.v1.LiteTopicLag.oldest_stored:type_name -> google.protobuf.Timestamp
+	32, // 17: tandem.configsync.v1.LiteTopicLag.oldest:type_name -> tandem.configsync.v1.MessageProgress
+	33, // 18: tandem.configsync.v1.LiteTopicLag.stalled:type_name -> google.protobuf.Duration
+	31, // 19: tandem.configsync.v1.WaitingRetries.next_due:type_name -> google.protobuf.Timestamp
+	31, // 20: tandem.configsync.v1.WaitingRetries.oldest_stored:type_name -> google.protobuf.Timestamp
+	31, // 21: tandem.configsync.v1.WaitingRetries.oldest_due:type_name -> google.protobuf.Timestamp
+	19, // 22: tandem.configsync.v1.ListLagResponse.lags:type_name -> tandem.configsync.v1.Lag
+	24, // 23: tandem.configsync.v1.CommitDelayRequest.offsets:type_name -> tandem.configsync.v1.DelayOffset
+	24, // 24: tandem.configsync.v1.QueryDelayResponse.offsets:type_name -> tandem.configsync.v1.DelayOffset
+	1,  // 25: tandem.configsync.v1.OffsetService.Commit:input_type -> tandem.configsync.v1.CommitRequest
+	3,  // 26: tandem.configsync.v1.OffsetService.CommitBatch:input_type -> tandem.configsync.v1.CommitBatchRequest
+	5,  // 27: tandem.configsync.v1.OffsetService.CommitStream:input_type -> tandem.configsync.v1.CommitStreamRequest
+	8,  // 28: tandem.configsync.v1.OffsetService.Query:input_type -> tandem.configsync.v1.QueryRequest
+	10, // 29: tandem.configsync.v1.OffsetService.QueryBatch:input_type -> tandem.configsync.v1.QueryBatchRequest
+	13, // 30: tandem.configsync.v1.OffsetService.Reset:input_type -> tandem.configsync.v1.ResetRequest
+	16, // 31: tandem.configsync.v1.OffsetService.RemoveOffsets:input_type -> tandem.configsync.v1.RemoveOffsetsRequest
+	18, // 32: tandem.configsync.v1.OffsetService.ListLag:input_type -> tandem.configsync.v1.ListLagRequest
+	25, // 33: tandem.configsync.v1.OffsetService.CommitDelay:input_type -> tandem.configsync.v1.CommitDelayRequest
+	27, // 34: tandem.configsync.v1.OffsetService.QueryDelay:input_type -> tandem.configsync.v1.QueryDelayRequest
+	29, // 35: tandem.configsync.v1.OffsetService.ResetDelay:input_type -> tandem.configsync.v1.ResetDelayRequest
+	2,  // 36: tandem.configsync.v1.OffsetService.Commit:output_type -> tandem.configsync.v1.CommitResponse
+	4,  // 37: tandem.configsync.v1.OffsetService.CommitBatch:output_type -> tandem.configsync.v1.CommitBatchResponse
+	6,  // 38: tandem.configsync.v1.OffsetService.CommitStream:output_type -> tandem.configsync.v1.CommitStreamResponse
+	9,  // 39: tandem.configsync.v1.OffsetService.Query:output_type -> tandem.configsync.v1.QueryResponse
+	11, // 40: tandem.configsync.v1.OffsetService.QueryBatch:output_type -> tandem.configsync.v1.QueryBatchResponse
+	14, // 41: tandem.configsync.v1.OffsetService.Reset:output_type -> tandem.configsync.v1.ResetResponse
+	17, // 42: tandem.configsync.v1.OffsetService.RemoveOffsets:output_type -> tandem.configsync.v1.RemoveOffsetsResponse
+	23, // 43: tandem.configsync.v1.OffsetService.ListLag:output_type -> tandem.configsync.v1.ListLagResponse
+	26, // 44: tandem.configsync.v1.OffsetService.CommitDelay:output_type -> tandem.configsync.v1.CommitDelayResponse
+	28, // 45: tandem.configsync.v1.OffsetService.QueryDelay:output_type -> tandem.configsync.v1.QueryDelayResponse
+	30, // 46: tandem.configsync.v1.OffsetService.ResetDelay:output_type -> tandem.configsync.v1.ResetDelayResponse
+	36, // [36:47] is the sub-list for method output_type
+	25, // [25:36] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_offset_service_proto_init() }
@@ -2249,7 +2350,7 @@ func file_tandem_configsync_v1_offset_service_proto_init() {
 	file_tandem_configsync_v1_progress_proto_init()
 	file_tandem_configsync_v1_offset_service_proto_msgTypes[0].OneofWrappers = []any{}
 	file_tandem_configsync_v1_offset_service_proto_msgTypes[8].OneofWrappers = []any{}
-	file_tandem_configsync_v1_offset_service_proto_msgTypes[11].OneofWrappers = []any{
+	file_tandem_configsync_v1_offset_service_proto_msgTypes[13].OneofWrappers = []any{
 		(*ResetRequest_Offset)(nil),
 		(*ResetRequest_Time)(nil),
 		(*ResetRequest_Earliest)(nil),
@@ -2261,7 +2362,7 @@ func file_tandem_configsync_v1_offset_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_configsync_v1_offset_service_proto_rawDesc), len(file_tandem_configsync_v1_offset_service_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   29,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

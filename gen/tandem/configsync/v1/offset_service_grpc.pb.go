@@ -23,6 +23,7 @@ const (
 	OffsetService_CommitBatch_FullMethodName   = "/tandem.configsync.v1.OffsetService/CommitBatch"
 	OffsetService_CommitStream_FullMethodName  = "/tandem.configsync.v1.OffsetService/CommitStream"
 	OffsetService_Query_FullMethodName         = "/tandem.configsync.v1.OffsetService/Query"
+	OffsetService_QueryBatch_FullMethodName    = "/tandem.configsync.v1.OffsetService/QueryBatch"
 	OffsetService_Reset_FullMethodName         = "/tandem.configsync.v1.OffsetService/Reset"
 	OffsetService_RemoveOffsets_FullMethodName = "/tandem.configsync.v1.OffsetService/RemoveOffsets"
 	OffsetService_ListLag_FullMethodName       = "/tandem.configsync.v1.OffsetService/ListLag"
@@ -49,6 +50,8 @@ type OffsetServiceClient interface {
 	CommitStream(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[CommitStreamRequest, CommitStreamResponse], error)
 	// Query returns the offsets of a group in a topic, those of commits that are not saved yet included.
 	Query(ctx context.Context, in *QueryRequest, opts ...grpc.CallOption) (*QueryResponse, error)
+	// QueryBatch answers up to 128 queries. It fails if one of them fails.
+	QueryBatch(ctx context.Context, in *QueryBatchRequest, opts ...grpc.CallOption) (*QueryBatchResponse, error)
 	// Reset sets offsets of a group in a topic, backwards too, and raises their reset epoch; durable when answered.
 	// A later commit with a higher offset and without a reset_epoch undoes it.
 	//
@@ -117,6 +120,16 @@ func (c *offsetServiceClient) Query(ctx context.Context, in *QueryRequest, opts 
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(QueryResponse)
 	err := c.cc.Invoke(ctx, OffsetService_Query_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *offsetServiceClient) QueryBatch(ctx context.Context, in *QueryBatchRequest, opts ...grpc.CallOption) (*QueryBatchResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(QueryBatchResponse)
+	err := c.cc.Invoke(ctx, OffsetService_QueryBatch_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -201,6 +214,8 @@ type OffsetServiceServer interface {
 	CommitStream(grpc.BidiStreamingServer[CommitStreamRequest, CommitStreamResponse]) error
 	// Query returns the offsets of a group in a topic, those of commits that are not saved yet included.
 	Query(context.Context, *QueryRequest) (*QueryResponse, error)
+	// QueryBatch answers up to 128 queries. It fails if one of them fails.
+	QueryBatch(context.Context, *QueryBatchRequest) (*QueryBatchResponse, error)
 	// Reset sets offsets of a group in a topic, backwards too, and raises their reset epoch; durable when answered.
 	// A later commit with a higher offset and without a reset_epoch undoes it.
 	//
@@ -243,6 +258,9 @@ func (UnimplementedOffsetServiceServer) CommitStream(grpc.BidiStreamingServer[Co
 }
 func (UnimplementedOffsetServiceServer) Query(context.Context, *QueryRequest) (*QueryResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Query not implemented")
+}
+func (UnimplementedOffsetServiceServer) QueryBatch(context.Context, *QueryBatchRequest) (*QueryBatchResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method QueryBatch not implemented")
 }
 func (UnimplementedOffsetServiceServer) Reset(context.Context, *ResetRequest) (*ResetResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Reset not implemented")
@@ -340,6 +358,24 @@ func _OffsetService_Query_Handler(srv interface{}, ctx context.Context, dec func
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(OffsetServiceServer).Query(ctx, req.(*QueryRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _OffsetService_QueryBatch_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(QueryBatchRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(OffsetServiceServer).QueryBatch(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: OffsetService_QueryBatch_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(OffsetServiceServer).QueryBatch(ctx, req.(*QueryBatchRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -470,6 +506,10 @@ var OffsetService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Query",
 			Handler:    _OffsetService_Query_Handler,
+		},
+		{
+			MethodName: "QueryBatch",
+			Handler:    _OffsetService_QueryBatch_Handler,
 		},
 		{
 			MethodName: "Reset",
