@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
+	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/spawn"
@@ -94,25 +95,28 @@ func (t *tables) add(s scenario, number, round int) {
 // window is the attribute of a topic that only Tandem knows.
 const window = "dedup.window"
 
-// startTandem starts one node, with these tables.
+// startTandem starts one node, and creates these tables through the admin API.
 func startTandem(ctx context.Context, l *cluster.Launcher, t tables) server {
 	c := must.Get(l.Start(ctx, 1, slices.Concat(sameSettings, []string{
 		fmt.Sprint("transactionTimeOut=", transactionTimeout), fmt.Sprint("transactionCheckInterval=", checkInterval),
 	})...))
+	node := c.Nodes[0]
+	// The timeout is the producers' timeout in Play.java. The name is the cluster's name in package rocketmq.
+	must.Do(c.AddProxy(ctx, node, "classic.sendMsgTimeout=60s", "classic.clusterName=tandem", "adminAPI=on"))
+	must.Get(c.Ready(ctx))
+	conn := must.Get(l.Dial(node.ProxyAddr))
+	defer conn.Close() //nolint:errcheck // All answers have come.
+	topics, groups := adminv1.NewTopicServiceClient(conn), adminv1.NewConsumerGroupServiceClient(conn)
 	var windows int32
 	for _, topic := range t.topics {
-		must.Get(c.Config.Topics().Create(ctx, topic, nil))
+		must.Get(topics.CreateTopic(ctx, &adminv1.CreateTopicRequest{Topic: topic}))
 		if topic.GetAttributes()[window] != "" {
 			windows++
 		}
 	}
 	for _, group := range t.groups {
-		must.Get(c.Config.Groups().Create(ctx, group, nil))
+		must.Get(groups.CreateConsumerGroup(ctx, &adminv1.CreateConsumerGroupRequest{Group: group}))
 	}
-	node := c.Nodes[0]
-	// The timeout is the producers' timeout in Play.java. The name is the cluster's name in package rocketmq.
-	must.Do(c.AddProxy(ctx, node, "classic.sendMsgTimeout=60s", "classic.clusterName=tandem"))
-	must.Get(c.Ready(ctx))
 	if windows > 0 {
 		must.Do(c.AwaitWindows(ctx, windows))
 	}
