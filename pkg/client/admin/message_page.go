@@ -32,7 +32,7 @@ type pageEntry interface {
 	GetSize() int32
 }
 
-// collector takes messages in any order, and keeps only those of its page, so that a search needs bounded memory.
+// collector takes messages in any order, and keeps only one page of them, so that a search needs bounded memory.
 type collector[E pageEntry] struct {
 	MessagePage
 

@@ -94,7 +94,7 @@ func (a *advice[E]) removedAttributes() {
 	a.addAttributes(WarnAttributeRemoved, removed, " is removed, because all attributes are replaced")
 }
 
-// storedOnly warns of those of the fields that the change sets, and of the attributes that are not known.
+// storedOnly warns of each given field that the change sets, and of the attributes that are not known.
 func (a *advice[E]) storedOnly(known rocketmq.Attributes, fields ...string) {
 	const text = " is kept for RocketMQ, and nothing in Tandem obeys it"
 	for _, field := range fields {

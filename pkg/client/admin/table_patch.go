@@ -113,7 +113,7 @@ func checkWildcard[E Entry](e E) error {
 	return nil
 }
 
-// settableFields returns the fields that a change can set, and those of them that an entry has.
+// settableFields returns the fields that a change can set, and which of these fields an entry has.
 func settableFields(e proto.Message) (settable, set []string) {
 	all := e.ProtoReflect().Descriptor().Fields()
 	for i := range all.Len() {

@@ -57,7 +57,7 @@ type row struct {
 	right authz.Right
 }
 
-// Methods returns all methods of Tandem's protos that the test binary has, except those of the admin API. The proxy's
+// Methods returns all methods of Tandem's protos that the test binary has, except the admin API's methods. The proxy's
 // tests walk these, because they need complete requests.
 func Methods() (all []protoreflect.MethodDescriptor) {
 	protoregistry.GlobalFiles.RangeFiles(func(f protoreflect.FileDescriptor) bool {

@@ -123,7 +123,7 @@ type classicPort struct {
 	classic.Port
 }
 
-// allPorts returns the ports that serve both protocols, followed by those of classic.listen.
+// allPorts returns the ports that serve both protocols, followed by the ports of classic.listen.
 func allPorts(main []net.Listener, further []classicPort) (all []classicPort) {
 	for _, ln := range main {
 		all = append(all, classicPort{Listener: ln})
