@@ -10,6 +10,10 @@ import (
 type clusterService struct {
 	adminv1.UnimplementedClusterServiceServer
 	*Server
+
+	// noticeTurn lets one status at a time read the lag of all consumer groups. Every account may poll the status, and
+	// many such reads would take the CPU from sends.
+	noticeTurn chan struct{}
 }
 
 // GetLayout implements ClusterService.

@@ -33,7 +33,7 @@ func (s clusterService) GetClusterStatus(
 ) (*adminv1.GetClusterStatusResponse, error) {
 	return serve(ctx, s.Server, req.GetBroker(),
 		func(ctx context.Context, c *admin.Cluster) (*adminv1.GetClusterStatusResponse, error) {
-			reader, err := newStatusReader(c, req)
+			reader, err := s.newStatusReader(c, req)
 			if err != nil {
 				return nil, err
 			}
@@ -51,7 +51,7 @@ func (s clusterService) WatchClusterStatus(
 		if interval < minWatchInterval || interval > maxWatchInterval {
 			return errdefs.Invalid("interval", "%v is not within 100ms and 1h", interval)
 		}
-		reader, err := newStatusReader(c, req)
+		reader, err := s.newStatusReader(c, req)
 		if err != nil {
 			return err
 		}
@@ -93,12 +93,13 @@ type statusReader struct {
 	cluster           *admin.Cluster
 	patience          time.Duration
 	full, skipNotices bool
+	noticeTurn        chan struct{}
 
 	notices   []admin.ConsumerNotice
 	noticedAt time.Time
 }
 
-func newStatusReader(c *admin.Cluster, req statusRequest) (*statusReader, error) {
+func (s clusterService) newStatusReader(c *admin.Cluster, req statusRequest) (*statusReader, error) {
 	patience := cmp.Or(req.GetNodeTimeout().AsDuration(), time.Second)
 	if patience < 0 {
 		return nil, errdefs.Invalid("node_timeout", "%v is negative", patience)
@@ -107,7 +108,7 @@ func newStatusReader(c *admin.Cluster, req statusRequest) (*statusReader, error)
 		return nil, errdefs.Invalid("view", "%d is not known", req.GetView())
 	}
 	return &statusReader{
-		cluster: c.WithStatusPatience(patience), patience: min(patience, maxWatchInterval),
+		cluster: c.WithStatusPatience(patience), patience: min(patience, maxWatchInterval), noticeTurn: s.noticeTurn,
 		full: req.GetView() == adminv1.StatusView_STATUS_VIEW_FULL, skipNotices: req.GetSkipConsumerNotices(),
 	}, nil
 }
@@ -116,10 +117,7 @@ func (r *statusReader) read(ctx context.Context) (_ *adminv1.ClusterStatus, miss
 	s := r.cluster.Status(ctx)
 	lacksMaster := func(b admin.BrokerStatus) bool { return b.Master == "" || b.Leader == "" }
 	if !r.skipNotices && time.Since(r.noticedAt) > noticeInterval && !slices.ContainsFunc(s.Brokers, lacksMaster) {
-		ctx, cancel := context.WithTimeout(ctx, 2*r.patience)
-		defer cancel()
-		r.notices, _ = r.cluster.ConsumerNotices(ctx) // They only add to the answer, so a failure leaves them out.
-		r.noticedAt = time.Now()
+		r.refreshNotices(ctx, r.cluster.ConsumerNotices)
 	}
 	for _, n := range r.notices {
 		s.AddNotices(n.Problem())
@@ -130,6 +128,21 @@ func (r *statusReader) read(ctx context.Context) (_ *adminv1.ClusterStatus, miss
 		}
 	}
 	return clusterStatusOf(s, r.full), missing
+}
+
+// refreshNotices reads the notices, unless other calls keep the turn for too long. The notices only add to the answer,
+// so a failure leaves them out.
+func (r *statusReader) refreshNotices(ctx context.Context, read func(context.Context) ([]admin.ConsumerNotice, error)) {
+	ctx, cancel := context.WithTimeout(ctx, 2*r.patience)
+	defer cancel()
+	select {
+	case r.noticeTurn <- struct{}{}:
+		defer func() { <-r.noticeTurn }()
+		r.notices, _ = read(ctx)
+		r.noticedAt = time.Now()
+	case <-time.After(r.patience):
+	case <-ctx.Done():
+	}
 }
 
 // silenceOf returns the first node's error if no node of a broker group has answered, and otherwise nil.

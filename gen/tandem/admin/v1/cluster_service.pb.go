@@ -124,7 +124,8 @@ type GetClusterStatusRequest struct {
 	// How long a silent node is waited for. The default is about a second, and the proxy limits it to its own timeout.
 	NodeTimeout *durationpb.Duration `protobuf:"bytes,3,opt,name=node_timeout,json=nodeTimeout,proto3" json:"node_timeout,omitempty"`
 	// Leaves out the notices NO_MEMBERS and DEAD_LETTERS, for which the lag of all consumer groups is read. They are also
-	// left out while a broker group has no master, or if reading them takes more than twice node_timeout.
+	// left out while a broker group has no master, or if reading them takes more than twice node_timeout. A proxy reads
+	// them for one call at a time, and a call waits for node_timeout at most.
 	SkipConsumerNotices bool `protobuf:"varint,4,opt,name=skip_consumer_notices,json=skipConsumerNotices,proto3" json:"skip_consumer_notices,omitempty"`
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
@@ -251,7 +252,8 @@ type WatchClusterStatusRequest struct {
 	// How long a silent node is waited for. The default is about a second, and the proxy limits it to its own timeout.
 	NodeTimeout *durationpb.Duration `protobuf:"bytes,3,opt,name=node_timeout,json=nodeTimeout,proto3" json:"node_timeout,omitempty"`
 	// Leaves out the notices NO_MEMBERS and DEAD_LETTERS, for which the lag of all consumer groups is read. They are also
-	// left out while a broker group has no master, or if reading them takes more than twice node_timeout.
+	// left out while a broker group has no master, or if reading them takes more than twice node_timeout. A proxy reads
+	// them for one call at a time, and a call waits for node_timeout at most.
 	SkipConsumerNotices bool `protobuf:"varint,4,opt,name=skip_consumer_notices,json=skipConsumerNotices,proto3" json:"skip_consumer_notices,omitempty"`
 	// The time between two responses, from 100 ms to an hour. The default is a second.
 	Interval      *durationpb.Duration `protobuf:"bytes,5,opt,name=interval,proto3" json:"interval,omitempty"`
