@@ -92,13 +92,13 @@ func ToStatus(err error) error {
 func build(e *errdefs.Error, fields []*errdefs.Error) error {
 	info := &errdetails.ErrorInfo{Reason: e.Reason, Domain: Domain, Metadata: make(map[string]string, len(e.Meta)+1)}
 	for k, v := range e.Meta {
-		info.Metadata[k] = strings.ToValidUTF8(v, "\uFFFD")
+		info.Metadata[k] = fitted(v)
 	}
 	if e.Remedy != "" {
-		info.Metadata[remedyKey] = e.Remedy
+		info.Metadata[remedyKey] = fitted(e.Remedy)
 	}
 	details := []protoadapt.MessageV1{info}
-	text := publicText(e)
+	text := fitted(publicText(e))
 	if len(fields) < 2 {
 		fields = []*errdefs.Error{e}
 	}
@@ -107,8 +107,8 @@ func build(e *errdefs.Error, fields []*errdefs.Error) error {
 		var parts []string
 		for _, f := range fields {
 			bad.FieldViolations = append(bad.FieldViolations,
-				&errdetails.BadRequest_FieldViolation{Field: f.Field, Description: publicText(f), Reason: f.Reason})
-			parts = append(parts, f.Field+": "+publicText(f))
+				&errdetails.BadRequest_FieldViolation{Field: f.Field, Description: fitted(publicText(f)), Reason: f.Reason})
+			parts = append(parts, f.Field+": "+fitted(publicText(f)))
 		}
 		details = append(details, bad)
 		text = strings.Join(parts, "; ")
@@ -117,13 +117,25 @@ func build(e *errdefs.Error, fields []*errdefs.Error) error {
 		details = append(details, &errdetails.RetryInfo{RetryDelay: durationpb.New(e.RetryAfter)})
 	}
 	if e.Remedy != "" {
-		text += "; " + e.Remedy
+		text += "; " + fitted(e.Remedy)
 	}
 	st := status.New(CodeOf(e.Class), strings.ToValidUTF8(text, "\uFFFD"))
 	if full, err := st.WithDetails(details...); err == nil {
 		st = full
 	}
 	return st.Err()
+}
+
+// maxErrorText bounds each text of a status. An error may repeat a long name from its request, and gRPC resets a
+// stream whose status exceeds maxHeaders.
+const maxErrorText = 4 << 10
+
+// fitted returns a text as valid UTF-8 that fits into a status.
+func fitted(text string) string {
+	if text = strings.ToValidUTF8(text, "\uFFFD"); len(text) > maxErrorText {
+		return strings.ToValidUTF8(text[:maxErrorText], "") + "..."
+	}
+	return text
 }
 
 // publicText is the message with those causes that are known to hold no paths.

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
@@ -39,6 +40,19 @@ func TestErrorsSurviveTheWire(t *testing.T) {
 				t.Errorf("got  %v %v\nwant %v %v", got, got.RetryAfter, want, err.RetryAfter)
 			}
 		})
+	}
+}
+
+func TestAnErrorThatRepeatsALongNameFitsATrailer(t *testing.T) {
+	name := strings.Repeat("é", 100_000)
+	sent := errdefs.Invalid("name", "%s is not known", name).With("name", name).WithRemedy("create %s", name)
+	s := status.Convert(grpcx.ToStatus(sent))
+	// A trailer has the message in percent-encoding, and the whole status in base 64.
+	if size := 3*len(s.Message()) + proto.Size(s.Proto())*4/3; size > 60<<10 {
+		t.Errorf("the trailer has %d bytes", size)
+	}
+	if got := errdefs.As(grpcx.FromStatus(s.Err())); got.Field != "name" || got.Reason != sent.Reason {
+		t.Errorf("the error arrives as %.200v", got)
 	}
 }
 
