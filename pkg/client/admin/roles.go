@@ -107,6 +107,8 @@ func (c *Cluster) findStorage(ctx context.Context, r RoleRequest) (*Broker, stri
 		return nil, "", mixed
 	case r.Address == "" && r.NodeID == nil:
 		return nil, "", errdefs.Invalid("address", "is empty").WithRemedy("name a storage by its address or its node id")
+	case r.Address == "" && *r.NodeID < 0:
+		return nil, "", ErrNoSuchNode.WithField("node_id").WithMsg("%d is negative", *r.NodeID)
 	case r.Address == "":
 		return c.findStorageByID(ctx, *r.NodeID)
 	}

@@ -39,6 +39,7 @@ func TestOnlyAStorageOfTheLayoutIsPromoted(t *testing.T) {
 		{Node: &byAddress{Address: outsider.Addr()}}:           "address",
 		{Broker: "b", Node: &byAddress{Address: slave.Addr()}}: "address",
 		{Node: &byID{NodeId: 1}}:                               "broker",
+		{Node: &byID{NodeId: -1}}:                              "node_id",
 		{Broker: "a", Node: &byID{NodeId: 7}}:                  "node_id",
 	} {
 		_, err := api.Promote(t.Context(), req)

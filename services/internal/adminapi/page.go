@@ -36,7 +36,8 @@ type page struct {
 
 func pageOf(req pagedRequest) (page, error) {
 	if req.GetPageSize() < 0 {
-		return page{}, errdefs.Invalid("page_size", "%d is negative", req.GetPageSize())
+		return page{}, errdefs.Invalid("page_size", "%d is negative", req.GetPageSize()).
+			WithRemedy("use a positive size, or 0 for the default")
 	}
 	rest := proto.Clone(req).ProtoReflect()
 	rest.Clear(rest.Descriptor().Fields().ByName("page_size"))
