@@ -105,7 +105,6 @@ func startTandem(ctx context.Context, l *cluster.Launcher, t tables) server {
 	must.Do(c.AddProxy(ctx, node, "classic.sendMsgTimeout=60s", "classic.clusterName=tandem", "adminAPI=on"))
 	must.Get(c.Ready(ctx))
 	conn := must.Get(l.Dial(node.ProxyAddr))
-	defer conn.Close() //nolint:errcheck // All answers have come.
 	topics, groups := adminv1.NewTopicServiceClient(conn), adminv1.NewConsumerGroupServiceClient(conn)
 	var windows int32
 	for _, topic := range t.topics {
