@@ -2,6 +2,7 @@ package offset
 
 import (
 	"context"
+	"fmt"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -21,7 +22,7 @@ func (s *Service) QueryBatch(
 	for i, query := range req.GetQueries() {
 		result, err := s.Query(ctx, query)
 		if errdefs.ClassOf(err) == errdefs.InvalidArgument {
-			err = at("queries", i, err)
+			err = at(fmt.Sprintf("queries[%d]", i), i, err)
 		}
 		if err != nil {
 			return nil, err
