@@ -10,8 +10,8 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/apps"
-	"github.com/tandemlog/tandem/deploy/e2e/sim/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"

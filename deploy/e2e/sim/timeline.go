@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/sim/judge"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 )
 
 // maxShown is how many findings of one check the timeline shows.

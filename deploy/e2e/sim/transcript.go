@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/apps"
-	"github.com/tandemlog/tandem/deploy/e2e/sim/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"

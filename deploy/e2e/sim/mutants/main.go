@@ -14,8 +14,8 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/sim/judge"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/sim/judge"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 )
 
 // mutant leaves out a rule of package archive.

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/sim"
-	"github.com/tandemlog/tandem/deploy/e2e/sim/judge"
 )
 
 // The files of a run.
