@@ -15,6 +15,8 @@ type History struct {
 	messages  []*message // in the order of their sends
 	byID      map[string]*message
 	delivered int
+	handouts  []*Delivery         // in the order of their arrival
+	absences  map[string][]period // by topic
 	risks     []period
 	resets    []Reset
 	audiences []*Audience
@@ -34,7 +36,7 @@ type History struct {
 func New() *History {
 	return &History{
 		began: time.Now(), byID: map[string]*message{}, states: map[string][]State{}, changes: map[Entry]change{},
-		logs: map[string]*logs{}, deleted: map[string]int{},
+		logs: map[string]*logs{}, deleted: map[string]int{}, absences: map[string][]period{},
 	}
 }
 
@@ -45,8 +47,11 @@ type Message struct {
 	Key string
 	// Expiry is set if Key names a lite topic, which expires after so long without a message.
 	Expiry time.Duration
-	// Prioritized says that the message has a priority.
+	// Prioritized says that the message has a Priority, of which a larger one is more urgent.
 	Prioritized bool
+	Priority    int
+	// Attempts is how often its group has to try it before it may become a dead letter. 0 stands for 1.
+	Attempts int
 	// Due is the time of a delayed message.
 	Due time.Time
 	// Transactional messages wait for a commit.
@@ -60,15 +65,9 @@ type message struct {
 	sent, confirmed time.Time
 	tries           int
 	decided, commit bool
-	deliveries      []delivery
-	isFirst         bool // it has had the offset 0 of its lite topic
-}
-
-type delivery struct {
-	number int // among all deliveries
-	at     time.Time
-	failed bool      // the listener has failed on it
-	acked  time.Time // when an acknowledgement was answered with OK
+	handouts        []*Delivery
+	deliveries      []*Delivery // those that have reached a listener
+	isFirst         bool        // it has had the offset 0 of its lite topic
 }
 
 type period struct{ from, to time.Time }
@@ -107,19 +106,6 @@ func (h *History) Decide(id string, commit bool) {
 func (h *History) Outcome(id string) (commit, decided bool) {
 	defer h.lock()()
 	return h.byID[id].commit, h.byID[id].decided
-}
-
-// Deliver notes that a listener has got a message. acked notes the OK to its acknowledgement.
-func (h *History) Deliver(id string, failed bool) (acked func()) {
-	defer h.lock()()
-	m := h.byID[id]
-	i := len(m.deliveries)
-	h.delivered++
-	m.deliveries = append(m.deliveries, delivery{number: h.delivered, at: time.Now(), failed: failed})
-	return func() {
-		defer h.lock()()
-		m.deliveries[i].acked = time.Now()
-	}
 }
 
 // Risk notes that the layout promises nothing for what was stored from a time on until now.

@@ -98,7 +98,7 @@ func (h *History) mayHaveExpired(m *message, s Stored) bool {
 func (h *History) leavesOffset(m *message, broker string, beyond time.Time) bool {
 	// Members subscribe to each lite topic again within this time, so a later loss of the offset excuses nothing.
 	const abandoned = 10 * time.Minute
-	return slices.ContainsFunc(m.deliveries, func(d delivery) bool {
+	return slices.ContainsFunc(m.deliveries, func(d *Delivery) bool {
 		return !d.acked.IsZero() && d.acked.Before(beyond) && !h.atRisk(m.sent, beyond.Add(abandoned)) &&
 			ackKept(h.states[broker], d.acked, beyond.Add(abandoned))
 	})

@@ -58,7 +58,7 @@ func (h *History) promised(m *message) bool {
 
 // consumed returns when a listener first succeeded with the message; zero: never.
 func (m *message) consumed() time.Time {
-	if i := slices.IndexFunc(m.deliveries, func(d delivery) bool { return !d.failed }); i >= 0 {
+	if i := slices.IndexFunc(m.deliveries, func(d *Delivery) bool { return !d.failed }); i >= 0 {
 		return m.deliveries[i].at
 	}
 	return time.Time{}
@@ -66,7 +66,7 @@ func (m *message) consumed() time.Time {
 
 // retryAtRisk reports whether the copy may be lost that was made of a message after a failure.
 func (h *History) retryAtRisk(m *message) bool {
-	return slices.ContainsFunc(m.deliveries, func(d delivery) bool { return h.atRisk(d.at, d.at.Add(time.Minute)) })
+	return slices.ContainsFunc(m.deliveries, func(d *Delivery) bool { return h.atRisk(d.at, d.at.Add(time.Minute)) })
 }
 
 // passedByReset reports whether a reset may have taken a group that had lag past the message.
@@ -78,7 +78,7 @@ func (h *History) passedByReset(m *message) bool {
 func (h *History) undoneReset(m *message) (Reset, bool) {
 	for i, r := range h.resets {
 		covered := r.Saved && r.Topic == m.Topic && m.sent.After(r.To) && h.promised(m) && m.confirmed.Before(r.Asked)
-		if covered && !slices.ContainsFunc(m.deliveries, func(d delivery) bool { return !d.at.Before(r.Asked) }) &&
+		if covered && !slices.ContainsFunc(m.deliveries, func(d *Delivery) bool { return !d.at.Before(r.Asked) }) &&
 			!h.atRisk(r.Asked, r.Asked) && !passedByNext(h.resets[i+1:], m) {
 			return r, true
 		}
@@ -138,7 +138,7 @@ func mostInOneGroup(brokers []string) (most int) {
 
 // order is the place of a consumed message's first success among all deliveries. A batch's deliveries have one time.
 func (m *message) order() int {
-	return m.deliveries[slices.IndexFunc(m.deliveries, func(d delivery) bool { return !d.failed })].number
+	return m.deliveries[slices.IndexFunc(m.deliveries, func(d *Delivery) bool { return !d.failed })].number
 }
 
 // resetTime is how long after its call a reset may take effect.
