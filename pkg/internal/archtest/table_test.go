@@ -238,6 +238,7 @@ func table() map[string]string {
 		"deploy/e2e/cluster":                     "pkg gen faults internal/wait",
 		"deploy/e2e/internal/harness":            "pkg gen cluster internal/must",
 		"deploy/e2e/internal/cgroup":             "",
+		"deploy/e2e/internal/machines":           "",
 		"deploy/e2e/internal/light":              "pkg gen",
 		"deploy/e2e/scale":                       "pkg gen cluster faults rocketmq internal/cgroup internal/harness internal/light internal/must internal/wait",
 		"deploy/e2e/internal/must":               "backoff",
