@@ -317,8 +317,10 @@ type Proxy struct {
 	Limits []*Limit `protobuf:"bytes,9,rep,name=limits,proto3" json:"limits,omitempty"`
 	// Unset: the proxy is of release 4 or older.
 	KnowsLiteTopics bool `protobuf:"varint,10,opt,name=knows_lite_topics,json=knowsLiteTopics,proto3" json:"knows_lite_topics,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The certificates of the proxy that expire within 30 days.
+	ExpiringCertificates []*ExpiringCertificate `protobuf:"bytes,20,rep,name=expiring_certificates,json=expiringCertificates,proto3" json:"expiring_certificates,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *Proxy) Reset() {
@@ -419,6 +421,13 @@ func (x *Proxy) GetKnowsLiteTopics() bool {
 		return x.KnowsLiteTopics
 	}
 	return false
+}
+
+func (x *Proxy) GetExpiringCertificates() []*ExpiringCertificate {
+	if x != nil {
+		return x.ExpiringCertificates
+	}
+	return nil
 }
 
 // Limit is a bound that a proxy has reached, in words for an operator.
@@ -663,7 +672,7 @@ var File_tandem_cluster_v1_discovery_service_proto protoreflect.FileDescriptor
 
 const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	"\n" +
-	")tandem/cluster/v1/discovery_service.proto\x12\x11tandem.cluster.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1btandem/authz/v1/right.proto\"\x11\n" +
+	")tandem/cluster/v1/discovery_service.proto\x12\x11tandem.cluster.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/cluster/v1/certificate.proto\"\x11\n" +
 	"\x0fDescribeRequest\"\xa4\x01\n" +
 	"\x10DescribeResponse\x12/\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1b.tandem.cluster.v1.NodeKindR\x04kind\x12+\n" +
@@ -682,7 +691,7 @@ const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	"\x06master\x18\b \x01(\bR\x06master\x12\x15\n" +
 	"\x06log_id\x18\t \x01(\x06R\x05logId\x12*\n" +
 	"\x11knows_lite_topics\x18\n" +
-	" \x01(\bR\x0fknowsLiteTopics\"\xfb\x02\n" +
+	" \x01(\bR\x0fknowsLiteTopics\"\xd8\x03\n" +
 	"\x05Proxy\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x16\n" +
 	"\x06listen\x18\x02 \x01(\tR\x06listen\x12\x18\n" +
@@ -695,7 +704,8 @@ const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	"\bdraining\x18\b \x01(\bR\bdraining\x120\n" +
 	"\x06limits\x18\t \x03(\v2\x18.tandem.cluster.v1.LimitR\x06limits\x12*\n" +
 	"\x11knows_lite_topics\x18\n" +
-	" \x01(\bR\x0fknowsLiteTopics\"9\n" +
+	" \x01(\bR\x0fknowsLiteTopics\x12[\n" +
+	"\x15expiring_certificates\x18\x14 \x03(\v2&.tandem.cluster.v1.ExpiringCertificateR\x14expiringCertificates\"9\n" +
 	"\x05Limit\x12\x18\n" +
 	"\aproblem\x18\x01 \x01(\tR\aproblem\x12\x16\n" +
 	"\x06remedy\x18\x02 \x01(\tR\x06remedy\"\xf5\x01\n" +
@@ -749,6 +759,7 @@ var file_tandem_cluster_v1_discovery_service_proto_goTypes = []any{
 	(*AnnounceResponse)(nil),      // 8: tandem.cluster.v1.AnnounceResponse
 	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
 	(*durationpb.Duration)(nil),   // 10: google.protobuf.Duration
+	(*ExpiringCertificate)(nil),   // 11: tandem.cluster.v1.ExpiringCertificate
 }
 var file_tandem_cluster_v1_discovery_service_proto_depIdxs = []int32{
 	0,  // 0: tandem.cluster.v1.DescribeResponse.kind:type_name -> tandem.cluster.v1.NodeKind
@@ -759,16 +770,17 @@ var file_tandem_cluster_v1_discovery_service_proto_depIdxs = []int32{
 	6,  // 5: tandem.cluster.v1.Proxy.routes:type_name -> tandem.cluster.v1.Route
 	10, // 6: tandem.cluster.v1.Proxy.age:type_name -> google.protobuf.Duration
 	5,  // 7: tandem.cluster.v1.Proxy.limits:type_name -> tandem.cluster.v1.Limit
-	4,  // 8: tandem.cluster.v1.AnnounceRequest.proxy:type_name -> tandem.cluster.v1.Proxy
-	1,  // 9: tandem.cluster.v1.DiscoveryService.Describe:input_type -> tandem.cluster.v1.DescribeRequest
-	7,  // 10: tandem.cluster.v1.ProxyRegistryService.Announce:input_type -> tandem.cluster.v1.AnnounceRequest
-	2,  // 11: tandem.cluster.v1.DiscoveryService.Describe:output_type -> tandem.cluster.v1.DescribeResponse
-	8,  // 12: tandem.cluster.v1.ProxyRegistryService.Announce:output_type -> tandem.cluster.v1.AnnounceResponse
-	11, // [11:13] is the sub-list for method output_type
-	9,  // [9:11] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	11, // 8: tandem.cluster.v1.Proxy.expiring_certificates:type_name -> tandem.cluster.v1.ExpiringCertificate
+	4,  // 9: tandem.cluster.v1.AnnounceRequest.proxy:type_name -> tandem.cluster.v1.Proxy
+	1,  // 10: tandem.cluster.v1.DiscoveryService.Describe:input_type -> tandem.cluster.v1.DescribeRequest
+	7,  // 11: tandem.cluster.v1.ProxyRegistryService.Announce:input_type -> tandem.cluster.v1.AnnounceRequest
+	2,  // 12: tandem.cluster.v1.DiscoveryService.Describe:output_type -> tandem.cluster.v1.DescribeResponse
+	8,  // 13: tandem.cluster.v1.ProxyRegistryService.Announce:output_type -> tandem.cluster.v1.AnnounceResponse
+	12, // [12:14] is the sub-list for method output_type
+	10, // [10:12] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_tandem_cluster_v1_discovery_service_proto_init() }
@@ -776,6 +788,7 @@ func file_tandem_cluster_v1_discovery_service_proto_init() {
 	if File_tandem_cluster_v1_discovery_service_proto != nil {
 		return
 	}
+	file_tandem_cluster_v1_certificate_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -8,6 +8,7 @@ package configsyncv1
 
 import (
 	v1 "github.com/tandemlog/tandem/gen/tandem/authz/v1"
+	v11 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
@@ -337,9 +338,11 @@ type StatusResponse struct {
 	// Rights are on, and the node's broker group keeps the accounts of the cluster.
 	KeepsAccounts bool `protobuf:"varint,26,opt,name=keeps_accounts,json=keepsAccounts,proto3" json:"keeps_accounts,omitempty"`
 	// How this process checks its callers.
-	Rights        *v1.GuardStatus `protobuf:"bytes,50,opt,name=rights,proto3" json:"rights,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Rights *v1.GuardStatus `protobuf:"bytes,50,opt,name=rights,proto3" json:"rights,omitempty"`
+	// The certificates of this process that expire within 30 days.
+	ExpiringCertificates []*v11.ExpiringCertificate `protobuf:"bytes,55,rep,name=expiring_certificates,json=expiringCertificates,proto3" json:"expiring_certificates,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *StatusResponse) Reset() {
@@ -536,6 +539,13 @@ func (x *StatusResponse) GetKeepsAccounts() bool {
 func (x *StatusResponse) GetRights() *v1.GuardStatus {
 	if x != nil {
 		return x.Rights
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetExpiringCertificates() []*v11.ExpiringCertificate {
+	if x != nil {
+		return x.ExpiringCertificates
 	}
 	return nil
 }
@@ -1229,7 +1239,7 @@ var File_tandem_configsync_v1_config_admin_service_proto protoreflect.FileDescri
 
 const file_tandem_configsync_v1_config_admin_service_proto_rawDesc = "" +
 	"\n" +
-	"/tandem/configsync/v1/config_admin_service.proto\x12\x14tandem.configsync.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a#tandem/authz/v1/guard_service.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/configsync/v1/stand_in.proto\x1a tandem/configsync/v1/table.proto\"\x0f\n" +
+	"/tandem/configsync/v1/config_admin_service.proto\x12\x14tandem.configsync.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a#tandem/authz/v1/guard_service.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/cluster/v1/certificate.proto\x1a#tandem/configsync/v1/stand_in.proto\x1a tandem/configsync/v1/table.proto\"\x0f\n" +
 	"\rStatusRequest\"\xa3\x05\n" +
 	"\n" +
 	"KindStatus\x12.\n" +
@@ -1250,7 +1260,7 @@ const file_tandem_configsync_v1_config_admin_service_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a9\n" +
 	"\vRoundsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xcd\x06\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xaa\a\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -1280,7 +1290,8 @@ const file_tandem_configsync_v1_config_admin_service_proto_rawDesc = "" +
 	"unfollowed\x18\x19 \x01(\bR\n" +
 	"unfollowed\x12%\n" +
 	"\x0ekeeps_accounts\x18\x1a \x01(\bR\rkeepsAccounts\x124\n" +
-	"\x06rights\x182 \x01(\v2\x1c.tandem.authz.v1.GuardStatusR\x06rights\"\r\n" +
+	"\x06rights\x182 \x01(\v2\x1c.tandem.authz.v1.GuardStatusR\x06rights\x12[\n" +
+	"\x15expiring_certificates\x187 \x03(\v2&.tandem.cluster.v1.ExpiringCertificateR\x14expiringCertificates\"\r\n" +
 	"\vSyncRequest\"F\n" +
 	"\fSyncResponse\x126\n" +
 	"\x05kinds\x18\x01 \x03(\v2 .tandem.configsync.v1.KindStatusR\x05kinds\"A\n" +
@@ -1362,29 +1373,30 @@ func file_tandem_configsync_v1_config_admin_service_proto_rawDescGZIP() []byte {
 var file_tandem_configsync_v1_config_admin_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
 var file_tandem_configsync_v1_config_admin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_tandem_configsync_v1_config_admin_service_proto_goTypes = []any{
-	(SyncState)(0),                // 0: tandem.configsync.v1.SyncState
-	(ImportMode)(0),               // 1: tandem.configsync.v1.ImportMode
-	(*StatusRequest)(nil),         // 2: tandem.configsync.v1.StatusRequest
-	(*KindStatus)(nil),            // 3: tandem.configsync.v1.KindStatus
-	(*StatusResponse)(nil),        // 4: tandem.configsync.v1.StatusResponse
-	(*SyncRequest)(nil),           // 5: tandem.configsync.v1.SyncRequest
-	(*SyncResponse)(nil),          // 6: tandem.configsync.v1.SyncResponse
-	(*ExportRequest)(nil),         // 7: tandem.configsync.v1.ExportRequest
-	(*ExportResponse)(nil),        // 8: tandem.configsync.v1.ExportResponse
-	(*ImportRequest)(nil),         // 9: tandem.configsync.v1.ImportRequest
-	(*ImportResponse)(nil),        // 10: tandem.configsync.v1.ImportResponse
-	(*ImportResult)(nil),          // 11: tandem.configsync.v1.ImportResult
-	(*DiffRequest)(nil),           // 12: tandem.configsync.v1.DiffRequest
-	(*DiffResponse)(nil),          // 13: tandem.configsync.v1.DiffResponse
-	(*Difference)(nil),            // 14: tandem.configsync.v1.Difference
-	(*DiffSummary)(nil),           // 15: tandem.configsync.v1.DiffSummary
-	nil,                           // 16: tandem.configsync.v1.KindStatus.RefusedEntry
-	nil,                           // 17: tandem.configsync.v1.KindStatus.RoundsEntry
-	(Kind)(0),                     // 18: tandem.configsync.v1.Kind
-	(*TableVersion)(nil),          // 19: tandem.configsync.v1.TableVersion
-	(*timestamppb.Timestamp)(nil), // 20: google.protobuf.Timestamp
-	(*StandIn)(nil),               // 21: tandem.configsync.v1.StandIn
-	(*v1.GuardStatus)(nil),        // 22: tandem.authz.v1.GuardStatus
+	(SyncState)(0),                  // 0: tandem.configsync.v1.SyncState
+	(ImportMode)(0),                 // 1: tandem.configsync.v1.ImportMode
+	(*StatusRequest)(nil),           // 2: tandem.configsync.v1.StatusRequest
+	(*KindStatus)(nil),              // 3: tandem.configsync.v1.KindStatus
+	(*StatusResponse)(nil),          // 4: tandem.configsync.v1.StatusResponse
+	(*SyncRequest)(nil),             // 5: tandem.configsync.v1.SyncRequest
+	(*SyncResponse)(nil),            // 6: tandem.configsync.v1.SyncResponse
+	(*ExportRequest)(nil),           // 7: tandem.configsync.v1.ExportRequest
+	(*ExportResponse)(nil),          // 8: tandem.configsync.v1.ExportResponse
+	(*ImportRequest)(nil),           // 9: tandem.configsync.v1.ImportRequest
+	(*ImportResponse)(nil),          // 10: tandem.configsync.v1.ImportResponse
+	(*ImportResult)(nil),            // 11: tandem.configsync.v1.ImportResult
+	(*DiffRequest)(nil),             // 12: tandem.configsync.v1.DiffRequest
+	(*DiffResponse)(nil),            // 13: tandem.configsync.v1.DiffResponse
+	(*Difference)(nil),              // 14: tandem.configsync.v1.Difference
+	(*DiffSummary)(nil),             // 15: tandem.configsync.v1.DiffSummary
+	nil,                             // 16: tandem.configsync.v1.KindStatus.RefusedEntry
+	nil,                             // 17: tandem.configsync.v1.KindStatus.RoundsEntry
+	(Kind)(0),                       // 18: tandem.configsync.v1.Kind
+	(*TableVersion)(nil),            // 19: tandem.configsync.v1.TableVersion
+	(*timestamppb.Timestamp)(nil),   // 20: google.protobuf.Timestamp
+	(*StandIn)(nil),                 // 21: tandem.configsync.v1.StandIn
+	(*v1.GuardStatus)(nil),          // 22: tandem.authz.v1.GuardStatus
+	(*v11.ExpiringCertificate)(nil), // 23: tandem.cluster.v1.ExpiringCertificate
 }
 var file_tandem_configsync_v1_config_admin_service_proto_depIdxs = []int32{
 	18, // 0: tandem.configsync.v1.KindStatus.kind:type_name -> tandem.configsync.v1.Kind
@@ -1399,35 +1411,36 @@ var file_tandem_configsync_v1_config_admin_service_proto_depIdxs = []int32{
 	20, // 9: tandem.configsync.v1.StatusResponse.started_at:type_name -> google.protobuf.Timestamp
 	21, // 10: tandem.configsync.v1.StatusResponse.stand_in:type_name -> tandem.configsync.v1.StandIn
 	22, // 11: tandem.configsync.v1.StatusResponse.rights:type_name -> tandem.authz.v1.GuardStatus
-	3,  // 12: tandem.configsync.v1.SyncResponse.kinds:type_name -> tandem.configsync.v1.KindStatus
-	18, // 13: tandem.configsync.v1.ExportRequest.kinds:type_name -> tandem.configsync.v1.Kind
-	18, // 14: tandem.configsync.v1.ExportResponse.kind:type_name -> tandem.configsync.v1.Kind
-	1,  // 15: tandem.configsync.v1.ImportRequest.mode:type_name -> tandem.configsync.v1.ImportMode
-	18, // 16: tandem.configsync.v1.ImportRequest.kind:type_name -> tandem.configsync.v1.Kind
-	11, // 17: tandem.configsync.v1.ImportResponse.results:type_name -> tandem.configsync.v1.ImportResult
-	18, // 18: tandem.configsync.v1.ImportResult.kind:type_name -> tandem.configsync.v1.Kind
-	18, // 19: tandem.configsync.v1.DiffRequest.kinds:type_name -> tandem.configsync.v1.Kind
-	14, // 20: tandem.configsync.v1.DiffResponse.differences:type_name -> tandem.configsync.v1.Difference
-	15, // 21: tandem.configsync.v1.DiffResponse.summaries:type_name -> tandem.configsync.v1.DiffSummary
-	18, // 22: tandem.configsync.v1.Difference.kind:type_name -> tandem.configsync.v1.Kind
-	18, // 23: tandem.configsync.v1.DiffSummary.kind:type_name -> tandem.configsync.v1.Kind
-	19, // 24: tandem.configsync.v1.DiffSummary.here:type_name -> tandem.configsync.v1.TableVersion
-	19, // 25: tandem.configsync.v1.DiffSummary.there:type_name -> tandem.configsync.v1.TableVersion
-	2,  // 26: tandem.configsync.v1.ConfigAdminService.Status:input_type -> tandem.configsync.v1.StatusRequest
-	5,  // 27: tandem.configsync.v1.ConfigAdminService.Sync:input_type -> tandem.configsync.v1.SyncRequest
-	7,  // 28: tandem.configsync.v1.ConfigAdminService.Export:input_type -> tandem.configsync.v1.ExportRequest
-	9,  // 29: tandem.configsync.v1.ConfigAdminService.Import:input_type -> tandem.configsync.v1.ImportRequest
-	12, // 30: tandem.configsync.v1.ConfigAdminService.Diff:input_type -> tandem.configsync.v1.DiffRequest
-	4,  // 31: tandem.configsync.v1.ConfigAdminService.Status:output_type -> tandem.configsync.v1.StatusResponse
-	6,  // 32: tandem.configsync.v1.ConfigAdminService.Sync:output_type -> tandem.configsync.v1.SyncResponse
-	8,  // 33: tandem.configsync.v1.ConfigAdminService.Export:output_type -> tandem.configsync.v1.ExportResponse
-	10, // 34: tandem.configsync.v1.ConfigAdminService.Import:output_type -> tandem.configsync.v1.ImportResponse
-	13, // 35: tandem.configsync.v1.ConfigAdminService.Diff:output_type -> tandem.configsync.v1.DiffResponse
-	31, // [31:36] is the sub-list for method output_type
-	26, // [26:31] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	23, // 12: tandem.configsync.v1.StatusResponse.expiring_certificates:type_name -> tandem.cluster.v1.ExpiringCertificate
+	3,  // 13: tandem.configsync.v1.SyncResponse.kinds:type_name -> tandem.configsync.v1.KindStatus
+	18, // 14: tandem.configsync.v1.ExportRequest.kinds:type_name -> tandem.configsync.v1.Kind
+	18, // 15: tandem.configsync.v1.ExportResponse.kind:type_name -> tandem.configsync.v1.Kind
+	1,  // 16: tandem.configsync.v1.ImportRequest.mode:type_name -> tandem.configsync.v1.ImportMode
+	18, // 17: tandem.configsync.v1.ImportRequest.kind:type_name -> tandem.configsync.v1.Kind
+	11, // 18: tandem.configsync.v1.ImportResponse.results:type_name -> tandem.configsync.v1.ImportResult
+	18, // 19: tandem.configsync.v1.ImportResult.kind:type_name -> tandem.configsync.v1.Kind
+	18, // 20: tandem.configsync.v1.DiffRequest.kinds:type_name -> tandem.configsync.v1.Kind
+	14, // 21: tandem.configsync.v1.DiffResponse.differences:type_name -> tandem.configsync.v1.Difference
+	15, // 22: tandem.configsync.v1.DiffResponse.summaries:type_name -> tandem.configsync.v1.DiffSummary
+	18, // 23: tandem.configsync.v1.Difference.kind:type_name -> tandem.configsync.v1.Kind
+	18, // 24: tandem.configsync.v1.DiffSummary.kind:type_name -> tandem.configsync.v1.Kind
+	19, // 25: tandem.configsync.v1.DiffSummary.here:type_name -> tandem.configsync.v1.TableVersion
+	19, // 26: tandem.configsync.v1.DiffSummary.there:type_name -> tandem.configsync.v1.TableVersion
+	2,  // 27: tandem.configsync.v1.ConfigAdminService.Status:input_type -> tandem.configsync.v1.StatusRequest
+	5,  // 28: tandem.configsync.v1.ConfigAdminService.Sync:input_type -> tandem.configsync.v1.SyncRequest
+	7,  // 29: tandem.configsync.v1.ConfigAdminService.Export:input_type -> tandem.configsync.v1.ExportRequest
+	9,  // 30: tandem.configsync.v1.ConfigAdminService.Import:input_type -> tandem.configsync.v1.ImportRequest
+	12, // 31: tandem.configsync.v1.ConfigAdminService.Diff:input_type -> tandem.configsync.v1.DiffRequest
+	4,  // 32: tandem.configsync.v1.ConfigAdminService.Status:output_type -> tandem.configsync.v1.StatusResponse
+	6,  // 33: tandem.configsync.v1.ConfigAdminService.Sync:output_type -> tandem.configsync.v1.SyncResponse
+	8,  // 34: tandem.configsync.v1.ConfigAdminService.Export:output_type -> tandem.configsync.v1.ExportResponse
+	10, // 35: tandem.configsync.v1.ConfigAdminService.Import:output_type -> tandem.configsync.v1.ImportResponse
+	13, // 36: tandem.configsync.v1.ConfigAdminService.Diff:output_type -> tandem.configsync.v1.DiffResponse
+	32, // [32:37] is the sub-list for method output_type
+	27, // [27:32] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_config_admin_service_proto_init() }

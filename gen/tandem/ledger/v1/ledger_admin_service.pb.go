@@ -8,6 +8,7 @@ package ledgerv1
 
 import (
 	v1 "github.com/tandemlog/tandem/gen/tandem/authz/v1"
+	v11 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
@@ -542,9 +543,11 @@ type StatusResponse struct {
 	// Of an empty node: a node that `peers` does not name, and that has lately addressed this one as a member of its group.
 	ClaimedBy string `protobuf:"bytes,39,opt,name=claimed_by,json=claimedBy,proto3" json:"claimed_by,omitempty"`
 	// How this process checks its callers.
-	Rights        *v1.GuardStatus `protobuf:"bytes,50,opt,name=rights,proto3" json:"rights,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Rights *v1.GuardStatus `protobuf:"bytes,50,opt,name=rights,proto3" json:"rights,omitempty"`
+	// The certificates of this process that expire within 30 days.
+	ExpiringCertificates []*v11.ExpiringCertificate `protobuf:"bytes,55,rep,name=expiring_certificates,json=expiringCertificates,proto3" json:"expiring_certificates,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *StatusResponse) Reset() {
@@ -853,6 +856,13 @@ func (x *StatusResponse) GetClaimedBy() string {
 func (x *StatusResponse) GetRights() *v1.GuardStatus {
 	if x != nil {
 		return x.Rights
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetExpiringCertificates() []*v11.ExpiringCertificate {
+	if x != nil {
+		return x.ExpiringCertificates
 	}
 	return nil
 }
@@ -1623,7 +1633,7 @@ var File_tandem_ledger_v1_ledger_admin_service_proto protoreflect.FileDescriptor
 
 const file_tandem_ledger_v1_ledger_admin_service_proto_rawDesc = "" +
 	"\n" +
-	"+tandem/ledger/v1/ledger_admin_service.proto\x12\x10tandem.ledger.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a#tandem/authz/v1/guard_service.proto\x1a\x1btandem/authz/v1/right.proto\x1a\x1dtandem/ledger/v1/member.proto\"\x0f\n" +
+	"+tandem/ledger/v1/ledger_admin_service.proto\x12\x10tandem.ledger.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a#tandem/authz/v1/guard_service.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/cluster/v1/certificate.proto\x1a\x1dtandem/ledger/v1/member.proto\"\x0f\n" +
 	"\rStatusRequest\"\xa5\x05\n" +
 	"\bFollower\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -1647,7 +1657,7 @@ const file_tandem_ledger_v1_ledger_admin_service_proto_rawDesc = "" +
 	"\x11last_error_reason\x18\x0f \x01(\tR\x0flastErrorReason\x12B\n" +
 	"\x0flast_error_time\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampR\rlastErrorTime\x12)\n" +
 	"\x10dropped_messages\x18\x11 \x01(\x03R\x0fdroppedMessages\x12\x16\n" +
-	"\x06resets\x18\x12 \x01(\x03R\x06resets\"\xed\v\n" +
+	"\x06resets\x18\x12 \x01(\x03R\x06resets\"\xca\f\n" +
 	"\x0eStatusResponse\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x18\n" +
@@ -1698,7 +1708,8 @@ const file_tandem_ledger_v1_ledger_admin_service_proto_rawDesc = "" +
 	"\x10group_id_settled\x18& \x01(\bR\x0egroupIdSettled\x12\x1d\n" +
 	"\n" +
 	"claimed_by\x18' \x01(\tR\tclaimedBy\x124\n" +
-	"\x06rights\x182 \x01(\v2\x1c.tandem.authz.v1.GuardStatusR\x06rights\x1a:\n" +
+	"\x06rights\x182 \x01(\v2\x1c.tandem.authz.v1.GuardStatusR\x06rights\x12[\n" +
+	"\x15expiring_certificates\x187 \x03(\v2&.tandem.cluster.v1.ExpiringCertificateR\x14expiringCertificates\x1a:\n" +
 	"\fRefusedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01B\v\n" +
@@ -1801,34 +1812,35 @@ func file_tandem_ledger_v1_ledger_admin_service_proto_rawDescGZIP() []byte {
 var file_tandem_ledger_v1_ledger_admin_service_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
 var file_tandem_ledger_v1_ledger_admin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_tandem_ledger_v1_ledger_admin_service_proto_goTypes = []any{
-	(Role)(0),                     // 0: tandem.ledger.v1.Role
-	(PushState)(0),                // 1: tandem.ledger.v1.PushState
-	(FlushMode)(0),                // 2: tandem.ledger.v1.FlushMode
-	(ChangeKind)(0),               // 3: tandem.ledger.v1.ChangeKind
-	(*StatusRequest)(nil),         // 4: tandem.ledger.v1.StatusRequest
-	(*Follower)(nil),              // 5: tandem.ledger.v1.Follower
-	(*StatusResponse)(nil),        // 6: tandem.ledger.v1.StatusResponse
-	(*WatchStatusRequest)(nil),    // 7: tandem.ledger.v1.WatchStatusRequest
-	(*WatchStatusResponse)(nil),   // 8: tandem.ledger.v1.WatchStatusResponse
-	(*BootstrapRequest)(nil),      // 9: tandem.ledger.v1.BootstrapRequest
-	(*BootstrapResponse)(nil),     // 10: tandem.ledger.v1.BootstrapResponse
-	(*PurgeRequest)(nil),          // 11: tandem.ledger.v1.PurgeRequest
-	(*PurgeResponse)(nil),         // 12: tandem.ledger.v1.PurgeResponse
-	(*ListMembersRequest)(nil),    // 13: tandem.ledger.v1.ListMembersRequest
-	(*MemberProgress)(nil),        // 14: tandem.ledger.v1.MemberProgress
-	(*ListMembersResponse)(nil),   // 15: tandem.ledger.v1.ListMembersResponse
-	(*ChangeMembersRequest)(nil),  // 16: tandem.ledger.v1.ChangeMembersRequest
-	(*ChangeMembersResponse)(nil), // 17: tandem.ledger.v1.ChangeMembersResponse
-	(*EnlistRequest)(nil),         // 18: tandem.ledger.v1.EnlistRequest
-	(*EnlistResponse)(nil),        // 19: tandem.ledger.v1.EnlistResponse
-	nil,                           // 20: tandem.ledger.v1.StatusResponse.RefusedEntry
-	(*durationpb.Duration)(nil),   // 21: google.protobuf.Duration
-	(Reason)(0),                   // 22: tandem.ledger.v1.Reason
-	(*timestamppb.Timestamp)(nil), // 23: google.protobuf.Timestamp
-	(*Generation)(nil),            // 24: tandem.ledger.v1.Generation
-	(*Member)(nil),                // 25: tandem.ledger.v1.Member
-	(*v1.GuardStatus)(nil),        // 26: tandem.authz.v1.GuardStatus
-	(*GroupRef)(nil),              // 27: tandem.ledger.v1.GroupRef
+	(Role)(0),                       // 0: tandem.ledger.v1.Role
+	(PushState)(0),                  // 1: tandem.ledger.v1.PushState
+	(FlushMode)(0),                  // 2: tandem.ledger.v1.FlushMode
+	(ChangeKind)(0),                 // 3: tandem.ledger.v1.ChangeKind
+	(*StatusRequest)(nil),           // 4: tandem.ledger.v1.StatusRequest
+	(*Follower)(nil),                // 5: tandem.ledger.v1.Follower
+	(*StatusResponse)(nil),          // 6: tandem.ledger.v1.StatusResponse
+	(*WatchStatusRequest)(nil),      // 7: tandem.ledger.v1.WatchStatusRequest
+	(*WatchStatusResponse)(nil),     // 8: tandem.ledger.v1.WatchStatusResponse
+	(*BootstrapRequest)(nil),        // 9: tandem.ledger.v1.BootstrapRequest
+	(*BootstrapResponse)(nil),       // 10: tandem.ledger.v1.BootstrapResponse
+	(*PurgeRequest)(nil),            // 11: tandem.ledger.v1.PurgeRequest
+	(*PurgeResponse)(nil),           // 12: tandem.ledger.v1.PurgeResponse
+	(*ListMembersRequest)(nil),      // 13: tandem.ledger.v1.ListMembersRequest
+	(*MemberProgress)(nil),          // 14: tandem.ledger.v1.MemberProgress
+	(*ListMembersResponse)(nil),     // 15: tandem.ledger.v1.ListMembersResponse
+	(*ChangeMembersRequest)(nil),    // 16: tandem.ledger.v1.ChangeMembersRequest
+	(*ChangeMembersResponse)(nil),   // 17: tandem.ledger.v1.ChangeMembersResponse
+	(*EnlistRequest)(nil),           // 18: tandem.ledger.v1.EnlistRequest
+	(*EnlistResponse)(nil),          // 19: tandem.ledger.v1.EnlistResponse
+	nil,                             // 20: tandem.ledger.v1.StatusResponse.RefusedEntry
+	(*durationpb.Duration)(nil),     // 21: google.protobuf.Duration
+	(Reason)(0),                     // 22: tandem.ledger.v1.Reason
+	(*timestamppb.Timestamp)(nil),   // 23: google.protobuf.Timestamp
+	(*Generation)(nil),              // 24: tandem.ledger.v1.Generation
+	(*Member)(nil),                  // 25: tandem.ledger.v1.Member
+	(*v1.GuardStatus)(nil),          // 26: tandem.authz.v1.GuardStatus
+	(*v11.ExpiringCertificate)(nil), // 27: tandem.cluster.v1.ExpiringCertificate
+	(*GroupRef)(nil),                // 28: tandem.ledger.v1.GroupRef
 }
 var file_tandem_ledger_v1_ledger_admin_service_proto_depIdxs = []int32{
 	1,  // 0: tandem.ledger.v1.Follower.state:type_name -> tandem.ledger.v1.PushState
@@ -1843,34 +1855,35 @@ var file_tandem_ledger_v1_ledger_admin_service_proto_depIdxs = []int32{
 	24, // 9: tandem.ledger.v1.StatusResponse.generation:type_name -> tandem.ledger.v1.Generation
 	25, // 10: tandem.ledger.v1.StatusResponse.members:type_name -> tandem.ledger.v1.Member
 	26, // 11: tandem.ledger.v1.StatusResponse.rights:type_name -> tandem.authz.v1.GuardStatus
-	21, // 12: tandem.ledger.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
-	6,  // 13: tandem.ledger.v1.WatchStatusResponse.status:type_name -> tandem.ledger.v1.StatusResponse
-	27, // 14: tandem.ledger.v1.PurgeRequest.group:type_name -> tandem.ledger.v1.GroupRef
-	25, // 15: tandem.ledger.v1.MemberProgress.member:type_name -> tandem.ledger.v1.Member
-	14, // 16: tandem.ledger.v1.ListMembersResponse.members:type_name -> tandem.ledger.v1.MemberProgress
-	3,  // 17: tandem.ledger.v1.ChangeMembersRequest.kind:type_name -> tandem.ledger.v1.ChangeKind
-	27, // 18: tandem.ledger.v1.ChangeMembersRequest.group:type_name -> tandem.ledger.v1.GroupRef
-	25, // 19: tandem.ledger.v1.ChangeMembersResponse.members:type_name -> tandem.ledger.v1.Member
-	24, // 20: tandem.ledger.v1.EnlistRequest.generation:type_name -> tandem.ledger.v1.Generation
-	4,  // 21: tandem.ledger.v1.LedgerAdminService.Status:input_type -> tandem.ledger.v1.StatusRequest
-	7,  // 22: tandem.ledger.v1.LedgerAdminService.WatchStatus:input_type -> tandem.ledger.v1.WatchStatusRequest
-	9,  // 23: tandem.ledger.v1.LedgerAdminService.Bootstrap:input_type -> tandem.ledger.v1.BootstrapRequest
-	11, // 24: tandem.ledger.v1.LedgerAdminService.Purge:input_type -> tandem.ledger.v1.PurgeRequest
-	13, // 25: tandem.ledger.v1.LedgerAdminService.ListMembers:input_type -> tandem.ledger.v1.ListMembersRequest
-	16, // 26: tandem.ledger.v1.LedgerAdminService.ChangeMembers:input_type -> tandem.ledger.v1.ChangeMembersRequest
-	18, // 27: tandem.ledger.v1.LedgerAdminService.Enlist:input_type -> tandem.ledger.v1.EnlistRequest
-	6,  // 28: tandem.ledger.v1.LedgerAdminService.Status:output_type -> tandem.ledger.v1.StatusResponse
-	8,  // 29: tandem.ledger.v1.LedgerAdminService.WatchStatus:output_type -> tandem.ledger.v1.WatchStatusResponse
-	10, // 30: tandem.ledger.v1.LedgerAdminService.Bootstrap:output_type -> tandem.ledger.v1.BootstrapResponse
-	12, // 31: tandem.ledger.v1.LedgerAdminService.Purge:output_type -> tandem.ledger.v1.PurgeResponse
-	15, // 32: tandem.ledger.v1.LedgerAdminService.ListMembers:output_type -> tandem.ledger.v1.ListMembersResponse
-	17, // 33: tandem.ledger.v1.LedgerAdminService.ChangeMembers:output_type -> tandem.ledger.v1.ChangeMembersResponse
-	19, // 34: tandem.ledger.v1.LedgerAdminService.Enlist:output_type -> tandem.ledger.v1.EnlistResponse
-	28, // [28:35] is the sub-list for method output_type
-	21, // [21:28] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	27, // 12: tandem.ledger.v1.StatusResponse.expiring_certificates:type_name -> tandem.cluster.v1.ExpiringCertificate
+	21, // 13: tandem.ledger.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
+	6,  // 14: tandem.ledger.v1.WatchStatusResponse.status:type_name -> tandem.ledger.v1.StatusResponse
+	28, // 15: tandem.ledger.v1.PurgeRequest.group:type_name -> tandem.ledger.v1.GroupRef
+	25, // 16: tandem.ledger.v1.MemberProgress.member:type_name -> tandem.ledger.v1.Member
+	14, // 17: tandem.ledger.v1.ListMembersResponse.members:type_name -> tandem.ledger.v1.MemberProgress
+	3,  // 18: tandem.ledger.v1.ChangeMembersRequest.kind:type_name -> tandem.ledger.v1.ChangeKind
+	28, // 19: tandem.ledger.v1.ChangeMembersRequest.group:type_name -> tandem.ledger.v1.GroupRef
+	25, // 20: tandem.ledger.v1.ChangeMembersResponse.members:type_name -> tandem.ledger.v1.Member
+	24, // 21: tandem.ledger.v1.EnlistRequest.generation:type_name -> tandem.ledger.v1.Generation
+	4,  // 22: tandem.ledger.v1.LedgerAdminService.Status:input_type -> tandem.ledger.v1.StatusRequest
+	7,  // 23: tandem.ledger.v1.LedgerAdminService.WatchStatus:input_type -> tandem.ledger.v1.WatchStatusRequest
+	9,  // 24: tandem.ledger.v1.LedgerAdminService.Bootstrap:input_type -> tandem.ledger.v1.BootstrapRequest
+	11, // 25: tandem.ledger.v1.LedgerAdminService.Purge:input_type -> tandem.ledger.v1.PurgeRequest
+	13, // 26: tandem.ledger.v1.LedgerAdminService.ListMembers:input_type -> tandem.ledger.v1.ListMembersRequest
+	16, // 27: tandem.ledger.v1.LedgerAdminService.ChangeMembers:input_type -> tandem.ledger.v1.ChangeMembersRequest
+	18, // 28: tandem.ledger.v1.LedgerAdminService.Enlist:input_type -> tandem.ledger.v1.EnlistRequest
+	6,  // 29: tandem.ledger.v1.LedgerAdminService.Status:output_type -> tandem.ledger.v1.StatusResponse
+	8,  // 30: tandem.ledger.v1.LedgerAdminService.WatchStatus:output_type -> tandem.ledger.v1.WatchStatusResponse
+	10, // 31: tandem.ledger.v1.LedgerAdminService.Bootstrap:output_type -> tandem.ledger.v1.BootstrapResponse
+	12, // 32: tandem.ledger.v1.LedgerAdminService.Purge:output_type -> tandem.ledger.v1.PurgeResponse
+	15, // 33: tandem.ledger.v1.LedgerAdminService.ListMembers:output_type -> tandem.ledger.v1.ListMembersResponse
+	17, // 34: tandem.ledger.v1.LedgerAdminService.ChangeMembers:output_type -> tandem.ledger.v1.ChangeMembersResponse
+	19, // 35: tandem.ledger.v1.LedgerAdminService.Enlist:output_type -> tandem.ledger.v1.EnlistResponse
+	29, // [29:36] is the sub-list for method output_type
+	22, // [22:29] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_tandem_ledger_v1_ledger_admin_service_proto_init() }

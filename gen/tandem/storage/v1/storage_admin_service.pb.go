@@ -8,6 +8,7 @@ package storagev1
 
 import (
 	v1 "github.com/tandemlog/tandem/gen/tandem/authz/v1"
+	v11 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
@@ -720,7 +721,7 @@ type DamagedPlace struct {
 	ToOffset   int64 `protobuf:"varint,2,opt,name=to_offset,json=toOffset,proto3" json:"to_offset,omitempty"`
 	// The unit, as topic/queue unit N; empty: the record is damaged.
 	Unit string `protobuf:"bytes,3,opt,name=unit,proto3" json:"unit,omitempty"`
-	// Who has found it first: recovery, dispatch or scrub.
+	// Who has found it first: recovery, dispatch, scrub, disk or read.
 	FoundBy       string `protobuf:"bytes,4,opt,name=found_by,json=foundBy,proto3" json:"found_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -860,9 +861,11 @@ type StatusResponse struct {
 	// files of its log whether an archive has them or not.
 	Archive *ArchiveStatus `protobuf:"bytes,48,opt,name=archive,proto3" json:"archive,omitempty"`
 	// How this process checks its callers.
-	Rights        *v1.GuardStatus `protobuf:"bytes,50,opt,name=rights,proto3" json:"rights,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Rights *v1.GuardStatus `protobuf:"bytes,50,opt,name=rights,proto3" json:"rights,omitempty"`
+	// The certificates of this process that expire within 30 days.
+	ExpiringCertificates []*v11.ExpiringCertificate `protobuf:"bytes,55,rep,name=expiring_certificates,json=expiringCertificates,proto3" json:"expiring_certificates,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *StatusResponse) Reset() {
@@ -1196,6 +1199,13 @@ func (x *StatusResponse) GetRights() *v1.GuardStatus {
 	return nil
 }
 
+func (x *StatusResponse) GetExpiringCertificates() []*v11.ExpiringCertificate {
+	if x != nil {
+		return x.ExpiringCertificates
+	}
+	return nil
+}
+
 // DiskForecast says that the disk of the log fills faster than retention will free it.
 type DiskForecast struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1500,9 +1510,11 @@ type WitnessStatus struct {
 	// This node is the master and confirms puts without its slave: they have one copy.
 	Alone bool `protobuf:"varint,5,opt,name=alone,proto3" json:"alone,omitempty"`
 	// The witness runs on the machine of this node, so both can fail together.
-	SameMachine   bool `protobuf:"varint,6,opt,name=same_machine,json=sameMachine,proto3" json:"same_machine,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SameMachine bool `protobuf:"varint,6,opt,name=same_machine,json=sameMachine,proto3" json:"same_machine,omitempty"`
+	// The certificates of the witness that expire within 30 days.
+	ExpiringCertificates []*v11.ExpiringCertificate `protobuf:"bytes,10,rep,name=expiring_certificates,json=expiringCertificates,proto3" json:"expiring_certificates,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *WitnessStatus) Reset() {
@@ -1575,6 +1587,13 @@ func (x *WitnessStatus) GetSameMachine() bool {
 		return x.SameMachine
 	}
 	return false
+}
+
+func (x *WitnessStatus) GetExpiringCertificates() []*v11.ExpiringCertificate {
+	if x != nil {
+		return x.ExpiringCertificates
+	}
+	return nil
 }
 
 // WitnessedPair is a pair for which this process is the witness.
@@ -2898,7 +2917,7 @@ var File_tandem_storage_v1_storage_admin_service_proto protoreflect.FileDescript
 
 const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\n" +
-	"-tandem/storage/v1/storage_admin_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a#tandem/authz/v1/guard_service.proto\x1a\x1btandem/authz/v1/right.proto\x1a\x1ftandem/storage/v1/archive.proto\x1a\x1etandem/storage/v1/damage.proto\x1a(tandem/storage/v1/delivery_service.proto\x1a'tandem/storage/v1/message_service.proto\x1a+tandem/storage/v1/replication_service.proto\x1a!tandem/storage/v1/retention.proto\x1a#tandem/storage/v1/tables_note.proto\"\x0f\n" +
+	"-tandem/storage/v1/storage_admin_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a#tandem/authz/v1/guard_service.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/cluster/v1/certificate.proto\x1a\x1ftandem/storage/v1/archive.proto\x1a\x1etandem/storage/v1/damage.proto\x1a(tandem/storage/v1/delivery_service.proto\x1a'tandem/storage/v1/message_service.proto\x1a+tandem/storage/v1/replication_service.proto\x1a!tandem/storage/v1/retention.proto\x1a#tandem/storage/v1/tables_note.proto\"\x0f\n" +
 	"\rStatusRequest\"\xf6\x01\n" +
 	"\n" +
 	"Watermarks\x12!\n" +
@@ -2957,7 +2976,7 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"fromOffset\x12\x1b\n" +
 	"\tto_offset\x18\x02 \x01(\x03R\btoOffset\x12\x12\n" +
 	"\x04unit\x18\x03 \x01(\tR\x04unit\x12\x19\n" +
-	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\xfb\x10\n" +
+	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\xd8\x11\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -3012,7 +3031,8 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\rdisk_forecast\x18. \x01(\v2\x1f.tandem.storage.v1.DiskForecastR\fdiskForecast\x12\x1b\n" +
 	"\tin_broker\x18/ \x01(\bR\binBroker\x12:\n" +
 	"\aarchive\x180 \x01(\v2 .tandem.storage.v1.ArchiveStatusR\aarchive\x124\n" +
-	"\x06rights\x182 \x01(\v2\x1c.tandem.authz.v1.GuardStatusR\x06rights\x1a@\n" +
+	"\x06rights\x182 \x01(\v2\x1c.tandem.authz.v1.GuardStatusR\x06rights\x12[\n" +
+	"\x15expiring_certificates\x187 \x03(\v2&.tandem.cluster.v1.ExpiringCertificateR\x14expiringCertificates\x1a@\n" +
 	"\x12OtherRequiredEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x03R\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"l\n" +
@@ -3040,14 +3060,16 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\x19peers_without_config_sync\x18\n" +
 	" \x03(\tR\x16peersWithoutConfigSync\x12:\n" +
 	"\awitness\x18\v \x01(\v2 .tandem.storage.v1.WitnessStatusR\awitness\x12#\n" +
-	"\rmaster_serves\x18\x0f \x01(\bR\fmasterServes\"\xa8\x01\n" +
+	"\rmaster_serves\x18\x0f \x01(\bR\fmasterServes\"\x85\x02\n" +
 	"\rWitnessStatus\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
 	"\x06remedy\x18\x03 \x01(\tR\x06remedy\x12\x14\n" +
 	"\x05nodes\x18\x04 \x03(\x03R\x05nodes\x12\x14\n" +
 	"\x05alone\x18\x05 \x01(\bR\x05alone\x12!\n" +
-	"\fsame_machine\x18\x06 \x01(\bR\vsameMachine\"\x95\x01\n" +
+	"\fsame_machine\x18\x06 \x01(\bR\vsameMachine\x12[\n" +
+	"\x15expiring_certificates\x18\n" +
+	" \x03(\v2&.tandem.cluster.v1.ExpiringCertificateR\x14expiringCertificates\"\x95\x01\n" +
 	"\rWitnessedPair\x12\x1f\n" +
 	"\vbroker_name\x18\x01 \x01(\tR\n" +
 	"brokerName\x12\x14\n" +
@@ -3180,58 +3202,59 @@ func file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP() []byte {
 var file_tandem_storage_v1_storage_admin_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
 var file_tandem_storage_v1_storage_admin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_tandem_storage_v1_storage_admin_service_proto_goTypes = []any{
-	(Role)(0),                     // 0: tandem.storage.v1.Role
-	(LinkState)(0),                // 1: tandem.storage.v1.LinkState
-	(*StatusRequest)(nil),         // 2: tandem.storage.v1.StatusRequest
-	(*Watermarks)(nil),            // 3: tandem.storage.v1.Watermarks
-	(*SlaveStatus)(nil),           // 4: tandem.storage.v1.SlaveStatus
-	(*UpstreamStatus)(nil),        // 5: tandem.storage.v1.UpstreamStatus
-	(*Rollback)(nil),              // 6: tandem.storage.v1.Rollback
-	(*KnownDamage)(nil),           // 7: tandem.storage.v1.KnownDamage
-	(*DamagedPlace)(nil),          // 8: tandem.storage.v1.DamagedPlace
-	(*StatusResponse)(nil),        // 9: tandem.storage.v1.StatusResponse
-	(*DiskForecast)(nil),          // 10: tandem.storage.v1.DiskForecast
-	(*ConfigSyncStatus)(nil),      // 11: tandem.storage.v1.ConfigSyncStatus
-	(*FailoverStatus)(nil),        // 12: tandem.storage.v1.FailoverStatus
-	(*WitnessStatus)(nil),         // 13: tandem.storage.v1.WitnessStatus
-	(*WitnessedPair)(nil),         // 14: tandem.storage.v1.WitnessedPair
-	(*TopicTableStatus)(nil),      // 15: tandem.storage.v1.TopicTableStatus
-	(*WatchStatusRequest)(nil),    // 16: tandem.storage.v1.WatchStatusRequest
-	(*WatchStatusResponse)(nil),   // 17: tandem.storage.v1.WatchStatusResponse
-	(*RangeRequest)(nil),          // 18: tandem.storage.v1.RangeRequest
-	(*RangeResponse)(nil),         // 19: tandem.storage.v1.RangeResponse
-	(*ChecksumRequest)(nil),       // 20: tandem.storage.v1.ChecksumRequest
-	(*ChecksumResponse)(nil),      // 21: tandem.storage.v1.ChecksumResponse
-	(*FlushNowRequest)(nil),       // 22: tandem.storage.v1.FlushNowRequest
-	(*FlushNowResponse)(nil),      // 23: tandem.storage.v1.FlushNowResponse
-	(*PromoteRequest)(nil),        // 24: tandem.storage.v1.PromoteRequest
-	(*PromoteResponse)(nil),       // 25: tandem.storage.v1.PromoteResponse
-	(*DemoteRequest)(nil),         // 26: tandem.storage.v1.DemoteRequest
-	(*DemoteResponse)(nil),        // 27: tandem.storage.v1.DemoteResponse
-	(*ListRollbacksRequest)(nil),  // 28: tandem.storage.v1.ListRollbacksRequest
-	(*ListRollbacksResponse)(nil), // 29: tandem.storage.v1.ListRollbacksResponse
-	(*ReadRollbackRequest)(nil),   // 30: tandem.storage.v1.ReadRollbackRequest
-	(*ReadRollbackResponse)(nil),  // 31: tandem.storage.v1.ReadRollbackResponse
-	(*RollbackGap)(nil),           // 32: tandem.storage.v1.RollbackGap
-	(*IndexStatus)(nil),           // 33: tandem.storage.v1.IndexStatus
-	(*DedupStatus)(nil),           // 34: tandem.storage.v1.DedupStatus
-	(*Succession)(nil),            // 35: tandem.storage.v1.Succession
-	nil,                           // 36: tandem.storage.v1.StatusResponse.OtherRequiredEntry
-	(*durationpb.Duration)(nil),   // 37: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 38: google.protobuf.Timestamp
-	(*Epoch)(nil),                 // 39: tandem.storage.v1.Epoch
-	(*RequiredInForce)(nil),       // 40: tandem.storage.v1.RequiredInForce
-	(*RetentionStatus)(nil),       // 41: tandem.storage.v1.RetentionStatus
-	(*StartedAnew)(nil),           // 42: tandem.storage.v1.StartedAnew
-	(*DeliveryStatus)(nil),        // 43: tandem.storage.v1.DeliveryStatus
-	(*TablesNote)(nil),            // 44: tandem.storage.v1.TablesNote
-	(*ArchiveStatus)(nil),         // 45: tandem.storage.v1.ArchiveStatus
-	(*v1.GuardStatus)(nil),        // 46: tandem.authz.v1.GuardStatus
-	(*StoredMessage)(nil),         // 47: tandem.storage.v1.StoredMessage
-	(*ScrubRequest)(nil),          // 48: tandem.storage.v1.ScrubRequest
-	(*RepairRequest)(nil),         // 49: tandem.storage.v1.RepairRequest
-	(*ScrubResponse)(nil),         // 50: tandem.storage.v1.ScrubResponse
-	(*RepairResponse)(nil),        // 51: tandem.storage.v1.RepairResponse
+	(Role)(0),                       // 0: tandem.storage.v1.Role
+	(LinkState)(0),                  // 1: tandem.storage.v1.LinkState
+	(*StatusRequest)(nil),           // 2: tandem.storage.v1.StatusRequest
+	(*Watermarks)(nil),              // 3: tandem.storage.v1.Watermarks
+	(*SlaveStatus)(nil),             // 4: tandem.storage.v1.SlaveStatus
+	(*UpstreamStatus)(nil),          // 5: tandem.storage.v1.UpstreamStatus
+	(*Rollback)(nil),                // 6: tandem.storage.v1.Rollback
+	(*KnownDamage)(nil),             // 7: tandem.storage.v1.KnownDamage
+	(*DamagedPlace)(nil),            // 8: tandem.storage.v1.DamagedPlace
+	(*StatusResponse)(nil),          // 9: tandem.storage.v1.StatusResponse
+	(*DiskForecast)(nil),            // 10: tandem.storage.v1.DiskForecast
+	(*ConfigSyncStatus)(nil),        // 11: tandem.storage.v1.ConfigSyncStatus
+	(*FailoverStatus)(nil),          // 12: tandem.storage.v1.FailoverStatus
+	(*WitnessStatus)(nil),           // 13: tandem.storage.v1.WitnessStatus
+	(*WitnessedPair)(nil),           // 14: tandem.storage.v1.WitnessedPair
+	(*TopicTableStatus)(nil),        // 15: tandem.storage.v1.TopicTableStatus
+	(*WatchStatusRequest)(nil),      // 16: tandem.storage.v1.WatchStatusRequest
+	(*WatchStatusResponse)(nil),     // 17: tandem.storage.v1.WatchStatusResponse
+	(*RangeRequest)(nil),            // 18: tandem.storage.v1.RangeRequest
+	(*RangeResponse)(nil),           // 19: tandem.storage.v1.RangeResponse
+	(*ChecksumRequest)(nil),         // 20: tandem.storage.v1.ChecksumRequest
+	(*ChecksumResponse)(nil),        // 21: tandem.storage.v1.ChecksumResponse
+	(*FlushNowRequest)(nil),         // 22: tandem.storage.v1.FlushNowRequest
+	(*FlushNowResponse)(nil),        // 23: tandem.storage.v1.FlushNowResponse
+	(*PromoteRequest)(nil),          // 24: tandem.storage.v1.PromoteRequest
+	(*PromoteResponse)(nil),         // 25: tandem.storage.v1.PromoteResponse
+	(*DemoteRequest)(nil),           // 26: tandem.storage.v1.DemoteRequest
+	(*DemoteResponse)(nil),          // 27: tandem.storage.v1.DemoteResponse
+	(*ListRollbacksRequest)(nil),    // 28: tandem.storage.v1.ListRollbacksRequest
+	(*ListRollbacksResponse)(nil),   // 29: tandem.storage.v1.ListRollbacksResponse
+	(*ReadRollbackRequest)(nil),     // 30: tandem.storage.v1.ReadRollbackRequest
+	(*ReadRollbackResponse)(nil),    // 31: tandem.storage.v1.ReadRollbackResponse
+	(*RollbackGap)(nil),             // 32: tandem.storage.v1.RollbackGap
+	(*IndexStatus)(nil),             // 33: tandem.storage.v1.IndexStatus
+	(*DedupStatus)(nil),             // 34: tandem.storage.v1.DedupStatus
+	(*Succession)(nil),              // 35: tandem.storage.v1.Succession
+	nil,                             // 36: tandem.storage.v1.StatusResponse.OtherRequiredEntry
+	(*durationpb.Duration)(nil),     // 37: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),   // 38: google.protobuf.Timestamp
+	(*Epoch)(nil),                   // 39: tandem.storage.v1.Epoch
+	(*RequiredInForce)(nil),         // 40: tandem.storage.v1.RequiredInForce
+	(*RetentionStatus)(nil),         // 41: tandem.storage.v1.RetentionStatus
+	(*StartedAnew)(nil),             // 42: tandem.storage.v1.StartedAnew
+	(*DeliveryStatus)(nil),          // 43: tandem.storage.v1.DeliveryStatus
+	(*TablesNote)(nil),              // 44: tandem.storage.v1.TablesNote
+	(*ArchiveStatus)(nil),           // 45: tandem.storage.v1.ArchiveStatus
+	(*v1.GuardStatus)(nil),          // 46: tandem.authz.v1.GuardStatus
+	(*v11.ExpiringCertificate)(nil), // 47: tandem.cluster.v1.ExpiringCertificate
+	(*StoredMessage)(nil),           // 48: tandem.storage.v1.StoredMessage
+	(*ScrubRequest)(nil),            // 49: tandem.storage.v1.ScrubRequest
+	(*RepairRequest)(nil),           // 50: tandem.storage.v1.RepairRequest
+	(*ScrubResponse)(nil),           // 51: tandem.storage.v1.ScrubResponse
+	(*RepairResponse)(nil),          // 52: tandem.storage.v1.RepairResponse
 }
 var file_tandem_storage_v1_storage_admin_service_proto_depIdxs = []int32{
 	1,  // 0: tandem.storage.v1.SlaveStatus.state:type_name -> tandem.storage.v1.LinkState
@@ -3266,48 +3289,50 @@ var file_tandem_storage_v1_storage_admin_service_proto_depIdxs = []int32{
 	10, // 29: tandem.storage.v1.StatusResponse.disk_forecast:type_name -> tandem.storage.v1.DiskForecast
 	45, // 30: tandem.storage.v1.StatusResponse.archive:type_name -> tandem.storage.v1.ArchiveStatus
 	46, // 31: tandem.storage.v1.StatusResponse.rights:type_name -> tandem.authz.v1.GuardStatus
-	37, // 32: tandem.storage.v1.DiskForecast.full_in:type_name -> google.protobuf.Duration
-	38, // 33: tandem.storage.v1.ConfigSyncStatus.stands_in_since:type_name -> google.protobuf.Timestamp
-	37, // 34: tandem.storage.v1.FailoverStatus.silence:type_name -> google.protobuf.Duration
-	37, // 35: tandem.storage.v1.FailoverStatus.timeout:type_name -> google.protobuf.Duration
-	13, // 36: tandem.storage.v1.FailoverStatus.witness:type_name -> tandem.storage.v1.WitnessStatus
-	38, // 37: tandem.storage.v1.WitnessedPair.last_call:type_name -> google.protobuf.Timestamp
-	38, // 38: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
-	37, // 39: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
-	9,  // 40: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
-	0,  // 41: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
-	6,  // 42: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
-	47, // 43: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	32, // 44: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
-	37, // 45: tandem.storage.v1.DedupStatus.longest_window:type_name -> google.protobuf.Duration
-	37, // 46: tandem.storage.v1.DedupStatus.shortened_to:type_name -> google.protobuf.Duration
-	2,  // 47: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
-	16, // 48: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
-	18, // 49: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
-	20, // 50: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
-	22, // 51: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
-	24, // 52: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
-	26, // 53: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
-	28, // 54: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
-	30, // 55: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
-	48, // 56: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
-	49, // 57: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
-	9,  // 58: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
-	17, // 59: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
-	19, // 60: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
-	21, // 61: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
-	23, // 62: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
-	25, // 63: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
-	27, // 64: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
-	29, // 65: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
-	31, // 66: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
-	50, // 67: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
-	51, // 68: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
-	58, // [58:69] is the sub-list for method output_type
-	47, // [47:58] is the sub-list for method input_type
-	47, // [47:47] is the sub-list for extension type_name
-	47, // [47:47] is the sub-list for extension extendee
-	0,  // [0:47] is the sub-list for field type_name
+	47, // 32: tandem.storage.v1.StatusResponse.expiring_certificates:type_name -> tandem.cluster.v1.ExpiringCertificate
+	37, // 33: tandem.storage.v1.DiskForecast.full_in:type_name -> google.protobuf.Duration
+	38, // 34: tandem.storage.v1.ConfigSyncStatus.stands_in_since:type_name -> google.protobuf.Timestamp
+	37, // 35: tandem.storage.v1.FailoverStatus.silence:type_name -> google.protobuf.Duration
+	37, // 36: tandem.storage.v1.FailoverStatus.timeout:type_name -> google.protobuf.Duration
+	13, // 37: tandem.storage.v1.FailoverStatus.witness:type_name -> tandem.storage.v1.WitnessStatus
+	47, // 38: tandem.storage.v1.WitnessStatus.expiring_certificates:type_name -> tandem.cluster.v1.ExpiringCertificate
+	38, // 39: tandem.storage.v1.WitnessedPair.last_call:type_name -> google.protobuf.Timestamp
+	38, // 40: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
+	37, // 41: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
+	9,  // 42: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
+	0,  // 43: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
+	6,  // 44: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
+	48, // 45: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	32, // 46: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
+	37, // 47: tandem.storage.v1.DedupStatus.longest_window:type_name -> google.protobuf.Duration
+	37, // 48: tandem.storage.v1.DedupStatus.shortened_to:type_name -> google.protobuf.Duration
+	2,  // 49: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
+	16, // 50: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
+	18, // 51: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
+	20, // 52: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
+	22, // 53: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
+	24, // 54: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
+	26, // 55: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
+	28, // 56: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
+	30, // 57: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
+	49, // 58: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
+	50, // 59: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
+	9,  // 60: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
+	17, // 61: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
+	19, // 62: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
+	21, // 63: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
+	23, // 64: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
+	25, // 65: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
+	27, // 66: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
+	29, // 67: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
+	31, // 68: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
+	51, // 69: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
+	52, // 70: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
+	60, // [60:71] is the sub-list for method output_type
+	49, // [49:60] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_storage_admin_service_proto_init() }

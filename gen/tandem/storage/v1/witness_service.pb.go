@@ -8,6 +8,7 @@ package storagev1
 
 import (
 	_ "github.com/tandemlog/tandem/gen/tandem/authz/v1"
+	v1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
@@ -283,9 +284,11 @@ type ConsultResponse struct {
 	// The other node has not called as a serving master for the caller's ha.failoverTimeout.
 	Votes bool `protobuf:"varint,2,opt,name=votes,proto3" json:"votes,omitempty"`
 	// Identifies the running kernel of the witness's machine; empty: not known.
-	Machine       string `protobuf:"bytes,3,opt,name=machine,proto3" json:"machine,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Machine string `protobuf:"bytes,3,opt,name=machine,proto3" json:"machine,omitempty"`
+	// The certificates of the witness that expire within 30 days.
+	ExpiringCertificates []*v1.ExpiringCertificate `protobuf:"bytes,10,rep,name=expiring_certificates,json=expiringCertificates,proto3" json:"expiring_certificates,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *ConsultResponse) Reset() {
@@ -339,11 +342,18 @@ func (x *ConsultResponse) GetMachine() string {
 	return ""
 }
 
+func (x *ConsultResponse) GetExpiringCertificates() []*v1.ExpiringCertificate {
+	if x != nil {
+		return x.ExpiringCertificates
+	}
+	return nil
+}
+
 var File_tandem_storage_v1_witness_service_proto protoreflect.FileDescriptor
 
 const file_tandem_storage_v1_witness_service_proto_rawDesc = "" +
 	"\n" +
-	"'tandem/storage/v1/witness_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a+tandem/storage/v1/replication_service.proto\"\xde\x01\n" +
+	"'tandem/storage/v1/witness_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/cluster/v1/certificate.proto\x1a+tandem/storage/v1/replication_service.proto\"\xde\x01\n" +
 	"\rWitnessRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x129\n" +
 	"\vfirst_epoch\x18\x02 \x01(\v2\x18.tandem.storage.v1.EpochR\n" +
@@ -361,11 +371,13 @@ const file_tandem_storage_v1_witness_service_proto_rawDesc = "" +
 	"\x06serves\x18\x04 \x01(\bR\x06serves\x128\n" +
 	"\x06action\x18\x05 \x01(\x0e2 .tandem.storage.v1.WitnessActionR\x06action\x128\n" +
 	"\x06record\x18\x06 \x01(\v2 .tandem.storage.v1.WitnessRecordR\x06record\x123\n" +
-	"\atimeout\x18\a \x01(\v2\x19.google.protobuf.DurationR\atimeout\"{\n" +
+	"\atimeout\x18\a \x01(\v2\x19.google.protobuf.DurationR\atimeout\"\xd8\x01\n" +
 	"\x0fConsultResponse\x128\n" +
 	"\x06record\x18\x01 \x01(\v2 .tandem.storage.v1.WitnessRecordR\x06record\x12\x14\n" +
 	"\x05votes\x18\x02 \x01(\bR\x05votes\x12\x18\n" +
-	"\amachine\x18\x03 \x01(\tR\amachine*|\n" +
+	"\amachine\x18\x03 \x01(\tR\amachine\x12[\n" +
+	"\x15expiring_certificates\x18\n" +
+	" \x03(\v2&.tandem.cluster.v1.ExpiringCertificateR\x14expiringCertificates*|\n" +
 	"\rWitnessAction\x12\x1e\n" +
 	"\x1aWITNESS_ACTION_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14WITNESS_ACTION_RENEW\x10\x01\x12\x17\n" +
@@ -389,12 +401,13 @@ func file_tandem_storage_v1_witness_service_proto_rawDescGZIP() []byte {
 var file_tandem_storage_v1_witness_service_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
 var file_tandem_storage_v1_witness_service_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
 var file_tandem_storage_v1_witness_service_proto_goTypes = []any{
-	(WitnessAction)(0),          // 0: tandem.storage.v1.WitnessAction
-	(*WitnessRecord)(nil),       // 1: tandem.storage.v1.WitnessRecord
-	(*ConsultRequest)(nil),      // 2: tandem.storage.v1.ConsultRequest
-	(*ConsultResponse)(nil),     // 3: tandem.storage.v1.ConsultResponse
-	(*Epoch)(nil),               // 4: tandem.storage.v1.Epoch
-	(*durationpb.Duration)(nil), // 5: google.protobuf.Duration
+	(WitnessAction)(0),             // 0: tandem.storage.v1.WitnessAction
+	(*WitnessRecord)(nil),          // 1: tandem.storage.v1.WitnessRecord
+	(*ConsultRequest)(nil),         // 2: tandem.storage.v1.ConsultRequest
+	(*ConsultResponse)(nil),        // 3: tandem.storage.v1.ConsultResponse
+	(*Epoch)(nil),                  // 4: tandem.storage.v1.Epoch
+	(*durationpb.Duration)(nil),    // 5: google.protobuf.Duration
+	(*v1.ExpiringCertificate)(nil), // 6: tandem.cluster.v1.ExpiringCertificate
 }
 var file_tandem_storage_v1_witness_service_proto_depIdxs = []int32{
 	4, // 0: tandem.storage.v1.WitnessRecord.first_epoch:type_name -> tandem.storage.v1.Epoch
@@ -402,13 +415,14 @@ var file_tandem_storage_v1_witness_service_proto_depIdxs = []int32{
 	1, // 2: tandem.storage.v1.ConsultRequest.record:type_name -> tandem.storage.v1.WitnessRecord
 	5, // 3: tandem.storage.v1.ConsultRequest.timeout:type_name -> google.protobuf.Duration
 	1, // 4: tandem.storage.v1.ConsultResponse.record:type_name -> tandem.storage.v1.WitnessRecord
-	2, // 5: tandem.storage.v1.WitnessService.Consult:input_type -> tandem.storage.v1.ConsultRequest
-	3, // 6: tandem.storage.v1.WitnessService.Consult:output_type -> tandem.storage.v1.ConsultResponse
-	6, // [6:7] is the sub-list for method output_type
-	5, // [5:6] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	6, // 5: tandem.storage.v1.ConsultResponse.expiring_certificates:type_name -> tandem.cluster.v1.ExpiringCertificate
+	2, // 6: tandem.storage.v1.WitnessService.Consult:input_type -> tandem.storage.v1.ConsultRequest
+	3, // 7: tandem.storage.v1.WitnessService.Consult:output_type -> tandem.storage.v1.ConsultResponse
+	7, // [7:8] is the sub-list for method output_type
+	6, // [6:7] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_witness_service_proto_init() }
