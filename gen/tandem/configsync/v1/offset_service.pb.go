@@ -1254,7 +1254,10 @@ type Lag struct {
 	Retries *WaitingRetries `protobuf:"bytes,10,opt,name=retries,proto3" json:"retries,omitempty"`
 	// Set in the row that stands for all lite topics of the parent `topic`. Its queue_id is -1, and its offsets, lag and
 	// removed messages are sums.
-	Lite          *LiteLag `protobuf:"bytes,11,opt,name=lite,proto3" json:"lite,omitempty"`
+	Lite *LiteLag `protobuf:"bytes,11,opt,name=lite,proto3" json:"lite,omitempty"`
+	// The group has running members, and none of them subscribes to the topic. `lag` is what a member would find that
+	// subscribed again; it does not count as the group's lag.
+	Unsubscribed  bool `protobuf:"varint,12,opt,name=unsubscribed,proto3" json:"unsubscribed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1364,6 +1367,13 @@ func (x *Lag) GetLite() *LiteLag {
 		return x.Lite
 	}
 	return nil
+}
+
+func (x *Lag) GetUnsubscribed() bool {
+	if x != nil {
+		return x.Unsubscribed
+	}
+	return false
 }
 
 // LiteLag is where a lite group stands in the lite topics of a parent.
@@ -2156,7 +2166,7 @@ const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"lite_topic\x18\x06 \x01(\tR\tliteTopic\x12\x14\n" +
 	"\x05fresh\x18\a \x01(\bR\x05fresh\x12\x1f\n" +
 	"\vstart_topic\x18\b \x01(\tR\n" +
-	"startTopic\"\xd9\x02\n" +
+	"startTopic\"\xfd\x02\n" +
 	"\x03Lag\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x19\n" +
@@ -2171,7 +2181,8 @@ const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"\x06hidden\x18\t \x01(\bR\x06hidden\x12>\n" +
 	"\aretries\x18\n" +
 	" \x01(\v2$.tandem.configsync.v1.WaitingRetriesR\aretries\x121\n" +
-	"\x04lite\x18\v \x01(\v2\x1d.tandem.configsync.v1.LiteLagR\x04lite\"\x87\x03\n" +
+	"\x04lite\x18\v \x01(\v2\x1d.tandem.configsync.v1.LiteLagR\x04lite\x12\"\n" +
+	"\funsubscribed\x18\f \x01(\bR\funsubscribed\"\x87\x03\n" +
 	"\aLiteLag\x12\x16\n" +
 	"\x06topics\x18\x01 \x01(\x03R\x06topics\x12\x16\n" +
 	"\x06behind\x18\x02 \x01(\x03R\x06behind\x12E\n" +

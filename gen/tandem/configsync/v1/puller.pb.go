@@ -149,8 +149,10 @@ type Puller struct {
 	ConsumeFrom string `protobuf:"bytes,7,opt,name=consume_from,json=consumeFrom,proto3" json:"consume_from,omitempty"`
 	// The first 32.
 	Subscriptions []*PullerSubscription `protobuf:"bytes,8,rep,name=subscriptions,proto3" json:"subscriptions,omitempty"`
-	// This connection of the client is for another broker group. Two other ones with one client id are two processes.
-	Elsewhere     bool `protobuf:"varint,9,opt,name=elsewhere,proto3" json:"elsewhere,omitempty"`
+	// This connection of the client is for another broker group.
+	Elsewhere bool `protobuf:"varint,9,opt,name=elsewhere,proto3" json:"elsewhere,omitempty"`
+	// A proxy of release 5 leaves it unset; each of its connections then counts as a process.
+	Heartbeats    *PullerHeartbeats `protobuf:"bytes,10,opt,name=heartbeats,proto3" json:"heartbeats,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -248,6 +250,311 @@ func (x *Puller) GetElsewhere() bool {
 	return false
 }
 
+func (x *Puller) GetHeartbeats() *PullerHeartbeats {
+	if x != nil {
+		return x.Heartbeats
+	}
+	return nil
+}
+
+// PullerHeartbeats is what the heartbeats on one connection show of their process. It distinguishes a client that has
+// moved to another proxy from two processes with one client id.
+type PullerHeartbeats struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The proxy of the connection; see RelayPullersRequest.
+	Proxy uint64 `protobuf:"fixed64,1,opt,name=proxy,proto3" json:"proxy,omitempty"`
+	// The highest subVersion in the last heartbeat. Clients take it from their clock whenever their queues change.
+	Version int64 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	// The request numbers of the first and the last heartbeat with this version. A process has one counter for them.
+	FirstRequest int32 `protobuf:"varint,3,opt,name=first_request,json=firstRequest,proto3" json:"first_request,omitempty"`
+	LastRequest  int32 `protobuf:"varint,4,opt,name=last_request,json=lastRequest,proto3" json:"last_request,omitempty"`
+	// The last heartbeat came when another connection with this client id had already shown a higher version.
+	Outdated      bool `protobuf:"varint,5,opt,name=outdated,proto3" json:"outdated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PullerHeartbeats) Reset() {
+	*x = PullerHeartbeats{}
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PullerHeartbeats) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PullerHeartbeats) ProtoMessage() {}
+
+func (x *PullerHeartbeats) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PullerHeartbeats.ProtoReflect.Descriptor instead.
+func (*PullerHeartbeats) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *PullerHeartbeats) GetProxy() uint64 {
+	if x != nil {
+		return x.Proxy
+	}
+	return 0
+}
+
+func (x *PullerHeartbeats) GetVersion() int64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *PullerHeartbeats) GetFirstRequest() int32 {
+	if x != nil {
+		return x.FirstRequest
+	}
+	return 0
+}
+
+func (x *PullerHeartbeats) GetLastRequest() int32 {
+	if x != nil {
+		return x.LastRequest
+	}
+	return 0
+}
+
+func (x *PullerHeartbeats) GetOutdated() bool {
+	if x != nil {
+		return x.Outdated
+	}
+	return false
+}
+
+// PulledTopic is a topic to which some pullers of a group subscribe.
+type PulledTopic struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty: there are further topics, which are not listed.
+	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	// They filter by SQL92. Tags are not listed, as clients check those again.
+	Sql bool `protobuf:"varint,2,opt,name=sql,proto3" json:"sql,omitempty"`
+	// The complete SQL92 expression; empty if it is not known.
+	Expression    string `protobuf:"bytes,3,opt,name=expression,proto3" json:"expression,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PulledTopic) Reset() {
+	*x = PulledTopic{}
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PulledTopic) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PulledTopic) ProtoMessage() {}
+
+func (x *PulledTopic) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PulledTopic.ProtoReflect.Descriptor instead.
+func (*PulledTopic) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *PulledTopic) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *PulledTopic) GetSql() bool {
+	if x != nil {
+		return x.Sql
+	}
+	return false
+}
+
+func (x *PulledTopic) GetExpression() string {
+	if x != nil {
+		return x.Expression
+	}
+	return ""
+}
+
+// PullerRoster is what every proxy keeps of a group, whether or not it has a client of it. With the roster a proxy
+// serves a member that has moved to it, and names the members of a lost proxy to the next coordinator.
+type PullerRoster struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// One for each connection. A roster without members and proxies ends the one before.
+	Members []*RosterMember `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`
+	Topics  []*PulledTopic  `protobuf:"bytes,3,rep,name=topics,proto3" json:"topics,omitempty"`
+	// The owners of the ordered queues, without age and address.
+	Locks []*QueueLock `protobuf:"bytes,4,rep,name=locks,proto3" json:"locks,omitempty"`
+	// The proxies that have a client of the group.
+	Proxies []uint64 `protobuf:"fixed64,5,rep,packed,name=proxies,proto3" json:"proxies,omitempty"`
+	// The pullers have the group, so that sharing members get nothing.
+	Served bool `protobuf:"varint,6,opt,name=served,proto3" json:"served,omitempty"`
+	// No member is missing from the roster.
+	Complete      bool `protobuf:"varint,7,opt,name=complete,proto3" json:"complete,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PullerRoster) Reset() {
+	*x = PullerRoster{}
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PullerRoster) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PullerRoster) ProtoMessage() {}
+
+func (x *PullerRoster) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PullerRoster.ProtoReflect.Descriptor instead.
+func (*PullerRoster) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *PullerRoster) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *PullerRoster) GetMembers() []*RosterMember {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+func (x *PullerRoster) GetTopics() []*PulledTopic {
+	if x != nil {
+		return x.Topics
+	}
+	return nil
+}
+
+func (x *PullerRoster) GetLocks() []*QueueLock {
+	if x != nil {
+		return x.Locks
+	}
+	return nil
+}
+
+func (x *PullerRoster) GetProxies() []uint64 {
+	if x != nil {
+		return x.Proxies
+	}
+	return nil
+}
+
+func (x *PullerRoster) GetServed() bool {
+	if x != nil {
+		return x.Served
+	}
+	return false
+}
+
+func (x *PullerRoster) GetComplete() bool {
+	if x != nil {
+		return x.Complete
+	}
+	return false
+}
+
+type RosterMember struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Puller *Puller                `protobuf:"bytes,1,opt,name=puller,proto3" json:"puller,omitempty"`
+	// For how long no proxy has reported the member; unset while one does.
+	Absence       *durationpb.Duration `protobuf:"bytes,2,opt,name=absence,proto3" json:"absence,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RosterMember) Reset() {
+	*x = RosterMember{}
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RosterMember) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RosterMember) ProtoMessage() {}
+
+func (x *RosterMember) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RosterMember.ProtoReflect.Descriptor instead.
+func (*RosterMember) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *RosterMember) GetPuller() *Puller {
+	if x != nil {
+		return x.Puller
+	}
+	return nil
+}
+
+func (x *RosterMember) GetAbsence() *durationpb.Duration {
+	if x != nil {
+		return x.Absence
+	}
+	return nil
+}
+
 type PullerSubscription struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Topic string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
@@ -260,7 +567,7 @@ type PullerSubscription struct {
 
 func (x *PullerSubscription) Reset() {
 	*x = PullerSubscription{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[1]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -272,7 +579,7 @@ func (x *PullerSubscription) String() string {
 func (*PullerSubscription) ProtoMessage() {}
 
 func (x *PullerSubscription) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[1]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -285,7 +592,7 @@ func (x *PullerSubscription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PullerSubscription.ProtoReflect.Descriptor instead.
 func (*PullerSubscription) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{1}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *PullerSubscription) GetTopic() string {
@@ -319,7 +626,7 @@ type TopicQueue struct {
 
 func (x *TopicQueue) Reset() {
 	*x = TopicQueue{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[2]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -331,7 +638,7 @@ func (x *TopicQueue) String() string {
 func (*TopicQueue) ProtoMessage() {}
 
 func (x *TopicQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[2]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -344,7 +651,7 @@ func (x *TopicQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicQueue.ProtoReflect.Descriptor instead.
 func (*TopicQueue) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{2}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *TopicQueue) GetTopic() string {
@@ -375,7 +682,7 @@ type QueueLock struct {
 
 func (x *QueueLock) Reset() {
 	*x = QueueLock{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[3]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -387,7 +694,7 @@ func (x *QueueLock) String() string {
 func (*QueueLock) ProtoMessage() {}
 
 func (x *QueueLock) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[3]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -400,7 +707,7 @@ func (x *QueueLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueLock.ProtoReflect.Descriptor instead.
 func (*QueueLock) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{3}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *QueueLock) GetClientId() string {
@@ -444,14 +751,16 @@ type PullerReport struct {
 	Served bool         `protobuf:"varint,5,opt,name=served,proto3" json:"served,omitempty"`
 	Locks  []*QueueLock `protobuf:"bytes,6,rep,name=locks,proto3" json:"locks,omitempty"`
 	// The proxy has no view of the group, and wants one although nothing may have changed.
-	NeedsView     bool `protobuf:"varint,7,opt,name=needs_view,json=needsView,proto3" json:"needs_view,omitempty"`
+	NeedsView bool `protobuf:"varint,7,opt,name=needs_view,json=needsView,proto3" json:"needs_view,omitempty"`
+	// The topics of all these pullers.
+	Topics        []*PulledTopic `protobuf:"bytes,8,rep,name=topics,proto3" json:"topics,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PullerReport) Reset() {
 	*x = PullerReport{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[4]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -463,7 +772,7 @@ func (x *PullerReport) String() string {
 func (*PullerReport) ProtoMessage() {}
 
 func (x *PullerReport) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[4]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -476,7 +785,7 @@ func (x *PullerReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PullerReport.ProtoReflect.Descriptor instead.
 func (*PullerReport) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{4}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PullerReport) GetGroup() string {
@@ -528,6 +837,13 @@ func (x *PullerReport) GetNeedsView() bool {
 	return false
 }
 
+func (x *PullerReport) GetTopics() []*PulledTopic {
+	if x != nil {
+		return x.Topics
+	}
+	return nil
+}
+
 // PullerView is a group as all proxies have it. When it comes, the pullers should divide the queues anew.
 type PullerView struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -546,7 +862,7 @@ type PullerView struct {
 
 func (x *PullerView) Reset() {
 	*x = PullerView{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[5]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -558,7 +874,7 @@ func (x *PullerView) String() string {
 func (*PullerView) ProtoMessage() {}
 
 func (x *PullerView) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[5]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -571,7 +887,7 @@ func (x *PullerView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PullerView.ProtoReflect.Descriptor instead.
 func (*PullerView) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{5}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PullerView) GetGroup() string {
@@ -611,16 +927,19 @@ func (x *PullerView) GetResetEpoch() uint32 {
 
 // ClientNote is for the proxy that has a client. It is passed to all other proxies, and may be lost.
 type ClientNote struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	ClientId      string                 `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	Content       []byte                 `protobuf:"bytes,2,opt,name=content,proto3" json:"content,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	ClientId string                 `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	Content  []byte                 `protobuf:"bytes,2,opt,name=content,proto3" json:"content,omitempty"`
+	// In place of content: the client has left this consumer group or producer group, on all its connections.
+	LeftGroup         string `protobuf:"bytes,3,opt,name=left_group,json=leftGroup,proto3" json:"left_group,omitempty"`
+	LeftProducerGroup string `protobuf:"bytes,4,opt,name=left_producer_group,json=leftProducerGroup,proto3" json:"left_producer_group,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ClientNote) Reset() {
 	*x = ClientNote{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[6]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -632,7 +951,7 @@ func (x *ClientNote) String() string {
 func (*ClientNote) ProtoMessage() {}
 
 func (x *ClientNote) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[6]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -645,7 +964,7 @@ func (x *ClientNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientNote.ProtoReflect.Descriptor instead.
 func (*ClientNote) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{6}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ClientNote) GetClientId() string {
@@ -662,12 +981,28 @@ func (x *ClientNote) GetContent() []byte {
 	return nil
 }
 
+func (x *ClientNote) GetLeftGroup() string {
+	if x != nil {
+		return x.LeftGroup
+	}
+	return ""
+}
+
+func (x *ClientNote) GetLeftProducerGroup() string {
+	if x != nil {
+		return x.LeftProducerGroup
+	}
+	return ""
+}
+
 type RelayPullersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to News:
 	//
 	//	*RelayPullersRequest_Report
 	//	*RelayPullersRequest_Note
+	//	*RelayPullersRequest_Proxy
+	//	*RelayPullersRequest_Roster
 	News          isRelayPullersRequest_News `protobuf_oneof:"news"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -675,7 +1010,7 @@ type RelayPullersRequest struct {
 
 func (x *RelayPullersRequest) Reset() {
 	*x = RelayPullersRequest{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[7]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -687,7 +1022,7 @@ func (x *RelayPullersRequest) String() string {
 func (*RelayPullersRequest) ProtoMessage() {}
 
 func (x *RelayPullersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[7]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -700,7 +1035,7 @@ func (x *RelayPullersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayPullersRequest.ProtoReflect.Descriptor instead.
 func (*RelayPullersRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{7}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RelayPullersRequest) GetNews() isRelayPullersRequest_News {
@@ -728,6 +1063,24 @@ func (x *RelayPullersRequest) GetNote() *ClientNote {
 	return nil
 }
 
+func (x *RelayPullersRequest) GetProxy() uint64 {
+	if x != nil {
+		if x, ok := x.News.(*RelayPullersRequest_Proxy); ok {
+			return x.Proxy
+		}
+	}
+	return 0
+}
+
+func (x *RelayPullersRequest) GetRoster() *PullerRoster {
+	if x != nil {
+		if x, ok := x.News.(*RelayPullersRequest_Roster); ok {
+			return x.Roster
+		}
+	}
+	return nil
+}
+
 type isRelayPullersRequest_News interface {
 	isRelayPullersRequest_News()
 }
@@ -740,9 +1093,23 @@ type RelayPullersRequest_Note struct {
 	Note *ClientNote `protobuf:"bytes,2,opt,name=note,proto3,oneof"`
 }
 
+type RelayPullersRequest_Proxy struct {
+	// A random number that the proxy has until it stops. It follows the first reports of a stream, and asks for rosters.
+	Proxy uint64 `protobuf:"fixed64,3,opt,name=proxy,proto3,oneof"`
+}
+
+type RelayPullersRequest_Roster struct {
+	// A roster that the proxy has from an earlier stream.
+	Roster *PullerRoster `protobuf:"bytes,4,opt,name=roster,proto3,oneof"`
+}
+
 func (*RelayPullersRequest_Report) isRelayPullersRequest_News() {}
 
 func (*RelayPullersRequest_Note) isRelayPullersRequest_News() {}
+
+func (*RelayPullersRequest_Proxy) isRelayPullersRequest_News() {}
+
+func (*RelayPullersRequest_Roster) isRelayPullersRequest_News() {}
 
 type RelayPullersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -751,6 +1118,7 @@ type RelayPullersResponse struct {
 	//	*RelayPullersResponse_Epoch
 	//	*RelayPullersResponse_View
 	//	*RelayPullersResponse_Note
+	//	*RelayPullersResponse_Roster
 	News isRelayPullersResponse_News `protobuf_oneof:"news"`
 	// In the first response.
 	Serving       *Serving `protobuf:"bytes,4,opt,name=serving,proto3" json:"serving,omitempty"`
@@ -760,7 +1128,7 @@ type RelayPullersResponse struct {
 
 func (x *RelayPullersResponse) Reset() {
 	*x = RelayPullersResponse{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[8]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -772,7 +1140,7 @@ func (x *RelayPullersResponse) String() string {
 func (*RelayPullersResponse) ProtoMessage() {}
 
 func (x *RelayPullersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[8]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -785,7 +1153,7 @@ func (x *RelayPullersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayPullersResponse.ProtoReflect.Descriptor instead.
 func (*RelayPullersResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{8}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RelayPullersResponse) GetNews() isRelayPullersResponse_News {
@@ -822,6 +1190,15 @@ func (x *RelayPullersResponse) GetNote() *ClientNote {
 	return nil
 }
 
+func (x *RelayPullersResponse) GetRoster() *PullerRoster {
+	if x != nil {
+		if x, ok := x.News.(*RelayPullersResponse_Roster); ok {
+			return x.Roster
+		}
+	}
+	return nil
+}
+
 func (x *RelayPullersResponse) GetServing() *Serving {
 	if x != nil {
 		return x.Serving
@@ -846,11 +1223,17 @@ type RelayPullersResponse_Note struct {
 	Note *ClientNote `protobuf:"bytes,3,opt,name=note,proto3,oneof"`
 }
 
+type RelayPullersResponse_Roster struct {
+	Roster *PullerRoster `protobuf:"bytes,5,opt,name=roster,proto3,oneof"`
+}
+
 func (*RelayPullersResponse_Epoch) isRelayPullersResponse_News() {}
 
 func (*RelayPullersResponse_View) isRelayPullersResponse_News() {}
 
 func (*RelayPullersResponse_Note) isRelayPullersResponse_News() {}
+
+func (*RelayPullersResponse_Roster) isRelayPullersResponse_News() {}
 
 // Serving names a coordinator, and the log in which its offsets count.
 type Serving struct {
@@ -867,7 +1250,7 @@ type Serving struct {
 
 func (x *Serving) Reset() {
 	*x = Serving{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[9]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -879,7 +1262,7 @@ func (x *Serving) String() string {
 func (*Serving) ProtoMessage() {}
 
 func (x *Serving) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[9]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -892,7 +1275,7 @@ func (x *Serving) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Serving.ProtoReflect.Descriptor instead.
 func (*Serving) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{9}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Serving) GetSession() uint64 {
@@ -933,14 +1316,18 @@ type LockQueuesRequest struct {
 	// The client is working on these queues, so an earlier coordinator has given it their locks.
 	Renewal bool `protobuf:"varint,5,opt,name=renewal,proto3" json:"renewal,omitempty"`
 	// That of the client's connection, as in Puller. It tells two processes with one client id apart.
-	Address       string `protobuf:"bytes,6,opt,name=address,proto3" json:"address,omitempty"`
+	Address string `protobuf:"bytes,6,opt,name=address,proto3" json:"address,omitempty"`
+	// As in Puller, if a heartbeat on this connection has named the group.
+	Heartbeats *PullerHeartbeats `protobuf:"bytes,7,opt,name=heartbeats,proto3" json:"heartbeats,omitempty"`
+	// No heartbeat on this connection has named the group, so the client has come from another connection.
+	Moved         bool `protobuf:"varint,8,opt,name=moved,proto3" json:"moved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LockQueuesRequest) Reset() {
 	*x = LockQueuesRequest{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[10]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -952,7 +1339,7 @@ func (x *LockQueuesRequest) String() string {
 func (*LockQueuesRequest) ProtoMessage() {}
 
 func (x *LockQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[10]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -965,7 +1352,7 @@ func (x *LockQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockQueuesRequest.ProtoReflect.Descriptor instead.
 func (*LockQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{10}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LockQueuesRequest) GetGroup() string {
@@ -1010,6 +1397,20 @@ func (x *LockQueuesRequest) GetAddress() string {
 	return ""
 }
 
+func (x *LockQueuesRequest) GetHeartbeats() *PullerHeartbeats {
+	if x != nil {
+		return x.Heartbeats
+	}
+	return nil
+}
+
+func (x *LockQueuesRequest) GetMoved() bool {
+	if x != nil {
+		return x.Moved
+	}
+	return false
+}
+
 type LockQueuesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Those of the queues that the client holds now.
@@ -1020,7 +1421,7 @@ type LockQueuesResponse struct {
 
 func (x *LockQueuesResponse) Reset() {
 	*x = LockQueuesResponse{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[11]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1032,7 +1433,7 @@ func (x *LockQueuesResponse) String() string {
 func (*LockQueuesResponse) ProtoMessage() {}
 
 func (x *LockQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[11]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1045,7 +1446,7 @@ func (x *LockQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockQueuesResponse.ProtoReflect.Descriptor instead.
 func (*LockQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{11}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LockQueuesResponse) GetHeld() []*TopicQueue {
@@ -1069,7 +1470,7 @@ type QueryPositionRequest struct {
 
 func (x *QueryPositionRequest) Reset() {
 	*x = QueryPositionRequest{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[12]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1081,7 +1482,7 @@ func (x *QueryPositionRequest) String() string {
 func (*QueryPositionRequest) ProtoMessage() {}
 
 func (x *QueryPositionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[12]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1094,7 +1495,7 @@ func (x *QueryPositionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryPositionRequest.ProtoReflect.Descriptor instead.
 func (*QueryPositionRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{12}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *QueryPositionRequest) GetGroup() string {
@@ -1138,7 +1539,7 @@ type PassedGap struct {
 
 func (x *PassedGap) Reset() {
 	*x = PassedGap{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[13]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1150,7 +1551,7 @@ func (x *PassedGap) String() string {
 func (*PassedGap) ProtoMessage() {}
 
 func (x *PassedGap) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[13]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1163,7 +1564,7 @@ func (x *PassedGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PassedGap.ProtoReflect.Descriptor instead.
 func (*PassedGap) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{13}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PassedGap) GetBegin() int64 {
@@ -1212,7 +1613,7 @@ type PositionClaim struct {
 
 func (x *PositionClaim) Reset() {
 	*x = PositionClaim{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[14]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1224,7 +1625,7 @@ func (x *PositionClaim) String() string {
 func (*PositionClaim) ProtoMessage() {}
 
 func (x *PositionClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[14]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1237,7 +1638,7 @@ func (x *PositionClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PositionClaim.ProtoReflect.Descriptor instead.
 func (*PositionClaim) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{14}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PositionClaim) GetCommitted() int64 {
@@ -1315,7 +1716,7 @@ type PositionBasis struct {
 
 func (x *PositionBasis) Reset() {
 	*x = PositionBasis{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[15]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1327,7 +1728,7 @@ func (x *PositionBasis) String() string {
 func (*PositionBasis) ProtoMessage() {}
 
 func (x *PositionBasis) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[15]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1340,7 +1741,7 @@ func (x *PositionBasis) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PositionBasis.ProtoReflect.Descriptor instead.
 func (*PositionBasis) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{15}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PositionBasis) GetHistory() uint64 {
@@ -1368,7 +1769,7 @@ type GroupStart struct {
 
 func (x *GroupStart) Reset() {
 	*x = GroupStart{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[16]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1380,7 +1781,7 @@ func (x *GroupStart) String() string {
 func (*GroupStart) ProtoMessage() {}
 
 func (x *GroupStart) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[16]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1393,7 +1794,7 @@ func (x *GroupStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStart.ProtoReflect.Descriptor instead.
 func (*GroupStart) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{16}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GroupStart) GetTimestamp() int64 {
@@ -1436,7 +1837,7 @@ type QueryPositionResponse struct {
 
 func (x *QueryPositionResponse) Reset() {
 	*x = QueryPositionResponse{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[17]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1448,7 +1849,7 @@ func (x *QueryPositionResponse) String() string {
 func (*QueryPositionResponse) ProtoMessage() {}
 
 func (x *QueryPositionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[17]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1461,7 +1862,7 @@ func (x *QueryPositionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryPositionResponse.ProtoReflect.Descriptor instead.
 func (*QueryPositionResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{17}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *QueryPositionResponse) GetOffset() int64 {
@@ -1552,7 +1953,7 @@ var File_tandem_configsync_v1_puller_proto protoreflect.FileDescriptor
 
 const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\n" +
-	"!tandem/configsync/v1/puller.proto\x12\x14tandem.configsync.v1\x1a\x1egoogle/protobuf/duration.proto\"\xcd\x02\n" +
+	"!tandem/configsync/v1/puller.proto\x12\x14tandem.configsync.v1\x1a\x1egoogle/protobuf/duration.proto\"\x95\x03\n" +
 	"\x06Puller\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\"\n" +
 	"\fbroadcasting\x18\x02 \x01(\bR\fbroadcasting\x12\x18\n" +
@@ -1562,7 +1963,34 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\fconsume_type\x18\x06 \x01(\tR\vconsumeType\x12!\n" +
 	"\fconsume_from\x18\a \x01(\tR\vconsumeFrom\x12N\n" +
 	"\rsubscriptions\x18\b \x03(\v2(.tandem.configsync.v1.PullerSubscriptionR\rsubscriptions\x12\x1c\n" +
-	"\telsewhere\x18\t \x01(\bR\telsewhere\"\\\n" +
+	"\telsewhere\x18\t \x01(\bR\telsewhere\x12F\n" +
+	"\n" +
+	"heartbeats\x18\n" +
+	" \x01(\v2&.tandem.configsync.v1.PullerHeartbeatsR\n" +
+	"heartbeats\"\xa6\x01\n" +
+	"\x10PullerHeartbeats\x12\x14\n" +
+	"\x05proxy\x18\x01 \x01(\x06R\x05proxy\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\x03R\aversion\x12#\n" +
+	"\rfirst_request\x18\x03 \x01(\x05R\ffirstRequest\x12!\n" +
+	"\flast_request\x18\x04 \x01(\x05R\vlastRequest\x12\x1a\n" +
+	"\boutdated\x18\x05 \x01(\bR\boutdated\"U\n" +
+	"\vPulledTopic\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x10\n" +
+	"\x03sql\x18\x02 \x01(\bR\x03sql\x12\x1e\n" +
+	"\n" +
+	"expression\x18\x03 \x01(\tR\n" +
+	"expression\"\xa2\x02\n" +
+	"\fPullerRoster\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12<\n" +
+	"\amembers\x18\x02 \x03(\v2\".tandem.configsync.v1.RosterMemberR\amembers\x129\n" +
+	"\x06topics\x18\x03 \x03(\v2!.tandem.configsync.v1.PulledTopicR\x06topics\x125\n" +
+	"\x05locks\x18\x04 \x03(\v2\x1f.tandem.configsync.v1.QueueLockR\x05locks\x12\x18\n" +
+	"\aproxies\x18\x05 \x03(\x06R\aproxies\x12\x16\n" +
+	"\x06served\x18\x06 \x01(\bR\x06served\x12\x1a\n" +
+	"\bcomplete\x18\a \x01(\bR\bcomplete\"y\n" +
+	"\fRosterMember\x124\n" +
+	"\x06puller\x18\x01 \x01(\v2\x1c.tandem.configsync.v1.PullerR\x06puller\x123\n" +
+	"\aabsence\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\aabsence\"\\\n" +
 	"\x12PullerSubscription\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1e\n" +
 	"\n" +
@@ -1577,7 +2005,7 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x126\n" +
 	"\x05queue\x18\x02 \x01(\v2 .tandem.configsync.v1.TopicQueueR\x05queue\x12+\n" +
 	"\x03age\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x18\n" +
-	"\aaddress\x18\x04 \x01(\tR\aaddress\"\x82\x02\n" +
+	"\aaddress\x18\x04 \x01(\tR\aaddress\"\xbd\x02\n" +
 	"\fPullerReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x126\n" +
 	"\apullers\x18\x02 \x03(\v2\x1c.tandem.configsync.v1.PullerR\apullers\x12\x1e\n" +
@@ -1588,7 +2016,8 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\x06served\x18\x05 \x01(\bR\x06served\x125\n" +
 	"\x05locks\x18\x06 \x03(\v2\x1f.tandem.configsync.v1.QueueLockR\x05locks\x12\x1d\n" +
 	"\n" +
-	"needs_view\x18\a \x01(\bR\tneedsView\"\x98\x01\n" +
+	"needs_view\x18\a \x01(\bR\tneedsView\x129\n" +
+	"\x06topics\x18\b \x03(\v2!.tandem.configsync.v1.PulledTopicR\x06topics\"\x98\x01\n" +
 	"\n" +
 	"PullerView\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1d\n" +
@@ -1597,19 +2026,25 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\acertain\x18\x03 \x01(\bR\acertain\x12\x1a\n" +
 	"\bexcluded\x18\x04 \x01(\bR\bexcluded\x12\x1f\n" +
 	"\vreset_epoch\x18\x05 \x01(\rR\n" +
-	"resetEpoch\"C\n" +
+	"resetEpoch\"\x92\x01\n" +
 	"\n" +
 	"ClientNote\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x18\n" +
-	"\acontent\x18\x02 \x01(\fR\acontent\"\x93\x01\n" +
+	"\acontent\x18\x02 \x01(\fR\acontent\x12\x1d\n" +
+	"\n" +
+	"left_group\x18\x03 \x01(\tR\tleftGroup\x12.\n" +
+	"\x13left_producer_group\x18\x04 \x01(\tR\x11leftProducerGroup\"\xe9\x01\n" +
 	"\x13RelayPullersRequest\x12<\n" +
 	"\x06report\x18\x01 \x01(\v2\".tandem.configsync.v1.PullerReportH\x00R\x06report\x126\n" +
-	"\x04note\x18\x02 \x01(\v2 .tandem.configsync.v1.ClientNoteH\x00R\x04noteB\x06\n" +
-	"\x04news\"\xdf\x01\n" +
+	"\x04note\x18\x02 \x01(\v2 .tandem.configsync.v1.ClientNoteH\x00R\x04note\x12\x16\n" +
+	"\x05proxy\x18\x03 \x01(\x06H\x00R\x05proxy\x12<\n" +
+	"\x06roster\x18\x04 \x01(\v2\".tandem.configsync.v1.PullerRosterH\x00R\x06rosterB\x06\n" +
+	"\x04news\"\x9d\x02\n" +
 	"\x14RelayPullersResponse\x12\x16\n" +
 	"\x05epoch\x18\x01 \x01(\x03H\x00R\x05epoch\x126\n" +
 	"\x04view\x18\x02 \x01(\v2 .tandem.configsync.v1.PullerViewH\x00R\x04view\x126\n" +
-	"\x04note\x18\x03 \x01(\v2 .tandem.configsync.v1.ClientNoteH\x00R\x04note\x127\n" +
+	"\x04note\x18\x03 \x01(\v2 .tandem.configsync.v1.ClientNoteH\x00R\x04note\x12<\n" +
+	"\x06roster\x18\x05 \x01(\v2\".tandem.configsync.v1.PullerRosterH\x00R\x06roster\x127\n" +
 	"\aserving\x18\x04 \x01(\v2\x1d.tandem.configsync.v1.ServingR\aservingB\x06\n" +
 	"\x04news\"\x81\x01\n" +
 	"\aServing\x12\x18\n" +
@@ -1617,14 +2052,18 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\x05epoch\x18\x02 \x01(\x03R\x05epoch\x12\x19\n" +
 	"\bepoch_id\x18\x03 \x01(\x06R\aepochId\x12\x1e\n" +
 	"\bstand_in\x18\x04 \x01(\x03H\x00R\astandIn\x88\x01\x01B\v\n" +
-	"\t_stand_in\"\xcc\x01\n" +
+	"\t_stand_in\"\xaa\x02\n" +
 	"\x11LockQueuesRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1b\n" +
 	"\tclient_id\x18\x02 \x01(\tR\bclientId\x128\n" +
 	"\x06queues\x18\x03 \x03(\v2 .tandem.configsync.v1.TopicQueueR\x06queues\x12\x16\n" +
 	"\x06unlock\x18\x04 \x01(\bR\x06unlock\x12\x18\n" +
 	"\arenewal\x18\x05 \x01(\bR\arenewal\x12\x18\n" +
-	"\aaddress\x18\x06 \x01(\tR\aaddress\"J\n" +
+	"\aaddress\x18\x06 \x01(\tR\aaddress\x12F\n" +
+	"\n" +
+	"heartbeats\x18\a \x01(\v2&.tandem.configsync.v1.PullerHeartbeatsR\n" +
+	"heartbeats\x12\x14\n" +
+	"\x05moved\x18\b \x01(\bR\x05moved\"J\n" +
 	"\x12LockQueuesResponse\x124\n" +
 	"\x04held\x18\x01 \x03(\v2 .tandem.configsync.v1.TopicQueueR\x04held\"\xd2\x01\n" +
 	"\x14QueryPositionRequest\x12\x14\n" +
@@ -1696,56 +2135,70 @@ func file_tandem_configsync_v1_puller_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_configsync_v1_puller_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tandem_configsync_v1_puller_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_tandem_configsync_v1_puller_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_tandem_configsync_v1_puller_proto_goTypes = []any{
 	(PullerKind)(0),               // 0: tandem.configsync.v1.PullerKind
 	(Verdict)(0),                  // 1: tandem.configsync.v1.Verdict
 	(*Puller)(nil),                // 2: tandem.configsync.v1.Puller
-	(*PullerSubscription)(nil),    // 3: tandem.configsync.v1.PullerSubscription
-	(*TopicQueue)(nil),            // 4: tandem.configsync.v1.TopicQueue
-	(*QueueLock)(nil),             // 5: tandem.configsync.v1.QueueLock
-	(*PullerReport)(nil),          // 6: tandem.configsync.v1.PullerReport
-	(*PullerView)(nil),            // 7: tandem.configsync.v1.PullerView
-	(*ClientNote)(nil),            // 8: tandem.configsync.v1.ClientNote
-	(*RelayPullersRequest)(nil),   // 9: tandem.configsync.v1.RelayPullersRequest
-	(*RelayPullersResponse)(nil),  // 10: tandem.configsync.v1.RelayPullersResponse
-	(*Serving)(nil),               // 11: tandem.configsync.v1.Serving
-	(*LockQueuesRequest)(nil),     // 12: tandem.configsync.v1.LockQueuesRequest
-	(*LockQueuesResponse)(nil),    // 13: tandem.configsync.v1.LockQueuesResponse
-	(*QueryPositionRequest)(nil),  // 14: tandem.configsync.v1.QueryPositionRequest
-	(*PassedGap)(nil),             // 15: tandem.configsync.v1.PassedGap
-	(*PositionClaim)(nil),         // 16: tandem.configsync.v1.PositionClaim
-	(*PositionBasis)(nil),         // 17: tandem.configsync.v1.PositionBasis
-	(*GroupStart)(nil),            // 18: tandem.configsync.v1.GroupStart
-	(*QueryPositionResponse)(nil), // 19: tandem.configsync.v1.QueryPositionResponse
-	(*durationpb.Duration)(nil),   // 20: google.protobuf.Duration
+	(*PullerHeartbeats)(nil),      // 3: tandem.configsync.v1.PullerHeartbeats
+	(*PulledTopic)(nil),           // 4: tandem.configsync.v1.PulledTopic
+	(*PullerRoster)(nil),          // 5: tandem.configsync.v1.PullerRoster
+	(*RosterMember)(nil),          // 6: tandem.configsync.v1.RosterMember
+	(*PullerSubscription)(nil),    // 7: tandem.configsync.v1.PullerSubscription
+	(*TopicQueue)(nil),            // 8: tandem.configsync.v1.TopicQueue
+	(*QueueLock)(nil),             // 9: tandem.configsync.v1.QueueLock
+	(*PullerReport)(nil),          // 10: tandem.configsync.v1.PullerReport
+	(*PullerView)(nil),            // 11: tandem.configsync.v1.PullerView
+	(*ClientNote)(nil),            // 12: tandem.configsync.v1.ClientNote
+	(*RelayPullersRequest)(nil),   // 13: tandem.configsync.v1.RelayPullersRequest
+	(*RelayPullersResponse)(nil),  // 14: tandem.configsync.v1.RelayPullersResponse
+	(*Serving)(nil),               // 15: tandem.configsync.v1.Serving
+	(*LockQueuesRequest)(nil),     // 16: tandem.configsync.v1.LockQueuesRequest
+	(*LockQueuesResponse)(nil),    // 17: tandem.configsync.v1.LockQueuesResponse
+	(*QueryPositionRequest)(nil),  // 18: tandem.configsync.v1.QueryPositionRequest
+	(*PassedGap)(nil),             // 19: tandem.configsync.v1.PassedGap
+	(*PositionClaim)(nil),         // 20: tandem.configsync.v1.PositionClaim
+	(*PositionBasis)(nil),         // 21: tandem.configsync.v1.PositionBasis
+	(*GroupStart)(nil),            // 22: tandem.configsync.v1.GroupStart
+	(*QueryPositionResponse)(nil), // 23: tandem.configsync.v1.QueryPositionResponse
+	(*durationpb.Duration)(nil),   // 24: google.protobuf.Duration
 }
 var file_tandem_configsync_v1_puller_proto_depIdxs = []int32{
-	3,  // 0: tandem.configsync.v1.Puller.subscriptions:type_name -> tandem.configsync.v1.PullerSubscription
-	4,  // 1: tandem.configsync.v1.QueueLock.queue:type_name -> tandem.configsync.v1.TopicQueue
-	20, // 2: tandem.configsync.v1.QueueLock.age:type_name -> google.protobuf.Duration
-	2,  // 3: tandem.configsync.v1.PullerReport.pullers:type_name -> tandem.configsync.v1.Puller
-	5,  // 4: tandem.configsync.v1.PullerReport.locks:type_name -> tandem.configsync.v1.QueueLock
-	6,  // 5: tandem.configsync.v1.RelayPullersRequest.report:type_name -> tandem.configsync.v1.PullerReport
-	8,  // 6: tandem.configsync.v1.RelayPullersRequest.note:type_name -> tandem.configsync.v1.ClientNote
-	7,  // 7: tandem.configsync.v1.RelayPullersResponse.view:type_name -> tandem.configsync.v1.PullerView
-	8,  // 8: tandem.configsync.v1.RelayPullersResponse.note:type_name -> tandem.configsync.v1.ClientNote
-	11, // 9: tandem.configsync.v1.RelayPullersResponse.serving:type_name -> tandem.configsync.v1.Serving
-	4,  // 10: tandem.configsync.v1.LockQueuesRequest.queues:type_name -> tandem.configsync.v1.TopicQueue
-	4,  // 11: tandem.configsync.v1.LockQueuesResponse.held:type_name -> tandem.configsync.v1.TopicQueue
-	4,  // 12: tandem.configsync.v1.QueryPositionRequest.queue:type_name -> tandem.configsync.v1.TopicQueue
-	16, // 13: tandem.configsync.v1.QueryPositionRequest.claim:type_name -> tandem.configsync.v1.PositionClaim
-	15, // 14: tandem.configsync.v1.QueryPositionRequest.gap:type_name -> tandem.configsync.v1.PassedGap
-	17, // 15: tandem.configsync.v1.PositionClaim.basis:type_name -> tandem.configsync.v1.PositionBasis
-	0,  // 16: tandem.configsync.v1.PositionClaim.kind:type_name -> tandem.configsync.v1.PullerKind
-	18, // 17: tandem.configsync.v1.PositionClaim.start:type_name -> tandem.configsync.v1.GroupStart
-	11, // 18: tandem.configsync.v1.QueryPositionResponse.serving:type_name -> tandem.configsync.v1.Serving
-	1,  // 19: tandem.configsync.v1.QueryPositionResponse.verdict:type_name -> tandem.configsync.v1.Verdict
-	20, // [20:20] is the sub-list for method output_type
-	20, // [20:20] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	7,  // 0: tandem.configsync.v1.Puller.subscriptions:type_name -> tandem.configsync.v1.PullerSubscription
+	3,  // 1: tandem.configsync.v1.Puller.heartbeats:type_name -> tandem.configsync.v1.PullerHeartbeats
+	6,  // 2: tandem.configsync.v1.PullerRoster.members:type_name -> tandem.configsync.v1.RosterMember
+	4,  // 3: tandem.configsync.v1.PullerRoster.topics:type_name -> tandem.configsync.v1.PulledTopic
+	9,  // 4: tandem.configsync.v1.PullerRoster.locks:type_name -> tandem.configsync.v1.QueueLock
+	2,  // 5: tandem.configsync.v1.RosterMember.puller:type_name -> tandem.configsync.v1.Puller
+	24, // 6: tandem.configsync.v1.RosterMember.absence:type_name -> google.protobuf.Duration
+	8,  // 7: tandem.configsync.v1.QueueLock.queue:type_name -> tandem.configsync.v1.TopicQueue
+	24, // 8: tandem.configsync.v1.QueueLock.age:type_name -> google.protobuf.Duration
+	2,  // 9: tandem.configsync.v1.PullerReport.pullers:type_name -> tandem.configsync.v1.Puller
+	9,  // 10: tandem.configsync.v1.PullerReport.locks:type_name -> tandem.configsync.v1.QueueLock
+	4,  // 11: tandem.configsync.v1.PullerReport.topics:type_name -> tandem.configsync.v1.PulledTopic
+	10, // 12: tandem.configsync.v1.RelayPullersRequest.report:type_name -> tandem.configsync.v1.PullerReport
+	12, // 13: tandem.configsync.v1.RelayPullersRequest.note:type_name -> tandem.configsync.v1.ClientNote
+	5,  // 14: tandem.configsync.v1.RelayPullersRequest.roster:type_name -> tandem.configsync.v1.PullerRoster
+	11, // 15: tandem.configsync.v1.RelayPullersResponse.view:type_name -> tandem.configsync.v1.PullerView
+	12, // 16: tandem.configsync.v1.RelayPullersResponse.note:type_name -> tandem.configsync.v1.ClientNote
+	5,  // 17: tandem.configsync.v1.RelayPullersResponse.roster:type_name -> tandem.configsync.v1.PullerRoster
+	15, // 18: tandem.configsync.v1.RelayPullersResponse.serving:type_name -> tandem.configsync.v1.Serving
+	8,  // 19: tandem.configsync.v1.LockQueuesRequest.queues:type_name -> tandem.configsync.v1.TopicQueue
+	3,  // 20: tandem.configsync.v1.LockQueuesRequest.heartbeats:type_name -> tandem.configsync.v1.PullerHeartbeats
+	8,  // 21: tandem.configsync.v1.LockQueuesResponse.held:type_name -> tandem.configsync.v1.TopicQueue
+	8,  // 22: tandem.configsync.v1.QueryPositionRequest.queue:type_name -> tandem.configsync.v1.TopicQueue
+	20, // 23: tandem.configsync.v1.QueryPositionRequest.claim:type_name -> tandem.configsync.v1.PositionClaim
+	19, // 24: tandem.configsync.v1.QueryPositionRequest.gap:type_name -> tandem.configsync.v1.PassedGap
+	21, // 25: tandem.configsync.v1.PositionClaim.basis:type_name -> tandem.configsync.v1.PositionBasis
+	0,  // 26: tandem.configsync.v1.PositionClaim.kind:type_name -> tandem.configsync.v1.PullerKind
+	22, // 27: tandem.configsync.v1.PositionClaim.start:type_name -> tandem.configsync.v1.GroupStart
+	15, // 28: tandem.configsync.v1.QueryPositionResponse.serving:type_name -> tandem.configsync.v1.Serving
+	1,  // 29: tandem.configsync.v1.QueryPositionResponse.verdict:type_name -> tandem.configsync.v1.Verdict
+	30, // [30:30] is the sub-list for method output_type
+	30, // [30:30] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_puller_proto_init() }
@@ -1753,25 +2206,28 @@ func file_tandem_configsync_v1_puller_proto_init() {
 	if File_tandem_configsync_v1_puller_proto != nil {
 		return
 	}
-	file_tandem_configsync_v1_puller_proto_msgTypes[7].OneofWrappers = []any{
+	file_tandem_configsync_v1_puller_proto_msgTypes[11].OneofWrappers = []any{
 		(*RelayPullersRequest_Report)(nil),
 		(*RelayPullersRequest_Note)(nil),
+		(*RelayPullersRequest_Proxy)(nil),
+		(*RelayPullersRequest_Roster)(nil),
 	}
-	file_tandem_configsync_v1_puller_proto_msgTypes[8].OneofWrappers = []any{
+	file_tandem_configsync_v1_puller_proto_msgTypes[12].OneofWrappers = []any{
 		(*RelayPullersResponse_Epoch)(nil),
 		(*RelayPullersResponse_View)(nil),
 		(*RelayPullersResponse_Note)(nil),
+		(*RelayPullersResponse_Roster)(nil),
 	}
-	file_tandem_configsync_v1_puller_proto_msgTypes[9].OneofWrappers = []any{}
-	file_tandem_configsync_v1_puller_proto_msgTypes[16].OneofWrappers = []any{}
-	file_tandem_configsync_v1_puller_proto_msgTypes[17].OneofWrappers = []any{}
+	file_tandem_configsync_v1_puller_proto_msgTypes[13].OneofWrappers = []any{}
+	file_tandem_configsync_v1_puller_proto_msgTypes[20].OneofWrappers = []any{}
+	file_tandem_configsync_v1_puller_proto_msgTypes[21].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_configsync_v1_puller_proto_rawDesc), len(file_tandem_configsync_v1_puller_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   18,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
