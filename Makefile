@@ -152,24 +152,10 @@ GOTEST := go test -vet=off -shuffle=on
 # A regular expression that matches any word of a list.
 any = ($(subst $() ,|,$(1)))
 
-# Each of these takes seconds, so only make race runs them. None may be in a package of NO_RACE.
-HEAVY := NoRequestReturnsAMessageOfADeniedTopic GoldenStoresOpenedAndClosed CheckSaysWhatTheNextStartDoes \
-  ADivergingFolderIsTruncated SloppyPeers WhatRocketMQLeftWaitingIsDeliveredOnce WhatWaitsEntersAQueueThatIsRead \
-  MasterOnAFullDisk SlaveOnAFullDisk ARestartWithoutAFreeByte TheMastersDiskIsGone RottenRecords EightSlaves \
-  ASlaveStartsWhereTheMastersLogDoes AnotherLogIsRefused CapturedMasterBreaksOff AStopUnderLoad FiftyTransfers \
-  ListsOfLargeEntries LagMetric ForcedChanges AStoppedSlaveHasAllInItsQueues AMasterWithoutSpaceForItsQueuesIsReplaced \
-  TheSlaveTakesOverFromALoneMasterThatRestartsOnAFullDisk ForgedAcks AFolderOfAnother MembersOutliveTheirEntry \
-  AllMembersAreReplaced LargestBody TransfersUnderWriters TablesAboveFourMiB MoreThanAReplyHolds ClientsThatVanish \
-  AStalledMemberKeepsTheOrder WrongAnswersOfAJavaMaster RoutesWhileABrokerGroupIsDown RetriesFollowAGroupToGRPC \
-  AFolderWithLiteTopicsMovesInAndBack AResendThatFailsAtEachStep PatchingAndEncodingGiveTheSameBytes \
-  TransactionsAgreeWithAPlainModel EveryCrashIsFollowedByTheFullQueues TheTableFollowsFromTheLogAlone \
-  RocketMQsFolderOpenedAndClosedIsTheSame ASlowSlaveDelaysNoOther LargeRequestsWaitForMemory BenchEndsAtAnError \
-  DecodedElementsHoldMemoryWhileTheyAreUsed ABrokerGroupThatMissesAnUnsubscriptionDoesNotGoOnDelivering \
-  ConsumersWaitForTheArchiveAndThenReadIt
-
+# Tests mark themselves as heavy or as sequential with pkg/testkit/testmark.
 .PHONY: test
 test: ## Unit and service tests, with a sample of each sweep and without the heaviest; builds no program.
-	@$(GOTEST) -short -p 4 -parallel 4 -timeout 9m -skip '^Test$(call any,$(HEAVY))$$' $(PKGS)
+	@TANDEM_TEST_SKIP=heavy $(GOTEST) -short -p 4 -parallel 4 -timeout 9m $(PKGS)
 
 .PHONY: test-long
 test-long: ## What make test shortens or skips: whole sweeps, planted faults, large files, installed programs.
@@ -179,13 +165,6 @@ test-long: ## What make test shortens or skips: whole sweeps, planted faults, la
 NO_RACE := archtest inflight epoch consensus(/.*)? table(/.*)? archive archive/object check/folder \
   filter aclimport position reference rocketmq/record rocketmq/fastjson testkit/release
 
-# The same holds for these tests of other packages. Each runs in make test or in make test-long.
-NO_RACE_TESTS := EveryCrashIsFollowedByTheFullQueues RocketMQsFolderThroughTheLog EachStepFails CrashAtEveryStep \
-  QueuesBuiltFromRocketMQsLogAloneAreRocketMQs NewestQueueFileOfRocketMQsFolderDeleted ReserveNotesHowFarIsWritten \
-  StoresThatJavaMisreads CrashWhileRecovering RecordsAtEveryCrash GoldenStores TornRecord EachStepOfATruncationFails \
-  TheFilterAgreesWithAPlainMap AMessageTakesAtMost32Bytes TheBoundOnMemoryShortensTheWindow CrashPointsOfTheIndex \
-  RocketMQsFilesAreRebuiltAndKeptByteForByte WrongFilesAreRebuilt
-
 # By default the detector maps its own memory anew for each allocation above 64 KiB, which costs page faults.
 RACE_OPTIONS := atexit_sleep_ms=0 clear_shadow_mmap_threshold=8388608
 
@@ -193,7 +172,7 @@ RACE_OPTIONS := atexit_sleep_ms=0 clear_shadow_mmap_threshold=8388608
 race: build ## The tests of make test with the race detector, also the heaviest and those that run bin/ (needs a C compiler).
 	@pkgs=$$(go list $(PKGS) | grep -Ev '/(internal|pkg)/$(call any,$(NO_RACE))$$'); \
 	  CGO_ENABLED=1 GORACE='$(RACE_OPTIONS)' TANDEM_TEST_BIN=$(abspath $(BIN)) \
-	  $(GOTEST) -race -short -p 3 -timeout 30m -skip '^Test$(call any,$(NO_RACE_TESTS))$$' $$pkgs
+	  TANDEM_TEST_SKIP=sequential $(GOTEST) -race -short -p 3 -timeout 30m $$pkgs
 
 # Sweeps are left out: pauses only make them long.
 .PHONY: delays
@@ -214,10 +193,6 @@ fuzz: ## Each fuzz target for 30 s.
 bench: ## Speed beside RocketMQ, NATS and hashicorp/raft, or with REF=commit beside that revision, in one run (ROWS=3,15 ROUNDS=5; LOADS=live SERVERS=broker WARM=2 PROFILE=folder).
 	@go run ./deploy/e2e/bench -rows "$(ROWS)" -ref "$(REF)" -loads "$(LOADS)" -servers "$(SERVERS)" -profile "$(PROFILE)" \
 	  $(if $(WARM),-warm $(WARM)) $(if $(ROUNDS),-rounds $(ROUNDS))
-
-.PHONY: pgo
-pgo: ## Merge the profiles of broker that make bench PROFILE=folder took into services/broker/default.pgo, which guides its build (PROFILE=folder).
-	go tool pprof -proto -output services/broker/default.pgo $(or $(PROFILE),$(error name the folder: PROFILE=folder))/this-*__broker-broker[01].prof
 
 .PHONY: generate
 generate: $(BUF) ## Generate gen/ from proto/, and then the reference pages.

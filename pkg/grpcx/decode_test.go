@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // emptyElements returns a request with n elements of two bytes each, which it does not hold decoded.
@@ -54,6 +55,7 @@ func TestARequestOfEmptyElementsIsRefusedUndecoded(t *testing.T) {
 }
 
 func TestDecodedElementsHoldMemoryWhileTheyAreUsed(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	const most = 100_000 // elements that fit into the room once
 	running, end := make(chan bool), make(chan bool)

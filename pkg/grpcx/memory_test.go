@@ -11,11 +11,13 @@ import (
 	pb "google.golang.org/grpc/interop/grpc_testing"
 
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // TestLargeRequestsWaitForMemory: only as many are read as the memory limit has room for. The next one waits, is refused when
 // that takes too long, and there is room again when the others have ended.
 func TestLargeRequestsWaitForMemory(t *testing.T) {
+	testmark.Heavy(t)
 	const size, fit = 900_000, 4
 	running, end := make(chan bool, 2*fit), make(chan bool)
 	impl := &service{unary: func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) {

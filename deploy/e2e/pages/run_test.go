@@ -108,7 +108,7 @@ func programs(t *testing.T, root string) string {
 		return bin
 	}
 	bin := t.TempDir()
-	build := exec.CommandContext(t.Context(), "go", "build", "-pgo=off", "-ldflags=-s -w", "-o", bin,
+	build := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", bin,
 		"./services/broker", "./services/tandemctl")
 	build.Dir = root
 	if out, err := build.CombinedOutput(); err != nil {

@@ -12,7 +12,7 @@ const (
 
 // testOnly packages may be imported by tests and by whoever has the right to anything.
 func testOnly() []string {
-	return []string{"pkg/testkit", "pkg/testkit/release", "pkg/testkit/rightstest", "pkg/vfs/memfs", "pkg/service/servicetest", "pkg/client/clienttest", "pkg/client/clienttest/configtest", "services/storage/internal/topics/topicstest", "pkg/internal/archtest", "services/internal/programtest", "services/internal/archive/bucket/buckettest"}
+	return []string{"pkg/testkit", "pkg/testkit/release", "pkg/testkit/rightstest", "pkg/testkit/testmark", "pkg/vfs/memfs", "pkg/service/servicetest", "pkg/client/clienttest", "pkg/client/clienttest/configtest", "services/storage/internal/topics/topicstest", "pkg/internal/archtest", "services/internal/programtest", "services/internal/archive/bucket/buckettest"}
 }
 
 // table says for each package what it may import of this module. A short name is a package of the same service, for one
@@ -81,6 +81,7 @@ func table() map[string]string {
 		"pkg/testkit/tcplink":              "backoff watermark",
 		"pkg/testkit/release":              "service service/servicetest testkit",
 		"pkg/testkit/rightstest":           "grpcx grpcx/authz rights testkit",
+		"pkg/testkit/testmark":             "",
 		"pkg/testkit/worker":               "",
 		"pkg/internal/archtest":            "",
 

@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // startArchived starts a broker whose first orders are only in the archive, and takes that folder away. mount puts it
@@ -43,6 +44,7 @@ func startArchived(t *testing.T) (r *readRig, mount func()) {
 }
 
 func TestConsumersWaitForTheArchiveAndThenReadIt(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	r, mount := startArchived(t)
 	c, err := coordinator.Dial(coordinator.Options{

@@ -20,10 +20,12 @@ import (
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/spawn"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // In the folder, RocketMQ's group "members" has read two of the four messages of each of the lite topics a and b.
 func TestAFolderWithLiteTopicsMovesInAndBack(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	root, addr := testkit.Folder(t, "lite-topics"), freeNodes(t, 1)[0]
 	queueFile := filepath.Join(root, "consumequeue", "%LMQ%$chat$a", "0", "00000000000000000000")

@@ -22,6 +22,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // sharing is a broker of real nodes and fake storages, with a client that reaches node 0 through a link.
@@ -224,6 +225,7 @@ func TestConfirmDropsWhatAnotherMemberHolds(t *testing.T) {
 
 // TestAStalledMemberKeepsTheOrder: while it reads offset 0, its lease ends and another member finishes that message.
 func TestAStalledMemberKeepsTheOrder(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	s, other := newSharing(t, 1, plain(2)...), coordinator.Request{Ordered: true, MaxMessages: 1}
 	stalled := other

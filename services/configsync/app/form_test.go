@@ -11,10 +11,12 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // TestCheckSaysWhatTheNextStartDoes. A start that is refused changes nothing, not even a time.
 func TestCheckSaysWhatTheNextStartDoes(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		folder, below string

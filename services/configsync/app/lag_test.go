@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // lags reads a list in pages.
@@ -264,6 +265,7 @@ func TestAnImportBringsNoDeletions(t *testing.T) {
 
 // TestLagMetric: the leading node measures what ListLag says, by group and topic, and no more series than 1,000: the largest.
 func TestLagMetric(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	g, storages := withStorages(t, 2)
 	promote(storages, 0, 1)

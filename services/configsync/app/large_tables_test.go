@@ -11,6 +11,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
@@ -60,6 +61,7 @@ const merge = configsyncv1.ImportMode_IMPORT_MODE_MERGE
 
 // TestMoreThanAReplyHolds: tables of more than 4 MiB reach an empty slave while they change; then a round moves next to nothing.
 func TestMoreThanAReplyHolds(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	g := group(t, 1, func(c *Config) { c.SyncTimeout = patience })
 	size := scaled(12000, 20000)

@@ -8,10 +8,12 @@ import (
 	"testing"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // TestListsOfLargeEntries: however large the entries are, a page fits into a reply, and the pages hold all of them.
 func TestListsOfLargeEntries(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	const entries = 200
 	a, b := newNode(t, 0, asyncMaster).start().awaitOpen(), newNode(t, 1, asyncMaster).start().awaitOpen()

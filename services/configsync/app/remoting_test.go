@@ -19,6 +19,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/jsonfile"
@@ -152,6 +153,7 @@ func entries(count int64) func(*configsyncv1.StatusResponse) bool {
 // TestWrongAnswersOfAJavaMaster: nothing is lost, each case is counted by its reason, and the next right answer is taken,
 // whatever its version: of a Java master it is equal or different.
 func TestWrongAnswersOfAJavaMaster(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	f := newFakeJava(t)
 	v := entry.Version{Counter: 10, Timestamp: 1000}
@@ -295,6 +297,7 @@ func TestJavaMasterWithLowerOffsets(t *testing.T) {
 // TestTablesAboveFourMiB: tables come from a Java master in one answer each, the topics' above 4 MiB, and leave for Java slaves
 // the same.
 func TestTablesAboveFourMiB(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	const count = 4000
 	f := newFakeJava(t)

@@ -10,10 +10,12 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // TestCheckSaysWhatTheNextStartDoes. A start that is refused changes nothing, not even a time.
 func TestCheckSaysWhatTheNextStartDoes(t *testing.T) {
+	testmark.Heavy(t)
 	golden := func(change func(dir string) string) func(*testing.T) string {
 		return func(t *testing.T) string {
 			return change(filepath.Join(testkit.Golden(t, "dledger-0.3.1.2"), "dledger-n0"))

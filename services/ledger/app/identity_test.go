@@ -6,11 +6,13 @@ import (
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // TestAFolderOfAnother: a node keeps promises in its own name, to the members that its group began with. With another name or other
 // members it does not start: of three, the one that forgot the two others would be a majority by itself.
 func TestAFolderOfAnother(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	g := newGroup(t, 3)
 	startAll(g)

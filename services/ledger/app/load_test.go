@@ -12,11 +12,13 @@ import (
 	"time"
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // TestTransfersUnderWriters: leadership moves again and again under writers with keys; everything acknowledged is there, everything
 // that is there is stored once, and at the end a single append goes through.
 func TestTransfersUnderWriters(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	g := newGroup(t, 3)
 	startAll(g)
@@ -114,6 +116,7 @@ func TestStreamsDoNotFallBehindTheWindow(t *testing.T) {
 
 // TestLargestBody: what fits into an entry of 4 MiB with its key goes everywhere, alone and in a stream.
 func TestLargestBody(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	g := newGroup(t, 3, func(c *Config) { c.MappedFileSizeForEntryData = 8 << 20 })
 	for _, s := range g {

@@ -16,6 +16,7 @@ import (
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // withSpares starts a group of three, and n empty nodes without peers.
@@ -76,6 +77,7 @@ func (s *testNode) awaitMembers(index int64) *ledgerv1.StatusResponse {
 // TestAllMembersAreReplaced under writers and a tail whose clients know only the founders. The leader is among those
 // that are removed. No append fails, and each is read once.
 func TestAllMembersAreReplaced(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	all, admin := withSpares(t, 3)
 	writing, stop := context.WithCancel(t.Context())
@@ -131,6 +133,7 @@ func TestAllMembersAreReplaced(t *testing.T) {
 // TestMembersOutliveTheirEntry: after a purge and a loss of power all know the members, whatever `peers` says. An added
 // node that is wiped gets its vote back, and a founder that has missed it all follows a leader that it does not know.
 func TestMembersOutliveTheirEntry(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	all, admin := withSpares(t, 2)
 	all[2].end()

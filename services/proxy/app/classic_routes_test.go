@@ -17,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // Versions of the Java client.
@@ -100,6 +101,7 @@ func withSecondGroup(t *testing.T) (*cluster.Cluster, func(*Config)) {
 }
 
 func TestRoutesWhileABrokerGroupIsDown(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	second, both := withSecondGroup(t)
 	first := ownGroup(t) // in a shared one, other tests would note their broker-b

@@ -22,6 +22,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 func TestBadSends(t *testing.T) {
@@ -164,6 +165,7 @@ func TestBadReceiptHandles(t *testing.T) {
 
 // Not parallel: it counts the goroutines and the heap of the process.
 func TestClientsThatVanish(t *testing.T) {
+	testmark.Heavy(t)
 	r := newRig(t, "TRANSACTION", func(c *Config) { c.EnableTopicMessageTypeCheck = false })
 	r.send(r.message("x", nil))
 	r.take(1, &request{})

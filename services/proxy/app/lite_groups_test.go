@@ -10,9 +10,11 @@ import (
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 func TestABrokerGroupThatMissesAnUnsubscriptionDoesNotGoOnDelivering(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	second, both := withSecondGroup(t)
 

@@ -11,6 +11,7 @@ import (
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // joinAsPush sends the heartbeat of a push consumer, which also reads the group's retry topic.
@@ -48,6 +49,7 @@ func (r *rig) awaitLag(want int64) {
 }
 
 func TestRetriesFollowAGroupToGRPC(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	r := newRig(t, "NORMAL")
 	c, name := r.classic().joinAsPush(), r.name.GetName()

@@ -23,6 +23,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 const accountsTried = 16
@@ -376,6 +377,7 @@ func (w *world) checkLightQueue() {
 }
 
 func TestNoRequestReturnsAMessageOfADeniedTopic(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	w, random := newWorld(t), rand.New(rand.NewPCG(33, 2))
 	w.checkLightQueue()

@@ -9,6 +9,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // TestASlaveFeedsASlave: a chain of four; the middle one goes and comes back.
@@ -63,6 +64,7 @@ func TestACycleIsRefused(t *testing.T) {
 
 // TestEightSlaves: one master serves eight, and one that stands still holds up no other.
 func TestEightSlaves(t *testing.T) {
+	testmark.Heavy(t)
 	testkit.Leaks(t, testkit.LeakOptions{})
 	g := group(t, syncMaster, 8, func(c *Config) { c.HA.Required = 7 })
 	for _, n := range g {
@@ -163,6 +165,7 @@ func TestAFolderOfJavaFollows(t *testing.T) {
 
 // TestADivergingFolderIsTruncated: from the first record that differs on the slave's bytes go, and are kept.
 func TestADivergingFolderIsTruncated(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	for _, at := range []int64{goldenCrashSlave - 100, 9000000, 4 << 20} {
 		t.Run(fmt.Sprint("at ", at), func(t *testing.T) {
@@ -191,6 +194,7 @@ func TestADivergingFolderIsTruncated(t *testing.T) {
 
 // TestAnotherLogIsRefused: a folder of which not one record is the master's is no slave of it, unless an operator says so.
 func TestAnotherLogIsRefused(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	master, s, golden := crashPair(t)
 	spoilt := spoil(t, s.cfg.StorePathRootDir, 100)

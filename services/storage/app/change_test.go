@@ -17,6 +17,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/watermark"
 )
 
@@ -307,6 +308,7 @@ func TestPlannedChanges(t *testing.T) {
 // TestForcedChanges: the master is cut off with messages that no other node has; another node is promoted; the old one comes back,
 // running or restarted, keeps these messages aside, is truncated to the last common offset and follows.
 func TestForcedChanges(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	m := newMesh(t, 3)
 	l := m.load(4)

@@ -22,6 +22,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
@@ -193,6 +194,7 @@ func places(damages []*storagev1.Damage) []string {
 // TestRottenRecords: flipped bits in the middle of closed files are reported by offset, by check and by scrub, on a slave and
 // on a master; the other records can be read; the bytes are fetched from the other node, after which both are the same.
 func TestRottenRecords(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	for _, victim := range []int{0, 1} {
 		t.Run([]string{"master", "slave"}[victim], func(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
@@ -272,6 +273,7 @@ func (n *node) copies() (waited, others map[string]int) {
 
 // RocketMQ's progress files are not needed, so it does not matter whether they are old, missing or out of range.
 func TestWhatRocketMQLeftWaitingIsDeliveredOnce(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	stores := goldenStores(t)
 	stores["waiting"], stores["timers"] = testkit.Folder(t, "waiting"), testkit.Folder(t, "timers")

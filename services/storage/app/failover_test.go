@@ -7,6 +7,7 @@ import (
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
@@ -58,6 +59,7 @@ func TestAMasterThatStopsHandsOver(t *testing.T) {
 
 // The log's file is reserved and takes puts long after the disk is full, but they cannot be read on this master.
 func TestAMasterWithoutSpaceForItsQueuesIsReplaced(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	g := group(t, syncMaster, 2, func(c *Config) { c.HA.Failover, c.HA.FailoverTimeout = true, 2*time.Second })
 	disk := memfs.New()

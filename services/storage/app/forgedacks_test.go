@@ -10,6 +10,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // within bounds the wait of a put for slaves.
@@ -30,6 +31,7 @@ func keepStalledLinks(c *Config) { c.HAHousekeepingInterval = time.Hour }
 
 // TestForgedAcks: an acknowledgement that cannot be true confirms nothing, however it comes.
 func TestForgedAcks(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	g := group(t, syncMaster, 1, legacy, keepStalledLinks)
 	master, real := g[0], g[1]

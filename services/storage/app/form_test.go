@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // at has the node use a folder as it is.
@@ -26,6 +27,7 @@ func (n *node) at(dir string) *node {
 
 // TestCheckSaysWhatTheNextStartDoes, on every store at hand. A start that is refused changes nothing, not even a time.
 func TestCheckSaysWhatTheNextStartDoes(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	folder := func(name, below string) func(*testing.T) string {
 		return func(t *testing.T) string { return filepath.Join(testkit.Folder(t, name), below) }

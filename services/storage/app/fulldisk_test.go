@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // fillUp takes every free byte of the node's disk; free gives them back.
@@ -39,6 +40,7 @@ func (n *node) fillUp() (free func()) {
 // TestARestartWithoutAFreeByte: after a clean stop a node of either role goes on as before, as nothing in its lineage changes. After
 // a kill a master, which needs a new epoch, answers reads, says what it lacks, and opens by itself once there is space.
 func TestARestartWithoutAFreeByte(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	const size = 20 << 10
 	master := alone(t, largerFiles)

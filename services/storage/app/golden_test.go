@@ -13,6 +13,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // logAndQueues are the folders whose files are RocketMQ's to the byte.
@@ -139,6 +140,7 @@ func TestCapturedMasterFeedsASlave(t *testing.T) {
 
 // TestCapturedMasterBreaksOff ends the link at places of each kind: the slave's next report is exactly what had come.
 func TestCapturedMasterBreaksOff(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	c := readCapture(t)
 	kinds := map[string]func(at, size int) int{
@@ -294,6 +296,7 @@ func goldenStores(t testing.TB) map[string]string {
 // TestGoldenStoresOpenedAndClosed: the entire service, as a slave that finds no master and as a master that gets no put, twice,
 // changes no byte of RocketMQ's log and queues. The crash store keeps all complete records.
 func TestGoldenStoresOpenedAndClosed(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	ends := map[string]int64{"rocketmq-5.3.3-crash/master": 9250775, "rocketmq-5.3.3-crash/slave": 9235815}
 	for name, golden := range goldenStores(t) {

@@ -10,11 +10,13 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // TestTheMastersDiskIsGone: the master is killed under load and its folder removed. The slave with the best log is promoted by the
 // rules, without force; the old master comes back empty, still called a master by its config, and follows. No PUT_OK is lost.
 func TestTheMastersDiskIsGone(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	for _, slaves := range []int{1, 2} {
 		t.Run(fmt.Sprintf("%d slaves", slaves), func(t *testing.T) {

@@ -9,11 +9,13 @@ import (
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // A slave whose master waits for more slaves than there are holds messages that no client may read yet. Its folder can go to a RocketMQ
 // broker all the same, which has no such mark: they are in their queues.
 func TestAStoppedSlaveHasAllInItsQueues(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	g := group(t, syncMaster, 2, func(c *Config) {
 		c.HA.Required, c.SlaveTimeout, c.HAHousekeepingInterval = 2, 100*time.Millisecond, time.Minute

@@ -11,6 +11,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // loseTail makes a stopped node what it is after its machine went down: the bytes behind offset were never on the disk.
@@ -80,6 +81,7 @@ func TestSlaveAheadOfACrashedMaster(t *testing.T) {
 // TestASlaveStartsWhereTheMastersLogDoes: retention has removed the master's first files; an empty slave, and one that is
 // so far behind, begin at the first file that is left.
 func TestASlaveStartsWhereTheMastersLogDoes(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	golden := filepath.Join(testkit.Golden(t, "rocketmq-5.3.3-crash"), "master")
 	const first = 8 << 18

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
@@ -70,6 +71,7 @@ func TestAPairWaitsForTheLogOfItsLoneMaster(t *testing.T) {
 }
 
 func TestTheSlaveTakesOverFromALoneMasterThatRestartsOnAFullDisk(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	disk := memfs.New()
 	m, s, end := loneMaster(t, disk)

@@ -17,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // TestStopAndRestart: SIGTERM ends the process with 0 and leaves a folder that looks closed; the next one goes on there.
@@ -175,6 +176,7 @@ func TestTornAndRotten(t *testing.T) {
 // TestAStopUnderLoad: with streams open and traffic on every side SIGTERM ends master and slaves soon, with 0 and without an
 // abort file, and nothing that was confirmed is missing.
 func TestAStopUnderLoad(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	g := group(t, syncMaster, 2)
 	for _, n := range g {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
 )
 
@@ -24,6 +25,7 @@ func (n *node) filled(topic string) string {
 }
 
 func TestWhatWaitsEntersAQueueThatIsRead(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		read, write, perm int32 // 0 queues: the topic is deleted

@@ -16,10 +16,12 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
 // TestSloppyPeers is about the replication port, from both sides.
 func TestSloppyPeers(t *testing.T) {
+	testmark.Heavy(t)
 	testkit.Leaks(t, testkit.LeakOptions{})
 	t.Run("visitors", visitors)
 	t.Run("frames", goodFrames)

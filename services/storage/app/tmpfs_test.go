@@ -16,6 +16,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
@@ -87,6 +88,7 @@ func (n *node) fillDisk(size int) (end int64) {
 // TestMasterOnAFullDisk: on a real small disk, in a process of its own, where a store to a page without a block would kill it:
 // DISK_FULL while reads and replication out go on, also after a restart; with space again puts work without one.
 func TestMasterOnAFullDisk(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	const size = 20 << 10
 	master := alone(t, largerFiles)
@@ -127,6 +129,7 @@ func TestMasterOnAFullDisk(t *testing.T) {
 
 // TestSlaveOnAFullDisk: it pauses, says why, serves what it has, and goes on by itself, also when it was started while full.
 func TestSlaveOnAFullDisk(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	const size = 20 << 10
 	master := alone(t, largerFiles).spawn().awaitWritable()

@@ -13,6 +13,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 )
 
@@ -93,6 +94,7 @@ func (k *keeper) bodies(topic string) (all []byte) {
 
 // Whichever put of a resend fails, stored or not, each dead letter is sent exactly once in the end, and in order.
 func TestAResendThatFailsAtEachStep(t *testing.T) {
+	testmark.Heavy(t)
 	const puts = 5 // begin, three copies, end
 	for i := range 4 * puts {
 		simulate(t, func(r *rig) {

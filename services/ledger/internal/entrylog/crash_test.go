@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
@@ -221,6 +222,7 @@ func stride() int {
 
 // TestCrashAtEveryStep crashes a log before each of its operations, in five ways, and opens what is left.
 func TestCrashAtEveryStep(t *testing.T) {
+	testmark.Sequential(t)
 	all := live(t, history())
 	for i := 0; i < len(all); i += stride() {
 		all[i].verify(t)
@@ -230,6 +232,7 @@ func TestCrashAtEveryStep(t *testing.T) {
 
 // TestCrashWhileRecovering crashes Open itself, where it finishes a truncation or clears torn entries.
 func TestCrashWhileRecovering(t *testing.T) {
+	testmark.Sequential(t)
 	steps := []step{
 		hardStep(raft.HardState{Term: 1, Vote: "n1", Voter: true}), appendStep(0, 60, 1), syncStep(), appendStep(60, 20, 1),
 		truncateStep(30, 1), appendStep(31, 40, 1),
@@ -264,6 +267,7 @@ func TestCrashWhileRecovering(t *testing.T) {
 // TestEachStepFails lets each operation fail, undone and done: what was reported durable is there after any crash, and
 // after a fault nothing more is taken.
 func TestEachStepFails(t *testing.T) {
+	testmark.Sequential(t)
 	for _, action := range []memfs.Action{memfs.FailBefore(nil), memfs.FailAfter(nil), memfs.FailBefore(vfs.ErrNoSpace), memfs.FailAfter(vfs.ErrNoSpace)} {
 		total := failAt(t, 0, action)
 		if total < 100 {

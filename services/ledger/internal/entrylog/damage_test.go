@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
@@ -277,6 +278,7 @@ func rewrite(t *testing.T, name string, change func([]byte) []byte) {
 
 // TestStoresThatJavaMisreads are cases in which DLedger discards, resurrects or misreads entries.
 func TestStoresThatJavaMisreads(t *testing.T) {
+	testmark.Sequential(t)
 	data := func(root string, n int64) string { return filepath.Join(root, "data", mappedfile.Name(n*65536)) }
 	flip := func(root string, n, at int64) {
 		rewrite(t, data(root, n), func(b []byte) []byte { b[at] ^= 0x40; return b })

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
@@ -26,6 +27,7 @@ func recordEntry(r *raft.Record) []raft.Entry {
 
 // TestRecordsAtEveryCrash: a start finds the records of exactly the entries that it finds, and the one of the base.
 func TestRecordsAtEveryCrash(t *testing.T) {
+	testmark.Sequential(t)
 	fsys, o := memfs.New(), options()
 	o.Owner = &meta.Owner{Group: "g", Self: "n0", Members: []raft.NodeID{"n0", "n1", "n2"}}
 	var left []*memfs.FS

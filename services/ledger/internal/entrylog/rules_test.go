@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
@@ -123,6 +124,7 @@ func TestReservedSpaceIsEnough(t *testing.T) {
 
 // TestReserveNotesHowFarIsWritten: that takes space of its own, which an append that was promised room must not have to wait for.
 func TestReserveNotesHowFarIsWritten(t *testing.T) {
+	testmark.Sequential(t)
 	fsys, o := memfs.New(), options()
 	o.DataFileSize = 160 << 20
 	l, _ := open(t, fsys, o)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/push"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
@@ -371,6 +372,7 @@ func leave(c *cluster, old, f *member, way string, term raft.Term) {
 
 // TestFiftyTransfers: leadership moves 50 times under 1,000 writers; then one write.
 func TestFiftyTransfers(t *testing.T) {
+	testmark.Heavy(t)
 	bubble(t, 3, nil, func(t *testing.T, c *cluster) {
 		c.settle(c.put("x"))
 		var stop atomic.Bool

@@ -10,6 +10,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/services/internal/node"
 )
 
@@ -58,6 +59,7 @@ func inOneBuffer(records [][]byte, views []record.View, room node.Room) node.Rec
 }
 
 func TestPatchingAndEncodingGiveTheSameBytes(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	var gzipped bytes.Buffer
 	w := gzip.NewWriter(&gzipped)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 )
@@ -168,6 +169,7 @@ func load(t *testing.T, l *commitlog.Log, raw bool, full []byte) {
 // TestEachStepFails lets each operation of a master's life fail once, undone and done: what was reported durable is there
 // after any crash, and nothing is acknowledged after a failed sync.
 func TestEachStepFails(t *testing.T) {
+	testmark.Sequential(t)
 	for _, o := range []commitlog.Options{options(), syncOptions()} {
 		for _, action := range []memfs.Action{memfs.FailBefore(nil), memfs.FailAfter(nil)} {
 			total := failAt(t, o, 0, action)

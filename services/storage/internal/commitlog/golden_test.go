@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 )
@@ -17,6 +18,7 @@ import (
 // TestGoldenStores opens folders that RocketMQ wrote: the ends are those of its own recovery, no byte of a clean log is
 // changed, and a second open changes nothing of a crashed one.
 func TestGoldenStores(t *testing.T) {
+	testmark.Sequential(t)
 	for _, tc := range []struct {
 		archive, side string
 		end           int64 // 0: that of the last record

@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
@@ -28,6 +29,7 @@ func stopped(t *testing.T, n int, clean bool) (*memfs.FS, []int64) {
 
 // TestTornRecord zeroes the last k bytes of the last record, for each k.
 func TestTornRecord(t *testing.T) {
+	testmark.Sequential(t)
 	for _, clean := range []bool{true, false} {
 		fsys, ends := stopped(t, 100, clean)
 		end, before := ends[99], ends[98]

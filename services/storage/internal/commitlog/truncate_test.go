@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
@@ -244,6 +245,7 @@ func (c truncationCase) verifyKept(t *testing.T, fsys vfs.FS, full []byte, to in
 
 // TestEachStepOfATruncationFails: the log says so, takes nothing more unless nothing had changed, and the next start ends it.
 func TestEachStepOfATruncationFails(t *testing.T) {
+	testmark.Sequential(t)
 	base := newTruncationBase(t)
 	for _, c := range truncationCases() {
 		for _, action := range []memfs.Action{memfs.FailBefore(nil), memfs.FailAfter(nil), memfs.FailBefore(vfs.ErrNoSpace)} {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
@@ -61,6 +62,7 @@ func TestAStartReadsTheFilesAndNotTheLog(t *testing.T) {
 }
 
 func TestTheBoundOnMemoryShortensTheWindow(t *testing.T) {
+	testmark.Sequential(t)
 	r := windowedRig(t)
 	r.memory = MinMemory
 	r.open()
@@ -104,6 +106,7 @@ func TestTheBoundOnMemoryShortensTheWindow(t *testing.T) {
 }
 
 func TestAMessageTakesAtMost32Bytes(t *testing.T) {
+	testmark.Sequential(t)
 	t.Parallel()
 	table := newTable(1 << 30)
 	defer table.clear()

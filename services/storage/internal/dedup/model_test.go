@@ -11,6 +11,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
@@ -203,6 +204,7 @@ func (w *walk) step() {
 // TestTheFilterAgreesWithAPlainMap holds that no distinct message is ever dropped, and that each repeat is, unless
 // hashes collide, clocks jump, or the filter says that it is still building a window.
 func TestTheFilterAgreesWithAPlainMap(t *testing.T) {
+	testmark.Sequential(t)
 	t.Parallel()
 	seeds, total := uint64(60), map[bool]*walk{false: {}, true: {}}
 	if testing.Short() {

@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
@@ -57,6 +58,7 @@ type play struct {
 
 // TestTransactionsAgreeWithAPlainModel compares each answer, and after each step all deliveries.
 func TestTransactionsAgreeWithAPlainModel(t *testing.T) {
+	testmark.Heavy(t)
 	seeds, seen := uint64(400), map[string]int{}
 	if testing.Short() {
 		seeds = 20

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
@@ -21,6 +22,7 @@ var (
 
 // TestRocketMQsFolderThroughTheLog opens the folder as the service does.
 func TestRocketMQsFolderThroughTheLog(t *testing.T) {
+	testmark.Sequential(t)
 	eachGolden(t, func(t *testing.T, store string) {
 		want := queueFiles(t, vfs.OS(), store)
 		for range 2 {

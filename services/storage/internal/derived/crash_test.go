@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
@@ -260,6 +261,8 @@ func (c *crash) verify(t *testing.T) (resumed bool) {
 // TestEveryCrashIsFollowedByTheFullQueues crashes at the operations of random programs, as a process, as a machine, and
 // with a torn disk; the log loses some of its end too.
 func TestEveryCrashIsFollowedByTheFullQueues(t *testing.T) {
+	testmark.Heavy(t)
+	testmark.Sequential(t)
 	resumed := map[string]int{}
 	seeds, every := uint64(40), 7
 	if testing.Short() {

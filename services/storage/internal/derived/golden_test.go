@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 )
@@ -23,6 +24,7 @@ func eachGolden(t *testing.T, f func(t *testing.T, store string)) {
 }
 
 func TestQueuesBuiltFromRocketMQsLogAloneAreRocketMQs(t *testing.T) {
+	testmark.Sequential(t)
 	eachGolden(t, func(t *testing.T, store string) {
 		l := loadLog(t, store)
 		l.show()
@@ -71,6 +73,7 @@ func TestHalfRecordsAreWaitedFor(t *testing.T) {
 }
 
 func TestRocketMQsFolderOpenedAndClosedIsTheSame(t *testing.T) {
+	testmark.Heavy(t)
 	eachGolden(t, func(t *testing.T, store string) {
 		l := loadLog(t, store)
 		l.show()

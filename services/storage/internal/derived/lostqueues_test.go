@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
@@ -180,6 +181,7 @@ func TestCheckpointHasOnlyWhatIsSynced(t *testing.T) {
 
 // The same with a folder of RocketMQ, which has no summary.
 func TestNewestQueueFileOfRocketMQsFolderDeleted(t *testing.T) {
+	testmark.Sequential(t)
 	eachGolden(t, func(t *testing.T, store string) {
 		want := queueFiles(t, vfs.OS(), store)
 		removed := 0

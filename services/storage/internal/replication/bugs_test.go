@@ -13,12 +13,14 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 	"github.com/tandemlog/tandem/services/storage/internal/replication/link"
 )
 
 // TestForgedAcks: no illegal or forged report confirms anything, neither on a fresh connection nor later.
 func TestForgedAcks(t *testing.T) {
+	testmark.Heavy(t)
 	log := filled(100*200, 1<<20, 1<<20)
 	m := replication.NewMaster(replication.MasterOptions{LegacySlaves: true}, log)
 	m.Open(0)
@@ -173,6 +175,7 @@ func TestDeadlineIsTime(t *testing.T) {
 
 // TestSloppyPeers: peers that knock and run, or say nothing, cost nothing.
 func TestSloppyPeers(t *testing.T) {
+	testmark.Heavy(t)
 	testkit.Leaks(t, testkit.LeakOptions{HeapGrowth: 2 << 20})
 	knocks := 2000
 	if soak() {

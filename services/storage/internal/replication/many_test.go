@@ -17,12 +17,14 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
 
 // TestEightSlaves: all get the same bytes while the log grows and links are cut, and are counted by their number.
 func TestEightSlaves(t *testing.T) {
+	testmark.Heavy(t)
 	testkit.Leaks(t, testkit.LeakOptions{})
 	const slaves, size = 8, 12 << 20
 	log := filled(2<<20, size, 1<<20)
@@ -80,6 +82,7 @@ func TestEightSlaves(t *testing.T) {
 // TestASlowSlaveDelaysNoOther: one slave takes no more bytes; the other gets each put at once, and the slow one is dropped
 // after the interval without a lease left.
 func TestASlowSlaveDelaysNoOther(t *testing.T) {
+	testmark.Heavy(t)
 	log := newLog(32<<20, 1<<30)
 	m := replication.NewMaster(replication.MasterOptions{Housekeeping: 2 * time.Second}, log)
 	m.Open(0)

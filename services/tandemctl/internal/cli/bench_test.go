@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/clienttest"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/bench"
 )
 
@@ -116,6 +117,7 @@ func TestBenchGoesOnAfterAnUnknownOutcome(t *testing.T) {
 
 // TestBenchEndsAtAnError prints what was measured until then.
 func TestBenchEndsAtAnError(t *testing.T) {
+	testmark.Heavy(t)
 	for _, verb := range []string{"put", "stream"} {
 		s := clienttest.Start(t, clienttest.Options{})
 		out, errOut, stop := startCtl(t, s.Addr(), "bench", verb, "--for", "1h", "-c", "3", "--timeout", "3s")

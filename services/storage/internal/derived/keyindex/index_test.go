@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
@@ -34,6 +35,7 @@ func TestFormatExample(t *testing.T) {
 }
 
 func TestRocketMQsFilesAreRebuiltAndKeptByteForByte(t *testing.T) {
+	testmark.Sequential(t)
 	for _, name := range []string{"rocketmq-5.3.3", "rocketmq-4.9.7", "rocketmq-5.3.3-crash"} {
 		dir := testkit.Golden(t, name)
 		for _, side := range []string{"master", "slave"} {
@@ -104,6 +106,7 @@ func TestTruncationAtEveryRecord(t *testing.T) {
 }
 
 func TestWrongFilesAreRebuilt(t *testing.T) {
+	testmark.Sequential(t)
 	resize := func(size int64) func(*Index, int) error {
 		return func(x *Index, i int) error {
 			return x.with(x.files[i].Name, os.O_RDWR, func(h vfs.File) error { return h.Truncate(size) })

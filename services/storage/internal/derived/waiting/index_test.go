@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
@@ -243,6 +244,7 @@ func (w *world) damage() {
 }
 
 func TestTheTableFollowsFromTheLogAlone(t *testing.T) {
+	testmark.Heavy(t)
 	t.Parallel()
 	for seed := range uint64(25) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -278,6 +280,7 @@ func TestTheTableFollowsFromTheLogAlone(t *testing.T) {
 }
 
 func TestCrashPointsOfTheIndex(t *testing.T) {
+	testmark.Sequential(t)
 	t.Parallel()
 	for step, reached := 1, true; reached; step++ {
 		for _, failure := range []memfs.Action{memfs.FailBefore(nil), memfs.FailAfter(nil), memfs.FailBefore(vfs.ErrNoSpace)} {
