@@ -242,6 +242,7 @@ func table() map[string]string {
 		"deploy/e2e/internal/machines":           "",
 		"deploy/e2e/internal/light":              "pkg gen",
 		"deploy/e2e/scale":                       "pkg gen cluster faults rocketmq internal/cgroup internal/harness internal/light internal/must internal/wait",
+		"deploy/e2e/internal/steady":             "backoff client spawn internal/harness internal/judge internal/must",
 		"deploy/e2e/internal/must":               "backoff",
 		"deploy/e2e/internal/wait":               "backoff",
 		"deploy/e2e/rounds":                      "backoff cluster internal/harness internal/must",

@@ -11,6 +11,22 @@ const (
 	Lost Check = "lost"
 	// Skipped: a message is in its queue, and its group has neither consumed it nor made it a dead letter.
 	Skipped Check = "skipped"
+	// Phantom: a message is stored, although its send was refused or never made.
+	Phantom Check = "phantom"
+	// Misplaced: a message is not at the place at which it was confirmed or read.
+	Misplaced Check = "misplaced"
+	// Repeated: a consumer has got a message more often than the run allows.
+	Repeated Check = "repeated"
+	// Overlapping: two listeners of an ordered group have worked on one key, or in one queue, at the same time.
+	Overlapping Check = "overlapping"
+	// KeyMoved: an ordering key has gone to another queue, although its topic's queues have not changed.
+	KeyMoved Check = "key-moved"
+	// DeadTooSoon: a message is a dead letter before it has had its attempts.
+	DeadTooSoon Check = "dead-too-soon"
+	// RetriedTooOften: a message has more retries than its failures explain, or than its group allows.
+	RetriedTooOften Check = "retried-too-often"
+	// Misreported: a group's lag, or its count of removed messages, disagrees with the account.
+	Misreported Check = "misreported"
 	// Uncounted: retention has removed more unconsumed messages than the lag reports.
 	Uncounted Check = "uncounted"
 	// Reordered: a message has come before an earlier one of its key.
