@@ -103,7 +103,7 @@ func (a *app) status() *storagev1.StatusResponse {
 	out.Indexes, out.Delivery, out.Dedup = a.indexes(), a.deliveryStatus(), a.dedupStatus()
 	out.TopicTable, out.ConfigSync = topicTable(a.topics.State()), a.configSyncStatus(st.Role.Master())
 	out.TablesNote, out.Archive = a.configLink.Note(), a.archiveStatus()
-	out.GroupSize = int32(len(a.cfg.HA.Peers))
+	out.GroupSize, out.Peers = int32(len(a.cfg.HA.Peers)), a.cfg.HA.Peers
 	out.UnreachedPeers = st.Unreached
 	if s := st.Succession; st.Writable && s != nil {
 		out.Succession = &storagev1.Succession{

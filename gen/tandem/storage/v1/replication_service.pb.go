@@ -565,6 +565,9 @@ type PromiseResponse struct {
 	// An end that the peer's log has had on its disk, bytes. Above end_offset, a peer that is not complete has lost bytes.
 	// 0: its version does not say.
 	HeldOffset int64 `protobuf:"varint,16,opt,name=held_offset,json=heldOffset,proto3" json:"held_offset,omitempty"`
+	// Set by a master that an operator has forced, until all its peers are back: the ids of the nodes that have promised
+	// or followed its epoch, including its own id.
+	Survivors []int64 `protobuf:"varint,17,rep,packed,name=survivors,proto3" json:"survivors,omitempty"`
 	// The later one of the peer's note and the caller's.
 	TablesNote    *TablesNote `protobuf:"bytes,20,opt,name=tables_note,json=tablesNote,proto3" json:"tables_note,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -725,6 +728,13 @@ func (x *PromiseResponse) GetHeldOffset() int64 {
 		return x.HeldOffset
 	}
 	return 0
+}
+
+func (x *PromiseResponse) GetSurvivors() []int64 {
+	if x != nil {
+		return x.Survivors
+	}
+	return nil
 }
 
 func (x *PromiseResponse) GetTablesNote() *TablesNote {
@@ -1835,7 +1845,7 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\x0fRequiredInForce\x12\x14\n" +
 	"\x05least\x18\x01 \x01(\x05R\x05least\x12\x12\n" +
 	"\x04most\x18\x02 \x01(\x05R\x04most\x12\x18\n" +
-	"\awitness\x18\x03 \x01(\x06R\awitness\"\xd9\x05\n" +
+	"\awitness\x18\x03 \x01(\x06R\awitness\"\xf7\x05\n" +
 	"\x0fPromiseResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x03R\x06nodeId\x120\n" +
 	"\x06epochs\x18\x02 \x03(\v2\x18.tandem.storage.v1.EpochR\x06epochs\x12%\n" +
@@ -1860,7 +1870,8 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\x0fcaller_unlisted\x18\x1e \x01(\bR\x0ecallerUnlisted\x12#\n" +
 	"\rrival_address\x18\x1f \x01(\tR\frivalAddress\x12\x1f\n" +
 	"\vheld_offset\x18\x10 \x01(\x03R\n" +
-	"heldOffset\x12>\n" +
+	"heldOffset\x12\x1c\n" +
+	"\tsurvivors\x18\x11 \x03(\x03R\tsurvivors\x12>\n" +
 	"\vtables_note\x18\x14 \x01(\v2\x1d.tandem.storage.v1.TablesNoteR\n" +
 	"tablesNote\"\xf9\x03\n" +
 	"\x06Ballot\x12\x18\n" +

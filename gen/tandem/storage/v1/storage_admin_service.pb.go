@@ -840,6 +840,8 @@ type StatusResponse struct {
 	ConfigSync *ConfigSyncStatus `protobuf:"bytes,36,opt,name=config_sync,json=configSync,proto3" json:"config_sync,omitempty"`
 	// Number of nodes in ha.peers, this one included; 0: it has no peers, or its version does not say.
 	GroupSize int32 `protobuf:"varint,37,opt,name=group_size,json=groupSize,proto3" json:"group_size,omitempty"`
+	// The addresses in ha.peers. Empty if it has no peers, or if its version does not say.
+	Peers []string `protobuf:"bytes,60,rep,name=peers,proto3" json:"peers,omitempty"`
 	// Used bytes of the disk that holds the log; 0: unknown.
 	DiskUsed int64 `protobuf:"varint,38,opt,name=disk_used,json=diskUsed,proto3" json:"disk_used,omitempty"`
 	// On a master whose epoch this process has begun.
@@ -1129,6 +1131,13 @@ func (x *StatusResponse) GetGroupSize() int32 {
 	return 0
 }
 
+func (x *StatusResponse) GetPeers() []string {
+	if x != nil {
+		return x.Peers
+	}
+	return nil
+}
+
 func (x *StatusResponse) GetDiskUsed() int64 {
 	if x != nil {
 		return x.DiskUsed
@@ -1361,7 +1370,7 @@ type FailoverStatus struct {
 	GroupRemedy string `protobuf:"bytes,3,opt,name=group_remedy,json=groupRemedy,proto3" json:"group_remedy,omitempty"`
 	// Why this slave could not take over: NO_QUORUM, CONFIG_DIFFERS, NOT_AGREED, NOT_COMPLETE, DISK_FULL, DISK_STALLED,
 	// NOT_FOLLOWING, PRIORITY_0 or STOPPING; in a pair also ONE_COPY or a reason of WitnessStatus. Empty: it could, or it
-	// is the master.
+	// is the master. CANNOT_SAVE, which a master reports too, says that the node could not save a vote.
 	Obstacle       string `protobuf:"bytes,4,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
 	ObstacleRemedy string `protobuf:"bytes,5,opt,name=obstacle_remedy,json=obstacleRemedy,proto3" json:"obstacle_remedy,omitempty"`
 	// Time since a master was last known to serve, or since the start; up to a quarter of `timeout` while all is well.
@@ -1501,8 +1510,8 @@ type WitnessStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// ha.witness.
 	Address string `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
-	// Why the witness is of no use now, and what to do: NO_WITNESS, WRONG_CLUSTER, WITNESS_TAKEN, WITNESS_DISK_FULL or
-	// WITNESS_NEW. Empty: it responds, and has the record of this pair.
+	// Why the witness is of no use now, and what to do: NO_WITNESS, WRONG_CLUSTER, WITNESS_TAKEN, WITNESS_DISK_FULL,
+	// WITNESS_CANNOT_SAVE or WITNESS_NEW. Empty: it responds, and has the record of this pair.
 	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	Remedy string `protobuf:"bytes,3,opt,name=remedy,proto3" json:"remedy,omitempty"`
 	// Ids of the nodes that have every confirmed message, by the last answer of the witness.
@@ -2976,7 +2985,7 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"fromOffset\x12\x1b\n" +
 	"\tto_offset\x18\x02 \x01(\x03R\btoOffset\x12\x12\n" +
 	"\x04unit\x18\x03 \x01(\tR\x04unit\x12\x19\n" +
-	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\xd8\x11\n" +
+	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\xee\x11\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -3018,7 +3027,8 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\vconfig_sync\x18$ \x01(\v2#.tandem.storage.v1.ConfigSyncStatusR\n" +
 	"configSync\x12\x1d\n" +
 	"\n" +
-	"group_size\x18% \x01(\x05R\tgroupSize\x12\x1b\n" +
+	"group_size\x18% \x01(\x05R\tgroupSize\x12\x14\n" +
+	"\x05peers\x18< \x03(\tR\x05peers\x12\x1b\n" +
 	"\tdisk_used\x18& \x01(\x03R\bdiskUsed\x12=\n" +
 	"\n" +
 	"succession\x18' \x01(\v2\x1d.tandem.storage.v1.SuccessionR\n" +

@@ -54,6 +54,8 @@ type PeerState struct {
 	Unlisted bool
 	// Rival is the address of such a caller that confirms puts; "": none has called lately.
 	Rival string
+	// Survivors is Forced.Survivors of a master whose epoch was forced, and otherwise empty.
+	Survivors []int64
 }
 
 // HighestEpoch returns the newest epoch that the peer has in its log or has promised.

@@ -116,6 +116,9 @@ func (m *Manager) admit(r epoch.FollowRequest, tail epoch.Tail, f *follower) (ep
 	default:
 		return a, nil
 	}
+	if err := m.noteSurvivor(f); err != nil {
+		return epoch.FollowAnswer{}, err
+	}
 	if old := m.followers[r.NodeID]; old != nil {
 		if remedy := old.duplicate(r); remedy != "" {
 			m.reportDuplicate(r.NodeID, remedy)

@@ -67,6 +67,7 @@ type (
 		unreached []string // peers that a master has not asked before it resumes
 		// See epoch.Takeover.
 		forced, allComplete bool
+		survivors           epoch.Forced
 	}
 	// blocked cannot accept writes yet.
 	blocked struct{ reason, remedy string }

@@ -46,7 +46,7 @@ var (
 	// ErrForgotten: too few peers have responded for a node without a promise to follow.
 	ErrForgotten = errdefs.New(errdefs.Unavailable, "TOO_FEW_PEERS_HEARD",
 		"an empty node follows only after enough of its peers have responded").
-		WithRemedy("start more of the nodes in ha.peers")
+		WithRemedy("start more of the nodes in ha.peers, or remove those that are lost for good from that list")
 	// ErrLegacyEpochs: a log with epochs cannot continue under a master that has none.
 	ErrLegacyEpochs = errdefs.New(errdefs.FailedPrecondition, "LEGACY_WITH_EPOCHS",
 		"this log has had Tandem masters and cannot follow a RocketMQ broker").

@@ -97,6 +97,7 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 	if err := m.saveStart(next); err != nil {
 		return nil, err
 	}
+	m.loadForced()
 	if o.mayBeStandby() {
 		m.loadPromotion()
 	}

@@ -144,6 +144,9 @@ func (m *Manager) ownState(r epoch.PromiseRequest) epoch.PeerState {
 	if r := m.st.rival; s.Now.Sub(r.called) <= rivalLasts {
 		h.Rival = r.address
 	}
+	if m.st.forced.Epoch == l.HighestEpoch() {
+		h.Survivors = m.st.forced.Survivors
+	}
 	if m.elector != nil {
 		h.Ballot = m.elector.Ballot(s, r)
 	}

@@ -96,8 +96,12 @@ func (m *Manager) follow(ctx context.Context, addr string, why purpose) error {
 func (m *Manager) pollFirst(ctx context.Context, l epoch.Lineage) error {
 	r := m.set.Poll(ctx)
 	d := epoch.DecideEmptyFollow(l, r.Peers, m.set.N(), m.o.Required)
+	missing := d.Missing
 	if !d.Follow {
-		return ErrForgotten.With("missing", d.Missing).WithRemedy("%s%s", ErrForgotten.Remedy, r.Absent())
+		d = epoch.DecideReplacement(l, m.o.NodeID, r.Peers)
+	}
+	if !d.Follow {
+		return ErrForgotten.With("missing", missing).WithRemedy("%s%s", ErrForgotten.Remedy, r.Absent())
 	}
 	if !d.Changed {
 		return nil

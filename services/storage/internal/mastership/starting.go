@@ -84,7 +84,9 @@ func (m *Manager) tryOpen(
 		}
 		return err == nil, false, err
 	case epoch.LeadNow:
-		err := m.openNow(ctx, won{decision: d, end: s.End, forced: s.Force, allComplete: epoch.AllComplete(s)})
+		err := m.openNow(ctx, won{
+			decision: d, end: s.End, forced: s.Force, allComplete: epoch.AllComplete(s), survivors: epoch.ForcedBy(s),
+		})
 		if errors.Is(err, errCandidacy) {
 			return false, true, nil
 		}
@@ -166,7 +168,7 @@ func (m *Manager) lead(w won) error {
 		if m.lin.Candidate != d.Epoch || m.log.End() != end {
 			return errCandidacy
 		}
-		if err := m.notePromotion(d.Epoch); err != nil {
+		if err := errors.Join(m.notePromotion(d.Epoch), m.saveForced(w.survivors)); err != nil {
 			return err
 		}
 		m.dropFollowers(ErrNewEpoch)

@@ -61,6 +61,7 @@ type State struct {
 	cannotServe  string // why such a master counts as silent
 	upstreamID   int64  // epoch.None without a link
 	promotion    int64  // the number of the epoch with which a standby has become master; 0: not known
+	forced       epoch.Forced
 	stopping     bool
 	rival        rival
 	changeParent string    // see ChangeTrace

@@ -36,7 +36,7 @@ func stateToWire(h epoch.PeerState) *storagev1.PromiseResponse {
 		EndOffset: h.End, FirstOffset: h.First, Whole: h.Complete, Promised: h.Accepted, OpenMaster: h.WritableMaster,
 		HaAddress: h.HAAddress, FileSize: h.FileSize, Empty: h.Empty, Required: int32(h.Required),
 		RequiredInForce: RequiredInForce(h.InForce), Ballot: ballotToWire(h.Ballot),
-		CallerUnlisted: h.Unlisted, RivalAddress: h.Rival, HeldOffset: h.Held,
+		CallerUnlisted: h.Unlisted, RivalAddress: h.Rival, HeldOffset: h.Held, Survivors: h.Survivors,
 	}
 }
 
@@ -61,6 +61,7 @@ func stateFromWire(r *storagev1.PromiseResponse) (epoch.PeerState, error) {
 		Required: int(r.GetRequired()), InForce: requiredFromWire(r.GetRequiredInForce()),
 		Ballot:   ballotFromWire(r.GetBallot()),
 		Unlisted: r.GetCallerUnlisted(), Rival: r.GetRivalAddress(), Held: r.GetHeldOffset(),
+		Survivors: r.GetSurvivors(),
 	}, err
 }
 
