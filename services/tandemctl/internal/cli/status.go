@@ -39,7 +39,11 @@ The column FAILOVER says off, ready, "waiting 1.2s/3s" (the silence of the maste
 timeout), "candidate for epoch 7", or the reason why the node could not become the master.
 
 Exit code 0 means that there is no problem, 1 that there is one, and 2 that the command line is
-wrong. With -w the exit code is 0 after Ctrl-C.`
+wrong. With -w the exit code is 0 after Ctrl-C.
+
+While you add or remove a node or a witness, the settings of the nodes differ until the last one is
+restarted. If that is the only problem and all nodes are in sync, --wait ends with exit code 0, so
+that you can restart the next node. Without --wait, the exit code is 1 until the change is complete.`
 
 func (a *app) statusCommand() *cobra.Command {
 	var wait bool
@@ -114,6 +118,10 @@ func (a *app) storagesOnce(ctx context.Context, cluster *admin.Cluster, c *clien
 		}
 	} else if nodesWork && err == nil { // no line of JSON says what is wrong
 		a.page(a.errOut, s.At).verdict(s)
+	}
+	if a.repeats && groupAwaitsRestart(s, views) {
+		sayf(a.errOut, rolloutAdvice)
+		return nil
 	}
 	if err == nil && (!nodesWork || !s.Healthy()) {
 		return errReported

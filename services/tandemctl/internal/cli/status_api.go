@@ -38,6 +38,10 @@ func (a *app) clusterStatus(ctx context.Context, api *adminAPI) error {
 	if err := a.showCluster(a.out, resp.GetStatus()); err != nil || isHealthy(resp.GetStatus()) {
 		return err
 	}
+	if a.repeats && clusterAwaitsRestart(resp.GetStatus()) {
+		sayf(a.errOut, rolloutAdvice)
+		return nil
+	}
 	return errReported
 }
 

@@ -1,0 +1,135 @@
+package cli
+
+import (
+	"slices"
+
+	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
+)
+
+// An operator changes the nodes, the witness or the failover setting of a broker group by restarting one node after
+// the other. In between, the group has problems that only the next restart ends, so `status --wait` does not wait for
+// their end.
+
+const (
+	configDiffers = "CONFIG_DIFFERS"
+	rolloutAdvice = "All running nodes are in sync, but their settings differ. Restart the next node with the new " +
+		"settings, the master last.\n"
+)
+
+// rollout is a broker group whose nodes may have different settings.
+type rollout struct {
+	running []*client.NodeStatus
+	// configSyncs counts the config sync nodes that have responded.
+	configSyncs int
+}
+
+func (r rollout) master() *client.NodeStatus {
+	if i := slices.IndexFunc(r.running, diagnosis.Writable); i >= 0 {
+		return r.running[i]
+	}
+	return nil
+}
+
+// removed returns the nodes that the master lists, and that a node with a later start has dropped from its list.
+func (r rollout) removed() []string {
+	master := r.master()
+	for _, s := range r.running {
+		kept := s.GetPeers()
+		dropped := slices.DeleteFunc(slices.Clone(master.GetPeers()),
+			func(addr string) bool { return slices.Contains(kept, addr) })
+		shortened := len(kept) > 0 && len(dropped) > 0 && len(kept)+len(dropped) == len(master.GetPeers())
+		if shortened && s.GetStartedAt().AsTime().After(master.GetStartedAt().AsTime()) {
+			return dropped
+		}
+	}
+	return nil
+}
+
+// awaitsRestart reports whether the settings differ, and all nodes that stay are in sync with a master.
+func (r rollout) awaitsRestart() bool {
+	master := r.master()
+	differs := func(s *client.NodeStatus) bool {
+		f, ofMaster := s.GetFailover(), master.GetFailover()
+		return f.GetGroupReason() == configDiffers || f.GetObstacle() == configDiffers ||
+			f != nil && f.GetWitness().GetAddress() != ofMaster.GetWitness().GetAddress()
+	}
+	lags := func(s *client.NodeStatus) bool {
+		return s != master && (!s.GetWhole() || s.GetConfigSync().GetBehind() ||
+			s.GetUpstream().GetState() != storagev1.LinkState_LINK_STATE_IN_SYNC)
+	}
+	linkFails := func(l *storagev1.SlaveStatus) bool {
+		return l.GetReason() != "" &&
+			slices.ContainsFunc(r.running, func(s *client.NodeStatus) bool { return s.GetNodeId() == l.GetNodeId() })
+	}
+	removed := len(r.removed())
+	return master != nil && (removed > 0 || slices.ContainsFunc(r.running, differs)) &&
+		len(r.running)+removed >= int(master.GetGroupSize()) && !master.GetFailover().GetWitness().GetAlone() &&
+		!slices.ContainsFunc(r.running, lags) && !slices.ContainsFunc(master.GetSlaves(), linkFails)
+}
+
+// explains reports whether a finding follows from the restarts that are still to come.
+func (r rollout) explains(code, address string) bool {
+	if !r.awaitsRestart() {
+		return false
+	}
+	removed := r.removed()
+	switch code {
+	case configDiffers, "NOT_AGREED", "NO_QUORUM", "WITNESS_NEW":
+		return true
+	case "STORAGE_UNREACHABLE":
+		return slices.Contains(removed, address)
+	case "CONFIG_SYNC_UNREACHABLE":
+		return len(removed) > 0 && r.configSyncs >= len(r.running)
+	}
+	return len(removed) > 0 && code != "" && // The master still shows its link to the removed node.
+		slices.ContainsFunc(r.master().GetSlaves(), func(l *storagev1.SlaveStatus) bool { return l.GetReason() == code })
+}
+
+// clusterAwaitsRestart reports whether only further restarts can end the problems of a cluster.
+func clusterAwaitsRestart(s *adminv1.ClusterStatus) bool {
+	groups := map[string]rollout{}
+	for _, b := range s.GetBrokers() {
+		var r rollout
+		for _, n := range b.GetStorages() {
+			if n.GetFailure() == nil {
+				r.running = append(r.running, n.GetReport())
+			}
+		}
+		for _, n := range b.GetConfigSyncs() {
+			if n.GetFailure() == nil {
+				r.configSyncs++
+			}
+		}
+		groups[b.GetName()] = r
+	}
+	for _, problem := range s.GetFindings() {
+		for _, f := range append([]*adminv1.ClusterFinding{problem}, problem.GetDetails()...) {
+			if at := f.GetSubject(); !f.GetNotice() && !groups[at.GetBroker()].explains(f.GetCode(), at.GetAddress()) {
+				return false
+			}
+		}
+	}
+	return s.GetOmittedFindings() == 0
+}
+
+// groupAwaitsRestart is clusterAwaitsRestart for the storages of one broker group.
+func groupAwaitsRestart(s *admin.Status, storages []diagnosis.Storage) bool {
+	var r rollout
+	for _, n := range storages {
+		if n.Err == nil && !diagnosis.WitnessOnly(n.Status) {
+			r.running = append(r.running, n.Status)
+		}
+	}
+	for _, problem := range s.Problems {
+		for _, f := range append([]admin.Problem{problem}, s.FindingsOf(problem)...) {
+			if !f.Notice && !r.explains(f.Code, f.Address) {
+				return false
+			}
+		}
+	}
+	return !s.Healthy()
+}

@@ -1,0 +1,49 @@
+package cli
+
+import (
+	"testing"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
+)
+
+func TestWaitEndsWhenOnlyRestartsAreMissing(t *testing.T) {
+	type group = []diagnosis.Storage
+	peers := []string{"a:1", "b:1", "c:1", "d:1"}
+	differ := func(g group) { g[0].Status.Failover.GroupReason = configDiffers }
+	down := func(g group, i int) {
+		g[i].Status, g[i].Err = nil, client.ErrUnreachable
+		g[0].Status.Slaves = append(g[0].Status.Slaves, &storagev1.SlaveStatus{NodeId: int64(i), Reason: "LINK_CLOSED"})
+	}
+	dropLast := func(g group) { g[1].Status.Peers = peers[:3] }
+	for name, tc := range map[string]struct {
+		change func(group)
+		ends   bool
+	}{
+		"the settings differ":      {differ, true},
+		"a node is removed":        {func(g group) { dropLast(g); down(g, 3) }, true},
+		"the settings are equal":   {func(group) {}, false},
+		"a listed node is down":    {func(g group) { differ(g); down(g, 3) }, false},
+		"the wrong node is down":   {func(g group) { dropLast(g); down(g, 2) }, false},
+		"a new node still copies":  {func(g group) { differ(g); g[3].Status.Whole = false }, false},
+		"a slave has no link":      {func(g group) { differ(g); withoutLink(g[1].Status) }, false},
+		"a disk is full":           {func(g group) { differ(g); g[1].Status.Reason = "DISK_FULL" }, false},
+		"the master takes no send": {func(g group) { differ(g); g[0].Status.Open = false }, false},
+	} {
+		var g group
+		for i, addr := range peers {
+			s := electing("NO_QUORUM")
+			s.NodeId, s.Peers, s.GroupSize, s.StartedAt = int64(i), peers, 4, &timestamppb.Timestamp{Seconds: int64(i)}
+			g = append(g, diagnosis.Storage{Addr: addr, Status: s})
+		}
+		asMaster(g[0].Status)
+		tc.change(g)
+		if s := admin.StatusOf(g); s.Healthy() || groupAwaitsRestart(s, g) != tc.ends {
+			t.Errorf("%s: the wait must end: %t; the problems: %+v", name, tc.ends, s.Problems)
+		}
+	}
+}
