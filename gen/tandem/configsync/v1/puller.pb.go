@@ -753,7 +753,9 @@ type PullerReport struct {
 	// The proxy has no view of the group, and wants one although nothing may have changed.
 	NeedsView bool `protobuf:"varint,7,opt,name=needs_view,json=needsView,proto3" json:"needs_view,omitempty"`
 	// The topics of all these pullers.
-	Topics        []*PulledTopic `protobuf:"bytes,8,rep,name=topics,proto3" json:"topics,omitempty"`
+	Topics []*PulledTopic `protobuf:"bytes,8,rep,name=topics,proto3" json:"topics,omitempty"`
+	// With incomplete: each of those clients can be a member in the roster that has moved to this proxy.
+	Moved         bool `protobuf:"varint,9,opt,name=moved,proto3" json:"moved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -842,6 +844,13 @@ func (x *PullerReport) GetTopics() []*PulledTopic {
 		return x.Topics
 	}
 	return nil
+}
+
+func (x *PullerReport) GetMoved() bool {
+	if x != nil {
+		return x.Moved
+	}
+	return false
 }
 
 // PullerView is a group as all proxies have it. When it comes, the pullers should divide the queues anew.
@@ -2005,7 +2014,7 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x126\n" +
 	"\x05queue\x18\x02 \x01(\v2 .tandem.configsync.v1.TopicQueueR\x05queue\x12+\n" +
 	"\x03age\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x18\n" +
-	"\aaddress\x18\x04 \x01(\tR\aaddress\"\xbd\x02\n" +
+	"\aaddress\x18\x04 \x01(\tR\aaddress\"\xd3\x02\n" +
 	"\fPullerReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x126\n" +
 	"\apullers\x18\x02 \x03(\v2\x1c.tandem.configsync.v1.PullerR\apullers\x12\x1e\n" +
@@ -2017,7 +2026,8 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\x05locks\x18\x06 \x03(\v2\x1f.tandem.configsync.v1.QueueLockR\x05locks\x12\x1d\n" +
 	"\n" +
 	"needs_view\x18\a \x01(\bR\tneedsView\x129\n" +
-	"\x06topics\x18\b \x03(\v2!.tandem.configsync.v1.PulledTopicR\x06topics\"\x98\x01\n" +
+	"\x06topics\x18\b \x03(\v2!.tandem.configsync.v1.PulledTopicR\x06topics\x12\x14\n" +
+	"\x05moved\x18\t \x01(\bR\x05moved\"\x98\x01\n" +
 	"\n" +
 	"PullerView\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1d\n" +
