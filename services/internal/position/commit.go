@@ -70,6 +70,9 @@ func (p *Position) showsSeekBackwards(offset int64) bool {
 func (p *Position) takeCommit(offset int64) {
 	p.commits.pending, p.commits.seen, p.place.unfinished = offset, true, offset
 	if p.place.hasPulled {
+		if offset > p.place.next {
+			p.noteReadElsewhere()
+		}
 		return
 	}
 	p.place.next = offset
@@ -114,6 +117,7 @@ func (p *Position) NoteLowered(offset int64, resets uint32) {
 	p.checks.resets = resets
 	if p.origin.basis.Known {
 		p.origin.basis.Resets = resets
+		p.origin.used = p.origin.basis
 	}
 }
 

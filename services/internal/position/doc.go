@@ -34,7 +34,7 @@
 //
 // An accepted position gets a [Basis]: the number of the last reset and the id of the last truncation. With a basis,
 // the next check knows exactly what the consumer has missed. The basis ends with the connection, so for a consumer that
-// has connected anew the coordinator must infer that from offsets and times.
+// has lost its connection the coordinator must infer that from offsets and times.
 //
 // # States
 //
@@ -146,6 +146,19 @@
 //  2. When the rival responds, the coordinator begins a new [History] at the point where the logs part. That is a
 //     truncation like any other, so it also rewinds the consumers that broadcast.
 //
+// # A move to another proxy
+//
+// A client follows its routes from proxy to proxy, and may return to a connection that it has left. Such a connection
+// has no basis or an outdated one, so the consumer would be moved again for an event that it has followed long ago.
+//
+//  1. Before the proxy takes such a verdict, it collects the [Trail] of each other connection that may be the client's.
+//  2. If the pull continues exactly where a trail with the present basis ends, the position takes that basis over
+//     ([Position.FollowTrail]), and is Unchecked. Without such a trail the verdict holds.
+//  3. A connection sends no notice for an order that the consumer has got elsewhere ([Position.HasOrderElsewhere]).
+//
+// A connection that the consumer has left may get a new basis for the old place. A pull or a commit beyond that place
+// takes this basis back, which is a doubt.
+//
 // # Without a master
 //
 // A slave that stands in ([StandIn]) may lack the end of the log, and with it a consumer's retries. It moves such a
@@ -159,6 +172,7 @@
 //   - An application that chooses an offset by a lookup is believed, whatever has happened before.
 //   - A pull consumer that connects anew is believed when it commits an offset from before its order. If it is the
 //     group's only member, its first commit there may lower the group's offset, as it may follow a seek.
+//   - Before its heartbeat, a consumer can be taken for another member at its host that has left the same offset.
 //   - A broadcasting consumer that is not checked within [AwayTime] may miss a reset.
 //   - An unknown consumer misses a truncation that the table under "A rewind" does not cover. A broadcasting one is
 //     unknown if its client id has changed, or if the coordinator has lost or dropped its [Reader] or the [Link].

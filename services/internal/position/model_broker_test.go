@@ -48,7 +48,7 @@ func (w *world) put() {
 // setOffset is a reset of any origin.
 func (w *world) setOffset(to int64) {
 	w.group = position.Group{Offset: to, Resets: w.group.Resets + 1}
-	w.conn.unannounced = true
+	w.conn.unannounced, w.left.unannounced = true, true
 }
 
 // reset is an operator's reset.
@@ -88,6 +88,7 @@ func (w *world) waiveReset() {
 func (w *world) beginSession(standIn *position.StandIn) {
 	w.session++
 	w.standIn, w.followed, w.conn.unannounced = standIn, 0, true
+	w.left.unannounced = true
 }
 
 // handOver brings a master that has lost nothing.

@@ -60,10 +60,18 @@ func (w *world) reconnect() {
 	w.conn = &connection{position: position.New()}
 }
 
+// move takes a push consumer to the other one of two proxies. Both connections stay open.
+func (w *world) move() {
+	if w.kind == position.Push && !w.conn.holdsPull {
+		w.note("moves to the other proxy")
+		w.conn, w.left = w.left, w.conn
+	}
+}
+
 // restart loses all that the consumer has in memory. A broadcasting one has its offset in a file.
 func (w *world) restart() {
 	w.note("restarts")
-	w.storedIsOld = false
+	w.storedIsOld, w.left = false, &connection{position: position.New()}
 	w.reconnect()
 	w.conn.named = w.broadcasts && w.stored > w.next // a client that starts sends its heartbeat first
 	if w.movedTo != position.NoOffset && w.broadcasts {

@@ -44,9 +44,11 @@ func (w *world) event(c *connection, name string, f func(*position.Position)) {
 }
 
 func (w *world) announce() {
-	if w.conn.unannounced {
-		w.conn.unannounced = false
-		w.event(w.conn, "doubt", (*position.Position).Doubt)
+	for _, c := range []*connection{w.conn, w.left} {
+		if c.unannounced {
+			c.unannounced = false
+			w.event(c, "doubt", (*position.Position).Doubt)
+		}
 	}
 }
 
@@ -63,7 +65,9 @@ func (w *world) stepCheck(c *connection) {
 	default:
 		c.check = nil
 		w.event(c, "answer", func(p *position.Position) {
-			if p.TakeAnswer(*k.answer, k.ticket) {
+			if c == w.conn && c.holdsPull && p.FollowTrail(w.left.position.Trail(w.now), *k.answer, k.ticket) {
+				w.note("follows its trail")
+			} else if p.TakeAnswer(*k.answer, k.ticket) {
 				c.checkedBy = k.session
 			}
 		})
@@ -124,7 +128,7 @@ func (w *world) servePull() {
 
 // sendNotice sends request 220 if it is needed. Only push consumers obey it.
 func (w *world) sendNotice() {
-	if p := &w.conn.position; p.NeedsNotice(w.now) {
+	if p := &w.conn.position; p.NeedsNotice(w.now) && !p.HasOrderElsewhere(w.left.position.Trail(w.now)) {
 		if to := p.DeliverOrder(w.now); w.kind == position.Push {
 			w.obeyMove(to)
 		}

@@ -16,6 +16,7 @@ type world struct {
 	broker
 	consumer
 	conn, closed *connection
+	left         *connection // the consumer has moved from it to another proxy, and may return
 
 	t     *testing.T
 	seed  uint64
@@ -130,6 +131,11 @@ var ordinarySteps = []step{
 var (
 	resetSteps      = []step{{2, (*world).reset}, {1, (*world).seek}}
 	truncationSteps = []step{{2, (*world).truncate}, {1, (*world).loseMaster}, {1, (*world).stayAway}}
+	moveSteps       = []step{
+		{6, (*world).move},
+		{8, func(w *world) { w.stepCheck(w.left) }},
+		{3, func(w *world) { w.stepCommit(w.left) }},
+	}
 )
 
 // consumers are the kinds of consumers that walk.
@@ -145,7 +151,8 @@ func walk(t *testing.T, seed uint64, c consumer, steps []step) *world {
 	t.Helper()
 	w := &world{
 		consumer: c, conn: &connection{position: position.New()}, closed: &connection{position: position.New()},
-		t: t, seed: seed, rand: rand.New(rand.NewPCG(seed, 0)), now: start,
+		left: &connection{position: position.New()},
+		t:    t, seed: seed, rand: rand.New(rand.NewPCG(seed, 0)), now: start,
 	}
 	w.movedTo, w.readers = position.NoOffset, map[string]position.Reader{}
 	if c.broadcasts {
@@ -209,6 +216,10 @@ func TestABroadcasterThatHasPassedItsOldPlaceRepeatsNothing(t *testing.T) {
 
 func TestResetsAndTruncationsTogether(t *testing.T) {
 	walks(t, slices.Concat(ordinarySteps, resetSteps, truncationSteps), func(*world) {})
+}
+
+func TestNothingIsSkippedWhileAConsumerMovesBetweenProxies(t *testing.T) {
+	walks(t, slices.Concat(ordinarySteps, resetSteps, truncationSteps, moveSteps), func(*world) {})
 }
 
 func TestNoOrderWithoutAResetOrATruncation(t *testing.T) {

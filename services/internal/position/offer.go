@@ -22,10 +22,11 @@ const (
 // offer is an offset from the coordinator at which the consumer may go on. A consumer that pulls there gets the
 // offer's basis. So the next check finds a reset or a truncation that has happened after the offer, and no earlier one.
 type offer struct {
-	kind        offerKind
-	offset      int64 // NoOffset if a query has found none
-	basis       Basis
-	deliveredAt time.Time // when the consumer last got the order; zero: not yet
+	kind           offerKind
+	offset         int64 // NoOffset if a query has found none
+	basis          Basis
+	deliveredAt    time.Time // when the consumer last got the order; zero: not yet
+	deliveredBasis Basis     // the basis that the order had then
 
 	// seen says that the application of a plain consumer has got the order in the answer to a pull. seenBasis is the
 	// basis that the order had then; it may have been renewed since, for a later reset or truncation.
@@ -55,7 +56,7 @@ func (p *Position) order(kind offerKind, offset int64, basis Basis) {
 // DeliverOrder returns the offset at which the consumer must go on, and notes that the caller passes it on: in the
 // answer to a pull if the state is Moving or Rewinding, or in a notice if NeedsNotice says so.
 func (p *Position) DeliverOrder(now time.Time) int64 {
-	p.offer.deliveredAt = now
+	p.offer.deliveredAt, p.offer.deliveredBasis = now, p.offer.basis
 	if p.offer.isOrder() && p.place.hasPulled && p.client.Kind == Plain { // such a consumer gets no notice
 		p.offer.seen, p.offer.seenBasis = true, p.offer.basis
 	}

@@ -59,7 +59,9 @@ type place struct {
 
 // origin is what the next Claim says about how a consumer got to its place.
 type origin struct {
-	basis  Basis
+	basis Basis
+	// used is the basis that the position had when the consumer last showed that it was there.
+	used   Basis
 	chosen bool
 	start  *Start
 	// brought says that the consumer has come with its position from another connection, and has not been moved since.
@@ -166,6 +168,9 @@ func (p *Position) accept(a Answer) {
 	// gets its first basis only when it has pulled.
 	if hadBasis || p.place.hasPulled {
 		p.origin.basis = a.basis()
+	}
+	if !hadBasis {
+		p.origin.used = p.origin.basis
 	}
 	p.origin.chosen, p.origin.start, p.place.sentTo = false, nil, 0
 	if p.offer.isOrder() {

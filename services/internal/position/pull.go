@@ -61,13 +61,16 @@ func (p *Position) NotePull(from Client, offset int64, lookup Lookup, now time.T
 		p.Doubt()
 	case p.hasOrder(): // the order is to be repeated, and the group's offset may have changed since it was given
 		p.Doubt()
+	case jumps && offset > p.place.next: // it has returned from another connection, or its application skips messages
+		p.place.unfinished = offset
+		p.noteReadElsewhere()
 	case jumps: // the application has gone elsewhere, after the check that has accepted its position in this log
 		p.place.unfinished = offset
 	}
 	if from.Broadcaster != p.client.Broadcaster {
 		p.noteName()
 	}
-	p.client, p.activeAt = from, now
+	p.client, p.activeAt, p.origin.used = from, now, p.origin.basis
 	p.place.hasPulled, p.place.asked, p.place.next = true, offset, offset
 }
 
@@ -108,6 +111,7 @@ func (p *Position) arrive(offset int64, basis Basis) {
 		p.commits.mayBeStale, p.origin.start = true, nil
 	}
 	p.place.unfinished, p.place.sentTo, p.origin.basis = offset, 0, basis
+	p.origin.used = basis
 	p.origin.brought = p.origin.brought && p.offer.kind == rewindOrder
 	p.offer, p.checks.verdict = offer{}, Stay
 	if !basis.Known { // at a coordinator of release 3, a reset from before this arrival must not move the consumer
@@ -117,4 +121,4 @@ func (p *Position) arrive(offset int64, basis Basis) {
 }
 
 // NoteRead notes that the answer to a pull lets the consumer go on at an offset.
-func (p *Position) NoteRead(next int64) { p.place.next = next }
+func (p *Position) NoteRead(next int64) { p.place.next, p.origin.used = next, p.origin.basis }

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"encoding/binary"
+	"maps"
 	"math"
 	"slices"
 
@@ -46,17 +47,18 @@ type queueLock struct {
 }
 
 // ownedBy reports whether the sender of a request has the lock. Two processes can have one client id, and one process
-// can connect anew.
+// can connect anew, or move to another proxy and keep its old connection.
 func (l *queueLock) ownedBy(req *configsyncv1.LockQueuesRequest, g *pullGroup) bool {
 	if l.owner != req.GetClientId() {
 		return false
 	}
-	if l.address == req.GetAddress() || req.GetRenewal() {
+	if l.address == req.GetAddress() || req.GetRenewal() || req.GetMoved() {
 		return true
 	}
 	for _, report := range g.reports {
 		if slices.ContainsFunc(report.GetPullers(), func(p *configsyncv1.Puller) bool {
-			return p.GetClientId() == l.owner && p.GetAddress() == l.address
+			return p.GetClientId() == l.owner && p.GetAddress() == l.address &&
+				!sameProcess(p.GetHeartbeats(), req.GetHeartbeats())
 		}) {
 			return false
 		}
@@ -77,6 +79,9 @@ func (ps *pullers) lock(req *configsyncv1.LockQueuesRequest, now int64) (held []
 		key := keyOf(q)
 		l := g.locks[key]
 		known := l != nil && now < l.until
+		if l != nil && !known {
+			g.reserve(key, l.owner)
+		}
 		switch {
 		case known && l.owner != "" && !l.ownedBy(req, g):
 			l.wanted = l.wanted || !req.GetUnlock()
@@ -87,6 +92,7 @@ func (ps *pullers) lock(req *configsyncv1.LockQueuesRequest, now int64) (held []
 			}
 		case !known && now < ps.doubtUntil && (now < gatherTime || !req.GetRenewal()):
 			unknown, g.awaitsLock = true, true
+		case !known && g.isReserved(key) && g.reserved[key] != req.GetClientId() && !req.GetRenewal():
 		case ps.setLock(g, key, req.GetClientId(), req.GetAddress(), now+lockTime):
 			held = append(held, q)
 		}
@@ -118,6 +124,8 @@ func (ps *pullers) setLock(g *pullGroup, key lockKey, owner, address string, unt
 		l = &queueLock{}
 		g.locks[key] = l
 	}
+	delete(g.reserved, key)
+	g.ownersChanged = g.ownersChanged || l.owner != owner
 	l.owner, l.address, l.until = owner, address, until
 	return true
 }
@@ -128,6 +136,7 @@ func (ps *pullers) unlock(g *pullGroup, key lockKey) {
 	if l != nil {
 		ps.locks -= weight(l.owner)
 		delete(g.locks, key)
+		g.ownersChanged = true
 	}
 	if l != nil && l.wanted || g.awaitsLock {
 		g.announce()
@@ -137,13 +146,48 @@ func (ps *pullers) unlock(g *pullGroup, key lockKey) {
 func (ps *pullers) expireLocks(g *pullGroup, now int64) {
 	for key, l := range g.locks {
 		if now >= l.until {
+			g.reserve(key, l.owner)
 			ps.unlock(g, key)
 		}
+	}
+	reserved := len(g.reserved)
+	maps.DeleteFunc(g.reserved, func(key lockKey, _ string) bool { return !g.isReserved(key) })
+	if len(g.reserved) < reserved {
+		g.ownersChanged = true
+		g.announce()
 	}
 	if g.awaitsLock && now >= ps.doubtUntil {
 		g.awaitsLock = false
 		g.announce()
 	}
+}
+
+// reserve keeps a queue from other pullers while its last owner waits for a new route. Unlike a lock, a reservation
+// gives the owner no right, so it does no harm if it comes from an outdated roster.
+func (g *pullGroup) reserve(key lockKey, owner string) {
+	if _, lingers := g.lingering[owner]; lingers {
+		g.reserved[key] = owner
+	}
+}
+
+func (g *pullGroup) isReserved(key lockKey) bool {
+	_, lingers := g.lingering[g.reserved[key]]
+	return lingers
+}
+
+// owners returns the locked and the reserved queues, as a roster has them.
+func (g *pullGroup) owners() (list []*configsyncv1.QueueLock) {
+	owners := maps.Clone(g.reserved)
+	for key, l := range g.locks {
+		owners[key] = l.owner
+	}
+	for key, owner := range owners {
+		if owner != "" {
+			queue := &configsyncv1.TopicQueue{Topic: key.topic, QueueId: key.id}
+			list = append(list, &configsyncv1.QueueLock{ClientId: owner, Queue: queue})
+		}
+	}
+	return list
 }
 
 // savedLocks are the locks in the last snapshot of a coordinator.
@@ -178,6 +222,7 @@ func (ps *pullers) saveLocks(now int64) *savedLocks {
 func (ps *pullers) restoreLocks(saved *savedLocks, exact bool, age int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
+	ps.isFirst = exact && saved == nil
 	switch {
 	case !exact:
 		ps.doubtUntil = doubtTime

@@ -29,7 +29,11 @@ func (c *Coordinator) RelayPullers(stream pullerStream) error {
 	for err == nil {
 		select {
 		case <-r.news:
-			for _, view := range s.pullers.take(r) {
+			views := s.pullers.take(r) // a client that acts on a view must find the roster at its proxy
+			for _, roster := range s.pullers.takeRosters(r, s.now()) {
+				err = cmp.Or(err, stream.Send(&pullerNews{News: &configsyncv1.RelayPullersResponse_Roster{Roster: roster}}))
+			}
+			for _, view := range views {
 				err = cmp.Or(err, stream.Send(&pullerNews{News: &configsyncv1.RelayPullersResponse_View{View: view}}))
 			}
 		case note := <-r.notes:
@@ -51,17 +55,48 @@ func (c *Coordinator) RelayPullers(stream pullerStream) error {
 func (s *session) listen(r *relay, stream pullerStream) error {
 	for {
 		req, err := stream.Recv()
-		if note := req.GetNote(); note != nil {
-			s.pullers.pass(r, note)
-		} else if report := req.GetReport(); report != nil {
-			if err = checkReport(report); err == nil {
-				err = s.pullers.report(r, report, s.now())
-			}
+		if err == nil {
+			err = s.takeNews(r, req)
 		}
 		if err != nil {
 			return err
 		}
 	}
+}
+
+// takeNews carries out one message of a proxy.
+func (s *session) takeNews(r *relay, req *configsyncv1.RelayPullersRequest) error {
+	switch note, report, roster := req.GetNote(), req.GetReport(), req.GetRoster(); {
+	case note != nil:
+		if note.GetLeftGroup() != "" {
+			s.pullers.unregister(note.GetLeftGroup(), note.GetClientId(), s.now())
+		}
+		s.pullers.pass(r, note)
+	case report != nil:
+		if len(report.GetTopics()) == 0 {
+			report.Topics = shownTopics(report.GetPullers())
+		}
+		if err := checkReport(report); err != nil {
+			return err
+		}
+		return s.pullers.report(r, report, s.now())
+	case roster != nil:
+		if err := checkRoster(roster); err != nil {
+			return err
+		}
+		return s.pullers.inheritRoster(r, roster, s.now())
+	case req.GetProxy() != 0:
+		s.pullers.introduce(r, req.GetProxy(), s.now())
+	}
+	return nil
+}
+
+func checkRoster(roster *configsyncv1.PullerRoster) error {
+	report := &configsyncv1.PullerReport{Group: roster.GetGroup(), Locks: roster.GetLocks()}
+	for _, m := range roster.GetMembers() {
+		report.Pullers = append(report.Pullers, cmp.Or(m.GetPuller(), &configsyncv1.Puller{}))
+	}
+	return checkReport(report)
 }
 
 // checkReport also shortens what is only shown.

@@ -14,14 +14,9 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 )
 
-// Times, milliseconds.
-const (
-	// gatherTime is how long a new coordinator waits for the proxies to name their pullers and locks. A client that
-	// has lost its connection shows itself with its next commit, within 5 s.
-	gatherTime = 6_000
-	// lingerTime is how long the pullers of a lost proxy stay. They send a heartbeat every 30 s, then to another one.
-	lingerTime = 40_000
-)
+// gatherTime is how long a new coordinator waits for the proxies to name their pullers and locks, in milliseconds. A
+// client that has lost its connection shows itself with its next commit, within 5 s.
+const gatherTime = 6_000
 
 // pullers are the consumers that divide queues among themselves. Its lock is taken before a group's lock.
 type pullers struct {
@@ -37,29 +32,34 @@ type pullers struct {
 	locks  int
 	// doubtUntil ends the time in which a client may hold a lock that this coordinator does not know.
 	doubtUntil int64
+	isFirst    bool // no coordinator has served consumers before this one
 }
 
 type pullGroup struct {
 	name       string
 	reports    map[*relay]*configsyncv1.PullerReport
-	lingering  map[string]lingerer // by client id
+	lingering  map[string]lingerer  // by client id
+	gone       map[string]departure // by client id
 	locks      map[lockKey]*queueLock
+	reserved   map[lockKey]string       // the queues that wait for a lingering owner, with its client id
 	view       *configsyncv1.PullerView // replaced, never changed
 	resetEpoch uint32                   // of the last reset since the group has pullers
 	awaitsLock bool                     // a puller was refused a queue because of the doubt
 	contested  bool                     // it has pullers and sharing members
-}
 
-type lingerer struct {
-	*configsyncv1.Puller
-	until int64
+	roster        *configsyncv1.PullerRoster // replaced, never changed; nil: it has to be made anew
+	hasRoster     bool                       // a complete roster of the coordinator before has been inherited
+	complete      bool                       // knowsAllMembers at the last update
+	ownersChanged bool                       // since the roster was published
 }
 
 // relay is the stream of one proxy.
 type relay struct {
-	due   map[string]*configsyncv1.PullerView // by group: what is still to be sent
-	news  chan struct{}                       // capacity 1
-	notes chan *configsyncv1.ClientNote
+	proxy      uint64                              // 0: it has not introduced itself
+	dueRosters map[string]bool                     // by group
+	due        map[string]*configsyncv1.PullerView // by group: what is still to be sent
+	news       chan struct{}                       // capacity 1
+	notes      chan *configsyncv1.ClientNote
 	// noteBytes is the content of notes.
 	noteBytes atomic.Int64
 }
@@ -97,7 +97,7 @@ func (ps *pullers) connect() *relay {
 	const maxNotes = 256
 	r := &relay{
 		due: map[string]*configsyncv1.PullerView{}, news: make(chan struct{}, 1),
-		notes: make(chan *configsyncv1.ClientNote, maxNotes),
+		notes: make(chan *configsyncv1.ClientNote, maxNotes), dueRosters: map[string]bool{},
 	}
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -112,7 +112,7 @@ func (ps *pullers) disconnect(r *relay, now int64) {
 	for _, g := range ps.groups {
 		if report := g.reports[r]; report != nil {
 			for _, p := range report.GetPullers() {
-				g.lingering[p.GetClientId()] = lingerer{p, now + lingerTime}
+				g.linger(lingerer{Puller: p, topics: report.GetTopics(), until: now + lingerTime})
 			}
 			ps.count -= weightOf(report)
 			delete(g.reports, r)
@@ -128,7 +128,7 @@ func (ps *pullers) group(name string) (*pullGroup, error) {
 		}
 		ps.groups[name] = &pullGroup{
 			name: name, reports: map[*relay]*configsyncv1.PullerReport{}, lingering: map[string]lingerer{},
-			locks: map[lockKey]*queueLock{},
+			gone: map[string]departure{}, locks: map[lockKey]*queueLock{}, reserved: map[lockKey]string{},
 		}
 	}
 	return ps.groups[name], nil
@@ -179,8 +179,13 @@ func (g *pullGroup) all() map[string]*configsyncv1.Puller {
 	all := map[string]*configsyncv1.Puller{}
 	for _, report := range g.reports {
 		for _, p := range report.GetPullers() {
-			all[p.GetClientId()] = p
-			delete(g.lingering, p.GetClientId())
+			id := p.GetClientId()
+			if !hasMoved(p, all[id]) {
+				all[id] = p
+			}
+			if !hasMoved(p, g.lingering[id].Puller) { // a connection that the client had left does not show its return
+				delete(g.lingering, id)
+			}
 		}
 	}
 	for id, l := range g.lingering {
@@ -189,32 +194,22 @@ func (g *pullGroup) all() map[string]*configsyncv1.Puller {
 	return all
 }
 
-// processes returns the pullers of a group, sorted. Unlike all, it has each of those that share a client id.
-func (g *pullGroup) processes() (list []*configsyncv1.Puller) {
-	rest := g.all()
-	for _, report := range g.reports {
-		for _, p := range report.GetPullers() {
-			if !p.GetElsewhere() {
-				list = append(list, p)
-				delete(rest, p.GetClientId())
-			}
-		}
-	}
-	list = slices.AppendSeq(list, maps.Values(rest))
-	slices.SortFunc(list, func(a, b *configsyncv1.Puller) int {
-		return cmp.Or(cmp.Compare(a.GetClientId(), b.GetClientId()), cmp.Compare(a.GetAddress(), b.GetAddress()))
-	})
-	return list
+// update follows a change of a group's pullers.
+func (ps *pullers) update(g *pullGroup, now int64) {
+	ps.review(g, now)
+	ps.publish(g)
 }
 
-// update decides who is served, and sends the view if it has changed.
-func (ps *pullers) update(g *pullGroup, now int64) {
+// review decides who is served, and sends the view if it has changed.
+func (ps *pullers) review(g *pullGroup, now int64) {
 	all, certain, commits := g.all(), now >= gatherTime, false
 	for _, p := range all {
 		commits = commits || !p.GetBroadcasting()
 	}
+	g.noteDepartures(all, now)
+	g.complete = ps.knowsAllMembers(g, now)
 	for _, report := range g.reports {
-		certain = certain && !report.GetIncomplete()
+		certain = certain && (!report.GetIncomplete() || report.GetMoved() && g.complete)
 	}
 	shared := ps.hasMembers(g.name)
 	contested := commits && shared
@@ -241,6 +236,7 @@ func (ps *pullers) update(g *pullGroup, now int64) {
 	if !proto.Equal(view, g.view) {
 		g.view = view
 		g.announce()
+		ps.publish(g)
 	}
 }
 
@@ -252,6 +248,10 @@ func (g *pullGroup) announce() {
 
 func (r *relay) send(view *configsyncv1.PullerView) {
 	r.due[view.GetGroup()] = view
+	r.wake()
+}
+
+func (r *relay) wake() {
 	select {
 	case r.news <- struct{}{}:
 	default:
@@ -287,11 +287,12 @@ func (ps *pullers) sweep(now int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for name, g := range ps.groups {
-		lingered := len(g.lingering)
-		maps.DeleteFunc(g.lingering, func(_ string, l lingerer) bool { return now >= l.until })
+		changed := g.expireAbsent(now)
 		ps.expireLocks(g, now)
-		if len(g.lingering) < lingered || !g.view.GetCertain() || g.contested != ps.hasMembers(name) {
+		if changed || g.ownersChanged || g.complete != ps.knowsAllMembers(g, now) {
 			ps.update(g, now)
+		} else if !g.view.GetCertain() || g.contested != ps.hasMembers(name) {
+			ps.review(g, now)
 		}
 		if len(g.reports)+len(g.lingering)+len(g.locks) == 0 {
 			delete(ps.groups, name)

@@ -10,6 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/internal/node"
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
@@ -86,7 +87,7 @@ func (c *Coordinator) serving(ctx context.Context) (*session, error) {
 	if st, standsIn := c.currentServer().(*standIn); standsIn && !st.closed.Load() {
 		return st.session, nil
 	}
-	if c.StandIn() == nil {
+	if c.StandIn() == nil || len(metadata.ValueFromIncomingContext(ctx, node.IdleHeader)) > 0 {
 		return nil, err
 	}
 	select {

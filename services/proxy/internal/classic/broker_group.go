@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
@@ -14,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/services/internal/node"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -29,8 +31,10 @@ type broker struct {
 	serving atomic.Pointer[coordinator.Serving] // its last coordinator
 	// shortIDs is set for the stream after one that the coordinator has ended at a long client id, as release 4 does.
 	shortIDs atomic.Bool
-	commits  *commits
-	ends     ends
+	// changingSince is when the last coordinator said that it stops; nil: it has not.
+	changingSince atomic.Pointer[time.Time]
+	commits       *commits
+	ends          ends
 
 	used    once
 	reports chan struct{} // capacity 1: groups has some
@@ -100,6 +104,7 @@ func (b *broker) keep(ctx context.Context, used once, what string, follow func()
 func (b *broker) relay(ctx context.Context) {
 	var work sync.WaitGroup
 	defer work.Wait()
+	b.awaitUse(ctx)
 	b.keep(ctx, b.used, "RelayPullers", func() error {
 		return b.Coordinator.ServePullers(ctx, func(stream coordinator.PullerStream, by *coordinator.Serving) error {
 			if !proto.Equal(b.serving.Swap(by), by) {
@@ -108,19 +113,26 @@ func (b *broker) relay(ctx context.Context) {
 			for _, c := range b.s.connections() { // this coordinator may have another log, or a reset was missed
 				c.doubtAll(b, "")
 			}
+			b.changingSince.Store(nil)
+			rosters := b.s.groups.keptRosters(b)
 			b.s.groups.connected(b)
 			defer b.s.groups.disconnected(b)
 			var sender sync.WaitGroup
 			defer sender.Wait()
 			ended := make(chan struct{})
 			defer close(ended)
-			sender.Go(func() { b.report(stream, ended) })
+			sender.Go(func() { b.report(stream, rosters, ended) })
 			for {
 				news, err := stream.Recv()
 				switch {
 				case err != nil:
 					b.shortIDs.Store(refusesID(err))
+					if errdefs.ReasonOf(grpcx.FromStatus(err)) == "COORDINATOR_CHANGING" {
+						b.changingSince.Store(new(time.Now()))
+					}
 					return err
+				case news.GetRoster() != nil:
+					b.s.groups.takeRoster(b, news.GetRoster())
 				case news.GetView() != nil:
 					for _, c := range b.s.groups.viewed(b, news.GetView()) {
 						c.doubtAll(b, news.GetView().GetGroup())
@@ -133,6 +145,38 @@ func (b *broker) relay(ctx context.Context) {
 	})
 }
 
+// awaitUse returns when this proxy has a classic client, or a roster shows that another proxy has a consumer. Until then
+// no consumer needs the coordinator, so failures are not reported, and no slave is made to stand in.
+func (b *broker) awaitUse(ctx context.Context) {
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	ctx, cancel := context.WithCancel(metadata.AppendToOutgoingContext(ctx, node.IdleHeader, "1"))
+	defer cancel()
+	watcher.Go(func() {
+		for pause := (backoff.Backoff{Min: time.Second, Max: 10 * time.Second}); ctx.Err() == nil; pause.Wait(ctx) {
+			_ = b.Coordinator.ServePullers(ctx, b.awaitRoster)
+		}
+	})
+	select {
+	case <-b.used.done:
+	case <-ctx.Done():
+	}
+}
+
+func (b *broker) awaitRoster(stream coordinator.PullerStream, _ *coordinator.Serving) error {
+	_ = b.introduce(stream) // Recv says why the stream has ended
+	for {
+		news, err := stream.Recv()
+		if err != nil {
+			return err
+		}
+		if news.GetRoster() != nil {
+			b.used.fire()
+			return nil
+		}
+	}
+}
+
 // refusesID reports whether a coordinator has refused the id of a client.
 func refusesID(err error) bool {
 	e := errdefs.As(grpcx.FromStatus(err))
@@ -142,23 +186,42 @@ func refusesID(err error) bool {
 // mayName reports whether a report may name a client. One that is left out waits, and the others are served.
 func (b *broker) mayName(id string) bool { return len(id) <= maxID || !b.shortIDs.Load() }
 
-// report sends until the stream has ended; its receiver learns why.
-func (b *broker) report(stream coordinator.PullerStream, ended <-chan struct{}) {
-	type request = configsyncv1.RelayPullersRequest
-	for err := error(nil); err == nil; {
+type relayRequest = configsyncv1.RelayPullersRequest
+
+// report sends until the stream has ended; its receiver learns why. It begins with all that the proxy knows.
+func (b *broker) report(stream coordinator.PullerStream, rosters []*configsyncv1.PullerRoster, ended <-chan struct{}) {
+	err := b.sendReports(stream)
+	if err == nil {
+		err = b.introduce(stream)
+	}
+	for _, roster := range rosters {
+		if err == nil {
+			err = stream.Send(&relayRequest{News: &configsyncv1.RelayPullersRequest_Roster{Roster: roster}})
+		}
+	}
+	for err == nil {
 		select {
 		case <-b.reports:
-			for _, report := range b.s.groups.take(b) {
-				if err == nil {
-					err = stream.Send(&request{News: &configsyncv1.RelayPullersRequest_Report{Report: report}})
-				}
-			}
+			err = b.sendReports(stream)
 		case note := <-b.notes:
-			err = stream.Send(&request{News: &configsyncv1.RelayPullersRequest_Note{Note: note}})
+			err = stream.Send(&relayRequest{News: &configsyncv1.RelayPullersRequest_Note{Note: note}})
 		case <-ended:
 			return
 		}
 	}
+}
+
+func (b *broker) introduce(stream coordinator.PullerStream) error {
+	return stream.Send(&relayRequest{News: &configsyncv1.RelayPullersRequest_Proxy{Proxy: b.s.groups.proxy}})
+}
+
+func (b *broker) sendReports(stream coordinator.PullerStream) error {
+	for _, report := range b.s.groups.take(b) {
+		if err := stream.Send(&relayRequest{News: &configsyncv1.RelayPullersRequest_Report{Report: report}}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // read makes a call at the master storage, or at the slave that stands in for it.

@@ -97,6 +97,13 @@ func (s *Server) recipient(id string, question *frame.Command) *conn {
 	return nil
 }
 
+// ofOwnID returns the connections of a client, by the id for its replies.
+func (cs *clients) ofOwnID(id string) []*conn {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	return slices.Clone(cs.byOwnID[id])
+}
+
 func (cs *clients) all() map[*conn]clientIDs {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
@@ -109,8 +116,8 @@ func errUnreachable(id string) error {
 
 // askOthers sends a request through a coordinator to all other proxies, with the name for the answers as its remark.
 // It is for a client, or with an empty id for the proxies themselves. The caller calls done in any case.
-func (s *Server) askOthers(ctx context.Context, id string, question parcel) (_ <-chan parcel, done func(), _ error) {
-	cs, answers := s.clients, make(chan parcel, 16)
+func (b *broker) askOthers(ctx context.Context, id string, question parcel) (_ <-chan parcel, done func(), _ error) {
+	cs, answers := b.s.clients, make(chan parcel, 16)
 	question.Remark = rand.Text()
 	cs.mu.Lock()
 	cs.awaited[question.Remark] = answers
@@ -119,7 +126,7 @@ func (s *Server) askOthers(ctx context.Context, id string, question parcel) (_ <
 		cs.mu.Lock()
 		defer cs.mu.Unlock()
 		delete(cs.awaited, question.Remark)
-	}, s.reachable()[0].pass(ctx, id, question)
+	}, b.pass(ctx, id, question)
 }
 
 // ask sends a request to a client at any proxy, and returns its answer.
@@ -127,7 +134,7 @@ func (s *Server) ask(ctx context.Context, id string, question parcel) (parcel, e
 	if c := s.recipient(id, question.Command); c != nil {
 		return c.ask(ctx, id, question)
 	}
-	answers, done, err := s.askOthers(ctx, id, question)
+	answers, done, err := s.reachable()[0].askOthers(ctx, id, question)
 	defer done()
 	if err != nil {
 		return parcel{}, err
@@ -182,6 +189,10 @@ func (b *broker) pass(ctx context.Context, to string, p parcel) error {
 // noted takes a frame from another proxy. Most are for neither this proxy nor its clients.
 func (b *broker) noted(note *configsyncv1.ClientNote, work *sync.WaitGroup) {
 	cs, id, content := b.s.clients, note.GetClientId(), note.GetContent()
+	if len(content) == 0 {
+		b.s.takeDeparture(note)
+		return
+	}
 	header, size, err := remoting.ReadHeader(bytes.NewReader(content), maxNote)
 	if err != nil || size > len(content) {
 		return
@@ -194,6 +205,8 @@ func (b *broker) noted(note *configsyncv1.ClientNote, work *sync.WaitGroup) {
 		case cs.awaited[id] <- p:
 		default:
 		}
+	} else if header.Code == askTrails {
+		work.Go(func() { b.nameTrails(p) })
 	} else if id == "" {
 		work.Go(func() { b.nameProducers(header) })
 	} else if c := b.s.recipient(id, header); c != nil {

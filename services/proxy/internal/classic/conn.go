@@ -67,9 +67,8 @@ type conn struct {
 	awaitedSends, otherSends sharedContexts
 	abandonSends             context.CancelFunc
 
-	presences map[string]*presence // by consumer group; groups.mu guards it and introduced
-	// introduced is set by the first heartbeat.
-	introduced bool
+	presences   map[string]*presence // by consumer group; groups.mu guards it and heartbeatAt
+	heartbeatAt time.Time            // of the last heartbeat
 
 	mu       sync.Mutex // guards the following
 	held     int64      // bytes of the budget

@@ -38,11 +38,13 @@ type cursor struct {
 	groupQueue
 	conn      *conn
 	notifying atomic.Bool
+	pulls     atomic.Int32 // that have not been answered yet
 	checking  ctxlock.Lock // held during a check, and while a commit lowers the offset
 
 	mu        sync.Mutex // guards the following fields; no other lock is taken under it
 	position  position.Position
 	checkedBy *coordinator.Serving // the coordinator of the last check; nil: there was none
+	pulledAt  time.Time            // of the last pull
 	fromCPP   bool                 // the client is the C++ library, which reads notices in a format of its own
 }
 
@@ -175,7 +177,7 @@ func (c *cursor) notePull(from sender, offset, commit int64) {
 		lookup = c.conn.takeLookup(c.broker, c.queue)
 		c.mu.Lock()
 	}
-	c.fromCPP = from.cpp
+	c.fromCPP, c.pulledAt = from.cpp, now
 	c.position.NotePull(from.Client, offset, lookup, now)
 	counts := commit >= 0 && c.position.NoteCommitInPull(commit)
 	c.mu.Unlock()
@@ -229,6 +231,9 @@ func (c *cursor) ask(ctx context.Context, claim position.Claim, ticket position.
 		return err
 	}
 	answer := position.AnswerOf(at)
+	if c.followTrail(ctx, answer, ticket) {
+		return nil
+	}
 	c.with(func(p *position.Position) {
 		if p.TakeAnswer(answer, ticket) {
 			c.checkedBy = c.broker.servingOf(at)
@@ -307,13 +312,13 @@ func (c *conn) sendNotices() {
 		group, topic string
 		cpp          bool
 	}
+	due := c.cursorsToNotice()
 	now, all := time.Now(), map[subject][]movedQueue{}
-	for _, cursor := range c.cursorsOf(nil, "") {
+	for _, cursor := range due {
 		cursor.with(func(p *position.Position) {
 			if p.NeedsNotice(now) {
 				of := subject{cursor.group, cursor.topic, cursor.fromCPP}
-				q := messageQueue{cursor.broker.Name, cursor.id, cursor.topic}
-				all[of] = append(all[of], movedQueue{q, p.DeliverOrder(now)})
+				all[of] = append(all[of], movedQueue{cursor.messageQueue(), p.DeliverOrder(now)})
 			}
 		})
 	}

@@ -2,12 +2,12 @@ package classic
 
 import (
 	"cmp"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 )
@@ -16,21 +16,19 @@ const (
 	// heartbeatTime is how long a client can take to send its next heartbeat. The Java client 4 and the Go client do
 	// not send one when they connect anew.
 	heartbeatTime = 35 * time.Second
-	// lockTime is the coordinator's.
-	lockTime = time.Minute
 	// presenceCost is the memory of a connection's place in a group, bytes.
 	presenceCost = 2 << 10
-	// maxDetailed bounds the members of a report that have their subscriptions in it.
-	maxDetailed = 100
 )
 
 // groups are the consumer groups that have a client at this proxy. Its lock is taken before a connection's lock.
 type groups struct {
 	brokers []*broker
+	proxy   uint64 // the number by which the coordinators know this proxy
 
-	mu    sync.Mutex // guards the following, with all groups and presences
-	all   map[string]*group
-	dirty map[*broker]map[string]bool // the groups to report; nil while the broker group has no stream
+	mu      sync.Mutex // guards the following, with all groups and presences
+	all     map[string]*group
+	dirty   map[*broker]map[string]bool    // the groups to report; nil while the broker group has no stream
+	rosters map[*broker]map[string]*roster // by group, also for the groups without a client here
 }
 
 type group struct {
@@ -51,25 +49,30 @@ type view struct {
 // presence is what a connection has to do with a group.
 type presence struct {
 	*group
-	member *member // nil: no heartbeat has named the group
-	// unnamedUntil is set by a pull or a commit before the connection's first heartbeat: the client may be a member
-	// that has come from another proxy.
-	unnamedUntil time.Time
+	member       *member                        // nil: no heartbeat has named the group
+	heartbeats   *configsyncv1.PullerHeartbeats // of the member; replaced, never changed
+	usedAt       time.Time                      // when the client last acted as a member on this connection
+	suspended    bool                           // the member is not reported until it does so again
+	unnamed      unnamed
+	awaitsFilter bool // a pull waits for a roster
 }
 
-type lockedQueue struct {
-	broker *broker
-	queue
-}
-
-// heldLock is remembered for the next coordinator.
-type heldLock struct {
-	owner, address string
-	at             time.Time
+// unnamed describes a client that pulls or commits before a heartbeat on its connection has named the group.
+type unnamed struct {
+	until    time.Time // by when the heartbeat is due
+	request  int32     // the number of the first such request
+	hasMoved bool      // it can be a member that has come from another connection
 }
 
 func newGroups(brokers []*broker) *groups {
-	return &groups{brokers: brokers, all: map[string]*group{}, dirty: map[*broker]map[string]bool{}}
+	gs := &groups{
+		brokers: brokers, proxy: rand.Uint64() | 1, all: map[string]*group{},
+		dirty: map[*broker]map[string]bool{}, rosters: map[*broker]map[string]*roster{},
+	}
+	for _, b := range brokers {
+		gs.rosters[b] = map[string]*roster{}
+	}
+	return gs
 }
 
 // enter returns the presence of a connection in a group, a new one if need be. It needs the lock.
@@ -106,14 +109,15 @@ func (gs *groups) touch(name string) {
 	}
 }
 
-// heartbeat replaces the members of a connection, and returns the groups that it has joined and that commit offsets.
-func (gs *groups) heartbeat(c *conn, members map[string]*member) (joined []string, _ error) {
+// heartbeat replaces the members of a connection. It returns the groups that the client has joined and that commit
+// offsets, and the groups that it has left. request is the number of the heartbeat.
+func (gs *groups) heartbeat(c *conn, request int32, members map[string]*member) (joined, left []string, _ error) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	growth := 0
 	for name, m := range members {
 		if _, err := gs.enter(c, name); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		growth += m.size()
 	}
@@ -121,14 +125,17 @@ func (gs *groups) heartbeat(c *conn, members map[string]*member) (joined []strin
 		growth -= p.member.size()
 	}
 	if !c.take(growth) {
-		return nil, errBusy
+		return nil, nil, errBusy
 	}
+	now := time.Now()
 	for name, p := range c.presences {
 		before, m := p.member, members[name]
-		if (before == nil) != (m == nil) || m != nil && !proto.Equal(before.Puller, m.Puller) || !c.introduced {
+		if m == nil && (before != nil || now.Before(p.unnamed.until)) {
+			left = append(left, name)
+		}
+		if gs.setMember(p, m, request, now) || !c.isIntroduced(now) {
 			gs.touch(name)
 		}
-		p.member, p.unnamedUntil = m, (time.Time{})
 		if before != nil || m == nil {
 			continue
 		}
@@ -138,10 +145,27 @@ func (gs *groups) heartbeat(c *conn, members map[string]*member) (joined []strin
 		// The Java client 5 now and then misses the first notice while it starts, and would wait for 20 s.
 		time.AfterFunc(time.Second, func() { c.notify(name) })
 	}
-	c.introduced = true
+	c.heartbeatAt = now
 	c.wake()
-	return joined, nil
+	return joined, left, nil
 }
+
+// setMember takes the member of a heartbeat, or nil, and reports whether that is news. It needs the lock.
+func (gs *groups) setMember(p *presence, m *member, request int32, now time.Time) bool {
+	before, earlier := p.member, p.heartbeats
+	p.member, p.unnamed = m, unnamed{}
+	if m == nil {
+		p.heartbeats = nil
+		return before != nil
+	}
+	gs.noteUse(p, now)
+	p.heartbeats = gs.nextHeartbeats(p, m, request)
+	return before == nil || !proto.Equal(before.Puller, m.Puller) || len(before.topics) != len(m.topics) ||
+		earlier.GetVersion() != p.heartbeats.GetVersion() || earlier.GetOutdated() != p.heartbeats.GetOutdated()
+}
+
+// isIntroduced reports whether the client sends its heartbeats on this connection. It needs the lock of groups.
+func (c *conn) isIntroduced(now time.Time) bool { return now.Sub(c.heartbeatAt) < heartbeatTime }
 
 // notify has the client divide the queues of a group anew.
 func (c *conn) notify(group string) {
@@ -156,6 +180,19 @@ func (gs *groups) membersAt(c *conn) map[string]*member {
 	for name, p := range c.presences {
 		if p.member != nil {
 			found[name] = p.member
+		}
+	}
+	return found
+}
+
+// connectionsOf returns the connections that have to do with a group, each with its member or nil.
+func (gs *groups) connectionsOf(name string) map[*conn]*member {
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	found := map[*conn]*member{}
+	if g := gs.all[name]; g != nil {
+		for c, p := range g.presences {
+			found[c] = p.member
 		}
 	}
 	return found
@@ -190,34 +227,46 @@ func (gs *groups) remove(c *conn, p *presence) {
 // standing is what a request needs to know of its sender.
 type standing struct {
 	*group
-	member     *member // may be nil
+	member     *member                        // may be nil
+	heartbeats *configsyncv1.PullerHeartbeats // of the member
 	introduced bool
 	excluded   bool // sharing members have the group
 	alone      bool // it is the only member
 }
 
-// standing returns a connection's standing in a group. consumes says that the client acts as a member.
-func (gs *groups) standing(c *conn, name string, consumes bool) (standing, error) {
+// standing returns the standing of a request's connection in a group. consumes says that the client acts as a member.
+func (gs *groups) standing(r *request, name string, consumes bool) (standing, error) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	p, err := gs.enter(c, name)
+	p, err := gs.enter(r.conn, name)
 	if err != nil {
 		return standing{}, err
 	}
-	if consumes && !c.introduced && p.unnamedUntil.IsZero() {
-		p.unnamedUntil = time.Now().Add(heartbeatTime)
-		gs.touch(name)
-		time.AfterFunc(heartbeatTime, func() {
-			gs.mu.Lock()
-			defer gs.mu.Unlock()
-			if gs.all[name] != nil {
-				gs.touch(name)
-			}
-		})
+	introduced := r.conn.isIntroduced(r.began)
+	if consumes {
+		gs.noteUse(p, r.began)
+	}
+	if consumes && p.member == nil && !introduced && p.unnamed.until.IsZero() {
+		gs.awaitHeartbeat(p, r.Opaque)
 	}
 	excluded := p.excluded() && (p.member == nil || !p.member.GetBroadcasting())
 	alone := p.member != nil && p.hasOnly(p.member.GetClientId())
-	return standing{p.group, p.member, c.introduced, excluded, alone}, nil
+	return standing{p.group, p.member, p.heartbeats, introduced, excluded, alone}, nil
+}
+
+// awaitHeartbeat has a presence reported as unnamed until its heartbeat is overdue. It needs the lock.
+func (gs *groups) awaitHeartbeat(p *presence, request int32) {
+	name := p.name
+	p.unnamed = unnamed{until: time.Now().Add(heartbeatTime), request: request}
+	gs.explain(p)
+	gs.touch(name)
+	time.AfterFunc(heartbeatTime, func() {
+		gs.mu.Lock()
+		defer gs.mu.Unlock()
+		if gs.all[name] != nil {
+			gs.touch(name)
+		}
+	})
 }
 
 // hasOnly reports whether the coordinators know of no other member than this one.
@@ -258,6 +307,7 @@ func (gs *groups) members(c *conn, name string) (ids []string, changed <-chan st
 	if err != nil {
 		return nil, nil, err
 	}
+	gs.noteUse(p, time.Now())
 	if p.excluded() {
 		return nil, nil, refuse(noPermission,
 			"the group %s is consumed by gRPC clients; classic ones get messages when the last of these has left", name)
@@ -292,7 +342,7 @@ func (gs *groups) viewed(b *broker, news *configsyncv1.PullerView) (moved []*con
 		if before.GetExcluded() != news.GetExcluded() {
 			c.wake()
 		}
-		if p.member != nil && news.GetCertain() {
+		if (p.member != nil || !p.unnamed.until.IsZero()) && news.GetCertain() {
 			c.notify(g.name)
 		}
 		if before.GetResetEpoch() != news.GetResetEpoch() {
@@ -300,106 +350,4 @@ func (gs *groups) viewed(b *broker, news *configsyncv1.PullerView) (moved []*con
 		}
 	}
 	return moved
-}
-
-func (gs *groups) connected(b *broker) {
-	gs.mu.Lock()
-	defer gs.mu.Unlock()
-	gs.dirty[b] = map[string]bool{}
-	for name := range gs.all {
-		gs.dirty[b][name] = true
-	}
-	nudge(b.reports)
-}
-
-func (gs *groups) disconnected(b *broker) {
-	gs.mu.Lock()
-	defer gs.mu.Unlock()
-	delete(gs.dirty, b)
-	for _, g := range gs.all {
-		if v := g.views[b]; v != nil {
-			v.current = false
-		}
-	}
-}
-
-// take returns the reports that are due at a coordinator.
-func (gs *groups) take(b *broker) (reports []*configsyncv1.PullerReport) {
-	gs.mu.Lock()
-	defer gs.mu.Unlock()
-	defer clear(gs.dirty[b])
-	for name := range gs.dirty[b] {
-		if g := gs.all[name]; g != nil {
-			reports = append(reports, g.report(b, time.Now()))
-		} else {
-			reports = append(reports, &configsyncv1.PullerReport{Group: name, Closed: true})
-		}
-	}
-	return reports
-}
-
-func (g *group) report(b *broker, now time.Time) *configsyncv1.PullerReport {
-	v := g.views[b]
-	report := &configsyncv1.PullerReport{Group: g.name, NeedsView: v == nil}
-	for c, p := range g.presences {
-		report.Incomplete = report.GetIncomplete() || now.Before(p.unnamedUntil)
-		if p.member == nil || !b.mayName(p.member.GetClientId()) {
-			continue
-		}
-		puller := proto.CloneOf(p.member.Puller)
-		puller.Elsewhere = !c.isFor(b)
-		if len(report.GetPullers()) >= maxDetailed {
-			puller.Subscriptions = nil
-		}
-		report.Pullers = append(report.Pullers, puller)
-	}
-	if v == nil || v.current {
-		return report
-	}
-	report.Served = v.served
-	for q, held := range g.locks {
-		if age := now.Sub(held.at); q.broker == b && age < lockTime && b.mayName(held.owner) {
-			report.Locks = append(report.Locks, &configsyncv1.QueueLock{
-				ClientId: held.owner, Queue: &configsyncv1.TopicQueue{Topic: q.topic, QueueId: q.id}, Age: durationpb.New(age),
-				Address: held.address,
-			})
-		}
-	}
-	return report
-}
-
-// locked notes which of the queues that a member has asked about it holds now.
-func (gs *groups) locked(b *broker, req *configsyncv1.LockQueuesRequest, held []*configsyncv1.TopicQueue) {
-	gs.mu.Lock()
-	defer gs.mu.Unlock()
-	g, now := gs.all[req.GetGroup()], time.Now()
-	if g == nil {
-		return
-	}
-	for _, q := range req.GetQueues() {
-		if key := (lockedQueue{b, queue{q.GetTopic(), q.GetQueueId()}}); g.locks[key].owner == req.GetClientId() {
-			delete(g.locks, key)
-		}
-	}
-	if g.locks == nil {
-		g.locks = map[lockedQueue]heldLock{}
-	}
-	for _, q := range held {
-		key := lockedQueue{b, queue{q.GetTopic(), q.GetQueueId()}}
-		g.locks[key] = heldLock{req.GetClientId(), req.GetAddress(), now}
-	}
-}
-
-// orderly reports whether members of a group hold locks through this proxy.
-func (gs *groups) orderly(name string) bool {
-	gs.mu.Lock()
-	defer gs.mu.Unlock()
-	if g := gs.all[name]; g != nil {
-		for _, held := range g.locks {
-			if time.Since(held.at) < lockTime {
-				return true
-			}
-		}
-	}
-	return false
 }

@@ -127,7 +127,7 @@ func (s *Server) heartbeat(_ context.Context, r *request) (answer, error) {
 		return answer{}, r.err
 	}
 	c := r.conn
-	joined, err := s.groups.heartbeat(c, members)
+	joined, left, err := s.groups.heartbeat(c, r.Opaque, members)
 	if err != nil {
 		return answer{}, err
 	}
@@ -145,6 +145,9 @@ func (s *Server) heartbeat(_ context.Context, r *request) (answer, error) {
 		}
 		return groups
 	})
+	for _, group := range left {
+		r.leaveEverywhere(data.ClientID, group)
+	}
 	if len(joined) > 0 && c.take(requestCost) {
 		c.spawn(requestCost, func() { s.prepare(c, joined) })
 	}
@@ -168,18 +171,20 @@ func (s *Server) prepare(c *conn, groups []string) {
 
 // unregister takes a client out of a group.
 func (s *Server) unregister(ctx context.Context, r *request) (answer, error) {
-	r.text("clientID")
+	id := r.text("clientID")
 	if r.err != nil {
 		return answer{}, r.err
 	}
 	if group := r.Fields["producerGroup"]; group != "" {
-		s.changeProducers(r.conn, func(groups []string) []string {
-			return slices.DeleteFunc(groups, func(g string) bool { return g == group })
-		})
+		s.leaveProducers(r.conn, group)
+		if validProducers(group) {
+			r.conn.depart(&configsyncv1.ClientNote{ClientId: r.who.Own(id), LeftProducerGroup: group})
+		}
 	}
 	if group := r.Fields["consumerGroup"]; group != "" {
 		s.saveOffsets(ctx, r.conn, group)
 		s.groups.leave(r.conn, group)
+		r.leaveEverywhere(id, group)
 	}
 	return answer{}, nil
 }

@@ -41,7 +41,7 @@ func (s *Server) queryOffset(ctx context.Context, r *request) (answer, error) {
 	if r.err != nil {
 		return answer{}, r.err
 	}
-	st, err := s.groups.standing(r.conn, q.group, false)
+	st, err := s.groups.standing(r, q.group, false)
 	if err != nil {
 		return answer{}, err
 	}
@@ -128,7 +128,7 @@ func (s *Server) commit(ctx context.Context, r *request) (answer, error) {
 	}
 	// For 30 s after the loss of a connection, this is all that the Java client 4 and the Go client send. At a VIP
 	// port no heartbeat will ever say whose commits they are.
-	st, err := s.groups.standing(r.conn, q.group, !r.awaitsCommit() && !r.conn.vip)
+	st, err := s.groups.standing(r, q.group, !r.awaitsCommit() && !r.conn.vip)
 	if err != nil {
 		return answer{}, err
 	}

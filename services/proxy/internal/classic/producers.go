@@ -39,10 +39,13 @@ func (s *Server) producersHere(group string) (found []shownProducer) {
 
 // nameProducers answers the producersAnywhere of another proxy.
 func (b *broker) nameProducers(question *frame.Command) {
-	found := b.s.producersHere(question.Fields["producerGroup"])
-	if len(found) == 0 {
-		return
+	if found := b.s.producersHere(question.Fields["producerGroup"]); len(found) > 0 {
+		b.answerProxy(question, found)
 	}
+}
+
+// answerProxy sends the answer to a question of another proxy, as JSON.
+func (b *broker) answerProxy(question *frame.Command, found any) {
 	ctx, cancel := bounded()
 	defer cancel()
 	body, err := json.Marshal(found)
@@ -55,7 +58,7 @@ func (b *broker) nameProducers(question *frame.Command) {
 // producersAnywhere is producersHere for all proxies.
 func (s *Server) producersAnywhere(ctx context.Context, r *request, group string) ([]shownProducer, error) {
 	question := &frame.Command{Code: r.Code, Fields: map[string]string{"producerGroup": group}}
-	answers, done, err := s.askOthers(ctx, "", parcel{Command: question})
+	answers, done, err := s.reachable()[0].askOthers(ctx, "", parcel{Command: question})
 	defer done()
 	found := s.producersHere(group)
 	for over := time.After(gatherTime); err == nil; {

@@ -28,6 +28,8 @@ const (
 	// maxHold is below the 30 s for which clients wait.
 	maxHold   = 25 * time.Second
 	maxPulled = 1024 // messages
+	// briefHold replaces maxHold after ShortenPulls.
+	briefHold = time.Second
 	// leastPullRoom is what a pull that may have more bytes is cut down to while memory is short.
 	leastPullRoom = 256 << 10
 	// toolsGroup is the group of mqadmin's reads. It is in no table.
@@ -108,7 +110,7 @@ func (s *Server) pull(ctx context.Context, r *request) (answer, error) {
 	if err := s.mayPull(ctx, p); err != nil {
 		return answer{}, err
 	}
-	st, err := s.groups.standing(p.conn, p.group, p.hold > 0)
+	st, err := s.groups.standing(r, p.group, p.hold > 0)
 	if err != nil {
 		return answer{}, err
 	}
@@ -116,16 +118,37 @@ func (s *Server) pull(ctx context.Context, r *request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
+	cursor.pulls.Add(1)
 	cursor.notePull(r.sender(st, p.kind), p.next, commit)
 	p.cursor, p.until = cursor, time.Now().Add(p.hold)
 	if p.hold > 0 {
 		p.listen()
 	}
-	return s.hold(p)
+	return p.ended(s.hold(p))
+}
+
+// ended passes the result of a look on, and notes the end of the pull before its client can send the next one.
+func (p *pull) ended(a answer, err error) (answer, error) {
+	if !errors.Is(err, errParked) {
+		p.cursor.pulls.Add(-1)
+	}
+	return a, err
+}
+
+// ShortenPulls makes a proxy that has left the routes hold pulls only briefly. A client sends its next pull by its
+// newest route, so no pull waits here any more when the client has moved.
+func (s *Server) ShortenPulls() {
+	s.holdsBriefly.Store(true)
+	for _, c := range s.connections() {
+		c.wake()
+	}
 }
 
 // hold looks for messages. It returns errParked if there are none and the client has time left.
 func (s *Server) hold(p *pull) (answer, error) {
+	if s.holdsBriefly.Load() && p.hold > briefHold {
+		p.until = p.r.began.Add(briefHold)
+	}
 	known, live := p.broker.ends.bounds(p.queue)
 	if live {
 		p.bounds = known
@@ -143,9 +166,9 @@ func (s *Server) hold(p *pull) (answer, error) {
 	c, body, err := s.look(p, p.cursor, idle)
 	wait := time.Until(p.until)
 	// After an error clients pause for up to 3 s, although a slave may serve in a moment.
-	if p.hold > 0 && outage(err) && wait > requestTime {
+	if p.hold > requestTime && outage(err) {
 		s.logFailure(p.r.kind.name, p.conn, err)
-		wait = outagePause
+		wait = min(wait, outagePause)
 	} else if waits := p.hold > 0 && (c == pullNotFound || errors.Is(err, errNotYet)); !waits {
 		return p.answer(p.cursor, c, body), err
 	}
@@ -228,7 +251,7 @@ func (s *Server) mayPull(ctx context.Context, p *pull) error {
 
 // look reads once, unless the queue is known to have nothing new.
 func (s *Server) look(p *pull, cursor *cursor, idle bool) (code, []byte, error) {
-	st, err := s.groups.standing(p.conn, p.group, p.hold > 0)
+	st, err := s.groups.standing(p.r, p.group, false)
 	if err != nil {
 		return systemError, nil, err
 	}
@@ -292,16 +315,25 @@ func (p *pull) filter(st standing) *subscription {
 	if p.subscription != nil {
 		return p.subscription
 	}
+	// The pulls of the Go client always say TAG, and have no version.
+	isSQL, mayHaveChanged := p.expressionType != "" && p.expressionType != "TAG", p.r.fromGo() && !st.introduced
+	var own *subscription
 	if st.member != nil {
-		if sub := st.member.topics[p.topic]; sub != nil && sub.version >= p.version {
-			return sub
-		}
+		own = st.member.topics[p.topic]
 	}
-	// The pulls of the Go client always say TAG.
-	if kind := p.expressionType; kind != "" && kind != "TAG" || p.r.fromGo() && !st.introduced {
+	switch {
+	case own != nil && own.version >= p.version && (own.sql || !mayHaveChanged):
+		return own
+	case !isSQL && (own != nil || !p.r.fromGo()):
+		return everything
+	case own != nil && st.introduced: // the heartbeat with a new expression is on its way
 		return nil
 	}
-	return everything
+	shared := p.conn.s.groups.sharedFilter(p.conn, p.group, p.topic, isSQL)
+	if shared == nil && !isSQL && st.introduced {
+		return everything
+	}
+	return shared
 }
 
 // read gets messages from the storage, when the connection has room for them.

@@ -84,6 +84,8 @@ type Server struct {
 	pullTimes sharedContexts                    // see boundedPull
 	successor atomic.Pointer[map[string]string] // see HandOver
 
+	holdsBriefly atomic.Bool // see ShortenPulls
+
 	stopping  chan struct{} // closed when Run begins to stop
 	mu        sync.Mutex    // guards conns, and the closing of stopping
 	conns     map[*conn]bool
@@ -181,6 +183,7 @@ func (s *Server) Run(ctx context.Context) error {
 	var all sync.WaitGroup
 	all.Go(func() { s.resolveHosts(ctx) })
 	all.Go(func() { s.followRights(ctx) })
+	all.Go(func() { s.groups.watchSilence(ctx) })
 	for _, b := range s.brokers {
 		all.Go(func() { b.relay(ctx) })
 		all.Go(func() { b.watchEnds(ctx) })
@@ -218,7 +221,7 @@ func bounded() (context.Context, context.CancelFunc) {
 func (s *Server) handle(k *kind, r *request) (a answer) {
 	var err error
 	if r.pull != nil {
-		a, err = s.holdOn(r.pull)
+		a, err = r.pull.ended(s.holdOn(r.pull))
 	} else {
 		a, err = s.begin(k, r)
 	}

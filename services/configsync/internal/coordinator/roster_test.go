@@ -1,0 +1,120 @@
+package coordinator
+
+import (
+	"math"
+	"testing"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+)
+
+// proxy connects a proxy that has these members.
+func (r *pullRig) proxy(number uint64, now int64, ids ...string) *relay {
+	at := r.connect()
+	r.say(at, reportAt(number, ids...), now)
+	r.introduce(at, number, now)
+	return at
+}
+
+// reportAt returns the report of a proxy. A higher number of the proxy goes with a later heartbeat.
+func reportAt(proxy uint64, ids ...string) *configsyncv1.PullerReport {
+	report := reportOf(ids...)
+	for _, p := range report.GetPullers() {
+		p.Heartbeats = &heartbeats{Proxy: proxy, Version: 1, LastRequest: int32(proxy)}
+	}
+	return report
+}
+
+// crash returns the next coordinator, to which a proxy has given its roster.
+func (r *pullRig) crash(survivor *relay, now int64) (*pullRig, *relay) {
+	r.sweep(now)
+	next := newPullRig(r.t)
+	next.restoreLocks(nil, false, 0)
+	at := next.proxy(survivor.proxy, 1)
+	for _, roster := range r.takeRosters(survivor, now) {
+		if err := next.inheritRoster(at, roster, 1); err != nil {
+			r.t.Fatal(err)
+		}
+	}
+	next.sweep(gatherTime)
+	return next, at
+}
+
+func TestMembersAndLocksOutlastTheWaitForANewRoute(t *testing.T) {
+	for _, withCoordinator := range []bool{false, true} {
+		r := newPullRig(t)
+		lost, other := r.proxy(1, 1, "dead", "early", "late"), r.proxy(2, 1)
+		r.expectLock("dead", false, 1, true)
+		if withCoordinator {
+			r, other = r.crash(other, 1)
+		} else {
+			r.disconnect(lost, 1)
+		}
+		r.say(other, reportAt(2, "early"), 2000)
+		r.sweep(65_000)
+		r.expect(other, "[dead early late]")
+		r.expectLock("early", false, 65_000, false)
+		r.say(other, reportAt(2, "early", "late"), 65_000)
+		r.sweep(1 + lingerTime)
+		r.expect(other, "[early late]")
+		r.expectLock("early", false, 1+lingerTime, true)
+	}
+}
+
+func TestARosterKeepsNoMemberThatHasLeft(t *testing.T) {
+	r := newPullRig(t)
+	r.proxy(1, 1, "left", "stays")
+	r.disconnect(r.proxy(3, 1, "absent", "unregisters"), 1)
+	next, other := r.crash(r.proxy(2, 1), lingerTime-10_000)
+	next.proxy(1, gatherTime, "stays")
+	next.unregister("G", "unregisters", gatherTime)
+	next.expect(other, "[absent stays]")
+	next.sweep(10_002) // its time has not begun anew
+	next.expect(other, "[stays]")
+}
+
+func TestTheEndOfAnOldConnectionRemovesNoMember(t *testing.T) {
+	r := newPullRig(t)
+	old := r.proxy(1, gatherTime, "a")
+	r.disconnect(r.proxy(2, gatherTime, "a"), gatherTime)
+	r.say(old, reportAt(1), gatherTime)
+	r.expect(old, "[a]")
+}
+
+func TestTheListWaitsOnlyForAClientThatItMayLack(t *testing.T) {
+	r, report := newPullRig(t), reportAt(2)
+	report.Incomplete, report.Moved = true, true
+	old, at := r.proxy(1, 1, "a", "b", "c"), r.proxy(2, 1)
+	r.say(at, report, gatherTime)
+	r.expect(at, "[a b c] uncertain") // no roster has said whom the coordinator before had
+	r.sweep(lingerTime)
+	r.expect(at, "[a b c]")
+	r.unregister("G", "c", lingerTime)
+	r.say(old, reportAt(1, "a", "b"), lingerTime)
+	r.expect(at, "[a b]")
+	r.say(old, reportAt(1, "a"), lingerTime)
+	r.expect(at, "[a] uncertain")
+	r.sweep(lingerTime + returnTime)
+	r.expect(at, "[a]")
+}
+
+func TestSameProcess(t *testing.T) {
+	old := &heartbeats{Proxy: 1, Version: 10, LastRequest: 50}
+	for name, c := range map[string]struct {
+		a, b *heartbeats
+		want bool
+	}{
+		"moved":                  {old, &heartbeats{Proxy: 2, Version: 10}, true},
+		"moved, with new queues": {old, &heartbeats{Proxy: 2, Version: 20, FirstRequest: 51}, true},
+		"a second start":         {old, &heartbeats{Proxy: 2, Version: 20, FirstRequest: 5}, false},
+		"at one proxy":           {old, &heartbeats{Proxy: 1, Version: 20, FirstRequest: 51}, false},
+		"both send heartbeats":   {old, &heartbeats{Proxy: 2, Version: 5, LastRequest: -1, Outdated: true}, false},
+		"at release 5":           {old, nil, false},
+		"the counter wraps": {
+			&heartbeats{Proxy: 1, LastRequest: math.MaxInt32}, &heartbeats{Version: 1, FirstRequest: math.MinInt32}, true,
+		},
+	} {
+		if sameProcess(c.a, c.b) != c.want || sameProcess(c.b, c.a) != c.want {
+			t.Errorf("%s: want %v", name, c.want)
+		}
+	}
+}

@@ -1,0 +1,175 @@
+package classic
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/position"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
+)
+
+const (
+	// lockTime is the coordinator's.
+	lockTime = time.Minute
+	// lockRequestTime bounds the work on a lock or an unlock. The Java client waits 1 s, and then closes its connection.
+	lockRequestTime = 800 * time.Millisecond
+	// For bridgeTime after a coordinator has said that it stops, the proxy itself renews a lock that is younger than
+	// bridgedAge. The client trusts that for 30 s. The next coordinator keeps the lock for lockTime, or if it has not
+	// learned of it, gives the queue to no other member for 35 s.
+	bridgeTime, bridgedAge = 3 * time.Second, 25 * time.Second
+)
+
+type lockedQueue struct {
+	broker *broker
+	queue
+}
+
+// heldLock is remembered for the next coordinator.
+type heldLock struct {
+	owner, address string
+	at             time.Time
+}
+
+func (s *Server) lock(ctx context.Context, r *request) (answer, error) {
+	held, err := s.changeLocks(ctx, r, false)
+	if err != nil { // after an empty list, clients would stop the queues that they hold
+		return answer{}, err
+	}
+	return jsonAnswer(object{"lockOKMQSet": held})
+}
+
+func (s *Server) unlock(ctx context.Context, r *request) (answer, error) {
+	_, err := s.changeLocks(ctx, r, true)
+	return answer{}, err
+}
+
+type lockRequest struct {
+	ConsumerGroup, ClientID string
+	MQSet                   []messageQueue
+}
+
+// changeLocks returns the queues that the client holds afterwards. A request's queues are in one broker group.
+func (s *Server) changeLocks(ctx context.Context, r *request, unlock bool) ([]messageQueue, error) {
+	var body lockRequest
+	r.decode(&body)
+	r.fail(cmp.Or(core.CheckGroup(body.ConsumerGroup), checkClientID(body.ClientID)))
+	if r.err != nil || len(body.MQSet) == 0 {
+		return []messageQueue{}, r.err
+	}
+	name := body.MQSet[0].BrokerName
+	req := &configsyncv1.LockQueuesRequest{
+		Group: body.ConsumerGroup, ClientId: body.ClientID, Unlock: unlock, Address: r.conn.remote,
+	}
+	for _, q := range body.MQSet {
+		if q.BrokerName != name || s.broker(name) == nil {
+			return nil, errdefs.Invalid("mqSet", "its queues are not all in one broker group of this proxy")
+		}
+		req.Queues = append(req.Queues, &configsyncv1.TopicQueue{Topic: q.Topic, QueueId: q.QueueID})
+	}
+	b := s.broker(name)
+	req.Renewal = r.conn.worksOn(b, req)
+	if st, err := s.groups.standing(r, body.ConsumerGroup, false); err == nil { // an unlock outlives its connection
+		req.Heartbeats, req.Moved = st.heartbeats, st.member == nil
+	}
+	if !r.OneWay() {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, lockRequestTime)
+		defer cancel()
+	}
+	if unlock { // the next owner begins at the offsets of this one
+		if err := b.commits.flush(ctx); err != nil {
+			return nil, err
+		}
+	}
+	queues, err := b.Coordinator.LockQueues(ctx, req)
+	if err != nil && passing(ctx, err) && r.fromGo() && s.groups.mayBridge(b, req, time.Now()) {
+		return body.MQSet, nil
+	}
+	if errdefs.ReasonOf(err) == "LOCKS_UNKNOWN" {
+		err = errors.Join(err, errQuiet)
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.groups.locked(b, req, queues)
+	held := []messageQueue{}
+	for _, q := range queues {
+		held = append(held, messageQueue{name, q.GetQueueId(), q.GetTopic()})
+	}
+	return held, nil
+}
+
+// worksOn reports whether the client has had the locks of a request before, and notes an unlock. Clients take queues
+// one by one, and before they pull; they renew all at once.
+func (c *conn) worksOn(b *broker, req *configsyncv1.LockQueuesRequest) bool {
+	works, now := len(req.GetQueues()) > 1, time.Now()
+	for _, q := range req.GetQueues() {
+		if cursor := c.findCursor(groupQueue{b, req.GetGroup(), queue{q.GetTopic(), q.GetQueueId()}}); cursor != nil {
+			cursor.with(func(p *position.Position) {
+				works = works || p.IsWorking(now)
+				if req.GetUnlock() {
+					p.NoteUnlock()
+				}
+			})
+		}
+	}
+	return works
+}
+
+// locked notes which of the queues that a member has asked about it holds now.
+func (gs *groups) locked(b *broker, req *configsyncv1.LockQueuesRequest, held []*configsyncv1.TopicQueue) {
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	g, now := gs.all[req.GetGroup()], time.Now()
+	if g == nil {
+		return
+	}
+	for _, q := range req.GetQueues() {
+		if key := (lockedQueue{b, queue{q.GetTopic(), q.GetQueueId()}}); g.locks[key].owner == req.GetClientId() {
+			delete(g.locks, key)
+		}
+	}
+	if g.locks == nil {
+		g.locks = map[lockedQueue]heldLock{}
+	}
+	for _, q := range held {
+		key := lockedQueue{b, queue{q.GetTopic(), q.GetQueueId()}}
+		g.locks[key] = heldLock{req.GetClientId(), req.GetAddress(), now}
+	}
+}
+
+// orderly reports whether members of a group hold locks through this proxy.
+func (gs *groups) orderly(name string) bool {
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	if g := gs.all[name]; g != nil {
+		for _, held := range g.locks {
+			if time.Since(held.at) < lockTime {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// mayBridge reports whether the proxy may renew locks while one coordinator hands over to the next. After a failed
+// renewal the Go client would stop its queue for 3 s.
+func (gs *groups) mayBridge(b *broker, req *configsyncv1.LockQueuesRequest, now time.Time) bool {
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	g, since := gs.all[req.GetGroup()], b.changingSince.Load()
+	if g == nil || since == nil || now.Sub(*since) >= bridgeTime || !req.GetRenewal() || req.GetUnlock() {
+		return false
+	}
+	for _, q := range req.GetQueues() {
+		held := g.locks[lockedQueue{b, queue{q.GetTopic(), q.GetQueueId()}}]
+		if held.owner != req.GetClientId() || held.address != req.GetAddress() || now.Sub(held.at) >= bridgedAge {
+			return false
+		}
+	}
+	return true
+}

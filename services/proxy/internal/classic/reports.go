@@ -1,0 +1,117 @@
+package classic
+
+import (
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+)
+
+// This file makes what the proxy reports of its groups to the coordinators.
+
+const (
+	// maxDetailed bounds the members of a report that have their subscriptions in it.
+	maxDetailed = 100
+	// maxTopicBytes bounds the topics of a report with their expressions.
+	maxTopicBytes = 256 << 10
+)
+
+func (gs *groups) connected(b *broker) {
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	gs.dirty[b] = map[string]bool{}
+	for name := range gs.all {
+		gs.dirty[b][name] = true
+	}
+	nudge(b.reports)
+}
+
+func (gs *groups) disconnected(b *broker) {
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	delete(gs.dirty, b)
+	for _, r := range gs.rosters[b] {
+		if r.lost.IsZero() {
+			r.lost = time.Now()
+		}
+	}
+	for _, g := range gs.all {
+		if v := g.views[b]; v != nil {
+			v.current = false
+		}
+	}
+}
+
+// take returns the reports that are due at a coordinator.
+func (gs *groups) take(b *broker) (reports []*configsyncv1.PullerReport) {
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	defer clear(gs.dirty[b])
+	for name := range gs.dirty[b] {
+		if g := gs.all[name]; g != nil {
+			reports = append(reports, g.report(b, time.Now()))
+		} else {
+			reports = append(reports, &configsyncv1.PullerReport{Group: name, Closed: true})
+		}
+	}
+	return reports
+}
+
+func (g *group) report(b *broker, now time.Time) *configsyncv1.PullerReport {
+	v := g.views[b]
+	report := &configsyncv1.PullerReport{Group: g.name, NeedsView: v == nil, Topics: g.topics(), Moved: true}
+	for c, p := range g.presences {
+		if now.Before(p.unnamed.until) {
+			report.Incomplete, report.Moved = true, report.GetMoved() && p.unnamed.hasMoved
+		}
+		if p.member == nil || p.suspended || !b.mayName(p.member.GetClientId()) {
+			continue
+		}
+		puller := proto.CloneOf(p.member.Puller)
+		puller.Elsewhere, puller.Heartbeats = !c.isFor(b), p.heartbeats
+		if len(report.GetPullers()) >= maxDetailed {
+			puller.Subscriptions = nil
+		}
+		report.Pullers = append(report.Pullers, puller)
+	}
+	if v == nil || v.current {
+		return report
+	}
+	report.Served = v.served
+	for q, held := range g.locks {
+		if age := now.Sub(held.at); q.broker == b && age < lockTime && b.mayName(held.owner) {
+			report.Locks = append(report.Locks, &configsyncv1.QueueLock{
+				ClientId: held.owner, Queue: &configsyncv1.TopicQueue{Topic: q.topic, QueueId: q.id}, Age: durationpb.New(age),
+				Address: held.address,
+			})
+		}
+	}
+	return report
+}
+
+// topics returns the different subscriptions of the members that are reported.
+func (g *group) topics() (topics []*configsyncv1.PulledTopic) {
+	seen, size := map[[2]string]bool{}, 0
+	for _, p := range g.presences {
+		if p.member == nil || p.suspended {
+			continue
+		}
+		for topic, sub := range p.member.topics {
+			expression := ""
+			if sub.sql {
+				expression = sub.expression
+			}
+			if seen[[2]string{topic, expression}] {
+				continue
+			}
+			seen[[2]string{topic, expression}] = true
+			if size += len(topic) + len(expression); size > maxTopicBytes {
+				return append(topics, &configsyncv1.PulledTopic{})
+			}
+			topics = append(topics, &configsyncv1.PulledTopic{Topic: topic, Sql: sub.sql, Expression: expression})
+		}
+	}
+	return topics
+}

@@ -1,0 +1,174 @@
+package classic
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+)
+
+// A client uses a new route at once, and sends its next heartbeat up to 30 s later. Until then the proxy knows it only
+// from the roster of its group, which the coordinators send to all proxies.
+
+// rosterTime is how long a roster is kept after its stream has ended. No coordinator keeps an absent member for longer.
+const rosterTime = 70 * time.Second
+
+// roster is the last roster that a coordinator has sent of a group. The lock of groups guards it.
+type roster struct {
+	*configsyncv1.PullerRoster
+	received time.Time
+	lost     time.Time                // when its stream ended; zero while that is open
+	filters  map[string]*subscription // the results of filter, by topic
+}
+
+// filter returns the filter that all members have for a topic, or nil if there is no such filter.
+func (r *roster) filter(topic string) *subscription {
+	if sub, known := r.filters[topic]; known {
+		return sub
+	}
+	var found *configsyncv1.PulledTopic
+	for _, t := range r.GetTopics() {
+		if t.GetTopic() != topic {
+			continue
+		}
+		if found != nil || t.GetSql() && t.GetExpression() == "" {
+			return nil
+		}
+		found = t
+	}
+	if found == nil {
+		return nil
+	}
+	sub := everything
+	if found.GetSql() {
+		sub = newSubscription(found.GetExpression(), "SQL92")
+	}
+	r.filters[found.GetTopic()] = sub
+	return sub
+}
+
+// aged returns a roster whose stream has ended, with the time for which each member has not been reported.
+func (r *roster) aged(now time.Time) *configsyncv1.PullerRoster {
+	aged := proto.CloneOf(r.PullerRoster)
+	for _, m := range aged.GetMembers() {
+		since := r.lost
+		if m.GetAbsence() != nil {
+			since = r.received.Add(-m.GetAbsence().AsDuration())
+		}
+		m.Absence = durationpb.New(now.Sub(since))
+	}
+	return aged
+}
+
+// takeRoster keeps a coordinator's roster of a group.
+func (gs *groups) takeRoster(b *broker, news *configsyncv1.PullerRoster) {
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	name := news.GetGroup()
+	if len(news.GetMembers())+len(news.GetProxies())+len(news.GetTopics()) == 0 {
+		delete(gs.rosters[b], name)
+		return
+	}
+	gs.rosters[b][name] = &roster{PullerRoster: news, received: time.Now(), filters: map[string]*subscription{}}
+	if g := gs.all[name]; g != nil {
+		for c, p := range g.presences {
+			if p.awaitsFilter {
+				p.awaitsFilter = false
+				c.wake()
+			}
+			gs.explain(p)
+		}
+	}
+}
+
+// keptRosters returns the rosters from earlier streams, for a coordinator to which the proxy has just connected.
+func (gs *groups) keptRosters(b *broker) (kept []*configsyncv1.PullerRoster) {
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	now := time.Now()
+	maps.DeleteFunc(gs.rosters[b], func(_ string, r *roster) bool { return now.Sub(r.lost) >= rosterTime })
+	for _, r := range gs.rosters[b] {
+		kept = append(kept, r.aged(now))
+	}
+	return kept
+}
+
+// rosterOf returns a group's roster, from an open stream if there is one, with its broker group. Without any it returns
+// an empty roster and nil. It needs the lock.
+func (gs *groups) rosterOf(name string) (found *roster, from *broker) {
+	found = noRoster
+	for _, b := range gs.brokers {
+		if r := gs.rosters[b][name]; r != nil && (from == nil || r.lost.IsZero() && !found.lost.IsZero()) {
+			found, from = r, b
+		}
+	}
+	return found, from
+}
+
+var noRoster = &roster{}
+
+// sharedFilter returns the filter that all members of a group have for a topic. Without one it returns nil, and the
+// next roster wakes the pulls of the connection.
+func (gs *groups) sharedFilter(c *conn, name, topic string, mustBeSQL bool) *subscription {
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	r, _ := gs.rosterOf(name)
+	if sub := r.filter(topic); sub != nil && (sub.sql || !mustBeSQL) {
+		return sub
+	}
+	if p := c.presences[name]; p != nil {
+		p.awaitsFilter = true
+	}
+	return nil
+}
+
+// explain looks for a member that the client of an unnamed presence can be. A process numbers the requests on all its
+// connections with one counter, so that member's last heartbeat has a lower number. It needs the lock.
+func (gs *groups) explain(p *presence) {
+	if p.unnamed.hasMoved || !time.Now().Before(p.unnamed.until) {
+		return
+	}
+	r, _ := gs.rosterOf(p.name)
+	if slices.ContainsFunc(r.GetMembers(), func(m *configsyncv1.RosterMember) bool {
+		return p.unnamed.request-m.GetPuller().GetHeartbeats().GetLastRequest() > 0
+	}) {
+		p.unnamed.hasMoved = true
+		gs.touch(p.name)
+	}
+}
+
+// nextHeartbeats returns what the heartbeats of a presence show after a further one. It needs the lock.
+func (gs *groups) nextHeartbeats(p *presence, m *member, request int32) *configsyncv1.PullerHeartbeats {
+	next := &configsyncv1.PullerHeartbeats{Proxy: gs.proxy, FirstRequest: request, LastRequest: request}
+	for _, sub := range m.topics {
+		next.Version = max(next.GetVersion(), sub.version)
+	}
+	if p.heartbeats != nil && p.heartbeats.GetVersion() == next.GetVersion() {
+		next.FirstRequest = p.heartbeats.GetFirstRequest()
+	}
+	r, _ := gs.rosterOf(p.name)
+	next.Outdated = slices.ContainsFunc(r.GetMembers(), func(listed *configsyncv1.RosterMember) bool {
+		other := listed.GetPuller()
+		return other.GetClientId() == m.GetClientId() && other.GetAddress() != m.GetAddress() &&
+			other.GetHeartbeats().GetVersion() > next.GetVersion()
+	})
+	return next
+}
+
+// otherProxies returns how many other proxies have a client of a group, and the broker group through which they can be
+// asked.
+func (gs *groups) otherProxies(name string) (n int, through *broker) {
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	r, through := gs.rosterOf(name)
+	for _, proxy := range r.GetProxies() {
+		if proxy != gs.proxy {
+			n++
+		}
+	}
+	return n, through
+}
