@@ -89,12 +89,12 @@ DURATION ?= 10m
 
 # The changed runtime has all packages compiled anew, which takes less time without debugging information.
 .PHONY: simulate
-simulate: ## Whole clusters under faults on a simulated network, disks and clock; the same command resumes (SEEDS=1-20 LAYOUT=3,5,witness,mutual,sync,async FORM=broker,services DURATION=10m FAULTS=kill,hang TWICE=1 REPLAY=0).
+simulate: ## Whole clusters under faults on a simulated network, disks and clock; the same command resumes (SEEDS=1-20 LAYOUT=3,5,witness,mutual,sync,async FORM=broker,services DURATION=10m FAULTS=kill,hang FORCED=1 TWICE=1 REPLAY=0).
 	@echo 'Building $(BIN)/sim.test; the first time takes about three minutes of CPU.'
 	@overlay=$(if $(filter 0,$(REPLAY)),,$$(go run ./deploy/e2e/sim/replay/overlay $(BIN)/overlay)); \
 	  go test -c -vet=off -gcflags=all=-dwarf=false -ldflags=-w $$overlay -o $(BIN)/sim.test ./deploy/e2e/sim
 	@go run ./deploy/e2e/sim/run -program $(BIN)/sim.test -out $(BIN)/simulate -seeds $(or $(SEEDS),1) -layout $(or $(LAYOUT),all) \
-	  -form $(if $(filter file,$(origin FORM)),all,$(FORM)) -duration $(DURATION) -faults "$(FAULTS)" $(if $(filter-out 0,$(TWICE)),-twice)
+	  -form $(if $(filter file,$(origin FORM)),all,$(FORM)) -duration $(DURATION) -faults "$(FAULTS)" -forced $(or $(FORCED),0) $(if $(filter-out 0,$(TWICE)),-twice)
 
 .PHONY: simulate-mutants
 simulate-mutants: ## Leaves out each rule of the archive in turn, and shows the check of the simulation that then fails (RULE=7).
@@ -258,7 +258,7 @@ ci-system: build ## The second half: the demo, the console, automatic failover, 
 # Neither simulated time nor a linter minds a wait for the CPU, so they take only what the other stages leave.
 .PHONY: ci-background
 ci-background:
-	@nice -n 19 .ci/stage simulate $(MAKE) simulate SEEDS=8 DURATION=150s
+	@nice -n 19 .ci/stage simulate $(MAKE) simulate SEEDS=8 DURATION=150s FORCED=1
 	@nice -n 19 .ci/stage simulated-scenes $(BIN)/sim.test -test.timeout 30m
 	@nice -n 19 .ci/stage lint $(MAKE) lint
 

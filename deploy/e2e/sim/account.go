@@ -30,6 +30,7 @@ func (r *run) account(ctx context.Context) {
 	for began := time.Now(); ; {
 		time.Sleep(drainInterval)
 		stored, err := r.readLogs(ctx)
+		r.seeLogs()
 		open := []judge.Finding{judge.Findingf(judge.CallFails, "read the logs: %v", err)}
 		if err == nil {
 			open = slices.Concat(r.history.Missing(stored), r.lags(ctx), r.differingLogs(ctx), r.differingTables(ctx))
@@ -136,6 +137,9 @@ func (r *run) checksums(ctx context.Context, g *world.Group) (all []string, _ er
 	var nodes []*client.Admin
 	var firsts, ends []int64
 	for _, m := range g.Nodes {
+		if m == r.lost {
+			continue
+		}
 		node, status, err := r.statusOf(ctx, m)
 		if err != nil {
 			return nil, err

@@ -12,7 +12,7 @@ import (
 )
 
 // stepPatience is how long the operator waits for the result of a step. The monitor reports a stall before that.
-const stepPatience = groupBound + 5*time.Second
+const stepPatience = 2*groupBound + 5*time.Second
 
 // replace loses a slave or a witness for good, and brings its successor in at a new address, as the manual says. The
 // manual has these steps only for a healthy pair with a witness, so anywhere else it only kills m.
@@ -27,7 +27,7 @@ func (e *episode) replace(ctx context.Context, m *world.Machine) {
 		lost = e.slaveOf(g) // the witness may be the master of the other pair
 	}
 	h := e.begin(lost.Name+" is lost, and is replaced at a new address", lost)
-	h.heal = lost.PowerOff(memfs.OnlySynced)
+	h.heal = e.powerOff(lost, memfs.OnlySynced)
 	e.emptied = &emptied{machine: lost}
 	e.now.loseFolder(lost)
 	time.Sleep(e.between(electionTime, 4*electionTime))
@@ -52,7 +52,7 @@ func (e *episode) readdress(ctx context.Context, m *world.Machine) {
 	defer e.operating.start()
 	e.watching.stop()
 	defer e.watching.start()
-	m.Replace()
+	e.destroy(m, time.Time{}, m.Replace)
 	e.logf("run", "%s is %s", m.Name, m.Host.Addr)
 	old := e.cluster
 	cluster, err := e.openCluster(ctx)

@@ -6,13 +6,18 @@ import (
 	"slices"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
+	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
 	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
 )
 
 // differingTables compares the tables of each group's config sync nodes. The status does not: it goes by each node's
 // own word that it is in sync.
 func (r *run) differingTables(ctx context.Context) (all []judge.Finding) {
 	for _, b := range r.cluster.Status(ctx).Brokers {
+		b.ConfigSyncs = slices.DeleteFunc(b.ConfigSyncs, func(n diagnosis.ConfigSync) bool {
+			return r.lost != nil && n.Addr == r.lost.Address(world.ConfigSyncPort)
+		})
 		all = append(all, compareTables(b)...)
 	}
 	return all

@@ -8,7 +8,11 @@
 // bubble. A run is a row of episodes. Each begins with a healthy cluster, adds up to four faults, heals them in any
 // order, and waits until the status reports no problem. Meanwhile an operator changes tables and accounts, resets
 // groups, promotes nodes and replaces machines, and a monitor checks that groups and clients are served where the
-// layout must bear the faults. At the end the logs are read, and package judge accounts for each message.
+// layout must bear the faults. At the end the logs are read, and package judge accounts for each message. One run in
+// three first loses a machine for good.
+//
+// The judge sees the log on each disk once a second, and before each truncation and each loss of power. So it knows
+// exactly which records a promoted node lacked, and which copies a fault has destroyed.
 //
 // Every third seed (2, 5, 8 and so on) enforces rights, and every fourth (4, 8, 12) has retention. With retention the
 // masters' logs are transcribed during the run, so that the judge still knows each message that was stored, and one
@@ -16,8 +20,8 @@
 //
 // Three runs in four archive into a bucket, which refuses, loses, delays and repeats calls during the episodes. About
 // every 20 s, and at the end, each group is restored from the bucket to the end and to a time. The judge compares the
-// folders with all logs that the nodes' disks have had. From three minutes on, such a run also has forced changes and
-// slow tables, and with an even seed the hours of expiry last seconds. An auditor judges each gap and each deletion.
+// folders with all logs that the nodes' disks have had. From three minutes on, such a run also has slow tables,
+// and with an even seed the hours of expiry last seconds. An auditor judges each gap and each deletion.
 //
 // In one run of three all processes export spans, and each trace is checked at the end.
 //

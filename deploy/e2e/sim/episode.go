@@ -15,6 +15,7 @@ import (
 
 const (
 	mostAtOnce   = 4
+	forceOnceIn  = 8
 	electionTime = 4 * time.Second
 	// flushTime is within what ASYNC_FLUSH has a message on the disk: flushCommitLogThoroughInterval, and a margin.
 	flushTime = 12 * time.Second
@@ -33,11 +34,10 @@ type episode struct {
 	emptied *emptied // nil: no folder was
 
 	number    int
+	started   time.Time
 	faults    int // that have begun
 	operating *task
 	calls     int // of the operator
-	// forcing keeps the operator from changing accounts, as a forced change undoes what peers have confirmed.
-	forcing bool
 }
 
 // emptied is a machine that has come back with an empty folder.
@@ -47,14 +47,18 @@ type emptied struct {
 	back     time.Time
 }
 
-// playEpisode reports whether the cluster has recovered.
-func (r *run) playEpisode(ctx context.Context, n int) bool {
-	e := &episode{run: r, dice: rand.New(rand.NewPCG(r.dice.Uint64(), 0)), targets: machineSet{}, number: n}
-	began := time.Now()
+func (r *run) newEpisode(n int) *episode {
 	r.now.beginEpisode()
 	unlock := r.restorer.lock()
 	clear(r.restorer.filled)
 	unlock()
+	dice := rand.New(rand.NewPCG(r.dice.Uint64(), 0))
+	return &episode{run: r, dice: dice, targets: machineSet{}, number: n, started: time.Now()}
+}
+
+// playEpisode reports whether the cluster has recovered.
+func (r *run) playEpisode(ctx context.Context, n int) bool {
+	e := r.newEpisode(n)
 	r.logf("run", "episode %d begins", n)
 	var background sync.WaitGroup
 	during, stop := context.WithCancel(ctx)
@@ -69,17 +73,16 @@ func (r *run) playEpisode(ctx context.Context, n int) bool {
 	stop()
 	e.operating.stop()
 	background.Wait()
-	if e.forcing {
-		time.Sleep(noticeTime)
-		r.resolveConflict(ctx, r.world.Groups[0], began)
+	for _, g := range r.world.Groups {
+		if r.now.wasForced(g) {
+			time.Sleep(noticeTime)
+			r.resolveConflict(ctx, g, e.started)
+		}
 	}
 	if !r.recover(ctx, e.emptied) {
 		return false
 	}
-	if r.now.mayLoseMessages() {
-		r.log("run", "the episode may have lost messages")
-		r.history.Risk(began.Add(-flushTime))
-	}
+	e.settle()
 	r.checkTables(ctx)
 	return true
 }
@@ -92,7 +95,7 @@ func (e *episode) harmAndHeal(ctx context.Context, startLatest func()) {
 		if active := e.now.harms(); left > 0 && (len(active) == 0 || e.dice.IntN(5) > 0) {
 			left--
 			e.faults++
-			pick(e.dice, kinds).play(ctx, e, e.target())
+			e.nextKind(kinds).play(ctx, e, e.target())
 		} else {
 			e.heal(pick(e.dice, active))
 		}
@@ -114,7 +117,7 @@ func (e *episode) family() []faultKind {
 	if e.Layout.Witness && e.dice.IntN(10) == 0 {
 		f = addresses
 	}
-	if e.longArchive && e.dice.IntN(4) == 0 {
+	if e.longArchive && e.dice.IntN(8) == 0 {
 		f = archiving
 	}
 	kinds := slices.DeleteFunc(slices.Clone(e.kinds), func(k faultKind) bool { return k.family != f })
@@ -122,6 +125,15 @@ func (e *episode) family() []faultKind {
 		return e.kinds
 	}
 	return kinds
+}
+
+// nextKind returns one of the episode's kinds, or now and then a forced promotion, which can follow any fault.
+func (e *episode) nextKind(kinds []faultKind) faultKind {
+	i := slices.IndexFunc(e.kinds, func(k faultKind) bool { return k.family == rivals })
+	if e.dice.IntN(forceOnceIn) == 0 && i >= 0 {
+		return e.kinds[i]
+	}
+	return pick(e.dice, kinds)
 }
 
 // target prefers masters, and machines that the episode has not harmed yet.
@@ -140,12 +152,18 @@ func (e *episode) target() *world.Machine {
 	return m
 }
 
-// linger waits before the next step. After a pause that is longer than an election it goes on waiting for a group that
-// is overdue, as the next step would begin the monitor's bound anew.
+// linger waits before the next step. After a pause that is longer than an election it goes on waiting for a group, and
+// every other time for the clients too, as the next step may begin their bounds anew.
 func (e *episode) linger() {
-	began, pause := time.Now(), e.pause()
-	time.Sleep(pause)
-	for pause > electionTime && e.now.overdue() && time.Since(began) < groupBound+5*time.Second {
+	pause, bound := e.pause(), pick(e.dice, []time.Duration{2 * groupBound, longestBound})
+	if time.Sleep(pause); pause > electionTime {
+		e.awaitService(bound)
+	}
+}
+
+// awaitService waits until each demand with at most that bound is met or broken.
+func (e *episode) awaitService(bound time.Duration) {
+	for began := time.Now(); e.now.overdue(bound) && time.Since(began) < bound; {
 		time.Sleep(lookInterval)
 	}
 }
@@ -160,9 +178,9 @@ func (e *episode) pause() time.Duration {
 	case n < 16:
 		return e.between(8*time.Second, 20*time.Second)
 	case n < 19:
-		return e.between(groupBound+5*time.Second, producerBound+10*time.Second)
+		return e.between(35*time.Second, time.Minute)
 	default:
-		return e.between(consumerBound+5*time.Second, 2*time.Minute)
+		return e.between(longestBound+5*time.Second, 2*time.Minute)
 	}
 }
 

@@ -19,6 +19,7 @@ const (
 	links
 	disksAndRoles
 	addresses
+	rivals
 	// archiving is played only in long runs with an archive, or by name.
 	archiving
 )
@@ -49,7 +50,7 @@ func faultKinds() []faultKind {
 		{"read-only", disksAndRoles, local((*episode).makeReadOnly)},
 		{"new-address", addresses, func(ctx context.Context, e *episode, m *world.Machine) { e.replace(ctx, m) }},
 		{"promote", disksAndRoles, func(ctx context.Context, e *episode, m *world.Machine) { e.promote(ctx, m, false) }},
-		{"force", archiving, func(ctx context.Context, e *episode, m *world.Machine) { e.force(ctx, m) }},
+		{"force", rivals, func(ctx context.Context, e *episode, m *world.Machine) { e.force(ctx, m) }},
 		{"slow-tables", archiving, local((*episode).slowTables)},
 	}
 	if !replay.Available() {

@@ -3,8 +3,6 @@ package sim
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -25,18 +23,6 @@ const (
 	probeTimeout   = 3 * time.Second
 )
 
-// The bounds count from the last change of the faults.
-const (
-	// groupBound has room for the slowest failover of the manual, 2T + 1 s, and for a process that must start again.
-	groupBound = 30 * time.Second
-	// producerBound adds the 30 s after which a classic client reads its route again.
-	producerBound = 50 * time.Second
-	// consumerBound adds the 30 s after which a classic client gives a pull up.
-	consumerBound = 80 * time.Second
-	// statusBound is for how long puts may fail while the status reports no problem.
-	statusBound = 10 * time.Second
-)
-
 // monitor asks for the status as `tandemctl status` does, puts a probe into each group, and checks the bounds.
 func (r *run) monitor(ctx context.Context) {
 	var probes sync.WaitGroup
@@ -44,17 +30,19 @@ func (r *run) monitor(ctx context.Context) {
 	for i, b := range r.cluster.Brokers() {
 		probes.Go(func() { r.probe(ctx, r.world.Groups[i], b) })
 	}
-	reported := map[string]time.Time{} // for each who stalls, the change of the faults under which it was reported
+	reported := map[string]time.Time{} // for each who stalls, when it was last served
 	for last := time.Now(); backoff.Sleep(ctx, lookInterval); last = time.Now() {
-		status := r.cluster.Status(ctx)
-		served, unlock := r.apps.Served(), r.now.lock()
+		status, s := r.cluster.Status(ctx), r.now
+		r.seeLogs()
+		served, unlock := r.apps.Served(), s.lock()
 		r.observe(status, last)
-		r.checkBounds(served, func(c judge.Check, who, text string) {
-			if !reported[who].Equal(r.now.changed) {
-				reported[who] = r.now.changed
-				r.reportf(c, "%s %s; the faults: %s; the status: %s", who, text, r.now.faults(), r.now.problems)
+		s.demands = append(s.groupDemands(), s.clientDemands(served)...)
+		for _, d := range s.demands {
+			if at, known := reported[d.who]; d.broken() && (!known || !at.Equal(d.served)) {
+				reported[d.who] = d.served
+				r.reportf(d.check, "%v; the faults: %s; the status: %s", d, s.faults(), s.problems)
 			}
-		})
+		}
 		unlock()
 	}
 }
@@ -66,9 +54,14 @@ func (r *run) probe(ctx context.Context, g *world.Group, b *admin.Broker) {
 		r.reportf(judge.CallFails, "connect to %s: %v", g.Name, err)
 		return
 	}
-	for p := storages.Producer(client.ProducerOptions{}); backoff.Sleep(ctx, lookInterval); {
+	p := storages.Producer(client.ProducerOptions{})
+	for n := 0; backoff.Sleep(ctx, lookInterval); n++ {
+		m := &client.Message{Topic: probeTopic, Body: []byte(probeTopic + " " + g.Name)}
+		if n%taggedOnceIn == 0 {
+			m.Tag = probeTag
+		}
 		call, cancel := context.WithTimeout(ctx, probeTimeout)
-		result, _ := p.Put(call, &client.Message{Topic: probeTopic, Body: []byte(probeTopic)}) // a failure is no result
+		result, _ := p.Put(call, m) // a failure is no result
 		cancel()
 		if result.GetStatus() == client.StatusOK {
 			unlock := r.now.lock()
@@ -82,6 +75,10 @@ func (r *run) probe(ctx context.Context, g *world.Group, b *admin.Broker) {
 func (r *run) observe(status *admin.Status, last time.Time) {
 	s := r.now
 	r.excuseGaps(status)
+	s.restartClocks(slices.DeleteFunc(slices.Clone(r.world.Machines), func(m *world.Machine) bool {
+		// A service whose fault is healed starts only when its last process has stopped.
+		return s.harmed(m) || !slices.ContainsFunc(m.Services, (*world.Service).Stopping)
+	}))
 	if problems := problemsOf(status); problems != s.problems {
 		s.problems = problems
 		r.log("status", problems)
@@ -95,9 +92,10 @@ func (r *run) observe(status *admin.Status, last time.Time) {
 		g := r.world.Groups[i]
 		v := s.views[g]
 		v.update(g, b)
+		r.noteMasters(g, b, last.Add(-lookInterval))
 		state := judge.State{
 			Complete:  status.Healthy() && len(s.active) == 0 && s.changed.Before(last),
-			Forfeited: !s.forfeited.Before(last) || v.epoch < v.promotedTo,
+			Forfeited: !v.forfeited.Before(last) || v.epoch < v.promotedTo,
 		}
 		s.wasAlone[v.master] = s.wasAlone[v.master] || !v.aloneSince.IsZero()
 		s.noteOnlyCopy(g, b)
@@ -111,8 +109,28 @@ func (r *run) observe(status *admin.Status, last time.Time) {
 			leader := machineAt(g, world.ConfigSyncPort, state.Leaders[0])
 			state.Steady = !s.harmed(leader) && s.touched[leader].Before(last)
 		}
+		unaware := len(state.Leaders) > 1 || v.epoch < v.promotedTo
+		state.Forced = !v.forced.Before(last) || s.forced.count(g.Nodes) > 0 && unaware
+		if len(state.Leaders) > 1 && s.promoted.count(g.Nodes) > 0 && (state.Forced || !r.Layout.Failover) {
+			r.history.Split(last)
+		}
 		r.history.Observe(g.Name, state)
 	}
+}
+
+// noteMasters tells the judge of a node that has prevailed after a time. The caller holds the situation's lock.
+func (r *run) noteMasters(g *world.Group, b admin.BrokerStatus, after time.Time) {
+	for _, n := range b.Storages {
+		m := machineAt(g, world.StoragePort, n.Addr)
+		if diagnosis.Writable(n.Status) && r.now.prevails(g, m, n.Epoch) {
+			r.prevail(g, m, after)
+		}
+	}
+}
+
+func (r *run) prevail(g *world.Group, m *world.Machine, after time.Time) {
+	r.logf("run", "the log of %s prevails", m.Name)
+	r.history.Prevail(g.Name, m.Name, after)
 }
 
 // noteOnlyCopy takes from the witness's record who was alone too briefly to be seen. A node that has left out a peer
@@ -128,7 +146,7 @@ func (s *situation) noteOnlyCopy(g *world.Group, b admin.BrokerStatus) {
 
 func (v *view) update(g *world.Group, b admin.BrokerStatus) {
 	master := machineAt(g, world.StoragePort, b.Master)
-	v.serves, v.ready, v.best = master != nil, false, nil
+	v.serves, v.ready, v.best, v.conflict = master != nil, false, nil, false
 	if master != v.master || !b.Witness.GetAlone() {
 		v.aloneSince = time.Time{}
 	}
@@ -138,6 +156,7 @@ func (v *view) update(g *world.Group, b admin.BrokerStatus) {
 	v.master = cmp.Or(master, v.master)
 	answering := slices.DeleteFunc(slices.Clone(b.Storages), func(n admin.StorageStatus) bool { return n.Err != nil })
 	for _, n := range answering {
+		v.conflict = v.conflict || n.Status.GetReason() == reasonConflict
 		if n.Addr == b.Master {
 			v.epoch = n.Epoch
 			v.ready = n.Status.GetFailover() != nil && diagnosis.GroupReason(n.Status) == ""
@@ -178,37 +197,4 @@ func (s *situation) faults() string {
 		all = append(all, h.text)
 	}
 	return cmp.Or(strings.Join(all, ", "), "none")
-}
-
-// checkBounds calls stalls for each group and client that waits too long. The caller holds the situation's lock.
-func (r *run) checkBounds(served map[string]time.Time, stalls func(c judge.Check, who, text string)) {
-	s := r.now
-	waited := func(last time.Time) time.Duration { return min(time.Since(last), time.Since(s.changed)) }
-	for _, g := range r.world.Groups {
-		last := s.views[g].lastPut
-		text := fmt.Sprintf("has taken no put for %.0f s", time.Since(last).Seconds())
-		switch {
-		case !s.healthySince.IsZero() && min(time.Since(last), time.Since(s.healthySince)) > statusBound:
-			stalls(judge.StatusWrong, g.Name, text)
-		case waited(last) > groupBound && s.mustServe(g):
-			stalls(judge.GroupStalls, g.Name, text)
-		case waited(last) > groupBound && s.vouched == g:
-			stalls(judge.StatusWrong, g.Name, text+", although its failover was ready")
-		}
-	}
-	if !s.mustServeClients() {
-		return
-	}
-	for _, name := range slices.Sorted(maps.Keys(served)) {
-		bound := consumerBound
-		if strings.HasSuffix(name, "producer") {
-			bound = producerBound
-		} else if r.world.Archive && r.world.Retention && time.Since(r.world.Bucket.LastMishap()) < bound {
-			continue // it may wait for an old message
-		}
-		if waited(served[name]) > bound {
-			text := fmt.Sprintf("was not served for %.0f s", time.Since(served[name]).Seconds())
-			stalls(judge.ClientStalls, name, text)
-		}
-	}
 }

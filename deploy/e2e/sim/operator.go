@@ -60,6 +60,9 @@ func (r *run) createTables(ctx context.Context) error {
 func tablesOf(s apps.Stream) (*config.Topic, *config.Group) {
 	topic, group := newTopic(s.Topic), &config.Group{Name: s.Topic, RetryMaxTimes: new(int32(apps.Retries))}
 	topic.Attributes = map[string]string{"message.type": s.Type.String()}
+	if s.Topic == probeTopic { // the newest probes come again and again
+		group.RetryMaxTimes = new(int32(-1))
+	}
 	if s.Once {
 		topic.Attributes["dedup.window"] = "1h"
 	}
@@ -91,7 +94,7 @@ func (e *episode) operate(ctx context.Context) {
 		// Most entries that it deletes are of the episode before.
 		name, earlier := fmt.Sprint(e.number, "-", e.calls), fmt.Sprint(e.number-1, "-", e.calls)
 		switch choice := rand.N(20); {
-		case r.world.Rights && !e.forcing && rand.N(2) == 0:
+		case r.world.Rights && rand.N(2) == 0:
 			r.changeAccount(call, "account-"+name)
 		case choice < 3:
 			r.createAtProxy(call, "topic-"+name, choice == 0)
@@ -138,19 +141,32 @@ func (r *run) resetGroup(ctx context.Context) {
 	if r.fallsBehind() {
 		by = farResetBy
 	}
-	reset := judge.Reset{Topic: streams[rand.N(len(streams))].Topic, To: time.Now().Add(-by), Asked: time.Now()}
-	done, err := r.cluster.Reset(ctx, &config.ResetRequest{
+	topic, to := streams[rand.N(len(streams))].Topic, time.Now().Add(-by)
+	for _, b := range r.cluster.Brokers() {
+		err := r.resetAt(ctx, b, judge.Reset{Broker: b.Name, Topic: topic, To: to, Asked: time.Now()})
+		r.logf("operator", "resets %s in %s by %v; the error: %v", topic, b.Name, by, err)
+	}
+}
+
+// resetAt takes the two steps of `tandemctl offset reset`. If the first one fails, the reset has no effect.
+func (r *run) resetAt(ctx context.Context, b *admin.Broker, reset judge.Reset) error {
+	tables, err := b.Config()
+	if err == nil {
+		_, err = tables.Offsets().Query(ctx, reset.Topic, reset.Topic)
+	}
+	if err != nil {
+		return err
+	}
+	offsets, lacking, err := tables.Offsets().ResetWithPeers(ctx, &config.ResetRequest{
 		Group: reset.Topic, Topic: reset.Topic, To: &configsyncv1.ResetRequest_Time{Time: timestamppb.New(reset.To)},
 	})
-	reset.Saved = err == nil && len(done) == len(r.world.Groups) &&
-		!slices.ContainsFunc(done, func(in admin.In[admin.OffsetReset]) bool { return len(in.Value.Lacking) > 0 })
-	for _, in := range done {
-		for _, o := range in.Value.Offsets {
-			reset.Forward = reset.Forward || o.GetNewOffset() > o.GetOldOffset()
-		}
+	reset.Saved, reset.Unanswered, reset.Moves = err == nil && len(lacking) == 0, err != nil, map[int32]judge.Move{}
+	for _, o := range offsets {
+		reset.Moves[o.GetQueueId()] = judge.Move{From: o.GetOldOffset(), To: o.GetNewOffset()}
 	}
-	r.logf("operator", "resets %s by %v: %v; the error: %v", reset.Topic, by, done, err)
+	r.logf("operator", "moves %s: %v; the peers that lack that: %v", reset.Topic, reset.Moves, lacking)
 	r.history.Reset(reset)
+	return err
 }
 
 // playLatestGroup creates a group with consume.from=latest, whose consumer runs from start on until ctx ends.
@@ -215,13 +231,26 @@ func (r *run) promote(ctx context.Context, m *world.Machine, force bool) {
 		r.reportf(judge.CallFails, "connect to %s: %v", m.Name, err)
 		return
 	}
-	if status, err := node.Status(ctx); r.Layout.Required == 0 && (err != nil || len(status.GetEpochs()) == 0) {
-		return // an empty node of an asynchronous pair would begin a log of its own, which no operator wants
+	if status, _ := node.Status(ctx); (force || r.Layout.Required == 0) && len(status.GetEpochs()) == 0 {
+		return // an empty node would begin a log of its own, which no operator wants
 	}
+	g, began := r.groupOf(m), time.Now()
 	promoted, err := node.Promote(ctx, force)
-	r.logFault("PROMOTE", "%s: %v; the error: %v", m.Name, promoted, err)
-	if !promoted.GetPlanned() && !promoted.GetAlreadyOpen() {
-		r.now.promote(r.groupOf(m), promoted.GetEpoch())
+	r.logFault("PROMOTE", "%s, by force: %t: %v; the error: %v", m.Name, force, promoted, err)
+	unplanned := !promoted.GetPlanned() && !promoted.GetAlreadyOpen()
+	if unplanned || force {
+		r.now.promote(g, m, promoted.GetEpoch(), force)
+	}
+	if unplanned && force && err == nil {
+		r.countForced()
+	}
+	r.seeLogs()
+	defer r.now.lock()()
+	if v := r.now.views[g]; unplanned && promoted.GetEpoch() == v.highest && v.master == m {
+		v.highest-- // the monitor has seen the epoch before it knew of the promotion
+	}
+	if err == nil && r.now.prevails(g, m, promoted.GetEpoch()) {
+		r.prevail(g, m, began)
 	}
 }
 

@@ -90,7 +90,7 @@ func (e *episode) power(m *world.Machine) {
 	e.takeDown("loss of power", m, m.Services, func() (starts []func()) {
 		e.now.losePower(m)
 		e.crash(pick(e.dice, m.Services), func() {
-			boot := sync.OnceFunc(m.PowerOff(keep))
+			boot := sync.OnceFunc(e.powerOff(m, keep))
 			starts = each(m.Services, func(s *world.Service) func() { return inTurn(boot, s.Kill()) })
 		})
 		return starts
@@ -103,7 +103,7 @@ func (e *episode) blackout(*world.Machine) {
 	var boots []func()
 	for _, m := range e.world.Machines {
 		e.now.losePower(m)
-		boots = append(boots, m.PowerOff(e.afterPowerLoss()))
+		boots = append(boots, e.powerOff(m, e.afterPowerLoss()))
 		if e.dice.IntN(2*len(e.world.Machines)) == 0 {
 			e.begin(m.Name+" stays without power", m).heal = m.PowerOff(memfs.OnlySynced)
 		}
@@ -130,9 +130,11 @@ func (e *episode) empty(m *world.Machine) {
 		})
 		for _, s := range services {
 			s.AwaitEnd()
-			if err := s.Unmount(dir); err != nil {
-				e.reportf(judge.CallFails, "empty %s of %s: %v", dir, s.Name, err)
-			}
+			e.destroy(m, time.Time{}, func() {
+				if err := s.Unmount(dir); err != nil {
+					e.reportf(judge.CallFails, "empty %s of %s: %v", dir, s.Name, err)
+				}
+			})
 		}
 		e.now.loseFolder(m)
 		return starts

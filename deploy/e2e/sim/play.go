@@ -50,6 +50,8 @@ type run struct {
 	now     *situation
 	// longArchive says that the run has an archive, and is at least a longRun.
 	longArchive bool
+	// lost is the machine that never returns; nil: all do.
+	lost *world.Machine
 
 	clients *simnet.Host
 	apps    *apps.Apps
@@ -113,7 +115,8 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	}
 	r.world = world.New(world.Options{
 		Layout: o.Layout, Form: o.Form, SyncFlush: r.dice.IntN(4) == 0, DiskSync: diskSync, Log: r.log,
-		Rights: o.Seed%3 == 2, Retention: o.Seed%4 == 0, Spans: chooseSpans(o.Seed, stream.Sum64()),
+		Truncating: r.seeLogs,
+		Rights:     o.Seed%3 == 2, Retention: o.Seed%4 == 0, Spans: chooseSpans(o.Seed, stream.Sum64()),
 		Archive: archive, Auditor: auditor{r}, Expiry: r.longArchive && o.Seed%2 == 0,
 		WitnessSync: pick(r.dice, []time.Duration{0, 0, 0, 10, 100, 600}) * time.Millisecond,
 		Failed:      func(service string, err error) { r.reportf(judge.ProcessFails, "%s: %v", service, err) },
@@ -196,6 +199,9 @@ func (r *run) play(ctx context.Context) {
 	for n, end := 1, time.Now().Add(r.Duration); healthy && time.Now().Before(end); n++ {
 		healthy = r.playEpisode(ctx, n)
 	}
+	if healthy {
+		r.loseForGood(ctx)
+	}
 	stopSending()
 	r.watching.stop()
 	if healthy {
@@ -213,5 +219,6 @@ func (r *run) watch(ctx context.Context) {
 		}
 	})
 	beside.Go(func() { r.watchArchive(ctx) })
+	beside.Go(func() { r.consumeProbes(ctx) })
 	r.monitor(ctx)
 }

@@ -96,28 +96,6 @@ func (r *run) excuseGaps(status *admin.Status) {
 	})
 }
 
-// seeLogs tells the judge what is new on the disk of each node. It reads a truncated log again from its beginning.
-func (r *run) seeLogs() {
-	s := r.restorer
-	defer s.lock()()
-	for _, g := range r.world.Groups {
-		for _, m := range g.Nodes {
-			disk, last := m.Disk(), s.last[m]
-			first, _ := world.FirstOffset(disk)
-			if s.filled[m] {
-				s.forced[g.Name] = max(s.forced[g.Name], first)
-			}
-			records, _ := readRecords(disk, last.Offset, s.buffer)
-			if len(records) == 0 || records[0].Sum != last.Sum {
-				records, _ = readRecords(disk, first, s.buffer)
-			}
-			if r.history.SeeLog(g.Name, first, records); len(records) > 0 {
-				s.last[m] = records[len(records)-1]
-			}
-		}
-	}
-}
-
 var sums = crc64.MakeTable(crc64.ECMA)
 
 // readRecords returns the records of the log on a disk from an offset on, and where they end.
@@ -142,7 +120,7 @@ func readRecords(disk vfs.FS, at int64, buffer []byte) (all []judge.Record, end 
 func recordOf(v *record.View, sum uint64) judge.Record {
 	r := judge.Record{
 		Offset: v.PhysicalOffset, Sum: sum, Stored: time.UnixMilli(v.StoreTimestamp),
-		ID: apps.IDOf(v.Body), Topic: string(v.Topic),
+		ID: apps.IDOf(v.Body), Topic: string(v.Topic), Retry: isRetry(v),
 	}
 	if record.Queued(v.SysFlag) {
 		r.Places = []judge.Place{{Queue: judge.Queue{Topic: r.Topic, ID: v.QueueID}, Offset: v.QueueOffset}}
@@ -158,7 +136,7 @@ func recordOf(v *record.View, sum uint64) judge.Record {
 func (r *run) watchArchive(ctx context.Context) {
 	next := time.Now().Add(rand.N(restorePause))
 	for r.world.Archive && backoff.Sleep(ctx, lookInterval) {
-		if r.seeLogs(); time.Now().After(next) {
+		if time.Now().After(next) {
 			next = time.Now().Add(rand.N(restorePause))
 			for _, g := range r.world.Groups {
 				r.checkRestores(context.WithoutCancel(ctx), g)

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -15,7 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
 )
 
-// The faults of this file aim at the rules of the archive.
+const reasonConflict = "EPOCH_CONFLICT"
 
 // Each master of a forced change gets a put of up to strayBody bytes within each strayPause.
 const strayPause, strayBody = time.Second, 1000
@@ -23,43 +24,62 @@ const strayPause, strayBody = time.Second, 1000
 // mostRestarts has room for the epoch numbers that a promotion skips.
 const mostRestarts = 8
 
-// force cuts a slave off from the other nodes, and promotes it with --force. The old master does not learn of that, so
-// both go on uploading the same range. It needs a healthy group without a witness, and anywhere else it only kills m.
+// force cuts a slave off from the other nodes, so that it lacks confirmed messages, and promotes it with --force. Either
+// the master is lost by then, or it goes on as a second master. Where there is no such slave, force only kills m.
 func (e *episode) force(ctx context.Context, m *world.Machine) {
-	if e.Layout.Witness || e.faults > 1 {
+	g := cmp.Or(e.groupOf(m), e.world.Groups[0])
+	old := e.now.viewOf(g).master
+	slaves := slices.DeleteFunc(slices.Clone(g.Nodes), func(n *world.Machine) bool {
+		return n == old || !n.Services[0].Running() || e.emptied != nil && e.emptied.machine == n
+	})
+	if len(slaves) == 0 {
 		e.kill(m)
 		return
 	}
-	defer e.history.Split(time.Now())
-	e.operating.stop()
-	e.forcing = true
-	e.operating.start()
-	g := e.world.Groups[0]
-	old := e.now.viewOf(g).master
-	rival := pick(e.dice, slices.DeleteFunc(slices.Clone(g.Nodes), func(n *world.Machine) bool { return n == old }))
+	rival := pick(e.dice, slaves)
 	var others []*simnet.Host
 	for _, n := range g.Nodes {
 		if n != rival {
 			others = append(others, n.Host)
 		}
 	}
-	h := &harm{text: rival.Name + " is cut off from the other nodes, for a forced change", machines: g.Nodes, severe: true}
-	e.logFault("FAULT", "%s", h.text)
-	e.now.add(h)
-	h.heal = inTurn(each(others, cutBothWays(rival))...)
+	text := rival.Name + " is cut off from the other nodes, for a forced change"
+	cut := e.harmLinks(text, rival, others, cutBothWays(rival))
+	if e.dice.IntN(2) == 0 {
+		e.forceAfterLoss(ctx, old, rival, cut)
+	} else {
+		e.forceBeside(ctx, old, rival, cut)
+	}
+}
+
+// forceAfterLoss is the case of the manual: the master is lost while the slave is behind.
+func (e *episode) forceAfterLoss(ctx context.Context, old, rival *world.Machine, cut *harm) {
+	time.Sleep(e.between(time.Second, 20*time.Second))
+	pick(e.dice, []func(*world.Machine){e.kill, e.power})(old)
+	e.heal(cut)
+	e.promote(ctx, rival, true)
+}
+
+// forceBeside leaves the old master running. It does not learn of the promotion, so both go on taking puts, and upload
+// the same range to the archive.
+func (e *episode) forceBeside(ctx context.Context, old, rival *world.Machine, cut *harm) {
+	defer e.history.Split(time.Now())
 	stopPuts := inTurn(each([]*world.Machine{old, rival}, func(n *world.Machine) func() {
 		return startTask(ctx, func(ctx context.Context) { e.putInto(ctx, n) }).stop
 	})...)
-	if e.Layout.Required == 0 && e.dice.IntN(2) == 0 {
+	if e.Layout.Required == 0 && e.faults == 1 && e.dice.IntN(2) == 0 {
+		restarts := &harm{text: old.Name + " restarts", machines: []*world.Machine{old}}
+		e.now.add(restarts)
 		e.forceAndReturn(ctx, old, rival)
+		e.now.remove(restarts)
 	} else {
 		time.Sleep(e.between(time.Second, 30*time.Second))
 		e.promote(ctx, rival, true)
 		time.Sleep(e.between(5*time.Second, time.Minute))
 	}
 	stopPuts()
-	e.heal(h)
-	e.now.force()
+	e.heal(cut)
+	e.now.reunite(e.groupOf(old))
 }
 
 // forceAndReturn promotes the rival in an asynchronous pair, and then takes that back. Each restart raises the old
@@ -80,7 +100,7 @@ func (e *episode) forceAndReturn(ctx context.Context, old, rival *world.Machine)
 	lead := e.dice.Int64N(2)
 	for range mostRestarts {
 		e.logFault("FAULT", "%s starts again as a master", old.Name)
-		e.now.force()
+		e.now.promote(e.groupOf(old), old, 0, true)
 		time.Sleep(e.between(noticeTime, 3*noticeTime))
 		if e.epochOf(ctx, old) >= e.epochOf(ctx, rival)+lead {
 			return
@@ -94,7 +114,7 @@ func (e *episode) forceAndReturn(ctx context.Context, old, rival *world.Machine)
 // writes is demoted first, as it would take a promotion for done.
 func (r *run) resolveConflict(ctx context.Context, g *world.Group, since time.Time) {
 	for _, kept := range g.Nodes {
-		if _, status, _ := r.statusOf(ctx, kept); status.GetReason() != "EPOCH_CONFLICT" {
+		if _, status, _ := r.statusOf(ctx, kept); status.GetReason() != reasonConflict {
 			continue
 		}
 		if v := r.now.viewOf(g); v.serves && rand.N(2) == 0 {
@@ -106,7 +126,6 @@ func (r *run) resolveConflict(ctx context.Context, g *world.Group, since time.Ti
 			r.logFault("DEMOTE", "%s; the error: %v", kept.Name, err)
 		}
 		r.promote(ctx, kept, true)
-		r.now.force()
 		r.history.Split(since)
 		return
 	}

@@ -13,7 +13,7 @@ type harm struct {
 	text string
 	// machines are those that count as failed.
 	machines []*world.Machine
-	// severe says that the manual promises nothing while it lasts.
+	// severe says that the machines are so slow that calls to them time out.
 	severe bool
 	heal   func()
 }
@@ -38,6 +38,14 @@ type view struct {
 	lastPut    time.Time
 	// epoch is the last master's. If it is below promotedTo, that master has not learned of a promotion.
 	epoch, promotedTo int64
+	// highest is the highest epoch that a master has had.
+	highest int64
+	// conflict says that two masters have had epochs with the same number, which only the operator can resolve.
+	conflict bool
+	// disturbed is when a fault that may pause the group last began or ended.
+	disturbed time.Time
+	// forfeited is when a disk was last emptied or a node promoted without its master, and forced when by force.
+	forfeited, forced time.Time
 	// best is the node that the manual says to promote: of those that answer, the one with the best log.
 	best *world.Machine
 }
@@ -51,8 +59,11 @@ type situation struct {
 	healthySince time.Time // zero: the status reports a problem
 	problems     string
 	changed      time.Time // when a fault last began or ended
-	forfeited    time.Time // when a disk was last emptied, or a node promoted without its master
 	active       []*harm
+	// clientsDisturbed is when a fault that may pause clients last began or ended.
+	clientsDisturbed time.Time
+	lastReceive      time.Time // of the probes' consumer
+	demands          []demand  // at the monitor's last look
 	// vouched is the group whose master the last change has ended, just after its status said that it was ready.
 	vouched *world.Group
 	past
@@ -64,8 +75,9 @@ type past struct {
 	incomplete machineSet                   // they have lost power or a folder
 	lostCopy   machineSet                   // of those, the ones that may have lost messages
 	wasAlone   machineSet                   // they may have the only copy of messages
-	promoted   bool                         // a promotion was not a planned one, or has failed
-	forced     bool                         // a node has become the master with its own log, whatever the others had
+	wasMaster  machineSet
+	promoted   machineSet // their promotion was not a planned one, or has failed
+	forced     machineSet // of those, the ones that were promoted by force
 }
 
 func newSituation(w *world.World) *situation {
@@ -87,6 +99,7 @@ func (s *situation) beginEpisode() {
 	s.past = past{
 		touched:    map[*world.Machine]time.Time{},
 		incomplete: machineSet{}, lostCopy: machineSet{}, wasAlone: machineSet{},
+		wasMaster: machineSet{}, promoted: machineSet{}, forced: machineSet{},
 	}
 }
 
@@ -102,17 +115,18 @@ func (s *situation) harms() []*harm {
 
 func (s *situation) add(h *harm) {
 	defer s.lock()()
-	s.active = append(s.active, h)
 	s.touch(h.machines)
+	s.active = append(s.active, h)
 }
 
 func (s *situation) remove(h *harm) {
 	defer s.lock()()
-	s.active = slices.DeleteFunc(s.active, func(other *harm) bool { return other == h })
 	s.touch(h.machines)
+	s.active = slices.DeleteFunc(s.active, func(other *harm) bool { return other == h })
 }
 
 func (s *situation) touch(machines []*world.Machine) {
+	s.restartClocks(machines)
 	s.changed, s.vouched = time.Now(), nil
 	for _, m := range machines {
 		s.touched[m] = s.changed
@@ -133,21 +147,58 @@ func (s *situation) losePower(m *world.Machine) {
 
 func (s *situation) loseFolder(m *world.Machine) {
 	defer s.lock()()
-	s.incomplete[m], s.lostCopy[m], s.forfeited = true, true, time.Now()
+	s.incomplete[m], s.lostCopy[m] = true, true
+	for g, v := range s.views {
+		if slices.Contains(g.Members(), m) {
+			v.forfeited = time.Now()
+		}
+	}
 }
 
 // promote notes a promotion that no master has handed over to. The epoch is 0 if the promotion has failed.
-func (s *situation) promote(g *world.Group, epoch int64) {
+func (s *situation) promote(g *world.Group, m *world.Machine, epoch int64, force bool) {
 	defer s.lock()()
-	s.views[g].promotedTo = max(s.views[g].promotedTo, epoch)
-	s.promoted, s.forfeited = true, time.Now()
+	v := s.views[g]
 	s.touch(nil)
+	v.promotedTo, s.promoted[m] = max(v.promotedTo, epoch), true
+	v.forfeited, v.disturbed, s.clientsDisturbed = s.changed, s.changed, s.changed
+	if force {
+		v.forced, s.forced[m] = s.changed, true
+	}
+	if epoch > 0 { // the new master goes on without what only the others have
+		for _, n := range g.Nodes {
+			s.wasAlone[n] = s.wasAlone[n] && (n == m || !force)
+		}
+	}
 }
 
-// force notes that the log and the tables of a node prevail, whatever the other nodes have.
-func (s *situation) force() {
+// reunite notes that the two masters of a forced promotion reach each other again, so that one loses its changes.
+func (s *situation) reunite(g *world.Group) {
 	defer s.lock()()
-	s.promoted, s.forced, s.forfeited = true, true, time.Now()
+	s.views[g].forfeited, s.views[g].forced = time.Now(), time.Now()
+}
+
+func (s *situation) wasForced(g *world.Group) bool {
+	defer s.lock()()
+	return s.forced.count(g.Nodes) > 0
+}
+
+// prevails notes that a node is the master in an epoch. It reports whether the node has thereby won with its own log:
+// by force, or by any higher epoch in an asynchronous pair whose operator has promoted a node. The caller holds mu.
+func (s *situation) prevails(g *world.Group, m *world.Machine, epoch int64) bool {
+	v := s.views[g]
+	s.wasMaster[m] = true
+	if epoch <= v.highest {
+		return false
+	}
+	v.highest = epoch
+	return s.forced[m] || s.world.Layout.Required == 0 && s.promoted.count(g.Nodes) > 0
+}
+
+// keepsConfirmed reports whether confirmations rely on a node's disk, which they do not on an asynchronous slave's.
+func (s *situation) keepsConfirmed(g *world.Group, m *world.Machine) bool {
+	defer s.lock()()
+	return s.world.Layout.Required > 0 || s.wasMaster[m] || s.views[g].master == m
 }
 
 // noticeTime is within what the status of a group knows of a fault.
@@ -169,53 +220,23 @@ func (s *situation) vouch(g *world.Group) {
 	s.vouched = g
 }
 
-// mayLoseMessages reports whether the episode has taken more copies than a confirmed message has.
-func (s *situation) mayLoseMessages() bool {
+// mayLoseChanges reports whether the episode may have taken all copies of a change of a group's offsets or tables.
+func (s *situation) mayLoseChanges(g *world.Group) bool {
 	defer s.lock()()
 	required := s.world.Layout.Required
-	return s.forced || required == 0 && s.promoted ||
-		slices.ContainsFunc(s.world.Groups, func(g *world.Group) bool { return s.lostCopy.count(g.Nodes) > required })
+	return s.forced.count(g.Nodes) > 0 || required == 0 && s.promoted.count(g.Nodes) > 0 ||
+		s.lostCopy.count(g.Nodes) > required
 }
 
-// overdue reports whether a group that has to take puts has taken none since the last change.
-func (s *situation) overdue() bool {
+// overdue reports whether a demand with at most that bound has not been met since the last change.
+func (s *situation) overdue(bound time.Duration) bool {
 	defer s.lock()()
-	return slices.ContainsFunc(s.world.Groups, func(g *world.Group) bool {
-		return (s.mustServe(g) || s.vouched == g) && !s.views[g].lastPut.After(s.changed)
+	return slices.ContainsFunc(s.demands, func(d demand) bool {
+		return d.bound <= bound && d.served.Before(s.changed.Add(lookInterval))
 	})
 }
 
-// harmed reports whether a fault of m lasts. The caller holds mu, as for the following methods.
+// harmed reports whether a fault of m lasts. The caller holds mu.
 func (s *situation) harmed(m *world.Machine) bool {
 	return slices.ContainsFunc(s.active, func(h *harm) bool { return slices.Contains(h.machines, m) })
-}
-
-// mustServe reports whether the group has to take puts.
-func (s *situation) mustServe(g *world.Group) bool {
-	failed := slices.DeleteFunc(slices.Clone(g.Members()), func(m *world.Machine) bool {
-		return !s.harmed(m) && !s.incomplete[m]
-	})
-	switch layout := s.world.Layout; {
-	case s.promoted || slices.ContainsFunc(s.active, func(h *harm) bool { return h.severe }):
-		return false
-	case layout.Failover:
-		return len(failed) <= layout.Required && s.wasAlone.count(failed) == 0
-	case layout.Required > 0:
-		return len(failed) == 0
-	default: // after a crash an asynchronous master does not wait for its slave
-		return !slices.Contains(failed, s.views[g].master)
-	}
-}
-
-// mustServeClients reports whether each client has to be served. While faults last, that takes a proxy and tables that
-// the episode has not touched, as a node that was away may lack topics.
-func (s *situation) mustServeClients() bool {
-	untouched := func(m *world.Machine) bool { return s.touched[m].IsZero() }
-	for _, g := range s.world.Groups {
-		touched := slices.DeleteFunc(slices.Clone(g.Members()), untouched)
-		if !s.mustServe(g) || len(s.active) > 0 && len(touched) > max(s.world.Layout.Required, 1) {
-			return false
-		}
-	}
-	return len(s.active) == 0 || slices.ContainsFunc(s.world.Proxies, untouched)
 }

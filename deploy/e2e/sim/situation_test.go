@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 // situationAfter makes a situation from steps such as "down a0". The first node is the master.
@@ -17,6 +18,9 @@ func situationAfter(t *testing.T, layoutName, steps string) *situation {
 	}
 	w := world.New(world.Options{Layout: layout, Form: world.Services})
 	s := newSituation(w)
+	for _, v := range s.views {
+		v.serves = true
+	}
 	for step := range strings.SplitSeq(steps, ", ") {
 		verb, name, _ := strings.Cut(step, " ")
 		m := w.Machines[slices.IndexFunc(w.Machines, func(m *world.Machine) bool { return m.Name == name })]
@@ -30,7 +34,12 @@ func situationAfter(t *testing.T, layoutName, steps string) *situation {
 		case "emptied":
 			s.loseFolder(m)
 		case "promoted":
-			s.promote(s.world.Groups[0], 0)
+			s.promote(w.Groups[0], m, 0, false)
+		case "forced":
+			s.promote(w.Groups[0], m, 2, true)
+			v.master = m
+		case "crawls":
+			s.add(&harm{machines: []*world.Machine{m}, severe: true})
 		case "alone":
 			s.wasAlone[m], v.serves, v.aloneSince = true, true, time.Now().Add(-time.Minute)
 		}
@@ -61,16 +70,72 @@ func TestWhatTheLayoutsPromise(t *testing.T) {
 		{"mutual", "down a1, down b1", true, true, true},
 		{"mutual", "down a1, down b0", false, false, true},
 		{"sync", "down a1", false, false, true},
-		{"sync", "promoted a1", false, false, true},
+		{"sync", "promoted a1", true, true, true},
+		{"3", "promoted a1, down a1", true, true, true},
+		{"3", "crawls a1", true, true, true},
+		{"3", "crawls a0", false, false, true},
+		{"3", "crawls p0", true, false, true},
+		{"witness", "crawls w", true, true, true},
+		{"witness", "crawls a1", false, false, true},
+		{"witness", "restarted a1, alone a0, down a0, forced a1", true, true, false},
+		{"mutual", "crawls b1", true, false, true},
 		{"async", "down a1", true, true, true},
 		{"async", "rebooted a0", false, false, false},
-		{"async", "promoted a1", false, false, false},
+		{"async", "promoted a1", true, true, false},
+		{"async", "promoted a1, down a1", false, false, false},
 	} {
 		s := situationAfter(t, tc.layout, tc.steps)
-		group, clients, keeps := s.mustServe(s.world.Groups[0]), s.mustServeClients(), !s.mayLoseMessages()
+		group, clients, keeps := s.mustServe(s.world.Groups[0]), s.mustServeClients(), !s.mayLoseChanges(s.world.Groups[0])
 		if group != tc.group || clients != tc.clients || keeps != tc.keeps {
-			t.Errorf("%+v: the group must serve: %t, its clients: %t; it keeps all messages: %t",
+			t.Errorf("%+v: the group must serve: %t, its clients: %t; it keeps all changes: %t",
 				tc, group, clients, keeps)
 		}
+	}
+}
+
+func TestAnUnrelatedFaultRestartsNoClock(t *testing.T) {
+	for _, tc := range []struct {
+		layout, steps  string
+		group, clients bool
+	}{
+		{"3", "down a0", true, true},
+		{"3", "down a1", false, false},
+		{"3", "restarted a2, down a1", true, true},
+		{"3", "down p0", false, true},
+		{"witness", "down w", false, false},
+		{"witness", "down a1", true, true},
+		{"mutual", "down b1", false, true},
+		{"async", "down a1", false, false},
+	} {
+		s := situationAfter(t, tc.layout, tc.steps)
+		group, clients := !s.views[s.world.Groups[0]].disturbed.IsZero(), !s.clientsDisturbed.IsZero()
+		if group != tc.group || clients != tc.clients {
+			t.Errorf("%+v: the group's clock restarts: %t, the clients' clock: %t", tc, group, clients)
+		}
+	}
+}
+
+func TestStallsThatBreakABound(t *testing.T) {
+	for _, tc := range []struct {
+		layout, steps, who string
+		stall              time.Duration
+	}{
+		{"3", "down a0", "broker-a", 20 * time.Second},
+		{"3", "down a0", "plain/producer", 45 * time.Second},
+		{"3", "down a0", "plain/consumer", 75 * time.Second},
+		{"witness", "down a1, down w", "the probes' consumer", 70 * time.Second},
+	} {
+		testkit.Bubble(t, func(t *testing.T) {
+			s := situationAfter(t, tc.layout, tc.steps)
+			served := map[string]time.Time{"plain/producer": time.Now(), "plain/consumer": time.Now()}
+			demands := append(s.groupDemands(), s.clientDemands(served)...)
+			if slices.ContainsFunc(demands, demand.broken) {
+				t.Errorf("%+v: a demand is broken at once", tc)
+			}
+			time.Sleep(tc.stall)
+			if !slices.ContainsFunc(demands, func(d demand) bool { return d.who == tc.who && d.broken() }) {
+				t.Errorf("%+v: the stall passes", tc)
+			}
+		})
 	}
 }

@@ -25,6 +25,8 @@ type Result struct {
 	judge.Exercised
 	// Disturbed counts the calls to the bucket that had a mishap.
 	Disturbed int
+	// Forced counts the forced promotions that have replaced a master without a handover.
+	Forced int
 	// Abandoned says that a fault has made a process exit before its goroutines had ended.
 	Abandoned bool
 	// Digest is a hash of all lines of the timeline. Two runs with the same history have the same digest.
@@ -83,6 +85,12 @@ func (t *timeline) logFault(what, format string, args ...any) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.result.Faults = append(t.result.Faults, t.write(what, fmt.Sprintf(format, args...)))
+}
+
+func (t *timeline) countForced() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.result.Forced++
 }
 
 func (t *timeline) report(findings ...judge.Finding) {

@@ -173,7 +173,7 @@ func (r *run) addRemoved(ctx context.Context, s *judge.Stored, readable map[stri
 	s.Gaps = len(r.restorer.gaps) > 0
 	unlock()
 	// The count of a lite topic goes when the lite topic expires.
-	uncounted := func(s apps.Stream) bool { return s.Classic || s.Type == v2.MessageType_LITE }
+	uncounted := func(s apps.Stream) bool { return s.Type == v2.MessageType_LITE }
 	for _, stream := range slices.DeleteFunc(apps.Streams(), uncounted) {
 		rows, err := r.cluster.Lag(ctx, stream.Topic, "")
 		if err != nil {

@@ -1,6 +1,9 @@
 package judge
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Audience is a further consumer of a topic, beside the topic's own group. Its listener never fails, and what it gets
 // counts for no other check.
@@ -55,11 +58,10 @@ func (a *Audience) owed() (all []*message) {
 // skippedByAudiences returns the first stored message that each audience lacks, unless retention has removed it.
 func (h *History) skippedByAudiences(s Stored) (all []Finding) {
 	for _, a := range h.audiences {
-		if !a.created.IsZero() && h.atRisk(a.created, a.created) { // the group's settings may be lost
-			continue
-		}
 		for _, m := range a.owed() {
-			if _, removed := s.Removed[m.ID]; len(s.Copies[m.ID]) > 0 && !removed {
+			_, removed := s.Removed[m.ID]
+			hasSettings := func(broker string) bool { return !h.atRisk(broker, a.created, a.created) }
+			if !removed && slices.ContainsFunc(s.Copies[m.ID], hasSettings) {
 				all = append(all, Findingf(Skipped, "%s, sent at %s, is in %s and has not come to %s",
 					m.ID, h.clock(m.sent), s.Copies[m.ID][0], a.name))
 				break

@@ -78,3 +78,18 @@ func (h *History) Away(topic string, lasts time.Duration) {
 	defer h.lock()()
 	h.absences[topic] = append(h.absences[topic], period{time.Now(), time.Now().Add(lasts)})
 }
+
+// Miss notes that a receive of a topic's group has ended without an answer, which may have had messages.
+func (h *History) Miss(topic string, asked time.Time) {
+	defer h.lock()()
+	h.misses[topic] = append(h.misses[topic], period{asked, time.Now()})
+}
+
+func (d *Delivery) sameAnswer(other *Delivery) bool {
+	return d.handout.Member == other.handout.Member && d.handout.Asked.Equal(other.handout.Asked)
+}
+
+// expiredBy reports whether the invisible time of a simple consumer's message may be over at a time.
+func (d *Delivery) expiredBy(t time.Time) bool {
+	return !d.handout.Until.IsZero() && !t.Before(d.handout.Until)
+}

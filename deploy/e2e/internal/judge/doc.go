@@ -1,11 +1,12 @@
 // Package judge keeps the history of a run, and says where it breaks what the manual promises.
 //
 // Applications note their sends and deliveries, an operator notes changes, and a monitor notes the state of each
-// broker group about once a second. Whoever plays the faults notes when more copies were lost than the layout bears.
+// broker group about once a second. Whoever plays the faults shows it the logs on the disks, and notes which node has
+// prevailed with its own log and which copies were destroyed. Only the records that this has taken may be lost.
 // Where the history leaves it open whether a promise held, it did.
 //
 // A message that retention has removed counts as stored. If it was not consumed, the cluster must have counted it as
-// removed, or its classic consumer must not have passed it while it was there. With an archive, only a recorded gap and
+// removed, and its group must not have passed it while it was there. With an archive, only a recorded gap and
 // the end of a topic's retention remove a message, unless it is of a lite topic.
 //
 // A lite topic may expire with unconsumed messages if its group has neither an offset nor a subscription there.

@@ -31,6 +31,8 @@ const (
 	Uncounted Check = "uncounted"
 	// Reordered: a message has come before an earlier one of its key.
 	Reordered Check = "reordered"
+	// PassedOver: a message has waited while a less urgent one was handed out.
+	PassedOver Check = "passed-over"
 	// Unsubscribed: a message of a lite topic has come to a member that had no subscription to it.
 	Unsubscribed Check = "unsubscribed"
 	// Early: a delayed message has come before its time.
@@ -53,6 +55,8 @@ const (
 	GroupStalls Check = "group-stalls"
 	// ClientStalls: a client is not served under such faults.
 	ClientStalls Check = "client-stalls"
+	// Noticed: a send has failed, or a client has paused, in an event that applications must not notice.
+	Noticed Check = "noticed"
 	// StatusWrong: the status reports no problem while puts fail, or a failover that does not come.
 	StatusWrong Check = "status-wrong"
 	// NoRecovery: all faults are healed, and the status still reports a problem.

@@ -17,7 +17,8 @@ type History struct {
 	delivered int
 	handouts  []*Delivery         // in the order of their arrival
 	absences  map[string][]period // by topic
-	risks     []period
+	misses    map[string][]period // by topic
+	risks     map[string][]period // by broker group
 	resets    []Reset
 	audiences []*Audience
 	members   []*LiteMember
@@ -37,6 +38,7 @@ func New() *History {
 	return &History{
 		began: time.Now(), byID: map[string]*message{}, states: map[string][]State{}, changes: map[Entry]change{},
 		logs: map[string]*logs{}, deleted: map[string]int{}, absences: map[string][]period{},
+		misses: map[string][]period{}, risks: map[string][]period{},
 	}
 }
 
@@ -67,10 +69,15 @@ type message struct {
 	decided, commit bool
 	handouts        []*Delivery
 	deliveries      []*Delivery // those that have reached a listener
-	isFirst         bool        // it has had the offset 0 of its lite topic
+	records         []*seenRecord
+	isFirst         bool // it has had the offset 0 of its lite topic
 }
 
 type period struct{ from, to time.Time }
+
+func (p period) meets(other period) bool { return !p.to.Before(other.from) && !p.from.After(other.to) }
+
+func (p period) meetsAny(others []period) bool { return slices.ContainsFunc(others, p.meets) }
 
 func (h *History) lock() (unlock func()) {
 	h.mu.Lock()
@@ -106,34 +113,6 @@ func (h *History) Decide(id string, commit bool) {
 func (h *History) Outcome(id string) (commit, decided bool) {
 	defer h.lock()()
 	return h.byID[id].commit, h.byID[id].decided
-}
-
-// Risk notes that the layout promises nothing for what was stored from a time on until now.
-func (h *History) Risk(from time.Time) {
-	defer h.lock()()
-	h.risks = append(h.risks, period{from, time.Now()})
-}
-
-func (h *History) atRisk(from, to time.Time) bool {
-	return slices.ContainsFunc(h.risks, func(p period) bool { return !to.Before(p.from) && !from.After(p.to) })
-}
-
-// Reset sets the consumer group of a topic to a time.
-type Reset struct {
-	Topic string
-	To    time.Time
-	// Asked is when the call began.
-	Asked time.Time
-	// Saved says that all nodes of all broker groups have it.
-	Saved bool
-	// Forward says that it has found the group before its time in some queue.
-	Forward bool
-}
-
-// Reset notes a reset, whatever its answer was.
-func (h *History) Reset(r Reset) {
-	defer h.lock()()
-	h.resets = append(h.resets, r)
 }
 
 // Confirmed returns the number of confirmed messages.

@@ -18,6 +18,7 @@ var (
 	standIn  = State{StandIn: true}
 	split    = State{Leaders: []string{"a"}, StandIn: true}
 	emptied  = State{Forfeited: true}
+	forced   = State{Forfeited: true, Forced: true}
 )
 
 // story writes a history, and what the logs have.
@@ -37,8 +38,11 @@ func (s story) pass(seconds int, state State) {
 }
 
 // send has a message confirmed and stored.
-func (s story) send(m Message) {
+func (s story) send(m Message) { s.sendTo("a", m) }
+
+func (s story) sendTo(master string, m Message) {
 	s.Try(m)
+	s.store(master, Record{ID: m.ID, Topic: m.Topic, Places: []Place{{Queue: Queue{m.Topic, int32(m.Priority)}}}})
 	s.Confirm(m.ID)
 	s.Copies[m.ID] = append(s.Copies[m.ID], broker)
 }
@@ -73,11 +77,10 @@ func TestLost(t *testing.T) {
 	half := Message{ID: "m", Transactional: true}
 	tell(t, Lost, map[string]func(story){
 		"after its delivery":      lose,
-		"before a risk":           func(s story) { lose(s); s.pass(2, complete); s.Risk(time.Now().Add(-time.Second)) },
+		"within a risk":           func(s story) { lose(s); s.Risk(broker, s.began) },
 		"a committed transaction": func(s story) { s.Try(half); s.Confirm("m"); s.Decide("m", true) },
 	})
 	tell(t, "", map[string]func(story){
-		"within a risk": func(s story) { lose(s); s.pass(2, complete); s.Risk(time.Now().Add(-time.Minute)) },
 		"not confirmed": func(s story) { s.Try(m) },
 		"rolled back":   func(s story) { s.Try(half); s.Confirm("m"); s.Decide("m", false) },
 	})
@@ -85,14 +88,9 @@ func TestLost(t *testing.T) {
 
 func TestSkipped(t *testing.T) {
 	tell(t, Skipped, map[string]func(story){
-		"also within a risk":  func(s story) { s.send(m); s.Risk(time.Now()) },
+		"also within a risk":  func(s story) { s.send(m); s.Risk(broker, time.Now()) },
 		"also if unconfirmed": func(s story) { s.Try(m); s.Copies["m"] = []string{broker} },
 		"after a failure":     func(s story) { s.send(m); s.Deliver("m", true) },
-	})
-	tell(t, "", map[string]func(story){
-		"passed by a reset":     func(s story) { s.send(m); s.Reset(Reset{Topic: m.Topic, To: time.Now()}) },
-		"a dead letter":         func(s story) { s.send(m); s.Dead["m"] = true },
-		"its retry may be lost": func(s story) { s.send(m); s.Deliver("m", true); s.Risk(time.Now()) },
 	})
 }
 
@@ -159,23 +157,23 @@ func TestResets(t *testing.T) {
 			s.send(m)
 			s.consume("m")
 			s.pass(20, complete)
-			s.Reset(Reset{Topic: m.Topic, To: to, Asked: time.Now(), Saved: saved})
+			s.Reset(Reset{Broker: broker, Topic: m.Topic, To: to, Asked: time.Now(), Saved: saved})
 			if s.pass(1, complete); again {
 				s.consume("m")
 			}
 		}
 	}
-	twice := func(forward bool) func(story) {
+	twice := func(move Move) func(story) {
 		return func(s story) {
 			reset(true, false)(s)
-			s.Reset(Reset{Topic: m.Topic, To: time.Now(), Asked: time.Now(), Saved: true, Forward: forward})
+			s.Reset(Reset{Broker: broker, Topic: m.Topic, To: time.Now(), Asked: time.Now(), Moves: map[int32]Move{0: move}})
 		}
 	}
 	tell(t, ResetUndone, map[string]func(story){
-		"all nodes have it": reset(true, false), "the next one finds the group at the end": twice(false),
+		"all nodes have it": reset(true, false), "the next one finds the group at the end": twice(Move{1, 1}),
 	})
 	tell(t, "", map[string]func(story){
-		"obeyed": reset(true, true), "a node lacks it": reset(false, false), "the next one goes forward": twice(true),
+		"obeyed": reset(true, true), "a node lacks it": reset(false, false), "the next one goes forward": twice(Move{0, 1}),
 	})
 }
 

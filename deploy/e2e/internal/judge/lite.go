@@ -99,7 +99,7 @@ func (h *History) leavesOffset(m *message, broker string, beyond time.Time) bool
 	// Members subscribe to each lite topic again within this time, so a later loss of the offset excuses nothing.
 	const abandoned = 10 * time.Minute
 	return slices.ContainsFunc(m.deliveries, func(d *Delivery) bool {
-		return !d.acked.IsZero() && d.acked.Before(beyond) && !h.atRisk(m.sent, beyond.Add(abandoned)) &&
+		return !d.acked.IsZero() && d.acked.Before(beyond) && !h.atRisk(broker, m.sent, beyond.Add(abandoned)) &&
 			ackKept(h.states[broker], d.acked, beyond.Add(abandoned))
 	})
 }

@@ -1,7 +1,9 @@
 package judge
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -16,7 +18,7 @@ type Stored struct {
 	// Outlived counts the copies of a message that retention may have removed before its next copy was stored.
 	Outlived map[string]int
 	// Counted has, by topic, how many messages the cluster reports as removed before the group finished them. It lacks
-	// the topics whose consumers commit offsets themselves, as the manual promises no exact count for these.
+	// the parents of lite topics, whose counts go when they expire.
 	Counted map[string]int64
 	// Gaps says that an archive has a gap, which may have taken the retry of a message that is still stored.
 	Gaps bool
@@ -28,22 +30,16 @@ func (h *History) Missing(s Stored) (all []Finding) {
 	var overtaken []*message
 	for _, m := range h.messages {
 		_, removed := s.Removed[m.ID]
-		skipped := m.consumed().IsZero() && !h.retryAtRisk(m) && !h.passedByReset(m) && !h.mayHaveExpired(m, s)
+		skipped := m.consumed().IsZero() && !m.lostRetry() && !h.passedByReset(m) && !h.mayHaveExpired(m, s)
 		skipped = skipped && (removed || !s.Gaps || len(m.deliveries) == 0)
-		switch r, undone := h.undoneReset(m); {
-		case len(s.Copies[m.ID]) == 0:
-			if h.promised(m) {
-				all = append(all, Findingf(Lost, "%s, confirmed at %s, is in no queue", m.ID, h.clock(m.confirmed)))
-			}
-		case s.Dead[m.ID]:
-		case removed:
-			if skipped {
-				overtaken = append(overtaken, m)
-			}
-		case skipped:
-			all = append(all, Findingf(Skipped, "%s, sent at %s, is in %s and was not consumed; it has come %d times",
-				m.ID, h.clock(m.sent), s.Copies[m.ID][0], len(m.deliveries)))
-		case undone:
+		copies := len(s.Copies[m.ID])
+		open := copies > 0 && !s.Dead[m.ID]
+		fate := Fate{Promise: PromiseIf(h.promised(m)), Copies: min(copies, 1), Owed: open && skipped && !removed}
+		all = append(all, h.judge(m, fate, s)...)
+		if open && skipped && removed {
+			overtaken = append(overtaken, m)
+		}
+		if r, undone := h.undoneReset(m, s); undone && open && !skipped && !removed {
 			all = append(all, Findingf(ResetUndone, "%s, sent at %s, has not come again after the reset at %s to %s",
 				m.ID, h.clock(m.sent), h.clock(r.Asked), h.clock(r.To)))
 		}
@@ -51,9 +47,14 @@ func (h *History) Missing(s Stored) (all []Finding) {
 	return slices.Concat(all, h.skippedBeforeRemoval(s, overtaken), h.skippedByAudiences(s))
 }
 
+func (h *History) judge(m *message, f Fate, s Stored) []Finding {
+	return f.Judge("%s (sent at %s in %d tries, stored in %v, delivered %d times)",
+		m.ID, h.clock(m.sent), m.tries, s.Copies[m.ID], len(m.deliveries))
+}
+
 // promised reports whether a message must be in a queue in the end.
 func (h *History) promised(m *message) bool {
-	return !m.confirmed.IsZero() && (m.commit || !m.Transactional) && !h.atRisk(m.sent, m.confirmed)
+	return !m.confirmed.IsZero() && (m.commit || !m.Transactional) && !m.mayBeLost()
 }
 
 // consumed returns when a listener first succeeded with the message; zero: never.
@@ -64,67 +65,27 @@ func (m *message) consumed() time.Time {
 	return time.Time{}
 }
 
-// retryAtRisk reports whether the copy may be lost that was made of a message after a failure.
-func (h *History) retryAtRisk(m *message) bool {
-	return slices.ContainsFunc(m.deliveries, func(d *Delivery) bool { return h.atRisk(d.at, d.at.Add(time.Minute)) })
-}
-
-// passedByReset reports whether a reset may have taken a group that had lag past the message.
-func (h *History) passedByReset(m *message) bool {
-	return slices.ContainsFunc(h.resets, func(r Reset) bool { return r.Topic == m.Topic && !m.sent.After(r.To) })
-}
-
-// undoneReset returns a reset after which the message should have come again, and has not.
-func (h *History) undoneReset(m *message) (Reset, bool) {
-	for i, r := range h.resets {
-		covered := r.Saved && r.Topic == m.Topic && m.sent.After(r.To) && h.promised(m) && m.confirmed.Before(r.Asked)
-		if covered && !slices.ContainsFunc(m.deliveries, func(d *Delivery) bool { return !d.at.Before(r.Asked) }) &&
-			!h.atRisk(r.Asked, r.Asked) && !passedByNext(h.resets[i+1:], m) {
-			return r, true
-		}
-	}
-	return Reset{}, false
-}
-
-// passedByNext reports whether the next reset of a message's topic has taken the group forward past the message.
-func passedByNext(later []Reset, m *message) bool {
-	i := slices.IndexFunc(later, func(r Reset) bool { return r.Topic == m.Topic })
-	return i >= 0 && later[i].Forward && !m.sent.After(later[i].To)
-}
-
 // Wrong returns what has arrived, or is stored, and should not have.
 func (h *History) Wrong(s Stored) (all []Finding) {
 	defer h.lock()()
-	last := map[[2]string]*message{} // the last promised message of each topic and key
 	for _, m := range h.messages {
 		copies, first := s.Copies[m.ID], m.consumed()
-		if n := mostInOneGroup(copies); n > m.tries || n-s.Outlived[m.ID] > 1 && m.Once {
-			all = append(all, Findingf(StoredTwice, "%s, sent at %s in %d tries, is stored in %v",
-				m.ID, h.clock(m.sent), m.tries, copies))
-		}
-		if first.IsZero() {
-			continue
-		}
-		if first.Before(m.Due) {
-			all = append(all, Findingf(Early, "%s is due at %s, and has come at %s",
-				m.ID, h.clock(m.Due), h.clock(first)))
+		fate := Fate{Copies: mostInOneGroup(copies), ExtraCopies: m.tries - 1, Due: m.Due, Appeared: first}
+		if m.Once {
+			fate.ExtraCopies = min(fate.ExtraCopies, s.Outlived[m.ID])
 		}
 		if m.Transactional && !m.commit {
-			all = append(all, Findingf(Uncommitted, "%s has come at %s", m.ID, h.clock(first)))
+			fate.Promise, fate.Consumed = Withdrawn, len(m.deliveries)
 		}
-		// A lite topic goes on after a dead letter, so a late success with that message has no place in the order.
-		givenUp := m.Expiry > 0 && s.Dead[m.ID]
-		if key := [2]string{m.Topic, m.Key}; m.Key != "" && h.promised(m) && !givenUp {
-			if before := last[key]; before != nil && before.order() > m.order() {
-				all = append(all, Findingf(Reordered, "%s has come at %s, before %s", m.ID, h.clock(first), before.ID))
-			}
-			last[key] = m
+		all = append(all, h.judge(m, fate, s)...)
+		if s.Dead[m.ID] {
+			all = append(all, h.deadTooSoon(m)...)
 		}
-		if len(copies) == 1 && m.tries == 1 {
+		if !first.IsZero() && len(copies) == 1 && m.tries == 1 {
 			all = append(all, h.undoneAck(m, copies[0])...)
 		}
 	}
-	return append(all, h.unsubscribed()...)
+	return slices.Concat(all, h.outOfOrder(s), h.passedOver(), h.unsubscribed())
 }
 
 func mostInOneGroup(brokers []string) (most int) {
@@ -136,13 +97,38 @@ func mostInOneGroup(brokers []string) (most int) {
 	return most
 }
 
-// order is the place of a consumed message's first success among all deliveries. A batch's deliveries have one time.
-func (m *message) order() int {
-	return m.deliveries[slices.IndexFunc(m.deliveries, func(d *Delivery) bool { return !d.failed })].number
+// died returns by when the first dead letter of a message was stored; zero: no log has had one.
+func (m *message) died() time.Time {
+	for _, r := range m.records {
+		if strings.HasPrefix(r.Topic, "%DLQ%") {
+			return r.Stored.Add(time.Millisecond) // the time of a record is rounded down
+		}
+	}
+	return time.Time{}
 }
 
-// resetTime is how long after its call a reset may take effect.
-const resetTime = 30 * time.Second
+// deadTooSoon judges a dead letter. As in RocketMQ, an answer that was lost can count as an attempt.
+func (h *History) deadTooSoon(m *message) []Finding {
+	alive := period{m.sent, cmp.Or(m.died(), time.Now())}
+	attempts := count(m.deliveries, func(d *Delivery) bool { return !d.at.After(alive.to) }) +
+		count(m.handouts, func(d *Delivery) bool {
+			return !d.received.After(alive.to) && (d.at.IsZero() || d.at.After(alive.to))
+		})
+	if attempts+count(h.misses[m.Topic], alive.meets) >= max(m.Attempts, 1) {
+		return nil
+	}
+	return []Finding{Findingf(DeadTooSoon, "%s, sent at %s, is a dead letter after %d attempts",
+		m.ID, h.clock(m.sent), attempts)}
+}
+
+func count[T any](all []T, counts func(T) bool) (n int) {
+	for _, one := range all {
+		if counts(one) {
+			n++
+		}
+	}
+	return n
+}
 
 // undoneAck judges the repeats of a message that has one copy. It leaves out those that have failed at first.
 func (h *History) undoneAck(m *message, broker string) []Finding {
@@ -153,9 +139,9 @@ func (h *History) undoneAck(m *message, broker string) []Finding {
 	for _, again := range m.deliveries[1:] {
 		reset := slices.ContainsFunc(h.resets, func(r Reset) bool {
 			covered := r.To.Before(acked) && m.sent.Before(r.Asked.Add(resetTime))
-			return r.Topic == m.Topic && covered && r.Asked.Before(again.at)
+			return r.Topic == m.Topic && r.Broker == broker && covered && r.Asked.Before(again.at)
 		})
-		if !reset && !h.atRisk(m.sent, acked.Add(saveTime)) && ackKept(h.states[broker], acked, again.at) {
+		if !reset && !h.atRisk(broker, m.sent, acked.Add(saveTime)) && ackKept(h.states[broker], acked, again.at) {
 			return []Finding{Findingf(AckUndone, "%s was acknowledged at %s in %s, and has come again at %s",
 				m.ID, h.clock(acked), broker, h.clock(again.at))}
 		}

@@ -6,85 +6,6 @@ import (
 	"time"
 )
 
-// Queue is a queue or a lite topic in a broker group.
-type Queue struct {
-	Topic string
-	ID    int32
-}
-
-// Place is a position in a queue.
-type Place struct {
-	Queue
-	Offset int64
-}
-
-// Record is a record of a log.
-type Record struct {
-	// Offset and Sum, a hash of its bytes, distinguish it from all other records.
-	Offset int64
-	Sum    uint64
-	Stored time.Time
-	// ID is the id of an application's message, also in its retries and dead letters.
-	ID, Topic string
-	// Places are in its queue, and in its lite topic.
-	Places []Place
-}
-
-type recordID struct {
-	offset int64
-	sum    uint64
-}
-
-func (r Record) id() recordID { return recordID{r.Offset, r.Sum} }
-
-// logs is every log that the nodes of a broker group have had, also what was truncated.
-type logs struct {
-	// before has the predecessor of each record; the zero value if that is not known.
-	before map[recordID]recordID
-	// removals has each first offset that was higher than all before.
-	removals []removal
-	// announced are the epochs in the bucket.
-	announced []*announcement
-}
-
-type removal struct {
-	at    time.Time
-	first int64
-}
-
-// removedBy returns the highest first offset that a node had at a time.
-func (l *logs) removedBy(t time.Time) (first int64) {
-	for _, r := range l.removals {
-		if !r.at.After(t) {
-			first = r.first
-		}
-	}
-	return first
-}
-
-func (h *History) logsOf(broker string) *logs {
-	if h.logs[broker] == nil {
-		h.logs[broker] = &logs{before: map[recordID]recordID{}}
-	}
-	return h.logs[broker]
-}
-
-// SeeLog notes that a node's log begins at first, and has these records one after the other.
-func (h *History) SeeLog(broker string, first int64, stretch []Record) {
-	defer h.lock()()
-	l := h.logsOf(broker)
-	if first > l.removedBy(time.Now()) {
-		l.removals = append(l.removals, removal{time.Now(), first})
-	}
-	for i, r := range stretch {
-		if i > 0 {
-			l.before[r.id()] = stretch[i-1].id()
-		} else if _, known := l.before[r.id()]; !known {
-			l.before[r.id()] = recordID{}
-		}
-	}
-}
-
 // Restore is a folder that was restored from the archive of a broker group.
 type Restore struct {
 	Broker string
@@ -142,8 +63,8 @@ func (h *History) strangeLog(r Restore) []Finding {
 			r.End, r.Reached, r.TablesEnd)}
 	}
 	for i, record := range r.Records {
-		before, known := h.logsOf(r.Broker).before[record.id()]
-		if !known || i > 0 && before != r.Records[i-1].id() {
+		seen := h.logsOf(r.Broker).records[record.id()]
+		if seen == nil || i > 0 && (seen.before == nil || seen.before.id() != r.Records[i-1].id()) {
 			return []Finding{Findingf(RestoreDiffers, "has a log that no node has had, from %d on", record.Offset)}
 		}
 	}
@@ -251,7 +172,7 @@ func (h *History) LackedByRestores() (all []Finding) {
 		}
 	}
 	for _, s := range h.restoreSkips {
-		if !h.retryAtRisk(s.message) && !h.passedByReset(s.message) {
+		if !s.lostRetry() && !h.passedByReset(s.message) {
 			all = append(all, s.finding)
 		}
 	}

@@ -22,10 +22,10 @@ func restoredLog() (*History, Restore) {
 		if h.Try(Message{ID: id, Topic: "t"}); i < 2 {
 			h.Deliver(id, false)
 		}
-		r.Records = append(r.Records, Record{100 * i, uint64(i + 1), time.Now(), id, "t", []Place{{q, i}}})
+		r.Records = append(r.Records, Record{100 * i, uint64(i + 1), time.Now(), id, "t", []Place{{q, i}}, false})
 	}
 	r.Tables = r.Records[2].Stored
-	h.SeeLog("a", 0, r.Records)
+	h.SeeLog("a", "a0", 0, r.Records)
 	return h, r
 }
 
@@ -42,10 +42,10 @@ func TestRestores(t *testing.T) {
 		"torn":          {func(_ *History, r *Restore) { r.Reached = 300 }, RestoreDiffers},
 		"two histories": {func(h *History, r *Restore) {
 			r.Records[2].Sum = 9
-			h.SeeLog("a", 0, r.Records[:3])
+			h.SeeLog("a", "a0", 0, r.Records[:3])
 		}, RestoreDiffers},
 		"a truncated history": {func(h *History, r *Restore) {
-			h.SeeLog("a", 0, []Record{r.Records[1], {Offset: 200, Sum: 9}})
+			h.SeeLog("a", "a0", 0, []Record{r.Records[1], {Offset: 200, Sum: 9}})
 		}, ""},
 		"to a time":       {func(_ *History, r *Restore) { r.To = r.Tables; cut(r) }, ""},
 		"beyond its time": {func(_ *History, r *Restore) { r.To = r.Tables }, RestoreDiffers},
@@ -53,8 +53,11 @@ func TestRestores(t *testing.T) {
 		"no topic":        {func(_ *History, r *Restore) { clear(r.Topics) }, RestoreLacksTopic},
 		"a skip":          {func(_ *History, r *Restore) { offset(r, 3) }, RestoreSkips},
 		"consumed later":  {func(h *History, r *Restore) { offset(r, 3); h.Deliver("m2", false) }, RestoreSkips},
-		"removed":         {func(h *History, r *Restore) { offset(r, 3); h.SeeLog("a", 300, nil) }, ""},
-		"reset":           {func(h *History, r *Restore) { offset(r, 3); h.Reset(Reset{Topic: "t", To: r.Tables}) }, ""},
+		"removed":         {func(h *History, r *Restore) { offset(r, 3); h.SeeLog("a", "a0", 300, nil) }, ""},
+		"reset": {func(h *History, r *Restore) {
+			offset(r, 3)
+			h.Reset(Reset{Broker: "a", Topic: "t", To: r.Tables, Unanswered: true})
+		}, ""},
 		"a retry": {func(_ *History, r *Restore) {
 			offset(r, 3)
 			r.Records[3].ID, r.Records[3].Topic = "m2", "retries"

@@ -16,15 +16,15 @@ type Removal struct {
 }
 
 // skippedBeforeRemoval judges the messages that were removed and never consumed. Retention must be the reason: the
-// cluster has counted them, or else their consumer has not passed them while they were there.
+// cluster has counted them, and their group has not passed them while they were there.
 func (h *History) skippedBeforeRemoval(s Stored, overtaken []*message) (all []Finding) {
 	byTopic := map[string][]string{}
 	for _, m := range overtaken {
-		if _, counts := s.Counted[m.Topic]; counts {
-			if !h.atRisk(m.sent, s.Removed[m.ID].Seen) {
-				byTopic[m.Topic] = append(byTopic[m.Topic], m.ID)
-			}
-		} else if later := h.passedBy(s, m); later != nil {
+		// A reset clears the count.
+		if _, counts := s.Counted[m.Topic]; counts && !h.resetIn(m.Topic, period{s.Removed[m.ID].Seen, time.Now()}) {
+			byTopic[m.Topic] = append(byTopic[m.Topic], m.ID)
+		}
+		if later := h.passedBy(s, m); later != nil {
 			all = append(all, Findingf(Skipped, "%s was in %s until %s and has not come, but %s has come at %s",
 				m.ID, s.Removed[m.ID].Queue, h.clock(s.Removed[m.ID].Seen), later.ID, h.clock(later.deliveries[0].at)))
 		}
@@ -40,10 +40,11 @@ func (h *History) skippedBeforeRemoval(s Stored, overtaken []*message) (all []Fi
 
 // passedBy returns a later message of the same queue that has come while m was there and had not come; nil: none has.
 func (h *History) passedBy(s Stored, m *message) *message {
-	if len(m.deliveries) > 0 { // its listener has failed, and retention may have removed the retry
+	place := s.Removed[m.ID]
+	// Retention may have removed a message that was handed out, or its retry, before the next attempt.
+	if len(m.handouts) > 0 || m.Expiry == 0 && (period{m.sent, place.Seen}).meetsAny(h.misses[m.Topic]) {
 		return nil
 	}
-	place := s.Removed[m.ID]
 	for _, later := range h.messages {
 		at := s.Removed[later.ID]
 		otherLiteTopic := m.Expiry > 0 && later.Key != m.Key

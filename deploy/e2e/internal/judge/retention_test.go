@@ -26,14 +26,23 @@ func TestRetention(t *testing.T) {
 			s.remove(later.ID, queue, 2)
 		}
 	}
-	counted := func(n int64) func(story) { return passed("q", func(s story) { s.Counted[m.Topic] = n }) }
-	tell(t, Skipped, map[string]func(story){"passed before its removal": passed("q", func(story) {})})
-	tell(t, Uncounted, map[string]func(story){"not counted": counted(0)})
+	counted := func(n int64) func(story) { return passed("other", func(s story) { s.Counted[m.Topic] = n }) }
+	reset := func(s story) { s.Reset(Reset{Broker: broker, Topic: m.Topic, Asked: time.Now()}) }
+	tell(t, Skipped, map[string]func(story){
+		"passed before its removal": passed("q", func(story) {}),
+		"passed, and then counted":  passed("q", func(s story) { s.Counted[m.Topic] = 1 }),
+	})
+	tell(t, Uncounted, map[string]func(story){
+		"not counted":        counted(0),
+		"within a risk":      func(s story) { counted(0)(s); s.Risk(broker, s.began) },
+		"long after a reset": func(s story) { reset(s); s.pass(60, complete); counted(0)(s) },
+	})
 	tell(t, "", map[string]func(story){
 		"passed after its removal": passed("q", func(s story) { s.remove(m.ID, "q", 1) }),
 		"passed in another queue":  passed("other", func(story) {}),
 		"its retry is removed":     passed("q", func(s story) { s.Deliver(m.ID, true) }),
 		"counted":                  counted(1),
+		"a reset clears the count": func(s story) { counted(0)(s); reset(s) },
 	})
 }
 
@@ -41,5 +50,9 @@ func TestAChangeThatPeersHaveConfirmed(t *testing.T) {
 	account := Entry{broker, "account"}
 	tell(t, TableUndone, map[string]func(story){
 		"survives an empty folder at once": func(s story) { s.ChangeFirmly(account, true); s.pass(1, emptied) },
+		"survives at the winner":           func(s story) { s.pass(1, forced); s.pass(1, ledByB); s.ChangeFirmly(account, true) },
+	})
+	tell(t, "", map[string]func(story){
+		"a forced node may lack it": func(s story) { s.ChangeFirmly(account, true); s.pass(1, forced) },
 	})
 }

@@ -23,6 +23,8 @@ type State struct {
 	// Forfeited says that since the last State a disk was emptied or the operator has promoted a node, or that the
 	// master has not learned of a promotion.
 	Forfeited bool
+	// Forced says that since the last State a promotion was forced, or that the master which it replaces still leads.
+	Forced bool
 
 	at time.Time
 }
@@ -100,4 +102,10 @@ func changeKept(states []State, at time.Time) bool {
 	}
 	before, _ := spread(around(states, at, states[len(states)-1].at))
 	return !slices.ContainsFunc(before, func(s State) bool { return s.Forfeited })
+}
+
+// forcedOut reports whether a node was forced to lead that may lack a change which was answered at a time.
+func forcedOut(states []State, at time.Time) bool {
+	before, _ := spread(around(states, at, time.Now()))
+	return slices.ContainsFunc(before, func(s State) bool { return s.Forced })
 }

@@ -14,7 +14,8 @@ type Entry struct{ Broker, Name string }
 type change struct {
 	at     time.Time
 	exists bool
-	firm   bool // no fault may undo it: it was found on a healthy cluster, or peers have confirmed it
+	found  bool // a healthy cluster has had it, so no fault may undo it
+	firm   bool // peers have confirmed it, so only a forced promotion may undo it
 }
 
 // Change notes that the creation or the deletion of an entry was answered with OK.
@@ -44,11 +45,11 @@ func (h *History) CheckTables(found map[Entry]bool) (all []Finding) {
 	for _, e := range entries {
 		c := h.changes[e]
 		if found[e] == c.exists {
-			c.firm = true
+			c.found = true
 			h.changes[e] = c
 			continue
 		}
-		if c.firm || changeKept(h.states[e.Broker], c.at) {
+		if states := h.states[e.Broker]; c.found || c.firm && !forcedOut(states, c.at) || changeKept(states, c.at) {
 			verb := map[bool]string{true: "created", false: "deleted"}[c.exists]
 			all = append(all, Findingf(TableUndone, "%s was %s in %s at %s, and that is undone",
 				e.Name, verb, e.Broker, h.clock(c.at)))

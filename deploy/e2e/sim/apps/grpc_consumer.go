@@ -90,7 +90,12 @@ func (c simpleConsumer) pace(ctx context.Context) int32 {
 }
 
 // receive returns no message of an answer that breaks off.
-func (c simpleConsumer) receive(ctx context.Context, most int32) (batch []*v2.Message, _ error) {
+func (c simpleConsumer) receive(ctx context.Context, most int32) (batch []*v2.Message, failure error) {
+	defer func(asked time.Time) {
+		if failure != nil && c.group == c.topic {
+			c.o.History.Miss(c.topic, asked)
+		}
+	}(time.Now())
 	ctx, cancel := context.WithTimeout(ctx, awaitTime+requestTimeout)
 	defer cancel()
 	stream, err := c.proxy().ReceiveMessage(c.signed(ctx), &v2.ReceiveMessageRequest{

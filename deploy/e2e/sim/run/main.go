@@ -23,6 +23,7 @@ func main() {
 	flag.DurationVar(&s.duration, "duration", 10*time.Minute, "the simulated time of a run")
 	flag.StringVar(&s.faults, "faults", "", "the kinds of faults, with commas; empty: all")
 	twice := flag.Bool("twice", false, "play each run again, and demand the same history")
+	forced := flag.Int("forced", 0, "fail if the runs have played fewer forced promotions")
 	seeds := flag.String("seeds", "1", "seeds and ranges of them, such as 1-20,35")
 	layouts := flag.String("layout", everything, "layouts, with commas")
 	forms := flag.String("form", everything, "forms, with commas")
@@ -42,6 +43,7 @@ func main() {
 	stop()
 	passed := summarize(os.Stdout, outcomes)
 	passed = compareHistories(os.Stdout, outcomes, repeats) && passed
+	passed = countForced(os.Stdout, outcomes, *forced) && passed
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(2)

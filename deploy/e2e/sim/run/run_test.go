@@ -86,3 +86,14 @@ func TestHistoriesAreCompared(t *testing.T) {
 		t.Errorf("another history and a crash are reported as: %s", &text)
 	}
 }
+
+func TestASeriesNeedsItsForcedPromotions(t *testing.T) {
+	var out strings.Builder
+	outcomes := make([]outcome, 2)
+	if countForced(&out, outcomes, 1) || !strings.Contains(out.String(), "choose other seeds") {
+		t.Errorf("a series without a forced promotion passes: %s", &out)
+	}
+	if outcomes[1].Forced = 1; !countForced(&out, outcomes, 1) {
+		t.Errorf("a series with a forced promotion fails: %s", &out)
+	}
+}

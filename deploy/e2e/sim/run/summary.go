@@ -63,6 +63,20 @@ func summarize(out io.Writer, outcomes []outcome) (passed bool) {
 	return total.failed == 0
 }
 
+// countForced writes how many forced promotions the runs have played, and reports whether these are enough.
+func countForced(out io.Writer, outcomes []outcome, least int) (enough bool) {
+	played := 0
+	for _, o := range outcomes {
+		played += o.Forced
+	}
+	text := fmt.Sprintf("\nforced promotions: %d", played)
+	if played < least {
+		text += fmt.Sprintf(", but at least %d must be played; choose other seeds", least)
+	}
+	_, _ = fmt.Fprintln(out, text) // the exit code has the result too
+	return played >= least
+}
+
 // compareHistories names the repeats whose history differs from the first play, and reports whether there are none.
 func compareHistories(out io.Writer, first, repeats []outcome) (same bool) {
 	if len(repeats) == 0 {

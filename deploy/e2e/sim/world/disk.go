@@ -3,6 +3,7 @@ package world
 import (
 	"errors"
 	"path"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -32,6 +33,10 @@ func (p *process) beforeDisk(op memfs.Op) memfs.Action {
 		p.sockets.Stall(p.service.syncTime)
 	}
 	p.awaitDisk(op.Kind)
+	// A storage first keeps what it truncates.
+	if notify := p.service.machine.w.Truncating; notify != nil && strings.Contains(op.Name, "/rollback/") {
+		notify()
+	}
 	trap, refused := p.countChange()
 	if trap != nil {
 		trap()

@@ -214,6 +214,12 @@ func (s *Service) current() *process {
 // Running reports whether the service has a process.
 func (s *Service) Running() bool { return s.current() != nil }
 
+// Stopping reports whether the service has a process that has got SIGTERM.
+func (s *Service) Stopping() bool {
+	defer s.machine.w.lock()()
+	return s.process != nil && s.process.signalled
+}
+
 // AwaitEnd waits until the present process has ended.
 func (s *Service) AwaitEnd() {
 	if p := s.current(); p != nil {

@@ -36,6 +36,8 @@ type Options struct {
 	Spans *spantest.Recorder
 	// Log takes each line that a process logs, and a line for each of its starts and ends.
 	Log func(service, line string)
+	// Truncating is called before a storage truncates its log. It may be nil.
+	Truncating func()
 	// Failed is called when a process panics, or ends with an error or by itself although no fault explains that.
 	Failed func(service string, err error)
 }

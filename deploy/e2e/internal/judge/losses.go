@@ -1,0 +1,100 @@
+package judge
+
+import (
+	"slices"
+	"time"
+)
+
+// Prevail notes that after a time a node has become the master with its own log, by a forced or an asynchronous
+// promotion. What it lacks may be lost, and so may what another master stores meanwhile. What it has, and what it
+// stores from now on, must survive. SeeLog must have seen all nodes just before.
+func (h *History) Prevail(broker, winner string, after time.Time) {
+	defer h.lock()()
+	l := h.logsOf(broker)
+	l.winner = winner
+	had := l.ends[winner]
+	for _, t := range l.truncated {
+		for _, r := range t.end.beyond(had) {
+			if !t.at.Before(after) || len(r.destroyedAt) > 0 {
+				r.forfeit()
+			}
+		}
+	}
+	for _, end := range l.ends {
+		for _, r := range end.beyond(had) {
+			r.forfeit()
+		}
+	}
+	for r := range had.log() {
+		r.forfeited = false
+	}
+}
+
+func (r *seenRecord) forfeit() { r.forfeited, r.kept = true, false }
+
+// Destruction is a fault that has taken records from the disk of a node.
+type Destruction struct {
+	Broker, Node string
+	// Began is the time of the fault. SeeLog has seen the node just before the fault, and just after it.
+	Began time.Time
+	// Flushed is the time before which all records were safe from this fault; zero: none was.
+	Flushed time.Time
+	// Bearable is the number of copies that a confirmed record can lose.
+	Bearable int
+}
+
+// Destroy notes a destruction. A record may be lost once it has lost more copies than it can bear.
+func (h *History) Destroy(d Destruction) {
+	defer h.lock()()
+	l := h.logsOf(d.Broker)
+	for _, t := range l.truncated {
+		if t.node != d.Node || t.at.Before(d.Began) {
+			continue
+		}
+		for _, r := range t.end.beyond(l.ends[d.Node]) {
+			if r.Stored.After(d.Flushed) && !slices.Contains(r.destroyedAt, d.Node) {
+				r.destroyedAt = append(r.destroyedAt, d.Node)
+			}
+			if len(r.destroyedAt) > d.Bearable {
+				r.forfeit()
+			}
+		}
+	}
+}
+
+// Settle ends an episode in a broker group. All that its master has must survive from now on.
+func (h *History) Settle(broker, master string) {
+	defer h.lock()()
+	l := h.logsOf(broker)
+	l.winner, l.truncated = "", nil
+	for r := range l.ends[master].log() {
+		r.forfeited, r.kept, r.destroyedAt = false, true, nil
+	}
+}
+
+// lostCopy reports whether a record that a send of the message has led to is forfeited.
+func (m *message) lostCopy() bool {
+	return slices.ContainsFunc(m.records, func(r *seenRecord) bool { return r.forfeited && !r.Retry })
+}
+
+// mayBeLost reports whether no other record makes up for a lost copy, as that of a message which waits for its time or
+// its commit does.
+func (m *message) mayBeLost() bool {
+	return m.lostCopy() && !slices.ContainsFunc(m.records, func(r *seenRecord) bool { return r.kept && !r.Retry })
+}
+
+// lostRetry reports whether a retry or a dead letter of the message is forfeited.
+func (m *message) lostRetry() bool {
+	return slices.ContainsFunc(m.records, func(r *seenRecord) bool { return r.forfeited && r.Retry })
+}
+
+// Risk notes that a broker group may have lost the changes of its offsets and tables from a time on until now. That
+// excuses no lost or skipped message.
+func (h *History) Risk(broker string, from time.Time) {
+	defer h.lock()()
+	h.risks[broker] = append(h.risks[broker], period{from, time.Now()})
+}
+
+func (h *History) atRisk(broker string, from, to time.Time) bool {
+	return period{from, to}.meetsAny(h.risks[broker])
+}

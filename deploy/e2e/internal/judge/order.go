@@ -1,0 +1,175 @@
+package judge
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// holdTime is for how long a queue stays with a push consumer or a classic consumer that the cluster does not hear
+// from. After a reset or a truncation the queue waits only for movedHoldTime.
+const holdTime, movedHoldTime = 30 * time.Second, 10 * time.Second
+
+// orderingKey names the messages that have an order among them.
+type orderingKey struct{ topic, key string }
+
+func (m *message) orderingKey() orderingKey { return orderingKey{m.Topic, m.Key} }
+
+// firstSuccess returns the first delivery that a listener has begun from a time on and has succeeded with, or nil.
+func (m *message) firstSuccess(since time.Time) *Delivery {
+	if i := slices.IndexFunc(m.deliveries, func(d *Delivery) bool { return !d.failed && !d.at.Before(since) }); i >= 0 {
+		return m.deliveries[i]
+	}
+	return nil
+}
+
+// outOfOrder judges the messages that have an ordering key.
+func (h *History) outOfOrder(s Stored) []Finding {
+	// A queue goes on after a dead letter, and after what a reset has passed. A later success with such a message has
+	// no place in the order.
+	ordered := slices.DeleteFunc(slices.Clone(h.messages), func(m *message) bool {
+		givenUp := !m.died().IsZero() || m.Expiry > 0 && s.Dead[m.ID]
+		return m.Key == "" || !h.promised(m) || givenUp || h.passedByReset(m)
+	})
+	all := h.overtaken(ordered, "has come", func(m *message) *Delivery { return m.firstSuccess(time.Time{}) })
+	for i := range h.resets {
+		all = append(all, h.replayedOutOfOrder(i, ordered, s)...)
+	}
+	return slices.Concat(all, h.repeatedOutOfOrder(), h.sideBySide())
+}
+
+// overtaken compares one delivery of each message with that of the message before it. chosen may return nil.
+func (h *History) overtaken(ordered []*message, verb string, chosen func(*message) *Delivery) (all []Finding) {
+	last := map[orderingKey]*Delivery{}
+	for _, m := range ordered {
+		d := chosen(m)
+		if d == nil {
+			continue
+		}
+		if before := last[m.orderingKey()]; before != nil && before.number > d.number {
+			all = append(all, Findingf(Reordered, "%s %s at %s, before %s", m.ID, verb, h.clock(d.at), before.message.ID))
+		}
+		last[m.orderingKey()] = d
+	}
+	return all
+}
+
+// replayedOutOfOrder judges the replay after the reset with an index. A consumer may go on at its old position until it
+// learns of the reset. So the replay of a key begins with its first message, and each other one must follow that.
+func (h *History) replayedOutOfOrder(i int, ordered []*message, s Stored) (all []Finding) {
+	asked, last := h.resets[i].Asked, map[orderingKey]*Delivery{}
+	for _, m := range ordered {
+		_, removed := s.Removed[m.ID]
+		again, before := m.firstSuccess(asked), last[m.orderingKey()]
+		if again == nil || removed || m.onlyCopy() == nil || !h.mustReplay(i, m, s) {
+			continue
+		}
+		follows := func(d *Delivery) bool { return !d.failed && d.number > before.number }
+		if before != nil {
+			if next := slices.IndexFunc(m.deliveries, follows); next >= 0 {
+				again = m.deliveries[next]
+			} else {
+				all = append(all, Findingf(Reordered, "after the reset at %s, %s has come at %s, and not after %s",
+					h.clock(asked), m.ID, h.clock(again.at), before.message.ID))
+			}
+		}
+		last[m.orderingKey()] = again
+	}
+	return all
+}
+
+// repeatedOutOfOrder judges each step back among the handouts of a key. An answer has none. From one answer to the
+// next, a step back repeats what was not acknowledged, or else it takes a fault, a reset or a change of the members.
+func (h *History) repeatedOutOfOrder() (all []Finding) {
+	last, previous := map[orderingKey]*Delivery{}, map[*message]*Delivery{}
+	for _, d := range h.handouts {
+		m, record := d.message, d.message.onlyCopy()
+		if m.Key == "" || record == nil || d.handout.Member == "" || m.hasRetry() {
+			continue
+		}
+		before, own := last[m.orderingKey()], previous[m]
+		last[m.orderingKey()], previous[m] = d, d
+		if before == nil || own == nil || !record.precedes(before.message.onlyCopy()) {
+			continue
+		}
+		if d.sameAnswer(before) || m.Expiry == 0 && !h.mayRepeat(own, before, d) {
+			all = append(all, Findingf(Reordered, "%s has come again at %s, after %s",
+				m.ID, h.clock(d.received), before.message.ID))
+		}
+	}
+	return all
+}
+
+// mayRepeat reports whether a message may come again after its earlier handout and that of a later message.
+func (h *History) mayRepeat(earlier, later, again *Delivery) bool {
+	m := again.message
+	since := period{m.handouts[0].handout.Asked, again.received}
+	unfinished := earlier.sameAnswer(later) && (earlier.acked.IsZero() || earlier.expiredBy(earlier.acked))
+	return unfinished || !h.calm(m.onlyCopy().broker, period{since.from.Add(-holdTime), since.to}) ||
+		h.resetIn(m.Topic, since) || since.meetsAny(h.absences[m.Topic])
+}
+
+func (m *message) hasRetry() bool {
+	return slices.ContainsFunc(m.records, func(r *seenRecord) bool { return r.Retry })
+}
+
+// brokerQueue is a queue in the cluster.
+type brokerQueue struct {
+	broker string
+	Queue
+}
+
+// orderedQueue returns the lite topic of a queued record, or else its queue.
+func (r *seenRecord) orderedQueue() brokerQueue {
+	return brokerQueue{r.broker, r.Places[len(r.Places)-1].Queue}
+}
+
+func (r *seenRecord) precedes(other *seenRecord) bool {
+	return r.orderedQueue() == other.orderedQueue() && r.Offset < other.Offset
+}
+
+// sideBySide returns where two members have worked in one ordered queue at the same time.
+func (h *History) sideBySide() (all []Finding) {
+	var works []*Delivery
+	for _, m := range h.messages {
+		if m.Key != "" && m.Expiry == 0 && m.onlyCopy() != nil && !m.hasRetry() {
+			works = append(works, m.deliveries...)
+		}
+	}
+	slices.SortFunc(works, func(a, b *Delivery) int { return cmp.Compare(a.number, b.number) })
+	busy := map[brokerQueue][]*Delivery{}
+	for _, d := range works {
+		q := d.message.onlyCopy().orderedQueue()
+		busy[q] = slices.DeleteFunc(busy[q], func(other *Delivery) bool { return !other.ended.After(d.at) })
+		for _, other := range busy[q] {
+			if other.handout.Member != d.handout.Member && !h.mayOverlap(q, other, d) {
+				all = append(all, Findingf(Overlapping, "%s has begun %s at %s, while %s worked on %s from %s to %s",
+					d.handout.Member, d.message.ID, h.clock(d.at),
+					other.handout.Member, other.message.ID, h.clock(other.at), h.clock(other.ended)))
+			}
+		}
+		busy[q] = append(busy[q], d)
+	}
+	return all
+}
+
+// mayOverlap reports whether one of two members had rightly lost a queue when the other one got it.
+func (h *History) mayOverlap(q brokerQueue, first, second *Delivery) bool {
+	if second.handout.Asked.Before(first.handout.Asked) && second.received.Before(first.received) {
+		first, second = second, first
+	}
+	between := period{first.handout.Asked, second.received}
+	held, isSimple := between.to.Sub(between.from), !first.handout.Until.IsZero()
+	switch {
+	case between.meetsAny(h.splits): // each of two masters hands the queue out
+		return true
+	case h.resetIn(q.Topic, between):
+		return isSimple || held >= movedHoldTime
+	case h.atRisk(q.broker, between.from, between.to):
+		return held >= movedHoldTime
+	case isSimple:
+		return first.expiredBy(second.received) || second.expiredBy(first.received)
+	default:
+		return held >= holdTime && !h.calm(q.broker, between)
+	}
+}

@@ -1,0 +1,60 @@
+package judge
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// readableWithin is how long after its confirmation the coordinator knows of a message.
+	readableWithin = time.Second
+	// lostAnswerTime is for how long the messages of a lost answer can stay invisible.
+	lostAnswerTime = time.Minute
+)
+
+// passedOver returns each message that has waited while its broker group handed out a less urgent one. It compares
+// first deliveries, as a retry waits for its time.
+func (h *History) passedOver() (all []Finding) {
+	var firsts []*Delivery
+	for _, d := range h.handouts {
+		if m := d.message; m.Prioritized && m.handouts[0] == d && m.onlyCopy() != nil && d.handout.Attempt == 1 {
+			firsts = append(firsts, d)
+		}
+	}
+	for i, urgent := range firsts {
+		if j := slices.IndexFunc(firsts[:i], func(d *Delivery) bool { return h.mustPrecede(urgent, d) }); j >= 0 {
+			all = append(all, Findingf(PassedOver, "%s, confirmed at %s, has come at %s, after the less urgent %s at %s",
+				urgent.message.ID, h.clock(urgent.message.confirmed), h.clock(urgent.received),
+				firsts[j].message.ID, h.clock(firsts[j].received)))
+		}
+	}
+	return all
+}
+
+// mustPrecede reports whether a message was more urgent than one that has come earlier, and was ready then.
+func (h *History) mustPrecede(urgent, earlier *Delivery) bool {
+	m, asked := urgent.message, earlier.handout.Asked
+	if m.Topic != earlier.message.Topic || m.Priority <= earlier.message.Priority ||
+		m.confirmed.IsZero() || asked.Sub(m.confirmed) < readableWithin {
+		return false
+	}
+	record, other := m.onlyCopy(), earlier.message.onlyCopy()
+	// Priorities above the highest one share the last queue with it.
+	bothHighest := record.Places[0].ID == other.Places[0].ID && other.Places[0].ID > 0
+	if record.broker != other.broker || bothHighest {
+		return false
+	}
+	if urgent.sameAnswer(earlier) {
+		return true
+	}
+	receive := period{asked, earlier.received}
+	inFlight := urgent.handout.Asked.Before(receive.to) || slices.ContainsFunc(h.misses[m.Topic], func(p period) bool {
+		return p.to.After(m.sent) && p.meets(period{asked.Add(-lostAnswerTime), receive.to})
+	})
+	// A stand-in or a second master may lack the message, and a queue pauses while the archive is asked for it.
+	elsewhere := slices.ContainsFunc(around(h.states[record.broker], receive.from, receive.to), func(s State) bool {
+		return s.StandIn || len(s.Leaders) != 1
+	})
+	archived := record.Offset < h.logsOf(record.broker).removedBy(receive.to.Add(seenWithin))
+	return !inFlight && !elsewhere && !archived && !h.passedByReset(m)
+}
