@@ -63,7 +63,7 @@ interop: build ## Tandem beside the real RocketMQ 4.9.7 to 5.5.0, in both direct
 FORM ?= services
 
 .PHONY: clients
-clients: build ## RocketMQ's official Java, Python, Node, Go and Rust clients, the classic ones (also C++) and mqadmin against the proxy (CLIENTS=java ONLY=push,lite,priority LAYOUTS=one FORM=broker RIGHTS=1; Java 17, Maven, pip, npm, Cargo).
+clients: build ## RocketMQ's official Java, Python, Node, Go and Rust clients, the classic ones (also C++), Spring and mqadmin against the proxy (CLIENTS=java ONLY=push,lite,priority LAYOUTS=one FORM=broker RIGHTS=1; Java 17, Maven, pip, npm, Cargo).
 	@go run ./deploy/e2e/clients/run -bin $(BIN) -form $(FORM) -clients "$(CLIENTS)" -only "$(ONLY)" -layouts "$(LAYOUTS)" $(if $(filter-out 0,$(RIGHTS)),-rights)
 
 .PHONY: parity

@@ -87,6 +87,8 @@ func (c *Client) recipe() (files []string, steps [][]string, run []string) {
 			return c.classicRecipe("rocketmq-client", version, "RemotingClient", "Sends")
 		}
 		return c.classicRecipe("rocketmq-client", version, "Recent", "RemotingClient", "Sends")
+	case "spring":
+		return c.springRecipe()
 	case "mqadmin":
 		return c.classicRecipe("rocketmq-tools", version, "AdminClient")
 	case "python":
@@ -156,7 +158,9 @@ func (c *Client) classicRecipe(
 }
 
 // IsClassic reports whether the client of a name speaks the classic protocol.
-func IsClassic(name string) bool { return strings.HasPrefix(name, "classic-") || name == Admin }
+func IsClassic(name string) bool {
+	return strings.HasPrefix(name, "classic-") || name == Admin || name == SpringBoot || name == SpringStream
+}
 
 // Install returns the client of this name, installed now unless it was before. Several processes may call it at a time.
 func Install(ctx context.Context, name string) *Client {

@@ -78,7 +78,9 @@ func (s *site) classicSettings(i int) []string {
 
 // address is what a client is configured with. At a single proxy, all that can do so use its gRPC port.
 func (s *site) address(c *clients.Client) string {
-	if a := s.classic[0]; clients.IsClassic(c.Name) && (a.targets != nil || c.Name == clients.ClassicVIP) {
+	// The listeners of the v5 starter always speak TLS, which only a balancer of connections passes on.
+	byConnection := clients.IsClassic(c.Name) || c.Name == clients.SpringBootV5
+	if a := s.classic[0]; byConnection && (a.targets != nil || c.Name == clients.ClassicVIP) {
 		return spawn.Loopback(a.port)
 	}
 	return s.endpoint

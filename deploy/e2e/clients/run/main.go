@@ -67,8 +67,9 @@ func main() {
 	r.Main(func(ctx context.Context) {
 		all := []string{
 			clients.JavaNew, clients.Java, clients.JavaOld, clients.Python, clients.Node, clients.Rust, clients.Go,
+			clients.SpringBootV5,
 			clients.Classic, clients.ClassicOld, clients.ClassicVIP, clients.ClassicGo, clients.ClassicGoNext,
-			clients.ClassicCpp, clients.Admin,
+			clients.ClassicCpp, clients.SpringBoot, clients.SpringStream, clients.Admin,
 		}
 		names, layouts := choice(*who).of(all), choice(*where).of([]string{one, two, brokers, restarts, failover})
 		r.scenarios = slices.DeleteFunc(slices.Clone(choice(*only).of(scenarios)),
@@ -102,6 +103,10 @@ func (r *run) prepare(ctx context.Context, s *site, layout string) (wanted [][]s
 			s.create(ctx, name, c.Resource(layout, name))
 		}
 		wanted = append(wanted, names)
+		if c.Name == clients.SpringStream { // the binder sends message traces by default
+			names = append(slices.Clone(names), "trace")
+			s.create(ctx, "trace", c.Resource(layout, "trace"))
+		}
 		if r.rights {
 			s.createAccounts(ctx, stemOf(c, layout), names)
 		}

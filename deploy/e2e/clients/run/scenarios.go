@@ -61,11 +61,20 @@ var goScenarios = []string{
 	"tx-check", "retry-dlq", "err-secret", "err-right",
 }
 
+// springScenarios has the scenarios of each Spring library.
+var springScenarios = map[string][]string{
+	clients.SpringBoot:   {"tag-filter", "fifo-retry", "delay-time", "tx-check", "request-reply"},
+	clients.SpringBootV5: {"tag-filter", "fifo-retry", "delay-time", "tx-check"},
+	clients.SpringStream: {"tag-filter", "fifo-retry", "delay-level"},
+}
+
 // applies reports whether a client runs a scenario in a layout.
 func applies(scenario, client, layout string) bool {
 	switch {
 	case layout == failover || scenario == "failover":
 		return layout == failover && scenario == "failover" && client == clients.ClassicCpp
+	case springScenarios[client] != nil:
+		return layout != restarts && slices.Contains(springScenarios[client], scenario)
 	case slices.Contains(featureScenarios, scenario):
 		return hasFeature(scenario, client, layout)
 	case clients.IsClassic(client):
