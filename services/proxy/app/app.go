@@ -200,6 +200,7 @@ func newMessaging(c *Config, env *service.Env, shared *core.Core) (*grpcv2.Serve
 		CheckTypes: c.EnableTopicMessageTypeCheck, MaxBody: int(c.MaxMessageSize), MaxDelay: c.MaxDelayTime,
 		MinInvisible: c.MinInvisibleTime, PushPolling: c.LongPollingTimeout, Log: env.Logger,
 	}
+	o.Host, _ = os.Hostname() // without a name the address identifies the proxy
 	o.Tracer = tracer(c, env, "grpcv2")
 	return grpcv2.New(o, shared)
 }

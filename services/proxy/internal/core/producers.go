@@ -121,6 +121,13 @@ func (ps *Producers) Remove(p *Producer) {
 	}
 }
 
+// Has reports whether the client with this id is a producer at this proxy.
+func (ps *Producers) Has(id string) bool {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	return ps.newest(id) != nil
+}
+
 func (ps *Producers) newest(id string) *Producer {
 	if all := ps.byID[id]; len(all) > 0 {
 		return all[len(all)-1]

@@ -23,6 +23,7 @@ type connection struct {
 	answered   map[assignment]*recipient
 	lite       map[liteKey]liteCopy
 	litePruned time.Time
+	routes     map[routeKey]uint64 // the hash of the last route, for addSpare
 }
 
 // assignment is what a push consumer has one receive open for.

@@ -33,6 +33,7 @@ func (s *Server) QueryRoute(ctx context.Context, req *v2.QueryRouteRequest) (*v2
 				}
 			}
 		}
+		s.addSpare(ctx, resp)
 		return err
 	})
 	return resp, nil

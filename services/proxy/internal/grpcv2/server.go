@@ -26,6 +26,7 @@ type Options struct {
 	MaxDelay     time.Duration
 	MinInvisible time.Duration
 	PushPolling  time.Duration // the long poll that push consumers ask for
+	Host         string        // the name of this machine
 
 	Log    *slog.Logger
 	Tracer trace.Tracer // nil: no spans
