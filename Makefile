@@ -106,6 +106,10 @@ SCENES ?= all
 failover-scenes: build ## Automatic failover of three and five storages and of pairs with a witness, one kind of fault at a time (SCENES=kill,pause/5 FORM=broker LAYOUT=3,5,witness,mutual; all: 9 minutes).
 	@go run ./deploy/e2e/torture -bin $(BIN) -form $(FORM) -layout $(or $(LAYOUT),all) -scenes $(SCENES)
 
+.PHONY: pauses
+pauses: build ## Failed sends and pauses of 36 Java and Go clients in a rolling restart and in faults (SCENES=rolling,crashes,frozen-slave,silent-slave,silent-master SETUPS=broker,services,broker-balanced,services-balanced,release5,rocketmq; Java 17, Maven, haproxy; 3 to 6 minutes for each scene).
+	@go run ./deploy/e2e/pauses -bin $(BIN) -scenes $(SCENES) $(if $(SETUPS),-setups $(SETUPS))
+
 .PHONY: torture-ledger
 torture-ledger: build ## Whole ledgers killed, frozen, cut off, wiped, with a full disk and with nodes of another group, under load; histories checked (DURATION=10m SEED=n).
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -duration $(DURATION) -seed $(or $(SEED),0)

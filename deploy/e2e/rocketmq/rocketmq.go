@@ -42,7 +42,7 @@ var load []byte
 type RocketMQ struct {
 	Version   string
 	Home      string // ROCKETMQ_HOME
-	classpath string
+	Classpath string
 }
 
 // Installed says what is missing on this machine to run it.
@@ -72,7 +72,7 @@ func resolve(ctx context.Context, dir, version string, pom []byte) *RocketMQ {
 	for _, name := range []string{"namesrv", "broker", "tools"} { // 4.9 does not start without settings for its logs
 		write(filepath.Join(q.Home, "conf"), "logback_"+name+".xml", `<configuration><root level="OFF"/></configuration>`)
 	}
-	q.classpath = Classpath(ctx, filepath.Join(q.Home, "pom.xml"), "rocketmq="+version) + ":" + q.Home
+	q.Classpath = Classpath(ctx, filepath.Join(q.Home, "pom.xml"), "rocketmq="+version) + ":" + q.Home
 	return q
 }
 
@@ -85,7 +85,7 @@ func Classpath(ctx context.Context, pom, property string) string {
 
 // Compile compiles sources that are in its home, so that not every JVM that runs them has to.
 func (q *RocketMQ) Compile(ctx context.Context, names ...string) {
-	args := []string{"-proc:none", "-encoding", "UTF-8", "-cp", q.classpath, "-d", q.Home}
+	args := []string{"-proc:none", "-encoding", "UTF-8", "-cp", q.Classpath, "-d", q.Home}
 	runTool(ctx, q.Home, "javac", append(args, names...)...)
 }
 
@@ -97,7 +97,7 @@ func (q *RocketMQ) Java(dir string, flags []string, args ...string) *exec.Cmd {
 		"--add-opens=java.base/sun.nio.ch=ALL-UNNAMED",
 		"--add-exports=java.base/sun.nio.ch=ALL-UNNAMED", "--add-exports=java.base/jdk.internal.ref=ALL-UNNAMED",
 		"-Dfile.encoding=UTF-8", "-Duser.home=" + dir, "-Dlogback.configurationFile=" + filepath.Join(q.Home, "conf", "logback_broker.xml"),
-		"-cp", q.classpath,
+		"-cp", q.Classpath,
 	}, flags...)
 	cmd := exec.Command("java", append(all, args...)...) //nolint:noctx // who starts it ends it
 	cmd.Dir = dir

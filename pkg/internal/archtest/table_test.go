@@ -251,6 +251,7 @@ func table() map[string]string {
 		"deploy/e2e/waiting":                     "client",
 		"deploy/e2e/adminapi":                    "",
 		"deploy/e2e/pages":                       "",
+		"deploy/e2e/pauses":                      "backoff spawn clients cluster rocketmq internal/harness internal/judge internal/machines internal/must internal/steady",
 		"deploy/e2e/traces":                      "",
 		"deploy/e2e/backup":                      "",
 		"deploy/e2e/delivery":                    "pkg cluster waiting internal/harness internal/must",

@@ -9,6 +9,7 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import org.apache.rocketmq.acl.common.AclClientRPCHook;
@@ -39,6 +40,7 @@ public class Classic implements TransactionListener {
     private static final int RETRIES = 3;
     private static final int BATCH_SIZE = 3;
     private static final ThreadLocal<List<Message>> BATCH = ThreadLocal.withInitial(ArrayList::new);
+    private static final Map<String, TransactionMQProducer> JOINED = new ConcurrentHashMap<>();
     private static FileOutputStream history;
 
     private Classic() {}
@@ -47,13 +49,9 @@ public class Classic implements TransactionListener {
         history = new FileOutputStream(args[1], true);
         for (int i = 2; i < args.length; i++) {
             String[] words = args[i].split(":");
-            consume(args[0], words[0], words[1], words[2]);
+            consume(args[0], NAME, words[0], words[1], words[2]);
         }
-        TransactionMQProducer producer = new TransactionMQProducer(NAME, account());
-        producer.setNamesrvAddr(args[0]);
-        producer.setTransactionListener(new Classic());
-        producer.setCompressMsgBodyOverHowmuch(1 << 20); // the account reads the stored bodies
-        producer.start();
+        TransactionMQProducer producer = produce(args[0]);
         var transactions = Transactions.topics().isEmpty()
             ? null : new Transactions<>(new ClassicTransactions(args[0]), Classic::note);
         note("started", "-", new String[] {"-", "-", "0"});
@@ -65,10 +63,35 @@ public class Classic implements TransactionListener {
                 transactions.begin(line);
                 return;
             }
-            senders.computeIfAbsent(body[byStream ? 1 : 0], t -> Executors.newSingleThreadExecutor())
-                .execute(() -> send(producer, line, body));
+            if (body[3].equals("join")) {
+                senders.put(body[1], Executors.newSingleThreadExecutor());
+                senders.get(body[1]).execute(() -> join(args[0], body));
+                return;
+            }
+            String sender = body[byStream || senders.containsKey(body[1]) ? 1 : 0];
+            senders.computeIfAbsent(sender, t -> Executors.newSingleThreadExecutor())
+                .execute(() -> send(JOINED.getOrDefault(body[1], producer), line, body));
         });
         Runtime.getRuntime().halt(0);
+    }
+
+    private static TransactionMQProducer produce(String address) throws MQClientException {
+        TransactionMQProducer producer = new TransactionMQProducer(NAME, account());
+        producer.setNamesrvAddr(address);
+        producer.setTransactionListener(new Classic());
+        producer.setCompressMsgBodyOverHowmuch(1 << 20); // the account reads the stored bodies
+        producer.start();
+        return producer;
+    }
+
+    private static void join(String address, String[] body) {
+        try {
+            consume(address, body[1], body[4], body[0], "*");
+            JOINED.put(body[1], produce(address));
+        } catch (MQClientException e) {
+            e.printStackTrace();
+            Runtime.getRuntime().halt(1);
+        }
     }
 
     /** Signs requests with the account in the environment; null without one. */
@@ -77,7 +100,8 @@ public class Classic implements TransactionListener {
         return key == null ? null : new AclClientRPCHook(new SessionCredentials(key, secret));
     }
 
-    private static void consume(String address, String group, String topic, String tags) throws MQClientException {
+    private static void consume(String address, String name, String group, String topic, String tags)
+        throws MQClientException {
         DefaultMQPushConsumer c = new DefaultMQPushConsumer(group, account(), new AllocateMessageQueueAveragely());
         c.setNamesrvAddr(address);
         c.setMaxReconsumeTimes(RETRIES);
@@ -87,12 +111,12 @@ public class Classic implements TransactionListener {
             c.setPullThresholdForQueue(8);
         }
         if (topic.equals("fifo")) {
-            c.registerMessageListener((MessageListenerOrderly) (messages, context) -> work(group, messages.get(0))
+            c.registerMessageListener((MessageListenerOrderly) (messages, context) -> work(name, group, messages.get(0))
                 ? ConsumeOrderlyStatus.SUCCESS : ConsumeOrderlyStatus.SUSPEND_CURRENT_QUEUE_A_MOMENT);
         } else {
             c.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
                 context.setDelayLevelWhenNextConsume(1);
-                return work(group, messages.get(0))
+                return work(name, group, messages.get(0))
                     ? ConsumeConcurrentlyStatus.CONSUME_SUCCESS : ConsumeConcurrentlyStatus.RECONSUME_LATER;
             });
         }
@@ -183,14 +207,14 @@ public class Classic implements TransactionListener {
         }
     }
 
-    private static boolean work(String group, MessageExt m) {
+    private static boolean work(String name, String group, MessageExt m) {
         String[] body = new String(m.getBody(), StandardCharsets.UTF_8).split(" ");
-        note("began", group, body);
+        noteAs(name, "began", group, body);
         try {
             Thread.sleep(Long.parseLong(body[4]));
             boolean fails = body[3].equals("poison")
                 || body[3].equals("flaky") && new File("met-" + group + "-" + body[1] + "-" + body[2]).createNewFile();
-            note(fails ? "failed" : "consumed", group, body);
+            noteAs(name, fails ? "failed" : "consumed", group, body);
             return !fails;
         } catch (InterruptedException | IOException e) {
             throw new IllegalStateException(e);
@@ -198,7 +222,11 @@ public class Classic implements TransactionListener {
     }
 
     private static void note(String what, String group, String[] body) {
-        String line = String.join(" ", Long.toString(System.currentTimeMillis()), NAME, what, group, body[1], body[2]);
+        noteAs(JOINED.containsKey(body[1]) ? body[1] : NAME, what, group, body);
+    }
+
+    private static void noteAs(String name, String what, String group, String[] body) {
+        String line = String.join(" ", Long.toString(System.currentTimeMillis()), name, what, group, body[1], body[2]);
         try {
             history.write((line + "\n").getBytes(StandardCharsets.UTF_8));
         } catch (IOException e) {

@@ -8,6 +8,7 @@ import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.locks.LockSupport;
@@ -29,9 +30,14 @@ import org.apache.rocketmq.client.apis.producer.TransactionResolution;
  * push consumer has one thread and a small cache. With STEADY_TOPICS it sends to the topics of that list, and each
  * stream has a thread of its own. A stream whose name ends with -async, -fifo or -tx is sent that way. Lines for the
  * topics in STEADY_TRANSACTIONS go to Transactions.java.
+ *
+ * <p>The line "TOPIC STREAM 0 join GROUP" starts a further client, which has the stream's name and connections of its
+ * own. That client sends the stream, and consumes the topic as a member of the group.
  */
 public class Steady {
     private static final ClientServiceProvider PROVIDER = ClientServiceProvider.loadService();
+    private static final String NAME = "java";
+    private static final Map<String, Producer> JOINED = new ConcurrentHashMap<>();
     private static FileOutputStream history;
 
     private Steady() {}
@@ -47,7 +53,7 @@ public class Steady {
         ClientConfiguration c = options.build();
         for (int i = 2; i < args.length; i++) {
             String[] words = args[i].split(":");
-            consume(c, words[0], Map.of(words[1], new FilterExpression(words[2])));
+            consume(c, NAME, words[0], Map.of(words[1], new FilterExpression(words[2])));
         }
         String topics = System.getenv("STEADY_TOPICS");
         Producer producer = PROVIDER.newProducerBuilder().setClientConfiguration(c)
@@ -62,13 +68,29 @@ public class Steady {
                 transactions.begin(line);
                 return;
             }
-            senders.computeIfAbsent(body[topics == null ? 0 : 1], t -> Executors.newSingleThreadExecutor())
-                .execute(() -> send(producer, line, body));
+            if (body[3].equals("join")) {
+                senders.put(body[1], Executors.newSingleThreadExecutor());
+                senders.get(body[1]).execute(() -> join(c, body));
+                return;
+            }
+            String sender = body[topics != null || senders.containsKey(body[1]) ? 1 : 0];
+            senders.computeIfAbsent(sender, t -> Executors.newSingleThreadExecutor())
+                .execute(() -> send(JOINED.getOrDefault(body[1], producer), line, body));
         });
         Runtime.getRuntime().halt(0);
     }
 
-    private static void consume(ClientConfiguration c, String group, Map<String, FilterExpression> topics)
+    private static void join(ClientConfiguration c, String[] body) {
+        try {
+            consume(c, body[1], body[4], Map.of(body[0], FilterExpression.SUB_ALL));
+            JOINED.put(body[1], PROVIDER.newProducerBuilder().setClientConfiguration(c).build());
+        } catch (ClientException | RuntimeException e) {
+            e.printStackTrace();
+            Runtime.getRuntime().halt(1);
+        }
+    }
+
+    private static void consume(ClientConfiguration c, String name, String group, Map<String, FilterExpression> topics)
         throws ClientException {
         if (!group.equals("simple")) {
             var push = PROVIDER.newPushConsumerBuilder();
@@ -76,7 +98,7 @@ public class Steady {
                 push.setConsumptionThreadCount(1).setMaxCacheMessageCount(32);
             }
             push.setClientConfiguration(c).setConsumerGroup(group).setSubscriptionExpressions(topics)
-                .setMessageListener(m -> work(group, m) ? ConsumeResult.SUCCESS : ConsumeResult.FAILURE).build();
+                .setMessageListener(m -> work(name, group, m) ? ConsumeResult.SUCCESS : ConsumeResult.FAILURE).build();
             return;
         }
         SimpleConsumer simple = PROVIDER.newSimpleConsumerBuilder().setClientConfiguration(c).setConsumerGroup(group)
@@ -138,7 +160,7 @@ public class Steady {
         while (true) {
             try {
                 for (MessageView m : simple.receive(8, Duration.ofSeconds(10))) {
-                    if (!work("simple", m)) {
+                    if (!work(NAME, "simple", m)) {
                         break;
                     }
                     simple.ack(m);
@@ -157,14 +179,14 @@ public class Steady {
         return new String(bytes, StandardCharsets.UTF_8).split(" ");
     }
 
-    private static boolean work(String group, MessageView m) {
+    private static boolean work(String name, String group, MessageView m) {
         String[] body = words(m);
-        note("began", group, body);
+        noteAs(name, "began", group, body);
         try {
             Thread.sleep(Long.parseLong(body[4]));
             boolean fails = body[3].equals("poison")
                 || body[3].equals("flaky") && new File("met-" + group + "-" + body[1] + "-" + body[2]).createNewFile();
-            note(fails ? "failed" : "consumed", group, body);
+            noteAs(name, fails ? "failed" : "consumed", group, body);
             return !fails;
         } catch (InterruptedException | IOException e) {
             throw new IllegalStateException(e);
@@ -172,7 +194,11 @@ public class Steady {
     }
 
     private static void note(String what, String group, String[] body) {
-        String line = String.join(" ", Long.toString(System.currentTimeMillis()), "java", what, group, body[1], body[2]);
+        noteAs(JOINED.containsKey(body[1]) ? body[1] : NAME, what, group, body);
+    }
+
+    private static void noteAs(String name, String what, String group, String[] body) {
+        String line = String.join(" ", Long.toString(System.currentTimeMillis()), name, what, group, body[1], body[2]);
         try {
             history.write((line + "\n").getBytes(StandardCharsets.UTF_8));
         } catch (IOException e) {

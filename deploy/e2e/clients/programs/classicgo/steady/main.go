@@ -18,12 +18,10 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/rlog"
 )
 
-const (
-	name    = "classicgo"
-	retries = 3
-)
+const retries = 3
 
 type application struct {
+	name         string
 	names        []string
 	history      *os.File
 	producer     rocketmq.Producer
@@ -50,42 +48,68 @@ func main() {
 	// After the timeout of an async send, 2.1.2 calls the application and then reads the answer that it lacks.
 	primitive.PanicHandler = func(cause any) { log.Println("the client has panicked:", cause) }
 	rlog.SetLogLevel("warn")
-	a := &application{names: os.Args[1:2], history: must(os.OpenFile(os.Args[2], os.O_WRONLY|os.O_APPEND, 0))}
+	a := &application{
+		name: "classicgo", names: strings.Split(os.Args[1], ";"),
+		history: must(os.OpenFile(os.Args[2], os.O_WRONLY|os.O_APPEND, 0)),
+	}
 	for _, group := range os.Args[3:] {
 		words := strings.Split(group, ":")
-		a.consume(words[0], words[1], words[2])
+		a.consume(words[0], words[0], words[1], words[2])
 	}
-	options := func(group string) []producer.Option {
-		return []producer.Option{
-			producer.WithNameServer(a.names), producer.WithGroupName(group), producer.WithInstanceName(group),
-			producer.WithCompressMsgBodyOverHowmuch(1 << 20), producer.WithCredentials(account()),
-			producer.WithQueueSelector(producer.NewHashQueueSelector()), // random without a sharding key
-		}
-	}
-	a.producer = must(rocketmq.NewProducer(options(name)...))
-	a.transactions = must(rocketmq.NewTransactionProducer(a, options(name+"-tx")...))
+	a.producer = must(rocketmq.NewProducer(a.options(a.name)...))
+	a.transactions = must(rocketmq.NewTransactionProducer(a, a.options(a.name+"-tx")...))
 	check(a.producer.Start())
 	check(a.transactions.Start())
-	senders := map[string]chan string{}
+	senders := map[string]chan<- string{} // by topic, or by the stream of a client that has joined
 	for in := bufio.NewScanner(os.Stdin); in.Scan(); {
-		topic, _, _ := strings.Cut(in.Text(), " ")
-		if senders[topic] == nil {
-			lines := make(chan string, 1<<16)
-			senders[topic] = lines
-			go func() {
-				for line := range lines {
-					a.send(line)
-				}
-			}()
+		body := strings.Fields(in.Text())
+		switch topic, stream := body[0], body[1]; {
+		case body[3] == "join":
+			senders[stream] = a.join(stream, body[4], topic).sender()
+		case senders[stream] != nil:
+			senders[stream] <- in.Text()
+		default:
+			if senders[topic] == nil {
+				senders[topic] = a.sender()
+			}
+			senders[topic] <- in.Text()
 		}
-		senders[topic] <- in.Text()
 	}
 }
 
-func (a *application) consume(group, topic, tags string) {
+// options returns the options of a producer, whose group and instance have this name.
+func (a *application) options(name string) []producer.Option {
+	return []producer.Option{
+		producer.WithNameServer(a.names), producer.WithGroupName(name), producer.WithInstanceName(name),
+		producer.WithCompressMsgBodyOverHowmuch(1 << 20), producer.WithCredentials(account()),
+		producer.WithQueueSelector(producer.NewHashQueueSelector()), // random without a sharding key
+	}
+}
+
+// join starts a further client, whose consumer and producer share one instance.
+func (a *application) join(name, group, topic string) *application {
+	joined := &application{name: name, names: a.names, history: a.history}
+	joined.consume(name, group, topic, "*")
+	joined.producer = must(rocketmq.NewProducer(joined.options(name)...))
+	check(joined.producer.Start())
+	return joined
+}
+
+// sender returns a channel whose lines are sent one after the other.
+func (a *application) sender() chan<- string {
+	lines := make(chan string, 1<<16)
+	go func() {
+		for line := range lines {
+			a.send(line)
+		}
+	}()
+	return lines
+}
+
+func (a *application) consume(instance, group, topic, tags string) {
 	c := must(rocketmq.NewPushConsumer(consumer.WithNameServer(a.names), consumer.WithGroupName(group),
-		consumer.WithCredentials(account()),
-		consumer.WithInstance(group), consumer.WithConsumerOrder(topic == "fifo"), consumer.WithMaxReconsumeTimes(retries)))
+		consumer.WithCredentials(account()), consumer.WithInstance(instance),
+		consumer.WithConsumerOrder(topic == "fifo"), consumer.WithMaxReconsumeTimes(retries)))
 	check(c.Subscribe(topic, consumer.MessageSelector{Type: consumer.TAG, Expression: tags},
 		func(ctx context.Context, m ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 			if a.work(group, strings.Fields(string(m[0].Body))) {
@@ -184,5 +208,5 @@ func outcome(m *primitive.Message) primitive.LocalTransactionState {
 }
 
 func (a *application) note(what, group string, body []string) {
-	must(fmt.Fprintln(a.history, time.Now().UnixMilli(), name, what, group, body[1], body[2]))
+	must(fmt.Fprintln(a.history, time.Now().UnixMilli(), a.name, what, group, body[1], body[2]))
 }

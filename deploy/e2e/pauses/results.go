@@ -1,0 +1,80 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+)
+
+// shortPause is the longest pause that counts as unnoticed.
+const shortPause = 3 * time.Second
+
+// results is what a scene has found.
+type results struct {
+	Rows []row
+	// Findings has the messages that were not consumed, or that an ordered group consumed out of order or side by side.
+	Findings []string
+}
+
+// row is what one client family has noticed of one step.
+type row struct {
+	Step, Family string
+	// Plain and Ordered are the producers of messages without and with an ordering key.
+	Plain, Ordered sends
+	ConsumerPause  time.Duration
+}
+
+// sends is what some producers have noticed.
+type sends struct {
+	Confirmed, Failed int
+	Pause             time.Duration
+}
+
+func (s sends) String() string {
+	return fmt.Sprintf("%d of %d failed, %.1f s", s.Failed, s.Failed+s.Confirmed, s.Pause.Seconds())
+}
+
+func (r row) String() string {
+	return fmt.Sprintf("sends: %v; ordered: %v; consumers: %.1f s", r.Plain, r.Ordered, r.ConsumerPause.Seconds())
+}
+
+// goal returns what the manual promises for a row, or an empty text, and whether the promise has held.
+func (p plan) goal(r row) (promise string, held bool) {
+	noneFailed := r.Plain.Failed+r.Ordered.Failed == 0
+	switch {
+	case p.Setup == release5 || p.Setup == original:
+		return "", true
+	case p.Scene == rolling:
+		return "none fails, 3 s", noneFailed && max(r.Plain.Pause, r.Ordered.Pause, r.ConsumerPause) <= shortPause
+	case p.Setup != brokers || !strings.Contains(r.Step, "slave"):
+		return "", true
+	case r.Family == grpcJava:
+		return "only ordered sends fail", r.Plain.Failed == 0
+	}
+	return "none fails", noneFailed
+}
+
+// report adds the results of a scene that was played.
+func report(to *harness.Report, p plan) {
+	var found results
+	must.Do(json.Unmarshal(must.Get(os.ReadFile(p.resultsFile())), &found))
+	for _, r := range found.Rows {
+		what := fmt.Sprintf("%s, %s, %s", p.Setup, r.Step, r.Family)
+		if promise, held := p.goal(r); promise != "" {
+			to.Check(what, r, promise, held)
+		} else {
+			to.Note(what, "%v", r)
+		}
+	}
+	what := fmt.Sprintf("%s, %s: messages missed or out of order", p.Setup, p.Scene)
+	if p.Setup == release5 || p.Setup == original {
+		to.Note(what, "%d", len(found.Findings))
+	} else {
+		to.None(what, found.Findings)
+	}
+}

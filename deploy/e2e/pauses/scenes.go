@@ -1,0 +1,119 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"syscall"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/machines"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
+)
+
+// The scenes. Each concerns all processes of a machine.
+const (
+	rolling      = "rolling"       // each node is stopped in turn, the master last
+	crashes      = "crashes"       // each node is killed in turn, the master last
+	frozenSlave  = "frozen-slave"  // its kernel still accepts connections
+	silentSlave  = "silent-slave"  // its packets are dropped, as after a loss of power
+	silentMaster = "silent-master" // the same fault at the master
+)
+
+const (
+	// routeInterval is the time between a client's requests for a route.
+	routeInterval = 30 * time.Second
+	patience      = 3 * time.Minute
+)
+
+// stage is the machines and the applications of one scene.
+type stage struct {
+	plan
+	hosts   map[string]*machines.Machine
+	nodes   []*node // the first one is the master at the start
+	load    *steady.Load
+	steps   []step
+	results results
+}
+
+// step is a part of a scene that gets its own figures. It lasts until the next step begins.
+type step struct {
+	name  string
+	began time.Time
+}
+
+func (s *stage) play(ctx context.Context) {
+	network := must.Get(machines.NewNetwork(ctx, s.Dir))
+	s.hosts = map[string]*machines.Machine{}
+	for _, name := range append([]string{"mq-0", "mq-1", "mq-2", "balancer"}, families...) {
+		s.hosts[name] = must.Get(network.Add(ctx, name))
+	}
+	s.startServers(ctx)
+	s.startApplications(ctx)
+	s.disturb(ctx)
+	must.Sleep(ctx, routeInterval+shortPause) // clients may move back to the node that has returned
+	s.begin("end")
+	var groups []judge.ConsumerGroup
+	for _, family := range families {
+		groups = append(groups, groupsOf(family)...)
+	}
+	s.results.Findings = judge.Texts(s.load.Audit(ctx, patience, groups...))
+	if s.Scene == rolling { // after a crash, a message may be delivered again while its first listener still runs
+		s.results.Findings = append(s.results.Findings, judge.Texts(s.load.Overlaps(judge.SameStream, groups...))...)
+	}
+	for i, next := range s.steps[1:] {
+		s.results.Rows = append(s.results.Rows, s.measure(s.steps[i], next.began)...)
+	}
+}
+
+func (s *stage) disturb(ctx context.Context) {
+	master, slave := s.nodes[0], s.nodes[1]
+	turns := []*node{slave, s.nodes[2]}
+	if s.failsOver() {
+		turns = append(turns, master)
+	}
+	switch s.Scene {
+	case rolling:
+		for _, n := range turns {
+			s.outage(ctx, "restart", n, func() { n.stop(ctx) }, func() { n.start(ctx) })
+		}
+	case crashes:
+		for _, n := range turns {
+			s.outage(ctx, "crash", n, n.kill, func() { n.start(ctx) })
+		}
+	case frozenSlave:
+		s.outage(ctx, "freeze", slave, func() { slave.signal(syscall.SIGSTOP) }, func() { slave.signal(syscall.SIGCONT) })
+	case silentSlave:
+		s.silence(ctx, slave)
+	case silentMaster:
+		s.silence(ctx, master)
+	}
+}
+
+func (s *stage) silence(ctx context.Context, n *node) {
+	s.outage(ctx, "silence", n, func() { must.Do(n.CutOff(ctx)) }, func() { must.Do(n.Reconnect(ctx)) })
+}
+
+// outage is a step in which a node is away. As in the manual, it ends as soon as the broker group is healthy again.
+func (s *stage) outage(ctx context.Context, fault string, n *node, leave, comeBack func()) {
+	role := "slave"
+	if s.isMaster(ctx, n) {
+		role = "master"
+	}
+	began := s.begin(fmt.Sprintf("%s of the %s %s", fault, role, n.Name))
+	leave()
+	s.say("%s is away after %.1f s", n.Name, time.Since(began.began).Seconds())
+	must.Sleep(ctx, s.Away)
+	comeBack()
+	s.awaitHealth(ctx)
+	for _, r := range s.measure(began, time.Now()) {
+		s.say("so far, %s: %v", r.Family, r)
+	}
+}
+
+func (s *stage) begin(name string) step {
+	s.say("%s", name)
+	s.steps = append(s.steps, step{name, time.Now()})
+	return s.steps[len(s.steps)-1]
+}
