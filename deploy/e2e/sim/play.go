@@ -82,13 +82,14 @@ func Play(ctx context.Context, o Options) (Result, error) {
 		r.play(ctx)
 	}
 	simulated := time.Since(r.began)
-	err = errors.Join(err, r.apps.Close(), r.cluster.Close())
+	err = errors.Join(err, r.cluster.Close())
 	stop()
 	running.Wait()
 	time.Sleep(time.Minute) // for the timers that closed clients have left; the bubble fails if a goroutine stays
 	r.checkTraces()
 	r.result.Simulated, r.result.Confirmed, r.result.Digest = simulated, r.history.Confirmed(), r.digest.Sum64()
 	r.result.Exercised, r.result.Abandoned = r.history.Exercised(), r.world.Abandoned()
+	r.result.Cases = r.history.Cases()
 	if r.world.Archive {
 		r.result.Disturbed = r.world.Bucket.Disturbed()
 	}
@@ -124,20 +125,15 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	r.now, r.clients = newSituation(r.world), r.world.Net.NewHost()
 	r.ownHours = r.chooseRetentions()
 	r.logSettings()
-	var proxies, brokers []string
-	for _, g := range r.world.Groups {
-		brokers = append(brokers, g.Name)
-	}
+	var proxies []string
 	for _, m := range r.world.Proxies {
 		proxies = append(proxies, fmt.Sprint(m.Name, ":", world.ProxyPort))
 	}
-	r.apps, err = apps.New(apps.Options{
-		Network: network.New(r.world.WithNames(r.clients.NewSockets())), Proxies: proxies, Brokers: brokers,
+	r.apps = apps.New(apps.Options{
+		Network: network.New(r.world.WithNames(r.clients.NewSockets())), Proxies: proxies, Harmed: r.isHarmed,
 		History: r.history, SlowConsumer: r.world.Retention, Absences: r.fallsBehind(), Log: r.log,
+		Dice: rand.New(rand.NewPCG(^o.Seed, stream.Sum64())),
 	})
-	if err != nil {
-		return nil, err
-	}
 	keys, err := rights.ParseKeys([]byte(world.ClusterKey))
 	if err == nil {
 		r.access = admin.Options{Network: network.New(r.world.Net.NewHost().NewSockets()), Patience: statusPatience}
@@ -146,10 +142,7 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 		}
 		r.cluster, err = r.openCluster(ctx)
 	}
-	if err != nil {
-		return nil, errors.Join(err, r.apps.Close())
-	}
-	return r, nil
+	return r, err
 }
 
 func (r *run) logSettings() {

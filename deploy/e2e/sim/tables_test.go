@@ -3,7 +3,6 @@ package sim
 import (
 	"bytes"
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -49,7 +48,7 @@ func onStage(t *testing.T, layout string, form world.Form, scene func(*stage)) {
 		var running sync.WaitGroup
 		running.Go(func() { s.world.Run(machines) })
 		defer func() {
-			_ = errors.Join(s.apps.Close(), s.cluster.Close())
+			_ = s.cluster.Close()
 			stop()
 			running.Wait()
 			time.Sleep(time.Minute) // see Play

@@ -23,6 +23,8 @@ type Result struct {
 	// Confirmed counts messages.
 	Confirmed int
 	judge.Exercised
+	// Cases counts what only some runs play, by its name.
+	Cases map[string]int
 	// Disturbed counts the calls to the bucket that had a mishap.
 	Disturbed int
 	// Forced counts the forced promotions that have replaced a master without a handover.

@@ -35,6 +35,8 @@ const (
 	PassedOver Check = "passed-over"
 	// Unsubscribed: a message of a lite topic has come to a member that had no subscription to it.
 	Unsubscribed Check = "unsubscribed"
+	// Unfiltered: a message has come to a group whose filter rejects it.
+	Unfiltered Check = "unfiltered"
 	// Early: a delayed message has come before its time.
 	Early Check = "early"
 	// Uncommitted: the message of a transaction has come without a commit.

@@ -31,11 +31,14 @@ type History struct {
 	restoreSkips []restoreSkip
 	lackedTopics []lackedTopic
 	deleted      map[string]int // objects, by their kinds
+
+	cases cases
 }
 
 // New begins a history.
 func New() *History {
 	return &History{
+		cases: newCases(),
 		began: time.Now(), byID: map[string]*message{}, states: map[string][]State{}, changes: map[Entry]change{},
 		logs: map[string]*logs{}, deleted: map[string]int{}, absences: map[string][]period{},
 		misses: map[string][]period{}, risks: map[string][]period{},
@@ -60,6 +63,8 @@ type Message struct {
 	Transactional bool
 	// Once says that the topic has a window for repeats.
 	Once bool
+	// Unwanted says that the filter of the topic's group rejects the message.
+	Unwanted bool
 }
 
 type message struct {

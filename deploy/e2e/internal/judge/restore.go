@@ -147,7 +147,7 @@ func (h *History) wrongOffsets(r Restore, name string) (all []Finding) {
 			}
 			for _, e := range q {
 				m := h.byID[e.ID]
-				if e.offset >= at.Offset || m == nil || m.Topic != group || e.Topic != group ||
+				if e.offset >= at.Offset || m == nil || m.Topic != group || e.Topic != group || m.Unwanted ||
 					e.Offset < removed || moved[e.ID] > e.Offset {
 					continue
 				}

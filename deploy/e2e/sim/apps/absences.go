@@ -27,6 +27,6 @@ func (a *Apps) newAbsences(sending <-chan struct{}) absences {
 func (a absences) await(ctx context.Context, c client) {
 	away := func() bool { return a.sending != nil && time.Since(a.since)%absenceEvery > absenceEvery-absenceTime }
 	for away() && sleepWhile(ctx, a.sending, time.Second) {
-		c.noteServed()
+		c.away(time.Second)
 	}
 }

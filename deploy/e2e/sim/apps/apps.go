@@ -2,7 +2,6 @@ package apps
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -10,11 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
-	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/network"
 )
 
@@ -23,13 +19,11 @@ const (
 	requestTimeout = 3 * time.Second
 	// Retries is how often a message is tried again before it becomes a dead letter.
 	Retries = 2
-	// failOnceIn is how rarely a listener fails on an ordinary message.
-	failOnceIn = 25
 	// poison ends the id of a message on which listeners always fail.
 	poison = "-poison"
 )
 
-// Stream is a topic with one producer, and a consumer group of the same name.
+// Stream is a topic with its producers, and a consumer group of the same name.
 type Stream struct {
 	Topic   string
 	Type    v2.MessageType
@@ -67,8 +61,10 @@ type Options struct {
 	Network *network.Network
 	// Proxies are the endpoints, and the name servers.
 	Proxies []string
-	// Brokers are the names of the broker groups.
-	Brokers []string
+	// Harmed reports whether the machine of an address has a fault. It decides what is excused, and steers no client.
+	Harmed func(addr string) bool
+	// Dice choose the habits of the applications.
+	Dice    *rand.Rand
 	History *judge.History
 	// SlowConsumer lets the first stream's consumer fall behind, so that it reads where retention removes.
 	SlowConsumer bool
@@ -80,59 +76,49 @@ type Options struct {
 
 // Apps are all applications. The methods may be called concurrently.
 type Apps struct {
-	o     Options
-	conns []*grpc.ClientConn // to the proxies
+	o      Options
+	habits map[string]habits // by topic
 	// latecomers are the consumers that Run is to start.
 	latecomers chan func(context.Context)
 
-	mu     sync.Mutex // guards served
+	mu     sync.Mutex      // guards the following
+	paused map[string]bool // by topic
 	served map[string]time.Time
 }
 
 // New makes the applications, which connect when they run.
-func New(o Options) (*Apps, error) {
-	a := &Apps{o: o, latecomers: make(chan func(context.Context)), served: map[string]time.Time{}}
-	for _, addr := range o.Proxies {
-		conn, err := grpcx.Dial(addr, grpcx.ClientOptions{Network: o.Network})
-		if err != nil {
-			return nil, errors.Join(err, a.Close())
-		}
-		a.conns = append(a.conns, conn)
+func New(o Options) *Apps {
+	a := &Apps{
+		o: o, habits: map[string]habits{}, latecomers: make(chan func(context.Context)),
+		paused: map[string]bool{}, served: map[string]time.Time{},
 	}
-	return a, nil
+	for _, s := range Streams() {
+		h := chooseHabits(o.Dice, s)
+		if a.fallsBehind(s) {
+			h.members, h.push = 1, false
+		}
+		a.habits[s.Topic] = h
+		o.Log(s.Topic, fmt.Sprintf("has the habits %+v", h))
+	}
+	return a
 }
 
-// Close closes the connections.
-func (a *Apps) Close() (err error) {
-	for _, conn := range a.conns {
-		err = errors.Join(err, conn.Close())
-	}
-	return err
-}
+func (a *Apps) fallsBehind(s Stream) bool { return a.o.SlowConsumer && s == Streams()[0] }
 
 // Run runs all streams until ctx ends. Producers send until sending is closed, and answer checks after that too.
 func (a *Apps) Run(ctx context.Context, sending <-chan struct{}) {
 	var all sync.WaitGroup
 	defer all.Wait()
 	for _, s := range Streams() {
-		var p producer
-		if s.Classic {
-			p = a.newClassicProducer(s)
-		} else {
-			p = a.newGRPCProducer(s)
+		g := a.newGroup(s, sending)
+		members, run := g.members, g.runMembers
+		if s.Type == v2.MessageType_LITE {
+			members, run = liteMembers, g.runLiteMembers
 		}
-		switch {
-		case s.Type == v2.MessageType_LITE:
-			for place := range liteMembers {
-				all.Go(func() { a.runLiteMembers(ctx, sending, s, place) })
-			}
-		case s.Classic:
-			all.Go(func() { a.newStreamConsumer(s, sending).run(ctx) })
-		default:
-			all.Go(func() { a.consumeByGRPC(ctx, sending, s) })
+		for place := range members {
+			all.Go(func() { run(ctx, sending, place) })
 		}
-		all.Go(func() { p.run(ctx) })
-		all.Go(func() { a.produce(ctx, sending, s, p) })
+		all.Go(func() { a.produce(ctx, sending, s) })
 	}
 	all.Go(func() { a.broadcast(ctx, sending) })
 	for {
@@ -145,40 +131,25 @@ func (a *Apps) Run(ctx context.Context, sending <-chan struct{}) {
 	}
 }
 
-// Served returns when each producer last had a send confirmed, and each consumer last got a message.
+// Served returns when each producer last had a send confirmed, and each consumer last got a message. The time lies
+// ahead while an application waits by its own doing.
 func (a *Apps) Served() map[string]time.Time {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return maps.Clone(a.served)
 }
 
-// client is one producer or consumer.
-type client struct {
-	*Apps
-	name string
+// Pause says whether the producers of a topic begin no sends.
+func (a *Apps) Pause(topic string, paused bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.paused[topic] = paused
 }
 
-func (a *Apps) newClient(s Stream, role string) client {
-	c := client{a, s.Topic + "/" + role}
-	c.noteServed()
-	return c
-}
-
-func (c client) noteServed() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.served[c.name] = time.Now()
-}
-
-func (c client) logf(format string, args ...any) { c.o.Log(c.name, fmt.Sprintf(format, args...)) }
-
-// listen is the listener of all consumers. It never fails in a FIFO topic, where it would have to wait.
-func (c client) listen(s Stream, body []byte, from string) (failed bool, acked func()) {
-	id := IDOf(body)
-	failed = s.Type != v2.MessageType_FIFO && (strings.HasSuffix(id, poison) || rand.N(failOnceIn) == 0)
-	c.logf("gets %s from %s; the listener fails: %t", id, from, failed)
-	c.noteServed()
-	return failed, c.o.History.Deliver(id, failed)
+func (a *Apps) isPaused(topic string) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.paused[topic]
 }
 
 // IDOf returns the id of the message that has this body.

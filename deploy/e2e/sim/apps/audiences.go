@@ -2,6 +2,7 @@ package apps
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"time"
 
@@ -20,28 +21,33 @@ const (
 )
 
 // offsetFile has the offsets of a broadcasting consumer. It outlasts the consumer's restarts.
-type offsetFile map[queue]*position
+type offsetFile map[queue]int64
 
 // newAudience makes a classic consumer whose listener never fails. It is not among the clients that must be served.
-func (a *Apps) newAudience(group, model, from string, to *judge.Audience) classicConsumer {
-	c := newClassicConsumer(client{a, group + "/consumer"}, group, model, from, audienceTopic)
-	c.listener = func(_ context.Context, q queue, v *record.View) {
-		if c.broadcasts {
-			c.logf("gets %s from %v at %d", IDOf(v.Body), q, v.QueueOffset)
+func (a *Apps) newAudience(id, group, model, from string, to *judge.Audience) *classicConsumer {
+	s := subscription{groupName: group, topic: audienceTopic, model: model, from: from, filter: noFilter}
+	c := newClassicConsumer(client{Apps: a, name: group + "/" + id}, javaClient, s)
+	c.accept = func(q queue, v *record.View, _ time.Time) listening {
+		return func(context.Context) bool {
+			if model == broadcasting {
+				c.logf("gets %s from %v at %d", IDOf(v.Body), q, v.QueueOffset)
+			}
+			to.Deliver(IDOf(v.Body))
+			return true
 		}
-		to.Deliver(IDOf(v.Body))
 	}
 	return c
 }
 
-// broadcast runs a broadcasting consumer until ctx ends. Until sending is closed, it is away from time to time.
+// broadcast runs a broadcasting consumer until ctx ends. Until sending is closed, it is away from time to time. It may
+// return with another client id, as in a container that gets a new address and keeps its volume.
 func (a *Apps) broadcast(ctx context.Context, sending <-chan struct{}) {
 	const group = "broadcast"
 	audience, file := a.o.History.Broadcaster(group, audienceTopic), offsetFile{}
-	for ctx.Err() == nil {
-		c := a.newAudience(group, broadcasting, fromFirst, audience)
+	for id := 1; ctx.Err() == nil; {
+		c := a.newAudience(fmt.Sprint("consumer-", id), group, broadcasting, fromFirst, audience)
 		c.file = file
-		c.runUntil(ctx, func() {
+		runUntil(ctx, c.run, func() {
 			if !sleepWhile(ctx, sending, rand.N(longestStay)) {
 				<-ctx.Done()
 			}
@@ -52,6 +58,10 @@ func (a *Apps) broadcast(ctx context.Context, sending <-chan struct{}) {
 		}
 		c.logf("stops for %v", absence)
 		sleepWhile(ctx, sending, absence)
+		if ctx.Err() == nil && rand.N(2) == 0 {
+			c.count("new ids of the broadcaster")
+			id++
+		}
 	}
 }
 
@@ -70,26 +80,13 @@ func sleepWhile(ctx context.Context, sending <-chan struct{}, d time.Duration) b
 // the end. The member stops when it has got the messages from before the group was created.
 func (a *Apps) StartEarliest(group string, created time.Time) {
 	audience := a.o.History.EarliestGroup(group, audienceTopic, created)
-	c := a.newAudience(group, clustering, fromLast, audience)
+	c := a.newAudience("consumer", group, clustering, fromLast, audience)
 	a.latecomers <- func(ctx context.Context) {
 		c.logf("starts")
-		c.runUntil(ctx, func() {
+		runUntil(ctx, c.run, func() {
 			for backoff.Sleep(ctx, commitInterval) && !audience.HasAll() {
 			}
 		})
 		c.logf("stops")
 	}
-}
-
-// runUntil runs the consumer until wait returns.
-func (c classicConsumer) runUntil(ctx context.Context, wait func()) {
-	ctx, stop := context.WithCancel(ctx)
-	stopped := make(chan struct{})
-	go func() {
-		defer close(stopped)
-		c.run(ctx)
-	}()
-	wait()
-	stop()
-	<-stopped
 }

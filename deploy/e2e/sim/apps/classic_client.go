@@ -4,206 +4,191 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"math/rand/v2"
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
-
-	"github.com/tandemlog/tandem/pkg/backoff"
-)
-
-const (
-	// routeInterval is how often a classic client reads its routes, and sends heartbeats.
-	routeInterval = 30 * time.Second
-	permWrite     = 2
 )
 
 type object = map[string]any
 
-// queue is a queue of a topic in a broker group.
-type queue struct {
-	topic, broker string
-	id            int
+func encode(o object) []byte {
+	body, _ := json.Marshal(o) // it has only texts and numbers
+	return body
 }
 
-func (q queue) String() string { return fmt.Sprint(q.topic, "/", q.broker, "/", q.id) }
-
-// route is the answer of a name server.
-type route struct {
-	BrokerDatas []struct {
-		BrokerName  string
-		BrokerAddrs map[string]string
-	}
-	QueueDatas []struct {
-		BrokerName                          string
-		Perm, ReadQueueNums, WriteQueueNums int
-	}
-}
-
-// classicClient is what classic producers and consumers have in common: a route, and connections.
+// classicClient is what classic producers and consumers have in common: routes, heartbeats and connections. Its methods
+// may be called concurrently.
 type classicClient struct {
 	client
-	topic      string
-	heartbeat  []byte
-	serve      func(*classicConn, packet) // takes the proxy's requests, and must not wait
-	nameServer int                        // of the goroutine of run
-	routed     chan struct{}              // is closed once there is a route
-	readers    sync.WaitGroup
+	family    family
+	topics    []string
+	heartbeat func() []byte
+	consumes  bool
+	serve     func(*classicConn, packet) // takes the proxy's requests, and must not wait
+	// rebalanceNow wakes the rebalance of a consumer.
+	rebalanceNow chan struct{}
 
-	state             sync.Mutex // guards the following
-	open              map[string]*classicConn
-	brokers           map[string]string // their addresses
-	readable, written []queue
+	nameServers    []string
+	nameServerTurn atomic.Int64
+	requests       atomic.Int32
+	readers        sync.WaitGroup
+
+	state   sync.Mutex              // guards the following
+	current map[string]*classicConn // by address
+	open    []*classicConn          // also those that have got GO_AWAY
+	closed  bool
+	routes  map[string]route
+	brokers map[string]map[string]string // their addresses by broker id
 }
 
-func newClassicClient(c client, topic string, heartbeat object) *classicClient {
+func newClassicClient(c client, f family, heartbeat object, topics ...string) *classicClient {
 	heartbeat["clientID"] = c.name
-	body, _ := json.Marshal(heartbeat) // it has only texts
+	if f == goClient {
+		c.count("classic Go clients")
+	}
 	return &classicClient{
-		client: c, topic: topic, heartbeat: body, serve: func(*classicConn, packet) {},
-		nameServer: rand.N(len(c.o.Proxies)), routed: make(chan struct{}),
-		open: map[string]*classicConn{}, brokers: map[string]string{},
+		client: c, family: f, topics: topics, nameServers: c.shuffledProxies(),
+		heartbeat: func() []byte { return encode(heartbeat) },
+		consumes:  heartbeat["consumerDataSet"] != nil, rebalanceNow: make(chan struct{}, 1),
+		current: map[string]*classicConn{}, routes: map[string]route{}, brokers: map[string]map[string]string{},
 	}
 }
 
-// run reads the route and sends heartbeats until ctx ends, and then closes the connections.
-func (c *classicClient) run(ctx context.Context) {
-	for ctx.Err() == nil && !c.readRoute(ctx) {
-		backoff.Sleep(ctx, time.Second)
-	}
-	close(c.routed)
-	for pause := rand.N(routeInterval); backoff.Sleep(ctx, pause); pause = routeInterval {
-		c.readRoute(ctx)
-		for _, broker := range c.brokerNames() {
-			if _, err := c.call(ctx, requestTimeout, broker, heartbeat, fields{}, c.heartbeat); err != nil {
-				c.logf("cannot send a heartbeat: %v", err)
-			}
-		}
-	}
+func (c *classicClient) lockState() (unlock func()) {
 	c.state.Lock()
+	return c.state.Unlock
+}
+
+func (c *classicClient) wakeRebalance() {
+	select {
+	case c.rebalanceNow <- struct{}{}:
+	default:
+	}
+}
+
+// run reads routes and sends heartbeats until ctx ends, and then closes the connections.
+func (c *classicClient) run(ctx context.Context) {
+	c.readRoutes(ctx)
+	c.sendHeartbeats(ctx)
+	c.wakeRebalance()
+	var timers sync.WaitGroup
+	phase := rand.N(routeInterval) // real applications do not all start at the same moment
+	timers.Go(func() { every(ctx, phase, routeInterval, c.readRoutes) })
+	timers.Go(func() { every(ctx, phase+time.Second, routeInterval, c.sendHeartbeats) })
+	timers.Wait()
+	unlock := c.lockState()
 	for _, conn := range c.open {
 		conn.close()
 	}
-	c.open = nil
-	c.state.Unlock()
+	c.closed = true
+	unlock()
 	c.readers.Wait()
 }
 
-// readRoute turns to the next name server only if one does not answer. After a refusal it keeps the old route.
-func (c *classicClient) readRoute(ctx context.Context) (ok bool) {
-	for range c.o.Proxies {
-		p, err := c.callAt(ctx, requestTimeout, c.o.Proxies[c.nameServer], getRoute, fields{"topic": c.topic}, nil)
-		if err != nil {
-			c.logf("cannot read its route: %v", err)
-			c.nameServer = (c.nameServer + 1) % len(c.o.Proxies)
-			continue
-		}
-		var r route
-		if p.Code != success || json.Unmarshal(p.body, &r) != nil {
-			c.logf("gets no route from %s: %v", c.o.Proxies[c.nameServer], p.refusal())
-			return false
-		}
-		c.take(r)
-		return true
-	}
-	return false
-}
-
-func (c *classicClient) take(r route) {
-	c.state.Lock()
-	defer c.state.Unlock()
-	for _, b := range r.BrokerDatas {
-		c.brokers[b.BrokerName] = b.BrokerAddrs["0"]
-	}
-	c.readable, c.written = nil, nil
-	for _, q := range r.QueueDatas {
-		for id := range q.ReadQueueNums {
-			c.readable = append(c.readable, queue{c.topic, q.BrokerName, id})
-			if id < q.WriteQueueNums && q.Perm&permWrite != 0 {
-				c.written = append(c.written, queue{c.topic, q.BrokerName, id})
+// sendHeartbeats reaches the masters, and for a consumer all further broker ids too. The Go client leaves out the rest
+// of a broker group after a failure.
+func (c *classicClient) sendHeartbeats(ctx context.Context) {
+	for _, byID := range c.brokerAddresses() {
+		for id, addr := range byID {
+			if id != masterID && !c.consumes {
+				continue
+			}
+			if _, err := c.callAt(ctx, addr, request{code: heartbeat, body: c.heartbeat()}); err != nil {
+				if c.logf("cannot send a heartbeat: %v", err); c.family == goClient {
+					break
+				}
 			}
 		}
 	}
-	slices.SortStableFunc(c.written, func(a, b queue) int { return cmp.Compare(a.broker, b.broker) })
 }
 
-// queues returns the queues of the last route. The caller must not change them.
-func (c *classicClient) queues() (readable, written []queue) {
-	c.state.Lock()
-	defer c.state.Unlock()
-	return c.readable, c.written
-}
-
-func (c *classicClient) brokerNames() []string {
-	c.state.Lock()
-	defer c.state.Unlock()
-	return slices.Sorted(maps.Keys(c.brokers))
-}
-
-func (c *classicClient) addressOf(broker string) string {
-	c.state.Lock()
-	defer c.state.Unlock()
-	return c.brokers[broker]
-}
-
-// call asks the address that the route has for a broker group.
-func (c *classicClient) call(
-	ctx context.Context, timeout time.Duration, broker string, code int32, f fields, body []byte,
-) (packet, error) {
-	f["bname"] = broker
-	return c.callAt(ctx, timeout, c.addressOf(broker), code, f, body)
-}
-
-func (c *classicClient) callAt(
-	ctx context.Context, timeout time.Duration, addr string, code int32, f fields, body []byte,
-) (packet, error) {
-	conn, err := c.connect(ctx, addr)
-	if err != nil {
-		return packet{}, err
+// call asks the address that the route has for a broker group. Only the Java client names the broker group.
+func (c *classicClient) call(ctx context.Context, broker string, req request) (packet, error) {
+	if c.family == javaClient && req.fields != nil {
+		req.fields["bname"] = broker
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	return c.callAt(ctx, c.addressOf(broker), req)
+}
+
+// callAt repeats a request once on a new connection after GO_AWAY, which only the Java client knows.
+func (c *classicClient) callAt(ctx context.Context, addr string, req request) (packet, error) {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(req.timeout, requestTimeout))
 	defer cancel()
-	return conn.call(ctx, code, f, body)
-}
-
-// notify sends a one-way request, whose failure a client does not learn.
-func (c *classicClient) notify(ctx context.Context, broker string, code int32, f fields) {
-	f["bname"] = broker
-	if conn, err := c.connect(ctx, c.addressOf(broker)); err == nil {
-		conn.write(code, f, nil, nil)
+	for repeated := false; ; repeated = true {
+		conn, err := c.connect(ctx, addr)
+		if err != nil {
+			return packet{}, err
+		}
+		p, err := conn.call(ctx, req)
+		switch {
+		case err != nil || req.oneWay || p.Code != goAway || c.family == goClient:
+			return p, err
+		case repeated:
+			conn.close()
+			return packet{}, p.refusal()
+		}
+		conn.abandoned.Store(true)
 	}
 }
 
-// connect returns the connection to an address. A new connection begins with a heartbeat, as in the Java client 5.
+// connection returns the connection that takes the requests for an address, or nil.
+func (c *classicClient) connection(addr string) *classicConn {
+	defer c.lockState()()
+	if conn := c.current[addr]; conn.usable() {
+		return conn
+	}
+	return nil
+}
+
 func (c *classicClient) connect(ctx context.Context, addr string) (*classicConn, error) {
-	c.state.Lock()
-	conn := c.open[addr]
-	c.state.Unlock()
-	if conn != nil && !conn.isBroken() {
-		return conn, nil
+	if conn := c.connection(addr); conn != nil || ctx.Err() != nil {
+		return conn, ctx.Err()
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	dialing, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	raw, err := c.o.Network.Dial(ctx, "tcp", addr)
+	raw, err := c.o.Network.Dial(dialing, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
-	dialed := &classicConn{Conn: raw, broken: make(chan struct{}), waiting: map[int32]chan packet{}}
-	c.state.Lock()
-	defer c.state.Unlock()
-	switch {
-	case c.open == nil:
-		dialed.close()
-		return nil, net.ErrClosed
-	case c.open[addr] != conn: // another goroutine was faster
-		dialed.close()
-	default:
-		c.open[addr] = dialed
-		c.readers.Go(func() { dialed.read(c.serve) })
-		dialed.write(heartbeat, nil, c.heartbeat, make(chan packet, 1))
+	conn := &classicConn{
+		Conn: raw, family: c.family, requests: &c.requests,
+		broken: make(chan struct{}), waiting: map[int32]chan packet{},
 	}
-	return c.open[addr], nil
+	defer c.lockState()()
+	switch {
+	case c.closed:
+		conn.close()
+		return nil, net.ErrClosed
+	case c.current[addr].usable(): // another goroutine was faster
+		conn.close()
+	default:
+		c.adopt(addr, conn)
+	}
+	return c.current[addr], nil
+}
+
+// adopt takes a new connection. If it leads to a broker, the Java client sends a heartbeat, and then rebalances. The
+// caller holds the lock of the state.
+func (c *classicClient) adopt(addr string, conn *classicConn) {
+	c.current[addr], c.open = conn, append(c.open, conn)
+	c.readers.Go(func() {
+		conn.read(c.serve)
+		defer c.lockState()()
+		c.open = slices.DeleteFunc(c.open, func(other *classicConn) bool { return other == conn })
+	})
+	for _, byID := range c.brokers {
+		if c.family == javaClient && slices.Contains(slices.Collect(maps.Values(byID)), addr) {
+			c.readers.Go(func() { // the request that has made the connection does not wait for this one
+				select {
+				case <-conn.write(request{code: heartbeat, body: c.heartbeat()}):
+					c.wakeRebalance()
+				case <-conn.broken:
+				}
+			})
+		}
+	}
 }

@@ -2,11 +2,15 @@ package apps
 
 import (
 	"bufio"
+	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
@@ -14,21 +18,34 @@ import (
 
 // Codes of requests.
 const (
+	sendMessageV1    = 10
 	pullMessage      = 11
 	queryOffset      = 14
 	updateOffset     = 15
 	maxOffset        = 30
 	heartbeat        = 34
+	unregister       = 35
 	sendBack         = 36
 	endTransaction   = 37
+	listMembers      = 38
 	checkTransaction = 39
+	membersChanged   = 40
+	lockQueues       = 41
+	unlockQueues     = 42
 	getRoute         = 105
+	resetOffsets     = 220
 	sendMessage      = 310
+	sendBatch        = 320
 )
 
 // Codes of answers.
 const (
 	success         = 0
+	systemError     = 1
+	systemBusy      = 2
+	notAvailable    = 14
+	noPermission    = 16
+	noTopic         = 17
 	pullNotFound    = 19
 	pullRetry       = 20
 	pullOffsetMoved = 21
@@ -36,26 +53,60 @@ const (
 	goAway          = 1500
 )
 
-// javaVersion is the ordinal of RocketMQ 5.3.3.
-const javaVersion = 479
+const (
+	// The versions that the clients send.
+	javaVersion, goVersion = 479, 317
+	// idleTime is after how long a client closes a silent connection.
+	idleTime = 2 * time.Minute
+)
 
 type fields = map[string]string
 
-// packet is a request or an answer.
+// request is what a client sends.
+type request struct {
+	code    int32
+	fields  fields
+	body    []byte
+	timeout time.Duration // 0: requestTimeout
+	oneWay  bool
+}
+
+// packet is a request or an answer of a proxy.
 type packet struct {
 	*frame.Command
 	body []byte
+	peer string
 }
 
-func (p packet) refusal() error { return fmt.Errorf("code %d: %s", p.Code, p.Remark) }
+func (p packet) refusal() error { return fmt.Errorf("at %s: code %d: %s", p.peer, p.Code, p.Remark) }
+
+// failure returns the error of the call that p answers, or else its refusal, or nil.
+func (p packet) failure(err error) error {
+	if err == nil && p.Code != success {
+		return p.refusal()
+	}
+	return err
+}
+
+// decode reads the body of an answer, unless the call has failed.
+func (p packet) decode(err error, into any) error {
+	if err := p.failure(err); err != nil {
+		return err
+	}
+	return json.Unmarshal(p.body, into)
+}
 
 // classicConn carries several requests at a time.
 type classicConn struct {
 	net.Conn
 	broken chan struct{} // is closed when no further answer can come
+	family family
+	// requests numbers the requests of all connections of the client.
+	requests *atomic.Int32
+	// abandoned says that it takes no further requests.
+	abandoned atomic.Bool
 
 	mu      sync.Mutex // guards the following
-	opaque  int32
 	waiting map[int32]chan packet
 }
 
@@ -63,12 +114,13 @@ type classicConn struct {
 func (c *classicConn) read(serve func(*classicConn, packet)) {
 	defer close(c.broken)
 	defer c.close()
-	for in := bufio.NewReader(c); ; {
+	peer := c.RemoteAddr().String()
+	for in := bufio.NewReader(c); c.SetReadDeadline(time.Now().Add(idleTime)) == nil; {
 		header, size, err := remoting.ReadHeader(in, frame.DefaultMaxFrame)
 		if err != nil {
 			return
 		}
-		p := packet{header, make([]byte, size)}
+		p := packet{header, make([]byte, size), peer}
 		if _, err := io.ReadFull(in, p.body); err != nil {
 			return
 		}
@@ -85,50 +137,54 @@ func (c *classicConn) read(serve func(*classicConn, packet)) {
 	}
 }
 
-func (c *classicConn) close() { _ = c.Close() } // a simulated connection closes without an error
-
-func (c *classicConn) isBroken() bool {
-	select {
-	case <-c.broken:
-		return true
-	default:
-		return false
-	}
+func (c *classicConn) close() {
+	c.abandoned.Store(true)
+	_ = c.Close() // a simulated connection closes without an error
 }
 
-// write sends a request, whose answer goes to the channel. Without one, the request is one-way.
-func (c *classicConn) write(code int32, f fields, body []byte, answer chan packet) {
+func (c *classicConn) usable() bool { return c != nil && !c.abandoned.Load() }
+
+// write sends a request, and returns the channel of its answer. The Go client does not mark a one-way request.
+func (c *classicConn) write(req request) <-chan packet {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.opaque++
-	header := &frame.Command{Code: code, Language: frame.Java, Version: javaVersion, Opaque: c.opaque, Fields: f}
-	if answer == nil {
+	header := &frame.Command{Code: req.code, Opaque: c.requests.Add(1), Fields: req.fields}
+	header.Language, header.Version = frame.Java, javaVersion
+	if c.family == goClient {
+		header.Language, header.Version = frame.Go, goVersion
+	} else if req.oneWay {
 		header.Flag = frame.FlagOneWay
-	} else {
-		c.waiting[c.opaque] = answer
 	}
-	if _, err := c.Write(append(frame.Append(nil, header, len(body)), body...)); err != nil {
+	if !req.oneWay {
+		c.waiting[header.Opaque] = make(chan packet, 1)
+	}
+	if _, err := c.Write(append(frame.Append(nil, header, len(req.body)), req.body...)); err != nil {
 		c.close()
 	}
+	return c.waiting[header.Opaque]
 }
 
-// call waits for the answer. Like the Java client, it closes the connection after a timeout and after GO_AWAY.
-func (c *classicConn) call(ctx context.Context, code int32, f fields, body []byte) (packet, error) {
-	answer := make(chan packet, 1)
-	c.write(code, f, body, answer)
-	var err error
+// call waits for the answer. The Java client closes the connection after a timeout, except that of a pull. The Go
+// client never does, and it waits for its timeout even if the connection breaks.
+func (c *classicConn) call(ctx context.Context, req request) (packet, error) {
+	answer, broken := c.write(req), c.broken
+	if req.oneWay {
+		return packet{}, nil
+	}
+	if c.family == goClient {
+		broken = nil
+	}
 	select {
 	case p := <-answer:
-		if p.Code != goAway {
-			return p, nil
+		return p, nil
+	case <-broken:
+		if len(answer) > 0 {
+			return <-answer, nil
 		}
-		err = p.refusal()
-	case <-c.broken:
-		err = net.ErrClosed
 	case <-ctx.Done():
-		err = ctx.Err()
+		if c.family == javaClient && req.code != pullMessage {
+			c.close()
+		}
 	}
-	c.close()
-	<-c.broken
-	return packet{}, fmt.Errorf("at %s: %w", c.RemoteAddr(), err)
+	return packet{}, fmt.Errorf("at %s: %w", c.RemoteAddr(), cmp.Or(ctx.Err(), net.ErrClosed))
 }

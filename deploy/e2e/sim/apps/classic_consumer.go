@@ -1,36 +1,27 @@
 package apps
 
 import (
-	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
-	"strconv"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
-// The times of the Java push consumer.
+// The times of the push consumers.
 const (
-	holdTime       = 15 * time.Second
-	pullTimeout    = 30 * time.Second
-	errorPause     = 3 * time.Second
-	commitInterval = 5 * time.Second
-	// listenAgain is after how long a message that could not be sent back goes to the listener again.
-	listenAgain = 5 * time.Second
-)
-
-const (
-	// Bits of a pull's sysFlag.
-	pullCommits, pullMayWait = 1, 2
-	// dropOnceIn is after how many pulls a consumer gives a queue up and takes it again, as in a rebalance.
-	dropOnceIn = 100
-	unknown    = -1
+	rebalanceInterval = 20 * time.Second
+	commitInterval    = 5 * time.Second
+	// movePause is how long a client lets a queue rest before it takes a new offset.
+	movePause = 10 * time.Second
 )
 
 // Values of a heartbeat.
@@ -39,206 +30,235 @@ const (
 	fromFirst, fromLast      = "CONSUME_FROM_FIRST_OFFSET", "CONSUME_FROM_LAST_OFFSET"
 )
 
-// classicConsumer is a push consumer that has all queues of its topic, and of its retry topic if it subscribes to that.
+// subscription is what an application sets at a classic consumer.
+type subscription struct {
+	groupName, topic string
+	model, from      string
+	filter           filter
+	orderly          bool
+}
+
+// classicConsumer is a push consumer. It divides the queues with the other members, as a client does.
 type classicConsumer struct {
 	*classicClient
-	group, from string
-	retries     bool
-	broadcasts  bool
-	file        offsetFile // only if it broadcasts
-	absences    absences
-	listener    func(context.Context, queue, *record.View)
+	subscription
+	versions map[string]*version // by topic
+	absences absences
+	// accept takes a message that was pulled at a time, and returns the listener's work on it.
+	accept func(q queue, v *record.View, asked time.Time) listening
+	tasks  sync.WaitGroup
+	left   atomic.Bool
+
+	holding sync.Mutex // guards the following
+	held    map[queue]*heldQueue
+	file    offsetFile // only if it broadcasts
 }
 
-// position is where the consumer is in a queue.
-type position struct {
-	queue
-	next atomic.Int64 // all before it is consumed; unknown: the proxy or the file has to be asked
-	// saved is the offset in the file of a broadcasting consumer. Only an order to move lowers it.
-	saved int64
+// version is the time at which a subscription was made, or at which its queues last changed.
+type version struct{ atomic.Int64 }
+
+func (v *version) renew(f family) {
+	if f == goClient {
+		v.Store(time.Now().UnixNano())
+	} else {
+		v.Store(time.Now().UnixMilli())
+	}
 }
 
-// newClassicConsumer returns a consumer that lacks its listener. A second topic is its retry topic.
-func newClassicConsumer(c client, group, model, from string, topics ...string) classicConsumer {
-	var subscriptions []object
-	for _, topic := range topics {
-		subscriptions = append(subscriptions, object{"topic": topic, "subString": "*"})
+// MarshalJSON lets each heartbeat have the present version.
+func (v *version) MarshalJSON() ([]byte, error) { return fmt.Append(nil, v.Load()), nil }
+
+// listening calls the listener with one message.
+type listening func(context.Context) (succeeded bool)
+
+// newClassicConsumer returns a consumer that lacks accept.
+func newClassicConsumer(c client, f family, s subscription) *classicConsumer {
+	topics := []string{s.topic}
+	entries := []object{{"topic": s.topic, "subString": s.filter.expression, "expressionType": s.filter.kind}}
+	if s.model == clustering {
+		topics = append(topics, rocketmq.RetryPrefix+s.groupName)
+		entries = append(entries, object{"topic": topics[1], "subString": "*", "expressionType": "TAG"})
+	}
+	versions := map[string]*version{}
+	for i, topic := range topics {
+		versions[topic] = new(version)
+		versions[topic].renew(f)
+		entries[i]["subVersion"] = versions[topic]
 	}
 	beat := object{"consumerDataSet": []object{{
-		"groupName": group, "consumeType": "CONSUME_PASSIVELY", "messageModel": model,
-		"consumeFromWhere": from, "subscriptionDataSet": subscriptions,
+		"groupName": s.groupName, "consumeType": "CONSUME_PASSIVELY", "messageModel": s.model,
+		"consumeFromWhere": s.from, "subscriptionDataSet": entries,
 	}}}
-	return classicConsumer{
-		classicClient: newClassicClient(c, topics[0], beat), group: group, from: from,
-		retries: len(topics) > 1, broadcasts: model == broadcasting,
+	return &classicConsumer{
+		classicClient: newClassicClient(c, f, beat, topics...), subscription: s,
+		versions: versions, held: map[queue]*heldQueue{},
 	}
 }
 
-func (a *Apps) newStreamConsumer(s Stream, sending <-chan struct{}) classicConsumer {
-	retries := rocketmq.RetryPrefix + s.Topic
-	c := newClassicConsumer(a.newClient(s, "consumer"), s.Topic, clustering, fromFirst, s.Topic, retries)
-	c.absences = a.newAbsences(sending)
-	c.listener = func(ctx context.Context, q queue, v *record.View) { c.consume(ctx, s, q, v) }
-	return c
+func (g *group) newClassicMember(c client) *classicConsumer {
+	topic := g.stream.Topic
+	m := newClassicConsumer(c, g.consumerFamily, subscription{topic, topic, clustering, fromFirst, g.filter, g.ordered()})
+	m.absences = g.absences
+	m.accept = func(q queue, v *record.View, asked time.Time) listening {
+		d := c.noteHandout(judge.Handout{ID: IDOf(v.Body), Attempt: int(v.ReconsumeTimes) + 1, Asked: asked},
+			fmt.Sprintf("%v at %d by %s", q, v.QueueOffset, m.addressOf(q.Broker)))
+		return func(ctx context.Context) bool { return g.listen(ctx, d) }
+	}
+	return m
 }
 
-func (c classicConsumer) run(ctx context.Context) {
-	var all sync.WaitGroup
-	defer all.Wait()
-	all.Go(func() { c.classicClient.run(ctx) })
-	<-c.routed
-	positions := c.positions()
-	for _, p := range positions {
-		p.next.Store(unknown)
-		all.Go(func() { c.follow(ctx, p) })
-	}
-	for !c.broadcasts && backoff.Sleep(ctx, commitInterval) {
-		for _, p := range positions {
-			c.commit(ctx, p)
+func (c *classicConsumer) run(ctx context.Context) {
+	c.serve = func(_ *classicConn, p packet) {
+		switch p.Code {
+		case membersChanged:
+			c.wakeRebalance()
+		case resetOffsets:
+			c.obeyReset(ctx, p.body)
 		}
 	}
-}
-
-func (c classicConsumer) positions() (all []*position) {
-	queues, _ := c.queues()
-	for _, q := range queues {
-		p := cmp.Or(c.file[q], &position{queue: q})
-		if all = append(all, p); c.broadcasts {
-			c.file[q] = p
-		}
+	c.tasks.Go(func() { c.classicClient.run(ctx) })
+	c.tasks.Go(func() { every(ctx, 2*commitInterval, commitInterval, c.commitAll) })
+	if c.orderly {
+		c.tasks.Go(func() { every(ctx, time.Second, rebalanceInterval, c.renewLocks) })
 	}
-	if c.retries {
-		for _, broker := range c.brokerNames() {
-			all = append(all, &position{queue: queue{rocketmq.RetryPrefix + c.group, broker, 0}})
-		}
-	}
-	return all
-}
-
-func (c classicConsumer) follow(ctx context.Context, p *position) {
 	for ctx.Err() == nil {
-		c.absences.await(ctx, c.client)
-		step := c.pull
-		if p.next.Load() == unknown {
-			step = c.takeUp
+		select {
+		case <-c.rebalanceNow:
+		case <-time.After(rebalanceInterval):
+		case <-ctx.Done():
 		}
-		pause := time.Millisecond // computing takes no time, so an answer at once must not be asked for again at once
-		if err := step(ctx, p); err != nil {
-			c.logf("cannot read %v: %v", p.queue, err)
-			pause = errorPause
+		for _, topic := range c.topics {
+			c.rebalance(ctx, topic)
 		}
-		backoff.Sleep(ctx, pause)
+	}
+	c.tasks.Wait()
+	c.commitAll(ctx) // only a broadcaster's file can still take them
+}
+
+// leave commits. The Java client also unlocks its queues, and unregisters.
+func (c *classicConsumer) leave(ctx context.Context) {
+	c.left.Store(true)
+	for _, h := range c.heldQueues() {
+		c.release(ctx, h)
+	}
+	for _, byID := range c.brokerAddresses() {
+		for _, addr := range byID {
+			if c.family == javaClient {
+				f := fields{"clientID": c.name, "consumerGroup": c.groupName}
+				_, err := c.callAt(ctx, addr, request{code: unregister, fields: f})
+				c.logf("unregisters at %s; the error: %v", addr, err)
+			}
+		}
 	}
 }
 
-func (c classicConsumer) fieldsOf(q queue) fields {
-	return fields{"consumerGroup": c.group, "topic": q.topic, "queueId": fmt.Sprint(q.id)}
+func (c *classicConsumer) heldQueues() []*heldQueue {
+	c.holding.Lock()
+	defer c.holding.Unlock()
+	return slices.SortedFunc(maps.Values(c.held), func(a, b *heldQueue) int { return compareQueues(a.queue, b.queue) })
 }
 
-// takeUp asks for the group's offset. A broadcasting consumer reads its file instead.
-func (c classicConsumer) takeUp(ctx context.Context, p *position) error {
-	if c.broadcasts {
-		c.logf("takes up %v at %d", p.queue, p.saved)
-		p.next.Store(p.saved)
+// rebalance keeps the queues of a topic as they are if it does not learn the members.
+func (c *classicConsumer) rebalance(ctx context.Context, topic string) {
+	r := c.routeOf(ctx, topic)
+	if len(r.BrokerDatas) == 0 || c.left.Load() || ctx.Err() != nil {
+		return
+	}
+	own, changed := r.queues(topic, permRead), false
+	if c.model == clustering {
+		members, err := c.askForMembers(ctx, r)
+		if err != nil {
+			c.logf("cannot divide the queues of %s: %v", topic, err)
+			return
+		}
+		own = shareOf(own, members, c.name)
+	}
+	for _, h := range c.heldQueues() {
+		unwanted := h.Topic == topic && !h.moving.Load() && (h.dropped.Load() || !slices.Contains(own, h.queue))
+		if unwanted && c.release(ctx, h) {
+			c.count("queues given up in a rebalance")
+			changed = true
+		} else {
+			own = slices.DeleteFunc(own, func(q queue) bool { return q == h.queue })
+		}
+	}
+	for _, q := range own {
+		if err := c.takeUp(ctx, q); err != nil {
+			c.logf("cannot take up %v: %v", q, err)
+		} else {
+			changed = true
+		}
+	}
+	if changed {
+		c.versions[topic].renew(c.family)
+		c.sendHeartbeats(ctx)
+	}
+}
+
+// askForMembers asks any broker group of the route. The Go client takes a refusal for an empty list.
+func (c *classicConsumer) askForMembers(ctx context.Context, r route) ([]string, error) {
+	addr := r.BrokerDatas[rand.N(len(r.BrokerDatas))].BrokerAddrs[masterID]
+	p, err := c.callAt(ctx, addr, request{code: listMembers, fields: fields{"consumerGroup": c.groupName}})
+	if err == nil && c.family == goClient && p.Code != success {
+		return nil, nil
+	}
+	var list struct{ ConsumerIDList []string }
+	err = p.decode(err, &list)
+	return list.ConsumerIDList, err
+}
+
+// shareOf gives each of the sorted members a block of the queues. The first members get the larger blocks.
+func shareOf(queues []queue, members []string, own string) []queue {
+	place := slices.Index(slices.Sorted(slices.Values(members)), own)
+	if place < 0 {
 		return nil
 	}
-	answer, err := c.call(ctx, commitInterval, p.broker, queryOffset, c.fieldsOf(p.queue), nil)
-	if err == nil && answer.Code == queryNotFound && c.from == fromLast {
-		answer, err = c.call(ctx, commitInterval, p.broker, maxOffset, c.fieldsOf(p.queue), nil)
-	}
-	var offset int64
-	switch {
-	case err != nil:
-	case answer.Code == success:
-		offset, err = strconv.ParseInt(answer.Field("offset"), 10, 64)
-	case answer.Code != queryNotFound:
-		err = answer.refusal()
-	}
-	if err == nil {
-		c.logf("takes up %v at %d", p.queue, offset)
-		p.next.Store(offset)
-	}
-	return err
+	start := func(place int) int { return place*(len(queues)/len(members)) + min(place, len(queues)%len(members)) }
+	return queues[start(place):start(place+1)]
 }
 
-func (c classicConsumer) commit(ctx context.Context, p *position) {
-	if offset := p.next.Load(); offset != unknown && !c.broadcasts {
-		f := c.fieldsOf(p.queue)
-		f["commitOffset"] = fmt.Sprint(offset)
-		c.notify(ctx, p.broker, updateOffset, f)
-	}
-}
-
-func (c classicConsumer) pull(ctx context.Context, p *position) error {
-	f, asked, flags := c.fieldsOf(p.queue), p.next.Load(), pullMayWait
-	if asked > 0 && !c.broadcasts {
-		flags |= pullCommits
-	}
-	f["queueOffset"], f["commitOffset"], f["sysFlag"] = fmt.Sprint(asked), fmt.Sprint(asked), fmt.Sprint(flags)
-	f["maxMsgNums"], f["suspendTimeoutMillis"] = "32", fmt.Sprint(holdTime.Milliseconds())
-	answer, err := c.call(ctx, pullTimeout, p.broker, pullMessage, f, nil)
-	if err != nil {
-		return err
-	}
-	if code := answer.Code; code != success && code != pullNotFound && code != pullRetry && code != pullOffsetMoved {
-		return answer.refusal()
-	}
-	next, err := strconv.ParseInt(answer.Field("nextBeginOffset"), 10, 64)
-	if err != nil {
-		return err
-	}
-	var v record.View
-	for records := answer.body; len(records) > 0; records = records[v.Size:] {
-		if err := record.Decode(records, &v); err != nil {
-			return err
+// takeUp locks a queue if that is needed, finds its offset, and starts to consume it.
+func (c *classicConsumer) takeUp(ctx context.Context, q queue) error {
+	h := &heldQueue{queue: q, cache: make(chan []pulled, cachedPulls)}
+	if c.orderly {
+		if c.lock(ctx, q.Broker, h); !h.locked() {
+			if c.family == javaClient {
+				time.AfterFunc(lockRetry, c.wakeRebalance)
+			}
+			return errNotLocked
 		}
-		c.listener(ctx, p.queue, &v)
+		c.count("locked queues")
 	}
-	p.next.Store(next)
-	if answer.Code == pullOffsetMoved || next > p.saved {
-		p.saved = next
+	offset, err := c.firstOffset(ctx, q)
+	if err != nil || c.left.Load() {
+		return err
 	}
-	if answer.Code == pullOffsetMoved || !c.broadcasts && rand.N(dropOnceIn) == 0 {
-		c.logf("gives up %v at %d, after code %d for %d", p.queue, next, answer.Code, asked)
-		c.commit(ctx, p)
-		p.next.Store(unknown)
-	}
+	c.logf("takes up %v at %d", q, offset)
+	h.offset.Store(offset)
+	c.holding.Lock()
+	defer c.holding.Unlock()
+	c.held[q] = h
+	c.tasks.Go(func() { c.pullAll(ctx, h, offset) })
+	c.tasks.Go(func() { c.consumeAll(ctx, h) })
 	return nil
 }
 
-// consume returns when the listener has succeeded, or the proxy has taken the message back.
-func (c classicConsumer) consume(ctx context.Context, s Stream, q queue, v *record.View) {
-	for again := true; again; again = backoff.Sleep(ctx, listenAgain) {
-		from := fmt.Sprintf("%v at %d by %s", q, v.QueueOffset, c.addressOf(q.broker))
-		if failed, _ := c.listen(s, v.Body, from); !failed {
-			return
-		}
-		if c.giveBack(ctx, q, v, sendBack, fields{
-			"group": c.group, "originTopic": c.topic, "originMsgId": IDOf(v.Body),
-			"offset": fmt.Sprint(v.PhysicalOffset), "delayLevel": "1", "maxReconsumeTimes": fmt.Sprint(Retries),
-		}, nil) || c.giveBack(ctx, q, v, sendMessage, c.retryOf(v), v.Body) {
-			return
-		}
+// release gives a queue up, unless an orderly listener still works on it. The next rebalance then tries again.
+func (c *classicConsumer) release(ctx context.Context, h *heldQueue) (done bool) {
+	h.dropped.Store(true)
+	if h.working.Load() && backoff.Sleep(ctx, listenerPatience) && h.working.Load() {
+		c.away(rebalanceInterval)
+		return false
 	}
-}
-
-func (c classicConsumer) giveBack(ctx context.Context, q queue, v *record.View, code int32, f fields, body []byte) bool {
-	answer, err := c.call(ctx, listenAgain, q.broker, code, f, body)
-	if err == nil && answer.Code != success {
-		err = answer.refusal()
+	c.logf("gives up %v at %d", h.queue, h.offset.Load())
+	c.commit(ctx, h)
+	if c.orderly {
+		c.unlock(ctx, h)
 	}
-	if err != nil {
-		c.logf("cannot send %s back by request %d: %v", IDOf(v.Body), code, err)
+	c.holding.Lock()
+	defer c.holding.Unlock()
+	if c.held[h.queue] == h {
+		delete(c.held, h.queue)
 	}
-	return err == nil
-}
-
-// retryOf returns the fields with which a client sends the retry itself, as when retention has removed the message.
-func (c classicConsumer) retryOf(v *record.View) fields {
-	properties := record.AppendProperty(record.AppendProperty(nil, "RETRY_TOPIC", c.topic), record.PropertyDelay, "1")
-	return fields{
-		"a": "CLIENT_INNER_PRODUCER", "b": rocketmq.RetryPrefix + c.group, "c": "TBW102", "d": "4", "e": "0", "f": "0",
-		"g": fmt.Sprint(time.Now().UnixMilli()), "h": "0", "i": string(properties),
-		"j": fmt.Sprint(v.ReconsumeTimes + 1), "l": fmt.Sprint(Retries),
-	}
+	return true
 }

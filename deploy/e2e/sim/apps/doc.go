@@ -1,9 +1,15 @@
 // Package apps is the applications of a simulated cluster: producers and consumers of both of RocketMQ's protocols.
+// All that they see goes into a judge.History.
 //
-// They are written after RocketMQ's Java clients. A producer makes three tries of 3 s. A gRPC client stays with a proxy
-// until a call fails there, as behind a balancer. A classic client stays with a name server while that answers, reads
-// its routes every 30 s, and keeps its own position in each queue, also over a new connection. Listeners fail now and
-// then, and always on some messages. All that they see goes into a judge.History.
+// The clients are written after the sources of RocketMQ's clients, and know only their address list and their routes.
+// A classic client follows the Java client 5, which stays with one name server, or the Go client, which asks its name
+// servers in turn. It reads routes and sends heartbeats every 30 s. Classic members divide and lock their queues, and
+// pull ahead of their listeners. A gRPC client follows the Java client: it stays with one proxy until the connection
+// ends, or until two heartbeats get no answer.
+//
+// The seed gives each stream its habits: several members that leave or crash, a gRPC push consumer, a filter, a slow
+// listener, batches, bursts, slow local transactions, or a checker that is sometimes wrong. In all runs listeners fail
+// now and then, and always on some messages.
 //
 // One topic has further classic consumers: one that broadcasts, keeps its offsets in a file and is away from time to
 // time, and the members of new groups with consume.from=earliest.
@@ -11,6 +17,7 @@
 // The groups of lite topics have two members each, which subscribe and unsubscribe, suspend, crash and are replaced.
 // Their producers turn from one session to the next, so that lite topics expire and their names are used again.
 //
-// What this package does not do: it has no gRPC push consumer and no batches. A classic consumer is the only member of
-// its group, so it divides and locks no queues.
+// What this package does not do: it leaves out the waits of real clients that no server can shorten. These are gRPC's
+// long pauses between attempts to connect, its wait for a frozen address, and the lock that the classic Go client holds
+// while it connects. It has no asynchronous or one-way sends.
 package apps

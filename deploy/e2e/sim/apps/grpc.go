@@ -2,78 +2,175 @@ package apps
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	grpcstatus "google.golang.org/grpc/status"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
-// grpcClient calls one proxy, and the next one after a failure. One goroutine uses it.
+// The Java client connects anew after so many heartbeats without an answer, but only once in recoveryInterval.
+const (
+	grpcHeartbeatInterval = 10 * time.Second
+	silentHeartbeats      = 2
+	recoveryInterval      = 30 * time.Second
+)
+
+var errStaleHandle = errors.New("the receipt handle is not valid")
+
+// grpcClient is what gRPC producers and consumers have in common. Its methods may be called concurrently.
 type grpcClient struct {
 	client
-	at       int
-	receives int
-	// link is used in place of the connections that all applications share, if it is set. conn is its last connection.
-	link *link
-	conn *grpc.ClientConn
+	channel  *channel
+	topic    string
+	settings *v2.Settings
+	// obey takes the commands of the Telemetry stream.
+	obey func(context.Context, *v2.TelemetryCommand)
+
+	route atomic.Pointer[v2.QueryRouteResponse]
+	// granted are the settings as the proxy has completed them.
+	granted atomic.Pointer[v2.Settings]
 }
 
-func newGRPCClient(c client) *grpcClient { return &grpcClient{client: c, at: rand.N(len(c.conns))} }
-
-func (c *grpcClient) proxy() v2.MessagingServiceClient {
-	if c.link != nil {
-		c.conn, c.at = c.link.get()
-		return v2.NewMessagingServiceClient(c.conn)
+func newGRPCClient(c client, topic string, settings *v2.Settings) *grpcClient {
+	return &grpcClient{
+		client: c, channel: newChannel(c), topic: topic, settings: settings,
+		obey: func(context.Context, *v2.TelemetryCommand) {},
 	}
-	return v2.NewMessagingServiceClient(c.conns[c.at])
 }
 
-// nextBroker names the broker groups in turn, as a simple consumer does with the queues of its route.
-func (c *grpcClient) nextBroker() *v2.Broker {
-	c.receives++
-	return &v2.Broker{Name: c.lastBroker()}
+// runBeside keeps the client's route, stream and heartbeats while work runs. The work begins when the client has a
+// route and its settings.
+func (c *grpcClient) runBeside(ctx context.Context, work func(context.Context)) {
+	defer c.channel.close()
+	var all sync.WaitGroup
+	defer all.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	for c.readRoute(ctx); c.route.Load() == nil && backoff.Sleep(ctx, time.Second); c.readRoute(ctx) {
+		c.channel.close() // the start has failed, and the application makes a new client
+	}
+	started := make(chan struct{})
+	all.Go(func() { c.keepStream(ctx, sync.OnceFunc(func() { close(started) })) })
+	all.Go(func() { c.sendHeartbeats(ctx) })
+	all.Go(func() { every(ctx, routeInterval, routeInterval, c.readRoute) })
+	select {
+	case <-started:
+		work(ctx)
+	case <-ctx.Done():
+	}
 }
 
-func (c *grpcClient) lastBroker() string { return c.o.Brokers[c.receives%len(c.o.Brokers)] }
+func (c *grpcClient) endpoints() *v2.Endpoints {
+	e := &v2.Endpoints{Scheme: v2.AddressScheme_IPv4}
+	for _, addr := range c.o.Proxies {
+		host, port, _ := strings.Cut(addr, ":")
+		number, _ := strconv.ParseInt(port, 10, 32) // the proxy only repeats it
+		e.Addresses = append(e.Addresses, &v2.Address{Host: host, Port: int32(number)})
+	}
+	return e
+}
 
-// follow opens a Telemetry stream with these settings, and hands each command to obey until the stream ends.
-func (c *grpcClient) follow(ctx context.Context, settings *v2.Settings, obey func(*v2.TelemetryCommand)) error {
+// readRoute keeps the old route after a failure.
+func (c *grpcClient) readRoute(ctx context.Context) {
+	req := &v2.QueryRouteRequest{Topic: resource(c.topic), Endpoints: c.endpoints()}
+	if resp, err := invoke(ctx, c, c.proxy().QueryRoute, req); err != nil {
+		c.logf("cannot read its route: %v", err)
+	} else {
+		c.route.Store(resp)
+	}
+}
+
+// queues returns the queues of the last route that can be read, or written.
+func (c *grpcClient) queues(need v2.Permission) []*v2.MessageQueue {
+	return slices.DeleteFunc(slices.Clone(c.route.Load().GetMessageQueues()), func(q *v2.MessageQueue) bool {
+		return q.GetPermission() != need && q.GetPermission() != v2.Permission_READ_WRITE
+	})
+}
+
+func (c *grpcClient) sendHeartbeats(ctx context.Context) {
+	req := &v2.HeartbeatRequest{Group: c.settings.GetSubscription().GetGroup(), ClientType: c.settings.GetClientType()}
+	silent, recovered := 0, time.Time{}
+	every(ctx, time.Second, grpcHeartbeatInterval, func(ctx context.Context) {
+		if _, err := invoke(ctx, c, c.proxy().Heartbeat, req); grpcstatus.Code(err) != codes.DeadlineExceeded {
+			silent = 0
+		} else if silent++; silent >= silentHeartbeats && time.Since(recovered) >= recoveryInterval {
+			c.logf("leaves its silent proxy")
+			silent, recovered = 0, time.Now()
+			c.channel.close()
+		}
+	})
+}
+
+func (c *grpcClient) keepStream(ctx context.Context, started func()) {
+	for again := true; again; again = backoff.Sleep(ctx, time.Second) {
+		c.logf("has lost its stream: %v", c.follow(ctx, started))
+	}
+}
+
+// follow opens a Telemetry stream, and takes its commands until it ends.
+func (c *grpcClient) follow(ctx context.Context, started func()) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream, err := c.proxy().Telemetry(c.signed(ctx))
 	if err != nil {
 		return err
 	}
-	err = stream.Send(&v2.TelemetryCommand{Command: &v2.TelemetryCommand_Settings{Settings: settings}})
+	err = stream.Send(&v2.TelemetryCommand{Command: &v2.TelemetryCommand_Settings{Settings: c.settings}})
 	for err == nil {
 		var command *v2.TelemetryCommand
-		if command, err = stream.Recv(); err == nil {
-			obey(command)
+		switch command, err = stream.Recv(); {
+		case command.GetSettings() != nil:
+			c.granted.Store(command.GetSettings())
+			started()
+		case command.GetReconnectEndpointsCommand() != nil:
+			c.channel.close()
+		case err == nil:
+			c.obey(ctx, command)
 		}
 	}
 	return err
 }
+
+func (c *grpcClient) proxy() v2.MessagingServiceClient { return c.channel.service() }
 
 func (c *grpcClient) signed(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, "x-mq-client-id", c.name, "x-mq-language", "JAVA")
 }
 
-// result returns the failure of a call, after which the client turns to the next proxy.
-func (c *grpcClient) result(status *v2.Status, err error) error {
-	if code := status.GetCode(); err == nil && code != v2.Code_OK && code != v2.Code_MESSAGE_NOT_FOUND {
-		err = fmt.Errorf("%v: %s", code, status.GetMessage())
-	}
+// invoke makes a unary call, and returns a refusal as an error.
+func invoke[Q any, A interface{ GetStatus() *v2.Status }](
+	ctx context.Context, c *grpcClient, method func(context.Context, Q, ...grpc.CallOption) (A, error), req Q,
+) (A, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	resp, err := method(c.signed(ctx), req)
 	if err != nil {
-		err = fmt.Errorf("at %s: %w", c.o.Proxies[c.at], err)
-		c.at = (c.at + 1) % len(c.conns)
-		if c.link != nil {
-			c.link.drop(c.conn)
-		}
+		return resp, err
 	}
-	return err
+	return resp, refusalOf(resp.GetStatus())
+}
+
+func refusalOf(status *v2.Status) error {
+	switch status.GetCode() {
+	case v2.Code_OK, v2.Code_MESSAGE_NOT_FOUND:
+		return nil
+	case v2.Code_INVALID_RECEIPT_HANDLE:
+		return fmt.Errorf("%w: %s", errStaleHandle, status.GetMessage())
+	default:
+		return fmt.Errorf("%v: %s", status.GetCode(), status.GetMessage())
+	}
 }
 
 func resource(name string) *v2.Resource { return &v2.Resource{Name: name} }

@@ -1,11 +1,12 @@
 package apps
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -15,135 +16,150 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
-const (
-	awaitTime     = 10 * time.Second
-	invisibleTime = 15 * time.Second
-	// retryPause is for how long a consumer puts off a message on which its listener has failed.
-	retryPause = 2 * time.Second
-	batchSize  = 16
-	// slowPause is the longest between two receives of a slow consumer.
-	slowPause = 2 * longestPause
-)
+// retryPause is for how long a consumer puts off a message on which its listener has failed.
+const retryPause = 2 * time.Second
 
-// simpleConsumer is a member of a group.
-type simpleConsumer struct {
+// grpcConsumer has the calls that all kinds of gRPC consumers make.
+type grpcConsumer struct {
 	*grpcClient
-	group, topic string
-	// slowUntil makes it take fewer messages than are sent, until it is closed; nil: it is not slow.
-	slowUntil <-chan struct{}
-	absences  absences
+	groupName  string
+	expression *v2.FilterExpression
 }
 
-func (a *Apps) consumeByGRPC(ctx context.Context, sending <-chan struct{}, s Stream) {
-	c := simpleConsumer{grpcClient: newGRPCClient(a.newClient(s, "consumer")), group: s.Topic, topic: s.Topic}
-	c.absences = a.newAbsences(sending)
-	if a.o.SlowConsumer && s == Streams()[0] {
-		c.slowUntil = sending
+func newGRPCConsumer(c client, kind v2.ClientType, group, topic string, f filter) grpcConsumer {
+	expression := &v2.FilterExpression{Type: v2.FilterType_TAG, Expression: f.expression}
+	if f == sqlFilter {
+		expression.Type = v2.FilterType_SQL
 	}
-	c.run(ctx, func(m *v2.Message) {
-		sys := m.GetSystemProperties()
-		from := fmt.Sprintf("queue %d at %d by %s", sys.GetQueueId(), sys.GetQueueOffset(), c.o.Proxies[c.at])
-		if failed, acked := c.listen(s, m.GetBody(), from); failed {
-			c.putOff(ctx, sys)
-		} else if c.ack(ctx, sys) {
-			acked()
-		}
-	})
+	settings := &v2.Settings{ClientType: &kind, PubSub: &v2.Settings_Subscription{Subscription: &v2.Subscription{
+		Group:         resource(group),
+		Subscriptions: []*v2.SubscriptionEntry{{Topic: resource(topic), Expression: expression}},
+	}}}
+	return grpcConsumer{newGRPCClient(c, topic, settings), group, expression}
 }
 
-// ConsumeLatest is a member of a new group with consume.from=latest, until ctx ends.
-func (a *Apps) ConsumeLatest(ctx context.Context, group string, created time.Time, report func(...judge.Finding)) {
-	c := simpleConsumer{grpcClient: newGRPCClient(client{a, group + "/consumer"}), group: group, topic: Streams()[0].Topic}
-	c.logf("starts")
-	c.run(ctx, func(m *v2.Message) {
-		report(a.o.History.DeliverToLatest(IDOf(m.GetBody()), group, created)...)
-		c.ack(ctx, m.GetSystemProperties())
-	})
+// batch is the answer to a receive.
+type batch struct {
+	request  *v2.ReceiveMessageRequest
+	asked    time.Time
+	messages []*v2.Message
 }
 
-func (c simpleConsumer) run(ctx context.Context, handle func(*v2.Message)) {
-	for ctx.Err() == nil {
-		c.absences.await(ctx, c.client)
-		batch, err := c.receive(ctx, c.pace(ctx))
-		for _, m := range batch {
-			handle(m)
-		}
-		if err != nil {
-			c.logf("cannot receive: %v", err)
-			backoff.Sleep(ctx, time.Second)
-		}
-	}
-}
-
-// pace lets a slow consumer wait, and returns how many messages the next receive asks for.
-func (c simpleConsumer) pace(ctx context.Context) int32 {
-	if c.slowUntil == nil {
-		return batchSize
-	}
-	select {
-	case <-c.slowUntil:
-		return batchSize
-	default:
-		backoff.Sleep(ctx, rand.N(slowPause))
-		return 1
-	}
-}
-
-// receive returns no message of an answer that breaks off.
-func (c simpleConsumer) receive(ctx context.Context, most int32) (batch []*v2.Message, failure error) {
-	defer func(asked time.Time) {
-		if failure != nil && c.group == c.topic {
-			c.o.History.Miss(c.topic, asked)
-		}
-	}(time.Now())
-	ctx, cancel := context.WithTimeout(ctx, awaitTime+requestTimeout)
+// receive completes and sends a request. It returns no message of an answer that breaks off.
+func (c grpcConsumer) receive(ctx context.Context, req *v2.ReceiveMessageRequest) (batch, error) {
+	ctx, cancel := context.WithTimeout(ctx, req.GetLongPollingTimeout().AsDuration()+requestTimeout)
 	defer cancel()
-	stream, err := c.proxy().ReceiveMessage(c.signed(ctx), &v2.ReceiveMessageRequest{
-		Group:            resource(c.group),
-		MessageQueue:     &v2.MessageQueue{Topic: resource(c.topic), Id: -1, Broker: c.nextBroker()},
-		FilterExpression: &v2.FilterExpression{Type: v2.FilterType_TAG, Expression: "*"}, BatchSize: most,
-		InvisibleDuration: durationpb.New(invisibleTime), LongPollingTimeout: durationpb.New(awaitTime),
-	})
+	req.Group, req.FilterExpression = resource(c.groupName), c.expression
+	b := batch{request: req, asked: time.Now()}
+	stream, err := c.proxy().ReceiveMessage(c.signed(ctx), req)
 	var status *v2.Status
 	for err == nil {
 		var part *v2.ReceiveMessageResponse
 		if part, err = stream.Recv(); part.GetMessage() != nil {
-			batch = append(batch, part.GetMessage())
+			b.messages = append(b.messages, part.GetMessage())
 		} else if part.GetStatus() != nil {
 			status = part.GetStatus()
 		}
 	}
-	if !errors.Is(err, io.EOF) {
-		return nil, c.result(nil, err)
+	if errors.Is(err, io.EOF) {
+		err = refusalOf(status)
 	}
-	return batch, c.result(status, nil)
+	if err == nil {
+		return b, nil
+	}
+	if c.groupName == c.topic {
+		c.o.History.Miss(c.topic, b.asked)
+	}
+	return batch{}, err
 }
 
-func (c simpleConsumer) ack(ctx context.Context, m *v2.SystemProperties) (ok bool) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	resp, err := c.proxy().AckMessage(c.signed(ctx), &v2.AckMessageRequest{
-		Group: resource(c.group), Topic: resource(c.topic),
-		Entries: []*v2.AckMessageEntry{
-			{MessageId: m.GetMessageId(), ReceiptHandle: m.GetReceiptHandle(), LiteTopic: m.LiteTopic},
-		},
-	})
-	if err = c.result(resp.GetStatus(), err); err != nil {
-		c.logf("cannot acknowledge %s: %v", m.GetMessageId(), err)
+// leased is a delivery that its consumer has to settle.
+type leased struct {
+	delivery
+	system *v2.SystemProperties
+}
+
+// noteBatch records the messages of a batch in the history.
+func (c grpcConsumer) noteBatch(b batch) (all []leased) {
+	for _, m := range b.messages {
+		sys := m.GetSystemProperties()
+		h := judge.Handout{ID: IDOf(m.GetBody()), Attempt: int(sys.GetDeliveryAttempt()), Asked: b.asked}
+		if !b.request.GetAutoRenew() {
+			h.Until = b.asked.Add(b.request.GetInvisibleDuration().AsDuration())
+		}
+		from := fmt.Sprint(cmp.Or(sys.GetLiteTopic(), fmt.Sprint("queue ", sys.GetQueueId())), " at ", sys.GetQueueOffset())
+		all = append(all, leased{c.noteHandout(h, from), sys})
 	}
-	return err == nil
+	return all
+}
+
+// settlement is a call that settles a message. It logs its failure, which the caller needs only to repeat the call.
+type settlement func(context.Context, leased) error
+
+func (c grpcConsumer) ack(ctx context.Context, m leased) error {
+	_, err := invoke(ctx, c.grpcClient, c.proxy().AckMessage, &v2.AckMessageRequest{
+		Group: resource(c.groupName), Topic: resource(c.topic),
+		Entries: []*v2.AckMessageEntry{{
+			MessageId: m.system.GetMessageId(), ReceiptHandle: m.system.GetReceiptHandle(),
+			LiteTopic: m.system.LiteTopic,
+		}},
+	})
+	if err == nil && m.Delivery != nil {
+		m.Acked()
+	}
+	return c.logFailure("acknowledge", m, err)
 }
 
 // putOff has a message come again after retryPause. For a lite topic that is a suspension.
-func (c simpleConsumer) putOff(ctx context.Context, m *v2.SystemProperties) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	resp, err := c.proxy().ChangeInvisibleDuration(c.signed(ctx), &v2.ChangeInvisibleDurationRequest{
-		Group: resource(c.group), Topic: resource(c.topic), MessageId: m.GetMessageId(),
-		ReceiptHandle: m.GetReceiptHandle(), InvisibleDuration: durationpb.New(retryPause),
-		LiteTopic: m.LiteTopic, Suspend: new(m.LiteTopic != nil),
+func (c grpcConsumer) putOff(ctx context.Context, m leased) error {
+	_, err := invoke(ctx, c.grpcClient, c.proxy().ChangeInvisibleDuration, &v2.ChangeInvisibleDurationRequest{
+		Group: resource(c.groupName), Topic: resource(c.topic), MessageId: m.system.GetMessageId(),
+		ReceiptHandle: m.system.GetReceiptHandle(), InvisibleDuration: durationpb.New(retryPause),
+		LiteTopic: m.system.LiteTopic, Suspend: new(m.system.LiteTopic != nil),
 	})
-	if err = c.result(resp.GetStatus(), err); err != nil {
-		c.logf("cannot put %s off: %v", m.GetMessageId(), err)
+	return c.logFailure("put off", m, err)
+}
+
+// giveUp makes a dead letter of a message, as an ordered consumer does after its own retries.
+func (c grpcConsumer) giveUp(ctx context.Context, m leased) error {
+	req := &v2.ForwardMessageToDeadLetterQueueRequest{
+		Group: resource(c.groupName), Topic: resource(c.topic), LiteTopic: m.system.LiteTopic,
+		MessageId: m.system.GetMessageId(), ReceiptHandle: m.system.GetReceiptHandle(),
+		DeliveryAttempt: Retries + 1, MaxDeliveryAttempts: Retries + 1,
 	}
+	_, err := invoke(ctx, c.grpcClient, c.proxy().ForwardMessageToDeadLetterQueue, req)
+	return c.logFailure("make a dead letter of", m, err)
+}
+
+func (c grpcConsumer) logFailure(action string, m leased, err error) error {
+	if err != nil {
+		c.logf("cannot %s %s: %v", action, m.system.GetMessageId(), err)
+	}
+	return err
+}
+
+// workGate lets a consumer that shuts down finish the work that it has begun, and begin no more.
+type workGate struct {
+	closed  atomic.Bool
+	running atomic.Int32
+}
+
+// pass calls work, unless the gate is closed.
+func (g *workGate) pass(work func()) {
+	g.running.Add(1)
+	defer g.running.Add(-1)
+	if !g.closed.Load() {
+		work()
+	}
+}
+
+// shutDown waits for the consumer's listeners, and then notifies the proxy. It abandons the receives that wait.
+func (c grpcConsumer) shutDown(ctx context.Context, gate *workGate) {
+	gate.closed.Store(true)
+	for gate.running.Load() > 0 && backoff.Sleep(ctx, time.Second) {
+		c.away(longestRestart + renewedTime)
+	}
+	req := &v2.NotifyClientTerminationRequest{Group: resource(c.groupName)}
+	_, err := invoke(ctx, c.grpcClient, c.proxy().NotifyClientTermination, req)
+	c.logf("has left; the error: %v", err)
 }

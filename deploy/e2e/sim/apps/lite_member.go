@@ -24,44 +24,42 @@ const (
 	crashOnceIn = 80
 )
 
-// liteMember is one run of a lite simple consumer. It calls from three goroutines, each with a grpcClient of its own.
+// liteMember is one run of a lite simple consumer.
 type liteMember struct {
-	client
+	grpcConsumer
 	stream Stream
-	// group is the client that must be served, by any of its members.
-	group  client
+	group  *group
 	record *judge.LiteMember
-	// link is nil for a member whose calls go to several proxies, as behind a balancer of calls.
-	link *link
+	// balanced spreads its calls over several proxies, as a balancer of calls does.
+	balanced bool
 
 	mu  sync.Mutex // guards set
 	set map[string]bool
 }
 
 // runLiteMembers runs one member after the other, each with a new client id, until ctx ends.
-func (a *Apps) runLiteMembers(ctx context.Context, sending <-chan struct{}, s Stream, place int) {
-	group := a.newClient(s, "consumer")
-	for run := 1; ctx.Err() == nil; run++ {
-		name := fmt.Sprintf("%s/member-%d-%d", s.Topic, place, run)
-		m := &liteMember{client: client{a, name}, stream: s, group: group, set: map[string]bool{}}
+func (g *group) runLiteMembers(ctx context.Context, sending <-chan struct{}, place int) {
+	for s, run := g.stream, 1; ctx.Err() == nil; run++ {
+		c := g.named(fmt.Sprintf("%s/member-%d-%d", s.Topic, place, run))
+		m := &liteMember{stream: s, group: g, balanced: place > 0, set: map[string]bool{}}
+		m.grpcConsumer = newGRPCConsumer(c, v2.ClientType_LITE_SIMPLE_CONSUMER, s.Topic, s.Topic, noFilter)
+		m.obey, m.channel.balanced = m.noteLoss, m.balanced
 		if s.Lite != Wildcard {
-			m.record = a.o.History.LiteMember(name, s.Topic, s.Lite == Exclusive)
+			m.record = g.o.History.LiteMember(c.name, s.Topic, s.Lite == Exclusive)
 		}
-		if place == 0 {
-			m.link = a.newLink()
-		}
-		m.run(ctx, sending)
-		if m.link != nil {
-			m.link.drop(nil)
-		}
+		m.runBeside(ctx, func(ctx context.Context) { m.run(ctx, sending) })
 		backoff.Sleep(ctx, rand.N(longestRestart))
 	}
 }
 
-func (m *liteMember) newCaller() *grpcClient {
-	c := newGRPCClient(m.client)
-	c.link = m.link
-	return c
+// newCaller returns the client for one kind of calls, and what closes its connection if it has one of its own.
+func (m *liteMember) newCaller() (_ grpcConsumer, done func()) {
+	if !m.balanced {
+		return m.grpcConsumer, func() {}
+	}
+	c := newGRPCConsumer(m.client, m.settings.GetClientType(), m.groupName, m.topic, noFilter)
+	c.channel.balanced = true
+	return c, c.channel.close
 }
 
 // run returns when the member has crashed, or ctx has ended. After sending is closed, it does not crash of old age.
@@ -71,7 +69,6 @@ func (m *liteMember) run(ctx context.Context, sending <-chan struct{}) {
 	ctx, crash := context.WithCancel(ctx)
 	defer crash()
 	m.logf("starts")
-	all.Go(func() { m.keepStream(ctx) })
 	all.Go(func() { m.keepSubscriptions(ctx, sending) })
 	all.Go(func() {
 		if sleepWhile(ctx, sending, rand.N(longestLife)) {
@@ -87,97 +84,61 @@ func (m *liteMember) run(ctx context.Context, sending <-chan struct{}) {
 
 // consume returns when ctx ends, or to crash.
 func (m *liteMember) consume(ctx context.Context) {
-	c := simpleConsumer{grpcClient: m.newCaller(), group: m.stream.Topic, topic: m.stream.Topic}
+	c, done := m.newCaller()
+	defer done()
 	for ctx.Err() == nil {
-		began := time.Now()
-		batch, err := c.receive(ctx, batchSize)
+		c.route.Store(m.route.Load())
+		b, err := c.receiveInTurn(ctx, 0, batchSize) // the Java client always names the first queue
 		if err != nil {
 			m.logf("cannot receive: %v", err)
 			backoff.Sleep(ctx, memberPause)
 			continue
 		}
 		var ids []string
-		for _, message := range batch {
+		for _, message := range b.messages {
 			ids = append(ids, IDOf(message.GetBody()))
 			if message.GetSystemProperties().GetQueueOffset() == 0 {
 				m.o.History.BeginsLiteTopic(IDOf(message.GetBody()))
 			}
 		}
 		if m.record != nil {
-			m.record.Received(c.lastBroker(), began, ids...)
+			m.record.Received(b.request.GetMessageQueue().GetBroker().GetName(), b.asked, ids...)
 		}
-		if len(batch) > 0 && rand.N(crashOnceIn) == 0 {
+		messages := c.noteBatch(b)
+		if len(messages) > 0 && rand.N(crashOnceIn) == 0 {
 			m.logf("crashes with %v", ids)
 			return
 		}
-		for _, settle := range m.listenTo(c, batch) {
-			settle(ctx)
+		for i, settle := range m.listenTo(ctx, c, messages) {
+			_ = settle(ctx, messages[i]) // the message comes again
 		}
 	}
 }
 
 // listenTo hands a batch to the listener, and returns the calls that settle it. A failure makes a dead letter of a
 // poisoned message. Any other failure suspends the lite topic, with the rest of its messages in the batch.
-func (m *liteMember) listenTo(c simpleConsumer, batch []*v2.Message) (calls []func(context.Context)) {
+func (m *liteMember) listenTo(ctx context.Context, c grpcConsumer, messages []leased) (calls []settlement) {
 	suspended := map[string]bool{}
-	for _, message := range batch {
-		sys := message.GetSystemProperties()
-		call := func(ctx context.Context) { c.putOff(ctx, sys) }
-		if suspended[sys.GetLiteTopic()] {
-			calls = append(calls, call)
-			continue
-		}
-		from := fmt.Sprintf("%s at %d by %s at %s", sys.GetLiteTopic(), sys.GetQueueOffset(), c.o.Proxies[c.at], m.name)
-		switch failed, acked := m.group.listen(m.stream, message.GetBody(), from); {
-		case !failed:
-			call = func(ctx context.Context) {
-				if c.ack(ctx, sys) {
-					acked()
-				}
-			}
-		case strings.HasSuffix(IDOf(message.GetBody()), poison):
-			call = func(ctx context.Context) { c.giveUp(ctx, sys) }
+	for _, message := range messages {
+		call, liteTopic := c.putOff, message.system.GetLiteTopic()
+		switch {
+		case suspended[liteTopic]:
+		case m.group.listen(ctx, message.delivery):
+			call = c.ack
+		case strings.HasSuffix(message.id, poison):
+			call = c.giveUp
 		default:
-			suspended[sys.GetLiteTopic()] = true
+			suspended[liteTopic] = true
 		}
 		calls = append(calls, call)
 	}
 	return calls
 }
 
-// giveUp makes a dead letter of a message, as an ordered consumer does after its own retries.
-func (c simpleConsumer) giveUp(ctx context.Context, m *v2.SystemProperties) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	resp, err := c.proxy().ForwardMessageToDeadLetterQueue(c.signed(ctx), &v2.ForwardMessageToDeadLetterQueueRequest{
-		Group: resource(c.group), Topic: resource(c.topic), LiteTopic: m.LiteTopic, MessageId: m.GetMessageId(),
-		ReceiptHandle: m.GetReceiptHandle(), DeliveryAttempt: Retries + 1, MaxDeliveryAttempts: Retries + 1,
-	})
-	if err = c.result(resp.GetStatus(), err); err != nil {
-		c.logf("cannot make a dead letter of %s: %v", m.GetMessageId(), err)
-	}
-}
-
-// keepStream keeps a Telemetry stream open, on which the member learns that it has lost a lite topic.
-func (m *liteMember) keepStream(ctx context.Context) {
-	c := m.newCaller()
-	settings := &v2.Settings{
-		ClientType: v2.ClientType_LITE_SIMPLE_CONSUMER.Enum(),
-		PubSub: &v2.Settings_Subscription{Subscription: &v2.Subscription{
-			Group: resource(m.stream.Topic),
-			Subscriptions: []*v2.SubscriptionEntry{{
-				Topic:      resource(m.stream.Topic),
-				Expression: &v2.FilterExpression{Type: v2.FilterType_TAG, Expression: "*"},
-			}},
-		}},
-	}
-	for again := true; again; again = backoff.Sleep(ctx, memberPause) {
-		err := c.follow(ctx, settings, func(command *v2.TelemetryCommand) {
-			if lost := command.GetNotifyUnsubscribeLiteCommand(); lost != nil {
-				m.logf("has lost %s", lost.GetLiteTopic())
-				m.hold(lost.GetLiteTopic(), false)
-			}
-		})
-		m.logf("has lost its stream: %v", c.result(nil, err))
+// noteLoss takes the notice that another member has taken a lite topic.
+func (m *liteMember) noteLoss(_ context.Context, command *v2.TelemetryCommand) {
+	if lost := command.GetNotifyUnsubscribeLiteCommand(); lost != nil {
+		m.logf("has lost %s", lost.GetLiteTopic())
+		m.hold(lost.GetLiteTopic(), false)
 	}
 }

@@ -67,7 +67,8 @@ func (m *liteMember) held() []string {
 // keepSubscriptions changes the member's subscriptions at random, and repeats them all, until ctx ends. After sending
 // is closed the member subscribes to everything.
 func (m *liteMember) keepSubscriptions(ctx context.Context, sending <-chan struct{}) {
-	c := m.newCaller()
+	c, done := m.newCaller()
+	defer done()
 	var repeated time.Time
 	for closed := false; ctx.Err() == nil; {
 		if time.Since(repeated) >= syncInterval {
@@ -88,7 +89,7 @@ func (m *liteMember) keepSubscriptions(ctx context.Context, sending <-chan struc
 
 // change subscribes to one session or leaves it, or it subscribes to all. In an exclusive group the members thus take
 // lite topics from each other.
-func (m *liteMember) change(ctx context.Context, c *grpcClient, toAll bool) {
+func (m *liteMember) change(ctx context.Context, c grpcConsumer, toAll bool) {
 	m.subscribe(ctx, c, lastingTopic)
 	if toAll {
 		for n := range int64(sessions) {
@@ -108,7 +109,7 @@ func (m *liteMember) change(ctx context.Context, c *grpcClient, toAll bool) {
 	}
 }
 
-func (m *liteMember) subscribe(ctx context.Context, c *grpcClient, name string) {
+func (m *liteMember) subscribe(ctx context.Context, c grpcConsumer, name string) {
 	if !slices.Contains(m.held(), name) && m.sync(ctx, c, judge.Subscribe, name) {
 		m.hold(name, true)
 	}
@@ -121,20 +122,15 @@ var liteActions = map[judge.LiteAction]v2.LiteSubscriptionAction{
 }
 
 // sync makes a call, and notes it in the history.
-func (m *liteMember) sync(ctx context.Context, c *grpcClient, what judge.LiteAction, names ...string) (ok bool) {
+func (m *liteMember) sync(ctx context.Context, c grpcConsumer, what judge.LiteAction, names ...string) (ok bool) {
 	if m.record != nil {
 		answered := m.record.Call(what, names...)
 		defer func() { answered(ok) }()
 	}
 	action := liteActions[what]
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	service := c.proxy()
-	proxy := c.o.Proxies[c.at]
-	resp, err := service.SyncLiteSubscription(c.signed(ctx), &v2.SyncLiteSubscriptionRequest{
+	_, err := invoke(ctx, c.grpcClient, c.proxy().SyncLiteSubscription, &v2.SyncLiteSubscriptionRequest{
 		Action: action, Topic: resource(m.stream.Topic), Group: resource(m.stream.Topic), LiteTopicSet: names,
 	})
-	err = c.result(resp.GetStatus(), err)
-	m.logf("calls %v %v at %s; the error: %v", action, names, proxy, err)
+	m.logf("calls %v %v; the error: %v", action, names, err)
 	return err == nil
 }

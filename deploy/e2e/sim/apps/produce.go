@@ -2,14 +2,16 @@ package apps
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
-	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
 const (
@@ -21,81 +23,161 @@ const (
 	longestBody  = 1000
 	poisonOnceIn = 50
 	// priorities are more than a topic has queues.
-	priorities = 3
+	priorities                = 3
+	unwantedOnceIn            = 4
+	largestBatch, batchOnceIn = 5, 3
+	// A burst is so many sends without a pause, which are more than one pull or receive returns.
+	burstSends, burstOnceIn = 50, 50
 )
+
+var errNoQueue = errors.New("the route has no queue for the request")
 
 // producer is a protocol's side of a producer.
 type producer interface {
 	// run does the work in the background, such as answering checks, until ctx ends.
 	run(ctx context.Context)
-	// send makes one try. end sends the outcome of a transaction.
-	send(ctx context.Context, m judge.Message, body []byte) (end func(ctx context.Context), err error)
+	// send sends a message or a batch, with the retries of its client library.
+	send(ctx context.Context, messages []outgoing) (ending, error)
 }
 
-func (a *Apps) produce(ctx context.Context, sending <-chan struct{}, s Stream, p producer) {
-	c := a.newClient(s, "producer")
-	for n := 1; backoff.Sleep(ctx, s.pause()); n++ {
-		select {
-		case <-sending:
-			return
-		default:
-		}
-		m := s.message(n)
-		end := c.sendWithRetries(ctx, p, m)
-		if !m.Transactional {
+// outgoing is a message with its body.
+type outgoing struct {
+	judge.Message
+	body []byte
+}
+
+func (m outgoing) tag() string {
+	if m.Unwanted {
+		return unwantedTag
+	}
+	return wantedTag
+}
+
+func (c client) noteTry(messages []outgoing) {
+	for _, m := range messages {
+		c.o.History.Try(m.Message)
+	}
+}
+
+// source is the application that sends a stream. Its client must be served, by any of its producers.
+type source struct {
+	client
+	stream Stream
+	habits
+	made int // counts the messages
+}
+
+// produce sends until sending is closed, and answers checks until ctx ends.
+func (a *Apps) produce(ctx context.Context, sending <-chan struct{}, stream Stream) {
+	s := &source{client: a.newClient(stream, "producer"), stream: stream, habits: a.habits[stream.Topic]}
+	var all, transactions sync.WaitGroup
+	defer all.Wait()
+	// The clients outlast each call, as a call would connect again.
+	connected, disconnect := context.WithCancel(context.WithoutCancel(ctx))
+	defer disconnect()
+	defer transactions.Wait()
+	var producers []producer
+	for n := range s.producers {
+		p := s.newProducer(s.named(fmt.Sprint(s.name, "-", n)))
+		producers = append(producers, p)
+		all.Go(func() { p.run(connected) })
+	}
+	for burst := 0; sleepWhile(ctx, sending, s.pause(burst > 0)); burst-- {
+		if a.isPaused(stream.Topic) {
+			s.away(0)
 			continue
 		}
-		a.o.History.Decide(m.ID, end != nil && rand.N(4) > 0)
-		if end != nil && rand.N(4) > 0 { // else the outcome is left to a check
-			end(ctx)
+		if s.bursts && burst <= 0 && rand.N(burstOnceIn) == 0 {
+			s.count("bursts")
+			burst = burstSends
+		}
+		messages := s.nextMessages()
+		end, err := s.send(ctx, producers[rand.N(len(producers))], messages)
+		if messages[0].Transactional && !errors.Is(err, errNoQueue) { // without a queue, it has made no try
+			transactions.Go(func() { s.transact(ctx, sending, messages[0].ID, end) })
 		}
 	}
+	<-ctx.Done()
 }
 
-// pause is twice as long on average for priorities and lite topics, which keeps the simulation fast.
-func (s Stream) pause() time.Duration {
-	if s.Type == v2.MessageType_LITE || s.Type == v2.MessageType_PRIORITY {
-		return rand.N(2 * longestPause)
+func (s *source) newProducer(c client) producer {
+	if s.stream.Classic {
+		return s.newClassicProducer(c)
 	}
-	return rand.N(longestPause)
+	return s.newGRPCProducer(c)
 }
 
-func (s Stream) message(n int) judge.Message {
-	m := judge.Message{ID: fmt.Sprint(s.Topic, "-", n), Topic: s.Topic, Once: s.Once}
-	m.Prioritized = s.Type == v2.MessageType_PRIORITY
-	switch s.Type {
+// pause is twice as long on average for the streams that cost most, which keeps the simulation fast.
+func (s *source) pause(inBurst bool) time.Duration {
+	switch {
+	case inBurst:
+		return time.Millisecond
+	case s.batches || s.bursts || s.stream.Type == v2.MessageType_LITE || s.stream.Type == v2.MessageType_PRIORITY:
+		return rand.N(2 * longestPause)
+	default:
+		return rand.N(longestPause)
+	}
+}
+
+// nextMessages returns a message, or a batch whose messages have one key.
+func (s *source) nextMessages() []outgoing {
+	all := []outgoing{s.nextMessage()}
+	if s.batches && rand.N(batchOnceIn) == 0 {
+		for range 1 + rand.N(largestBatch-1) {
+			m := s.nextMessage()
+			m.Key = all[0].Key
+			all = append(all, m)
+		}
+	}
+	return all
+}
+
+func (s *source) nextMessage() outgoing {
+	s.made++
+	m := judge.Message{
+		ID: fmt.Sprint(s.stream.Topic, "-", s.made), Topic: s.stream.Topic, Once: s.stream.Once, Attempts: Retries + 1,
+		Unwanted: s.filter != noFilter && s.made%unwantedOnceIn == 1,
+	}
+	poisoned := s.made%poisonOnceIn == 0
+	switch s.stream.Type {
 	case v2.MessageType_FIFO:
-		m.Key = fmt.Sprint("key-", rand.N(orderingKeys))
+		m.Key, m.Attempts, poisoned = fmt.Sprint("key-", rand.N(orderingKeys)), math.MaxInt, false
 	case v2.MessageType_DELAY:
 		m.Due = time.Now().Add(rand.N(longestDelay)).Truncate(time.Millisecond)
 	case v2.MessageType_TRANSACTION:
 		m.Transactional = true
-	case v2.MessageType_LITE:
-		m.Key, m.Expiry = liteTopicOf(n), LiteExpiry
-		fallthrough
+	case v2.MessageType_LITE: // its members give a poisoned message up at once
+		m.Key, m.Expiry, m.Attempts = liteTopicOf(s.made), LiteExpiry, 1
+	case v2.MessageType_PRIORITY:
+		m.Prioritized, m.Priority = true, rand.N(priorities)
 	default:
-		if n%poisonOnceIn == 0 {
-			m.ID += poison
-		}
 	}
-	return m
+	if poisoned {
+		m.ID += poison
+	}
+	return outgoing{m, []byte(m.ID + " " + strings.Repeat(".", rand.N(longestBody)))}
 }
 
-// sendWithRetries returns nil if all tries have failed.
-func (c client) sendWithRetries(ctx context.Context, p producer, m judge.Message) (end func(context.Context)) {
-	body := []byte(m.ID + " " + strings.Repeat(".", rand.N(longestBody)))
-	for range tries {
-		c.o.History.Try(m)
-		call, cancel := context.WithTimeout(ctx, requestTimeout)
-		end, err := p.send(call, m, body)
-		cancel()
-		if err == nil {
-			c.o.History.Confirm(m.ID)
-			c.noteServed()
-			c.logf("has sent %s", m.ID)
-			return end
-		}
-		c.logf("cannot send %s: %v", m.ID, err)
+// send repeats a failed send once if the topic drops duplicates, as the manual advises.
+func (s *source) send(ctx context.Context, p producer, messages []outgoing) (ending, error) {
+	end, err := p.send(ctx, messages)
+	if err != nil && s.stream.Once {
+		end, err = p.send(ctx, messages)
 	}
-	return nil
+	if err != nil {
+		s.logf("cannot send %s and %d more: %v", messages[0].ID, len(messages)-1, err)
+		return nil, err
+	}
+	s.noteServed()
+	if len(messages) > 1 {
+		s.count("batches")
+	}
+	for _, m := range messages {
+		s.o.History.Confirm(m.ID)
+		s.logf("has sent %s", m.ID)
+		if m.Unwanted {
+			s.count("filtered messages")
+		}
+	}
+	return end, nil
 }

@@ -60,6 +60,7 @@ func summarize(out io.Writer, outcomes []outcome) (passed bool) {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	_, _ = io.WriteString(table, text+total.line("all\t")) // the exit code has the result too
 	_ = table.Flush()
+	summarizeCases(out, outcomes)
 	return total.failed == 0
 }
 
@@ -75,6 +76,27 @@ func countForced(out io.Writer, outcomes []outcome, least int) (enough bool) {
 	}
 	_, _ = fmt.Fprintln(out, text) // the exit code has the result too
 	return played >= least
+}
+
+// summarizeCases writes how often the runs have met each case that only some of them play.
+func summarizeCases(out io.Writer, outcomes []outcome) {
+	times, runs := map[string]int{}, map[string]int{}
+	for _, o := range outcomes {
+		for name, n := range o.Cases {
+			times[name] += n
+			runs[name]++
+		}
+	}
+	if len(times) == 0 {
+		return
+	}
+	text := "\nCASE\tTIMES\tRUNS\n"
+	for _, name := range slices.Sorted(maps.Keys(times)) {
+		text += fmt.Sprintf("%s\t%d\t%d\n", name, times[name], runs[name])
+	}
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	_, _ = io.WriteString(table, text) // the result does not depend on it
+	_ = table.Flush()
 }
 
 // compareHistories names the repeats whose history differs from the first play, and reports whether there are none.

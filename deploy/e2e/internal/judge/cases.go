@@ -1,0 +1,78 @@
+package judge
+
+import (
+	"maps"
+	"slices"
+	"time"
+)
+
+// cases is the part of a history that concerns what only some runs play. The history's lock guards it.
+type cases struct {
+	counts map[string]int
+	// wrongAnswers and commits have the times of these calls, by the message's id.
+	wrongAnswers map[string][]time.Time
+	commits      map[string]time.Time
+}
+
+func newCases() cases {
+	return cases{counts: map[string]int{}, wrongAnswers: map[string][]time.Time{}, commits: map[string]time.Time{}}
+}
+
+// Count notes that the run has met a case once more. The name is a noun in the plural.
+func (h *History) Count(name string) {
+	defer h.lock()()
+	h.cases.counts[name]++
+}
+
+// Cases returns how often the run has met each case.
+func (h *History) Cases() map[string]int {
+	defer h.lock()()
+	return maps.Clone(h.cases.counts)
+}
+
+// AnswerWrongly notes that a checker answers "rollback" while the local transaction still runs.
+func (h *History) AnswerWrongly(id string) {
+	defer h.lock()()
+	h.cases.wrongAnswers[id] = append(h.cases.wrongAnswers[id], time.Now())
+}
+
+// SendCommit notes that the sender of a transaction has sent its commit without an error.
+func (h *History) SendCommit(id string) {
+	defer h.lock()()
+	h.cases.commits[id] = time.Now()
+}
+
+// rollbackGuard is for how long after a send a checker's "rollback" has no effect, less a second for its way.
+const rollbackGuard = 35 * time.Second
+
+// rolledBackByChecker reports whether a checker's wrong answer may have ended a transaction for good. That takes an
+// answer that may have arrived after rollbackGuard, and no commit of the sender that has certainly arrived.
+func (h *History) rolledBackByChecker(m *message) bool {
+	if commit, sent := h.cases.commits[m.ID]; sent && h.arrives(commit) {
+		return false
+	}
+	return slices.ContainsFunc(h.cases.wrongAnswers[m.ID], func(at time.Time) bool {
+		return at.Sub(m.sent) > rollbackGuard || !h.arrives(at)
+	})
+}
+
+// arrives reports whether no fault can have held up or lost a call that a client has made at a time.
+func (h *History) arrives(at time.Time) bool {
+	for broker := range h.states {
+		if !h.calm(broker, period{at.Add(-time.Second), at.Add(time.Second)}) {
+			return false
+		}
+	}
+	return true
+}
+
+// unfiltered returns the messages that have passed a filter that rejects them.
+func (h *History) unfiltered() (all []Finding) {
+	for _, m := range h.messages {
+		if m.Unwanted && len(m.handouts) > 0 {
+			d := m.handouts[0]
+			all = append(all, Findingf(Unfiltered, "%s has come to %s at %s", m.ID, d.handout.Member, h.clock(d.received)))
+		}
+	}
+	return all
+}

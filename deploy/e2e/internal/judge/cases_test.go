@@ -1,0 +1,37 @@
+package judge
+
+import "testing"
+
+func TestUnfiltered(t *testing.T) {
+	unwanted := Message{ID: "m", Topic: "t", Unwanted: true}
+	tell(t, Unfiltered, map[string]func(story){"it comes": func(s story) {
+		s.send(unwanted)
+		s.consume(unwanted.ID)
+	}})
+	tell(t, "", map[string]func(story){"it stays in its queue": func(s story) { s.send(unwanted) }})
+}
+
+func TestWrongChecker(t *testing.T) {
+	// A checker answers wrongly after some seconds. The transaction then commits, and its message is in no queue.
+	lose := func(seconds int, state State, sendsCommit bool) func(story) {
+		return func(s story) {
+			s.Try(Message{ID: "m", Topic: "t", Transactional: true})
+			s.Confirm("m")
+			s.pass(seconds, state)
+			s.AnswerWrongly("m")
+			s.pass(5, state)
+			if s.Decide("m", true); sendsCommit {
+				s.SendCommit("m")
+			}
+			s.pass(5, state)
+		}
+	}
+	tell(t, Lost, map[string]func(story){
+		"at the first check":           lose(6, complete, false),
+		"late, and the sender commits": lose(40, complete, true),
+	})
+	tell(t, "", map[string]func(story){
+		"late, and the sender is silent":          lose(40, complete, false),
+		"late, and the commit may have been lost": lose(40, standIn, true),
+	})
+}

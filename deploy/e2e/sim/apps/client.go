@@ -1,0 +1,61 @@
+package apps
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+)
+
+// client is one producer or consumer.
+type client struct {
+	*Apps
+	// name is its client id.
+	name string
+	// application is its key in Served. It is empty for a client that need not be served.
+	application string
+}
+
+func (a *Apps) newClient(s Stream, role string) client {
+	name := s.Topic + "/" + role
+	c := client{a, name, name}
+	c.noteServed()
+	return c
+}
+
+// named returns a further client of the same application.
+func (c client) named(name string) client { return client{c.Apps, name, c.application} }
+
+func (c client) logf(format string, args ...any) { c.o.Log(c.name, fmt.Sprintf(format, args...)) }
+
+func (c client) count(what string) { c.o.History.Count(what) }
+
+func (c client) noteServed() { c.noteServedUntil(time.Now()) }
+
+func (c client) noteServedUntil(t time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.application != "" && t.After(c.served[c.application]) {
+		c.served[c.application] = t
+	}
+}
+
+// away notes that for some time the application may wait by its own doing, or by that of its client library.
+func (c client) away(lasts time.Duration) {
+	c.noteServedUntil(time.Now().Add(lasts))
+	topic, role, _ := strings.Cut(c.application, "/")
+	switch role {
+	case "consumer":
+		c.o.History.Away(topic, lasts)
+	case "producer": // its consumers get nothing meanwhile
+		client{Apps: c.Apps, application: topic + "/consumer"}.noteServedUntil(time.Now().Add(lasts))
+	}
+}
+
+// shuffledProxies returns the address list in an order of the client's own.
+func (c client) shuffledProxies() []string {
+	all := slices.Clone(c.o.Proxies)
+	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	return all
+}

@@ -1,0 +1,93 @@
+package apps
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	grpcbackoff "google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/resolver"
+	"google.golang.org/grpc/resolver/manual"
+
+	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+)
+
+const (
+	// longestReconnectPause is 120 s in gRPC's libraries. After a long outage, that pause would hide a cluster's stall.
+	longestReconnectPause = 3 * time.Second
+	// A balancer checks a silent proxy after probeInterval.
+	probeInterval = 10 * time.Second
+)
+
+// channel is a gRPC client's way to the proxies. It uses the first address of its list that works, and stays there
+// until the connection ends, whatever the answers are. Its methods may be called concurrently.
+type channel struct {
+	owner     client
+	addresses []resolver.Address
+	// balanced makes it leave a silent proxy by itself, as a balancer does.
+	balanced bool
+
+	mu   sync.Mutex
+	conn *grpc.ClientConn // nil: the next call connects
+}
+
+func newChannel(c client) *channel {
+	ch := &channel{owner: c}
+	for _, addr := range c.shuffledProxies() {
+		ch.addresses = append(ch.addresses, resolver.Address{Addr: addr})
+	}
+	return ch
+}
+
+func (ch *channel) service() v2.MessagingServiceClient {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	if ch.conn == nil {
+		ch.conn = ch.open()
+	}
+	return v2.NewMessagingServiceClient(ch.conn)
+}
+
+func (ch *channel) open() *grpc.ClientConn {
+	list, pauses := manual.NewBuilderWithScheme("list"), grpcbackoff.DefaultConfig
+	list.InitialState(resolver.State{Addresses: ch.addresses})
+	pauses.MaxDelay = longestReconnectPause
+	options := []grpc.DialOption{
+		grpc.WithResolvers(list), grpc.WithNoProxy(), grpc.WithContextDialer(ch.dial), grpc.WithDisableRetry(),
+		grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithConnectParams(grpc.ConnectParams{Backoff: pauses, MinConnectTimeout: requestTimeout}),
+	}
+	if ch.balanced {
+		probes := keepalive.ClientParameters{Time: probeInterval, Timeout: requestTimeout, PermitWithoutStream: true}
+		options = append(options, grpc.WithKeepaliveParams(probes))
+	}
+	conn, err := grpc.NewClient("list:///proxies", options...)
+	if err != nil {
+		panic(fmt.Sprint("the constant options of a channel are wrong: ", err))
+	}
+	return conn
+}
+
+func (ch *channel) dial(ctx context.Context, addr string) (net.Conn, error) {
+	conn, err := ch.owner.o.Network.Dial(ctx, "tcp", addr)
+	if err == nil {
+		ch.owner.logf("connects to %s", addr)
+	}
+	return conn, err
+}
+
+// close ends the connection. A later call connects anew.
+func (ch *channel) close() {
+	ch.mu.Lock()
+	conn := ch.conn
+	ch.conn = nil
+	ch.mu.Unlock()
+	if conn != nil {
+		_ = conn.Close() // it fails only a second time
+	}
+}
