@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -13,15 +12,17 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/light"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 )
 
 const (
-	historyBucket, historyNotes = "history", "history"
+	historyBucket = "history"
 	// The topic fifo has the bulk of the log. Each queue has a stream, whose name is bulkStream and the queue's number.
 	bulkStream, bulkQueues, bulkBody = "fifo-q", 100, 64 << 10
 	// The topic normal begins with the messages of oldStream, of which some fail once and one always.
@@ -39,11 +40,10 @@ const (
 type history struct {
 	apps
 	*cluster.Cluster
-	gate    *gate
-	length  int       // of each queue of the bulk
-	third   time.Time // lies between the first third of the bulk and the rest
-	running []app
-	seen    *progress
+	gate   *gate
+	length int       // of each queue of the bulk
+	third  time.Time // lies between the first third of the bulk and the rest
+	seen   *progress
 }
 
 func (s *history) play(ctx context.Context, l *cluster.Launcher) {
@@ -62,12 +62,12 @@ func (s *history) play(ctx context.Context, l *cluster.Launcher) {
 	s.gate.delay.Store(int64(latency))
 	s.resetByTime(ctx)
 	s.readOneQueue(ctx)
+	s.seen = newProgress(steady.NewLoad(s.home, "history"))
+	defer s.seen.Stop()
 	s.readAll(ctx)
 	s.checkFailing(ctx)
 	s.checkNewGroups(ctx)
-	for _, a := range s.running {
-		kill(a.Process)
-	}
+	s.seen.Stop()
 	awaitArchived(ctx, s.Cluster)
 	discard(s.Cluster)
 	s.Note("history: a restore, without added latency", "%v", s.restoreFrom(ctx, historyBucket, "history/restored"))
@@ -95,13 +95,13 @@ func (s *history) createTables(ctx context.Context) {
 
 // put stores a message. In the bulk, its number is its queue offset.
 func (s *history) put(ctx context.Context, producer *client.Producer, m message, queue int32) error {
-	sent := &client.Message{Topic: m.topic(), QueueId: &queue, Tag: m.kind(), Body: []byte(m.body())}
-	if m.topic() == "fifo" {
-		sent.Properties = map[string]string{"__SHARDINGKEY": m.stream}
+	sent := &client.Message{Topic: m.Topic(), QueueId: &queue, Tag: kindOf(m), Body: []byte(bodyOf(m))}
+	if m.Topic() == "fifo" {
+		sent.Properties = map[string]string{"__SHARDINGKEY": m.Stream}
 	}
 	result, err := producer.Put(ctx, sent)
 	err = harness.Confirmed(result, err)
-	if err == nil && m.topic() == "fifo" && result.GetQueueOffset() != int64(m.number) {
+	if err == nil && m.Topic() == "fifo" && result.GetQueueOffset() != int64(m.Number) {
 		return fmt.Errorf("%v is stored at the queue offset %d", m, result.GetQueueOffset())
 	}
 	return err
@@ -111,7 +111,7 @@ func (s *history) put(ctx context.Context, producer *client.Producer, m message,
 func (s *history) fill(ctx context.Context, file int64) {
 	producer, began := s.Client.Producer(client.ProducerOptions{}), time.Now()
 	for n := range oldMessages {
-		must.Do(s.put(ctx, producer, message{oldStream, n}, int32(n%4)))
+		must.Do(s.put(ctx, producer, judge.Nth(oldStream, n), int32(n%4)))
 	}
 	for n := range s.length {
 		if n == s.length/3 {
@@ -122,7 +122,7 @@ func (s *history) fill(ctx context.Context, file int64) {
 		var puts errgroup.Group
 		puts.SetLimit(8)
 		for q := range int32(bulkQueues) {
-			puts.Go(func() error { return s.put(ctx, producer, message{fmt.Sprint(bulkStream, q), n}, q) })
+			puts.Go(func() error { return s.put(ctx, producer, judge.Nth(fmt.Sprint(bulkStream, q), n), q) })
 		}
 		must.Do(puts.Wait())
 		if n%20 == 19 { // else three whole logs may fill the disk
@@ -206,11 +206,10 @@ func (s *history) startConsumers(ctx context.Context) {
 			}
 			wrong = append(wrong, s.reset(ctx, request, 0)...)
 		}
-		s.running = append(s.running, s.startApp(ctx, name, strings.Join(proxies, ";"), historyNotes,
-			name+"-new:normal:*", name+"-normal:normal:*", name+"-fifo:fifo:*"))
+		s.seen.Start(ctx, name, s.programs[name], strings.Join(proxies, ";"),
+			judge.ConsumerGroup{Name: name + "-new", Topic: "normal"}, groupOf(name, "normal"), groupOf(name, "fifo"))
 	}
 	s.None("history: queues that a reset to the earliest has left above 0", wrong)
-	s.seen = newProgress(filepath.Join(s.home, historyNotes))
 }
 
 // readAll kills the master and freezes the bucket while both clients read the bulk.
@@ -220,7 +219,7 @@ func (s *history) readAll(ctx context.Context) {
 	s.awaitConsumers(ctx, "a fifth", func(least, most int) bool { return least > 0 && most >= total/5 })
 	s.Say("the master is killed")
 	must.Do(s.KillMaster(ctx, must.Get(s.Ready(ctx))))
-	s.seen.read()
+	s.seen.update()
 	_, atKill := s.seen.span()
 	s.awaitConsumers(ctx, "a fifth more", func(_, most int) bool { return most >= min(atKill+total/5, total) })
 	s.freeze(ctx)
@@ -248,10 +247,10 @@ func (s *history) awaitConsumers(ctx context.Context, what string, enough func(l
 		had := least + most
 		must.Dof(s.Await(ctx, what, func() bool {
 			must.Sleep(ctx, 100*time.Millisecond)
-			for i := 0; least == 0 && i < len(s.running); i++ {
-				s.retryStart(&s.running[i])
+			if least == 0 {
+				s.retryStarts(ctx, s.seen.Load)
 			}
-			s.seen.read()
+			s.seen.update()
 			least, most = s.seen.span()
 			return least+most > had
 		}), "the ordered groups have %v", s.seen)
@@ -269,7 +268,7 @@ func (s *history) freeze(ctx context.Context) {
 	for _, name := range clientNames {
 		group := name + "-fifo"
 		offsets := must.Get(s.Config.Offsets().Query(ctx, group, "fifo"))
-		s.seen.read()
+		s.seen.update()
 		for _, o := range offsets {
 			stream := fmt.Sprint(bulkStream, o.GetQueueId())
 			if next := s.seen.groups[group].next[stream]; o.GetOffset() > int64(next) {
@@ -289,19 +288,20 @@ func (s *history) checkFailing(ctx context.Context) {
 	var lacking []string
 	_ = s.Await(ctx, "the retries and the dead letters", func() bool { // the check has the result
 		must.Sleep(ctx, 200*time.Millisecond)
-		s.seen.read()
+		s.seen.update()
 		lacking = nil
 		for _, name := range clientNames {
 			group := name + "-normal"
 			for n := range oldMessages {
-				d := delivery{group, message{oldStream, n}}
-				if s.seen.consumed[d] == (n == poisoned) || s.seen.failed[d] == (d.kind() == "good") {
-					lacking = append(lacking, fmt.Sprint(d, ", ", d.kind()))
+				m := judge.Nth(oldStream, n)
+				h := s.seen.Handling(group, m)
+				if (h.Consumed > 0) == (n == poisoned) || (h.Failed > 0) == (kindOf(m) == "good") {
+					lacking = append(lacking, fmt.Sprintf("%v (%s) in group %s", m, kindOf(m), group))
 				}
 			}
-			var dead map[message]bool
+			var dead map[message]int
 			err := must.Try(func() { dead = stored(ctx, s.Cluster, "%DLQ%"+group) })
-			if len(dead) != 1 || !dead[message{oldStream, poisoned}] {
+			if len(dead) != 1 || dead[judge.Nth(oldStream, poisoned)] == 0 {
 				lacking = append(lacking, fmt.Sprint(group, " has the dead letters ", dead, ": ", err))
 			}
 		}
@@ -315,16 +315,18 @@ func (s *history) checkNewGroups(ctx context.Context) {
 	producer, n := s.Client.Producer(client.ProducerOptions{}), 0
 	var replayed []string
 	must.Do(s.Await(ctx, "a new message at each new group", func() bool {
-		must.Do(s.put(ctx, producer, message{newStream, n}, int32(n%4)))
+		must.Do(s.put(ctx, producer, judge.Nth(newStream, n), int32(n%4)))
 		must.Sleep(ctx, 200*time.Millisecond)
-		s.seen.read()
+		s.seen.update()
 		served := map[string]bool{}
 		replayed, n = nil, n+1
-		for d := range s.seen.consumed {
-			if strings.HasSuffix(d.group, "-new") && d.stream == oldStream {
-				replayed = append(replayed, fmt.Sprint(d))
-			} else if strings.HasSuffix(d.group, "-new") {
-				served[d.group] = true
+		for _, e := range s.seen.Events {
+			switch {
+			case e.What != "consumed" || !strings.HasSuffix(e.Group, "-new"):
+			case e.Message.Stream == oldStream:
+				replayed = append(replayed, e.String())
+			default:
+				served[e.Group] = true
 			}
 		}
 		return len(served) == len(clientNames)

@@ -13,7 +13,9 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -32,14 +34,13 @@ const (
 	fileSize               = "mappedFileSizeCommitLog=524288"
 )
 
-// The histories of the clients.
-const before, after, atRocketMQ = "before", "after", "rocketmq"
-
 // loss is the scene in which all nodes are lost.
 type loss struct {
 	apps
 	ordered int
 	peer    *peer
+	// before and after are the clients of the first group and of the restored one.
+	before, after *steady.Load
 
 	beforeDeletion, destroyed time.Time
 	// promised is until when the master had said that the archive is complete.
@@ -61,6 +62,9 @@ func throughput(bytes int64, took time.Duration) string {
 }
 
 func (s *loss) play(ctx context.Context, l *cluster.Launcher) {
+	s.before, s.after = steady.NewLoad(s.home, "before"), steady.NewLoad(s.home, "after")
+	defer s.before.Stop()
+	defer s.after.Stop()
 	s.peer = s.resolvePeer(ctx)
 	s.minio.create(ctx, bucket)
 	s.loadAndDestroy(ctx, l)
@@ -70,9 +74,10 @@ func (s *loss) play(ctx context.Context, l *cluster.Launcher) {
 	s.Note(fmt.Sprintf("restored from %d objects", len(objects)), "%v", first)
 	s.restore(ctx, "rocketmq/store")
 	s.peer.startBroker(ctx, filepath.Join(s.Root, "rocketmq/store"))
-	var all map[message]bool
+	var all map[message]int
 	s.Stage("second", func(l *cluster.Launcher) { all = s.goOn(ctx, l) })
 	s.peer.startReader(ctx)
+	defer s.peer.reader.Stop()
 	s.Stage("earlier", func(l *cluster.Launcher) { s.undoDeletion(ctx, l, first.Log) })
 	s.Stage("third", func(l *cluster.Launcher) { s.restoreAgain(ctx, l, first.Log, all) })
 	s.peer.check(ctx, all)
@@ -115,10 +120,11 @@ func (s *loss) loadAndDestroy(ctx context.Context, l *cluster.Launcher) {
 	createTables(ctx, c)
 	must.Do(c.AddTopic(ctx, doomed, "NORMAL"))
 	for n := range doomedMessages {
-		m := &client.Message{Topic: doomed, Body: []byte(message{doomed, n}.body())}
+		m := &client.Message{Topic: doomed, Body: []byte(bodyOf(judge.Nth(doomed, n)))}
 		must.Do(harness.Confirmed(c.Client.Producer(client.ProducerOptions{}).Put(ctx, m)))
 	}
-	running := s.startApps(ctx, c, before)
+	s.startApps(ctx, c, s.before)
+	running := s.before.Clients
 	pause, length := orderPause, s.duration
 	if s.short {
 		pause, length = shortOrderPause, shortLoad
@@ -145,11 +151,12 @@ func (s *loss) loadAndDestroy(ctx context.Context, l *cluster.Launcher) {
 		return a.GetNewestPoint().AsTime().After(deleted) && a.GetBehind().AsDuration() > s.interval()*9/10
 	}))
 	s.destroyed = time.Now()
-	s.destroy(c, running)
+	s.destroy(c, s.before)
+	s.before.Read()
 }
 
 // destroy kills all nodes and clients, and deletes the nodes' folders.
-func (s *loss) destroy(c *cluster.Cluster, running []app) {
+func (s *loss) destroy(c *cluster.Cluster, clients *steady.Load) {
 	s.Say("all nodes are killed, and their folders deleted")
 	must.Do(c.Deaths())
 	var all []*faults.Process
@@ -157,22 +164,20 @@ func (s *loss) destroy(c *cluster.Cluster, running []app) {
 		all = append(all, n.Processes()...)
 	}
 	faults.Kill(all...)
-	for _, a := range running {
-		kill(a.Process)
-	}
+	clients.Stop()
 	for _, n := range c.Nodes {
 		must.Do(os.RemoveAll(n.Dir))
 	}
 }
 
 // goOn runs the clients at the restored group, and then destroys that too. It returns the messages that it had.
-func (s *loss) goOn(ctx context.Context, l *cluster.Launcher) (all map[message]bool) {
+func (s *loss) goOn(ctx context.Context, l *cluster.Launcher) (all map[message]int) {
 	c := s.startGroup(ctx, l)
 	s.Say("the restored group serves")
 	_, err := c.Config.Topics().Get(ctx, doomed)
 	s.Check("the deleted topic in a restore to the end", presence(err), "absent", presence(err) == "absent")
 	// The new messages get queue offsets that lost ones had, so an offset beyond the restored end would skip them.
-	running := s.startApps(ctx, c, after)
+	s.startApps(ctx, c, s.after)
 	var lost, skipped []string
 	var window time.Duration
 	err = c.Await(ctx, "each message at each group", func() bool {
@@ -183,14 +188,13 @@ func (s *loss) goOn(ctx context.Context, l *cluster.Launcher) (all map[message]b
 		skipped = s.skipped(all)
 		return d.GetLevelMessages()+d.GetTimedMessages()+d.GetOpenTransactions() == 0 && len(lost)+len(skipped) == 0
 	})
-	sent := s.read(before).sent
-	s.Note("confirmed before the loss", "%d", len(sent))
+	s.Note("confirmed before the loss", "%d", len(s.before.SentAt))
 	s.Within("the oldest lost message was confirmed before the loss by", window, lossBound)
 	s.None("lost, although the status had them in the archive", lost)
 	s.None("skipped by a consumer group, or rolled back and stored", skipped)
 	must.Do(err)
 	awaitArchived(ctx, c)
-	s.destroy(c, running)
+	s.destroy(c, s.after)
 	return all
 }
 
@@ -206,14 +210,17 @@ func presence(err error) string {
 
 // lost returns the confirmed messages that are missing although the archive was said to have them, and how long before
 // the loss the oldest of all missing ones was confirmed.
-func (s *loss) lost(all map[message]bool) (promised []string, window time.Duration) {
-	for m, at := range s.read(before).sent {
-		if all[m] || m.kind() == "rollback" {
+func (s *loss) lost(all map[message]int) (promised []string, window time.Duration) {
+	for m, at := range s.before.SentAt {
+		if kindOf(m) == "rollback" {
 			continue
 		}
-		if window = max(window, s.destroyed.Sub(at)); at.Before(s.promised.Add(-dispatchTime)) {
-			promised = append(promised, fmt.Sprint(m, ", ", m.kind(), ", confirmed at ", at.Format(time.StampMilli)))
+		if all[m] == 0 {
+			window = max(window, s.destroyed.Sub(at))
 		}
+		fate := judge.Fate{Promise: judge.PromiseIf(at.Before(s.promised.Add(-dispatchTime))), Copies: all[m]}
+		found := fate.Judge("%v (%s), confirmed at %s,", m, kindOf(m), at.Format(time.StampMilli))
+		promised = append(promised, judge.Texts(found, judge.Lost)...)
 	}
 	return promised, window.Round(time.Millisecond)
 }
@@ -222,17 +229,19 @@ func (s *loss) lost(all map[message]bool) (promised []string, window time.Durati
 const dispatchTime = 2 * time.Second
 
 // skipped returns the stored messages that a group has got neither before the loss nor after it.
-func (s *loss) skipped(all map[message]bool) (skipped []string) {
-	first, second := s.read(before), s.read(after)
+func (s *loss) skipped(all map[message]int) (skipped []string) {
+	s.after.Read()
 	for m := range all {
 		for _, name := range clientNames {
-			d := delivery{name + "-" + m.topic(), m}
-			if !s.consumes(name, m.topic()) {
-				continue
+			group := groupOf(name, m.Topic()).Name
+			fate := judge.Fate{
+				Copies: 1, Owed: s.consumes(name, m.Topic()), // the clients' repeated sends are not judged here
+				Consumed: s.before.Handling(group, m).Consumed + s.after.Handling(group, m).Consumed,
 			}
-			if !first.consumed[d] && !second.consumed[d] || m.kind() == "rollback" {
-				skipped = append(skipped, fmt.Sprint(d, ", ", m.kind()))
+			if kindOf(m) == "rollback" {
+				fate.Promise = judge.Withdrawn
 			}
+			skipped = append(skipped, judge.Texts(fate.Judge("%v (%s) in group %s", m, kindOf(m), group))...)
 		}
 	}
 	return skipped
@@ -268,7 +277,7 @@ func (s *loss) undoDeletion(ctx context.Context, l *cluster.Launcher, log string
 }
 
 // restoreAgain restores the group that had been restored. Its own archive must have its parent's messages too.
-func (s *loss) restoreAgain(ctx context.Context, l *cluster.Launcher, parent string, all map[message]bool) {
+func (s *loss) restoreAgain(ctx context.Context, l *cluster.Launcher, parent string, all map[message]int) {
 	var log string
 	for key := range s.minio.objects(ctx, bucket) {
 		if id := strings.Split(key, "/")[3]; id != parent { // after the prefix, the cluster and the broker group
@@ -278,9 +287,8 @@ func (s *loss) restoreAgain(ctx context.Context, l *cluster.Launcher, parent str
 	got := stored(ctx, startAlone(ctx, l, s.restore(ctx, "third/n0", "--log", log)), topics...)
 	var lacking []string
 	for m := range all {
-		if !got[m] {
-			lacking = append(lacking, fmt.Sprint(m))
-		}
+		fate := judge.Fate{Promise: judge.MustBeStored, Copies: got[m]}
+		lacking = append(lacking, judge.Texts(fate.Judge("%v", m), judge.Lost)...)
 	}
 	s.None("lacking after the restored group is restored in turn", lacking)
 }

@@ -1,88 +1,64 @@
 package main
 
 import (
-	"bufio"
 	"context"
-	"errors"
 	"fmt"
-	"io"
-	"io/fs"
-	"os"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
 )
 
 var protocols = map[string]string{grpcClient: "gRPC", classicClient: "the classic protocol"}
 
-// progress follows a history that is too long to be read again and again.
+// progress follows the ordered groups through the bulk, whose streams have numbers from 0 on.
 type progress struct {
-	file   string
-	offset int64
+	*steady.Load
+	taken int // events
 
 	groups   map[string]*orderedGroup
 	disorder []string
-	// consumed and failed have the deliveries to the other groups.
-	consumed, failed map[delivery]bool
 }
 
-// orderedGroup is what a group has consumed of streams whose numbers begin at 0.
+// orderedGroup is what a group has consumed.
 type orderedGroup struct {
-	next          map[string]int // by stream
+	next          map[string]judge.Cursor // by stream
 	done, repeats int
 	first, last   time.Time
 }
 
-func newProgress(file string) *progress {
-	p := &progress{
-		file: file, groups: map[string]*orderedGroup{}, consumed: map[delivery]bool{}, failed: map[delivery]bool{},
-	}
+func newProgress(load *steady.Load) *progress {
+	p := &progress{Load: load, groups: map[string]*orderedGroup{}}
 	for _, name := range clientNames {
-		p.groups[name+"-fifo"] = &orderedGroup{next: map[string]int{}}
+		p.groups[name+"-fifo"] = &orderedGroup{next: map[string]judge.Cursor{}}
 	}
 	return p
 }
 
-// read takes the new lines.
-func (p *progress) read() {
-	f, err := os.Open(p.file)
-	if errors.Is(err, fs.ErrNotExist) {
-		return // no client has begun
-	}
-	defer must.Get(f, err).Close() //nolint:errcheck // only read
-	must.Get(f.Seek(p.offset, io.SeekStart))
-	for lines := bufio.NewReader(f); ; {
-		line, err := lines.ReadString('\n')
-		if errors.Is(err, io.EOF) {
-			return
+// update takes the new events. It allows repeats, as a new master may lack the newest offsets.
+func (p *progress) update() {
+	p.Read()
+	for _, e := range p.Events[p.taken:] {
+		g, stream := p.groups[e.Group], e.Message.Stream
+		if g == nil || e.What != "consumed" {
+			continue
 		}
-		p.offset += int64(len(must.Get(line, err)))
-		p.add(parseNote(line))
-	}
-}
-
-// add allows repeats, as a new master may lack the newest offsets.
-func (p *progress) add(at time.Time, what string, d delivery) {
-	switch g := p.groups[d.group]; {
-	case what == "failed":
-		p.failed[d] = true
-	case what != "consumed":
-	case g == nil:
-		p.consumed[d] = true
-	case d.number < g.next[d.stream]:
-		g.repeats++
-	default:
-		if d.number > g.next[d.stream] {
-			p.disorder = append(p.disorder, fmt.Sprint(d, ", due is ", g.next[d.stream]))
+		next := g.next[stream]
+		found := next.Take(e.Group+" in "+stream, int64(e.Message.Number))
+		if next == g.next[stream] {
+			g.repeats++
+			continue
 		}
 		if g.done == 0 {
-			g.first = at
+			g.first = e.At
 		}
-		g.done, g.last = g.done+d.number+1-g.next[d.stream], at
-		g.next[d.stream] = d.number + 1
+		g.done += int(next - g.next[stream])
+		g.last, g.next[stream] = e.At, next
+		p.disorder = append(p.disorder, judge.Texts(found)...)
 	}
+	p.taken = len(p.Events)
 }
 
 // span returns how far the slower and the faster ordered group have come.

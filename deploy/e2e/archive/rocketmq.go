@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
 	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
 	"github.com/tandemlog/tandem/pkg/spawn"
@@ -18,6 +20,9 @@ const rocketMQVersion, loopback = "5.3.3", "bindAddress=127.0.0.1"
 
 var smallJVM = slices.Clip(append([]string{"-Xms128m", "-Xmx512m", "-XX:MaxDirectMemorySize=512m"}, rocketmq.Quick...))
 
+// newGroups read the restored folder at RocketMQ.
+var newGroups = []judge.ConsumerGroup{groupOf("new", "normal"), groupOf("new", "fifo")}
+
 // peer is RocketMQ on a restored folder. Each of its steps works beside the scene, and the next one waits for it.
 type peer struct {
 	*loss
@@ -25,7 +30,7 @@ type peer struct {
 	q             *rocketmq.RocketMQ
 	port          int // of the name server
 	names, broker *spawn.Process
-	reader        app
+	reader        *steady.Load
 }
 
 func (s *loss) resolvePeer(ctx context.Context) *peer {
@@ -56,25 +61,27 @@ func (p *peer) startBroker(ctx context.Context, store string) {
 func (p *peer) startReader(ctx context.Context) {
 	awaitReady(ctx, p.broker)
 	p.Say("RocketMQ %s runs on the restored folder", rocketMQVersion)
-	p.reader = p.startApp(ctx, classicClient, spawn.Loopback(p.port), atRocketMQ, "new-normal:normal:*", "new-fifo:fifo:*")
+	p.reader = steady.NewLoad(p.home, "rocketmq")
+	p.reader.Start(ctx, classicClient, p.programs[classicClient], spawn.Loopback(p.port), newGroups...)
 }
 
 // check demands that new groups get each message that Tandem has served from the same restore. Delayed messages and
 // transactions may have been waiting, so they are left out.
-func (p *peer) check(ctx context.Context, all map[message]bool) {
-	var due []delivery
-	for m := range p.read(before).sent {
-		if all[m] && m.kind() == "good" && m.topic() != "tx" {
-			due = append(due, delivery{"new-" + m.topic(), m})
+func (p *peer) check(ctx context.Context, all map[message]int) {
+	for _, e := range p.before.Events {
+		if m := e.Message; e.What == "sent" && all[m] > 0 && kindOf(m) == "good" && m.Topic() != "tx" {
+			p.reader.Add(e)
 		}
 	}
-	total, limit := len(due), wait.Limit{Patience: cluster.Patience, Pause: 200 * time.Millisecond}
-	_ = limit.Until(ctx, "the messages at RocketMQ's consumer", func() bool { // the check has the result
-		p.retryStart(&p.reader)
-		consumed := p.read(atRocketMQ).consumed
-		due = slices.DeleteFunc(due, func(d delivery) bool { return consumed[d] })
+	var due []judge.Finding
+	total, limit := len(p.reader.Sent), wait.Limit{Patience: cluster.Patience, Pause: 200 * time.Millisecond}
+	err := limit.Until(ctx, "the messages at RocketMQ's consumer", func() bool {
+		p.retryStarts(ctx, p.reader)
+		p.reader.Read()
+		due = p.reader.Unconsumed(time.Now(), newGroups...)
 		return len(due) == 0
 	})
-	kill(p.reader.Process, p.broker, p.names)
-	p.Check("served by RocketMQ from the restored folder", total-len(due), fmt.Sprint(total), total > 0 && len(due) == 0)
+	p.reader.Stop()
+	kill(p.broker, p.names)
+	p.Check("served by RocketMQ from the restored folder", total-len(due), fmt.Sprint(total), total > 0 && err == nil)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/waiting"
 	"github.com/tandemlog/tandem/pkg/backoff"
@@ -51,13 +52,13 @@ func (s *story) play(
 	}
 	loading.Stop()
 	stuck := must.Try(func() { s.drain(ctx) }) // the report then says which messages are missing
-	v = s.book.Judge()
+	v = s.book.Judge(func(e waiting.Entry) bool {
+		return s.changes.Near(time.UnixMilli(e.Stored), time.Second+s.slack, s.slack)
+	})
 	s.Note(s.name+": confirmed; not confirmed", "%d; %d", s.book.Live(), v.Unconfirmed)
 	s.Note(s.name+": delivered", "%d", len(v.Delivered))
 	s.Say("confirmed: %v", v.Confirmed)
-	s.None(s.name+": lost", v.Lost)
-	s.None(s.name+": before their time", v.Early)
-	s.None(s.name+": visible and must not be", v.Forbidden)
+	s.None(s.name+": lost, early, repeated, or visible and must not be", judge.Texts(v.Findings))
 	must.Do(stuck)
 	return v
 }

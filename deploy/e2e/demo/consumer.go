@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -65,9 +66,8 @@ func (c *consumer) queue(ctx context.Context, side string, queue int32, until in
 	for c.at[queue] < until {
 		r := must.Get(stream.Recv())
 		for _, m := range r.GetMessages() {
-			if m.GetQueueOffset() != c.at[queue] {
-				must.Fail("queue %d brought offset %d where %d was due", queue, m.GetQueueOffset(), c.at[queue])
-			}
+			next := judge.Cursor(c.at[queue])
+			must.Dof(judge.Err(next.Take(readers, m.GetQueueOffset())), "queue %d", queue)
 			if c.at[queue] == until {
 				break
 			}

@@ -3,7 +3,9 @@ package main
 import (
 	"bytes"
 	"context"
+	"slices"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 )
@@ -51,7 +53,7 @@ func (g *group) atRest(ctx context.Context) {
 // checkLog reads the log of one node and compares it with what the clients got.
 func (g *group) checkLog(ctx context.Context, node string) {
 	c := ledgerv1.NewLedgerServiceClient(g.cluster.conns[node])
-	seen := map[int]int64{}
+	seen := map[int][]int64{} // the indexes of each append
 	for at := int64(0); at <= g.end; {
 		r := must.Get(c.GetRange(ctx, &ledgerv1.GetRangeRequest{Index: at, Consistency: ledgerv1.Consistency_CONSISTENCY_LOCAL}))
 		must.Hold(r.GetNextIndex() > at, "the log does not go on at %d", at)
@@ -61,18 +63,15 @@ func (g *group) checkLog(ctx context.Context, node string) {
 			}
 			n := must.Get(numberOf(e.GetBody()))
 			must.Hold(bytes.Equal(e.GetBody(), appendBody(n)), "entry %d is not what append %d was", e.GetIndex(), n)
-			if first, ok := seen[n]; ok {
-				must.Fail("append %d stands twice, at %d and %d", n, first, e.GetIndex())
-			}
-			seen[n] = e.GetIndex()
+			seen[n] = append(seen[n], e.GetIndex())
 		}
 		at = r.GetNextIndex()
 	}
 	must.Hold(len(seen) == len(g.load.acked),
 		"%d appends are stored, %d were acknowledged", len(seen), len(g.load.acked))
 	for n, index := range g.load.acked {
-		if at, ok := seen[n]; !ok || at != index {
-			must.Fail("append %d was acknowledged at %d and stands at %d (%t)", n, index, at, ok)
-		}
+		at := seen[n]
+		fate := judge.Fate{Promise: judge.MustBeStored, Copies: len(at), Elsewhere: !slices.Contains(at, index)}
+		must.Do(judge.Err(fate.Judge("append %d, acknowledged at %d and found at %v,", n, index, at)))
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/pkg/client"
 )
 
@@ -47,5 +48,5 @@ func run(ctx context.Context, r *harness.Run, l *cluster.Launcher, compose strin
 		"         a pair's consumer went on without a master;\n"+
 		"         %d appends acknowledged, all 3 ledgers killed and back, 3 logs of %d entries are equal;\n"+
 		"         all 3 nodes deleted, and restored from their archive (%.1f s)\n",
-		s.sent.Count(harness.Stored), size(s.end), len(g.load.acked), g.end+1, time.Since(r.Began).Seconds())
+		s.sent.Count(judge.MustBeStored), size(s.end), len(g.load.acked), g.end+1, time.Since(r.Began).Seconds())
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 )
@@ -43,13 +43,10 @@ func (s *story) restore(ctx context.Context) {
 	c.await(ctx, s.leads, "having it all in its queues", func(st *storagev1.StatusResponse) bool {
 		return st.GetWatermarks().GetDispatchedOffset() >= s.end
 	})
-	queues := must.Get(c.message(s.leads).ListQueues(ctx, &storagev1.ListQueuesRequest{Topic: topic})).GetQueues()
-	bad, _ := s.sent.Check(s.leads, s.sent.Read(ctx, c.message(s.leads), len(queues)))
-	bad.Print()
-	must.Hold(len(bad) == 0, "the restored group does not show what was put")
+	s.checkPuts(ctx, s.leads)
 	s.awaitTables(ctx)
 	at := must.Get(s.reader.committed(ctx, s.leads))
 	must.Hold(maps.Equal(at, s.reader.at), "%s had committed %v, and has %v after the restore", readers, s.reader.at, at)
 	say("all %d acknowledged messages are there, and %s has its offsets in %d queues",
-		s.sent.Count(harness.Stored), readers, len(at))
+		s.sent.Count(judge.MustBeStored), readers, len(at))
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
@@ -127,11 +128,8 @@ func (s *story) readFromSlave(ctx context.Context) {
 			return w.GetWrittenOffset() >= s.end && w.GetDispatchedOffset() >= s.end
 		})
 	}
-	queues := must.Get(s.cluster.message(slave).ListQueues(ctx, &storagev1.ListQueuesRequest{Topic: topic})).GetQueues()
-	bad, maybes := s.sent.Check(slave, s.sent.Read(ctx, s.cluster.message(slave), len(queues)))
-	bad.Print()
-	must.Hold(len(bad) == 0, "%s does not show what was put", slave)
-	say("%d acknowledged, all there; %d more that were not answered PUT_OK", s.sent.Count(harness.Stored), maybes)
+	maybes := s.checkPuts(ctx, slave)
+	say("%d acknowledged, all there; %d more that were not answered PUT_OK", s.sent.Count(judge.MustBeStored), maybes)
 }
 
 func (s *story) verify(ctx context.Context) {
@@ -163,4 +161,13 @@ func (s *story) verify(ctx context.Context) {
 func (s *story) checksums(ctx context.Context, node string) []uint32 {
 	r := must.Get(s.cluster.admin(node).Checksum(ctx, &storagev1.ChecksumRequest{ToOffset: s.end, StretchSize: 64 << 10}))
 	return r.GetChecksums()
+}
+
+// checkPuts demands that a node shows what was put. It returns how many messages it has without PUT_OK.
+func (s *story) checkPuts(ctx context.Context, name string) int {
+	node := s.cluster.message(name)
+	queues := must.Get(node.ListQueues(ctx, &storagev1.ListQueuesRequest{Topic: topic})).GetQueues()
+	found, unconfirmed := s.sent.Read(ctx, node, len(queues)).CheckPuts(name, s.sent.All)
+	must.Do(judge.Err(found))
+	return unconfirmed
 }

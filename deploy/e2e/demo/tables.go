@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -58,11 +58,11 @@ func (s *story) failOver(ctx context.Context) {
 	began := time.Now()
 	since := func() time.Duration { return time.Since(began).Round(time.Millisecond) }
 	epoch := s.awaitMaster(ctx)
-	before := s.sent.Count(harness.Stored)
+	before := s.sent.Count(judge.MustBeStored)
 	say("%-20s %s", "until the election:", s.takeStatuses())
 	say("no operator acts: %s is elected for epoch %d, %v after the kill", s.leads, epoch, since())
 	s.cluster.await(ctx, s.leads, "confirming puts", func(*storagev1.StatusResponse) bool {
-		return s.sent.Count(harness.Stored) > before
+		return s.sent.Count(judge.MustBeStored) > before
 	})
 	found := since()
 	s.awaitTables(ctx)
@@ -100,12 +100,9 @@ func (s *story) bringBack(ctx context.Context, old string) {
 
 // readOnce: the consumer got each acknowledged message once, and nothing twice.
 func (s *story) readOnce() {
-	for n, times := range s.reader.read {
-		must.Hold(times == 1, "the consumer got message %d %d times", n, times)
-	}
 	for n, put := range s.sent.All {
-		must.Hold(put.Fate != harness.Stored || s.reader.read[n] > 0,
-			"the consumer did not get message %d, which was acknowledged", n)
+		fate := judge.Fate{Owed: put.Promise == judge.MustBeStored, Consumed: s.reader.read[n], MostConsumed: 1}
+		must.Do(judge.Err(fate.Judge("message %d", n)))
 	}
 	say("of its two halves no message is missing and none came twice")
 }

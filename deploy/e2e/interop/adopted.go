@@ -94,7 +94,7 @@ func (a *adopted) end(ctx context.Context) {
 
 // promote starts a broker as master on the slave's folder: the group goes on where it was.
 func (a *adopted) promote(ctx context.Context) string {
-	j := a.judge(ctx, a.q)
+	j := a.jury(ctx, a.q)
 	j.master(ctx, "promoted", a.slave.store)
 	j.delivers(ctx, a.left, newTopic)
 	return fmt.Sprintf("a RocketMQ %s slave that knew a name server alone has log and tables of a Tandem pair; "+

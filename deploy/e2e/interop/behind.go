@@ -16,7 +16,7 @@ const behindSize = 4 << 20
 
 // behind has a broker start on folders of slaves that Tandem stopped before their queues were complete.
 func behind(ctx context.Context, s *stage, version string) string {
-	j := s.judge(ctx, s.q)
+	j := s.jury(ctx, s.q)
 	loaded := j.readable(ctx, s.stoppedUnderLoad(ctx), "bench")
 	lacking := j.readable(ctx, s.leftBehind(ctx), "TopicP")
 	return fmt.Sprintf("a RocketMQ %s broker shows all %d messages of a Tandem slave that was stopped under load, "+
@@ -52,7 +52,7 @@ func (s *stage) leftBehind(ctx context.Context) string {
 }
 
 // readable wants each message of a topic in the log from a broker that starts on the folder, and returns their number.
-func (j *judge) readable(ctx context.Context, store, topic string) int {
+func (j *jury) readable(ctx context.Context, store, topic string) int {
 	log := j.records(ctx, j.q, store)
 	log = slices.DeleteFunc(log, func(line string) bool { return strings.Split(line, "\t")[1] != topic })
 	b := j.master(ctx, "judged-"+filepath.Base(store), store)

@@ -17,13 +17,13 @@ const classicLevels = "messageDelayLevel=1s 12s"
 
 // application is peer/Classic.java, with the lines that it has to print.
 type application struct {
-	*judge
+	*jury
 	deliveries, retries, deadLetters []string
 	sentTo                           map[string]int // by broker
 }
 
 func (s *stage) application(ctx context.Context) (a *application) {
-	a = &application{judge: &judge{stage: s, q: s.q}, sentTo: map[string]int{}}
+	a = &application{jury: &jury{stage: s, q: s.q}, sentTo: map[string]int{}}
 	a.names, a.nameServer = s.nameServer(ctx, s.q)
 	// A consumer would else find a new retry topic only after 20 s.
 	a.client = s.program(ctx, s.q, "Classic", a.nameServer, "-Drocketmq.client.rebalance.waitInterval=1000")

@@ -25,7 +25,7 @@ const lateBy = 5 * time.Second
 
 // dledgerGroup is three brokers in DLedger mode, whose folders Tandem imports.
 type dledgerGroup struct {
-	*judge
+	*jury
 	peers   string
 	stores  []string
 	members []*broker
@@ -37,9 +37,9 @@ type dledgerGroup struct {
 }
 
 func imported(ctx context.Context, s *stage, version string) string {
-	g := &dledgerGroup{judge: s.judge(ctx, s.q), members: make([]*broker, 3)}
+	g := &dledgerGroup{jury: s.jury(ctx, s.q), members: make([]*broker, 3)}
 	g.waits = &handed{
-		judge: &judge{stage: s, q: s.q}, store: filepath.Join(s.dir, "new"), timers: version >= "5",
+		jury: &jury{stage: s, q: s.q}, store: filepath.Join(s.dir, "new"), timers: version >= "5",
 		earliest: map[string]int64{},
 	}
 	steps(ctx, g.beginPlain, g.startAll, g.load, g.changeLeader, g.load, g.consumeHalf, g.stopWhileWaiting, g.importAll,

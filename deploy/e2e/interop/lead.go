@@ -51,7 +51,7 @@ func lead(ctx context.Context, s *stage, version string) string {
 
 // write lets a RocketMQ master write a store and stops it.
 func (l *leading) write(ctx context.Context) {
-	j := l.judge(ctx, l.q)
+	j := l.jury(ctx, l.q)
 	master := j.master(ctx, "master", l.store)
 	j.client.ask(ctx, "load 2")
 	log := newWalker(l.store)
@@ -212,7 +212,7 @@ func sameLines(want, got []string) error {
 
 // promote starts a broker as master on a folder and lets RocketMQ's consumer read both topics from it.
 func (l *leading) promote(ctx context.Context, q *rocketmq.RocketMQ, name, store string, settings ...string) int {
-	j := l.judge(ctx, q)
+	j := l.jury(ctx, q)
 	master := j.master(ctx, "promoted-"+q.Version, store, settings...)
 	// A slave without a name server asks for no tables, so the broker is given the topics; their queues are there.
 	for _, topic := range []string{newTopic, oldTopic} {

@@ -25,7 +25,7 @@ type question struct {
 }
 
 // begin starts RocketMQ's own mqadmin.
-func (j *judge) begin(q *question) {
+func (j *jury) begin(q *question) {
 	cmd := j.q.Admin(j.dir, small, append(q.args, "-n", j.nameServer)...)
 	cmd.Stdout = &q.out
 	q.Process = j.start("mqadmin "+strings.Join(q.args[:min(2, len(q.args))], " "), cmd)

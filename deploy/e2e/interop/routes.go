@@ -18,7 +18,7 @@ const (
 
 // routes has clients use a topic that a broker and a registered Tandem pair have.
 func routes(ctx context.Context, s *stage, version string) string {
-	j := s.judge(ctx, s.q)
+	j := s.jury(ctx, s.q)
 	b := j.master(ctx, "broker-b", filepath.Join(s.dir, "broker-b", "store"), "brokerName=broker-b")
 	j.client.ask(ctx, "topic %s %s 4", b.addr, routedTopic)
 	store := s.unpack(ctx, "offsets-of-5.5")

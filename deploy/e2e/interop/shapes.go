@@ -35,7 +35,7 @@ var allShapes = []shape{
 
 // shapes gives each folder to Tandem and then to a broker.
 func shapes(ctx context.Context, s *stage, version string) string {
-	j := s.judge(ctx, s.q)
+	j := s.jury(ctx, s.q)
 	var names []string
 	for _, sh := range allShapes {
 		must.In(sh.folder, func() { j.shown(ctx, sh) })
@@ -46,7 +46,7 @@ func shapes(ctx context.Context, s *stage, version string) string {
 }
 
 // shown gives a folder to Tandem and then to a broker, and wants all of its messages from that.
-func (j *judge) shown(ctx context.Context, sh shape) {
+func (j *jury) shown(ctx context.Context, sh shape) {
 	store := j.unpack(ctx, sh.folder)
 	if sh.link != "" {
 		must.Do(os.Symlink(filepath.Join("..", sh.link), filepath.Join(store, "commitlog")))
@@ -58,7 +58,7 @@ func (j *judge) shown(ctx context.Context, sh shape) {
 }
 
 // shows wants all that the folder holds from its broker.
-func (j *judge) shows(ctx context.Context, b *broker, sh shape) {
+func (j *jury) shows(ctx context.Context, b *broker, sh shape) {
 	j.receives(ctx, sh.messages, sh.topics...)
 	for queue, units := range sh.units {
 		got, _ := j.client.ask(ctx, "offsets %s %s 0", b.addr, queue)
@@ -74,7 +74,7 @@ func (j *judge) shows(ctx context.Context, b *broker, sh shape) {
 }
 
 // had lets Tandem's storage have a folder for a while.
-func (j *judge) had(ctx context.Context, store string, sh shape) {
+func (j *jury) had(ctx context.Context, store string, sh shape) {
 	n := j.writable(ctx, store, "brokerRole=ASYNC_MASTER", "enableLmq=true")
 	p := &putter{p: n.Producer(client.ProducerOptions{}), topic: sh.topics[0]}
 	p.all(ctx, sh.puts, client.StatusOK)

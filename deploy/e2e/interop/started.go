@@ -14,7 +14,7 @@ import (
 
 // started is the story of scenario tables: a RocketMQ broker starts on tables that Tandem wrote, and Tandem on what that left.
 type started struct {
-	*judge
+	*jury
 	store  string
 	tandem *node
 	config *configNode
@@ -37,8 +37,8 @@ const (
 )
 
 func startedOn(ctx context.Context, s *stage, version string) string {
-	j := s.judge(ctx, s.q)
-	p := &started{judge: j, store: filepath.Join(s.dir, "store")}
+	j := s.jury(ctx, s.q)
+	p := &started{jury: j, store: filepath.Join(s.dir, "store")}
 	steps(ctx, p.origin, p.open, p.take, p.fill, p.commit, p.again, p.serve)
 	return p.back(ctx)
 }

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/client"
 )
@@ -65,7 +66,7 @@ type holder struct {
 
 // handed is a folder that goes from a broker to Tandem and back.
 type handed struct {
-	*judge
+	*jury
 	store    string
 	timers   bool
 	stops    bool             // Tandem is stopped, not killed: then the broker repeats nothing
@@ -89,7 +90,7 @@ func giveBack(ctx context.Context, s *stage, version string) string {
 
 func handOver(ctx context.Context, s *stage, version string, stops bool) string {
 	h := &handed{
-		judge: &judge{stage: s, q: s.q}, store: filepath.Join(s.dir, "store"), timers: version >= "5",
+		jury: &jury{stage: s, q: s.q}, store: filepath.Join(s.dir, "store"), timers: version >= "5",
 		earliest: map[string]int64{}, stops: stops,
 	}
 	h.names, h.nameServer = s.nameServer(ctx, s.q)
@@ -266,21 +267,31 @@ func (h *handed) arrived(ctx context.Context, by holder) (got copies) {
 		if err := errors.Join(by.read(ctx, waitingTopic, got), by.read(ctx, retryTopic, got)); err != nil {
 			return err // the client may not know the broker yet
 		}
-		missing := slices.DeleteFunc(slices.Sorted(maps.Keys(h.earliest)), func(key string) bool { return got[key] != nil })
-		if len(missing) > 0 {
-			return fmt.Errorf("missing: %v", missing)
+		if lost := judge.Texts(h.findings(got), judge.Lost); len(lost) > 0 {
+			return errors.New(strings.Join(lost, "; "))
 		}
 		return nil
 	})
-	for key, times := range got {
-		if h.excused && strings.HasPrefix(key, "Tandem-never-recalled") {
-			continue
-		}
-		at, ok := h.earliest[key]
-		must.Hold(ok, "%s shows %s", by.name, key)
-		must.Hold(times[0] >= at, "%s shows %s, stored %d ms early", by.name, key, at-times[0])
-	}
+	must.Dof(judge.Err(h.findings(got)), "%s", by.name)
 	return got
+}
+
+// findings judges the first copy of each message.
+func (h *handed) findings(got copies) (all []judge.Finding) {
+	for _, key := range slices.Sorted(maps.Keys(h.earliest)) {
+		fate := judge.Fate{Promise: judge.MustBeStored, Due: time.UnixMilli(h.earliest[key])}
+		if times := got[key]; times != nil {
+			fate.Copies, fate.Appeared = 1, time.UnixMilli(times[0])
+		}
+		all = append(all, fate.Judge("%s", key)...)
+	}
+	for key := range got {
+		excused := h.excused && strings.HasPrefix(key, "Tandem-never-recalled")
+		if _, due := h.earliest[key]; !due && !excused {
+			all = append(all, judge.Fate{Promise: judge.Withdrawn, Copies: 1}.Judge("%s", key)...)
+		}
+	}
+	return all
 }
 
 func (h *handed) takesOver(ctx context.Context, by holder) {

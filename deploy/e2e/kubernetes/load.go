@@ -2,85 +2,42 @@ package main
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"io"
-	"os"
-	"path/filepath"
+	"maps"
 	"slices"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/pkg/backoff"
-	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
-// The topics that the programs of clients.Steady send to, with their types, and the topic of each consumer group.
+// The topics that the programs of clients.Steady send to, with their types, and the consumer groups.
 var (
 	topics         = map[string]string{"normal": "NORMAL", "fifo": "FIFO", "tx": "TRANSACTION"}
-	consumerGroups = map[string]string{"push": "normal", "simple": "normal", "fifo": "fifo", "tx": "tx"}
+	consumerGroups = []judge.ConsumerGroup{
+		{Name: "push", Topic: "normal"},
+		{Name: "simple", Topic: "normal"},
+		{Name: "fifo", Topic: "fifo", Ordered: true},
+		{Name: "tx", Topic: "tx"},
+	}
 )
 
-const (
-	sendInterval  = 200 * time.Millisecond // of each client to each topic
-	messageGroups = 8                      // of each client
-)
+// sendInterval is the time between two sends of a client to a topic.
+const sendInterval = 200 * time.Millisecond
 
-// load is the two clients. Each sends to all topics and is a member of all consumer groups.
-type load struct {
-	history   string // file
-	processes []*spawn.Process
-	feeders   harness.Load
-	cancel    context.CancelFunc // kills the clients
-}
-
-// start starts a load that must be stopped, also after a failure.
-func (l *load) start(ctx context.Context, k *kube, dir, endpoint string, programs map[string][]string) {
-	ctx, l.cancel = context.WithCancel(ctx)
-	must.Do(os.WriteFile(l.history, nil, 0o600))
-	arguments := []string{endpoint, l.history}
-	for group, topic := range consumerGroups {
-		arguments = append(arguments, group+":"+topic+":*")
-	}
-	for name, words := range programs {
-		cmd := k.command(ctx, slices.Concat(words, arguments)...)
-		cmd.Dir = dir
-		input := must.Get(cmd.StdinPipe())
-		p := must.Get(spawn.Start(name, filepath.Join(dir, name+".log"), cmd))
-		l.processes = append(l.processes, p)
-		l.feeders.Go(ctx, func(ctx context.Context) { feed(ctx, name, input) })
+// startClients starts the programs. Each sends to all topics and is a member of all consumer groups.
+func (s *story) startClients(ctx context.Context, programs map[string][]string) {
+	for name, program := range programs {
+		c := s.load.Start(ctx, name, program, s.endpoint, consumerGroups...)
+		s.load.Feed(ctx, c, sendInterval, slices.Sorted(maps.Keys(topics))...)
 	}
 }
 
-// feed tells a client what to send.
-func feed(ctx context.Context, name string, input io.Writer) {
-	for n := 0; backoff.Sleep(ctx, sendInterval); n++ {
-		for topic := range topics {
-			stream := fmt.Sprintf("%s-%s%d", topic, name, n%messageGroups)
-			_, _ = fmt.Fprintln(input, topic, stream, n, "good", 0, "padding") // account reports a client that has ended
-		}
-	}
-}
-
-func (l *load) stop() {
-	l.cancel()
-	for _, p := range l.processes {
-		p.Wait()
-	}
-	l.feeders.Stop()
-}
-
-// account returns what has happened so far.
-func (l *load) account() (*account, error) {
-	text, err := os.ReadFile(l.history)
-	for _, p := range l.processes {
-		if p.Ended() {
-			err = errors.Join(err, fmt.Errorf("the client %s has ended: %s", p.Name, p.LastLines()))
-		}
-	}
-	if err != nil {
-		return nil, err
-	}
-	return readAccount(string(text))
+// audit waits until the clients send, and all that was confirmed until then is consumed.
+func (s *story) audit(ctx context.Context, step string, began time.Time) {
+	s.load.AwaitSends(ctx, patience, len(s.load.Clients)*len(topics))
+	sends := judge.Total(s.load.Producers(began, time.Now()))
+	missed := judge.Texts(s.load.Audit(ctx, patience, consumerGroups...), judge.Skipped)
+	s.None(step+": messages missed", missed)
+	s.Note("  sends", "%d confirmed, %d failed, longest pause %.1f s", sends.Done, sends.Failed, sends.Pause.Seconds())
+	must.Hold(len(missed) == 0, "messages are missing after %v", patience)
 }

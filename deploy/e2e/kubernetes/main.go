@@ -12,7 +12,9 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
 )
 
@@ -26,7 +28,7 @@ const pair = "c"
 type story struct {
 	*harness.Run
 	*kube
-	load *load
+	load *steady.Load
 
 	form         string
 	brokerGroups []string
@@ -97,45 +99,26 @@ func (s *story) play(ctx context.Context, programs map[string][]string, steps []
 	s.Say("helm install --wait, form %s", s.form)
 	s.install(ctx)
 	s.createTables(ctx)
-	s.load = &load{history: filepath.Join(s.Root, "history")}
-	defer s.load.stop()
-	start := step{"the clients start", func(ctx context.Context) { s.load.start(ctx, s.kube, s.Root, s.endpoint, programs) }}
+	s.load = steady.NewLoad(s.Root, "history")
+	s.load.Command = s.command
+	defer s.load.Stop()
+	start := step{"the clients start", func(ctx context.Context) { s.startClients(ctx, programs) }}
 	for _, step := range slices.Insert(steps, 0, start) {
 		s.Say("%s", step.name)
 		began := time.Now()
 		must.In(step.name, func() { step.do(ctx) })
-		must.In("after "+step.name, func() { s.audit(ctx, step.name, began) })
-	}
-	a := must.Get(s.load.account())
-	s.None("FIFO messages out of order", a.disordered())
-	s.Note("consumptions", "%d, and %d repeats", len(a.consumed), a.repeats())
-	s.load.stop()
-	s.Say("helm uninstall and install")
-	s.reinstall(ctx)
-}
-
-// audit waits until all groups are ready again, the clients send, and all that was confirmed until then is consumed.
-func (s *story) audit(ctx context.Context, step string, began time.Time) {
-	s.awaitBrokerGroups(ctx)
-	var a *account
-	awaitAccount := func(what string, ok func() bool) error {
-		return await(ctx, "the clients", func() (err error) {
-			if a, err = s.load.account(); err == nil && !ok() {
-				err = errors.New(what)
-			}
-			return err
+		must.In("after "+step.name, func() {
+			s.awaitBrokerGroups(ctx)
+			s.audit(ctx, step.name, began)
+			s.checkNoRestarts(ctx)
 		})
 	}
-	ended, senders := time.Now(), len(s.load.processes)*len(topics)
-	must.Do(awaitAccount("a client does not send", func() bool { return a.senders(ended) == senders }))
-	ended = time.Now()
-	err := awaitAccount("messages are missing", func() bool { return len(a.missing(ended)) == 0 })
-	must.Hold(a != nil, "no account: %w", err)
-	s.None(step+": messages missed", a.missing(ended))
-	s.Note("  sends", "%d confirmed, %d failed, longest pause %.1f s", len(a.between("sent", began, ended)),
-		len(a.between("unsent", began, ended)), a.longestPause(began).Seconds())
-	must.Do(err)
-	s.checkNoRestarts(ctx)
+	s.load.Check()
+	s.None("FIFO messages out of order", judge.Texts(s.load.OutOfOrder(consumerGroups...)))
+	s.Note("consumptions", "%d, and %d repeats", s.load.Count("consumed")-s.load.Repeats(), s.load.Repeats())
+	s.load.Stop()
+	s.Say("helm uninstall and install")
+	s.reinstall(ctx)
 }
 
 func (s *story) checkNoRestarts(ctx context.Context) {

@@ -24,9 +24,9 @@ func (s *story) createTables(ctx context.Context) {
 	for topic, kind := range topics {
 		commands = append(commands, fmt.Sprintf("topic create %s --queues 4 --attribute message.type=%s", topic, kind))
 	}
-	for name := range consumerGroups {
+	for _, g := range consumerGroups {
 		commands = append(commands,
-			fmt.Sprintf("group create %s --orderly=%t --attribute consume.from=latest", name, name == "fifo"))
+			fmt.Sprintf("group create %s --orderly=%t --attribute consume.from=latest", g.Name, g.Ordered))
 	}
 	for _, group := range s.brokerGroups {
 		for _, command := range commands {

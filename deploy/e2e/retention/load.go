@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -10,6 +9,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/consumer"
@@ -44,17 +44,12 @@ func produce(ctx context.Context, c *cluster.Cluster, rate float64, put *harness
 
 // consume reads as a group until ctx ends. A message out of order is an error.
 func consume(ctx context.Context, c *cluster.Cluster, read *harness.Meter) error {
-	var next [queues]int64
+	var next [queues]judge.Cursor
 	group, err := consumer.New(c.Client.Reader(), c.Config.Offsets(), consumer.Options{
 		Group: "readers", Topic: topic,
 		Each: func(_ context.Context, m *consumer.Message) error {
-			want := &next[m.GetMessage().GetQueueId()]
-			if m.GetQueueOffset() != *want {
-				return fmt.Errorf("the group got offset %d in place of %d", m.GetQueueOffset(), *want)
-			}
-			*want++
 			read.Mark()
-			return nil
+			return judge.Err(next[m.GetMessage().GetQueueId()].Take("the group", m.GetQueueOffset()))
 		},
 	})
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 )
@@ -23,15 +24,15 @@ type history struct {
 // check waits until a healed cluster without writers is in sync, ends the readers and checks the history.
 func (h *history) check(ctx context.Context, c *group, puts *harness.Puts, rd *reading) {
 	end, _ := c.inSync(ctx)
-	var img harness.Image
+	var img judge.Image
 	for id, n := range c.Nodes {
-		var got harness.Image
+		var got judge.Image
 		must.In(n.Name, func() { got = puts.Read(ctx, c.message(id), queues) })
-		bad, _ := puts.Check(n.Name, got)
-		h.bad = append(h.bad, bad...)
+		found, _ := got.CheckPuts(n.Name, puts.All)
+		h.bad.AddFindings(found)
 		if id == 0 {
 			img = got
-		} else if !slices.EqualFunc(img, got, slices.Equal[[]harness.Record]) {
+		} else if !slices.EqualFunc(img, got, slices.Equal[[]judge.Shown]) {
 			h.bad.Add("%s: its queues show other messages than the queues of n0", n.Name)
 		}
 	}
@@ -44,24 +45,14 @@ func (h *history) check(ctx context.Context, c *group, puts *harness.Puts, rd *r
 }
 
 // checkReader holds what one reader saw against what is there.
-func (h *history) checkReader(r *reader, img harness.Image) {
+func (h *history) checkReader(r *reader, img judge.Image) {
 	for _, b := range r.bad {
 		h.bad.Add("%s: %s", r.name, b)
 	}
-	times := map[int]int{}
-	for q, seen := range r.seen {
+	for _, seen := range r.seen {
 		h.reads += len(seen)
-		for at, rec := range seen {
-			times[rec.Number]++
-			if times[rec.Number] == 2 {
-				h.bad.Add("%s saw message %d twice", r.name, rec.Number)
-			}
-			if at >= len(img[q]) || img[q][at] != rec {
-				h.bad.Add("%s saw message %d at queue %d, queue offset %d, offset %d, and it vanished",
-					r.name, rec.Number, q, at, rec.Offset)
-			}
-		}
 	}
+	h.bad.AddFindings(img.CheckReader(r.name, r.seen))
 }
 
 // checkBytes compares checksums and files of all nodes.

@@ -7,16 +7,17 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 )
 
 // sound is three messages in two queues.
-func sound() harness.Image {
-	return harness.Image{{record(0, 0), record(2, 400)}, {record(1, 200)}, {}, {}}
+func sound() judge.Image {
+	return judge.Image{{record(0, 0), record(2, 400)}, {record(1, 200)}, {}, {}}
 }
 
-func record(number int, offset int64) harness.Record {
-	return harness.Record{Number: number, Offset: offset}
+func record(number int, offset int64) judge.Shown {
+	return judge.Shown{Number: number, Offset: offset}
 }
 
 func expect(t *testing.T, h *history, want string) {
@@ -34,12 +35,10 @@ func TestReaders(t *testing.T) {
 		want   string
 	}{
 		{"sound", func(*reader) {}, ""},
-		{"vanished", func(r *reader) { r.seen[1][0] = record(3, 200) }, "saw message 3 at queue 1, queue offset 0"},
-		{"beyond the end", func(r *reader) { r.seen[1] = append(r.seen[1], record(3, 500)) }, "vanished"},
-		{"twice", func(r *reader) { r.seen[1] = append(r.seen[1], record(1, 200)) }, "saw message 1 twice"},
+		{"vanished", func(r *reader) { r.seen[1][0] = record(3, 200) }, "lost: message 3"},
 		{"garbage", func(r *reader) { r.take(0, &storagev1.StoredMessage{QueueOffset: 2}) }, "not what was sent"},
-		{"gap", func(r *reader) { r.take(0, stand(3, 9)) }, "came at queue offset 3, 2 was due"},
-		{"again", func(r *reader) { r.take(0, stand(1, 2)) }, "came at queue offset 1, 2 was due"},
+		{"gap", func(r *reader) { r.take(0, stand(3, 9)) }, "has got 3 where 2 was due"},
+		{"again", func(r *reader) { r.take(0, stand(1, 2)) }, "has got 1 where 2 was due"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			r := newReader("reader", nil)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/consumer"
 )
@@ -70,5 +71,5 @@ func (r *reader) saw(queue int32, m *consumer.Message) bool {
 	defer r.mu.Unlock()
 	at, seen := m.GetQueueOffset(), r.seen[queue]
 	return err == nil && at >= 0 && at < int64(len(seen)) &&
-		seen[at] == harness.Record{Number: number, Offset: m.GetOffset()}
+		seen[at] == judge.Shown{Number: number, Offset: m.GetOffset()}
 }

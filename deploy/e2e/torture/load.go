@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 )
@@ -23,7 +24,9 @@ type load struct {
 func startLoad(ctx context.Context, c *group, puts *harness.Puts) *load {
 	const unary, streams = 2, 1
 	ld, most := &load{puts: puts}, int((c.logSize-4*logFile)/messageSize)
-	ld.full = func() bool { return c.logSize > 0 && puts.Count(harness.Stored)+puts.Count(harness.Maybe) > most }
+	ld.full = func() bool {
+		return c.logSize > 0 && puts.Count(judge.MustBeStored)+puts.Count(judge.MayBeStored) > most
+	}
 	p := c.Client.Producer(client.ProducerOptions{MaxInFlight: 128})
 	for i := range unary + streams {
 		write, progress := ld.unary, &timeline{}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -21,14 +22,14 @@ type reader struct {
 	follow func(ctx context.Context, r *reader, queue int32)
 
 	mu   sync.Mutex
-	seen harness.Image // by queue, without a gap
+	seen judge.Image // by queue, without a gap
 	bad  []string
 
 	progress timeline // of queue 0
 }
 
 func newReader(name string, follow func(context.Context, *reader, int32)) *reader {
-	return &reader{name: name, follow: follow, seen: make(harness.Image, queues)}
+	return &reader{name: name, follow: follow, seen: make(judge.Image, queues)}
 }
 
 func (r *reader) next(queue int32) int64 {
@@ -42,15 +43,15 @@ func (r *reader) take(queue int32, m *storagev1.StoredMessage) {
 	number, err := harness.Number(m)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	want := int64(len(r.seen[queue]))
-	switch {
+	next := judge.Cursor(len(r.seen[queue]))
+	switch found := next.Take("it", m.GetQueueOffset()); {
 	case err != nil:
 		r.bad = append(r.bad, err.Error())
-	case m.GetQueueOffset() != want:
-		r.bad = append(r.bad, fmt.Sprintf("queue %d: message %d came at queue offset %d, %d was due", queue, number, m.GetQueueOffset(), want))
+	case len(found) > 0:
+		r.bad = append(r.bad, fmt.Sprintf("queue %d, message %d: %v", queue, number, judge.Err(found)))
 		return
 	}
-	r.seen[queue] = append(r.seen[queue], harness.Record{Number: number, Offset: m.GetOffset()})
+	r.seen[queue] = append(r.seen[queue], judge.Shown{Number: number, Offset: m.GetOffset()})
 	if queue == 0 {
 		r.progress.mark()
 	}
@@ -124,7 +125,7 @@ func tail(ctx context.Context, c *group, r *reader, queue int32) {
 }
 
 // end waits until every reader has come to the ends of the queues, then stops them.
-func (rd *reading) end(ctx context.Context, img harness.Image) {
+func (rd *reading) end(ctx context.Context, img judge.Image) {
 	defer rd.Cancel()
 	limit := wait.Limit{Patience: 30 * time.Second, Pause: 2 * time.Millisecond}
 	must.Do(limit.For(ctx, "the readers, after all nodes are in sync", func(context.Context) error {

@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -112,7 +113,7 @@ func (t *trial) play(scene func(*trial)) {
 	t.awaitClients()
 	scene(t)
 	ld.Stop()
-	t.confirmed = t.puts.Count(harness.Stored)
+	t.confirmed = t.puts.Count(judge.MustBeStored)
 	must.Do(context.Cause(t.ctx))
 	t.check(t.ctx, t.group, t.puts, rd)
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
@@ -112,11 +111,5 @@ func (h *history) checkWaiters(ctx context.Context, c *group) {
 	ctx, cancel := context.WithTimeout(ctx, healTime)
 	defer cancel()
 	c.readDelivered(ctx, 0)
-	v := c.waiters.Judge()
-	h.bad = slices.Concat(h.bad, v.Lost, v.Early, v.Forbidden)
-	for _, e := range v.Delivered {
-		if e.Copies > 1 {
-			h.bad.Add("delivered more than once: %v", e)
-		}
-	}
+	h.bad.AddFindings(c.waiters.Judge(nil).Findings)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 )
 
 // fate is what a client got.
@@ -97,17 +98,15 @@ func (h *history) check(b *book, from int64) *verdict {
 // append checks an append against the log.
 func (v *verdict) append(all []porcupine.Operation, o op, b *book) []porcupine.Operation {
 	at, stands := b.at[o.id]
+	promises := [...]judge.Promise{unknown: judge.MayBeStored, done: judge.MustBeStored, refused: judge.NotStored}
+	outcome := judge.Fate{Promise: promises[o.fate], Elsewhere: at != o.index}
+	if stands {
+		outcome.Copies = 1 // the book refuses a second one
+	}
+	found := outcome.Judge("append %s (index %d in its answer, %d in the log)", o.id, o.index, at)
+	v.bad.AddFindings(found)
 	switch {
-	case o.fate == done && !stands:
-		v.bad.Add("append %s was acknowledged at %d, and is lost", o.id, o.index)
-		return all
-	case o.fate == done && at != o.index:
-		v.bad.Add("append %s was acknowledged at %d, and stands at %d", o.id, o.index, at)
-		return all
-	case o.fate == refused && stands:
-		v.bad.Add("append %s was refused, and stands at %d", o.id, at)
-		return all
-	case o.fate == refused:
+	case len(found) > 0, o.fate == refused:
 		return all
 	case !stands:
 		v.lateOrLost = append(v.lateOrLost, o)

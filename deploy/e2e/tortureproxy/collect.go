@@ -8,7 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -30,7 +32,7 @@ func (r *run) collect(ctx context.Context) {
 	defer c.Close() //nolint:errcheck // only read
 	queues := must.Get(c.Reader().Queues(ctx, ""))
 	for _, q := range queues {
-		_, ours := r.facts.readable[q.GetTopic()]
+		_, ours := r.facts.Readable[q.GetTopic()]
 		if ours || slices.Contains(windowAndPlain, q.GetTopic()) ||
 			strings.HasPrefix(q.GetTopic(), rocketmq.DeadLetterPrefix) {
 			r.collectQueue(ctx, c.Reader(), q)
@@ -40,18 +42,18 @@ func (r *run) collect(ctx context.Context) {
 }
 
 func (r *run) collectQueue(ctx context.Context, reader *client.Reader, q *client.Queue) {
-	f, at := r.facts, place{topic: q.GetTopic(), id: q.GetQueueId()}
-	f.begins[at] = q.GetMinQueueOffset()
-	must.Hold(f.ends[at] >= f.begins[at], "retention has overtaken this program in %v", at)
-	for hidden, offset := false, r.collected; f.ends[at] < q.GetMaxQueueOffset(); {
+	f, at := r.facts, place{Topic: q.GetTopic(), ID: q.GetQueueId()}
+	f.Begins[at] = q.GetMinQueueOffset()
+	must.Hold(f.Ends[at] >= f.Begins[at], "retention has overtaken this program in %v", at)
+	for hidden, offset := false, r.collected; f.Ends[at] < q.GetMaxQueueOffset(); {
 		if !hidden {
 			resp, err := reader.Get(ctx,
-				&client.GetRequest{Topic: at.topic, QueueId: at.id, QueueOffset: f.ends[at], MaxMessages: 1024})
+				&client.GetRequest{Topic: at.Topic, QueueId: at.ID, QueueOffset: f.Ends[at], MaxMessages: 1024})
 			hidden = errdefs.ClassOf(err) == errdefs.InvalidArgument
 			if !hidden {
 				must.Do(err)
 			}
-			f.add(resp.GetMessages()...)
+			r.addStored(resp.GetMessages()...)
 			continue
 		}
 		// Only the log shows the messages of a hidden queue.
@@ -61,33 +63,25 @@ func (r *run) collectQueue(ctx context.Context, reader *client.Reader, q *client
 		default:
 			must.Do(err)
 			offset += int64(m.GetSize())
-			f.add(m)
+			r.addStored(m)
 		}
 	}
 }
 
-// add notes messages that are the next ones of their queue.
-func (f *facts) add(all ...*client.StoredMessage) {
+// addStored notes messages that are the next ones of their queue.
+func (r *run) addStored(all ...*client.StoredMessage) {
 	for _, m := range all {
-		id := identify(unpacked(m.GetMessage()))
-		at := place{topic: m.GetMessage().GetTopic(), id: m.GetMessage().GetQueueId()}
-		if m.GetQueueOffset() != f.ends[at] {
+		id := steady.Identify(unpacked(m.GetMessage()))
+		at := place{Topic: m.GetMessage().GetTopic(), ID: m.GetMessage().GetQueueId()}
+		if m.GetQueueOffset() != r.facts.Ends[at] {
 			continue
 		}
-		f.addNext(id, stored{at, m.GetQueueOffset()})
-		if slices.Contains(windowAndPlain, at.topic) {
-			f.commits.add(m.GetMessage(), stored{at, m.GetQueueOffset()}, f.begins)
+		stored := judge.QueueCopy{Queue: at, Offset: m.GetQueueOffset()}
+		r.facts.Add(id, stored)
+		if slices.Contains(windowAndPlain, at.Topic) {
+			r.commits.add(m.GetMessage(), stored, r.facts.Begins)
 		}
 	}
-}
-
-func (f *facts) addNext(m message, c stored) {
-	if name, ok := strings.CutPrefix(c.topic, rocketmq.DeadLetterPrefix); ok {
-		f.dead[inGroup{name, m}] = true
-	} else if c.topic == m.topic() {
-		f.copies[m] = append(f.copies[m], c)
-	}
-	f.ends[c.place] = c.offset + 1
 }
 
 // unpacked returns a body as it was sent. An orderly consumer of the classic Java client compresses a large one that

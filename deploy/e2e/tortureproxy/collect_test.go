@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
@@ -16,11 +18,11 @@ func TestACompressedDeadLetterIsCounted(t *testing.T) {
 	w := zlib.NewWriter(&packed)
 	w.Write(body)
 	w.Close()
-	f := facts{dead: map[inGroup]bool{}, ends: map[place]int64{}}
-	f.add(&client.StoredMessage{
+	r := run{facts: judge.NewInventory(judge.NewJournal(), func(message) string { return "poison" })}
+	r.addStored(&client.StoredMessage{
 		Message: &client.Message{Topic: "%DLQ%g", Body: packed.Bytes(), SysFlag: record.SysFlagCompressed},
 	})
-	if !f.dead[inGroup{"g", identify(body)}] {
-		t.Errorf("the dead letters are %v", f.dead)
+	if r.facts.Waits(group{Name: "g"}, steady.Identify(body), judge.QueueCopy{}) {
+		t.Error("the message does not count as a dead letter")
 	}
 }

@@ -9,13 +9,11 @@
 // This program tells them what to send; the body of a message tells a listener what to do with it: take its time,
 // fail once, fail always, or end the process.
 //
-// The clients append to one file, history, a line for each event:
-//
-//	MILLIS CLIENT WHAT GROUP STREAM NUMBER
+// The clients append to one file, history, a line for each event (judge.Event).
 //
 // This program also reads all that is stored. When the load pauses, each confirmed message must be, for each group:
 // consumed, a dead letter after its own failures, filtered, skipped by a reset, in a hidden queue, or removed by
-// retention. The lag and the count of removed messages that Tandem reports must agree with that (account.go).
+// retention. The lag and the count of removed messages that Tandem reports must agree with that (judge.Inventory).
 //
 // In the scene faults, both Java clients also have transactions that are slow, retried, or checked by another instance,
 // in a topic with a window and in one without (transactions.go).

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
@@ -62,11 +63,11 @@ func (r *run) playFaults(ctx context.Context) {
 	r.judgeClassic()
 	r.judgeTransactions()
 	for _, g := range []group{push, fifo} {
-		all, of := r.repeats(g, func(m message, s story) bool {
-			return !r.faults.Near(r.history.sentAt[m], 2*time.Second, time.Second) &&
-				!r.faults.Near(s.first, 2*time.Second, time.Second)
+		all, of := r.facts.Repeats(g, func(m message, s judge.Handling) bool {
+			return !r.faults.Near(r.history.SentAt[m], 2*time.Second, time.Second) &&
+				!r.faults.Near(s.First, 2*time.Second, time.Second)
 		})
-		r.Check("faults: repeats outside of the faults, group "+g.name, fmt.Sprint(len(all), " of ", of), "< 0.1 %",
+		r.Check("faults: repeats outside of the faults, group "+g.Name, fmt.Sprint(len(all), " of ", of), "< 0.1 %",
 			len(all)*1000 < max(of, 1))
 	}
 }
@@ -142,7 +143,7 @@ func restart(all ...*faults.Process) {
 
 func (r *run) operations(ctx context.Context) []step {
 	send := func(kind string) func() {
-		return func() { r.load.order(r.load.clients[0], fragile.topic, kind) }
+		return func() { r.load.order(r.load.Clients[0], fragile.Topic, kind) }
 	}
 	resize := func(topic string, read, write int32) func() {
 		return func() { r.resize(ctx, topic, read, write) }
@@ -156,26 +157,26 @@ func (r *run) operations(ctx context.Context) []step {
 	return []step{
 		{"a message crashes its listener once", send("crash-once")},
 		{"the log is filled", func() { r.flood(ctx) }},
-		{"normal grows to 8 queues", resize(push.topic, 8, 8)},
+		{"normal grows to 8 queues", resize(push.Topic, 8, 8)},
 		{"simple and classic-tx are reset to the end", reset(simple, classicTx, 0)},
-		{"normal shrinks to 2 queues at once", resize(push.topic, 2, 2)},
+		{"normal shrinks to 2 queues at once", resize(push.Topic, 2, 2)},
 		{"push and classic are reset by 5 s", reset(push, classic, 5*time.Second)},
 		{"a message crashes its listener each time", send("crash")},
-		{"tx shrinks to 1 queue", resize(tx.topic, 1, 1)},
-		{"normal grows to 6 queues", resize(push.topic, 6, 6)},
+		{"tx shrinks to 1 queue", resize(tx.Topic, 1, 1)},
+		{"normal grows to 6 queues", resize(push.Topic, 6, 6)},
 		{"fifo and classic-fifo are reset to the end", reset(fifo, classicFIFO, 0)},
-		{"normal keeps 3 queues for writers", resize(push.topic, 6, 3)},
-		{"tx grows to 4 queues", resize(tx.topic, 4, 4)},
-		{"normal keeps 3 queues for readers", resize(push.topic, 3, 3)},
+		{"normal keeps 3 queues for writers", resize(push.Topic, 6, 3)},
+		{"tx grows to 4 queues", resize(tx.Topic, 4, 4)},
+		{"normal keeps 3 queues for readers", resize(push.Topic, 3, 3)},
 		{"push and classic are reset to the end", reset(push, classic, 0)},
-		{"normal has 4 queues", resize(push.topic, 4, 4)},
+		{"normal has 4 queues", resize(push.Topic, 4, 4)},
 	}
 }
 
 // resize gives a topic so many queues in each broker group.
 func (r *run) resize(ctx context.Context, topic string, read, write int32) {
 	r.collect(ctx)
-	r.facts.readable[topic] = read
+	r.facts.Readable[topic] = read
 	for _, b := range r.brokers {
 		must.Get(b.Config.Topics().Update(ctx, &config.Topic{Name: topic, ReadQueues: read, WriteQueues: write},
 			[]string{"read_queues", "write_queues"}, false, config.Condition{}))
@@ -186,7 +187,7 @@ func (r *run) resize(ctx context.Context, topic string, read, write int32) {
 func (r *run) reset(ctx context.Context, g group, back time.Duration) {
 	_, removed := r.reported(ctx, g)
 	r.removedBeforeReset[g] = removed
-	req := &config.ResetRequest{Group: g.name, Topic: g.topic, To: &configsyncv1.ResetRequest_Latest{Latest: true}}
+	req := &config.ResetRequest{Group: g.Name, Topic: g.Topic, To: &configsyncv1.ResetRequest_Latest{Latest: true}}
 	if back > 0 {
 		req.To = &configsyncv1.ResetRequest_Time{Time: timestamppb.New(time.Now().Add(-back))}
 	}
@@ -195,10 +196,8 @@ func (r *run) reset(ctx context.Context, g group, back time.Duration) {
 		offsets := must.Get(b.Config.Offsets().Reset(ctx, req))
 		r.collect(ctx)
 		for _, o := range offsets {
-			at := place{b.name, g.topic, o.GetQueueId()}
-			from := max(o.GetOldOffset(), r.facts.begins[at]) // what was removed before is counted as that
-			r.facts.skipped = append(r.facts.skipped, span{g.name, at, from, o.GetNewOffset(), now})
-			r.facts.replayed = append(r.facts.replayed, span{g.name, at, o.GetNewOffset(), r.facts.ends[at], now})
+			at := place{Broker: b.name, Topic: g.Topic, ID: o.GetQueueId()}
+			r.facts.Reset(g, at, o.GetOldOffset(), o.GetNewOffset(), now)
 		}
 	}
 }
@@ -207,7 +206,7 @@ func (r *run) reset(ctx context.Context, g group, back time.Duration) {
 func (r *run) flood(ctx context.Context) {
 	producer, filler := r.Client.Producer(client.ProducerOptions{Resend: true}), make([]byte, 128<<10)
 	r.collect(ctx)
-	began, before := time.Now(), r.facts.ends[place{topic: push.topic}]
+	began, before := time.Now(), r.facts.Ends[place{Topic: push.Topic}]
 	for i := range 8 * (logSize + 2) {
 		must.Get(producer.Put(ctx, &client.Message{Topic: "filler", Body: filler}))
 		if i%64 == 63 {
@@ -216,7 +215,7 @@ func (r *run) flood(ctx context.Context) {
 	}
 	must.Do(r.Await(ctx, "retention", func() bool {
 		r.collect(ctx)
-		return r.facts.begins[place{topic: push.topic}] >= before
+		return r.facts.Begins[place{Topic: push.Topic}] >= before
 	}))
 	r.floods.Add(began)
 }

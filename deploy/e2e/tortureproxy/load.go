@@ -9,68 +9,50 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 )
 
-// group is a consumer group of one topic.
-type group struct {
-	name, topic string
-	retries     int
-}
+// These are short names for the judge's types.
+type (
+	group   = judge.ConsumerGroup
+	message = judge.Numbered
+	place   = judge.BrokerQueue
+)
+
+// allButOther is a filter. The tag of a message is its kind.
+const allButOther = "good||flaky||poison||delayed||crash||crash-once"
 
 // The groups. Both gRPC clients are members of the first four. fragile has a Python process of its own, which messages
 // crash. parking is consumed by this program: it puts every tenth message off until the load pauses.
 var (
-	push    = group{"push", "normal", 3}
-	simple  = group{"simple", "normal", 2}
-	fifo    = group{"fifo", "fifo", 3}
-	tx      = group{"tx", "tx", 3}
-	fragile = group{"fragile", "normal", 1}
-	parking = group{"parking", "normal", -1}
+	push    = group{Name: "push", Topic: "normal", Retries: 3, Tags: allButOther}
+	simple  = group{Name: "simple", Topic: "normal", Retries: 2}
+	fifo    = group{Name: "fifo", Topic: "fifo", Retries: 3, Ordered: true}
+	tx      = group{Name: "tx", Topic: "tx", Retries: 3}
+	fragile = group{Name: "fragile", Topic: "normal", Retries: 1}
+	parking = group{Name: "parking", Topic: "normal", Retries: -1, NotesAcks: true}
 )
 
 // The groups of which both classic clients are members. Their programs have the same number of retries.
 var (
-	classic     = group{"classic", "normal", 3}
-	classicFIFO = group{"classic-fifo", "fifo", 3}
-	classicTx   = group{"classic-tx", "tx", 3}
+	classic     = group{Name: "classic", Topic: "normal", Retries: 3, Tags: allButOther}
+	classicFIFO = group{Name: "classic-fifo", Topic: "fifo", Retries: 3, Ordered: true}
+	classicTx   = group{Name: "classic-tx", Topic: "tx", Retries: 3}
 	classics    = []group{classic, classicFIFO, classicTx}
 )
 
-// isOrdered reports whether the group of a name is.
-func isOrdered(name string) bool { return name == fifo.name || name == classicFIFO.name }
-
-func (g group) filters() bool { return g == push || g == classic }
-
-// tags is the group's filter. The tag of a message is its kind.
-func (g group) tags() string {
-	if g.filters() {
-		return "good||flaky||poison||delayed||crash||crash-once"
-	}
-	return "*"
-}
-
-func (g group) passes(kind string) bool { return !g.filters() || kind != "other" }
-
-// message names one: a stream is a client's messages to a topic, or a message group.
-type message struct {
-	stream string
-	number int
-}
-
-func (m message) topic() string {
-	topic, _, _ := strings.Cut(m.stream, "-")
-	return topic
-}
-
 // oneWay reports whether the message is sent without an answer. For its client it is "sent" once it is written.
-func (m message) oneWay() bool { return strings.HasSuffix(m.stream, "-oneway") }
+func oneWay(m message) bool { return strings.HasSuffix(m.Stream, "-oneway") }
 
-// load tells the clients what to send. Its methods may be called concurrently.
+// load tells the clients what to send. Its own methods may be called concurrently.
 type load struct {
+	*steady.Load
+
 	// troubled has listeners fail and take up to a second; otherwise each takes work.
 	troubled bool
 	work     time.Duration
@@ -78,7 +60,6 @@ type load struct {
 	allWays bool
 
 	mu      sync.Mutex
-	clients []*program
 	paused  bool
 	numbers map[string]int     // the last of each stream
 	kinds   map[message]string // of all that was ordered
@@ -99,17 +80,17 @@ func (l *load) pause(on bool) (was bool) {
 }
 
 // order has a client send a message; without a kind, one of the usual mixture.
-func (l *load) order(p *program, topic, kind string) {
+func (l *load) order(p *steady.Client, topic, kind string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.paused && kind == "" {
 		return
 	}
-	m, work, padding := message{stream: topic + "-" + p.name}, l.work, ""
-	if topic == fifo.topic {
-		m.stream += fmt.Sprint(rand.N(8))
-	} else if l.allWays && p.classic {
-		m.stream += []string{"", "-async", "-oneway"}[rand.N(3)]
+	m, work, padding := message{Stream: topic + "-" + p.Name}, l.work, 0
+	if topic == fifo.Topic {
+		m.Stream += fmt.Sprint(rand.N(8))
+	} else if l.allWays && isClassic(p) {
+		m.Stream += []string{"", "-async", "-oneway"}[rand.N(3)]
 	}
 	if kind == "" {
 		kind = l.draw(topic)
@@ -118,35 +99,34 @@ func (l *load) order(p *program, topic, kind string) {
 		work = rand.N(time.Second)
 	}
 	if l.troubled && rand.N(50) == 0 {
-		padding = strings.Repeat("x", 40<<10)
+		padding = 40 << 10
 	}
-	// A client that has ended is noticed by run.await.
-	_, _ = fmt.Fprintln(p.input, l.next(m.stream, kind, work, padding))
+	p.Send(l.next(m.Stream, kind, work, padding))
 }
 
 // next returns the body of a stream's next message. It needs the lock.
-func (l *load) next(stream, kind string, work time.Duration, padding string) string {
+func (l *load) next(stream, kind string, work time.Duration, padding int) string {
 	l.numbers[stream]++
-	m := message{stream, l.numbers[stream]}
+	m := judge.Nth(stream, l.numbers[stream])
 	l.kinds[m] = kind
-	return fmt.Sprintf("%s %s %d %s %d %s", m.topic(), stream, m.number, kind, work.Milliseconds(), padding)
+	return steady.Body(m, kind, work, padding)
 }
 
 // fill puts so many messages of 1 KiB into a queue, past the proxies.
 func (r *run) fill(ctx context.Context, b *broker, at place, count int) {
-	stream, padding := fmt.Sprintf("%s-go-%s%d", at.topic, b.name, at.id), strings.Repeat("x", 1<<10)
+	stream := fmt.Sprintf("%s-go-%s%d", at.Topic, b.name, at.ID)
 	all := make([]*client.Message, count)
 	r.load.mu.Lock()
 	for i := range all {
-		body := r.load.next(stream, "good", r.load.work, padding)
-		all[i] = &client.Message{Topic: at.topic, QueueId: &at.id, Tag: "good", Body: []byte(body)}
+		body := r.load.next(stream, "good", r.load.work, 1<<10)
+		all[i] = &client.Message{Topic: at.Topic, QueueId: &at.ID, Tag: "good", Body: []byte(body)}
 	}
 	r.load.mu.Unlock()
 	for batch := range slices.Chunk(all, 100) {
 		results := must.Get(b.Client.Producer(client.ProducerOptions{}).PutBatch(ctx, batch))
 		for i, result := range results {
 			if result.GetStatus() == client.StatusOK {
-				r.note("sent", "-", identify(batch[i].GetBody()))
+				r.note("sent", "-", steady.Identify(batch[i].GetBody()))
 			}
 		}
 	}
@@ -159,13 +139,13 @@ func (l *load) draw(topic string) string {
 		return "poison"
 	case n < 5:
 		return "flaky"
-	case topic == tx.topic && n < 40:
+	case topic == tx.Topic && n < 40:
 		return "rollback"
-	case topic == tx.topic && n < 100:
+	case topic == tx.Topic && n < 100:
 		return "open"
-	case topic == push.topic && n < 30:
+	case topic == push.Topic && n < 30:
 		return "delayed"
-	case topic == push.topic && n < 50:
+	case topic == push.Topic && n < 50:
 		return "other"
 	}
 	return "good"
@@ -174,9 +154,9 @@ func (l *load) draw(topic string) string {
 // run has the clients of one protocol send so many messages a second to each topic, and the others a third of that.
 func (l *load) run(ctx context.Context, rate int, topics ...string) {
 	for i := 0; backoff.Sleep(ctx, time.Second/time.Duration(rate)); i++ {
-		for _, p := range l.clients {
+		for _, p := range l.Clients {
 			for _, topic := range topics {
-				if p.classic == l.allWays || i%3 == 0 {
+				if isClassic(p) == l.allWays || i%3 == 0 {
 					l.order(p, topic, "")
 				}
 			}
@@ -196,7 +176,7 @@ type parker struct {
 func (p *parker) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		b, err := p.co.Receive(ctx, coordinator.Request{
-			Group: parking.name, Topic: parking.topic, Invisible: 10 * time.Second, Wait: 5 * time.Second,
+			Group: parking.Name, Topic: parking.Topic, Invisible: 10 * time.Second, Wait: 5 * time.Second,
 		})
 		if err != nil {
 			backoff.Sleep(ctx, 200*time.Millisecond)
@@ -204,21 +184,21 @@ func (p *parker) run(ctx context.Context) {
 		}
 		b.Done(len(b.Messages))
 		for _, d := range b.Messages { // what a failed call leaves comes again
-			if m := identify(d.GetMessage().GetBody()); m.number%10 > 0 {
+			if m := steady.Identify(d.GetMessage().GetBody()); m.Number%10 > 0 {
 				p.finish(ctx, d.Handle, m)
-			} else if p.co.ChangeInvisible(ctx, parking.name, parking.topic, d.Handle, time.Hour) == nil {
+			} else if p.co.ChangeInvisible(ctx, parking.Name, parking.Topic, d.Handle, time.Hour) == nil {
 				p.mu.Lock()
 				p.parked[d.Handle] = m
 				p.mu.Unlock()
-				p.note("parked", parking.name, m)
+				p.note("parked", parking.Name, m)
 			}
 		}
 	}
 }
 
 func (p *parker) finish(ctx context.Context, handle string, m message) {
-	if p.co.Ack(ctx, parking.name, parking.topic, handle)[0] == nil {
-		p.note("consumed", parking.name, m)
+	if p.co.Ack(ctx, parking.Name, parking.Topic, handle)[0] == nil {
+		p.note("consumed", parking.Name, m)
 	}
 }
 
@@ -230,10 +210,4 @@ func (p *parker) release(ctx context.Context) {
 		p.finish(ctx, handle, m)
 	}
 	clear(p.parked)
-}
-
-func identify(body []byte) (m message) {
-	var topic string
-	_, _ = fmt.Sscan(string(body), &topic, &m.stream, &m.number) // any other body is no message of the load
-	return m
 }

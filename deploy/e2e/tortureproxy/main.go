@@ -3,7 +3,7 @@ package main
 import (
 	"context"
 	"flag"
-	"maps"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,7 +13,9 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
 )
 
 // witnessed is the layout of a pair with a witness.
@@ -41,14 +43,13 @@ type run struct {
 	load       *load
 	witness    *cluster.Witness // nil without one
 	rate       int              // sends a second of each gRPC client to each topic
-	env        []string         // of the clients
 	parker     *parker          // may be nil
 	crashes    atomic.Int64
 	background harness.Load
 
-	historyFile        *os.File
-	history            *history
-	facts              *facts
+	history            *steady.History
+	facts              *judge.Inventory
+	commits            commits
 	collected          int64 // up to where facts has the log
 	removedBeforeReset map[group]int64
 	floods, faults     harness.Spans
@@ -95,7 +96,7 @@ type script struct {
 // choose returns the script of the scene, and sets its groups, its load and its binaries.
 func (r *run) choose(ctx context.Context, l *cluster.Launcher) (s script) {
 	r.groups, s = []group{push, simple, fifo, tx}, script{start: r.startGroup}
-	s.topics = []string{push.topic, fifo.topic, tx.topic}
+	s.topics = []string{push.Topic, fifo.Topic, tx.Topic}
 	switch r.scene {
 	case "faults":
 		s.play, r.groups, r.load.troubled = r.playFaults, slices.Concat(r.groups, []group{fragile, parking}, classics), true
@@ -104,17 +105,17 @@ func (r *run) choose(ctx context.Context, l *cluster.Launcher) (s script) {
 		s, r.groups = script{start: o.start, play: o.play, judge: o.judge}, nil
 	case "rolling":
 		s.play, r.groups, r.load.work = r.playRolling, []group{fifo}, 500*time.Millisecond
-		r.rate, s.topics = 1, []string{fifo.topic}
+		r.rate, s.topics = 1, []string{fifo.Topic}
 	case "upgrade", "secure":
 		r.Say("building release 2, %s", release2)
 		l.Form = cluster.Services
 		l.Bin = must.Get(cluster.BuildCommit(ctx, filepath.Join(r.dir, release2), release2, "storage", "configsync", "proxy"))
 		s.play, r.load.work = r.playUpgrade, 20*time.Millisecond
 		if r.scene == "secure" {
-			s.play, r.env = r.playSecure, credentialsOf(firstSecret)
+			s.play, r.load.Env = r.playSecure, credentialsOf(firstSecret)
 		}
 	case "pairs":
-		s = script{start: r.startPairs, play: r.playPairs, topics: []string{push.topic, fifo.topic}}
+		s = script{start: r.startPairs, play: r.playPairs, topics: []string{push.Topic, fifo.Topic}}
 		r.groups = []group{push, simple, fifo, classic, classicFIFO}
 		r.load.troubled, r.load.allWays, r.load.work = true, true, 20*time.Millisecond
 	case "standin":
@@ -128,12 +129,14 @@ func (r *run) choose(ctx context.Context, l *cluster.Launcher) (s script) {
 }
 
 func (r *run) play(ctx context.Context, l *cluster.Launcher) {
-	r.load = &load{numbers: map[string]int{}, kinds: map[message]string{}}
 	must.Do(os.MkdirAll(r.dir, 0o755))
+	r.load = &load{Load: steady.NewLoad(r.dir, "history"), numbers: map[string]int{}, kinds: map[message]string{}}
+	r.history, r.facts = r.load.History, judge.NewInventory(r.load.Journal, r.load.kind)
+	r.facts.Readable = map[string]int32{push.Topic: 4, fifo.Topic: 4, tx.Topic: 4}
+	r.commits, r.removedBeforeReset = newCommits(), map[group]int64{}
 	s := r.choose(ctx, l)
 	ctx, cancel := context.WithCancel(ctx)
 	defer r.stop(cancel)
-	r.openHistory(ctx)
 	s.start(ctx, l)
 	if s.judge == nil {
 		s.judge = r.judge
@@ -151,13 +154,7 @@ func (r *run) proxy(i int) *faults.Process { return r.Nodes[i].Process(cluster.P
 // await is Await for something in the history.
 func (r *run) await(ctx context.Context, what string, ok func() bool) {
 	must.Do(r.Await(ctx, what, func() bool {
-		r.history.read()
-		must.Do(r.history.err)
-		for _, p := range r.load.clients {
-			if p.Ended() {
-				must.Fail("%s has ended: %s", p.Name, p.LastLines())
-			}
-		}
+		r.load.Check()
 		for _, b := range r.brokers {
 			must.Do(b.Deaths())
 		}
@@ -171,17 +168,22 @@ func (r *run) awaitClients(ctx context.Context) {
 	for _, b := range r.brokers {
 		b.ready(ctx)
 	}
-	h := r.history
-	h.read()
-	had, events := maps.Clone(h.counts), []string{"sent -", "consumed push", "consumed simple"}
-	for _, p := range r.load.clients {
-		for i, event := range events {
-			if i > 0 && (p.classic || len(r.groups) == 1) {
-				break
-			}
-			what := p.name + " " + event
-			r.await(ctx, "the next event "+what, func() bool { return h.counts[what] > had[what] })
+	r.history.Read()
+	type event struct{ client, what, group string }
+	had := map[event]int{}
+	for _, p := range r.load.Clients {
+		events := []event{{p.Name, "sent", "-"}}
+		if !isClassic(p) && len(r.groups) > 1 {
+			events = append(events, event{p.Name, "consumed", push.Name}, event{p.Name, "consumed", simple.Name})
 		}
+		for _, e := range events {
+			had[e] = r.history.CountOf(e.client, e.what, e.group)
+		}
+	}
+	for e, count := range had {
+		r.await(ctx, fmt.Sprint("the next event ", e), func() bool {
+			return r.history.CountOf(e.client, e.what, e.group) > count
+		})
 	}
 	r.collect(ctx)
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -40,11 +39,11 @@ var (
 func streamOf(topic, client, way string) string { return topic + "-" + client + "-" + way }
 
 // waits reports whether a message of the scene once is stored in an internal topic first.
-func (m message) waits() bool {
-	return strings.HasSuffix(m.stream, "-delayed") || m.transactional()
+func waits(m message) bool {
+	return strings.HasSuffix(m.Stream, "-delayed") || transactional(m)
 }
 
-func (m message) transactional() bool { return strings.HasSuffix(m.stream, "-tx") }
+func transactional(m message) bool { return strings.HasSuffix(m.Stream, "-tx") }
 
 // once is the scene in which clients and proxies have to send again.
 type once struct {
@@ -80,7 +79,7 @@ func (o *once) start(ctx context.Context, l *cluster.Launcher) {
 		link.Tap(o.tap.readClient)
 	}
 	o.programs = clients.SteadyJava(ctx, o.dir)
-	o.env = []string{"STEADY_TOPICS=" + strings.Join(windowAndPlain, ",")}
+	o.load.Env = []string{"STEADY_TOPICS=" + strings.Join(windowAndPlain, ",")}
 	o.startClient(ctx, "java", o.endpoints[1]) // in the form mixed, proxy 1 is a process of its own
 	o.startClient(ctx, "classic", o.nameServer)
 }
@@ -107,9 +106,9 @@ func (o *once) linkStorages() {
 func (o *once) order(context.Context) {
 	o.load.mu.Lock()
 	defer o.load.mu.Unlock()
-	for _, p := range o.load.clients {
+	for _, p := range o.load.Clients {
 		for _, topic := range windowAndPlain {
-			for _, way := range ways[p.name] {
+			for _, way := range ways[p.Name] {
 				kind, count := "good", 1
 				switch way {
 				case "delayed":
@@ -117,8 +116,8 @@ func (o *once) order(context.Context) {
 				case "batch":
 					count = batchSize
 				}
-				for range count { // a client that has ended is noticed by run.await
-					_, _ = fmt.Fprintln(p.input, o.load.next(streamOf(topic, p.name, way), kind, 0, ""))
+				for range count {
+					p.Send(o.load.next(streamOf(topic, p.Name, way), kind, 0, 0))
 				}
 			}
 		}
@@ -130,8 +129,8 @@ func (o *once) awaitAnswers(ctx context.Context) {
 	o.load.mu.Lock()
 	ordered := len(o.load.kinds)
 	o.load.mu.Unlock()
-	counts := o.history.counts
-	o.await(ctx, "the outcomes of the sends", func() bool { return counts["sent"]+counts["unsent"] >= ordered })
+	h := o.history
+	o.await(ctx, "the outcomes of the sends", func() bool { return h.Count("sent")+h.Count("unsent") >= ordered })
 }
 
 func (o *once) play(ctx context.Context) {
@@ -238,8 +237,8 @@ func (o *once) readLog(ctx context.Context) {
 	o.await(ctx, "the delivery of the delayed and committed messages", func() bool {
 		log, _ := readLog(o.Nodes[must.Get(o.Ready(ctx))].Dir, "", 0)
 		o.sends, o.deliveries = countRecords(log)
-		waiting := slices.ContainsFunc(o.history.sent, func(m message) bool {
-			return m.waits() && o.sends[m] > 0 && o.deliveries[m] == 0
+		waiting := slices.ContainsFunc(o.history.Sent, func(m message) bool {
+			return waits(m) && o.sends[m] > 0 && o.deliveries[m] == 0
 		})
 		if waiting {
 			must.Sleep(ctx, time.Second) // each look reads the whole log

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 )
 
 // countRecords counts the records of each message of the scene once. The record that delivers a waiting message is no
@@ -13,8 +15,8 @@ func countRecords(log []entry) (sends, deliveries map[message]int) {
 	sends, deliveries = map[message]int{}, map[message]int{}
 	for _, e := range log {
 		switch {
-		case e.goal != e.topic():
-		case e.waits() && e.place.topic == e.goal:
+		case e.goal != e.message.Topic():
+		case waits(e.message) && e.Queue.Topic == e.goal:
 			deliveries[e.message]++
 			if !e.waited {
 				sends[e.message]++
@@ -39,35 +41,39 @@ func (t *tally) add(m message, confirmed bool, ids []string, copies, deliveries 
 	t.repeats += max(len(ids)-1, 0)
 	t.redelivered += max(deliveries-copies, 0)
 	counted := copies
-	if m.transactional() {
+	if transactional(m) {
 		counted = deliveries
 	}
 	t.duplicates += max(counted-1, 0)
 	if confirmed {
 		t.confirmed++
 	}
-	allowed := len(ids)
-	if m.topic() == windowTopic {
-		allowed = min(allowed, 1)
+	sends := judge.Fate{Copies: copies, ExtraCopies: max(len(ids)-1, 0)}
+	if len(ids) == 0 {
+		sends = judge.Fate{Promise: judge.NotStored, Copies: max(copies, counted)}
 	}
-	story := fmt.Sprintf("%v has %d records and %d deliveries after requests with the ids %v",
+	delivered := judge.Fate{Promise: judge.PromiseIf(confirmed), Copies: counted}
+	if m.Topic() != windowTopic {
+		delivered.ExtraCopies = sends.ExtraCopies
+	}
+	about := fmt.Sprintf("%v, with %d records and %d deliveries after requests with the ids %v,",
 		m, copies, deliveries, ids)
-	if confirmed && counted == 0 {
-		t.lost = append(t.lost, story)
+	found := delivered.Judge("%s", about)
+	if len(found) == 0 {
+		found = sends.Judge("%s", about)
 	}
-	if counted > allowed || copies > len(ids) {
-		t.excess = append(t.excess, story)
-	}
+	t.lost = append(t.lost, judge.Texts(found, judge.Lost)...)
+	t.excess = append(t.excess, judge.Texts(found, judge.StoredTwice, judge.Phantom)...)
 	if slices.ContainsFunc(ids, func(id string) bool { return id != ids[0] }) {
-		t.renamed = append(t.renamed, story)
+		t.renamed = append(t.renamed, about+" has several ids")
 	}
 }
 
 // tally counts the messages whose streams have a part in their names.
 func (o *once) tally(part string) (t tally) {
 	for m := range o.load.kinds {
-		if strings.Contains(m.stream, part) {
-			t.add(m, !o.history.sentAt[m].IsZero(), o.tap.requests(m), o.sends[m], o.deliveries[m])
+		if strings.Contains(m.Stream, part) {
+			t.add(m, !o.history.SentAt[m].IsZero(), o.tap.requests(m), o.sends[m], o.deliveries[m])
 		}
 	}
 	return t

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 )
 
@@ -30,7 +31,7 @@ func TestTallyFindsViolations(t *testing.T) {
 		{"another id", plainTopic, true, []string{"A", "B"}, 1, 0, 0, 1},
 	} {
 		var got tally
-		got.add(message{streamOf(tc.topic, "java", "sync"), 1}, tc.confirmed, tc.ids, tc.copies, 0)
+		got.add(judge.Nth(streamOf(tc.topic, "java", "sync"), 1), tc.confirmed, tc.ids, tc.copies, 0)
 		if len(got.lost) != tc.lost || len(got.excess) != tc.excess || len(got.renamed) != tc.renamed {
 			t.Errorf("%s: %+v", tc.name, got)
 		}
@@ -49,7 +50,7 @@ func TestAWindowDropsRepeatedTransactionsAtTheCommit(t *testing.T) {
 		{"both are dropped", windowTopic, 2, 0, 1, 0},
 	} {
 		var got tally
-		got.add(message{streamOf(tc.topic, "java", "tx"), 1}, true, []string{"A", "A"}, tc.halves, tc.deliveries)
+		got.add(judge.Nth(streamOf(tc.topic, "java", "tx"), 1), true, []string{"A", "A"}, tc.halves, tc.deliveries)
 		if len(got.lost) != tc.lost || len(got.excess) != tc.excess {
 			t.Errorf("%s: %+v", tc.name, got)
 		}
@@ -57,9 +58,10 @@ func TestAWindowDropsRepeatedTransactionsAtTheCommit(t *testing.T) {
 }
 
 func TestALateDelayedMessageIsASend(t *testing.T) {
-	early, late := message{"plain-java-delayed", 1}, message{"plain-java-delayed", 2}
+	early, late := judge.Nth("plain-java-delayed", 1), judge.Nth("plain-java-delayed", 2)
 	in := func(topic string, m message, waited bool) entry {
-		return entry{message: m, stored: stored{place: place{topic: topic}}, goal: plainTopic, waited: waited}
+		stored := judge.QueueCopy{Queue: place{Topic: topic}}
+		return entry{message: m, QueueCopy: stored, goal: plainTopic, waited: waited}
 	}
 	sends, deliveries := countRecords([]entry{
 		in("rmq_sys_wheel_timer", early, true), in(plainTopic, early, true), in(plainTopic, late, false),
@@ -90,7 +92,7 @@ func TestTapJoinsFrames(t *testing.T) {
 	frame(0, 1, request("A")[20:])
 	var seen tap
 	seen.readClient(bytes.NewReader(conn))
-	if got := seen.requests(message{"window-java-sync", 7}); !slices.Equal(got, []string{"B", "A"}) {
+	if got := seen.requests(judge.Nth("window-java-sync", 7)); !slices.Equal(got, []string{"B", "A"}) {
 		t.Errorf("the ids are %v", got)
 	}
 }

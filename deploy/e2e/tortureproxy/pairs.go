@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
@@ -96,7 +97,7 @@ func (r *run) nodes() (all []*cluster.Node) {
 func (r *run) playPairs(ctx context.Context) {
 	seed := cmp.Or(r.seed, rand.Uint64N(1e6)+1)
 	p := &pairs{run: r, dice: rand.New(rand.NewPCG(seed, 0)), long: r.duration / 5}
-	p.writable = maps.Clone(r.facts.readable)
+	p.writable = maps.Clone(r.facts.Readable)
 	p.short = max(p.long/10, 4*time.Second) // a slave stands in after 3 s
 	r.Say("seed %d", seed)
 	deck := p.firstDeck(ctx)
@@ -148,10 +149,10 @@ func (p *pairs) take(ctx context.Context, s step) {
 	}
 	backoff.Sleep(ctx, p.short/2)
 	// A one-way send is lost with the proxy that has it, and so is one into a connection whose end is not known yet.
-	p.history.read()
-	for m, at := range p.history.sentAt {
-		if m.oneWay() && p.proxiesKilled.Near(at, time.Second, time.Second) {
-			p.facts.lost[m] = cmp.Or(p.facts.lost[m], untaken)
+	p.history.Read()
+	for m, at := range p.history.SentAt {
+		if oneWay(m) && p.proxiesKilled.Near(at, time.Second, time.Second) {
+			p.facts.Excused[m] = cmp.Or(p.facts.Excused[m], untaken)
 		}
 	}
 	must.Do(ctx.Err())
@@ -177,7 +178,7 @@ func (p *pairs) kill(all ...*faults.Process) {
 func (p *pairs) judge(seed uint64, steps []string) {
 	h := p.history
 	p.Note("pairs: seed; steps", "%d; %d", seed, len(steps))
-	p.Note("pairs: sends that failed while all nodes ran", "%d", len(slices.DeleteFunc(slices.Clone(h.unsent),
+	p.Note("pairs: sends that failed while all nodes ran", "%d", len(slices.DeleteFunc(h.Times("", "unsent", ""),
 		func(at time.Time) bool { return p.outages.Near(at, 0, 3*time.Second) })))
 	var log []entry
 	for _, b := range p.brokers {
@@ -185,27 +186,28 @@ func (p *pairs) judge(seed uint64, steps []string) {
 	}
 	queues, ways := map[message]place{}, map[string]int{}
 	for _, e := range slices.Concat(p.tails, log) {
-		if e.place.topic == fifo.topic {
-			queues[e.message] = e.place
+		if e.Queue.Topic == fifo.Topic {
+			queues[e.message] = e.Queue
 		}
 	}
-	for _, m := range h.sent {
-		if strings.HasPrefix(m.stream, "normal-classic") && len(p.facts.copies[m]) > 0 {
-			ways[m.stream]++
+	for _, m := range h.Sent {
+		if strings.HasPrefix(m.Stream, "normal-classic") && len(p.facts.Copies[m]) > 0 {
+			ways[m.Stream]++
 		}
 	}
 	p.Check("pairs: ways in which the classic clients have stored messages", len(ways), "6", len(ways) == 6)
-	var excess []string
+	var excess []judge.Finding
 	most := 0
 	for _, g := range p.groups {
-		some, n := excessCopies(g, log, h, p.killed)
-		excess, most = append(excess, some...), max(most, n)
-		all, of := p.repeats(g, func(message, story) bool { return true })
-		p.Note("pairs: repeats, group "+g.name, "%d of %d", len(all), of)
+		copies, n := retryCopies(g, log, p.killed)
+		excess, most = append(excess, h.ExcessRetries(g, copies)...), max(most, n)
+		all, of := p.facts.Repeats(g, everyMessage)
+		p.Note("pairs: repeats, group "+g.Name, "%d of %d", len(all), of)
 	}
 	p.Note("pairs: most retries and dead letters of a message in a group", "%d", most)
-	p.None("pairs: more copies than attempts", excess)
-	p.None("pairs: keys that changed their queue without a resize or a retirement", movedKeys(queues, h, p.remaps))
-	p.None("pairs: two members in one ordered queue", sharedQueues(queues, h))
+	p.None("pairs: more copies than attempts", judge.Texts(excess))
+	p.None("pairs: keys that changed their queue without a resize or a retirement",
+		judge.Texts(h.MovedKeys(queues, p.remaps)))
+	p.None("pairs: two members in one ordered queue", judge.Texts(h.Overlaps(judge.SameQueue(queues), p.groups...)))
 	p.None("pairs: messages left in, or sent to, a group that could be removed", p.afterRetirement)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
@@ -21,8 +22,8 @@ const release2 = "a6b26c9"
 // while messages are sent, then process by process while the log stands still.
 func (r *run) playRolling(ctx context.Context) {
 	for range 150 {
-		for _, p := range r.load.clients {
-			r.load.order(p, fifo.topic, "good")
+		for _, p := range r.load.Clients {
+			r.load.order(p, fifo.Topic, "good")
 		}
 	}
 	for _, together := range []bool{true, false} {
@@ -36,8 +37,8 @@ func (r *run) playRolling(ctx context.Context) {
 	}
 	r.audit(ctx)
 	r.judgeOverlaps()
-	repeats, _ := r.repeats(fifo, func(message, story) bool { return true })
-	r.None("rolling: repeats", repeats)
+	repeats, _ := r.facts.Repeats(fifo, everyMessage)
+	r.None("rolling: repeats", judge.Texts(repeats))
 	refused := r.logged("INVALID_RECEIPT_HANDLE", cluster.Proxy)
 	r.None("rolling: refused acknowledgements", refused)
 }
@@ -67,10 +68,10 @@ func (r *run) restartOrder(together bool) (all [][]*faults.Process) {
 func (r *run) awaitConsumption(ctx context.Context) {
 	must.Get(r.Ready(ctx))
 	h := r.history
-	h.read()
-	had := h.counts["consumed"]
+	h.Read()
+	had := h.Count("consumed")
 	r.await(ctx, "the listeners", func() bool {
-		return h.counts["consumed"] >= min(had+8, len(h.sent))
+		return h.Count("consumed") >= min(had+8, len(h.Sent))
 	})
 }
 
@@ -139,7 +140,7 @@ func (r *run) awaitSnapshot(ctx context.Context, node int) {
 	changes := -1
 	r.await(ctx, "snapshots at a node of release 2", func() bool {
 		data, _ := os.ReadFile(filepath.Join(r.Nodes[node].Dir, "config/tandem/inflight")) // or none yet
-		if bytes.Contains(data, []byte(simple.name)) && !bytes.Equal(data, last) {
+		if bytes.Contains(data, []byte(simple.Name)) && !bytes.Equal(data, last) {
 			last, changes = data, changes+1
 		}
 		return changes >= 2

@@ -43,10 +43,10 @@ func (r *run) playSecure(ctx context.Context) {
 		r.Say("%s", s.name)
 		s.do()
 		r.awaitClients(ctx)
-		r.Say("  sends confirmed: %d; failed: %d", r.history.counts["sent"], r.history.counts["unsent"])
+		r.Say("  sends confirmed: %d; failed: %d", r.history.Count("sent"), r.history.Count("unsent"))
 	}
 	r.audit(ctx)
-	failed := r.history.counts["unsent"]
+	failed := r.history.Count("unsent")
 	r.Check("secure: failed sends", failed, "0", failed == 0)
 	r.checkEncrypted(ctx)
 	r.revokeAndKill(ctx)
@@ -121,7 +121,7 @@ func (r *run) denials(ctx context.Context) (count int64) {
 func (r *run) grantUntilNothingIsDenied(ctx context.Context) {
 	var grants []string
 	for _, g := range r.groups {
-		grants = append(grants, "Pub,Sub Topic:"+g.topic, "Sub Group:"+g.name)
+		grants = append(grants, "Pub,Sub Topic:"+g.Topic, "Sub Group:"+g.Name)
 	}
 	slices.Sort(grants)
 	a := &config.Account{Name: application, Rules: cluster.Grants(slices.Compact(grants)...)}
@@ -143,12 +143,12 @@ func (r *run) rotateSecret(ctx context.Context) {
 	r.load.pause(true)
 	defer r.load.pause(false)
 	r.audit(ctx) // No send is under way after it.
-	r.env = append(credentialsOf(nextSecret), "TANDEM_TLS=1", "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH="+r.Certificate())
+	r.load.Env = append(credentialsOf(nextSecret), "TANDEM_TLS=1", "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH="+r.Certificate())
 	// The Python client cannot verify a certificate against a list of IP addresses, so it gets one for both proxies.
 	both := must.Get(r.Link(r.Nodes[0].ProxyAddr, r.Nodes[1].ProxyAddr))
-	for _, p := range r.load.clients {
-		if p.name == "python" {
-			p.words[slices.Index(p.words, r.endpoints[1])] = both.Addr()
+	for _, p := range r.load.Clients {
+		if p.Name == "python" {
+			p.Words[slices.Index(p.Words, r.endpoints[1])] = both.Addr()
 		}
 	}
 	r.restartClients(ctx)

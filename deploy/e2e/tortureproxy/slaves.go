@@ -9,7 +9,9 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
@@ -18,8 +20,8 @@ import (
 
 // The groups that start while there is no master.
 var (
-	late        = group{"late", "normal", 3}
-	classicLate = group{"classic-late", "normal", 3}
+	late        = group{Name: "late", Topic: "normal", Retries: 3}
+	classicLate = group{Name: "classic-late", Topic: "normal", Retries: 3}
 )
 
 // startPair returns the start of a sync pair with these settings, and a proxy at each node.
@@ -34,21 +36,21 @@ func (r *run) startPair(settings ...string) func(context.Context, *cluster.Launc
 
 // backlog puts so many messages, evenly into the queues of a topic.
 func (r *run) backlog(ctx context.Context, topic string, count int) {
-	queues := r.facts.readable[topic]
+	queues := r.facts.Readable[topic]
 	for id := range queues {
-		r.fill(ctx, r.brokers[0], place{topic: topic, id: id}, count/int(queues))
+		r.fill(ctx, r.brokers[0], place{Topic: topic, ID: id}, count/int(queues))
 	}
 }
 
 // startJava starts the client of each protocol at a node's proxy.
-func (r *run) startJava(ctx context.Context, n *cluster.Node, grpc, classic []group) []*program {
+func (r *run) startJava(ctx context.Context, n *cluster.Node, grpc, classic []group) []*steady.Client {
 	first := r.startClient(ctx, "java", n.ProxyAddr, grpc...)
 	second := r.startClient(ctx, "classic", n.ProxyAddr, classic...)
-	return []*program{first, second}
+	return []*steady.Client{first, second}
 }
 
 // frozen runs f while the clients can neither fetch nor commit.
-func frozen(clients []*program, f func()) {
+func frozen(clients []*steady.Client, f func()) {
 	signal := func(s syscall.Signal) {
 		for _, p := range clients {
 			must.Do(p.Signal(s))
@@ -61,13 +63,15 @@ func frozen(clients []*program, f func()) {
 
 // awaitMore waits until the listeners of each group have finished so many further messages.
 func (r *run) awaitMore(ctx context.Context, count int, groups ...group) {
-	r.history.read()
-	times, goals := r.history.times, map[string]int{}
+	r.history.Read()
+	goals := map[group]int{}
 	for _, g := range groups {
-		goals["consumed "+g.name] = len(times["consumed "+g.name]) + count
+		goals[g] = r.history.CountOf("", "consumed", g.Name) + count
 	}
-	for key, goal := range goals {
-		r.await(ctx, fmt.Sprint(goal, " messages ", key), func() bool { return len(times[key]) >= goal })
+	for g, goal := range goals {
+		r.await(ctx, fmt.Sprint(goal, " messages in group ", g.Name), func() bool {
+			return r.history.CountOf("", "consumed", g.Name) >= goal
+		})
 	}
 }
 
@@ -78,9 +82,9 @@ func (r *run) playStandIn(ctx context.Context) {
 		cached  = 400 // more than a slow consumer can hold
 	)
 	master, slave := r.Nodes[0], r.Nodes[1]
-	r.load.work, r.env = 15*time.Millisecond, []string{"STEADY_SLOW=1"}
-	r.backlog(ctx, push.topic, backlog)
-	r.backlog(ctx, fifo.topic, 80)
+	r.load.work, r.load.Env = 15*time.Millisecond, []string{"STEADY_SLOW=1"}
+	r.backlog(ctx, push.Topic, backlog)
+	r.backlog(ctx, fifo.Topic, 80)
 	r.startJava(ctx, slave, []group{push}, []group{classic})
 	r.awaitMore(ctx, 100, push, classic)
 	r.Say("kill -9 of the master")
@@ -88,37 +92,38 @@ func (r *run) playStandIn(ctx context.Context) {
 	faults.Kill(core(master)...)
 	r.awaitMore(ctx, cached, push, classic)
 	for _, g := range []group{push, classic} {
-		back := r.history.backAfter("consumed "+g.name, killed, time.Now()).Round(100 * time.Millisecond)
-		r.Check("standin: the next message after a kill -9 of the master, group "+g.name, back, "<= 10s", back <= 10*time.Second)
+		times := r.history.Times("", "consumed", g.Name)
+		back := judge.BackAfter(times, killed, time.Now()).Round(100 * time.Millisecond)
+		r.Check("standin: the next message after a kill -9 of the master, group "+g.Name, back, "<= 10s", back <= 10*time.Second)
 	}
 	r.Say("new consumers start")
-	r.env = nil
+	r.load.Env = nil
 	began := time.Now()
 	newcomers := r.startJava(ctx, slave, []group{late, fifo}, []group{classicLate, classicFIFO})
 	for _, g := range []group{late, classicLate} {
-		r.await(ctx, "the whole backlog in group "+g.name, func() bool { return r.finished(g) == backlog })
-		times := r.history.times["consumed "+g.name]
-		r.Note("standin: a new consumer reads the whole backlog, group "+g.name, "%d in %.1f s, with its start",
+		r.await(ctx, "the whole backlog in group "+g.Name, func() bool { return r.finished(g) == backlog })
+		times := r.history.Times("", "consumed", g.Name)
+		r.Note("standin: a new consumer reads the whole backlog, group "+g.Name, "%d in %.1f s, with its start",
 			backlog, times[len(times)-1].Sub(began).Seconds())
 	}
 	backoff.Sleep(ctx, 11*time.Second) // the classic client first commits 10 s after its start
-	r.history.read()
-	ordered := r.history.counts["java began fifo"] + r.history.counts["classic began classic-fifo"]
+	r.history.Read()
+	ordered := r.history.CountOf("", "began", fifo.Name) + r.history.CountOf("", "began", classicFIFO.Name)
 	r.Check("standin: messages of orderly consumers without a master", ordered, "0", ordered == 0)
 	r.bringBack(ctx, newcomers)
 }
 
 // finished counts the confirmed messages that a group has consumed.
 func (r *run) finished(g group) (n int) {
-	for _, m := range r.history.sent {
-		n += min(r.history.stories[inGroup{g.name, m}].consumed, 1)
+	for _, m := range r.history.Sent {
+		n += min(r.history.Handling(g.Name, m).Consumed, 1)
 	}
 	return n
 }
 
 // bringBack starts the master. The idle consumers are frozen meanwhile, so it can learn their offsets only from the
 // slave.
-func (r *run) bringBack(ctx context.Context, idle []*program) {
+func (r *run) bringBack(ctx context.Context, idle []*steady.Client) {
 	r.Say("the master returns")
 	started := time.Now()
 	var back time.Time
@@ -128,20 +133,20 @@ func (r *run) bringBack(ctx context.Context, idle []*program) {
 		back = time.Now()
 		for _, g := range []group{late, classicLate} {
 			lag, _ := r.reported(ctx, g)
-			offsets := must.Get(r.Config.Offsets().Query(ctx, g.name, g.topic))
-			r.Check("standin: lag at the returned master, group "+g.name, lag, "0", lag == 0 && len(offsets) == 4)
+			offsets := must.Get(r.Config.Offsets().Query(ctx, g.Name, g.Topic))
+			r.Check("standin: lag at the returned master, group "+g.Name, lag, "0", lag == 0 && len(offsets) == 4)
 		}
 	})
 	r.audit(ctx)
 	for _, g := range r.among(push, classic, late, classicLate) {
-		again, _ := r.repeats(g, func(_ message, s story) bool { return s.began.After(started) })
-		old, _ := r.repeats(g, func(_ message, s story) bool {
-			return s.began.After(started) && s.first.Before(back.Add(-5*time.Second))
+		again, _ := r.facts.Repeats(g, func(_ message, s judge.Handling) bool { return s.Began.After(started) })
+		old, _ := r.facts.Repeats(g, func(_ message, s judge.Handling) bool {
+			return s.Began.After(started) && s.First.Before(back.Add(-5*time.Second))
 		})
-		times := r.history.times["consumed "+g.name]
+		times := r.history.Times("", "consumed", g.Name)
 		before, _ := slices.BinarySearchFunc(times, back, time.Time.Compare)
-		r.Note("standin: consumed after the return; of these again, group "+g.name, "%d; %d", len(times)-before, len(again))
-		r.None("standin: again although older than 5 s, group "+g.name, old)
+		r.Note("standin: consumed after the return; of these again, group "+g.Name, "%d; %d", len(times)-before, len(again))
+		r.None("standin: again although older than 5 s, group "+g.Name, judge.Texts(old))
 	}
 	r.judgeOverlaps()
 }
@@ -152,7 +157,7 @@ func (r *run) playSlaveRead(ctx context.Context) {
 	master, slave := r.Nodes[0], r.Nodes[1]
 	r.load.work = 10 * time.Millisecond
 	fill := func() {
-		r.backlog(ctx, push.topic, backlog)
+		r.backlog(ctx, push.Topic, backlog)
 		backoff.Sleep(ctx, 2*time.Second) // the master asks its slave once a second what it has
 	}
 	fill()
@@ -162,7 +167,7 @@ func (r *run) playSlaveRead(ctx context.Context) {
 	atSlave := r.bytesRead(ctx, slave)
 	for i, g := range r.groups {
 		share := 100 * float64(atSlave[i]) / float64(atSlave[i]+atMaster[i])
-		r.Check("slaveread: bytes read at the slave, group "+g.name,
+		r.Check("slaveread: bytes read at the slave, group "+g.Name,
 			fmt.Sprintf("%.1f %% of %.1f MB", share, float64(atSlave[i]+atMaster[i])/1e6), ">= 90 %", share >= 90)
 	}
 	frozen(consumers, fill)
@@ -175,7 +180,7 @@ func (r *run) playSlaveRead(ctx context.Context) {
 	atMaster = r.bytesRead(ctx, master)
 	for i, g := range r.groups {
 		first, rest := float64(beforeSlave[i]-atSlave[i])/1e6, float64(atMaster[i]-beforeMaster[i])/1e6
-		r.Check("slaveread: read at the slave until its kill -9; then at the master, group "+g.name,
+		r.Check("slaveread: read at the slave until its kill -9; then at the master, group "+g.Name,
 			fmt.Sprintf("%.1f MB; %.1f MB", first, rest), "some of each", first > 0 && rest > 0)
 	}
 }
@@ -186,7 +191,7 @@ func (r *run) bytesRead(ctx context.Context, n *cluster.Node) []int64 {
 	conn := must.Get(r.Dial(n.Addr))
 	for i := range bytes {
 		traffic := must.Get(storagev1.NewMessageServiceClient(conn).GetTraffic(ctx,
-			&storagev1.GetTrafficRequest{Kind: storagev1.TrafficKind_TRAFFIC_KIND_READ, Group: r.groups[i].name}))
+			&storagev1.GetTrafficRequest{Kind: storagev1.TrafficKind_TRAFFIC_KIND_READ, Group: r.groups[i].Name}))
 		bytes[i] = traffic.GetDay().GetCount().GetBytes()
 	}
 	return bytes

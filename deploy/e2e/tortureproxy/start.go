@@ -3,11 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"maps"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -15,21 +11,12 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
-	"github.com/tandemlog/tandem/pkg/spawn"
 )
-
-// program is a running client.
-type program struct {
-	*spawn.Process
-	name    string
-	input   io.WriteCloser
-	words   []string
-	classic bool
-}
 
 // broker is a broker group.
 type broker struct {
@@ -49,17 +36,11 @@ func (b *broker) ready(ctx context.Context) {
 // fileSettings let a log have many files.
 var fileSettings = []string{fmt.Sprint("mappedFileSizeCommitLog=", fileSize), "maxMessageSize=256KiB"}
 
-// openHistory creates the history, which is closed when ctx ends, and the facts.
-func (r *run) openHistory(ctx context.Context) {
-	file := must.Get(os.OpenFile(filepath.Join(r.dir, "history"), os.O_CREATE|os.O_RDWR|os.O_APPEND, 0o600))
-	context.AfterFunc(ctx, func() { _ = file.Close() })
-	r.historyFile, r.history, r.removedBeforeReset = file, newHistory(&tail{file: file}), map[group]int64{}
-	r.facts = newFacts(r.load.kind)
-}
-
 // note adds an event of this program to the history.
 func (r *run) note(what, group string, m message) {
-	_, _ = fmt.Fprintln(r.historyFile, time.Now().UnixMilli(), "go", what, group, m.stream, m.number) // else it is missing
+	if err := r.history.Note(what, group, m); err != nil {
+		r.Say("an event is missing in the history: %v", err)
+	}
 }
 
 // startOnly starts the only broker group of a scene, with these settings of its storages.
@@ -80,7 +61,7 @@ func (r *run) startGroup(ctx context.Context, l *cluster.Launcher) {
 	r.startOnly(ctx, l, nodes, settings...)
 	if r.scene == "faults" {
 		r.createWindowAndPlain(ctx)
-		r.env = append(r.env, "STEADY_TRANSACTIONS="+strings.Join(windowAndPlain, ","))
+		r.load.Env = append(r.load.Env, "STEADY_TRANSACTIONS="+strings.Join(windowAndPlain, ","))
 	}
 	r.startProxies(ctx, slices.Contains(r.groups, classic))
 	if slices.Contains(r.groups, parking) {
@@ -113,18 +94,6 @@ func (r *run) startProxies(ctx context.Context, withClassic bool) {
 	}
 }
 
-// tail reads a file that is also appended to.
-type tail struct {
-	file   *os.File
-	offset int64
-}
-
-func (t *tail) Read(b []byte) (int, error) {
-	n, err := t.file.ReadAt(b, t.offset)
-	t.offset += int64(n)
-	return n, err
-}
-
 func (r *run) stop(cancel func()) {
 	cancel()
 	r.background.Stop()
@@ -134,13 +103,13 @@ func (r *run) stop(cancel func()) {
 }
 
 func (r *run) createTables(ctx context.Context, c *cluster.Cluster) {
-	must.Do(c.AddTopic(ctx, push.topic, "MIXED"))
-	must.Do(c.AddTopic(ctx, fifo.topic, "FIFO"))
-	must.Do(c.AddTopic(ctx, tx.topic, "TRANSACTION"))
+	must.Do(c.AddTopic(ctx, push.Topic, "MIXED"))
+	must.Do(c.AddTopic(ctx, fifo.Topic, "FIFO"))
+	must.Do(c.AddTopic(ctx, tx.Topic, "TRANSACTION"))
 	must.Do(c.AddTopic(ctx, "filler", "NORMAL"))
 	for _, g := range r.groups {
 		must.Get(c.Config.Groups().Create(ctx, &config.Group{
-			Name: g.name, ConsumeMessageOrderly: g == fifo, RetryMaxTimes: new(int32(g.retries)),
+			Name: g.Name, ConsumeMessageOrderly: g == fifo, RetryMaxTimes: new(int32(g.Retries)),
 			RetryPolicyJson: `{"type":"CUSTOMIZED","customizedRetryPolicy":{"next":[1000]}}`,
 		}, nil))
 	}
@@ -171,7 +140,8 @@ func (r *run) startClients(ctx context.Context) {
 		r.startClient(ctx, name, r.endpoints[i], r.among(push, simple, fifo, tx)...)
 	}
 	if slices.Contains(r.groups, fragile) {
-		r.background.Go(ctx, func(ctx context.Context) { r.supervise(ctx, r.command("python", r.endpoints[0], fragile)) })
+		words := r.load.Words(r.programs["python"], r.endpoints[0], fragile)
+		r.background.Go(ctx, func(ctx context.Context) { r.supervise(ctx, words) })
 	}
 	if slices.Contains(r.groups, classic) {
 		r.startClassic(ctx)
@@ -183,41 +153,17 @@ func (r *run) among(some ...group) []group {
 	return slices.DeleteFunc(slices.Clone(r.groups), func(g group) bool { return !slices.Contains(some, g) })
 }
 
-func (r *run) command(name, address string, groups ...group) []string {
-	words := slices.Concat(r.programs[name], []string{address, r.historyFile.Name()})
-	for _, g := range groups {
-		words = append(words, g.name+":"+g.topic+":"+g.tags())
-	}
-	return words
-}
-
-// startClient starts one that takes part in the load, as a member of these groups.
-func (r *run) startClient(ctx context.Context, name, address string, groups ...group) *program {
-	p := must.Get(r.startProgram(ctx, name, r.command(name, address, groups...)))
-	p.classic, r.load.clients = slices.Contains(classicClients, name), append(r.load.clients, p)
-	return p
-}
-
-func (r *run) startProgram(ctx context.Context, name string, words []string) (*program, error) {
-	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
-	cmd.Dir, cmd.Env = r.dir, slices.Concat(os.Environ(), r.env, []string{"HOME=" + r.dir})
-	in, err := cmd.StdinPipe()
-	if err != nil {
-		return nil, err
-	}
-	p, err := spawn.Start(name, filepath.Join(r.dir, name+".log"), cmd)
-	return &program{Process: p, name: name, input: in, words: words}, err
+// startClient starts a client that takes part in the load, as a member of these groups.
+func (r *run) startClient(ctx context.Context, name, address string, groups ...group) *steady.Client {
+	return r.load.Start(ctx, name, r.programs[name], address, groups...)
 }
 
 // restartClients ends each gRPC client by closing its input, and starts it with the present environment.
 func (r *run) restartClients(ctx context.Context) {
 	r.load.mu.Lock()
 	defer r.load.mu.Unlock()
-	for _, p := range r.load.clients {
-		must.Do(p.input.Close())
-		p.Wait()
-		next := must.Get(r.startProgram(ctx, p.name, p.words))
-		p.Process, p.input = next.Process, next.input
+	for _, p := range r.load.Clients {
+		r.load.Restart(ctx, p)
 	}
 }
 
@@ -225,7 +171,7 @@ func (r *run) restartClients(ctx context.Context) {
 func (r *run) supervise(ctx context.Context, words []string) {
 	const crashed = 3 // see steady.py
 	for backoff.Sleep(ctx, time.Second) {
-		if p, err := r.startProgram(ctx, fragile.name, words); err != nil {
+		if p, err := r.load.Launch(ctx, fragile.Name, words); err != nil {
 			r.Say("%v", err)
 		} else if p.Wait().ExitCode() == crashed {
 			r.crashes.Add(1)

@@ -27,7 +27,7 @@ func (p *pairs) deck(ctx context.Context) []step {
 		{"async-master-down", func() { p.lagging(ctx, async, p.long/3, nil) }},
 		{"sync-slave-down", func() { p.slaveDown(ctx, sync) }},
 		{"sync-promoted", func() { p.promoteInSync(ctx, sync) }},
-		{"sync-forced", func() { p.lagging(ctx, sync, p.short, message.oneWay) }},
+		{"sync-forced", func() { p.lagging(ctx, sync, p.short, oneWay) }},
 		{"async-forced", func() { p.lagging(ctx, async, p.short, func(message) bool { return true }) }},
 		{"handover", func() {
 			p.disturb()
@@ -38,10 +38,10 @@ func (p *pairs) deck(ctx context.Context) []step {
 		{"restore", func() { p.restore(ctx, restored) }},
 		{"proxies-restarted", func() { p.restartProxies(ctx, p.nodes()...) }},
 		{"proxies-killed", func() { p.killProxies(ctx) }},
-		{"normal-grows", resize(push.topic, 2, 2)},
-		{"normal-shrinks", resize(push.topic, -1, -1)},
-		{"fifo-grows", resize(fifo.topic, 1, 1)},
-		{"fifo-shrinks", resize(fifo.topic, 0, -2)},
+		{"normal-grows", resize(push.Topic, 2, 2)},
+		{"normal-shrinks", resize(push.Topic, -1, -1)},
+		{"fifo-grows", resize(fifo.Topic, 1, 1)},
+		{"fifo-shrinks", resize(fifo.Topic, 0, -2)},
 		{"reset-back", func() { p.resetAll(ctx, p.short) }},
 		{"reset-forward", func() { p.resetAll(ctx, 0) }},
 	}
@@ -89,9 +89,9 @@ func (p *pairs) slaveDown(ctx context.Context, b *broker) {
 
 // poison sends some messages on which all listeners fail.
 func (p *pairs) poison() {
-	for _, c := range p.load.clients {
-		p.load.order(c, push.topic, "poison")
-		p.load.order(c, fifo.topic, "poison")
+	for _, c := range p.load.Clients {
+		p.load.order(c, push.Topic, "poison")
+		p.load.order(c, fifo.Topic, "poison")
 	}
 }
 
@@ -117,7 +117,7 @@ func (p *pairs) promoteInSync(ctx context.Context, b *broker) {
 	master, _ := b.roles()
 	p.kill(core(master)...)
 	backoff.Sleep(ctx, p.short)
-	p.promote(ctx, b, message.oneWay)
+	p.promote(ctx, b, oneWay)
 	must.Do(faults.Resume(core(master)...))
 }
 
@@ -136,17 +136,17 @@ func (p *pairs) replace(
 ) {
 	_, end := readLog(next.Dir, b.name, 0)
 	p.readLogs()
-	p.history.read()
-	tail := p.facts.truncate(p.brokers, b, end, mayLose)
+	p.history.Read()
+	tail := p.truncate(b, end, mayLose)
 	p.Say("  node %d of %s becomes master at offset %d, without %d records", next.ID, b.name, end, len(tail))
 	p.tails, b.master = append(p.tails, tail...), next.ID
 	begin()
 	lost := map[place]int{}
 	for _, e := range tail {
-		lost[e.place]++
+		lost[e.Queue]++
 	}
 	for at, count := range lost {
-		if writable := p.writable[at.topic]; at.id < writable {
+		if writable := p.writable[at.Topic]; at.ID < writable {
 			p.fill(ctx, b, at, count+1)
 		}
 	}
@@ -158,7 +158,7 @@ func (p *pairs) restore(ctx context.Context, b *broker) {
 	master, _ := b.roles()
 	first, began := b.Nodes[0], time.Now()
 	file := filepath.Join(p.dir, fmt.Sprint("backup-", began.Unix()))
-	later := func(m message) bool { return m.oneWay() || !p.history.sentAt[m].Before(began) }
+	later := func(m message) bool { return oneWay(m) || !p.history.SentAt[m].Before(began) }
 	all := append(core(first), core(b.Nodes[1])...)
 	p.poison()
 	must.Do(p.ctl(ctx, "backup", file+".tar", "--addr", master.Addr))
@@ -179,7 +179,7 @@ func (p *pairs) restore(ctx context.Context, b *broker) {
 // retire retires a broker group, and takes that back. A short scene does not wait until the group can be removed.
 func (p *pairs) retire(ctx context.Context, b *broker) {
 	if p.hidden > 0 { // their messages would hold the removal up
-		p.resizeBy(ctx, push.topic, p.hidden, 0)
+		p.resizeBy(ctx, push.Topic, p.hidden, 0)
 	}
 	p.remaps = append(p.remaps, time.Now())
 	command := []string{"retire", b.name, "--addr", p.nameServer, "--yes", "--force"}
@@ -208,14 +208,14 @@ func (p *pairs) retire(ctx context.Context, b *broker) {
 
 // checkRemovable notes what a group has not finished in a retired broker group, and what that stores from now on.
 func (p *pairs) checkRemovable(ctx context.Context, b *broker) {
-	p.history.read()
+	p.history.Read()
 	p.readLogs()
 	for _, e := range b.log {
 		for _, g := range p.groups {
-			s := p.history.stories[inGroup{g.name, e.message}]
+			s := p.history.Handling(g.Name, e.message)
 			// The retry of a failed message may wait in the other broker group.
-			if g.topic == e.place.topic && s.failed == 0 && p.facts.end(g, e.message, e.stored, s) == missing {
-				p.afterRetirement = append(p.afterRetirement, fmt.Sprintf("%v waits for %s", e.message, g.name))
+			if g.Topic == e.Queue.Topic && s.Failed == 0 && p.facts.Waits(g, e.message, e.QueueCopy) {
+				p.afterRetirement = append(p.afterRetirement, fmt.Sprintf("%v waits for %s", e.message, g.Name))
 			}
 		}
 	}
@@ -223,7 +223,7 @@ func (p *pairs) checkRemovable(ctx context.Context, b *broker) {
 	backoff.Sleep(ctx, p.short/2)
 	p.readLogs()
 	for _, e := range b.log[had:] {
-		p.afterRetirement = append(p.afterRetirement, fmt.Sprintf("%v is stored in %v", e.message, e.place))
+		p.afterRetirement = append(p.afterRetirement, fmt.Sprintf("%v is stored in %v", e.message, e.Queue))
 	}
 }
 
@@ -257,12 +257,12 @@ func (p *pairs) killProxies(ctx context.Context) {
 
 // resizeBy changes the numbers of a topic's queues, which stay within 2 and 8.
 func (p *pairs) resizeBy(ctx context.Context, topic string, read, write int32) {
-	if topic == fifo.topic {
+	if topic == fifo.Topic {
 		p.remaps = append(p.remaps, time.Now())
 	}
-	read = min(max(p.facts.readable[topic]+read, 2), 8)
-	if topic == push.topic {
-		p.hidden = max(p.hidden+p.facts.readable[topic]-read, 0)
+	read = min(max(p.facts.Readable[topic]+read, 2), 8)
+	if topic == push.Topic {
+		p.hidden = max(p.hidden+p.facts.Readable[topic]-read, 0)
 	}
 	p.writable[topic] = min(max(p.writable[topic]+write, 2), read)
 	p.resize(ctx, topic, read, p.writable[topic])

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 )
@@ -37,7 +38,7 @@ func (t *tap) note(body []byte, id string) {
 	if t.ids == nil {
 		t.ids = map[message][]string{}
 	}
-	m := identify(body)
+	m := steady.Identify(body)
 	t.ids[m] = append(t.ids[m], id)
 }
 

@@ -7,7 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
@@ -24,12 +25,7 @@ import (
 //	unsure     the same with a checker that does not know
 //	gone       the sender gives no outcome, and shuts down
 //
-// Their events in the history are:
-//
-//	committed  the half message is confirmed, and the local transaction has written its row
-//	confirmed  the sender's commit is confirmed, which a classic client never learns
-//	denied     a checker has found no row, and answers with a rollback
-//	finished   the sender has done all that it will do
+// judge.LocalTransaction describes their events in the history.
 
 // transactionEvery is the time between two transactions of a client in a topic.
 const transactionEvery = 700 * time.Millisecond
@@ -40,49 +36,28 @@ var (
 	transactionKinds = strings.Fields("slow again sick corrected slow unsure twice again slow corrected gone")
 )
 
-// transaction is what the history says of one.
-type transaction struct {
-	committed                   time.Time // the last time; zero: never
-	confirmed, denied, finished bool
-}
-
-func (t *transaction) add(what string, at time.Time) {
-	switch what {
-	case "committed":
-		t.committed = at
-	case "confirmed":
-		t.confirmed = true
-	case "denied":
-		t.denied = true
-	case "finished":
-		t.finished = true
-	}
-}
-
-// owed reports whether the message must be delivered. Only a commit that a fault may have lost, after a checker's
-// rollback, need not be. If the fault has delayed that rollback beyond the first interval of checks, no producer is
-// asked again, on RocketMQ either.
-func (t *transaction) owed(faults harness.Spans) bool {
-	return !t.committed.IsZero() && (t.confirmed || !t.denied || !faults.Near(t.committed, time.Second, time.Second))
-}
-
 // commits are the messages in the two topics of the transactions.
 type commits struct {
 	copies     map[message]int
-	last       map[string]stored // by identity, in the topic with a window
-	repeated   []string          // an identity in that topic
-	rolledBack []string
+	last       map[string]judge.QueueCopy // by identity, in the topic with a window
+	repeated   []judge.Finding            // an identity in that topic
+	rolledBack []judge.Finding
+}
+
+func newCommits() commits {
+	return commits{copies: map[message]int{}, last: map[string]judge.QueueCopy{}}
 }
 
 // add notes the next message of a queue that begins at an offset.
-func (c *commits) add(m *client.Message, at stored, begins map[place]int64) {
-	id, properties := identify(m.GetBody()), m.GetProperties()
+func (c *commits) add(m *client.Message, at judge.QueueCopy, begins map[place]int64) {
+	id, properties := steady.Identify(m.GetBody()), m.GetProperties()
 	if strings.Contains(string(m.GetBody()), " wrong ") {
-		c.rolledBack = append(c.rolledBack, fmt.Sprint(id, " at ", at))
+		fate := judge.Fate{Promise: judge.Withdrawn, Copies: 1}
+		c.rolledBack = append(c.rolledBack, fate.Judge("%v at %v", id, at)...)
 		return
 	}
 	c.copies[id]++
-	if at.topic != windowTopic {
+	if at.Queue.Topic != windowTopic {
 		return
 	}
 	identity := properties[rocketmq.PropertyDedupKey]
@@ -90,8 +65,9 @@ func (c *commits) add(m *client.Message, at stored, begins map[place]int64) {
 		identity = properties[record.PropertyUniqueKey] + properties["__transactionId__"]
 	}
 	// A window forgets what retention has removed.
-	if first, again := c.last[identity]; again && first.offset >= begins[first.place] {
-		c.repeated = append(c.repeated, fmt.Sprintf("%v with the identity %s at %v and %v", id, identity, first, at))
+	if first, again := c.last[identity]; again && first.Offset >= begins[first.Queue] {
+		found := judge.Fate{Copies: 2}.Judge("%v with the identity %s at %v and %v", id, identity, first, at)
+		c.repeated = append(c.repeated, found...)
 	}
 	c.last[identity] = at
 }
@@ -100,34 +76,34 @@ func (c *commits) add(m *client.Message, at stored, begins map[place]int64) {
 func (l *load) orderTransactions(context.Context) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, p := range l.clients {
-		if l.paused || !slices.Contains(transactionClients, p.name) {
+	for _, p := range l.Clients {
+		if l.paused || !slices.Contains(transactionClients, p.Name) {
 			continue
 		}
 		for _, topic := range windowAndPlain {
-			stream := topic + "-" + p.name
+			stream := topic + "-" + p.Name
 			kind := transactionKinds[l.numbers[stream]%len(transactionKinds)]
-			_, _ = fmt.Fprintln(p.input, l.next(stream, kind, 0, "")) // a client that has ended is noticed by run.await
+			p.Send(l.next(stream, kind, 0, 0))
 		}
 	}
 }
 
 // awaitTransaction waits until the classic instance that has the slow transactions reaches the master again.
 func (r *run) awaitTransaction(ctx context.Context) {
-	const event = "classic committed a"
-	had := r.history.counts[event]
-	r.await(ctx, "the next event "+event, func() bool { return r.history.counts[event] > had })
+	committed := func() int { return r.history.CountOf("classic", "committed", "a") }
+	had := committed()
+	r.await(ctx, "the next transaction of the classic client", func() bool { return committed() > had })
 }
 
 // eachTransaction calls f with each one that was ordered from a client in a topic.
-func (r *run) eachTransaction(topic, client string, f func(m message, kind string, t transaction)) {
+func (r *run) eachTransaction(topic, client string, f func(m message, kind string, t judge.LocalTransaction)) {
 	stream := topic + "-" + client
 	r.load.mu.Lock()
 	last := r.load.numbers[stream]
 	r.load.mu.Unlock()
 	for number := 1; number <= last; number++ {
-		m := message{stream, number}
-		f(m, r.load.kind(m), r.history.transactions[m])
+		m := judge.Nth(stream, number)
+		f(m, r.load.kind(m), r.history.Transactions[m])
 	}
 }
 
@@ -135,11 +111,14 @@ func (r *run) eachTransaction(topic, client string, f func(m message, kind strin
 func (r *run) unfinishedTransactions() (all []string) {
 	for _, topic := range windowAndPlain {
 		for _, name := range transactionClients {
-			r.eachTransaction(topic, name, func(m message, kind string, t transaction) {
-				if !t.finished || t.owed(r.faults) && r.facts.commits.copies[m] == 0 {
-					all = append(all, fmt.Sprintf("the transaction %v (%s): committed at %s, confirmed %v, denied %v",
-						m, kind, t.committed.Format("15:04:05.0"), t.confirmed, t.denied))
+			r.eachTransaction(topic, name, func(m message, kind string, t judge.LocalTransaction) {
+				if !t.Finished {
+					all = append(all, fmt.Sprintf("the sender of the transaction %v (%s) is still at work", m, kind))
 				}
+				inFault := r.faults.Near(t.Committed, time.Second, time.Second)
+				// commits.add has judged the repeats.
+				fate := judge.Fate{Promise: t.Promise(inFault), Copies: min(r.commits.copies[m], 1)}
+				all = append(all, judge.Texts(fate.Judge("the transaction %v (%s, %+v)", m, kind, t))...)
 			})
 		}
 	}
@@ -148,15 +127,15 @@ func (r *run) unfinishedTransactions() (all []string) {
 
 // judgeTransactions adds what the audits have not shown: they have waited for all that is owed.
 func (r *run) judgeTransactions() {
-	c := &r.facts.commits
+	c := &r.commits
 	for _, topic := range windowAndPlain {
 		for _, name := range transactionClients {
 			delivered, lost := map[string]int{}, 0
-			r.eachTransaction(topic, name, func(m message, kind string, t transaction) {
+			r.eachTransaction(topic, name, func(m message, kind string, t judge.LocalTransaction) {
 				switch {
-				case c.copies[m] == 0 && !t.committed.IsZero():
+				case c.copies[m] == 0 && !t.Committed.IsZero():
 					lost++
-				case c.copies[m] > 0 && (kind != "slow" || t.denied):
+				case c.copies[m] > 0 && (kind != "slow" || t.Denied):
 					delivered[kind]++
 				}
 			})
@@ -169,6 +148,6 @@ func (r *run) judgeTransactions() {
 			r.Note(what+"denied, and the commit lost in a fault", "%d", lost)
 		}
 	}
-	r.None("faults: transactions that were rolled back and are delivered", c.rolledBack)
-	r.None("faults: transactions that are delivered twice within a window", c.repeated)
+	r.None("faults: transactions that were rolled back and are delivered", judge.Texts(c.rolledBack))
+	r.None("faults: transactions that are delivered twice within a window", judge.Texts(c.repeated))
 }

@@ -3,11 +3,13 @@ package waiting
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/pkg/client"
 )
 
@@ -42,14 +44,6 @@ func (k Kind) String() string {
 // levels are the first delays of the default messageDelayLevel.
 var levels = []time.Duration{time.Second, 5 * time.Second, 10 * time.Second, 30 * time.Second, time.Minute}
 
-type promise uint8
-
-const (
-	none promise = iota
-	always
-	never
-)
-
 // Entry is one message. Its times are milliseconds since 1970.
 type Entry struct {
 	Kind         Kind
@@ -57,7 +51,7 @@ type Entry struct {
 	Due          int64 // of a transaction: when it was decided
 	Stored, Seen int64 // of the first copy
 
-	promise promise
+	promise judge.Promise
 }
 
 // Book is the history of the messages of one cluster. Its zero value is ready for concurrent use.
@@ -66,7 +60,7 @@ type Book struct {
 	entries   []Entry
 	confirmed [CheckRolledBack + 1]int
 	failed    int
-	foreign   []string
+	foreign   []judge.Finding
 }
 
 func (b *Book) add(e Entry) (int, *client.Message) {
@@ -86,7 +80,7 @@ func (b *Book) entry(m *client.StoredMessage) *Entry {
 	return &b.entries[n]
 }
 
-func (b *Book) note(n int, confirmed bool, p promise, due int64) {
+func (b *Book) note(n int, confirmed bool, p judge.Promise, due int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	e := &b.entries[n]
@@ -119,11 +113,11 @@ func (b *Book) Delayed(k Kind, delay time.Duration) (*client.Message, func(clien
 		stored := o.Result.GetStoreTimestamp()
 		switch {
 		case o.Result.GetStatus() != client.StatusOK:
-			b.note(n, false, none, 0)
+			b.note(n, false, judge.MayBeStored, 0)
 		case k == Level:
-			b.note(n, true, always, stored+delay.Milliseconds())
+			b.note(n, true, judge.MustBeStored, stored+delay.Milliseconds())
 		default:
-			b.note(n, true, always, stored) // the put itself may have taken longer than the delay
+			b.note(n, true, judge.MustBeStored, stored) // the put itself may have taken longer than the delay
 		}
 	}
 }
@@ -140,11 +134,11 @@ func (b *Book) Put(ctx context.Context, p *client.Producer, k Kind, delay time.D
 		r, err := p.Put(ctx, client.WithDelay(m, delay))
 		if err == nil && r.GetStatus() == client.StatusOK {
 			if _, err := p.Recall(ctx, Topic, r.GetRecallHandle()); err == nil {
-				b.note(n, true, never, 0)
+				b.note(n, true, judge.Withdrawn, 0)
 				return
 			}
 		}
-		b.note(n, false, none, 0)
+		b.note(n, false, judge.MayBeStored, 0)
 	default:
 		b.transact(ctx, p, k)
 	}
@@ -154,18 +148,20 @@ func (b *Book) Put(ctx context.Context, p *client.Producer, k Kind, delay time.D
 func (b *Book) transact(ctx context.Context, p *client.Producer, k Kind) {
 	n, m := b.add(Entry{Kind: k})
 	r, err := p.PutHalf(ctx, group, m)
-	ok, outcome := err == nil && r.GetStatus() == client.StatusOK, never
+	ok, outcome := err == nil && r.GetStatus() == client.StatusOK, judge.Withdrawn
 	if ok && (k == Committed || k == CheckCommitted) {
-		outcome = always
+		outcome = judge.MustBeStored
 	}
 	b.note(n, ok, outcome, time.Now().UnixMilli())
 	if ok && k < CheckCommitted {
-		_ = p.EndTransaction(ctx, group, r.GetTransactionId(), outcome.decision()) // or else a check comes
+		_ = p.EndTransaction(ctx, group, r.GetTransactionId(), decisionFor(outcome)) // or else a check comes
 	}
 }
 
-func (p promise) decision() client.Decision {
-	return [...]client.Decision{none: client.Undecided, always: client.Commit, never: client.RollBack}[p]
+func decisionFor(p judge.Promise) client.Decision {
+	return [...]client.Decision{
+		judge.MayBeStored: client.Undecided, judge.MustBeStored: client.Commit, judge.Withdrawn: client.RollBack,
+	}[p]
 }
 
 // AnswerChecks answers the master's questions about open transactions until ctx ends.
@@ -174,7 +170,7 @@ func (b *Book) AnswerChecks(ctx context.Context, p *client.Producer) error {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		if e := b.entry(c.GetMessage()); e != nil {
-			return e.promise.decision()
+			return decisionFor(e.promise)
 		}
 		return client.Undecided
 	}
@@ -187,7 +183,8 @@ func (b *Book) Saw(m *client.StoredMessage) {
 	defer b.mu.Unlock()
 	e := b.entry(m)
 	if e == nil {
-		b.foreign = append(b.foreign, fmt.Sprintf("the message at offset %d was never sent", m.GetOffset()))
+		fate := judge.Fate{Promise: judge.NotStored, Copies: 1}
+		b.foreign = append(b.foreign, fate.Judge("the message at offset %d", m.GetOffset())...)
 		return
 	}
 	e.Copies++
@@ -211,39 +208,36 @@ func Drained(s *client.NodeStatus) bool {
 
 // Verdict is what became of the messages.
 type Verdict struct {
-	Lost, Early []string
-	Forbidden   []string       // recalled, rolled back, committed twice, or never sent
-	Delivered   []Entry        // all others that were seen
+	Findings    []judge.Finding
+	Delivered   []Entry        // the messages without a finding that were seen
 	Confirmed   map[string]int // by kind
 	Unconfirmed int
 	Repeats     int // of delayed messages
 }
 
-// Judge is for when nothing waits any more and the topic has been read to its end.
-func (b *Book) Judge() Verdict {
+// Judge is for when nothing waits any more and the topic has been read to its end. mayRepeat says which delayed
+// messages may be stored several times; nil allows no repeat.
+func (b *Book) Judge(mayRepeat func(Entry) bool) Verdict {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	v := Verdict{Forbidden: append([]string(nil), b.foreign...), Confirmed: map[string]int{}, Unconfirmed: b.failed}
+	v := Verdict{Findings: slices.Clone(b.foreign), Confirmed: map[string]int{}, Unconfirmed: b.failed}
 	for k, n := range b.confirmed {
 		if n > 0 {
 			v.Confirmed[Kind(k).String()] = n
 		}
 	}
 	for n, e := range b.entries {
-		var list *[]string
-		switch {
-		case e.Copies == 0 && e.promise == always:
-			list = &v.Lost
-		case e.Copies == 0:
-		case e.promise == never, e.Kind >= Committed && e.Copies > 1:
-			list = &v.Forbidden
-		case e.Stored < e.Due:
-			list = &v.Early
-		default:
-			v.Delivered, v.Repeats = append(v.Delivered, e), v.Repeats+int(e.Copies)-1
+		fate := judge.Fate{Promise: e.promise, Copies: int(e.Copies), Due: time.UnixMilli(e.Due)}
+		if e.Copies > 0 {
+			fate.Appeared = time.UnixMilli(e.Stored)
 		}
-		if list != nil {
-			*list = append(*list, fmt.Sprintf("waiting message %d: %v", n, e))
+		if e.Copies > 1 && e.Kind < Committed && mayRepeat != nil && mayRepeat(e) {
+			fate.ExtraCopies = fate.Copies - 1
+		}
+		found := fate.Judge("waiting message %d (%v)", n, e)
+		v.Findings = append(v.Findings, found...)
+		if e.Copies > 0 && len(found) == 0 {
+			v.Delivered, v.Repeats = append(v.Delivered, e), v.Repeats+int(e.Copies)-1
 		}
 	}
 	return v

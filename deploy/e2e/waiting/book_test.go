@@ -3,6 +3,7 @@ package waiting
 import (
 	"testing"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/pkg/client"
 )
 
@@ -12,18 +13,19 @@ func TestJudge(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
 		kind    Kind
-		promise promise
+		promise judge.Promise
 		copies  []int64 // their store times
 		want    found
 	}{
-		{"on time", Timer, always, []int64{due}, found{}},
-		{"lost", Level, always, nil, found{lost: 1}},
-		{"unconfirmed", Level, none, nil, found{}},
-		{"early", Timer, none, []int64{due - 1, due}, found{early: 1}},
-		{"repeated", Timer, always, []int64{due, due + 1}, found{repeats: 1}},
-		{"recalled", Recalled, never, nil, found{}},
-		{"recalled in vain", Recalled, never, []int64{due}, found{forbidden: 1}},
-		{"committed twice", Committed, always, []int64{due, due}, found{forbidden: 1}},
+		{"on time", Timer, judge.MustBeStored, []int64{due}, found{}},
+		{"lost", Level, judge.MustBeStored, nil, found{lost: 1}},
+		{"unconfirmed", Level, judge.MayBeStored, nil, found{}},
+		{"early", Timer, judge.MayBeStored, []int64{due - 1, due}, found{early: 1}},
+		{"repeated", Timer, judge.MustBeStored, []int64{due, due + 1}, found{repeats: 1}},
+		{"repeated without a reason", Level, judge.MustBeStored, []int64{due, due}, found{forbidden: 1}},
+		{"recalled", Recalled, judge.Withdrawn, nil, found{}},
+		{"recalled in vain", Recalled, judge.Withdrawn, []int64{due}, found{forbidden: 1}},
+		{"committed twice", Committed, judge.MustBeStored, []int64{due, due}, found{forbidden: 1}},
 	} {
 		var b Book
 		n, m := b.add(Entry{Kind: tc.kind})
@@ -31,14 +33,16 @@ func TestJudge(t *testing.T) {
 		for _, at := range tc.copies {
 			b.Saw(&client.StoredMessage{Message: m, StoreTimestamp: at})
 		}
-		v := b.Judge()
-		if got := (found{len(v.Lost), len(v.Early), len(v.Forbidden), v.Repeats}); got != tc.want {
+		v := b.Judge(func(e Entry) bool { return e.Kind != Level })
+		count := func(checks ...judge.Check) int { return len(judge.Texts(v.Findings, checks...)) }
+		got := found{count(judge.Lost), count(judge.Early), count(judge.Uncommitted, judge.StoredTwice), v.Repeats}
+		if got != tc.want {
 			t.Errorf("%s: %+v, want %+v", tc.name, got, tc.want)
 		}
 	}
 	var b Book
 	b.Saw(&client.StoredMessage{})
-	if len(b.Judge().Forbidden) != 1 {
+	if len(b.Judge(nil).Findings) != 1 {
 		t.Error("a message that was never sent passes")
 	}
 }

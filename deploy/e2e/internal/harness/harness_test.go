@@ -11,51 +11,12 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 )
-
-// sound is three messages in two queues: 0 and 2 acknowledged, 1 unknown and there; 3 unknown, 4 refused, both gone.
-func sound() (Image, []Put) {
-	return Image{{{0, 100}, {2, 300}}, {{1, 200}}}, []Put{
-		{Fate: Stored, Offset: 100},
-		{Fate: Maybe, What: Unknown},
-		{Fate: Stored, Offset: 300, QueueOffset: 1},
-		{Fate: Maybe, What: Unknown},
-		{Fate: Absent, What: NotStored},
-	}
-}
-
-func TestPuts(t *testing.T) {
-	t.Parallel()
-	for _, tc := range []struct {
-		name   string
-		change func(Image, []Put) Image
-		want   string
-	}{
-		{"sound", func(i Image, _ []Put) Image { return i }, ""},
-		{"lost", func(i Image, _ []Put) Image { i[0] = i[0][:1]; return i }, "message 2 was acknowledged at offset 300, queue 0, queue offset 1 and is not there"},
-		{"moved", func(i Image, _ []Put) Image { i[0][1].Offset = 301; return i }, "stands at 301"},
-		{"other place in the queue", func(i Image, p []Put) Image { p[2].QueueOffset = 2; return i }, "message 2 was acknowledged"},
-		{"other queue", func(i Image, p []Put) Image { p[0].Queue = 1; return i }, "message 0 was acknowledged"},
-		{"twice", func(i Image, _ []Put) Image { i[1] = append(i[1], Record{1, 400}); return i }, "message 1 (unknown) stands twice"},
-		{"refused and there", func(i Image, _ []Put) Image { i[1] = append(i[1], Record{4, 400}); return i }, "message 4 (not stored) stands at"},
-		{"never sent", func(i Image, _ []Put) Image { i[1] = append(i[1], Record{5, 400}); return i }, "no client sent"},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			img, puts := sound()
-			bad, maybes := (&Puts{All: puts}).Check("n1", tc.change(img, puts))
-			if got := strings.Join(bad, "\n"); tc.want == "" && got != "" || !strings.Contains(got, tc.want) {
-				t.Errorf("got %q, want %q", got, tc.want)
-			}
-			if tc.want == "" && maybes != 1 {
-				t.Errorf("%d without PUT_OK, 1 is there", maybes)
-			}
-		})
-	}
-}
 
 func TestBodies(t *testing.T) {
 	t.Parallel()
@@ -69,27 +30,30 @@ func TestBodies(t *testing.T) {
 	}
 }
 
-func TestOutcomesBecomeFates(t *testing.T) {
+func TestOutcomesBecomePromises(t *testing.T) {
 	t.Parallel()
 	p := &Puts{Topic: "T", Queues: 2}
 	for _, tc := range []struct {
 		result *client.Result
 		err    error
-		want   Put
+		want   judge.Put
 	}{
-		{&client.Result{Status: client.StatusOK, Offset: 7, QueueId: 1, QueueOffset: 3}, nil, Put{Stored, 7, 3, 1, "PUT_OK"}},
-		{&client.Result{Status: client.StatusFlushSlaveTimeout}, nil, Put{What: "FLUSH_SLAVE_TIMEOUT"}},
-		{nil, client.ErrOutcomeUnknown, Put{What: "unknown: " + client.ErrOutcomeUnknown.Error()}},
-		{nil, io.EOF, Put{Fate: Absent, What: "not stored: EOF"}},
+		{
+			&client.Result{Status: client.StatusOK, Offset: 7, QueueId: 1, QueueOffset: 3}, nil,
+			judge.Put{Promise: judge.MustBeStored, Offset: 7, QueueOffset: 3, Queue: 1, What: "PUT_OK"},
+		},
+		{&client.Result{Status: client.StatusFlushSlaveTimeout}, nil, judge.Put{What: "FLUSH_SLAVE_TIMEOUT"}},
+		{nil, client.ErrOutcomeUnknown, judge.Put{What: "unknown: " + client.ErrOutcomeUnknown.Error()}},
+		{nil, io.EOF, judge.Put{Promise: judge.NotStored, What: "not stored: EOF"}},
 	} {
 		n, _ := p.Next()
-		if ok := p.Note(n, tc.result, tc.err); p.All[n] != tc.want || ok != (tc.want.Fate == Stored) {
+		if ok := p.Note(n, tc.result, tc.err); p.All[n] != tc.want || ok != (tc.want.Promise == judge.MustBeStored) {
 			t.Errorf("got %+v, %t, want %+v", p.All[n], ok, tc.want)
 		}
 	}
 	want := map[string]int{"PUT_OK": 1, "FLUSH_SLAVE_TIMEOUT": 1, Unknown: 1, NotStored: 1}
-	if got := p.TakeStatuses(); !maps.Equal(got, want) || len(p.TakeStatuses()) > 0 || p.Count(Maybe) != 2 {
-		t.Errorf("statuses %v, and %d that may be stored", got, p.Count(Maybe))
+	if got := p.TakeStatuses(); !maps.Equal(got, want) || len(p.TakeStatuses()) > 0 || p.Count(judge.MayBeStored) != 2 {
+		t.Errorf("statuses %v, and %d that may be stored", got, p.Count(judge.MayBeStored))
 	}
 }
 

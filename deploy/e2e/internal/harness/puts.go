@@ -10,20 +10,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
-)
-
-// Fate is what the client said of a message.
-type Fate uint8
-
-// The fates.
-const (
-	Maybe  Fate = iota // stored or not: no answer, or fewer copies than asked for
-	Stored             // PUT_OK
-	Absent             // certainly not stored
 )
 
 // The statuses of puts that ended with an error.
@@ -32,30 +23,22 @@ const (
 	NotStored = "not stored"
 )
 
-// Put is what became of one numbered message.
-type Put struct {
-	Fate                Fate
-	Offset, QueueOffset int64
-	Queue               int32
-	What                string // status or error
-}
-
 // Puts remembers every message that was sent to a topic. Its methods may be called concurrently.
 type Puts struct {
 	Topic  string
-	Queues int   // that take the messages in turn; 0: the storage chooses
-	All    []Put // by number; to be read only while no put is under way
+	Queues int         // that take the messages in turn; 0: the storage chooses
+	All    []judge.Put // by number; to be read only while no put is under way
 
 	mu       sync.Mutex
 	statuses map[string]int
-	fates    [Absent + 1]int
+	promises [judge.NotStored + 1]int
 }
 
 // Next returns a new message and its number.
 func (p *Puts) Next() (int, *client.Message) {
 	p.mu.Lock()
 	n := len(p.All)
-	p.All = append(p.All, Put{What: "no outcome"})
+	p.All = append(p.All, judge.Put{What: "no outcome"})
 	p.mu.Unlock()
 	m := &client.Message{Topic: p.Topic, Body: Body(n), Keys: []string{"n" + strconv.Itoa(n)}}
 	if p.Queues > 0 {
@@ -80,16 +63,17 @@ func Number(m *client.StoredMessage) (n int, _ error) {
 
 // Note takes the outcome of a put, and reports whether it is PUT_OK.
 func (p *Puts) Note(n int, r *client.Result, err error) bool {
-	put := Put{Fate: Absent, What: client.StatusName(r.GetStatus())}
+	put := judge.Put{Promise: judge.NotStored, What: client.StatusName(r.GetStatus())}
 	switch {
 	case errors.Is(err, client.ErrOutcomeUnknown):
-		put = Put{Fate: Maybe, What: Unknown}
+		put = judge.Put{Promise: judge.MayBeStored, What: Unknown}
 	case err != nil:
 		put.What = NotStored
 	case r.GetStatus() == client.StatusOK:
-		put = Put{Stored, r.GetOffset(), r.GetQueueOffset(), r.GetQueueId(), put.What}
+		put.Promise = judge.MustBeStored
+		put.Offset, put.QueueOffset, put.Queue = r.GetOffset(), r.GetQueueOffset(), r.GetQueueId()
 	case client.Stored(r.GetStatus()):
-		put.Fate = Maybe
+		put.Promise = judge.MayBeStored
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -97,12 +81,12 @@ func (p *Puts) Note(n int, r *client.Result, err error) bool {
 		p.statuses = map[string]int{}
 	}
 	p.statuses[put.What]++
-	p.fates[put.Fate]++
+	p.promises[put.Promise]++
 	if err != nil {
 		put.What += ": " + err.Error()
 	}
 	p.All[n] = put
-	return put.Fate == Stored
+	return put.Promise == judge.MustBeStored
 }
 
 // PutNext puts a new message and reports whether the answer is PUT_OK.
@@ -116,11 +100,11 @@ func (p *Puts) PutNext(ctx context.Context, producer *client.Producer) bool {
 	return ok
 }
 
-// Count returns how many puts have ended with a fate.
-func (p *Puts) Count(f Fate) int {
+// Count returns how many puts have ended with a promise.
+func (p *Puts) Count(promise judge.Promise) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.fates[f]
+	return p.promises[promise]
 }
 
 // TakeStatuses returns how often each status was the outcome since the last call.
@@ -131,29 +115,20 @@ func (p *Puts) TakeStatuses() (counts map[string]int) {
 	return counts
 }
 
-// Record is a message as a node shows it.
-type Record struct {
-	Number int
-	Offset int64
-}
-
-// Image is all queues of a node, by queue and queue offset.
-type Image [][]Record
-
 // Read reads a node's queues from their first message.
-func (p *Puts) Read(ctx context.Context, node storagev1.MessageServiceClient, queues int) Image {
+func (p *Puts) Read(ctx context.Context, node storagev1.MessageServiceClient, queues int) judge.Image {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	img := make(Image, queues)
+	img := make(judge.Image, queues)
 	for q := 0; q < queues; {
 		at := int64(len(img[q]))
 		r := must.Get(node.Get(ctx, &client.GetRequest{
 			Topic: p.Topic, QueueId: int32(q), QueueOffset: at, MaxMessages: 1024, MaxBytes: 1 << 20,
 		}))
 		for _, m := range r.GetMessages() {
-			got, due := m.GetQueueOffset(), int64(len(img[q]))
-			must.Hold(got == due, "queue %d shows queue offset %d where %d is due", q, got, due)
-			img[q] = append(img[q], Record{must.Get(Number(m)), m.GetOffset()})
+			next := judge.Cursor(len(img[q]))
+			must.Dof(judge.Err(next.Take("a read", m.GetQueueOffset())), "queue %d", q)
+			img[q] = append(img[q], judge.Shown{Number: must.Get(Number(m)), Offset: m.GetOffset()})
 		}
 		if end := r.GetMaxQueueOffset(); len(r.GetMessages()) == 0 {
 			must.Hold(end <= at, "queue %d has nothing at %d, but it ends at %d: %v", q, at, end, r.GetStatus())
@@ -161,42 +136,6 @@ func (p *Puts) Read(ctx context.Context, node storagev1.MessageServiceClient, qu
 		}
 	}
 	return img
-}
-
-// Check holds the messages of the node with this name against what the writers got. It also returns how many are there
-// without PUT_OK.
-func (p *Puts) Check(name string, img Image) (bad Violations, maybes int) {
-	const place = "offset %d, queue %d, queue offset %d"
-	there := make([]bool, len(p.All))
-	for q, records := range img {
-		for at, r := range records {
-			if r.Number >= len(p.All) {
-				bad.Add("%s: message %d, which no client sent, at offset %d", name, r.Number, r.Offset)
-				continue
-			}
-			put := p.All[r.Number]
-			if there[r.Number] {
-				bad.Add("%s: message %d (%s) stands twice; once at "+place, name, r.Number, put.What, r.Offset, q, at)
-			}
-			there[r.Number] = true
-			switch {
-			case put.Fate == Absent:
-				bad.Add("%s: message %d (%s) stands at "+place, name, r.Number, put.What, r.Offset, q, at)
-			case put.Fate == Maybe:
-				maybes++
-			case put.Offset != r.Offset || int(put.Queue) != q || put.QueueOffset != int64(at):
-				bad.Add("%s: message %d was acknowledged at "+place+" and stands at %d, %d, %d",
-					name, r.Number, put.Offset, put.Queue, put.QueueOffset, r.Offset, q, at)
-			}
-		}
-	}
-	for n, put := range p.All {
-		if put.Fate == Stored && !there[n] {
-			bad.Add("%s: message %d was acknowledged at "+place+" and is not there",
-				name, n, put.Offset, put.Queue, put.QueueOffset)
-		}
-	}
-	return bad, maybes
 }
 
 // Confirmed is the error of a put, or else its status unless that is PUT_OK.

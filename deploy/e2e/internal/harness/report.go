@@ -9,6 +9,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 )
 
@@ -69,6 +70,9 @@ type Violations []string
 
 // Add adds one.
 func (v *Violations) Add(format string, args ...any) { *v = append(*v, fmt.Sprintf(format, args...)) }
+
+// AddFindings adds what the judge has found.
+func (v *Violations) AddFindings(all []judge.Finding) { *v = append(*v, judge.Texts(all)...) }
 
 // Try calls steps, and adds their failure.
 func (v *Violations) Try(steps func()) {

@@ -2,6 +2,7 @@ package judge
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -17,12 +18,17 @@ func Texts(all []Finding, only ...Check) (lines []string) {
 	return lines
 }
 
-// Err returns the findings as one error, or nil if there are none.
+// Err returns the first findings as one error, or nil if there are none.
 func Err(all []Finding) error {
 	if len(all) == 0 {
 		return nil
 	}
-	return errors.New(strings.Join(Texts(all), "\n"))
+	const most = 20
+	lines := Texts(all[:min(len(all), most)])
+	if len(all) > most {
+		lines = append(lines, fmt.Sprintf("and %d further findings", len(all)-most))
+	}
+	return errors.New(strings.Join(lines, "\n"))
 }
 
 // timeOfDay prints a time as the logs of the services do.

@@ -12,8 +12,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
-// judge is a name server and RocketMQ's own client. Brokers show it what their folders hold.
-type judge struct {
+// jury is a name server and RocketMQ's own client. Brokers show it what their folders hold.
+type jury struct {
 	*stage
 	q          *rocketmq.RocketMQ
 	names      *spawn.Process
@@ -21,22 +21,22 @@ type judge struct {
 	client     *rocketClient
 }
 
-func (s *stage) judge(ctx context.Context, q *rocketmq.RocketMQ) *judge {
-	j := &judge{stage: s, q: q}
+func (s *stage) jury(ctx context.Context, q *rocketmq.RocketMQ) *jury {
+	j := &jury{stage: s, q: q}
 	j.names, j.nameServer = s.nameServer(ctx, q)
 	j.client = s.rocketClient(ctx, q, j.nameServer)
 	return j
 }
 
 // master starts a broker as master on a folder.
-func (j *judge) master(ctx context.Context, name, store string, settings ...string) *broker {
+func (j *jury) master(ctx context.Context, name, store string, settings ...string) *broker {
 	settings = append(settings, "brokerId=0", "brokerRole=ASYNC_MASTER", "namesrvAddr="+j.nameServer)
 	return j.broker(ctx, j.q, name, store, settings...)
 }
 
 // receives wants n different messages of these topics for the consumer group, and returns a line of each: see
 // peer/Records.java.
-func (j *judge) receives(ctx context.Context, n int, topics ...string) []string {
+func (j *jury) receives(ctx context.Context, n int, topics ...string) []string {
 	_, lines := j.client.ask(ctx, "receive %d %s", n, strings.Join(topics, " "))
 	slices.Sort(lines)
 	if different := len(slices.Compact(slices.Clone(lines))); different != n || len(lines) != n {
@@ -47,7 +47,7 @@ func (j *judge) receives(ctx context.Context, n int, topics ...string) []string 
 }
 
 // delivers wants the consumer group to receive exactly these messages of the topics, each once.
-func (j *judge) delivers(ctx context.Context, want []string, topics ...string) {
+func (j *jury) delivers(ctx context.Context, want []string, topics ...string) {
 	must.Dof(sameLines(want, j.receives(ctx, len(want), topics...)), "RocketMQ %s's consumer", j.q.Version)
 }
 
