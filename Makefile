@@ -72,7 +72,7 @@ parity: build ## Generated applications on RocketMQ 5.5 and on Tandem; what they
 
 .PHONY: quotas
 quotas: build ## An account sends ten times its quota through the proxy, and another's p99 stays within 1.5 times (FORM=broker; 3 minutes on a quiet machine).
-	@go run ./deploy/e2e/quotas -bin $(BIN) -form $(FORM)
+	@go run ./deploy/e2e/scale -bin $(BIN) -scenes quotas -form $(FORM)
 
 .PHONY: admin-api
 admin-api: build $(PYGRPC) $(GRPCURL) ## A Python program calls every method of the admin API, in both forms and through a failover; the guide's commands and programs run (pip, openssl).
@@ -124,15 +124,16 @@ torture-proxy: build ## A full account of messages while RocketMQ's gRPC and cla
 
 .PHONY: retention
 retention: build ## 200 MB/s into a log of 4 GiB on small disks, with a reading group and a stopped slave (DURATION=10m RATE=200; root, 15 GiB of memory).
-	@go run ./deploy/e2e/retention -bin $(BIN) -duration $(DURATION) -rate $(or $(RATE),200)
+	@go run ./deploy/e2e/scale -bin $(BIN) -scenes retention -duration $(DURATION) -rate $(or $(RATE),200)
 
 .PHONY: scale
 scale: build ## 200,000 parked pulls, 100,000 idle receives, twice the load that nodes can carry, 100,000 lite topics, their expiry, and an urgent message behind a million (SCENES=pulls,receives,clients,large,lite,waves,urgent FORM=broker DURATION=10m ROCKETMQ=1 PROFILE=folder; root, cgroups v1).
-	@go run ./deploy/e2e/scale -bin $(BIN) -form $(FORM) -scenes $(SCENES) -duration $(DURATION) -profile "$(PROFILE)" $(if $(filter-out 0,$(ROCKETMQ)),-rocketmq)
+	@go run ./deploy/e2e/scale -bin $(BIN) -form $(FORM) -scenes $(SCENES:all=pulls,receives,clients,large,lite,waves,urgent) \
+	  -duration $(DURATION) -profile "$(PROFILE)" $(if $(filter-out 0,$(ROCKETMQ)),-rocketmq)
 
 .PHONY: delivery
 delivery: build ## 1 million delayed messages and 100,000 transactions through changes of the master, 10 million waiting (SCENES=delayed,waiting,transactions).
-	@go run ./deploy/e2e/delivery -bin $(BIN) -scenes $(SCENES) -duration $(DURATION)
+	@go run ./deploy/e2e/scale -bin $(BIN) -scenes $(SCENES:all=delayed,waiting,transactions) -duration $(DURATION)
 
 # Nodes get small disks in memory, which others than root may mount only in a namespace of their own.
 .PHONY: monitoring
@@ -273,8 +274,8 @@ ci-processes:
 	@.ci/stage admin-api $(MAKE) -o build admin-api
 	@.ci/stage console $(MAKE) -o build console
 	@.ci/stage failover go run ./deploy/e2e/torture -bin $(BIN) -form mixed -short -noisy -parallel 5
-	@.ci/stage delivery go run ./deploy/e2e/delivery -bin $(BIN) -delayed 20000 -duration 15s -waiting 200000 \
-	  -transactions 6000 -slack 20s
+	@.ci/stage delivery go run ./deploy/e2e/scale -bin $(BIN) -scenes delayed,waiting,transactions \
+	  -delayed 20000 -duration 15s -waiting 200000 -transactions 6000 -slack 20s
 	@.ci/stage torture-ledger go run ./deploy/e2e/tortureledger -bin $(BIN) -duration 60s
 	@.ci/stage torture-proxy-witness go run ./deploy/e2e/tortureproxy -bin $(BIN) -form mixed -duration 60s -back 15s \
 	  -layout witness -scenes faults

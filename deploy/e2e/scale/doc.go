@@ -24,4 +24,31 @@
 // The scene lite is played with 100 lite topics and with the full number, each time on new servers and with the same
 // number of messages. Live memory is the heap and the stacks after a garbage collection. With -rocketmq, one broker of
 // RocketMQ and its proxy play the scene too, without the failover.
+//
+// # Scenes with make targets of their own
+//
+// These scenes ignore -set and -profile. `make delivery` plays the first three.
+//
+//	delayed        timers and levels of up to a minute, half of each, at an even rate on a master and two slaves. The
+//	               master is killed after a third of them and changed by a promotion after two
+//	waiting        one node is filled with messages that wait for hours, killed and stopped
+//	transactions   a third each is committed, rolled back and left to checks; the master of three is killed halfway
+//	retention      a group lives on disks that are much smaller than what is put into it
+//	quotas         an account that sends ten times its quota does not slow another down
+//
+// Lateness is the time from when a message was due until a reader of pkg/client had it. A change of the master lasts
+// from the fault until the group is ready again; messages that were due from 1 s before it until 2 s after it are
+// reported apart. Memory is anonymous resident memory. It is flat if the second half of the messages adds at most
+// 24 MiB to the most that the first half took. A node is ready when it accepts writes, delivers, and counts all
+// messages.
+//
+// In the scene retention, a sync master and two slaves have a tmpfs each, a quarter larger than maxLogSize (-size).
+// One slave is stopped. Producers put at -rate for -duration while a consumer group reads. Then the rate falls to a
+// quarter and the slave is started again. Every put must get PUT_OK, at nine tenths of the rate or more. The group must
+// read every message once and in order, and neither side may pause for 5 s. No disk may hold more than RETENTION.md
+// asks room for, and the slave must start anew and get the master's bytes.
+//
+// In the scene quotas, a master, its slave and a proxy enforce rights. One account sends steadily and times each send.
+// In every second phase a neighbour, in a process of its own, offers ten times its quota without waiting for answers.
+// The scene compares the 99th percentiles of the two kinds of phases, for both protocols, over -rounds pairs.
 package main

@@ -28,6 +28,7 @@ const (
 const (
 	codeLost      = -1 // not RocketMQ's: the connection has ended
 	codeOK        = 0
+	codeBusy      = 2
 	codeNoMessage = 19
 	codePullAgain = 20
 	codeNoOffset  = 22
@@ -55,6 +56,8 @@ func (a *answer) err() error {
 	switch a.code {
 	case codeOK:
 		return nil
+	case codeBusy:
+		return fmt.Errorf("%w, code %d: %s", ErrBusy, a.code, a.remark)
 	case codeLost:
 		return fmt.Errorf("the connection has ended: %s", a.remark)
 	}
@@ -63,6 +66,9 @@ func (a *answer) err() error {
 
 // Conn is a connection of the classic protocol. It connects at its first request, and again after a loss.
 type Conn struct {
+	// Account may be set before the first request.
+	Account Account
+
 	ctx  context.Context //nolint:containedctx // the life of the connection
 	addr string
 
@@ -77,6 +83,7 @@ func NewConn(ctx context.Context, addr string) *Conn { return &Conn{ctx: ctx, ad
 
 // begin queues a request. The goroutine that reads the connection calls done, once; done must not wait.
 func (c *Conn) begin(code int32, fields []frame.Field, body []byte, done func(*answer)) {
+	fields = c.Account.signFields(fields, body)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.pipe == nil {

@@ -160,3 +160,18 @@ func FuzzOutcome(f *testing.F) {
 		}
 	})
 }
+
+func TestOnlyTheSignedSendIsRefusedForItsQuota(t *testing.T) {
+	for account, want := range map[Account]error{{}: nil, {"noisy", "secret"}: ErrBusy} {
+		conn := broker(t, func(h *frame.Command, _ []byte) int32 {
+			if h.Field("AccessKey") == "noisy" && h.Field("Signature") != "" {
+				return codeBusy
+			}
+			return codeOK
+		})
+		conn.Account = account
+		if err := producer(conn, 8).Send(); !errors.Is(err, want) {
+			t.Errorf("a send of the account %q gives %v, want %v", account.Name, err, want)
+		}
+	}
+}

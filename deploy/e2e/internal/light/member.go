@@ -27,12 +27,15 @@ const callTimeout = 30 * time.Second
 type Member struct {
 	Conn             *grpc.ClientConn
 	ID, Group, Topic string
+	Account          Account
+	// Padding is added to the 8 bytes of each body.
+	Padding []byte
 }
 
 func (m *Member) service() v2.MessagingServiceClient { return v2.NewMessagingServiceClient(m.Conn) }
 
 func (m *Member) signed(ctx context.Context) context.Context {
-	return metadata.AppendToOutgoingContext(ctx, "x-mq-client-id", m.ID, "x-mq-language", "JAVA",
+	return metadata.AppendToOutgoingContext(m.Account.signCall(ctx), "x-mq-client-id", m.ID, "x-mq-language", "JAVA",
 		"x-mq-client-version", "5.2.0")
 }
 
@@ -47,6 +50,9 @@ func allTags() *v2.FilterExpression {
 }
 
 func refusal(status *v2.Status, err error) error {
+	if status.GetCode() == v2.Code_TOO_MANY_REQUESTS {
+		return fmt.Errorf("%w: %s", ErrBusy, status.GetMessage())
+	}
 	if code := status.GetCode(); err == nil && code != v2.Code_OK && code != v2.Code_MESSAGE_NOT_FOUND {
 		return fmt.Errorf("%v: %s", code, status.GetMessage())
 	}
@@ -99,7 +105,7 @@ func (m *Member) Send(ctx context.Context, system *v2.SystemProperties) error {
 	system.MessageId = fmt.Sprintf("01%016X%016X", rand.Uint64(), rand.Uint64())
 	system.BornTimestamp, system.BodyEncoding = timestamppb.Now(), v2.Encoding_IDENTITY
 	resp, err := m.service().SendMessage(ctx, &v2.SendMessageRequest{
-		Messages: []*v2.Message{{Topic: named(m.Topic), SystemProperties: system, Body: stamp()}},
+		Messages: []*v2.Message{{Topic: named(m.Topic), SystemProperties: system, Body: append(stamp(), m.Padding...)}},
 	})
 	return refusal(resp.GetStatus(), err)
 }

@@ -121,6 +121,19 @@ func (p *Producer) send(limit int, done func(failed bool)) {
 	})
 }
 
+// Send sends one message, and waits for the answer until the timeout. The tally does not count it.
+func (p *Producer) Send() error {
+	n, outcome := int(p.next.Add(1)-1), make(chan error, 1)
+	code, fields := p.request(n)
+	p.Conns[n%len(p.Conns)].begin(code, fields, p.payload(nil), func(a *answer) { outcome <- a.err() })
+	select {
+	case err := <-outcome:
+		return err
+	case <-time.After(p.Timeout):
+		return errLate
+	}
+}
+
 // Place sends one message, and returns its offset in the log.
 func (p *Producer) Place() (int64, error) {
 	code, fields := p.request(int(p.next.Add(1) - 1))

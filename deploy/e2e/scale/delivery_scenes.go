@@ -14,8 +14,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 )
 
-func (r *run) playDelayed(ctx context.Context) {
-	s := &story{run: r, name: "delayed", total: r.delayed}
+func (r *deliveryRun) playDelayed(ctx context.Context) {
+	s := &deliveryStory{deliveryRun: r, name: "delayed", total: r.delayed}
 	v := s.play(ctx, s.putDelayed,
 		change{"kill -9 of the master", r.KillMaster}, change{"planned change of the master", r.ChangeMaster})
 	var calm, stored []time.Duration
@@ -38,7 +38,7 @@ func (r *run) playDelayed(ctx context.Context) {
 }
 
 // putDelayed puts until all are confirmed. Towards the end the delays get shorter, so that it all takes the duration.
-func (s *story) putDelayed(ctx context.Context, p *client.Producer) {
+func (s *deliveryStory) putDelayed(ctx context.Context, p *client.Producer) {
 	began := time.Now()
 	for s.book.Live() < s.total && backoff.Sleep(ctx, 10*time.Millisecond) {
 		// The book has the outcome of each message.
@@ -60,12 +60,12 @@ func (s *story) putDelayed(ctx context.Context, p *client.Producer) {
 	}
 }
 
-func (r *run) playTransactions(ctx context.Context) {
+func (r *deliveryRun) playTransactions(ctx context.Context) {
 	kinds := []waiting.Kind{
 		waiting.Committed, waiting.RolledBack, waiting.CheckCommitted,
 		waiting.Committed, waiting.RolledBack, waiting.CheckRolledBack,
 	}
-	s, began := &story{run: r, name: "transactions", total: r.transactions}, time.Now()
+	s, began := &deliveryStory{deliveryRun: r, name: "transactions", total: r.transactions}, time.Now()
 	s.play(ctx, func(ctx context.Context, p *client.Producer) {
 		var callers harness.Load
 		var turn atomic.Int64

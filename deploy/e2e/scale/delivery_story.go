@@ -15,9 +15,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 )
 
-// story is a load with changes of the master at even steps, while the topic is read and checks are answered.
-type story struct {
-	*run
+// deliveryStory is a load with changes of the master at even steps, while the topic is read and checks are answered.
+type deliveryStory struct {
+	*deliveryRun
 	name    string
 	total   int
 	book    waiting.Book
@@ -31,7 +31,7 @@ type change struct {
 }
 
 // play returns when all is delivered and read, and reports what holds for every kind of message.
-func (s *story) play(
+func (s *deliveryStory) play(
 	ctx context.Context, load func(context.Context, *client.Producer), changes ...change,
 ) (v waiting.Verdict) {
 	var beside, loading harness.Load
@@ -64,7 +64,7 @@ func (s *story) play(
 }
 
 // follow reads a queue behind its first message, which only creates it.
-func (s *story) follow(ctx context.Context, queue int32) error {
+func (s *deliveryStory) follow(ctx context.Context, queue int32) error {
 	o := client.TailOptions{Topic: waiting.Topic, QueueID: queue}
 	return s.Client.Reader().Tail(ctx, o, func(m *client.StoredMessage) error {
 		if m.GetQueueOffset() > 0 {
@@ -76,7 +76,7 @@ func (s *story) follow(ctx context.Context, queue int32) error {
 }
 
 // watch prints progress, and ends a story in which nothing is read any more.
-func (s *story) watch(ctx context.Context) error {
+func (s *deliveryStory) watch(ctx context.Context) error {
 	for last, moved := int64(0), time.Now(); backoff.Sleep(ctx, 15*time.Second); {
 		if now := s.read.Load(); now > last {
 			last, moved = now, time.Now()
@@ -88,7 +88,7 @@ func (s *story) watch(ctx context.Context) error {
 	return nil
 }
 
-func (s *story) change(ctx context.Context, c change, after int) {
+func (s *deliveryStory) change(ctx context.Context, c change, after int) {
 	for s.book.Live() < after {
 		must.Sleep(ctx, 5*time.Millisecond)
 	}
@@ -101,7 +101,7 @@ func (s *story) change(ctx context.Context, c change, after int) {
 	s.Say("node %d is master, and the group is ready", master)
 }
 
-func (s *story) drain(ctx context.Context) {
+func (s *deliveryStory) drain(ctx context.Context) {
 	master := must.Get(s.Master(ctx, "the last delivery", func(st *client.NodeStatus) bool {
 		w := st.GetWatermarks()
 		return waiting.Drained(st) && min(w.GetReadableOffset(), w.GetDispatchedOffset()) == w.GetWrittenOffset()

@@ -15,32 +15,32 @@ import (
 )
 
 const (
-	steps      = 10
+	fillSteps  = 10
 	flatMiB    = 24
 	twoHours   = 18 // the level
 	backlogged = "Backlog"
 )
 
-func (r *run) playWaiting(ctx context.Context) {
-	node, each := r.Nodes[0].Storage(), r.waiting/steps
+func (r *deliveryRun) playWaiting(ctx context.Context) {
+	node, each := r.Nodes[0].Storage(), r.waiting/fillSteps
 	var memory []float64
-	for i := 1; i <= steps; i++ {
+	for i := 1; i <= fillSteps; i++ {
 		r.fill(ctx, each)
 		mib := r.holds(ctx, i*each)
 		memory = append(memory, mib)
 		r.Say("%d wait, %.0f MiB", i*each, mib)
 	}
-	growth := slices.Max(memory[steps/2:]) - slices.Max(memory[:steps/2])
+	growth := slices.Max(memory[fillSteps/2:]) - slices.Max(memory[:fillSteps/2])
 	r.Note(fmt.Sprintf("waiting: MiB after each %d", each), "%.0f", memory)
 	r.Check("waiting: MiB that the second half adds", int(growth), fmt.Sprint("<= ", flatMiB), growth <= flatMiB)
 	node.Kill()
-	r.restart(ctx, "kill -9", steps*each)
+	r.restart(ctx, "kill -9", fillSteps*each)
 	must.Do(node.Terminate(cluster.Patience))
-	r.restart(ctx, "a stop", steps*each)
+	r.restart(ctx, "a stop", fillSteps*each)
 }
 
 // fill puts n messages that wait between 2 and 70 hours; a tenth of them has a level.
-func (r *run) fill(ctx context.Context, n int) {
+func (r *deliveryRun) fill(ctx context.Context, n int) {
 	plain := &client.Message{Topic: backlogged, Body: make([]byte, 100)}
 	var failed error
 	done := func(o client.Outcome) { failed = cmp.Or(failed, harness.Confirmed(o.Result, o.Err)) }
@@ -59,7 +59,7 @@ func (r *run) fill(ctx context.Context, n int) {
 }
 
 // holds waits until the node is ready with n messages that wait, and returns its memory.
-func (r *run) holds(ctx context.Context, n int) float64 {
+func (r *deliveryRun) holds(ctx context.Context, n int) float64 {
 	must.Get(r.Master(ctx, fmt.Sprint(n, " waiting messages"), func(s *client.NodeStatus) bool {
 		d := s.GetDelivery()
 		return d.GetDelivering() && d.GetLevelMessages()+d.GetTimedMessages() == int64(n)
@@ -67,7 +67,7 @@ func (r *run) holds(ctx context.Context, n int) float64 {
 	return must.Get(cluster.Memory(r.Nodes[0].Storage().PID(), "RssAnon"))
 }
 
-func (r *run) restart(ctx context.Context, after string, n int) {
+func (r *deliveryRun) restart(ctx context.Context, after string, n int) {
 	began := time.Now()
 	must.Do(r.Nodes[0].Storage().Start())
 	mib := r.holds(ctx, n)
