@@ -94,7 +94,8 @@ func (r *run) playStandIn(ctx context.Context) {
 	for _, g := range []group{push, classic} {
 		times := r.history.Times("", "consumed", g.Name)
 		back := judge.BackAfter(times, killed, time.Now()).Round(100 * time.Millisecond)
-		r.Check("standin: the next message after a kill -9 of the master, group "+g.Name, back, "<= 10s", back <= 10*time.Second)
+		r.Check("standin: the next message after a kill -9 of the master, group "+g.Name,
+			back, "<= 10s", back <= 10*time.Second)
 	}
 	r.Say("new consumers start")
 	r.load.Env = nil
@@ -145,7 +146,8 @@ func (r *run) bringBack(ctx context.Context, idle []*steady.Client) {
 		})
 		times := r.history.Times("", "consumed", g.Name)
 		before, _ := slices.BinarySearchFunc(times, back, time.Time.Compare)
-		r.Note("standin: consumed after the return; of these again, group "+g.Name, "%d; %d", len(times)-before, len(again))
+		r.Note("standin: consumed after the return; of these again, group "+g.Name,
+			"%d; %d", len(times)-before, len(again))
 		r.None("standin: again although older than 5 s, group "+g.Name, judge.Texts(old))
 	}
 	r.judgeOverlaps()

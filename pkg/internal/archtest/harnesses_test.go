@@ -17,13 +17,13 @@ var harnessMechanisms = []struct {
 	pattern *regexp.Regexp
 	owners  string
 }{
-	{"reads the history of the steady clients", regexp.MustCompile(`case "(un)?sent"|scan\(.*&millis`), "internal/judge"},
+	{"parses the clients' history", regexp.MustCompile(`case "(un)?sent"|scan\(.*&millis`), "internal/judge"},
 	{
 		"has its own rule for lost, skipped, repeated or reordered messages",
 		regexp.MustCompile(`Findingf\(judge\.(Lost|Skipped|StoredTwice|Repeated|Reordered)\b`), "internal/judge",
 	},
 	// The simulation imitates the decisions of the real clients, and bench has a server that answers at once.
-	{"has its own connection of the classic protocol", regexp.MustCompile(`\.Opaque\b`), "internal/light sim/apps bench"},
+	{"has its own classic client", regexp.MustCompile(`\.Opaque\b`), "internal/light sim/apps bench"},
 }
 
 func TestHarnessesShareTheirMechanisms(t *testing.T) {

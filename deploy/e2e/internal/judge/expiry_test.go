@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -12,9 +13,8 @@ func TestWhoMayDelete(t *testing.T) {
 		h := New()
 		want := func(when, node string, findings int) {
 			t.Helper()
-			if found := h.CheckDeleter("a", node, time.Minute); len(found) != findings {
-				t.Errorf("%s: %s has %v", when, node, found)
-			}
+			found := h.CheckDeleter("a", node, time.Minute)
+			wantChecks(t, when, found, slices.Repeat([]Check{DeposedDeletes}, findings)...)
 		}
 		want("without an epoch", "old", 1)
 		h.Announce("a", "old", Epoch{1, 1})
@@ -38,10 +38,8 @@ func TestAPackStaysForItsLongestTopic(t *testing.T) {
 		lasts := func(topic string) time.Duration {
 			return map[string]time.Duration{"short": time.Minute, "long": 2 * time.Minute}[topic]
 		}
-		for _, want := range []int{1, 1, 0} {
-			if found := h.CheckDeleted("a", "pack", records, lasts); len(found) != want {
-				t.Errorf("at %s: %v", h.clock(time.Now()), found)
-			}
+		for _, want := range [][]Check{{ExpiredEarly}, {ExpiredEarly}, nil} {
+			wantChecks(t, h.clock(time.Now()), h.CheckDeleted("a", "pack", records, lasts), want...)
 			time.Sleep(time.Minute)
 		}
 	})

@@ -23,7 +23,8 @@ func TestFates(t *testing.T) {
 	expect := func(name string, f Fate, want ...Check) { wantChecks(t, name, f.Judge("m"), want...) }
 	expect("an unknown outcome", Fate{Due: due})
 	expect("all is well", Fate{
-		Promise: MustBeStored, Copies: 2, ExtraCopies: 1, Due: due, Appeared: due, Owed: true, Consumed: 2, MostConsumed: 2,
+		Promise: MustBeStored, Copies: 2, ExtraCopies: 1, Due: due, Appeared: due,
+		Owed: true, Consumed: 2, MostConsumed: 2,
 	})
 	expect("lost", Fate{Promise: MustBeStored, Owed: true, Elsewhere: true}, Lost)
 	expect("lost after its delivery", Fate{Promise: MustBeStored, Consumed: 1}, Lost)

@@ -74,7 +74,9 @@ func TestKeysAndMembersOfOrderedQueues(t *testing.T) {
 
 func TestExcessRetries(t *testing.T) {
 	j := journalOf(t, "2 j failed g t 1;")
-	for copies, want := range map[RetryCopies][]Check{{1, 2}: nil, {2, 2}: {RetriedTooOften}, {1, 3}: {RetriedTooOften}} {
+	for copies, want := range map[RetryCopies][]Check{
+		{1, 2}: nil, {2, 2}: {RetriedTooOften}, {1, 3}: {RetriedTooOften},
+	} {
 		found := j.ExcessRetries(orderedGroup, map[Numbered]RetryCopies{{"t", 1}: copies})
 		wantChecks(t, fmt.Sprint(copies), found, want...)
 	}

@@ -237,10 +237,8 @@ func TestAGroupThatStartsAtTheLatestMessage(t *testing.T) {
 		h := New()
 		h.Try(m)
 		h.Confirm("m")
-		for age, want := range map[time.Duration]int{time.Second: 0, time.Minute: 1} {
-			if got := h.DeliverToLatest("m", "g", time.Now().Add(age)); len(got) != want {
-				t.Errorf("a message that is %v older than the group gives %v", age, got)
-			}
+		for age, want := range map[time.Duration][]Check{time.Second: nil, time.Minute: {OldMessage}} {
+			wantChecks(t, age.String(), h.DeliverToLatest("m", "g", time.Now().Add(age)), want...)
 		}
 	})
 }

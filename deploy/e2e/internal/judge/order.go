@@ -2,6 +2,7 @@ package judge
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 )
@@ -40,16 +41,15 @@ func (h *History) outOfOrder(s Stored) []Finding {
 
 // overtaken compares one delivery of each message with that of the message before it. chosen may return nil.
 func (h *History) overtaken(ordered []*message, verb string, chosen func(*message) *Delivery) (all []Finding) {
-	last := map[orderingKey]*Delivery{}
+	lanes := map[orderingKey]Lane{}
 	for _, m := range ordered {
 		d := chosen(m)
 		if d == nil {
 			continue
 		}
-		if before := last[m.orderingKey()]; before != nil && before.number > d.number {
-			all = append(all, Findingf(Reordered, "%s %s at %s, before %s", m.ID, verb, h.clock(d.at), before.message.ID))
-		}
-		last[m.orderingKey()] = d
+		lane := lanes[m.orderingKey()]
+		all = append(all, lane.Next(fmt.Sprintf("%s (which %s at %s)", m.ID, verb, h.clock(d.at)), d.number)...)
+		lanes[m.orderingKey()] = lane
 	}
 	return all
 }

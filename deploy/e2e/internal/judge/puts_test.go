@@ -4,7 +4,10 @@ import "testing"
 
 func TestImageAgainstPuts(t *testing.T) {
 	puts := []Put{
-		{Promise: MustBeStored, Offset: 100}, {}, {Promise: MustBeStored, Offset: 300, QueueOffset: 1}, {Promise: NotStored},
+		{Promise: MustBeStored, Offset: 100},
+		{},
+		{Promise: MustBeStored, Offset: 300, QueueOffset: 1},
+		{Promise: NotStored},
 	}
 	first, unknown, second := Shown{0, 100}, Shown{1, 200}, Shown{2, 300}
 	expect := func(name string, img Image, want ...Check) (unconfirmed int) {
