@@ -41,7 +41,7 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
   restart: unless-stopped
-  stop_grace_period: 30s
+  stop_grace_period: 60s
   healthcheck:
     test: ["CMD", "/tandem", "-config", "/etc/tandem.yaml", "-health"]
     interval: 2s

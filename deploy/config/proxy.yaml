@@ -33,9 +33,9 @@ telemetry:
   instance: ""
   # How long a stopping process may take to send its last traces and metrics. 0 means 2s.
   shutdownTimeout: 2s
-# How long the process may take to stop. 0 means 9s, which is below the 10s after which container
-# engines kill a process.
-shutdownTimeout: 9s
+# How long the proxy may take to stop. Unless you set it, it is raised to 10s more than
+# classic.drainTimeout, which makes 45s.
+shutdownTimeout: 45s  # from classic.drainTimeout
 # The address to which applications connect. It is the endpoint for RocketMQ's gRPC clients, and the
 # name server for its classic clients.
 listen: "127.0.0.1:8081"
@@ -83,9 +83,14 @@ classic:
   # form NAME/host:port serves only the broker group NAME.
   listen: []
   # The broker addresses that classic clients get in their routes, as host:port or NAME/host:port.
-  # Set it if clients connect through NAT or a load balancer. If it is empty, a client gets the
-  # address at which its connection arrived.
+  # Set it if clients connect through NAT or a load balancer. If it is empty, a client gets an IP
+  # address on the network at which its connection arrived.
   advertise: []
+  # Which proxy the routes of classic clients name: auto, shared or local. With shared, all proxies
+  # name the same one to a client, so clients must be able to reach every proxy. With local, this
+  # proxy names itself. auto means shared, unless a broker group was created by version 0.5.0 or
+  # older.
+  routes: auto
   # The cluster name that classic clients see in routes, and that `mqadmin -c` takes.
   clusterName: DefaultCluster
   # If true, every classic client, such as mqadmin, may change topics, consumer groups and offsets.
@@ -105,6 +110,10 @@ classic:
   # a slave until shortly before this time is over. An overloaded proxy refuses a send that has
   # waited for three fifths of it.
   sendMsgTimeout: 3s
+  # How long a stopping proxy with shared routes keeps serving while classic clients may still have
+  # a route to it. If you set only drainDelay, that value applies here too. The wait ends 10s before
+  # shutdownTimeout at the latest.
+  drainTimeout: 35s
 # If true, the proxy accepts connections without TLS as well as connections with TLS. To set it to
 # false, you need `tls.certFile`.
 allowPlainText: true

@@ -92,7 +92,8 @@ ledger:
   volume: {} # over `volume`
   config: {} # its keys, as in deploy/config
 
-# shutdownTimeout of each service.
+# shutdownTimeout of each service. With proxy.classic.drainTimeout, brokers and proxies get 35 s more to wait for classic
+# clients. Clients that connect through the Service need no such wait.
 shutdownSeconds: 9
 # Pause of a rolling restart after each node. Keep it above the time for which the cluster's DNS caches a pod's address.
 minReadySeconds: 30

@@ -1,6 +1,8 @@
 package service
 
 import (
+	"net"
+	"net/netip"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/network"
@@ -18,7 +20,21 @@ type Machine struct {
 	BootID func(dir string) string
 	// Started is when the process began. Other nodes recognise a restart by it.
 	Started time.Time
+	// Addresses returns the machine's IP addresses, each with the prefix length of its network; nil: they are unknown.
+	Addresses func() []netip.Prefix
 }
 
 // ThisMachine returns the real machine, for a process that begins now.
-func ThisMachine() Machine { return Machine{FS: vfs.OS(), BootID: vfs.Run, Started: time.Now()} }
+func ThisMachine() Machine {
+	return Machine{FS: vfs.OS(), BootID: vfs.Run, Started: time.Now(), Addresses: interfaceAddresses}
+}
+
+func interfaceAddresses() (all []netip.Prefix) {
+	addresses, _ := net.InterfaceAddrs() // A sandbox may hide them, and they are then unknown.
+	for _, addr := range addresses {
+		if prefix, err := netip.ParsePrefix(addr.String()); err == nil {
+			all = append(all, prefix)
+		}
+	}
+	return all
+}

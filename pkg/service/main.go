@@ -135,8 +135,8 @@ func (e *Env) ActorBudget() time.Duration {
 // nil after a clean stop. When actors would not stop, f is not called: what it closes may be in use.
 func (e *Env) Defer(name string, f func(cause error) error) {
 	if e.parent != nil {
+		f = closeOnce(f) // ClosePart may come first.
 		e.parent.Defer(e.Name+" "+name, f)
-		return
 	}
 	e.closers = append(e.closers, closer{name: name, f: f})
 }

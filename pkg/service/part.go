@@ -1,9 +1,12 @@
 package service
 
 import (
+	"errors"
 	"log/slog"
 	"math"
 	"runtime/debug"
+	"slices"
+	"sync"
 	"time"
 )
 
@@ -14,6 +17,25 @@ func (e *Env) Part(name string, n int) *Env {
 	return &Env{
 		Telemetry: e.Telemetry.Part("tandem-"+name, e.Logger.With(slog.String("service", name))),
 		Name:      name, Version: e.Version, Config: e.Config, Budget: share, Machine: e.Machine, parent: e,
+	}
+}
+
+// ClosePart closes what a part has deferred while the process runs on. All actors of the part must have ended without
+// an error. The end of the process closes nothing twice, and reports a failure again.
+func (e *Env) ClosePart() (err error) {
+	for _, c := range slices.Backward(e.closers) {
+		err = errors.Join(err, c.f(nil))
+	}
+	return err
+}
+
+// closeOnce returns a function that calls f only the first time, and always returns that result.
+func closeOnce(f func(cause error) error) func(error) error {
+	var once sync.Once
+	var err error
+	return func(cause error) error {
+		once.Do(func() { err = f(cause) })
+		return err
 	}
 }
 

@@ -33,7 +33,7 @@ tandem/{{ $name }}.yaml: | {{- $text | nindent 2 }}
 {{- $values := .root.Values -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
-terminationGracePeriodSeconds: {{ mul 3 $values.shutdownSeconds | add 5 }}
+terminationGracePeriodSeconds: {{ mul 3 $values.shutdownSeconds | add 40 }}
 {{- range $key, $value := pick $values.pod "securityContext" "nodeSelector" "tolerations" "priorityClassName" }}
 {{- if $value }}
 {{ $key }}: {{ toJson $value }}

@@ -19,8 +19,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
-// sources are the places that -print-config adds to values from a file.
-var sources = regexp.MustCompile(`  # \S+:\d+\n`)
+// sources are the places that -print-config adds to values from a file, or from another key.
+var sources = regexp.MustCompile(`  # (\S+:\d+|from \S+)\n`)
 
 // PrintsTheExample fails the test unless deploy/config/service.yaml is, from its key telemetry on, what -print-config says, and
 // loads as that. variable is Command's.
@@ -31,7 +31,7 @@ func PrintsTheExample(t testing.TB, variable, service string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, keys, _ := strings.Cut(string(file), "\ntelemetry:")
+	_, keys, _ := strings.Cut(sources.ReplaceAllString(string(file), "\n"), "\ntelemetry:")
 	for _, args := range [][]string{{"-print-config"}, {"-print-config", "-config", name}} {
 		out, err := Run(t, variable, args...)
 		if got := sources.ReplaceAllString(out, "\n"); err != nil || got != "telemetry:"+keys {

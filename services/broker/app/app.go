@@ -90,7 +90,11 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 	if err != nil {
 		return nil, err
 	}
-	front, err := buildPart(ctx, env, quiet, proxy.Spec(""), &c.Proxy)
+	early := &earlyStop{log: env.Logger}
+	front, err := buildPart(ctx, env, quiet, proxy.SpecBeside(proxy.Node{
+		BrokerName: c.Storage.BrokerName, ID: c.Storage.BrokerID, Address: c.Storage.Advertise, Peers: c.Storage.HA.Peers,
+		FailsOver: c.Storage.HA.Failover, ShutdownTimeout: env.Budget, ActorBudget: env.ActorBudget(), Stop: early.stop,
+	}), &c.Proxy)
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +108,7 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 		return nil
 	}}}
 	// They stop in reverse: the storage takes the proxy's last puts, and hands over while config sync still serves.
-	return slices.Concat(tables.actors, messages.actors, front.actors, own), nil
+	return slices.Concat(early.add(tables), early.add(messages), front.actors, own), nil
 }
 
 // announce says where clients connect as soon as they can, which makes it the last line of a start.

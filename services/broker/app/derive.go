@@ -54,6 +54,7 @@ func (c *Config) derive(d service.Deriver, m machine) error {
 	c.deriveRoles(d, nodes, self)
 	conf.reportLostFailover()
 	c.deriveRoutes(d, nodes)
+	c.Proxy.DeriveStop(d, "proxy.", defaultShutdown)
 	return nil
 }
 

@@ -26,8 +26,9 @@ var ownDocs = authz.WithDocs(map[string]string{
 	"storePathRootDir": "The data directory, which holds messages, topics, consumer groups and offsets.",
 	"fileReservedTime": "How long messages are kept, such as 72h or 3d. Older messages are deleted, whether they " +
 		"were consumed or not. With 0, messages are not deleted by age.",
-	"shutdownTimeout": "How long the broker may take to stop. The proxy, the storage and config sync each get one " +
-		"third of this time.",
+	"shutdownTimeout": "How long the broker may take to stop. Unless you set it, it is raised to 10s more than " +
+		"proxy.classic.drainTimeout, which makes 45s. Apart from that wait for clients, the proxy, the storage and " +
+		"config sync each get one third of this time.",
 })
 
 // addedDocs continue the descriptions of keys whose default in a broker depends on conditions.
@@ -66,6 +67,7 @@ func docs() map[string]string {
 			all[section+"."+key] = quotedKey.ReplaceAllStringFunc(doc, rename)
 		}
 	}
+	delete(all, "proxy.shutdownTimeout") // A broker has only its own.
 	for key, doc := range addedDocs {
 		all[key] += " " + doc
 	}

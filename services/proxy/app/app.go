@@ -7,7 +7,6 @@ import (
 	"os"
 	"runtime/debug"
 	"slices"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -29,8 +28,13 @@ import (
 // scope is the prefix of instrumentation scopes.
 const scope = "github.com/tandemlog/tandem/proxy/"
 
-// build opens the listener and wires the parts.
+// build wires a separate proxy.
 func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, error) {
+	return buildBeside(ctx, c, env, nil)
+}
+
+// buildBeside opens the listener and wires the parts. node is nil for a separate proxy.
+func buildBeside(ctx context.Context, c *Config, env *service.Env, node *Node) ([]service.Actor, error) {
 	listeners, err := openListeners(c, env)
 	if err != nil {
 		return nil, err
@@ -44,17 +48,17 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 	if err != nil {
 		return nil, err
 	}
-	cluster := shared.Cluster
-	front, err := newClassicFront(c, env, shared, listeners)
+	cluster, announcer := shared.Cluster, newAnnouncer(c, env, node, shared, ln)
+	front, err := newClassicFront(c, env, shared, listeners, announcer)
 	if err != nil {
 		return nil, err
 	}
 	warnIfOpen(c, env, listeners, front.ports)
 	accounts := followAccounts(c, env, gate.Guard, ln)
 	ready := func(ctx context.Context) error { return cmp.Or(cluster.Ready(ctx), accounts.Ready(ctx)) }
-	var stopping atomic.Bool
-	server, err := newServer(c, env, shared, front.Serve, func(ctx context.Context) error {
-		if stopping.Load() {
+	front.reportTo(announcer, c, env, listeners, ready)
+	server, err := newServer(c, env, node, shared, front.Serve, func(ctx context.Context) error {
+		if announcer.Stopping() {
 			return grpcx.ErrDraining
 		}
 		return ready(ctx)
@@ -70,7 +74,7 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 	v2.RegisterMessagingServiceServer(server, messaging)
 	env.SetReady(ready)
 	behind := []service.Actor{{Name: "brokers", Run: cluster.Run}, {Name: "checks", Run: messaging.RelayChecks}}
-	announcer := newAnnouncer(env, server, shared, ln, front)
+	clusterv1.RegisterDiscoveryServiceServer(server, announcer)
 	registrar := adminRegistrar(c, env, server, allPorts(listeners, front.ports))
 	api, err := serveAdminAPI(ctx, c, env, gate, announcer, registrar)
 	if err != nil {
@@ -83,20 +87,8 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 		service.Actor{Name: "announce", Run: announcer.Run}, service.Actor{Name: "renewals", Run: messaging.RenewForSilent})
 	return slices.Concat(behind, front.actors(server), []service.Actor{
 		{Name: "grpc", Run: func(ctx context.Context) error { return server.Serve(ctx, ln) }},
-		api, drainer(c, &stopping, announcer, front),
+		api, drainer(c, env, node, announcer, front),
 	}), nil
-}
-
-// drainer returns the actor that stops first. It sends the clients elsewhere while the proxy still serves.
-func drainer(c *Config, stopping *atomic.Bool, announcer *route.Announcer, front *classicFront) service.Actor {
-	return service.Actor{Name: "drain", Run: func(ctx context.Context) error {
-		<-ctx.Done()
-		stopping.Store(true)
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.DrainDelay)
-		defer cancel()
-		announcer.Drain(ctx, front.HandOver)
-		return nil
-	}}
 }
 
 // ErrCutOff is why a proxy is not ready while it cannot reach a master that serves.
@@ -133,19 +125,6 @@ func newCore(ctx context.Context, c *Config, env *service.Env, gate *access.Gate
 // they take no more than is counted, whereas a message under way takes several times its size.
 func maxWaiting() int64 { return min(2<<30, debug.SetMemoryLimit(-1)/8*5) }
 
-// newAnnouncer lets tandemctl find the cluster at the clients' port, and this proxy from the cluster.
-func newAnnouncer(
-	env *service.Env, server *grpcx.Server, shared *core.Core, ln net.Listener, front *classicFront,
-) *route.Announcer {
-	host, _ := os.Hostname() // without a name the address identifies it
-	a := &route.Announcer{
-		Host: host, Listen: ln.Addr().String(), Version: env.Version, Started: time.Now(), Cluster: shared.Cluster,
-		Classic: front.Addresses(ln.Addr()), Limits: shared.Limits.Report,
-	}
-	clusterv1.RegisterDiscoveryServiceServer(server, a)
-	return a
-}
-
 // limitUnsent keeps the system from buffering megabytes for a slow client, which would hide from a receive that its
 // answer is late. The limit is set on each connection, as Go's multipath listener does not pass it on.
 type limitUnsent struct{ net.Listener }
@@ -166,7 +145,8 @@ func (l limitUnsent) Accept() (net.Conn, error) {
 const maxUnsent = 64 << 10
 
 func newServer(
-	c *Config, env *service.Env, shared *core.Core, classic func(net.Conn), ready func(context.Context) error,
+	c *Config, env *service.Env, node *Node, shared *core.Core, classic func(net.Conn),
+	ready func(context.Context) error,
 ) (*grpcx.Server, error) {
 	return grpcx.NewServer(grpcx.ServerOptions{
 		TLS: c.TLS.TLS(), Permissive: c.AllowPlainText, Log: env.Logger, MaxMessage: c.maxMessage(), Ready: ready,
@@ -178,7 +158,7 @@ func newServer(
 		Overloaded:    func() { shared.Limits.Reach(core.LimitSends) },
 		StallTime:     100 * time.Millisecond, // a client that vanishes within a send must not hold up the others
 		SlowCall:      -1,                     // during a failover every call is slow
-		DrainTimeout:  (env.ActorBudget() - c.DrainDelay) * 3 / 4,
+		DrainTimeout:  c.callsTimeout(env, node),
 		// Clients are many, mostly idle, and pause for their garbage collectors and event loops.
 		Tuning: []grpc.ServerOption{
 			grpc.ReadBufferSize(16 << 10),

@@ -24,6 +24,7 @@ import (
 type Classic struct {
 	Listen      []string `yaml:"listen"`
 	Advertise   []string `yaml:"advertise"`
+	Routes      string   `yaml:"routes"`
 	ClusterName string   `yaml:"clusterName"`
 	AllowAdmin  bool     `yaml:"allowAdmin"`
 	VIPChannel  bool     `yaml:"vipChannel"`
@@ -31,6 +32,7 @@ type Classic struct {
 	MaxPullMessages int32         `yaml:"maxPullMessages"`
 	MaxPullBytes    service.Size  `yaml:"maxPullBytes"`
 	SendMsgTimeout  time.Duration `yaml:"sendMsgTimeout"`
+	DrainTimeout    time.Duration `yaml:"drainTimeout"`
 }
 
 // The highest values of classic.maxPullMessages and classic.maxPullBytes. A storage reads no more messages at a time,
@@ -84,6 +86,9 @@ func (c *Config) checkClassic() error {
 		}
 		advertised[broker] = true
 	}
+	if _, known := routeKinds[c.Classic.Routes]; !known {
+		return errdefs.Invalid("classic.routes", "%q is none of auto, shared and local", c.Classic.Routes)
+	}
 	return identity.CheckName("classic.clusterName", c.Classic.ClusterName)
 }
 
@@ -131,9 +136,11 @@ func allPorts(main []net.Listener, further []classicPort) (all []classicPort) {
 	return append(all, further...)
 }
 
-func newClassicFront(c *Config, env *service.Env, shared *core.Core, main []net.Listener) (*classicFront, error) {
+func newClassicFront(
+	c *Config, env *service.Env, shared *core.Core, main []net.Listener, announcer *route.Announcer,
+) (*classicFront, error) {
 	o := classic.Options{
-		ClusterName: c.Classic.ClusterName, AllowAdmin: c.Classic.AllowAdmin,
+		ClusterName: c.Classic.ClusterName, AllowAdmin: c.Classic.AllowAdmin, View: announcer.View,
 		Advertise: map[string]string{}, Ports: map[string]uint16{}, MaxPulled: c.Classic.MaxPullMessages,
 		CreateTopics: c.AutoCreateTopicEnable, Queues: c.DefaultTopicQueueNums, MaxBody: int(c.MaxMessageSize),
 		MaxMemory: max(min(512<<20, env.MemoryLimit()/4), 4*int64(c.MaxMessageSize)),

@@ -7,16 +7,18 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/tandemlog/tandem/pkg/identity"
 	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic"
+	"github.com/tandemlog/tandem/services/proxy/internal/placement"
 )
 
 const (
 	// vipDistance is how far below the port of a route a Java client with the VIP channel connects.
-	vipDistance = 2
+	vipDistance = placement.VIPDistance
 	// defaultPort is the port of the default `listen`.
 	defaultPort = 8081
 )
@@ -30,6 +32,7 @@ type vipPorts struct {
 	opened  chan classicPort // has room for all that are missing
 	once    sync.Once
 	atStart bool
+	all     atomic.Pointer[[]classicPort] // see listening
 }
 
 type vipPort struct {
@@ -91,13 +94,23 @@ func (v *vipPorts) open() {
 						"free it and restart, or turn off vipChannelEnabled of those clients and classic.vipChannel"))
 				continue
 			}
-			v.opened <- classicPort{ln, classic.Port{Broker: port.broker, VIP: true}}
+			opened := classicPort{ln, classic.Port{Broker: port.broker, VIP: true}}
+			v.all.Store(new(append(slices.Clip(v.listening()), opened)))
+			v.opened <- opened
 			if !v.atStart {
 				v.log.Info("a port is opened for Java clients up to 4.5.0", slog.String("address", port.address),
 					slog.String("remedy", "add it to classic.listen, so that it is open right after a restart"))
 			}
 		}
 	})
+}
+
+// listening returns the ports that open has opened.
+func (v *vipPorts) listening() []classicPort {
+	if all := v.all.Load(); all != nil {
+		return *all
+	}
+	return nil
 }
 
 // run has the ports served as they are opened. serve closes its port when ctx ends.

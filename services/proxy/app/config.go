@@ -92,7 +92,7 @@ func defaultConfig() *Config {
 		LongPollingTimeout: 5 * time.Second, MaxReceives: 10000, AllowPlainText: true, AdminAPI: adminAuto,
 		Classic: Classic{
 			ClusterName: "DefaultCluster", VIPChannel: true, MaxPullMessages: 32, MaxPullBytes: 256 << 10,
-			SendMsgTimeout: 3 * time.Second,
+			SendMsgTimeout: 3 * time.Second, Routes: routesAuto, DrainTimeout: defaultDrainTimeout,
 		},
 	}
 }
@@ -115,6 +115,7 @@ func (c *Config) Validate() error {
 		c.checkClassic(),
 		c.checkAdminAPI(),
 		c.checkDrain(),
+		within("classic.drainTimeout", c.Classic.DrainTimeout, 0, max(time.Hour, c.DrainDelay)),
 		c.checkTLS(),
 	)
 }

@@ -37,8 +37,16 @@ var docs = authz.WithDocs(map[string]string{
 	"classic.listen": "Further addresses on which the proxy serves classic clients, such as port 9876. An entry of " +
 		"the form NAME/host:port serves only the broker group NAME.",
 	"classic.advertise": "The broker addresses that classic clients get in their routes, as host:port or " +
-		"NAME/host:port. Set it if clients connect through NAT or a load balancer. If it is empty, a client gets the " +
-		"address at which its connection arrived.",
+		"NAME/host:port. Set it if clients connect through NAT or a load balancer. If it is empty, a client gets an " +
+		"IP address on the network at which its connection arrived.",
+	"classic.routes": "Which proxy the routes of classic clients name: auto, shared or local. With shared, all " +
+		"proxies name the same one to a client, so clients must be able to reach every proxy. With local, this proxy " +
+		"names itself. auto means shared, unless a broker group was created by version 0.5.0 or older.",
+	"classic.drainTimeout": "How long a stopping proxy with shared routes keeps serving while classic clients may " +
+		"still have a route to it. If you set only drainDelay, that value applies here too. The wait ends 10s before " +
+		"shutdownTimeout at the latest.",
+	"shutdownTimeout": "How long the proxy may take to stop. Unless you set it, it is raised to 10s more than " +
+		"classic.drainTimeout, which makes 45s.",
 	"classic.clusterName": "The cluster name that classic clients see in routes, and that `mqadmin -c` takes.",
 	"classic.allowAdmin": "If true, every classic client, such as mqadmin, may change topics, consumer groups and " +
 		"offsets. While ACLs are enforced, they decide instead.",

@@ -135,6 +135,7 @@ func newRigAt(t testing.TB, group func() (*cluster.Cluster, error), kind string,
 	r.log = log
 	c.Listen, c.Storages, c.ConfigSyncs = servicetest.FreeAddr(t), r.broker.Addrs, r.broker.SyncAddrs
 	c.Telemetry.DebugListen, c.Telemetry.LogWriter, c.ShutdownTimeout = "127.0.0.1:0", log, time.Minute
+	c.Classic.Routes = routesLocal // The proxies of other tests report to the same broker group.
 	for _, change := range changes {
 		change(c)
 	}

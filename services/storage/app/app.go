@@ -393,7 +393,7 @@ func (a *app) openRole() error {
 		ConfigSync: a.configLink.ConfigSync, TLS: c.HA.TLS != tlsOff, Pair: a.pair(),
 		Recovery: mastership.Recovery{Clean: a.recovery.Clean, Lost: a.recovery.Lost, Unfinished: a.recovery.Unfinished},
 		Stopping: func() bool { return a.env.Stopping() || a.log.Err() != nil }, // a failed log ends the process
-		BootID:   a.bootID(),
+		BootID:   a.bootID(), NewID: a.newEpochID,
 		// Else a copy of this folder could archive other bytes in the same epoch.
 		NeverResume: c.Archive.URL != "",
 		Log:         a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "role"), Seeder: retained{a},

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/netip"
 	"regexp"
 	"strings"
 	"syscall"
@@ -22,7 +23,7 @@ const (
 	// restartPause is how long the supervisor waits after a process has ended by itself.
 	restartPause = 5 * time.Second
 	// stopPatience is after how long it kills a process that has got SIGTERM, as deploy/config/tandem.service does.
-	stopPatience = 35 * time.Second
+	stopPatience = 60 * time.Second
 )
 
 var errNoStop = errors.New("it has not stopped after SIGTERM, and is killed")
@@ -98,6 +99,7 @@ func (s *Service) start(ctx context.Context) *process {
 	bootID := fmt.Sprint(m.Name, "-boot-", m.boot)
 	machine := service.Machine{
 		Network: network.New(p.sockets), FS: s.disk, BootID: func(string) string { return bootID }, Started: time.Now(),
+		Addresses: func() []netip.Prefix { return []netip.Prefix{netip.PrefixFrom(m.Host.Addr, 24)} },
 	}
 	var spans io.Writer
 	if m.w.Spans != nil {

@@ -77,6 +77,63 @@ func (NodeKind) EnumDescriptor() ([]byte, []int) {
 	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{0}
 }
 
+// ClassicRoutes says which proxy the routes of classic clients name.
+type ClassicRoutes int32
+
+const (
+	// The proxy has not decided yet, and names itself.
+	ClassicRoutes_CLASSIC_ROUTES_UNSPECIFIED ClassicRoutes = 0
+	// All proxies name the same proxy to a client.
+	ClassicRoutes_CLASSIC_ROUTES_SHARED ClassicRoutes = 1
+	// The proxy names itself, because its configuration says so.
+	ClassicRoutes_CLASSIC_ROUTES_LOCAL ClassicRoutes = 2
+	// The proxy names itself, because a broker group was founded without shared routes.
+	ClassicRoutes_CLASSIC_ROUTES_LOCAL_AFTER_UPGRADE ClassicRoutes = 3
+)
+
+// Enum value maps for ClassicRoutes.
+var (
+	ClassicRoutes_name = map[int32]string{
+		0: "CLASSIC_ROUTES_UNSPECIFIED",
+		1: "CLASSIC_ROUTES_SHARED",
+		2: "CLASSIC_ROUTES_LOCAL",
+		3: "CLASSIC_ROUTES_LOCAL_AFTER_UPGRADE",
+	}
+	ClassicRoutes_value = map[string]int32{
+		"CLASSIC_ROUTES_UNSPECIFIED":         0,
+		"CLASSIC_ROUTES_SHARED":              1,
+		"CLASSIC_ROUTES_LOCAL":               2,
+		"CLASSIC_ROUTES_LOCAL_AFTER_UPGRADE": 3,
+	}
+)
+
+func (x ClassicRoutes) Enum() *ClassicRoutes {
+	p := new(ClassicRoutes)
+	*p = x
+	return p
+}
+
+func (x ClassicRoutes) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ClassicRoutes) Descriptor() protoreflect.EnumDescriptor {
+	return file_tandem_cluster_v1_discovery_service_proto_enumTypes[1].Descriptor()
+}
+
+func (ClassicRoutes) Type() protoreflect.EnumType {
+	return &file_tandem_cluster_v1_discovery_service_proto_enumTypes[1]
+}
+
+func (x ClassicRoutes) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ClassicRoutes.Descriptor instead.
+func (ClassicRoutes) EnumDescriptor() ([]byte, []int) {
+	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{1}
+}
+
 type DescribeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -311,7 +368,7 @@ type Proxy struct {
 	Stopped bool `protobuf:"varint,6,opt,name=stopped,proto3" json:"stopped,omitempty"`
 	// Time since the report was made. Output only.
 	Age *durationpb.Duration `protobuf:"bytes,7,opt,name=age,proto3" json:"age,omitempty"`
-	// It is in its drainDelay, and will stop.
+	// It has begun to stop, and serves only until its clients have moved.
 	Draining bool `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`
 	// The limits at which it has slowed or refused clients in the last 15 seconds.
 	Limits []*Limit `protobuf:"bytes,9,rep,name=limits,proto3" json:"limits,omitempty"`
@@ -319,8 +376,12 @@ type Proxy struct {
 	KnowsLiteTopics bool `protobuf:"varint,10,opt,name=knows_lite_topics,json=knowsLiteTopics,proto3" json:"knows_lite_topics,omitempty"`
 	// The certificates of the proxy that expire within 30 days.
 	ExpiringCertificates []*ExpiringCertificate `protobuf:"bytes,20,rep,name=expiring_certificates,json=expiringCertificates,proto3" json:"expiring_certificates,omitempty"`
-	unknownFields        protoimpl.UnknownFields
-	sizeCache            protoimpl.SizeCache
+	// Unset: the proxy is of release 5 or older.
+	Classic *ClassicAccess `protobuf:"bytes,22,opt,name=classic,proto3" json:"classic,omitempty"`
+	// The storage in the same process, with its broker group, id, address, peers and role. Unset: the proxy is separate.
+	Node          *Node `protobuf:"bytes,21,opt,name=node,proto3" json:"node,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Proxy) Reset() {
@@ -430,6 +491,189 @@ func (x *Proxy) GetExpiringCertificates() []*ExpiringCertificate {
 	return nil
 }
 
+func (x *Proxy) GetClassic() *ClassicAccess {
+	if x != nil {
+		return x.Classic
+	}
+	return nil
+}
+
+func (x *Proxy) GetNode() *Node {
+	if x != nil {
+		return x.Node
+	}
+	return nil
+}
+
+// ClassicAccess is what other proxies must know to send classic clients to a proxy.
+type ClassicAccess struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Routes ClassicRoutes          `protobuf:"varint,1,opt,name=routes,proto3,enum=tandem.cluster.v1.ClassicRoutes" json:"routes,omitempty"`
+	// The proxy's health check passes.
+	Ready bool `protobuf:"varint,2,opt,name=ready,proto3" json:"ready,omitempty"`
+	// The IP addresses of its machine, each with the length of its network's prefix, such as 10.0.0.5/24.
+	Networks []string `protobuf:"bytes,3,rep,name=networks,proto3" json:"networks,omitempty"`
+	// The open ports. The first is the port of the key `listen`.
+	Ports                     []*ClassicPort `protobuf:"bytes,4,rep,name=ports,proto3" json:"ports,omitempty"`
+	RequiresTls               bool           `protobuf:"varint,5,opt,name=requires_tls,json=requiresTls,proto3" json:"requires_tls,omitempty"`
+	HasCertificate            bool           `protobuf:"varint,6,opt,name=has_certificate,json=hasCertificate,proto3" json:"has_certificate,omitempty"`
+	RequiresClientCertificate bool           `protobuf:"varint,7,opt,name=requires_client_certificate,json=requiresClientCertificate,proto3" json:"requires_client_certificate,omitempty"`
+	// The settings that decide which requests it serves. The text is meant only for comparison.
+	Settings string `protobuf:"bytes,8,opt,name=settings,proto3" json:"settings,omitempty"`
+	// The other proxies, as host/listen, that it has named to its connected clients in routes that may still be in use.
+	NamedProxies  []string `protobuf:"bytes,9,rep,name=named_proxies,json=namedProxies,proto3" json:"named_proxies,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClassicAccess) Reset() {
+	*x = ClassicAccess{}
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClassicAccess) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClassicAccess) ProtoMessage() {}
+
+func (x *ClassicAccess) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClassicAccess.ProtoReflect.Descriptor instead.
+func (*ClassicAccess) Descriptor() ([]byte, []int) {
+	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ClassicAccess) GetRoutes() ClassicRoutes {
+	if x != nil {
+		return x.Routes
+	}
+	return ClassicRoutes_CLASSIC_ROUTES_UNSPECIFIED
+}
+
+func (x *ClassicAccess) GetReady() bool {
+	if x != nil {
+		return x.Ready
+	}
+	return false
+}
+
+func (x *ClassicAccess) GetNetworks() []string {
+	if x != nil {
+		return x.Networks
+	}
+	return nil
+}
+
+func (x *ClassicAccess) GetPorts() []*ClassicPort {
+	if x != nil {
+		return x.Ports
+	}
+	return nil
+}
+
+func (x *ClassicAccess) GetRequiresTls() bool {
+	if x != nil {
+		return x.RequiresTls
+	}
+	return false
+}
+
+func (x *ClassicAccess) GetHasCertificate() bool {
+	if x != nil {
+		return x.HasCertificate
+	}
+	return false
+}
+
+func (x *ClassicAccess) GetRequiresClientCertificate() bool {
+	if x != nil {
+		return x.RequiresClientCertificate
+	}
+	return false
+}
+
+func (x *ClassicAccess) GetSettings() string {
+	if x != nil {
+		return x.Settings
+	}
+	return ""
+}
+
+func (x *ClassicAccess) GetNamedProxies() []string {
+	if x != nil {
+		return x.NamedProxies
+	}
+	return nil
+}
+
+// ClassicPort is a port on which a proxy serves classic clients.
+type ClassicPort struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The IP address and port of the listener.
+	Listen string `protobuf:"bytes,1,opt,name=listen,proto3" json:"listen,omitempty"`
+	// The only broker group that it serves; empty: it serves all.
+	BrokerName    string `protobuf:"bytes,2,opt,name=broker_name,json=brokerName,proto3" json:"broker_name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClassicPort) Reset() {
+	*x = ClassicPort{}
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClassicPort) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClassicPort) ProtoMessage() {}
+
+func (x *ClassicPort) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClassicPort.ProtoReflect.Descriptor instead.
+func (*ClassicPort) Descriptor() ([]byte, []int) {
+	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ClassicPort) GetListen() string {
+	if x != nil {
+		return x.Listen
+	}
+	return ""
+}
+
+func (x *ClassicPort) GetBrokerName() string {
+	if x != nil {
+		return x.BrokerName
+	}
+	return ""
+}
+
 // Limit is a bound that a proxy has reached, in words for an operator.
 type Limit struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -441,7 +685,7 @@ type Limit struct {
 
 func (x *Limit) Reset() {
 	*x = Limit{}
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[4]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -453,7 +697,7 @@ func (x *Limit) String() string {
 func (*Limit) ProtoMessage() {}
 
 func (x *Limit) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[4]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -466,7 +710,7 @@ func (x *Limit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limit.ProtoReflect.Descriptor instead.
 func (*Limit) Descriptor() ([]byte, []int) {
-	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{4}
+	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Limit) GetProblem() string {
@@ -498,13 +742,17 @@ type Route struct {
 	Refused []string `protobuf:"bytes,7,rep,name=refused,proto3" json:"refused,omitempty"`
 	// The host:port at which classic clients reach the group through this proxy; empty: the proxy does not know.
 	ClassicAddress string `protobuf:"bytes,8,opt,name=classic_address,json=classicAddress,proto3" json:"classic_address,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// That address is from the key `classic.advertise`.
+	Advertised bool `protobuf:"varint,20,opt,name=advertised,proto3" json:"advertised,omitempty"`
+	// The group's master runs in the proxy's process.
+	BesideMaster  bool `protobuf:"varint,21,opt,name=beside_master,json=besideMaster,proto3" json:"beside_master,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Route) Reset() {
 	*x = Route{}
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[5]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -516,7 +764,7 @@ func (x *Route) String() string {
 func (*Route) ProtoMessage() {}
 
 func (x *Route) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[5]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -529,7 +777,7 @@ func (x *Route) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Route.ProtoReflect.Descriptor instead.
 func (*Route) Descriptor() ([]byte, []int) {
-	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{5}
+	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Route) GetName() string {
@@ -588,6 +836,20 @@ func (x *Route) GetClassicAddress() string {
 	return ""
 }
 
+func (x *Route) GetAdvertised() bool {
+	if x != nil {
+		return x.Advertised
+	}
+	return false
+}
+
+func (x *Route) GetBesideMaster() bool {
+	if x != nil {
+		return x.BesideMaster
+	}
+	return false
+}
+
 type AnnounceRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Proxy         *Proxy                 `protobuf:"bytes,1,opt,name=proxy,proto3" json:"proxy,omitempty"`
@@ -597,7 +859,7 @@ type AnnounceRequest struct {
 
 func (x *AnnounceRequest) Reset() {
 	*x = AnnounceRequest{}
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[6]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -609,7 +871,7 @@ func (x *AnnounceRequest) String() string {
 func (*AnnounceRequest) ProtoMessage() {}
 
 func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[6]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -622,7 +884,7 @@ func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRequest.ProtoReflect.Descriptor instead.
 func (*AnnounceRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{6}
+	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *AnnounceRequest) GetProxy() *Proxy {
@@ -640,7 +902,7 @@ type AnnounceResponse struct {
 
 func (x *AnnounceResponse) Reset() {
 	*x = AnnounceResponse{}
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[7]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -652,7 +914,7 @@ func (x *AnnounceResponse) String() string {
 func (*AnnounceResponse) ProtoMessage() {}
 
 func (x *AnnounceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[7]
+	mi := &file_tandem_cluster_v1_discovery_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -665,7 +927,7 @@ func (x *AnnounceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceResponse.ProtoReflect.Descriptor instead.
 func (*AnnounceResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{7}
+	return file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP(), []int{9}
 }
 
 var File_tandem_cluster_v1_discovery_service_proto protoreflect.FileDescriptor
@@ -691,7 +953,7 @@ const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	"\x06master\x18\b \x01(\bR\x06master\x12\x15\n" +
 	"\x06log_id\x18\t \x01(\x06R\x05logId\x12*\n" +
 	"\x11knows_lite_topics\x18\n" +
-	" \x01(\bR\x0fknowsLiteTopics\"\xd8\x03\n" +
+	" \x01(\bR\x0fknowsLiteTopics\"\xc1\x04\n" +
 	"\x05Proxy\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x16\n" +
 	"\x06listen\x18\x02 \x01(\tR\x06listen\x12\x18\n" +
@@ -705,10 +967,26 @@ const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	"\x06limits\x18\t \x03(\v2\x18.tandem.cluster.v1.LimitR\x06limits\x12*\n" +
 	"\x11knows_lite_topics\x18\n" +
 	" \x01(\bR\x0fknowsLiteTopics\x12[\n" +
-	"\x15expiring_certificates\x18\x14 \x03(\v2&.tandem.cluster.v1.ExpiringCertificateR\x14expiringCertificates\"9\n" +
+	"\x15expiring_certificates\x18\x14 \x03(\v2&.tandem.cluster.v1.ExpiringCertificateR\x14expiringCertificates\x12:\n" +
+	"\aclassic\x18\x16 \x01(\v2 .tandem.cluster.v1.ClassicAccessR\aclassic\x12+\n" +
+	"\x04node\x18\x15 \x01(\v2\x17.tandem.cluster.v1.NodeR\x04node\"\xfe\x02\n" +
+	"\rClassicAccess\x128\n" +
+	"\x06routes\x18\x01 \x01(\x0e2 .tandem.cluster.v1.ClassicRoutesR\x06routes\x12\x14\n" +
+	"\x05ready\x18\x02 \x01(\bR\x05ready\x12\x1a\n" +
+	"\bnetworks\x18\x03 \x03(\tR\bnetworks\x124\n" +
+	"\x05ports\x18\x04 \x03(\v2\x1e.tandem.cluster.v1.ClassicPortR\x05ports\x12!\n" +
+	"\frequires_tls\x18\x05 \x01(\bR\vrequiresTls\x12'\n" +
+	"\x0fhas_certificate\x18\x06 \x01(\bR\x0ehasCertificate\x12>\n" +
+	"\x1brequires_client_certificate\x18\a \x01(\bR\x19requiresClientCertificate\x12\x1a\n" +
+	"\bsettings\x18\b \x01(\tR\bsettings\x12#\n" +
+	"\rnamed_proxies\x18\t \x03(\tR\fnamedProxies\"F\n" +
+	"\vClassicPort\x12\x16\n" +
+	"\x06listen\x18\x01 \x01(\tR\x06listen\x12\x1f\n" +
+	"\vbroker_name\x18\x02 \x01(\tR\n" +
+	"brokerName\"9\n" +
 	"\x05Limit\x12\x18\n" +
 	"\aproblem\x18\x01 \x01(\tR\aproblem\x12\x16\n" +
-	"\x06remedy\x18\x02 \x01(\tR\x06remedy\"\xf5\x01\n" +
+	"\x06remedy\x18\x02 \x01(\tR\x06remedy\"\xba\x02\n" +
 	"\x05Route\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aunnamed\x18\x02 \x01(\bR\aunnamed\x12\x1a\n" +
@@ -719,7 +997,11 @@ const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	"\n" +
 	"has_leader\x18\x06 \x01(\bR\thasLeader\x12\x18\n" +
 	"\arefused\x18\a \x03(\tR\arefused\x12'\n" +
-	"\x0fclassic_address\x18\b \x01(\tR\x0eclassicAddress\"A\n" +
+	"\x0fclassic_address\x18\b \x01(\tR\x0eclassicAddress\x12\x1e\n" +
+	"\n" +
+	"advertised\x18\x14 \x01(\bR\n" +
+	"advertised\x12#\n" +
+	"\rbeside_master\x18\x15 \x01(\bR\fbesideMaster\"A\n" +
 	"\x0fAnnounceRequest\x12.\n" +
 	"\x05proxy\x18\x01 \x01(\v2\x18.tandem.cluster.v1.ProxyR\x05proxy\"\x12\n" +
 	"\x10AnnounceResponse*l\n" +
@@ -727,7 +1009,12 @@ const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	"\x15NODE_KIND_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11NODE_KIND_STORAGE\x10\x01\x12\x19\n" +
 	"\x15NODE_KIND_CONFIG_SYNC\x10\x02\x12\x13\n" +
-	"\x0fNODE_KIND_PROXY\x10\x032t\n" +
+	"\x0fNODE_KIND_PROXY\x10\x03*\x8c\x01\n" +
+	"\rClassicRoutes\x12\x1e\n" +
+	"\x1aCLASSIC_ROUTES_UNSPECIFIED\x10\x00\x12\x19\n" +
+	"\x15CLASSIC_ROUTES_SHARED\x10\x01\x12\x18\n" +
+	"\x14CLASSIC_ROUTES_LOCAL\x10\x02\x12&\n" +
+	"\"CLASSIC_ROUTES_LOCAL_AFTER_UPGRADE\x10\x032t\n" +
 	"\x10DiscoveryService\x12`\n" +
 	"\bDescribe\x12\".tandem.cluster.v1.DescribeRequest\x1a#.tandem.cluster.v1.DescribeResponse\"\v\x92\xf5\x18\aaccount2u\n" +
 	"\x14ProxyRegistryService\x12]\n" +
@@ -745,42 +1032,49 @@ func file_tandem_cluster_v1_discovery_service_proto_rawDescGZIP() []byte {
 	return file_tandem_cluster_v1_discovery_service_proto_rawDescData
 }
 
-var file_tandem_cluster_v1_discovery_service_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_tandem_cluster_v1_discovery_service_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_tandem_cluster_v1_discovery_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_tandem_cluster_v1_discovery_service_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_tandem_cluster_v1_discovery_service_proto_goTypes = []any{
 	(NodeKind)(0),                 // 0: tandem.cluster.v1.NodeKind
-	(*DescribeRequest)(nil),       // 1: tandem.cluster.v1.DescribeRequest
-	(*DescribeResponse)(nil),      // 2: tandem.cluster.v1.DescribeResponse
-	(*Node)(nil),                  // 3: tandem.cluster.v1.Node
-	(*Proxy)(nil),                 // 4: tandem.cluster.v1.Proxy
-	(*Limit)(nil),                 // 5: tandem.cluster.v1.Limit
-	(*Route)(nil),                 // 6: tandem.cluster.v1.Route
-	(*AnnounceRequest)(nil),       // 7: tandem.cluster.v1.AnnounceRequest
-	(*AnnounceResponse)(nil),      // 8: tandem.cluster.v1.AnnounceResponse
-	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 10: google.protobuf.Duration
-	(*ExpiringCertificate)(nil),   // 11: tandem.cluster.v1.ExpiringCertificate
+	(ClassicRoutes)(0),            // 1: tandem.cluster.v1.ClassicRoutes
+	(*DescribeRequest)(nil),       // 2: tandem.cluster.v1.DescribeRequest
+	(*DescribeResponse)(nil),      // 3: tandem.cluster.v1.DescribeResponse
+	(*Node)(nil),                  // 4: tandem.cluster.v1.Node
+	(*Proxy)(nil),                 // 5: tandem.cluster.v1.Proxy
+	(*ClassicAccess)(nil),         // 6: tandem.cluster.v1.ClassicAccess
+	(*ClassicPort)(nil),           // 7: tandem.cluster.v1.ClassicPort
+	(*Limit)(nil),                 // 8: tandem.cluster.v1.Limit
+	(*Route)(nil),                 // 9: tandem.cluster.v1.Route
+	(*AnnounceRequest)(nil),       // 10: tandem.cluster.v1.AnnounceRequest
+	(*AnnounceResponse)(nil),      // 11: tandem.cluster.v1.AnnounceResponse
+	(*timestamppb.Timestamp)(nil), // 12: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 13: google.protobuf.Duration
+	(*ExpiringCertificate)(nil),   // 14: tandem.cluster.v1.ExpiringCertificate
 }
 var file_tandem_cluster_v1_discovery_service_proto_depIdxs = []int32{
 	0,  // 0: tandem.cluster.v1.DescribeResponse.kind:type_name -> tandem.cluster.v1.NodeKind
-	3,  // 1: tandem.cluster.v1.DescribeResponse.node:type_name -> tandem.cluster.v1.Node
-	4,  // 2: tandem.cluster.v1.DescribeResponse.proxies:type_name -> tandem.cluster.v1.Proxy
-	9,  // 3: tandem.cluster.v1.Node.started_at:type_name -> google.protobuf.Timestamp
-	9,  // 4: tandem.cluster.v1.Proxy.started_at:type_name -> google.protobuf.Timestamp
-	6,  // 5: tandem.cluster.v1.Proxy.routes:type_name -> tandem.cluster.v1.Route
-	10, // 6: tandem.cluster.v1.Proxy.age:type_name -> google.protobuf.Duration
-	5,  // 7: tandem.cluster.v1.Proxy.limits:type_name -> tandem.cluster.v1.Limit
-	11, // 8: tandem.cluster.v1.Proxy.expiring_certificates:type_name -> tandem.cluster.v1.ExpiringCertificate
-	4,  // 9: tandem.cluster.v1.AnnounceRequest.proxy:type_name -> tandem.cluster.v1.Proxy
-	1,  // 10: tandem.cluster.v1.DiscoveryService.Describe:input_type -> tandem.cluster.v1.DescribeRequest
-	7,  // 11: tandem.cluster.v1.ProxyRegistryService.Announce:input_type -> tandem.cluster.v1.AnnounceRequest
-	2,  // 12: tandem.cluster.v1.DiscoveryService.Describe:output_type -> tandem.cluster.v1.DescribeResponse
-	8,  // 13: tandem.cluster.v1.ProxyRegistryService.Announce:output_type -> tandem.cluster.v1.AnnounceResponse
-	12, // [12:14] is the sub-list for method output_type
-	10, // [10:12] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	4,  // 1: tandem.cluster.v1.DescribeResponse.node:type_name -> tandem.cluster.v1.Node
+	5,  // 2: tandem.cluster.v1.DescribeResponse.proxies:type_name -> tandem.cluster.v1.Proxy
+	12, // 3: tandem.cluster.v1.Node.started_at:type_name -> google.protobuf.Timestamp
+	12, // 4: tandem.cluster.v1.Proxy.started_at:type_name -> google.protobuf.Timestamp
+	9,  // 5: tandem.cluster.v1.Proxy.routes:type_name -> tandem.cluster.v1.Route
+	13, // 6: tandem.cluster.v1.Proxy.age:type_name -> google.protobuf.Duration
+	8,  // 7: tandem.cluster.v1.Proxy.limits:type_name -> tandem.cluster.v1.Limit
+	14, // 8: tandem.cluster.v1.Proxy.expiring_certificates:type_name -> tandem.cluster.v1.ExpiringCertificate
+	6,  // 9: tandem.cluster.v1.Proxy.classic:type_name -> tandem.cluster.v1.ClassicAccess
+	4,  // 10: tandem.cluster.v1.Proxy.node:type_name -> tandem.cluster.v1.Node
+	1,  // 11: tandem.cluster.v1.ClassicAccess.routes:type_name -> tandem.cluster.v1.ClassicRoutes
+	7,  // 12: tandem.cluster.v1.ClassicAccess.ports:type_name -> tandem.cluster.v1.ClassicPort
+	5,  // 13: tandem.cluster.v1.AnnounceRequest.proxy:type_name -> tandem.cluster.v1.Proxy
+	2,  // 14: tandem.cluster.v1.DiscoveryService.Describe:input_type -> tandem.cluster.v1.DescribeRequest
+	10, // 15: tandem.cluster.v1.ProxyRegistryService.Announce:input_type -> tandem.cluster.v1.AnnounceRequest
+	3,  // 16: tandem.cluster.v1.DiscoveryService.Describe:output_type -> tandem.cluster.v1.DescribeResponse
+	11, // 17: tandem.cluster.v1.ProxyRegistryService.Announce:output_type -> tandem.cluster.v1.AnnounceResponse
+	16, // [16:18] is the sub-list for method output_type
+	14, // [14:16] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_tandem_cluster_v1_discovery_service_proto_init() }
@@ -794,8 +1088,8 @@ func file_tandem_cluster_v1_discovery_service_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_cluster_v1_discovery_service_proto_rawDesc), len(file_tandem_cluster_v1_discovery_service_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   8,
+			NumEnums:      2,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

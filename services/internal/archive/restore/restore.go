@@ -18,6 +18,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
+	"github.com/tandemlog/tandem/services/internal/founding"
 )
 
 // readers is how many parts or tails are in memory at a time.
@@ -127,6 +128,9 @@ func (r *run) restore(ctx context.Context, id Identity) (_ Result, err error) {
 	if err != nil {
 		r.bad[plan.Point] = err
 		return Result{}, err
+	}
+	if log, err := strconv.ParseUint(id.Log, 16, 64); err == nil && founding.IsMarked(log) {
+		files[founding.File] = nil
 	}
 	older, parentsLost, err := r.parentsOf(ctx, plan.Point)
 	if err != nil {

@@ -36,16 +36,8 @@ func (s *Server) Addresses(listen net.Addr) map[string]string {
 	return all
 }
 
-// HandOver makes routes name these addresses of another proxy, by broker group; nil takes that back.
-func (s *Server) HandOver(addresses map[string]string) { s.successor.Store(&addresses) }
-
-// routeAddress is address as routes name it.
-func (c *conn) routeAddress(b *broker) string {
-	if other := c.s.successor.Load(); other != nil && (*other)[b.Name] != "" {
-		return (*other)[b.Name]
-	}
-	return c.address(b)
-}
+// Advertises reports whether Options.Advertise has an address for a broker group.
+func (s *Server) Advertises(broker string) bool { return s.broker(broker).advertised != "" }
 
 // storeHost is address as records and message ids hold it. Tools connect there to read a message by its id.
 func (c *conn) storeHost(b *broker) netip.AddrPort {

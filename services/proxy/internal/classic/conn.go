@@ -75,6 +75,7 @@ type conn struct {
 	waiting  int64      // bytes of the budget of what waits
 	running  int        // requests
 	leaving  leaving
+	routing  routing
 	before   []chunk // frames that leave before out
 	out      *[]byte // frames that the writer has not taken yet
 	unsent   int     // bytes of those, and of the ones that it has
@@ -231,6 +232,7 @@ func (c *conn) next(in *bufio.Reader) error {
 	c.mu.Lock()
 	c.encoding = header.Encoding
 	c.running++
+	c.routing.used = c.routing.used || r.followsRoute()
 	admitted := c.admit(k, r)
 	c.mu.Unlock()
 	if !admitted {

@@ -24,10 +24,10 @@ import (
 // maxTimed bounds the queues of an answer for which a message is read to give its time.
 const maxTimed = 256
 
-func (s *Server) clusterInfo(_ context.Context, r *request) (answer, error) {
+func (s *Server) clusterInfo(ctx context.Context, r *request) (answer, error) {
 	brokers := object{}
 	for _, b := range s.brokers {
-		brokers[b.Name] = s.brokerData(r.conn, b)
+		brokers[b.Name] = s.brokerData(ctx, r, b)
 	}
 	return jsonAnswer(object{
 		"brokerAddrTable": brokers, "clusterAddrTable": object{s.o.ClusterName: slices.Sorted(maps.Keys(brokers))},

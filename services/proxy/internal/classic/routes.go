@@ -57,7 +57,7 @@ func (s *Server) route(ctx context.Context, r *request) (answer, error) {
 			continue
 		}
 		if entry != nil {
-			brokers = append(brokers, s.brokerData(r.conn, b))
+			brokers = append(brokers, s.brokerData(ctx, r, b))
 			queues = append(queues, object{
 				"brokerName": b.Name, "perm": perm, "topicSysFlag": entry.GetSysFlag(),
 				"readQueueNums": entry.GetReadQueues(), "writeQueueNums": entry.GetWriteQueues(),
@@ -122,10 +122,11 @@ func queuesOf(n, perm int32) *config.Topic {
 	return &config.Topic{ReadQueues: n, WriteQueues: n, Perm: &perm}
 }
 
-// brokerData names the proxy as the master, so a change of the real one is nothing that clients must learn.
-func (s *Server) brokerData(c *conn, b *broker) object {
+// brokerData names one proxy as the master. It lists no others as slaves: the Go client gives up its round of
+// heartbeats at the first address that fails, and the Java client waits there on the thread that also reads its routes.
+func (s *Server) brokerData(ctx context.Context, r *request, b *broker) object {
 	return object{
-		"brokerAddrs": object{"0": c.routeAddress(b)}, "brokerName": b.Name, "cluster": s.o.ClusterName,
+		"brokerAddrs": object{"0": r.routeAddress(ctx, b)}, "brokerName": b.Name, "cluster": s.o.ClusterName,
 		"enableActingMaster": false, // the Rust client demands the field
 	}
 }

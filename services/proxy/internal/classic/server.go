@@ -21,6 +21,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/placement"
 )
 
 // requestTime bounds the work on a request. Clients wait 3 s, and the Java client then closes its connection.
@@ -51,6 +52,8 @@ type Options struct {
 	Tracer trace.Tracer
 	// OldClient is called before a route goes to a client that uses the VIP channel by default; may be nil.
 	OldClient func()
+	// View returns what is known of the proxies that routes may name.
+	View func(context.Context) *placement.View
 
 	Log   *slog.Logger
 	Meter metric.Meter

@@ -32,6 +32,7 @@ const (
 	sendWithShortNames = 310
 	replyWithLongNames = 324
 	sendBatch          = 320
+	heartbeatCode      = 34
 	updateOffset       = 15
 	pullMessage        = 11
 	litePull           = 361
@@ -58,7 +59,7 @@ func producerRequests() []kind {
 			right: aRouter, about: "get the queues of a topic",
 		},
 		{
-			code: 34, name: "HEART_BEAT", handle: (*Server).heartbeat, inOrder: true,
+			code: heartbeatCode, name: "HEART_BEAT", handle: (*Server).heartbeat, inOrder: true,
 			right: anAccount.and("Sub on each group and topic that is to be registered"),
 			about: "register a client's producer and consumer groups",
 		},

@@ -7,10 +7,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
@@ -32,22 +34,75 @@ type Announcer struct {
 	Classic map[string]string
 	// Limits returns the limits that the proxy has lately reached; may be nil.
 	Limits func() []*Limit
+	// Advertises reports whether a broker group's address in Classic is from classic.advertise.
+	Advertises func(broker string) bool
+	// Routes is the key classic.routes.
+	Routes clusterv1.ClassicRoutes
+	// Node is the storage in this process; nil: the proxy is separate.
+	Node *clusterv1.Node
+	// Ready is the proxy's health check.
+	Ready func(context.Context) error
+	// Survey describes the classic ports and their clients. It is called once a second.
+	Survey func() *clusterv1.ClassicAccess
 
-	draining atomic.Bool
+	draining  atomic.Bool
+	stopBegun chan struct{}
+	access    atomic.Pointer[clusterv1.ClassicAccess] // the last result of Survey
+	directory directory
+	asked     atomic.Int32 // see askedAll
+	view      atomic.Pointer[datedView]
 }
+
+// NewAnnouncer makes an announcer. The caller sets the other exported fields before it is used.
+func NewAnnouncer(c *Cluster) *Announcer {
+	return &Announcer{Cluster: c, stopBegun: make(chan struct{})}
+}
+
+// BeginStop takes the proxy out of the shared routes, and tells the other proxies at once. It waits a moment for their
+// latest reports, as its successor may have only just started. It is called once.
+func (a *Announcer) BeginStop(ctx context.Context) {
+	a.draining.Store(true)
+	close(a.stopBegun)
+	ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), goodbyeTimeout)
+	defer cancel()
+	var calls sync.WaitGroup
+	for _, b := range a.Cluster.brokers {
+		for _, addr := range b.nodes.ConfigSyncs {
+			if node, err := b.tables.Admin(addr); err == nil && b.roster.Refusal(addr) == nil {
+				calls.Go(func() { a.learnFrom(ctx, node) })
+			}
+		}
+	}
+	calls.Wait()
+}
+
+// Stopping reports whether BeginStop was called.
+func (a *Announcer) Stopping() bool { return a.draining.Load() }
+
+// Shares reports whether the proxy gives shared routes.
+func (a *Announcer) Shares() bool { return a.routesInForce() == RoutesShared }
 
 // Report describes the proxy and its broker groups. The caller may change the result.
 func (a *Announcer) Report() *clusterv1.Proxy {
 	p := &clusterv1.Proxy{
 		Host: a.Host, Listen: a.Listen, Version: a.Version, StartedAt: timestamppb.New(a.Started),
 		Draining: a.draining.Load(), KnowsLiteTopics: true,
+		Classic: proto.CloneOf(a.access.Load()), Node: proto.CloneOf(a.Node),
+	}
+	if p.Classic != nil {
+		p.Classic.Routes, p.Classic.Ready = a.routesInForce(), a.Ready(context.Background()) == nil
 	}
 	if a.Limits != nil {
 		p.Limits = a.Limits()
 	}
 	for _, b := range a.Cluster.brokers {
 		used := func(addr string) bool { return b.roster.Refusal(addr) == nil }
+		_, isMaster := b.isGroupOf(a.Node)
+		if isMaster {
+			p.Node.Master = true
+		}
 		p.Routes = append(p.Routes, &clusterv1.Route{
+			BesideMaster: isMaster, Advertised: a.Advertises(b.Name),
 			Name: b.Name, Unnamed: b.nodes.Unnamed, ClassicAddress: a.Classic[b.Name],
 			Storages: slices.Clone(b.nodes.Storages), ConfigSyncs: slices.Clone(b.nodes.ConfigSyncs),
 			HasMaster: b.Up(), HasLeader: b.found.leads.Load(),
@@ -68,7 +123,18 @@ func (a *Announcer) Describe(context.Context, *clusterv1.DescribeRequest) (*clus
 // polls report a node that is away, and one of release 2 lacks the call.
 func (a *Announcer) Run(ctx context.Context) error {
 	ctx = tracing.Untraced(ctx)
+	a.access.Store(a.Survey())
 	var all sync.WaitGroup
+	all.Go(func() {
+		for backoff.Sleep(ctx, probeEvery) {
+			a.access.Store(a.Survey())
+		}
+	})
+	all.Go(func() {
+		for backoff.Sleep(ctx, probeEvery/2) {
+			a.askOverdue(ctx)
+		}
+	})
 	for _, b := range a.Cluster.brokers {
 		for _, addr := range b.nodes.ConfigSyncs {
 			all.Go(func() { a.reportTo(ctx, b, addr) })
@@ -90,11 +156,37 @@ func (a *Announcer) reportTo(ctx context.Context, b *Broker, addr string) {
 		p.Stopped = stopped
 		_ = node.AnnounceProxy(ctx, p)
 	}
+	noteAsked, stopBegun := sync.OnceFunc(func() { a.asked.Add(1) }), a.stopBegun
 	// The first reports come sooner, as the polls are just finding the masters.
-	for pause := probeEvery / 16; backoff.Sleep(ctx, pause); pause = min(2*pause, probeEvery) {
+	for pause := probeEvery / 16; ; pause = min(2*pause, probeEvery) {
+		select {
+		case <-time.After(pause):
+		case <-stopBegun: // The next reports come sooner again, as the other proxies may be stopping too.
+			stopBegun, pause = nil, probeEvery/16
+		case <-ctx.Done():
+			send(context.WithoutCancel(ctx), goodbyeTimeout, true)
+			return
+		}
 		if b.roster.Refusal(addr) == nil { // else its cluster's operators would be led to this one
 			send(ctx, probeTimeout, false)
+			a.learnFrom(ctx, node)
+		}
+		noteAsked()
+	}
+}
+
+// learnFrom takes the reports of the other proxies from a config sync node.
+func (a *Announcer) learnFrom(ctx context.Context, node *config.Admin) {
+	if !a.mayShare() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	asked := time.Now()
+	reports, _ := node.Proxies(ctx) // The polls report a node that is away.
+	for _, p := range reports {
+		if p.GetHost() != a.Host || p.GetListen() != a.Listen {
+			a.directory.note(p, asked)
 		}
 	}
-	send(context.WithoutCancel(ctx), goodbyeTimeout, true)
 }

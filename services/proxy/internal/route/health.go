@@ -36,6 +36,8 @@ type health struct {
 	servesOthers     atomic.Bool               // another proxy reaches the master that this one lacks
 	served           atomic.Pointer[servedWord]
 	contacts         contacts
+	// master is nil until a master has answered.
+	master atomic.Pointer[masterFacts]
 	// withoutTable counts the storages that judge puts without the topic table.
 	withoutTable atomic.Int64
 }
@@ -101,6 +103,7 @@ func (c *Cluster) pollMaster(ctx context.Context, b *Broker, log *slog.Logger) {
 			}
 			b.found.upAt.Store(new(time.Now()))
 			isNew = false
+			b.describeMaster(ctx, master)
 		}
 		return master, err
 	}

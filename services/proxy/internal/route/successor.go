@@ -11,10 +11,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
-// Drain says to the other proxies that this one will stop, and looks for one that classic clients reach at other
+// Drain is for a stopping proxy with local routes. It looks for a proxy that classic clients reach at other
 // addresses. Until ctx ends it calls handOver with these addresses by broker group, or with nil while there is none.
 func (a *Announcer) Drain(ctx context.Context, handOver func(map[string]string)) {
-	a.draining.Store(true)
 	draw := rand.Int()
 	for ctx = tracing.Untraced(ctx); ctx.Err() == nil; backoff.Sleep(ctx, probeEvery) {
 		if reports, ok := a.reports(ctx); ok {

@@ -29,6 +29,8 @@ type Manifest struct {
 	FileSize int64 `json:"fileSize"`
 	// Starts has the queues that had messages before First.
 	Starts []Start `json:"starts,omitempty"`
+	// SharedRoutes says that the broker group was founded with shared routes.
+	SharedRoutes bool `json:"sharedRoutes,omitempty"`
 }
 
 // Start is the queue offset of the first message that a queue has, or will get, in the log.

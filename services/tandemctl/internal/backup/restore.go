@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/internal/archive/newfolder"
+	"github.com/tandemlog/tandem/services/internal/founding"
 )
 
 // Errors of Check and Restore.
@@ -60,6 +61,11 @@ func Restore(r io.Reader, dir string) (m *Manifest, err error) {
 	}
 	if err := newfolder.WriteStarts(disk, stage, m.First, m.Starts); err != nil {
 		return nil, err
+	}
+	if m.SharedRoutes {
+		if err := durable.WriteFile(disk, filepath.Join(stage, founding.File), nil); err != nil {
+			return nil, err
+		}
 	}
 	for _, name := range folders {
 		from := filepath.Join(stage, name)

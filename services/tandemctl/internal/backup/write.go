@@ -17,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/founding"
 )
 
 // Errors of Write. The archive is of no use after any error.
@@ -106,6 +107,7 @@ func (s Source) manifest(ctx context.Context, before *client.NodeStatus) (*Manif
 	m := &Manifest{
 		Format: format, Cluster: master.GetCluster(), Broker: master.GetBrokerName(),
 		Time: time.Now().UTC().Truncate(time.Second), FileSize: master.GetFileSize(),
+		SharedRoutes: founding.IsMarked(master.GetLogId()),
 	}
 	// A confirmed put may be ahead of the queues, and only their end is sure to be the end of a record.
 	node, err := s.await(ctx, before, max(master.GetWatermarks().GetReadableOffset(),

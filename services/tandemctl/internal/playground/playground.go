@@ -20,7 +20,7 @@ import (
 )
 
 // stopBudget is what a node gets to stop before it is killed; above a broker's own shutdownTimeout.
-const stopBudget = 30 * time.Second
+const stopBudget = 50 * time.Second
 
 // Playground is a master and its slaves with the services beside them, or the members of a ledger.
 type Playground struct {

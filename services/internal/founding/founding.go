@@ -1,0 +1,17 @@
+package founding
+
+// The mark is in the lowest 24 bits of an id, which leaves 40 random ones. One of 16 million older groups has it by
+// chance.
+const (
+	markBits = 1<<24 - 1
+	mark     = 0x5ade06
+)
+
+// File is the empty file, below a restored folder, which says that the group of the backup had the mark.
+const File = "tandem/shared-routes"
+
+// Mark returns a random id of an epoch with the mark.
+func Mark(id uint64) uint64 { return id&^markBits | mark }
+
+// IsMarked reports whether the id of an epoch has the mark.
+func IsMarked(id uint64) bool { return id&markBits == mark }

@@ -1,0 +1,73 @@
+package app
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// The values of classic.routes.
+const routesAuto, routesShared, routesLocal = "auto", "shared", "local"
+
+var routeKinds = map[string]clusterv1.ClassicRoutes{
+	routesAuto: route.RoutesAuto, routesShared: route.RoutesShared, routesLocal: route.RoutesLocal,
+}
+
+// maxNetworks bounds the addresses in a report. A host of containers can have thousands.
+const maxNetworks = 32
+
+// newAnnouncer lets tandemctl find the cluster at the clients' port, and this proxy from the cluster.
+func newAnnouncer(c *Config, env *service.Env, node *Node, shared *core.Core, main net.Listener) *route.Announcer {
+	host, _ := os.Hostname() // Without a name the address identifies it.
+	a := route.NewAnnouncer(shared.Cluster)
+	a.Host, a.Listen, a.Version, a.Started = host, main.Addr().String(), env.Version, time.Now()
+	a.Limits, a.Routes = shared.Limits.Report, routeKinds[c.Classic.Routes]
+	if node != nil {
+		a.Node = &clusterv1.Node{BrokerName: node.BrokerName, NodeId: node.ID, Address: node.Address, Peers: node.Peers}
+	}
+	return a
+}
+
+// reportTo has the announcer tell the other proxies how classic clients reach this one.
+func (f *classicFront) reportTo(
+	a *route.Announcer, c *Config, env *service.Env, main []net.Listener, ready func(context.Context) error,
+) {
+	settings := fmt.Sprintf("clusterName=%s allowAdmin=%t vipChannel=%t enforcesRights=%t autoCreateTopicEnable=%t "+
+		"autoCreateSubscriptionGroup=%t maxMessageSize=%d", c.Classic.ClusterName, c.Classic.AllowAdmin,
+		c.Classic.VIPChannel, strings.EqualFold(c.Rights.Mode, authz.Enforce), c.AutoCreateTopicEnable,
+		c.AutoCreateSubscriptionGroup, int64(c.MaxMessageSize))
+	a.Classic, a.Advertises, a.Ready = f.Addresses(main[0].Addr()), f.Advertises, ready
+	a.Survey = func() *clusterv1.ClassicAccess {
+		access := &clusterv1.ClassicAccess{
+			Settings: settings, RequiresTls: !c.AllowPlainText, HasCertificate: c.TLS.CertFile != "",
+			RequiresClientCertificate: c.TLS.RequireClientCert, NamedProxies: f.NamedProxies(),
+			Networks: networksOf(env.Machine),
+		}
+		for _, port := range slices.Concat(allPorts(main, f.ports), f.vip.listening()) {
+			access.Ports = append(access.Ports, &clusterv1.ClassicPort{Listen: port.Addr().String(), BrokerName: port.Broker})
+		}
+		return access
+	}
+}
+
+func networksOf(m service.Machine) (all []string) {
+	if m.Addresses == nil {
+		return nil
+	}
+	for _, network := range m.Addresses() {
+		if network.Addr().IsGlobalUnicast() && len(all) < maxNetworks {
+			all = append(all, network.String())
+		}
+	}
+	return all
+}

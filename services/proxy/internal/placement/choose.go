@@ -1,0 +1,169 @@
+package placement
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// VIPDistance is how far below the port of a route a Java client with the VIP channel connects.
+const VIPDistance = 2
+
+// Client is what a connection shows of its client.
+type Client struct {
+	// From is the client's address, and Local is the address at which its connection has arrived.
+	From  netip.Addr
+	Local netip.AddrPort
+	// Advertised says that this proxy's classic.advertise applies to the client.
+	Advertised bool
+	// Forwarded says that the connection began with a header of the PROXY protocol.
+	Forwarded bool
+	TLS       bool
+	// VIP says that the client needs the VIP channel.
+	VIP bool
+}
+
+// Choice is a proxy as a route names it.
+type Choice struct {
+	Address string
+	// Other is the proxy's ID. It is empty for the proxy that has the view.
+	Other string
+}
+
+// Choose returns the proxy that serves a broker group to a client. The client reaches this proxy at the address own.
+func (v *View) Choose(c Client, broker, own string) Choice {
+	best, bestRank := Choice{Address: own}, []uint64(nil)
+	if takesClients(v.self.Proxy) && !v.self.standby {
+		bestRank = v.rank(v.self, c, broker, own)
+	}
+	for _, p := range v.others {
+		addr := v.address(p, c, broker)
+		if addr == "" || addr == own {
+			continue
+		}
+		if rank := v.rank(p, c, broker, addr); slices.Compare(rank, bestRank) > 0 {
+			best, bestRank = Choice{Address: addr, Other: ID(p.Proxy)}, rank
+		}
+	}
+	return best
+}
+
+// rank orders the proxies for a client. A proxy with other settings might refuse what this one serves, so it gets the
+// client only if this one leaves.
+func (v *View) rank(p *proxy, c Client, broker, addr string) []uint64 {
+	draw := sha256.Sum256(append(c.From.AsSlice(), addr...))
+	return []uint64{
+		oneIf(p.GetClassic().GetSettings() == v.self.GetClassic().GetSettings()),
+		oneIf(p.isMasterOf(broker)),
+		binary.BigEndian.Uint64(draw[:]),
+	}
+}
+
+func oneIf(condition bool) uint64 {
+	if condition {
+		return 1
+	}
+	return 0
+}
+
+// address returns where a client reaches a broker group at another proxy, or "" if that is in doubt.
+func (v *View) address(p *proxy, c Client, broker string) string {
+	switch {
+	case p.route(broker) == nil, !v.admits(p, c):
+		return ""
+	case c.Advertised:
+		return v.advertisedAddress(p, c, broker)
+	case c.Forwarded:
+		return ""
+	}
+	for _, at := range v.portsFor(p, c, broker) {
+		if ip := v.reachableIP(p, at.Addr(), c.Local.Addr()); ip.IsValid() && (!c.VIP || p.hasVIPBelow(at)) {
+			return netip.AddrPortFrom(ip, at.Port()).String()
+		}
+	}
+	return ""
+}
+
+func (v *View) advertisedAddress(p *proxy, c Client, broker string) string {
+	addr := p.advertised(broker)
+	host, _, _ := net.SplitHostPort(addr) // The other proxy has checked it.
+	ip, _ := netip.ParseAddr(host)        // A name gives the zero address.
+	isLocal := ip.IsLoopback() || strings.EqualFold(host, "localhost")
+	if v.self.balanced || p.balanced || isLocal && (!p.sameMachine || !c.From.IsLoopback()) ||
+		c.VIP && !slices.ContainsFunc(v.portsFor(p, c, broker), p.hasVIPBelow) {
+		return ""
+	}
+	return addr
+}
+
+// admits reports whether the client's handshake, which this proxy has accepted, also succeeds at p.
+func (v *View) admits(p *proxy, c Client) bool {
+	here, there := v.self.GetClassic(), p.GetClassic()
+	if !c.TLS {
+		return !there.GetRequiresTls()
+	}
+	return (there.GetHasCertificate() || !here.GetHasCertificate()) &&
+		(here.GetRequiresClientCertificate() || !there.GetRequiresClientCertificate())
+}
+
+// portsFor returns the ports of p that correspond to the port which this proxy would name: the broker group's own, the
+// main port, or a further port with the same number.
+func (v *View) portsFor(p *proxy, c Client, broker string) (ports []port) {
+	isOfGroup := func(at port) bool { return at.broker == broker }
+	switch {
+	case slices.ContainsFunc(v.self.ports, isOfGroup):
+		if i := slices.IndexFunc(p.ports, isOfGroup); i >= 0 {
+			return p.ports[i : i+1]
+		}
+		return nil
+	case len(p.GetRoutes()) > len(v.self.GetRoutes()): // Requests that name no broker group would be ambiguous there.
+		return slices.DeleteFunc(slices.Clone(p.ports), func(at port) bool { return !isOfGroup(at) })
+	case len(v.self.ports) > 0 && v.self.ports[0].Port() == c.Local.Port():
+		return p.ports[:min(1, len(p.ports))]
+	}
+	for _, at := range p.ports {
+		if at.broker == "" && at.Port() == c.Local.Port() {
+			ports = append(ports, at)
+		}
+	}
+	return ports
+}
+
+func (p *proxy) hasVIPBelow(main port) bool {
+	return slices.ContainsFunc(p.ports, func(at port) bool {
+		return at.Port() == main.Port()-VIPDistance && (at.broker == "" || at.broker == main.broker)
+	})
+}
+
+// reachableIP returns the address of a listener of p on the network of this proxy's address local, or the zero address.
+func (v *View) reachableIP(p *proxy, listener, local netip.Addr) netip.Addr {
+	switch {
+	case p.sameMachine && (listener.IsUnspecified() || listener == local):
+		return local
+	case p.sameMachine && listener.IsLoopback() && local.IsLoopback():
+		return listener
+	}
+	network := v.self.networkAt(local)
+	for _, other := range p.networks {
+		ip := other.Addr()
+		// Two machines that have the same address are on two networks, such as their bridges for containers.
+		isTwice := !p.sameMachine && v.self.networkAt(ip).IsValid()
+		if network.Contains(ip) && !isTwice && (listener.IsUnspecified() || listener == ip) {
+			return ip
+		}
+	}
+	return netip.Addr{}
+}
+
+// networkAt returns the network in which the proxy has an address, or the zero prefix.
+func (p *proxy) networkAt(ip netip.Addr) netip.Prefix {
+	for _, network := range p.networks {
+		if network.Addr() == ip {
+			return network
+		}
+	}
+	return netip.Prefix{}
+}

@@ -1,0 +1,168 @@
+package placement
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
+)
+
+const (
+	// SilenceLimit is the age of its last report at which a proxy leaves the routes.
+	SilenceLimit = 4 * time.Second
+	// isolationTime is how long a proxy that hears from no other one goes on naming them. It is more likely to be cut off
+	// itself than to have lost them all, and needs that time to find out.
+	isolationTime = 20 * time.Second
+)
+
+// View is what one proxy knows of all proxies at one moment. It does not change.
+type View struct {
+	self *proxy
+	// others are the proxies to which this one may send clients, if the clients can reach them.
+	others []*proxy
+	// awaitsOther says that there are none, but that a proxy is not ready and may be so in a moment.
+	awaitsOther bool
+}
+
+// proxy is a report with its addresses parsed, and with what follows from the other reports.
+type proxy struct {
+	*clusterv1.Proxy
+	networks    []netip.Prefix
+	ports       []port
+	sameMachine bool // It runs on the machine of the proxy that has the view.
+	standby     bool
+	balanced    bool // Another proxy advertises one of its addresses too.
+}
+
+type port struct {
+	netip.AddrPort
+	broker string
+}
+
+// ID identifies a proxy across its restarts.
+func ID(p *clusterv1.Proxy) string { return p.GetHost() + "/" + p.GetListen() }
+
+// Shares reports whether a proxy takes part in shared routes.
+func Shares(p *clusterv1.Proxy) bool {
+	return p.GetClassic().GetRoutes() == clusterv1.ClassicRoutes_CLASSIC_ROUTES_SHARED
+}
+
+// NewView makes the view of the proxy that reports own. The reports must not be changed afterwards.
+func NewView(own *clusterv1.Proxy, others []*clusterv1.Proxy) *View {
+	all := append(slices.Clip(others), own)
+	v := &View{self: parse(own, own, all)}
+	limit := SilenceLimit
+	if !slices.ContainsFunc(others, isReporting) && !own.GetDraining() && mayBeIsolated(own) {
+		limit = isolationTime
+	}
+	for _, p := range others {
+		if Shares(own) && Shares(p) && takesClients(p) && p.GetAge().AsDuration() < limit && isAlike(p, own) {
+			if other := parse(p, own, all); !other.standby {
+				v.others = append(v.others, other)
+			}
+		}
+	}
+	v.awaitsOther = Shares(own) && len(v.others) == 0 && slices.ContainsFunc(others, func(p *clusterv1.Proxy) bool {
+		return isReporting(p) && !p.GetDraining() && p.GetClassic() != nil && !p.GetClassic().GetReady()
+	})
+	return v
+}
+
+func isReporting(p *clusterv1.Proxy) bool {
+	return !p.GetStopped() && p.GetAge().AsDuration() < SilenceLimit
+}
+
+// mayBeIsolated reports whether a proxy has no proof that it can serve. A slave's node cannot serve without the
+// master's, whose silence it may notice before its own poll of the master fails.
+func mayBeIsolated(p *clusterv1.Proxy) bool {
+	if p.GetNode() != nil {
+		return !p.GetNode().GetMaster()
+	}
+	return !slices.ContainsFunc(p.GetRoutes(), (*clusterv1.Route).GetHasMaster)
+}
+
+func takesClients(p *clusterv1.Proxy) bool {
+	return p.GetClassic().GetReady() && !p.GetDraining() && !p.GetStopped()
+}
+
+// isAlike reports whether both proxies are part of a broker, or both are separate. Separate proxies often stand before
+// brokers so that clients need no access to these.
+func isAlike(a, b *clusterv1.Proxy) bool { return (a.GetNode() == nil) == (b.GetNode() == nil) }
+
+func parse(report, own *clusterv1.Proxy, all []*clusterv1.Proxy) *proxy {
+	networks := report.GetClassic().GetNetworks()
+	p := &proxy{
+		Proxy:       report,
+		sameMachine: report.GetHost() == own.GetHost() && slices.Equal(networks, own.GetClassic().GetNetworks()),
+	}
+	for _, text := range networks {
+		if network, err := netip.ParsePrefix(text); err == nil {
+			p.networks = append(p.networks, network)
+		}
+	}
+	for _, listed := range report.GetClassic().GetPorts() {
+		if at, err := netip.ParseAddrPort(listed.GetListen()); err == nil {
+			p.ports = append(p.ports, port{at, listed.GetBrokerName()})
+		}
+	}
+	for _, other := range all {
+		if other != report {
+			p.standby = p.standby || leavesOut(other.GetNode(), report.GetNode())
+			p.balanced = p.balanced || isReporting(other) && p.sharesAddressWith(other)
+		}
+	}
+	return p
+}
+
+// leavesOut reports whether a node does not count a slave of its broker group as a member.
+func leavesOut(node, slave *clusterv1.Node) bool {
+	return node != nil && node.GetBrokerName() == slave.GetBrokerName() && !slave.GetMaster() &&
+		!slices.Contains(node.GetPeers(), slave.GetAddress())
+}
+
+func (p *proxy) sharesAddressWith(other *clusterv1.Proxy) bool {
+	return slices.ContainsFunc(other.GetRoutes(), func(r *clusterv1.Route) bool {
+		return r.GetClassicAddress() != "" && r.GetClassicAddress() == p.advertised(r.GetName())
+	})
+}
+
+// route returns a broker group as the proxy has it, or nil.
+func (p *proxy) route(broker string) *clusterv1.Route {
+	for _, r := range p.GetRoutes() {
+		if r.GetName() == broker {
+			return r
+		}
+	}
+	return nil
+}
+
+// advertised returns the proxy's classic.advertise for a broker group, or "".
+func (p *proxy) advertised(broker string) string {
+	if r := p.route(broker); r.GetAdvertised() {
+		return r.GetClassicAddress()
+	}
+	return ""
+}
+
+func (p *proxy) isMasterOf(broker string) bool { return p.route(broker).GetBesideMaster() }
+
+// IsNamedElsewhere reports whether another proxy has given a client a route that names this one and may be in use.
+func (v *View) IsNamedElsewhere() bool {
+	return slices.ContainsFunc(v.others, func(p *proxy) bool {
+		return slices.Contains(p.GetClassic().GetNamedProxies(), ID(v.self.Proxy))
+	})
+}
+
+// MayBeChosen reports whether other proxies may name this one in their next routes, until they learn that it stops.
+func (v *View) MayBeChosen() bool {
+	if v.awaitsOther {
+		return true
+	}
+	if len(v.others) == 0 || v.self.standby || v.self.balanced {
+		return false
+	}
+	return slices.ContainsFunc(v.self.GetRoutes(), func(r *clusterv1.Route) bool {
+		return !slices.ContainsFunc(v.others, func(p *proxy) bool { return p.isMasterOf(r.GetName()) })
+	})
+}

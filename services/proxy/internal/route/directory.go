@@ -1,0 +1,116 @@
+package route
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
+	"github.com/tandemlog/tandem/services/proxy/internal/placement"
+)
+
+const (
+	// overdue is the age of a report from which its proxy is asked directly. A report waits for up to probeEvery at a
+	// config sync node, and is then kept here for as long.
+	overdue = 2*probeEvery + probeEvery/4
+	// forgetAfter is how long config sync nodes keep a report.
+	forgetAfter = 2 * time.Minute
+)
+
+// directory has the newest report of each other proxy, from whichever source. So the restart of a config sync node,
+// which forgets its reports, changes no route.
+type directory struct {
+	mu      sync.Mutex
+	entries map[string]datedReport // by placement.ID
+}
+
+type datedReport struct {
+	report *clusterv1.Proxy
+	at     time.Time
+}
+
+// note takes a report that was asked for at a time, unless a later one is known.
+func (d *directory) note(p *clusterv1.Proxy, asked time.Time) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.entries == nil {
+		d.entries = map[string]datedReport{}
+	}
+	id, next := placement.ID(p), datedReport{p, asked.Add(-p.GetAge().AsDuration())}
+	old := d.entries[id]
+	isNewer := next.at.After(old.at)
+	if proto.Equal(old.report.GetStartedAt(), p.GetStartedAt()) && old.report.GetDraining() != p.GetDraining() {
+		isNewer = p.GetDraining() // The times are only estimates, and a process never takes its stop back.
+	}
+	if isNewer {
+		d.entries[id] = next
+	}
+}
+
+// reports returns the reports with their present ages.
+func (d *directory) reports() (all []*clusterv1.Proxy) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	maps.DeleteFunc(d.entries, func(_ string, e datedReport) bool { return time.Since(e.at) > forgetAfter })
+	for _, id := range slices.Sorted(maps.Keys(d.entries)) {
+		p := proto.CloneOf(d.entries[id].report)
+		p.Age = durationpb.New(time.Since(d.entries[id].at))
+		all = append(all, p)
+	}
+	return all
+}
+
+// has reports whether the report of a proxy that is not silent meets a condition.
+func (d *directory) has(condition func(*clusterv1.Proxy) bool) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, e := range d.entries {
+		if time.Since(e.at) < placement.SilenceLimit && condition(e.report) {
+			return true
+		}
+	}
+	return false
+}
+
+// askOverdue asks the proxies directly whose reports are late, as the config sync nodes may be away. It also asks the
+// node of a master that was just lost: a client that is sent to a dead node stays there for 30 s.
+func (a *Announcer) askOverdue(ctx context.Context) {
+	hadLostMaster := func(r *clusterv1.Route) bool {
+		b := a.Cluster.Broker(r.GetName())
+		return r.GetBesideMaster() && b != nil && b.Down()
+	}
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	for _, p := range a.directory.reports() {
+		age, addr := p.GetAge().AsDuration(), a.addressOf(p)
+		isDoubtful := age > overdue || slices.ContainsFunc(p.GetRoutes(), hadLostMaster)
+		if isDoubtful && age < 2*placement.SilenceLimit && addr != "" && placement.Shares(p) && !p.GetStopped() {
+			calls.Go(func() { a.askDirectly(ctx, p, addr) })
+		}
+	}
+}
+
+// askDirectly renews the report p. A proxy whose machine refuses the connection counts as stopped until its next report.
+func (a *Announcer) askDirectly(ctx context.Context, p *clusterv1.Proxy, addr string) {
+	asked := time.Now()
+	if now := a.Cluster.describeProxy(ctx, addr); now != nil && placement.ID(now) == placement.ID(p) {
+		a.directory.note(now, asked)
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookupPatience)
+	defer cancel()
+	conn, err := a.Cluster.o.Network.Dial(ctx, "tcp", addr)
+	if err == nil {
+		_ = conn.Close() // Nothing was written to it.
+	} else if errors.Is(err, syscall.ECONNREFUSED) {
+		p.Stopped, p.Age = true, nil
+		a.directory.note(p, asked)
+	}
+}

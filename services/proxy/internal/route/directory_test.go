@@ -1,0 +1,63 @@
+package route
+
+import (
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
+)
+
+func TestTheDirectoryKeepsTheLatestReport(t *testing.T) {
+	var d directory
+	now := time.Now()
+	for _, step := range []struct {
+		name            string
+		started         int64
+		age             time.Duration
+		draining, taken bool
+	}{
+		{"the first", 1, 5 * time.Second, false, true},
+		{"an older one", 1, 6 * time.Second, false, false},
+		{"a stop that seems older", 1, 6 * time.Second, true, true},
+		{"one from before the stop that seems newer", 1, 4 * time.Second, false, false},
+		{"a restart", 2, time.Second, false, true},
+		{"the stop before the restart", 1, 3 * time.Second, true, false},
+	} {
+		d.note(&clusterv1.Proxy{
+			Version: step.name, StartedAt: &timestamppb.Timestamp{Seconds: step.started}, Age: durationpb.New(step.age),
+			Draining: step.draining,
+		}, now)
+		if kept := d.reports()[0].GetVersion(); (kept == step.name) != step.taken {
+			t.Errorf("after %s, the directory has %s", step.name, kept)
+		}
+	}
+}
+
+func TestOneOlderBrokerGroupKeepsRoutesLocal(t *testing.T) {
+	fresh, older := &masterFacts{foundedShared: true}, &masterFacts{}
+	for i, tc := range []struct {
+		groups           []*masterFacts
+		key, other, want clusterv1.ClassicRoutes
+	}{
+		{groups: []*masterFacts{fresh, fresh}, want: RoutesShared},
+		{groups: []*masterFacts{fresh, older}, other: RoutesShared, want: routesUpgraded},
+		{groups: []*masterFacts{fresh, nil}, other: routesUpgraded, want: RoutesAuto},
+		{groups: []*masterFacts{fresh, nil}, other: RoutesShared, want: RoutesShared},
+		{groups: []*masterFacts{older}, key: RoutesShared, want: RoutesShared},
+		{groups: []*masterFacts{fresh}, key: RoutesLocal, want: RoutesLocal},
+	} {
+		a := &Announcer{Cluster: &Cluster{}, Routes: tc.key}
+		for _, facts := range tc.groups {
+			b := &Broker{}
+			b.found.master.Store(facts)
+			a.Cluster.brokers = append(a.Cluster.brokers, b)
+		}
+		a.directory.note(&clusterv1.Proxy{Classic: &clusterv1.ClassicAccess{Routes: tc.other}}, time.Now())
+		if got := a.routesInForce(); got != tc.want {
+			t.Errorf("case %d: %v, want %v", i, got, tc.want)
+		}
+	}
+}

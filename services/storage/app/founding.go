@@ -1,0 +1,35 @@
+package app
+
+import (
+	"math/rand/v2"
+	"path/filepath"
+
+	"github.com/tandemlog/tandem/services/internal/founding"
+	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+)
+
+// rocketMQFile is written only by a RocketMQ broker, and is in no backup.
+const rocketMQFile = "config/consumerFilter.json"
+
+// newEpochID returns a random id, with the mark of shared routes if the log has that mark or begins with it. Later
+// epochs repeat the mark, because an epoch can take the place of the first one.
+func (a *app) newEpochID() epoch.ID {
+	id := max(1, rand.Uint64())
+	if a.hasSharedRoutes() {
+		id = founding.Mark(id)
+	}
+	return epoch.ID(id)
+}
+
+func (a *app) hasSharedRoutes() bool {
+	if epochs := a.role.State().Lineage.Epochs; len(epochs) > 0 {
+		return founding.IsMarked(uint64(epochs.First().ID))
+	}
+	has := func(name string) bool {
+		_, err := a.fs.Stat(filepath.Join(a.cfg.StorePathRootDir, name))
+		return err == nil
+	}
+	// The clients of a RocketMQ cluster have always been sent to the master.
+	comesFromRocketMQ := a.cfg.Master.Legacy || has(rocketMQFile)
+	return a.log.End() == 0 || has(founding.File) || comesFromRocketMQ
+}
