@@ -147,7 +147,7 @@ groups:
           summary: "{{ $labels.tandem_broker }} would not survive the loss of its master."
           runbook: >-
             The last line of `tandemctl status` says why, and what to do. Mostly a slave is down or still catches up.
-            Restart no other node of the group until then.
+            A node or the witness may also be unable to save its vote. Restart no other node of the group until then.
 
       - alert: TandemOneCopy
         expr: |

@@ -124,6 +124,7 @@ type Elector struct {
 	futile          time.Time // the last tick at which lacksSlaves
 
 	disk             Disk
+	saveFailure      string    // see Probed
 	hadSpace, moving time.Time // the last ticks at which the disk was not full, and not stalled
 
 	promisedTo int64

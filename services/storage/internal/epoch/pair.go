@@ -7,11 +7,12 @@ import (
 
 // Reasons why a pair with a witness would not survive the loss of a node.
 const (
-	ReasonOneCopy         = "ONE_COPY"
-	ReasonNoWitness       = "NO_WITNESS"
-	ReasonWitnessNew      = "WITNESS_NEW"
-	ReasonWitnessTaken    = "WITNESS_TAKEN"
-	ReasonWitnessDiskFull = "WITNESS_DISK_FULL"
+	ReasonOneCopy           = "ONE_COPY"
+	ReasonNoWitness         = "NO_WITNESS"
+	ReasonWitnessNew        = "WITNESS_NEW"
+	ReasonWitnessTaken      = "WITNESS_TAKEN"
+	ReasonWitnessDiskFull   = "WITNESS_DISK_FULL"
+	ReasonWitnessCannotSave = "WITNESS_CANNOT_SAVE"
 )
 
 // witnessContact is the last answer of the witness to a node of a pair.

@@ -18,6 +18,7 @@ const (
 	ReasonStopping      = "STOPPING"
 	ReasonNoMaster      = "NO_MASTER"
 	ReasonNoTables      = "NO_TABLES"
+	ReasonCannotSave    = "CANNOT_SAVE"
 )
 
 var obstacleRemedies = map[string]string{
@@ -37,16 +38,18 @@ var obstacleRemedies = map[string]string{
 	ReasonNoWitness: "start the witness that ha.witness names, and let both nodes reach it",
 	ReasonWitnessNew: "the witness is new or has lost its file, or the nodes name different ones: give both the same " +
 		"ha.witness, and have them in sync",
-	ReasonWitnessTaken:    "the witness serves another pair of this name: see the status of the other node",
-	ReasonWitnessDiskFull: "free some space on the witness's disk",
-	ReasonWrongCluster:    "give both nodes a witness of their cluster",
+	ReasonWitnessTaken:      "the witness serves another pair of this name: see the status of the other node",
+	ReasonWitnessDiskFull:   "free some space on the witness's disk",
+	ReasonWitnessCannotSave: "make the witness's data directory writable",
+	ReasonCannotSave:        "make tandem/ in the node's data directory writable; if it was removed, restart the node",
+	ReasonWrongCluster:      "give both nodes a witness of their cluster",
 }
 
 // Readiness is a node's view of failover, for an operator.
 type Readiness struct {
 	// GroupReason is "" when a master serves and another node would take over if it were lost now.
 	GroupReason, GroupRemedy string
-	// Obstacle is why this slave could not take over; "" also on the master.
+	// Obstacle is why this slave could not take over. A master has none but ReasonCannotSave.
 	Obstacle, ObstacleRemedy string
 	// Silence is the time since a master was last known to serve, or since the start.
 	Silence time.Duration
@@ -78,6 +81,8 @@ func (e *Elector) unlinked(s Self) bool {
 // obstacle returns why this slave could not take over if the master were lost now.
 func (e *Elector) obstacle(s Self) string {
 	switch {
+	case e.saveFailure != "" && (s.Writable || e.diskFault() == ""):
+		return ReasonCannotSave
 	case s.Writable:
 		return ""
 	case e.diskFault() != "":
@@ -119,6 +124,25 @@ func (e *Elector) Missed(peer int, unrelated bool) {
 	e.peers[peer].missed, e.peers[peer].foreign = true, unrelated
 }
 
+// Probed records why this node could not save a vote now, or "" if it could. Only Readiness depends on it.
+func (e *Elector) Probed(failure string) { e.saveFailure = failure }
+
+// unsavedVote returns why a node could not save its vote, or "" if all that respond could.
+func (e *Elector) unsavedVote(s Self) string {
+	obstacles := []string{e.obstacle(s)}
+	for i := range e.peers {
+		if !e.absent(s, i) {
+			obstacles = append(obstacles, e.peers[i].Ballot.Obstacle)
+		}
+	}
+	for _, reason := range []string{ReasonCannotSave, ReasonDiskFull, ReasonDiskStalled} {
+		if slices.Contains(obstacles, reason) {
+			return reason
+		}
+	}
+	return ""
+}
+
 func (e *Elector) absent(s Self, peer int) bool { return !e.Responds(s, peer) || e.peers[peer].missed }
 
 // Readiness says whether the group would survive the loss of its master, and if not, why.
@@ -150,7 +174,7 @@ func (e *Elector) Readiness(s Self) Readiness {
 			obstacles = append(obstacles, c.Ballot.Obstacle)
 		}
 	}
-	r.GroupReason = rootCause(obstacles)
+	r.GroupReason = cmp.Or(e.unsavedVote(s), rootCause(obstacles))
 	if s.Writable && e.Witness != "" {
 		r.GroupReason = e.pairReason(s, r.GroupReason)
 	}
@@ -202,7 +226,7 @@ func rootCause(obstacles []string) string {
 	for _, reason := range []string{
 		"", ReasonConfigDiffers, ReasonDiskFull, ReasonDiskStalled, ReasonNotFollowing, ReasonNotAgreed,
 		ReasonNotComplete, ReasonNoQuorum, ReasonStopping, ReasonPriorityZero, ReasonOneCopy, ReasonNoWitness,
-		ReasonWrongCluster, ReasonWitnessTaken, ReasonWitnessDiskFull, ReasonWitnessNew,
+		ReasonWrongCluster, ReasonWitnessTaken, ReasonWitnessDiskFull, ReasonWitnessCannotSave, ReasonWitnessNew,
 	} {
 		if slices.Contains(obstacles, reason) {
 			return reason
@@ -226,6 +250,9 @@ func (e *Elector) remedy(s Self, reason string) string {
 	if fault := e.diskFault(); fault != "" {
 		parts = append(parts, "this node reports "+fault)
 	}
+	if e.saveFailure != "" {
+		parts = append(parts, e.saveFailure)
+	}
 	for i, addr := range e.Peers {
 		switch c := &e.peers[i]; {
 		case c.foreign:
@@ -236,7 +263,7 @@ func (e *Elector) remedy(s Self, reason string) string {
 			parts = append(parts, addr+" has no ha.failover")
 		case e.differs(c.PeerState):
 			parts = append(parts, fmt.Sprintf("ha.peers of %s are the nodes %v", addr, c.Ballot.Members))
-		case diskFails(c.PeerState), c.Ballot.Obstacle == ReasonNotFollowing:
+		case diskFails(c.PeerState), c.Ballot.Obstacle == ReasonNotFollowing, c.Ballot.Obstacle == ReasonCannotSave:
 			parts = append(parts, addr+" reports "+c.Ballot.Obstacle)
 		case !c.Complete:
 			parts = append(parts, addr+" is not complete")

@@ -101,3 +101,6 @@ func (f *File) write(next epoch.Lineage) error {
 // SaveOptional reports whether the start may go on though Write has failed with err: the disk is full, the old file is intact, and the
 // next start would compute the same lineage from it.
 func (f *File) SaveOptional(err error) bool { return vfs.IsScarce(err) && f.found && !f.backup }
+
+// Dir returns the folder of the file. It may be called concurrently with the other methods.
+func (f *File) Dir() string { return filepath.Dir(f.path) }

@@ -33,6 +33,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	if m.o.Failover {
 		heartbeats.Go(func() { m.runHeartbeats(ctx) })
 		heartbeats.Go(func() { m.runRelief(ctx) })
+		heartbeats.Go(func() { m.probeSaves(ctx) })
 	}
 	for ctx.Err() == nil {
 		if m.task == nil {

@@ -86,6 +86,7 @@ func (m *Manager) askWitness(ctx context.Context, r epoch.WitnessRequest, most t
 func witnessFailure(err error) (reason, remedy string) {
 	refusals := []string{
 		epoch.ReasonWrongCluster, epoch.ReasonWitnessTaken, epoch.ReasonWitnessDiskFull, epoch.ReasonNoWitness,
+		epoch.ReasonWitnessCannotSave,
 	}
 	switch e := errdefs.As(err); {
 	case e != nil && slices.Contains(refusals, e.Reason):

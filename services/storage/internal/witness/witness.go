@@ -15,11 +15,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/identity"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/internal/ctxlock"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/saveprobe"
 )
 
 const (
@@ -42,6 +44,8 @@ var (
 			WithRemedy("it serves %d pairs already: name another witness", maxPairs)
 	errDiskFull = errdefs.New(errdefs.ResourceExhausted, epoch.ReasonWitnessDiskFull, "the disk of the witness is full").
 			WithRemedy("free 64 KiB or more on its disk")
+	errCannotSave = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonWitnessCannotSave,
+		"the witness cannot save its records")
 )
 
 // Options of a Keeper.
@@ -63,6 +67,10 @@ type Keeper struct {
 
 	mu    sync.Mutex // guards pairs and each Pair in it; never held while waiting for the disk
 	pairs map[string]*pair
+
+	probing  ctxlock.Lock // guards the time and the result of the last probe
+	probed   time.Time
+	probeErr error
 }
 
 // Pair is what a witness knows of one pair.
@@ -82,7 +90,7 @@ type pair struct {
 func Open(o Options) (*Keeper, error) {
 	k := &Keeper{
 		o: o, dir: filepath.Join(o.Root, "tandem", "witness"), started: time.Now(),
-		pairs: map[string]*pair{},
+		pairs: map[string]*pair{}, probing: ctxlock.New(),
 	}
 	files, err := o.FS.ReadDir(k.dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -160,7 +168,7 @@ func (k *Keeper) Consult(ctx context.Context, r epoch.WitnessRequest) (a epoch.W
 		return a, errTaken.WithRemedy("it serves another pair named %s: give each pair a brokerName of its own. "+
 			"If the other pair is gone, remove %s there", r.BrokerName, k.path(r.BrokerName))
 	}
-	if err := k.apply(p, r); err != nil {
+	if err := k.apply(ctx, p, r); err != nil {
 		return a, err
 	}
 	a = p.rules.Answer(time.Now(), r)
@@ -182,26 +190,47 @@ func (k *Keeper) check(r epoch.WitnessRequest) error {
 	return identity.CheckName("broker_name", r.BrokerName)
 }
 
-// apply saves what r changes. A full disk is reported before a save needs space, so that the pair warns in time.
-func (k *Keeper) apply(p *pair, r epoch.WitnessRequest) error {
+// apply saves what r changes. Otherwise it checks that it could, so that the pair warns in time.
+func (k *Keeper) apply(ctx context.Context, p *pair, r epoch.WitnessRequest) error {
 	now := time.Now()
 	k.mu.Lock()
 	p.LastCall = now
 	k.mu.Unlock()
 	next, changed := p.rules.Decide(now, r, epoch.ID(cmp.Or(rand.Uint64(), 1)))
 	if !changed {
-		if free, err := k.o.FS.FreeSpace(k.o.Root); err == nil && free < room {
-			return errDiskFull
-		}
-		return nil
+		return k.probe(ctx)
 	}
-	switch err := k.write(p.BrokerName, next); {
-	case errors.Is(err, vfs.ErrNoSpace):
-		return errDiskFull
-	case err != nil:
-		return fmt.Errorf("save the record of %s: %w", p.BrokerName, err)
+	if err := k.write(p.BrokerName, next); err != nil {
+		return saveRefusal(err)
 	}
 	k.publish(p, next)
 	k.o.Log.Info("record saved", "pair", p.BrokerName, "epoch", next.Epoch.Number, "nodes", next.Nodes)
 	return nil
+}
+
+// probe returns the refusal that a save would meet.
+func (k *Keeper) probe(ctx context.Context) error {
+	if free, err := k.o.FS.FreeSpace(k.o.Root); err == nil && free < room {
+		return errDiskFull
+	}
+	if k.probing.Acquire(ctx) != nil {
+		return context.Cause(ctx)
+	}
+	defer k.probing.Release()
+	if k.probeErr != nil || time.Since(k.probed) >= saveprobe.Every {
+		k.probeErr = cmp.Or(durable.MkdirAll(k.o.FS, k.dir), saveprobe.Try(k.o.FS, k.dir))
+		k.probed = time.Now()
+	}
+	return saveRefusal(k.probeErr)
+}
+
+// saveRefusal words the error of a save for the pair's status.
+func saveRefusal(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, vfs.ErrNoSpace):
+		return errDiskFull
+	}
+	return errCannotSave.Wrap(err).WithRemedy("it cannot save its vote (%v): make its data directory writable", err)
 }
