@@ -124,6 +124,7 @@ type Coordinator struct {
 	obeying *semaphore.Weighted
 
 	slaveSince atomic.Pointer[time.Time] // nil while the node leads
+	hasLed     atomic.Bool               // since the start of the process
 	called     chan struct{}             // capacity 1: a consumer wants the node to stand in
 }
 
@@ -172,6 +173,7 @@ func (c *Coordinator) runRole(ctx context.Context) error {
 		case <-ctx.Done():
 		}
 	})
+	c.hasLed.Store(true)
 	return c.lead(ctx, epoch, over)
 }
 

@@ -23,6 +23,9 @@ const (
 	// standInAfter is how long a node has had no master before it stands in; standInElecting, where its group elects
 	// one.
 	standInAfter, standInElecting = 3 * time.Second, 8 * time.Second
+	// unknownGroupWait is how long after its start a node that has met no master hopes for one, which may know more
+	// consumer groups. After that it may well be the last node.
+	unknownGroupWait = 20 * time.Second
 	// standInCheck is how often a stand-in looks whether it still is one.
 	standInCheck = 50 * time.Millisecond
 )
@@ -46,6 +49,9 @@ type standIn struct {
 	// expiries is how many expiries both the table and the log had at the start. An offset in a lite topic may be of an
 	// earlier life once the table has more.
 	expiries int64
+	// hasLed and slaveSince are the Coordinator's values at the start.
+	hasLed     bool
+	slaveSince time.Time
 }
 
 // StandIn describes this node if it stands in, or would at the call of a consumer. Otherwise it returns nil.
@@ -89,7 +95,7 @@ func (c *Coordinator) standIn(ctx context.Context) error {
 	defer children.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	st := &standIn{dismiss: cancel}
+	st := &standIn{dismiss: cancel, hasLed: c.hasLed.Load(), slaveSince: *c.slaveSince.Load()}
 	st.session = newSession(c, st, status.GetEpoch(), ctx.Done(), ctx.Done())
 	st.identity.StandIn = &c.o.NodeID
 	children.Go(func() {
@@ -191,16 +197,20 @@ func (st *standIn) admitUnknownGroup(ctx context.Context, group, topic string) e
 	return nil
 }
 
+// wasAway reports whether the node has neither led nor seen a master since its start, so its tables may be very old.
+func (st *standIn) wasAway() bool { return !st.hasLed && st.o.MasterLost().IsZero() }
+
 // startNeedsMaster is true for an unknown group if the default rule would pass over messages, which consume.from may
-// ask for. It is also true if the slave has not seen a master since its own start, as its tables may then be very old.
+// ask for. At a node that was away it is also true for a while otherwise, as the group may have had the messages.
 func (st *standIn) startNeedsMaster(group string, firsts, starts map[int32]int64) bool {
-	return !st.knowsGroup(group) && (st.o.MasterLost().IsZero() || !maps.Equal(firsts, starts))
+	awaitsMaster := st.wasAway() && time.Since(st.slaveSince) < unknownGroupWait
+	return !st.knowsGroup(group) && (awaitsMaster || !maps.Equal(firsts, starts))
 }
 
 // latestSafeStart returns the first local message after the last snapshot from the master. An unknown group may have
-// settings and a backlog if the slave has not seen a master since its own start, so it gets all local messages.
+// settings and a backlog if the node was away, so it gets all local messages.
 func (st *standIn) latestSafeStart(ctx context.Context, q groupQueue) (int64, error) {
-	if !st.knowsGroup(q.group) && st.o.MasterLost().IsZero() {
+	if !st.knowsGroup(q.group) && st.wasAway() {
 		firsts, err := st.starts(ctx, q.topic, localFirst)
 		return firsts[q.id], err
 	}
