@@ -168,30 +168,6 @@ func TestASlaveThatWasAwayShortensNoOrderedRoute(t *testing.T) {
 	}
 }
 
-func TestAnIsolatedProxyLeaves(t *testing.T) {
-	for layout, form := range map[string]world.Form{"witness": world.Brokers, "3": world.Brokers, "sync": world.Services} {
-		t.Run(layout, func(t *testing.T) {
-			onStage(t, layout, form, func(s *stage) {
-				s.check(topicChange.make(s))
-				time.Sleep(6 * time.Second)
-				proxy := s.world.Proxies[0]
-				var heals []func()
-				for _, m := range s.world.Machines {
-					if m != proxy {
-						heals = append(heals, cutBothWays(proxy)(m.Host))
-					}
-				}
-				s.await("the proxy has left", func() bool { return !s.ready(proxy) && !s.namesItself(proxy) })
-				if !s.ready(s.world.Proxies[1]) {
-					t.Error("the other proxy has left too")
-				}
-				inTurn(heals...)()
-				s.await("the proxy is back", func() bool { return s.ready(proxy) })
-			})
-		})
-	}
-}
-
 func TestAProxyStaysIfTheOthersMayBeLost(t *testing.T) {
 	for layout, lose := range map[string]func(*world.Machine){
 		"3":     func(m *world.Machine) { m.Services[0].Kill() },

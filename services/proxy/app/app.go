@@ -82,7 +82,7 @@ func buildBeside(ctx context.Context, c *Config, env *service.Env, node *Node) (
 	}
 	behind = append(behind, service.Actor{Name: "guard", Run: gate.Run}, service.Actor{Name: "accounts", Run: accounts.Run},
 		service.Actor{Name: "reach", Run: func(ctx context.Context) error {
-			return announcer.WatchMasters(ctx, func(l route.Leave) { leave(l, server, front) })
+			return announcer.WatchMasters(ctx, shared.Delivered.Load, func(l route.Leave) { leave(l, server, front) })
 		}},
 		service.Actor{Name: "announce", Run: announcer.Run}, service.Actor{Name: "renewals", Run: messaging.RenewForSilent})
 	return slices.Concat(behind, front.actors(server), []service.Actor{
@@ -97,7 +97,10 @@ var ErrCutOff = route.ErrCutOff
 // leave sends clients to other proxies, or takes that back. Classic clients stay connected if routes can name another
 // proxy, as this one may be their only name server.
 func leave(l route.Leave, server *grpcx.Server, front *classicFront) {
-	server.TurnAway(l.Left)
+	server.TurnAway(l.Left || l.Reconnect)
+	if l.Reconnect { // A closed connection is enough to move a classic client, and a refusal could fail its start.
+		front.TurnAway(true)
+	}
 	front.HandOver(l.Successor)
 	front.TurnAway(l.Left && l.Successor == nil)
 }

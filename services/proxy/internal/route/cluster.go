@@ -118,6 +118,7 @@ type Cluster struct {
 	dialer   *grpcx.Dialer // to other proxies
 	reached  atomic.Bool
 	left     atomic.Bool        // see WatchMasters
+	isolated atomic.Bool        // see isolation.go
 	turns    [256]atomic.Uint32 // by the hash of a topic
 	rerouted metric.Int64Counter
 	diverted metric.Int64Counter

@@ -20,9 +20,8 @@ import (
 )
 
 // A proxy that cannot reach a serving master leaves, so that its clients go to another proxy. It leaves on the word
-// of others: where no master serves at all, clients have nowhere better to go, and may read from a stand-in. An isolated
-// proxy gets no word. If most members of a group fall silent together, it takes that for its own fault, as that is one
-// fault and the loss of them all would be several.
+// of others: where no master serves at all, clients have nowhere better to go, and may read from a stand-in. A proxy that
+// gets no word at all does not leave; see isolation.go.
 
 const (
 	// rememberEvery is how often a proxy that lacks nothing learns which other proxies there are.
@@ -42,12 +41,16 @@ type Leave struct {
 	Left bool
 	// Successor has the addresses of that proxy for classic clients, by broker group; nil: they are not known.
 	Successor map[string]string
+	// Reconnect says that they must try their other addresses now, although the proxy stays.
+	Reconnect bool
 }
 
-// WatchMasters calls leave about once a second until ctx ends or the proxy drains.
-func (a *Announcer) WatchMasters(ctx context.Context, leave func(Leave)) error {
+// WatchMasters calls leave about once a second until ctx ends or the proxy drains. delivered counts the messages that
+// consumers have got from this proxy.
+func (a *Announcer) WatchMasters(ctx context.Context, delivered func() int64, leave func(Leave)) error {
 	ctx = tracing.Untraced(ctx)
 	var others []*clusterv1.Proxy
+	var alone isolation
 	var remembered, since time.Time // since: others say that a master serves which this proxy lacks
 	for draw := rand.Int(); backoff.Sleep(ctx, probeEvery); {
 		own, reports, lacks := a.Report(), others, slices.ContainsFunc(a.Cluster.brokers, (*Broker).lacksMaster)
@@ -75,6 +78,12 @@ func (a *Announcer) WatchMasters(ctx context.Context, leave func(Leave)) error {
 			break
 		}
 		a.Cluster.noteLeft(l.Left)
+		alone.observe(!cutOff && a.Cluster.hearsTooFew(reports), delivered(), time.Now())
+		a.Cluster.noteIsolated(alone.lasts(time.Now()))
+		if alone.beginRound(time.Now()) {
+			leave(Leave{Reconnect: true})
+			backoff.Sleep(ctx, reconnectTime)
+		}
 		leave(l)
 	}
 	<-ctx.Done()
@@ -113,17 +122,8 @@ func (c *Cluster) cutOff(own *clusterv1.Proxy, reports []*clusterv1.Proxy) (pati
 		if word := b.found.served.Load(); word != nil && time.Since(word.at) < 3*probeEvery {
 			patience, yes = max(patience, electionTime, word.timeout+probeTimeout), true
 		}
-		if reachesNoProxy(reports) && b.found.contacts.mostFellSilent(len(b.nodes.Storages)) {
-			patience, yes = max(patience, electionTime), true
-		}
 	}
 	return patience, yes
-}
-
-// reachesNoProxy reports whether other proxies may be running, and none of them responds.
-func reachesNoProxy(reports []*clusterv1.Proxy) bool {
-	mayRun := func(p *clusterv1.Proxy) bool { return !p.GetStopped() && !p.GetDraining() }
-	return slices.ContainsFunc(reports, mayRun) && !slices.ContainsFunc(reports, runs)
 }
 
 // reachesMore reports whether p reaches each master and each leader that own does, and a further one.

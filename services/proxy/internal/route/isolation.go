@@ -1,0 +1,71 @@
+package route
+
+import (
+	"slices"
+	"time"
+
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
+)
+
+// If most members of a broker group fall silent together, the proxy cannot tell whether they are lost or have a master
+// without it. Only its clients can find out. So it stays ready and serves consumers from a stand-in, and now and then
+// it ends all connections. Clients that reach another proxy stay there, and the others come back.
+
+const (
+	// reconnectTime is how long gRPC clients are refused in a round, as they try their first address first.
+	reconnectTime = 3 * time.Second
+	// roundPause is the time from a round, or from the last delivery, to the next round. A client may need long to get
+	// past silent addresses, so a consumer that works off a backlog is left alone for up to longestRoundPause.
+	roundPause, longestRoundPause = 30 * time.Second, 5 * time.Minute
+)
+
+// isolation decides when an isolated proxy makes its clients reconnect. The zero value is a proxy that is not isolated.
+type isolation struct {
+	since, lastRound, lastDelivery time.Time
+	delivered                      int64
+}
+
+// observe takes whether the proxy is isolated now, and the count of the messages that it has delivered.
+func (i *isolation) observe(isolated bool, delivered int64, now time.Time) {
+	switch {
+	case !isolated:
+		*i = isolation{}
+	case i.since.IsZero():
+		*i = isolation{since: now, delivered: delivered}
+	case delivered != i.delivered:
+		i.delivered, i.lastDelivery = delivered, now
+	}
+}
+
+// lasts reports whether the other members have had the time to elect a master.
+func (i *isolation) lasts(now time.Time) bool {
+	return !i.since.IsZero() && now.Sub(i.since) > electionTime
+}
+
+// beginRound reports whether the clients must reconnect now.
+func (i *isolation) beginRound(now time.Time) bool {
+	pause := now.Sub(i.lastRound)
+	due := i.lasts(now) && (pause >= longestRoundPause || min(pause, now.Sub(i.lastDelivery)) >= roundPause)
+	if due {
+		i.lastRound = now
+	}
+	return due
+}
+
+// hearsTooFew reports whether this proxy reaches no master, while a silent proxy might reach one among silent nodes.
+func (c *Cluster) hearsTooFew(reports []*clusterv1.Proxy) bool {
+	isSilent := func(p *clusterv1.Proxy) bool { return !p.GetStopped() && !p.GetDraining() && !runs(p) }
+	mayHaveMaster := func(b *Broker) bool { return b.found.contacts.mostFellSilent(len(b.nodes.Storages)) }
+	return !slices.ContainsFunc(c.brokers, (*Broker).Up) && slices.ContainsFunc(reports, isSilent) &&
+		slices.ContainsFunc(c.brokers, mayHaveMaster)
+}
+
+func (c *Cluster) noteIsolated(isolated bool) {
+	switch {
+	case c.isolated.Swap(isolated) == isolated:
+	case isolated:
+		c.o.Log.Warn("most nodes are silent: this proxy serves stored messages, and makes its clients try other proxies")
+	default:
+		c.o.Log.Info("this proxy is no longer isolated")
+	}
+}
