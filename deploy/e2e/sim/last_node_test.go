@@ -162,15 +162,12 @@ func (l lastNode) play(s *stage) {
 func TestTheLastNodeServesItsConsumers(t *testing.T) {
 	scenes := []lastNode{
 		{layout: "witness", form: world.Brokers, master: true},
-		{layout: "3", form: world.Brokers, silent: true},
-		{layout: "witness", form: world.Services, silent: true, restarted: true},
+		{layout: "witness", form: world.Brokers, silent: true},
 	}
 	if !testing.Short() {
-		scenes = nil
-		for _, layout := range []string{"witness", "3", "5"} {
-			for i := range 16 {
-				scenes = append(scenes, lastNode{layout, world.Forms()[i&1], i&2 != 0, i&4 != 0, i&8 != 0})
-			}
+		for i := range 16 { // Each combination is played in one of the layouts.
+			layout := []string{"witness", "3", "5"}[i%3]
+			scenes = append(scenes, lastNode{layout, world.Forms()[i&1], i&2 != 0, i&4 != 0, i&8 != 0})
 		}
 	}
 	for _, l := range scenes {

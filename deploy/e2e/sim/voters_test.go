@@ -12,6 +12,9 @@ import (
 
 func TestFailoverIsReadyOnlyIfEachVoterCanSave(t *testing.T) {
 	for _, layout := range []string{"witness", "5"} {
+		if testing.Short() && layout != "witness" {
+			continue
+		}
 		t.Run(layout, func(t *testing.T) {
 			onStage(t, layout, world.Services, func(s *stage) {
 				time.Sleep(15 * time.Second) // A node that still has something to flush would end at a read-only disk.

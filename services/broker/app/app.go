@@ -90,10 +90,12 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 	if err != nil {
 		return nil, err
 	}
+	var isLast atomic.Bool
 	early := &earlyStop{log: env.Logger}
 	front, err := buildPart(ctx, env, quiet, proxy.SpecBeside(proxy.Node{
 		BrokerName: c.Storage.BrokerName, ID: c.Storage.BrokerID, Address: c.Storage.Advertise, Peers: c.Storage.HA.Peers,
 		FailsOver: c.Storage.HA.Failover, ShutdownTimeout: env.Budget, ActorBudget: env.ActorBudget(), Stop: early.stop,
+		SetLast: isLast.Store,
 	}), &c.Proxy)
 	if err != nil {
 		return nil, err
@@ -101,7 +103,7 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 	if err := id.save(); err != nil {
 		return nil, err
 	}
-	env.SetReady(unlessCutOff(front, readyOnce(messages, tables, front)))
+	env.SetReady(withProxyVerdict(front, isLast.Load, readyOnce(messages, tables, front)))
 	own := []service.Actor{{Name: "quiet start", Run: quiet.run}, {Name: "announce", Run: func(ctx context.Context) error {
 		announce(ctx, c, env)
 		<-ctx.Done()
@@ -123,11 +125,15 @@ func announce(ctx context.Context, c *Config, env *service.Env) {
 	}
 }
 
-// unlessCutOff is ready, but fails while the proxy cannot reach a master that serves.
-func unlessCutOff(front part, ready func(context.Context) error) func(context.Context) error {
+// withProxyVerdict is ready, but fails while the proxy cannot reach a master that serves. It passes at the last node of
+// a broker group, which finds no master after a restart, and which a balancer must still offer to consumers.
+func withProxyVerdict(front part, isLast func() bool, ready func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
-		if err := front.env.Ready(ctx); errors.Is(err, proxy.ErrCutOff) {
+		switch err := front.env.Ready(ctx); {
+		case errors.Is(err, proxy.ErrCutOff):
 			return fmt.Errorf("%s: %w", front.env.Name, err)
+		case err == nil && isLast():
+			return nil
 		}
 		return ready(ctx)
 	}

@@ -82,7 +82,10 @@ func buildBeside(ctx context.Context, c *Config, env *service.Env, node *Node) (
 	}
 	behind = append(behind, service.Actor{Name: "guard", Run: gate.Run}, service.Actor{Name: "accounts", Run: accounts.Run},
 		service.Actor{Name: "reach", Run: func(ctx context.Context) error {
-			return announcer.WatchMasters(ctx, shared.Delivered.Load, func(l route.Leave) { leave(l, server, front) })
+			return announcer.WatchMasters(ctx, shared.Delivered.Load, func(l route.Leave) {
+				leave(l, server, front)
+				node.noteIfLast(cluster)
+			})
 		}},
 		service.Actor{Name: "announce", Run: announcer.Run}, service.Actor{Name: "renewals", Run: messaging.RenewForSilent})
 	return slices.Concat(behind, front.actors(server), []service.Actor{
@@ -94,12 +97,18 @@ func buildBeside(ctx context.Context, c *Config, env *service.Env, node *Node) (
 // ErrCutOff is why a proxy is not ready while it cannot reach a master that serves.
 var ErrCutOff = route.ErrCutOff
 
+func (n *Node) noteIfLast(cluster *route.Cluster) {
+	if n != nil {
+		n.SetLast(cluster.ServesAsLast(n.BrokerName))
+	}
+}
+
 // leave sends clients to other proxies, or takes that back. Classic clients stay connected if routes can name another
 // proxy, as this one may be their only name server.
 func leave(l route.Leave, server *grpcx.Server, front *classicFront) {
 	server.TurnAway(l.Left || l.Reconnect)
-	if l.Reconnect { // A closed connection is enough to move a classic client, and a refusal could fail its start.
-		front.TurnAway(true)
+	if l.Reconnect {
+		front.Reconnect()
 	}
 	front.HandOver(l.Successor)
 	front.TurnAway(l.Left && l.Successor == nil)

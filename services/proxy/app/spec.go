@@ -40,6 +40,8 @@ type Node struct {
 	// Stop stops and closes both services while the proxy serves on, and reports whether all went well. The proxy calls
 	// it at most once, after the process has begun to stop.
 	Stop func() bool
+	// SetLast is called about once a second, with true while a node stands in for a group that has lost its other nodes.
+	SetLast func(bool)
 }
 
 // SpecBeside describes the proxy of a broker.

@@ -61,6 +61,7 @@ type conn struct {
 	stalled *time.Timer // closes the connection; it runs during a write
 
 	routeDenied, routeUnknown atomic.Int64 // when a route was last denied, and last not known; Unix ns
+	goRoutes                  goRoutes
 
 	lines turn.Lines // of its sends
 	// abandonSends ends the sends that the client waits for. The others outlive the connection.

@@ -33,6 +33,9 @@ func (s *Server) route(ctx context.Context, r *request) (answer, error) {
 	if r.usesVIPChannel() && s.o.OldClient != nil {
 		s.o.OldClient()
 	}
+	if r.fromGo() && r.conn.goRoutes.keepsOld(name, s.core.RecentlyIsolated()) {
+		return answer{}, errKeepRoute
+	}
 	t, fallback, err := s.routed(ctx, name)
 	if err == nil {
 		t, err = s.core.ForRoute(ctx, t)

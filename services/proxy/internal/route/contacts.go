@@ -24,6 +24,7 @@ type contacts struct {
 	mu          sync.Mutex
 	silentSince map[string]time.Time // by the address of a storage; the witness has the empty address
 	hasWitness  bool
+	absent      []string // the storages at whose addresses no process answers
 }
 
 // note takes the result of a poll of a storage.
@@ -31,6 +32,10 @@ func (cs *contacts) note(addr string, st *client.NodeStatus, err error, now time
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	cs.set(addr, isSilence(err), now)
+	cs.absent = slices.DeleteFunc(cs.absent, func(other string) bool { return other == addr })
+	if isAbsence(err) {
+		cs.absent = append(cs.absent, addr)
+	}
 	if witness := st.GetFailover().GetWitness(); witness != nil {
 		cs.hasWitness = true
 		cs.set("", witness.GetReason() == reasonNoWitness, now)
@@ -54,6 +59,19 @@ func isSilence(err error) bool {
 		return !strings.Contains(err.Error(), "connection refused") && !strings.Contains(err.Error(), "no such host")
 	}
 	return err != nil && errdefs.ClassOf(err) == errdefs.DeadlineExceeded
+}
+
+// isAbsence reports whether no connection was made or no answer came. It is false if a process has rejected the call.
+func isAbsence(err error) bool {
+	return err != nil && (errdefs.ClassOf(err) == errdefs.DeadlineExceeded ||
+		slices.ContainsFunc([]string{"dial tcp", "no such host", "produced zero addresses", "deadline exceeded"},
+			func(text string) bool { return strings.Contains(err.Error(), text) }))
+}
+
+func (cs *contacts) countAbsent() int {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	return len(cs.absent)
 }
 
 // mostFellSilent reports whether so many members have fallen silent together that they could have a master by

@@ -17,6 +17,8 @@ const (
 	// roundPause is the time from a round, or from the last delivery, to the next round. A client may need long to get
 	// past silent addresses, so a consumer that works off a backlog is left alone for up to longestRoundPause.
 	roundPause, longestRoundPause = 30 * time.Second, 5 * time.Minute
+	// oldRouteLife is how long RocketMQ's name server goes on naming a master that has fallen silent.
+	oldRouteLife = 2 * time.Minute
 )
 
 // isolation decides when an isolated proxy makes its clients reconnect. The zero value is a proxy that is not isolated.
@@ -55,9 +57,26 @@ func (i *isolation) beginRound(now time.Time) bool {
 // hearsTooFew reports whether this proxy reaches no master, while a silent proxy might reach one among silent nodes.
 func (c *Cluster) hearsTooFew(reports []*clusterv1.Proxy) bool {
 	isSilent := func(p *clusterv1.Proxy) bool { return !p.GetStopped() && !p.GetDraining() && !runs(p) }
-	mayHaveMaster := func(b *Broker) bool { return b.found.contacts.mostFellSilent(len(b.nodes.Storages)) }
 	return !slices.ContainsFunc(c.brokers, (*Broker).Up) && slices.ContainsFunc(reports, isSilent) &&
-		slices.ContainsFunc(c.brokers, mayHaveMaster)
+		slices.ContainsFunc(c.brokers, (*Broker).mostFellSilent)
+}
+
+func (b *Broker) mostFellSilent() bool { return b.found.contacts.mostFellSilent(len(b.nodes.Storages)) }
+
+// RecentlyIsolated reports whether the routes that clients have may well be better than any that this proxy can give.
+func (c *Cluster) RecentlyIsolated() bool {
+	return !slices.ContainsFunc(c.brokers, (*Broker).Up) && slices.ContainsFunc(c.brokers, func(b *Broker) bool {
+		return b.Down() && b.mostFellSilent() && time.Since(*b.found.upAt.Load()) < oldRouteLife
+	})
+}
+
+// ServesAsLast reports whether a node stands in for a broker group because half of its storages or more are absent.
+// A node that its peers reject, as after a wrong change of its settings, does not count.
+func (c *Cluster) ServesAsLast(broker string) bool {
+	return slices.ContainsFunc(c.brokers, func(b *Broker) bool {
+		return (b.Name == broker || b.nodes.Unnamed) && b.found.standsIn.Load() && b.GoneForAll() &&
+			b.currentWord() == nil && 2*b.found.contacts.countAbsent() >= len(b.nodes.Storages)
+	})
 }
 
 func (c *Cluster) noteIsolated(isolated bool) {

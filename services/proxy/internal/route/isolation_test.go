@@ -1,9 +1,12 @@
 package route
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/tandemlog/tandem/pkg/client"
 )
 
 func TestWhenAnIsolatedProxyMakesItsClientsReconnect(t *testing.T) {
@@ -26,6 +29,32 @@ func TestWhenAnIsolatedProxyMakesItsClientsReconnect(t *testing.T) {
 		}
 		if !slices.Equal(rounds, tc.want) {
 			t.Errorf("%s: the rounds begin at %v, want %v", name, rounds, tc.want)
+		}
+	}
+}
+
+func TestOnlyANodeWhosePeersAreAbsentServesAsTheLast(t *testing.T) {
+	unreachable := client.ErrUnreachable.WithMsg
+	for name, tc := range map[string]struct {
+		err                error
+		masterServes, want bool
+	}{
+		"killed":            {unreachable("dial tcp 10.0.0.1:10911: connect: connection refused"), false, true},
+		"silent":            {context.DeadlineExceeded, false, true},
+		"cut off":           {context.DeadlineExceeded, true, false},
+		"wrong certificate": {unreachable("tls: failed to verify certificate"), false, false},
+		"running":           {nil, false, false},
+	} {
+		b := &Broker{Name: "a", nodes: Addresses{Storages: []string{"own", "peer"}}}
+		b.found.down.Store(true)
+		b.found.standsIn.Store(true)
+		b.found.upAt.Store(new(time.Time))
+		b.found.contacts.note("peer", nil, tc.err, time.Now())
+		if tc.masterServes {
+			b.found.served.Store(&servedWord{at: time.Now().Add(time.Hour)})
+		}
+		if c := (&Cluster{brokers: []*Broker{b}}); c.ServesAsLast("a") != tc.want || c.ServesAsLast("b") {
+			t.Errorf("%s: want %t for this broker group only", name, tc.want)
 		}
 	}
 }

@@ -119,11 +119,19 @@ func (c *Cluster) cutOff(own *clusterv1.Proxy, reports []*clusterv1.Proxy) (pati
 		if b.Up() {
 			return 0, false
 		}
-		if word := b.found.served.Load(); word != nil && time.Since(word.at) < 3*probeEvery {
+		if word := b.currentWord(); word != nil {
 			patience, yes = max(patience, electionTime, word.timeout+probeTimeout), true
 		}
 	}
 	return patience, yes
+}
+
+// currentWord returns nil unless a storage has just said that a master serves.
+func (b *Broker) currentWord() *servedWord {
+	if word := b.found.served.Load(); word != nil && time.Since(word.at) < 3*probeEvery {
+		return word
+	}
+	return nil
 }
 
 // reachesMore reports whether p reaches each master and each leader that own does, and a further one.
