@@ -100,7 +100,8 @@ func TestAProxyThatCannotReachAServingMasterLeaves(t *testing.T) {
 					heals = append(heals, cutBothWays(proxy)(m.Host))
 				}
 				s.await("the proxy is not ready", func() bool { return !s.ready(proxy) })
-				if got := s.routeAt(proxy, "orders").address; got == before {
+				own, _, _ := net.SplitHostPort(proxy.Address(world.ProxyPort))
+				if got := s.routeAt(proxy, "orders").address; strings.HasPrefix(got, own+":") {
 					t.Errorf("the route still names %s", got)
 				}
 				for _, other := range s.world.Proxies {
@@ -188,8 +189,8 @@ func TestAProxyStaysIfTheOthersMayBeLost(t *testing.T) {
 						lose(m)
 					}
 				}
-				for range 30 {
-					if time.Sleep(time.Second); !s.ready(s.slaves[0]) || !s.namesItself(s.slaves[0]) {
+				for second := range 30 { // Routes name the master's proxy until its silence is noticed.
+					if time.Sleep(time.Second); !s.ready(s.slaves[0]) || second > 5 && !s.namesItself(s.slaves[0]) {
 						t.Fatal("the proxy has left")
 					}
 				}
