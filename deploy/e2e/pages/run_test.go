@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/manual"
 	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
@@ -139,7 +140,7 @@ func play(t *testing.T, bin string, steps []step) error {
 			return fmt.Errorf("line %d: the commands have failed: %w\n%s\n%s",
 				s.line, errors.Join(ended, err), s.commands, output)
 		}
-		if line := firstMissing(s.output, string(output)); line != "" {
+		if line := manual.FirstMissing(s.output, string(output)); line != "" {
 			return fmt.Errorf("line %d: the output lacks %q:\n%s", s.line, line, output)
 		}
 	}

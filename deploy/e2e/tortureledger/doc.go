@@ -28,12 +28,10 @@
 //
 // With -scenes it plays an operator's tasks instead, with the default times:
 //
-//	replace             all three nodes are replaced under a client that was given only their addresses. No append fails,
-//	                    and its tail reads each entry once
-//	upgrade1, upgrade2  under the same load, a group of that release is upgraded node by node. A change of members is
+//	upgrade1, upgrade2  a group of that release is upgraded node by node, and no append fails. A change of members is
 //	                    refused until the last one is; then the group gets an id, and a member is replaced. It needs
 //	                    the Git history
-//	upgrade3 to 5       the same from releases 3 to 5, which refuse no change. From release 4 on, a group has an id
+//	upgrade3, upgrade4  the same from releases 3 and 4, which refuse no change. From release 4 on, a group has an id
 //	purge               -entries go through a log of -limit MiB while a follower is stopped. Files and memory stay bounded
 //	                    and the rate holds; the follower comes back by itself, and a restart is ready within 2 s
 //

@@ -27,8 +27,6 @@ type scene struct {
 func (s *scene) play(ctx context.Context, name string, size purgeSize) {
 	began := time.Now()
 	switch name {
-	case "replace":
-		s.replaceAll(ctx)
 	case "upgrade1":
 		s.upgrade(ctx, "495fd2d", true)
 	case "upgrade2":
@@ -37,8 +35,6 @@ func (s *scene) play(ctx context.Context, name string, size purgeSize) {
 		s.upgrade(ctx, "49120c69", false)
 	case "upgrade4":
 		s.upgrade(ctx, "07bc0d2e", false)
-	case "upgrade5":
-		s.upgrade(ctx, "aca3a0a5", false)
 	case "purge":
 		s.purge(ctx, size)
 	default:
@@ -111,19 +107,14 @@ func (s *scene) replace(ctx context.Context, i int) {
 	must.Do(old.Terminate(s.Patience))
 }
 
-// replaceAll replaces the founders one after another, under a client that was given no other address.
-func (s *scene) replaceAll(ctx context.Context) {
-	s.found(ctx, s.Bin)
-	s.underClients(ctx, copies, s.replace)
-}
-
 // upgrade takes a group of an old release to this one, node by node and on the same folders. If the release has
 // fixed members, they cannot change until the last one is upgraded.
 func (s *scene) upgrade(ctx context.Context, commit string, fixedMembers bool) {
 	old := must.Get(cluster.BuildCommit(ctx, filepath.Join(s.Dir, commit), commit, "ledger"))
 	s.found(ctx, old)
 	extra := s.spare(ctx, "extra")
-	s.underClients(ctx, copies+1, func(ctx context.Context, i int) {
+	load := harness.LedgerLoad{Client: s.client, Await: s.Await, PerStep: 200}
+	load.During(ctx, copies+1, func(ctx context.Context, i int) {
 		if i == copies {
 			s.awaitID(ctx)
 			s.replace(ctx, 0)

@@ -240,6 +240,8 @@ func table() map[string]string {
 		"deploy/e2e/cluster":                     "pkg gen faults internal/wait",
 		"deploy/e2e/internal/harness":            "pkg gen cluster internal/must internal/judge",
 		"deploy/e2e/internal/cgroup":             "",
+		"deploy/e2e/internal/manual":             "",
+		"deploy/e2e/procedures":                  "pkg clients cluster internal/harness internal/judge internal/machines internal/manual internal/must internal/steady internal/wait",
 		"deploy/e2e/internal/machines":           "",
 		"deploy/e2e/internal/light":              "pkg gen",
 		"deploy/e2e/scale":                       "pkg gen cluster faults rocketmq waiting internal/cgroup internal/harness internal/light internal/must internal/wait internal/judge",

@@ -22,6 +22,7 @@
 //     services/{storage,ledger,broker}/app/testdata/golden/releaseN-SERVICE.tar.gz, beside a text for Stored, and
 //     export its tables to services/configsync/app/testdata/releaseN. A ledger whose members change keeps their
 //     addresses, which the test's nodes dial: give it the ports 1 to 5 of loopback, in a network namespace.
-//  5. Add it to the scenes in deploy/e2e/tortureledger, to CONTRIBUTING.md, and to the table in UPGRADE.md.
+//  5. Let deploy/e2e/procedures upgrade from it, and give the release before it a scene in deploy/e2e/tortureledger.
+//     Add it to CONTRIBUTING.md, and to the table in UPGRADE.md.
 //  6. In the next commit, raise the number in pkg/version and in the chart, and give it a row in UPGRADE.md.
 package release

@@ -58,7 +58,7 @@ func configureDevice(device string, number int) string {
 		fmt.Sprintf("address add %s/24 dev %s", ipAddress(number), device),
 	}
 	for n := harnessNumber; n <= lastNumber; n++ {
-		lines = append(lines, fmt.Sprintf("neighbour add %s lladdr %s dev %s", ipAddress(n), hardwareAddress(n), device))
+		lines = append(lines, fmt.Sprintf("neigh add %s lladdr %s dev %s", ipAddress(n), hardwareAddress(n), device))
 	}
 	return strings.Join(append(lines, "END"), "\n")
 }

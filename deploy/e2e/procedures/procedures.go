@@ -1,0 +1,165 @@
+package main
+
+import (
+	"context"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+)
+
+// procedure is one of an operator's tasks.
+type procedure struct {
+	name string
+	// setup leads to the state in which the task begins. Other procedures put its sections to the test.
+	setup, task []section
+	// fromRelease5 says that the setup installs that release.
+	fromRelease5 bool
+	isLedger     bool
+	// sendsMayFail gives the reason why applications may see errors. Without one, no send may fail.
+	sendsMayFail string
+}
+
+// section is a part of a page that is followed in one terminal on each machine.
+type section struct {
+	page     string // below deploy/docs
+	headings []string
+	// renumbered repeats a ledger's example for later members: with 1, n1 takes the place of n0, and so on.
+	renumbered int
+	// event happens before the section, if it is set. reached checks the state after the section.
+	event, reached func(context.Context, *site)
+}
+
+func newSection(page string, reached func(context.Context, *site), headings ...string) section {
+	return section{page: page, headings: headings, reached: reached}
+}
+
+func (s section) after(event func(context.Context, *site)) section {
+	s.event = event
+	return s
+}
+
+// instructions reads the section from the pages in the folder docs.
+func (s section) instructions(docs string) []instruction {
+	text := renumber(string(must.Get(os.ReadFile(filepath.Join(docs, s.page)))), s.renumbered)
+	return must.Get(readInstructions(path.Base(s.page), text, s.headings))
+}
+
+// steps returns each step of the task once.
+func (p procedure) steps(docs string) (steps []step) {
+	for _, s := range p.task {
+		if s.renumbered == 0 {
+			for _, in := range s.instructions(docs) {
+				steps = append(steps, in.steps...)
+			}
+		}
+	}
+	return steps
+}
+
+const (
+	upgradePage = "UPGRADE.md"
+
+	routesAreLocal = "each proxy names itself in routes, as in release 5"
+	masterCrashes  = "the master crashes"
+)
+
+func allProcedures() []procedure {
+	return slices.Concat(serviceProcedures(), brokerProcedures(), pairProcedures(), ledgerProcedures())
+}
+
+func upgradeOf(name string, install section, headings ...string) procedure {
+	return procedure{
+		name: name, fromRelease5: true, sendsMayFail: routesAreLocal, setup: []section{install},
+		task: []section{
+			newSection(upgradePage, hasBackup, "Upgrade"), newSection(upgradePage, install.reached, headings...),
+		},
+	}
+}
+
+func brokerProcedures() []procedure {
+	const changePage, recoverPage = "guides/change-cluster.md", "guides/recover.md"
+	three, four := brokers("mq-0", "mq-1", "mq-2").check, brokers("mq-0", "mq-1", "mq-2", "mq-3").check
+	install := newSection("guides/install.md", three, "Install the brokers")
+	add := newSection(changePage, four, "Add a node")
+	upgrade := upgradeOf("upgrade", install, "Upgrade brokers")
+	share := section{
+		page: upgradePage, headings: []string{"Turn on shared routes"},
+		event: func(ctx context.Context, s *site) { s.demandRouteAdvice(ctx, true) },
+		reached: func(ctx context.Context, s *site) {
+			three(ctx, s)
+			s.demandRouteAdvice(ctx, false)
+		},
+	}
+	upgrade.task = append(upgrade.task, share)
+	return []procedure{
+		upgrade,
+		{name: "install", task: []section{install}},
+		{name: "add-node", setup: []section{install}, task: []section{add}},
+		{name: "remove-node", setup: []section{install, add}, task: []section{
+			newSection(changePage, three, "Remove a node").after(promote("mq-3")),
+		}},
+		{name: "replace-node", sendsMayFail: masterCrashes, setup: []section{install}, task: []section{
+			newSection(changePage, three, "Replace a machine or a disk").after(loseMaster),
+		}},
+		{name: "replace-two-nodes", sendsMayFail: masterCrashes, setup: []section{install}, task: []section{
+			newSection(recoverPage, three, "Replace both nodes").after(loseTwoNodes),
+		}},
+		{name: "force-last-node", sendsMayFail: masterCrashes, setup: []section{install}, task: []section{
+			newSection(recoverPage, sendsWork, "Go on with fewer machines").after(loseTwoNodes),
+			newSection(recoverPage, three, "Return to three nodes"),
+		}},
+	}
+}
+
+func pairProcedures() []procedure {
+	const page = "guides/install-pair.md"
+	pair := brokers("mq-0", "mq-1")
+	pair.witness = "mq-2"
+	install := newSection(page, pair.check,
+		"2. Write the configuration", "3. Start the witness", "4. Start the two nodes", "5. Check the pair")
+	drill := newSection(page, pair.check, "6. Test a failover")
+	return []procedure{
+		{name: "install-pair", sendsMayFail: masterCrashes, task: []section{install, drill}},
+		upgradeOf("upgrade-pair", install, "Upgrade brokers", "Upgrade a witness"),
+	}
+}
+
+func serviceProcedures() []procedure {
+	const page = "guides/install-services.md"
+	three, four := services("mq-0", "mq-1", "mq-2").check, services("mq-0", "mq-1", "mq-2", "mq-3").check
+	install, add := newSection(page, three, "Install the services"), newSection(page, four, "Add a node")
+	return []procedure{
+		{name: "remove-services", setup: []section{install, add}, task: []section{
+			newSection(page, three, "Remove a node").after(promote("mq-3")),
+		}},
+		{name: "add-services", setup: []section{install}, task: []section{add}},
+		{name: "install-services", task: []section{install}},
+		upgradeOf("upgrade-services", install, "Upgrade separate services"),
+	}
+}
+
+// ledgerHosts are enough machines to replace all three founders.
+func ledgerHosts() []string { return []string{"node0", "node1", "node2", "node3", "node4", "node5"} }
+
+func ledgerProcedures() []procedure {
+	const page = "guides/ledger.md"
+	install := newSection(page, members(ledgerHosts()[:3]...).check, "Start a ledger")
+	var changes []section
+	for i := range 3 {
+		changes = append(changes, newSection(page, members(ledgerHosts()[i+1:i+4]...).check, "Change the members"))
+		changes[i].renumbered = i
+	}
+	return []procedure{
+		{name: "install-ledger", isLedger: true, task: []section{install}},
+		{name: "change-ledger", isLedger: true, setup: []section{install}, task: changes},
+		{name: "upgrade-ledger", isLedger: true, fromRelease5: true, setup: []section{install}, task: []section{
+			newSection(upgradePage, install.reached, "Upgrade a ledger"), changes[0],
+		}},
+		{name: "recover-ledger", isLedger: true, setup: []section{install, changes[0]}, task: []section{
+			newSection(page, changes[0].reached, "Recover from the loss of a majority").after(loseLedgerMajority),
+		}},
+	}
+}

@@ -1,0 +1,183 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/internal/manual"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
+)
+
+// allNodes stands in a page's comment for the machines that store messages.
+const allNodes = "nodes"
+
+// workstation is the machine on which the operator runs tandemctl.
+const workstation = "workstation"
+
+// site is the machines of one trial, and the operator who follows the pages there.
+type site struct {
+	trial
+	hosts   []*host
+	limit   wait.Limit // of each command and each wait
+	release string     // whose files the operator has unpacked
+	// hasOmitted says that the operator has come to the step that the trial leaves out.
+	hasOmitted bool
+}
+
+func say(format string, args ...any) {
+	fmt.Println(time.Now().Format("15:04:05.0"), fmt.Sprintf(format, args...))
+}
+
+func (s *site) host(name string) *host {
+	i := slices.IndexFunc(s.hosts, func(h *host) bool { return h.Name == name })
+	must.Hold(i >= 0, "the procedure has no machine %s", name)
+	return s.hosts[i]
+}
+
+// started returns the units that should be running.
+func (s *site) started() (units []*unit) {
+	for _, h := range s.hosts {
+		for _, u := range h.units {
+			if u.process != nil {
+				units = append(units, u)
+			}
+		}
+	}
+	return units
+}
+
+// running returns the machines that run one of these units.
+func (s *site) running(units ...string) (names []string) {
+	for _, u := range s.started() {
+		if slices.Contains(units, u.name) {
+			names = append(names, u.host.Name)
+		}
+	}
+	return names
+}
+
+func (s *site) nodes() []string { return s.running("tandem", "tandem-storage") }
+
+func withPort(hosts []string, port string) (addresses []string) {
+	for _, name := range hosts {
+		addresses = append(addresses, name+":"+port)
+	}
+	return addresses
+}
+
+// tandemctl runs a command of the harness itself, apart from all machines, with the addresses of the running nodes.
+func (s *site) tandemctl(ctx context.Context, line string) (string, error) {
+	program := filepath.Join(s.Releases, thisRelease, "programs", "tandemctl")
+	cmd := exec.CommandContext(ctx, program, strings.Fields(line)...)
+	cmd.Env = []string{
+		"HOME=" + s.Dir, "TANDEMCTL_ADDR=" + strings.Join(withPort(s.nodes(), "8081"), ","),
+		"TANDEMCTL_LEDGER_ADDR=" + strings.Join(withPort(s.running(ledgerUnit), "20911"), ","),
+	}
+	output, err := cmd.CombinedOutput()
+	if err != nil {
+		err = fmt.Errorf("tandemctl %s: %w\n%s", line, err, output)
+	}
+	return string(output), err
+}
+
+var masterRow = regexp.MustCompile(`(\S+):10911 +\d+ +SYNC_MASTER +writable`)
+
+// master finds the master as a reader does.
+func (s *site) master(ctx context.Context) (name string) {
+	s.eventually(ctx, "a master", func(ctx context.Context) {
+		status, _ := s.tandemctl(ctx, "status") // a group in the middle of a change may have problems
+		row := masterRow.FindStringSubmatch(status)
+		must.Hold(row != nil, "the status is\n%s", status)
+		name = row[1]
+	})
+	return name
+}
+
+// eventually repeats a check until it holds.
+func (s *site) eventually(ctx context.Context, what string, check func(context.Context)) {
+	must.Do(s.limit.For(ctx, what, func(ctx context.Context) error { return must.Try(func() { check(ctx) }) }))
+}
+
+// follow does what one block says, on each of its machines in turn.
+func (s *site) follow(ctx context.Context, in instruction) {
+	for _, name := range s.order(ctx, in) {
+		output := ""
+		for _, step := range in.steps {
+			if step.place == s.Omit {
+				s.hasOmitted = true
+				continue
+			}
+			say("%s: %v", name, step)
+			must.In(step.place, func() { output += s.do(ctx, s.host(name), in, step.text) })
+		}
+		fmt.Print(output)
+		if line := manual.FirstMissing(in.output, output); line != "" && s.release == thisRelease {
+			must.Fail("%s: the output lacks %q:\n%s", in.steps[0].place, line, output)
+		}
+	}
+	// A program opens its ports sooner than a reader gets to the next block.
+	for _, u := range s.started() {
+		must.Do(s.limit.Until(ctx, "the port of "+u.String(), func() bool { return u.listens(ctx) }))
+	}
+}
+
+func (s *site) order(ctx context.Context, in instruction) []string {
+	names := slices.Clone(in.hosts)
+	if names[0] == allNodes {
+		names = s.nodes()
+	}
+	if in.masterLast {
+		master := s.master(ctx)
+		if i := slices.Index(names, master); i >= 0 {
+			names = append(slices.Delete(names, i, i+1), master)
+		}
+	}
+	return names
+}
+
+// do carries out one step, and returns its output.
+func (s *site) do(ctx context.Context, h *host, in instruction, text string) (output string) {
+	switch {
+	case in.edit != "":
+		h.edit(in.edit, text)
+	case in.shows != "":
+		isSame := reflect.DeepEqual(parseYAML(h.read(in.shows)), parseYAML(text))
+		must.Hold(isSame || s.release != thisRelease, "%s differs from the page", in.shows)
+	case strings.HasPrefix(text, "systemctl "):
+		if strings.HasPrefix(text, "systemctl restart") {
+			for _, u := range s.started() {
+				must.Hold(u.host == h || u.listens(ctx), "%s is restarted while %v is still down", h.Name, u)
+			}
+		}
+		command, _, _ := strings.Cut(text, " #")
+		h.systemctl(ctx, strings.Fields(command)[1:])
+	case statusCommand.MatchString(text) && !waitingCommand.MatchString(text):
+		// The nodes may need a moment to learn of the last step, so a reader would look again.
+		s.eventually(ctx, "the status", func(ctx context.Context) { output = h.shell(ctx, text, in.exitCode) })
+	default:
+		ctx, cancel := context.WithTimeout(ctx, s.limit.Patience)
+		defer cancel()
+		output = h.shell(ctx, s.withoutSSH(text), in.exitCode)
+	}
+	return output
+}
+
+// withoutSSH turns scp into cp, which reaches the files of other machines through /proc.
+func (s *site) withoutSSH(line string) string {
+	args, isCopy := strings.CutPrefix(line, "scp ")
+	if !isCopy {
+		return line
+	}
+	for _, h := range s.hosts {
+		args = strings.ReplaceAll(args, h.Name+":/", h.Path("/"))
+	}
+	return "cp " + args
+}

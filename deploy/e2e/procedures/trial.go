@@ -1,0 +1,124 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/machines"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
+	"github.com/tandemlog/tandem/pkg/client/ledger"
+)
+
+// greeting is the message or entry with which each install guide ends. It must outlast every procedure.
+const greeting = "hello"
+
+// trial is one play of a procedure. The harness passes it as JSON to an isolated copy of itself.
+type trial struct {
+	Procedure string
+	// Omit is the place of the step that is left out, if any.
+	Omit                string
+	Docs, Releases, Dir string
+	Patience            time.Duration
+	WithApplications    bool
+	// Clients are the commands that start RocketMQ's clients in the folder ClientsDir.
+	Clients    map[string][]string
+	ClientsDir string
+}
+
+// outcome is how a trial has ended.
+type outcome struct {
+	Failure    string
+	HasOmitted bool
+	Figures    string
+}
+
+func procedureNamed(name string) procedure {
+	all := allProcedures()
+	return all[slices.IndexFunc(all, func(p procedure) bool { return p.name == name })]
+}
+
+// play runs in the isolated process. It stops nothing, because all programs end with that process.
+func (t trial) play(ctx context.Context) (o outcome) {
+	syscall.Umask(0o022) // as root has it, so that the user tandem can read what the operator writes
+	p := procedureNamed(t.Procedure)
+	s := &site{trial: t, release: thisRelease, limit: wait.Limit{Patience: t.Patience, Pause: 200 * time.Millisecond}}
+	err := must.Try(func() {
+		switch rest := s.setUp(ctx, p); {
+		case !t.WithApplications:
+			s.playSections(ctx, rest...)
+		case p.isLedger:
+			s.playUnderLedgerLoad(ctx, rest)
+			o.Figures = "no append has failed"
+		default:
+			o.Figures = s.playUnderClients(ctx, rest, p.sendsMayFail)
+		}
+		read := "get --topic orders --raw"
+		if p.isLedger {
+			read = "ledger get --from first --raw"
+		}
+		must.Hold(strings.Contains(must.Get(s.tandemctl(ctx, read)), greeting), "the install guide's message is gone")
+	})
+	if o.HasOmitted = s.hasOmitted; err != nil {
+		o.Failure = fmt.Sprint(err)
+	}
+	return o
+}
+
+// setUp makes the machines, and follows the pages until applications can start. It returns the remaining sections.
+func (s *site) setUp(ctx context.Context, p procedure) []section {
+	network := must.Get(machines.NewNetwork(ctx, s.Dir))
+	names := []string{"mq-0", "mq-1", "mq-2", "mq-3"}
+	if p.isLedger {
+		names = ledgerHosts()
+	}
+	for _, name := range append(names, workstation) {
+		s.hosts = append(s.hosts, newHost(ctx, network, name, s.Dir, s.Releases))
+	}
+	s.host(workstation).shell(ctx, "ln -s ~/bin/tandemctl /usr/local/bin/", 0)
+	if len(p.setup) == 0 {
+		s.playSections(ctx, p.task[0])
+		return p.task[1:]
+	}
+	if p.fromRelease5 {
+		s.release = release5
+	}
+	s.playSections(ctx, p.setup...)
+	s.release = thisRelease
+	return p.task
+}
+
+func (s *site) playSections(ctx context.Context, sections ...section) {
+	for _, section := range sections {
+		for _, h := range s.hosts {
+			h.unpack(ctx, s.release)
+		}
+		if section.event != nil {
+			section.event(ctx, s)
+		}
+		for _, in := range section.instructions(s.Docs) {
+			s.follow(ctx, in)
+		}
+		section.reached(ctx, s)
+	}
+}
+
+// playUnderLedgerLoad plays sections under one client, which is given only the addresses of the present members.
+func (s *site) playUnderLedgerLoad(ctx context.Context, sections []section) {
+	client := must.Get(ledger.Dial(ledger.Options{Addresses: withPort(s.running(ledgerUnit), "20911")}))
+	load := harness.LedgerLoad{
+		Client: client, Await: s.limit.Until, PerStep: 50, Pause: 20 * time.Millisecond, Foreign: greeting,
+	}
+	if slices.ContainsFunc(sections, func(s section) bool { return s.event != nil }) {
+		// A ledger without a majority takes no appends, so the client works before the loss and after the recovery.
+		load.During(ctx, 0, nil)
+		s.playSections(ctx, sections...)
+		sections = nil
+	}
+	load.During(ctx, len(sections), func(ctx context.Context, i int) { s.playSections(ctx, sections[i]) })
+}
