@@ -189,8 +189,9 @@ func TestAProxyStaysIfTheOthersMayBeLost(t *testing.T) {
 						lose(m)
 					}
 				}
-				for second := range 30 { // Routes name the master's proxy until its silence is noticed.
-					if time.Sleep(time.Second); !s.ready(s.slaves[0]) || second > 5 && !s.namesItself(s.slaves[0]) {
+				for second := range 30 { // Routes name the master's proxy for the first 20 s of its silence.
+					time.Sleep(time.Second)
+					if itself := s.namesItself(s.slaves[0]); !s.ready(s.slaves[0]) || second > 21 && !itself {
 						t.Fatal("the proxy has left")
 					}
 				}

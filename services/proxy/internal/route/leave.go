@@ -20,8 +20,8 @@ import (
 )
 
 // A proxy that cannot reach a serving master leaves, so that its clients go to another proxy. It leaves on the word
-// of others: where no master serves at all, clients have nowhere better to go, and may read from a stand-in. A proxy that
-// gets no word at all does not leave; see isolation.go.
+// of others: where no master serves at all, clients have nowhere better to go, and may read from a stand-in. A proxy
+// that gets no word at all does not leave; see isolation.go.
 
 const (
 	// rememberEvery is how often a proxy that lacks nothing learns which other proxies there are.
