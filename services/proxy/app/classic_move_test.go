@@ -142,3 +142,14 @@ func TestTransactionsAreNotCheckedWhereTheProducerHasLeft(t *testing.T) {
 	moved.call(0, 35, fields{"clientID": moved.id, "producerGroup": r.name.GetName(), "consumerGroup": ""}, "")
 	producer.eventually(204, group, "", func(a reply) bool { return a.Code == 1 })
 }
+
+// After an error at the end of the stop, a client that has long had its new route would pause for 3 s.
+func TestAStoppingProxyEndsWaitingPullsWithoutAnError(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "NORMAL", func(c *Config) { c.DrainDelay, c.ShutdownTimeout = 6*time.Second, time.Minute })
+	c := r.classic().joinAs(pushing)
+	held := c.begin(11, pullFields(0, long), "")
+	c.call(0, 30, nil, "") // the pull has been read
+	r.must(r.running.Stop())
+	c.is(19, held())
+}

@@ -74,6 +74,10 @@ type holders struct {
 	groupIsDown bool
 }
 
+// shortenAfter is how long a stop has lasted before waiting pulls are answered early. A proxy that stops at once must
+// not do that, as the next pulls would be lost with their connections.
+const shortenAfter = 2 * time.Second
+
 // drainer returns the actor that stops first. It sends the clients elsewhere while the proxy still serves.
 func drainer(c *Config, env *service.Env, node *Node, announcer *route.Announcer, front *classicFront) service.Actor {
 	d := departure{log: env.Logger, limit: c.longestWait(node), look: func(ctx context.Context) holders {
@@ -92,6 +96,9 @@ func drainer(c *Config, env *service.Env, node *Node, announcer *route.Announcer
 		delay, cancel := context.WithTimeout(ctx, c.DrainDelay)
 		defer cancel()
 		announcer.BeginStop(ctx)
+		if max(d.limit, c.DrainDelay) > 2*shortenAfter {
+			defer time.AfterFunc(shortenAfter, front.ShortenPulls).Stop()
+		}
 		// A master that cannot hand over would only prolong the time in which its group takes no sends.
 		if node == nil || node.FailsOver || !announcer.IsBesideMaster(ctx) {
 			d.await(ctx)

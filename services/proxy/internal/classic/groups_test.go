@@ -25,3 +25,46 @@ func TestALongIDIsLeftOutAfterACoordinatorHasRefusedIt(t *testing.T) {
 		}
 	}
 }
+
+func TestAConnectionThatAMemberHasLeftDoesNotKeepItForEver(t *testing.T) {
+	b, now := new(broker), time.Now()
+	gs, g := newGroups(nil), &group{name: "G"}
+	p := &presence{group: g, member: &member{Puller: &configsyncv1.Puller{ClientId: "a"}}, usedAt: now}
+	gs.all["G"], g.presences = g, map[*conn]*presence{{only: b}: p}
+	isReportedAfter := func(silence time.Duration) bool {
+		gs.suspendSilent(now.Add(silence))
+		return len(g.report(b, now).GetPullers()) == 1
+	}
+	if !isReportedAfter(silenceTime-1) || isReportedAfter(silenceTime) {
+		t.Error("the member does not end after silenceTime")
+	}
+	if gs.noteUse(p, now.Add(silenceTime)); !isReportedAfter(silenceTime) {
+		t.Error("the member has returned, and is not reported")
+	}
+}
+
+func TestOnlyAFreshLockIsRenewedDuringAHandover(t *testing.T) {
+	now := time.Now()
+	for name, c := range map[string]struct {
+		held     heldLock
+		changing *time.Time
+		want     bool
+	}{
+		"a handover":         {heldLock{"a", "here", now}, &now, true},
+		"a crash":            {heldLock{"a", "here", now}, nil, false},
+		"a long handover":    {heldLock{"a", "here", now}, new(now.Add(-bridgeTime)), false},
+		"an old lock":        {heldLock{"a", "here", now.Add(-bridgedAge)}, &now, false},
+		"another owner":      {heldLock{"b", "here", now}, &now, false},
+		"another connection": {heldLock{"a", "there", now}, &now, false},
+	} {
+		b, gs := new(broker), newGroups(nil)
+		b.changingSince.Store(c.changing)
+		gs.all["G"] = &group{locks: map[lockedQueue]heldLock{{b, queue{"T", 0}}: c.held}}
+		req := &configsyncv1.LockQueuesRequest{
+			Group: "G", ClientId: "a", Address: "here", Renewal: true, Queues: []*configsyncv1.TopicQueue{{Topic: "T"}},
+		}
+		if gs.mayBridge(b, req, now) != c.want {
+			t.Errorf("%s: want %v", name, c.want)
+		}
+	}
+}
