@@ -148,7 +148,8 @@ func (c *Cluster) readLeftOvers(ctx context.Context, b *Broker, lags []*config.L
 	var h headReads
 	for _, l := range lags {
 		queued := l.GetLag() - l.GetRetries().GetMessages()
-		if queued <= 0 || l.GetMaxOffset() <= l.GetMinOffset() || rocketmq.IsInternalTopic(l.GetTopic()) {
+		if queued <= 0 || l.GetUnsubscribed() || l.GetMaxOffset() <= l.GetMinOffset() ||
+			rocketmq.IsInternalTopic(l.GetTopic()) {
 			continue
 		}
 		key, sum := queueKey{l.GetTopic(), l.GetQueueId()}, all.of(l.GetGroup())

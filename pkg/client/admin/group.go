@@ -103,7 +103,8 @@ type GroupQueue struct {
 	// LiteTopic is set where the queue is a lite topic of Topic. Subscribers then counts the members that get it.
 	LiteTopic   string `json:"liteTopic,omitempty"`
 	Subscribers int32  `json:"subscribers,omitempty"`
-	// InFlight is the part of Lag that was handed out.
+	// InFlight is the part of Lag that was handed out. It is -1 where classic consumers have lag, as only their proxies
+	// know the number; `mqadmin consumerProgress` shows it.
 	InFlight int32 `json:"inFlight"`
 	// WaitingRetries is the part of Lag that is not in the queue yet: retries that wait for their delay.
 	WaitingRetries int64 `json:"waitingRetries,omitempty"`

@@ -95,6 +95,7 @@ func examineGroup(d *GroupDescription, parts []In[*groupPart]) []Finding {
 	e.clientIDs()
 	e.topics()
 	e.subscriptions()
+	e.droppedTopics()
 	e.filters()
 	e.liteTopics()
 	e.queues()
@@ -283,7 +284,26 @@ func (e *examination) subscriptions() {
 	for _, topic := range slices.Sorted(maps.Keys(lags)) {
 		e.addAbout(FindingSubject{Topic: topic}, FindingNotSubscribed,
 			fmt.Sprintf("no member subscribes to %s, which has a lag of %s", topic, messages(lags[topic])),
-			"subscribe to it, or drop the lag: `tandemctl offset reset --group "+e.Group+" --topic "+topic+" --to next`")
+			subscribeAgain)
+	}
+}
+
+const subscribeAgain = "if the group still needs the topic, subscribe to it; the group then goes on at its offsets"
+
+// droppedTopics notes the topics with unread messages that the coordinators do not count as lag.
+func (e *examination) droppedTopics() {
+	unread := map[string]int64{}
+	for _, p := range e.parts {
+		for topic, n := range p.Value.dropped {
+			unread[topic] += n
+		}
+	}
+	for _, topic := range slices.Sorted(maps.Keys(unread)) {
+		if unread[topic] > 0 {
+			e.noteAbout(FindingSubject{Topic: topic}, FindingNotSubscribed,
+				fmt.Sprintf("no member subscribes to %s, so the lag leaves out %s there", topic, messages(unread[topic])),
+				subscribeAgain)
+		}
 	}
 }
 

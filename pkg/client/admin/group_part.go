@@ -40,6 +40,7 @@ type groupPart struct {
 	liteTopics []GroupQueue
 
 	queues   []GroupQueue
+	dropped  map[string]int64 // the unread messages in the topics to which no running member subscribes
 	removed  int64
 	retries  *configsyncv1.WaitingRetries // nil: none wait
 	lastDead *client.Head
@@ -108,7 +109,12 @@ func (p *groupPart) joinQueues() {
 	for _, l := range p.GetLockedQueues() {
 		locks[queueKey{l.GetQueue().GetTopic(), l.GetQueue().GetQueueId()}] = l
 	}
+	p.dropped = map[string]int64{}
 	for _, l := range p.lags {
+		if l.GetUnsubscribed() {
+			p.dropped[l.GetTopic()] += max(l.GetLag(), 0)
+			continue
+		}
 		key := queueKey{l.GetTopic(), l.GetQueueId()}
 		p.queues, p.removed = append(p.queues, p.queue(l, shared[key], locks[key])), p.removed+l.GetRemoved()
 		p.retries = cmp.Or(l.GetRetries(), p.retries)
@@ -134,6 +140,9 @@ func (p *groupPart) queue(l *config.Lag, shared *configsyncv1.GroupQueue, lock *
 	stalled := lock.GetStalled().AsDuration()
 	if floor := max(l.GetOffset(), l.GetMinOffset(), shared.GetFloor()); shared.GetOldest() == nil || lock != nil {
 		q.Oldest = &Unfinished{QueueOffset: floor, Progress: Progress{State: StateWaiting, Holder: lock.GetClientId()}}
+		if p.GetPullersServed() {
+			q.InFlight = -1
+		}
 	} else {
 		q.Oldest, stalled = unfinished(shared.GetOldest()), shared.GetStalled().AsDuration()
 		q.InFlight = shared.GetInFlight() + shared.GetDue()

@@ -63,6 +63,10 @@ func TestFindingsOfAGroup(t *testing.T) {
 		"a dead member":  {func(p *groupPart) { p.Members[0].Silence = durationpb.New(time.Minute) }, FindingSilent},
 		"another topic":  {func(p *groupPart) { p.Members[0] = reading("a", "U", "") }, FindingNotSubscribed},
 		"two filters":    {func(p *groupPart) { p.Members = append(p.Members, reading("b", "T", "paid")) }, FindingFiltersDiffer},
+		"a dropped topic": {func(p *groupPart) {
+			p.lags = []*configsyncv1.Lag{{Topic: "Old", Lag: 100, Removed: 5, Unsubscribed: true}}
+			p.joinQueues()
+		}, "note " + FindingNotSubscribed},
 		"both protocols": {func(p *groupPart) {
 			p.Members, p.Pullers = append(p.Members, reading("b", "T", "")), make([]*configsyncv1.Puller, 1)
 		}, FindingMixed},

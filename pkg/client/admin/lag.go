@@ -221,6 +221,7 @@ func (s *lagScan) next(ctx context.Context, limit int) (rows []In[*config.Lag]) 
 		return s.report(ctx, b, limit)
 	})
 	readers, last := reportedReaders(reports)
+	dropped := droppedReaders(reports)
 	if !s.filter.CommittedOnly && s.filter.LiteTopic == "" {
 		reports = scanStep(ctx, s, s.chosen, func(ctx context.Context, b *Broker) (lagReport, error) {
 			report := lagReport{reports[b.Name].rows, last}
@@ -232,11 +233,28 @@ func (s *lagScan) next(ctx context.Context, limit int) (rows []In[*config.Lag]) 
 	for _, r := range readers {
 		for _, b := range s.chosen {
 			for _, row := range reports[b.Name].rows[r] {
+				if dropped[r] {
+					row.Unsubscribed = true
+				}
 				rows = append(rows, In[*config.Lag]{b.Name, row})
 			}
 		}
 	}
 	return rows
+}
+
+// droppedReaders returns the readers whose running members have dropped the topic. That holds for all broker groups,
+// also for those in which the consumer group has no offset or no member.
+func droppedReaders(reports map[string]lagReport) map[topicReader]bool {
+	dropped := map[topicReader]bool{}
+	for _, report := range reports {
+		for r, rows := range report.rows {
+			if slices.ContainsFunc(rows, (*config.Lag).GetUnsubscribed) {
+				dropped[r] = true
+			}
+		}
+	}
+	return dropped
 }
 
 // reportedReaders returns the sorted readers up to the last one that all reports cover. If all reports reach the end

@@ -35,17 +35,18 @@ func readBacklogs(ctx context.Context, brokers []*Broker, topic string) ([]In[ba
 
 func newBacklog(rows []*config.Lag, queues map[string][]*client.Queue) backlog {
 	l := backlog{unsubscribed: map[string]int64{}}
-	sums, read := map[topicReader]LagSum{}, map[string]bool{}
+	sums, read := map[topicReader]int64{}, map[string]bool{}
 	for _, row := range rows {
 		r := readerOf(row.GetTopic(), row.GetGroup())
-		sums[r], read[row.GetTopic()] = sums[r].Plus(row), true
+		// A topic that the group has dropped counts too, as guards protect every unread message.
+		sums[r], read[row.GetTopic()] = sums[r]+max(row.GetLag(), 0), true
 		if lite := row.GetLite(); lite != nil {
 			l.unsubscribed[row.GetTopic()] = lite.GetUnclaimedMessages()
 		}
 	}
 	for r, sum := range sums {
 		topic, group := r.split()
-		l.waiting = append(l.waiting, Waiting{topic, group, sum.Lag})
+		l.waiting = append(l.waiting, Waiting{topic, group, sum})
 	}
 	for topic, stored := range queues {
 		unread := l.unsubscribed[topic]

@@ -79,10 +79,15 @@ func SumLag(rows []In[*config.Lag]) (sums []In[LagSum]) {
 	return sums
 }
 
-// Plus returns the sum with one more row. The names stay as they are.
+// Plus returns the sum with one more row. The names stay as they are. What is left in a topic that the group's running
+// members have dropped is no lag.
 func (s LagSum) Plus(row *config.Lag) LagSum {
 	if row.GetLag() < 0 {
 		s.Queues, s.Unknown = s.Queues+1, s.Unknown+1
+		return s
+	}
+	if row.GetUnsubscribed() {
+		s.Queues++
 		return s
 	}
 	queues, most := 1, row.GetLag()

@@ -243,7 +243,7 @@ func (t *tables) sumLags(last *tables, topics, groups subjects) {
 		for _, l := range rows {
 			s := groups.in(broker, l.GetGroup())
 			s.Queues++
-			if l.GetLag() < 0 {
+			if l.GetLag() < 0 || l.GetUnsubscribed() {
 				continue
 			}
 			s.Lag += l.GetLag()

@@ -141,7 +141,7 @@ func topicPage(r *http.Request, v *view) (page, error) {
 		}
 		for _, l := range t.lagRows.rows[broker] {
 			if l.GetTopic() == s.Name {
-				groups.in(broker, l.GetGroup()).Lag += max(0, l.GetLag())
+				groups.in(broker, l.GetGroup()).Lag += admin.LagSum{}.Plus(l).Lag
 				lags = append(lags, admin.In[*config.Lag]{Broker: broker, Value: l})
 			}
 		}

@@ -160,11 +160,13 @@ func (s *Service) lags(
 	if hasRetries {
 		bounds = s.retryBounds(topic, offsets, bounds)
 	}
+	unsubscribed := s.Coordinator.Unsubscribed(group, topic)
 	add := func(at entry.QueueOffset) {
 		b := bounds[at.Queue]
 		l := &configsyncv1.Lag{
 			Group: group, Topic: topic, QueueId: at.Queue, Offset: at.Offset, MinOffset: b.Min, MaxOffset: b.Max,
-			Hidden: config != nil && (at.Queue >= config.ReadQueues || config.Perm&entry.PermRead == 0),
+			Hidden:       config != nil && (at.Queue >= config.ReadQueues || config.Perm&entry.PermRead == 0),
+			Unsubscribed: unsubscribed,
 		}
 		if bounds == nil {
 			l.MinOffset, l.MaxOffset, l.Lag = -1, -1, -1

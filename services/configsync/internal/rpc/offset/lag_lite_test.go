@@ -112,6 +112,8 @@ func (*liteWorld) WasReset(context.Context, table.Reset, uint32) []string   { re
 
 func (*liteWorld) BetweenExpiries(_ context.Context, f func() error) error { return f() }
 
+func (*liteWorld) Unsubscribed(string, string) bool { return false }
+
 func listLag(t *testing.T, s *Service, req *configsyncv1.ListLagRequest) (all []*configsyncv1.Lag) {
 	t.Helper()
 	for {

@@ -112,8 +112,11 @@ func (s *Service) topicLags(ctx context.Context, ends *storage.TopicEnds, lite *
 func sumLags(group, topic string, lags []*configsyncv1.Lag) topicLag {
 	sum := topicLag{group: group, topic: topic}
 	for _, l := range lags {
-		sum.messages[left] += l.GetLag()
 		sum.ends += l.GetMaxOffset()
+		if l.GetUnsubscribed() { // no alert is to fire for a topic that the group has dropped
+			continue
+		}
+		sum.messages[left] += l.GetLag()
 		if delayed := l.GetLite().GetMostDelayed(); len(delayed) > 0 {
 			if stored := delayed[0].GetOldestStored(); stored != nil {
 				sum.oldest = stored.AsTime().UnixMilli()

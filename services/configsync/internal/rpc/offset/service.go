@@ -78,6 +78,8 @@ type Coordinator interface {
 	BetweenExpiries(ctx context.Context, f func() error) error
 	// Account returns the messages that a group has left in a queue, and those that retention has taken from it.
 	Account(group, topic string, at entry.QueueOffset, b storage.Bounds) (lag, removed int64)
+	// Unsubscribed reports whether a group has members, and none of them subscribes to a topic.
+	Unsubscribed(group, topic string) bool
 	// LiteSubscriptions returns the lite topics of a parent that the members of a group have subscribed to.
 	LiteSubscriptions(group, parent string) []string
 	// DescribeLite adds to each of these lite topics its subscribers in a group, and what is in flight there.

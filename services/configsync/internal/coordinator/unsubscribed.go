@@ -1,0 +1,49 @@
+package coordinator
+
+import (
+	"slices"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+)
+
+// Unsubscribed reports whether a group has members, and none of them subscribes to a stored topic. As in RocketMQ, what
+// is left in such a topic does not count as the group's lag. In doubt the result is false, and retries always count.
+func (c *Coordinator) Unsubscribed(name, topic string) bool {
+	s := c.session.Load()
+	if s == nil || isRetry(topic) {
+		return false
+	}
+	hasPullers, isPulled := s.pullers.maySubscribe(name, topic)
+	hasMembers, isShared := s.membersMaySubscribe(name, topic)
+	return (hasPullers || hasMembers) && !isPulled && !isShared
+}
+
+// maySubscribe reports whether a group has pullers, and whether one of them may subscribe to a topic.
+func (ps *pullers) maySubscribe(name, topic string) (some, may bool) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	g := ps.groups[name]
+	if g == nil {
+		return false, false
+	}
+	topics := g.topics()
+	fits := func(t *pulledTopic) bool { return t.GetTopic() == topic || t.GetTopic() == "" }
+	return len(topics) > 0, slices.ContainsFunc(topics, fits)
+}
+
+// membersMaySubscribe is maySubscribe for sharing members.
+func (s *session) membersMaySubscribe(name, topic string) (some, may bool) {
+	g := s.find(name)
+	if g == nil {
+		return false, false
+	}
+	defer g.mu.Unlock()
+	sub := g.topics[topic] // a member may ask for messages before its heartbeat names the topic
+	may = sub != nil && (sub.waiters.Len() > 0 || s.now()-sub.used < readingTime)
+	isOfTopic := func(x *configsyncv1.Subscription) bool { return x.GetTopic() == topic }
+	for _, m := range g.members {
+		may = may || len(m.subscriptions) == 0 || len(m.subscriptions) >= maxKept ||
+			slices.ContainsFunc(m.subscriptions, isOfTopic)
+	}
+	return len(g.members) > 0, may
+}
