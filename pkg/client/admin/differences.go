@@ -153,8 +153,16 @@ func closedToSends(copies []In[tableCopy], ownNames []string, counts map[string]
 		}
 		slices.Sort(closed)
 		p := tableFinding{Problem: Problem{Code: "BROKER_GROUP_READ_ONLY", Broker: t.Broker, kind: closedGroup}}
+		mark := t.Value.topics[rocketmq.TopicWiped]
 		switch retiring := t.Value.topics[RetiringTopic] != nil; {
-		case config.Wipes(t.Value.topics[rocketmq.TopicWiped]):
+		case mark.GetSysFlag() != 0: // the proxies save there the bits that brokerPermission lacks, shifted by one
+			p.Reason, p.Notice = "routes lead no producer to the broker group, because of brokerPermission", retiring
+			if mark.GetSysFlag()<<1&permRead != 0 {
+				p.Code, p.kind = "BROKER_GROUP_NOT_READABLE", ownCause
+				p.Reason, p.Notice = "brokerPermission keeps consumers from the broker group", false
+			}
+			p.Remedy = "`mqadmin updateBrokerConfig -b ADDRESS -k brokerPermission -v 6` takes that back"
+		case config.Wipes(mark):
 			p.Reason, p.Notice = "routes lead no producer to the broker group, after wipeWritePerm", retiring
 			p.Remedy = "`mqadmin addWritePerm -b " + t.Broker + "` takes that back"
 		case !open && !retiring && len(closed) > 0:

@@ -54,8 +54,8 @@ func refusals() map[string]refusal {
 		"authorizationEnabled":  {off, ownRights, useRights},
 		"brokerPermission": {
 			[]string{"6", "7"},
-			"a broker cannot be closed for reads or writes as a whole",
-			"remove the key, and close its topics with `tandemctl topic update --perm`",
+			"the permission is saved with the topics of a broker group, not in a file",
+			"remove the key, and use `mqadmin updateBrokerConfig` or `tandemctl topic update --perm`",
 		},
 		"rejectTransactionMessage": {off, "transactional messages cannot be refused", "remove the key to allow them"},
 

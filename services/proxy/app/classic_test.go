@@ -304,7 +304,7 @@ func TestBadClassicRequestsChangeNothing(t *testing.T) {
 		fields     fields
 		body, says string
 	}{
-		{3, 317, nil, "", "tandemctl offset lag"},
+		{3, 1006, nil, "", "tandemctl status"},
 		{3, 12345, nil, "", "12345 not supported"},
 		{16, 215, nil, "", "classic.allowAdmin"},
 		{13, 310, with(c.sendFields(), "e", "x"), "x", "e: "},

@@ -262,7 +262,7 @@ func classicRows(setup *classicClient) map[int32]*row {
 		needs{member, sub}, 400)
 	add(0, fields{"offset": offsetOf(stored)}, "", needs{getTopic}, 33)
 	add(0, fields{"statsName": "BROKER_PUT_NUMS", "statsKey": "c", "producerGroup": "producers"}, "", needs{getCluster},
-		28, 26, 907, 315, 328)
+		28, 26, 907, 315, 328, 317, 319)
 	add(1, nil, "", needs{getCluster}, 204) // no such producer group
 	add(0, nil, "", needs{getTopic}, 351, 202, 300)
 	add(0, fields{"consumerGroup": group}, "", needs{getGroup + "-classic"}, 208, 203)
@@ -280,7 +280,7 @@ func classicRows(setup *classicClient) map[int32]*row {
 	add(1, order, "", needs{getTopic}, 100) // these are not its queues
 	add(22, order, "", needs{getTopic}, 101)
 	add(0, order, "", needs{getTopic}, 102)
-	add(1, fields{"brokerName": "broker-c"}, "", needs{strings.Replace(getCluster, "Get", "Update", 1)}, 205, 327)
+	add(1, fields{"brokerName": "broker-c"}, "", needs{strings.Replace(getCluster, "Get", "Update", 1)}, 205, 327, 25)
 	add(0, fields{"topic": "$-gone"}, "", needs{"Delete Topic:$-gone"}, 215, 216)
 	add(0, nil, `{"groupName":"$-new"}`, needs{"Create Group:$-new"}, 200)
 	add(0, fields{"groupName": "$-gone"}, "", needs{"Delete Group:$-gone"}, 207)

@@ -88,7 +88,8 @@ func (s *Server) createUser(ctx context.Context, r *request) (answer, error) {
 	var u userData
 	r.decode(&u)
 	if strings.TrimSpace(u.Password) == "" {
-		r.fail(errdefs.Invalid("password", "is missing"))
+		r.fail(errdefs.Invalid("password", "is missing").
+			WithRemedy("give one; in place of `copyUser`, use `tandemctl rights export` and `tandemctl rights import`"))
 	}
 	name := cmp.Or(r.Fields["username"], u.Username)
 	if name == rights.Anonymous {

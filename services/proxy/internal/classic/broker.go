@@ -132,25 +132,6 @@ func (r *request) masterStatus(ctx context.Context) (*broker, *client.NodeStatus
 	return b, st, err
 }
 
-// brokerConfig answers with the RocketMQ settings whose values the proxy knows.
-func (s *Server) brokerConfig(ctx context.Context, r *request) (answer, error) {
-	b, st, err := r.masterStatus(ctx)
-	if err != nil {
-		return answer{}, err
-	}
-	settings := object{
-		"brokerClusterName": s.o.ClusterName, "brokerName": b.Name, "brokerId": 0,
-		"brokerRole": strings.TrimPrefix(st.GetRole().String(), "ROLE_"), "mappedFileSizeCommitLog": st.GetFileSize(),
-		"autoCreateTopicEnable": s.o.CreateTopics, "defaultTopicQueueNums": s.o.Queues, "maxMessageSize": s.o.MaxBody,
-		"enablePropertyFilter": true, "traceOn": true, "slaveReadEnable": false,
-	}
-	a := answer{fields: map[string]string{"version": "{}"}}
-	for _, name := range slices.Sorted(maps.Keys(settings)) {
-		a.body = fmt.Appendf(a.body, "%s=%v\n", name, settings[name])
-	}
-	return a, nil
-}
-
 // haStatus lists the slaves that are connected to the master.
 func (s *Server) haStatus(ctx context.Context, r *request) (answer, error) {
 	_, st, err := r.masterStatus(ctx)

@@ -8,6 +8,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // checkForbidden refuses a pull of a topic that the group may not read. As in RocketMQ, that holds only for a pull
@@ -20,12 +21,16 @@ func checkForbidden(group *config.Group, p *pull) error {
 		"see `tandemctl group get %[1]s`, and `tandemctl group update %[1]s --forbidden-topics`", p.group, p.topic)
 }
 
-// forbiddenSince is checkForbidden for a pull that has waited. Where the tables do not answer, the pull goes on.
+// forbiddenSince refuses a pull that was forbidden while it waited. Where the tables do not answer, the pull goes on.
 func (s *Server) forbiddenSince(p *pull) error {
+	ctx := s.boundedPull()
+	if p.broker.RefusesReads(ctx) {
+		return route.ErrClosed.With("broker", p.broker.Name)
+	}
 	if p.group == toolsGroup || p.subscription != nil {
 		return nil
 	}
-	group, _ := s.core.GroupAt(s.boundedPull(), p.broker.Broker, p.group)
+	group, _ := s.core.GroupAt(ctx, p.broker.Broker, p.group)
 	return checkForbidden(group, p)
 }
 

@@ -243,6 +243,8 @@ func (s *Server) mayPull(ctx context.Context, p *pull) error {
 			return nil // the pull waits at an empty queue
 		}
 		_, _, err = s.retryTopic(ctx, b, name)
+	case err == nil && id >= share.Readable && b.RefusesReads(ctx):
+		err = route.ErrClosed.With("broker", b.Name)
 	case err == nil && id >= share.Readable:
 		err = refuse(noPermission, "the topic %s may not be read, or has no read queue %d", topic, id)
 	}

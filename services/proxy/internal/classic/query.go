@@ -42,8 +42,8 @@ func (r *request) messageAt(
 			return nil, err
 		}
 	}
-	_, share, err := s.share(ctx, b, topic, func(_ route.Topic, share route.Share) bool { return share.Readable > 0 })
-	if err == nil && share.Readable == 0 {
+	_, share, err := s.share(ctx, b, topic, func(_ route.Topic, share route.Share) bool { return share.Searchable > 0 })
+	if err == nil && share.Searchable == 0 {
 		err = refuse(noPermission, "the topic %s may not be read", topic)
 	}
 	return stored, err

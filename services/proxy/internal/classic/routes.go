@@ -78,9 +78,9 @@ func (r *request) usesVIPChannel() bool {
 // permOf returns the permission of a share in a route. A consumer sends to its retry topic where its message lies.
 func permOf(t route.Topic, share route.Share) int32 {
 	if t.Offers(share) || isRetry(t.Name) {
-		return share.Config.GetPerm()
+		return share.Perm()
 	}
-	return share.Config.GetPerm() &^ permWrite
+	return share.Perm() &^ permWrite
 }
 
 // A producer hides why it has got no route, and asks for TBW102's route in its place. After a denial it gets one, so

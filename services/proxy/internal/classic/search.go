@@ -97,7 +97,7 @@ func (q *query) find(ctx context.Context, r *request, b *broker) ([]*client.Stor
 		err = best.byIndex(ctx, b)
 		return best.messages, err
 	}
-	for id := int32(0); id < share.Readable && err == nil; id++ {
+	for id := int32(0); id < share.Searchable && err == nil; id++ {
 		err = best.byTag(ctx, b, id)
 	}
 	if err != nil && ctx.Err() != nil {

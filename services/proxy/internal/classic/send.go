@@ -271,6 +271,8 @@ func (s *Server) destination(
 	}
 	switch {
 	case err != nil:
+	case share.RefusesSends():
+		err = route.ErrClosed.With("broker", b.Name)
 	case t.Accepting(share) == 0:
 		err = refuse(noPermission, "the topic may not be written; `tandemctl topic update %s --perm rw`", topic)
 	case !fits(t, share):

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -13,64 +13,64 @@ import (
 )
 
 // consumeStats gives a group's offsets in the topics that the request names, or else in those in which it has any.
-// Tools take the lag as the difference from the end, so the group's offset is shown as the end less its lag: that is
-// also right for gRPC consumers, and after retention. Waiting retries are shown as if they were in their queue.
+// As in RocketMQ, a topic that the running members have dropped is left out, unless topicList names it.
 func (s *Server) consumeStats(ctx context.Context, r *request) (answer, error) {
 	brokers, group, topic := r.brokers(), r.group("consumerGroup"), r.Fields["topic"]
 	if r.err != nil {
 		return answer{}, r.err
 	}
 	named := strings.FieldsFunc(r.Fields["topicList"], func(c rune) bool { return c == ';' })
+	withDropped := len(named) > 0
 	if len(named) == 0 && topic != "" {
 		named = []string{topic}
 	}
-	lags, errs := route.AskAll(brokers, func(b *broker) ([]*config.Lag, error) {
-		return r.lagsAt(ctx, b, group, named)
+	trails := s.trailsOnce(ctx, group)
+	rows, errs := route.AskAll(brokers, func(b *broker) ([]queueProgress, error) {
+		byTopic, err := b.lagsByTopic(ctx, group, named)
+		if err != nil {
+			return nil, err
+		}
+		if !withDropped {
+			maps.DeleteFunc(byTopic, isDropped)
+		}
+		return r.progressAt(ctx, b, group, byTopic, trails)
 	})
-	err := cmp.Or(errs...)
-	if err != nil {
+	if err := cmp.Or(errs...); err != nil {
 		return answer{}, err
 	}
-	var table byQueue
-	timed := 0
-	for i, b := range brokers {
-		for _, lag := range lags[i] {
-			end := lag.GetMaxOffset() + lag.GetRetries().GetMessages()
-			offset, last := end-lag.GetLag(), int64(0)
-			timed++
-			if timed <= maxTimed && lag.GetLite() == nil {
-				if last, err = b.storeTime(ctx, queue{lag.GetTopic(), lag.GetQueueId()}, offset-1); err != nil {
-					return answer{}, err
-				}
-			}
-			table.add(messageQueue{b.Name, lag.GetQueueId(), lag.GetTopic()}, object{
-				"brokerOffset": end, "consumerOffset": offset, "pullOffset": offset, "lastTimestamp": last,
-			})
-		}
-	}
 	tps, err := meanRate(ctx, brokers, readMessages, topic, group)
-	return table.answer(fmt.Sprintf(`"consumeTps":%.2f,`, tps)), err
+	return answer{body: statsBody(slices.Concat(rows...), tps)}, err
+}
+
+// topicLags has the rows of a group's lag, by topic.
+type topicLags = map[string][]*config.Lag
+
+func isDropped(_ string, lags []*config.Lag) bool {
+	return slices.ContainsFunc(lags, (*config.Lag).GetUnsubscribed)
+}
+
+// lagsByTopic returns a group's lag in these topics, or without any in the topics in which it has offsets.
+func (b *broker) lagsByTopic(ctx context.Context, group string, topics []string) (topicLags, error) {
+	byTopic, prefix := topicLags{}, ""
+	for _, topic := range topics {
+		byTopic[topic] = nil
+	}
+	if len(topics) == 1 {
+		prefix = topics[0]
+	}
+	err := b.Tables().Offsets().LagOfAllQueues(ctx, group, prefix, func(lag *config.Lag) error {
+		if lags, named := byTopic[lag.GetTopic()]; named || len(topics) == 0 {
+			byTopic[lag.GetTopic()] = append(lags, lag)
+		}
+		return nil
+	})
+	return byTopic, err
 }
 
 // lagsAt returns where a group stands in every read queue of its topics, as RocketMQ lists them: tools take an empty
 // answer for an error, and connectors begin at these offsets. Tools also fail at a topic that has no route.
-func (r *request) lagsAt(ctx context.Context, b *broker, group string, topics []string) (all []*config.Lag, _ error) {
-	byTopic, prefix := map[string][]*config.Lag{}, ""
-	if len(topics) == 1 {
-		prefix = topics[0]
-	}
-	found := slices.Clone(topics)
-	if err := b.Tables().Offsets().LagOfAllQueues(ctx, group, prefix, func(lag *config.Lag) error {
-		byTopic[lag.GetTopic()] = append(byTopic[lag.GetTopic()], lag)
-		if len(topics) == 0 {
-			found = append(found, lag.GetTopic())
-		}
-		return nil
-	}); err != nil {
-		return nil, err
-	}
-	slices.Sort(found)
-	for _, topic := range slices.Compact(found) {
+func (r *request) lagsAt(ctx context.Context, b *broker, group string, byTopic topicLags) (all []*config.Lag, _ error) {
+	for _, topic := range slices.Sorted(maps.Keys(byTopic)) {
 		if !r.who.SeesIn(group, topic) {
 			continue
 		}

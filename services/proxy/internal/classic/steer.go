@@ -37,6 +37,11 @@ func routeRequests() []kind {
 			right: updateCluster, about: "`addWritePerm`: put a broker group back into the producers' routes",
 		},
 		{
+			code: 25, name: "UPDATE_BROKER_CONFIG", handle: (*Server).updateBrokerConfig, changes: true,
+			right: updateCluster, instead: "topic update --perm",
+			about: "`updateBrokerConfig`: set `brokerPermission`; other keys are refused",
+		},
+		{
 			code: 100, name: "PUT_KV_CONFIG", handle: (*Server).putOrder, changes: true,
 			right: onKey().and(ifChanged), instead: "topic update --order",
 			about: "`updateTopic -o`, `updateOrderConf`: mark a topic as ordered; the value must list its write queues",
@@ -100,7 +105,8 @@ func onKey() right {
 // orderedTopic returns the topic of a request about orderNamespace, as all broker groups have it.
 func (s *Server) orderedTopic(ctx context.Context, r *request) (route.Topic, error) {
 	if namespace := r.text("namespace"); namespace != orderNamespace {
-		r.fail(refuse(notSupported, "the proxy keeps no entries of the namespace %.64q", namespace))
+		r.fail(refuse(notSupported, "the proxy keeps no entries of the namespace %.64q; keep them in your "+
+			"application's configuration, and mark ordered topics with `tandemctl topic update --order`", namespace))
 	}
 	name := r.topic("key")
 	if r.err != nil {

@@ -23,7 +23,8 @@ type kind struct {
 	changes bool
 	about   string // for the page
 	instead string // the command of tandemctl that does the same
-	lacks   string // the feature for which it is not supported
+	// replacement says what to do in place of a request that is not supported.
+	replacement string
 }
 
 // Codes of requests that the code names.
@@ -184,6 +185,14 @@ func brokerRequests() []kind {
 			code: 26, name: "GET_BROKER_CONFIG", handle: (*Server).brokerConfig,
 			right: getCluster, about: "`getBrokerConfig`, `exportConfigs`",
 		},
+		{
+			code: 319, name: "GET_NAMESRV_CONFIG", handle: (*Server).nameServerConfig,
+			right: getCluster, about: "`getNamesrvConfig`",
+		},
+		{
+			code: 317, name: "GET_BROKER_CONSUME_STATS", handle: (*Server).brokerConsumeStats,
+			right: getCluster, about: "`brokerConsumeStats`: get the offsets and lag of all consumer groups",
+		},
 		{code: 907, name: "GET_BROKER_HA_STATUS", handle: (*Server).haStatus, about: "`haStatus`", right: getCluster},
 		{
 			code: 315, name: "VIEW_BROKER_STATS_DATA", handle: (*Server).statsData,
@@ -318,50 +327,11 @@ func accountRequests() []kind {
 	}
 }
 
-func unsupportedRequests() []kind {
-	return []kind{
-		{code: 25, name: "UPDATE_BROKER_CONFIG", about: "`updateBrokerConfig`", right: anAccount},
-		{
-			code: 43, name: "GET_ALL_CONSUMER_OFFSET",
-			right: anAccount, about: "get all consumer offsets", instead: "config export",
-		},
-		{
-			code: 317, name: "GET_BROKER_CONSUME_STATS",
-			right: anAccount, about: "`brokerConsumeStats`", instead: "offset lag",
-		},
-		{code: 401, name: "SET_MESSAGE_REQUEST_MODE", about: "`setConsumeMode`", right: anAccount},
-		{code: 200050, name: "POP_MESSAGE", about: "POP consumption", right: anAccount},
-		lacking("static topics", 513, "UPDATE_AND_CREATE_STATIC_TOPIC"),
-		{
-			code: 200079, name: "TRIGGER_LITE_DISPATCH", right: anAccount, about: "`triggerLiteDispatch`",
-			lacks: "dispatch to trigger, as it offers each lite topic with messages to its subscribers",
-		},
-	}
-}
-
-// lacking is a request for a feature that Tandem does not have.
-func lacking(feature string, code int32, name string) kind {
-	return kind{code: code, name: name, about: feature, lacks: feature, right: anAccount}
-}
-
-// unknown stands for all codes that the table lacks, so that clients cannot add labels to the metrics.
-var unknown = &kind{name: "UNKNOWN_REQUEST", right: anAccount}
-
 func (s *Server) kindOf(code int32) *kind {
 	if k := s.requests[code]; k != nil {
 		return k
 	}
 	return unknown
-}
-
-func (k *kind) notSupported(code int32) error {
-	if k.lacks != "" {
-		return refuse(notSupported, "request type %d not supported: Tandem has no %s", code, k.lacks)
-	}
-	if k.instead != "" {
-		return refuse(notSupported, "request type %d not supported; use `tandemctl %s`", code, k.instead)
-	}
-	return refuse(notSupported, "request type %d not supported", code)
 }
 
 // failed returns the answer for an error.

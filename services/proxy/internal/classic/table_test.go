@@ -60,8 +60,8 @@ func supportPage() string {
 		fmt.Fprintf(&page, "\n## %s\n\n| Code | Request | Purpose | Needs |\n|---|---|---|---|\n", part.title)
 		for _, k := range part.kinds {
 			about := k.about
-			if k.handle == nil && k.instead != "" {
-				about += "; use `tandemctl " + k.instead + "`"
+			if k.handle == nil {
+				about += ": " + k.replacement
 			}
 			fmt.Fprintf(&page, "| %d | %s | %s | %s |\n", k.code, k.name, about, k.right.text)
 		}
@@ -86,6 +86,9 @@ func TestTheSupportPage(t *testing.T) {
 			t.Errorf("%d is listed twice", k.code)
 		}
 		seen[k.code] = true
+		if k.handle == nil && !strings.Contains(k.notSupported(k.code).Error(), "`tandemctl ") {
+			t.Errorf("the refusal of %s names no replacement", k.name)
+		}
 	}
 }
 

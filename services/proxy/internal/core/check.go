@@ -110,7 +110,11 @@ func (c *Core) TopicFor(ctx context.Context, name, kind string) (route.Topic, er
 // Readable returns a topic with only the shares that may be read, at least one.
 func (c *Core) Readable(ctx context.Context, name string) (route.Topic, error) {
 	t, err := c.Topic(ctx, name)
+	permitted := slices.ContainsFunc(t.Shares, func(s route.Share) bool { return s.Searchable > 0 })
 	t.Shares = slices.DeleteFunc(t.Shares, func(s route.Share) bool { return s.Readable == 0 })
+	if err == nil && len(t.Shares) == 0 && permitted {
+		err = route.ErrClosed.With("topic", name)
+	}
 	if err == nil && len(t.Shares) == 0 {
 		err = errNotReadable.WithRemedy("permit it: `tandemctl topic update %s --perm rw`", name)
 	}

@@ -34,25 +34,23 @@ func DoAll[B any](brokers []B, do func(B) error) []error {
 // finding is what one broker group has of a topic.
 type finding struct {
 	cached[config.Topic]
-	wiped bool
+	closed closure
 }
 
 // findCached returns a finding, and true if it needs no wait for a lookup.
 func (b *Broker) findCached(name string, f freshness) (finding, bool) {
 	e, ok := b.topics.lookCached(name, f)
-	if !ok || e.value == nil || ofGroup(name) {
+	if !ok || e.value == nil {
 		return finding{cached: e}, ok
 	}
 	mark, ok := b.topics.lookCached(rocketmq.TopicWiped, f)
-	return finding{e, config.Wipes(mark.value)}, ok
+	return finding{e, closureOf(mark.value)}, ok
 }
 
-// find looks a topic and the mark of a wiped group up side by side.
+// find looks a topic and the mark of a closed group up side by side.
 func (b *Broker) find(ctx context.Context, name string, f freshness) (found finding) {
 	var mark sync.WaitGroup
-	if !ofGroup(name) {
-		mark.Go(func() { found.wiped = b.wiped(ctx, f) })
-	}
+	mark.Go(func() { found.closed = b.closure(ctx, f) })
 	found.cached = b.topics.look(ctx, name, f)
 	mark.Wait()
 	return found

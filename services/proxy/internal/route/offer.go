@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/tandemlog/tandem/pkg/client/config"
-	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
@@ -33,7 +32,8 @@ func (t Topic) Spares(b *Broker) bool {
 // Template returns the topic whose route classic producers take for one that does not exist yet.
 func (c *Cluster) Template(ctx context.Context, e *config.Topic) Topic {
 	shares, _ := AskAll(c.brokers, func(b *Broker) (Share, error) {
-		closed := b.wiped(ctx, c.at(b, current)) || c.retiring(ctx, b, c.at(b, current))
+		closed := b.closure(ctx, c.at(b, current))
+		closed.wiped = closed.wiped || c.retiring(ctx, b, c.at(b, current))
 		return shareOf(b, e, closed), nil
 	})
 	return Topic{Name: rocketmq.TopicAutoCreate, Shares: shares}
@@ -48,33 +48,6 @@ func (c *Cluster) retiring(ctx context.Context, b *Broker, f freshness) bool {
 	}
 	mark, _ := b.topics.get(ctx, rocketmq.TopicRetiring, f) // the creation reports an outage
 	return mark != nil
-}
-
-// wiped reports whether the group is between Wipe and Unwipe, as far as that is known.
-func (b *Broker) wiped(ctx context.Context, f freshness) bool {
-	mark, _ := b.topics.get(ctx, rocketmq.TopicWiped, f)
-	return config.Wipes(mark)
-}
-
-// Wipe takes the permission to write from the group's queues in the routes of all proxies. As in RocketMQ its topics
-// stay as they are, so it still stores what is sent to it.
-func (b *Broker) Wipe(ctx context.Context) error {
-	mark := &config.Topic{Name: rocketmq.TopicWiped, ReadQueues: 1, WriteQueues: 1, Perm: new(int32(0))}
-	if _, err := b.tables.Topics().Update(ctx, mark, nil, true, config.Condition{}); err != nil {
-		return err
-	}
-	b.wiped(ctx, certain) // so that the next send knows
-	return nil
-}
-
-// Unwipe takes Wipe back.
-func (b *Broker) Unwipe(ctx context.Context) error {
-	err := b.tables.Topics().Delete(ctx, rocketmq.TopicWiped, config.Condition{})
-	if err != nil && errdefs.ClassOf(err) != errdefs.NotFound {
-		return err
-	}
-	b.wiped(ctx, certain)
-	return nil
 }
 
 // Offered counts the topics whose routes Wipe changes.

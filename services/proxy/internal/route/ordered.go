@@ -60,7 +60,7 @@ func (t *Topic) takeNoted(b *Broker, unknown bool) bool {
 	e := proto.CloneOf(t.Shares[at].Config)
 	e.ReadQueues, e.WriteQueues, e.Perm = note.GetReadQueues(), note.GetWriteQueues(), new(note.GetPerm())
 	e.Order = e.GetOrder() || note.GetOrdered() && !config.Ordered(e)
-	t.Shares[at] = shareOf(b, e, false)
+	t.Shares[at] = shareOf(b, e, closure{})
 	return true
 }
 

@@ -76,7 +76,11 @@ func TestFailedBrokerGroupIsAvoidedForAWhile(t *testing.T) {
 		expect := func(want string) {
 			t.Helper()
 			got := ""
-			for _, s := range usable([]Share{{a, 1, 1, nil, 1}, {b, 1, 1, nil, 1}, {readOnly, 1, 0, nil, 0}}) {
+			for _, s := range usable([]Share{
+				{Broker: a, Readable: 1, Writable: 1, targets: 1},
+				{Broker: b, Readable: 1, Writable: 1, targets: 1},
+				{Broker: readOnly, Readable: 1, Writable: 0, targets: 0},
+			}) {
 				got += s.Name
 			}
 			if got != want {

@@ -56,7 +56,10 @@ func (c *Cluster) Send(ctx context.Context, t Topic, batch Batch) (*Broker, []*c
 	if queues(t.Shares) == 0 { // all its broker groups may be wiped, which changes only routes
 		t.Shares = slices.Clone(t.Shares)
 		for i, s := range t.Shares {
-			t.Shares[i] = shareOf(s.Broker, s.Config, false)
+			if s.RefusesSends() {
+				return nil, nil, ErrClosed.With("broker", s.Name)
+			}
+			t.Shares[i] = shareOf(s.Broker, s.Config, closure{})
 		}
 	}
 	if queues(t.Shares) == 0 {

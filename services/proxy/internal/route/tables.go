@@ -37,19 +37,25 @@ type Share struct {
 	// Readable and Writable count the queues, from 0 on, that permit it. A wiped broker group has none that is
 	// Writable.
 	Readable, Writable int32
+	// Searchable is Readable for the queries of tools, which brokerPermission does not forbid.
+	Searchable int32
 	// Config is the topic's entry in the table. It must not be changed.
 	Config *config.Topic
 
 	// targets counts the writable queues that sends go to: one beyond the topic's read queues would hide them.
 	targets int32
+	denied  int32 // see closure
 }
 
-func shareOf(b *Broker, e *config.Topic, wiped bool) Share {
-	s := Share{Broker: b, Config: e}
+func shareOf(b *Broker, e *config.Topic, closed closure) Share {
+	s := Share{Broker: b, Config: e, denied: closed.denied}
 	if e.GetPerm()&permRead != 0 {
-		s.Readable = e.GetReadQueues()
+		s.Searchable = e.GetReadQueues()
 	}
-	if e.GetPerm()&permWrite != 0 && !wiped {
+	if closed.denied&permRead == 0 {
+		s.Readable = s.Searchable
+	}
+	if e.GetPerm()&permWrite != 0 && !closed.wiped {
 		s.Writable, s.targets = e.GetWriteQueues(), min(e.GetWriteQueues(), max(e.GetReadQueues(), 1))
 	}
 	return s
@@ -73,6 +79,7 @@ type Topic struct {
 func (t Topic) Accepting(s Share) int32 {
 	permits := func(s Share) bool { return s.Config.GetPerm()&permWrite != 0 }
 	switch old := s.Config.GetGrace().GetWriteQueues(); {
+	case s.RefusesSends():
 	case permits(s) && s.Config.GetWriteQueues() > 0: // RocketMQ also takes a send to a queue that is only read
 		return max(old, s.Config.GetWriteQueues(), s.Config.GetReadQueues())
 	case permits(s):
@@ -169,7 +176,7 @@ func (c *Cluster) findFor(ctx context.Context, name string, f freshness, only *B
 			e.value = &config.Topic{Name: name, ReadQueues: 1, WriteQueues: 1, Perm: new(int32(permRead))}
 		}
 		if e.value != nil {
-			t.Shares = append(t.Shares, shareOf(b, e.value, e.wiped))
+			t.Shares = append(t.Shares, shareOf(b, e.value, e.closed.forTopic(name)))
 			t.Type = cmp.Or(t.Type, typeOf(e.value))
 		}
 	}

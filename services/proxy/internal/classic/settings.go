@@ -1,0 +1,82 @@
+package classic
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+)
+
+// This file has the requests that read and change RocketMQ's settings of a broker or a name server.
+
+// brokerConfig answers with the RocketMQ settings whose values the proxy knows.
+func (s *Server) brokerConfig(ctx context.Context, r *request) (answer, error) {
+	b, st, err := r.masterStatus(ctx)
+	if err != nil {
+		return answer{}, err
+	}
+	return settingsAnswer(object{
+		"brokerClusterName": s.o.ClusterName, "brokerName": b.Name, "brokerId": 0,
+		"brokerRole": strings.TrimPrefix(st.GetRole().String(), "ROLE_"), "mappedFileSizeCommitLog": st.GetFileSize(),
+		"autoCreateTopicEnable": s.o.CreateTopics, "defaultTopicQueueNums": s.o.Queues, "maxMessageSize": s.o.MaxBody,
+		"enablePropertyFilter": true, "traceOn": true, "brokerPermission": b.Permission(ctx),
+	}), nil
+}
+
+// nameServerConfig answers with the settings of RocketMQ's name server that describe the proxy. It needs no broker
+// group, as scripts use it as a health check of the name server alone.
+func (s *Server) nameServerConfig(_ context.Context, r *request) (answer, error) {
+	return settingsAnswer(object{
+		"listenPort": r.conn.local.Port(), "serverChannelMaxIdleTimeSeconds": int(idleTime.Seconds()),
+		"clusterTest": false, "enableControllerInNamesrv": false, "supportActingMaster": false,
+		"enableAllTopicList": true, "enableTopicList": true,
+	}), nil
+}
+
+func settingsAnswer(settings object) answer {
+	a := answer{fields: map[string]string{"version": "{}"}}
+	for _, name := range slices.Sorted(maps.Keys(settings)) {
+		a.body = fmt.Appendf(a.body, "%s=%v\n", name, settings[name])
+	}
+	return a
+}
+
+// updateBrokerConfig sets brokerPermission. At a port of several broker groups it is refused, as the tool means one.
+func (s *Server) updateBrokerConfig(ctx context.Context, r *request) (answer, error) {
+	perm, err := parsePermission(string(r.body))
+	r.fail(err)
+	b := r.broker()
+	if r.err != nil {
+		return answer{}, r.err
+	}
+	r.changed = append(r.changed, b.Name, "brokerPermission="+itoa(perm))
+	return answer{}, b.SetPermission(ctx, perm)
+}
+
+// parsePermission reads the lines key=value that tools send, and refuses every key but brokerPermission.
+func parsePermission(text string) (int32, error) {
+	perm := int32(-1)
+	for line := range strings.Lines(text) {
+		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+			continue
+		}
+		key, value, _ := strings.Cut(line, "=")
+		if strings.TrimSpace(key) != "brokerPermission" {
+			return 0, refuse(notSupported, "only brokerPermission can be changed at run time, not %.64q; %s", key, editFile)
+		}
+		n, err := strconv.ParseUint(strings.TrimSpace(value), 10, 3)
+		if err != nil {
+			return 0, errdefs.Invalid("brokerPermission", "%.64q is no number from 0 to 7", value).
+				WithRemedy("use 6 to permit all, 4 for reading only, or 2 for writing only")
+		}
+		perm = int32(n)
+	}
+	if perm < 0 {
+		return 0, errdefs.Invalid("body", "names no setting")
+	}
+	return perm, nil
+}
