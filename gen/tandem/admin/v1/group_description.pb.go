@@ -530,7 +530,7 @@ type GroupQueue struct {
 	Subscribers int32 `protobuf:"varint,5,opt,name=subscribers,proto3" json:"subscribers,omitempty"`
 	// The number of unfinished messages.
 	Lag int64 `protobuf:"varint,6,opt,name=lag,proto3" json:"lag,omitempty"`
-	// The part of `lag` that members have received.
+	// The part of `lag` that members have received. It is -1 where classic consumers have lag, as it is not known.
 	InFlight int32 `protobuf:"varint,7,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
 	// The part of `lag` that is not in the queue yet, because it waits for its next attempt.
 	WaitingRetries int64 `protobuf:"varint,8,opt,name=waiting_retries,json=waitingRetries,proto3" json:"waiting_retries,omitempty"`

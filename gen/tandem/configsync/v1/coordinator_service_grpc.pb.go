@@ -87,7 +87,7 @@ type CoordinatorServiceClient interface {
 	// tandem.admin.v1.MessageService.ResendDeadLetters does.
 	ResendDeadLetters(ctx context.Context, in *ResendDeadLettersRequest, opts ...grpc.CallOption) (*ResendDeadLettersResponse, error)
 	// RelayPullers is for a proxy whose clients are pullers. It names them as they come and go, and learns those of all
-	// proxies. The first response only has the epoch. When the stream breaks, its pullers stay for 40 s.
+	// proxies. The first response only has the epoch. When the stream breaks, its pullers stay for 70 s.
 	RelayPullers(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RelayPullersRequest, RelayPullersResponse], error)
 	// LockQueues gives a puller those of the queues that no other one of its group has, for 60 s, or takes them back.
 	// FAILED_PRECONDITION with LOCKS_UNKNOWN while a client of an earlier coordinator may hold the lock.
@@ -346,7 +346,7 @@ type CoordinatorServiceServer interface {
 	// tandem.admin.v1.MessageService.ResendDeadLetters does.
 	ResendDeadLetters(context.Context, *ResendDeadLettersRequest) (*ResendDeadLettersResponse, error)
 	// RelayPullers is for a proxy whose clients are pullers. It names them as they come and go, and learns those of all
-	// proxies. The first response only has the epoch. When the stream breaks, its pullers stay for 40 s.
+	// proxies. The first response only has the epoch. When the stream breaks, its pullers stay for 70 s.
 	RelayPullers(grpc.BidiStreamingServer[RelayPullersRequest, RelayPullersResponse]) error
 	// LockQueues gives a puller those of the queues that no other one of its group has, for 60 s, or takes them back.
 	// FAILED_PRECONDITION with LOCKS_UNKNOWN while a client of an earlier coordinator may hold the lock.

@@ -127,7 +127,8 @@ func (ps *pullers) rosterOf(g *pullGroup, now int64) *configsyncv1.PullerRoster 
 		}
 	}
 	for _, l := range g.lingering {
-		members = append(members, &configsyncv1.RosterMember{Puller: l.Puller, Absence: duration(now + lingerTime - l.until)})
+		absence := duration(now + lingerTime - l.until)
+		members = append(members, &configsyncv1.RosterMember{Puller: l.Puller, Absence: absence})
 	}
 	count := len(members)
 	// A proxy of release 5 could not tell the next coordinator that such a member has left meanwhile.

@@ -145,8 +145,8 @@ func (b *broker) relay(ctx context.Context) {
 	})
 }
 
-// awaitUse returns when this proxy has a classic client, or a roster shows that another proxy has a consumer. Until then
-// no consumer needs the coordinator, so failures are not reported, and no slave is made to stand in.
+// awaitUse returns when this proxy has a classic client, or a roster shows that another proxy has a consumer. Until
+// then no consumer needs the coordinator, so failures are not reported, and no slave is made to stand in.
 func (b *broker) awaitUse(ctx context.Context) {
 	var watcher sync.WaitGroup
 	defer watcher.Wait()

@@ -64,7 +64,8 @@ func (s *Server) brokerConsumeStats(ctx context.Context, r *request) (answer, er
 		texts, total.lag, total.inFlight = append(texts, g.text), total.lag+g.lag, total.inFlight+g.inFlight
 	}
 	address, _ := json.Marshal(r.conn.address(b)) // a string
-	return answer{body: fmt.Appendf(nil, `{"brokerAddr":%s,"consumeStatsList":[%s],"totalDiff":%d,"totalInflightDiff":%d}`,
+	return answer{body: fmt.Appendf(nil,
+		`{"brokerAddr":%s,"consumeStatsList":[%s],"totalDiff":%d,"totalInflightDiff":%d}`,
 		address, bytes.Join(texts, []byte(",")), total.lag, total.inFlight)}, nil
 }
 

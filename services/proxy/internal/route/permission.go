@@ -20,7 +20,7 @@ const (
 )
 
 // ErrClosed says that the brokerPermission of a broker group forbids a request.
-var ErrClosed = errdefs.New(errdefs.PermissionDenied, "NO_PERMISSION", "the broker group's brokerPermission forbids this").
+var ErrClosed = errdefs.New(errdefs.PermissionDenied, "NO_PERMISSION", "brokerPermission forbids the request").
 	WithRemedy("permit it: `mqadmin updateBrokerConfig -b ADDRESS -k brokerPermission -v 6`")
 
 // closure is what the mark says. The zero value is an open broker group.
