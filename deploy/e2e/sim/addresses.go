@@ -92,7 +92,7 @@ func (e *episode) announce(ctx context.Context, successor *world.Machine) {
 }
 
 func (e *episode) restart(m *world.Machine) {
-	h := e.begin(m.Name+" restarts with the new address", m)
+	h := e.begin(m.Name+" restarts with new addresses", m)
 	h.heal = inTurn(each(m.Services, (*world.Service).Terminate)...)
 	for _, s := range m.Services {
 		s.AwaitEnd()

@@ -1,9 +1,14 @@
 package sim
 
 import (
+	"context"
+	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
 )
 
@@ -15,4 +20,62 @@ func (r *run) isHarmed(addr string) bool {
 	})
 	defer r.now.lock()()
 	return i < 0 || r.now.harmed(r.world.Machines[i]) // an unknown address is that of a machine that was replaced
+}
+
+// operatorCases say what the operator does to running applications in a run.
+type operatorCases struct {
+	// changes of topics and groups, and resends of dead letters, go on under faults.
+	changes, resends bool
+	// The others follow the first episode: a topic is deleted and created again, or a broker group comes or goes.
+	recreates, adds, retires bool
+}
+
+// chooseCases has dice of its own, so that it changes no plan of faults.
+func chooseCases(o Options, stream uint64) operatorCases {
+	dice := rand.New(rand.NewPCG(o.Seed, ^stream))
+	c := operatorCases{changes: dice.IntN(2) == 0, resends: dice.IntN(2) == 0, recreates: dice.IntN(3) == 0}
+	if o.Layout.Groups > 1 && o.Duration > time.Minute && o.Seed%3 != 2 {
+		return operatorCases{resends: c.resends && o.Seed%3 == 0, adds: o.Seed%3 == 0, retires: o.Seed%3 == 1}
+	}
+	c.recreates = c.recreates && o.Duration > time.Minute
+	return c
+}
+
+// addressList returns the clients' list of proxies. With odd seeds it has IP addresses, unless these can change. A
+// classic client then has one connection to a proxy that is both its name server and its broker.
+func (r *run) addressList() (all []string) {
+	for _, m := range r.world.Proxies {
+		switch {
+		case r.cases.adds && r.groupOf(m) == r.world.Groups[1]: // the applications are older than that broker group
+		case r.Seed%2 == 1 && !r.Layout.Witness:
+			all = append(all, m.Address(world.ProxyPort))
+		default:
+			all = append(all, fmt.Sprint(m.Name, ":", world.ProxyPort))
+		}
+	}
+	return all
+}
+
+func (r *run) countCase(name, format string, args ...any) {
+	r.history.Count(name)
+	r.logFault("CASE", format, args...)
+}
+
+// playProcedure plays the run's procedure, if it has one, and reports whether the cluster is healthy afterwards.
+func (r *run) playProcedure(ctx context.Context) bool {
+	var procedure func(*episode, context.Context) error
+	switch {
+	case r.cases.adds:
+		procedure = (*episode).addBrokerGroup
+	case r.cases.retires:
+		procedure = (*episode).retireBrokerGroup
+	case r.cases.recreates:
+		procedure = (*episode).recreateTopic
+	default:
+		return true
+	}
+	if err := procedure(r.newEpisode(0), ctx); err != nil {
+		r.reportf(judge.CallFails, "the operator's procedure: %v", err)
+	}
+	return r.recover(ctx, nil)
 }

@@ -57,6 +57,9 @@ func (r *run) probe(ctx context.Context, g *world.Group, b *admin.Broker) {
 	p := storages.Producer(client.ProducerOptions{})
 	for n := 0; backoff.Sleep(ctx, lookInterval); n++ {
 		m := &client.Message{Topic: probeTopic, Body: []byte(probeTopic + " " + g.Name)}
+		if r.now.viewOf(g).retired {
+			m.Topic = retiredProbeTopic
+		}
 		if n%taggedOnceIn == 0 {
 			m.Tag = probeTag
 		}
@@ -75,6 +78,7 @@ func (r *run) probe(ctx context.Context, g *world.Group, b *admin.Broker) {
 func (r *run) observe(status *admin.Status, last time.Time) {
 	s := r.now
 	r.excuseGaps(status)
+	r.excuseNewGroup(status)
 	s.restartClocks(slices.DeleteFunc(slices.Clone(r.world.Machines), func(m *world.Machine) bool {
 		// A service whose fault is healed starts only when its last process has stopped.
 		return s.harmed(m) || !slices.ContainsFunc(m.Services, (*world.Service).Stopping)

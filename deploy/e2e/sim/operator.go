@@ -35,25 +35,35 @@ const (
 func (r *run) createTables(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, recoveryBound)
 	defer cancel()
-	create := func(topic *config.Topic, group *config.Group) error {
+	create := func(home *admin.Cluster, topic *config.Topic, group *config.Group) error {
 		for {
-			_, topicErr := r.cluster.TopicTable().Create(ctx, topic, admin.ChangeOptions{})
-			_, groupErr := r.cluster.GroupTable().Create(ctx, group, admin.ChangeOptions{})
+			_, topicErr := home.TopicTable().Create(ctx, topic, admin.ChangeOptions{})
+			_, groupErr := home.GroupTable().Create(ctx, group, admin.ChangeOptions{})
 			if err := errors.Join(topicErr, groupErr); err == nil || !backoff.Sleep(ctx, time.Second) {
 				return err
 			}
 		}
 	}
 	for _, s := range append(apps.Streams(), apps.Stream{Topic: probeTopic, Type: v2.MessageType_NORMAL}) {
-		topic, group := tablesOf(s)
-		if hours, own := r.ownHours[s.Topic]; own {
-			topic.Attributes["reserve.time"] = fmt.Sprint(hours)
+		topic, group := r.retainedTablesOf(s)
+		home, err := r.homeOf(s)
+		if err == nil {
+			err = create(home, topic, group)
 		}
-		if err := create(topic, group); err != nil {
+		if err != nil {
 			return fmt.Errorf("create the topic and the group %s: %w", s.Topic, err)
 		}
 	}
 	return nil
+}
+
+// retainedTablesOf adds the topic's own retention in this run, if it has one.
+func (r *run) retainedTablesOf(s apps.Stream) (*config.Topic, *config.Group) {
+	topic, group := tablesOf(s)
+	if hours, own := r.ownHours[s.Topic]; own {
+		topic.Attributes["reserve.time"] = fmt.Sprint(hours)
+	}
+	return topic, group
 }
 
 // tablesOf returns the topic and the group of a stream.
@@ -96,7 +106,7 @@ func (e *episode) operate(ctx context.Context) {
 		switch choice := rand.N(20); {
 		case r.world.Rights && rand.N(2) == 0:
 			r.changeAccount(call, "account-"+name)
-		case choice < 3:
+		case choice < 3 && r.world.ListsAllGroups(r.world.Proxies[0]):
 			r.createAtProxy(call, "topic-"+name, choice == 0)
 		case choice < 8:
 			if create(call, r, r.cluster.TopicTable(), newTopic("topic-"+name)) {
@@ -104,9 +114,9 @@ func (e *episode) operate(ctx context.Context) {
 			}
 		case choice < 12:
 			create(call, r, r.cluster.GroupTable(), &config.Group{Name: "group-" + name})
-		case choice < 17:
+		case choice < 16:
 			remove(call, r, r.cluster.TopicTable(), "topic-"+earlier)
-		case choice < 19:
+		case choice < 18:
 			remove(call, r, r.cluster.GroupTable(), "group-"+earlier)
 		default:
 			r.resetGroup(call)
@@ -165,6 +175,9 @@ func (r *run) resetAt(ctx context.Context, b *admin.Broker, reset judge.Reset) e
 		reset.Moves[o.GetQueueId()] = judge.Move{From: o.GetOldOffset(), To: o.GetNewOffset()}
 	}
 	r.logf("operator", "moves %s: %v; the peers that lack that: %v", reset.Topic, reset.Moves, lacking)
+	if err == nil {
+		r.history.Count("resets of " + reset.Topic)
+	}
 	r.history.Reset(reset)
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
@@ -66,6 +67,11 @@ type run struct {
 	restorer    *restorer
 	// ownHours has the topics with a retention of their own.
 	ownHours map[string]int
+
+	cases      operatorCases
+	groupAdded atomic.Bool
+	// change belongs to watch. It is nil while none is under way.
+	change *openChange
 }
 
 // Play plays one seed. It must be called in a bubble, and no goroutine is left when it returns, unless
@@ -102,7 +108,7 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	r := &run{
 		Options: o, timeline: newTimeline(o.Timeline), history: judge.New(),
 		dice: rand.New(rand.NewPCG(o.Seed, stream.Sum64())), transcripts: map[string]*transcript{},
-		restorer: newRestorer(),
+		restorer: newRestorer(), cases: chooseCases(o, stream.Sum64()),
 	}
 	archive := archives(o.Seed, stream.Sum64())
 	r.longArchive = archive && o.Duration >= longRun
@@ -116,8 +122,8 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	}
 	r.world = world.New(world.Options{
 		Layout: o.Layout, Form: o.Form, SyncFlush: r.dice.IntN(4) == 0, DiskSync: diskSync, Log: r.log,
-		Truncating: r.seeLogs,
-		Rights:     o.Seed%3 == 2, Retention: o.Seed%4 == 0, Spans: chooseSpans(o.Seed, stream.Sum64()),
+		Truncating: r.seeLogs, AddsGroup: r.cases.adds, LocalRoutes: o.Seed%5 == 0,
+		Rights: o.Seed%3 == 2, Retention: o.Seed%4 == 0, Spans: chooseSpans(o.Seed, stream.Sum64()),
 		Archive: archive, Auditor: auditor{r}, Expiry: r.longArchive && o.Seed%2 == 0,
 		WitnessSync: pick(r.dice, []time.Duration{0, 0, 0, 10, 100, 600}) * time.Millisecond,
 		Failed:      func(service string, err error) { r.reportf(judge.ProcessFails, "%s: %v", service, err) },
@@ -125,12 +131,8 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	r.now, r.clients = newSituation(r.world), r.world.Net.NewHost()
 	r.ownHours = r.chooseRetentions()
 	r.logSettings()
-	var proxies []string
-	for _, m := range r.world.Proxies {
-		proxies = append(proxies, fmt.Sprint(m.Name, ":", world.ProxyPort))
-	}
 	r.apps = apps.New(apps.Options{
-		Network: network.New(r.world.WithNames(r.clients.NewSockets())), Proxies: proxies, Harmed: r.isHarmed,
+		Network: network.New(r.world.WithNames(r.clients.NewSockets())), Proxies: r.addressList(), Harmed: r.isHarmed,
 		History: r.history, SlowConsumer: r.world.Retention, Absences: r.fallsBehind(), Log: r.log,
 		Dice: rand.New(rand.NewPCG(^o.Seed, stream.Sum64())),
 	})
@@ -149,7 +151,7 @@ func (r *run) logSettings() {
 	w := r.world
 	r.logFault("run", "seed %d, layout %s, form %s, SYNC_FLUSH %t, rights %t, retention %t, archive %t, expiry %t",
 		r.Seed, w.Layout.Name, w.Form, w.SyncFlush, w.Rights, w.Retention, w.Archive, w.Expiry)
-	r.logFault("run", "a sync of a separate witness takes %v", w.WitnessSync)
+	r.logFault("run", "a sync of a separate witness takes %v; routes are local: %t", w.WitnessSync, w.LocalRoutes)
 	r.logf("run", "the topics' own retentions in hours: %v", r.ownHours)
 	for _, m := range w.Machines {
 		r.logf("run", "%s is %s", m.Name, m.Host.Addr)
@@ -190,7 +192,7 @@ func (r *run) play(ctx context.Context) {
 	healthy := r.recover(ctx, nil)
 	all.Go(func() { r.apps.Run(ctx, sending.Done()) })
 	for n, end := 1, time.Now().Add(r.Duration); healthy && time.Now().Before(end); n++ {
-		healthy = r.playEpisode(ctx, n)
+		healthy = r.playEpisode(ctx, n) && (n > 1 || r.playProcedure(ctx))
 	}
 	if healthy {
 		r.loseForGood(ctx)
@@ -213,5 +215,6 @@ func (r *run) watch(ctx context.Context) {
 	})
 	beside.Go(func() { r.watchArchive(ctx) })
 	beside.Go(func() { r.consumeProbes(ctx) })
+	beside.Go(func() { r.tendApplications(ctx) })
 	r.monitor(ctx)
 }

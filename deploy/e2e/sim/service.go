@@ -188,7 +188,7 @@ func (s *situation) mustServeClients() bool {
 // hasLastNode reports whether clients reach a proxy and a node that the episode has not touched. That node has to
 // serve consumers, however many machines are lost.
 func (s *situation) hasLastNode() bool {
-	hasNode := func(g *world.Group) bool { return slices.ContainsFunc(g.Nodes, s.untouched) }
+	hasNode := func(g *world.Group) bool { return !s.views[g].retired && slices.ContainsFunc(g.Nodes, s.untouched) }
 	return slices.ContainsFunc(s.world.Groups, hasNode) && slices.ContainsFunc(s.world.Proxies, s.untouched) &&
 		!slices.ContainsFunc(s.world.Machines, s.crawls)
 }

@@ -46,6 +46,8 @@ type view struct {
 	disturbed time.Time
 	// forfeited is when a disk was last emptied or a node promoted without its master, and forced when by force.
 	forfeited, forced time.Time
+	// retired says that the group takes no more sends, so that it may have no message for a consumer.
+	retired bool
 	// best is the node that the manual says to promote: of those that answer, the one with the best log.
 	best *world.Machine
 }

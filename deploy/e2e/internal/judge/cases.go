@@ -12,10 +12,17 @@ type cases struct {
 	// wrongAnswers and commits have the times of these calls, by the message's id.
 	wrongAnswers map[string][]time.Time
 	commits      map[string]time.Time
+
+	deletions []*deletion
+	resends   map[string]time.Time // the last one, by the message's id
+	drained   map[string]time.Time // by broker group
 }
 
 func newCases() cases {
-	return cases{counts: map[string]int{}, wrongAnswers: map[string][]time.Time{}, commits: map[string]time.Time{}}
+	return cases{
+		counts: map[string]int{}, wrongAnswers: map[string][]time.Time{}, commits: map[string]time.Time{},
+		resends: map[string]time.Time{}, drained: map[string]time.Time{},
+	}
 }
 
 // Count notes that the run has met a case once more. The name is a noun in the plural.
@@ -64,6 +71,11 @@ func (h *History) arrives(at time.Time) bool {
 		}
 	}
 	return true
+}
+
+// wrongInCases returns what only the runs with these cases can do wrong.
+func (h *History) wrongInCases() []Finding {
+	return slices.Concat(h.unfiltered(), h.undeleted(), h.drainedTooSoon())
 }
 
 // unfiltered returns the messages that have passed a filter that rejects them.

@@ -47,8 +47,12 @@ const (
 	AckUndone Check = "ack-undone"
 	// ResetUndone: a message has not come again after a reset that all nodes have saved.
 	ResetUndone Check = "reset-undone"
-	// OldMessage: a group that starts at the latest message has got an old one.
+	// OldMessage: a group that starts at the latest message has got an old one, or one of a deleted topic has come.
 	OldMessage Check = "old-message"
+	// ResendLost: a dead letter was resent, and has not come again.
+	ResendLost Check = "resend-lost"
+	// DrainedTooSoon: a broker group has counted as drained, although a consumer group still needed it.
+	DrainedTooSoon Check = "drained-too-soon"
 	// TableUndone: a change of a topic, a group or an account is gone.
 	TableUndone Check = "table-undone"
 	// AccountsDiffer: the processes of a healthy cluster have different accounts, or report a problem with them.

@@ -33,7 +33,7 @@ func (h *History) Missing(s Stored) (all []Finding) {
 		skipped := m.consumed().IsZero() && !m.lostRetry() && !h.passedByReset(m) && !h.mayHaveExpired(m, s)
 		skipped = skipped && (removed || !s.Gaps || len(m.deliveries) == 0)
 		copies := len(s.Copies[m.ID])
-		open := copies > 0 && !s.Dead[m.ID] && !m.Unwanted
+		open := copies > 0 && !s.Dead[m.ID] && !m.Unwanted && !h.deletedWithTopic(m)
 		fate := Fate{Promise: PromiseIf(h.promised(m)), Copies: min(copies, 1), Owed: open && skipped && !removed}
 		all = append(all, h.judge(m, fate, s)...)
 		if open && skipped && removed {
@@ -44,7 +44,7 @@ func (h *History) Missing(s Stored) (all []Finding) {
 				m.ID, h.clock(m.sent), h.clock(r.Asked), h.clock(r.To)))
 		}
 	}
-	return slices.Concat(all, h.skippedBeforeRemoval(s, overtaken), h.skippedByAudiences(s))
+	return slices.Concat(all, h.skippedBeforeRemoval(s, overtaken), h.skippedByAudiences(s), h.lostResends())
 }
 
 func (h *History) judge(m *message, f Fate, s Stored) []Finding {
@@ -54,7 +54,8 @@ func (h *History) judge(m *message, f Fate, s Stored) []Finding {
 
 // promised reports whether a message must be in a queue in the end.
 func (h *History) promised(m *message) bool {
-	return !m.confirmed.IsZero() && (m.commit || !m.Transactional) && !m.mayBeLost() && !h.rolledBackByChecker(m)
+	return !m.confirmed.IsZero() && (m.commit || !m.Transactional) && !m.mayBeLost() &&
+		!h.rolledBackByChecker(m) && !h.deletedWithTopic(m)
 }
 
 // consumed returns when a listener first succeeded with the message; zero: never.
@@ -85,7 +86,7 @@ func (h *History) Wrong(s Stored) (all []Finding) {
 			all = append(all, h.undoneAck(m, copies[0])...)
 		}
 	}
-	return slices.Concat(all, h.outOfOrder(s), h.passedOver(), h.unsubscribed(), h.unfiltered())
+	return slices.Concat(all, h.outOfOrder(s), h.passedOver(), h.unsubscribed(), h.wrongInCases())
 }
 
 func mostInOneGroup(brokers []string) (most int) {

@@ -95,7 +95,7 @@ func (h *History) lackingTopics(r Restore, name string) []Finding {
 		if record.Offset >= r.TablesEnd || r.Topics[record.Topic] {
 			continue
 		}
-		if m := h.byID[record.ID]; m != nil && m.Topic == record.Topic {
+		if m := h.byID[record.ID]; m != nil && m.Topic == record.Topic && !h.deletedWithTopic(m) {
 			return []Finding{Findingf(RestoreLacksTopic, "lacks %s, the topic at %d", record.Topic, record.Offset)}
 		}
 		if c := h.changes[Entry{r.Broker, record.Topic}]; c.exists {
@@ -172,7 +172,7 @@ func (h *History) LackedByRestores() (all []Finding) {
 		}
 	}
 	for _, s := range h.restoreSkips {
-		if !s.lostRetry() && !h.passedByReset(s.message) {
+		if !s.lostRetry() && !h.passedByReset(s.message) && !h.deletedWithTopic(s.message) {
 			all = append(all, s.finding)
 		}
 	}

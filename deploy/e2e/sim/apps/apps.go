@@ -41,15 +41,15 @@ func Streams() []Stream {
 	return []Stream{
 		{Topic: "plain", Type: v2.MessageType_NORMAL},
 		{Topic: "once", Type: v2.MessageType_NORMAL, Once: true, Reset: true},
-		{Topic: "fifo", Type: v2.MessageType_FIFO},
+		{Topic: "fifo", Type: v2.MessageType_FIFO, Reset: true},
 		{Topic: "delay", Type: v2.MessageType_DELAY},
 		{Topic: "tx", Type: v2.MessageType_TRANSACTION},
 		{Topic: "classic", Type: v2.MessageType_NORMAL, Classic: true},
 		{Topic: "classic-once", Type: v2.MessageType_NORMAL, Classic: true, Once: true, Reset: true},
-		{Topic: "classic-fifo", Type: v2.MessageType_FIFO, Classic: true},
+		{Topic: "classic-fifo", Type: v2.MessageType_FIFO, Classic: true, Reset: true},
 		{Topic: "classic-delay", Type: v2.MessageType_DELAY, Classic: true},
 		{Topic: "classic-tx", Type: v2.MessageType_TRANSACTION, Classic: true},
-		{Topic: "priority", Type: v2.MessageType_PRIORITY},
+		{Topic: "priority", Type: v2.MessageType_PRIORITY, Reset: true},
 		{Topic: "lite-shared", Type: v2.MessageType_LITE, Lite: Shared},
 		{Topic: "lite-exclusive", Type: v2.MessageType_LITE, Lite: Exclusive, Classic: true},
 		{Topic: "lite-wildcard", Type: v2.MessageType_LITE, Lite: Wildcard, Once: true},
@@ -83,6 +83,7 @@ type Apps struct {
 
 	mu     sync.Mutex      // guards the following
 	paused map[string]bool // by topic
+	ended  map[string]bool // by group
 	served map[string]time.Time
 }
 
@@ -90,7 +91,7 @@ type Apps struct {
 func New(o Options) *Apps {
 	a := &Apps{
 		o: o, habits: map[string]habits{}, latecomers: make(chan func(context.Context)),
-		paused: map[string]bool{}, served: map[string]time.Time{},
+		paused: map[string]bool{}, ended: map[string]bool{}, served: map[string]time.Time{},
 	}
 	for _, s := range Streams() {
 		h := chooseHabits(o.Dice, s)
@@ -150,6 +151,19 @@ func (a *Apps) isPaused(topic string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.paused[topic]
+}
+
+// HasEnded reports whether the only consumer of a group has stopped for good.
+func (a *Apps) HasEnded(group string) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.ended[group]
+}
+
+func (a *Apps) noteEnd(group string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.ended[group] = true
 }
 
 // IDOf returns the id of the message that has this body.

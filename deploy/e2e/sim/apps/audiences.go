@@ -83,6 +83,7 @@ func (a *Apps) StartEarliest(group string, created time.Time) {
 	c := a.newAudience("consumer", group, clustering, fromLast, audience)
 	a.latecomers <- func(ctx context.Context) {
 		c.logf("starts")
+		defer a.noteEnd(group)
 		runUntil(ctx, c.run, func() {
 			for backoff.Sleep(ctx, commitInterval) && !audience.HasAll() {
 			}

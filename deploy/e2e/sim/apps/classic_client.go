@@ -51,7 +51,7 @@ func newClassicClient(c client, f family, heartbeat object, topics ...string) *c
 		c.count("classic Go clients")
 	}
 	return &classicClient{
-		client: c, family: f, topics: topics, nameServers: c.shuffledProxies(),
+		client: c, family: f, topics: topics, nameServers: shuffled(c.o.Proxies),
 		heartbeat: func() []byte { return encode(heartbeat) },
 		consumes:  heartbeat["consumerDataSet"] != nil, rebalanceNow: make(chan struct{}, 1),
 		current: map[string]*classicConn{}, routes: map[string]route{}, brokers: map[string]map[string]string{},

@@ -53,9 +53,9 @@ func (c client) away(lasts time.Duration) {
 	}
 }
 
-// shuffledProxies returns the address list in an order of the client's own.
-func (c client) shuffledProxies() []string {
-	all := slices.Clone(c.o.Proxies)
+// shuffled returns an address list in an order of the client's own.
+func shuffled(addresses []string) []string {
+	all := slices.Clone(addresses)
 	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	return all
 }

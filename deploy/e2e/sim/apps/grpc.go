@@ -41,11 +41,13 @@ type grpcClient struct {
 	route atomic.Pointer[v2.QueryRouteResponse]
 	// granted are the settings as the proxy has completed them.
 	granted atomic.Pointer[v2.Settings]
+	// isolated says that a send has failed on the channel, and that no heartbeat has succeeded since.
+	isolated atomic.Bool
 }
 
 func newGRPCClient(c client, topic string, settings *v2.Settings) *grpcClient {
 	return &grpcClient{
-		client: c, channel: newChannel(c), topic: topic, settings: settings,
+		client: c, channel: newChannel(c, c.o.Proxies), topic: topic, settings: settings,
 		obey: func(context.Context, *v2.TelemetryCommand) {},
 	}
 }
@@ -103,7 +105,11 @@ func (c *grpcClient) sendHeartbeats(ctx context.Context) {
 	req := &v2.HeartbeatRequest{Group: c.settings.GetSubscription().GetGroup(), ClientType: c.settings.GetClientType()}
 	silent, recovered := 0, time.Time{}
 	every(ctx, time.Second, grpcHeartbeatInterval, func(ctx context.Context) {
-		if _, err := invoke(ctx, c, c.proxy().Heartbeat, req); grpcstatus.Code(err) != codes.DeadlineExceeded {
+		_, err := invoke(ctx, c, c.proxy().Heartbeat, req)
+		if err == nil {
+			c.isolated.Store(false)
+		}
+		if grpcstatus.Code(err) != codes.DeadlineExceeded {
 			silent = 0
 		} else if silent++; silent >= silentHeartbeats && time.Since(recovered) >= recoveryInterval {
 			c.logf("leaves its silent proxy")

@@ -36,9 +36,9 @@ type channel struct {
 	conn *grpc.ClientConn // nil: the next call connects
 }
 
-func newChannel(c client) *channel {
+func newChannel(c client, addresses []string) *channel {
 	ch := &channel{owner: c}
-	for _, addr := range c.shuffledProxies() {
+	for _, addr := range shuffled(addresses) {
 		ch.addresses = append(ch.addresses, resolver.Address{Addr: addr})
 	}
 	return ch

@@ -2,35 +2,94 @@ package apps
 
 import (
 	"context"
+	"fmt"
+	"slices"
+	"sync"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 )
 
-// grpcProducer leaves the choice of a queue to the proxy, which ignores the one that a client names.
+// grpcProducer takes the queues of its route in turn. They choose only its endpoints, as the proxy chooses the real queue.
 type grpcProducer struct {
 	*grpcClient
 	source *source
+
+	// turn and sessions belong to the goroutine that sends. A session serves further endpoints, by their addresses.
+	turn     int
+	sessions map[string]*grpcProducer
+	// opened are the sessions that run is to keep.
+	opened chan *grpcProducer
 }
 
 func (s *source) newGRPCProducer(c client) *grpcProducer {
 	topics := []*v2.Resource{resource(s.stream.Topic)}
-	p := &grpcProducer{newGRPCClient(c, s.stream.Topic, &v2.Settings{
+	p := &grpcProducer{source: s, grpcClient: newGRPCClient(c, s.stream.Topic, &v2.Settings{
 		ClientType: v2.ClientType_PRODUCER.Enum(),
 		PubSub:     &v2.Settings_Publishing{Publishing: &v2.Publishing{Topics: topics}},
-	}), s}
-	p.obey = p.answerCheck
+	})}
+	p.obey, p.sessions, p.opened = p.answerCheck, map[string]*grpcProducer{}, make(chan *grpcProducer)
 	return p
 }
 
 func (p *grpcProducer) run(ctx context.Context) {
-	p.runBeside(ctx, func(ctx context.Context) { <-ctx.Done() })
+	var all sync.WaitGroup
+	defer all.Wait()
+	all.Go(func() { p.runBeside(ctx, func(ctx context.Context) { <-ctx.Done() }) })
+	for {
+		select {
+		case session := <-p.opened:
+			all.Go(func() {
+				defer session.channel.close()
+				runUntil(ctx, session.sendHeartbeats, func() { session.keepStream(ctx, func() {}) })
+			})
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// sessionOf returns the client for the endpoints of a queue, which has a channel, a stream and heartbeats of its own.
+func (p *grpcProducer) sessionOf(q *v2.MessageQueue) *grpcProducer {
+	var addresses []string
+	for _, a := range q.GetBroker().GetEndpoints().GetAddresses() {
+		addresses = append(addresses, fmt.Sprint(a.GetHost(), ":", a.GetPort()))
+	}
+	if slices.Equal(addresses, p.o.Proxies) {
+		return p
+	}
+	key := fmt.Sprint(addresses)
+	if p.sessions[key] == nil {
+		p.count("further endpoints of gRPC producers")
+		p.sessions[key] = p.source.newGRPCProducer(p.client)
+		p.sessions[key].channel = newChannel(p.client, addresses)
+		p.opened <- p.sessions[key]
+	}
+	return p.sessions[key]
+}
+
+// candidates returns the sessions for the tries of a send, one for each broker name. It leaves out the isolated ones,
+// unless all are.
+func (p *grpcProducer) candidates() (all []*grpcProducer) {
+	queues, named := p.queues(v2.Permission_WRITE), map[string]bool{}
+	p.turn++
+	for i := range queues {
+		if q := queues[(p.turn+i)%len(queues)]; !named[q.GetBroker().GetName()] {
+			named[q.GetBroker().GetName()], all = true, append(all, p.sessionOf(q))
+		}
+	}
+	working := slices.DeleteFunc(slices.Clone(all), func(s *grpcProducer) bool { return s.isolated.Load() })
+	if len(working) > 0 {
+		return working
+	}
+	return all
 }
 
 // send gives each try its own timeout. A transactional message has only one try.
 func (p *grpcProducer) send(ctx context.Context, messages []outgoing) (_ ending, err error) {
-	if len(p.queues(v2.Permission_WRITE)) == 0 {
+	candidates := p.candidates()
+	if len(candidates) == 0 {
 		return nil, errNoQueue
 	}
 	req := &v2.SendMessageRequest{}
@@ -39,13 +98,15 @@ func (p *grpcProducer) send(ctx context.Context, messages []outgoing) (_ ending,
 	}
 	for try := 0; try == 0 || try < tries && !messages[0].Transactional; try++ {
 		p.noteTry(messages)
+		at := candidates[try%len(candidates)]
 		var resp *v2.SendMessageResponse
-		if resp, err = invoke(ctx, p.grpcClient, p.proxy().SendMessage, req); err == nil {
+		if resp, err = invoke(ctx, at.grpcClient, at.proxy().SendMessage, req); err == nil {
 			transaction := resp.GetEntries()[0].GetTransactionId()
 			return func(ctx context.Context, commit bool) error {
-				return p.end(ctx, messages[0].ID, transaction, commit, v2.TransactionSource_SOURCE_CLIENT)
+				return at.end(ctx, messages[0].ID, transaction, commit, v2.TransactionSource_SOURCE_CLIENT)
 			}, nil
 		}
+		at.isolated.Store(true)
 	}
 	return nil, err
 }

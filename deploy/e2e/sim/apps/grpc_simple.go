@@ -52,6 +52,7 @@ func (a *Apps) ConsumeLatest(ctx context.Context, group string, created time.Tim
 	c := newGRPCConsumer(client{Apps: a, name: group + "/consumer"}, v2.ClientType_SIMPLE_CONSUMER, group,
 		Streams()[0].Topic, noFilter)
 	c.logf("starts")
+	defer a.noteEnd(group)
 	c.runBeside(ctx, func(ctx context.Context) {
 		c.poll(ctx, func(context.Context) int32 { return batchSize }, func(b batch) {
 			for _, m := range b.messages {

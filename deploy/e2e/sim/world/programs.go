@@ -126,7 +126,8 @@ func (w *World) broker(g *Group, id int) program {
 		keys = append(keys, key("witness", g.Witness.Address(StoragePort)))
 	}
 	keys = slices.Concat(keys, w.rightsKeys("home"), w.archiveKeys())
-	return w.brokerWith(slices.Concat(keys, prefixed("storage.", w.storageKeys()), prefixed("proxy.", w.proxyKeys()))...)
+	keys = slices.Concat(keys, prefixed("storage.", w.storageKeys()), prefixed("proxy.", w.proxyKeys(g.Nodes[id])))
+	return w.brokerWith(keys...)
 }
 
 // rightsKeys switch rights on, if the cluster has them. The further keys get the addresses of the accounts' home, which
@@ -210,22 +211,29 @@ func (w *World) witness() program {
 	return w.storageWith(keys...)
 }
 
-func (w *World) proxy() program {
+func (w *World) proxy(m *Machine) program {
 	return programOf(proxy.Spec(version), func(c *proxy.Config) service.Common { return c.Common },
-		slices.Concat(w.proxyKeys(), w.rightsKeys(), []string{fmt.Sprint("listen=:", ProxyPort)})...)
+		slices.Concat(w.proxyKeys(m), w.rightsKeys(), []string{fmt.Sprint("listen=:", ProxyPort)})...)
 }
 
-// proxyKeys name all broker groups.
-func (w *World) proxyKeys() []string {
+// proxyKeys name the broker groups that a machine's proxy knows.
+func (w *World) proxyKeys(m *Machine) []string {
+	groups := w.Groups
+	if !w.ListsAllGroups(m) {
+		groups = groups[:len(groups)-1]
+	}
 	var storages, configSyncs, classic []string
-	for i, g := range w.Groups {
+	for i, g := range groups {
 		storages = append(storages, prefixed(g.Name+"/", Addresses(g.Nodes, StoragePort))...)
 		configSyncs = append(configSyncs, prefixed(g.Name+"/", Addresses(g.Nodes, ConfigSyncPort))...)
 		classic = append(classic, fmt.Sprint(g.Name, "/0.0.0.0:", firstClassicPort+i))
 	}
 	keys := []string{key("storages", strings.Join(storages, ",")), key("configsyncs", strings.Join(configSyncs, ","))}
 	keys = append(keys, "adminAPI=on")
-	if len(w.Groups) > 1 {
+	if w.LocalRoutes {
+		keys = append(keys, "classic.routes=local")
+	}
+	if len(groups) > 1 {
 		keys = append(keys, key("classic.listen", strings.Join(classic, ",")))
 	}
 	return keys

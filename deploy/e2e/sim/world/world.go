@@ -30,6 +30,10 @@ type Options struct {
 	Auditor Auditor
 	// Expiry makes an hour of the archive's expiry last only ExpiryHour.
 	Expiry bool
+	// LocalRoutes has each proxy name itself in the routes of classic clients.
+	LocalRoutes bool
+	// AddsGroup makes the last broker group a new one, which only its own proxies list until ListAllGroups is called.
+	AddsGroup bool
 	// WitnessSync is how long each sync takes at a witness that is a process of its own.
 	WitnessSync time.Duration
 	// Spans takes the spans of all processes; nil: they export none.
@@ -58,6 +62,7 @@ type World struct {
 	mu        sync.Mutex
 	running   sync.WaitGroup
 	abandoned bool
+	allListed bool
 }
 
 // Group is a broker group.
@@ -100,7 +105,7 @@ func New(o Options) *World {
 	}
 	for len(w.Proxies) < separateProxies {
 		m := w.newMachine(fmt.Sprint("p", len(w.Proxies)))
-		m.install("proxy", w.proxy)
+		m.install("proxy", func() program { return w.proxy(m) })
 		w.Proxies = append(w.Proxies, m)
 	}
 	if o.Archive {
@@ -135,6 +140,18 @@ func (w *World) Run(ctx context.Context) {
 		}
 	}
 	w.running.Wait()
+}
+
+// ListAllGroups enters the new broker group into the configuration of all proxies, which read it when they start.
+func (w *World) ListAllGroups() {
+	defer w.lock()()
+	w.allListed = true
+}
+
+// ListsAllGroups reports whether the configuration of a machine's proxy has all broker groups.
+func (w *World) ListsAllGroups(m *Machine) bool {
+	defer w.lock()()
+	return !w.AddsGroup || w.allListed || slices.Contains(w.Groups[len(w.Groups)-1].Nodes, m)
 }
 
 // Abandoned reports whether a fault has kept a process from stopping in time, so that its goroutines are left.
