@@ -73,6 +73,9 @@ func (r rollout) awaitsRestart() bool {
 
 // explains reports whether a finding follows from the restarts that are still to come.
 func (r rollout) explains(code, address string) bool {
+	if code == "PROXY_ROUTES_DIFFER" { // A broker group is being added or removed.
+		return true
+	}
 	if !r.awaitsRestart() {
 		return false
 	}

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/admin"
@@ -45,5 +46,16 @@ func TestWaitEndsWhenOnlyRestartsAreMissing(t *testing.T) {
 		if s := admin.StatusOf(g); s.Healthy() || groupAwaitsRestart(s, g) != tc.ends {
 			t.Errorf("%s: the wait must end: %t; the problems: %+v", name, tc.ends, s.Problems)
 		}
+	}
+}
+
+func TestWaitEndsBetweenTheRestartsForANewBrokerGroup(t *testing.T) {
+	s := &adminv1.ClusterStatus{Findings: []*adminv1.ClusterFinding{{Code: "PROXY_ROUTES_DIFFER"}}}
+	if !clusterAwaitsRestart(s) {
+		t.Error("the wait goes on, although only the next restart can make the proxies agree")
+	}
+	s.Findings = append(s.Findings, &adminv1.ClusterFinding{Code: "STORAGE_UNREACHABLE"})
+	if clusterAwaitsRestart(s) {
+		t.Error("the wait ends while a node is down")
 	}
 }
