@@ -113,7 +113,7 @@ func (e *episode) harmAndHeal(ctx context.Context, startLatest func()) {
 
 // family returns the kinds of faults of this episode. Rare orders come more often among a few kinds.
 func (e *episode) family() []faultKind {
-	f := pick(e.dice, []family{outage, outage, outage, links, disksAndRoles, anyFamily, anyFamily})
+	f := pick(e.dice, []family{outage, outage, outage, links, disksAndRoles, unnoticed, anyFamily, anyFamily})
 	if e.Layout.Witness && e.dice.IntN(10) == 0 {
 		f = addresses
 	}

@@ -20,6 +20,7 @@ const (
 	disksAndRoles
 	addresses
 	rivals
+	unnoticed
 	// archiving is played only in long runs with an archive, or by name.
 	archiving
 )
@@ -51,6 +52,8 @@ func faultKinds() []faultKind {
 		{"new-address", addresses, func(ctx context.Context, e *episode, m *world.Machine) { e.replace(ctx, m) }},
 		{"promote", disksAndRoles, func(ctx context.Context, e *episode, m *world.Machine) { e.promote(ctx, m, false) }},
 		{"force", rivals, func(ctx context.Context, e *episode, m *world.Machine) { e.force(ctx, m) }},
+		{"rolling", unnoticed, func(ctx context.Context, e *episode, m *world.Machine) { e.restartInTurn(ctx, m) }},
+		{"slave", unnoticed, local((*episode).loseSlave)},
 		{"slow-tables", archiving, local((*episode).slowTables)},
 	}
 	if !replay.Available() {

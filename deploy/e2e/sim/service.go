@@ -89,10 +89,7 @@ func (s *situation) groupDemands() (all []demand) {
 
 // clientDemands returns what the clients are owed. served has when each of them was last served.
 func (s *situation) clientDemands(served map[string]time.Time) (all []demand) {
-	var mishap time.Time // a consumer may wait for the bucket, where only the archive has its next message
-	if s.world.Archive && s.world.Retention {
-		mishap = s.world.Bucket.LastMishap()
-	}
+	mishap := lastMishap(s.world)
 	if s.hasLastNode() {
 		since := latest(s.changed, mishap)
 		all = append(all, demand{judge.ClientStalls, "the probes' consumer", since, s.lastReceive, lastNodeBound})
@@ -111,6 +108,14 @@ func (s *situation) clientDemands(served map[string]time.Time) (all []demand) {
 		all = append(all, demand{judge.ClientStalls, name, since, served[name], boundOf(stream, isProducer)})
 	}
 	return all
+}
+
+// lastMishap returns until when a consumer may have waited for the bucket, as only the archive had its next message.
+func lastMishap(w *world.World) time.Time {
+	if !w.Archive || !w.Retention {
+		return time.Time{}
+	}
+	return w.Bucket.LastMishap()
 }
 
 func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }

@@ -11,19 +11,20 @@ import (
 type History struct {
 	began time.Time
 
-	mu        sync.Mutex // guards the following
-	messages  []*message // in the order of their sends
-	byID      map[string]*message
-	delivered int
-	handouts  []*Delivery         // in the order of their arrival
-	absences  map[string][]period // by topic
-	misses    map[string][]period // by topic
-	risks     map[string][]period // by broker group
-	resets    []Reset
-	audiences []*Audience
-	members   []*LiteMember
-	states    map[string][]State // by broker group
-	changes   map[Entry]change
+	mu          sync.Mutex // guards the following
+	messages    []*message // in the order of their sends
+	byID        map[string]*message
+	delivered   int
+	handouts    []*Delivery            // in the order of their arrival
+	absences    map[string][]period    // by topic
+	misses      map[string][]period    // by topic
+	risks       map[string][]period    // by broker group
+	failedSends map[string][]time.Time // by topic
+	resets      []Reset
+	audiences   []*Audience
+	members     []*LiteMember
+	states      map[string][]State // by broker group
+	changes     map[Entry]change
 
 	logs         map[string]*logs // by broker group
 	splits       []period
@@ -41,7 +42,7 @@ func New() *History {
 		cases: newCases(),
 		began: time.Now(), byID: map[string]*message{}, states: map[string][]State{}, changes: map[Entry]change{},
 		logs: map[string]*logs{}, deleted: map[string]int{}, absences: map[string][]period{},
-		misses: map[string][]period{}, risks: map[string][]period{},
+		misses: map[string][]period{}, risks: map[string][]period{}, failedSends: map[string][]time.Time{},
 	}
 }
 

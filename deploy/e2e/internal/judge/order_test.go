@@ -108,7 +108,7 @@ func TestWhatApplicationsNotice(t *testing.T) {
 		want int
 	}{
 		"nothing":         {func(h *History) { h.Confirm("m"); h.Deliver("m", false) }, 0},
-		"a failed send":   {func(*History) {}, 1},
+		"a failed send":   {func(h *History) { h.FailSend("t") }, 1},
 		"a slow send":     {func(h *History) { time.Sleep(2 * bound); h.Confirm("m"); h.Deliver("m", false) }, 1},
 		"a pause":         {func(h *History) { h.Confirm("m"); time.Sleep(2 * bound); h.Deliver("m", false) }, 1},
 		"an absent group": {func(h *History) { h.Confirm("m"); h.Away("t", bound) }, 0},

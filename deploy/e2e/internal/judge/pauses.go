@@ -1,20 +1,28 @@
 package judge
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
+
+// FailSend notes that a producer's library has reported a failure to its application, with or without a try.
+func (h *History) FailSend(topic string) {
+	defer h.lock()()
+	h.failedSends[topic] = append(h.failedSends[topic], time.Now())
+}
 
 // Disturbances judges the producer of a topic from a time on until now. None of its sends may have failed in all its
 // tries, or have taken longer than a bound.
 func (h *History) Disturbances(topic string, from time.Time, bound time.Duration) (all []Finding) {
 	defer h.lock()()
+	for _, at := range h.failedSends[topic] {
+		if !at.Before(from) {
+			all = append(all, Findingf(Noticed, "a send to %s has failed at %s", topic, h.clock(at)))
+		}
+	}
 	for _, m := range h.messages {
-		switch {
-		case m.Topic != topic || m.sent.Before(from) || time.Since(m.sent) <= bound:
-		case m.confirmed.IsZero():
-			all = append(all, Findingf(Noticed, "the send of %s at %s has failed", m.ID, h.clock(m.sent)))
-		case m.confirmed.Sub(m.sent) > bound:
+		if m.Topic == topic && !m.sent.Before(from) && m.confirmed.Sub(m.sent) > bound {
 			all = append(all, Findingf(Noticed, "the send of %s has taken from %s to %s",
 				m.ID, h.clock(m.sent), h.clock(m.confirmed)))
 		}
@@ -23,22 +31,32 @@ func (h *History) Disturbances(topic string, from time.Time, bound time.Duration
 }
 
 // Pauses judges the group of a topic from a time on until now. After each confirmed send it has to get some message
-// within a bound, unless it is away, or still has one to finish.
+// within a bound, unless it is away, is being reset, or still has one to finish.
 func (h *History) Pauses(topic string, from time.Time, bound time.Duration) (all []Finding) {
 	defer h.lock()()
 	own := slices.DeleteFunc(slices.Clone(h.handouts), func(d *Delivery) bool { return d.message.Topic != topic })
 	for _, m := range h.messages {
-		if m.Topic != topic || m.confirmed.Before(from) || m.Transactional || !m.Due.IsZero() {
+		if m.Topic != topic || m.confirmed.Before(from) || m.Transactional || m.Unwanted || !m.Due.IsZero() {
 			continue
 		}
 		wait := period{m.sent, m.confirmed.Add(bound)}
-		busy := slices.ContainsFunc(own, func(d *Delivery) bool {
-			return wait.meets(period{d.received, d.received}) || wait.meets(period{d.received, d.ended})
-		})
-		if !busy && time.Now().After(wait.to) && !wait.meetsAny(h.absences[topic]) {
+		busy := slices.ContainsFunc(own, func(d *Delivery) bool { return wait.meets(d.occupies()) })
+		if !busy && time.Now().After(wait.to) && !wait.meetsAny(h.absences[topic]) && !h.resetIn(topic, wait) {
 			all = append(all, Findingf(Noticed, "%s was confirmed at %s, and its group has got nothing for %v",
 				m.ID, h.clock(m.confirmed), bound))
 		}
 	}
 	return all
+}
+
+// occupies returns for how long a delivery may keep its group from getting more. An ordered queue also waits for the
+// retry of a failed message.
+func (d *Delivery) occupies() period {
+	if d.message.Key != "" && d.failed {
+		if success := d.message.firstSuccess(d.received); success != nil {
+			return period{d.received, success.ended}
+		}
+		return period{d.received, time.Now()}
+	}
+	return period{d.received, cmp.Or(d.ended, d.received)}
 }

@@ -166,6 +166,7 @@ func (s *source) send(ctx context.Context, p producer, messages []outgoing) (end
 	}
 	if err != nil {
 		s.logf("cannot send %s and %d more: %v", messages[0].ID, len(messages)-1, err)
+		s.o.History.FailSend(s.stream.Topic)
 		return nil, err
 	}
 	s.noteServed()

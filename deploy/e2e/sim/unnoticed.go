@@ -1,0 +1,78 @@
+package sim
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/sim/apps"
+	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
+	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+)
+
+// The manual promises that applications do not notice the events of this file, if the cluster is healthy.
+
+const (
+	// unnoticedPause is the longest pause of a client in such an event.
+	unnoticedPause = 3 * time.Second
+	// restartsInTurn limits the machines of a rolling restart, as each takes about a minute.
+	restartsInTurn = 3
+)
+
+// awaitSettledClients waits until the clients have had the time to get over the last fault.
+func (e *episode) awaitSettledClients() {
+	unlock := e.now.lock()
+	settled := e.now.clientsDisturbed.Add(longestBound)
+	unlock()
+	time.Sleep(time.Until(settled))
+}
+
+// restartInTurn restarts machines as the manual says: each one once the status reports no problem. No send may fail, and
+// no client may pause. Without failover, or after another fault, it only stops m.
+func (e *episode) restartInTurn(ctx context.Context, m *world.Machine) {
+	if !e.Layout.Failover || e.faults > 1 {
+		e.terminate(m)
+		return
+	}
+	e.awaitSettledClients()
+	began := time.Now()
+	for _, i := range e.dice.Perm(len(e.world.Machines))[:restartsInTurn] {
+		m := e.world.Machines[i]
+		h := e.begin(m.Name+" restarts in its turn", m)
+		h.heal = inTurn(each(m.Services, func(s *world.Service) func() {
+			defer s.AwaitEnd()
+			return s.Terminate()
+		})...)
+		time.Sleep(pick(e.dice, []time.Duration{0, 5 * time.Second, 15 * time.Second, time.Minute}))
+		if e.heal(h); !e.recover(ctx, nil) {
+			return
+		}
+	}
+	time.Sleep(unnoticedPause)
+	for _, s := range apps.Streams() {
+		e.report(e.history.Disturbances(s.Topic, began, unnoticedPause)...)
+		if s.Type != v2.MessageType_LITE { // a lite topic may have no subscriber
+			e.report(e.history.Pauses(s.Topic, latest(began, lastMishap(e.world)), unnoticedPause)...)
+		}
+	}
+}
+
+// loseSlave takes a slave away from brokers whose master does not wait for it. No classic send may fail, as the routes
+// name the master's node. Anywhere else, or after another fault, it only kills m.
+func (e *episode) loseSlave(m *world.Machine) {
+	if e.Form != world.Brokers || e.Layout.Nodes == e.Layout.Required+1 || e.faults > 1 {
+		e.kill(m)
+		return
+	}
+	e.awaitSettledClients()
+	g, began := e.world.Groups[0], time.Now()
+	master := e.now.viewOf(g).master
+	slaves := slices.DeleteFunc(slices.Clone(g.Nodes), func(n *world.Machine) bool { return n == master })
+	pick(e.dice, []func(*world.Machine){e.kill, e.power, e.isolate})(pick(e.dice, slaves))
+	time.Sleep(2 * classicMoveTime)
+	for _, s := range apps.Streams() {
+		if s.Classic {
+			e.report(e.history.Disturbances(s.Topic, began, unnoticedPause)...)
+		}
+	}
+}
