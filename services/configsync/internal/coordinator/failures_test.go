@@ -11,6 +11,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/services/configsync/internal/deletion"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
@@ -379,6 +380,23 @@ func TestTheLossOfACommittingGroupIsSavedAtOnce(t *testing.T) {
 		r.restart(r.c.file.latest().data, 10)
 		_, removed := r.c.Account("G", "T", entry.QueueOffset{Offset: 7}, r.ends(math.MaxInt64)["T"][0])
 		r.check(removed == 3, "removed %d", removed)
+	})
+}
+
+// After a truncation a master lowers offsets under a new reset epoch, although nobody has reset the group.
+func TestALoweredOffsetKeepsItsLosses(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 10)
+		r.reset(2)
+		r.retain(5)
+		r.account("G")
+		_, err := r.tables.ResetOffsets(r.t.Context(), []table.Reset{{Topic: "T", Group: "G", Offset: 7}})
+		r.must(err)
+		_, removed := r.account("G")
+		r.check(removed == 3, "after the truncation, %d messages count as removed", removed)
+		r.reset(8)
+		_, removed = r.account("G")
+		r.check(removed == 0, "after the reset, %d messages count as removed", removed)
 	})
 }
 

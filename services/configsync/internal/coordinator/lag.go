@@ -30,8 +30,8 @@ func (groupQueue) read(r *packed.Reader) groupQueue {
 
 // loss is what retention has taken from a group in a queue since the last reset.
 type loss struct {
-	resetEpoch uint32
-	upTo       int64 // the offsets below it have been looked at
+	resetEpoch uint32 // of the offset when the count began
+	upTo       int64  // the offsets below it have been looked at
 	count      int64
 }
 
@@ -64,20 +64,35 @@ func (l *losses) count(
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	x, known := l.all[at]
-	if changed = known && x.resetEpoch < resetEpoch; changed {
-		x = loss{}
-		l.remove(at)
+	if !known {
+		x.resetEpoch = resetEpoch
 	}
 	n := unfinished(x.upTo, begin)
 	if n == 0 {
-		return x.count, changed
+		return x.count, false
 	}
 	if l.unlogged == nil {
 		l.unlogged = map[[2]string]int64{}
 	}
-	l.put(at, loss{resetEpoch, max(begin, x.upTo), x.count + n})
+	l.put(at, loss{x.resetEpoch, max(begin, x.upTo), x.count + n})
 	l.unlogged[[2]string{at.group, at.topic}] += n
 	return x.count + n, true
+}
+
+// clearLosses drops the counts of a group in the queues that a reset has moved. A higher reset epoch alone clears no
+// count, because a master also raises that epoch when it lowers an offset after a truncation.
+func (s *session) clearLosses(group string, resetEpoch uint32) {
+	s.losses.mu.Lock()
+	defer s.losses.mu.Unlock()
+	for q, x := range s.losses.all {
+		if q.group != group || x.resetEpoch >= resetEpoch {
+			continue
+		}
+		if at, _ := s.offsetIn(q); at.Resets == resetEpoch {
+			s.losses.remove(q)
+			s.sweepSoon()
+		}
+	}
 }
 
 // report logs what was counted since its last call.

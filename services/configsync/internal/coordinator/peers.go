@@ -253,6 +253,7 @@ func (c *Coordinator) Moved(group string, resetEpoch uint32) {
 	if s == nil {
 		return
 	}
+	s.clearLosses(group, resetEpoch)
 	s.pullers.moved(group, resetEpoch, s.now())
 	if g := s.find(group); g != nil {
 		defer g.mu.Unlock()
