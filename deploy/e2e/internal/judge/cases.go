@@ -53,9 +53,10 @@ func (h *History) SendCommit(id string) {
 const rollbackGuard = 35 * time.Second
 
 // rolledBackByChecker reports whether a checker's wrong answer may have ended a transaction for good. That takes an
-// answer that may have arrived after rollbackGuard, and no commit of the sender that has certainly arrived.
+// answer that may have arrived after rollbackGuard, and no commit of the sender that has certainly arrived while
+// the log had the message.
 func (h *History) rolledBackByChecker(m *message) bool {
-	if commit, sent := h.cases.commits[m.ID]; sent && h.arrives(commit) {
+	if commit, sent := h.cases.commits[m.ID]; sent && h.arrives(commit) && !h.removedBy(m, commit) {
 		return false
 	}
 	return slices.ContainsFunc(h.cases.wrongAnswers[m.ID], func(at time.Time) bool {

@@ -111,6 +111,13 @@ func (l *logs) removedBy(t time.Time) (first int64) {
 	return first
 }
 
+// removedBy reports whether retention may have removed a record of a message from the local log by a time.
+func (h *History) removedBy(m *message, t time.Time) bool {
+	return slices.ContainsFunc(m.records, func(r *seenRecord) bool {
+		return r.Offset < h.logsOf(r.broker).removedBy(t.Add(seenWithin))
+	})
+}
+
 func (h *History) logsOf(broker string) *logs {
 	if h.logs[broker] == nil {
 		h.logs[broker] = &logs{records: map[recordID]*seenRecord{}, ends: map[string]*seenRecord{}}

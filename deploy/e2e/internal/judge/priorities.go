@@ -55,6 +55,5 @@ func (h *History) mustPrecede(urgent, earlier *Delivery) bool {
 	elsewhere := slices.ContainsFunc(around(h.states[record.broker], receive.from, receive.to), func(s State) bool {
 		return s.StandIn || len(s.Leaders) != 1
 	})
-	archived := record.Offset < h.logsOf(record.broker).removedBy(receive.to.Add(seenWithin))
-	return !inFlight && !elsewhere && !archived && !h.passedByReset(m)
+	return !inFlight && !elsewhere && !h.removedBy(m, receive.to) && !h.passedByReset(m)
 }
