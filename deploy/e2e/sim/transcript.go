@@ -172,6 +172,7 @@ func (r *run) addRemoved(ctx context.Context, s *judge.Stored, readable map[stri
 	unlock := r.restorer.lock()
 	s.Gaps = len(r.restorer.gaps) > 0
 	unlock()
+	s.Shared = map[string]bool{}
 	// The count of a lite topic goes when the lite topic expires.
 	uncounted := func(s apps.Stream) bool { return s.Type == v2.MessageType_LITE }
 	for _, stream := range slices.DeleteFunc(apps.Streams(), uncounted) {
@@ -179,7 +180,7 @@ func (r *run) addRemoved(ctx context.Context, s *judge.Stored, readable map[stri
 		if err != nil {
 			return err
 		}
-		s.Counted[stream.Topic] = 0
+		s.Counted[stream.Topic], s.Shared[stream.Topic] = 0, !stream.Classic
 		for _, row := range rows {
 			s.Counted[stream.Topic] += row.Value.GetRemoved()
 		}

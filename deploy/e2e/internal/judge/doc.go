@@ -16,7 +16,7 @@
 // Where the history leaves it open whether a promise held, it did.
 //
 // A message that retention has removed counts as stored. If it was not consumed, the cluster must have counted it as
-// removed, and its group must not have passed it while it was there. With an archive, only a recorded gap and
+// removed, and its classic consumer must not have passed it while it was there. With an archive, only a recorded gap and
 // the end of a topic's retention remove a message, unless it is of a lite topic.
 //
 // A lite topic may expire with unconsumed messages if its group has neither an offset nor a subscription there.

@@ -84,6 +84,8 @@ type logs struct {
 	truncated []truncatedLog
 	// winner is the node whose log prevails in the present episode; empty: each master needs all confirmed records.
 	winner string
+	// settled is when the last episode ended.
+	settled time.Time
 	// removals has each first offset that was higher than all before.
 	removals []removal
 	// announced are the epochs in the bucket.
@@ -99,6 +101,9 @@ type truncatedLog struct {
 type removal struct {
 	at    time.Time
 	first int64
+	node  string
+	// byLoser says that another node has prevailed in the same episode.
+	byLoser bool
 }
 
 // removedBy returns the highest first offset that a node had at a time.
@@ -130,7 +135,7 @@ func (h *History) SeeLog(broker, node string, first int64, stretch []Record) {
 	defer h.lock()()
 	l := h.logsOf(broker)
 	if first > l.removedBy(time.Now()) {
-		l.removals = append(l.removals, removal{time.Now(), first})
+		l.removals = append(l.removals, removal{at: time.Now(), first: first, node: node})
 	}
 	var end *seenRecord
 	for _, r := range stretch {

@@ -66,7 +66,12 @@ func (h *History) Destroy(d Destruction) {
 func (h *History) Settle(broker, master string) {
 	defer h.lock()()
 	l := h.logsOf(broker)
-	l.winner, l.truncated = "", nil
+	for i, r := range l.removals {
+		if r.at.After(l.settled) {
+			l.removals[i].byLoser = l.winner != "" && r.node != l.winner
+		}
+	}
+	l.winner, l.truncated, l.settled = "", nil, time.Now()
 	for r := range l.ends[master].log() {
 		r.forfeited, r.kept, r.destroyedAt = false, true, nil
 	}
@@ -86,6 +91,16 @@ func (m *message) mayBeLost() bool {
 // lostRetry reports whether a retry or a dead letter of the message is forfeited.
 func (m *message) lostRetry() bool {
 	return slices.ContainsFunc(m.records, func(r *seenRecord) bool { return r.forfeited && r.Retry })
+}
+
+// removedByLoser reports whether the loser of a promotion was the first to remove a message. The winner takes over the
+// offsets that have passed the message there, but it may lack the count.
+func (h *History) removedByLoser(m *message) bool {
+	return slices.ContainsFunc(m.queued(), func(record *seenRecord) bool {
+		all := h.logsOf(record.broker).removals
+		i := slices.IndexFunc(all, func(r removal) bool { return r.first > record.Offset })
+		return i >= 0 && all[i].byLoser
+	})
 }
 
 // Risk notes that a broker group may have lost the changes of its offsets and tables from a time on until now. That

@@ -20,6 +20,8 @@ type Stored struct {
 	// Counted has, by topic, how many messages the cluster reports as removed before the group finished them. It lacks
 	// the parents of lite topics, whose counts go when they expire.
 	Counted map[string]int64
+	// Shared has the topics whose members share each queue, so that a later message may come before an earlier one.
+	Shared map[string]bool
 	// Gaps says that an archive has a gap, which may have taken the retry of a message that is still stored.
 	Gaps bool
 }
@@ -142,7 +144,8 @@ func (h *History) undoneAck(m *message, broker string) []Finding {
 			covered := r.To.Before(acked) && m.sent.Before(r.Asked.Add(resetTime))
 			return r.Topic == m.Topic && r.Broker == broker && covered && r.Asked.Before(again.at)
 		})
-		if !reset && !h.atRisk(broker, m.sent, acked.Add(saveTime)) && ackKept(h.states[broker], acked, again.at) {
+		if again.received.After(acked) && !reset && !h.atRisk(broker, m.sent, acked.Add(saveTime)) &&
+			ackKept(h.states[broker], acked, again.received) {
 			return []Finding{Findingf(AckUndone, "%s was acknowledged at %s in %s, and has come again at %s",
 				m.ID, h.clock(acked), broker, h.clock(again.at))}
 		}

@@ -51,9 +51,19 @@ func (h *History) mustPrecede(urgent, earlier *Delivery) bool {
 	inFlight := urgent.handout.Asked.Before(receive.to) || slices.ContainsFunc(h.misses[m.Topic], func(p period) bool {
 		return p.to.After(m.sent) && p.meets(period{asked.Add(-lostAnswerTime), receive.to})
 	})
-	// A stand-in or a second master may lack the message, and a queue pauses while the archive is asked for it.
+	// A stand-in or a second master may lack the message.
 	elsewhere := slices.ContainsFunc(around(h.states[record.broker], receive.from, receive.to), func(s State) bool {
 		return s.StandIn || len(s.Leaders) != 1
 	})
-	return !inFlight && !elsewhere && !h.removedBy(m, receive.to) && !h.passedByReset(m)
+	return !inFlight && !elsewhere && !h.waitsForArchive(record, receive) && !h.passedByReset(m)
+}
+
+// waitsForArchive reports whether the queue of a record has had a message to hand out that had left the local log. A
+// queue pauses while the archive is asked, and the other queues go on.
+func (h *History) waitsForArchive(record *seenRecord, receive period) bool {
+	inQueue := func(r *seenRecord) bool { return r.orderedQueue() == record.orderedQueue() }
+	return slices.ContainsFunc(h.handouts, func(d *Delivery) bool {
+		return d.message.Topic == record.Topic && d.received.After(receive.from) &&
+			slices.ContainsFunc(d.message.queued(), inQueue) && h.removedBy(d.message, receive.to)
+	})
 }

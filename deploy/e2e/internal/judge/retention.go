@@ -16,10 +16,13 @@ type Removal struct {
 }
 
 // skippedBeforeRemoval judges the messages that were removed and never consumed. Retention must be the reason: the
-// cluster has counted them, and their group has not passed them while they were there.
+// cluster has counted them, and a classic or lite group has not passed them while they were there.
 func (h *History) skippedBeforeRemoval(s Stored, overtaken []*message) (all []Finding) {
 	byTopic := map[string][]string{}
 	for _, m := range overtaken {
+		if h.removedByLoser(m) {
+			continue
+		}
 		// A reset clears the count.
 		if _, counts := s.Counted[m.Topic]; counts && !h.resetIn(m.Topic, period{s.Removed[m.ID].Seen, time.Now()}) {
 			byTopic[m.Topic] = append(byTopic[m.Topic], m.ID)
@@ -42,7 +45,7 @@ func (h *History) skippedBeforeRemoval(s Stored, overtaken []*message) (all []Fi
 func (h *History) passedBy(s Stored, m *message) *message {
 	place := s.Removed[m.ID]
 	// Retention may have removed a message that was handed out, or its retry, before the next attempt.
-	if len(m.handouts) > 0 || m.Expiry == 0 && (period{m.sent, place.Seen}).meetsAny(h.misses[m.Topic]) {
+	if len(m.handouts) > 0 || s.Shared[m.Topic] {
 		return nil
 	}
 	for _, later := range h.messages {

@@ -28,20 +28,31 @@ func TestRetention(t *testing.T) {
 	}
 	counted := func(n int64) func(story) { return passed("other", func(s story) { s.Counted[m.Topic] = n }) }
 	reset := func(s story) { s.Reset(Reset{Broker: broker, Topic: m.Topic, Asked: time.Now()}) }
+	removedAt := func(node string) func(story) {
+		return func(s story) {
+			counted(0)(s)
+			s.follow("b", "a")
+			s.SeeLog(broker, node, 1, []Record{s.logsOf(broker).ends[node].Record})
+			s.prevail("b")
+			s.Settle(broker, "b")
+		}
+	}
 	tell(t, Skipped, map[string]func(story){
 		"passed before its removal": passed("q", func(story) {}),
 		"passed, and then counted":  passed("q", func(s story) { s.Counted[m.Topic] = 1 }),
 	})
 	tell(t, Uncounted, map[string]func(story){
-		"not counted":        counted(0),
-		"within a risk":      func(s story) { counted(0)(s); s.Risk(broker, s.began) },
-		"long after a reset": func(s story) { reset(s); s.pass(60, complete); counted(0)(s) },
+		"not counted":           counted(0),
+		"removed by the winner": removedAt("b"),
+		"within a risk":         func(s story) { counted(0)(s); s.Risk(broker, s.began) },
+		"long after a reset":    func(s story) { reset(s); s.pass(60, complete); counted(0)(s) },
 	})
 	tell(t, "", map[string]func(story){
 		"passed after its removal": passed("q", func(s story) { s.remove(m.ID, "q", 1) }),
 		"passed in another queue":  passed("other", func(story) {}),
 		"its retry is removed":     passed("q", func(s story) { s.Deliver(m.ID, true) }),
 		"counted":                  counted(1),
+		"removed by the loser":     removedAt("a"),
 		"a reset clears the count": func(s story) { counted(0)(s); reset(s) },
 	})
 }
