@@ -41,7 +41,7 @@ func isRetry(v *record.View) bool {
 		bytes.HasPrefix(v.Topic, []byte(rocketmq.DeadLetterPrefix))
 }
 
-// destroy tells the judge which records a fault takes from a machine. Those from before flushed have to be safe from it.
+// destroy tells the judge which records a fault takes from a machine. Those from before flushed must be safe.
 func (r *run) destroy(m *world.Machine, flushed time.Time, fault func()) {
 	began := time.Now()
 	r.seeLogs()

@@ -15,8 +15,8 @@ import (
 
 // The bounds on service. Each counts from the last change of a fault that concerns the group or the client.
 const (
-	// groupBound is the slowest failover of the manual, 9 s after a write that hangs, and 6 s for the next probe and for
-	// a process that must start again.
+	// groupBound is the slowest failover of the manual, 9 s after a write that hangs, and 6 s for the next probe and
+	// for a process that must start again.
 	groupBound = 15 * time.Second
 	// A gRPC client leaves a silent proxy after two failed heartbeats, and a classic client with its next route.
 	grpcMoveTime, classicMoveTime = 25 * time.Second, 30 * time.Second

@@ -27,8 +27,8 @@ func (e *episode) awaitSettledClients() {
 	time.Sleep(time.Until(settled))
 }
 
-// restartInTurn restarts machines as the manual says: each one once the status reports no problem. No send may fail, and
-// no client may pause. Without failover, or after another fault, it only stops m.
+// restartInTurn restarts machines as the manual says: each one once the status reports no problem. No send may fail,
+// and no client may pause. Without failover, or after another fault, it only stops m.
 func (e *episode) restartInTurn(ctx context.Context, m *world.Machine) {
 	if !e.Layout.Failover || e.faults > 1 {
 		e.terminate(m)
@@ -50,6 +50,9 @@ func (e *episode) restartInTurn(ctx context.Context, m *world.Machine) {
 	}
 	time.Sleep(unnoticedPause)
 	for _, s := range apps.Streams() {
+		if s.Classic && e.world.LocalRoutes { // the manual says that these clients notice the stop of their proxy
+			continue
+		}
 		e.report(e.history.Disturbances(s.Topic, began, unnoticedPause)...)
 		if s.Type != v2.MessageType_LITE { // a lite topic may have no subscriber
 			e.report(e.history.Pauses(s.Topic, latest(began, lastMishap(e.world)), unnoticedPause)...)
@@ -60,15 +63,21 @@ func (e *episode) restartInTurn(ctx context.Context, m *world.Machine) {
 // loseSlave takes a slave away from brokers whose master does not wait for it. No classic send may fail, as the routes
 // name the master's node. Anywhere else, or after another fault, it only kills m.
 func (e *episode) loseSlave(m *world.Machine) {
-	if e.Form != world.Brokers || e.Layout.Nodes == e.Layout.Required+1 || e.faults > 1 {
+	if e.Form != world.Brokers || e.world.LocalRoutes || e.Layout.Nodes == e.Layout.Required+1 || e.faults > 1 {
 		e.kill(m)
 		return
 	}
 	e.awaitSettledClients()
+	lose := pick(e.dice, []func(*world.Machine){e.kill, e.power})
+	if e.dice.IntN(3) == 0 {
+		// An isolated proxy spares only the Go producers that it knows, and these ask one name server in each round.
+		time.Sleep(time.Duration(len(e.world.Proxies)) * classicMoveTime)
+		lose = e.isolate
+	}
 	g, began := e.world.Groups[0], time.Now()
 	master := e.now.viewOf(g).master
 	slaves := slices.DeleteFunc(slices.Clone(g.Nodes), func(n *world.Machine) bool { return n == master })
-	pick(e.dice, []func(*world.Machine){e.kill, e.power, e.isolate})(pick(e.dice, slaves))
+	lose(pick(e.dice, slaves))
 	time.Sleep(2 * classicMoveTime)
 	for _, s := range apps.Streams() {
 		if s.Classic {
