@@ -167,7 +167,7 @@ func TestMembersOutliveTheirEntry(t *testing.T) {
 	for _, s := range all[1:] { // and a recovery forgets them
 		s.end()
 	}
-	last := newClient(t).put([]*testNode{all[3].recover().start()}, "alone").GetIndex()
+	last := newClient(t).put([]*testNode{all[3].recover("-use-peers").start()}, "alone").GetIndex()
 	if st := all[3].awaitCommit(last); len(st.GetMembers()) != 1 || st.GetMembersIndex() != 0 {
 		t.Errorf("%v", st)
 	}

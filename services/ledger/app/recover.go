@@ -25,12 +25,13 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/meta"
 )
 
-const recoverArgs = "[-dry-run] [-yes] [FOLDER...]"
+const recoverArgs = "[-dry-run] [-yes] [-use-peers] [FOLDER...]"
 
 const recoverUsage = `usage: ledger [flags] recover ` + recoverArgs + `
 
 Makes a new group from the folder of one stopped node (storePath), after a majority has lost its disks or its votes.
 Entries that only other members had are lost, acknowledged ones too. The new group has the members of peers.
+If the members have ever changed, peers must list the last ones that the folder knows, unless -use-peers is given.
 
   1. Stop all members. Run this with -dry-run, and name the folders of the others, or copies of them. It says which
      has most, and what a recovery gives up. Without FOLDER it shows only what this folder holds.
@@ -55,6 +56,8 @@ var (
 				WithRemedy("recover from another member's folder; a brand-new group begins with bootstrap")
 	errMemberRuns = errdefs.New(errdefs.FailedPrecondition, "MEMBER_RUNNING", "a member of the old group still runs").
 			WithRemedy("a group that still has a majority needs no recovery; else stop all members first")
+	errPeersOutdated = errdefs.New(errdefs.FailedPrecondition, "PEERS_OUTDATED",
+		"the members of the group have changed, and `peers` does not list them")
 	errNotConfirmed = errdefs.New(errdefs.Aborted, "NOT_CONFIRMED", "not confirmed, no new group was made").
 			WithRemedy("-yes answers yes")
 )
@@ -65,7 +68,8 @@ func recoverCommand() service.Command[Config] {
 		Name: "recover", Args: recoverArgs,
 		Summary: "Makes a new ledger group from the data directory of one stopped member, after a majority was " +
 			"lost. Each FOLDER is the directory of another member to compare with. It asks first, unless -yes is " +
-			"given. With -dry-run it only shows what would be lost.",
+			"given. With -dry-run it only shows what would be lost. After a change of the members it refuses " +
+			"a setting peers that does not list them, unless -use-peers is given.",
 		Run: func(ctx context.Context, c *Config, args []string, out io.Writer) error {
 			r := &recovery{fs: vfs.OS(), cfg: c, in: os.Stdin, out: out}
 			return r.run(ctx, args)
@@ -80,7 +84,7 @@ type recovery struct {
 	in  io.Reader
 	out io.Writer
 
-	dryRun, yes bool
+	dryRun, yes, usePeers bool
 }
 
 func (r *recovery) run(ctx context.Context, args []string) error {
@@ -88,6 +92,7 @@ func (r *recovery) run(ctx context.Context, args []string) error {
 	flags.SetOutput(io.Discard)
 	flags.BoolVar(&r.dryRun, "dry-run", false, "")
 	flags.BoolVar(&r.yes, "yes", false, "")
+	flags.BoolVar(&r.usePeers, "use-peers", false, "")
 	err := flags.Parse(args)
 	if errors.Is(err, flag.ErrHelp) {
 		return errors.Join(r.say(recoverUsage), err)
@@ -150,11 +155,16 @@ func (r *recovery) recover(
 	if err == nil {
 		err = r.say("%s", report)
 	}
+	outdated := r.checkPeers(lastMembers(found))
 	switch {
+	case err == nil && r.dryRun && outdated != nil:
+		return r.say("\nA recovery from this folder would be refused: %v\n", outdated)
 	case err != nil || r.dryRun:
 		return err
 	case most != own:
 		return errFolderBehind.With("folder", most.Dir)
+	case outdated != nil:
+		return outdated
 	}
 	if err := r.othersStopped(ctx, found); err != nil {
 		return err
@@ -174,6 +184,38 @@ func (r *recovery) recover(
 	return r.say("%s has founded generation %v of group %s.\n%s\n", c.SelfID, g, c.Group, next)
 }
 
+// lastMembers returns the addresses of the members that a folder has used in place of `peers`, or nil.
+func lastMembers(found *entrylog.Recovery) map[raft.NodeID]string {
+	if n := len(found.Records); n > 0 {
+		return addressesOf(found.Records[n-1])
+	}
+	if found.Learned != nil {
+		return addressesOf(found.Learned)
+	}
+	return nil
+}
+
+// checkPeers refuses a `peers` that the group has not used any more. The new group would wait for a removed member, or
+// leave out an added one. The folder's list cannot take its place, because the other members start from their files.
+func (r *recovery) checkPeers(last map[raft.NodeID]string) error {
+	isMember := last[raft.NodeID(r.cfg.SelfID)] != ""
+	staysAlone := isMember && len(last) == 1 && len(r.cfg.members) == 1
+	if r.usePeers || last == nil || staysAlone || maps.Equal(last, r.cfg.members) {
+		return nil
+	}
+	var peers []string
+	for _, id := range slices.Sorted(maps.Keys(last)) {
+		peers = append(peers, fmt.Sprintf("%q", string(id)+"-"+last[id]))
+	}
+	list := strings.Join(peers, ", ")
+	if !isMember || len(last) == 2 { // The configuration does not accept such a list.
+		return errPeersOutdated.WithRemedy("the last members were %s. In the file of each new member, set `peers` to "+
+			"this node and at least two others, or leave it empty for this node alone. Then add -use-peers", list)
+	}
+	return errPeersOutdated.WithRemedy("set `peers: [%s]` in the file of each member, and repeat the command. "+
+		"To found the group with other members or addresses on purpose, add -use-peers", list)
+}
+
 // generationID orders two recoveries of one generation by their times, and tells them apart in any case.
 func generationID() uint64 {
 	const randomBits = 20
@@ -185,11 +227,7 @@ func generationID() uint64 {
 func (r *recovery) othersStopped(ctx context.Context, found *entrylog.Recovery) error {
 	c := new(*r.cfg)
 	c.members = maps.Clone(c.members)
-	if n := len(found.Records); n > 0 { // the old group had other members than `peers` says
-		maps.Copy(c.members, addressesOf(found.Records[n-1]))
-	} else if found.Learned != nil {
-		maps.Copy(c.members, addressesOf(found.Learned))
-	}
+	maps.Copy(c.members, lastMembers(found))
 	dialer, err := c.commandDialer()
 	if err != nil {
 		return err

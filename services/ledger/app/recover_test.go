@@ -29,9 +29,9 @@ func (s *testNode) tryRecover(answer string, args ...string) (string, error) {
 	return out.String(), err
 }
 
-func (s *testNode) recover() *testNode {
+func (s *testNode) recover(args ...string) *testNode {
 	s.t.Helper()
-	if out, err := s.tryRecover("y\n"); err != nil {
+	if out, err := s.tryRecover("y\n", args...); err != nil {
 		s.t.Fatal(out, err)
 	}
 	return s
@@ -279,7 +279,7 @@ func TestRecoveryForgetsTheMembers(t *testing.T) {
 				o.end()
 			}
 			s.cfg.Peers = nil
-			s.recover()
+			s.recover("-use-peers")
 			for _, o := range all {
 				o.start()
 			}
@@ -451,4 +451,36 @@ func TestRecoverBesideADamagedFolder(t *testing.T) {
 	}
 	_, err = damaged.tryRecover("", "-yes")
 	wantReason(t, "a recovery from a damaged folder", err, "LOG_DAMAGED")
+}
+
+// After a member was replaced, an old member has the removed one in `peers`, and the added one has no `peers`.
+func TestRecoverRefusesOutdatedPeers(t *testing.T) {
+	t.Parallel()
+	all, admin := withSpares(t, 1)
+	change(admin, ledger.AddMember, all[3])
+	index := change(admin, ledger.RemoveMember, all[2]).GetMembersIndex()
+	members := others(all, all[2])
+	var peers []string
+	for _, s := range members {
+		s.awaitMembers(index)
+		peers = append(peers, s.cfg.SelfID+"-"+s.cfg.Listen)
+	}
+	for _, s := range all {
+		s.end()
+	}
+	line := `peers: ["` + strings.Join(peers, `", "`) + `"]`
+	for _, s := range members {
+		_, err := s.tryRecover("", "-yes")
+		wantReason(t, "a recovery of "+s.cfg.SelfID, err, "PEERS_OUTDATED")
+		if out, err := s.tryRecover("", "-dry-run"); err != nil || !strings.Contains(out, line) {
+			t.Errorf("the dry run does not advise %s: %s, %v", line, out, err)
+		}
+		s.cfg.Peers = peers
+	}
+	all[3].recover().start()
+	startEmpty(all[:2]...)
+	last := newClient(t).put(members, "new").GetIndex()
+	for _, s := range members {
+		s.awaitCommit(last)
+	}
 }
