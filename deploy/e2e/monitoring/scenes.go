@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
@@ -257,5 +258,16 @@ func (s *site) ledger(ctx context.Context) []fault {
 				link.Cut()
 			}
 		}
-	}, []string{`TandemLedgerPeerDown peer="n2"`, `TandemLedgerMemberBehind tandem_node="n2"`}}}
+	}, []string{`TandemLedgerPeerDown peer="n2"`, `TandemLedgerMemberBehind tandem_node="n2"`}}, {
+		"an entry of a ledger damaged, and read", func() {
+			log := must.Get(os.OpenFile(filepath.Join(s.members[0].Dir, "data", strings.Repeat("0", 20)), os.O_WRONLY, 0))
+			must.Get(log.WriteAt(make([]byte, 16), 0))
+			must.Do(log.Close())
+			conn := must.Get(s.launchers[0].Dial(s.members.Addrs()[0]))
+			read := &ledgerv1.GetRequest{Consistency: ledgerv1.Consistency_CONSISTENCY_LOCAL}
+			if _, err := ledgerv1.NewLedgerServiceClient(conn).Get(ctx, read); err == nil {
+				must.Fail("the damaged entry was handed out")
+			}
+		}, []string{`TandemLedgerDamaged tandem_node="n0"`},
+	}}
 }

@@ -463,6 +463,16 @@ groups:
             Appends fail. `tandemctl ledger status` says which members answer. Start those that are down: a leader needs
             a majority. A new ledger needs `tandemctl ledger bootstrap`.
 
+      - alert: TandemLedgerDamaged
+        expr: |
+          (ledger_damage_known > 0) * on (job, instance) group_left (tandem_group, tandem_node) tandem:node:info
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.tandem_node }} of the ledger {{ $labels.tandem_group }} has {{ $value }} damaged entries."
+          runbook: >-
+            Wait until `tandemctl ledger status` shows that the other members have caught up and have a vote. Then stop
+            this member, move its folder away, and start it empty. Check its disk.
+
       - alert: TandemLedgerPeerDown
         expr: |
           max by (namespace, tandem_group, peer) (

@@ -79,6 +79,7 @@ func (a *app) build() ([]service.Actor, error) {
 		{Name: "peers", Run: a.transport.Run},
 		{Name: "appends", Run: a.appender.Run},
 		{Name: "purges", Run: a.purger.Run},
+		{Name: "damage", Run: a.watchDamage},
 		{Name: "grpc", Run: func(ctx context.Context) error { return a.server.Serve(ctx, ln) }},
 		{Name: "leadership", Run: a.handOver},
 	}, nil

@@ -81,6 +81,7 @@ func (a *app) Status(ctx context.Context) (*ledgerv1.StatusResponse, error) {
 	a.contradictions(out, &s)
 	a.unusedPeers(out, &s)
 	a.superseded(out, &s)
+	a.reportDamage(out)
 	if free, err := a.fs.FreeSpace(c.StorePath); err == nil {
 		out.DiskFree = free
 	}
@@ -131,6 +132,8 @@ func (a *app) openMetrics() error {
 	set.Gauge("ledger.index.last", "{entry}", "Index of the last entry", func() int64 { return int64(a.log.Last()) })
 	set.Gauge("ledger.index.first", "{entry}", "Index of the first entry", func() int64 { return int64(a.log.First()) })
 	set.Gauge("ledger.log.size", "By", "Bytes from the first entry to the end of the log", a.log.Size)
+	set.Gauge("ledger.damage.known", "{entry}", "Damaged entries that reads have met",
+		func() int64 { return int64(len(a.log.Damaged())) })
 	set.Gauge("ledger.disk_full.transfers", "{transfer}", "Leaderships that were handed over because the disk was full",
 		func() int64 { return int64(a.node.HandedOver()) })
 	return errors.Join(set.Err(), telemetry.MeasureDisk(a.env.MeterProvider, a.fs, a.cfg.StorePath))

@@ -83,6 +83,7 @@ type Log struct {
 
 	fault  atomic.Pointer[error]
 	closed atomic.Bool
+	damage damagedEntries
 
 	// What readers see: entries first to last. gen grows with each truncation, before the first byte goes.
 	first, last atomic.Int64

@@ -2,6 +2,7 @@ package entrylog
 
 import (
 	"encoding/binary"
+	"errors"
 	"sort"
 
 	"github.com/tandemlog/tandem/pkg/mappedfile"
@@ -27,6 +28,7 @@ func (l *Log) View(first raft.Index, count int, limit int64) (b []byte, n int, r
 		case count <= 0:
 			return nil, 0, nothing, nil
 		}
+		n = 0
 		u, ok, err := l.unit(first)
 		if err == nil && ok {
 			b, n, release, err = l.view(u, min(int64(count), int64(hi-first)+1), limit)
@@ -39,7 +41,10 @@ func (l *Log) View(first raft.Index, count int, limit int64) (b []byte, n int, r
 			continue
 		}
 		if err == nil && !ok {
-			err = ErrDamaged.With("index", first).WithMsg("the index has no unit for the entry").WithRemedy("restart: the index is rebuilt")
+			err = ErrDamaged.With("index", first).WithMsg("the index has no unit for the entry")
+		}
+		if errors.Is(err, ErrDamaged) {
+			l.damage.note(first + raft.Index(n))
 		}
 		if err != nil {
 			return nil, 0, nothing, err
@@ -48,9 +53,13 @@ func (l *Log) View(first raft.Index, count int, limit int64) (b []byte, n int, r
 	}
 }
 
-// view leases the file that holds the entry of u and checks what it hands out.
+// view leases the file that holds the entry of u and checks what it hands out. With ErrDamaged, n counts the
+// sound entries before the damaged one.
 func (l *Log) view(u entry.Unit, count, limit int64) (b []byte, n int, release func(), err error) {
 	f := l.data.Find(u.Pos)
+	if f == nil && !l.closed.Load() { // View looks again if a truncation or a purge has removed the file.
+		return nil, 0, nil, ErrDamaged.With("index", u.Index).WithMsg("the index points outside of the log")
+	}
 	if f == nil || !f.Acquire() {
 		return nil, 0, nil, ErrTruncating.With("index", u.Index)
 	}
@@ -61,7 +70,7 @@ func (l *Log) view(u entry.Unit, count, limit int64) (b []byte, n int, release f
 	}
 	if err != nil {
 		f.Release()
-		return nil, 0, nil, ErrDamaged.With("index", u.Index+raft.Index(n)).With("offset", u.Pos+size).Wrap(err)
+		return nil, n, nil, ErrDamaged.With("index", u.Index+raft.Index(n)).With("offset", u.Pos+size).Wrap(err)
 	}
 	return all[:size:size], n, f.ReleaseFunc(), nil
 }
@@ -116,6 +125,7 @@ func (l *Log) Extent(first, last raft.Index, maxEntries int, maxBytes int64) (co
 	}
 	u, ok, err := l.unit(first)
 	if err != nil || !ok {
+		_ = l.verify(first) // It notes a damaged unit, which no View would follow.
 		return 0, 0
 	}
 	size := l.data.FileSize()

@@ -96,14 +96,6 @@ func unreached(err error) bool {
 	return class == errdefs.Unavailable || class == errdefs.DeadlineExceeded
 }
 
-// unreadable notes that entries for the peer could not be read. It logs damage, not truncated entries.
-func (p *remote) unreadable(err error) {
-	old := p.failure.Swap(&failure{err, time.Now()})
-	if errdefs.ClassOf(err) == errdefs.DataLoss && (old == nil || errdefs.ReasonOf(old.err) != errdefs.ReasonOf(err)) {
-		p.t.o.Log.Error("entries for a peer cannot be read", slog.String("peer", string(p.id)), slog.Any("error", err))
-	}
-}
-
 // push keeps a stream to the peer as long as there is something to send.
 func (p *remote) push(ctx context.Context) {
 	for {
@@ -154,10 +146,8 @@ func (p *remote) write(s ledgerv1.PushService_PushClient, o *outgoing) error {
 		return sendError(s.Send(pushOf(p.t.o.Group, &o.Message, nil)))
 	}
 	b, n, release, err := p.t.log.View(o.Index+1, o.Count, o.Bytes)
-	if err != nil && errdefs.ClassOf(err) != errdefs.OutOfRange { // else they were purged or truncated: no fault
-		p.unreadable(err)
-	}
-	if n != o.Count || p.t.log.Truncations() != o.truncations {
+	// A failed read is no fault of the peer. The log itself reports a damaged entry.
+	if err != nil || n != o.Count || p.t.log.Truncations() != o.truncations {
 		release()
 		p.dropped.Add(1) // the leader will look again
 		return nil
