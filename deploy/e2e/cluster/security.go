@@ -73,13 +73,18 @@ func (l *Launcher) Certificate() string { return filepath.Join(l.Dir, "node.pem"
 
 // MakeCertificate writes a self-signed certificate for loopback, and its key, to one file.
 func MakeCertificate(file string) error {
+	return MakeCertificateUntil(file, time.Now().AddDate(1, 0, 0))
+}
+
+// MakeCertificateUntil is MakeCertificate for a certificate that expires at the given time.
+func MakeCertificateUntil(file string, end time.Time) error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return err
 	}
 	c := &x509.Certificate{
 		Subject: pkix.Name{CommonName: "tandem-node"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
-		IsCA: true, BasicConstraintsValid: true, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(0, 0, 7),
+		IsCA: true, BasicConstraintsValid: true, NotBefore: time.Now().Add(-time.Hour), NotAfter: end,
 	}
 	cert, errCert := x509.CreateCertificate(rand.Reader, c, c, key.Public(), key)
 	private, errKey := x509.MarshalPKCS8PrivateKey(key)

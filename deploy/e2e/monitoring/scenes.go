@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
@@ -34,6 +35,7 @@ func scenes() map[string]scene {
 		"slave": (*site).slave, "masters": (*site).masters, "configsync": (*site).configSync, "tables": (*site).tables,
 		"disk": (*site).disk, "retention": (*site).retention, "damage": (*site).damage, "consumers": (*site).consumers,
 		"ledger": (*site).ledger, "witness": (*site).witness, "dedup": (*site).dedup, "archive": (*site).archive,
+		"certificate": (*site).certificate,
 	}
 }
 
@@ -213,6 +215,15 @@ func (s *site) damage(ctx context.Context) []fault {
 		must.Do(log.Close())
 		must.Do(admin.Scrub(ctx, &storagev1.ScrubRequest{}, func(*storagev1.ScrubResponse) error { return nil }))
 	}, []string{`TandemLogDamaged kind="record"`}}}
+}
+
+func (s *site) certificate(ctx context.Context) []fault {
+	c := s.group(cluster.Broker, 1)
+	must.Do(c.Secure(cluster.Security{TLS: "require"}))
+	s.start(ctx)
+	return []fault{{"a certificate with 29 days left", func() {
+		must.Do(cluster.MakeCertificateUntil(c.Certificate(), time.Now().AddDate(0, 0, 29)))
+	}, []string{`TandemCertificateExpires tandem_program="broker"`}}}
 }
 
 func (s *site) consumers(ctx context.Context) []fault {

@@ -451,6 +451,19 @@ groups:
             They are lost to this group, unless a backup has them. Keep messages longer, or add consumers. The count
             lasts until `tandemctl offset reset` moves the group.
 
+      # Certificates
+
+      - alert: TandemCertificateExpires
+        expr: |
+          (min by (namespace, job, instance, file) (tandem_certificate_time_left_seconds) < 30 * 86400)
+          * on (job, instance) group_left (tandem_program) tandem:node:info
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate in {{ $labels.file }} of {{ $labels.instance }} has {{ $value | humanizeDuration }} left."
+          runbook: >-
+            New connections fail once it has expired. `tandemctl status` names the certificate. Renew it in that file, or
+            remove it if it is a CA that is no longer used.
+
       # Ledgers
 
       - alert: TandemLedgerNoLeader

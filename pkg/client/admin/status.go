@@ -146,6 +146,7 @@ func (c *Cluster) Status(ctx context.Context) *Status {
 	c.examineTables(ctx, s, brokers)
 	s.examineLedger()
 	s.examineRights()
+	s.examineCertificates()
 	s.sumUp()
 	return s
 }
@@ -207,6 +208,7 @@ func examineStorages(storages []diagnosis.Storage) *Status {
 			s.examineBroker(&s.Brokers[i], group)
 		}
 	}
+	s.examineCertificates()
 	return s
 }
 

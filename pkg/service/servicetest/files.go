@@ -44,6 +44,12 @@ func PrintsTheExample(t testing.TB, variable, service string) {
 // .crt and .key.
 func SelfSigned(t testing.TB, hosts ...string) string {
 	t.Helper()
+	return SelfSignedUntil(t, time.Now().AddDate(1, 0, 0), hosts...)
+}
+
+// SelfSignedUntil is SelfSigned for a certificate that expires at the given time.
+func SelfSignedUntil(t testing.TB, end time.Time, hosts ...string) string {
+	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
@@ -51,7 +57,7 @@ func SelfSigned(t testing.TB, hosts ...string) string {
 	c := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: rand.Text()},
 		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, DNSNames: hosts, IsCA: true, BasicConstraintsValid: true,
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
+		NotBefore: time.Now().Add(-time.Hour), NotAfter: end,
 	}
 	cert, err := x509.CreateCertificate(rand.Reader, c, c, key.Public(), key)
 	if err != nil {

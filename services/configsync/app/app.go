@@ -33,6 +33,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
 	"github.com/tandemlog/tandem/services/configsync/internal/upgrade"
 	"github.com/tandemlog/tandem/services/configsync/internal/upstream"
+	"github.com/tandemlog/tandem/services/internal/certwatch"
 	groupnode "github.com/tandemlog/tandem/services/internal/node"
 )
 
@@ -56,6 +57,7 @@ type app struct {
 	sync     *rpc.Sync
 	gate     *upgrade.Gate
 	rights   *authz.Guard
+	certs    *certwatch.Watcher
 	accounts *accounts.Keeper
 	server   *grpcx.Server
 
@@ -81,7 +83,8 @@ func (a *app) build() ([]service.Actor, error) {
 		return nil, err
 	}
 	for _, open := range []func() error{
-		a.openGuard, a.openTables, a.openConns, a.openStorage, a.openRole, a.openCoordinator, a.openServer,
+		a.openGuard, a.openCertificates,
+		a.openTables, a.openConns, a.openStorage, a.openRole, a.openCoordinator, a.openServer,
 		a.openAccounts, a.openRemoting,
 	} {
 		if err := open(); err != nil {
@@ -92,6 +95,7 @@ func (a *app) build() ([]service.Actor, error) {
 	a.rights.WarnIfOpen(ln.Addr())
 	return append([]service.Actor{
 		{Name: "guard", Run: a.rights.Run},
+		{Name: "certificates", Run: a.watchCertificates},
 		{Name: "registry", Run: a.registry.Run},
 		{Name: "storage", Run: a.source.Run},
 		{Name: "role", Run: a.role.Run},

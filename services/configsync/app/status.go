@@ -39,7 +39,8 @@ func (a *app) status() *configsyncv1.StatusResponse {
 		MasterAddress: st.MasterAddress, Address: a.cfg.Advertise, UnsavedCommits: int64(a.registry.Unsaved()),
 		Watchers: a.sync.Watchers(), PeersUnheard: st.Unpolled, StorageAddress: a.cfg.Storage.Address,
 		StartedAt: timestamppb.New(a.env.Machine.Started), Version: a.env.Version, Rights: a.rights.Status(),
-		StandIn: a.groups.StandIn(), LogId: a.logID.Get(),
+		ExpiringCertificates: a.certs.Expiring(),
+		StandIn:              a.groups.StandIn(), LogId: a.logID.Get(),
 		Unfollowed: st.Writable && !a.sync.Followed(), KeepsAccounts: a.accounts.Keeps(),
 	}
 	mixed := a.groups.Mixed()

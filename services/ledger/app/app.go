@@ -18,6 +18,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/internal/certwatch"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog"
@@ -46,6 +47,7 @@ type app struct {
 	appender  *idempotency.Appender
 	purger    *retention.Purger
 	rights    *authz.Guard
+	certs     *certwatch.Watcher
 	server    *grpcx.Server
 
 	newer    atomic.Pointer[sighting] // the last node of a newer generation
@@ -64,7 +66,8 @@ func (a *app) build() ([]service.Actor, error) {
 		return nil, err
 	}
 	for _, open := range []func() error{
-		a.openGuard, a.openLog, a.openNode, a.openAppends, a.openPurger, a.openServer, a.openMetrics,
+		a.openGuard, a.openCertificates,
+		a.openLog, a.openNode, a.openAppends, a.openPurger, a.openServer, a.openMetrics,
 	} {
 		if err := open(); err != nil {
 			return nil, err
@@ -74,6 +77,7 @@ func (a *app) build() ([]service.Actor, error) {
 	a.rights.WarnIfOpen(ln.Addr())
 	return []service.Actor{
 		{Name: "guard", Run: a.rights.Run},
+		{Name: "certificates", Run: a.watchCertificates},
 		{Name: "accounts", Run: a.followAccounts().Run},
 		{Name: "node", Run: a.node.Run},
 		{Name: "peers", Run: a.transport.Run},

@@ -26,6 +26,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/telemetry"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
+	"github.com/tandemlog/tandem/services/internal/certwatch"
 	groupnode "github.com/tandemlog/tandem/services/internal/node"
 	"github.com/tandemlog/tandem/services/storage/internal/archiver"
 	"github.com/tandemlog/tandem/services/storage/internal/arrival"
@@ -83,6 +84,7 @@ type app struct {
 	archiver  *archiver.Archiver // nil: there is no archive
 	parents   *parents.Finder    // the same
 	rights    *authz.Guard
+	certs     *certwatch.Watcher
 	witness   *witness.Keeper
 	server    *grpcx.Server
 	inProcess *rpc.InProcess
@@ -117,7 +119,8 @@ func (a *app) build() ([]service.Actor, error) {
 		return nil, err
 	}
 	for _, open := range []func() error{
-		a.openGuard, a.openArrivals, a.openLog, a.openQueues, a.openReplication, a.openTopics, a.openRepeats,
+		a.openGuard, a.openCertificates,
+		a.openArrivals, a.openLog, a.openQueues, a.openReplication, a.openTopics, a.openRepeats,
 		a.openConfigLink, a.openRole, a.openDelivery, a.openArchive, a.openRetention, a.openWitness, a.openServer,
 	} {
 		if err := open(); err != nil {
@@ -130,6 +133,7 @@ func (a *app) build() ([]service.Actor, error) {
 	a.rights.WarnIfOpen(grpcLn.Addr())
 	actors := []service.Actor{
 		{Name: "guard", Run: a.rights.Run},
+		{Name: "certificates", Run: a.watchCertificates},
 		{Name: "accounts", Run: a.followAccounts().Run},
 		{Name: "folder", Run: a.folder.Run},
 		{Name: "commitlog", Run: a.log.Run},
@@ -467,7 +471,7 @@ func (a *app) openServer() error {
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery{a: a})
 	storagev1.RegisterReplicationServiceServer(a.server,
 		&rpc.Replication{Lineage: a.role, Starts: a.queueStarts, Notes: a.configLink})
-	storagev1.RegisterWitnessServiceServer(a.server, &rpc.Witness{Keeper: a.witness})
+	storagev1.RegisterWitnessServiceServer(a.server, &rpc.Witness{Keeper: a.witness, Certificates: a.certs.Expiring})
 	return nil
 }
 

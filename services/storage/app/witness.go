@@ -86,7 +86,9 @@ func (a *app) buildWitness() ([]service.Actor, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, open := range []func() error{a.openGuard, a.lockFolder, a.openWitness, a.openWitnessServer} {
+	for _, open := range []func() error{
+		a.openGuard, a.openCertificates, a.lockFolder, a.openWitness, a.openWitnessServer,
+	} {
 		if err := open(); err != nil {
 			return nil, err
 		}
@@ -97,6 +99,7 @@ func (a *app) buildWitness() ([]service.Actor, error) {
 	a.rights.WarnIfOpen(ln.Addr())
 	return []service.Actor{
 		{Name: "guard", Run: a.rights.Run},
+		{Name: "certificates", Run: a.watchCertificates},
 		{Name: "accounts", Run: a.followAccounts().Run},
 		{Name: "folder", Run: a.folder.Run},
 		{Name: "grpc", Run: func(ctx context.Context) error { return a.server.Serve(ctx, ln) }},
@@ -131,7 +134,7 @@ func (a *app) openWitnessServer() (err error) {
 		return err
 	}
 	a.rights.Register(a.server)
-	storagev1.RegisterWitnessServiceServer(a.server, &rpc.Witness{Keeper: a.witness})
+	storagev1.RegisterWitnessServiceServer(a.server, &rpc.Witness{Keeper: a.witness, Certificates: a.certs.Expiring})
 	storagev1.RegisterStorageAdminServiceServer(a.server, statusOnly{admin: &rpc.Admin{Compose: a.witnessOnlyStatus}})
 	return nil
 }
@@ -157,6 +160,7 @@ func (a *app) witnessOnlyStatus() *storagev1.StatusResponse {
 	out := &storagev1.StatusResponse{
 		Cluster: a.cfg.BrokerClusterName, Role: storagev1.Role_ROLE_WITNESS, WitnessedPairs: a.witnessedPairs(),
 		Rights: a.rights.Status(), StartedAt: timestamppb.New(a.env.Machine.Started), Version: a.env.Version,
+		ExpiringCertificates: a.certs.Expiring(),
 	}
 	a.diskStatus(out)
 	return out
@@ -195,6 +199,6 @@ func (a *app) witnessStatus() *storagev1.WitnessStatus {
 	}
 	return &storagev1.WitnessStatus{
 		Address: a.cfg.HA.Witness, Reason: p.Reason, Remedy: p.Remedy, Nodes: p.Nodes, Alone: p.Alone,
-		SameMachine: p.Machine != "" && p.Machine == a.machine(),
+		SameMachine: p.Machine != "" && p.Machine == a.machine(), ExpiringCertificates: a.peers.WitnessCertificates(),
 	}
 }

@@ -44,6 +44,8 @@ type Announcer struct {
 	Ready func(context.Context) error
 	// Survey describes the classic ports and their clients. It is called once a second.
 	Survey func() *clusterv1.ClassicAccess
+	// Certificates returns the expiring certificates of the proxy; may be nil.
+	Certificates func() []*clusterv1.ExpiringCertificate
 
 	draining  atomic.Bool
 	stopBegun chan struct{}
@@ -91,6 +93,9 @@ func (a *Announcer) Report() *clusterv1.Proxy {
 	}
 	if p.Classic != nil {
 		p.Classic.Routes, p.Classic.Ready = a.routesInForce(), a.Ready(context.Background()) == nil
+	}
+	if a.Certificates != nil {
+		p.ExpiringCertificates = a.Certificates()
 	}
 	if a.Limits != nil {
 		p.Limits = a.Limits()

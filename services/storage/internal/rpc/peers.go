@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"sync/atomic"
 
 	"google.golang.org/grpc"
 
@@ -16,6 +17,8 @@ type Peers struct {
 	grpcx.Conns
 
 	Notes TablesNotes // nil: none
+
+	lastConsult atomic.Pointer[storagev1.ConsultResponse]
 }
 
 // NewPeers makes a Peers that dials with dial.

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/witness"
@@ -15,6 +16,9 @@ type Witness struct {
 	storagev1.UnimplementedWitnessServiceServer
 
 	Keeper *witness.Keeper
+	// Certificates returns the expiring certificates of this process. The pair shows them, since operators may not
+	// reach the witness.
+	Certificates func() []*clusterv1.ExpiringCertificate
 }
 
 // Consult implements WitnessService.
@@ -27,7 +31,9 @@ func (s *Witness) Consult(ctx context.Context, r *storagev1.ConsultRequest) (*st
 	if err != nil {
 		return nil, err
 	}
-	return &storagev1.ConsultResponse{Record: recordToWire(a.Record), Votes: a.Votes, Machine: a.Machine}, nil
+	return &storagev1.ConsultResponse{
+		Record: recordToWire(a.Record), Votes: a.Votes, Machine: a.Machine, ExpiringCertificates: s.Certificates(),
+	}, nil
 }
 
 // Consult asks the witness at addr.
@@ -40,7 +46,15 @@ func (p *Peers) Consult(ctx context.Context, addr string, r epoch.WitnessRequest
 		Cluster: r.Cluster, BrokerName: r.BrokerName, NodeId: r.NodeID, Serves: r.Serves,
 		Timeout: durationpb.New(r.Timeout), Action: storagev1.WitnessAction(r.Action), Record: recordToWire(r.Record),
 	})
+	if err == nil {
+		p.lastConsult.Store(a)
+	}
 	return epoch.WitnessAnswer{Record: recordFromWire(a.GetRecord()), Votes: a.GetVotes(), Machine: a.GetMachine()}, err
+}
+
+// WitnessCertificates returns the expiring certificates of the witness, by its last answer.
+func (p *Peers) WitnessCertificates() []*clusterv1.ExpiringCertificate {
+	return p.lastConsult.Load().GetExpiringCertificates()
 }
 
 func recordToWire(r epoch.Record) *storagev1.WitnessRecord {

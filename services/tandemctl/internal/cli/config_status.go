@@ -46,6 +46,7 @@ func (p page) config(n diagnosis.ConfigSync) {
 		role += fmt.Sprintf(" of %s, epoch %d", s.GetMasterAddress(), s.GetEpoch())
 	}
 	sayf(p.w, "%s  %s/%d  %s  (cluster %s, %s)\n", n.Addr, s.GetBrokerName(), s.GetNodeId(), role, s.GetCluster(), p.build(s.GetVersion(), s.GetStartedAt()))
+	p.certificates("", s.GetExpiringCertificates())
 	if r := s.GetReason(); r != "" && r != "SLAVE" { // that a slave takes no changes is no news
 		p.reason(r, s.GetRemedy())
 	}

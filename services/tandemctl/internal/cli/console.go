@@ -127,6 +127,7 @@ func (a *app) console(ctx context.Context, addresses []string, f consoleFlags) (
 		f.Traces = traces.NewStore()
 		servers.Go(func() error { return traces.Serve(ctx, otlp, f.Traces) })
 	}
+	servers.Go(func() error { return a.watchConsoleCertificates(ctx, f) })
 	servers.Go(func() error { return console.Serve(ctx, l, f.Options) })
 	return servers.Wait()
 }

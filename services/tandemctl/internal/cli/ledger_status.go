@@ -25,6 +25,7 @@ func (a *app) ledgerStatusCommand() *cobra.Command {
 		Example: "  tandemctl ledger status --addr 127.0.0.1:20911,127.0.0.1:20921,127.0.0.1:20931\n" +
 			"  tandemctl ledger status -w",
 	}, func(ctx context.Context, every time.Duration) error {
+		defer a.warnOfOwnCertificates()
 		return a.withLedger(func(c *ledger.Client) error {
 			members := nodes[*ledger.NodeStatus]{app: a, ask: asking(c), draw: page.member, wrong: contradicts}
 			if every > 0 {
@@ -96,6 +97,7 @@ func (p page) member(m diagnosis.Member) {
 		p.followers(s)
 	}
 	p.links(s)
+	p.certificates("", s.GetExpiringCertificates())
 }
 
 // standing is a node's role, term and what belongs to it.

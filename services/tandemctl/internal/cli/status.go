@@ -55,6 +55,7 @@ func (a *app) statusCommand() *cobra.Command {
 			"  tandemctl status --addr 10.0.0.1:10911 -w\n" +
 			"  tandemctl status --wait --timeout 2m",
 	}, func(ctx context.Context, every time.Duration) error {
+		defer a.warnOfOwnCertificates()
 		if wait {
 			return a.waitFor(cmd, "all is well", 200*time.Millisecond, func(a *app) error { return a.status(ctx, 0) })
 		}
@@ -268,6 +269,7 @@ func (p page) storage(v diagnosis.Storage) {
 	p.delivery(s.GetDelivery())
 	p.dedup(s.GetDedup())
 	p.findings(found.Other)
+	p.certificates("", s.GetExpiringCertificates())
 }
 
 func (p page) findings(all []diagnosis.Finding) {

@@ -15,6 +15,7 @@ func (p page) witnessOnly(v diagnosis.Storage) {
 	sayf(p.w, "%s  %s  (cluster %s, %s)\n", v.Addr, client.RoleName(s.GetRole()), s.GetCluster(),
 		p.build(s.GetVersion(), s.GetStartedAt()))
 	p.findings(diagnosis.Examine(v, p.now).Role)
+	p.certificates("", s.GetExpiringCertificates())
 	if len(s.GetWitnessedPairs()) == 0 {
 		say(p.w, "  no pair has a record here yet")
 	}
@@ -49,6 +50,7 @@ func (p page) witness(w *storagev1.WitnessStatus) {
 		state += "; this master confirms alone"
 	}
 	sayf(p.w, "  witness %s: %s\n", w.GetAddress(), state)
+	p.certificates("its witness: ", w.GetExpiringCertificates())
 }
 
 func nodeIDs(ids []int64) string {

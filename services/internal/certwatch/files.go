@@ -1,0 +1,83 @@
+package certwatch
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"os"
+	"slices"
+
+	"github.com/tandemlog/tandem/pkg/grpcx"
+)
+
+// Files are the PEM files of one end of a TLS connection. Each name may be empty.
+type Files struct {
+	Cert, Key, CA string
+	// ReadOnce says that the process reads these files only when it starts.
+	ReadOnce bool
+}
+
+// FilesOf returns the files of a gRPC server or client.
+func FilesOf(t grpcx.TLS) Files { return Files{Cert: t.CertFile, Key: t.KeyFile, CA: t.CAFile} }
+
+// watched is the state of one set of files.
+type watched struct {
+	Files
+
+	contents [][]byte                     // of the files, when they were last read
+	earliest map[string]*x509.Certificate // by file, from the last usable contents
+}
+
+// reload reads the files again. The port that uses them reports if they are not usable.
+func (w *watched) reload() {
+	if w.ReadOnce && w.contents != nil {
+		return
+	}
+	cert, key, ca := contentOf(w.Cert), contentOf(w.Key), contentOf(w.CA)
+	contents := [][]byte{cert, key, ca}
+	if slices.EqualFunc(contents, w.contents, bytes.Equal) {
+		return
+	}
+	w.contents = contents
+	if _, err := tls.X509KeyPair(cert, key); w.Cert != "" && err != nil {
+		return
+	}
+	earliest := map[string]*x509.Certificate{}
+	for file, content := range map[string][]byte{w.Cert: cert, w.CA: ca} {
+		if file == "" {
+			continue
+		}
+		if earliest[file] = firstToExpire(content); earliest[file] == nil {
+			return
+		}
+	}
+	w.earliest = earliest
+}
+
+// contentOf returns nothing for a file that cannot be read, which is as unusable as an empty one.
+func contentOf(file string) []byte {
+	content, _ := os.ReadFile(file)
+	return content
+}
+
+// firstToExpire returns nil if the PEM text has no certificate. A CA does not count if the text also has its renewal,
+// which vouches for the same certificates.
+func firstToExpire(text []byte) (first *x509.Certificate) {
+	var all []*x509.Certificate
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		if c, err := x509.ParseCertificate(block.Bytes); err == nil {
+			all = append(all, c)
+		}
+	}
+	for _, c := range all {
+		renewed := c.IsCA && slices.ContainsFunc(all, func(other *x509.Certificate) bool {
+			return other.NotAfter.After(c.NotAfter) && bytes.Equal(other.RawSubject, c.RawSubject) &&
+				bytes.Equal(other.RawSubjectPublicKeyInfo, c.RawSubjectPublicKeyInfo)
+		})
+		if !renewed && (first == nil || c.NotAfter.Before(first.NotAfter)) {
+			first = c
+		}
+	}
+	return first
+}

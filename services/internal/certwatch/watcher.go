@@ -1,0 +1,125 @@
+package certwatch
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/instrument"
+)
+
+const (
+	warningPeriod = 30 * 24 * time.Hour
+	readEvery     = time.Second
+	logEvery      = 24 * time.Hour
+)
+
+// Watcher follows the certificate files of one service. Expiring may be called concurrently, and reads no file.
+type Watcher struct {
+	sets     []*watched                                       // Only Open and then Run use them.
+	earliest atomic.Pointer[[]*clusterv1.ExpiringCertificate] // one for each file, however late it expires
+}
+
+// Open reads the files.
+func Open(files ...Files) *Watcher {
+	w := &Watcher{}
+	for _, f := range files {
+		if f.Cert != "" || f.CA != "" {
+			w.sets = append(w.sets, &watched{Files: f})
+		}
+	}
+	w.reload()
+	return w
+}
+
+func (w *Watcher) reload() {
+	byFile := map[string]*clusterv1.ExpiringCertificate{}
+	for _, set := range w.sets {
+		set.reload()
+		for file, c := range set.earliest {
+			if other := byFile[file]; other == nil || c.NotAfter.Before(other.GetExpiresAt().AsTime()) {
+				byFile[file] = &clusterv1.ExpiringCertificate{
+					File: file, Subject: c.Subject.String(), ExpiresAt: timestamppb.New(c.NotAfter),
+					NeedsRestart: set.ReadOnce,
+				}
+			}
+		}
+	}
+	var all []*clusterv1.ExpiringCertificate
+	for _, file := range slices.Sorted(maps.Keys(byFile)) {
+		all = append(all, byFile[file])
+	}
+	w.earliest.Store(&all)
+}
+
+func timeLeft(c *clusterv1.ExpiringCertificate) time.Duration {
+	return time.Until(c.GetExpiresAt().AsTime())
+}
+
+// Expiring returns the certificates that expire within 30 days or have expired. The caller must not change them.
+func (w *Watcher) Expiring() (soon []*clusterv1.ExpiringCertificate) {
+	for _, c := range *w.earliest.Load() {
+		if timeLeft(c) <= warningPeriod {
+			soon = append(soon, c)
+		}
+	}
+	return soon
+}
+
+// Measure makes the gauge of the time that each file has left.
+func (w *Watcher) Measure(meters metric.MeterProvider) error {
+	set := instrument.New(meters.Meter("github.com/tandemlog/tandem/certwatch"))
+	set.Gauges("tandem.certificate.time_left", "s", "Time until the first certificate of a file expires, by file.",
+		func(observe instrument.Observe) {
+			for _, c := range *w.earliest.Load() {
+				observe(int64(timeLeft(c).Seconds()), attribute.String("file", c.GetFile()))
+			}
+		})
+	return set.Err()
+}
+
+// warning is what was last logged about a file.
+type warning struct{ expiresAt, at time.Time }
+
+// Run follows the files until ctx ends. It logs an expiring certificate at once, then daily, and when it has expired.
+func (w *Watcher) Run(ctx context.Context, log *slog.Logger) error {
+	if len(w.sets) == 0 {
+		<-ctx.Done()
+		return nil
+	}
+	warned := map[string]warning{}
+	for {
+		w.warn(log, warned)
+		if !backoff.Sleep(ctx, readEvery) {
+			return nil
+		}
+		w.reload()
+	}
+}
+
+func (w *Watcher) warn(log *slog.Logger, warned map[string]warning) {
+	now := time.Now()
+	for _, c := range w.Expiring() {
+		last, end := warned[c.GetFile()], c.GetExpiresAt().AsTime()
+		if last.expiresAt.Equal(end) && now.Sub(last.at) < logEvery && last.at.After(end) == now.After(end) {
+			continue
+		}
+		warned[c.GetFile()] = warning{expiresAt: end, at: now}
+		log := log.With(slog.String("file", c.GetFile()), slog.String("subject", c.GetSubject()),
+			slog.Time("not_after", end), slog.Bool("needs_restart", c.GetNeedsRestart()))
+		if now.After(end) {
+			log.Error("a certificate has expired, and new connections fail; replace the file")
+		} else {
+			log.Warn("a certificate expires soon; replace the file")
+		}
+	}
+}

@@ -1,0 +1,20 @@
+package app
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/services/internal/certwatch"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// watchCertificates has the announcer report the certificates of the clients' port and of the calls to the nodes.
+func watchCertificates(c *Config, env *service.Env, announcer *route.Announcer) service.Actor {
+	certs := certwatch.Open(certwatch.FilesOf(c.TLS.TLS()), certwatch.FilesOf(c.BrokerTLS.tls()))
+	if err := certs.Measure(env.MeterProvider); err != nil {
+		env.Logger.Error("metric not registered", slog.Any("error", err))
+	}
+	announcer.Certificates = certs.Expiring
+	return service.Actor{Name: "certificates", Run: func(ctx context.Context) error { return certs.Run(ctx, env.Logger) }}
+}
