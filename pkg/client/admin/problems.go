@@ -100,6 +100,9 @@ func (s *Status) examineStorage(b *BrokerStatus, v diagnosis.Storage) {
 		for _, f := range found {
 			p := Problem{Code: f.Code, Broker: b.Name, Address: v.Addr, Reason: f.Reason, Remedy: f.Remedy}
 			p.Notice = !slices.Contains(hindering, f.Code)
+			if f.Code == "LOG_DAMAGED" {
+				p.Remedy = b.damageRemedy(v, f.Remedy)
+			}
 			switch {
 			case f.OfPeer && p.Notice, aboutSlaves && !p.Notice:
 				p.kind = peerEffect
@@ -114,6 +117,25 @@ func (s *Status) examineStorage(b *BrokerStatus, v diagnosis.Storage) {
 	add(slices.Concat(r.Role, r.Upstream), false)
 	add(r.Slaves, true)
 	add(slices.Concat(r.Retention, r.Other), false)
+}
+
+// damageRemedy completes the repair command with a node that knows of no damage, the master if possible.
+func (b *BrokerStatus) damageRemedy(damaged diagnosis.Storage, remedy string) string {
+	source := ""
+	for _, peer := range b.Storages {
+		sound := peer.Err == nil && peer.Addr != damaged.Addr && peer.Status.GetDamage().GetRecords() == 0
+		if sound && (source == "" || peer.Addr == b.Master) {
+			source = peer.Addr
+		}
+	}
+	switch {
+	case source != "":
+		return strings.Replace(remedy, "PEER", source, 1)
+	case damaged.Status.GetDamage().GetRecords() == 0:
+		return remedy + ". Without a peer, stop the node, remove consumequeue and tandem/queues from its folder, and start it"
+	default:
+		return remedy + ". If no node has a sound copy, restore a backup, or move consumers on with `tandemctl offset reset`"
+	}
 }
 
 // examineArchive adds what the storages find wrong with the archive. The master comes first, as it knows the most.

@@ -57,6 +57,7 @@ func (l roleLog) Health() (full, busy bool, done int64) {
 }
 
 func (l roleLog) Truncate(to int64) error {
+	defer l.damage.BeginTruncation()()
 	if err := l.Log.Truncate(to); err != nil {
 		return err
 	}
@@ -66,6 +67,7 @@ func (l roleLog) Truncate(to int64) error {
 }
 
 func (l roleLog) Reset(start int64) error {
+	defer l.damage.BeginTruncation()()
 	if err := l.Log.Reset(start); err != nil {
 		return err
 	}

@@ -31,6 +31,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/archiver"
 	"github.com/tandemlog/tandem/services/storage/internal/arrival"
 	"github.com/tandemlog/tandem/services/storage/internal/catalogue"
+	"github.com/tandemlog/tandem/services/storage/internal/check"
 	"github.com/tandemlog/tandem/services/storage/internal/check/folder"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/configlink"
@@ -64,6 +65,8 @@ type app struct {
 
 	folder    *guard.Guard
 	damage    *damage.Registry
+	scrubs    *check.Scrubber
+	inspector *damage.Inspector
 	log       *commitlog.Log
 	recovery  *commitlog.Recovery
 	queues    *queue.Set
@@ -131,39 +134,7 @@ func (a *app) build() ([]service.Actor, error) {
 	a.built = true
 	a.introduce()
 	a.rights.WarnIfOpen(grpcLn.Addr())
-	actors := []service.Actor{
-		{Name: "guard", Run: a.rights.Run},
-		{Name: "certificates", Run: a.watchCertificates},
-		{Name: "accounts", Run: a.followAccounts().Run},
-		{Name: "folder", Run: a.folder.Run},
-		{Name: "commitlog", Run: a.log.Run},
-		{Name: "consumequeue", Run: a.queues.Run},
-		{Name: "dispatch", Run: a.runDispatch},
-		{Name: "dedup", Run: a.runRepeats},
-		{Name: "replication", Run: func(ctx context.Context) error { return a.master.Run(ctx, haLn) }},
-		{Name: "role", Run: a.role.Run},
-		{Name: "stalls", Run: a.watchStalls},
-		{Name: "appends", Run: a.inProcess.RunAppends},
-		{Name: "grpc", Run: func(ctx context.Context) error { return a.serve(ctx, grpcLn) }},
-		{Name: "puts", Run: a.lastPuts},
-	}
-	if a.cfg.ConfigSync.Address != "" {
-		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "topics", Run: a.topics.Run}) // puts need it to the end
-		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "configlink", Run: a.configLink.Run})
-	}
-	if a.cfg.SlaveReadEnable {
-		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "slavereads", Run: a.pollSlaves})
-	}
-	if a.cleaner != nil {
-		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "retention", Run: a.cleaner.Run})
-	}
-	if a.archiver != nil {
-		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "archive", Run: a.runArchive},
-			service.Actor{Name: "catalogue", Run: a.catalogue.Run})
-	}
-	return append(actors,
-		service.Actor{Name: "handback", Run: a.handback.Run}, service.Actor{Name: "delivery", Run: a.delivery.Run},
-		service.Actor{Name: "revive", Run: a.runReviver}), nil
+	return a.actors(grpcLn, haLn), nil
 }
 
 // introduce logs which node this is.
@@ -291,9 +262,12 @@ func (a *app) openQueues() error {
 		return fmt.Errorf("storePathRootDir %s: %w", c.StorePathRootDir, err)
 	}
 	a.env.Defer("consumequeue", func(error) error { return a.queues.Close() })
+	if err := a.openInspector(); err != nil {
+		return err
+	}
 	a.dispatch, err = derived.New(derived.Options{
 		DelayLevels: c.levels, ForeignFiles: c.Master.Legacy, Observe: a.observe,
-		Bad: func(offset, next int64) { a.damage.Record(damage.ByDispatch, offset, next) },
+		Bad: a.passedOver, Suspect: a.inspector.Suspect,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "dispatch"),
 	}, a.log, a.queues)
 	return err
@@ -412,7 +386,7 @@ func (a *app) openRole() error {
 		RefuseWithoutReplicas: c.HA.RefuseWithoutReplicas, AppendPropCRC: c.AppendPropCRC, SlaveReads: a.slaveReads(),
 		Limits: record.Limits{MaxBody: int(c.MaxMessageSize)}, Confirming: a.confirming(),
 		Keys: a.addKeyIndex(), LightQueues: c.EnableLmq, MaxLiteTopics: c.MaxLiteTopics, Waiting: c.waitingRules(),
-		Repeats: a.repeats, Withdrawn: a.withdrawn,
+		Repeats: a.repeats, Withdrawn: a.withdrawn, Inspector: a.inspector,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "store"), Tracer: a.tracer("store"),
 		Deleted: a.deleted, SlavesAt: a.master.SlavesAt,
 	}, a.log, a.master, a.queues, a.topics, a.role)

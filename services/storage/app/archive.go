@@ -70,7 +70,7 @@ func (a *app) openArchive() error {
 	a.env.Defer("archive", func(error) error { a.parents.Close(); b.Close(); return nil })
 	o := archiver.Options{
 		Cluster: c.BrokerClusterName, Broker: c.BrokerName, URL: c.Archive.URL, Bucket: b, Node: archivedNode{a},
-		Tables: archiver.Saved{FS: a.fs, Root: c.StorePathRootDir}, Parents: a.parents,
+		Tables: archiver.Saved{FS: a.fs, Root: c.StorePathRootDir}, Parents: a.parents, Suspect: a.inspector.Suspect,
 		Interval: c.Archive.Interval, Keep: time.Duration(cmp.Or(c.Archive.Keep, c.FileReservedTime)),
 		Window: time.Duration(c.Archive.RestoreWindow), Hour: c.Archive.Hour, BacklogRate: int64(c.Archive.BacklogRate),
 		Found: func() {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/storage/internal/check"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
@@ -13,16 +12,11 @@ import (
 
 // newRepairer wires scrub and repair.
 func (a *app) newRepairer() (*repair.Repairer, error) {
-	scrubs, err := check.NewScrubber(a.log, a.queues, func() int64 { return a.dispatch.Dispatched().Load() }, a.cfg.levels,
-		a.env.MeterProvider.Meter(scope+"check"))
-	if err != nil {
-		return nil, err
-	}
 	return repair.New(repair.Options{
 		Self:   epoch.PromiseRequest{Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeID: a.cfg.BrokerID},
 		Epochs: func() epoch.List { return a.role.State().Lineage.Epochs },
 		Keep:   int64(a.cfg.HA.RollbackKeep),
-		Scrubs: scrubs, Queues: mender{a}, Sources: a.peers, Registry: a.damage,
+		Scrubs: a.scrubs, Queues: mender{a}, Sources: a.peers, Registry: a.damage,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "repair"),
 	}, a.log)
 }

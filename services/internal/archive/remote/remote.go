@@ -100,6 +100,8 @@ type Segment struct {
 	Packs []archive.Pack
 	// Size is the bytes of all its objects.
 	Size int64
+	// NoRecords are the log offsets at which damage or the filler of a file begins.
+	NoRecords []int64
 }
 
 // WriteSegment packs the range of an index, which log reads from its first offset on. It stores the packs, and then the
@@ -108,7 +110,9 @@ func (a *Archive) WriteSegment(
 	ctx context.Context, index archive.Name, log io.Reader, retention func(topic string) int64, buffers *object.Buffers,
 ) (Segment, error) {
 	var packs int64
-	x, err := object.Packer{Retention: retention, Buffers: buffers, Emit: func(o object.Object) error {
+	var noRecords []int64
+	note := func(offset int64) { noRecords = append(noRecords, offset) }
+	x, err := object.Packer{Retention: retention, Buffers: buffers, NoRecord: note, Emit: func(o object.Object) error {
 		packs += int64(len(o.Data))
 		return a.put(ctx, o, buffers)
 	}}.Pack(index, log)
@@ -116,7 +120,7 @@ func (a *Archive) WriteSegment(
 		return Segment{}, err
 	}
 	index, size, err := a.Write(ctx, index, x.Encode())
-	return Segment{index, x.Packs(), packs + size}, err
+	return Segment{index, x.Packs(), packs + size, noRecords}, err
 }
 
 // Delete removes an object, which need not exist.

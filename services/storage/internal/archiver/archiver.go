@@ -62,6 +62,8 @@ type Options struct {
 	BacklogRate int64
 	// Found is called whenever the bucket has shown that it has this log's archive.
 	Found func()
+	// Suspect, which may be nil, is called where uploaded bytes are no sound record. It must not block.
+	Suspect func(offset int64)
 	// ReadFailure, which may be nil, says why old messages cannot be read.
 	ReadFailure func() *storagev1.ArchiveFailure
 	Log         *slog.Logger

@@ -193,11 +193,21 @@ func (u *uploader) writeTail(ctx context.Context, n archive.Name, backlog int64)
 		}
 		if complete > 0 {
 			n.To = n.From + int64(complete)
+			u.suspect(object.NoRecords(data[:complete], n.From))
 			n, size, err := u.objects.WriteWith(ctx, n, data[:complete], &u.buffers.Buffers)
 			if err != nil {
 				return err
 			}
 			return u.confirmed(confirmation{name: n}, size)
+		}
+	}
+}
+
+// suspect reports offsets at which the log may be damaged. The upload goes on, as the rest of the log needs it.
+func (s *session) suspect(offsets []int64) {
+	for _, offset := range offsets {
+		if s.o.Suspect != nil {
+			s.o.Suspect(offset)
 		}
 	}
 }
@@ -232,6 +242,7 @@ func (p *packer) step(ctx context.Context) error {
 		return err
 	}
 	p.failed = archive.Name{}
+	p.suspect(segment.NoRecords)
 	err = p.confirmed(confirmation{segment.Index, segment.Packs}, segment.Size)
 	for _, task := range []signal{p.wakePack, p.wakeUpload, p.wakePoint} {
 		task.send()

@@ -65,6 +65,9 @@ func (m *matcher) record(ctx context.Context, offset int64, v *record.View) erro
 		m.w.res.Behind++
 		return nil
 	}
+	if err := m.lightUnits(ctx, offset, v); err != nil {
+		return err
+	}
 	t := m.track(v)
 	if t.skip {
 		return nil
@@ -104,6 +107,39 @@ func (m *matcher) record(ctx context.Context, offset int64, v *record.View) erro
 		return nil
 	}
 	return m.differs(f, u, want, due)
+}
+
+// lightUnits compares the units that a record has in the light queues of a running node. Such a queue may have expired
+// and begun again, so a unit is also right if it leads to another record that claims its place.
+func (m *matcher) lightUnits(ctx context.Context, offset int64, v *record.View) error {
+	if m.w.o.leadsToRecord == nil {
+		return nil
+	}
+	light, _ := v.LightUnits()
+	for _, l := range light {
+		q := m.w.o.Queues.Lookup(string(l.Queue), 0)
+		if q == nil {
+			continue
+		}
+		u, ok, err := unitAt(q, l.Offset)
+		if err != nil {
+			return err
+		}
+		if !ok || u.Offset == offset && u.Size == v.Size {
+			continue
+		}
+		right, err := m.w.o.leadsToRecord(ctx, q, l.Offset, u)
+		if err == nil && !right {
+			err = m.w.o.Emit(Finding{
+				Kind: UnitWrong, Offset: offset, End: offset + int64(v.Size), Topic: q.Topic(), QueueOffset: l.Offset,
+				Field: "offset", Detail: notItsRecord,
+			})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // replaced reports whether the record at a log offset is one of a topic that was deleted and made again, and so has no
@@ -203,7 +239,7 @@ func (t *track) unit(k int64) (queue.Unit, error) {
 	if k < t.at || k >= t.at+int64(t.n) {
 		n, err := t.q.Read(k, t.buf[:])
 		if err != nil && !errors.Is(err, queue.ErrOutOfRange) {
-			return queue.Unit{}, fmt.Errorf("read queue %s/%d: %w", t.q.Topic(), t.q.ID(), err)
+			return queue.Unit{}, queueUnreadable(t.q, err)
 		}
 		t.at, t.n = k, n
 		if n == 0 {

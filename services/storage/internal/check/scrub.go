@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"math"
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
@@ -78,7 +77,7 @@ func (s *Scrubber) Run(ctx context.Context, o Scrub) (Scrubbed, error) {
 	}
 	opts := Options{
 		From: out.From, To: out.To, Queues: liveQueues{s.queues}, Levels: s.levels, Complete: out.From == s.log.FirstOffset(),
-		Dispatched: min(s.dispatched(), out.To),
+		Dispatched: min(s.dispatched(), out.To), leadsToRecord: s.leadsToRecord,
 		Emit: func(f Finding) error {
 			if err := l.valid(); err != nil {
 				return err // it was not there, the log was truncated
@@ -130,12 +129,8 @@ func (s *Scrubber) Align(ctx context.Context, from, to int64) (int64, int64, err
 		return 0, 0, errOutside.WithField("from_offset").With("offset", from).With("to", to).
 			With("first", s.log.FirstOffset()).With("end", s.log.Written().Load())
 	}
-	l := s.live(math.MaxInt64)
 	a, b := from, to
-	w := &walk{
-		log: l, at: from - from%s.log.FileSize(), o: Options{To: s.log.Written().Load(), Emit: func(Finding) error { return nil }},
-		main: window{log: l, to: s.log.Written().Load(), ahead: chunk}, probe: window{log: l, to: s.log.Written().Load(), ahead: probe},
-	}
+	w := s.walkFrom(from-from%s.log.FileSize(), chunk)
 	w.step = func(start, end int64) bool {
 		if start <= from {
 			a = start

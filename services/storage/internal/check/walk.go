@@ -8,6 +8,7 @@ import (
 	"sort"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 )
 
 const (
@@ -38,6 +39,9 @@ type Options struct {
 	Emit func(Finding) error
 	// Progress, where it is not nil, is called at the start and every 64 KiB with the offset of the walk.
 	Progress func(offset int64)
+
+	// leadsToRecord judges a unit of a light queue, which may point beyond To. With nil those are not compared.
+	leadsToRecord func(ctx context.Context, q Queue, queueOffset int64, u queue.Unit) (bool, error)
 }
 
 // Result is what Records has seen.

@@ -20,6 +20,7 @@ const (
 	ByDispatch = "dispatch"
 	ByScrub    = "scrub"
 	ByDisk     = "disk" // which could not read the place
+	ByRead     = "read"
 )
 
 const (
@@ -47,12 +48,23 @@ type key struct {
 	unit string
 }
 
+// key identifies a unit by its name alone, since a read does not know where its record is.
+func (p Place) key() key {
+	if p.Unit != "" {
+		return key{unit: p.Unit}
+	}
+	return key{from: p.From}
+}
+
 // Registry holds the known damage. All methods may be called concurrently.
 type Registry struct {
 	now    func() time.Time
 	mu     sync.Mutex // guards what follows
 	places map[key]Place
 	more   Known // counts the places beyond most
+	// removals counts the repairs, scrubs and truncations, each of which may outdate an inspection that is under way.
+	removals   int64
+	truncating int // truncations that the queues have not followed yet
 }
 
 // NewRegistry makes an empty Registry. The instrument of this package is storage.damage.known ({place}, kind record or unit), a gauge.
@@ -73,18 +85,64 @@ func NewRegistry(m metric.Meter) (*Registry, error) {
 func (b *Registry) Record(by string, from, to int64) { b.enter(Place{From: from, To: to, By: by}) }
 
 // Found enters what a scrub has found.
-func (b *Registry) Found(f check.Finding) {
-	p := Place{From: f.Offset, To: f.End, By: ByScrub}
+func (b *Registry) Found(f check.Finding) { b.enter(placeOf(f, ByScrub)) }
+
+func placeOf(f check.Finding, by string) Place {
+	p := Place{From: f.Offset, To: f.End, By: by}
 	if f.Kind != check.BadRecord {
 		p.Unit = f.Place()
 	}
-	b.enter(p)
+	return p
+}
+
+// covers reports whether an offset lies in a stretch of the log that is known to be damaged.
+func (b *Registry) covers(offset int64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, p := range b.places {
+		if p.Unit == "" && p.From <= offset && offset < p.To {
+			return true
+		}
+	}
+	return false
+}
+
+// version is taken before an inspection, for enterInspected.
+func (b *Registry) version() int64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.removals
+}
+
+// enterInspected reports whether it has entered a place. It leaves out one that is known, and one that may have been
+// repaired or truncated during the inspection: the next read meets that again if it is still there.
+func (b *Registry) enterInspected(p Place, version int64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if _, known := b.places[p.key()]; known || len(b.places) >= most || b.truncating > 0 || b.removals != version {
+		return false
+	}
+	p.at = b.now()
+	b.places[p.key()] = p
+	return true
+}
+
+// BeginTruncation keeps the findings of reads out until end is called, as log and queues disagree meanwhile.
+func (b *Registry) BeginTruncation() (end func()) {
+	count := func(n int) {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.truncating += n
+		b.removals++
+	}
+	count(1)
+	return func() { count(-1) }
 }
 
 func (b *Registry) enter(p Place) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	k := key{p.From, p.Unit}
+	k := p.key()
 	if old, known := b.places[k]; known || len(b.places) < most {
 		p.at = b.now()
 		if known {
@@ -120,6 +178,7 @@ func (b *Registry) Truncated(from int64) { b.remove(func(p Place) bool { return 
 func (b *Registry) remove(gone func(Place) bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.removals++
 	maps.DeleteFunc(b.places, func(_ key, p Place) bool { return gone(p) })
 	if len(b.places) < most/2 {
 		b.more = Known{} // there is room when they are found again

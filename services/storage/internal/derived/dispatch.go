@@ -87,9 +87,12 @@ type Options struct {
 	// the view. May be nil.
 	Observe func(offset int64, v *record.View)
 	// Bad is called for each bad record that is skipped, with the offset at which the next sound one begins. May be nil.
-	Bad   func(offset, next int64)
-	Log   *slog.Logger // may be nil
-	Meter metric.Meter // may be nil
+	Bad func(offset, next int64)
+	// Suspect is called where an index finds no record, and for a bad record at the end of the log. It must not block.
+	// May be nil.
+	Suspect func(offset int64)
+	Log     *slog.Logger // may be nil
+	Meter   metric.Meter // may be nil
 }
 
 // Dispatcher builds the queues and the indexes. Its methods may be called concurrently, CatchUp while Run runs too.

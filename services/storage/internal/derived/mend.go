@@ -17,7 +17,7 @@ type Mender interface {
 	// whether it has to stay.
 	Mend(topic []byte, queueID int32, queueOffset int64, u queue.Unit, keep func(queue.Unit) bool) (bool, error)
 	// MendLite is Mend for the queue of a lite topic, and MendExpiry obeys a record with which such queues end.
-	MendLite(topic []byte, queueOffset int64, u queue.Unit, storeTime int64) (bool, error)
+	MendLite(topic []byte, queueOffset int64, u queue.Unit, storeTime int64, keep func(queue.Unit) bool) (bool, error)
 	MendExpiry(offset int64, body []byte)
 }
 
@@ -84,7 +84,7 @@ func (d *Dispatcher) mendUnit(m Mender, at int64) (bool, error) {
 		return false, nil
 	}
 	u := queue.Unit{Offset: at, Size: v.Size, TagsCode: v.TagsCode(d.o.DelayLevels)}
-	did, err := m.Mend(v.Topic, v.QueueID, v.QueueOffset, u, func(there queue.Unit) bool { return d.isUnitOf(there, v) })
+	did, err := m.Mend(v.Topic, v.QueueID, v.QueueOffset, u, d.keeps(at, v.Topic, v.QueueID, v.QueueOffset))
 	if errdefs.ClassOf(err) == errdefs.InvalidArgument {
 		return false, nil // no queue can hold it
 	}
@@ -97,10 +97,11 @@ func (d *Dispatcher) mendUnit(m Mender, at int64) (bool, error) {
 	light, _ := v.LightUnits()
 	for _, l := range light { // where the record was damaged, its unit is blank
 		var mended bool
+		keep := d.keeps(at, l.Queue, 0, l.Offset)
 		if lite.Is(l.Queue) {
-			mended, err = m.MendLite(l.Queue, l.Offset, u, v.StoreTimestamp)
+			mended, err = m.MendLite(l.Queue, l.Offset, u, v.StoreTimestamp, keep)
 		} else {
-			mended, err = m.Mend(l.Queue, 0, l.Offset, u, func(queue.Unit) bool { return true })
+			mended, err = m.Mend(l.Queue, 0, l.Offset, u, keep)
 		}
 		if err != nil && errdefs.ClassOf(err) != errdefs.InvalidArgument && !errors.Is(err, queue.ErrQueueGap) {
 			return did, fmt.Errorf("mend light queue of record at %d: %w", at, err)
@@ -110,9 +111,17 @@ func (d *Dispatcher) mendUnit(m Mender, at int64) (bool, error) {
 	return did, nil
 }
 
-// isUnitOf reports whether u points to another record with the queue offset of v.
-func (d *Dispatcher) isUnitOf(u queue.Unit, v *record.View) bool {
-	if u.Offset == v.PhysicalOffset || u.Offset < d.log.FirstOffset() || u.Offset >= d.done {
+// keeps returns the test for a unit that must stay, as it points to another record than the one at the log offset
+// which has the same place in the queue.
+func (d *Dispatcher) keeps(offset int64, topic []byte, queueID int32, queueOffset int64) func(queue.Unit) bool {
+	return func(u queue.Unit) bool {
+		return u.Offset != offset && d.isUnitOf(u, string(topic), queueID, queueOffset)
+	}
+}
+
+// isUnitOf reports whether u points to a record that has this place in a queue.
+func (d *Dispatcher) isUnitOf(u queue.Unit, topic string, queueID int32, queueOffset int64) bool {
+	if u.Offset < d.log.FirstOffset() || u.Offset >= d.done {
 		return false
 	}
 	b, release, err := d.viewTo(u.Offset, d.done, int64(u.Size))
@@ -122,5 +131,5 @@ func (d *Dispatcher) isUnitOf(u queue.Unit, v *record.View) bool {
 	defer release()
 	var o record.View
 	_, kind, err := record.CheckView(b, u.Offset, strict, &o)
-	return err == nil && kind == record.Record && string(o.Topic) == string(v.Topic) && o.QueueID == v.QueueID && o.QueueOffset == v.QueueOffset
+	return err == nil && kind == record.Record && queue.Belongs(&o, topic, queueID, queueOffset)
 }

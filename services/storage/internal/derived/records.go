@@ -13,12 +13,14 @@ type Viewer interface {
 	FileSize() int64
 }
 
-// Records reads the log for an index. It checks the lengths and the offset of a record, not its checksums, and reports
-// no damage: the queues do that. The functions that it calls must keep nothing of the view and do no I/O.
+// Records reads the log for an index. It checks the lengths and the offset of a record, not its checksums.
+// The functions that it calls must keep nothing of the view and do no I/O.
 type Records struct {
 	Viewer
 	// End returns the log offset up to which the log is read.
 	End func() int64
+	// NoRecord, which may be nil, is called where Scan finds no record: at damage, or at the end of a file.
+	NoRecord func(offset int64)
 }
 
 // At calls f with the record that begins at the log offset, if one does.
@@ -37,7 +39,15 @@ func (r Records) At(offset int64, f func(*record.View)) error {
 // Scan calls f with the records in about 1 MiB of the log from the offset on, and returns where to continue. That is
 // from itself when no complete record follows.
 func (r Records) Scan(from int64, f func(*record.View)) (next int64, err error) {
-	return r.scan(from, window, f)
+	found := false
+	next, err = r.scan(from, window, func(v *record.View) {
+		found = true
+		f(v)
+	})
+	if err == nil && !found && from < r.End() && r.NoRecord != nil {
+		r.NoRecord(from)
+	}
+	return next, err
 }
 
 func (r Records) scan(from, limit int64, f func(*record.View)) (int64, error) {

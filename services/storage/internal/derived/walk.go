@@ -319,6 +319,9 @@ func (d *Dispatcher) passBad(to int64, cause error) (need int64, err error) {
 		return 0, err
 	}
 	if next == none {
+		if d.bad.news { // The next message, which lets Bad be called, may be far off.
+			d.suspect(d.pos)
+		}
 		return to + 1, nil
 	}
 	if d.bad.logged {
@@ -332,6 +335,12 @@ func (d *Dispatcher) passBad(to int64, cause error) (need int64, err error) {
 	}
 	d.pos, d.bad = next, badSpot{at: none}
 	return next, nil
+}
+
+func (d *Dispatcher) suspect(offset int64) {
+	if d.o.Suspect != nil {
+		d.o.Suspect(offset)
+	}
 }
 
 // findSound searches [bad.searched, to) for the first sound record after pos.

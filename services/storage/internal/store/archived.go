@@ -237,7 +237,9 @@ func (s *Store) AwaitHead(
 		return head, err
 	}
 	if block, err := s.archive.Read(ctx, topic, queueID, queueOffset); err == nil && block.First <= queueOffset {
-		head = headOf(block.Records[queueOffset-block.First], shown)
+		if v := new(record.View); record.Decode(block.Records[queueOffset-block.First], v) == nil {
+			head = headOf(v, shown)
+		}
 	}
 	return head, nil
 }

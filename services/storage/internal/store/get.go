@@ -124,7 +124,13 @@ func (s *Store) Get(ctx context.Context, g *Get) (GetResult, error) {
 		if s.removed(q, r.Next) {
 			return s.Get(ctx, g) // OffsetTooSmall now, or in the archive
 		}
-		return GetResult{}, err
+		if ctx.Err() != nil {
+			return GetResult{}, err
+		}
+		s.o.Inspector.InspectMessage(q, r.Next)
+		if len(r.Records) == 0 { // Else the caller gets the messages before the damage, and its next read fails.
+			return GetResult{}, err
+		}
 	}
 	r.Status = NoMatchedMessage
 	if len(r.Records) > 0 {
@@ -169,9 +175,9 @@ type pick struct {
 	queueOffset int64
 }
 
-// collect fills r.Records and moves r.Next.
+// collect fills r.Records and moves r.Next. After an error, r.Next is the first message that was not read.
 func (s *Store) collect(ctx context.Context, q *queue.Queue, g *Get, r *GetResult) error {
-	picks, size, err := choose(ctx, q, g, r, make([]pick, 0, 64))
+	picks, size, err := s.choose(ctx, q, g, r, make([]pick, 0, 64))
 	if err != nil || len(picks) == 0 {
 		return err
 	}
@@ -188,8 +194,12 @@ func (s *Store) collect(ctx context.Context, q *queue.Queue, g *Get, r *GetResul
 	for _, p := range picks {
 		r.Records = append(r.Records, Record{Offset: p.Offset, Bytes: free[:p.Size:p.Size]})
 		rec := &r.Records[len(r.Records)-1]
-		if err := s.fill(rec); err != nil {
-			r.Next = p.queueOffset
+		err := s.fill(rec)
+		if err == nil && !isRecordOf(&rec.View, q, p) {
+			err = errWrongUnit
+		}
+		if err != nil {
+			r.Records, r.Next = r.Records[:len(r.Records)-1], p.queueOffset
 			return fmtQueue(err, q, r.Next)
 		}
 		if !passes(g.Filter, &rec.View) {
@@ -218,17 +228,30 @@ func (s *Store) fetch(ctx context.Context, picks []pick) error {
 }
 
 // choose appends the units that a read takes to picks, returns the size of their records, and moves r.Next.
-func choose(ctx context.Context, q *queue.Queue, g *Get, r *GetResult, picks []pick) (_ []pick, used int, _ error) {
+func (s *Store) choose(
+	ctx context.Context, q *queue.Queue, g *Get, r *GetResult, picks []pick,
+) (_ []pick, used int, _ error) {
 	var units [64]queue.Unit
+	first, end := s.log.FirstOffset(), s.log.End()
 	for scanned := 0; scanned < maxScan && r.Next < r.Max && ctx.Err() == nil; {
 		n, err := q.Read(r.Next, units[:min(int64(len(units)), r.Max-r.Next)])
+		if err != nil { // The error must be that of the unit at r.Next, and the fault may lie in the next file.
+			n, err = q.Read(r.Next, units[:1])
+		}
 		if err != nil || n == 0 {
 			return picks, used, err
 		}
 		scanned += n
 		for _, u := range units[:n] {
+			// A filter must not pass over a unit whose tags code means nothing.
+			wrong := !u.Valid() || u.Offset < first || u.Offset > end-int64(u.Size)
 			switch size := int(u.Size); {
-			case u.Blank() || !g.Filter.MatchCode(u.TagsCode):
+			case u.Blank():
+			case wrong && len(picks) > 0:
+				return picks, used, nil
+			case wrong:
+				return nil, 0, fmtQueue(outsideOfLog(u), q, r.Next)
+			case !g.Filter.MatchCode(u.TagsCode):
 			case len(picks) > 0 && (used+size > g.MaxBytes || len(picks) == g.MaxMessages):
 				return picks, used, nil
 			case size > g.HardBytes:
@@ -274,6 +297,9 @@ func fmtQueue(err error, q *queue.Queue, at int64) error {
 func (s *Store) record(offset int64, size int) (Record, error) {
 	r := Record{Offset: offset, Bytes: make([]byte, size)}
 	err := s.fill(&r)
+	if err != nil {
+		s.o.Inspector.InspectOffset(offset)
+	}
 	return r, err
 }
 
@@ -363,103 +389,4 @@ func (s *Store) WaitNew(ctx context.Context, topic string, queueID int32, queueO
 			return err
 		}
 	}
-}
-
-var errOtherSize = ErrNoRecord.WithMsg("the record there has another size")
-
-// GetByOffset reads the record that starts at offset in the local log; size is its size where known, else 0.
-func (s *Store) GetByOffset(offset int64, size int) (Record, error) {
-	readable := s.log.Readable().Load()
-	if offset < 0 || offset >= readable {
-		return Record{}, ErrNotReadable.With("offset", offset).With("readable", readable)
-	}
-	most := int(min(readable-offset, int64(s.maxBody()+recordRoom)))
-	b, release, err := s.log.View(offset, min(most, record.BlankSize))
-	if err != nil {
-		return Record{}, err
-	}
-	claims := record.Claims(b)
-	release()
-	if b, release, err = s.log.View(offset, min(most, max(claims, peek))); err != nil {
-		return Record{}, err
-	}
-	defer release()
-	n, kind, err := record.Check(b, offset, record.CheckOptions{CRC: true, Offset: true})
-	if err != nil || kind != record.Record {
-		if bad := s.log.Unreadable(offset, len(b)); bad != nil {
-			return Record{}, rotten(offset, bad)
-		}
-	}
-	switch {
-	case err != nil:
-		if record.Begins(b, offset) {
-			return Record{}, rotten(offset, err)
-		}
-		return Record{}, ErrNoRecord.With("offset", offset)
-	case kind != record.Record:
-		return Record{}, ErrNoRecord.With("offset", offset)
-	case size > 0 && size != n:
-		return Record{}, errOtherSize.With("offset", offset).With("size", n)
-	}
-	r := Record{Offset: offset, Bytes: append([]byte(nil), b[:n]...)}
-	return r, record.Decode(r.Bytes, &r.View)
-}
-
-// readablePatience bounds the wait for a record that the master's log has, and that is not readable yet.
-const readablePatience = 2 * time.Second
-
-// AwaitByOffset is GetByOffset for a caller that may have the offset from a put, whose answer can come before Readable
-// has followed. The writable master waits for that, for half of the caller's time at most. It also reads the archive.
-func (s *Store) AwaitByOffset(ctx context.Context, offset int64, size int) (Record, error) {
-	r, err := s.GetByOffset(offset, size)
-	if err != nil && s.archive != nil && offset >= 0 && offset < s.log.FirstOffset() {
-		return s.archivedByOffset(ctx, offset, size, err)
-	}
-	early := errors.Is(err, ErrNotReadable) || errors.Is(err, ErrRotten) // Readable may lie inside the record
-	if !early || offset < 0 || offset >= s.log.End() || s.guard.CheckWritable() != nil {
-		return r, err
-	}
-	until := time.Now().Add(patience(ctx, readablePatience))
-	_ = s.log.Readable().WaitUntil(ctx, s.log.End(), until) // the read says what is wrong
-	return s.GetByOffset(offset, size)
-}
-
-// patience shortens a wait to half of the caller's time, so that the answer still reaches it.
-func patience(ctx context.Context, wait time.Duration) time.Duration {
-	if deadline, ok := ctx.Deadline(); ok {
-		return min(wait, time.Until(deadline)/2)
-	}
-	return wait
-}
-
-// CheckQueued returns ErrNoRecord unless the queue that a record claims names it. The record must be dispatched.
-func (s *Store) CheckQueued(r *Record) error {
-	if r.archived && record.Queued(r.View.SysFlag) { // the archive finds no record within the body of another
-		return nil
-	}
-	if q := s.queues.Lookup(string(r.View.Topic), r.View.QueueID); q != nil {
-		var unit [1]queue.Unit
-		if n, err := q.Read(r.View.QueueOffset, unit[:]); err == nil && n == 1 && unit[0].Offset == r.Offset {
-			return nil
-		}
-	}
-	return ErrNoRecord.With("offset", r.Offset)
-}
-
-func rotten(offset int64, why error) error {
-	return ErrRotten.WithMsg("%s: %v", ErrRotten.Msg, why).With("offset", offset)
-}
-
-// peek is how much of a record identifies it, bytes.
-const peek = 256
-
-// recordRoom is what a record has besides its body at most, bytes (RocketMQ: maxMessageSize + 64 KiB).
-const recordRoom = 64 << 10
-
-// maxBody is the largest body, bytes.
-func (s *Store) maxBody() int {
-	if s.o.Limits.MaxBody > 0 {
-		return s.o.Limits.MaxBody
-	}
-	return record.DefaultMaxBody
 }

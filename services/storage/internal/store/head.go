@@ -3,14 +3,12 @@ package store
 import (
 	"cmp"
 	"context"
-	"errors"
 	"math"
 	"slices"
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/keyindex"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 )
@@ -40,20 +38,13 @@ func (s *Store) Head(topic string, queueID int32, queueOffset int64, shown func(
 	if n == 0 || u.Blank() || u.End() > s.log.Readable().Load() {
 		return Head{}, nil
 	}
-	b, release, err := s.log.View(u.Offset, int(u.Size))
-	if errors.Is(err, commitlog.ErrOutOfRange) {
-		return Head{}, nil
-	}
-	if err != nil {
-		return Head{}, fmtQueue(err, q, queueOffset)
-	}
-	defer release()
-	return headOf(b, shown), nil
+	var head Head
+	err = s.viewMessage(q, pick{u, queueOffset}, func(v *record.View) { head = headOf(v, shown) })
+	return head, fmtQueue(err, q, queueOffset)
 }
 
-func headOf(b []byte, shown func(*record.View) bool) Head {
-	var v record.View
-	if record.Decode(b, &v) != nil || shown != nil && !shown(&v) {
+func headOf(v *record.View, shown func(*record.View) bool) Head {
+	if shown != nil && !shown(v) {
 		return Head{}
 	}
 	text := func(name string) string {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
+	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/keyindex"
 )
 
@@ -54,6 +55,8 @@ func (s *Store) collectByKey(ctx context.Context, g *KeyGet) (found []Record, mo
 		r, err := s.GetByOffset(offset, 0)
 		switch size := len(r.Bytes); {
 		case errors.Is(err, commitlog.ErrOutOfRange): // the log begins later
+		case errors.Is(err, ErrNoRecord) && !s.o.Inspector.InspectOffset(offset):
+			failed = derived.ErrIndexDamaged.With("offset", offset) // The log is sound, so the index is built anew.
 		case errors.Is(err, ErrNotReadable), errors.Is(err, ErrNoRecord), err == nil && !g.Matches(&r.View):
 			return true
 		case len(found) > 0 && (err != nil || len(found) == g.MaxMessages || used+size > g.MaxBytes):

@@ -1,11 +1,8 @@
 package store
 
 import (
-	"errors"
-
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 )
 
@@ -60,7 +57,7 @@ func (s *Store) storedFrom(q *queue.Queue, at, end int64) (int64, int64, error) 
 			break
 		}
 		for _, u := range units[:n] {
-			if stored, ok, err := s.storeTime(u); ok || err != nil {
+			if stored, ok, err := s.storeTime(q, pick{u, at}); ok || err != nil {
 				return at, stored, fmtQueue(err, q, at)
 			}
 			at++
@@ -70,21 +67,9 @@ func (s *Store) storedFrom(q *queue.Queue, at, end int64) (int64, int64, error) 
 }
 
 // storeTime reads when the unit's message was stored; false where it is not in the log any more, or is damaged.
-func (s *Store) storeTime(u queue.Unit) (int64, bool, error) {
-	if u.Blank() {
-		return 0, false, nil
+func (s *Store) storeTime(q *queue.Queue, p pick) (stored int64, ok bool, err error) {
+	if !p.Blank() {
+		err = s.viewMessage(q, p, func(v *record.View) { stored, ok = v.StoreTimestamp, true })
 	}
-	b, release, err := s.log.View(u.Offset, int(u.Size))
-	if errors.Is(err, commitlog.ErrOutOfRange) {
-		return 0, false, nil
-	}
-	if err != nil {
-		return 0, false, err
-	}
-	defer release()
-	var v record.View
-	if record.Decode(b, &v) != nil {
-		return 0, false, nil
-	}
-	return v.StoreTimestamp, true, nil
+	return stored, ok, err
 }

@@ -104,6 +104,8 @@ type Options struct {
 	Withdrawn func(ctx context.Context, e waiting.Entry) (bool, error)
 	// Deleted reports whether a topic is deleted, so that its metrics end. It may be nil.
 	Deleted func(topic string) (deleted, known bool)
+	// Inspector examines the places at which reads fail. It may be nil.
+	Inspector Inspector
 	// Keys is the key index; nil: there is none.
 	Keys       Keys
 	StoreHost  netip.AddrPort // stored in each record and in offset message ids
@@ -203,6 +205,7 @@ type queueKey struct {
 func New(o Options, log Log, replicas Replicas, queues Queues, topics Topics, guard Guard) (*Store, error) {
 	o.Required, o.Confirming = cmp.Or(o.Required, 1), cmp.Or(o.Confirming, replicas)
 	o.MaxAcks, o.MaxLiteTopics = cmp.Or(o.MaxAcks, 8), cmp.Or(o.MaxLiteTopics, DefaultMaxLiteTopics)
+	o.Inspector = cmp.Or[Inspector](o.Inspector, noInspector{})
 	o.SlaveTimeout = cmp.Or(o.SlaveTimeout, 5*time.Second)
 	o.FlushTimeout = cmp.Or(o.FlushTimeout, 5*time.Second)
 	since := time.Since // asks one clock of the kernel's, where time.Now asks two

@@ -59,6 +59,11 @@ func (a *app) showCluster(w io.Writer, s *adminv1.ClusterStatus) error {
 		p.reason("note: not shown: "+human.Plural(int(n), "more finding"), "")
 	}
 	verdict := "all is well"
+	for _, f := range s.GetFindings() {
+		if f.GetCode() == "LOG_DAMAGED" {
+			verdict = "all nodes work, but damage needs a repair"
+		}
+	}
 	if !isHealthy(s) {
 		verdict = human.Plural(faults, "problem")
 	}

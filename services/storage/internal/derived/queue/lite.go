@@ -50,10 +50,10 @@ func (s *Set) GatherExpiry(offset int64, body []byte) {
 }
 
 // MendLite is Mend for the queue of a lite topic.
-func (s *Set) MendLite(topic []byte, queueOffset int64, u Unit, storeTime int64) (bool, error) {
+func (s *Set) MendLite(topic []byte, queueOffset int64, u Unit, storeTime int64, keep func(Unit) bool) (bool, error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	return s.lite.Mend(topic, queueOffset, u, storeTime, s.first)
+	return s.lite.Mend(topic, queueOffset, u, storeTime, s.first, keep)
 }
 
 // MendExpiry is GatherExpiry for a record that was repaired. It counts at once.

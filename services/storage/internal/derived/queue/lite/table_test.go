@@ -180,7 +180,8 @@ func TestMendFillsWhatDamageHasLeftOut(t *testing.T) {
 		table.Commit(unitOf(len(log)).Offset)
 		check(t, table.Save())
 		for i, e := range log {
-			if did, err := table.Mend([]byte(name), e.at, unitOf(i), 1, 0); did != (i == damaged) || err != nil {
+			keep := func(unit.Unit) bool { return true }
+			if did, err := table.Mend([]byte(name), e.at, unitOf(i), 1, 0, keep); did != (i == damaged) || err != nil {
 				t.Errorf("record %d, with %d damaged: %v, %v", i, damaged, did, err)
 			}
 		}

@@ -121,8 +121,10 @@ func (t *Table) Seed(name string, next int64) {
 }
 
 // Mend gives a repaired record its unit, and reports whether it lacked one. The record is in the log, which begins at
-// first, and nothing is gathered.
-func (t *Table) Mend(name []byte, at int64, u unit.Unit, storeTime, first int64) (bool, error) {
+// first, and nothing is gathered. keep says whether another unit in that place has to stay.
+func (t *Table) Mend(
+	name []byte, at int64, u unit.Unit, storeTime, first int64, keep func(unit.Unit) bool,
+) (bool, error) {
 	defer t.lockFiles()()
 	t.mu.Lock()
 	q := t.queues[string(name)]
@@ -139,7 +141,7 @@ func (t *Table) Mend(name []byte, at int64, u unit.Unit, storeTime, first int64)
 	}
 	lo := min(at, s.Min)
 	if at >= s.Min {
-		if there, err := s.unit(at); err != nil || there.Valid() && !there.Blank() {
+		if there, err := s.unit(at); err != nil || there.Is(u) || there.Valid() && !there.Blank() && keep(there) {
 			return false, err
 		}
 	}

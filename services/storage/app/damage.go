@@ -1,0 +1,51 @@
+package app
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/services/storage/internal/check"
+	"github.com/tandemlog/tandem/services/storage/internal/damage"
+)
+
+// peerReadTimeout is how long another node may take to read a record that is damaged here.
+const peerReadTimeout = 2 * time.Second
+
+// openInspector needs the log and the queues.
+func (a *app) openInspector() (err error) {
+	dispatched := func() int64 { return a.dispatch.Dispatched().Load() }
+	a.scrubs, err = check.NewScrubber(a.log, a.queues, dispatched, a.cfg.levels, a.env.MeterProvider.Meter(scope+"check"))
+	a.inspector = damage.NewInspector(a.damage, a.scrubs, a.env.Logger)
+	return err
+}
+
+func (a *app) runInspector(ctx context.Context) error { return a.inspector.Run(ctx, a.readAtPeers) }
+
+// passedOver notes a damaged stretch that the dispatcher has met, such as one that a slave has just copied.
+func (a *app) passedOver(from, to int64) {
+	a.damage.Record(damage.ByDispatch, from, to)
+	a.inspector.Suspect(from)
+}
+
+// readAtPeers has the other nodes read a record that is damaged here, so that each reports its own copy if that is
+// damaged too. A master sends its log unchecked, and would not learn otherwise that a slave has copied damage.
+func (a *app) readAtPeers(ctx context.Context, offset int64) {
+	ctx, cancel := context.WithTimeout(ctx, peerReadTimeout)
+	defer cancel()
+	peers := slices.Clone(a.cfg.HA.Peers)
+	if m := a.cfg.Master; m.Address != "" && !m.Legacy && !slices.Contains(peers, m.Address) {
+		peers = append(peers, m.Address)
+	}
+	var reads sync.WaitGroup
+	for _, addr := range slices.DeleteFunc(peers, func(addr string) bool { return addr == a.cfg.Advertise }) {
+		reads.Go(func() {
+			if conn, err := a.peers.Get(addr); err == nil {
+				_, _ = storagev1.NewMessageServiceClient(conn).GetByOffset(ctx, &storagev1.GetByOffsetRequest{Offset: offset})
+			}
+		})
+	}
+	reads.Wait()
+}

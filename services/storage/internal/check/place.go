@@ -1,0 +1,115 @@
+package check
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"slices"
+	"syscall"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
+)
+
+const (
+	// lookBack is how far before an offset the search for the records around it begins, in bytes. It exceeds the usual
+	// largest record, so that a record within the body of another one does not mislead the search.
+	lookBack = 5 << 20
+
+	notItsRecord = "it does not point to its record"
+)
+
+// errQueueLost says that a file of a queue is gone, or that the disk cannot read it.
+var errQueueLost = errdefs.New(errdefs.DataLoss, "QUEUE_UNREADABLE", "a file of the queue cannot be read").
+	WithRemedy("stop the node, remove its folder consumequeue and the file tandem/queues, and start it: " +
+		"the queues are built anew from the log")
+
+func queueUnreadable(q Queue, err error) error {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.EIO) {
+		return errQueueLost.With("topic", q.Topic()).With("queue", q.ID()).Wrap(err)
+	}
+	return fmt.Errorf("read queue %s/%d: %w", q.Topic(), q.ID(), err)
+}
+
+// unitAt reads one unit. ok is false outside of the queue, and for a blank unit.
+func unitAt(q Queue, queueOffset int64) (_ queue.Unit, ok bool, _ error) {
+	var units [1]queue.Unit
+	n, err := q.Read(queueOffset, units[:])
+	if err != nil && !errors.Is(err, queue.ErrOutOfRange) {
+		return queue.Unit{}, false, queueUnreadable(q, err)
+	}
+	return units[0], err == nil && n == 1 && !units[0].Blank(), nil
+}
+
+// walkFrom prepares a walk to the end of the log that is neither paced nor counted as a scrub.
+func (s *Scrubber) walkFrom(offset, readAhead int64) *walk {
+	l := s.live(math.MaxInt64)
+	l.count = func(int64) {}
+	end := l.mark.Load()
+	return &walk{
+		log: l, at: offset, o: Options{To: end, Emit: func(Finding) error { return nil }},
+		main: window{log: l, to: end, ahead: readAhead}, probe: window{log: l, to: end, ahead: probe},
+	}
+}
+
+// DamageAt returns the damaged stretch of the log that contains an offset. Any offset may be given: within a sound
+// record, outside of the log, and where the log is being removed, there is no damage.
+func (s *Scrubber) DamageAt(ctx context.Context, offset int64) (_ Finding, damaged bool) {
+	if offset < s.log.FirstOffset() || offset >= s.log.Written().Load() {
+		return Finding{}, false
+	}
+	if _, kind, bad, err := s.walkFrom(offset, probe).look(ctx); err != nil || bad == nil && kind != record.End {
+		return Finding{}, false
+	}
+	fileStart := offset - offset%s.log.FileSize()
+	for back := int64(lookBack); ; back *= 4 {
+		from := max(fileStart, offset-back)
+		w := s.walkFrom(from, chunk)
+		w.step = func(_, end int64) bool { return end > offset }
+		err := w.run(ctx)
+		found := slices.Concat(w.damaged, w.pending)
+		i := slices.IndexFunc(found, func(f Finding) bool { return f.Offset <= offset && offset < f.End })
+		if err != nil || i < 0 {
+			return Finding{}, false
+		}
+		if found[i].Offset > from || from == fileStart { // Else the walk may only have begun within a record.
+			return found[i], true
+		}
+	}
+}
+
+// DamageOf returns what keeps a reader from the message at a queue offset: its record, or its unit. Only a scrub finds
+// the record of a wrong unit, so that finding has the first offset of the log.
+func (s *Scrubber) DamageOf(ctx context.Context, q *queue.Queue, queueOffset int64) (_ Finding, damaged bool) {
+	u, ok, err := unitAt(q, queueOffset)
+	if !ok && !errors.Is(err, errQueueLost) {
+		return Finding{}, false
+	}
+	if ok && u.Valid() {
+		if right, err := s.leadsToRecord(ctx, q, queueOffset, u); right || err != nil {
+			return Finding{}, false
+		}
+		if f, damaged := s.DamageAt(ctx, u.Offset); damaged {
+			return f, true
+		}
+	}
+	first := s.log.FirstOffset()
+	oldest, err := q.MinFrom(first) // Retention may have removed the message.
+	return Finding{
+		Kind: UnitWrong, Offset: first, End: first, Detail: notItsRecord,
+		Topic: q.Topic(), QueueID: q.ID(), QueueOffset: queueOffset,
+	}, err == nil && queueOffset >= oldest
+}
+
+// leadsToRecord reports whether a unit describes a sound record that claims the unit's place.
+func (s *Scrubber) leadsToRecord(ctx context.Context, q Queue, queueOffset int64, u queue.Unit) (bool, error) {
+	if !u.Valid() || u.Offset < s.log.FirstOffset() || u.Offset >= s.log.Written().Load() {
+		return false, nil
+	}
+	var v record.View
+	sound, err := s.walkFrom(u.Offset, probe).viewAt(ctx, u.Offset, &v)
+	return sound && v.Size == u.Size && queue.Belongs(&v, q.Topic(), q.ID(), queueOffset), err
+}

@@ -1,0 +1,87 @@
+package damage
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/tandemlog/tandem/services/storage/internal/check"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
+)
+
+const (
+	// maxInspections bounds the memory and the time that callers with wrong offsets can take.
+	maxInspections = 2
+	// maxWaiting bounds the offsets that wait for Run. Further ones are dropped.
+	maxWaiting = 256
+)
+
+// Inspector examines the places at which reads have failed, and enters those that are damaged. All methods may be
+// called concurrently.
+type Inspector struct {
+	registry *Registry
+	checks   *check.Scrubber
+	log      *slog.Logger
+	running  chan struct{}
+	suspects chan int64
+}
+
+// NewInspector makes an Inspector.
+func NewInspector(registry *Registry, checks *check.Scrubber, log *slog.Logger) *Inspector {
+	return &Inspector{
+		registry: registry, checks: checks, log: log,
+		running: make(chan struct{}, maxInspections), suspects: make(chan int64, maxWaiting),
+	}
+}
+
+// InspectOffset reports whether the log is damaged at an offset. The caller must hold no view of the log.
+func (i *Inspector) InspectOffset(offset int64) bool {
+	return i.registry.covers(offset) ||
+		i.inspect(func(ctx context.Context) (check.Finding, bool) { return i.checks.DamageAt(ctx, offset) })
+}
+
+// InspectMessage examines the unit at a queue offset and its record. The caller must hold no view of the log.
+func (i *Inspector) InspectMessage(q *queue.Queue, queueOffset int64) {
+	var units [1]queue.Unit
+	if n, err := q.Read(queueOffset, units[:]); err == nil && n == 1 && i.registry.covers(units[0].Offset) {
+		return // A consumer asks for a damaged message again and again.
+	}
+	i.inspect(func(ctx context.Context) (check.Finding, bool) { return i.checks.DamageOf(ctx, q, queueOffset) })
+}
+
+func (i *Inspector) inspect(examine func(context.Context) (check.Finding, bool)) bool {
+	i.running <- struct{}{}
+	defer func() { <-i.running }()
+	version := i.registry.version()
+	f, damaged := examine(context.Background()) // The result counts even if the reader has given up.
+	if damaged && i.registry.enterInspected(placeOf(f, ByRead), version) {
+		i.log.Error("a read has met damage; `tandemctl status` names the command that repairs it",
+			slog.String("kind", f.Kind.String()), slog.String("place", f.Place()), slog.String("detail", f.Detail))
+		if f.Kind == check.BadRecord {
+			i.Suspect(f.Offset)
+		}
+	}
+	return damaged
+}
+
+// Suspect has Run inspect an offset of the log. It does not block.
+func (i *Inspector) Suspect(offset int64) {
+	select {
+	case i.suspects <- offset:
+	default:
+	}
+}
+
+// Run inspects the suspected offsets until ctx ends. It calls found for those that are damaged, and for the damaged
+// records that the other methods discover.
+func (i *Inspector) Run(ctx context.Context, found func(ctx context.Context, offset int64)) error {
+	for {
+		select {
+		case offset := <-i.suspects:
+			if i.InspectOffset(offset) {
+				found(ctx, offset)
+			}
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
