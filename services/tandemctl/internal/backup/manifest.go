@@ -31,6 +31,25 @@ type Manifest struct {
 	Starts []Start `json:"starts,omitempty"`
 	// SharedRoutes says that the broker group was founded with shared routes.
 	SharedRoutes bool `json:"sharedRoutes,omitempty"`
+
+	// Damaged are the places at which the log in the archive is damaged. Replaced are those from which Write has read
+	// another node because of damage. Both are found while the log is read, and are not stored in the archive.
+	Damaged  Places `json:"damaged,omitzero"`
+	Replaced Places `json:"replaced,omitzero"`
+}
+
+// Places counts places in the log, and has the offsets of the first ones.
+type Places struct {
+	Count   int     `json:"count"`
+	Offsets []int64 `json:"offsets"`
+}
+
+const maxOffsets = 16
+
+func (p *Places) add(offset int64) {
+	if p.Count++; p.Count <= maxOffsets {
+		p.Offsets = append(p.Offsets, offset)
+	}
 }
 
 // Start is the queue offset of the first message that a queue has, or will get, in the log.

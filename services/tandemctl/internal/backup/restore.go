@@ -31,7 +31,8 @@ const maxSmall = 1 << 30
 // staging is the folder below the target in which the files wait until all of them are checked.
 const staging = "restore.tmp"
 
-// Check reads an archive to its end, and compares its checksums.
+// Check reads an archive to its end, and compares its checksums. Records that were damaged before the backup are no
+// error, here and in Restore: the manifest names them.
 func Check(r io.Reader) (*Manifest, error) {
 	return read(r, func(_ string, _ int64, data io.Reader) error {
 		_, err := io.Copy(io.Discard, data)
@@ -108,7 +109,12 @@ func read(r io.Reader, save func(name string, size int64, data io.Reader) error)
 	}
 	for at := m.First; at < m.End; at += m.FileSize {
 		name, size := m.logFile(at)
-		if err := in.next(name, size, size, func(data io.Reader) error { return save(name, m.FileSize, data) }); err != nil {
+		records := m.checker(at, io.Discard, func(offset int64) bool {
+			m.Damaged.add(offset)
+			return true
+		})
+		checkAndSave := func(data io.Reader) error { return save(name, m.FileSize, io.TeeReader(data, records)) }
+		if err := in.next(name, size, size, checkAndSave); err != nil {
 			return nil, err
 		}
 	}
@@ -147,6 +153,7 @@ func (in *entries) manifest() (*Manifest, error) {
 	case m.First < 0 || m.End < m.First || m.End > 1<<60 || m.End > m.First && (m.FileSize < 1 || m.FileSize > 1<<40):
 		return nil, ErrDamaged.WithMsg("%s names no possible log", manifestName)
 	}
+	m.Damaged, m.Replaced = Places{}, Places{} // Only the log itself says where it is damaged.
 	return m, nil
 }
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
@@ -26,6 +27,9 @@ var (
 			WithRemedy("repeat it")
 	ErrBehind = errdefs.New(errdefs.FailedPrecondition, "BACKUP_NODE_BEHIND", "the node lacks a part of the master's log").
 			WithRemedy("name a slave of this group that is in sync, or none")
+	ErrLogDamaged = errdefs.New(errdefs.DataLoss, "BACKUP_LOG_DAMAGED",
+		"a record of the log is damaged, and no node that answers has a sound copy").
+		WithRemedy("start a node that has one, or keep your older backups and take this one with --allow-damage")
 )
 
 // Storage is a node of a broker group, as *client.Admin is.
@@ -33,6 +37,7 @@ type Storage interface {
 	Status(ctx context.Context) (*client.NodeStatus, error)
 	ListAllQueues(ctx context.Context) ([]*client.Queue, error)
 	Range(ctx context.Context, from, to int64, w io.Writer) (int64, error)
+	Scrub(ctx context.Context, req *storagev1.ScrubRequest, f func(*storagev1.ScrubResponse) error) error
 }
 
 // Tables is a config sync node, as *config.Admin is.
@@ -48,6 +53,9 @@ type Source struct {
 	// Log is the node whose log is read: the master, or a slave that catches up with it within Patience.
 	Log      Storage
 	Patience time.Duration
+	// Others are asked for the records that are damaged at Log. AllowDamage takes those that none of them has either.
+	Others      []Storage
+	AllowDamage bool
 }
 
 // Write writes an archive of the group to w.
@@ -73,21 +81,18 @@ func Write(ctx context.Context, w io.Writer, s Source) (*Manifest, error) {
 	if err := a.head(m, slices.Concat(names, offsets)); err != nil {
 		return nil, err
 	}
+	log := logCopy{Source: s, m: m, master: before}
 	for at := m.First; at < m.End; at += m.FileSize {
 		name, size := m.logFile(at)
-		err := a.add(name, size, func(w io.Writer) (int64, error) { return s.Log.Range(ctx, at, at+size, w) })
+		err := a.add(name, size, func(w io.Writer) (int64, error) { return size, log.file(ctx, at, w) })
 		if e := errdefs.As(err); e != nil && e.Class == errdefs.OutOfRange {
 			return nil, ErrOvertaken.Wrap(err)
 		} else if err != nil {
 			return nil, err
 		}
 	}
-	after, err := s.Log.Status(ctx)
-	switch {
-	case err != nil:
+	if err := log.unchanged(ctx, s.Log, m.End); err != nil {
 		return nil, err
-	case !sameHistory(before, after, m.End):
-		return nil, ErrOvertaken.WithMsg("a change of the master has truncated the log during the backup")
 	}
 	if err := a.addBytes(sumsName, slices.Clone(a.sums)); err != nil {
 		return nil, err

@@ -20,12 +20,13 @@ import (
 
 func (a *app) backupCommand() *cobra.Command {
 	var from string
-	var force bool
+	var force, allowDamage bool
 	cmd := &cobra.Command{
 		Use:   "backup FILE",
 		Short: "Copy a running broker group into one file, with its messages, topics and offsets",
 		Long: "Copy a running broker group into a tar file, or with - to stdout. The backup has every message that\n" +
 			"was confirmed before the command began, with the topics, consumer groups and offsets.\n" +
+			"Each record is checked, and a damaged one is taken from another node.\n" +
 			"`tandemctl restore` unpacks it.",
 		Example: "  tandemctl backup broker-a.tar\n" +
 			"  tandemctl backup --from 10.0.0.3:10911 - | gzip > broker-a.tar.gz",
@@ -33,15 +34,16 @@ func (a *app) backupCommand() *cobra.Command {
 			if len(args) != 1 {
 				return usagef("%s takes one file, or - for stdout", cmd.CommandPath())
 			}
-			return a.backup(cmd.Context(), args[0], from, force)
+			return a.backup(cmd.Context(), args[0], from, force, allowDamage)
 		},
 	}
 	cmd.Flags().StringVar(&from, "from", "", "`address` of the storage whose log is read; empty: the master")
 	cmd.Flags().BoolVar(&force, "force", false, "replace a file that exists, once the new backup is complete")
+	cmd.Flags().BoolVar(&allowDamage, "allow-damage", false, "go on if no node has a sound copy of a damaged record")
 	return cmd
 }
 
-func (a *app) backup(ctx context.Context, name, from string, force bool) error {
+func (a *app) backup(ctx context.Context, name, from string, force, allowDamage bool) error {
 	if name == "-" && isTerminal(a.out) {
 		return usagef("a backup is not for a terminal: redirect it, or name a file")
 	}
@@ -57,6 +59,7 @@ func (a *app) backup(ctx context.Context, name, from string, force bool) error {
 		if err != nil {
 			return err
 		}
+		source.AllowDamage = allowDamage
 		var m *backup.Manifest
 		write := func(w io.Writer) (err error) {
 			m, err = backup.Write(ctx, w, source)
@@ -97,6 +100,11 @@ func (a *app) backupSource(ctx context.Context, b *admin.Broker, from string) (s
 	s.Master, errs[0] = storages.Admin(master)
 	s.Log, errs[1] = storages.Admin(cmp.Or(from, master))
 	s.Tables, errs[2] = tables.Admin(leader)
+	for _, addr := range b.Storages {
+		if other, err := storages.Admin(addr); err == nil && addr != cmp.Or(from, master) {
+			s.Others = append(s.Others, other)
+		}
+	}
 	return s, wrapUsage(cmp.Or(errs[:]...))
 }
 
@@ -120,12 +128,26 @@ func writeComplete(name string, write func(io.Writer) error) error {
 }
 
 func (a *app) showBackup(w io.Writer, done string, m *backup.Manifest) error {
+	defer a.warnOfDamage(m)
 	if a.json() {
 		return printJSON(w, m)
 	}
 	sayf(w, "%s: %s of cluster %s as of %s UTC, %s of log\n",
 		done, m.Broker, m.Cluster, m.Time.UTC().Format("2006-01-02 15:04:05"), human.Size(m.End-m.First))
 	return nil
+}
+
+func (a *app) warnOfDamage(m *backup.Manifest) {
+	if p := m.Replaced; p.Count > 0 {
+		sayf(a.errOut, "The node's log is damaged, first at offset %d. Sound copies were taken from another node.\n",
+			p.Offsets[0])
+		a.advise("`tandemctl status` names the command that repairs the node")
+	}
+	if p := m.Damaged; p.Count > 0 {
+		sayf(a.errOut, "The log in this backup is damaged at %s, first at offset %d.\n",
+			human.Plural(p.Count, "place"), p.Offsets[0])
+		a.advise("a restored node delivers all messages but the damaged ones; an older backup may have those")
+	}
 }
 
 const afterRestore = "start the first node on this folder, and the others on empty ones. " +
