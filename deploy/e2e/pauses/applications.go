@@ -16,7 +16,7 @@ import (
 
 const (
 	classicGo, grpcJava = "classicgo", "java"
-	// members is the number of clients of each family. Each one is a producer, and a member of one of three groups.
+	// members is the number of clients of each family. Each one is a producer, and a member of one of four groups.
 	members = 12
 	// sendInterval is the time between two sends of a producer. The producers of a family take turns within it.
 	sendInterval = time.Second
@@ -25,18 +25,28 @@ const (
 // families names the programs of package clients, and their machines.
 var families = []string{"classic", classicGo, grpcJava}
 
+// topics has the topics of a scene. The queues of the last topic are mostly idle, so its pulls wait at a proxy for long.
+var topics = []struct {
+	name, kind string
+	queues     int
+}{{"normal", "NORMAL", 8}, {"fifo", "FIFO", 8}, {"quiet", "NORMAL", 32}}
+
 // groupsOf returns the consumer groups of a family. They consume the messages of all families.
 func groupsOf(family string) []judge.ConsumerGroup {
 	return []judge.ConsumerGroup{
 		{Name: family + "-concurrent", Topic: "normal"},
 		{Name: family + "-orderly1", Topic: "fifo", Ordered: true},
 		{Name: family + "-orderly2", Topic: "fifo", Ordered: true},
+		{Name: family + "-quiet", Topic: "quiet"},
 	}
 }
 
 // streamOf returns the stream that a member sends, which is also that client's name. Clients repeat sync, async and
 // ordered sends by different rules, or not at all, so all three kinds are among the streams.
 func streamOf(family string, member int) string {
+	if member == 1 {
+		return "quiet-" + family + "-1"
+	}
 	kinds := []string{"fifo-%s-%d", "normal-%s-%d", "normal-%s-%d-async"}
 	return fmt.Sprintf(kinds[member%len(kinds)], family, member)
 }
@@ -86,13 +96,13 @@ func (s *stage) measure(from step, to time.Time) (rows []row) {
 	s.load.Check()
 	producers := s.load.Producers(from.began, to)
 	for _, family := range families {
-		total := func(topic string) sends {
+		total := func(ordered bool) sends {
 			a := judge.Total(slices.DeleteFunc(slices.Clone(producers), func(a judge.Activity) bool {
-				return !strings.HasPrefix(a.Client, topic+"-"+family+"-")
+				return !strings.Contains(a.Client, "-"+family+"-") || (a.Topic == "fifo") != ordered
 			}))
 			return sends{a.Done, a.Failed, max(a.Pause-sendInterval, 0)}
 		}
-		r := row{Step: from.name, Family: family, Plain: total("normal"), Ordered: total("fifo")}
+		r := row{Step: from.name, Family: family, Plain: total(false), Ordered: total(true)}
 		for _, g := range groupsOf(family) {
 			r.ConsumerPause = max(r.ConsumerPause, s.load.GroupPause(g, from.began, to))
 		}

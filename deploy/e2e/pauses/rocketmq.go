@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -33,13 +34,27 @@ func (s *stage) startRocketMQ(ctx context.Context) {
 			n.startProgram(ctx, n.programs[i])
 		}
 	}
-	lines := []string{"updateTopic -t normal -a +message.type=NORMAL", "updateTopic -t fifo -a +message.type=FIFO"}
-	for _, g := range groupsOf(grpcJava) { // classic clients create their groups
-		lines = append(lines, fmt.Sprintf("updateSubGroup -g %s -o %v", g.Name, g.Ordered))
+	for _, g := range groupsOf(grpcJava) {
+		if g.Ordered { // the other groups are created at their first use
+			s.mqadmin("updateSubGroup -g %s -o true", g.Name)
+		}
 	}
-	for _, line := range lines {
-		words := append(strings.Fields(line), "-n", nameServers, "-c", "tandem")
-		output := string(must.Get(s.RocketMQ.Admin(s.Dir, flags, words...).CombinedOutput()))
-		must.Hold(strings.Contains(output, "success"), "mqadmin %s: %s", line, output)
+	for _, t := range topics {
+		s.mqadmin("updateTopic -t %s -a +message.type=%s -r %d -w %[3]d", t.name, t.kind, t.queues)
 	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	// A gRPC client fails to start at a slave that has not copied its topic yet.
+	for _, n := range s.nodes {
+		must.Do(n.running[1].Await(ctx, "the topics", func() (bool, error) {
+			table, _ := os.ReadFile(filepath.Join(n.dir, "data/config/topics.json")) // the file may not exist yet
+			return strings.Contains(string(table), topics[len(topics)-1].name), nil
+		}))
+	}
+}
+
+func (s *stage) mqadmin(format string, args ...any) {
+	words := append(strings.Fields(fmt.Sprintf(format, args...)), "-n", nameServers, "-c", "tandem")
+	output := string(must.Get(s.RocketMQ.Admin(s.Dir, rocketmq.Quick, words...).CombinedOutput()))
+	must.Hold(strings.Contains(output, "success"), "mqadmin %v: %s", words, output)
 }

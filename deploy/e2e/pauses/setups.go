@@ -123,8 +123,9 @@ func (s *stage) startServers(ctx context.Context) {
 		balancer.configure("haproxy.cfg", fmt.Sprintf(haproxyFile, healthPort), haproxy, "-f")
 		balancer.start(ctx)
 	}
-	s.control(ctx, "topic create normal --queues 8")
-	s.control(ctx, "topic create fifo --queues 8 --attribute message.type=FIFO")
+	for _, t := range topics {
+		s.control(ctx, fmt.Sprintf("topic create %s --queues %d --attribute message.type=%s", t.name, t.queues, t.kind))
+	}
 	for _, family := range families {
 		for _, g := range groupsOf(family) {
 			s.control(ctx, fmt.Sprintf("group create %s --orderly=%v", g.Name, g.Ordered))
