@@ -9,6 +9,7 @@
 //	<!-- on: mq-0 mq-1 -->                  the lines are run as root on mq-0, and then on mq-1
 //	<!-- on: nodes; order: master last -->  they are run on all machines that store messages, the slaves first
 //	<!-- on: mq-0; exit: 1 -->              the command has to end with this exit code
+//	<!-- on: mq-0; after: 10s -->           the reader needs that long to get to the block
 //	<!-- on: mq-0; edit: FILE -->           the block's YAML keys are set in the file, which may be new
 //	<!-- on: mq-0; shows: FILE -->          the file must have exactly the block's keys and values
 //	<!-- on: mq-0; check: REASON -->        the block only checks something

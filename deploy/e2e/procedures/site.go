@@ -108,6 +108,7 @@ func (s *site) eventually(ctx context.Context, what string, check func(context.C
 
 // follow does what one block says, on each of its machines in turn.
 func (s *site) follow(ctx context.Context, in instruction) {
+	must.Sleep(ctx, in.after)
 	for _, name := range s.order(ctx, in) {
 		output := ""
 		for _, step := range in.steps {

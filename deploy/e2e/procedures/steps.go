@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/manual"
 )
@@ -15,6 +16,7 @@ type instruction struct {
 	hosts       []string
 	masterLast  bool
 	edit, shows string // names of files
+	after       time.Duration
 	exitCode    int
 	check       string // why the block only checks something
 	steps       []step
@@ -86,6 +88,10 @@ func parseNote(note string) (in instruction, err error) {
 		case key == "exit":
 			if in.exitCode, err = strconv.Atoi(value); err != nil {
 				return in, fmt.Errorf("the exit code: %w", err)
+			}
+		case key == "after":
+			if in.after, err = time.ParseDuration(value); err != nil {
+				return in, fmt.Errorf("the time before the block: %w", err)
 			}
 		case field != "":
 			return in, fmt.Errorf("%q is unknown in the comment before a block", field)
