@@ -78,37 +78,7 @@ func (s *Status) examineProxies() {
 			s.examineRoute(p, r)
 		}
 	}
-	if wouldGainBySharedRoutes(s.Proxies) {
-		const text = "each proxy names itself to classic clients, as the cluster was created by version 0.5.0 or older; " +
-			"their sends can fail while that proxy restarts"
-		s.AddNotices(Problem{
-			Code: "ROUTES_ARE_LOCAL", Summary: text, Reason: text,
-			Remedy: "if classic clients can reach every proxy, set `classic.routes: shared` on all proxies " +
-				"(`proxy.classic.routes` in a broker); else set it to `local`",
-		})
-	}
-}
-
-// wouldGainBySharedRoutes reports whether all proxies are upgraded, and one that lacks the key classic.routes could
-// send its clients to another one.
-func wouldGainBySharedRoutes(proxies []ProxyStatus) bool {
-	if slices.ContainsFunc(proxies, func(p ProxyStatus) bool { return p.Report.GetClassic() == nil }) {
-		return false
-	}
-	isBalanced := func(a, b *clusterv1.Route) bool {
-		return a.GetAdvertised() && a.GetClassicAddress() == b.GetClassicAddress()
-	}
-	for _, p := range proxies {
-		couldSucceed := func(other ProxyStatus) bool {
-			return other.Report != p.Report && (other.Report.GetNode() == nil) == (p.Report.GetNode() == nil) &&
-				!slices.EqualFunc(p.Report.GetRoutes(), other.Report.GetRoutes(), isBalanced)
-		}
-		if p.Report.GetClassic().GetRoutes() == clusterv1.ClassicRoutes_CLASSIC_ROUTES_LOCAL_AFTER_UPGRADE &&
-			slices.ContainsFunc(proxies, couldSucceed) {
-			return true
-		}
-	}
-	return false
+	s.adviseOnRoutes()
 }
 
 // examineSilentProxies adds the given proxies that do not answer, if no proxy is known. A proxy that was stopped in

@@ -30,8 +30,8 @@ func separate(n int) *report {
 
 func inBroker(n int, master bool) *report {
 	p := separate(n)
-	p.Node = &clusterv1.Node{BrokerName: "a", Address: p.GetHost(), Peers: []string{"mq-1", "mq-2", "mq-3"}, Master: master}
-	p.Routes[0].BesideMaster = master
+	p.Node = &clusterv1.Node{BrokerName: "a", Address: p.GetHost(), Peers: []string{"mq-1", "mq-2", "mq-3"}}
+	p.Node.Master, p.Routes[0].BesideMaster = master, master
 	return p
 }
 
@@ -60,7 +60,8 @@ func (s *scene) onOneMachine(listen string) {
 
 func listen(port int, broker string, proxies ...*report) {
 	for _, p := range proxies {
-		p.Classic.Ports = append(p.Classic.Ports, &clusterv1.ClassicPort{Listen: fmt.Sprint("[::]:", port), BrokerName: broker})
+		p.Classic.Ports = append(p.Classic.Ports,
+			&clusterv1.ClassicPort{Listen: fmt.Sprint("[::]:", port), BrokerName: broker})
 	}
 }
 

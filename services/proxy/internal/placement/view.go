@@ -155,6 +155,7 @@ func (v *View) IsNamedElsewhere() bool {
 }
 
 // MayBeChosen reports whether other proxies may name this one in their next routes, until they learn that it stops.
+// That includes a proxy that is about to become ready.
 func (v *View) MayBeChosen() bool {
 	if v.awaitsOther {
 		return true

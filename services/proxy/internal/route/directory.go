@@ -97,7 +97,7 @@ func (a *Announcer) askOverdue(ctx context.Context) {
 	}
 }
 
-// askDirectly renews the report p. A proxy whose machine refuses the connection counts as stopped until its next report.
+// askDirectly renews the report p. A proxy whose machine refuses the connection counts as stopped until it reports.
 func (a *Announcer) askDirectly(ctx context.Context, p *clusterv1.Proxy, addr string) {
 	asked := time.Now()
 	if now := a.Cluster.describeProxy(ctx, addr); now != nil && placement.ID(now) == placement.ID(p) {
