@@ -103,8 +103,10 @@ func (r *run) observe(status *admin.Status, last time.Time) {
 		}
 		s.wasAlone[v.master] = s.wasAlone[v.master] || !v.aloneSince.IsZero()
 		s.noteOnlyCopy(g, b)
+		loserLeads := false // it may be the only leader, while the promoted node lacks its slaves
 		for _, n := range b.ConfigSyncs {
 			if n.Status.GetOpen() {
+				loserLeads = loserLeads || n.Status.GetEpoch() < v.promotedTo
 				state.Leaders = append(state.Leaders, n.Addr)
 			}
 			state.StandIn = state.StandIn || n.Status.GetStandIn() != nil
@@ -113,9 +115,10 @@ func (r *run) observe(status *admin.Status, last time.Time) {
 			leader := machineAt(g, world.ConfigSyncPort, state.Leaders[0])
 			state.Steady = !s.harmed(leader) && s.touched[leader].Before(last)
 		}
-		unaware := len(state.Leaders) > 1 || v.epoch < v.promotedTo
+		split := len(state.Leaders) > 1 || loserLeads
+		unaware := split || v.epoch < v.promotedTo
 		state.Forced = !v.forced.Before(last) || s.forced.count(g.Nodes) > 0 && unaware
-		if len(state.Leaders) > 1 && s.promoted.count(g.Nodes) > 0 && (state.Forced || !r.Layout.Failover) {
+		if split && s.promoted.count(g.Nodes) > 0 && (state.Forced || !r.Layout.Failover) {
 			r.history.Split(last)
 		}
 		r.history.Observe(g.Name, state)
