@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/sim/world"
@@ -26,7 +25,7 @@ func (r *run) isHarmed(addr string) bool {
 type operatorCases struct {
 	// changes of topics and groups, and resends of dead letters, go on under faults.
 	changes, resends bool
-	// The others follow the first episode: a topic is deleted and created again, or a broker group comes or goes.
+	// The others precede the second episode: a topic is deleted and created again, or a broker group comes or goes.
 	recreates, adds, retires bool
 }
 
@@ -34,10 +33,9 @@ type operatorCases struct {
 func chooseCases(o Options, stream uint64) operatorCases {
 	dice := rand.New(rand.NewPCG(o.Seed, ^stream))
 	c := operatorCases{changes: dice.IntN(2) == 0, resends: dice.IntN(2) == 0, recreates: dice.IntN(3) == 0}
-	if o.Layout.Groups > 1 && o.Duration > time.Minute && o.Seed%3 != 2 {
+	if o.Layout.Groups > 1 && o.Duration > 0 && o.Seed%3 != 2 {
 		return operatorCases{resends: c.resends && o.Seed%3 == 0, adds: o.Seed%3 == 0, retires: o.Seed%3 == 1}
 	}
-	c.recreates = c.recreates && o.Duration > time.Minute
 	return c
 }
 

@@ -192,7 +192,7 @@ func (r *run) play(ctx context.Context) {
 	healthy := r.recover(ctx, nil)
 	all.Go(func() { r.apps.Run(ctx, sending.Done()) })
 	for n, end := 1, time.Now().Add(r.Duration); healthy && time.Now().Before(end); n++ {
-		healthy = r.playEpisode(ctx, n) && (n > 1 || r.playProcedure(ctx))
+		healthy = (n != 2 || r.playProcedure(ctx)) && r.playEpisode(ctx, n)
 	}
 	if healthy {
 		r.loseForGood(ctx)

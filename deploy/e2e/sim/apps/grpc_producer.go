@@ -11,7 +11,8 @@ import (
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 )
 
-// grpcProducer takes the queues of its route in turn. They choose only its endpoints, as the proxy chooses the real queue.
+// grpcProducer takes the queues of its route in turn. They give it only its endpoints, as the proxy chooses the real
+// queue.
 type grpcProducer struct {
 	*grpcClient
 	source *source
