@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
@@ -55,8 +56,8 @@ func (s *Store) collectByKey(ctx context.Context, g *KeyGet) (found []Record, mo
 		r, err := s.GetByOffset(offset, 0)
 		switch size := len(r.Bytes); {
 		case errors.Is(err, commitlog.ErrOutOfRange): // the log begins later
-		case errors.Is(err, ErrNoRecord) && !s.o.Inspector.InspectOffset(offset):
-			failed = derived.ErrIndexDamaged.With("offset", offset) // The log is sound, so the index is built anew.
+		case errors.Is(err, ErrNoRecord) && !s.o.Inspector.InspectOffset(offset) && s.mayCompareKeys():
+			failed = derived.ErrIndexDamaged.With("offset", offset) // The log is sound, so the entry is wrong.
 		case errors.Is(err, ErrNotReadable), errors.Is(err, ErrNoRecord), err == nil && !g.Matches(&r.View):
 			return true
 		case len(found) > 0 && (err != nil || len(found) == g.MaxMessages || used+size > g.MaxBytes):
@@ -72,4 +73,14 @@ func (s *Store) collectByKey(ctx context.Context, g *KeyGet) (found []Record, mo
 		return false
 	})
 	return found, more, cmp.Or(err, failed)
+}
+
+// compareKeysEvery is how often a wrong entry has the key index compared with the log. The comparison keeps surplus
+// entries, such as those that RocketMQ leaves when it truncates its log, so searches must pass over them afterwards.
+const compareKeysEvery = time.Hour
+
+// mayCompareKeys reports whether a comparison is due, and then counts it as done.
+func (s *Store) mayCompareKeys() bool {
+	last, now := s.keysCompared.Load(), s.o.Now()
+	return (last == nil || now.Sub(*last) >= compareKeysEvery) && s.keysCompared.CompareAndSwap(last, &now)
 }

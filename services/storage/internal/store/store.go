@@ -169,6 +169,8 @@ type Store struct {
 
 	epoch   atomic.Pointer[epoch] // set by BeginEpoch, while Guard lets no puts in
 	stopped atomic.Bool
+
+	keysCompared atomic.Pointer[time.Time] // see mayCompareKeys
 }
 
 // Stop ends the taking of puts for good; those that are in the log are still waited for.
