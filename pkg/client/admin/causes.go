@@ -48,7 +48,7 @@ func kindOf(code string) findingKind {
 		return diskFault
 	case code == diagnosis.ReasonDiskFilling:
 		return diskFilling
-	case strings.HasPrefix(code, "DEDUP_"), code == "TOPIC_TABLE_NOT_USED":
+	case strings.HasPrefix(code, "DEDUP_"), code == "TOPIC_TABLE_NOT_USED", code == diagnosis.ReasonLogDamaged:
 		return ownCause
 	}
 	return nodeEffect

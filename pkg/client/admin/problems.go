@@ -100,7 +100,7 @@ func (s *Status) examineStorage(b *BrokerStatus, v diagnosis.Storage) {
 		for _, f := range found {
 			p := Problem{Code: f.Code, Broker: b.Name, Address: v.Addr, Reason: f.Reason, Remedy: f.Remedy}
 			p.Notice = !slices.Contains(hindering, f.Code)
-			if f.Code == "LOG_DAMAGED" {
+			if f.Code == diagnosis.ReasonLogDamaged {
 				p.Remedy = b.damageRemedy(v, f.Remedy)
 			}
 			switch {

@@ -138,6 +138,31 @@ func TestConsumerGetsNoDamagedRecord(t *testing.T) {
 	})
 }
 
+func TestAReceiveGoesAroundDamage(t *testing.T) {
+	withBothConsumers(t, func(t *testing.T, c consuming) {
+		stored := c.store(5)
+		node, err := c.storage.Admin(c.cfg.Storage.Advertise)
+		c.must(err)
+		_, err = node.FlushNow(c.bounded())
+		c.must(err)
+		const inBody, inOffsetOfUnit3 = 500, 3*20 + 1
+		places := map[string]int64{"commitlog": stored[1].GetOffset() + inBody, "consumequeue/orders/0": inOffsetOfUnit3}
+		for dir, at := range places {
+			f, err := os.OpenFile(filepath.Join(c.cfg.StorePathRootDir, dir, fmt.Sprintf("%020d", 0)), os.O_RDWR, 0)
+			c.must(err)
+			_, err = f.WriteAt([]byte("!"), at)
+			c.must(errors.Join(err, f.Close()))
+		}
+		if _, what := c.lease("g", "orders", 3); !slices.Equal(what, []string{"0/1", "2/1", "4/1"}) {
+			t.Errorf("leased %v", what)
+		}
+		status, err := node.Status(c.bounded())
+		if d := status.GetDamage(); d.GetRecords() != 1 || d.GetUnits() != 1 {
+			t.Errorf("the status has %v, %v", d, err)
+		}
+	})
+}
+
 // lease waits for n messages of a topic, and returns their handles and what they are.
 func (c consuming) lease(group, topic string, n int) (handles, what []string) {
 	for len(handles) < n {

@@ -87,6 +87,9 @@ func TestAReadReportsDamageUntilItIsRepaired(t *testing.T) {
 			if count != 5 || err == nil || len(d.GetPlaces()) != 1 || (d.GetRecords() == 1) != (tc.file == log) {
 				t.Fatalf("%s at node %d: %d messages, then %v; the status has %v", tc.name, i, count, err, d)
 			}
+			if by := d.GetPlaces()[0].GetFoundBy(); by != "consumer" {
+				t.Errorf("%s: the status names a %s, and not the consumer", tc.name, by)
+			}
 			_, sum, err := n.repair(&storagev1.RepairRequest{Source: nodes[1-i].cfg.Listen})
 			if err != nil || sum.GetLeft() > 0 {
 				t.Fatalf("the repair of %s: %v, %v", tc.name, sum, err)
@@ -95,6 +98,40 @@ func TestAReadReportsDamageUntilItIsRepaired(t *testing.T) {
 				t.Fatalf("after the repair of %s: %d messages, %v, %v", tc.name, count, err, n.status().GetDamage())
 			}
 		}
+	}
+}
+
+func TestAReadReportsALostQueueFile(t *testing.T) {
+	t.Parallel()
+	const unitsPerFile = 4
+	n := alone(t, func(c *Config) { c.MappedFileSizeConsumeQueue = unitsPerFile * queue.UnitSize }).start().awaitWritable()
+	for range 100 {
+		n.put([]byte("x"), func(r *storagev1.PutRequest) { r.Message.QueueId, r.Message.Tag = new(int32(0)), "a" })
+	}
+	remove := func(name string) {
+		if err := os.RemoveAll(filepath.Join(n.cfg.StorePathRootDir, name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	n.awaitEnd(n.end64())
+	n.halt() // An open file would stay readable.
+	n.start().awaitWritable()
+	remove("consumequeue/TopicTest/0/" + mappedfile.Name(17*unitsPerFile*queue.UnitSize))
+	count, err := n.readUntilFailure("TopicTest")
+	d := n.status().GetDamage()
+	if count != 17*unitsPerFile || reasonOrEmpty(err) != "RECORD_CORRUPT" || d.GetUnits() != 1 {
+		t.Fatalf("%d messages, then %v; the status has %v", count, err, d)
+	}
+	if _, _, err := n.scrub(&storagev1.ScrubRequest{}); reasonOrEmpty(err) != "QUEUE_UNREADABLE" {
+		t.Errorf("the scrub ends with %v", err)
+	}
+	n.halt()
+	remove("consumequeue")
+	remove("tandem/queues")
+	n.start().awaitWritable()
+	n.awaitEnd(n.end64())
+	if count, err := n.readUntilFailure("TopicTest"); count != 100 || err != nil {
+		t.Errorf("after the remedy: %d messages, %v", count, err)
 	}
 }
 

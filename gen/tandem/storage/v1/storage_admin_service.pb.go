@@ -721,7 +721,7 @@ type DamagedPlace struct {
 	ToOffset   int64 `protobuf:"varint,2,opt,name=to_offset,json=toOffset,proto3" json:"to_offset,omitempty"`
 	// The unit, as topic/queue unit N; empty: the record is damaged.
 	Unit string `protobuf:"bytes,3,opt,name=unit,proto3" json:"unit,omitempty"`
-	// Who has found it first: recovery, dispatch, scrub, disk or read.
+	// Who has found it first: recovery, dispatch, scrub, disk or read. While reads of a queue fail there: consumer.
 	FoundBy       string `protobuf:"bytes,4,opt,name=found_by,json=foundBy,proto3" json:"found_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -208,7 +208,7 @@ const reasonRole = "ROLE_NOT_AS_CONFIGURED"
 func hindered(s *client.NodeStatus) bool {
 	r, master := s.GetReason(), s.GetRole() != storagev1.Role_ROLE_SLAVE && !WitnessOnly(s)
 	return master && !s.GetOpen() || r != "" && r != reasonSlave && r != reasonRole || shortened(s) ||
-		lacksSlaves(s) || s.GetDiskForecast() != nil || !ArchiveWorks(s) ||
+		lacksSlaves(s) || s.GetDiskForecast() != nil || !ArchiveWorks(s) || stopsConsumer(s) ||
 		s.GetUpstream().GetReason() != "" || s.GetFailover().GetWitness().GetReason() != "" ||
 		slices.ContainsFunc(s.GetSlaves(), func(l *storagev1.SlaveStatus) bool { return l.GetReason() != "" })
 }
@@ -231,12 +231,25 @@ func Hindrances(s *client.NodeStatus) []string {
 	if shortened(s) {
 		all = append(all, reasonShortened)
 	}
+	if stopsConsumer(s) {
+		all = append(all, ReasonLogDamaged)
+	}
 	all = append(all, archiveHindrances(s.GetArchive())...)
 	return slices.DeleteFunc(all, func(r string) bool { return r == "" || r == reasonSlave || r == reasonRole })
 }
 
+// ReasonLogDamaged is the code of the damaged records and queue units that a node knows of.
+const ReasonLogDamaged = "LOG_DAMAGED"
+
+// stopsConsumer reports whether reads of a queue fail at damage in a master.
+func stopsConsumer(s *client.NodeStatus) bool {
+	return Writable(s) && slices.ContainsFunc(s.GetDamage().GetPlaces(),
+		func(p *storagev1.DamagedPlace) bool { return p.GetFoundBy() == "consumer" })
+}
+
 // damage adds the damaged records and units that the node knows of.
-func (f *findings) damage(addr string, d *storagev1.KnownDamage) {
+func (f *findings) damage(addr string, s *client.NodeStatus) {
+	d := s.GetDamage()
 	if d == nil {
 		return
 	}
@@ -259,8 +272,11 @@ func (f *findings) damage(addr string, d *storagev1.KnownDamage) {
 		}
 		where = append(where, text+" ("+place.GetFoundBy()+")")
 	}
-	f.add("LOG_DAMAGED",
-		strings.Join(what, ", ")+": "+strings.Join(where, ", "),
+	reason := strings.Join(what, ", ") + ": " + strings.Join(where, ", ")
+	if stopsConsumer(s) {
+		reason = "a consumer cannot read a message; " + reason
+	}
+	f.add(ReasonLogDamaged, reason,
 		fmt.Sprintf("`tandemctl repair %[1]s --from PEER` takes the bytes of another node; "+
 			"`tandemctl scrub %[1]s` looks for more", addr))
 }
@@ -281,7 +297,7 @@ func (f *findings) indexes(all []*storagev1.IndexStatus) {
 
 // losses adds what the log lacks, or may lack.
 func (f *findings) losses(addr string, s *client.NodeStatus) {
-	f.damage(addr, s.GetDamage())
+	f.damage(addr, s)
 	f.indexes(s.GetIndexes())
 	if n := s.GetWaitingMessages(); n > 0 {
 		f.add("MESSAGES_LEFT_WAITING",

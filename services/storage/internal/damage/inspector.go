@@ -41,11 +41,30 @@ func (i *Inspector) InspectOffset(offset int64) bool {
 
 // InspectMessage examines the unit at a queue offset and its record. The caller must hold no view of the log.
 func (i *Inspector) InspectMessage(q *queue.Queue, queueOffset int64) {
-	var units [1]queue.Unit
-	if n, err := q.Read(queueOffset, units[:]); err == nil && n == 1 && i.registry.covers(units[0].Offset) {
-		return // A consumer asks for a damaged message again and again.
+	if i.registry.covers(logOffsetOf(q, queueOffset)) {
+		return
 	}
 	i.inspect(func(ctx context.Context) (check.Finding, bool) { return i.checks.DamageOf(ctx, q, queueOffset) })
+}
+
+// InspectStop is InspectMessage for a message at which a consumer stops. It reports whether damage is the cause.
+func (i *Inspector) InspectStop(q *queue.Queue, queueOffset int64) bool {
+	unit := check.Finding{Kind: check.UnitWrong, Topic: q.Topic(), QueueID: q.ID(), QueueOffset: queueOffset}
+	offset := logOffsetOf(q, queueOffset)
+	if i.registry.noteStop(unit.Place(), offset) { // A consumer asks for a damaged message again and again.
+		return true
+	}
+	i.InspectMessage(q, queueOffset)
+	return i.registry.noteStop(unit.Place(), offset)
+}
+
+// logOffsetOf returns the log offset to which a unit points, or -1 if there is no valid unit.
+func logOffsetOf(q *queue.Queue, queueOffset int64) int64 {
+	var units [1]queue.Unit
+	if n, err := q.Read(queueOffset, units[:]); err != nil || n == 0 || !units[0].Valid() {
+		return -1
+	}
+	return units[0].Offset
 }
 
 func (i *Inspector) inspect(examine func(context.Context) (check.Finding, bool)) bool {

@@ -21,7 +21,13 @@ const (
 	ByScrub    = "scrub"
 	ByDisk     = "disk" // which could not read the place
 	ByRead     = "read"
+	// ByConsumer replaces the finder while reads of a queue fail at the place. That makes the damage a problem in the
+	// status, where it is otherwise a note.
+	ByConsumer = "consumer"
 )
+
+// stopLasts is how long after its last failed read a consumer counts as stopped. Clients retry sooner.
+const stopLasts = time.Minute
 
 const (
 	most = 4096 // places in a Registry
@@ -34,7 +40,11 @@ type Place struct {
 	Unit     string // topic/queue unit N; empty: the record is damaged
 	By       string // what has found it first
 	at       time.Time
+	stopped  time.Time // when a read of a queue has last failed here
 }
+
+// covers reports whether the place is a stretch of the log that contains an offset.
+func (p Place) covers(offset int64) bool { return p.Unit == "" && p.From <= offset && offset < p.To }
 
 // Known sums up a Registry.
 type Known struct {
@@ -100,7 +110,21 @@ func (b *Registry) covers(offset int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, p := range b.places {
-		if p.Unit == "" && p.From <= offset && offset < p.To {
+		if p.covers(offset) {
+			return true
+		}
+	}
+	return false
+}
+
+// noteStop notes that a consumer stops at a unit or at its record, and reports whether one of them is known damage.
+func (b *Registry) noteStop(unit string, offset int64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for k, p := range b.places {
+		if p.Unit == unit || p.covers(offset) {
+			p.stopped = b.now()
+			b.places[k] = p
 			return true
 		}
 	}
@@ -146,7 +170,7 @@ func (b *Registry) enter(p Place) {
 	if old, known := b.places[k]; known || len(b.places) < most {
 		p.at = b.now()
 		if known {
-			p.By = old.By
+			p.By, p.stopped = old.By, old.stopped
 		}
 		b.places[k] = p
 		return
@@ -192,10 +216,16 @@ func (b *Registry) Known() Known {
 	k := Known{Records: b.more.Records, Units: b.more.Units}
 	for _, p := range b.places {
 		k.count(p)
+		if !p.stopped.IsZero() && b.now().Sub(p.stopped) < stopLasts {
+			p.By = ByConsumer
+		}
 		k.Places = append(k.Places, p)
 	}
 	slices.SortFunc(k.Places, func(a, b Place) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.Unit, b.Unit)) })
 	if n := len(k.Places); n > 2*ends {
+		if i := slices.IndexFunc(k.Places[:n-ends], func(p Place) bool { return p.By == ByConsumer }); i >= ends {
+			k.Places[ends-1] = k.Places[i] // The status must show that a consumer is stopped.
+		}
 		k.Places = slices.Delete(k.Places, ends, n-ends)
 	}
 	return k

@@ -3,6 +3,7 @@ package damage
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -92,5 +93,24 @@ func TestTheMetric(t *testing.T) {
 	}
 	if got["record"] != 1 || got["unit"] != 0 || len(got) != 2 {
 		t.Errorf("got %v", got)
+	}
+}
+
+func TestAStoppedConsumerShowsForAMinute(t *testing.T) {
+	b := open(t)
+	for i := range int64(30) {
+		b.Record(ByScrub, 100*i, 100*i+50)
+	}
+	if b.noteStop("t/1 unit 7", 1550) || !b.noteStop("t/1 unit 7", 1500) {
+		t.Error("only an offset within the damage stops a consumer")
+	}
+	b.Record(ByScrub, 1500, 1550)
+	if got := b.text(); !strings.Contains(got, "1500-1550(consumer)") {
+		t.Errorf("the stop is not shown: %s", got)
+	}
+	later := b.now().Add(stopLasts)
+	b.now = func() time.Time { return later }
+	if got := b.text(); strings.Contains(got, ByConsumer) {
+		t.Errorf("the stop is still shown: %s", got)
 	}
 }

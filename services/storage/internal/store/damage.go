@@ -15,7 +15,10 @@ import (
 type Inspector interface {
 	// InspectOffset reports whether the log is damaged at an offset, which need not be that of a record.
 	InspectOffset(offset int64) bool
+	// InspectMessage examines the unit at a queue offset and its record.
 	InspectMessage(q *queue.Queue, queueOffset int64)
+	// InspectStop is InspectMessage for a message at which a consumer stops. It reports whether damage is the cause.
+	InspectStop(q *queue.Queue, queueOffset int64) bool
 }
 
 // noInspector is the Inspector of a store that was given none.
@@ -24,6 +27,8 @@ type noInspector struct{}
 func (noInspector) InspectOffset(int64) bool { return false }
 
 func (noInspector) InspectMessage(*queue.Queue, int64) {}
+
+func (noInspector) InspectStop(*queue.Queue, int64) bool { return false }
 
 // errWrongUnit has the reason of a damaged record, so that callers treat both alike.
 var errWrongUnit = errdefs.New(errdefs.DataLoss, record.ErrCorrupt.Reason,
@@ -39,8 +44,18 @@ func outsideOfLog(u queue.Unit) error {
 	return commitlog.ErrOutOfRange.With("offset", u.Offset)
 }
 
+// explainFailure has the message examined at which a read of a queue has failed. If the queue is damaged, the error
+// says so, because only then does a receive go on with its other messages.
+func (s *Store) explainFailure(q *queue.Queue, queueOffset int64, err error) error {
+	damaged := s.o.Inspector.InspectStop(q, queueOffset)
+	if !damaged || errdefs.ClassOf(err) == errdefs.DataLoss || errors.Is(err, ErrNoRecord) {
+		return err
+	}
+	return fmtQueue(errWrongUnit.WithMsg("%s: %v", errWrongUnit.Msg, err), q, queueOffset)
+}
+
 // isRecordOf reports whether a sound record is the one that a queue has at the picked place. For a light queue it
-// looks only for the name, because the exact test allocates.
+// looks only for the name: the exact test allocates, and would refuse the retries that RocketMQ 4.9 adds to it.
 func isRecordOf(v *record.View, q *queue.Queue, p pick) bool {
 	if record.IsLight(q.Topic()) && bytes.Contains(v.Properties, []byte(q.Topic())) {
 		return v.Size == p.Size

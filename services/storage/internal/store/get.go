@@ -127,7 +127,7 @@ func (s *Store) Get(ctx context.Context, g *Get) (GetResult, error) {
 		if ctx.Err() != nil {
 			return GetResult{}, err
 		}
-		s.o.Inspector.InspectMessage(q, r.Next)
+		err = s.explainFailure(q, r.Next, err)
 		if len(r.Records) == 0 { // Else the caller gets the messages before the damage, and its next read fails.
 			return GetResult{}, err
 		}
@@ -237,6 +237,9 @@ func (s *Store) choose(
 		n, err := q.Read(r.Next, units[:min(int64(len(units)), r.Max-r.Next)])
 		if err != nil { // The error must be that of the unit at r.Next, and the fault may lie in the next file.
 			n, err = q.Read(r.Next, units[:1])
+		}
+		if err != nil && len(picks) > 0 { // The next read meets the error.
+			return picks, used, nil
 		}
 		if err != nil || n == 0 {
 			return picks, used, err

@@ -7,8 +7,11 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
 	"github.com/tandemlog/tandem/pkg/client/clienttest"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
@@ -118,5 +121,30 @@ func TestRepairFromANodeThatIsAway(t *testing.T) {
 	s.Stop()
 	if r := ctl(t, "", "", "repair", s.Addr(), "--from", "10.0.0.9:10911"); r.code != exitFailed || strings.Contains(r.err, "--from") {
 		t.Errorf("%+v", r)
+	}
+}
+
+func TestDamageIsAProblemWhileItStopsAConsumer(t *testing.T) {
+	for finder, healthy := range map[string]bool{"scrub": true, "read": true, "consumer": false} {
+		nodes := []diagnosis.Storage{{Addr: "a:1", Status: &client.NodeStatus{
+			BrokerName: "broker-a", Role: storagev1.Role_ROLE_ASYNC_MASTER, Open: true, Whole: true,
+			Damage: &storagev1.KnownDamage{Records: 1, Places: []*storagev1.DamagedPlace{{FoundBy: finder}}},
+		}}}
+		s := admin.StatusOf(nodes)
+		if s.Healthy() != healthy || diagnosis.Healthy(nodes) != healthy || len(s.Problems) != 1 ||
+			!strings.Contains(s.Problems[0].Remedy, "tandemctl repair a:1") {
+			t.Errorf("found by a %s: %+v", finder, s.Problems)
+		}
+	}
+}
+
+func TestTheLastLineOfTheStatusNamesDamage(t *testing.T) {
+	var out strings.Builder
+	err := new(app).showCluster(&out, &adminv1.ClusterStatus{
+		Verdict:  adminv1.Verdict_VERDICT_HEALTHY,
+		Findings: []*adminv1.ClusterFinding{{Code: diagnosis.ReasonLogDamaged, Notice: true}},
+	})
+	if err != nil || !strings.HasSuffix(out.String(), "all nodes work, but damage needs a repair\n") {
+		t.Errorf("%q, %v", out.String(), err)
 	}
 }

@@ -31,8 +31,9 @@ with -> says what to do. It is a problem when a node is down, when a broker grou
 when automatic failover is on and not ready, when a config sync node fails, when a storage cannot
 keep the deduplication window of a topic, and when a disk will be full within the hour. It is also a
 problem when an archive fails, is 15 minutes behind, has a gap, or is not set alike on all nodes.
+Damage in a master is a problem if it has stopped a consumer within the last minute.
 
-Notes do not change the exit code. They name damaged records, truncated messages, consumer groups
+Notes do not change the exit code. They name other damage, truncated messages, consumer groups
 that have new messages and no members, and dead letters of the last hour.
 
 The column FAILOVER says off, ready, "waiting 1.2s/3s" (the silence of the master and the failover

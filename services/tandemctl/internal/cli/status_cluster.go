@@ -60,7 +60,7 @@ func (a *app) showCluster(w io.Writer, s *adminv1.ClusterStatus) error {
 	}
 	verdict := "all is well"
 	for _, f := range s.GetFindings() {
-		if f.GetCode() == "LOG_DAMAGED" {
+		if f.GetCode() == diagnosis.ReasonLogDamaged {
 			verdict = "all nodes work, but damage needs a repair"
 		}
 	}
