@@ -323,6 +323,9 @@ func (p *pull) filter(st standing) *subscription {
 	if st.member != nil {
 		own = st.member.topics[p.topic]
 	}
+	if own != nil && own.sql && mayHaveChanged && p.conn.s.groups.isOutdated(st) {
+		own = nil
+	}
 	switch {
 	case own != nil && own.version >= p.version && (own.sql || !mayHaveChanged):
 		return own
@@ -331,7 +334,7 @@ func (p *pull) filter(st standing) *subscription {
 	case own != nil && st.introduced: // the heartbeat with a new expression is on its way
 		return nil
 	}
-	shared := p.conn.s.groups.sharedFilter(p.conn, p.group, p.topic, isSQL)
+	shared := p.conn.s.groups.sharedFilter(p, isSQL)
 	if shared == nil && !isSQL && st.introduced {
 		return everything
 	}

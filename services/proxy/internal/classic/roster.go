@@ -51,6 +51,23 @@ func (r *roster) filter(topic string) *subscription {
 	return sub
 }
 
+// hasFilterOf reports whether the filter of a pull with this subVersion must be among the roster's topics.
+func (r *roster) hasFilterOf(version int64) bool {
+	isUnlisted := func(t *configsyncv1.PulledTopic) bool { return t.GetTopic() == "" }
+	isAsNew := func(m *configsyncv1.RosterMember) bool { return m.GetPuller().GetHeartbeats().GetVersion() >= version }
+	return r.lost.IsZero() && r.GetComplete() && !slices.ContainsFunc(r.GetTopics(), isUnlisted) &&
+		slices.ContainsFunc(r.GetMembers(), isAsNew)
+}
+
+// hasLaterVersion reports whether another connection with a member's client id has shown a higher subVersion.
+func (r *roster) hasLaterVersion(m *member, version int64) bool {
+	return slices.ContainsFunc(r.GetMembers(), func(listed *configsyncv1.RosterMember) bool {
+		other := listed.GetPuller()
+		return other.GetClientId() == m.GetClientId() && other.GetAddress() != m.GetAddress() &&
+			other.GetHeartbeats().GetVersion() > version
+	})
+}
+
 // aged returns a roster whose stream has ended, with the time for which each member has not been reported.
 func (r *roster) aged(now time.Time) *configsyncv1.PullerRoster {
 	aged := proto.CloneOf(r.PullerRoster)
@@ -102,7 +119,11 @@ func (gs *groups) keptRosters(b *broker) (kept []*configsyncv1.PullerRoster) {
 func (gs *groups) rosterOf(name string) (found *roster, from *broker) {
 	found = noRoster
 	for _, b := range gs.brokers {
-		if r := gs.rosters[b][name]; r != nil && (from == nil || r.lost.IsZero() && !found.lost.IsZero()) {
+		switch r := gs.rosters[b][name]; {
+		case r == nil:
+		case r.lost.IsZero():
+			return r, b
+		case from == nil && time.Since(r.lost) < rosterTime: // a coordinator of release 5 never replaces it
 			found, from = r, b
 		}
 	}
@@ -111,17 +132,18 @@ func (gs *groups) rosterOf(name string) (found *roster, from *broker) {
 
 var noRoster = &roster{}
 
-// sharedFilter returns the filter that all members of a group have for a topic. Without one it returns nil, and the
-// next roster wakes the pulls of the connection.
-func (gs *groups) sharedFilter(c *conn, name, topic string, mustBeSQL bool) *subscription {
+// sharedFilter returns the filter that all members of a pull's group have for its topic. Without one it returns nil,
+// and the next roster wakes the pulls of the connection. An SQL92 filter must certainly be the client's own, as
+// another one would skip its messages.
+func (gs *groups) sharedFilter(p *pull, mustBeSQL bool) *subscription {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	r, _ := gs.rosterOf(name)
-	if sub := r.filter(topic); sub != nil && (sub.sql || !mustBeSQL) {
+	r, _ := gs.rosterOf(p.group)
+	if sub := r.filter(p.topic); sub != nil && (sub.sql && r.hasFilterOf(p.version) || !sub.sql && !mustBeSQL) {
 		return sub
 	}
-	if p := c.presences[name]; p != nil {
-		p.awaitsFilter = true
+	if at := p.conn.presences[p.group]; at != nil {
+		at.awaitsFilter = true
 	}
 	return nil
 }
@@ -151,12 +173,16 @@ func (gs *groups) nextHeartbeats(p *presence, m *member, request int32) *configs
 		next.FirstRequest = p.heartbeats.GetFirstRequest()
 	}
 	r, _ := gs.rosterOf(p.name)
-	next.Outdated = slices.ContainsFunc(r.GetMembers(), func(listed *configsyncv1.RosterMember) bool {
-		other := listed.GetPuller()
-		return other.GetClientId() == m.GetClientId() && other.GetAddress() != m.GetAddress() &&
-			other.GetHeartbeats().GetVersion() > next.GetVersion()
-	})
+	next.Outdated = r.hasLaterVersion(m, next.GetVersion())
 	return next
+}
+
+// isOutdated reports whether a member may have changed its subscriptions since its last heartbeat on this connection.
+func (gs *groups) isOutdated(st standing) bool {
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	r, _ := gs.rosterOf(st.name)
+	return r.hasLaterVersion(st.member, st.heartbeats.GetVersion())
 }
 
 // otherProxies returns how many other proxies have a client of a group, and the broker group through which they can be
