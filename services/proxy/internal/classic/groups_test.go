@@ -68,3 +68,20 @@ func TestOnlyAFreshLockIsRenewedDuringAHandover(t *testing.T) {
 		}
 	}
 }
+
+func TestALockThatHasPassedOnElsewhereIsNotReported(t *testing.T) {
+	for owner, want := range map[string]int{"a": 1, "b": 0} {
+		b := new(broker)
+		gs := newGroups([]*broker{b})
+		gs.all["G"] = &group{
+			name: "G", views: map[*broker]*view{b: {}},
+			locks: map[lockedQueue]heldLock{{b, queue{"T", 0}}: {"a", "here", time.Now()}},
+		}
+		lock := &configsyncv1.QueueLock{ClientId: owner, Queue: &configsyncv1.TopicQueue{Topic: "T"}}
+		gs.takeRoster(b, &configsyncv1.PullerRoster{Group: "G", Proxies: []uint64{1}, Locks: []*configsyncv1.QueueLock{lock}})
+		gs.connected(b)
+		if got := gs.take(b)[0].GetLocks(); len(got) != want {
+			t.Errorf("%s owns the queue, and the proxy reports %v", owner, got)
+		}
+	}
+}

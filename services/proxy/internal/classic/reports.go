@@ -1,6 +1,7 @@
 package classic
 
 import (
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -51,12 +52,30 @@ func (gs *groups) take(b *broker) (reports []*configsyncv1.PullerReport) {
 	defer clear(gs.dirty[b])
 	for name := range gs.dirty[b] {
 		if g := gs.all[name]; g != nil {
-			reports = append(reports, g.report(b, time.Now()))
+			report := g.report(b, time.Now())
+			report.Locks = withoutPassedLocks(report.GetLocks(), gs.rosters[b][name])
+			reports = append(reports, report)
 		} else {
 			reports = append(reports, &configsyncv1.PullerReport{Group: name, Closed: true})
 		}
 	}
 	return reports
+}
+
+// withoutPassedLocks leaves out the locks for which a roster, if there is one, has another owner. A member that has
+// moved gives its queues up through its new proxy, and the next coordinator must not give them back to it.
+func withoutPassedLocks(locks []*configsyncv1.QueueLock, r *roster) []*configsyncv1.QueueLock {
+	if r == nil || len(locks) == 0 {
+		return locks
+	}
+	owners := map[queue]string{}
+	for _, l := range r.GetLocks() {
+		owners[queue{l.GetQueue().GetTopic(), l.GetQueue().GetQueueId()}] = l.GetClientId()
+	}
+	return slices.DeleteFunc(locks, func(l *configsyncv1.QueueLock) bool {
+		owner, known := owners[queue{l.GetQueue().GetTopic(), l.GetQueue().GetQueueId()}]
+		return known && owner != l.GetClientId()
+	})
 }
 
 func (g *group) report(b *broker, now time.Time) *configsyncv1.PullerReport {
