@@ -77,12 +77,17 @@ func (ps *pullers) unregister(name, id string, now int64) {
 // knowsAllMembers reports whether every running consumer of a group must be in its list. A client that consumes before
 // its heartbeat is then a listed member that has moved.
 func (ps *pullers) knowsAllMembers(g *pullGroup, now int64) bool {
+	return !g.expectsReturn() && (g.hasRoster || ps.isFirst || now >= lingerTime)
+}
+
+// expectsReturn reports whether a member has lost its connection, and may consume on a new one without being listed.
+func (g *pullGroup) expectsReturn() bool {
 	for _, d := range g.gone {
 		if !d.unregistered {
-			return false
+			return true
 		}
 	}
-	return g.hasRoster || ps.isFirst || now >= lingerTime
+	return false
 }
 
 // expireAbsent forgets the pullers that have not returned, and reports whether the list of members may have changed.

@@ -52,7 +52,7 @@ func (l *queueLock) ownedBy(req *configsyncv1.LockQueuesRequest, g *pullGroup) b
 	if l.owner != req.GetClientId() {
 		return false
 	}
-	if l.address == req.GetAddress() || req.GetRenewal() || req.GetMoved() {
+	if l.address == req.GetAddress() || req.GetRenewal() || req.GetMoved() && !g.isSharedID(l.owner) {
 		return true
 	}
 	for _, report := range g.reports {
@@ -86,6 +86,7 @@ func (ps *pullers) lock(req *configsyncv1.LockQueuesRequest, now int64) (held []
 		case known && l.owner != "" && !l.ownedBy(req, g):
 			l.wanted = l.wanted || !req.GetUnlock()
 		case req.GetUnlock():
+			g.endReservation(key, req.GetClientId())
 			ps.unlock(g, key)
 			if now < ps.doubtUntil && (known || req.GetRenewal()) {
 				ps.setLock(g, key, "", "", ps.doubtUntil)
@@ -167,6 +168,15 @@ func (ps *pullers) expireLocks(g *pullGroup, now int64) {
 func (g *pullGroup) reserve(key lockKey, owner string) {
 	if _, lingers := g.lingering[owner]; lingers {
 		g.reserved[key] = owner
+	}
+}
+
+// endReservation frees a reserved queue that its owner gives up before its next heartbeat.
+func (g *pullGroup) endReservation(key lockKey, owner string) {
+	if g.reserved[key] == owner {
+		delete(g.reserved, key)
+		g.ownersChanged = true
+		g.announce()
 	}
 }
 

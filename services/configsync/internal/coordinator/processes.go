@@ -64,6 +64,20 @@ func (g *pullGroup) processes() (list []*configsyncv1.Puller) {
 	return list
 }
 
+// isSharedID reports whether several processes are known to have a client id. A connection without a heartbeat may then
+// belong to any of them.
+func (g *pullGroup) isSharedID(id string) bool {
+	var connections []*configsyncv1.Puller
+	for _, report := range g.reports {
+		for _, p := range report.GetPullers() {
+			if p.GetClientId() == id && !p.GetElsewhere() {
+				connections = append(connections, p)
+			}
+		}
+	}
+	return len(oncePerProcess(connections)) > 1
+}
+
 // oncePerProcess returns the newest connection of each process among connections with one client id.
 func oncePerProcess(connections []*configsyncv1.Puller) (newest []*configsyncv1.Puller) {
 	slices.SortFunc(connections, func(a, b *configsyncv1.Puller) int {

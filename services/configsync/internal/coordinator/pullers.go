@@ -294,7 +294,7 @@ func (ps *pullers) sweep(now int64) {
 		} else if !g.view.GetCertain() || g.contested != ps.hasMembers(name) {
 			ps.review(g, now)
 		}
-		if len(g.reports)+len(g.lingering)+len(g.locks) == 0 {
+		if len(g.reports)+len(g.lingering)+len(g.locks) == 0 && !g.expectsReturn() {
 			delete(ps.groups, name)
 			ps.served.Delete(name)
 		}

@@ -107,6 +107,7 @@ func TestPullersOutlastTheirProxy(t *testing.T) {
 
 	r.disconnect(other, minute)
 	r.sweep(minute + lingerTime)
+	r.sweep(minute + lingerTime + returnTime)
 	if len(r.groups) > 0 || r.count != 0 || r.serve("G") {
 		t.Errorf("left over: %v, %d pullers", r.groups, r.count)
 	}

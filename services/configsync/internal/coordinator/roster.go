@@ -162,9 +162,19 @@ func (g *pullGroup) topics() []*pulledTopic {
 		sql               bool
 	}
 	all := map[key]*pulledTopic{}
-	add := func(topics []*pulledTopic) {
+	for _, topics := range g.topicLists() {
 		for _, t := range topics {
 			all[key{t.GetTopic(), t.GetExpression(), t.GetSql()}] = t
+		}
+	}
+	return slices.Collect(maps.Values(all))
+}
+
+// topicLists returns the topics of each proxy that has any. The pullers of a lost proxy share one list.
+func (g *pullGroup) topicLists() (lists [][]*pulledTopic) {
+	add := func(topics []*pulledTopic) {
+		if len(topics) > 0 && !slices.ContainsFunc(lists, func(l []*pulledTopic) bool { return &l[0] == &topics[0] }) {
+			lists = append(lists, topics)
 		}
 	}
 	for _, report := range g.reports {
@@ -173,7 +183,7 @@ func (g *pullGroup) topics() []*pulledTopic {
 	for _, l := range g.lingering {
 		add(l.topics)
 	}
-	return slices.Collect(maps.Values(all))
+	return lists
 }
 
 // shownTopics returns the topics of pullers as far as their shown subscriptions have them. A proxy of release 5 reports

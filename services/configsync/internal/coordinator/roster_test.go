@@ -97,6 +97,55 @@ func TestTheListWaitsOnlyForAClientThatItMayLack(t *testing.T) {
 	r.expect(at, "[a]")
 }
 
+func TestTheListWaitsAfterAllMembersHaveLostTheirConnections(t *testing.T) {
+	r, report := newPullRig(t), reportAt(1, "a")
+	at := r.proxy(1, lingerTime, "a", "b")
+	r.say(at, &configsyncv1.PullerReport{Group: "G", Closed: true}, lingerTime)
+	r.sweep(lingerTime)
+	report.Incomplete, report.Moved = true, true
+	r.say(at, report, lingerTime)
+	r.expect(at, "[a] uncertain")
+}
+
+func TestAnUnlockEndsAReservation(t *testing.T) {
+	r := newPullRig(t)
+	r.expectLock("a", false, 1, true)
+	r.disconnect(r.proxy(1, 1, "a"), 1)
+	r.sweep(1 + lockTime)
+	r.expectLock("b", true, 1+lockTime, false)
+	r.expectLock("b", false, 1+lockTime, false)
+	r.expectLock("a", true, 1+lockTime, false)
+	r.expectLock("b", false, 1+lockTime, true)
+}
+
+func TestASecondProcessWithTheOwnersIDGetsNoLockByMoving(t *testing.T) {
+	r, report := newPullRig(t), reportAt(1, "a", "a")
+	report.Pullers[1].Address, report.Pullers[1].Heartbeats.Version = "second", 2
+	r.say(r.connect(), report, 1)
+	r.expectLock("a", false, 1, true)
+	req := lockRequest("a", false)
+	req.Address, req.Moved = "second, at another proxy", true
+	if held, err := r.lock(req, 2); err != nil || len(held) > 0 {
+		t.Errorf("the second process holds %v, %v", held, err)
+	}
+}
+
+func TestThePullersOfALostProxyShareTheirTopics(t *testing.T) {
+	r, report := newPullRig(t), reportAt(1, "a", "b")
+	report.Topics = []*pulledTopic{{Topic: "T"}}
+	at := r.connect()
+	r.say(at, report, 1)
+	r.disconnect(at, 1)
+	if lists := r.groups["G"].topicLists(); len(lists) != 1 {
+		t.Errorf("the lists are %v", lists)
+	}
+	for topic, want := range map[string]bool{"T": true, "U": false} {
+		if some, may := r.maySubscribe("G", topic); !some || may != want {
+			t.Errorf("maySubscribe(%s) = %v, %v", topic, some, may)
+		}
+	}
+}
+
 func TestSameProcess(t *testing.T) {
 	old := &heartbeats{Proxy: 1, Version: 10, LastRequest: 50}
 	for name, c := range map[string]struct {

@@ -26,9 +26,11 @@ func (ps *pullers) maySubscribe(name, topic string) (some, may bool) {
 	if g == nil {
 		return false, false
 	}
-	topics := g.topics()
 	fits := func(t *pulledTopic) bool { return t.GetTopic() == topic || t.GetTopic() == "" }
-	return len(topics) > 0, slices.ContainsFunc(topics, fits)
+	for _, topics := range g.topicLists() {
+		some, may = true, may || slices.ContainsFunc(topics, fits)
+	}
+	return some, may
 }
 
 // membersMaySubscribe is maySubscribe for sharing members.
