@@ -22,8 +22,14 @@ const (
 	sendInterval = time.Second
 )
 
-// families names the programs of package clients, and their machines.
-var families = []string{"classic", classicGo, grpcJava}
+// families names the programs of package clients, and their machines. RocketMQ runs without proxies, so it has only
+// classic clients.
+func (p plan) families() []string {
+	if p.Setup == original {
+		return []string{"classic", classicGo}
+	}
+	return []string{"classic", classicGo, grpcJava}
+}
 
 // topics has the topics of a scene. The queues of the last topic are mostly idle, so its pulls wait at a proxy for long.
 var topics = []struct {
@@ -53,16 +59,16 @@ func streamOf(family string, member int) string {
 
 // startApplications returns when all clients work, and their groups have divided the queues.
 func (s *stage) startApplications(ctx context.Context) {
-	s.say("starting %d clients", members*len(families))
+	s.say("starting %d clients", members*len(s.families()))
 	s.load = steady.NewLoad(s.Dir, "history")
 	s.load.Env = []string{"STEADY_TOPICS=normal"}
-	for _, family := range families {
+	for _, family := range s.families() {
 		s.load.Command = func(ctx context.Context, words ...string) *exec.Cmd {
 			return s.hosts[family].Command(ctx, words[0], words[1:]...)
 		}
 		go feed(ctx, s.load.Start(ctx, family, s.Programs[family], s.addresses(family)))
 	}
-	s.load.AwaitSends(ctx, patience, members*len(families))
+	s.load.AwaitSends(ctx, patience, members*len(s.families()))
 	must.Sleep(ctx, routeInterval+shortPause) // each client has then asked for its routes again
 	var rows []row
 	settled := s.load.Await(ctx, time.Minute, func() bool {
@@ -95,7 +101,7 @@ func feed(ctx context.Context, program *steady.Client) {
 func (s *stage) measure(from step, to time.Time) (rows []row) {
 	s.load.Check()
 	producers := s.load.Producers(from.began, to)
-	for _, family := range families {
+	for _, family := range s.families() {
 		total := func(ordered bool) sends {
 			a := judge.Total(slices.DeleteFunc(slices.Clone(producers), func(a judge.Activity) bool {
 				return !strings.Contains(a.Client, "-"+family+"-") || (a.Topic == "fifo") != ordered

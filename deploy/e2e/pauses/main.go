@@ -85,7 +85,7 @@ func prepare(ctx context.Context, r *harness.Run, p plan, setup string, scenes [
 	case setup == release5:
 		p.Bin = must.Get(cluster.BuildCommit(ctx, filepath.Join(r.Root, setup), "aca3a0a5", "broker", "tandemctl"))
 	case setup == original:
-		p.RocketMQ = rocketmq.ResolveProxy(ctx, r.Root, "5.5.0")
+		p.RocketMQ = rocketmq.Resolve(ctx, r.Root, "5.5.0")
 	case p.balanced():
 		_, err := exec.LookPath(haproxy)
 		must.Dof(err, "install the package haproxy")

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -13,19 +12,19 @@ import (
 
 const nameServers = "mq-0:9876;mq-1:9876;mq-2:9876"
 
-// startRocketMQ gives each machine a name server, and a broker with a proxy in its process.
+// startRocketMQ gives each machine a name server and a broker.
 func (s *stage) startRocketMQ(ctx context.Context) {
-	const firstPort = 8081 - rocketmq.BrokerPorts
+	const firstPort = 10909
 	flags := append([]string{"-Xmx512m"}, rocketmq.Quick...)
 	for id, role := range roles {
 		n := s.newNode(fmt.Sprint("mq-", id))
 		nameServer := s.RocketMQ.NameServer(n.dir, 9876, flags)
-		broker := s.RocketMQ.Proxy(n.dir, filepath.Join(n.dir, "data"), firstPort, nameServers, flags,
+		broker := s.RocketMQ.Broker(n.dir, filepath.Join(n.dir, "data"), firstPort, flags, "namesrvAddr="+nameServers,
 			"brokerIP1="+n.IP, "brokerIP2="+n.IP, fmt.Sprint("brokerId=", id), "brokerRole="+role,
 			"totalReplicas=3", "inSyncReplicas=2", "timerWheelEnable=false")
 		n.programs = []program{
 			{"namesrv", nameServer.Args, nameServer.Env, rocketmq.Ready},
-			{"broker", broker.Args, broker.Env, rocketmq.ProxyReady},
+			{"broker", broker.Args, broker.Env, rocketmq.Ready},
 		}
 		s.nodes = append(s.nodes, n)
 	}
@@ -34,22 +33,8 @@ func (s *stage) startRocketMQ(ctx context.Context) {
 			n.startProgram(ctx, n.programs[i])
 		}
 	}
-	for _, g := range groupsOf(grpcJava) {
-		if g.Ordered { // the other groups are created at their first use
-			s.mqadmin("updateSubGroup -g %s -o true", g.Name)
-		}
-	}
 	for _, t := range topics {
 		s.mqadmin("updateTopic -t %s -a +message.type=%s -r %d -w %[3]d", t.name, t.kind, t.queues)
-	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	// A gRPC client fails to start at a slave that has not copied its topic yet.
-	for _, n := range s.nodes {
-		must.Do(n.running[1].Await(ctx, "the topics", func() (bool, error) {
-			table, _ := os.ReadFile(filepath.Join(n.dir, "data/config/topics.json")) // the file may not exist yet
-			return strings.Contains(string(table), topics[len(topics)-1].name), nil
-		}))
 	}
 }
 

@@ -46,7 +46,7 @@ type step struct {
 func (s *stage) play(ctx context.Context) {
 	network := must.Get(machines.NewNetwork(ctx, s.Dir))
 	s.hosts = map[string]*machines.Machine{}
-	for _, name := range append([]string{"mq-0", "mq-1", "mq-2", "balancer"}, families...) {
+	for _, name := range append([]string{"mq-0", "mq-1", "mq-2", "balancer"}, s.families()...) {
 		s.hosts[name] = must.Get(network.Add(ctx, name))
 	}
 	s.startServers(ctx)
@@ -55,7 +55,7 @@ func (s *stage) play(ctx context.Context) {
 	must.Sleep(ctx, routeInterval+shortPause) // clients may move back to the node that has returned
 	s.begin("end")
 	var groups []judge.ConsumerGroup
-	for _, family := range families {
+	for _, family := range s.families() {
 		groups = append(groups, groupsOf(family)...)
 	}
 	s.results.Findings = judge.Texts(s.load.Audit(ctx, patience, groups...))

@@ -31,7 +31,7 @@ func (p plan) addresses(family string) string {
 	list := "mq-0:8081;mq-1:8081;mq-2:8081"
 	if p.balanced() {
 		list = "balancer:8081"
-	} else if p.Setup == original && family != grpcJava {
+	} else if p.Setup == original {
 		list = nameServers
 	}
 	if family == classicGo { // this client takes a host name only after a scheme, which it then removes
@@ -126,7 +126,7 @@ func (s *stage) startServers(ctx context.Context) {
 	for _, t := range topics {
 		s.control(ctx, fmt.Sprintf("topic create %s --queues %d --attribute message.type=%s", t.name, t.queues, t.kind))
 	}
-	for _, family := range families {
+	for _, family := range s.families() {
 		for _, g := range groupsOf(family) {
 			s.control(ctx, fmt.Sprintf("group create %s --orderly=%v", g.Name, g.Ordered))
 		}
