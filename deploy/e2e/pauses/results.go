@@ -45,18 +45,15 @@ func (r row) String() string {
 
 // goal returns what the manual promises for a row, or an empty text, and whether the promise has held.
 func (p plan) goal(r row) (promise string, held bool) {
-	noneFailed := r.Plain.Failed+r.Ordered.Failed == 0
+	pause, ofSlave := max(r.Plain.Pause, r.Ordered.Pause, r.ConsumerPause), strings.Contains(r.Step, "slave")
 	switch {
 	case p.Setup == release5 || p.Setup == original:
-		return "", true
-	case p.Scene == rolling:
-		return "none fails, 3 s", noneFailed && max(r.Plain.Pause, r.Ordered.Pause, r.ConsumerPause) <= shortPause
-	case p.Setup != brokers || !strings.Contains(r.Step, "slave"):
-		return "", true
-	case r.Family == grpcJava:
+	case p.Scene == rolling, p.Setup == brokers && ofSlave && r.Family != grpcJava:
+		return "none fails, 3 s", r.Plain.Failed+r.Ordered.Failed == 0 && pause <= shortPause
+	case p.Setup == brokers && ofSlave:
 		return "only ordered sends fail", r.Plain.Failed == 0
 	}
-	return "none fails", noneFailed
+	return "", true
 }
 
 // report adds the results of a scene that was played.

@@ -53,6 +53,7 @@ func (s *stage) play(ctx context.Context) {
 	s.startApplications(ctx)
 	s.disturb(ctx)
 	must.Sleep(ctx, routeInterval+shortPause) // clients may move back to the node that has returned
+	s.load.AwaitSends(ctx, patience, members*len(s.families()))
 	s.begin("end")
 	var groups []judge.ConsumerGroup
 	for _, family := range s.families() {
