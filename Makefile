@@ -287,7 +287,7 @@ ci-processes:
 	@.ci/stage torture-proxy go run ./deploy/e2e/tortureproxy -bin $(BIN) -form mixed -duration 60s -back 15s \
 	  -scenes rolling,pairs -steps sync-master-down,async-forced,reset-back
 	@.ci/stage procedures $(MAKE) -o build procedures \
-	  SCENES=upgrade,add-node,force-last-node,install-pair,upgrade-ledger,recover-ledger,install-services
+	  SCENES=upgrade,upgrade-services,force-last-node,install-pair,upgrade-ledger,recover-ledger
 	@.ci/stage archive $(MAKE) -o build archive SHORT=1 FORM=mixed
 	@.ci/stage interop go run ./deploy/e2e/interop -bin $(BIN)
 	@.ci/stage clients go run ./deploy/e2e/clients/run -bin $(BIN) -form mixed -quick -rights

@@ -50,7 +50,7 @@ func main() {
 	flag.StringVar(&r.docs, "docs", "deploy/docs", "folder of the manual")
 	flag.StringVar(&r.release5Bin, "release5", "", "folder of the programs of release 5; empty: they are built")
 	flag.BoolVar(&r.omit, "omit", false, "leave out each needed step in turn, and demand that the procedure fails")
-	flag.IntVar(&r.parallel, "parallel", 6, "how many procedures run side by side")
+	flag.IntVar(&r.parallel, "parallel", 4, "how many procedures run side by side")
 	var names []string
 	for _, p := range allProcedures() {
 		names = append(names, p.name)
