@@ -221,3 +221,21 @@ func TestAClassicGroupThatAStandInDoesNotKnowWaitsForItsStart(t *testing.T) {
 		}
 	})
 }
+
+func TestAFirstRouteIsGivenWhileTheMasterIsSilent(t *testing.T) {
+	onStage(t, "3", world.Brokers, func(s *stage) {
+		topics := strings.Fields("a b c")
+		for _, name := range topics {
+			_, err := s.tables.Topics().Create(s.t.Context(), newTopic(name), nil)
+			s.check(err)
+		}
+		time.Sleep(6 * time.Second)
+		s.master.PowerOff(memfs.OnlySynced)
+		s.slaves[0].PowerOff(memfs.OnlySynced)
+		for _, name := range topics {
+			if time.Sleep(time.Second / 2); s.routeAt(s.slaves[1], name).address == "" {
+				t.Errorf("the topic %s has no route", name)
+			}
+		}
+	})
+}

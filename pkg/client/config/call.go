@@ -93,14 +93,15 @@ func (c *Client) read(ctx context.Context, f call) error {
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()
 	var all error
-	asked := ""
+	asked, addresses := "", c.set.Addresses()
 	if !c.o.Local {
 		var done bool
 		if asked, done, all = c.readMaster(ctx, f); done {
 			return all
 		}
+		addresses = *c.set.byAnswer.Load() // Each silent node would cost the time of a try.
 	}
-	for _, addr := range c.set.Addresses() {
+	for _, addr := range addresses {
 		if addr == asked {
 			continue
 		}

@@ -3,6 +3,8 @@ package config
 import (
 	"cmp"
 	"context"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -16,6 +18,8 @@ import (
 // set is the nodes, and the master as far as it is known.
 type set struct {
 	*nodes.Set[*node, *configsyncv1.StatusResponse]
+	// byAnswer has all addresses, and those first that have answered the last search.
+	byAnswer *atomic.Pointer[[]string]
 }
 
 // node is a connection to one config sync node.
@@ -42,6 +46,8 @@ func newSet(addresses []string, dialer *grpcx.Dialer, r *roster.Roster) (s set, 
 	if err != nil {
 		return set{}, err
 	}
+	s.byAnswer = new(atomic.Pointer[[]string])
+	s.byAnswer.Store(new(s.Addresses()))
 	s.Moved("") // the first call asks who it is
 	return s, nil
 }
@@ -60,12 +66,26 @@ func (s set) Find(ctx context.Context) (*node, error) {
 	best, replies := s.Search(ctx, s.Addresses(),
 		func(st *configsyncv1.StatusResponse) (int64, bool) { return st.GetEpoch(), st.GetOpen() },
 		(*configsyncv1.StatusResponse).GetMasterAddress)
+	s.noteAnswers(replies)
 	if best == nil {
 		s.Moved("")
 		return nil, noMaster(replies)
 	}
 	s.Moved(best.addr)
 	return best, nil
+}
+
+// noteAnswers takes the replies of a search, which begin with those of the set's addresses.
+func (s set) noteAnswers(replies []nodes.Reply[*node, *configsyncv1.StatusResponse]) {
+	var answered, failed []string
+	for i, addr := range s.Addresses() {
+		if replies[i].Err == nil {
+			answered = append(answered, addr)
+		} else {
+			failed = append(failed, addr)
+		}
+	}
+	s.byAnswer.Store(new(slices.Concat(answered, failed)))
 }
 
 // noMaster says of each node why it takes no changes.
