@@ -111,6 +111,9 @@ func leave(l route.Leave, server *grpcx.Server, front *classicFront) {
 	if l.Reconnect {
 		front.Reconnect()
 	}
+	if l.Isolated {
+		front.ReconnectProducers()
+	}
 	front.HandOver(l.Successor)
 	front.TurnAway(l.Left && l.Successor == nil)
 }

@@ -233,7 +233,7 @@ func (c *conn) next(in *bufio.Reader) error {
 	c.mu.Lock()
 	c.encoding = header.Encoding
 	c.running++
-	c.routing.used = c.routing.used || r.followsRoute()
+	c.routing.noteRequest(r)
 	admitted := c.admit(k, r)
 	c.mu.Unlock()
 	if !admitted {

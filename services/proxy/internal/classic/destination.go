@@ -24,12 +24,21 @@ type routing struct {
 	// used says that a request has followed a route here since named was last read. It spares each message the clock.
 	used bool
 	vip  bool
+	// hasSent and hasPulled hold for the connection's lifetime.
+	hasSent, hasPulled bool
 }
 
-// followsRoute reports whether clients make the request only at the proxy that their route names. Heartbeats count, as
-// a producer that rarely sends shows its route in no other way.
-func (r *request) followsRoute() bool {
-	return r.sends() || r.Code == pullMessage || r.Code == litePull || r.Code == heartbeatCode
+// noteRequest notes the requests that clients make only at the proxy that their route names. Heartbeats count, as a
+// producer that rarely sends shows its route in no other way.
+func (r *routing) noteRequest(req *request) {
+	switch {
+	case req.sends():
+		r.used, r.hasSent = true, true
+	case req.Code == pullMessage, req.Code == litePull:
+		r.used, r.hasPulled = true, true
+	case req.Code == heartbeatCode:
+		r.used = true
+	}
 }
 
 // HandOver makes routes name these addresses of another proxy, by broker group, where they would name this one; nil

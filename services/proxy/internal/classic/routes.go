@@ -33,8 +33,8 @@ func (s *Server) route(ctx context.Context, r *request) (answer, error) {
 	if r.usesVIPChannel() && s.o.OldClient != nil {
 		s.o.OldClient()
 	}
-	if r.fromGo() && r.conn.goRoutes.keepsOld(name, s.core.RecentlyIsolated()) {
-		return answer{}, errKeepRoute
+	if r.fromGo() && r.conn.goRoutes.withholds(name, s.isolationNow()) {
+		return answer{}, r.conn.outwaitGoClient()
 	}
 	t, fallback, err := s.routed(ctx, name)
 	if err == nil {

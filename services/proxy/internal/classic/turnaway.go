@@ -2,7 +2,9 @@ package classic
 
 import (
 	"errors"
-	"sync/atomic"
+	"slices"
+	"sync"
+	"time"
 )
 
 // TurnAway ends all connections and refuses new ones, until it is called with false. Clients turn to their next name
@@ -21,29 +23,97 @@ func (s *Server) TurnAway(on bool) {
 // Reconnect ends the connections, so that clients try their other addresses. It refuses no new connection, as that
 // could fail the start of a consumer which has no other proxy left.
 func (s *Server) Reconnect() {
-	keepRoutes := s.core.RecentlyIsolated()
+	now := s.isolationNow()
 	for _, c := range s.connections() {
-		if !keepRoutes || !c.goRoutes.ofRunningProducer() {
+		if !c.goRoutes.isWorthKeeping(now) {
 			go c.close() // TLS may block
 		}
 	}
 }
 
-var errKeepRoute = errors.Join(errQuiet, errors.New("this proxy reaches too few nodes to know the route"))
+// ReconnectProducers ends the idle connections that have sent and never pulled, if they may have come through a load
+// balancer. An isolated proxy stays in its balancer, but their next connection may arrive at another proxy.
+func (s *Server) ReconnectProducers() {
+	if !slices.ContainsFunc(s.brokers, func(b *broker) bool { return b.advertised != "" }) {
+		return
+	}
+	for _, c := range s.connections() {
+		c.mu.Lock()
+		if c.routing.hasSent && !c.routing.hasPulled && c.running == 0 && !c.writing && !c.internal() {
+			go c.close() // TLS may block
+		}
+		c.mu.Unlock()
+	}
+}
+
+const (
+	// goRouteTimeout is a little more than the time after which the Go client asks its next name server.
+	goRouteTimeout = 7 * time.Second
+	// skippedRound is a pause between two requests which shows that another name server has answered a round of them.
+	skippedRound = 55 * time.Second
+	// fullTurn is the time within which a client with other name servers shows such a pause, and then shows it again.
+	fullTurn = 2 * time.Minute
+)
+
+var errRouteWithheld = errors.Join(errQuiet, errors.New("this proxy reaches too few nodes to know the route"))
+
+// outwaitGoClient returns an error once the client has turned to its next name server. After a timely error, a producer
+// without a route would take TBW102's route there, and so send its keys to other queues.
+func (c *conn) outwaitGoClient() error {
+	select {
+	case <-time.After(goRouteTimeout):
+	case <-c.closed:
+	case <-c.s.stopping:
+	}
+	return errRouteWithheld
+}
+
+// isolation has the results of route.Cluster's RecentlyIsolated and Alone at one time.
+type isolation struct {
+	at            time.Time
+	recent, alone bool
+}
+
+func (s *Server) isolationNow() isolation {
+	return isolation{at: time.Now(), recent: s.core.RecentlyIsolated(), alone: s.core.Alone()}
+}
 
 // goRoutes is what a Go client's requests for routes show about it. That client asks all its name servers in turn, so
-// it does not stay away from an isolated proxy. After an error it keeps the route that it has.
-type goRoutes struct{ predatesIsolation, consumes atomic.Bool }
+// it does not stay away from an isolated proxy.
+type goRoutes struct {
+	mu                          sync.Mutex
+	predatesIsolation, consumes bool
+	// These are the times of the first and the last request since the proxy is alone, and of the last skipped round.
+	first, last, skipped time.Time
+}
 
-func (g *goRoutes) ofRunningProducer() bool { return g.predatesIsolation.Load() && !g.consumes.Load() }
+// withholds notes a request, and reports whether the client is better off without this proxy's route.
+func (g *goRoutes) withholds(topic string, now isolation) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.consumes = g.consumes || isRetry(topic)
+	g.predatesIsolation = g.predatesIsolation || !now.recent
+	switch {
+	case !now.alone:
+		g.first, g.skipped = time.Time{}, time.Time{}
+	case g.first.IsZero():
+		g.first = now.at
+	case now.at.Sub(g.last) >= skippedRound:
+		g.skipped = now.at
+	}
+	g.last = now.at
+	return g.hasBetterRoute(now)
+}
 
-// keepsOld notes a request, and reports whether it is refused: a route to an isolated proxy only harms a producer.
-func (g *goRoutes) keepsOld(topic string, isolated bool) bool {
-	if isRetry(topic) {
-		g.consumes.Store(true)
-	}
-	if !isolated {
-		g.predatesIsolation.Store(true)
-	}
-	return isolated && g.ofRunningProducer()
+// hasBetterRoute is true for a producer with a route from before the isolation, and for any client that reaches a name
+// server which this proxy does not. It needs the lock.
+func (g *goRoutes) hasBetterRoute(now isolation) bool {
+	return now.recent && g.predatesIsolation && !g.consumes || now.at.Sub(g.skipped) < fullTurn
+}
+
+// isWorthKeeping reports whether the connection shows, or may soon show, that its client has a better route.
+func (g *goRoutes) isWorthKeeping(now isolation) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.hasBetterRoute(now) || now.at.Sub(g.first) < fullTurn
 }

@@ -1,16 +1,70 @@
 package classic
 
-import "testing"
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
 
-func TestOnlyARunningGoProducerKeepsItsRouteAtAnIsolatedProxy(t *testing.T) {
-	var running, starting goRoutes
-	if running.keepsOld("orders", false) || !running.keepsOld("orders", true) {
-		t.Error("a running producer must be refused during the isolation, and only then")
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+)
+
+func TestWhichGoClientsGetTheRouteOfAnIsolatedProxy(t *testing.T) {
+	const retry = "%RETRY%billing"
+	for name, tc := range map[string]struct {
+		topic        string
+		asks, served []int // seconds since the isolation began
+	}{
+		"a producer with other name servers": {"orders", []int{-60, 30, 120, 210, 300}, []int{-60}},
+		"a producer of two topics":           {"orders", []int{-30, 30, 60, 120, 150, 210, 240}, []int{-30}},
+		"a producer that starts":             {"orders", []int{200, 290, 380}, []int{200}},
+		"a consumer with other name servers": {retry, []int{30, 120, 210}, []int{30}},
+		"a consumer at the last node":        {retry, []int{-60, 30, 72, 102, 132}, []int{-60, 30, 72, 102, 132}},
+		"a broadcast at the last node":       {"orders", []int{-60, 30, 60, 90, 120}, []int{-60, 120}},
+		"the other name servers fail later":  {retry, []int{30, 120, 150, 180, 210, 240}, []int{30, 240}},
+	} {
+		g, began := &goRoutes{}, time.Now()
+		var served []int
+		for second := -60; second < 400; second++ {
+			now := isolation{began.Add(time.Duration(second) * time.Second), 0 <= second && second < 120, second >= 15}
+			if second > 0 && second%30 == 15 && !g.isWorthKeeping(now) {
+				g = &goRoutes{}
+			}
+			if slices.Contains(tc.asks, second) && !g.withholds(tc.topic, now) {
+				served = append(served, second)
+			}
+		}
+		if !slices.Equal(served, tc.served) {
+			t.Errorf("%s gets a route at %v, want %v", name, served, tc.served)
+		}
 	}
-	if starting.keepsOld("orders", true) {
-		t.Error("a client that starts is refused")
-	}
-	if running.keepsOld("%RETRY%billing", true) || running.keepsOld("orders", true) {
-		t.Error("a consumer is refused")
+}
+
+func TestOnlyProducersBehindABalancerAreMadeToReconnect(t *testing.T) {
+	const send, balancer = 10, "mq:8081"
+	for _, tc := range []struct {
+		advertised string
+		codes      []int32
+		running    int
+		closed     bool
+	}{
+		{balancer, []int32{send, heartbeatCode}, 0, true},
+		{balancer, []int32{send}, 1, false},
+		{balancer, []int32{pullMessage, send}, 0, false},
+		{balancer, []int32{heartbeatCode}, 0, false},
+		{"", []int32{send}, 0, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s, closed := &Server{brokers: []*broker{{advertised: tc.advertised}}}, false
+			c := &conn{s: s, running: tc.running, close: func() { closed = true }}
+			s.conns = map[*conn]bool{c: true}
+			for _, code := range tc.codes {
+				c.routing.noteRequest(&request{Command: &frame.Command{Code: code}})
+			}
+			s.ReconnectProducers()
+			if synctest.Wait(); closed != tc.closed {
+				t.Errorf("%+v: closed is %t", tc, closed)
+			}
+		})
 	}
 }

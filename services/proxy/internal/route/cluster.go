@@ -119,6 +119,7 @@ type Cluster struct {
 	reached  atomic.Bool
 	left     atomic.Bool        // see WatchMasters
 	isolated atomic.Bool        // see isolation.go
+	alone    atomic.Bool        // see Alone
 	turns    [256]atomic.Uint32 // by the hash of a topic
 	rerouted metric.Int64Counter
 	diverted metric.Int64Counter

@@ -70,6 +70,9 @@ func (c *Cluster) RecentlyIsolated() bool {
 	})
 }
 
+// Alone reports whether the proxy is isolated and hears from no other proxy.
+func (c *Cluster) Alone() bool { return c.alone.Load() }
+
 // ServesAsLast reports whether a node stands in for a broker group because half of its storages or more are absent.
 // A node that its peers reject, as after a wrong change of its settings, does not count.
 func (c *Cluster) ServesAsLast(broker string) bool {

@@ -43,6 +43,8 @@ type Leave struct {
 	Successor map[string]string
 	// Reconnect says that they must try their other addresses now, although the proxy stays.
 	Reconnect bool
+	// Isolated says that the proxy stays for consumers only, as a master may serve elsewhere.
+	Isolated bool
 }
 
 // WatchMasters calls leave about once a second until ctx ends or the proxy drains. delivered counts the messages that
@@ -79,7 +81,9 @@ func (a *Announcer) WatchMasters(ctx context.Context, delivered func() int64, le
 		}
 		a.Cluster.noteLeft(l.Left)
 		alone.observe(!cutOff && a.Cluster.hearsTooFew(reports), delivered(), time.Now())
-		a.Cluster.noteIsolated(alone.lasts(time.Now()))
+		l.Isolated = alone.lasts(time.Now())
+		a.Cluster.noteIsolated(l.Isolated)
+		a.Cluster.alone.Store(l.Isolated && !slices.ContainsFunc(reports, runs))
 		if alone.beginRound(time.Now()) {
 			leave(Leave{Reconnect: true})
 			backoff.Sleep(ctx, reconnectTime)
