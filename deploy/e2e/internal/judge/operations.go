@@ -30,8 +30,8 @@ func (h *History) deletedWithTopic(m *message) bool {
 	})
 }
 
-// undeleted returns the messages of a deleted topic that have come from its successor. Their retries may come, as
-// those are in a topic of the group.
+// undeleted returns the messages of a deleted topic that have come again from its successor. A running group keeps its
+// offsets, so its backlog may come. Retries may come too, as those are in a topic of the group.
 func (h *History) undeleted() (all []Finding) {
 	for _, gone := range h.cases.deletions {
 		for _, d := range h.handouts {
@@ -39,7 +39,8 @@ func (h *History) undeleted() (all []Finding) {
 			if m.Topic != gone.topic || record == nil || !record.Stored.Before(gone.from) || m.hasRetry() {
 				continue
 			}
-			if d.handout.Asked.After(gone.to) && changeKept(h.states[record.broker], gone.from) {
+			finished := !m.consumed().IsZero() && gone.from.Sub(m.consumed()) > holdTime
+			if finished && d.handout.Asked.After(gone.to) && changeKept(h.states[record.broker], gone.from) {
 				all = append(all, Findingf(OldMessage, "%s has come at %s, although its topic was deleted at %s",
 					m.ID, h.clock(d.received), h.clock(gone.from)))
 			}

@@ -19,8 +19,15 @@ func TestDeletedTopic(t *testing.T) {
 		recreate(s)
 		s.send(m)
 	}})
-	tell(t, OldMessage, map[string]func(story){"an old message comes": func(s story) {
+	tell(t, "", map[string]func(story){"the backlog comes": func(s story) {
 		s.send(m)
+		recreate(s)
+		s.Receive(Handout{ID: m.ID, Asked: time.Now()})
+	}})
+	tell(t, OldMessage, map[string]func(story){"an old message comes again": func(s story) {
+		s.send(m)
+		s.consume(m.ID)
+		s.pass(60, complete)
 		recreate(s)
 		s.Receive(Handout{ID: m.ID, Asked: time.Now()})
 	}})
