@@ -59,13 +59,22 @@ func (r *run) tendApplications(ctx context.Context) {
 	}
 }
 
+// mostQueues returns read queues that hide no message. A send can create a deleted topic again, with 8 queues.
+func (r *run) mostQueues(s apps.Stream) int32 {
+	if r.cases.recreates && s.Type == v2.MessageType_NORMAL && !s.Reset {
+		return 8
+	}
+	return queues + 1
+}
+
 // beginChange chooses a change, and returns the call that brings the tables into their new state.
 func (r *run) beginChange(ctx context.Context, s apps.Stream) func(context.Context) error {
 	topic, group := tablesOf(s)
 	switch rand.N(4) {
 	case 0, 1:
-		topic.ReadQueues, topic.WriteQueues = queues+1, 1+rand.Int32N(queues+1)
-		r.countCase("changes of queues", "gives %s %d queues, and %d for sends", s.Topic, queues+1, topic.GetWriteQueues())
+		topic.ReadQueues, topic.WriteQueues = r.mostQueues(s), 1+rand.Int32N(queues+1)
+		r.countCase("changes of queues", "gives %s %d queues, and %d for sends",
+			s.Topic, topic.GetReadQueues(), topic.GetWriteQueues())
 		return func(ctx context.Context) error {
 			if s.Classic {
 				r.history.Away(s.Topic, newQueueTime)
@@ -116,7 +125,7 @@ func (e *episode) recreateTopic(ctx context.Context) error {
 	time.Sleep(e.between(0, changeSpread))
 	e.history.Away(s.Topic, newQueueTime)
 	topic, _ := e.retainedTablesOf(s)
-	topic.ReadQueues = queues + 1 // as after a change of its queues, which may be under way
+	topic.ReadQueues = e.mostQueues(s) // as after a change of its queues, which may be under way
 	fields := []string{"read_queues", "write_queues", "attributes"}
 	_, err := e.cluster.TopicTable().Update(ctx, topic, fields, admin.ChangeOptions{Create: true})
 	return err

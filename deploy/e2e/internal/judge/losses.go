@@ -93,9 +93,16 @@ func (m *message) lostRetry() bool {
 	return slices.ContainsFunc(m.records, func(r *seenRecord) bool { return r.forfeited && r.Retry })
 }
 
+// removalSpread is within what all nodes have removed a file. A message that lasts longer is served by the archive.
+const removalSpread = 30 * time.Second
+
 // removedByLoser reports whether the loser of a promotion was the first to remove a message. The winner takes over the
-// offsets that have passed the message there, but it may lack the count.
-func (h *History) removedByLoser(m *message) bool {
+// offsets that have passed the message there, but it may lack the count. The archive drops a message at an unknown time
+// after it was last certain to have it, so any later second master may have been the first.
+func (h *History) removedByLoser(m *message, seen time.Time) bool {
+	if archived := h.removedBy(m, seen.Add(-removalSpread)); archived && (period{seen, time.Now()}).meetsAny(h.splits) {
+		return true
+	}
 	return slices.ContainsFunc(m.queued(), func(record *seenRecord) bool {
 		all := h.logsOf(record.broker).removals
 		i := slices.IndexFunc(all, func(r removal) bool { return r.first > record.Offset })

@@ -20,7 +20,7 @@ type Removal struct {
 func (h *History) skippedBeforeRemoval(s Stored, overtaken []*message) (all []Finding) {
 	byTopic := map[string][]string{}
 	for _, m := range overtaken {
-		if h.removedByLoser(m) {
+		if h.removedByLoser(m, s.Removed[m.ID].Seen) {
 			continue
 		}
 		// A reset clears the count.

@@ -383,7 +383,7 @@ func TestTheLossOfACommittingGroupIsSavedAtOnce(t *testing.T) {
 	})
 }
 
-// After a truncation a master lowers offsets under a new reset epoch, although nobody has reset the group.
+// After a truncation a master lowers offsets under a new reset epoch, although no operator has reset the group.
 func TestALoweredOffsetKeepsItsLosses(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 10)
