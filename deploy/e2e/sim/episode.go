@@ -130,7 +130,7 @@ func (e *episode) family() []faultKind {
 // nextKind returns one of the episode's kinds, or now and then a forced promotion, which can follow any fault.
 func (e *episode) nextKind(kinds []faultKind) faultKind {
 	i := slices.IndexFunc(e.kinds, func(k faultKind) bool { return k.family == rivals })
-	if e.dice.IntN(forceOnceIn) == 0 && i >= 0 {
+	if i >= 0 && e.dice.IntN(forceOnceIn) == 0 {
 		return e.kinds[i]
 	}
 	return pick(e.dice, kinds)
