@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/pkg/backoff"
@@ -92,6 +93,11 @@ func main() {
 const startPause = 2 * time.Second
 
 func (r *run) scenariosOf(c *clients.Client, layout string) []string {
+	// With brokers, this layout changes the master every few seconds. A new classic consumer would never get its queues,
+	// because each new master first gathers the groups' members for 6 s.
+	if layout == restarts && clients.IsClassic(c.Name) && r.Form != cluster.Services {
+		return nil
+	}
 	return slices.DeleteFunc(slices.Clone(r.scenarios), func(n string) bool { return !applies(n, c.Name, layout) })
 }
 

@@ -20,6 +20,9 @@ var scenarios = append([]string{
 	"failover",
 }, featureScenarios...)
 
+// restartScenarios are played in the layout restarts.
+var restartScenarios = []string{"steady", "push", "fifo", "share", "tx-commit"}
+
 // classicOnly and grpcOnly are the scenarios that the other protocol has no calls for.
 var (
 	classicOnly = []string{"batch", "send-kinds", "delay-level", "broadcast", "request-reply", "assignment", "trace"}
@@ -42,8 +45,10 @@ var (
 
 func appliesToClassic(scenario, client, layout string) bool {
 	switch {
-	case layout == restarts: // a classic producer reports a send that meets the stop of its proxy
-		return false
+	case layout == restarts:
+		// Behind a balancer, only a client that knows GO_AWAY repeats each kind of send that meets the stop of its proxy.
+		// The command pauses takes other classic clients through restarts.
+		return client == clients.Classic && scenario != "steady" && slices.Contains(restartScenarios, scenario)
 	case client == clients.Admin || scenario == "admin":
 		return client == clients.Admin && scenario == "admin"
 	case client == clients.ClassicCpp:
@@ -86,7 +91,7 @@ func applies(scenario, client, layout string) bool {
 	case client == clients.Go && !slices.Contains(goScenarios, scenario):
 		return false
 	case layout == restarts:
-		return slices.Contains([]string{"steady", "push", "fifo", "share", "tx-commit"}, scenario)
+		return slices.Contains(restartScenarios, scenario)
 	case scenario == "tls": // the balancer of calls speaks plain text
 		return layout == one && strings.HasPrefix(client, "java")
 	}

@@ -150,7 +150,9 @@ func inOrder(next http.Handler) http.Handler {
 func (s *site) restartProxies(ctx context.Context) (stops int) {
 	for ; backoff.Sleep(ctx, 2*time.Second); stops++ {
 		// As with any balancer that watches readiness, a proxy gets no new connections shortly before it stops.
-		s.front.SetTargets(s.proxy(uint32(stops + 1)).ProxyAddr)
+		for _, link := range append([]*faults.Link{s.front}, s.links...) {
+			link.SetTargets(s.proxy(uint32(stops + 1)).ProxyAddr)
+		}
 		n := s.proxy(uint32(stops))
 		p := n.Process(cluster.Proxy)
 		backoff.Sleep(ctx, 500*time.Millisecond)
