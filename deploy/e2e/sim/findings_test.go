@@ -72,6 +72,31 @@ func TestAClusterThatNeverStartsFailsItsRun(t *testing.T) {
 	})
 }
 
+func TestAnArchiveThatHasLostItsObjectsFailsItsRun(t *testing.T) {
+	layout, err := world.FindLayout("3")
+	if err != nil {
+		t.Fatal(err)
+	}
+	testkit.Bubble(t, func(t *testing.T) {
+		r, err := newRun(t.Context(), Options{Seed: 1, Layout: layout, Form: world.Brokers, Timeline: io.Discard})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.cluster.Close()
+		// The bucket is empty, although the group could be restored a second ago.
+		g := r.world.Groups[0]
+		r.world.Bucket, r.restorer.oldest[g] = &world.Bucket{}, time.Now()
+		time.Sleep(time.Second)
+		r.report(r.archivesBehind(t.Context())...)
+		auditor{r}.Stored("a0", world.Object{Broker: g.Name, Kind: "gap", To: 1})
+		for _, c := range []judge.Check{judge.RestoreFails, judge.ArchiveBehind, judge.ArchiveGap} {
+			if !r.hasFailed(c) {
+				t.Errorf("the run has no finding of the check %s", c)
+			}
+		}
+	})
+}
+
 func TestAHealthyStatusWithoutServiceBreaksEachKindOfDemand(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		s := situationAfter(t, "3", "down a0")

@@ -29,7 +29,7 @@ func eachNode(t *testing.T, visit func(ast.Node), patterns ...string) {
 	}
 }
 
-// The checks that have to ask a cluster are made by the simulation, so its tests and its mutants count too.
+// The checks that have to ask a cluster are made by the simulation, so its tests count too.
 func TestEachCheckHasAHistoryThatFailsIt(t *testing.T) {
 	expected, fields := map[string]bool{}, map[*ast.Ident]bool{}
 	eachNode(t, func(node ast.Node) {
@@ -39,7 +39,7 @@ func TestEachCheckHasAHistoryThatFailsIt(t *testing.T) {
 		case *ast.Ident:
 			expected[n.Name] = expected[n.Name] || !fields[n]
 		}
-	}, "*_test.go", "../../sim/*_test.go", "../../sim/mutants/mutants.go")
+	}, "*_test.go", "../../sim/*_test.go")
 	checks := 0
 	eachNode(t, func(node ast.Node) {
 		if spec, ok := node.(*ast.ValueSpec); ok && fmt.Sprint(spec.Type) == "Check" && len(spec.Values) > 0 {
