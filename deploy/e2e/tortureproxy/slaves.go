@@ -82,6 +82,10 @@ func (r *run) playStandIn(ctx context.Context) {
 		cached  = 400 // more than a slow consumer can hold
 	)
 	master, slave := r.Nodes[0], r.Nodes[1]
+	// This scene times the slave. With shared routes, the classic consumer would use the master's broker, and would wait
+	// for its next route after the kill. The command pauses measures that wait.
+	must.Do(r.AddProxy(ctx, slave, "classic.routes=local"))
+	r.brokers[0].ready(ctx)
 	r.load.work, r.load.Env = 15*time.Millisecond, []string{"STEADY_SLOW=1"}
 	r.backlog(ctx, push.Topic, backlog)
 	r.backlog(ctx, fifo.Topic, 80)
