@@ -175,6 +175,35 @@ func TestTheLastNodeServesItsConsumers(t *testing.T) {
 	}
 }
 
+func TestTheLastNodeServesWithOnlyAPartOfTheNewEpoch(t *testing.T) {
+	for service, name := range []string{"the log is older", "the offsets are older"} {
+		t.Run(name, func(t *testing.T) {
+			onStage(t, "3", world.Services, func(s *stage) {
+				survivor, proxy := s.slaves[0], s.world.Proxies[0]
+				others := slices.Concat(s.master.Services, s.slaves[1].Services)
+				store := func(body string) { s.await(body+" is confirmed", func() bool { return s.store(body) }) }
+				s.check(topicChange.make(s))
+				store("<first>")
+				s.consume(proxy, "running", "<first>")
+				store("<backlog>")
+				time.Sleep(changeSpread)
+				startService := survivor.Services[service].Kill()
+				inTurn(each(s.master.Services, (*world.Service).Kill)...)()
+				store("<newer>")
+				time.Sleep(2 * changeSpread)
+				startOthers := inTurn(each(others, (*world.Service).Kill)...)
+				startService()
+				s.consume(proxy, "running", "<backlog>")
+				s.consume(proxy, "new", "<backlog>")
+				startOthers()
+				store("<later>")
+				s.consume(proxy, "running", "<later>")
+				s.consume(proxy, "new", "<later>")
+			})
+		})
+	}
+}
+
 func TestAnIsolatedProxySendsItsClientsOn(t *testing.T) {
 	for layout, form := range map[string]world.Form{"witness": world.Brokers, "3": world.Brokers, "sync": world.Services} {
 		t.Run(layout, func(t *testing.T) {

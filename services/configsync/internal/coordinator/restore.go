@@ -28,6 +28,8 @@ type inheritance struct {
 	others []*snapshot // of the same epoch; they may have what stand-ins have done
 	all    []*snapshot // of any epoch
 	silent []string    // the peers that can hide a newer snapshot, or a rival's
+	// incomplete says that a master may have served consumers after the newest snapshot.
+	incomplete bool
 }
 
 // restore starts the session from snapshots, as far as they count in the present log. s.lineage is set.
@@ -51,7 +53,7 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 	s.endRivals(found.all)
 	// A promotion skips an epoch. A coordinator that led in between has saved a newer snapshot before its first call, so
 	// only a silent peer can hide one.
-	s.crashed = !from.last || s.epoch > from.epoch()+1 && len(found.silent) > 0
+	s.crashed = !from.last || found.incomplete || s.epoch > from.epoch()+1 && len(found.silent) > 0
 	state := s.stateOf(from)
 	s.undoLostCopies(state, shared, role)
 	s.broadcasters.restore(state.broadcasters.all)

@@ -13,6 +13,8 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/internal/liteexpiry"
@@ -64,10 +66,9 @@ func (c *Coordinator) StandIn() *configsyncv1.StandIn {
 	if role.Failover {
 		wait = standInElecting
 	}
-	// The offsets of another epoch may count messages that this log lacks, or has in another order.
 	epoch := role.Log.Last().Epoch
-	if role.Master || epoch == 0 || c.o.Tables.Snapshot(entry.ConsumerOffsets).Version().State != epoch ||
-		min(time.Since(*since), time.Since(c.o.MasterLost())) < wait || role.Log.Conflicts(epoch, c.o.Lineages()) {
+	if role.Master || epoch == 0 || !c.canUseOffsets(role) ||
+		min(time.Since(*since), time.Since(c.o.MasterLost())) < wait {
 		return nil
 	}
 	for _, k := range [...]entry.Kind{entry.Topics, entry.Groups, entry.ConsumerOffsets} {
@@ -83,6 +84,18 @@ func (c *Coordinator) StandIn() *configsyncv1.StandIn {
 		status.Since = timestamppb.New(st.began)
 	}
 	return status
+}
+
+// canUseOffsets reports whether a stand-in can tell how far the saved offsets count in the node's log.
+func (c *Coordinator) canUseOffsets(role storage.Role) bool {
+	saved, epoch := c.o.Tables.Snapshot(entry.ConsumerOffsets).Version().State, role.Log.Last().Epoch
+	switch {
+	case saved == epoch:
+		return !role.Log.Conflicts(epoch, c.o.Lineages())
+	case role.Upstream != "": // The log and the offsets are about to meet, as in every change of the master.
+		return false
+	}
+	return lineage.Find(c.o.Lineages(), saved) != nil
 }
 
 // standIn serves until there is a master or ctx ends. An error is a failure of the disk.
@@ -132,7 +145,26 @@ func (st *standIn) takeOver(ctx context.Context) error {
 		}
 		st.expiries = min(obeyed, records.Max(liteexpiry.Topic, 0))
 	}
-	return st.restore(ctx, role, inheritance{newest: st.file.latest()})
+	found := inheritance{newest: st.file.latest()}
+	if saved := st.o.Tables.Snapshot(entry.ConsumerOffsets); saved.Version().State != st.epoch {
+		found.incomplete = true
+		if err := st.capOffsets(ctx, saved); err != nil {
+			return err
+		}
+	}
+	return st.restore(ctx, role, found)
+}
+
+// capOffsets makes the session use cappedTables. Ends that are not final are too low, which only repeats messages.
+func (st *standIn) capOffsets(ctx context.Context, saved *table.Table) error {
+	ends, _, err := st.o.Storage.Below(ctx, st.lineage.Shared(saved.Version().State, st.o.Lineages()))
+	if err != nil {
+		return err
+	}
+	own := *st.o
+	own.Tables = newCappedTables(st.o.Tables, saved, ends.Max)
+	st.o = &own
+	return nil
 }
 
 // CommitAhead saves valid commits at the stand-in with this number.

@@ -2,6 +2,7 @@ package table
 
 import (
 	"math"
+	"slices"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -51,6 +52,22 @@ func (s Source) Exceeds() bool {
 		}
 	}
 	return false
+}
+
+// Capped returns a table of consumer offsets in which no offset exceeds the limit. Unlike Adopt it counts no reset, so
+// the result must not be saved or joined with another node's table.
+func (t *Table) Capped(limit Limit) *Table {
+	e := t.Edit(t.version.State, 0)
+	for in := range t.Ascend("") {
+		if offsets, ok := in.Value.(*entry.Offsets); ok {
+			queues := slices.Collect(offsets.All())
+			for i, q := range queues {
+				queues[i].Offset = min(q.Offset, limit.of(t.kind, in.Key, q.Queue))
+			}
+			e.set(in.Key, entry.NewOffsets(queues...))
+		}
+	}
+	return e.table()
 }
 
 // asOffsets returns the offsets of a value, or nil. A delay level is one queue.

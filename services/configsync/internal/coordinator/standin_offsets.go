@@ -1,0 +1,92 @@
+package coordinator
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// cappedTables are the tables of a stand-in whose saved offsets belong to another epoch than its log. A slave takes the
+// two separately, so a new master that is soon lost can leave either of them behind.
+//
+// The saved offsets count only in the part of the log that both epochs share. The stand-in therefore works on a copy in
+// memory that is lowered to the end of that part. Its commits stay in the copy, because they could name other messages
+// in the log of the saved offsets. The next coordinator may deliver those messages again.
+type cappedTables struct {
+	Tables
+	savedEpoch int64
+	sharedEnd  table.Limit
+
+	committing sync.Mutex
+	offsets    atomic.Pointer[table.Table]
+}
+
+func newCappedTables(all Tables, saved *table.Table, sharedEnd table.Limit) *cappedTables {
+	t := &cappedTables{Tables: all, savedEpoch: saved.Version().State, sharedEnd: sharedEnd}
+	t.offsets.Store(saved.Capped(sharedEnd))
+	return t
+}
+
+// Snapshot implements Tables.
+func (t *cappedTables) Snapshot(k entry.Kind) *table.Table {
+	if k == entry.ConsumerOffsets {
+		return t.offsets.Load()
+	}
+	return t.Tables.Snapshot(k)
+}
+
+// Offsets implements Tables.
+func (t *cappedTables) Offsets(topic, group string) []entry.QueueOffset {
+	if offsets := t.offsets.Load().Offsets(topic, group); offsets != nil {
+		return slices.Collect(offsets.All())
+	}
+	return nil
+}
+
+// AllOffsets implements Tables.
+func (t *cappedTables) AllOffsets(from string) iter.Seq2[string, *entry.Offsets] {
+	return func(yield func(string, *entry.Offsets) bool) {
+		for e := range t.offsets.Load().Ascend(from) {
+			if offsets, ok := e.Value.(*entry.Offsets); ok && !yield(e.Key, offsets) {
+				return
+			}
+		}
+	}
+}
+
+// CommitAhead implements Tables.
+func (t *cappedTables) CommitAhead(ctx context.Context, _, expiries int64, cs []table.Commit) error {
+	if starts := t.unsavedStarts(cs); len(starts) > 0 {
+		if err := t.Tables.CommitAhead(ctx, t.savedEpoch, expiries, starts); err != nil {
+			return err
+		}
+	}
+	t.committing.Lock()
+	defer t.committing.Unlock()
+	edit := t.offsets.Load().Edit(t.savedEpoch, 0)
+	for _, c := range cs {
+		edit.Commit(c)
+	}
+	next, _ := edit.Done()
+	t.offsets.Store(next)
+	return nil
+}
+
+// unsavedStarts returns the commits in queues without a saved offset, lowered to the shared part of the log. They must
+// be saved, or the next master would take the group for a new one, and might start it at the end.
+func (t *cappedTables) unsavedStarts(cs []table.Commit) (starts []table.Commit) {
+	saved := t.Tables.Snapshot(entry.ConsumerOffsets)
+	for _, c := range cs {
+		at, exists := saved.Offset(c.Topic, c.Group, c.Queue)
+		if (!exists || at.Offset == entry.NoOffset) && !table.IsLiteTopic(c.Topic) {
+			c.Offset = min(c.Offset, t.sharedEnd(c.Topic, c.Queue))
+			starts = append(starts, c)
+		}
+	}
+	return starts
+}

@@ -1,0 +1,74 @@
+package coordinator
+
+import (
+	"testing"
+
+	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// takeOnlyOffsets leaves the node with the offsets of an epoch that began at start, and that its log lacks.
+func (r *rig) takeOnlyOffsets(start int64) {
+	r.stop()
+	r.followed = lineage.List{r.lineage[0], {Epoch: 2, Start: start, ID: 102}}
+	_, err := r.tables.Adopt(r.t.Context(), entry.ConsumerOffsets, 2, table.Source{}, nil)
+	r.must(err)
+}
+
+// takeOnlyLog leaves the node with the log of an epoch that began at start, and with the offsets from before it.
+func (r *rig) takeOnlyLog(start int64) {
+	r.stop()
+	r.followed, r.lineage = r.lineage, lineage.List{r.lineage[0], {Epoch: 2, Start: start, ID: 102}}
+}
+
+func TestAStandInServesWithTheOffsetsOfAnotherEpoch(t *testing.T) {
+	for name, c := range map[string]struct {
+		take         func(*rig, int64)
+		start, first int64
+	}{
+		"newer offsets, and the log only lags":    {(*rig).takeOnlyOffsets, 20, 6},
+		"newer offsets that count other messages": {(*rig).takeOnlyOffsets, 4, 4},
+		"older offsets within the shared log":     {(*rig).takeOnlyLog, 7, 6},
+		"older offsets that count other messages": {(*rig).takeOnlyLog, 4, 4},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(r *rig) {
+				r.put("T", 0, 10)
+				r.commit(6)
+				r.must(r.tables.Flush(t.Context()))
+				snapshot := r.snapshot()
+				c.take(r, c.start)
+				r.loseMaster(snapshot)
+				r.check(r.position(0, nil).GetOffset() == c.first, "pullers begin at %v", r.position(0, nil))
+				r.verdict(move, &claim{Committed: 8, Next: 8})
+				r.ack(r.expect(&request{MaxMessages: 3}, c.first, c.first+1, c.first+2)...)
+				pass(saveInterval)
+				r.check(r.position(0, nil).GetOffset() == c.first+3, "the group is at %v", r.position(0, nil))
+				r.check(r.offset("G") == 6, "the offset %d is saved for the other epoch's log", r.offset("G"))
+			})
+		})
+	}
+}
+
+func TestAStandInSavesAStartForTheLogOfItsOffsets(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 10)
+		snapshot := r.snapshot()
+		r.takeOnlyOffsets(4)
+		r.loseMaster(snapshot)
+		session := r.position(0, nil).GetServing().GetSession()
+		r.must(r.c.CommitAhead(r.ctx(), session, []table.Commit{{Topic: "T", Group: "G", Offset: 7}}))
+		r.check(r.offset("G") == 4, "the saved start is %d", r.offset("G"))
+	})
+}
+
+func TestNoStandInServesNewerOffsetsOfAnUnknownLog(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.takeOnlyOffsets(4)
+		r.slave, r.followed = true, nil
+		r.start()
+		pass(standInAfter)
+		r.check(r.c.StandIn() == nil, "the slave stands in, although it cannot tell which offsets count in its log")
+	})
+}
