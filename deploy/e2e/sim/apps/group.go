@@ -126,10 +126,11 @@ func (g *group) listen(ctx context.Context, d delivery) (succeeded bool) {
 	g.noteServed()
 	g.countDelivery(failed)
 	d.Begin()
-	if work > 0 {
-		if g.away(work); !backoff.Sleep(ctx, work) {
-			return false
-		}
+	if work > shortWork { // Short work must excuse nothing, as a slow listener does it for every message.
+		g.away(work)
+	}
+	if work > 0 && !backoff.Sleep(ctx, work) {
+		return false
 	}
 	d.End(failed)
 	return !failed
