@@ -146,10 +146,10 @@ func (p *remote) write(s ledgerv1.PushService_PushClient, o *outgoing) error {
 		return sendError(s.Send(pushOf(p.t.o.Group, &o.Message, nil)))
 	}
 	b, n, release, err := p.t.log.View(o.Index+1, o.Count, o.Bytes)
-	// A failed read is no fault of the peer. The log itself reports a damaged entry.
 	if err != nil || n != o.Count || p.t.log.Truncations() != o.truncations {
 		release()
 		p.dropped.Add(1) // the leader will look again
+		//nolint:nilerr // A failed read is no fault of the peer. The log itself reports a damaged entry.
 		return nil
 	}
 	var frame grpc.PreparedMsg
