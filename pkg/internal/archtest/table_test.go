@@ -123,7 +123,7 @@ func table() map[string]string {
 		"services/storage/internal/replication/link":        "replication/wire watermark",
 		"services/storage/internal/replication/acks":        "watermark",
 		"services/storage/internal/store":                   "rocketmq/record watermark commitlog derived/queue derived/keyindex derived/waiting vfs rocketmq traffic dedup derived/queue/lite services/internal/liteexpiry backoff derived",
-		"services/storage/internal/dedup":                   "rocketmq rocketmq/record derived derived/waiting packed vfs backoff",
+		"services/storage/internal/dedup":                   "rocketmq rocketmq/record derived derived/waiting packed durable vfs backoff",
 		"services/storage/internal/traffic":                 "",
 		"services/storage/internal/retention":               "backoff watermark",
 		"services/storage/internal/archiver":                "backoff durable rocketmq vfs watermark gen services/internal/tablenote services/internal/archive services/internal/archive/bucket services/internal/archive/object services/internal/archive/remote services/internal/archive/parents",

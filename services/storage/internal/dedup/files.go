@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
@@ -96,9 +97,9 @@ func decode(b []byte) (s state, entries []byte, ok bool) {
 	return s, b[n-r.Left() : n], r.Err() == nil && r.Left()%entrySize == 0
 }
 
-// files keeps the entries of a window in numbered files, each with those that came since the one before. Nothing is
-// synced: a file that is missing, damaged or of another log ends the row, and the log is read from there. The window's
-// lock guards the fields.
+// files keeps the entries of a window in numbered files, each with those that came since the one before. A file
+// that is missing, damaged or of another log ends the row, and the log is read from there. The window's lock guards the
+// fields.
 type files struct {
 	fs  vfs.FS
 	dir string
@@ -194,7 +195,8 @@ func (f *files) removeAll() {
 	defer f.writing.Unlock()
 	f.kept, f.saved = nil, state{}
 	if _, err := f.fs.Stat(f.dir); err == nil {
-		_ = f.fs.RemoveAll(f.dir) // files that stay are still right
+		// Files that stay have the right entries, and their windows hold only until the topic table is known.
+		_, _ = f.fs.RemoveAll(f.dir), f.fs.SyncDir(filepath.Dir(f.dir))
 	}
 }
 
@@ -234,8 +236,9 @@ func (f *files) begin(s state, now int64) (write func() error) {
 	}
 }
 
+// write syncs the file, as the log cannot tell a start without the topic table which topics have a window.
 func (f *files) write(name string, parts [][]byte) error {
-	if err := f.fs.MkdirAll(f.dir, 0o755); err != nil {
+	if err := durable.MkdirAll(f.fs, f.dir); err != nil {
 		return err
 	}
 	file, err := f.fs.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC|vfs.Brief, 0o644)
@@ -243,5 +246,5 @@ func (f *files) write(name string, parts [][]byte) error {
 		return err
 	}
 	_, err = file.WritevAt(parts, 0)
-	return errors.Join(err, file.Close())
+	return errors.Join(err, file.Sync(), file.Close(), f.fs.SyncDir(f.dir))
 }

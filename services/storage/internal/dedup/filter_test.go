@@ -61,6 +61,26 @@ func TestAStartReadsTheFilesAndNotTheLog(t *testing.T) {
 	}
 }
 
+func TestTheListOfWindowsOutlastsALossOfPower(t *testing.T) {
+	t.Parallel()
+	disk := memfs.New()
+	r := newRig(t, disk, "data", 1<<20, nil)
+	for _, windows := range []map[string]time.Duration{{"T": time.Minute}, {"T": time.Hour}, nil} {
+		r.windows = &Windows{ByTopic: windows}
+		r.fill(0, 1)
+		for r.follow(false) {
+		}
+		restarted, err := Open(disk.CrashClone(memfs.OnlySynced), r.root, r.log, Options{
+			Windows: func() *Windows { return &Windows{Provisional: true} }, Memory: MinMemory,
+		})
+		r.must(err)
+		if got := restarted.Window("T"); got != windows["T"] {
+			t.Errorf("without the topic table the window is %v, want %v", got, windows["T"])
+		}
+		restarted.Close()
+	}
+}
+
 func TestTheBoundOnMemoryShortensTheWindow(t *testing.T) {
 	testmark.Sequential(t)
 	r := windowedRig(t)
