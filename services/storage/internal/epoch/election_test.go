@@ -91,6 +91,21 @@ func TestTheQuorumOfAnElection(t *testing.T) {
 	}
 }
 
+func TestANewMasterGetsTheTimeToFindItsSlaves(t *testing.T) {
+	v := newView()
+	v.master = agreedPeer(0)
+	v.master.Ballot.Priority = 0
+	v.slave.WritableMaster, v.slave.Ballot.CannotServe, v.slave.Ballot.Priority = true, ReasonTooFewSlaves, 0
+	v.slave.Epochs, v.slave.Promised = List{{1, 0, 1}, {3, viewEnd, 3}}, Key{3, 3}
+	v.Lineage.Epochs, v.Lineage.Promised = v.slave.Epochs, v.slave.Promised
+	for tick := range 10 {
+		v.pass(1)
+		if _, stands := v.e.DecideStand(v.Self); stands != (tick >= 8) {
+			t.Errorf("%d s after the first answer of the new master, the node stands: %t", tick, stands)
+		}
+	}
+}
+
 // TestVotes has node 2 ask for a promise when the master has been silent for longer than the timeout.
 func TestVotes(t *testing.T) {
 	var v *view

@@ -225,6 +225,10 @@ func (e *Elector) Observe(s Self, peer int, sent time.Time, h PeerState) {
 			e.wasMaster, e.losses = false, 0
 		}
 	}
+	// A node that was forced while it was cut off can have had no slaves yet, so they get the time to connect.
+	if h.Ballot.CannotServe == ReasonTooFewSlaves && !c.at.IsZero() && h.HighestEpoch().Number > c.HighestEpoch().Number {
+		e.notBefore = latest(e.notBefore, s.Now.Add(e.Timeout))
+	}
 	// A link says little: its bytes may be lost on the way, or find a full disk.
 	linked := h.Ballot.Follows || !h.Ballot.On && h.Epochs.Last() == s.Lineage.Epochs.Last()
 	if linked && (h.End > c.End || h.End >= c.ownEnd && !s.FewInSync) {
