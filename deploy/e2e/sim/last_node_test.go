@@ -165,6 +165,7 @@ func TestTheLastNodeServesItsConsumers(t *testing.T) {
 		{layout: "witness", form: world.Brokers, silent: true},
 	}
 	if !testing.Short() {
+		scenes = append(scenes, lastNode{layout: "async", form: world.Brokers, silent: true})
 		for i := range 16 { // Each combination is played in one of the layouts.
 			layout := []string{"witness", "3", "5"}[i%3]
 			scenes = append(scenes, lastNode{layout, world.Forms()[i&1], i&2 != 0, i&4 != 0, i&8 != 0})
@@ -205,12 +206,17 @@ func TestTheLastNodeServesWithOnlyAPartOfTheNewEpoch(t *testing.T) {
 }
 
 func TestAnIsolatedProxySendsItsClientsOn(t *testing.T) {
-	for layout, form := range map[string]world.Form{"witness": world.Brokers, "3": world.Brokers, "sync": world.Services} {
+	for layout, form := range map[string]world.Form{
+		"witness": world.Brokers, "3": world.Brokers, "async": world.Brokers, "sync": world.Services,
+	} {
 		t.Run(layout, func(t *testing.T) {
 			onStage(t, layout, form, func(s *stage) {
 				s.check(topicChange.make(s))
 				time.Sleep(6 * time.Second)
-				proxy := s.world.Proxies[0]
+				proxy, other := s.world.Proxies[0], s.world.Proxies[1]
+				if layout == "async" { // Its master goes on by itself.
+					proxy, other = other, proxy
+				}
 				var heals []func()
 				for _, m := range s.world.Machines {
 					if m != proxy {
@@ -221,12 +227,12 @@ func TestAnIsolatedProxySendsItsClientsOn(t *testing.T) {
 					conn, err := s.clients.NewSockets().Dial(s.t.Context(), "tcp", proxy.Address(world.ProxyPort))
 					s.check(err)
 					defer conn.Close()
-					classicCall(conn, 105, `"topic":"orders"`, "")
+					classicCall(conn, 105, `"topic":"%RETRY%billing"`, "") // A producer may keep its connection.
 					late := time.AfterFunc(45*time.Second, func() { conn.Close() })
 					if io.Copy(io.Discard, conn); !late.Stop() {
 						t.Fatal("a classic client keeps its connection")
 					}
-					if s.ready(proxy) || !s.ready(s.world.Proxies[1]) {
+					if s.ready(proxy) || !s.ready(other) {
 						t.Error("gRPC clients must be refused by this proxy, and only by this one")
 					}
 				}

@@ -171,8 +171,8 @@ func TestASlaveThatWasAwayShortensNoOrderedRoute(t *testing.T) {
 
 func TestAProxyStaysIfTheOthersMayBeLost(t *testing.T) {
 	for layout, lose := range map[string]func(*world.Machine){
-		"3":     func(m *world.Machine) { m.Services[0].Kill() },
-		"async": func(m *world.Machine) { m.PowerOff(memfs.OnlySynced) },
+		"3":    func(m *world.Machine) { m.Services[0].Kill() },
+		"sync": func(m *world.Machine) { m.PowerOff(memfs.OnlySynced) },
 		"witness": func(m *world.Machine) {
 			m.PowerOff(memfs.OnlySynced)
 			if m.Name == "w" {

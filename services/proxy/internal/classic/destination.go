@@ -26,6 +26,8 @@ type routing struct {
 	vip  bool
 	// hasSent and hasPulled hold for the connection's lifetime.
 	hasSent, hasPulled bool
+
+	java javaRoutes
 }
 
 // noteRequest notes the requests that clients make only at the proxy that their route names. Heartbeats count, as a

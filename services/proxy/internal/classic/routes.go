@@ -36,6 +36,10 @@ func (s *Server) route(ctx context.Context, r *request) (answer, error) {
 	if r.fromGo() && r.conn.goRoutes.withholds(name, s.isolationNow()) {
 		return answer{}, r.conn.outwaitGoClient()
 	}
+	if r.staysWithNameServer() && r.conn.withholdFromJava(name, s.isolationNow()) {
+		r.conn.routeUnknown.Store(time.Now().UnixNano())
+		return answer{}, errRouteWithheld
+	}
 	t, fallback, err := s.routed(ctx, name)
 	if err == nil {
 		t, err = s.core.ForRoute(ctx, t)

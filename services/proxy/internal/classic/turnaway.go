@@ -25,7 +25,7 @@ func (s *Server) TurnAway(on bool) {
 func (s *Server) Reconnect() {
 	now := s.isolationNow()
 	for _, c := range s.connections() {
-		if !c.goRoutes.isWorthKeeping(now) {
+		if !c.goRoutes.isWorthKeeping(now) && !c.isKeptForJava(now) {
 			go c.close() // TLS may block
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/instrument"
@@ -24,7 +25,9 @@ type contacts struct {
 	mu          sync.Mutex
 	silentSince map[string]time.Time // by the address of a storage; the witness has the empty address
 	hasWitness  bool
-	absent      []string // the storages at whose addresses no process answers
+	// asynchronous says that the last master that has answered needs no other member.
+	asynchronous bool
+	absent       []string // the storages at whose addresses no process answers
 }
 
 // note takes the result of a poll of a storage.
@@ -35,6 +38,9 @@ func (cs *contacts) note(addr string, st *client.NodeStatus, err error, now time
 	cs.absent = slices.DeleteFunc(cs.absent, func(other string) bool { return other == addr })
 	if isAbsence(err) {
 		cs.absent = append(cs.absent, addr)
+	}
+	if role := st.GetRole(); role == storagev1.Role_ROLE_ASYNC_MASTER || role == storagev1.Role_ROLE_SYNC_MASTER {
+		cs.asynchronous = role == storagev1.Role_ROLE_ASYNC_MASTER
 	}
 	if witness := st.GetFailover().GetWitness(); witness != nil {
 		cs.hasWitness = true
@@ -82,5 +88,8 @@ func (cs *contacts) mostFellSilent(storages int) bool {
 	times := slices.SortedFunc(maps.Values(cs.silentSince), time.Time.Compare)
 	members := storages + int(instrument.OneIf(cs.hasWitness))
 	most := members/2 + 1
+	if cs.asynchronous {
+		most = 1
+	}
 	return len(times) >= most && times[len(times)-1].Sub(times[len(times)-most]) <= together
 }

@@ -1,0 +1,52 @@
+package classic
+
+import "github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+
+// The Java client 5 connects to its name server again within 3 s, and turns to the next one only if it has no
+// connection when it needs a route. So Reconnect does not take it away from an isolated proxy.
+
+// firstThatStays is the version 5.0.0 of the Java client.
+const firstThatStays = 413
+
+func (r *request) staysWithNameServer() bool {
+	return r.Language == frame.Java && r.Version >= firstThatStays
+}
+
+// javaRoutes is what the requests of such a client for routes show about it.
+type javaRoutes struct {
+	predatesIsolation, consumes bool
+	// askedAlone says that the proxy was alone at the last request.
+	askedAlone bool
+}
+
+// withholdFromJava notes a request for a route, and reports whether it is refused. The client then keeps the route that
+// it has. If it works at this proxy, its connection ends, so that it asks its next name server for its next topic.
+func (c *conn) withholdFromJava(topic string, now isolation) bool {
+	c.mu.Lock()
+	r := &c.routing
+	r.java.predatesIsolation = r.java.predatesIsolation || !now.recent
+	r.java.consumes = r.java.consumes || isRetry(topic)
+	r.java.askedAlone = now.alone
+	hasBetter, mustMove := r.javaHasBetterRoute(now), r.javaMustMove()
+	c.mu.Unlock()
+	if mustMove && !hasBetter {
+		c.close()
+	}
+	return hasBetter || mustMove
+}
+
+// isKeptForJava reports whether withholdFromJava needs the connection for the client's next request.
+func (c *conn) isKeptForJava(now isolation) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.routing.javaHasBetterRoute(now) || c.routing.javaMustMove()
+}
+
+// javaHasBetterRoute is true for a producer whose route from before the isolation names another proxy.
+func (r *routing) javaHasBetterRoute(now isolation) bool {
+	routedHere := r.used || now.at.Sub(r.named[""]) < routeLife
+	return now.recent && r.java.predatesIsolation && !r.java.consumes && !routedHere
+}
+
+// javaMustMove is true for a client that has a route to this proxy already, and so loses nothing at the last node.
+func (r *routing) javaMustMove() bool { return r.java.askedAlone && (r.hasSent || r.hasPulled) }

@@ -1,0 +1,36 @@
+package classic
+
+import (
+	"testing"
+	"time"
+)
+
+func TestWhichJavaClientsGetTheRouteOfAnIsolatedProxy(t *testing.T) {
+	at := time.Now()
+	healthy, early, late := isolation{at: at}, isolation{at, true, true}, isolation{at, false, true}
+	for name, tc := range map[string]struct {
+		askedBefore      string
+		routing          routing
+		now              isolation
+		withheld, closed bool
+	}{
+		"a producer at the master":        {"orders", routing{}, early, true, false},
+		"a producer that once sent here":  {"orders", routing{hasSent: true}, early, true, false},
+		"a producer after two minutes":    {"orders", routing{}, late, false, false},
+		"a producer that sends here":      {"orders", routing{used: true, hasSent: true}, early, true, true},
+		"a client that starts":            {"", routing{used: true}, early, false, false},
+		"a consumer at a silent master":   {"%RETRY%billing", routing{}, early, false, false},
+		"a consumer that pulls here":      {"", routing{used: true, hasPulled: true}, late, true, true},
+		"a consumer of a healthy cluster": {"orders", routing{used: true, hasPulled: true}, healthy, false, false},
+	} {
+		closed := false
+		c := &conn{routing: tc.routing, close: func() { closed = true }}
+		if tc.askedBefore != "" {
+			c.withholdFromJava(tc.askedBefore, healthy)
+		}
+		withheld := c.withholdFromJava("orders", tc.now)
+		if kept := c.isKeptForJava(tc.now); withheld != tc.withheld || closed != tc.closed || kept != tc.withheld {
+			t.Errorf("%s: withheld %t, closed %t, spared by Reconnect %t", name, withheld, closed, kept)
+		}
+	}
+}
