@@ -17,6 +17,8 @@ const (
 	unnoticedPause = 3 * time.Second
 	// restartsInTurn limits the machines of a rolling restart, as each takes about a minute.
 	restartsInTurn = 3
+	// oldRouteLife is for how long producers keep their route to the master if their name server is isolated.
+	oldRouteLife = 2 * time.Minute
 )
 
 // awaitSettledClients waits until the clients have had the time to get over the last fault.
@@ -68,17 +70,17 @@ func (e *episode) loseSlave(m *world.Machine) {
 		return
 	}
 	e.awaitSettledClients()
-	lose := pick(e.dice, []func(*world.Machine){e.kill, e.power})
+	lose, away := pick(e.dice, []func(*world.Machine){e.kill, e.power}), 2*classicMoveTime
 	if e.dice.IntN(3) == 0 {
 		// An isolated proxy spares only the Go producers that it knows, and these ask one name server in each round.
 		time.Sleep(time.Duration(len(e.world.Proxies)) * classicMoveTime)
-		lose = e.isolate
+		lose, away = e.isolate, oldRouteLife-unnoticedPause
 	}
 	g, began := e.world.Groups[0], time.Now()
 	master := e.now.viewOf(g).master
 	slaves := slices.DeleteFunc(slices.Clone(g.Nodes), func(n *world.Machine) bool { return n == master })
 	lose(pick(e.dice, slaves))
-	time.Sleep(2 * classicMoveTime)
+	time.Sleep(away)
 	for _, s := range apps.Streams() {
 		if s.Classic {
 			e.report(e.history.Disturbances(s.Topic, began, unnoticedPause)...)

@@ -32,6 +32,19 @@ func (h *History) Prevail(broker, winner string, after time.Time) {
 
 func (r *seenRecord) forfeit() { r.forfeited, r.kept = true, false }
 
+// SeeMaster notes that a node is the master. If it has removed the record of a waiting message, and a truncation has
+// then taken the record that delivered or moved that message, it cannot deliver the message again.
+func (h *History) SeeMaster(broker, node string) {
+	defer h.lock()()
+	l := h.logsOf(broker)
+	if first := l.firstAtTruncation[node]; first > 0 {
+		for _, r := range l.records {
+			r.stranded = r.stranded || r.Offset < first
+		}
+	}
+	delete(l.firstAtTruncation, node)
+}
+
 // Destruction is a fault that has taken records from the disk of a node.
 type Destruction struct {
 	Broker, Node string
@@ -85,7 +98,9 @@ func (m *message) lostCopy() bool {
 // mayBeLost reports whether no other record makes up for a lost copy, as that of a message which waits for its time or
 // its commit does.
 func (m *message) mayBeLost() bool {
-	return m.lostCopy() && !slices.ContainsFunc(m.records, func(r *seenRecord) bool { return r.kept && !r.Retry })
+	return m.lostCopy() && !slices.ContainsFunc(m.records, func(r *seenRecord) bool {
+		return r.kept && !r.Retry && (!r.stranded || slices.Contains(m.queued(), r))
+	})
 }
 
 // lostRetry reports whether a retry or a dead letter of the message is forfeited.
@@ -96,13 +111,15 @@ func (m *message) lostRetry() bool {
 // removalSpread is within what all nodes have removed a file. A message that lasts longer is served by the archive.
 const removalSpread = 30 * time.Second
 
+// mayHaveExpiredAtLoser reports whether a second master may have been the one that counted a message. The archive
+// drops a message at an unknown time after it was last certain to have it.
+func (h *History) mayHaveExpiredAtLoser(m *message, seen time.Time) bool {
+	return h.removedBy(m, seen.Add(-removalSpread)) && period{seen, time.Now()}.meetsAny(h.splits)
+}
+
 // removedByLoser reports whether the loser of a promotion was the first to remove a message. The winner takes over the
-// offsets that have passed the message there, but it may lack the count. The archive drops a message at an unknown time
-// after it was last certain to have it, so any later second master may have been the first.
-func (h *History) removedByLoser(m *message, seen time.Time) bool {
-	if archived := h.removedBy(m, seen.Add(-removalSpread)); archived && (period{seen, time.Now()}).meetsAny(h.splits) {
-		return true
-	}
+// offsets that have passed the message there, but it may lack the count.
+func (h *History) removedByLoser(m *message) bool {
 	return slices.ContainsFunc(m.queued(), func(record *seenRecord) bool {
 		all := h.logsOf(record.broker).removals
 		i := slices.IndexFunc(all, func(r removal) bool { return r.first > record.Offset })

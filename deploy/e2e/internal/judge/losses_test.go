@@ -64,6 +64,24 @@ func TestAPromotionRisksOnlyWhatTheWinnerLacks(t *testing.T) {
 	}})
 }
 
+func TestAWaitingMessageIsAtRiskOnlyAtAMasterThatHasRemovedIt(t *testing.T) {
+	truncate := func(first int64, master string) func(story) {
+		return losing(func(s story) {
+			s.send(m)
+			s.logsOf(broker).ends["a"].Places = nil // It waits for its time.
+			s.store("a", Record{})
+			s.follow("b", "a")
+			s.store("a", Record{ID: m.ID})
+			s.prevail("b")
+			s.SeeLog(broker, "a", first, []Record{s.logsOf(broker).ends["b"].Record})
+			s.SeeMaster(broker, master)
+			s.Settle(broker, master)
+		})
+	}
+	tell(t, Lost, map[string]func(story){"the winner stays": truncate(1, "b"), "nothing is removed": truncate(0, "a")})
+	tell(t, "", map[string]func(story){"the loser returns without it": truncate(1, "a")})
+}
+
 func TestDestroyedCopies(t *testing.T) {
 	destroy := func(unflushed time.Duration, nodes ...string) func(story) {
 		return losing(func(s story) {

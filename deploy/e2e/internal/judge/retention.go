@@ -20,11 +20,13 @@ type Removal struct {
 func (h *History) skippedBeforeRemoval(s Stored, overtaken []*message) (all []Finding) {
 	byTopic := map[string][]string{}
 	for _, m := range overtaken {
-		if h.removedByLoser(m, s.Removed[m.ID].Seen) {
+		if h.removedByLoser(m) {
 			continue
 		}
 		// A reset clears the count.
-		if _, counts := s.Counted[m.Topic]; counts && !h.resetIn(m.Topic, period{s.Removed[m.ID].Seen, time.Now()}) {
+		seen := s.Removed[m.ID].Seen
+		countLost := h.resetIn(m.Topic, period{seen, time.Now()}) || h.mayHaveExpiredAtLoser(m, seen)
+		if _, counts := s.Counted[m.Topic]; counts && !countLost {
 			byTopic[m.Topic] = append(byTopic[m.Topic], m.ID)
 		}
 		if later := h.passedBy(s, m); later != nil {

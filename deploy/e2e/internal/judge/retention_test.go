@@ -37,7 +37,18 @@ func TestRetention(t *testing.T) {
 			s.Settle(broker, "b")
 		}
 	}
+	expiresBeforeSplit := func(queue string) func(story) {
+		return func(s story) {
+			passed(queue, func(s story) {
+				s.SeeLog(broker, "a", 1, []Record{s.logsOf(broker).ends["a"].Record})
+				s.pass(60, complete)
+			})(s)
+			s.Counted[m.Topic] = 0
+			s.Split(s.began)
+		}
+	}
 	tell(t, Skipped, map[string]func(story){
+		"passed before its expiry":  expiresBeforeSplit("q"),
 		"passed before its removal": passed("q", func(story) {}),
 		"passed, and then counted":  passed("q", func(s story) { s.Counted[m.Topic] = 1 }),
 	})
@@ -52,6 +63,7 @@ func TestRetention(t *testing.T) {
 		"passed in another queue":  passed("other", func(story) {}),
 		"its retry is removed":     passed("q", func(s story) { s.Deliver(m.ID, true) }),
 		"counted":                  counted(1),
+		"expired at the loser":     expiresBeforeSplit("other"),
 		"removed by the loser":     removedAt("a"),
 		"a reset clears the count": func(s story) { counted(0)(s); reset(s) },
 	})

@@ -98,13 +98,18 @@ func (c *classicClient) askNameServer(ctx context.Context, topic string) (p pack
 				break
 			}
 		}
+		if err == nil && len(c.topics) >= len(c.nameServers) && c.o.Harmed(p.peer) && c.dependsOnHarmed() {
+			c.away(routeInterval) // it asks there in each round, so an isolated proxy must take itself for the last one
+		}
 		return p, err
 	}
 	addr := c.nameServer(0)
 	if c.connection(addr) == nil {
 		addr = c.nameServer(1)
 	}
-	if p, err = c.callAt(ctx, addr, req); err != nil && c.o.Harmed(addr) && c.dependsOnHarmed() {
+	p, err = c.callAt(ctx, addr, req)
+	// With one topic it makes no second request in a round, so no name server that takes connections can send it on.
+	if (err != nil || len(c.topics) == 1) && c.o.Harmed(addr) && c.dependsOnHarmed() {
 		c.away(routeInterval) // with RocketMQ too, it would keep its outdated route until the next round
 	}
 	return p, err
