@@ -71,7 +71,7 @@ func unsupportedRequests() []kind {
 }
 
 // unknown stands for all codes that the table lacks, so that clients cannot add labels to the metrics.
-var unknown = &kind{name: "UNKNOWN_REQUEST", right: anAccount, replacement: "`tandemctl help` lists Tandem's commands"}
+var unknown = &kind{name: "UNKNOWN_REQUEST", right: anAccount, replacement: "`tandemctl --help` lists the commands"}
 
 func (k *kind) notSupported(code int32) error {
 	return refuse(notSupported, "request type %d not supported: %s", code, k.replacement)

@@ -24,7 +24,7 @@ func TestPeersLoseNothing(t *testing.T) {
 			NodeID: 2, Epochs: list, Promised: epoch.Key{Number: 4, ID: 9}, End: 1000, First: 100, Complete: true,
 			Accepted: true, WritableMaster: true, HAAddress: "h:1", FileSize: 4096, Empty: true, Held: 1100,
 			Required: 2, InForce: epoch.Required{Least: 1, Most: 2, Witness: 8},
-			Unlisted: true, Rival: "r:1",
+			Unlisted: true, Rival: "r:1", Survivors: []int64{1, 2},
 			Ballot: epoch.Ballot{
 				On: true, Members: []int64{1, 2}, Agreed: true, Votes: true, Follows: true, CannotServe: "C", Priority: 3,
 				Candidate: 5, Obstacle: "O", ConfigSync: epoch.SyncSteady, Tables: epoch.Tables{Sum: 6, Changes: 7},
