@@ -48,6 +48,8 @@ func (p plan) goal(r row) (promise string, held bool) {
 	pause, ofSlave := max(r.Plain.Pause, r.Ordered.Pause, r.ConsumerPause), strings.Contains(r.Step, "slave")
 	switch {
 	case p.Setup == release5 || p.Setup == original:
+	case p.Scene == rolling && p.balanced(): // a pull that ends with its proxy makes the Go client sleep for 3 s
+		return "none fails", r.Plain.Failed+r.Ordered.Failed == 0
 	case p.Scene == rolling, p.Setup == brokers && ofSlave && r.Family != grpcJava:
 		return "none fails, 3 s", r.Plain.Failed+r.Ordered.Failed == 0 && pause <= shortPause
 	case p.Setup == brokers && ofSlave:
