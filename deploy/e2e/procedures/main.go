@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -50,7 +51,8 @@ func main() {
 	flag.StringVar(&r.docs, "docs", "deploy/docs", "folder of the manual")
 	flag.StringVar(&r.release5Bin, "release5", "", "folder of the programs of release 5; empty: they are built")
 	flag.BoolVar(&r.omit, "omit", false, "leave out each needed step in turn, and demand that the procedure fails")
-	flag.IntVar(&r.parallel, "parallel", 4, "how many procedures run side by side")
+	flag.IntVar(&r.parallel, "parallel", 3, "how many procedures run side by side")
+	only := flag.String("only", "", "play only the rows of the report that match this regular expression")
 	var names []string
 	for _, p := range allProcedures() {
 		names = append(names, p.name)
@@ -62,7 +64,11 @@ func main() {
 		for _, name := range chosen() {
 			procedures = append(procedures, procedureNamed(name))
 		}
-		r.playAll(ctx, r.plan(r.prepare(ctx, procedures), procedures))
+		wanted := must.Get(regexp.Compile(*only))
+		trials := r.plan(r.prepare(ctx, procedures), procedures)
+		trials = slices.DeleteFunc(trials, func(t titledTrial) bool { return !wanted.MatchString(t.title) })
+		must.Hold(len(trials) > 0, "no row matches -only %q", *only)
+		r.playAll(ctx, trials)
 	})
 }
 

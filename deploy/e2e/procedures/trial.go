@@ -88,8 +88,10 @@ func (s *site) setUp(ctx context.Context, p procedure) []section {
 	if p.fromRelease5 {
 		s.release = release5
 	}
+	// No step of the setup is left out, so a shorter patience would only fail it on a busy machine.
+	s.limit.Patience = patience
 	s.playSections(ctx, p.setup...)
-	s.release = thisRelease
+	s.release, s.limit.Patience = thisRelease, s.Patience
 	return p.task
 }
 
