@@ -120,13 +120,18 @@ func (s *site) follow(ctx context.Context, in instruction) {
 			must.In(step.place, func() { output += s.do(ctx, s.host(name), in, step.text) })
 		}
 		fmt.Print(output)
-		if line := manual.FirstMissing(in.output, output); line != "" && s.release == thisRelease {
-			must.Fail("%s: the output lacks %q:\n%s", in.steps[0].place, line, output)
-		}
+		s.demandOutput(in, output)
 	}
 	// A program opens its ports sooner than a reader gets to the next block.
 	for _, u := range s.started() {
 		must.Do(s.limit.Until(ctx, "the port of "+u.String(), func() bool { return u.listens(ctx) }))
+	}
+}
+
+// demandOutput compares the output of a block with the page, which shows only what this release prints.
+func (s *site) demandOutput(in instruction, output string) {
+	if line := manual.FirstMissing(in.output, output); line != "" && s.release == thisRelease {
+		must.Fail("%s: the output lacks %q:\n%s", in.steps[0].place, line, output)
 	}
 }
 
@@ -162,7 +167,12 @@ func (s *site) do(ctx context.Context, h *host, in instruction, text string) (ou
 		h.systemctl(ctx, strings.Fields(command)[1:])
 	case statusCommand.MatchString(text) && !waitingCommand.MatchString(text):
 		// The nodes may need a moment to learn of the last step, so a reader would look again.
-		s.eventually(ctx, "the status", func(ctx context.Context) { output = h.shell(ctx, text, in.exitCode) })
+		s.eventually(ctx, "the status", func(ctx context.Context) {
+			output = h.shell(ctx, text, in.exitCode)
+			if len(in.steps) == 1 { // the page then shows the output of this command alone
+				s.demandOutput(in, output)
+			}
+		})
 	default:
 		ctx, cancel := context.WithTimeout(ctx, s.limit.Patience)
 		defer cancel()
