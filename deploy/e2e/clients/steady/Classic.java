@@ -46,6 +46,11 @@ public class Classic implements TransactionListener {
     private Classic() {}
 
     public static void main(String[] args) throws Exception {
+        // After a failed start, the client's threads would keep the JVM alive, and the harness would wait in vain.
+        Thread.currentThread().setUncaughtExceptionHandler((thread, failure) -> {
+            failure.printStackTrace();
+            Runtime.getRuntime().halt(1);
+        });
         history = new FileOutputStream(args[1], true);
         for (int i = 2; i < args.length; i++) {
             String[] words = args[i].split(":");

@@ -43,6 +43,11 @@ public class Steady {
     private Steady() {}
 
     public static void main(String[] args) throws Exception {
+        // After a failed start, the client's threads would keep the JVM alive, and the harness would wait in vain.
+        Thread.currentThread().setUncaughtExceptionHandler((thread, failure) -> {
+            failure.printStackTrace();
+            Runtime.getRuntime().halt(1);
+        });
         history = new FileOutputStream(args[1], true);
         boolean tls = System.getenv("TANDEM_TLS") != null;
         var options = ClientConfiguration.newBuilder().setEndpoints(args[0]).enableSsl(tls);
