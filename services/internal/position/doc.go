@@ -157,7 +157,8 @@
 //  3. A connection sends no notice for an order that the consumer has got elsewhere ([Position.HasOrderElsewhere]).
 //
 // A connection that the consumer has left may get a new basis for the old place. A pull or a commit beyond that place
-// takes this basis back, which is a doubt.
+// takes this basis back, which is a doubt. If there is none to take back, a push consumer loses the basis that it has,
+// because it may have read on in the log of a deposed master.
 //
 // # Without a master
 //
@@ -179,6 +180,8 @@
 //     Of two clients with one id, the second can miss a truncation that is no longer recent.
 //   - A rival that never responds rewinds no broadcasting consumer. The first step under "A rival" is missing where
 //     masters are elected, and at a coordinator that has served since before the rival's promotion.
+//   - A consumer may read in a deposed master's log and then return to a connection that has already read for it in
+//     the present log. That is noticed only if it is a push consumer, and is beyond what that connection has given it.
 //   - A truncation may only be assumed ([Takeover.History]). A broadcasting consumer that is known to have missed it
 //     repeats all messages since the end of the last epoch of which the coordinator has a snapshot.
 //   - A pull or broadcasting consumer without a basis can miss a reset back to exactly its place while the order for an

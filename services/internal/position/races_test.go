@@ -111,3 +111,39 @@ func TestAnOrderWhoseAnswerIsLostIsRepeated(t *testing.T) {
 	p.NotePull(lite, 100, position.Lookup{}, start)
 	expect(t, position.Moving, s, &p)
 }
+
+// The consumer has left a pull behind, which the new master answers. Meanwhile it reads on at the deposed master.
+func TestAConsumerThatReturnsFromADeposedMasterIsMovedBack(t *testing.T) {
+	for name, comeBack := range map[string]func(*position.Position){
+		"pull":   func(p *position.Position) { p.NotePull(push, 77, position.Lookup{}, start) },
+		"commit": func(p *position.Position) { p.NoteCommit(push, 77, start) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := acceptedAt(t, push, 74)
+			p.Doubt()
+			expect(t, position.Accepted, truncatedAt(74), p)
+			p.NoteRead(75)
+			comeBack(p)
+			if commit, ok := p.Commit(); ok {
+				t.Fatalf("%+v is saved without a check", commit)
+			}
+			expect(t, position.Moving, truncatedAt(74), p)
+		})
+	}
+}
+
+func TestAConsumerThatReturnsFromAnotherProxyOfTheSameMasterStays(t *testing.T) {
+	s := truncatedAt(74)
+	here, there := position.New(), position.New()
+	for _, p := range []*position.Position{&here, &there} {
+		p.NotePull(push, 74, position.Lookup{}, start)
+		expect(t, position.Accepted, s, p)
+	}
+	there.NoteRead(77)
+	here.NotePull(push, 77, position.Lookup{}, start)
+	claim, ticket := here.Claim()
+	if !here.FollowTrail(there.Trail(start), answerTo(s, claim), ticket) {
+		t.Fatal("the trail is not followed")
+	}
+	expect(t, position.Accepted, s, &here)
+}

@@ -55,9 +55,16 @@ func (p *Position) HasOrderElsewhere(t Trail) bool {
 
 // noteReadElsewhere notes that the consumer is beyond the messages that this connection has given it. The checks since
 // its last pull have judged only the place that it had left, so their basis does not count.
+//
+// Even the basis of that pull says nothing about the log in which the consumer has read since: a deposed master may
+// still serve its own. A push consumer cannot have sought, so it is judged as if it had connected anew.
 func (p *Position) noteReadElsewhere() {
-	if p.client.Kind != Plain && p.origin.basis != p.origin.used {
+	switch {
+	case p.client.Kind != Plain && p.origin.basis != p.origin.used:
 		p.origin.basis = p.origin.used
+		p.Doubt()
+	case p.client.Kind == Push:
+		p.origin.basis, p.origin.used, p.origin.brought = Basis{}, Basis{}, true
 		p.Doubt()
 	}
 }
