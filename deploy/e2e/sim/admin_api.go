@@ -11,13 +11,13 @@ import (
 )
 
 // createAtProxy creates a topic by the admin API of any proxy, which may be in trouble itself. A success must hold in
-// every broker group, and a call with validate_only must leave no topic.
+// every broker group that is not being retired, and a call with validate_only must leave no topic.
 func (r *run) createAtProxy(ctx context.Context, name string, validateOnly bool) {
 	proxy := r.world.Proxies[rand.N(len(r.world.Proxies))]
 	err := r.callCreate(ctx, proxy, &adminv1.CreateTopicRequest{Topic: newTopic(name), ValidateOnly: validateOnly})
 	r.logf("operator", "creates %s at the proxy of %s, validate_only %t; the error: %v", name, proxy.Name, validateOnly, err)
-	if err == nil || validateOnly {
-		for _, g := range r.world.Groups {
+	for _, g := range r.world.Groups {
+		if validateOnly || err == nil && !r.now.viewOf(g).retired {
 			r.history.Change(judge.Entry{Broker: g.Name, Name: name}, !validateOnly)
 		}
 	}
