@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit/spantest"
 )
 
-// mostSpans is more than any trace needs that has no span for each poll.
+// mostSpans is more than any trace needs that has no span for each poll, unless its message is resent.
 const mostSpans = 500
 
 // chooseSpans returns a recorder for one run in three. It has dice of its own, so that it changes no plan of faults.
@@ -39,20 +39,33 @@ func (r *run) checkTraces() {
 		r.reportf(judge.TraceWrong, "no master has left a trace")
 	}
 	for _, id := range ids {
-		if flaw := flawOf(traces[id], r.world.Abandoned()); flaw != "" {
+		if flaw := flawOf(traces[id], r.spanLimit(traces[id]), r.world.Abandoned()); flaw != "" {
 			r.reportf(judge.TraceWrong, "a trace %s:\n%.4000s", flaw, traces[id].Tree(spantest.Span.Details))
 			return
 		}
 	}
 }
 
+// spanLimit returns how many spans a trace may have. A dead letter that is resent goes through all its attempts again
+// in the same trace. The resends are counted by the operator, so a trace cannot raise its limit by growing.
+func (r *run) spanLimit(trace spantest.Spans) int {
+	limit, seen := mostSpans, map[string]bool{}
+	for _, s := range trace {
+		if id := s.Attributes["messaging.message.id"]; !seen[id] {
+			seen[id] = true
+			limit += mostSpans * r.history.Resends(id)
+		}
+	}
+	return limit
+}
+
 // flawOf says what is wrong with a trace, or returns "". A process that was abandoned has kept some spans to itself.
-func flawOf(trace spantest.Spans, abandoned bool) string {
+func flawOf(trace spantest.Spans, spanLimit int, abandoned bool) string {
 	secret := func(s spantest.Span) bool {
 		return strings.Contains(s.Details(), world.ClusterKey) || strings.Contains(s.Details(), "the secret of")
 	}
 	switch {
-	case len(trace) > mostSpans:
+	case len(trace) > spanLimit:
 		return "has too many spans"
 	case !abandoned && len(trace.Orphans()) > 0:
 		return "is in fragments"

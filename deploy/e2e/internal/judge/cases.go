@@ -14,14 +14,14 @@ type cases struct {
 	commits      map[string]time.Time
 
 	deletions []*deletion
-	resends   map[string]time.Time // the last one, by the message's id
-	drained   map[string]time.Time // by broker group
+	resends   map[string][]time.Time // by the message's id
+	drained   map[string]time.Time   // by broker group
 }
 
 func newCases() cases {
 	return cases{
 		counts: map[string]int{}, wrongAnswers: map[string][]time.Time{}, commits: map[string]time.Time{},
-		resends: map[string]time.Time{}, drained: map[string]time.Time{},
+		resends: map[string][]time.Time{}, drained: map[string]time.Time{},
 	}
 }
 

@@ -52,14 +52,24 @@ func (h *History) undeleted() (all []Finding) {
 // Resend notes that a call which began at a time has resent a dead letter.
 func (h *History) Resend(id string, asked time.Time) {
 	defer h.lock()()
-	h.cases.resends[id] = asked
+	h.cases.resends[id] = append(h.cases.resends[id], asked)
+}
+
+// Resends returns how often a message has been resent as a dead letter.
+func (h *History) Resends(id string) int {
+	defer h.lock()()
+	return len(h.cases.resends[id])
 }
 
 // lostResends returns the resent dead letters that have not come again, although their copies are still there.
 func (h *History) lostResends() (all []Finding) {
 	for _, m := range h.messages {
-		asked, resent := h.cases.resends[m.ID]
-		if !resent || h.deletedWithTopic(m) ||
+		resends := h.cases.resends[m.ID]
+		if len(resends) == 0 {
+			continue
+		}
+		asked := resends[len(resends)-1]
+		if h.deletedWithTopic(m) ||
 			slices.ContainsFunc(m.handouts, func(d *Delivery) bool { return !d.received.Before(asked) }) {
 			continue
 		}
