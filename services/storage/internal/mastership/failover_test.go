@@ -241,6 +241,20 @@ func TestAMasterHandsOver(t *testing.T) {
 	})
 }
 
+func TestAMasterHandsOverBeforeItsSlavesHaveConnected(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := electing(t, 3)
+		master := c.nodes[2].m
+		if _, err := master.Promote(t.Context(), false); err != nil {
+			t.Fatal(err)
+		}
+		if d, err := master.Demote(t.Context()); err != nil || d.Successor == "" {
+			t.Errorf("no slave has taken over: %+v, %v", d, err)
+		}
+		c.nothingLost()
+	})
+}
+
 func TestAMasterHandsOverRightAfterItsPromotion(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := electing(t, 3)

@@ -48,8 +48,8 @@ func (m *Manager) handOver(ctx context.Context) string {
 	return m.askSuccessors(ctx, m.findSuccessors(ctx))
 }
 
-// findSuccessors returns the slaves that may take over. In the first moments of an epoch, the last heartbeats do not
-// show yet that the slaves follow it, so the master asks them again.
+// findSuccessors returns the slaves that may take over. In the first moments of an epoch, the slaves may not have
+// connected, and their last heartbeats do not show yet that they follow it, so the master asks them again.
 func (m *Manager) findSuccessors(ctx context.Context) (successors []int) {
 	const polls, pause = 20, 25 * time.Millisecond
 	for range polls {
@@ -57,7 +57,7 @@ func (m *Manager) findSuccessors(ctx context.Context) (successors []int) {
 		m.consult(func(e *epoch.Elector, s epoch.Self) {
 			successors, young = e.Successors(s), s.Writable && s.Now.Sub(m.st.changedAt) < 2*e.Interval()
 		})
-		if len(successors) > 0 || !young || m.links.InSync() == 0 {
+		if len(successors) > 0 || !young {
 			break
 		}
 		m.beatNow()
