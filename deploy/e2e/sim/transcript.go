@@ -162,7 +162,7 @@ func (r *run) addRemoved(ctx context.Context, s *judge.Stored, readable map[stri
 			removed[e.offset] = true
 			if e.addTo(*s, g.Name); !e.dead() {
 				queue := fmt.Sprint(e.topic, "/", g.Name, "/", e.queue)
-				s.Removed[e.id] = judge.Removal{Queue: queue, Offset: e.offset, Seen: until}
+				s.Removed[e.id] = judge.Removal{Queue: queue, Offset: e.offset, Stored: e.stored, Seen: until}
 			}
 		}
 		readable[g.Name] = slices.DeleteFunc(readable[g.Name], func(e entry) bool {

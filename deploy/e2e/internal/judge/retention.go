@@ -11,8 +11,8 @@ type Removal struct {
 	// Queue names a queue in a broker group, and Offset orders the messages of a queue.
 	Queue  string
 	Offset int64
-	// Seen is the last time at which the master certainly had the message.
-	Seen time.Time
+	// Stored is when the message got that place, and Seen is the last time at which the master certainly had it.
+	Stored, Seen time.Time
 }
 
 // skippedBeforeRemoval judges the messages that were removed and never consumed. Retention must be the reason: the
@@ -29,9 +29,9 @@ func (h *History) skippedBeforeRemoval(s Stored, overtaken []*message) (all []Fi
 		if _, counts := s.Counted[m.Topic]; counts && !countLost {
 			byTopic[m.Topic] = append(byTopic[m.Topic], m.ID)
 		}
-		if later := h.passedBy(s, m); later != nil {
+		if later, came := h.passedBy(s, m); later != nil {
 			all = append(all, Findingf(Skipped, "%s was in %s until %s and has not come, but %s has come at %s",
-				m.ID, s.Removed[m.ID].Queue, h.clock(s.Removed[m.ID].Seen), later.ID, h.clock(later.deliveries[0].at)))
+				m.ID, s.Removed[m.ID].Queue, h.clock(s.Removed[m.ID].Seen), later.ID, h.clock(came)))
 		}
 	}
 	for _, topic := range slices.Sorted(maps.Keys(byTopic)) {
@@ -43,20 +43,26 @@ func (h *History) skippedBeforeRemoval(s Stored, overtaken []*message) (all []Fi
 	return all
 }
 
-// passedBy returns a later message of the same queue that has come while m was there and had not come; nil: none has.
-func (h *History) passedBy(s Stored, m *message) *message {
+// passedBy returns a later message of the same queue that has come while m was there and had not come, with the time
+// of that delivery; nil: none has.
+func (h *History) passedBy(s Stored, m *message) (*message, time.Time) {
 	place := s.Removed[m.ID]
 	// Retention may have removed a message that was handed out, or its retry, before the next attempt.
 	if len(m.handouts) > 0 || s.Shared[m.Topic] {
-		return nil
+		return nil, time.Time{}
 	}
 	for _, later := range h.messages {
 		at := s.Removed[later.ID]
 		otherLiteTopic := m.Expiry > 0 && later.Key != m.Key
-		if !otherLiteTopic && at.Queue == place.Queue && at.Offset > place.Offset && len(s.Copies[later.ID]) == 1 &&
-			len(later.deliveries) > 0 && later.deliveries[0].at.Before(place.Seen) {
-			return later
+		if otherLiteTopic || at.Queue != place.Queue || at.Offset <= place.Offset || len(s.Copies[later.ID]) != 1 {
+			continue
+		}
+		for _, d := range later.deliveries {
+			// A delivery before the message had this place was of a copy that a promotion has truncated.
+			if !d.at.Before(at.Stored) && d.at.Before(place.Seen) {
+				return later, d.at
+			}
 		}
 	}
-	return nil
+	return nil, time.Time{}
 }

@@ -47,7 +47,19 @@ func TestRetention(t *testing.T) {
 			s.Split(s.began)
 		}
 	}
+	storedAgain := func(comesAgain bool) func(story) {
+		return func(s story) {
+			passed("q", func(story) {})(s)
+			s.Removed[later.ID] = Removal{Queue: "q", Offset: 2, Stored: time.Now(), Seen: time.Now()}
+			if comesAgain {
+				s.Deliver(later.ID, false)
+			}
+			s.remove(m.ID, "q", 1)
+		}
+	}
+	tell(t, "", map[string]func(story){"only a truncated copy of the later message has come": storedAgain(false)})
 	tell(t, Skipped, map[string]func(story){
+		"passed by a second copy":   storedAgain(true),
 		"passed before its expiry":  expiresBeforeSplit("q"),
 		"passed before its removal": passed("q", func(story) {}),
 		"passed, and then counted":  passed("q", func(s story) { s.Counted[m.Topic] = 1 }),
