@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
 )
 
-// confirmAndConsume stands for a steady client. Its name is $0, and its further arguments are those of the real ones.
+// confirmAndConsume stands for a steady client. Its name is $0, and it takes the arguments of a real client.
 const confirmAndConsume = `history=$2; shift 2
 while read -r topic stream number _; do
 	now=$(date +%s%3N)

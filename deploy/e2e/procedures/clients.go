@@ -60,7 +60,7 @@ func (s *site) startApplications(ctx context.Context) *applications {
 	for _, topic := range topics() {
 		must.Get(s.tandemctl(ctx, "topic create --queues 4 --attribute message.type="+strings.ToUpper(topic)+" "+topic))
 	}
-	// The list is that of the install guide, so it lacks a node that was added later.
+	// The list comes from the install guide, so it lacks a node that was added later.
 	nodes := s.nodes()
 	addresses := strings.Join(withPort(nodes[:min(len(nodes), 3)], "8081"), ";")
 	for name, program := range s.Clients {

@@ -18,7 +18,7 @@ func (r *run) isHarmed(addr string) bool {
 		return m.Name == host || strings.HasPrefix(m.Address(0), host+":")
 	})
 	defer r.now.lock()()
-	return i < 0 || r.now.harmed(r.world.Machines[i]) // an unknown address is that of a machine that was replaced
+	return i < 0 || r.now.harmed(r.world.Machines[i]) // an unknown address belongs to a machine that was replaced
 }
 
 // operatorCases say what the operator does to running applications in a run.

@@ -75,7 +75,7 @@ func (s set) Find(ctx context.Context) (*node, error) {
 	return best, nil
 }
 
-// noteAnswers takes the replies of a search, which begin with those of the set's addresses.
+// noteAnswers takes the replies of a search, which begin with the replies from the set's addresses.
 func (s set) noteAnswers(replies []nodes.Reply[*node, *configsyncv1.StatusResponse]) {
 	var answered, failed []string
 	for i, addr := range s.Addresses() {

@@ -39,7 +39,7 @@ func (h *History) outOfOrder(s Stored) []Finding {
 	return slices.Concat(all, h.repeatedOutOfOrder(), h.sideBySide())
 }
 
-// overtaken compares one delivery of each message with that of the message before it. chosen may return nil.
+// overtaken compares one delivery of each message with the previous message's delivery. chosen may return nil.
 func (h *History) overtaken(ordered []*message, verb string, chosen func(*message) *Delivery) (all []Finding) {
 	lanes := map[orderingKey]Lane{}
 	for _, m := range ordered {
@@ -100,7 +100,7 @@ func (h *History) repeatedOutOfOrder() (all []Finding) {
 	return all
 }
 
-// mayRepeat reports whether a message may come again after its earlier handout and that of a later message.
+// mayRepeat reports whether a message may come again after its earlier handout and a later message's handout.
 func (h *History) mayRepeat(earlier, later, again *Delivery) bool {
 	m := again.message
 	since := period{m.handouts[0].handout.Asked, again.received}

@@ -11,5 +11,5 @@
 //
 // Its functions fail as package must does.
 //
-// What this package does not do: it creates no topic and no group, and the rules are those of package judge.
+// What this package does not do: it creates no topic and no group, and package judge has the rules.
 package steady

@@ -164,7 +164,7 @@ func (c *classicConn) write(req request) <-chan packet {
 	return c.waiting[header.Opaque]
 }
 
-// call waits for the answer. The Java client closes the connection after a timeout, except that of a pull. The Go
+// call waits for the answer. The Java client closes the connection after a timeout, except a pull's timeout. The Go
 // client never does, and it waits for its timeout even if the connection breaks.
 func (c *classicConn) call(ctx context.Context, req request) (packet, error) {
 	answer, broken := c.write(req), c.broken

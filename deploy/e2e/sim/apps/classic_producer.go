@@ -15,7 +15,7 @@ import (
 // offsetDigits is how many hexadecimal digits at the end of a stored message's id are its offset in the log.
 const offsetDigits = 16
 
-// longFieldNames are those of the Go client's send of a single message.
+// longFieldNames are the field names in the Go client's send of a single message.
 var longFieldNames = fields{
 	"a": "producerGroup", "b": "topic", "c": "defaultTopic", "d": "defaultTopicQueueNums", "e": "queueId",
 	"f": "sysFlag", "g": "bornTimestamp", "h": "flag", "i": "properties",

@@ -41,7 +41,7 @@ func (c client) noteServedUntil(t time.Time) {
 	}
 }
 
-// away notes that for some time the application may wait by its own doing, or by that of its client library.
+// away notes that for some time the application may wait by its own doing, or because of its client library.
 func (c client) away(lasts time.Duration) {
 	c.noteServedUntil(time.Now().Add(lasts))
 	topic, role, _ := strings.Cut(c.application, "/")

@@ -13,7 +13,7 @@ import (
 // Inspector finds out whether a read has failed because of damage, and reports that to the operator. It is called
 // without a view of the log.
 type Inspector interface {
-	// InspectOffset reports whether the log is damaged at an offset, which need not be that of a record.
+	// InspectOffset reports whether the log is damaged at an offset, which need not be the start of a record.
 	InspectOffset(offset int64) bool
 	// InspectMessage examines the unit at a queue offset and its record.
 	InspectMessage(q *queue.Queue, queueOffset int64)
