@@ -237,7 +237,12 @@ func broadcast(s *scene) string {
 }
 
 func requestReply(s *scene) string {
-	asker, replier := s.producer(), s.producer(producer.WithCredentials(as("consumer")))
+	// The asker is never shut down. A reply can overtake the answer to the request's send, and the client panics if
+	// its connection is closed before that answer has come.
+	asker, err := rocketmq.NewProducer(s.producerOptions()...)
+	must(err)
+	must(asker.Start())
+	replier := s.producer(producer.WithCredentials(as("consumer")))
 	s.push(subscription{listen: func(ctx context.Context, m message) consumer.ConsumeResult {
 		reply, err := consumer.CreateReplyMessage(m, nil)
 		if err == nil {
