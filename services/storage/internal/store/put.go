@@ -59,6 +59,8 @@ type Wait struct {
 	Acks    int           // slaves; below 0: as the store is set up
 	Timeout time.Duration // for slaves; 0: the store's
 	Flush   time.Duration // for the flush, where that is less than the store's; 0: the store's
+	// Deadline takes the place of the context's deadline, unless it is zero.
+	Deadline time.Time
 	// Early learns that the messages are in the log, if the put then waits; it may be nil.
 	Early interface{ Appended() }
 	// Hurried refuses a repeat with ErrWouldWait if it has to ask what has become of its first copy.
@@ -360,7 +362,7 @@ func (s *Store) plan(ctx context.Context, p *Pending, w Wait, props []byte) erro
 		p.flushed, p.acks = nil, 0
 	}
 	slaves, flush := cmp.Or(w.Timeout, s.o.SlaveTimeout), min(cmp.Or(w.Flush, s.o.FlushTimeout), s.o.FlushTimeout)
-	if d, ok := ctx.Deadline(); ok { // so that the caller learns that the message is in the log
+	if d, ok := deadlineOf(ctx, w); ok { // so that the caller learns that the message is in the log
 		left := d.Sub(p.began)
 		left -= margin(left)
 		slaves, flush = min(slaves, left), min(flush, left)
