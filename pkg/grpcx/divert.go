@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"syscall"
 	"time"
 
 	"google.golang.org/grpc/credentials"
@@ -142,4 +143,20 @@ func CloseWrite(conn net.Conn) error {
 		return c.CloseWrite()
 	}
 	return errors.ErrUnsupported
+}
+
+// Socket returns the socket below a connection that ServerOptions.OtherProtocol or Secure has returned, for writing
+// only. It returns nil if the connection has TLS, or is no TCP connection of the operating system.
+func Socket(conn net.Conn) syscall.RawConn {
+	switch c := conn.(type) {
+	case *peeked:
+		return Socket(c.Conn)
+	case balancedConn:
+		return Socket(c.Raw())
+	case *net.TCPConn:
+		if raw, err := c.SyscallConn(); err == nil {
+			return raw
+		}
+	}
+	return nil
 }

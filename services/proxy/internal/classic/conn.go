@@ -47,6 +47,7 @@ const parallelReads = 8
 type conn struct {
 	s       *Server
 	nc      net.Conn
+	socket  *socket // nil unless nc is plain TCP
 	only    *broker // the broker group of its port; nil: any
 	vip     bool    // see Port
 	local   netip.AddrPort
@@ -77,6 +78,7 @@ type conn struct {
 	running  int        // requests
 	leaving  leaving
 	routing  routing
+	taken    chunk   // frames that the writer has taken and not written yet
 	before   []chunk // frames that leave before out
 	out      *[]byte // frames that the writer has not taken yet
 	unsent   int     // bytes of those, and of the ones that it has
@@ -110,7 +112,7 @@ func (s *signal) fire() {
 
 func newConn(s *Server, nc net.Conn, port Port) *conn {
 	c := &conn{
-		s: s, nc: nc, only: s.broker(port.Broker), vip: port.VIP,
+		s: s, nc: nc, socket: socketOf(nc), only: s.broker(port.Broker), vip: port.VIP,
 		local: addrOf(nc.LocalAddr()), from: addrOf(nc.RemoteAddr()),
 		reads: make(chan struct{}, parallelReads), closed: make(chan struct{}), backlog: newBacklog(),
 	}

@@ -18,6 +18,9 @@ const (
 	largeBody = 16 << 10
 )
 
+// flushRounds bounds the writes of one flush, so that the answers of others cannot keep its caller for long.
+const flushRounds = 4
+
 // chunk is frames, and the pooled buffer in which they lie.
 type chunk struct {
 	frames []byte
@@ -163,29 +166,47 @@ func (c *conn) writeSoon(refusal bool) {
 	c.write()
 }
 
-// write sends what is queued, until there is no more.
-func (c *conn) write() {
-	var taken chunk
-	for out, n := []byte(nil), 0; ; out = out[n:] {
-		c.mu.Lock()
-		c.count(-n)
-		c.unsent -= n
-		if len(out) == 0 {
-			release(taken.buffer)
-			taken = c.nextChunk()
-			out = taken.frames
-		}
-		c.writing = len(out) > 0
-		c.progress.fire()
-		c.mu.Unlock()
-		if n = min(len(out), piece); n == 0 {
+// flush is write for a caller that must never block. It writes what the socket takes at once, and leaves the rest to a
+// goroutine. The caller does not hold the lock.
+func (c *conn) flush() {
+	if c.socket == nil {
+		go c.write()
+		return
+	}
+	out := c.advance(0)
+	for round := 1; len(out) > 0; round++ {
+		n := c.socket.tryWrite(out)
+		full := n < len(out)
+		if out = c.advance(n); len(out) > 0 && (full || round == flushRounds) {
+			go c.write()
 			return
 		}
+	}
+}
+
+// write sends what is queued, until there is no more.
+func (c *conn) write() {
+	for out := c.advance(0); len(out) > 0; out = c.advance(len(out)) {
 		c.stalled.Reset(stallTime)
-		if _, err := c.nc.Write(out[:n]); err != nil {
+		if _, err := c.nc.Write(out); err != nil {
 			c.close()
-			n = len(out)
 		}
 		c.stalled.Stop()
 	}
+}
+
+// advance notes that n bytes have left, and returns the next piece to write. If that is empty, the caller is no longer
+// the connection's writer.
+func (c *conn) advance(n int) []byte {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.count(-n)
+	c.unsent -= n
+	if c.taken.frames = c.taken.frames[n:]; len(c.taken.frames) == 0 {
+		release(c.taken.buffer)
+		c.taken = c.nextChunk()
+	}
+	c.writing = len(c.taken.frames) > 0
+	c.progress.fire()
+	return c.taken.frames[:min(len(c.taken.frames), piece)]
 }
