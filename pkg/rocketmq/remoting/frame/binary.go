@@ -66,11 +66,15 @@ func appendBinary(b []byte, c *Command) []byte {
 	at := len(b)
 	b = append(b, 0, 0, 0, 0)
 	for _, f := range c.SortedFields(make([]Field, 0, usualFields)) {
-		b = binary.BigEndian.AppendUint16(b, uint16(len(f.Name)))
-		b = appendText32(append(b, f.Name...), f.Value)
+		b = appendText32(appendText16(b, f.Name), f.Value)
 	}
 	binary.BigEndian.PutUint32(b[at:], uint32(len(b)-at-4))
 	return b
+}
+
+func appendText16(b []byte, s string) []byte {
+	b = binary.BigEndian.AppendUint16(b, uint16(len(s)))
+	return append(b, s...)
 }
 
 func appendText32(b []byte, s string) []byte {

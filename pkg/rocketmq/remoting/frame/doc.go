@@ -9,6 +9,9 @@
 // form that RocketMQ's own and other clients write; what is unknown is kept where it does no harm (codes, languages, fields) and
 // refused where it does.
 //
+// A server that handles many frames reads them with one Parser, at one allocation for each header, and writes its usual
+// answers from a Template.
+//
 // RocketMQ's names: RemotingCommand is Command, RocketMQSerializable and RemotingSerializable are its two encodings.
 //
 // What this package does not do: it reads no connection and knows no meaning of a code.

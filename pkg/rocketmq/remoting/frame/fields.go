@@ -52,6 +52,10 @@ func (p *Parser) Parse(e Encoding, header []byte, c *Command) error {
 	if e == Binary {
 		return p.parseBinary(header, c)
 	}
+	if p.parseCompact(header, c) {
+		return nil
+	}
+	p.reset()
 	return p.parseJSON(header, c)
 }
 
@@ -76,15 +80,30 @@ func (p *Parser) Map() map[string]string {
 
 // List is Map without a map. It is for small headers: its time grows with the square of their fields, and all its
 // strings share one allocation.
-func (p *Parser) List() []Field {
-	text, list := string(p.text), make([]Field, 0, len(p.ends)/2)
+func (p *Parser) List() []Field { return p.ListIn(make([]Field, 0, len(p.ends)/2)) }
+
+// ListIn is List in the memory of room, if that is enough. The strings stay valid when room is used again.
+func (p *Parser) ListIn(room []Field) []Field {
+	text, list := string(p.text), slices.Grow(room[:0], len(p.ends)/2)
+	var seen uint64 // has the nameBit of each name in the list, which spares most searches for a repeated name
 	for i, at := 0, 0; i < len(p.ends); i, at = i+2, p.ends[i+1] {
 		f := Field{text[at:p.ends[i]], text[p.ends[i]:p.ends[i+1]]}
-		if earlier := index(list, f.Name); earlier >= 0 {
-			list[earlier] = f
-		} else {
-			list = append(list, f)
+		bit := nameBit(f.Name)
+		if seen&bit != 0 {
+			if earlier := index(list, f.Name); earlier >= 0 {
+				list[earlier] = f
+				continue
+			}
 		}
+		list, seen = append(list, f), seen|bit
 	}
 	return list
+}
+
+// nameBit hashes a name to one of 64 bits.
+func nameBit(name string) uint64 {
+	if name == "" {
+		return 1
+	}
+	return 1 << ((uint(name[0]) + 7*uint(len(name))) % 64)
 }

@@ -122,8 +122,13 @@ func Append(b []byte, c *Command, bodySize int) []byte {
 	} else {
 		b = appendJSON(b, c)
 	}
-	header := len(b) - at - PrefixSize
-	binary.BigEndian.PutUint32(b[at:], uint32(4+header+bodySize))
-	binary.BigEndian.PutUint32(b[at+4:], uint32(c.Encoding)<<24|uint32(header))
+	putPrefix(b[at:], c.Encoding, bodySize)
 	return b
+}
+
+// putPrefix fills in the prefix of b, which is a frame up to its body.
+func putPrefix(b []byte, e Encoding, bodySize int) {
+	header := len(b) - PrefixSize
+	binary.BigEndian.PutUint32(b, uint32(4+header+bodySize))
+	binary.BigEndian.PutUint32(b[4:], uint32(e)<<24|uint32(header))
 }
