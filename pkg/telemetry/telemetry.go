@@ -164,7 +164,9 @@ func (t *Telemetry) Part(service string, log *slog.Logger) *Telemetry {
 
 func (t *Telemetry) openMetrics(ctx context.Context, c *Config, res *resource.Resource) error {
 	t.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	prom, err := otelprom.New(otelprom.WithRegisterer(t.registry), otelprom.WithoutScopeInfo())
+	histograms := newHistogramProvider()
+	prom, err := otelprom.New(otelprom.WithRegisterer(t.registry), otelprom.WithoutScopeInfo(),
+		otelprom.WithProducer(histograms))
 	if err != nil {
 		return fmt.Errorf("make metrics exporter: %w", err)
 	}
@@ -174,14 +176,21 @@ func (t *Telemetry) openMetrics(ctx context.Context, c *Config, res *resource.Re
 		if err != nil {
 			return fmt.Errorf("make metrics exporter: %w", err)
 		}
-		timing := []sdkmetric.PeriodicReaderOption{sdkmetric.WithTimeout(exportTimeout)}
-		if os.Getenv("OTEL_METRIC_EXPORT_INTERVAL") == "" { // else the SDK reads it
-			timing = append(timing, sdkmetric.WithInterval(metricPeriod))
+		reading := []sdkmetric.PeriodicReaderOption{
+			sdkmetric.WithTimeout(exportTimeout), sdkmetric.WithProducer(histograms),
 		}
-		opts = append(opts, sdkmetric.WithReader(sdkmetric.NewPeriodicReader(reportedMetrics{export, t.to}, timing...)))
+		if os.Getenv("OTEL_METRIC_EXPORT_INTERVAL") == "" { // else the SDK reads it
+			reading = append(reading, sdkmetric.WithInterval(metricPeriod))
+		}
+		reader := sdkmetric.NewPeriodicReader(reportedMetrics{export, t.to}, reading...)
+		opts = append(opts, sdkmetric.WithReader(reader))
 	}
 	t.meters = sdkmetric.NewMeterProvider(opts...)
-	t.MeterProvider = t.meters
+	histograms.MeterProvider = t.meters
+	t.MeterProvider = histograms
+	if needsSDKHistograms() {
+		t.MeterProvider = t.meters
+	}
 	return t.countDrops()
 }
 
