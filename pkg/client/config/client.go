@@ -72,6 +72,9 @@ type Options struct {
 	Roster *roster.Roster
 	// Network makes the connections; nil: the system does.
 	Network *network.Network
+	// Conns are connections that the client shares with other clients; nil: it makes its own. Their owner chooses their
+	// settings and closes them, so closing the client does not end calls under way.
+	Conns *grpcx.Conns
 }
 
 // Client speaks to the config sync nodes of one broker. All methods may be called concurrently.
@@ -100,6 +103,7 @@ func Dial(o Options) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	all.Share(o.Conns)
 	return &Client{o: o, set: all}, nil
 }
 

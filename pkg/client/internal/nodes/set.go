@@ -41,9 +41,10 @@ type Kind[N comparable, S any] struct {
 type Set[N comparable, S any] struct {
 	kind      Kind[N, S]
 	addresses []string
-	dialer    *grpcx.Dialer
 
 	mu     sync.Mutex
+	dial   func(addr string) (*grpc.ClientConn, error)
+	shared bool // the connections belong to somebody else
 	nodes  map[string]N
 	conns  []*grpc.ClientConn
 	chosen string // address of the node that takes changes; "": not known
@@ -62,7 +63,7 @@ func New[N comparable, S any](addresses []string, dialer *grpcx.Dialer, kind Kin
 		}
 	}
 	all := slices.Clone(addresses)
-	s := &Set[N, S]{kind: kind, addresses: all, dialer: dialer, nodes: map[string]N{}, chosen: all[0]}
+	s := &Set[N, S]{kind: kind, addresses: all, dial: dialer.Dial, nodes: map[string]N{}, chosen: all[0]}
 	s.enlist()
 	return s, nil
 }
@@ -79,10 +80,22 @@ func CheckAddress(a string) error {
 	return nil
 }
 
-// Close closes all connections; calls under way end with an error.
+// Share makes a new set take its connections from conns, unless that is nil.
+func (s *Set[N, S]) Share(conns *grpcx.Conns) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if conns != nil {
+		s.dial, s.shared = conns.Get, true
+	}
+}
+
+// Close closes the set's own connections; calls under way on them end with an error.
 func (s *Set[N, S]) Close() error {
 	s.mu.Lock()
 	conns := s.conns
+	if s.shared {
+		conns = nil
+	}
 	s.conns, s.closed = nil, true
 	s.mu.Unlock()
 	var err error
@@ -115,7 +128,7 @@ func (s *Set[N, S]) Get(addr string) (N, error) {
 	if there {
 		return n, nil
 	}
-	conn, err := s.dialer.Dial(addr)
+	conn, err := s.dial(addr)
 	if err != nil {
 		return n, err
 	}

@@ -116,6 +116,7 @@ type Cluster struct {
 	o        Options
 	brokers  []*Broker
 	dialer   *grpcx.Dialer // to other proxies
+	conns    nodeConns
 	reached  atomic.Bool
 	left     atomic.Bool        // see WatchMasters
 	isolated atomic.Bool        // see isolation.go
@@ -134,11 +135,16 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+	conns, err := newNodeConns(o)
+	if err != nil {
+		return nil, err
+	}
 	var lookups sync.WaitGroup
 	background, cancel := context.WithCancel(tracing.Untraced(context.WithoutCancel(ctx)))
 	c := &Cluster{
 		o:      o,
 		dialer: dialer,
+		conns:  conns,
 		spawn:  func(f func(context.Context)) { lookups.Go(func() { f(background) }) },
 		stop:   func() { cancel(); lookups.Wait() },
 	}
@@ -170,11 +176,11 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 	o := coordinator.Options{
 		Storage: client.Options{
 			Addresses: a.Storages, TLS: c.o.TLS, MaxMessage: c.o.MaxMessage, TracerProvider: c.o.Tracer, Roster: r,
-			Credentials: c.o.Credentials, Network: c.o.Network,
+			Credentials: c.o.Credentials, Network: c.o.Network, Conns: c.conns.storages,
 		},
 		Config: config.Options{
 			Addresses: a.ConfigSyncs, TLS: c.o.TLS, TryTimeout: time.Second, TracerProvider: c.o.Tracer, Roster: r,
-			Credentials: c.o.Credentials, Network: c.o.Network,
+			Credentials: c.o.Credentials, Network: c.o.Network, Conns: c.conns.configSyncs,
 		},
 		InProcess: node.Coordinators(c.o.Network),
 		OnError: func(err error) {
@@ -213,7 +219,7 @@ func (c *Cluster) Close() (err error) {
 	for _, b := range c.brokers {
 		err = errors.Join(err, b.Coordinator.Close(), b.storage.Close(), b.tables.Close())
 	}
-	return err
+	return errors.Join(err, c.conns.storages.Close(), c.conns.configSyncs.Close())
 }
 
 // Brokers returns all broker groups. The caller must not change the list.
