@@ -15,7 +15,6 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/client/internal/share"
-	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/turn"
 )
 
@@ -36,12 +35,8 @@ type (
 	putOutcome = share.Outcome[*Message, *Result]
 )
 
-// lane returns what batches the puts to a node that wait for the same; nil for a node of this process, where a call
-// costs less than a stream.
+// lane returns what batches the puts to a node that wait for the same.
 func (c *Client) lane(n *nodes.Node, w nodes.Waits) *putLane {
-	if grpcx.IsDirectIn(c.o.Network, n.Addr) {
-		return nil
-	}
 	return n.Puts.Get(w, func() share.Options[*Message, *Result] {
 		return share.Options[*Message, *Result]{
 			Open:     func(ctx context.Context) (share.Stream[*Message, *Result], error) { return openShared(ctx, n, w) },

@@ -3,7 +3,6 @@ package grpcx
 import (
 	"context"
 	"maps"
-	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -91,9 +90,9 @@ func (s *Server) trackStream(srv any, ss grpc.ServerStream, info *grpc.StreamSer
 			t.finish()
 			return err
 		}
-		if stream := s.mayLeave(ctx); stream != nil {
-			s.setAside(t, suspension, stream)
-			runtime.Goexit()
+		// A stats handler would take the exit of the goroutine for the end of the call.
+		if s.opts.Detacher != nil && s.observer == nil {
+			s.opts.Detacher.Detach(ctx, func(end func(error)) { s.setAside(t, suspension, end) })
 		}
 		suspension.await(ctx)
 		handle = s.resumption(t, suspension)

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -67,7 +68,9 @@ func (o ClientOptions) orDefault() ClientOptions {
 // Dialer makes connections that share credentials and one telemetry handler: a program has one per set of options, not
 // one per connection.
 type Dialer struct {
-	opts []grpc.DialOption
+	opts    []grpc.DialOption
+	network *network.Network
+	dial    func(ctx context.Context, addr string) (net.Conn, error) // nil: the system connects
 }
 
 // NewDialer makes a dialer. It fails with ErrTLSFiles, or a field error, when the TLS settings cannot be used.
@@ -84,13 +87,12 @@ func NewDialer(o ClientOptions) (*Dialer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Dialer{opts: dialOptions(o, creds)}, nil
+	return &Dialer{opts: dialOptions(o, creds), network: o.Network, dial: o.Dial}, nil
 }
 
 func dialOptions(o ClientOptions, creds credentials.TransportCredentials) []grpc.DialOption {
-	caller := &directCaller{servers: o.Network.Servers(), maxMessage: o.MaxMessage}
 	opts := []grpc.DialOption{
-		grpc.WithTransportCredentials(creds),
+		grpc.WithTransportCredentials(plainLocally{creds}),
 		grpc.WithDefaultCallOptions(
 			grpc.MaxCallRecvMsgSize(o.MaxMessage), grpc.MaxCallSendMsgSize(o.MaxMessage)),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{
@@ -110,16 +112,14 @@ func dialOptions(o ClientOptions, creds credentials.TransportCredentials) []grpc
 		grpc.WithMaxHeaderListSize(maxHeaders),
 		grpc.WithDisableServiceConfig(),
 		grpc.WithNoProxy(), // as the raw connections between nodes
-		grpc.WithChainUnaryInterceptor(clientUnary(o), caller.unary),
-		grpc.WithChainStreamInterceptor(clientStream(o), caller.stream),
+		grpc.WithChainUnaryInterceptor(clientUnary(o), watchHeader),
+		grpc.WithChainStreamInterceptor(clientStream(o)),
 	}
 	if !o.Providers.off() {
-		caller.observer = newObserver(o.Providers.clientHandler(), o.Providers, true)
-		opts = append(opts, grpc.WithStatsHandler(caller.observer.handler))
+		opts = append(opts, grpc.WithStatsHandler(o.Providers.clientHandler()))
 	}
 	if o.Credentials != nil {
-		caller.bearer = &bearer{from: o.Credentials}
-		opts = append(opts, grpc.WithPerRPCCredentials(caller.bearer))
+		opts = append(opts, grpc.WithPerRPCCredentials(&bearer{from: o.Credentials}))
 	}
 	if o.TLS.ServerName != "" {
 		opts = append(opts, grpc.WithAuthority(o.TLS.ServerName))
@@ -133,14 +133,15 @@ func dialOptions(o ClientOptions, creds credentials.TransportCredentials) []grpc
 // Dial returns a connection to addr, host:port or a gRPC target such as unix:///run/x.sock. It does not wait for the
 // server. The host is looked up anew at each connect, so that a container that comes back with another address is found.
 func (d *Dialer) Dial(addr string) (*grpc.ClientConn, error) {
-	target := addr
+	target, opts := addr, d.opts
 	if !strings.Contains(addr, "://") && !strings.HasPrefix(addr, "unix:") {
 		if _, _, err := net.SplitHostPort(addr); err != nil {
 			return nil, errdefs.Invalid("address", "%q is not host:port", addr).WithRemedy("write for example 127.0.0.1:10911")
 		}
 		target = passthrough + addr
+		opts = append(slices.Clip(opts), grpc.WithContextDialer(d.connect))
 	}
-	conn, err := grpc.NewClient(target, d.opts...)
+	conn, err := grpc.NewClient(target, opts...)
 	if err != nil {
 		return nil, errdefs.Invalid("address", "%q is no gRPC target", addr).Wrap(err)
 	}

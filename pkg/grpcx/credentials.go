@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/reflection"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -43,18 +42,16 @@ type bearer struct {
 	last atomic.Pointer[header]
 }
 
-// header is a token in the forms that connections and direct calls need. Neither changes them.
+// header is a token in the form that gRPC needs. gRPC does not change it.
 type header struct {
 	token string
 	pairs map[string]string
-	md    metadata.MD
 }
 
 func (b *bearer) header() *header {
 	h, token := b.last.Load(), b.from.Token()
 	if h == nil || h.token != token {
-		value := BearerPrefix + token
-		h = &header{token, map[string]string{AuthorizationHeader: value}, metadata.MD{AuthorizationHeader: {value}}}
+		h = &header{token, map[string]string{AuthorizationHeader: BearerPrefix + token}}
 		b.last.Store(h)
 	}
 	return h
@@ -67,18 +64,6 @@ func (b *bearer) GetRequestMetadata(context.Context, ...string) (map[string]stri
 
 // RequireTransportSecurity implements credentials.PerRPCCredentials. Servers decide where plain text is allowed.
 func (*bearer) RequireTransportSecurity() bool { return false }
-
-// add returns the metadata of a direct call with the token. A nil bearer adds none.
-func (b *bearer) add(md metadata.MD) metadata.MD {
-	switch {
-	case b == nil:
-		return md
-	case len(md) == 0:
-		return b.header().md
-	}
-	md[AuthorizationHeader] = b.header().md[AuthorizationHeader]
-	return md
-}
 
 // checkCredentials refuses a token that no header can carry. The error does not quote it.
 func checkCredentials(c Credentials) error {

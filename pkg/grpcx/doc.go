@@ -8,13 +8,12 @@
 //
 //	call -> otelgrpc -> tracked -> ToStatus -> logged -> recovered -> deadline -> handler
 //
-// A call to a server of the same process can be direct (ServerOptions.Direct): it takes the same way from otelgrpc on,
-// without HTTP/2 and sockets, and for the methods of ServerOptions.Uncopied without protobuf.
-// It ends with its context or its server, not with its connection. A trusted caller in the process can also pass Go
-// values, by Enter: its call is measured, traced and bounded in memory as a call of the method, but passes no Guard.
+// A Dialer reaches a server of its own process over a connection in memory (ServerOptions.Direct). That is ordinary
+// gRPC, which needs no socket, name lookup or certificate. A trusted caller in the process can also pass Go values, by
+// Enter: its call is measured, traced and bounded in memory as a call of the method, but passes no Guard.
 //
 // The calls of ServerOptions.PacedService pass a Pacer, so that other calls are answered in time while clients use all
-// CPU. The handler of a stream can wait without a goroutine, by returning a Suspension.
+// CPU. The handler of a stream can wait without a goroutine, by returning a Suspension to a server with a Detacher.
 //
 // The end of a server:
 //

@@ -21,8 +21,9 @@ type Entry struct {
 // Entry returns the entry whose calls count as calls of the method with that full name.
 func (s *Server) Entry(method string) *Entry {
 	return &Entry{
-		server: s, to: destination{directAddr(s.opts.Direct), method}, reporter: reporter{log: s.opts.Log, slow: -1},
-		large: s.memory != nil && slices.Contains(s.opts.LargeReplies, method),
+		server: s, to: destination{advertisedAddr(s.opts.Direct), method},
+		reporter: reporter{log: s.opts.Log, slow: -1},
+		large:    s.memory != nil && slices.Contains(s.opts.LargeReplies, method),
 	}
 }
 
@@ -42,7 +43,7 @@ func Enter[R any](ctx context.Context, e *Entry, handle func(context.Context) (R
 	defer cancel()
 	var reply R
 	done := make(chan error, 1)
-	s.direct.spawn(func() {
+	s.spawn(func() {
 		defer s.calls.end(e.to.method)
 		done <- e.run(call, func(ctx context.Context) (err error) {
 			reply, err = handle(ctx)
@@ -69,9 +70,31 @@ func Enter[R any](ctx context.Context, e *Entry, handle func(context.Context) (R
 	return none, FromStatus(err)
 }
 
+// spawn runs f beside the caller, which must be able to give up a handler that hangs in a disk.
+func (s *Server) spawn(f func()) {
+	select {
+	case s.entered <- f:
+		return
+	default:
+	}
+	go func() {
+		GrowStack()
+		for unused := time.NewTimer(time.Second); ; unused.Reset(time.Second) {
+			f()
+			select {
+			case f = <-s.entered:
+			case <-unused.C:
+				return
+			case <-s.draining.Done():
+				return
+			}
+		}
+	}()
+}
+
 // Measure counts a call that the caller carries out by itself, from now until End.
 func (e *Entry) Measure(ctx context.Context) Measurement {
-	_, observed := e.server.direct.observer.begin(ctx, e.to)
+	_, observed := e.server.observer.begin(ctx, e.to)
 	return Measurement{observed}
 }
 
@@ -84,7 +107,7 @@ func (m Measurement) End(err error) { m.observed.end(ToStatus(err)) }
 // run returns the status of handle.
 func (e *Entry) run(ctx context.Context, handle func(context.Context) error) (err error) {
 	s, start := e.server, time.Now()
-	ctx, observed := s.direct.observer.begin(ctx, e.to)
+	ctx, observed := s.observer.begin(ctx, e.to)
 	defer func() {
 		if p := recover(); p != nil {
 			err = s.recovered(ctx, p)

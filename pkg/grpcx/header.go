@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
 )
 
 // EarlyHeader is the metadata key that marks a header as sent ahead: every answer has a header, also a refusal.
@@ -17,13 +16,17 @@ type OnHeader struct {
 	Arrived func()
 }
 
-func headerWatcher(opts []grpc.CallOption) func() {
+// watchHeader is the interceptor that carries out OnHeader.
+func watchHeader(
+	ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker,
+	opts ...grpc.CallOption,
+) error {
 	for _, o := range opts {
-		if h, ok := o.(OnHeader); ok {
-			return h.Arrived
+		if h, ok := o.(OnHeader); ok && h.Arrived != nil {
+			return invokeWatched(ctx, method, req, reply, cc, h.Arrived, opts)
 		}
 	}
-	return nil
+	return invoke(ctx, method, req, reply, cc, opts...)
 }
 
 // invokeWatched makes a unary call as a stream, since only a stream shows its header before the answer.
@@ -42,16 +45,3 @@ func invokeWatched(
 	}
 	return stream.RecvMsg(reply)
 }
-
-// SendHeader implements grpc.ServerTransportStream, as do Method, SetHeader and SetTrailer. Tandem's services send a
-// header only for OnHeader.
-func (c *directCall) SendHeader(metadata.MD) error {
-	if c.onHeader != nil {
-		c.onHeader()
-	}
-	return nil
-}
-
-func (c *directCall) Method() string             { return c.method }
-func (*directCall) SetHeader(metadata.MD) error  { return nil }
-func (*directCall) SetTrailer(metadata.MD) error { return nil }

@@ -36,23 +36,21 @@ func (s *Server) unaryInterceptors() []grpc.UnaryServerInterceptor {
 	}
 }
 
-func (s *Server) streamInterceptors() []grpc.StreamServerInterceptor {
+// streamReporter returns the interceptor that recovers from a stream's panic, logs its failure and makes its status.
+func (s *Server) streamReporter() grpc.StreamServerInterceptor {
 	r := &reporter{log: s.opts.Log, slow: -1}
-	return []grpc.StreamServerInterceptor{
-		s.trackStream,
-		func(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
-			start := time.Now()
-			err := next(srv, ss)
-			if _, suspends := err.(*Suspension); suspends { //nolint:errorlint // it is never wrapped
-				return err
-			}
-			r.ended(ss.Context(), info.FullMethod, err, time.Since(start))
-			if err != nil && errors.Is(context.Cause(ss.Context()), ErrDraining) && isCanceled(err) {
-				err = ErrDraining
-			}
-			return ToStatus(err)
-		},
-		recovery.StreamServerInterceptor(recovery.WithRecoveryHandlerContext(s.recovered)),
+	recovering := recovery.StreamServerInterceptor(recovery.WithRecoveryHandlerContext(s.recovered))
+	return func(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
+		start := time.Now()
+		err := recovering(srv, ss, info, next)
+		if _, suspends := err.(*Suspension); suspends { //nolint:errorlint // it is never wrapped
+			return err
+		}
+		r.ended(ss.Context(), info.FullMethod, err, time.Since(start))
+		if err != nil && errors.Is(context.Cause(ss.Context()), ErrDraining) && isCanceled(err) {
+			err = ErrDraining
+		}
+		return ToStatus(err)
 	}
 }
 

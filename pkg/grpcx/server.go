@@ -14,6 +14,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
@@ -96,18 +97,20 @@ type ServerOptions struct {
 	OwnCallTelemetry bool
 	// ObservedPackage is a protobuf package whose calls have the usual spans and metrics in spite of OwnCallTelemetry.
 	ObservedPackage string
-	// Direct is the address by which Dialers of this process name the server. Their calls with one request then go to
-	// the handlers without a connection, through the same interceptors; empty: none do.
+	// Detacher lets a stream that has returned a Suspension wait without a goroutine; nil: the stream keeps one.
+	Detacher Detacher
+	// Direct is the address by which Dialers of this process name the server. They then connect to it in memory, without
+	// a socket and without TLS; empty: they connect as other processes do.
 	Direct string
 	// Network is that of the server's process, in which Direct counts; nil: the running program's.
 	Network *network.Network
-	// Uncopied are the full names of unary methods whose direct calls pass their messages as they are. Their handlers
-	// bound the sizes themselves, change no request and keep no reply. Their callers change no request after a failed
-	// call, because its handler may still run.
+	// Uncopied has no effect.
+	//
+	// Deprecated: gRPC encodes all messages. Use Enter to pass Go values within a process.
 	Uncopied []string
 	// MemoryLimit is the server's part of the process's memory limit, bytes; 0: all of it.
 	MemoryLimit int64
-	// Guard checks the callers of all services but health, direct ones too; nil: no caller is checked.
+	// Guard checks the callers of all services but health, also those in its process; nil: no caller is checked.
 	Guard Guard
 	// Tuning overrides this package's settings of gRPC, which suit a few busy connections.
 	Tuning []grpc.ServerOption
@@ -136,13 +139,17 @@ type Server struct {
 	calls   *calls
 	memory  *memory // nil: no limit
 	decode  *decoder
-	direct  *direct
 	other   diverting
 	clients clients
 	pacer   Pacer
-	woken   wokenCalls
-	// resuming is the interceptors that follow trackStream.
-	resuming grpc.StreamServerInterceptor
+	// local is nil without ServerOptions.Direct.
+	local *localListener
+	// observer is nil if gRPC makes no spans and metrics of the calls.
+	observer *observer
+	// entered takes the calls of Enter to idle goroutines whose stacks have grown.
+	entered chan func()
+	// reportStream is the interceptor that follows trackStream.
+	reportStream grpc.StreamServerInterceptor
 	// refused is why the guard has refused services. Serve returns it.
 	refused error
 
@@ -173,7 +180,7 @@ func NewServer(o ServerOptions) (*Server, error) {
 	s := &Server{
 		opts: o, meters: meters, health: health.NewServer(), calls: newCalls(), other: other,
 		cut: make(chan struct{}), memory: newMemory(o.MemoryLimit, o.MaxMessage, cmp.Or(o.StallTime, stallTime)),
-		decode: newDecoder(o.MemoryLimit),
+		decode: newDecoder(o.MemoryLimit), entered: make(chan func()),
 	}
 	s.draining, s.drain = context.WithCancelCause(context.Background())
 	if o.WatchLateAnswers {
@@ -182,13 +189,30 @@ func NewServer(o ServerOptions) (*Server, error) {
 	if o.MayTurnAway {
 		creds = admitting{creds, &s.clients}
 	}
-	s.stop, s.direct = sync.OnceValue(s.shutdown), newDirect(s)
-	s.resuming = chainStream(s.streamInterceptors()[1:])
-	opts := []grpc.ServerOption{
-		grpc.Creds(creds),
+	s.stop = sync.OnceValue(s.shutdown)
+	s.reportStream = s.streamReporter()
+	opts := s.grpcOptions(creds)
+	if !o.Providers.off() && !o.OwnCallTelemetry {
+		s.observer = newObserver(o.Providers)
+		opts = append(opts, grpc.StatsHandler(s.observer.handler))
+	}
+	s.grpc = grpc.NewServer(append(opts, o.Tuning...)...)
+	healthpb.RegisterHealthServer(s.grpc, s.health)
+	reflection.Register(guarded{s})
+	s.health.SetServingStatus("", healthpb.HealthCheckResponse_NOT_SERVING)
+	if o.Direct != "" {
+		s.local = listenLocally(o.Network, o.Direct)
+	}
+	return s, nil
+}
+
+func (s *Server) grpcOptions(creds credentials.TransportCredentials) []grpc.ServerOption {
+	o := &s.opts
+	return []grpc.ServerOption{
+		grpc.Creds(plainLocally{creds}),
 		grpc.ForceServerCodecV2(newCodec()),
 		grpc.ChainUnaryInterceptor(s.unaryInterceptors()...),
-		grpc.ChainStreamInterceptor(s.streamInterceptors()...),
+		grpc.ChainStreamInterceptor(s.trackStream, s.reportStream),
 		grpc.NumStreamWorkers(warmStacks), // a new goroutine a call, which is what happens beyond these, copies its stack as it grows
 		grpc.MaxRecvMsgSize(o.MaxMessage),
 		grpc.MaxSendMsgSize(o.MaxMessage),
@@ -202,15 +226,6 @@ func NewServer(o ServerOptions) (*Server, error) {
 		grpc.MaxConcurrentStreams(maxStreams),
 		grpc.MaxHeaderListSize(maxHeaders),
 	}
-	if !o.Providers.off() && !o.OwnCallTelemetry {
-		s.direct.observer = newObserver(o.Providers.serverHandler(), o.Providers, false)
-		opts = append(opts, grpc.StatsHandler(s.direct.observer.handler))
-	}
-	s.grpc = grpc.NewServer(append(opts, o.Tuning...)...)
-	healthpb.RegisterHealthServer(s.grpc, s.health)
-	reflection.Register(guarded{s})
-	s.health.SetServingStatus("", healthpb.HealthCheckResponse_NOT_SERVING)
-	return s, nil
 }
 
 // RegisterService implements grpc.ServiceRegistrar.
@@ -226,10 +241,9 @@ func (s *Server) RegisterService(d *grpc.ServiceDesc, impl any) {
 		}
 	}
 	if o := &s.opts; o.OwnCallTelemetry && strings.HasPrefix(d.ServiceName, o.ObservedPackage+".") {
-		d = newObserver(o.Providers.serverHandler(), o.Providers, false).observe(d)
+		d = newObserver(o.Providers).observe(d)
 	}
 	s.grpc.RegisterService(poolReplies(s.decode.bound(d), s.opts.LargeReplies), impl)
-	s.direct.register(d, impl, s.opts.Uncopied)
 }
 
 // aliveService is the name under which the health service says that the server answers calls, ready or not. CheckLocal
@@ -273,6 +287,7 @@ func (s *Server) followReady(ctx context.Context, last healthpb.HealthCheckRespo
 // closed in any case. It answers no call if the guard has refused a service.
 func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 	if s.refused != nil {
+		s.Withdraw()
 		s.grpc.Stop()
 		return errors.Join(s.refused, ln.Close())
 	}
@@ -284,7 +299,9 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 		defer cancel()
 		health.Go(func() { s.followReady(hctx, reported) })
 	}
-	s.direct.open(s.opts.Direct)
+	if s.local != nil {
+		go func() { _ = s.grpc.Serve(s.local) }() // This listener fails only when it is closed.
+	}
 	served := make(chan error, 1)
 	go func() { served <- s.grpc.Serve(ln) }()
 	select {
@@ -298,14 +315,22 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 	return s.stop()
 }
 
+// Withdraw frees the address in ServerOptions.Direct, which the server holds from NewServer on. Serve does that when it
+// ends, so only a caller that may never reach Serve needs it.
+func (s *Server) Withdraw() {
+	if s.local != nil {
+		_ = s.local.Close() // It cannot fail.
+	}
+}
+
 // shutdown ends everything in steps; each step leaves fewer calls open.
 func (s *Server) shutdown() error {
 	start := time.Now()
 	s.health.Shutdown()
-	s.direct.close(s.opts.Direct)
+	s.Withdraw()
 	s.drain(ErrDraining)
 	graceful := make(chan struct{})
-	go func() { defer close(graceful); s.grpc.GracefulStop(); <-s.direct.idle }()
+	go func() { defer close(graceful); s.grpc.GracefulStop() }()
 
 	idle := s.calls.drained()
 	hard := time.After(s.opts.DrainTimeout)
@@ -323,15 +348,11 @@ func (s *Server) shutdown() error {
 		s.opts.Log.Warn("calls ended at shutdown", slog.Int("calls", n), slog.Any("methods", methods))
 	}
 	s.grpc.Stop()
-	s.direct.cut()
-	late := time.After(s.opts.DrainTimeout / 2)
-	for _, ended := range []<-chan struct{}{s.direct.idle, idle} {
-		select {
-		case <-ended:
-		case <-late:
-			n, methods := s.calls.open()
-			return ErrHandlersRunning.With("calls", n).With("methods", methods)
-		}
+	select {
+	case <-idle:
+	case <-time.After(s.opts.DrainTimeout / 2):
+		n, methods := s.calls.open()
+		return ErrHandlersRunning.With("calls", n).With("methods", methods)
 	}
 	s.opts.Log.Debug("grpc server stopped", slog.Duration("took", time.Since(start)))
 	return nil

@@ -16,6 +16,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
+	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	pb "google.golang.org/grpc/interop/grpc_testing"
 	reflectionpb "google.golang.org/grpc/reflection/grpc_reflection_v1"
@@ -311,5 +312,22 @@ func TestHealthAndReflectionAreNotTraced(t *testing.T) {
 	}
 	if counts, _ := sums(t, reader); counts["rpc.server.call.duration"] != 1 || counts["rpc.client.call.duration"] != 1 {
 		t.Errorf("measured %v", counts)
+	}
+}
+
+func TestASuspendedStreamIsResumedWithoutADetacher(t *testing.T) {
+	t.Parallel()
+	impl := &service{stream: func(
+		ss grpc.BidiStreamingServer[pb.StreamingOutputCallRequest, pb.StreamingOutputCallResponse],
+	) error {
+		return &grpcx.Suspension{Resume: func() error { return ss.Send(&pb.StreamingOutputCallResponse{}) }}
+	}}
+	client, _ := start(t, grpcx.ServerOptions{}, impl, nil).dial(t, grpcx.ClientOptions{})
+	stream, err := client.FullDuplexCall(t.Context())
+	if err == nil {
+		_, err = stream.Recv()
+	}
+	if err != nil {
+		t.Error(err)
 	}
 }

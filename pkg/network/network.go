@@ -16,8 +16,8 @@ type Sockets interface {
 
 // Network belongs to one process. All methods may be called concurrently, and on nil.
 type Network struct {
-	sockets        Sockets
-	servers, nodes Registry
+	sockets Sockets
+	nodes   Registry
 }
 
 // system is what a nil *Network stands for.
@@ -41,10 +41,12 @@ func (n *Network) Dial(ctx context.Context, network, addr string) (net.Conn, err
 	return n.orSystem().sockets.Dial(ctx, network, addr)
 }
 
-// Servers are the gRPC servers of the process that take calls without a connection.
-func (n *Network) Servers() *Registry { return &n.orSystem().servers }
+// Servers returns the same registry as Nodes.
+//
+// Deprecated: Use Nodes.
+func (n *Network) Servers() *Registry { return n.Nodes() }
 
-// Nodes are the storages and coordinators of the process that its proxy calls without gRPC.
+// Nodes are the services that run in the process, and which it reaches without a socket.
 func (n *Network) Nodes() *Registry { return &n.orSystem().nodes }
 
 // Registry has running services by the addresses that they advertise.

@@ -39,7 +39,7 @@ func TestAServiceIsFoundOnlyInItsProcess(t *testing.T) {
 	}
 	for name, got := range map[string]any{
 		"another process": other.Nodes().At("a:1"), "the running program": (*Network)(nil).Nodes().At("a:1"),
-		"the other registry": one.Servers().At("a:1"), "an empty address": one.Nodes().At(""),
+		"an empty address": one.Nodes().At(""),
 	} {
 		if got != nil {
 			t.Errorf("%s has %v", name, got)

@@ -122,13 +122,13 @@ func listen(t testing.TB) net.Listener {
 	return ln
 }
 
-// serve starts a server, which also takes direct calls.
+// serve starts a server, which also takes connections in memory.
 func (p *process) serve() *process {
 	p.t.Helper()
 	ln := listen(p.t)
 	p.addr = ln.Addr().String()
 	server, err := grpcx.NewServer(grpcx.ServerOptions{
-		TLS: p.tls, Guard: p.Guard, Direct: p.addr, Uncopied: []string{storagev1.MessageService_Get_FullMethodName},
+		TLS: p.tls, Guard: p.Guard, Direct: p.addr,
 	})
 	if err != nil {
 		p.t.Fatal(err)
@@ -143,8 +143,6 @@ func (p *process) serve() *process {
 			p.t.Error(err)
 		}
 	})
-	// An answer over a connection shows that Serve has opened the direct way.
-	_, _ = storagev1.NewStorageAdminServiceClient(p.dial(false, p.Credentials())).Status(p.t.Context(), &storagev1.StatusRequest{})
 	return p
 }
 
@@ -174,7 +172,7 @@ func is(t testing.TB, what string, err, want error) {
 	}
 }
 
-// bothWays runs a test over a connection, and with direct calls.
+// bothWays runs a test over a socket, and over a connection in memory.
 func bothWays(t *testing.T, test func(t *testing.T, direct bool)) {
 	t.Parallel()
 	for name, direct := range map[string]bool{"connection": false, "direct": true} {

@@ -155,7 +155,7 @@ func (m *method) unary(next grpc.MethodHandler) grpc.MethodHandler {
 		if err := m.admit(c, false); err != nil {
 			return nil, grpcx.ToStatus(err)
 		}
-		// The request is checked innermost: a direct call hands it to the interceptors without decoding.
+		// The request is checked innermost, so that the interceptors log a refusal and make its status.
 		return next(srv, NewContext(ctx, c), decode,
 			func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 				return outer(ctx, req, info, func(ctx context.Context, req any) (any, error) {

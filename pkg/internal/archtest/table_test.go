@@ -207,6 +207,7 @@ func table() map[string]string {
 		"services/broker":                        "own grpcx service",
 		"services/broker/app":                    "grpcx grpcx/authz service backoff durable nearest vfs",
 		"services/proxy/app":                     "own pkg gen services/internal/adminapi services/internal/certwatch",
+		"services/proxy/internal/suspend":        "grpcx",
 		"services/proxy/internal/admission":      "grpcx",
 		"services/proxy/internal/access":         "rocketmq rocketmq/remoting/frame signature rights grpcx grpcx/authz",
 		"services/proxy/internal/signature":      "rocketmq/remoting/frame",

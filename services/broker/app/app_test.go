@@ -100,13 +100,13 @@ func hasMetricsOfAll(t *testing.T, debug net.Addr) {
 	for _, want := range []string{
 		"storage_put_messages_total 1", "storage_role_epoch 1", "configsync_table_entries{", "configsync_coordinator_members ",
 		"proxy_messages_total{", `proxy_broker_up{broker="broker-a"} 1`, "tandem_disk_free_bytes",
-		`rpc_server_call_duration_seconds_count{rpc_method="tandem.storage.v1.MessageService/Put`, // a direct call
+		`rpc_server_call_duration_seconds_count{rpc_method="tandem.storage.v1.MessageService/Put`, // a Go call
 	} {
 		if !slices.ContainsFunc(lines, func(line string) bool { return strings.HasPrefix(line, want) }) {
 			t.Errorf("no metric %s", want)
 		}
 	}
-	for _, line := range lines { // of direct calls, as over a connection
+	for _, line := range lines { // Calls in memory name their server, as calls over a socket do.
 		named := strings.Contains(line, `server_address="127.0.0.1",server_port="`)
 		if strings.HasPrefix(line, "rpc_client_call_duration_seconds_count") && strings.Contains(line, `"OK"`) && !named {
 			t.Errorf("the server is not named: %s", line)

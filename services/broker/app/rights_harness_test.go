@@ -29,7 +29,7 @@ import (
 )
 
 // guarded is a storage, a config sync node and a proxy that enforce rights, in this process. As a broker they take
-// direct calls, also from the test's clients.
+// connections in memory, also from the test's clients.
 type guarded struct {
 	*rightstest.Cluster
 	t                    *testing.T

@@ -34,13 +34,10 @@ const (
 
 func TestRightsOfEveryMethod(t *testing.T) {
 	t.Parallel()
-	for form, target := range map[string]string{"separate": "", "broker": "dns:///", "broker_direct": ""} {
+	for form, target := range map[string]string{"separate": "", "broker": "dns:///", "broker_in_memory": ""} {
 		t.Run(form, func(t *testing.T) {
 			t.Parallel()
 			g := startGuarded(t, form != "separate")
-			if grpcx.IsDirect(target+g.sync) != (form == "broker_direct") {
-				t.Fatal("the calls would take the other way")
-			}
 			table := g.table()
 			g.install(table.Accounts()...)
 			n := table.Run(t, form+": proxy", g.dial(target+g.proxy, nil)) + table.Run(t, form+": config sync", g.dial(target+g.sync, nil)) +

@@ -273,6 +273,7 @@ func (a *app) openServer() error {
 	if err != nil {
 		return err
 	}
+	a.env.Defer("local address", func(error) error { a.server.Withdraw(); return nil })
 	a.rights.Register(a.server)
 	var queues offset.Queues
 	if a.queues != nil {

@@ -23,6 +23,7 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/grpcv2"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
+	"github.com/tandemlog/tandem/services/proxy/internal/suspend"
 )
 
 // scope is the prefix of instrumentation scopes.
@@ -167,7 +168,7 @@ func newServer(
 	return grpcx.NewServer(grpcx.ServerOptions{
 		TLS: c.TLS.TLS(), Permissive: c.AllowPlainText, Log: env.Logger, MaxMessage: c.maxMessage(), Ready: ready,
 		Providers:        grpcx.Providers{MeterProvider: env.MeterProvider, TracerProvider: env.TracerProvider},
-		OwnCallTelemetry: true, ObservedPackage: adminPackage, ProxyProtocol: true,
+		OwnCallTelemetry: true, ObservedPackage: adminPackage, ProxyProtocol: true, Detacher: suspend.NewDetacher(),
 		OtherProtocol: classic, WatchLateAnswers: true, MemoryLimit: env.MemoryLimit(), Guard: shared.Gate,
 		MayTurnAway: true, PacedService: v2.MessagingService_ServiceDesc.ServiceName,
 		LargeRequests: []string{v2.MessagingService_SendMessage_FullMethodName},

@@ -408,10 +408,6 @@ func (a *app) openServer() error {
 		Guard: a.rights,
 		TLS:   a.cfg.TLS.TLS(), Log: a.env.Logger, MaxMessage: a.maxMessage(), Providers: a.providers(), Ready: a.ready,
 		Direct: a.env.Direct(a.cfg.Advertise), Network: a.env.Machine.Network, MemoryLimit: a.env.MemoryLimit(),
-		Uncopied: []string{
-			storagev1.MessageService_Put_FullMethodName, storagev1.MessageService_PutBatch_FullMethodName,
-			storagev1.MessageService_Get_FullMethodName, storagev1.MessageService_GetMany_FullMethodName,
-		},
 		PacedService:  storagev1.MessageService_ServiceDesc.ServiceName,
 		LargeRequests: []string{storagev1.MessageService_Put_FullMethodName, storagev1.MessageService_PutBatch_FullMethodName},
 		LargeReplies: []string{
@@ -425,6 +421,7 @@ func (a *app) openServer() error {
 	if err != nil {
 		return err
 	}
+	a.env.Defer("local address", func(error) error { a.server.Withdraw(); return nil })
 	a.rights.Register(a.server)
 	messages := rpc.NewMessage(a.store, a.dispatch.Dispatched, a.cfg.maxReply())
 	messages.Traffic, messages.FlushTimeout = a.store.Traffic(), a.store.FlushTimeout()

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/client"
-	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
@@ -24,9 +23,6 @@ func TestPutOnAHungDisk(t *testing.T) {
 			disk := n.inMemory()
 			n.inBroker = direct
 			n.start().awaitWritable()
-			if grpcx.IsDirect(n.cfg.Listen) != direct {
-				t.Fatal("calls take the other way")
-			}
 			c, err := client.Dial(t.Context(), client.Options{Addresses: []string{n.cfg.Listen}})
 			if err != nil {
 				t.Fatal(err)

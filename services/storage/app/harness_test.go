@@ -50,7 +50,7 @@ type node struct {
 	fs  vfs.FS              // where its folder is
 	log *servicetest.Record // what it has logged
 
-	inBroker bool // it runs as a part of a process, and takes direct calls
+	inBroker bool // it runs as a part of a process, and takes calls from that process
 
 	// In this process, while it runs.
 	app     *app

@@ -9,11 +9,10 @@ import (
 	"google.golang.org/grpc/stats"
 )
 
-// observer makes the spans and metrics of one side of direct calls, as gRPC does for a connection. A nil one makes none.
+// observer makes the server's spans and metrics for calls that gRPC does not observe. A nil observer makes none.
 type observer struct {
 	handler   stats.Handler
 	providers Providers
-	client    bool
 	// Without spans, the handler makes the same labels for every call of a method, so they are made once.
 	untraced bool
 	labelled sync.Map // destination -> *labels
@@ -26,16 +25,16 @@ type labels struct {
 }
 
 type destination struct {
-	addr   directAddr
+	addr   advertisedAddr
 	method string
 }
 
-func newObserver(h stats.Handler, p Providers, client bool) *observer {
+func newObserver(p Providers) *observer {
 	_, untraced := p.orDefault().TracerProvider.(tracenoop.TracerProvider)
-	return &observer{handler: h, providers: p, client: client, untraced: untraced}
+	return &observer{handler: p.serverHandler(), providers: p, untraced: untraced}
 }
 
-// observation is one side of a call that has begun.
+// observation is a call that has begun.
 type observation struct {
 	by     *observer
 	tagged context.Context //nolint:containedctx // where the handler keeps span and labels
@@ -55,7 +54,7 @@ func (o *observer) begin(ctx context.Context, to destination) (context.Context, 
 	}
 	known, ok := o.labelled.Load(to)
 	if !ok {
-		known, _ = o.labelled.LoadOrStore(to, &labels{o.tag(context.Background(), to), samplesOf(o.providers, o.client, to)})
+		known, _ = o.labelled.LoadOrStore(to, &labels{o.tag(context.Background(), to), samplesOf(o.providers, to)})
 	}
 	l := known.(*labels) //nolint:errcheck // the map holds nothing else
 	return ctx, observation{o, l.tagged, time.Now(), l}
@@ -63,9 +62,7 @@ func (o *observer) begin(ctx context.Context, to destination) (context.Context, 
 
 func (o *observer) tag(ctx context.Context, to destination) context.Context {
 	ctx = o.handler.TagRPC(ctx, &stats.RPCTagInfo{FullMethodName: to.method})
-	if o.client { // the headers name the server
-		o.handler.HandleRPC(ctx, &stats.OutHeader{Client: true, FullMethod: to.method, RemoteAddr: to.addr})
-	} else if to.addr != "" {
+	if to.addr != "" {
 		o.handler.HandleRPC(ctx, &stats.InHeader{FullMethod: to.method, LocalAddr: to.addr})
 	}
 	return ctx
@@ -78,6 +75,6 @@ func (o observation) end(err error) {
 			s.histogram.Record(context.Background(), took*s.perSecond, s.labels...)
 		}
 	} else if o.by != nil {
-		o.by.handler.HandleRPC(o.tagged, &stats.End{Client: o.by.client, BeginTime: o.began, EndTime: time.Now(), Error: err})
+		o.by.handler.HandleRPC(o.tagged, &stats.End{BeginTime: o.began, EndTime: time.Now(), Error: err})
 	}
 }

@@ -1,11 +1,13 @@
-package grpcx_test
+package suspend
 
 import (
 	"bytes"
 	"context"
 	"errors"
 	"io"
+	"net"
 	"runtime/pprof"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -13,6 +15,7 @@ import (
 
 	"google.golang.org/grpc"
 	pb "google.golang.org/grpc/interop/grpc_testing"
+	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/testkit"
@@ -26,7 +29,9 @@ type (
 // suspendedCalls is a server whose calls all wait for a minute. Then they wait for another second, send one answer and
 // end with result.
 type suspendedCalls struct {
-	*fixture
+	pb.UnimplementedTestServiceServer
+	stop    func()
+	end     func() error // waits for the result of Serve
 	streams []duplexClient
 	wakeups chan *grpcx.Wakeup
 	ended   atomic.Int32
@@ -37,9 +42,7 @@ type suspendedCalls struct {
 func suspendCalls(ctx context.Context, t *testing.T, calls int, workers uint32, result error) *suspendedCalls {
 	t.Helper()
 	c := &suspendedCalls{wakeups: make(chan *grpcx.Wakeup, calls), result: result}
-	o := grpcx.ServerOptions{OwnCallTelemetry: true, Tuning: []grpc.ServerOption{grpc.NumStreamWorkers(workers)}}
-	c.fixture = start(t, o, &service{stream: c.handle}, nil)
-	client, _ := c.dial(t, grpcx.ClientOptions{})
+	client := c.serve(t, workers)
 	for range calls {
 		stream, err := client.FullDuplexCall(ctx)
 		if err != nil {
@@ -51,7 +54,34 @@ func suspendCalls(ctx context.Context, t *testing.T, calls int, workers uint32, 
 	return c
 }
 
-func (c *suspendedCalls) handle(ss duplexServer) error {
+func (c *suspendedCalls) serve(t *testing.T, workers uint32) pb.TestServiceClient {
+	t.Helper()
+	server, err := grpcx.NewServer(grpcx.ServerOptions{
+		Detacher: NewDetacher(), Tuning: []grpc.ServerOption{grpc.NumStreamWorkers(workers)},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	pb.RegisterTestServiceServer(server, c)
+	ln, served := bufconn.Listen(1<<16), make(chan error, 1)
+	conn, err := grpcx.Dial("proxy.test:1", grpcx.ClientOptions{
+		Dial: func(ctx context.Context, _ string) (net.Conn, error) { return ln.DialContext(ctx) },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	c.stop, c.end = stop, sync.OnceValue(func() error { return <-served })
+	go func() { served <- server.Serve(ctx, ln) }()
+	t.Cleanup(func() {
+		if err := errors.Join(conn.Close(), c.end()); err != nil {
+			t.Error(err)
+		}
+	})
+	return pb.NewTestServiceClient(conn)
+}
+
+func (c *suspendedCalls) FullDuplexCall(ss duplexServer) error {
 	answer := func() error {
 		c.ended.Add(1)
 		if err := ss.Context().Err(); err != nil {

@@ -18,9 +18,11 @@ import (
 	"google.golang.org/grpc"
 	pb "google.golang.org/grpc/interop/grpc_testing"
 	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/network"
 )
 
 // StreamingOutputCall sends the request's payload once for each parameter, then waits if the payload says so.
@@ -38,7 +40,7 @@ func (s *service) StreamingOutputCall(
 	return ss.Context().Err()
 }
 
-// bothWays runs a test over a connection and directly, where no connection can be made, and compares what it returns.
+// bothWays runs a test from another process, and from the server's own without a network. Both must return want.
 func bothWays(
 	t *testing.T, o grpcx.ServerOptions, impl *service, want string, test func(*fixture, pb.TestServiceClient) string,
 ) {
@@ -78,7 +80,7 @@ func outcome(c pb.TestServiceClient, req *pb.SimpleRequest) string {
 		resp.GetPayload().GetBody(), errdefs.ReasonOf(err), time.Since(began), to.Addr != nil)
 }
 
-func TestDirectCallsEndAsOverAConnection(t *testing.T) {
+func TestLocalCallsEndAsRemoteOnesDo(t *testing.T) {
 	for want, handler := range map[string]func(*pb.SimpleRequest) (*pb.SimpleResponse, error){
 		`"changed"  0s sent=true`: func(r *pb.SimpleRequest) (*pb.SimpleResponse, error) {
 			copy(r.GetPayload().GetBody(), "changed")
@@ -110,7 +112,7 @@ func TestDirectCallsEndAsOverAConnection(t *testing.T) {
 	}
 }
 
-func TestDirectStreams(t *testing.T) {
+func TestLocalStreams(t *testing.T) {
 	for body, want := range map[string]string{"end": "3 <nil>", "wait": "3 SERVER_STOPPING"} {
 		bothWays(t, grpcx.ServerOptions{}, &service{}, want, func(f *fixture, c pb.TestServiceClient) string {
 			stream, err := c.StreamingOutputCall(context.Background(), &pb.StreamingOutputCallRequest{
@@ -130,7 +132,7 @@ func TestDirectStreams(t *testing.T) {
 }
 
 // A stop lets a call finish, ends one that outlasts it as unanswered, and takes no further one.
-func TestDirectCallsAtAStop(t *testing.T) {
+func TestLocalCallsAtAStop(t *testing.T) {
 	for work, want := range map[time.Duration]string{
 		50 * time.Millisecond: `"" ` + ` 50ms sent=true, <nil>, "" UNREACHABLE 0s sent=false`,
 		time.Hour:             `"" UNREACHABLE 110ms sent=true, <nil>, "" UNREACHABLE 0s sent=false`,
@@ -153,7 +155,7 @@ func TestDirectCallsAtAStop(t *testing.T) {
 	}
 }
 
-func TestDirectCallsAreTraced(t *testing.T) {
+func TestLocalCallsAreTraced(t *testing.T) {
 	spans := tracetest.NewInMemoryExporter()
 	o := grpcx.ServerOptions{Providers: grpcx.Providers{
 		TracerProvider: sdktrace.NewTracerProvider(sdktrace.WithSyncer(spans)),
@@ -172,29 +174,68 @@ func TestDirectCallsAreTraced(t *testing.T) {
 		})
 }
 
-// The handler of an uncopied method gets the caller's request, and the caller the handler's reply. It is given up at
-// the deadline all the same.
-func TestUncopiedCalls(t *testing.T) {
-	req := &pb.SimpleRequest{Payload: &pb.Payload{Body: []byte("request")}}
-	impl := &service{unary: func(_ context.Context, r *pb.SimpleRequest) (*pb.SimpleResponse, error) {
-		if r.GetPayload() == nil {
-			<-time.After(3 * time.Second)
-		}
-		return &pb.SimpleResponse{Payload: r.GetPayload()}, nil
+// A process reaches its server even if the address does not resolve and the certificates are of no use. The same
+// caller is refused at the socket.
+func TestALocalCallerNeedsNoCertificate(t *testing.T) {
+	t.Parallel()
+	process, files := network.New(nil), newAuthority(t).files(t, "other.test")
+	files.RequireClientCert = true
+	impl := &service{unary: func(ctx context.Context, _ *pb.SimpleRequest) (*pb.SimpleResponse, error) {
+		from, _ := peer.FromContext(ctx)
+		return &pb.SimpleResponse{Hostname: from.Addr.String()}, nil
 	}}
-	o := grpcx.ServerOptions{Uncopied: []string{pb.TestService_UnaryCall_FullMethodName}}
-	const want = `"request" <nil> "" RPC_DEADLINE_EXCEEDED 1s sent=true`
-	bothWays(t, o, impl, want, func(_ *fixture, c pb.TestServiceClient) string {
-		resp, err := c.UnaryCall(context.Background(), req)
-		if same := resp.GetPayload() == req.GetPayload(); same != grpcx.IsDirect("direct.test:1") {
-			t.Errorf("the payload has come back uncopied: %v", same)
+	f := start(t, grpcx.ServerOptions{TLS: files, Direct: "node.invalid:1", Network: process}, impl, listen(t))
+	for _, own := range []grpcx.TLS{{}, newAuthority(t).files(t, "caller.test")} {
+		local := dialLocally(t, grpcx.ClientOptions{TLS: own, Network: process})
+		if resp, err := local.UnaryCall(t.Context(), payload(1<<20)); resp.GetHostname() != "127.0.0.1:0" {
+			t.Errorf("within the process: %v, %v", resp, err)
 		}
-		return fmt.Sprintf("%q %v %s", resp.GetPayload().GetBody(), err, outcome(c, &pb.SimpleRequest{}))
-	})
+		remote, _ := f.dial(t, grpcx.ClientOptions{TLS: own})
+		if _, err := remote.UnaryCall(t.Context(), payload(1)); err == nil {
+			t.Error("the socket has taken a caller without a valid certificate")
+		}
+	}
 }
 
-// Without spans the labels of a method are made once. Each call still counts under its own code, on both sides.
-func TestUntracedDirectCallsAreMeasured(t *testing.T) {
+// dialLocally returns a client of node.invalid:1 that has no sockets.
+func dialLocally(t *testing.T, o grpcx.ClientOptions) pb.TestServiceClient {
+	t.Helper()
+	o.Dial = func(context.Context, string) (net.Conn, error) { return nil, errors.New("connection refused") }
+	conn, err := grpcx.Dial("node.invalid:1", o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = conn.Close() })
+	return pb.NewTestServiceClient(conn)
+}
+
+// The services of a process start side by side, so one of them may call before the other one serves.
+func TestAnEarlyLocalCallerWaitsForItsServer(t *testing.T) {
+	for serves, want := range map[bool]string{true: `""  100ms sent=true`, false: `"" UNREACHABLE 100ms sent=false`} {
+		synctest.Test(t, func(t *testing.T) {
+			process := network.New(nil)
+			s, err := grpcx.NewServer(grpcx.ServerOptions{Direct: "node.invalid:1", Network: process})
+			if err != nil {
+				t.Fatal(err)
+			}
+			pb.RegisterTestServiceServer(s, &service{})
+			served := make(chan error)
+			time.AfterFunc(100*time.Millisecond, func() {
+				if !serves {
+					s.Withdraw()
+				}
+				served <- s.Serve(t.Context(), bufconn.Listen(1))
+			})
+			t.Cleanup(func() { <-served })
+			if got := outcome(dialLocally(t, grpcx.ClientOptions{Network: process}), payload(0)); got != want {
+				t.Errorf("%s, want %s", got, want)
+			}
+		})
+	}
+}
+
+// Each call counts under its own code. The calls of an Entry have the same labels as gRPC gives the server's calls.
+func TestLocalAndEnteredCallsAreMeasured(t *testing.T) {
 	reader := sdkmetric.NewManualReader(sdkmetric.WithTemporalitySelector(sdkmetric.DeltaTemporalitySelector))
 	o := grpcx.ServerOptions{Providers: grpcx.Providers{
 		MeterProvider: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)),
@@ -207,11 +248,13 @@ func TestUntracedDirectCallsAreMeasured(t *testing.T) {
 	}}
 	const want = "[rpc.client.call.duration grpc.testing.TestService/UnaryCall NOT_FOUND 1" +
 		" rpc.client.call.duration grpc.testing.TestService/UnaryCall OK 2" +
-		" rpc.server.call.duration grpc.testing.TestService/UnaryCall NOT_FOUND 1" +
-		" rpc.server.call.duration grpc.testing.TestService/UnaryCall OK 2]"
-	bothWays(t, o, impl, want, func(_ *fixture, c pb.TestServiceClient) string {
+		" rpc.server.call.duration grpc.testing.TestService/UnaryCall NOT_FOUND 2" +
+		" rpc.server.call.duration grpc.testing.TestService/UnaryCall OK 4]"
+	bothWays(t, o, impl, want, func(f *fixture, c pb.TestServiceClient) string {
 		for _, fail := range []bool{false, true, false} {
-			outcome(c, &pb.SimpleRequest{FillUsername: fail})
+			ctx := context.Background()
+			_, err := c.UnaryCall(ctx, &pb.SimpleRequest{FillUsername: fail})
+			f.Entry(pb.TestService_UnaryCall_FullMethodName).Measure(ctx).End(err)
 		}
 		synctest.Wait()
 		var all metricdata.ResourceMetrics

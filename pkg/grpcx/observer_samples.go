@@ -18,18 +18,13 @@ type sample struct {
 	labels    []metric.RecordOption
 }
 
-// samplesOf returns what the handler of one side records for a successful call. It records nothing.
-func samplesOf(p Providers, client bool, to destination) (all []sample) {
+// samplesOf returns what a server's handler records for a successful call. It records nothing.
+func samplesOf(p Providers, to destination) (all []sample) {
 	p.MeterProvider = samplingProvider{p.orDefault().MeterProvider, &all}
-	o := observer{client: client}
-	if client {
-		o.handler = p.clientHandler()
-	} else {
-		o.handler = p.serverHandler()
-	}
+	o := newObserver(p)
 	var began time.Time
 	o.handler.HandleRPC(o.tag(context.Background(), to),
-		&stats.End{Client: client, BeginTime: began, EndTime: began.Add(time.Second)})
+		&stats.End{BeginTime: began, EndTime: began.Add(time.Second)})
 	return all
 }
 
