@@ -28,8 +28,11 @@ type Turn struct {
 	failures   int    // tries that have failed
 	failedAt   string // the node of the last of them
 	movedTo    string // the node for which ErrMoved was last returned
-	ended      bool
-	wake       chan struct{} // capacity 1; made at the first wait
+	// On a stream that numbers its puts: its own number, the number of the put that it follows, and the number that it
+	// must not follow again.
+	number, after, barred uint64
+	ended                 bool
+	wake                  chan struct{} // capacity 1; made at the first wait
 }
 
 // inLog is the way of a put that the master has appended.
@@ -122,7 +125,37 @@ func (t *Turn) mayFollow(stream any) bool {
 	if t.failures > 0 && t.failedAt == t.node { // the put before it may have failed there too, and not know it yet
 		return false
 	}
-	return t.followsInLog() || t.prev.way != nil && t.prev.way == stream
+	return t.followsInLog() || t.prev.way != nil && t.prev.way == stream && (t.barred == 0 || t.barred != t.prev.number)
+}
+
+// Join is To, Await and Queued for a stream that numbers its puts, and reports false in place of a wait. The node must
+// store the put only if it has stored the one with the returned number, unless that is 0.
+func (t *Turn) Join(node string, stream any, number uint64) (after uint64, joined bool) {
+	if !t.taken() {
+		return 0, true
+	}
+	t.lines.mu.Lock()
+	defer t.lines.mu.Unlock()
+	if t.node = node; t.prev != nil && !t.mayFollow(stream) {
+		return 0, false
+	}
+	if t.prev != nil && t.prev.way == stream {
+		after = t.prev.number
+	}
+	t.number, t.after, t.way = number, after, stream
+	t.next.nudge()
+	return after, true
+}
+
+// TurnBack notes that the node has not stored a put that has joined a stream. The put then waits for the next try of
+// the one before it. Those behind it on the stream will be turned back too, so no further put follows them there.
+func (t *Turn) TurnBack() {
+	t.locked(func() {
+		t.barred = t.after
+		for u, stream := t, t.way; stream != nil && u != nil && u.way == stream; u = u.next {
+			u.way = nil
+		}
+	})
 }
 
 // await waits until t is the first of its line, or until over, which is called under the lock, reports true.

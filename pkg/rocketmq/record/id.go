@@ -8,6 +8,12 @@ import (
 // OffsetMessageID returns the id that leads to a record: upper-case hex of the store's address (4 or 16 bytes), its port
 // and the record's log offset; 32 or 56 characters (RocketMQ: MessageDecoder#createMessageId).
 func OffsetMessageID(host netip.AddrPort, offset int64) string {
+	var room [56]byte
+	return string(AppendOffsetMessageID(room[:0], host, offset))
+}
+
+// AppendOffsetMessageID appends the text of OffsetMessageID.
+func AppendOffsetMessageID(dst []byte, host netip.AddrPort, offset int64) []byte {
 	var b [28]byte
 	v6 := isV6(host)
 	n := putHost(b[:], 0, host.Addr(), int32(host.Port()), v6)
@@ -18,5 +24,5 @@ func OffsetMessageID(host netip.AddrPort, offset int64) string {
 	for i, c := range b[:n] {
 		out[2*i], out[2*i+1] = digits[c>>4], digits[c&15]
 	}
-	return string(out[:2*n])
+	return append(dst, out[:2*n]...)
 }

@@ -5,8 +5,10 @@
 // `broker`, else over gRPC. Either way a caller can leave a disk that hangs, and gets the same results and errors. The
 // tests that run against both ways are appender_test.go of the storage's app and consumer_test.go of the broker's.
 //
-// A proxy that exports traces appends by AppendOverGRPC also in `broker`, as only a call makes the spans of a put.
+// Sends have one way to the log, whether they are traced, repeated or batches. Each try of a put joins the queue of a
+// link, whose goroutine hands all that has gathered to the storage as one group (package sendgroup). A first try needs
+// no goroutine of its own (Appender.Start). Only a storage that takes no groups gets calls of Put and PutBatch.
 //
 // What this package does not do: it checks no rights, as a proxy is a node and checks its own clients. It leaves the
-// search for nodes and all retries to pkg/client.
+// search for nodes to pkg/client.
 package node

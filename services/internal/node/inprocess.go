@@ -4,16 +4,14 @@ import (
 	"context"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/network"
+	"github.com/tandemlog/tandem/services/internal/sendgroup"
 )
 
 // Storage is what a storage offers to the proxy of its process.
 type Storage interface {
-	// Append is one try of Appender.Append. It fails with ErrNotStored, or else the outcome is unknown. It stops waiting
-	// for the append, the flush and the slaves when replaced is closed.
-	Append(ctx context.Context, p Put, replaced <-chan struct{}) ([]*client.Result, error)
+	sendgroup.Storage
 	// Read is one try of Consumer.Read.
 	Read(ctx context.Context, req *storagev1.GetRequest, room Room) (Records, error)
 }

@@ -23,7 +23,7 @@ func (a *app) actors(grpcLn, haLn net.Listener) []service.Actor {
 		{Name: "replication", Run: func(ctx context.Context) error { return a.master.Run(ctx, haLn) }},
 		{Name: "role", Run: a.role.Run},
 		{Name: "stalls", Run: a.watchStalls},
-		{Name: "appends", Run: a.inProcess.RunAppends},
+		{Name: "appends", Run: a.inProcess.Run},
 		{Name: "grpc", Run: func(ctx context.Context) error { return a.serve(ctx, grpcLn) }},
 		{Name: "puts", Run: a.lastPuts},
 	}

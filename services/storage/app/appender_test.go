@@ -8,7 +8,6 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,54 +17,48 @@ import (
 	"github.com/tandemlog/tandem/pkg/turn"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	groupnode "github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/internal/sendgroup"
 )
 
-// countingAppender counts the puts that go over gRPC.
-type countingAppender struct {
-	groupnode.Appender
-	puts atomic.Int64
-}
-
-func (c *countingAppender) Append(ctx context.Context, p groupnode.Put) ([]*client.Result, error) {
-	c.puts.Add(1)
-	return c.Appender.Append(ctx, p)
-}
-
-// appenderRig is one of the two implementations of Appender, before a broker group.
+// appenderRig is a proxy's Appender before a broker group.
 type appenderRig struct {
-	groupnode.Appender
-	t         *testing.T
-	inProcess *groupnode.InProcessAppender // nil: the other implementation
-	overGRPC  *countingAppender
-	refusal   error // of the node in the process
+	*groupnode.Appender
+	t *testing.T
 }
 
-// withBothAppenders runs a test against each implementation. start starts nodes, the first in the appender's process.
+// appenderTo returns an appender that takes the first node for the master.
+func appenderTo(t *testing.T, nodes ...*node) *appenderRig {
+	t.Helper()
+	var addresses []string
+	for _, n := range nodes {
+		addresses = append(addresses, n.cfg.Listen)
+	}
+	c, err := client.Dial(t.Context(), client.Options{Addresses: addresses})
+	if err != nil {
+		t.Fatal(err)
+	}
+	a := groupnode.NewAppender(nil, c)
+	t.Cleanup(func() {
+		a.Close()
+		_ = c.Close()
+	})
+	a.SetMaster(addresses[0])
+	return &appenderRig{a, t}
+}
+
+// withBothAppenders runs a test in both forms. start starts nodes, the first of which may be in the appender's process.
 func withBothAppenders(t *testing.T, test func(t *testing.T, start func(nodes ...*node) *appenderRig)) {
 	t.Parallel()
 	for name, inProcess := range map[string]bool{"in the process": true, "over gRPC": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			test(t, func(nodes ...*node) *appenderRig {
-				var addresses []string
 				nodes[0].inBroker = inProcess
 				for _, n := range nodes {
-					addresses = append(addresses, n.start().cfg.Listen)
+					n.start()
 				}
 				nodes[0].awaitWritable().awaitSlaves(int32(len(nodes) - 1))
-				c, err := client.Dial(t.Context(), client.Options{Addresses: addresses})
-				if err != nil {
-					t.Fatal(err)
-				}
-				t.Cleanup(func() { _ = c.Close() })
-				r := &appenderRig{t: t, overGRPC: &countingAppender{Appender: groupnode.AppendOverGRPC(c)}}
-				r.Appender = r.overGRPC
-				if inProcess {
-					r.inProcess = &groupnode.InProcessAppender{Else: r.overGRPC, Refusal: func(string) error { return r.refusal }}
-					r.inProcess.SetMaster(addresses[0])
-					r.Appender = r.inProcess
-				}
-				return r
+				return appenderTo(t, nodes...)
 			})
 		})
 	}
@@ -91,14 +84,6 @@ func (r *appenderRig) mustAppend(p groupnode.Put) []*client.Result {
 	return results
 }
 
-// wantNoCalls fails the test if the implementation in the process has used gRPC.
-func (r *appenderRig) wantNoCalls() {
-	r.t.Helper()
-	if n := r.overGRPC.puts.Load(); r.inProcess != nil && n > 0 {
-		r.t.Errorf("%d puts went over gRPC", n)
-	}
-}
-
 func TestAnAppenderStoresAllOfAMessage(t *testing.T) {
 	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
 		g := group(t, syncMaster, 1)
@@ -106,7 +91,7 @@ func TestAnAppenderStoresAllOfAMessage(t *testing.T) {
 		props := map[string]string{"TAGS": "a", "KEYS": "k l", "UNIQ_KEY": "id", "größe": "1"}
 		one := r.mustAppend(groupnode.Put{Messages: []groupnode.Message{{
 			Topic: appendedTopic, Flag: 7, SysFlag: 1, ReconsumeTimes: 3, BornTimestamp: 1234, Body: []byte("one"),
-			BornHost: netip.MustParseAddrPort("[2001:db8::1]:7"), Properties: groupnode.EncodeProperties(props),
+			BornHost: netip.MustParseAddrPort("[2001:db8::1]:7"), Properties: sendgroup.EncodeProperties(props),
 		}}})[0]
 		batch := r.mustAppend(putOf("two", "three"))
 		g[1].awaitQueued(appendedTopic, 3)
@@ -124,7 +109,6 @@ func TestAnAppenderStoresAllOfAMessage(t *testing.T) {
 			t.Errorf("stored as %v", stored[0])
 		}
 		g[1].wantBodies(appendedTopic, "one", "two", "three")
-		r.wantNoCalls()
 	})
 }
 
@@ -174,9 +158,6 @@ func TestAnAppenderKeepsTheTurns(t *testing.T) {
 		all.Wait()
 		g[0].awaitQueued(appendedTopic, len(want))
 		g[0].wantBodies(appendedTopic, want...)
-		if n := r.overGRPC.puts.Load(); r.inProcess != nil && n != 30/7 {
-			t.Errorf("%d puts went over gRPC, and only the refused ones should", n)
-		}
 	})
 }
 
@@ -192,20 +173,6 @@ func TestAnAppenderFollowsTheMaster(t *testing.T) {
 		r.mustAppend(putOf("new")) // before SetMaster
 		g[1].awaitQueued(appendedTopic, 2)
 		g[1].wantBodies(appendedTopic, "old", "new")
-	})
-}
-
-// Over gRPC the roster refuses a node of another broker group, and copies of a message get the same id.
-func TestAnAppenderLeavesTheRestToGRPC(t *testing.T) {
-	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
-		r, withoutID := start(alone(t)), putOf("x")
-		withoutID.Retries = groupnode.EvenIfUnknown
-		r.mustAppend(withoutID)
-		r.refusal = errors.New("it belongs to another broker group")
-		r.mustAppend(putOf("y"))
-		if n := r.overGRPC.puts.Load(); n != 2 {
-			t.Errorf("%d of 2 puts went over gRPC", n)
-		}
 	})
 }
 
@@ -242,19 +209,13 @@ func TestAnAppenderAnswersDespiteAHungDisk(t *testing.T) {
 		r.mustAppend(putOf("after"))
 		n.awaitQueued(appendedTopic, 3)
 		n.wantBodies(appendedTopic, "before", "hung", "after")
-		r.wantNoCalls()
 	})
 }
 
 // appenderBetween returns an appender that uses the first node in its process, and reaches the second over gRPC.
-func appenderBetween(t *testing.T, own, other *node) *groupnode.InProcessAppender {
+func appenderBetween(t *testing.T, own, other *node) *groupnode.Appender {
 	t.Helper()
-	c, err := client.Dial(t.Context(), client.Options{Addresses: []string{other.cfg.Listen}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = c.Close() })
-	a := &groupnode.InProcessAppender{Else: groupnode.AppendOverGRPC(c), Refusal: func(string) error { return nil }}
+	a := appenderTo(t, other).Appender
 	a.SetMaster(own.cfg.Listen)
 	return a
 }
@@ -278,7 +239,7 @@ func TestPutsLeaveAHungStorageOfTheProcess(t *testing.T) {
 	hang.Await()
 	hang.Meanwhile("the puts", func() error {
 		var late sync.WaitGroup
-		for range 4200 { // more than the queue holds
+		for range 4200 { // more than a group holds
 			late.Go(func() {
 				ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 				defer cancel()
@@ -354,7 +315,7 @@ func TestAPutWaitsForOneInTheLogOfAnotherMaster(t *testing.T) {
 		g, other := group(t, syncMaster, 1), alone(t).start().awaitWritable()
 		g[0].cfg.SlaveTimeout, g[1].cfg.FlushDiskType = time.Minute, syncFlush
 		disk := g[1].inMemory()
-		old, next := start(g...), appenderBetween(t, other, other).Else
+		old, next := start(g...), appenderTo(t, other).Appender
 		old.mustAppend(putOf("before"))
 		hang := testkit.HangOn(t, disk, func(op memfs.Op) bool {
 			return op.Kind == memfs.KindSync && strings.Contains(op.Name, "commitlog")
@@ -374,10 +335,9 @@ func TestAPutWaitsForOneInTheLogOfAnotherMaster(t *testing.T) {
 			}()
 		}
 		hang.Await()
-		puts[2].Turn.To(g[0].cfg.Listen)
-		g[0].await("the second put in the log, while the first waits for its slave", func(*client.NodeStatus) bool {
-			return puts[2].Turn.IsNext()
-		})
+		if err := puts[2].Turn.AwaitFront(t.Context()); err != nil {
+			t.Fatal(err)
+		}
 
 		soon, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 		defer cancel()
@@ -393,7 +353,7 @@ func TestAPutWaitsForOneInTheLogOfAnotherMaster(t *testing.T) {
 	})
 }
 
-// A refusal has a header too. It must not let the next put go while this one may be tried again.
+// A put that was refused may be tried again, so the next put of its line must not be stored before it has ended.
 func TestARefusedPutDoesNotCountAsInTheLog(t *testing.T) {
 	withBothAppenders(t, func(t *testing.T, start func(...*node) *appenderRig) {
 		g := group(t, syncMaster, 1)
@@ -403,28 +363,23 @@ func TestARefusedPutDoesNotCountAsInTheLog(t *testing.T) {
 		g[1].stop()
 		g[0].awaitSlaves(0)
 		var lines turn.Lines
-		first, second := putOf("first"), new(turn.Turn)
-		first.Turn = new(turn.Turn)
+		first, second := putOf("first"), putOf("second")
+		first.Turn, second.Turn = new(turn.Turn), new(turn.Turn)
 		lines.Take(turn.Queue{}, first.Turn)
-		lines.Take(turn.Queue{}, second)
-		second.To(g[0].cfg.Listen)
-		results, err := r.Append(t.Context(), first)
-		if err != nil || client.Stored(results[0].GetStatus()) || second.IsNext() {
-			t.Errorf("%v, %v; the next put may follow: %v", results, err, second.IsNext())
+		lines.Take(turn.Queue{}, second.Turn)
+		if results, err := r.Append(t.Context(), first); err != nil || client.Stored(results[0].GetStatus()) {
+			t.Fatalf("%v, %v", results, err)
 		}
+		g[1].start()
+		g[0].awaitSlaves(1)
+		soon, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		defer cancel()
+		if results, err := r.Append(soon, second); err == nil {
+			t.Errorf("the second put has not waited: %v", results)
+		}
+		r.mustAppend(first)
+		r.mustAppend(second)
+		g[0].awaitQueued(appendedTopic, 3)
+		g[0].wantBodies(appendedTopic, "before", "first", "second")
 	})
-}
-
-// A node that takes no puts leaves them to gRPC at once, where the refusal is counted.
-func TestASlaveOfTheProcessCountsNoRefusal(t *testing.T) {
-	t.Parallel()
-	g := group(t, syncMaster, 1)
-	g[1].inBroker = true
-	g[0].start()
-	g[1].start()
-	g[0].awaitWritable().awaitSlaves(1)
-	(&appenderRig{Appender: appenderBetween(t, g[1], g[0]), t: t}).mustAppend(putOf("x"))
-	if n, _ := g[1].metric("storage_puts_refused_total"); n != 0 {
-		t.Errorf("%v refusals", n)
-	}
 }

@@ -68,12 +68,7 @@ func TestALargeBatchIsStoredOnceInAWindow(t *testing.T) {
 	t.Parallel()
 	n := alone(t, func(c *Config) { c.MappedFileSizeCommitLog = 2 << 20 })
 	withWindow(t, n)
-	c, err := client.Dial(t.Context(), client.Options{Addresses: []string{n.cfg.Listen}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = c.Close() })
-	r := &appenderRig{t: t, Appender: groupnode.AppendOverGRPC(c)}
+	r := appenderTo(t, n)
 	id := func(i int) []byte { return record.AppendProperty(nil, "UNIQ_KEY", fmt.Sprint(i)) }
 	firsts := r.mustAppend(batchOf(laterTopic, 4500, id))
 	results := r.mustAppend(batchOf(laterTopic, 5000, id))

@@ -55,28 +55,3 @@ func TestAPromotionKeepsTheOrderOfPipelinedBatches(t *testing.T) {
 		g[1].wantBodies(appendedTopic, bodies...)
 	})
 }
-
-// By calls of their own, batches take a round trip each, and a long line outlasts the time of its sends.
-func TestPipelinedBatchesNeedNoCallOfTheirOwn(t *testing.T) {
-	t.Parallel()
-	n := alone(t).start().awaitWritable()
-	c, err := client.Dial(t.Context(), client.Options{Addresses: []string{n.cfg.Listen}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = c.Close() })
-	const count, batches = 30, 20
-	r, all, calls := &appenderRig{Appender: groupnode.AppendOverGRPC(c), t: t}, []string{"a", "b"}, 1.0
-	// A batch that is in no line has a call, so the metric exists.
-	r.mustAppend(putOf(all...))
-	eventually(t, "batches share a stream", func() bool { // no put waits for one to open
-		bodies, wait := r.batchesInLine(count)
-		wait()
-		before := calls
-		all = append(all, bodies...)
-		calls, _ = n.metric("rpc_server_call_duration_seconds_count", "PutBatch")
-		return calls > 0 && calls-before < batches/2
-	})
-	n.awaitQueued(appendedTopic, len(all))
-	n.wantBodies(appendedTopic, all...)
-}

@@ -405,6 +405,8 @@ func TestResendStoresOnceThoughAnswersAreLost(t *testing.T) {
 		}
 		return sender.Flush(t.Context())
 	}
+	proxy := groupnode.NewAppender(nil, c)
+	defer proxy.Close()
 	puts := map[string]func(body string) error{
 		"stream": send,
 		"put":    func(body string) error { _, err := p.Put(t.Context(), message(body)); return err },
@@ -415,7 +417,7 @@ func TestResendStoresOnceThoughAnswersAreLost(t *testing.T) {
 		"proxy": func(body string) error {
 			put := putOf(body)
 			put.Retries = groupnode.EvenIfUnknown
-			_, err := groupnode.AppendOverGRPC(c).Append(t.Context(), put)
+			_, err := proxy.Append(t.Context(), put)
 			return err
 		},
 	}

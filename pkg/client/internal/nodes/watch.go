@@ -84,7 +84,8 @@ func (w *watch) look() {
 // nothing is new.
 func progress(resp any) bool {
 	switch r := resp.(type) {
-	case *storagev1.PutResponse, *storagev1.PutBatchResponse, *storagev1.PutStreamResponse:
+	case *storagev1.PutResponse, *storagev1.PutBatchResponse, *storagev1.PutStreamResponse,
+		*storagev1.SendGroupsResponse:
 		return true
 	case *storagev1.GetResponse:
 		return len(r.GetMessages())+len(r.GetRecords()) > 0

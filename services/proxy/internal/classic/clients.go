@@ -17,7 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
-	"github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/internal/sendgroup"
 )
 
 // maxNote is the largest frame that goes to another proxy, bytes. With its recipient's id it fits into a message that
@@ -226,7 +226,7 @@ func (b *broker) noted(note *configsyncv1.ClientNote, work *sync.WaitGroup) {
 func (s *Server) reply(ctx context.Context, r *request) (answer, error) {
 	n, now := r.sendNames(), itoa(time.Now().UnixMilli())
 	r.fail(checkProperties(r.Fields[n.properties]))
-	replyTo := node.DecodeProperties([]byte(r.Fields[n.properties]))[propReplyTo]
+	replyTo := sendgroup.DecodeProperties([]byte(r.Fields[n.properties]))[propReplyTo]
 	if checkClientID(replyTo) != nil {
 		r.fail(errdefs.Invalid("properties", "lack %s", propReplyTo).WithRemedy("make the reply from its request"))
 	}

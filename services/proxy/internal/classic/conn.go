@@ -54,6 +54,9 @@ type conn struct {
 	from    netip.AddrPort
 	remote  string       // from as text, or empty
 	parser  frame.Parser // of the reader
+	source  source       // of the reader
+	group   sendGroup    // of the reader
+	lane    uint32       // see node.Put
 	backlog backlog
 	peer    *access.Peer
 	reads   chan struct{}
@@ -112,7 +115,7 @@ func (s *signal) fire() {
 
 func newConn(s *Server, nc net.Conn, port Port) *conn {
 	c := &conn{
-		s: s, nc: nc, socket: socketOf(nc), only: s.broker(port.Broker), vip: port.VIP,
+		s: s, nc: nc, socket: socketOf(nc), only: s.broker(port.Broker), vip: port.VIP, lane: s.accepted.Add(1),
 		local: addrOf(nc.LocalAddr()), from: addrOf(nc.RemoteAddr()),
 		reads: make(chan struct{}, parallelReads), closed: make(chan struct{}), backlog: newBacklog(),
 	}
@@ -178,21 +181,21 @@ func (c *conn) count(n int) {
 	c.s.memory.Add(int64(n))
 }
 
-// run reads requests until the connection ends, and then forgets the client. Timers bound reads and writes: gRPC lifts
-// the deadlines of a connection after it has handed it over.
+// run reads requests until the connection ends, and then forgets the client.
 func (c *conn) run() {
 	c.s.memory.Add(connCost)
-	watchdog := time.AfterFunc(idleTime, c.close)
-	in := bufio.NewReaderSize(c.nc, readBuffer)
+	c.source = source{conn: c, watchdog: time.AfterFunc(idleTime, c.close)}
+	in := bufio.NewReaderSize(&c.source, readBuffer)
 	var err error
 	for err == nil {
+		c.source.inFrame, c.source.hurried = false, false
 		if err = c.awaitFrame(in); err == nil {
-			watchdog.Reset(stallTime)
+			c.source.inFrame = true
 			err = c.next(in)
-			watchdog.Reset(idleTime)
 		}
 	}
-	watchdog.Stop()
+	c.startSends()
+	c.source.watchdog.Stop()
 	if errdefs.As(err) != nil {
 		c.s.logFailure("Frame", c, err)
 	}
@@ -228,11 +231,16 @@ func (c *conn) next(in *bufio.Reader) error {
 		return nil
 	}
 	k := c.s.kindOf(header.Code)
-	if !c.await(c.closed, func() bool { return c.unsent < maxBacklog }) {
-		r.lane.leave()
-		return net.ErrClosed
-	}
 	c.mu.Lock()
+	if c.unsent >= maxBacklog {
+		c.mu.Unlock()
+		c.startSends()
+		if !c.await(c.closed, func() bool { return c.unsent < maxBacklog }) {
+			r.lane.leave()
+			return net.ErrClosed
+		}
+		c.mu.Lock()
+	}
 	c.encoding = header.Encoding
 	c.running++
 	c.routing.noteRequest(r)
@@ -244,7 +252,8 @@ func (c *conn) next(in *bufio.Reader) error {
 		return nil
 	}
 	if r.sends() {
-		r.takeTurn()
+		c.takeSend(k, r, cost)
+		return nil
 	}
 	r.byTool = r.commitsForTool()
 	if k.inOrder && !r.byTool || k.handle == nil || r.refused != nil {

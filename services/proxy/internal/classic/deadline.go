@@ -73,17 +73,19 @@ func (r *request) sharedID() string {
 	return ""
 }
 
-// boundedFor returns the context of a request that has come now. A send that its client waits for has the client's
-// time.
-func (s *Server) boundedFor(r *request, now time.Time) (context.Context, context.CancelFunc) {
+// boundedFor returns the context of a request that is no send.
+func (s *Server) boundedFor(r *request) (context.Context, context.CancelFunc) {
 	if r.Code == pullMessage || r.Code == litePull {
 		return s.boundedPull(), func() {}
 	}
-	if !r.sends() {
-		return bounded()
-	}
+	return bounded()
+}
+
+// boundedSend returns the context of a send. One that its client waits for has the client's time.
+func (s *Server) boundedSend(r *request) context.Context {
+	now := r.began
 	if r.OneWay() {
-		return r.conn.otherSends.within(now, max(requestTime, s.sendTimes.timeout-s.sendTimes.reserve())), func() {}
+		return r.conn.otherSends.within(now, max(requestTime, s.sendTimes.timeout-s.sendTimes.reserve()))
 	}
 	contexts := &r.conn.awaitedSends
 	if r.mayBeOneWay() { // its client may close the connection at once
@@ -91,7 +93,7 @@ func (s *Server) boundedFor(r *request, now time.Time) (context.Context, context
 	}
 	var deadline time.Time
 	deadline, r.firstTry = s.sendTimes.deadline(r, now)
-	return contexts.within(now, deadline.Sub(now)), func() {}
+	return contexts.within(now, deadline.Sub(now))
 }
 
 // boundedPull is bounded for a step of a pull, which is too short to pay for a timer of its own.
@@ -118,13 +120,4 @@ func (s *sharedContexts) within(now time.Time, limit time.Duration) context.Cont
 	ctx, cancel := context.WithDeadline(s.parent, deadline)
 	s.last.Store(&sharedContext{ctx, cancel, deadline})
 	return ctx
-}
-
-// timedSend is send, and notes a failure for the client's next try.
-func (s *Server) timedSend(ctx context.Context, r *request) (answer, error) {
-	a, err := s.send(ctx, r)
-	if (err != nil || a.code != success) && !r.OneWay() {
-		s.sendTimes.fail(r, r.firstTry)
-	}
-	return a, err
 }

@@ -43,12 +43,29 @@ func replaceProperty(m *node.Message, name, value string) {
 	m.Properties = props
 }
 
+func liteTopicOf(m *node.Message) string {
+	if !bytes.Contains(m.Properties, []byte(rocketmq.PropertyLiteTopic)) {
+		return ""
+	}
+	return m.Property(rocketmq.PropertyLiteTopic)
+}
+
+// doubtsType reports whether enterLiteTopics would look the topic up again.
+func doubtsType(t route.Topic, messages []node.Message) bool {
+	for i := 0; i < len(messages) && t.Type != rocketmq.TypeLite; i++ {
+		if liteTopicOf(&messages[i]) != "" {
+			return true
+		}
+	}
+	return false
+}
+
 // enterLiteTopics names the light queue in each message that has a lite topic. In a topic of another type than LITE,
 // the lite topic is a property like any other.
 func (s *Server) enterLiteTopics(ctx context.Context, t route.Topic, messages []node.Message) error {
 	for i := range messages {
 		m := &messages[i]
-		name := m.Property(rocketmq.PropertyLiteTopic)
+		name := liteTopicOf(m)
 		if name == "" {
 			continue
 		}

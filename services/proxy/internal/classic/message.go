@@ -10,6 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/internal/sendgroup"
 )
 
 // Properties (RocketMQ: MessageConst).
@@ -68,7 +69,7 @@ func parseProperties(text string) ([]byte, error) {
 		}
 	}
 	if mayRepeat {
-		props = node.EncodeProperties(node.DecodeProperties(props))
+		props = sendgroup.EncodeProperties(sendgroup.DecodeProperties(props))
 	}
 	return props, nil
 }

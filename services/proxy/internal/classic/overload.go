@@ -74,7 +74,7 @@ func (b *backlog) waited(d time.Duration) {
 
 // awaitFrame waits for the first byte of a frame, and then for the connection's turn.
 func (c *conn) awaitFrame(in *bufio.Reader) error {
-	b, waits := &c.backlog, in.Buffered() == 0
+	b, waits := &c.backlog, in.Buffered()+len(c.source.ahead) == 0
 	var began time.Time
 	if waits && b.heldBack > 0 {
 		began = time.Now()
@@ -92,6 +92,9 @@ func (c *conn) awaitFrame(in *bufio.Reader) error {
 	}
 	if due {
 		b.frames = 0
+		if b.heldBack > 0 { // The pacer is likely to hold the reader again.
+			c.startSends()
+		}
 		b.heldBack += c.s.pacer.Pass()
 	}
 	return nil
@@ -113,6 +116,7 @@ func (c *conn) admitSend(r *request, size int) error {
 		left = 0
 	}
 	if left > 0 && size > piece {
+		c.startSends()
 		r.lane = r.sendBroker().enterLane(min(int64(size), s.laneSize()), left)
 		c.backlog.heldBack += time.Since(now)
 		if r.lane == nil && !r.mayBeOneWay() {

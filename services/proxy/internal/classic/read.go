@@ -104,6 +104,10 @@ func (c *conn) readBody(in *bufio.Reader, r *request, size int) (cost int, err e
 			r.body, r.refused = nil, errBusy
 			return cost, err
 		}
+		if r.sends() && !r.Response() && 0 < size && size <= readerBody {
+			r.pooledBody = takeBody(size)
+			r.body = (*r.pooledBody)[:0:size]
+		}
 		at := len(r.body)
 		cost, need, r.body = cost+need, 0, slices.Grow(r.body, n)[:at+n]
 		if _, err = io.ReadFull(in, r.body[at:]); err != nil || len(r.body) == size {

@@ -38,6 +38,9 @@ type request struct {
 	turn     turn.Turn // of a send
 	firstTry time.Time // when the first try of that send came
 
+	send       *sending
+	pooledBody *[]byte // holds the body of a send; nil: it has memory of its own
+
 	lane  *lanePlace // of a send with a large body
 	pull  *pull      // of a pull that may wait
 	began time.Time
@@ -52,7 +55,7 @@ type answer struct {
 	code   code
 	remark string
 	fields map[string]string
-	list   []frame.Field // further fields; the answer to a send has no map
+	list   []frame.Field // further fields
 	body   []byte
 	parked bool // there is no answer yet
 }

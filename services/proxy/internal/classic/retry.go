@@ -22,6 +22,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/internal/sendgroup"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -174,7 +175,7 @@ func (b *broker) putCopy(
 	}
 	put, cancel := context.WithTimeout(tracing.Untraced(ctx), copyTime) // The copy keeps its message's trace context.
 	defer cancel()
-	results, err := b.put(put, queueID, route.Batch{Messages: []node.Message{node.MessageOf(m)}},
+	results, err := b.put(put, queueID, route.Batch{Messages: []node.Message{sendgroup.MessageOf(m)}},
 		b.serving.Load().StandIn != nil)
 	if err != nil {
 		return nil, err

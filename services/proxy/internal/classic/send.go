@@ -10,13 +10,15 @@ import (
 	"strings"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/pkg/turn"
 	"github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/internal/sendgroup"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -64,8 +66,8 @@ func (r *request) isBatch() bool {
 	return r.Code == sendBatch || batch == "true" || batch == "1" // the C++ library writes 1
 }
 
-// messages reads the messages of a send.
-func (r *request) messages() (messages []node.Message) {
+// messages reads the messages of a send. A single one is appended to the empty list.
+func (r *request) messages(messages []node.Message) []node.Message {
 	n, err := r.sendNames(), error(nil)
 	if len(r.body) > r.conn.s.o.MaxBody {
 		r.fail(r.conn.s.errBodySize(len(r.body)))
@@ -74,7 +76,7 @@ func (r *request) messages() (messages []node.Message) {
 	if r.isBatch() {
 		messages, err = parseBatch(r.body, r.reserve)
 	} else {
-		messages = []node.Message{{Body: r.body, Flag: r.int32(n.flag)}}
+		messages = append(messages, node.Message{Body: r.body, Flag: r.int32(n.flag)})
 		messages[0].Properties, err = parseProperties(r.sentProperties())
 		if len(r.body) == 0 && !isRetry(r.Field(n.topic)) { // RocketMQ takes an empty body only in a batch
 			err = errdefs.Invalid("body", "is empty")
@@ -98,9 +100,9 @@ func (r *request) sentProperties() string {
 	if len(text) <= record.MaxProperties || len(text) > 2*record.MaxProperties || !isRetry(r.Field(n.topic)) {
 		return text
 	}
-	props := node.DecodeProperties([]byte(text))
+	props := sendgroup.DecodeProperties([]byte(text))
 	record.Fit(props)
-	return string(node.EncodeProperties(props))
+	return string(sendgroup.EncodeProperties(props))
 }
 
 // uniqueKey returns the id that the client has given a send, which for a batch is no message's; "": none.
@@ -113,85 +115,110 @@ func (r *request) uniqueKey() (id string) {
 	return id
 }
 
-// send stores messages in the queue that the client has chosen. The type of the topic is not checked, as a broker of
-// RocketMQ does not check it for these clients.
-func (s *Server) send(ctx context.Context, r *request) (answer, error) {
-	n := r.sendNames()
-	b, messages, queueID := r.broker(), r.messages(), r.int32(n.queueID)
-	queues, maxAttempts := r.optional(n.queues, 0), r.optional(n.maxAttempts, -1)
+// sending is a send on its way through the steps check, locate, prepare and store. It is stored in the queue that the
+// client has chosen. The type of the topic is not checked, as a broker of RocketMQ does not check it for these clients.
+type sending struct {
+	*request
+	cost int             // is what its frame has taken of the budget.
+	ctx  context.Context //nolint:containedctx // No goroutine waits for a usual send.
+	span trace.Span      // is nil unless its trace is recorded.
+
+	to                  *broker
+	messages            []node.Message
+	single              [1]node.Message // is the memory of messages, unless the send is a batch.
+	queueID             int32
+	queues, maxAttempts int64
+
+	topic   route.Topic
+	refusal error // says that only another broker group can take the send.
+	batch   route.Batch
+	try     node.Try
+	results []*client.Result
+}
+
+// readSend reads the fields and the messages of a send. It does not wait, and the answer comes later.
+func (*Server) readSend(_ context.Context, r *request) (answer, error) {
+	x, n := r.send, r.sendNames()
+	x.to, x.messages, x.queueID = r.broker(), r.messages(x.single[:0]), r.int32(n.queueID)
+	x.queues, x.maxAttempts = r.optional(n.queues, 0), r.optional(n.maxAttempts, -1)
 	if r.err != nil {
 		return answer{}, r.err
 	}
-	dropLiteQueues(messages)
-	if err := cmp.Or(r.needLightQueues(messages), s.core.CheckCopies(ctx, r.who, messages...)); err != nil {
-		return answer{}, err
+	dropLiteQueues(x.messages)
+	return answer{}, r.needLightQueues(x.messages)
+}
+
+// isSentBack reports whether the send is the retry of a consumer whose send back has failed.
+func (x *sending) isSentBack() bool { return len(x.messages) == 1 && isRetry(x.messages[0].Topic) }
+
+// locate waits for the sender's quota, and finds the topic and the queue.
+func (x *sending) locate() error {
+	s := x.conn.s
+	if err := s.core.CheckCopies(x.ctx, x.who, x.messages...); err != nil {
+		return err
 	}
-	if err := r.who.Send(ctx, len(messages), len(r.body)+len(r.Field(n.properties))); err != nil {
-		return answer{}, err
+	err := x.who.Send(x.ctx, len(x.messages), len(x.body)+len(x.Field(x.sendNames().properties)))
+	if err != nil || x.isSentBack() {
+		return err
 	}
-	first := &messages[0]
-	if isRetry(first.Topic) && len(messages) == 1 { // a consumer whose send back has failed
-		group := strings.TrimPrefix(first.Topic, rocketmq.RetryPrefix)
-		result, err := s.retrySent(ctx, r.conn, b, group, first.Proto(), maxAttempts)
-		if err != nil {
-			return answer{}, err
-		}
-		return r.sent(b, first.Topic, []*client.Result{result})
+	x.topic, x.queueID, x.refusal = s.destination(x.ctx, x.who, x.to, x.messages[0].Topic, x.queueID, x.queues)
+	if x.OneWay() || x.refusal != nil && x.mayBeOneWay() && outage(x.refusal) {
+		return nil
 	}
-	t, queueID, refusal := s.destination(ctx, r.who, b, first.Topic, queueID, queues)
-	if refusal != nil && !r.OneWay() && (!r.mayBeOneWay() || !outage(refusal)) {
-		return answer{}, refusal
+	return x.refusal
+}
+
+// prepare gives the messages the form in which they are stored in their topic.
+func (x *sending) prepare() error {
+	if x.isSentBack() {
+		return nil
 	}
-	batch, err := s.batchOf(ctx, r, t, b, messages)
-	if err != nil {
-		return answer{}, err
+	s, first, batch := x.conn.s, &x.messages[0], &x.batch
+	x.markSentOn(x.topic, x.to, x.messages)
+	*batch = route.Batch{Messages: x.messages, Listed: x.isBatch(), Turn: &x.turn, Lane: x.conn.lane}
+	asked := wishesOf(first)
+	batch.Timed, batch.Half = asked.timed && !batch.Listed, asked.half && !batch.Listed
+	if asked.priority {
+		takePriority(x.topic, batch)
 	}
-	if share, _ := t.At(b.Broker); batch.HasPriority {
-		queueID = share.PriorityQueue(batch.Priority)
+	if err := s.enterLiteTopics(x.ctx, x.topic, x.messages); err != nil {
+		return err
+	}
+	if batch.HasPriority {
+		share, _ := x.topic.At(x.to.Broker)
+		x.queueID = share.PriorityQueue(batch.Priority)
 	}
 	if batch.Half {
-		r.speaksForClient()
-		s.beginTransaction(r.conn, first, r.Field(n.group))
+		x.speaksForClient()
+		s.beginTransaction(x.conn, first, x.Field(x.sendNames().group))
 	}
 	// The client may not have sent a heartbeat yet.
-	if id := first.Property(propReplyTo); id != "" && len(id) <= rocketmq.MaxClassicClientID {
-		first.SetProperty(propReplyTo, s.introduce(r, id)) // the reply repeats it
+	if id := asked.replyTo; id != "" && len(id) <= rocketmq.MaxClassicClientID {
+		first.SetProperty(propReplyTo, s.introduce(x.request, id)) // The reply repeats it.
 	}
-	return r.store(ctx, t, b, queueID, batch, refusal)
+	return nil
 }
 
-// batchOf returns the messages of a send as they are stored in a topic.
-func (s *Server) batchOf(
-	ctx context.Context, r *request, t route.Topic, b *broker, messages []node.Message,
-) (route.Batch, error) {
-	r.markSentOn(t, b, messages)
-	batch := route.Batch{Messages: messages, Listed: r.isBatch(), Turn: &r.turn}
-	if first := &messages[0]; !batch.Listed {
-		batch.Timed = timed(first)
-		batch.Half = strings.EqualFold(first.Property(record.PropertyTransactionMessage), "true")
+// store puts the batch, and keeps the results unless the send is one-way. It does not wait after a confirmed first try.
+func (x *sending) store() error {
+	b := x.to
+	if x.isSentBack() {
+		group := strings.TrimPrefix(x.messages[0].Topic, rocketmq.RetryPrefix)
+		result, err := b.s.retrySent(x.ctx, x.conn, b, group, x.messages[0].Proto(), x.maxAttempts)
+		x.results = []*client.Result{result}
+		return err
 	}
-	takePriority(t, &batch)
-	return batch, s.enterLiteTopics(ctx, t, messages)
-}
-
-// store puts the batch of a send, and answers. With a refusal from b, only another broker group can take the batch.
-func (r *request) store(
-	ctx context.Context, t route.Topic, b *broker, queueID int32, batch route.Batch, refusal error,
-) (answer, error) {
-	if r.OneWay() {
-		return answer{}, b.putOneWay(ctx, t, queueID, batch, refusal)
+	if x.OneWay() {
+		return b.putOneWay(x.ctx, x.topic, x.queueID, x.batch, x.refusal)
 	}
-	results, err := []*client.Result(nil), refusal
-	if refusal == nil {
-		results, err = b.put(ctx, queueID, batch, t.Spares(b.Broker))
+	err := x.refusal
+	if err == nil {
+		x.results, err = b.put(x.ctx, x.queueID, x.batch, b.Down() && x.topic.Spares(b.Broker))
 	}
-	if !route.Final(results, err) && r.mayBeOneWay() && !needsItsQueue(batch) && t.Spares(b.Broker) {
-		results, err = b.divert(ctx, t, queueID, batch)
+	if !route.Final(x.results, err) && x.mayBeOneWay() && !needsItsQueue(x.batch) && x.topic.Spares(b.Broker) {
+		x.results, err = b.divert(x.ctx, x.topic, x.queueID, x.batch)
 	}
-	if err != nil {
-		return answer{}, err
-	}
-	return r.sent(b, batch.Messages[0].Topic, results)
+	return err
 }
 
 // needsItsQueue reports whether a batch had better fail than go to another broker group.
@@ -223,7 +250,7 @@ func (b *broker) putOneWay(ctx context.Context, t route.Topic, queueID int32, ba
 	batch.Begin()
 	for try := 1; ; try++ {
 		spared := !batch.Half && t.Spares(b.Broker)
-		if refusal == nil && (!spared || !b.Down()) {
+		if batch.Started.Unclaimed() || refusal == nil && (!spared || !b.Down()) {
 			if results, err = b.put(ctx, queueID, batch, false); route.Final(results, err) {
 				break
 			}
@@ -247,15 +274,27 @@ func (b *broker) putOneWay(ctx context.Context, t route.Topic, queueID int32, ba
 	return err
 }
 
-func timed(m *node.Message) (is bool) {
-	record.EachProperty(m.Properties, func(name, _ []byte) bool {
+// wishes is what the properties of a message ask of the proxy.
+type wishes struct {
+	timed, half, priority bool
+	replyTo               string
+}
+
+func wishesOf(m *node.Message) (w wishes) {
+	record.EachProperty(m.Properties, func(name, value []byte) bool {
 		switch string(name) {
 		case record.PropertyTimerDeliverMs, record.PropertyTimerDelayMs, record.PropertyTimerDelaySec:
-			is = true
+			w.timed = true
+		case record.PropertyTransactionMessage:
+			w.half = strings.EqualFold(string(value), "true")
+		case rocketmq.PropertyPriority:
+			w.priority = true
+		case propReplyTo:
+			w.replyTo = string(value)
 		}
-		return !is
+		return true
 	})
-	return is
+	return w
 }
 
 // destination returns the topic and the queue of a send. The topic is also returned with a refusal.
@@ -309,8 +348,11 @@ func (s *Server) createTopic(ctx context.Context, b *broker, t route.Topic, topi
 
 // put stores a batch. A delay level above the storage's highest becomes that one, as in RocketMQ.
 func (b *broker) put(ctx context.Context, queueID int32, batch route.Batch, elsewhere bool) ([]*client.Result, error) {
-	began := time.Now()
-	b.sends.length.Add(1)
+	began := batch.Began()
+	if !batch.Started.Unclaimed() { // A send that the reader has started is in the queue already.
+		began = time.Now()
+		b.sends.length.Add(1)
+	}
 	results, err := b.Put(ctx, queueID, batch, elsewhere)
 	b.leaveQueue(began, err == nil && results[0].GetStatus() == client.StatusOK)
 	if e := errdefs.As(err); e != nil && strings.HasSuffix(e.Field, "[DELAY]") && e.Meta["max"] != "" {
@@ -331,59 +373,6 @@ func (s *Server) countSent(results []*client.Result) {
 	if results[0].GetStatus() == client.StatusOK {
 		s.core.Sent.Add(int64(len(results)))
 	}
-}
-
-// maxAnsweredIDs keeps the answer to a batch within a frame. No batch of the default maxMessageSize has more messages.
-const maxAnsweredIDs = 1 << 18
-
-// sent returns the answer to a send.
-func (r *request) sent(b *broker, topic string, results []*client.Result) (answer, error) {
-	first := results[0]
-	a := answer{remark: first.GetReason()}
-	switch first.GetStatus() {
-	case client.StatusOK:
-	case client.StatusFlushDiskTimeout:
-		a.code = flushDiskTimeout
-	case client.StatusFlushSlaveTimeout:
-		a.code = flushSlaveTimeout
-	case client.StatusSlaveNotAvailable:
-		a.code = slaveNotAvailable
-	case client.StatusMessageIllegal:
-		return a, refuse(messageIllegal, "%s", first.GetReason())
-	default:
-		return a, putError(first)
-	}
-	host := r.conn.storeHost(b)
-	ids := make([]string, 0, 1) // on the stack, unless it is a batch
-	for _, result := range results[:min(len(results), maxAnsweredIDs)] {
-		ids = append(ids, record.OffsetMessageID(host, result.GetOffset()))
-	}
-	id := r.uniqueKey() // RocketMQ returns it for every send
-	if first.GetTransactionId() != "" {
-		id = first.GetMessageId()
-	}
-	a.list = []frame.Field{
-		{Name: propRegion, Value: region},
-		{Name: "TRACE_ON", Value: "true"},
-		{Name: "msgId", Value: strings.Join(ids, ",")},
-		{Name: "queueId", Value: itoa(first.GetQueueId())},
-		{Name: "queueOffset", Value: itoa(max(0, first.GetQueueOffset()))},
-		{Name: "transactionId", Value: id},
-	}
-	if id == "" {
-		a.list = a.list[:len(a.list)-1]
-	}
-	if handle := first.GetRecallHandle(); handle != "" {
-		// Clients read the broker group from RocketMQ's form, where the last word is a message id.
-		text := strings.Join([]string{"v1", topic, b.Name, "0", handle}, " ")
-		a.list = append(a.list, frame.Field{Name: "recallHandle", Value: base64.URLEncoding.EncodeToString([]byte(text))})
-	}
-	return a, nil
-}
-
-func putError(r *client.Result) error {
-	return errdefs.New(errdefs.Unavailable, client.StatusName(r.GetStatus()), cmp.Or(r.GetReason(), "the send failed")).
-		WithRemedy("see `tandemctl status`")
 }
 
 // recall removes a timed message that still waits.

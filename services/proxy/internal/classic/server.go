@@ -83,6 +83,7 @@ type Server struct {
 	pacer    grpcx.Pacer
 	resolved sync.Map // the host of an advertised address -> netip.Addr
 
+	accepted  atomic.Uint32 // counts connections
 	sendTimes sendTimes
 	pullTimes sharedContexts                    // see boundedPull
 	successor atomic.Pointer[map[string]string] // see HandOver
@@ -220,7 +221,7 @@ func bounded() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(tracing.Untraced(context.Background()), requestTime)
 }
 
-// handle is the frame of every request: it carries it out, and measures and logs the outcome.
+// handle carries out a request that is no send.
 func (s *Server) handle(k *kind, r *request) (a answer) {
 	var err error
 	if r.pull != nil {
@@ -228,6 +229,11 @@ func (s *Server) handle(k *kind, r *request) (a answer) {
 	} else {
 		a, err = s.begin(k, r)
 	}
+	return s.report(k, r, a, err)
+}
+
+// report measures and logs the outcome of a request, and returns its answer.
+func (s *Server) report(k *kind, r *request, a answer, err error) answer {
 	switch {
 	case err == nil:
 	case errors.Is(err, errParked):
@@ -248,11 +254,8 @@ func (s *Server) handle(k *kind, r *request) (a answer) {
 // begin gives a request its context, and carries it out.
 func (s *Server) begin(k *kind, r *request) (answer, error) {
 	r.began = time.Now()
-	ctx, cancel := s.boundedFor(r, r.began)
+	ctx, cancel := s.boundedFor(r)
 	defer cancel()
-	if s.o.Tracer != nil && r.sends() {
-		return s.tracedSend(ctx, k, r)
-	}
 	return s.carryOut(ctx, k, r)
 }
 

@@ -69,15 +69,15 @@ func producerRequests() []kind {
 			right: anAccount, about: "remove a client from a group",
 		},
 		{
-			code: sendWithLongNames, name: "SEND_MESSAGE", handle: (*Server).timedSend, failure: sendCode,
+			code: sendWithLongNames, name: "SEND_MESSAGE", handle: (*Server).readSend, failure: sendCode,
 			right: aSender, about: "send a message",
 		},
 		{
-			code: sendWithShortNames, name: "SEND_MESSAGE_V2", handle: (*Server).timedSend, failure: sendCode,
+			code: sendWithShortNames, name: "SEND_MESSAGE_V2", handle: (*Server).readSend, failure: sendCode,
 			right: aSender, about: "send a message",
 		},
 		{
-			code: sendBatch, name: "SEND_BATCH_MESSAGE", handle: (*Server).timedSend, failure: sendCode,
+			code: sendBatch, name: "SEND_BATCH_MESSAGE", handle: (*Server).readSend, failure: sendCode,
 			right: aSender, about: "send a batch",
 		},
 		{

@@ -12,22 +12,35 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/tracing"
-	"github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/internal/sendgroup"
 )
 
 var serverSpan = []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindServer)}
 
-// tracedSend carries out a send within a span, which begins a trace or goes on with the application's trace.
-func (s *Server) tracedSend(ctx context.Context, k *kind, r *request) (answer, error) {
-	if properties := r.firstProperties(); strings.Contains(properties, record.PropertyTraceParent) {
-		ctx = propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier(node.DecodeProperties([]byte(properties))))
+// startSpan begins a trace for a send, or goes on with the application's trace.
+func (x *sending) startSpan(ctx context.Context) context.Context {
+	tracer := x.conn.s.o.Tracer
+	if tracer == nil {
+		return ctx
 	}
-	ctx, span := s.o.Tracer.Start(ctx, "SendMessage", serverSpan...)
+	if properties := x.firstProperties(); strings.Contains(properties, record.PropertyTraceParent) {
+		carrier := propagation.MapCarrier(sendgroup.DecodeProperties([]byte(properties)))
+		ctx = propagation.TraceContext{}.Extract(ctx, carrier)
+	}
+	ctx, span := tracer.Start(ctx, "SendMessage", serverSpan...)
+	if span.IsRecording() {
+		x.span = span
+	}
+	return ctx
+}
+
+// endSpan ends the span of a recorded send with its outcome.
+func (x *sending) endSpan(a answer, err error) {
+	r, span := x.request, x.span
+	if span == nil {
+		return
+	}
 	defer span.End()
-	a, err := s.carryOut(ctx, k, r)
-	if !span.IsRecording() {
-		return a, err
-	}
 	span.SetAttributes(attribute.String("messaging.system", "rocketmq"),
 		attribute.String("messaging.operation.name", "send"), attribute.String("messaging.operation.type", "send"),
 		attribute.String("messaging.destination.name", fmt.Sprintf("%.127s", r.Field(r.sendNames().topic))),
@@ -39,7 +52,6 @@ func (s *Server) tracedSend(ctx context.Context, k *kind, r *request) (answer, e
 	case a.code != success:
 		tracing.Fail(span, a.code.String(), a.remark)
 	}
-	return a, err
 }
 
 // firstProperties returns the properties of a send's first message, or "" if they are malformed or too long.

@@ -17,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/internal/sendgroup"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -167,7 +168,7 @@ func (s *Server) resumeCheck(ctx context.Context, r *request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	half := node.MessageOf(&client.Message{
+	half := sendgroup.MessageOf(&client.Message{
 		Topic: topic, Body: m.GetBody(), Properties: props, Flag: m.GetFlag(), SysFlag: m.GetSysFlag() & bodyFlags,
 		BornTimestamp: m.GetBornTimestamp(), BornHost: stored.GetBornHost(),
 	})

@@ -63,13 +63,20 @@ func (b *Broker) EnsureTopic(ctx context.Context, name string, queues int32) err
 // lastTryTime is what a put gets at a broker group that is known to have no master, in case one has just come.
 const lastTryTime = 250 * time.Millisecond
 
+// Prepare makes first the first try of Put, and reports whether it has. The caller then starts that try by Node.Start,
+// and calls Put when it has ended.
+func (b *Broker) Prepare(ctx context.Context, queue int32, batch *Batch, first *node.Try) bool {
+	batch.Begin()
+	if put := batch.put(batch.retries(), queue); b.Node.Prepare(ctx, &put, first) {
+		batch.Started = first
+	}
+	return batch.Started != nil
+}
+
 // Put stores a batch in a queue of the group. It waits for a master, unless the group is Gone, or is Down and the
 // sender can go elsewhere.
 func (b *Broker) Put(ctx context.Context, queue int32, batch Batch, elsewhere bool) ([]*client.Result, error) {
-	retries := node.EvenIfUnknown
-	if batch.Timed {
-		retries = node.WhileNotStored
-	}
+	retries := batch.retries()
 	if b.Down() && (elsewhere || b.Gone()) {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, lastTryTime)

@@ -64,13 +64,12 @@ type Broker struct {
 	// Coordinator knows the members and the positions of consumer groups.
 	Coordinator *coordinator.Client
 
-	storage   *client.Client
-	tables    *config.Client
-	inProcess node.InProcessAppender
-	topics    cache[config.Topic]
-	newest    atomic.Pointer[config.Version] // of the topics, as a master has last answered
-	groups    cache[config.Group]
-	started   sync.Map // a keptStart for each subscription that has started here
+	storage *client.Client
+	tables  *config.Client
+	topics  cache[config.Topic]
+	newest  atomic.Pointer[config.Version] // of the topics, as a master has last answered
+	groups  cache[config.Group]
+	started sync.Map // a keptStart for each subscription that has started here
 
 	nodes    Addresses
 	roster   *roster.Roster // of all its clients
@@ -204,12 +203,12 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 	b := &Broker{
 		Name: a.Name, Coordinator: groups, storage: storage, tables: tables, nodes: a, roster: r,
 		Producer: storage.Producer(client.ProducerOptions{}),
-		Node:     node.Node{Appender: node.AppendOverGRPC(storage), Consumer: node.NewConsumer(c.o.Network, groups)},
-		groups:   cache[config.Group]{fetch: tables.Groups().Get, spawn: c.spawn},
+		Node: node.Node{
+			Appender: node.NewAppender(c.o.Network, storage), Consumer: node.NewConsumer(c.o.Network, groups),
+		},
+		groups: cache[config.Group]{fetch: tables.Groups().Get, spawn: c.spawn},
 	}
 	b.topics.fetch, b.topics.spawn = b.fetchTopic, c.spawn
-	b.inProcess.Else, b.inProcess.Refusal, b.inProcess.Network = b.Node.Appender, r.Refusal, c.o.Network
-	b.Node.Appender = &b.inProcess
 	return b, nil
 }
 
@@ -217,6 +216,7 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 func (c *Cluster) Close() (err error) {
 	c.stop()
 	for _, b := range c.brokers {
+		b.Node.Close()
 		err = errors.Join(err, b.Coordinator.Close(), b.storage.Close(), b.tables.Close())
 	}
 	return errors.Join(err, c.conns.storages.Close(), c.conns.configSyncs.Close())

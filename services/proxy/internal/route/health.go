@@ -114,7 +114,7 @@ func (c *Cluster) pollMaster(ctx context.Context, b *Broker, log *slog.Logger) {
 			log.Warn("the broker group has no writable master", slog.Any("error", err))
 			return
 		}
-		b.inProcess.SetMaster(master)
+		b.Node.SetMaster(master)
 		c.reached.Store(true)
 		log.Info("master found", slog.String("address", master))
 	})

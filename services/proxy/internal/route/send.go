@@ -29,6 +29,9 @@ type Batch struct {
 	Listed   bool // see node.Put
 	// Turn keeps the batch behind earlier ones of its sender; nil: it has no order.
 	Turn *turn.Turn
+	// Lane and Started are as in node.Put.
+	Lane    uint32
+	Started *node.Try
 	// Key orders the messages with all others of that key; empty: no order.
 	Key string
 	// Priority chooses the queue within a broker group, if the batch has one.
@@ -39,6 +42,21 @@ type Batch struct {
 	Timed, Half bool
 	// Tries is for a caller that puts the batch more than once.
 	node.Tries
+}
+
+func (batch *Batch) put(retries node.Retries, queue int32) node.Put {
+	return node.Put{
+		Messages: batch.Messages, Listed: batch.Listed, Queue: queue, Retries: retries, Turn: batch.Turn,
+		Lane: batch.Lane, Started: batch.Started, Tries: batch.Tries,
+	}
+}
+
+// retries returns how a put that waits for a master is repeated.
+func (batch *Batch) retries() node.Retries {
+	if batch.Timed {
+		return node.WhileNotStored
+	}
+	return node.EvenIfUnknown
 }
 
 // Send stores a batch and returns the broker group that answered last, with a result for each message.
@@ -66,7 +84,9 @@ func (c *Cluster) Send(ctx context.Context, t Topic, batch Batch) (*Broker, []*c
 		return nil, nil, errNotWritable.With("topic", t.Name).
 			WithRemedy("permit it: `tandemctl topic update %s --perm rw`", t.Name)
 	}
+	batch.Lane = rand.Uint32()
 	if batch.Key != "" {
+		batch.Lane = uint32(xxhash.Sum64String(batch.Key))
 		share, queue := nth(t.Shares, rocketmq.KeyQueue(batch.Key, queues(t.Shares)))
 		results, err := share.Put(ctx, queue, batch, false)
 		return share.Broker, results, err
@@ -185,10 +205,7 @@ func (b *Broker) put(
 	ctx context.Context, retries node.Retries, queue int32, batch Batch,
 ) (results []*client.Result, err error) {
 	for range newTopicTries {
-		results, err = b.Node.Append(ctx, node.Put{
-			Messages: batch.Messages, Listed: batch.Listed, Queue: queue, Retries: retries, Turn: batch.Turn,
-			Tries: batch.Tries,
-		})
+		results, err = b.Node.Append(ctx, batch.put(retries, queue))
 		if err == nil || errdefs.ReasonOf(err) != ErrNoTopic.Reason || !backoff.Sleep(ctx, newTopicPause) {
 			break
 		}

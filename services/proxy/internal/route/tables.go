@@ -166,19 +166,7 @@ func (c *Cluster) findFor(ctx context.Context, name string, f freshness, only *B
 		if awaited != nil {
 			e = awaited[i]
 		}
-		if !e.fresh() || b.Leaderless() {
-			t.doubtful, unknown = append(t.doubtful, b), append(unknown, e.unknown())
-		}
-		if e.stale {
-			t.stale = append(t.stale, b)
-		}
-		if name == rocketmq.TopicTransactionCheckMax { // the storage writes to it without an entry in the table
-			e.value = &config.Topic{Name: name, ReadQueues: 1, WriteQueues: 1, Perm: new(int32(permRead))}
-		}
-		if e.value != nil {
-			t.Shares = append(t.Shares, shareOf(b, e.value, e.closed.forTopic(name)))
-			t.Type = cmp.Or(t.Type, typeOf(e.value))
-		}
+		unknown = t.take(b, e, unknown)
 	}
 	t.takeNotes(unknown)
 	switch {
@@ -200,6 +188,39 @@ func (c *Cluster) findFor(ctx context.Context, name string, f freshness, only *B
 	}
 	return t, ErrNoTopic.With("topic", name).
 		WithRemedy("create it: `tandemctl topic create %s`; or set autoCreateTopicEnable of the proxy", name)
+}
+
+// CachedTopicAt returns what TopicAt would, and true, if that needs no wait.
+func (c *Cluster) CachedTopicAt(only *Broker, name string) (Topic, bool) {
+	t := Topic{Name: name, Shares: make([]Share, 0, len(c.brokers))}
+	var unknown []error
+	for _, b := range c.brokers {
+		e, ok := b.findCached(name, c.atFor(b, recent, only))
+		if !ok {
+			return Topic{}, false
+		}
+		unknown = t.take(b, e, unknown)
+	}
+	t.takeNotes(unknown)
+	return t, len(t.Shares) > 0
+}
+
+// take adds what a broker group has of the topic. It appends to unknown for each of t.doubtful.
+func (t *Topic) take(b *Broker, e finding, unknown []error) []error {
+	if !e.fresh() || b.Leaderless() {
+		t.doubtful, unknown = append(t.doubtful, b), append(unknown, e.unknown())
+	}
+	if e.stale {
+		t.stale = append(t.stale, b)
+	}
+	if t.Name == rocketmq.TopicTransactionCheckMax { // the storage writes to it without an entry in the table
+		e.value = &config.Topic{Name: t.Name, ReadQueues: 1, WriteQueues: 1, Perm: new(int32(permRead))}
+	}
+	if e.value != nil {
+		t.Shares = append(t.Shares, shareOf(b, e.value, e.closed.forTopic(t.Name)))
+		t.Type = cmp.Or(t.Type, typeOf(e.value))
+	}
+	return unknown
 }
 
 // at lowers what is asked of a broker group that is down while others serve.

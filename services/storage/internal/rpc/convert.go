@@ -146,13 +146,18 @@ func resultsOf(rs []store.Result) []*storagev1.PutResult {
 }
 
 func setResult(out *storagev1.PutResult, r *store.Result) {
-	out.Status, out.Offset, out.Size = storagev1.PutStatus(r.Status), r.Offset, r.Size
-	out.QueueId, out.QueueOffset = r.QueueID, r.QueueOffset
-	out.MessageId, out.StoreTimestamp = r.MessageID, r.StoreTimestamp
-	out.AckedSlaves, out.FlushedSlaves = int32(r.Acked), int32(r.Flushed)
+	setProxyResult(out, r)
+	out.StoreTimestamp = r.StoreTimestamp
 	if r.Offset >= 0 {
 		out.OffsetMessageId = record.OffsetMessageID(r.StoreHost, r.Offset)
 	}
+}
+
+// setProxyResult sets the fields that a sendgroup.Outcome has.
+func setProxyResult(out *storagev1.PutResult, r *store.Result) {
+	out.Status, out.Offset, out.Size = storagev1.PutStatus(r.Status), r.Offset, r.Size
+	out.QueueId, out.QueueOffset = r.QueueID, r.QueueOffset
+	out.MessageId, out.AckedSlaves, out.FlushedSlaves = r.MessageID, int32(r.Acked), int32(r.Flushed)
 	if e := r.Waits; e != nil && e.Queue == waiting.Halves {
 		out.TransactionId = e.Handle()
 	} else if e != nil && e.Queue == waiting.Timers {

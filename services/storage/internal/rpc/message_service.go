@@ -32,6 +32,7 @@ type Store interface {
 	Begin(ctx context.Context, m *store.Message, w store.Wait) (store.Pending, error)
 	Finish(ctx context.Context, p *store.Pending) (store.Result, error)
 	BeginBatch(ctx context.Context, ms []store.Message, w store.Wait) (store.Pending, error)
+	BeginGroup(puts []*store.Put)
 	// SlaveTimeout is the longest wait for slaves of a put that asks for none.
 	SlaveTimeout() time.Duration
 	Reader

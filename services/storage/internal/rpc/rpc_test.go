@@ -25,7 +25,7 @@ import (
 
 // recorder is a store that remembers what it is asked and answers by plan.
 type recorder struct {
-	rpc.Lite
+	rpc.Store
 	begun  []store.Message
 	waits  []store.Wait
 	gets   []store.Get

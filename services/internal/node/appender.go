@@ -1,0 +1,179 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+	"golang.org/x/sync/semaphore"
+
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/network"
+	"github.com/tandemlog/tandem/pkg/packedbatch"
+	"github.com/tandemlog/tandem/services/internal/sendgroup"
+)
+
+// ErrReplaced says that another master was found while the storage of this process had a put.
+var ErrReplaced = errdefs.New(errdefs.Unavailable, grpcx.ReasonUnreachable,
+	grpcx.UnreachableText+"the node has not confirmed the put, and another node is master")
+
+const (
+	// coresPerLane divides the work: a lane encodes on one core, and more lanes make smaller groups.
+	coresPerLane = 4
+	// largeLane carries the puts that would hold up the others.
+	largeLane = -1
+	// olderTime is how long a storage that takes no groups is not asked again. It may be upgraded meanwhile.
+	olderTime = 10 * time.Second
+)
+
+// Appender stores messages at the master of a broker group. Its methods may be called concurrently.
+type Appender struct {
+	storages client.Carrier
+	network  *network.Network
+	lanes    uint32
+	large    *semaphore.Weighted // is the room for large batches.
+
+	mu     sync.Mutex
+	master string // is the address of SetMaster.
+	links  map[linkKey]*link
+	closed bool
+}
+
+type linkKey struct {
+	addr  string
+	local sendgroup.Storage // is nil if the node is reached over gRPC.
+	lane  int
+}
+
+// NewAppender returns the Appender for the storages of a client, in the process that has the network.
+func NewAppender(n *network.Network, c *client.Client) *Appender {
+	return &Appender{
+		storages: c.Carrier(), network: n, lanes: uint32(max(runtime.GOMAXPROCS(0)/coresPerLane, 1)),
+		large: semaphore.NewWeighted(packedbatch.Room), links: map[linkKey]*link{},
+	}
+}
+
+// SetMaster notes the address at which the master has been found. The storage of this process is called without
+// gRPC only while it is that master. The puts that it still has then leave it, as its disk may hang.
+func (a *Appender) SetMaster(addr string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.master = addr
+	a.storages.SetMaster(addr)
+	for key, l := range a.links {
+		if key.local != nil && key.addr != addr {
+			l.cancel(ErrReplaced)
+			delete(a.links, key)
+		}
+	}
+}
+
+// Close fails the puts that are under way, and all later ones.
+func (a *Appender) Close() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.closed = true
+	for _, l := range a.links {
+		l.cancel(client.ErrClosed)
+	}
+}
+
+// link returns a lane's link to the node that is taken for the master. It does not wait for a connection.
+func (a *Appender) link(lane int) (*link, error) {
+	addr, err := a.storages.Master()
+	if err != nil {
+		return nil, err
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.closed {
+		return nil, client.ErrClosed
+	}
+	key := linkKey{addr: addr, lane: lane}
+	if addr == a.master {
+		key.local = storageAt(a.network, addr)
+	}
+	if l := a.links[key]; l != nil {
+		if at, err := l.closure(); err == nil || errors.Is(err, errNoGroups) && time.Since(at) < olderTime {
+			return l, nil
+		}
+	}
+	l := openLink(addr, func(ctx context.Context, l *link) error {
+		if key.local != nil {
+			return l.runInProcess(ctx, key.local)
+		}
+		return l.runOverGRPC(ctx, a.storages)
+	})
+	a.links[key] = l
+	return l, nil
+}
+
+// Start begins the first tries of one sender's puts together, and never waits. The Sender learns of the end of each
+// try, perhaps before Start returns. It then passes the try to Append, as Put.Started. The list is not kept.
+func (a *Appender) Start(lane uint32, from Sender, tries []*Try) {
+	for _, t := range tries {
+		t.sender = from
+	}
+	if l, err := a.link(int(lane % a.lanes)); err == nil {
+		tries = l.add(tries)
+	}
+	for _, t := range tries {
+		t.err = errNotQueued
+	}
+	report(tries)
+}
+
+// Prepare makes t the first try of a put, for Start. It reports false for a large put, which only Append takes. The
+// context must have a deadline.
+func (a *Appender) Prepare(ctx context.Context, p *Put, t *Try) bool {
+	if p.large() {
+		return false
+	}
+	ctx, t.putSpan = a.begin(ctx, p)
+	t.prepare(ctx, p)
+	return true
+}
+
+// begin gives a put what all of its tries have in common. The span is nil unless the trace is recorded.
+func (a *Appender) begin(ctx context.Context, p *Put) (_ context.Context, span trace.Span) {
+	if p.Retries == EvenIfUnknown {
+		p.Begin()
+		p.addMissingIDs()
+	}
+	if trace.SpanFromContext(ctx).IsRecording() {
+		ctx, span = a.storages.StartSpan(ctx, p.Messages[0].Topic, len(p.Messages))
+		p.addTrace(ctx)
+	}
+	return ctx, span
+}
+
+// Append returns a result for each message when it is as safe as the master is set up to make it. After an error
+// nothing is stored, unless the error is client.ErrOutcomeUnknown. It returns when ctx ends, whatever the disk does. It
+// does not wait if the put was started, and that try is Confirmed.
+func (a *Appender) Append(ctx context.Context, p Put) (results []*client.Result, err error) {
+	var span trace.Span
+	first := p.Started
+	if first.Unclaimed() {
+		first.claimed, span, p.Messages = true, first.putSpan, first.send.Messages
+		if span != nil {
+			ctx = trace.ContextWithSpan(ctx, span)
+		}
+	} else {
+		first = nil
+		ctx, span = a.begin(ctx, &p)
+	}
+	if first != nil && first.Confirmed() {
+		results = first.results
+	} else {
+		results, err = (&delivery{Appender: a, put: p}).run(ctx, first)
+	}
+	if span != nil {
+		a.storages.EndSpan(span, p.Messages[0].Proto(), results, err)
+	}
+	return results, err
+}

@@ -1,0 +1,215 @@
+package node
+
+import (
+	"context"
+	"maps"
+	"runtime"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/internal/sendgroup"
+)
+
+const (
+	// groupBytes bounds a group of several sends, so that its bytes stay in the CPU's cache.
+	groupBytes = 256 << 10
+	// sweepEvery is how often a link looks for tries whose context has ended. That spares each try a timer.
+	sweepEvery = 20 * time.Millisecond
+)
+
+var errWrongAnswer = errdefs.New(errdefs.Internal, "SEND_ANSWER_MALFORMED", "the storage's answer is malformed").
+	WithRemedy("check that `storages` of the proxy names only Tandem's storages")
+
+// link is one session at one storage. Tries gather in its queue while its goroutine is busy with the last group. A disk
+// that hangs holds only that goroutine. The queue is bounded by the memory that the proxy grants its requests.
+type link struct {
+	addr   string
+	cancel context.CancelCauseFunc // fails all of its tries with the cause.
+	wake   chan struct{}           // has the capacity 1.
+
+	mu       sync.Mutex
+	last     uint64 // is the number of the last try.
+	queue    []*Try
+	sent     map[uint64]*Try
+	sweeping bool
+	closed   error // says why it takes no more tries.
+	closedAt time.Time
+}
+
+// openLink returns a link whose goroutine is run. The link ends with the error of run.
+func openLink(addr string, run func(context.Context, *link) error) *link {
+	ctx, cancel := context.WithCancelCause(tracing.Untraced(context.Background()))
+	l := &link{addr: addr, cancel: cancel, wake: make(chan struct{}, 1), sent: map[uint64]*Try{}}
+	context.AfterFunc(ctx, func() { l.fail(context.Cause(ctx)) })
+	go func() { cancel(run(ctx, l)) }()
+	return l
+}
+
+// add queues the tries whose turn it is, and returns the others.
+func (l *link) add(tries []*Try) (others []*Try) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed != nil {
+		return tries
+	}
+	for _, t := range tries {
+		after, joined := t.turn.Join(l.addr, l, l.last+1)
+		if !joined {
+			others = append(others, t)
+			continue
+		}
+		l.last++
+		t.queuedAt(l.addr, l.last, after)
+		l.queue = append(l.queue, t)
+	}
+	if !l.sweeping {
+		l.sweeping = true
+		time.AfterFunc(sweepEvery, l.sweep)
+	}
+	l.nudge()
+	return others
+}
+
+func (l *link) nudge() {
+	select {
+	case l.wake <- struct{}{}:
+	default:
+	}
+}
+
+// eachGroup passes on the queued tries, with an estimate of their bytes, until the link is closed or carry fails.
+func (l *link) eachGroup(carry func(group []*sendgroup.Send, size int) error) error {
+	var group []*sendgroup.Send
+	for {
+		<-l.wake
+		l.mu.Lock()
+		closed, busy := l.closed, len(l.sent) > 0 || len(group) > 1
+		l.mu.Unlock()
+		if closed != nil {
+			return closed
+		}
+		if busy { // The readers of other connections that are ready to run add their sends first.
+			runtime.Gosched()
+		}
+		var size int
+		if group, size = l.takeGroup(group[:0]); len(group) == 0 {
+			continue
+		}
+		if err := carry(group, size); err != nil {
+			return err
+		}
+		clear(group)
+	}
+}
+
+// takeGroup moves the first tries of the queue into an empty group.
+func (l *link) takeGroup(group []*sendgroup.Send) (_ []*sendgroup.Send, size int) {
+	var expired []*Try
+	messages := 0
+	l.mu.Lock()
+	for _, t := range l.queue {
+		if t.expire() {
+			expired = append(expired, t)
+			continue
+		}
+		messages += len(t.send.Messages)
+		if len(group) > 0 && (size+t.size > groupBytes || messages > sendgroup.MaxMessages) {
+			l.nudge()
+			break
+		}
+		t.left, l.sent[t.send.Number] = true, t
+		group, size = append(group, &t.send), size+t.size
+	}
+	l.queue = slices.Delete(l.queue, 0, len(group)+len(expired))
+	l.mu.Unlock()
+	report(expired)
+	return group, size
+}
+
+// answer ends the tries that the storage has answered, unless they have expired.
+func (l *link) answer(outcomes []sendgroup.Outcome) {
+	ended := make([]*Try, 0, len(outcomes))
+	l.mu.Lock()
+	for _, o := range outcomes {
+		t := l.sent[o.Number]
+		if t == nil {
+			continue
+		}
+		delete(l.sent, o.Number)
+		if t.results, t.err = o.Results, o.Err; o.Err == nil && len(o.Results) != len(t.send.Messages) {
+			t.err = errWrongAnswer
+		}
+		ended = append(ended, t)
+	}
+	l.mu.Unlock()
+	report(ended)
+}
+
+// sweep ends the tries that have expired.
+func (l *link) sweep() {
+	var ended []*Try
+	expires := func(t *Try) bool {
+		if !t.expire() {
+			return false
+		}
+		ended = append(ended, t)
+		return true
+	}
+	l.mu.Lock()
+	maps.DeleteFunc(l.sent, func(_ uint64, t *Try) bool { return expires(t) })
+	l.queue = slices.DeleteFunc(l.queue, expires)
+	if l.sweeping = len(l.sent)+len(l.queue) > 0; l.sweeping {
+		time.AfterFunc(sweepEvery, l.sweep)
+	}
+	l.mu.Unlock()
+	report(ended)
+}
+
+// closure returns since when and why the link takes no tries, or nil.
+func (l *link) closure() (time.Time, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.closedAt, l.closed
+}
+
+// close takes no more tries, and fails those that have not left. The others still get their answers.
+func (l *link) close(cause error) {
+	l.mu.Lock()
+	ended := l.queue
+	l.queue, l.closed, l.closedAt = nil, cause, time.Now()
+	l.mu.Unlock()
+	l.nudge()
+	for _, t := range ended {
+		t.err = cause
+	}
+	report(ended)
+}
+
+// fail is close for all tries. The outcome of those that have left is unknown, whatever the cause says.
+func (l *link) fail(cause error) {
+	l.close(cause)
+	l.mu.Lock()
+	ended := slices.Collect(maps.Values(l.sent))
+	clear(l.sent)
+	l.mu.Unlock()
+	for _, t := range ended {
+		t.err, t.lost = cause, true
+	}
+	report(ended)
+}
+
+// runInProcess hands the groups to the storage of this process.
+func (l *link) runInProcess(ctx context.Context, storage sendgroup.Storage) error {
+	session := storage.OpenSession(ctx, func(outcomes []sendgroup.Outcome) {
+		if ctx.Err() == nil { // Otherwise the cause says more than the waits that it has ended.
+			l.answer(outcomes)
+		}
+	})
+	return l.eachGroup(func(group []*sendgroup.Send, _ int) error {
+		session.Append(group)
+		return nil
+	})
+}

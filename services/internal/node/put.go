@@ -1,0 +1,122 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"go.opentelemetry.io/otel/propagation"
+
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/turn"
+	"github.com/tandemlog/tandem/services/internal/sendgroup"
+)
+
+// Put is messages of one topic that are stored side by side, all or none. A storage that hangs may read them after
+// Append has returned, so they must not be changed.
+type Put struct {
+	Messages []Message
+	// Listed says that the client has sent a batch, which may have a single message.
+	Listed bool
+	// Queue follows a route, which may be old.
+	Queue   int32
+	Retries Retries
+	// Turn keeps the put behind earlier ones of its sender; nil: it has no order.
+	Turn *turn.Turn
+	// Lane is any number that is the same for the puts of one sender. It spreads senders over the cores.
+	Lane uint32
+	// Started is the put's first try if Appender.Start has made it, and else nil. Only one Append takes it over.
+	Started *Try
+	Tries
+}
+
+// IsBatch reports whether the put is stored as a batch, in which no message waits.
+func (p *Put) IsBatch() bool { return p.Listed || len(p.Messages) > 1 }
+
+// size estimates the bytes of the put in a group.
+func (p *Put) size() int {
+	const eachPut, eachMessage = 128, 24
+	size := eachPut + len(p.Messages[0].Topic)
+	for i := range p.Messages {
+		size += eachMessage + len(p.Messages[i].Body) + len(p.Messages[i].Properties)
+	}
+	return size
+}
+
+// large reports whether the put is more than a group.
+func (p *Put) large() bool { return len(p.Messages) > sendgroup.MaxMessages || p.size() > groupBytes }
+
+// addMissingIDs sees that all copies of a message have the same UNIQ_KEY. The messages of a very large batch get theirs
+// from the storage, as a request has no room for them.
+func (p *Put) addMissingIDs() {
+	if len(p.Messages) > sendgroup.MaxMessages {
+		return
+	}
+	for i, copied := 0, false; i < len(p.Messages); i++ {
+		if _, has := record.FindProperty(p.Messages[i].Properties, record.PropertyUniqueKey); has {
+			continue
+		}
+		if !copied {
+			p.Messages, copied = slices.Clone(p.Messages), true
+		}
+		id := record.AppendProperty(nil, record.PropertyUniqueKey, fmt.Sprintf("%016X%016X", rand.Uint64(), rand.Uint64()))
+		p.Messages[i].Properties = record.AppendProperties(slices.Clip(p.Messages[i].Properties), id)
+	}
+}
+
+// addTrace names the span of ctx in the messages, where slaves and consumers find it.
+func (p *Put) addTrace(ctx context.Context) {
+	p.Messages = slices.Clone(p.Messages)
+	for i := range min(len(p.Messages), sendgroup.MaxMessages) {
+		if m := &p.Messages[i]; len(m.Properties) <= record.MaxTracedProperties {
+			props := sendgroup.DecodeProperties(m.Properties)
+			propagation.TraceContext{}.Inject(ctx, propagation.MapCarrier(props))
+			m.Properties = sendgroup.EncodeProperties(props)
+		}
+	}
+}
+
+// Tries is what all tries of a put have in common, so that a broker group stores it once. The zero value is for a put
+// that is not repeated.
+type Tries struct {
+	id       uint64 // of the first message; the others follow
+	began    time.Time
+	repeated bool // an earlier try may be stored
+}
+
+// Begin is called before each try. The first call gives the put its id.
+func (t *Tries) Begin() {
+	if t.id == 0 {
+		t.id, t.began = record.NewPutID(), time.Now()
+	}
+}
+
+// Began returns when Begin was first called.
+func (t *Tries) Began() time.Time { return t.began }
+
+// End is called with the outcome of a try that another one follows.
+func (t *Tries) End(results []*client.Result, err error) {
+	if errors.Is(err, client.ErrOutcomeUnknown) || err == nil && client.Stored(results[0].GetStatus()) {
+		t.repeated = t.id != 0
+	}
+}
+
+// Retries says when a put is tried again.
+type Retries uint8
+
+// Values of Retries.
+const (
+	// WhileNotStored waits for a master, and stores the messages at most once.
+	WhileNotStored Retries = iota
+	// EvenIfUnknown also sends again what may be stored. Only a master of release 3 or older then stores it twice.
+	EvenIfUnknown
+	// Never fails at once without a master.
+	Never
+)
+
+// Message is what a producer has sent.
+type Message = sendgroup.Message

@@ -1,0 +1,105 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/grpc/status"
+
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/pkg/turn"
+	"github.com/tandemlog/tandem/services/internal/sendgroup"
+)
+
+// Outcomes of a try that never leave this package.
+var (
+	errNotQueued = errors.New("the put has to wait for its turn, or for another link")
+	errNoGroups  = errors.New("the storage takes no groups from this proxy")
+)
+
+// Try is one try of a put at one node. It belongs to its link until the Sender gets it back.
+type Try struct {
+	// Owner is for the caller of Start.
+	Owner any
+
+	ctx    context.Context //nolint:containedctx // No goroutine waits for a try.
+	send   sendgroup.Send
+	size   int // estimates its bytes in a group.
+	turn   *turn.Turn
+	sender Sender
+	// The spans are nil unless the trace is recorded.
+	span, putSpan trace.Span
+	claimed       bool // Append has taken it over.
+
+	addr    string
+	left    bool // It may have reached the storage.
+	lost    bool // Its link has ended without an answer to it.
+	results []*client.Result
+	err     error
+}
+
+// Sender is who has started tries. It must be comparable.
+type Sender interface {
+	// Tried takes tries that have ended. It must not wait, or keep the list.
+	Tried(tries []*Try)
+}
+
+// waiter is the Sender of a single try.
+type waiter chan struct{}
+
+func (w waiter) Tried([]*Try) { close(w) }
+
+// Confirmed reports whether a try has ended with PUT_OK. The storage then no longer reads its messages.
+func (t *Try) Confirmed() bool { return t.err == nil && t.results[0].GetStatus() == client.StatusOK }
+
+// Unclaimed reports whether t is a started try that has not been passed to Append yet. It may be nil.
+func (t *Try) Unclaimed() bool { return t != nil && !t.claimed }
+
+func (t *Try) prepare(ctx context.Context, p *Put) {
+	t.ctx, t.turn, t.size = ctx, p.Turn, p.size()
+	t.send = sendgroup.Send{Messages: p.Messages, Batch: p.IsBatch(), Queue: p.Queue, PutID: p.id}
+	t.send.Deadline, _ = ctx.Deadline()
+	if p.repeated {
+		t.send.FirstTry, t.send.Age = p.began.UnixMilli(), time.Since(p.began).Milliseconds()
+	}
+}
+
+// queuedAt notes that a link has taken the try.
+func (t *Try) queuedAt(addr string, number, after uint64) {
+	t.addr, t.send.Number, t.send.After = addr, number, after
+	if parent := trace.SpanFromContext(t.ctx); parent.IsRecording() {
+		ctx, span := t.send.StartSpan(t.ctx, parent.TracerProvider(), trace.SpanKindClient)
+		span.SetAttributes(tracing.Server(addr)...)
+		t.span, t.send.TraceParent = span, tracing.Parent(ctx)
+	}
+}
+
+// expire fails the try if its context has ended, and reports that.
+func (t *Try) expire() bool {
+	err := t.ctx.Err()
+	if err != nil {
+		t.err = asCallError(err)
+	}
+	return err != nil
+}
+
+// asCallError returns the error of a context as a gRPC call would.
+func asCallError(err error) error { return grpcx.FromStatus(status.FromContextError(err).Err()) }
+
+// report gives ended tries back to their senders, neighbours together.
+func report(tries []*Try) {
+	from := 0
+	for i, t := range tries {
+		if t.span != nil {
+			tracing.End(t.span, t.err)
+		}
+		if i+1 == len(tries) || tries[i+1].sender != t.sender {
+			t.sender.Tried(tries[from : i+1])
+			from = i + 1
+		}
+	}
+}

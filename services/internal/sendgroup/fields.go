@@ -1,0 +1,69 @@
+package sendgroup
+
+import (
+	"encoding/binary"
+	"math"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+)
+
+func appendNumbers(b []byte, numbers ...int64) []byte {
+	for _, n := range numbers {
+		b = binary.AppendVarint(b, n)
+	}
+	return b
+}
+
+func appendBytes[T string | []byte](b []byte, value T) []byte {
+	return append(binary.AppendVarint(b, int64(len(value))), value...)
+}
+
+func flagOf(set bool) int64 {
+	if set {
+		return 1
+	}
+	return 0
+}
+
+// fieldReader reads numbers and byte strings. After the first fault, which it notes, it returns the least values.
+type fieldReader struct {
+	data []byte
+	at   int
+	err  error
+}
+
+func (r *fieldReader) more() bool { return r.err == nil && r.at < len(r.data) }
+
+func (r *fieldReader) fail(field string) {
+	if r.err == nil {
+		r.err = errdefs.Invalid(field, "is malformed or out of range at byte %d", r.at).
+			WithRemedy("use MessageService; only Tandem's proxy speaks this format")
+	}
+	r.at = len(r.data)
+}
+
+func (r *fieldReader) number(field string, least, most int64) int64 {
+	n, size := binary.Varint(r.data[r.at:])
+	if size <= 0 || n < least || n > most {
+		r.fail(field)
+		return least
+	}
+	r.at += size
+	return n
+}
+
+func (r *fieldReader) int32(field string) int32 {
+	return int32(r.number(field, math.MinInt32, math.MaxInt32))
+}
+
+func (r *fieldReader) int64(field string) int64 { return r.number(field, math.MinInt64, math.MaxInt64) }
+
+func (r *fieldReader) bytes(field string) []byte {
+	size := int(r.number(field, 0, math.MaxInt32))
+	if size > len(r.data)-r.at {
+		r.fail(field)
+		return nil
+	}
+	r.at += size
+	return r.data[r.at-size : r.at : r.at]
+}

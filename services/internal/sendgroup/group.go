@@ -1,0 +1,83 @@
+package sendgroup
+
+import (
+	"context"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/trace"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/tracing"
+)
+
+// MaxMessages bounds the messages of a group, unless the group is a single batch.
+const MaxMessages = 4096
+
+// ErrNotNext is the outcome of a send that was not stored, because the send that it must follow is not in the log.
+var ErrNotNext = errdefs.New(errdefs.Aborted, "SEND_NOT_NEXT", "the send before this one is not in the log")
+
+// Send is one try to store a message or a batch.
+type Send struct {
+	// Number grows with each send of a session, from 1 on.
+	Number uint64
+	// After is the number of the send that must be in the log before this one, or 0.
+	After uint64
+	// Messages is not empty. All have the topic and the born host of the first.
+	Messages []Message
+	Batch    bool
+	Queue    int32
+	// PutID is the same in all tries. It belongs to the first message, and the others count on from it; 0: none.
+	PutID uint64
+	// If an earlier try may be stored, FirstTry is when the first one began, and Age is how long ago that was, ms.
+	FirstTry, Age int64
+	// Deadline is when the proxy stops waiting for the outcome.
+	Deadline time.Time
+	// TraceParent names the span of this try if its trace is recorded, and else is empty.
+	TraceParent string
+}
+
+// Outcome is the answer to a Send: a result for each message, or an error.
+type Outcome struct {
+	Number uint64
+	// Results lack the store time, the offset message id and the trace id, which no proxy needs.
+	Results []*storagev1.PutResult
+	Err     error
+}
+
+// Session takes the groups of one caller, in their order.
+type Session interface {
+	// Append writes a group to the log, and waits for neither a flush nor slaves. It hangs as long as the disk does, and
+	// keeps nothing of the group. Only one goroutine calls it.
+	Append(group []*Send)
+}
+
+// Storage is the side that has the log.
+type Storage interface {
+	// OpenSession begins a session, whose waits end with ctx. Any goroutine may call answer, which must not keep its list.
+	OpenSession(ctx context.Context, answer func([]Outcome)) Session
+}
+
+// NewResults returns empty results that lie in one piece of memory.
+func NewResults(count int) []*storagev1.PutResult {
+	values, list := make([]storagev1.PutResult, count), make([]*storagev1.PutResult, count)
+	for i := range list {
+		list[i] = &values[i]
+	}
+	return list
+}
+
+// StartSpan starts one side's span of a send. It is named after the released method that does the same, which is what
+// queries and dashboards look for.
+func (s *Send) StartSpan(
+	ctx context.Context, from trace.TracerProvider, side trace.SpanKind,
+) (context.Context, trace.Span) {
+	method := storagev1.MessageService_Put_FullMethodName[1:]
+	if s.Batch {
+		method = storagev1.MessageService_PutBatch_FullMethodName[1:]
+	}
+	return tracing.StartStep(ctx, from.Tracer("github.com/tandemlog/tandem/services/internal/sendgroup"), method,
+		trace.WithSpanKind(side),
+		trace.WithAttributes(attribute.String("rpc.system.name", "grpc"), attribute.String("rpc.method", method)))
+}

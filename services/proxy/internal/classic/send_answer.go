@@ -1,0 +1,100 @@
+package classic
+
+import (
+	"cmp"
+	"encoding/base64"
+	"slices"
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+)
+
+// maxAnsweredIDs keeps the answer to a batch within a frame. No batch of the default maxMessageSize has more messages.
+const maxAnsweredIDs = 1 << 18
+
+var sendOK = storedTemplate(answer{})
+
+// storedTemplate returns the form of the answer to a send that is in the log.
+func storedTemplate(a answer) *frame.Template {
+	return frame.NewTemplate(frame.Command{
+		Code: int32(a.code), Remark: a.remark, Flag: frame.FlagResponse, Language: frame.Java, Version: remoting.Version,
+		List: []frame.Field{{Name: propRegion, Value: region}, {Name: "TRACE_ON", Value: "true"}},
+	}, "msgId", "queueId", "queueOffset", "transactionId", "recallHandle")
+}
+
+// statusOf returns the code and the remark for a send that is in the log, and else an error.
+func statusOf(result *client.Result) (answer, error) {
+	a := answer{remark: result.GetReason()}
+	switch result.GetStatus() {
+	case client.StatusOK:
+	case client.StatusFlushDiskTimeout:
+		a.code = flushDiskTimeout
+	case client.StatusFlushSlaveTimeout:
+		a.code = flushSlaveTimeout
+	case client.StatusSlaveNotAvailable:
+		a.code = slaveNotAvailable
+	case client.StatusMessageIllegal:
+		return a, refuse(messageIllegal, "%s", result.GetReason())
+	default:
+		return a, putError(result)
+	}
+	return a, nil
+}
+
+func putError(r *client.Result) error {
+	return errdefs.New(errdefs.Unavailable, client.StatusName(r.GetStatus()), cmp.Or(r.GetReason(), "the send failed")).
+		WithRemedy("see `tandemctl status`")
+}
+
+// answerStored queues the answer to a send that is in the log, and reports whether the caller must see that write runs.
+func (x *sending) answerStored(a answer) (mustWrite bool) {
+	c, first, template := x.conn, x.results[0], sendOK
+	if a.code != success {
+		template = storedTemplate(a)
+	}
+	host, ids := c.storeHost(x.to), make([]byte, 0, 64) // One id fits on the stack.
+	for i, result := range x.results[:min(len(x.results), maxAnsweredIDs)] {
+		if i == 1 {
+			ids = slices.Grow(ids, len(x.results)*(len(ids)+1))
+		}
+		ids = append(record.AppendOffsetMessageID(ids, host, result.GetOffset()), ',')
+	}
+	id := x.uniqueKey() // RocketMQ returns it for every send.
+	if first.GetTransactionId() != "" {
+		id = first.GetMessageId()
+	}
+	handle := x.recallHandle()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if isClosed(c.closed) || c.leaving.mute {
+		return false
+	}
+	c.out = grown(c.out, headerRoom+len(ids))
+	before := len(*c.out)
+	*c.out = template.Append(*c.out, x.Encoding, x.Opaque, 0, frame.Bytes(ids[:len(ids)-1]),
+		frame.Number(int64(first.GetQueueId())), frame.Number(max(0, first.GetQueueOffset())),
+		textUnlessEmpty(id), textUnlessEmpty(handle))
+	return c.queued(len(*c.out) - before)
+}
+
+func textUnlessEmpty(text string) frame.Value {
+	if text == "" {
+		return frame.Value{}
+	}
+	return frame.Text(text)
+}
+
+// recallHandle returns the handle of a timed message, or "". Clients read the broker group from RocketMQ's form, where
+// the last word is a message id.
+func (x *sending) recallHandle() string {
+	handle := x.results[0].GetRecallHandle()
+	if handle == "" {
+		return ""
+	}
+	text := strings.Join([]string{"v1", x.messages[0].Topic, x.to.Name, "0", handle}, " ")
+	return base64.URLEncoding.EncodeToString([]byte(text))
+}

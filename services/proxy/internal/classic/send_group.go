@@ -1,0 +1,147 @@
+package classic
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// This file decides who carries out the steps of a send. The connection's reader checks all sends of one read, and
+// starts them together. Whoever learns that they are confirmed answers them together. Only a send that has to wait for
+// something else, or that has failed, gets a goroutine. It then reaches the log in a group all the same.
+
+// readerBody bounds the body of a send that the reader checks, bytes. A larger one would hold up other requests.
+const readerBody = 128 << 10
+
+// sendGroup is the sends that a reader has checked and not started yet. Only that reader uses it.
+type sendGroup struct {
+	to    *broker
+	tries []*node.Try
+	topic route.Topic // is the topic of the last send, so that a group looks it up once.
+}
+
+// takeSend begins the work on a send, and does not wait.
+func (c *conn) takeSend(k *kind, r *request, cost int) {
+	r.takeTurn()
+	x := &sending{request: r, cost: cost}
+	r.kind, r.send, r.began = k, x, time.Now()
+	if len(r.body) > readerBody {
+		c.s.workers.run(func() { x.carryOn(x.check, x.locate, x.prepare, x.store) })
+		return
+	}
+	err := x.check()
+	if err == nil && !c.locateAtOnce(x) {
+		c.s.workers.run(func() { x.carryOn(x.locate, x.prepare, x.store) })
+		return
+	}
+	if err == nil {
+		err = x.prepare()
+	}
+	switch {
+	case err != nil:
+		if x.end(err) {
+			go c.writeSoon(true)
+		}
+	case x.to.Prepare(x.ctx, x.queueID, &x.batch, &x.try):
+		x.try.Owner = x
+		x.to.sends.length.Add(1)
+		c.group.tries = append(c.group.tries, &x.try)
+	default:
+		c.s.workers.run(func() { x.carryOn(x.store) })
+	}
+}
+
+// locateAtOnce takes the place of locate if neither that nor prepare would wait or refuse, and reports that.
+func (c *conn) locateAtOnce(x *sending) bool {
+	g, name := &c.group, x.messages[0].Topic
+	if rights.IsCopy(name) || isRetry(name) || x.who.HasQuota() || x.to.Down() {
+		return false
+	}
+	if g.to != x.to {
+		c.startSends()
+		g.to = x.to
+	}
+	if g.topic.Name != name {
+		var cached bool
+		if g.topic, cached = c.s.core.CachedTopicAt(x.to.Broker, name); !cached {
+			return false
+		}
+	}
+	share, there := g.topic.At(x.to.Broker)
+	if !there || x.queueID < 0 || x.queueID >= g.topic.Accepting(share) || doubtsType(g.topic, x.messages) {
+		return false
+	}
+	x.topic = g.topic
+	return true
+}
+
+// startSends starts the sends that the reader has checked. The reader calls it before it waits for anything.
+func (c *conn) startSends() {
+	g := &c.group
+	if len(g.tries) > 0 {
+		g.to.Node.Start(c.lane, c, g.tries)
+		g.tries = slices.Delete(g.tries, 0, len(g.tries))
+	}
+	g.topic = route.Topic{}
+}
+
+// Tried implements node.Sender.
+func (c *conn) Tried(tries []*node.Try) {
+	mustWrite := false
+	for _, try := range tries {
+		x := try.Owner.(*sending) //nolint:errcheck // takeSend has set it.
+		if !try.Confirmed() {
+			c.s.workers.run(func() { x.carryOn(x.store) })
+			continue
+		}
+		mustWrite = x.end(x.store()) || mustWrite
+		releaseBody(x.pooledBody) // After any other outcome, a storage that hangs may still read the body.
+	}
+	if mustWrite {
+		c.flush()
+	}
+}
+
+// carryOn takes the remaining steps of a send in a goroutine that may wait, and answers it.
+func (x *sending) carryOn(steps ...func() error) {
+	var err error
+	for i := 0; i < len(steps) && err == nil; i++ {
+		err = steps[i]()
+	}
+	if c := x.conn; x.end(err) {
+		c.gather()
+		c.write()
+	}
+}
+
+// check is the first step of a send. It checks the right, and reads the request by readSend.
+func (x *sending) check() error {
+	s := x.conn.s
+	x.ctx = x.startSpan(s.boundedSend(x.request))
+	_, err := s.carryOut(x.ctx, x.kind, x.request)
+	return err
+}
+
+// end measures and answers a send, and reports whether the caller must see that write runs.
+func (x *sending) end(err error) (mustWrite bool) {
+	c, r := x.conn, x.request
+	var a answer
+	if err == nil && !r.OneWay() {
+		a, err = statusOf(x.results[0])
+	}
+	if (err != nil || a.code != success) && !r.OneWay() {
+		c.s.sendTimes.fail(r, r.firstTry)
+	}
+	x.endSpan(a, err)
+	a = c.s.report(r.kind, r, a, err)
+	defer c.finish(x.cost, r)
+	defer r.release()
+	r.turn.End()
+	if err != nil || r.OneWay() {
+		return c.answer(r, a)
+	}
+	return x.answerStored(a)
+}

@@ -1,0 +1,125 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"io"
+	"math"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+	"golang.org/x/sync/semaphore"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/packedbatch"
+	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/internal/sendgroup"
+)
+
+// SendOptions are the settings of Sends.
+type SendOptions struct {
+	// MaxRequest is the size of the largest request that the server takes, bytes.
+	MaxRequest int
+	// Tracer makes the spans of recorded sends; nil: there are none.
+	Tracer trace.TracerProvider
+}
+
+// Sends takes the sends of proxies: it implements SendService, and sendgroup.Storage for the proxy of this process. A
+// proxy is a node, with all rights and no quota, as it checks its clients itself.
+type Sends struct {
+	storagev1.UnimplementedSendServiceServer
+
+	o       SendOptions
+	service *Message
+	// Each send counts as a call of one of these methods.
+	put, putBatch *grpcx.Entry
+	appending     *semaphore.Weighted // Each append holds 1, and Run takes all at its end.
+	aside         *semaphore.Weighted // See asideRoom.
+}
+
+// NewSends makes the service.
+func NewSends(service *Message, server *grpcx.Server, o SendOptions) *Sends {
+	return &Sends{
+		o: o, service: service,
+		put:       server.Entry(storagev1.MessageService_Put_FullMethodName),
+		putBatch:  server.Entry(storagev1.MessageService_PutBatch_FullMethodName),
+		appending: semaphore.NewWeighted(math.MaxInt64), aside: semaphore.NewWeighted(asideRoom),
+	}
+}
+
+// Run returns when ctx has ended and no append runs, so that the log can be closed. Later sends are refused.
+func (s *Sends) Run(ctx context.Context) error {
+	<-ctx.Done()
+	return s.appending.Acquire(context.WithoutCancel(ctx), math.MaxInt64)
+}
+
+// OpenSession implements sendgroup.Storage.
+func (s *Sends) OpenSession(ctx context.Context, answer func([]sendgroup.Outcome)) sendgroup.Session {
+	return s.newSession(ctx, answer)
+}
+
+func (s *Sends) newSession(ctx context.Context, answer func([]sendgroup.Outcome)) *sendSession {
+	return &sendSession{Sends: s, ctx: tracing.Untraced(ctx), answer: answer, room: semaphore.NewWeighted(sessionRoom)}
+}
+
+// SendGroups implements SendService. That the server stops does not end the stream at once, as the outcomes of the
+// sends that are under way would then be unknown.
+func (s *Sends) SendGroups(stream storagev1.SendService_SendGroupsServer) error {
+	lasting := context.WithoutCancel(stream.Context())
+	ctx, cancel := context.WithCancel(lasting)
+	defer cancel()
+	writer := semaphore.NewWeighted(1)
+	respond := func(resp *storagev1.SendGroupsResponse) {
+		if writer.Acquire(ctx, 1) == nil {
+			_ = stream.Send(resp) // After a failure the next read fails too.
+			writer.Release(1)
+		}
+	}
+	respond(&storagev1.SendGroupsResponse{MaxGroupBytes: int64(s.o.MaxRequest)})
+	defer context.AfterFunc(stream.Context(), func() { respond(&storagev1.SendGroupsResponse{Closing: true}) })()
+	session := s.newSession(ctx, func(outcomes []sendgroup.Outcome) {
+		respond(&storagev1.SendGroupsResponse{Outcomes: sendgroup.EncodeOutcomes(outcomes)})
+	})
+	var decoder sendgroup.Decoder
+	var frame sendgroup.Frame
+	for {
+		err := stream.RecvMsg(&frame)
+		if errors.Is(err, io.EOF) { // When all room is free, each send is answered.
+			return errors.Join(session.room.Acquire(lasting, sessionRoom), writer.Acquire(lasting, 1))
+		}
+		if err == nil {
+			err = session.appendFrame(&frame, &decoder)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// appendFrame checks the form of a request, appends its group, and releases it.
+func (s *sendSession) appendFrame(frame *sendgroup.Frame, decoder *sendgroup.Decoder) error {
+	defer frame.Release()
+	defer decoder.Release()
+	encoded, err := frame.Group()
+	if err != nil {
+		return err
+	}
+	if count, number := sendgroup.Peek(encoded); count > sendgroup.MaxMessages {
+		if count > s.service.MaxBatch { // It is not decoded, as that would take the memory that the limit saves.
+			err = errdefs.Invalid("messages", "%d messages, a batch has 1 to %d", count, s.service.MaxBatch)
+			s.answer([]sendgroup.Outcome{{Number: number, Err: err}})
+			return nil
+		}
+		if err := s.service.unpacking.Acquire(s.ctx, packedbatch.Weight(count)); err != nil {
+			return err
+		}
+		defer s.service.unpacking.Release(packedbatch.Weight(count))
+	}
+	group, err := decoder.Decode(encoded, time.Now())
+	if err == nil {
+		s.Append(group)
+	}
+	return err
+}
