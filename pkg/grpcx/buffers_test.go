@@ -2,12 +2,12 @@ package grpcx
 
 import "testing"
 
-// TestBuffersFitMessages: a buffer, which is cleared before each use, is not much larger than its message.
+// TestBuffersFitMessages: a buffer is not much larger than its message.
 func TestBuffersFitMessages(t *testing.T) {
 	pool := newBufferPool()
 	for size := 300; size < 8<<20; size = size*5/4 + 1 {
 		b := pool.Get(size)
-		if cap(*b) > 2*size {
+		if len(*b) != size || cap(*b) > 2*size {
 			t.Errorf("%d bytes for a message of %d", cap(*b), size)
 		}
 		pool.Put(b)

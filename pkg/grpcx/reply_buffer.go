@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/proto"
 )
 
 // pooledFrom is the size from which a reply's buffer is worth pooling, bytes.
@@ -13,9 +14,9 @@ const pooledFrom = 8 << 10
 
 // pooledReply takes the place of a reply on its way to the codec, which then gives the buffers back.
 type pooledReply struct {
-	call    grpc.ServerTransportStream
 	reply   any
 	buffers []*[]byte
+	others  proto.Message // see ReplyInPlace; nil: reply is encoded as a whole
 }
 
 type pooledReplyKey struct{}
@@ -24,13 +25,21 @@ type pooledReplyKey struct{}
 // reply has been encoded, so nothing else may keep them. Only the handler's goroutine may call it.
 func ReplyBuffer(ctx context.Context, size int) []byte {
 	p, _ := ctx.Value(pooledReplyKey{}).(*pooledReply)
-	// A call within the process has the values of its caller's context, and its reply may never be encoded.
-	if size < pooledFrom || p == nil || p.call != grpc.ServerTransportStreamFromContext(ctx) {
+	if size < pooledFrom || p == nil {
 		return make([]byte, size)
 	}
 	b := mem.DefaultBufferPool().Get(size)
 	p.buffers = append(p.buffers, b)
 	return *b
+}
+
+// ReplyInPlace says that the start of a call's only ReplyBuffer has fields of the reply in their encoded form, and that
+// others has its remaining fields. The buffer is then sent without a copy. The handler still returns the whole reply.
+func ReplyInPlace(ctx context.Context, encoded []byte, others proto.Message) {
+	p, _ := ctx.Value(pooledReplyKey{}).(*pooledReply)
+	if p != nil && len(p.buffers) == 1 && len(encoded) >= pooledFrom && &encoded[0] == &(*p.buffers[0])[0] {
+		*p.buffers[0], p.others = (*p.buffers[0])[:len(encoded)], others
+	}
 }
 
 // poolReplies returns desc with handlers that may call ReplyBuffer, for the methods with these full names.
@@ -44,7 +53,7 @@ func poolReplies(desc *grpc.ServiceDesc, names []string) *grpc.ServiceDesc {
 		pooled.Methods[i].Handler = func(
 			srv any, ctx context.Context, read func(any) error, outer grpc.UnaryServerInterceptor,
 		) (any, error) {
-			p := &pooledReply{call: grpc.ServerTransportStreamFromContext(ctx)}
+			p := new(pooledReply)
 			reply, err := method.Handler(srv, context.WithValue(ctx, pooledReplyKey{}, p), read, outer)
 			if err != nil || len(p.buffers) == 0 {
 				return reply, err
@@ -60,6 +69,10 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	p, ok := v.(*pooledReply)
 	if !ok {
 		return c.CodecV2.Marshal(v)
+	}
+	if p.others != nil {
+		data, err := c.CodecV2.Marshal(p.others)
+		return append(data, mem.NewBuffer(p.buffers[0], mem.DefaultBufferPool())), err
 	}
 	data, err := c.CodecV2.Marshal(p.reply)
 	for _, b := range p.buffers {

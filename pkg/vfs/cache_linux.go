@@ -40,6 +40,17 @@ func (o *osFile) ReadAt(p []byte, off int64) (n int, err error) {
 	return n, err
 }
 
+// ReadCached reports whether it could fill p from the page cache. It does not wait for a disk, and so returns false for
+// a file system that cannot promise that.
+func ReadCached(f File, p []byte, off int64) bool {
+	o, ok := f.(*osFile)
+	if !ok {
+		return false
+	}
+	n, _ := o.readCached(p, off)
+	return n == len(p)
+}
+
 // readCached reads as much as the page cache has at off. supported is false where the file system cannot do that.
 func (o *osFile) readCached(p []byte, off int64) (n int, supported bool) {
 	if len(p) == 0 || off < 0 || o.alwaysWaits.Load() {

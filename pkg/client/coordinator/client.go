@@ -73,6 +73,8 @@ type Options struct {
 	OnError func(error)
 	// InProcess returns the coordinator of the caller's process that has an address, or nil; may be nil.
 	InProcess func(addr string) InProcess
+	// InProcessStorage returns the storage of the caller's process that has an address, or nil; may be nil.
+	InProcessStorage func(addr string) InProcessStorage
 }
 
 // Client receives from one broker, for any groups. All methods may be called concurrently.
@@ -89,6 +91,8 @@ type Client struct {
 	journal  journal
 	arrivals arrivals
 
+	inProcessStorage func(addr string) InProcessStorage // may be nil
+
 	life       context.Context //nolint:containedctx // of the work that outlives a call
 	stop       context.CancelFunc
 	mu         sync.Mutex // guards closed
@@ -100,7 +104,7 @@ type Client struct {
 func Dial(o Options) (*Client, error) {
 	c := &Client{
 		timeout: cmp.Or(max(o.Config.Timeout, 0), defaultTimeout), onError: o.OnError,
-		movers: make(chan struct{}, maxMovers),
+		movers: make(chan struct{}, maxMovers), inProcessStorage: o.InProcessStorage,
 	}
 	if o.Storage.Credentials == nil {
 		o.Storage.Credentials = o.Config.Credentials

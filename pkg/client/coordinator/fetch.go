@@ -117,7 +117,7 @@ func (f *fetch) readAhead(ctx context.Context, all []*run) {
 		if m.readsSingly.Load() {
 			return nil
 		}
-		resp, err := m.Msg.GetMany(ctx, req)
+		resp, err := f.c.getMany(ctx, m, req)
 		m.readsSingly.Store(errdefs.ClassOf(err) == errdefs.Unimplemented)
 		for i, result := range resp.GetResults() {
 			if i < len(runs) && f.shows(result, runs[i].GetQueueOffset()) {

@@ -21,6 +21,67 @@ type InProcess interface {
 // InProcessRead makes the read of a Pull at a storage in the caller's process.
 type InProcessRead = func(context.Context) (*storagev1.GetResponse, error)
 
+// InProcessStorage is a storage in the caller's process, from which Receive reads the leased messages.
+type InProcessStorage interface {
+	Get(context.Context, *storagev1.GetRequest) (*storagev1.GetResponse, error)
+	GetMany(context.Context, *storagev1.GetManyRequest) (*storagev1.GetManyResponse, error)
+}
+
+// storageAt returns nil where a storage is called over gRPC.
+func (c *Client) storageAt(addr string) InProcessStorage {
+	if c.inProcessStorage == nil {
+		return nil
+	}
+	return c.inProcessStorage(addr)
+}
+
+// getMany makes one call of GetMany.
+func (c *Client) getMany(
+	ctx context.Context, m *master, req *storagev1.GetManyRequest,
+) (*storagev1.GetManyResponse, error) {
+	local := c.storageAt(m.Addr)
+	if local == nil {
+		return m.Msg.GetMany(ctx, req)
+	}
+	read := func(ctx context.Context) (*storagev1.GetManyResponse, error) { return local.GetMany(ctx, req) }
+	return nodes.InProcess(ctx, c.storages.Set, m.Addr, m.Watch(), read)
+}
+
+// PullAtOnce is Pull for a caller that must not wait. If the serving storage is known, it calls read with its address.
+// read returns nil unless that storage is in the caller's process and has the messages in memory. After the result nil,
+// the caller uses Pull.
+func (c *Client) PullAtOnce(
+	by *Serving, req *storagev1.GetRequest, read func(addr string) *storagev1.GetResponse,
+) *storagev1.GetResponse {
+	m := c.master.Load()
+	if !m.serves(sourceOf(by, by.StandIn)) || c.detours.Remembered(req).Covers(req.GetQueueOffset()) {
+		return nil
+	}
+	resp := nodes.AtOnce(c.storages.Set, m.Addr, m.Watch(), read)
+	if isOfOtherLog(resp, by) || resp.GetGap() {
+		return nil
+	}
+	return resp
+}
+
+// CallStorage is AtStorageOf for a call that has another form for a storage in the caller's process. inProcess returns
+// that form, or nil unless the process holds the storage at the address.
+func (c *Client) CallStorage(
+	ctx context.Context, by *Serving, inProcess func(addr string) func(context.Context) error,
+	overGRPC func(storagev1.MessageServiceClient) error,
+) error {
+	return c.persist(ctx, sourceOf(by, by.StandIn), func(m *master) error {
+		local := inProcess(m.Addr)
+		if local == nil {
+			return overGRPC(m.Msg)
+		}
+		_, err := nodes.InProcess(ctx, c.storages.Set, m.Addr, m.Watch(), func(ctx context.Context) (struct{}, error) {
+			return struct{}{}, local(ctx)
+		})
+		return err
+	})
+}
+
 // inProcess returns nil where a node is called over gRPC. A stand-in always is: it serves only calls with its header.
 func (l *leaders) inProcess(n *node) InProcess {
 	if l.inProcessAt == nil || n.standsIn.Load() {

@@ -121,7 +121,7 @@ func (c *Client) PullWith(
 		resp, err = c.get(ctx, m, req, inProcess(m.Addr), opts...)
 		return err
 	})
-	if id := resp.GetEpochId(); err == nil && id != 0 && by.GetEpochId() != 0 && id != by.GetEpochId() {
+	if err == nil && isOfOtherLog(resp, by) {
 		c.master.Store(nil) // it may be the storage that is behind
 		return nil, ErrOtherLog
 	}
@@ -132,6 +132,10 @@ func (c *Client) PullWith(
 		}
 	}
 	return resp, err
+}
+
+func isOfOtherLog(resp *storagev1.GetResponse, by *Serving) bool {
+	return resp.GetEpochId() != 0 && by.GetEpochId() != 0 && resp.GetEpochId() != by.GetEpochId()
 }
 
 // reportGap has the offsets that a read has passed counted as removed. The puller's next commit would hide them.

@@ -97,6 +97,9 @@ func (c *Client) get(
 	if resp = c.detours.FromSlave(ctx, c.detours.Remembered(req), req); resp != nil {
 		return resp, nil
 	}
+	if local := c.storageAt(m.Addr); inProcess == nil && local != nil {
+		inProcess = func(ctx context.Context) (*storagev1.GetResponse, error) { return local.Get(ctx, req) }
+	}
 	if inProcess != nil {
 		resp, err = nodes.InProcess(ctx, c.storages.Set, m.Addr, m.Watch(), inProcess)
 	} else {

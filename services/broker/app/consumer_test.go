@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
@@ -43,7 +45,7 @@ func withBothConsumers(t *testing.T, test func(*testing.T, consuming)) {
 			c, err := coordinator.Dial(coordinator.Options{
 				Storage:   client.Options{Addresses: []string{r.cfg.Storage.Advertise}},
 				Config:    config.Options{Addresses: []string{r.cfg.ConfigSync.Advertise}},
-				InProcess: groupnode.Coordinators(nil),
+				InProcess: groupnode.Coordinators(nil), InProcessStorage: groupnode.Storages(nil),
 			})
 			r.must(err)
 			t.Cleanup(func() { _ = c.Close() })
@@ -92,6 +94,20 @@ func TestConsumerReadsRecords(t *testing.T) {
 			status := strings.TrimPrefix(got.GetStatus().String(), "GET_STATUS_")
 			if is := fmt.Sprint(status, " ", offsets, got.GetNextQueueOffset()); is != tc.want {
 				t.Errorf("%v: %s, want %s", tc.req, is, tc.want)
+			}
+		}
+	})
+}
+
+func TestAWideReadHasTheRecordsOfAUsualOne(t *testing.T) {
+	withBothConsumers(t, func(t *testing.T, c consuming) {
+		c.store(40)
+		for _, tags := range []string{"", "BB", "other"} {
+			want, err := c.read(&storagev1.GetRequest{MaxMessages: 511, TagFilter: tags})
+			c.must(err)
+			got, err := c.read(&storagev1.GetRequest{MaxMessages: 512, TagFilter: tags})
+			if err != nil || !proto.Equal(got.GetResponse, want.GetResponse) {
+				t.Errorf("tags %q: %d records, %v", tags, len(got.GetRecords()), err)
 			}
 		}
 	})

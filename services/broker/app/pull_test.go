@@ -205,6 +205,26 @@ func TestPullsOfAllSizesShareAConnection(t *testing.T) {
 	}
 }
 
+func TestAPullIsWokenAtAQueueThatWasMuted(t *testing.T) {
+	t.Parallel()
+	for _, asBroker := range []bool{false, true} {
+		r := startReadRig(t, asBroker)
+		c := r.pullClient()
+		for range 2 {
+			for range 20 { // each is a change for which no pull waits
+				r.store(1)
+			}
+			c.send(append(pullFrame(r.stored), pullFrame(r.stored)...))
+			r.store(1)
+			for range 2 {
+				if !bytes.Contains(c.records(), orderOf(r.stored-1).GetBody()) {
+					t.Errorf("broker %v: the answer lacks the new message", asBroker)
+				}
+			}
+		}
+	}
+}
+
 // leastAllocations returns what every call of f allocates. An average would also have what the broker's background
 // tasks allocate meanwhile, which grows with the time that a call takes.
 func leastAllocations(f func()) float64 {

@@ -76,8 +76,9 @@ func (g *guarded) table() *rightstest.Table {
 				Needs: seeTopic, Request: &storagev1.GetHeadsRequest{Positions: []*client.Position{{Topic: "orders"}}},
 				Lists: "store_timestamp",
 			},
-			"MessageService.ListQueues":  {Needs: seeTopic, Request: &storagev1.ListQueuesRequest{}, Lists: "orders"},
-			"MessageService.WatchQueues": {Needs: seeTopic, Request: &storagev1.WatchQueuesRequest{}, Lists: "orders"},
+			"MessageService.ListQueues":   {Needs: seeTopic, Request: &storagev1.ListQueuesRequest{}, Lists: "orders"},
+			"MessageService.FollowQueues": {Needs: seeTopic, Request: &storagev1.FollowQueuesRequest{}, Lists: "orders"},
+			"MessageService.WatchQueues":  {Needs: seeTopic, Request: &storagev1.WatchQueuesRequest{}, Lists: "orders"},
 			"DeliveryService.EndTransaction": {Needs: pub, Request: &storagev1.EndTransactionRequest{
 				TransactionId: half.GetTransactionId(), ProducerGroup: "producers", Outcome: rollback,
 			}},

@@ -1,9 +1,6 @@
 package node
 
 import (
-	"context"
-
-	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/services/internal/sendgroup"
@@ -12,8 +9,7 @@ import (
 // Storage is what a storage offers to the proxy of its process.
 type Storage interface {
 	sendgroup.Storage
-	// Read is one try of Consumer.Read.
-	Read(ctx context.Context, req *storagev1.GetRequest, room Room) (Records, error)
+	Reader
 }
 
 // Offer lets the proxy of a process call a storage without gRPC, until withdraw is called. An empty address offers

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/mem"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
@@ -18,9 +19,12 @@ type Consumer interface {
 	// the position may mean other messages. The request states MaxMessages and MaxBytes. Records of a backlog may have
 	// been read ahead, but only by a call with the same pointer by; so pass a new one after each check.
 	Read(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room) (Records, error)
-	// ReadTogether is Read for a pull that a new message has woken beside others. Equal requests of different groups may
-	// get the same response, which their callers must not change.
-	ReadTogether(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room) (Records, error)
+	// ReadAtOnce is Read for a caller that must not wait. It returns false unless the records are in the memory of this
+	// process, as they were read ahead or the storage is here.
+	ReadAtOnce(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room) (Records, bool)
+	// Follow reports the bounds of the queues until ctx ends, or an error that is no outage. It calls begin for each
+	// storage that it tries.
+	Follow(ctx context.Context, by *coordinator.Serving, begin func() Follower) error
 	// Scan is Read for a caller that may go on at another offset than the answer names. Nothing is read ahead for it.
 	Scan(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room) (Records, error)
 	// Receive leases the next messages to a member of a group. The batch is empty when the wait is over.
@@ -33,9 +37,29 @@ type Consumer interface {
 	DeadLetter(ctx context.Context, group, topic, handle string) error
 }
 
-// NewConsumer returns the Consumer of a client, whose Options.InProcess should be Coordinators(n).
+// Reader has the reads that a storage offers to the proxy of its process.
+type Reader interface {
+	coordinator.InProcessStorage
+	// Read is one try of Consumer.Read.
+	Read(ctx context.Context, req *storagev1.GetRequest, room Room) (Records, error)
+	// ReadAtOnce is Read on the caller's goroutine. Its result has no response where Read would wait or fail.
+	ReadAtOnce(ctx context.Context, req *storagev1.GetRequest, room Room) Records
+	// Follow is one try of Consumer.Follow.
+	Follow(ctx context.Context, f Follower) error
+	// WatchQueues is the gRPC method of that name. It returns when ctx ends, so a last call of answer may outlive it.
+	WatchQueues(
+		ctx context.Context, req *storagev1.WatchQueuesRequest, answer func(*storagev1.WatchQueuesResponse) error,
+	) error
+}
+
+// Storages returns the function that finds the storages of a process, for coordinator.Options.InProcessStorage.
+func Storages(n *network.Network) func(addr string) coordinator.InProcessStorage {
+	return func(addr string) coordinator.InProcessStorage { return storageAt(n, addr) }
+}
+
+// NewConsumer returns the Consumer of a client, whose options should have Coordinators(n) and Storages(n).
 func NewConsumer(n *network.Network, c *coordinator.Client) Consumer {
-	return consumer{c, n, new(readAhead), new(jointReads)}
+	return consumer{c, n, new(readAhead)}
 }
 
 // consumer leaves the search for nodes, the detours and the retries to its client.
@@ -43,7 +67,6 @@ type consumer struct {
 	*coordinator.Client
 	network *network.Network
 	ahead   *readAhead
-	joint   *jointReads
 }
 
 // Room is what a reader wants left free in the buffer of its records, bytes.
@@ -58,8 +81,32 @@ type Room struct {
 type Records struct {
 	*storagev1.GetResponse
 	// Buffer has all records, with their Room. The caller may return it to gRPC's pool. It is nil if the records lie
-	// elsewhere, as after a single read over gRPC, or belong to several callers.
+	// elsewhere, as after a single read over gRPC.
 	Buffer *[]byte
+}
+
+// Allocate gives r a pooled buffer, and returns the part of it that takes size bytes of records.
+func (r *Records) Allocate(room Room, size int) []byte {
+	r.Buffer = mem.DefaultBufferPool().Get(room.Front + size)
+	return (*r.Buffer)[room.Front:]
+}
+
+// ReadAtOnce implements Consumer.
+func (c consumer) ReadAtOnce(
+	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room,
+) (Records, bool) {
+	req.Raw = true
+	got, ok := c.ahead.readHeld(by, req, room)
+	if ok {
+		return got, true
+	}
+	resp := c.PullAtOnce(by, req, func(addr string) *storagev1.GetResponse {
+		if storage := storageAt(c.network, addr); storage != nil {
+			got = storage.ReadAtOnce(ctx, req, room)
+		}
+		return got.GetResponse
+	})
+	return got, resp != nil
 }
 
 // Read implements Consumer.

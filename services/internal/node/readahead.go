@@ -60,10 +60,7 @@ type readAhead struct {
 	sweeper *time.Timer       // nil while there are no runs
 }
 
-// fetch reads at the storage.
-type fetch func(*storagev1.GetRequest) (Records, error)
-
-// fetchWith is a fetch that takes options for its gRPC call.
+// fetchWith reads at the storage, with options for its gRPC call.
 type fetchWith func(*storagev1.GetRequest, ...grpc.CallOption) (Records, error)
 
 // read answers a request as the storage would have answered it at most aheadTime ago.
@@ -83,12 +80,36 @@ func (a *readAhead) read(
 		a.put(nil, holds)
 		return got, err
 	}
+	a.keep(r, by, req, got, holds)
+	return got, nil
+}
+
+// readHeld is read if the records were read ahead. The storage has counted those for one group only.
+func (a *readAhead) readHeld(by *coordinator.Serving, req *storagev1.GetRequest, room Room) (Records, bool) {
+	a.mu.Lock()
+	r := a.runs[keyOf(by, req, req.GetQueueOffset())]
+	if r == nil || r.rest == nil || len(req.GetFurtherGroups()) > 0 || time.Now().After(r.expires) {
+		a.mu.Unlock()
+		return Records{}, false
+	}
+	delete(a.runs, r.key) // it keeps its place among the holding runs
+	a.mu.Unlock()
+	got, err := r.next(req, room, nil)
+	if err != nil || r.rest == nil && !isWorthReadingAhead(req, got) {
+		a.put(nil, true)
+	} else {
+		a.keep(*r, by, req, got, true)
+	}
+	return got, err == nil
+}
+
+// keep puts a run back for the pull that follows an answer.
+func (a *readAhead) keep(r run, by *coordinator.Serving, req *storagev1.GetRequest, got Records, held bool) {
 	r.key, r.pulled = keyOf(by, req, got.GetNextQueueOffset()), time.Now()
 	if r.rest == nil {
 		r.expires = r.pulled.Add(aheadPace)
 	}
-	a.put(new(r), holds)
-	return got, nil
+	a.put(&r, held)
 }
 
 // next hands out the first part of the rest, which it reads if there is none.

@@ -194,3 +194,23 @@ func (b *backlog) size() (holding, runs int) {
 	defer b.mu.Unlock()
 	return b.holding, len(b.runs)
 }
+
+func TestOnlyWhatWasReadAheadIsHandedOutAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, by := newBacklog(4*aheadMessages, small), new(coordinator.Serving)
+		offset := b.pull(by, 0, 2)
+		if _, ok := b.readHeld(new(coordinator.Serving), pullAt(offset), Room{}); ok {
+			t.Error("records from before a check are handed out")
+		}
+		for {
+			got, ok := b.readHeld(by, pullAt(offset), Room{})
+			if !ok {
+				break
+			}
+			offset += int64(len(got.GetRecords()))
+		}
+		if holding, runs := b.size(); offset != 32+aheadMessages || holding != 0 || runs != 1 {
+			t.Errorf("at the offset %d, %d of %d runs hold records", offset, holding, runs)
+		}
+	})
+}

@@ -1,7 +1,8 @@
 package node
 
 import (
-	"fmt"
+	"encoding/binary"
+	"slices"
 
 	"google.golang.org/grpc/encoding"
 	protocodec "google.golang.org/grpc/encoding/proto"
@@ -10,16 +11,17 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 // recordsField is the number of GetResponse.records.
 const recordsField = 7
 
-// wireReply is the codec of one read ahead. It leaves the records in the pooled buffer in which they have arrived. An
+// wireReply is the codec of one read ahead. It leaves the records in the pooled buffers in which they have arrived. An
 // allocation for each record would be a fifth of what a backlog costs the proxy.
 type wireReply struct {
 	encoding.CodecV2
-	buffer mem.Buffer
+	frames mem.BufferSlice
 }
 
 func newWireReply() *wireReply { return &wireReply{CodecV2: encoding.GetCodecV2(protocodec.Name)} }
@@ -30,51 +32,96 @@ func (w *wireReply) Unmarshal(data mem.BufferSlice, v any) error {
 	if !ok {
 		return w.CodecV2.Unmarshal(data, v)
 	}
-	w.buffer = data.MaterializeToBuffer(mem.DefaultBufferPool())
-	return decodeInPlace(w.buffer.ReadOnlyData(), resp)
+	data.Ref()
+	w.frames = slices.Clone(data)
+	return decodeInPlace(w.frames, resp)
 }
 
 // free ends the life of the records.
 func (w *wireReply) free() {
-	if w.buffer != nil {
-		w.buffer.Free()
-		w.buffer = nil
-	}
+	w.frames.Free()
+	w.frames = nil
 }
 
-// decodeInPlace is proto.Unmarshal, but the records point into data.
-func decodeInPlace(data []byte, resp *storagev1.GetResponse) error {
+// decodeInPlace is proto.Unmarshal, but each record that lies within one frame points into it.
+func decodeInPlace(frames mem.BufferSlice, resp *storagev1.GetResponse) error {
 	var others []byte
 	records := make([][]byte, 0, aheadMessages)
-	for len(data) > 0 {
-		number, kind, size := protowire.ConsumeField(data)
-		if size < 0 {
-			return fmt.Errorf("decode the reply of a read: %w", protowire.ParseError(size))
-		}
+	for in := (fieldReader{later: frames, left: frames.Len()}); in.left > 0; {
+		field := in.take(in.nextSize())
+		number, kind, tag := protowire.ConsumeTag(field)
 		if number == recordsField && kind == protowire.BytesType {
-			_, _, tag := protowire.ConsumeTag(data)
-			raw, _ := protowire.ConsumeBytes(data[tag:])
-			records = append(records, raw)
-		} else {
-			others = append(others, data[:size]...)
+			if raw, size := protowire.ConsumeBytes(field[tag:]); size > 0 {
+				records = append(records, raw)
+				continue
+			}
 		}
-		data = data[size:]
+		others = append(others, field...)
 	}
 	err := proto.Unmarshal(others, resp)
-	resp.Records = records
+	resp.Records = append(records, resp.GetRecords()...) //nolint:gocritic // those of others come last
 	return err
 }
 
-// inOneBuffer moves the records of a response into a pooled buffer that leaves them their room.
+// fieldReader reads the fields of a message that is divided into frames.
+type fieldReader struct {
+	frame []byte // what is left of the present frame
+	later mem.BufferSlice
+	left  int // bytes in both
+}
+
+// nextSize returns the size of the next field. At an unusual or broken field, it returns all that is left.
+func (r *fieldReader) nextSize() int {
+	var start [2 * binary.MaxVarintLen64]byte
+	head, ahead := start[:min(len(start), r.left)], *r
+	ahead.copyTo(head)
+	if _, kind, tag := protowire.ConsumeTag(head); kind == protowire.BytesType {
+		if length, n := protowire.ConsumeVarint(head[tag:]); n > 0 && length <= uint64(r.left-tag-n) {
+			return tag + n + int(length)
+		}
+	} else if _, _, size := protowire.ConsumeField(head); size > 0 {
+		return size
+	}
+	return r.left
+}
+
+// take returns the next n bytes, which it copies only if they do not lie in the present frame.
+func (r *fieldReader) take(n int) (taken []byte) {
+	if n > len(r.frame) {
+		taken = make([]byte, n)
+		r.copyTo(taken)
+		return taken
+	}
+	taken, r.frame, r.left = r.frame[:n], r.frame[n:], r.left-n
+	return taken
+}
+
+func (r *fieldReader) copyTo(to []byte) {
+	r.left -= len(to)
+	for len(to) > 0 {
+		if len(r.frame) == 0 {
+			r.frame, r.later = r.later[0].ReadOnlyData(), r.later[1:]
+		}
+		n := copy(to, r.frame)
+		to, r.frame = to[n:], r.frame[n:]
+	}
+}
+
+// inOneBuffer moves the records of a response into a pooled buffer, each to the place at which it is patched.
 func inOneBuffer(resp *storagev1.GetResponse, room Room) Records {
-	gap, size := room.Added+1, room.Front // the last property may lack its separator
+	got, size := Records{GetResponse: resp}, 0
 	for _, raw := range resp.GetRecords() {
-		size += len(raw) + gap
+		size += len(raw) + room.Added + 1 // the last property may lack its separator
 	}
-	buffer, at := mem.DefaultBufferPool().Get(size), room.Front
+	var v record.View
+	free := got.Allocate(room, size)
 	for i, raw := range resp.GetRecords() {
-		end := at + copy((*buffer)[at:], raw)
-		resp.Records[i], at = (*buffer)[at:end:end], end+gap
+		n := copy(free, raw)
+		resp.Records[i] = free[:n:n]
+		if record.Decode(raw, &v) == nil { // else the caller meets the error
+			n = max(n, record.PatchedSize(&v, room.Added))
+		}
+		free = free[n:]
 	}
-	return Records{resp, buffer}
+	return got
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 	"testing/synctest"
 
@@ -19,11 +20,16 @@ func FuzzDecodeInPlaceAgreesWithProtobuf(f *testing.F) {
 		Messages: []*storagev1.StoredMessage{{Offset: 1}},
 	})
 	for n := range len(data) + 1 {
-		f.Add(data[:n])
+		f.Add(data[:n], uint8(255))
+		f.Add(data, uint8(n))
 	}
-	f.Fuzz(func(t *testing.T, data []byte) {
+	f.Fuzz(func(t *testing.T, data []byte, frameSize uint8) {
+		var frames mem.BufferSlice
+		for frame := range slices.Chunk(data, int(frameSize)+1) {
+			frames = append(frames, mem.SliceBuffer(frame))
+		}
 		var got, want storagev1.GetResponse
-		err, wantErr := decodeInPlace(data, &got), proto.Unmarshal(data, &want)
+		err, wantErr := decodeInPlace(frames, &got), proto.Unmarshal(data, &want)
 		if (err == nil) != (wantErr == nil) || err == nil && !proto.Equal(&got, &want) {
 			t.Errorf("got %v, %v; want %v, %v", &got, err, &want, wantErr)
 		}
@@ -33,7 +39,8 @@ func FuzzDecodeInPlaceAgreesWithProtobuf(f *testing.F) {
 func TestAReadAheadAllocatesNothingForEachRecord(t *testing.T) {
 	data, _ := proto.Marshal(&storagev1.GetResponse{Records: newBacklog(aheadMessages, small).records})
 	var resp storagev1.GetResponse
-	if n := testing.AllocsPerRun(5, func() { _ = decodeInPlace(data, &resp) }); n > 4 {
+	frames := mem.BufferSlice{mem.SliceBuffer(data)}
+	if n := testing.AllocsPerRun(5, func() { _ = decodeInPlace(frames, &resp) }); n > 4 {
 		t.Errorf("%v allocations for %d records", n, len(resp.GetRecords()))
 	}
 }

@@ -2435,6 +2435,124 @@ func (x *WatchQueuesResponse) GetLiteExpiries() int64 {
 	return 0
 }
 
+type FollowQueuesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The topic of the queue. A request for a queue that does not exist has no effect.
+	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	// The number of the queue in its topic.
+	QueueId int32 `protobuf:"varint,2,opt,name=queue_id,json=queueId,proto3" json:"queue_id,omitempty"`
+	// True lets the storage leave out the changes of the queue. False takes that back, and the queue is then listed if it
+	// has changed meanwhile.
+	Muted         bool `protobuf:"varint,3,opt,name=muted,proto3" json:"muted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FollowQueuesRequest) Reset() {
+	*x = FollowQueuesRequest{}
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FollowQueuesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FollowQueuesRequest) ProtoMessage() {}
+
+func (x *FollowQueuesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FollowQueuesRequest.ProtoReflect.Descriptor instead.
+func (*FollowQueuesRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *FollowQueuesRequest) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *FollowQueuesRequest) GetQueueId() int32 {
+	if x != nil {
+		return x.QueueId
+	}
+	return 0
+}
+
+func (x *FollowQueuesRequest) GetMuted() bool {
+	if x != nil {
+		return x.Muted
+	}
+	return false
+}
+
+type FollowQueuesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In any order.
+	Queues []*Queue `protobuf:"bytes,1,rep,name=queues,proto3" json:"queues,omitempty"`
+	// The next answer continues this list.
+	More          bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FollowQueuesResponse) Reset() {
+	*x = FollowQueuesResponse{}
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FollowQueuesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FollowQueuesResponse) ProtoMessage() {}
+
+func (x *FollowQueuesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FollowQueuesResponse.ProtoReflect.Descriptor instead.
+func (*FollowQueuesResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *FollowQueuesResponse) GetQueues() []*Queue {
+	if x != nil {
+		return x.Queues
+	}
+	return nil
+}
+
+func (x *FollowQueuesResponse) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
 type SearchOffsetRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Topic   string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
@@ -2449,7 +2567,7 @@ type SearchOffsetRequest struct {
 
 func (x *SearchOffsetRequest) Reset() {
 	*x = SearchOffsetRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[28]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2461,7 +2579,7 @@ func (x *SearchOffsetRequest) String() string {
 func (*SearchOffsetRequest) ProtoMessage() {}
 
 func (x *SearchOffsetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[28]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2474,7 +2592,7 @@ func (x *SearchOffsetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchOffsetRequest.ProtoReflect.Descriptor instead.
 func (*SearchOffsetRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{28}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SearchOffsetRequest) GetTopic() string {
@@ -2518,7 +2636,7 @@ type SearchOffsetResponse struct {
 
 func (x *SearchOffsetResponse) Reset() {
 	*x = SearchOffsetResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[29]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2530,7 +2648,7 @@ func (x *SearchOffsetResponse) String() string {
 func (*SearchOffsetResponse) ProtoMessage() {}
 
 func (x *SearchOffsetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[29]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2543,7 +2661,7 @@ func (x *SearchOffsetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchOffsetResponse.ProtoReflect.Descriptor instead.
 func (*SearchOffsetResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{29}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SearchOffsetResponse) GetQueueOffset() int64 {
@@ -2588,7 +2706,7 @@ type GetByKeyRequest struct {
 
 func (x *GetByKeyRequest) Reset() {
 	*x = GetByKeyRequest{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[30]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2600,7 +2718,7 @@ func (x *GetByKeyRequest) String() string {
 func (*GetByKeyRequest) ProtoMessage() {}
 
 func (x *GetByKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[30]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2613,7 +2731,7 @@ func (x *GetByKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetByKeyRequest.ProtoReflect.Descriptor instead.
 func (*GetByKeyRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{30}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GetByKeyRequest) GetTopic() string {
@@ -2684,7 +2802,7 @@ type GetByKeyResponse struct {
 
 func (x *GetByKeyResponse) Reset() {
 	*x = GetByKeyResponse{}
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[31]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2696,7 +2814,7 @@ func (x *GetByKeyResponse) String() string {
 func (*GetByKeyResponse) ProtoMessage() {}
 
 func (x *GetByKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[31]
+	mi := &file_tandem_storage_v1_message_service_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2709,7 +2827,7 @@ func (x *GetByKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetByKeyResponse.ProtoReflect.Descriptor instead.
 func (*GetByKeyResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{31}
+	return file_tandem_storage_v1_message_service_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *GetByKeyResponse) GetMessages() []*StoredMessage {
@@ -2931,7 +3049,14 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x06queues\x18\x01 \x03(\v2\x18.tandem.storage.v1.QueueR\x06queues\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x03R\x05epoch\x12#\n" +
-	"\rlite_expiries\x18\x04 \x01(\x03R\fliteExpiries\"\x85\x01\n" +
+	"\rlite_expiries\x18\x04 \x01(\x03R\fliteExpiries\"\\\n" +
+	"\x13FollowQueuesRequest\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
+	"\bqueue_id\x18\x02 \x01(\x05R\aqueueId\x12\x14\n" +
+	"\x05muted\x18\x03 \x01(\bR\x05muted\"\\\n" +
+	"\x14FollowQueuesResponse\x120\n" +
+	"\x06queues\x18\x01 \x03(\v2\x18.tandem.storage.v1.QueueR\x06queues\x12\x12\n" +
+	"\x04more\x18\x02 \x01(\bR\x04more\"\x85\x01\n" +
 	"\x13SearchOffsetRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
 	"\bqueue_id\x18\x02 \x01(\x05R\aqueueId\x12'\n" +
@@ -2971,7 +3096,7 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\x1bGET_STATUS_OFFSET_TOO_SMALL\x10\x04\x12\x1e\n" +
 	"\x1aGET_STATUS_OFFSET_OVERFLOW\x10\x05\x12\x17\n" +
 	"\x13GET_STATUS_NO_QUEUE\x10\x06\x12\x1e\n" +
-	"\x1aGET_STATUS_ARCHIVE_PENDING\x10\a2\xaf\x0e\n" +
+	"\x1aGET_STATUS_ARCHIVE_PENDING\x10\a2\xb5\x0f\n" +
 	"\x0eMessageService\x12\x8f\x01\n" +
 	"\x03Put\x12\x1d.tandem.storage.v1.PutRequest\x1a\x1e.tandem.storage.v1.PutResponse\"I\x92\xf5\x18Ehandler: Pub on the topic and its light queues, Create on a new topic\x12h\n" +
 	"\bPutBatch\x12\".tandem.storage.v1.PutBatchRequest\x1a#.tandem.storage.v1.PutBatchResponse\"\x13\x92\xf5\x18\x0fhandler: as Put\x12\x81\x01\n" +
@@ -2986,7 +3111,8 @@ const file_tandem_storage_v1_message_service_proto_rawDesc = "" +
 	"\bGetHeads\x12\".tandem.storage.v1.GetHeadsRequest\x1a#.tandem.storage.v1.GetHeadsResponse\";\x92\xf5\x187handler: Get on the cluster, or Sub/Get on each message\x12y\n" +
 	"\n" +
 	"ListQueues\x12$.tandem.storage.v1.ListQueuesRequest\x1a%.tandem.storage.v1.ListQueuesResponse\"\x1e\x92\xf5\x18\x1ahandler: See on each topic\x12~\n" +
-	"\vWatchQueues\x12%.tandem.storage.v1.WatchQueuesRequest\x1a&.tandem.storage.v1.WatchQueuesResponse\"\x1e\x92\xf5\x18\x1ahandler: See on each topic0\x01\x12u\n" +
+	"\vWatchQueues\x12%.tandem.storage.v1.WatchQueuesRequest\x1a&.tandem.storage.v1.WatchQueuesResponse\"\x1e\x92\xf5\x18\x1ahandler: See on each topic0\x01\x12\x83\x01\n" +
+	"\fFollowQueues\x12&.tandem.storage.v1.FollowQueuesRequest\x1a'.tandem.storage.v1.FollowQueuesResponse\"\x1e\x92\xf5\x18\x1ahandler: See on each topic(\x010\x01\x12u\n" +
 	"\x10ExpireLiteQueues\x12*.tandem.storage.v1.ExpireLiteQueuesRequest\x1a+.tandem.storage.v1.ExpireLiteQueuesResponse\"\b\x92\xf5\x18\x04node\x12v\n" +
 	"\fSearchOffset\x12&.tandem.storage.v1.SearchOffsetRequest\x1a'.tandem.storage.v1.SearchOffsetResponse\"\x15\x92\xf5\x18\x11See Topic:{topic}\x12j\n" +
 	"\n" +
@@ -3005,7 +3131,7 @@ func file_tandem_storage_v1_message_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_storage_v1_message_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tandem_storage_v1_message_service_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
+var file_tandem_storage_v1_message_service_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_tandem_storage_v1_message_service_proto_goTypes = []any{
 	(PutStatus)(0),                   // 0: tandem.storage.v1.PutStatus
 	(GetStatus)(0),                   // 1: tandem.storage.v1.GetStatus
@@ -3037,40 +3163,42 @@ var file_tandem_storage_v1_message_service_proto_goTypes = []any{
 	(*ExpireLiteQueuesResponse)(nil), // 27: tandem.storage.v1.ExpireLiteQueuesResponse
 	(*WatchQueuesRequest)(nil),       // 28: tandem.storage.v1.WatchQueuesRequest
 	(*WatchQueuesResponse)(nil),      // 29: tandem.storage.v1.WatchQueuesResponse
-	(*SearchOffsetRequest)(nil),      // 30: tandem.storage.v1.SearchOffsetRequest
-	(*SearchOffsetResponse)(nil),     // 31: tandem.storage.v1.SearchOffsetResponse
-	(*GetByKeyRequest)(nil),          // 32: tandem.storage.v1.GetByKeyRequest
-	(*GetByKeyResponse)(nil),         // 33: tandem.storage.v1.GetByKeyResponse
-	nil,                              // 34: tandem.storage.v1.Message.PropertiesEntry
-	(*durationpb.Duration)(nil),      // 35: google.protobuf.Duration
-	(*FindTopicsRequest)(nil),        // 36: tandem.storage.v1.FindTopicsRequest
-	(*GetHeadsRequest)(nil),          // 37: tandem.storage.v1.GetHeadsRequest
-	(*GetTrafficRequest)(nil),        // 38: tandem.storage.v1.GetTrafficRequest
-	(*FindTopicsResponse)(nil),       // 39: tandem.storage.v1.FindTopicsResponse
-	(*GetHeadsResponse)(nil),         // 40: tandem.storage.v1.GetHeadsResponse
-	(*GetTrafficResponse)(nil),       // 41: tandem.storage.v1.GetTrafficResponse
+	(*FollowQueuesRequest)(nil),      // 30: tandem.storage.v1.FollowQueuesRequest
+	(*FollowQueuesResponse)(nil),     // 31: tandem.storage.v1.FollowQueuesResponse
+	(*SearchOffsetRequest)(nil),      // 32: tandem.storage.v1.SearchOffsetRequest
+	(*SearchOffsetResponse)(nil),     // 33: tandem.storage.v1.SearchOffsetResponse
+	(*GetByKeyRequest)(nil),          // 34: tandem.storage.v1.GetByKeyRequest
+	(*GetByKeyResponse)(nil),         // 35: tandem.storage.v1.GetByKeyResponse
+	nil,                              // 36: tandem.storage.v1.Message.PropertiesEntry
+	(*durationpb.Duration)(nil),      // 37: google.protobuf.Duration
+	(*FindTopicsRequest)(nil),        // 38: tandem.storage.v1.FindTopicsRequest
+	(*GetHeadsRequest)(nil),          // 39: tandem.storage.v1.GetHeadsRequest
+	(*GetTrafficRequest)(nil),        // 40: tandem.storage.v1.GetTrafficRequest
+	(*FindTopicsResponse)(nil),       // 41: tandem.storage.v1.FindTopicsResponse
+	(*GetHeadsResponse)(nil),         // 42: tandem.storage.v1.GetHeadsResponse
+	(*GetTrafficResponse)(nil),       // 43: tandem.storage.v1.GetTrafficResponse
 }
 var file_tandem_storage_v1_message_service_proto_depIdxs = []int32{
-	34, // 0: tandem.storage.v1.Message.properties:type_name -> tandem.storage.v1.Message.PropertiesEntry
+	36, // 0: tandem.storage.v1.Message.properties:type_name -> tandem.storage.v1.Message.PropertiesEntry
 	4,  // 1: tandem.storage.v1.Message.repeat:type_name -> tandem.storage.v1.Repeat
 	3,  // 2: tandem.storage.v1.Message.batch:type_name -> tandem.storage.v1.MessageBatch
 	2,  // 3: tandem.storage.v1.MessageBatch.messages:type_name -> tandem.storage.v1.Message
 	2,  // 4: tandem.storage.v1.PutRequest.message:type_name -> tandem.storage.v1.Message
-	35, // 5: tandem.storage.v1.PutRequest.timeout:type_name -> google.protobuf.Duration
+	37, // 5: tandem.storage.v1.PutRequest.timeout:type_name -> google.protobuf.Duration
 	0,  // 6: tandem.storage.v1.PutResult.status:type_name -> tandem.storage.v1.PutStatus
 	10, // 7: tandem.storage.v1.PutResult.batch:type_name -> tandem.storage.v1.PutBatchResponse
 	6,  // 8: tandem.storage.v1.PutResponse.result:type_name -> tandem.storage.v1.PutResult
 	2,  // 9: tandem.storage.v1.PutBatchRequest.messages:type_name -> tandem.storage.v1.Message
-	35, // 10: tandem.storage.v1.PutBatchRequest.timeout:type_name -> google.protobuf.Duration
+	37, // 10: tandem.storage.v1.PutBatchRequest.timeout:type_name -> google.protobuf.Duration
 	9,  // 11: tandem.storage.v1.PutBatchRequest.packed:type_name -> tandem.storage.v1.PackedMessages
 	2,  // 12: tandem.storage.v1.PackedMessages.common:type_name -> tandem.storage.v1.Message
 	6,  // 13: tandem.storage.v1.PutBatchResponse.results:type_name -> tandem.storage.v1.PutResult
 	2,  // 14: tandem.storage.v1.PutStreamRequest.messages:type_name -> tandem.storage.v1.Message
-	35, // 15: tandem.storage.v1.PutStreamRequest.timeout:type_name -> google.protobuf.Duration
-	35, // 16: tandem.storage.v1.PutStreamRequest.flush_timeout:type_name -> google.protobuf.Duration
+	37, // 15: tandem.storage.v1.PutStreamRequest.timeout:type_name -> google.protobuf.Duration
+	37, // 16: tandem.storage.v1.PutStreamRequest.flush_timeout:type_name -> google.protobuf.Duration
 	6,  // 17: tandem.storage.v1.PutStreamResponse.results:type_name -> tandem.storage.v1.PutResult
-	35, // 18: tandem.storage.v1.PutStreamResponse.slave_timeout:type_name -> google.protobuf.Duration
-	35, // 19: tandem.storage.v1.PutStreamResponse.flush_timeout:type_name -> google.protobuf.Duration
+	37, // 18: tandem.storage.v1.PutStreamResponse.slave_timeout:type_name -> google.protobuf.Duration
+	37, // 19: tandem.storage.v1.PutStreamResponse.flush_timeout:type_name -> google.protobuf.Duration
 	13, // 20: tandem.storage.v1.GetManyRequest.reads:type_name -> tandem.storage.v1.GetRequest
 	17, // 21: tandem.storage.v1.GetManyResponse.results:type_name -> tandem.storage.v1.GetResponse
 	2,  // 22: tandem.storage.v1.StoredMessage.message:type_name -> tandem.storage.v1.Message
@@ -3083,42 +3211,45 @@ var file_tandem_storage_v1_message_service_proto_depIdxs = []int32{
 	24, // 29: tandem.storage.v1.ListQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
 	24, // 30: tandem.storage.v1.ExpireLiteQueuesRequest.queues:type_name -> tandem.storage.v1.Queue
 	24, // 31: tandem.storage.v1.WatchQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
-	16, // 32: tandem.storage.v1.GetByKeyResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	5,  // 33: tandem.storage.v1.MessageService.Put:input_type -> tandem.storage.v1.PutRequest
-	8,  // 34: tandem.storage.v1.MessageService.PutBatch:input_type -> tandem.storage.v1.PutBatchRequest
-	11, // 35: tandem.storage.v1.MessageService.PutStream:input_type -> tandem.storage.v1.PutStreamRequest
-	13, // 36: tandem.storage.v1.MessageService.Get:input_type -> tandem.storage.v1.GetRequest
-	14, // 37: tandem.storage.v1.MessageService.GetMany:input_type -> tandem.storage.v1.GetManyRequest
-	19, // 38: tandem.storage.v1.MessageService.GetStream:input_type -> tandem.storage.v1.GetStreamRequest
-	21, // 39: tandem.storage.v1.MessageService.GetByOffset:input_type -> tandem.storage.v1.GetByOffsetRequest
-	32, // 40: tandem.storage.v1.MessageService.GetByKey:input_type -> tandem.storage.v1.GetByKeyRequest
-	36, // 41: tandem.storage.v1.MessageService.FindTopics:input_type -> tandem.storage.v1.FindTopicsRequest
-	37, // 42: tandem.storage.v1.MessageService.GetHeads:input_type -> tandem.storage.v1.GetHeadsRequest
-	23, // 43: tandem.storage.v1.MessageService.ListQueues:input_type -> tandem.storage.v1.ListQueuesRequest
-	28, // 44: tandem.storage.v1.MessageService.WatchQueues:input_type -> tandem.storage.v1.WatchQueuesRequest
-	26, // 45: tandem.storage.v1.MessageService.ExpireLiteQueues:input_type -> tandem.storage.v1.ExpireLiteQueuesRequest
-	30, // 46: tandem.storage.v1.MessageService.SearchOffset:input_type -> tandem.storage.v1.SearchOffsetRequest
-	38, // 47: tandem.storage.v1.MessageService.GetTraffic:input_type -> tandem.storage.v1.GetTrafficRequest
-	7,  // 48: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
-	10, // 49: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
-	12, // 50: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
-	17, // 51: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
-	15, // 52: tandem.storage.v1.MessageService.GetMany:output_type -> tandem.storage.v1.GetManyResponse
-	20, // 53: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
-	22, // 54: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
-	33, // 55: tandem.storage.v1.MessageService.GetByKey:output_type -> tandem.storage.v1.GetByKeyResponse
-	39, // 56: tandem.storage.v1.MessageService.FindTopics:output_type -> tandem.storage.v1.FindTopicsResponse
-	40, // 57: tandem.storage.v1.MessageService.GetHeads:output_type -> tandem.storage.v1.GetHeadsResponse
-	25, // 58: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
-	29, // 59: tandem.storage.v1.MessageService.WatchQueues:output_type -> tandem.storage.v1.WatchQueuesResponse
-	27, // 60: tandem.storage.v1.MessageService.ExpireLiteQueues:output_type -> tandem.storage.v1.ExpireLiteQueuesResponse
-	31, // 61: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
-	41, // 62: tandem.storage.v1.MessageService.GetTraffic:output_type -> tandem.storage.v1.GetTrafficResponse
-	48, // [48:63] is the sub-list for method output_type
-	33, // [33:48] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	24, // 32: tandem.storage.v1.FollowQueuesResponse.queues:type_name -> tandem.storage.v1.Queue
+	16, // 33: tandem.storage.v1.GetByKeyResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	5,  // 34: tandem.storage.v1.MessageService.Put:input_type -> tandem.storage.v1.PutRequest
+	8,  // 35: tandem.storage.v1.MessageService.PutBatch:input_type -> tandem.storage.v1.PutBatchRequest
+	11, // 36: tandem.storage.v1.MessageService.PutStream:input_type -> tandem.storage.v1.PutStreamRequest
+	13, // 37: tandem.storage.v1.MessageService.Get:input_type -> tandem.storage.v1.GetRequest
+	14, // 38: tandem.storage.v1.MessageService.GetMany:input_type -> tandem.storage.v1.GetManyRequest
+	19, // 39: tandem.storage.v1.MessageService.GetStream:input_type -> tandem.storage.v1.GetStreamRequest
+	21, // 40: tandem.storage.v1.MessageService.GetByOffset:input_type -> tandem.storage.v1.GetByOffsetRequest
+	34, // 41: tandem.storage.v1.MessageService.GetByKey:input_type -> tandem.storage.v1.GetByKeyRequest
+	38, // 42: tandem.storage.v1.MessageService.FindTopics:input_type -> tandem.storage.v1.FindTopicsRequest
+	39, // 43: tandem.storage.v1.MessageService.GetHeads:input_type -> tandem.storage.v1.GetHeadsRequest
+	23, // 44: tandem.storage.v1.MessageService.ListQueues:input_type -> tandem.storage.v1.ListQueuesRequest
+	28, // 45: tandem.storage.v1.MessageService.WatchQueues:input_type -> tandem.storage.v1.WatchQueuesRequest
+	30, // 46: tandem.storage.v1.MessageService.FollowQueues:input_type -> tandem.storage.v1.FollowQueuesRequest
+	26, // 47: tandem.storage.v1.MessageService.ExpireLiteQueues:input_type -> tandem.storage.v1.ExpireLiteQueuesRequest
+	32, // 48: tandem.storage.v1.MessageService.SearchOffset:input_type -> tandem.storage.v1.SearchOffsetRequest
+	40, // 49: tandem.storage.v1.MessageService.GetTraffic:input_type -> tandem.storage.v1.GetTrafficRequest
+	7,  // 50: tandem.storage.v1.MessageService.Put:output_type -> tandem.storage.v1.PutResponse
+	10, // 51: tandem.storage.v1.MessageService.PutBatch:output_type -> tandem.storage.v1.PutBatchResponse
+	12, // 52: tandem.storage.v1.MessageService.PutStream:output_type -> tandem.storage.v1.PutStreamResponse
+	17, // 53: tandem.storage.v1.MessageService.Get:output_type -> tandem.storage.v1.GetResponse
+	15, // 54: tandem.storage.v1.MessageService.GetMany:output_type -> tandem.storage.v1.GetManyResponse
+	20, // 55: tandem.storage.v1.MessageService.GetStream:output_type -> tandem.storage.v1.GetStreamResponse
+	22, // 56: tandem.storage.v1.MessageService.GetByOffset:output_type -> tandem.storage.v1.GetByOffsetResponse
+	35, // 57: tandem.storage.v1.MessageService.GetByKey:output_type -> tandem.storage.v1.GetByKeyResponse
+	41, // 58: tandem.storage.v1.MessageService.FindTopics:output_type -> tandem.storage.v1.FindTopicsResponse
+	42, // 59: tandem.storage.v1.MessageService.GetHeads:output_type -> tandem.storage.v1.GetHeadsResponse
+	25, // 60: tandem.storage.v1.MessageService.ListQueues:output_type -> tandem.storage.v1.ListQueuesResponse
+	29, // 61: tandem.storage.v1.MessageService.WatchQueues:output_type -> tandem.storage.v1.WatchQueuesResponse
+	31, // 62: tandem.storage.v1.MessageService.FollowQueues:output_type -> tandem.storage.v1.FollowQueuesResponse
+	27, // 63: tandem.storage.v1.MessageService.ExpireLiteQueues:output_type -> tandem.storage.v1.ExpireLiteQueuesResponse
+	33, // 64: tandem.storage.v1.MessageService.SearchOffset:output_type -> tandem.storage.v1.SearchOffsetResponse
+	43, // 65: tandem.storage.v1.MessageService.GetTraffic:output_type -> tandem.storage.v1.GetTrafficResponse
+	50, // [50:66] is the sub-list for method output_type
+	34, // [34:50] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_message_service_proto_init() }
@@ -3140,7 +3271,7 @@ func file_tandem_storage_v1_message_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_storage_v1_message_service_proto_rawDesc), len(file_tandem_storage_v1_message_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   33,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

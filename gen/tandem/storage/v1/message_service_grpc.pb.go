@@ -31,6 +31,7 @@ const (
 	MessageService_GetHeads_FullMethodName         = "/tandem.storage.v1.MessageService/GetHeads"
 	MessageService_ListQueues_FullMethodName       = "/tandem.storage.v1.MessageService/ListQueues"
 	MessageService_WatchQueues_FullMethodName      = "/tandem.storage.v1.MessageService/WatchQueues"
+	MessageService_FollowQueues_FullMethodName     = "/tandem.storage.v1.MessageService/FollowQueues"
 	MessageService_ExpireLiteQueues_FullMethodName = "/tandem.storage.v1.MessageService/ExpireLiteQueues"
 	MessageService_SearchOffset_FullMethodName     = "/tandem.storage.v1.MessageService/SearchOffset"
 	MessageService_GetTraffic_FullMethodName       = "/tandem.storage.v1.MessageService/GetTraffic"
@@ -75,6 +76,9 @@ type MessageServiceClient interface {
 	ListQueues(ctx context.Context, in *ListQueuesRequest, opts ...grpc.CallOption) (*ListQueuesResponse, error)
 	// WatchQueues lists all queues, and then those whose first or next queue offset changes, until the caller ends it.
 	WatchQueues(ctx context.Context, in *WatchQueuesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchQueuesResponse], error)
+	// FollowQueues is WatchQueues for a caller that mutes the queues whose changes it does not need just now. The first
+	// answer comes without a request.
+	FollowQueues(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[FollowQueuesRequest, FollowQueuesResponse], error)
 	// ExpireLiteQueues removes the queues of lite topics on all nodes, by records in the log. Only config sync calls it,
 	// as the offsets in these queues have to go too. ABORTED with LITE_EXPIRIES_DIFFER: the caller has not read all
 	// earlier records.
@@ -235,6 +239,19 @@ func (c *messageServiceClient) WatchQueues(ctx context.Context, in *WatchQueuesR
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type MessageService_WatchQueuesClient = grpc.ServerStreamingClient[WatchQueuesResponse]
 
+func (c *messageServiceClient) FollowQueues(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[FollowQueuesRequest, FollowQueuesResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &MessageService_ServiceDesc.Streams[3], MessageService_FollowQueues_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[FollowQueuesRequest, FollowQueuesResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type MessageService_FollowQueuesClient = grpc.BidiStreamingClient[FollowQueuesRequest, FollowQueuesResponse]
+
 func (c *messageServiceClient) ExpireLiteQueues(ctx context.Context, in *ExpireLiteQueuesRequest, opts ...grpc.CallOption) (*ExpireLiteQueuesResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ExpireLiteQueuesResponse)
@@ -304,6 +321,9 @@ type MessageServiceServer interface {
 	ListQueues(context.Context, *ListQueuesRequest) (*ListQueuesResponse, error)
 	// WatchQueues lists all queues, and then those whose first or next queue offset changes, until the caller ends it.
 	WatchQueues(*WatchQueuesRequest, grpc.ServerStreamingServer[WatchQueuesResponse]) error
+	// FollowQueues is WatchQueues for a caller that mutes the queues whose changes it does not need just now. The first
+	// answer comes without a request.
+	FollowQueues(grpc.BidiStreamingServer[FollowQueuesRequest, FollowQueuesResponse]) error
 	// ExpireLiteQueues removes the queues of lite topics on all nodes, by records in the log. Only config sync calls it,
 	// as the offsets in these queues have to go too. ABORTED with LITE_EXPIRIES_DIFFER: the caller has not read all
 	// earlier records.
@@ -358,6 +378,9 @@ func (UnimplementedMessageServiceServer) ListQueues(context.Context, *ListQueues
 }
 func (UnimplementedMessageServiceServer) WatchQueues(*WatchQueuesRequest, grpc.ServerStreamingServer[WatchQueuesResponse]) error {
 	return status.Error(codes.Unimplemented, "method WatchQueues not implemented")
+}
+func (UnimplementedMessageServiceServer) FollowQueues(grpc.BidiStreamingServer[FollowQueuesRequest, FollowQueuesResponse]) error {
+	return status.Error(codes.Unimplemented, "method FollowQueues not implemented")
 }
 func (UnimplementedMessageServiceServer) ExpireLiteQueues(context.Context, *ExpireLiteQueuesRequest) (*ExpireLiteQueuesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ExpireLiteQueues not implemented")
@@ -580,6 +603,13 @@ func _MessageService_WatchQueues_Handler(srv interface{}, stream grpc.ServerStre
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type MessageService_WatchQueuesServer = grpc.ServerStreamingServer[WatchQueuesResponse]
 
+func _MessageService_FollowQueues_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(MessageServiceServer).FollowQueues(&grpc.GenericServerStream[FollowQueuesRequest, FollowQueuesResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type MessageService_FollowQueuesServer = grpc.BidiStreamingServer[FollowQueuesRequest, FollowQueuesResponse]
+
 func _MessageService_ExpireLiteQueues_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ExpireLiteQueuesRequest)
 	if err := dec(in); err != nil {
@@ -706,6 +736,12 @@ var MessageService_ServiceDesc = grpc.ServiceDesc{
 			StreamName:    "WatchQueues",
 			Handler:       _MessageService_WatchQueues_Handler,
 			ServerStreams: true,
+		},
+		{
+			StreamName:    "FollowQueues",
+			Handler:       _MessageService_FollowQueues_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
 		},
 	},
 	Metadata: "tandem/storage/v1/message_service.proto",

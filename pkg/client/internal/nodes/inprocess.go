@@ -20,3 +20,16 @@ func InProcess[N comparable, S, R any](
 	}
 	return resp, w.outcome(ctx, resp, err)
 }
+
+// AtOnce is InProcess for a call that does not wait, to a node that has answered before. It returns nil without the
+// call if the node is refused or left behind.
+func AtOnce[N comparable, S, R any](s *Set[N, S], addr string, w *Watch, call func(addr string) *R) *R {
+	if s.kind.Roster.Refusal(addr) != nil || w.leftBehind.Load() {
+		return nil
+	}
+	resp := call(addr)
+	if progress(resp) {
+		w.answered.Store(true)
+	}
+	return resp
+}

@@ -255,6 +255,10 @@ func (c *conn) next(in *bufio.Reader) error {
 		c.takeSend(k, r, cost)
 		return nil
 	}
+	if isPull(r.Code) && r.refused == nil {
+		c.startPull(k, r, cost)
+		return nil
+	}
 	r.byTool = r.commitsForTool()
 	if k.inOrder && !r.byTool || k.handle == nil || r.refused != nil {
 		if c.work(k, r, cost) {

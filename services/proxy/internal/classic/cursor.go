@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/ctxlock"
 	"github.com/tandemlog/tandem/services/internal/position"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // Package position has the rules for where a consumer may be. This file gives it the events of a connection, and makes
@@ -37,15 +38,19 @@ type groupQueue struct {
 type cursor struct {
 	groupQueue
 	conn      *conn
+	end       *end // of its queue
 	notifying atomic.Bool
+	unpacks   atomic.Bool  // its last read had bodies to unpack
 	pulls     atomic.Int32 // that have not been answered yet
 	checking  ctxlock.Lock // held during a check, and while a commit lowers the offset
 
 	mu        sync.Mutex // guards the following fields; no other lock is taken under it
 	position  position.Position
 	checkedBy *coordinator.Serving // the coordinator of the last check; nil: there was none
-	pulledAt  time.Time            // of the last pull
-	fromCPP   bool                 // the client is the C++ library, which reads notices in a format of its own
+	permit    route.ReadPermit
+	kept      keptStanding
+	pulledAt  time.Time // of the last pull
+	fromCPP   bool      // the client is the C++ library, which reads notices in a format of its own
 }
 
 // places is what a connection knows of its client's queues. The connection's lock guards it.
@@ -67,6 +72,7 @@ func (c *conn) cursor(q groupQueue) (*cursor, error) {
 		c.s.core.Limits.Reach(core.LimitWaiting)
 		return nil, errBusy
 	}
+	end := q.broker.ends.find(q.queue)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.cursors == nil {
@@ -74,7 +80,7 @@ func (c *conn) cursor(q groupQueue) (*cursor, error) {
 	}
 	switch {
 	case c.cursors[q] == nil:
-		c.cursors[q] = &cursor{groupQueue: q, conn: c, checking: ctxlock.New(), position: position.New()}
+		c.cursors[q] = &cursor{groupQueue: q, conn: c, end: end, checking: ctxlock.New(), position: position.New()}
 	case waiting:
 		c.waiting -= cursorCost
 		c.s.core.Waiting.Give(cursorCost)

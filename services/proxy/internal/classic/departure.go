@@ -81,6 +81,7 @@ func (gs *groups) suspend(name, id string) {
 		for _, p := range g.presences {
 			if p.member != nil && p.member.GetClientId() == id {
 				p.suspended = true
+				p.dropKept()
 				gs.touch(name)
 			}
 		}
@@ -110,6 +111,7 @@ func (gs *groups) suspendSilent(now time.Time) {
 		for _, p := range g.presences {
 			if p.member != nil && !p.suspended && now.Sub(p.usedAt) >= silenceTime {
 				p.suspended = true
+				p.dropKept()
 				gs.touch(name)
 			}
 		}

@@ -6,62 +6,80 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/services/internal/node"
 )
+
+// muteAfter is after how many changes in a row that no pull has waited for a queue is muted, so that its senders do not
+// pay for further reports. The next pull that may wait takes that back. It may then be parked at an outdated end, but
+// the storage reports the present end at once.
+const muteAfter = 16
 
 // ends follows the bounds of a broker group's queues, for the pulls that wait there.
 type ends struct {
 	used once
 
-	mu     sync.Mutex
+	mu     sync.Mutex // guards the following, with each end and follower
 	queues map[queue]*end
 	live   bool               // the bounds come from the present master
+	stream *follower          // nil: there is none
 	cancel context.CancelFunc // of the stream
 }
 
+// end is what is known of one queue. It is never replaced, so cursors keep it.
 type end struct {
 	bounds
-	pulls map[*pull]struct{} // that are poked at each change
+	pulls    map[*pull]struct{} // that are poked at each change
+	unwanted int                // the changes since a pull was last there
 }
 
-func (x *end) changed() {
+func (x *end) muted() bool { return x.unwanted >= muteAfter }
+
+// claim pokes all pulls, and appends those that the caller has to resume.
+func (x *end) claim(woken []*pull) []*pull {
 	for p := range x.pulls {
-		p.poke()
+		if p.claim() {
+			woken = append(woken, p)
+		}
 	}
+	return woken
 }
 
 // bounds are the first and the next offset of a queue.
 type bounds struct{ min, max int64 }
 
-// bounds returns the bounds of a queue, and whether they are up to date.
-func (e *ends) bounds(q queue) (_ bounds, live bool) {
+// bounds returns the bounds of a queue, and whether a later change pokes its pulls.
+func (e *ends) bounds(x *end) (_ bounds, live bool) {
 	e.used.fire()
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.of(q).bounds, e.live
+	return x.bounds, e.live
 }
 
 // watch has a pull poked at each change of its queue, until forget.
 func (e *ends) watch(p *pull) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	x := e.of(p.queue)
+	x := p.cursor.end
+	if x.muted() {
+		e.stream.setMuted(p.queue, false)
+	}
 	if x.pulls == nil {
 		x.pulls = map[*pull]struct{}{}
 	}
-	x.pulls[p] = struct{}{}
-}
-
-// watchers returns the number of pulls that wait at a queue.
-func (e *ends) watchers(q queue) int {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return len(e.of(q).pulls)
+	x.pulls[p], x.unwanted = struct{}{}, 0
 }
 
 func (e *ends) forget(p *pull) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	delete(e.of(p.queue).pulls, p)
+	delete(p.cursor.end.pulls, p)
+}
+
+// find is of for a caller without the lock.
+func (e *ends) find(q queue) *end {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.of(q)
 }
 
 func (e *ends) of(q queue) *end {
@@ -80,30 +98,94 @@ func (e *ends) restart() {
 	}
 }
 
-// arrived takes an answer of the stream. With the first complete list all pulls look again.
-func (e *ends) arrived(resp *storagev1.WatchQueuesResponse) {
+// follower is the node.Follower of one stream.
+type follower struct {
+	ends    *ends
+	resume  func([]*pull)
+	mutings map[queue]bool // that have not been sent to the storage yet
+	due     chan struct{}  // capacity 1: mutings has some
+}
+
+// follow begins a stream. resume gets the pulls that its reports have woken.
+func (e *ends) follow(resume func([]*pull)) *follower {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	for _, q := range resp.GetQueues() {
-		x := e.of(queue{q.GetTopic(), q.GetQueueId()})
-		x.bounds = bounds{client.Oldest(q), q.GetMaxQueueOffset()}
-		x.changed()
+	e.stream = &follower{ends: e, resume: resume, mutings: map[queue]bool{}, due: make(chan struct{}, 1)}
+	return e.stream
+}
+
+// Changed implements node.Follower.
+func (f *follower) Changed(queues []*storagev1.Queue, more bool) {
+	if woken := f.note(queues, more); len(woken) > 0 {
+		f.resume(woken)
 	}
-	if !e.live && !resp.GetMore() {
+}
+
+// note takes new bounds, and returns the pulls that they wake. With the first complete list all pulls look again.
+func (f *follower) note(queues []*storagev1.Queue, more bool) (woken []*pull) {
+	e := f.ends
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.stream != f {
+		return nil
+	}
+	for _, q := range queues {
+		name := queue{q.GetTopic(), q.GetQueueId()}
+		x := e.of(name)
+		x.bounds, woken = bounds{client.Oldest(q), q.GetMaxQueueOffset()}, x.claim(woken)
+		if len(x.pulls) == 0 && !x.muted() {
+			if x.unwanted++; x.muted() {
+				f.setMuted(name, true)
+			}
+		}
+	}
+	if !e.live && !more {
 		e.live = true
 		for _, x := range e.queues {
-			x.changed()
+			woken = x.claim(woken)
+		}
+	}
+	return woken
+}
+
+// setMuted needs the lock.
+func (f *follower) setMuted(q queue, muted bool) {
+	f.mutings[q] = muted
+	nudge(f.due)
+}
+
+// NextMuting implements node.Follower.
+func (f *follower) NextMuting(ctx context.Context) (*storagev1.FollowQueuesRequest, error) {
+	for {
+		if req := f.takeMuting(); req != nil {
+			return req, nil
+		}
+		select {
+		case <-f.due:
+		case <-ctx.Done():
+			return nil, ctx.Err()
 		}
 	}
 }
 
-// lost forgets the bounds: the next master may lack a queue.
-func (e *ends) lost() {
+func (f *follower) takeMuting() *storagev1.FollowQueuesRequest {
+	f.ends.mu.Lock()
+	defer f.ends.mu.Unlock()
+	for q, muted := range f.mutings {
+		delete(f.mutings, q)
+		return &storagev1.FollowQueuesRequest{Topic: q.topic, QueueId: q.id, Muted: muted}
+	}
+	return nil
+}
+
+// End implements node.Follower. It forgets the bounds, as the next master may lack a queue.
+func (f *follower) End() {
+	e := f.ends
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.live = false
+	e.live, e.stream = false, nil
 	for _, x := range e.queues {
-		x.bounds = bounds{}
+		x.bounds, x.unwanted = bounds{}, 0
 	}
 }
 
@@ -114,17 +196,7 @@ func (b *broker) watchEnds(ctx context.Context) {
 		b.ends.mu.Lock()
 		b.ends.cancel = cancel
 		b.ends.mu.Unlock()
-		err := b.Coordinator.AtStorageOf(ctx, b.serving.Load(), func(m storagev1.MessageServiceClient) error {
-			defer b.ends.lost()
-			stream, err := m.WatchQueues(ctx, &storagev1.WatchQueuesRequest{})
-			for err == nil {
-				var resp *storagev1.WatchQueuesResponse
-				if resp, err = stream.Recv(); err == nil {
-					b.ends.arrived(resp)
-				}
-			}
-			return err
-		})
+		err := b.Node.Follow(ctx, b.serving.Load(), func() node.Follower { return b.ends.follow(b.s.resumeWoken) })
 		if ctx.Err() != nil {
 			return nil // restart has ended it
 		}

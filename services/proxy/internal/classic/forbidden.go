@@ -23,6 +23,12 @@ func checkForbidden(group *config.Group, p *pull) error {
 
 // forbiddenSince refuses a pull that was forbidden while it waited. Where the tables do not answer, the pull goes on.
 func (s *Server) forbiddenSince(p *pull) error {
+	if p.isPermitted() {
+		return nil
+	}
+	if p.borrowed {
+		return errMustWait
+	}
 	ctx := s.boundedPull()
 	if p.broker.RefusesReads(ctx) {
 		return route.ErrClosed.With("broker", p.broker.Name)

@@ -54,7 +54,8 @@ type presence struct {
 	usedAt       time.Time                      // when the client last acted as a member on this connection
 	suspended    bool                           // the member is not reported until it does so again
 	unnamed      unnamed
-	awaitsFilter bool // a pull waits for a roster
+	awaitsFilter bool      // a pull waits for a roster
+	keptBy       []*cursor // these keep its standing
 }
 
 // unnamed describes a client that pulls or commits before a heartbeat on its connection has named the group.
@@ -152,6 +153,7 @@ func (gs *groups) heartbeat(c *conn, request int32, members map[string]*member) 
 
 // setMember takes the member of a heartbeat, or nil, and reports whether that is news. It needs the lock.
 func (gs *groups) setMember(p *presence, m *member, request int32, now time.Time) bool {
+	p.dropKept()
 	before, earlier := p.member, p.heartbeats
 	p.member, p.unnamed = m, unnamed{}
 	if m == nil {
@@ -216,6 +218,7 @@ func (gs *groups) closed(c *conn) {
 }
 
 func (gs *groups) remove(c *conn, p *presence) {
+	p.dropKept()
 	delete(c.presences, p.name)
 	delete(p.presences, c)
 	if len(p.presences) == 0 {
@@ -230,8 +233,9 @@ type standing struct {
 	member     *member                        // may be nil
 	heartbeats *configsyncv1.PullerHeartbeats // of the member
 	introduced bool
-	excluded   bool // sharing members have the group
-	alone      bool // it is the only member
+	excluded   bool          // sharing members have the group
+	alone      bool          // it is the only member
+	subscribed *subscription // the member's, for the topic of the cursor that keeps this standing
 }
 
 // standing returns the standing of a request's connection in a group. consumes says that the client acts as a member.
@@ -251,7 +255,11 @@ func (gs *groups) standing(r *request, name string, consumes bool) (standing, er
 	}
 	excluded := p.excluded() && (p.member == nil || !p.member.GetBroadcasting())
 	alone := p.member != nil && p.hasOnly(p.member.GetClientId())
-	return standing{p.group, p.member, p.heartbeats, introduced, excluded, alone}, nil
+	st := standing{p.group, p.member, p.heartbeats, introduced, excluded, alone, nil}
+	if consumes && introduced && p.member != nil && r.pull != nil && r.pull.cursor != nil {
+		p.keepIn(r.pull.cursor, st, r.began)
+	}
+	return st, nil
 }
 
 // awaitHeartbeat has a presence reported as unnamed until its heartbeat is overdue. It needs the lock.
@@ -339,6 +347,7 @@ func (gs *groups) viewed(b *broker, news *configsyncv1.PullerView) (moved []*con
 	g.views[b] = v
 	g.changed.fire()
 	for c, p := range g.presences {
+		p.dropKept()
 		if before.GetExcluded() != news.GetExcluded() {
 			c.wake()
 		}

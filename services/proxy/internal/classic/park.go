@@ -3,6 +3,7 @@ package classic
 import (
 	"errors"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,7 +13,7 @@ import (
 )
 
 // A pull that waits is parked: it has no goroutine, and its memory comes from the budget of what waits, which sends do
-// not use. Whatever may end its wait pokes it, and it then looks again in a new goroutine.
+// not use. Whatever may end its wait pokes it, and it then looks again.
 
 const (
 	// parkedCost is what a parked pull holds beside its filter, bytes. With rights it also holds signedCost.
@@ -24,11 +25,23 @@ const (
 )
 
 var (
-	// errParked says that a request is not answered yet, and that its goroutine ends.
+	// errParked says that a request is not answered yet, and leaves its goroutine.
 	errParked = errors.New("the pull is parked")
 	// Clients pause for a second or more after this error.
 	errNoWaiting = errBusy.WithMsg("too many pulls wait at this proxy")
 )
+
+// continuationError is errParked for a pull that does not wait to be poked, and says who goes on with it.
+type continuationError uint8
+
+const (
+	errMustWait   continuationError = iota + 1 // a worker, as the next step may take long
+	errMustUnpack                              // a worker, with the records that the pull has read
+	errJoins                                   // the joint read that the pull has joined
+)
+
+func (continuationError) Error() string { return "the pull goes on elsewhere" }
+func (continuationError) Unwrap() error { return errParked }
 
 // The states of a pull that may wait.
 const (
@@ -40,6 +53,7 @@ const (
 // parking is what a pull needs to wait.
 type parking struct {
 	state   atomic.Int32
+	goesOn  continuationError // of its last step; 0: none
 	cursor  *cursor
 	until   time.Time // when the client's time is over
 	timer   *time.Timer
@@ -48,15 +62,17 @@ type parking struct {
 
 // poke has the pull look again. Any lock may be held but the lock of wakeups.
 func (p *pull) poke() {
-	if p.state.Swap(poked) == parked {
-		p.conn.s.wakeups.add(p)
+	if p.claim() {
+		p.conn.s.wakeups.add([]*pull{p})
 	}
 }
+
+// claim is poke for a caller that resumes the pull itself if the result is true.
+func (p *pull) claim() bool { return p.state.Swap(poked) == parked }
 
 // listen has the pull poked by all changes that it depends on, until release.
 func (p *pull) listen() {
 	c := p.conn
-	p.r.pull = p
 	p.broker.ends.watch(p)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -68,6 +84,9 @@ func (p *pull) listen() {
 
 // release undoes listen and pause.
 func (p *pull) release() {
+	if !p.admitted || p.hold == 0 && p.timer == nil {
+		return
+	}
 	if p.timer != nil {
 		p.timer.Stop()
 	}
@@ -86,19 +105,17 @@ func (p *pull) pause(d time.Duration) error {
 		p.timer.Reset(d)
 		return errParked
 	}
-	r, cost := p.r, parkedCost+len(p.group)+len(p.topic)+len(p.expressionType)
+	r, cost := p.r, parkedCost+len(p.group)+len(p.topic)
 	if p.subscription != nil {
 		cost += p.subscription.size()
 	}
-	var fields map[string]string
-	if r.who.Caller != nil { // rights are checked again after each wait
-		fields, cost = map[string]string{"consumerGroup": p.group, "topic": p.topic}, cost+signedCost
+	if r.who.Caller != nil {
+		cost += signedCost
 	}
 	if !p.conn.takeWaiting(cost) {
 		p.conn.s.core.Limits.Reach(core.LimitWaiting)
 		return errNoWaiting
 	}
-	r.Fields, r.Remark, r.body = fields, "", nil
 	p.charged, p.timer = cost, time.AfterFunc(d, p.poke)
 	return errParked
 }
@@ -115,14 +132,38 @@ func (c *conn) takeWaiting(n int) bool {
 	return true
 }
 
-// park gives back the memory that a pull has held as a running request. Nothing of the pull may be used afterwards.
+// park passes on a pull that has no answer yet. One that waits for messages gives back the memory that it has held as a
+// running request. Nothing of the pull may be used afterwards.
 func (c *conn) park(p *pull, cost int) {
-	c.take(-cost - p.r.decoded)
-	p.r.decoded = 0
-	if !p.state.CompareAndSwap(looking, parked) {
-		c.s.wakeups.add(p)
+	if p.goesOn == errMustWait || p.goesOn == errMustUnpack {
+		p.borrowed, p.round = false, nil
+		c.s.runResumed(func() {
+			if c.work(p.r.kind, p.r, cost) {
+				c.flush()
+			}
+		})
+		return
+	}
+	if held := cost + p.r.decoded; held > 0 {
+		c.take(-held)
+		p.r.decoded = 0
+	}
+	if p.goesOn != errJoins && !p.state.CompareAndSwap(looking, parked) {
+		c.s.wakeups.add([]*pull{p})
 	}
 }
+
+// runResumed gives the work on a pull to a worker, and counts the worker's stack.
+func (s *Server) runResumed(work func()) {
+	s.resumed.Add(requestCost)
+	s.workers.run(func() {
+		work()
+		s.resumed.Add(-requestCost)
+	})
+}
+
+// isCrowded reports whether the workers of pulls hold so much memory that further pulls are resumed only slowly.
+func (s *Server) isCrowded() bool { return s.resumed.Load() > s.o.MaxMemory/4 }
 
 // wake has the held pulls of the connection look again.
 func (c *conn) wake() {
@@ -137,57 +178,73 @@ func (c *conn) wake() {
 // CPU nor the memory of sends at once.
 type wakeups struct {
 	mu      sync.Mutex
-	due     []*pull
-	running bool // a goroutine takes from due
+	due     [][]*pull // rounds
+	running bool      // a goroutine takes from due
+
+	helpers atomic.Int32 // the workers that carry out a round
 }
 
-func (w *wakeups) add(p *pull) {
+func (w *wakeups) add(pulls []*pull) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.due = append(w.due, p); !w.running {
+	if w.due = append(w.due, pulls); !w.running {
 		w.running = true
 		go w.run()
 	}
 }
 
-// next takes the oldest pull. After the last one, the next add starts a new goroutine.
-func (w *wakeups) next() (_ *pull, last bool) {
+// next takes the oldest round. After the last one, the next add starts a new goroutine.
+func (w *wakeups) next() (_ []*pull, last bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	p := w.due[0]
+	pulls := w.due[0]
 	w.due[0], w.due = nil, w.due[1:]
 	w.running = len(w.due) > 0
-	return p, !w.running
+	return pulls, !w.running
 }
 
 func (w *wakeups) run() {
 	grpcx.GrowStack()
-	for n := 1; ; n++ {
-		p, last := w.next()
-		s := p.conn.s
-		s.resumed.Add(requestCost)
+	for resumed := 0; ; {
+		pulls, last := w.next()
+		s := pulls[0].conn.s
+		if last || !w.delegate(s, pulls) {
+			resumeAll(pulls)
+		}
 		if last {
-			p.resume()
 			return
 		}
-		s.workers.run(p.resume)
-		switch {
-		case n%resumedAtOnce != 0:
-		case s.resumed.Load() > s.o.MaxMemory/4:
-			<-time.After(memoryPause)
-		default:
-			runtime.Gosched()
+		for resumed += len(pulls); resumed >= resumedAtOnce; resumed -= resumedAtOnce {
+			if s.isCrowded() {
+				<-time.After(memoryPause)
+			} else {
+				runtime.Gosched()
+			}
 		}
 	}
 }
 
-// resume goes on with a pull that was parked.
-func (p *pull) resume() {
-	c := p.conn
-	mustWrite := c.work(p.r.kind, p.r, 0)
-	c.s.resumed.Add(-requestCost)
-	if mustWrite {
-		c.gather()
-		c.write()
+// delegate gives a large round to a worker, as long as rounds take less than half of the processors.
+func (w *wakeups) delegate(s *Server, pulls []*pull) bool {
+	if len(pulls) < resumedAtOnce || int(w.helpers.Load())+1 >= runtime.GOMAXPROCS(0)/2 {
+		return false
 	}
+	w.helpers.Add(1)
+	s.workers.run(func() {
+		resumeAll(pulls)
+		w.helpers.Add(-1)
+	})
+	return true
+}
+
+// resumeWoken carries out the first round of claimed pulls on the caller's goroutine, and queues the others.
+func (s *Server) resumeWoken(pulls []*pull) {
+	own := min(len(pulls), roundSize)
+	if s.isCrowded() {
+		own = 0
+	}
+	for later := range slices.Chunk(pulls[own:], roundSize) {
+		s.wakeups.add(later)
+	}
+	resumeAll(pulls[:own])
 }

@@ -5,13 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 	"time"
 
-	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
-	"github.com/tandemlog/tandem/services/internal/node"
 	"github.com/tandemlog/tandem/services/internal/position"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -48,26 +49,46 @@ var errNotYet = fmt.Errorf(
 	"the group is consumed by gRPC clients, its filter is not known yet, or its position waits for a master: %w",
 	errQuiet)
 
-// pull is one request for messages.
+// pull is one request for messages. Whoever reads or wakes it carries it out. A step that would hold that goroutine up
+// returns errMustWait, and a worker then repeats the step.
 type pull struct {
 	groupQueue
-	r              *request
-	conn           *conn
-	asked, next    int64 // the client's offset, and the first that has not been looked at
-	most, bytes    int32
-	hold           time.Duration
-	subscription   *subscription // nil: the heartbeat's subscription counts
-	version        int64
-	bounds         bounds
-	kind           position.Kind // as far as the request shows it
-	woken          bool          // it has been parked
-	expressionType string
-	archivePause   time.Duration // until the next look; 0 unless the last read has waited for the archive
+	r            *request
+	conn         *conn
+	asked, next  int64 // the client's offset, and the first that has not been looked at
+	most, bytes  int32
+	hold         time.Duration
+	subscription *subscription // nil: the heartbeat's subscription counts
+	version      int64
+	bounds       bounds
+	kind         position.Kind // as far as the request shows it
+	commit       int64         // the offset that it commits, or -1
+	wantsSQL     bool          // its type of expression is not TAG
+	admitted     bool          // the tables have allowed it, and its cursor counts it
+	borrowed     bool          // it runs on a goroutine that must not wait
+	now          time.Time     // when it last began to run
+	archivePause time.Duration // until the next look; 0 unless the last read has waited for the archive
 	parking
+	reading
 }
 
-func (r *request) parsePull() (p *pull, commit int64) {
-	p = &pull{r: r, conn: r.conn, groupQueue: groupQueue{r.broker(), r.group("consumerGroup"), r.queue()}}
+func isPull(code int32) bool { return code == pullMessage || code == litePull }
+
+// startPull carries a pull out on the connection's reader, as far as that needs no wait.
+func (c *conn) startPull(k *kind, r *request, cost int) {
+	c.startSends() // the sends before it do not wait for its copies
+	for i, f := range r.List {
+		if f.Name == "AccessKey" { // the caller of a parked pull keeps it, and must not keep the whole header
+			r.List[i].Value = strings.Clone(f.Value)
+		}
+	}
+	if c.work(k, r, cost) {
+		c.flush()
+	}
+}
+
+func (r *request) parsePull() *pull {
+	p := &pull{r: r, conn: r.conn, groupQueue: groupQueue{r.broker(), r.group("consumerGroup"), r.queue()}}
 	flags := r.int32("sysFlag")
 	p.asked, p.version = r.number("queueOffset", -1, math.MaxInt64), r.optional("subVersion", 0)
 	p.next, p.most = max(p.asked, 0), min(int32(r.number("maxMsgNums", 1, math.MaxInt32)), r.conn.s.o.MaxPulled)
@@ -78,16 +99,17 @@ func (r *request) parsePull() (p *pull, commit int64) {
 	if flags&pullMayWait != 0 {
 		p.hold = time.Duration(min(max(r.optional("suspendTimeoutMillis", 0), 0), maxHold.Milliseconds())) * time.Millisecond
 	}
-	p.expressionType = r.Fields["expressionType"]
+	expressionType := r.Field("expressionType")
+	p.wantsSQL = expressionType != "" && expressionType != "TAG"
 	if flags&pullHasSubscription != 0 {
-		p.subscription = newSubscription(r.Fields["subscription"], p.expressionType)
+		p.subscription = subscriptionOfPull(r.Field("subscription"), expressionType)
 		if p.subscription.sql {
 			r.fail(r.reserve(p.subscription.size()))
 		}
 	}
-	commit = -1
+	p.commit = -1
 	if flags&pullCommits != 0 {
-		commit = r.optional("commitOffset", -1)
+		p.commit = r.optional("commitOffset", -1)
 	}
 	switch {
 	case r.Code == litePull || flags&pullIsLite != 0:
@@ -97,39 +119,61 @@ func (r *request) parsePull() (p *pull, commit int64) {
 	default:
 		p.kind = position.Push
 	}
-	return p, commit
+	return p
 }
 
 // pull answers with messages, and waits for them if the client lets it. Clients ask again at once after any answer
 // but an error.
-func (s *Server) pull(ctx context.Context, r *request) (answer, error) {
-	p, commit := r.parsePull()
+func (s *Server) pull(_ context.Context, r *request) (answer, error) {
+	p := r.parsePull()
 	if r.err != nil {
 		return answer{}, r.err
 	}
-	if err := s.mayPull(ctx, p); err != nil {
-		return answer{}, err
+	// The names outlive the header, whose strings share their memory.
+	if p.cursor = r.conn.findCursor(p.groupQueue); p.cursor != nil {
+		p.groupQueue = p.cursor.groupQueue
+	} else {
+		p.group, p.topic = strings.Clone(p.group), strings.Clone(p.topic)
 	}
-	st, err := s.groups.standing(r, p.group, p.hold > 0)
+	r.pull, r.Fields, r.List, r.Remark, r.body = p, nil, nil, "", nil
+	p.borrowed, p.now = true, r.began
+	return p.ended(s.admitPull(p))
+}
+
+// admitPull checks a new pull against the tables, notes it in its cursor, and takes the first look.
+func (s *Server) admitPull(p *pull) (answer, error) {
+	if !p.isPermitted() {
+		if p.borrowed {
+			return answer{}, errMustWait
+		}
+		if err := s.mayPull(s.boundedPull(), p); err != nil {
+			return answer{}, err
+		}
+		p.now = time.Now()
+	}
+	st, err := p.standing(p.hold > 0)
+	if err == nil && p.cursor == nil {
+		p.cursor, err = p.conn.cursor(p.groupQueue)
+	}
 	if err != nil {
 		return answer{}, err
 	}
-	cursor, err := r.conn.cursor(p.groupQueue)
-	if err != nil {
-		return answer{}, err
-	}
-	cursor.pulls.Add(1)
-	cursor.notePull(r.sender(st, p.kind), p.next, commit)
-	p.cursor, p.until = cursor, time.Now().Add(p.hold)
+	p.cursor.pulls.Add(1)
+	p.cursor.notePull(p.r.sender(st, p.kind), p.next, p.commit)
+	p.admitted, p.until = true, p.now.Add(p.hold)
 	if p.hold > 0 {
 		p.listen()
 	}
-	return p.ended(s.hold(p))
+	return s.hold(p)
 }
 
 // ended passes the result of a look on, and notes the end of the pull before its client can send the next one.
 func (p *pull) ended(a answer, err error) (answer, error) {
-	if !errors.Is(err, errParked) {
+	p.goesOn, _ = errors.AsType[continuationError](err)
+	if p.goesOn != errJoins && p.goesOn != errMustUnpack {
+		p.endRead()
+	}
+	if p.admitted && !errors.Is(err, errParked) {
 		p.cursor.pulls.Add(-1)
 	}
 	return a, err
@@ -149,7 +193,7 @@ func (s *Server) hold(p *pull) (answer, error) {
 	if s.holdsBriefly.Load() && p.hold > briefHold {
 		p.until = p.r.began.Add(briefHold)
 	}
-	known, live := p.broker.ends.bounds(p.queue)
+	known, live := p.broker.ends.bounds(p.cursor.end)
 	if live {
 		p.bounds = known
 	}
@@ -158,12 +202,18 @@ func (s *Server) hold(p *pull) (answer, error) {
 	}
 	idle := live && p.hold > 0 && known.max == p.next
 	if !idle && !p.withinQuota(p.until) {
+		if p.borrowed {
+			return answer{}, errMustWait
+		}
 		if time.Now().Before(p.until) && !isClosed(s.stopping) && !isClosed(p.conn.closed) {
 			return answer{}, p.pause(0)
 		}
 		return p.answer(p.cursor, pullNotFound, nil), nil
 	}
 	c, body, err := s.look(p, p.cursor, idle)
+	if c == success || errors.Is(err, errParked) {
+		return p.answer(p.cursor, c, body), err
+	}
 	wait := time.Until(p.until)
 	// After an error clients pause for up to 3 s, although a slave may serve in a moment.
 	if p.hold > requestTime && outage(err) {
@@ -181,14 +231,19 @@ func (s *Server) hold(p *pull) (answer, error) {
 	return answer{}, p.pause(wait)
 }
 
-// holdOn goes on with a pull that was parked.
+// holdOn goes on with a pull that was parked, or has changed its goroutine.
 func (s *Server) holdOn(p *pull) (answer, error) {
-	p.state.Store(looking)
-	p.woken = true
+	p.now = time.Now()
+	if !p.admitted {
+		return s.admitPull(p)
+	}
+	if p.timer == nil { // it has not waited for messages yet
+		return s.hold(p)
+	}
 	if err := p.interruption(); err != nil {
 		return answer{}, err
 	}
-	if !time.Now().Before(p.until) {
+	if !p.now.Before(p.until) && p.fetched == nil {
 		return p.answer(p.cursor, pullNotFound, nil), nil
 	}
 	if err := s.forbiddenSince(p); err != nil {
@@ -213,7 +268,11 @@ const quotaStep = 250 * time.Millisecond
 
 // withinQuota waits a moment for the account's quota, and bounds the next read by what is left of it.
 func (p *pull) withinQuota(until time.Time) bool {
-	room, _ := p.r.who.AwaitReceive(context.Background(), min(time.Until(until), quotaStep)) // only a context fails it
+	var patience time.Duration
+	if !p.borrowed {
+		patience = min(time.Until(until), quotaStep)
+	}
+	room, _ := p.r.who.AwaitReceive(context.Background(), patience) // only a context fails it
 	if room > 0 {
 		p.bytes = int32(min(int(p.bytes), room))
 	}
@@ -228,10 +287,7 @@ func (s *Server) mayPull(ctx context.Context, p *pull) error {
 		if err != nil {
 			return err
 		}
-		if group != nil && group.ConsumeEnable != nil && !group.GetConsumeEnable() {
-			return refuse(noPermission, "the group may not consume; `tandemctl group update %s --consume-enable=true`", name)
-		}
-		if err := checkForbidden(group, p); err != nil {
+		if err := p.checkGroup(group); err != nil {
 			return err
 		}
 	}
@@ -251,9 +307,18 @@ func (s *Server) mayPull(ctx context.Context, p *pull) error {
 	return err
 }
 
+// checkGroup checks a pull against the settings of its group, which may be nil.
+func (p *pull) checkGroup(group *config.Group) error {
+	if group != nil && group.ConsumeEnable != nil && !group.GetConsumeEnable() {
+		return refuse(noPermission,
+			"the group may not consume; `tandemctl group update %s --consume-enable=true`", p.group)
+	}
+	return checkForbidden(group, p)
+}
+
 // look reads once, unless the queue is known to have nothing new.
 func (s *Server) look(p *pull, cursor *cursor, idle bool) (code, []byte, error) {
-	st, err := s.groups.standing(p.r, p.group, false)
+	st, err := p.standing(false)
 	if err != nil {
 		return systemError, nil, err
 	}
@@ -272,6 +337,9 @@ func (s *Server) look(p *pull, cursor *cursor, idle bool) (code, []byte, error) 
 		return pullNotFound, nil, nil
 	}
 	c, body, count, err := p.read(sub, by)
+	if errors.Is(err, errParked) {
+		return c, nil, err
+	}
 	cursor.with(func(at *position.Position) {
 		at.NoteRead(p.next)
 		if errors.Is(err, coordinator.ErrOtherLog) {
@@ -303,6 +371,9 @@ func (p *pull) place(cursor *cursor) (by *coordinator.Serving, state position.St
 		if !due {
 			return by, state, nil
 		}
+		if p.borrowed {
+			return nil, state, errMustWait
+		}
 		ctx, cancel := bounded()
 		err := cursor.check(ctx)
 		cancel()
@@ -318,9 +389,9 @@ func (p *pull) filter(st standing) *subscription {
 		return p.subscription
 	}
 	// The pulls of the Go client always say TAG, and have no version.
-	isSQL, mayHaveChanged := p.expressionType != "" && p.expressionType != "TAG", p.r.fromGo() && !st.introduced
-	var own *subscription
-	if st.member != nil {
+	isSQL, mayHaveChanged := p.wantsSQL, p.r.fromGo() && !st.introduced
+	own := st.subscribed
+	if own == nil && st.member != nil {
 		own = st.member.topics[p.topic]
 	}
 	if own != nil && own.sql && mayHaveChanged && p.conn.s.groups.isOutdated(st) {
@@ -341,123 +412,6 @@ func (p *pull) filter(st standing) *subscription {
 	return shared
 }
 
-// read gets messages from the storage, when the connection has room for them.
-func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ code, body []byte, count int, _ error) {
-	selector, err := sub.selector()
-	if err != nil {
-		return systemError, nil, 0, err
-	}
-	ctx := p.conn.s.boundedPull()
-	room, err := p.conn.awaitRoom(ctx, int(p.bytes))
-	if err != nil {
-		return systemError, nil, 0, err
-	}
-	defer p.conn.freeRoom(room)
-	e := p.conn.encoder(p.broker)
-	e.onlyIPv4 = p.r.Language == frame.CPP
-	from := node.Consumer.Read
-	if selector != nil {
-		from = node.Consumer.Scan
-	} else if p.woken && p.broker.ends.watchers(p.queue) > 1 {
-		from = node.Consumer.ReadTogether
-	}
-	read := func(req *storagev1.GetRequest) (node.Records, error) {
-		got, err := from(p.broker.Node.Consumer, ctx, by, req, e.room())
-		if err == nil {
-			err = p.r.checkPulled(p.topic, got.GetResponse)
-		}
-		return got, err
-	}
-	req := &storagev1.GetRequest{
-		Topic: p.topic, QueueId: p.id, QueueOffset: p.next, MaxMessages: p.most, MaxBytes: min(p.bytes, int32(room)),
-		TagFilter: sub.tags, Group: countedGroup(p.group), ArchiveWaitMs: p.archiveWait(),
-	}
-	var got node.Records
-	if selector == nil {
-		got, err = read(req)
-	} else {
-		got, err = readFiltered(ctx, req, selector, read)
-	}
-	if err != nil {
-		return systemError, nil, 0, err
-	}
-	if by.StandIn != nil && lacks(got.GetResponse, p.next) { // the master may have more messages than its slave
-		return pullNotFound, nil, 0, nil
-	}
-	body, buffer, count, err := e.body(got)
-	switch {
-	case err != nil:
-		return systemError, nil, 0, err
-	case count == 0: // a pull that goes on waiting holds no buffer
-		release(buffer)
-		return p.advance(got.GetResponse, 0), nil, 0, nil
-	}
-	p.r.buffer = buffer
-	return p.advance(got.GetResponse, count), body, count, nil
-}
-
-// lacks reports whether a read has found that the queue does not have an offset.
-func lacks(resp *storagev1.GetResponse, offset int64) bool {
-	return offset < resp.GetMinQueueOffset() || offset > resp.GetMaxQueueOffset() || resp.GetGap()
-}
-
-var noWaitMs, archiveWaitMs = int32(0), int32(archiveWait / time.Millisecond)
-
-// archiveWait says how long the storage is to wait for the archive. A held pull is parked instead, so that it keeps no
-// other pull of its connection from reading. Another pull would be repeated at once after an early answer.
-func (p *pull) archiveWait() *int32 {
-	if p.hold > 0 {
-		return &noWaitMs
-	}
-	return &archiveWaitMs
-}
-
-// advance takes the offsets of a read, and returns the code for it.
-func (p *pull) advance(resp *storagev1.GetResponse, count int) code {
-	from := p.next
-	p.next, p.bounds = resp.GetNextQueueOffset(), bounds{resp.GetMinQueueOffset(), resp.GetMaxQueueOffset()}
-	pause := p.archivePause
-	p.archivePause = 0
-	switch status := resp.GetStatus(); {
-	case count > 0:
-		return success
-	case status == storagev1.GetStatus_GET_STATUS_ARCHIVE_PENDING:
-		p.archivePause = min(max(2*pause, shortestArchivePause), longestArchivePause)
-	case status != storagev1.GetStatus_GET_STATUS_FOUND && status != storagev1.GetStatus_GET_STATUS_NO_MATCHED_MESSAGE:
-		if p.next != from {
-			return pullOffsetMoved
-		}
-	case p.next < p.bounds.max || p.hold == 0:
-		return pullRetry
-	}
-	return pullNotFound
-}
-
-// awaitRoom waits until the client has read most of its answers, and returns for how many bytes it has taken memory.
-// The caller calls freeRoom when it has its messages.
-func (c *conn) awaitRoom(ctx context.Context, wanted int) (room int, _ error) {
-	select {
-	case c.reads <- struct{}{}:
-	case <-ctx.Done():
-		return 0, errBusy.WithMsg("the pulls of this connection are not answered in time")
-	}
-	if c.await(ctx.Done(), func() bool { return c.unsent < pullBacklog }) {
-		if wanted > leastPullRoom && c.take(wanted) {
-			return wanted, nil
-		}
-		if c.take(leastPullRoom) {
-			return leastPullRoom, nil
-		}
-	}
-	<-c.reads
-	return 0, errBusy
-}
-
-func (c *conn) freeRoom(room int) {
-	c.take(-room)
-	<-c.reads
-}
-
 func (p *pull) answer(cursor *cursor, c code, body []byte) answer {
 	if c == pullOffsetMoved && cursor.notifying.CompareAndSwap(false, true) {
 		time.AfterFunc(movedTime, func() {
@@ -465,10 +419,24 @@ func (p *pull) answer(cursor *cursor, c code, body []byte) answer {
 			cursor.conn.notify(cursor.group)
 		})
 	}
-	return answer{code: c, body: body, list: []frame.Field{
-		{Name: "maxOffset", Value: itoa(max(p.bounds.max, p.next))},
-		{Name: "minOffset", Value: itoa(p.bounds.min)},
-		{Name: "nextBeginOffset", Value: itoa(p.next)},
-		{Name: "suggestWhichBrokerId", Value: "0"},
-	}}
+	return answer{code: c, body: body, pulled: true}
+}
+
+// pullAnswers has the header for each code of an answer that is no failure.
+var pullAnswers = map[code]*frame.Template{
+	success: pullAnswer(success), pullNotFound: pullAnswer(pullNotFound),
+	pullRetry: pullAnswer(pullRetry), pullOffsetMoved: pullAnswer(pullOffsetMoved),
+}
+
+func pullAnswer(c code) *frame.Template {
+	return frame.NewTemplate(frame.Command{
+		Code: int32(c), Flag: frame.FlagResponse, Language: frame.Java, Version: remoting.Version,
+		List: []frame.Field{{Name: "suggestWhichBrokerId", Value: "0"}},
+	}, "maxOffset", "minOffset", "nextBeginOffset")
+}
+
+// appendHeader appends all of the pull's answer but the body.
+func (p *pull) appendHeader(to []byte, a answer) []byte {
+	return pullAnswers[a.code].Append(to, p.r.Encoding, p.r.Opaque, len(a.body),
+		frame.Number(max(p.bounds.max, p.next)), frame.Number(p.bounds.min), frame.Number(p.next))
 }

@@ -67,7 +67,7 @@ func (s *Server) errBodySize(size int) error {
 		WithRemedy("split or compress it, or raise maxMessageSize")
 }
 
-// parseHeader gives a usual send its fields as a list. Other requests get a map, whose strings may be kept one by one.
+// parseHeader gives a usual send or pull its fields as a list. Others get a map, whose strings may be kept one by one.
 func (c *conn) parseHeader(e frame.Encoding, text []byte) (*frame.Command, error) {
 	if len(text) > smallHeader {
 		return frame.Parse(e, text)
@@ -76,7 +76,7 @@ func (c *conn) parseHeader(e frame.Encoding, text []byte) (*frame.Command, error
 	if err := c.parser.Parse(e, text, header); err != nil {
 		return nil, err
 	}
-	if isSend(header.Code) && !header.Response() {
+	if (isSend(header.Code) || isPull(header.Code)) && !header.Response() {
 		header.List = c.parser.List()
 	} else {
 		header.Fields = c.parser.Map()

@@ -81,6 +81,17 @@ func eachRecord(resp *storagev1.GetResponse, f func(raw []byte, v *record.View))
 	return nil
 }
 
+// mayNeedUnpacking reports whether body may have to unpack a message of a read, which can take long.
+func mayNeedUnpacking(resp *storagev1.GetResponse) bool {
+	var v record.View
+	for _, raw := range resp.GetRecords() {
+		if record.Decode(raw, &v) == nil && isGzip(v.Body, v.SysFlag) {
+			return true
+		}
+	}
+	return len(resp.GetMessages()) > 0
+}
+
 // patches reports whether record.AppendPatched gives a client the same message as add, which encodes it anew.
 func (e *encoder) patches(v *record.View) bool {
 	return record.Patchable(v, e.host, len(e.added)) && !isGzip(v.Body, v.SysFlag) &&

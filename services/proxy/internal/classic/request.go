@@ -42,7 +42,7 @@ type request struct {
 	pooledBody *[]byte // holds the body of a send; nil: it has memory of its own
 
 	lane  *lanePlace // of a send with a large body
-	pull  *pull      // of a pull that may wait
+	pull  *pull      // of a pull
 	began time.Time
 
 	kind    *kind
@@ -57,6 +57,7 @@ type answer struct {
 	fields map[string]string
 	list   []frame.Field // further fields
 	body   []byte
+	pulled bool // its fields are the offsets of the request's pull
 	parked bool // there is no answer yet
 }
 

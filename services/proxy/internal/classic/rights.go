@@ -59,7 +59,10 @@ var (
 		return r.needTopic(rights.Pub, r.Field(r.sendNames().topic))
 	}}
 	aPuller = right{"Sub on the group and on the topic; for TOOLS_CONSUMER, Sub or Get on the topic", func(r *request) error {
-		group, topic := r.Fields["consumerGroup"], r.Fields["topic"]
+		group, topic := r.Field("consumerGroup"), r.Field("topic")
+		if r.pull != nil { // it has given up its header
+			group, topic = r.pull.group, r.pull.topic
+		}
 		if group == toolsGroup {
 			return r.needTopic(subOrGet, topic)
 		}
@@ -221,7 +224,7 @@ func (r *request) needMessage(anyOf rights.Action, m rights.Message, offset int6
 // retries and dead letters, and must not show the messages of a topic that another rule denies.
 func (r *request) checkPulled(topic string, resp *storagev1.GetResponse) (denial error) {
 	dropped, anyOf := topic == rocketmq.TopicTransactionCheckMax, rights.Sub
-	if r.Fields["consumerGroup"] == toolsGroup {
+	if r.pull.group == toolsGroup {
 		anyOf = subOrGet
 	}
 	if !dropped && anyOf == rights.Sub && !rights.IsCopy(topic) || r.who.Unrestricted() {

@@ -46,6 +46,15 @@ func newSubscription(expression, kind string) *subscription {
 	return sub
 }
 
+// subscriptionOfPull is newSubscription for the strings of a header, which it does not keep.
+func subscriptionOfPull(expression, kind string) *subscription {
+	if expression == "*" && (kind == "" || kind == "TAG") {
+		return everything
+	}
+	const longestKind = 128 // bytes; an error shows less of it
+	return newSubscription(strings.Clone(expression), strings.Clone(kind[:min(len(kind), longestKind)]))
+}
+
 // size estimates what a subscription holds with its parsed filter, bytes.
 func (s *subscription) size() int {
 	if s.sql {

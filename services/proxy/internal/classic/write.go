@@ -60,6 +60,9 @@ func (c *conn) answer(r *request, a answer) (mustWrite bool) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if a.pulled {
+		return c.queuePulled(r, a)
+	}
 	return c.queue(&frame.Command{
 		Encoding: r.Encoding, Code: int32(a.code), Opaque: r.Opaque, Flag: frame.FlagResponse,
 		Remark: a.remark, Fields: a.fields, List: a.list,
@@ -70,10 +73,7 @@ func (c *conn) answer(r *request, a answer) (mustWrite bool) {
 // over.
 func (c *conn) answerInPlace(r *request, a answer) (mustWrite bool) {
 	all := (*r.buffer)[:headerRoom+len(a.body)]
-	header := frame.Append(all[:0:headerRoom], &frame.Command{
-		Encoding: r.Encoding, Code: int32(a.code), Opaque: r.Opaque, Flag: frame.FlagResponse, Fields: a.fields,
-		List: a.list, Language: frame.Java, Version: remoting.Version,
-	}, len(a.body))
+	header := r.pull.appendHeader(all[:0:headerRoom], a)
 	frames := all[headerRoom-len(header):]
 	copy(frames, header)
 	c.mu.Lock()
@@ -117,6 +117,17 @@ func (c *conn) queue(header *frame.Command, body []byte) (mustWrite bool) {
 	c.out = grown(c.out, headerRoom+len(body))
 	before := len(*c.out)
 	*c.out = append(frame.Append(*c.out, header, len(body)), body...)
+	return c.queued(len(*c.out) - before)
+}
+
+// queuePulled is queue for the answer to a pull.
+func (c *conn) queuePulled(r *request, a answer) (mustWrite bool) {
+	if isClosed(c.closed) || c.leaving.mute {
+		return false
+	}
+	c.out = grown(c.out, headerRoom+len(a.body))
+	before := len(*c.out)
+	*c.out = append(r.pull.appendHeader(*c.out, a), a.body...)
 	return c.queued(len(*c.out) - before)
 }
 

@@ -5,7 +5,10 @@ import (
 	"errors"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
@@ -30,6 +33,8 @@ type cache[E any] struct {
 	// fetch may return an entry together with errStale. The cache takes it only for lack of a better one.
 	fetch func(ctx context.Context, name string) (*E, error)
 	spawn func(func(context.Context))
+
+	changes atomic.Uint64 // counts the lookups that have found another value than the cache had
 
 	mu      sync.Mutex
 	entries map[string]cached[E]
@@ -80,14 +85,24 @@ func (c *cache[E]) refresh(ctx context.Context, name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e := c.entries[name]
+	before := e.value
 	if err == nil || errdefs.ClassOf(err) == errdefs.NotFound {
 		e.value, e.known, e.stale, err = value, true, false, nil
 	} else if errors.Is(err, errStale) && (!e.known || e.stale) {
 		e.value, e.known, e.stale = value, true, true
 	}
+	if !sameEntry(before, e.value) {
+		c.changes.Add(1)
+	}
 	close(e.running.done)
 	e.err, e.at, e.running = err, e.running.began, nil
 	c.entries[name] = e
+}
+
+func sameEntry(a, b any) bool {
+	first, isMessage := a.(proto.Message)
+	second, _ := b.(proto.Message)
+	return a == b || isMessage && proto.Equal(first, second)
 }
 
 // has reports whether the table had an entry at the last lookup.

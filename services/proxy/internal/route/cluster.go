@@ -181,7 +181,7 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 			Addresses: a.ConfigSyncs, TLS: c.o.TLS, TryTimeout: time.Second, TracerProvider: c.o.Tracer, Roster: r,
 			Credentials: c.o.Credentials, Network: c.o.Network, Conns: c.conns.configSyncs,
 		},
-		InProcess: node.Coordinators(c.o.Network),
+		InProcess: node.Coordinators(c.o.Network), InProcessStorage: node.Storages(c.o.Network),
 		OnError: func(err error) {
 			if now := time.Now().Unix(); logged.Swap(now) != now {
 				c.o.Log.Warn("messages will be handed out again", slog.String("broker", a.Name), slog.Any("error", err))

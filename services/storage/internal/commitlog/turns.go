@@ -62,10 +62,19 @@ func (t *turns) noteFetch(offset int64) {
 	}
 }
 
-// needed reports whether a read at an offset is cold, and the log grows.
-func (t *turns) needed(offset, end int64) bool {
+// fetchedNear returns the last fetch if a read at an offset is nearer to it than to the end of the log, else nil.
+func (t *turns) fetchedNear(offset, end int64) *sighting {
 	fetched := t.fetched.Load()
 	if fetched == nil || offset >= min((fetched.offset+end)/2, end-liveBytes) {
+		return nil
+	}
+	return fetched
+}
+
+// needed reports whether a read at an offset is cold, and the log grows.
+func (t *turns) needed(offset, end int64) bool {
+	fetched := t.fetchedNear(offset, end)
+	if fetched == nil {
 		return false
 	}
 	now, grown := time.Now(), t.grown.Load()

@@ -20,15 +20,19 @@ const (
 
 // GetMany implements MessageService.
 func (s *Message) GetMany(ctx context.Context, req *storagev1.GetManyRequest) (*storagev1.GetManyResponse, error) {
+	return s.getMany(ctx, authz.From(ctx), req, replyLayout(ctx))
+}
+
+func (s *Message) getMany(
+	ctx context.Context, who *authz.Caller, req *storagev1.GetManyRequest, into store.Layout,
+) (*storagev1.GetManyResponse, error) {
 	if n := len(req.GetReads()); n == 0 || n > maxReads {
 		return nil, errdefs.Invalid("reads", "has %d entries, not 1 to %d", n, maxReads)
 	}
-	who := authz.From(ctx)
 	room, err := awaitRoom(ctx, who)
 	if err != nil {
 		return nil, err
 	}
-	into := replyLayout(ctx)
 	resp, used := &storagev1.GetManyResponse{}, 0
 	for _, read := range req.GetReads() {
 		result, size, err := s.get(ctx, who, rights.Sub, read, used, room-used, 0, into)
@@ -65,6 +69,9 @@ func (s *Message) getOne(
 	return resp, err
 }
 
+// atOnce in place of the wait for the archive says that a read must not wait for the disk either.
+const atOnce time.Duration = -1
+
 // get makes one read for a reply that has so many bytes of records already, and returns the bytes that it adds.
 // room is what the caller's quota leaves.
 func (s *Message) get(
@@ -85,7 +92,7 @@ func (s *Message) get(
 	if who.Unrestricted() { // only a proxy reads for other groups
 		g.FurtherGroups = req.GetFurtherGroups()
 	}
-	g.Layout, g.ArchiveWait = into, archiveWait
+	g.Layout, g.ArchiveWait, g.AtOnce = into, archiveWait, archiveWait == atOnce
 	g.HardBytes -= used
 	g.MaxBytes = min(g.MaxBytes, g.HardBytes, room)
 	r, err := s.store.Get(ctx, g)

@@ -1,7 +1,6 @@
 package rpc
 
 import (
-	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
@@ -9,10 +8,10 @@ import (
 // with all rights and no quota, as it checks its clients itself.
 type InProcess struct {
 	*Sends
-	get *grpcx.Entry // Its reads count as calls of this method.
+	inProcessReads
 }
 
 // NewInProcess makes one.
 func NewInProcess(sends *Sends, server *grpcx.Server) *InProcess {
-	return &InProcess{Sends: sends, get: server.Entry(storagev1.MessageService_Get_FullMethodName)}
+	return &InProcess{Sends: sends, inProcessReads: newInProcessReads(sends.service, server)}
 }

@@ -5,8 +5,6 @@ import (
 	"math"
 	"sync"
 
-	"google.golang.org/grpc/mem"
-
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rights"
@@ -19,16 +17,90 @@ const usualRead = 32
 
 var recordLists = sync.Pool{New: func() any { return new([usualRead]store.Record) }}
 
-// Read is a raw Get into one pooled buffer.
-func (s *InProcess) Read(ctx context.Context, req *storagev1.GetRequest, room node.Room) (node.Records, error) {
+// inProcessReads is the part of InProcess that implements node.Reader.
+type inProcessReads struct {
+	reader *Message
+	// Its calls count as calls of these methods.
+	get, getMany, watch, follow *grpcx.Entry
+}
+
+func newInProcessReads(service *Message, server *grpcx.Server) inProcessReads {
+	return inProcessReads{
+		reader:  service,
+		get:     server.Entry(storagev1.MessageService_Get_FullMethodName),
+		getMany: server.Entry(storagev1.MessageService_GetMany_FullMethodName),
+		watch:   server.Entry(storagev1.MessageService_WatchQueues_FullMethodName),
+		follow:  server.Entry(storagev1.MessageService_FollowQueues_FullMethodName),
+	}
+}
+
+// Get implements node.Reader.
+func (s *inProcessReads) Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
+	return grpcx.Enter(ctx, s.get, func(ctx context.Context) (*storagev1.GetResponse, error) {
+		return s.reader.getOne(ctx, nil, rights.Sub, req, math.MaxInt, store.Layout{})
+	})
+}
+
+// GetMany implements node.Reader.
+func (s *inProcessReads) GetMany(
+	ctx context.Context, req *storagev1.GetManyRequest,
+) (*storagev1.GetManyResponse, error) {
+	return grpcx.Enter(ctx, s.getMany, func(ctx context.Context) (*storagev1.GetManyResponse, error) {
+		return s.reader.getMany(ctx, nil, req, store.Layout{})
+	})
+}
+
+// Read implements node.Reader.
+func (s *inProcessReads) Read(ctx context.Context, req *storagev1.GetRequest, room node.Room) (node.Records, error) {
 	return grpcx.Enter(ctx, s.get, func(ctx context.Context) (got node.Records, err error) {
 		list, _ := recordLists.Get().(*[usualRead]store.Record)
 		defer recordLists.Put(list) // a raw answer keeps only the bytes
 		into := store.Layout{Added: room.Added, Records: list[:], Buffer: func(size int) []byte {
-			got.Buffer = mem.DefaultBufferPool().Get(room.Front + size)
-			return (*got.Buffer)[room.Front:]
+			return got.Allocate(room, size)
 		}}
-		got.GetResponse, err = s.service.getOne(ctx, nil, rights.Sub, req, math.MaxInt, into)
+		got.GetResponse, err = s.reader.getOne(ctx, nil, rights.Sub, req, math.MaxInt, into)
 		return got, err
 	})
+}
+
+// ReadAtOnce implements node.Reader. It is measured from when its records are known to be in memory, so that a read
+// that is repeated by Read counts as one call.
+func (s *inProcessReads) ReadAtOnce(ctx context.Context, req *storagev1.GetRequest, room node.Room) node.Records {
+	list, _ := recordLists.Get().(*[usualRead]store.Record)
+	defer recordLists.Put(list)
+	var got node.Records
+	var call grpcx.Measurement
+	into := store.Layout{Added: room.Added, Records: list[:], Buffer: func(size int) []byte {
+		call = s.get.Measure(ctx)
+		return got.Allocate(room, size)
+	}}
+	got.GetResponse, _, _ = s.reader.get(ctx, nil, rights.Sub, req, 0, math.MaxInt, atOnce, into) // Read reports errors
+	if got.Buffer != nil {
+		call.End(nil)
+	} else if got.GetResponse != nil {
+		s.get.Measure(ctx).End(nil)
+	}
+	return got
+}
+
+// Follow implements node.Reader.
+func (s *inProcessReads) Follow(ctx context.Context, f node.Follower) error {
+	_, err := grpcx.Enter(ctx, s.follow, func(ctx context.Context) (struct{}, error) {
+		receive := func() (*storagev1.FollowQueuesRequest, error) { return f.NextMuting(ctx) }
+		return struct{}{}, s.reader.follow(ctx, nil, receive, func(queues []*storagev1.Queue, more bool) error {
+			f.Changed(queues, more)
+			return nil
+		})
+	})
+	return err
+}
+
+// WatchQueues implements node.Reader.
+func (s *inProcessReads) WatchQueues(
+	ctx context.Context, req *storagev1.WatchQueuesRequest, answer func(*storagev1.WatchQueuesResponse) error,
+) error {
+	_, err := grpcx.Enter(ctx, s.watch, func(ctx context.Context) (struct{}, error) {
+		return struct{}{}, s.reader.watch(ctx, nil, req, answer)
+	})
+	return err
 }

@@ -53,7 +53,7 @@ type Reader interface {
 	) (store.Head, error)
 	ListQueues(topic string, after store.QueueInfo, below int64, limit int) ([]store.QueueInfo, error)
 	CountArchivedBeyond(ctx context.Context, queues []store.QueueInfo, below int64)
-	WatchQueues(ctx context.Context, changed func([]store.QueueInfo) error) error
+	WatchQueues(ctx context.Context, mutings <-chan store.Muting, changed func([]store.QueueInfo) error) error
 	SearchOffset(topic string, queueID int32, storeTime int64) (int64, store.QueueInfo, error)
 	SearchWithArchive(ctx context.Context, topic string, queueID int32, storeTime int64) (int64, store.QueueInfo, error)
 }
@@ -138,13 +138,12 @@ func (s *Message) Get(ctx context.Context, req *storagev1.GetRequest) (*storagev
 	if err != nil {
 		return nil, err
 	}
-	into := replyLayout(ctx)
-	if req.GetMaxMessages() == wideRead {
-		list, _ := wideLists.Get().(*[wideRead]store.Record)
-		defer releaseList(list)
-		into.Records = list[:]
+	if req.GetMaxMessages() == wideRead && req.GetRaw() {
+		return readWide(ctx, func(into store.Layout) (*storagev1.GetResponse, error) {
+			return s.getOne(ctx, who, anyOf, req, room, into)
+		})
 	}
-	return s.getOne(ctx, who, anyOf, req, room, into)
+	return s.getOne(ctx, who, anyOf, req, room, replyLayout(ctx))
 }
 
 func hintsOf(hints []store.SlaveHint) (out []*storagev1.SlaveHint) {

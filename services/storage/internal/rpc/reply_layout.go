@@ -4,6 +4,10 @@ import (
 	"context"
 	"sync"
 
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
@@ -19,8 +23,37 @@ func replyLayout(ctx context.Context) store.Layout {
 	return store.Layout{Buffer: func(size int) []byte { return grpcx.ReplyBuffer(ctx, size) }}
 }
 
-// releaseList gives a list back to wideLists. It keeps no buffer alive there.
-func releaseList(list *[wideRead]store.Record) {
-	clear(list[:])
-	wideLists.Put(list)
+// recordPrefix is the size of what precedes a record in an encoded GetResponse: the tag of the field records, and the
+// length as a varint that is padded to five bytes.
+const recordPrefix, recordsTag = 6, 7<<3 | byte(protowire.BytesType)
+
+// readWide makes a raw read whose records are copied from the log straight to their places in the encoded reply.
+func readWide(
+	ctx context.Context, read func(store.Layout) (*storagev1.GetResponse, error),
+) (*storagev1.GetResponse, error) {
+	list, _ := wideLists.Get().(*[wideRead]store.Record)
+	defer wideLists.Put(list)
+	var buffer []byte
+	resp, err := read(store.Layout{Gap: recordPrefix, Records: list[:], Buffer: func(size int) []byte {
+		buffer = grpcx.ReplyBuffer(ctx, recordPrefix+size)
+		return buffer[recordPrefix:]
+	}})
+	if err != nil {
+		clear(list[:]) // the pool keeps no buffer alive
+		return nil, err
+	}
+	records, at := resp.GetRecords(), 0
+	clear(list[:min(len(records)+1, wideRead)])
+	for _, raw := range records {
+		const more = 0x80
+		n := len(raw)
+		prefix := [recordPrefix]byte{
+			recordsTag, byte(n) | more, byte(n>>7) | more, byte(n>>14) | more, byte(n>>21) | more, byte(n >> 28),
+		}
+		at += copy(buffer[at:], prefix[:]) + n
+	}
+	resp.Records = nil
+	grpcx.ReplyInPlace(ctx, buffer[:at], proto.CloneOf(resp))
+	resp.Records = records
+	return resp, nil
 }

@@ -467,7 +467,9 @@ func TestAStreamBeforeItsQueue(t *testing.T) {
 	}
 }
 
-func (*recorder) WatchQueues(context.Context, func([]store.QueueInfo) error) error { return nil }
+func (*recorder) WatchQueues(context.Context, <-chan store.Muting, func([]store.QueueInfo) error) error {
+	return nil
+}
 
 func (*recorder) FindTopics(context.Context, string) ([]string, error) { return nil, nil }
 

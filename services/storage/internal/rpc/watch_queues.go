@@ -1,6 +1,10 @@
 package rpc
 
 import (
+	"context"
+	"errors"
+	"io"
+
 	"google.golang.org/grpc"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -12,27 +16,81 @@ import (
 func (s *Message) WatchQueues(
 	req *storagev1.WatchQueuesRequest, stream grpc.ServerStreamingServer[storagev1.WatchQueuesResponse],
 ) error {
-	who, first := authz.From(stream.Context()), true
+	return s.watch(stream.Context(), authz.From(stream.Context()), req, stream.Send)
+}
+
+func (s *Message) watch(
+	ctx context.Context, who *authz.Caller, req *storagev1.WatchQueuesRequest,
+	answer func(*storagev1.WatchQueuesResponse) error,
+) error {
+	pages := queuePages{who: who}
 	send := func(all []store.QueueInfo, expiries int64) error {
-		changed := visibleQueues(who, all)
-		if len(changed) == 0 && len(all) > 0 && !first {
-			return nil
-		}
-		first = false
-		for {
-			resp := &storagev1.WatchQueuesResponse{More: len(changed) > maxPage, Epoch: s.Epoch()}
-			resp.LiteExpiries = expiries
-			for _, q := range changed[:min(len(changed), maxPage)] {
-				resp.Queues = append(resp.Queues, queueOf(q))
-			}
-			if err := stream.Send(resp); err != nil || !resp.GetMore() {
-				return err
-			}
-			changed = changed[maxPage:]
-		}
+		return pages.send(all, func(queues []*storagev1.Queue, more bool) error {
+			return answer(&storagev1.WatchQueuesResponse{
+				Queues: queues, More: more, Epoch: s.Epoch(), LiteExpiries: expiries,
+			})
+		})
 	}
 	if req.GetWithLite() {
-		return s.store.WatchWithLite(stream.Context(), send)
+		return s.store.WatchWithLite(ctx, send)
 	}
-	return s.store.WatchQueues(stream.Context(), func(all []store.QueueInfo) error { return send(all, 0) })
+	return s.store.WatchQueues(ctx, nil, func(all []store.QueueInfo) error { return send(all, 0) })
+}
+
+// FollowQueues implements MessageService.
+func (s *Message) FollowQueues(stream storagev1.MessageService_FollowQueuesServer) error {
+	ctx := stream.Context()
+	return s.follow(ctx, authz.From(ctx), stream.Recv, func(queues []*storagev1.Queue, more bool) error {
+		return stream.Send(&storagev1.FollowQueuesResponse{Queues: queues, More: more})
+	})
+}
+
+// follow carries out a call of FollowQueues. receive must fail soon after follow has returned.
+func (s *Message) follow(
+	ctx context.Context, who *authz.Caller, receive func() (*storagev1.FollowQueuesRequest, error), send sendPage,
+) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	mutings, pages := make(chan store.Muting), queuePages{who: who}
+	go func() {
+		req, err := receive()
+		for ; err == nil; req, err = receive() {
+			select {
+			case mutings <- store.Muting{Topic: req.GetTopic(), QueueID: req.GetQueueId(), Muted: req.GetMuted()}:
+			case <-ctx.Done():
+				return
+			}
+		}
+		if !errors.Is(err, io.EOF) {
+			cancel(err)
+		}
+	}()
+	return s.store.WatchQueues(ctx, mutings, func(all []store.QueueInfo) error { return pages.send(all, send) })
+}
+
+// sendPage sends a part of a list of queues. more says that the next part continues the list.
+type sendPage func(queues []*storagev1.Queue, more bool) error
+
+// queuePages divides the changed queues that a caller may see into answers.
+type queuePages struct {
+	who   *authz.Caller
+	begun bool // the first list is sent, which may be empty
+}
+
+func (p *queuePages) send(all []store.QueueInfo, send sendPage) error {
+	changed := visibleQueues(p.who, all)
+	if len(changed) == 0 && len(all) > 0 && p.begun {
+		return nil
+	}
+	p.begun = true
+	for {
+		page := make([]*storagev1.Queue, min(len(changed), maxPage))
+		for i := range page {
+			page[i] = queueOf(changed[i])
+		}
+		changed = changed[len(page):]
+		if err := send(page, len(changed) > 0); err != nil || len(changed) == 0 {
+			return err
+		}
+	}
 }

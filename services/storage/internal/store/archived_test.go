@@ -302,7 +302,7 @@ func TestAWatchShowsWhereTheArchiveBegins(t *testing.T) {
 		defer cancel()
 		a.set(true, 0)
 		plain, withLite := make(chan []store.QueueInfo, 1), make(chan []store.QueueInfo, 1)
-		go func() { _ = a.WatchQueues(ctx, func(qs []store.QueueInfo) error { plain <- qs; return nil }) }()
+		go func() { _ = a.WatchQueues(ctx, nil, func(qs []store.QueueInfo) error { plain <- qs; return nil }) }()
 		go func() {
 			_ = a.WatchWithLite(ctx, func(qs []store.QueueInfo, _ int64) error { withLite <- qs; return nil })
 		}()

@@ -13,9 +13,16 @@ import (
 // yet. Neither is usual: the dispatcher follows what is readable.
 const lookAgain = 50 * time.Millisecond
 
+// Muting says whether the changes of a queue may be left out from now on.
+type Muting struct {
+	Topic   string
+	QueueID int32
+	Muted   bool
+}
+
 // WatchQueues calls changed with all queues, and then with those whose bounds change, until ctx ends or changed fails.
-// What changes during one call comes together in the next.
-func (s *Store) WatchQueues(ctx context.Context, changed func([]QueueInfo) error) error {
+// What changes during one call comes together in the next. mutings may be nil.
+func (s *Store) WatchQueues(ctx context.Context, mutings <-chan Muting, changed func([]QueueInfo) error) error {
 	w := s.queues.Watch()
 	defer w.Close()
 	v := s.newView()
@@ -32,6 +39,12 @@ func (s *Store) WatchQueues(ctx context.Context, changed func([]QueueInfo) error
 		select {
 		case <-w.News():
 		case <-again:
+		case m := <-mutings:
+			if m.Muted {
+				w.Mute(m.Topic, m.QueueID)
+			} else {
+				w.Unmute(m.Topic, m.QueueID)
+			}
 		case <-v.archive:
 			s.unsettleAll(&v)
 		case <-ctx.Done():

@@ -43,6 +43,8 @@ type Get struct {
 	FurtherGroups []string
 	// ArchiveWait is the longest wait for the archive, after which the status is ArchivePending.
 	ArchiveWait time.Duration
+	// AtOnce has the read fail, and count nothing, unless it is short and needs only memory.
+	AtOnce bool
 	Layout
 }
 
@@ -52,6 +54,8 @@ type Layout struct {
 	Buffer func(size int) []byte
 	// Added leaves room behind each record, so that record.AppendPatched can add so many bytes to it where it lies.
 	Added int
+	// Gap, in place of Added, leaves exactly so many bytes behind each record.
+	Gap int
 	// Records is memory for GetResult.Records, which would be most of what a read allocates; may be nil.
 	Records []Record
 }
@@ -82,7 +86,7 @@ const maxScan = 16384
 var ErrTooLargeForReply = errdefs.New(errdefs.ResourceExhausted, "MESSAGE_LARGER_THAN_REPLY",
 	"the next message is larger than the reply may be").WithRemedy("raise the message size limit of the caller, or skip the message")
 
-// Get reads messages from a queue. It waits for the disk, but not for new messages.
+// Get reads messages from a queue. It waits for the disk unless g says AtOnce, but not for new messages.
 func (s *Store) Get(ctx context.Context, g *Get) (GetResult, error) {
 	if err := s.topics.CheckRead(rocketmq.ParentOrSelf(g.Topic), g.QueueID); err != nil {
 		return GetResult{}, err
@@ -99,6 +103,9 @@ func (s *Store) Get(ctx context.Context, g *Get) (GetResult, error) {
 		return r, nil
 	}
 	readable := s.log.Readable().Load()
+	if g.AtOnce {
+		return s.getAtOnce(ctx, q, g, readable)
+	}
 	lo, hi, err := s.bounds(q, readable)
 	if err != nil {
 		return GetResult{}, err
@@ -189,12 +196,24 @@ func (s *Store) collect(ctx context.Context, q *queue.Queue, g *Get, r *GetResul
 		return err
 	}
 	defer turn.End()
+	if err := s.copyRecords(q, g, r, picks, size); err != nil {
+		return err
+	}
+	return ctx.Err()
+}
+
+// copyRecords fills r.Records with the picked records, which have size bytes together.
+func (s *Store) copyRecords(q *queue.Queue, g *Get, r *GetResult, picks []pick, size int) error {
+	fill := s.fill
+	if g.AtOnce {
+		fill = s.fillAtOnce
+	}
 	free := g.buffer(size, len(picks))
 	r.Records = slices.Grow(g.Records[:0], len(picks))
 	for _, p := range picks {
 		r.Records = append(r.Records, Record{Offset: p.Offset, Bytes: free[:p.Size:p.Size]})
 		rec := &r.Records[len(r.Records)-1]
-		err := s.fill(rec)
+		err := fill(rec)
 		if err == nil && !isRecordOf(&rec.View, q, p) {
 			err = errWrongUnit
 		}
@@ -211,7 +230,7 @@ func (s *Store) collect(ctx context.Context, q *queue.Queue, g *Get, r *GetResul
 			rec.View.Topic, rec.View.QueueID, rec.View.QueueOffset = []byte(g.Topic), g.QueueID, p.queueOffset
 		}
 	}
-	return ctx.Err()
+	return nil
 }
 
 // fetch has the disk read the records that are not in memory, all at once.
@@ -234,11 +253,8 @@ func (s *Store) choose(
 	var units [64]queue.Unit
 	first, end := s.log.FirstOffset(), s.log.End()
 	for scanned := 0; scanned < maxScan && r.Next < r.Max && ctx.Err() == nil; {
-		n, err := q.Read(r.Next, units[:min(int64(len(units)), r.Max-r.Next)])
-		if err != nil { // The error must be that of the unit at r.Next, and the fault may lie in the next file.
-			n, err = q.Read(r.Next, units[:1])
-		}
-		if err != nil && len(picks) > 0 { // The next read meets the error.
+		n, err := g.readUnits(q, r.Next, units[:min(int64(len(units)), r.Max-r.Next)])
+		if err != nil && len(picks) > 0 && !g.AtOnce { // The next read meets the error.
 			return picks, used, nil
 		}
 		if err != nil || n == 0 {
@@ -269,9 +285,24 @@ func (s *Store) choose(
 	return picks, used, ctx.Err()
 }
 
+// readUnits reads the next units of a queue.
+func (g *Get) readUnits(q *queue.Queue, from int64, units []queue.Unit) (int, error) {
+	if g.AtOnce {
+		if from-g.QueueOffset > maxScanAtOnce {
+			return 0, ErrNotAtOnce
+		}
+		return q.ReadCached(from, units)
+	}
+	n, err := q.Read(from, units)
+	if err != nil { // The error must be that of the first unit, and the fault may lie in the next file.
+		return q.Read(from, units[:1])
+	}
+	return n, nil
+}
+
 // buffer returns room for n records that have size bytes together.
 func (l Layout) buffer(size, n int) []byte {
-	size += n * (l.Added + 1) // the last property may lack its separator
+	size += n * max(l.Gap, l.Added+1) // the last property may lack its separator
 	if l.Buffer == nil {
 		return make([]byte, size)
 	}
@@ -279,7 +310,12 @@ func (l Layout) buffer(size, n int) []byte {
 }
 
 // taken returns how much of the buffer a record takes.
-func (l Layout) taken(r *Record) int { return max(len(r.Bytes), record.PatchedSize(&r.View, l.Added)) }
+func (l Layout) taken(r *Record) int {
+	if l.Gap > 0 {
+		return len(r.Bytes) + l.Gap
+	}
+	return max(len(r.Bytes), record.PatchedSize(&r.View, l.Added))
+}
 
 func passes(f record.TagFilter, v *record.View) bool {
 	if f.All() {
@@ -318,6 +354,12 @@ func (s *Store) fill(r *Record) error {
 	if err := s.log.Unreadable(offset, size); err != nil {
 		return rotten(offset, err)
 	}
+	return r.check(n)
+}
+
+// check checks and decodes a record of which the log had n bytes.
+func (r *Record) check(n int) error {
+	offset, size := r.Offset, len(r.Bytes)
 	checks := record.CheckOptions{CRC: true, Offset: true, OnePass: true}
 	_, kind, err := record.CheckView(r.Bytes[:n], offset, checks, &r.View)
 	if err == nil && (kind != record.Record || n < size) {

@@ -32,6 +32,10 @@ type Log interface {
 	// Cached reports whether a View of the n bytes from offset on needs no disk. Fetch reads the spans from the disk.
 	Cached(offset int64, n int) bool
 	Fetch(ctx context.Context, spans []commitlog.Span) error
+	// CopyCached copies bytes that are Cached, and returns false where View would wait or fail.
+	CopyCached(to []byte, offset int64) bool
+	// Cold reports whether readers have lately needed the disk near an offset.
+	Cold(offset int64) bool
 	// AwaitTurn holds a reader of old messages back for a moment, so that sends find a free processor.
 	AwaitTurn(ctx context.Context, offset int64) (*commitlog.Turn, error)
 	// Unreadable returns an error when the disk could not read some of the n bytes from offset on for a View.

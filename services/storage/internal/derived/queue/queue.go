@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"errors"
 	"sync"
 
 	"github.com/tandemlog/tandem/pkg/watermark"
@@ -92,6 +93,30 @@ func (q *Queue) Read(from int64, dst []Unit) (int, error) {
 	if q.lite != nil {
 		return q.readLite(from, dst)
 	}
+	return q.read(from, dst, true)
+}
+
+// errNotCached says that units are not in memory.
+var errNotCached = errors.New("the units have to be read from the disk")
+
+// ReadCached is Read for a caller that must not wait for the disk. It fails unless the units are in memory.
+func (q *Queue) ReadCached(from int64, dst []Unit) (int, error) {
+	if q.lite != nil {
+		return 0, errNotCached
+	}
+	return q.read(from, dst, false)
+}
+
+// CachedBounds returns Min and Max, and whether they are known without a file to hold for the log from first to end.
+func (q *Queue) CachedBounds(first, end int64) (lo, hi int64, known bool) {
+	if q.lite != nil || q.set.corrected.Load() < first {
+		return 0, 0, false
+	}
+	hi, known = q.MaxBelow(end)
+	return q.Min(), hi, known
+}
+
+func (q *Queue) read(from int64, dst []Unit, mayWait bool) (int, error) {
 	for {
 		q.mu.RLock()
 		lo, hi, truncations, known := q.min, q.max, q.truncations, q.known
@@ -101,7 +126,7 @@ func (q *Queue) Read(from int64, dst []Unit) (int, error) {
 				With("min", lo).With("max", hi)
 		}
 		n := int(min(int64(len(dst)), hi-from))
-		err := q.load(from, dst[:n])
+		err := q.loadUnits(from, dst[:n], mayWait)
 		q.mu.RLock()
 		same := truncations == q.truncations && from >= q.min
 		q.mu.RUnlock()
@@ -114,7 +139,9 @@ func (q *Queue) Read(from int64, dst []Unit) (int, error) {
 const loadUnits = 100 // units read with one system call
 
 // load reads units that are visible or on disk, whoever may see them.
-func (q *Queue) load(at int64, dst []Unit) error {
+func (q *Queue) load(at int64, dst []Unit) error { return q.loadUnits(at, dst, true) }
+
+func (q *Queue) loadUnits(at int64, dst []Unit, mayWait bool) error {
 	if dst = q.fromTail(at, dst); len(dst) == 0 {
 		return nil
 	}
@@ -126,7 +153,11 @@ func (q *Queue) load(at int64, dst []Unit) error {
 	for len(dst) > 0 {
 		pos := at * UnitSize
 		n := int(min(int64(len(dst)), loadUnits, (q.row.Start(pos)+q.set.fileSize-pos)/UnitSize))
-		if err := q.row.ReadAt(b[:n*UnitSize], pos); err != nil {
+		if !mayWait {
+			if !q.row.ReadCached(b[:n*UnitSize], pos) {
+				return errNotCached
+			}
+		} else if err := q.row.ReadAt(b[:n*UnitSize], pos); err != nil {
 			return err
 		}
 		for i := range dst[:n] {

@@ -14,11 +14,18 @@ type Watcher struct {
 	mu      sync.Mutex
 	changed []*Queue
 	listed  map[*Queue]struct{}
+	muted   map[mutedName]*Queue
+}
+
+type mutedName struct {
+	topic string
+	id    int32
 }
 
 // Watch returns a watcher of all changes from now on. The caller closes it.
 func (s *Set) Watch() *Watcher {
 	w := &Watcher{set: s, news: make(chan struct{}, 1), listed: map[*Queue]struct{}{}}
+	w.muted = map[mutedName]*Queue{}
 	s.watching.Lock()
 	defer s.watching.Unlock()
 	s.watchers = append(s.watchers, w)
@@ -52,16 +59,43 @@ func (s *Set) announce(changed ...*Queue) {
 	s.watching.Lock()
 	defer s.watching.Unlock()
 	for _, w := range s.watchers {
-		w.mu.Lock()
-		for _, q := range changed {
-			if _, listed := w.listed[q]; !listed {
-				w.listed[q], w.changed = struct{}{}, append(w.changed, q)
-			}
+		w.add(changed...)
+	}
+}
+
+// add lists the queues that are not muted, and wakes the owner only for them.
+func (w *Watcher) add(changed ...*Queue) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, q := range changed {
+		if _, listed := w.listed[q]; !listed && w.muted[mutedName{q.topic, q.id}] == nil {
+			w.listed[q], w.changed = struct{}{}, append(w.changed, q)
 		}
-		w.mu.Unlock()
+	}
+	if len(w.changed) > 0 {
 		select {
 		case w.news <- struct{}{}:
 		default:
 		}
+	}
+}
+
+// Mute leaves out the changes of a queue that exists, until Unmute.
+func (w *Watcher) Mute(topic string, id int32) {
+	if q := w.set.Lookup(topic, id); q != nil && q.lite == nil {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.muted[mutedName{q.topic, id}] = q
+	}
+}
+
+// Unmute lists a muted queue, as it may have changed, and all its further changes.
+func (w *Watcher) Unmute(topic string, id int32) {
+	w.mu.Lock()
+	q := w.muted[mutedName{topic, id}]
+	delete(w.muted, mutedName{topic, id})
+	w.mu.Unlock()
+	if q != nil {
+		w.add(q)
 	}
 }

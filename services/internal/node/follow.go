@@ -1,0 +1,89 @@
+package node
+
+import (
+	"context"
+	"sync"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+)
+
+// Follower takes the bounds of the queues from one storage.
+type Follower interface {
+	// Changed is called with all queues, and then with those that change. With more, the next call continues the list.
+	Changed(queues []*storagev1.Queue, more bool)
+	// NextMuting waits until a queue is to be muted or reported again. It fails only when ctx has ended.
+	NextMuting(ctx context.Context) (*storagev1.FollowQueuesRequest, error)
+	// End says that the storage is not followed any more. The Follower ignores the calls that a hung one makes later.
+	End()
+}
+
+// Follow implements Consumer.
+func (c consumer) Follow(ctx context.Context, by *coordinator.Serving, begin func() Follower) error {
+	inProcess := func(addr string) func(context.Context) error {
+		storage := storageAt(c.network, addr)
+		if storage == nil {
+			return nil
+		}
+		return func(ctx context.Context) error {
+			f := begin()
+			defer f.End()
+			return storage.Follow(ctx, f)
+		}
+	}
+	return c.CallStorage(ctx, by, inProcess, func(m storagev1.MessageServiceClient) error {
+		f := begin()
+		defer f.End()
+		err := followOverGRPC(ctx, m, f)
+		if errdefs.ClassOf(grpcx.FromStatus(err)) == errdefs.Unimplemented {
+			return watchOverGRPC(ctx, m, f)
+		}
+		return err
+	})
+}
+
+func followOverGRPC(ctx context.Context, m storagev1.MessageServiceClient, f Follower) error {
+	var sender sync.WaitGroup
+	defer sender.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := m.FollowQueues(ctx)
+	if err != nil {
+		return err
+	}
+	sender.Go(func() {
+		for {
+			if req, err := f.NextMuting(ctx); err != nil || stream.Send(req) != nil {
+				return // Recv has the cause
+			}
+		}
+	})
+	return receiveBounds(stream.Recv, f)
+}
+
+// watchOverGRPC follows a storage of release 5 or earlier, which mutes nothing.
+func watchOverGRPC(ctx context.Context, m storagev1.MessageServiceClient, f Follower) error {
+	stream, err := m.WatchQueues(ctx, &storagev1.WatchQueuesRequest{})
+	if err != nil {
+		return err
+	}
+	return receiveBounds(stream.Recv, f)
+}
+
+// queuePage is an answer of either stream.
+type queuePage interface {
+	GetQueues() []*storagev1.Queue
+	GetMore() bool
+}
+
+func receiveBounds[P queuePage](receive func() (P, error), f Follower) error {
+	for {
+		page, err := receive()
+		if err != nil {
+			return err
+		}
+		f.Changed(page.GetQueues(), page.GetMore())
+	}
+}

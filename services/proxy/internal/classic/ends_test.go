@@ -1,0 +1,31 @@
+package classic
+
+import (
+	"testing"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+)
+
+func TestAQueueIsMutedOnlyWhileNoPullWaitsThere(t *testing.T) {
+	e, q, woken := &ends{queues: map[queue]*end{}}, queue{"T", 0}, 0
+	f := e.follow(func(pulls []*pull) { woken += len(pulls) })
+	grow := func() {
+		for n := range int64(2 * muteAfter) {
+			f.Changed([]*storagev1.Queue{{Topic: "T", MaxQueueOffset: n}}, false)
+		}
+	}
+	if grow(); !f.takeMuting().GetMuted() {
+		t.Error("a queue without pulls is not muted")
+	}
+	p := &pull{groupQueue: groupQueue{queue: q}, parking: parking{cursor: &cursor{end: e.find(q)}}}
+	e.watch(p)
+	p.state.Store(parked)
+	grow()
+	if req := f.takeMuting(); req == nil || req.GetMuted() || woken != 1 {
+		t.Errorf("with a pull the request is %v, and %d pulls are woken", req, woken)
+	}
+	f.End()
+	if grow(); e.live || p.cursor.end.max != 0 {
+		t.Error("a stream that has ended still sets bounds")
+	}
+}

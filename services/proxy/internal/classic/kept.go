@@ -1,0 +1,75 @@
+package classic
+
+import (
+	"slices"
+	"time"
+)
+
+// A cursor keeps what its pulls have looked up in the tables and in the consumer group. With many consumers these
+// lookups miss the processor's cache, and they take locks that all pulls share.
+
+// isPermitted reports whether the tables are known, without a wait, to allow a pull. The cursor keeps the permit.
+func (p *pull) isPermitted() bool {
+	c := p.cursor
+	if c == nil || p.group == toolsGroup {
+		return false
+	}
+	c.mu.Lock()
+	permit := c.permit
+	c.mu.Unlock()
+	if p.broker.Holds(permit, p.now) {
+		return true
+	}
+	permit, group := p.broker.PermitRead(p.group, p.topic, p.id)
+	if group == nil || p.checkGroup(group) != nil {
+		return false
+	}
+	if !slices.Contains(group.GetForbiddenTopics(), p.topic) { // else it depends on the kind of pull
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.permit = permit
+	}
+	return true
+}
+
+// keptStanding is the standing of a member whose heartbeats come on the cursor's connection.
+type keptStanding struct {
+	standing
+	until time.Time // it holds for the pulls that have come before this time
+}
+
+// standing is groups.standing for a pull.
+func (p *pull) standing(consumes bool) (standing, error) {
+	if c := p.cursor; c != nil {
+		c.mu.Lock()
+		kept := c.kept
+		c.mu.Unlock()
+		if p.r.began.Before(kept.until) {
+			return kept.standing, nil
+		}
+	}
+	return p.conn.s.groups.standing(p.r, p.group, consumes)
+}
+
+// keepIn lets a cursor keep a standing until the member's use has to be noted again, or its heartbeat is overdue. It
+// needs the lock of groups.
+func (p *presence) keepIn(c *cursor, st standing, now time.Time) {
+	st.subscribed = st.member.topics[c.topic]
+	left := min(silenceStep, heartbeatTime-now.Sub(c.conn.heartbeatAt))
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.kept.member == nil {
+		p.keptBy = append(p.keptBy, c)
+	}
+	c.kept = keptStanding{st, now.Add(left)}
+}
+
+// dropKept is called at each change of a standing, before pulls are woken for it. It needs the lock of groups.
+func (p *presence) dropKept() {
+	for _, c := range p.keptBy {
+		c.mu.Lock()
+		c.kept = keptStanding{}
+		c.mu.Unlock()
+	}
+	p.keptBy = p.keptBy[:0]
+}

@@ -1,0 +1,214 @@
+package classic
+
+import (
+	"context"
+	"time"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/services/internal/node"
+)
+
+// reading is what a pull holds during a read. That is one step, unless the pull joins others or has bodies to unpack.
+type reading struct {
+	room    int      // bytes of the connection's budget
+	hasSlot bool     // it counts among the parallelReads of its connection
+	round   *round   // in which it may read together with others; nil: it reads alone
+	fetched *fetched // the result of a read that was made for it
+}
+
+// fetched is the result of a read.
+type fetched struct {
+	key     readKey
+	records node.Records
+	err     error
+}
+
+// read gets messages from the storage, when the connection has room for them.
+func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ code, body []byte, count int, _ error) {
+	e := p.conn.encoder(p.broker)
+	e.onlyIPv4 = p.r.Language == frame.CPP
+	got, err := p.fetch(sub, by, e.room())
+	if err != nil {
+		return systemError, nil, 0, err
+	}
+	unpacks := mayNeedUnpacking(got.GetResponse)
+	if p.cursor.unpacks.Store(unpacks); unpacks && p.borrowed {
+		if !p.trySlot() {
+			return systemError, nil, 0, errMustWait
+		}
+		p.fetched = &fetched{key: p.readKey(sub, by), records: got}
+		return systemError, nil, 0, errMustUnpack
+	}
+	if by.StandIn != nil && lacks(got.GetResponse, p.next) { // the master may have more messages than its slave
+		return pullNotFound, nil, 0, nil
+	}
+	body, buffer, count, err := e.body(got)
+	switch {
+	case err != nil:
+		return systemError, nil, 0, err
+	case count == 0: // a pull that goes on waiting holds no buffer
+		release(buffer)
+		return p.advance(got.GetResponse, 0), nil, 0, nil
+	}
+	p.r.buffer = buffer
+	return p.advance(got.GetResponse, count), body, count, nil
+}
+
+// fetch returns the next records that pass a subscription, if the caller may see them.
+func (p *pull) fetch(sub *subscription, by *coordinator.Serving, room node.Room) (node.Records, error) {
+	if p.borrowed && sub.sql { // it may have to look at many messages
+		return node.Records{}, errMustWait
+	}
+	selector, err := sub.selector()
+	if err != nil {
+		return node.Records{}, err
+	}
+	ctx, from := p.conn.s.boundedPull(), p.broker.Node.Consumer
+	if err := p.takeRoom(ctx); err != nil {
+		return node.Records{}, err
+	}
+	switch key := p.readKey(sub, by); {
+	case selector != nil:
+		return readFiltered(ctx, p.request(key), selector, func(req *storagev1.GetRequest) (node.Records, error) {
+			return p.checked(from.Scan(ctx, by, req, room))
+		})
+	case p.fetched != nil && p.fetched.key == key:
+		return p.checked(p.fetched.records, p.fetched.err)
+	case !p.borrowed:
+		return p.checked(from.Read(ctx, by, p.request(key), room))
+	case p.round != nil && by.StandIn == nil && p.round.join(p, key, by):
+		return node.Records{}, errJoins
+	case p.cursor.unpacks.Load(): // without a free slot, the records would be read twice
+		return node.Records{}, errMustWait
+	default:
+		if got, ok := from.ReadAtOnce(ctx, by, p.request(key), room); ok {
+			return p.checked(got, nil)
+		}
+		return node.Records{}, errMustWait
+	}
+}
+
+// checked passes the result of a read on, unless the caller must not see one of its messages.
+func (p *pull) checked(got node.Records, err error) (node.Records, error) {
+	if err == nil {
+		err = p.r.checkPulled(p.topic, got.GetResponse)
+	}
+	return got, err
+}
+
+// readKey has all on which the answer to a read depends.
+type readKey struct {
+	end           *end // names the broker group and the queue
+	epochID       uint64
+	epoch, offset int64
+	tags          string
+	count, bytes  int32
+}
+
+func (p *pull) readKey(sub *subscription, by *coordinator.Serving) readKey {
+	return readKey{p.cursor.end, by.GetEpochId(), by.GetEpoch(), p.next, sub.tags, p.most, min(p.bytes, int32(p.room))}
+}
+
+func (p *pull) request(key readKey) *storagev1.GetRequest {
+	return &storagev1.GetRequest{
+		Topic: p.topic, QueueId: p.id, QueueOffset: key.offset, MaxMessages: key.count, MaxBytes: key.bytes,
+		TagFilter: key.tags, Group: countedGroup(p.group), ArchiveWaitMs: p.archiveWait(),
+	}
+}
+
+// lacks reports whether a read has found that the queue does not have an offset.
+func lacks(resp *storagev1.GetResponse, offset int64) bool {
+	return offset < resp.GetMinQueueOffset() || offset > resp.GetMaxQueueOffset() || resp.GetGap()
+}
+
+var noWaitMs, archiveWaitMs = int32(0), int32(archiveWait / time.Millisecond)
+
+// archiveWait says how long the storage is to wait for the archive. A held pull is parked instead, so that it keeps no
+// other pull of its connection from reading. Another pull would be repeated at once after an early answer.
+func (p *pull) archiveWait() *int32 {
+	if p.hold > 0 {
+		return &noWaitMs
+	}
+	return &archiveWaitMs
+}
+
+// advance takes the offsets of a read, and returns the code for it.
+func (p *pull) advance(resp *storagev1.GetResponse, count int) code {
+	from := p.next
+	p.next, p.bounds = resp.GetNextQueueOffset(), bounds{resp.GetMinQueueOffset(), resp.GetMaxQueueOffset()}
+	pause := p.archivePause
+	p.archivePause = 0
+	switch status := resp.GetStatus(); {
+	case count > 0:
+		return success
+	case status == storagev1.GetStatus_GET_STATUS_ARCHIVE_PENDING:
+		p.archivePause = min(max(2*pause, shortestArchivePause), longestArchivePause)
+	case status != storagev1.GetStatus_GET_STATUS_FOUND && status != storagev1.GetStatus_GET_STATUS_NO_MATCHED_MESSAGE:
+		if p.next != from {
+			return pullOffsetMoved
+		}
+	case p.next < p.bounds.max || p.hold == 0:
+		return pullRetry
+	}
+	return pullNotFound
+}
+
+// takeRoom takes memory for the messages of a read, when the client has read most of its answers. A read that cannot
+// wait needs no slot, so cold reads do not hold it up.
+func (p *pull) takeRoom(ctx context.Context) error {
+	if p.room > 0 {
+		return nil
+	}
+	c, giveUp, failure := p.conn, alreadyClosed, error(errMustWait)
+	if !p.borrowed {
+		select {
+		case c.reads <- struct{}{}:
+			p.hasSlot, giveUp, failure = true, ctx.Done(), errBusy
+		case <-ctx.Done():
+			return errBusy.WithMsg("the pulls of this connection are not answered in time")
+		}
+	}
+	switch {
+	case !c.await(giveUp, func() bool { return c.unsent < pullBacklog }):
+		return failure
+	case p.bytes > leastPullRoom && c.take(int(p.bytes)):
+		p.room = int(p.bytes)
+	case c.take(leastPullRoom):
+		p.room = leastPullRoom
+	default:
+		return failure
+	}
+	return nil
+}
+
+// alreadyClosed ends a wait before it begins.
+var alreadyClosed = func() <-chan struct{} {
+	ch := make(chan struct{})
+	close(ch)
+	return ch
+}()
+
+// trySlot reports whether the pull may keep its room beyond this step.
+func (p *pull) trySlot() bool {
+	if !p.hasSlot {
+		select {
+		case p.conn.reads <- struct{}{}:
+			p.hasSlot = true
+		default:
+		}
+	}
+	return p.hasSlot
+}
+
+// endRead gives back what the pull has held for a read.
+func (p *pull) endRead() {
+	if p.room > 0 {
+		p.conn.take(-p.room)
+	}
+	if p.hasSlot {
+		<-p.conn.reads
+	}
+	p.reading = reading{}
+}

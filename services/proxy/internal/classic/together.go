@@ -1,0 +1,115 @@
+package classic
+
+import (
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/services/internal/node"
+)
+
+// One message wakes the pulls of all groups that wait at its queue, and most of them ask for the same records. So one
+// goroutine takes them in a round, reads once for all equal pulls, and answers them.
+
+// roundSize bounds the pulls of a round, and so for how long it keeps a processor.
+const roundSize = 128
+
+// round has the joint reads of pulls that were woken together. One goroutine uses it.
+type round struct{ reads []*jointRead }
+
+// jointRead is one read for several pulls. The first of them holds the memory for it.
+type jointRead struct {
+	fetched
+	by    *coordinator.Serving
+	req   *storagev1.GetRequest
+	pulls []*pull
+}
+
+// resumeAll goes on with pulls that were woken. The pulls of a queue stand side by side. It does not wait.
+func resumeAll(pulls []*pull) {
+	var r round
+	var answers flusher
+	defer answers.flush()
+	var previous *end
+	for i, p := range pulls {
+		at := p.cursor.end
+		if at == previous || i+1 < len(pulls) && pulls[i+1].cursor.end == at {
+			p.round = &r
+		}
+		previous = at
+		p.state.Store(looking)
+		answers.resume(p)
+		if i+1 == len(pulls) || pulls[i+1].cursor.end != at {
+			r.startReads(&answers)
+		}
+	}
+}
+
+// join adds a pull to the read for its key. It returns false if that would be one read too many for its connection.
+func (r *round) join(p *pull, key readKey, by *coordinator.Serving) bool {
+	for _, j := range r.reads {
+		if j.key != key {
+			continue
+		}
+		if group := countedGroup(p.group); group != "" {
+			j.req.FurtherGroups = append(j.req.FurtherGroups, group)
+		}
+		j.pulls = append(j.pulls, p)
+		p.endRead()
+		return true
+	}
+	if !p.trySlot() {
+		return false
+	}
+	r.reads = append(r.reads, &jointRead{fetched: fetched{key: key}, by: by, req: p.request(key), pulls: []*pull{p}})
+	return true
+}
+
+// startReads carries out the joint reads from memory, and gives each of the others to a worker.
+func (r *round) startReads(answers *flusher) {
+	for _, j := range r.reads {
+		b := j.pulls[0].broker
+		ctx := b.s.boundedPull()
+		if got, ok := b.Node.ReadAtOnce(ctx, j.by, j.req, node.Room{}); ok {
+			j.records = got
+			j.handOut(answers)
+			continue
+		}
+		b.s.runResumed(func() {
+			var answers flusher
+			defer answers.flush()
+			j.records, j.err = b.Node.Scan(ctx, j.by, j.req, node.Room{})
+			j.handOut(&answers)
+		})
+	}
+	r.reads = nil
+}
+
+// handOut goes on with the pulls of a read that has ended. Each checks again what may have changed meanwhile.
+func (j *jointRead) handOut(answers *flusher) {
+	j.records.Buffer = nil // no pull may patch the shared records, or reuse their buffer
+	for _, p := range j.pulls {
+		p.round, p.fetched = nil, &j.fetched
+		answers.resume(p)
+	}
+}
+
+// flusher lets successive answers for the same connection share a write.
+type flusher struct{ due *conn }
+
+// resume goes on with a pull, as far as that needs no wait.
+func (f *flusher) resume(p *pull) {
+	c := p.conn
+	if f.due != c {
+		f.flush()
+	}
+	p.borrowed = true
+	if c.work(p.r.kind, p.r, 0) {
+		f.due = c
+	}
+}
+
+func (f *flusher) flush() {
+	if f.due != nil {
+		f.due.flush()
+		f.due = nil
+	}
+}

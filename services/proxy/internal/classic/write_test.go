@@ -1,0 +1,39 @@
+package classic
+
+import (
+	"bytes"
+	"io"
+	"net"
+	"testing"
+	"time"
+)
+
+func TestFlushDoesNotWaitForAClientThatDoesNotRead(t *testing.T) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	client, err := net.Dial("tcp", ln.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	nc, err := ln.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	want := bytes.Repeat([]byte("eleven byte"), 1<<20)
+	c := &conn{s: new(Server), nc: nc, socket: socketOf(nc), stalled: time.NewTimer(stallTime), close: func() {}}
+	c.before = []chunk{{frames: want[:5]}, {frames: want[5:]}}
+	c.queued(len(want))
+	c.flush()
+	got := make([]byte, len(want))
+	if _, err := io.ReadFull(client, got); err != nil || !bytes.Equal(got, want) {
+		t.Fatalf("the client has read other bytes: %v", err)
+	}
+	if c.await(nil, func() bool { return !c.writing }); c.held != 0 {
+		t.Errorf("the connection still holds %d bytes", c.held)
+	}
+}
