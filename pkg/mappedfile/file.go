@@ -185,6 +185,9 @@ func (f *File) WritevAt(bufs [][]byte, pos int64) (int, error) {
 		return f.writeOver(bufs, pos, total)
 	}
 	n, err := f.file.WritevAt(bufs, pos)
+	if u := f.used.Load(); u != nil && n > 0 { // Readers of the new bytes need not ask the kernel where these are.
+		u.see(pos, pos+int64(n))
+	}
 	return n, err
 }
 

@@ -133,9 +133,14 @@ func (f *File) Load(pos, n, end int64) {
 			continue
 		}
 		f.cache.Await(from, to-from)
-		for start := from - from%vfs.CacheStretch; start < to; start += vfs.CacheStretch {
-			u.blocks(start).Or(mask(start, vfs.CacheBlock, from, to))
-		}
+		u.see(from, to)
+	}
+}
+
+// see notes that [from, to) is in memory.
+func (u usage) see(from, to int64) {
+	for start := from - from%vfs.CacheStretch; start < to; start += vfs.CacheStretch {
+		u.blocks(start).Or(mask(start, vfs.CacheBlock, from, to))
 	}
 }
 

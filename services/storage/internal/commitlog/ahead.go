@@ -36,8 +36,8 @@ func (l *Log) runAhead(ctx context.Context) {
 			return
 		case <-l.kick:
 		}
-		fill := l.ahead.Load()
-		f, err := l.makeNext(fill)
+		fill := l.o.SyncFlush && l.ahead.Load()
+		f, err := l.makeNext()
 		if f != nil && fill && f.InPlace() {
 			err = l.fillAhead(ctx, f)
 		}
@@ -48,19 +48,14 @@ func (l *Log) runAhead(ctx context.Context) {
 }
 
 // makeNext returns the file that it made, nil when there is none to make.
-func (l *Log) makeNext(forStores bool) (*mappedfile.File, error) {
+func (l *Log) makeNext() (*mappedfile.File, error) {
 	l.makeMu.Lock()
 	defer l.makeMu.Unlock()
 	start := l.tailEnd.Load()
 	if last := l.queue.Last(); last == nil || last.End() != start {
 		return nil, nil
 	}
-	f, err := l.queue.Create(start, func(f *mappedfile.File) (err error) {
-		if forStores {
-			_, err = l.writable(f)
-		}
-		return err
-	})
+	f, err := l.queue.Create(start, nil)
 	if errors.Is(err, mappedfile.ErrSync) {
 		return nil, l.fail(err)
 	}
@@ -70,9 +65,8 @@ func (l *Log) makeNext(forStores bool) (*mappedfile.File, error) {
 	return f, err
 }
 
-// fillAhead writes zeros into a file that was made ahead, until an append takes it. Its pages are in memory then, so
-// that a store costs no more than a protection fault, and its blocks need no change of the file system's tables when
-// they are synced. Making pages writable as well would have the next flush write the entire file.
+// fillAhead writes zeros into a file that was made ahead, until an append takes it. It is only for SyncFlush: a sync of
+// blocks that were never written must also change the file system's tables, and every send would wait for that.
 func (l *Log) fillAhead(ctx context.Context, f *mappedfile.File) error {
 	size := f.End() - f.Start()
 	zeros := make([]byte, min(size, zeroPiece))

@@ -1,7 +1,6 @@
 package commitlog
 
 import (
-	"encoding/binary"
 	"errors"
 	"time"
 
@@ -23,7 +22,7 @@ func (c *Cursor) Next() int64 { return c.next }
 // Skip passes over n queue offsets that records of other queues have taken. The rule of Next holds.
 func (c *Cursor) Skip(n int64) { c.next += n }
 
-// Batch is what one Append writes side by side into one file.
+// Batch holds records that are written side by side into one file, all of them or none.
 type Batch struct {
 	// Records are complete records as record.Append makes them; Append stamps them in place.
 	Records [][]byte
@@ -31,6 +30,15 @@ type Batch struct {
 	Cursor *Cursor
 	// Now is the caller's clock, read just before, so that it is not read under the lock. Zero: Append reads it.
 	Now time.Time
+	// At is set by the append, and is valid if that has succeeded.
+	At Appended
+}
+
+func (b *Batch) size() (n int64) {
+	for _, r := range b.Records {
+		n += int64(len(r))
+	}
+	return n
 }
 
 // Appended says where the first record of a batch went; the others follow side by side.
@@ -41,65 +49,106 @@ type Appended struct {
 	StoreTimestamp int64 // ms since 1970, of all
 }
 
-// Append gives the records their place and time and writes them. They are in the log when it returns, durable when
-// Flushed has passed Next. Errors: vfs.ErrNoSpace, and the log goes on once there is space; ErrTooLarge; ErrFaulted;
-// ErrClosed. After any of them nothing of the batch is in the log. A batch of one allocates nothing.
+// Append is AppendGroup for one batch.
 func (l *Log) Append(b *Batch) (Appended, error) {
-	total := int64(0)
-	for _, r := range b.Records {
-		total += int64(len(r))
+	if _, err := l.AppendGroup([]*Batch{b}); err != nil {
+		return Appended{}, err
 	}
-	if total == 0 {
-		return Appended{}, errdefs.Invalid("records", "a batch needs at least one record")
-	}
+	return b.At, nil
+}
+
+// AppendGroup gives the records their places and times, and writes them by one call for each file. The first n batches
+// are in the log when it returns, and are durable when Flushed has passed their At.Next. The error says why the other
+// batches are not in the log: vfs.ErrNoSpace, after which the log goes on once there is space; ErrTooLarge; ErrFaulted;
+// ErrClosed. It allocates nothing.
+func (l *Log) AppendGroup(batches []*Batch) (n int, err error) {
 	l.mu.Lock()
-	a, err := l.append(b, total)
+	for n < len(batches) && err == nil {
+		var more int
+		more, err = l.appendToFile(batches[n:])
+		n += more
+	}
 	l.noteAppend(err)
 	m := l.marks.Load()
 	l.mu.Unlock()
-	if err == nil {
-		m.written.Advance(a.Next)
+	if n > 0 {
+		m.written.Advance(batches[n-1].At.Next)
 	}
-	return a, err
+	return n, err
 }
 
-func (l *Log) append(b *Batch, total int64) (Appended, error) {
-	if err := l.usable(); err != nil {
-		return Appended{}, err
-	}
-	if size := l.FileSize(); total+record.BlankSize > size {
-		return Appended{}, ErrTooLarge.With("bytes", total).With("file_size", size)
-	}
+// appendToFile writes the first batch, and the following ones that fit into the same file. It returns their number.
+func (l *Log) appendToFile(batches []*Batch) (int, error) {
+	n, total := 1, batches[0].size()
 	if err := l.place(total); err != nil {
-		return Appended{}, err
+		return 0, err
+	}
+	for room := l.tail.End() - l.end - record.BlankSize; n < len(batches); n++ {
+		size := batches[n].size()
+		if size == 0 || total+size > room {
+			break
+		}
+		total += size
 	}
 	if err := l.extend(l.end + total); err != nil {
-		return Appended{}, err
+		return 0, err
 	}
 	if l.ahead.Load() {
 		l.askAhead()
 	}
-	a := Appended{Offset: l.end, Next: l.end + total, StoreTimestamp: l.stamp(b.Now)}
-	l.pages.Use(l.tail, a.Offset-l.tail.Start(), total, a.StoreTimestamp)
-	if b.Cursor != nil {
-		a.QueueOffset = b.Cursor.next
+	pos, end, lastStamp := l.end-l.tail.Start(), l.end, l.lastStamp
+	l.pieces = l.pieces[:0]
+	for _, b := range batches[:n] {
+		end = l.assign(b, end)
 	}
-	at, queueOffset := a.Offset, a.QueueOffset
+	if l.o.SyncFlush { // A write to a page of zeros that has left the memory would have to read it first.
+		l.pages.Use(l.tail, pos, total, l.lastStamp)
+	}
+	_, err := l.tail.WritevAt(l.pieces, pos)
+	clear(l.pieces)
+	if err != nil {
+		for _, b := range batches[:n] {
+			if b.Cursor != nil {
+				b.Cursor.next -= int64(len(b.Records))
+			}
+		}
+		l.lastStamp = lastStamp
+		return 0, l.failed(err, total)
+	}
+	l.end = end
+	return n, nil
+}
+
+// assign stamps a batch that begins at a log offset, adds its records to l.pieces, and returns where it ends.
+func (l *Log) assign(b *Batch, at int64) int64 {
+	l.lastStamp = l.stamp(b.Now)
+	b.At = Appended{Offset: at, StoreTimestamp: l.lastStamp}
+	if b.Cursor != nil {
+		b.At.QueueOffset = b.Cursor.next
+	}
+	queueOffset := b.At.QueueOffset
 	for _, r := range b.Records {
-		record.Stamp(r, queueOffset, at, a.StoreTimestamp)
-		at += int64(len(r))
+		record.Stamp(r, queueOffset, at, l.lastStamp)
+		at, l.pieces = at+int64(len(r)), appendPiece(l.pieces, r)
 		if b.Cursor != nil {
 			queueOffset++
+			b.Cursor.next = queueOffset
 		}
 	}
-	if err := l.write(b.Records); err != nil {
-		return Appended{}, l.failed(err, total)
+	b.At.Next = at
+	return at
+}
+
+// appendPiece lengthens the last piece if the record follows it in memory, as one system call takes only 1,024 pieces.
+func appendPiece(pieces [][]byte, rec []byte) [][]byte {
+	if n := len(pieces); n > 0 {
+		last := pieces[n-1]
+		if rest := last[len(last):cap(last)]; len(rest) >= len(rec) && &rest[0] == &rec[0] {
+			pieces[n-1] = last[:len(last)+len(rec)]
+			return pieces
+		}
 	}
-	l.end, l.lastStamp = a.Next, a.StoreTimestamp
-	if b.Cursor != nil {
-		b.Cursor.next = queueOffset
-	}
-	return a, nil
+	return append(pieces, rec)
 }
 
 // stamp returns the store time of a batch, ms. Store times do not decrease when callers append in another order than they read their
@@ -114,27 +163,19 @@ func (l *Log) stamp(now time.Time) int64 {
 	return l.lastStamp
 }
 
-// write puts the records at the end, into memory or by pwrite: with SyncFlush, as a page that was dirtied through a map makes the
-// sync that follows more than twice as slow, and where a store may find no block on a full disk.
-func (l *Log) write(records [][]byte) error {
-	pos := l.end - l.tail.Start()
-	if l.store != nil && l.tail.Store(func() {
-		at := pos
-		for _, r := range records {
-			at += int64(copy(l.store[at:], r))
-		}
-	}) {
-		return nil
-	}
-	l.store = nil
-	_, err := l.tail.WritevAt(records, pos)
-	return err
-}
-
-// place points tail and store at a file with room for total bytes and a blank record after them. Until the next
+// place points tail at a file with room for total bytes and a blank record after them. Until the next
 // file is ready nothing of the log is touched.
 func (l *Log) place(total int64) error {
-	if err := l.openTail(); err != nil {
+	if total == 0 {
+		return errdefs.Invalid("records", "a batch needs at least one record")
+	}
+	if err := l.usable(); err != nil {
+		return err
+	}
+	if size := l.FileSize(); total+record.BlankSize > size {
+		return ErrTooLarge.With("bytes", total).With("file_size", size)
+	}
+	if err := l.begin(); err != nil {
 		return err
 	}
 	free := l.tail.End() - l.end
@@ -145,29 +186,15 @@ func (l *Log) place(total int64) error {
 	if err != nil {
 		return err
 	}
-	store, err := l.writable(next)
-	if err != nil {
+	if err := next.Reserve(); err != nil {
 		return err
 	}
 	if err := l.fillUp(free); err != nil {
 		return l.failed(err, record.BlankSize)
 	}
 	l.end = next.Start()
-	l.setTail(next, store)
+	l.setTail(next)
 	return nil
-}
-
-// openTail finds or makes the file that holds the end and makes it ready for Append.
-func (l *Log) openTail() error {
-	if err := l.begin(); err != nil {
-		return err
-	}
-	if l.tail != nil && (l.store != nil || l.o.SyncFlush || !l.tail.InPlace()) {
-		return nil
-	}
-	var err error
-	l.store, err = l.writable(l.tail)
-	return err
 }
 
 // begin makes sure that the abort file is there, and that tail is a file with blocks for every byte.
@@ -182,22 +209,14 @@ func (l *Log) begin() error {
 		if err != nil {
 			return err
 		}
-		l.setTail(f, nil)
+		l.setTail(f)
 	}
 	return l.tail.Reserve()
 }
 
-func (l *Log) setTail(f *mappedfile.File, store []byte) {
-	l.tail, l.store, l.asked, l.pages = f, store, false, mappedfile.Pages{}
+func (l *Log) setTail(f *mappedfile.File) {
+	l.tail, l.asked, l.pages = f, false, mappedfile.Pages{}
 	l.tailEnd.Store(f.End())
-}
-
-// writable returns the memory of f for stores, reserved; nil where write does without.
-func (l *Log) writable(f *mappedfile.File) ([]byte, error) {
-	if l.o.SyncFlush || !f.InPlace() {
-		return nil, f.Reserve()
-	}
-	return f.Writable()
 }
 
 // fileAt returns the file that holds offset, which is made unless it was made ahead.
@@ -220,10 +239,8 @@ func (l *Log) fillUp(free int64) error {
 	if free < record.BlankSize {
 		return nil
 	}
-	var blank [record.BlankSize]byte
-	binary.BigEndian.PutUint32(blank[:], uint32(free))
-	binary.BigEndian.PutUint32(blank[4:], record.MagicBlank)
-	return l.write([][]byte{blank[:]})
+	_, err := l.tail.WriteAt(record.AppendBlank(nil, int32(free)), l.end-l.tail.Start())
+	return err
 }
 
 // AppendRaw writes what a master sent: bodies side by side from offset, which must be the end (ErrGap). They may begin, end
@@ -271,7 +288,7 @@ func (l *Log) appendRaw(offset int64, bodies [][]byte) (n int, err error) {
 		l.own.Store(l.end)
 		l.lastStamp = 0
 		if l.end == l.tail.End() {
-			l.tail, l.store = nil, nil
+			l.tail = nil
 		} else if l.tail.End()-l.end < l.FileSize()/slaveLead {
 			l.askAhead()
 		}

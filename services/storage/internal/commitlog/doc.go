@@ -3,7 +3,7 @@
 //
 //	Append (master) ──┐                     ┌──▶ Written  ──▶ sessions, flusher
 //	                  ├─▶ lock: place, time,│
-//	AppendRaw (slave)─┘   one copy; unlock ─┘    Run: flusher ──▶ Flushed ──▶ puts, reports
+//	AppendRaw (slave)─┘   one write; unlock ┘    Run: flusher ──▶ Flushed ──▶ puts, reports
 //	                                             Run: next file ahead, checkpoint
 //	View, FileAt: leases on files                SetReadable ──▶ Readable ──▶ dispatch, readers
 //	Fetch, AwaitTurn: cold readers use the disk and the processors within bounds
@@ -11,11 +11,11 @@
 //	DropBefore: the oldest files removed, without a wait for their readers
 //	Overwrite: rotten bytes replaced in place, while the file has no readers
 //
-// A master copies records once, into pages that were filled with zeros before (SetAhead), or with sync flush writes them
-// by pwrite. A slave gathers what it received into files that are allocated and not touched through a map. Whatever the way, a
-// file has blocks for all its bytes before the first one is written; where the file system takes new ones all the same, all is written
-// by pwrite. So a full disk is vfs.ErrNoSpace and never a signal, and the log goes on by itself when there is space. A page that cannot
-// be read is a damaged record to View and to Open, and an error to Intact.
+// Masters and slaves write a group of records by one pwritev, and use the mapping only for reading. Each byte is
+// written once, except on a master with SyncFlush, whose syncs are faster in a file that was filled with zeros. A file
+// has blocks for all its bytes before the first one is written. A full disk is vfs.ErrNoSpace and never a signal, and
+// the log goes on by itself when there is space. A page that cannot be read is a damaged record to View and to Open,
+// and an error to Intact.
 //
 // An append waits for no sync: Run makes the next file ahead, and the reach in the checkpoint is only written. Just the
 // first file of a log, and one that Run has not made in time, is made and synced under the append lock.

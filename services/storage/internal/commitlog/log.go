@@ -49,11 +49,10 @@ type Log struct {
 	mu        sync.Mutex       // the append lock
 	end       int64            // log offset after the last byte
 	tail      *mappedfile.File // the file that holds end; nil until it is needed
-	store     []byte           // its memory for stores; nil until an append needs it, and with SyncFlush
 	asked     bool             // the successor of tail was asked for
-	pages     mappedfile.Pages // of store
+	pages     mappedfile.Pages // of tail
 	lastStamp int64            // store timestamp of the last record, ms; 0: not known
-	pieces    [][]byte         // of AppendRaw, reused
+	pieces    [][]byte         // of the write under way, reused
 	abort     bool             // the abort file is there
 	unqueued  int64            // from this log offset on queues lack messages; -1: they hold all
 	reach     int64            // nothing is written at or behind it, as the checkpoint file says
@@ -170,8 +169,8 @@ func (l *Log) usable() error {
 // Checkpoint returns what reads the checkpoint and sets what others know. Run and Close save it.
 func (l *Log) Checkpoint() checkpoint.View { return checkpoint.NewView(l.cp) }
 
-// SetAhead says whether Append has the file after the one in use made, and filled with zeros, before it is needed. Run
-// does it. AppendRaw always has it made, without the zeros.
+// SetAhead says whether Append has the file after the one in use made before it is needed, and with SyncFlush filled
+// with zeros. Run does it. AppendRaw always has it made, without the zeros.
 func (l *Log) SetAhead(on bool) { l.ahead.Store(on) }
 
 func (l *Log) path(name string) string { return filepath.Join(l.root, filepath.FromSlash(name)) }

@@ -29,7 +29,7 @@ type Options struct {
 	// FileSize is the length of each file, bytes. 0: the length of the files in the folder, else 1 GiB. A size that
 	// differs from the existing files is an error.
 	FileSize int64
-	// SyncFlush makes each group of appends durable at once and writes them by pwrite; without it the three intervals below
+	// SyncFlush makes each group of appends durable at once; without it the three intervals below
 	// hold (500 ms, 4 pages, 10 s).
 	SyncFlush             bool
 	FlushInterval         time.Duration // between looks at what is not flushed

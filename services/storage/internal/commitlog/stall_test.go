@@ -87,7 +87,7 @@ func TestTheNextFileNeedsNoSync(t *testing.T) {
 // TestAnAppendEndsTheZeros: a master that needs the next file does not wait until all of it is filled with zeros, and
 // no zeros come after its records.
 func TestAnAppendEndsTheZeros(t *testing.T) {
-	fsys, o := memfs.New(), options()
+	fsys, o := memfs.New(), syncOptions()
 	o.FileSize, o.Ahead = 12<<20, true
 	second, rec := mappedfile.Name(o.FileSize), sized(0, 3<<20)
 	var zeros atomic.Int64

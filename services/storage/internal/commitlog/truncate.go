@@ -103,7 +103,7 @@ func (l *Log) truncate(c truncation.Op) error {
 	}
 	l.reach = c.To + reachStep
 	l.own.Store(min(l.own.Load(), c.To))
-	l.end, l.tail, l.store, l.lastStamp, l.made = c.To, nil, nil, 0, -1
+	l.end, l.tail, l.lastStamp, l.made = c.To, nil, 0, -1
 	return nil
 }
 
