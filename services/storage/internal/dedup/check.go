@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// holdSteps bounds what Hold reads for a repeat, in steps of about 1 MiB. Prepare has read all but the last records.
+	// holdSteps bounds what Find reads for a repeat, in steps of about 1 MiB. Prepare has read all but the last records.
 	holdSteps = 32
 	// otherFields is by how much two records with the same body differ in size at most, bytes.
 	otherFields = 64 << 10
@@ -22,20 +22,19 @@ const (
 // Check is one put on its way through a Filter. After Reset its memory serves the next put.
 type Check struct {
 	Put
-	// Repeats has an element for each record after Hold, or none if no record is a repeat.
+	// Repeats has an element for each record after Find, or none if no record is a repeat.
 	Repeats []Repeat
 	// Withdrawn is true for the log offsets of first copies that do not count; it may be nil.
 	Withdrawn map[int64]bool
 
-	from                 int64 // log offset from which on a first try is searched
-	holdsIDs, holdsTopic bool
-	hashes               []uint64
-	offsets              []int64
-	view                 record.View
+	from    int64 // log offset from which on a first try is searched
+	hashes  []uint64
+	offsets []int64
+	view    record.View
 }
 
 // Reset forgets the put.
-func (c *Check) Reset() { c.Put, c.Repeats, c.Withdrawn = Put{}, nil, nil }
+func (c *Check) Reset() { c.Put, c.Repeats, c.Withdrawn, c.view = Put{}, nil, nil, record.View{} }
 
 // Put says how the records of a put are checked.
 type Put struct {
@@ -75,6 +74,11 @@ func (c *Check) found(i, of int, r Repeat) {
 	c.Repeats[i] = r
 }
 
+// MustPrepare reports whether Prepare may have something to read for the put.
+func (f *Filter) MustPrepare(c *Check) bool {
+	return c.FirstTry != 0 || c.Window > 0 && f.window.settled.Load() != f.windows()
+}
+
 // Prepare does the reading for a put that may take long, and lets other puts pass meanwhile.
 func (f *Filter) Prepare(ctx context.Context, c *Check) error {
 	if c.FirstTry != 0 {
@@ -96,25 +100,19 @@ func (f *Filter) Prepare(ctx context.Context, c *Check) error {
 	return ctx.Err()
 }
 
-// Hold fills c.Repeats for the records of a put, which are not stamped yet. Until Release, which must follow in any
-// case, no other copy of them passes. It reports false if the put needs another Prepare first.
-func (f *Filter) Hold(c *Check, records [][]byte) bool {
+// Find fills c.Repeats for the records of a put, which are not stamped yet. It is called during a Hold that includes
+// the put, and sees only what is in the log. It reports false if the put needs another Prepare first.
+func (f *Filter) Find(c *Check, records [][]byte) bool {
 	c.Repeats, c.hashes = nil, c.hashes[:0]
-	if c.holdsIDs = c.Named; c.FirstTry != 0 {
-		f.ids.mu.Lock()
-		for step := 0; f.ids.readOn(c.from, f.o.Now().Unix()); step++ {
-			if step == holdSteps {
-				return false
-			}
+	for step := 0; c.FirstTry != 0 && f.ids.readOn(c.from, f.o.Now().Unix()); step++ {
+		if step == holdSteps {
+			return false
 		}
-	} else if c.Named {
-		f.ids.mu.RLock()
 	}
 	if c.FirstTry != 0 || c.Named && f.ids.repeats.used > 0 {
 		f.findTries(c, records)
 	}
-	if c.holdsTopic = c.Window > 0; c.holdsTopic {
-		f.window.mu.Lock()
+	if c.Window > 0 {
 		f.findInWindow(c, records)
 	}
 	return true
@@ -172,8 +170,6 @@ func (f *Filter) findTries(c *Check, records [][]byte) {
 
 func (f *Filter) findInWindow(c *Check, records [][]byte) {
 	w, v := &f.window, &c.view
-	w.puts.Store(true)
-	w.adopt(f.windows(), c.Now)
 	if w.windows.ByTopic[c.Topic] == 0 { // it was removed just now
 		return
 	}
@@ -225,8 +221,8 @@ func isTwin(rec []byte, v *record.View) bool {
 	return record.Decode(rec, first) == nil && sameMessage(first, v)
 }
 
-// Release ends a Hold. stored are the records that were appended meanwhile, as they are in the log.
-func (f *Filter) Release(c *Check, stored [][]byte) {
+// Stored notes the records of a put that were appended after Find, as they are in the log. The Hold still lasts.
+func (f *Filter) Stored(c *Check, stored [][]byte) {
 	w, v, now := &f.window, &c.view, c.Now.Unix()
 	for i, rec := range stored {
 		if c.FirstTry == 0 && c.Window == 0 || record.Decode(rec, v) != nil {
@@ -241,13 +237,4 @@ func (f *Filter) Release(c *Check, stored [][]byte) {
 			w.head, w.last = w.head+int64(v.Size), anchorOf(v)
 		}
 	}
-	if c.holdsTopic {
-		w.mu.Unlock()
-	}
-	if c.holdsIDs && c.FirstTry != 0 {
-		f.ids.mu.Unlock()
-	} else if c.holdsIDs {
-		f.ids.mu.RUnlock()
-	}
-	*v, c.holdsTopic, c.holdsIDs = record.View{}, false, false
 }

@@ -1,6 +1,6 @@
 // Package dedup finds the first copy of a message that is put again, so that a master stores it once.
 //
-//	put ─▶ Prepare ─▶ Hold: same put id? ─ no ─▶ same message in the topic's window? ─ no ─▶ append ─▶ Release
+//	put ─▶ Prepare ─▶ Find: same put id? ─ no ─▶ same message in the topic's window? ─ no ─▶ append ─▶ Stored
 //	                          │ yes                        │ yes
 //	                          └────────▶ the first copy ◀──┘
 //

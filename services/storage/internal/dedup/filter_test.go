@@ -320,13 +320,17 @@ func BenchmarkPut(b *testing.B) {
 			c.Put = Put{Topic: "T", Window: time.Hour, Named: true, Now: r.now}
 			for n := int64(0); b.Loop(); n++ {
 				strconv.AppendInt(digits[:0], 1e12+n, 10)
+				var g Group
 				if role == "master" {
-					r.Hold(c, batch.Records)
+					g.Include(c)
+					r.Hold(&g)
+					r.Find(c, batch.Records)
 				}
 				_, err := r.log.Append(batch)
 				r.must(err)
 				if role == "master" {
-					r.Release(c, batch.Records)
+					r.Stored(c, batch.Records)
+					r.Release(&g)
 				}
 				for role != "plain" && n%5000 == 0 && r.follow(false) {
 				}

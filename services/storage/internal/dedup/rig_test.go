@@ -123,7 +123,11 @@ func (r *rig) put(p try) (offsets []int64, stored []bool) {
 		records = append(records, record.Append(nil, d, true))
 	}
 	r.must(r.Prepare(r.t.Context(), c))
-	if !r.Hold(c, records) {
+	var g Group
+	g.Include(c)
+	r.Hold(&g)
+	defer r.Release(&g)
+	if !r.Find(c, records) {
 		r.t.Fatal("Prepare has left too much to read")
 	}
 	for i, rec := range records {
@@ -137,7 +141,7 @@ func (r *rig) put(p try) (offsets []int64, stored []bool) {
 		a, err = r.log.Append(&commitlog.Batch{Records: fresh, Now: r.now})
 		r.must(err)
 	}
-	r.Release(c, fresh)
+	r.Stored(c, fresh)
 	for i, rec := range records {
 		switch {
 		case stored[i]:

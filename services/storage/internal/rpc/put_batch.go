@@ -98,11 +98,11 @@ func roomOf(ps []store.Pending) (n int64) {
 	return n
 }
 
-// beginBatch appends the batch for which a message of a stream stands.
-func (r *putReader) beginBatch(ctx context.Context, of *storagev1.Message, w store.Wait) (_ store.Pending, err error) {
+// batchOf returns the batch for which a message of a stream stands.
+func (r *putReader) batchOf(of *storagev1.Message) (_ []store.Message, err error) {
 	list := of.GetBatch().GetMessages()
 	if len(list) == 0 || len(list) > packedbatch.MaxUnpacked || list[0].GetTopic() != of.GetTopic() {
-		return store.Pending{}, errdefs.Invalid("messages.batch", "must have 1 to %d messages of the topic %.255q",
+		return nil, errdefs.Invalid("messages.batch", "must have 1 to %d messages of the topic %.255q",
 			packedbatch.MaxUnpacked, of.GetTopic())
 	}
 	ms := make([]store.Message, len(list))
@@ -111,8 +111,8 @@ func (r *putReader) beginBatch(ctx context.Context, of *storagev1.Message, w sto
 			ms[i], err = messageOf(r.from, "messages.batch.messages", m)
 		}
 		if err != nil {
-			return store.Pending{}, withMessage(err, i)
+			return nil, withMessage(err, i)
 		}
 	}
-	return r.store.BeginBatch(ctx, ms, w)
+	return ms, nil
 }

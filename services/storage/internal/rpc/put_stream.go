@@ -31,6 +31,8 @@ const (
 	streamRequests = 1024
 	// streamAnswer bounds the results of one answer.
 	streamAnswer = 1024
+	// streamGroupSize bounds the messages of a request that are appended together.
+	streamGroupSize = 256
 )
 
 // PutStream implements MessageService: one goroutine reads and appends, this one waits for the messages in order and
@@ -148,7 +150,6 @@ type putReader struct {
 	who      *authz.Caller
 	from     caller
 	shared   bool                 // by callers who do not wait for each other
-	message  store.Message        // the one that is being appended
 	appended chan []store.Pending // the messages of a request, or of a part of a large one
 	room     *semaphore.Weighted  // for messages in appended
 	spare    sync.Pool            // of *[]store.Pending
@@ -215,13 +216,11 @@ func (r *putReader) append(ctx context.Context, ms []*storagev1.Message, w store
 		ps = (*spare)[:0]
 	}
 	var failed error
-	for i, m := range ms {
-		p, err := r.begin(ctx, m, w)
-		if err != nil {
-			failed = from(next+uint64(i), err)
+	for part := range slices.Chunk(ms, streamGroupSize) {
+		if ps, failed = r.begin(ctx, part, w, ps); failed != nil {
+			failed = from(next+uint64(len(ps)), failed)
 			break
 		}
-		ps = append(ps, p)
 	}
 	if unused := int64(count) - roomOf(ps); unused > 0 {
 		r.room.Release(unused)
@@ -250,26 +249,76 @@ const postponed store.Status = 0
 
 var errNewTopic = errdefs.New(errdefs.Unavailable, "TOPIC_NEW", "the topic is new: put the message by a call of its own")
 
-// begin appends one message. What is wrong with the message or with this node's role is its status, so that the stream
-// goes on; the rest ends the stream.
-func (r *putReader) begin(ctx context.Context, m *storagev1.Message, w store.Wait) (store.Pending, error) {
-	err := checkPut(r.who, r.store, m)
-	if err == nil && r.shared && r.ahead.isNew(m.GetTopic()) {
-		return store.Pending{Result: store.Result{Status: postponed, Offset: -1, Err: errNewTopic}}, nil
-	}
-	var p store.Pending
-	if err == nil && isBatch(m) {
-		p, err = r.beginBatch(ctx, m, w)
-	} else if err == nil {
-		if r.message, err = messageOf(r.from, "messages", m); err == nil {
-			p, err = r.store.Begin(ctx, &r.message, w)
+// streamGroup is the memory for messages that are appended together.
+type streamGroup struct {
+	puts     [streamGroupSize]store.Put
+	messages [streamGroupSize]store.Message
+	chain    [streamGroupSize]*store.Put
+}
+
+var streamGroups = sync.Pool{New: func() any { return new(streamGroup) }}
+
+// begin appends messages as a group, and adds their outcomes to ps. An error ends the stream, and nothing behind its
+// message may be stored. So each put follows the one before it, and those behind a refused put are appended singly.
+func (r *putReader) begin(
+	ctx context.Context, ms []*storagev1.Message, w store.Wait, ps []store.Pending,
+) ([]store.Pending, error) {
+	g := streamGroups.Get().(*streamGroup) //nolint:errcheck // the pool holds nothing else
+	defer func() {
+		clear(g.puts[:len(ms)])
+		clear(g.messages[:len(ms)])
+		streamGroups.Put(g)
+	}()
+	var last *store.Put
+	chain := g.chain[:0]
+	for i, m := range ms {
+		p := &g.puts[i]
+		p.Context, p.Wait, p.Messages, p.After = ctx, w, g.messages[i:i+1], last
+		if p.Err = r.convert(m, p); p.Err == nil {
+			chain, last = append(chain, p), p
+		} else if _, err := refusalOf(p.Err); err != nil {
+			break
 		}
 	}
-	if err == nil {
-		return p, nil
+	r.store.BeginGroup(chain)
+	for i := range ms {
+		p := &g.puts[i]
+		if errors.Is(p.Err, store.ErrNotNext) {
+			p.After = nil
+			r.store.BeginGroup(append(chain[:0], p))
+		}
+		if p.Err != nil {
+			if p.Pending, p.Err = refusalOf(p.Err); p.Err != nil {
+				return ps, p.Err
+			}
+		}
+		ps = append(ps, p.Pending)
 	}
+	return ps, nil
+}
+
+// convert checks a message of the stream, and fills in p.Messages, which has room for one.
+func (r *putReader) convert(m *storagev1.Message, p *store.Put) error {
+	err := checkPut(r.who, r.store, m)
+	switch p.Listed = isBatch(m); {
+	case err != nil:
+	case r.shared && r.ahead.isNew(m.GetTopic()):
+		err = errNewTopic
+	case p.Listed:
+		p.Messages, err = r.batchOf(m)
+	default:
+		p.Messages[0], err = messageOf(r.from, "messages", m)
+	}
+	return err
+}
+
+// refusalOf makes a status of what is wrong with a message or with this node's role, so that the stream goes on. It
+// returns other errors, which end the stream.
+func refusalOf(err error) (store.Pending, error) {
 	refused := store.Pending{Result: store.Result{Offset: -1, Err: err}}
 	switch class := errdefs.ClassOf(err); {
+	case errors.Is(err, errNewTopic):
+		refused.Status = postponed
 	case class == errdefs.InvalidArgument, class == errdefs.Unimplemented, class == errdefs.NotFound, class == errdefs.PermissionDenied:
 		refused.Status = store.MessageIllegal
 	case errdefs.ReasonOf(err) == errdefs.ReasonNotMaster:

@@ -66,6 +66,19 @@ func (r *recorder) BeginBatch(_ context.Context, ms []store.Message, _ store.Wai
 	return store.Pending{Batch: make([]store.Result, len(ms))}, nil
 }
 
+func (r *recorder) BeginGroup(puts []*store.Put) {
+	for _, p := range puts {
+		switch {
+		case p.After != nil && !p.After.InLog():
+			p.Err = store.ErrNotNext
+		case p.Listed:
+			p.Pending, p.Err = r.BeginBatch(p.Context, p.Messages, p.Wait)
+		default:
+			p.Pending, p.Err = r.Begin(p.Context, &p.Messages[0], p.Wait)
+		}
+	}
+}
+
 func (r *recorder) Get(_ context.Context, g *store.Get) (store.GetResult, error) {
 	r.gets = append(r.gets, *g)
 	return store.GetResult{Status: store.NoNewMessage, Next: g.QueueOffset}, nil

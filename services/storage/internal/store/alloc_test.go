@@ -52,3 +52,11 @@ func TestPutThatWaitsAllocatesOnce(t *testing.T) {
 		t.Errorf("%v allocations a put, the message id is one", allocs)
 	}
 }
+
+func TestAGroupAllocatesOnce(t *testing.T) {
+	r, puts := newGroupRig(t), plainPuts(t, "T", 30)
+	// All of them fit into the first file.
+	if allocs := testing.AllocsPerRun(10, func() { r.BeginGroup(puts) }); allocs > 1 || !puts[29].InLog() {
+		t.Errorf("%v allocations a group, the message ids are one: %v", allocs, puts[29].Err)
+	}
+}

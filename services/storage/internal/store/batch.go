@@ -7,55 +7,35 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
+	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
-	"github.com/tandemlog/tandem/services/storage/internal/traffic"
 )
 
 // BeginBatch is Begin for messages of one topic and queue: it appends all that are no repeats or none, side by side in
 // one file. Finish waits for them as one, and completes Pending.Batch. An error names the number of the message at
 // fault.
-func (s *Store) BeginBatch(ctx context.Context, ms []Message, w Wait) (p Pending, err error) {
-	if err := s.checkBatch(ms); err != nil {
-		return Pending{}, err
-	}
-	sc := scratchPool.Get().(*scratch) //nolint:errcheck // the pool holds nothing else
-	defer putScratch(sc)
-	if p.Batch, err = s.encodeBatch(ctx, ms, sc, &p); err != nil {
-		return Pending{}, err
-	}
-	if err := s.plan(ctx, &p, w, ms[0].Properties); err != nil {
-		return Pending{}, err
-	}
-	if err := s.appendUnlessRepeat(ctx, w, sc, &p); err != nil {
-		return Pending{}, err
-	}
-	if n := p.placeBatch(sc.batch.Records); n > 0 {
-		s.traffic.dropped.Add(p.began, n, 0, traffic.Name{Topic: ms[0].Topic})
-	}
-	p.check = nil
-	w.appended(&p)
-	return p, nil
+func (s *Store) BeginBatch(ctx context.Context, ms []Message, w Wait) (Pending, error) {
+	return s.newGroup().beginOne(Put{Context: ctx, Messages: ms, Listed: true, Wait: w})
 }
 
 // placeBatch gives each message of a batch its place, and returns how many were repeats. stored are the others.
-func (p *Pending) placeBatch(stored [][]byte) (repeats int) {
+func (p *Pending) placeBatch(c *dedup.Check, stored [][]byte) (repeats int) {
 	next := p.Result
-	for i, own := range p.Batch {
+	for i := range p.Batch {
 		r := &p.Batch[i]
 		switch {
-		case p.Status != PutOK || p.check == nil || p.check.Stores(i):
+		case p.Status != PutOK || c.Stores(i):
+			next.MessageID = r.MessageID
 			*r = next
-			r.MessageID = own.MessageID
 			if p.Status == PutOK { // the size is known only now: the append adds the offsets of light queues
 				r.Size, stored = int32(len(stored[0])), stored[1:]
 				next.Offset, next.QueueOffset = next.Offset+int64(r.Size), next.QueueOffset+1
 			}
 			continue
-		case p.check.Repeats[i].First != nil:
-			*r = resultOf(p.check.Repeats[i].First)
+		case c.Repeats[i].First != nil:
+			*r = resultOf(c.Repeats[i].First)
 		default:
-			*r = p.Batch[p.check.Repeats[i].Twin-1]
+			*r = p.Batch[c.Repeats[i].Twin-1]
 			r.Repeat = true
 		}
 		repeats++
@@ -99,33 +79,4 @@ func (s *Store) checkBatch(ms []Message) error {
 func mayBeEmpty(m *Message) bool {
 	return m.Routed || strings.HasPrefix(m.Topic, rocketmq.RetryPrefix) ||
 		strings.HasPrefix(m.Topic, rocketmq.DeadLetterPrefix)
-}
-
-// encodeBatch encodes all messages into sc.rec and points sc.batch at the records.
-func (s *Store) encodeBatch(ctx context.Context, ms []Message, sc *scratch, p *Pending) ([]Result, error) {
-	results := make([]Result, len(ms))
-	ends := make([]int, len(ms))
-	sc.rec = sc.rec[:0]
-	queue := ms[0].QueueID
-	for i := range ms {
-		m := ms[i]
-		m.QueueID, m.Routed = queue, ms[0].Routed
-		if err := s.draft(ctx, &m, i, sc, p); err != nil {
-			if e := errdefs.As(err); e != nil {
-				return nil, e.With("message", i)
-			}
-			return nil, err
-		}
-		queue = sc.draft.QueueID // what the store chose for the first holds for all
-		results[i].MessageID = p.MessageID
-		sc.rec = record.Append(sc.rec, &sc.draft, s.o.AppendPropCRC)
-		ends[i] = len(sc.rec)
-	}
-	sc.batch = commitlog.Batch{Records: make([][]byte, len(ms))}
-	from := 0
-	for i, end := range ends {
-		sc.batch.Records[i] = sc.rec[from:end:end]
-		from = end
-	}
-	return results, nil
 }

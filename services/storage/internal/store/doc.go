@@ -2,8 +2,11 @@
 //
 // The put rule (RocketMQ's DefaultMessageStore.asyncPutMessage, CommitLog.handleDiskFlushAndHA):
 //
-//	Begin:  writable master? -> legal? -> enough slaves? -> encode -> Log.Append         the message exists from here on
-//	Finish: wait Flushed (sync flush) -> wait Acked(k) (sync master)                 each with the put's deadline
+//	BeginGroup: legal? -> encode -> writable master? -> enough slaves? -> Log.AppendGroup   the message exists now
+//	Finish:     wait Flushed (sync flush) -> wait Acked(k) (sync master)                    each with the put's deadline
+//
+// The puts of a group are checked and encoded without a lock (encode.go). They then share the guard, the locks and one
+// write (append.go), and each gets its own result (report.go). Begin and BeginBatch are groups of one put.
 //
 // A repeat is not appended. It waits in the same way for its first copy, which package dedup finds.
 //

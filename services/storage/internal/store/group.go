@@ -3,11 +3,26 @@ package store
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
+	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 )
 
 // ErrNotNext says that a put was not stored, because the put that it must follow was not stored.
 var ErrNotNext = errors.New("the put before this one is not in the log")
+
+// ErrWouldWait refuses a put that is Hurried. Nothing of it is stored.
+var ErrWouldWait = errors.New("the put would have to wait for its topic, or for the search for its first copy")
+
+const (
+	// maxGroupBytes bounds the records that are encoded before they are appended, unless one put is larger.
+	maxGroupBytes = 1 << 20
+	// recordOverhead is the usual most that a record has beside its message's topic, body and properties, bytes.
+	recordOverhead = 192
+)
 
 // Put is one send of a group: a message, or a batch.
 type Put struct {
@@ -22,27 +37,116 @@ type Put struct {
 	// Pending and Err are what Begin or BeginBatch would return.
 	Pending Pending
 	Err     error
+
+	underWay bool // it is encoded, and has no outcome yet
 }
 
 // InLog reports whether BeginGroup has appended the put, or has found it in the log.
 func (p *Put) InLog() bool { return p.Err == nil && p.Pending.Status == PutOK }
 
+// mayFollow reports whether the put that p must follow is in the log, or may still get there.
+func (p *Put) mayFollow() bool { return p.After == nil || p.After.underWay || p.After.InLog() }
+
 // BeginGroup appends puts in their order, and gives each its own outcome. It keeps none of their bytes.
 func (s *Store) BeginGroup(puts []*Put) {
+	g := s.newGroup()
 	for _, p := range puts {
-		switch {
-		case p.After != nil && !p.After.InLog():
-			p.Err = ErrNotNext
-		case p.Listed:
-			p.Pending, p.Err = s.BeginBatch(p.Context, p.Messages, p.Wait)
-		default:
-			p.Pending, p.Err = s.Begin(p.Context, &p.Messages[0], p.Wait)
-		}
+		g.add(p)
+	}
+	g.append()
+	g.release()
+}
+
+// group is the memory of one BeginGroup. Puts are added without a lock (encode.go), and then appended (append.go).
+type group struct {
+	s    *Store
+	only *epoch // the epoch that may take the puts; nil: any
+	// one and message spare a group of one its allocations.
+	one     Put
+	message [1]Message
+
+	// These belong to the message that is being encoded.
+	draft         record.Draft
+	props, sentOn []byte
+
+	// These belong to the puts that were added since the last append.
+	entries []entry
+	now     time.Time // zero: the clock has not been read
+	topic   knownTopic
+	bytes   int    // about the size of all records
+	buffer  []byte // holds the last records
+	records [][]byte
+	ids     []byte // the message ids, which become one string
+	idEnds  []int  // where the id of each record ends
+
+	// These are valid while the locks are held. An admitted put only lacks its write.
+	epoch         *epoch
+	held          dedup.Group
+	admitted      []*entry
+	batches       []*commitlog.Batch // of the admitted puts
+	lightEnds     map[string]int64   // the next offsets of light queues after the admitted puts
+	newLiteTopics int                // those that the admitted puts begin
+}
+
+// entry is an encoded put.
+type entry struct {
+	*Put
+	topic       string // of its records, which differs from the message's if that waits
+	queueID     int32  // likewise
+	waits       bool
+	first       int // the index of its first record in the group
+	size        int // of its records, bytes
+	batch       commitlog.Batch
+	check       dedup.Check
+	needsSearch bool
+	light       []lightDraft
+	lightEnds   []lightEnd
+}
+
+var groups = sync.Pool{New: func() any { return &group{lightEnds: map[string]int64{}} }}
+
+func (s *Store) newGroup() *group {
+	g := groups.Get().(*group) //nolint:errcheck // the pool holds nothing else
+	g.s = s
+	return g
+}
+
+// release gives the group back to the pool, unless it has grown large. It is not deferred, as a panic leaves the group
+// in any state.
+func (g *group) release() {
+	if cap(g.buffer) <= maxGroupBytes && cap(g.records) <= 2*maxGroupBytes/recordOverhead {
+		g.reset()
+		g.s, g.only, g.epoch, g.one, g.message[0], g.draft = nil, nil, nil, Put{}, Message{}, record.Draft{}
+		groups.Put(g)
 	}
 }
 
+// reset forgets the puts that were added.
+func (g *group) reset() {
+	for i := range g.entries {
+		e := &g.entries[i]
+		e.check.Reset()
+		*e = entry{check: e.check}
+	}
+	clear(g.records)
+	g.entries, g.records, g.buffer = g.entries[:0], g.records[:0], g.buffer[:0]
+	g.ids, g.idEnds, g.bytes, g.now, g.topic = g.ids[:0], g.idEnds[:0], 0, time.Time{}, knownTopic{}
+}
+
+// beginOne appends a group of one put, and releases the group.
+func (g *group) beginOne(p Put) (Pending, error) {
+	g.one = p
+	g.add(&g.one)
+	g.append()
+	pending, err := g.one.Pending, g.one.Err
+	g.release()
+	return pending, err
+}
+
 // MayWait reports whether Finish may have to wait for a flush or for slaves.
-func (p *Pending) MayWait() bool { return p.Offset >= 0 && (p.flushed != nil || p.acked != nil) }
+func (p *Pending) MayWait() bool {
+	return p.Offset >= 0 && (p.flushed != nil && p.flushed.Load() < p.next || p.acked != nil && p.acked.Load() < p.next)
+}
 
 // deadlineOf returns when the caller of a put stops waiting, if it ever does.
 func deadlineOf(ctx context.Context, w Wait) (time.Time, bool) {

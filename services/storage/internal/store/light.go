@@ -1,7 +1,6 @@
 package store
 
 import (
-	"bytes"
 	"slices"
 	"strconv"
 	"strings"
@@ -9,7 +8,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/lite"
 )
 
@@ -21,12 +19,9 @@ type lightDraft struct {
 	queues []string
 }
 
-// draftLight notes in p the light queues that d, a record of the batch, names. Offsets in them that the producer has
+// draftLight notes in e the light queues that d, a record of the batch, names. Offsets in them that the producer has
 // sent are removed: every node would obey them.
-func (s *Store) draftLight(d *record.Draft, index int, p *Pending) error {
-	if !bytes.Contains(d.Properties, []byte(record.PropertyInnerMultiDispatch)) {
-		return nil
-	}
+func (s *Store) draftLight(d *record.Draft, index int, e *entry) error {
 	names, ok := record.FindProperty(d.Properties, record.PropertyInnerMultiDispatch)
 	if !ok {
 		return nil
@@ -60,7 +55,7 @@ func (s *Store) draftLight(d *record.Draft, index int, p *Pending) error {
 		}
 		seen[name] = true
 	}
-	p.light = append(p.light, lightDraft{*d, index, queues})
+	e.light = append(e.light, lightDraft{*d, index, queues})
 	return nil
 }
 
@@ -77,18 +72,20 @@ func without(all []byte, property string) []byte {
 	return props
 }
 
-// appendLight is Append for a batch that moves the cursor of a light queue, which may be the batch's own topic.
-// With limited it makes no more lite topics than there may be.
-func (s *Store) appendLight(
-	r *epoch, b *commitlog.Batch, drafts []lightDraft, limited bool,
-) (commitlog.Appended, error) {
-	r.light.Lock()
-	defer r.light.Unlock()
+// movesLight reports whether the put moves the cursor of a light queue, which may be its own topic.
+func (e *entry) movesLight() bool { return e.light != nil || record.IsLight(e.topic) }
+
+// placeLight encodes the records of a put again, with their offsets in light queues. The epoch's light lock is held.
+func (g *group) placeLight(e *entry) error {
+	s, r := g.s, g.epoch
 	next, added := map[string]int64{}, 0
-	for _, d := range drafts {
+	for _, d := range e.light {
 		offsets := make([]string, len(d.queues))
 		for i, name := range d.queues {
 			at, known := next[name]
+			if !known {
+				at, known = g.lightEnds[name]
+			}
 			if !known {
 				at = s.nextLight(r, name)
 			}
@@ -100,27 +97,39 @@ func (s *Store) appendLight(
 		d.Properties = record.AppendProperty(d.Properties, record.PropertyInnerMultiQueueOffset,
 			strings.Join(offsets, ","))
 		if err := s.o.Limits.Validate(&d.Draft); err != nil {
-			return commitlog.Appended{}, err
+			return err
 		}
-		b.Records[d.record] = record.Append(nil, &d.Draft, s.o.AppendPropCRC)
+		e.batch.Records[d.record] = record.Append(nil, &d.Draft, s.o.AppendPropCRC)
 	}
-	if added > 0 && limited && !r.lite.hasRoom(added, s.o.MaxLiteTopics) {
-		return commitlog.Appended{}, ErrTooManyLiteTopics.With("limit", s.o.MaxLiteTopics)
+	// The limit does not hold for a Writer: a message that has waited is confirmed already.
+	if added > 0 && g.only == nil && !r.lite.hasRoom(g.newLiteTopics+added, s.o.MaxLiteTopics) {
+		return ErrTooManyLiteTopics.With("limit", s.o.MaxLiteTopics)
 	}
-	a, err := s.log.Append(b)
-	if err != nil {
-		return a, err
-	}
+	g.newLiteTopics += added
 	for name, at := range next {
+		g.lightEnds[name], e.lightEnds = at, append(e.lightEnds, lightEnd{name, at})
+	}
+	return nil
+}
+
+// lightEnd is the next offset of a light queue after a put.
+type lightEnd struct {
+	name string
+	next int64
+}
+
+// advanceLight moves the cursors of light queues past a put that has been written. r.light is held.
+func (s *Store) advanceLight(r *epoch, e *entry) {
+	for _, end := range e.lightEnds {
+		name, at := end.name, end.next
 		if lite.Is(name) {
-			r.lite.set(name, at, a.Next)
+			r.lite.set(name, at, e.batch.At.Next)
 		} else {
 			c := s.cursor(r, name, 0)
 			c.Skip(at - c.Next())
 		}
 	}
 	r.lite.prune(false)
-	return a, nil
 }
 
 // nextLight returns the next offset of a light queue. r.light is held.

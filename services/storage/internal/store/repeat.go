@@ -3,31 +3,25 @@ package store
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/traffic"
 )
 
-// notePut gives sc.draft the put id of m, a record of the batch, and notes in sc.check how repeats are recognised.
-func (s *Store) notePut(m *Message, index int, sc *scratch, p *Pending) error {
-	if s.o.Repeats == nil {
+// notePut gives g.draft the put id of m, and notes in c how repeats are recognised.
+func (g *group) notePut(m *Message, c *dedup.Check) error {
+	if g.s.o.Repeats == nil {
 		return nil
 	}
-	c := &sc.check
-	if index == 0 {
-		c.Put = dedup.Put{Topic: m.Topic, Window: s.o.Repeats.Window(m.Topic), Now: p.began}
-	}
-	sc.draft.SetPutID(m.PutID, m.FirstTry != 0)
+	g.draft.SetPutID(m.PutID, m.FirstTry != 0)
 	c.Named = c.Named || m.PutID != 0
 	if m.FirstTry != 0 {
-		since := dedup.FirstTry(p.began.UnixMilli(), m.FirstTry, m.Age)
+		since := dedup.FirstTry(c.Now.UnixMilli(), m.FirstTry, m.Age)
 		c.FirstTry = min(cmp.Or(c.FirstTry, since), since)
 	}
 	if c.Window == 0 {
@@ -40,37 +34,43 @@ func (s *Store) notePut(m *Message, index int, sc *scratch, p *Pending) error {
 	return nil
 }
 
-// ErrWouldWait refuses a put that is Hurried.
-var ErrWouldWait = errors.New("the put would have to wait for the outcome of its first copy")
-
-// errUndecided says that a put has to be looked at again before anything of it is appended.
-var errUndecided = errors.New("it is not known yet which records are repeats")
-
-// appendUnlessRepeat appends sc.batch, except for repeats. What may take long happens outside of the locks.
-func (s *Store) appendUnlessRepeat(ctx context.Context, w Wait, sc *scratch, p *Pending) error {
-	c := &sc.check
-	if c.Named || c.Window > 0 {
-		p.check = c
+// countSentOn tells a consumed message that is sent again from the copy that was consumed, if its record has the room.
+func (g *group) countSentOn() {
+	props := dedup.AppendSentOn(g.sentOn[:0], g.draft.Properties)
+	if props != nil && len(props)+record.CRCSize <= record.MaxProperties {
+		g.sentOn, g.draft.Properties = props, props
 	}
-	for {
-		if c.FirstTry != 0 || c.Window > 0 {
-			if err := s.guard.CheckWritable(); err != nil {
-				return err
-			}
-			if err := s.o.Repeats.Prepare(ctx, c); err != nil {
-				return err
-			}
-		}
-		if err := s.append(ctx, p, &sc.batch, sc.draft.Topic); !errors.Is(err, errUndecided) {
-			return err
-		}
-		if w.Hurried {
-			return ErrWouldWait
-		}
-		if err := s.askOutcomes(ctx, c); err != nil {
-			return err
-		}
+}
+
+// mayRepeat reports whether the put has to pass the filter.
+func (e *entry) mayRepeat() bool { return e.check.Named || e.check.Window > 0 }
+
+// search does what may take long to find out which records of a put are repeats. No lock is held.
+func (s *Store) search(e *entry) error {
+	if e.Wait.Hurried {
+		return ErrWouldWait
 	}
+	if err := s.guard.CheckWritable(); err != nil {
+		return err
+	}
+	if err := s.askOutcomes(e.Context, &e.check); err != nil {
+		return err
+	}
+	e.needsSearch = false
+	return s.o.Repeats.Prepare(e.Context, &e.check)
+}
+
+// findRepeats fills e.check.Repeats. It reports false if the put needs a search first.
+func (g *group) findRepeats(e *entry) bool {
+	filter, c := g.s.o.Repeats, &e.check
+	decided := filter.Find(c, e.batch.Records)
+	// The first copy may be among the admitted puts. And a repeat succeeds without a write, so the outcome of the put
+	// that it follows has to be known.
+	if len(g.admitted) > 0 && (len(c.Repeats) > 0 || g.held.Collides(c)) {
+		g.write()
+		decided = filter.Find(c, e.batch.Records)
+	}
+	return decided && !slices.ContainsFunc(c.Repeats, func(r dedup.Repeat) bool { return inDoubt(c, r) })
 }
 
 // inDoubt reports whether the first copy of a repeat may have been recalled or rolled back, so that the repeat has to be
@@ -103,50 +103,25 @@ func (s *Store) askOutcomes(ctx context.Context, c *dedup.Check) error {
 	return nil
 }
 
-// appendOnce takes the repeats out of the batch, and appends the rest. If none is left, Offset is a first copy's offset,
-// and Next is what has to be confirmed for all of them.
-func (s *Store) appendOnce(r *epoch, p *Pending, b *commitlog.Batch, topic string) (a commitlog.Appended, err error) {
-	c := p.check
-	var stored [][]byte
-	defer func() { s.o.Repeats.Release(c, stored) }()
-	if !s.o.Repeats.Hold(c, b.Records) ||
-		slices.ContainsFunc(c.Repeats, func(r dedup.Repeat) bool { return inDoubt(c, r) }) {
-		return a, errUndecided
-	}
-	if len(c.Repeats) > 0 {
-		for _, repeat := range c.Repeats {
-			if first := repeat.First; first != nil {
-				a.Offset, a.Next = first.Offset, max(a.Next, first.Offset+int64(first.Size))
-			}
-		}
-		dropRepeats(c, b, p)
-		if len(b.Records) == 0 {
-			return a, nil
-		}
-	}
-	if c.FirstTry != 0 || c.Window > 0 { // it may have waited, and a store time that runs backwards misleads searches
-		b.Now = s.o.Now()
-	}
-	if a, err = s.write(r, p, b, topic); err == nil {
-		stored = b.Records
-	}
-	return a, err
-}
-
-// dropRepeats leaves in the batch, and in p's drafts for light queues, only the records that have to be stored.
-func dropRepeats(c *dedup.Check, b *commitlog.Batch, p *Pending) {
+// dropRepeats leaves in the batch, and in the drafts for light queues, only the records that have to be stored. The put
+// will wait for the first copies of the others.
+func (e *entry) dropRepeats() {
+	c, b := &e.check, &e.batch
 	var records [][]byte
 	var light []lightDraft
 	for i, rec := range b.Records {
+		if first := c.Repeats[i].First; first != nil {
+			e.Pending.next = max(e.Pending.next, first.Offset+int64(first.Size))
+		}
 		if !c.Stores(i) {
 			continue
 		}
-		if at, ok := slices.BinarySearchFunc(p.light, i, func(d lightDraft, i int) int { return d.record - i }); ok {
-			light = append(light, lightDraft{p.light[at].Draft, len(records), p.light[at].queues})
+		if at, ok := slices.BinarySearchFunc(e.light, i, func(d lightDraft, i int) int { return d.record - i }); ok {
+			light = append(light, lightDraft{e.light[at].Draft, len(records), e.light[at].queues})
 		}
 		records = append(records, rec)
 	}
-	b.Records, p.light = records, light
+	b.Records, e.light = records, light
 }
 
 // CountRepeat counts a repeat that was dropped at its commit.

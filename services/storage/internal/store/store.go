@@ -28,6 +28,8 @@ import (
 // until release is called.
 type Log interface {
 	Append(b *commitlog.Batch) (commitlog.Appended, error)
+	AppendGroup(batches []*commitlog.Batch) (n int, err error)
+	FileSize() int64
 	View(offset int64, limit int) (b []byte, release func(), err error)
 	// Cached reports whether a View of the n bytes from offset on needs no disk. Fetch reads the spans from the disk.
 	Cached(offset int64, n int) bool

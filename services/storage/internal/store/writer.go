@@ -45,26 +45,24 @@ func (w Writer) Append(ctx context.Context, d record.Draft) (end int64, err erro
 	if s.queues.Batched(d.Topic) {
 		return 0, errdefs.Invalid("topic", "%s is of RocketMQ's type BatchCQ", d.Topic)
 	}
-	sc := scratchPool.Get().(*scratch) //nolint:errcheck // the pool holds nothing else
-	defer putScratch(sc)
 	d.StoreHost, d.BornHost = s.o.StoreHost, cmp.Or(d.BornHost, s.o.StoreHost)
-	p := Pending{Result: Result{QueueID: d.QueueID}, began: s.o.Now(), only: w.epoch}
-	if err := s.draftLight(&d, 0, &p); err != nil {
-		return 0, err
+	g := s.newGroup()
+	g.only, g.draft, g.one = w.epoch, d, Put{Context: ctx}
+	e := g.newEntry(&g.one)
+	if err = s.draftLight(&g.draft, 0, e); err == nil {
+		g.encode(e, s.o.AppendPropCRC && len(g.draft.Properties)+record.CRCSize < record.MaxProperties)
+		g.append()
 	}
-	crc := s.o.AppendPropCRC && len(d.Properties)+record.CRCSize < record.MaxProperties
-	sc.rec = record.Append(sc.rec[:0], &d, crc)
-	sc.records[0] = sc.rec
-	sc.batch.Records = sc.records[:]
-	err = s.append(ctx, &p, &sc.batch, d.Topic)
-	return p.next, cmp.Or(err, p.Err)
+	end, err = g.one.Pending.next, cmp.Or(err, g.one.Err, g.one.Pending.Err)
+	g.release()
+	return end, err
 }
 
 // Confirm waits until the log up to end is as safe as a message with PUT_OK.
 func (w Writer) Confirm(ctx context.Context, end int64) error {
 	s := w.s
 	p := Pending{Result: Result{Status: PutOK}, next: end, began: s.o.Now()}
-	if err := s.plan(ctx, &p, Wait{Acks: -1}, nil); err != nil {
+	if err := s.plan(ctx, &p, Wait{Acks: -1}, false); err != nil {
 		return err
 	}
 	p.Offset = end

@@ -45,7 +45,12 @@ func NewTable(now time.Time) *Table {
 
 // Add counts a call once in all, and once for each name. At most one of the names has a topic.
 func (t *Table) Add(now time.Time, messages int, bytes int64, names ...Name) {
-	c, second := Count{1, int64(messages), bytes}, now.Unix()
+	t.AddCalls(now, Count{1, int64(messages), bytes}, names...)
+}
+
+// AddCalls is Add for several calls.
+func (t *Table) AddCalls(now time.Time, c Count, names ...Name) {
+	second := now.Unix()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.all.add(second, c)

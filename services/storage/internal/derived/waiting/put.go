@@ -32,14 +32,20 @@ var timeProperties = []string{
 // Asks reports whether encoded properties have one that can make a message wait. It allocates nothing.
 func Asks(props []byte) (asks bool) {
 	record.EachProperty(props, func(name, _ []byte) bool {
-		switch string(name) {
-		case record.PropertyDelay, record.PropertyTimerDelaySec, record.PropertyTimerDelayMs,
-			record.PropertyTimerDeliverMs, record.PropertyTransactionMessage:
-			asks = true
-		}
+		asks = AsksBy(name)
 		return !asks
 	})
 	return asks
+}
+
+// AsksBy reports whether a property of that name makes Asks true.
+func AsksBy(name []byte) bool {
+	switch string(name) {
+	case record.PropertyDelay, record.PropertyTimerDelaySec, record.PropertyTimerDelayMs,
+		record.PropertyTimerDeliverMs, record.PropertyTransactionMessage:
+		return true
+	}
+	return false
 }
 
 // HasWaited reports whether properties that Ask belong to a timed message that was delivered and is sent on.
