@@ -79,6 +79,9 @@ func (r *seenRecord) beyond(other *seenRecord) (lacking []*seenRecord) {
 
 // logs is every log that the nodes of a broker group have had, also what was truncated.
 type logs struct {
+	// seenAt has the time of the last SeeLog for each node.
+	seenAt map[string]time.Time
+
 	records map[recordID]*seenRecord
 	// ends has the last record of each node.
 	ends map[string]*seenRecord
@@ -106,6 +109,8 @@ type removal struct {
 	at    time.Time
 	first int64
 	node  string
+	// after is when the node was last seen without this removal.
+	after time.Time
 	// byLoser says that another node has prevailed in the same episode.
 	byLoser bool
 }
@@ -131,6 +136,7 @@ func (h *History) logsOf(broker string) *logs {
 	if h.logs[broker] == nil {
 		h.logs[broker] = &logs{
 			records: map[recordID]*seenRecord{}, ends: map[string]*seenRecord{}, firstAtTruncation: map[string]int64{},
+			seenAt: map[string]time.Time{},
 		}
 	}
 	return h.logs[broker]
@@ -141,8 +147,9 @@ func (h *History) SeeLog(broker, node string, first int64, stretch []Record) {
 	defer h.lock()()
 	l := h.logsOf(broker)
 	if first > l.removedBy(time.Now()) {
-		l.removals = append(l.removals, removal{at: time.Now(), first: first, node: node})
+		l.removals = append(l.removals, removal{at: time.Now(), first: first, node: node, after: l.seenAt[node]})
 	}
+	l.seenAt[node] = time.Now()
 	var end *seenRecord
 	for _, r := range stretch {
 		seen := l.records[r.id()]

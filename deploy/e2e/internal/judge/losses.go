@@ -117,13 +117,13 @@ func (h *History) mayHaveExpiredAtLoser(m *message, seen time.Time) bool {
 	return h.removedBy(m, seen.Add(-removalSpread)) && period{seen, time.Now()}.meetsAny(h.splits)
 }
 
-// removedByLoser reports whether the loser of a promotion was the first to remove a message. The winner takes over the
-// offsets that have passed the message there, but it may lack the count.
-func (h *History) removedByLoser(m *message) bool {
+// removedByLoser reports whether the loser of a promotion was the first to remove a message, and may have done so by a
+// time. The winner takes over the offsets that have passed the message there, but it may lack the count.
+func (h *History) removedByLoser(m *message, by time.Time) bool {
 	return slices.ContainsFunc(m.queued(), func(record *seenRecord) bool {
 		all := h.logsOf(record.broker).removals
 		i := slices.IndexFunc(all, func(r removal) bool { return r.first > record.Offset })
-		return i >= 0 && all[i].byLoser
+		return i >= 0 && all[i].byLoser && !by.Before(all[i].after)
 	})
 }
 

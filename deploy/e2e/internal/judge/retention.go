@@ -20,12 +20,10 @@ type Removal struct {
 func (h *History) skippedBeforeRemoval(s Stored, overtaken []*message) (all []Finding) {
 	byTopic := map[string][]string{}
 	for _, m := range overtaken {
-		if h.removedByLoser(m) {
-			continue
-		}
 		// A reset clears the count.
 		seen := s.Removed[m.ID].Seen
-		countLost := h.resetIn(m.Topic, period{seen, time.Now()}) || h.mayHaveExpiredAtLoser(m, seen)
+		countLost := h.resetIn(m.Topic, period{seen, time.Now()}) || h.mayHaveExpiredAtLoser(m, seen) ||
+			h.removedByLoser(m, time.Now())
 		if _, counts := s.Counted[m.Topic]; counts && !countLost {
 			byTopic[m.Topic] = append(byTopic[m.Topic], m.ID)
 		}
@@ -59,7 +57,7 @@ func (h *History) passedBy(s Stored, m *message) (*message, time.Time) {
 		}
 		for _, d := range later.deliveries {
 			// A delivery before the message had this place was of a copy that a promotion has truncated.
-			if !d.at.Before(at.Stored) && d.at.Before(place.Seen) {
+			if !d.at.Before(at.Stored) && d.at.Before(place.Seen) && !h.removedByLoser(m, d.at) {
 				return later, d.at
 			}
 		}

@@ -28,13 +28,20 @@ func TestRetention(t *testing.T) {
 	}
 	counted := func(n int64) func(story) { return passed("other", func(s story) { s.Counted[m.Topic] = n }) }
 	reset := func(s story) { s.Reset(Reset{Broker: broker, Topic: m.Topic, Asked: time.Now()}) }
-	removedAt := func(node string) func(story) {
+	removeAt := func(s story, node string) {
+		s.follow("b", "a")
+		s.SeeLog(broker, node, 1, []Record{s.logsOf(broker).ends[node].Record})
+		s.prevail("b")
+		s.Settle(broker, "b")
+	}
+	removedAt := func(node string) func(story) { return func(s story) { counted(0)(s); removeAt(s, node) } }
+	passedAtLoser := func(seenThereLater bool) func(story) {
 		return func(s story) {
-			counted(0)(s)
-			s.follow("b", "a")
-			s.SeeLog(broker, node, 1, []Record{s.logsOf(broker).ends[node].Record})
-			s.prevail("b")
-			s.Settle(broker, "b")
+			passed("q", func(story) {})(s)
+			if seenThereLater {
+				s.SeeLog(broker, "a", 0, []Record{s.logsOf(broker).ends["a"].Record})
+			}
+			removeAt(s, "a")
 		}
 	}
 	expiresBeforeSplit := func(queue string) func(story) {
@@ -59,6 +66,7 @@ func TestRetention(t *testing.T) {
 	}
 	tell(t, "", map[string]func(story){"only a truncated copy of the later message has come": storedAgain(false)})
 	tell(t, Skipped, map[string]func(story){
+		"the loser still had it":    passedAtLoser(true),
 		"passed by a second copy":   storedAgain(true),
 		"passed before its expiry":  expiresBeforeSplit("q"),
 		"passed before its removal": passed("q", func(story) {}),
@@ -76,6 +84,7 @@ func TestRetention(t *testing.T) {
 		"its retry is removed":     passed("q", func(s story) { s.Deliver(m.ID, true) }),
 		"counted":                  counted(1),
 		"expired at the loser":     expiresBeforeSplit("other"),
+		"gone at the loser":        passedAtLoser(false),
 		"removed by the loser":     removedAt("a"),
 		"a reset clears the count": func(s story) { counted(0)(s); reset(s) },
 	})
