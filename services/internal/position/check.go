@@ -49,6 +49,10 @@ type Claim struct {
 	// CopyEnd is where the client's last retry that no slave has confirmed ends in the log, in bytes; 0: there is none.
 	// It belongs to the connection, so the caller of Position.Claim fills it in.
 	CopyEnd int64
+	// Absence says whether the consumer has read elsewhere since this connection last served it. If so, it may lack the
+	// messages of the present log from LeftAt on.
+	Absence Absence
+	LeftAt  int64
 }
 
 func (c Claim) broadcasts() bool { return c.Broadcaster != "" }

@@ -26,9 +26,12 @@ func (p *Position) NoteCommit(from Client, offset int64, now time.Time) bool {
 		from.Kind = p.client.Kind // a pull shows the kind better than a commit does
 	}
 	p.client, p.activeAt = from, now
+	p.presence.noteRequest(now)
+	p.presence.commitsByTimer = from.Kind != Plain
 	if p.isFromOldPlace(offset) {
 		return false
 	}
+	p.noteAbsence(p.absenceBeforeCommit(offset), offset)
 	if p.showsSeekBackwards(offset) {
 		p.commits.lowers = true
 	}

@@ -62,6 +62,8 @@
 //	Moving, Rewinding              pull    Rechecking  it follows none of them
 //	Accepted, Waiting              pull    Unchecked   it is the connection's first, or follows a query or a lookup
 //	Accepted, Waiting              pull    Unchecked   a heartbeat has shown that the consumer broadcasts
+//	Accepted, Waiting              pull    Unchecked   it shows an absence
+//	Accepted, Waiting              commit  Unchecked   it shows an absence
 //	Accepted, Waiting              query   Unchecked   the connection has not pulled yet
 //	Moving, Rewinding, Rechecking  query   Unchecked   the connection has not pulled yet
 //	Accepted, Waiting              commit  Unchecked   the connection has neither pulled nor a basis
@@ -160,6 +162,23 @@
 // takes this basis back, which is a doubt. If there is none to take back, a push consumer loses the basis that it has,
 // because it may have read on in the log of a deposed master.
 //
+// # A return from a deposed master
+//
+// After a forced promotion the old master may go on serving. A consumer can read there, and return to a connection at
+// the winner whose basis is still the present one. So the connection watches for an [Absence]. A pause is 27 s without
+// a pull or a commit; clients keep a route for 30 s, and wait as long for an answer.
+//
+//	the request                                                               the absence is
+//	a pull that jumps without a lookup or an order, unless it is a plain one  certain
+//	a commit beyond what the connection has given to a push consumer          certain
+//	such a commit of a lite pull consumer                                     possible; after a pause, certain
+//	any other request after a pause, as the last answer may have been lost    possible
+//
+// A request counts only if it lies beyond [Claim.LeftAt]: the last commit, or the last pull if there was no commit.
+// While [Situation.DeposedMaster] holds, an absent consumer is moved to its group's offset, or is rewound to LeftAt if
+// that offset does not follow it. [Situation.OtherLog] alone only moves a consumer whose absence is certain. A trail
+// spares the consumer both orders, and at all other times an absence costs only a check.
+//
 // # Without a master
 //
 // A slave that stands in ([StandIn]) may lack the end of the log, and with it a consumer's retries. It moves such a
@@ -180,8 +199,15 @@
 //     Of two clients with one id, the second can miss a truncation that is no longer recent.
 //   - A rival that never responds rewinds no broadcasting consumer. The first step under "A rival" is missing where
 //     masters are elected, and at a coordinator that has served since before the rival's promotion.
-//   - A consumer may read in a deposed master's log and then return to a connection that has already read for it in
-//     the present log. That is noticed only if it is a push consumer, and is beyond what that connection has given it.
+//   - A plain consumer that returns from a deposed master without a pause, or directly after an order, sends the same
+//     requests as one that seeks, and is believed. Conversely, a seek forwards after a pause and without a lookup gets
+//     an order while a deposed master may serve.
+//   - A consumer that has missed an answer or dropped messages may return with an offset that fits its connection. Only
+//     a pause tells it from one that has consumed them. A plain consumer, or one that commits nothing, may just be
+//     slow, so a pause sends it back only once for each connection and history, and without commits by one pull.
+//   - A broadcasting consumer that the winner remembers, and that comes from the deposed master on a new connection, is
+//     rewound only while the truncation is recent. Afterwards it looks like one that has merely connected anew.
+//   - A deposed master counts beyond [AwayTime] only at the coordinator that has replaced it.
 //   - A truncation may only be assumed ([Takeover.History]). A broadcasting consumer that is known to have missed it
 //     repeats all messages since the end of the last epoch of which the coordinator has a snapshot.
 //   - A pull or broadcasting consumer without a basis can miss a reset back to exactly its place while the order for an

@@ -73,6 +73,9 @@ type Situation struct {
 	AllBroadcast bool
 	// OtherLog says that a consumer without a basis may come from another master's log, wherever its group is.
 	OtherLog bool
+	// DeposedMaster says that the master from before the last truncation may still serve consumers, or may have done so
+	// within AwayTime. It implies OtherLog.
+	DeposedMaster bool
 	// NewStart is where a new group would begin. It counts only if BeginsAnew is true.
 	NewStart int64
 	// HasFollowed says that FollowsReset has been true for the claim's broadcaster since the last reset.
@@ -153,12 +156,13 @@ func (s Situation) goesByGroup(c Claim) bool { return s.Group.Offset != NoOffset
 // messages. The end of the truncated queue would not be far enough back: the consumer may have failed on an earlier
 // message and gone on, and the retry of that message may be lost too.
 func (s Situation) mustReturnToGroup(c Claim) bool {
+	fromOtherLog := s.OtherLog && !c.Basis.Known || s.returnsFromOtherLog(c) && s.tracksProgress(c)
 	return s.goesByGroup(c) && c.Next > s.Group.Offset &&
-		(s.missedTruncation(c) || s.OtherLog && !c.Basis.Known || s.mayLackRetry(c))
+		(s.missedTruncation(c) || fromOtherLog || s.mayLackRetry(c))
 }
 
-// mustRewind reports whether a consumer that has no group's offset to return to has read beyond a truncation.
-func (s Situation) mustRewind(c Claim) bool { return !s.goesByGroup(c) && s.RewindTo(c) < c.Next }
+// mustRewind reports whether a consumer that has no group's offset to return to may have read in another log.
+func (s Situation) mustRewind(c Claim) bool { return s.RewindTo(c) < c.Next }
 
 // missedTruncation reports whether the consumer's position may be from before the last truncation.
 func (s Situation) missedTruncation(c Claim) bool {

@@ -77,7 +77,7 @@ func TestClaimsAndVerdictsKeepTheirMeaningOnTheWire(t *testing.T) {
 	for _, c := range []Claim{
 		{},
 		{Basis: Basis{Known: true}, Start: &Start{}},
-		{1, 2, Basis{true, 3, 4}, true, &Start{Timestamp: new(int64(5))}, Plain, "a", true, 6},
+		{1, 2, Basis{true, 3, 4}, true, &Start{Timestamp: new(int64(5))}, Plain, "a", true, 6, MaybeAbsent, 7},
 	} {
 		if got := ClaimOf(c.Proto()); !reflect.DeepEqual(got, c) {
 			t.Errorf("%+v, want %+v", got, c)
@@ -89,6 +89,8 @@ func TestClaimsAndVerdictsKeepTheirMeaningOnTheWire(t *testing.T) {
 		"PULLER_KIND_UNSPECIFIED": Claim{Kind: MaySeek}.Proto().GetKind(),
 		"PULLER_KIND_PUSH":        Claim{Kind: Push}.Proto().GetKind(),
 		"PULLER_KIND_PLAIN":       Claim{Kind: Plain}.Proto().GetKind(),
+		"PULLER_ABSENCE_POSSIBLE": Claim{Absence: MaybeAbsent}.Proto().GetAbsence(),
+		"PULLER_ABSENCE_CERTAIN":  Claim{Absence: SurelyAbsent}.Proto().GetAbsence(),
 	} {
 		if got.String() != want {
 			t.Errorf("%v, want %s", got, want)

@@ -28,6 +28,8 @@ type broker struct {
 	followed     uint32 // the reset that the broadcasting consumer has followed
 	// floor is where the last reset has put the group. Nothing below it is wanted any more.
 	floor int64
+	// hasDeposed says that the master from before a truncation still serves its own log.
+	hasDeposed bool
 }
 
 // end returns the end of the queue at the node that serves.
@@ -133,6 +135,7 @@ func (w *world) judge(c position.Claim) position.Answer {
 		Group: w.group, Truncation: position.Truncation{History: w.history.ID}, StandIn: w.standIn,
 		AllBroadcast: w.broadcasts, HasFollowed: c.Broadcaster != "" && w.followed == w.group.Resets,
 	}
+	s.OtherLog, s.DeposedMaster = w.hasDeposed, w.hasDeposed
 	if s.Truncation.Concerns(c) {
 		s.Truncation.End = w.truncatedEnd
 		s.Truncation.Recent = w.now.UnixMilli()-w.history.Time < position.AwayTime.Milliseconds()

@@ -111,7 +111,7 @@ func (w *world) query() int64 {
 	a := w.describe()
 	w.conn.queried = true
 	w.note("queries: %d", a.Offset)
-	w.event(w.conn, "query", func(p *position.Position) { p.NoteQuery(a, a.Offset) })
+	w.event(w.conn, "query", func(p *position.Position) { p.NoteQuery(a, a.Offset, w.now) })
 	return a.Offset
 }
 

@@ -15,6 +15,7 @@ type connection struct {
 	unannounced bool // the proxy has yet to learn of a reset or of another coordinator
 	lookup      position.Lookup
 	holdsPull   bool
+	hasBeenLeft bool // for a deposed master
 
 	check     *check  // under way
 	commit    *commit // under way

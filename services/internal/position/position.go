@@ -44,6 +44,8 @@ type Position struct {
 	offer   offer   // where it has been sent, or is to be sent (offer.go)
 	commits commits // what it wants the group's offset to be (commit.go)
 
+	presence presence // whether it has been elsewhere in between (absence.go)
+
 	activeAt     time.Time // of its last pull or commit; zero after it has unlocked the queue
 	orderedOffAt time.Time // when it last got an order to move
 }
@@ -123,6 +125,7 @@ func (p *Position) Claim() (Claim, Ticket) {
 		Unfinished: p.place.unfinished, Next: next,
 		Basis: p.origin.basis, Chosen: p.origin.chosen, Start: p.origin.start,
 		Kind: p.client.Kind, Broadcaster: p.client.Broadcaster, Commits: p.commits.seen,
+		Absence: p.presence.absence, LeftAt: p.presence.leftAt,
 	}, p.checks.doubts
 }
 
@@ -136,6 +139,7 @@ func (p *Position) TakeAnswer(a Answer, ticket Ticket) bool {
 		verdict = Move
 	}
 	p.checks = checks{doubts: ticket, answered: ticket, verdict: verdict, resets: a.Resets, hasResets: true}
+	p.judgeAbsence(verdict, a.History)
 	switch verdict {
 	case Stay:
 		p.accept(a)

@@ -69,7 +69,7 @@ func anyEvent(r *rand.Rand, p *position.Position) string {
 		p.Doubt()
 		return "doubt"
 	case 1:
-		p.NoteQuery(position.Answer{Offset: offset}, offset)
+		p.NoteQuery(position.Answer{Offset: offset}, offset, start)
 		return "query"
 	case 2:
 		var lookup position.Lookup

@@ -26,7 +26,7 @@ func (l Lookup) explains(offset int64) bool { return l.seeks || l.start != nil &
 
 // NoteQuery notes that the consumer has asked for the group's offset (request 14), and was given an offset or NoOffset.
 // A consumer that has pulled before may only be looking, so it counts as being there only when it pulls there.
-func (p *Position) NoteQuery(a Answer, given int64) {
+func (p *Position) NoteQuery(a Answer, given int64, now time.Time) {
 	p.offer = offer{kind: queriedOffset, offset: given, basis: a.basis()}
 	p.commits.restart(given)
 	if p.place.hasPulled {
@@ -34,7 +34,8 @@ func (p *Position) NoteQuery(a Answer, given int64) {
 	}
 	// Java clients up to 4.4 pull on another connection, so on this one no pull may ever follow.
 	p.place = place{unfinished: max(given, 0), next: max(given, 0)}
-	p.origin.basis = a.basis()
+	p.origin.basis, p.presence.absence = a.basis(), NotAbsent
+	p.presence.requestAt, p.presence.paused = now, false
 	p.checks.verdict, p.checks.resets, p.checks.hasResets = Stay, a.Resets, true
 	p.Doubt()
 }
@@ -46,16 +47,31 @@ func (p *Position) Jumps(offset int64) bool {
 
 // NotePull notes a pull at an offset. The lookup counts only if the pull Jumps.
 //
-// The first three cases below are the ways in which a consumer begins anew for a known reason, the strongest reason
-// first. The others are pulls without such a reason. An ordinary pull, which continues the last one, matches no case.
+// The cases below are the ways in which a consumer begins anew for a known reason, the strongest reason first.
 func (p *Position) NotePull(from Client, offset int64, lookup Lookup, now time.Time) {
-	switch jumps := p.Jumps(offset); {
+	p.presence.noteRequest(now)
+	switch {
 	case p.offer.isTakenBy(offset): // it goes where a query or an order has sent it
 		p.arrive(offset, p.offer.basis)
 	case p.offer.seen && from.Kind == Plain: // its application knows of the order, and is free to go on elsewhere
 		p.arrive(offset, p.offer.seenBasis)
-	case jumps && lookup.explains(offset): // it has sought
+	case p.Jumps(offset) && lookup.explains(offset): // it has sought
 		p.arriveByChoice(from, offset, lookup)
+	default:
+		p.goOnAt(offset)
+	}
+	if from.Broadcaster != p.client.Broadcaster {
+		p.noteName()
+	}
+	p.client, p.activeAt, p.origin.used, p.presence.paused = from, now, p.origin.basis, false
+	p.place.hasPulled, p.place.asked, p.place.next = true, offset, offset
+}
+
+// goOnAt notes a pull that follows neither an offer nor a lookup. An ordinary pull, which continues the last one,
+// matches no case.
+func (p *Position) goOnAt(offset int64) {
+	p.noteAbsence(p.absenceBeforePull(offset), offset)
+	switch jumps := p.Jumps(offset); {
 	case !p.place.hasPulled: // the consumer brings its position from another connection
 		p.place.unfinished, p.origin.basis, p.origin.brought = offset, Basis{}, true
 		p.Doubt()
@@ -67,11 +83,6 @@ func (p *Position) NotePull(from Client, offset int64, lookup Lookup, now time.T
 	case jumps: // the application has gone elsewhere, after the check that has accepted its position in this log
 		p.place.unfinished = offset
 	}
-	if from.Broadcaster != p.client.Broadcaster {
-		p.noteName()
-	}
-	p.client, p.activeAt, p.origin.used = from, now, p.origin.basis
-	p.place.hasPulled, p.place.asked, p.place.next = true, offset, offset
 }
 
 // noteName has the position checked again, as a heartbeat has shown who the broadcasting consumer is. Only by that name
@@ -111,7 +122,10 @@ func (p *Position) arrive(offset int64, basis Basis) {
 		p.commits.mayBeStale, p.origin.start = true, nil
 	}
 	p.place.unfinished, p.place.sentTo, p.origin.basis = offset, 0, basis
-	p.origin.used = basis
+	if p.presence.absence != NotAbsent && p.commits.pending > offset { // it may count in another log
+		p.DropCommit()
+	}
+	p.origin.used, p.presence.absence = basis, NotAbsent
 	p.origin.brought = p.origin.brought && p.offer.kind == rewindOrder
 	p.offer, p.checks.verdict = offer{}, Stay
 	if !basis.Known { // at a coordinator of release 3, a reset from before this arrival must not move the consumer
@@ -121,4 +135,7 @@ func (p *Position) arrive(offset int64, basis Basis) {
 }
 
 // NoteRead notes that the answer to a pull lets the consumer go on at an offset.
-func (p *Position) NoteRead(next int64) { p.place.next, p.origin.used = next, p.origin.basis }
+func (p *Position) NoteRead(next int64) {
+	p.place.next, p.origin.used = next, p.origin.basis
+	p.presence.highest = max(p.presence.highest, next)
+}

@@ -88,7 +88,7 @@ func TestAResetBackToTheOldPlaceMovesAConsumerThatHasLeftIt(t *testing.T) {
 func TestAStartThatAStandInHasRefusedStaysRefusedAtTheMaster(t *testing.T) {
 	p, standIn := position.New(), groupAt(10, 0)
 	standIn.StandIn = &position.StandIn{End: 100}
-	p.NoteQuery(position.Answer{Offset: position.NoOffset}, position.NoOffset)
+	p.NoteQuery(position.Answer{Offset: position.NoOffset}, position.NoOffset, start)
 	var end position.Lookup
 	end.NoteEnd(100)
 	p.NotePull(push, 100, end, start)

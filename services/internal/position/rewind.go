@@ -79,7 +79,10 @@ func (s Situation) BeginsAnew(c Claim) bool {
 // RewindTo returns where a consumer that cannot return to its group's offset reads on. That is c.Next if it has read
 // nothing that a truncation may have removed.
 func (s Situation) RewindTo(c Claim) int64 {
-	to := c.Next
+	to := s.returnPoint(c)
+	if s.goesByGroup(c) {
+		return to
+	}
 	if s.BeginsAnew(c) {
 		to = min(to, s.NewStart)
 	}

@@ -21,7 +21,7 @@ func (p *Position) Trail(now time.Time) Trail {
 	switch {
 	case p.offer.isOrder() && now.Sub(p.offer.deliveredAt) < obeyTime:
 		t.Ordered = p.offer.deliveredBasis
-	case p.place.hasPulled && p.checks.verdict == Stay:
+	case p.place.hasPulled && p.checks.verdict == Stay && p.presence.absence == NotAbsent:
 		t.Basis = p.origin.basis
 	}
 	return t
@@ -29,7 +29,8 @@ func (p *Position) Trail(now time.Time) Trail {
 
 // MayFollowTrail reports whether a trail could spare the consumer what an answer demands of it.
 func (p *Position) MayFollowTrail(a Answer) bool {
-	return a.Verdict != Stay && p.place.hasPulled && a.basis().Known && p.origin.basis != a.basis()
+	isUnproven := p.origin.basis != a.basis() || p.presence.absence != NotAbsent
+	return a.Verdict != Stay && p.place.hasPulled && a.basis().Known && isUnproven
 }
 
 // FollowTrail takes the place of TakeAnswer if the consumer's pull continues exactly where a trail ends, and that trail

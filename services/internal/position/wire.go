@@ -9,6 +9,7 @@ func (c Claim) Proto() *configsyncv1.PositionClaim {
 	m := &configsyncv1.PositionClaim{
 		Committed: c.Unfinished, Next: c.Next, Chosen: c.Chosen, Kind: configsyncv1.PullerKind(c.Kind),
 		Broadcaster: c.Broadcaster, CopyEnd: c.CopyEnd, Commits: c.Commits,
+		Absence: configsyncv1.PullerAbsence(c.Absence), LeftAt: c.LeftAt,
 	}
 	if c.Basis.Known {
 		m.Basis = &configsyncv1.PositionBasis{History: c.Basis.History, ResetEpoch: c.Basis.Resets}
@@ -24,6 +25,7 @@ func ClaimOf(m *configsyncv1.PositionClaim) Claim {
 	c := Claim{
 		Unfinished: m.GetCommitted(), Next: m.GetNext(), Chosen: m.GetChosen(), Kind: Kind(m.GetKind()),
 		Broadcaster: m.GetBroadcaster(), CopyEnd: m.GetCopyEnd(), Commits: m.GetCommits(),
+		Absence: Absence(m.GetAbsence()), LeftAt: m.GetLeftAt(),
 	}
 	if basis := m.GetBasis(); basis != nil {
 		c.Basis = Basis{Known: true, History: basis.GetHistory(), Resets: basis.GetResetEpoch()}

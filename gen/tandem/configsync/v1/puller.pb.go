@@ -22,6 +22,59 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// PullerAbsence says how certain it is that a puller has read elsewhere, and so perhaps at a deposed master.
+type PullerAbsence int32
+
+const (
+	// Nothing points to an absence.
+	PullerAbsence_PULLER_ABSENCE_UNSPECIFIED PullerAbsence = 0
+	// A slow puller, or one whose application seeks, could have sent the same requests.
+	PullerAbsence_PULLER_ABSENCE_POSSIBLE PullerAbsence = 1
+	// The puller names an offset that it can have got only on another connection.
+	PullerAbsence_PULLER_ABSENCE_CERTAIN PullerAbsence = 2
+)
+
+// Enum value maps for PullerAbsence.
+var (
+	PullerAbsence_name = map[int32]string{
+		0: "PULLER_ABSENCE_UNSPECIFIED",
+		1: "PULLER_ABSENCE_POSSIBLE",
+		2: "PULLER_ABSENCE_CERTAIN",
+	}
+	PullerAbsence_value = map[string]int32{
+		"PULLER_ABSENCE_UNSPECIFIED": 0,
+		"PULLER_ABSENCE_POSSIBLE":    1,
+		"PULLER_ABSENCE_CERTAIN":     2,
+	}
+)
+
+func (x PullerAbsence) Enum() *PullerAbsence {
+	p := new(PullerAbsence)
+	*p = x
+	return p
+}
+
+func (x PullerAbsence) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (PullerAbsence) Descriptor() protoreflect.EnumDescriptor {
+	return file_tandem_configsync_v1_puller_proto_enumTypes[0].Descriptor()
+}
+
+func (PullerAbsence) Type() protoreflect.EnumType {
+	return &file_tandem_configsync_v1_puller_proto_enumTypes[0]
+}
+
+func (x PullerAbsence) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use PullerAbsence.Descriptor instead.
+func (PullerAbsence) EnumDescriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{0}
+}
+
 // PullerKind says who chooses a puller's position. Only that one may want older messages than the group does.
 type PullerKind int32
 
@@ -59,11 +112,11 @@ func (x PullerKind) String() string {
 }
 
 func (PullerKind) Descriptor() protoreflect.EnumDescriptor {
-	return file_tandem_configsync_v1_puller_proto_enumTypes[0].Descriptor()
+	return file_tandem_configsync_v1_puller_proto_enumTypes[1].Descriptor()
 }
 
 func (PullerKind) Type() protoreflect.EnumType {
-	return &file_tandem_configsync_v1_puller_proto_enumTypes[0]
+	return &file_tandem_configsync_v1_puller_proto_enumTypes[1]
 }
 
 func (x PullerKind) Number() protoreflect.EnumNumber {
@@ -72,7 +125,7 @@ func (x PullerKind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use PullerKind.Descriptor instead.
 func (PullerKind) EnumDescriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{0}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{1}
 }
 
 // Verdict is what a puller must do.
@@ -116,11 +169,11 @@ func (x Verdict) String() string {
 }
 
 func (Verdict) Descriptor() protoreflect.EnumDescriptor {
-	return file_tandem_configsync_v1_puller_proto_enumTypes[1].Descriptor()
+	return file_tandem_configsync_v1_puller_proto_enumTypes[2].Descriptor()
 }
 
 func (Verdict) Type() protoreflect.EnumType {
-	return &file_tandem_configsync_v1_puller_proto_enumTypes[1]
+	return &file_tandem_configsync_v1_puller_proto_enumTypes[2]
 }
 
 func (x Verdict) Number() protoreflect.EnumNumber {
@@ -129,7 +182,7 @@ func (x Verdict) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Verdict.Descriptor instead.
 func (Verdict) EnumDescriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{1}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{2}
 }
 
 // Puller is a consumer that reads queues and commits offsets by itself, as RocketMQ's classic clients do. The pullers
@@ -1615,7 +1668,11 @@ type PositionClaim struct {
 	// It has found no offset, and begins here. If the group is new to the topic, this decides all its queues.
 	Start *GroupStart `protobuf:"bytes,8,opt,name=start,proto3" json:"start,omitempty"`
 	// It has sent a commit for this queue, so it does not broadcast.
-	Commits       bool `protobuf:"varint,9,opt,name=commits,proto3" json:"commits,omitempty"`
+	Commits bool `protobuf:"varint,9,opt,name=commits,proto3" json:"commits,omitempty"`
+	// Whether the puller has read on another connection since this one last served it.
+	Absence PullerAbsence `protobuf:"varint,10,opt,name=absence,proto3,enum=tandem.configsync.v1.PullerAbsence" json:"absence,omitempty"`
+	// With an absence: the offset from which the puller may lack the messages of the present log.
+	LeftAt        int64 `protobuf:"varint,11,opt,name=left_at,json=leftAt,proto3" json:"left_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1711,6 +1768,20 @@ func (x *PositionClaim) GetCommits() bool {
 		return x.Commits
 	}
 	return false
+}
+
+func (x *PositionClaim) GetAbsence() PullerAbsence {
+	if x != nil {
+		return x.Absence
+	}
+	return PullerAbsence_PULLER_ABSENCE_UNSPECIFIED
+}
+
+func (x *PositionClaim) GetLeftAt() int64 {
+	if x != nil {
+		return x.LeftAt
+	}
+	return 0
 }
 
 // PositionBasis is the state in which a position was right.
@@ -2084,7 +2155,7 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\tPassedGap\x12\x14\n" +
 	"\x05begin\x18\x01 \x01(\x03R\x05begin\x12\x10\n" +
 	"\x03end\x18\x02 \x01(\x03R\x03end\x12(\n" +
-	"\x10min_queue_offset\x18\x03 \x01(\x03R\x0eminQueueOffset\"\xd9\x02\n" +
+	"\x10min_queue_offset\x18\x03 \x01(\x03R\x0eminQueueOffset\"\xb1\x03\n" +
 	"\rPositionClaim\x12\x1c\n" +
 	"\tcommitted\x18\x01 \x01(\x03R\tcommitted\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\x03R\x04next\x129\n" +
@@ -2094,7 +2165,10 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\vbroadcaster\x18\x06 \x01(\tR\vbroadcaster\x12\x19\n" +
 	"\bcopy_end\x18\a \x01(\x03R\acopyEnd\x126\n" +
 	"\x05start\x18\b \x01(\v2 .tandem.configsync.v1.GroupStartR\x05start\x12\x18\n" +
-	"\acommits\x18\t \x01(\bR\acommits\"J\n" +
+	"\acommits\x18\t \x01(\bR\acommits\x12=\n" +
+	"\aabsence\x18\n" +
+	" \x01(\x0e2#.tandem.configsync.v1.PullerAbsenceR\aabsence\x12\x17\n" +
+	"\aleft_at\x18\v \x01(\x03R\x06leftAt\"J\n" +
 	"\rPositionBasis\x12\x18\n" +
 	"\ahistory\x18\x01 \x01(\x06R\ahistory\x12\x1f\n" +
 	"\vreset_epoch\x18\x02 \x01(\rR\n" +
@@ -2120,7 +2194,11 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\x12start_needs_master\x18\v \x01(\bR\x10startNeedsMaster\x120\n" +
 	"\x14first_offset_unknown\x18\f \x01(\bR\x12firstOffsetUnknownB\t\n" +
 	"\a_offsetB\x11\n" +
-	"\x0f_instead_of_end*V\n" +
+	"\x0f_instead_of_end*h\n" +
+	"\rPullerAbsence\x12\x1e\n" +
+	"\x1aPULLER_ABSENCE_UNSPECIFIED\x10\x00\x12\x1b\n" +
+	"\x17PULLER_ABSENCE_POSSIBLE\x10\x01\x12\x1a\n" +
+	"\x16PULLER_ABSENCE_CERTAIN\x10\x02*V\n" +
 	"\n" +
 	"PullerKind\x12\x1b\n" +
 	"\x17PULLER_KIND_UNSPECIFIED\x10\x00\x12\x14\n" +
@@ -2144,71 +2222,73 @@ func file_tandem_configsync_v1_puller_proto_rawDescGZIP() []byte {
 	return file_tandem_configsync_v1_puller_proto_rawDescData
 }
 
-var file_tandem_configsync_v1_puller_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_tandem_configsync_v1_puller_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
 var file_tandem_configsync_v1_puller_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_tandem_configsync_v1_puller_proto_goTypes = []any{
-	(PullerKind)(0),               // 0: tandem.configsync.v1.PullerKind
-	(Verdict)(0),                  // 1: tandem.configsync.v1.Verdict
-	(*Puller)(nil),                // 2: tandem.configsync.v1.Puller
-	(*PullerHeartbeats)(nil),      // 3: tandem.configsync.v1.PullerHeartbeats
-	(*PulledTopic)(nil),           // 4: tandem.configsync.v1.PulledTopic
-	(*PullerRoster)(nil),          // 5: tandem.configsync.v1.PullerRoster
-	(*RosterMember)(nil),          // 6: tandem.configsync.v1.RosterMember
-	(*PullerSubscription)(nil),    // 7: tandem.configsync.v1.PullerSubscription
-	(*TopicQueue)(nil),            // 8: tandem.configsync.v1.TopicQueue
-	(*QueueLock)(nil),             // 9: tandem.configsync.v1.QueueLock
-	(*PullerReport)(nil),          // 10: tandem.configsync.v1.PullerReport
-	(*PullerView)(nil),            // 11: tandem.configsync.v1.PullerView
-	(*ClientNote)(nil),            // 12: tandem.configsync.v1.ClientNote
-	(*RelayPullersRequest)(nil),   // 13: tandem.configsync.v1.RelayPullersRequest
-	(*RelayPullersResponse)(nil),  // 14: tandem.configsync.v1.RelayPullersResponse
-	(*Serving)(nil),               // 15: tandem.configsync.v1.Serving
-	(*LockQueuesRequest)(nil),     // 16: tandem.configsync.v1.LockQueuesRequest
-	(*LockQueuesResponse)(nil),    // 17: tandem.configsync.v1.LockQueuesResponse
-	(*QueryPositionRequest)(nil),  // 18: tandem.configsync.v1.QueryPositionRequest
-	(*PassedGap)(nil),             // 19: tandem.configsync.v1.PassedGap
-	(*PositionClaim)(nil),         // 20: tandem.configsync.v1.PositionClaim
-	(*PositionBasis)(nil),         // 21: tandem.configsync.v1.PositionBasis
-	(*GroupStart)(nil),            // 22: tandem.configsync.v1.GroupStart
-	(*QueryPositionResponse)(nil), // 23: tandem.configsync.v1.QueryPositionResponse
-	(*durationpb.Duration)(nil),   // 24: google.protobuf.Duration
+	(PullerAbsence)(0),            // 0: tandem.configsync.v1.PullerAbsence
+	(PullerKind)(0),               // 1: tandem.configsync.v1.PullerKind
+	(Verdict)(0),                  // 2: tandem.configsync.v1.Verdict
+	(*Puller)(nil),                // 3: tandem.configsync.v1.Puller
+	(*PullerHeartbeats)(nil),      // 4: tandem.configsync.v1.PullerHeartbeats
+	(*PulledTopic)(nil),           // 5: tandem.configsync.v1.PulledTopic
+	(*PullerRoster)(nil),          // 6: tandem.configsync.v1.PullerRoster
+	(*RosterMember)(nil),          // 7: tandem.configsync.v1.RosterMember
+	(*PullerSubscription)(nil),    // 8: tandem.configsync.v1.PullerSubscription
+	(*TopicQueue)(nil),            // 9: tandem.configsync.v1.TopicQueue
+	(*QueueLock)(nil),             // 10: tandem.configsync.v1.QueueLock
+	(*PullerReport)(nil),          // 11: tandem.configsync.v1.PullerReport
+	(*PullerView)(nil),            // 12: tandem.configsync.v1.PullerView
+	(*ClientNote)(nil),            // 13: tandem.configsync.v1.ClientNote
+	(*RelayPullersRequest)(nil),   // 14: tandem.configsync.v1.RelayPullersRequest
+	(*RelayPullersResponse)(nil),  // 15: tandem.configsync.v1.RelayPullersResponse
+	(*Serving)(nil),               // 16: tandem.configsync.v1.Serving
+	(*LockQueuesRequest)(nil),     // 17: tandem.configsync.v1.LockQueuesRequest
+	(*LockQueuesResponse)(nil),    // 18: tandem.configsync.v1.LockQueuesResponse
+	(*QueryPositionRequest)(nil),  // 19: tandem.configsync.v1.QueryPositionRequest
+	(*PassedGap)(nil),             // 20: tandem.configsync.v1.PassedGap
+	(*PositionClaim)(nil),         // 21: tandem.configsync.v1.PositionClaim
+	(*PositionBasis)(nil),         // 22: tandem.configsync.v1.PositionBasis
+	(*GroupStart)(nil),            // 23: tandem.configsync.v1.GroupStart
+	(*QueryPositionResponse)(nil), // 24: tandem.configsync.v1.QueryPositionResponse
+	(*durationpb.Duration)(nil),   // 25: google.protobuf.Duration
 }
 var file_tandem_configsync_v1_puller_proto_depIdxs = []int32{
-	7,  // 0: tandem.configsync.v1.Puller.subscriptions:type_name -> tandem.configsync.v1.PullerSubscription
-	3,  // 1: tandem.configsync.v1.Puller.heartbeats:type_name -> tandem.configsync.v1.PullerHeartbeats
-	6,  // 2: tandem.configsync.v1.PullerRoster.members:type_name -> tandem.configsync.v1.RosterMember
-	4,  // 3: tandem.configsync.v1.PullerRoster.topics:type_name -> tandem.configsync.v1.PulledTopic
-	9,  // 4: tandem.configsync.v1.PullerRoster.locks:type_name -> tandem.configsync.v1.QueueLock
-	2,  // 5: tandem.configsync.v1.RosterMember.puller:type_name -> tandem.configsync.v1.Puller
-	24, // 6: tandem.configsync.v1.RosterMember.absence:type_name -> google.protobuf.Duration
-	8,  // 7: tandem.configsync.v1.QueueLock.queue:type_name -> tandem.configsync.v1.TopicQueue
-	24, // 8: tandem.configsync.v1.QueueLock.age:type_name -> google.protobuf.Duration
-	2,  // 9: tandem.configsync.v1.PullerReport.pullers:type_name -> tandem.configsync.v1.Puller
-	9,  // 10: tandem.configsync.v1.PullerReport.locks:type_name -> tandem.configsync.v1.QueueLock
-	4,  // 11: tandem.configsync.v1.PullerReport.topics:type_name -> tandem.configsync.v1.PulledTopic
-	10, // 12: tandem.configsync.v1.RelayPullersRequest.report:type_name -> tandem.configsync.v1.PullerReport
-	12, // 13: tandem.configsync.v1.RelayPullersRequest.note:type_name -> tandem.configsync.v1.ClientNote
-	5,  // 14: tandem.configsync.v1.RelayPullersRequest.roster:type_name -> tandem.configsync.v1.PullerRoster
-	11, // 15: tandem.configsync.v1.RelayPullersResponse.view:type_name -> tandem.configsync.v1.PullerView
-	12, // 16: tandem.configsync.v1.RelayPullersResponse.note:type_name -> tandem.configsync.v1.ClientNote
-	5,  // 17: tandem.configsync.v1.RelayPullersResponse.roster:type_name -> tandem.configsync.v1.PullerRoster
-	15, // 18: tandem.configsync.v1.RelayPullersResponse.serving:type_name -> tandem.configsync.v1.Serving
-	8,  // 19: tandem.configsync.v1.LockQueuesRequest.queues:type_name -> tandem.configsync.v1.TopicQueue
-	3,  // 20: tandem.configsync.v1.LockQueuesRequest.heartbeats:type_name -> tandem.configsync.v1.PullerHeartbeats
-	8,  // 21: tandem.configsync.v1.LockQueuesResponse.held:type_name -> tandem.configsync.v1.TopicQueue
-	8,  // 22: tandem.configsync.v1.QueryPositionRequest.queue:type_name -> tandem.configsync.v1.TopicQueue
-	20, // 23: tandem.configsync.v1.QueryPositionRequest.claim:type_name -> tandem.configsync.v1.PositionClaim
-	19, // 24: tandem.configsync.v1.QueryPositionRequest.gap:type_name -> tandem.configsync.v1.PassedGap
-	21, // 25: tandem.configsync.v1.PositionClaim.basis:type_name -> tandem.configsync.v1.PositionBasis
-	0,  // 26: tandem.configsync.v1.PositionClaim.kind:type_name -> tandem.configsync.v1.PullerKind
-	22, // 27: tandem.configsync.v1.PositionClaim.start:type_name -> tandem.configsync.v1.GroupStart
-	15, // 28: tandem.configsync.v1.QueryPositionResponse.serving:type_name -> tandem.configsync.v1.Serving
-	1,  // 29: tandem.configsync.v1.QueryPositionResponse.verdict:type_name -> tandem.configsync.v1.Verdict
-	30, // [30:30] is the sub-list for method output_type
-	30, // [30:30] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	8,  // 0: tandem.configsync.v1.Puller.subscriptions:type_name -> tandem.configsync.v1.PullerSubscription
+	4,  // 1: tandem.configsync.v1.Puller.heartbeats:type_name -> tandem.configsync.v1.PullerHeartbeats
+	7,  // 2: tandem.configsync.v1.PullerRoster.members:type_name -> tandem.configsync.v1.RosterMember
+	5,  // 3: tandem.configsync.v1.PullerRoster.topics:type_name -> tandem.configsync.v1.PulledTopic
+	10, // 4: tandem.configsync.v1.PullerRoster.locks:type_name -> tandem.configsync.v1.QueueLock
+	3,  // 5: tandem.configsync.v1.RosterMember.puller:type_name -> tandem.configsync.v1.Puller
+	25, // 6: tandem.configsync.v1.RosterMember.absence:type_name -> google.protobuf.Duration
+	9,  // 7: tandem.configsync.v1.QueueLock.queue:type_name -> tandem.configsync.v1.TopicQueue
+	25, // 8: tandem.configsync.v1.QueueLock.age:type_name -> google.protobuf.Duration
+	3,  // 9: tandem.configsync.v1.PullerReport.pullers:type_name -> tandem.configsync.v1.Puller
+	10, // 10: tandem.configsync.v1.PullerReport.locks:type_name -> tandem.configsync.v1.QueueLock
+	5,  // 11: tandem.configsync.v1.PullerReport.topics:type_name -> tandem.configsync.v1.PulledTopic
+	11, // 12: tandem.configsync.v1.RelayPullersRequest.report:type_name -> tandem.configsync.v1.PullerReport
+	13, // 13: tandem.configsync.v1.RelayPullersRequest.note:type_name -> tandem.configsync.v1.ClientNote
+	6,  // 14: tandem.configsync.v1.RelayPullersRequest.roster:type_name -> tandem.configsync.v1.PullerRoster
+	12, // 15: tandem.configsync.v1.RelayPullersResponse.view:type_name -> tandem.configsync.v1.PullerView
+	13, // 16: tandem.configsync.v1.RelayPullersResponse.note:type_name -> tandem.configsync.v1.ClientNote
+	6,  // 17: tandem.configsync.v1.RelayPullersResponse.roster:type_name -> tandem.configsync.v1.PullerRoster
+	16, // 18: tandem.configsync.v1.RelayPullersResponse.serving:type_name -> tandem.configsync.v1.Serving
+	9,  // 19: tandem.configsync.v1.LockQueuesRequest.queues:type_name -> tandem.configsync.v1.TopicQueue
+	4,  // 20: tandem.configsync.v1.LockQueuesRequest.heartbeats:type_name -> tandem.configsync.v1.PullerHeartbeats
+	9,  // 21: tandem.configsync.v1.LockQueuesResponse.held:type_name -> tandem.configsync.v1.TopicQueue
+	9,  // 22: tandem.configsync.v1.QueryPositionRequest.queue:type_name -> tandem.configsync.v1.TopicQueue
+	21, // 23: tandem.configsync.v1.QueryPositionRequest.claim:type_name -> tandem.configsync.v1.PositionClaim
+	20, // 24: tandem.configsync.v1.QueryPositionRequest.gap:type_name -> tandem.configsync.v1.PassedGap
+	22, // 25: tandem.configsync.v1.PositionClaim.basis:type_name -> tandem.configsync.v1.PositionBasis
+	1,  // 26: tandem.configsync.v1.PositionClaim.kind:type_name -> tandem.configsync.v1.PullerKind
+	23, // 27: tandem.configsync.v1.PositionClaim.start:type_name -> tandem.configsync.v1.GroupStart
+	0,  // 28: tandem.configsync.v1.PositionClaim.absence:type_name -> tandem.configsync.v1.PullerAbsence
+	16, // 29: tandem.configsync.v1.QueryPositionResponse.serving:type_name -> tandem.configsync.v1.Serving
+	2,  // 30: tandem.configsync.v1.QueryPositionResponse.verdict:type_name -> tandem.configsync.v1.Verdict
+	31, // [31:31] is the sub-list for method output_type
+	31, // [31:31] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_puller_proto_init() }
@@ -2236,7 +2316,7 @@ func file_tandem_configsync_v1_puller_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_configsync_v1_puller_proto_rawDesc), len(file_tandem_configsync_v1_puller_proto_rawDesc)),
-			NumEnums:      2,
+			NumEnums:      3,
 			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   0,

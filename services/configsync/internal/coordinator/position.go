@@ -170,7 +170,7 @@ func (s *session) judge(
 ) (err error) {
 	now := position.Situation{
 		Group: group, AllBroadcast: s.pullers.broadcast(q.group), OtherLog: s.mayComeFromOtherLog(),
-		HasFollowed: s.followers.has(q, group.Resets, claim.Broadcaster),
+		HasFollowed: s.followers.has(q, group.Resets, claim.Broadcaster), DeposedMaster: s.mayComeFromDeposedMaster(),
 	}
 	if now.StandIn, err = s.server.describeQueue(ctx, q); err != nil {
 		return err

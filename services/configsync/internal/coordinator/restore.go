@@ -99,7 +99,7 @@ func (s *session) sharedWith(other *snapshot) int64 {
 // one may lie before the last epoch, if no snapshot has come from the epochs in between.
 func (s *session) keepTruncations(from *snapshot, shared int64) {
 	s.chain = from.chain
-	if s.history != from.history {
+	if s.hasTruncated = s.history != from.history; s.hasTruncated {
 		at := min(s.history.At, shared)
 		s.chain = s.chain.Extend(position.Link{From: from.history.ID, At: at})
 	}

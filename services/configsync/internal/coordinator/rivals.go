@@ -60,8 +60,15 @@ func (s *session) joinRewinds(all []*snapshot, log lineage.List) {
 // mayComeFromOtherLog reports whether a puller that connects anew may have read in another log, wherever its group is.
 // Where masters are elected, a peer is silent after every election, so that alone is no reason for a doubt.
 func (s *session) mayComeFromOtherLog() bool {
-	isRecent := time.Since(time.UnixMilli(s.history.Time)) < position.AwayTime
-	return isRecent || s.server.hasSilentPeers() && !s.o.StorageRole().Failover
+	return s.mayComeFromDeposedMaster() || s.server.hasSilentPeers() && !s.o.StorageRole().Failover
+}
+
+// mayComeFromDeposedMaster reports whether a puller may lately have read in the log from before the last truncation. A
+// master that this session has replaced can serve for as long as it is silent, and its pullers come over afterwards.
+func (s *session) mayComeFromDeposedMaster() bool {
+	isRecent := func(ms int64) bool { return time.Since(time.UnixMilli(ms)) < position.AwayTime }
+	hasDeposed := s.hasTruncated && !s.o.StorageRole().Failover
+	return isRecent(s.history.Time) || hasDeposed && (s.server.hasSilentPeers() || isRecent(s.peerReturned.Load()))
 }
 
 // hearing is what a leader knows of the snapshots of its peers.
@@ -102,6 +109,9 @@ func (ld *leader) findRival(ctx context.Context) bool {
 			return true
 		}
 		ld.joinRewinds(found, ld.lineage)
+		if len(silent) == 0 {
+			ld.peerReturned.Store(time.Now().UnixMilli())
+		}
 	}
 	ld.hearing.complete.fire()
 	return false

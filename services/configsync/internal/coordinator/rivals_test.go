@@ -122,3 +122,27 @@ func TestARewindThatOnlyTheOldMasterKnowsCountsWhenItResponds(t *testing.T) {
 		r.rewinds(broadcasterAt("a", 70), 20) // it has restarted with the old offset in its file
 	})
 }
+
+func TestADeposedMasterCountsUntilItsConsumersHaveComeOver(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 70)
+		r.commit(15)
+		old := r.snapshot()
+		r.silent = []string{"old"}
+		r.loseLogFrom(20, 60)
+		r.commit(30)
+		connectsAnew, returns := &claim{Committed: 60, Next: 60}, broadcasterAt("a", 60)
+		returns.Basis = r.verdict(stay, broadcasterAt("a", 10))
+		returns.Absence, returns.LeftAt = configsyncv1.PullerAbsence_PULLER_ABSENCE_POSSIBLE, 40
+		pass(2 * position.AwayTime)
+		r.rewinds(returns, 40)
+
+		r.withPeer(old, func() { pass(5 * time.Second) })
+		r.rewinds(returns, 40)
+		r.verdict(move, connectsAnew)
+
+		pass(position.AwayTime)
+		r.verdict(stay, returns)
+		r.verdict(stay, connectsAnew)
+	})
+}

@@ -60,6 +60,9 @@ type session struct {
 	followers  followers
 	truncated  atomic.Pointer[storage.Ends] // the queues at history.At; nil: not known yet
 
+	hasTruncated bool         // the session has begun with a truncation; set before it serves
+	peerReturned atomic.Int64 // when the last silent peer responded, in ms since 1970; 0: none has
+
 	saved      *snapshot     // the session's latest one; only sweep uses it
 	version    atomic.Int64  // stamp of the latest snapshot that was begun
 	closed     atomic.Bool   // the last snapshot was begun, so a change may be lost

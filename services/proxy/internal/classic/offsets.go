@@ -78,7 +78,7 @@ func (s *Server) queryOffset(ctx context.Context, r *request) (answer, error) {
 	default:
 		offset = position.NoOffset
 	}
-	cursor.with(func(p *position.Position) { p.NoteQuery(position.AnswerOf(at), offset) })
+	cursor.with(func(p *position.Position) { p.NoteQuery(position.AnswerOf(at), offset, time.Now()) })
 	if offset < 0 {
 		return answer{code: queryNotFound, remark: "the group has no offset in this queue"}, nil
 	}

@@ -273,7 +273,10 @@ func (s *Server) look(p *pull, cursor *cursor, idle bool) (code, []byte, error) 
 	}
 	c, body, count, err := p.read(sub, by)
 	cursor.with(func(at *position.Position) {
-		at.NoteRead(p.next)
+		// A lite pull consumer abandons its held pull at a seek, so the answer to that pull does not move it.
+		if p.kind != position.MaySeek || !at.Jumps(max(p.asked, 0)) {
+			at.NoteRead(p.next)
+		}
 		if errors.Is(err, coordinator.ErrOtherLog) {
 			at.Doubt()
 		}

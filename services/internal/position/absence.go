@@ -1,0 +1,136 @@
+package position
+
+import "time"
+
+// This file has the rules for a consumer that returns to a connection, and may meanwhile have read in the log of a
+// second master. Its basis cannot show that, because nothing has happened to the present log.
+
+// pauseTime is the silence after which a consumer may have been elsewhere. It is longer than a proxy holds a pull, and
+// shorter than the 30 s after which clients give a pull up or ask for a new route.
+const pauseTime = 27 * second
+
+// Absence says how certain it is that a consumer has read elsewhere. The numbers are the same as on the wire.
+type Absence int32
+
+// The degrees of an Absence.
+const (
+	// NotAbsent says that nothing points to an absence.
+	NotAbsent Absence = iota
+	// MaybeAbsent says that a slow consumer, or one whose application seeks, could have sent the same requests.
+	MaybeAbsent
+	// SurelyAbsent says that the consumer names an offset that it can have got only on another connection.
+	SurelyAbsent
+)
+
+// presence is what a connection knows about whether its consumer has stayed with it.
+type presence struct {
+	requestAt time.Time // of the last pull or commit, or of a query before the first pull
+	paused    bool      // the consumer was silent for pauseTime, and has not pulled since
+	// highest is the highest offset that the consumer has been accepted at or led to. After a seek backwards, a client
+	// still commits offsets up to there.
+	highest int64
+	// commitsByTimer says that the client's library commits every 5 s, however slow its application is.
+	commitsByTimer bool
+	// repeatedIn is the history in which the consumer has last got an order after a mere pause.
+	repeatedIn uint64
+
+	// absence and leftAt are for the claims, until the position is accepted or the consumer begins anew.
+	absence Absence
+	leftAt  int64
+}
+
+// noteRequest notes the time of a pull or a commit.
+func (p *presence) noteRequest(now time.Time) {
+	p.paused = p.paused || !p.requestAt.IsZero() && now.Sub(p.requestAt) >= pauseTime
+	p.requestAt = now
+}
+
+// absenceBeforePull says what a pull shows that follows neither an offer nor a lookup.
+func (p *Position) absenceBeforePull(offset int64) Absence {
+	switch {
+	case !p.place.hasPulled:
+		return NotAbsent
+	case !p.Jumps(offset):
+		return p.absenceByPause()
+	case p.client.Kind != Plain:
+		return SurelyAbsent
+	case p.presence.paused:
+		return MaybeAbsent
+	}
+	return NotAbsent
+}
+
+// absenceBeforeCommit says what a commit shows that comes as a request of its own.
+func (p *Position) absenceBeforeCommit(offset int64) Absence {
+	switch kind, paused := p.client.Kind, p.presence.paused; {
+	case !p.place.hasPulled || offset <= p.place.next:
+		return p.absenceByPause()
+	case kind == Push, kind == MaySeek && paused:
+		return SurelyAbsent
+	case paused, kind == MaySeek && offset > p.presence.highest:
+		return MaybeAbsent
+	}
+	return NotAbsent
+}
+
+// absenceByPause judges a request whose offset fits this connection. The consumer may still have missed the last
+// answer, and have got other messages with those offsets. A consumer that may only be slow goes back for that once in
+// each history, because it would otherwise never advance.
+func (p *Position) absenceByPause() Absence {
+	if p.presence.paused && (p.presence.commitsByTimer || p.presence.repeatedIn != p.origin.basis.History) {
+		return MaybeAbsent
+	}
+	return NotAbsent
+}
+
+// noteAbsence has the position checked if a request passes messages that the consumer may lack. It is called before
+// the request changes the place.
+func (p *Position) noteAbsence(absence Absence, offset int64) {
+	if absence == NotAbsent {
+		return
+	}
+	if p.presence.absence == NotAbsent {
+		p.presence.leftAt = p.place.asked // the answer to that pull may not have arrived
+		if p.commits.seen || !p.place.hasPulled {
+			p.presence.leftAt = min(p.place.unfinished, p.place.next) // it may have dropped what it held
+		}
+	}
+	if offset > p.presence.leftAt {
+		p.presence.absence = max(p.presence.absence, absence)
+		p.Doubt()
+	}
+}
+
+// judgeAbsence notes what a verdict means for an absence. After an order, the absence ends when the consumer follows.
+func (p *Position) judgeAbsence(verdict Verdict, history uint64) {
+	switch {
+	case verdict == Stay:
+		if p.presence.absence != NotAbsent && !p.place.hasPulled { // no pull may ever come to end the pause
+			p.presence.paused = false
+		}
+		p.presence.absence = NotAbsent
+		p.presence.highest = max(p.presence.highest, p.place.unfinished, p.place.next)
+	case verdict.isOrder() && p.presence.absence == MaybeAbsent:
+		p.presence.repeatedIn = history
+	}
+}
+
+// returnsFromOtherLog reports whether an absent consumer has to go back. A peer can also be silent during planned work,
+// so that alone counts only where a new connection of the consumer would be moved too.
+func (s Situation) returnsFromOtherLog(c Claim) bool {
+	return s.DeposedMaster && c.Absence != NotAbsent || s.OtherLog && c.Absence == SurelyAbsent && s.tracksProgress(c)
+}
+
+// tracksProgress reports whether the group's offset follows the consumer. An application that commits nothing may read
+// far from that offset.
+func (s Situation) tracksProgress(c Claim) bool {
+	return s.goesByGroup(c) && (c.Commits || c.Kind == Push)
+}
+
+// returnPoint returns the offset to which an absence rewinds a consumer, or c.Next if it does not.
+func (s Situation) returnPoint(c Claim) int64 {
+	if s.returnsFromOtherLog(c) && !s.tracksProgress(c) {
+		return min(c.LeftAt, c.Next)
+	}
+	return c.Next
+}

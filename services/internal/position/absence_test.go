@@ -1,0 +1,97 @@
+package position_test
+
+import (
+	"testing"
+
+	"github.com/tandemlog/tandem/services/internal/position"
+)
+
+var broadcaster = position.Client{Kind: position.Push, Broadcaster: "a"}
+
+// besideDeposedMaster returns the situation after a forced promotion, with the group's offset at 70.
+func besideDeposedMaster() position.Situation {
+	s := truncatedAt(70)
+	s.OtherLog, s.DeposedMaster = true, true
+	return s
+}
+
+// answeredUpTo75 returns the position of a consumer whose pull at 70 has been answered.
+func answeredUpTo75(t *testing.T, client position.Client, s position.Situation) *position.Position {
+	t.Helper()
+	p := position.New()
+	p.NotePull(client, 70, position.Lookup{}, start)
+	expect(t, position.Accepted, s, &p)
+	p.NoteRead(75)
+	return &p
+}
+
+func TestAJumpShowsEvenAShortVisitToADeposedMaster(t *testing.T) {
+	for client, want := range map[position.Client]position.State{
+		push: position.Moving, lite: position.Rewinding, broadcaster: position.Rewinding,
+	} {
+		for _, offset := range []int64{72, 80} {
+			p := answeredUpTo75(t, client, besideDeposedMaster())
+			p.NotePull(client, offset, position.Lookup{}, start)
+			expect(t, want, besideDeposedMaster(), p)
+			if to := p.DeliverOrder(start); to != 70 {
+				t.Errorf("%+v is sent from %d to %d", client, offset, to)
+			}
+		}
+	}
+}
+
+func TestASeekStandsBesideADeposedMaster(t *testing.T) {
+	s := besideDeposedMaster()
+	var seek position.Lookup
+	seek.NoteFirst()
+	for _, to := range []int64{10, 90} {
+		p := answeredUpTo75(t, lite, s)
+		p.NotePull(lite, to, seek, start.Add(routeTime))
+		expect(t, position.Accepted, s, p)
+		p.NoteCommit(lite, 75, start.Add(routeTime)) // from before the seek
+		expect(t, position.Accepted, s, p)
+
+		p = answeredUpTo75(t, plain, s)
+		p.NotePull(plain, to, position.Lookup{}, start)
+		expect(t, position.Accepted, s, p)
+	}
+}
+
+func TestAPeerThatIsOnlySilentUndoesNoSeekAndMovesNoSlowConsumer(t *testing.T) {
+	s := besideDeposedMaster()
+	s.DeposedMaster = false
+	for client, offset := range map[position.Client]int64{push: 75, lite: 75, broadcaster: 75, plain: 90} {
+		p := answeredUpTo75(t, client, s)
+		p.NotePull(client, offset, position.Lookup{}, start.Add(routeTime))
+		expect(t, position.Accepted, s, p)
+	}
+}
+
+func TestASlowConsumerGoesBackOnlyOnce(t *testing.T) {
+	for _, client := range []position.Client{plain, lite, broadcaster} {
+		s, now := besideDeposedMaster(), start.Add(routeTime)
+		p := answeredUpTo75(t, client, s)
+		p.NotePull(client, 75, position.Lookup{}, now)
+		expect(t, position.Rewinding, s, p)
+		for offset := p.DeliverOrder(now); offset < 90; offset += 5 {
+			now = now.Add(routeTime)
+			p.NotePull(client, offset, position.Lookup{}, now)
+			expect(t, position.Accepted, s, p)
+			p.NoteRead(offset + 5)
+		}
+	}
+}
+
+func TestATrailExplainsAnAbsence(t *testing.T) {
+	for _, client := range []position.Client{push, lite, plain, broadcaster} {
+		s, now := besideDeposedMaster(), start.Add(routeTime)
+		here, there := answeredUpTo75(t, client, s), answeredUpTo75(t, client, s)
+		there.NoteRead(80)
+		here.NotePull(client, 80, position.Lookup{}, now)
+		claim, ticket := here.Claim()
+		if !here.FollowTrail(there.Trail(now), answerTo(s, claim), ticket) {
+			t.Fatalf("%+v does not follow its trail", client)
+		}
+		expect(t, position.Accepted, s, here)
+	}
+}
