@@ -43,11 +43,12 @@ type app struct {
 	configAddr []string
 	local      bool
 	target     target
-	broker     string // --broker
-	everyGroup bool   // --cluster
-	repeats    bool   // this is one try of --wait
-	apiOff     bool   // a proxy has refused the admin API because of its setting
-	context    string // --context
+	broker     string    // --broker
+	everyGroup bool      // --cluster
+	repeats    bool      // this is one try of --wait
+	waitBegan  time.Time // the time of the first try
+	apiOff     bool      // a proxy has refused the admin API because of its setting
+	context    string    // --context
 	timeout    time.Duration
 	output     string
 	tls        grpcx.TLS

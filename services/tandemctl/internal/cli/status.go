@@ -44,7 +44,9 @@ wrong. With -w the exit code is 0 after Ctrl-C.
 
 While you add or remove a node or a witness, the settings of the nodes differ until the last one is
 restarted. If that is the only problem and all nodes are in sync, --wait ends with exit code 0, so
-that you can restart the next node. Without --wait, the exit code is 1 until the change is complete.`
+that you can restart the next node. Without --wait, the exit code is 1 until the change is complete.
+Start the command within 2 minutes of the restart. Later, it takes the difference for a lasting
+problem and goes on waiting.`
 
 func (a *app) statusCommand() *cobra.Command {
 	var wait bool
@@ -121,7 +123,7 @@ func (a *app) storagesOnce(ctx context.Context, cluster *admin.Cluster, c *clien
 	} else if nodesWork && err == nil { // no line of JSON says what is wrong
 		a.page(a.errOut, s.At).verdict(s)
 	}
-	if a.repeats && groupAwaitsRestart(s, views) {
+	if a.repeats && groupAwaitsRestart(s, views, a.waitBegan) {
 		sayf(a.errOut, rolloutAdvice)
 		return nil
 	}

@@ -38,7 +38,7 @@ func (a *app) clusterStatus(ctx context.Context, api *adminAPI) error {
 	if err := a.showCluster(a.out, resp.GetStatus()); err != nil || isHealthy(resp.GetStatus()) {
 		return err
 	}
-	if a.repeats && clusterAwaitsRestart(resp.GetStatus()) {
+	if a.repeats && clusterAwaitsRestart(resp.GetStatus(), a.waitBegan) {
 		sayf(a.errOut, rolloutAdvice)
 		return nil
 	}

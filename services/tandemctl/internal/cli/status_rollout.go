@@ -2,6 +2,7 @@ package cli
 
 import (
 	"slices"
+	"time"
 
 	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -12,9 +13,11 @@ import (
 
 // An operator changes the nodes, the witness or the failover setting of a broker group by restarting one node after
 // the other. In between, the group has problems that only the next restart ends, so `status --wait` does not wait for
-// their end.
+// their end. Without a recent restart, the same problems are a lasting mistake, and the command goes on waiting.
 
 const (
+	// recentRestart is how long before the beginning of a wait a restart counts as a step of such a change.
+	recentRestart = 2 * time.Minute
 	configDiffers = "CONFIG_DIFFERS"
 	rolloutAdvice = "All running nodes are in sync, but their settings differ. Restart the next node with the new " +
 		"settings, the master last.\n"
@@ -22,6 +25,8 @@ const (
 
 // rollout is a broker group whose nodes may have different settings.
 type rollout struct {
+	// since is the time from which a restart is recent.
+	since   time.Time
 	running []*client.NodeStatus
 	// configSyncs counts the config sync nodes that have responded.
 	configSyncs int
@@ -73,10 +78,8 @@ func (r rollout) awaitsRestart() bool {
 
 // explains reports whether a finding follows from the restarts that are still to come.
 func (r rollout) explains(code, address string) bool {
-	if code == "PROXY_ROUTES_DIFFER" { // A broker group is being added or removed.
-		return true
-	}
-	if !r.awaitsRestart() {
+	restarted := func(s *client.NodeStatus) bool { return s.GetStartedAt().AsTime().After(r.since) }
+	if !slices.ContainsFunc(r.running, restarted) || !r.awaitsRestart() {
 		return false
 	}
 	removed := r.removed()
@@ -93,10 +96,14 @@ func (r rollout) explains(code, address string) bool {
 }
 
 // clusterAwaitsRestart reports whether only further restarts can end the problems of a cluster.
-func clusterAwaitsRestart(s *adminv1.ClusterStatus) bool {
+func clusterAwaitsRestart(s *adminv1.ClusterStatus, waitBegan time.Time) bool {
+	since := waitBegan.Add(-recentRestart)
+	proxyRestarted := slices.ContainsFunc(s.GetProxies(), func(p *adminv1.ProxyStatus) bool {
+		return p.GetReport().GetStartedAt().AsTime().After(since)
+	})
 	groups := map[string]rollout{}
 	for _, b := range s.GetBrokers() {
-		var r rollout
+		r := rollout{since: since}
 		for _, n := range b.GetStorages() {
 			if n.GetFailure() == nil {
 				r.running = append(r.running, n.GetReport())
@@ -111,6 +118,9 @@ func clusterAwaitsRestart(s *adminv1.ClusterStatus) bool {
 	}
 	for _, problem := range s.GetFindings() {
 		for _, f := range append([]*adminv1.ClusterFinding{problem}, problem.GetDetails()...) {
+			if proxyRestarted && f.GetCode() == "PROXY_ROUTES_DIFFER" { // A broker group is being added or removed.
+				continue
+			}
 			if at := f.GetSubject(); !f.GetNotice() && !groups[at.GetBroker()].explains(f.GetCode(), at.GetAddress()) {
 				return false
 			}
@@ -120,8 +130,8 @@ func clusterAwaitsRestart(s *adminv1.ClusterStatus) bool {
 }
 
 // groupAwaitsRestart is clusterAwaitsRestart for the storages of one broker group.
-func groupAwaitsRestart(s *admin.Status, storages []diagnosis.Storage) bool {
-	var r rollout
+func groupAwaitsRestart(s *admin.Status, storages []diagnosis.Storage, waitBegan time.Time) bool {
+	r := rollout{since: waitBegan.Add(-recentRestart)}
 	for _, n := range storages {
 		if n.Err == nil && !diagnosis.WitnessOnly(n.Status) {
 			r.running = append(r.running, n.Status)

@@ -2,10 +2,12 @@ package cli
 
 import (
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/admin"
@@ -43,19 +45,27 @@ func TestWaitEndsWhenOnlyRestartsAreMissing(t *testing.T) {
 		}
 		asMaster(g[0].Status)
 		tc.change(g)
-		if s := admin.StatusOf(g); s.Healthy() || groupAwaitsRestart(s, g) != tc.ends {
+		if s := admin.StatusOf(g); s.Healthy() || groupAwaitsRestart(s, g, time.Unix(10, 0)) != tc.ends {
 			t.Errorf("%s: the wait must end: %t; the problems: %+v", name, tc.ends, s.Problems)
+		}
+		if groupAwaitsRestart(admin.StatusOf(g), g, time.Unix(10, 0).Add(recentRestart)) {
+			t.Errorf("%s: the wait ends without a recent restart", name)
 		}
 	}
 }
 
 func TestWaitEndsBetweenTheRestartsForANewBrokerGroup(t *testing.T) {
 	s := &adminv1.ClusterStatus{Findings: []*adminv1.ClusterFinding{{Code: "PROXY_ROUTES_DIFFER"}}}
-	if !clusterAwaitsRestart(s) {
+	restart := time.Now()
+	s.Proxies = []*adminv1.ProxyStatus{{Report: &clusterv1.Proxy{StartedAt: timestamppb.New(restart)}}}
+	if clusterAwaitsRestart(s, restart.Add(recentRestart)) {
+		t.Error("the wait ends without a recent restart")
+	}
+	if !clusterAwaitsRestart(s, restart.Add(time.Second)) {
 		t.Error("the wait goes on, although only the next restart can make the proxies agree")
 	}
 	s.Findings = append(s.Findings, &adminv1.ClusterFinding{Code: "STORAGE_UNREACHABLE"})
-	if clusterAwaitsRestart(s) {
+	if clusterAwaitsRestart(s, restart) {
 		t.Error("the wait ends while a node is down")
 	}
 }

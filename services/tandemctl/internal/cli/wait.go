@@ -19,7 +19,7 @@ func (a *app) waitFor(cmd *cobra.Command, what string, every time.Duration, try 
 	for {
 		var out, errOut bytes.Buffer
 		quiet := *a
-		quiet.out, quiet.errOut, quiet.repeats = &out, &errOut, true
+		quiet.out, quiet.errOut, quiet.repeats, quiet.waitBegan = &out, &errOut, true, began
 		err := try(&quiet)
 		_, wrong := errors.AsType[*usageError](err)
 		late := cmd.Flags().Changed("timeout") && time.Since(began)+every > a.timeout
