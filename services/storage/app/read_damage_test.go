@@ -213,6 +213,23 @@ func TestOtherReadersReportDamage(t *testing.T) {
 	}
 }
 
+func TestTheArchiverReportsADamagedBody(t *testing.T) {
+	t.Parallel()
+	archive, body := t.TempDir(), []byte("the body that is damaged")
+	n := alone(t).start().awaitWritable()
+	n.putLarge(1)
+	n.put(body)
+	n.changeFile("commitlog/0*", func(b []byte) { b[bytes.Index(b, body)] ^= 1 })
+	n.putLarge(20) // The start does not read the first of these files.
+	n.halt()
+	if known := knownPlaces(n.start().awaitWritable().status().GetDamage()); len(known) > 0 {
+		t.Fatalf("another reader has met the damage: %v", known)
+	}
+	n.halt()
+	n.change(archivesTo(archive))
+	n.start().awaitDamagedRecord()
+}
+
 func TestASearchMendsAWrongEntryOfTheKeyIndex(t *testing.T) {
 	t.Parallel()
 	n := alone(t, smallIndex).start().awaitWritable()
