@@ -153,6 +153,18 @@ func TestDirectCallsAtAStop(t *testing.T) {
 	}
 }
 
+func TestTheDrainLeavesHalfOfTheTimeToTheRestOfAStop(t *testing.T) {
+	impl := &service{unary: func(ctx context.Context, _ *pb.SimpleRequest) (*pb.SimpleResponse, error) {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}}
+	o := grpcx.ServerOptions{StopTimeLeft: func() time.Duration { return 200 * time.Millisecond }}
+	bothWays(t, o, impl, `"" UNREACHABLE 110ms sent=true, <nil>`, func(f *fixture, c pb.TestServiceClient) string {
+		time.AfterFunc(10*time.Millisecond, f.stop)
+		return fmt.Sprintf("%s, %v", outcome(c, &pb.SimpleRequest{}), f.end())
+	})
+}
+
 func TestDirectCallsAreTraced(t *testing.T) {
 	spans := tracetest.NewInMemoryExporter()
 	o := grpcx.ServerOptions{Providers: grpcx.Providers{

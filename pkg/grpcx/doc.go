@@ -23,6 +23,8 @@
 //	         -> after DrainTimeout: connections are closed, contexts of unary calls end
 //	         -> after DrainTimeout/2 more: ErrHandlersRunning names the methods that would not end
 //
+// Streams and connections are ended earlier if ServerOptions.StopTimeLeft leaves less time.
+//
 // What this package does not do: it decides nothing about retries or about which node to ask (pkg/client does), nor
 // about who may call what: it carries Credentials, and puts a Guard (package authz) in front of the handlers.
 package grpcx

@@ -77,6 +77,9 @@ type ServerOptions struct {
 	SlowCall time.Duration
 	// DrainTimeout is the budget of Serve after its context has ended, of which streams get two fifths to end by themselves; 0: 5 s.
 	DrainTimeout time.Duration
+	// StopTimeLeft, which may be nil, returns how long the process may still take to stop. The drain takes at most half
+	// of that time, because other parts stop after the server.
+	StopTimeLeft func() time.Duration
 	Providers    Providers
 	// Ready says whether clients should be sent here, which the health service passes on within a second; nil: always.
 	Ready func(context.Context) error
@@ -308,10 +311,14 @@ func (s *Server) shutdown() error {
 	go func() { defer close(graceful); s.grpc.GracefulStop(); <-s.direct.idle }()
 
 	idle := s.calls.drained()
-	hard := time.After(s.opts.DrainTimeout)
+	timeout := s.opts.DrainTimeout
+	if s.opts.StopTimeLeft != nil {
+		timeout = min(timeout, s.opts.StopTimeLeft()/2)
+	}
+	hard := time.After(timeout)
 	select {
 	case <-graceful:
-	case <-time.After(s.opts.DrainTimeout * 2 / 5):
+	case <-time.After(timeout * 2 / 5):
 		close(s.cut)
 		select {
 		case <-graceful:

@@ -111,7 +111,7 @@ type Env struct {
 	parent  *Env   // of a Part
 	notes   []note // about the configuration
 
-	stopping atomic.Bool
+	stopBegan atomic.Pointer[time.Time]
 }
 
 // Stopping reports whether the process has begun to stop, by a signal or a failure. An actor learns that much later
@@ -120,7 +120,19 @@ func (e *Env) Stopping() bool {
 	if e.parent != nil {
 		return e.parent.Stopping()
 	}
-	return e.stopping.Load()
+	return e.stopBegan.Load() != nil
+}
+
+// StopTimeLeft returns how long the actors of the process may still take to end. Before a stop, that is their entire
+// budget.
+func (e *Env) StopTimeLeft() time.Duration {
+	if e.parent != nil {
+		return e.parent.StopTimeLeft()
+	}
+	if began := e.stopBegan.Load(); began != nil {
+		return max(0, e.ActorBudget()-time.Since(*began))
+	}
+	return e.ActorBudget()
 }
 
 // ActorBudget is the part of Budget that actors have to end; closes and telemetry have the rest.

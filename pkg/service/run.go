@@ -173,7 +173,7 @@ func buildAndRun(ctx context.Context, env *Env, build func(context.Context) ([]A
 
 // stopping makes the process not ready.
 func stopping(env *Env, log *slog.Logger) {
-	env.stopping.Store(true)
+	env.stopBegan.Store(new(time.Now()))
 	env.SetReady(func(context.Context) error { return errStopping })
 	log.Info("stopping", slog.Duration("budget", env.Budget))
 }

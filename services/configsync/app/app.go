@@ -266,8 +266,8 @@ func (a *app) serve(ctx context.Context, ln net.Listener) error {
 func (a *app) openServer() error {
 	var err error
 	a.server, err = grpcx.NewServer(grpcx.ServerOptions{
-		Guard: a.rights,
-		TLS:   a.cfg.TLS.TLS(), Log: a.env.Logger, Providers: a.providers(), Ready: a.ready,
+		Guard: a.rights, StopTimeLeft: a.env.StopTimeLeft,
+		TLS: a.cfg.TLS.TLS(), Log: a.env.Logger, Providers: a.providers(), Ready: a.ready,
 		Direct: a.env.Direct(a.cfg.Advertise), Network: a.env.Machine.Network, MemoryLimit: a.env.MemoryLimit(),
 	})
 	if err != nil {

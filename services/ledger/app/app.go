@@ -235,8 +235,8 @@ func (a *app) openServer() error {
 	c := a.cfg
 	var err error
 	a.server, err = grpcx.NewServer(grpcx.ServerOptions{
-		Guard: a.rights,
-		TLS:   c.TLS.TLS(), Log: a.env.Logger, MaxMessage: c.maxMessage(), Providers: a.providers(), Ready: a.ready,
+		Guard: a.rights, StopTimeLeft: a.env.StopTimeLeft,
+		TLS: c.TLS.TLS(), Log: a.env.Logger, MaxMessage: c.maxMessage(), Providers: a.providers(), Ready: a.ready,
 		LargeRequests: []string{ledgerv1.LedgerService_Append_FullMethodName, ledgerv1.LedgerService_AppendBatch_FullMethodName},
 		LargeReplies:  []string{ledgerv1.LedgerService_Get_FullMethodName, ledgerv1.LedgerService_GetRange_FullMethodName},
 		SlowCall:      -1, // an append that waits for its group is no news, one a call would flood the log

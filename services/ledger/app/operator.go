@@ -63,7 +63,8 @@ func (a *app) handOver(ctx context.Context) error {
 	if a.node.Soft().Role != consensus.Leader || a.Record().Voters() == 1 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*a.cfg.LeadershipTransferWaitTimeout)
+	timeout := min(2*a.cfg.LeadershipTransferWaitTimeout, a.env.StopTimeLeft()/2)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 	to, term, err := a.Transfer(ctx, "")
 	if errors.Is(err, errNoTarget) {

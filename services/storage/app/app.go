@@ -161,7 +161,7 @@ func (a *app) lastPuts(ctx context.Context) error {
 	a.role.Retire(handOver)
 	a.store.Stop()
 	if k := min(a.confirming().InSync(), a.cfg.HA.Required); k > 0 {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWait)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(lastWait, a.env.StopTimeLeft()/3))
 		defer cancel()
 		_ = a.confirming().Acked(k).Wait(ctx, a.log.End()) // or the time is over, or this is no master
 	}
@@ -405,8 +405,8 @@ func (a *app) providers() grpcx.Providers {
 func (a *app) openServer() error {
 	var err error
 	a.server, err = grpcx.NewServer(grpcx.ServerOptions{
-		Guard: a.rights,
-		TLS:   a.cfg.TLS.TLS(), Log: a.env.Logger, MaxMessage: a.maxMessage(), Providers: a.providers(), Ready: a.ready,
+		Guard: a.rights, StopTimeLeft: a.env.StopTimeLeft,
+		TLS: a.cfg.TLS.TLS(), Log: a.env.Logger, MaxMessage: a.maxMessage(), Providers: a.providers(), Ready: a.ready,
 		Direct: a.env.Direct(a.cfg.Advertise), Network: a.env.Machine.Network, MemoryLimit: a.env.MemoryLimit(),
 		Uncopied: []string{
 			storagev1.MessageService_Put_FullMethodName, storagev1.MessageService_PutBatch_FullMethodName,

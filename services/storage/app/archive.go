@@ -95,11 +95,12 @@ func (a *app) openArchive() error {
 // runArchive ends after the last put, and before the queues do.
 func (a *app) runArchive(ctx context.Context) error {
 	err := a.archiver.Run(ctx)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(lastUpload, a.env.ActorBudget()/4))
+	timeout := min(lastUpload, a.env.ActorBudget()/4, a.env.StopTimeLeft()/2)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 	if a.role.State().Writable && a.log.Err() == nil {
 		// The queues do not get there if no slave has confirmed the last puts.
-		_ = a.dispatch.Dispatched().WaitUntil(ctx, a.log.End(), time.Now().Add(lastUpload/4))
+		_ = a.dispatch.Dispatched().WaitUntil(ctx, a.log.End(), time.Now().Add(timeout/3))
 		a.archiver.Finish(ctx)
 	}
 	return err

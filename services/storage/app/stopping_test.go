@@ -6,6 +6,9 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
+
+	"google.golang.org/grpc"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/service"
@@ -81,4 +84,22 @@ func TestAMasterThatIsAboutToEndLeavesItsSlaveInTheRecord(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAnUnfinishedCallDoesNotMakeAStopExceedItsTime(t *testing.T) {
+	t.Parallel()
+	n := alone(t, func(c *Config) { c.ShutdownTimeout = 5900 * time.Millisecond }) // Actors have less than a usual drain.
+	n.inMemory()
+	n.start().awaitWritable()
+	conn := n.conn
+	defer conn.Close()
+	// The request of this call never arrives, as if its client were frozen.
+	_, err := conn.NewStream(t.Context(), &grpc.StreamDesc{ClientStreams: true},
+		storagev1.StorageAdminService_Status_FullMethodName)
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.status() // The server has read the first call when it answers this one.
+	n.dial()   // The stop hangs up only the new connection.
+	n.halt()
 }
