@@ -125,16 +125,11 @@ func (r *run) observe(status *admin.Status, last time.Time) {
 	}
 }
 
-// noteMasters tells the judge of each master, and whether it has prevailed after a time. The caller holds
-// the situation's lock.
+// noteMasters tells the judge of a node that has prevailed after a time. The caller holds the situation's lock.
 func (r *run) noteMasters(g *world.Group, b admin.BrokerStatus, after time.Time) {
 	for _, n := range b.Storages {
 		m := machineAt(g, world.StoragePort, n.Addr)
-		if !diagnosis.Writable(n.Status) {
-			continue
-		}
-		r.history.SeeMaster(g.Name, m.Name)
-		if r.now.prevails(g, m, n.Epoch) {
+		if diagnosis.Writable(n.Status) && r.now.prevails(g, m, n.Epoch) {
 			r.prevail(g, m, after)
 		}
 	}

@@ -375,7 +375,7 @@ func (a *app) openRole() error {
 		// Else a copy of this folder could archive other bytes in the same epoch.
 		NeverResume: c.Archive.URL != "",
 		Log:         a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "role"), Seeder: retained{a},
-		Tracer: a.tracer("role"),
+		Tracer: a.tracer("role"), Retention: retained{a},
 	}, roleLog{commitlog.Intact{Log: a.log}, a.dispatch, a.damage, a.repeats}, links{a.master, a}, a.slave, a.peers)
 	if err != nil {
 		return err

@@ -10,9 +10,12 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/mastership"
 	"github.com/tandemlog/tandem/services/storage/internal/replication/link"
@@ -41,7 +44,8 @@ func (a *app) openRetention() error {
 	return err
 }
 
-// retained is a node whose log may begin above 0: retention.Indexes, retention.Holds and mastership.Seeder.
+// retained is a node whose log may begin above 0: retention.Indexes, retention.Holds, mastership.Seeder and
+// mastership.Retention.
 type retained struct{ *app }
 
 func (r retained) Dispatched() int64 { return r.dispatch.Dispatched().Load() }
@@ -151,6 +155,31 @@ func (r retained) confirmedFloor(ctx context.Context, st mastership.State, floor
 		*u = unconfirmed{safe: u.floor}
 	}
 	return min(floor, u.safe)
+}
+
+func (r retained) Pause() (resume func()) {
+	if r.cleaner == nil {
+		return func() {}
+	}
+	return r.cleaner.Pause()
+}
+
+// ReopensRemoved reads the log itself, because the index of waiting messages forgets what was removed.
+func (r retained) ReopensRemoved(to int64) (found bool, err error) {
+	removed := waiting.Removed{First: r.log.FirstOffset(), Starts: map[waiting.Queue]int64{}}
+	for _, q := range r.queues.List() {
+		if id, waits := waiting.QueueOf(q.Topic(), q.ID()); waits {
+			if removed.Starts[id], err = q.MinFrom(removed.First); err != nil {
+				return false, err
+			}
+		}
+	}
+	records := derived.Records{Viewer: r.log, End: r.log.End}
+	for before, at := int64(-1), to; err == nil && !found && before < at; {
+		before = at
+		at, err = records.Scan(at, func(v *record.View) { found = found || removed.ClosedBy(v) })
+	}
+	return found, err
 }
 
 func (r retained) Seed(ctx context.Context, addr string, first int64) error {

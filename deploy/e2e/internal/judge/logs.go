@@ -51,8 +51,6 @@ type seenRecord struct {
 	forfeited bool
 	// kept says that the master had it at the end of an episode, and that it was not forfeited since.
 	kept bool
-	// stranded says that a node has removed it by retention, was truncated afterwards, and has then become the master.
-	stranded bool
 }
 
 // log yields the record and those before it. A nil record is an empty log.
@@ -87,8 +85,6 @@ type logs struct {
 	ends map[string]*seenRecord
 	// truncated are the logs that nodes have given up in the present episode.
 	truncated []truncatedLog
-	// firstAtTruncation has the first offset of each node that was truncated and has not been the master since.
-	firstAtTruncation map[string]int64
 	// winner is the node whose log prevails in the present episode; empty: each master needs all confirmed records.
 	winner string
 	// settled is when the last episode ended.
@@ -135,7 +131,7 @@ func (h *History) removedBy(m *message, t time.Time) bool {
 func (h *History) logsOf(broker string) *logs {
 	if h.logs[broker] == nil {
 		h.logs[broker] = &logs{
-			records: map[recordID]*seenRecord{}, ends: map[string]*seenRecord{}, firstAtTruncation: map[string]int64{},
+			records: map[recordID]*seenRecord{}, ends: map[string]*seenRecord{},
 			seenAt: map[string]time.Time{},
 		}
 	}
@@ -172,7 +168,6 @@ func (h *History) SeeLog(broker, node string, first int64, stretch []Record) {
 	}
 	if len(l.ends[node].beyond(end)) > 0 {
 		l.truncated = append(l.truncated, truncatedLog{node, l.ends[node], time.Now()})
-		l.firstAtTruncation[node] = first
 	}
 	l.ends[node] = end
 }

@@ -32,19 +32,6 @@ func (h *History) Prevail(broker, winner string, after time.Time) {
 
 func (r *seenRecord) forfeit() { r.forfeited, r.kept = true, false }
 
-// SeeMaster notes that a node is the master. If it has removed the record of a waiting message, and a truncation has
-// then taken the record that delivered or moved that message, it cannot deliver the message again.
-func (h *History) SeeMaster(broker, node string) {
-	defer h.lock()()
-	l := h.logsOf(broker)
-	if first := l.firstAtTruncation[node]; first > 0 {
-		for _, r := range l.records {
-			r.stranded = r.stranded || r.Offset < first
-		}
-	}
-	delete(l.firstAtTruncation, node)
-}
-
 // Destruction is a fault that has taken records from the disk of a node.
 type Destruction struct {
 	Broker, Node string
@@ -98,9 +85,7 @@ func (m *message) lostCopy() bool {
 // mayBeLost reports whether no other record makes up for a lost copy, as that of a message which waits for its time or
 // its commit does.
 func (m *message) mayBeLost() bool {
-	return m.lostCopy() && !slices.ContainsFunc(m.records, func(r *seenRecord) bool {
-		return r.kept && !r.Retry && (!r.stranded || slices.Contains(m.queued(), r))
-	})
+	return m.lostCopy() && !slices.ContainsFunc(m.records, func(r *seenRecord) bool { return r.kept && !r.Retry })
 }
 
 // lostRetry reports whether a retry or a dead letter of the message is forfeited.

@@ -64,7 +64,7 @@ func TestAPromotionRisksOnlyWhatTheWinnerLacks(t *testing.T) {
 	}})
 }
 
-func TestAWaitingMessageIsAtRiskOnlyAtAMasterThatHasRemovedIt(t *testing.T) {
+func TestAWaitingMessageThatTheWinnerHasMustBeDelivered(t *testing.T) {
 	truncate := func(first int64, master string) func(story) {
 		return losing(func(s story) {
 			s.send(m)
@@ -74,12 +74,14 @@ func TestAWaitingMessageIsAtRiskOnlyAtAMasterThatHasRemovedIt(t *testing.T) {
 			s.store("a", Record{ID: m.ID})
 			s.prevail("b")
 			s.SeeLog(broker, "a", first, []Record{s.logsOf(broker).ends["b"].Record})
-			s.SeeMaster(broker, master)
 			s.Settle(broker, master)
 		})
 	}
-	tell(t, Lost, map[string]func(story){"the winner stays": truncate(1, "b"), "nothing is removed": truncate(0, "a")})
-	tell(t, "", map[string]func(story){"the loser returns without it": truncate(1, "a")})
+	tell(t, Lost, map[string]func(story){
+		"the winner stays":             truncate(1, "b"),
+		"nothing is removed":           truncate(0, "a"),
+		"the loser returns without it": truncate(1, "a"),
+	})
 }
 
 func TestDestroyedCopies(t *testing.T) {

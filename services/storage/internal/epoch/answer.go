@@ -14,6 +14,17 @@ type Own struct {
 	Source *PeerState
 	// Path of the previous upstream; a new one ends the links below.
 	Path []int64
+	// StartAnew says that the slave gives up its log, because it needs older bytes that only the upstream has.
+	StartAnew bool
+}
+
+// OfferedFirst returns the first offset that the slave names to its upstream. A slave that starts anew offers an empty
+// log, which an upstream of any release answers with ActionReset.
+func (o Own) OfferedFirst() int64 {
+	if o.StartAnew {
+		return o.End
+	}
+	return o.First
 }
 
 // Plan is what a slave does about a first answer, in the order of the fields.
@@ -156,7 +167,7 @@ func (w disabledRules) parting(l Lineage, o Own, a FollowAnswer) (int64, Plan) {
 		}
 		return 0, Plan{Compare: true, CompareFrom: from, CompareTo: a.Offset}
 	}
-	act, off := m.act(a.First, o.First, o.End)
+	act, off := m.act(a.First, o.OfferedFirst(), o.End)
 	if m.compare || act != a.Action || off != a.Offset {
 		return 0, refused(ReasonBadAnswer, "the upstream asks for a truncation that the epochs do not: run the same version on both nodes")
 	}

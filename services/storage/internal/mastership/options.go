@@ -84,9 +84,10 @@ type Options struct {
 	// Stopping reports, without waiting, whether the process is about to end; nil: only Retire says so.
 	Stopping func() bool
 
-	Recovery Recovery
-	BootID   string
-	Seeder   Seeder // may be nil
+	Recovery  Recovery
+	BootID    string
+	Seeder    Seeder    // may be nil
+	Retention Retention // may be nil
 
 	HoldMost time.Duration // that a master holds puts back, 30 s
 

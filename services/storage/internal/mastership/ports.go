@@ -65,6 +65,14 @@ type Seeder interface {
 	Seed(ctx context.Context, addr string, first int64) error
 }
 
+// Retention removes old files of the log, once later records have moved or delivered the messages that waited in them.
+type Retention interface {
+	// Pause keeps all files until resume is called.
+	Pause() (resume func())
+	// ReopensRemoved reports whether a truncation to an offset would take such a record for a file that is removed.
+	ReopensRemoved(to int64) (bool, error)
+}
+
 // Token opens one raw connection.
 type Token = [16]byte
 

@@ -17,6 +17,9 @@ import (
 // reasonRollbackFull is the reason of the log's error when a range does not fit into the rollback folder.
 const reasonRollbackFull = epoch.ReasonRollbackFull
 
+// errStartAnew makes a session ask again, for the entire log of its upstream.
+var errStartAnew = errors.New("a truncation would lose waiting messages")
+
 // refusal is an upstream's REFUSE or REVOKE, or a slave's own word against an answer.
 type refusal struct{ err *errdefs.Error }
 
@@ -46,7 +49,7 @@ func (m *Manager) session(ctx context.Context, addr string, why purpose) (err er
 	if err := m.log.Ready(); err != nil {
 		return err
 	}
-	compared := int64(0)
+	compared, startAnew := int64(0), false
 	for {
 		st := &linkQuery{}
 		if err := m.send(ctx, st); err != nil {
@@ -54,7 +57,7 @@ func (m *Manager) session(ctx context.Context, addr string, why purpose) (err er
 		}
 		own := epoch.Own{
 			Lineage: st.lineage, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.fileSize(), ComparedTo: compared,
-			Copying: why.copying, Source: why.source, Path: st.path,
+			Copying: why.copying, Source: why.source, Path: st.path, StartAnew: startAnew,
 		}
 		steps.begin("handshake")
 		fs, a, err := m.ask(ctx, addr, own, st.downstream)
@@ -86,7 +89,10 @@ func (m *Manager) session(ctx context.Context, addr string, why purpose) (err er
 			}
 			continue
 		}
-		return m.replicate(ctx, addr, fs, own, a, p, steps)
+		if err = m.replicate(ctx, addr, fs, own, a, p, steps); !errors.Is(err, errStartAnew) {
+			return err
+		}
+		startAnew = true
 	}
 }
 
@@ -130,11 +136,11 @@ func (m *Manager) ask(ctx context.Context, addr string, own epoch.Own, below []i
 	self := m.set.Self
 	req := epoch.FollowRequest{
 		Cluster: self.Cluster, BrokerName: self.BrokerName, NodeID: self.NodeID, Address: m.o.Address, Downstream: below,
-		Epochs: l.Epochs, Promised: l.Promised, End: own.End, First: own.First, FileSize: own.FileSize,
+		Epochs: l.Epochs, Promised: l.Promised, End: own.End, First: own.OfferedFirst(), FileSize: own.FileSize,
 		MaxFrame: m.o.MaxFrame, Flushes: m.o.SyncFlush, ComparedTo: own.ComparedTo, Process: m.process, TLS: m.o.TLS,
 	}
 	var err error
-	if req.TailChecksum, req.TailSize, err = m.sums.Last(ctx, own.First, own.End); err != nil {
+	if req.TailChecksum, req.TailSize, err = m.sums.Last(ctx, req.First, own.End); err != nil {
 		return nil, epoch.FollowAnswer{}, err
 	}
 	m.showLink(func(up *Upstream) { up.Address, up.State = addr, replication.LinkConnecting }, "")
@@ -157,6 +163,13 @@ func (m *Manager) ask(ctx context.Context, addr string, own epoch.Own, below []i
 // carryOut does what the plan asks for: links below end, what goes is kept and synced, then truncated and synced, then
 // the list is saved. A crash anywhere leaves a state from which the next Follow comes to the same end.
 func (m *Manager) carryOut(ctx context.Context, own epoch.Own, a epoch.FollowAnswer, p epoch.Plan) error {
+	if p.Truncate && m.o.Retention != nil {
+		resume := m.o.Retention.Pause()
+		defer resume()
+		if err := m.checkWaiting(p.At, a.First); err != nil {
+			return err
+		}
+	}
 	if p.DropLinks {
 		if err := m.send(ctx, historyChanges{}); err != nil {
 			return err
@@ -193,6 +206,21 @@ func (m *Manager) carryOut(ctx context.Context, own epoch.Own, a epoch.FollowAns
 		m.showLink(func(up *Upstream) { up.Dropped += dropped }, "")
 	}
 	return m.send(ctx, linked{p.Next, a.Path})
+}
+
+// checkWaiting returns errStartAnew if a truncation would make a message wait again that this node has removed, and
+// that the upstream may still have. As the next master, this node would never deliver that message.
+func (m *Manager) checkWaiting(to, upstreamFirst int64) error {
+	first := m.log.FirstOffset()
+	if first <= upstreamFirst {
+		return nil
+	}
+	if reopens, err := m.o.Retention.ReopensRemoved(to); err != nil || !reopens {
+		return err
+	}
+	m.slog.Warn("this node has removed messages that wait again after the truncation: it copies the upstream's log anew",
+		"first", first, "upstream_first", upstreamFirst)
+	return errStartAnew
 }
 
 // droppedBytes returns how much of the log a truncation or a reset removes for good: all but what was kept.

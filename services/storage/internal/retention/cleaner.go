@@ -77,7 +77,7 @@ type State struct {
 	Reason, Remedy string
 }
 
-// Cleaner carries out a Policy. Only State may be called concurrently.
+// Cleaner carries out a Policy. Only State and Pause may be called concurrently.
 type Cleaner struct {
 	o       Options
 	log     Log
@@ -90,6 +90,8 @@ type Cleaner struct {
 	followed int64           // first offset of the indexes
 	others   sample          // bytes of other files on the disk, before a removal
 	awaited  time.Time       // since when files wait for the archive; zero: they do not
+
+	removing sync.Mutex // held during a removal, and during a pause
 
 	mu    sync.Mutex
 	state State
@@ -115,6 +117,12 @@ func (c *Cleaner) State() State {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.state
+}
+
+// Pause waits for a removal that is under way, and keeps all files until resume is called.
+func (c *Cleaner) Pause() (resume func()) {
+	c.removing.Lock()
+	return c.removing.Unlock
 }
 
 // Run does a Round at every interval until ctx ends.
@@ -165,6 +173,8 @@ func (c *Cleaner) clean(ctx context.Context, s *State) error {
 	}
 	d, err := c.decide(ctx, &f)
 	s.Held = d.First + d.Held - f.First
+	c.removing.Lock()
+	defer c.removing.Unlock()
 	if err != nil || c.history.Err() != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package waiting
 
 import (
 	"bytes"
+	"slices"
 	"strconv"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -76,6 +77,24 @@ func (r Rules) events(dst []event, v *record.View) []event {
 
 // Concerns reports whether a record waits, or may close one.
 func Concerns(v *record.View) bool { return len(Rules{}.events(nil, v)) > 0 }
+
+// Removed describes the part of a log that retention has removed.
+type Removed struct {
+	// First is the first offset of the log, and Starts has the first queue offset of each queue.
+	First  int64
+	Starts map[Queue]int64
+}
+
+// ClosedBy reports whether a record closes a removed record by its reference or its offset. A plain op record does not
+// count: it either follows the record that does, or it is a final rollback, which discards the message anyway.
+func (r Removed) ClosedBy(v *record.View) bool {
+	return slices.ContainsFunc(Rules{}.events(nil, v), func(e event) bool {
+		if e.action == closes || e.action == endsAt && e.ending != plain {
+			return e.QueueOffset < r.Starts[e.Queue]
+		}
+		return e.action == ends && 0 <= e.Offset && e.Offset < r.First
+	})
+}
 
 // opEvents reads an op record: queue offsets of half messages, from RocketMQ 5.1 on each with a comma.
 func opEvents(dst []event, v *record.View) []event {
