@@ -1,7 +1,7 @@
 // Package replay is what the simulation gains from a changed runtime of Go, which the command in overlay provides.
 //
 //   - The seed chooses the next goroutine, the case of a select, the order of a map and all random numbers. So one
-//     program plays the same history for a seed, in about nine of ten runs.
+//     program plays the same history for a seed.
 //   - The clock goes on while a goroutine waits for a mutex. So a disk can take time.
 //   - The goroutines of one simulated process can be held up. So a process can be frozen, or starved of CPU time.
 //

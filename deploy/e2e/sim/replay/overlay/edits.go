@@ -42,7 +42,14 @@ var chanceEdits = []edit{
 	{"runtime/rand.go", "func rand() uint64 {", "§ if getg().goid == 1 || replayInside() { return replayRoll() };"},
 	{"runtime/select.go", "cheaprandn(uint32(norder + 1))", "replayRollIf(replayInside()) % uint32(norder+1)"},
 	{"runtime/time.go", "t.rand = cheaprand()", "t.rand = replayRollIf(replay.on)"},
+	// A select starts its timers in the order of their addresses, which the collector decides.
+	{"runtime/select.go", "blockTimerChan(c)", ""},
+	{
+		"runtime/select.go", "// wait for someone to wake us up",
+		"for _, i := range pollorder { if c := scases[i].c; c.timer != nil { blockTimerChan(c) } }",
+	},
 	{"runtime/sema.go", "func internal_sync_nanotime() int64 {", "§ if replayInside() { return getg().bubble.now };"},
+	{"runtime/time.go", "if gp.preemptStop {", "if gp.preemptStop && !replay.on {"},
 	{"runtime/mgc.go", "if poolcleanup != nil {", "if poolcleanup != nil && !replay.on {"},
 	// Keys that share one hash must fit into one table.
 	{"internal/runtime/maps/table.go", "maxTableCapacity = 1024", "maxTableCapacity = 8192"},

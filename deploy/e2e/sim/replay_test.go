@@ -1,0 +1,38 @@
+package sim
+
+import (
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/sim/replay"
+	"github.com/tandemlog/tandem/pkg/testkit"
+)
+
+// The garbage collector decides which addresses are free, so an address must not change the history of a seed.
+func TestAddressesDoNotChooseAmongTimers(t *testing.T) {
+	if !replay.Available() {
+		t.Skip("it needs the changed runtime")
+	}
+	raceTimers := func(ascending bool) (winners string) {
+		prepareBubble(t, 1)
+		testkit.Bubble(t, func(*testing.T) {
+			for range 32 {
+				a, b := time.After(time.Second), time.After(time.Second)
+				if isAscending := reflect.ValueOf(a).Pointer() < reflect.ValueOf(b).Pointer(); isAscending != ascending {
+					a, b = b, a
+				}
+				select {
+				case <-a:
+					winners += "a"
+				case <-b:
+					winners += "b"
+				}
+			}
+		})
+		return winners
+	}
+	if up, down := raceTimers(true), raceTimers(false); up != down {
+		t.Errorf("the timers %s win with ascending addresses, and %s with descending ones", up, down)
+	}
+}
