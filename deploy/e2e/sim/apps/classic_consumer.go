@@ -141,13 +141,14 @@ func (c *classicConsumer) leave(ctx context.Context) {
 	for _, h := range c.heldQueues() {
 		c.release(ctx, h)
 	}
+	if c.family == goClient {
+		return
+	}
 	for _, byID := range c.brokerAddresses() {
 		for _, addr := range byID {
-			if c.family == javaClient {
-				f := fields{"clientID": c.name, "consumerGroup": c.groupName}
-				_, err := c.callAt(ctx, addr, request{code: unregister, fields: f})
-				c.logf("unregisters at %s; the error: %v", addr, err)
-			}
+			f := fields{"clientID": c.name, "consumerGroup": c.groupName}
+			_, err := c.callAt(ctx, addr, request{code: unregister, fields: f})
+			c.logf("unregisters at %s; the error: %v", addr, err)
 		}
 	}
 }
