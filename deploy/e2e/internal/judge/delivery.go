@@ -11,6 +11,8 @@ type Handout struct {
 	Attempt int
 	// Asked is when the receive or the pull began.
 	Asked time.Time
+	// Call distinguishes the receives that a member has begun at the same moment.
+	Call int64
 	// Until is when the invisible time of a simple consumer ends at the earliest. It is zero for other consumers.
 	Until time.Time
 }
@@ -86,7 +88,8 @@ func (h *History) Miss(topic string, asked time.Time) {
 }
 
 func (d *Delivery) sameAnswer(other *Delivery) bool {
-	return d.handout.Member == other.handout.Member && d.handout.Asked.Equal(other.handout.Asked)
+	a, b := d.handout, other.handout
+	return a.Member == b.Member && a.Asked.Equal(b.Asked) && a.Call == b.Call
 }
 
 // expiredBy reports whether the invisible time of a simple consumer's message may be over at a time.

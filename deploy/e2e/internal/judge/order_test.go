@@ -51,6 +51,22 @@ func TestTheOrderOfRepeatsAndReplays(t *testing.T) {
 	})
 }
 
+// A push consumer begins the receives for all its queues at one moment, and each of them may get any queue.
+func TestReceivesThatBeginTogetherHaveTheirOwnAnswers(t *testing.T) {
+	stepBack := func(secondCall int64) func(story) {
+		return func(s story) {
+			s.pass(1, complete)
+			s.sendInOrder("1", "2")
+			s.work("x", "1", "2")
+			s.pass(1, ledByB)
+			s.Receive(Handout{ID: "2", Member: "x", Asked: time.Now(), Call: 1})
+			s.Receive(Handout{ID: "1", Member: "x", Asked: time.Now(), Call: secondCall})
+		}
+	}
+	tell(t, Reordered, map[string]func(story){"within one answer": stepBack(1)})
+	tell(t, "", map[string]func(story){"from one answer to the next": stepBack(2)})
+}
+
 func TestWorkSideBySide(t *testing.T) {
 	overlap := func(invisible time.Duration, seconds int, state State) func(story) {
 		return func(s story) {

@@ -43,6 +43,8 @@ type grpcClient struct {
 	granted atomic.Pointer[v2.Settings]
 	// isolated says that a send has failed on the channel, and that no heartbeat has succeeded since.
 	isolated atomic.Bool
+	// receives numbers the receives of a consumer.
+	receives atomic.Int64
 }
 
 func newGRPCClient(c client, topic string, settings *v2.Settings) *grpcClient {

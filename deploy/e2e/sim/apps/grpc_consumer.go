@@ -42,6 +42,7 @@ func newGRPCConsumer(c client, kind v2.ClientType, group, topic string, f filter
 type batch struct {
 	request  *v2.ReceiveMessageRequest
 	asked    time.Time
+	call     int64
 	messages []*v2.Message
 }
 
@@ -50,7 +51,7 @@ func (c grpcConsumer) receive(ctx context.Context, req *v2.ReceiveMessageRequest
 	ctx, cancel := context.WithTimeout(ctx, req.GetLongPollingTimeout().AsDuration()+requestTimeout)
 	defer cancel()
 	req.Group, req.FilterExpression = resource(c.groupName), c.expression
-	b := batch{request: req, asked: time.Now()}
+	b := batch{request: req, asked: time.Now(), call: c.receives.Add(1)}
 	stream, err := c.proxy().ReceiveMessage(c.signed(ctx), req)
 	var status *v2.Status
 	for err == nil {
@@ -83,7 +84,7 @@ type leased struct {
 func (c grpcConsumer) noteBatch(b batch) (all []leased) {
 	for _, m := range b.messages {
 		sys := m.GetSystemProperties()
-		h := judge.Handout{ID: IDOf(m.GetBody()), Attempt: int(sys.GetDeliveryAttempt()), Asked: b.asked}
+		h := judge.Handout{ID: IDOf(m.GetBody()), Attempt: int(sys.GetDeliveryAttempt()), Asked: b.asked, Call: b.call}
 		if !b.request.GetAutoRenew() {
 			h.Until = b.asked.Add(b.request.GetInvisibleDuration().AsDuration())
 		}
