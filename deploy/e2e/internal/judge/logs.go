@@ -51,8 +51,6 @@ type seenRecord struct {
 	forfeited bool
 	// kept says that the master had it at the end of an episode, and that it was not forfeited since.
 	kept bool
-	// stranded says that a node has removed it by retention, was truncated afterwards, and has then become the master.
-	stranded bool
 }
 
 // log yields the record and those before it. A nil record is an empty log.
@@ -79,13 +77,14 @@ func (r *seenRecord) beyond(other *seenRecord) (lacking []*seenRecord) {
 
 // logs is every log that the nodes of a broker group have had, also what was truncated.
 type logs struct {
+	// seenAt has the time of the last SeeLog for each node.
+	seenAt map[string]time.Time
+
 	records map[recordID]*seenRecord
 	// ends has the last record of each node.
 	ends map[string]*seenRecord
 	// truncated are the logs that nodes have given up in the present episode.
 	truncated []truncatedLog
-	// firstAtTruncation has the first offset of each node that was truncated and has not been the master since.
-	firstAtTruncation map[string]int64
 	// winner is the node whose log prevails in the present episode; empty: each master needs all confirmed records.
 	winner string
 	// settled is when the last episode ended.
@@ -106,6 +105,8 @@ type removal struct {
 	at    time.Time
 	first int64
 	node  string
+	// after is when the node was last seen without this removal.
+	after time.Time
 	// byLoser says that another node has prevailed in the same episode.
 	byLoser bool
 }
@@ -130,7 +131,8 @@ func (h *History) removedBy(m *message, t time.Time) bool {
 func (h *History) logsOf(broker string) *logs {
 	if h.logs[broker] == nil {
 		h.logs[broker] = &logs{
-			records: map[recordID]*seenRecord{}, ends: map[string]*seenRecord{}, firstAtTruncation: map[string]int64{},
+			records: map[recordID]*seenRecord{}, ends: map[string]*seenRecord{},
+			seenAt: map[string]time.Time{},
 		}
 	}
 	return h.logs[broker]
@@ -141,8 +143,9 @@ func (h *History) SeeLog(broker, node string, first int64, stretch []Record) {
 	defer h.lock()()
 	l := h.logsOf(broker)
 	if first > l.removedBy(time.Now()) {
-		l.removals = append(l.removals, removal{at: time.Now(), first: first, node: node})
+		l.removals = append(l.removals, removal{at: time.Now(), first: first, node: node, after: l.seenAt[node]})
 	}
+	l.seenAt[node] = time.Now()
 	var end *seenRecord
 	for _, r := range stretch {
 		seen := l.records[r.id()]
@@ -165,7 +168,6 @@ func (h *History) SeeLog(broker, node string, first int64, stretch []Record) {
 	}
 	if len(l.ends[node].beyond(end)) > 0 {
 		l.truncated = append(l.truncated, truncatedLog{node, l.ends[node], time.Now()})
-		l.firstAtTruncation[node] = first
 	}
 	l.ends[node] = end
 }
