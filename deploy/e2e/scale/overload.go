@@ -44,7 +44,7 @@ func (r *run) overload(ctx context.Context, l *cluster.Launcher, p pressure) {
 		awaitSend(ctx, newProducer(liveTopic, liveQueues, 8, light.NewConn(ctx, s.proxy())))
 		epoch := s.epoch(ctx)
 		conns, pulls := s.connect(ctx, p)
-		best, callers := r.bestRate(ctx, conns, p)
+		best, callers := s.bestRate(ctx, conns, p)
 		r.Note(p.name+": best rate", "%.0f a second, with %d under way", best, callers)
 
 		var offered, confirmed int
@@ -64,9 +64,9 @@ func (r *run) overload(ctx context.Context, l *cluster.Launcher, p pressure) {
 		}
 		r.Within(p.name+": next confirmed send after the load", time.Since(ended), recoverWithin)
 		// The first trial competes with the sends that were still queued when the load ended.
-		after := r.trial(ctx, conns, p, callers)
+		after := s.trial(ctx, conns, p, callers)
 		for after < leastShare*best && time.Since(ended)+trialTime <= recoverWithin {
-			after = r.trial(ctx, conns, p, callers)
+			after = s.trial(ctx, conns, p, callers)
 		}
 		r.checkShare(fmt.Sprintf("%s: rate within %v after the load", p.name, recoverWithin), after, best, leastShare)
 		// A best rate that was measured too low would ease both the overload and its goal.
@@ -116,19 +116,22 @@ func (s *site) connect(ctx context.Context, p pressure) ([]*light.Conn, *light.A
 }
 
 // trial returns the rate of confirmed sends with so many under way.
-func (r *run) trial(ctx context.Context, conns []*light.Conn, p pressure, callers int) float64 {
+func (s *site) trial(ctx context.Context, conns []*light.Conn, p pressure, callers int) float64 {
 	sender := newProducer(liveTopic, liveQueues, p.body, conns...)
+	before := s.usage()
 	took := sender.Flood(ctx, callers, math.MaxInt, trialTime)
 	c := sender.Take()
 	rate := float64(c.Good) / took.Seconds()
-	r.Say("%d sends under way: %.0f confirmed a second, p99 %v%s", callers, rate, rounded(c.Percentile(99)), failures(c))
+	s.run.Say("%d sends under way: %.0f confirmed a second, p99 %v%s",
+		callers, rate, rounded(c.Percentile(99)), failures(c))
+	s.sayUsage(before, s.usage(), c.Good)
 	return rate
 }
 
-func (r *run) bestRate(ctx context.Context, conns []*light.Conn, p pressure) (best float64, callers int) {
-	r.trial(ctx, conns, p, p.trials[0]) // makes the files, and warms the servers up
+func (s *site) bestRate(ctx context.Context, conns []*light.Conn, p pressure) (best float64, callers int) {
+	s.trial(ctx, conns, p, p.trials[0]) // makes the files, and warms the servers up
 	for _, n := range p.trials {
-		if rate := r.trial(ctx, conns, p, n); rate > best {
+		if rate := s.trial(ctx, conns, p, n); rate > best {
 			best, callers = rate, n
 		}
 	}
@@ -141,12 +144,15 @@ func (s *site) press(ctx context.Context, conns []*light.Conn, p pressure, rate 
 	s.run.Say("offering %.0f sends a second for %v", rate, s.run.duration)
 	sender := newProducer(liveTopic, liveQueues, p.body, conns...)
 	sender.MostUnderWay = p.backlog
-	last := time.Now()
+	last := s.usage()
 	take := func() {
-		c, seconds := sender.Take(), time.Since(last).Seconds()
-		last, confirmed = time.Now(), confirmed+c.Good
+		c, seconds := sender.Take(), time.Since(last.at).Seconds()
+		confirmed += c.Good
+		before := last
+		last = s.usage()
 		s.run.Say("%.0f confirmed a second, p99 %v; %s; %d MiB on the disk%s",
 			float64(c.Good)/seconds, rounded(c.Percentile(99)), s.memory(), s.largestFolder(), failures(c))
+		s.sayUsage(before, last, c.Good)
 	}
 	stop := every(ctx, min(max(progressEvery, s.run.duration/30), 20*time.Second), take)
 	paced, cancel := context.WithTimeout(ctx, s.run.duration)
