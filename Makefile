@@ -199,9 +199,9 @@ fuzz: ## Each fuzz target for 30 s.
 	  for f in $$(go test -list '^Fuzz' $$p | grep '^Fuzz' || true); do go test -run '^$$' -fuzz "^$$f$$" -fuzztime 30s $$p; done; done
 
 .PHONY: bench
-bench: ## Speed beside RocketMQ, NATS and hashicorp/raft, or with REF=commit beside that revision, in one run (ROWS=3,15 ROUNDS=5; LOADS=live SERVERS=broker WARM=2 PROFILE=folder).
+bench: ## Speed beside RocketMQ, NATS and hashicorp/raft, or with REF=commit beside that revision, in one run (ROWS=3,15 ROUNDS=5; LOADS=live SERVERS=broker WARM=2 SUSTAIN=1m PROFILE=folder).
 	@go run ./deploy/e2e/bench -rows "$(ROWS)" -ref "$(REF)" -loads "$(LOADS)" -servers "$(SERVERS)" -profile "$(PROFILE)" \
-	  $(if $(WARM),-warm $(WARM)) $(if $(ROUNDS),-rounds $(ROUNDS))
+	  $(if $(WARM),-warm $(WARM)) $(if $(SUSTAIN),-sustain $(SUSTAIN)) $(if $(ROUNDS),-rounds $(ROUNDS))
 
 .PHONY: generate
 generate: $(BUF) ## Generate gen/ from proto/, and then the reference pages.

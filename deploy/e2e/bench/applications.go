@@ -127,17 +127,16 @@ func applicationGoals() map[figure]goal {
 		{live.at(toSlave), p50}: 1.3, {live.at(toSlave), p99}: 1.5,
 		{live.at(toServices), p50}: 1.3, {live.at(toServices), p99}: 1.5,
 
-		{classicSend1.at(toBroker), perSecond}: 1.35, {classicSend64.at(toBroker), perSecond}: 1.35,
-		{classicBacklog.at(toBroker), perSecond}: 1.05, {classicBacklog.at(toServices), perSecond}: 0.85,
+		{classicSend1.at(toBroker), perSecond}: 1.4, {classicSend64.at(toBroker), perSecond}: 1.4,
+		{classicBacklog.at(toBroker), perSecond}: 1.2, {classicBacklog.at(toServices), perSecond}: 1,
 		{classicLive.at(toBroker), p50}: 0.75, {classicLive.at(toBroker), p99}: 0.75,
 	}
 	for _, l := range loads {
 		goals[figure{l.at(toBroker), cpuEach}] = map[javaClient]goal{byGRPC: 0.45, byClassic: 0.5}[l.client]
 		if l.topic == sendTopic {
-			goals[figure{l.at(toServices), perSecond}] = 0.9
+			goals[figure{l.at(toServices), perSecond}] = map[javaClient]goal{byGRPC: 0.9, byClassic: 1}[l.client]
 		}
 	}
-	goals[figure{classicSend1.at(toServices), perSecond}] = 0.7
 	return goals
 }
 
@@ -176,11 +175,15 @@ func narrow(chosen []row, loadList, serverList string) ([]row, error) {
 	for _, l := range lightLoads() {
 		names = append(names, l.name)
 	}
+	names = append(names, grpcPrefix+send1.name, grpcPrefix+send64.name, grpcPrefix+backlog.name)
 	someLoads, errLoads := among("-loads", loadList, append(names, putLoad, largeLoad))
 	someServers, errServers := among("-servers", serverList, servers)
 	var kept []row
 	for _, r := range chosen {
 		l, server, _ := strings.Cut(strings.TrimPrefix(r.of.probe, classicID+" "), ", ")
+		if r.id == productionID && !isLight(r.of.probe) && !strings.HasPrefix(r.of.probe, classicID) {
+			l = grpcPrefix + l
+		}
 		overRocket := r.id == applicationsID || r.id == classicID || r.id == productionID
 		if overRocket && !slices.Contains(someServers, toRocketMQ) {
 			r.beside, r.goal = figure{}, 0
@@ -240,6 +243,11 @@ func (l load) measure(server string) measurement {
 			endpoint = s.atSlave
 		}
 		defer s.settle(ctx)
+		ofProduction := func(r row) bool { return r.id == productionID && (r.of.probe == name || r.beside.probe == name) }
+		if l.topic == sendTopic && slices.ContainsFunc(v.chosen, ofProduction) {
+			v.needs(classicPackage)
+			defer s.noteUnread(ctx, s.logEnd(ctx))
+		}
 		return l.watch(ctx, v, name, s, endpoint)
 	}
 }

@@ -67,14 +67,19 @@
 // three and of each revision. Bodies have 1 KiB, and a measurement takes 2 s or 160,000 messages.
 //
 //	single, batch     256 sends, or 64 batches of 32 messages, are under way on 4 connections
+//	connections       256 connections have one send under way each
+//	sustained         the load batch for a minute (-sustain), while each node may write 125 MB/s; the time ends when all
+//	                  messages are on the disks
+//	indexed           the load single, at servers of Tandem's that build their key index, as RocketMQ does in all loads
 //	flush1, flush64   1 and 64 callers, at servers of their own with flushDiskType=SYNC_FLUSH
 //	catchup           500 sends a second and their consumer, beside 4 new groups that read a backlog from a disk of
 //	                  125 MB/s; p50 and p99 are the sender's, and the rate is the 4 groups'
 //	fanout            40 sends a second to 100 groups; the CPU is for each delivery
 //	crowd             500 sends a second and their consumer for 5 s, beside 2,000 clients with 8 parked pulls each
 //
-// The classic client's send1, send64 and backlog belong to these rows too. Each load has all its rounds before the next
-// load begins. With REF the logs have maxLogSize, so that twelve of them fit on the disk.
+// The classic client's send1, send64 and backlog belong to these rows too, and so do the gRPC client's, as grpc-send1,
+// grpc-send64 and grpc-backlog. Each load has all its rounds before the next load begins. The parts of the logs that
+// no client will read become holes in their files, so that any number of rounds fits on the disk.
 //
 // # Warm-up
 //

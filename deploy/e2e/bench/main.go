@@ -29,6 +29,7 @@ type settings struct {
 	ref            string
 	rounds         int
 	time           time.Duration
+	sustain        time.Duration
 	warmUp         int
 	streamMiB      int
 	inWindow       int
@@ -46,6 +47,7 @@ func main() {
 	flag.StringVar(&s.ref, "ref", "", "commit to measure beside this revision, instead of other systems")
 	flag.IntVar(&s.rounds, "rounds", leastRounds, "interleaved rounds; fewer than the default only to try something")
 	flag.DurationVar(&s.time, "time", 500*time.Millisecond, "length of one measurement of puts, appends or a plain stream")
+	flag.DurationVar(&s.sustain, "sustain", time.Minute, "length of one measurement of the load sustained")
 	flag.IntVar(&s.warmUp, "warm", untilSteady, "rounds in which the JVMs compile; -1: until their CPU is steady")
 	flag.IntVar(&s.streamMiB, "stream-mib", 960, "MiB of one catch-up stream, at most 1000")
 	flag.IntVar(&s.inWindow, "in-window", 10_000_000, "messages in the large window of the rows dedup")
@@ -77,7 +79,7 @@ func inMemory(dir string) bool {
 func run(ctx context.Context, s settings) {
 	must.Hold(s.rounds >= 1 && s.warmUp >= untilSteady && s.streamMiB >= 1 && s.streamMiB <= 1000,
 		"-rounds must be 1 or more, -warm -1 or more, -stream-mib 1 to 1000")
-	must.Hold(s.inWindow >= 1, "-in-window must be 1 or more")
+	must.Hold(s.inWindow >= 1 && s.sustain >= time.Second, "-in-window must be 1 or more, and -sustain 1s or more")
 	if s.ref != "" && s.servers == "" {
 		s.servers = strings.Join([]string{toServices, toBroker, toSlave}, ",") // the stub has no revisions
 	}

@@ -16,11 +16,14 @@ import (
 const (
 	productionID = "production"
 
+	// grpcPrefix begins the names that -loads has for the loads of the gRPC client in these rows.
+	grpcPrefix = "grpc-"
+
 	lightBody = 1 << 10
 	lightTime = 2 * time.Second
 	// lightTimeout is as long as the Java client's in the other rows.
 	lightTimeout = 15 * time.Second
-	// mostFlooded ends a measurement early: the logs of a run have to fit on a disk.
+	// mostFlooded ends a measurement early, so that it shows a burst that the page cache takes.
 	mostFlooded = 160_000
 )
 
@@ -33,10 +36,10 @@ const (
 
 // lightLoad is a load of the light client, which is the same for Tandem and RocketMQ.
 type lightLoad struct {
-	name  string
-	flush bool // its servers flush before they confirm
-	play  func(ctx context.Context, t trial) figures
-	goals []lightGoal
+	name    string
+	variant string // of its servers: "", withSyncFlush or withKeyIndex
+	play    func(ctx context.Context, t trial) figures
+	goals   []lightGoal
 }
 
 // lightGoal has the bounds of a figure's ratio to RocketMQ; 0: it is only reported.
@@ -46,17 +49,33 @@ type lightGoal struct {
 }
 
 func lightLoads() []lightLoad {
-	capacity := []lightGoal{{perSecond, 2, 1.2}, {figure: cpuEach}}
-	flushed := []lightGoal{{perSecond, 1.2, 0.9}, {figure: cpuEach}}
-	return []lightLoad{
-		{"single", false, flood{conns: 4, underWay: 256}.play, capacity},
-		{"batch", false, flood{conns: 4, underWay: 64, batch: 32}.play, capacity},
-		{"flush1", true, flood{conns: 1, underWay: 1}.play, flushed},
-		{"flush64", true, flood{conns: 1, underWay: 64}.play, flushed},
-		{"catchup", false, besideColdReaders, []lightGoal{{p99, 0.7, 1}, {perSecond, 1, 1}, {figure: listenerP99}}},
-		{"fanout", false, fanOut, []lightGoal{{cpuEach, 0.5, 1}, {figure: listenerP99}}},
-		{"crowd", false, besideCrowd, []lightGoal{{figure: p50}, {figure: p99}, {figure: cpuEach}}},
+	rate := func(broker, services goal) []lightGoal {
+		return []lightGoal{{perSecond, broker, services}, {figure: cpuEach}}
 	}
+	return []lightLoad{
+		{"single", "", singles.play, rate(2.6, 2)},
+		{"batch", "", batches.play, rate(2.2, 1.6)},
+		{"connections", "", flood{conns: 256, underWay: 256}.play, rate(1.8, 1.3)},
+		{"sustained", "", onSlowDisks, append(rate(1, 1), lightGoal{figure: writtenEach})},
+		{"flush1", withSyncFlush, flood{conns: 1, underWay: 1}.play, rate(1.2, 0.9)},
+		{"flush64", withSyncFlush, flood{conns: 1, underWay: 64}.play, rate(1.2, 0.9)},
+		{"catchup", "", besideColdReaders, []lightGoal{{p99, 0.7, 1}, {perSecond, 1, 1}, {figure: listenerP99}}},
+		{"fanout", "", fanOut, []lightGoal{{cpuEach, 0.5, 0.7}, {figure: listenerP99}}},
+		{"crowd", "", besideCrowd, []lightGoal{{figure: p50}, {figure: p99}, {figure: cpuEach}}},
+		{"indexed", withKeyIndex, singles.play, rate(0, 0)},
+	}
+}
+
+// warmedBy returns the probe that warms RocketMQ for p. That is p, unless another load makes the same requests.
+func warmedBy(p probe) probe {
+	load, _, _ := strings.Cut(p.name, ", ")
+	same := map[string]string{"sustained": "batch", "indexed": "single"}[load]
+	for _, l := range lightLoads() {
+		if l.name == same {
+			return probe{l.at(toRocketMQ), l.measure(toRocketMQ), p.part}
+		}
+	}
+	return p
 }
 
 func (l lightLoad) at(server string) string { return l.name + ", " + server }
@@ -66,7 +85,7 @@ func isLight(probe string) bool {
 	return slices.ContainsFunc(lightLoads(), func(l lightLoad) bool { return strings.HasPrefix(probe, l.at("")) })
 }
 
-// productionRows also have the classic Java client's sends and backlog, which share the servers.
+// productionRows also have the sends and the backlog of both Java clients, which share the servers.
 func productionRows() (all []row) {
 	for _, l := range lightLoads() {
 		for _, g := range l.goals {
@@ -74,7 +93,7 @@ func productionRows() (all []row) {
 				compare(productionID, l.at(toServices), l.at(toRocketMQ), g.figure, g.services))
 		}
 	}
-	for _, l := range []load{classicSend1, classicSend64, classicBacklog} {
+	for _, l := range []load{classicSend1, classicSend64, classicBacklog, send1, send64, backlog} {
 		for _, server := range []string{toBroker, toServices} {
 			r := l.over(server, perSecond)
 			r.id = productionID
@@ -87,7 +106,7 @@ func productionRows() (all []row) {
 func productionProbes() (all []probe) {
 	for _, l := range lightLoads() {
 		ours, theirs := applications, besideProxy
-		if l.flush {
+		if l.variant == withSyncFlush {
 			ours, theirs = flushing, besideFlushing
 		}
 		all = append(all, probe{l.at(toServices), l.measure(toServices), ours},
@@ -105,8 +124,8 @@ type trial struct {
 }
 
 func (l lightLoad) measure(server string) measurement {
-	if l.flush {
-		server += withSyncFlush
+	if server != toRocketMQ || l.variant != withKeyIndex {
+		server += l.variant
 	}
 	return func(ctx context.Context, v *revision, name string) figures {
 		v.needs(classicPackage)
@@ -175,9 +194,15 @@ func (t trial) watched(load func() figures) figures {
 // flood keeps so many sends under way, each of one message or of a batch.
 type flood struct{ conns, underWay, batch int }
 
+var singles, batches = flood{conns: 4, underWay: 256}, flood{conns: 4, underWay: 64, batch: 32}
+
 func (f flood) play(ctx context.Context, t trial) figures {
 	p, each := t.site.producer(ctx, f.conns, sendTopic), max(f.batch, 1)
-	p.Batch = f.batch
+	p.Batch, p.OwnConns = f.batch, f.conns == f.underWay
+	defer t.site.noteUnread(ctx, t.site.logEnd(ctx))
+	for range f.conns { // the connections are made before the time begins
+		must.Do(p.Send())
+	}
 	return t.watched(func() figures {
 		took := p.Flood(ctx, f.underWay, mostFlooded/each, t.length)
 		sends := allGood("sends", p.Take())

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -18,7 +20,8 @@ func TestEachLoadOfProductionIsAStage(t *testing.T) {
 			}
 		}
 	}
-	want := "classic send1,classic send64,classic backlog,single,batch,catchup,fanout,crowd,flush1,flush64"
+	want := "send1,send64,backlog,classic send1,classic send64,classic backlog," +
+		"single,batch,connections,sustained,catchup,fanout,crowd,indexed,flush1,flush64"
 	if strings.Join(got, ",") != want {
 		t.Errorf("the stages are %q", got)
 	}
@@ -66,5 +69,31 @@ func TestMappingsOfAPartOfAFile(t *testing.T) {
 	got, want := mappings(maps, "/log/0", span{0x1000, 0x6000}), []span{{0x11000, 0x14000}, {0x14000, 0x16000}}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %x, want %x", got, want)
+	}
+}
+
+func TestSimilarLoadsShareTheirWarmUp(t *testing.T) {
+	chosen, _ := choose(rows(), productionID, false)
+	chosen, _ = narrow(chosen, "single,sustained,indexed", "")
+	var got []string
+	for _, w := range warmUpsOf(probesOf(chosen, false)) {
+		got = append(got, w.name)
+	}
+	if want := []string{"single, rocketmq", "batch, rocketmq"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestTheSenderPausesBeforeTheKernelWrites(t *testing.T) {
+	for _, c := range []struct {
+		dirty, writing, threshold int // MiB
+		want                      bool
+	}{{500, 200, 2000, false}, {500, 300, 2000, true}, {350, 0, 400, true}} {
+		pages := (1 << 20) / os.Getpagesize()
+		text := fmt.Sprintf("nr_free_pages 1\nnr_dirty_background_threshold %d\nnr_dirty %d\nnr_writeback %d\n",
+			c.threshold*pages, c.dirty*pages, c.writing*pages)
+		if disksAreBehind(text) != c.want {
+			t.Errorf("%+v: got the opposite", c)
+		}
 	}
 }

@@ -81,6 +81,7 @@ func (r *rig) startRocketMQ(
 		"namesrvAddr=" + s.nameServer, fmt.Sprint("mappedFileSizeCommitLog=", putFile),
 		fmt.Sprint("timerWheelEnable=", proxy),
 		"osPageCacheBusyTimeOutMills=20000", "waitTimeMillsInSendQueue=15000", "diskMaxUsedSpaceRatio=95",
+		"cleanFileForciblyEnable=false",
 	}, settings...), "\n")
 	// In 5.x a sync master waits for no slave unless its configuration says that the master and one more are required.
 	leads := []string{both, "brokerId=0", "brokerRole=SYNC_MASTER", "inSyncReplicas=2"}
@@ -102,6 +103,9 @@ func (r *rig) startRocketMQ(
 		both, "brokerId=1", "brokerRole=SLAVE"), rocketmq.Ready)
 	s.broker, _ = rocketmq.Addresses(port + 1)
 	s.log, s.store = dir+"/master/store/commitlog", s.processes["master"]
+	for _, name := range []string{"master", "slave"} {
+		s.nodes = append(s.nodes, siteNode{filepath.Join(dir, name, "store"), processes{name: s.processes[name]}})
+	}
 	return s
 }
 

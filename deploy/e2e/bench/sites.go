@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
+	"maps"
 	"strings"
 	"syscall"
 	"time"
@@ -27,6 +27,8 @@ const (
 
 	// withSyncFlush ends the name of a server whose nodes have the setting syncFlush, which both systems spell alike.
 	withSyncFlush, syncFlush = " with sync flush", "flushDiskType=SYNC_FLUSH"
+	// withKeyIndex ends the name of a server of Tandem's that has the setting keyIndex, which is RocketMQ's default.
+	withKeyIndex, keyIndex = " with key index", "messageIndexEnable=true"
 )
 
 // site is a running server of RocketMQ's clients: a master that waits for one slave, and all that they need.
@@ -37,11 +39,19 @@ type site struct {
 	log               string  // the folder of the master's log; the stub has none
 	store             process // which maps that log
 	processes         processes
+	nodes             []siteNode
+	unread            []span           // of the log, which settle discards
 	filled            map[load]bool    // the fills that it has had
 	runs              int              // of loads that need a name, so far
 	cold              span             // the backlog of the load catchup
 	coldRuns          int              // of that load, so far
 	group             *cluster.Cluster // Tandem only
+}
+
+// siteNode is the master or the slave of a site.
+type siteNode struct {
+	dir       string // of its store
+	processes processes
 }
 
 func newSite() *site { return &site{processes: processes{}, filled: map[load]bool{}} }
@@ -69,6 +79,9 @@ func (v *revision) site(ctx context.Context, server string, client javaClient) *
 			return v.startProxy(ctx, client, syncFlush)
 		case toBroker + withSyncFlush, toServices + withSyncFlush:
 			return v.startTandem(ctx, strings.TrimSuffix(server, withSyncFlush), syncFlush)
+		case toBroker + withKeyIndex, toServices + withKeyIndex:
+			v.needs(keysPackage)
+			return v.startTandem(ctx, strings.TrimSuffix(server, withKeyIndex), keyIndex)
 		}
 		return v.startTandem(ctx, server)
 	})
@@ -138,10 +151,6 @@ func (v *revision) startTandem(ctx context.Context, server string, settings ...s
 	if server == toWindowed {
 		v.needs(dedupFile)
 	}
-	if v.ref != "" && slices.ContainsFunc(v.chosen, func(r row) bool { return r.id == productionID }) {
-		// The logs of three revisions would take 40 GB.
-		settings = append(settings, "maxLogSize=1280MiB", "cleanResourceInterval=500ms")
-	}
 	s := newSite()
 	s.group = must.Get(l.Start(ctx, 2, append(settings, fmt.Sprint("mappedFileSizeCommitLog=", putFile))...))
 	if server == toGuarded {
@@ -160,8 +169,13 @@ func (v *revision) startTandem(ctx context.Context, server string, settings ...s
 	must.Do(s.group.AddProxy(ctx, s.group.Nodes[0]))
 	s.endpoint, s.atSlave = s.group.Nodes[0].ProxyAddr, s.group.Nodes[1].ProxyAddr
 	s.broker, s.log, s.store = s.endpoint, s.group.Nodes[0].Dir+"/commitlog", service{s.group.Nodes[0].Storage()}
-	for _, p := range append(s.group.Nodes[0].Processes(), s.group.Nodes[1].Processes()...) {
-		s.processes[p.Name] = service{p}
+	for _, n := range s.group.Nodes {
+		node := siteNode{n.Dir, processes{}}
+		for _, p := range n.Processes() {
+			node.processes[p.Name] = service{p}
+		}
+		s.nodes = append(s.nodes, node)
+		maps.Copy(s.processes, node.processes)
 	}
 	return s
 }
@@ -195,6 +209,10 @@ func (s *site) settle(ctx context.Context) {
 		before, _ := s.processes.spent()
 		backoff.Sleep(ctx, window)
 		if after, _ := s.processes.spent(); after-before < idleCores*window.Seconds() {
+			for _, unread := range s.unread {
+				s.discard(unread)
+			}
+			s.unread = nil
 			break
 		}
 	}

@@ -149,11 +149,12 @@ func overRocketMQ(got *results) string {
 	return align(lines)
 }
 
-// inProduction returns the short table of the rows production: one line for each figure that has a goal.
+// inProduction returns the short table of the rows production: one line for each rate and each other goal.
 func inProduction(chosen []row, got *results) string {
 	lines := [][]string{{"over RocketMQ " + proxyVersion + " (* misses its goal)", "RocketMQ", toBroker, toServices}}
 	for _, r := range chosen {
-		if r.id != productionID || r.goal == 0 || got.missing[r.of.probe]+got.missing[r.beside.probe] != "" {
+		shown := r.goal != 0 || r.beside.name == perSecond
+		if r.id != productionID || !shown || got.missing[r.of.probe]+got.missing[r.beside.probe] != "" {
 			continue
 		}
 		load, server, _ := strings.Cut(r.of.probe, ", ")

@@ -60,7 +60,10 @@ func (w *warmUp) done(fixed int) bool {
 // servers, so it is warmed together with RocketMQ, or else at the stub, which is quickest and favours no revision.
 func warmUpsOf(part []probe) (all []*warmUp) {
 	for _, p := range part {
-		if p.part == besideRocketMQ || p.part >= besideProxy {
+		if p.part != besideRocketMQ && p.part < besideProxy {
+			continue
+		}
+		if p = warmedBy(p); !slices.ContainsFunc(all, func(w *warmUp) bool { return w.name == p.name }) {
 			all = append(all, &warmUp{probe: p})
 		}
 	}
@@ -112,7 +115,7 @@ func warmed(got *results) string {
 		} else if len(w.client) >= mostWarmUps {
 			verdict = "NO, at the cap"
 		}
-		if len(w.servers) > 0 && got.missing[w.name] == "" {
+		if len(w.servers) > 0 && got.missing[w.name] == "" && got.rounds[0][0][w.name] != nil {
 			later = spreadOf(each(got.rounds[0], figure{w.name, cpuEach}.in)).String()
 		}
 		lines = append(lines, []string{w.name, fmt.Sprint(len(w.client)), verdict, list(w.client), list(w.servers), later})

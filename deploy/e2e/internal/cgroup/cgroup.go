@@ -35,6 +35,29 @@ func Memory(bytes int64) (*Group, error) {
 
 // Reads returns a group that reads so many bytes a second from the disk on which path lies.
 func Reads(path string, rate int64) (*Group, error) {
+	return limitDisk(path, "blkio.throttle.read_bps_device", rate)
+}
+
+// Writes returns a group that writes so many bytes a second to the disk on which path lies. The limit holds for what
+// its processes flush, and not for what the kernel writes in the background.
+func Writes(path string, rate int64) (*Group, error) {
+	return limitDisk(path, "blkio.throttle.write_bps_device", rate)
+}
+
+// Written returns the bytes that have passed the limit of a group that Writes has made.
+func (g *Group) Written() (total int64, _ error) {
+	text, err := os.ReadFile(filepath.Join(g.dir, "blkio.throttle.io_service_bytes"))
+	for line := range strings.Lines(string(text)) {
+		var device string
+		var bytes int64
+		if n, _ := fmt.Sscanf(line, "%s Write %d", &device, &bytes); n == 2 {
+			total += bytes
+		}
+	}
+	return total, err
+}
+
+func limitDisk(path, file string, rate int64) (*Group, error) {
 	var stat unix.Stat_t
 	if err := unix.Stat(path, &stat); err != nil {
 		return nil, fmt.Errorf("find the disk of %s: %w", path, err)
@@ -44,7 +67,7 @@ func Reads(path string, rate int64) (*Group, error) {
 	if disk, err := os.ReadFile("/sys/dev/block/" + device + "/../dev"); err == nil {
 		device = strings.TrimSpace(string(disk))
 	}
-	return create("blkio", "blkio.throttle.read_bps_device", fmt.Sprint(device, " ", rate))
+	return create("blkio", file, fmt.Sprint(device, " ", rate))
 }
 
 func create(controller, file, limit string) (*Group, error) {

@@ -1,4 +1,4 @@
-// Package cgroup limits the CPU, the memory or the disk reads of processes, as a container or a cloud volume does.
+// Package cgroup limits the CPU, the memory or the disk rates of processes, as a container or a cloud volume does.
 //
 // It needs root and version 1 of cgroups. Each group lies below the caller's own, whose limits therefore still hold.
 package cgroup

@@ -90,7 +90,7 @@ func TestALateAnswerIsAFailure(t *testing.T) {
 	p := producer(broker(t, func(*frame.Command, []byte) int32 { return codeOK }), 8)
 	p.Timeout = -1
 	answered := make(chan bool)
-	p.send(0, func(failed bool) { answered <- failed })
+	p.send(nil, 0, func(failed bool) { answered <- failed })
 	if failed, c := <-answered, p.Take(); !failed || c.Good != 0 || !errors.Is(c.FirstError, errLate) {
 		t.Errorf("%+v", c)
 	}
@@ -102,7 +102,7 @@ func TestSendsBeyondTheBoundAreHeldBack(t *testing.T) {
 		return codeLost
 	}), 8)
 	for range 5 {
-		p.send(2, func(bool) {})
+		p.send(nil, 2, func(bool) {})
 	}
 	if c := p.Take(); p.Begun() != 5 || c.Failed != 3 || !errors.Is(c.FirstError, errHeldBack) {
 		t.Errorf("%d begun: %+v", p.Begun(), c)

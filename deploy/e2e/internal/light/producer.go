@@ -34,7 +34,9 @@ type Producer struct {
 	Timeout time.Duration // an answer that comes later is a failure
 	// MostUnderWay bounds the sends of Pace that have no answer, for each connection; 0: no bound.
 	MostUnderWay int
-	Tally        // of sends
+	// OwnConns keeps each caller of Flood on one connection.
+	OwnConns bool
+	Tally    // of sends
 
 	next     atomic.Int64
 	underWay atomic.Int64
@@ -92,10 +94,12 @@ func (p *Producer) request(n int) (code int32, fields []frame.Field) {
 		"m", strconv.FormatBool(p.Batch > 0), "n", brokerName)
 }
 
-// send begins the next send, counts its outcome, and then calls done.
-func (p *Producer) send(limit int, done func(failed bool)) {
+// send begins the next send, counts its outcome, and then calls done. A nil conn is the next one in turn.
+func (p *Producer) send(conn *Conn, limit int, done func(failed bool)) {
 	n := int(p.next.Add(1) - 1)
-	conn := p.Conns[n%len(p.Conns)]
+	if conn == nil {
+		conn = p.Conns[n%len(p.Conns)]
+	}
 	if limit > 0 && conn.underWay() >= limit {
 		p.Fail(errHeldBack)
 		done(true)
@@ -149,26 +153,28 @@ func (p *Producer) Place() (int64, error) {
 // the last answer.
 func (p *Producer) Flood(ctx context.Context, callers, most int, length time.Duration) time.Duration {
 	const pauseAfterFailure = 10 * time.Millisecond
-	var (
-		begun atomic.Int64
-		next  func(failed bool)
-	)
+	var begun atomic.Int64
 	began := time.Now()
 	ctx, stop := context.WithTimeout(ctx, length)
 	defer stop()
 	p.underWay.Add(int64(callers)) // a caller counts between its sends too
-	next = func(failed bool) {
-		switch {
-		case failed:
-			time.AfterFunc(pauseAfterFailure, func() { next(false) })
-		case ctx.Err() == nil && begun.Add(1) <= int64(most):
-			p.send(0, next)
-		default:
-			stop()
-			p.underWay.Add(-1)
+	for i := range callers {
+		var conn *Conn
+		if p.OwnConns {
+			conn = p.Conns[i%len(p.Conns)]
 		}
-	}
-	for range callers {
+		var next func(failed bool)
+		next = func(failed bool) {
+			switch {
+			case failed:
+				time.AfterFunc(pauseAfterFailure, func() { next(false) })
+			case ctx.Err() == nil && begun.Add(1) <= int64(most):
+				p.send(conn, 0, next)
+			default:
+				stop()
+				p.underWay.Add(-1)
+			}
+		}
 		next(false)
 	}
 	<-ctx.Done()
@@ -182,7 +188,7 @@ func (p *Producer) Pace(ctx context.Context, rate float64) {
 	for n := 0.0; ctx.Err() == nil; n++ {
 		wait := time.Until(began.Add(time.Duration(n / rate * float64(time.Second))))
 		if wait <= 0 || backoff.Sleep(ctx, wait) {
-			p.send(p.MostUnderWay, func(bool) {})
+			p.send(nil, p.MostUnderWay, func(bool) {})
 		}
 	}
 }
