@@ -31,7 +31,9 @@ type pressure struct {
 }
 
 func manyClients(clients int) pressure {
-	return pressure{name: "clients", clients: clients, body: 1 << 10, pulls: 4, trials: []int{64, 256, 1024}, backlog: 256}
+	// Sends cost less when one read finds several, as in the overload. So the best rate needs such trials too.
+	trials := []int{64, 256, 1024, 4 * clients, 8 * clients, 16 * clients}
+	return pressure{name: "clients", clients: clients, body: 1 << 10, pulls: 4, trials: trials, backlog: 256}
 }
 
 // largeBodies leaves room for the properties within the default limit of a message.
