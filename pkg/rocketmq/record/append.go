@@ -97,21 +97,14 @@ func Stamp(rec []byte, queueOffset, physicalOffset, storeTimestamp int64) {
 	if binary.BigEndian.Uint32(rec[posSysFlag:])&uint32(SysFlagBornHostV6) != 0 {
 		end += v6Extra
 	}
-	sealed := endsInCRC(rec)
-	small := len(rec) <= directCRC
-	var before uint32
-	if sealed && !small {
-		before = rawCRC(rec[posQueueOffset:end])
-	}
-	binary.BigEndian.PutUint64(rec[posQueueOffset:], uint64(queueOffset))
-	binary.BigEndian.PutUint64(rec[posPhysicalOffset:], uint64(physicalOffset))
-	binary.BigEndian.PutUint64(rec[end-8:], uint64(storeTimestamp))
+	delta := stampField(0, rec[posQueueOffset:], queueOffset)
+	delta = stampField(delta, rec[posPhysicalOffset:], physicalOffset)
+	delta = stampField(shiftCRC(delta, end-8-posSysFlag), rec[end-8:], storeTimestamp)
 	switch {
-	case !sealed:
-	case small:
+	case !endsInCRC(rec):
+	case len(rec) <= directCRC:
 		putCRCDigits(rec, recordCRC(rec))
 	default:
-		delta := before ^ rawCRC(rec[posQueueOffset:end])
 		putCRCDigits(rec, storedCRC(rec)^shiftCRC(delta, len(rec)-CRCSize-end)&crcMask)
 	}
 }

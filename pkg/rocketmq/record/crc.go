@@ -1,8 +1,8 @@
 package record
 
 import (
+	"encoding/binary"
 	"hash/crc32"
-	"math/bits"
 
 	"github.com/tandemlog/tandem/pkg/ieeecrc"
 )
@@ -15,7 +15,7 @@ const (
 	crcDigits = 10
 	crcMask   = 0x7FFFFFFF
 	// directCRC is the record size up to which computing the entire checksum anew is cheaper than correcting it.
-	directCRC = 4096
+	directCRC = 512
 )
 
 // BodyCRC returns the checksum of a body as records store it: CRC-32 IEEE, lower 31 bits; 0 for an empty body.
@@ -106,35 +106,64 @@ func storedCRC(rec []byte) uint32 {
 	return uint32(n)
 }
 
-// rawCRC is the CRC without the inversions at its beginning and end, which make it linear:
-// rawCRC(a) xor rawCRC(b) = rawCRC(a xor b) for a and b of one length.
-func rawCRC(b []byte) uint32 { return ^ieeecrc.Update(^uint32(0), b) }
+// stampField overwrites the first 8 bytes of field, and continues a raw checksum with the bits that change. A raw
+// checksum lacks the inversions at the beginning and the end, which makes it linear: raw(a) xor raw(b) = raw(a xor b).
+func stampField(crc uint32, field []byte, value int64) uint32 {
+	changed := binary.LittleEndian.Uint64(field)
+	binary.BigEndian.PutUint64(field, uint64(value))
+	changed ^= binary.LittleEndian.Uint64(field)
+	return shiftByWord(shiftByWord(crc^uint32(changed)) ^ uint32(changed>>32))
+}
 
 // shiftCRC returns what n zero bytes behind its input make of a raw checksum.
 func shiftCRC(crc uint32, n int) uint32 {
-	for u := uint(n); u != 0; u &= u - 1 {
-		crc = mulCRC(crc, zeroBytes[bits.TrailingZeros(u)])
+	for k := 0; n != 0; k, n = k+1, n>>8 {
+		crc = mulCRC(crc, zeroBytes[k][byte(n)])
 	}
 	return crc
 }
 
-// zeroBytes[k] is the factor of 2^k zero bytes: x^(8*2^k) modulo the polynomial, bits reversed as in crc32.IEEE.
-var zeroBytes = func() (t [31]uint32) {
-	f := uint32(1) << (31 - 8) // x^8
-	for i := range t {
-		t[i] = f
-		f = mulCRC(f, f)
+// shiftByWord is shiftCRC for 4 bytes.
+func shiftByWord(crc uint32) uint32 {
+	t := &wordShifts
+	return t[0][byte(crc)] ^ t[1][byte(crc>>8)] ^ t[2][byte(crc>>16)] ^ t[3][crc>>24]
+}
+
+// wordShifts[k][b] is what 4 zero bytes make of a raw checksum whose byte k is b, and whose other bytes are 0.
+var wordShifts = func() (t [4][256]uint32) {
+	for k := range t {
+		for b := range t[k] {
+			crc := uint32(b) << (8 * k)
+			for range 32 {
+				crc = crc>>1 ^ crc32.IEEE&-(crc&1)
+			}
+			t[k][b] = crc
+		}
 	}
 	return t
 }()
 
-// mulCRC multiplies two polynomials modulo the polynomial of crc32.IEEE, bits reversed.
-func mulCRC(a, b uint32) uint32 {
-	var p uint32
-	for range 32 {
-		p ^= b & -(a >> 31)
-		a <<= 1
-		b = b>>1 ^ crc32.IEEE&-(b&1)
+// zeroBytes[k][n] is the factor of n*256^k zero bytes, with its bits reversed as in crc32.IEEE.
+var zeroBytes = func() (t [4][256]uint32) {
+	const one = uint32(1) << 31
+	step := one >> 8 // x^8
+	for k := range t {
+		factor := one
+		for n := range t[k] {
+			t[k][n], factor = factor, mulCRC(factor, step)
+		}
+		step = factor
 	}
-	return p
+	return t
+}()
+
+// mulCRC multiplies two polynomials modulo the polynomial of crc32.IEEE, bits reversed. Each integer product takes only
+// every fourth bit, so that its carries stay in the gaps.
+func mulCRC(a, b uint32) uint32 {
+	const m0, m1, m2, m3 = 0x1111111111111111, 0x2222222222222222, 0x4444444444444444, 0x8888888888888888
+	a0, a1, a2, a3 := uint64(a)&m0, uint64(a)&m1, uint64(a)&m2, uint64(a)&m3
+	b0, b1, b2, b3 := uint64(b)&m0, uint64(b)&m1, uint64(b)&m2, uint64(b)&m3
+	p := (a0*b0^a1*b3^a2*b2^a3*b1)&m0 | (a0*b1^a1*b0^a2*b3^a3*b2)&m1 |
+		(a0*b2^a1*b1^a2*b0^a3*b3)&m2 | (a0*b3^a1*b2^a2*b1^a3*b0)&m3
+	return uint32(p>>31) ^ shiftByWord(uint32(p<<1))
 }

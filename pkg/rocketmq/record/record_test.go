@@ -147,7 +147,7 @@ func TestAppendDropsForeignCRC(t *testing.T) {
 // TestStamp compares the corrected checksum with one computed anew, for records of all sizes, stamped again and again.
 func TestStamp(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
-	for _, size := range []int{1, 100, 1000, 3936, 3937, 3938, 5000, 65_537, 1 << 20} {
+	for _, size := range []int{1, 100, 352, 353, 354, 1000, 5000, 65_537, 1 << 20, 1 << 24} {
 		d := draft()
 		d.Body = make([]byte, size)
 		for i := range d.Body {

@@ -126,7 +126,8 @@ func TestAGroupEqualsItsPutsOneByOne(t *testing.T) {
 			got := group[i]
 			if !errors.Is(got.Err, want.Err) || !reflect.DeepEqual(got.Pending.Result, want.Pending.Result) ||
 				!reflect.DeepEqual(got.Pending.Batch, want.Pending.Batch) {
-				t.Fatalf("seed %d, put %d:\n got %+v, %v\nwant %+v, %v", seed, i, got.Pending, got.Err, want.Pending, want.Err)
+				t.Fatalf("seed %d, put %d:\n got %+v, %v\nwant %+v, %v",
+					seed, i, got.Pending, got.Err, want.Pending, want.Err)
 			}
 		}
 		if !bytes.Equal(together.logBytes(t), singly.logBytes(t)) {
