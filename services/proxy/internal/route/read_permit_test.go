@@ -1,0 +1,39 @@
+package route
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/testkit"
+)
+
+func TestAReadPermitEndsWithAChangeOrWhenALookupIsDue(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		var queues atomic.Int32
+		queues.Store(2)
+		b, spawn := new(Broker), func(f func(context.Context)) { go f(t.Context()) }
+		b.groups.spawn, b.topics.spawn = spawn, spawn
+		b.groups.fetch = func(context.Context, string) (*config.Group, error) { return new(config.Group), nil }
+		b.topics.fetch = func(context.Context, string) (*config.Topic, error) {
+			return &config.Topic{ReadQueues: queues.Load(), Perm: new(int32(permRead))}, nil
+		}
+		if _, group := b.PermitRead("G", "T", 1); group != nil {
+			t.Error("there is a permit before the first lookup")
+		}
+		synctest.Wait()
+		permit, _ := b.PermitRead("G", "T", 1)
+		b.topics.look(t.Context(), "T", certain)
+		if !b.Holds(permit, time.Now()) || b.Holds(permit, time.Now().Add(refreshAge)) {
+			t.Error("without a change, the permit does not hold just until the next lookup is due")
+		}
+		queues.Store(1)
+		b.topics.look(t.Context(), "T", certain)
+		if _, group := b.PermitRead("G", "T", 1); group != nil || b.Holds(permit, time.Now()) {
+			t.Error("a queue that was removed may be read")
+		}
+	})
+}
