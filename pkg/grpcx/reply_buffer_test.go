@@ -6,7 +6,6 @@ import (
 	"sync"
 	"testing"
 
-	"google.golang.org/grpc"
 	pb "google.golang.org/grpc/interop/grpc_testing"
 
 	"github.com/tandemlog/tandem/pkg/grpcx"
@@ -16,9 +15,9 @@ func TestRepliesInPooledBuffersArriveUnchanged(t *testing.T) {
 	const size = 20_000 // a pooled buffer is larger
 	impl := &service{unary: func(ctx context.Context, r *pb.SimpleRequest) (*pb.SimpleResponse, error) {
 		body := grpcx.ReplyBuffer(ctx, size)
-		inner := grpcx.ReplyBuffer(grpc.NewContextWithServerTransportStream(ctx, nil), size)
-		if cap(body) == size || cap(inner) != size {
-			t.Errorf("the call's buffer has room for %d bytes, another call's buffer for %d", cap(body), cap(inner))
+		plain := grpcx.ReplyBuffer(t.Context(), size)
+		if cap(body) == size || cap(plain) != size {
+			t.Errorf("the call's buffer has room for %d bytes, one outside a call for %d", cap(body), cap(plain))
 		}
 		copy(body, r.GetPayload().GetBody())
 		return &pb.SimpleResponse{Payload: &pb.Payload{Body: body}}, nil
