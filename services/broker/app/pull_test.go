@@ -237,7 +237,7 @@ func leastAllocations(f func()) float64 {
 
 // It counts for the whole process, so it does not run in parallel.
 func TestAllocationsOfAPulledMessage(t *testing.T) {
-	const most = 3.1 // all of them are made once for a pull
+	const most = 2.0 // all are made once for a pull, and most only where the file system makes it take a worker
 	r := startReadRig(t, true)
 	r.store(pullSize)
 	c, request := r.pullClient(), pullFrame(0)
