@@ -31,7 +31,7 @@ func (p *Producer) PutBatch(ctx context.Context, ms []*Message) ([]*Result, erro
 	b := batch{p: p, messages: ms, began: time.Now()}
 	err := b.prepare(ctx)
 	if err == nil {
-		err = b.put(ctx)
+		err = p.do(ctx, nil, b.try)
 	}
 	if err != nil {
 		endPutSpan(span, b.messages[0], nil, err)
@@ -72,23 +72,6 @@ func (b *batch) prepare(ctx context.Context) (err error) {
 		}
 	}
 	return nil
-}
-
-// put carries the batch out. One that is behind other puts follows them on their stream: by a call of its own it would
-// wait for a round trip of the put before it, and a long line would not be through within its time.
-func (b *batch) put(ctx context.Context) error {
-	first := b.messages[0]
-	if b.packed != nil || !turn.From(ctx).Behind() || first.GetProperties()[propertyWait] != "" {
-		return b.p.do(ctx, nil, b.try)
-	}
-	m := &Message{
-		Topic: first.GetTopic(), Repeat: first.GetRepeat(), Batch: &storagev1.MessageBatch{Messages: b.messages},
-	}
-	result, err := b.p.shareOrCall(ctx, m, b.began, b.try)
-	if result == nil {
-		return err
-	}
-	return b.take(result.GetBatch())
 }
 
 // take keeps the results of an answer.

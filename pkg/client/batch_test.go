@@ -8,8 +8,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/turn"
 )
 
-// The storage of clienttest knows no batches on a stream, like one of release 4.
-func TestABatchInALineGoesAloneToAnOlderMaster(t *testing.T) {
+func TestABatchInALineTakesACallOfItsOwn(t *testing.T) {
 	a := clienttest.Start(t, clienttest.Options{})
 	c := dial(t, client.Options{}, a)
 	client.Accompany(t, c, a.Addr())

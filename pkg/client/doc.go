@@ -22,8 +22,8 @@
 //
 // Puts that are made at the same time share a stream by themselves: what a call by itself costs is most of a small
 // put. An only caller uses the stream too after 64 puts in a row that began at most 20 ms apart. Any other put that is
-// alone, and one of more than 16 KiB, with a sampled trace or gRPC metadata, is a call by itself. A stream goes to one
-// node and carries puts that wait for the same acks; a topic that has to be created holds up no other put. With less
+// alone, and one of more than 16 KiB, with a turn, a sampled trace or gRPC metadata, is a call by itself. A stream goes
+// to one node and carries puts that wait for the same acks; a new topic holds up no other put. With less
 // time than the storage gives its slaves a put shares a stream whose wait for them is shorter: it ends up to an eighth
 // of the time earlier than the wait of a call by itself.
 //

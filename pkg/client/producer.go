@@ -124,7 +124,7 @@ func (p *Producer) put(ctx context.Context, m *Message) (*Result, error) {
 // shareOrCall puts m over a shared stream and returns its result. Where that cannot be, it has alone carry the put out,
 // and returns no result.
 func (p *Producer) shareOrCall(ctx context.Context, m *Message, began time.Time, alone call) (*Result, error) {
-	if tracing.Recorded(ctx) { // Only its own call has spans, also for the time behind earlier puts.
+	if tracing.Recorded(ctx) || turn.From(ctx) != nil { // Only a call of its own has spans, and keeps a turn.
 		return nil, p.do(ctx, nil, alone)
 	}
 	n, err := p.c.nodes.Guess()
@@ -136,15 +136,18 @@ func (p *Producer) shareOrCall(ctx context.Context, m *Message, began time.Time,
 		limit = deadline.Sub(began)
 	}
 	var lost error
-	a := place{n, p.c.lane(n, p.waitsFor(n, limit))}
-	defer func() { a.lane.Leave() }()
-	switch out := p.share(ctx, &a, m, limit); out.Result {
+	lane := p.c.lane(n, p.waitsFor(n, limit))
+	defer lane.Leave()
+	if !lane.Enter() {
+		return nil, p.do(ctx, nil, alone)
+	}
+	switch out := p.putShared(ctx, lane, m, limit); out.Result {
 	case share.Answered:
 		return out.Answer, nil
 	case share.GivenUp:
-		return nil, nodes.Explain(out.Err, a.node.Addr)
+		return nil, nodes.Explain(out.Err, n.Addr)
 	case share.Lost:
-		lost = nodes.Explain(out.Err, a.node.Addr)
+		lost = nodes.Explain(out.Err, n.Addr)
 		if !p.o.Resend {
 			return nil, ErrOutcomeUnknown.Wrap(lost)
 		}
@@ -172,9 +175,6 @@ func (p *Producer) do(ctx context.Context, lost error, try call) error {
 	defer r.TraceWait(ctx, nodes.WaitForMaster)
 	t := turn.From(ctx)
 	maybe := lost != nil // an earlier try may have stored it
-	if maybe {
-		t.Repeat()
-	}
 	n, err := p.masterInTurn(ctx, r, t)
 	if maybe && err == nil {
 		n, err = nextInTurn(ctx, r, t, n, lost)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"math/bits"
-	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -15,14 +14,11 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/internal/nodes"
 	"github.com/tandemlog/tandem/pkg/client/internal/share"
-	"github.com/tandemlog/tandem/pkg/turn"
 )
 
 const (
 	// largestShared bounds a message that shares a stream: a larger one keeps others waiting and gains little.
 	largestShared = 16 << 10
-	// largestInLine takes its place for a message that would else wait for a round trip of the one before it.
-	largestInLine = 128 << 10
 	// answerMargin is the time that an answer needs beside the wait for slaves, at most; a sixth of a short call will
 	// do.
 	answerMargin = 200 * time.Millisecond
@@ -41,7 +37,6 @@ func (c *Client) lane(n *nodes.Node, w nodes.Waits) *putLane {
 		return share.Options[*Message, *Result]{
 			Open:     func(ctx context.Context) (share.Stream[*Message, *Result], error) { return openShared(ctx, n, w) },
 			MaxCalls: 256, MaxBytes: min(256<<10, c.o.MaxMessage-requestRoom), NotTaken: nodes.NotTaken,
-			Passes: mayPass, Takes: takes,
 		}
 	})
 }
@@ -77,19 +72,6 @@ type putStream struct {
 	timeout, flush *durationpb.Duration
 	longestWait    time.Duration
 	next           uint64
-	takesBatches   bool
-	topics         sync.Map // the topics of which it has stored a message that had a turn
-}
-
-// mayPass is true until the stream has stored a message of the topic: a storage that is just learning of a topic, or
-// just becoming master, turns a message down and stores the next.
-func mayPass(stream share.Stream[*Message, *Result], m *Message) bool {
-	_, stored := stream.(*putStream).topics.Load(m.GetTopic()) //nolint:errcheck // openShared makes no other
-	return !stored
-}
-
-func takes(stream share.Stream[*Message, *Result], m *Message) bool {
-	return m.GetBatch() == nil || stream.(*putStream).takesBatches //nolint:errcheck // as in mayPass
 }
 
 func openShared(ctx context.Context, n *nodes.Node, w nodes.Waits) (*putStream, error) {
@@ -107,7 +89,7 @@ func openShared(ctx context.Context, n *nodes.Node, w nodes.Waits) (*putStream, 
 	}
 	first, err := s.stream.Recv()
 	slaves, flush := first.GetSlaveTimeout().AsDuration(), first.GetFlushTimeout().AsDuration()
-	s.longestWait, s.takesBatches = max(slaves, flush), first.GetTakesBatches()
+	s.longestWait = max(slaves, flush)
 	if w.Timeout == 0 {
 		n.SlaveTimeout.Store(int64(slaves))
 	}
@@ -151,44 +133,13 @@ func answersOf(r *storagev1.PutStreamResponse) share.Answers[*Result] {
 // CloseSend implements share.Stream.
 func (s *putStream) CloseSend() error { return s.stream.CloseSend() }
 
-// place is the node to which a put goes, and the lane in which it counts as a caller.
-type place struct {
-	node *nodes.Node
-	lane *putLane
-}
-
-// share enters the lane of a place, and puts the message on its stream if that pays. The caller leaves the lane. A put
-// that has a turn follows the puts before it to a new master, and the place changes.
-func (p *Producer) share(ctx context.Context, at *place, m *Message, limit time.Duration) (out putOutcome) {
-	t := turn.From(ctx)
-	for hop := 0; ; hop++ {
-		t.To(at.node.Addr)
-		// The search for an earlier try would hold up the others.
-		if !at.lane.Enter() && !t.Behind() || m.GetRepeat() != nil {
-			return out
-		}
-		if out = p.putShared(ctx, at.lane, m, limit); out.Result != share.Alone || t == nil || hop == nodes.MaxHops {
-			return out
-		}
-		n, err := p.c.nodes.Guess()
-		if n == at.node {
-			_ = t.AwaitOrMove(ctx, nil) // its own call would wait for the same, and reports the end of ctx
-			n, err = p.c.nodes.Guess()
-		}
-		if err != nil || n == at.node {
-			return out
-		}
-		at.lane.Leave()
-		*at = place{n, p.c.lane(n, p.waitsFor(n, limit))}
-	}
-}
-
 // putShared puts a message over a stream with others that are put at the same time. The result is share.Alone where
 // that cannot be, and where the storage did not store it and only an own call says why.
 func (p *Producer) putShared(ctx context.Context, l *putLane, m *Message, limit time.Duration) putOutcome {
 	size := sizeOf(m)
-	fits := size <= largestShared || size <= largestInLine && turn.From(ctx).Behind()
-	if !fits || size > p.c.o.MaxMessage-requestRoom || m.GetProperties()[propertyWait] != "" || !share.MayShare(ctx) {
+	fits := size <= min(largestShared, p.c.o.MaxMessage-requestRoom)
+	// The search for an earlier try would hold up the others.
+	if !fits || m.GetRepeat() != nil || m.GetProperties()[propertyWait] != "" || !share.MayShare(ctx) {
 		return putOutcome{}
 	}
 	out := l.Do(ctx, limit, m, size)
@@ -197,12 +148,8 @@ func (p *Producer) putShared(ctx context.Context, l *putLane, m *Message, limit 
 	}
 	switch out.Answer.GetStatus() {
 	case storagev1.PutStatus_PUT_STATUS_UNSPECIFIED, StatusMessageIllegal, StatusNotMaster:
-		turn.From(ctx).Repeat()
 		return putOutcome{}
 	default:
-		if turn.From(ctx) != nil && mayPass(out.Stream, m) {
-			out.Stream.(*putStream).topics.Store(m.GetTopic(), true) //nolint:errcheck // as in mayPass
-		}
 		return out
 	}
 }

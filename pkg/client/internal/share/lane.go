@@ -13,7 +13,6 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/turn"
 )
 
 const (
@@ -76,10 +75,6 @@ type Options[Q, A any] struct {
 	// NotTaken returns the number of the first call, counted from 1, that was certainly not carried out when a stream
 	// ended with this error; 0: it is not known.
 	NotTaken func(error) uint64
-	// Passes reports whether the stream may turn this call down and yet carry out the next of its line; nil: never.
-	Passes func(Stream[Q, A], Q) bool
-	// Takes reports whether the stream's server knows such a call; nil: it knows all.
-	Takes func(Stream[Q, A], Q) bool
 }
 
 // Lanes are those to one server, by what the calls on each have in common. The zero value is empty.
@@ -180,24 +175,17 @@ func MayShare(ctx context.Context) bool {
 }
 
 // Do carries a call of that many bytes over the stream that is open, until ctx ends or the limit has passed.
-// The call keeps the turn that ctx has.
 func (l *Lane[Q, A]) Do(ctx context.Context, limit time.Duration, request Q, bytes int) Outcome[Q, A] {
-	t := turn.From(ctx)
-	if l == nil || t.AwaitFront(ctx) != nil { // a stream may open meanwhile
+	if l == nil {
 		return Outcome[Q, A]{}
 	}
 	s := l.open.Load()
-	if s == nil || limit < s.stream.LeastTime() || l.o.Takes != nil && !l.o.Takes(s.stream, request) ||
-		t.AwaitOrMove(ctx, s) != nil || ctx.Err() != nil {
+	if s == nil || limit < s.stream.LeastTime() || ctx.Err() != nil {
 		return Outcome[Q, A]{}
 	}
 	c := l.calls.Get().(*call[Q, A]) //nolint:errcheck // the pool holds nothing else
 	c.request, c.bytes, c.deadline = request, bytes, time.Since(s.opened)+min(limit, forever)
-	// A call that finds no room would go alone only after those before it, and these make room.
-	if s.add(c) || t != nil && t.Await(ctx, nil) == nil && s.add(c) {
-		if t != nil && (l.o.Passes == nil || !l.o.Passes(s.stream, request)) {
-			t.Queued(s)
-		}
+	if s.add(c) {
 		s.await(ctx, c)
 	}
 	out := c.outcome
