@@ -5,8 +5,8 @@
 // returns errdefs errors; the interceptors of pkg/grpcx make codes and details of them. No reply exceeds the limit that
 // the server was given: lists have pages, reads stop before it, ranges are streamed.
 //
-// InProcess is the same door for the proxy of this process, with Go values (node.Storage). Its puts wait in a queue for
-// the one goroutine that appends them, so that a caller can leave a disk that hangs.
+// Sends takes the groups of sends that proxies pass on, as SendService or by a function call. InProcess adds the reads
+// for the proxy of this process, with Go values (node.Storage).
 //
-// What this package does not do: it decides nothing, and keeps no state between calls but that queue.
+// What this package does not do: it decides nothing, and keeps no state beyond a call or a session of sends.
 package rpc

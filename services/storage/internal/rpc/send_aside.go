@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync/atomic"
 
@@ -28,6 +29,19 @@ type asideSend struct {
 
 func (a *asideSend) isInLog() bool { return a != nil && a.inLog.Load() }
 
+// afterRefusal sets a send aside if a wait can still get it into the log in its order, and else returns its error.
+func (s *sendSession) afterRefusal(send *activeSend) (*asideSend, error) {
+	wouldWait := errors.Is(send.Err, store.ErrWouldWait)
+	if !wouldWait && !errors.Is(send.Err, store.ErrNotNext) {
+		return nil, send.Err
+	}
+	// The store may find that a send has to wait before it refuses the send before that one.
+	if before := s.state(send.after); before.aside != nil || wouldWait && (send.after == 0 || before.inLog) {
+		return s.setAside(*send, before.aside)
+	}
+	return nil, store.ErrNotNext
+}
+
 // setAside carries a send out beside the session, after the send before it. That one may be nil.
 func (s *sendSession) setAside(send activeSend, before *asideSend) (*asideSend, error) {
 	size := int64(asideCost)
@@ -37,7 +51,9 @@ func (s *sendSession) setAside(send activeSend, before *asideSend) (*asideSend, 
 	if size = min(size, asideRoom); !s.aside.TryAcquire(size) {
 		return nil, grpcx.ErrNoMemory
 	}
-	send.Put = store.Put{Context: send.Context, Messages: slices.Clone(send.Messages), Listed: send.Listed, Wait: send.Wait}
+	send.Put = store.Put{
+		Context: send.Context, Messages: slices.Clone(send.Messages), Listed: send.Listed, Wait: send.Wait,
+	}
 	for i := range send.Messages { // The caller uses their memory again.
 		m := &send.Messages[i]
 		m.Body, m.Properties = slices.Clone(m.Body), slices.Clone(m.Properties)

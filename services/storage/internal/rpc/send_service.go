@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -17,6 +18,10 @@ import (
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/internal/sendgroup"
 )
+
+// closingTime is how long the sends of a stream may go on waiting after its proxy has left or the server has begun to
+// stop. The server cannot stop before they have ended.
+const closingTime = 2 * time.Second
 
 // SendOptions are the settings of Sends.
 type SendOptions struct {
@@ -67,8 +72,7 @@ func (s *Sends) newSession(ctx context.Context, answer func([]sendgroup.Outcome)
 // SendGroups implements SendService. That the server stops does not end the stream at once, as the outcomes of the
 // sends that are under way would then be unknown.
 func (s *Sends) SendGroups(stream storagev1.SendService_SendGroupsServer) error {
-	lasting := context.WithoutCancel(stream.Context())
-	ctx, cancel := context.WithCancel(lasting)
+	ctx, cancel := context.WithCancel(context.WithoutCancel(stream.Context()))
 	defer cancel()
 	writer := semaphore.NewWeighted(1)
 	respond := func(resp *storagev1.SendGroupsResponse) {
@@ -78,7 +82,10 @@ func (s *Sends) SendGroups(stream storagev1.SendService_SendGroupsServer) error 
 		}
 	}
 	respond(&storagev1.SendGroupsResponse{MaxGroupBytes: int64(s.o.MaxRequest)})
-	defer context.AfterFunc(stream.Context(), func() { respond(&storagev1.SendGroupsResponse{Closing: true}) })()
+	defer context.AfterFunc(stream.Context(), func() {
+		time.AfterFunc(closingTime, cancel)
+		respond(&storagev1.SendGroupsResponse{Closing: true})
+	})()
 	session := s.newSession(ctx, func(outcomes []sendgroup.Outcome) {
 		respond(&storagev1.SendGroupsResponse{Outcomes: sendgroup.EncodeOutcomes(outcomes)})
 	})
@@ -87,10 +94,10 @@ func (s *Sends) SendGroups(stream storagev1.SendService_SendGroupsServer) error 
 	for {
 		err := stream.RecvMsg(&frame)
 		if errors.Is(err, io.EOF) { // When all room is free, each send is answered.
-			return errors.Join(session.room.Acquire(lasting, sessionRoom), writer.Acquire(lasting, 1))
+			return cmp.Or(session.room.Acquire(ctx, sessionRoom), writer.Acquire(ctx, 1))
 		}
 		if err == nil {
-			err = session.appendFrame(&frame, &decoder)
+			err = cmp.Or(session.appendFrame(&frame, &decoder), ctx.Err())
 		}
 		if err != nil {
 			return err

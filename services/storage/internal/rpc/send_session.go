@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 
@@ -129,10 +128,7 @@ func (s *sendSession) distribute(g *sendGroup) (ended []*activeSend) {
 		send := &g.sends[i]
 		state := sendState{number: send.number, inLog: send.InLog()}
 		if send.Err != nil {
-			before := s.state(send.after).aside
-			if errors.Is(send.Err, store.ErrWouldWait) || errors.Is(send.Err, store.ErrNotNext) && before != nil {
-				state.aside, send.Err = s.setAside(*send, before)
-			}
+			state.aside, send.Err = s.afterRefusal(send)
 		}
 		s.recent[send.number%rememberedSends] = state
 		send.Messages, send.After = nil, nil

@@ -1,0 +1,232 @@
+package rpc_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/proto"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/services/internal/sendgroup"
+	"github.com/tandemlog/tandem/services/storage/internal/rpc"
+	"github.com/tandemlog/tandem/services/storage/internal/store"
+)
+
+// groupStore refuses the topic "refused", and makes the topic "new" wait. A result has the body as its message id.
+type groupStore struct {
+	recorder
+	created chan struct{}
+	stored  atomic.Int64
+}
+
+func (s *groupStore) BeginGroup(puts []*store.Put) {
+	for _, p := range puts {
+		m := &p.Messages[0]
+		switch {
+		case m.Topic == "refused":
+			p.Err = store.ErrStopping
+		case m.Topic == "new" && p.Wait.Hurried:
+			p.Err = store.ErrWouldWait
+		case p.After != nil && !p.After.InLog():
+			p.Err = store.ErrNotNext
+		case m.Topic == "new":
+			select {
+			case <-s.created:
+			case <-p.Context.Done():
+				p.Err = p.Context.Err()
+			}
+		}
+		if p.Err == nil {
+			p.Pending.Result = store.Result{Status: store.PutOK, Offset: s.stored.Add(1), MessageID: string(m.Body)}
+		}
+	}
+}
+
+// groupCall is a call of SendGroups in a bubble of synctest.
+type groupCall struct {
+	storagev1.SendService_SendGroupsServer
+	t         *testing.T
+	store     *groupStore
+	ctx       context.Context //nolint:containedctx // A stream has one.
+	stop      context.CancelFunc
+	requests  chan []byte // nil ends them.
+	responses chan *storagev1.SendGroupsResponse
+	ended     chan error
+}
+
+func withGroupCall(t *testing.T, test func(*testing.T, *groupCall)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		c := &groupCall{
+			t: t, store: &groupStore{created: make(chan struct{})}, requests: make(chan []byte),
+			responses: make(chan *storagev1.SendGroupsResponse, 16), ended: make(chan error, 1),
+		}
+		c.ctx, c.stop = context.WithCancel(t.Context())
+		sends := rpc.NewSends(rpc.NewMessage(c.store, nil, 1<<20), new(grpcx.Server), rpc.SendOptions{})
+		go func() { c.ended <- sends.SendGroups(c) }()
+		defer synctest.Wait()
+		defer close(c.requests)
+		<-c.responses
+		test(t, c)
+	})
+}
+
+func (c *groupCall) Context() context.Context { return c.ctx }
+
+func (c *groupCall) Send(resp *storagev1.SendGroupsResponse) error {
+	c.responses <- resp
+	return nil
+}
+
+func (c *groupCall) RecvMsg(into any) error {
+	group := <-c.requests
+	if group == nil {
+		return io.EOF
+	}
+	data, err := proto.Marshal(&storagev1.SendGroupsRequest{Group: group})
+	frame, _ := into.(*sendgroup.Frame)
+	return errors.Join(err, frame.UnmarshalBuffers(mem.BufferSlice{mem.SliceBuffer(data)}))
+}
+
+// outcomes returns the new outcomes by the numbers of their sends, once the storage has nothing more to do.
+func (c *groupCall) outcomes() map[uint64]sendgroup.Outcome {
+	c.t.Helper()
+	all := map[uint64]sendgroup.Outcome{}
+	for synctest.Wait(); len(c.responses) > 0; {
+		list, err := sendgroup.DecodeOutcomes(nil, (<-c.responses).GetOutcomes())
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		for _, o := range list {
+			all[o.Number] = o
+		}
+	}
+	return all
+}
+
+// wantStored checks that just these sends have new outcomes, and that their bodies are stored in this order.
+func (c *groupCall) wantStored(numbers ...uint64) {
+	c.t.Helper()
+	all, last := c.outcomes(), int64(0)
+	for _, number := range numbers {
+		results := all[number].Results
+		if len(all) != len(numbers) || len(results) != 1 || results[0].GetOffset() <= last ||
+			results[0].GetMessageId() != string([]byte{byte(number)}) {
+			c.t.Fatalf("got %v, want the sends %v", all, numbers)
+		}
+		last = results[0].GetOffset()
+	}
+}
+
+func sendTo(topic string, number, after uint64) *sendgroup.Send {
+	return &sendgroup.Send{
+		Number: number, After: after, Deadline: time.Now().Add(time.Minute),
+		Messages: []sendgroup.Message{{Topic: topic, Body: []byte{byte(number)}}},
+	}
+}
+
+func encodedGroup(sends ...*sendgroup.Send) []byte {
+	return sendgroup.AppendGroup(nil, sends, time.Now())
+}
+
+func TestASendThatWaitsHoldsUpOnlyThoseThatFollowIt(t *testing.T) {
+	withGroupCall(t, func(_ *testing.T, c *groupCall) {
+		c.requests <- encodedGroup(sendTo("new", 1, 0), sendTo("old", 2, 0), sendTo("new", 3, 1))
+		c.requests <- encodedGroup(sendTo("old", 4, 3), sendTo("old", 5, 2), sendTo("old", 6, 4))
+		c.wantStored(2, 5)
+		close(c.store.created)
+		c.wantStored(1, 3, 4, 6)
+	})
+}
+
+func TestNoSendOvertakesOneThatIsNotStored(t *testing.T) {
+	withGroupCall(t, func(t *testing.T, c *groupCall) {
+		close(c.store.created)
+		c.requests <- encodedGroup(sendTo("refused", 1, 0), sendTo("new", 2, 1), sendTo("old", 3, 2))
+		c.requests <- encodedGroup(sendTo("old", 4, 3), sendTo("old", 6, 5))
+		all := c.outcomes()
+		for _, number := range []uint64{2, 3, 4, 6} {
+			if !errors.Is(all[number].Err, sendgroup.ErrNotNext) {
+				t.Errorf("send %d: %v", number, all[number])
+			}
+		}
+	})
+}
+
+func TestAStoppingStorageAnswersTheSendsThatItHasGot(t *testing.T) {
+	withGroupCall(t, func(t *testing.T, c *groupCall) {
+		c.requests <- encodedGroup(sendTo("new", 1, 0))
+		c.stop()
+		if resp := <-c.responses; !resp.GetClosing() {
+			t.Errorf("got %v, want the notice", resp)
+		}
+		c.requests <- encodedGroup(sendTo("new", 2, 1)) // It has crossed the notice.
+		c.requests <- nil
+		synctest.Wait()
+		close(c.store.created)
+		if err := <-c.ended; err != nil {
+			t.Error(err)
+		}
+		c.wantStored(1, 2)
+	})
+}
+
+func TestAWaitingSendDoesNotKeepAStorageFromStopping(t *testing.T) {
+	withGroupCall(t, func(t *testing.T, c *groupCall) {
+		c.requests <- encodedGroup(sendTo("new", 1, 0))
+		began := time.Now()
+		c.stop()
+		c.requests <- nil
+		if err := <-c.ended; err == nil || time.Since(began) > 2*time.Second {
+			t.Errorf("the stream ends after %v with %v", time.Since(began), err)
+		}
+	})
+}
+
+func TestAMalformedGroupEndsItsStreamAndStoresNothing(t *testing.T) {
+	first, unlisted := sendTo("old", 1, 0), sendTo("old", 2, 0)
+	unlisted.Messages = slices.Repeat(unlisted.Messages, 2)
+	good := encodedGroup(first, sendTo("old", 2, 1))
+	for name, group := range map[string][]byte{
+		"empty":                  {},
+		"text":                   []byte("this is no group of sends"),
+		"cut short":              good[:len(good)-1],
+		"too long":               append(slices.Clone(good), 0),
+		"a number twice":         encodedGroup(first, first),
+		"a send follows itself":  encodedGroup(first, sendTo("old", 2, 2)),
+		"two messages, no batch": encodedGroup(first, unlisted),
+	} {
+		withGroupCall(t, func(t *testing.T, c *groupCall) {
+			c.requests <- group
+			if err := <-c.ended; errdefs.ClassOf(err) != errdefs.InvalidArgument || c.store.stored.Load() != 0 {
+				t.Errorf("%s: %v, and %d sends are stored", name, err, c.store.stored.Load())
+			}
+		})
+	}
+}
+
+func TestAWrongValueFailsOnlyItsSend(t *testing.T) {
+	for field, spoil := range map[string]func(*sendgroup.Send){
+		"message.queue_id":   func(s *sendgroup.Send) { s.Queue = -1 },
+		"message.properties": func(s *sendgroup.Send) { s.Messages[0].Properties = []byte("a\x01\xff\x02") },
+	} {
+		withGroupCall(t, func(t *testing.T, c *groupCall) {
+			wrong := sendTo("old", 1, 0)
+			spoil(wrong)
+			c.requests <- encodedGroup(wrong, sendTo("old", 2, 0))
+			all := c.outcomes()
+			if e := errdefs.As(all[1].Err); e == nil || e.Field != field || len(all[2].Results) != 1 {
+				t.Errorf("%s: %v", field, all)
+			}
+		})
+	}
+}
