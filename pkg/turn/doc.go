@@ -13,5 +13,8 @@
 // A put that is repeated at the node where it has failed waits until all before it have ended. At another node the
 // table holds for it, so a line that a new master takes over does not cost a round trip for each of its puts.
 //
+// On a stream that numbers its puts (Turn.Join), each put names the one before it. The node turns it back unless that
+// one is in the log, so a refusal lets no put overtake another.
+//
 // What this package does not do: it sends nothing, and a put that fails does not fail those behind it.
 package turn

@@ -66,10 +66,15 @@ func (a *Appender) SetMaster(addr string) {
 	a.master = addr
 	a.storages.SetMaster(addr)
 	for key, l := range a.links {
-		if key.local != nil && key.addr != addr {
+		switch {
+		case key.addr == addr:
+			continue
+		case key.local != nil:
 			l.cancel(ErrReplaced)
-			delete(a.links, key)
+		default: // The stream ends after its last answer. While it is open, the client keeps asking for its node's status.
+			l.close(errNotQueued)
 		}
+		delete(a.links, key)
 	}
 }
 

@@ -17,8 +17,13 @@ import (
 	"github.com/tandemlog/tandem/services/internal/sendgroup"
 )
 
-// defaultTime bounds a put whose context has no deadline.
-const defaultTime = 10 * time.Second
+const (
+	// defaultTime bounds a put whose context has no deadline.
+	defaultTime = 10 * time.Second
+	// maxTurnBacks is how often a put follows others to a node in vain. It then waits until they have ended. Otherwise
+	// a node that refuses everything, as with a full disk, would get the whole line again for each put of it.
+	maxTurnBacks = 3
+)
 
 // delivery tries one put until it has an outcome, in the goroutine of its caller.
 type delivery struct {
@@ -27,6 +32,9 @@ type delivery struct {
 	search  client.Search
 	failure error // is the error of the last try that has failed.
 	unknown bool  // One of these tries may be stored.
+
+	turnedBackBy string // is the address of the last node that has turned the put back.
+	turnBacks    int    // counts how often that node has done so.
 }
 
 // run goes on after the first try, or begins with it if that is nil.
@@ -67,12 +75,23 @@ func (d *delivery) repeat(ctx context.Context, t *Try) (_ []*client.Result, err 
 			return t.results, nil
 		case errors.Is(t.err, errNotQueued):
 		case errors.Is(t.err, sendgroup.ErrNotNext), errors.Is(t.err, errNoGroups):
-			d.put.Turn.TurnBack()
+			d.turnBack(t.addr)
 		default:
 			if err = d.afterFailure(ctx, t); err != nil {
 				return nil, err
 			}
 		}
+	}
+}
+
+// turnBack notes that a node has not stored the put, for no fault of the put's own.
+func (d *delivery) turnBack(addr string) {
+	d.put.Turn.TurnBack()
+	if d.turnedBackBy != addr {
+		d.turnedBackBy, d.turnBacks = addr, 0
+	}
+	if d.turnBacks++; d.turnBacks >= maxTurnBacks {
+		d.put.Turn.Repeat()
 	}
 }
 

@@ -1,0 +1,158 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/client/clienttest"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/turn"
+	"github.com/tandemlog/tandem/services/internal/sendgroup"
+)
+
+// startAppender returns an Appender and its master, which has no SendService.
+func startAppender(t *testing.T) (*Appender, *clienttest.Storage) {
+	t.Helper()
+	master := clienttest.Start(t, clienttest.Options{})
+	c, err := client.Dial(t.Context(), client.Options{
+		Addresses: []string{master.Addr()}, TracerProvider: sdktrace.NewTracerProvider(),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Close() })
+	a := NewAppender(nil, c)
+	t.Cleanup(a.Close)
+	a.SetMaster(master.Addr())
+	return a, master
+}
+
+func numberedPut(number int) Put {
+	return Put{Messages: []Message{{Topic: "orders", Body: []byte(strconv.Itoa(number))}}, Retries: EvenIfUnknown}
+}
+
+// appendInLine makes concurrent puts in one line, and returns their results. Every second put is a batch.
+func appendInLine(t *testing.T, a *Appender, count int) []*client.Result {
+	t.Helper()
+	firsts := make([]*client.Result, count)
+	var lines turn.Lines
+	var all sync.WaitGroup
+	for i := range count {
+		p := numberedPut(i)
+		p.Listed, p.Turn = i%2 == 1, new(turn.Turn)
+		lines.Take(turn.Queue{}, p.Turn)
+		all.Go(func() {
+			defer p.Turn.End()
+			if results, err := a.Append(t.Context(), p); err != nil {
+				t.Errorf("put %d: %v", i, err)
+			} else {
+				firsts[i] = results[0]
+			}
+		})
+	}
+	all.Wait()
+	return firsts
+}
+
+func TestAnOlderStorageGetsPutsAndBatchesInOrder(t *testing.T) {
+	const count = 40
+	a, master := startAppender(t)
+	for i, result := range appendInLine(t, a, count) {
+		if result.GetQueueOffset() != int64(i) {
+			t.Errorf("put %d: %v", i, result)
+		}
+	}
+	if puts, batches := master.Calls("Put"), master.Calls("PutBatch"); puts != count/2 || batches != count/2 {
+		t.Errorf("%d calls of Put and %d of PutBatch", puts, batches)
+	}
+}
+
+// sessionStorage is a storage of the process that has one session, and a full disk.
+type sessionStorage struct {
+	Storage
+	answer func([]sendgroup.Outcome)
+	sends  []sendgroup.Send
+}
+
+func (s *sessionStorage) OpenSession(_ context.Context, answer func([]sendgroup.Outcome)) sendgroup.Session {
+	s.answer = answer
+	return s
+}
+
+func (s *sessionStorage) Append(group []*sendgroup.Send) {
+	time.Sleep(time.Millisecond) // This stands for the network, and lets the next group gather.
+	for _, send := range group {
+		s.sends = append(s.sends, *send)
+		o := sendgroup.Outcome{Number: send.Number, Err: sendgroup.ErrNotNext}
+		if send.After == 0 {
+			o.Results, o.Err = []*client.Result{{Status: client.StatusDiskFull}}, nil
+		}
+		s.answer([]sendgroup.Outcome{o})
+	}
+}
+
+func TestALineOfRefusedPutsTakesFewTriesForEach(t *testing.T) {
+	const count = 60
+	a, master := startAppender(t)
+	storage := new(sessionStorage)
+	defer Offer(nil, master.Addr(), storage)()
+	for i, result := range appendInLine(t, a, count) {
+		if result.GetStatus() != client.StatusDiskFull {
+			t.Errorf("put %d: %v", i, result)
+		}
+	}
+	if len(storage.sends) > 4*count {
+		t.Errorf("%d puts have taken %d tries", count, len(storage.sends))
+	}
+}
+
+func TestATracedSendTakesTheSameWay(t *testing.T) {
+	a, master := startAppender(t)
+	storage := new(sessionStorage)
+	defer Offer(nil, master.Addr(), storage)()
+	traced, span := sdktrace.NewTracerProvider().Tracer("test").Start(t.Context(), "send")
+	defer span.End()
+	id := span.SpanContext().TraceID().String()
+	for i, ctx := range []context.Context{t.Context(), traced} {
+		if _, err := a.Append(ctx, numberedPut(i)); err != nil || len(storage.sends) != i+1 {
+			t.Fatalf("put %d: %v, and the session has got %v", i, err, storage.sends)
+		}
+		send, want := storage.sends[i], ctx == traced
+		if send.Number != uint64(i+1) || strings.Contains(send.TraceParent, id) != want ||
+			strings.Contains(send.Messages[0].Property(record.PropertyTraceParent), id) != want {
+			t.Errorf("put %d arrives as %+v", i, send)
+		}
+	}
+}
+
+func TestTheLinkToAFormerMasterClosesAndStillTakesAnswers(t *testing.T) {
+	a, master := startAppender(t)
+	l := openLink("former", func(ctx context.Context, _ *link) error {
+		<-ctx.Done()
+		return nil
+	})
+	defer l.cancel(nil)
+	a.links[linkKey{addr: l.addr}] = l
+	queue := func() *Try {
+		try := &Try{sender: make(waiter)}
+		try.prepare(t.Context(), new(numberedPut(0)))
+		l.add([]*Try{try})
+		return try
+	}
+	sent := queue()
+	l.takeGroup(nil)
+	queued := queue()
+	a.SetMaster(master.Addr())
+	l.answer([]sendgroup.Outcome{{Number: 1, Results: []*client.Result{{Status: client.StatusOK}}}})
+	if !sent.Confirmed() || !errors.Is(queued.err, errNotQueued) || len(a.links) != 0 {
+		t.Errorf("the sent try has %v, the queued one has %v, and %d links are left", sent.err, queued.err, len(a.links))
+	}
+}
