@@ -234,7 +234,7 @@ func (c *conn) next(in *bufio.Reader) error {
 	c.mu.Lock()
 	if c.unsent >= maxBacklog {
 		c.mu.Unlock()
-		c.startSends()
+		c.source.beforeWait()
 		if !c.await(c.closed, func() bool { return c.unsent < maxBacklog }) {
 			r.lane.leave()
 			return net.ErrClosed

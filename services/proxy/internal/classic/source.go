@@ -49,6 +49,8 @@ func (s *source) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
+// beforeWait starts the sends that the reader has checked, and sets the watchdog. Each frame gets its own time, however
+// long the frames of the same read have waited.
 func (s *source) beforeWait() {
 	s.conn.startSends()
 	switch {
