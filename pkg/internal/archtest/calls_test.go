@@ -48,3 +48,33 @@ func TestOneWayWithinAProcess(t *testing.T) {
 		}
 	}
 }
+
+// TestTheProxyHasOneWayToTheLog holds that every send travels in a group. The only exception is the fallback for
+// storages that take no groups.
+func TestTheProxyHasOneWayToTheLog(t *testing.T) {
+	const node = "services/internal/node/"
+	owners := map[*regexp.Regexp]string{
+		regexp.MustCompile(`\.Put(Batch|Stream|Half)\b|storagev1\.Put\w*Request|MessageService_Put`): "",
+		regexp.MustCompile(`[pP]roducer(\(.*\))?\.(Put|Stream|Sender)\b|client\.Sender\b`):           "",
+		// This producer recalls messages and ends transactions.
+		regexp.MustCompile(`client\.Producer(Options)?\b`): "services/proxy/internal/route/cluster.go",
+		regexp.MustCompile(`\.PutAt\b`):                    node + "delivery.go",
+		regexp.MustCompile(`\.SendGroups\(`):               node + "link_grpc.go",
+		regexp.MustCompile(`\.OpenSession\(`):              node + "link.go",
+	}
+	proxy := regexp.MustCompile(`^(services/proxy/|` + node + `)`)
+	for _, p := range loadTree(t) {
+		for _, f := range p.files {
+			name := p.path + "/" + f.name
+			if !proxy.MatchString(name) || strings.HasSuffix(name, "_test.go") || slices.Contains(testOnly(), p.path) {
+				continue
+			}
+			source := readFile(t, name)
+			for pattern, owner := range owners {
+				if found := pattern.FindString(source); found != "" && name != owner {
+					t.Errorf("%s has %q: store messages through node.Appender", name, found)
+				}
+			}
+		}
+	}
+}

@@ -52,7 +52,6 @@ func TestSendsOfAConnectionAreStoredInTheirOrder(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(stop)
-	// Traced sends take another way to the log than the sends between them.
 	traced := []string{"telemetry.tracesExporter=otlp", "telemetry.endpoint=" + collector, "telemetry.sampleRatio=0.2"}
 	for _, form := range []struct {
 		asBroker bool
