@@ -38,7 +38,8 @@ type groupQueue struct {
 type cursor struct {
 	groupQueue
 	conn      *conn
-	end       *end // of its queue
+	end       *end // of its queue; nil until findEnd
+	endFound  sync.Once
 	notifying atomic.Bool
 	unpacks   atomic.Bool  // its last read had bodies to unpack
 	pulls     atomic.Int32 // that have not been answered yet
@@ -72,7 +73,6 @@ func (c *conn) cursor(q groupQueue) (*cursor, error) {
 		c.s.core.Limits.Reach(core.LimitWaiting)
 		return nil, errBusy
 	}
-	end := q.broker.ends.find(q.queue)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.cursors == nil {
@@ -80,7 +80,7 @@ func (c *conn) cursor(q groupQueue) (*cursor, error) {
 	}
 	switch {
 	case c.cursors[q] == nil:
-		c.cursors[q] = &cursor{groupQueue: q, conn: c, end: end, checking: ctxlock.New(), position: position.New()}
+		c.cursors[q] = &cursor{groupQueue: q, conn: c, checking: ctxlock.New(), position: position.New()}
 	case waiting:
 		c.waiting -= cursorCost
 		c.s.core.Waiting.Give(cursorCost)
@@ -107,6 +107,12 @@ func (c *conn) cursorsOf(b *broker, group string) (all []*cursor) {
 		}
 	}
 	return all
+}
+
+// findEnd is called only for a pull that the tables have allowed. A commit may name any queue, and an end is kept for
+// as long as the proxy runs.
+func (c *cursor) findEnd() {
+	c.endFound.Do(func() { c.end = c.broker.ends.find(c.queue) })
 }
 
 // with calls f under the cursor's lock.

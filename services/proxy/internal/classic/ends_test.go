@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
 func TestAQueueIsMutedOnlyWhileNoPullWaitsThere(t *testing.T) {
@@ -27,5 +28,14 @@ func TestAQueueIsMutedOnlyWhileNoPullWaitsThere(t *testing.T) {
 	f.End()
 	if grow(); e.live || p.cursor.end.max != 0 {
 		t.Error("a stream that has ended still sets bounds")
+	}
+}
+
+// A query or a commit of an offset makes a cursor for any name, and an end would outlive its connection.
+func TestACursorWithoutAPullLeavesNoEnd(t *testing.T) {
+	b := &broker{ends: ends{queues: map[queue]*end{}}}
+	c := &conn{s: &Server{core: new(core.Core), o: Options{MaxMemory: 1 << 20}}}
+	if _, err := c.cursor(groupQueue{b, "G", queue{"unknown", 0}}); err != nil || len(b.ends.queues) > 0 {
+		t.Errorf("the broker group keeps %d ends, and the error is %v", len(b.ends.queues), err)
 	}
 }

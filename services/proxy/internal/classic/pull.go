@@ -158,6 +158,7 @@ func (s *Server) admitPull(p *pull) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
+	p.cursor.findEnd()
 	p.cursor.pulls.Add(1)
 	p.cursor.notePull(p.r.sender(st, p.kind), p.next, p.commit)
 	p.admitted, p.until = true, p.now.Add(p.hold)
