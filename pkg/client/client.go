@@ -43,9 +43,6 @@ type Options struct {
 	Roster *roster.Roster
 	// Network makes the connections; nil: the system does.
 	Network *network.Network
-	// Conns are connections that the client shares with other clients; nil: it makes its own. Their owner chooses their
-	// settings and closes them, so closing the client does not end calls under way.
-	Conns *grpcx.Conns
 }
 
 // Client speaks to the nodes of one broker. All methods may be called concurrently.
@@ -75,7 +72,6 @@ func Dial(ctx context.Context, o Options) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	set.Share(o.Conns)
 	if o.WaitReady {
 		if err := set.WaitReady(ctx); err != nil {
 			return nil, nodes.Join(err, set.Close())

@@ -62,8 +62,8 @@ const (
 	closeWait = time.Second
 )
 
-// Options name the nodes of one broker. Of both, Addresses, TLS, Timeout, MaxMessage, Network, Conns and the providers
-// count. Credentials that only one of them has count for both.
+// Options name the nodes of one broker. Of both, Addresses, TLS, Timeout, MaxMessage, Network and the providers
+// count, and so does Config.Conns. Credentials that only one of them has count for both.
 // Storages and config sync nodes share one Roster: Storage.Roster if it is set, else Config.Roster.
 type Options struct {
 	Storage client.Options
@@ -128,7 +128,6 @@ func Dial(o Options) (*Client, error) {
 	if c.leaders, err = newLeaders(o.Config); err != nil {
 		return nil, err
 	}
-	c.storages.Share(o.Storage.Conns)
 	c.leaders.Share(o.Config.Conns)
 	c.leaders.inProcessAt = o.InProcess
 	c.life, c.stop = context.WithCancel(context.Background())

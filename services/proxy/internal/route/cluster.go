@@ -115,7 +115,7 @@ type Cluster struct {
 	o        Options
 	brokers  []*Broker
 	dialer   *grpcx.Dialer // to other proxies
-	conns    nodeConns
+	conns    *grpcx.Conns  // to the config sync nodes
 	reached  atomic.Bool
 	left     atomic.Bool        // see WatchMasters
 	isolated atomic.Bool        // see isolation.go
@@ -134,7 +134,7 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	conns, err := newNodeConns(o)
+	conns, err := newConfigSyncConns(o)
 	if err != nil {
 		return nil, err
 	}
@@ -175,11 +175,11 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 	o := coordinator.Options{
 		Storage: client.Options{
 			Addresses: a.Storages, TLS: c.o.TLS, MaxMessage: c.o.MaxMessage, TracerProvider: c.o.Tracer, Roster: r,
-			Credentials: c.o.Credentials, Network: c.o.Network, Conns: c.conns.storages,
+			Credentials: c.o.Credentials, Network: c.o.Network,
 		},
 		Config: config.Options{
 			Addresses: a.ConfigSyncs, TLS: c.o.TLS, TryTimeout: time.Second, TracerProvider: c.o.Tracer, Roster: r,
-			Credentials: c.o.Credentials, Network: c.o.Network, Conns: c.conns.configSyncs,
+			Credentials: c.o.Credentials, Network: c.o.Network, Conns: c.conns,
 		},
 		InProcess: node.Coordinators(c.o.Network), InProcessStorage: node.Storages(c.o.Network),
 		OnError: func(err error) {
@@ -219,7 +219,7 @@ func (c *Cluster) Close() (err error) {
 		b.Node.Close()
 		err = errors.Join(err, b.Coordinator.Close(), b.storage.Close(), b.tables.Close())
 	}
-	return errors.Join(err, c.conns.storages.Close(), c.conns.configSyncs.Close())
+	return errors.Join(err, c.conns.Close())
 }
 
 // Brokers returns all broker groups. The caller must not change the list.

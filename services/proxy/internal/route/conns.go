@@ -2,21 +2,16 @@ package route
 
 import "github.com/tandemlog/tandem/pkg/grpcx"
 
-// nodeConns has one connection to each node, which all clients of the proxy share.
-type nodeConns struct{ storages, configSyncs *grpcx.Conns }
-
-func newNodeConns(o Options) (nodeConns, error) {
-	settings := grpcx.ClientOptions{
+// newConfigSyncConns returns the connections to the config sync nodes, which all clients of the proxy share.
+//
+// Producers and consumers share no connection to a storage. The answers to sends would wait there behind the records of
+// a backlog, and reads that wait for a disk could take all of its streams.
+func newConfigSyncConns(o Options) (*grpcx.Conns, error) {
+	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{
 		TLS: o.TLS, Credentials: o.Credentials, Network: o.Network, Providers: grpcx.Providers{TracerProvider: o.Tracer},
-	}
-	configSyncs, err := grpcx.NewDialer(settings)
+	})
 	if err != nil {
-		return nodeConns{}, err
+		return nil, err
 	}
-	settings.MaxMessage = o.MaxMessage
-	storages, err := grpcx.NewDialer(settings)
-	if err != nil {
-		return nodeConns{}, err
-	}
-	return nodeConns{&grpcx.Conns{Dial: storages.Dial}, &grpcx.Conns{Dial: configSyncs.Dial}}, nil
+	return &grpcx.Conns{Dial: dialer.Dial}, nil
 }
