@@ -428,7 +428,9 @@ func (a *app) openServer() error {
 	messages.Epoch = func() int64 { return a.role.State().Lineage.Epochs.Last().Number }
 	messages.EpochID, messages.MaxBatch = a.role.EpochID, record.MaxBatch(int(a.cfg.MaxMessageSize))
 	storagev1.RegisterMessageServiceServer(a.server, messages)
-	sends := rpc.NewSends(messages, a.server, rpc.SendOptions{MaxRequest: a.maxMessage(), Tracer: a.env.TracerProvider})
+	sends := rpc.NewSends(messages, a.server, rpc.SendOptions{
+		MaxRequest: a.maxMessage(), Tracer: a.env.TracerProvider, Log: a.env.Logger,
+	})
 	storagev1.RegisterSendServiceServer(a.server, sends)
 	a.inProcess = rpc.NewInProcess(sends, a.server)
 	storagev1.RegisterDeliveryServiceServer(a.server, &rpc.Delivery{Service: a.delivery})

@@ -92,7 +92,7 @@ func (c *conn) awaitFrame(in *bufio.Reader) error {
 	}
 	if due {
 		b.frames = 0
-		if b.heldBack > 0 { // The pacer is likely to hold the reader again.
+		if b.heldBack > 0 || c.group.mustWrite { // The pacer is likely to hold the reader again.
 			c.startSends()
 		}
 		b.heldBack += c.s.pacer.Pass()
@@ -128,6 +128,22 @@ func (c *conn) admitSend(r *request, size int) error {
 	}
 	s.core.Limits.Reach(core.LimitSends)
 	return grpcx.ErrOverloaded
+}
+
+var overloaded = answer{code: sendCode(nil, grpcx.ErrOverloaded), remark: remarkOf(grpcx.ErrOverloaded)}
+
+// shed answers a send that admitSend has refused, and reports whether the caller must see that write runs. It has to
+// cost far less than a stored send, or the refusals of an overload would take the CPU from those.
+func (x *sending) shed() (mustWrite bool) {
+	c, outcome := x.conn, core.Outcome{Method: x.kind.name, Code: overloaded.code.String()}
+	x.startSpan(context.Background())
+	x.endSpan(overloaded, x.refused)
+	c.s.core.Measure(context.Background(), outcome, 0)
+	c.s.log(outcome, c, x.refused)
+	mustWrite = c.answer(x.request, overloaded)
+	c.finish(x.cost, x.request)
+	x.recycle()
+	return mustWrite
 }
 
 // sendQueue is the sends that are under way to a broker group. They pile up there if its storage is slower than the

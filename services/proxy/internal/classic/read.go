@@ -37,7 +37,7 @@ func (c *conn) read(in *bufio.Reader, r *request) (cost int, _ error) {
 	case size <= readBuffer:
 		var start []byte
 		if start, err = in.Peek(size); err == nil {
-			r.Command, err = c.parseHeader(p.Encoding, start[frame.PrefixSize:])
+			r.Command, err = c.parseHeader(r, p.Encoding, start[frame.PrefixSize:])
 			_, _ = in.Discard(size) // they are in the buffer
 		}
 	case c.take(2 * p.Header):
@@ -68,20 +68,26 @@ func (s *Server) errBodySize(size int) error {
 }
 
 // parseHeader gives a usual send or pull its fields as a list. Others get a map, whose strings may be kept one by one.
-func (c *conn) parseHeader(e frame.Encoding, text []byte) (*frame.Command, error) {
+func (c *conn) parseHeader(r *request, e frame.Encoding, text []byte) (*frame.Command, error) {
 	if len(text) > smallHeader {
 		return frame.Parse(e, text)
 	}
-	header := new(frame.Command)
-	if err := c.parser.Parse(e, text, header); err != nil {
+	var header frame.Command
+	if err := c.parser.Parse(e, text, &header); err != nil {
 		return nil, err
 	}
-	if (isSend(header.Code) || isPull(header.Code)) && !header.Response() {
+	switch {
+	case isSend(header.Code) && !header.Response():
+		r.send = newSending()
+		r.send.header = header
+		r.send.header.List = c.parser.ListIn(r.send.fields[:0])
+		return &r.send.header, nil
+	case isPull(header.Code) && !header.Response():
 		header.List = c.parser.List()
-	} else {
+	default:
 		header.Fields = c.parser.Map()
 	}
-	return header, nil
+	return new(header), nil
 }
 
 // readBody takes memory as the bytes arrive, and returns how much. Where there is none, the request is refused.

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -16,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/pkg/turn"
 	"github.com/tandemlog/tandem/services/internal/node"
 	"github.com/tandemlog/tandem/services/internal/sendgroup"
@@ -125,7 +127,6 @@ type sending struct {
 
 	to                  *broker
 	messages            []node.Message
-	single              [1]node.Message // is the memory of messages, unless the send is a batch.
 	queueID             int32
 	queues, maxAttempts int64
 
@@ -134,6 +135,23 @@ type sending struct {
 	batch   route.Batch
 	try     node.Try
 	results []*client.Result
+
+	// This is the memory for the header and the message of a usual send.
+	header frame.Command
+	fields [16]frame.Field
+	single [1]node.Message
+}
+
+var sendings = sync.Pool{New: func() any { return new(sending) }}
+
+func newSending() *sending { return sendings.Get().(*sending) } //nolint:errcheck // The pool holds nothing else.
+
+// recycle frees an answered send that no storage has, or that one has confirmed. After any other outcome, a storage
+// that hangs may still read its messages.
+func (x *sending) recycle() {
+	releaseBody(x.pooledBody)
+	*x = sending{}
+	sendings.Put(x)
 }
 
 // readSend reads the fields and the messages of a send. It does not wait, and the answer comes later.

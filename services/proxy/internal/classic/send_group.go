@@ -1,9 +1,11 @@
 package classic
 
 import (
+	"errors"
 	"slices"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/services/internal/node"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
@@ -21,13 +23,22 @@ type sendGroup struct {
 	to    *broker
 	tries []*node.Try
 	topic route.Topic // is the topic of the last send, so that a group looks it up once.
+	// mustWrite says that the reader has queued refusals, and must see that write runs.
+	mustWrite bool
 }
 
 // takeSend begins the work on a send, and does not wait.
 func (c *conn) takeSend(k *kind, r *request, cost int) {
+	if r.send == nil { // Its header is unusually large.
+		r.send = newSending()
+	}
+	x := r.send
+	x.request, x.cost, r.kind, r.began = r, cost, k, time.Now()
+	if errors.Is(r.refused, grpcx.ErrOverloaded) {
+		c.group.mustWrite = x.shed() || c.group.mustWrite
+		return
+	}
 	r.takeTurn()
-	x := &sending{request: r, cost: cost}
-	r.kind, r.send, r.began = k, x, time.Now()
 	if len(r.body) > readerBody {
 		c.s.workers.run(func() { x.carryOn(x.check, x.locate, x.prepare, x.store) })
 		return
@@ -85,7 +96,10 @@ func (c *conn) startSends() {
 		g.to.Node.Start(c.lane, c, g.tries)
 		g.tries = slices.Delete(g.tries, 0, len(g.tries))
 	}
-	g.topic = route.Topic{}
+	if g.mustWrite {
+		c.flush()
+	}
+	g.topic, g.mustWrite = route.Topic{}, false
 }
 
 // Tried implements node.Sender.
@@ -98,7 +112,7 @@ func (c *conn) Tried(tries []*node.Try) {
 			continue
 		}
 		mustWrite = x.end(x.store()) || mustWrite
-		releaseBody(x.pooledBody) // After any other outcome, a storage that hangs may still read the body.
+		x.recycle()
 	}
 	if mustWrite {
 		c.flush()

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"math"
 	"time"
 
@@ -29,6 +30,8 @@ type SendOptions struct {
 	MaxRequest int
 	// Tracer makes the spans of recorded sends; nil: there are none.
 	Tracer trace.TracerProvider
+	// Log gets the stack of a panic; nil: the default logger does.
+	Log *slog.Logger
 }
 
 // Sends takes the sends of proxies: it implements SendService, and sendgroup.Storage for the proxy of this process. A
@@ -46,6 +49,7 @@ type Sends struct {
 
 // NewSends makes the service.
 func NewSends(service *Message, server *grpcx.Server, o SendOptions) *Sends {
+	o.Log = cmp.Or(o.Log, slog.Default())
 	return &Sends{
 		o: o, service: service,
 		put:       server.Entry(storagev1.MessageService_Put_FullMethodName),

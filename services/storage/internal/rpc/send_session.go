@@ -2,6 +2,8 @@ package rpc
 
 import (
 	"context"
+	"fmt"
+	"runtime/debug"
 	"slices"
 	"sync"
 
@@ -116,6 +118,7 @@ func (s *Sends) begin(puts []*store.Put) {
 	defer s.appending.Release(1)
 	defer func() {
 		if p := recover(); p != nil {
+			s.o.Log.Error("a group of sends panicked", "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
 			failAll(errdefs.Newf(errdefs.Internal, "PANIC", "the put failed inside the storage: %v", p))
 		}
 	}()

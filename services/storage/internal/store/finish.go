@@ -48,7 +48,7 @@ func (s *Store) wait(ctx context.Context, p *Pending) error {
 }
 
 func (s *Store) waitFlushed(ctx context.Context, p *Pending) error {
-	err := p.flushed.WaitUntilOr(ctx, p.next, p.flushBy, p.Expired)
+	err := p.flushed.WaitUntil(ctx, p.next, p.flushBy)
 	switch {
 	case err == nil:
 	case ctx.Err() != nil:
@@ -70,7 +70,7 @@ func (s *Store) waitAcked(ctx context.Context, p *Pending) error {
 		p.Err = errTooFew.With("in_sync", n).With("required", p.acks)
 		return nil
 	}
-	return s.judge(ctx, p, p.acked.WaitUntilOr(ctx, p.next, p.deadline, p.Expired))
+	return s.judge(ctx, p, p.acked.WaitUntil(ctx, p.next, p.deadline))
 }
 
 // judge makes a status of how the wait for slaves ended.

@@ -85,8 +85,6 @@ type Pending struct {
 	Result
 	// Batch has the result of each message after BeginBatch and Finish.
 	Batch []Result
-	// Expired, once it is closed, ends the waits of Finish as their timeouts would. It may be nil.
-	Expired <-chan struct{}
 
 	next int64 // end of what must be flushed and acked, bytes
 	acks int
