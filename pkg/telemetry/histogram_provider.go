@@ -5,6 +5,7 @@ import (
 	"os"
 	"sync"
 
+	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/sdk/instrumentation"
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
@@ -92,4 +93,15 @@ func (m histogramMeter) Float64Histogram(
 		return h, err
 	}
 	return m.provider.histogram(m.scope, histogramID{name, c.Unit(), c.Description()}, bounds), nil
+}
+
+// RegisterCallback implements metric.Meter. It reports the errors of the callback by itself, because a reader that sees
+// one does not call Produce, and so would lose all histograms.
+func (m histogramMeter) RegisterCallback(f metric.Callback, of ...metric.Observable) (metric.Registration, error) {
+	return m.Meter.RegisterCallback(func(ctx context.Context, o metric.Observer) error {
+		if err := f(ctx, o); err != nil {
+			otel.Handle(err)
+		}
+		return nil
+	}, of...)
 }

@@ -1,6 +1,9 @@
 package telemetry
 
 import (
+	"context"
+	"errors"
+	"strings"
 	"sync"
 	"testing"
 
@@ -46,6 +49,30 @@ func TestHistogramExportsWhatTheSDKExports(t *testing.T) {
 	own.MeterProvider = sdkmetric.NewMeterProvider(sdkmetric.WithReader(ownReader))
 	want := export(sdkmetric.NewMeterProvider(sdkmetric.WithReader(sdkReader)), sdkReader)
 	metricdatatest.AssertEqual(t, want, export(own, ownReader), metricdatatest.IgnoreTimestamp())
+}
+
+func TestAFailedMeasurementHidesNoHistogram(t *testing.T) {
+	var log strings.Builder
+	tel, err := Open(t.Context(), "storage", "v1", Config{LogWriter: &log})
+	if err != nil {
+		t.Fatal(err)
+	}
+	testHistogram(tel.MeterProvider).Record(t.Context(), 1)
+	meter := tel.MeterProvider.Meter("other")
+	lag, errGauge := meter.Int64ObservableGauge("lag")
+	fail := func(context.Context, metric.Observer) error { return errors.New("the storage is down") }
+	_, errRegister := meter.RegisterCallback(fail, lag)
+	families, errGather := tel.registry.Gather()
+	if err := errors.Join(errGauge, errRegister, errGather, tel.Shutdown(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	found := false
+	for _, family := range families {
+		found = found || family.GetName() == "h_seconds"
+	}
+	if !found || !strings.Contains(log.String(), "the storage is down") {
+		t.Errorf("the histogram is exported: %v; the log has %q", found, log.String())
+	}
 }
 
 func TestHistogramBoundsItsSeries(t *testing.T) {
