@@ -234,9 +234,7 @@ func (f *File) writeOver(bufs [][]byte, pos, total int64) (int, error) {
 		}
 	}
 	n, err := f.file.WritevAt(bufs, pos)
-	if err == nil {
-		f.written(pos, total+zeros)
-	}
+	f.written(pos, int64(n)) // After an error, the caller keeps these bytes or discards them.
 	return int(min(int64(n), total)), err
 }
 

@@ -104,19 +104,34 @@ func (l *Log) appendToFile(batches []*Batch) (int, error) {
 	if l.o.SyncFlush { // A write to a page of zeros that has left the memory would have to read it first.
 		l.pages.Use(l.tail, pos, total, l.lastStamp)
 	}
-	_, err := l.tail.WritevAt(l.pieces, pos)
+	written, err := l.tail.WritevAt(l.pieces, pos)
 	clear(l.pieces)
 	if err != nil {
-		for _, b := range batches[:n] {
-			if b.Cursor != nil {
-				b.Cursor.next -= int64(len(b.Records))
-			}
-		}
 		l.lastStamp = lastStamp
-		return 0, l.failed(err, total)
+		return l.takeBack(batches[:n], l.end+int64(written), err)
 	}
 	l.end = end
 	return n, nil
+}
+
+// takeBack undoes a write that failed at the log offset reached, and returns how many batches stay in the log. On a
+// full copy-on-write disk the complete ones stay: it may have no room to erase them, and the next start would then find
+// messages that were refused.
+func (l *Log) takeBack(batches []*Batch, reached int64, err error) (kept int, _ error) {
+	end := batches[len(batches)-1].At.Next
+	// A reserved file that fills up within a write shares its blocks with a copy, even if it claims to be InPlace.
+	keepsComplete := vfs.IsScarce(err) && (reached < end || !l.tail.InPlace())
+	for _, b := range batches {
+		if keepsComplete && b.At.Next <= reached {
+			kept, l.end, l.lastStamp = kept+1, b.At.Next, b.At.StoreTimestamp
+		} else if b.Cursor != nil {
+			b.Cursor.next -= int64(len(b.Records))
+		}
+	}
+	if kept == len(batches) { // Only the zeros over the rest of an earlier write are missing.
+		return kept, nil
+	}
+	return kept, l.failed(err, end-l.end)
 }
 
 // assign stamps a batch that begins at a log offset, adds its records to l.pieces, and returns where it ends.

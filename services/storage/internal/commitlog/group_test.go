@@ -2,6 +2,8 @@ package commitlog_test
 
 import (
 	"bytes"
+	"io/fs"
+	"math"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -89,4 +91,74 @@ func TestAGroupGoesOnAfterAFullDisk(t *testing.T) {
 		}
 		closeLog(t, l, true)
 	}
+}
+
+// copyingDisk needs room for each byte that is written to the log, as a copy-on-write file system does.
+type copyingDisk struct {
+	vfs.FS
+	room int
+}
+
+type copiedFile struct {
+	vfs.File
+	disk *copyingDisk
+}
+
+func (d *copyingDisk) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
+	f, err := d.FS.OpenFile(name, flag, perm)
+	if err != nil || !strings.Contains(name, "commitlog") {
+		return f, err
+	}
+	return copiedFile{f, d}, nil
+}
+
+func (f copiedFile) WriteAt(p []byte, off int64) (int, error) {
+	n, err := f.File.WriteAt(p[:min(len(p), f.disk.room)], off)
+	if f.disk.room -= n; err == nil && n < len(p) {
+		err = vfs.ErrNoSpace
+	}
+	return n, err
+}
+
+func (f copiedFile) WritevAt(bufs [][]byte, off int64) (int, error) {
+	return f.WriteAt(bytes.Join(bufs, nil), off)
+}
+
+func (f copiedFile) Zero(off, n int64) error {
+	_, err := f.WriteAt(make([]byte, n), off)
+	return err
+}
+
+func TestAGroupOnAFullCopyOnWriteDisk(t *testing.T) {
+	const size = 500
+	fsys, cursor := memfs.New(), commitlog.NewCursor(0)
+	disk := &copyingDisk{fsys, math.MaxInt}
+	l, _ := open(t, disk, options())
+	var group []*commitlog.Batch
+	for i := range 12 {
+		group = append(group, &commitlog.Batch{Records: [][]byte{sized(i, size)}, Cursor: cursor})
+	}
+	stored := 0
+	checkRecovery := func() {
+		recovered, _ := open(t, killed(fsys), options())
+		defer closeLog(t, recovered, true)
+		if want := int64(stored * size); recovered.End() != want || cursor.Next() != int64(stored) {
+			t.Fatalf("%d are stored, but %d bytes are recovered, and the queue ends at %d",
+				stored, recovered.End(), cursor.Next())
+		}
+	}
+	for _, step := range []struct{ batches, room int }{{12, 1200}, {5, 0}, {5, 700}, {2, 1100}, {3, size}} {
+		disk.room = step.room
+		n, err := l.AppendGroup(group[stored:][:step.batches])
+		if n < step.batches {
+			mustIs(t, err, vfs.ErrNoSpace)
+		} else {
+			must(t, err)
+		}
+		stored += n
+		checkRecovery()
+	}
+	disk.room = math.MaxInt
+	closeLog(t, l, true) // It erases what the failed writes have left, and nothing else.
+	checkRecovery()
 }
