@@ -43,6 +43,8 @@ type Options struct {
 	Roster *roster.Roster
 	// Network makes the connections; nil: the system does.
 	Network *network.Network
+	// InProcess returns the storage of the caller's process that has an address, or nil; may be nil.
+	InProcess func(addr string) InProcess
 }
 
 // Client speaks to the nodes of one broker. All methods may be called concurrently.

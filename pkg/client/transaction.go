@@ -68,8 +68,7 @@ type Ending = storagev1.EndTransactionRequest
 // End is EndTransaction with every field of the request. A caller that passes on the answer to a check sets FromCheck.
 func (p *Producer) End(ctx context.Context, e *Ending) error {
 	return p.repeat(ctx, func(ctx context.Context, n *nodes.Node) error {
-		_, err := n.Delivery.EndTransaction(ctx, e)
-		return err
+		return p.c.endTransaction(ctx, n, e)
 	})
 }
 

@@ -114,7 +114,7 @@ func (l *leaders) lease(
 	return resp, err
 }
 
-// settling is the service of a node, whose Settle stays in the process where it can.
+// settling is the service of a node, whose Settle and Skip stay in the process where they can.
 type settling struct {
 	service
 	leaders *leaders
@@ -131,4 +131,22 @@ func (s settling) Settle(
 	}
 	settle := func(ctx context.Context) (*configsyncv1.SettleResponse, error) { return local.Settle(ctx, req) }
 	return nodes.InProcess(ctx, s.leaders.Set, s.node.addr, s.node.watch, settle)
+}
+
+// InProcessSkipper is an InProcess that also finishes the messages which a filter has passed over.
+type InProcessSkipper interface {
+	InProcess
+	Skip(context.Context, *configsyncv1.SkipRequest) (*configsyncv1.SkipResponse, error)
+}
+
+// Skip implements service.
+func (s settling) Skip(
+	ctx context.Context, req *configsyncv1.SkipRequest, o ...grpc.CallOption,
+) (*configsyncv1.SkipResponse, error) {
+	local, ok := s.leaders.inProcess(s.node).(InProcessSkipper)
+	if !ok {
+		return s.service.Skip(ctx, req, o...)
+	}
+	skip := func(ctx context.Context) (*configsyncv1.SkipResponse, error) { return local.Skip(ctx, req) }
+	return nodes.InProcess(ctx, s.leaders.Set, s.node.addr, s.node.watch, skip)
 }

@@ -151,7 +151,7 @@ func table() map[string]string {
 		"services/configsync/internal/inflight":          "packed",
 		"services/configsync/internal/coordinator":       "tabletrace grpcx grpcx/authz rights deletion inflight lineage registry storage table table/entry receipt rocketmq rocketmq/record packed durable vfs watermark backoff gen services/internal/position services/internal/ctxlock expiry services/internal/liteexpiry services/internal/node",
 		"services/configsync/internal/wire":              "tabletrace lineage table table/entry gen",
-		"services/configsync/internal/storage":           "lineage watermark grpcx gen rocketmq services/internal/liteexpiry",
+		"services/configsync/internal/storage":           "lineage watermark grpcx gen rocketmq services/internal/node services/internal/liteexpiry",
 		"services/configsync/internal/role":              "tabletrace lineage storage syncer table table/entry watermark backoff grpcx services/internal/tablenote",
 		"services/configsync/internal/role/epochfile":    "durable vfs",
 		"services/configsync/internal/progress":          "table/entry",

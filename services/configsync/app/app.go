@@ -178,6 +178,7 @@ func (a *app) openStorage() error {
 		Interval: c.Storage.Interval, Timeout: c.Storage.Timeout, LogID: a.logID, Log: a.env.Logger,
 	}, conn)
 	a.queues = storage.NewQueues(conn)
+	a.queues.InProcess = groupnode.QueuesAt(a.env.Machine.Network, c.Storage.Address)
 	return nil
 }
 

@@ -1,15 +1,18 @@
 package node
 
 import (
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/services/internal/sendgroup"
 )
 
-// Storage is what a storage offers to the proxy of its process.
+// Storage is what a storage offers to the other services of its process.
 type Storage interface {
 	sendgroup.Storage
+	client.InProcess
 	Reader
+	Queues
 }
 
 // Offer lets the proxy of a process call a storage without gRPC, until withdraw is called. An empty address offers
@@ -17,7 +20,7 @@ type Storage interface {
 func Offer(n *network.Network, addr string, s Storage) (withdraw func()) { return offer(n, addr, s) }
 
 // OfferCoordinator is Offer for the coordinator of a config sync node.
-func OfferCoordinator(n *network.Network, addr string, c coordinator.InProcess) (withdraw func()) {
+func OfferCoordinator(n *network.Network, addr string, c coordinator.InProcessSkipper) (withdraw func()) {
 	return offer(n, addr, c)
 }
 
@@ -38,4 +41,9 @@ func Coordinators(n *network.Network) func(addr string) coordinator.InProcess {
 		c, _ := n.Nodes().At(addr).(coordinator.InProcess)
 		return c
 	}
+}
+
+// Transactions returns the function that finds the storages of a process, for client.Options.InProcess.
+func Transactions(n *network.Network) func(addr string) client.InProcess {
+	return func(addr string) client.InProcess { return storageAt(n, addr) }
 }

@@ -46,10 +46,6 @@ type Reader interface {
 	ReadAtOnce(ctx context.Context, req *storagev1.GetRequest, room Room) Records
 	// Follow is one try of Consumer.Follow.
 	Follow(ctx context.Context, f Follower) error
-	// WatchQueues is the gRPC method of that name. It returns when ctx ends, so a last call of answer may outlive it.
-	WatchQueues(
-		ctx context.Context, req *storagev1.WatchQueuesRequest, answer func(*storagev1.WatchQueuesResponse) error,
-	) error
 }
 
 // Storages returns the function that finds the storages of a process, for coordinator.Options.InProcessStorage.

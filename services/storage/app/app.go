@@ -450,9 +450,10 @@ func (a *app) openServer() error {
 	return nil
 }
 
-// serve answers calls until ctx ends: over gRPC, and from the proxy of this process.
+// serve answers calls until ctx ends: over gRPC, and from the other services of this process.
 func (a *app) serve(ctx context.Context, ln net.Listener) error {
-	withdraw := groupnode.Offer(a.env.Machine.Network, a.env.Direct(a.cfg.Advertise), a.inProcess)
+	offered := rpc.NewOffered(a.inProcess, &rpc.Delivery{Service: a.delivery}, a.server)
+	withdraw := groupnode.Offer(a.env.Machine.Network, a.env.Direct(a.cfg.Advertise), offered)
 	defer withdraw()
 	defer context.AfterFunc(ctx, withdraw)()
 	return a.server.Serve(ctx, ln)

@@ -9,8 +9,8 @@ import (
 
 // InProcess is the coordinator as the proxy of the same process calls it. The proxy is a node, which has all rights.
 type InProcess struct {
-	coordinator     *Coordinator
-	leases, settles *grpcx.Entry
+	coordinator            *Coordinator
+	leases, settles, skips *grpcx.Entry
 }
 
 // InProcess returns the calls that count as calls of the server.
@@ -18,6 +18,7 @@ func (c *Coordinator) InProcess(s *grpcx.Server) *InProcess {
 	return &InProcess{
 		coordinator: c, leases: s.Entry(configsyncv1.CoordinatorService_Lease_FullMethodName),
 		settles: s.Entry(configsyncv1.CoordinatorService_Settle_FullMethodName),
+		skips:   s.Entry(configsyncv1.CoordinatorService_Skip_FullMethodName),
 	}
 }
 
@@ -36,5 +37,12 @@ func (p *InProcess) Lease(ctx context.Context, req *configsyncv1.LeaseRequest) (
 func (p *InProcess) Settle(ctx context.Context, req *configsyncv1.SettleRequest) (*configsyncv1.SettleResponse, error) {
 	return grpcx.Enter(ctx, p.settles, func(ctx context.Context) (*configsyncv1.SettleResponse, error) {
 		return p.coordinator.Settle(ctx, req)
+	})
+}
+
+// Skip is Coordinator.Skip.
+func (p *InProcess) Skip(ctx context.Context, req *configsyncv1.SkipRequest) (*configsyncv1.SkipResponse, error) {
+	return grpcx.Enter(ctx, p.skips, func(ctx context.Context) (*configsyncv1.SkipResponse, error) {
+		return p.coordinator.Skip(ctx, req)
 	})
 }

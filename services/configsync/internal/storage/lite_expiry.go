@@ -14,7 +14,7 @@ import (
 func (q *Queues) IdleLite(
 	ctx context.Context, parent string, before int64, size int32, token string,
 ) (idle []*storagev1.Queue, next string, _ error) {
-	resp, err := q.client.ListQueues(ctx,
+	resp, err := q.listQueues(ctx,
 		&storagev1.ListQueuesRequest{LiteParent: parent, StoredBefore: before, PageSize: size, PageToken: token})
 	if err != nil || resp.GetLiteCount() == 0 { // a storage of release 4 lists all its queues, and counts none
 		return nil, "", grpcx.FromStatus(err)
@@ -34,7 +34,7 @@ func (q *Queues) ExpireLite(ctx context.Context, queues []*storagev1.Queue, expi
 func (q *Queues) LiteQueues(ctx context.Context) (map[string]*storagev1.Queue, error) {
 	all := map[string]*storagev1.Queue{}
 	for req := (&storagev1.ListQueuesRequest{WithLite: true, PageSize: 10000}); ; {
-		resp, err := q.client.ListQueues(ctx, req)
+		resp, err := q.listQueues(ctx, req)
 		if err != nil {
 			return nil, grpcx.FromStatus(err)
 		}

@@ -23,7 +23,7 @@ func (q *Queues) LiteTopics(ctx context.Context, parent, name string) (map[strin
 	}
 	var all map[string]LiteTopic
 	for {
-		resp, err := q.client.ListQueues(ctx, req)
+		resp, err := q.listQueues(ctx, req)
 		if err != nil {
 			return nil, err
 		}

@@ -15,7 +15,7 @@ var errNotStored = errdefs.New(errdefs.Unavailable, "COPY_NOT_CONFIRMED", "the s
 
 // Get reads messages of a queue, of any size that the storage has taken.
 func (q *Queues) Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
-	resp, err := q.client.Get(ctx, req, grpc.MaxCallRecvMsgSize(math.MaxInt32))
+	resp, err := q.get(ctx, req)
 	return resp, grpcx.FromStatus(err)
 }
 

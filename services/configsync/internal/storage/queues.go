@@ -12,6 +12,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/internal/node"
 )
 
 // ErrBeyondEnd refuses an offset after the queue's next one.
@@ -69,6 +70,9 @@ func (e Ends) hasUnknownMax() bool {
 
 // Queues asks a storage for its queues and keeps their ends. Safe for concurrent use.
 type Queues struct {
+	// InProcess returns the storage while it runs in this process, else nil. It may be set before the first call.
+	InProcess func() node.Queues
+
 	client   storagev1.MessageServiceClient
 	admin    storagev1.StorageAdminServiceClient
 	delivery storagev1.DeliveryServiceClient
@@ -206,7 +210,7 @@ func (q *Queues) list(ctx context.Context, req *storagev1.ListQueuesRequest) (En
 	ends := Ends{}
 	req.PageSize = 10000
 	for {
-		resp, err := q.client.ListQueues(ctx, req)
+		resp, err := q.listQueues(ctx, req)
 		if err != nil {
 			return nil, err
 		}

@@ -12,10 +12,8 @@ import (
 // stream ends. With more, the next call continues the list. It leaves out what the storage shows after an epoch: this
 // node learns of the next one a moment late, and the next coordinator would hand out those messages again.
 func (q *Queues) Watch(ctx context.Context, epoch int64, changed func(ends Ends, more bool)) error {
-	stream, err := q.client.WatchQueues(ctx, &storagev1.WatchQueuesRequest{WithLite: true})
-	for err == nil {
-		var resp *storagev1.WatchQueuesResponse
-		if resp, err = stream.Recv(); err == nil && resp.GetEpoch() <= epoch {
+	err := q.watchQueues(ctx, func(resp *storagev1.WatchQueuesResponse) {
+		if resp.GetEpoch() <= epoch {
 			ends := Ends{}
 			ends.add(resp.GetQueues())
 			delete(ends, liteexpiry.Topic)
@@ -24,7 +22,7 @@ func (q *Queues) Watch(ctx context.Context, epoch int64, changed func(ends Ends,
 			}
 			changed(ends, resp.GetMore())
 		}
-	}
+	})
 	return grpcx.FromStatus(err)
 }
 

@@ -176,6 +176,7 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 		Storage: client.Options{
 			Addresses: a.Storages, TLS: c.o.TLS, MaxMessage: c.o.MaxMessage, TracerProvider: c.o.Tracer, Roster: r,
 			Credentials: c.o.Credentials, Network: c.o.Network,
+			InProcess: node.Transactions(c.o.Network),
 		},
 		Config: config.Options{
 			Addresses: a.ConfigSyncs, TLS: c.o.TLS, TryTimeout: time.Second, TracerProvider: c.o.Tracer, Roster: r,

@@ -1,0 +1,76 @@
+package storage
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"google.golang.org/grpc"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/services/internal/node"
+)
+
+// The calls in this file are Go calls if the storage runs in this process, and else gRPC calls.
+
+// callTimeout bounds a Go call that has no deadline, as the dialer bounds a gRPC call.
+const callTimeout = 10 * time.Second
+
+func callInProcess[Q, R any](ctx context.Context, call func(context.Context, Q) (R, error), req Q) (R, error) {
+	if _, ok := ctx.Deadline(); ok {
+		return call(ctx, req)
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	return call(ctx, req)
+}
+
+func (q *Queues) local() node.Queues {
+	if q.InProcess == nil {
+		return nil
+	}
+	return q.InProcess()
+}
+
+func (q *Queues) get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
+	if local := q.local(); local != nil {
+		return callInProcess(ctx, local.Get, req)
+	}
+	return q.client.Get(ctx, req, grpc.MaxCallRecvMsgSize(math.MaxInt32))
+}
+
+func (q *Queues) listQueues(
+	ctx context.Context, req *storagev1.ListQueuesRequest,
+) (*storagev1.ListQueuesResponse, error) {
+	if local := q.local(); local != nil {
+		return callInProcess(ctx, local.ListQueues, req)
+	}
+	return q.client.ListQueues(ctx, req)
+}
+
+// watchQueues passes on the answers of WatchQueues until that fails. No call of arrived outlives it.
+func (q *Queues) watchQueues(ctx context.Context, arrived func(*storagev1.WatchQueuesResponse)) error {
+	req := &storagev1.WatchQueuesRequest{WithLite: true}
+	if local := q.local(); local != nil {
+		turn := make(chan struct{}, 1) // It is taken during each answer, and for good when the watch has ended.
+		defer func() { turn <- struct{}{} }()
+		return local.WatchQueues(ctx, req, func(resp *storagev1.WatchQueuesResponse) error {
+			select {
+			case turn <- struct{}{}:
+				defer func() { <-turn }()
+				arrived(resp)
+				return nil
+			default:
+				return context.Canceled
+			}
+		})
+	}
+	stream, err := q.client.WatchQueues(ctx, req)
+	for err == nil {
+		var resp *storagev1.WatchQueuesResponse
+		if resp, err = stream.Recv(); err == nil {
+			arrived(resp)
+		}
+	}
+	return err
+}

@@ -1,0 +1,62 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/services/internal/node"
+)
+
+// hungStorage is a storage of this process. It answers a watch once, and nothing else.
+type hungStorage struct {
+	node.Queues
+	answer func(*storagev1.WatchQueuesResponse) error
+}
+
+func (*hungStorage) ListQueues(
+	ctx context.Context, _ *storagev1.ListQueuesRequest,
+) (*storagev1.ListQueuesResponse, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func (s *hungStorage) WatchQueues(
+	ctx context.Context, _ *storagev1.WatchQueuesRequest, answer func(*storagev1.WatchQueuesResponse) error,
+) error {
+	s.answer = answer
+	go func() { _ = answer(&storagev1.WatchQueuesResponse{}) }()
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestAGoCallWithoutADeadlineEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := &Queues{InProcess: func() node.Queues { return &hungStorage{} }}
+		if _, err := q.List(t.Context(), "orders", 0); !errors.Is(err, context.DeadlineExceeded) {
+			t.Error(err)
+		}
+	})
+}
+
+func TestNoAnswerOutlivesAWatchInTheProcess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		local, handled := &hungStorage{}, 0
+		q := &Queues{InProcess: func() node.Queues { return local }}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		err := q.Watch(ctx, 1, func(Ends, bool) {
+			<-time.After(time.Minute)
+			handled++
+		})
+		if err == nil || handled != 1 {
+			t.Errorf("the watch has ended with %v after %d answers", err, handled)
+		}
+		if err := local.answer(&storagev1.WatchQueuesResponse{}); err == nil || handled != 1 {
+			t.Errorf("a late answer has returned %v, and %d answers were handled", err, handled)
+		}
+	})
+}
