@@ -213,7 +213,7 @@ func table() map[string]string {
 		"services/proxy/internal/access":         "rocketmq rocketmq/remoting/frame signature rights grpcx grpcx/authz",
 		"services/proxy/internal/signature":      "rocketmq/remoting/frame",
 		"services/proxy/internal/core":           "route filter client client/config client/coordinator backoff rocketmq access rights grpcx services/internal/node services/internal/ctxlock",
-		"services/proxy/internal/classic":        "turn core route filter rocketmq rocketmq/record rocketmq/remoting rocketmq/remoting/frame client client/config client/coordinator backoff grpcx gen access rights grpcx/authz rocketmq/fastjson services/internal/node services/internal/position services/internal/ctxlock placement services/internal/sendgroup",
+		"services/proxy/internal/classic":        "suspend turn core route filter rocketmq rocketmq/record rocketmq/remoting rocketmq/remoting/frame client client/config client/coordinator backoff grpcx gen access rights grpcx/authz rocketmq/fastjson services/internal/node services/internal/position services/internal/ctxlock placement services/internal/sendgroup",
 		"services/proxy/internal/grpcv2":         "core route rocketmq/compression rocketmq/record client client/config client/coordinator backoff grpcx rocketmq gen access rights grpcx/authz services/internal/node",
 		"services/proxy/internal/route":          "network turn client/roster client client/config client/coordinator backoff grpcx rocketmq gen access services/internal/node placement services/internal/founding",
 		"services/tandemctl":                     "cli",

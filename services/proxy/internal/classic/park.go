@@ -4,12 +4,11 @@ import (
 	"errors"
 	"runtime"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/suspend"
 )
 
 // A pull that waits is parked: it has no goroutine, and its memory comes from the budget of what waits, which sends do
@@ -63,7 +62,7 @@ type parking struct {
 // poke has the pull look again. Any lock may be held but the lock of wakeups.
 func (p *pull) poke() {
 	if p.claim() {
-		p.conn.s.wakeups.add([]*pull{p})
+		p.conn.s.wakeups.Add([]*pull{p})
 	}
 }
 
@@ -149,7 +148,7 @@ func (c *conn) park(p *pull, cost int) {
 		p.r.decoded = 0
 	}
 	if p.goesOn != errJoins && !p.state.CompareAndSwap(looking, parked) {
-		c.s.wakeups.add([]*pull{p})
+		c.s.wakeups.Add([]*pull{p})
 	}
 }
 
@@ -177,49 +176,25 @@ func (c *conn) wake() {
 // wakeups holds the pulls that were poked while parked. One message may wake thousands, and they must take neither all
 // CPU nor the memory of sends at once.
 type wakeups struct {
-	mu      sync.Mutex
-	due     [][]*pull // rounds
-	running bool      // a goroutine takes from due
+	suspend.Queue[[]*pull]
 
 	helpers atomic.Int32 // the workers that carry out a round
 }
 
-func (w *wakeups) add(pulls []*pull) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.due = append(w.due, pulls); !w.running {
-		w.running = true
-		go w.run()
-	}
-}
-
-// next takes the oldest round. After the last one, the next add starts a new goroutine.
-func (w *wakeups) next() (_ []*pull, last bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	pulls := w.due[0]
-	w.due[0], w.due = nil, w.due[1:]
-	w.running = len(w.due) > 0
-	return pulls, !w.running
-}
-
-func (w *wakeups) run() {
-	grpcx.GrowStack()
-	for resumed := 0; ; {
-		pulls, last := w.next()
-		s := pulls[0].conn.s
+// setUp tells the queue how to resume the pulls of a server.
+func (w *wakeups) setUp(s *Server) {
+	w.Round = resumedAtOnce
+	w.Resume = func(pulls []*pull, last bool) int {
 		if last || !w.delegate(s, pulls) {
 			resumeAll(pulls)
 		}
-		if last {
-			return
-		}
-		for resumed += len(pulls); resumed >= resumedAtOnce; resumed -= resumedAtOnce {
-			if s.isCrowded() {
-				<-time.After(memoryPause)
-			} else {
-				runtime.Gosched()
-			}
+		return len(pulls)
+	}
+	w.Pause = func() {
+		if s.isCrowded() {
+			<-time.After(memoryPause)
+		} else {
+			runtime.Gosched()
 		}
 	}
 }
@@ -244,7 +219,7 @@ func (s *Server) resumeWoken(pulls []*pull) {
 		own = 0
 	}
 	for later := range slices.Chunk(pulls[own:], roundSize) {
-		s.wakeups.add(later)
+		s.wakeups.Add(later)
 	}
 	resumeAll(pulls[:own])
 }

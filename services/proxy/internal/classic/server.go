@@ -105,6 +105,7 @@ func New(o Options, c *core.Core) (*Server, error) {
 	}
 	s := &Server{o: o, core: c, requests: requests, stopping: make(chan struct{}), conns: map[*conn]bool{}}
 	s.sendTimes.timeout = o.SendTimeout
+	s.wakeups.setUp(s)
 	for _, b := range c.Brokers() {
 		s.brokers = append(s.brokers, newBroker(s, b))
 	}

@@ -26,12 +26,13 @@ func NewDetacher() *Detacher {
 	return &Detacher{Queue[func()]{Resume: resumeStream, Pause: runtime.Gosched, Round: streamsPerRound}}
 }
 
-func resumeStream(carryOn func(), last bool) {
+func resumeStream(carryOn func(), last bool) int {
 	if last {
 		carryOn()
 	} else {
 		go carryOn()
 	}
+	return 1
 }
 
 // Resume implements grpcx.Detacher.
