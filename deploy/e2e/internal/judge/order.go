@@ -30,13 +30,23 @@ func (h *History) outOfOrder(s Stored) []Finding {
 	// no place in the order.
 	ordered := slices.DeleteFunc(slices.Clone(h.messages), func(m *message) bool {
 		givenUp := !m.died().IsZero() || m.Expiry > 0 && s.Dead[m.ID]
-		return m.Key == "" || !h.promised(m) || givenUp || h.passedByReset(m)
+		return m.Key == "" || !h.promised(m) || givenUp || h.passedByReset(m) || h.returnedAfterRemoval(m)
 	})
 	all := h.overtaken(ordered, "has come", func(m *message) *Delivery { return m.firstSuccess(time.Time{}) })
 	for i := range h.resets {
 		all = append(all, h.replayedOutOfOrder(i, ordered, s)...)
 	}
 	return slices.Concat(all, h.repeatedOutOfOrder(), h.sideBySide())
+}
+
+// returnedAfterRemoval reports whether the loser of a promotion had removed a lite message by retention before that
+// message or a later one was consumed. No archive serves it, so the loser goes on, and the winner may still deliver it.
+func (h *History) returnedAfterRemoval(m *message) bool {
+	consumedBeforeRemoval := func(later *message) bool {
+		return later.orderingKey() == m.orderingKey() && !later.sent.Before(m.sent) &&
+			!later.consumed().IsZero() && !h.removedByLoser(m, later.consumed())
+	}
+	return m.Expiry > 0 && h.removedByLoser(m, m.consumed()) && !slices.ContainsFunc(h.messages, consumedBeforeRemoval)
 }
 
 // overtaken compares one delivery of each message with the previous message's delivery. chosen may return nil.

@@ -67,6 +67,36 @@ func TestReceivesThatBeginTogetherHaveTheirOwnAnswers(t *testing.T) {
 	tell(t, "", map[string]func(story){"from one answer to the next": stepBack(2)})
 }
 
+func TestTheOrderOfALiteMessageThatOneMasterHasRemoved(t *testing.T) {
+	overtake := func(remover string, keptMeanwhile bool) func(story) {
+		return func(s story) {
+			see := func(first int64) {
+				time.Sleep(time.Second)
+				s.SeeLog(broker, remover, first, []Record{s.logsOf(broker).ends[remover].Record})
+			}
+			for _, id := range []string{"1", "2"} {
+				s.send(Message{ID: id, Topic: "t", Key: "k", Expiry: time.Hour})
+			}
+			s.follow("b", "a")
+			if !keptMeanwhile {
+				see(1)
+			}
+			if s.work("x", "2"); keptMeanwhile {
+				see(0)
+				see(1)
+			}
+			s.prevail("b")
+			s.work("x", "1")
+			s.Settle(broker, "b")
+		}
+	}
+	tell(t, Reordered, map[string]func(story){
+		"the loser still had it":    overtake("a", true),
+		"the winner has removed it": overtake("b", false),
+	})
+	tell(t, "", map[string]func(story){"the loser had removed it": overtake("a", false)})
+}
+
 func TestWorkSideBySide(t *testing.T) {
 	overlap := func(invisible time.Duration, seconds int, state State) func(story) {
 		return func(s story) {
