@@ -217,7 +217,7 @@ func (ps *pullers) saveLocks(now int64) *savedLocks {
 	saved := &savedLocks{doubt: max(0, ps.doubtUntil-now)}
 	for name, g := range ps.groups {
 		for key, l := range g.locks {
-			if l.owner != "" && now < l.until {
+			if now < l.until { // A queue that is known to be free is saved too, or it would wait for the doubt to end.
 				saved.byGroup = append(saved.byGroup, groupLock{name, &configsyncv1.QueueLock{
 					ClientId: l.owner, Address: l.address, Age: duration(now + lockTime - l.until),
 					Queue: &configsyncv1.TopicQueue{Topic: key.topic, QueueId: key.id},

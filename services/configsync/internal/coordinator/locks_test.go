@@ -86,3 +86,13 @@ func TestTwoProcessesWithOneClientID(t *testing.T) {
 		t.Error("a connection that is gone keeps the lock")
 	}
 }
+
+func TestAQueueThatWasGivenUpAfterACrashStaysFreeOverAPlannedChange(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.restart(r.snapshot())
+		r.check(!r.locks("b"), "the crash has left no doubt")
+		r.locks("a", renewal, unlocking)
+		r.handOver(time.Second)
+		r.check(r.locks("b") && !r.locks("a"), "the free queue does not go to the first client that asks")
+	})
+}
