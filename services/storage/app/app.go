@@ -368,7 +368,8 @@ func (a *app) openRole() error {
 		AllowDataLoss: c.AllowDataLoss, StartWait: c.HA.StartWait, RollbackKeep: int64(c.HA.RollbackKeep),
 		MaxFrame: int32(c.HA.FrameSize), FileSize: int64(c.MappedFileSizeCommitLog), MasterAddress: c.Master.Address, Legacy: c.Master.Legacy, LegacyFirst: c.Master.FirstOffset,
 		Failover: c.HA.Failover, FailoverTimeout: c.HA.FailoverTimeout, Priority: c.HA.Priority, FlushTimeout: c.SyncFlushTimeout,
-		ConfigSync: a.configLink.ConfigSync, TLS: c.HA.TLS != tlsOff, Pair: a.pair(),
+		ConfigSync: a.configLink.ConfigSync, AwaitCoordinator: a.configLink.AwaitCoordinator,
+		TLS: c.HA.TLS != tlsOff, Pair: a.pair(),
 		Recovery: mastership.Recovery{Clean: a.recovery.Clean, Lost: a.recovery.Lost, Unfinished: a.recovery.Unfinished},
 		Stopping: func() bool { return a.env.Stopping() || a.log.Err() != nil }, // a failed log ends the process
 		BootID:   a.bootID(), NewID: a.newEpochID,

@@ -337,6 +337,8 @@ type StatusResponse struct {
 	Unfollowed bool `protobuf:"varint,25,opt,name=unfollowed,proto3" json:"unfollowed,omitempty"`
 	// Rights are on, and the node's broker group keeps the accounts of the cluster.
 	KeepsAccounts bool `protobuf:"varint,26,opt,name=keeps_accounts,json=keepsAccounts,proto3" json:"keeps_accounts,omitempty"`
+	// The node leads, but its coordinator has not started, or no peer has copied a snapshot of this coordinator yet.
+	CoordinatorStarting bool `protobuf:"varint,27,opt,name=coordinator_starting,json=coordinatorStarting,proto3" json:"coordinator_starting,omitempty"`
 	// How this process checks its callers.
 	Rights *v1.GuardStatus `protobuf:"bytes,50,opt,name=rights,proto3" json:"rights,omitempty"`
 	// The certificates of this process that expire within 30 days.
@@ -532,6 +534,13 @@ func (x *StatusResponse) GetUnfollowed() bool {
 func (x *StatusResponse) GetKeepsAccounts() bool {
 	if x != nil {
 		return x.KeepsAccounts
+	}
+	return false
+}
+
+func (x *StatusResponse) GetCoordinatorStarting() bool {
+	if x != nil {
+		return x.CoordinatorStarting
 	}
 	return false
 }
@@ -1260,7 +1269,7 @@ const file_tandem_configsync_v1_config_admin_service_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a9\n" +
 	"\vRoundsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xaa\a\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xdd\a\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -1289,7 +1298,8 @@ const file_tandem_configsync_v1_config_admin_service_proto_rawDesc = "" +
 	"\n" +
 	"unfollowed\x18\x19 \x01(\bR\n" +
 	"unfollowed\x12%\n" +
-	"\x0ekeeps_accounts\x18\x1a \x01(\bR\rkeepsAccounts\x124\n" +
+	"\x0ekeeps_accounts\x18\x1a \x01(\bR\rkeepsAccounts\x121\n" +
+	"\x14coordinator_starting\x18\x1b \x01(\bR\x13coordinatorStarting\x124\n" +
 	"\x06rights\x182 \x01(\v2\x1c.tandem.authz.v1.GuardStatusR\x06rights\x12[\n" +
 	"\x15expiring_certificates\x187 \x03(\v2&.tandem.cluster.v1.ExpiringCertificateR\x14expiringCertificates\"\r\n" +
 	"\vSyncRequest\"F\n" +

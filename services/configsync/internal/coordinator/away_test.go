@@ -278,3 +278,16 @@ func TestANodeWithoutASnapshotSendsNone(t *testing.T) {
 		r.must(r.c.FetchSnapshot(req, idleStream{ctx: r.ctx()})) // this stream cannot send
 	})
 }
+
+func TestACoordinatorIsEstablishedWhenAPeerHasItsSnapshot(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.check(r.c.IsEstablished(), "a coordinator without peers waits for one")
+		r.silent = []string{"peer"}
+		r.handOver(0)
+		r.check(!r.c.IsEstablished(), "the coordinator is established although no peer has its snapshot")
+		own := r.c.file.latest()
+		req := &configsyncv1.FetchSnapshotRequest{BrokerName: "b", Format: format, Epoch: own.epoch(), Version: own.version}
+		r.must(r.c.FetchSnapshot(req, idleStream{ctx: r.ctx()}))
+		r.check(r.c.IsEstablished(), "the coordinator is not established although a peer has its snapshot")
+	})
+}

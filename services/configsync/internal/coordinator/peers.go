@@ -111,6 +111,13 @@ func (s *session) awaitEnd(ctx context.Context) {
 	}
 }
 
+// IsEstablished reports whether this node coordinates as the leader, and a peer, if there is one, has a snapshot of
+// that session. Until then the next coordinator could not tell a planned change of the master from a crash.
+func (c *Coordinator) IsEstablished() bool {
+	ld, err := c.leading()
+	return err == nil && (len(c.o.Peers) == 0 || c.copied.Load() > ld.restored)
+}
+
 // awaitCopy gives the peers that follow this node a moment to fetch its last snapshot, as the process may be ending.
 func (c *Coordinator) awaitCopy(ctx context.Context) {
 	if now := time.Now(); now.Sub(time.UnixMilli(c.askedAt.Load())) < fetchSilence {

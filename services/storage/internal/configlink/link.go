@@ -217,6 +217,18 @@ func (l *Link) publish(r Report) {
 	}
 }
 
+// AwaitCoordinator returns when the config sync node has established its coordinator in an epoch of this storage, when
+// it is not going to do so, or when ctx ends.
+func (l *Link) AwaitCoordinator(ctx context.Context, number int64) {
+	for again := l.o.Address != ""; again; again = backoff.Sleep(ctx, probeSoon) {
+		st, err := l.o.Ask(tracing.Untraced(ctx))
+		probe := l.o.judge(Role{Epoch: number}, l.o.Table.State(), st, err).probe
+		if !probe.Able || probe.Serves && !st.GetCoordinatorStarting() {
+			return
+		}
+	}
+}
+
 // Queue returns the queue that a master puts a message into that was held back for queueID. Early in an epoch it waits
 // for the topic table. Without it the message goes to queue 0, which every topic has. It fails when ctx ends.
 func (l *Link) Queue(ctx context.Context, topic string, queueID int32) (int32, error) {

@@ -192,3 +192,26 @@ func TestANewMasterWaitsForTheTable(t *testing.T) {
 		expect("the wait is over", 0, 0)
 	})
 }
+
+func TestOnlyACoordinatorThatIsOnItsWayIsAwaited(t *testing.T) {
+	for name, tc := range map[string]struct {
+		change func(*rig)
+		want   time.Duration
+	}{
+		"it is established":       {func(*rig) {}, 0},
+		"the node is dead":        {func(r *rig) { r.status = nil }, 0},
+		"the node is another's":   {func(r *rig) { r.status.Open, r.status.NodeId = false, 2 }, 0},
+		"the node does not lead":  {func(r *rig) { r.status.Open = false }, time.Second},
+		"it leads an older epoch": {func(r *rig) { r.status.Epoch = 1 }, time.Second},
+		"it is starting":          {func(r *rig) { r.status.CoordinatorStarting = true }, time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r, began := start(t, "c:1", tc.change), time.Now()
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			if r.AwaitCoordinator(ctx, 2); time.Since(began) != tc.want {
+				t.Errorf("%s: waited for %v, want %v", name, time.Since(began), tc.want)
+			}
+		})
+	}
+}

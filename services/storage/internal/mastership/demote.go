@@ -19,6 +19,7 @@ func (m *Manager) Demote(ctx context.Context) (Demoted, error) {
 	if successor := m.handOver(ctx); successor != "" && !m.State().leads {
 		return Demoted{End: m.log.End(), Successor: successor}, nil
 	}
+	m.awaitCoordinator(ctx)
 	held := &holdCall{}
 	if err := m.send(ctx, held); err != nil {
 		return Demoted{}, err

@@ -71,6 +71,9 @@ func (m *Manager) OnDrain(ctx context.Context, r epoch.DrainRequest, send func(e
 	if err := m.checkCaller(r.Cluster, r.BrokerName); err != nil {
 		return err
 	}
+	if !m.State().stopping { // Retire has waited for as long as its deadline allows.
+		m.awaitCoordinator(ctx)
+	}
 	call := &holdCall{request: &r}
 	if err := m.send(ctx, call); err != nil {
 		return err

@@ -12,8 +12,12 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
-// handOverWait is how long a master waits for a successor before it stops or is demoted without one.
-const handOverWait = 5 * time.Second
+const (
+	// handOverWait is how long a master waits for a successor before it stops or is demoted without one.
+	handOverWait = 5 * time.Second
+	// coordinatorWait is for how long after its start an epoch is prolonged for its coordinator.
+	coordinatorWait = 3 * time.Second
+)
 
 // ErrNotTakenOver says that this node does not succeed the caller.
 var ErrNotTakenOver = errdefs.New(errdefs.FailedPrecondition, "NOT_TAKEN_OVER", "this node does not take over").
@@ -45,27 +49,55 @@ func (m *Manager) runRelief(ctx context.Context) {
 
 // handOver returns the address of the slave that has taken over, or "".
 func (m *Manager) handOver(ctx context.Context) string {
-	return m.askSuccessors(ctx, m.findSuccessors(ctx))
+	successors := m.findSuccessors(ctx)
+	if len(successors) > 0 {
+		m.awaitCoordinator(ctx)
+	}
+	return m.askSuccessors(ctx, successors)
 }
 
 // findSuccessors returns the slaves that may take over. In the first moments of an epoch, the slaves may not have
 // connected, and their last heartbeats do not show yet that they follow it, so the master asks them again.
 func (m *Manager) findSuccessors(ctx context.Context) (successors []int) {
+	m.beatUntil(ctx, func(e *epoch.Elector, s epoch.Self) bool {
+		successors = e.Successors(s)
+		young := s.Writable && s.Now.Sub(m.st.changedAt) < 2*e.Interval()
+		return len(successors) > 0 || !young
+	})
+	return successors
+}
+
+// beatUntil sends heartbeats in quick succession until settled returns true, for half a second at most.
+func (m *Manager) beatUntil(ctx context.Context, settled func(*epoch.Elector, epoch.Self) bool) {
 	const polls, pause = 20, 25 * time.Millisecond
 	for range polls {
-		young := false
-		m.consult(func(e *epoch.Elector, s epoch.Self) {
-			successors, young = e.Successors(s), s.Writable && s.Now.Sub(m.st.changedAt) < 2*e.Interval()
-		})
-		if len(successors) > 0 || !young {
-			break
+		done := true // Without ha.failover there are no heartbeats.
+		m.consult(func(e *epoch.Elector, s epoch.Self) { done = settled(e, s) })
+		if done {
+			return
 		}
 		m.beatNow()
 		if !backoff.Sleep(ctx, pause) {
-			break
+			return
 		}
 	}
-	return successors
+}
+
+// awaitCoordinator delays the planned end of a young epoch, while puts go on. After an epoch without a coordinator,
+// the next one has to assume a crash and lost messages, so consumers would go back and wait for their locks. Half of
+// the caller's time is left for the handover.
+func (m *Manager) awaitCoordinator(ctx context.Context) {
+	st := m.State()
+	wait := coordinatorWait - time.Since(st.changedAt)
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(deadline)/2)
+	}
+	if m.o.AwaitCoordinator == nil || !st.Writable || wait <= 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	m.o.AwaitCoordinator(ctx, st.Lineage.Epochs.Last().Number)
 }
 
 // askSuccessors asks one slave after the other to take over, and returns the address of the one that did, or "".
@@ -99,6 +131,11 @@ func (m *Manager) OnTakeOver(ctx context.Context, r epoch.DrainRequest) (int64, 
 	if err := m.checkCaller(r.Cluster, r.BrokerName); err != nil {
 		return 0, err
 	}
+	// In a rolling restart, a peer that the quorum needs may have returned since the last heartbeat.
+	m.beatUntil(ctx, func(e *epoch.Elector, s epoch.Self) bool {
+		_, ok := e.DecideTakeOver(s, r.Epoch)
+		return ok || s.Stopping
+	})
 	if _, ok := m.decideTakeOver(r.Epoch); !ok {
 		return 0, ErrNotTakenOver
 	}

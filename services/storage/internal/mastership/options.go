@@ -2,6 +2,7 @@ package mastership
 
 import (
 	"cmp"
+	"context"
 	"log/slog"
 	"math/rand/v2"
 	"slices"
@@ -81,6 +82,8 @@ type Options struct {
 	Pair *Pair
 	// ConfigSync returns the state of the config sync node beside this one, without waiting; nil: there is none.
 	ConfigSync func() epoch.ConfigSync
+	// AwaitCoordinator waits until that node coordinates consumers in an epoch, or until ctx ends. It may be nil.
+	AwaitCoordinator func(ctx context.Context, epoch int64)
 	// Stopping reports, without waiting, whether the process is about to end; nil: only Retire says so.
 	Stopping func() bool
 

@@ -1,0 +1,63 @@
+package mastership_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+)
+
+func TestAYoungEpochEndsAfterItsCoordinatorHasStarted(t *testing.T) {
+	stop := func(ctx context.Context, c *cluster) { c.nodes[2].m.Retire(ctx) }
+	demote := func(ctx context.Context, c *cluster) { _, _ = c.nodes[2].m.Demote(ctx) }
+	promote := func(ctx context.Context, c *cluster) { _, _ = c.nodes[1].m.Promote(ctx, false) }
+	for name, tc := range map[string]struct {
+		end                    func(context.Context, *cluster)
+		starts, deadline, want time.Duration
+	}{
+		"a stop":                            {stop, time.Second, time.Minute, time.Second},
+		"a demotion":                        {demote, time.Second, time.Minute, time.Second},
+		"a promotion":                       {promote, time.Second, time.Minute, time.Second},
+		"a promotion without a coordinator": {promote, time.Hour, time.Minute, 3 * time.Second},
+		"a short stop without one":          {stop, time.Hour, 2 * time.Second, time.Second},
+	} {
+		bubble(t, func(t *testing.T) {
+			var began time.Time
+			c := electing(t, 3, func(c *cluster) {
+				c.nodes[2].o.AwaitCoordinator = func(ctx context.Context, _ int64) {
+					backoff.Sleep(ctx, tc.starts-time.Since(began))
+					if !c.nodes[2].isWritable() {
+						t.Errorf("%s: puts are refused during the wait", name)
+					}
+				}
+			})
+			if _, err := c.nodes[2].m.Promote(t.Context(), false); err != nil {
+				t.Fatal(err)
+			}
+			began = time.Now()
+			ctx, cancel := context.WithTimeout(t.Context(), tc.deadline)
+			defer cancel()
+			tc.end(ctx, c)
+			if master, took := c.served(), time.Since(began); master == c.nodes[2] || took.Truncate(time.Second) != tc.want {
+				t.Errorf("%s: node %d is master after %v, want another than 2 after %v", name, master.o.NodeID, took, tc.want)
+			}
+		})
+	}
+}
+
+func TestASlaveTakesOverWithAPeerThatHasJustReturned(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := electing(t, 5, func(c *cluster) {
+			for _, n := range c.nodes[2:] {
+				n.o.Priority = 0
+			}
+		})
+		each("234", (*node).kill)(c)
+		wait(timeout + time.Millisecond)
+		each("234", (*node).start)(c)
+		if d, err := c.nodes[0].m.Demote(t.Context()); err != nil || d.Successor != "1" {
+			t.Errorf("node 1 has not taken over: %+v, %v", d, err)
+		}
+	})
+}
