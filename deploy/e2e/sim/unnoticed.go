@@ -72,8 +72,6 @@ func (e *episode) loseSlave(m *world.Machine) {
 	e.awaitSettledClients()
 	lose, away := pick(e.dice, []func(*world.Machine){e.kill, e.power}), 2*classicMoveTime
 	if e.dice.IntN(3) == 0 {
-		// An isolated proxy spares only the Go producers that it knows, and these ask one name server in each round.
-		time.Sleep(time.Duration(len(e.world.Proxies)) * classicMoveTime)
 		lose, away = e.isolate, oldRouteLife-unnoticedPause
 	}
 	g, began := e.world.Groups[0], time.Now()

@@ -49,6 +49,11 @@ func (s *Server) HandOver(addresses map[string]string) { s.successor.Store(&addr
 
 // destination returns the proxy at which the client is to reach a broker group.
 func (c *conn) destination(v *placement.View, b *broker) placement.Choice {
+	return v.Choose(c.placementClient(b), b.Name, c.address(b))
+}
+
+// placementClient returns what the choice of a proxy needs to know of the client.
+func (c *conn) placementClient(b *broker) placement.Client {
 	_, secured := c.nc.(*tls.Conn)
 	remote := c.nc.RemoteAddr()
 	client := placement.Client{
@@ -61,7 +66,7 @@ func (c *conn) destination(v *placement.View, b *broker) placement.Choice {
 	c.mu.Lock()
 	client.VIP = c.vip || c.routing.vip
 	c.mu.Unlock()
-	return v.Choose(client, b.Name, c.address(b))
+	return client
 }
 
 // routeAddress returns the address that a route names for a broker group.
@@ -70,7 +75,11 @@ func (r *request) routeAddress(ctx context.Context, b *broker) string {
 	c.mu.Lock()
 	c.routing.vip = r.usesVIPChannel()
 	c.mu.Unlock()
-	chosen := c.destination(c.s.o.View(ctx), b)
+	view := c.s.o.View(ctx)
+	chosen := c.destination(view, b)
+	if master, found := view.SilentMaster(c.placementClient(b), b.Name); found && c.goRoutes.prefersMaster() {
+		chosen = master
+	}
 	if other := c.s.successor.Load(); chosen.Other == "" && other != nil && (*other)[b.Name] != "" {
 		return (*other)[b.Name]
 	}

@@ -33,7 +33,7 @@ func (s *Server) route(ctx context.Context, r *request) (answer, error) {
 	if r.usesVIPChannel() && s.o.OldClient != nil {
 		s.o.OldClient()
 	}
-	if r.fromGo() && r.conn.goRoutes.withholds(name, s.isolationNow()) {
+	if r.fromGo() && r.conn.goRoutes.withholds(name, r.Opaque, s.isolationNow()) {
 		return answer{}, r.conn.outwaitGoClient()
 	}
 	if r.staysWithNameServer() && r.conn.withholdFromJava(name, s.isolationNow()) {

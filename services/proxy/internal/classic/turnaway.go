@@ -53,6 +53,9 @@ const (
 	skippedRound = 55 * time.Second
 	// fullTurn is the time within which a client with other name servers shows such a pause, and then shows it again.
 	fullTurn = 2 * time.Minute
+	// startRequests is more requests than a starting process makes until it has tried each name server once. A process
+	// numbers all its requests with one counter.
+	startRequests = 8
 )
 
 var errRouteWithheld = errors.Join(errQuiet, errors.New("this proxy reaches too few nodes to know the route"))
@@ -83,16 +86,20 @@ func (s *Server) isolationNow() isolation {
 type goRoutes struct {
 	mu                          sync.Mutex
 	predatesIsolation, consumes bool
+	// cameRunning says that the first request came early in the present isolation, from a process that was at work.
+	cameRunning bool
 	// These are the times of the first and the last request since the proxy is alone, and of the last skipped round.
 	first, last, skipped time.Time
 }
 
 // withholds notes a request, and reports whether the client is better off without this proxy's route.
-func (g *goRoutes) withholds(topic string, now isolation) bool {
+func (g *goRoutes) withholds(topic string, number int32, now isolation) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.consumes = g.consumes || isRetry(topic)
 	g.predatesIsolation = g.predatesIsolation || !now.recent
+	isStarting := 0 <= number && number < startRequests
+	g.cameRunning = now.recent && (g.cameRunning || g.last.IsZero() && !isStarting)
 	switch {
 	case !now.alone:
 		g.first, g.skipped = time.Time{}, time.Time{}
@@ -109,6 +116,14 @@ func (g *goRoutes) withholds(topic string, now isolation) bool {
 // server which this proxy does not. It needs the lock.
 func (g *goRoutes) hasBetterRoute(now isolation) bool {
 	return now.recent && g.predatesIsolation && !g.consumes || now.at.Sub(g.skipped) < fullTurn
+}
+
+// prefersMaster reports whether the route is to name a silent master, as RocketMQ's name server would. The client is
+// probably a producer that asks here in its turn. It is not refused, because its process may be starting a consumer.
+func (g *goRoutes) prefersMaster() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.cameRunning && !g.consumes
 }
 
 // isWorthKeeping reports whether the connection shows, or may soon show, that its client has a better route.

@@ -30,12 +30,33 @@ func TestWhichGoClientsGetTheRouteOfAnIsolatedProxy(t *testing.T) {
 			if second > 0 && second%30 == 15 && !g.isWorthKeeping(now) {
 				g = &goRoutes{}
 			}
-			if slices.Contains(tc.asks, second) && !g.withholds(tc.topic, now) {
+			if slices.Contains(tc.asks, second) && !g.withholds(tc.topic, 1, now) {
 				served = append(served, second)
 			}
 		}
 		if !slices.Equal(served, tc.served) {
 			t.Errorf("%s gets a route at %v, want %v", name, served, tc.served)
+		}
+	}
+}
+
+func TestWhichGoClientsAreSentToASilentMaster(t *testing.T) {
+	early, late := isolation{time.Now(), true, true}, isolation{time.Now(), false, true}
+	for name, tc := range map[string]struct {
+		firstNumber int32
+		secondTopic string
+		then        isolation
+		want        bool
+	}{
+		"a producer in its turn":       {500, "refunds", early, true},
+		"a producer after two minutes": {500, "orders", late, false},
+		"a push consumer":              {500, "%RETRY%billing", early, false},
+		"a process that starts":        {3, "refunds", early, false},
+	} {
+		var g goRoutes
+		withheld := g.withholds("orders", tc.firstNumber, early) || g.withholds(tc.secondTopic, 600, tc.then)
+		if withheld || g.prefersMaster() != tc.want {
+			t.Errorf("%s: withheld %t, sent to the master %t", name, withheld, g.prefersMaster())
 		}
 	}
 }

@@ -51,6 +51,22 @@ func (v *View) Choose(c Client, broker, own string) Choice {
 	return best
 }
 
+// SilentMaster returns the node that was the master of a broker group when all other proxies fell silent, if there is
+// one that the client may be sent to.
+func (v *View) SilentMaster(c Client, broker string) (_ Choice, found bool) {
+	var last *proxy
+	for _, p := range v.silent {
+		if p.isMasterOf(broker) && (last == nil || p.GetAge().AsDuration() < last.GetAge().AsDuration()) {
+			last = p
+		}
+	}
+	if last == nil {
+		return Choice{}, false
+	}
+	addr := v.address(last, c, broker)
+	return Choice{Address: addr, Other: ID(last.Proxy)}, addr != ""
+}
+
 // rank orders the proxies for a client. A proxy with other settings might refuse what this one serves, so it gets the
 // client only if this one leaves.
 func (v *View) rank(p *proxy, c Client, broker, addr string) []uint64 {

@@ -186,3 +186,31 @@ func TestWhatHoldsAStoppingProxy(t *testing.T) {
 		t.Error("the master is held without a successor")
 	}
 }
+
+func TestWhenASilentMasterIsKnown(t *testing.T) {
+	for name, tc := range map[string]struct {
+		change func(*scene)
+		want   string
+	}{
+		"all others are silent":  {func(*scene) {}, "10.0.0.2:8081"},
+		"another node reports":   {func(s *scene) { silence(0, s.third) }, ""},
+		"the master has stopped": {func(s *scene) { s.master.Stopped = true }, ""},
+		"a load balancer":        {func(s *scene) { s.advertise("mq:8081", "mq:8081", "mq:8081") }, ""},
+		"local routes": {func(s *scene) {
+			s.self.Classic.Routes = clusterv1.ClassicRoutes_CLASSIC_ROUTES_LOCAL
+		}, ""},
+		"a later master": {func(s *scene) {
+			s.third = inBroker(3, true)
+			silence(30*time.Second, s.third)
+		}, "10.0.0.3:8081"},
+	} {
+		s := &scene{self: inBroker(1, false), master: inBroker(2, true), third: inBroker(3, false)}
+		s.at("10.0.0.1:8081")
+		silence(time.Minute, s.master, s.third)
+		tc.change(s)
+		got, found := NewView(s.self, []*report{s.master, s.third}).SilentMaster(s.Client, "a")
+		if got.Address != tc.want || found != (tc.want != "") {
+			t.Errorf("%s: got %+v and %t, want %q", name, got, found, tc.want)
+		}
+	}
+}

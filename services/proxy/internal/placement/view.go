@@ -21,6 +21,8 @@ type View struct {
 	self *proxy
 	// others are the proxies to which this one may send clients, if the clients can reach them.
 	others []*proxy
+	// silent are the proxies that took clients until they fell silent. It is empty while any other proxy reports.
+	silent []*proxy
 	// awaitsOther says that there are none, but that a proxy is not ready and may be so in a moment.
 	awaitsOther bool
 }
@@ -52,15 +54,20 @@ func Shares(p *clusterv1.Proxy) bool {
 func NewView(own *clusterv1.Proxy, others []*clusterv1.Proxy) *View {
 	all := append(slices.Clip(others), own)
 	v := &View{self: parse(own, own, all)}
-	limit := SilenceLimit
-	if !slices.ContainsFunc(others, isReporting) && !own.GetDraining() && mayBeIsolated(own) {
+	limit, hearsNone := SilenceLimit, !slices.ContainsFunc(others, isReporting)
+	if hearsNone && !own.GetDraining() && mayBeIsolated(own) {
 		limit = isolationTime
 	}
 	for _, p := range others {
-		if Shares(own) && Shares(p) && takesClients(p) && p.GetAge().AsDuration() < limit && isAlike(p, own) {
-			if other := parse(p, own, all); !other.standby {
-				v.others = append(v.others, other)
-			}
+		if !Shares(own) || !Shares(p) || !takesClients(p) || !isAlike(p, own) {
+			continue
+		}
+		other := parse(p, own, all)
+		if !other.standby && p.GetAge().AsDuration() < limit {
+			v.others = append(v.others, other)
+		}
+		if hearsNone {
+			v.silent = append(v.silent, other)
 		}
 	}
 	v.awaitsOther = Shares(own) && len(v.others) == 0 && slices.ContainsFunc(others, func(p *clusterv1.Proxy) bool {
