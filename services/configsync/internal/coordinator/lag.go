@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"context"
 	"encoding/binary"
 	"log/slog"
 	"math"
@@ -12,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/position"
 )
 
 // groupQueue names a group's place in a queue of a stored topic.
@@ -77,6 +79,37 @@ func (l *losses) count(
 	l.put(at, loss{x.resetEpoch, max(begin, x.upTo), x.count + n})
 	l.unlogged[[2]string{at.group, at.topic}] += n
 	return x.count + n, true
+}
+
+// noteTakeUp notes where a push consumer begins in a queue in which its group has no offset. If that consumer is lost
+// before its first commit, nothing else shows which of the removed messages the group was meant to get.
+func (s *session) noteTakeUp(ctx context.Context, q groupQueue, at entry.QueueOffset, claim position.Claim) {
+	if at.Offset != entry.NoOffset || claim.Kind != position.Push || claim.Broadcaster != "" ||
+		!s.server.knowsRetention() || s.losses.isCounted(q, at) {
+		return
+	}
+	firsts, err := s.starts(ctx, q.topic, earliest)
+	if err != nil { // The consumer reads all the same, and its first commit takes the note's place.
+		return
+	}
+	s.losses.mu.Lock()
+	defer s.losses.mu.Unlock()
+	if _, known := s.losses.all[q]; !known {
+		s.losses.put(q, loss{resetEpoch: at.Resets, upTo: min(max(claim.Unfinished, firsts[q.id]), maxCounted)})
+		s.dirty.Store(true)
+	}
+}
+
+// isCounted reports whether it is known from where on a group is meant to get the messages of a queue. It drops the
+// note of noteTakeUp once the group has an offset.
+func (l *losses) isCounted(q groupQueue, at entry.QueueOffset) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	x, known := l.all[q]
+	if known && x.count == 0 && at.Offset != entry.NoOffset {
+		l.remove(q)
+	}
+	return known || at.Offset != entry.NoOffset
 }
 
 // clearLosses drops the counts of a group in the queues that a reset has moved. A higher reset epoch alone clears no
@@ -149,7 +182,11 @@ func (c *Coordinator) Account(group, topic string, at entry.QueueOffset, b stora
 			return q.Unfinished(max(b.Min, at.Offset), b.Max), removed
 		}
 	}
-	return lag, s.countRemoved(groupQueue{group, topic, at.Queue}, at.Resets, begin, unfinished)
+	q := groupQueue{group, topic, at.Queue}
+	if s.losses.isCounted(q, at) {
+		begin = b.Min
+	}
+	return lag, s.countRemoved(q, at.Resets, begin, unfinished)
 }
 
 // passGap counts as removed the offsets in a gap of the archive that a puller's group has not committed.

@@ -238,3 +238,5 @@ func TestTheSnapshotOfAStandInHidesNothingOfTheNextLife(t *testing.T) {
 		m.expectNextLife()
 	})
 }
+
+func (*mortal) Bounds(context.Context, string, int32) storage.Bounds { return storage.Bounds{} }

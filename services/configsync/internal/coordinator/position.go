@@ -54,6 +54,9 @@ func (c *Coordinator) QueryPosition(
 	switch {
 	case claim != nil:
 		err = s.judge(ctx, q, group, position.ClaimOf(claim), resp)
+		if err == nil && resp.GetVerdict() == position.Stay.Proto() {
+			s.noteTakeUp(ctx, q, at, position.ClaimOf(claim))
+		}
 	case resp.Offset == nil:
 		err = s.findStart(ctx, q, started, resp)
 	}

@@ -228,3 +228,17 @@ type idleStream struct {
 }
 
 func (s idleStream) Context() context.Context { return s.ctx }
+
+func TestRemovalsCountBeforeAPushConsumersFirstCommit(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 10)
+		removed := func(offset, first int64) int64 {
+			_, n := r.c.Account("G", "T", entry.QueueOffset{Offset: offset}, storage.Bounds{Min: first, Max: 10})
+			return n
+		}
+		r.check(removed(entry.NoOffset, 2) == 0, "a queue that no consumer has taken up has a loss")
+		r.verdict(stay, &claim{Kind: pushKind, Committed: 2, Next: 2})
+		r.check(removed(entry.NoOffset, 6) == 4, "the messages from 2 to 6 are not counted")
+		r.check(removed(8, 7) == 4, "a commit has changed the count")
+	})
+}

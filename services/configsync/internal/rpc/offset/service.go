@@ -210,7 +210,11 @@ func (s *Service) check(ctx context.Context, o *configsyncv1.ConsumerOffset) (ta
 			return c, err
 		}
 		// This commit may pass over messages that retention has removed, and then nothing else would show them.
-		if at, ok := s.tables.Offset(c.Topic, c.Group, c.Queue); ok && at.Offset < c.Offset {
+		at, ok := s.tables.Offset(c.Topic, c.Group, c.Queue)
+		if !ok {
+			at = entry.QueueOffset{Queue: c.Queue, Offset: entry.NoOffset}
+		}
+		if max(at.Offset, 0) < c.Offset {
 			if b := s.queues.Bounds(ctx, c.Topic, c.Queue); at.Offset < b.Min {
 				s.Coordinator.Account(c.Group, c.Topic, at, b)
 			}
