@@ -126,7 +126,7 @@ func (d *delivery) try(ctx context.Context) (*Try, error) {
 	t := &Try{sender: done, addr: l.addr}
 	t.prepare(ctx, &d.put)
 	if len(l.add([]*Try{t})) == 0 {
-		<-done
+		l.await(ctx, done)
 	} else if _, t.err = l.closure(); t.err == nil {
 		t.err = errNotQueued
 	}

@@ -16,8 +16,9 @@ import (
 const (
 	// groupBytes bounds a group of several sends, so that its bytes stay in the CPU's cache.
 	groupBytes = 256 << 10
-	// sweepEvery is how often a link looks for tries whose context has ended. That spares each try a timer.
-	sweepEvery = 20 * time.Millisecond
+	// One timer of a link looks for tries whose context has ended. It runs sweepDelay after a deadline, so that tries
+	// share a sweep, and at least every sweepEvery, for those that were cancelled.
+	sweepDelay, sweepEvery = 5 * time.Millisecond, 250 * time.Millisecond
 )
 
 var errWrongAnswer = errdefs.New(errdefs.Internal, "SEND_ANSWER_MALFORMED", "the storage's answer is malformed").
@@ -34,8 +35,9 @@ type link struct {
 	last     uint64 // is the number of the last try.
 	queue    []*Try
 	sent     map[uint64]*Try
-	sweeping bool
-	closed   error // says why it takes no more tries.
+	sweeper  *time.Timer
+	sweepFor time.Time // is the deadline for which the sweeper is set, or zero.
+	closed   error     // says why it takes no more tries.
 	closedAt time.Time
 }
 
@@ -64,10 +66,7 @@ func (l *link) add(tries []*Try) (others []*Try) {
 		l.last++
 		t.queuedAt(l.addr, l.last, after)
 		l.queue = append(l.queue, t)
-	}
-	if !l.sweeping {
-		l.sweeping = true
-		time.AfterFunc(sweepEvery, l.sweep)
+		l.sweepAfter(t.send.Deadline)
 	}
 	l.nudge()
 	return others
@@ -148,22 +147,50 @@ func (l *link) answer(outcomes []sendgroup.Outcome) {
 	report(ended)
 }
 
+// sweepAfter sees that a sweep follows a deadline. It needs the lock.
+func (l *link) sweepAfter(deadline time.Time) {
+	if !l.sweepFor.IsZero() && !deadline.Before(l.sweepFor) {
+		return
+	}
+	now := time.Now()
+	if !l.sweepFor.IsZero() && !l.sweepFor.After(now) { // The sweep is about to run, and must not be put off.
+		return
+	}
+	wait := min(max(deadline.Sub(now), 0), sweepEvery)
+	if l.sweepFor = now.Add(wait); l.sweeper == nil {
+		l.sweeper = time.AfterFunc(wait+sweepDelay, l.sweep)
+	} else {
+		l.sweeper.Reset(wait + sweepDelay)
+	}
+}
+
+// await returns when the only try of a waiter has ended.
+func (l *link) await(ctx context.Context, done waiter) {
+	select {
+	case <-done:
+	case <-ctx.Done():
+		l.mu.Lock()
+		l.sweepAfter(time.Now())
+		l.mu.Unlock()
+		<-done
+	}
+}
+
 // sweep ends the tries that have expired.
 func (l *link) sweep() {
 	var ended []*Try
 	expires := func(t *Try) bool {
 		if !t.expire() {
+			l.sweepAfter(t.send.Deadline)
 			return false
 		}
 		ended = append(ended, t)
 		return true
 	}
 	l.mu.Lock()
+	l.sweepFor = time.Time{}
 	maps.DeleteFunc(l.sent, func(_ uint64, t *Try) bool { return expires(t) })
 	l.queue = slices.DeleteFunc(l.queue, expires)
-	if l.sweeping = len(l.sent)+len(l.queue) > 0; l.sweeping {
-		time.AfterFunc(sweepEvery, l.sweep)
-	}
 	l.mu.Unlock()
 	report(ended)
 }
