@@ -49,6 +49,9 @@ type seenRecord struct {
 	destroyedAt []string
 	// forfeited says that the manual lets the record be lost.
 	forfeited bool
+	// forfeitedAt is when that was noted. lacked has the earlier such times, until another promotion brought it back.
+	forfeitedAt time.Time
+	lacked      []period
 	// kept says that the master had it at the end of an episode, and that it was not forfeited since.
 	kept bool
 }

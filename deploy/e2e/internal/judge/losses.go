@@ -26,11 +26,22 @@ func (h *History) Prevail(broker, winner string, after time.Time) {
 		}
 	}
 	for r := range had.log() {
-		r.forfeited = false
+		r.regain()
 	}
 }
 
-func (r *seenRecord) forfeit() { r.forfeited, r.kept = true, false }
+func (r *seenRecord) forfeit() {
+	if !r.forfeited {
+		r.forfeitedAt = time.Now()
+	}
+	r.forfeited, r.kept = true, false
+}
+
+func (r *seenRecord) regain() {
+	if r.forfeited {
+		r.forfeited, r.lacked = false, append(r.lacked, period{r.forfeitedAt, time.Now()})
+	}
+}
 
 // Destruction is a fault that has taken records from the disk of a node.
 type Destruction struct {
@@ -73,7 +84,8 @@ func (h *History) Settle(broker, master string) {
 	}
 	l.winner, l.truncated, l.settled = "", nil, time.Now()
 	for r := range l.ends[master].log() {
-		r.forfeited, r.kept, r.destroyedAt = false, true, nil
+		r.regain()
+		r.kept, r.destroyedAt = true, nil
 	}
 }
 
@@ -91,6 +103,12 @@ func (m *message) mayBeLost() bool {
 // lostRetry reports whether a retry or a dead letter of the message is forfeited.
 func (m *message) lostRetry() bool {
 	return slices.ContainsFunc(m.records, func(r *seenRecord) bool { return r.forfeited && r.Retry })
+}
+
+// lackedRetryAt reports whether the prevailing log lacked a retry or a dead letter of the message at a time, although
+// a later promotion has brought that record back.
+func (m *message) lackedRetryAt(t time.Time) bool {
+	return slices.ContainsFunc(m.records, func(r *seenRecord) bool { return r.Retry && period{t, t}.meetsAny(r.lacked) })
 }
 
 // removalSpread is within what all nodes have removed a file. A message that lasts longer is served by the archive.

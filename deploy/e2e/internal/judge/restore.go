@@ -27,6 +27,7 @@ type Restore struct {
 // restoreSkip is a message that a restored group would not get, unless the rest of the run excuses that.
 type restoreSkip struct {
 	*message
+	tables  time.Time
 	finding Finding
 }
 
@@ -153,7 +154,7 @@ func (h *History) wrongOffsets(r Restore, name string) (all []Finding) {
 				}
 				// The time of the tables is rounded down to a millisecond.
 				if first := m.consumed(); first.IsZero() || first.Sub(r.Tables) > time.Millisecond {
-					h.restoreSkips = append(h.restoreSkips, restoreSkip{m, Findingf(RestoreSkips,
+					h.restoreSkips = append(h.restoreSkips, restoreSkip{m, r.Tables, Findingf(RestoreSkips,
 						"%s has %s at %v, past %s at %d, which it had not consumed", name, group, at, m.ID, e.offset)})
 				}
 			}
@@ -172,7 +173,7 @@ func (h *History) LackedByRestores() (all []Finding) {
 		}
 	}
 	for _, s := range h.restoreSkips {
-		if !s.lostRetry() && !h.passedByReset(s.message) && !h.deletedWithTopic(s.message) {
+		if !s.lostRetry() && !s.lackedRetryAt(s.tables) && !h.passedByReset(s.message) && !h.deletedWithTopic(s.message) {
 			all = append(all, s.finding)
 		}
 	}

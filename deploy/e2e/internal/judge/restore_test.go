@@ -88,3 +88,25 @@ func TestRestores(t *testing.T) {
 		})
 	}
 }
+
+func TestARestoreMayLackARetryOnlyWhileTheWinnerDid(t *testing.T) {
+	for _, winner := range []string{"a0", "a1"} {
+		testkit.Bubble(t, func(t *testing.T) {
+			h, r := restoredLog()
+			retry := Record{Offset: 400, Sum: 5, Stored: time.Now(), ID: "m2", Topic: "retries", Retry: true}
+			h.SeeLog("a", "a1", 0, append(slices.Clone(r.Records), retry))
+			for _, node := range []string{"a0", "a1"} {
+				h.Prevail("a", node, time.Now())
+				time.Sleep(time.Second)
+				if node == winner {
+					r.Tables = time.Now()
+				}
+				time.Sleep(time.Second)
+			}
+			r.Offsets["t"][0].Offset = 3
+			if found := append(h.CheckRestore(r, r), h.LackedByRestores()...); (len(found) == 0) != (winner == "a0") {
+				t.Errorf("with the tables of %s: %v", winner, found)
+			}
+		})
+	}
+}
