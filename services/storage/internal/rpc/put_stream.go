@@ -273,7 +273,7 @@ func (r *putReader) begin(
 	chain := g.chain[:0]
 	for i, m := range ms {
 		p := &g.puts[i]
-		p.Context, p.Wait, p.Messages, p.After = ctx, w, g.messages[i:i+1], last
+		*p = store.Put{Context: ctx, Wait: w, Messages: g.messages[i : i+1], After: last}
 		if p.Err = r.convert(m, p); p.Err == nil {
 			chain, last = append(chain, p), p
 		} else if _, err := refusalOf(p.Err); err != nil {
