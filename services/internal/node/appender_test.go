@@ -88,7 +88,7 @@ func (s *sessionStorage) OpenSession(_ context.Context, answer func([]sendgroup.
 }
 
 func (s *sessionStorage) Append(group []*sendgroup.Send) {
-	time.Sleep(time.Millisecond) //nolint:forbidigo // This simulated time stands for the network.
+	time.Sleep(time.Millisecond) //nolint:forbidigo // This delay stands for the network.
 	for _, send := range group {
 		s.sends = append(s.sends, *send)
 		o := sendgroup.Outcome{Number: send.Number, Err: sendgroup.ErrNotNext}

@@ -16,6 +16,9 @@ import (
 const (
 	// groupBytes bounds a group of several sends, so that its bytes stay in the CPU's cache.
 	groupBytes = 256 << 10
+	// enoughSends is a group that is taken at once. A link that always yielded would get one group done for each round
+	// of thousands of readers, and fall behind them.
+	enoughSends = 64
 	// One timer of a link looks for tries whose context has ended. It runs sweepDelay after a deadline, so that tries
 	// share a sweep, and at least every sweepEvery, for those that were cancelled.
 	sweepDelay, sweepEvery = 5 * time.Millisecond, 250 * time.Millisecond
@@ -85,12 +88,12 @@ func (l *link) eachGroup(carry func(group []*sendgroup.Send, size int) error) er
 	for {
 		<-l.wake
 		l.mu.Lock()
-		closed, busy := l.closed, len(l.sent) > 0 || len(group) > 1
+		closed, busy, few := l.closed, len(l.sent) > 0 || len(group) > 1, len(l.queue) < enoughSends
 		l.mu.Unlock()
 		if closed != nil {
 			return closed
 		}
-		if busy { // The readers of other connections that are ready to run add their sends first.
+		if busy && few { // The readers of other connections that are ready to run add their sends first.
 			runtime.Gosched()
 		}
 		var size int

@@ -175,10 +175,12 @@ func (b *broker) leaveQueue(began time.Time, stored bool) {
 	q.storedAt.Store(now)
 }
 
-// queueIsFull reports whether many sends wait, and one that was stored a moment ago has waited long.
+// queueIsFull reports whether many sends wait although some were stored a moment ago, and either one of those has
+// waited long, or they hold the memory that pulls and heartbeats need.
 func (b *broker) queueIsFull() bool {
 	q, long := &b.sends, b.s.longWait()
-	return q.length.Load() > leastUnderWay && time.Now().UnixNano()-q.storedAt.Load() <= long && q.took.Load() > long
+	return q.length.Load() > leastUnderWay && time.Now().UnixNano()-q.storedAt.Load() <= long &&
+		(q.took.Load() > long || q.length.Load()*requestCost > b.s.o.MaxMemory/2)
 }
 
 // meetsFullQueue reports whether a send is for a broker group whose queue is full.

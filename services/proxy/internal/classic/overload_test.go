@@ -144,3 +144,14 @@ func TestSendsAreRefusedWhileManyWaitLongForTheirStorage(t *testing.T) {
 		})
 	}
 }
+
+func TestSendsThatPileUpLeaveMemoryToPulls(t *testing.T) {
+	const fitting = 4 * leastUnderWay
+	b := &broker{s: &Server{o: Options{SendTimeout: time.Hour, MaxMemory: fitting * requestCost}}}
+	b.sends.storedAt.Store(time.Now().UnixNano())
+	for length, want := range map[int64]bool{fitting / 2: false, fitting/2 + 1: true} {
+		if b.sends.length.Store(length); b.queueIsFull() != want {
+			t.Errorf("with %d sends the queue is full: %v", length, !want)
+		}
+	}
+}
