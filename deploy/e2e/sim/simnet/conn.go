@@ -70,7 +70,12 @@ func (c *conn) reset(at time.Time) {
 	c.arm()
 }
 
-func (c *conn) isReset() bool { return passed(c.resetAt) && c.receives() }
+// isReset lets no reset overtake earlier segments. After a failed write, gRPC spins until its read has failed too, and
+// the simulated clock would stand still.
+func (c *conn) isReset() bool {
+	underWay := func(s segment) bool { return !passed(s.arrives) }
+	return passed(c.resetAt) && c.receives() && !slices.ContainsFunc(c.in, underWay)
+}
 
 func (c *conn) fail(op string, err error) error {
 	return &net.OpError{Op: op, Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: err}

@@ -158,3 +158,20 @@ func TestOnlyHostsOfTheNetAreReached(t *testing.T) {
 		}
 	})
 }
+
+func TestAWriteFailsOnlyWhenAReadNoLongerWaits(t *testing.T) {
+	withPair(t, func(p pair) {
+		heal := p.server.host.Slow(p.client.host, 24*time.Hour)
+		for range 10 {
+			p.write(p.accepted, "x")
+		}
+		p.want(p.accepted.Close(), nil)
+		heal()
+		p.write(p.dialed, "this draws a reset")
+		time.Sleep(time.Second)
+		p.write(p.dialed, "the reset is behind the bytes")
+		p.read(p.dialed, 48*time.Hour, "xxxxxxxxxx", nil)
+		_, err := p.dialed.Write([]byte("late"))
+		p.want(err, syscall.EPIPE)
+	})
+}
