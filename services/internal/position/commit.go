@@ -14,11 +14,22 @@ type commits struct {
 	// mayBeStale says that the consumer has been sent elsewhere on this connection, so commits from its old place may
 	// still come. Nothing shows when the last of them has come, so it stays set.
 	mayBeStale bool
-	seen       bool // a commit has counted, even if it was dropped since
+	// A rewind has taken the consumer from rewoundFrom back to rewoundTo. A push consumer never lowers its offset, so
+	// its commits in between may stem from the lost log, even when it has been given those offsets again.
+	rewoundTo, rewoundFrom int64
+	seen                   bool // a commit has counted, even if it was dropped since
 }
 
 // restart drops the pending commit, because the consumer is given an offset to go on from.
 func (c *commits) restart(stated int64) { c.pending, c.lowers, c.stated = NoOffset, false, stated }
+
+// noteRewind widens the range of the offsets that may stem from a lost log.
+func (c *commits) noteRewind(from, to int64) {
+	if c.rewoundFrom > 0 {
+		to = min(to, c.rewoundTo)
+	}
+	c.rewoundTo, c.rewoundFrom = to, max(from, c.rewoundFrom)
+}
 
 // NoteCommit notes a commit that comes as a request of its own (request 15), and reports whether it counts.
 func (p *Position) NoteCommit(from Client, offset int64, now time.Time) bool {
@@ -53,7 +64,8 @@ func (p *Position) NoteCommitInPull(offset int64) bool {
 // isFromOldPlace reports whether a commit belongs to the place that an order has sent the consumer away from. When the
 // consumer has followed the order, such a commit shows itself by passing messages that it has not been given since.
 func (p *Position) isFromOldPlace(offset int64) bool {
-	return p.hasOrder() || p.commits.mayBeStale && offset > p.place.next
+	rewound := p.client.Kind == Push && p.commits.rewoundTo < offset && offset <= p.commits.rewoundFrom
+	return p.hasOrder() || rewound || p.commits.mayBeStale && offset > p.place.next
 }
 
 // showsSeekBackwards reports whether a commit for NoteCommit may lower the group's offset. Clients only raise their

@@ -122,7 +122,8 @@
 // # A rewind
 //
 // A consumer that broadcasts, or whose group has no offset, cannot return to the group's offset. If it has missed the
-// truncation and has read beyond 20, the verdict is Rewind: it keeps what it holds, and reads on at 20.
+// truncation and has read beyond 20, the verdict is Rewind: it keeps what it holds, and reads on at 20. A push
+// consumer keeps its offset too, so its commits from 21 to 70 are ignored on that connection.
 //
 // The coordinator remembers the last truncations as a [Chain]. For each broadcasting consumer and queue it also
 // remembers, by the client id, in which history it has last accepted the position ([Reader]). So it knows what such a

@@ -121,6 +121,11 @@ func (p *Position) arrive(offset int64, basis Basis) {
 	if p.hasOrder() {
 		p.commits.mayBeStale, p.origin.start = true, nil
 	}
+	if p.offer.kind == rewindOrder {
+		p.commits.noteRewind(p.place.next, offset)
+	} else { // The consumer has dropped its old offset.
+		p.commits.rewoundFrom = 0
+	}
 	p.place.unfinished, p.place.sentTo, p.origin.basis = offset, 0, basis
 	if p.presence.absence != NotAbsent && p.commits.pending > offset { // it may count in another log
 		p.DropCommit()

@@ -147,3 +147,20 @@ func TestAConsumerThatReturnsFromAnotherProxyOfTheSameMasterStays(t *testing.T) 
 	}
 	expect(t, position.Accepted, s, &here)
 }
+
+// The client's offset only grows, so after a rewind it goes on committing the offset of the lost log.
+func TestARewoundPushConsumerDoesNotCommitItsOldOffset(t *testing.T) {
+	p := acceptedAt(t, push, 6)
+	p.Doubt()
+	_, ticket := p.Claim()
+	p.TakeAnswer(position.Answer{Verdict: position.Rewind, RewindTo: 1, Offset: position.NoOffset}, ticket)
+	p.NotePull(push, p.DeliverOrder(start), position.Lookup{}, start)
+	expect(t, position.Accepted, groupAt(position.NoOffset, 0), p)
+	p.NoteRead(8)
+	if p.NoteCommit(push, 6, start) || p.NoteCommitInPull(6) {
+		t.Error("the old offset passes messages of the new log that may be unfinished")
+	}
+	if !p.NoteCommit(push, 7, start) {
+		t.Error("an offset of the new log does not count")
+	}
+}
