@@ -82,3 +82,20 @@ func TestTheLargestReplyReachesAClientAtAnotherProxy(t *testing.T) {
 		t.Errorf("the reply has %d bytes", len(pushed.body))
 	}
 }
+
+// After a reset, a client gives a queue up by a one-way unlock, and locks it again at once.
+func TestALockDoesNotOvertakeTheUnlockBeforeIt(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "NORMAL")
+	a, b := r.classic().join("TAG", "*"), r.classic().join("TAG", "*")
+	a.awaitMembers(a.id, b.id)
+	for round := range 10 {
+		a.put("x")
+		a.begin(15, fields{"commitOffset": fmt.Sprint(round + 1)}, "") // The unlock waits for this commit.
+		unlocked := a.begin(42, nil, a.lockBody())
+		locked := a.begin(41, nil, a.lockBody())
+		if unlocked().Code == 0 && locked().Code == 0 && b.locks() {
+			t.Fatalf("both members have the lock in round %d", round)
+		}
+	}
+}

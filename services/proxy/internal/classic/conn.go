@@ -57,6 +57,7 @@ type conn struct {
 	source  source       // of the reader
 	group   sendGroup    // of the reader
 	lane    uint32       // see node.Put
+	unlocks []*unlocking // of the reader; their requests share the list, so no entry is ever changed
 	backlog backlog
 	peer    *access.Peer
 	reads   chan struct{}
@@ -259,6 +260,9 @@ func (c *conn) next(in *bufio.Reader) error {
 		c.startPull(k, r, cost)
 		return nil
 	}
+	if r.Code == lockQueues || r.Code == unlockQueues {
+		c.orderLocks(r)
+	}
 	r.byTool = r.commitsForTool()
 	if k.inOrder && !r.byTool || k.handle == nil || r.refused != nil {
 		if c.work(k, r, cost) {
@@ -290,6 +294,7 @@ func (c *conn) work(k *kind, r *request, cost int) (mustWrite bool) {
 
 // release gives back what a request has held beside its frame.
 func (r *request) release() {
+	r.locks.end()
 	release(r.buffer)
 	if r.decoded > 0 {
 		r.conn.take(-r.decoded)

@@ -70,15 +70,18 @@ func (s *Server) changeLocks(ctx context.Context, r *request, unlock bool) ([]me
 		}
 		req.Queues = append(req.Queues, &configsyncv1.TopicQueue{Topic: q.Topic, QueueId: q.QueueID})
 	}
-	b := s.broker(name)
-	req.Renewal = r.conn.worksOn(b, req)
-	if st, err := s.groups.standing(r, body.ConsumerGroup, false); err == nil { // an unlock outlives its connection
-		req.Heartbeats, req.Moved = st.heartbeats, st.member == nil
-	}
 	if !r.OneWay() {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, lockRequestTime)
 		defer cancel()
+	}
+	if err := r.locks.await(ctx, body.ConsumerGroup, name); err != nil {
+		return nil, err
+	}
+	b := s.broker(name)
+	req.Renewal = r.conn.worksOn(b, req)
+	if st, err := s.groups.standing(r, body.ConsumerGroup, false); err == nil { // an unlock outlives its connection
+		req.Heartbeats, req.Moved = st.heartbeats, st.member == nil
 	}
 	if unlock { // the next owner begins at the offsets of this one
 		if err := b.commits.flush(ctx); err != nil {

@@ -43,6 +43,7 @@ type request struct {
 
 	lane  *lanePlace // of a send with a large body
 	pull  *pull      // of a pull
+	locks *lockOrder // of a lock or an unlock
 	began time.Time
 
 	kind    *kind

@@ -37,6 +37,8 @@ const (
 	updateOffset       = 15
 	pullMessage        = 11
 	litePull           = 361
+	lockQueues         = 41
+	unlockQueues       = 42
 	// To clients.
 	checkTransaction = 39
 	membersChanged   = 40
@@ -143,10 +145,10 @@ func consumerRequests() []kind {
 			about: "list a consumer group's members on all proxies",
 		},
 		{
-			code: 41, name: "LOCK_BATCH_MQ", handle: (*Server).lock,
+			code: lockQueues, name: "LOCK_BATCH_MQ", handle: (*Server).lock,
 			right: aLocker, about: "lock queues, for orderly consumers",
 		},
-		{code: 42, name: "UNLOCK_BATCH_MQ", handle: (*Server).unlock, about: "unlock queues", right: aLocker},
+		{code: unlockQueues, name: "UNLOCK_BATCH_MQ", handle: (*Server).unlock, about: "unlock queues", right: aLocker},
 		{
 			code: 46, name: "CHECK_CLIENT_CONFIG", handle: (*Server).checkSubscription,
 			right: anAccount, about: "check an SQL92 filter",
