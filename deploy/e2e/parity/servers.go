@@ -162,6 +162,10 @@ func (r *rocket) start(ctx context.Context, dir string, withLite bool) {
 			"brokerFastFailureEnable=false", "osPageCacheBusyTimeOutMills=60000", "diskMaxUsedSpaceRatio=95",
 		})...), rocketmq.ProxyReady)
 	if withLite {
+		// The proxy ends if the name server does not know the broker yet. Each broker has a topic named as its cluster.
+		patient, cancel := context.WithTimeout(ctx, 2*cluster.Patience)
+		defer cancel()
+		r.awaitRoute(patient, "tandem")
 		port := must.Get(r.ports.Take(rocketmq.ClusterProxyPorts))
 		r.liteEndpoint = spawn.Loopback(port)
 		start("proxy", q.ClusterProxy(dir+"/proxy", port, r.nameServer, append(flags, "-Xmx1g")), rocketmq.ProxyReady)
