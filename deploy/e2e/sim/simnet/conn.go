@@ -9,6 +9,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"github.com/tandemlog/tandem/deploy/e2e/sim/replay"
 )
 
 // segment is what one Write has sent. Without data it is the end of the stream.
@@ -26,8 +28,9 @@ type conn struct {
 	in              []segment
 	resetAt         time.Time // when a reset arrives
 	readBy, writeBy time.Time
-	reading         bool        // a Read waits for wake
-	wake            *time.Timer // fires when that Read must look again
+	reading         bool          // a Read waits for wake
+	wake            *time.Timer   // fires when that Read must look again
+	writeFailed     chan struct{} // wakes that Read without the clock; it may be nil
 	closed          bool
 	ended           bool // it sends nothing more
 	unanswered      bool // it has sent something to a host without power
@@ -119,10 +122,31 @@ func (c *conn) take(b []byte) (n int) {
 func (c *conn) await() {
 	c.reading = true
 	c.arm()
+	if c.writeFailed == nil && !replay.Available() {
+		c.writeFailed = make(chan struct{}, 1)
+	}
+	writeFailed := c.writeFailed
 	c.host().net.mu.Unlock()
-	<-c.wake.C
+	if writeFailed == nil { // A select would draw from the seed at each read.
+		<-c.wake.C
+	} else {
+		select {
+		case <-c.wake.C:
+		case <-writeFailed:
+		}
+	}
 	c.host().net.mu.Lock()
 	c.reading = false
+}
+
+// failWrite wakes a waiting Read at once. After a failed write, gRPC spins until its read has failed too, and no timer
+// of a bubble fires while a goroutine spins.
+func (c *conn) failWrite(err error) error {
+	select {
+	case c.writeFailed <- struct{}{}:
+	default:
+	}
+	return c.fail("write", err)
 }
 
 // Write implements net.Conn.
@@ -130,11 +154,11 @@ func (c *conn) Write(b []byte) (int, error) {
 	defer c.lock()()
 	switch {
 	case c.closed:
-		return 0, c.fail("write", net.ErrClosed)
+		return 0, c.failWrite(net.ErrClosed)
 	case passed(c.writeBy):
-		return 0, c.fail("write", os.ErrDeadlineExceeded)
+		return 0, c.failWrite(os.ErrDeadlineExceeded)
 	case c.ended || c.isReset():
-		return 0, c.fail("write", os.NewSyscallError("write", syscall.EPIPE))
+		return 0, c.failWrite(os.NewSyscallError("write", syscall.EPIPE))
 	case c.peer.host().off:
 		c.unanswered = true
 	case c.peer.closed:
