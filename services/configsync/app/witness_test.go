@@ -72,8 +72,9 @@ func TestAccountsChangeWhileTheMasterOfAPairIsAlone(t *testing.T) {
 	k.change(nodes[0], creation("app", false), pubOnOrders("app", true))
 	nodes[1].halt()
 	storages[0].bePair(0, false)
-	k.refused(nodes[0], accounts.ErrNotConfirmed, pubOnOrders("app", true))
+	k.refused(nodes[0], accounts.ErrNotConfirmed, pubOnOrders("app", false))
 	storages[0].bePair(0, true)
+	k.change(nodes[0], pubOnOrders("app", true))
 	k.change(nodes[0], pubOnOrders("app", false))
 	haveAccounts(t, "app:0", nodes[0], nodes[1].start())
 }
