@@ -59,7 +59,7 @@ func decodeInPlace(frames mem.BufferSlice, resp *storagev1.GetResponse) error {
 		others = append(others, field...)
 	}
 	err := proto.Unmarshal(others, resp)
-	resp.Records = append(records, resp.GetRecords()...) //nolint:gocritic // those of others come last
+	resp.Records = append(records, resp.GetRecords()...) //nolint:gocritic // the other records come last
 	return err
 }
 

@@ -13,7 +13,7 @@ import (
 //
 // Each function takes the text that is still unread, and returns what it leaves of that text, or nil if it gives up.
 
-// parseCompact reports whether it has read the header. If so, the result is that of parseJSON.
+// parseCompact reports whether it has read the header. If so, parseJSON would give the same result.
 func (p *Parser) parseCompact(in []byte, c *Command) bool {
 	*c = Command{Encoding: JSON, Language: Other}
 	hasCode := false

@@ -12,7 +12,7 @@
 // Sends and pulls go through the broker group's node.Node, with properties and records as bytes. The sends of a
 // connection to one queue are stored in their order of arrival. A pull patches the stored records (records.go).
 //
-// The reader also checks sends, and starts those of one read together. A send gets a goroutine only if it has to wait
+// The reader checks the sends of one read, and starts them together. A send gets a goroutine only if it has to wait
 // before its first try, or if that try fails (send_group.go).
 //
 // A connection has a cursor for each queue that it pulls or commits (cursor.go). Package services/internal/position

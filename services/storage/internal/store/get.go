@@ -294,7 +294,7 @@ func (g *Get) readUnits(q *queue.Queue, from int64, units []queue.Unit) (int, er
 		return q.ReadCached(from, units)
 	}
 	n, err := q.Read(from, units)
-	if err != nil { // The error must be that of the first unit, and the fault may lie in the next file.
+	if err != nil { // The error must concern the first unit, and the fault may lie in the next file.
 		return q.Read(from, units[:1])
 	}
 	return n, nil
