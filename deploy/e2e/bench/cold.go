@@ -36,8 +36,13 @@ type span struct{ from, to int64 }
 // fillCold stores the backlog, and returns where it lies.
 func (s *site) fillCold(ctx context.Context) (backlog span) {
 	marker, p := s.producer(ctx, 1, sendTopic), s.producer(ctx, 1, coldTopics()...)
-	p.Batch = coldBatch
-	backlog.from = must.Get(marker.Place())
+	filler := s.producer(ctx, 1, sendTopic)
+	p.Batch, filler.Batch = coldBatch, coldBatch
+	// Release 5 maps its first file twice, and the kernel does not drop such pages. So the backlog begins behind it.
+	for backlog.from = must.Get(marker.Place()); backlog.from < putFile; backlog.from = must.Get(marker.Place()) {
+		filler.Flood(ctx, 32, 1024, time.Minute)
+		allGood("the sends before the backlog", filler.Take())
+	}
 	p.Flood(ctx, 32, coldMessages/coldBatch, 10*time.Minute)
 	allGood("the sends of the backlog", p.Take())
 	backlog.to = must.Get(marker.Place())

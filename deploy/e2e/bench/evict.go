@@ -1,7 +1,7 @@
 package main
 
 import (
-	"errors"
+	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -16,6 +16,9 @@ import (
 
 // hugePage is the largest unit of the page cache. The kernel drops only whole units.
 const hugePage = 2 << 20
+
+// mostCached is the share of a file's part that may stay in the page cache.
+const mostCached = 0.05
 
 // evict drops a span of a log from the page cache, while the process pid runs and has the files mapped. A restart would
 // do that too, but leave a JVM cold. The last MiBs stay, as new messages are written next to them.
@@ -32,12 +35,35 @@ func evict(log string, s span, pid int) {
 			continue
 		}
 		path := filepath.Join(log, entry.Name())
-		for _, m := range mappings(maps, path, part) {
-			pageOut(process, m)
-		}
-		f := must.Get(os.Open(path))
-		must.Do(errors.Join(unix.Fadvise(int(f.Fd()), part.from, part.to-part.from, unix.FADV_DONTNEED), f.Close()))
+		evictPart(path, part, process, mappings(maps, path, part))
 	}
+}
+
+// evictPart drops a part of a file, which a process has mapped at some addresses, and checks that it is gone.
+func evictPart(path string, part span, process int, addresses []span) {
+	f := must.Get(os.Open(path))
+	defer f.Close() //nolint:errcheck // nothing is written
+	cached := 1.0
+	for tries := 0; cached > mostCached; tries++ {
+		must.Hold(tries < 5, "%.0f %% of the backlog in %s stay in the page cache", 100*cached, path)
+		must.Do(f.Sync()) // The kernel keeps dirty pages.
+		for _, a := range addresses {
+			pageOut(process, a)
+		}
+		must.Do(unix.Fadvise(int(f.Fd()), part.from, part.to-part.from, unix.FADV_DONTNEED))
+		cached = cachedShare(f, part)
+	}
+}
+
+// cachedShare returns how much of a part of a file is in the page cache, from 0 to 1.
+func cachedShare(f *os.File, part span) float64 {
+	mapped := must.Get(unix.Mmap(int(f.Fd()), part.from, int(part.to-part.from), unix.PROT_READ, unix.MAP_SHARED))
+	pages := make([]byte, len(mapped)/os.Getpagesize())
+	_, _, errno := unix.Syscall(unix.SYS_MINCORE,
+		uintptr(unsafe.Pointer(&mapped[0])), uintptr(len(mapped)), uintptr(unsafe.Pointer(&pages[0])))
+	must.Hold(errno == 0, "ask which pages of %s are in memory: %w", f.Name(), errno)
+	must.Do(unix.Munmap(mapped))
+	return 1 - float64(bytes.Count(pages, []byte{0}))/float64(len(pages))
 }
 
 // mappings returns the addresses at which a part of a file lies, given the text of /proc/PID/maps.
