@@ -40,7 +40,7 @@ func bookkeeping(f finding) bool {
 		"RECONSUME_TIME", "TIMER_ENQUEUE_MS", "TIMER_DEQUEUE_MS", "TIMER_OUT_MS", "__transactionId__", "1ST_POP_TIME",
 		"ORIGIN_GROUP", "TANDEM_SENT_ON", "TANDEM_SENT_ON_BY") ||
 		f.property("PGROUP") && (f.step().How != transaction || f.rocket == "<"+out+">") ||
-		f.property("DELAY") && (f.kind == deadKind || f.rocket == "-1") ||
+		f.property("DELAY") && f.kind == deadKind ||
 		f.property("TRANSACTION_CHECK_TIMES") && f.kind != checkKind
 }
 

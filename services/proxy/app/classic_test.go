@@ -215,6 +215,10 @@ func TestSendBack(t *testing.T) {
 	if v := c.records(c.begin(33, fields{"offset": offsetOf(c.put("x", "DELAY=99"))}, "")())[0]; property(v, "DELAY") != "18" {
 		t.Errorf("a level above the highest is stored as %s", property(v, "DELAY"))
 	}
+	v = c.records(c.begin(33, fields{"offset": offsetOf(c.put("x", "DELAY=-1"))}, "")())[0]
+	if string(v.Topic) != name || property(v, "DELAY") != "-1" {
+		t.Errorf("a negative level is stored as %q in %s", property(v, "DELAY"), v.Topic)
+	}
 
 	c.header.Language = frame.Go // it would take any answer for a success
 	c.begin(36, with(back, "originMsgId", "OTHER"), "")

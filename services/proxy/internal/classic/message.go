@@ -59,7 +59,7 @@ func parseProperties(text string) ([]byte, error) {
 		case name == "", value == "", name == rocketmq.PropertySender, name == "TANDEM_DUE_MS", name == propReceipt,
 			name == rocketmq.PropertySerial:
 		case name == record.PropertyWait && value != "false":
-		case name == record.PropertyDelay && (value == "0" || value[0] == '-'):
+		case name == record.PropertyDelay && value == "0":
 		case name != record.PropertyCRC32:
 			props = record.AppendProperty(props, name, value)
 			mayRepeat = mayRepeat || len(names) == fewProperties || slices.Contains(names, name)

@@ -364,7 +364,7 @@ func (s *Server) createTopic(ctx context.Context, b *broker, t route.Topic, topi
 	})...)
 }
 
-// put stores a batch. A delay level above the storage's highest becomes that one, as in RocketMQ.
+// put stores a batch. Storages before release 5 refuse a delay level that they lack, and then get the nearest one.
 func (b *broker) put(ctx context.Context, queueID int32, batch route.Batch, elsewhere bool) ([]*client.Result, error) {
 	began := batch.Began()
 	if !batch.Started.Unclaimed() { // A send that the reader has started is in the queue already.
@@ -375,8 +375,12 @@ func (b *broker) put(ctx context.Context, queueID int32, batch route.Batch, else
 	b.leaveQueue(began, err == nil && results[0].GetStatus() == client.StatusOK)
 	if e := errdefs.As(err); e != nil && strings.HasSuffix(e.Field, "[DELAY]") && e.Meta["max"] != "" {
 		m := batch.Messages[0]
-		if _, invalid := strconv.ParseUint(m.Property(record.PropertyDelay), 10, 31); invalid == nil {
-			m.SetProperty(record.PropertyDelay, e.Meta["max"])
+		if level, invalid := strconv.ParseInt(m.Property(record.PropertyDelay), 10, 32); invalid == nil {
+			nearest := e.Meta["max"]
+			if level < 0 {
+				nearest = "0"
+			}
+			m.SetProperty(record.PropertyDelay, nearest)
 			batch.Messages = append([]node.Message{m}, batch.Messages[1:]...)
 			results, err = b.Put(ctx, queueID, batch, elsewhere)
 		}
