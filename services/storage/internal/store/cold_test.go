@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"math"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -200,4 +201,14 @@ func TestAColdReadLetsASendFinishFirst(t *testing.T) {
 			t.Errorf("%d messages were read during the send, and %d in all; want 0 and 1", before, read.Load())
 		}
 	})
+}
+
+func TestTheEndsOfAQueueAreKnownWithoutTheDisk(t *testing.T) {
+	r, disk := coldRig(t, 28, 256<<10)
+	if at, q, err := r.SearchWithArchive(t.Context(), "T", 0, math.MaxInt64); at != 7 || q.Max != 7 || err != nil {
+		t.Fatal(at, q, err)
+	}
+	if counts := disk.Counts(); counts != (testkit.ColdCounts{}) {
+		t.Errorf("the disk was used: %+v", counts)
+	}
 }

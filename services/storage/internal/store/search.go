@@ -1,6 +1,8 @@
 package store
 
 import (
+	"math"
+
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
@@ -25,6 +27,9 @@ func (s *Store) SearchOffset(topic string, queueID int32, storeTime int64) (offs
 		return 0, info, err
 	}
 	info = s.infoOf(q, first, last)
+	if storeTime == math.MaxInt64 { // Callers ask for the ends of a queue in this way, which must not need the disk.
+		return last, info, nil
+	}
 	for first < last {
 		mid := first + (last-first)/2
 		at, stored, err := s.storedFrom(q, mid, last)
