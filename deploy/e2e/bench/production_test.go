@@ -97,3 +97,11 @@ func TestTheSenderPausesBeforeTheKernelWrites(t *testing.T) {
 		}
 	}
 }
+
+func TestWritesPastTheLimitAreCounted(t *testing.T) {
+	for byMachine, want := range map[float64]float64{170: 100, 180: 100, 220: 120} {
+		if got := writtenByBusiest([]float64{100, 80}, byMachine); got != want {
+			t.Errorf("of %v bytes, the busier node has %v, want %v", byMachine, got, want)
+		}
+	}
+}

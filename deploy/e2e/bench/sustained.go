@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,7 +20,8 @@ import (
 
 // Version 1 of cgroups limits what a process flushes, but not what the kernel writes in the background. So the sender
 // pauses before the kernel would begin with that, as the kernel itself pauses a writer whose disk is behind. The time
-// ends when everything is on the disk, so that the page cache favours neither system.
+// ends when everything is on the disk, so that the page cache favours neither system. If another program
+// calls sync, some bytes pass the limit. The time is then extended to what the slow disk would have needed.
 
 const (
 	// mostUnwritten bounds the bytes in the page cache that wait for the disk, for both nodes together.
@@ -31,6 +33,7 @@ const (
 
 	writtenEach = "bytes written each, by the busier node"
 	writeRate   = "MB/s written by the busier node"
+	unlimited   = "% written past the limit"
 )
 
 // onSlowDisks measures a long flood of batches at nodes that each write at most diskRate.
@@ -40,25 +43,51 @@ func onSlowDisks(ctx context.Context, t trial) figures {
 	defer s.noteUnread(ctx, from)
 	t.length = t.v.sustain
 	return t.watched(func() figures {
-		began := time.Now()
+		began, before := time.Now(), writtenByMachine()
 		sends := s.floodBehindDisks(ctx, from, began.Add(t.length))
 		done := int64(sends.Good * batches.batch)
 		must.Do(wait.Limit{Patience: cluster.Patience, Pause: 50 * time.Millisecond}.Until(ctx,
 			"all messages in their queues", func() bool { return s.queued(ctx) >= queued+done }))
 		s.flushWithin(ctx, disks)
-		seconds, logged, most := time.Since(began).Seconds(), float64(s.logEnd(ctx)-from), 0.0
+		seconds, logged := time.Since(began).Seconds(), float64(s.logEnd(ctx)-from)
+		var limited []float64
 		for _, disk := range disks {
 			written := float64(must.Get(disk.Written()))
-			must.Hold(written >= 0.97*logged && written <= 1.05*diskRate*seconds,
+			must.Hold(written >= 0.7*logged && written <= 1.05*diskRate*seconds,
 				"the limit has not held: it saw %.0f MB in %.1f s, for %.0f MB of log; does another program call sync?",
 				written/1e6, seconds, logged/1e6)
-			most = max(most, written)
+			limited = append(limited, written)
 		}
+		most := writtenByBusiest(limited, writtenByMachine()-before)
+		seconds = max(seconds, most/diskRate)
 		return figures{
 			"done": float64(done), perSecond: float64(done) / seconds, p99: micros(sends, 99),
 			writtenEach: most / float64(done), writeRate: most / 1e6 / seconds,
+			unlimited: 100 * (1 - slices.Max(limited)/most),
 		}
 	})
+}
+
+// writtenByBusiest returns the bytes of the node that has written most. What the machine has written outside of the
+// nodes' limits is divided equally among them.
+func writtenByBusiest(limited []float64, byMachine float64) float64 {
+	outside := byMachine
+	for _, bytes := range limited {
+		outside -= bytes
+	}
+	return slices.Max(limited) + max(outside, 0)/float64(len(limited))
+}
+
+// writtenByMachine returns the bytes that all programs have written to disks so far.
+func writtenByMachine() float64 {
+	return float64(counter(string(must.Get(os.ReadFile("/proc/vmstat"))), "pgpgout") << 10)
+}
+
+// counter finds a number in the text of /proc/vmstat.
+func counter(vmstat, name string) (value int) {
+	_, rest, _ := strings.Cut(vmstat, "\n"+name+" ")
+	must.Get(fmt.Sscan(rest, &value))
+	return value
 }
 
 // limitWrites gives each node a limit of its own until the end of the measurement.
@@ -102,12 +131,7 @@ func (s *site) floodBehindDisks(ctx context.Context, from int64, end time.Time) 
 
 // disksAreBehind reports whether the sender must pause, given the text of /proc/vmstat.
 func disksAreBehind(vmstat string) bool {
-	bytes := func(name string) int {
-		var pages int
-		_, rest, _ := strings.Cut(vmstat, "\n"+name+" ")
-		must.Get(fmt.Sscan(rest, &pages))
-		return pages * os.Getpagesize()
-	}
+	bytes := func(name string) int { return counter(vmstat, name) * os.Getpagesize() }
 	return bytes("nr_dirty")+bytes("nr_writeback") > min(mostUnwritten, bytes("nr_dirty_background_threshold")*3/4)
 }
 
