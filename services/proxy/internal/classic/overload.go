@@ -3,7 +3,6 @@ package classic
 import (
 	"bufio"
 	"context"
-	"io"
 	"math"
 	"slices"
 	"strconv"
@@ -45,6 +44,7 @@ type backlog struct {
 	// between the two clocks.
 	leastTransit int64
 	frames       int // since the last pass of the pacer
+	turn         lineTurn
 }
 
 func newBacklog() backlog { return backlog{leastTransit: math.MaxInt64} }
@@ -68,7 +68,7 @@ func (b *backlog) age(born int64, now time.Time) time.Duration {
 // refused sends at once would otherwise be refused for ever.
 func (b *backlog) waited(d time.Duration) {
 	if b.heldBack -= d; b.heldBack < 0 || d > idleRead {
-		b.heldBack = 0
+		b.heldBack, b.turn = 0, lineTurn{}
 	}
 }
 
@@ -76,7 +76,7 @@ func (b *backlog) waited(d time.Duration) {
 func (c *conn) awaitFrame(in *bufio.Reader) error {
 	b, waits := &c.backlog, in.Buffered()+len(c.source.ahead) == 0
 	var began time.Time
-	if waits && b.heldBack > 0 {
+	if waits && (b.heldBack > 0 || b.turn.frames > 0) {
 		began = time.Now()
 	}
 	if _, err := in.Peek(1); err != nil {
@@ -84,6 +84,9 @@ func (c *conn) awaitFrame(in *bufio.Reader) error {
 	}
 	if !began.IsZero() {
 		b.waited(time.Since(began))
+	}
+	if b.turn.frames = max(b.turn.frames-1, 0); b.turn.frames > 0 { // The reader has waited in the line already.
+		return nil
 	}
 	b.frames++
 	due := waits || b.frames >= framesPerPass
@@ -112,8 +115,11 @@ func (c *conn) admitSend(r *request, size int) error {
 	left := s.patience() - c.backlog.age(born, now)
 	if r.mayBeOneWay() {
 		left = stallTime / 2
-	} else if s.meetsFullQueue(r) {
-		left = 0
+	} else if b := s.crowdedBroker(r); left > 0 && b != nil {
+		admitted := c.passLine(b)
+		if now, left = time.Now(), s.patience()-c.backlog.heldBack; !admitted {
+			left = 0
+		}
 	}
 	if left > 0 && size > piece {
 		c.startSends()
@@ -154,6 +160,7 @@ type sendQueue struct {
 	// storedAt is when that was, and movingSince is the end of the last long time in which none was stored, Unix ns.
 	storedAt, movingSince atomic.Int64
 	lane                  *semaphore.Weighted // bytes of large bodies
+	line                  sendLine
 }
 
 // longWait is only a third of the patience, as a send that joins a growing queue waits longer than the last one.
@@ -164,6 +171,7 @@ func (s *Server) longWait() int64 { return int64(s.patience() / 3) }
 func (b *broker) leaveQueue(began time.Time, stored bool) {
 	q := &b.sends
 	q.length.Add(-1)
+	defer b.offerRoom()
 	if !stored {
 		return
 	}
@@ -175,23 +183,33 @@ func (b *broker) leaveQueue(began time.Time, stored bool) {
 	q.storedAt.Store(now)
 }
 
-// queueIsFull reports whether many sends wait although some were stored a moment ago, and either one of those has
-// waited long, or they hold the memory that pulls and heartbeats need.
-func (b *broker) queueIsFull() bool {
-	q, long := &b.sends, b.s.longWait()
-	return q.length.Load() > leastUnderWay && time.Now().UnixNano()-q.storedAt.Load() <= long &&
-		(q.took.Load() > long || q.length.Load()*requestCost > b.s.o.MaxMemory/2)
+// queueIsFull reports whether the queue is too long although it moves.
+func (b *broker) queueIsFull() bool { return b.queueExceeds(b.s.longWait()) && b.queueMoves() }
+
+// queueExceeds reports whether many sends wait, and either the last one has waited longer than so many ns, or they hold
+// the memory that pulls and heartbeats need.
+func (b *broker) queueExceeds(wait int64) bool {
+	length := b.sends.length.Load()
+	return length > leastUnderWay && (b.sends.took.Load() > wait || length*requestCost > b.s.o.MaxMemory/2)
 }
 
-// meetsFullQueue reports whether a send is for a broker group whose queue is full.
-func (s *Server) meetsFullQueue(r *request) bool {
-	if !slices.ContainsFunc(s.brokers, (*broker).queueIsFull) {
-		return false
+// queueMoves reports whether a send was stored a moment ago.
+func (b *broker) queueMoves() bool {
+	return time.Now().UnixNano()-b.sends.storedAt.Load() <= b.s.longWait()
+}
+
+// crowdedBroker returns the broker group of a send if that group is crowded, else nil.
+func (s *Server) crowdedBroker(r *request) *broker {
+	if !slices.ContainsFunc(s.brokers, (*broker).isCrowded) {
+		return nil
 	}
 	b := r.broker()
 	known := r.err == nil
 	r.err = nil // the send finds the fault again
-	return known && b.queueIsFull()
+	if !known || !b.isCrowded() {
+		return nil
+	}
+	return b
 }
 
 // sendBroker returns the broker group of a send, or the first one if the send is going to fail for naming none.
@@ -201,10 +219,11 @@ func (r *request) sendBroker() *broker {
 	return b
 }
 
-// makeLanes gives each broker group a lane of its own, so that a slow group delays no other.
+// makeLanes gives each broker group a lane and a line of its own, so that a slow group delays no other.
 func (s *Server) makeLanes() {
 	for _, b := range s.brokers {
 		b.sends.lane = semaphore.NewWeighted(s.laneSize())
+		b.sends.line.front, b.sends.line.room = make(chan struct{}, 1), make(chan struct{}, 1)
 	}
 }
 
@@ -242,20 +261,4 @@ func (p *lanePlace) leave() {
 		p.slow.Stop()
 		p.release()
 	}
-}
-
-// skip passes over the body of a request that is refused.
-func skip(in *bufio.Reader, size int) error {
-	if size <= 2*readBuffer {
-		_, err := in.Discard(size)
-		return err
-	}
-	buffer := grown(nil, piece) // the reader's own buffer would take a system call for each 8 KiB
-	defer release(buffer)
-	for ; size > 0; size -= piece {
-		if _, err := io.ReadFull(in, (*buffer)[:min(size, piece)]); err != nil {
-			return err
-		}
-	}
-	return nil
 }

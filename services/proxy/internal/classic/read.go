@@ -55,7 +55,7 @@ func (c *conn) read(in *bufio.Reader, r *request) (cost int, _ error) {
 	}
 	if r.sends() && !r.Response() {
 		if r.refused = c.admitSend(r, p.Body); r.refused != nil {
-			return 0, skip(in, p.Body)
+			return 0, c.skip(in, p.Body)
 		}
 	}
 	defer r.lane.arrived()
@@ -106,7 +106,7 @@ func (c *conn) readBody(in *bufio.Reader, r *request, size int) (cost int, err e
 		}
 		need += n
 		if !c.take(need) {
-			err = skip(in, size-len(r.body))
+			err = c.skip(in, size-len(r.body))
 			r.body, r.refused = nil, errBusy
 			return cost, err
 		}
@@ -120,4 +120,27 @@ func (c *conn) readBody(in *bufio.Reader, r *request, size int) (cost int, err e
 			return cost, err
 		}
 	}
+}
+
+// skip passes over the body of a request that is refused.
+func (c *conn) skip(in *bufio.Reader, size int) error {
+	if size <= 2*readBuffer {
+		_, err := in.Discard(size)
+		return err
+	}
+	buffer := grown(nil, piece) // the reader's own buffer would take a system call for each 8 KiB
+	defer release(buffer)
+	// The first read that reaches the connection is an ordinary one, as the parser of the PROXY protocol has a buffer too.
+	for emptied := false; size > 0; {
+		read, reaches := in.Read, in.Buffered()+len(c.source.ahead) == 0
+		if emptied && reaches && c.socket != nil {
+			read = c.socket.discard
+		}
+		emptied = reaches
+		n, err := read((*buffer)[:min(size, piece)])
+		if size -= n; size > 0 && err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -1,0 +1,99 @@
+package classic
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"io"
+	"net"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/testkit"
+)
+
+// fullBroker returns a broker group whose queue has one send too many.
+func fullBroker() *broker {
+	b := overloadServer().brokers[0]
+	b.sends.length.Store(leastUnderWay + 1)
+	b.sends.took.Store(int64(time.Second))
+	b.sends.storedAt.Store(time.Now().UnixNano())
+	return b
+}
+
+// offer decides on a new send of a connection, and returns how long that took.
+func offer(c *conn) (time.Duration, error) {
+	r, began := sendBornAt(time.Now(), 0), time.Now()
+	r.conn, r.Fields["n"] = c, "a"
+	err := c.admitSend(r, 1)
+	return time.Since(began), err
+}
+
+func TestOneWaitForAFullQueueAdmitsTheSendsBehindIt(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		const wait = 100 * time.Millisecond
+		b := fullBroker()
+		c := &conn{s: b.s, only: b, backlog: newBacklog()}
+		time.AfterFunc(wait, func() { b.leaveQueue(time.Now().Add(-time.Second), true) })
+		for _, want := range []time.Duration{wait, 0, 0} {
+			if took, err := offer(c); took != want || err != nil {
+				t.Fatalf("%v after %v, want room after %v", err, took, want)
+			}
+			synctest.Wait()
+			b.sends.length.Add(1)
+		}
+		c.backlog.waited(2 * idleRead)
+		for _, want := range []time.Duration{b.s.o.SendTimeout * 2 / 5, 0, 0} {
+			b.sends.storedAt.Store(time.Now().UnixNano())
+			if took, err := offer(c); took != want || !errors.Is(err, grpcx.ErrOverloaded) {
+				t.Fatalf("%v after %v, want a refusal after %v", err, took, want)
+			}
+		}
+		b.sends.length.Store(0)
+		if took, err := offer(c); took != 0 || err != nil {
+			t.Errorf("after the overload: %v after %v", err, took)
+		}
+	})
+}
+
+func TestAConnectionForSeveralBrokerGroupsWaitsInNoLine(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		took, err := offer(&conn{s: fullBroker().s, backlog: newBacklog()})
+		if took != 0 || !errors.Is(err, grpcx.ErrOverloaded) {
+			t.Errorf("%v after %v", err, took)
+		}
+	})
+}
+
+func TestARefusedBodyIsPassedOverExactly(t *testing.T) {
+	const size = 3*piece + 5
+	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	go func() {
+		if client, err := l.Accept(); err == nil {
+			_, _ = client.Write(append(bytes.Repeat([]byte("x"), size), "next"...))
+			_ = client.Close()
+		}
+	}()
+	nc, err := new(net.Dialer).DialContext(t.Context(), "tcp", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	c := &conn{nc: nc, socket: socketOf(nc)}
+	c.source = source{conn: c, watchdog: time.NewTimer(time.Hour)}
+	in := bufio.NewReaderSize(&c.source, readBuffer)
+	_, err = in.Peek(1)
+	err = errors.Join(err, c.skip(in, size))
+	if rest, _ := io.ReadAll(in); err != nil || c.socket == nil || string(rest) != "next" {
+		t.Errorf("%.20q remains, %v", rest, err)
+	}
+	if _, err := c.socket.discard(make([]byte, 1)); !errors.Is(err, io.ErrUnexpectedEOF) {
+		t.Errorf("a body that ends early: %v", err)
+	}
+}
