@@ -28,16 +28,20 @@ type pressure struct {
 	trials  []int // numbers of sends under way, one of which gives the best rate
 	// backlog is how many sends of one client may lack an answer. It is far more than fits into the timeout.
 	backlog int
+	// warmUps is the number of trials that do not count. Large sends are slower until retention frees memory for reuse.
+	warmUps int
 }
 
 func manyClients(clients int) pressure {
 	// Sends cost less when one read finds several, as in the overload. So the best rate needs such trials too.
 	trials := []int{64, 256, 1024, 4 * clients, 8 * clients, 16 * clients}
-	return pressure{name: "clients", clients: clients, body: 1 << 10, pulls: 4, trials: trials, backlog: 256}
+	return pressure{name: "clients", clients: clients, body: 1 << 10, pulls: 4, trials: trials, backlog: 256, warmUps: 1}
 }
 
 // largeBodies leaves room for the properties within the default limit of a message.
-var largeBodies = pressure{name: "large", clients: 64, body: 4<<20 - 1<<10, trials: []int{2, 4, 8}, backlog: 16}
+var largeBodies = pressure{
+	name: "large", clients: 64, body: 4<<20 - 1<<10, trials: []int{2, 4, 8}, backlog: 16, warmUps: 6,
+}
 
 func (r *run) overload(ctx context.Context, l *cluster.Launcher, p pressure) {
 	r.onSite(ctx, l, 3, r.cores, func(s *site) {
@@ -131,7 +135,9 @@ func (s *site) trial(ctx context.Context, conns []*light.Conn, p pressure, calle
 }
 
 func (s *site) bestRate(ctx context.Context, conns []*light.Conn, p pressure) (best float64, callers int) {
-	s.trial(ctx, conns, p, p.trials[0]) // makes the files, and warms the servers up
+	for range p.warmUps {
+		s.trial(ctx, conns, p, p.trials[0])
+	}
 	for _, n := range p.trials {
 		if rate := s.trial(ctx, conns, p, n); rate > best {
 			best, callers = rate, n
