@@ -13,6 +13,8 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
@@ -45,6 +47,7 @@ type backlog struct {
 	leastTransit int64
 	frames       int // since the last pass of the pacer
 	turn         lineTurn
+	line         *sendLine // is the line in which the reader has last waited, or nil.
 }
 
 func newBacklog() backlog { return backlog{leastTransit: math.MaxInt64} }
@@ -85,9 +88,11 @@ func (c *conn) awaitFrame(in *bufio.Reader) error {
 	if !began.IsZero() {
 		b.waited(time.Since(began))
 	}
-	if b.turn.frames = max(b.turn.frames-1, 0); b.turn.frames > 0 { // The reader has waited in the line already.
+	// A line takes the place of the pacer. Both waits together would leave a send too little time.
+	if b.turn.frames = max(b.turn.frames-1, 0); b.turn.frames > 0 || b.line != nil && b.line.length.Load() > 0 {
 		return nil
 	}
+	b.line = nil
 	b.frames++
 	due := waits || b.frames >= framesPerPass
 	if b.heldBack >= c.s.patience() { // refusals cost less
@@ -138,6 +143,24 @@ func (c *conn) admitSend(r *request, size int) error {
 
 var overloaded = answer{code: sendCode(nil, grpcx.ErrOverloaded), remark: remarkOf(grpcx.ErrOverloaded)}
 
+var overloadedHeader = frame.NewTemplate(frame.Command{
+	Code: int32(overloaded.code), Remark: overloaded.remark, Flag: frame.FlagResponse,
+	Language: frame.Java, Version: remoting.Version,
+})
+
+// answerOverloaded queues the refusal of a send, and reports whether the caller must see that write runs.
+func (c *conn) answerOverloaded(r *request) (mustWrite bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if isClosed(c.closed) || c.leaving.mute {
+		return false
+	}
+	c.out = grown(c.out, headerRoom)
+	before := len(*c.out)
+	*c.out = overloadedHeader.Append(*c.out, r.Encoding, r.Opaque, 0)
+	return c.queued(len(*c.out) - before)
+}
+
 // shed answers a send that admitSend has refused, and reports whether the caller must see that write runs. It has to
 // cost far less than a stored send, or the refusals of an overload would take the CPU from those.
 func (x *sending) shed() (mustWrite bool) {
@@ -146,7 +169,7 @@ func (x *sending) shed() (mustWrite bool) {
 	x.endSpan(overloaded, x.refused)
 	c.s.core.Measure(context.Background(), outcome, 0)
 	c.s.log(outcome, c, x.refused)
-	mustWrite = c.answer(x.request, overloaded)
+	mustWrite = c.answerOverloaded(x.request)
 	c.finish(x.cost, x.request)
 	x.recycle()
 	return mustWrite
@@ -181,22 +204,19 @@ func (b *broker) leaveQueue(began time.Time, stored bool) {
 	}
 	q.took.Store(now - max(began.UnixNano(), q.movingSince.Load()))
 	q.storedAt.Store(now)
+	q.line.stored.add(now, b.s.longWait()/2)
 }
 
-// queueIsFull reports whether the queue is too long although it moves.
-func (b *broker) queueIsFull() bool { return b.queueExceeds(b.s.longWait()) && b.queueMoves() }
-
-// queueExceeds reports whether many sends wait, and either the last one has waited longer than so many ns, or they hold
-// the memory that pulls and heartbeats need.
-func (b *broker) queueExceeds(wait int64) bool {
-	length := b.sends.length.Load()
-	return length > leastUnderWay && (b.sends.took.Load() > wait || length*requestCost > b.s.o.MaxMemory/2)
+// queueIsFull reports whether many sends wait although some were stored a moment ago, and either one of those has
+// waited long, or they hold the memory that pulls and heartbeats need.
+func (b *broker) queueIsFull() bool {
+	q, long := &b.sends, b.s.longWait()
+	return q.length.Load() > leastUnderWay && time.Now().UnixNano()-q.storedAt.Load() <= long &&
+		(q.took.Load() > long || q.length.Load() > b.s.mostUnderWay())
 }
 
-// queueMoves reports whether a send was stored a moment ago.
-func (b *broker) queueMoves() bool {
-	return time.Now().UnixNano()-b.sends.storedAt.Load() <= b.s.longWait()
-}
+// mostUnderWay is how many sends take half of the memory of requests.
+func (s *Server) mostUnderWay() int64 { return s.o.MaxMemory / 2 / requestCost }
 
 // crowdedBroker returns the broker group of a send if that group is crowded, else nil.
 func (s *Server) crowdedBroker(r *request) *broker {

@@ -1,6 +1,7 @@
 package classic
 
 import (
+	"runtime"
 	"sync/atomic"
 	"time"
 )
@@ -17,7 +18,21 @@ type sendLine struct {
 	length atomic.Int64
 	front  chan struct{} // has an element while a reader is the first.
 	room   chan struct{} // wakes that reader.
+	stored recentCount
 }
+
+// recentCount counts the events of the last two periods that had any.
+type recentCount struct{ since, current, previous atomic.Int64 }
+
+// add counts an event. Both times are in ns.
+func (c *recentCount) add(now, period int64) {
+	if since := c.since.Load(); (now < since || now-since > period) && c.since.CompareAndSwap(since, now) {
+		c.previous.Store(c.current.Swap(0))
+	}
+	c.current.Add(1)
+}
+
+func (c *recentCount) sum() int64 { return c.previous.Load() + c.current.Load() }
 
 // lineTurn is the outcome of a reader's last wait in a line.
 type lineTurn struct {
@@ -36,18 +51,22 @@ func (c *conn) passLine(b *broker) bool {
 		began := time.Now()
 		*turn = lineTurn{frames: framesPerTurn, refused: !b.awaitRoom(c.s.patience() * 2 / 3)}
 		c.backlog.heldBack += time.Since(began)
+		c.backlog.line = &b.sends.line
 	}
 	return !turn.refused
 }
 
-// isCrowded reports whether new sends must go through the line.
+// isCrowded reports whether new sends must go through the line. Without a master, they wait for that instead.
 func (b *broker) isCrowded() bool {
-	return b.queueIsFull() || b.sends.line.length.Load() > 0 && b.queueMoves()
+	return b.queueIsFull() || (b.sends.line.length.Load() > 0 || !b.hasRoom()) && b.Up()
 }
 
-// hasRoom reports whether the first reader of the line may go on. Its sends have little time left, so the queue must
-// be much shorter than a full one.
-func (b *broker) hasRoom() bool { return !b.queueExceeds(b.s.longWait() / 3) }
+// hasRoom reports whether the queue has no more sends than were lately stored within longWait. The time that a send has
+// taken would tell too late, when thousands have joined behind it.
+func (b *broker) hasRoom() bool {
+	length := b.sends.length.Load()
+	return length <= leastUnderWay || length <= min(b.sends.line.stored.sum(), b.s.mostUnderWay())
+}
 
 // awaitRoom waits in the line, and reports whether there was room in time.
 func (b *broker) awaitRoom(patience time.Duration) bool {
@@ -61,6 +80,8 @@ func (b *broker) awaitRoom(patience time.Duration) bool {
 	case <-timer.C:
 		return false
 	}
+	// Readers that wake each other would keep a processor from the goroutines that finish the sends under way.
+	runtime.Gosched()
 	for !b.hasRoom() {
 		select {
 		case <-line.room:

@@ -97,3 +97,20 @@ func TestARefusedBodyIsPassedOverExactly(t *testing.T) {
 		t.Errorf("a body that ends early: %v", err)
 	}
 }
+
+func TestTheQueueHasRoomForWhatWasStoredLately(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		b := overloadServer().brokers[0]
+		for _, step := range []struct{ stored, room int64 }{{0, 1024}, {3000, 3000}, {2000, 5000}, {1, 2001}, {1, 1024}} {
+			for range step.stored {
+				b.leaveQueue(time.Now(), true)
+			}
+			for _, length := range []int64{step.room, step.room + 1} {
+				if b.sends.length.Store(length); b.hasRoom() != (length == step.room) {
+					t.Errorf("%+v: room beside %d sends: %v", step, length, b.hasRoom())
+				}
+			}
+			<-time.After(time.Duration(b.s.longWait()))
+		}
+	})
+}
