@@ -16,6 +16,7 @@ const (
 	leastShare    = 0.8 // of the best rate that is still confirmed
 	mostAboveBest = 1.3 // times the best rate, beyond which that rate was not the best
 	trialTime     = 4 * time.Second
+	bestTime      = 30 * time.Second
 	recoverWithin = 10 * time.Second
 )
 
@@ -70,9 +71,9 @@ func (r *run) overload(ctx context.Context, l *cluster.Launcher, p pressure) {
 		}
 		r.Within(p.name+": next confirmed send after the load", time.Since(ended), recoverWithin)
 		// The first trial competes with the sends that were still queued when the load ended.
-		after := s.trial(ctx, conns, p, callers)
+		after := s.trial(ctx, conns, p, callers, trialTime)
 		for after < leastShare*best && time.Since(ended)+trialTime <= recoverWithin {
-			after = s.trial(ctx, conns, p, callers)
+			after = s.trial(ctx, conns, p, callers, trialTime)
 		}
 		r.checkShare(fmt.Sprintf("%s: rate within %v after the load", p.name, recoverWithin), after, best, leastShare)
 		// A best rate that was measured too low would ease both the overload and its goal.
@@ -122,10 +123,10 @@ func (s *site) connect(ctx context.Context, p pressure) ([]*light.Conn, *light.A
 }
 
 // trial returns the rate of confirmed sends with so many under way.
-func (s *site) trial(ctx context.Context, conns []*light.Conn, p pressure, callers int) float64 {
+func (s *site) trial(ctx context.Context, conns []*light.Conn, p pressure, callers int, length time.Duration) float64 {
 	sender := newProducer(liveTopic, liveQueues, p.body, conns...)
 	before := s.usage()
-	took := sender.Flood(ctx, callers, math.MaxInt, trialTime)
+	took := sender.Flood(ctx, callers, math.MaxInt, length)
 	c := sender.Take()
 	rate := float64(c.Good) / took.Seconds()
 	s.run.Say("%d sends under way: %.0f confirmed a second, p99 %v%s",
@@ -136,13 +137,15 @@ func (s *site) trial(ctx context.Context, conns []*light.Conn, p pressure, calle
 
 func (s *site) bestRate(ctx context.Context, conns []*light.Conn, p pressure) (best float64, callers int) {
 	for range p.warmUps {
-		s.trial(ctx, conns, p, p.trials[0])
+		s.trial(ctx, conns, p, p.trials[0], trialTime)
 	}
 	for _, n := range p.trials {
-		if rate := s.trial(ctx, conns, p, n); rate > best {
+		if rate := s.trial(ctx, conns, p, n, trialTime); rate > best {
 			best, callers = rate, n
 		}
 	}
+	// Equal short trials differ by a third, so they only choose the number of sends under way.
+	best = s.trial(ctx, conns, p, callers, bestTime)
 	must.Hold(best > 0, "no send is confirmed, even without an overload")
 	return best, callers
 }
