@@ -119,10 +119,11 @@ func (c *conn) admitSend(r *request, size int) error {
 	now := time.Now()
 	left := s.patience() - c.backlog.age(born, now)
 	if r.mayBeOneWay() {
-		left = stallTime / 2
+		left, c.backlog.line = stallTime/2, nil
 	} else if b := s.crowdedBroker(r); left > 0 && b != nil {
-		admitted := c.passLine(b)
-		if now, left = time.Now(), s.patience()-c.backlog.heldBack; !admitted {
+		admitted := c.passLine(b, left)
+		now, left = time.Now(), s.patience()-c.backlog.heldBack
+		if !admitted {
 			left = 0
 		}
 	}
@@ -218,15 +219,15 @@ func (b *broker) queueIsFull() bool {
 // mostUnderWay is how many sends take half of the memory of requests.
 func (s *Server) mostUnderWay() int64 { return s.o.MaxMemory / 2 / requestCost }
 
-// crowdedBroker returns the broker group of a send if that group is crowded, else nil.
+// crowdedBroker returns the broker group of a send if that group has a line, else nil.
 func (s *Server) crowdedBroker(r *request) *broker {
-	if !slices.ContainsFunc(s.brokers, (*broker).isCrowded) {
+	if !slices.ContainsFunc(s.brokers, (*broker).hasLine) {
 		return nil
 	}
 	b := r.broker()
 	known := r.err == nil
 	r.err = nil // the send finds the fault again
-	if !known || !b.isCrowded() {
+	if !known || !b.hasLine() {
 		return nil
 	}
 	return b

@@ -125,8 +125,8 @@ func TestSendsAreRefusedWhileManyWaitLongForTheirStorage(t *testing.T) {
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
 			s, r := overloadServer(), sendBornAt(time.Now(), 0)
-			b := &broker{s: s, Broker: &route.Broker{Name: "a"}}
-			s.brokers, r.conn = []*broker{b}, &conn{s: s, backlog: newBacklog()}
+			b := s.brokers[0]
+			r.conn, r.Fields["n"] = &conn{s: s, backlog: newBacklog()}, "a" // This connection waits in no line.
 			began := time.Now()
 			for range 10 {
 				if c.othersPass {

@@ -41,24 +41,33 @@ type lineTurn struct {
 }
 
 // passLine reports whether a send may join the queue of a crowded broker group.
-func (c *conn) passLine(b *broker) bool {
+func (c *conn) passLine(b *broker, left time.Duration) bool {
 	if c.only == nil && len(c.s.brokers) > 1 { // A wait would hold up the sends to other broker groups.
-		return !b.queueIsFull()
+		return !b.queueIsFull() && (b.sends.line.length.Load() == 0 || b.hasRoom())
 	}
 	turn := &c.backlog.turn
 	if turn.frames == 0 {
 		c.startSends()
 		began := time.Now()
-		*turn = lineTurn{frames: framesPerTurn, refused: !b.awaitRoom(c.s.patience() * 2 / 3)}
+		admitted := b.awaitRoom(min(left, c.s.lineWait())) || b.isStalled()
+		*turn = lineTurn{frames: framesPerTurn, refused: !admitted}
 		c.backlog.heldBack += time.Since(began)
 		c.backlog.line = &b.sends.line
 	}
 	return !turn.refused
 }
 
-// isCrowded reports whether new sends must go through the line. Without a master, they wait for that instead.
-func (b *broker) isCrowded() bool {
-	return b.queueIsFull() || (b.sends.line.length.Load() > 0 || !b.hasRoom()) && b.Up()
+// lineWait is the longest wait in a line.
+func (s *Server) lineWait() time.Duration { return s.patience() * 2 / 3 }
+
+// hasLine reports whether new sends must go through the line.
+func (b *broker) hasLine() bool {
+	return b.queueIsFull() || (b.sends.line.length.Load() > 0 || !b.hasRoom()) && !b.isStalled()
+}
+
+// isStalled reports whether sends wait for a master or for a disk that hangs, which is no overload.
+func (b *broker) isStalled() bool {
+	return b.Down() || time.Now().UnixNano()-b.sends.storedAt.Load() >= int64(b.s.lineWait())
 }
 
 // hasRoom reports whether the queue has no more sends than were lately stored within longWait. The time that a send has
@@ -85,6 +94,8 @@ func (b *broker) awaitRoom(patience time.Duration) bool {
 	for !b.hasRoom() {
 		select {
 		case <-line.room:
+		case <-b.s.stopping: // The drain must see the send, to answer it.
+			return true
 		case <-timer.C:
 			return false
 		}

@@ -45,8 +45,8 @@ func TestOneWaitForAFullQueueAdmitsTheSendsBehindIt(t *testing.T) {
 			b.sends.length.Add(1)
 		}
 		c.backlog.waited(2 * idleRead)
+		time.AfterFunc(wait, func() { b.leaveQueue(time.Now(), true) })
 		for _, want := range []time.Duration{b.s.o.SendTimeout * 2 / 5, 0, 0} {
-			b.sends.storedAt.Store(time.Now().UnixNano())
 			if took, err := offer(c); took != want || !errors.Is(err, grpcx.ErrOverloaded) {
 				t.Fatalf("%v after %v, want a refusal after %v", err, took, want)
 			}
@@ -111,6 +111,17 @@ func TestTheQueueHasRoomForWhatWasStoredLately(t *testing.T) {
 				}
 			}
 			<-time.After(time.Duration(b.s.longWait()))
+		}
+	})
+}
+
+func TestNoSendIsRefusedWhileTheStorageStandsStill(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		b := fullBroker()
+		for _, want := range []time.Duration{b.s.lineWait(), 0} {
+			if took, err := offer(&conn{s: b.s, only: b, backlog: newBacklog()}); took != want || err != nil {
+				t.Errorf("%v after %v, want an admission after %v", err, took, want)
+			}
 		}
 	})
 }
