@@ -16,7 +16,6 @@ const (
 	leastShare    = 0.8 // of the best rate that is still confirmed
 	mostAboveBest = 1.3 // times the best rate, beyond which that rate was not the best
 	trialTime     = 4 * time.Second
-	bestTime      = 30 * time.Second
 	recoverWithin = 10 * time.Second
 )
 
@@ -144,8 +143,8 @@ func (s *site) bestRate(ctx context.Context, conns []*light.Conn, p pressure) (b
 			best, callers = rate, n
 		}
 	}
-	// Equal short trials differ by a third, so they only choose the number of sends under way.
-	best = s.trial(ctx, conns, p, callers, bestTime)
+	// A virtual machine may be a third faster for half a minute, so the short trials only choose the number of callers.
+	best = s.trial(ctx, conns, p, callers, max(trialTime, s.run.duration/5))
 	must.Hold(best > 0, "no send is confirmed, even without an overload")
 	return best, callers
 }
