@@ -108,7 +108,7 @@ classic:
   maxPullBytes: 256KiB
   # The send timeout of your classic producers. The proxy lets a send wait for a master, the disk or
   # a slave until shortly before this time is over. An overloaded proxy refuses a send that has
-  # waited for three fifths of it.
+  # waited for two to three fifths of it.
   sendMsgTimeout: 3s
   # How long a stopping proxy with shared routes keeps serving while classic clients may still have
   # a route to it. If you set only drainDelay, that value applies here too. The wait ends 10s before

@@ -145,8 +145,8 @@ func CloseWrite(conn net.Conn) error {
 	return errors.ErrUnsupported
 }
 
-// Socket returns the socket below a connection that ServerOptions.OtherProtocol or Secure has returned, for writing
-// only. It returns nil if the connection has TLS, or is no TCP connection of the operating system.
+// Socket returns the socket below a connection of ServerOptions.OtherProtocol or Secure, or nil if that has TLS or is no
+// TCP connection of the operating system. A read of the socket misses the bytes that the connection has read ahead.
 func Socket(conn net.Conn) syscall.RawConn {
 	switch c := conn.(type) {
 	case *peeked:
