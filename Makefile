@@ -29,6 +29,7 @@ CHARTS   := $(TOOLS)/helm-4.2.0-shellcheck-0.11.0
 KUBE     := $(TOOLS)/kubernetes-1.34.3
 PROM     := $(TOOLS)/prometheus-2.34.0
 MINIO    := $(TOOLS)/minio-2025.01.20
+SEAWEED  := $(TOOLS)/seaweedfs-4.18
 ACTIONS  := $(TOOLS)/actionlint-1.7.12
 RELEASER := $(TOOLS)/goreleaser-2.11.2
 # The tests of whole services take longest, so they start first.
@@ -89,7 +90,7 @@ DURATION ?= 10m
 
 # The changed runtime has all packages compiled anew, which takes less time without debugging information.
 .PHONY: simulate
-simulate: ## Whole clusters under faults on a simulated network, disks and clock; the same command resumes (SEEDS=1-20 LAYOUT=3,5,witness,mutual,sync,async FORM=broker,services DURATION=10m FAULTS=kill,hang FORCED=1 TWICE=1 REPLAY=0).
+simulate: ## Whole clusters under faults on a simulated network, disks and clock; the same command resumes (SEEDS=1-20 LAYOUT=3,5,witness,mutual,sync,async,standby FORM=broker,services DURATION=10m FAULTS=kill,hang FORCED=1 TWICE=1 REPLAY=0).
 	@echo 'Building $(BIN)/sim.test; the first time takes about three minutes of CPU.'
 	@overlay=$(if $(filter 0,$(REPLAY)),,$$(go run ./deploy/e2e/sim/replay/overlay $(BIN)/overlay)); \
 	  go test -c -vet=off -gcflags=all=-dwarf=false -ldflags=-w $$overlay -o $(BIN)/sim.test ./deploy/e2e/sim
@@ -97,7 +98,7 @@ simulate: ## Whole clusters under faults on a simulated network, disks and clock
 	  -form $(if $(filter file,$(origin FORM)),all,$(FORM)) -duration $(DURATION) -faults "$(FAULTS)" -forced $(or $(FORCED),0) $(if $(filter-out 0,$(TWICE)),-twice)
 
 .PHONY: simulate-mutants
-simulate-mutants: ## Leaves out each rule of the archive in turn, and shows the check of the simulation that then fails (RULE=7).
+simulate-mutants: ## Leaves out each rule of the archive and of disaster recovery in turn, and shows the check of the simulation that then fails (RULE=7 or RULE=disaster).
 	@go run ./deploy/e2e/sim/mutants -out $(BIN)/mutants -only "$(RULE)" $$(go run ./deploy/e2e/sim/replay/overlay $(BIN)/overlay)
 
 SCENES ?= all
@@ -144,9 +145,14 @@ delivery: build ## 1 million delayed messages and 100,000 transactions through c
 monitoring: build $(PROM) ## The alerts and dashboards in a real Prometheus: silent when healthy and in a rolling restart, each alert for its fault (SCENES=healthy,outage; micromamba).
 	@$$([ $$(id -u) = 0 ] || echo unshare -Urm) go run ./deploy/e2e/monitoring -bin $(BIN) -prometheus $(PROM)/bin/prometheus -scenes $(SCENES)
 
+S3 ?= minio
+S3_minio     := $(MINIO)/bin/minio
+S3_seaweedfs := $(SEAWEED)/bin/weed
+
 .PHONY: archive
-archive: build $(MINIO) ## All nodes are destroyed under load from RocketMQ's Java clients, and restored from a real MinIO; 5 GB of old messages are read from it; its cost for sends and starts (FORM=broker SCENES=refused,loss,history,cost,year SHORT=1; Java 17, Maven, micromamba; 25 minutes).
-	@go run ./deploy/e2e/archive -bin $(BIN) -minio $(MINIO)/bin/minio -form $(FORM) -scenes $(SCENES) $(if $(filter-out 0,$(SHORT)),-short)
+archive: build $(if $(filter seaweedfs,$(S3)),$(SEAWEED),$(MINIO)) ## All nodes are destroyed under load from RocketMQ's Java clients, and restored from a real MinIO or SeaweedFS; 5 GB of old messages are read from it; its cost for sends and starts (FORM=broker SCENES=refused,loss,history,cost,year SHORT=1 S3=seaweedfs; FAILING=2: that percentage of requests fail; Java 17, Maven, micromamba; 25 minutes).
+	@go run ./deploy/e2e/archive -bin $(BIN) -server $(abspath $(or $(S3_$(S3)),$(error S3 must be minio or seaweedfs))) \
+	  -failing $(or $(FAILING),0) -form $(FORM) -scenes $(SCENES) $(if $(filter-out 0,$(SHORT)),-short)
 
 KILLS ?= 100
 
@@ -287,8 +293,8 @@ ci-processes:
 	@.ci/stage torture-proxy go run ./deploy/e2e/tortureproxy -bin $(BIN) -form mixed -duration 60s -back 15s \
 	  -scenes rolling,pairs -steps sync-master-down,async-forced,reset-back
 	@.ci/stage procedures $(MAKE) -o build procedures \
-	  SCENES=upgrade,upgrade-services,force-last-node,install-pair,upgrade-ledger,recover-ledger
-	@.ci/stage archive $(MAKE) -o build archive SHORT=1 FORM=mixed
+	  SCENES=upgrade-standby,upgrade,upgrade-services,force-last-node,install-pair,upgrade-ledger,recover-ledger
+	@.ci/stage archive $(MAKE) -o build archive SHORT=1 FORM=mixed FAILING=2
 	@.ci/stage interop go run ./deploy/e2e/interop -bin $(BIN)
 	@.ci/stage clients go run ./deploy/e2e/clients/run -bin $(BIN) -form mixed -quick -rights
 	@.ci/stage parity go run ./deploy/e2e/parity -bin $(BIN) -form broker -quick -seed 2 -count 24
@@ -347,6 +353,9 @@ $(PROM):
 
 $(MINIO):
 	@$(CONDA) minio-server=2025.01.20.14.49.07 || { rm -rf $@; exit 1; }
+
+$(SEAWEED):
+	@$(CONDA) seaweedfs=4.18 || { rm -rf $@; exit 1; }
 
 $(ACTIONS):
 	@$(CONDA) actionlint=1.7.12 || { rm -rf $@; exit 1; }

@@ -43,7 +43,7 @@ brokerClusterName: DefaultCluster
 # digits and the characters `-_.%|`.
 brokerName: broker-a
 # The number of this node, which is unique within its broker group. A node that starts as a slave
-# cannot have 0.
+# can have 0 only if you set this key and `ha.peers`.
 brokerId: 0
 # The role at the first start: ASYNC_MASTER, SYNC_MASTER or SLAVE. Later starts use the saved role,
 # which a failover or a promotion changes. With WITNESS, the process stores no messages and only
@@ -195,6 +195,13 @@ ha:
   # exactly as its `advertise` is. A slave that is not listed gets the messages, but does not count
   # as a copy. If the list is empty, the node is alone.
   peers: []
+  # The gRPC address of the broker group's standby, as a list with one entry. Set it on the nodes
+  # and on the standby, and leave the standby out of `ha.peers`. The standby ignores the keys about
+  # roles and failover, and its `brokerId` is 1000 unless you set one.
+  standby: []
+  # Starts the standby for a drill: it has no contact with its broker group, and only reads the
+  # archive. Afterwards its data directory must be emptied.
+  drill: false
   # The role that a node takes when it becomes the master: SYNC_MASTER or ASYNC_MASTER. Use the same
   # value on all nodes. If it is empty, a master keeps its `brokerRole`, and a slave with `ha.peers`
   # uses SYNC_MASTER.

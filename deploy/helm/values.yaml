@@ -5,6 +5,7 @@ form: broker
 
 # The broker groups. An entry may have its own nodes, volume, storage and configsync, over those below.
 # With `routed: false` a group runs, and no proxy knows it.
+# `standby: [HOST]` names its standby, which runs outside this release: deploy/docs/guides/zones.md.
 groups:
   - name: broker-a
 
@@ -129,6 +130,7 @@ pod:
   nodeSelector: {}
   tolerations: []
   priorityClassName: ""
+  serviceAccountName: "" # an existing ServiceAccount, such as one with a role for the archive; empty: the default one
   env: []
   volumes: []
   volumeMounts: []

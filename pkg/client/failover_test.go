@@ -75,6 +75,21 @@ func TestPutsLeaveAMasterThatHangs(t *testing.T) {
 	}
 }
 
+func TestPutsLeaveASilentSiteForItsPromotedStandby(t *testing.T) {
+	t.Parallel()
+	old, standby := clienttest.Start(t, clienttest.Options{}), clienttest.Start(t, clienttest.Options{Epoch: 2})
+	hangAtPut(t, old)
+	standby.OnStatus(func(st *storagev1.StatusResponse) { st.Site = &storagev1.SiteStatus{Standby: true} })
+	p := dial(t, client.Options{Timeout: time.Minute}, old, standby).Producer(client.ProducerOptions{})
+	ctx := within(t, 20*time.Second)
+	if _, err := p.Put(ctx, message(1)); !errors.Is(err, client.ErrOutcomeUnknown) {
+		t.Fatalf("the put that was waiting: %v", err)
+	}
+	if _, err := p.Put(ctx, message(2)); err != nil || len(bodies(standby)) != 1 {
+		t.Fatalf("the next put: %v; the standby has %v", err, bodies(standby))
+	}
+}
+
 func TestASlowMasterKeepsItsPuts(t *testing.T) {
 	t.Parallel()
 	master := clienttest.Start(t, clienttest.Options{})
@@ -147,6 +162,24 @@ func TestASearchSeesAnElectionWhileANodeIsSilent(t *testing.T) {
 	})
 	ctx := within(t, 2900*time.Millisecond) // less than a survey waits
 	if addr, err := dial(t, client.Options{}, next, old).FindMaster(ctx); addr != next.Addr() || ctx.Err() != nil {
+		t.Fatalf("found %q, %v, %v", addr, err, ctx.Err())
+	}
+}
+
+func TestASearchFollowsASwitchOfTheSiteWhileANodeIsSilent(t *testing.T) {
+	t.Parallel()
+	silent, old := clienttest.Start(t, clienttest.Options{}), clienttest.Start(t, clienttest.Options{})
+	standby := clienttest.Start(t, clienttest.Options{Epoch: 2})
+	silent.OnStatus(func(*storagev1.StatusResponse) { <-t.Context().Done() })
+	standby.OnStatus(func(st *storagev1.StatusResponse) { st.Site = &storagev1.SiteStatus{Switched: true} })
+	var asked atomic.Int32
+	old.OnStatus(func(st *storagev1.StatusResponse) {
+		if st.Site, st.Open = new(storagev1.SiteStatus), false; asked.Add(1) > 1 {
+			st.Upstream = &storagev1.UpstreamStatus{Address: standby.Addr()}
+		}
+	})
+	ctx := within(t, 2900*time.Millisecond) // less than a survey waits
+	if addr, err := dial(t, client.Options{}, old, silent).FindMaster(ctx); addr != standby.Addr() || ctx.Err() != nil {
 		t.Fatalf("found %q, %v, %v", addr, err, ctx.Err())
 	}
 }

@@ -291,6 +291,7 @@ func connectionRemedy(s string, t TLS) string {
 	if t.Enabled() {
 		hangup = "the server hung up, as it does where " + missing + ". Else " + rawPort
 	}
+	hangup += ". A proxy also hangs up while it cannot reach its master: ask a storage then"
 	for _, r := range []struct{ text, remedy string }{
 		{"connection refused", "check the address and that the service runs"},
 		{"no such host", "check the host's name"},

@@ -165,6 +165,8 @@ def roles(api: API) -> None:
     assert await_health(api).epoch > before.epoch
     with refused("NO_SUCH_NODE"):
         api.Promote(broker="broker-a", node_id=7)
+    with refused("NO_STANDBY"):
+        api.ChangeSite(address=before.master, action="SITE_ACTION_SWITCH")
     promoted = api.Promote(broker="broker-a", node_id=0).address  # The proxy is at node 2, which must survive.
     equal(await_health(api).master, promoted)
     assert api.Promote(address=promoted).result.already_open

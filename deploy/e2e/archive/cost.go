@@ -38,7 +38,7 @@ type contender struct {
 
 // playCost compares the sends to three pairs, which differ only in their archive. A fourth group is idle meanwhile.
 func (r *run) playCost(ctx context.Context, l *cluster.Launcher) {
-	frozenGate, idleGate := r.minio.newGate(ctx, "frozen"), r.minio.newGate(ctx, "idle")
+	frozenGate, idleGate := r.s3.newGate(ctx, "frozen"), r.s3.newGate(ctx, "idle")
 	defer frozenGate.close()
 	defer idleGate.close()
 	archive := filepath.Join(l.Dir, "archive")

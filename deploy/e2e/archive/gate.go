@@ -15,7 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
-// gate is a proxy in front of MinIO that counts requests, delays them, and holds them while it is frozen.
+// gate is a proxy in front of the server that counts requests, delays them, and holds them while it is frozen.
 type gate struct {
 	// settings let a storage reach its bucket through the gate.
 	settings []string
@@ -32,15 +32,10 @@ func (s *server) newGate(ctx context.Context, bucket string) *gate {
 	s.create(ctx, bucket)
 	listener := must.Get(new(net.ListenConfig).Listen(ctx, "tcp", spawn.Loopback(0)))
 	g := &gate{settings: (&server{addr: listener.Addr().String()}).settings(bucket, s.credentials)}
-	proxy := &httputil.ReverseProxy{
-		// The header Host stays as it is, because it is signed.
-		Rewrite:   func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", s.addr },
-		Transport: &http.Transport{MaxIdleConnsPerHost: 64, DisableCompression: true},
-		ErrorLog:  log.New(io.Discard, "", 0), // a killed node leaves its requests
-		ModifyResponse: func(r *http.Response) error {
-			g.fetched.Add(max(r.ContentLength, 0))
-			return nil
-		},
+	proxy := proxyTo(s.addr)
+	proxy.ModifyResponse = func(r *http.Response) error {
+		g.fetched.Add(max(r.ContentLength, 0))
+		return nil
 	}
 	g.server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if g.admit(r.Context()) {
@@ -49,6 +44,15 @@ func (s *server) newGate(ctx context.Context, bucket string) *gate {
 	})
 	go func() { _ = g.server.Serve(listener) }() // it ends with close
 	return g
+}
+
+func proxyTo(addr string) *httputil.ReverseProxy {
+	return &httputil.ReverseProxy{
+		// The header Host stays as it is, because it is signed.
+		Rewrite:   func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", addr },
+		Transport: &http.Transport{MaxIdleConnsPerHost: 64, DisableCompression: true},
+		ErrorLog:  log.New(io.Discard, "", 0), // a killed node leaves its requests
+	}
 }
 
 // admit waits until a request may pass, and reports whether its caller is still there.

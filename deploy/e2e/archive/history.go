@@ -47,7 +47,7 @@ type history struct {
 }
 
 func (s *history) play(ctx context.Context, l *cluster.Launcher) {
-	s.gate = s.minio.newGate(ctx, historyBucket)
+	s.gate = s.s3.newGate(ctx, historyBucket)
 	defer s.gate.close()
 	// With 128 MiB, a queue's blocks are as short as in a file of the usual size.
 	file := min(128<<20, s.megabytes/16<<20)
@@ -71,7 +71,7 @@ func (s *history) play(ctx context.Context, l *cluster.Launcher) {
 	awaitArchived(ctx, s.Cluster)
 	discard(s.Cluster)
 	s.Note("history: a restore, without added latency", "%v", s.restoreFrom(ctx, historyBucket, "history/restored"))
-	s.minio.remove(ctx, historyBucket)
+	s.s3.remove(ctx, historyBucket)
 }
 
 func (s *history) createTables(ctx context.Context) {

@@ -66,10 +66,10 @@ func (s *loss) play(ctx context.Context, l *cluster.Launcher) {
 	defer s.before.Stop()
 	defer s.after.Stop()
 	s.peer = s.resolvePeer(ctx)
-	s.minio.create(ctx, bucket)
+	s.s3.create(ctx, bucket)
 	s.loadAndDestroy(ctx, l)
-	s.succeed(ctx, s.minio.flags(bucket, s.minio.credentials, "archive", "verify")...)
-	objects := s.minio.objects(ctx, bucket)
+	s.succeed(ctx, s.s3.flags(bucket, s.s3.credentials, "archive", "verify")...)
+	objects := s.s3.objects(ctx, bucket)
 	first := s.restore(ctx, "second/n0")
 	s.Note(fmt.Sprintf("restored from %d objects", len(objects)), "%v", first)
 	s.restore(ctx, "rocketmq/store")
@@ -81,7 +81,7 @@ func (s *loss) play(ctx context.Context, l *cluster.Launcher) {
 	s.Stage("earlier", func(l *cluster.Launcher) { s.undoDeletion(ctx, l, first.Log) })
 	s.Stage("third", func(l *cluster.Launcher) { s.restoreAgain(ctx, l, first.Log, all) })
 	s.peer.check(ctx, all)
-	now := s.minio.objects(ctx, bucket)
+	now := s.s3.objects(ctx, bucket)
 	maps.DeleteFunc(now, func(key, _ string) bool { return !strings.Contains(key, first.Log) })
 	s.Check("objects of the first group at the end", len(now), "unchanged", maps.Equal(now, objects))
 }
@@ -92,7 +92,7 @@ func (s *loss) restore(ctx context.Context, folder string, flags ...string) rest
 
 // restoreFrom restores into a folder below the run's.
 func (r *run) restoreFrom(ctx context.Context, bucket, folder string, flags ...string) (result restored) {
-	words := r.minio.flags(bucket, r.minio.credentials, "restore", "-o", "json", filepath.Join(r.Root, folder))
+	words := r.s3.flags(bucket, r.s3.credentials, "restore", "-o", "json", filepath.Join(r.Root, folder))
 	began := time.Now()
 	text := r.succeed(ctx, append(words, flags...)...)
 	result.took = time.Since(began)
@@ -109,7 +109,7 @@ func (s *loss) interval() time.Duration {
 }
 
 func (s *loss) startGroup(ctx context.Context, l *cluster.Launcher) *cluster.Cluster {
-	settings := append(s.minio.settings(bucket, s.minio.credentials),
+	settings := append(s.s3.settings(bucket, s.s3.credentials),
 		fileSize, "maxMessageSize=256KiB", "transactionTimeOut=2s", "transactionCheckInterval=2s",
 		fmt.Sprint("archive.interval=", s.interval()))
 	return must.Get(l.Start(ctx, 3, settings...))
@@ -265,7 +265,7 @@ func startAlone(ctx context.Context, l *cluster.Launcher, from restored) *cluste
 
 func (s *loss) undoDeletion(ctx context.Context, l *cluster.Launcher, log string) {
 	// The bucket has the restored group's log too by now.
-	text, code := s.tandemctl(ctx, s.minio.flags(bucket, s.minio.credentials, "restore", l.Dir)...)
+	text, code := s.tandemctl(ctx, s.s3.flags(bucket, s.s3.credentials, "restore", l.Dir)...)
 	s.Check("a restore that names neither of two logs", fmt.Sprint("exits with ", code), "asks for --log",
 		code != 0 && strings.Contains(text, "--log"))
 	from := s.restore(ctx, "earlier/n0", "--log", log, "--time", fmt.Sprint(s.beforeDeletion.UnixMilli()))
@@ -279,7 +279,7 @@ func (s *loss) undoDeletion(ctx context.Context, l *cluster.Launcher, log string
 // restoreAgain restores the group that had been restored. Its own archive must have its parent's messages too.
 func (s *loss) restoreAgain(ctx context.Context, l *cluster.Launcher, parent string, all map[message]int) {
 	var log string
-	for key := range s.minio.objects(ctx, bucket) {
+	for key := range s.s3.objects(ctx, bucket) {
 		if id := strings.Split(key, "/")[3]; id != parent { // after the prefix, the cluster and the broker group
 			log = id
 		}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"flag"
 	"io/fs"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -31,7 +32,7 @@ type run struct {
 	duration time.Duration
 	// The sizes of the scenes history, cost and year.
 	megabytes, rounds, sends, segments int
-	minio                              *server
+	s3                                 *server
 	ports                              *spawn.Ports
 	// others are the processes that are not Tandem's.
 	others []*spawn.Process
@@ -39,7 +40,8 @@ type run struct {
 
 func main() {
 	r := &run{Run: harness.New("archive").WithForm(), ports: spawn.NewPorts()}
-	program := flag.String("minio", "minio", "the MinIO server")
+	program := flag.String("server", "minio", "the program of the S3 server: minio, or SeaweedFS's weed")
+	failing := flag.Float64("failing", 0, "percentage of Tandem's requests to the server that fail")
 	flag.BoolVar(&r.short, "short", false, "play only refused and loss, with a brief load, as CI does")
 	flag.DurationVar(&r.duration, "duration", time.Minute, "of the load, unless -short is set")
 	flag.IntVar(&r.megabytes, "megabytes", 5000, "of the messages that the scene history reads")
@@ -50,9 +52,17 @@ func main() {
 	r.Main(func(ctx context.Context) {
 		must.Hold(r.megabytes >= 100 && min(r.rounds, r.sends, r.segments) >= 1,
 			"-megabytes must be 100 or more, and -rounds, -sends and -segments 1")
+		must.Hold(0 <= *failing && *failing <= 100, "-failing must be within 0 and 100")
 		must.Do(rocketmq.Installed())
 		defer func() { kill(r.others...) }()
-		r.minio = r.startMinIO(ctx, must.Get(exec.LookPath(*program)))
+		r.s3 = r.startServer(ctx, must.Get(exec.LookPath(*program)))
+		if *failing > 0 {
+			s := &saboteur{next: proxyTo(r.s3.addr), percent: *failing}
+			front := httptest.NewServer(s)
+			defer front.Close()
+			defer func() { r.Note("requests that were made to fail", "%d of %d", s.failed.Load(), s.requests.Load()) }()
+			r.s3.addr = front.Listener.Addr().String()
+		}
 		names := scenes()
 		if r.short && slices.Equal(names, allScenes) {
 			names = shortScenes
@@ -123,7 +133,7 @@ func (r *run) succeed(ctx context.Context, args ...string) string {
 
 func (r *run) filesWithSecrets() (names []string) {
 	must.Do(filepath.WalkDir(r.Root, func(name string, _ fs.DirEntry, err error) error {
-		if name == filepath.Join(r.Root, "minio", "data") { // MinIO may be deleting there
+		if name == filepath.Join(r.Root, "s3", "data") { // the server may be deleting there
 			return fs.SkipDir
 		}
 		if err != nil || filepath.Ext(name) != ".log" {

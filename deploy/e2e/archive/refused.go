@@ -20,14 +20,14 @@ type refusal struct {
 
 func (r *run) playRefused(ctx context.Context, l *cluster.Launcher) {
 	const locked, missing = "locked", "missing"
-	r.minio.create(ctx, locked)
+	r.s3.create(ctx, locked)
 	r.Stage("denied", func(l *cluster.Launcher) {
 		r.refuse(ctx, l, refusal{
-			"wrong credentials", locked, r.minio.wrongCredentials, "refuses the credentials", "check the access key",
+			"wrong credentials", locked, r.s3.wrongCredentials, "refuses the credentials", "check the access key",
 		})
 	})
-	c := r.refuse(ctx, l, refusal{"a missing bucket", missing, r.minio.credentials, "does not exist", "create it"})
-	r.minio.create(ctx, missing)
+	c := r.refuse(ctx, l, refusal{"a missing bucket", missing, r.s3.credentials, "does not exist", "create it"})
+	r.s3.create(ctx, missing)
 	must.Do(c.Await(ctx, "a good status once the bucket exists", func() bool {
 		_, code := r.tandemctl(ctx, "status", "--addr", c.Addrs[0])
 		a := c.Status(ctx, 0).GetArchive()
@@ -37,7 +37,7 @@ func (r *run) playRefused(ctx context.Context, l *cluster.Launcher) {
 
 // refuse starts a node that cannot use its bucket. It must take sends, and the commands must explain the failure.
 func (r *run) refuse(ctx context.Context, l *cluster.Launcher, x refusal) *cluster.Cluster {
-	c := must.Get(l.Start(ctx, 1, append(r.minio.settings(x.bucket, x.credentials), "archive.interval=200ms")...))
+	c := must.Get(l.Start(ctx, 1, append(r.s3.settings(x.bucket, x.credentials), "archive.interval=200ms")...))
 	must.Do(c.Await(ctx, "a failure of the archive", func() bool {
 		return c.Status(ctx, 0).GetArchive().GetFailure() != nil
 	}))
@@ -46,7 +46,7 @@ func (r *run) refuse(ctx context.Context, l *cluster.Launcher, x refusal) *clust
 	must.Do(harness.Confirmed(c.Client.Producer(client.ProducerOptions{}).Put(ctx, message)))
 	for _, command := range [][]string{
 		{"status", "--addr", c.Addrs[0]},
-		r.minio.flags(x.bucket, x.credentials, "restore", filepath.Join(l.Dir, "restored")),
+		r.s3.flags(x.bucket, x.credentials, "restore", filepath.Join(l.Dir, "restored")),
 	} {
 		text, code := r.tandemctl(ctx, command...)
 		words := strings.Join(strings.Fields(text), " ")

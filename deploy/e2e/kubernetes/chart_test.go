@@ -53,6 +53,21 @@ type object struct {
 	}
 }
 
+const standbys = `--set-json groups=[{"name":"a","standby":["dr-0"]},{"name":"b","nodes":1,"standby":["dr-1"]}]`
+
+func TestChartNamesEachGroupsStandby(t *testing.T) {
+	for form, entries := range map[string][]string{
+		"broker": {"dr-0", "dr-1"}, "services": {"dr-0:10911", "dr-0:10921", "dr-1:10911", "dr-1:10921"},
+	} {
+		out, err := helm(t, "template mq", standbys+" -s templates/nodes.yaml --set form="+form)
+		for _, entry := range entries {
+			if got := strings.Count(strings.Join(strings.Fields(out), " "), "standby: - "+entry+" "); got != 1 {
+				t.Errorf("%s: %s is a standby %d times: %v", form, entry, got, err)
+			}
+		}
+	}
+}
+
 // The chart passes helm's linter, and each program accepts the file and the arguments that it would get.
 func TestChartConfiguresThePrograms(t *testing.T) {
 	const three = `--set-json groups=[{"name":"a"},{"name":"b","nodes":1,"routed":false},` +
@@ -79,6 +94,9 @@ func TestChartConfiguresThePrograms(t *testing.T) {
 		"--set ledger.nodes=7 --set-json groups=[]":                                                                      1,
 		"--set antiAffinity=required,image.registry=example.com,storage.maxMessageSize=1MiB,storage.fileReservedTime=48": 1,
 		"--set form=services,storage.brokerRole=ASYNC_MASTER,storage.maxMessageSize=2097152":                             3,
+
+		standbys:                          2,
+		standbys + " --set form=services": 5,
 
 		archive + ",nodes=2": 2,
 		archive + ",nodes=2,form=services,storage.archive.keep=30d": 4,
@@ -228,12 +246,15 @@ func TestChartRestoresIntoTheFirstClaim(t *testing.T) {
 func TestChartConfiguresTheArchive(t *testing.T) {
 	const values = "--set archive.url=s3://b/mq,archive.credentialsSecret=key,nodes=2,ledger.nodes=3,proxies=1,form="
 	const restore = "-s templates/restore.yaml --set restore=broker-a"
+	const account, named = " --set pod.serviceAccountName=s3", "serviceAccountName: "
 	const url, mount, volume, ca = "url: s3://b/mq", "mountPath: /archive-key", "secretName", "/archive-key/ca.crt"
 	for flags, counts := range map[string]map[string]int{
-		"":                        {url: 2, mount: 2, volume: 2, ca: 2, "credentialsFile: /archive-key/credentials": 2},
-		"-s templates/nodes.yaml": {url: 1, mount: 1, volume: 1, ca: 1},
-		"--set archive=null":      {"archive": 0}, // as after --reuse-values
-		restore:                   {"archive": 0},
+		"":                                  {url: 2, mount: 2, volume: 2, ca: 2, "credentialsFile: /archive-key/credentials": 2},
+		"-s templates/nodes.yaml":           {url: 1, mount: 1, volume: 1, ca: 1},
+		"-s templates/nodes.yaml" + account: {named: 1},
+		restore + account:                   {named: 1},
+		"--set archive=null":                {"archive": 0}, // as after --reuse-values
+		restore:                             {"archive": 0},
 		restore + ",restoreFlags={--archive,s3://b/mq}": {
 			`"broker-a","--credentials-file=/archive-key/credentials","--archive","s3://b/mq","/data"]`: 1,
 			mount: 1, volume: 1, ca: 1, "stdin": 0,

@@ -35,7 +35,7 @@ func scenes() map[string]scene {
 		"slave": (*site).slave, "masters": (*site).masters, "configsync": (*site).configSync, "tables": (*site).tables,
 		"disk": (*site).disk, "retention": (*site).retention, "damage": (*site).damage, "consumers": (*site).consumers,
 		"ledger": (*site).ledger, "witness": (*site).witness, "dedup": (*site).dedup, "archive": (*site).archive,
-		"certificate": (*site).certificate,
+		"certificate": (*site).certificate, "standby": (*site).standby,
 	}
 }
 
@@ -117,6 +117,24 @@ func (s *site) masters(ctx context.Context) []fault {
 			"storePathRootDir="+filepath.Join(n.Dir, "empty"))
 		restart(n.Storage())
 	}, []string{"TandemTwoMasters"}}}
+}
+
+func (s *site) standby(ctx context.Context) []fault {
+	c := s.group(cluster.Services, 2, "ha.masterRole=ASYNC_MASTER")
+	master := c.Nodes[0]
+	master.Set(cluster.Storage, "brokerRole=ASYNC_MASTER")
+	s.start(ctx)
+	must.Do(put(ctx, c, topic, 1, nil))
+	return []fault{{"a standby named that does not run", func() {
+		master.SetPeers([]string{c.Addrs[0], c.Addr()})
+		master.Set(cluster.Storage, "ha.standby="+c.Addr())
+		restart(master.Storage())
+	}, []string{"TandemStandbyUnusable", "no TandemTwoMasters"}}, {
+		"an unlisted slave forced to be the master, where Prometheus does not see it", func() {
+			must.Do(s.prometheus.setTargets(s.namespace, master.Processes()))
+			must.Get(must.Get(c.Client.Admin(c.Addrs[1])).Depose(ctx))
+		}, []string{"TandemTwoMasters"},
+	}}
 }
 
 func (s *site) configSync(ctx context.Context) []fault {

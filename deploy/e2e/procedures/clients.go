@@ -12,11 +12,13 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
-	"github.com/tandemlog/tandem/pkg/client"
 )
 
 // sendInterval is the time between two sends of a client to a topic.
 const sendInterval = 400 * time.Millisecond
+
+// quietTime outlasts the timeout of a send.
+const quietTime = 4 * time.Second
 
 func topics() []string { return []string{"normal", "fifo"} }
 
@@ -31,11 +33,13 @@ type applications struct {
 func (s *site) playUnderClients(ctx context.Context, sections []section, sendsMayFail string) string {
 	a := s.startApplications(ctx)
 	defer a.Stop()
+	s.applications = a
 	a.awaitService(ctx)
 	began := time.Now()
 	for _, section := range sections {
-		s.playSections(ctx, section)
-		a.awaitService(ctx)
+		if s.playSections(ctx, section); !a.Paused.Load() {
+			a.awaitService(ctx)
+		}
 	}
 	ended := time.Now()
 	must.Do(judge.Err(a.Audit(ctx, s.Patience, a.groups...)))
@@ -57,6 +61,9 @@ func (s *site) startApplications(ctx context.Context) *applications {
 	must.Do(os.CopyFS(dir, os.DirFS(s.ClientsDir)))
 	a := &applications{Load: steady.NewLoad(dir, "history"), site: s}
 	a.Env = []string{"STEADY_TOPICS=" + strings.Join(topics(), ",")}
+	if s.login != nil {
+		a.Env = append(a.Env, "TANDEM_ACCESS_KEY="+applicationAccount, "TANDEM_SECRET_KEY="+accountSecret)
+	}
 	for _, topic := range topics() {
 		must.Get(s.tandemctl(ctx, "topic create --queues 4 --attribute message.type="+strings.ToUpper(topic)+" "+topic))
 	}
@@ -82,17 +89,59 @@ func (s *site) startApplications(ctx context.Context) *applications {
 // awaitStart waits until a client reads its input. A client ends if its first request takes three seconds, and on a
 // busy machine a new JVM needs that long to load its classes. So the client is started again, twice at most.
 func (a *applications) awaitStart(ctx context.Context, c *steady.Client) {
+	a.Read()
+	marks := a.CountOf(c.Name, "marked", "")
 	for restarts := 0; ; restarts++ {
 		c.Send(steady.Body(judge.Nth("normal-"+c.Name, 0), "mark", 0, 1))
 		must.Do(a.site.limit.Until(ctx, "the start of the client "+c.Name, func() bool {
 			a.Read()
-			return c.Ended() || a.CountOf(c.Name, "marked", "") > 0
+			return c.Ended() || a.CountOf(c.Name, "marked", "") > marks
 		}))
 		if !c.Ended() || restarts == 2 {
 			a.Check()
 			return
 		}
 		a.Restart(ctx, c)
+	}
+}
+
+// pauseSends waits until the producers are quiet, before a step that gives up the latest messages. Consumers go on.
+func pauseSends(ctx context.Context, s *site) {
+	a := s.applications
+	if a == nil {
+		return
+	}
+	a.Paused.Store(true)
+	isQuiet := a.Await(ctx, s.Patience, func() bool {
+		recent := judge.Total(a.Producers(time.Now().Add(-quietTime), time.Now()))
+		return recent.Done+recent.Failed == 0
+	})
+	must.Hold(isQuiet, "the producers do not get quiet")
+}
+
+func resumeSends(_ context.Context, s *site) {
+	if s.applications != nil {
+		s.applications.Paused.Store(false)
+	}
+}
+
+// pointApplications restarts the applications with the addresses of some machines.
+func pointApplications(hosts ...string) func(context.Context, *site) {
+	return func(ctx context.Context, s *site) {
+		a := s.applications
+		if a == nil {
+			return
+		}
+		pauseSends(ctx, s)
+		for _, c := range a.Clients {
+			c.Words[len(s.Clients[c.Name])] = strings.Join(withPort(hosts, "8081"), ";")
+			if !slices.Contains(s.nodes(), "mq-0") { // The applications were lost with their site.
+				must.Do(c.Kill())
+			}
+			a.Restart(ctx, c)
+			a.awaitStart(ctx, c)
+		}
+		resumeSends(ctx, s)
 	}
 }
 
@@ -111,7 +160,7 @@ func (a *applications) awaitService(ctx context.Context) {
 
 // demandStored demands that the master still has each confirmed message, also one that was consumed long ago.
 func (a *applications) demandStored(ctx context.Context) {
-	master := must.Get(client.Dial(ctx, client.Options{Addresses: []string{a.site.master(ctx) + ":10911"}}))
+	master := a.site.dial(ctx, a.site.master(ctx))
 	defer master.Close() //nolint:errcheck // only read
 	a.site.eventually(ctx, "the confirmed messages in their queues", func(ctx context.Context) {
 		inventory := judge.NewInventory(a.Journal, func(judge.Numbered) string { return "good" })

@@ -1,21 +1,27 @@
 // Command procedures plays the manual's procedures with the files and commands of its pages: `make procedures`.
 //
-// procedures.go lists them. It names only the sections to follow, the faults that come before, and the state that must
-// be reached. Each procedure runs in namespaces of its own, on machines with the manual's host names and with private
-// system directories. RocketMQ's Java clients of both protocols, or a ledger's client, work meanwhile.
+// procedures.go and disasters.go list them. They name only the sections to follow, the faults that come before, and the
+// state that must be reached. Each procedure runs in namespaces of its own, on machines with the manual's host names
+// and with private system directories.
+//
+// RocketMQ's Java clients of both protocols, or a ledger's client, work meanwhile.
 //
 // Each sh or yaml block of such a section follows a comment that repeats what the text says to the reader:
 //
 //	<!-- on: mq-0 mq-1 -->                  the lines are run as root on mq-0, and then on mq-1
 //	<!-- on: nodes; order: master last -->  they are run on all machines that store messages, the slaves first
+//	<!-- on: slaves -->                     they are run on each slave but the standby; "master" works likewise
 //	<!-- on: mq-0; exit: 1 -->              the command has to end with this exit code
 //	<!-- on: mq-0; after: 10s -->           the reader needs that long to get to the block
 //	<!-- on: mq-0; edit: FILE -->           the block's YAML keys are set in the file, which may be new
 //	<!-- on: mq-0; shows: FILE -->          the file must have exactly the block's keys and values
 //	<!-- on: mq-0; check: REASON -->        the block only checks something
+//	<!-- on: mq-0; precaution: REASON -->   the block prevents something that does not happen in the scene
+//	<!-- on: mq-0; form: services -->       the block applies only to that form, or only to the form broker
 //	<!-- not run: REASON -->                the block is left out
 //
-// The machine "workstation" has only tandemctl.
+// The machine "workstation" has only tandemctl. All machines share /mnt. On a page for both forms, the unit tandem and
+// broker.yaml stand for the units of separate services and for storage.yaml, as guides/install-services.md says.
 //
 // In YAML, <host> stands for the machine's name, and <id> for the number at the end of that name. A question is
 // answered with yes. A text block after an sh block must match the output, as in deploy/e2e/pages.

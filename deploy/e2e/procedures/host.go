@@ -28,6 +28,10 @@ type host struct {
 	*machines.Machine
 	dir   string // of its logs and its private directories
 	units map[string]*unit
+	// variables are in the environment of each terminal.
+	variables []string
+	// isCutOff says that neither the other machines nor the harness can reach the machine.
+	isCutOff bool
 }
 
 func newHost(ctx context.Context, network *machines.Network, name, dir, releases string) *host {
@@ -49,10 +53,12 @@ func (h *host) command(ctx context.Context, program string, args ...string) *exe
 }
 
 // shell runs a line in the operator's terminal, which keeps exported variables. The line must end with the exit code.
+// The variable LAST_JOB has the id of the last process that was started in the background.
 func (h *host) shell(ctx context.Context, line string, exitCode int) string {
-	script := "set -e -o pipefail; cd; if [ -e .exported ]; then . .exported; fi\n" + line + "\nexport -p >.exported"
+	script := "set -e -o pipefail; cd; if [ -e .exported ]; then . .exported; fi\n" + line +
+		"\nexport LAST_JOB=${!:-$LAST_JOB}; export -p >.exported"
 	cmd := h.command(ctx, "bash", "-c", script)
-	cmd.Stdin = strings.NewReader("yes\n")
+	cmd.Stdin, cmd.Env = strings.NewReader("yes\n"), append(cmd.Env, h.variables...)
 	output, err := cmd.CombinedOutput()
 	must.Hold(ctx.Err() == nil, "`%s` does not end on %s\n%s", line, h.Name, output)
 	must.Hold(cmd.ProcessState.ExitCode() == exitCode, "`%s` ends with %d on %s: %s\n%v",
@@ -93,6 +99,16 @@ func (h *host) edit(name, block string) {
 func parseYAML(text string) (keys map[string]any) {
 	must.Do(yaml.Unmarshal([]byte(text), &keys))
 	return keys
+}
+
+func (h *host) cutOff(ctx context.Context) {
+	must.Do(h.CutOff(ctx))
+	h.isCutOff = true
+}
+
+func (h *host) reconnect(ctx context.Context) {
+	must.Do(h.Reconnect(ctx))
+	h.isCutOff = false
 }
 
 // crash kills the machine's programs.

@@ -44,4 +44,7 @@ fi
 for directory in etc usr/local var run root; do
   mount -n --no-canonicalize --rbind $directory /$directory
 done
+# All machines share /mnt, as they would a network file system. It comes last, because it may hide the run's folder.
+mkdir -p ../mnt
+mount -n --no-canonicalize --bind ../mnt /mnt
 mount -n -o remount,bind,ro /

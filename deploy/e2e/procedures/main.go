@@ -35,8 +35,9 @@ const (
 type run struct {
 	*harness.Run
 	docs, release5Bin string
-	omit              bool
+	omit, idle        bool
 	parallel          int
+	patience          time.Duration
 }
 
 func main() {
@@ -51,7 +52,9 @@ func main() {
 	flag.StringVar(&r.docs, "docs", "deploy/docs", "folder of the manual")
 	flag.StringVar(&r.release5Bin, "release5", "", "folder of the programs of release 5; empty: they are built")
 	flag.BoolVar(&r.omit, "omit", false, "leave out each needed step in turn, and demand that the procedure fails")
+	flag.BoolVar(&r.idle, "idle", false, "run no applications, which is quicker while a page is being written")
 	flag.IntVar(&r.parallel, "parallel", 3, "how many procedures run side by side")
+	flag.DurationVar(&r.patience, "patience", patience, "how long a command or a wait of a task may take")
 	only := flag.String("only", "", "play only the rows of the report that match this regular expression")
 	var names []string
 	for _, p := range allProcedures() {
@@ -84,7 +87,8 @@ const unpackScript = `mkdir -p "$1"/{bin,programs,deploy}
 
 // prepare builds and installs what the procedures need, and returns what all their trials share.
 func (r *run) prepare(ctx context.Context, procedures []procedure) trial {
-	t := trial{Docs: r.docs, Releases: filepath.Join(r.Root, "releases"), Patience: patience, WithApplications: !r.omit}
+	t := trial{Docs: r.docs, Releases: filepath.Join(r.Root, "releases"), Patience: r.patience}
+	t.WithApplications = !r.omit && !r.idle
 	unpack := func(release, bin string, configs ...string) {
 		command := []string{"bash", "-ec", unpackScript, "unpack", filepath.Join(t.Releases, release), bin}
 		must.Get(cluster.Output(ctx, "", append(command, configs...)...))
@@ -103,7 +107,7 @@ func (r *run) prepare(ctx context.Context, procedures []procedure) trial {
 	}
 	if r.omit {
 		t.Patience = patienceWithOmissions
-	} else if slices.ContainsFunc(procedures, func(p procedure) bool { return !p.isLedger }) {
+	} else if !r.idle && slices.ContainsFunc(procedures, func(p procedure) bool { return !p.isLedger }) {
 		t.ClientsDir = filepath.Join(r.Root, "clients")
 		t.Clients = clients.SteadyJava(ctx, t.ClientsDir)
 	}

@@ -18,6 +18,8 @@ type procedure struct {
 	// fromRelease5 says that the setup installs that release.
 	fromRelease5 bool
 	isLedger     bool
+	// form is set if the pages cover both forms. Such a procedure also has a machine for a standby.
+	form string
 	// sendsMayFail gives the reason why applications may see errors. Without one, no send may fail.
 	sendsMayFail string
 }
@@ -28,6 +30,8 @@ type section struct {
 	headings []string
 	// renumbered repeats a ledger's example for later members: with 1, n1 takes the place of n0, and so on.
 	renumbered int
+	// isSwitch says that the section is a planned switch of sites, whose pause is measured.
+	isSwitch bool
 	// event happens before the section, if it is set. reached checks the state after the section.
 	event, reached func(context.Context, *site)
 }
@@ -42,16 +46,16 @@ func (s section) after(event func(context.Context, *site)) section {
 }
 
 // instructions reads the section from the pages in the folder docs.
-func (s section) instructions(docs string) []instruction {
+func (s section) instructions(docs, form string) []instruction {
 	text := renumber(string(must.Get(os.ReadFile(filepath.Join(docs, s.page)))), s.renumbered)
-	return must.Get(readInstructions(path.Base(s.page), text, s.headings))
+	return inForm(must.Get(readInstructions(path.Base(s.page), text, s.headings)), form)
 }
 
 // steps returns each step of the task once.
 func (p procedure) steps(docs string) (steps []step) {
 	for _, s := range p.task {
 		if s.renumbered == 0 {
-			for _, in := range s.instructions(docs) {
+			for _, in := range s.instructions(docs, p.form) {
 				steps = append(steps, in.steps...)
 			}
 		}
@@ -67,7 +71,8 @@ const (
 )
 
 func allProcedures() []procedure {
-	return slices.Concat(serviceProcedures(), brokerProcedures(), pairProcedures(), ledgerProcedures())
+	return slices.Concat(
+		disasterProcedures(), serviceProcedures(), brokerProcedures(), pairProcedures(), ledgerProcedures())
 }
 
 func upgradeOf(name string, install section, headings ...string) procedure {

@@ -16,8 +16,8 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
 )
 
-// allNodes stands in a page's comment for the machines that store messages.
-const allNodes = "nodes"
+// These words stand in a page's comment for all machines that store messages, or for those with a role.
+const allNodes, allSlaves, theMaster = "nodes", "slaves", "master"
 
 // workstation is the machine on which the operator runs tandemctl.
 const workstation = "workstation"
@@ -29,7 +29,10 @@ type site struct {
 	limit   wait.Limit // of each command and each wait
 	release string     // whose files the operator has unpacked
 	// hasOmitted says that the operator has come to the step that the trial leaves out.
-	hasOmitted bool
+	hasOmitted   bool
+	form         string
+	applications *applications // nil while none run
+	protectedState
 }
 
 func say(format string, args ...any) {
@@ -73,14 +76,28 @@ func withPort(hosts []string, port string) (addresses []string) {
 	return addresses
 }
 
+// addresses returns the proxies of the running nodes. The standby may run a drill, so it counts only if it is alone.
+func (s *site) addresses() string {
+	names := s.nodes()
+	if len(names) > 1 {
+		names = withoutStandby(names)
+	}
+	return strings.Join(withPort(names, "8081"), ",")
+}
+
+func withoutStandby(names []string) []string {
+	return slices.DeleteFunc(names, func(name string) bool { return name == standbyHost })
+}
+
 // tandemctl runs a command of the harness itself, apart from all machines, with the addresses of the running nodes.
 func (s *site) tandemctl(ctx context.Context, line string) (string, error) {
 	program := filepath.Join(s.Releases, thisRelease, "programs", "tandemctl")
 	cmd := exec.CommandContext(ctx, program, strings.Fields(line)...)
 	cmd.Env = []string{
-		"HOME=" + s.Dir, "TANDEMCTL_ADDR=" + strings.Join(withPort(s.nodes(), "8081"), ","),
+		"HOME=" + s.Dir, "TANDEMCTL_ADDR=" + s.addresses(),
 		"TANDEMCTL_LEDGER_ADDR=" + strings.Join(withPort(s.running(ledgerUnit), "20911"), ","),
 	}
+	cmd.Env = append(cmd.Env, s.login...)
 	output, err := cmd.CombinedOutput()
 	if err != nil {
 		err = fmt.Errorf("tandemctl %s: %w\n%s", line, err, output)
@@ -88,7 +105,7 @@ func (s *site) tandemctl(ctx context.Context, line string) (string, error) {
 	return string(output), err
 }
 
-var masterRow = regexp.MustCompile(`(\S+):10911 +\d+ +SYNC_MASTER +writable`)
+var masterRow = regexp.MustCompile(`(\S+):10911 +\d+ +A?SYNC_MASTER +writable`)
 
 // master finds the master as a reader does.
 func (s *site) master(ctx context.Context) (name string) {
@@ -119,12 +136,18 @@ func (s *site) follow(ctx context.Context, in instruction) {
 			say("%s: %v", name, step)
 			must.In(step.place, func() { output += s.do(ctx, s.host(name), in, step.text) })
 		}
+		if name == standbyHost { // A group does not wait for a standby that it does not know, but the reader does.
+			s.awaitPorts(ctx)
+		}
 		fmt.Print(output)
 		s.demandOutput(in, output)
 	}
-	// A program opens its ports sooner than a reader gets to the next block.
+	s.awaitPorts(ctx) // A program opens its ports sooner than a reader gets to the next block.
+}
+
+func (s *site) awaitPorts(ctx context.Context) {
 	for _, u := range s.started() {
-		must.Do(s.limit.Until(ctx, "the port of "+u.String(), func() bool { return u.listens(ctx) }))
+		must.Do(s.limit.Until(ctx, "the port of "+u.String(), func() bool { return u.host.isCutOff || u.listens(ctx) }))
 	}
 }
 
@@ -137,8 +160,16 @@ func (s *site) demandOutput(in instruction, output string) {
 
 func (s *site) order(ctx context.Context, in instruction) []string {
 	names := slices.Clone(in.hosts)
-	if names[0] == allNodes {
-		names = s.nodes()
+	switch names[0] {
+	case theMaster:
+		return []string{s.master(ctx)}
+	case allSlaves:
+		master := s.master(ctx)
+		return slices.DeleteFunc(withoutStandby(s.nodes()), func(name string) bool { return name == master })
+	case allNodes:
+		if names = s.nodes(); slices.Contains(names, standbyHost) {
+			names = slices.Insert(withoutStandby(names), 0, standbyHost)
+		}
 	}
 	if in.masterLast {
 		master := s.master(ctx)

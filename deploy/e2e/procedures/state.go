@@ -18,6 +18,7 @@ type layout struct {
 	nodes   []string
 	units   []string // of each node
 	witness string
+	standby string
 }
 
 func brokers(nodes ...string) layout { return layout{nodes: nodes, units: []string{"tandem"}} }
@@ -32,7 +33,7 @@ func services(nodes ...string) layout {
 func (l layout) check(ctx context.Context, s *site) {
 	for _, h := range s.hosts {
 		var wanted []string
-		if slices.Contains(l.nodes, h.Name) {
+		if slices.Contains(l.nodes, h.Name) || h.Name == l.standby {
 			wanted = l.units
 		} else if h.Name == l.witness {
 			wanted = []string{"tandem-witness"}
@@ -81,6 +82,9 @@ func (l layout) checkUnit(u *unit, release string) {
 	config := h.read(u.configFile())
 	// A ledger keeps its members in its log, and needs the file's new list only for a recovery.
 	must.Hold(config == u.config || u.name == ledgerUnit, "%v still runs with an earlier configuration", u)
+	if h.Name == l.standby && u.name == "tandem-proxy" { // A proxy lists only its own site.
+		l.nodes = nil
+	}
 	listed := found(hostName, fmt.Sprint(parseYAML(config)))
 	listed = slices.DeleteFunc(listed, func(name string) bool { return name == l.witness })
 	must.Hold(slices.Equal(listed, l.nodes), "the configuration of %v lists %v instead of %v", u, listed, l.nodes)
@@ -90,7 +94,7 @@ func (l layout) checkStatus(ctx context.Context, s *site) {
 	status := must.Get(s.tandemctl(ctx, "status"))
 	must.Hold(strings.Contains(status, "failover: ready"), "failover is not ready\n%s", status)
 	for _, row := range []*regexp.Regexp{storageRow, configSyncRow} {
-		must.Hold(slices.Equal(found(row, status), l.nodes), "the nodes are not %v\n%s", l.nodes, status)
+		must.Hold(slices.Equal(withoutStandby(found(row, status)), l.nodes), "the nodes are not %v\n%s", l.nodes, status)
 	}
 }
 

@@ -18,7 +18,8 @@ type instruction struct {
 	edit, shows string // names of files
 	after       time.Duration
 	exitCode    int
-	check       string // why the block only checks something
+	check       string // why the procedure also passes without the block
+	form        string // the only form to which the block applies
 	steps       []step
 	output      []string
 }
@@ -61,7 +62,7 @@ func readInstructions(page, text string, headings []string) (all []instruction, 
 		}
 		switch namesFile := in.edit+in.shows != ""; {
 		case b.Language == "yaml" && namesFile:
-			in.steps = []step{{fmt.Sprint(page, ":", b.Line+1), b.Text, in.edit != ""}}
+			in.steps = []step{{fmt.Sprint(page, ":", b.Line+1), b.Text, in.edit != "" && in.check == ""}}
 		case b.Language == "sh" && !namesFile:
 			in.steps, in.output = in.commands(page, b), b.Output
 		default:
@@ -83,7 +84,9 @@ func parseNote(note string) (in instruction, err error) {
 			in.edit = value
 		case key == "shows":
 			in.shows = value
-		case key == "check":
+		case key == "form" && (value == brokerForm || value == servicesForm):
+			in.form = value
+		case key == "check", key == "precaution":
 			in.check = value
 		case key == "exit":
 			if in.exitCode, err = strconv.Atoi(value); err != nil {
@@ -105,7 +108,8 @@ func parseNote(note string) (in instruction, err error) {
 
 // commands splits an sh block into its steps. A wait is needed where it separates the restarts of several machines.
 func (in instruction) commands(page string, b manual.Block) (steps []step) {
-	isRolling := strings.Contains(b.Text, "systemctl restart") && (len(in.hosts) > 1 || in.hosts[0] == allNodes)
+	onSeveral := len(in.hosts) > 1 || in.hosts[0] == allNodes || in.hosts[0] == allSlaves
+	isRolling := onSeveral && strings.Contains(b.Text, "systemctl restart")
 	for i, line := range strings.Split(b.Text, "\n") {
 		if line == "" || strings.HasPrefix(line, "#") {
 			continue

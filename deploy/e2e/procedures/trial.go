@@ -48,6 +48,7 @@ func (t trial) play(ctx context.Context) (o outcome) {
 	syscall.Umask(0o022) // as root has it, so that the user tandem can read what the operator writes
 	p := procedureNamed(t.Procedure)
 	s := &site{trial: t, release: thisRelease, limit: wait.Limit{Patience: t.Patience, Pause: 200 * time.Millisecond}}
+	s.form = p.form
 	err := must.Try(func() {
 		switch rest := s.setUp(ctx, p); {
 		case !t.WithApplications:
@@ -58,16 +59,37 @@ func (t trial) play(ctx context.Context) (o outcome) {
 		default:
 			o.Figures = s.playUnderClients(ctx, rest, p.sendsMayFail)
 		}
-		read := "get --topic orders --raw"
-		if p.isLedger {
-			read = "ledger get --from first --raw"
+		s.demandOldMessages(ctx, p)
+		if n := len(s.switchPauses); n > 0 {
+			o.Figures += fmt.Sprintf("; %d switches, at most %.2f s without a writable master",
+				n, slices.Max(s.switchPauses).Seconds())
+			o.Figures = strings.TrimPrefix(o.Figures, "; ")
 		}
-		must.Hold(strings.Contains(must.Get(s.tandemctl(ctx, read)), greeting), "the install guide's message is gone")
 	})
 	if o.HasOmitted = s.hasOmitted; err != nil {
 		o.Failure = fmt.Sprint(err)
+		if len(s.nodes()) > 0 {
+			status, _ := s.tandemctl(ctx, "status --addr "+strings.Join(withPort(s.nodes(), "10911"), ","))
+			say("the status after the failure:\n%s", status)
+		}
 	}
 	return o
+}
+
+// demandOldMessages demands that the messages from before the procedure have lasted.
+func (s *site) demandOldMessages(ctx context.Context, p procedure) {
+	if s.hasGivenUp {
+		s.demandBilling(ctx, s.addresses(), s.invoices[archivedInvoices:])
+		return
+	}
+	read := "get --topic orders --raw"
+	if p.isLedger {
+		read = "ledger get --from first --raw"
+	}
+	must.Hold(strings.Contains(must.Get(s.tandemctl(ctx, read)), greeting), "the install guide's message is gone")
+	if len(s.invoices) > 0 {
+		s.demandBilling(ctx, s.addresses(), s.invoices[1:])
+	}
 }
 
 // setUp makes the machines, and follows the pages until applications can start. It returns the remaining sections.
@@ -76,11 +98,19 @@ func (s *site) setUp(ctx context.Context, p procedure) []section {
 	names := []string{"mq-0", "mq-1", "mq-2", "mq-3"}
 	if p.isLedger {
 		names = ledgerHosts()
+	} else if p.form != "" {
+		names = append(names, standbyHost)
 	}
 	for _, name := range append(names, workstation) {
 		s.hosts = append(s.hosts, newHost(ctx, network, name, s.Dir, s.Releases))
 	}
 	s.host(workstation).shell(ctx, "ln -s ~/bin/tandemctl /usr/local/bin/", 0)
+	if p.form != "" {
+		s.host(spareHost).shell(ctx, "ln -s ~/bin/{broker,tandemctl} /usr/local/bin/", 0)
+		for _, name := range append(mainSite(), standbyHost) { // A mount point can be neither moved nor removed.
+			s.host(name).shell(ctx, "mkdir /var/lib/tandem; mount -n --bind /var/lib/tandem /var/lib/tandem", 0)
+		}
+	}
 	if len(p.setup) == 0 {
 		s.playSections(ctx, p.task[0])
 		return p.task[1:]
@@ -103,8 +133,15 @@ func (s *site) playSections(ctx context.Context, sections ...section) {
 		if section.event != nil {
 			section.event(ctx, s)
 		}
-		for _, in := range section.instructions(s.Docs) {
-			s.follow(ctx, in)
+		follow := func() {
+			for _, in := range section.instructions(s.Docs, s.form) {
+				s.follow(ctx, in)
+			}
+		}
+		if section.isSwitch {
+			s.timeSwitch(ctx, follow)
+		} else {
+			follow()
 		}
 		section.reached(ctx, s)
 	}

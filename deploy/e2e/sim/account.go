@@ -136,7 +136,7 @@ func (r *run) differingLogs(ctx context.Context) (all []judge.Finding) {
 func (r *run) checksums(ctx context.Context, g *world.Group) (all []string, _ error) {
 	var nodes []*client.Admin
 	var firsts, ends []int64
-	for _, m := range g.Nodes {
+	for _, m := range g.Replicas() {
 		if m == r.lost {
 			continue
 		}

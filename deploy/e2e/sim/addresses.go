@@ -48,19 +48,24 @@ func (e *episode) slaveOf(g *world.Group) *world.Machine {
 
 // readdress replaces a machine, and gives the operator and the monitor a client that knows its new address.
 func (e *episode) readdress(ctx context.Context, m *world.Machine) {
+	e.reconnect(ctx, func() { e.destroy(m, time.Time{}, m.Replace) })
+	e.logf("run", "%s is %s", m.Name, m.Host.Addr)
+}
+
+// reconnect pauses the operator and the monitor during a change of the cluster, and then gives them a new client.
+func (e *episode) reconnect(ctx context.Context, change func()) {
 	e.operating.stop()
 	defer e.operating.start()
 	e.watching.stop()
 	defer e.watching.start()
-	e.destroy(m, time.Time{}, m.Replace)
-	e.logf("run", "%s is %s", m.Name, m.Host.Addr)
+	change()
 	old := e.cluster
 	cluster, err := e.openCluster(ctx)
 	if err == nil {
 		e.cluster, err = cluster, old.Close()
 	}
 	if err != nil {
-		e.reportf(judge.CallFails, "connect to the new address of %s: %v", m.Name, err)
+		e.reportf(judge.CallFails, "connect to the changed cluster: %v", err)
 	}
 }
 
@@ -92,12 +97,7 @@ func (e *episode) announce(ctx context.Context, successor *world.Machine) {
 }
 
 func (e *episode) restart(m *world.Machine) {
-	h := e.begin(m.Name+" restarts with new addresses", m)
-	h.heal = inTurn(each(m.Services, (*world.Service).Terminate)...)
-	for _, s := range m.Services {
-		s.AwaitEnd()
-	}
-	e.heal(h)
+	e.heal(e.stopAll(m.Name+" restarts with a new configuration", m))
 	time.Sleep(calmTime)
 	e.awaitPuts()
 }

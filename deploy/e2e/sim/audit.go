@@ -3,6 +3,7 @@ package sim
 import (
 	"hash/crc64"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
@@ -21,11 +22,15 @@ type auditor struct{ *run }
 func (a auditor) Uploading() { a.seeLogs() }
 
 func (a auditor) Stored(node string, o world.Object) {
+	a.checkNoDrill(node, o)
 	switch o.Kind {
 	case "epoch":
 		a.history.Announce(o.Broker, node, judge.Epoch{Number: o.Epoch, ID: o.EpochID})
 	case "gap":
 		defer a.restorer.lock()()
+		if o.To <= a.restorer.inherited[o.Broker] { // The archive of the earlier log has to serve this range.
+			return
+		}
 		a.restorer.gaps = append(a.restorer.gaps, o)
 		if forced := a.restorer.forced[o.Broker]; o.To > forced {
 			a.reportf(judge.ArchiveGap, "%s records a gap of %s from %d to %d; full disks have removed the log before %d",
@@ -34,7 +39,14 @@ func (a auditor) Stored(node string, o world.Object) {
 	}
 }
 
+func (a auditor) checkNoDrill(node string, o world.Object) {
+	if a.world.InDrill() && strings.HasPrefix(a.world.Groups[0].Standby.Address(0), node+":") {
+		a.reportf(judge.DrillLeaks, "the standby changes the object %+v", o)
+	}
+}
+
 func (a auditor) Deleting(node string, o world.Object) {
+	a.checkNoDrill(node, o)
 	a.report(a.history.CheckDeleter(o.Broker, node, a.world.Hours(world.CallHours))...)
 }
 
@@ -48,7 +60,7 @@ func (a auditor) Deleted(o world.Object, data []byte, indexed bool) {
 		if topic != probeTopic && !slices.ContainsFunc(apps.Streams(), func(s apps.Stream) bool { return s.Topic == topic }) {
 			return 0
 		}
-		return a.keep(topic) + a.world.Hours(markHours)
+		return a.keep(topic) + a.world.Hours(world.WindowHours+markHours)
 	})...)
 }
 

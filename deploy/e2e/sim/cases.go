@@ -45,7 +45,7 @@ func (r *run) addressList() (all []string) {
 	for _, m := range r.world.Proxies {
 		switch {
 		case r.cases.adds && r.groupOf(m) == r.world.Groups[1]: // the applications are older than that broker group
-		case r.Seed%2 == 1 && !r.Layout.Witness:
+		case r.Seed%2 == 1 && !r.Layout.Witness && !r.Layout.Standby:
 			all = append(all, m.Address(world.ProxyPort))
 		default:
 			all = append(all, fmt.Sprint(m.Name, ":", world.ProxyPort))

@@ -23,6 +23,9 @@
 // folders with all logs that the nodes' disks have had. From three minutes on, such a run also has slow tables,
 // and with an even seed the hours of expiry last seconds. An auditor judges each gap and each deletion.
 //
+// An episode may instead be a disaster, which is a script: the loss of a site, a drill, a clone, a restore and others.
+// The layout with a standby plays mostly those. The file disasters.go lists them.
+//
 // In one run of three all processes export spans, and each trace is checked at the end.
 //
 // The seed chooses the faults, their targets and their times. With the runtime of package replay it chooses all else

@@ -32,6 +32,8 @@ type episode struct {
 	dice    *rand.Rand
 	targets machineSet
 	emptied *emptied // nil: no folder was
+	// marked says that the history which prevails has committed the winnerOffset.
+	marked bool
 
 	number    int
 	started   time.Time
@@ -69,7 +71,12 @@ func (r *run) playEpisode(ctx context.Context, n int) bool {
 	background.Go(func() { r.playEarliestGroup(during, fmt.Sprint("earliest-", n)) })
 	background.Go(func() { r.disturbBucket(during) })
 	time.Sleep(e.between(3*time.Second, 12*time.Second))
-	e.harmAndHeal(ctx, startLatest)
+	if d, chosen := e.nextDisaster(); chosen {
+		startLatest()
+		e.playDisaster(ctx, d)
+	} else if len(e.kinds) > 0 {
+		e.harmAndHeal(ctx, startLatest)
+	}
 	stop()
 	e.operating.stop()
 	background.Wait()
@@ -84,6 +91,7 @@ func (r *run) playEpisode(ctx context.Context, n int) bool {
 	}
 	e.settle()
 	r.checkTables(ctx)
+	e.checkMarkedOffset(ctx)
 	return true
 }
 
@@ -208,7 +216,9 @@ func (e *episode) heal(h *harm) {
 func (r *run) recover(ctx context.Context, empty *emptied) bool {
 	began := time.Now()
 	remount, promote := sync.OnceFunc(func() { r.remount(empty) }), sync.OnceFunc(func() { r.replaceLostMasters(ctx) })
+	defer r.sparesBucket.Store(false)
 	for ; time.Since(began) < recoveryBound; time.Sleep(lookInterval) {
+		r.sparesBucket.Store(time.Since(began) > 3*noticeTime)
 		if r.now.calm() {
 			if empty != nil {
 				for _, s := range empty.services {

@@ -67,7 +67,8 @@ func faultKinds() []faultKind {
 	}...)
 }
 
-// chooseKinds returns the named kinds. Without names it returns all, with or without the family archiving.
+// chooseKinds returns the named kinds, and passes over the names of disasters. Without names it returns all kinds, with
+// or without the family archiving.
 func chooseKinds(names []string, withArchiving bool) ([]faultKind, error) {
 	all := faultKinds()
 	if len(names) == 0 {
@@ -77,13 +78,18 @@ func chooseKinds(names []string, withArchiving bool) ([]faultKind, error) {
 	for _, k := range all {
 		known = append(known, k.name)
 	}
+	for _, d := range disasters() {
+		known = append(known, d.name)
+	}
 	var chosen []faultKind
 	for _, name := range names {
 		i := slices.Index(known, name)
 		if i < 0 {
 			return nil, fmt.Errorf("there is no fault %q; choose from %v", name, known)
 		}
-		chosen = append(chosen, all[i])
+		if i < len(all) {
+			chosen = append(chosen, all[i])
+		}
 	}
 	return chosen, nil
 }

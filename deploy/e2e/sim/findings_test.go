@@ -110,3 +110,20 @@ func TestAHealthyStatusWithoutServiceBreaksEachKindOfDemand(t *testing.T) {
 		}
 	})
 }
+
+func TestChecksOfDisastersFindPlantedFaults(t *testing.T) {
+	onStage(t, "standby", world.Brokers, func(s *stage) {
+		g := s.world.Groups[0]
+		s.newEpisode(1).checkFence(s.t.Context(), g.Nodes, 0)
+		g.Standby.Services[0].Kill()
+		s.newEpisode(2).checkFence(s.t.Context(), []*world.Machine{g.Standby}, 0)
+		s.world.SetDrill(true)
+		auditor{s.run}.Stored(g.Standby.Host.Addr.String(), world.Object{Broker: g.Name, Kind: "tail"})
+		s.checkHasRecord(g.Nodes[0], judge.Record{Sum: 1})
+		for _, c := range []judge.Check{judge.FenceFails, judge.CallFails, judge.DrillLeaks, judge.Lost} {
+			if !s.hasFailed(c) {
+				s.t.Errorf("the run has no finding of the check %s", c)
+			}
+		}
+	})
+}

@@ -11,12 +11,20 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
+// liveReplicas leaves out a standby in a drill, which is no part of its broker group.
+func (r *run) liveReplicas(g *world.Group) []*world.Machine {
+	if r.world.InDrill() {
+		return g.Nodes
+	}
+	return g.Replicas()
+}
+
 // seeLogs tells the judge what is new on the disk of each node. It reads a truncated log again from its beginning.
 func (r *run) seeLogs() {
 	s := r.restorer
 	defer s.lock()()
 	for _, g := range r.world.Groups {
-		for _, m := range g.Nodes {
+		for _, m := range r.liveReplicas(g) {
 			disk, last := m.Disk(), s.last[m]
 			first, _ := world.FirstOffset(disk)
 			if s.filled[m] {
@@ -30,6 +38,20 @@ func (r *run) seeLogs() {
 				s.last[m] = records[len(records)-1]
 			}
 		}
+	}
+}
+
+func (r *run) lastRecordOf(m *world.Machine) judge.Record {
+	r.seeLogs()
+	defer r.restorer.lock()()
+	return r.restorer.last[m]
+}
+
+// checkHasRecord demands that a record is in a node's log.
+func (r *run) checkHasRecord(m *world.Machine, want judge.Record) {
+	records, _ := readRecords(m.Disk(), want.Offset, make([]byte, world.LogFileSize))
+	if len(records) == 0 || records[0].Sum != want.Sum {
+		r.reportf(judge.Lost, "%s has lost the record at %d", m.Name, want.Offset)
 	}
 }
 
@@ -72,6 +94,7 @@ func (e *episode) settle() {
 	e.seeLogs()
 	for _, g := range e.world.Groups {
 		e.history.Settle(g.Name, e.now.viewOf(g).master.Name)
+		e.now.endRivalry(g)
 		if e.now.mayLoseChanges(g) {
 			e.logf("run", "%s may have lost changes of its offsets and tables", g.Name)
 			e.history.Risk(g.Name, e.started.Add(-flushTime))

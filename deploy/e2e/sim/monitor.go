@@ -31,11 +31,11 @@ func (r *run) monitor(ctx context.Context) {
 		probes.Go(func() { r.probe(ctx, r.world.Groups[i], b) })
 	}
 	reported := map[string]time.Time{} // for each who stalls, when it was last served
-	for last := time.Now(); backoff.Sleep(ctx, lookInterval); last = time.Now() {
+	for r.lastLook = cmp.Or(r.lastLook, time.Now()); backoff.Sleep(ctx, lookInterval); r.lastLook = time.Now() {
 		status, s := r.cluster.Status(ctx), r.now
 		r.seeLogs()
 		served, unlock := r.apps.Served(), s.lock()
-		r.observe(status, last)
+		r.observe(status, r.lastLook)
 		s.demands = append(s.groupDemands(), s.clientDemands(served)...)
 		for _, d := range s.demands {
 			if at, known := reported[d.who]; d.broken() && (!known || !at.Equal(d.served)) {
@@ -117,8 +117,8 @@ func (r *run) observe(status *admin.Status, last time.Time) {
 		}
 		split := len(state.Leaders) > 1 || loserLeads
 		unaware := split || v.epoch < v.promotedTo
-		state.Forced = !v.forced.Before(last) || s.forced.count(g.Nodes) > 0 && unaware
-		if split && s.promoted.count(g.Nodes) > 0 && (state.Forced || !r.Layout.Failover) {
+		state.Forced = !v.forced.Before(last) || s.forced.count(g.Replicas()) > 0 && unaware
+		if split && s.promoted.count(g.Replicas()) > 0 && (state.Forced || !r.Layout.Failover) {
 			r.history.Split(last)
 		}
 		r.history.Observe(g.Name, state)
@@ -153,7 +153,7 @@ func (s *situation) noteOnlyCopy(g *world.Group, b admin.BrokerStatus) {
 
 func (v *view) update(g *world.Group, b admin.BrokerStatus) {
 	master := machineAt(g, world.StoragePort, b.Master)
-	v.serves, v.ready, v.best, v.conflict = master != nil, false, nil, false
+	v.serves, v.ready, v.best, v.rival, v.conflict = master != nil, false, nil, nil, false
 	if master != v.master || !b.Witness.GetAlone() {
 		v.aloneSince = time.Time{}
 	}
@@ -164,6 +164,9 @@ func (v *view) update(g *world.Group, b admin.BrokerStatus) {
 	answering := slices.DeleteFunc(slices.Clone(b.Storages), func(n admin.StorageStatus) bool { return n.Err != nil })
 	for _, n := range answering {
 		v.conflict = v.conflict || n.Status.GetReason() == reasonConflict
+		if diagnosis.Writable(n.Status) && n.Epoch < v.highest {
+			v.rival = machineAt(g, world.StoragePort, n.Addr)
+		}
 		if n.Addr == b.Master {
 			v.epoch = n.Epoch
 			v.ready = n.Status.GetFailover() != nil && diagnosis.GroupReason(n.Status) == ""
@@ -179,10 +182,10 @@ func compareLogs(a, b admin.StorageStatus) int {
 		cmp.Compare(a.Status.GetWatermarks().GetWrittenOffset(), b.Status.GetWatermarks().GetWrittenOffset()))
 }
 
-// machineAt returns the node that has an address, or nil.
+// machineAt returns the node or the standby that has an address, or nil.
 func machineAt(g *world.Group, port uint16, addr string) *world.Machine {
-	if i := slices.Index(world.Addresses(g.Nodes, port), addr); i >= 0 {
-		return g.Nodes[i]
+	if i := slices.Index(world.Addresses(g.Replicas(), port), addr); i >= 0 {
+		return g.Replicas()[i]
 	}
 	return nil
 }

@@ -225,9 +225,10 @@ func (r *run) listTables(ctx context.Context) (map[judge.Entry]bool, error) {
 	return found, errors.Join(topicErr, groupErr)
 }
 
-// adminOf returns the client of a node's storage.
+// adminOf returns the client of the storage of a node or a standby.
 func (r *run) adminOf(m *world.Machine) (*client.Admin, error) {
-	storages, err := r.cluster.Brokers()[slices.Index(r.world.Groups, r.groupOf(m))].Storage()
+	i := slices.IndexFunc(r.world.Groups, func(g *world.Group) bool { return slices.Contains(g.Replicas(), m) })
+	storages, err := r.cluster.Brokers()[i].Storage()
 	if err != nil {
 		return nil, err
 	}

@@ -49,6 +49,8 @@ type run struct {
 	busy    bool // goroutines are late now and then, on all machines
 	history *judge.History
 	now     *situation
+	// disasters are those that the run may play. The one whose turn is next comes first.
+	disasters []disaster
 	// longArchive says that the run has an archive, and is at least a longRun.
 	longArchive bool
 	// lost is the machine that never returns; nil: all do.
@@ -60,6 +62,10 @@ type run struct {
 	cluster  *admin.Cluster
 	access   admin.Options
 	watching *task // runs watch
+	// sparesBucket is set while a long recovery is awaited, as a status rightly reports a bucket that keeps failing.
+	sparesBucket atomic.Bool
+	// lastLook belongs to the monitor. It outlasts a pause, so that the next look covers what has happened meanwhile.
+	lastLook time.Time
 	// accounts are those that the last check has found, and that the operator has not touched since.
 	accounts []*config.Account
 	// transcripts have what retention removes, by broker group. They belong to watch while that runs.
@@ -110,7 +116,7 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 		dice: rand.New(rand.NewPCG(o.Seed, stream.Sum64())), transcripts: map[string]*transcript{},
 		restorer: newRestorer(), cases: chooseCases(o, stream.Sum64()),
 	}
-	archive := archives(o.Seed, stream.Sum64())
+	archive := o.Layout.Standby || archives(o.Seed, stream.Sum64())
 	r.longArchive = archive && o.Duration >= longRun
 	if r.kinds, err = chooseKinds(o.Faults, r.longArchive); err != nil {
 		return nil, err
@@ -123,13 +129,15 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	r.world = world.New(world.Options{
 		Layout: o.Layout, Form: o.Form, SyncFlush: r.dice.IntN(4) == 0, DiskSync: diskSync, Log: r.log,
 		Truncating: r.seeLogs, AddsGroup: r.cases.adds, LocalRoutes: o.Seed%5 == 0,
-		Rights: o.Seed%3 == 2, Retention: o.Seed%4 == 0, Spans: chooseSpans(o.Seed, stream.Sum64()),
+		Rights:    o.Seed%3 == 2 || o.Layout.Standby && o.Seed%3 == 1,
+		Retention: o.Seed%4 == 0 || o.Layout.Standby && o.Seed%4 == 1,
+		AgeLimit:  o.Layout.Standby || o.Seed%2 == 1, Spans: chooseSpans(o.Seed, stream.Sum64()),
 		Archive: archive, Auditor: auditor{r}, Expiry: r.longArchive && o.Seed%2 == 0,
 		WitnessSync: pick(r.dice, []time.Duration{0, 0, 0, 10, 100, 600}) * time.Millisecond,
 		Failed:      func(service string, err error) { r.reportf(judge.ProcessFails, "%s: %v", service, err) },
 	})
 	r.now, r.clients = newSituation(r.world), r.world.Net.NewHost()
-	r.ownHours = r.chooseRetentions()
+	r.ownHours, r.disasters = r.chooseRetentions(), r.chooseDisasters()
 	r.logSettings()
 	r.apps = apps.New(apps.Options{
 		Network: network.New(r.world.WithNames(r.clients.NewSockets())), Proxies: r.addressList(), Harmed: r.isHarmed,
@@ -169,12 +177,16 @@ func archives(seed, stream uint64) bool { return rand.New(rand.NewPCG(stream, se
 func (r *run) openCluster(ctx context.Context) (*admin.Cluster, error) {
 	layout := admin.Layout{Clustered: true}
 	for _, g := range r.world.Groups {
-		layout.Brokers = append(layout.Brokers, admin.Nodes{
-			Name: g.Name, Storages: world.Addresses(g.Nodes, world.StoragePort),
-			ConfigSyncs: world.Addresses(g.Nodes, world.ConfigSyncPort),
-		})
+		layout.Brokers = append(layout.Brokers, nodesOf(g, r.liveReplicas(g)))
 	}
 	return admin.OpenAt(ctx, layout, r.access)
+}
+
+func nodesOf(g *world.Group, machines []*world.Machine) admin.Nodes {
+	return admin.Nodes{
+		Name: g.Name, Storages: world.Addresses(machines, world.StoragePort),
+		ConfigSyncs: world.Addresses(machines, world.ConfigSyncPort),
+	}
 }
 
 // play runs the applications through the episodes, and then accounts for their messages.

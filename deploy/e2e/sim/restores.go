@@ -29,6 +29,8 @@ const (
 	// restorePause is the longest between two restores, and restoreBack how far back most restores to a time go.
 	restorePause, restoreBack = 40 * time.Second, time.Minute
 	reasonGap                 = "ARCHIVE_GAP"
+	reasonAmbiguous           = "ARCHIVE_AMBIGUOUS"
+	reasonNoEpoch             = "ARCHIVE_NO_EPOCH"
 )
 
 // restorer reads the logs on the nodes' disks, and judges restores from the bucket by them.
@@ -41,15 +43,20 @@ type restorer struct {
 	filled machineSet
 	forced map[string]int64
 	gaps   []world.Object
+	// inherited has for each broker group that runs on a restored folder the offset at which that folder began.
+	inherited map[string]int64
 	// oldest has for each group the earliest time that has been restored.
 	oldest map[*world.Group]time.Time
+	// oldestNeeds has the last record that the point of that time needs.
+	oldestNeeds map[*world.Group]judge.Record
 }
 
 func newRestorer() *restorer {
 	return &restorer{
 		buffer: make([]byte, world.LogFileSize),
 		last:   map[*world.Machine]judge.Record{}, oldest: map[*world.Group]time.Time{},
-		filled: machineSet{}, forced: map[string]int64{},
+		filled: machineSet{}, forced: map[string]int64{}, inherited: map[string]int64{},
+		oldestNeeds: map[*world.Group]judge.Record{},
 	}
 }
 
@@ -66,6 +73,9 @@ func (r *run) disturbBucket(ctx context.Context) {
 		calm = 90 * time.Second
 	}
 	for r.world.Archive && backoff.Sleep(ctx, rand.N(calm)) {
+		if r.sparesBucket.Load() {
+			continue
+		}
 		onceIn, mishaps := 2+rand.N(4), world.Mishaps()
 		if rand.N(3) == 0 { // an outage
 			onceIn, mishaps = 1, mishaps[rand.N(len(mishaps)):][:1]
@@ -150,7 +160,7 @@ func (r *run) checkRestores(ctx context.Context, g *world.Group) (toEnd judge.Re
 	snapshot := r.world.Bucket.Snapshot()
 	epoch := r.chooseEpoch(ctx, snapshot, g)
 	for _, to := range []time.Time{{}, r.timeToRestore()} {
-		restored, err := snapshot.Restore(ctx, g, epoch, to)
+		restored, err := r.restore(ctx, snapshot, g, epoch, to)
 		var folder judge.Restore
 		if err == nil {
 			folder, err = readRestored(restored, to)
@@ -160,18 +170,71 @@ func (r *run) checkRestores(ctx context.Context, g *world.Group) (toEnd judge.Re
 			when = strconv.FormatFloat(to.Sub(r.began).Seconds(), 'f', 3, 64)
 		}
 		r.logf("restore", "%s to %s: %d to %d; the error: %v", g.Name, when, restored.First, restored.End, err)
-		if !r.accepts(g, to, toEnd, restored, err) {
+		r.forgetForfeitedPoint(g)
+		if !r.accepts(g, to, toEnd, err) {
 			r.reportf(judge.RestoreFails, "the restore of %s to %s: %v", g.Name, when, err)
 		}
 		if err != nil {
 			continue
 		}
+		r.restorer.notePoint(g, restored, folder.Records)
 		if to.IsZero() {
 			toEnd = folder
 		}
 		r.report(r.history.CheckRestore(folder, toEnd)...)
 	}
 	return toEnd
+}
+
+// restore chooses the newest history if it is asked to choose. Only a second master explains that question.
+func (r *run) restore(
+	ctx context.Context, snapshot world.Snapshot, g *world.Group, epoch uint64, to time.Time,
+) (world.Restored, error) {
+	restored, err := snapshot.Restore(ctx, g, epoch, to)
+	if rival := highestRival(snapshot, g, err); epoch == 0 && rival > 0 && rival < r.now.viewOf(g).rivalsBelow {
+		if m := oldSiteAdvice.FindStringSubmatch(err.Error()); m != nil {
+			if !mayBeAbandoned(ctx, snapshot, g, rival, to) {
+				return restored, err
+			}
+			old, _ := strconv.ParseUint(m[1], 16, 64) // The pattern admits only such numbers.
+			if _, oldErr := snapshot.Restore(ctx, g, old, to); errdefs.ReasonOf(oldErr) == reasonNoEpoch {
+				r.reportf(judge.RestoreFails, "the restore of %s advises an epoch that it refuses: %v", g.Name, oldErr)
+			}
+		}
+		return snapshot.Restore(ctx, g, snapshot.NewestEpochs(g)[0], to)
+	}
+	return restored, err
+}
+
+// oldSiteAdvice is part of the question about a time at which a promoted standby lacked archived messages.
+var oldSiteAdvice = regexp.MustCompile(`--epoch ([0-9a-f]{16}) for what the old site had`)
+
+// mayBeAbandoned returns false if the newest history shows that a time is not between the last point that it shares
+// with the old site's epoch, and its first point of its own.
+func mayBeAbandoned(ctx context.Context, snapshot world.Snapshot, g *world.Group, old int64, to time.Time) bool {
+	if to.IsZero() {
+		return false
+	}
+	newest := snapshot.NewestEpochs(g)[0]
+	earlier, later := snapshot.PointTimes(g, old)
+	if len(later) > 0 {
+		shared, err := snapshot.Restore(ctx, g, newest, time.UnixMilli(slices.Min(later)-1))
+		if err == nil && to.Before(shared.TablesTime) {
+			return false
+		}
+	}
+	got, err := snapshot.Restore(ctx, g, newest, to)
+	return err != nil || slices.Contains(earlier, got.TablesTime.UnixMilli())
+}
+
+// highestRival returns the second highest of the epochs among which a failed restore asks to choose, or else 0.
+func highestRival(snapshot world.Snapshot, g *world.Group, err error) int64 {
+	if errdefs.ReasonOf(err) == reasonAmbiguous {
+		if named := snapshot.EpochsNamedIn(g, err.Error()); len(named) > 1 {
+			return named[len(named)-2]
+		}
+	}
+	return 0
 }
 
 // timeToRestore is mostly recent. Else it is any time of the run, or the earliest one in the window.
@@ -189,7 +252,7 @@ func (r *run) chooseEpoch(ctx context.Context, snapshot world.Snapshot, g *world
 	if len(ids) < 2 {
 		return 0
 	}
-	if _, err := snapshot.Restore(ctx, g, 0, time.Time{}); errdefs.ReasonOf(err) != "ARCHIVE_AMBIGUOUS" {
+	if _, err := snapshot.Restore(ctx, g, 0, time.Time{}); errdefs.ReasonOf(err) != reasonAmbiguous {
 		r.reportf(judge.RestoreDiffers, "the restore of %s does not ask for one of the epochs %x: %v", g.Name, ids, err)
 	}
 	r.logf("restore", "%s has the epochs %x", g.Name, ids)
@@ -197,22 +260,42 @@ func (r *run) chooseEpoch(ctx context.Context, snapshot world.Snapshot, g *world
 }
 
 // accepts reports whether a restore has succeeded, or has failed for a reason that the run explains.
-func (r *run) accepts(g *world.Group, to time.Time, toEnd judge.Restore, got world.Restored, err error) bool {
+func (r *run) accepts(g *world.Group, to time.Time, toEnd judge.Restore, err error) bool {
 	s := r.restorer
 	defer s.lock()()
 	oldest, begun := s.oldest[g]
 	switch errdefs.ReasonOf(err) {
-	case "ARCHIVE_NO_LOG", "ARCHIVE_NO_EPOCH", "ARCHIVE_NO_POINT":
+	case "ARCHIVE_NO_LOG", reasonNoEpoch, "ARCHIVE_NO_POINT":
 		return !begun || !to.IsZero() && (to.Before(oldest) || time.Since(to) > r.world.Hours(world.WindowHours))
 	case "ARCHIVE_TOO_LATE":
 		return !to.IsZero() && !slices.ContainsFunc(toEnd.Records, func(r judge.Record) bool { return r.Stored.After(to) })
 	case reasonGap:
 		return s.hasGap(g.Name)
 	}
-	if err == nil && (!begun || got.TablesTime.Before(oldest)) {
-		s.oldest[g] = got.TablesTime
-	}
 	return err == nil
+}
+
+// notePoint notes the point of a restore if it is the oldest so far.
+func (s *restorer) notePoint(g *world.Group, got world.Restored, records []judge.Record) {
+	defer s.lock()()
+	if oldest, begun := s.oldest[g]; begun && !got.TablesTime.Before(oldest) {
+		return
+	}
+	s.oldest[g], s.oldestNeeds[g] = got.TablesTime, judge.Record{}
+	for _, record := range records {
+		if record.Offset < got.TablesEnd {
+			s.oldestNeeds[g] = record
+		}
+	}
+}
+
+// forgetForfeitedPoint forgets the oldest point if a promotion has given up its log. The new history then has no known
+// point until its master has written one.
+func (r *run) forgetForfeitedPoint(g *world.Group) {
+	defer r.restorer.lock()()
+	if r.history.IsForfeited(g.Name, r.restorer.oldestNeeds[g]) {
+		delete(r.restorer.oldest, g)
+	}
 }
 
 // archivesBehind restores each group of a quiet cluster, and demands the whole log of its master.

@@ -34,7 +34,7 @@ func (r *run) admitApplications(ctx context.Context) error {
 		&config.Rule{Resource: "Topic:*", Actions: []string{"Pub", "Sub"}},
 		&config.Rule{Resource: "Group:*", Actions: []string{"Sub"}})
 	for {
-		if err := r.changeRights(ctx, change); err == nil || !backoff.Sleep(ctx, time.Second) {
+		if err := changeRights(ctx, r.cluster, change); err == nil || !backoff.Sleep(ctx, time.Second) {
 			return err
 		}
 	}
@@ -46,8 +46,8 @@ func creation(name, secret string, rules ...*config.Rule) *config.RightsChange {
 	}}
 }
 
-func (r *run) changeRights(ctx context.Context, change *config.RightsChange) error {
-	accounts, err := r.cluster.Rights(ctx)
+func changeRights(ctx context.Context, cluster *admin.Cluster, change *config.RightsChange) error {
+	accounts, err := cluster.Rights(ctx)
 	if err == nil {
 		_, err = accounts.Change(ctx, &configsyncv1.ChangeRightsRequest{Changes: []*config.RightsChange{change}})
 	}
@@ -91,7 +91,7 @@ func (r *run) changeAccount(ctx context.Context, name string) {
 // changeEntry makes a change that creates or deletes an entry.
 func (r *run) changeEntry(ctx context.Context, change *config.RightsChange, e judge.Entry, exists bool) {
 	r.history.Forget(e)
-	err := r.changeRights(ctx, change)
+	err := changeRights(ctx, r.cluster, change)
 	r.logf("operator", "%s %s; the error: %v", map[bool]string{true: "creates", false: "deletes"}[exists], e.Name, err)
 	switch {
 	case err != nil:
@@ -126,7 +126,7 @@ func (r *run) agreedAccounts(ctx context.Context) ([]*config.Account, error) {
 	}
 	var first []*config.Account
 	for _, g := range r.world.Groups {
-		for _, m := range g.Nodes {
+		for _, m := range g.Replicas() {
 			all, err := r.accountsAt(ctx, m)
 			switch {
 			case err != nil:

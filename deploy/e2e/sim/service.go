@@ -89,7 +89,7 @@ func (s *situation) groupDemands() (all []demand) {
 
 // clientDemands returns what the clients are owed. served has when each of them was last served.
 func (s *situation) clientDemands(served map[string]time.Time) (all []demand) {
-	mishap := lastMishap(s.world)
+	mishap := latest(lastMishap(s.world), s.pastBack)
 	if s.hasLastNode() {
 		since := latest(s.changed, mishap)
 		all = append(all, demand{judge.ClientStalls, "the probes' consumer", since, s.lastReceive, lastNodeBound})
@@ -139,6 +139,8 @@ func (s *situation) restartClocks(machines []*world.Machine) {
 func (s *situation) dependsOn(g *world.Group, m *world.Machine) bool {
 	v, required := s.views[g], s.world.Layout.Required
 	switch {
+	case v.master == g.Standby:
+		return m == g.Standby
 	case !slices.Contains(g.Members(), m):
 		return false
 	case m == v.master || !v.serves || s.promoted[m] || m != g.Witness && len(g.Nodes) == required+1:
@@ -161,6 +163,8 @@ func (s *situation) mustServe(g *world.Group) bool {
 	})
 	heldUp := slices.ContainsFunc(failed, func(m *world.Machine) bool { return s.crawls(m) && s.dependsOn(g, m) })
 	switch layout, v := s.world.Layout, s.views[g]; {
+	case v.master == g.Standby:
+		return !s.harmed(g.Standby)
 	case heldUp || v.conflict:
 		return false
 	case s.promoted.count(failed) > 0 && (!layout.Failover || s.forced.count(failed) > 0):
@@ -179,6 +183,9 @@ func (s *situation) untouched(m *world.Machine) bool { return s.touched[m].IsZer
 // mustServeClients reports whether each client has to be served. While faults last, that takes a proxy and tables that
 // the episode has not touched, as a node that was away may lack topics. No client leaves a proxy that only crawls.
 func (s *situation) mustServeClients() bool {
+	if g := s.world.Groups[0]; s.world.Redirected() {
+		return s.views[g].master == g.Standby && s.mustServe(g)
+	}
 	for _, g := range s.world.Groups {
 		touched := slices.DeleteFunc(slices.Clone(g.Members()), s.untouched)
 		hasTables := len(touched) <= max(s.world.Layout.Required, 1) || s.forced[s.views[g].master]

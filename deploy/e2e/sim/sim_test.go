@@ -18,7 +18,7 @@ import (
 
 var (
 	seed       = flag.Uint64("seed", 0, "the seed that TestSeed plays; 0: none")
-	layoutName = flag.String("layout", "3", "3, 5, witness, mutual, sync or async")
+	layoutName = flag.String("layout", "3", "3, 5, witness, mutual, sync, async or standby")
 	formName   = flag.String("form", "broker", "broker or services")
 	duration   = flag.Duration("duration", 10*time.Minute, "the simulated time within which episodes begin")
 	faultNames = flag.String("faults", "", "the kinds of faults, with commas; empty: all")

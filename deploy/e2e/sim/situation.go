@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -32,6 +33,7 @@ func (s machineSet) count(among []*world.Machine) (n int) {
 // view is what the monitor has last seen of a broker group.
 type view struct {
 	master     *world.Machine // the last one that there was
+	rival      *world.Machine // a writable master below the highest epoch that the group has had
 	serves     bool           // it is the master still
 	aloneSince time.Time      // zero: it does not confirm alone
 	ready      bool           // the status says that the group would survive its loss
@@ -40,6 +42,8 @@ type view struct {
 	epoch, promotedTo int64
 	// highest is the highest epoch that a master has had.
 	highest int64
+	// rivalsBelow is the epoch below which a promotion without a handover may have left a second history in the archive.
+	rivalsBelow int64
 	// conflict says that two masters have had epochs with the same number, which only the operator can resolve.
 	conflict bool
 	// disturbed is when a fault that may pause the group last began or ended.
@@ -66,6 +70,8 @@ type situation struct {
 	clientsDisturbed time.Time
 	lastReceive      time.Time // of the probes' consumer
 	demands          []demand  // at the monitor's last look
+	// pastBack is until when consumers may wait for archived messages that the master could not reach.
+	pastBack time.Time
 	// vouched is the group whose master the last change has ended, just after its status said that it was ready.
 	vouched *world.Group
 	past
@@ -162,7 +168,7 @@ func (s *situation) promote(g *world.Group, m *world.Machine, epoch int64, force
 	defer s.lock()()
 	v := s.views[g]
 	s.touch(nil)
-	v.promotedTo, s.promoted[m] = max(v.promotedTo, epoch), true
+	v.promotedTo, v.rivalsBelow, s.promoted[m] = max(v.promotedTo, epoch), math.MaxInt64, true
 	v.forfeited, v.disturbed, s.clientsDisturbed = s.changed, s.changed, s.changed
 	if force {
 		v.forced, s.forced[m] = s.changed, true
@@ -178,6 +184,20 @@ func (s *situation) promote(g *world.Group, m *world.Machine, epoch int64, force
 func (s *situation) reunite(g *world.Group) {
 	defer s.lock()()
 	s.views[g].forfeited, s.views[g].forced = time.Now(), time.Now()
+}
+
+// forgetPromotions ends the excuses that the episode's promotions give.
+func (s *situation) forgetPromotions() {
+	defer s.lock()()
+	clear(s.promoted)
+	clear(s.forced)
+}
+
+// endRivalry notes that the highest epoch of a broker group, and each later one, belongs to its only history.
+func (s *situation) endRivalry(g *world.Group) {
+	defer s.lock()()
+	v := s.views[g]
+	v.rivalsBelow = min(v.rivalsBelow, v.highest)
 }
 
 func (s *situation) wasForced(g *world.Group) bool {
@@ -226,7 +246,7 @@ func (s *situation) vouch(g *world.Group) {
 func (s *situation) mayLoseChanges(g *world.Group) bool {
 	defer s.lock()()
 	required := s.world.Layout.Required
-	return s.forced.count(g.Nodes) > 0 || required == 0 && s.promoted.count(g.Nodes) > 0 ||
+	return s.forced.count(g.Replicas()) > 0 || required == 0 && s.promoted.count(g.Nodes) > 0 ||
 		s.lostCopy.count(g.Nodes) > required
 }
 

@@ -139,3 +139,14 @@ func TestStallsThatBreakABound(t *testing.T) {
 		})
 	}
 }
+
+func TestAForgottenPromotionExcusesNothing(t *testing.T) {
+	s := situationAfter(t, "standby", "forced dr")
+	g := s.world.Groups[0]
+	if !s.mayLoseChanges(g) {
+		t.Error("the promotion of the standby risks no change")
+	}
+	if s.forgetPromotions(); s.mayLoseChanges(g) || s.prevails(g, g.Standby, 3) {
+		t.Error("the promotion still excuses a loss")
+	}
+}

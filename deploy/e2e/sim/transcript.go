@@ -2,9 +2,11 @@ package sim
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -31,7 +33,8 @@ type entry struct {
 	queue     int32
 	offset    int64 // in the log
 	stored    time.Time
-	seen      time.Time // when the master last had it
+	seen      time.Time // until when each master had it
+	wasGone   bool      // A master has removed it, although a later master may still have it.
 }
 
 func (e entry) dead() bool { return strings.HasPrefix(e.topic, rocketmq.DeadLetterPrefix) }
@@ -52,6 +55,54 @@ type transcript struct {
 	first   int64              // of the master's log at the last look
 	longest int64              // the furthest end that the log has had
 	entries []entry
+	// aside has the entries of other histories, one of which may prevail after retention has removed them.
+	aside map[place]entry
+}
+
+// place identifies a record in any history.
+type place struct {
+	epochID uint64
+	offset  int64
+}
+
+func placeOf(offset int64, epochs []*storagev1.Epoch) place {
+	for _, e := range slices.Backward(epochs) {
+		if e.GetStartOffset() <= offset {
+			return place{e.GetId(), offset}
+		}
+	}
+	return place{offset: offset}
+}
+
+// follow takes the entries that the master has now.
+func (a *transcript) follow(first int64, epochs []*storagev1.Epoch, present []entry) {
+	removed, back := map[int64]entry{}, map[int64]entry{}
+	for at, e := range a.aside {
+		if at == placeOf(e.offset, epochs) {
+			if delete(a.aside, at); e.offset < first {
+				removed[e.offset] = e
+			}
+		}
+	}
+	for _, e := range a.entries {
+		before, now := placeOf(e.offset, a.epochs), placeOf(e.offset, epochs)
+		switch {
+		case before != now && before.epochID != 0 && now.epochID != 0:
+			a.aside[before] = e
+		case e.offset < first:
+			e.wasGone = true
+			removed[e.offset] = e
+		case e.wasGone:
+			back[e.offset] = e
+		}
+	}
+	for i, e := range present {
+		if earlier := back[e.offset]; earlier.wasGone && earlier.id == e.id {
+			present[i] = earlier
+		}
+	}
+	byOffset := func(x, y entry) int { return cmp.Compare(x.offset, y.offset) }
+	a.first, a.epochs, a.entries = first, epochs, append(slices.SortedFunc(maps.Values(removed), byOffset), present...)
 }
 
 // countOutlived counts the removed copies whose next copy lies so far behind that the master may not have had both.
@@ -71,57 +122,56 @@ func (a *transcript) countOutlived(outlived map[string]int) {
 func (r *run) transcribeLogs(ctx context.Context) (err error) {
 	for _, g := range r.world.Groups {
 		if r.transcripts[g.Name] == nil {
-			r.transcripts[g.Name] = &transcript{}
+			r.transcripts[g.Name] = &transcript{aside: map[place]entry{}}
 		}
-		call, cancel := context.WithTimeout(ctx, transcriptInterval)
-		err = errors.Join(err, r.transcribeLog(call, r.now.viewOf(g).master, r.transcripts[g.Name]))
-		cancel()
+		a, v := r.transcripts[g.Name], r.now.viewOf(g)
+		err = errors.Join(err, r.transcribeLog(ctx, v.master, a))
+		if v.rival == nil {
+			continue
+		}
+		status, entries, _ := r.readMaster(ctx, v.rival, 0) // It has no entries if it has stepped down meanwhile.
+		for _, e := range entries {
+			a.aside[placeOf(e.offset, status.GetEpochs())] = e
+		}
 	}
 	return err
 }
 
-func (r *run) transcribeLog(ctx context.Context, master *world.Machine, a *transcript) error {
+// readMaster returns the local entries of a writable master that has reached an epoch.
+func (r *run) readMaster(
+	ctx context.Context, master *world.Machine, epoch int64,
+) (*storagev1.StatusResponse, []entry, error) {
+	ctx, cancel := context.WithTimeout(ctx, transcriptInterval)
+	defer cancel()
 	began := time.Now()
 	node, status, err := r.statusOf(ctx, master)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
-	if !diagnosis.Writable(status) || diagnosis.LastEpoch(status) < a.epoch {
-		return fmt.Errorf("%s is no longer the master", master.Name)
+	if !diagnosis.Writable(status) || diagnosis.LastEpoch(status) < epoch {
+		return nil, nil, fmt.Errorf("%s is no longer the master", master.Name)
 	}
 	first, end := status.GetWatermarks().GetFirstOffset(), status.GetWatermarks().GetWrittenOffset()
 	var log bytes.Buffer
 	if _, err := node.Range(ctx, first, end, &log); err != nil {
-		return err
+		return nil, nil, err
 	}
 	entries, err := entriesIn(log.Bytes(), first, began)
+	return status, entries, err
+}
+
+func (r *run) transcribeLog(ctx context.Context, master *world.Machine, a *transcript) error {
+	status, entries, err := r.readMaster(ctx, master, a.epoch)
 	if err != nil {
 		return err
 	}
-	a.epoch, a.first, a.longest = diagnosis.LastEpoch(status), first, max(a.longest, end)
-	a.entries = append(slices.DeleteFunc(a.entries, func(e entry) bool {
-		// A rival that prevails may have removed its own files beyond the offset at which the logs part.
-		return e.offset >= first || isReplaced(e.offset, a.epochs, status.GetEpochs())
-	}), entries...)
-	a.epochs = status.GetEpochs()
-	if first > 0 && a.longest-first < leastKept {
+	a.follow(status.GetWatermarks().GetFirstOffset(), status.GetEpochs(), entries)
+	a.epoch, a.longest = diagnosis.LastEpoch(status), max(a.longest, status.GetWatermarks().GetWrittenOffset())
+	if a.first > 0 && a.longest-a.first < leastKept {
 		r.reportf(judge.Lost, "%s has removed its log before %d, which has never gone beyond %d",
-			master.Name, first, a.longest)
+			master.Name, a.first, a.longest)
 	}
 	return nil
-}
-
-// isReplaced reports whether two logs have different epochs at an offset.
-func isReplaced(offset int64, before, now []*storagev1.Epoch) bool {
-	idIn := func(epochs []*storagev1.Epoch) uint64 {
-		for _, e := range slices.Backward(epochs) {
-			if e.GetStartOffset() <= offset {
-				return e.GetId()
-			}
-		}
-		return 0
-	}
-	return idIn(now) != 0 && idIn(before) != 0 && idIn(now) != idIn(before)
 }
 
 // entriesIn returns the messages of the applications' topics, and their dead letters, in a log that begins at first.
@@ -138,7 +188,7 @@ func entriesIn(log []byte, first int64, seen time.Time) (all []entry, _ error) {
 		if kind == record.Record && record.Queued(v.SysFlag) &&
 			slices.ContainsFunc(streams, func(s apps.Stream) bool { return s.Topic == topic }) {
 			stored := time.UnixMilli(v.StoreTimestamp)
-			all = append(all, entry{apps.IDOf(v.Body), string(v.Topic), v.QueueID, v.PhysicalOffset, stored, seen})
+			all = append(all, entry{apps.IDOf(v.Body), string(v.Topic), v.QueueID, v.PhysicalOffset, stored, seen, false})
 		}
 	}
 	return all, nil

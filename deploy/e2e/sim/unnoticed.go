@@ -2,7 +2,6 @@ package sim
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/sim/apps"
@@ -75,9 +74,7 @@ func (e *episode) loseSlave(m *world.Machine) {
 		lose, away = e.isolate, oldRouteLife-unnoticedPause
 	}
 	g, began := e.world.Groups[0], time.Now()
-	master := e.now.viewOf(g).master
-	slaves := slices.DeleteFunc(slices.Clone(g.Nodes), func(n *world.Machine) bool { return n == master })
-	lose(pick(e.dice, slaves))
+	lose(pick(e.dice, without(g.Nodes, e.now.viewOf(g).master)))
 	time.Sleep(away)
 	for _, s := range apps.Streams() {
 		if s.Classic {

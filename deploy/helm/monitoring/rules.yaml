@@ -97,10 +97,14 @@ groups:
           runbook: >-
             `tandemctl status` says which nodes answer and why none is master. Start those that are down: an election
             needs a majority, and a pair that had one copy needs the node that has it. Without ha.failover, start the
-            master or run `tandemctl promote NODE`.
+            master or run `tandemctl promote NODE`. With a standby, first see whether the other site serves.
 
       - alert: TandemTwoMasters
-        expr: tandem:group:masters > 1
+        expr: |
+          tandem:group:masters > 1
+          or 1 + max by (namespace, tandem_cluster, tandem_broker) (
+            storage_role_second_master * on (job, instance) group_left (tandem_cluster, tandem_broker) tandem:node:info
+          ) > 1
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -174,6 +178,19 @@ groups:
           runbook: >-
             The loss of a node would stop puts, so restart neither. `tandemctl status` gives the reason. Start the witness,
             free its disk, or correct ha.witness. If its folder is lost, start it on an empty one, never on a copy.
+
+      - alert: TandemStandbyUnusable
+        expr: |
+          min by (namespace, tandem_cluster, tandem_broker) (
+            storage_standby_usable * on (job, instance) group_left (tandem_cluster, tandem_broker) tandem:node:info
+          ) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The copy of {{ $labels.tandem_broker }} at its other site is missing or late."
+          runbook: >-
+            The loss of the serving site would cost all messages since. `tandemctl status` gives the reason. Start the
+            standby, mend the network between the sites, end the drill, or let a fenced site rejoin.
 
       # A master that has gone on alone needs no slave.
       - alert: TandemTooFewSlaves

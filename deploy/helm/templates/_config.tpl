@@ -145,6 +145,9 @@ storePathRootDir: /data
 {{- define "tandem.config.broker" -}}
 {{ include "tandem.keys.node" . }}
 nodes: {{ toJson .group.hosts }}
+{{- with .group.standby }}
+standby: {{ toJson . }}
+{{- end }}
 {{- with .group.witness }}
 witness: {{ first .hosts }}
 {{- end }}
@@ -158,15 +161,19 @@ listen: ":10911"
 haListen: ":10912"
 {{- $keys := include "tandem.keys.storage" . | fromYaml }}
 {{ omit $keys "ha" | toYaml }}
-{{- if gt (int .group.nodes) 1 }}
-{{- $role := dig "ha" "masterRole" (.group.storage.brokerRole | default "SYNC_MASTER") .group.storage }}
+{{- $replicates := gt (int .group.nodes) 1 }}
+{{- if or $replicates .group.standby }}
+{{- $role := dig "ha" "masterRole" (.group.storage.brokerRole | default (ternary "SYNC_MASTER" "ASYNC_MASTER" $replicates)) .group.storage }}
 brokerRole: {{ $role }} # on all nodes: a new group chooses one of them
 ha:
   {{- with $keys.ha }}
   {{- toYaml . | nindent 2 }}
   {{- end }}
   peers: {{ include "tandem.addresses" (dict "group" .group "port" 10911) | splitList "," | toJson }}
-  failover: {{ eq (upper $role) "SYNC_MASTER" }}
+  failover: {{ and $replicates (eq (upper $role) "SYNC_MASTER") }}
+  {{- with .group.standby }}
+  standby: ["{{ first . }}:10911"]
+  {{- end }}
   {{- with .group.witness }}
   witness: {{ first .hosts }}:10911
   {{- end }}
@@ -176,7 +183,10 @@ ha:
 {{- define "tandem.config.configsync" -}}
 {{ include "tandem.keys.node" . }}
 listen: ":10921"
-{{- if gt (int .group.nodes) 1 }}
+{{- with .group.standby }}
+standby: ["{{ first . }}:10921"]
+{{- end }}
+{{- if or (gt (int .group.nodes) 1) .group.standby }}
 peers: {{ include "tandem.addresses" (dict "group" .group "port" 10921) | splitList "," | toJson }}
 {{- end }}
 {{- with mergeOverwrite (include "tandem.keys.storage" . | fromYaml) .group.storage }}

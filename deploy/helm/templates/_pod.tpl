@@ -34,7 +34,7 @@ tandem/{{ $name }}.yaml: | {{- $text | nindent 2 }}
 automountServiceAccountToken: false
 enableServiceLinks: false
 terminationGracePeriodSeconds: {{ mul 3 $values.shutdownSeconds | add 40 }}
-{{- range $key, $value := pick $values.pod "securityContext" "nodeSelector" "tolerations" "priorityClassName" }}
+{{- range $key, $value := pick $values.pod "securityContext" "nodeSelector" "tolerations" "priorityClassName" "serviceAccountName" }}
 {{- if $value }}
 {{ $key }}: {{ toJson $value }}
 {{- end }}

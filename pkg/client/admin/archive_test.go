@@ -47,6 +47,9 @@ func TestProblemsOfAnArchive(t *testing.T) {
 		"behind": {
 			func(c *scene) { c.delayArchive(10 * time.Minute) }, true, "a mq-0:10911: the archive is 10m0s (2.0 KiB) behind",
 		},
+		"locked objects": {func(c *scene) {
+			c.master().Archive.Notes = []*storagev1.ArchiveFailure{{Reason: "ARCHIVE_LOCKED", Message: "why", Remedy: "wait"}}
+		}, true, "a mq-0:10911: in the archive, why: ARCHIVE_LOCKED"},
 		"far behind": {
 			func(c *scene) { c.delayArchive(time.Hour); c.holdFiles(1) }, false,
 			master + "the archive is 1h0m (2.0 KiB) behind: ARCHIVE_BEHIND.",
@@ -90,6 +93,16 @@ func TestProblemsOfAnArchive(t *testing.T) {
 			group + "the group has an archive, but archive.url is not set on mq-0:10911, mq-1:10911" + effect +
 				"ARCHIVE_NOT_SET.",
 		},
+		"a standby lacks it": {
+			func(c *scene) { c.master().Archive.FollowersWithoutUrl = []string{"dr-0:10911"} }, false,
+			group + "the group has an archive, but archive.url is not set on dr-0:10911" + effect + "ARCHIVE_NOT_SET.",
+		},
+		"all nodes have lost the key": {func(c *scene) {
+			for _, v := range c.storages {
+				v.Status.Archive = nil
+			}
+			c.master().PastFailure = &storagev1.ArchiveFailure{Reason: "ARCHIVE_NEEDED", Message: "why"}
+		}, false, master + "why: ARCHIVE_NEEDED."},
 		"release 4": {
 			func(c *scene) { c.storages[1].Status.Archive, c.storages[1].Status.Version = nil, "07bc0d2e" }, false,
 			group + "the group has an archive, but release 4 or older runs on mq-1:10911" + effect + "ARCHIVE_NOT_SUPPORTED.",

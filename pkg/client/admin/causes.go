@@ -46,6 +46,8 @@ func kindOf(code string) findingKind {
 	switch {
 	case diskFaults[code] != "":
 		return diskFault
+	case strings.HasPrefix(code, "STANDBY_"), code == diagnosis.ReasonTwoMasters:
+		return ownCause
 	case code == diagnosis.ReasonDiskFilling:
 		return diskFilling
 	case strings.HasPrefix(code, "DEDUP_"), code == "TOPIC_TABLE_NOT_USED", code == diagnosis.ReasonLogDamaged:
@@ -163,7 +165,7 @@ func (s *Status) problemOf(c *cause) (Problem, []Problem) {
 	if names := s.groupsOutOfReach(c); names != nil {
 		what, p.Remedy = "This machine reaches no node of "+joinAnd(names)+".", outOfReachRemedy
 	} else if len(c.outages) > 0 {
-		p.Remedy = s.outageRemedy(c)
+		p.Remedy = cmp.Or(c.siteRemedy(), s.outageRemedy(c))
 	}
 	if what != "" {
 		p.Summary = what + " " + effect.text("")

@@ -61,6 +61,8 @@ type DeadLetterCount struct {
 	Group   string `json:"group"`
 	Waiting int64  `json:"waiting"`
 	Resent  int64  `json:"resent"`
+	// Archived are older dead letters that only the archive has. They are read as messages of their topic.
+	Archived int64 `json:"archived,omitempty"`
 }
 
 // CountDeadLetters has a row for each broker group with dead letters of a consumer group, or of any for "".
@@ -81,7 +83,7 @@ func (c *Cluster) CountDeadLetters(ctx context.Context, group string) ([]In[Dead
 		}
 		resp, err := co.DeadLetterQueues(ctx, group)
 		for _, q := range resp.GetQueues() {
-			if q.GetBegin() == q.GetEnd() || !c.caller.May(authz.See, rights.Group(q.GetGroup())) {
+			if q.GetBegin() == q.GetEnd() && q.GetArchived() == 0 || !c.caller.May(authz.See, rights.Group(q.GetGroup())) {
 				continue
 			}
 			if len(all) == 0 || all[len(all)-1].Group != q.GetGroup() {
@@ -89,6 +91,7 @@ func (c *Cluster) CountDeadLetters(ctx context.Context, group string) ([]In[Dead
 			}
 			n := &all[len(all)-1]
 			n.Waiting, n.Resent = n.Waiting+q.GetWaiting(), n.Resent+q.GetEnd()-q.GetBegin()-q.GetWaiting()
+			n.Archived += q.GetArchived()
 		}
 		return all, err
 	})

@@ -45,6 +45,8 @@ type GroupDescription struct {
 	// DeadLetters are those that wait, Resent the others.
 	DeadLetters int64 `json:"deadLetters"`
 	Resent      int64 `json:"resent"`
+	// ArchivedDeadLetters are older dead letters that only the archive has.
+	ArchivedDeadLetters int64 `json:"archivedDeadLetters,omitempty"`
 	// Findings are the diagnosis, the gravest first. A group that works has none but notices.
 	Findings []Finding `json:"findings"`
 }
@@ -230,6 +232,7 @@ func (d *GroupDescription) add(p *groupPart) {
 	}
 	for _, q := range p.dead {
 		d.DeadLetters, d.Resent = d.DeadLetters+q.GetWaiting(), d.Resent+q.GetEnd()-q.GetBegin()-q.GetWaiting()
+		d.ArchivedDeadLetters += q.GetArchived()
 	}
 	d.MemberCount = max(d.MemberCount, int(p.GetMemberCount()))
 	listed := map[string]int{}

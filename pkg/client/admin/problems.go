@@ -46,6 +46,7 @@ func (s *Status) examineBroker(b *BrokerStatus, storages []diagnosis.Storage) {
 			s.Problems[len(s.Problems)-1].Notice = g.Restarts
 		}
 	}
+	s.examineMasters(b, storages)
 	before := len(s.Problems)
 	for _, v := range storages {
 		s.examineStorage(b, v)
@@ -104,7 +105,8 @@ func (s *Status) examineStorage(b *BrokerStatus, v diagnosis.Storage) {
 				p.Remedy = b.damageRemedy(v, f.Remedy)
 			}
 			switch {
-			case f.OfPeer && p.Notice, aboutSlaves && !p.Notice:
+			case f.OfPeer && p.Notice, aboutSlaves && !p.Notice,
+				f.Code == codeStandbyMissing && b.missesOnlyDownNodes(v.Status.GetSite()):
 				p.kind = peerEffect
 			case !p.Notice:
 				p.kind = kindOf(f.Code)
@@ -142,7 +144,7 @@ func (b *BrokerStatus) damageRemedy(damaged diagnosis.Storage, remedy string) st
 func (s *Status) examineArchive(b *BrokerStatus) {
 	first := len(s.Problems)
 	for _, v := range b.Storages {
-		if v.Status.GetArchive() == nil {
+		if v.Status.GetArchive() == nil && v.Status.GetPastFailure() == nil {
 			continue
 		}
 		hindering := diagnosis.Hindrances(v.Status)

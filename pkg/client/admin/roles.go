@@ -22,12 +22,14 @@ var ErrNoSuchNode = errdefs.New(errdefs.InvalidArgument, "NO_SUCH_NODE", "the cl
 
 // RoleRequest names the storage whose role is to change.
 type RoleRequest struct {
-	// Address is its address in the layout. No other address is dialled.
+	// Address is its address in the layout, or at the other site of a storage there. No other address is dialled.
 	Address string
 	// NodeID is its brokerId in the only broker group of Brokers. It counts if Address is empty.
 	NodeID *int64
 	// DryRun changes nothing.
 	DryRun bool
+	// Depose lets a site take over by force although it reaches a master of the other site that takes sends.
+	Depose bool
 }
 
 // RoleChange is the outcome of Promote or Demote.
@@ -39,13 +41,19 @@ type RoleChange struct {
 	// Promoted or Demoted is the storage's answer. Both are nil after a dry run.
 	Promoted *client.Promoted
 	Demoted  *client.Demoted
+	// SiteChanged is the storage's answer to ChangeSite.
+	SiteChanged *client.SiteChanged
 }
 
 // Promote makes a storage the master of its broker group, as client.Admin.Promote does.
 func (c *Cluster) Promote(ctx context.Context, r RoleRequest, force bool) (*RoleChange, error) {
 	return c.changeRole(ctx, r, func(ctx context.Context, node *client.Admin, change *RoleChange) (err error) {
 		change.Warnings = diagnosis.PromotionWarnings(change.Before, force)
-		if !r.DryRun {
+		switch {
+		case r.DryRun:
+		case force && r.Depose:
+			change.Promoted, err = node.Depose(ctx)
+		default:
 			change.Promoted, err = node.Promote(ctx, force)
 		}
 		return err
@@ -116,6 +124,9 @@ func (c *Cluster) findStorage(ctx context.Context, r RoleRequest) (*Broker, stri
 		if slices.Contains(b.Storages, r.Address) {
 			return b, r.Address, nil
 		}
+	}
+	if b := c.brokerOfRemote(ctx, r.Address); b != nil {
+		return b, r.Address, nil
 	}
 	return nil, "", ErrNoSuchNode.WithField("address").
 		WithMsg("%s has no storage at %.300q", cmp.Or(c.o.Broker, "the cluster"), r.Address)

@@ -261,6 +261,9 @@ func (b *BrokerStatus) masterMayBeHidden(proxied bool) bool {
 
 // masterRemedy says how a broker group gets a master.
 func (b *BrokerStatus) masterRemedy() string {
+	if remedy := b.passiveRemedy(); remedy != "" {
+		return remedy
+	}
 	if !b.hasFailover() {
 		return "start the master, or make a slave the master with `tandemctl promote NODE`"
 	}

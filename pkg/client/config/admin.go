@@ -87,6 +87,16 @@ func (a *Admin) Sync(ctx context.Context) ([]*KindStatus, error) {
 
 // Export returns the node's tables as RocketMQ's files hold them; no kinds: all.
 func (a *Admin) Export(ctx context.Context, kinds ...Kind) ([]*File, error) {
+	return a.export(ctx, &configsyncv1.ExportRequest{Kinds: kinds})
+}
+
+// ExportWithProgress is Export for a backup. While messages are in flight, a master adds a last file without a kind,
+// which says what the consumer groups have finished beyond their offsets.
+func (a *Admin) ExportWithProgress(ctx context.Context, kinds ...Kind) ([]*File, error) {
+	return a.export(ctx, &configsyncv1.ExportRequest{Kinds: kinds, WithProgress: true})
+}
+
+func (a *Admin) export(ctx context.Context, req *configsyncv1.ExportRequest) ([]*File, error) {
 	var files []*File
 	add := func(resp *configsyncv1.ExportResponse) error {
 		last := len(files) - 1
@@ -96,7 +106,6 @@ func (a *Admin) Export(ctx context.Context, kinds ...Kind) ([]*File, error) {
 		files[last].Data = append(files[last].Data, resp.GetData()...)
 		return nil
 	}
-	req := &configsyncv1.ExportRequest{Kinds: kinds}
 	if err := watchdog.Receive(ctx, a.c.o.Timeout, ErrStalled, a.n.addr, a.n.admin.Export, req, add); err != nil {
 		return nil, err
 	}

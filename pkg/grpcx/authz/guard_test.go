@@ -47,6 +47,7 @@ func TestWhatOnlyNodesMay(t *testing.T) {
 	}
 	// These show the bytes of all topics, or make a node dial an address of the caller's choice with its token.
 	super := []string{"Range", "Checksum", "ReadRollback", "Repair", "Diff", "Import", "ChangeMembers", "RelayChecks"}
+	super = append(super, "GiveUpArchivedPast")
 	for _, m := range rightstest.Methods() {
 		r, err := authz.RightOf(m)
 		name := string(m.Name())

@@ -78,7 +78,7 @@ func build(ctx context.Context, c *Config, env *service.Env) ([]service.Actor, e
 		return actors, inSection("storage", err)
 	}
 	id := nodeID{env.Machine.FS, c.Storage.StorePathRootDir, c.Storage.BrokerID}
-	if err := id.check(); err != nil {
+	if err := id.check(len(c.Nodes) <= 1); err != nil {
 		return nil, err
 	}
 	quiet := &quietStart{}

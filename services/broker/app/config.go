@@ -22,6 +22,8 @@ type Config struct {
 	Nodes             []string        `yaml:"nodes"`
 	Node              string          `yaml:"node"`
 	Witness           string          `yaml:"witness"`
+	Standby           []string        `yaml:"standby"`
+	Drill             bool            `yaml:"drill"`
 	StorePathRootDir  string          `yaml:"storePathRootDir"`
 	FileReservedTime  storage.Hours   `yaml:"fileReservedTime"`
 	Archive           storage.Archive `yaml:"archive"`

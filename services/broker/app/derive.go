@@ -45,12 +45,15 @@ func (c *Config) derive(d service.Deriver, m machine) error {
 		}
 		conf.report()
 	}
-	if err := c.deriveWitness(d, nodes); err != nil {
+	if err := c.deriveWitness(d, nodes[:len(nodes)-len(c.Standby)]); err != nil {
 		return err
 	}
 	c.deriveShared(d)
 	deriveRights(d)
 	c.deriveAddresses(d, c.listening(d, nodes[self]))
+	if nodes, self, err = c.deriveSites(d, nodes, self); err != nil {
+		return err
+	}
 	c.deriveRoles(d, nodes, self)
 	conf.reportLostFailover()
 	c.deriveRoutes(d, nodes)
@@ -89,12 +92,15 @@ func (c *Config) deriveShared(d service.Deriver) {
 // callsByTLS is false while other nodes may have no certificate yet.
 func (c *Config) callsByTLS() bool { return !strings.EqualFold(c.Storage.TLS.Mode, grpcx.TLSAccept) }
 
-// group returns the nodes, and the place of this one. A single node is where its storage is.
+// group returns the nodes and the standby, and the place of this one. A single node is where its storage is.
 func (c *Config) group(d service.Deriver, m machine) (nodes []node, self int, err error) {
 	if len(c.Nodes) > 0 {
 		nodes, err = parseNodes(c.Nodes, derivedPorts(d))
 	} else {
 		nodes, err = c.single(d)
+	}
+	if err == nil {
+		nodes, err = c.withStandby(nodes, derivedPorts(d))
 	}
 	if err != nil || len(c.Nodes) == 0 && c.Node == "" {
 		return nodes, 0, err
@@ -156,7 +162,7 @@ func (c *Config) deriveAddresses(d service.Deriver, self node) {
 // configSyncAddress is how others reach the config sync node. Peers that follow from nodes know it by the name in that
 // list, also where it listens only on the interface of the storage.
 func (c *Config) configSyncAddress(d service.Deriver, self node) string {
-	if len(c.Nodes) > 1 && !d.IsSet("configsync.peers") {
+	if len(c.Nodes)+len(c.Standby) > 1 && !d.IsSet("configsync.peers") {
 		if host, port, err := net.SplitHostPort(c.ConfigSync.Listen); err == nil && host == self.listenOn {
 			return net.JoinHostPort(self.host, port)
 		}
@@ -166,6 +172,7 @@ func (c *Config) configSyncAddress(d service.Deriver, self node) string {
 
 func (c *Config) deriveRoles(d service.Deriver, nodes []node, self int) {
 	idFromPlace := !d.IsSet("storage.brokerId")
+	c.Storage.NoteChosenID(!idFromPlace)
 	d.Default("storage.brokerId", self, "nodes")
 	d.Inherit("storage.brokerId", "configsync.brokerId")
 	if len(nodes) == 1 {

@@ -23,6 +23,10 @@ var ownDocs = authz.WithDocs(map[string]string{
 	"witness": "The witness of a pair, as host or host:port. With a witness, two nodes fail over automatically. " +
 		"The witness is a node of another broker group of the cluster, or a broker whose `storage.brokerRole` is " +
 		"WITNESS.",
+	"standby": "The broker group's standby at another site, as a list with one host or host:port. Set it on the " +
+		"nodes and on the standby, and leave the standby out of `nodes`.",
+	"drill": "Starts the standby for a drill: it has no contact with its broker group, only reads the archive, and " +
+		"its proxy serves no other node. Afterwards its data directory must be emptied.",
 	"storePathRootDir": "The data directory, which holds messages, topics, consumer groups and offsets.",
 	"fileReservedTime": "How long messages are kept, such as 72h or 3d. Older messages are deleted, whether they " +
 		"were consumed or not. With 0, messages are not deleted by age.",
@@ -35,6 +39,8 @@ var ownDocs = authz.WithDocs(map[string]string{
 var addedDocs = map[string]string{
 	"storage.brokerRole": "Unless you set it, the first of `nodes` starts as the master. It is a SYNC_MASTER if " +
 		"there are three or more nodes or a witness, and otherwise an ASYNC_MASTER.",
+	"storage.ha.standby":     "Unless you set it, the broker derives it from `standby`.",
+	"configsync.standby":     "Unless you set it, the broker derives it from `standby`.",
 	"storage.ha.witness":     "Unless you set it, the broker derives it from `witness`.",
 	"proxy.brokerTls.enable": "Unless you set it, it is true if the storage calls other nodes with TLS.",
 	"proxy.autoCreateTopicEnable": "Unless you set it, it is false in a broker with `nodes`, and follows " +

@@ -1,8 +1,6 @@
 package app
 
 import (
-	"errors"
-	"io/fs"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -10,6 +8,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/internal/standby"
 )
 
 var errOtherNode = errdefs.New(errdefs.FailedPrecondition, "FOLDER_OF_OTHER_NODE", "the folder is that of another node")
@@ -32,8 +31,11 @@ func (n nodeID) saved() (string, error) {
 }
 
 // check leaves a folder that cannot be read to the storage, which says why.
-func (n nodeID) check() error {
-	if was, err := n.saved(); err == nil && was != strconv.FormatInt(n.id, 10) {
+// A standby never votes, so any folder may become a standby's, and a standby's may become that of the only node.
+func (n nodeID) check(alone bool) error {
+	was, err := n.saved()
+	changesSite := n.id == standby.NodeID || alone && was == strconv.Itoa(standby.NodeID)
+	if err == nil && was != strconv.FormatInt(n.id, 10) && !changesSite {
 		return errOtherNode.WithMsg("the folder %s is that of node %.20q, and this is node %d", n.root, was, n.id).
 			WithRemedy("keep the order of nodes and add new ones at the end, or set storage.brokerId; "+
 				"in a copy of another node's folder, remove %s", n.file())
@@ -43,8 +45,8 @@ func (n nodeID) check() error {
 
 // save comes when the storage has locked the folder.
 func (n nodeID) save() error {
-	if _, err := n.fs.Stat(n.file()); !errors.Is(err, fs.ErrNotExist) {
-		return err
+	if was, err := n.saved(); err == nil && was == strconv.FormatInt(n.id, 10) {
+		return nil
 	}
 	if err := durable.MkdirAll(n.fs, filepath.Dir(n.file())); err != nil {
 		return err

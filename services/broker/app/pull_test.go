@@ -61,7 +61,8 @@ func startReadRig(tb testing.TB, asBroker bool, sets ...string) *readRig {
 	tables, err := config.Dial(config.Options{Addresses: []string{r.cfg.ConfigSync.Advertise}})
 	r.must(err)
 	defer tables.Close()
-	_, err = tables.Topics().Create(r.bounded(), &config.Topic{Name: "orders", ReadQueues: 1, WriteQueues: 1}, nil)
+	orders := &config.Topic{Name: "orders", ReadQueues: 1, WriteQueues: 1}
+	_, err = tables.Topics().Update(r.bounded(), orders, nil, true, config.Condition{}) // A restored folder has it.
 	r.must(err)
 	r.storage, err = client.Dial(r.bounded(), client.Options{Addresses: []string{r.cfg.Storage.Advertise}})
 	r.must(err)

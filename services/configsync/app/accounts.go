@@ -3,6 +3,7 @@ package app
 import (
 	"context"
 	"path/filepath"
+	"slices"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz/follow"
@@ -19,6 +20,7 @@ func (a *app) openAccounts() error {
 			Network: a.env.Machine.Network, Log: a.env.Logger,
 		},
 		Peers: c.others(), Role: a.role, Acks: a.putAcks, Dial: a.conns.Get, LogID: a.logID,
+		Group: slices.Concat(c.Peers, c.Standby), CopiedSite: a.copiedSite, HandingSite: a.handingSite, Drill: c.Drill,
 	})
 	configsyncv1.RegisterRightsServiceServer(a.server, a.accounts)
 	return nil

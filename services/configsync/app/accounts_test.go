@@ -21,6 +21,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz/follow"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/configsync/internal/accounts"
 )
@@ -412,4 +413,20 @@ func TestAccountsDuringRotationsOfKeyAndSecret(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestAccountsAreNotConfirmedByACopyOfAPeer(t *testing.T) {
+	k := newKeyed(t)
+	nodes := k.group(2)
+	k.change(nodes[0], creation("app", false))
+	haveAccounts(t, "app:0", nodes...)
+	nodes[1].halt()
+	nodes[2].halt()
+	clone := nodes[1]
+	clone.cfg.Advertise, clone.cfg.Listen = clone.cfg.Listen, servicetest.FreeAddr(t)
+	clone.start()
+
+	k.refused(nodes[0], accounts.ErrNotConfirmed, pubOnOrders("app", true))
+	haveAccounts(t, "app:1", clone)
+	k.refused(nodes[0], accounts.ErrNotConfirmed, pubOnOrders("app", true))
 }

@@ -84,7 +84,7 @@ func (a *app) build() ([]service.Actor, error) {
 	}
 	for _, open := range []func() error{
 		a.openGuard, a.openCertificates,
-		a.openTables, a.openConns, a.openStorage, a.openRole, a.openCoordinator, a.openServer,
+		a.openTables, a.markDrill, a.openConns, a.openStorage, a.openRole, a.openCoordinator, a.openServer,
 		a.openAccounts, a.openRemoting,
 	} {
 		if err := open(); err != nil {
@@ -97,7 +97,7 @@ func (a *app) build() ([]service.Actor, error) {
 		{Name: "guard", Run: a.rights.Run},
 		{Name: "certificates", Run: a.watchCertificates},
 		{Name: "registry", Run: a.registry.Run},
-		{Name: "storage", Run: a.source.Run},
+		{Name: "storage", Run: a.watchStorage},
 		{Name: "role", Run: a.role.Run},
 		{Name: "grpc", Run: func(ctx context.Context) error { return a.serve(ctx, ln) }},
 		{Name: "accounts", Run: a.accounts.Follow},
@@ -175,7 +175,7 @@ func (a *app) openStorage() error {
 	a.logID = lineage.OpenLogID(a.fs, filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir), a.env.Logger)
 	a.source = storage.NewWatcher(storage.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise,
-		Interval: c.Storage.Interval, Timeout: c.Storage.Timeout, LogID: a.logID, Log: a.env.Logger,
+		Interval: c.Storage.Interval, Timeout: c.Storage.Timeout, Drill: c.Drill, LogID: a.logID, Log: a.env.Logger,
 	}, conn)
 	a.queues = storage.NewQueues(conn)
 	a.queues.InProcess = groupnode.QueuesAt(a.env.Machine.Network, c.Storage.Address)
@@ -190,7 +190,7 @@ func (a *app) openRole() error {
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise, Peers: c.others(),
 		Interval: c.SyncInterval, Timeout: c.SyncTimeout, Epoch: func() int64 { return a.role.Floor() },
 		SaveLineage: lineages.Follow, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "syncer"),
-		LogID: a.logID, Tracer: a.tracer(),
+		LogID: a.logID, Tracer: a.tracer(), CopiedSite: a.copiedSite,
 	}, a.registry, a.client)
 	if err := a.newMasters(); err != nil {
 		return err
@@ -202,7 +202,7 @@ func (a *app) openRole() error {
 	a.role = role.New(role.Options{
 		Address: c.Advertise, Peers: c.others(), StartWait: c.StartWait, Lineages: lineages, Log: a.env.Logger,
 		Probe: a.queues != nil, // without a storage a node becomes master only at its start
-		Lacks: a.lacks, Tracer: a.tracer(),
+		Lacks: a.lacks, Tracer: a.tracer(), OtherSite: c.siteKeys().OtherSite(),
 	}, a.source, a.registry, a.syncer, a.masters, epochs, a.roleQueues())
 	set := instrument.New(a.env.MeterProvider.Meter(scope + "role"))
 	set.Gauge("configsync.leading", "{node}", "1 on the node that leads its broker group, else 0", func() int64 {
@@ -218,10 +218,10 @@ func (a *app) openCoordinator() (err error) {
 	o := coordinator.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, Role: a.role, Tables: a.registry,
 		StorageRole: a.source.Role, Peers: c.others(), Master: a.syncer.CurrentMaster, Dial: a.conns.Get,
-		Unpolled: func() []string { return a.role.State().Unpolled }, Deletions: a.marks,
+		Unpolled: a.role.Silent, Deletions: a.marks,
 		NodeID: c.BrokerID, MasterLost: a.syncer.Lost, LogID: a.logID, Lineages: a.role.Lineages,
 		StartWait: c.StartWait, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "coordinator"),
-		Tracer: a.tracer(), TakeoverSpan: a.role.ClaimTakeoverSpan,
+		Tracer: a.tracer(), TakeoverSpan: a.role.ClaimTakeoverSpan, OtherSite: c.siteKeys().OtherSite(),
 	}
 	if a.queues != nil {
 		o.Storage, a.marks.List = a.queues, a.queues.List
@@ -299,7 +299,7 @@ func (a *app) openServer() error {
 	configsyncv1.RegisterCoordinatorServiceServer(a.server, a.groups)
 	configsyncv1.RegisterOffsetServiceServer(a.server, a.offsets)
 	admin := rpc.NewAdmin(a.registry, a.role, a.masters, a.status)
-	admin.LiteGate = a.gate.Check
+	admin.LiteGate, admin.Progress = a.gate.Check, a.groups
 	admin.WithoutExpired, admin.BetweenExpiries = a.groups.WithoutExpired, a.groups.BetweenExpiries
 	configsyncv1.RegisterConfigAdminServiceServer(a.server, admin)
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery)

@@ -26,6 +26,8 @@ type Config struct {
 	Advertise         string `yaml:"advertise"`
 
 	Peers                       []string      `yaml:"peers"`
+	Standby                     []string      `yaml:"standby"`
+	Drill                       bool          `yaml:"drill"`
 	Storage                     Storage       `yaml:"storage"`
 	Master                      Master        `yaml:"master"`
 	Remoting                    Remoting      `yaml:"remoting"`
@@ -75,7 +77,7 @@ func defaultConfig() *Config {
 // Validate checks every key and fills in what follows from others. The error names the key.
 func (c *Config) Validate() error {
 	for _, check := range []func() error{
-		c.checkIdentity, c.checkAddresses, c.checkMaster, c.checkRemoting, c.checkTimes, c.checkTLS,
+		c.checkStandby, c.checkIdentity, c.checkAddresses, c.checkMaster, c.checkRemoting, c.checkTimes, c.checkTLS,
 		c.checkRights,
 	} {
 		if err := check(); err != nil {
@@ -122,7 +124,7 @@ func (c *Config) checkAddresses() error {
 			return err
 		}
 	}
-	return identity.CheckPeers("peers", c.Peers, c.Advertise, []identity.Own{
+	return identity.CheckPeers("peers", c.ownSite(), c.Advertise, []identity.Own{
 		{Key: "listen", Address: c.Listen}, {Key: "advertise", Address: c.Advertise},
 	})
 }
@@ -148,7 +150,7 @@ func (c *Config) checkTimes() error {
 
 // checkTLS checks that the files go together, and that the other nodes will take the certificate.
 func (c *Config) checkTLS() error {
-	if len(c.Peers) > 1 {
+	if len(c.Peers)+len(c.Standby) > 1 {
 		return c.TLS.Validate(c.Advertise)
 	}
 	return c.TLS.Validate("")
@@ -156,5 +158,5 @@ func (c *Config) checkTLS() error {
 
 // others are the peers without this node.
 func (c *Config) others() []string {
-	return slices.DeleteFunc(slices.Clone(c.Peers), func(p string) bool { return p == c.Advertise })
+	return slices.DeleteFunc(slices.Clone(c.ownSite()), func(p string) bool { return p == c.Advertise })
 }

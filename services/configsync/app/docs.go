@@ -17,6 +17,10 @@ var docs = authz.WithDocs(grpcx.WithTLSDocs(map[string]string{
 	"advertise": "The address at which other nodes reach the gRPC port. If it is empty, `listen` is used.",
 	"peers": "The gRPC addresses of all config sync nodes of the broker group, including this node's `advertise`. " +
 		"If the list is empty, the node is alone.",
+	"standby": "The gRPC address of the config sync node of the broker group's standby, as a list with one entry. " +
+		"Set it on the nodes and on the standby, and leave the standby out of `peers`.",
+	"drill": "Starts the standby's config sync node for a drill, together with its storage. It changes no " +
+		"accounts, and registers with no name server. Afterwards its data directory must be emptied.",
 	"storage.address": "The gRPC address of this node's storage. The config sync node is the master whenever its " +
 		"storage is. If it is empty, `brokerRole` and `epoch` set the role.",
 	"storage.interval": "How often the config sync node asks its storage for the role.",

@@ -86,7 +86,7 @@ func (a *app) describe() *clusterv1.Node {
 	c := a.cfg
 	return &clusterv1.Node{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeId: c.BrokerID,
-		Address: c.Advertise, Peers: c.Peers, Beside: c.Storage.Address, Master: a.role.State().Writable,
+		Address: c.Advertise, Peers: a.shownPeers(), Beside: c.Storage.Address, Master: a.role.State().Writable,
 		LogId: a.logID.Get(), StartedAt: timestamppb.New(a.env.Machine.Started), KnowsLiteTopics: true,
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 // Promote implements ClusterService.
 func (s clusterService) Promote(ctx context.Context, req *adminv1.PromoteRequest) (*adminv1.PromoteResponse, error) {
-	r := admin.RoleRequest{Address: req.GetAddress(), DryRun: req.GetValidateOnly()}
+	r := admin.RoleRequest{Address: req.GetAddress(), DryRun: req.GetValidateOnly(), Depose: req.GetDepose()}
 	if node, ok := req.GetNode().(*adminv1.PromoteRequest_NodeId); ok {
 		r.NodeID = &node.NodeId
 	}
@@ -49,6 +49,23 @@ func (s clusterService) Demote(ctx context.Context, req *adminv1.DemoteRequest) 
 				out.Report = change.Before
 			}
 			return out, nil
+		})
+}
+
+// ChangeSite implements ClusterService.
+func (s clusterService) ChangeSite(
+	ctx context.Context, req *adminv1.ChangeSiteRequest,
+) (*adminv1.ChangeSiteResponse, error) {
+	r := admin.RoleRequest{Address: req.GetAddress(), DryRun: req.GetValidateOnly(), Depose: req.GetDepose()}
+	return serve(ctx, s.Server, req.GetBroker(),
+		func(ctx context.Context, c *admin.Cluster) (*adminv1.ChangeSiteResponse, error) {
+			change, err := c.ChangeSite(ctx, r, req.GetAction())
+			if err != nil {
+				return nil, err
+			}
+			return &adminv1.ChangeSiteResponse{
+				Broker: change.Broker, Warnings: roleWarningsOf(change), Result: change.SiteChanged,
+			}, nil
 		})
 }
 

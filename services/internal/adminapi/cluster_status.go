@@ -227,6 +227,7 @@ func brokerStatusOf(b admin.BrokerStatus, full bool) *adminv1.BrokerGroupStatus 
 	for _, n := range b.Storages {
 		if n.Addr == b.Master {
 			out.FailoverReady = n.Status.GetFailover().GetGroupReady()
+			out.OtherSite = n.Status.GetSite().GetOtherSite()
 		}
 		out.Storages = append(out.Storages, storageStatusOf(n, full))
 	}

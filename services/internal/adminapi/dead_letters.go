@@ -41,7 +41,10 @@ func (s messageService) CountDeadLetters(
 		}
 		counts := make([]*count, len(rows))
 		for i, r := range rows {
-			counts[i] = &count{Broker: r.Broker, Group: r.Value.Group, Waiting: r.Value.Waiting, Resent: r.Value.Resent}
+			counts[i] = &count{
+				Broker: r.Broker, Group: r.Value.Group,
+				Waiting: r.Value.Waiting, Resent: r.Value.Resent, Archived: r.Value.Archived,
+			}
 		}
 		out.Counts, out.NextPageToken = take(p, counts, func(n *count) string { return n.GetGroup() + " " + n.GetBroker() })
 		return out, nil

@@ -68,6 +68,7 @@ func groupSummaryOf(d *admin.GroupDescription) *adminv1.GroupSummary {
 		Group: d.Group, ReadTime: stampUnlessZero(d.At), MemberCount: int32(d.MemberCount), Lag: d.Lag,
 		WaitingRetries: d.WaitingRetries, OldestStoreTime: stampUnlessZero(d.Oldest), Filtered: d.Filtered,
 		Removed: d.Removed, DeadLetters: d.DeadLetters, Resent: d.Resent, Lite: liteLagOf(d.Lite),
+		ArchivedDeadLetters: d.ArchivedDeadLetters,
 	}
 }
 
@@ -79,7 +80,7 @@ func GroupDescriptionFrom(resp *adminv1.DescribeConsumerGroupResponse) *admin.Gr
 		WaitingRetries: s.GetWaitingRetries(), Oldest: localTime(s.GetOldestStoreTime()), Filtered: s.GetFiltered(),
 		Removed: s.GetRemoved(), DeadLetters: s.GetDeadLetters(), Resent: s.GetResent(), Lite: LiteLagFrom(s.GetLite()),
 		Members: converted(resp.GetMembers(), groupMemberFrom), Queues: converted(resp.GetQueues(), groupQueueFrom),
-		Findings: converted(resp.GetFindings(), groupFindingFrom),
+		Findings: converted(resp.GetFindings(), groupFindingFrom), ArchivedDeadLetters: s.GetArchivedDeadLetters(),
 	}
 }
 

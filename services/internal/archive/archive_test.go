@@ -166,6 +166,7 @@ func TestExpire(t *testing.T) {
 		{name: "a stale mark is repeated", topics: short, markAge: 2 * day, mark: "pack 0-100"},
 		{name: "a longer time saves a marked pack", topics: map[string]int64{"a": now}, markAge: day},
 		{name: "a deleted topic keeps its noted time", topics: map[string]int64{}, markAge: 3 * day, remove: "mark 0-0"},
+		{name: "the oldest time of the window needs it", topics: map[string]int64{"a": now - day}, markAge: day},
 		{name: "no table", markAge: day},
 		{name: "an unread index", topics: short, markAge: day, unread: true},
 	} {

@@ -16,6 +16,9 @@ type Contents struct {
 	// Beside has the packs and indexes that a listing for expiry leaves out, and that share a file of the log with
 	// those among the names.
 	Beside []Name
+	// Had is the range that the node remembers the archive to have had. Where the names lack a part of it, the objects
+	// may come back, so that part gets no gap.
+	Had Range
 }
 
 // Pack is what an index says about one of its packs.
@@ -25,6 +28,8 @@ type Pack struct {
 	Newest int64
 	// Topics has the retention that each of its topics had when the pack was written.
 	Topics map[string]int64
+	// NoRecords are its ranges of the log that are no sound record. Each is damage, or the filler at the end of a file.
+	NoRecords []Range
 }
 
 // Lasting returns the names without the tails and segments that may vanish even if they are needed or pinned.
@@ -103,11 +108,13 @@ func pointAt(points []Name, time int64) (Name, bool) {
 }
 
 // Newest returns the epochs that have the highest number. Several are the sign of a copied folder. Every name counts,
-// so that the loss of an epoch object does not make an earlier master the newest.
+// so that the loss of an epoch object does not make an earlier master the newest. A dismissed epoch does not count.
 func (c Contents) Newest() []Epoch {
 	var newest []Epoch
+	dismissed := c.dismissed()
 	for _, n := range c.Names {
 		switch {
+		case dismissed[n.Epoch] > 0:
 		case n.Kind == KindPin, n.Kind == KindParents: // They have a restored log's first epoch, whoever wrote them.
 		case len(newest) == 0 || n.Epoch.Number > newest[0].Number:
 			newest = []Epoch{n.Epoch}

@@ -28,6 +28,7 @@
 //	mark     the names that expiry is going to delete
 //	pin      nothing; a restored group needs its range
 //	parents  the archives that have the older bytes of a restored group's log
+//	expired  all that expiry has given up, which distinguishes a loss from an expiry ([Expired])
 //
 // A segment ends with its file, with its epoch, or an hour after its first tail.
 //
@@ -38,7 +39,8 @@
 //     starts as master: a copy of its folder would otherwise write other bytes under the same id.
 //  2. Only bytes below Readable are uploaded, but a change of the master can still truncate them. So each reader clips
 //     objects to a history ([History.Clip]). A restore takes the history of the highest epoch, and the operator must
-//     choose if two have that number ([Contents.History]).
+//     choose if two have that number ([Contents.History]), or a lower one has gone on beside it ([Contents.Rivals]).
+//     Of two uploads of the same bytes the later one counts, as it has the repairs.
 //  3. A master first writes its epoch. Then it uploads from the first byte that is not covered within its own history
 //     ([Contents.Uploads]). It leaves out what lies below the first offset of a point ([Contents.Floor]), as that has
 //     been archived, and may have expired.
@@ -49,11 +51,12 @@
 //  5. A master or slave removes a local file only if it has itself seen that segments cover it, or that it lies below
 //     the floor ([Contents.MayRemove]).
 //  6. No send waits for the bucket, so a nearly full disk overrides rule 5. The master records the gap before it
-//     uploads anything else. An archive that is turned on for an older log begins with a gap from offset 0.
+//     uploads anything else. An archive that is turned on for an older log begins with a gap from offset 0. Bytes
+//     that the archive has had get no gap, and hold up no point ([Contents.Had]); only an operator gives them up.
 //  7. A master deletes only if its topics are current and no other epoch is as high as its own ([Contents.Expire]). It
 //     marks an object first, and deletes it between one and two days later if it is still unneeded. Rules 3 to 5 do not
 //     count a marked object as cover ([Contents.Lasting]). A mark goes after three days. The table below says what
-//     stays.
+//     stays. Each deletion of a pack, an index or a point is recorded beforehand.
 //  8. A restore to a time takes the newest point of the history that is not later, by epoch and then by time. It takes
 //     the log from that point's first offset up to the first later record, but at least to the point's end
 //     ([Contents.Restore]). If it cannot, it fails with the cause and the last good time.
@@ -64,30 +67,34 @@
 // # What stays
 //
 // Bytes are needed if they are pinned, or lie beyond the first offset of any point that still exists. A pack without an
-// index is replaced if its bytes in the master's history lie in segments or gaps, or below a much older point.
+// index is replaced if its bytes in the master's history lie in segments or gaps, or below a much older point. A pack
+// is kept unless all its topics had expired when the window began, by the longest retention that each has had since.
 //
 //	kind             stays
 //	point            within the restore window, and as the newest one before it
 //	tail             until segments have its bytes; without them, while it is needed or within the window
-//	pack             while it is needed, or one of its topics has not expired; without an index, until it is replaced
-//	index            while it is needed, one of its packs exists, or it overlaps a pack without an index
+//	pack             while it is needed or kept; without an index, until it is replaced
+//	index            while it is needed, one of its packs exists or is kept, or it overlaps a pack without an index
 //	pin              for 30 days; a restored group replaces its own pin
+//	expired          until the master has written a newer one
 //	the other kinds  always
 //
 // # Limits
 //
 //   - A listing shows every write that the bucket has confirmed before. A call takes effect within six hours or never,
 //     a node decides by no listing that is older, and the nodes' clocks differ by less than that.
-//   - A master on a copied folder looks like a forced change of the master. If its epoch is the highest, restores
-//     follow it, and it expires objects by its own table. The group's master sees that it no longer [Contents.Leads],
-//     and deletes nothing until it has a higher epoch.
+//   - A master on a copied folder looks like a forced change of the master. If its epoch is the highest, it expires
+//     objects by its own table. The group's master sees that it no longer [Contents.Leads], and deletes nothing until
+//     it has a higher epoch, or an operator has dismissed the other one ([Name.IsDismissal]).
 //   - A history must keep its old epochs after their local files are gone, or their objects no longer belong to it.
 //   - A pin keeps all segments in its range, whatever the retention of their topics. They still replace its tails.
 //   - Packs whose index the bucket has lost never expire ([Contents.Lost]), unless another index has their range.
 //   - A longer retention saves a pack only if the master that the bucket knows as the newest has it before it deletes.
 //   - If a forced change goes back beyond all points, the new history cannot be restored until it has a point, and
 //     segments that have expired are recorded as a gap.
-//   - The loss of a point, or of the very last tails, cannot be noticed, as no later object shows that they existed.
+//   - The loss of the very last points and tails cannot be noticed, as no later object shows that they existed.
+//   - Release 5 keeps no record of expiry. A segment that the bucket has lost entirely before the upgrade counts as
+//     expired, unless a point needs it.
 //
 // The tests play nodes, forced changes, copied folders and an unreliable bucket against these rules (model_test.go),
 // check the promises (checks_test.go), and show what breaks without each of them (faults_test.go).

@@ -19,23 +19,28 @@ const (
 	maxSkew = 6 * hour
 )
 
+// IsSpent reports whether a mark is so old that no deletion by it can be on its way.
+func IsSpent(mark Name, now int64) bool { return now-mark.Time >= markGone }
+
 // Policy says how long the archive keeps what.
 type Policy struct {
 	// Window is how far back a restore can go.
 	Window int64
-	// Topics has the present retention of every topic that exists. It is nil while the master has no current table.
+	// Topics has the longest retention that each topic has had within the window. It is nil while the master has no
+	// current table.
 	Topics map[string]int64
 	// Hour is how long an hour of a mark's age lasts, so that a simulation reaches deletions. 0 is a real hour.
 	Hour int64
 }
 
-// expired reports whether all topics of a pack have expired. A deleted topic keeps the retention that the index notes.
+// expired reports whether all topics of a pack had expired when the window began, as a restore to that time needs the
+// pack otherwise. A deleted topic keeps the retention that the index notes.
 func (p Policy) expired(pack Pack, now int64) bool {
 	for topic, keep := range pack.Topics {
 		if present, ok := p.Topics[topic]; ok {
 			keep = present
 		}
-		if now-pack.Newest <= keep {
+		if now-p.Window-pack.Newest <= keep {
 			return false
 		}
 	}
@@ -87,7 +92,7 @@ func (c Contents) unneeded(h History, p Policy, now int64) []Name {
 	start := now - p.Window
 	oldest, _ := pointAt(points, start)
 	pins, packed := slices.DeleteFunc(c.all(KindPin), func(n Name) bool { return !Holds(n, now) }), c.packedByEpoch()
-	loose := c.unindexed()
+	loose, records := c.unindexed(), c.all(KindExpired)
 	lost := setOf(c.unreplaced(h, loose), KindPack)
 	return slices.DeleteFunc(slices.Clone(c.Names), func(n Name) bool {
 		stays := n.To > needed || slices.ContainsFunc(pins, func(pin Name) bool { return !n.within(pin.Range).empty() })
@@ -103,10 +108,21 @@ func (c Contents) unneeded(h History, p Policy, now int64) []Name {
 				slices.ContainsFunc(loose, func(pack Name) bool { return pack.Epoch == n.Epoch && pack.Overlaps(n.Range) })
 		case KindPin:
 			return Holds(n, now)
+		case KindExpired: // The master's newest record includes all others.
+			return !slices.ContainsFunc(records, func(other Name) bool {
+				return other.Epoch == h.Last() && (n.Epoch != other.Epoch || n.Time < other.Time)
+			})
 		default:
 			return true
 		}
 	})
+}
+
+// PointsSince returns the points that a restore to a time from start on may take. These are the points of all histories
+// since then, and the newest earlier point of the given history.
+func (c Contents) PointsSince(h History, start int64) []Name {
+	oldest, _ := pointAt(c.Points(h), start)
+	return slices.DeleteFunc(c.all(KindPoint), func(n Name) bool { return n.Time < start && n != oldest })
 }
 
 // Lost returns the packs that have no index, and bytes of a history that nothing else accounts for. Below the first
@@ -141,8 +157,8 @@ func (c Contents) unreplaced(h History, packs []Name) []Name {
 	})
 }
 
-// segmentsInUse returns the indexes that still have a pack, and for each pack that an index names whether its topics
-// keep it. It reports false if an index is unread.
+// segmentsInUse returns the indexes that still have a pack or ought to have one, and for each pack that an index names
+// whether its topics keep it. It reports false if an index is unread.
 func (c Contents) segmentsInUse(p Policy, now int64) (inUse, kept map[Name]bool, ok bool) {
 	inUse, kept = map[Name]bool{}, map[Name]bool{}
 	present := setOf(c.Names, KindPack)
@@ -151,8 +167,8 @@ func (c Contents) segmentsInUse(p Policy, now int64) (inUse, kept map[Name]bool,
 			return nil, nil, false
 		}
 		for _, pack := range c.Packs[index] {
-			inUse[index] = inUse[index] || present[pack.Name]
 			kept[pack.Name] = kept[pack.Name] || !p.expired(pack, now)
+			inUse[index] = inUse[index] || present[pack.Name] || kept[pack.Name]
 		}
 	}
 	return inUse, kept, true

@@ -13,6 +13,9 @@ func (r Range) empty() bool { return r.From >= r.To }
 
 func (r Range) within(o Range) Range { return Range{max(r.From, o.From), min(r.To, o.To)} }
 
+// Intersect returns the bytes that two ranges have in common. The ranges must overlap.
+func (r Range) Intersect(o Range) Range { return r.within(o) }
+
 // Overlaps reports whether two ranges have a byte in common.
 func (r Range) Overlaps(o Range) bool { return !r.within(o).empty() }
 
@@ -20,6 +23,10 @@ func (r Range) Overlaps(o Range) bool { return !r.within(o).empty() }
 type Epoch struct {
 	Number int64
 	ID     uint64
+}
+
+func (e Epoch) compare(o Epoch) int {
+	return cmp.Or(cmp.Compare(e.Number, o.Number), cmp.Compare(e.ID, o.ID))
 }
 
 // Entry is an epoch of a log, and the offset at which it began.
@@ -81,6 +88,16 @@ func (h History) firstPart(kind Kind, r Range, now int64) Name {
 	return Name{Kind: kind, Range: r.within(h.span(i)), Epoch: h[i].Epoch, Time: now}
 }
 
+// Parts returns a name for the bytes that each epoch has written of r.
+func (h History) Parts(kind Kind, r Range, now int64) (parts []Name) {
+	for i, e := range h {
+		if part := r.within(h.span(i)); !part.empty() {
+			parts = append(parts, Name{Kind: kind, Range: part, Epoch: e.Epoch, Time: now})
+		}
+	}
+	return parts
+}
+
 // Piece is the part of an object that belongs to a history.
 type Piece struct {
 	Range
@@ -117,6 +134,27 @@ func (c Cover) Lacks(r Range) (Range, bool) {
 	return r, !r.empty()
 }
 
+// Holes returns all stretches of r that no piece has.
+func (c Cover) Holes(r Range) (holes []Range) {
+	for _, p := range append(c.merged(), Range{End, End}) {
+		if hole := (Range{r.From, min(p.From, r.To)}); !hole.empty() {
+			holes = append(holes, hole)
+		}
+		r.From = max(r.From, p.To)
+	}
+	return holes
+}
+
+// Within returns all stretches of r that the pieces have.
+func (c Cover) Within(r Range) (covered []Range) {
+	for _, s := range c.merged() {
+		if s.Overlaps(r) {
+			covered = append(covered, s.within(r))
+		}
+	}
+	return covered
+}
+
 func (c Cover) has(r Range) bool {
 	_, lacks := c.Lacks(r)
 	return !lacks
@@ -148,7 +186,7 @@ func (c Cover) chain(at int64) (pieces []Piece, reach int64) {
 	for {
 		best := Piece{Range: Range{at, at}}
 		for ; len(c) > 0 && c[0].From <= at; c = c[1:] {
-			if c[0].To > best.To || c[0].To == best.To && c[0].Object.Kind == KindIndex {
+			if c[0].To > best.To || c[0].To == best.To && c[0].Object.goesBefore(best.Object) {
 				best.To, best.Object = c[0].To, c[0].Object
 			}
 		}
@@ -157,4 +195,13 @@ func (c Cover) chain(at int64) (pieces []Piece, reach int64) {
 		}
 		pieces, at = append(pieces, best), best.To
 	}
+}
+
+// goesBefore reports whether a reader prefers an object to another one with the same bytes. A segment outlasts a tail,
+// and the later of two uploads has the repairs.
+func (n Name) goesBefore(other Name) bool {
+	if n.Kind != other.Kind {
+		return n.Kind == KindIndex
+	}
+	return n.Time >= other.Time
 }

@@ -31,9 +31,12 @@ const (
 	KindMark    Kind = "mark"
 	KindPin     Kind = "pin"
 	KindParents Kind = "parents"
+	KindExpired Kind = "expired"
 )
 
-var kinds = []Kind{KindEpoch, KindTail, KindPack, KindIndex, KindPoint, KindGap, KindMark, KindPin, KindParents}
+var kinds = []Kind{
+	KindEpoch, KindTail, KindPack, KindIndex, KindPoint, KindGap, KindMark, KindPin, KindParents, KindExpired,
+}
 
 // Name identifies an object within the archive of one log.
 type Name struct {

@@ -12,7 +12,7 @@ const End int64 = math.MaxInt64
 
 // The reasons why a restore is not possible. If an earlier time can be restored, the error has it as "last_good_time".
 var (
-	// ErrAmbiguous asks the operator to choose one of [Contents.Newest].
+	// ErrAmbiguous asks the operator to choose among [Contents.Newest] and [Contents.Rivals].
 	ErrAmbiguous = errdefs.New(errdefs.FailedPrecondition, "ARCHIVE_AMBIGUOUS",
 		"several masters have written to the archive with the same epoch number").WithRemedy("choose one of the epochs")
 	// ErrNoEpoch is an empty archive, or one without the chosen epoch.

@@ -39,7 +39,7 @@ func (c Contents) Uploads(l Log, now int64) []Name {
 		return nil
 	}
 	lasting, floor := c.Lasting(), c.Floor(l)
-	if r, ok := l.History.Cover(lasting, KindIndex, KindGap).Lacks(Range{floor, l.First}); ok {
+	if r, ok := c.accounted(l.History, lasting).Lacks(Range{floor, l.First}); ok {
 		return []Name{l.History.firstPart(KindGap, r, now)}
 	}
 	local := Range{max(floor, l.First), l.Readable}
@@ -53,6 +53,11 @@ func (c Contents) Uploads(l Log, now int64) []Name {
 		next = append(next, segment)
 	}
 	return next
+}
+
+// accounted returns the bytes that need no new gap when they have left the disk.
+func (c Contents) accounted(h History, lasting []Name) Cover {
+	return h.Cover(append(h.Parts(KindGap, c.Had, 0), lasting...), KindIndex, KindGap)
 }
 
 // part returns a name for the beginning of r, as far as it lies in one file and one epoch.
@@ -108,7 +113,7 @@ func TakePoint(e Epoch, s Source) Name {
 func (c Contents) MayWrite(l Log, point Name) bool {
 	lasting := c.Lasting()
 	return point.Epoch == l.History.Last() && c.announced(point.Epoch) &&
-		l.History.Cover(lasting, KindIndex, KindGap).has(Range{c.Floor(l), point.From}) &&
+		c.accounted(l.History, lasting).has(Range{c.Floor(l), point.From}) &&
 		l.History.Cover(lasting, KindIndex, KindTail).has(point.Range)
 }
 

@@ -53,6 +53,8 @@ type Claim struct {
 	// messages of the present log from LeftAt on.
 	Absence Absence
 	LeftAt  int64
+	// Visit belongs to the connection too; see Position.Visit.
+	Visit Visit
 }
 
 func (c Claim) broadcasts() bool { return c.Broadcaster != "" }

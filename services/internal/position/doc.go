@@ -123,7 +123,8 @@
 //
 // A consumer that broadcasts, or whose group has no offset, cannot return to the group's offset. If it has missed the
 // truncation and has read beyond 20, the verdict is Rewind: it keeps what it holds, and reads on at 20. A push
-// consumer keeps its offset too, so its commits from 21 to 70 are ignored on that connection.
+// consumer keeps its offset too, so its commits from 21 to 70 are ignored on that connection. If it is known to
+// commit, its group therefore gets an offset first ([Situation.FirstOffset]), and the verdict is Move.
 //
 // The coordinator remembers the last truncations as a [Chain]. For each broadcasting consumer and queue it also
 // remembers, by the client id, in which history it has last accepted the position ([Reader]). So it knows what such a
@@ -131,7 +132,7 @@
 //
 //	the consumer                      goes back to
 //	has a basis, or is remembered     the first truncation since then, if there is one
-//	is unknown, and broadcasts        a truncation that is at most MaxGuess messages behind it, however old
+//	is unknown, and broadcasts        the oldest truncation, however far back that is
 //	connects anew                     the last truncation while that is Recent, as two clients may have one id
 //	connects anew between 20 and 70   20 again, as its file keeps the offset 70 until it has passed that
 //
@@ -148,6 +149,22 @@
 //     If it commits and its group has no offset, it is rewound to where a new group would begin.
 //  2. When the rival responds, the coordinator begins a new [History] at the point where the logs part. That is a
 //     truncation like any other, so it also rewinds the consumers that broadcast.
+//
+// # An unknown log
+//
+// A standby is promoted, serves a consumer from 20 to 70, and is given up. The old master never hears of that log. But
+// it knows the [Reach] of each group and of each broadcasting consumer: proxies report their [Progress] every 2 s, and
+// when a connection ends or pauses. A consumer that brings an offset beyond its reach is judged like this:
+//
+//	the reach is  the offset is believed
+//	Reading       unless a push consumer brings it back to that same connection while [Situation.CopyAway]
+//	Left          never
+//	Lost          up to the end that the queue had at the loss, unless there may be a [Situation.Rival]
+//
+// Otherwise the consumer is moved to its group's offset, or is rewound to its reach. While there may be a rival, a
+// broadcasting consumer that brings an offset and has never been seen is rewound to the start of the first epoch. The
+// reach of a group then proves nothing, as it covers unconsumed messages, so the first step under "A rival" applies.
+// It also applies to a group for [AwayTime] after one of its members has been sent back ([Situation.RevealsOtherLog]).
 //
 // # A move to another proxy
 //
@@ -195,19 +212,16 @@
 //     group's only member, its first commit there may lower the group's offset, as it may follow a seek.
 //   - Before its heartbeat, a consumer can be taken for another member at its host that has left the same offset.
 //   - A broadcasting consumer that is not checked within [AwayTime] may miss a reset.
-//   - An unknown consumer misses a truncation that the table under "A rewind" does not cover. A broadcasting one is
-//     unknown if its client id has changed, or if the coordinator has lost or dropped its [Reader] or the [Link].
-//     Of two clients with one id, the second can miss a truncation that is no longer recent.
-//   - A rival that never responds rewinds no broadcasting consumer. The first step under "A rival" is missing where
-//     masters are elected, and at a coordinator that has served since before the rival's promotion.
+//   - A plain consumer has no reach, and neither has a consumer at a proxy of release 5. Two clients with one id share
+//     a reach and a [Reader], so the second one can miss a truncation that is no longer recent.
+//   - A copy of the log that the group does not list is no [Situation.Rival]. A consumer from there is believed if it
+//     has no reach, or if its reach is Lost and its offset lies within what the queue had then.
 //   - A plain consumer that returns from a deposed master without a pause, or directly after an order, sends the same
 //     requests as one that seeks, and is believed. Conversely, a seek forwards after a pause and without a lookup gets
 //     an order while a deposed master may serve.
 //   - A consumer that has missed an answer or dropped messages may return with an offset that fits its connection. Only
 //     a pause tells it from one that has consumed them. A plain consumer, or one that commits nothing, may just be
 //     slow, so a pause sends it back only once for each connection and history, and without commits by one pull.
-//   - A broadcasting consumer that the winner remembers, and that comes from the deposed master on a new connection, is
-//     rewound only while the truncation is recent. Afterwards it looks like one that has merely connected anew.
 //   - A deposed master counts beyond [AwayTime] only at the coordinator that has replaced it.
 //   - A truncation may only be assumed ([Takeover.History]). A broadcasting consumer that is known to have missed it
 //     repeats all messages since the end of the last epoch of which the coordinator has a snapshot.
@@ -218,5 +232,5 @@
 // limits (model_test.go).
 //
 // What this package does not do: it has no clock, lock or connection, and saves nothing. The proxy's classic/cursor.go
-// and the coordinator's position.go call it; its marks.go, holds.go and readers.go save the notes named above.
+// and the coordinator's position.go call it; its marks.go, holds.go, readers.go and reaches.go save the notes.
 package position

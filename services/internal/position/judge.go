@@ -76,6 +76,14 @@ type Situation struct {
 	// DeposedMaster says that the master from before the last truncation may still serve consumers, or may have done so
 	// within AwayTime. It implies OtherLog.
 	DeposedMaster bool
+	// Rival says that a node with a copy of the log is away, and may have been promoted. Its log equals the present one
+	// at least up to FirstEpochAt, in bytes.
+	Rival        bool
+	FirstEpochAt int64
+	// CopyAway says that some node with a copy of the log does not follow it just now, for however short a time.
+	CopyAway bool
+	// StartMayBeLost says that the group may have had an earlier start, which a restore has lost.
+	StartMayBeLost bool
 	// NewStart is where a new group would begin. It counts only if BeginsAnew is true.
 	NewStart int64
 	// HasFollowed says that FollowsReset has been true for the claim's broadcaster since the last reset.
@@ -97,6 +105,8 @@ func (s Situation) Judge(c Claim) Verdict {
 		return Move
 	case s.mustRewind(c):
 		return Rewind
+	case s.needsMasterForReach(c):
+		return Wait
 	}
 	return Stay
 }
@@ -108,10 +118,11 @@ func (s Situation) FollowsReset(c Claim, verdict Verdict) bool {
 }
 
 // startsTooLate reports whether a consumer has taken its group for new, and has chosen a later start than the one that
-// a stand-in has fixed. The lost master may have started the group before the messages in between.
+// the coordinator has fixed. A lost master may have started the group before the messages in between.
 func (s Situation) startsTooLate(c Claim) bool {
 	refusedBefore := !c.Chosen // by a stand-in, so the order holds at the next master too
-	return c.Start != nil && (s.StandIn != nil || refusedBefore) && s.goesByGroup(c) && c.Next > s.Group.Offset
+	inDoubt := s.StandIn != nil || s.StartMayBeLost || refusedBefore
+	return c.Start != nil && inDoubt && s.goesByGroup(c) && c.Next > s.Group.Offset
 }
 
 // missedReset reports whether the consumer's position is from before the group's last reset.
@@ -156,7 +167,8 @@ func (s Situation) goesByGroup(c Claim) bool { return s.Group.Offset != NoOffset
 // messages. The end of the truncated queue would not be far enough back: the consumer may have failed on an earlier
 // message and gone on, and the retry of that message may be lost too.
 func (s Situation) mustReturnToGroup(c Claim) bool {
-	fromOtherLog := s.OtherLog && !c.Basis.Known || s.returnsFromOtherLog(c) && s.tracksProgress(c)
+	fromOtherLog := s.OtherLog && !c.Basis.Known ||
+		(s.returnsFromOtherLog(c) || s.comesFromUnknownLog(c)) && s.tracksProgress(c)
 	return s.goesByGroup(c) && c.Next > s.Group.Offset &&
 		(s.missedTruncation(c) || fromOtherLog || s.mayLackRetry(c))
 }

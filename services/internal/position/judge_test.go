@@ -77,7 +77,12 @@ func TestClaimsAndVerdictsKeepTheirMeaningOnTheWire(t *testing.T) {
 	for _, c := range []Claim{
 		{},
 		{Basis: Basis{Known: true}, Start: &Start{}},
-		{1, 2, Basis{true, 3, 4}, true, &Start{Timestamp: new(int64(5))}, Plain, "a", true, 6, MaybeAbsent, 7},
+		{
+			1, 2,
+			Basis{true, 3, 4},
+			true, &Start{Timestamp: new(int64(5))}, Plain, "a", true, 6, MaybeAbsent, 7,
+			Visit{Visitor{8, 9}, true, 10},
+		},
 	} {
 		if got := ClaimOf(c.Proto()); !reflect.DeepEqual(got, c) {
 			t.Errorf("%+v, want %+v", got, c)

@@ -45,6 +45,7 @@ type Position struct {
 	commits commits // what it wants the group's offset to be (commit.go)
 
 	presence presence // whether it has been elsewhere in between (absence.go)
+	progress progress // how far this log has led it (reach.go)
 
 	activeAt     time.Time // of its last pull or commit; zero after it has unlocked the queue
 	orderedOffAt time.Time // when it last got an order to move
@@ -54,6 +55,7 @@ type Position struct {
 type place struct {
 	hasPulled  bool  // on this connection
 	unfinished int64 // the lowest offset that it has not finished
+	arrivedAt  int64 // Visit.ArrivedAt
 	asked      int64 // the offset of its last pull
 	next       int64 // the offset after the messages that it has been given
 	sentTo     int64 // the highest offset that an order has sent it to, until it shows up at a new place; otherwise 0
@@ -121,8 +123,12 @@ func (p *Position) Claim() (Claim, Ticket) {
 	// The claim covers all that the verdict Stay would let through: the pending commit, even if the consumer has gone
 	// back since, and the offset of an order that the consumer may be about to follow.
 	next := max(p.place.unfinished, p.place.next, p.commits.pending, p.place.sentTo)
+	unfinished := p.place.unfinished
+	if p.client.Kind == Push && p.commits.pending == 0 { // Its pulls carry every commit except this one.
+		unfinished = 0
+	}
 	return Claim{
-		Unfinished: p.place.unfinished, Next: next,
+		Unfinished: unfinished, Next: next,
 		Basis: p.origin.basis, Chosen: p.origin.chosen, Start: p.origin.start,
 		Kind: p.client.Kind, Broadcaster: p.client.Broadcaster, Commits: p.commits.seen,
 		Absence: p.presence.absence, LeftAt: p.presence.leftAt,
@@ -172,6 +178,9 @@ func (p *Position) accept(a Answer) {
 	// gets its first basis only when it has pulled.
 	if hadBasis || p.place.hasPulled {
 		p.origin.basis = a.basis()
+	}
+	if p.place.hasPulled {
+		p.noteAccepted(a.History)
 	}
 	if !hadBasis {
 		p.origin.used = p.origin.basis

@@ -1,6 +1,9 @@
 package position
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Lookup is what a connection has looked up in a queue since its last jump there. No request says "seek", so a lookup
 // is the only sign that an application has chosen an offset on purpose. The zero value is no lookup.
@@ -8,21 +11,50 @@ type Lookup struct {
 	start  *Start // the end or a time, whichever it has looked up last; nil: neither
 	offset int64  // the answer to that
 	seeks  bool   // it has asked for the queue's first offset, as clients do to validate a seek
+	// unused has earlier answers that no pull has taken up, the newest first, each plus 1. The consumers of one process
+	// share a connection, and may all look their starts up before the first of them pulls.
+	unused [8]int64
 }
 
 // NoteEnd notes that the client was given the end of the queue.
-func (l *Lookup) NoteEnd(offset int64) { l.start, l.offset = &Start{}, offset }
+func (l *Lookup) NoteEnd(offset int64) {
+	l.setAside()
+	l.start, l.offset = &Start{}, offset
+}
 
 // NoteTime notes that the client was given the offset for a time, in ms since 1970.
 func (l *Lookup) NoteTime(timestamp, offset int64) {
+	l.setAside()
 	l.start, l.offset = &Start{Timestamp: &timestamp}, offset
 }
 
 // NoteFirst notes that the client was given the first offset of the queue.
 func (l *Lookup) NoteFirst() { l.seeks = true }
 
-// explains reports whether the lookup accounts for a jump to an offset.
-func (l Lookup) explains(offset int64) bool { return l.seeks || l.start != nil && l.offset == offset }
+// Explains reports whether the lookup accounts for a jump to an offset.
+func (l Lookup) Explains(offset int64) bool { return l.seeks || l.start != nil && l.offset == offset }
+
+// ExplainsStart is Explains for the first pull of a broadcasting consumer.
+func (l Lookup) ExplainsStart(offset int64) bool {
+	return l.Explains(offset) || slices.Contains(l.unused[:], offset+1)
+}
+
+// setAside makes the last answer an unused one.
+func (l *Lookup) setAside() {
+	if l.start != nil {
+		copy(l.unused[1:], l.unused[:])
+		l.unused[0] = l.offset + 1
+	}
+}
+
+// After returns what is left of the lookup after a jump to an offset.
+func (l Lookup) After(offset int64) Lookup {
+	l.setAside()
+	if i := slices.Index(l.unused[:], offset+1); i >= 0 {
+		l.unused[i] = 0
+	}
+	return Lookup{unused: l.unused}
+}
 
 // NoteQuery notes that the consumer has asked for the group's offset (request 14), and was given an offset or NoOffset.
 // A consumer that has pulled before may only be looking, so it counts as being there only when it pulls there.
@@ -50,12 +82,16 @@ func (p *Position) Jumps(offset int64) bool {
 // The cases below are the ways in which a consumer begins anew for a known reason, the strongest reason first.
 func (p *Position) NotePull(from Client, offset int64, lookup Lookup, now time.Time) {
 	p.presence.noteRequest(now)
+	if p.Jumps(offset) {
+		p.place.arrivedAt = offset
+	}
 	switch {
 	case p.offer.isTakenBy(offset): // it goes where a query or an order has sent it
 		p.arrive(offset, p.offer.basis)
 	case p.offer.seen && from.Kind == Plain: // its application knows of the order, and is free to go on elsewhere
 		p.arrive(offset, p.offer.seenBasis)
-	case p.Jumps(offset) && lookup.explains(offset): // it has sought
+	case p.Jumps(offset) && lookup.Explains(offset), // it has sought
+		!p.place.hasPulled && from.Broadcaster != "" && lookup.ExplainsStart(offset):
 		p.arriveByChoice(from, offset, lookup)
 	default:
 		p.goOnAt(offset)
@@ -142,5 +178,6 @@ func (p *Position) arrive(offset int64, basis Basis) {
 // NoteRead notes that the answer to a pull lets the consumer go on at an offset.
 func (p *Position) NoteRead(next int64) {
 	p.place.next, p.origin.used = next, p.origin.basis
+	p.progress.next, p.progress.reported = next, p.progress.reported && next == p.progress.next
 	p.presence.highest = max(p.presence.highest, next)
 }

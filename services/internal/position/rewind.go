@@ -5,13 +5,8 @@ import "slices"
 // This file has the rules for a consumer that cannot return to its group's offset after a truncation, because it
 // broadcasts or because its group has no offset. It has to go back to the first truncation that it has missed.
 
-const (
-	// MaxChain bounds the truncations that a coordinator remembers.
-	MaxChain = 64
-	// MaxGuess is how many messages an unknown broadcasting consumer repeats at most, as it may have missed a
-	// truncation. One that is further on is left where it is.
-	MaxGuess = 1000
-)
+// MaxChain bounds the truncations that a coordinator remembers.
+const MaxChain = 64
 
 // Link is a truncation that has ended a history.
 type Link struct {
@@ -22,9 +17,13 @@ type Link struct {
 // Chain is the last truncations, the oldest first. A coordinator keeps it in its snapshots. It is never changed.
 type Chain []Link
 
-// Extend returns the chain after a further truncation, which may reach back beyond earlier ones.
+// Extend returns the chain after a further truncation, which may reach back beyond earlier ones. A full chain keeps
+// its oldest link, as a consumer whose link is missing goes back to that one.
 func (c Chain) Extend(last Link) Chain {
-	longer := append(slices.Clone(c[max(0, len(c)-MaxChain+1):]), last)
+	longer := append(slices.Clone(c), last)
+	if len(longer) > MaxChain {
+		longer = slices.Delete(longer, 1, 2)
+	}
 	for i := range longer {
 		longer[i].At = min(longer[i].At, last.At)
 	}
@@ -48,6 +47,8 @@ type Memory struct {
 	// Reader is about the claim's broadcaster. Unnamed has the rewinds of the group's consumers that no heartbeat had
 	// named yet; it is the Reader of the empty client id.
 	Reader, Unnamed Reader
+	// Reach is about the claim's broadcaster, or else about its group. UnnamedReach is the Reach of the empty client id.
+	Reach, UnnamedReach Reach
 	// Ends has the end that the queue had at each of the offsets that Situation.Points returns.
 	Ends map[int64]int64
 }
@@ -60,10 +61,12 @@ func (s Situation) Points(c Claim) (points []int64) {
 	if link, found := s.firstMissed(c); found {
 		return []int64{link.At}
 	}
-	for _, link := range s.Memory.Chain {
-		if c.broadcasts() {
-			points = append(points, link.At)
-		}
+	_, isKnown := s.lastHistory(c)
+	if len(s.Memory.Chain) > 0 && (isKnown || c.broadcasts() || s.beganInLostLog(c)) {
+		points = append(points, s.Memory.Chain[0].At) // No later link lies before it.
+	}
+	if s.Rival && c.broadcasts() && !isKnown && s.bringsOffset(c) { // It may have started at the rival.
+		points = append(points, s.FirstEpochAt)
 	}
 	return points
 }
@@ -73,24 +76,27 @@ func (s Situation) Points(c Claim) (points []int64) {
 func (s Situation) BeginsAnew(c Claim) bool {
 	_, isCertain := s.firstMissed(c)
 	isFirstCommit := c.Commits && s.Group.Offset == NoOffset && c.Kind != Plain && !c.broadcasts()
-	return s.OtherLog && isFirstCommit && !c.Chosen && !isCertain && !s.knowsPresentLog(c)
+	return (s.OtherLog || s.beganInLostLog(c)) && isFirstCommit && !c.Chosen && !isCertain && !s.knowsPresentLog(c)
+}
+
+// beganInLostLog reports whether a consumer commits for a group that has read nothing since the last truncation,
+// however long ago that was. If the group has no offset, it may have lost that along with messages.
+func (s Situation) beganInLostLog(c Claim) bool {
+	return c.Commits && s.bringsOffset(c) && s.Truncation.History != 0 && s.Memory.Reach.History != s.Truncation.History
 }
 
 // RewindTo returns where a consumer that cannot return to its group's offset reads on. That is c.Next if it has read
 // nothing that a truncation may have removed.
 func (s Situation) RewindTo(c Claim) int64 {
-	to := s.returnPoint(c)
+	to := min(s.returnPoint(c), s.reachPoint(c))
 	if s.goesByGroup(c) {
 		return to
 	}
 	if s.BeginsAnew(c) {
 		to = min(to, s.NewStart)
 	}
-	_, isCertain := s.firstMissed(c)
 	for _, point := range s.Points(c) {
-		if end := s.Memory.Ends[point]; isCertain || c.Next-end <= MaxGuess {
-			to = min(to, end)
-		}
+		to = min(to, s.Memory.Ends[point])
 	}
 	if s.Truncation.Recent && s.missedTruncation(c) { // even if it is remembered, as two clients may have one id
 		to = min(to, s.Truncation.End)
@@ -101,6 +107,16 @@ func (s Situation) RewindTo(c Claim) int64 {
 		}
 	}
 	return to
+}
+
+// FirstOffset returns the offset that a group without one has to get before the claim is judged, if there is any. A push
+// consumer is then moved there. After a rewind it would keep its old offset, and its commits would not count until it
+// has passed that, which may be never.
+func (s Situation) FirstOffset(c Claim) (_ int64, needed bool) {
+	if s.Group.Offset != NoOffset || c.Kind != Push || !c.Commits || c.broadcasts() || s.Judge(c) != Rewind {
+		return NoOffset, false
+	}
+	return max(0, min(c.Unfinished, s.RewindTo(c))), true
 }
 
 // Remember returns the Reader of the claim's client id after a verdict.

@@ -2,14 +2,14 @@ package position
 
 import configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 
-// This file translates claims and answers to and from the messages of QueryPosition. It has no rules.
+// This file translates claims, answers and progress to and from their gRPC messages. It has no rules.
 
 // Proto returns the claim as the proxy sends it.
 func (c Claim) Proto() *configsyncv1.PositionClaim {
 	m := &configsyncv1.PositionClaim{
 		Committed: c.Unfinished, Next: c.Next, Chosen: c.Chosen, Kind: configsyncv1.PullerKind(c.Kind),
 		Broadcaster: c.Broadcaster, CopyEnd: c.CopyEnd, Commits: c.Commits,
-		Absence: configsyncv1.PullerAbsence(c.Absence), LeftAt: c.LeftAt,
+		Absence: configsyncv1.PullerAbsence(c.Absence), LeftAt: c.LeftAt, Visit: c.Visit.proto(),
 	}
 	if c.Basis.Known {
 		m.Basis = &configsyncv1.PositionBasis{History: c.Basis.History, ResetEpoch: c.Basis.Resets}
@@ -25,7 +25,7 @@ func ClaimOf(m *configsyncv1.PositionClaim) Claim {
 	c := Claim{
 		Unfinished: m.GetCommitted(), Next: m.GetNext(), Chosen: m.GetChosen(), Kind: Kind(m.GetKind()),
 		Broadcaster: m.GetBroadcaster(), CopyEnd: m.GetCopyEnd(), Commits: m.GetCommits(),
-		Absence: Absence(m.GetAbsence()), LeftAt: m.GetLeftAt(),
+		Absence: Absence(m.GetAbsence()), LeftAt: m.GetLeftAt(), Visit: visitOf(m.GetVisit()),
 	}
 	if basis := m.GetBasis(); basis != nil {
 		c.Basis = Basis{Known: true, History: basis.GetHistory(), Resets: basis.GetResetEpoch()}
@@ -49,4 +49,32 @@ func AnswerOf(m *configsyncv1.QueryPositionResponse) Answer {
 		a.Offset = m.GetOffset()
 	}
 	return a
+}
+
+func (v Visit) proto() *configsyncv1.PullerVisit {
+	if v == (Visit{}) {
+		return nil
+	}
+	return &configsyncv1.PullerVisit{
+		Proxy: v.By.Proxy, Connection: v.By.Connection, Reading: v.Reading, ArrivedAt: v.ArrivedAt,
+	}
+}
+
+func visitOf(m *configsyncv1.PullerVisit) Visit {
+	return Visit{By: Visitor{m.GetProxy(), m.GetConnection()}, Reading: m.GetReading(), ArrivedAt: m.GetArrivedAt()}
+}
+
+// Proto returns the progress of a group in a queue as the proxy sends it.
+func (p Progress) Proto(group, topic string, queueID int32) *configsyncv1.QueueProgress {
+	return &configsyncv1.QueueProgress{
+		Group: group, Queue: &configsyncv1.TopicQueue{Topic: topic, QueueId: queueID},
+		Broadcaster: p.Broadcaster, Visit: p.Visit.proto(), Next: p.Next, History: p.History,
+	}
+}
+
+// ProgressOf returns the progress that the coordinator has received.
+func ProgressOf(m *configsyncv1.QueueProgress) Progress {
+	return Progress{
+		Visit: visitOf(m.GetVisit()), Broadcaster: m.GetBroadcaster(), History: m.GetHistory(), Next: m.GetNext(),
+	}
 }

@@ -26,6 +26,7 @@ const walkID = "7F00000100002A9F00000000000000AB"
 var plausibleRequests = map[string]string{
 	"GetLayout": "", "GetClusterStatus": "view:2", "WatchClusterStatus": "view:2", "ListConsumerNotices": "",
 	"Promote": `broker:"east" node_id:1`, "Demote": `broker:"east" node_id:0`,
+	"ChangeSite":   `broker:"east" address:"STORAGE" action:1`,
 	"RetireBroker": `broker:"east" force:true`, "ReinstateBroker": `broker:"east"`,
 
 	"CreateTopic": `topic{name:"$-new"}`, "GetTopic": `name:"$"`, "ListTopics": `prefix:"p"`, "GetTopicSize": `name:"$"`,
@@ -88,6 +89,7 @@ func TestTheAdminAPIOpensNoDoor(t *testing.T) {
 			t.Errorf("%s lacks a plausible request, or reflection does not show it", method)
 			continue
 		}
+		request = strings.ReplaceAll(request, "STORAGE", nodes.Nodes[1].Addr)
 		admin.expectPlausible(method, request)
 		r.adminFails(method, request, "NO_CREDENTIALS")
 		r.by(login{key: admin.account.key, secret: "wrong"}).adminFails(method, request, "BAD_CREDENTIALS")

@@ -208,3 +208,49 @@ func TestTwoProcessesWithOneIDDoNotShareAnOrderedQueue(t *testing.T) {
 	first.nc.Close()
 	r.must(r.broker.Await(r.ctx(), "the lock of the process that has ended", second.locks))
 }
+
+func TestAConsumerThatReturnsFromAnUnknownLogIsSentBack(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		kind string
+		code int32
+	}{"pushing": {pushing, 21}, "broadcasting": {broadcasting, 20}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t, "NORMAL")
+			member, other := r.classic().joinAs(c.kind), r.classic().joinAs(c.kind)
+			other.awaitMembers(member.id, other.id)
+			member.putAll(6)
+			member.pulls(11, 0, 2)
+			if c.kind == pushing {
+				member.commit(2)
+				member.expectOffset(2)
+			}
+			r.must(member.nc.Close())
+			other.awaitMembers(other.id)
+
+			back := r.classic()
+			back.id = member.id
+			if back.joinAs(c.kind); c.kind == pushing {
+				back.commit(5)
+			}
+			back.isSent(c.code, 5, 2)
+			back.pulls(11, 2, 6)
+		})
+	}
+}
+
+func TestAPlainPullConsumerMayCommitWhatItHasNotRead(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "NORMAL")
+	member, other := r.classic().joinAs(pushing), r.classic().joinAs(pulling)
+	other.awaitMembers(member.id, other.id)
+	member.putAll(6)
+	member.pulls(11, 0, 2)
+	member.commit(2)
+	member.expectOffset(2)
+	r.must(member.nc.Close())
+	other.awaitMembers(other.id)
+	other.commit(5)
+	other.expectOffset(5)
+}

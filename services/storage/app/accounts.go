@@ -10,9 +10,9 @@ import (
 func (a *app) followAccounts() *follow.Follower {
 	c := a.cfg
 	o := follow.Options{
-		Guard: a.rights, Service: "storage", Group: c.BrokerName, Address: c.Advertise, Section: c.Rights, TLS: c.TLS.TLS(),
+		Guard: a.rights, Service: "storage", Group: c.BrokerName, Address: follow.Name(c.Advertise), Section: c.Rights,
 		FS: a.fs, Copy: filepath.Join(c.StorePathRootDir, "tandem", follow.CopyName), Log: a.env.Logger,
-		Network: a.env.Machine.Network,
+		Network: a.env.Machine.Network, TLS: c.TLS.TLS(),
 	}
 	if c.ConfigSync.Address != "" {
 		o.Known = []string{c.ConfigSync.Address}

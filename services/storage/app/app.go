@@ -44,6 +44,8 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/guard"
 	"github.com/tandemlog/tandem/services/storage/internal/lineagefile"
 	"github.com/tandemlog/tandem/services/storage/internal/mastership"
+	"github.com/tandemlog/tandem/services/storage/internal/past"
+	"github.com/tandemlog/tandem/services/storage/internal/repair"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 	"github.com/tandemlog/tandem/services/storage/internal/retention"
 	"github.com/tandemlog/tandem/services/storage/internal/rollback"
@@ -67,6 +69,7 @@ type app struct {
 	damage    *damage.Registry
 	scrubs    *check.Scrubber
 	inspector *damage.Inspector
+	repairer  *repair.Repairer
 	log       *commitlog.Log
 	recovery  *commitlog.Recovery
 	queues    *queue.Set
@@ -94,6 +97,7 @@ type app struct {
 	built     bool
 
 	configLink *configlink.Link
+	past       *past.Keeper
 	catalogue  *catalogue.Catalogue // nil: there is no archive
 
 	unconfirmed  unconfirmed               // of the goroutine of retention
@@ -123,8 +127,9 @@ func (a *app) build() ([]service.Actor, error) {
 	}
 	for _, open := range []func() error{
 		a.openGuard, a.openCertificates,
-		a.openArrivals, a.openLog, a.openQueues, a.openReplication, a.openTopics, a.openRepeats,
-		a.openConfigLink, a.openRole, a.openDelivery, a.openArchive, a.openRetention, a.openWitness, a.openServer,
+		a.openArrivals, a.openLog, a.openQueues, a.openReplication, a.openDialer, a.openTopics, a.openRepeats,
+		a.openConfigLink, a.openRole, a.openDelivery,
+		a.openPast, a.openArchive, a.openRetention, a.openWitness, a.openServer,
 	} {
 		if err := open(); err != nil {
 			return nil, err
@@ -302,20 +307,23 @@ func (a *app) openReplication() error {
 	return nil
 }
 
-// openTopics makes what other nodes are called with, and the view of the topic table.
-func (a *app) openTopics() error {
+// openDialer makes what other nodes are called with.
+func (a *app) openDialer() (err error) {
 	c := a.cfg
 	o := grpcx.ClientOptions{TLS: c.TLS.TLS(), Log: a.env.Logger, MaxMessage: c.maxReply(), Providers: a.providers()}
 	o.Credentials, o.Network = a.rights.Credentials(), a.env.Machine.Network
 	if t := c.HA.FailoverTimeout; c.HA.Failover { // else a link that is back would be used only seconds later
 		o.MaxBackoff, o.ConnectTimeout, o.KeepaliveTimeout = min(t/8, time.Second), max(t/4, time.Second), max(t, time.Second)
+	} else if len(c.HA.Standby) > 0 { // The fence must not wait for that either.
+		o.MaxBackoff, o.ConnectTimeout, o.KeepaliveTimeout = time.Second, t, t
 	}
-	var err error
 	a.dialer, err = grpcx.NewDialer(o)
-	if err != nil {
-		return err
-	}
-	saved := a.savedTopics()
+	return err
+}
+
+// openTopics makes the view of the topic table.
+func (a *app) openTopics() (err error) {
+	c, saved := a.cfg, a.savedTopics()
 	if c.ConfigSync.Address == "" {
 		a.topics = topics.NewStatic(c.DefaultTopicQueueNums, saved)
 		return nil
@@ -360,7 +368,7 @@ func (a *app) openRole() error {
 	a.peers = rpc.NewPeers(a.dialer.Dial)
 	a.peers.Notes = a.configLink
 	a.env.Defer("peers", func(error) error { return a.peers.Close() })
-	others := slices.DeleteFunc(slices.Clone(c.HA.Peers), func(p string) bool { return p == c.Advertise })
+	others := slices.DeleteFunc(slices.Clone(c.ownSite()), func(p string) bool { return p == c.Advertise })
 	a.role, err = mastership.Open(mastership.Options{
 		FS: a.fs, Root: c.StorePathRootDir, Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID,
 		Address: c.Advertise, HAAddress: c.HAAdvertise, Role: roles[c.BrokerRole], MasterRole: roles[c.HA.MasterRole], Peers: others,
@@ -369,7 +377,7 @@ func (a *app) openRole() error {
 		MaxFrame: int32(c.HA.FrameSize), FileSize: int64(c.MappedFileSizeCommitLog), MasterAddress: c.Master.Address, Legacy: c.Master.Legacy, LegacyFirst: c.Master.FirstOffset,
 		Failover: c.HA.Failover, FailoverTimeout: c.HA.FailoverTimeout, Priority: c.HA.Priority, FlushTimeout: c.SyncFlushTimeout,
 		ConfigSync: a.configLink.ConfigSync, AwaitCoordinator: a.configLink.AwaitCoordinator,
-		TLS: c.HA.TLS != tlsOff, Pair: a.pair(),
+		TLS: c.HA.TLS != tlsOff, Pair: a.pair(), Sites: a.sites(),
 		Recovery: mastership.Recovery{Clean: a.recovery.Clean, Lost: a.recovery.Lost, Unfinished: a.recovery.Unfinished},
 		Stopping: func() bool { return a.env.Stopping() || a.log.Err() != nil }, // a failed log ends the process
 		BootID:   a.bootID(), NewID: a.newEpochID,
@@ -439,14 +447,15 @@ func (a *app) openServer() error {
 	if err != nil {
 		return err
 	}
+	a.repairer = repairer
 	storagev1.RegisterStorageAdminServiceServer(a.server, &rpc.Admin{
 		Log: commitlog.Intact{Log: a.log}, Flusher: flusher{a.log, a.queues}, Operator: a.role, Repairer: repairer,
 		Rollbacks: rollback.New(a.fs, a.cfg.StorePathRootDir), Compose: a.status, Watched: a.configLink.Watched,
-		GiveUpTables: a.configLink.GiveUp,
+		GiveUpTables: a.configLink.GiveUp, GiveUpPast: a.giveUpPast,
 	})
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery{a: a})
 	storagev1.RegisterReplicationServiceServer(a.server,
-		&rpc.Replication{Lineage: a.role, Starts: a.queueStarts, Notes: a.configLink})
+		&rpc.Replication{Lineage: a.role, Starts: a.queueStarts, Notes: a.configLink, Past: a.peers.Past})
 	storagev1.RegisterWitnessServiceServer(a.server, &rpc.Witness{Keeper: a.witness, Certificates: a.certs.Expiring})
 	return nil
 }

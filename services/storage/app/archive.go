@@ -19,6 +19,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/storage/internal/archiver"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
+	"github.com/tandemlog/tandem/services/storage/internal/past"
 	"github.com/tandemlog/tandem/services/storage/internal/retention"
 )
 
@@ -29,11 +30,12 @@ const archiveNote = "tandem/archive.url"
 const lastUpload = 2 * time.Second
 
 var errArchiveNeeded = errdefs.New(errdefs.FailedPrecondition, "ARCHIVE_NEEDED",
-	"this folder was restored from an archive that has older messages, and consumers would skip those")
+	"this folder was restored, only an archive has its older messages, and consumers would skip those")
 
-// checkParents refuses a restored folder without the archive that has its older messages.
+// checkParents refuses a restored folder without the archive that has its older messages. A folder that has a note
+// of its past has been in use, so its node starts, and only the readers of those messages wait.
 func (a *app) checkParents() error {
-	if a.cfg.Archive.URL != "" {
+	if _, err := a.fs.Stat(filepath.Join(a.cfg.StorePathRootDir, past.File)); err == nil || a.cfg.Archive.URL != "" {
 		return nil
 	}
 	file := filepath.Join(a.cfg.StorePathRootDir, parents.File)
@@ -67,6 +69,7 @@ func (a *app) openArchive() error {
 		return err
 	}
 	a.parents = parents.NewFinder(b, config, a.fs, c.StorePathRootDir)
+	a.parents.Memory = a.past
 	a.env.Defer("archive", func(error) error { a.parents.Close(); b.Close(); return nil })
 	o := archiver.Options{
 		Cluster: c.BrokerClusterName, Broker: c.BrokerName, URL: c.Archive.URL, Bucket: b, Node: archivedNode{a},
@@ -78,6 +81,7 @@ func (a *app) openArchive() error {
 				noted.Store(durable.WriteFile(a.fs, note, []byte(c.Archive.URL)) == nil)
 			}
 		},
+		Copies: a.copiesAtPeers, PeerTime: func() time.Time { return a.role.PeerTime() },
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "archive"),
 	}
 	if a.syncConn != nil {
@@ -86,7 +90,7 @@ func (a *app) openArchive() error {
 	if err := a.openCatalogue(b); err != nil {
 		return err
 	}
-	o.ReadFailure = a.catalogue.Failure
+	o.ReadFailure, o.Past = a.catalogue.Failure, doubtedPast{a.past, a.catalogue}
 	a.env.Logger.Info("the archive is on", "url", c.Archive.URL)
 	a.archiver, err = archiver.New(o)
 	return err
@@ -98,7 +102,7 @@ func (a *app) runArchive(ctx context.Context) error {
 	timeout := min(lastUpload, a.env.ActorBudget()/4, a.env.StopTimeLeft()/2)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
-	if a.role.State().Writable && a.log.Err() == nil {
+	if a.role.State().Writable && !a.cfg.HA.Drill && a.log.Err() == nil {
 		// The queues do not get there if no slave has confirmed the last puts.
 		_ = a.dispatch.Dispatched().WaitUntil(ctx, a.log.End(), time.Now().Add(timeout/3))
 		a.archiver.Finish(ctx)
@@ -121,7 +125,9 @@ func (a *app) archiveStatus() *storagev1.ArchiveStatus {
 	if a.archiver == nil {
 		return nil
 	}
-	return a.archiver.Status()
+	status := a.archiver.Status()
+	status.FollowersWithoutUrl = a.peers.Past.FollowersWithoutArchive()
+	return status
 }
 
 // archivedNode is archiver.Node.
@@ -133,7 +139,9 @@ func (n archivedNode) State() archiver.State {
 	out.Log = archive.Log{First: n.log.FirstOffset(), FileSize: n.log.FileSize()}
 	out.Log.Readable = max(n.dispatch.Dispatched().Load(), out.Log.First)
 	st := n.role.State()
-	out.Master, out.Writable = st.Role.Master(), st.Writable
+	if !n.cfg.HA.Drill { // A drill only reads the archive, as a slave does.
+		out.Master, out.Writable = st.Role.Master(), st.Writable
+	}
 	for _, e := range st.Lineage.Epochs {
 		out.Log.History = append(out.Log.History,
 			archive.Entry{Epoch: archive.Epoch{Number: e.Epoch, ID: uint64(e.ID)}, Start: e.Start})
@@ -162,7 +170,11 @@ func (n archivedNode) ReadAt(ctx context.Context, b []byte, offset int64) error 
 }
 
 func (n archivedNode) Starts(first int64) ([]object.Start, error) {
-	queues, err := n.queueStarts(first)
+	local := n.log.FirstOffset()
+	queues, err := n.queueStarts(min(first, local))
+	if err == nil && first > local {
+		queues, err = n.queues.LaterStarts(queues, first)
+	}
 	starts := make([]object.Start, len(queues))
 	for i, q := range queues {
 		starts[i] = object.Start{Topic: q.Topic, Queue: q.ID, Offset: q.Offset}

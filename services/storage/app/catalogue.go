@@ -24,8 +24,8 @@ func (a *app) openCatalogue(b bucket.Bucket) (err error) {
 		Sources: func(ctx context.Context, logID uint64) ([]catalogue.Source, error) {
 			return a.archiveSources(ctx, b, remote.Log{Cluster: c.BrokerClusterName, Broker: c.BrokerName, ID: logID})
 		},
-		Keep: func(topic string) (int64, bool) { return a.archiver.Keep(topic) },
-		Log:  a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "archive"),
+		Archived: a.past.Archived,
+		Log:      a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "archive"),
 	})
 	if err == nil {
 		a.store.SetArchive(a.catalogue)
@@ -44,7 +44,11 @@ func (a *app) archiveSources(ctx context.Context, b bucket.Bucket, log remote.Lo
 	var sources []catalogue.Source
 	own := catalogue.Source{Range: archive.Range{To: archive.End}, Log: log, Archive: remote.New(b, log)}
 	for _, p := range found {
-		sources = append(sources, catalogue.Source{Range: p.Range, Log: p.Log, Archive: p.Archive, History: p.History})
+		source := catalogue.Source{Range: p.Range, Log: p.Log, Archive: p.Archive, History: p.History, GivenUp: p.GivenUp}
+		if a.archiver.HasExpired(p.Time) { // A log without a master expires only by an operator's deletion.
+			source.GivenUp = []archive.Range{p.Range}
+		}
+		sources = append(sources, source)
 		own.From = p.To
 	}
 	return append(sources, own), nil

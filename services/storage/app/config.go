@@ -92,12 +92,15 @@ type Config struct {
 	Rights        authz.Section    `yaml:"rights"`
 	MaxReplySize  service.Size     `yaml:"maxReplySize"`
 
-	levels record.DelayLevels `yaml:"-"` // of MessageDelayLevel; Validate reads it
+	levels   record.DelayLevels `yaml:"-"` // of MessageDelayLevel; Validate reads it
+	idChosen bool               `yaml:"-"` // see NoteChosenID
 }
 
 // HA is what Tandem adds to RocketMQ's replication settings.
 type HA struct {
-	Peers []string `yaml:"peers"`
+	Peers   []string `yaml:"peers"`
+	Standby []string `yaml:"standby"`
+	Drill   bool     `yaml:"drill"`
 	// Empty: brokerRole where that is a master's, else SYNC_MASTER with peers and ASYNC_MASTER without.
 	MasterRole            string        `yaml:"masterRole"`
 	Required              int           `yaml:"required"`
@@ -173,6 +176,7 @@ func defaultConfig() *Config {
 // Validate checks every key and fills in what follows from others. The error names the key.
 func (c *Config) Validate() error {
 	for _, check := range []func() error{
+		c.checkStandby,
 		c.checkIdentity, c.checkListeners, c.checkFiles, c.checkTimes, c.checkPeers, c.checkWitness, c.checkFailover,
 		c.checkTLS, c.checkRights,
 		c.checkSlaveRead,
@@ -211,11 +215,12 @@ func (c *Config) checkIdentity() error {
 // checkMaster checks what a slave follows.
 func (c *Config) checkMaster() error {
 	switch {
-	case c.BrokerRole == slave && c.BrokerID == 0:
-		return errdefs.Invalid("brokerId", "0 is the master's; %s needs one of its own", slave).WithRemedy("give each node of a broker another brokerId, as 1, 2, ...")
+	case c.BrokerRole == slave && c.BrokerID == 0 && (!c.idChosen || len(c.HA.Peers) == 0):
+		return errdefs.Invalid("brokerId", "0 is the master's; %s needs one of its own", slave).
+			WithRemedy("give each node of a broker another brokerId, as 1, 2, ...")
 	case c.BrokerRole == slave && c.Master.Address == "" && len(c.HA.Peers) == 0:
 		return errdefs.Invalid("brokerRole", "%s needs its group, ha.peers, or a master.address to follow", slave)
-	case c.BrokerRole == slave && c.Master.Address == "" && len(c.HA.Peers) == 1:
+	case c.BrokerRole == slave && c.Master.Address == "" && len(c.ownSite()) == 1:
 		return errdefs.Invalid("ha.peers", "has one node only: there is no node that this %s could follow", slave).WithRemedy("name all nodes of the group")
 	case c.BrokerRole != slave && c.Master.Address != "" && !c.Master.Legacy:
 		return errdefs.Invalid("master.address", "is for brokerRole %s only, and this node is %s", slave, c.BrokerRole).
@@ -349,7 +354,7 @@ func (c *Config) checkTimes() error {
 }
 
 func (c *Config) checkPeers() error {
-	if err := identity.CheckPeers("ha.peers", c.HA.Peers, c.Advertise, c.own()); err != nil {
+	if err := identity.CheckPeers("ha.peers", c.ownSite(), c.Advertise, c.own()); err != nil {
 		return err
 	}
 	if err := c.checkMasterRole(); err != nil {

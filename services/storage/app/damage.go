@@ -35,12 +35,8 @@ func (a *app) passedOver(from, to int64) {
 func (a *app) readAtPeers(ctx context.Context, offset int64) {
 	ctx, cancel := context.WithTimeout(ctx, peerReadTimeout)
 	defer cancel()
-	peers := slices.Clone(a.cfg.HA.Peers)
-	if m := a.cfg.Master; m.Address != "" && !m.Legacy && !slices.Contains(peers, m.Address) {
-		peers = append(peers, m.Address)
-	}
 	var reads sync.WaitGroup
-	for _, addr := range slices.DeleteFunc(peers, func(addr string) bool { return addr == a.cfg.Advertise }) {
+	for _, addr := range a.otherNodes() {
 		reads.Go(func() {
 			if conn, err := a.peers.Get(addr); err == nil {
 				_, _ = storagev1.NewMessageServiceClient(conn).GetByOffset(ctx, &storagev1.GetByOffsetRequest{Offset: offset})
@@ -48,4 +44,29 @@ func (a *app) readAtPeers(ctx context.Context, offset int64) {
 		})
 	}
 	reads.Wait()
+}
+
+// otherNodes returns the addresses of the nodes that may have a copy of the log.
+func (a *app) otherNodes() []string {
+	peers := slices.Clone(a.cfg.ownSite())
+	if m := a.cfg.Master; m.Address != "" && !m.Legacy && !slices.Contains(peers, m.Address) {
+		peers = append(peers, m.Address)
+	}
+	return slices.DeleteFunc(peers, func(addr string) bool { return addr == a.cfg.Advertise })
+}
+
+// copiesAtPeers returns the bytes [from, to) of the log from each other node that has them and answers in time.
+func (a *app) copiesAtPeers(ctx context.Context, from, to int64) [][]byte {
+	ctx, cancel := context.WithTimeout(ctx, peerReadTimeout)
+	defer cancel()
+	peers := a.otherNodes()
+	copies := make([][]byte, len(peers))
+	var reads sync.WaitGroup
+	for i, addr := range peers {
+		reads.Go(func() {
+			copies[i], _ = a.repairer.Copy(ctx, addr, from, to) // The archiver asks again while damage is left.
+		})
+	}
+	reads.Wait()
+	return copies
 }

@@ -19,8 +19,8 @@ func (d discovery) Describe(context.Context, *clusterv1.DescribeRequest) (*clust
 	c, st := d.a.cfg, d.a.role.State()
 	n := &clusterv1.Node{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeId: c.BrokerID,
-		Address: c.Advertise, Peers: c.HA.Peers, Beside: d.a.configLink.Report().Address, Master: st.Writable,
-		LogId: st.Lineage.Epochs.LogID(d.a.log.End()), StartedAt: timestamppb.New(d.a.env.Machine.Started),
+		Address: c.Advertise, Peers: d.a.shownPeers(st), Beside: d.a.configLink.Report().Address, Master: st.Writable,
+		LogId: d.a.shownLogID(st), StartedAt: timestamppb.New(d.a.env.Machine.Started),
 		KnowsLiteTopics: true,
 	}
 	if len(n.GetPeers()) == 0 && c.Master.Address != "" && !c.Master.Legacy { // a RocketMQ broker speaks no gRPC

@@ -12,7 +12,7 @@ var docs = authz.WithDocs(grpcx.WithTLSDocs(map[string]string{
 	"brokerName": "The name of the broker group. It is the same on the master and its slaves, and may have " +
 		"letters, digits and the characters `-_.%|`.",
 	"brokerId": "The number of this node, which is unique within its broker group. A node that starts as a slave " +
-		"cannot have 0.",
+		"can have 0 only if you set this key and `ha.peers`.",
 	"brokerRole": "The role at the first start: ASYNC_MASTER, SYNC_MASTER or SLAVE. Later starts use the saved " +
 		"role, which a failover or a promotion changes. With WITNESS, the process stores no messages and only serves " +
 		"as the witness of pairs.",
@@ -124,6 +124,11 @@ var docs = authz.WithDocs(grpcx.WithTLSDocs(map[string]string{
 		"sync. The master of a pair with a witness then never confirms a send alone.",
 	"ha.failover": "If true, the nodes elect a new master when the master fails. This needs SYNC_MASTER, and " +
 		"either three or more nodes or a witness. Use the same value on all nodes.",
+	"ha.standby": "The gRPC address of the broker group's standby, as a list with one entry. Set it on the nodes and " +
+		"on the standby, and leave the standby out of `ha.peers`. The standby ignores the keys about roles and " +
+		"failover, and its `brokerId` is 1000 unless you set one.",
+	"ha.drill": "Starts the standby for a drill: it has no contact with its broker group, and only reads the " +
+		"archive. Afterwards its data directory must be emptied.",
 	"ha.witness": "The gRPC address of the witness of a pair. The witness is a process with the role WITNESS, or a " +
 		"node of another broker group. Setting it turns `ha.failover` on.",
 	"ha.failoverTimeout": "How long the master may be silent before the other nodes replace it. The range is 500ms " +

@@ -3,44 +3,79 @@ package app
 import (
 	"strings"
 	"testing"
+	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
-// TestACopiedSlave: where a slave's configuration and folder run twice, one follows and the other one is refused for good; both its
-// Status and the master's say why, and what to do.
+// The master has no list of its slaves here, so the address that both processes advertise decides. If no process
+// answers there, the later one keeps the link.
 func TestACopiedSlave(t *testing.T) {
 	t.Parallel()
-	master := alone(t).start().awaitWritable()
-	first := follower(t, 1, master)
-	second := follower(t, 1, master, func(c *Config) { c.Advertise = first.cfg.Listen })
-	duplicates := []*node{first, second}
-	for _, n := range duplicates {
-		n.start().await("a link", func(st *storagev1.StatusResponse) bool { return st.GetUpstream().GetConnects() > 0 })
+	for name, answers := range map[string]bool{"the original answers": true, "the address is silent": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			master := alone(t).start().awaitWritable()
+			first, second := follower(t, 1, master), follower(t, 1, master)
+			linked, refused, address := first, second, first.cfg.Listen
+			if !answers {
+				linked, refused, address = second, first, servicetest.FreeAddr(t)
+			}
+			first.cfg.Advertise, second.cfg.Advertise = address, address
+			first.start().await("a link", func(st *storagev1.StatusResponse) bool {
+				return st.GetUpstream().GetConnects() > 0
+			})
+			second.start()
+			refused.await("the refusal", func(st *storagev1.StatusResponse) bool {
+				return namesCopy(st.GetUpstream().GetReason(), st.GetUpstream().GetRemedy())
+			})
+			master.await("the duplicate", func(st *storagev1.StatusResponse) bool {
+				slaves := st.GetSlaves()
+				return len(slaves) == 1 && namesCopy(slaves[0].GetReason(), slaves[0].GetRemedy())
+			})
+			master.fill(50)
+			linked.awaitEnd(master.end64())
+			if c := strings.Count(master.log.String(), "two processes call as one node"); c != 1 {
+				t.Errorf("the master logged it %d times", c)
+			}
+			if !answers {
+				linked.halt()
+				refused.awaitEnd(master.end64())
+				master.await("a slave without a duplicate", func(st *storagev1.StatusResponse) bool {
+					return len(st.GetSlaves()) == 1 && st.GetSlaves()[0].GetReason() == ""
+				})
+			}
+		})
 	}
-	named := func(reason, remedy string) bool {
-		return reason == "DUPLICATE_NODE_ID" && strings.Contains(remedy, "one is a copy of the other") && strings.Contains(remedy, "from 127.0.0.1")
-	}
-	first.await("the refusal", func(st *storagev1.StatusResponse) bool {
-		return named(st.GetUpstream().GetReason(), st.GetUpstream().GetRemedy())
+}
+
+func namesCopy(reason, remedy string) bool {
+	return reason == "DUPLICATE_NODE_ID" && strings.Contains(remedy, "copy") && strings.Contains(remedy, "from 127.0.0.1")
+}
+
+func TestTheWitnessRefusesACopyOfAMasterThatIsAlone(t *testing.T) {
+	t.Parallel()
+	m, s := pairOf(newNode(t, 0, witnessOnly).start())
+	disk := memfs.New()
+	m.fs = disk
+	s.start()
+	m.start().awaitGroupReason("")
+	s.halt()
+	m.awaitGroupReason("ONE_COPY")
+	m.fill(1)
+	copied := newNode(t, 0, syncMaster, func(c *Config) {
+		c.HA, c.Advertise, c.StorePathRootDir = m.cfg.HA, m.cfg.Listen, m.cfg.StorePathRootDir
+		c.HA.FailoverTimeout = 4 * time.Second
 	})
-	st := master.status()
-	if len(st.GetSlaves()) != 1 || !named(st.GetSlaves()[0].GetReason(), st.GetSlaves()[0].GetRemedy()) {
-		t.Errorf("the master says %v", st.GetSlaves())
-	}
-	master.fill(50)
-	second.awaitEnd(master.end64())
-	for _, n := range duplicates {
-		if c := n.status().GetUpstream().GetConnects(); c != 1 {
-			t.Errorf("%d links", c)
-		}
-	}
-	if c := strings.Count(master.log.String(), "two nodes follow as one"); c != 1 {
-		t.Errorf("the master logged it %d times", c)
-	}
-	second.halt()
-	first.awaitEnd(master.end64())
-	master.await("a slave without a duplicate", func(st *storagev1.StatusResponse) bool {
-		return len(st.GetSlaves()) == 1 && st.GetSlaves()[0].GetReason() == ""
+	copied.fs = disk.CrashClone(memfs.OnlySynced)
+	st := copied.start().await("the refusal", func(st *storagev1.StatusResponse) bool {
+		witness := st.GetFailover().GetWitness()
+		return namesCopy(witness.GetReason(), witness.GetRemedy())
 	})
+	if st.GetOpen() {
+		t.Errorf("the copy takes sends: %v", st)
+	}
+	m.fill(1)
 }

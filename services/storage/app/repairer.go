@@ -16,9 +16,16 @@ func (a *app) newRepairer() (*repair.Repairer, error) {
 		Self:   epoch.PromiseRequest{Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeID: a.cfg.BrokerID},
 		Epochs: func() epoch.List { return a.role.State().Lineage.Epochs },
 		Keep:   int64(a.cfg.HA.RollbackKeep),
-		Scrubs: a.scrubs, Queues: mender{a}, Sources: a.peers, Registry: a.damage,
+		Scrubs: a.scrubs, Queues: mender{a}, Sources: a.peers, Registry: a.damage, Replaced: a.archiveRepair,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "repair"),
 	}, a.log)
+}
+
+// archiveRepair has the archive compared with a repaired range of the log.
+func (a *app) archiveRepair(from, to int64) {
+	if a.archiver != nil {
+		a.archiver.Repaired(from, to)
+	}
 }
 
 // mender writes units anew, durably.

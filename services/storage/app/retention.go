@@ -37,11 +37,26 @@ func (a *app) openRetention() error {
 	}
 	a.env.Logger.Info("retention is on: old files of the log are removed", "policy", a.cfg.describe())
 	a.cleaner, err = retention.New(retention.Options{
-		Policy: p, Interval: a.cfg.CleanResourceInterval,
+		Policy: p, Interval: a.cfg.CleanResourceInterval, Group: a.retentionGroup,
 		Archived: a.archived, ArchiveGrace: 3 * a.cfg.Archive.Interval,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "retention"),
 	}, a.log, retained{a}, retained{a})
 	return err
+}
+
+// retentionGroup returns what the other nodes say about the age of files.
+func (a *app) retentionGroup() retention.Group {
+	return a.cfg.retentionGroupOf(a.role.State(), a.role.PeerTime())
+}
+
+// retentionGroupOf is retentionGroup for a state of the node, and the time by another node's clock or the zero time.
+func (c *Config) retentionGroupOf(st mastership.State, now time.Time) retention.Group {
+	if st.Role.Master() {
+		hasOthers := len(c.HA.Peers) > 1 || len(c.HA.Standby) > 0
+		return retention.Group{Now: now, Undecided: now.IsZero() && !st.Writable && hasOthers}
+	}
+	follows := st.Upstream.Connects > 0
+	return retention.Group{Now: now, Undecided: !follows, Follows: follows, UpstreamFirst: st.Upstream.First}
 }
 
 // retained is a node whose log may begin above 0: retention.Indexes, retention.Holds, mastership.Seeder and
@@ -91,7 +106,7 @@ func (r retained) Waiting(ctx context.Context, due, expired int64) (int64, error
 		_ = r.delivery.Move(ctx, due, (r.log.End()-r.heldFrom(ctx, due))/2)
 	}
 	at, err := r.delivery.Floor(ctx, 0)
-	if err == nil && len(c.HA.Peers) > 1 {
+	if err == nil && len(c.ownSite()) > 1 {
 		at = r.confirmedFloor(ctx, st, at, due)
 	}
 	if err != nil || at >= due || st.Role.Master() || st.Upstream.Address == "" {

@@ -18,6 +18,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/storage/internal/check"
+	"github.com/tandemlog/tandem/services/storage/internal/mastership"
 	"github.com/tandemlog/tandem/services/storage/internal/retention"
 )
 
@@ -322,4 +323,20 @@ func TestTheKeyIndexFollowsRetention(t *testing.T) {
 	n.change(keeps(2))
 	n.start()
 	eventually(t, "fewer index files", func() bool { return count() < before })
+}
+
+func TestAStartingMasterAwaitsTheClockOfItsStandby(t *testing.T) {
+	t.Parallel()
+	var c Config
+	st := mastership.State{Role: roles[asyncMaster]}
+	if c.retentionGroupOf(st, time.Time{}).Undecided {
+		t.Error("a single node waits for a second clock")
+	}
+	c.HA.Peers, c.HA.Standby = []string{"mq-0:10911"}, []string{"dr-0:10911"}
+	if !c.retentionGroupOf(st, time.Time{}).Undecided {
+		t.Error("the master goes by its own clock before it has asked its standby")
+	}
+	if st.Writable = true; c.retentionGroupOf(st, time.Time{}).Undecided {
+		t.Error("a silent standby stops retention")
+	}
 }

@@ -14,7 +14,7 @@ func Spec(version string) service.Spec[Config] {
 		Name: "storage", Version: version,
 		Summary:   "Stores the messages of one node, and replicates them within its broker group.",
 		NewConfig: defaultConfig, Docs: docs, Foreign: rocketMQ,
-		Derive: deriveFailover, Validate: (*Config).Validate,
+		Derive: derive, Validate: (*Config).Validate,
 		Health: func(ctx context.Context, c *Config) error {
 			return grpcx.CheckLocal(ctx, c.Listen, c.TLS.TLS())
 		},
@@ -22,3 +22,13 @@ func Spec(version string) service.Spec[Config] {
 		Commands: []service.Command[Config]{checkCommand(), adoptCommand(), importCommand()},
 	}
 }
+
+func derive(c *Config, d service.Deriver) error {
+	c.NoteChosenID(d.IsSet("brokerId"))
+	deriveFailover(c, d)
+	return nil
+}
+
+// NoteChosenID tells Validate whether the user has written brokerId. A former master may return as a slave with its
+// id 0, while a slave whose id was forgotten is refused.
+func (c *Config) NoteChosenID(chosen bool) { c.idChosen = chosen }

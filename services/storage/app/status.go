@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -43,6 +44,10 @@ func (a *app) ready(context.Context) error {
 		return nil
 	}
 	if up := st.Upstream; replicates(up) && !st.Role.Master() { // a master has a link while it copies a better log
+		if a.cfg.ReadyOnlyInSync && up.NotReached {
+			return errNotReady.WithMsg("the master has not reached this slave at %s", a.cfg.Advertise).
+				With("reason", epoch.ReasonNotAtAddress).WithRemedy("wait for DNS, or let the master call that address")
+		}
 		lacks := max(up.End-a.log.End(), 0)
 		if a.cfg.ReadyOnlyInSync && (!st.Lineage.Complete() || lacks >= int64(a.cfg.HASlaveFallbehindMax)) {
 			return errNotReady.WithMsg("this slave is catching up, and lacks %d bytes", lacks).
@@ -69,7 +74,7 @@ func (a *app) status() *storagev1.StatusResponse {
 		Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeId: a.cfg.BrokerID,
 		Role: rpc.Role(st.Role), Open: st.Writable, Reason: st.Reason, Remedy: st.Remedy,
 		Epochs: rpc.Epochs(st.Lineage.Epochs), PromisedEpoch: st.Lineage.Promised.Number, Whole: st.Lineage.Complete(),
-		LogId:           st.Lineage.Epochs.LogID(a.log.End()),
+		LogId: a.shownLogID(st), Site: a.siteStatus(st),
 		RequiredInForce: rpc.RequiredInForce(st.Lineage.Required),
 		FileSize:        a.log.FileSize(), StartedAt: timestamppb.New(a.env.Machine.Started), Version: a.env.Version,
 	}
@@ -78,7 +83,8 @@ func (a *app) status() *storagev1.StatusResponse {
 	if reason != "" && (st.Reason == "" || st.Reason == mastership.ReasonSlave) {
 		out.Reason, out.Remedy = reason, remedy
 	}
-	if saved := st.Role.Master(); !a.cfg.HA.Failover && saved != roles[a.cfg.BrokerRole].Master() && (out.GetReason() == "" || out.GetReason() == mastership.ReasonSlave) {
+	mayDiffer := a.cfg.HA.Failover || st.Site().Standby || st.Site().Elsewhere
+	if saved := st.Role.Master(); !mayDiffer && saved != roles[a.cfg.BrokerRole].Master() && (out.GetReason() == "" || out.GetReason() == mastership.ReasonSlave) {
 		is, other := slave, "promote"
 		if saved {
 			is, other = a.cfg.HA.MasterRole, "demote"
@@ -103,7 +109,8 @@ func (a *app) status() *storagev1.StatusResponse {
 	out.Indexes, out.Delivery, out.Dedup = a.indexes(), a.deliveryStatus(), a.dedupStatus()
 	out.TopicTable, out.ConfigSync = topicTable(a.topics.State()), a.configSyncStatus(st.Role.Master())
 	out.TablesNote, out.Archive = a.configLink.Note(), a.archiveStatus()
-	out.GroupSize, out.Peers = int32(len(a.cfg.HA.Peers)), a.cfg.HA.Peers
+	out.GroupSize, out.Peers = int32(len(a.cfg.ownSite())), a.cfg.ownSite()
+	out.ArchivedPast, out.PastFailure = a.past.Note(), a.pastFailure()
 	out.UnreachedPeers = st.Unreached
 	if s := st.Succession; st.Writable && s != nil {
 		out.Succession = &storagev1.Succession{
@@ -134,12 +141,24 @@ func (a *app) progress(out *storagev1.StatusResponse, st *mastership.State) {
 		w.AckedOffset = a.master.Acked(a.cfg.HA.Required).Load()
 		out.InSyncSlaves = int32(a.master.InSync())
 	}
+	for _, d := range a.role.Duplicates() {
+		out.DuplicateNodes = append(out.DuplicateNodes,
+			&storagev1.DuplicateNode{NodeId: d.NodeID, Address: d.Address, Source: d.Source, Remedy: d.Remedy})
+	}
 	for _, s := range a.master.Slaves() {
 		if !st.Role.Master() && s.State == replication.LinkDisconnected {
 			continue // it was this node's slave when that was a master; a slave of a slave reports itself that it has no upstream
 		}
-		if remedy := st.Duplicates[s.NodeID]; remedy != "" && !s.Legacy {
-			s.Reason, s.Remedy = epoch.ReasonSameNode, remedy
+		if s.State == replication.LinkDisconnected && slices.Contains(a.cfg.siteKeys().OtherSite(), s.Address) {
+			continue // The status of the sites reports it.
+		}
+		if remedy := st.Absent[s.NodeID]; remedy != "" {
+			s.Reason, s.Remedy = epoch.ReasonNotAtAddress, remedy
+		}
+		for _, d := range out.GetDuplicateNodes() {
+			if d.GetNodeId() == s.NodeID {
+				s.Reason, s.Remedy = epoch.ReasonSameNode, d.GetRemedy()
+			}
 		}
 		if st.Writable {
 			a.noteStall(&s)

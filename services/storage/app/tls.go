@@ -29,7 +29,7 @@ func (c *Config) checkTLS() error {
 	case c.HA.TLS == tlsRequire && c.HA.LegacySlaves && len(c.HA.LegacyPeers) == 0:
 		return errdefs.Invalid("ha.legacyPeers", "is empty, so anyone could read the log in plain text in spite of ha.tls").
 			WithRemedy("list the addresses of RocketMQ's slaves, or set ha.legacySlaves: false")
-	case len(c.HA.Peers) <= 1:
+	case len(c.HA.Peers)+len(c.HA.Standby) <= 1:
 		return c.TLS.Validate("")
 	case c.HA.TLS != tlsOff:
 		if err := c.TLS.Validate(c.HAAdvertise); err != nil {

@@ -26,11 +26,10 @@ import (
 func (c *Config) WitnessOnly() bool { return strings.EqualFold(c.BrokerRole, witnessOnly) }
 
 // deriveFailover has ha.witness turn ha.failover on, unless the user has set that key.
-func deriveFailover(c *Config, d service.Deriver) error {
+func deriveFailover(c *Config, d service.Deriver) {
 	if c.HA.Witness != "" {
 		d.Default("ha.failover", true, "ha.witness")
 	}
-	return nil
 }
 
 // checkWitness checks the keys of a pair with a witness, and of a process that is only a witness.
@@ -71,7 +70,7 @@ func (a *app) machine() string {
 func (a *app) openWitness() (err error) {
 	o := witness.Options{
 		FS: a.fs, Root: a.cfg.StorePathRootDir, Cluster: a.cfg.BrokerClusterName, Machine: a.machine(),
-		Log: a.env.Logger.With("component", "witness"),
+		Log: a.env.Logger.With("component", "witness"), Ask: rpc.NewPeers(a.dialer.Dial).AskOnce,
 	}
 	if !a.cfg.WitnessOnly() {
 		o.BrokerName = a.cfg.BrokerName
@@ -87,7 +86,7 @@ func (a *app) buildWitness() ([]service.Actor, error) {
 		return nil, err
 	}
 	for _, open := range []func() error{
-		a.openGuard, a.openCertificates, a.lockFolder, a.openWitness, a.openWitnessServer,
+		a.openGuard, a.openCertificates, a.lockFolder, a.openDialer, a.openWitness, a.openWitnessServer,
 	} {
 		if err := open(); err != nil {
 			return nil, err

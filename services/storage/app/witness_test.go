@@ -2,12 +2,16 @@ package app
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/pkg/telemetry"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
@@ -145,4 +149,17 @@ func TestAUselessWitnessIsNamed(t *testing.T) {
 	itsSlave.start()
 	says(second.start(), "WITNESS_TAKEN", "another pair named broker-a")
 	m.awaitGroupReason("")
+}
+
+func TestAWitnessOnAllInterfacesIsNamedByItsMachine(t *testing.T) {
+	a := &app{cfg: &Config{Advertise: ":10911"}, env: &service.Env{Telemetry: new(telemetry.Telemetry)}}
+	var err error
+	if a.rights, err = authz.Open(authz.Options{Section: defaultConfig().Rights}); err != nil {
+		t.Fatal(err)
+	}
+	defer a.rights.Close()
+	host, _ := os.Hostname()
+	if got := a.followAccounts().Report().GetAddress(); got != host+":10911" {
+		t.Errorf("`rights status` would show %q", got)
+	}
 }

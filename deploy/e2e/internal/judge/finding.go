@@ -63,7 +63,8 @@ const (
 	ClientStalls Check = "client-stalls"
 	// Noticed: a send has failed, or a client has paused, in an event that applications must not notice.
 	Noticed Check = "noticed"
-	// StatusWrong: the status reports no problem while puts fail, or a failover that does not come.
+	// StatusWrong: the status reports no problem while puts fail, or a failover that does not come. Or it does not
+	// name a disaster.
 	StatusWrong Check = "status-wrong"
 	// NoRecovery: all faults are healed, and the status still reports a problem.
 	NoRecovery Check = "no-recovery"
@@ -87,10 +88,15 @@ const (
 	ArchiveBehind Check = "archive-behind"
 	// ArchiveGap: the archive records a gap that no full disk explains.
 	ArchiveGap Check = "archive-gap"
-	// ExpiredEarly: a pack is deleted before each of its messages has been expired for a day.
+	// ExpiredEarly: a pack is deleted before each of its messages has been expired for a day, or a wrong clock
+	// removes a file that the master keeps.
 	ExpiredEarly Check = "expired-early"
 	// DeposedDeletes: a master deletes objects, although the bucket has long had another epoch that is as high.
 	DeposedDeletes Check = "deposed-deletes"
+	// FenceFails: a node of the site that was replaced takes sends, although it has reached the other site.
+	FenceFails Check = "fence-fails"
+	// DrillLeaks: a standby in a drill changes the archive.
+	DrillLeaks Check = "drill-leaks"
 	// ProcessFails: a process has ended by itself, or has stopped with an error.
 	ProcessFails Check = "process-fails"
 	// CallFails: a call of the simulation itself has failed at a healthy cluster.

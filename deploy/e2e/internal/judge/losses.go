@@ -11,6 +11,7 @@ import (
 func (h *History) Prevail(broker, winner string, after time.Time) {
 	defer h.lock()()
 	l := h.logsOf(broker)
+	l.noteLosersRemovals() // An episode may have several promotions.
 	l.winner = winner
 	had := l.ends[winner]
 	for _, t := range l.truncated {
@@ -28,6 +29,13 @@ func (h *History) Prevail(broker, winner string, after time.Time) {
 	for r := range had.log() {
 		r.regain()
 	}
+}
+
+// IsForfeited reports whether the manual lets a record be lost.
+func (h *History) IsForfeited(broker string, r Record) bool {
+	defer h.lock()()
+	seen := h.logsOf(broker).records[r.id()]
+	return seen != nil && seen.forfeited
 }
 
 func (r *seenRecord) forfeit() {
@@ -77,15 +85,20 @@ func (h *History) Destroy(d Destruction) {
 func (h *History) Settle(broker, master string) {
 	defer h.lock()()
 	l := h.logsOf(broker)
-	for i, r := range l.removals {
-		if r.at.After(l.settled) {
-			l.removals[i].byLoser = l.winner != "" && r.node != l.winner
-		}
-	}
+	l.noteLosersRemovals()
 	l.winner, l.truncated, l.settled = "", nil, time.Now()
 	for r := range l.ends[master].log() {
 		r.regain()
 		r.kept, r.destroyedAt = true, nil
+	}
+}
+
+// noteLosersRemovals marks the removals of this episode that the present winner has not made.
+func (l *logs) noteLosersRemovals() {
+	for i, r := range l.removals {
+		if r.at.After(l.settled) && l.winner != "" && r.node != l.winner {
+			l.removals[i].byLoser = true
+		}
 	}
 }
 

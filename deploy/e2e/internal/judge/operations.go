@@ -39,7 +39,7 @@ func (h *History) undeleted() (all []Finding) {
 			if m.Topic != gone.topic || record == nil || !record.Stored.Before(gone.from) || m.hasRetry() {
 				continue
 			}
-			finished := !m.consumed().IsZero() && gone.from.Sub(m.consumed()) > holdTime
+			finished := h.finishedBy(m, record.broker, gone.from)
 			if finished && d.handout.Asked.After(gone.to) && changeKept(h.states[record.broker], gone.from) {
 				all = append(all, Findingf(OldMessage, "%s has come at %s, although its topic was deleted at %s",
 					m.ID, h.clock(d.received), h.clock(gone.from)))
@@ -47,6 +47,15 @@ func (h *History) undeleted() (all []Finding) {
 		}
 	}
 	return all
+}
+
+// finishedBy reports whether a broker group must have known at a time that a message was consumed. A restore or a
+// forced promotion that loses the acknowledgement returns the message to the backlog.
+func (h *History) finishedBy(m *message, broker string, by time.Time) bool {
+	return slices.ContainsFunc(m.deliveries, func(d *Delivery) bool {
+		known := d.at.Add(holdTime)
+		return !d.failed && known.Before(by) && !h.atRisk(broker, d.at, known)
+	})
 }
 
 // Resend notes that a call which began at a time has resent a dead letter.

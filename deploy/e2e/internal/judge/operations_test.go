@@ -31,6 +31,22 @@ func TestDeletedTopic(t *testing.T) {
 		recreate(s)
 		s.Receive(Handout{ID: m.ID, Asked: time.Now()})
 	}})
+	comesAgainAfter := func(events func(story)) func(story) {
+		return func(s story) {
+			s.send(m)
+			s.consume(m.ID)
+			events(s)
+			s.pass(60, complete)
+			recreate(s)
+			s.Receive(Handout{ID: m.ID, Asked: time.Now()})
+		}
+	}
+	loseAck := func(s story) { s.Risk(broker, s.began); s.pass(1, complete) }
+	tell(t, "", map[string]func(story){"a restore has lost the acknowledgement": comesAgainAfter(loseAck)})
+	tell(t, OldMessage, map[string]func(story){
+		"consumed again since": comesAgainAfter(func(s story) { loseAck(s); s.consume(m.ID) }),
+		"a much later restore": comesAgainAfter(func(s story) { s.pass(60, complete); s.Risk(broker, time.Now()) }),
+	})
 }
 
 func TestResendLost(t *testing.T) {

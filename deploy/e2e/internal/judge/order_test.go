@@ -68,7 +68,7 @@ func TestReceivesThatBeginTogetherHaveTheirOwnAnswers(t *testing.T) {
 }
 
 func TestTheOrderOfALiteMessageThatOneMasterHasRemoved(t *testing.T) {
-	overtake := func(remover string, keptMeanwhile bool) func(story) {
+	overtake := func(remover string, keptMeanwhile bool, lastWinner string) func(story) {
 		return func(s story) {
 			see := func(first int64) {
 				time.Sleep(time.Second)
@@ -87,14 +87,18 @@ func TestTheOrderOfALiteMessageThatOneMasterHasRemoved(t *testing.T) {
 			}
 			s.prevail("b")
 			s.work("x", "1")
-			s.Settle(broker, "b")
+			s.prevail(lastWinner)
+			s.Settle(broker, lastWinner)
 		}
 	}
 	tell(t, Reordered, map[string]func(story){
-		"the loser still had it":    overtake("a", true),
-		"the winner has removed it": overtake("b", false),
+		"the loser still had it":    overtake("a", true, "b"),
+		"the winner has removed it": overtake("b", false, "b"),
 	})
-	tell(t, "", map[string]func(story){"the loser had removed it": overtake("a", false)})
+	tell(t, "", map[string]func(story){
+		"the loser had removed it": overtake("a", false, "b"),
+		"that loser wins later":    overtake("a", false, "a"),
+	})
 }
 
 func TestWorkSideBySide(t *testing.T) {
@@ -135,9 +139,18 @@ func TestTheOrderOfPriorities(t *testing.T) {
 		}
 	}
 	lowFirst := func(s story) { s.work("x", "low"); s.work("x", "high") }
+	promotedAndBack := func(s story) {
+		s.prevail("b")
+		s.work("x", "low")
+		s.prevail("a")
+		s.work("x", "high")
+	}
+	tell(t, "", map[string]func(story){"the promoted node lacked it": backlog(2, ledByB, promotedAndBack)})
 	tell(t, PassedOver, map[string]func(story){
-		"in one answer":  backlog(2, standIn, func(s story) { s.work("x", "low", "high") }),
-		"in two answers": backlog(2, ledByA, lowFirst),
+		"the promoted node had it": backlog(2, ledByB, func(s story) { s.follow("b", "a"); promotedAndBack(s) }),
+		"it was back by then":      backlog(2, ledByA, func(s story) { s.prevail("b"); s.prevail("a"); lowFirst(s) }),
+		"in one answer":            backlog(2, standIn, func(s story) { s.work("x", "low", "high") }),
+		"in two answers":           backlog(2, ledByA, lowFirst),
 	})
 	tell(t, "", map[string]func(story){
 		"the urgent one first":   backlog(2, complete, func(s story) { s.work("x", "high", "low") }),

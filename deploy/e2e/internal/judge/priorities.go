@@ -55,6 +55,8 @@ func (h *History) mustPrecede(urgent, earlier *Delivery) bool {
 	elsewhere := slices.ContainsFunc(around(h.states[record.broker], receive.from, receive.to), func(s State) bool {
 		return s.StandIn || len(s.Leaders) != 1
 	})
+	// A promoted node cannot hand out a message that only a later promotion has brought back.
+	elsewhere = elsewhere || receive.meetsAny(record.lacked)
 	return !inFlight && !elsewhere && !h.waitsForArchive(record, receive) && !h.passedByReset(m)
 }
 

@@ -36,6 +36,14 @@ func (h *History) Forget(e Entry) {
 	delete(h.changes, e)
 }
 
+// Overwrite notes that an operator has replaced some entries by an export, which undoes their changes in between.
+func (h *History) Overwrite(exported, imported time.Time, isReplaced func(Entry) bool) {
+	defer h.lock()()
+	maps.DeleteFunc(h.changes, func(e Entry, c change) bool {
+		return isReplaced(e) && c.at.After(exported) && c.at.Before(imported)
+	})
+}
+
 // CheckTables compares the changes with the entries of a healthy cluster, and goes on from those.
 func (h *History) CheckTables(found map[Entry]bool) (all []Finding) {
 	defer h.lock()()

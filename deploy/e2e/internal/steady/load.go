@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
@@ -27,6 +28,8 @@ type Load struct {
 	Env []string
 	// Command makes the command of a client. A harness replaces it to run the clients in another namespace.
 	Command func(ctx context.Context, words ...string) *exec.Cmd
+	// Paused keeps Feed from sending.
+	Paused atomic.Bool
 
 	dir     string
 	feeders harness.Load
@@ -85,10 +88,14 @@ func (l *Load) Restart(ctx context.Context, c *Client) {
 // own name, so no other client may have that.
 func (l *Load) Feed(ctx context.Context, c *Client, interval time.Duration, topics ...string) {
 	l.feeders.Go(ctx, func(ctx context.Context) {
-		for n := 0; backoff.Sleep(ctx, interval); n++ {
+		for n := 0; backoff.Sleep(ctx, interval); {
+			if l.Paused.Load() {
+				continue
+			}
 			for _, topic := range topics {
 				c.Send(Body(judge.Nth(fmt.Sprintf("%s-%s%d", topic, c.Name, n%streams), n), "good", 0, 8))
 			}
+			n++
 		}
 	})
 }

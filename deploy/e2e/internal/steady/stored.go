@@ -8,12 +8,12 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 )
 
-// EachStored calls each with the body and the place of every message in the queues of the topics.
+// EachStored calls each with the body and the place of every message of the topics, on the disk or in the archive.
 func EachStored(ctx context.Context, reader *client.Reader, topics []string, each func([]byte, judge.QueueCopy)) {
 	for _, topic := range topics {
 		for _, q := range must.Get(reader.Queues(ctx, topic)) {
 			queue := judge.BrokerQueue{Topic: topic, ID: q.GetQueueId()}
-			for next := q.GetMinQueueOffset(); next < q.GetMaxQueueOffset(); {
+			for next := q.GetMinQueueOffset() - q.GetArchived(); next < q.GetMaxQueueOffset(); {
 				got := must.Get(reader.Get(ctx, &client.GetRequest{Topic: topic, QueueId: queue.ID, QueueOffset: next}))
 				must.Hold(got.GetNextQueueOffset() > next, "%s answers %v at %d", topic, got.GetStatus(), next)
 				for _, m := range got.GetMessages() {

@@ -2,18 +2,21 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 )
 
-// mutant leaves out a rule of package archive.
+// mutant leaves out a rule of package archive, or of the recovery from disasters.
 type mutant struct {
-	// name begins with the number of the rule.
+	// name begins with the number of the archive's rule, or with "disaster".
 	name string
 	// The code is run after a text that the file has once.
 	file, after, code string
+	// A mutant may have a second place in the same file.
+	alsoAfter, alsoCode string
 	// The run fails one of the checks.
 	run    run
 	checks []judge.Check
@@ -29,8 +32,34 @@ type run struct {
 const rules = "services/internal/archive/"
 
 func mutants() []mutant {
-	all := append(mutantsOfHistories(), mutantsOfPoints()...)
-	return append(all, mutantsOfRemovals()...)
+	return slices.Concat(mutantsOfHistories(), mutantsOfPoints(), mutantsOfRemovals(), mutantsOfDisasters())
+}
+
+func mutantsOfDisasters() []mutant {
+	const storage = "services/storage/internal/"
+	playing := func(disaster string) run { return run{1, "standby", "broker", disaster, time.Second} }
+	return []mutant{{
+		// The old site returns with a higher epoch, and deposes the promoted standby.
+		name: "disaster: epochs have no generation", run: run{5, "standby", "broker", "site-split", time.Second},
+		checks: []judge.Check{judge.GroupStalls},
+		file:   storage + "epoch/site.go", after: "Floor() int64 {", code: "return 0",
+		// Otherwise a promoted standby would take its own epoch for outdated, and would never serve.
+		alsoAfter: "Outdates(l List) bool {", alsoCode: "return false",
+	}, {
+		name: "disaster: the fence is not saved", run: playing("site-split"), checks: []judge.Check{judge.FenceFails},
+		file: storage + "lineagefile/site.go", after: "WriteSite(r SiteRecord) error {",
+		code: "if !r.Standby && r.Elsewhere { return nil }",
+	}, {
+		name: "disaster: the address is not checked", run: playing("clone"), checks: []judge.Check{judge.Lost},
+		file: storage + "callers/verdict.go", after: "mustAnswer bool) Verdict {",
+		code: "return Unchecked",
+	}, {
+		name:   "disaster: the archived past is not noted",
+		run:    run{1, "standby", "broker", "no-archive", 70 * time.Second},
+		checks: []judge.Check{judge.Skipped},
+		file:   storage + "past/keeper.go", after: "h archive.History) bool {",
+		code: "return false",
+	}}
 }
 
 func mutantsOfHistories() []mutant {
@@ -119,5 +148,9 @@ func (m mutant) addTo(source string) (string, error) {
 	if n := strings.Count(source, m.after); n != 1 {
 		return "", fmt.Errorf("the mutant %q needs %q once in %s, which has it %d times", m.name, m.after, m.file, n)
 	}
-	return strings.Replace(source, m.after, fmt.Sprintf("%s\nif mutant == %q {\n%s\n}\n", m.after, m.name, m.code), 1), nil
+	source = strings.Replace(source, m.after, fmt.Sprintf("%s\nif mutant == %q {\n%s\n}\n", m.after, m.name, m.code), 1)
+	if m.alsoAfter == "" {
+		return source, nil
+	}
+	return mutant{name: m.name, file: m.file, after: m.alsoAfter, code: m.alsoCode}.addTo(source)
 }

@@ -26,6 +26,8 @@ type Process interface {
 	// HoldUp lets the goroutines go on that are held up. From then on one wake-up in onceIn is held up: 1 freezes the
 	// process, and 0 lets it run freely.
 	HoldUp(onceIn uint64)
+	// SetClock makes the wall clock of the process jump, so that it is wrong by that much. Its timers stay right.
+	SetClock(secondsAhead int64)
 }
 
 // NewProcess returns a process without goroutines.
@@ -39,5 +41,6 @@ func NewProcess() Process {
 // unheld is a process on the unchanged runtime.
 type unheld struct{}
 
-func (unheld) Enter()        {}
-func (unheld) HoldUp(uint64) {}
+func (unheld) Enter()         {}
+func (unheld) HoldUp(uint64)  {}
+func (unheld) SetClock(int64) {}

@@ -66,6 +66,11 @@ type Bucket struct {
 	onceIn   int
 	happened int
 	last     time.Time // of a mishap
+	// missing are the objects that TakeObjects has taken away, and moves counts the bucket's new names.
+	missing objects
+	moves   int
+	// replaced has the ids of the logs whose broker group has been restored since.
+	replaced []string
 }
 
 // objects never change, so a copy of the map is a snapshot.
@@ -81,14 +86,43 @@ func (o objects) keys(prefix, after string) (keys []string) {
 	return keys
 }
 
+// folders returns the sorted names of the folders right below a parent.
+func (o objects) folders(parent string) (names []string) {
+	for _, key := range o.keys(parent, "") {
+		if name, _, isFolder := strings.Cut(key[len(parent):], "/"); isFolder {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 func (b *Bucket) lock() (unlock func()) {
 	b.mu.Lock()
 	return b.mu.Unlock
 }
 
 func (b *Bucket) url() string {
+	defer b.lock()()
 	server := netip.AddrPortFrom(b.host.Addr, bucketPort)
-	return fmt.Sprintf("s3://%s?endpoint=http://%s&region=simulated&pathStyle=true", bucketName, server)
+	return fmt.Sprintf("s3://%s-%d?endpoint=http://%s&region=simulated&pathStyle=true", bucketName, b.moves, server)
+}
+
+// Move gives the bucket another name, which the nodes learn when they start. Its earlier names still work.
+func (b *Bucket) Move() {
+	defer b.lock()()
+	b.moves++
+}
+
+// TakeObjects empties the bucket until putBack is called. A Snapshot still has the objects.
+func (b *Bucket) TakeObjects() (putBack func()) {
+	defer b.lock()()
+	b.missing, b.objects = b.objects, objects{}
+	return func() {
+		defer b.lock()()
+		maps.Copy(b.objects, b.missing)
+		b.missing = nil
+	}
 }
 
 // Disturb gives one call in onceIn one of the mishaps, until mend is called. It replaces an earlier disturbance.
@@ -133,7 +167,7 @@ func (b *Bucket) run(ctx context.Context) {
 }
 
 func (b *Bucket) serve(ctx context.Context, w http.ResponseWriter, r *http.Request) {
-	key := strings.TrimPrefix(strings.TrimPrefix(r.URL.Path, "/"+bucketName), "/")
+	_, key, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		panic(http.ErrAbortHandler)
@@ -187,8 +221,11 @@ func (b *Bucket) arrive(r *http.Request, key string, body []byte) (change func()
 		return func() {
 			unlock := b.lock()
 			b.objects[key] = body
+			outdated := slices.Contains(b.replaced, objectOf(key).Log)
 			unlock()
-			audit.Stored(node, objectOf(key))
+			if !outdated {
+				audit.Stored(node, objectOf(key))
+			}
 		}
 	case http.MethodDelete:
 		audit.Deleting(node, objectOf(key))
@@ -241,10 +278,19 @@ type listing struct {
 	IsTruncated           bool
 	NextContinuationToken string
 	Contents              []listed
+	CommonPrefixes        []listedFolder
 }
+
+type listedFolder struct{ Prefix string }
 
 func (b *Bucket) list(query url.Values) (page listing) {
 	defer b.lock()()
+	if parent := query.Get("prefix"); query.Get("delimiter") != "" {
+		for _, name := range b.objects.folders(parent) {
+			page.CommonPrefixes = append(page.CommonPrefixes, listedFolder{parent + name + "/"})
+		}
+		return page
+	}
 	keys := b.objects.keys(query.Get("prefix"), max(query.Get("start-after"), query.Get("continuation-token")))
 	if len(keys) > pageSize {
 		keys, page.IsTruncated, page.NextContinuationToken = keys[:pageSize], true, keys[pageSize-1]
@@ -258,5 +304,7 @@ func (b *Bucket) list(query url.Values) (page listing) {
 // Snapshot returns what the bucket would have if all nodes were lost now.
 func (b *Bucket) Snapshot() Snapshot {
 	defer b.lock()()
-	return Snapshot{maps.Clone(b.objects)}
+	all := maps.Clone(b.objects)
+	maps.Copy(all, b.missing)
+	return Snapshot{all, slices.Clone(b.replaced)}
 }

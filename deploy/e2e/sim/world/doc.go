@@ -12,5 +12,5 @@
 // runtime of package replay they do, and processes can be frozen and starved. A witness does nothing but save and
 // answer, so its slow syncs can be played on both runtimes by holding its answers back.
 //
-// What this package does not do: all machines have the same clock, and reads of a disk take no time.
+// What this package does not do: all clocks run at the same rate, and reads of a disk take no time.
 package world

@@ -15,6 +15,8 @@ type Layout struct {
 	Failover bool
 	// Witness gives each pair one: a process of its own, or with two groups the first node of the other.
 	Witness bool
+	// Standby gives the only broker group a standby at a second site.
+	Standby bool
 }
 
 // Layouts are all that can be played.
@@ -26,6 +28,7 @@ func Layouts() []Layout {
 		{Name: "mutual", Groups: 2, Nodes: 2, Required: 1, Failover: true, Witness: true},
 		{Name: "sync", Groups: 1, Nodes: 2, Required: 1},
 		{Name: "async", Groups: 1, Nodes: 2},
+		{Name: "standby", Groups: 1, Nodes: 3, Required: 1, Failover: true, Standby: true},
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net/netip"
+	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/sim/simnet"
 	"github.com/tandemlog/tandem/pkg/durable"
@@ -22,6 +23,12 @@ type Machine struct {
 	w       *World
 	boot    int
 	outages int // losses of power that are not over
+	// withoutArchive says that its configuration lacks the keys of the archive.
+	withoutArchive bool
+	// clockError is how far its wall clock is ahead.
+	clockError time.Duration
+	// alias is another machine's address that leads to this machine when its own processes dial it. It may be zero.
+	alias netip.Addr
 }
 
 func (w *World) newMachine(name string) *Machine {
@@ -40,8 +47,9 @@ func (m *Machine) install(name string, configure func() program) {
 	})
 }
 
-func newDisk() *memfs.FS {
-	disk := memfs.New()
+func newDisk() *memfs.FS { return withClusterKey(memfs.New()) }
+
+func withClusterKey(disk *memfs.FS) *memfs.FS {
 	_ = durable.WriteFile(disk, keyFile, []byte(ClusterKey)) // a new disk has no fault
 	return disk
 }
@@ -54,10 +62,38 @@ func (m *Machine) Address(port uint16) string {
 
 // Replace gives a machine that has no power a new address and new disks. The old address stays silent for good.
 func (m *Machine) Replace() {
+	m.Erase()
 	defer m.w.lock()()
 	m.Host = m.w.Net.NewHost()
+}
+
+// Erase gives new disks to a machine on which no process runs.
+func (m *Machine) Erase() {
+	defer m.w.lock()()
 	for _, s := range m.Services {
 		s.disk = newDisk()
+	}
+}
+
+// OmitArchive says whether the machine's configuration lacks the archive. Its processes read that when they start.
+func (m *Machine) OmitArchive(omit bool) {
+	defer m.w.lock()()
+	m.withoutArchive = omit
+}
+
+func (m *Machine) omitsArchive() bool {
+	defer m.w.lock()()
+	return m.withoutArchive
+}
+
+// SetClock makes the wall clock jump, so that it is ahead by whole seconds. It needs the runtime of package replay.
+func (m *Machine) SetClock(ahead time.Duration) {
+	defer m.w.lock()()
+	m.clockError = ahead
+	for _, s := range m.Services {
+		if s.process != nil {
+			s.process.goroutines.SetClock(int64(ahead.Seconds()))
+		}
 	}
 }
 

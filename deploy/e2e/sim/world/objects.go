@@ -3,6 +3,8 @@ package world
 import (
 	"bytes"
 	"encoding/hex"
+	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,11 +23,12 @@ type Auditor interface {
 // Object is what the key of an object says, by the archive's FORMAT.md. It is read here without the archive's code, so
 // that the two check each other.
 type Object struct {
-	Broker, Kind string
-	// From and To are its range of the log. To is wrong for a point, whose key has another order.
-	From, To int64
-	Epoch    int64
-	EpochID  uint64
+	Broker, Log, Kind string
+	// From and To are its range of the log. Time is when it was made, in milliseconds since 1970. To and Time are wrong
+	// for a point, whose key has another order.
+	From, To, Time int64
+	Epoch          int64
+	EpochID        uint64
 }
 
 // objectOf returns the zero value for a key of another form.
@@ -40,8 +43,8 @@ func objectOf(key string) Object {
 		return n
 	}
 	return Object{
-		Broker: folders[1], Kind: folders[4], From: int64(number(2)), To: int64(number(0)),
-		Epoch: int64(number(3)), EpochID: number(4),
+		Broker: folders[1], Log: folders[2], Kind: folders[4], From: int64(number(2)), To: int64(number(0)),
+		Time: int64(number(1)), Epoch: int64(number(3)), EpochID: number(4),
 	}
 }
 
@@ -56,15 +59,57 @@ func (o objects) indexed(key string) bool {
 	return err == nil && slices.ContainsFunc(indexes, func(index string) bool { return bytes.Contains(o[index], sum) })
 }
 
+// ofKind returns the objects of a kind in a group's present log.
+func (s Snapshot) ofKind(g *Group, kind string) (all []Object) {
+	for key := range s.objects {
+		if !strings.Contains(key, "/"+kind+"/") {
+			continue
+		}
+		if o := objectOf(key); o.Broker == g.Name && !slices.Contains(s.replaced, o.Log) {
+			all = append(all, o)
+		}
+	}
+	return all
+}
+
+// GoesOnBeside reports whether a lower epoch has uploaded bytes of its own after an epoch had uploaded some.
+func (s Snapshot) GoesOnBeside(g *Group, epoch int64) bool {
+	tails := s.ofKind(g, "tail")
+	return slices.ContainsFunc(tails, func(own Object) bool {
+		return own.Epoch == epoch && slices.ContainsFunc(tails, func(o Object) bool {
+			return o.Epoch < epoch && o.Time > own.Time && o.To > own.From
+		})
+	})
+}
+
+// EpochsNamedIn returns the sorted numbers of a group's epochs whose ids a text has.
+func (s Snapshot) EpochsNamedIn(g *Group, text string) (numbers []int64) {
+	for _, o := range slices.Concat(s.ofKind(g, "epoch"), s.ofKind(g, "tail"), s.ofKind(g, "index")) {
+		if strings.Contains(text, fmt.Sprintf("%016x", o.EpochID)) {
+			numbers = append(numbers, o.Epoch)
+		}
+	}
+	slices.Sort(numbers)
+	return slices.Compact(numbers)
+}
+
+// PointTimes returns the times of a group's points up to an epoch, and of those of higher epochs, in milliseconds.
+func (s Snapshot) PointTimes(g *Group, epoch int64) (upTo, higher []int64) {
+	for _, o := range s.ofKind(g, "point") {
+		if at := math.MaxInt64 - o.To; o.Epoch <= epoch { // The key begins with the time, counted backwards.
+			upTo = append(upTo, at)
+		} else {
+			higher = append(higher, at)
+		}
+	}
+	return upTo, higher
+}
+
 // NewestEpochs returns the ids of a group's epochs that have the highest number.
 func (s Snapshot) NewestEpochs(g *Group) (ids []uint64) {
 	var highest int64
-	for key := range s.objects {
-		if !strings.Contains(key, "/epoch/") {
-			continue
-		}
-		switch o := objectOf(key); {
-		case o.Broker != g.Name:
+	for _, o := range s.ofKind(g, "epoch") {
+		switch {
 		case o.Epoch > highest:
 			highest, ids = o.Epoch, []uint64{o.EpochID}
 		case o.Epoch == highest:

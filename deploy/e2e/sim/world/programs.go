@@ -39,10 +39,13 @@ const (
 	MaxLogSize  = 4 * LogFileSize
 )
 
+// MaxLogAge is fileReservedTime with Options.AgeLimit.
+const MaxLogAge = 72 * time.Hour
+
 // LiteExpiryMinute is how long a minute of lite.topic.expiration lasts, so that lite topics expire in a short run.
 const LiteExpiryMinute = 4 * time.Second
 
-// ExpiryHour is how long an hour of expiry lasts with Options.Expiry. The first packs then go after about four minutes.
+// ExpiryHour is how long an hour of expiry lasts with Options.Expiry. The first packs then go after about five minutes.
 const ExpiryHour = 2 * time.Second
 
 // archive.keep and archive.restoreWindow, in hours.
@@ -117,16 +120,17 @@ func (w *World) hastenExpiry(c *storage.Archive) {
 }
 
 // broker leaves to the program what follows from `nodes`.
-func (w *World) broker(g *Group, id int) program {
+func (w *World) broker(g *Group, place int) program {
+	m := g.Replicas()[place]
 	keys := []string{
-		key("nodes", list(g.Nodes, StoragePort)), key("node", id), key("brokerName", g.Name),
+		key("nodes", list(g.Nodes, StoragePort)), key("node", place), key("brokerName", g.Name),
 		key("storePathRootDir", Folder), key("configsync.liteExpiryMinute", LiteExpiryMinute),
 	}
 	if g.Witness != nil {
 		keys = append(keys, key("witness", g.Witness.Address(StoragePort)))
 	}
-	keys = slices.Concat(keys, w.rightsKeys("home"), w.archiveKeys())
-	keys = slices.Concat(keys, prefixed("storage.", w.storageKeys()), prefixed("proxy.", w.proxyKeys(g.Nodes[id])))
+	keys = slices.Concat(keys, w.rightsKeys("home"), w.archiveKeys(m), w.standbyKeys(g, m, StoragePort))
+	keys = slices.Concat(keys, prefixed("storage.", w.storageKeys()), prefixed("proxy.", w.proxyKeys(m)))
 	return w.brokerWith(keys...)
 }
 
@@ -138,13 +142,13 @@ func (w *World) rightsKeys(further ...string) []string {
 	}
 	keys := []string{"mode=enforce", key("keyFile", keyFile), "allowPlainText=true"}
 	for _, name := range further {
-		keys = append(keys, key(name, list(w.Groups[0].Nodes, ConfigSyncPort)))
+		keys = append(keys, key(name, list(w.Groups[0].Replicas(), ConfigSyncPort)))
 	}
 	return prefixed("rights.", keys)
 }
 
-func (w *World) archiveKeys() []string {
-	if !w.Archive {
+func (w *World) archiveKeys(m *Machine) []string {
+	if !w.Archive || m.omitsArchive() {
 		return nil
 	}
 	return []string{
@@ -162,6 +166,9 @@ func (w *World) storageKeys() []string {
 	if w.Retention {
 		keys = append(keys, key("maxLogSize", MaxLogSize))
 	}
+	if w.AgeLimit {
+		keys = append(keys, key("fileReservedTime", MaxLogAge.Hours()))
+	}
 	if w.SyncFlush {
 		keys = append(keys, "flushDiskType=SYNC_FLUSH")
 	}
@@ -175,8 +182,8 @@ func (w *World) masterRole() string {
 	return "SYNC_MASTER"
 }
 
-func (w *World) storage(g *Group, id int) program {
-	m, role := g.Nodes[id], "SLAVE"
+func (w *World) storage(g *Group, place int) program {
+	m, id, role := g.Replicas()[place], g.idOf(place), "SLAVE"
 	if id == 0 {
 		role = w.masterRole()
 	}
@@ -189,16 +196,18 @@ func (w *World) storage(g *Group, id int) program {
 	if g.Witness != nil {
 		keys = append(keys, key("ha.witness", g.Witness.Address(StoragePort)))
 	}
-	return w.storageWith(slices.Concat(keys, w.rightsKeys(), w.archiveKeys())...)
+	keys = append(keys, prefixed("ha.", w.standbyKeys(g, m, StoragePort))...)
+	return w.storageWith(slices.Concat(keys, w.rightsKeys(), w.archiveKeys(m))...)
 }
 
-func (w *World) configSync(g *Group, id int) program {
-	m := g.Nodes[id]
+func (w *World) configSync(g *Group, place int) program {
+	m, id := g.Replicas()[place], g.idOf(place)
 	keys := append(w.rightsKeys("home"),
 		key("brokerName", g.Name), key("brokerId", id), key("storePathRootDir", Folder),
 		key("listen", m.Address(ConfigSyncPort)), key("advertise", m.Address(ConfigSyncPort)),
 		key("peers", list(g.Nodes, ConfigSyncPort)), key("storage.address", m.Address(StoragePort)),
 		key("liteExpiryMinute", LiteExpiryMinute))
+	keys = append(keys, w.standbyKeys(g, m, ConfigSyncPort)...)
 	return programOf(configsync.Spec(version), func(c *configsync.Config) service.Common { return c.Common }, keys...)
 }
 
@@ -224,8 +233,8 @@ func (w *World) proxyKeys(m *Machine) []string {
 	}
 	var storages, configSyncs, classic []string
 	for i, g := range groups {
-		storages = append(storages, prefixed(g.Name+"/", Addresses(g.Nodes, StoragePort))...)
-		configSyncs = append(configSyncs, prefixed(g.Name+"/", Addresses(g.Nodes, ConfigSyncPort))...)
+		storages = append(storages, prefixed(g.Name+"/", Addresses(g.siteOf(m), StoragePort))...)
+		configSyncs = append(configSyncs, prefixed(g.Name+"/", Addresses(g.siteOf(m), ConfigSyncPort))...)
 		classic = append(classic, fmt.Sprint(g.Name, "/0.0.0.0:", firstClassicPort+i))
 	}
 	keys := []string{key("storages", strings.Join(storages, ",")), key("configsyncs", strings.Join(configSyncs, ","))}

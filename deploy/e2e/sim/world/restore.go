@@ -17,12 +17,26 @@ import (
 )
 
 // Snapshot is the objects of the bucket at one moment.
-type Snapshot struct{ objects objects }
+type Snapshot struct {
+	objects  objects
+	replaced []string // as in Bucket
+}
+
+// logOf returns the value of --log, which a restore needs only once the group has been restored before.
+func (s Snapshot) logOf(g *Group) string {
+	if len(s.replaced) == 0 {
+		return ""
+	}
+	if epochs := s.ofKind(g, "epoch"); len(epochs) > 0 {
+		return epochs[0].Log
+	}
+	return "not-begun"
+}
 
 // Restored is a restored Folder on a disk of its own.
 type Restored struct {
 	tandemctl.Restored
-	Disk vfs.FS
+	Disk *memfs.FS
 	// TablesEnd is the end that the log had when the tables were saved.
 	TablesEnd int64
 }
@@ -32,7 +46,7 @@ type Restored struct {
 func (s Snapshot) Restore(ctx context.Context, g *Group, epoch uint64, to time.Time) (Restored, error) {
 	disk := memfs.New()
 	result, err := tandemctl.Restore(ctx, tandemctl.RestoreOptions{
-		Source: tandemctl.Source{Bucket: readOnly(s), Broker: g.Name, Epoch: epoch},
+		Source: tandemctl.Source{Bucket: readOnly{s.objects}, Broker: g.Name, Log: s.logOf(g), Epoch: epoch},
 		Time:   to, FS: disk, Folder: Folder,
 	})
 	if err != nil {
@@ -47,6 +61,18 @@ func (s Snapshot) Restore(ctx context.Context, g *Group, epoch uint64, to time.T
 	}
 	end, err := strconv.ParseInt(points[0][len(prefix):][:16], 16, 64)
 	return Restored{result, disk.CrashClone(memfs.OnlySynced), end}, err
+}
+
+// TakeRestored gives each service of a node that has no power a copy of a restored folder. The node will begin a new
+// log, so later restores and the Auditor leave the old log out.
+func (m *Machine) TakeRestored(r Restored) {
+	unlock := m.w.Bucket.lock()
+	m.w.Bucket.replaced = append(m.w.Bucket.replaced, r.Log)
+	unlock()
+	defer m.w.lock()()
+	for _, s := range m.Services {
+		s.disk = withClusterKey(r.Disk.Fork())
+	}
 }
 
 // readOnly is the bucket of a restore, which must change nothing.
@@ -74,6 +100,10 @@ func (b readOnly) List(_ context.Context, prefix, after string, each func(string
 		}
 	}
 	return nil
+}
+
+func (b readOnly) Folders(_ context.Context, parent string) ([]string, error) {
+	return b.objects.folders(parent), nil
 }
 
 // Disk returns the present disk of a node's storage, to be read.

@@ -95,10 +95,12 @@ func (s *Service) start(ctx context.Context) *process {
 		goroutines: replay.NewProcess(), mayFail: s.unmounted == LogFolder,
 	}
 	s.process = p
+	p.goroutines.SetClock(int64(m.clockError.Seconds()))
 	s.disk.SetHook(p.beforeDisk)
 	bootID := fmt.Sprint(m.Name, "-boot-", m.boot)
 	machine := service.Machine{
-		Network: network.New(p.sockets), FS: s.disk, BootID: func(string) string { return bootID }, Started: time.Now(),
+		Network: network.New(aliased{p.sockets, m.alias, m.Host.Addr}), FS: s.disk,
+		BootID:    func(string) string { return bootID },
 		Addresses: func() []netip.Prefix { return []netip.Prefix{netip.PrefixFrom(m.Host.Addr, 24)} },
 	}
 	var spans io.Writer
@@ -107,6 +109,7 @@ func (s *Service) start(ctx context.Context) *process {
 	}
 	m.w.running.Go(func() {
 		p.goroutines.Enter()
+		machine.Started = time.Now() // by the clock of the process
 		err := s.program(ctx, machine, p, spans)
 		p.exit(err)
 		if errors.Is(err, service.ErrShutdownTimeout) {

@@ -25,6 +25,8 @@ type Options struct {
 	Rights bool
 	// Retention limits each log to MaxLogSize.
 	Retention bool
+	// AgeLimit sets fileReservedTime to MaxLogAge, which only a wrong clock reaches.
+	AgeLimit bool
 	// Archive has all groups archive into the Bucket, which tells the Auditor what it is asked to change.
 	Archive bool
 	Auditor Auditor
@@ -53,16 +55,18 @@ type World struct {
 	Net      *simnet.Net
 	Machines []*Machine
 	Groups   []*Group
-	// Proxies are the machines that have a proxy.
+	// Proxies are the machines of the main site that have a proxy.
 	Proxies []*Machine
 	// Bucket is nil without an archive.
 	Bucket *Bucket
 
 	// mu guards the state of all machines, services and processes. No goroutine waits while it holds mu.
-	mu        sync.Mutex
-	running   sync.WaitGroup
-	abandoned bool
-	allListed bool
+	mu         sync.Mutex
+	running    sync.WaitGroup
+	abandoned  bool
+	allListed  bool
+	drill      bool
+	redirected bool
 }
 
 // Group is a broker group.
@@ -70,6 +74,15 @@ type Group struct {
 	Name    string
 	Nodes   []*Machine
 	Witness *Machine // nil: it has none
+	Standby *Machine // nil: it has none
+}
+
+// Replicas returns the machines that have the group's log: the nodes, and then the standby.
+func (g *Group) Replicas() []*Machine {
+	if g.Standby == nil {
+		return g.Nodes
+	}
+	return append(slices.Clone(g.Nodes), g.Standby)
 }
 
 // Members returns the machines on which the group depends.
@@ -107,6 +120,9 @@ func New(o Options) *World {
 		m := w.newMachine(fmt.Sprint("p", len(w.Proxies)))
 		m.install("proxy", func() program { return w.proxy(m) })
 		w.Proxies = append(w.Proxies, m)
+	}
+	if o.Layout.Standby {
+		w.placeStandby(w.Groups[0])
 	}
 	if o.Archive {
 		w.Bucket = &Bucket{w: w, host: w.Net.NewHost(), objects: objects{}}

@@ -395,7 +395,9 @@ type PromoteRequest struct {
 	ValidateOnly bool `protobuf:"varint,4,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
 	// Promotes the storage with its own commit log, whichever nodes answer. Confirmed messages, and changes of topics and
 	// consumer groups, are lost if only other nodes have them. Use it only if the missing nodes will not return.
-	Force         bool `protobuf:"varint,5,opt,name=force,proto3" json:"force,omitempty"`
+	Force bool `protobuf:"varint,5,opt,name=force,proto3" json:"force,omitempty"`
+	// Allows the forced promotion of a standby although it reaches a master that takes sends. That master stops.
+	Depose        bool `protobuf:"varint,6,opt,name=depose,proto3" json:"depose,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -472,6 +474,13 @@ func (x *PromoteRequest) GetValidateOnly() bool {
 func (x *PromoteRequest) GetForce() bool {
 	if x != nil {
 		return x.Force
+	}
+	return false
+}
+
+func (x *PromoteRequest) GetDepose() bool {
+	if x != nil {
+		return x.Depose
 	}
 	return false
 }
@@ -760,11 +769,156 @@ func (x *DemoteResponse) GetReport() *v1.StatusResponse {
 	return nil
 }
 
+type ChangeSiteRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Limits the search for the storage to one broker group.
+	Broker string `protobuf:"bytes,1,opt,name=broker,proto3" json:"broker,omitempty"`
+	// The address of a storage of the site that does not serve, as the group's configuration has it. It is required.
+	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	// What to do. It is required.
+	Action v1.SiteAction `protobuf:"varint,3,opt,name=action,proto3,enum=tandem.storage.v1.SiteAction" json:"action,omitempty"`
+	// Changes nothing, and returns the warnings.
+	ValidateOnly bool `protobuf:"varint,4,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	// Allows SITE_ACTION_UNFENCE although the standby responds and takes sends.
+	Depose        bool `protobuf:"varint,5,opt,name=depose,proto3" json:"depose,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeSiteRequest) Reset() {
+	*x = ChangeSiteRequest{}
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeSiteRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeSiteRequest) ProtoMessage() {}
+
+func (x *ChangeSiteRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeSiteRequest.ProtoReflect.Descriptor instead.
+func (*ChangeSiteRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ChangeSiteRequest) GetBroker() string {
+	if x != nil {
+		return x.Broker
+	}
+	return ""
+}
+
+func (x *ChangeSiteRequest) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *ChangeSiteRequest) GetAction() v1.SiteAction {
+	if x != nil {
+		return x.Action
+	}
+	return v1.SiteAction(0)
+}
+
+func (x *ChangeSiteRequest) GetValidateOnly() bool {
+	if x != nil {
+		return x.ValidateOnly
+	}
+	return false
+}
+
+func (x *ChangeSiteRequest) GetDepose() bool {
+	if x != nil {
+		return x.Depose
+	}
+	return false
+}
+
+type ChangeSiteResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The storage's broker group.
+	Broker string `protobuf:"bytes,1,opt,name=broker,proto3" json:"broker,omitempty"`
+	// What an operator should know before this change.
+	Warnings []*RoleWarning `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// What the storage has done. It is not set with validate_only.
+	Result        *v1.ChangeSiteResponse `protobuf:"bytes,3,opt,name=result,proto3" json:"result,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeSiteResponse) Reset() {
+	*x = ChangeSiteResponse{}
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeSiteResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeSiteResponse) ProtoMessage() {}
+
+func (x *ChangeSiteResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeSiteResponse.ProtoReflect.Descriptor instead.
+func (*ChangeSiteResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ChangeSiteResponse) GetBroker() string {
+	if x != nil {
+		return x.Broker
+	}
+	return ""
+}
+
+func (x *ChangeSiteResponse) GetWarnings() []*RoleWarning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *ChangeSiteResponse) GetResult() *v1.ChangeSiteResponse {
+	if x != nil {
+		return x.Result
+	}
+	return nil
+}
+
 // RoleWarning is a risk of a promotion or a demotion. It does not stop the change.
 type RoleWarning struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A stable name. Promote has LOG_INCOMPLETE, ONE_COPY, MAYBE_ONE_COPY, CONFIG_SYNC_FAILS, CONFIG_SYNC_BEHIND,
-	// ELECTION_PENDING and FORCED. Demote has FAILOVER_OFF and FAILOVER_NOT_READY.
+	// ELECTION_PENDING, COPY_AGE and FORCED. Demote has FAILOVER_OFF and FAILOVER_NOT_READY. ChangeSite has
+	// HISTORY_GIVEN_UP, STANDBY_GIVEN_UP, COPY_AGE and ONE_COPY.
 	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	// The warning, for people.
 	Message       string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
@@ -774,7 +928,7 @@ type RoleWarning struct {
 
 func (x *RoleWarning) Reset() {
 	*x = RoleWarning{}
-	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[10]
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -786,7 +940,7 @@ func (x *RoleWarning) String() string {
 func (*RoleWarning) ProtoMessage() {}
 
 func (x *RoleWarning) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[10]
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -799,7 +953,7 @@ func (x *RoleWarning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoleWarning.ProtoReflect.Descriptor instead.
 func (*RoleWarning) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{10}
+	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RoleWarning) GetCode() string {
@@ -832,7 +986,7 @@ type RetireBrokerRequest struct {
 
 func (x *RetireBrokerRequest) Reset() {
 	*x = RetireBrokerRequest{}
-	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[11]
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -844,7 +998,7 @@ func (x *RetireBrokerRequest) String() string {
 func (*RetireBrokerRequest) ProtoMessage() {}
 
 func (x *RetireBrokerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[11]
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -857,7 +1011,7 @@ func (x *RetireBrokerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetireBrokerRequest.ProtoReflect.Descriptor instead.
 func (*RetireBrokerRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{11}
+	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RetireBrokerRequest) GetBroker() string {
@@ -920,7 +1074,7 @@ type RetireBrokerResponse struct {
 
 func (x *RetireBrokerResponse) Reset() {
 	*x = RetireBrokerResponse{}
-	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[12]
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -932,7 +1086,7 @@ func (x *RetireBrokerResponse) String() string {
 func (*RetireBrokerResponse) ProtoMessage() {}
 
 func (x *RetireBrokerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[12]
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -945,7 +1099,7 @@ func (x *RetireBrokerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetireBrokerResponse.ProtoReflect.Descriptor instead.
 func (*RetireBrokerResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{12}
+	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RetireBrokerResponse) GetRemovable() bool {
@@ -1047,7 +1201,7 @@ type HeldTopic struct {
 
 func (x *HeldTopic) Reset() {
 	*x = HeldTopic{}
-	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[13]
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1059,7 +1213,7 @@ func (x *HeldTopic) String() string {
 func (*HeldTopic) ProtoMessage() {}
 
 func (x *HeldTopic) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[13]
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1072,7 +1226,7 @@ func (x *HeldTopic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldTopic.ProtoReflect.Descriptor instead.
 func (*HeldTopic) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{13}
+	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *HeldTopic) GetTopic() string {
@@ -1112,7 +1266,7 @@ type ReinstateBrokerRequest struct {
 
 func (x *ReinstateBrokerRequest) Reset() {
 	*x = ReinstateBrokerRequest{}
-	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[14]
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1124,7 +1278,7 @@ func (x *ReinstateBrokerRequest) String() string {
 func (*ReinstateBrokerRequest) ProtoMessage() {}
 
 func (x *ReinstateBrokerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[14]
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1137,7 +1291,7 @@ func (x *ReinstateBrokerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReinstateBrokerRequest.ProtoReflect.Descriptor instead.
 func (*ReinstateBrokerRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{14}
+	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReinstateBrokerRequest) GetBroker() string {
@@ -1188,7 +1342,7 @@ type ReinstateBrokerResponse struct {
 
 func (x *ReinstateBrokerResponse) Reset() {
 	*x = ReinstateBrokerResponse{}
-	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[15]
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1200,7 +1354,7 @@ func (x *ReinstateBrokerResponse) String() string {
 func (*ReinstateBrokerResponse) ProtoMessage() {}
 
 func (x *ReinstateBrokerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[15]
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1213,7 +1367,7 @@ func (x *ReinstateBrokerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReinstateBrokerResponse.ProtoReflect.Descriptor instead.
 func (*ReinstateBrokerResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{15}
+	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReinstateBrokerResponse) GetReinstated() bool {
@@ -1273,7 +1427,7 @@ type GetLayoutResponse_BrokerGroup struct {
 
 func (x *GetLayoutResponse_BrokerGroup) Reset() {
 	*x = GetLayoutResponse_BrokerGroup{}
-	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[16]
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1285,7 +1439,7 @@ func (x *GetLayoutResponse_BrokerGroup) String() string {
 func (*GetLayoutResponse_BrokerGroup) ProtoMessage() {}
 
 func (x *GetLayoutResponse_BrokerGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[16]
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1337,7 +1491,7 @@ type RetireBrokerResponse_Backlog struct {
 
 func (x *RetireBrokerResponse_Backlog) Reset() {
 	*x = RetireBrokerResponse_Backlog{}
-	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[17]
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1349,7 +1503,7 @@ func (x *RetireBrokerResponse_Backlog) String() string {
 func (*RetireBrokerResponse_Backlog) ProtoMessage() {}
 
 func (x *RetireBrokerResponse_Backlog) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[17]
+	mi := &file_tandem_admin_v1_cluster_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1362,7 +1516,7 @@ func (x *RetireBrokerResponse_Backlog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetireBrokerResponse_Backlog.ProtoReflect.Descriptor instead.
 func (*RetireBrokerResponse_Backlog) Descriptor() ([]byte, []int) {
-	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{12, 0}
+	return file_tandem_admin_v1_cluster_service_proto_rawDescGZIP(), []int{14, 0}
 }
 
 func (x *RetireBrokerResponse_Backlog) GetTopic() string {
@@ -1390,7 +1544,7 @@ var File_tandem_admin_v1_cluster_service_proto protoreflect.FileDescriptor
 
 const file_tandem_admin_v1_cluster_service_proto_rawDesc = "" +
 	"\n" +
-	"%tandem/admin/v1/cluster_service.proto\x12\x0ftandem.admin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a$tandem/admin/v1/cluster_status.proto\x1a\x1dtandem/admin/v1/failure.proto\x1a\x1btandem/authz/v1/right.proto\x1a-tandem/storage/v1/storage_admin_service.proto\"*\n" +
+	"%tandem/admin/v1/cluster_service.proto\x12\x0ftandem.admin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a$tandem/admin/v1/cluster_status.proto\x1a\x1dtandem/admin/v1/failure.proto\x1a\x1btandem/authz/v1/right.proto\x1a\x1ctandem/storage/v1/site.proto\x1a-tandem/storage/v1/storage_admin_service.proto\"*\n" +
 	"\x10GetLayoutRequest\x12\x16\n" +
 	"\x06broker\x18\x01 \x01(\tR\x06broker\"\xbf\x01\n" +
 	"\x11GetLayoutResponse\x12H\n" +
@@ -1415,13 +1569,14 @@ const file_tandem_admin_v1_cluster_service_proto_rawDesc = "" +
 	"\binterval\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\binterval\"\x88\x01\n" +
 	"\x1aWatchClusterStatusResponse\x126\n" +
 	"\x06status\x18\x01 \x01(\v2\x1e.tandem.admin.v1.ClusterStatusR\x06status\x122\n" +
-	"\amissing\x18\x02 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\"\xa2\x01\n" +
+	"\amissing\x18\x02 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\"\xba\x01\n" +
 	"\x0ePromoteRequest\x12\x16\n" +
 	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x1a\n" +
 	"\aaddress\x18\x02 \x01(\tH\x00R\aaddress\x12\x19\n" +
 	"\anode_id\x18\x03 \x01(\x03H\x00R\x06nodeId\x12#\n" +
 	"\rvalidate_only\x18\x04 \x01(\bR\fvalidateOnly\x12\x14\n" +
-	"\x05force\x18\x05 \x01(\bR\x05forceB\x06\n" +
+	"\x05force\x18\x05 \x01(\bR\x05force\x12\x16\n" +
+	"\x06depose\x18\x06 \x01(\bR\x06deposeB\x06\n" +
 	"\x04node\"\xf4\x01\n" +
 	"\x0fPromoteResponse\x12\x16\n" +
 	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x18\n" +
@@ -1440,7 +1595,17 @@ const file_tandem_admin_v1_cluster_service_proto_rawDesc = "" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x128\n" +
 	"\bwarnings\x18\x03 \x03(\v2\x1c.tandem.admin.v1.RoleWarningR\bwarnings\x129\n" +
 	"\x06result\x18\x04 \x01(\v2!.tandem.storage.v1.DemoteResponseR\x06result\x129\n" +
-	"\x06report\x18\x05 \x01(\v2!.tandem.storage.v1.StatusResponseR\x06report\";\n" +
+	"\x06report\x18\x05 \x01(\v2!.tandem.storage.v1.StatusResponseR\x06report\"\xb9\x01\n" +
+	"\x11ChangeSiteRequest\x12\x16\n" +
+	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x18\n" +
+	"\aaddress\x18\x02 \x01(\tR\aaddress\x125\n" +
+	"\x06action\x18\x03 \x01(\x0e2\x1d.tandem.storage.v1.SiteActionR\x06action\x12#\n" +
+	"\rvalidate_only\x18\x04 \x01(\bR\fvalidateOnly\x12\x16\n" +
+	"\x06depose\x18\x05 \x01(\bR\x06depose\"\xa5\x01\n" +
+	"\x12ChangeSiteResponse\x12\x16\n" +
+	"\x06broker\x18\x01 \x01(\tR\x06broker\x128\n" +
+	"\bwarnings\x18\x02 \x03(\v2\x1c.tandem.admin.v1.RoleWarningR\bwarnings\x12=\n" +
+	"\x06result\x18\x03 \x01(\v2%.tandem.storage.v1.ChangeSiteResponseR\x06result\";\n" +
 	"\vRoleWarning\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\"|\n" +
@@ -1487,13 +1652,15 @@ const file_tandem_admin_v1_cluster_service_proto_rawDesc = "" +
 	"\vheld_topics\x18\x04 \x03(\v2\x1a.tandem.admin.v1.HeldTopicR\n" +
 	"heldTopics\x12'\n" +
 	"\x0fomitted_entries\x18\x05 \x01(\x05R\x0eomittedEntries\x12@\n" +
-	"\x0egrace_end_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\fgraceEndTime2\x83\x06\n" +
+	"\x0egrace_end_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\fgraceEndTime2\xee\x06\n" +
 	"\x0eClusterService\x12_\n" +
 	"\tGetLayout\x12!.tandem.admin.v1.GetLayoutRequest\x1a\".tandem.admin.v1.GetLayoutResponse\"\v\x92\xf5\x18\aaccount\x12t\n" +
 	"\x10GetClusterStatus\x12(.tandem.admin.v1.GetClusterStatusRequest\x1a).tandem.admin.v1.GetClusterStatusResponse\"\v\x92\xf5\x18\aaccount\x12|\n" +
 	"\x12WatchClusterStatus\x12*.tandem.admin.v1.WatchClusterStatusRequest\x1a+.tandem.admin.v1.WatchClusterStatusResponse\"\v\x92\xf5\x18\aaccount0\x01\x12`\n" +
 	"\aPromote\x12\x1f.tandem.admin.v1.PromoteRequest\x1a .tandem.admin.v1.PromoteResponse\"\x12\x92\xf5\x18\x0eUpdate Cluster\x12]\n" +
-	"\x06Demote\x12\x1e.tandem.admin.v1.DemoteRequest\x1a\x1f.tandem.admin.v1.DemoteResponse\"\x12\x92\xf5\x18\x0eUpdate Cluster\x12h\n" +
+	"\x06Demote\x12\x1e.tandem.admin.v1.DemoteRequest\x1a\x1f.tandem.admin.v1.DemoteResponse\"\x12\x92\xf5\x18\x0eUpdate Cluster\x12i\n" +
+	"\n" +
+	"ChangeSite\x12\".tandem.admin.v1.ChangeSiteRequest\x1a#.tandem.admin.v1.ChangeSiteResponse\"\x12\x92\xf5\x18\x0eUpdate Cluster\x12h\n" +
 	"\fRetireBroker\x12$.tandem.admin.v1.RetireBrokerRequest\x1a%.tandem.admin.v1.RetireBrokerResponse\"\t\x92\xf5\x18\x05super0\x01\x12q\n" +
 	"\x0fReinstateBroker\x12'.tandem.admin.v1.ReinstateBrokerRequest\x1a(.tandem.admin.v1.ReinstateBrokerResponse\"\t\x92\xf5\x18\x05super0\x01B9Z7github.com/tandemlog/tandem/gen/tandem/admin/v1;adminv1b\x06proto3"
 
@@ -1509,7 +1676,7 @@ func file_tandem_admin_v1_cluster_service_proto_rawDescGZIP() []byte {
 	return file_tandem_admin_v1_cluster_service_proto_rawDescData
 }
 
-var file_tandem_admin_v1_cluster_service_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_tandem_admin_v1_cluster_service_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_tandem_admin_v1_cluster_service_proto_goTypes = []any{
 	(*GetLayoutRequest)(nil),              // 0: tandem.admin.v1.GetLayoutRequest
 	(*GetLayoutResponse)(nil),             // 1: tandem.admin.v1.GetLayoutResponse
@@ -1521,65 +1688,74 @@ var file_tandem_admin_v1_cluster_service_proto_goTypes = []any{
 	(*PromoteResponse)(nil),               // 7: tandem.admin.v1.PromoteResponse
 	(*DemoteRequest)(nil),                 // 8: tandem.admin.v1.DemoteRequest
 	(*DemoteResponse)(nil),                // 9: tandem.admin.v1.DemoteResponse
-	(*RoleWarning)(nil),                   // 10: tandem.admin.v1.RoleWarning
-	(*RetireBrokerRequest)(nil),           // 11: tandem.admin.v1.RetireBrokerRequest
-	(*RetireBrokerResponse)(nil),          // 12: tandem.admin.v1.RetireBrokerResponse
-	(*HeldTopic)(nil),                     // 13: tandem.admin.v1.HeldTopic
-	(*ReinstateBrokerRequest)(nil),        // 14: tandem.admin.v1.ReinstateBrokerRequest
-	(*ReinstateBrokerResponse)(nil),       // 15: tandem.admin.v1.ReinstateBrokerResponse
-	(*GetLayoutResponse_BrokerGroup)(nil), // 16: tandem.admin.v1.GetLayoutResponse.BrokerGroup
-	(*RetireBrokerResponse_Backlog)(nil),  // 17: tandem.admin.v1.RetireBrokerResponse.Backlog
-	(StatusView)(0),                       // 18: tandem.admin.v1.StatusView
-	(*durationpb.Duration)(nil),           // 19: google.protobuf.Duration
-	(*ClusterStatus)(nil),                 // 20: tandem.admin.v1.ClusterStatus
-	(*Failure)(nil),                       // 21: tandem.admin.v1.Failure
-	(*v1.PromoteResponse)(nil),            // 22: tandem.storage.v1.PromoteResponse
-	(*v1.StatusResponse)(nil),             // 23: tandem.storage.v1.StatusResponse
-	(*v1.DemoteResponse)(nil),             // 24: tandem.storage.v1.DemoteResponse
-	(*timestamppb.Timestamp)(nil),         // 25: google.protobuf.Timestamp
+	(*ChangeSiteRequest)(nil),             // 10: tandem.admin.v1.ChangeSiteRequest
+	(*ChangeSiteResponse)(nil),            // 11: tandem.admin.v1.ChangeSiteResponse
+	(*RoleWarning)(nil),                   // 12: tandem.admin.v1.RoleWarning
+	(*RetireBrokerRequest)(nil),           // 13: tandem.admin.v1.RetireBrokerRequest
+	(*RetireBrokerResponse)(nil),          // 14: tandem.admin.v1.RetireBrokerResponse
+	(*HeldTopic)(nil),                     // 15: tandem.admin.v1.HeldTopic
+	(*ReinstateBrokerRequest)(nil),        // 16: tandem.admin.v1.ReinstateBrokerRequest
+	(*ReinstateBrokerResponse)(nil),       // 17: tandem.admin.v1.ReinstateBrokerResponse
+	(*GetLayoutResponse_BrokerGroup)(nil), // 18: tandem.admin.v1.GetLayoutResponse.BrokerGroup
+	(*RetireBrokerResponse_Backlog)(nil),  // 19: tandem.admin.v1.RetireBrokerResponse.Backlog
+	(StatusView)(0),                       // 20: tandem.admin.v1.StatusView
+	(*durationpb.Duration)(nil),           // 21: google.protobuf.Duration
+	(*ClusterStatus)(nil),                 // 22: tandem.admin.v1.ClusterStatus
+	(*Failure)(nil),                       // 23: tandem.admin.v1.Failure
+	(*v1.PromoteResponse)(nil),            // 24: tandem.storage.v1.PromoteResponse
+	(*v1.StatusResponse)(nil),             // 25: tandem.storage.v1.StatusResponse
+	(*v1.DemoteResponse)(nil),             // 26: tandem.storage.v1.DemoteResponse
+	(v1.SiteAction)(0),                    // 27: tandem.storage.v1.SiteAction
+	(*v1.ChangeSiteResponse)(nil),         // 28: tandem.storage.v1.ChangeSiteResponse
+	(*timestamppb.Timestamp)(nil),         // 29: google.protobuf.Timestamp
 }
 var file_tandem_admin_v1_cluster_service_proto_depIdxs = []int32{
-	16, // 0: tandem.admin.v1.GetLayoutResponse.brokers:type_name -> tandem.admin.v1.GetLayoutResponse.BrokerGroup
-	18, // 1: tandem.admin.v1.GetClusterStatusRequest.view:type_name -> tandem.admin.v1.StatusView
-	19, // 2: tandem.admin.v1.GetClusterStatusRequest.node_timeout:type_name -> google.protobuf.Duration
-	20, // 3: tandem.admin.v1.GetClusterStatusResponse.status:type_name -> tandem.admin.v1.ClusterStatus
-	21, // 4: tandem.admin.v1.GetClusterStatusResponse.missing:type_name -> tandem.admin.v1.Failure
-	18, // 5: tandem.admin.v1.WatchClusterStatusRequest.view:type_name -> tandem.admin.v1.StatusView
-	19, // 6: tandem.admin.v1.WatchClusterStatusRequest.node_timeout:type_name -> google.protobuf.Duration
-	19, // 7: tandem.admin.v1.WatchClusterStatusRequest.interval:type_name -> google.protobuf.Duration
-	20, // 8: tandem.admin.v1.WatchClusterStatusResponse.status:type_name -> tandem.admin.v1.ClusterStatus
-	21, // 9: tandem.admin.v1.WatchClusterStatusResponse.missing:type_name -> tandem.admin.v1.Failure
-	10, // 10: tandem.admin.v1.PromoteResponse.warnings:type_name -> tandem.admin.v1.RoleWarning
-	22, // 11: tandem.admin.v1.PromoteResponse.result:type_name -> tandem.storage.v1.PromoteResponse
-	23, // 12: tandem.admin.v1.PromoteResponse.report:type_name -> tandem.storage.v1.StatusResponse
-	10, // 13: tandem.admin.v1.DemoteResponse.warnings:type_name -> tandem.admin.v1.RoleWarning
-	24, // 14: tandem.admin.v1.DemoteResponse.result:type_name -> tandem.storage.v1.DemoteResponse
-	23, // 15: tandem.admin.v1.DemoteResponse.report:type_name -> tandem.storage.v1.StatusResponse
-	13, // 16: tandem.admin.v1.RetireBrokerResponse.held_topics:type_name -> tandem.admin.v1.HeldTopic
-	17, // 17: tandem.admin.v1.RetireBrokerResponse.waiting:type_name -> tandem.admin.v1.RetireBrokerResponse.Backlog
-	17, // 18: tandem.admin.v1.RetireBrokerResponse.unread:type_name -> tandem.admin.v1.RetireBrokerResponse.Backlog
-	25, // 19: tandem.admin.v1.RetireBrokerResponse.grace_end_time:type_name -> google.protobuf.Timestamp
-	13, // 20: tandem.admin.v1.ReinstateBrokerResponse.held_topics:type_name -> tandem.admin.v1.HeldTopic
-	25, // 21: tandem.admin.v1.ReinstateBrokerResponse.grace_end_time:type_name -> google.protobuf.Timestamp
-	0,  // 22: tandem.admin.v1.ClusterService.GetLayout:input_type -> tandem.admin.v1.GetLayoutRequest
-	2,  // 23: tandem.admin.v1.ClusterService.GetClusterStatus:input_type -> tandem.admin.v1.GetClusterStatusRequest
-	4,  // 24: tandem.admin.v1.ClusterService.WatchClusterStatus:input_type -> tandem.admin.v1.WatchClusterStatusRequest
-	6,  // 25: tandem.admin.v1.ClusterService.Promote:input_type -> tandem.admin.v1.PromoteRequest
-	8,  // 26: tandem.admin.v1.ClusterService.Demote:input_type -> tandem.admin.v1.DemoteRequest
-	11, // 27: tandem.admin.v1.ClusterService.RetireBroker:input_type -> tandem.admin.v1.RetireBrokerRequest
-	14, // 28: tandem.admin.v1.ClusterService.ReinstateBroker:input_type -> tandem.admin.v1.ReinstateBrokerRequest
-	1,  // 29: tandem.admin.v1.ClusterService.GetLayout:output_type -> tandem.admin.v1.GetLayoutResponse
-	3,  // 30: tandem.admin.v1.ClusterService.GetClusterStatus:output_type -> tandem.admin.v1.GetClusterStatusResponse
-	5,  // 31: tandem.admin.v1.ClusterService.WatchClusterStatus:output_type -> tandem.admin.v1.WatchClusterStatusResponse
-	7,  // 32: tandem.admin.v1.ClusterService.Promote:output_type -> tandem.admin.v1.PromoteResponse
-	9,  // 33: tandem.admin.v1.ClusterService.Demote:output_type -> tandem.admin.v1.DemoteResponse
-	12, // 34: tandem.admin.v1.ClusterService.RetireBroker:output_type -> tandem.admin.v1.RetireBrokerResponse
-	15, // 35: tandem.admin.v1.ClusterService.ReinstateBroker:output_type -> tandem.admin.v1.ReinstateBrokerResponse
-	29, // [29:36] is the sub-list for method output_type
-	22, // [22:29] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	18, // 0: tandem.admin.v1.GetLayoutResponse.brokers:type_name -> tandem.admin.v1.GetLayoutResponse.BrokerGroup
+	20, // 1: tandem.admin.v1.GetClusterStatusRequest.view:type_name -> tandem.admin.v1.StatusView
+	21, // 2: tandem.admin.v1.GetClusterStatusRequest.node_timeout:type_name -> google.protobuf.Duration
+	22, // 3: tandem.admin.v1.GetClusterStatusResponse.status:type_name -> tandem.admin.v1.ClusterStatus
+	23, // 4: tandem.admin.v1.GetClusterStatusResponse.missing:type_name -> tandem.admin.v1.Failure
+	20, // 5: tandem.admin.v1.WatchClusterStatusRequest.view:type_name -> tandem.admin.v1.StatusView
+	21, // 6: tandem.admin.v1.WatchClusterStatusRequest.node_timeout:type_name -> google.protobuf.Duration
+	21, // 7: tandem.admin.v1.WatchClusterStatusRequest.interval:type_name -> google.protobuf.Duration
+	22, // 8: tandem.admin.v1.WatchClusterStatusResponse.status:type_name -> tandem.admin.v1.ClusterStatus
+	23, // 9: tandem.admin.v1.WatchClusterStatusResponse.missing:type_name -> tandem.admin.v1.Failure
+	12, // 10: tandem.admin.v1.PromoteResponse.warnings:type_name -> tandem.admin.v1.RoleWarning
+	24, // 11: tandem.admin.v1.PromoteResponse.result:type_name -> tandem.storage.v1.PromoteResponse
+	25, // 12: tandem.admin.v1.PromoteResponse.report:type_name -> tandem.storage.v1.StatusResponse
+	12, // 13: tandem.admin.v1.DemoteResponse.warnings:type_name -> tandem.admin.v1.RoleWarning
+	26, // 14: tandem.admin.v1.DemoteResponse.result:type_name -> tandem.storage.v1.DemoteResponse
+	25, // 15: tandem.admin.v1.DemoteResponse.report:type_name -> tandem.storage.v1.StatusResponse
+	27, // 16: tandem.admin.v1.ChangeSiteRequest.action:type_name -> tandem.storage.v1.SiteAction
+	12, // 17: tandem.admin.v1.ChangeSiteResponse.warnings:type_name -> tandem.admin.v1.RoleWarning
+	28, // 18: tandem.admin.v1.ChangeSiteResponse.result:type_name -> tandem.storage.v1.ChangeSiteResponse
+	15, // 19: tandem.admin.v1.RetireBrokerResponse.held_topics:type_name -> tandem.admin.v1.HeldTopic
+	19, // 20: tandem.admin.v1.RetireBrokerResponse.waiting:type_name -> tandem.admin.v1.RetireBrokerResponse.Backlog
+	19, // 21: tandem.admin.v1.RetireBrokerResponse.unread:type_name -> tandem.admin.v1.RetireBrokerResponse.Backlog
+	29, // 22: tandem.admin.v1.RetireBrokerResponse.grace_end_time:type_name -> google.protobuf.Timestamp
+	15, // 23: tandem.admin.v1.ReinstateBrokerResponse.held_topics:type_name -> tandem.admin.v1.HeldTopic
+	29, // 24: tandem.admin.v1.ReinstateBrokerResponse.grace_end_time:type_name -> google.protobuf.Timestamp
+	0,  // 25: tandem.admin.v1.ClusterService.GetLayout:input_type -> tandem.admin.v1.GetLayoutRequest
+	2,  // 26: tandem.admin.v1.ClusterService.GetClusterStatus:input_type -> tandem.admin.v1.GetClusterStatusRequest
+	4,  // 27: tandem.admin.v1.ClusterService.WatchClusterStatus:input_type -> tandem.admin.v1.WatchClusterStatusRequest
+	6,  // 28: tandem.admin.v1.ClusterService.Promote:input_type -> tandem.admin.v1.PromoteRequest
+	8,  // 29: tandem.admin.v1.ClusterService.Demote:input_type -> tandem.admin.v1.DemoteRequest
+	10, // 30: tandem.admin.v1.ClusterService.ChangeSite:input_type -> tandem.admin.v1.ChangeSiteRequest
+	13, // 31: tandem.admin.v1.ClusterService.RetireBroker:input_type -> tandem.admin.v1.RetireBrokerRequest
+	16, // 32: tandem.admin.v1.ClusterService.ReinstateBroker:input_type -> tandem.admin.v1.ReinstateBrokerRequest
+	1,  // 33: tandem.admin.v1.ClusterService.GetLayout:output_type -> tandem.admin.v1.GetLayoutResponse
+	3,  // 34: tandem.admin.v1.ClusterService.GetClusterStatus:output_type -> tandem.admin.v1.GetClusterStatusResponse
+	5,  // 35: tandem.admin.v1.ClusterService.WatchClusterStatus:output_type -> tandem.admin.v1.WatchClusterStatusResponse
+	7,  // 36: tandem.admin.v1.ClusterService.Promote:output_type -> tandem.admin.v1.PromoteResponse
+	9,  // 37: tandem.admin.v1.ClusterService.Demote:output_type -> tandem.admin.v1.DemoteResponse
+	11, // 38: tandem.admin.v1.ClusterService.ChangeSite:output_type -> tandem.admin.v1.ChangeSiteResponse
+	14, // 39: tandem.admin.v1.ClusterService.RetireBroker:output_type -> tandem.admin.v1.RetireBrokerResponse
+	17, // 40: tandem.admin.v1.ClusterService.ReinstateBroker:output_type -> tandem.admin.v1.ReinstateBrokerResponse
+	33, // [33:41] is the sub-list for method output_type
+	25, // [25:33] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_tandem_admin_v1_cluster_service_proto_init() }
@@ -1603,7 +1779,7 @@ func file_tandem_admin_v1_cluster_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_admin_v1_cluster_service_proto_rawDesc), len(file_tandem_admin_v1_cluster_service_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   18,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

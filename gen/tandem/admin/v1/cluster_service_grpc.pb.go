@@ -24,6 +24,7 @@ const (
 	ClusterService_WatchClusterStatus_FullMethodName = "/tandem.admin.v1.ClusterService/WatchClusterStatus"
 	ClusterService_Promote_FullMethodName            = "/tandem.admin.v1.ClusterService/Promote"
 	ClusterService_Demote_FullMethodName             = "/tandem.admin.v1.ClusterService/Demote"
+	ClusterService_ChangeSite_FullMethodName         = "/tandem.admin.v1.ClusterService/ChangeSite"
 	ClusterService_RetireBroker_FullMethodName       = "/tandem.admin.v1.ClusterService/RetireBroker"
 	ClusterService_ReinstateBroker_FullMethodName    = "/tandem.admin.v1.ClusterService/ReinstateBroker"
 )
@@ -53,6 +54,11 @@ type ClusterServiceClient interface {
 	// sends until a storage is promoted. If the storage is a slave already, nothing changes. Give the call a deadline of
 	// 30 seconds. It fails with NO_SUCH_NODE if the cluster has no such storage.
 	Demote(ctx context.Context, in *DemoteRequest, opts ...grpc.CallOption) (*DemoteResponse, error)
+	// ChangeSite moves the master between a broker group's nodes and its standby, or ends a fence. The call can be
+	// repeated. Give it a deadline of 30 seconds or more. It fails with NO_SUCH_NODE if the cluster has no such storage,
+	// with NO_STANDBY if the group has no standby, and with SITE_NOT_CHANGED if the master stays where it is. After
+	// SITE_WITHOUT_MASTER the storage's site may serve, but has no master yet.
+	ChangeSite(ctx context.Context, in *ChangeSiteRequest, opts ...grpc.CallOption) (*ChangeSiteResponse, error)
 	// RetireBroker stops the sends to a broker group, and reports what still waits there. Consumers go on, and delayed
 	// messages are still delivered. Repeat the call, or set `wait`, until the group is removable. All broker groups must
 	// answer. It fails with LAST_BROKER_GROUP if no other group would take the sends, and with NO_SUCH_BROKER.
@@ -129,6 +135,16 @@ func (c *clusterServiceClient) Demote(ctx context.Context, in *DemoteRequest, op
 	return out, nil
 }
 
+func (c *clusterServiceClient) ChangeSite(ctx context.Context, in *ChangeSiteRequest, opts ...grpc.CallOption) (*ChangeSiteResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ChangeSiteResponse)
+	err := c.cc.Invoke(ctx, ClusterService_ChangeSite_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterServiceClient) RetireBroker(ctx context.Context, in *RetireBrokerRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RetireBrokerResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &ClusterService_ServiceDesc.Streams[1], ClusterService_RetireBroker_FullMethodName, cOpts...)
@@ -192,6 +208,11 @@ type ClusterServiceServer interface {
 	// sends until a storage is promoted. If the storage is a slave already, nothing changes. Give the call a deadline of
 	// 30 seconds. It fails with NO_SUCH_NODE if the cluster has no such storage.
 	Demote(context.Context, *DemoteRequest) (*DemoteResponse, error)
+	// ChangeSite moves the master between a broker group's nodes and its standby, or ends a fence. The call can be
+	// repeated. Give it a deadline of 30 seconds or more. It fails with NO_SUCH_NODE if the cluster has no such storage,
+	// with NO_STANDBY if the group has no standby, and with SITE_NOT_CHANGED if the master stays where it is. After
+	// SITE_WITHOUT_MASTER the storage's site may serve, but has no master yet.
+	ChangeSite(context.Context, *ChangeSiteRequest) (*ChangeSiteResponse, error)
 	// RetireBroker stops the sends to a broker group, and reports what still waits there. Consumers go on, and delayed
 	// messages are still delivered. Repeat the call, or set `wait`, until the group is removable. All broker groups must
 	// answer. It fails with LAST_BROKER_GROUP if no other group would take the sends, and with NO_SUCH_BROKER.
@@ -223,6 +244,9 @@ func (UnimplementedClusterServiceServer) Promote(context.Context, *PromoteReques
 }
 func (UnimplementedClusterServiceServer) Demote(context.Context, *DemoteRequest) (*DemoteResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Demote not implemented")
+}
+func (UnimplementedClusterServiceServer) ChangeSite(context.Context, *ChangeSiteRequest) (*ChangeSiteResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ChangeSite not implemented")
 }
 func (UnimplementedClusterServiceServer) RetireBroker(*RetireBrokerRequest, grpc.ServerStreamingServer[RetireBrokerResponse]) error {
 	return status.Error(codes.Unimplemented, "method RetireBroker not implemented")
@@ -334,6 +358,24 @@ func _ClusterService_Demote_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ClusterService_ChangeSite_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ChangeSiteRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).ChangeSite(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_ChangeSite_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).ChangeSite(ctx, req.(*ChangeSiteRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _ClusterService_RetireBroker_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(RetireBrokerRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -378,6 +420,10 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Demote",
 			Handler:    _ClusterService_Demote_Handler,
+		},
+		{
+			MethodName: "ChangeSite",
+			Handler:    _ClusterService_ChangeSite_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -347,7 +347,9 @@ type BrokerGroupStatus struct {
 	// Its storages, sorted by address.
 	Storages []*StorageStatus `protobuf:"bytes,8,rep,name=storages,proto3" json:"storages,omitempty"`
 	// Its config sync nodes, sorted by address.
-	ConfigSyncs   []*ConfigSyncStatus `protobuf:"bytes,9,rep,name=config_syncs,json=configSyncs,proto3" json:"config_syncs,omitempty"`
+	ConfigSyncs []*ConfigSyncStatus `protobuf:"bytes,9,rep,name=config_syncs,json=configSyncs,proto3" json:"config_syncs,omitempty"`
+	// The standby as the master sees it, or the group's nodes while the standby is the master.
+	OtherSite     []*v1.RemoteNode `protobuf:"bytes,10,rep,name=other_site,json=otherSite,proto3" json:"other_site,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -441,6 +443,13 @@ func (x *BrokerGroupStatus) GetStorages() []*StorageStatus {
 func (x *BrokerGroupStatus) GetConfigSyncs() []*ConfigSyncStatus {
 	if x != nil {
 		return x.ConfigSyncs
+	}
+	return nil
+}
+
+func (x *BrokerGroupStatus) GetOtherSite() []*v1.RemoteNode {
+	if x != nil {
+		return x.OtherSite
 	}
 	return nil
 }
@@ -786,7 +795,7 @@ var File_tandem_admin_v1_cluster_status_proto protoreflect.FileDescriptor
 
 const file_tandem_admin_v1_cluster_status_proto_rawDesc = "" +
 	"\n" +
-	"$tandem/admin/v1/cluster_status.proto\x12\x0ftandem.admin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dtandem/admin/v1/failure.proto\x1a)tandem/cluster/v1/discovery_service.proto\x1a/tandem/configsync/v1/config_admin_service.proto\x1a-tandem/storage/v1/storage_admin_service.proto\"\xd1\x02\n" +
+	"$tandem/admin/v1/cluster_status.proto\x12\x0ftandem.admin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dtandem/admin/v1/failure.proto\x1a)tandem/cluster/v1/discovery_service.proto\x1a/tandem/configsync/v1/config_admin_service.proto\x1a\x1ctandem/storage/v1/site.proto\x1a-tandem/storage/v1/storage_admin_service.proto\"\xd1\x02\n" +
 	"\rClusterStatus\x122\n" +
 	"\averdict\x18\x01 \x01(\x0e2\x18.tandem.admin.v1.VerdictR\averdict\x12;\n" +
 	"\bfindings\x18\x02 \x03(\v2\x1f.tandem.admin.v1.ClusterFindingR\bfindings\x12)\n" +
@@ -805,7 +814,7 @@ const file_tandem_admin_v1_cluster_status_proto_rawDesc = "" +
 	"\aSubject\x12\x16\n" +
 	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12%\n" +
-	"\x0econsumer_group\x18\x03 \x01(\tR\rconsumerGroup\"\x84\x03\n" +
+	"\x0econsumer_group\x18\x03 \x01(\tR\rconsumerGroup\"\xc2\x03\n" +
 	"\x11BrokerGroupStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06master\x18\x02 \x01(\tR\x06master\x12,\n" +
@@ -815,7 +824,10 @@ const file_tandem_admin_v1_cluster_status_proto_rawDesc = "" +
 	"\bfailover\x18\x06 \x01(\tR\bfailover\x12:\n" +
 	"\awitness\x18\a \x01(\v2 .tandem.storage.v1.WitnessStatusR\awitness\x12:\n" +
 	"\bstorages\x18\b \x03(\v2\x1e.tandem.admin.v1.StorageStatusR\bstorages\x12D\n" +
-	"\fconfig_syncs\x18\t \x03(\v2!.tandem.admin.v1.ConfigSyncStatusR\vconfigSyncs\"\xba\x03\n" +
+	"\fconfig_syncs\x18\t \x03(\v2!.tandem.admin.v1.ConfigSyncStatusR\vconfigSyncs\x12<\n" +
+	"\n" +
+	"other_site\x18\n" +
+	" \x03(\v2\x1d.tandem.storage.v1.RemoteNodeR\totherSite\"\xba\x03\n" +
 	"\rStorageStatus\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x122\n" +
 	"\afailure\x18\x02 \x01(\v2\x18.tandem.admin.v1.FailureR\afailure\x12\x1c\n" +
@@ -878,14 +890,15 @@ var file_tandem_admin_v1_cluster_status_proto_goTypes = []any{
 	(*ClusterFinding_Subject)(nil), // 8: tandem.admin.v1.ClusterFinding.Subject
 	(*timestamppb.Timestamp)(nil),  // 9: google.protobuf.Timestamp
 	(*v1.WitnessStatus)(nil),       // 10: tandem.storage.v1.WitnessStatus
-	(*Failure)(nil),                // 11: tandem.admin.v1.Failure
-	(v1.Role)(0),                   // 12: tandem.storage.v1.Role
-	(v1.LinkState)(0),              // 13: tandem.storage.v1.LinkState
-	(*durationpb.Duration)(nil),    // 14: google.protobuf.Duration
-	(*v1.StatusResponse)(nil),      // 15: tandem.storage.v1.StatusResponse
-	(v11.SyncState)(0),             // 16: tandem.configsync.v1.SyncState
-	(*v11.StatusResponse)(nil),     // 17: tandem.configsync.v1.StatusResponse
-	(*v12.Proxy)(nil),              // 18: tandem.cluster.v1.Proxy
+	(*v1.RemoteNode)(nil),          // 11: tandem.storage.v1.RemoteNode
+	(*Failure)(nil),                // 12: tandem.admin.v1.Failure
+	(v1.Role)(0),                   // 13: tandem.storage.v1.Role
+	(v1.LinkState)(0),              // 14: tandem.storage.v1.LinkState
+	(*durationpb.Duration)(nil),    // 15: google.protobuf.Duration
+	(*v1.StatusResponse)(nil),      // 16: tandem.storage.v1.StatusResponse
+	(v11.SyncState)(0),             // 17: tandem.configsync.v1.SyncState
+	(*v11.StatusResponse)(nil),     // 18: tandem.configsync.v1.StatusResponse
+	(*v12.Proxy)(nil),              // 19: tandem.cluster.v1.Proxy
 }
 var file_tandem_admin_v1_cluster_status_proto_depIdxs = []int32{
 	1,  // 0: tandem.admin.v1.ClusterStatus.verdict:type_name -> tandem.admin.v1.Verdict
@@ -898,20 +911,21 @@ var file_tandem_admin_v1_cluster_status_proto_depIdxs = []int32{
 	10, // 7: tandem.admin.v1.BrokerGroupStatus.witness:type_name -> tandem.storage.v1.WitnessStatus
 	5,  // 8: tandem.admin.v1.BrokerGroupStatus.storages:type_name -> tandem.admin.v1.StorageStatus
 	6,  // 9: tandem.admin.v1.BrokerGroupStatus.config_syncs:type_name -> tandem.admin.v1.ConfigSyncStatus
-	11, // 10: tandem.admin.v1.StorageStatus.failure:type_name -> tandem.admin.v1.Failure
-	12, // 11: tandem.admin.v1.StorageStatus.role:type_name -> tandem.storage.v1.Role
-	13, // 12: tandem.admin.v1.StorageStatus.replication:type_name -> tandem.storage.v1.LinkState
-	14, // 13: tandem.admin.v1.StorageStatus.lag:type_name -> google.protobuf.Duration
-	15, // 14: tandem.admin.v1.StorageStatus.report:type_name -> tandem.storage.v1.StatusResponse
-	11, // 15: tandem.admin.v1.ConfigSyncStatus.failure:type_name -> tandem.admin.v1.Failure
-	16, // 16: tandem.admin.v1.ConfigSyncStatus.state:type_name -> tandem.configsync.v1.SyncState
-	17, // 17: tandem.admin.v1.ConfigSyncStatus.report:type_name -> tandem.configsync.v1.StatusResponse
-	18, // 18: tandem.admin.v1.ProxyStatus.report:type_name -> tandem.cluster.v1.Proxy
-	19, // [19:19] is the sub-list for method output_type
-	19, // [19:19] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	11, // 10: tandem.admin.v1.BrokerGroupStatus.other_site:type_name -> tandem.storage.v1.RemoteNode
+	12, // 11: tandem.admin.v1.StorageStatus.failure:type_name -> tandem.admin.v1.Failure
+	13, // 12: tandem.admin.v1.StorageStatus.role:type_name -> tandem.storage.v1.Role
+	14, // 13: tandem.admin.v1.StorageStatus.replication:type_name -> tandem.storage.v1.LinkState
+	15, // 14: tandem.admin.v1.StorageStatus.lag:type_name -> google.protobuf.Duration
+	16, // 15: tandem.admin.v1.StorageStatus.report:type_name -> tandem.storage.v1.StatusResponse
+	12, // 16: tandem.admin.v1.ConfigSyncStatus.failure:type_name -> tandem.admin.v1.Failure
+	17, // 17: tandem.admin.v1.ConfigSyncStatus.state:type_name -> tandem.configsync.v1.SyncState
+	18, // 18: tandem.admin.v1.ConfigSyncStatus.report:type_name -> tandem.configsync.v1.StatusResponse
+	19, // 19: tandem.admin.v1.ProxyStatus.report:type_name -> tandem.cluster.v1.Proxy
+	20, // [20:20] is the sub-list for method output_type
+	20, // [20:20] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_tandem_admin_v1_cluster_status_proto_init() }

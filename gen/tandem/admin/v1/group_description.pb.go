@@ -176,9 +176,11 @@ type GroupSummary struct {
 	// The dead letters that have been resent.
 	Resent int64 `protobuf:"varint,10,opt,name=resent,proto3" json:"resent,omitempty"`
 	// The lite topics of a lite group. Their lag is a part of `lag`.
-	Lite          *LiteLag `protobuf:"bytes,11,opt,name=lite,proto3" json:"lite,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Lite *LiteLag `protobuf:"bytes,11,opt,name=lite,proto3" json:"lite,omitempty"`
+	// The older dead letters that only the archive has.
+	ArchivedDeadLetters int64 `protobuf:"varint,12,opt,name=archived_dead_letters,json=archivedDeadLetters,proto3" json:"archived_dead_letters,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *GroupSummary) Reset() {
@@ -286,6 +288,13 @@ func (x *GroupSummary) GetLite() *LiteLag {
 		return x.Lite
 	}
 	return nil
+}
+
+func (x *GroupSummary) GetArchivedDeadLetters() int64 {
+	if x != nil {
+		return x.ArchivedDeadLetters
+	}
+	return 0
 }
 
 // GroupFinding is one result of the diagnosis of a consumer group. At most three findings have the same code.
@@ -955,7 +964,7 @@ var File_tandem_admin_v1_group_description_proto protoreflect.FileDescriptor
 
 const file_tandem_admin_v1_group_description_proto_rawDesc = "" +
 	"\n" +
-	"'tandem/admin/v1/group_description.proto\x12\x0ftandem.admin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a.tandem/configsync/v1/coordinator_service.proto\x1a#tandem/configsync/v1/progress.proto\"\xa2\x03\n" +
+	"'tandem/admin/v1/group_description.proto\x12\x0ftandem.admin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a.tandem/configsync/v1/coordinator_service.proto\x1a#tandem/configsync/v1/progress.proto\"\xd6\x03\n" +
 	"\fGroupSummary\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x127\n" +
 	"\tread_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\breadTime\x12!\n" +
@@ -968,7 +977,8 @@ const file_tandem_admin_v1_group_description_proto_rawDesc = "" +
 	"\fdead_letters\x18\t \x01(\x03R\vdeadLetters\x12\x16\n" +
 	"\x06resent\x18\n" +
 	" \x01(\x03R\x06resent\x12,\n" +
-	"\x04lite\x18\v \x01(\v2\x18.tandem.admin.v1.LiteLagR\x04lite\"\x81\a\n" +
+	"\x04lite\x18\v \x01(\v2\x18.tandem.admin.v1.LiteLagR\x04lite\x122\n" +
+	"\x15archived_dead_letters\x18\f \x01(\x03R\x13archivedDeadLetters\"\x81\a\n" +
 	"\fGroupFinding\x126\n" +
 	"\x04code\x18\x01 \x01(\x0e2\".tandem.admin.v1.GroupFinding.CodeR\x04code\x12\x16\n" +
 	"\x06notice\x18\x02 \x01(\bR\x06notice\x12\x12\n" +

@@ -852,7 +852,10 @@ type CountDeadLettersResponse_Count struct {
 	// How many dead letters were not resent.
 	Waiting int64 `protobuf:"varint,3,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	// How many dead letters were resent.
-	Resent        int64 `protobuf:"varint,4,opt,name=resent,proto3" json:"resent,omitempty"`
+	Resent int64 `protobuf:"varint,4,opt,name=resent,proto3" json:"resent,omitempty"`
+	// How many older dead letters only the archive has. They are read as messages of the topic `%DLQ%GROUP`, and the
+	// other calls for dead letters leave them out.
+	Archived      int64 `protobuf:"varint,5,opt,name=archived,proto3" json:"archived,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -911,6 +914,13 @@ func (x *CountDeadLettersResponse_Count) GetWaiting() int64 {
 func (x *CountDeadLettersResponse_Count) GetResent() int64 {
 	if x != nil {
 		return x.Resent
+	}
+	return 0
+}
+
+func (x *CountDeadLettersResponse_Count) GetArchived() int64 {
+	if x != nil {
+		return x.Archived
 	}
 	return 0
 }
@@ -1098,16 +1108,17 @@ const file_tandem_admin_v1_message_service_proto_rawDesc = "" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1b\n" +
 	"\tpage_size\x18\x03 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x04 \x01(\tR\tpageToken\"\xa8\x02\n" +
+	"page_token\x18\x04 \x01(\tR\tpageToken\"\xc5\x02\n" +
 	"\x18CountDeadLettersResponse\x12G\n" +
 	"\x06counts\x18\x01 \x03(\v2/.tandem.admin.v1.CountDeadLettersResponse.CountR\x06counts\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x122\n" +
-	"\amissing\x18\x03 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\x1ag\n" +
+	"\amissing\x18\x03 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\x1a\x83\x01\n" +
 	"\x05Count\x12\x16\n" +
 	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x18\n" +
 	"\awaiting\x18\x03 \x01(\x03R\awaiting\x12\x16\n" +
-	"\x06resent\x18\x04 \x01(\x03R\x06resent\"\xbd\x01\n" +
+	"\x06resent\x18\x04 \x01(\x03R\x06resent\x12\x1a\n" +
+	"\barchived\x18\x05 \x01(\x03R\barchived\"\xbd\x01\n" +
 	"\x16ListDeadLettersRequest\x12\x16\n" +
 	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x129\n" +

@@ -142,7 +142,9 @@ func (ImportMode) EnumDescriptor() ([]byte, []int) {
 }
 
 type StatusRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Also report starts_sum and progress_version, for which the node reads all offsets.
+	WithProgress  bool `protobuf:"varint,1,opt,name=with_progress,json=withProgress,proto3" json:"with_progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -175,6 +177,13 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
 	return file_tandem_configsync_v1_config_admin_service_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *StatusRequest) GetWithProgress() bool {
+	if x != nil {
+		return x.WithProgress
+	}
+	return false
 }
 
 type KindStatus struct {
@@ -339,6 +348,10 @@ type StatusResponse struct {
 	KeepsAccounts bool `protobuf:"varint,26,opt,name=keeps_accounts,json=keepsAccounts,proto3" json:"keeps_accounts,omitempty"`
 	// The node leads, but its coordinator has not started, or no peer has copied a snapshot of this coordinator yet.
 	CoordinatorStarting bool `protobuf:"varint,27,opt,name=coordinator_starting,json=coordinatorStarting,proto3" json:"coordinator_starting,omitempty"`
+	// Changes when a consumer group gets its first offset in a topic, or is reset there. Lite topics do not count.
+	StartsSum uint64 `protobuf:"fixed64,80,opt,name=starts_sum,json=startsSum,proto3" json:"starts_sum,omitempty"`
+	// Changes with the file "progress" of an export.
+	ProgressVersion int64 `protobuf:"varint,81,opt,name=progress_version,json=progressVersion,proto3" json:"progress_version,omitempty"`
 	// How this process checks its callers.
 	Rights *v1.GuardStatus `protobuf:"bytes,50,opt,name=rights,proto3" json:"rights,omitempty"`
 	// The certificates of this process that expire within 30 days.
@@ -545,6 +558,20 @@ func (x *StatusResponse) GetCoordinatorStarting() bool {
 	return false
 }
 
+func (x *StatusResponse) GetStartsSum() uint64 {
+	if x != nil {
+		return x.StartsSum
+	}
+	return 0
+}
+
+func (x *StatusResponse) GetProgressVersion() int64 {
+	if x != nil {
+		return x.ProgressVersion
+	}
+	return 0
+}
+
 func (x *StatusResponse) GetRights() *v1.GuardStatus {
 	if x != nil {
 		return x.Rights
@@ -642,7 +669,10 @@ func (x *SyncResponse) GetKinds() []*KindStatus {
 type ExportRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty: all.
-	Kinds         []Kind `protobuf:"varint,1,rep,packed,name=kinds,proto3,enum=tandem.configsync.v1.Kind" json:"kinds,omitempty"`
+	Kinds []Kind `protobuf:"varint,1,rep,packed,name=kinds,proto3,enum=tandem.configsync.v1.Kind" json:"kinds,omitempty"`
+	// A master adds the file "progress", which has no kind. It tells a restore which messages the consumer groups have
+	// finished beyond their offsets. It is left out if no message is in flight.
+	WithProgress  bool `protobuf:"varint,2,opt,name=with_progress,json=withProgress,proto3" json:"with_progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -682,6 +712,13 @@ func (x *ExportRequest) GetKinds() []Kind {
 		return x.Kinds
 	}
 	return nil
+}
+
+func (x *ExportRequest) GetWithProgress() bool {
+	if x != nil {
+		return x.WithProgress
+	}
+	return false
 }
 
 type ExportResponse struct {
@@ -1248,8 +1285,9 @@ var File_tandem_configsync_v1_config_admin_service_proto protoreflect.FileDescri
 
 const file_tandem_configsync_v1_config_admin_service_proto_rawDesc = "" +
 	"\n" +
-	"/tandem/configsync/v1/config_admin_service.proto\x12\x14tandem.configsync.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a#tandem/authz/v1/guard_service.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/cluster/v1/certificate.proto\x1a#tandem/configsync/v1/stand_in.proto\x1a tandem/configsync/v1/table.proto\"\x0f\n" +
-	"\rStatusRequest\"\xa3\x05\n" +
+	"/tandem/configsync/v1/config_admin_service.proto\x12\x14tandem.configsync.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a#tandem/authz/v1/guard_service.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/cluster/v1/certificate.proto\x1a#tandem/configsync/v1/stand_in.proto\x1a tandem/configsync/v1/table.proto\"4\n" +
+	"\rStatusRequest\x12#\n" +
+	"\rwith_progress\x18\x01 \x01(\bR\fwithProgress\"\xa3\x05\n" +
 	"\n" +
 	"KindStatus\x12.\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1a.tandem.configsync.v1.KindR\x04kind\x125\n" +
@@ -1269,7 +1307,7 @@ const file_tandem_configsync_v1_config_admin_service_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a9\n" +
 	"\vRoundsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xdd\a\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xa7\b\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -1299,14 +1337,18 @@ const file_tandem_configsync_v1_config_admin_service_proto_rawDesc = "" +
 	"unfollowed\x18\x19 \x01(\bR\n" +
 	"unfollowed\x12%\n" +
 	"\x0ekeeps_accounts\x18\x1a \x01(\bR\rkeepsAccounts\x121\n" +
-	"\x14coordinator_starting\x18\x1b \x01(\bR\x13coordinatorStarting\x124\n" +
+	"\x14coordinator_starting\x18\x1b \x01(\bR\x13coordinatorStarting\x12\x1d\n" +
+	"\n" +
+	"starts_sum\x18P \x01(\x06R\tstartsSum\x12)\n" +
+	"\x10progress_version\x18Q \x01(\x03R\x0fprogressVersion\x124\n" +
 	"\x06rights\x182 \x01(\v2\x1c.tandem.authz.v1.GuardStatusR\x06rights\x12[\n" +
 	"\x15expiring_certificates\x187 \x03(\v2&.tandem.cluster.v1.ExpiringCertificateR\x14expiringCertificates\"\r\n" +
 	"\vSyncRequest\"F\n" +
 	"\fSyncResponse\x126\n" +
-	"\x05kinds\x18\x01 \x03(\v2 .tandem.configsync.v1.KindStatusR\x05kinds\"A\n" +
+	"\x05kinds\x18\x01 \x03(\v2 .tandem.configsync.v1.KindStatusR\x05kinds\"f\n" +
 	"\rExportRequest\x120\n" +
-	"\x05kinds\x18\x01 \x03(\x0e2\x1a.tandem.configsync.v1.KindR\x05kinds\"q\n" +
+	"\x05kinds\x18\x01 \x03(\x0e2\x1a.tandem.configsync.v1.KindR\x05kinds\x12#\n" +
+	"\rwith_progress\x18\x02 \x01(\bR\fwithProgress\"q\n" +
 	"\x0eExportResponse\x12.\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1a.tandem.configsync.v1.KindR\x04kind\x12\x1b\n" +
 	"\tfile_name\x18\x02 \x01(\tR\bfileName\x12\x12\n" +

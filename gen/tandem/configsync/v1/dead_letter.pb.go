@@ -184,7 +184,9 @@ type DeadLetterQueue struct {
 	// Dead letters that were not resent.
 	Waiting int64 `protobuf:"varint,5,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	// Ascending.
-	Resent        []*OffsetRange `protobuf:"bytes,6,rep,name=resent,proto3" json:"resent,omitempty"`
+	Resent []*OffsetRange `protobuf:"bytes,6,rep,name=resent,proto3" json:"resent,omitempty"`
+	// The dead letters before `begin` that only the archive has. It may be too high while the archive does not answer.
+	Archived      int64 `protobuf:"varint,7,opt,name=archived,proto3" json:"archived,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -259,6 +261,13 @@ func (x *DeadLetterQueue) GetResent() []*OffsetRange {
 		return x.Resent
 	}
 	return nil
+}
+
+func (x *DeadLetterQueue) GetArchived() int64 {
+	if x != nil {
+		return x.Archived
+	}
+	return 0
 }
 
 type ListDeadLetterQueuesResponse struct {
@@ -509,14 +518,15 @@ const file_tandem_configsync_v1_dead_letter_proto_rawDesc = "" +
 	"\x05group\x18\x01 \x01(\tR\x05group\"5\n" +
 	"\vOffsetRange\x12\x14\n" +
 	"\x05begin\x18\x01 \x01(\x03R\x05begin\x12\x10\n" +
-	"\x03end\x18\x02 \x01(\x03R\x03end\"\xbf\x01\n" +
+	"\x03end\x18\x02 \x01(\x03R\x03end\"\xdb\x01\n" +
 	"\x0fDeadLetterQueue\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x19\n" +
 	"\bqueue_id\x18\x02 \x01(\x05R\aqueueId\x12\x14\n" +
 	"\x05begin\x18\x03 \x01(\x03R\x05begin\x12\x10\n" +
 	"\x03end\x18\x04 \x01(\x03R\x03end\x12\x18\n" +
 	"\awaiting\x18\x05 \x01(\x03R\awaiting\x129\n" +
-	"\x06resent\x18\x06 \x03(\v2!.tandem.configsync.v1.OffsetRangeR\x06resent\"s\n" +
+	"\x06resent\x18\x06 \x03(\v2!.tandem.configsync.v1.OffsetRangeR\x06resent\x12\x1a\n" +
+	"\barchived\x18\a \x01(\x03R\barchived\"s\n" +
 	"\x1cListDeadLetterQueuesResponse\x12=\n" +
 	"\x06queues\x18\x01 \x03(\v2%.tandem.configsync.v1.DeadLetterQueueR\x06queues\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x03R\x05epoch\"\x9f\x01\n" +

@@ -1065,6 +1065,7 @@ type RelayPullersRequest struct {
 	//	*RelayPullersRequest_Note
 	//	*RelayPullersRequest_Proxy
 	//	*RelayPullersRequest_Roster
+	//	*RelayPullersRequest_Progress
 	News          isRelayPullersRequest_News `protobuf_oneof:"news"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1143,6 +1144,15 @@ func (x *RelayPullersRequest) GetRoster() *PullerRoster {
 	return nil
 }
 
+func (x *RelayPullersRequest) GetProgress() *PullerProgress {
+	if x != nil {
+		if x, ok := x.News.(*RelayPullersRequest_Progress); ok {
+			return x.Progress
+		}
+	}
+	return nil
+}
+
 type isRelayPullersRequest_News interface {
 	isRelayPullersRequest_News()
 }
@@ -1165,6 +1175,11 @@ type RelayPullersRequest_Roster struct {
 	Roster *PullerRoster `protobuf:"bytes,4,opt,name=roster,proto3,oneof"`
 }
 
+type RelayPullersRequest_Progress struct {
+	// How far the proxy's connections have read since its last such message.
+	Progress *PullerProgress `protobuf:"bytes,5,opt,name=progress,proto3,oneof"`
+}
+
 func (*RelayPullersRequest_Report) isRelayPullersRequest_News() {}
 
 func (*RelayPullersRequest_Note) isRelayPullersRequest_News() {}
@@ -1172,6 +1187,213 @@ func (*RelayPullersRequest_Note) isRelayPullersRequest_News() {}
 func (*RelayPullersRequest_Proxy) isRelayPullersRequest_News() {}
 
 func (*RelayPullersRequest_Roster) isRelayPullersRequest_News() {}
+
+func (*RelayPullersRequest_Progress) isRelayPullersRequest_News() {}
+
+// PullerProgress lets a coordinator recognise an offset that a puller cannot have got from this log.
+type PullerProgress struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Queues        []*QueueProgress       `protobuf:"bytes,1,rep,name=queues,proto3" json:"queues,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PullerProgress) Reset() {
+	*x = PullerProgress{}
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PullerProgress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PullerProgress) ProtoMessage() {}
+
+func (x *PullerProgress) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PullerProgress.ProtoReflect.Descriptor instead.
+func (*PullerProgress) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *PullerProgress) GetQueues() []*QueueProgress {
+	if x != nil {
+		return x.Queues
+	}
+	return nil
+}
+
+// QueueProgress is how far one connection has read in a queue.
+type QueueProgress struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Queue *TopicQueue            `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	// The client id of a puller that broadcasts.
+	Broadcaster string       `protobuf:"bytes,3,opt,name=broadcaster,proto3" json:"broadcaster,omitempty"`
+	Visit       *PullerVisit `protobuf:"bytes,4,opt,name=visit,proto3" json:"visit,omitempty"`
+	// The offset after the messages that the puller has been given.
+	Next int64 `protobuf:"varint,5,opt,name=next,proto3" json:"next,omitempty"`
+	// See PositionBasis.
+	History       uint64 `protobuf:"fixed64,6,opt,name=history,proto3" json:"history,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueProgress) Reset() {
+	*x = QueueProgress{}
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueProgress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueProgress) ProtoMessage() {}
+
+func (x *QueueProgress) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueProgress.ProtoReflect.Descriptor instead.
+func (*QueueProgress) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *QueueProgress) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *QueueProgress) GetQueue() *TopicQueue {
+	if x != nil {
+		return x.Queue
+	}
+	return nil
+}
+
+func (x *QueueProgress) GetBroadcaster() string {
+	if x != nil {
+		return x.Broadcaster
+	}
+	return ""
+}
+
+func (x *QueueProgress) GetVisit() *PullerVisit {
+	if x != nil {
+		return x.Visit
+	}
+	return nil
+}
+
+func (x *QueueProgress) GetNext() int64 {
+	if x != nil {
+		return x.Next
+	}
+	return 0
+}
+
+func (x *QueueProgress) GetHistory() uint64 {
+	if x != nil {
+		return x.History
+	}
+	return 0
+}
+
+// PullerVisit describes the connection on which a puller uses a queue.
+type PullerVisit struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The proxy's number, as in RelayPullersRequest, and the number of the connection there.
+	Proxy      uint64 `protobuf:"fixed64,1,opt,name=proxy,proto3" json:"proxy,omitempty"`
+	Connection uint64 `protobuf:"varint,2,opt,name=connection,proto3" json:"connection,omitempty"`
+	// The connection is open, and the puller has lately pulled on it.
+	Reading bool `protobuf:"varint,3,opt,name=reading,proto3" json:"reading,omitempty"`
+	// The last offset at which the puller has shown up without having been led there by this connection's messages.
+	ArrivedAt     int64 `protobuf:"varint,4,opt,name=arrived_at,json=arrivedAt,proto3" json:"arrived_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PullerVisit) Reset() {
+	*x = PullerVisit{}
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PullerVisit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PullerVisit) ProtoMessage() {}
+
+func (x *PullerVisit) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PullerVisit.ProtoReflect.Descriptor instead.
+func (*PullerVisit) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *PullerVisit) GetProxy() uint64 {
+	if x != nil {
+		return x.Proxy
+	}
+	return 0
+}
+
+func (x *PullerVisit) GetConnection() uint64 {
+	if x != nil {
+		return x.Connection
+	}
+	return 0
+}
+
+func (x *PullerVisit) GetReading() bool {
+	if x != nil {
+		return x.Reading
+	}
+	return false
+}
+
+func (x *PullerVisit) GetArrivedAt() int64 {
+	if x != nil {
+		return x.ArrivedAt
+	}
+	return 0
+}
 
 type RelayPullersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1190,7 +1412,7 @@ type RelayPullersResponse struct {
 
 func (x *RelayPullersResponse) Reset() {
 	*x = RelayPullersResponse{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[12]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1202,7 +1424,7 @@ func (x *RelayPullersResponse) String() string {
 func (*RelayPullersResponse) ProtoMessage() {}
 
 func (x *RelayPullersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[12]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1215,7 +1437,7 @@ func (x *RelayPullersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayPullersResponse.ProtoReflect.Descriptor instead.
 func (*RelayPullersResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{12}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RelayPullersResponse) GetNews() isRelayPullersResponse_News {
@@ -1312,7 +1534,7 @@ type Serving struct {
 
 func (x *Serving) Reset() {
 	*x = Serving{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[13]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1324,7 +1546,7 @@ func (x *Serving) String() string {
 func (*Serving) ProtoMessage() {}
 
 func (x *Serving) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[13]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1337,7 +1559,7 @@ func (x *Serving) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Serving.ProtoReflect.Descriptor instead.
 func (*Serving) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{13}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Serving) GetSession() uint64 {
@@ -1389,7 +1611,7 @@ type LockQueuesRequest struct {
 
 func (x *LockQueuesRequest) Reset() {
 	*x = LockQueuesRequest{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[14]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1401,7 +1623,7 @@ func (x *LockQueuesRequest) String() string {
 func (*LockQueuesRequest) ProtoMessage() {}
 
 func (x *LockQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[14]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1414,7 +1636,7 @@ func (x *LockQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockQueuesRequest.ProtoReflect.Descriptor instead.
 func (*LockQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{14}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *LockQueuesRequest) GetGroup() string {
@@ -1483,7 +1705,7 @@ type LockQueuesResponse struct {
 
 func (x *LockQueuesResponse) Reset() {
 	*x = LockQueuesResponse{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[15]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1495,7 +1717,7 @@ func (x *LockQueuesResponse) String() string {
 func (*LockQueuesResponse) ProtoMessage() {}
 
 func (x *LockQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[15]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1508,7 +1730,7 @@ func (x *LockQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockQueuesResponse.ProtoReflect.Descriptor instead.
 func (*LockQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{15}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *LockQueuesResponse) GetHeld() []*TopicQueue {
@@ -1532,7 +1754,7 @@ type QueryPositionRequest struct {
 
 func (x *QueryPositionRequest) Reset() {
 	*x = QueryPositionRequest{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[16]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1544,7 +1766,7 @@ func (x *QueryPositionRequest) String() string {
 func (*QueryPositionRequest) ProtoMessage() {}
 
 func (x *QueryPositionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[16]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1557,7 +1779,7 @@ func (x *QueryPositionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryPositionRequest.ProtoReflect.Descriptor instead.
 func (*QueryPositionRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{16}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *QueryPositionRequest) GetGroup() string {
@@ -1601,7 +1823,7 @@ type PassedGap struct {
 
 func (x *PassedGap) Reset() {
 	*x = PassedGap{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[17]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1613,7 +1835,7 @@ func (x *PassedGap) String() string {
 func (*PassedGap) ProtoMessage() {}
 
 func (x *PassedGap) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[17]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1626,7 +1848,7 @@ func (x *PassedGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PassedGap.ProtoReflect.Descriptor instead.
 func (*PassedGap) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{17}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PassedGap) GetBegin() int64 {
@@ -1672,14 +1894,16 @@ type PositionClaim struct {
 	// Whether the puller has read on another connection since this one last served it.
 	Absence PullerAbsence `protobuf:"varint,10,opt,name=absence,proto3,enum=tandem.configsync.v1.PullerAbsence" json:"absence,omitempty"`
 	// With an absence: the offset from which the puller may lack the messages of the present log.
-	LeftAt        int64 `protobuf:"varint,11,opt,name=left_at,json=leftAt,proto3" json:"left_at,omitempty"`
+	LeftAt int64 `protobuf:"varint,11,opt,name=left_at,json=leftAt,proto3" json:"left_at,omitempty"`
+	// It is unset if the proxy sends no PullerProgress.
+	Visit         *PullerVisit `protobuf:"bytes,12,opt,name=visit,proto3" json:"visit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PositionClaim) Reset() {
 	*x = PositionClaim{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[18]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1691,7 +1915,7 @@ func (x *PositionClaim) String() string {
 func (*PositionClaim) ProtoMessage() {}
 
 func (x *PositionClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[18]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1704,7 +1928,7 @@ func (x *PositionClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PositionClaim.ProtoReflect.Descriptor instead.
 func (*PositionClaim) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{18}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PositionClaim) GetCommitted() int64 {
@@ -1784,6 +2008,13 @@ func (x *PositionClaim) GetLeftAt() int64 {
 	return 0
 }
 
+func (x *PositionClaim) GetVisit() *PullerVisit {
+	if x != nil {
+		return x.Visit
+	}
+	return nil
+}
+
 // PositionBasis is the state in which a position was right.
 type PositionBasis struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1796,7 +2027,7 @@ type PositionBasis struct {
 
 func (x *PositionBasis) Reset() {
 	*x = PositionBasis{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[19]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1808,7 +2039,7 @@ func (x *PositionBasis) String() string {
 func (*PositionBasis) ProtoMessage() {}
 
 func (x *PositionBasis) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[19]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1821,7 +2052,7 @@ func (x *PositionBasis) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PositionBasis.ProtoReflect.Descriptor instead.
 func (*PositionBasis) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{19}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PositionBasis) GetHistory() uint64 {
@@ -1849,7 +2080,7 @@ type GroupStart struct {
 
 func (x *GroupStart) Reset() {
 	*x = GroupStart{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[20]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1861,7 +2092,7 @@ func (x *GroupStart) String() string {
 func (*GroupStart) ProtoMessage() {}
 
 func (x *GroupStart) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[20]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1874,7 +2105,7 @@ func (x *GroupStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupStart.ProtoReflect.Descriptor instead.
 func (*GroupStart) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{20}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GroupStart) GetTimestamp() int64 {
@@ -1917,7 +2148,7 @@ type QueryPositionResponse struct {
 
 func (x *QueryPositionResponse) Reset() {
 	*x = QueryPositionResponse{}
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[21]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1929,7 +2160,7 @@ func (x *QueryPositionResponse) String() string {
 func (*QueryPositionResponse) ProtoMessage() {}
 
 func (x *QueryPositionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[21]
+	mi := &file_tandem_configsync_v1_puller_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1942,7 +2173,7 @@ func (x *QueryPositionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryPositionResponse.ProtoReflect.Descriptor instead.
 func (*QueryPositionResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{21}
+	return file_tandem_configsync_v1_puller_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *QueryPositionResponse) GetOffset() int64 {
@@ -2114,13 +2345,31 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\acontent\x18\x02 \x01(\fR\acontent\x12\x1d\n" +
 	"\n" +
 	"left_group\x18\x03 \x01(\tR\tleftGroup\x12.\n" +
-	"\x13left_producer_group\x18\x04 \x01(\tR\x11leftProducerGroup\"\xe9\x01\n" +
+	"\x13left_producer_group\x18\x04 \x01(\tR\x11leftProducerGroup\"\xad\x02\n" +
 	"\x13RelayPullersRequest\x12<\n" +
 	"\x06report\x18\x01 \x01(\v2\".tandem.configsync.v1.PullerReportH\x00R\x06report\x126\n" +
 	"\x04note\x18\x02 \x01(\v2 .tandem.configsync.v1.ClientNoteH\x00R\x04note\x12\x16\n" +
 	"\x05proxy\x18\x03 \x01(\x06H\x00R\x05proxy\x12<\n" +
-	"\x06roster\x18\x04 \x01(\v2\".tandem.configsync.v1.PullerRosterH\x00R\x06rosterB\x06\n" +
-	"\x04news\"\x9d\x02\n" +
+	"\x06roster\x18\x04 \x01(\v2\".tandem.configsync.v1.PullerRosterH\x00R\x06roster\x12B\n" +
+	"\bprogress\x18\x05 \x01(\v2$.tandem.configsync.v1.PullerProgressH\x00R\bprogressB\x06\n" +
+	"\x04news\"M\n" +
+	"\x0ePullerProgress\x12;\n" +
+	"\x06queues\x18\x01 \x03(\v2#.tandem.configsync.v1.QueueProgressR\x06queues\"\xe6\x01\n" +
+	"\rQueueProgress\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x126\n" +
+	"\x05queue\x18\x02 \x01(\v2 .tandem.configsync.v1.TopicQueueR\x05queue\x12 \n" +
+	"\vbroadcaster\x18\x03 \x01(\tR\vbroadcaster\x127\n" +
+	"\x05visit\x18\x04 \x01(\v2!.tandem.configsync.v1.PullerVisitR\x05visit\x12\x12\n" +
+	"\x04next\x18\x05 \x01(\x03R\x04next\x12\x18\n" +
+	"\ahistory\x18\x06 \x01(\x06R\ahistory\"|\n" +
+	"\vPullerVisit\x12\x14\n" +
+	"\x05proxy\x18\x01 \x01(\x06R\x05proxy\x12\x1e\n" +
+	"\n" +
+	"connection\x18\x02 \x01(\x04R\n" +
+	"connection\x12\x18\n" +
+	"\areading\x18\x03 \x01(\bR\areading\x12\x1d\n" +
+	"\n" +
+	"arrived_at\x18\x04 \x01(\x03R\tarrivedAt\"\x9d\x02\n" +
 	"\x14RelayPullersResponse\x12\x16\n" +
 	"\x05epoch\x18\x01 \x01(\x03H\x00R\x05epoch\x126\n" +
 	"\x04view\x18\x02 \x01(\v2 .tandem.configsync.v1.PullerViewH\x00R\x04view\x126\n" +
@@ -2155,7 +2404,7 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\tPassedGap\x12\x14\n" +
 	"\x05begin\x18\x01 \x01(\x03R\x05begin\x12\x10\n" +
 	"\x03end\x18\x02 \x01(\x03R\x03end\x12(\n" +
-	"\x10min_queue_offset\x18\x03 \x01(\x03R\x0eminQueueOffset\"\xb1\x03\n" +
+	"\x10min_queue_offset\x18\x03 \x01(\x03R\x0eminQueueOffset\"\xea\x03\n" +
 	"\rPositionClaim\x12\x1c\n" +
 	"\tcommitted\x18\x01 \x01(\x03R\tcommitted\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\x03R\x04next\x129\n" +
@@ -2168,7 +2417,8 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\acommits\x18\t \x01(\bR\acommits\x12=\n" +
 	"\aabsence\x18\n" +
 	" \x01(\x0e2#.tandem.configsync.v1.PullerAbsenceR\aabsence\x12\x17\n" +
-	"\aleft_at\x18\v \x01(\x03R\x06leftAt\"J\n" +
+	"\aleft_at\x18\v \x01(\x03R\x06leftAt\x127\n" +
+	"\x05visit\x18\f \x01(\v2!.tandem.configsync.v1.PullerVisitR\x05visit\"J\n" +
 	"\rPositionBasis\x12\x18\n" +
 	"\ahistory\x18\x01 \x01(\x06R\ahistory\x12\x1f\n" +
 	"\vreset_epoch\x18\x02 \x01(\rR\n" +
@@ -2223,7 +2473,7 @@ func file_tandem_configsync_v1_puller_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_configsync_v1_puller_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_tandem_configsync_v1_puller_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_tandem_configsync_v1_puller_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_tandem_configsync_v1_puller_proto_goTypes = []any{
 	(PullerAbsence)(0),            // 0: tandem.configsync.v1.PullerAbsence
 	(PullerKind)(0),               // 1: tandem.configsync.v1.PullerKind
@@ -2240,17 +2490,20 @@ var file_tandem_configsync_v1_puller_proto_goTypes = []any{
 	(*PullerView)(nil),            // 12: tandem.configsync.v1.PullerView
 	(*ClientNote)(nil),            // 13: tandem.configsync.v1.ClientNote
 	(*RelayPullersRequest)(nil),   // 14: tandem.configsync.v1.RelayPullersRequest
-	(*RelayPullersResponse)(nil),  // 15: tandem.configsync.v1.RelayPullersResponse
-	(*Serving)(nil),               // 16: tandem.configsync.v1.Serving
-	(*LockQueuesRequest)(nil),     // 17: tandem.configsync.v1.LockQueuesRequest
-	(*LockQueuesResponse)(nil),    // 18: tandem.configsync.v1.LockQueuesResponse
-	(*QueryPositionRequest)(nil),  // 19: tandem.configsync.v1.QueryPositionRequest
-	(*PassedGap)(nil),             // 20: tandem.configsync.v1.PassedGap
-	(*PositionClaim)(nil),         // 21: tandem.configsync.v1.PositionClaim
-	(*PositionBasis)(nil),         // 22: tandem.configsync.v1.PositionBasis
-	(*GroupStart)(nil),            // 23: tandem.configsync.v1.GroupStart
-	(*QueryPositionResponse)(nil), // 24: tandem.configsync.v1.QueryPositionResponse
-	(*durationpb.Duration)(nil),   // 25: google.protobuf.Duration
+	(*PullerProgress)(nil),        // 15: tandem.configsync.v1.PullerProgress
+	(*QueueProgress)(nil),         // 16: tandem.configsync.v1.QueueProgress
+	(*PullerVisit)(nil),           // 17: tandem.configsync.v1.PullerVisit
+	(*RelayPullersResponse)(nil),  // 18: tandem.configsync.v1.RelayPullersResponse
+	(*Serving)(nil),               // 19: tandem.configsync.v1.Serving
+	(*LockQueuesRequest)(nil),     // 20: tandem.configsync.v1.LockQueuesRequest
+	(*LockQueuesResponse)(nil),    // 21: tandem.configsync.v1.LockQueuesResponse
+	(*QueryPositionRequest)(nil),  // 22: tandem.configsync.v1.QueryPositionRequest
+	(*PassedGap)(nil),             // 23: tandem.configsync.v1.PassedGap
+	(*PositionClaim)(nil),         // 24: tandem.configsync.v1.PositionClaim
+	(*PositionBasis)(nil),         // 25: tandem.configsync.v1.PositionBasis
+	(*GroupStart)(nil),            // 26: tandem.configsync.v1.GroupStart
+	(*QueryPositionResponse)(nil), // 27: tandem.configsync.v1.QueryPositionResponse
+	(*durationpb.Duration)(nil),   // 28: google.protobuf.Duration
 }
 var file_tandem_configsync_v1_puller_proto_depIdxs = []int32{
 	8,  // 0: tandem.configsync.v1.Puller.subscriptions:type_name -> tandem.configsync.v1.PullerSubscription
@@ -2259,36 +2512,41 @@ var file_tandem_configsync_v1_puller_proto_depIdxs = []int32{
 	5,  // 3: tandem.configsync.v1.PullerRoster.topics:type_name -> tandem.configsync.v1.PulledTopic
 	10, // 4: tandem.configsync.v1.PullerRoster.locks:type_name -> tandem.configsync.v1.QueueLock
 	3,  // 5: tandem.configsync.v1.RosterMember.puller:type_name -> tandem.configsync.v1.Puller
-	25, // 6: tandem.configsync.v1.RosterMember.absence:type_name -> google.protobuf.Duration
+	28, // 6: tandem.configsync.v1.RosterMember.absence:type_name -> google.protobuf.Duration
 	9,  // 7: tandem.configsync.v1.QueueLock.queue:type_name -> tandem.configsync.v1.TopicQueue
-	25, // 8: tandem.configsync.v1.QueueLock.age:type_name -> google.protobuf.Duration
+	28, // 8: tandem.configsync.v1.QueueLock.age:type_name -> google.protobuf.Duration
 	3,  // 9: tandem.configsync.v1.PullerReport.pullers:type_name -> tandem.configsync.v1.Puller
 	10, // 10: tandem.configsync.v1.PullerReport.locks:type_name -> tandem.configsync.v1.QueueLock
 	5,  // 11: tandem.configsync.v1.PullerReport.topics:type_name -> tandem.configsync.v1.PulledTopic
 	11, // 12: tandem.configsync.v1.RelayPullersRequest.report:type_name -> tandem.configsync.v1.PullerReport
 	13, // 13: tandem.configsync.v1.RelayPullersRequest.note:type_name -> tandem.configsync.v1.ClientNote
 	6,  // 14: tandem.configsync.v1.RelayPullersRequest.roster:type_name -> tandem.configsync.v1.PullerRoster
-	12, // 15: tandem.configsync.v1.RelayPullersResponse.view:type_name -> tandem.configsync.v1.PullerView
-	13, // 16: tandem.configsync.v1.RelayPullersResponse.note:type_name -> tandem.configsync.v1.ClientNote
-	6,  // 17: tandem.configsync.v1.RelayPullersResponse.roster:type_name -> tandem.configsync.v1.PullerRoster
-	16, // 18: tandem.configsync.v1.RelayPullersResponse.serving:type_name -> tandem.configsync.v1.Serving
-	9,  // 19: tandem.configsync.v1.LockQueuesRequest.queues:type_name -> tandem.configsync.v1.TopicQueue
-	4,  // 20: tandem.configsync.v1.LockQueuesRequest.heartbeats:type_name -> tandem.configsync.v1.PullerHeartbeats
-	9,  // 21: tandem.configsync.v1.LockQueuesResponse.held:type_name -> tandem.configsync.v1.TopicQueue
-	9,  // 22: tandem.configsync.v1.QueryPositionRequest.queue:type_name -> tandem.configsync.v1.TopicQueue
-	21, // 23: tandem.configsync.v1.QueryPositionRequest.claim:type_name -> tandem.configsync.v1.PositionClaim
-	20, // 24: tandem.configsync.v1.QueryPositionRequest.gap:type_name -> tandem.configsync.v1.PassedGap
-	22, // 25: tandem.configsync.v1.PositionClaim.basis:type_name -> tandem.configsync.v1.PositionBasis
-	1,  // 26: tandem.configsync.v1.PositionClaim.kind:type_name -> tandem.configsync.v1.PullerKind
-	23, // 27: tandem.configsync.v1.PositionClaim.start:type_name -> tandem.configsync.v1.GroupStart
-	0,  // 28: tandem.configsync.v1.PositionClaim.absence:type_name -> tandem.configsync.v1.PullerAbsence
-	16, // 29: tandem.configsync.v1.QueryPositionResponse.serving:type_name -> tandem.configsync.v1.Serving
-	2,  // 30: tandem.configsync.v1.QueryPositionResponse.verdict:type_name -> tandem.configsync.v1.Verdict
-	31, // [31:31] is the sub-list for method output_type
-	31, // [31:31] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	15, // 15: tandem.configsync.v1.RelayPullersRequest.progress:type_name -> tandem.configsync.v1.PullerProgress
+	16, // 16: tandem.configsync.v1.PullerProgress.queues:type_name -> tandem.configsync.v1.QueueProgress
+	9,  // 17: tandem.configsync.v1.QueueProgress.queue:type_name -> tandem.configsync.v1.TopicQueue
+	17, // 18: tandem.configsync.v1.QueueProgress.visit:type_name -> tandem.configsync.v1.PullerVisit
+	12, // 19: tandem.configsync.v1.RelayPullersResponse.view:type_name -> tandem.configsync.v1.PullerView
+	13, // 20: tandem.configsync.v1.RelayPullersResponse.note:type_name -> tandem.configsync.v1.ClientNote
+	6,  // 21: tandem.configsync.v1.RelayPullersResponse.roster:type_name -> tandem.configsync.v1.PullerRoster
+	19, // 22: tandem.configsync.v1.RelayPullersResponse.serving:type_name -> tandem.configsync.v1.Serving
+	9,  // 23: tandem.configsync.v1.LockQueuesRequest.queues:type_name -> tandem.configsync.v1.TopicQueue
+	4,  // 24: tandem.configsync.v1.LockQueuesRequest.heartbeats:type_name -> tandem.configsync.v1.PullerHeartbeats
+	9,  // 25: tandem.configsync.v1.LockQueuesResponse.held:type_name -> tandem.configsync.v1.TopicQueue
+	9,  // 26: tandem.configsync.v1.QueryPositionRequest.queue:type_name -> tandem.configsync.v1.TopicQueue
+	24, // 27: tandem.configsync.v1.QueryPositionRequest.claim:type_name -> tandem.configsync.v1.PositionClaim
+	23, // 28: tandem.configsync.v1.QueryPositionRequest.gap:type_name -> tandem.configsync.v1.PassedGap
+	25, // 29: tandem.configsync.v1.PositionClaim.basis:type_name -> tandem.configsync.v1.PositionBasis
+	1,  // 30: tandem.configsync.v1.PositionClaim.kind:type_name -> tandem.configsync.v1.PullerKind
+	26, // 31: tandem.configsync.v1.PositionClaim.start:type_name -> tandem.configsync.v1.GroupStart
+	0,  // 32: tandem.configsync.v1.PositionClaim.absence:type_name -> tandem.configsync.v1.PullerAbsence
+	17, // 33: tandem.configsync.v1.PositionClaim.visit:type_name -> tandem.configsync.v1.PullerVisit
+	19, // 34: tandem.configsync.v1.QueryPositionResponse.serving:type_name -> tandem.configsync.v1.Serving
+	2,  // 35: tandem.configsync.v1.QueryPositionResponse.verdict:type_name -> tandem.configsync.v1.Verdict
+	36, // [36:36] is the sub-list for method output_type
+	36, // [36:36] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_puller_proto_init() }
@@ -2301,23 +2559,24 @@ func file_tandem_configsync_v1_puller_proto_init() {
 		(*RelayPullersRequest_Note)(nil),
 		(*RelayPullersRequest_Proxy)(nil),
 		(*RelayPullersRequest_Roster)(nil),
+		(*RelayPullersRequest_Progress)(nil),
 	}
-	file_tandem_configsync_v1_puller_proto_msgTypes[12].OneofWrappers = []any{
+	file_tandem_configsync_v1_puller_proto_msgTypes[15].OneofWrappers = []any{
 		(*RelayPullersResponse_Epoch)(nil),
 		(*RelayPullersResponse_View)(nil),
 		(*RelayPullersResponse_Note)(nil),
 		(*RelayPullersResponse_Roster)(nil),
 	}
-	file_tandem_configsync_v1_puller_proto_msgTypes[13].OneofWrappers = []any{}
-	file_tandem_configsync_v1_puller_proto_msgTypes[20].OneofWrappers = []any{}
-	file_tandem_configsync_v1_puller_proto_msgTypes[21].OneofWrappers = []any{}
+	file_tandem_configsync_v1_puller_proto_msgTypes[16].OneofWrappers = []any{}
+	file_tandem_configsync_v1_puller_proto_msgTypes[23].OneofWrappers = []any{}
+	file_tandem_configsync_v1_puller_proto_msgTypes[24].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_configsync_v1_puller_proto_rawDesc), len(file_tandem_configsync_v1_puller_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   22,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -54,9 +54,13 @@ type ArchiveStatus struct {
 	// Unset: nothing is wrong.
 	Failure *ArchiveFailure `protobuf:"bytes,12,opt,name=failure,proto3" json:"failure,omitempty"`
 	// Why this node cannot read old messages. It is also the `failure` if nothing else is wrong.
-	ReadFailure   *ArchiveFailure `protobuf:"bytes,13,opt,name=read_failure,json=readFailure,proto3" json:"read_failure,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ReadFailure *ArchiveFailure `protobuf:"bytes,13,opt,name=read_failure,json=readFailure,proto3" json:"read_failure,omitempty"`
+	// Objects that the bucket does not return (ARCHIVE_COLD) or does not delete (ARCHIVE_LOCKED). They stop no upload.
+	Notes []*ArchiveFailure `protobuf:"bytes,20,rep,name=notes,proto3" json:"notes,omitempty"`
+	// The gRPC addresses of the slaves and standbys that follow this node, and have no archive.url.
+	FollowersWithoutUrl []string `protobuf:"bytes,70,rep,name=followers_without_url,json=followersWithoutUrl,proto3" json:"followers_without_url,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *ArchiveStatus) Reset() {
@@ -176,6 +180,20 @@ func (x *ArchiveStatus) GetFailure() *ArchiveFailure {
 func (x *ArchiveStatus) GetReadFailure() *ArchiveFailure {
 	if x != nil {
 		return x.ReadFailure
+	}
+	return nil
+}
+
+func (x *ArchiveStatus) GetNotes() []*ArchiveFailure {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
+}
+
+func (x *ArchiveStatus) GetFollowersWithoutUrl() []string {
+	if x != nil {
+		return x.FollowersWithoutUrl
 	}
 	return nil
 }
@@ -315,11 +333,102 @@ func (x *ArchiveFailure) GetSince() *timestamppb.Timestamp {
 	return nil
 }
 
+// ArchivedPast says that a log has been archived. The master makes it, and each node saves it with its log, so that
+// no change of archive.url makes consumers skip archived messages.
+type ArchivedPast struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The id of the log's first epoch.
+	LogId uint64 `protobuf:"fixed64,1,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`
+	// The address to which a master has last uploaded. It is empty if the archive has been given up.
+	Url string `protobuf:"bytes,2,opt,name=url,proto3" json:"url,omitempty"`
+	// The archive has had the log from from_offset up to to_offset, apart from its gaps.
+	FromOffset int64 `protobuf:"varint,3,opt,name=from_offset,json=fromOffset,proto3" json:"from_offset,omitempty"`
+	ToOffset   int64 `protobuf:"varint,4,opt,name=to_offset,json=toOffset,proto3" json:"to_offset,omitempty"`
+	// The epoch of the master that has seen this. Bytes of later epochs do not count, as they may replace truncated ones.
+	Epoch int64 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// The archives from which the log was restored, in the format of the file tandem/archive.parents.
+	Parents       string `protobuf:"bytes,6,opt,name=parents,proto3" json:"parents,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ArchivedPast) Reset() {
+	*x = ArchivedPast{}
+	mi := &file_tandem_storage_v1_archive_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ArchivedPast) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ArchivedPast) ProtoMessage() {}
+
+func (x *ArchivedPast) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_archive_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ArchivedPast.ProtoReflect.Descriptor instead.
+func (*ArchivedPast) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_archive_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ArchivedPast) GetLogId() uint64 {
+	if x != nil {
+		return x.LogId
+	}
+	return 0
+}
+
+func (x *ArchivedPast) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *ArchivedPast) GetFromOffset() int64 {
+	if x != nil {
+		return x.FromOffset
+	}
+	return 0
+}
+
+func (x *ArchivedPast) GetToOffset() int64 {
+	if x != nil {
+		return x.ToOffset
+	}
+	return 0
+}
+
+func (x *ArchivedPast) GetEpoch() int64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *ArchivedPast) GetParents() string {
+	if x != nil {
+		return x.Parents
+	}
+	return ""
+}
+
 var File_tandem_storage_v1_archive_proto protoreflect.FileDescriptor
 
 const file_tandem_storage_v1_archive_proto_rawDesc = "" +
 	"\n" +
-	"\x1ftandem/storage/v1/archive.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xca\x04\n" +
+	"\x1ftandem/storage/v1/archive.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb7\x05\n" +
 	"\rArchiveStatus\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x18\n" +
 	"\auploads\x18\x02 \x01(\bR\auploads\x12'\n" +
@@ -335,7 +444,9 @@ const file_tandem_storage_v1_archive_proto_rawDesc = "" +
 	" \x01(\x03R\vstartOffset\x12\x14\n" +
 	"\x05leads\x18\v \x01(\bR\x05leads\x12;\n" +
 	"\afailure\x18\f \x01(\v2!.tandem.storage.v1.ArchiveFailureR\afailure\x12D\n" +
-	"\fread_failure\x18\r \x01(\v2!.tandem.storage.v1.ArchiveFailureR\vreadFailure\"z\n" +
+	"\fread_failure\x18\r \x01(\v2!.tandem.storage.v1.ArchiveFailureR\vreadFailure\x127\n" +
+	"\x05notes\x18\x14 \x03(\v2!.tandem.storage.v1.ArchiveFailureR\x05notes\x122\n" +
+	"\x15followers_without_url\x18F \x03(\tR\x13followersWithoutUrl\"z\n" +
 	"\n" +
 	"ArchiveGap\x12\x1f\n" +
 	"\vfrom_offset\x18\x01 \x01(\x03R\n" +
@@ -346,7 +457,15 @@ const file_tandem_storage_v1_archive_proto_rawDesc = "" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x16\n" +
 	"\x06remedy\x18\x03 \x01(\tR\x06remedy\x120\n" +
-	"\x05since\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05sinceB=Z;github.com/tandemlog/tandem/gen/tandem/storage/v1;storagev1b\x06proto3"
+	"\x05since\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\"\xa5\x01\n" +
+	"\fArchivedPast\x12\x15\n" +
+	"\x06log_id\x18\x01 \x01(\x06R\x05logId\x12\x10\n" +
+	"\x03url\x18\x02 \x01(\tR\x03url\x12\x1f\n" +
+	"\vfrom_offset\x18\x03 \x01(\x03R\n" +
+	"fromOffset\x12\x1b\n" +
+	"\tto_offset\x18\x04 \x01(\x03R\btoOffset\x12\x14\n" +
+	"\x05epoch\x18\x05 \x01(\x03R\x05epoch\x12\x18\n" +
+	"\aparents\x18\x06 \x01(\tR\aparentsB=Z;github.com/tandemlog/tandem/gen/tandem/storage/v1;storagev1b\x06proto3"
 
 var (
 	file_tandem_storage_v1_archive_proto_rawDescOnce sync.Once
@@ -360,28 +479,30 @@ func file_tandem_storage_v1_archive_proto_rawDescGZIP() []byte {
 	return file_tandem_storage_v1_archive_proto_rawDescData
 }
 
-var file_tandem_storage_v1_archive_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_tandem_storage_v1_archive_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_tandem_storage_v1_archive_proto_goTypes = []any{
 	(*ArchiveStatus)(nil),         // 0: tandem.storage.v1.ArchiveStatus
 	(*ArchiveGap)(nil),            // 1: tandem.storage.v1.ArchiveGap
 	(*ArchiveFailure)(nil),        // 2: tandem.storage.v1.ArchiveFailure
-	(*timestamppb.Timestamp)(nil), // 3: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 4: google.protobuf.Duration
+	(*ArchivedPast)(nil),          // 3: tandem.storage.v1.ArchivedPast
+	(*timestamppb.Timestamp)(nil), // 4: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 5: google.protobuf.Duration
 }
 var file_tandem_storage_v1_archive_proto_depIdxs = []int32{
-	3, // 0: tandem.storage.v1.ArchiveStatus.complete_until:type_name -> google.protobuf.Timestamp
-	4, // 1: tandem.storage.v1.ArchiveStatus.behind:type_name -> google.protobuf.Duration
-	3, // 2: tandem.storage.v1.ArchiveStatus.newest_point:type_name -> google.protobuf.Timestamp
+	4, // 0: tandem.storage.v1.ArchiveStatus.complete_until:type_name -> google.protobuf.Timestamp
+	5, // 1: tandem.storage.v1.ArchiveStatus.behind:type_name -> google.protobuf.Duration
+	4, // 2: tandem.storage.v1.ArchiveStatus.newest_point:type_name -> google.protobuf.Timestamp
 	1, // 3: tandem.storage.v1.ArchiveStatus.gaps:type_name -> tandem.storage.v1.ArchiveGap
 	2, // 4: tandem.storage.v1.ArchiveStatus.failure:type_name -> tandem.storage.v1.ArchiveFailure
 	2, // 5: tandem.storage.v1.ArchiveStatus.read_failure:type_name -> tandem.storage.v1.ArchiveFailure
-	3, // 6: tandem.storage.v1.ArchiveGap.time:type_name -> google.protobuf.Timestamp
-	3, // 7: tandem.storage.v1.ArchiveFailure.since:type_name -> google.protobuf.Timestamp
-	8, // [8:8] is the sub-list for method output_type
-	8, // [8:8] is the sub-list for method input_type
-	8, // [8:8] is the sub-list for extension type_name
-	8, // [8:8] is the sub-list for extension extendee
-	0, // [0:8] is the sub-list for field type_name
+	2, // 6: tandem.storage.v1.ArchiveStatus.notes:type_name -> tandem.storage.v1.ArchiveFailure
+	4, // 7: tandem.storage.v1.ArchiveGap.time:type_name -> google.protobuf.Timestamp
+	4, // 8: tandem.storage.v1.ArchiveFailure.since:type_name -> google.protobuf.Timestamp
+	9, // [9:9] is the sub-list for method output_type
+	9, // [9:9] is the sub-list for method input_type
+	9, // [9:9] is the sub-list for extension type_name
+	9, // [9:9] is the sub-list for extension extendee
+	0, // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_archive_proto_init() }
@@ -395,7 +516,7 @@ func file_tandem_storage_v1_archive_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_storage_v1_archive_proto_rawDesc), len(file_tandem_storage_v1_archive_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -238,8 +238,16 @@ type PromiseRequest struct {
 	FirstEpoch *Epoch `protobuf:"bytes,12,opt,name=first_epoch,json=firstEpoch,proto3" json:"first_epoch,omitempty"`
 	// Set by a master without ha.failover, and by a node that is about to be promoted.
 	Claim *Claim `protobuf:"bytes,30,opt,name=claim,proto3" json:"claim,omitempty"`
+	// Unset: the caller knows of no standby, or its version does not say.
+	SiteNote *SiteNote `protobuf:"bytes,90,opt,name=site_note,json=siteNote,proto3" json:"site_note,omitempty"`
 	// Unset: the caller has none, or its version does not say.
 	TablesNote *TablesNote `protobuf:"bytes,20,opt,name=tables_note,json=tablesNote,proto3" json:"tables_note,omitempty"`
+	// The random number of the caller's process, and the gRPC address that it advertises. The peer refuses the call if
+	// another process answers at the listed address. They are unset if the caller's version does not say.
+	ProcessId uint64 `protobuf:"fixed64,80,opt,name=process_id,json=processId,proto3" json:"process_id,omitempty"`
+	Address   string `protobuf:"bytes,81,opt,name=address,proto3" json:"address,omitempty"`
+	// The caller only asks which process answers here. The peer answers at once, and changes nothing.
+	Identify bool `protobuf:"varint,82,opt,name=identify,proto3" json:"identify,omitempty"`
 	// The caller is a candidate by itself, not by an operator's order: the peer promises only if it votes for it.
 	Automatic bool `protobuf:"varint,6,opt,name=automatic,proto3" json:"automatic,omitempty"`
 	// Newest epoch that the caller has in its log or has promised.
@@ -342,11 +350,39 @@ func (x *PromiseRequest) GetClaim() *Claim {
 	return nil
 }
 
+func (x *PromiseRequest) GetSiteNote() *SiteNote {
+	if x != nil {
+		return x.SiteNote
+	}
+	return nil
+}
+
 func (x *PromiseRequest) GetTablesNote() *TablesNote {
 	if x != nil {
 		return x.TablesNote
 	}
 	return nil
+}
+
+func (x *PromiseRequest) GetProcessId() uint64 {
+	if x != nil {
+		return x.ProcessId
+	}
+	return 0
+}
+
+func (x *PromiseRequest) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *PromiseRequest) GetIdentify() bool {
+	if x != nil {
+		return x.Identify
+	}
+	return false
 }
 
 func (x *PromiseRequest) GetAutomatic() bool {
@@ -562,6 +598,10 @@ type PromiseResponse struct {
 	CallerUnlisted bool `protobuf:"varint,30,opt,name=caller_unlisted,json=callerUnlisted,proto3" json:"caller_unlisted,omitempty"`
 	// gRPC address of a master outside of the peer's ha.peers that confirms puts on the group's log; empty: none calls.
 	RivalAddress string `protobuf:"bytes,31,opt,name=rival_address,json=rivalAddress,proto3" json:"rival_address,omitempty"`
+	// Unset: the peer knows of no standby, or disagrees with the caller on whether they are of one site.
+	SiteNote *SiteNote `protobuf:"bytes,90,opt,name=site_note,json=siteNote,proto3" json:"site_note,omitempty"`
+	// The peer's ha.peers name no other node.
+	WithoutPeers bool `protobuf:"varint,91,opt,name=without_peers,json=withoutPeers,proto3" json:"without_peers,omitempty"`
 	// An end that the peer's log has had on its disk, bytes. Above end_offset, a peer that is not complete has lost bytes.
 	// 0: its version does not say.
 	HeldOffset int64 `protobuf:"varint,16,opt,name=held_offset,json=heldOffset,proto3" json:"held_offset,omitempty"`
@@ -569,7 +609,13 @@ type PromiseResponse struct {
 	// or followed its epoch, including its own id.
 	Survivors []int64 `protobuf:"varint,17,rep,packed,name=survivors,proto3" json:"survivors,omitempty"`
 	// The later one of the peer's note and the caller's.
-	TablesNote    *TablesNote `protobuf:"bytes,20,opt,name=tables_note,json=tablesNote,proto3" json:"tables_note,omitempty"`
+	TablesNote *TablesNote `protobuf:"bytes,20,opt,name=tables_note,json=tablesNote,proto3" json:"tables_note,omitempty"`
+	// The random number of the peer's process; 0: its version does not say.
+	ProcessId uint64 `protobuf:"fixed64,80,opt,name=process_id,json=processId,proto3" json:"process_id,omitempty"`
+	// The number of the process that has answered the peer's last call to its witness; 0: none has.
+	WitnessProcessId uint64 `protobuf:"fixed64,81,opt,name=witness_process_id,json=witnessProcessId,proto3" json:"witness_process_id,omitempty"`
+	// The peer's clock, ms since 1970; 0: its version does not say.
+	Clock         int64 `protobuf:"varint,82,opt,name=clock,proto3" json:"clock,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -723,6 +769,20 @@ func (x *PromiseResponse) GetRivalAddress() string {
 	return ""
 }
 
+func (x *PromiseResponse) GetSiteNote() *SiteNote {
+	if x != nil {
+		return x.SiteNote
+	}
+	return nil
+}
+
+func (x *PromiseResponse) GetWithoutPeers() bool {
+	if x != nil {
+		return x.WithoutPeers
+	}
+	return false
+}
+
 func (x *PromiseResponse) GetHeldOffset() int64 {
 	if x != nil {
 		return x.HeldOffset
@@ -742,6 +802,27 @@ func (x *PromiseResponse) GetTablesNote() *TablesNote {
 		return x.TablesNote
 	}
 	return nil
+}
+
+func (x *PromiseResponse) GetProcessId() uint64 {
+	if x != nil {
+		return x.ProcessId
+	}
+	return 0
+}
+
+func (x *PromiseResponse) GetWitnessProcessId() uint64 {
+	if x != nil {
+		return x.WitnessProcessId
+	}
+	return 0
+}
+
+func (x *PromiseResponse) GetClock() int64 {
+	if x != nil {
+		return x.Clock
+	}
+	return 0
 }
 
 // Ballot is what a node with ha.failover adds to its answers.
@@ -1061,10 +1142,14 @@ type FollowRequest struct {
 	ComparedTo int64 `protobuf:"varint,15,opt,name=compared_to,json=comparedTo,proto3" json:"compared_to,omitempty"`
 	// The slave reports what it has flushed, not what it has written.
 	Flushes bool `protobuf:"varint,16,opt,name=flushes,proto3" json:"flushes,omitempty"`
+	// The slave has no archive.url. Releases up to 5 do not say.
+	LacksArchive bool `protobuf:"varint,70,opt,name=lacks_archive,json=lacksArchive,proto3" json:"lacks_archive,omitempty"`
 	// Random number of the slave's running process: two that follow as one node are distinguished from one that follows again. 0: unknown.
 	ProcessId uint64 `protobuf:"fixed64,17,opt,name=process_id,json=processId,proto3" json:"process_id,omitempty"`
 	// The slave can speak TLS on the raw connection.
-	Tls           bool `protobuf:"varint,18,opt,name=tls,proto3" json:"tls,omitempty"`
+	Tls bool `protobuf:"varint,18,opt,name=tls,proto3" json:"tls,omitempty"`
+	// The slave also names its process_id in its answers to Promise, so the upstream can check its address.
+	Identifies    bool `protobuf:"varint,80,opt,name=identifies,proto3" json:"identifies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1211,6 +1296,13 @@ func (x *FollowRequest) GetFlushes() bool {
 	return false
 }
 
+func (x *FollowRequest) GetLacksArchive() bool {
+	if x != nil {
+		return x.LacksArchive
+	}
+	return false
+}
+
 func (x *FollowRequest) GetProcessId() uint64 {
 	if x != nil {
 		return x.ProcessId
@@ -1221,6 +1313,13 @@ func (x *FollowRequest) GetProcessId() uint64 {
 func (x *FollowRequest) GetTls() bool {
 	if x != nil {
 		return x.Tls
+	}
+	return false
+}
+
+func (x *FollowRequest) GetIdentifies() bool {
+	if x != nil {
+		return x.Identifies
 	}
 	return false
 }
@@ -1256,6 +1355,8 @@ type FollowResponse struct {
 	FirstOffset int64 `protobuf:"varint,14,opt,name=first_offset,json=firstOffset,proto3" json:"first_offset,omitempty"`
 	// Most nodes have promised the last epoch of the list: who has promised another one of its number follows (first answer).
 	Elected bool `protobuf:"varint,15,opt,name=elected,proto3" json:"elected,omitempty"`
+	// The archived past of the log, in the first answer and after each change. Unset: there is nothing new.
+	ArchivedPast *ArchivedPast `protobuf:"bytes,70,opt,name=archived_past,json=archivedPast,proto3" json:"archived_past,omitempty"`
 	// What the upstream knows; unset: nothing, or its version does not say.
 	RequiredInForce *RequiredInForce `protobuf:"bytes,16,opt,name=required_in_force,json=requiredInForce,proto3" json:"required_in_force,omitempty"`
 	// The token counts only inside TLS (first answer).
@@ -1397,6 +1498,13 @@ func (x *FollowResponse) GetElected() bool {
 		return x.Elected
 	}
 	return false
+}
+
+func (x *FollowResponse) GetArchivedPast() *ArchivedPast {
+	if x != nil {
+		return x.ArchivedPast
+	}
+	return nil
 }
 
 func (x *FollowResponse) GetRequiredInForce() *RequiredInForce {
@@ -1810,11 +1918,11 @@ var File_tandem_storage_v1_replication_service_proto protoreflect.FileDescriptor
 
 const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\n" +
-	"+tandem/storage/v1/replication_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/storage/v1/tables_note.proto\"P\n" +
+	"+tandem/storage/v1/replication_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a\x1ftandem/storage/v1/archive.proto\x1a\x1ctandem/storage/v1/site.proto\x1a#tandem/storage/v1/tables_note.proto\"P\n" +
 	"\x05Epoch\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
 	"\fstart_offset\x18\x02 \x01(\x03R\vstartOffset\x12\x0e\n" +
-	"\x02id\x18\x03 \x01(\x06R\x02id\"\x8e\x04\n" +
+	"\x02id\x18\x03 \x01(\x06R\x02id\"\x9d\x05\n" +
 	"\x0ePromiseRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -1825,9 +1933,14 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\brequired\x18\t \x01(\x05R\brequired\x129\n" +
 	"\vfirst_epoch\x18\f \x01(\v2\x18.tandem.storage.v1.EpochR\n" +
 	"firstEpoch\x12.\n" +
-	"\x05claim\x18\x1e \x01(\v2\x18.tandem.storage.v1.ClaimR\x05claim\x12>\n" +
+	"\x05claim\x18\x1e \x01(\v2\x18.tandem.storage.v1.ClaimR\x05claim\x128\n" +
+	"\tsite_note\x18Z \x01(\v2\x1b.tandem.storage.v1.SiteNoteR\bsiteNote\x12>\n" +
 	"\vtables_note\x18\x14 \x01(\v2\x1d.tandem.storage.v1.TablesNoteR\n" +
-	"tablesNote\x12\x1c\n" +
+	"tablesNote\x12\x1d\n" +
+	"\n" +
+	"process_id\x18P \x01(\x06R\tprocessId\x12\x18\n" +
+	"\aaddress\x18Q \x01(\tR\aaddress\x12\x1a\n" +
+	"\bidentify\x18R \x01(\bR\bidentify\x12\x1c\n" +
 	"\tautomatic\x18\x06 \x01(\bR\tautomatic\x12\x1f\n" +
 	"\vknown_epoch\x18\a \x01(\x03R\n" +
 	"knownEpoch\x12\x1d\n" +
@@ -1845,7 +1958,7 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\x0fRequiredInForce\x12\x14\n" +
 	"\x05least\x18\x01 \x01(\x05R\x05least\x12\x12\n" +
 	"\x04most\x18\x02 \x01(\x05R\x04most\x12\x18\n" +
-	"\awitness\x18\x03 \x01(\x06R\awitness\"\xf7\x05\n" +
+	"\awitness\x18\x03 \x01(\x06R\awitness\"\xb9\a\n" +
 	"\x0fPromiseResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x03R\x06nodeId\x120\n" +
 	"\x06epochs\x18\x02 \x03(\v2\x18.tandem.storage.v1.EpochR\x06epochs\x12%\n" +
@@ -1868,12 +1981,18 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\x11required_in_force\x18\x0e \x01(\v2\".tandem.storage.v1.RequiredInForceR\x0frequiredInForce\x121\n" +
 	"\x06ballot\x18\x0f \x01(\v2\x19.tandem.storage.v1.BallotR\x06ballot\x12'\n" +
 	"\x0fcaller_unlisted\x18\x1e \x01(\bR\x0ecallerUnlisted\x12#\n" +
-	"\rrival_address\x18\x1f \x01(\tR\frivalAddress\x12\x1f\n" +
+	"\rrival_address\x18\x1f \x01(\tR\frivalAddress\x128\n" +
+	"\tsite_note\x18Z \x01(\v2\x1b.tandem.storage.v1.SiteNoteR\bsiteNote\x12#\n" +
+	"\rwithout_peers\x18[ \x01(\bR\fwithoutPeers\x12\x1f\n" +
 	"\vheld_offset\x18\x10 \x01(\x03R\n" +
 	"heldOffset\x12\x1c\n" +
 	"\tsurvivors\x18\x11 \x03(\x03R\tsurvivors\x12>\n" +
 	"\vtables_note\x18\x14 \x01(\v2\x1d.tandem.storage.v1.TablesNoteR\n" +
-	"tablesNote\"\xf9\x03\n" +
+	"tablesNote\x12\x1d\n" +
+	"\n" +
+	"process_id\x18P \x01(\x06R\tprocessId\x12,\n" +
+	"\x12witness_process_id\x18Q \x01(\x06R\x10witnessProcessId\x12\x14\n" +
+	"\x05clock\x18R \x01(\x03R\x05clock\"\xf9\x03\n" +
 	"\x06Ballot\x12\x18\n" +
 	"\amembers\x18\x01 \x03(\x03R\amembers\x12\x16\n" +
 	"\x06agreed\x18\x02 \x01(\bR\x06agreed\x12\x14\n" +
@@ -1900,7 +2019,7 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\x05epoch\x18\x04 \x01(\x03R\x05epoch\x12\x0e\n" +
 	"\x02id\x18\x05 \x01(\x06R\x02id\"(\n" +
 	"\x10TakeOverResponse\x12\x14\n" +
-	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\"\xca\x04\n" +
+	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\"\x8f\x05\n" +
 	"\rFollowRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -1924,10 +2043,14 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"downstream\x12\x1f\n" +
 	"\vcompared_to\x18\x0f \x01(\x03R\n" +
 	"comparedTo\x12\x18\n" +
-	"\aflushes\x18\x10 \x01(\bR\aflushes\x12\x1d\n" +
+	"\aflushes\x18\x10 \x01(\bR\aflushes\x12#\n" +
+	"\rlacks_archive\x18F \x01(\bR\flacksArchive\x12\x1d\n" +
 	"\n" +
 	"process_id\x18\x11 \x01(\x06R\tprocessId\x12\x10\n" +
-	"\x03tls\x18\x12 \x01(\bR\x03tls\"\xd8\x04\n" +
+	"\x03tls\x18\x12 \x01(\bR\x03tls\x12\x1e\n" +
+	"\n" +
+	"identifies\x18P \x01(\bR\n" +
+	"identifies\"\x9e\x05\n" +
 	"\x0eFollowResponse\x127\n" +
 	"\x06action\x18\x01 \x01(\x0e2\x1f.tandem.storage.v1.FollowActionR\x06action\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x16\n" +
@@ -1948,7 +2071,8 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"openMaster\x12\x1a\n" +
 	"\bupstream\x18\r \x03(\x03R\bupstream\x12!\n" +
 	"\ffirst_offset\x18\x0e \x01(\x03R\vfirstOffset\x12\x18\n" +
-	"\aelected\x18\x0f \x01(\bR\aelected\x12N\n" +
+	"\aelected\x18\x0f \x01(\bR\aelected\x12D\n" +
+	"\rarchived_past\x18F \x01(\v2\x1f.tandem.storage.v1.ArchivedPastR\farchivedPast\x12N\n" +
 	"\x11required_in_force\x18\x10 \x01(\v2\".tandem.storage.v1.RequiredInForceR\x0frequiredInForce\x12\x10\n" +
 	"\x03tls\x18\x11 \x01(\bR\x03tls\"\x88\x01\n" +
 	"\fDrainRequest\x12\x18\n" +
@@ -2035,41 +2159,46 @@ var file_tandem_storage_v1_replication_service_proto_goTypes = []any{
 	(*QueueStartsRequest)(nil),    // 16: tandem.storage.v1.QueueStartsRequest
 	(*QueueStartsResponse)(nil),   // 17: tandem.storage.v1.QueueStartsResponse
 	(*QueueStart)(nil),            // 18: tandem.storage.v1.QueueStart
-	(*TablesNote)(nil),            // 19: tandem.storage.v1.TablesNote
-	(*durationpb.Duration)(nil),   // 20: google.protobuf.Duration
+	(*SiteNote)(nil),              // 19: tandem.storage.v1.SiteNote
+	(*TablesNote)(nil),            // 20: tandem.storage.v1.TablesNote
+	(*durationpb.Duration)(nil),   // 21: google.protobuf.Duration
+	(*ArchivedPast)(nil),          // 22: tandem.storage.v1.ArchivedPast
 }
 var file_tandem_storage_v1_replication_service_proto_depIdxs = []int32{
 	2,  // 0: tandem.storage.v1.PromiseRequest.first_epoch:type_name -> tandem.storage.v1.Epoch
 	4,  // 1: tandem.storage.v1.PromiseRequest.claim:type_name -> tandem.storage.v1.Claim
-	19, // 2: tandem.storage.v1.PromiseRequest.tables_note:type_name -> tandem.storage.v1.TablesNote
-	2,  // 3: tandem.storage.v1.PromiseResponse.epochs:type_name -> tandem.storage.v1.Epoch
-	5,  // 4: tandem.storage.v1.PromiseResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
-	7,  // 5: tandem.storage.v1.PromiseResponse.ballot:type_name -> tandem.storage.v1.Ballot
-	19, // 6: tandem.storage.v1.PromiseResponse.tables_note:type_name -> tandem.storage.v1.TablesNote
-	0,  // 7: tandem.storage.v1.Ballot.config_sync:type_name -> tandem.storage.v1.ConfigSyncState
-	20, // 8: tandem.storage.v1.Ballot.save_time:type_name -> google.protobuf.Duration
-	2,  // 9: tandem.storage.v1.FollowRequest.epochs:type_name -> tandem.storage.v1.Epoch
-	1,  // 10: tandem.storage.v1.FollowResponse.action:type_name -> tandem.storage.v1.FollowAction
-	2,  // 11: tandem.storage.v1.FollowResponse.epochs:type_name -> tandem.storage.v1.Epoch
-	5,  // 12: tandem.storage.v1.FollowResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
-	18, // 13: tandem.storage.v1.QueueStartsResponse.queues:type_name -> tandem.storage.v1.QueueStart
-	3,  // 14: tandem.storage.v1.ReplicationService.Promise:input_type -> tandem.storage.v1.PromiseRequest
-	10, // 15: tandem.storage.v1.ReplicationService.Follow:input_type -> tandem.storage.v1.FollowRequest
-	12, // 16: tandem.storage.v1.ReplicationService.Drain:input_type -> tandem.storage.v1.DrainRequest
-	8,  // 17: tandem.storage.v1.ReplicationService.TakeOver:input_type -> tandem.storage.v1.TakeOverRequest
-	14, // 18: tandem.storage.v1.ReplicationService.RangeChecksum:input_type -> tandem.storage.v1.RangeChecksumRequest
-	16, // 19: tandem.storage.v1.ReplicationService.QueueStarts:input_type -> tandem.storage.v1.QueueStartsRequest
-	6,  // 20: tandem.storage.v1.ReplicationService.Promise:output_type -> tandem.storage.v1.PromiseResponse
-	11, // 21: tandem.storage.v1.ReplicationService.Follow:output_type -> tandem.storage.v1.FollowResponse
-	13, // 22: tandem.storage.v1.ReplicationService.Drain:output_type -> tandem.storage.v1.DrainResponse
-	9,  // 23: tandem.storage.v1.ReplicationService.TakeOver:output_type -> tandem.storage.v1.TakeOverResponse
-	15, // 24: tandem.storage.v1.ReplicationService.RangeChecksum:output_type -> tandem.storage.v1.RangeChecksumResponse
-	17, // 25: tandem.storage.v1.ReplicationService.QueueStarts:output_type -> tandem.storage.v1.QueueStartsResponse
-	20, // [20:26] is the sub-list for method output_type
-	14, // [14:20] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	19, // 2: tandem.storage.v1.PromiseRequest.site_note:type_name -> tandem.storage.v1.SiteNote
+	20, // 3: tandem.storage.v1.PromiseRequest.tables_note:type_name -> tandem.storage.v1.TablesNote
+	2,  // 4: tandem.storage.v1.PromiseResponse.epochs:type_name -> tandem.storage.v1.Epoch
+	5,  // 5: tandem.storage.v1.PromiseResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
+	7,  // 6: tandem.storage.v1.PromiseResponse.ballot:type_name -> tandem.storage.v1.Ballot
+	19, // 7: tandem.storage.v1.PromiseResponse.site_note:type_name -> tandem.storage.v1.SiteNote
+	20, // 8: tandem.storage.v1.PromiseResponse.tables_note:type_name -> tandem.storage.v1.TablesNote
+	0,  // 9: tandem.storage.v1.Ballot.config_sync:type_name -> tandem.storage.v1.ConfigSyncState
+	21, // 10: tandem.storage.v1.Ballot.save_time:type_name -> google.protobuf.Duration
+	2,  // 11: tandem.storage.v1.FollowRequest.epochs:type_name -> tandem.storage.v1.Epoch
+	1,  // 12: tandem.storage.v1.FollowResponse.action:type_name -> tandem.storage.v1.FollowAction
+	2,  // 13: tandem.storage.v1.FollowResponse.epochs:type_name -> tandem.storage.v1.Epoch
+	22, // 14: tandem.storage.v1.FollowResponse.archived_past:type_name -> tandem.storage.v1.ArchivedPast
+	5,  // 15: tandem.storage.v1.FollowResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
+	18, // 16: tandem.storage.v1.QueueStartsResponse.queues:type_name -> tandem.storage.v1.QueueStart
+	3,  // 17: tandem.storage.v1.ReplicationService.Promise:input_type -> tandem.storage.v1.PromiseRequest
+	10, // 18: tandem.storage.v1.ReplicationService.Follow:input_type -> tandem.storage.v1.FollowRequest
+	12, // 19: tandem.storage.v1.ReplicationService.Drain:input_type -> tandem.storage.v1.DrainRequest
+	8,  // 20: tandem.storage.v1.ReplicationService.TakeOver:input_type -> tandem.storage.v1.TakeOverRequest
+	14, // 21: tandem.storage.v1.ReplicationService.RangeChecksum:input_type -> tandem.storage.v1.RangeChecksumRequest
+	16, // 22: tandem.storage.v1.ReplicationService.QueueStarts:input_type -> tandem.storage.v1.QueueStartsRequest
+	6,  // 23: tandem.storage.v1.ReplicationService.Promise:output_type -> tandem.storage.v1.PromiseResponse
+	11, // 24: tandem.storage.v1.ReplicationService.Follow:output_type -> tandem.storage.v1.FollowResponse
+	13, // 25: tandem.storage.v1.ReplicationService.Drain:output_type -> tandem.storage.v1.DrainResponse
+	9,  // 26: tandem.storage.v1.ReplicationService.TakeOver:output_type -> tandem.storage.v1.TakeOverResponse
+	15, // 27: tandem.storage.v1.ReplicationService.RangeChecksum:output_type -> tandem.storage.v1.RangeChecksumResponse
+	17, // 28: tandem.storage.v1.ReplicationService.QueueStarts:output_type -> tandem.storage.v1.QueueStartsResponse
+	23, // [23:29] is the sub-list for method output_type
+	17, // [17:23] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_replication_service_proto_init() }
@@ -2077,6 +2206,8 @@ func file_tandem_storage_v1_replication_service_proto_init() {
 	if File_tandem_storage_v1_replication_service_proto != nil {
 		return
 	}
+	file_tandem_storage_v1_archive_proto_init()
+	file_tandem_storage_v1_site_proto_init()
 	file_tandem_storage_v1_tables_note_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

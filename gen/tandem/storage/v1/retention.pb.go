@@ -36,8 +36,8 @@ type RetentionStatus struct {
 	ForcedBytes int64 `protobuf:"varint,4,opt,name=forced_bytes,json=forcedBytes,proto3" json:"forced_bytes,omitempty"`
 	// Bytes that are due and stay.
 	HeldBytes int64 `protobuf:"varint,5,opt,name=held_bytes,json=heldBytes,proto3" json:"held_bytes,omitempty"`
-	// Why they stay (PEER_LACKS, MESSAGES_WAIT, ARCHIVE_LACKS, NOT_DISPATCHED, SIZE_TOO_SMALL, REMOVAL_FAILED), and what
-	// to do.
+	// Why they stay (PEER_LACKS, MESSAGES_WAIT, ARCHIVE_LACKS, NOT_DISPATCHED, SIZE_TOO_SMALL, CLOCKS_DIFFER,
+	// REMOVAL_FAILED), and what to do.
 	Reason string `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
 	Remedy string `protobuf:"bytes,7,opt,name=remedy,proto3" json:"remedy,omitempty"`
 	// What was still needed when a full disk last forced a removal: PEER_LACKS, MESSAGES_WAIT or ARCHIVE_LACKS; empty:

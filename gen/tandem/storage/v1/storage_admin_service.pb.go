@@ -859,15 +859,23 @@ type StatusResponse struct {
 	DiskForecast *DiskForecast `protobuf:"bytes,46,opt,name=disk_forecast,json=diskForecast,proto3" json:"disk_forecast,omitempty"`
 	// The storage runs within the program `broker`, whose configuration has other names for its keys.
 	InBroker bool `protobuf:"varint,47,opt,name=in_broker,json=inBroker,proto3" json:"in_broker,omitempty"`
+	// Unset: the node knows of no standby, or its version does not say.
+	Site *SiteStatus `protobuf:"bytes,90,opt,name=site,proto3" json:"site,omitempty"`
 	// Unset: the node has no archive.url, or is of release 4 or older. It then uploads nothing as a master, and removes
 	// files of its log whether an archive has them or not.
 	Archive *ArchiveStatus `protobuf:"bytes,48,opt,name=archive,proto3" json:"archive,omitempty"`
+	// Unset: the log is not known to have been archived, or the node is of release 5 or older.
+	ArchivedPast *ArchivedPast `protobuf:"bytes,70,opt,name=archived_past,json=archivedPast,proto3" json:"archived_past,omitempty"`
+	// Set on a node without archive.url whose log has older messages in an archive. Their consumers wait at this node.
+	PastFailure *ArchiveFailure `protobuf:"bytes,71,opt,name=past_failure,json=pastFailure,proto3" json:"past_failure,omitempty"`
 	// How this process checks its callers.
 	Rights *v1.GuardStatus `protobuf:"bytes,50,opt,name=rights,proto3" json:"rights,omitempty"`
 	// The certificates of this process that expire within 30 days.
 	ExpiringCertificates []*v11.ExpiringCertificate `protobuf:"bytes,55,rep,name=expiring_certificates,json=expiringCertificates,proto3" json:"expiring_certificates,omitempty"`
-	unknownFields        protoimpl.UnknownFields
-	sizeCache            protoimpl.SizeCache
+	// The processes that have lately called this node under the id of another running node.
+	DuplicateNodes []*DuplicateNode `protobuf:"bytes,80,rep,name=duplicate_nodes,json=duplicateNodes,proto3" json:"duplicate_nodes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *StatusResponse) Reset() {
@@ -1194,9 +1202,30 @@ func (x *StatusResponse) GetInBroker() bool {
 	return false
 }
 
+func (x *StatusResponse) GetSite() *SiteStatus {
+	if x != nil {
+		return x.Site
+	}
+	return nil
+}
+
 func (x *StatusResponse) GetArchive() *ArchiveStatus {
 	if x != nil {
 		return x.Archive
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetArchivedPast() *ArchivedPast {
+	if x != nil {
+		return x.ArchivedPast
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetPastFailure() *ArchiveFailure {
+	if x != nil {
+		return x.PastFailure
 	}
 	return nil
 }
@@ -1215,6 +1244,86 @@ func (x *StatusResponse) GetExpiringCertificates() []*v11.ExpiringCertificate {
 	return nil
 }
 
+func (x *StatusResponse) GetDuplicateNodes() []*DuplicateNode {
+	if x != nil {
+		return x.DuplicateNodes
+	}
+	return nil
+}
+
+// DuplicateNode is a process that has the id of a node, while another process answers at that node's address. It usually
+// runs on a copy of the node's machine. It confirms nothing, and takes no part in elections.
+type DuplicateNode struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The id (brokerId) and the listed gRPC address of the node.
+	NodeId  int64  `protobuf:"varint,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	// The IP address from which the duplicate calls. It only helps an operator to find the machine.
+	Source string `protobuf:"bytes,3,opt,name=source,proto3" json:"source,omitempty"`
+	// What an operator can do about it.
+	Remedy        string `protobuf:"bytes,4,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DuplicateNode) Reset() {
+	*x = DuplicateNode{}
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DuplicateNode) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DuplicateNode) ProtoMessage() {}
+
+func (x *DuplicateNode) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DuplicateNode.ProtoReflect.Descriptor instead.
+func (*DuplicateNode) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *DuplicateNode) GetNodeId() int64 {
+	if x != nil {
+		return x.NodeId
+	}
+	return 0
+}
+
+func (x *DuplicateNode) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *DuplicateNode) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *DuplicateNode) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
 // DiskForecast says that the disk of the log fills faster than retention will free it.
 type DiskForecast struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1228,7 +1337,7 @@ type DiskForecast struct {
 
 func (x *DiskForecast) Reset() {
 	*x = DiskForecast{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[8]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1240,7 +1349,7 @@ func (x *DiskForecast) String() string {
 func (*DiskForecast) ProtoMessage() {}
 
 func (x *DiskForecast) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[8]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1253,7 +1362,7 @@ func (x *DiskForecast) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskForecast.ProtoReflect.Descriptor instead.
 func (*DiskForecast) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{8}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DiskForecast) GetFullIn() *durationpb.Duration {
@@ -1290,7 +1399,7 @@ type ConfigSyncStatus struct {
 
 func (x *ConfigSyncStatus) Reset() {
 	*x = ConfigSyncStatus{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[9]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1302,7 +1411,7 @@ func (x *ConfigSyncStatus) String() string {
 func (*ConfigSyncStatus) ProtoMessage() {}
 
 func (x *ConfigSyncStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[9]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1315,7 +1424,7 @@ func (x *ConfigSyncStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigSyncStatus.ProtoReflect.Descriptor instead.
 func (*ConfigSyncStatus) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{9}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ConfigSyncStatus) GetAddress() string {
@@ -1393,7 +1502,7 @@ type FailoverStatus struct {
 
 func (x *FailoverStatus) Reset() {
 	*x = FailoverStatus{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[10]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1405,7 +1514,7 @@ func (x *FailoverStatus) String() string {
 func (*FailoverStatus) ProtoMessage() {}
 
 func (x *FailoverStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[10]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1418,7 +1527,7 @@ func (x *FailoverStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailoverStatus.ProtoReflect.Descriptor instead.
 func (*FailoverStatus) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{10}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *FailoverStatus) GetGroupReady() bool {
@@ -1528,7 +1637,7 @@ type WitnessStatus struct {
 
 func (x *WitnessStatus) Reset() {
 	*x = WitnessStatus{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[11]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1540,7 +1649,7 @@ func (x *WitnessStatus) String() string {
 func (*WitnessStatus) ProtoMessage() {}
 
 func (x *WitnessStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[11]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1553,7 +1662,7 @@ func (x *WitnessStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessStatus.ProtoReflect.Descriptor instead.
 func (*WitnessStatus) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{11}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *WitnessStatus) GetAddress() string {
@@ -1620,7 +1729,7 @@ type WitnessedPair struct {
 
 func (x *WitnessedPair) Reset() {
 	*x = WitnessedPair{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[12]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1632,7 +1741,7 @@ func (x *WitnessedPair) String() string {
 func (*WitnessedPair) ProtoMessage() {}
 
 func (x *WitnessedPair) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[12]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1645,7 +1754,7 @@ func (x *WitnessedPair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessedPair.ProtoReflect.Descriptor instead.
 func (*WitnessedPair) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{12}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *WitnessedPair) GetBrokerName() string {
@@ -1696,7 +1805,7 @@ type TopicTableStatus struct {
 
 func (x *TopicTableStatus) Reset() {
 	*x = TopicTableStatus{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[13]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1708,7 +1817,7 @@ func (x *TopicTableStatus) String() string {
 func (*TopicTableStatus) ProtoMessage() {}
 
 func (x *TopicTableStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[13]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1721,7 +1830,7 @@ func (x *TopicTableStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicTableStatus.ProtoReflect.Descriptor instead.
 func (*TopicTableStatus) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{13}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *TopicTableStatus) GetAddress() string {
@@ -1785,7 +1894,7 @@ type WatchStatusRequest struct {
 
 func (x *WatchStatusRequest) Reset() {
 	*x = WatchStatusRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[14]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1797,7 +1906,7 @@ func (x *WatchStatusRequest) String() string {
 func (*WatchStatusRequest) ProtoMessage() {}
 
 func (x *WatchStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[14]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1810,7 +1919,7 @@ func (x *WatchStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchStatusRequest.ProtoReflect.Descriptor instead.
 func (*WatchStatusRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{14}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WatchStatusRequest) GetInterval() *durationpb.Duration {
@@ -1836,7 +1945,7 @@ type WatchStatusResponse struct {
 
 func (x *WatchStatusResponse) Reset() {
 	*x = WatchStatusResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[15]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1848,7 +1957,7 @@ func (x *WatchStatusResponse) String() string {
 func (*WatchStatusResponse) ProtoMessage() {}
 
 func (x *WatchStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[15]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1861,7 +1970,7 @@ func (x *WatchStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchStatusResponse.ProtoReflect.Descriptor instead.
 func (*WatchStatusResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{15}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WatchStatusResponse) GetStatus() *StatusResponse {
@@ -1882,7 +1991,7 @@ type RangeRequest struct {
 
 func (x *RangeRequest) Reset() {
 	*x = RangeRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[16]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1894,7 +2003,7 @@ func (x *RangeRequest) String() string {
 func (*RangeRequest) ProtoMessage() {}
 
 func (x *RangeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[16]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1907,7 +2016,7 @@ func (x *RangeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeRequest.ProtoReflect.Descriptor instead.
 func (*RangeRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{16}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RangeRequest) GetFromOffset() int64 {
@@ -1935,7 +2044,7 @@ type RangeResponse struct {
 
 func (x *RangeResponse) Reset() {
 	*x = RangeResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[17]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1947,7 +2056,7 @@ func (x *RangeResponse) String() string {
 func (*RangeResponse) ProtoMessage() {}
 
 func (x *RangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[17]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1960,7 +2069,7 @@ func (x *RangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeResponse.ProtoReflect.Descriptor instead.
 func (*RangeResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{17}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RangeResponse) GetOffset() int64 {
@@ -1990,7 +2099,7 @@ type ChecksumRequest struct {
 
 func (x *ChecksumRequest) Reset() {
 	*x = ChecksumRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[18]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2002,7 +2111,7 @@ func (x *ChecksumRequest) String() string {
 func (*ChecksumRequest) ProtoMessage() {}
 
 func (x *ChecksumRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[18]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2015,7 +2124,7 @@ func (x *ChecksumRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChecksumRequest.ProtoReflect.Descriptor instead.
 func (*ChecksumRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{18}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ChecksumRequest) GetFromOffset() int64 {
@@ -2053,7 +2162,7 @@ type ChecksumResponse struct {
 
 func (x *ChecksumResponse) Reset() {
 	*x = ChecksumResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[19]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2065,7 +2174,7 @@ func (x *ChecksumResponse) String() string {
 func (*ChecksumResponse) ProtoMessage() {}
 
 func (x *ChecksumResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[19]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2078,7 +2187,7 @@ func (x *ChecksumResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChecksumResponse.ProtoReflect.Descriptor instead.
 func (*ChecksumResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{19}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ChecksumResponse) GetChecksums() []uint32 {
@@ -2117,7 +2226,7 @@ type FlushNowRequest struct {
 
 func (x *FlushNowRequest) Reset() {
 	*x = FlushNowRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[20]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2129,7 +2238,7 @@ func (x *FlushNowRequest) String() string {
 func (*FlushNowRequest) ProtoMessage() {}
 
 func (x *FlushNowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[20]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2142,7 +2251,7 @@ func (x *FlushNowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlushNowRequest.ProtoReflect.Descriptor instead.
 func (*FlushNowRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{20}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{21}
 }
 
 type FlushNowResponse struct {
@@ -2154,7 +2263,7 @@ type FlushNowResponse struct {
 
 func (x *FlushNowResponse) Reset() {
 	*x = FlushNowResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[21]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2166,7 +2275,7 @@ func (x *FlushNowResponse) String() string {
 func (*FlushNowResponse) ProtoMessage() {}
 
 func (x *FlushNowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[21]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2179,7 +2288,7 @@ func (x *FlushNowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlushNowResponse.ProtoReflect.Descriptor instead.
 func (*FlushNowResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{21}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *FlushNowResponse) GetFlushedOffset() int64 {
@@ -2196,14 +2305,16 @@ type PromoteRequest struct {
 	// answered PUT_OK can be lost. It is allowDataLoss for this one call; allowDataLoss in the config of a slave further allows
 	// to truncate what does not fit under rollback/. Changes of the tables that only silent config sync nodes have are
 	// given up too, also where the node is master already.
-	Force         bool `protobuf:"varint,1,opt,name=force,proto3" json:"force,omitempty"`
+	Force bool `protobuf:"varint,1,opt,name=force,proto3" json:"force,omitempty"`
+	// Allows the forced promotion of a standby although it reaches a master that takes sends. That master stops.
+	Depose        bool `protobuf:"varint,2,opt,name=depose,proto3" json:"depose,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PromoteRequest) Reset() {
 	*x = PromoteRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[22]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2215,7 +2326,7 @@ func (x *PromoteRequest) String() string {
 func (*PromoteRequest) ProtoMessage() {}
 
 func (x *PromoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[22]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2228,12 +2339,19 @@ func (x *PromoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteRequest.ProtoReflect.Descriptor instead.
 func (*PromoteRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{22}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PromoteRequest) GetForce() bool {
 	if x != nil {
 		return x.Force
+	}
+	return false
+}
+
+func (x *PromoteRequest) GetDepose() bool {
+	if x != nil {
+		return x.Depose
 	}
 	return false
 }
@@ -2255,7 +2373,7 @@ type PromoteResponse struct {
 
 func (x *PromoteResponse) Reset() {
 	*x = PromoteResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[23]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2267,7 +2385,7 @@ func (x *PromoteResponse) String() string {
 func (*PromoteResponse) ProtoMessage() {}
 
 func (x *PromoteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[23]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2280,7 +2398,7 @@ func (x *PromoteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteResponse.ProtoReflect.Descriptor instead.
 func (*PromoteResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{23}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PromoteResponse) GetEpoch() int64 {
@@ -2326,7 +2444,7 @@ type DemoteRequest struct {
 
 func (x *DemoteRequest) Reset() {
 	*x = DemoteRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[24]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2338,7 +2456,7 @@ func (x *DemoteRequest) String() string {
 func (*DemoteRequest) ProtoMessage() {}
 
 func (x *DemoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[24]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2351,7 +2469,7 @@ func (x *DemoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DemoteRequest.ProtoReflect.Descriptor instead.
 func (*DemoteRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{24}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{25}
 }
 
 type DemoteResponse struct {
@@ -2368,7 +2486,7 @@ type DemoteResponse struct {
 
 func (x *DemoteResponse) Reset() {
 	*x = DemoteResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[25]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2380,7 +2498,7 @@ func (x *DemoteResponse) String() string {
 func (*DemoteResponse) ProtoMessage() {}
 
 func (x *DemoteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[25]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2393,7 +2511,7 @@ func (x *DemoteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DemoteResponse.ProtoReflect.Descriptor instead.
 func (*DemoteResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{25}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DemoteResponse) GetEndOffset() int64 {
@@ -2417,6 +2535,105 @@ func (x *DemoteResponse) GetSuccessor() string {
 	return ""
 }
 
+type GiveUpArchivedPastRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only say what would be given up.
+	ValidateOnly  bool `protobuf:"varint,1,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GiveUpArchivedPastRequest) Reset() {
+	*x = GiveUpArchivedPastRequest{}
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GiveUpArchivedPastRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GiveUpArchivedPastRequest) ProtoMessage() {}
+
+func (x *GiveUpArchivedPastRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GiveUpArchivedPastRequest.ProtoReflect.Descriptor instead.
+func (*GiveUpArchivedPastRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *GiveUpArchivedPastRequest) GetValidateOnly() bool {
+	if x != nil {
+		return x.ValidateOnly
+	}
+	return false
+}
+
+type GiveUpArchivedPastResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The size of the parts of the log in which messages are given up, bytes.
+	LogBytes int64 `protobuf:"varint,1,opt,name=log_bytes,json=logBytes,proto3" json:"log_bytes,omitempty"`
+	// The address of the archive that is given up as a whole. It is empty if the master has an archive.url.
+	AbandonedUrl  string `protobuf:"bytes,2,opt,name=abandoned_url,json=abandonedUrl,proto3" json:"abandoned_url,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GiveUpArchivedPastResponse) Reset() {
+	*x = GiveUpArchivedPastResponse{}
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GiveUpArchivedPastResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GiveUpArchivedPastResponse) ProtoMessage() {}
+
+func (x *GiveUpArchivedPastResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GiveUpArchivedPastResponse.ProtoReflect.Descriptor instead.
+func (*GiveUpArchivedPastResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *GiveUpArchivedPastResponse) GetLogBytes() int64 {
+	if x != nil {
+		return x.LogBytes
+	}
+	return 0
+}
+
+func (x *GiveUpArchivedPastResponse) GetAbandonedUrl() string {
+	if x != nil {
+		return x.AbandonedUrl
+	}
+	return ""
+}
+
 type ListRollbacksRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -2425,7 +2642,7 @@ type ListRollbacksRequest struct {
 
 func (x *ListRollbacksRequest) Reset() {
 	*x = ListRollbacksRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[26]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2437,7 +2654,7 @@ func (x *ListRollbacksRequest) String() string {
 func (*ListRollbacksRequest) ProtoMessage() {}
 
 func (x *ListRollbacksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[26]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2450,7 +2667,7 @@ func (x *ListRollbacksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRollbacksRequest.ProtoReflect.Descriptor instead.
 func (*ListRollbacksRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{26}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{29}
 }
 
 type ListRollbacksResponse struct {
@@ -2462,7 +2679,7 @@ type ListRollbacksResponse struct {
 
 func (x *ListRollbacksResponse) Reset() {
 	*x = ListRollbacksResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[27]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2474,7 +2691,7 @@ func (x *ListRollbacksResponse) String() string {
 func (*ListRollbacksResponse) ProtoMessage() {}
 
 func (x *ListRollbacksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[27]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2487,7 +2704,7 @@ func (x *ListRollbacksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRollbacksResponse.ProtoReflect.Descriptor instead.
 func (*ListRollbacksResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{27}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListRollbacksResponse) GetRollbacks() []*Rollback {
@@ -2509,7 +2726,7 @@ type ReadRollbackRequest struct {
 
 func (x *ReadRollbackRequest) Reset() {
 	*x = ReadRollbackRequest{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[28]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2521,7 +2738,7 @@ func (x *ReadRollbackRequest) String() string {
 func (*ReadRollbackRequest) ProtoMessage() {}
 
 func (x *ReadRollbackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[28]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2534,7 +2751,7 @@ func (x *ReadRollbackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRollbackRequest.ProtoReflect.Descriptor instead.
 func (*ReadRollbackRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{28}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ReadRollbackRequest) GetName() string {
@@ -2567,7 +2784,7 @@ type ReadRollbackResponse struct {
 
 func (x *ReadRollbackResponse) Reset() {
 	*x = ReadRollbackResponse{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[29]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2579,7 +2796,7 @@ func (x *ReadRollbackResponse) String() string {
 func (*ReadRollbackResponse) ProtoMessage() {}
 
 func (x *ReadRollbackResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[29]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2592,7 +2809,7 @@ func (x *ReadRollbackResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRollbackResponse.ProtoReflect.Descriptor instead.
 func (*ReadRollbackResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{29}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ReadRollbackResponse) GetOffset() int64 {
@@ -2636,7 +2853,7 @@ type RollbackGap struct {
 
 func (x *RollbackGap) Reset() {
 	*x = RollbackGap{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[30]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2648,7 +2865,7 @@ func (x *RollbackGap) String() string {
 func (*RollbackGap) ProtoMessage() {}
 
 func (x *RollbackGap) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[30]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2661,7 +2878,7 @@ func (x *RollbackGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackGap.ProtoReflect.Descriptor instead.
 func (*RollbackGap) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{30}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RollbackGap) GetFromOffset() int64 {
@@ -2700,7 +2917,7 @@ type IndexStatus struct {
 
 func (x *IndexStatus) Reset() {
 	*x = IndexStatus{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[31]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2712,7 +2929,7 @@ func (x *IndexStatus) String() string {
 func (*IndexStatus) ProtoMessage() {}
 
 func (x *IndexStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[31]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2725,7 +2942,7 @@ func (x *IndexStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IndexStatus.ProtoReflect.Descriptor instead.
 func (*IndexStatus) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{31}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *IndexStatus) GetName() string {
@@ -2771,7 +2988,7 @@ type DedupStatus struct {
 
 func (x *DedupStatus) Reset() {
 	*x = DedupStatus{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[32]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2783,7 +3000,7 @@ func (x *DedupStatus) String() string {
 func (*DedupStatus) ProtoMessage() {}
 
 func (x *DedupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[32]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2796,7 +3013,7 @@ func (x *DedupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DedupStatus.ProtoReflect.Descriptor instead.
 func (*DedupStatus) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{32}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DedupStatus) GetTopics() int32 {
@@ -2866,7 +3083,7 @@ type Succession struct {
 
 func (x *Succession) Reset() {
 	*x = Succession{}
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[33]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2878,7 +3095,7 @@ func (x *Succession) String() string {
 func (*Succession) ProtoMessage() {}
 
 func (x *Succession) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[33]
+	mi := &file_tandem_storage_v1_storage_admin_service_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2891,7 +3108,7 @@ func (x *Succession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Succession.ProtoReflect.Descriptor instead.
 func (*Succession) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{33}
+	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Succession) GetPreviousEpoch() int64 {
@@ -2926,7 +3143,7 @@ var File_tandem_storage_v1_storage_admin_service_proto protoreflect.FileDescript
 
 const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\n" +
-	"-tandem/storage/v1/storage_admin_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a#tandem/authz/v1/guard_service.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/cluster/v1/certificate.proto\x1a\x1ftandem/storage/v1/archive.proto\x1a\x1etandem/storage/v1/damage.proto\x1a(tandem/storage/v1/delivery_service.proto\x1a'tandem/storage/v1/message_service.proto\x1a+tandem/storage/v1/replication_service.proto\x1a!tandem/storage/v1/retention.proto\x1a#tandem/storage/v1/tables_note.proto\"\x0f\n" +
+	"-tandem/storage/v1/storage_admin_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a#tandem/authz/v1/guard_service.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/cluster/v1/certificate.proto\x1a\x1ftandem/storage/v1/archive.proto\x1a\x1etandem/storage/v1/damage.proto\x1a(tandem/storage/v1/delivery_service.proto\x1a'tandem/storage/v1/message_service.proto\x1a+tandem/storage/v1/replication_service.proto\x1a!tandem/storage/v1/retention.proto\x1a\x1ctandem/storage/v1/site.proto\x1a#tandem/storage/v1/tables_note.proto\"\x0f\n" +
 	"\rStatusRequest\"\xf6\x01\n" +
 	"\n" +
 	"Watermarks\x12!\n" +
@@ -2985,7 +3202,7 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"fromOffset\x12\x1b\n" +
 	"\tto_offset\x18\x02 \x01(\x03R\btoOffset\x12\x12\n" +
 	"\x04unit\x18\x03 \x01(\tR\x04unit\x12\x19\n" +
-	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\xee\x11\n" +
+	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\xf8\x13\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -3039,13 +3256,22 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\vtables_note\x18- \x01(\v2\x1d.tandem.storage.v1.TablesNoteR\n" +
 	"tablesNote\x12D\n" +
 	"\rdisk_forecast\x18. \x01(\v2\x1f.tandem.storage.v1.DiskForecastR\fdiskForecast\x12\x1b\n" +
-	"\tin_broker\x18/ \x01(\bR\binBroker\x12:\n" +
-	"\aarchive\x180 \x01(\v2 .tandem.storage.v1.ArchiveStatusR\aarchive\x124\n" +
+	"\tin_broker\x18/ \x01(\bR\binBroker\x121\n" +
+	"\x04site\x18Z \x01(\v2\x1d.tandem.storage.v1.SiteStatusR\x04site\x12:\n" +
+	"\aarchive\x180 \x01(\v2 .tandem.storage.v1.ArchiveStatusR\aarchive\x12D\n" +
+	"\rarchived_past\x18F \x01(\v2\x1f.tandem.storage.v1.ArchivedPastR\farchivedPast\x12D\n" +
+	"\fpast_failure\x18G \x01(\v2!.tandem.storage.v1.ArchiveFailureR\vpastFailure\x124\n" +
 	"\x06rights\x182 \x01(\v2\x1c.tandem.authz.v1.GuardStatusR\x06rights\x12[\n" +
-	"\x15expiring_certificates\x187 \x03(\v2&.tandem.cluster.v1.ExpiringCertificateR\x14expiringCertificates\x1a@\n" +
+	"\x15expiring_certificates\x187 \x03(\v2&.tandem.cluster.v1.ExpiringCertificateR\x14expiringCertificates\x12I\n" +
+	"\x0fduplicate_nodes\x18P \x03(\v2 .tandem.storage.v1.DuplicateNodeR\x0eduplicateNodes\x1a@\n" +
 	"\x12OtherRequiredEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x03R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"l\n" +
+	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"r\n" +
+	"\rDuplicateNode\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\x03R\x06nodeId\x12\x18\n" +
+	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x16\n" +
+	"\x06source\x18\x03 \x01(\tR\x06source\x12\x16\n" +
+	"\x06remedy\x18\x04 \x01(\tR\x06remedy\"l\n" +
 	"\fDiskForecast\x122\n" +
 	"\afull_in\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x06fullIn\x12(\n" +
 	"\x10bytes_per_second\x18\x02 \x01(\x03R\x0ebytesPerSecond\"\xd5\x01\n" +
@@ -3120,9 +3346,10 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\fstretch_size\x18\x04 \x01(\x03R\vstretchSize\"\x11\n" +
 	"\x0fFlushNowRequest\"9\n" +
 	"\x10FlushNowResponse\x12%\n" +
-	"\x0eflushed_offset\x18\x01 \x01(\x03R\rflushedOffset\"&\n" +
+	"\x0eflushed_offset\x18\x01 \x01(\x03R\rflushedOffset\">\n" +
 	"\x0ePromoteRequest\x12\x14\n" +
-	"\x05force\x18\x01 \x01(\bR\x05force\"\xb4\x01\n" +
+	"\x05force\x18\x01 \x01(\bR\x05force\x12\x16\n" +
+	"\x06depose\x18\x02 \x01(\bR\x06depose\"\xb4\x01\n" +
 	"\x0fPromoteResponse\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
 	"\fstart_offset\x18\x02 \x01(\x03R\vstartOffset\x12+\n" +
@@ -3134,7 +3361,12 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\n" +
 	"end_offset\x18\x01 \x01(\x03R\tendOffset\x12#\n" +
 	"\ralready_slave\x18\x02 \x01(\bR\falreadySlave\x12\x1c\n" +
-	"\tsuccessor\x18\x03 \x01(\tR\tsuccessor\"\x16\n" +
+	"\tsuccessor\x18\x03 \x01(\tR\tsuccessor\"@\n" +
+	"\x19GiveUpArchivedPastRequest\x12#\n" +
+	"\rvalidate_only\x18\x01 \x01(\bR\fvalidateOnly\"^\n" +
+	"\x1aGiveUpArchivedPastResponse\x12\x1b\n" +
+	"\tlog_bytes\x18\x01 \x01(\x03R\blogBytes\x12#\n" +
+	"\rabandoned_url\x18\x02 \x01(\tR\fabandonedUrl\"\x16\n" +
 	"\x14ListRollbacksRequest\"R\n" +
 	"\x15ListRollbacksResponse\x129\n" +
 	"\trollbacks\x18\x01 \x03(\v2\x1b.tandem.storage.v1.RollbackR\trollbacks\";\n" +
@@ -3183,7 +3415,8 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\x12LINK_STATE_IN_SYNC\x10\x03\x12\x16\n" +
 	"\x12LINK_STATE_STALLED\x10\x04\x12\x16\n" +
 	"\x12LINK_STATE_REFUSED\x10\x05\x12\x1b\n" +
-	"\x17LINK_STATE_DISCONNECTED\x10\x062\xea\b\n" +
+	"\x17LINK_STATE_DISCONNECTED\x10\x062\xd7\n" +
+	"\n" +
 	"\x13StorageAdminService\x12Z\n" +
 	"\x06Status\x12 .tandem.storage.v1.StatusRequest\x1a!.tandem.storage.v1.StatusResponse\"\v\x92\xf5\x18\aaccount\x12k\n" +
 	"\vWatchStatus\x12%.tandem.storage.v1.WatchStatusRequest\x1a&.tandem.storage.v1.WatchStatusResponse\"\v\x92\xf5\x18\aaccount0\x01\x12W\n" +
@@ -3191,7 +3424,10 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\bChecksum\x12\".tandem.storage.v1.ChecksumRequest\x1a#.tandem.storage.v1.ChecksumResponse\"\t\x92\xf5\x18\x05super\x12g\n" +
 	"\bFlushNow\x12\".tandem.storage.v1.FlushNowRequest\x1a#.tandem.storage.v1.FlushNowResponse\"\x12\x92\xf5\x18\x0eUpdate Cluster\x12d\n" +
 	"\aPromote\x12!.tandem.storage.v1.PromoteRequest\x1a\".tandem.storage.v1.PromoteResponse\"\x12\x92\xf5\x18\x0eUpdate Cluster\x12a\n" +
-	"\x06Demote\x12 .tandem.storage.v1.DemoteRequest\x1a!.tandem.storage.v1.DemoteResponse\"\x12\x92\xf5\x18\x0eUpdate Cluster\x12s\n" +
+	"\x06Demote\x12 .tandem.storage.v1.DemoteRequest\x1a!.tandem.storage.v1.DemoteResponse\"\x12\x92\xf5\x18\x0eUpdate Cluster\x12|\n" +
+	"\x12GiveUpArchivedPast\x12,.tandem.storage.v1.GiveUpArchivedPastRequest\x1a-.tandem.storage.v1.GiveUpArchivedPastResponse\"\t\x92\xf5\x18\x05super\x12m\n" +
+	"\n" +
+	"ChangeSite\x12$.tandem.storage.v1.ChangeSiteRequest\x1a%.tandem.storage.v1.ChangeSiteResponse\"\x12\x92\xf5\x18\x0eUpdate Cluster\x12s\n" +
 	"\rListRollbacks\x12'.tandem.storage.v1.ListRollbacksRequest\x1a(.tandem.storage.v1.ListRollbacksResponse\"\x0f\x92\xf5\x18\vGet Cluster\x12l\n" +
 	"\fReadRollback\x12&.tandem.storage.v1.ReadRollbackRequest\x1a'.tandem.storage.v1.ReadRollbackResponse\"\t\x92\xf5\x18\x05super0\x01\x12`\n" +
 	"\x05Scrub\x12\x1f.tandem.storage.v1.ScrubRequest\x1a .tandem.storage.v1.ScrubResponse\"\x12\x92\xf5\x18\x0eUpdate Cluster0\x01\x12Z\n" +
@@ -3210,139 +3446,155 @@ func file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_storage_v1_storage_admin_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tandem_storage_v1_storage_admin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_tandem_storage_v1_storage_admin_service_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_tandem_storage_v1_storage_admin_service_proto_goTypes = []any{
-	(Role)(0),                       // 0: tandem.storage.v1.Role
-	(LinkState)(0),                  // 1: tandem.storage.v1.LinkState
-	(*StatusRequest)(nil),           // 2: tandem.storage.v1.StatusRequest
-	(*Watermarks)(nil),              // 3: tandem.storage.v1.Watermarks
-	(*SlaveStatus)(nil),             // 4: tandem.storage.v1.SlaveStatus
-	(*UpstreamStatus)(nil),          // 5: tandem.storage.v1.UpstreamStatus
-	(*Rollback)(nil),                // 6: tandem.storage.v1.Rollback
-	(*KnownDamage)(nil),             // 7: tandem.storage.v1.KnownDamage
-	(*DamagedPlace)(nil),            // 8: tandem.storage.v1.DamagedPlace
-	(*StatusResponse)(nil),          // 9: tandem.storage.v1.StatusResponse
-	(*DiskForecast)(nil),            // 10: tandem.storage.v1.DiskForecast
-	(*ConfigSyncStatus)(nil),        // 11: tandem.storage.v1.ConfigSyncStatus
-	(*FailoverStatus)(nil),          // 12: tandem.storage.v1.FailoverStatus
-	(*WitnessStatus)(nil),           // 13: tandem.storage.v1.WitnessStatus
-	(*WitnessedPair)(nil),           // 14: tandem.storage.v1.WitnessedPair
-	(*TopicTableStatus)(nil),        // 15: tandem.storage.v1.TopicTableStatus
-	(*WatchStatusRequest)(nil),      // 16: tandem.storage.v1.WatchStatusRequest
-	(*WatchStatusResponse)(nil),     // 17: tandem.storage.v1.WatchStatusResponse
-	(*RangeRequest)(nil),            // 18: tandem.storage.v1.RangeRequest
-	(*RangeResponse)(nil),           // 19: tandem.storage.v1.RangeResponse
-	(*ChecksumRequest)(nil),         // 20: tandem.storage.v1.ChecksumRequest
-	(*ChecksumResponse)(nil),        // 21: tandem.storage.v1.ChecksumResponse
-	(*FlushNowRequest)(nil),         // 22: tandem.storage.v1.FlushNowRequest
-	(*FlushNowResponse)(nil),        // 23: tandem.storage.v1.FlushNowResponse
-	(*PromoteRequest)(nil),          // 24: tandem.storage.v1.PromoteRequest
-	(*PromoteResponse)(nil),         // 25: tandem.storage.v1.PromoteResponse
-	(*DemoteRequest)(nil),           // 26: tandem.storage.v1.DemoteRequest
-	(*DemoteResponse)(nil),          // 27: tandem.storage.v1.DemoteResponse
-	(*ListRollbacksRequest)(nil),    // 28: tandem.storage.v1.ListRollbacksRequest
-	(*ListRollbacksResponse)(nil),   // 29: tandem.storage.v1.ListRollbacksResponse
-	(*ReadRollbackRequest)(nil),     // 30: tandem.storage.v1.ReadRollbackRequest
-	(*ReadRollbackResponse)(nil),    // 31: tandem.storage.v1.ReadRollbackResponse
-	(*RollbackGap)(nil),             // 32: tandem.storage.v1.RollbackGap
-	(*IndexStatus)(nil),             // 33: tandem.storage.v1.IndexStatus
-	(*DedupStatus)(nil),             // 34: tandem.storage.v1.DedupStatus
-	(*Succession)(nil),              // 35: tandem.storage.v1.Succession
-	nil,                             // 36: tandem.storage.v1.StatusResponse.OtherRequiredEntry
-	(*durationpb.Duration)(nil),     // 37: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),   // 38: google.protobuf.Timestamp
-	(*Epoch)(nil),                   // 39: tandem.storage.v1.Epoch
-	(*RequiredInForce)(nil),         // 40: tandem.storage.v1.RequiredInForce
-	(*RetentionStatus)(nil),         // 41: tandem.storage.v1.RetentionStatus
-	(*StartedAnew)(nil),             // 42: tandem.storage.v1.StartedAnew
-	(*DeliveryStatus)(nil),          // 43: tandem.storage.v1.DeliveryStatus
-	(*TablesNote)(nil),              // 44: tandem.storage.v1.TablesNote
-	(*ArchiveStatus)(nil),           // 45: tandem.storage.v1.ArchiveStatus
-	(*v1.GuardStatus)(nil),          // 46: tandem.authz.v1.GuardStatus
-	(*v11.ExpiringCertificate)(nil), // 47: tandem.cluster.v1.ExpiringCertificate
-	(*StoredMessage)(nil),           // 48: tandem.storage.v1.StoredMessage
-	(*ScrubRequest)(nil),            // 49: tandem.storage.v1.ScrubRequest
-	(*RepairRequest)(nil),           // 50: tandem.storage.v1.RepairRequest
-	(*ScrubResponse)(nil),           // 51: tandem.storage.v1.ScrubResponse
-	(*RepairResponse)(nil),          // 52: tandem.storage.v1.RepairResponse
+	(Role)(0),                          // 0: tandem.storage.v1.Role
+	(LinkState)(0),                     // 1: tandem.storage.v1.LinkState
+	(*StatusRequest)(nil),              // 2: tandem.storage.v1.StatusRequest
+	(*Watermarks)(nil),                 // 3: tandem.storage.v1.Watermarks
+	(*SlaveStatus)(nil),                // 4: tandem.storage.v1.SlaveStatus
+	(*UpstreamStatus)(nil),             // 5: tandem.storage.v1.UpstreamStatus
+	(*Rollback)(nil),                   // 6: tandem.storage.v1.Rollback
+	(*KnownDamage)(nil),                // 7: tandem.storage.v1.KnownDamage
+	(*DamagedPlace)(nil),               // 8: tandem.storage.v1.DamagedPlace
+	(*StatusResponse)(nil),             // 9: tandem.storage.v1.StatusResponse
+	(*DuplicateNode)(nil),              // 10: tandem.storage.v1.DuplicateNode
+	(*DiskForecast)(nil),               // 11: tandem.storage.v1.DiskForecast
+	(*ConfigSyncStatus)(nil),           // 12: tandem.storage.v1.ConfigSyncStatus
+	(*FailoverStatus)(nil),             // 13: tandem.storage.v1.FailoverStatus
+	(*WitnessStatus)(nil),              // 14: tandem.storage.v1.WitnessStatus
+	(*WitnessedPair)(nil),              // 15: tandem.storage.v1.WitnessedPair
+	(*TopicTableStatus)(nil),           // 16: tandem.storage.v1.TopicTableStatus
+	(*WatchStatusRequest)(nil),         // 17: tandem.storage.v1.WatchStatusRequest
+	(*WatchStatusResponse)(nil),        // 18: tandem.storage.v1.WatchStatusResponse
+	(*RangeRequest)(nil),               // 19: tandem.storage.v1.RangeRequest
+	(*RangeResponse)(nil),              // 20: tandem.storage.v1.RangeResponse
+	(*ChecksumRequest)(nil),            // 21: tandem.storage.v1.ChecksumRequest
+	(*ChecksumResponse)(nil),           // 22: tandem.storage.v1.ChecksumResponse
+	(*FlushNowRequest)(nil),            // 23: tandem.storage.v1.FlushNowRequest
+	(*FlushNowResponse)(nil),           // 24: tandem.storage.v1.FlushNowResponse
+	(*PromoteRequest)(nil),             // 25: tandem.storage.v1.PromoteRequest
+	(*PromoteResponse)(nil),            // 26: tandem.storage.v1.PromoteResponse
+	(*DemoteRequest)(nil),              // 27: tandem.storage.v1.DemoteRequest
+	(*DemoteResponse)(nil),             // 28: tandem.storage.v1.DemoteResponse
+	(*GiveUpArchivedPastRequest)(nil),  // 29: tandem.storage.v1.GiveUpArchivedPastRequest
+	(*GiveUpArchivedPastResponse)(nil), // 30: tandem.storage.v1.GiveUpArchivedPastResponse
+	(*ListRollbacksRequest)(nil),       // 31: tandem.storage.v1.ListRollbacksRequest
+	(*ListRollbacksResponse)(nil),      // 32: tandem.storage.v1.ListRollbacksResponse
+	(*ReadRollbackRequest)(nil),        // 33: tandem.storage.v1.ReadRollbackRequest
+	(*ReadRollbackResponse)(nil),       // 34: tandem.storage.v1.ReadRollbackResponse
+	(*RollbackGap)(nil),                // 35: tandem.storage.v1.RollbackGap
+	(*IndexStatus)(nil),                // 36: tandem.storage.v1.IndexStatus
+	(*DedupStatus)(nil),                // 37: tandem.storage.v1.DedupStatus
+	(*Succession)(nil),                 // 38: tandem.storage.v1.Succession
+	nil,                                // 39: tandem.storage.v1.StatusResponse.OtherRequiredEntry
+	(*durationpb.Duration)(nil),        // 40: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),      // 41: google.protobuf.Timestamp
+	(*Epoch)(nil),                      // 42: tandem.storage.v1.Epoch
+	(*RequiredInForce)(nil),            // 43: tandem.storage.v1.RequiredInForce
+	(*RetentionStatus)(nil),            // 44: tandem.storage.v1.RetentionStatus
+	(*StartedAnew)(nil),                // 45: tandem.storage.v1.StartedAnew
+	(*DeliveryStatus)(nil),             // 46: tandem.storage.v1.DeliveryStatus
+	(*TablesNote)(nil),                 // 47: tandem.storage.v1.TablesNote
+	(*SiteStatus)(nil),                 // 48: tandem.storage.v1.SiteStatus
+	(*ArchiveStatus)(nil),              // 49: tandem.storage.v1.ArchiveStatus
+	(*ArchivedPast)(nil),               // 50: tandem.storage.v1.ArchivedPast
+	(*ArchiveFailure)(nil),             // 51: tandem.storage.v1.ArchiveFailure
+	(*v1.GuardStatus)(nil),             // 52: tandem.authz.v1.GuardStatus
+	(*v11.ExpiringCertificate)(nil),    // 53: tandem.cluster.v1.ExpiringCertificate
+	(*StoredMessage)(nil),              // 54: tandem.storage.v1.StoredMessage
+	(*ChangeSiteRequest)(nil),          // 55: tandem.storage.v1.ChangeSiteRequest
+	(*ScrubRequest)(nil),               // 56: tandem.storage.v1.ScrubRequest
+	(*RepairRequest)(nil),              // 57: tandem.storage.v1.RepairRequest
+	(*ChangeSiteResponse)(nil),         // 58: tandem.storage.v1.ChangeSiteResponse
+	(*ScrubResponse)(nil),              // 59: tandem.storage.v1.ScrubResponse
+	(*RepairResponse)(nil),             // 60: tandem.storage.v1.RepairResponse
 }
 var file_tandem_storage_v1_storage_admin_service_proto_depIdxs = []int32{
 	1,  // 0: tandem.storage.v1.SlaveStatus.state:type_name -> tandem.storage.v1.LinkState
-	37, // 1: tandem.storage.v1.SlaveStatus.lag:type_name -> google.protobuf.Duration
-	38, // 2: tandem.storage.v1.SlaveStatus.last_report:type_name -> google.protobuf.Timestamp
-	38, // 3: tandem.storage.v1.SlaveStatus.connected_at:type_name -> google.protobuf.Timestamp
+	40, // 1: tandem.storage.v1.SlaveStatus.lag:type_name -> google.protobuf.Duration
+	41, // 2: tandem.storage.v1.SlaveStatus.last_report:type_name -> google.protobuf.Timestamp
+	41, // 3: tandem.storage.v1.SlaveStatus.connected_at:type_name -> google.protobuf.Timestamp
 	1,  // 4: tandem.storage.v1.UpstreamStatus.state:type_name -> tandem.storage.v1.LinkState
-	38, // 5: tandem.storage.v1.UpstreamStatus.last_receive:type_name -> google.protobuf.Timestamp
-	38, // 6: tandem.storage.v1.UpstreamStatus.connected_at:type_name -> google.protobuf.Timestamp
+	41, // 5: tandem.storage.v1.UpstreamStatus.last_receive:type_name -> google.protobuf.Timestamp
+	41, // 6: tandem.storage.v1.UpstreamStatus.connected_at:type_name -> google.protobuf.Timestamp
 	8,  // 7: tandem.storage.v1.KnownDamage.places:type_name -> tandem.storage.v1.DamagedPlace
 	0,  // 8: tandem.storage.v1.StatusResponse.role:type_name -> tandem.storage.v1.Role
 	3,  // 9: tandem.storage.v1.StatusResponse.watermarks:type_name -> tandem.storage.v1.Watermarks
-	39, // 10: tandem.storage.v1.StatusResponse.epochs:type_name -> tandem.storage.v1.Epoch
+	42, // 10: tandem.storage.v1.StatusResponse.epochs:type_name -> tandem.storage.v1.Epoch
 	4,  // 11: tandem.storage.v1.StatusResponse.slaves:type_name -> tandem.storage.v1.SlaveStatus
 	5,  // 12: tandem.storage.v1.StatusResponse.upstream:type_name -> tandem.storage.v1.UpstreamStatus
 	6,  // 13: tandem.storage.v1.StatusResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
-	38, // 14: tandem.storage.v1.StatusResponse.started_at:type_name -> google.protobuf.Timestamp
+	41, // 14: tandem.storage.v1.StatusResponse.started_at:type_name -> google.protobuf.Timestamp
 	7,  // 15: tandem.storage.v1.StatusResponse.damage:type_name -> tandem.storage.v1.KnownDamage
-	15, // 16: tandem.storage.v1.StatusResponse.topic_table:type_name -> tandem.storage.v1.TopicTableStatus
-	36, // 17: tandem.storage.v1.StatusResponse.other_required:type_name -> tandem.storage.v1.StatusResponse.OtherRequiredEntry
-	40, // 18: tandem.storage.v1.StatusResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
-	12, // 19: tandem.storage.v1.StatusResponse.failover:type_name -> tandem.storage.v1.FailoverStatus
-	41, // 20: tandem.storage.v1.StatusResponse.retention:type_name -> tandem.storage.v1.RetentionStatus
-	42, // 21: tandem.storage.v1.StatusResponse.started_anew:type_name -> tandem.storage.v1.StartedAnew
-	33, // 22: tandem.storage.v1.StatusResponse.indexes:type_name -> tandem.storage.v1.IndexStatus
-	43, // 23: tandem.storage.v1.StatusResponse.delivery:type_name -> tandem.storage.v1.DeliveryStatus
-	11, // 24: tandem.storage.v1.StatusResponse.config_sync:type_name -> tandem.storage.v1.ConfigSyncStatus
-	35, // 25: tandem.storage.v1.StatusResponse.succession:type_name -> tandem.storage.v1.Succession
-	14, // 26: tandem.storage.v1.StatusResponse.witnessed_pairs:type_name -> tandem.storage.v1.WitnessedPair
-	34, // 27: tandem.storage.v1.StatusResponse.dedup:type_name -> tandem.storage.v1.DedupStatus
-	44, // 28: tandem.storage.v1.StatusResponse.tables_note:type_name -> tandem.storage.v1.TablesNote
-	10, // 29: tandem.storage.v1.StatusResponse.disk_forecast:type_name -> tandem.storage.v1.DiskForecast
-	45, // 30: tandem.storage.v1.StatusResponse.archive:type_name -> tandem.storage.v1.ArchiveStatus
-	46, // 31: tandem.storage.v1.StatusResponse.rights:type_name -> tandem.authz.v1.GuardStatus
-	47, // 32: tandem.storage.v1.StatusResponse.expiring_certificates:type_name -> tandem.cluster.v1.ExpiringCertificate
-	37, // 33: tandem.storage.v1.DiskForecast.full_in:type_name -> google.protobuf.Duration
-	38, // 34: tandem.storage.v1.ConfigSyncStatus.stands_in_since:type_name -> google.protobuf.Timestamp
-	37, // 35: tandem.storage.v1.FailoverStatus.silence:type_name -> google.protobuf.Duration
-	37, // 36: tandem.storage.v1.FailoverStatus.timeout:type_name -> google.protobuf.Duration
-	13, // 37: tandem.storage.v1.FailoverStatus.witness:type_name -> tandem.storage.v1.WitnessStatus
-	47, // 38: tandem.storage.v1.WitnessStatus.expiring_certificates:type_name -> tandem.cluster.v1.ExpiringCertificate
-	38, // 39: tandem.storage.v1.WitnessedPair.last_call:type_name -> google.protobuf.Timestamp
-	38, // 40: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
-	37, // 41: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
-	9,  // 42: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
-	0,  // 43: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
-	6,  // 44: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
-	48, // 45: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	32, // 46: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
-	37, // 47: tandem.storage.v1.DedupStatus.longest_window:type_name -> google.protobuf.Duration
-	37, // 48: tandem.storage.v1.DedupStatus.shortened_to:type_name -> google.protobuf.Duration
-	2,  // 49: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
-	16, // 50: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
-	18, // 51: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
-	20, // 52: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
-	22, // 53: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
-	24, // 54: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
-	26, // 55: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
-	28, // 56: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
-	30, // 57: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
-	49, // 58: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
-	50, // 59: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
-	9,  // 60: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
-	17, // 61: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
-	19, // 62: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
-	21, // 63: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
-	23, // 64: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
-	25, // 65: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
-	27, // 66: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
-	29, // 67: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
-	31, // 68: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
-	51, // 69: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
-	52, // 70: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
-	60, // [60:71] is the sub-list for method output_type
-	49, // [49:60] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	16, // 16: tandem.storage.v1.StatusResponse.topic_table:type_name -> tandem.storage.v1.TopicTableStatus
+	39, // 17: tandem.storage.v1.StatusResponse.other_required:type_name -> tandem.storage.v1.StatusResponse.OtherRequiredEntry
+	43, // 18: tandem.storage.v1.StatusResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
+	13, // 19: tandem.storage.v1.StatusResponse.failover:type_name -> tandem.storage.v1.FailoverStatus
+	44, // 20: tandem.storage.v1.StatusResponse.retention:type_name -> tandem.storage.v1.RetentionStatus
+	45, // 21: tandem.storage.v1.StatusResponse.started_anew:type_name -> tandem.storage.v1.StartedAnew
+	36, // 22: tandem.storage.v1.StatusResponse.indexes:type_name -> tandem.storage.v1.IndexStatus
+	46, // 23: tandem.storage.v1.StatusResponse.delivery:type_name -> tandem.storage.v1.DeliveryStatus
+	12, // 24: tandem.storage.v1.StatusResponse.config_sync:type_name -> tandem.storage.v1.ConfigSyncStatus
+	38, // 25: tandem.storage.v1.StatusResponse.succession:type_name -> tandem.storage.v1.Succession
+	15, // 26: tandem.storage.v1.StatusResponse.witnessed_pairs:type_name -> tandem.storage.v1.WitnessedPair
+	37, // 27: tandem.storage.v1.StatusResponse.dedup:type_name -> tandem.storage.v1.DedupStatus
+	47, // 28: tandem.storage.v1.StatusResponse.tables_note:type_name -> tandem.storage.v1.TablesNote
+	11, // 29: tandem.storage.v1.StatusResponse.disk_forecast:type_name -> tandem.storage.v1.DiskForecast
+	48, // 30: tandem.storage.v1.StatusResponse.site:type_name -> tandem.storage.v1.SiteStatus
+	49, // 31: tandem.storage.v1.StatusResponse.archive:type_name -> tandem.storage.v1.ArchiveStatus
+	50, // 32: tandem.storage.v1.StatusResponse.archived_past:type_name -> tandem.storage.v1.ArchivedPast
+	51, // 33: tandem.storage.v1.StatusResponse.past_failure:type_name -> tandem.storage.v1.ArchiveFailure
+	52, // 34: tandem.storage.v1.StatusResponse.rights:type_name -> tandem.authz.v1.GuardStatus
+	53, // 35: tandem.storage.v1.StatusResponse.expiring_certificates:type_name -> tandem.cluster.v1.ExpiringCertificate
+	10, // 36: tandem.storage.v1.StatusResponse.duplicate_nodes:type_name -> tandem.storage.v1.DuplicateNode
+	40, // 37: tandem.storage.v1.DiskForecast.full_in:type_name -> google.protobuf.Duration
+	41, // 38: tandem.storage.v1.ConfigSyncStatus.stands_in_since:type_name -> google.protobuf.Timestamp
+	40, // 39: tandem.storage.v1.FailoverStatus.silence:type_name -> google.protobuf.Duration
+	40, // 40: tandem.storage.v1.FailoverStatus.timeout:type_name -> google.protobuf.Duration
+	14, // 41: tandem.storage.v1.FailoverStatus.witness:type_name -> tandem.storage.v1.WitnessStatus
+	53, // 42: tandem.storage.v1.WitnessStatus.expiring_certificates:type_name -> tandem.cluster.v1.ExpiringCertificate
+	41, // 43: tandem.storage.v1.WitnessedPair.last_call:type_name -> google.protobuf.Timestamp
+	41, // 44: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
+	40, // 45: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
+	9,  // 46: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
+	0,  // 47: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
+	6,  // 48: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
+	54, // 49: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	35, // 50: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
+	40, // 51: tandem.storage.v1.DedupStatus.longest_window:type_name -> google.protobuf.Duration
+	40, // 52: tandem.storage.v1.DedupStatus.shortened_to:type_name -> google.protobuf.Duration
+	2,  // 53: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
+	17, // 54: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
+	19, // 55: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
+	21, // 56: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
+	23, // 57: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
+	25, // 58: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
+	27, // 59: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
+	29, // 60: tandem.storage.v1.StorageAdminService.GiveUpArchivedPast:input_type -> tandem.storage.v1.GiveUpArchivedPastRequest
+	55, // 61: tandem.storage.v1.StorageAdminService.ChangeSite:input_type -> tandem.storage.v1.ChangeSiteRequest
+	31, // 62: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
+	33, // 63: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
+	56, // 64: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
+	57, // 65: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
+	9,  // 66: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
+	18, // 67: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
+	20, // 68: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
+	22, // 69: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
+	24, // 70: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
+	26, // 71: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
+	28, // 72: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
+	30, // 73: tandem.storage.v1.StorageAdminService.GiveUpArchivedPast:output_type -> tandem.storage.v1.GiveUpArchivedPastResponse
+	58, // 74: tandem.storage.v1.StorageAdminService.ChangeSite:output_type -> tandem.storage.v1.ChangeSiteResponse
+	32, // 75: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
+	34, // 76: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
+	59, // 77: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
+	60, // 78: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
+	66, // [66:79] is the sub-list for method output_type
+	53, // [53:66] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	53, // [53:53] is the sub-list for extension extendee
+	0,  // [0:53] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_storage_admin_service_proto_init() }
@@ -3356,6 +3608,7 @@ func file_tandem_storage_v1_storage_admin_service_proto_init() {
 	file_tandem_storage_v1_message_service_proto_init()
 	file_tandem_storage_v1_replication_service_proto_init()
 	file_tandem_storage_v1_retention_proto_init()
+	file_tandem_storage_v1_site_proto_init()
 	file_tandem_storage_v1_tables_note_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -3363,7 +3616,7 @@ func file_tandem_storage_v1_storage_admin_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_storage_v1_storage_admin_service_proto_rawDesc), len(file_tandem_storage_v1_storage_admin_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   35,
+			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -19,17 +19,19 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	StorageAdminService_Status_FullMethodName        = "/tandem.storage.v1.StorageAdminService/Status"
-	StorageAdminService_WatchStatus_FullMethodName   = "/tandem.storage.v1.StorageAdminService/WatchStatus"
-	StorageAdminService_Range_FullMethodName         = "/tandem.storage.v1.StorageAdminService/Range"
-	StorageAdminService_Checksum_FullMethodName      = "/tandem.storage.v1.StorageAdminService/Checksum"
-	StorageAdminService_FlushNow_FullMethodName      = "/tandem.storage.v1.StorageAdminService/FlushNow"
-	StorageAdminService_Promote_FullMethodName       = "/tandem.storage.v1.StorageAdminService/Promote"
-	StorageAdminService_Demote_FullMethodName        = "/tandem.storage.v1.StorageAdminService/Demote"
-	StorageAdminService_ListRollbacks_FullMethodName = "/tandem.storage.v1.StorageAdminService/ListRollbacks"
-	StorageAdminService_ReadRollback_FullMethodName  = "/tandem.storage.v1.StorageAdminService/ReadRollback"
-	StorageAdminService_Scrub_FullMethodName         = "/tandem.storage.v1.StorageAdminService/Scrub"
-	StorageAdminService_Repair_FullMethodName        = "/tandem.storage.v1.StorageAdminService/Repair"
+	StorageAdminService_Status_FullMethodName             = "/tandem.storage.v1.StorageAdminService/Status"
+	StorageAdminService_WatchStatus_FullMethodName        = "/tandem.storage.v1.StorageAdminService/WatchStatus"
+	StorageAdminService_Range_FullMethodName              = "/tandem.storage.v1.StorageAdminService/Range"
+	StorageAdminService_Checksum_FullMethodName           = "/tandem.storage.v1.StorageAdminService/Checksum"
+	StorageAdminService_FlushNow_FullMethodName           = "/tandem.storage.v1.StorageAdminService/FlushNow"
+	StorageAdminService_Promote_FullMethodName            = "/tandem.storage.v1.StorageAdminService/Promote"
+	StorageAdminService_Demote_FullMethodName             = "/tandem.storage.v1.StorageAdminService/Demote"
+	StorageAdminService_GiveUpArchivedPast_FullMethodName = "/tandem.storage.v1.StorageAdminService/GiveUpArchivedPast"
+	StorageAdminService_ChangeSite_FullMethodName         = "/tandem.storage.v1.StorageAdminService/ChangeSite"
+	StorageAdminService_ListRollbacks_FullMethodName      = "/tandem.storage.v1.StorageAdminService/ListRollbacks"
+	StorageAdminService_ReadRollback_FullMethodName       = "/tandem.storage.v1.StorageAdminService/ReadRollback"
+	StorageAdminService_Scrub_FullMethodName              = "/tandem.storage.v1.StorageAdminService/Scrub"
+	StorageAdminService_Repair_FullMethodName             = "/tandem.storage.v1.StorageAdminService/Repair"
 )
 
 // StorageAdminServiceClient is the client API for StorageAdminService service.
@@ -65,6 +67,13 @@ type StorageAdminServiceClient interface {
 	// It does not check that another node can take over. tandem.admin.v1.ClusterService.Demote works at any proxy, and
 	// can be tried first.
 	Demote(ctx context.Context, in *DemoteRequest, opts ...grpc.CallOption) (*DemoteResponse, error)
+	// GiveUpArchivedPast makes the broker group give up the archived messages that its master cannot find, so that their
+	// consumers skip them. A master with archive.url records what its bucket lacks as gaps. A master without that key
+	// gives up the whole archive. It must be sent to the master, and deletes no object.
+	GiveUpArchivedPast(ctx context.Context, in *GiveUpArchivedPastRequest, opts ...grpc.CallOption) (*GiveUpArchivedPastResponse, error)
+	// ChangeSite moves the master between a broker group's nodes and its standby, or ends a fence. It is sent to a node
+	// of the site that does not serve, and can be repeated. tandem.admin.v1.ClusterService.ChangeSite works at any proxy.
+	ChangeSite(ctx context.Context, in *ChangeSiteRequest, opts ...grpc.CallOption) (*ChangeSiteResponse, error)
 	// ListRollbacks lists the ranges that were truncated from this node's log and kept, by name.
 	ListRollbacks(ctx context.Context, in *ListRollbacksRequest, opts ...grpc.CallOption) (*ListRollbacksResponse, error)
 	// ReadRollback streams what is in one of them: messages, or raw bytes.
@@ -174,6 +183,26 @@ func (c *storageAdminServiceClient) Demote(ctx context.Context, in *DemoteReques
 	return out, nil
 }
 
+func (c *storageAdminServiceClient) GiveUpArchivedPast(ctx context.Context, in *GiveUpArchivedPastRequest, opts ...grpc.CallOption) (*GiveUpArchivedPastResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GiveUpArchivedPastResponse)
+	err := c.cc.Invoke(ctx, StorageAdminService_GiveUpArchivedPast_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *storageAdminServiceClient) ChangeSite(ctx context.Context, in *ChangeSiteRequest, opts ...grpc.CallOption) (*ChangeSiteResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ChangeSiteResponse)
+	err := c.cc.Invoke(ctx, StorageAdminService_ChangeSite_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *storageAdminServiceClient) ListRollbacks(ctx context.Context, in *ListRollbacksRequest, opts ...grpc.CallOption) (*ListRollbacksResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListRollbacksResponse)
@@ -274,6 +303,13 @@ type StorageAdminServiceServer interface {
 	// It does not check that another node can take over. tandem.admin.v1.ClusterService.Demote works at any proxy, and
 	// can be tried first.
 	Demote(context.Context, *DemoteRequest) (*DemoteResponse, error)
+	// GiveUpArchivedPast makes the broker group give up the archived messages that its master cannot find, so that their
+	// consumers skip them. A master with archive.url records what its bucket lacks as gaps. A master without that key
+	// gives up the whole archive. It must be sent to the master, and deletes no object.
+	GiveUpArchivedPast(context.Context, *GiveUpArchivedPastRequest) (*GiveUpArchivedPastResponse, error)
+	// ChangeSite moves the master between a broker group's nodes and its standby, or ends a fence. It is sent to a node
+	// of the site that does not serve, and can be repeated. tandem.admin.v1.ClusterService.ChangeSite works at any proxy.
+	ChangeSite(context.Context, *ChangeSiteRequest) (*ChangeSiteResponse, error)
 	// ListRollbacks lists the ranges that were truncated from this node's log and kept, by name.
 	ListRollbacks(context.Context, *ListRollbacksRequest) (*ListRollbacksResponse, error)
 	// ReadRollback streams what is in one of them: messages, or raw bytes.
@@ -315,6 +351,12 @@ func (UnimplementedStorageAdminServiceServer) Promote(context.Context, *PromoteR
 }
 func (UnimplementedStorageAdminServiceServer) Demote(context.Context, *DemoteRequest) (*DemoteResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Demote not implemented")
+}
+func (UnimplementedStorageAdminServiceServer) GiveUpArchivedPast(context.Context, *GiveUpArchivedPastRequest) (*GiveUpArchivedPastResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GiveUpArchivedPast not implemented")
+}
+func (UnimplementedStorageAdminServiceServer) ChangeSite(context.Context, *ChangeSiteRequest) (*ChangeSiteResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ChangeSite not implemented")
 }
 func (UnimplementedStorageAdminServiceServer) ListRollbacks(context.Context, *ListRollbacksRequest) (*ListRollbacksResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListRollbacks not implemented")
@@ -461,6 +503,42 @@ func _StorageAdminService_Demote_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _StorageAdminService_GiveUpArchivedPast_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GiveUpArchivedPastRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageAdminServiceServer).GiveUpArchivedPast(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: StorageAdminService_GiveUpArchivedPast_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageAdminServiceServer).GiveUpArchivedPast(ctx, req.(*GiveUpArchivedPastRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _StorageAdminService_ChangeSite_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ChangeSiteRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageAdminServiceServer).ChangeSite(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: StorageAdminService_ChangeSite_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageAdminServiceServer).ChangeSite(ctx, req.(*ChangeSiteRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _StorageAdminService_ListRollbacks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ListRollbacksRequest)
 	if err := dec(in); err != nil {
@@ -538,6 +616,14 @@ var StorageAdminService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Demote",
 			Handler:    _StorageAdminService_Demote_Handler,
+		},
+		{
+			MethodName: "GiveUpArchivedPast",
+			Handler:    _StorageAdminService_GiveUpArchivedPast_Handler,
+		},
+		{
+			MethodName: "ChangeSite",
+			Handler:    _StorageAdminService_ChangeSite_Handler,
 		},
 		{
 			MethodName: "ListRollbacks",

@@ -193,7 +193,13 @@ type ConsultRequest struct {
 	// The record that the caller asks for. Without an action only first_epoch counts.
 	Record *WitnessRecord `protobuf:"bytes,6,opt,name=record,proto3" json:"record,omitempty"`
 	// ha.failoverTimeout of the caller.
-	Timeout       *durationpb.Duration `protobuf:"bytes,7,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	Timeout *durationpb.Duration `protobuf:"bytes,7,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	// The random number of the caller's process, and its address in ha.peers. The witness refuses the call if another
+	// process answers there. They are unset if the caller's version does not say.
+	ProcessId uint64 `protobuf:"fixed64,80,opt,name=process_id,json=processId,proto3" json:"process_id,omitempty"`
+	Address   string `protobuf:"bytes,81,opt,name=address,proto3" json:"address,omitempty"`
+	// The other node of the pair has reached this process at that address.
+	Reached       bool `protobuf:"varint,82,opt,name=reached,proto3" json:"reached,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -277,6 +283,27 @@ func (x *ConsultRequest) GetTimeout() *durationpb.Duration {
 	return nil
 }
 
+func (x *ConsultRequest) GetProcessId() uint64 {
+	if x != nil {
+		return x.ProcessId
+	}
+	return 0
+}
+
+func (x *ConsultRequest) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *ConsultRequest) GetReached() bool {
+	if x != nil {
+		return x.Reached
+	}
+	return false
+}
+
 type ConsultResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The record on the disk after this call.
@@ -287,8 +314,10 @@ type ConsultResponse struct {
 	Machine string `protobuf:"bytes,3,opt,name=machine,proto3" json:"machine,omitempty"`
 	// The certificates of the witness that expire within 30 days.
 	ExpiringCertificates []*v1.ExpiringCertificate `protobuf:"bytes,10,rep,name=expiring_certificates,json=expiringCertificates,proto3" json:"expiring_certificates,omitempty"`
-	unknownFields        protoimpl.UnknownFields
-	sizeCache            protoimpl.SizeCache
+	// The random number of the witness's process; 0: its version does not say.
+	ProcessId     uint64 `protobuf:"fixed64,80,opt,name=process_id,json=processId,proto3" json:"process_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConsultResponse) Reset() {
@@ -349,6 +378,13 @@ func (x *ConsultResponse) GetExpiringCertificates() []*v1.ExpiringCertificate {
 	return nil
 }
 
+func (x *ConsultResponse) GetProcessId() uint64 {
+	if x != nil {
+		return x.ProcessId
+	}
+	return 0
+}
+
 var File_tandem_storage_v1_witness_service_proto protoreflect.FileDescriptor
 
 const file_tandem_storage_v1_witness_service_proto_rawDesc = "" +
@@ -362,7 +398,7 @@ const file_tandem_storage_v1_witness_service_proto_rawDesc = "" +
 	"\bepoch_id\x18\x04 \x01(\x06R\aepochId\x12\x16\n" +
 	"\x06number\x18\x05 \x01(\x03R\x06number\x12\x14\n" +
 	"\x05nodes\x18\x06 \x03(\x03R\x05nodes\x12#\n" +
-	"\rshared_offset\x18\a \x01(\x03R\fsharedOffset\"\xa5\x02\n" +
+	"\rshared_offset\x18\a \x01(\x03R\fsharedOffset\"\xf8\x02\n" +
 	"\x0eConsultRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -371,13 +407,19 @@ const file_tandem_storage_v1_witness_service_proto_rawDesc = "" +
 	"\x06serves\x18\x04 \x01(\bR\x06serves\x128\n" +
 	"\x06action\x18\x05 \x01(\x0e2 .tandem.storage.v1.WitnessActionR\x06action\x128\n" +
 	"\x06record\x18\x06 \x01(\v2 .tandem.storage.v1.WitnessRecordR\x06record\x123\n" +
-	"\atimeout\x18\a \x01(\v2\x19.google.protobuf.DurationR\atimeout\"\xd8\x01\n" +
+	"\atimeout\x18\a \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12\x1d\n" +
+	"\n" +
+	"process_id\x18P \x01(\x06R\tprocessId\x12\x18\n" +
+	"\aaddress\x18Q \x01(\tR\aaddress\x12\x18\n" +
+	"\areached\x18R \x01(\bR\areached\"\xf7\x01\n" +
 	"\x0fConsultResponse\x128\n" +
 	"\x06record\x18\x01 \x01(\v2 .tandem.storage.v1.WitnessRecordR\x06record\x12\x14\n" +
 	"\x05votes\x18\x02 \x01(\bR\x05votes\x12\x18\n" +
 	"\amachine\x18\x03 \x01(\tR\amachine\x12[\n" +
 	"\x15expiring_certificates\x18\n" +
-	" \x03(\v2&.tandem.cluster.v1.ExpiringCertificateR\x14expiringCertificates*|\n" +
+	" \x03(\v2&.tandem.cluster.v1.ExpiringCertificateR\x14expiringCertificates\x12\x1d\n" +
+	"\n" +
+	"process_id\x18P \x01(\x06R\tprocessId*|\n" +
 	"\rWitnessAction\x12\x1e\n" +
 	"\x1aWITNESS_ACTION_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14WITNESS_ACTION_RENEW\x10\x01\x12\x17\n" +

@@ -111,6 +111,30 @@ func (f *findings) archive(a *storagev1.ArchiveStatus, now time.Time) {
 			read.GetRemedy())
 	}
 	f.gaps(a.GetGaps(), now)
+	for _, note := range a.GetNotes() {
+		if reason := note.GetReason(); !slices.Contains(archiveHindrances(a), reason) {
+			f.add(reason, "in the archive, "+strings.TrimSuffix(note.GetMessage(), ".")+": "+reason, note.GetRemedy())
+		}
+	}
+}
+
+// unreachablePast adds that a node without archive.url has older messages in an archive.
+func (f *findings) unreachablePast(s *client.NodeStatus) {
+	if failure := s.GetPastFailure(); failure != nil {
+		f.add(failure.GetReason(), failure.GetMessage()+": "+failure.GetReason(), failure.GetRemedy())
+	}
+}
+
+// archiveWarning is for the promotion of a node that lacks the archive.url of its broker group.
+func archiveWarning(s *client.NodeStatus) []Warning {
+	url := s.GetArchivedPast().GetUrl()
+	if url == "" || s.GetArchive() != nil {
+		return nil
+	}
+	return []Warning{{
+		Code: reasonArchiveNotSet, Serious: true,
+		Text: "It archives nothing, and consumers of archived messages wait, until its archive.url is " + url + ".",
+	}}
 }
 
 func (f *findings) gaps(gaps []*storagev1.ArchiveGap, now time.Time) {
@@ -170,6 +194,7 @@ func withoutArchive(s *client.NodeStatus, all []Storage) (f findings) {
 			unset = append(unset, v.Addr)
 		}
 	}
+	unset = append(unset, unaskedWithoutArchive(group)...)
 	const effect = "such a node archives nothing as master, and removes files that the archive lacks"
 	if len(old) > 0 {
 		f.add(reasonNoArchive, fmt.Sprintf("the group has an archive, but release 4 or older runs on %s; %s: %s",
@@ -186,4 +211,14 @@ func withoutArchive(s *client.NodeStatus, all []Storage) (f findings) {
 			"give all nodes the same archive.url, and restart them one by one")
 	}
 	return f
+}
+
+// unaskedWithoutArchive returns the followers without archive.url that only their upstream knows, such as a standby.
+func unaskedWithoutArchive(group []Storage) (addresses []string) {
+	for _, v := range group {
+		addresses = append(addresses, v.Status.GetArchive().GetFollowersWithoutUrl()...)
+	}
+	return slices.DeleteFunc(addresses, func(addr string) bool {
+		return slices.ContainsFunc(group, func(v Storage) bool { return v.Addr == addr })
+	})
 }

@@ -32,9 +32,10 @@ func PromotionWarnings(s *client.NodeStatus, force bool) (all []Warning) {
 		})
 	}
 	if force {
-		all = append(all, oneCopyWarning(s)...)
+		all = append(append(all, oneCopyWarning(s)...), copyAgeWarning(s)...)
 	}
 	all = append(append(all, configSyncWarning(s)...), behindWarning(s, force)...)
+	all = append(all, archiveWarning(s)...)
 	if GroupReason(s) == ReasonNoMaster {
 		all = append(all, Warning{
 			Code: "ELECTION_PENDING",

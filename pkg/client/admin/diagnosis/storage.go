@@ -42,7 +42,7 @@ func Examine(v Storage, now time.Time) (r Report) {
 		r.Upstream.add(u.GetReason(), u.GetReason(), u.GetRemedy())
 	}
 	for _, l := range s.GetSlaves() {
-		if l.GetReason() != "" {
+		if l.GetReason() != "" && (l.GetReason() != reasonDuplicate || len(s.GetDuplicateNodes()) == 0) {
 			r.Slaves.add(l.GetReason(), fmt.Sprintf("slave %d: %s", l.GetNodeId(), l.GetReason()), l.GetRemedy())
 		}
 	}
@@ -50,10 +50,13 @@ func Examine(v Storage, now time.Time) (r Report) {
 	r.Slaves.required(s)
 	r.Retention.retention(s, now)
 	r.Archive.archive(s.GetArchive(), now)
+	r.Archive.unreachablePast(s)
 	r.Other.dedup(s.GetDedup())
 	r.Other.delivery(s.GetDelivery())
+	r.Other.duplicates(s)
 	r.Other.peers(s)
 	r.Other.witness(s)
+	r.Other.sites(s)
 	r.Other.standIn(s, now)
 	r.Other.filling(s)
 	r.Other.losses(v.Addr, s)
@@ -128,6 +131,7 @@ func (f *findings) inSync(s *client.NodeStatus) {
 // count, nor does a disk that is nearly full, unless it will be full within the hour.
 func Healthy(all []Storage) bool {
 	return !slices.ContainsFunc(all, func(v Storage) bool { return hindered(v.Status) || LacksConfigSync(v) }) &&
+		len(RivalMasters(all)) == 0 &&
 		!slices.ContainsFunc(bestInformed(all), func(s *client.NodeStatus) bool {
 			return GroupReason(s) != "" || len(withoutDedup(s, all)) > 0 ||
 				len(withoutArchive(s, all)) > 0 && !restarts(s, all)
@@ -147,6 +151,16 @@ func (f *findings) role(s *client.NodeStatus) {
 	}
 }
 
+// reasonDuplicate says that two processes call as one node.
+const reasonDuplicate = "DUPLICATE_NODE_ID"
+
+func (f *findings) duplicates(s *client.NodeStatus) {
+	for _, d := range s.GetDuplicateNodes() {
+		text := fmt.Sprintf("a second process calls as node %d: %s", d.GetNodeId(), reasonDuplicate)
+		f.add(reasonDuplicate, text, d.GetRemedy())
+	}
+}
+
 // peers adds why a slave could not take over, and which nodes beside this one fail.
 func (f *findings) peers(s *client.NodeStatus) {
 	failover := s.GetFailover() // the group's own reason, and what the configuration asks for, are left out
@@ -156,7 +170,7 @@ func (f *findings) peers(s *client.NodeStatus) {
 	if c := ConfigSyncOf(s); c.GetReason() != "" {
 		f.addOfPeer(c.GetReason(), fmt.Sprintf("its config sync node %s: %s", c.GetAddress(), c.GetReason()), c.GetRemedy())
 	}
-	if peers := s.GetUnreachedPeers(); len(peers) > 0 {
+	if peers := s.GetUnreachedPeers(); len(peers) > 0 && !s.GetSite().GetUndeclared() {
 		f.addOfPeer("PEERS_NOT_REACHED", "no answer from "+strings.Join(peers, ", ")+" since this master started",
 			"start them, or let this node reach them: one of them may have become master meanwhile")
 	}
@@ -209,6 +223,9 @@ func hindered(s *client.NodeStatus) bool {
 	r, master := s.GetReason(), s.GetRole() != storagev1.Role_ROLE_SLAVE && !WitnessOnly(s)
 	return master && !s.GetOpen() || r != "" && r != reasonSlave && r != reasonRole || shortened(s) ||
 		lacksSlaves(s) || s.GetDiskForecast() != nil || !ArchiveWorks(s) || stopsConsumer(s) ||
+		Writable(s) && s.GetPastFailure() != nil ||
+		len(s.GetDuplicateNodes()) > 0 ||
+		len(siteHindrances(s)) > 0 ||
 		s.GetUpstream().GetReason() != "" || s.GetFailover().GetWitness().GetReason() != "" ||
 		slices.ContainsFunc(s.GetSlaves(), func(l *storagev1.SlaveStatus) bool { return l.GetReason() != "" })
 }
@@ -225,6 +242,9 @@ func Hindrances(s *client.NodeStatus) []string {
 	if s.GetDiskForecast() != nil {
 		all = append(all, ReasonDiskFilling)
 	}
+	if len(s.GetDuplicateNodes()) > 0 {
+		all = append(all, reasonDuplicate)
+	}
 	if lacksSlaves(s) {
 		all = append(all, reasonTooFew)
 	}
@@ -234,7 +254,11 @@ func Hindrances(s *client.NodeStatus) []string {
 	if stopsConsumer(s) {
 		all = append(all, ReasonLogDamaged)
 	}
+	if Writable(s) { // A slave without archive.url is judged with its group, which may be in a rolling restart.
+		all = append(all, s.GetPastFailure().GetReason())
+	}
 	all = append(all, archiveHindrances(s.GetArchive())...)
+	all = append(all, siteHindrances(s)...)
 	return slices.DeleteFunc(all, func(r string) bool { return r == "" || r == reasonSlave || r == reasonRole })
 }
 

@@ -3,6 +3,8 @@ package nodes
 import (
 	"context"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -58,8 +60,25 @@ func (s *Set[N, S]) usable(addr string) (string, error) {
 // Gate returns a connection whose calls fail, without being sent, if the node belongs to another broker group.
 func (s *Set[N, S]) Gate(addr string, conn grpc.ClientConnInterface) grpc.ClientConnInterface {
 	ask := s.asker(addr)
-	return gate{conn, func(ctx context.Context) error { return s.kind.Roster.Admit(ctx, addr, ask) }}
+	if s.kind.Report == nil || slices.Contains(s.addresses, addr) {
+		return gate{conn, func(ctx context.Context) error { return s.kind.Roster.Admit(ctx, addr, ask) }}
+	}
+	var used atomic.Int64
+	return gate{conn, func(ctx context.Context) error {
+		now := time.Now().UnixNano()
+		if last := used.Load(); last != 0 && time.Duration(now-last) > namedNodeMemory {
+			if err := ask(ctx); err != nil {
+				return err
+			}
+		}
+		used.Store(now)
+		return s.kind.Roster.Admit(ctx, addr, ask)
+	}}
 }
+
+// namedNodeMemory is the pause between calls after which a node outside of the addresses is asked for its group again.
+// It may be a standby that was the master at the last call, and that runs a drill now.
+const namedNodeMemory = 2 * time.Second
 
 type gate struct {
 	conn  grpc.ClientConnInterface

@@ -213,13 +213,15 @@ func (s *Set[N, S]) Search(
 	ctx context.Context, addrs []string, takes func(S) (epoch int64, ok bool), named func(S) string,
 ) (best N, replies []Reply[N, S]) {
 	ctx = tracing.Untraced(ctx)
-	replies = s.poll(ctx, addrs, takes)
+	namesOther := func(st S) bool { return CheckAddress(named(st)) == nil && !slices.Contains(addrs, named(st)) }
+	isMaster := func(st S) bool { _, ok := takes(st); return ok }
+	replies = s.poll(ctx, addrs, func(st S) bool { return isMaster(st) || namesOther(st) })
 	if best = newest(replies, takes); best != *new(N) {
 		return best, replies
 	}
 	var more []string
 	for _, r := range replies {
-		if a := named(r.Status); CheckAddress(a) == nil && !slices.Contains(addrs, a) && !slices.Contains(more, a) {
+		if a := named(r.Status); namesOther(r.Status) && !slices.Contains(more, a) {
 			more = append(more, a)
 		}
 	}
@@ -228,7 +230,7 @@ func (s *Set[N, S]) Search(
 	}
 	for _, r := range replies {
 		if s.elects(r) { // may be elected while a node that was named is silent
-			replies = s.poll(ctx, slices.Concat(addrs, more), takes)
+			replies = s.poll(ctx, slices.Concat(addrs, more), isMaster)
 			return newest(replies, takes), replies
 		}
 	}
@@ -244,8 +246,8 @@ func (s *Set[N, S]) elects(r Reply[N, S]) bool {
 const pollEvery = 200 * time.Millisecond
 
 // poll is a Survey that a silent node does not hold up where the group elects: the others are asked again meanwhile,
-// until one of them takes changes.
-func (s *Set[N, S]) poll(ctx context.Context, addrs []string, takes func(S) (int64, bool)) []Reply[N, S] {
+// until the status of one of them suffices.
+func (s *Set[N, S]) poll(ctx context.Context, addrs []string, suffices func(S) bool) []Reply[N, S] {
 	ctx, cancel := context.WithTimeout(ctx, s.kind.Timeout)
 	defer cancel()
 	replies := make([]Reply[N, S], len(addrs))
@@ -258,7 +260,7 @@ func (s *Set[N, S]) poll(ctx context.Context, addrs []string, takes func(S) (int
 				cancel()
 			}
 			for s.elects(replies[i]) && backoff.Sleep(ctx, pollEvery) {
-				if _, ok := takes(replies[i].Status); ok && s.kind.Roster.Refusal(addr) == nil {
+				if suffices(replies[i].Status) && s.kind.Roster.Refusal(addr) == nil {
 					cancel()
 				} else if r := s.status(ctx, addr); r.Err == nil {
 					replies[i] = r

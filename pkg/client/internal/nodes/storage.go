@@ -82,12 +82,19 @@ func NewStorages(addresses []string, dialer *grpcx.Dialer, r *roster.Roster) (St
 				direct: storagev1.NewMessageServiceClient(conn),
 			}
 		},
-		Elects: func(st *storagev1.StatusResponse) bool { return st.GetFailover() != nil },
+		Elects: expectsNewMaster,
 		Status: func(ctx context.Context, n *Node) (*storagev1.StatusResponse, error) {
 			return n.Admin.Status(ctx, &storagev1.StatusRequest{})
 		},
 	})
 	return s, err
+}
+
+// outranksSilentNodes reports whether the node can be taken for the master without the answers of the others, as soon
+// as it is writable. That holds for an elected node, and for a standby that has taken over from the nodes.
+func outranksSilentNodes(st *storagev1.StatusResponse) bool {
+	site := st.GetSite()
+	return st.GetFailover() != nil || site.GetStandby() && !site.GetDrill() && isWritableMaster(st)
 }
 
 func storageReport(st *storagev1.StatusResponse) roster.Report {
@@ -105,7 +112,7 @@ func storageReport(st *storagev1.StatusResponse) roster.Report {
 }
 
 // leftBehind reports whether the node at addr does not respond or has lost its group, while another one is the master
-// of a group with ha.failover. Puts go to that one from then on.
+// of a group with ha.failover, or its promoted standby. Puts go to that one from then on.
 func (s Storages) leftBehind(addr string) (is bool, next time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), checkTimeout)
 	defer cancel()
@@ -121,7 +128,7 @@ func (s Storages) leftBehind(addr string) (is bool, next time.Duration) {
 	}
 	best, replies := s.search(context.Background())
 	for _, r := range replies {
-		if r.Node == best && r.Status.GetFailover() != nil && best.Addr != addr {
+		if r.Node == best && outranksSilentNodes(r.Status) && best.Addr != addr {
 			s.Moved(best.Addr)
 			return true, watchEvery
 		}
@@ -230,6 +237,12 @@ func (s Storages) search(ctx context.Context) (*Node, []Reply[*Node, *storagev1.
 	return s.Search(ctx, s.Candidates(),
 		func(st *storagev1.StatusResponse) (int64, bool) { return lastEpoch(st), isWritableMaster(st) },
 		func(st *storagev1.StatusResponse) string { return st.GetUpstream().GetAddress() })
+}
+
+// expectsNewMaster is Kind.Elects. A planned switch of the site counts as an election, since it fences the old master.
+func expectsNewMaster(st *storagev1.StatusResponse) bool {
+	site := st.GetSite()
+	return outranksSilentNodes(st) || site.GetSwitched() || site != nil && !isWritableMaster(st)
 }
 
 // noMaster says of each node, in one sentence, why it takes no puts. The remedy comes from the first master that is not

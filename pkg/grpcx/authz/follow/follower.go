@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -31,6 +32,8 @@ type Options struct {
 	// Section has rights.source and rights.file. Where both are empty, Known are the sources.
 	Section authz.Section
 	Known   []string
+	// AlsoKnown returns sources that count beside Known for the time being. It may be nil.
+	AlsoKnown func() []string
 	// OnlyListed keeps the follower from following the further nodes that its sources name.
 	OnlyListed bool
 	TLS        grpcx.TLS
@@ -135,6 +138,9 @@ func (f *Follower) Run(ctx context.Context) error {
 func (f *Follower) listed() []string {
 	if s := f.o.Section; s.File != "" || len(s.Source) > 0 {
 		return s.Source
+	}
+	if f.o.AlsoKnown != nil {
+		return slices.Concat(f.o.Known, f.o.AlsoKnown())
 	}
 	return f.o.Known
 }

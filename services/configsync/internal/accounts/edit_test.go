@@ -98,14 +98,14 @@ func TestChanges(t *testing.T) {
 
 func TestOnlyPeersThatFollowThisEpochConfirm(t *testing.T) {
 	const has = `status{loaded:true document_id:"x" epoch:2 counter:5}`
-	for report, want := range map[string]int{
-		`caller{address:"peer" ` + has + `} known_epoch:2`:                                           1,
-		`caller{address:"peer" ` + has + `} known_epoch:3`:                                           0,
-		`caller{address:"peer" unsaved:true ` + has + `} known_epoch:2`:                              0,
-		`caller{address:"storage" ` + has + `}`:                                                      0,
-		`caller{address:"peer" status{loaded:true document_id:"x" epoch:2 counter:4}} known_epoch:2`: 0,
-		`caller{address:"peer" status{loaded:true document_id:"x" epoch:3 counter:6}} known_epoch:2`: 0,
-		`caller{address:"peer" status{loaded:true document_id:"y" epoch:2 counter:5}} known_epoch:2`: 0,
+	for report, want := range map[string]bool{
+		`caller{address:"peer" ` + has + `} known_epoch:2`:                                           true,
+		`caller{address:"peer" ` + has + `} known_epoch:3`:                                           false,
+		`caller{address:"peer" unsaved:true ` + has + `} known_epoch:2`:                              false,
+		`caller{address:"storage" ` + has + `}`:                                                      false,
+		`caller{address:"peer" status{loaded:true document_id:"x" epoch:2 counter:4}} known_epoch:2`: false,
+		`caller{address:"peer" status{loaded:true document_id:"x" epoch:3 counter:6}} known_epoch:2`: false,
+		`caller{address:"peer" status{loaded:true document_id:"y" epoch:2 counter:5}} known_epoch:2`: false,
 	} {
 		req := &configsyncv1.FollowRightsRequest{}
 		if err := prototext.Unmarshal([]byte(report), req); err != nil {
@@ -115,8 +115,8 @@ func TestOnlyPeersThatFollowThisEpochConfirm(t *testing.T) {
 		for range 2 { // a peer that has connected again counts once
 			table.all[&follower{report: req.GetCaller(), knownEpoch: req.GetKnownEpoch()}] = struct{}{}
 		}
-		if got := table.saved([]string{"peer"}, rights.Version{ID: "x", Epoch: 2, Counter: 5}, 2); got != want {
-			t.Errorf("%s: %d", report, got)
+		if got := table.reportsSaved("peer", rights.Version{ID: "x", Epoch: 2, Counter: 5}, 2); got != want {
+			t.Errorf("%s: %t", report, got)
 		}
 	}
 }

@@ -88,19 +88,22 @@ func (t *followers) list(withDenials bool) (all []*configsyncv1.ProcessRights) {
 	return all
 }
 
-// saved counts the peers that have saved v or a later version of its epoch, and knew of no later leader then.
-func (t *followers) saved(peers []string, v rights.Version, epoch int64) int {
+// reportsSaved reports whether a process that calls as a peer has saved v, and knew of no later leader then.
+func (t *followers) reportsSaved(peer string, v rights.Version, epoch int64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	found := map[string]bool{}
 	for f := range t.all {
-		has, addr := follow.VersionIn(f.report), f.report.GetAddress()
-		if has != nil && has.ID == v.ID && has.Epoch == v.Epoch && has.Counter >= v.Counter && !f.report.GetUnsaved() &&
-			f.knownEpoch <= epoch && slices.Contains(peers, addr) {
-			found[addr] = true
+		if f.report.GetAddress() == peer && hasSaved(f.report, v) && f.knownEpoch <= epoch {
+			return true
 		}
 	}
-	return len(found)
+	return false
+}
+
+// hasSaved reports whether a process has saved v or a later version of its epoch.
+func hasSaved(p *configsyncv1.ProcessRights, v rights.Version) bool {
+	has := follow.VersionIn(p)
+	return has != nil && has.ID == v.ID && has.Epoch == v.Epoch && has.Counter >= v.Counter && !p.GetUnsaved()
 }
 
 // FollowRights implements RightsService.
@@ -174,7 +177,7 @@ func (k *Keeper) offer(to *configsyncv1.ProcessRights) *configsyncv1.RightsOffer
 func (k *Keeper) FetchRights(
 	ctx context.Context, req *configsyncv1.FetchRightsRequest,
 ) (*configsyncv1.FetchRightsResponse, error) {
-	if addr := req.GetCaller().GetAddress(); !slices.Contains(k.o.Peers, addr) {
+	if addr := req.GetCaller().GetAddress(); !k.isOfGroup(addr) {
 		return nil, errdefs.Invalid("caller.address", "%q is not among this node's peers", addr)
 	}
 	if err := k.o.LogID.Admit(req.GetLogId()); err != nil {

@@ -36,6 +36,12 @@ type Options struct {
 	Peers  []string // the other nodes of this broker group
 	Role   Role
 	LogID  *lineage.LogID
+	// Group has the nodes of both sites. CopiedSite returns those of the other site while this node copies that site,
+	// and HandingSite while it leads after a planned switch. Both may be nil.
+	Group                   []string
+	CopiedSite, HandingSite func() []string
+	// Drill keeps the node from changing accounts, which the processes of the live cluster might take from it.
+	Drill bool
 	// Acks returns how many slaves a put needs.
 	Acks func(context.Context) (int, error)
 	Dial func(addr string) (*grpc.ClientConn, error)
@@ -66,7 +72,7 @@ func Open(o Options) *Keeper {
 	k := &Keeper{o: o, guard: o.Follow.Guard, stopped: make(chan struct{}), turn: make(chan struct{}, 1)}
 	k.followers = followers{all: map[*follower]struct{}{}, reports: watermark.New(0)}
 	s, f := o.Follow.Section, o.Follow
-	ours := func(addr string) bool { return addr == f.Address || slices.Contains(o.Peers, addr) }
+	ours := func(addr string) bool { return addr == f.Address || k.isOfGroup(addr) }
 	if len(s.Home) > 0 {
 		k.isHome = slices.ContainsFunc(s.Home, ours)
 	} else {
@@ -75,10 +81,15 @@ func Open(o Options) *Keeper {
 	f.Known, k.others = s.Home, slices.Concat(o.Peers, s.Home)
 	if k.isHome {
 		f.Known, k.others, f.Section.Source, f.Section.File = o.Peers, o.Peers, nil, ""
+		f.AlsoKnown = o.CopiedSite
 	}
 	f.OnlyListed, f.Role = k.isHome, k
 	k.copy = follow.Open(f)
 	return k
+}
+
+func (k *Keeper) isOfGroup(addr string) bool {
+	return slices.Contains(k.o.Peers, addr) || slices.Contains(k.o.Group, addr)
 }
 
 // Follow keeps the node's copy until ctx ends.
@@ -90,7 +101,7 @@ func (k *Keeper) KnownEpoch() int64 { return k.o.Role.Epoch() }
 // Home implements follow.Role.
 func (k *Keeper) Home() (isHome, leads bool) {
 	_, _, err := k.o.Role.LeadingEpoch()
-	return k.isHome, k.isHome && err == nil
+	return k.isHome, k.isHome && err == nil && !k.o.Drill
 }
 
 // Keeps reports whether rights are on, and this node is of the home.

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -39,6 +40,9 @@ var (
 		WithRemedy("set rights.home to its config sync nodes; to move them here, give an export to " +
 			"`tandemctl rights import`")
 )
+
+var errDrill = errdefs.New(errdefs.FailedPrecondition, "STANDBY_IN_DRILL", "accounts cannot be changed in a drill").
+	WithRemedy("use an account that the live cluster had when the drill began")
 
 const (
 	pollTime    = time.Second
@@ -94,10 +98,14 @@ type survey struct {
 func (t *term) poll(ctx context.Context) (s survey) {
 	ctx, cancel := context.WithTimeout(ctx, pollTime)
 	defer cancel()
-	req := &configsyncv1.FetchRightsRequest{Caller: t.copy.Report(), LeadingEpoch: t.epoch, LogId: t.o.LogID.Get()}
-	answers := make([]*configsyncv1.FetchRightsResponse, len(t.o.Peers))
+	req := t.fetchRequest()
+	asked := t.o.Peers
+	if t.o.HandingSite != nil {
+		asked = slices.Concat(asked, t.o.HandingSite())
+	}
+	answers := make([]*configsyncv1.FetchRightsResponse, len(asked))
 	var all sync.WaitGroup
-	for i, addr := range t.o.Peers {
+	for i, addr := range asked {
 		all.Go(func() {
 			if conn, err := t.o.Dial(addr); err == nil {
 				answers[i], _ = configsyncv1.NewRightsServiceClient(conn).FetchRights(ctx, req) // nil: it is missing
@@ -105,7 +113,12 @@ func (t *term) poll(ctx context.Context) (s survey) {
 		})
 	}
 	all.Wait()
-	for i, a := range answers {
+	for _, a := range answers[len(t.o.Peers):] {
+		if document := a.GetOffer().GetDocument(); len(document) > 0 {
+			_ = t.copy.Take(document) // The other site counts for no quorum, so a refused document changes nothing.
+		}
+	}
+	for i, a := range answers[:len(t.o.Peers)] {
 		offer := a.GetOffer()
 		if a == nil || offer.GetKnownEpoch() > t.epoch ||
 			len(offer.GetDocument()) > 0 && t.copy.Take(offer.GetDocument()) != nil {
@@ -259,14 +272,57 @@ func (t *term) confirm(ctx context.Context, v rights.Version) error {
 	if deadline, ok := ctx.Deadline(); ok { // the caller must learn that the change holds
 		wait = min(wait, time.Until(deadline)*2/3)
 	}
-	for deadline := time.Now().Add(wait); ; {
-		seen := t.followers.reports.Load()
-		saved := t.followers.saved(t.o.Peers, v, t.epoch)
-		if saved >= need {
-			return nil
-		}
-		if t.followers.reports.WaitUntil(ctx, seen+1, deadline) != nil {
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	confirmations := make(chan struct{}, len(t.o.Peers))
+	for _, peer := range t.o.Peers {
+		asking.Go(func() {
+			if t.awaitSaved(ctx, peer, v) {
+				confirmations <- struct{}{}
+			}
+		})
+	}
+	for saved := range need {
+		select {
+		case <-confirmations:
+		case <-ctx.Done():
 			return ErrNotConfirmed.With("saved", saved).With("required", need)
 		}
 	}
+	return nil
+}
+
+// awaitSaved reports whether a peer saves a version before ctx ends.
+func (t *term) awaitSaved(ctx context.Context, peer string, v rights.Version) bool {
+	for ctx.Err() == nil {
+		seen := t.followers.reports.Load()
+		if t.followers.reportsSaved(peer, v, t.epoch) && t.isSavedAt(ctx, peer, v) {
+			return true
+		}
+		_ = t.followers.reports.WaitUntil(ctx, seen+1, time.Now().Add(upkeepInterval)) // A failed call is repeated too.
+	}
+	return false
+}
+
+// isSavedAt asks the process at a peer's address, which is the one that the next leader will poll. A report alone
+// proves nothing, as it may come from a copy of the peer's machine.
+func (t *term) isSavedAt(ctx context.Context, peer string, v rights.Version) bool {
+	conn, err := t.o.Dial(peer)
+	if err != nil {
+		return false
+	}
+	client := configsyncv1.NewRightsServiceClient(conn)
+	list, err := client.ListProcesses(ctx, &configsyncv1.ListProcessesRequest{})
+	if err != nil || len(list.GetProcesses()) == 0 || !hasSaved(list.GetProcesses()[0], v) {
+		return false
+	}
+	// The epoch is read last, so that any later leader polls the peer after it has saved the version.
+	answer, err := client.FetchRights(ctx, t.fetchRequest())
+	return err == nil && answer.GetOffer().GetKnownEpoch() <= t.epoch
+}
+
+func (t *term) fetchRequest() *configsyncv1.FetchRightsRequest {
+	return &configsyncv1.FetchRightsRequest{Caller: t.copy.Report(), LeadingEpoch: t.epoch, LogId: t.o.LogID.Get()}
 }

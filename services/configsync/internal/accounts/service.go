@@ -242,6 +242,9 @@ func forward[Q any, R versioned](
 	ctx context.Context, k *Keeper, again bool,
 	call func(configsyncv1.RightsServiceClient, context.Context, Q, ...grpc.CallOption) (R, error), req Q,
 ) (resp R, _ error) {
+	if k.o.Drill {
+		return resp, errDrill
+	}
 	leader := k.copy.Leader()
 	if again || leader == "" {
 		return resp, ErrNoLeader

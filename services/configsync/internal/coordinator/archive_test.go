@@ -69,6 +69,24 @@ func TestNoStartIsFixedBeforeTheArchiveIsKnown(t *testing.T) {
 	})
 }
 
+func TestOnlyARewindWaitsForATruncationInAnUnreadArchive(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 70)
+		r.restart(r.snapshot(), 20)
+		r.put("T", 0, 100)
+		r.commit(90)
+		r.verdict(stay, &claim{Committed: 90, Next: 90, Broadcaster: "known", Chosen: true})
+		r.archive(0, 40, false)
+		pass(time.Hour)
+		r.verdict(stay, &claim{Committed: 95, Next: 100})
+		r.verdict(stay, broadcasterAt("known", 100))
+		_, err := r.c.QueryPosition(r.ctx(), &configsyncv1.QueryPositionRequest{
+			Group: "G", Queue: &configsyncv1.TopicQueue{Topic: "T"}, Claim: broadcasterAt("unknown", 70),
+		})
+		r.check(errors.Is(err, storage.ErrArchiveUnavailable), "a puller that has to go back gets %v", err)
+	})
+}
+
 func TestArchivedMessagesStayLeased(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 10)

@@ -84,6 +84,7 @@ type Options struct {
 	StorageRole         func() storage.Role
 	Lineages            func() []lineage.List // of the epochs that the offsets belong to
 	Peers               []string              // the other nodes
+	OtherSite           []string              // the nodes of the other site
 	Master              func() string         // whose offsets this node follows and has, or ""
 	MasterLost          func() time.Time      // when a master last responded to it; zero: none has
 	Unpolled            func() []string       // the peers that did not respond when this node began to lead

@@ -63,8 +63,11 @@ func (s *session) deadLetterQueues(
 		for _, id := range slices.Sorted(maps.Keys(bounds)) {
 			b := bounds[id]
 			// The log of resends is local, so archived dead letters would seem to wait again.
-			begin := min(max(b.Local(), s.deletedUpTo(topic, id)), b.Max)
-			all = append(all, &configsyncv1.DeadLetterQueue{Group: group, QueueId: id, Begin: begin, End: b.Max})
+			oldest := min(max(b.Min, s.deletedUpTo(topic, id)), b.Max)
+			begin := min(max(b.Local(), oldest), b.Max)
+			all = append(all, &configsyncv1.DeadLetterQueue{
+				Group: group, QueueId: id, Begin: begin, End: b.Max, Archived: begin - oldest,
+			})
 		}
 	}
 	if len(all) == 0 {

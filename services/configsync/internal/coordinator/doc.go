@@ -22,6 +22,8 @@
 //
 // Lite topics expire by package expiry, which the leader calls (expiry.go).
 //
+// After a restore from an archive or a backup, the first leader takes over what the groups had finished (restored.go).
+//
 // Dead letters go back to a retry topic by resend.go. Which of them did is kept in the storage's log (resendlog.go).
 //
 // Each group has its own lock, which is never held over I/O. The session's lock is taken after a group's.

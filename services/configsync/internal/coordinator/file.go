@@ -27,6 +27,8 @@ type file struct {
 	// failure: its end may be torn then, or may never reach the disk.
 	size     int64
 	checksum uint32
+	// hasRestore says that a restore has left its file beside this one.
+	hasRestore bool
 }
 
 // openFile counts a file that cannot be read as none: peers or the committed offsets replace it.
@@ -48,6 +50,8 @@ func openFile(fsys vfs.FS, dir string, log *slog.Logger) *file {
 		}
 	}
 	f.newest.Store(s)
+	_, err = fsys.Stat(f.restoredPath())
+	f.hasRestore = err == nil
 	return f
 }
 
@@ -91,6 +95,7 @@ func (f *file) write(s *snapshot) (err error) {
 	}
 	if err == nil {
 		f.size, f.checksum = int64(len(s.data)), s.checksum()
+		f.forgetRestore(s)
 	}
 	return err
 }

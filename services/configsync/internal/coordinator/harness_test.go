@@ -72,11 +72,12 @@ type rig struct {
 	followed lineage.List // the lineage that is saved for the offsets
 	storage  Storage      // nil: the rig
 	// These count from the next start on.
-	slave      bool
-	expiry     *expiry.Expirer
-	succession *storagev1.Succession
-	peer       atomic.Pointer[grpc.ClientConn] // at which every peer answers; nil: none does
-	masterLost time.Time                       // zero: the slave has followed no master since its start
+	slave       bool
+	standbyAway bool
+	expiry      *expiry.Expirer
+	succession  *storagev1.Succession
+	peer        atomic.Pointer[grpc.ClientConn] // at which every peer answers; nil: none does
+	masterLost  time.Time                       // zero: the slave has followed no master since its start
 	// firstRecent is the offset from which on messages are younger than the test; 0: none is.
 	firstRecent int64
 
@@ -204,7 +205,7 @@ func (r *rig) role() storage.Role {
 	log, _ := r.Log(r.t.Context())
 	return storage.Role{
 		Master: !r.slave, Epoch: r.lineage.Last().Epoch, Lineage: r.lineage, Log: r.lineage, Readable: log.Readable,
-		Succession: r.succession,
+		Succession: r.succession, OtherSiteAway: r.standbyAway, First: log.First,
 	}
 }
 
@@ -250,6 +251,9 @@ func (r *rig) ends(below int64) storage.Ends {
 }
 
 func (r *rig) bounds(at place, end int64) storage.Bounds {
+	if local := r.begins[at] + r.archived; r.unknown && end < local {
+		return storage.Bounds{Beyond: local, MinUnknown: true}
+	}
 	if r.unknown {
 		return storage.Bounds{Max: end, Archived: r.begins[at] + r.archived, MinUnknown: true}
 	}

@@ -135,3 +135,22 @@ func (ld *leader) releaseHolds(ctx context.Context, found bool) error {
 		return err
 	})
 }
+
+// OffsetsForRestore returns the consumer offsets for a backup or a point. These copy the master's own log, so they need
+// no Held marks once its queues have the retries. A restore would otherwise go back to when the slaves were lost.
+func (c *Coordinator) OffsetsForRestore(ctx context.Context) *table.Table {
+	offsets := c.o.Tables.Snapshot(entry.ConsumerOffsets)
+	ld, err := c.leading()
+	if err != nil || ld.marks.lock.Acquire(ctx) != nil {
+		return offsets
+	}
+	until := ld.marks.heldUntil
+	ld.marks.lock.Release()
+	if until == 0 {
+		return offsets
+	}
+	if log, err := ld.o.Storage.Log(ctx); err != nil || log.Dispatched < until {
+		return offsets
+	}
+	return offsets.WithoutHolds()
+}

@@ -67,7 +67,10 @@ func (ld *leader) takeOver(ctx context.Context) error {
 	}
 	found := ld.c.gatherSnapshots(ctx)
 	ld.hearing = newHearing(found)
-	return ld.restore(ctx, role, found)
+	if err := ld.restore(ctx, role, found); err != nil {
+		return err
+	}
+	return ld.adoptRestore(ctx)
 }
 
 // joinStandIns adds what slaves have done in this leader's place while it hung, or while they could not reach it.
@@ -82,6 +85,7 @@ func (ld *leader) joinStandIns(ctx context.Context) {
 			ld.file.unreadable(err)
 		}
 		ld.startTimes.join(st.startTimes.all)
+		ld.joinPullers(st)
 		for _, x := range slices.DeleteFunc(st.subscriptions, isOfLiteTopic) {
 			ld.joinSubscription(x)
 		}
@@ -173,13 +177,22 @@ func (ld *leader) beginSnapshot(next, previous *snapshot) {
 	}
 }
 
-func (*leader) adaptBeginning(_ context.Context, _, _ string, asked beginning) (beginning, error) {
+// adaptBeginning allows for a start that a restore has lost.
+func (ld *leader) adaptBeginning(_ context.Context, group, _ string, asked beginning) (beginning, error) {
+	if since, ok := ld.lostStartSince(group); ok {
+		return asked.notAfter(since), nil
+	}
 	return asked, nil
 }
 
 func (*leader) startNeedsMaster(string, map[int32]int64, map[int32]int64) bool { return false }
 
-func (*leader) latestSafeStart(context.Context, groupQueue) (int64, error) { return math.MaxInt64, nil }
+func (ld *leader) latestSafeStart(ctx context.Context, q groupQueue) (int64, error) {
+	if since, ok := ld.lostStartSince(q.group); ok {
+		return ld.firstSince(ctx, q, since)
+	}
+	return math.MaxInt64, nil
+}
 
 // saveStart also waits a moment for the peers: a master without these offsets would choose later ones.
 func (ld *leader) saveStart(ctx context.Context, cs []table.Commit) error {

@@ -228,6 +228,10 @@ func (lg *liteGroup) member(id string, now int64) *liteMember {
 	if m == nil {
 		m = &liteMember{id: id, token: uint64(rand.Uint32()|1) << 32}
 		lg.members.put(id, m)
+		if lg.g.s.lacksRemovals && now < liteQuietTime { // The copy of any proxy may lack the removals too.
+			lg.markChanging(m, noCopy)
+			m.gaveUp = now
+		}
 	}
 	m.seen = now
 	return m

@@ -6,10 +6,12 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/internal/generation"
 )
 
 // Snapshots keep the lite topics of members as a log of changes. A proxy that crashes with its coordinator cannot
@@ -163,6 +165,10 @@ func (st *state) readLite(r *packed.Reader) {
 	for r.Left() > 0 && r.Err() == nil {
 		change, text := liteChange(r.Uvarint(uint64(liteLost))), r.Text()
 		switch sets := st.lite[group]; {
+		case change == liteInGroup && strings.HasPrefix(text, reachesPrefix):
+			if err := st.reaches.applyRow(text); err != nil {
+				r.Fail(err)
+			}
 		case change == liteInGroup:
 			group = text
 		case change == liteAnew:
@@ -193,6 +199,16 @@ func (st *state) readLite(r *packed.Reader) {
 	}
 }
 
+// hasMissedOtherSite reports whether the other site may have served members since a snapshot. The marks of changing
+// members do not reach a site that is cut off, so only a planned switch to the next generation hands all of them over.
+func (s *session) hasMissedOtherSite(from *snapshot) bool {
+	return s.generationsSince(from) > 0 && s.crashed
+}
+
+func (s *session) generationsSince(from *snapshot) int64 {
+	return generation.Of(s.lineage.Last().Epoch) - generation.Of(from.epoch())
+}
+
 // resumeLite gives the members their lite topics back, in the groups whose anchors the session has resumed.
 func (s *session) resumeLite(all map[string]liteSets, isExact bool) {
 	for name, sets := range all {
@@ -210,15 +226,18 @@ func (s *session) resumeLite(all map[string]liteSets, isExact bool) {
 func (lg *liteGroup) resume(now int64, sets liteSets, isExact bool) {
 	lg.anchor.refresh()
 	for id, set := range sets {
-		m, crashed := lg.member(id, now), lg.g.s.crashed
-		m.isExact = isExact
-		if m.trusted = set.trusted; m.trusted != anyCopy {
+		m, s := lg.member(id, now), lg.g.s
+		isOutdated := s.lacksRemovals || set.isChanging && s.crashed
+		if !s.lacksRemovals {
+			m.isExact, m.trusted = isExact, set.trusted
+		}
+		if m.trusted != anyCopy {
 			m.gaveUp = now
 		}
 		for name, row := range set.names {
 			if row == 0 {
 				m.lost.put(name, now)
-			} else if !set.isChanging || !crashed {
+			} else if !isOutdated {
 				lg.add(m, name)
 			}
 		}

@@ -3,8 +3,11 @@ package coordinator
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/generation"
 )
 
 func TestTheHoldersOfAnExclusiveLiteTopicKeepTheirTurns(t *testing.T) {
@@ -29,5 +32,61 @@ func TestTheHoldersOfAnExclusiveLiteTopicKeepTheirTurns(t *testing.T) {
 			})
 			r.check(got == want, "from %s, the holders are %s, want %s", from, got, want)
 		}
+	})
+}
+
+// changeSite starts in a later generation, from the coordinator's last snapshot or from an earlier one.
+func (r *rig) changeSite(to int64, fromLast bool) {
+	from := r.snapshot()
+	if r.stop(); fromLast {
+		from = r.c.file.latest().data
+	}
+	r.lineage = append(r.lineage, lineage.Entry{Epoch: generation.Floor(to), Start: r.log.Readable})
+	r.restart(from, r.log.Readable)
+}
+
+func TestOnlyTheClientRepeatsLiteTopicsAfterALostHistory(t *testing.T) {
+	for name, lose := range map[string]func(*rig){
+		"a forced promotion":       func(r *rig) { r.changeSite(1, false) },
+		"an unfence after a crash": func(r *rig) { r.changeSite(2, false) },
+		"an unfence after a stop":  func(r *rig) { r.changeSite(2, true) },
+		"a restore":                func(r *rig) { r.restoreFolder(nil) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(r *rig) {
+				r.bind()
+				r.subscribe("one", "kept", "dropped")
+				r.putLite("kept", 1)
+				r.putLite("dropped", 1)
+				lose(r)
+				r.sync("one", &liteRequest{Add: []string{"kept", "dropped"}, CopyId: 1, FromCopy: true})
+				pass(time.Minute)
+				r.expectLite("one", "")
+				r.sync("one", &liteRequest{Add: []string{"kept"}, CopyId: 1, Replace: true})
+				r.expectLite("one", "kept0")
+			})
+		})
+	}
+}
+
+func TestAPlannedSwitchKeepsLiteTopics(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.bind()
+		r.subscribe("one", "a")
+		r.putLite("a", 1)
+		r.changeSite(1, true)
+		r.expectLite("one", "a0")
+	})
+}
+
+func TestOrderedQueuesWaitForTheOtherSiteAfterAnUnfence(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 2)
+		r.ack(r.expect(&request{Ordered: true, MaxMessages: 1}, 0)...)
+		r.changeSite(2, true)
+		pass(14 * time.Second)
+		r.expect(&request{Ordered: true})
+		pass(2 * time.Second)
+		r.expect(&request{Ordered: true}, 1)
 	})
 }

@@ -2,7 +2,6 @@ package coordinator
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
 	"maps"
 	"math"
@@ -67,9 +66,20 @@ func (n *notes[K, V]) makeRoom(limit int, time func(V) int64) {
 	if len(n.all) < limit {
 		return
 	}
-	byTime := func(a, b K) int { return cmp.Compare(time(n.all[a]), time(n.all[b])) }
-	for _, old := range slices.SortedFunc(maps.Keys(n.all), byTime)[:limit/10] {
-		n.remove(old)
+	times := make([]int64, 0, len(n.all))
+	for _, value := range n.all {
+		times = append(times, time(value))
+	}
+	slices.Sort(times)
+	oldestKept := times[limit/10]
+	ties := limit/10 - slices.Index(times, oldestKept) // So many notes of that same time go too.
+	for key, value := range n.all {
+		if at := time(value); at < oldestKept {
+			n.remove(key)
+		} else if at == oldestKept && ties > 0 {
+			n.remove(key)
+			ties--
+		}
 	}
 }
 
@@ -96,7 +106,7 @@ func (n *notes[K, V]) save(b []byte, isBase bool) []byte {
 	return b
 }
 
-// rows returns all notes as the formats 2 and 3 have them.
+// rows returns all notes as the formats 2 and 3, and the progress for a restore, have them.
 func (n *notes[K, V]) rows() (rows [][]byte) {
 	for key, value := range n.all {
 		rows = append(rows, value.append(key.append(nil)))

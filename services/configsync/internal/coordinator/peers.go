@@ -225,7 +225,11 @@ func (c *Coordinator) copySnapshots(ctx context.Context) error {
 // gatherSnapshots returns the snapshots of this node and of the peers that respond.
 func (c *Coordinator) gatherSnapshots(ctx context.Context) inheritance {
 	own := c.file.latest()
-	all, silent := c.fetchAll(ctx, c.o.Peers)
+	peers := c.o.Peers
+	if c.o.StorageRole().Site.GetSwitched() {
+		peers = slices.Concat(peers, c.o.OtherSite)
+	}
+	all, silent := c.fetchAll(ctx, peers)
 	all = append(all, own)
 	newest := slices.MaxFunc(all, (*snapshot).compare)
 	others := slices.DeleteFunc(slices.Clone(all), func(s *snapshot) bool {

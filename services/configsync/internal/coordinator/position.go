@@ -161,24 +161,32 @@ func (s *session) findStart(ctx context.Context, q groupQueue, started bool, res
 func (s *session) newStart(ctx context.Context, q groupQueue) (int64, error) {
 	_, started := s.offsetIn(q)
 	var at positionResponse
-	if err := s.findStart(ctx, q, started, &at); err != nil || !at.GetBeginsAtFirst() {
+	switch err := s.findStart(ctx, q, started, &at); {
+	case at.GetBeginsAtFirst():
+		return at.GetFirstOffset(), err
+	case at.InsteadOfEnd != nil:
+		return at.GetInsteadOfEnd(), err
+	default:
 		return math.MaxInt64, err
 	}
-	return at.GetFirstOffset(), nil
 }
 
 // judge completes a response with the verdict on a claim.
 func (s *session) judge(
 	ctx context.Context, q groupQueue, group position.Group, claim position.Claim, resp *positionResponse,
 ) (err error) {
+	role := s.o.StorageRole()
 	now := position.Situation{
-		Group: group, AllBroadcast: s.pullers.broadcast(q.group), OtherLog: s.mayComeFromOtherLog(),
+		Group: group, AllBroadcast: s.pullers.broadcast(q.group), CopyAway: role.SlaveAway || role.OtherSiteAway,
+		OtherLog:    s.mayComeFromOtherLog() || s.reaches.isReturning(q.group),
 		HasFollowed: s.followers.has(q, group.Resets, claim.Broadcaster), DeposedMaster: s.mayComeFromDeposedMaster(),
+		Rival: s.mayHaveRival(), FirstEpochAt: s.lineage[0].Start,
 	}
+	_, now.StartMayBeLost = s.lostStartSince(q.group)
 	if now.StandIn, err = s.server.describeQueue(ctx, q); err != nil {
 		return err
 	}
-	if now.Truncation, err = s.describeTruncation(ctx, q, claim); err != nil {
+	if now.Truncation, err = s.describeTruncation(ctx, q, group, claim); err != nil {
 		return err
 	}
 	if err := s.recall(ctx, q, claim, &now); err != nil {
@@ -189,10 +197,18 @@ func (s *session) judge(
 			return err
 		}
 	}
+	if offset, needed := now.FirstOffset(claim); needed {
+		first := table.Commit{Topic: q.topic, Group: q.group, Queue: q.id, Offset: offset, Guard: true, Resets: group.Resets}
+		if err := s.server.commit(ctx, []table.Commit{first}, true); err != nil {
+			return err
+		}
+		now.Group.Offset, resp.Offset = offset, &offset
+	}
 	verdict := now.Judge(claim)
 	if s.broadcasters.set(q, claim.Broadcaster, now.Remember(claim, verdict)) {
 		s.dirty.Store(true)
 	}
+	s.noteReach(q, now, claim, verdict)
 	if now.FollowsReset(claim, verdict) {
 		s.followers.add(q, group.Resets, claim.Broadcaster, s.now())
 	}
@@ -205,28 +221,46 @@ func (s *session) recall(ctx context.Context, q groupQueue, claim position.Claim
 	now.Memory = position.Memory{
 		Chain: s.chain, Ends: map[int64]int64{},
 		Reader: s.broadcasters.get(q, claim.Broadcaster), Unnamed: s.broadcasters.get(q, ""),
+		Reach: s.reaches.load(readerKey(q, claim.Broadcaster)).Reach, UnnamedReach: s.reaches.load(readerKey(q, "")).Reach,
 	}
 	for _, point := range now.Points(claim) {
-		switch {
-		case point == s.history.At:
-			now.Memory.Ends[point] = now.Truncation.End
-		case point > 0: // to List, 0 means the complete log
-			ends, err := s.o.Storage.List(ctx, q.topic, point)
-			if err == nil {
-				now.Memory.Ends[point], err = ends.KnownMax(q.topic, q.id)
-			}
-			if err != nil {
-				return unreachable(err)
-			}
+		ends, err := s.endsAt(ctx, q.topic, point)
+		if err != nil {
+			return err
+		}
+		if now.Memory.Ends[point], err = ends.KnownMax(q.topic, q.id); err != nil {
+			return unreachable(err)
 		}
 	}
+	for _, point := range now.ReachPoints(claim) {
+		end, err := s.endAtLoss(ctx, q, point, claim.Next)
+		if err != nil {
+			return unreachable(err)
+		}
+		now.Memory.Ends[point] = end
+	}
 	return nil
+}
+
+// endsAt returns the queues of a topic as they were at an offset of the log.
+func (s *session) endsAt(ctx context.Context, topic string, point int64) (storage.Ends, error) {
+	switch point {
+	case 0: // To List, 0 means the complete log.
+		return storage.Ends{}, nil
+	case s.history.At:
+		return s.truncatedEnds(ctx)
+	}
+	ends, err := s.o.Storage.List(ctx, topic, point)
+	if err != nil {
+		return nil, unreachable(err)
+	}
+	return ends, nil
 }
 
 // describeTruncation says what the last truncation has done to a queue. It asks the storage only where the verdict on
 // the claim can depend on the answer.
 func (s *session) describeTruncation(
-	ctx context.Context, q groupQueue, claim position.Claim,
+	ctx context.Context, q groupQueue, group position.Group, claim position.Claim,
 ) (position.Truncation, error) {
 	t := position.Truncation{History: s.history.ID}
 	if !t.Concerns(claim) {
@@ -236,8 +270,12 @@ func (s *session) describeTruncation(
 	if err != nil {
 		return t, err
 	}
-	if t.End, err = ends.KnownMax(q.topic, q.id); err != nil {
-		return t, unreachable(err)
+	// While the archive cannot say where the queue ended, the highest possible end only sends more pullers to their
+	// group's offset. So only a puller that may be rewound to that end waits.
+	bounds := ends[q.topic][q.id]
+	var unknownEnd error
+	if t.End, unknownEnd = ends.KnownMax(q.topic, q.id); unknownEnd != nil {
+		t.End = bounds.Max + bounds.Beyond
 	}
 	since := time.Now().Add(-position.AwayTime).UnixMilli()
 	if s.history.Time < since {
@@ -248,7 +286,10 @@ func (s *session) describeTruncation(
 		return t, unreachable(err)
 	}
 	// Archived messages count as recent if all local ones are.
-	t.Recent = firstRecent <= t.End+ends[q.topic][q.id].Beyond
+	t.Recent = firstRecent <= bounds.Max+bounds.Beyond
+	if unknownEnd != nil && t.Recent && (group.Offset == position.NoOffset || claim.Broadcaster != "") {
+		return t, unreachable(unknownEnd)
+	}
 	return t, nil
 }
 

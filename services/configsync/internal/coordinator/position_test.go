@@ -137,9 +137,10 @@ func TestARecentTruncationMayLieInTheArchive(t *testing.T) {
 		r.put("T", 0, 70)
 		r.commit(15)
 		r.restart(r.snapshot(), 20)
-		const far = 2 * position.MaxGuess // so only the age of the truncation sends it back
+		const far = 100
 		r.put("T", 0, far)
 		r.firstRecent, r.archived = 20, 40
+		r.verdict(stay, broadcasterAt("a", 0)) // so only the age of the truncation sends it back
 		at := r.position(0, &claim{Committed: far, Next: far, Broadcaster: "a"})
 		r.check(at.GetVerdict() == rewind && at.GetRewindTo() == 20, "a broadcasting puller: %v", at)
 	})

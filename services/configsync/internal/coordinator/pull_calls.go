@@ -85,6 +85,8 @@ func (s *session) takeNews(r *relay, req *configsyncv1.RelayPullersRequest) erro
 			return err
 		}
 		return s.pullers.inheritRoster(r, roster, s.now())
+	case req.GetProgress() != nil:
+		s.takeProgress(req.GetProgress())
 	case req.GetProxy() != 0:
 		s.pullers.introduce(r, req.GetProxy(), s.now())
 	}

@@ -3,7 +3,6 @@ package coordinator
 import (
 	"encoding/binary"
 	"fmt"
-	"maps"
 	"math"
 	"time"
 
@@ -14,12 +13,8 @@ import (
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
-const (
-	// maxReaders bounds the readers of all groups. Beyond it, the tenth that was checked longest ago is forgotten.
-	maxReaders = 50_000
-	// readerDays is for how many days after its last check the next coordinator still takes a reader over.
-	readerDays = 30
-)
+// maxReaders bounds the readers of all groups, and their reaches. Beyond it, the oldest tenth is forgotten.
+const maxReaders = 200_000
 
 // readers remembers which truncations each broadcasting puller has followed in each queue. Such a puller commits
 // nothing, so nothing else shows that when it connects anew. The zero value is empty.
@@ -64,11 +59,16 @@ func (rs *readers) set(q groupQueue, client string, r position.Reader) (changed 
 	return true
 }
 
-// restore takes the readers of a snapshot over. It is called before the session serves.
-func (rs *readers) restore(all map[hash]reader) {
-	oldest := today() - readerDays
-	maps.DeleteFunc(all, func(_ hash, x reader) bool { return x.checked < oldest })
-	rs.all = all
+// joinUnknown takes over the readers that only another coordinator knows.
+func (rs *readers) joinUnknown(others map[hash]reader) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for key, other := range others {
+		if _, known := rs.all[key]; !known {
+			rs.makeRoom(maxReaders, func(x reader) int64 { return x.checked })
+			rs.put(key, other)
+		}
+	}
 }
 
 // joinRewinds takes over the rewinds of another coordinator from further on than those that are known. A client keeps

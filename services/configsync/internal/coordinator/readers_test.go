@@ -66,16 +66,21 @@ func TestABroadcasterGoesBackToTheFirstTruncationThatItHasMissed(t *testing.T) {
 	})
 }
 
-func TestAnUnknownBroadcasterRepeatsWithinBounds(t *testing.T) {
+func TestAnUnknownBroadcasterRepeatsHoweverFarBack(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 70)
 		r.loseLogFrom(20, 4000)
 		r.handOverAfter(time.Hour)
 		r.rewinds(broadcasterAt("near", 70), 20)
 		r.verdict(stay, broadcasterAt("near", 71))
-		r.verdict(stay, broadcasterAt("far", 3000))
-		r.handOverAfter(7 * 24 * time.Hour)
+		r.rewinds(broadcasterAt("far", 3000), 20)
+		r.handOverAfter(70 * 24 * time.Hour)
 		r.rewinds(broadcasterAt("late", 70), 20) // retention may keep the messages for longer than that
+		r.verdict(stay, broadcasterAt("near", 72))
+		for range position.MaxChain {
+			r.loseLogFrom(100, 1)
+		}
+		r.rewinds(broadcasterAt("after many truncations", 70), 20)
 	})
 }
 
@@ -89,10 +94,6 @@ func TestReadersAreBounded(t *testing.T) {
 	rs.set(q, "b", accepted)
 	if len(rs.all) > maxReaders || rs.get(q, "a") != accepted || rs.get(q, "b") != accepted {
 		t.Fatalf("%d readers, of which the newest are %v and %v", len(rs.all), rs.get(q, "a"), rs.get(q, "b"))
-	}
-	var next readers
-	if next.restore(rs.all); len(next.all) != 2 {
-		t.Fatalf("the next coordinator takes %d readers over", len(next.all))
 	}
 }
 

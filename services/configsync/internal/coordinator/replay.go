@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"maps"
+	"math"
 	"slices"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
@@ -27,6 +28,9 @@ const (
 
 // unknownCaller stands for all callers that keep no reports.
 const unknownCaller = 0
+
+// otherSiteCaller stands for the callers of a generation that a snapshot has missed. It never repeats its reports.
+const otherSiteCaller = math.MaxUint64
 
 // maxCallers bounds the callers of a subscription; further ones count as unknown.
 const maxCallers = 1024

@@ -45,6 +45,9 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 	if from.data == nil {
 		// A group's start is saved before it gets a message, so without offsets no member can hold one.
 		s.crashed = hasOffsets
+		if s.history.ID != 0 {
+			s.chain = position.Chain{{At: s.history.At}}
+		}
 		s.pullers.restoreLocks(nil, !s.crashed, 0)
 		return nil
 	}
@@ -53,19 +56,17 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 	s.endRivals(found.all)
 	// A promotion skips an epoch. A coordinator that led in between has saved a newer snapshot before its first call, so
 	// only a silent peer can hide one.
-	s.crashed = !from.last || found.incomplete || s.epoch > from.epoch()+1 && len(found.silent) > 0
+	missedGeneration := s.generationsSince(from) > 1
+	s.crashed = !from.last || found.incomplete || missedGeneration || s.epoch > from.epoch()+1 && len(found.silent) > 0
 	state := s.stateOf(from)
 	s.undoLostCopies(state, shared, role)
-	s.broadcasters.restore(state.broadcasters.all)
+	s.broadcasters.all, s.reaches.all = state.broadcasters.all, state.reaches.all
+	s.standbySeen.Store(from.taken)
 	s.joinRewinds(found.all, from.lineage)
 	s.startTimes.join(state.startTimes.all)
-	for _, snapshot := range found.others {
-		other := s.stateOf(snapshot)
-		s.undoLostCopies(other, shared, role)
-		s.startTimes.join(other.startTimes.all)
-		// No stand-in serves lite topics, and what an older snapshot has of one may be of its earlier life.
-		other.subscriptions = slices.DeleteFunc(other.subscriptions, isOfLiteTopic)
-		state.join(other, s.hasOffsets)
+	s.joinOthers(state, found.others, shared, role)
+	if err := s.loseInheritedReaches(ctx, from); err != nil {
+		return err
 	}
 	if err := s.truncate(ctx, state.subscriptions, shared); err != nil {
 		return err
@@ -78,16 +79,45 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 	s.restored, s.losses.all, s.tallies.all = from.stamp(), state.losses.all, state.tallies.all
 	s.version.Store(from.stamp())
 	s.pullers.restoreLocks(from.locks, !s.crashed && from.locks != nil, time.Now().UnixMilli()-from.taken)
-	for _, x := range state.subscriptions {
-		s.resume(x, state.members[x.group])
-	}
+	s.resumeAll(state, missedGeneration)
 	// The coordinator of an epoch that the log lacks may have led beside another one, which has taken changes too.
 	wasAlone := slices.ContainsFunc(s.lineage, func(e lineage.Entry) bool { return e.Epoch == from.epoch() })
+	s.lacksRemovals = s.hasMissedOtherSite(from)
 	s.resumeLite(state.lite, wasAlone && !s.crashed)
 	if from.delivery > 0 { // far above the numbers that a crash has lost, or that other sessions from this snapshot use
 		s.deliveries.Store(from.delivery + 1<<32 + rand.Uint64N(1<<40))
 	}
 	return nil
+}
+
+func (s *session) resumeAll(from *state, missedGeneration bool) {
+	for _, x := range from.subscriptions {
+		if missedGeneration { // The members of the other site may still work in ordered queues.
+			x.callers = append(x.callers, otherSiteCaller)
+		}
+		s.resume(x, from.members[x.group])
+	}
+}
+
+// joinOthers adds the progress in the other snapshots of an epoch to the state of its newest one.
+func (s *session) joinOthers(newest *state, others []*snapshot, shared int64, role storage.Role) {
+	for _, snapshot := range others {
+		other := s.stateOf(snapshot)
+		s.undoLostCopies(other, shared, role)
+		s.startTimes.join(other.startTimes.all)
+		if snapshot.isOfStandIn() {
+			s.joinPullers(other)
+		}
+		// No stand-in serves lite topics, and what an older snapshot has of one may be of its earlier life.
+		other.subscriptions = slices.DeleteFunc(other.subscriptions, isOfLiteTopic)
+		newest.join(other, s.hasOffsets)
+	}
+}
+
+// joinPullers adds what a stand-in knows of pullers, which would otherwise seem to come from an unknown log.
+func (s *session) joinPullers(standIn *state) {
+	s.reaches.join(standIn.reaches.all)
+	s.broadcasters.joinUnknown(standIn.broadcasters.all)
 }
 
 // sharedWith returns the offset below which the log of a snapshot is the present one.

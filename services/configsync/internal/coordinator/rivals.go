@@ -60,7 +60,21 @@ func (s *session) joinRewinds(all []*snapshot, log lineage.List) {
 // mayComeFromOtherLog reports whether a puller that connects anew may have read in another log, wherever its group is.
 // Where masters are elected, a peer is silent after every election, so that alone is no reason for a doubt.
 func (s *session) mayComeFromOtherLog() bool {
-	return s.mayComeFromDeposedMaster() || s.server.hasSilentPeers() && !s.o.StorageRole().Failover
+	return s.mayComeFromDeposedMaster() || s.mayHaveRival() || s.server.hasSilentPeers() && !s.o.StorageRole().Failover
+}
+
+// promotionTime is how long the other site has to be away before it may have been promoted and have served pullers. It
+// is also away for some seconds after each restart and each election.
+const promotionTime = 30 * time.Second
+
+// mayHaveRival reports whether a node that is away may have been promoted. A master that this session has replaced does
+// not count, because the truncation shows where its log parts from the present one.
+func (s *session) mayHaveRival() bool {
+	role := s.o.StorageRole()
+	hasReplaced, seen := s.hasTruncated && !role.Succession.GetSameNode(), time.UnixMilli(s.standbySeen.Load())
+	hasReplacedSite := hasReplaced && role.Site.GetStandby() && seen.Before(s.began)
+	return s.server.hasSilentPeers() && !role.Failover && !hasReplaced ||
+		role.OtherSiteAway && time.Since(seen) > promotionTime && !hasReplacedSite
 }
 
 // mayComeFromDeposedMaster reports whether a puller may lately have read in the log from before the last truncation. A

@@ -54,6 +54,9 @@ type session struct {
 	replayed sync.Map         // the callers that have repeated their reports since
 	pullers  *pullers
 
+	// lacksRemovals says that any member may have given lite topics up in a history that this session does not have.
+	lacksRemovals bool
+
 	committing ctxlock.Lock // held by a sweep, so that its floors cannot follow the removal of an expired lite topic
 	committers committers
 	resent     *resendLog
@@ -62,6 +65,7 @@ type session struct {
 
 	hasTruncated bool         // the session has begun with a truncation; set before it serves
 	peerReturned atomic.Int64 // when the last silent peer responded, in ms since 1970; 0: none has
+	standbySeen  atomic.Int64 // when the other site last followed, or the last coordinator served, in ms since 1970
 
 	saved      *snapshot     // the session's latest one; only sweep uses it
 	version    atomic.Int64  // stamp of the latest snapshot that was begun
@@ -179,6 +183,7 @@ func (s *session) sweep(ctx context.Context) error {
 		return err
 	}
 	defer s.committing.Release()
+	s.sweepReaches()
 	var out swept
 	next := &snapshot{
 		lineage: s.lineage.Tail(), unlisted: s.unlisted, delivery: s.deliveries.Load(), history: s.history, chain: s.chain,
@@ -223,7 +228,8 @@ func (s *session) save(next *snapshot, out *swept) error {
 		previous = new(snapshot)
 	}
 	next.clock, s.saved = s.now(), next
-	next.write(previous, append(s.appendNotes(out.record, out.isBase), out.lite...))
+	record := append(s.appendNotes(out.record, out.isBase), out.lite...)
+	next.write(previous, s.reaches.appendRow(record, out.isBase))
 	return s.file.keep(next)
 }
 

@@ -97,11 +97,22 @@ func (s *snapshot) appendHead(b []byte, format byte) []byte {
 	if format == 3 {
 		return b
 	}
-	b = binary.AppendUvarint(b, uint64(len(s.chain)))
-	for _, link := range s.chain {
+	return binary.AppendUvarint(appendChain(b, s.chain), uint64(s.clock))
+}
+
+func appendChain(b []byte, chain position.Chain) []byte {
+	b = binary.AppendUvarint(b, uint64(len(chain)))
+	for _, link := range chain {
 		b = binary.AppendVarint(binary.AppendUvarint(b, link.From), link.At)
 	}
-	return binary.AppendUvarint(b, uint64(s.clock))
+	return b
+}
+
+func readChain(r *packed.Reader) (chain position.Chain) {
+	for range r.Uvarint(position.MaxChain) {
+		chain = append(chain, position.Link{From: r.Uvarint(math.MaxUint64), At: r.Varint()})
+	}
+	return chain
 }
 
 // maxClock bounds the saved times of a session, so that nothing overflows.
@@ -129,9 +140,7 @@ func readHead(r *packed.Reader, format byte) *snapshot {
 		}
 	}
 	if format > 3 {
-		for range r.Uvarint(position.MaxChain) {
-			s.chain = append(s.chain, position.Link{From: r.Uvarint(math.MaxUint64), At: r.Varint()})
-		}
+		s.chain = readChain(r)
 		s.clock = int64(r.Uvarint(maxClock))
 	}
 	return s

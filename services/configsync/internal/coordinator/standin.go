@@ -67,7 +67,7 @@ func (c *Coordinator) StandIn() *configsyncv1.StandIn {
 		wait = standInElecting
 	}
 	epoch := role.Log.Last().Epoch
-	if role.Master || epoch == 0 || !c.canUseOffsets(role) ||
+	if role.Master || role.Site.GetFenced() || epoch == 0 || !c.canUseOffsets(role) ||
 		min(time.Since(*since), time.Since(c.o.MasterLost())) < wait {
 		return nil
 	}
@@ -205,12 +205,16 @@ func (st *standIn) adaptBeginning(ctx context.Context, group, topic string, from
 			return from, err
 		}
 	}
+	return from.notAfter(st.unknownStartSince(group)), nil
+}
+
+// unknownStartSince returns the time since which a group may have started without this node's knowledge.
+func (st *standIn) unknownStartSince(group string) int64 {
 	since := st.file.latest().version
-	if from.since != nil {
-		since = min(since, *from.since)
+	if lost, ok := st.lostStartSince(group); ok {
+		return min(since, lost)
 	}
-	from.since, from.local = &since, from.since == nil || since < *from.since
-	return from, nil
+	return since
 }
 
 func (st *standIn) knowsGroup(name string) bool {
@@ -246,11 +250,7 @@ func (st *standIn) latestSafeStart(ctx context.Context, q groupQueue) (int64, er
 		firsts, err := st.starts(ctx, q.topic, localFirst)
 		return firsts[q.id], err
 	}
-	offset, err := st.o.Storage.SearchLocal(ctx, q.topic, q.id, st.file.latest().version)
-	if err != nil {
-		return 0, unreachable(err)
-	}
-	return offset, nil
+	return st.firstSince(ctx, q, st.unknownStartSince(q.group))
 }
 
 func (st *standIn) saveStart(ctx context.Context, cs []table.Commit) error {

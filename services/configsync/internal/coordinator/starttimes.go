@@ -3,6 +3,7 @@ package coordinator
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -33,9 +34,23 @@ func (ts *startTimes) set(group, topic string, at int64) {
 	ts.add(startKey(group, topic), startedAt(at))
 }
 
+// keep notes a number that is not negative, and that must outlast all times. It is stored as its complement.
+func (ts *startTimes) keep(group, name string, number int64) { ts.set(group, name, ^number) }
+
+// kept returns what keep has noted.
+func (ts *startTimes) kept(group, name string) (_ int64, found bool) {
+	stored := ts.get(group, name)
+	return ^stored, stored < 0
+}
+
 // add notes a time. The caller holds the lock.
 func (ts *startTimes) add(key hash, at startedAt) {
-	ts.makeRoom(maxStartTimes, func(at startedAt) int64 { return int64(at) })
+	ts.makeRoom(maxStartTimes, func(at startedAt) int64 {
+		if at < 0 {
+			return math.MaxInt64
+		}
+		return int64(at)
+	})
 	ts.put(key, at)
 }
 

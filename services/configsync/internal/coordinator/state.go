@@ -89,6 +89,7 @@ type allNotes struct {
 	losses       losses
 	tallies      tallies
 	broadcasters readers
+	reaches      reaches
 	startTimes   startTimes
 }
 

@@ -1,6 +1,7 @@
 package role
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -12,7 +13,7 @@ var ErrBehind = errdefs.New(errdefs.Unavailable, "TABLES_BEHIND", "this node lac
 // checkNotBehind returns ErrBehind where leading would undo changes of an earlier leader. Offsets hold no node back, as
 // a peer that responds later still brings them.
 func (m *Manager) checkNotBehind() error {
-	silent := m.silent()
+	silent := m.Silent()
 	if m.o.Lacks == nil || len(silent) == 0 {
 		return nil
 	}
@@ -24,7 +25,12 @@ func (m *Manager) checkNotBehind() error {
 	if lacks.Groups {
 		tables = append(tables, "groups")
 	}
-	if lacks.Accounts && len(silent) == len(m.o.Peers) { // from a peer that responds, the leader takes them by itself
+	responded := func(peer string) bool { return !slices.Contains(silent, peer) }
+	sources := m.o.Peers
+	if len(sources) == 0 {
+		sources = m.o.OtherSite
+	}
+	if lacks.Accounts && !slices.ContainsFunc(sources, responded) { // The leader takes them from a peer that responds.
 		tables = append(tables, "accounts")
 	}
 	if len(tables) == 0 {

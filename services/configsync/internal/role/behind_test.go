@@ -17,11 +17,14 @@ func TestWhatKeepsANodeFromLeading(t *testing.T) {
 		"groups":                         {tablenote.Lacks{Groups: true}, []string{"b"}, true},
 		"accounts":                       {tablenote.Lacks{Accounts: true}, []string{"a", "b"}, true},
 		"accounts, and a peer responds":  {tablenote.Lacks{Accounts: true}, []string{"a"}, false},
+		"accounts, no standby":           {tablenote.Lacks{Accounts: true}, []string{"a", "b", "dr"}, true},
+		"accounts, a peer, no standby":   {tablenote.Lacks{Accounts: true}, []string{"a", "dr"}, false},
 		"offsets":                        {tablenote.Lacks{Offsets: true}, []string{"a", "b"}, false},
 		"topics that no peer has either": {tablenote.Lacks{Topics: true}, nil, false},
 	} {
 		m := &Manager{unpolled: map[string]bool{}}
 		m.o.Peers, m.o.Lacks = []string{"a", "b"}, func() tablenote.Lacks { return tc.lacks }
+		m.o.OtherSite = []string{"dr"}
 		for _, p := range tc.silent {
 			m.unpolled[p] = true
 		}

@@ -21,6 +21,9 @@ func (m *Manager) lead(ctx context.Context, r storage.Role) error {
 	for _, p := range m.o.Peers {
 		m.unpolled[p] = true
 	}
+	for _, p := range m.o.OtherSite {
+		m.unpolled[p] = r.Site.GetSwitched()
+	}
 	m.mu.Unlock()
 	m.refuse(reasonPolling, "wait until the peers have responded, for startWait at most")
 	defer m.endTakeOver()
@@ -89,16 +92,16 @@ func (m *Manager) checkSuperseded(r storage.Role, inherited bool) error {
 // checkHasTables returns ErrNoTables where this node may have lost its disk, and a silent peer has the only tables.
 // That peer would replace them by the ones that this node begins.
 func (m *Manager) checkHasTables(r storage.Role) error {
-	silent := m.silent()
+	silent := m.Silent()
 	if r.LogID == 0 || len(silent) == 0 || !m.tables.Snapshot(entry.Topics).Version().IsZero() {
 		return nil
 	}
 	return ErrNoTables.WithRemedy("start %s, or take nodes that are gone out of `peers`", strings.Join(silent, " or "))
 }
 
-// silent returns the peers that have not responded to the poll.
-func (m *Manager) silent() []string {
-	return slices.DeleteFunc(slices.Clone(m.o.Peers), func(p string) bool { return !m.pending(p) })
+// Silent returns the peers, and after a switch the nodes of the other site, that have not responded to the poll.
+func (m *Manager) Silent() []string {
+	return slices.DeleteFunc(slices.Concat(m.o.Peers, m.o.OtherSite), func(p string) bool { return !m.pending(p) })
 }
 
 // lowerStates gives a state to the tables of these kinds that have inherited one above the epoch. The peers must have
@@ -131,7 +134,7 @@ func (m *Manager) supersede(epoch int64) {
 // kinds of offsets that were not complete when the node began to take over.
 func (m *Manager) takeOver(ctx context.Context, r storage.Role, pulled []peerOffsets, broken []entry.Kind) error {
 	// Without a storage, only the peers can show that the configured epoch is the group's highest.
-	unsure := m.queues == nil && len(m.silent()) > 0
+	unsure := m.queues == nil && len(m.Silent()) > 0
 	err := cmp.Or(m.tables.CheckComplete(entry.Topics), m.tables.CheckComplete(entry.Groups),
 		m.checkSuperseded(r, unsure))
 	if err = cmp.Or(err, m.checkHasTables(r), m.checkNotBehind()); err != nil {

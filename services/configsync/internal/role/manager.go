@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -85,8 +86,10 @@ type LineageStore interface {
 
 // Options of a Manager.
 type Options struct {
-	Address   string   // of this node
-	Peers     []string // the other nodes
+	Address string   // of this node
+	Peers   []string // the other nodes
+	// OtherSite has the nodes of the other site. A new master polls them only after a planned switch.
+	OtherSite []string
 	StartWait time.Duration
 	Lineages  LineageStore
 	// Probe has the peers probed all the time, so that a new master does not wait StartWait for a dead one.
@@ -185,7 +188,7 @@ func New(o Options, s Source, t Tables, p Peers, f Follower, epochs EpochStore, 
 		leadCount: watermark.New(0), now: &leadership{ended: make(chan struct{})},
 	}
 	m.live.peers = map[string]peerState{}
-	for _, p := range o.Peers {
+	for _, p := range slices.Concat(o.Peers, o.OtherSite) {
 		m.live.peers[p] = peerState{responded: time.Now()}
 		m.asked[p] = make(chan struct{}, 1)
 	}
@@ -201,7 +204,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	if m.o.Probe {
-		for _, p := range m.o.Peers {
+		for _, p := range slices.Concat(m.o.Peers, m.o.OtherSite) {
 			probes.Go(func() { m.probe(ctx, p, probeInterval) })
 		}
 	}
@@ -298,7 +301,7 @@ const maxEpochJump = 1 << 53
 // and none from a master of a lower one. What it took before is saved and visible. The promise holds over restarts, unless the disk
 // was full. Callers that are not among the configured peers are ignored. An epoch out of range is ErrEpochTooFar.
 func (m *Manager) Promise(ctx context.Context, peer string, epoch int64) error {
-	if !m.IsPeer(peer) {
+	if !m.IsPeer(peer) && !slices.Contains(m.o.OtherSite, peer) {
 		return nil
 	}
 	m.mu.Lock()

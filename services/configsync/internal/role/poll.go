@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
+	"github.com/tandemlog/tandem/services/internal/generation"
 )
 
 var errOldAnswer = errdefs.New(errdefs.DataLoss, "OLD_ANSWER", "the table is not the one that the peer reported")
@@ -22,9 +23,10 @@ var errOldAnswer = errdefs.New(errdefs.DataLoss, "OLD_ANSWER", "the table is not
 // pollAll polls all peers that have not responded yet, and returns their offsets, also with an error. An error: this
 // node must not lead.
 func (m *Manager) pollAll(ctx context.Context, r storage.Role) ([]peerOffsets, error) {
-	pulled, errs := make([][]peerOffsets, len(m.o.Peers)), make([]error, len(m.o.Peers))
+	peers := slices.Concat(m.o.Peers, m.o.OtherSite)
+	pulled, errs := make([][]peerOffsets, len(peers)), make([]error, len(peers))
 	var all sync.WaitGroup
-	for i, p := range m.o.Peers {
+	for i, p := range peers {
 		if m.pending(p) {
 			all.Go(func() { pulled[i], errs[i] = m.pollFirst(ctx, p, r) })
 		}
@@ -91,6 +93,9 @@ func (m *Manager) polled(peer string) {
 func (m *Manager) takeAnswer(
 	ctx context.Context, peer string, a syncer.Answer, r storage.Role, writable bool,
 ) ([]peerOffsets, error) {
+	if m.IsPeer(peer) && isOfOldSite(a, r) {
+		return nil, nil
+	}
 	if err := m.checkAnswer(peer, a, r); err != nil {
 		return nil, err
 	}
@@ -118,6 +123,14 @@ func (m *Manager) takeAnswer(
 		m.o.Log.Warn("a peer's own tables are broken", slog.String("peer", peer), slog.Any("kinds", a.Broken))
 	}
 	return pulled, nil
+}
+
+// isOfOldSite reports whether a peer is one of the nodes that this node has replaced as a standby which they do not
+// list. The storage ignores the epochs of such nodes, so their tables must not count either. A standby that release 5
+// has promoted has no generation of its own, and the old nodes may have overtaken its epoch.
+func isOfOldSite(a syncer.Answer, r storage.Role) bool {
+	omitsThisNode := !a.PollsCaller && len(a.Lineages) > 0 && len(r.Lineage) > 0
+	return omitsThisNode && !r.Failover && (generation.Of(a.Epoch) < generation.Of(r.Epoch) || a.Epoch > r.Epoch)
 }
 
 // checkAnswer returns an error where a peer leads, or has tables of a higher epoch.

@@ -37,12 +37,24 @@ type Peers interface {
 	Round(ctx context.Context) error
 }
 
+// Progress is what consumer groups have done beyond their offsets, see package coordinator.
+type Progress interface {
+	ProgressVersions() (starts uint64, progress int64)
+	ExportProgress() []byte
+	OffsetsForRestore(ctx context.Context) *table.Table
+}
+
+// progressFile is the name under which an export has the Progress.
+const progressFile = "progress"
+
 // Admin implements ConfigAdminService.
 type Admin struct {
 	configsyncv1.UnimplementedConfigAdminServiceServer
 
 	// LiteGate refuses to import lite entries while that is not safe; nil: it always is.
 	LiteGate func(context.Context) error
+	// Progress may be nil.
+	Progress Progress
 
 	tables AdminTables
 	role   Role
@@ -66,11 +78,14 @@ const (
 )
 
 // Status implements ConfigAdminService.
-func (s *Admin) Status(ctx context.Context, _ *configsyncv1.StatusRequest) (*configsyncv1.StatusResponse, error) {
+func (s *Admin) Status(ctx context.Context, req *configsyncv1.StatusRequest) (*configsyncv1.StatusResponse, error) {
 	who, status := authz.From(ctx), s.status()
 	status.MixedGroups = slices.DeleteFunc(slices.Clone(status.GetMixedGroups()), func(group string) bool {
 		return !who.May(authz.See, rights.Group(group))
 	})
+	if req.GetWithProgress() && s.Progress != nil {
+		status.StartsSum, status.ProgressVersion = s.Progress.ProgressVersions()
+	}
 	return status, nil
 }
 
@@ -100,10 +115,23 @@ func (s *Admin) Export(req *configsyncv1.ExportRequest, stream grpc.ServerStream
 		if err := s.tables.CheckComplete(k); err != nil {
 			return err
 		}
-		for data := range slices.Chunk(jsonfile.AppendFile(nil, s.tables.Snapshot(k)), piece) {
+		exported := s.tables.Snapshot(k)
+		if k == entry.ConsumerOffsets && req.GetWithProgress() && s.Progress != nil {
+			exported = s.Progress.OffsetsForRestore(stream.Context())
+		}
+		for data := range slices.Chunk(jsonfile.AppendFile(nil, exported), piece) {
 			if err := stream.Send(&configsyncv1.ExportResponse{Kind: wire.Kind(k), FileName: k.File(), Data: data}); err != nil {
 				return err
 			}
+		}
+	}
+	if !req.GetWithProgress() || s.Progress == nil {
+		return nil
+	}
+	// The progress is read after the offsets, so that it is not from before a reset that they have.
+	for data := range slices.Chunk(s.Progress.ExportProgress(), piece) {
+		if err := stream.Send(&configsyncv1.ExportResponse{FileName: progressFile, Data: data}); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/standby"
 )
 
 // Errors of a Watcher.
@@ -45,12 +47,19 @@ type Role struct {
 	// Log is the lineage of the storage's log in any role, and Readable how far readers see that log, bytes.
 	Log      lineage.List
 	Readable int64
+	First    int64  // where the local log begins, bytes
 	LogID    uint64 // 0: the log has never had a message, or the storage is of release 3
 	// Succession says how a master's epoch began; nil: not known.
 	Succession *storagev1.Succession
 	Failover   bool // ha.failover
+	// OtherSiteAway says that a master has a standby, or is one, and that no node of the other site follows it.
+	OtherSiteAway bool
+	// SlaveAway says that a slave of a master has lost its link.
+	SlaveAway bool
 	// Noted are the tables that the last leader is known to have had; nil: none.
 	Noted *storagev1.TableVersions
+	// Site is nil unless the storage knows of a standby.
+	Site *storagev1.SiteStatus
 }
 
 // Continues reports whether the log of a master has every message that was readable in an epoch.
@@ -66,6 +75,7 @@ type Options struct {
 	Interval            time.Duration  // between two answers of the storage (250 ms)
 	Timeout             time.Duration  // silence after which the role is gone (3 s)
 	LogID               *lineage.LogID // gets what the storage reports
+	Drill               bool           // This node runs a drill, so its storage must too.
 	Log                 *slog.Logger
 }
 
@@ -74,7 +84,8 @@ type Watcher struct {
 	o      Options
 	client storagev1.StorageAdminServiceClient
 
-	mu      sync.Mutex // guards role and failed
+	mu      sync.Mutex // guards role, refusal and failed
+	refusal error      // see Refuse
 	role    Role
 	failed  error // why the last stream ended; nil while one answers
 	changed *watermark.Mark
@@ -96,6 +107,16 @@ func (w *Watcher) Role() Role {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.role
+}
+
+// Refuse keeps this process from taking any role from the storage, until it is called with nil.
+func (w *Watcher) Refuse(reason error) {
+	w.mu.Lock()
+	w.refusal = reason
+	w.mu.Unlock()
+	if reason != nil {
+		w.lost(reason)
+	}
 }
 
 // Changed grows with each change of the role.
@@ -174,10 +195,14 @@ func (w *Watcher) roleOf(st *storagev1.StatusResponse) Role {
 		return Role{Err: ErrOther.With("cluster", st.GetCluster()).With("broker_name", st.GetBrokerName()).
 			With("node_id", st.GetNodeId())}
 	}
+	if st.GetSite().GetDrill() != w.o.Drill {
+		return Role{Err: ErrOther.WithMsg("only one of this node and its storage runs a drill").
+			WithRemedy("set both drill here and ha.drill there, or neither")}
+	}
 	r := Role{
 		Epoch: st.GetPromisedEpoch(), Readable: st.GetWatermarks().GetReadableOffset(),
 		Succession: st.GetSuccession(), Failover: st.GetFailover() != nil, LogID: st.GetLogId(),
-		Noted: st.GetTablesNote().GetVersions(),
+		Noted: st.GetTablesNote().GetVersions(), Site: st.GetSite(),
 	}
 	if up := st.GetUpstream(); up.GetState() == storagev1.LinkState_LINK_STATE_IN_SYNC ||
 		up.GetState() == storagev1.LinkState_LINK_STATE_CATCHING_UP {
@@ -186,11 +211,15 @@ func (w *Watcher) roleOf(st *storagev1.StatusResponse) Role {
 	for _, e := range st.GetEpochs() {
 		r.Log = append(r.Log, lineage.Entry{Epoch: e.GetEpoch(), Start: e.GetStartOffset(), ID: e.GetId()})
 	}
-	r.Epoch = max(r.Epoch, r.Log.Last().Epoch)
+	r.Epoch, r.First = max(r.Epoch, r.Log.Last().Epoch), st.GetWatermarks().GetFirstOffset()
 	isMaster := st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER || st.GetRole() == storagev1.Role_ROLE_SYNC_MASTER
 	switch {
 	case isMaster && st.GetOpen() && len(r.Log) > 0:
 		r.Master, r.Epoch, r.Lineage = true, r.Log.Last().Epoch, r.Log
+		r.OtherSiteAway = isOtherSiteAway(st)
+		r.SlaveAway = slices.ContainsFunc(st.GetSlaves(), func(slave *storagev1.SlaveStatus) bool {
+			return slave.GetState() == storagev1.LinkState_LINK_STATE_DISCONNECTED
+		})
 	case isMaster:
 		r.Err = ErrNotOpen.With("storage_reason", st.GetReason())
 		if st.GetRemedy() != "" {
@@ -200,14 +229,30 @@ func (w *Watcher) roleOf(st *storagev1.StatusResponse) Role {
 	return r
 }
 
+func isOtherSiteAway(master *storagev1.StatusResponse) bool {
+	others := master.GetSite().GetOtherSite()
+	for _, node := range others {
+		switch node.GetReason() {
+		case "", "STANDBY_LATE", "STANDBY_KEY_MISSING", "STANDBY_ARCHIVE_DIFFERS": // It responds, and follows this master.
+			return false
+		case standby.ReasonNotListed: // It may be an ordinary slave, or follow another node.
+			return false
+		}
+	}
+	return len(others) > 0
+}
+
 // lost takes the mastership away and keeps what is known of epochs.
 func (w *Watcher) lost(err error) {
 	r := w.Role()
-	w.set(Role{Epoch: r.Epoch, Err: err, Noted: r.Noted})
+	w.set(Role{Epoch: r.Epoch, Err: err, Noted: r.Noted, Site: r.Site})
 }
 
 func (w *Watcher) set(r Role) {
 	w.mu.Lock()
+	if w.refusal != nil {
+		r = Role{Err: w.refusal}
+	}
 	old := w.role
 	w.role = r
 	same := old.Master == r.Master && old.Epoch == r.Epoch && old.Lineage.Last() == r.Lineage.Last() &&

@@ -49,6 +49,8 @@ type Log struct {
 	// Written is its end, and Confirmed how far the best slave that may become master has it, bytes. A witness lets no
 	// node become master that lacks a readable message, so there Confirmed is at least Readable.
 	Written, Confirmed int64
+	// Dispatched is how far the queues have it. A later backup, or a later point of the archive, reaches that far.
+	Dispatched int64
 }
 
 // Log asks for the state of the log.
@@ -57,7 +59,7 @@ func (q *Queues) Log(ctx context.Context) (Log, error) {
 	marks, witness := st.GetWatermarks(), st.GetFailover().GetWitness()
 	log := Log{
 		First: marks.GetFirstOffset(), Readable: marks.GetReadableOffset(), Written: marks.GetWrittenOffset(),
-		Required: st.GetRequiredAcks(), InSync: st.GetInSyncSlaves(),
+		Required: st.GetRequiredAcks(), InSync: st.GetInSyncSlaves(), Dispatched: marks.GetDispatchedOffset(),
 		Async:     st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER,
 		Witnessed: witness != nil, Alone: witness.GetAlone(),
 	}

@@ -3,6 +3,7 @@ package syncer
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -40,18 +41,23 @@ func (s *Syncer) find(ctx context.Context) (string, Answer, error) {
 	defer calls.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	replies, asking := make(chan reply, len(s.o.Peers)), map[string]bool{}
+	found := make(chan struct{})
+	defer close(found)
+	replies, asking := make(chan reply), map[string]bool{}
 	for pause := (backoff.Backoff{Min: firstPause, Max: findPause}); ; {
-		for _, addr := range s.o.Peers {
+		for _, addr := range slices.Concat(s.o.Peers, s.o.CopiedSite()) {
 			if !asking[addr] {
 				asking[addr] = true
 				calls.Go(func() {
 					a, err := s.Ask(ctx, addr, false)
-					replies <- reply{addr, a, err}
+					select {
+					case replies <- reply{addr, a, err}:
+					case <-found:
+					}
 				})
 			}
 		}
-		best, err := s.choose(collect(replies, asking))
+		best, err := s.choose(s.collect(replies, asking))
 		if err == nil || ctx.Err() != nil || s.tables.Fault() != nil {
 			return best.addr, best.a, err
 		}
@@ -65,7 +71,8 @@ func (s *Syncer) find(ctx context.Context) (string, Answer, error) {
 }
 
 // collect returns the replies that come up to stragglerWait after the first, and removes their peers from asking.
-func collect(replies <-chan reply, asking map[string]bool) []reply {
+// It returns earlier when a switch has added the other site to the nodes that may lead.
+func (s *Syncer) collect(replies <-chan reply, asking map[string]bool) []reply {
 	var out []reply
 	var enough <-chan time.Time
 	for len(asking) > 0 {
@@ -75,6 +82,10 @@ func collect(replies <-chan reply, asking map[string]bool) []reply {
 			out = append(out, r)
 			if enough == nil {
 				enough = time.After(stragglerWait)
+			}
+		case <-time.After(findPause):
+			if slices.ContainsFunc(s.o.CopiedSite(), func(addr string) bool { return !asking[addr] }) {
+				return out
 			}
 		case <-enough:
 			return out

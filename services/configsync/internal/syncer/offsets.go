@@ -6,13 +6,21 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/internal/generation"
 )
 
 // merge takes a transfer. A table of offsets enters the master's epoch only when none of its offsets is ahead of the
 // master's: those may count truncated messages, and the table's version is what says in which log they count.
 func (se *session) merge(ctx context.Context, d *table.Delta) (table.Report, error) {
 	tables := se.s.tables
-	if se.lineage == nil || !d.Kind.Offsets() || d.To.State <= tables.Snapshot(d.Kind).Version().State {
+	own := tables.Snapshot(d.Kind).Version().State
+	if !d.Kind.Offsets() {
+		// The table of a new generation replaces the local one even if it is empty. Only a storage's epochs have
+		// generations: a master without a storage may take its epoch from the clock.
+		isNewGeneration := se.lineage != nil && generation.Of(d.To.State) > generation.Of(own)
+		return tables.Follow(ctx, d, table.FollowOptions{Force: d.Full && isNewGeneration})
+	}
+	if se.lineage == nil || d.To.State <= own {
 		return tables.Follow(ctx, d, table.FollowOptions{})
 	}
 	if d.To.State != se.lineage.Last().Epoch { // the same node leads in another epoch
@@ -20,6 +28,9 @@ func (se *session) merge(ctx context.Context, d *table.Delta) (table.Report, err
 	}
 	if err := se.s.o.SaveLineage(se.lineage); err != nil {
 		return table.Report{}, err
+	}
+	if !se.polled {
+		return se.replaceOffsets(ctx, d)
 	}
 	broken := tables.CheckComplete(d.Kind) != nil // the master cannot pull what is left of it
 	report, err := tables.Follow(ctx, d, table.FollowOptions{NoneAhead: true, Force: broken})
@@ -30,6 +41,16 @@ func (se *session) merge(ctx context.Context, d *table.Delta) (table.Report, err
 		if _, err := se.client.Check(ctx, req); err != nil {
 			return report, err
 		}
+	}
+	return report, err
+}
+
+// replaceOffsets lets a node of another site enter the master's epoch. No master takes or lowers the offsets that are
+// ahead here, so they are given up: after a promotion of this node they would skip messages.
+func (se *session) replaceOffsets(ctx context.Context, d *table.Delta) (table.Report, error) {
+	report, err := se.s.tables.Follow(ctx, d, table.FollowOptions{NoneAhead: !d.Full, Force: d.Full})
+	if errors.Is(err, table.ErrAhead) {
+		err = table.ErrOtherContent.With("kind", d.Kind) // The caller then asks for the full table.
 	}
 	return report, err
 }

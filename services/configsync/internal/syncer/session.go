@@ -25,8 +25,10 @@ type session struct {
 	client configsyncv1.ConfigSyncServiceClient
 	again  chan struct{} // a round is wanted soon
 	end    context.CancelCauseFunc
-	// lineage belongs to the master's epoch; nil where the master has no storage, or does not poll this node.
+	// lineage belongs to the master's epoch; nil where the master has no storage.
 	lineage lineage.List
+	// polled says that the master has this node among its peers, and takes the offsets that are ahead here.
+	polled bool
 }
 
 func newSession(s *Syncer, master string, c configsyncv1.ConfigSyncServiceClient) *session {

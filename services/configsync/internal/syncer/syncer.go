@@ -44,6 +44,8 @@ type Options struct {
 	Interval            time.Duration // of rounds (60 s)
 	Timeout             time.Duration // longest silence of a node that is asked (10 s)
 	LogID               *lineage.LogID
+	// CopiedSite returns the nodes of the other site while one of them may be followed. It may be nil.
+	CopiedSite func() []string
 	// Epoch is the lowest epoch that may be followed.
 	Epoch func() int64
 	// SaveLineage saves the lineage of a master's epoch. After lineage.ErrConflict that master is not followed.
@@ -78,6 +80,9 @@ func New(o Options, t Tables, dial Dial) *Syncer {
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	if o.Epoch == nil {
 		o.Epoch = func() int64 { return 0 }
+	}
+	if o.CopiedSite == nil {
+		o.CopiedSite = func() []string { return nil }
 	}
 	s := &Syncer{
 		o: o, tables: t, dial: dial, kinds: map[entry.Kind]*kindState{}, silentSince: map[string]time.Time{},
@@ -127,8 +132,8 @@ func (s *Syncer) follow(ctx context.Context, addr string, a Answer) error {
 		return err
 	}
 	se := newSession(s, addr, client)
-	if a.PollsCaller {
-		se.lineage = lineage.Find(a.Lineages, a.Epoch)
+	se.lineage, se.polled = lineage.Find(a.Lineages, a.Epoch), a.PollsCaller
+	if se.polled {
 		if err := s.o.SaveLineage(se.lineage); errors.Is(err, lineage.ErrConflict) {
 			return err
 		} else if err != nil { // merge tries again where it needs it

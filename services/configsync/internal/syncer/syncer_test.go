@@ -162,3 +162,58 @@ func TestAnotherEpochWithTheNumberOfTheOffsetsIsNotFollowed(t *testing.T) {
 		})
 	}
 }
+
+// forcedTables note whether the last transfer was forced on them.
+type forcedTables struct {
+	ownTables
+
+	forced bool
+}
+
+func (t *forcedTables) Follow(_ context.Context, _ *table.Delta, o table.FollowOptions) (table.Report, error) {
+	t.forced = o.Force
+	return table.Report{}, nil
+}
+
+func TestOnlyTheGenerationOfAStorageForcesATable(t *testing.T) {
+	const epoch = 1<<20 + 1
+	for want, log := range map[bool]lineage.List{true: {{Epoch: epoch, ID: 1}}, false: nil} {
+		var own forcedTables
+		se := &session{s: &Syncer{tables: &own}, lineage: log}
+		_, err := se.merge(t.Context(), &table.Delta{Kind: entry.Topics, Full: true, To: entry.Version{State: epoch}})
+		if err != nil || own.forced != want {
+			t.Errorf("with the lineage %v, forced is %t: %v", log, own.forced, err)
+		}
+	}
+}
+
+func TestASilentPeerDoesNotHideTheOtherSiteAfterASwitch(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		switched := time.Now().Add(time.Second)
+		o := Options{Peers: []string{"silent:1"}, CopiedSite: func() []string {
+			if time.Now().Before(switched) {
+				return nil
+			}
+			return []string{"dr:1"}
+		}}
+		s := New(o, new(ownTables), func(addr string) (configsyncv1.ConfigSyncServiceClient, error) {
+			if addr == "dr:1" {
+				return steadyPeer{}, nil
+			}
+			return mutePeer{}, nil
+		})
+		if addr, _, err := s.find(t.Context()); addr != "dr:1" || time.Since(switched) > time.Second {
+			t.Errorf("it has found %q after %v: %v", addr, time.Since(switched), err)
+		}
+	})
+}
+
+// mutePeer never answers.
+type mutePeer struct{ steadyPeer }
+
+func (mutePeer) Check(
+	ctx context.Context, _ *configsyncv1.CheckRequest, _ ...grpc.CallOption,
+) (*configsyncv1.CheckResponse, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
+}

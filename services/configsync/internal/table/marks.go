@@ -1,6 +1,7 @@
 package table
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -50,4 +51,20 @@ func (t *Table) held(key string, queue int32) (int64, bool) {
 	topic, group, _ := entry.SplitOffsetKey(key)
 	mark, ok := t.Offset(topic, Held.Of(group), queue)
 	return mark.Offset, ok && mark.Offset != entry.NoOffset
+}
+
+// WithoutHolds returns a table of consumer offsets whose Held marks are released. It counts no reset, so the result is
+// only for an export.
+func (t *Table) WithoutHolds() *Table {
+	e := t.Edit(t.version.State, t.version.Timestamp)
+	for in := range t.Ascend("") {
+		if _, group, _ := entry.SplitOffsetKey(in.Key); Held.Is(group) {
+			queues := slices.Collect(asOffsets(in.Value).All())
+			for i := range queues {
+				queues[i].Offset = entry.NoOffset
+			}
+			e.set(in.Key, entry.NewOffsets(queues...))
+		}
+	}
+	return e.table()
 }

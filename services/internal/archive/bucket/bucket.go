@@ -23,11 +23,15 @@ type Bucket interface {
 	// Put stores an object completely or not at all. A call that has failed may go on reading the data.
 	Put(ctx context.Context, key string, data []byte) error
 	// Get returns length bytes from an offset on, or fewer if the object ends before. With [All], the offset is 0.
-	// It returns [ErrNoObject] only if the bucket is there and lacks the object.
+	// It returns [ErrNoObject] only if the bucket is there and lacks the object, and [ErrCold] for a cold object.
 	Get(ctx context.Context, key string, offset, length int64) ([]byte, error)
 	// List calls each for the keys that have the prefix and sort after the given key, in order, until it returns false.
+	// The prefix should have no folders below it, as servers differ in their order.
 	List(ctx context.Context, prefix, after string, each func(key string, size int64) bool) error
-	// Delete removes an object, which need not exist.
+	// Folders returns the sorted names of the folders right below a parent, which is empty or ends with a slash. A
+	// folder may have no objects.
+	Folders(ctx context.Context, parent string) ([]string, error)
+	// Delete removes an object, which need not exist. It returns [ErrLocked] if the bucket keeps the object.
 	Delete(ctx context.Context, key string) error
 	// Close releases idle connections.
 	Close()
@@ -36,7 +40,7 @@ type Bucket interface {
 // The errors of a bucket. A call whose context has ended returns the error of that context.
 var (
 	ErrBadURL = errdefs.New(errdefs.InvalidArgument, "ARCHIVE_BAD_URL", "this is no address of an archive").
-			WithRemedy("name a folder, or s3://BUCKET/PREFIX with the options endpoint, region, pathStyle and role")
+			WithRemedy("name a folder, or s3://BUCKET/PREFIX with the options endpoint, region, pathStyle, role, sse, kmsKey")
 	ErrNoCredentials = errdefs.New(errdefs.FailedPrecondition, "ARCHIVE_NO_CREDENTIALS",
 		"there are no credentials for the bucket").
 		WithRemedy("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the credentials file or the environment")
@@ -46,6 +50,12 @@ var (
 			WithRemedy("create it, or correct the address of the archive")
 	ErrNoObject = errdefs.New(errdefs.NotFound, "ARCHIVE_NO_OBJECT", "the archive has no such object").
 			WithRemedy("put the object back")
+	ErrCold = errdefs.New(errdefs.FailedPrecondition, "ARCHIVE_COLD",
+		"an object is in a storage class that cannot be read, so its readers, restores and expiry have to wait").
+		WithRemedy("restore the object at the provider, and let lifecycle rules use only classes with instant access")
+	ErrLocked = errdefs.New(errdefs.FailedPrecondition, "ARCHIVE_LOCKED",
+		"the bucket refuses to delete or replace an object, so expired objects take up space").
+		WithRemedy("if a lock is intended, wait for its end; otherwise allow the access key to delete objects")
 	ErrFull = errdefs.New(errdefs.ResourceExhausted, "ARCHIVE_FULL", "the archive has no space left").
 		WithRemedy("raise its quota, enlarge its disk, or keep messages for a shorter time")
 	ErrThrottled = errdefs.New(errdefs.Unavailable, "ARCHIVE_THROTTLED", "the bucket limits the rate of requests").
@@ -112,6 +122,8 @@ var (
 		"endpoint":  serverURL,
 		"region":    regexp.MustCompile(`^[\w-]+$`),
 		"pathStyle": regexp.MustCompile(`^(true|false)$`),
+		"sse":       regexp.MustCompile(`^(AES256|aws:kms)$`),
+		"kmsKey":    regexp.MustCompile(`^[\w:/.-]+$`),
 		"role":      regexp.MustCompile(`^(true|false|https?://[^?#\s]+)$`),
 	}
 )
@@ -150,6 +162,9 @@ func parseURL(text string) (address, error) {
 		} else if len(values) != 1 || !form.MatchString(values[0]) {
 			return address{}, ErrBadURL.WithMsg("the option %s of the archive's address has no valid value", name)
 		}
+	}
+	if a.options.Has("kmsKey") && a.options.Get("sse") != "aws:kms" {
+		return address{}, ErrBadURL.WithMsg("the option kmsKey of the archive's address needs sse=aws:kms")
 	}
 	return a, nil
 }

@@ -92,6 +92,11 @@ func behaves(t *testing.T, b bucket.Bucket) {
 			t.Errorf("%+v: %v", tc, got)
 		}
 	}
+	for parent, want := range map[string]string{"a/": "[%2E x]", "a/x/": "[]", "none/": "[]"} {
+		if got, err := b.Folders(ctx, parent); fmt.Sprint(got) != want || err != nil {
+			t.Errorf("the folders in %s: %v, %v", parent, got, err)
+		}
+	}
 	ranges := map[[2]int64]string{{0, bucket.All}: "<a/%2E/3>", {0, 1}: "<", {3, 3}: "%2E", {7, 9}: "3>", {9, 1}: ""}
 	for r, want := range ranges {
 		if got, err := b.Get(ctx, "a/%2E/3", r[0], r[1]); string(got) != want || err != nil {
@@ -120,7 +125,7 @@ func TestAddresses(t *testing.T) {
 		"s3://bucket/../a", "s3://bucket?pathStyle=yes", "s3://bucket?endpoint=host/path", "s3://bucket?region=a&region=b",
 		"s3://key:SECRET@bucket", "s3://key:SEC/RET@bucket", "s3://SECRET@bucket", "key:SECRET@host/bucket",
 		"s3://bucket?secretKey=SECRET", "s3://bucket?SECRET", "s3://bucket#SECRET", "s3://bucket?endpoint=http://k:SECRET@h",
-		"s3://bucket?role=http://k:SECRET%40h", "s3://bucket/%SECRET",
+		"s3://bucket?role=http://k:SECRET%40h", "s3://bucket/%SECRET", "s3://bucket?sse=SECRET", "s3://bucket?kmsKey=a",
 	} {
 		if err := bucket.CheckURL(bad); !errors.Is(err, bucket.ErrBadURL) || strings.Contains(err.Error(), "SEC") {
 			t.Errorf("%q: %v", bad, err)

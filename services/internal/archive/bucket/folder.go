@@ -220,6 +220,9 @@ func (f *folder) Delete(ctx context.Context, key string) error {
 		name := filepath.Join(f.root, key)
 		if err := f.fs.Remove(name); errors.Is(err, fs.ErrNotExist) {
 			return nil, nil
+		} else if errors.Is(err, fs.ErrPermission) {
+			return nil, ErrLocked.With("key", key).
+				WithRemedy("if a lock is intended, wait for its end; otherwise change the permissions of the folder")
 		} else if err != nil {
 			return nil, err
 		}
@@ -231,6 +234,17 @@ func (f *folder) Delete(ctx context.Context, key string) error {
 func (f *folder) List(ctx context.Context, prefix, after string, each func(string, int64) bool) error {
 	_, err := f.walk(ctx, prefix[:strings.LastIndex(prefix, "/")+1], prefix, after, each)
 	return err
+}
+
+func (f *folder) Folders(ctx context.Context, parent string) (names []string, err error) {
+	entries, err := call(ctx, f, func(context.Context, limit) ([]vfs.Info, error) { return f.readDir(parent) })
+	for _, e := range entries {
+		if e.Dir {
+			names = append(names, strings.TrimSuffix(e.Name, "/"))
+		}
+	}
+	slices.Sort(names)
+	return names, err
 }
 
 // walk lists the keys below dir, which is empty or ends with a slash, and reports whether the caller wants more.

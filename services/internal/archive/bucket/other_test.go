@@ -1,10 +1,15 @@
 package bucket
 
 import (
+	"context"
 	"crypto/x509"
 	"errors"
+	"net"
+	"net/http"
+	"net/url"
 	"path/filepath"
 	"testing"
+	"time"
 )
 
 func TestPortable(t *testing.T) {
@@ -38,5 +43,41 @@ func TestAMachineWithoutCAsGetsTheBundle(t *testing.T) {
 	own.AddCert(&x509.Certificate{Raw: []byte("own")})
 	if orBundle(own) != own {
 		t.Error("the machine's CAs are replaced")
+	}
+}
+
+// A presigned address is only computed, so this test makes no request.
+func TestANamedEndpointOfAWSIsKept(t *testing.T) {
+	const ordinary, dualStack = "s3.eu-west-1.amazonaws.com", "s3.dualstack.eu-west-1.amazonaws.com"
+	for _, tc := range []struct{ variable, value, want string }{
+		{"AWS_ENDPOINT_URL", ordinary, ordinary},
+		{"AWS_ENDPOINT_URL", dualStack, dualStack},
+		{"AWS_USE_DUALSTACK_ENDPOINT", "false", ordinary},
+		{"AWS_USE_DUALSTACK_ENDPOINT", "", dualStack},
+	} {
+		env := map[string]string{"AWS_ACCESS_KEY_ID": "a", "AWS_SECRET_ACCESS_KEY": "b", tc.variable: tc.value}
+		b, err := Open(Config{URL: "s3://bucket?region=eu-west-1", Getenv: func(name string) string { return env[name] }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		s := Once(b).(*s3)
+		s.transport.DialContext = func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
+		got, err := s.core.PresignedGetObject(t.Context(), "bucket", "a", time.Minute, nil)
+		if err != nil || got.Host != "bucket."+tc.want {
+			t.Errorf("%+v: %v, %v", tc, got, err)
+		}
+	}
+}
+
+func TestOnlyEncryptedCallsToSTSUseTheProxy(t *testing.T) {
+	usual := http.ProxyURL(&url.URL{Host: "127.0.0.1:1"})
+	for _, tc := range []struct {
+		scheme, tokenFile string
+		proxied           bool
+	}{{"https", "token", true}, {"http", "token", false}, {"https", "", false}} {
+		choose := proxyOfRole(func(string) string { return tc.tokenFile }, usual)
+		if got, err := choose(&http.Request{URL: &url.URL{Scheme: tc.scheme}}); (got != nil) != tc.proxied || err != nil {
+			t.Errorf("%+v: %v, %v", tc, got, err)
+		}
 	}
 }

@@ -11,12 +11,14 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"regexp"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
@@ -27,11 +29,17 @@ type s3 struct {
 	bucket, prefix string
 	timeout        time.Duration
 	transport      *http.Transport
+	encryption     encrypt.ServerSide // nil leaves it to the bucket
+	// unsorted is set once the server has listed keys out of order.
+	unsorted atomic.Bool
 }
 
 func openS3(a address, c Config) (Bucket, error) {
-	endpoint := cmp.Or(a.options.Get("endpoint"), c.Getenv("AWS_ENDPOINT_URL_S3"), c.Getenv("AWS_ENDPOINT_URL"),
-		"s3.amazonaws.com")
+	endpoint := cmp.Or(a.options.Get("endpoint"), c.Getenv("AWS_ENDPOINT_URL_S3"), c.Getenv("AWS_ENDPOINT_URL"))
+	// The library would also turn a named endpoint of AWS into its dual-stack form, which an allow list may lack.
+	dualStack := strings.Contains(endpoint, ".dualstack.") ||
+		endpoint == "" && !strings.EqualFold(c.Getenv("AWS_USE_DUALSTACK_ENDPOINT"), "false")
+	endpoint = cmp.Or(endpoint, "s3.amazonaws.com")
 	if !serverURL.MatchString(endpoint) {
 		return nil, ErrBadURL.WithMsg("AWS_ENDPOINT_URL names no server").WithRemedy("set it to https://HOST[:PORT]")
 	}
@@ -56,7 +64,14 @@ func openS3(a address, c Config) (Bucket, error) {
 	if err != nil {
 		return nil, ErrBadURL.Wrap(err)
 	}
-	return s, nil
+	s.core.SetS3EnableDualstack(dualStack)
+	switch a.options.Get("sse") {
+	case "AES256":
+		s.encryption = encrypt.NewSSE()
+	case "aws:kms":
+		s.encryption, _ = encrypt.NewSSEKMS(a.options.Get("kmsKey"), nil) // Only an encryption context can be invalid.
+	}
+	return withRepeats(s, c.Timeout), nil
 }
 
 func providerOf(a address, c Config) (credentials.Provider, error) {
@@ -71,11 +86,25 @@ func providerOf(a address, c Config) (credentials.Provider, error) {
 	case server == "true":
 		server = ""
 	}
-	// A proxy would see the credentials, and would answer with its own machine's role.
 	transport := &http.Transport{
+		Proxy:       proxyOfRole(c.Getenv, http.ProxyFromEnvironment),
 		DialContext: c.Network.Dial, DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots()},
 	}
 	return role{&credentials.IAM{Endpoint: server, Client: &http.Client{Transport: transport, Timeout: c.Timeout}}}, nil
+}
+
+// proxyFunc chooses the proxy of a request, or nil for none.
+type proxyFunc = func(*http.Request) (*url.URL, error)
+
+// proxyOfRole sends only the encrypted calls to STS through the usual proxy. In a call to a metadata server, the proxy
+// would see the credentials, and would answer with its own machine's role.
+func proxyOfRole(getenv func(string) string, usual proxyFunc) proxyFunc {
+	return func(r *http.Request) (*url.URL, error) {
+		if r.URL.Scheme != "https" || getenv("AWS_WEB_IDENTITY_TOKEN_FILE") == "" {
+			return nil, nil
+		}
+		return usual(r)
+	}
 }
 
 // role has the credentials of the pod or the machine.
@@ -94,14 +123,51 @@ func (r role) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.
 	return v, failed
 }
 
+// Put accepts a refusal if the bucket has these bytes already. A bucket that locks its objects refuses the repeat of a
+// put whose answer was lost.
 func (s *s3) Put(ctx context.Context, key string, data []byte) error {
+	err := s.put(ctx, key, data)
+	if forbidden(err) {
+		if stored, unread := s.Get(ctx, key, 0, All); unread == nil && bytes.Equal(stored, data) {
+			return nil
+		}
+	}
+	if e := errdefs.As(err); errors.Is(err, ErrDenied) && e.Meta["code"] == "AccessDenied" {
+		return e.WithRemedy("%s; if the bucket's policy demands encryption, set the options sse and kmsKey", e.Remedy)
+	}
+	return err
+}
+
+// loan lets a request read its caller's data. The transport may go on reading after a failure, while the caller reuses
+// the memory as soon as a repeat has succeeded.
+type loan struct {
+	mu   sync.Mutex
+	data []byte
+}
+
+func (l *loan) ReadAt(b []byte, offset int64) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return bytes.NewReader(l.data).ReadAt(b, offset)
+}
+
+func (l *loan) end() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.data = nil
+}
+
+func (s *s3) put(ctx context.Context, key string, data []byte) error {
+	body, size := &loan{data: data}, int64(len(data))
+	defer body.end()
 	ctx, l := newLimit(ctx, s.timeout)
 	defer l.end()
-	l.renew(int64(len(data)))
+	l.renew(size)
 	// A signed payload would be sent in chunks, which some servers refuse. The signed MD5 protects it instead.
 	sum := md5.Sum(data)
-	_, err := s.core.PutObject(ctx, s.bucket, s.prefix+key, bytes.NewReader(data), int64(len(data)),
-		base64.StdEncoding.EncodeToString(sum[:]), "", minio.PutObjectOptions{DisableContentSha256: true})
+	_, err := s.core.PutObject(ctx, s.bucket, s.prefix+key, io.NewSectionReader(body, 0, size), size,
+		base64.StdEncoding.EncodeToString(sum[:]), "",
+		minio.PutObjectOptions{DisableContentSha256: true, ServerSideEncryption: s.encryption})
 	return s.explain(ctx, key, err)
 }
 
@@ -136,103 +202,16 @@ func (s *s3) Get(ctx context.Context, key string, offset, length int64) ([]byte,
 	return data.Bytes(), nil
 }
 
-func (s *s3) List(ctx context.Context, prefix, after string, each func(string, int64) bool) error {
-	ctx, l := newLimit(ctx, s.timeout)
-	defer l.end()
-	options := minio.ListObjectsOptions{Prefix: s.prefix + prefix, Recursive: true, FetchOwner: new(bool)}
-	if after != "" {
-		options.StartAfter = s.prefix + after
-	}
-	for o := range s.core.ListObjectsIter(ctx, s.bucket, options) {
-		if o.Err != nil {
-			return s.explain(ctx, "", o.Err)
-		}
-		l.timer.Stop()
-		key := strings.TrimPrefix(o.Key, s.prefix)
-		if key == "" || strings.HasSuffix(key, "/") { // Consoles make such objects for folders.
-			l.renew(0)
-			continue
-		}
-		if key <= after {
-			return ErrUnavailable.WithMsg("the bucket does not list its keys in order").
-				WithRemedy("use a general-purpose bucket")
-		}
-		if after = key; !each(key, o.Size) {
-			return nil
-		}
-		l.renew(0)
-	}
-	return context.Cause(ctx) // The library ends a listing without an error when its context ends.
-}
-
 func (s *s3) Delete(ctx context.Context, key string) error {
 	ctx, l := newLimit(ctx, s.timeout)
 	defer l.end()
 	err := s.explain(ctx, key, s.core.RemoveObject(ctx, s.bucket, s.prefix+key, minio.RemoveObjectOptions{}))
 	if errors.Is(err, ErrNoObject) {
 		return nil
+	} else if forbidden(err) {
+		return ErrLocked.With("key", key).With("code", errdefs.As(err).Meta["code"])
 	}
 	return err
 }
 
 func (s *s3) Close() { s.transport.CloseIdleConnections() }
-
-var errorCode = regexp.MustCompile(`^[A-Z][a-zA-Z]{2,50}$`)
-
-// explain names the cause of a failure. Of a server's answer it takes only the code, as the text may quote the request.
-func (s *s3) explain(ctx context.Context, key string, err error) error {
-	answer, answered := errors.AsType[minio.ErrorResponse](err)
-	switch {
-	case err == nil:
-		return nil
-	case errdefs.As(err) != nil:
-		return errdefs.As(err)
-	case ctx.Err() != nil:
-		return context.Cause(ctx)
-	case !answered:
-		if e, ok := errors.AsType[*url.Error](err); ok {
-			err = e.Err
-		}
-		return unreached(err).With("server", s.core.EndpointURL())
-	case answer.StatusCode == http.StatusNotFound && answer.XMLName.Local == "":
-		// The library takes any such page for a missing object, also one of a proxy whose server is away.
-		return ErrUnavailable.WithMsg("the server does not answer as S3 does").With("server", s.core.EndpointURL())
-	case answer.Code == "NoSuchKey":
-		return ErrNoObject.With("key", key)
-	}
-	e := causeOf(answer).With("bucket", s.bucket).With("status", answer.StatusCode)
-	if errorCode.MatchString(answer.Code) {
-		e = e.With("code", answer.Code)
-	}
-	return e
-}
-
-func unreached(err error) *errdefs.Error {
-	e := ErrUnavailable.Wrap(err)
-	if errors.Is(err, http.ErrSchemeMismatch) {
-		return e.WithRemedy("write endpoint=http://HOST:PORT for a server without TLS")
-	} else if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return e.WithRemedy("check the endpoint's name, and name the file with its CA in SSL_CERT_FILE")
-	}
-	return e
-}
-
-func causeOf(answer minio.ErrorResponse) *errdefs.Error {
-	code, status := answer.Code, answer.StatusCode
-	switch {
-	case code == "NoSuchBucket":
-		return ErrNoBucket
-	case status == http.StatusInsufficientStorage, strings.Contains(code, "Quota"), strings.Contains(code, "StorageFull"):
-		return ErrFull
-	case status == http.StatusTooManyRequests, strings.HasPrefix(code, "SlowDown"), strings.Contains(code, "Throttl"),
-		code == "RequestLimitExceeded":
-		return ErrThrottled
-	case code == "RequestTimeTooSkewed":
-		return ErrDenied.WithMsg("the bucket refuses this machine's time").WithRemedy("set the clock")
-	case status == http.StatusMovedPermanently, code == "AuthorizationHeaderMalformed", code == "InvalidRegion":
-		return ErrNoBucket.WithMsg("the bucket is in another region").WithRemedy("correct the option region")
-	case status == http.StatusForbidden, status == http.StatusUnauthorized, strings.HasSuffix(code, "Token"):
-		return ErrDenied
-	}
-	return ErrUnavailable
-}

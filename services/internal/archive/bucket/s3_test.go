@@ -14,6 +14,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -72,10 +73,15 @@ func refuse(w http.ResponseWriter, status int, code string) {
 }
 
 func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	key := strings.TrimPrefix(r.URL.Path, "/b.1/")
-	switch f := s.instead.Load(); {
-	case f != nil:
+	if f := s.instead.Load(); f != nil {
 		(*f)(w, r)
+	} else {
+		s.serve(w, r)
+	}
+}
+
+func (s *server) serve(w http.ResponseWriter, r *http.Request) {
+	switch key := strings.TrimPrefix(r.URL.Path, "/b.1/"); {
 	case strings.HasPrefix(key, "/latest/"):
 		serveRole(w, r)
 	case !strings.Contains(r.Header.Get("Authorization"), "Credential="+accessKey+"/"):
@@ -103,10 +109,18 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// list answers with pages of two keys.
+// list answers with pages of two keys, or with all folders in reverse order.
 func (s *server) list(w http.ResponseWriter, r *http.Request) {
 	q, n := r.URL.Query(), 0
 	io.WriteString(w, "<ListBucketResult><EncodingType>url</EncodingType>")
+	defer io.WriteString(w, "</ListBucketResult>")
+	if q.Get("delimiter") != "" {
+		names, _ := s.objects.Folders(r.Context(), q.Get("prefix"))
+		for _, name := range slices.Backward(names) {
+			fmt.Fprintf(w, "<CommonPrefixes><Prefix>%s/</Prefix></CommonPrefixes>", url.QueryEscape(q.Get("prefix")+name))
+		}
+		return
+	}
 	after := max(q.Get("start-after"), q.Get("continuation-token"))
 	s.objects.List(r.Context(), q.Get("prefix"), after, func(key string, size int64) bool {
 		fmt.Fprintf(w, "<Contents><Key>%s</Key><Size>%d</Size></Contents>", url.QueryEscape(key), size)
@@ -115,7 +129,6 @@ func (s *server) list(w http.ResponseWriter, r *http.Request) {
 		}
 		return n < 2
 	})
-	io.WriteString(w, "</ListBucketResult>")
 }
 
 func serveRole(w http.ResponseWriter, r *http.Request) {
@@ -139,7 +152,7 @@ func TestTheErrorsOfAServer(t *testing.T) {
 	defer func(usual time.Duration) { minio.DefaultRetryUnit = usual }(minio.DefaultRetryUnit)
 	minio.DefaultRetryUnit = time.Microsecond
 	s := newServer(t)
-	b := open(t, s.config(""))
+	b := bucket.Once(open(t, s.config("")))
 	for _, tc := range []struct {
 		status int
 		code   string
@@ -174,7 +187,7 @@ func TestAServerThatDoesNotFitItsAddress(t *testing.T) {
 	for remedy, s := range map[string]*server{"endpoint=http://": plain, "SSL_CERT_FILE": secure} {
 		c := s.config("")
 		c.URL = strings.Replace(c.URL, "http://", "", 1)
-		if err := open(t, c).Put(t.Context(), "a", nil); !strings.Contains(fmt.Sprint(err), remedy) {
+		if err := bucket.Once(open(t, c)).Put(t.Context(), "a", nil); !strings.Contains(fmt.Sprint(err), remedy) {
 			t.Errorf("%v, want the remedy %s", err, remedy)
 		}
 	}
@@ -240,7 +253,7 @@ func TestARoleThatTheAddressNames(t *testing.T) {
 	c.Getenv = func(string) string { return "" }
 	must(t, open(t, c).Put(t.Context(), "a", nil))
 	s.answer(func(w http.ResponseWriter, _ *http.Request) { refuse(w, http.StatusNotFound, "") })
-	withoutCredentials(t, failsWith(t, open(t, c), bucket.ErrNoCredentials))
+	withoutCredentials(t, failsWith(t, bucket.Once(open(t, c)), bucket.ErrNoCredentials))
 }
 
 func FuzzCredentialsAndAddresses(f *testing.F) {

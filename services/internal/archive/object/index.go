@@ -68,6 +68,7 @@ func (x Index) Packs() []archive.Pack {
 	var packs []archive.Pack
 	for _, part := range x {
 		for _, p := range part.Packs {
+			p.NoRecords = p.noRecords()
 			packs = append(packs, p.Pack)
 		}
 	}
@@ -80,10 +81,7 @@ func (x Index) Encode() []byte {
 	for _, part := range x {
 		b = appendNumbers(binary.BigEndian.AppendUint32(b, part.CRC), part.To-part.From, int64(len(part.Packs)))
 		for _, p := range part.Packs {
-			b = appendNumbers(append(b, p.Name.Sum[:]...), p.Newest, int64(len(p.Topics)))
-			for _, topic := range slices.Sorted(maps.Keys(p.Topics)) {
-				b = appendNumbers(appendBytes(b, topic), p.Topics[topic])
-			}
+			b = appendTopics(appendNumbers(append(b, p.Name.Sum[:]...), p.Newest), p.Topics)
 			b = appendBytes(appendPlace(b, p.Map), p.blocks)
 		}
 	}
@@ -111,11 +109,7 @@ func ParseIndex(n archive.Name, body []byte) (Index, error) {
 
 func parsePack(r *packed.Reader, name archive.Name) Pack {
 	name.Kind, name.Sum = archive.KindPack, [16]byte(fixed(r, 16))
-	p := Pack{Pack: archive.Pack{Name: name, Newest: signed(r), Topics: map[string]int64{}}}
-	for i := r.Count(); i > 0 && r.Err() == nil; i-- {
-		topic := string(takeBytes(r))
-		p.Topics[topic] = signed(r)
-	}
+	p := Pack{Pack: archive.Pack{Name: name, Newest: signed(r), Topics: takeTopics(r)}}
 	p.Map, p.blocks = parsePlace(r), takeBytes(r)
 	return p
 }
@@ -148,14 +142,30 @@ func (p *Pack) Blocks() ([]Block, error) {
 	r, topics := packed.NewReader(p.blocks, false), p.topicNumbers()
 	var blocks []Block
 	for r.Left() > 0 && r.Err() == nil {
-		b := Block{Place: parsePlace(r), Topic: topics[r.Uvarint(uint64(len(topics)-1))]}
-		b.Queue, b.First, b.Count, b.Newest = int32(number(r))-1, signed(r), number(r), p.Newest-signed(r)
-		b.Oldest = b.Newest - signed(r)
-		b.Log.From = p.Name.From + int64(r.Uvarint(uint64(p.Name.To-p.Name.From)))
-		b.Log.To = b.Log.From + int64(r.Uvarint(uint64(p.Name.To-b.Log.From)))
-		blocks = append(blocks, b)
+		blocks = append(blocks, p.takeBlock(r, topics))
 	}
 	return blocks, finish(r)
+}
+
+func (p *Pack) takeBlock(r *packed.Reader, topics []string) Block {
+	b := Block{Place: parsePlace(r), Topic: topics[r.Uvarint(uint64(len(topics)-1))]}
+	b.Queue, b.First, b.Count, b.Newest = int32(number(r))-1, signed(r), number(r), p.Newest-signed(r)
+	b.Oldest = b.Newest - signed(r)
+	b.Log.From = p.Name.From + int64(r.Uvarint(uint64(p.Name.To-p.Name.From)))
+	b.Log.To = b.Log.From + int64(r.Uvarint(uint64(p.Name.To-b.Log.From)))
+	return b
+}
+
+// noRecords returns the ranges of the blocks without a topic, which are the first ones.
+func (p *Pack) noRecords() (ranges []archive.Range) {
+	for r, topics := packed.NewReader(p.blocks, false), p.topicNumbers(); r.Left() > 0; {
+		b := p.takeBlock(r, topics)
+		if b.Topic != "" || r.Err() != nil {
+			break
+		}
+		ranges = append(ranges, b.Log)
+	}
+	return ranges
 }
 
 // FindBlock returns the block with the record that begins at a log offset, and whether the pack has that record.

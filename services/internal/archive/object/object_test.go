@@ -21,6 +21,11 @@ var (
 	point   = Point{FileSize: 4096, Starts: []Start{{"T", 1, 7}}, Tables: map[string][]byte{"topics.json": []byte("{}")}}
 )
 
+var expired = archive.Expired{
+	Segments: []archive.Name{{Kind: archive.KindExpired, Range: archive.Range{To: 4096}, Epoch: epoch}},
+	Topics:   map[int64]map[string]int64{0: {"T": 100}}, Points: 9,
+}
+
 func nameOf(kind archive.Kind, from, size int) archive.Name {
 	return archive.Name{Kind: kind, Range: archive.Range{From: int64(from), To: int64(from + size)}, Epoch: epoch, Time: 9}
 }
@@ -45,7 +50,9 @@ func TestTheExamplesOfTheFormat(t *testing.T) {
 	}
 	plain, _ := io.ReadAll(z)
 	_, x := exampleIndex(t)
-	for name, body := range map[string][]byte{"epoch": EncodeHistory(history), "point": plain, "index": x.Encode()} {
+	for name, body := range map[string][]byte{
+		"epoch": EncodeHistory(history), "point": plain, "index": x.Encode(), "expired": EncodeExpired(expired),
+	} {
 		_, text, _ := strings.Cut(string(page), "```hex "+name+"\n")
 		text, _, _ = strings.Cut(text, "```")
 		if got := hex.EncodeToString(body); got != strings.Join(strings.Fields(text), "") {
@@ -90,7 +97,7 @@ func TestBodiesAreReadBack(t *testing.T) {
 	h, err := ParseHistory(EncodeHistory(history))
 	same(h, history, err)
 	full := point
-	full.Accounts = []byte("accounts")
+	full.Accounts, full.Notes = []byte("accounts"), Notes{OffsetsTime: 1, Keep: 2, Previous: 3}
 	p, err := ParsePoint(full.Encode())
 	same(p, full, err)
 	names := []archive.Name{nameOf(archive.KindTail, 1, 2), nameOf(archive.KindPoint, 3, 4)}
@@ -99,12 +106,18 @@ func TestBodiesAreReadBack(t *testing.T) {
 	n, x := exampleIndex(t)
 	index, err := ParseIndex(n, x.Encode())
 	same(index, x, err)
+	upgraded := expired
+	upgraded.Unrecorded = archive.Unrecorded{Epoch: 1, Time: 2, Below: 3, Keep: 4, Topics: map[string]int64{"U": 5}}
+	e, err := ParseExpired(EncodeExpired(upgraded))
+	same(e, upgraded, err)
 }
 
 // FuzzParse gives each parser the same bytes. What one accepts must be written in the same way again.
 func FuzzParse(f *testing.F) {
 	n, x := exampleIndex(f)
-	for _, body := range [][]byte{EncodeHistory(history), EncodeMark([]archive.Name{n}), x.Encode(), point.Encode()} {
+	for _, body := range [][]byte{
+		EncodeHistory(history), EncodeMark([]archive.Name{n}), x.Encode(), point.Encode(), EncodeExpired(expired),
+	} {
 		for size := len(body); size >= 0; size -= 5 {
 			f.Add(body[:size])
 		}
@@ -119,6 +132,8 @@ func FuzzParse(f *testing.F) {
 		check(err, func() []byte { return EncodeHistory(h) })
 		names, err := ParseMark(body)
 		check(err, func() []byte { return EncodeMark(names) })
+		_, err = ParseExpired(body)
+		check(err, func() []byte { return body })
 		var zipped bytes.Buffer
 		w, _ := gzip.NewWriterLevel(&zipped, gzip.HuffmanOnly)
 		w.Write(body)

@@ -74,30 +74,12 @@ func Complete(window []byte, at int64) int {
 	return len(window)
 }
 
-// NoRecords returns the log offsets in a complete window at which damage or the filler of a file begins.
-func NoRecords(window []byte, at int64) (offsets []int64) {
-	var v record.View
-	for done := 0; done < len(window); {
-		size, sound := Next(window[done:], at+int64(done), &v)
-		if size == 0 {
-			size = skip(window[done:], at+int64(done))
-		}
-		if !sound {
-			offsets = append(offsets, at+int64(done))
-		}
-		done += size
-	}
-	return offsets
-}
-
 // Packer makes the packs of a segment.
 type Packer struct {
 	// Retention returns how long a topic is kept. It is asked once for each topic of a part.
 	Retention func(topic string) int64
 	// Emit gets each pack. The next one overwrites its bytes, unless Emit calls [Buffers.Abandon].
 	Emit func(Object) error
-	// NoRecord, which may be nil, gets the offsets that [NoRecords] would return.
-	NoRecord func(offset int64)
 	// Buffers holds the part and the pack. It must be set.
 	Buffers *Buffers
 	// PartSize is 32 MiB if it is 0.
@@ -105,7 +87,7 @@ type Packer struct {
 }
 
 // Pack reads the range of an index from log, which begins at its first offset. It emits the packs, and returns the
-// index.
+// index. The log may be a [Mender].
 func (p Packer) Pack(index archive.Name, log io.Reader) (Index, error) {
 	var x Index
 	var window []byte
@@ -127,7 +109,7 @@ func (p Packer) Pack(index archive.Name, log io.Reader) (Index, error) {
 			}
 			size = len(window)
 		}
-		part, err := p.part(index, window[:size], at)
+		part, err := p.part(index, window[:size], at, log)
 		if err != nil {
 			return nil, err
 		}
@@ -144,14 +126,16 @@ type item struct {
 }
 
 // part emits the packs of the bytes at a log offset.
-func (p Packer) part(index archive.Name, data []byte, at int64) (Part, error) {
-	part := Part{Range: archive.Range{From: at, To: at + int64(len(data))}, CRC: crc32.Checksum(data, castagnoli)}
+func (p Packer) part(index archive.Name, data []byte, at int64, log io.Reader) (Part, error) {
 	items := itemsByTopic(data, at)
-	if others := items[""]; others != nil && p.NoRecord != nil {
-		for _, it := range *others {
-			p.NoRecord(at + int64(it.at))
+	isDamage := func(it item) bool { return !IsFiller(data[it.at:it.at+it.size], int64(it.size)) }
+	if mender, ok := log.(Mender); ok && items[""] != nil && slices.ContainsFunc(*items[""], isDamage) {
+		if err := mender.Mend(Stretch{at, data}); err != nil {
+			return Part{}, err
 		}
+		items = itemsByTopic(data, at)
 	}
+	part := Part{Range: archive.Range{From: at, To: at + int64(len(data))}, CRC: crc32.Checksum(data, castagnoli)}
 	groups := map[int64]map[string]int64{}
 	for _, topic := range slices.Sorted(maps.Keys(items)) {
 		if topic == "" {

@@ -13,8 +13,26 @@ import (
 // maxPoint bounds the content of a point after decompression.
 const maxPoint = 1 << 30
 
+// The further entries of [Point.Tables]. Release 5 writes neither of them, and ignores both.
+const (
+	// ProgressTable says what the consumer groups have finished beyond their offsets. It may be missing.
+	ProgressTable = "progress"
+	notesTable    = "notes"
+)
+
+// Notes are what a point says about its master. They are zero in a point of release 5.
+type Notes struct {
+	// OffsetsTime is a time before the consumer offsets were read.
+	OffsetsTime int64
+	// Keep is the default retention of topics, in milliseconds.
+	Keep int64
+	// Previous is the time of the point before this one, or 0.
+	Previous int64
+}
+
 // Point is what a restored folder needs besides the log. Its range and its time are in its name.
 type Point struct {
+	Notes Notes
 	// FileSize is the size of the log's files.
 	FileSize int64
 	// Starts has the queues that had messages before the point's first offset.
@@ -35,6 +53,11 @@ type Start struct {
 
 // Encode returns the body of a point. Equal points have equal bodies.
 func (p Point) Encode() []byte {
+	if n := p.Notes; n != (Notes{}) {
+		tables := map[string][]byte{notesTable: appendNumbers(nil, n.OffsetsTime, n.Keep, n.Previous)}
+		maps.Copy(tables, p.Tables)
+		p.Tables = tables
+	}
 	b := appendNumbers(nil, p.FileSize, int64(len(p.Starts)))
 	for _, s := range p.Starts {
 		b = appendNumbers(appendBytes(b, s.Topic), int64(s.Queue), s.Offset)
@@ -72,6 +95,13 @@ func ParsePoint(body []byte) (Point, error) {
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
 		name := string(takeBytes(r))
 		p.Tables[name] = takeBytes(r)
+	}
+	if data, has := p.Tables[notesTable]; has { // A later release may add numbers.
+		notes := packed.NewReader(data, false)
+		if p.Notes = (Notes{number(notes), number(notes), number(notes)}); notes.Err() != nil {
+			r.Fail(notes.Err())
+		}
+		delete(p.Tables, notesTable)
 	}
 	if p.FileSize < 1 || p.FileSize > 1<<40 {
 		r.Failf("no log has files of %d bytes", p.FileSize)

@@ -4,7 +4,8 @@
 //  1. A restore leaves the list in the folder ([File]). It changes nothing in any bucket. No node starts on such a
 //     folder without archive.url, as its consumers would skip the parents' messages.
 //  2. A node that has the file copies it into the group's own archive, unless that has a list ([Finder.Publish]). A
-//     master does so before it writes its epoch. Slaves, which start empty, and later restores read it there.
+//     master does so before it writes its epoch. Later restores read it there. Each node also keeps it in its
+//     [Memory], so that it outlasts the loss of the bucket.
 //  3. The master pins each parent's range, and renews the pins ([Finder.Pin]). A pin lapses without that, so a
 //     forgotten drill holds nothing for ever.
 //  4. An operator ends all this with [Unpin], which writes an empty list. The newest list counts, even over the file.

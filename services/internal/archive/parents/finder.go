@@ -35,6 +35,9 @@ var ErrReadOnly = errdefs.New(errdefs.PermissionDenied, "ARCHIVE_PARENT_READ_ONL
 	"the archive from which this broker group was restored cannot be pinned").
 	WithRemedy("allow writes there if its broker group still runs, or its old messages expire by that group's settings")
 
+var errDamagedFile = ErrDamaged.
+	WithRemedy("put the original back, or delete the file to give up the messages from before the restore")
+
 func (p Parent) failure(err error) error {
 	if err == nil {
 		return nil
@@ -42,12 +45,23 @@ func (p Parent) failure(err error) error {
 	return ErrFails.With("url", p.URL).With("log", p.Log).Wrap(err)
 }
 
+// Memory keeps the list that a node has last seen. It travels with the node's log.
+type Memory interface {
+	// Parents returns the encoded list, or nothing.
+	Parents() []byte
+	SetParents(logID uint64, list []byte)
+}
+
 // Finder finds the parents of a node's log. All methods may be called concurrently.
 type Finder struct {
+	// Memory may be set before the first call.
+	Memory Memory
+
 	own    bucket.Bucket
 	config bucket.Config
 	fs     vfs.FS
-	file   string
+	// The two files are those that a restore may have left.
+	file, originFile string
 
 	mu     sync.Mutex
 	others map[string]bucket.Bucket // by their noted addresses
@@ -58,6 +72,7 @@ type Finder struct {
 func NewFinder(own bucket.Bucket, config bucket.Config, fsys vfs.FS, folder string) *Finder {
 	return &Finder{
 		own: own, config: config, fs: fsys, file: filepath.Join(folder, File), others: map[string]bucket.Bucket{},
+		originFile: filepath.Join(folder, OriginFile),
 	}
 }
 
@@ -78,19 +93,26 @@ type Found struct {
 
 // Find returns the parents of a log, oldest first. Without any, it takes two listings.
 func (f *Finder) Find(ctx context.Context, own remote.Log) ([]Found, error) {
+	local, unread := f.local(own) // This fills the Memory even while the bucket fails.
 	a := remote.New(f.own, own)
 	begun, err := Exists(ctx, a) // The list is written before the first epoch, so it is looked for afterwards.
 	if err != nil {
 		return nil, err
 	}
 	list, published, err := Read(ctx, a)
-	if !published && err == nil {
-		if list, err = f.local(own); err == nil && list == nil && !begun {
+	if errors.Is(err, bucket.ErrCold) && (local != nil || f.remembers()) { // The list is as old as the restore.
+		list, published, err = local, false, unread
+	} else if !published && err == nil {
+		origin, _ := f.origin() // Publish reports a failure.
+		if list, err = local, unread; err == nil && (list == nil || origin != Origin{}) && !begun {
 			err = ErrUnknown
 		}
 	}
 	if err != nil {
 		return nil, err
+	}
+	if published {
+		f.remember(own, list)
 	}
 	var found []Found
 	for _, p := range list {
@@ -103,8 +125,24 @@ func (f *Finder) Find(ctx context.Context, own remote.Log) ([]Found, error) {
 	return found, nil
 }
 
-// local returns the list in the node's folder, or nil.
+// remembers reports whether the node remembers a list, which may be an empty one.
+func (f *Finder) remembers() bool { return f.Memory != nil && len(f.Memory.Parents()) > 0 }
+
+func (f *Finder) remember(own remote.Log, list []Parent) {
+	if f.Memory != nil {
+		f.Memory.SetParents(own.ID, Encode(list))
+	}
+}
+
+// local returns the list that the node remembers, or else the one that a restore has left in its folder, or nil.
 func (f *Finder) local(own remote.Log) ([]Parent, error) {
+	if f.Memory != nil {
+		if remembered := f.Memory.Parents(); len(remembered) > 0 {
+			if list, err := Parse(remembered); !names(list, own) {
+				return list, err
+			}
+		}
+	}
 	data, _, err := durable.ReadChecked(f.fs, f.file)
 	var list []Parent
 	if err == nil {
@@ -114,8 +152,9 @@ func (f *Finder) local(own remote.Log) ([]Parent, error) {
 	case errors.Is(err, fs.ErrNotExist), names(list, own): // A restored folder may have joined its parent's group.
 		return nil, nil
 	case errors.Is(err, durable.ErrCorrupt), errors.Is(err, ErrDamaged):
-		return nil, ErrDamaged.With("file", f.file).
-			WithRemedy("put the original back, or delete the file to give up the messages from before the restore")
+		return nil, errDamagedFile.With("file", f.file)
+	case err == nil:
+		f.remember(own, list)
 	}
 	return list, err
 }
@@ -138,11 +177,15 @@ func (f *Finder) open(ctx context.Context, p Parent) (*remote.Archive, error) {
 	return remote.New(b, p.Log), nil
 }
 
-// Publish copies the node's list into the archive of its log, unless that has one. Without the file, it makes no
-// request. The epoch is the log's first.
+// Publish copies the node's list into the archive of its log, unless that has one. For a folder with an [Origin],
+// it first searches the bucket for the parents. With neither, it makes no request. The epoch is the log's first.
 func (f *Finder) Publish(ctx context.Context, own remote.Log, first archive.Epoch, now int64) error {
 	list, unread := f.local(own)
-	if list == nil && unread == nil {
+	var origin Origin
+	if givenUp := list == nil && f.remembers(); unread == nil && !givenUp {
+		origin, unread = f.origin()
+	}
+	if list == nil && unread == nil && origin == (Origin{}) {
 		return nil
 	}
 	a := remote.New(f.own, own)
@@ -151,7 +194,34 @@ func (f *Finder) Publish(ctx context.Context, own remote.Log, first archive.Epoc
 	} else if unread != nil {
 		return unread
 	}
+	if origin != (Origin{}) {
+		switch found, err := f.search(ctx, own, origin); {
+		case found != nil:
+			list = found
+		case err != nil, list == nil:
+			return err
+		}
+	}
 	_, _, err := a.Write(ctx, archive.Name{Kind: archive.KindParents, Epoch: first, Time: now}, Encode(list))
+	return err
+}
+
+// GiveUp notes in a log's list that the objects which its parents lack in some ranges will not come back. The parents'
+// archives stay as they are, since their broker groups may still run.
+func (f *Finder) GiveUp(ctx context.Context, own remote.Log, missing []archive.Range, now int64) error {
+	a := remote.New(f.own, own)
+	list, _, err := Read(ctx, a)
+	var changed bool
+	for i, p := range list {
+		for _, r := range missing {
+			if p.Overlaps(r) {
+				list[i].GivenUp, changed = append(list[i].GivenUp, p.Intersect(r)), true
+			}
+		}
+	}
+	if changed {
+		_, err = replace(ctx, a, list, now)
+	}
 	return err
 }
 

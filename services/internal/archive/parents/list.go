@@ -31,6 +31,8 @@ type Parent struct {
 	archive.Range
 	// Time is not before any store time in the range.
 	Time int64
+	// GivenUp are the ranges in which an operator has given up the missing objects.
+	GivenUp []archive.Range
 }
 
 // Extend returns the parents of a group that is restored from p, whose own parents are given. p.To is the first offset
@@ -63,6 +65,7 @@ type (
 		From    int64       `json:"from"`
 		To      int64       `json:"to"`
 		Time    int64       `json:"time"`
+		GivenUp [][2]int64  `json:"givenUp,omitempty"`
 	}
 	epochJSON struct {
 		Number int64 `json:"number"`
@@ -85,7 +88,10 @@ func (i *id) UnmarshalText(text []byte) error {
 func Encode(all []Parent) []byte {
 	list := listJSON{Version: version, Parents: []parentJSON{}}
 	for _, p := range all {
-		j := parentJSON{p.URL, p.Log.Cluster, p.Log.Broker, id(p.Log.ID), nil, p.From, p.To, p.Time}
+		j := parentJSON{p.URL, p.Log.Cluster, p.Log.Broker, id(p.Log.ID), nil, p.From, p.To, p.Time, nil}
+		for _, r := range p.GivenUp {
+			j.GivenUp = append(j.GivenUp, [2]int64{r.From, r.To})
+		}
 		for _, e := range p.History {
 			j.History = append(j.History, epochJSON{e.Number, id(e.ID), e.Start})
 		}
@@ -116,6 +122,9 @@ func Parse(data []byte) ([]Parent, error) {
 			sound, last = sound && e.ID != 0 && e.Number > last.Number && e.Start >= last.Start, e
 			epoch := archive.Epoch{Number: e.Number, ID: uint64(e.ID)}
 			p.History = append(p.History, archive.Entry{Epoch: epoch, Start: e.Start})
+		}
+		for _, r := range j.GivenUp {
+			sound, p.GivenUp = sound && r[0] < r[1], append(p.GivenUp, archive.Range{From: r[0], To: r[1]})
 		}
 		if !sound {
 			return nil, ErrDamaged.With("parent", i+1)

@@ -73,7 +73,7 @@ func Unpin(ctx context.Context, b bucket.Bucket, logID uint64, now int64) (u Unp
 	}
 	for _, l := range logs { // The list goes first, or the group's master could renew a pin.
 		if l.ID == logID {
-			if u.Detached, err = detach(ctx, remote.New(b, l), now); err != nil {
+			if u.Detached, err = replace(ctx, remote.New(b, l), nil, now); err != nil {
 				return u, err
 			}
 		}
@@ -93,13 +93,14 @@ func Unpin(ctx context.Context, b bucket.Bucket, logID uint64, now int64) (u Unp
 	return u, nil
 }
 
-func detach(ctx context.Context, a *remote.Archive, now int64) (bool, error) {
+// replace writes a list that counts from now on. It reports false for an archive that has had none.
+func replace(ctx context.Context, a *remote.Archive, list []Parent, now int64) (bool, error) {
 	n, err := newest(ctx, a)
 	if err != nil || n.Kind == "" {
 		return false, err
 	}
 	n.Time = max(now, n.Time+1)
-	_, _, err = a.Write(ctx, n, Encode(nil))
+	_, _, err = a.Write(ctx, n, Encode(list))
 	return err == nil, err
 }
 

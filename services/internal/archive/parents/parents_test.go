@@ -1,18 +1,23 @@
 package parents
 
 import (
+	"bytes"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
+	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
 )
 
@@ -42,7 +47,7 @@ func TestTheExampleOfTheFormat(t *testing.T) {
 	page, err := os.ReadFile("FORMAT.md")
 	must(t, err)
 	_, text, _ := strings.Cut(string(page), "```json")
-	text = strings.NewReplacer("`", "", "\n", "").Replace(text)
+	text, _, _ = strings.Cut(strings.ReplaceAll(text, "\n", ""), "```")
 	if got := string(Encode([]Parent{example()})); got != text+"\n" {
 		t.Errorf("written as %s", got)
 	}
@@ -153,5 +158,56 @@ func TestAParentAtAnotherAddress(t *testing.T) {
 	p.URL = t.TempDir()
 	if err := finds(t, node(t, own, p), child, 1)[0].Pin(ctx, childEpoch, 1); !errors.Is(err, bucket.ErrNoBucket) {
 		t.Errorf("a folder that is not mounted: %v", err)
+	}
+}
+
+func TestANodeGoesByItsOwnListIfTheArchivesIsCold(t *testing.T) {
+	b := buckettest.New()
+	f := node(t, b, example())
+	must(t, f.Publish(t.Context(), child, childEpoch, 1))
+	b.Refuse(buckettest.Get, bucket.ErrCold, slices.Collect(maps.Keys(b.Objects()))...)
+	announce(t, b, child)
+	announce(t, b, example().Log)
+	finds(t, f, child, 1)
+	if _, err := node(t, b).Find(t.Context(), child); !errors.Is(err, bucket.ErrCold) {
+		t.Errorf("a node without a list gets %v", err)
+	}
+}
+
+// upload gives a log an epoch, and a tail or a segment with the record of an origin.
+func upload(t *testing.T, b bucket.Bucket, id uint64, kind archive.Kind, o Origin, time int64) {
+	t.Helper()
+	a := remote.New(b, remote.Log{Cluster: child.Cluster, Broker: child.Broker, ID: id})
+	n := archive.Name{Kind: archive.KindEpoch, Epoch: archive.Epoch{Number: 1, ID: id}, Time: time}
+	_, _, err := a.Write(t.Context(), n, object.EncodeHistory(archive.History{{Epoch: n.Epoch}}))
+	must(t, err)
+	data := record.Append(nil, &record.Draft{Topic: "T"}, false)
+	record.Stamp(data, 0, o.Offset, o.StoreTime)
+	n.Kind, n.Range = kind, archive.Range{From: o.Offset, To: o.Offset + int64(len(data))}
+	if kind == archive.KindTail {
+		_, _, err = a.Write(t.Context(), n, data)
+	} else {
+		keep := func(string) int64 { return 1 }
+		_, err = a.WriteSegment(t.Context(), n, bytes.NewReader(data), keep, new(object.Buffers))
+	}
+	must(t, err)
+}
+
+func TestTheParentOfABackupIsFoundByItsFirstRecord(t *testing.T) {
+	for _, kind := range []archive.Kind{archive.KindTail, archive.KindIndex} {
+		b, origin := buckettest.New(), Origin{Offset: 4096, StoreTime: 77}
+		f := node(t, b)
+		must(t, durable.WriteChecked(f.fs, f.originFile, origin.Encode()))
+		upload(t, b, 1, kind, Origin{Offset: 4096, StoreTime: 76}, 100)
+		upload(t, b, child.ID, kind, origin, 400)
+		must(t, f.Publish(t.Context(), child, childEpoch, 1))
+		finds(t, f, child, 0)
+
+		upload(t, b, 2, kind, origin, 300) // This log was restored from the same backup.
+		upload(t, b, 3, kind, origin, 200)
+		must(t, f.Publish(t.Context(), child, childEpoch, 1))
+		if p := finds(t, node(t, b), child, 1)[0]; p.Log.ID != 3 || p.To != origin.Offset {
+			t.Errorf("the parent is %+v", p.Parent)
+		}
 	}
 }

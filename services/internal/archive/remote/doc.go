@@ -2,7 +2,7 @@
 // archive need. Its FORMAT.md says what each listing has.
 //
 // An object is returned only if it matches its name. A listing is complete or an error, except that an object which is
-// damaged stays unread in it: the rules then decide on the safe side.
+// damaged or cold stays unread in it: the rules then decide on the safe side.
 //
 // What this package does not do: it decides nothing, and repeats no request.
 package remote

@@ -22,7 +22,7 @@ type Listing struct {
 	archive.Contents
 	// Sizes has the bytes of each listed object.
 	Sizes map[archive.Name]int64
-	// Damaged has the errors of the objects that are listed and could not be read.
+	// Damaged has the errors of the objects that are listed and could not be read, including the cold ones.
 	Damaged map[archive.Name]error
 }
 
@@ -67,14 +67,17 @@ func (a *Archive) ForNode(ctx context.Context, log archive.Log, master bool) (Li
 	}
 	floor := l.Floor(log)
 	l.list(ctx, archive.End, floor, archive.KindGap, archive.KindIndex, archive.KindPack)
+	known := maps.Clone(l.Packs)
+	if l.err != nil { // The next listing goes on from here, or a bucket that fails now and then would let none end.
+		maps.Copy(known, l.known)
+	}
+	a.known.Store(&known)
+	l.TrustColdIndexes()
+	l.dropColdMarks(log.History)
 	if master {
 		local := archive.Range{From: max(floor, log.First), To: archive.End}
 		unpacked, _ := log.History.Cover(l.Lasting(), archive.KindIndex).Lacks(local)
 		l.list(ctx, archive.End, unpacked.From, archive.KindTail)
-	}
-	if l.err == nil {
-		known := maps.Clone(l.Packs)
-		a.known.Store(&known)
 	}
 	return l.result()
 }
@@ -84,7 +87,7 @@ func (a *Archive) ForExpiry(ctx context.Context, ends archive.Range) (Listing, e
 	l := a.lister()
 	l.list(ctx, archive.End, Everything, archive.KindMark, archive.KindTail, archive.KindPoint, archive.KindGap)
 	l.list(ctx, ends.To, ends.From, archive.KindPack, archive.KindIndex)
-	l.list(ctx, archive.End, Everything, archive.KindPin, archive.KindEpoch)
+	l.list(ctx, archive.End, Everything, archive.KindPin, archive.KindExpired, archive.KindEpoch)
 	return l.result()
 }
 
@@ -99,6 +102,11 @@ func (a *Archive) ForRestore(ctx context.Context, epoch uint64, from func(archiv
 	}))
 	if l.err == nil {
 		l.list(ctx, archive.End, from(l.Contents), archive.KindGap, archive.KindIndex, archive.KindPack, archive.KindTail)
+	}
+	if now := l.Newest(); !slices.Equal(now, newest) { // A tail has shown that a dismissed master goes on.
+		l.read(ctx, slices.DeleteFunc(slices.Clone(l.Names), func(n archive.Name) bool {
+			return n.Kind != archive.KindEpoch || !slices.Contains(now, n.Epoch)
+		}))
 	}
 	return l.result()
 }
@@ -142,7 +150,7 @@ func (l *lister) read(ctx context.Context, names []archive.Name) {
 				note()
 			case errors.Is(err, bucket.ErrNoObject) && n.Kind != archive.KindEpoch:
 				delete(l.Sizes, n)
-			case errors.Is(err, object.ErrDamaged), errors.Is(err, bucket.ErrNoObject):
+			case Unreadable(err):
 				l.Damaged[n] = err
 			default:
 				return err
@@ -151,6 +159,7 @@ func (l *lister) read(ctx context.Context, names []archive.Name) {
 		})
 	}
 	l.err = g.Wait()
+	l.excuseColdEpochs()
 	l.Names = slices.DeleteFunc(l.Names, func(n archive.Name) bool { _, ok := l.Sizes[n]; return !ok })
 }
 

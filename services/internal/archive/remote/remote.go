@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/url"
-	"strconv"
 	"strings"
 	"sync/atomic"
 
@@ -26,44 +24,14 @@ func (l Log) prefix() string { return archive.Prefix(l.Cluster, l.Broker, l.ID) 
 // String returns the cluster, the broker group and the id, with slashes between them.
 func (l Log) String() string { return fmt.Sprintf("%s/%s/%016x", l.Cluster, l.Broker, l.ID) }
 
-// Logs returns the logs that have objects in a bucket, in the order of their keys. It makes a request for each.
-func Logs(ctx context.Context, b bucket.Bucket) ([]Log, error) {
-	var logs []Log
-	for after, more := "", true; more; {
-		more = false
-		err := b.List(ctx, "", after, func(key string, _ int64) bool {
-			parts := strings.SplitN(key, "/", 5)
-			if len(parts) < 5 {
-				return true
-			}
-			// Other programs' folders are skipped as well. The byte after the slash is '0'.
-			folder := strings.Join(parts[:4], "/")
-			after, more = folder+"0", true
-			id, _ := strconv.ParseUint(parts[2], 16, 64)
-			if l := (Log{unescape(parts[0]), unescape(parts[1]), id}); l.prefix() == folder+"/" {
-				logs = append(logs, l)
-			}
-			return false
-		})
-		if err != nil {
-			return nil, err
-		}
-	}
-	return logs, nil
-}
-
-// unescape returns the empty name for "%", and for any other text that is not escaped properly.
-func unescape(text string) string {
-	name, _ := url.PathUnescape(text)
-	return name
-}
-
 // Archive is the archive of one log. All methods may be called concurrently.
 type Archive struct {
 	bucket bucket.Bucket
 	prefix string
 	// known has the packs of the indexes in the last listing for a node, so that the next one need not read them.
 	known atomic.Pointer[map[archive.Name][]archive.Pack]
+	// unfinished is the index of the last segment that was begun, unless it was written.
+	unfinished atomic.Pointer[archive.Name]
 }
 
 // New returns the archive of a log. It makes no request.
@@ -100,27 +68,46 @@ type Segment struct {
 	Packs []archive.Pack
 	// Size is the bytes of all its objects.
 	Size int64
-	// NoRecords are the log offsets at which damage or the filler of a file begins.
-	NoRecords []int64
 }
 
 // WriteSegment packs the range of an index, which log reads from its first offset on. It stores the packs, and then the
-// index. A repeat with the same name, bytes and retentions writes the same objects. Package object states the memory.
+// index. A repeat with the same name, bytes and retentions makes the same objects, and leaves out the packs that the
+// bucket has. Package object states the memory.
 func (a *Archive) WriteSegment(
 	ctx context.Context, index archive.Name, log io.Reader, retention func(topic string) int64, buffers *object.Buffers,
 ) (Segment, error) {
+	stored, err := a.storedPacks(ctx, index)
+	if err != nil {
+		return Segment{}, err
+	}
 	var packs int64
-	var noRecords []int64
-	note := func(offset int64) { noRecords = append(noRecords, offset) }
-	x, err := object.Packer{Retention: retention, Buffers: buffers, NoRecord: note, Emit: func(o object.Object) error {
+	x, err := object.Packer{Retention: retention, Buffers: buffers, Emit: func(o object.Object) error {
 		packs += int64(len(o.Data))
+		if stored[o.Name] == int64(len(o.Data)) {
+			return nil
+		}
 		return a.put(ctx, o, buffers)
 	}}.Pack(index, log)
 	if err != nil {
 		return Segment{}, err
 	}
 	index, size, err := a.Write(ctx, index, x.Encode())
-	return Segment{index, x.Packs(), packs + size, noRecords}, err
+	if err == nil {
+		a.unfinished.Store(nil)
+	}
+	return Segment{index, x.Packs(), packs + size}, err
+}
+
+// storedPacks notes that a segment is begun. If an earlier try has failed, it returns the sizes of that try's packs.
+func (a *Archive) storedPacks(ctx context.Context, index archive.Name) (map[archive.Name]int64, error) {
+	sizes := map[archive.Name]int64{}
+	if last := a.unfinished.Swap(&index); last == nil || *last != index {
+		return sizes, nil
+	}
+	return sizes, a.List(ctx, archive.KindPack, index.To-1, func(n archive.Name, size int64) bool {
+		sizes[n] = size
+		return n.To == index.To
+	})
 }
 
 // Delete removes an object, which need not exist.
@@ -128,7 +115,7 @@ func (a *Archive) Delete(ctx context.Context, n archive.Name) error {
 	return a.bucket.Delete(ctx, a.Key(n))
 }
 
-// Read returns the body of an object. The error is [object.ErrDamaged] or [bucket.ErrNoObject] if the bucket works.
+// Read returns the body of an object. If the bucket works, an error is one that [Unreadable] accepts.
 func (a *Archive) Read(ctx context.Context, n archive.Name) ([]byte, error) {
 	data, err := a.bucket.Get(ctx, a.Key(n), 0, bucket.All)
 	if err != nil {
@@ -202,7 +189,7 @@ const Everything = -1
 
 // Size returns the bytes of all objects. It lists them all, so it takes a request for each 1,000 of them.
 func (a *Archive) Size(ctx context.Context) (total int64, err error) {
-	err = a.bucket.List(ctx, a.prefix, "", func(_ string, size int64) bool {
+	err = a.Walk(ctx, "", func(_ string, size int64) bool {
 		total += size
 		return true
 	})

@@ -122,9 +122,48 @@ func TestAListingIsCompleteOrFails(t *testing.T) {
 	}
 }
 
+// byFolder is a bucket that refuses each listing whose result would depend on the order of folders.
+type byFolder struct{ bucket.Bucket }
+
+func (b byFolder) List(ctx context.Context, prefix, after string, each func(string, int64) bool) error {
+	if below, _ := b.Folders(ctx, prefix); len(below) > 0 {
+		return errors.ErrUnsupported
+	}
+	return b.Bucket.List(ctx, prefix, after, each)
+}
+
+func TestAFailedListingKeepsTheIndexesThatItHasRead(t *testing.T) {
+	r, gets := newRig(t, 100), 0
+	r.b.SetFunc(func(op buckettest.Op, _ string) buckettest.Fault {
+		if op == buckettest.Get {
+			if gets++; gets%20 == 0 {
+				return buckettest.Failing
+			}
+		}
+		return buckettest.None
+	})
+	for range 10 {
+		if l, _ := r.ForNode(t.Context(), archive.Log{History: history, FileSize: 10}, true); len(l.Packs) == 100 {
+			return
+		}
+	}
+	t.Errorf("no listing has ended after %d reads", gets)
+}
+
+func TestARepeatedSegmentLeavesOutItsStoredPacks(t *testing.T) {
+	r := newRig(t, 0)
+	write := r.writers(new(object.Buffers), 1000)["a segment"]
+	r.b.Set(buckettest.LostAnswer)
+	failed := write(1)
+	r.b.Set(buckettest.None)
+	if err := write(1); failed == nil || err != nil || r.b.Requests(buckettest.Put) != len(r.b.Objects()) {
+		t.Errorf("%v, and then %v, with %d puts", failed, err, r.b.Requests(buckettest.Put))
+	}
+}
+
 func TestTheLogsOfABucket(t *testing.T) {
 	b := buckettest.New()
-	want := []Log{{"", "a", 1}, {"c", "a.b/c", 1}, {"c", "a", 1}, {"c", "a", 0xff << 56}}
+	want := []Log{{"", "a", 1}, {"c", "a", 1}, {"c", "a", 0xff << 56}, {"c", "a.b/c", 1}, {"c", "a-2", 1}}
 	for _, l := range want {
 		for i := range 3 {
 			b.Put(t.Context(), fmt.Sprint(l.prefix(), "tail/", i), nil)
@@ -135,10 +174,10 @@ func TestTheLogsOfABucket(t *testing.T) {
 	} {
 		b.Put(t.Context(), key, nil)
 	}
-	if got, err := Logs(t.Context(), b); !slices.Equal(got, want) || err != nil || b.Requests(buckettest.List) != 8 {
-		t.Errorf("%v, %v, with %d listings", got, err, b.Requests(buckettest.List))
+	if got, err := Logs(t.Context(), byFolder{b}); !slices.Equal(got, want) || err != nil {
+		t.Errorf("%v, %v", got, err)
 	}
-	if got := want[2].String(); !strings.HasSuffix(got, "c/a/0000000000000001") {
+	if got := want[1].String(); !strings.HasSuffix(got, "c/a/0000000000000001") {
 		t.Errorf("a log is written as %s", got)
 	}
 }
@@ -207,5 +246,20 @@ func TestTheNextUploadTakesNoNewMemory(t *testing.T) {
 		if took := after.TotalAlloc - before.TotalAlloc; err != nil || took > size/4 {
 			t.Errorf("%s of %d bytes takes %d new ones: %v", what, size, took, err)
 		}
+	}
+}
+
+func TestOtherProgramsFoldersCostFewRequests(t *testing.T) {
+	b, log := buckettest.New(), Log{"c", "a.b", 1}
+	b.Put(t.Context(), log.prefix()+"tail/1", nil)
+	for i := range maxFolders {
+		b.Put(t.Context(), fmt.Sprint("users/", i, "/photo"), nil)
+	}
+	if _, err := Logs(t.Context(), b); !errors.Is(err, errTooManyFolders) {
+		t.Errorf("the search for all logs ends with %v", err)
+	}
+	got, err := LogsOf(t.Context(), b, "", log.Broker)
+	if requests := b.Requests(buckettest.List); err != nil || !slices.Equal(got, []Log{log}) || requests > 8 {
+		t.Errorf("%d requests find %v, %v", requests, got, err)
 	}
 }

@@ -4,6 +4,9 @@
 // up to the chosen time, or fails with the cause and the last good time. Each byte is checked before it is written.
 // It reads three parts or tails at a time, which takes about 200 MiB (see package object).
 //
+// A record that was damaged before its upload is taken from another object that has it. [Choose] is the only function
+// that writes to the bucket.
+//
 // # An interrupted restore
 //
 // The file restore.unfinished is made first and removed last, and no node starts on a folder that has it. It names the

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -35,6 +36,12 @@ type Summary struct {
 	// Pins belong to the groups that were restored from this log. Parents are the logs from which it was restored.
 	Pins    []Pin    `json:"pins"`
 	Parents []string `json:"parents"`
+	// OtherArchives are the addresses at which [Verify] has found the parents that this archive lacks.
+	OtherArchives []string `json:"otherArchives,omitempty"`
+	// NeedsEpoch says that the log has several histories, so that a restore needs [Source.Epoch].
+	NeedsEpoch bool `json:"needsEpoch,omitempty"`
+	// AbandonedEpochs have messages that this history lacks, because a standby was promoted without them.
+	AbandonedEpochs []string `json:"abandonedEpochs,omitempty"`
 	// Problems are the missing and damaged objects, and why the end cannot be restored.
 	Problems []error `json:"-"`
 }
@@ -46,19 +53,25 @@ type Gap struct {
 	Time time.Time `json:"time"`
 }
 
-// List returns a summary for each chosen log, and several where masters have the same epoch number. It reads no
-// messages, so it finds objects that are missing, but not all that are damaged.
+// List returns a summary for each chosen log, and several where masters have written their own histories. It reads no
+// messages, so it finds the missing objects that a restore needs, but not all that are damaged.
 func List(ctx context.Context, s Source) ([]Summary, error) {
-	return summarize(ctx, s, func(a *remote.Archive) (remote.Listing, error) {
-		return a.ForRestore(ctx, s.Epoch, oldestFirst)
+	return s.eachLog(ctx, func(log remote.Log) ([]Summary, error) {
+		l, err := s.open(log).ForRestore(ctx, s.Epoch, oldestFirst)
+		if err != nil {
+			return nil, err
+		}
+		return s.summarize(ctx, log, l, nil)
 	})
 }
 
-// Verify is [List] after it has read and checked every object. It calls progress with the bytes of the current log.
+// Verify is [List] after it has read and checked every object. It also finds damaged records, and each missing object
+// that has not expired. It calls progress with the bytes of the current log.
 func Verify(ctx context.Context, s Source, progress func(done, total int64)) ([]Summary, error) {
-	return summarize(ctx, s, func(a *remote.Archive) (remote.Listing, error) {
+	return s.eachLog(ctx, func(log remote.Log) ([]Summary, error) {
+		a := s.open(log)
 		l, err := a.ForRestore(ctx, s.Epoch, func(archive.Contents) int64 { return remote.Everything })
-		for _, kind := range []archive.Kind{archive.KindMark, archive.KindPin} {
+		for _, kind := range []archive.Kind{archive.KindMark, archive.KindPin, archive.KindExpired} {
 			if err == nil {
 				err = a.List(ctx, kind, remote.Everything, func(n archive.Name, size int64) bool {
 					l.Names, l.Sizes[n] = append(l.Names, n), size
@@ -67,42 +80,64 @@ func Verify(ctx context.Context, s Source, progress func(done, total int64)) ([]
 			}
 		}
 		if err != nil {
-			return l, err
+			return nil, err
 		}
-		v := &verifier{archive: a, listing: l, progress: progress}
-		err = v.run(ctx)
-		return v.listing, err
+		v := &verifier{
+			archive: a, listing: l, progress: progress,
+			damage: map[archive.Name][]archive.Range{}, previous: map[archive.Name]int64{},
+		}
+		if err := v.run(ctx); err != nil {
+			return nil, err
+		}
+		return s.summarize(ctx, log, l, v)
 	})
 }
 
-func summarize(ctx context.Context, s Source, list func(*remote.Archive) (remote.Listing, error)) ([]Summary, error) {
+func (s Source) eachLog(ctx context.Context, summarize func(remote.Log) ([]Summary, error)) (all []Summary, _ error) {
 	logs, err := s.logs(ctx)
+	for _, log := range logs {
+		some, err := summarize(log)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, some...)
+	}
+	return all, err
+}
+
+// summarize returns a summary for each history of a log. The verifier is nil unless it has read the objects.
+func (s Source) summarize(ctx context.Context, log remote.Log, l remote.Listing, v *verifier) (all []Summary, _ error) {
+	a, epochs := s.open(log), choices(l)
+	if s.Epoch != 0 || len(epochs) == 0 {
+		epochs = []archive.Epoch{{ID: s.Epoch}}
+	}
+	size, err := a.Size(ctx)
+	if err == nil {
+		err = readHistories(ctx, a, l, epochs)
+	}
 	if err != nil {
 		return nil, err
 	}
-	var all []Summary
-	for _, log := range logs {
-		a := s.open(log)
-		l, err := list(a)
-		if err != nil {
+	for _, e := range epochs {
+		summary := Summary{Identity: identityOf(log, e.ID), Size: size, Gaps: []Gap{}, NeedsEpoch: len(epochs) > 1}
+		summary.describe(l, e.ID)
+		if err := summary.relatives(ctx, a); err != nil {
 			return nil, err
 		}
-		size, err := a.Size(ctx)
-		if err != nil {
-			return nil, err
+		h, _ := l.History(e.ID)
+		for _, b := range l.Abandoned(h) {
+			if !slices.Contains(epochs, b.Epoch) {
+				summary.AbandonedEpochs = append(summary.AbandonedEpochs, fmt.Sprintf("%016x", b.Epoch.ID))
+			}
 		}
-		epochs := l.Newest()
-		if s.Epoch != 0 || len(epochs) == 0 {
-			epochs = []archive.Epoch{{ID: s.Epoch}}
-		}
-		for _, e := range epochs {
-			summary := Summary{Identity: identityOf(log, e.ID), Size: size, Gaps: []Gap{}}
-			summary.describe(l, e.ID)
-			if err := summary.relatives(ctx, a); err != nil {
+		if v != nil && h != nil {
+			problems, err := v.problems(ctx, s, h)
+			if err != nil {
 				return nil, err
 			}
-			all = append(all, summary)
+			summary.Problems, summary.OtherArchives = append(summary.Problems, problems...), v.elsewhere
 		}
+		all = append(all, summary)
 	}
 	return all, nil
 }
@@ -169,14 +204,14 @@ func (s *Summary) findHoles(l remote.Listing, h archive.History, window archive.
 		names = append(names, n)
 	}
 	cover := h.Cover(names, archive.KindIndex, archive.KindTail, archive.KindGap)
-	for hole, ok := cover.Lacks(window); ok; hole, ok = cover.Lacks(archive.Range{From: hole.To, To: window.To}) {
+	for _, hole := range cover.Holes(window) {
 		s.Problems = append(s.Problems, archive.ErrMissing.With("from", hole.From).With("to", hole.To))
 	}
 }
 
 var errLostIndex = archive.ErrMissing.
 	WithMsg("an index is missing, so the messages in its packs cannot be read, and never expire").
-	WithRemedy("put the index back, or delete these packs to give their messages up")
+	WithRemedy("put the index back, or give its messages up with `tandemctl archive give-up`")
 
 // findLostIndexes notes the packs before the window that have no index.
 func (s *Summary) findLostIndexes(l remote.Listing, h archive.History, window int64) {
@@ -195,9 +230,14 @@ type verifier struct {
 	archive  *remote.Archive
 	listing  remote.Listing
 	progress func(done, total int64)
+	// elsewhere has the other addresses that have parents of the log.
+	elsewhere []string
 
 	mu          sync.Mutex
 	done, total int64
+	// damage has the damaged records of tails and segments, and previous the time of the point before each point.
+	damage   map[archive.Name][]archive.Range
+	previous map[archive.Name]int64
 }
 
 func (v *verifier) run(ctx context.Context) error {
@@ -242,6 +282,14 @@ func (v *verifier) count(n archive.Name) {
 	v.progress(min(v.done, v.total), v.total)
 }
 
+func (v *verifier) noteDamage(n archive.Name, damage []archive.Range) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if len(damage) > 0 {
+		v.damage[n] = append(v.damage[n], damage...)
+	}
+}
+
 // check reads an object, and with an index also its packs.
 func (v *verifier) check(ctx context.Context, n archive.Name, needed int64) error {
 	switch n.Kind {
@@ -253,11 +301,18 @@ func (v *verifier) check(ctx context.Context, n archive.Name, needed int64) erro
 		if err == nil {
 			_, err = filesOf(n, p, "")
 		}
+		v.mu.Lock()
+		defer v.mu.Unlock()
+		v.previous[n] = p.Notes.Previous
+		return err
+	case archive.KindTail:
+		data, err := v.archive.Read(ctx, n)
+		v.noteDamage(n, object.Stretch{From: n.From, Data: data}.Damage())
 		return err
 	case archive.KindIndex:
 		index, err := v.archive.ReadIndex(ctx, n)
 		for _, part := range index {
-			if failed := v.checkPart(ctx, part, n.To > needed); failed != nil && !lost(failed) {
+			if failed := v.checkPart(ctx, n, part, n.To > needed); failed != nil && !lost(failed) {
 				return failed
 			} else if err == nil {
 				err = failed
@@ -271,7 +326,7 @@ func (v *verifier) check(ctx context.Context, n archive.Name, needed int64) erro
 }
 
 // checkPart unpacks a part. Of one that no restore needs, some packs may have expired; the others are read alone.
-func (v *verifier) checkPart(ctx context.Context, part object.Part, needed bool) error {
+func (v *verifier) checkPart(ctx context.Context, index archive.Name, part object.Part, needed bool) error {
 	listed := slices.DeleteFunc(slices.Clone(part.Packs), func(p object.Pack) bool {
 		_, ok := v.listing.Sizes[p.Name]
 		return !ok
@@ -282,8 +337,12 @@ func (v *verifier) checkPart(ctx context.Context, part object.Part, needed bool)
 		}
 	}()
 	if needed || len(listed) == len(part.Packs) {
-		_, err := v.archive.ReadPart(ctx, part)
+		data, err := v.archive.ReadPart(ctx, part)
+		v.noteDamage(index, object.Stretch{From: part.From, Data: data}.Damage())
 		return err
+	}
+	for _, p := range (object.Index{part}).Packs() { // Without the bytes, only the place tells damage from a filler.
+		v.noteDamage(index, slices.DeleteFunc(p.NoRecords, func(r archive.Range) bool { return r.To == index.To }))
 	}
 	for _, p := range listed {
 		if _, err := v.archive.Read(ctx, p.Name); err != nil {

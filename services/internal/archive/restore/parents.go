@@ -6,36 +6,57 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
 )
 
-// parentsOf returns the parents of a group that is restored from a point. A damaged list of the log's own parents does
-// not stop the restore, which needs none of their objects; lost reports it.
-func (r *run) parentsOf(ctx context.Context, point archive.Name) (list []parents.Parent, lost bool, err error) {
+// parentsOf returns the parents of a group that is restored from a point.
+func (r *run) parentsOf(ctx context.Context, point archive.Name) ([]parents.Parent, error) {
 	if r.SkipOlder {
-		return nil, false, nil
+		return nil, nil
 	}
 	earlier, _, err := parents.Read(ctx, r.archive)
-	if lost = errors.Is(err, parents.ErrDamaged); err != nil && !lost {
-		return nil, false, err
+	if errors.Is(err, parents.ErrDamaged) {
+		return nil, errdefs.As(err).WithRemedy("%s; --skip-older gives up all older messages, and changes no object",
+			parents.ErrDamaged.Remedy)
+	} else if err != nil {
+		return nil, err
 	}
-	if len(earlier) == 0 && !lost {
-		if has, err := r.hasSegmentBefore(ctx, point.From); err != nil || !has {
-			return nil, false, err
+	if len(earlier) == 0 {
+		if has, err := r.hasPastBefore(ctx, point.From); err != nil || !has {
+			return nil, err
 		}
 	}
 	for i, p := range earlier {
 		if here, err := parents.Exists(ctx, r.open(p.Log)); err != nil {
-			return nil, false, err
+			return nil, err
 		} else if here {
 			earlier[i].URL = r.URL
 		}
 	}
 	return parents.Extend(earlier, parents.Parent{
 		URL: r.URL, Log: r.log, History: r.history, Range: archive.Range{To: point.From}, Time: point.Time,
-	}), lost, nil
+	}), nil
+}
+
+// hasPastBefore reports whether the archive has messages before an offset, or lacks them without an explanation.
+func (r *run) hasPastBefore(ctx context.Context, offset int64) (bool, error) {
+	if has, err := r.hasSegmentBefore(ctx, offset); err != nil || has || offset == 0 {
+		return has, err
+	}
+	expired, err := r.archive.Expired(ctx, r.history)
+	if err != nil {
+		return false, err
+	}
+	absent := expired.Segments
+	err = r.archive.List(ctx, archive.KindGap, remote.Everything, func(n archive.Name, _ int64) bool {
+		absent = append(absent, n)
+		return true
+	})
+	_, lacks := r.history.Cover(absent, archive.KindGap, archive.KindExpired).Lacks(archive.Range{To: offset})
+	return lacks, err
 }
 
 // hasSegmentBefore reports whether an index or a pack begins before an offset at which a file begins.
@@ -76,7 +97,7 @@ func (s *Summary) relatives(ctx context.Context, a *remote.Archive) error {
 	for _, p := range list {
 		s.Parents = append(s.Parents, p.Log.String())
 	}
-	if errors.Is(err, parents.ErrDamaged) {
+	if errors.Is(err, parents.ErrDamaged) || lost(err) {
 		s.Problems, err = append(s.Problems, err), nil
 	}
 	return err

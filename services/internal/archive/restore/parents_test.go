@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"errors"
 	"reflect"
 	"testing"
 	"time"
@@ -14,12 +15,12 @@ import (
 )
 
 func TestARestoredFolderNamesAllItsAncestors(t *testing.T) {
-	parentsAfter := func(m *master, log, url string) ([]parents.Parent, Result) {
+	parentsAfter := func(m *master, log, url string) []parents.Parent {
 		t.Helper()
 		fsys, objects := memfs.New(), len(m.bucket.Objects())
 		o := m.options(fsys, 0)
 		o.Log, o.URL = log, url
-		r, err := Run(t.Context(), o)
+		_, err := Run(t.Context(), o)
 		must(t, err)
 		data, _, err := durable.ReadChecked(fsys.CrashClone(memfs.OnlySynced), dir+"/"+parents.File)
 		must(t, err)
@@ -27,7 +28,7 @@ func TestARestoredFolderNamesAllItsAncestors(t *testing.T) {
 		if must(t, err); len(m.bucket.Objects()) != objects {
 			t.Error("a restore has written to the bucket")
 		}
-		return list, r
+		return list
 	}
 	parent := func(id uint64, url string, from, to int) parents.Parent {
 		return parents.Parent{
@@ -37,7 +38,7 @@ func TestARestoredFolderNamesAllItsAncestors(t *testing.T) {
 		}
 	}
 	first := usual(t)
-	list, _ := parentsAfter(first, "", "/old")
+	list := parentsAfter(first, "", "/old")
 	if want := []parents.Parent{parent(1, "/old", 0, 4)}; !reflect.DeepEqual(list, want) {
 		t.Errorf("the parents are %+v", list)
 	}
@@ -47,7 +48,7 @@ func TestARestoredFolderNamesAllItsAncestors(t *testing.T) {
 	second.tail(8, 12)
 	second.point(8, 12)
 	const log = "0000000000000002"
-	list, _ = parentsAfter(second, log, "/new")
+	list = parentsAfter(second, log, "/new")
 	if want := []parents.Parent{parent(1, "/new", 0, 4), parent(2, "/new", 4, 8)}; !reflect.DeepEqual(list, want) {
 		t.Errorf("the parents of the second restore are %+v", list)
 	}
@@ -60,8 +61,15 @@ func TestARestoredFolderNamesAllItsAncestors(t *testing.T) {
 	}
 
 	harms["changed"](second, second.key(archive.KindParents, 0))
-	if list, r := parentsAfter(second, log, "/new"); len(list) != 1 || !r.ParentsLost {
-		t.Errorf("with a damaged list: %+v, %+v", list, r)
+	o := second.options(memfs.New(), 0)
+	o.Log = log
+	if _, err := Run(t.Context(), o); !errors.Is(err, parents.ErrDamaged) {
+		t.Errorf("with a damaged list: %v", err)
+	}
+	_, err = parents.Unpin(t.Context(), second.bucket, 2, 0)
+	must(t, err)
+	if _, err := Run(t.Context(), o); err != nil {
+		t.Errorf("after the parents are given up: %v", err)
 	}
 }
 

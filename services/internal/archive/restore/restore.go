@@ -16,6 +16,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/archive/bucket"
+	"github.com/tandemlog/tandem/services/internal/archive/newfolder"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
 	"github.com/tandemlog/tandem/services/internal/founding"
@@ -54,8 +56,10 @@ type Result struct {
 	NewTopics []string `json:"newTopics,omitempty"`
 	// NeedsArchive says that only the archive has the older messages, so a node does not start without archive.url.
 	NeedsArchive bool `json:"needsArchive"`
-	// ParentsLost says that the log was restored from another one, and that its list of those is damaged.
-	ParentsLost bool `json:"parentsLost,omitempty"`
+	// Damaged counts the damaged ranges of the log that [Source.AllowDamage] has let pass.
+	Damaged int `json:"damaged,omitempty"`
+	// LaterEpochs end the histories that have gone on from [Source.Epoch]. The folder lacks their messages.
+	LaterEpochs []string `json:"laterEpochs,omitempty"`
 }
 
 // run is a restore.
@@ -72,6 +76,8 @@ type run struct {
 	// newest is the highest store time that was seen after the point's end, and written has the topics there.
 	newest  int64
 	written map[string]bool
+	// damaged has the first offsets of the damaged ranges that were copied.
+	damaged map[int64]bool
 }
 
 // Run restores a folder. If an earlier time can be restored in place of one that fails, the error names it as
@@ -87,26 +93,43 @@ func Run(ctx context.Context, o Options) (Result, error) {
 		return Result{}, ErrSeveralLogs.With("logs", logs)
 	}
 	r := &run{Options: o, log: logs[0], archive: o.open(logs[0]), time: archive.End, bad: map[archive.Name]error{}}
-	r.written = map[string]bool{}
+	r.written, r.damaged = map[string]bool{}, map[int64]bool{}
 	if !o.Time.IsZero() {
 		r.time = o.Time.UnixMilli()
 	}
 	if r.listing, err = r.archive.ForRestore(ctx, o.Epoch, r.firstNeeded); err != nil {
 		return Result{}, err
 	}
+	r.bypassColdEpoch()
 	if r.history, err = historyOf(r.listing, o.Epoch); err != nil {
+		return Result{}, err
+	}
+	var later []string
+	if o.Epoch == 0 {
+		err = checkNotAbandoned(r.listing, r.history, r.time)
+	} else if r.time == archive.End {
+		later, err = continuations(ctx, r.archive, r.listing, r.history.Last())
+	}
+	if err != nil {
 		return Result{}, err
 	}
 	result, err := r.restore(ctx, identityOf(logs[0], r.history.Last().ID))
 	if err != nil {
 		return Result{}, r.explain(ctx, err)
 	}
+	result.LaterEpochs = later
 	return result, nil
 }
 
 // firstNeeded returns the first offset of the point that the restore will choose.
 func (r *run) firstNeeded(c archive.Contents) int64 {
-	h, _ := c.History(r.Epoch) // Without a history there is no point, and Run reports why.
+	h, err := c.History(r.Epoch)
+	if err != nil { // Run reports why, unless it can do without the epoch's object.
+		return oldestFirst(c)
+	}
+	if r.Epoch == 0 && c.SpansGenerations() { // The last writes of the other site may lie before that offset.
+		return oldestFirst(c)
+	}
 	for _, p := range c.Points(h) {
 		if p.Time <= r.time {
 			return p.From
@@ -132,10 +155,13 @@ func (r *run) restore(ctx context.Context, id Identity) (_ Result, err error) {
 	if log, err := strconv.ParseUint(id.Log, 16, 64); err == nil && founding.IsMarked(log) {
 		files[founding.File] = nil
 	}
-	older, parentsLost, err := r.parentsOf(ctx, plan.Point)
+	older, err := r.parentsOf(ctx, plan.Point)
 	if err != nil {
 		return Result{}, err
 	}
+	files[newfolder.ConsumersFile] = newfolder.Consumers{
+		Time: cmp.Or(point.Notes.OffsetsTime, plan.Point.Time), Progress: point.Tables[object.ProgressTable],
+	}.Encode()
 	if plan.Short != nil { // Only the records after the point show whether the archive reaches the time.
 		if err := r.copyLog(ctx, &trial{plan.Point.To}); err != nil {
 			return Result{}, err
@@ -152,8 +178,8 @@ func (r *run) restore(ctx context.Context, id Identity) (_ Result, err error) {
 	}
 	return Result{
 		Identity: id, Time: timeOf(max(r.newest, plan.Point.Time)), TablesTime: timeOf(plan.Point.Time),
-		First: f.First, End: f.End, Resumed: resumed, Accounts: len(point.Accounts) > 0, ParentsLost: parentsLost,
-		NewTopics: r.newTopics(point), NeedsArchive: len(older) > 0,
+		First: f.First, End: f.End, Resumed: resumed, Accounts: len(point.Accounts) > 0,
+		NewTopics: r.newTopics(point), NeedsArchive: len(older) > 0, Damaged: len(r.damaged),
 	}, f.finish(files, point.Starts, older)
 }
 
@@ -175,6 +201,7 @@ type chunk struct {
 	object archive.Name
 	from   int64
 	data   []byte
+	damage []archive.Range // the records that are sound in no object
 	err    error
 }
 
@@ -219,13 +246,14 @@ func (r *run) copyPlan(ctx context.Context, plan archive.Plan, f target) error {
 	defer all.Wait()
 	defer cancel()
 	chunks, from := make(chan chan chunk, readers-1), f.end()
+	copies := r.history.Cover(r.listing.Names, archive.KindIndex, archive.KindTail)
 	all.Go(func() {
 		defer close(chunks)
 		r.fetch(ctx, plan.Pieces, from, func(read func() chunk) {
 			done := make(chan chunk, 1)
 			select {
 			case chunks <- done:
-				all.Go(func() { done <- read() })
+				all.Go(func() { done <- r.mend(ctx, read(), copies) })
 			case <-ctx.Done():
 			}
 		})
@@ -241,6 +269,9 @@ func (r *run) copyPlan(ctx context.Context, plan archive.Plan, f target) error {
 			return err
 		}
 		n := r.before(plan, c)
+		if err := r.admitDamage(c.damage, c.from+int64(n)); err != nil {
+			return err
+		}
 		if err := f.append(c.data[:n]); err != nil || n < len(c.data) {
 			return err
 		}
@@ -266,7 +297,7 @@ func (r *run) fetch(ctx context.Context, pieces []archive.Piece, from int64, sta
 					if err == nil {
 						data = data[first-has.From : end-has.From]
 					}
-					return chunk{p.Object, first, data, err}
+					return chunk{object: p.Object, from: first, data: data, err: err}
 				})
 			}
 		}
@@ -358,7 +389,7 @@ func withLastGood(
 	switch {
 	case errors.Is(e, archive.ErrTooLate):
 		e = e.WithRemedy("leave out --time to restore all that the archive has")
-	case errors.Is(e, archive.ErrGap):
+	case errors.Is(e, archive.ErrGap), errors.Is(e, bucket.ErrCold):
 	case ok:
 		e = e.WithRemedy("put the original object back, or restore with --time %s", timeText(good))
 	default:

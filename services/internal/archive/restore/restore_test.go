@@ -83,7 +83,9 @@ func TestTheLogReachesThePointsEnd(t *testing.T) {
 	m.tail(4, 7)
 	m.point(0, 2)
 	m.restores(m.options(memfs.New(), 25), 0, 2, 2)
-	m.restores(m.options(memfs.New(), 55), 0, 5, 2)
+	o := m.options(memfs.New(), 55)
+	o.AllowDamage = true
+	m.restores(o, 0, 5, 2)
 }
 
 func TestALostObjectNamesTheLastGoodTime(t *testing.T) {
@@ -190,6 +192,7 @@ func TestTheOperatorChooses(t *testing.T) {
 
 	// Two masters on copies of one folder have each begun an epoch 2, which truncates the log.
 	first := archive.Entry{Epoch: m.epoch}
+	m.began = 200
 	for _, id := range []uint64{8, 9} {
 		m.announce(archive.History{first, {Epoch: archive.Epoch{Number: 2, ID: id}, Start: offsetOf(int(id) - 2)}})
 	}
@@ -273,7 +276,7 @@ func TestAnInterruptedRestoreFollowsTheArchive(t *testing.T) {
 	m.restores(m.options(emptied, 0), 4, 14, 12)
 
 	other := newMaster(t, buckettest.New(), "a", 2)
-	other.log[offsetOf(5)+90] = 1
+	record.Stamp(other.log[offsetOf(5):offsetOf(6)], 2, offsetOf(5), 61) // The two logs differ in this store time.
 	other.segment(4, 8)
 	other.point(4, 8)
 	other.restores(other.options(fsys.Fork(), 0), 4, 8, 8)

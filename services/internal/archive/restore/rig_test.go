@@ -41,6 +41,8 @@ type master struct {
 	log      []byte
 	epoch    archive.Epoch
 	accounts []byte
+	began    int64        // the time of the next epoch object
+	notes    object.Notes // zero for a master of release 5
 }
 
 func newMaster(t *testing.T, b *buckettest.Bucket, broker string, id uint64) *master {
@@ -90,7 +92,7 @@ func (m *master) write(n archive.Name, body []byte) {
 
 func (m *master) announce(h archive.History) {
 	m.epoch = h.Last()
-	m.write(m.name(archive.KindEpoch, 0, 0), object.EncodeHistory(h))
+	m.write(archive.Name{Kind: archive.KindEpoch, Epoch: m.epoch, Time: m.began}, object.EncodeHistory(h))
 }
 
 func (m *master) tail(from, to int) {
@@ -108,7 +110,7 @@ func table(epoch, point int) string {
 }
 
 func (m *master) point(from, to int) {
-	p := object.Point{FileSize: fileSize, Tables: map[string][]byte{}, Accounts: m.accounts}
+	p := object.Point{FileSize: fileSize, Tables: map[string][]byte{}, Accounts: m.accounts, Notes: m.notes}
 	for _, name := range newfolder.Tables {
 		p.Tables[name] = []byte(table(5, to))
 	}

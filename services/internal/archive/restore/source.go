@@ -9,11 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
-	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
 )
 
@@ -30,10 +28,14 @@ type Source struct {
 	Bucket bucket.Bucket
 	// URL is where a restored group finds the bucket if that is not its own archive. It may be empty.
 	URL string
+	// OpenOther, which may be nil, lets [Verify] look for a parent at another address.
+	OpenOther func(url string) (bucket.Bucket, error)
 	// Broker is the name of a broker group, and Log is ID, BROKER/ID or CLUSTER/BROKER/ID.
 	Broker, Log string
 	// Epoch is the id of the epoch whose history counts. The default is the newest.
 	Epoch uint64
+	// AllowDamage accepts records that were damaged before their upload, and of which the archive has no sound copy.
+	AllowDamage bool
 	// Patience is how long a request is repeated while the bucket is unavailable.
 	Patience time.Duration
 }
@@ -52,7 +54,11 @@ func identityOf(l remote.Log, epoch uint64) Identity {
 
 // logs returns the chosen logs, of which there is at least one.
 func (s Source) logs(ctx context.Context) ([]remote.Log, error) {
-	all, err := remote.Logs(ctx, patient{s.Bucket, s.Patience})
+	b := bucket.Patient(s.Bucket, s.Patience)
+	all, err := remote.LogsOf(ctx, b, "", s.Broker)
+	if err == nil && len(all) == 0 && s.Broker != "" { // The error names the other logs.
+		all, err = remote.Logs(ctx, b)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -70,47 +76,12 @@ func (s Source) logs(ctx context.Context) ([]remote.Log, error) {
 }
 
 func (s Source) open(l remote.Log) *remote.Archive {
-	return remote.New(patient{s.Bucket, s.Patience}, l)
-}
-
-// patient repeats the reads of a bucket, so that one lost request does not end a restore of hours.
-type patient struct {
-	bucket.Bucket
-	patience time.Duration
-}
-
-func (p patient) repeat(ctx context.Context, try func() error) error {
-	pause := backoff.Backoff{Min: 200 * time.Millisecond, Max: 5 * time.Second}
-	err := try()
-	for end := time.Now().Add(p.patience); errdefs.ClassOf(err) == errdefs.Unavailable && time.Now().Before(end); {
-		if !pause.Wait(ctx) {
-			return ctx.Err()
-		}
-		err = try()
-	}
-	return err
-}
-
-func (p patient) Get(ctx context.Context, key string, offset, length int64) (data []byte, err error) {
-	err = p.repeat(ctx, func() (err error) {
-		data, err = p.Bucket.Get(ctx, key, offset, length)
-		return err
-	})
-	return data, err
-}
-
-func (p patient) List(ctx context.Context, prefix, after string, each func(string, int64) bool) error {
-	return p.repeat(ctx, func() error {
-		return p.Bucket.List(ctx, prefix, after, func(key string, size int64) bool {
-			after = key
-			return each(key, size)
-		})
-	})
+	return remote.New(bucket.Patient(s.Bucket, s.Patience), l)
 }
 
 // lost reports whether an error is about an object, and not about the bucket or the disk.
 func lost(err error) bool {
-	return errors.Is(err, object.ErrDamaged) || errors.Is(err, bucket.ErrNoObject)
+	return remote.Unreadable(err)
 }
 
 // distrust makes a tail or an index cover nothing. It stays as an unread index, which shows that the log went on.
@@ -124,15 +95,21 @@ func distrust(c *archive.Contents, n archive.Name) {
 
 // historyOf is [archive.Contents.History] with errors for an operator.
 func historyOf(l remote.Listing, epoch uint64) (archive.History, error) {
+	if epoch == 0 {
+		if err := checkOneHistory(l); err != nil {
+			return nil, err
+		}
+	}
 	h, err := l.History(epoch)
+	unread := errors.Is(err, archive.ErrMissing) || errors.Is(err, archive.ErrNoEpoch)
+	if n, cold := coldEpoch(l, epoch); cold && unread {
+		return nil, l.Damaged[n]
+	}
 	var ids []string
 	for _, e := range l.Newest() {
 		ids = append(ids, fmt.Sprintf("%016x", e.ID))
 	}
 	switch {
-	case errors.Is(err, archive.ErrAmbiguous):
-		return nil, archive.ErrAmbiguous.With("epochs", ids).
-			WithRemedy("choose one with --epoch; `tandemctl archive list` shows their times")
 	case errors.Is(err, archive.ErrMissing):
 		var earlier archive.Epoch
 		for _, n := range l.Names {

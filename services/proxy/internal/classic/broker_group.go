@@ -35,9 +35,10 @@ type broker struct {
 	changingSince atomic.Pointer[time.Time]
 	commits       *commits
 	ends          ends
+	finalReports  finalReports
 
 	used    once
-	reports chan struct{} // capacity 1: groups has some
+	reports chan struct{} // capacity 1: groups or finalReports has some
 	notes   chan *configsyncv1.ClientNote
 
 	sends sendQueue
@@ -199,8 +200,12 @@ func (b *broker) report(stream coordinator.PullerStream, rosters []*configsyncv1
 			err = stream.Send(&relayRequest{News: &configsyncv1.RelayPullersRequest_Roster{Roster: roster}})
 		}
 	}
+	tick := time.NewTicker(progressInterval)
+	defer tick.Stop()
 	for err == nil {
 		select {
+		case <-tick.C:
+			err = sendProgress(stream, b.takeProgress())
 		case <-b.reports:
 			err = b.sendReports(stream)
 		case note := <-b.notes:
@@ -216,7 +221,16 @@ func (b *broker) introduce(stream coordinator.PullerStream) error {
 }
 
 func (b *broker) sendReports(stream coordinator.PullerStream) error {
-	for _, report := range b.s.groups.take(b) {
+	reports := b.s.groups.take(b)
+	// The last progress of a member comes before the report that lets another member take its queues.
+	final := b.finalReports.take()
+	if err := sendProgress(stream, final); err != nil {
+		for _, report := range final { // The next stream gets them.
+			b.finalReports.add(report)
+		}
+		return err
+	}
+	for _, report := range reports {
 		if err := stream.Send(&relayRequest{News: &configsyncv1.RelayPullersRequest_Report{Report: report}}); err != nil {
 			return err
 		}

@@ -202,6 +202,7 @@ func (c *conn) run() {
 	}
 	c.close()
 	c.wake()
+	c.reportEnd()
 	c.s.forget(c)
 	// The Java client closes its connection when its time for a send is over. That send must not wait for a master.
 	if slices.ContainsFunc(c.s.brokers, func(b *broker) bool { return !b.Up() }) {

@@ -142,13 +142,15 @@ func (c *conn) noteLookup(b *broker, q queue, change func(*position.Lookup)) {
 	c.lookups[key] = lookup
 }
 
-// takeLookup returns what a connection has looked up in a queue, and forgets it: a lookup counts for one pull.
-func (c *conn) takeLookup(b *broker, q queue) position.Lookup {
+// takeLookup returns what a connection has looked up in a queue. Each lookup counts for one pull at its offset.
+func (c *conn) takeLookup(b *broker, q queue, offset int64) position.Lookup {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	key := groupQueue{broker: b, queue: q}
 	lookup, known := c.lookups[key]
-	if known {
+	if rest := lookup.After(offset); rest != (position.Lookup{}) {
+		c.lookups[key] = rest
+	} else if known {
 		delete(c.lookups, key)
 		c.count(-lookupCost)
 	}
@@ -186,7 +188,10 @@ func (c *cursor) notePull(from sender, offset, commit int64) {
 	c.mu.Lock()
 	if c.position.Jumps(offset) {
 		c.mu.Unlock()
-		lookup = c.conn.takeLookup(c.broker, c.queue)
+		lookup = c.conn.takeLookup(c.broker, c.queue, offset)
+		if from.Broadcaster != "" && lookup == (position.Lookup{}) {
+			lookup = c.conn.takeVIPLookup(c.broker, c.queue, offset)
+		}
 		c.mu.Lock()
 	}
 	c.fromCPP, c.pulledAt = from.cpp, now
@@ -237,7 +242,7 @@ func (c *cursor) ask(ctx context.Context, claim position.Claim, ticket position.
 	if s := c.conn.s; len(s.brokers) > 1 && !isRetry(c.topic) && claim.Broadcaster == "" {
 		s.logFailure("MarkHistory", c.conn, s.core.MarkHistory(ctx, c.broker.Broker, c.topic, c.group))
 	}
-	claim.CopyEnd = c.conn.copyEnd(c.broker, c.group)
+	claim.CopyEnd, claim.Visit = c.conn.copyEnd(c.broker, c.group), c.visit(claim)
 	at, err := c.broker.Coordinator.CheckPosition(ctx, c.group, c.topic, c.id, claim.Proto())
 	if err != nil {
 		return err

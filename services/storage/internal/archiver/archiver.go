@@ -39,7 +39,7 @@ type Node interface {
 	State() State
 	// ReadAt fills b with bytes of one file of the log.
 	ReadAt(ctx context.Context, b []byte, offset int64) error
-	// Starts returns where the queues start. It fails unless the log begins at first.
+	// Starts returns where the queues would start if the log began at first. It fails if the log begins later.
 	Starts(first int64) ([]object.Start, error)
 }
 
@@ -53,6 +53,8 @@ type Options struct {
 	Tables Tables
 	// Parents may be nil if the log cannot be a restored one.
 	Parents *parents.Finder
+	// Past may be nil if the node remembers nothing of its archive.
+	Past Past
 	// Interval is the time between tails. Keep is the default retention of topics, and 0 keeps them for ever.
 	Interval, Keep, Window time.Duration
 	// Hour is how long an hour of expiry lasts: of each retention, of the window, and of the ages of marks and
@@ -62,8 +64,12 @@ type Options struct {
 	BacklogRate int64
 	// Found is called whenever the bucket has shown that it has this log's archive.
 	Found func()
-	// Suspect, which may be nil, is called where uploaded bytes are no sound record. It must not block.
+	// Suspect, which may be nil, is called where the local log is damaged. It must not block.
 	Suspect func(offset int64)
+	// Copies, which may be nil, returns the bytes that other nodes have in a range of this node's log.
+	Copies func(ctx context.Context, from, to int64) [][]byte
+	// PeerTime, which may be nil, returns the latest clock of the other nodes, or the zero time.
+	PeerTime func() time.Time
 	// ReadFailure, which may be nil, says why old messages cannot be read.
 	ReadFailure func() *storagev1.ArchiveFailure
 	Log         *slog.Logger
@@ -83,7 +89,8 @@ type Archiver struct {
 	untouched  atomic.Int64
 	logged     sync.Map                   // by reason, the time when a failure was last logged
 	retentions atomic.Pointer[retentions] // the last ones that were read
-	last       *session                   // the newest one, also after its end; only Run and Finish use it
+	doubts     doubts
+	last       *session // the newest one, also after its end; only Run and Finish use it
 }
 
 // New makes an Archiver. It makes no request.

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -201,7 +202,7 @@ func TestAFrozenBucketHoldsTheFiles(t *testing.T) {
 		elapse(time.Hour)
 		st := m.Status()
 		if st.GetBehindBytes() != 4*fileSize || st.GetBehind().AsDuration() != time.Hour ||
-			st.GetCompleteOffset() != recordSize || w.bucket.Requests()-before > 4 {
+			st.GetCompleteOffset() != recordSize || w.bucket.Requests()-before > 5 { // Each task waits in one request.
 			w.Errorf("%v after %d requests", st, w.bucket.Requests()-before)
 		}
 		if a, b := m.retain(2*fileSize, false), slave.retain(2*fileSize, false); a != 0 || b != 0 {
@@ -418,5 +419,30 @@ func TestAQuietMasterLetsGoOfItsBuffers(t *testing.T) {
 			}
 			elapse(buffersAge / 2)
 		}
+	})
+}
+
+// notedPast is a Past that counts its doubts.
+type notedPast struct{ to, doubts atomic.Int64 }
+
+func (p *notedPast) Archived() archive.Range                 { return archive.Range{To: p.to.Load()} }
+func (p *notedPast) Extend(_ archive.Epoch, r archive.Range) { p.to.Store(max(p.to.Load(), r.To)) }
+func (p *notedPast) Doubt()                                  { p.doubts.Add(1) }
+
+func TestAnIdleMasterNoticesAnEmptiedBucketAndRecordsNoGap(t *testing.T) {
+	inWorld(t, func(w *world) {
+		past := &notedPast{}
+		w.options.Past = past
+		m := w.newMaster().put(3 * perFile).start()
+		m.retain(2*fileSize, false)
+		elapse(time.Minute)
+		for key := range w.bucket.Objects() {
+			_ = w.bucket.Delete(w.Context(), key)
+		}
+		elapse((idleCheckEvery + 1) * interval)
+		if gaps := w.all(archive.KindGap); len(gaps) > 0 || past.doubts.Load() != 1 {
+			w.Errorf("%d doubts, and the gaps %v", past.doubts.Load(), gaps)
+		}
+		w.restores(m, 2*fileSize)
 	})
 }

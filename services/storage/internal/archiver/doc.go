@@ -5,15 +5,15 @@
 // know of the archive and wait for each other nowhere else:
 //
 //	upload  lists the archive, and writes the epoch, gaps and tails
-//	pack    writes segments
+//	pack    writes segments, and uploads again what has been repaired
 //	point   takes points, and writes each once the archive has its range
-//	expire  marks and deletes
+//	expire  marks and deletes, and keeps the record of what has expired
 //	pin     pins the archives from which the group was restored
 //	count   adds up the size
 //
 // Any other node only lists, when it starts and when retention asks ([Archiver.Archived]). A master that stops
 // makes a last upload ([Archiver.Finish]).
 //
-// What this package does not do: it takes no part in a send or a start, removes no local file, and reads no message
+// What this package does not do: it takes no part in a send or a start, removes no local file, and serves no message
 // from the archive.
 package archiver

@@ -29,8 +29,12 @@ type pass struct {
 	*session
 	history  archive.History
 	fileSize int64
-	topics   *retentions
+	topics   windowRetentions
 	shortest int64
+	// windowStart is the oldest time that could be restored when the pass began.
+	windowStart int64
+	// deletable has the packs whose marks can be ripe within this pass. Only they are recorded as expired.
+	deletable map[archive.Name]bool
 	// rest has all but the segments. tails are taken out of its names, and sorted by their ends.
 	rest  remote.Listing
 	tails []archive.Name
@@ -39,12 +43,14 @@ type pass struct {
 	young          bool // a segment has been met that is within the shortest retention, and so is each later one
 	marked         int
 	damaged        error
+	cold, locked   tally
+	refusals       int // the deletions that were refused or left out since the last one that succeeded
 }
 
 func (s *session) expire(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, s.o.scaled(listingLife), errChanged)
 	defer cancel()
-	p := &pass{session: s, needed: archive.End}
+	p := &pass{session: s, needed: archive.End, windowStart: s.oldestTime()}
 	var listed bool
 	err := s.look(func(k *knowledge, l archive.Log) {
 		p.history, p.fileSize, listed = l.History, l.FileSize, !k.listed.IsZero()
@@ -52,13 +58,17 @@ func (s *session) expire(ctx context.Context) error {
 	if err != nil || !listed {
 		return errChanged
 	}
-	if p.topics, err = s.currentRetentions(ctx); err != nil { // The task of the points reports it.
+	if p.topics.retentions, err = s.currentRetentions(ctx); err != nil { // The task of the points reports it.
 		return errChanged
 	}
 	p.shortest, _ = p.topics.bounds()
-	s.rests.renew(p.topics.own, now())
 	if err = p.run(ctx); ctx.Err() != nil {
 		return errChanged
+	}
+	if err == nil {
+		p.cold.addCold(p.rest)
+		s.note(coldInExpiry, p.cold)
+		p.noteLocked()
 	}
 	return cmp.Or(err, p.damaged)
 }
@@ -70,6 +80,16 @@ func (p *pass) run(ctx context.Context) (err error) {
 	if !p.rest.Leads(p.epoch) {
 		// The status is made from what the node knows, which an idle master does not renew.
 		return p.look(func(k *knowledge, _ archive.Log) { k.listed = time.Time{} })
+	}
+	p.topics, err = p.withWindow(ctx, p.topics.retentions, p.rest.Contents, p.history)
+	if errors.Is(err, bucket.ErrCold) {
+		p.cold.add(err)
+	} else if err != nil {
+		return err
+	}
+	p.rests.renew(p.topics.exceptions(), p.windowStart)
+	if err := p.loadRecord(ctx); err != nil {
+		return err
 	}
 	p.rest.Names = slices.DeleteFunc(p.rest.Names, func(n archive.Name) bool {
 		switch n.Kind {
@@ -86,8 +106,10 @@ func (p *pass) run(ctx context.Context) (err error) {
 		}
 		return n.Kind == archive.KindTail
 	})
+	p.findDeletable()
 	err = p.decide(ctx, p.rest, func(n archive.Name) bool {
-		return n.Kind == archive.KindPoint || n.Kind == archive.KindMark || n.Kind == archive.KindPin
+		return n.Kind == archive.KindPoint || n.Kind == archive.KindMark || n.Kind == archive.KindPin ||
+			n.Kind == archive.KindExpired
 	})
 	for from := p.next(0); err == nil && from < archive.End; {
 		var to int64
@@ -119,7 +141,7 @@ func (p *pass) next(offset int64) int64 {
 
 // stretch expires the objects that end after an offset, and not after the one that it returns.
 func (p *pass) stretch(ctx context.Context, from int64) (to int64, err error) {
-	l := remote.Listing{Contents: p.rest.Contents, Sizes: map[archive.Name]int64{}}
+	l := remote.Listing{Contents: p.rest.Contents, Sizes: map[archive.Name]int64{}, Damaged: map[archive.Name]error{}}
 	l.Names, l.Packs = slices.Clone(l.Names), map[archive.Name][]archive.Pack{}
 	if to, err = p.readIndexes(ctx, &l, from); err != nil {
 		return 0, err
@@ -137,8 +159,10 @@ func (p *pass) stretch(ctx context.Context, from int64) (to int64, err error) {
 		return 0, err
 	}
 	if p.needed < archive.End { // Above the first offset of a point, a master may still write segments.
-		p.rests.learn(l.Contents, archive.Range{From: from, To: min(to, p.needed)}, now())
+		p.rests.learn(l.Contents, archive.Range{From: from, To: min(to, p.needed)}, p.windowStart)
 	}
+	l.TrustColdIndexes() // They get no rest, so that the next pass reads them again.
+	p.cold.addCold(l)
 	tails := p.tailsAfter(from)
 	for _, n := range tails[:len(tails)-len(p.tailsAfter(to))] {
 		l.Names, l.Sizes[n] = append(l.Names, n), p.rest.Sizes[n]
@@ -184,7 +208,9 @@ func (p *pass) readIndexes(ctx context.Context, l *remote.Listing, from int64) (
 			return n.To - 1, nil
 		}
 		l.Names = append(l.Names, n)
-		l.Packs[n], err = p.readPacks(ctx, n)
+		if l.Packs[n], err = p.readPacks(ctx, n); errors.Is(err, bucket.ErrCold) {
+			l.Damaged[n], err = err, nil
+		}
 	}
 	return to, err
 }
@@ -200,8 +226,12 @@ func (p *pass) readPacks(ctx context.Context, n archive.Name) ([]archive.Pack, e
 	for i, pack := range packs {
 		// One entry stands for all topics, which bounds the memory.
 		if len(pack.Topics) > 0 {
-			packs[i].Topics = map[string]int64{"": p.topics.ofPack(pack)}
-			p.young = p.young || now()-pack.Newest <= p.shortest
+			keep, age := p.topics.ofPack(pack), p.windowStart-pack.Newest
+			if age > keep && p.deletable[pack.Name] {
+				p.expired.AddPack(pack, p.pinned)
+			}
+			packs[i].Topics = map[string]int64{"": keep}
+			p.young = p.young || age <= p.shortest
 		}
 	}
 	p.young = p.young || n.To > p.needed
@@ -212,20 +242,29 @@ func (p *pass) readPacks(ctx context.Context, n archive.Name) ([]archive.Pack, e
 // knows, as they name nothing that covers the log beyond its floor alone.
 func (p *pass) decide(ctx context.Context, l remote.Listing, test func(archive.Name) bool) error {
 	l.Marked = marksOf(l.Marked, test)
-	policy := archive.Policy{Window: p.o.Window.Milliseconds(), Topics: map[string]int64{}}
-	policy.Hour = p.o.Hour.Milliseconds()
-	mark, remove := l.Expire(p.history, policy, now())
+	// The window begins where it did when the indexes were read, or the rules could delete a pack that the record lacks.
+	at := now()
+	policy := archive.Policy{Window: at - p.windowStart, Topics: map[string]int64{}, Hour: p.o.Hour.Milliseconds()}
+	mark, remove := l.Expire(p.history, policy, at)
 	other := func(n archive.Name) bool { return !test(n) }
-	for _, n := range slices.DeleteFunc(remove, other) {
+	// The oldest objects go first, as their locks end first.
+	slices.SortStableFunc(remove, func(a, b archive.Name) int { return cmp.Compare(a.Time, b.Time) })
+	p.refusals = 0
+	remove = slices.DeleteFunc(remove, func(n archive.Name) bool {
+		return other(n) || n.Kind == archive.KindPack && !p.deletable[n]
+	})
+	if err := p.saveRecord(ctx, remove); err != nil {
+		return err
+	}
+	for _, n := range remove {
 		if n.Kind == archive.KindPack { // A pass can last for hours, and a longer retention must save what is left.
 			if topics, err := p.currentRetentions(ctx); err != nil || !maps.Equal(topics.own, p.topics.own) {
 				return errChanged
 			}
 		}
-		if err := p.objects.Delete(ctx, n); err != nil {
+		if err := p.delete(ctx, n, l.Sizes[n]); err != nil {
 			return err
 		}
-		p.deleted(n, l.Sizes[n])
 	}
 	mark = slices.DeleteFunc(mark, other)
 	if mark = mark[:min(len(mark), max(maxMarked-p.marked, 0))]; len(mark) == 0 {

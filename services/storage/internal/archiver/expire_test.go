@@ -36,7 +36,7 @@ func TestExpiry(t *testing.T) {
 		deletes        bool
 	}{
 		"by the window":   {time.Hour, func(*world, *node) {}, 7, 6, true},
-		"by the messages": {8 * day, func(*world, *node) {}, 3, 1, true},
+		"by the messages": {7 * day, func(*world, *node) {}, 3, 1, true},
 		"never":           {0, func(*world, *node) {}, 0, 0, true},
 		"pinned": {time.Hour, func(w *world, _ *node) {
 			_, _, _ = w.objects.Write(w.Context(), archive.Pin(archive.Epoch{Number: 1, ID: 7}, fileSize, now()-1), nil)
@@ -71,7 +71,7 @@ func TestExpiry(t *testing.T) {
 					return
 				}
 				tails, marks := len(w.all(archive.KindTail)), len(w.all(archive.KindMark))
-				if got := m.well().GetSizeBytes(); got != w.size() || tails > 4 || marks > 20 {
+				if got := m.well().GetSizeBytes(); got != w.size() || tails > 4 || marks > 22 {
 					w.Errorf("the size is %d, want %d; %d tails, %d marks", got, w.size(), tails, marks)
 				}
 				for _, back := range []time.Duration{day, day / 3} {
@@ -146,8 +146,9 @@ func TestAYearOfObjectsCostsAStartLittle(t *testing.T) {
 			w.Errorf("%d requests for a start", n)
 		}
 		before = w.bucket.Requests()
-		elapse(50 * time.Minute) // This has a pass of expiry, and the rest of the count.
-		if n, got := w.bucket.Requests()-before, m.well().GetSizeBytes(); n > 40 || got != w.size() {
+		// This has the rest of the count, and a pass of expiry that lists all indexes once, as the point is of release 5.
+		elapse(50 * time.Minute)
+		if n, got := w.bucket.Requests()-before, m.well().GetSizeBytes(); n > 50 || got != w.size() {
 			w.Errorf("%d requests after the start; the size is %d, want %d", n, got, w.size())
 		}
 	})

@@ -2,13 +2,10 @@ package archiver
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
 	"github.com/tandemlog/tandem/services/internal/archive"
-	"github.com/tandemlog/tandem/services/internal/archive/bucket"
-	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
 )
 
@@ -108,7 +105,7 @@ func (s *session) list(ctx context.Context) (damagedMark, err error) {
 	if err := s.look(func(k *knowledge, l archive.Log) { log, k.meanwhile = l, []confirmation{} }); err != nil {
 		return nil, err
 	}
-	announced, err := s.readAnnounced(ctx, log.History.Last())
+	announced, cold, err := s.readAnnounced(ctx, log.History.Last())
 	if err != nil {
 		return nil, err
 	}
@@ -129,11 +126,17 @@ func (s *session) list(ctx context.Context) (damagedMark, err error) {
 	for _, packs := range listing.Packs {
 		withoutTopics(packs)
 	}
-	for n := range listing.Damaged {
-		if n.Kind == archive.KindMark {
+	for n, err := range listing.Damaged {
+		switch {
+		case n.Kind != archive.KindMark:
+		case !listing.IsCold(n):
 			damagedMark = errDamagedMark.With("key", s.objects.Key(n))
+		case slices.Contains(listing.Names, n):
+			damagedMark = err
 		}
 	}
+	cold.addCold(listing)
+	s.note(coldInListing, cold)
 	return damagedMark, s.look(func(k *knowledge, _ archive.Log) {
 		missed := k.meanwhile
 		*k = knowledge{Contents: listing.Contents, listed: began, life: s.o.scaled(listingLife), announced: announced}
@@ -144,11 +147,11 @@ func (s *session) list(ctx context.Context) (damagedMark, err error) {
 }
 
 // readAnnounced returns the history of an epoch, or else of the highest one before it. It is nil if there is none
-// that can be read.
-func (s *session) readAnnounced(ctx context.Context, own archive.Epoch) (archive.History, error) {
+// that can be read, and the tally then has the cold objects.
+func (s *session) readAnnounced(ctx context.Context, own archive.Epoch) (archive.History, tally, error) {
 	epochs, err := s.names(ctx, archive.KindEpoch)
 	if err != nil || len(epochs) == 0 {
-		return nil, err
+		return nil, tally{}, err
 	}
 	s.o.Found()
 	var best archive.Name
@@ -157,14 +160,7 @@ func (s *session) readAnnounced(ctx context.Context, own archive.Epoch) (archive
 			best = n
 		}
 	}
-	if best.Kind == "" {
-		return nil, nil
-	}
-	h, err := s.objects.ReadHistory(ctx, best)
-	if errors.Is(err, object.ErrDamaged) || errors.Is(err, bucket.ErrNoObject) {
-		return nil, nil
-	}
-	return h, err
+	return s.readEpoch(ctx, epochs, best.Epoch)
 }
 
 // withEmptyEpochs returns a node's history with the epochs of an earlier history that have no bytes in it. A storage

@@ -62,6 +62,11 @@ func (c *counted) List(ctx context.Context, prefix, after string, each func(stri
 	return c.note(ctx, c.Bucket.List(ctx, prefix, after, each))
 }
 
+func (c *counted) Folders(ctx context.Context, parent string) ([]string, error) {
+	names, err := c.Bucket.Folders(ctx, parent)
+	return names, c.note(ctx, err)
+}
+
 func (c *counted) Delete(ctx context.Context, key string) error {
 	return c.note(ctx, c.Bucket.Delete(ctx, key))
 }

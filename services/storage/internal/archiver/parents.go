@@ -51,17 +51,36 @@ func (p *pinner) step(ctx context.Context) error {
 	if err != nil || len(found) == 0 {
 		return err
 	}
-	topics, unknown := p.currentRetentions(ctx)
-	longest := archive.End
-	if unknown == nil {
-		_, longest = topics.bounds()
-	}
+	longest := p.longestRetention(ctx)
 	for _, parent := range found {
-		if now()-parent.Time <= longest { // Otherwise all its messages have expired, and the pin may lapse.
+		// Otherwise all its messages had expired when the window began, and the pin may lapse.
+		if p.oldestTime()-parent.Time <= longest {
 			err = cmp.Or(err, p.pin(ctx, parent))
 		}
 	}
 	return err
+}
+
+// longestRetention returns the longest retention of any topic within the restore window. In doubt that is for ever.
+func (p *pinner) longestRetention(ctx context.Context) int64 {
+	present, err := p.currentRetentions(ctx)
+	if err != nil {
+		return archive.End
+	}
+	var history archive.History
+	points, err := p.names(ctx, archive.KindPoint)
+	if cmp.Or(err, p.look(func(_ *knowledge, l archive.Log) { history = l.History })) != nil {
+		return archive.End
+	}
+	topics, err := p.withWindow(ctx, present, archive.Contents{Names: points}, history)
+	if err != nil {
+		return archive.End
+	}
+	_, longest := present.bounds()
+	for _, keep := range topics.earlier {
+		longest = max(longest, keep)
+	}
+	return longest
 }
 
 func (p *pinner) pin(ctx context.Context, parent parents.Found) error {

@@ -9,10 +9,12 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
+	"github.com/tandemlog/tandem/services/internal/archive/remote"
 )
 
 const (
-	// pointEvery is the time between two points unless topics, groups or accounts change. Six intervals may be less.
+	// pointEvery is the time between two points unless topics, groups or accounts change, or a group starts or is reset.
+	// Six intervals may be less.
 	pointEvery = 30 * time.Second
 	// tablesGrace is how long config sync may take to lead before that is a failure.
 	tablesGrace = 10 * time.Second
@@ -59,10 +61,11 @@ func (p *pointer) step(ctx context.Context) error {
 
 func (p *pointer) takeIfDue(ctx context.Context) error {
 	age := time.Duration(now()-p.last.Time) * time.Millisecond
-	var listed bool
+	var listed, hasPoint bool
 	var log archive.Range
 	err := p.look(func(k *knowledge, l archive.Log) {
 		listed, log = !k.listed.IsZero(), archive.Range{From: max(l.First, k.Floor(l)), To: l.Readable}
+		hasPoint = len(k.Points(l.History)) > 0 // The bucket may have been emptied.
 	})
 	// A clock that was set back must not stop the points. Half an interval lets each regular step through.
 	if err != nil || !listed || age.Abs() < p.o.Interval/2 {
@@ -74,9 +77,9 @@ func (p *pointer) takeIfDue(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	changed := log != p.last.Range || v.Offsets != p.versions.Offsets
-	if p.last.Kind != "" && v.Names == p.versions.Names && v.Accounts == p.versions.Accounts &&
-		(!changed || age.Abs() < min(pointEvery, 6*p.o.Interval)) {
+	changed := log != p.last.Range || v.Offsets != p.versions.Offsets || v.Progress != p.versions.Progress
+	urgent := v.Names != p.versions.Names || v.Accounts != p.versions.Accounts || v.Starts != p.versions.Starts
+	if p.last.Kind != "" && hasPoint && !urgent && (!changed || age.Abs() < min(pointEvery, 6*p.o.Interval)) {
 		return nil
 	}
 	src := &source{pointer: p, ctx: ctx, now: v, point: object.Point{Tables: map[string][]byte{}}}
@@ -136,6 +139,7 @@ func (s *source) First() (first int64) {
 	s.err = s.look(func(k *knowledge, l archive.Log) {
 		local, first, s.point.FileSize = l.First, max(l.First, k.Floor(l)), l.FileSize
 		for _, n := range k.Points(l.History) {
+			s.point.Notes.Previous = cmp.Or(s.point.Notes.Previous, n.Time)
 			if n.From == first {
 				floor = n
 			}
@@ -145,21 +149,31 @@ func (s *source) First() (first int64) {
 		s.point.Starts = s.starts
 		return first
 	}
-	if first > local { // The queues know only where they start in this node's log, which has older files.
-		var earlier object.Point
-		earlier, s.err = s.objects.ReadPoint(s.ctx, floor)
-		s.point.Starts = earlier.Starts
-	} else if s.point.Starts, s.err = s.o.Node.Starts(first); s.err != nil {
-		s.err = errNoTables.WithMsg("the starts of the queues are not known").Wrap(s.err).
-			WithRemedy("see what `tandemctl status` says about this node's retention and queues")
-	}
+	s.point.Starts, s.err = s.findStarts(first, local, floor)
 	if s.err == nil {
 		s.startsAt, s.starts = first, s.point.Starts
 	}
 	return first
 }
 
+// findStarts returns where the queues start at the first offset of a point. If the node has older files, the earlier
+// point with that offset spares it a search in every queue.
+func (s *source) findStarts(first, local int64, earlier archive.Name) ([]object.Start, error) {
+	if first > local {
+		if point, err := s.objects.ReadPoint(s.ctx, earlier); !remote.Unreadable(err) {
+			return point.Starts, err
+		}
+	}
+	starts, err := s.o.Node.Starts(first)
+	if err != nil {
+		return nil, errNoTables.WithMsg("the starts of the queues are not known").Wrap(err).
+			WithRemedy("see what `tandemctl status` says about this node's retention and queues")
+	}
+	return starts, nil
+}
+
 func (s *source) SaveOffsets() {
+	s.point.Notes.OffsetsTime, s.point.Notes.Keep = now(), s.retentions.Load().usual
 	s.export(configsyncv1.Kind_KIND_CONSUMER_OFFSETS, configsyncv1.Kind_KIND_DELAY_OFFSETS)
 }
 

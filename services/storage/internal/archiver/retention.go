@@ -60,26 +60,11 @@ func (r *retentions) present(topic string) (int64, bool) {
 	return r.noted(topic), exists || r.unlisted || rocketmq.IsInternalTopic(topic)
 }
 
-// ofPack returns the longest retention among the topics of a pack. A deleted topic has the one that the index notes.
-func (r *retentions) ofPack(p archive.Pack) (longest int64) {
-	for topic, keep := range p.Topics {
-		if present, ok := r.present(topic); ok {
-			keep = present
-		}
-		longest = max(longest, keep)
-	}
-	return longest
-}
-
 // bounds returns the shortest and the longest retention.
 func (r *retentions) bounds() (shortest, longest int64) {
 	all := append(slices.Collect(maps.Values(r.own)), r.usual)
 	return slices.Min(all), slices.Max(all)
 }
-
-// Keep returns the retention of a topic in milliseconds, by the table that the node has last read. It reports false
-// for a deleted topic, and before the node has read one. It makes no request.
-func (a *Archiver) Keep(topic string) (int64, bool) { return a.retentions.Load().present(topic) }
 
 // readRetentions reads the topics of the config sync node, whether it leads or not.
 func (s *session) readRetentions(ctx context.Context) (*retentions, error) {
@@ -139,7 +124,7 @@ func (s *session) likelyRetentions(ctx context.Context, wait time.Duration) (*re
 	return r, true
 }
 
-// followRetentions keeps [Archiver.Keep] up to date until ctx ends. The task of the points reports a missing table.
+// followRetentions keeps [Archiver.HasExpired] current until ctx ends. The task of the points reports a missing table.
 func (s *session) followRetentions(ctx context.Context) {
 	retry := backoff.Backoff{Min: s.o.Interval, Max: max(s.o.Interval, time.Minute)}
 	for ctx.Err() == nil {
@@ -152,7 +137,8 @@ func (s *session) followRetentions(ctx context.Context) {
 	}
 }
 
-// rest says that no pack or index that ends after From, and not after To, becomes unneeded before a time.
+// rest says that no pack or index that ends after From, and not after To, becomes unneeded before the restore
+// window begins at a time.
 type rest struct {
 	archive.Range
 	until int64

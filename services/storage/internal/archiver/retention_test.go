@@ -45,13 +45,14 @@ func (w *world) kept(files int64) map[string]int64 {
 	return first
 }
 
-// The log gets a file each day. A pack goes with the first pass that is more than a day after its time.
+// The log gets a file each day. A pack goes with the first pass that is more than a day after its retention
+// and the window have passed.
 func TestThreeTopicsWithThreeTimesThatChangeMidway(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.options.Interval, w.options.Window, w.options.Keep = 10*time.Minute, day, 8*day
+		w.options.Interval, w.options.Window, w.options.Keep = 10*time.Minute, day, 7*day
 		m := w.newMaster()
 		m.names = []string{"A", "B", "C", "D"}
-		m.keep(map[string]int{"A": 6, "B": 0, "C": 100, "D": 17}).start()
+		m.keep(map[string]int{"A": 5, "B": 0, "C": 100, "D": 16}).start()
 		live := func(days int, want map[string]int64) {
 			w.Helper()
 			for range days {
@@ -66,10 +67,10 @@ func TestThreeTopicsWithThreeTimesThatChangeMidway(t *testing.T) {
 		}
 		live(12, map[string]int64{"A": 5, "B": 3, "C": 0, "D": 0})
 		// The longer time saves what is marked already, and the deleted topic keeps the time that its indexes note.
-		m.keep(map[string]int{"A": 50, "C": 10, "D": -1})
+		m.keep(map[string]int{"A": 50, "C": 9, "D": -1})
 		elapse(2 * time.Hour)
-		for topic, want := range map[string]time.Duration{"A": 50 * day, "B": 8 * day, "D": 0} {
-			if got, ok := m.Keep(topic); ok != (want > 0) || ok && got != want.Milliseconds() {
+		for topic, want := range map[string]time.Duration{"A": 50 * day, "B": 7 * day, "D": 0} {
+			if got, ok := m.retentions.Load().present(topic); ok != (want > 0) || ok && got != want.Milliseconds() {
 				w.Errorf("%s is kept for %d ms, %v", topic, got, ok)
 			}
 		}
@@ -99,14 +100,14 @@ func TestExpiryDoesNotReadWhatALongRetentionKeepsInEachPass(t *testing.T) {
 		elapse(10 * day)
 		before := w.bucket.Requests(buckettest.Get)
 		elapse(day)
-		if n := w.bucket.Requests(buckettest.Get) - before; n > 6 {
+		if n := w.bucket.Requests(buckettest.Get) - before; n > 12 { // Each pass reads the marks of old records.
 			w.Errorf("%d objects were read in a day", n)
 		}
 		if got := w.kept(files); got["A"] != files-1 || got["B"] != 0 {
 			w.Errorf("the topics begin in the files %v", got)
 		}
 		m.keep(map[string]int{"B": 1})
-		elapse(2 * day)
+		elapse(3 * day)
 		if got := w.kept(files); got["B"] != files-1 {
 			w.Errorf("with a shorter time, the topics begin in the files %v", got)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
+	"github.com/tandemlog/tandem/services/internal/ctxlock"
 )
 
 // longestRetry is the longest pause after a failed request.
@@ -33,7 +34,10 @@ type session struct {
 
 	wakeUpload, wakePack, wakePoint signal
 	pacer                           pacer
-	rests                           rests // only expiry uses them
+	rests                           rests        // only expiry uses them
+	expired                         expiryRecord // likewise
+	window                          windowTables
+	lastLocked                      time.Time // when expiry has last met a locked object
 
 	mu       sync.Mutex // guards the following, and is never held during a request
 	known    knowledge
@@ -49,6 +53,7 @@ type facts struct {
 	progress progress
 	size     size
 	failures [tasks]failure
+	notes    [noteSources]failure
 }
 
 func (s *session) unlock() {
@@ -61,8 +66,10 @@ func newSession(a *Archiver, objects *remote.Archive, st State) *session {
 		Archiver: a, objects: objects, logID: st.Log.History[0].ID, written: st.Written, began: time.Now(),
 		first:      st.Log.History[0].Epoch,
 		wakeUpload: make(signal, 1), wakePack: make(signal, 1), wakePoint: make(signal, 1),
-		pacer: pacer{rate: a.o.BacklogRate, readable: st.Log.Readable},
+		pacer:  pacer{rate: a.o.BacklogRate, readable: st.Log.Readable},
+		window: windowTables{lock: ctxlock.New(), lastSeen: map[topicRetention]int64{}},
 	}
+	s.size.since = s.began.UnixMilli()
 	s.shown.Store(&facts{})
 	if st.Writable {
 		s.epoch = st.Log.History.Last()
@@ -95,6 +102,8 @@ func (s *session) run(ctx context.Context) {
 		start(taskPack, s.wakePack, (&packer{session: s}).step)
 		start(taskPoint, s.wakePoint, (&pointer{session: s}).step)
 		start(taskCount, nil, s.count)
+		start(taskEpoch, nil, (&epochKeeper{session: s, read: time.Now()}).step)
+		running.Go(func() { s.watchRivals(ctx) })
 		running.Go(func() {
 			retry := backoff.Backoff{Min: s.o.scaled(time.Minute), Max: s.o.scaled(time.Hour)}
 			if backoff.Sleep(ctx, s.o.scaled(firstExpiry)) {
@@ -184,6 +193,9 @@ func (s *session) look(f func(k *knowledge, l archive.Log)) error {
 		st.Log.Readable = s.readable
 	}
 	st.Log.History = withEmptyEpochs(st.Log.History, s.known.announced)
+	if s.o.Past != nil {
+		s.known.Had = s.o.Past.Archived()
+	}
 	f(&s.known, st.Log)
 	return nil
 }
@@ -211,7 +223,7 @@ func (s *session) confirmed(c confirmation, size int64) error {
 	return s.look(func(k *knowledge, l archive.Log) {
 		k.add(c)
 		s.size.bytes += size
-		s.progress.measure(k, l)
+		s.measure(k, l)
 	})
 }
 

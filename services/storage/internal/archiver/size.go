@@ -2,7 +2,6 @@ package archiver
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
@@ -19,6 +18,7 @@ const (
 // size is the bytes of the objects that a session has written, and of the older ones that it has counted.
 type size struct {
 	bytes int64
+	since int64  // objects from this time on are counted when they are written
 	last  string // the last name that is counted
 	done  bool
 }
@@ -31,11 +31,14 @@ func (s *session) count(ctx context.Context) error {
 	if at.done {
 		return nil
 	}
-	prefix, listed, readable := archive.Prefix(s.o.Cluster, s.o.Broker, s.logID), 0, s.o.Node.State().Log.Readable
-	err := s.o.Bucket.List(ctx, prefix, prefix+at.last, func(key string, bytes int64) bool {
-		key = strings.TrimPrefix(key, prefix)
+	listed, readable := 0, s.o.Node.State().Log.Readable
+	err := s.objects.Walk(ctx, at.last, func(key string, bytes int64) bool {
 		s.mu.Lock()
-		if n, err := archive.Parse(key); err == nil && n.Time < s.began.UnixMilli() {
+		if s.size.since != at.since { // The archive was emptied, and the next step begins again.
+			s.unlock()
+			return false
+		}
+		if n, err := archive.Parse(key); err == nil && n.Time < at.since {
 			s.size.bytes += bytes
 		}
 		s.size.last = key
@@ -52,7 +55,7 @@ func (s *session) count(ctx context.Context) error {
 	})
 	s.mu.Lock()
 	defer s.unlock()
-	s.size.done = err == nil
+	s.size.done = err == nil && s.size.since == at.since
 	return err
 }
 
@@ -60,7 +63,7 @@ func (s *session) count(ctx context.Context) error {
 func (s *session) deleted(n archive.Name, bytes int64) {
 	s.mu.Lock()
 	defer s.unlock()
-	if s.size.done || n.Time >= s.began.UnixMilli() || n.String() <= s.size.last {
+	if s.size.done || n.Time >= s.size.since || n.String() <= s.size.last {
 		s.size.bytes = max(s.size.bytes-bytes, 0)
 	}
 }

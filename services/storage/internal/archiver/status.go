@@ -2,6 +2,7 @@ package archiver
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -19,7 +20,7 @@ var (
 	errOtherMaster = errdefs.New(errdefs.FailedPrecondition, "ARCHIVE_OTHER_MASTER",
 		"another master has written to the archive, so restores may follow it, and this master deletes nothing").
 		WithRemedy("stop the master that does not belong to this broker group, or give it another archive.url; " +
-			"then restart the right master until its epoch is above the other one's")
+			"then run `tandemctl archive choose --archive URL --epoch ID` with the epoch_id of the right master")
 	errNoTables = errdefs.New(errdefs.Unavailable, "ARCHIVE_NO_TABLES",
 		"the config sync node has no current tables, so topics, groups, offsets and accounts are not archived").
 		WithRemedy("start the config sync node beside this master; `tandemctl config status` says why it does not lead")
@@ -28,7 +29,7 @@ var (
 		WithRemedy("delete that object from the archive; the master deletes it by itself when it is three days old")
 	errDamagedIndex = errdefs.New(errdefs.DataLoss, "ARCHIVE_INDEX_DAMAGED",
 		"an index is damaged, so its messages cannot be restored, and the objects near it do not expire").
-		WithRemedy("put the original object back, or delete it and its packs to give its messages up")
+		WithRemedy("put the original object back, or delete it and run `tandemctl archive give-up`")
 	errUnreadable = errdefs.New(errdefs.DataLoss, "ARCHIVE_LOG_UNREADABLE", "the log cannot be read for the archive").
 			WithRemedy("run `tandemctl scrub` and `tandemctl repair` for this node, or promote another one")
 )
@@ -48,9 +49,11 @@ const (
 	taskPack
 	taskPoint
 	taskLead
+	taskMend
 	taskParents
 	taskExpire
 	taskCount
+	taskEpoch
 	tasks
 )
 
@@ -58,6 +61,12 @@ type failure struct {
 	err    *errdefs.Error
 	since  time.Time
 	logged bool // its reason has been logged, so the end of all failures is logged too
+}
+
+func (f failure) shown() *storagev1.ArchiveFailure {
+	return &storagev1.ArchiveFailure{
+		Reason: f.err.Reason, Message: cause(f.err), Remedy: f.err.Remedy, Since: stamp(f.since),
+	}
 }
 
 // report notes how a task's last step went. It logs a reason that no task has had, and the end of all failures.
@@ -105,7 +114,8 @@ func (s *session) checkLead() {
 	if len(others) == 0 {
 		s.report(taskLead, nil)
 	} else {
-		s.report(taskLead, errOtherMaster.With("epoch", s.epoch.Number).With("other_epoch", others[0].Number))
+		s.report(taskLead, errOtherMaster.With("epoch", s.epoch.Number).
+			With("epoch_id", fmt.Sprintf("%016x", s.epoch.ID)).With("other_epoch", others[0].Number))
 	}
 }
 
@@ -125,7 +135,7 @@ func (k *knowledge) began() int64 {
 // progress is how far a master has got. It is measured by the tasks, so a status costs little.
 type progress struct {
 	measured, leads, pointWaits bool
-	complete, start             int64
+	complete, packed, start     int64
 	until, point                time.Time
 	gaps                        archive.Cover
 	// samples are the values of Readable that the archive has yet to reach.
@@ -148,8 +158,10 @@ func (p *progress) measure(k *knowledge, l archive.Log) {
 	if k.listed.IsZero() {
 		return
 	}
-	cover := l.History.Cover(k.Lasting(), archive.KindIndex, archive.KindTail, archive.KindGap)
-	lacking, _ := cover.Lacks(archive.Range{From: k.Floor(l), To: l.Readable})
+	lasting, needed := k.Lasting(), archive.Range{From: k.Floor(l), To: l.Readable}
+	unpacked, _ := l.History.Cover(lasting, archive.KindIndex, archive.KindGap).Lacks(needed)
+	p.packed = min(unpacked.From, l.Readable)
+	lacking, _ := l.History.Cover(lasting, archive.KindIndex, archive.KindTail, archive.KindGap).Lacks(needed)
 	p.measured, p.complete = true, min(lacking.From, l.Readable)
 	for len(p.samples) > 0 && p.samples[0].readable <= p.complete {
 		p.until, p.samples = p.samples[0].at, p.samples[1:]
@@ -160,8 +172,11 @@ func (p *progress) measure(k *knowledge, l archive.Log) {
 	p.start, p.gaps = 0, nil
 	began := k.began()
 	for _, gap := range l.History.Cover(k.Names, archive.KindGap) {
-		if last := len(p.gaps) - 1; gap.Object.Time <= began {
-			p.start = max(p.start, gap.To)
+		// A master at a new address repeats the first gap with a later time, until the old objects arrive.
+		if last := len(p.gaps) - 1; gap.Object.Time <= began || gap.To <= k.Had.From {
+			if gap.From <= p.start { // Otherwise an operator has given up a later part.
+				p.start = max(p.start, gap.To)
+			}
 		} else if last >= 0 && gap.From <= p.gaps[last].To {
 			p.gaps[last].To, p.gaps[last].Object = max(gap.To, p.gaps[last].To), gap.Object
 		} else {
@@ -182,11 +197,9 @@ func (a *Archiver) Status() *storagev1.ArchiveStatus {
 	}
 	shown := s.shown.Load()
 	if i := slices.IndexFunc(shown.failures[:], func(f failure) bool { return f.err != nil }); i >= 0 {
-		f := shown.failures[i]
-		out.Failure = &storagev1.ArchiveFailure{
-			Reason: f.err.Reason, Message: cause(f.err), Remedy: f.err.Remedy, Since: stamp(f.since),
-		}
+		out.Failure = shown.failures[i].shown()
 	}
+	out.Notes = shown.shownNotes()
 	st, p := a.o.Node.State(), &shown.progress
 	if !s.master() || !s.lasts(st) {
 		return out

@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
+	"slices"
 
 	"google.golang.org/grpc"
 
@@ -21,7 +22,8 @@ import (
 type Tables interface {
 	// Versions fails unless the node leads in the storage's epoch, as only then its tables are current.
 	Versions(ctx context.Context, epoch int64) (Versions, error)
-	// Export returns tables as RocketMQ's files, by their names.
+	// Export returns tables as RocketMQ's files, by their names. The consumer offsets come with the progress of the
+	// groups, if there is any.
 	Export(ctx context.Context, kinds ...configsyncv1.Kind) (map[string][]byte, error)
 	// Accounts returns the rights document.
 	Accounts(ctx context.Context) ([]byte, error)
@@ -32,6 +34,10 @@ type Versions struct {
 	// Names stands for the topics and the groups.
 	Names   [2]uint64
 	Offsets uint64
+	// Starts changes when a group gets its first offset in a topic, or is reset.
+	Starts uint64
+	// Progress stands for what the groups have finished beyond their offsets.
+	Progress int64
 	// Accounts is empty unless the broker group keeps the accounts of its cluster, and there are some.
 	Accounts string
 	// Process changes when the node restarts.
@@ -48,7 +54,8 @@ type ConfigSync struct {
 func (c ConfigSync) Versions(ctx context.Context, epoch int64) (Versions, error) {
 	// A trace in each interval would bury the traces of sends.
 	ctx = tracing.Untraced(ctx)
-	st, err := configsyncv1.NewConfigAdminServiceClient(c.Conn).Status(ctx, &configsyncv1.StatusRequest{})
+	req := &configsyncv1.StatusRequest{WithProgress: true}
+	st, err := configsyncv1.NewConfigAdminServiceClient(c.Conn).Status(ctx, req)
 	switch {
 	case err != nil:
 		return Versions{}, err
@@ -61,6 +68,7 @@ func (c ConfigSync) Versions(ctx context.Context, epoch int64) (Versions, error)
 	v := Versions{
 		Names:   [2]uint64{noted.GetTopics().GetSum(), noted.GetGroups().GetSum()},
 		Offsets: noted.GetOffsets().GetSum(), Process: st.GetStartedAt().AsTime().UnixNano(),
+		Starts: st.GetStartsSum(), Progress: st.GetProgressVersion(),
 	}
 	if r := st.GetRights(); st.GetKeepsAccounts() && r.GetDocumentId() != "" {
 		v.Accounts = fmt.Sprintf("%s %d %d", r.GetDocumentId(), r.GetEpoch(), r.GetCounter())
@@ -70,7 +78,9 @@ func (c ConfigSync) Versions(ctx context.Context, epoch int64) (Versions, error)
 
 // Export implements [Tables].
 func (c ConfigSync) Export(ctx context.Context, kinds ...configsyncv1.Kind) (map[string][]byte, error) {
-	stream, err := configsyncv1.NewConfigAdminServiceClient(c.Conn).Export(ctx, &configsyncv1.ExportRequest{Kinds: kinds})
+	stream, err := configsyncv1.NewConfigAdminServiceClient(c.Conn).Export(ctx, &configsyncv1.ExportRequest{
+		Kinds: kinds, WithProgress: slices.Contains(kinds, configsyncv1.Kind_KIND_CONSUMER_OFFSETS),
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -22,6 +22,8 @@ const (
 	readSize = 256 << 10
 	// checkEvery is after how many intervals a master that has something to write looks for another master.
 	checkEvery = 12
+	// idleCheckEvery is the same for an idle master, which would otherwise not notice that its bucket was emptied.
+	idleCheckEvery = 120
 	// maxCredit bounds the bytes that new messages save up for their packs.
 	maxCredit = 256 << 20
 	// buffersAge is the time after which a task lets go of its buffers, so that a quiet node does not hold them.
@@ -45,8 +47,11 @@ type uploader struct {
 	*session
 	seen        int64 // Readable at the last step; what the archive lacks below it is a backlog
 	checked     time.Time
+	hasWritten  bool
 	damagedMark error
 	buffers     buffers
+	// unreadableTails are those that have failed to save their bytes from a gap.
+	unreadableTails []archive.Name
 }
 
 // step writes until the archive has what is readable now, or the next bytes are left to their segment.
@@ -66,6 +71,7 @@ func (u *uploader) step(ctx context.Context) error {
 			break
 		}
 		if err = u.upload(ctx, n, backlog); err == nil && u.damagedMark == nil {
+			u.hasWritten = true
 			u.report(taskUpload, nil) // A backlog can make the step last for hours.
 			u.wakePoint.send()
 		}
@@ -79,16 +85,23 @@ func (u *uploader) step(ctx context.Context) error {
 // prepare lists if there is something to decide and no fresh listing. It returns the offset at which the backlog ends.
 func (u *uploader) prepare(ctx context.Context) (backlog int64, err error) {
 	var busy, fresh, wanted bool
+	every := time.Duration(checkEvery)
 	backlog = u.seen
 	err = u.look(func(k *knowledge, l archive.Log) {
 		u.seen, wanted, u.wanted = l.Readable, u.wanted > 0, 0
 		u.progress.sample(l.Readable)
 		u.progress.measure(k, l)
 		busy, fresh = len(k.Uploads(l, now())) > 0, k.fresh()
+		if u.failures[taskLead].err != nil { // An operator who has dismissed the other master looks at the status next.
+			busy, every = true, 1
+		}
 		wanted = wanted || u.progress.pointWaits || k.listed.IsZero()
 	})
-	if err == nil && fresh && busy && time.Since(u.checked) >= checkEvery*u.o.Interval {
-		fresh, err = u.checkEpochs(ctx)
+	intervals := time.Since(u.checked) / u.o.Interval
+	if err == nil && (fresh && busy && intervals >= every || !busy && intervals >= idleCheckEvery) {
+		var intact bool
+		intact, err = u.checkEpochs(ctx)
+		fresh, wanted = fresh && intact, wanted || !intact
 	}
 	if err == nil && (u.damagedMark != nil || !fresh && (busy || wanted)) {
 		var damaged error
@@ -98,7 +111,7 @@ func (u *uploader) prepare(ctx context.Context) (backlog int64, err error) {
 		}
 	}
 	if err == nil {
-		err = u.look(u.progress.measure)
+		err = u.look(u.measure)
 		u.checkLead()
 	}
 	return backlog, err
@@ -134,7 +147,14 @@ func (u *uploader) upload(ctx context.Context, n archive.Name, backlog int64) er
 
 func (u *uploader) announce(ctx context.Context, n archive.Name) error {
 	var history archive.History
-	if err := u.look(func(_ *knowledge, l archive.Log) { history = l.History }); err != nil {
+	var emptied bool
+	if err := u.look(func(k *knowledge, l archive.Log) {
+		if k.began() == 0 && u.hasWritten { // The bucket has lost objects that were counted.
+			u.size = size{since: n.Time}
+		}
+		emptied = k.began() == 0 && k.Had.To > 0
+		history, n.Time = l.History, k.Beginning(n.Epoch, u.began.UnixMilli(), n.Time)
+	}); err != nil {
 		return err
 	}
 	// A damaged list must not stop the archive. The task of the parents reports it.
@@ -145,6 +165,9 @@ func (u *uploader) announce(ctx context.Context, n archive.Name) error {
 		return err
 	}
 	u.o.Found()
+	if emptied {
+		u.o.Past.Doubt()
+	}
 	u.checkLead()
 	return nil
 }
@@ -153,22 +176,25 @@ func (u *uploader) announce(ctx context.Context, n archive.Name) error {
 // So each later master can tell a loss from the archive's start.
 func (u *uploader) recordGap(ctx context.Context, n archive.Name) error {
 	var start, early bool
+	var log archive.Log
 	err := u.look(func(k *knowledge, l archive.Log) {
+		log = l
 		// Until the earlier epochs are readable, their points give no floor, and expired segments would look like a gap.
 		early = l.Readable < l.History[len(l.History)-1].Start
 		untouched := u.untouched.Load()
 		if untouched < 0 {
 			untouched = l.First
 		}
-		start = n.From < untouched && !slices.ContainsFunc(k.Names, func(n archive.Name) bool {
-			return n.Kind == archive.KindPoint || n.Kind == archive.KindIndex
-		})
+		start = n.From < untouched && (n.To <= k.Had.From || !k.hasMessages())
 		if n.Time = max(n.Time, k.began()+1); start {
 			n.To, n.Time = min(n.To, untouched), k.began()
 		}
 	})
 	if err != nil || early {
 		return errChanged
+	}
+	if n.To, err = u.salvage(ctx, n, log); err != nil || n.To == n.From {
+		return err
 	}
 	if err = u.write(ctx, n, nil); err == nil && !start {
 		u.o.Log.ErrorContext(ctx, "the archive has a gap: a part of the log was removed before it was archived",
@@ -193,21 +219,14 @@ func (u *uploader) writeTail(ctx context.Context, n archive.Name, backlog int64)
 		}
 		if complete > 0 {
 			n.To = n.From + int64(complete)
-			u.suspect(object.NoRecords(data[:complete], n.From))
+			if err := log.Mend(object.Stretch{From: n.From, Data: data[:complete]}); err != nil {
+				return err
+			}
 			n, size, err := u.objects.WriteWith(ctx, n, data[:complete], &u.buffers.Buffers)
 			if err != nil {
 				return err
 			}
 			return u.confirmed(confirmation{name: n}, size)
-		}
-	}
-}
-
-// suspect reports offsets at which the log may be damaged. The upload goes on, as the rest of the log needs it.
-func (s *session) suspect(offsets []int64) {
-	for _, offset := range offsets {
-		if s.o.Suspect != nil {
-			s.o.Suspect(offset)
 		}
 	}
 }
@@ -218,10 +237,12 @@ type packer struct {
 	failed  archive.Name // the last segment, unless it was written
 	last    bool         // the node stops, and has no time to ask for the topics
 	buffers buffers
+	mending mending
 }
 
 func (p *packer) step(ctx context.Context) error {
 	p.buffers.expire()
+	p.mendArchive(ctx)
 	due, err := p.uploads()
 	if err != nil || len(due) == 0 || due[len(due)-1].Kind != archive.KindIndex {
 		return err
@@ -242,7 +263,6 @@ func (p *packer) step(ctx context.Context) error {
 		return err
 	}
 	p.failed = archive.Name{}
-	p.suspect(segment.NoRecords)
 	err = p.confirmed(confirmation{segment.Index, segment.Packs}, segment.Size)
 	for _, task := range []signal{p.wakePack, p.wakeUpload, p.wakePoint} {
 		task.send()

@@ -77,6 +77,8 @@ type node struct {
 	written         *watermark.Mark
 	master, stale   bool
 	topics, offsets uint64
+	starts          uint64
+	progress        int64
 	accounts        string
 	names           []string       // the topics that get the records in turn
 	days            map[string]int // the table of topics, with their retentions
@@ -191,8 +193,8 @@ func (n *node) ReadAt(_ context.Context, b []byte, offset int64) error {
 }
 
 func (n *node) Starts(first int64) ([]object.Start, error) {
-	if first != n.State().Log.First {
-		return nil, errors.New("the log begins elsewhere")
+	if first < n.State().Log.First {
+		return nil, errors.New("the log begins later")
 	}
 	return []object.Start{{Topic: "T", Offset: first / recordSize}}, nil
 }
@@ -203,7 +205,9 @@ func (n *node) Versions(context.Context, int64) (Versions, error) {
 	if n.stale {
 		return Versions{}, errors.New("it does not lead")
 	}
-	return Versions{Names: [2]uint64{n.topics}, Offsets: n.offsets, Accounts: n.accounts}, nil
+	return Versions{
+		Names: [2]uint64{n.topics}, Offsets: n.offsets, Starts: n.starts, Progress: n.progress, Accounts: n.accounts,
+	}, nil
 }
 
 func (n *node) Export(_ context.Context, kinds ...configsyncv1.Kind) (map[string][]byte, error) {
@@ -214,7 +218,8 @@ func (n *node) Export(_ context.Context, kinds ...configsyncv1.Kind) (map[string
 		for name, days := range n.days {
 			entries = append(entries, fmt.Sprintf(`%q:{"attributes":{"reserve.time":"%d"}}`, name, 24*days))
 		}
-		table := `{"topicConfigTable":{` + strings.Join(entries, ",") + "}}"
+		slices.Sort(entries)
+		table := fmt.Sprintf(`{"dataVersion":%d,"topicConfigTable":{%s}}`, n.topics, strings.Join(entries, ","))
 		return map[string][]byte{"topics": fmt.Append(nil, n.topics), object.TopicsTable: []byte(table)}, nil
 	}
 	return map[string][]byte{"offsets": fmt.Append(nil, n.offsets)}, nil

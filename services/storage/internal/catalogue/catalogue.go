@@ -39,6 +39,8 @@ type Source struct {
 	Archive *remote.Archive
 	// History is nil for the group's own archive, whose range has no end.
 	History archive.History
+	// GivenUp has ranges that count as gaps, although the archive records none.
+	GivenUp []archive.Range
 }
 
 // Options of a Catalogue.
@@ -51,8 +53,8 @@ type Options struct {
 	Node Node
 	// Sources returns the archives of a log, oldest first. It returns [ErrBehind] while no master has begun its archive.
 	Sources func(ctx context.Context, logID uint64) ([]Source, error)
-	// Keep returns the present retention of a topic in milliseconds, if the node knows it.
-	Keep func(topic string) (int64, bool)
+	// Archived returns the range that the node remembers its own archive to have had.
+	Archived func() archive.Range
 	// Hour is how long an hour of expiry lasts, as for the archiver. 0 is a real one.
 	Hour  time.Duration
 	Log   *slog.Logger
@@ -72,6 +74,8 @@ type Catalogue struct {
 	wake, urge chan struct{}
 	wanted     atomic.Pointer[want]
 	reload     atomic.Bool // a page could not be read
+	doubted    atomic.Bool // all pages are to be compared with the bucket
+	surveys    chan chan survey
 	fetched    atomic.Int64
 
 	mu       sync.Mutex // guards the following, and is never held during a request
@@ -95,8 +99,8 @@ func New(o Options) (*Catalogue, error) {
 		o: o, pageSize: pageSize,
 		records: cache{limit: 64 << 20, fetches: 128, lease: 5 * time.Second},
 		objects: cache{limit: 32 << 20, fetches: 64}, lists: cache{limit: 32 << 20, fetches: 1024},
-		calls: cache{fetches: 4096},
-		wake:  make(chan struct{}, 1), urge: make(chan struct{}, 1), changed: make(chan struct{}),
+		calls: cache{fetches: 4096}, surveys: make(chan chan survey),
+		wake: make(chan struct{}, 1), urge: make(chan struct{}, 1), changed: make(chan struct{}),
 		missed: map[archive.Range]bool{}, trails: [2]map[position]trail{{}, {}}, logged: map[string]time.Time{},
 	}
 	set := instrument.New(o.Meter)

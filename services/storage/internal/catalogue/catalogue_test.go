@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
@@ -175,8 +176,8 @@ func TestADamagedBlockIsFetchedTwiceAndReported(t *testing.T) {
 
 func TestAMissingPackHoldsItsReadersUntilItIsExplained(t *testing.T) {
 	for name, explain := range map[string]func(*world, []archive.Name){
-		"by a mark":        func(w *world, names []archive.Name) { w.expire(names) },
-		"by its retention": func(w *world, _ []archive.Name) { w.change(func() { w.keep["a"] = 1 }) },
+		"by a mark":     func(w *world, names []archive.Name) { w.expire(names) },
+		"by the record": func(w *world, _ []archive.Name) { w.expireTopics("a") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(_ *testing.T, w *world) {
@@ -225,7 +226,7 @@ func TestANodeThatHasMissedTheMarksFollowsExpiryAndDropsItsPages(t *testing.T) {
 			w.expired("b", file)
 		}
 		w.delete(w.list(archive.KindIndex)[:5]...)
-		w.keep["a"], w.keep["b"] = 1, 1
+		w.expireTopics("a", "b")
 		pass(4 * 24 * time.Hour)
 		w.start().verify(qa)
 		w.start().verify(qb)
@@ -245,6 +246,23 @@ func TestADamagedIndexIsNoGap(t *testing.T) {
 		_, err := w.read(qa, w.firstIn(qa, 4).offset)
 		w.must(err)
 		restore()
+		pass(2 * quietTime)
+		w.verify(qa)
+	})
+}
+
+func TestAColdIndexHoldsOnlyItsReaders(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.stop()
+		w.must(w.fs.RemoveAll(folder))
+		w.bucket.Refuse(buckettest.Get, bucket.ErrCold, w.objects.Key(w.list(archive.KindIndex)[3]))
+		for range 2 { // The second catalogue loads the pages.
+			w.start().waits(qa, w.firstIn(qa, 3).offset)
+			w.wantFailure("ARCHIVE_COLD")
+		}
+		_, err := w.read(qa, w.firstIn(qa, 4).offset)
+		w.must(err)
+		w.bucket.Set(buckettest.None)
 		pass(2 * quietTime)
 		w.verify(qa)
 	})
@@ -394,7 +412,7 @@ func TestARestoredGroupReadsItsParentUntilItGivesItUp(t *testing.T) {
 		parent := Source{Range: archive.Range{To: 6 * w.fileSize}, Archive: w.objects, History: w.history}
 		w.history = archive.History{{Epoch: archive.Epoch{Number: 1, ID: 7}}}
 		w.objects, w.parents = remote.New(w.bucket, remote.Log{ID: 7}), []Source{parent}
-		w.write(w.names(archive.KindGap, 0, w.fileSize)[0], nil)
+		w.write(w.history.Parts(archive.KindGap, parent.Range, 1)[0], nil)
 		w.pack(parent.To, w.end())
 		w.point(parent.To)
 		w.start().verify(qa)

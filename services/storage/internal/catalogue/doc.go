@@ -14,13 +14,13 @@
 // have expired, by the marks of expiry and by the reads that miss a pack. Readers share three bounded caches.
 //
 // It promises that a record belongs to the node's own history, and to the queue since that last began at 0. It reports
-// a message as absent only if it lies in a recorded gap, or its pack is missing and was marked or is older than its
-// retention. On any doubt, the reader has to wait.
+// a message as absent only if it lies in a recorded gap, or is missing and has expired by a mark or by the record of
+// expiry. On any doubt, the reader has to wait, and the keeper looks for the missing objects until they are back.
 //
 // # Limits
 //
-//   - A node that builds its catalogue notices a lost index only by its packs. If they are gone too, and lay below the
-//     newest point's first offset, it takes the segment for an expired one. The master's expiry deletes such packs.
+//   - Release 5 has kept no record of expiry. A node that builds its catalogue takes an old segment of such an archive
+//     for an expired one if its index and all its packs are missing.
 //   - If a queue began again within a gap or an expired segment, and its offsets have passed the earlier ones by the
 //     next message that still exists, the earlier messages count as its own.
 //

@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
+	"github.com/tandemlog/tandem/services/internal/ctxlock"
 )
 
 const (
@@ -95,39 +96,33 @@ func (w *appender) flush() error {
 	return err
 }
 
-// excuses returns what explains the bytes of a range that no segment has: they lie below the floor, or in a gap. The
-// floor is the first offset of a point. It is listed before the segments, which are older than that point.
-func (k *keeper) excuses(
-	ctx context.Context, source Source, r archive.Range,
-) (floor int64, gaps []archive.Name, err error) {
+// floorOf returns the offset below which a source gets no further segments. That is the first offset of a point, or the
+// end of what the archive has had of the removed files. Points are listed before the segments, which are older.
+func (k *keeper) floorOf(ctx context.Context, source Source) (floor int64, err error) {
 	if source.History != nil {
-		floor = source.To
-	} else {
-		err = source.Archive.List(ctx, archive.KindPoint, remote.Everything, func(n archive.Name, _ int64) bool {
-			if k.history.Has(n) {
-				floor = n.From
-			}
-			return !k.history.Has(n)
-		})
+		return source.To, nil
 	}
-	if err == nil {
-		err = source.Archive.List(ctx, archive.KindGap, r.From, func(n archive.Name, _ int64) bool {
-			gaps = append(gaps, n)
-			return true
-		})
+	if had := k.o.Archived(); had.From < min(had.To, k.o.Node.First()) {
+		floor = min(had.To, k.o.Node.First())
 	}
-	return floor, gaps, err
+	err = source.Archive.List(ctx, archive.KindPoint, remote.Everything, func(n archive.Name, _ int64) bool {
+		if k.history.Has(n) {
+			floor = max(floor, n.From)
+		}
+		return !k.history.Has(n)
+	})
+	return floor, err
 }
 
 // choose returns the segments at the beginning of a range, and up to where nothing else can come.
 func (k *keeper) choose(ctx context.Context, source Source, r archive.Range) (chosen []segment, to int64, err error) {
-	floor, gaps, err := k.excuses(ctx, source, r)
+	floor, err := k.floorOf(ctx, source)
 	if err != nil {
 		return nil, 0, err
 	}
-	h := source.History
-	if h == nil {
-		h = k.history
+	absent, err := k.gapsOf(ctx, source, r.From)
+	if err != nil {
+		return nil, 0, err
 	}
 	var indexes []archive.Name
 	sizes, fileSize := map[archive.Name]int64{}, k.o.Node.FileSize()
@@ -143,7 +138,8 @@ func (k *keeper) choose(ctx context.Context, source Source, r archive.Range) (ch
 	}
 	// Of two uploads of the same bytes the later one counts, as a master repeats a segment that has lost a pack.
 	slices.SortFunc(indexes, func(a, b archive.Name) int { return cmp.Compare(b.Time, a.Time) })
-	cover, absent := h.Cover(indexes, archive.KindIndex), h.Cover(gaps, archive.KindGap)
+	h := k.historyOf(source)
+	cover := h.Cover(indexes, archive.KindIndex)
 	for to = r.From; to < r.To; {
 		var best archive.Piece
 		for ; len(cover) > 0 && cover[0].From <= to; cover = cover[1:] {
@@ -166,7 +162,10 @@ func (k *keeper) choose(ctx context.Context, source Source, r archive.Range) (ch
 		}
 		to = hole.To
 	}
-	chosen, err = withLost(ctx, source.Archive, h, archive.Range{From: r.From, To: to}, chosen, absent)
+	r.To = to
+	if chosen, err = withLost(ctx, source.Archive, h, r, chosen, absent); err == nil {
+		chosen, err = k.withHoles(ctx, source, r, chosen, absent)
+	}
 	return chosen, to, err
 }
 
@@ -176,11 +175,7 @@ func withLost(
 	ctx context.Context, objects *remote.Archive, h archive.History, r archive.Range,
 	chosen []segment, gaps archive.Cover,
 ) ([]segment, error) {
-	known := slices.Clone(gaps)
-	for _, s := range chosen {
-		known = append(known, s.Piece)
-	}
-	slices.SortFunc(known, func(a, b archive.Piece) int { return cmp.Compare(a.From, b.From) })
+	known := coverOf(chosen, gaps)
 	hole, ok := known.Lacks(r)
 	if !ok {
 		return chosen, nil
@@ -211,8 +206,22 @@ type check struct {
 	source Source
 	// listed has the ids of the packs, by the name of their index without its sum.
 	listed map[archive.Name][]uint64
-	// marked returns the ids of the marked objects. Marks are listed after the packs, so they explain each deletion.
-	marked func() (map[uint64]bool, error)
+	// These are fetched only if an object is missing. That is after the listing, so they explain each deletion.
+	marked  func() (map[uint64]bool, error)
+	gaps    func() (archive.Cover, error)
+	expired func() (archive.Expired, error)
+}
+
+// fetchOnce is like sync.OnceValues for a request. Its callers wait for each other only until the context ends.
+func fetchOnce[T any](ctx context.Context, request func() (T, error)) func() (T, error) {
+	lock, once := ctxlock.New(), sync.OnceValues(request)
+	return func() (none T, _ error) {
+		if err := lock.Acquire(ctx); err != nil {
+			return none, err
+		}
+		defer lock.Release()
+		return once()
+	}
 }
 
 func family(n archive.Name) archive.Name {
@@ -223,7 +232,11 @@ func family(n archive.Name) archive.Name {
 // newCheck lists the packs of segments that are in the order of the log.
 func (k *keeper) newCheck(ctx context.Context, source Source, segments []segment) (*check, error) {
 	c := &check{keeper: k, source: source, listed: map[archive.Name][]uint64{}}
-	c.marked = sync.OnceValues(func() (map[uint64]bool, error) { return k.markedIDs(ctx) })
+	c.marked = fetchOnce(ctx, func() (map[uint64]bool, error) { return k.markedIDs(ctx) })
+	c.gaps = fetchOnce(ctx, func() (archive.Cover, error) { return k.gapsOf(ctx, source, 0) })
+	c.expired = fetchOnce(ctx, func() (archive.Expired, error) {
+		return source.Archive.Expired(ctx, k.historyOf(source))
+	})
 	if len(segments) == 0 {
 		return c, nil
 	}
@@ -248,11 +261,12 @@ func (c *check) all(ctx context.Context, segments []segment) error {
 
 // describe makes the rows of a segment from its index. If an object fails for good, it notes the fault instead.
 func (c *check) describe(ctx context.Context, s *segment) error {
-	if err := c.findLost(ctx, s); err != nil {
-		return err
+	if s.unlisted() {
+		s.fault = s.Object
+		return nil
 	}
 	objects, next := c.source.Archive, *s
-	next.packs, next.fault, next.damaged = int64(len(c.listed[family(s.Object)])), archive.Name{}, false
+	next.packs, next.fault, next.cause = int64(len(c.listed[family(s.Object)])), archive.Name{}, causeMissing
 	failed := s.Object
 	index, err := twice(func() (object.Index, error) { return objects.ReadIndex(ctx, s.Object) })
 	if errors.Is(err, bucket.ErrNoObject) {
@@ -269,8 +283,8 @@ func (c *check) describe(ctx context.Context, s *segment) error {
 			rows[q] = add(rows[q], b, p.Topics[b.Topic], slices.Contains(next.gone, idOf(p.Name)))
 		})
 	}
-	if errors.Is(err, object.ErrDamaged) || errors.Is(err, bucket.ErrNoObject) {
-		s.fault, s.damaged = failed, errors.Is(err, object.ErrDamaged)
+	if remote.Unreadable(err) {
+		s.fault, s.cause = failed, causeOf(err)
 		return nil
 	} else if err != nil {
 		return err
@@ -280,29 +294,18 @@ func (c *check) describe(ctx context.Context, s *segment) error {
 		all = append(all, some...)
 	}
 	next.setRows(all)
+	if next.fault.Kind == "" && hasDamagedRecords(index, c.o.Node.FileSize()) {
+		next.cause = causeRecords
+	}
 	*s = next
 	return nil
 }
 
-// findLost completes the name of an index that was lost, if it has been put back.
-func (c *check) findLost(ctx context.Context, s *segment) error {
-	if s.Object.Sum != [16]byte{} {
-		return nil
-	}
-	return c.source.Archive.List(ctx, archive.KindIndex, s.Object.To-1, func(n archive.Name, size int64) bool {
-		if family(n) == family(s.Object) {
-			s.Object, s.size = n, size
-		}
-		return n.To == s.Object.To
+// hasDamagedRecords reports whether a segment has bytes that are no record, and are not the end of a file.
+func hasDamagedRecords(index object.Index, fileSize int64) bool {
+	return slices.ContainsFunc(index.Packs(), func(p archive.Pack) bool {
+		return slices.ContainsFunc(p.NoRecords, func(r archive.Range) bool { return r.To%fileSize != 0 })
 	})
-}
-
-// expired reports whether expiry may have deleted a topic's records, by the noted retention or the present one.
-func (c *check) expired(topic string, noted, newest int64) bool {
-	if present, ok := c.o.Keep(topic); ok {
-		noted = min(noted, present)
-	}
-	return time.Now().UnixMilli()-newest > noted
 }
 
 // findGone sorts the missing packs of a segment into the expired ones and a fault.
@@ -315,11 +318,9 @@ func (c *check) findGone(s *segment, index object.Index) error {
 			if !part.Overlaps(s.Range) || slices.Contains(c.listed[family(p.Name)], id) {
 				continue
 			}
-			expired := true
-			for topic, keep := range p.Topics {
-				expired = expired && c.expired(topic, keep, p.Newest)
-			}
-			if gone, err := c.explained(id, expired || slices.Contains(before, id)); err != nil {
+			if slices.Contains(before, id) {
+				s.gone = append(s.gone, id)
+			} else if gone, err := c.explained(s, id, p.Pack); err != nil {
 				return err
 			} else if gone {
 				s.gone = append(s.gone, id)
@@ -331,24 +332,35 @@ func (c *check) findGone(s *segment, index object.Index) error {
 	return nil
 }
 
-func (c *check) explained(id uint64, expired bool) (bool, error) {
-	if expired {
-		return true, nil
+// explained reports whether a missing object of a segment was marked or given up, or all its known contents have
+// expired.
+func (c *check) explained(s *segment, id uint64, contents ...archive.Pack) (bool, error) {
+	if marked, err := c.marked(); err != nil || marked[id] {
+		return err == nil, err
 	}
-	marked, err := c.marked()
-	return marked[id], err
+	if gaps, err := c.gaps(); err != nil || covers(gaps, s.Range) {
+		return err == nil, err
+	}
+	expired, err := c.expired()
+	kept := slices.ContainsFunc(contents, func(p archive.Pack) bool { return !expired.Explains(p) })
+	return err == nil && len(contents) > 0 && !kept, err
 }
 
 // withoutIndex describes a segment whose index is missing. Expiry deletes an index only after all its packs.
-func (c *check) withoutIndex(s *segment, next segment) error {
+func (c *check) withoutIndex(s *segment, next segment) (err error) {
 	var rows []queueRow
-	expired := true
+	var live []archive.Pack
 	s.eachRow(func(q queueKey, r row) {
-		expired = expired && (r.blocks == 0 || c.expired(q.topic, r.keep, r.newest))
+		if r.blocks > 0 {
+			live = append(live, archive.Pack{Name: s.Object, Newest: r.newest, Topics: map[string]int64{q.topic: r.keep}})
+		}
 		r.blocks = 0
 		rows = append(rows, queueRow{q, r})
 	})
-	gone, err := c.explained(idOf(s.Object), expired && (len(rows) > 0 || next.packs == 0))
+	gone := len(rows) > 0 && len(live) == 0
+	if !gone {
+		gone, err = c.explained(s, idOf(s.Object), live...)
+	}
 	if gone {
 		next.gone, next.packs = nil, 0
 		next.setRows(rows)

@@ -72,7 +72,7 @@ func (r reader) indexOf(ctx context.Context, s *segment) (object.Index, error) {
 	load := func(ctx context.Context) (object.Index, int64, error) {
 		index, err := twice(func() (object.Index, error) { return source.Archive.ReadIndex(ctx, n) })
 		if r.noteFetch(ctx, n, err); errors.Is(err, object.ErrDamaged) {
-			err = faultOf(n, true)
+			err = faultOf(n, causeDamaged)
 		}
 		return index, cost, err
 	}
@@ -114,7 +114,7 @@ func (r reader) blocksOf(ctx context.Context, q queueKey, of row) ([]block, erro
 			}
 		})
 		if errors.Is(err, object.ErrDamaged) {
-			err = faultOf(failed, true)
+			err = faultOf(failed, causeDamaged)
 		}
 		return blocks, sizeOf(blocks), err
 	}

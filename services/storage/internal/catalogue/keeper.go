@@ -30,17 +30,24 @@ type keeper struct {
 	// swept is when the last complete sweep began. The pages beyond unchecked may have missed a mark.
 	swept     time.Time
 	unchecked int64
+	// missingSince and nextLook are zero unless objects are missing.
+	missingSince, nextLook time.Time
+	// failed says that the last step has failed. An operator may then copy a parent, or give it up.
+	failed bool
 }
 
 func (k *keeper) run(ctx context.Context) {
 	retry := backoff.Backoff{Min: 100 * time.Millisecond, Max: 30 * time.Second}
 	var failing time.Time
 	for ctx.Err() == nil {
+		began := time.Now()
 		err := k.step(ctx)
 		if ctx.Err() != nil {
 			return
 		}
 		k.report(taskKeep, err)
+		k.failed = err != nil && !errors.Is(err, ErrBehind)
+		k.planLook(began)
 		pause, wake := retry.Next(), k.urge
 		switch {
 		case err == nil:
@@ -54,8 +61,13 @@ func (k *keeper) run(ctx context.Context) {
 		if err != nil && !backoff.Sleep(ctx, min(pause, time.Second)) {
 			return
 		}
-		timer := time.NewTimer(pause - time.Second)
+		if pause -= time.Second; !k.nextLook.IsZero() {
+			pause = min(pause, time.Until(k.nextLook))
+		}
+		timer := time.NewTimer(pause)
 		select {
+		case answer := <-k.surveys:
+			answer <- k.survey(ctx)
 		case <-timer.C:
 		case <-wake:
 		case <-ctx.Done():
@@ -77,21 +89,22 @@ func (k *keeper) step(ctx context.Context) error {
 		return ErrBehind
 	}
 	if k.reload.Swap(false) || k.v == nil || !k.fits(k.v) {
-		if err := k.load(ctx); err != nil {
+		if err := k.load(ctx, archive.End); err != nil {
 			k.reload.Store(true)
 			return err
 		}
 	}
-	pause := k.o.scaled(sweepEvery)
-	if k.v.fault != nil {
-		pause = quietTime / 2
-	}
-	due := len(k.v.pages) > 0 && time.Since(k.swept).Abs() >= pause
+	due := k.sweepIsDue()
 	known := k.v.sources != nil && k.v.sources[len(k.v.sources)-1].Log.ID == k.history[0].ID
 	var refresh error // The known sources stay in use, so that a parent which fails does not hold retention.
-	if due || !known {
+	if due || !known || k.failed {
 		if refresh = k.findSources(ctx); refresh != nil && !known {
 			return refresh
+		}
+	}
+	if due && refresh == nil {
+		if err := k.reconsider(ctx); err != nil {
+			return err
 		}
 	}
 	var behind error
@@ -107,16 +120,29 @@ func (k *keeper) step(ctx context.Context) error {
 	return cmp.Or(refresh, behind)
 }
 
-// load makes the view from the newest pages that follow each other, as far as they are sound and fit the history.
-func (k *keeper) load(ctx context.Context) error {
+// sweepIsDue reports whether the pages are to be compared with the bucket now.
+func (k *keeper) sweepIsDue() bool {
+	if k.doubted.Swap(false) {
+		k.unchecked = 0
+	}
+	pause := k.o.scaled(sweepEvery)
+	if k.v.fault != nil || k.v.mendable {
+		pause = quietTime / 2
+	}
+	return len(k.v.pages) > 0 && (time.Since(k.swept).Abs() >= pause || k.unchecked != archive.End ||
+		k.v.missing && !time.Now().Before(k.nextLook))
+}
+
+// load makes the view from the newest pages that follow each other, as far as they are sound, fit the history and begin
+// below an offset.
+func (k *keeper) load(ctx context.Context, below int64) error {
 	files, err := k.o.FS.ReadDir(k.o.Folder)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return errDisk.Wrap(err)
 	}
 	newest := map[int64]page{}
 	for _, f := range files {
-		var p page
-		if _, err := fmt.Sscanf(f.Name, pageName, &p.From, &p.serial); err == nil && p.name() == f.Name {
+		if p, ok := parsePageName(f.Name); ok {
 			newest[p.From], k.serial = p, max(k.serial, p.serial)
 		}
 	}
@@ -124,7 +150,7 @@ func (k *keeper) load(ctx context.Context) error {
 	if k.v != nil {
 		v.sources = k.v.sources
 	}
-	for p, ok := newest[0]; ok && ctx.Err() == nil; p, ok = newest[v.reach()] {
+	for p, ok := newest[0]; ok && p.From < below && ctx.Err() == nil; p, ok = newest[v.reach()] {
 		p, segments, err := k.readPage(p)
 		if vfs.IsScarce(err) {
 			return errDisk.Wrap(err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/packed"
+	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 )
@@ -32,7 +33,7 @@ type page struct {
 	// history and parents are fingerprints of what the segments were chosen by.
 	history, parents uint64
 	size             int64
-	// live says that it has records which may still exist, and faulty that one of its segments has a fault.
+	// live says that it has records which may still exist, and faulty that a segment has a fault or damaged records.
 	live, faulty bool
 }
 
@@ -43,9 +44,9 @@ type segment struct {
 	size, packs int64
 	// gone has the ids of the packs that have expired.
 	gone []uint64
-	// fault names an object that is missing or damaged without an explanation. Its kind is empty otherwise.
-	fault   archive.Name
-	damaged bool
+	// fault names an object that is unreadable without an explanation. Its kind is empty otherwise.
+	fault archive.Name
+	cause faultCause
 	// rows are encoded, by topic, queue and log offset. They are empty if the index has never been read.
 	rows []byte
 }
@@ -148,15 +149,12 @@ func (s *segment) live() (live bool) {
 }
 
 func (s *segment) append(b []byte) []byte {
-	fault, damaged := "", int64(0)
+	var fault string
 	if s.fault.Kind != "" {
 		fault = s.fault.String()
 	}
-	if s.damaged {
-		damaged = 1
-	}
 	b = packed.AppendText(packed.AppendText(b, s.Object.String()), fault)
-	b = appendNumbers(b, damaged, s.From, s.To, s.size, s.packs, int64(len(s.gone)))
+	b = appendNumbers(b, int64(s.cause), s.From, s.To, s.size, s.packs, int64(len(s.gone)))
 	for _, id := range s.gone {
 		b = binary.AppendUvarint(b, id)
 	}
@@ -169,7 +167,7 @@ func parseSegment(r *packed.Reader) (s segment) {
 		r.Fail(err)
 	}
 	s.fault, _ = archive.Parse(r.Text()) // The empty text is no name.
-	s.damaged, s.From, s.To, s.size, s.packs = number(r) != 0, number(r), number(r), number(r), number(r)
+	s.cause, s.From, s.To, s.size, s.packs = faultCause(number(r)), number(r), number(r), number(r), number(r)
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
 		s.gone = append(s.gone, r.Uvarint(math.MaxUint64))
 	}
@@ -180,6 +178,25 @@ func parseSegment(r *packed.Reader) (s segment) {
 const pageName = "%016x-%016x"
 
 func (p page) name() string { return fmt.Sprintf(pageName, p.From, p.serial) }
+
+func parsePageName(name string) (p page, ok bool) {
+	_, err := fmt.Sscanf(name, pageName, &p.From, &p.serial)
+	return p, err == nil && p.name() == name
+}
+
+// SavedReach returns the offset up to which the pages in a folder describe a log, for whichever address.
+func SavedReach(fsys vfs.FS, folder string) int64 {
+	files, _ := fsys.ReadDir(folder) // Without the folder, there are no pages.
+	c := &Catalogue{o: Options{FS: fsys, Folder: folder}}
+	for _, f := range slices.Backward(files) {
+		if p, ok := parsePageName(f.Name); ok {
+			if p, _, err := c.readPage(p); err == nil {
+				return p.To
+			}
+		}
+	}
+	return 0
+}
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 

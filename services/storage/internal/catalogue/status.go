@@ -23,8 +23,9 @@ var ErrBehind = errdefs.New(errdefs.Unavailable, "ARCHIVE_BEHIND_LOG",
 var (
 	errMissing = errdefs.New(errdefs.DataLoss, "ARCHIVE_OBJECT_MISSING",
 		"an object is missing although it has not expired, so consumers of its messages wait").
-		WithRemedy("put the object back, which the node notices within five minutes, " +
-			"or reset the consumers' offsets to a later time")
+		WithRemedy("correct archive.url, or put the missing objects there, also those of a log from which this one was " +
+			"restored; if they are lost or were deleted on purpose, run `tandemctl archive give-up`")
+	errHole         = errMissing.WithMsg("the archive lacks older messages that it has had, so their consumers wait")
 	errDamagedIndex = errdefs.New(errdefs.DataLoss, "ARCHIVE_INDEX_DAMAGED",
 		"the list of a segment's messages is damaged, so their consumers wait").
 		WithRemedy("put the original object back, or reset the consumers' offsets to a later time")
@@ -33,11 +34,39 @@ var (
 		WithRemedy("make room on the disk, or check it")
 )
 
-func faultOf(n archive.Name, damaged bool) *errdefs.Error {
-	if damaged {
+// faultCause says why an object cannot be read. Pages store its value.
+type faultCause int64
+
+const (
+	causeMissing faultCause = iota
+	causeDamaged
+	causeCold
+	// causeRecords comes without a fault. The objects are sound, but some records were damaged before their upload.
+	causeRecords
+)
+
+func causeOf(err error) faultCause {
+	switch {
+	case errors.Is(err, object.ErrDamaged):
+		return causeDamaged
+	case errors.Is(err, bucket.ErrCold):
+		return causeCold
+	}
+	return causeMissing
+}
+
+func faultOf(n archive.Name, cause faultCause) *errdefs.Error {
+	switch cause {
+	case causeMissing:
+		if n.Time == 0 { // Not even the name of an object is known.
+			return errHole.With("from", n.From).With("to", n.To)
+		}
+		return errMissing.With("object", n)
+	case causeCold:
+		return bucket.ErrCold.With("object", n)
+	default:
 		return errDamagedIndex.With("object", n)
 	}
-	return errMissing.With("object", n)
 }
 
 const (

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/services/internal/archive"
-	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
 )
@@ -51,7 +50,7 @@ func (k *keeper) readMarks(ctx context.Context) error {
 				continue
 			}
 			body, err := twice(func() ([]byte, error) { return source.Archive.Read(ctx, mark) })
-			if err != nil && !errors.Is(err, object.ErrDamaged) && !errors.Is(err, bucket.ErrNoObject) {
+			if err != nil && !remote.Unreadable(err) {
 				return err
 			}
 			names, _ := object.ParseMark(body)
@@ -171,7 +170,7 @@ func (k *keeper) sweepPage(
 
 // loadSwept makes the view from the changed pages, and then drops those at the beginning that have expired.
 func (k *keeper) loadSwept(ctx context.Context) error {
-	if err := k.load(ctx); err != nil {
+	if err := k.load(ctx, archive.End); err != nil {
 		k.reload.Store(true)
 		return err
 	}

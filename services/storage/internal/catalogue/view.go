@@ -22,6 +22,11 @@ type view struct {
 	// unreadFrom has the first offsets of these segments, and unread the fault of one.
 	fault, unread *errdefs.Error
 	unreadFrom    []int64
+	// missing says that one of the faults is a missing object, or a damaged one, which may be a file that is being
+	// copied.
+	missing bool
+	// mendable says that a segment has damaged records, so that a master may upload it again.
+	mendable bool
 	// epoch is the id of the last epoch of a history that the pages are known to fit.
 	epoch atomic.Uint64
 }
@@ -55,18 +60,22 @@ func (v *view) sourceAt(offset int64) Source {
 func (v *view) clone() *view {
 	return &view{
 		pages: slices.Clone(v.pages), queues: maps.Clone(v.queues), extents: slices.Clone(v.extents),
-		sources: v.sources,
-		fault:   v.fault, unread: v.unread, unreadFrom: slices.Clone(v.unreadFrom),
+		sources: v.sources, missing: v.missing, mendable: v.mendable,
+		fault: v.fault, unread: v.unread, unreadFrom: slices.Clone(v.unreadFrom),
 	}
 }
 
 // learn takes in the next segment of the log, which lies in a page.
 func (v *view) learn(p *page, s *segment) {
+	if s.cause == causeRecords {
+		p.faulty, v.mendable = true, true
+	}
 	if s.fault.Kind != "" {
-		err := faultOf(s.fault, s.damaged)
+		err := faultOf(s.fault, s.cause)
 		if p.live, p.faulty = true, true; v.fault == nil {
 			v.fault = err
 		}
+		v.missing = v.missing || s.cause != causeCold
 		if len(s.rows) == 0 {
 			v.unread, v.unreadFrom = err, append(v.unreadFrom, s.From)
 		}

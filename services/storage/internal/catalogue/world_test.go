@@ -73,20 +73,22 @@ type world struct {
 	*Catalogue
 	stop func()
 
-	log      []byte
-	packed   int64
-	mu       sync.Mutex
-	first    int64
-	history  archive.History
-	messages map[queueKey][]*message // includes the messages of deleted topics
-	keep     map[string]int64
+	log        []byte
+	packed     int64
+	mu         sync.Mutex
+	first      int64
+	history    archive.History
+	messages   map[queueKey][]*message // includes the messages of deleted topics
+	had        archive.Range
+	record     archive.Expired
+	recordTime int64
 }
 
 func newWorld(t testing.TB, fileSize int64, partSize int) *world {
 	w := &world{
 		t: t, bucket: &slow{Bucket: buckettest.New()}, fs: memfs.New(), fileSize: fileSize, partSize: partSize,
 		folder: folder, pageSize: 600, stop: func() {}, history: archive.History{{Epoch: archive.Epoch{Number: 1, ID: 1}}},
-		messages: map[queueKey][]*message{}, keep: map[string]int64{},
+		messages: map[queueKey][]*message{},
 	}
 	w.objects = remote.New(w.bucket, remote.Log{ID: 1})
 	t.Cleanup(func() { w.stop() })
@@ -144,16 +146,15 @@ func (w *world) launch() {
 			if w.parentFails.Load() {
 				return nil, parents.ErrFails
 			}
+			w.mu.Lock()
+			defer w.mu.Unlock()
 			own := Source{Range: archive.Range{To: archive.End}, Log: remote.Log{ID: id}, Archive: w.objects}
 			for _, p := range w.parents {
 				own.From = p.To
 			}
 			return append(slices.Clone(w.parents), own), nil
 		},
-		Keep: func(topic string) (keep int64, ok bool) {
-			w.change(func() { keep, ok = w.keep[topic] })
-			return keep, ok
-		},
+		Archived: func() (had archive.Range) { w.change(func() { had = w.had }); return had },
 	})
 	w.must(err)
 	if c.pageSize = w.pageSize; w.room > 0 {
@@ -308,7 +309,24 @@ func (w *world) delete(names ...archive.Name) {
 func (w *world) expire(names []archive.Name) {
 	marked := time.Now().Add(-25 * time.Hour).UnixMilli()
 	w.write(archive.Name{Kind: archive.KindMark, Epoch: w.history.Last(), Time: marked}, object.EncodeMark(names))
+	w.record.AddDeleted(names)
+	w.writeRecord()
 	w.delete(names...)
+}
+
+// expireTopics records that the topics' messages have expired so far.
+func (w *world) expireTopics(topics ...string) {
+	for _, topic := range topics {
+		until := time.Now().Add(time.Hour).UnixMilli()
+		w.record.AddPack(archive.Pack{Topics: map[string]int64{topic: 0}, Newest: until}, 0)
+	}
+	w.writeRecord()
+}
+
+func (w *world) writeRecord() {
+	w.recordTime++
+	n := archive.Name{Kind: archive.KindExpired, Epoch: w.history.Last(), Time: w.recordTime}
+	w.write(n, object.EncodeExpired(w.record))
 }
 
 // point says that all bytes below an offset have been in segments or gaps.

@@ -32,6 +32,8 @@ type Role struct {
 	Follows bool
 	// LogID identifies the log; 0: it has no message.
 	LogID uint64
+	// Generation is that of the highest epoch which the storage has followed or promised.
+	Generation int64
 }
 
 // Table is the storage's view of the topic table.

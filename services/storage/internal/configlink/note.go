@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/services/internal/generation"
 	"github.com/tandemlog/tandem/services/internal/tablenote"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
@@ -17,6 +18,8 @@ type notes struct {
 	note  *storagev1.TablesNote    // nil: none
 	own   *storagev1.TableVersions // of the local config sync node; nil: it has not answered since the start
 	logID uint64
+	// generation is Role.Generation. A note of a later one is about tables that this site may never get.
+	generation int64
 
 	// settling are the leader's versions at the time since. They are noted once slaves have had the time to copy them:
 	// else the loss of a master just after a change would keep every slave from leading.
@@ -33,6 +36,7 @@ const offsetPatience = 6
 
 // observe takes a probe, and what the storage was then.
 func (n *notes) observe(now time.Time, role Role, f finding) {
+	n.generation = role.Generation
 	if n.logID = role.LogID; !n.related(n.note) {
 		n.note = nil
 	}
@@ -87,7 +91,7 @@ func (n *notes) make(number int64, versions *storagev1.TableVersions, unfollowed
 // learn takes a peer's note, and reports whether it has replaced the local one.
 func (n *notes) learn(note *storagev1.TablesNote) bool {
 	later := cmp.Or(cmp.Compare(note.GetEpoch(), n.note.GetEpoch()), cmp.Compare(note.GetNumber(), n.note.GetNumber()))
-	if later <= 0 || !n.related(note) {
+	if later <= 0 || !n.related(note) || generation.Of(note.GetEpoch()) > n.generation {
 		return false
 	}
 	n.note = &storagev1.TablesNote{

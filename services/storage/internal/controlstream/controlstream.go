@@ -49,7 +49,7 @@ func StreamProgress(ctx context.Context, log Log, required func() epoch.Required
 			Action: epoch.ActionProgress, Readable: log.Readable().Load(), End: log.End(), First: log.FirstOffset(),
 			WritableMaster: last.WritableMaster, Required: required(),
 		}
-		if now.Readable == last.Readable && now.End == last.End && now.Required == last.Required {
+		if now.Readable == last.Readable && now.End == last.End && now.First == last.First && now.Required == last.Required {
 			continue
 		}
 		if err := send(now); err != nil {

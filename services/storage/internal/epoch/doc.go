@@ -75,6 +75,10 @@
 // saved that (Steer, in alone.go), and stands in for the peer's promise to a candidate that is in the record (pair.go).
 // Both nodes save the id of the record (Required.Witness), so that a lost or replaced witness elects no node.
 //
+// # A standby
+//
+// Only the site that has the newest generation may have a master (Site). docs/STANDBY.md has the rules.
+//
 // # Simulations
 //
 // Two seeded simulations run these functions: sim_test.go without time, timed_test.go with clocks, heartbeats and

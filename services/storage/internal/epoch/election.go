@@ -12,6 +12,7 @@ const ReasonSourceChanged = "SOURCE_CHANGED"
 // Why a node withholds its vote; for the log.
 const (
 	voteOtherMembers   = "the candidate has other members"
+	voteOtherSite      = "the standby has taken over"
 	voteNotAwake       = "this node has not reached its peers for long enough"
 	voteMasterServes   = "a master serves"
 	voteDiskStalled    = "the disk of this node is stalled"
@@ -42,6 +43,8 @@ func (e *Elector) withholds(s Self, r PromiseRequest) string {
 	unsure := e.paused(s) || !returns && (e.isolated(s) || s.within(e.Timeout, e.awake))
 	favourite := int64(None)
 	switch {
+	case s.Site.Elsewhere:
+		return voteOtherSite
 	case s.within(e.Timeout, e.lastServed(s, r.NodeID)):
 		return voteMasterServes
 	case e.diskFault() == ReasonDiskStalled: // a candidate would wait for its promise in vain
@@ -69,7 +72,7 @@ func (e *Elector) withholds(s Self, r PromiseRequest) string {
 
 // priority is ha.priority, or 0 where the node would not be a candidate now.
 func (e *Elector) priority(s Self) int {
-	if s.Stopping || s.Lineage.Role.Master() || e.diskFault() != "" || e.onlyCopyLost(s) {
+	if s.Stopping || s.Site.Elsewhere || s.Lineage.Role.Master() || e.diskFault() != "" || e.onlyCopyLost(s) {
 		return 0
 	}
 	if e.rules.complete(s.Lineage) {
@@ -204,6 +207,9 @@ func (e *Elector) DecideStand(s Self) (Stand, bool) {
 		}
 	}
 	place := e.place(s)
+	if place > 0 && e.awaitsRestoredPeer(s) {
+		return Stand{}, false
+	}
 	first := e.wasMaster && e.rules.enabled(ruleFirst)
 	if !first && s.within(e.Timeout+time.Duration(3*place)*e.Interval()+e.jitter, since) {
 		return Stand{}, false
@@ -213,9 +219,16 @@ func (e *Elector) DecideStand(s Self) (Stand, bool) {
 	return stand, e.quorum(s, voters) || e.witnessElects(s, Key{}) || !e.rules.enabled(rulePrevote)
 }
 
-// top returns the highest epoch number that this node, a peer or the witness knows of.
+// awaitsRestoredPeer reports whether this node is empty, while a peer has a log that no epoch has begun yet. That peer
+// should be the first master, because only its folder has the notes that a restore leaves beside the log.
+func (e *Elector) awaitsRestoredPeer(s Self) bool {
+	isRestored := func(h PeerState) bool { return h.End > 0 && len(h.Epochs) == 0 }
+	return s.End == 0 && len(s.Lineage.Epochs) == 0 && slices.ContainsFunc(e.Current(s), isRestored)
+}
+
+// top returns the highest epoch number that this node, a peer, the witness or a refused slave knows of.
 func (e *Elector) top(s Self) int64 {
-	return max(Top(s.Lineage, e.Current(s)), e.record(s).Epoch.Number)
+	return max(Top(s.Lineage, e.Current(s)), e.record(s).Epoch.Number, s.Site.Floor(), s.OutsideEpoch)
 }
 
 // DecideTakeOver decides whether a slave becomes a candidate at the request of the master of epoch. It needs no votes.

@@ -106,6 +106,19 @@ func TestANewMasterGetsTheTimeToFindItsSlaves(t *testing.T) {
 	}
 }
 
+func TestAnEmptyNodeLetsARestoredPeerBeTheFirstMaster(t *testing.T) {
+	for priority, wantStands := range []bool{true, false} {
+		v := newView()
+		v.master, v.End, v.Lineage.Epochs, v.Lineage.Promised = agreedPeer(0), 0, nil, Key{}
+		v.master.Epochs, v.master.Promised, v.master.Ballot.Priority = nil, Key{}, priority
+		v.slave.Epochs, v.slave.Promised, v.slave.End = nil, Key{}, 0
+		v.pass(30)
+		if _, stands := v.e.DecideStand(v.Self); stands != wantStands {
+			t.Errorf("beside a restored peer with the priority %d, the node stands: %t", priority, stands)
+		}
+	}
+}
+
 // TestVotes has node 2 ask for a promise when the master has been silent for longer than the timeout.
 func TestVotes(t *testing.T) {
 	var v *view

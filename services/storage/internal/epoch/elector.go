@@ -53,6 +53,10 @@ type Self struct {
 	Flushed int64
 	// UpstreamReadable is the Readable that the last upstream has reported, bytes; 0 on a master.
 	UpstreamReadable int64
+	// Site says which site may have a master.
+	Site Site
+	// OutsideEpoch is the highest epoch number for which the node has refused a slave that is no peer.
+	OutsideEpoch int64
 	// Stopping: the process is about to end.
 	Stopping bool
 	// ConfigSync is the config sync node beside it.

@@ -34,6 +34,7 @@ func (a Action) String() string {
 const (
 	ReasonWrongCluster = "WRONG_CLUSTER"
 	ReasonSameNode     = "DUPLICATE_NODE_ID"
+	ReasonNotAtAddress = "NOT_AT_ADDRESS"
 	ReasonCycle        = "CYCLE"
 	ReasonStaleEpoch   = "STALE_EPOCH"
 	ReasonNotWritable  = "NOT_OPEN"
@@ -64,6 +65,7 @@ type FollowRequest struct {
 	Downstream          []int64 // node ids below the slave, itself included
 	ComparedTo          int64   // equal up to here by checksums; 0: not compared; NothingEqual
 	Process             uint64  // random number of the running process; 0: unknown
+	Identifies          bool    // the slave names Process in its answers too
 	From                string  // IP address that the request came from
 }
 

@@ -28,6 +28,8 @@ type LeadState struct {
 	NeverResume bool
 	// Promote: an operator asks for it; otherwise a master starts. Force: allowDataLoss.
 	Promote, Force bool
+	// Floor is the number that a new epoch must exceed to be of the right generation, and for a standby to follow it.
+	Floor int64
 	// Asked is the epoch that Peers have been asked to promise; the zero value before that.
 	Asked Key
 	Peers []PeerState
@@ -330,7 +332,7 @@ func (w disabledRules) countNodes(s LeadState) (LeadDecision, bool) {
 // node recognises the promises made to it; 0 means that it needs one.
 func (w disabledRules) nextEpoch(s LeadState) Key {
 	c := s.Lineage.Candidate
-	top := max(s.Lineage.HighestEpoch().Number, c.Number, s.WitnessEpoch)
+	top := max(s.Lineage.HighestEpoch().Number, c.Number, s.WitnessEpoch, s.Floor)
 	for _, h := range s.Peers {
 		if w.enabled(ruleMaxE) {
 			top = max(top, h.HighestEpoch().Number)

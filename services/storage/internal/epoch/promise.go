@@ -10,10 +10,20 @@ type PromiseRequest struct {
 	Epoch               Key
 	// Required is the caller's ha.required; 0: it is to be no sync master, or of release 1.
 	Required int
+	// Process is the random number of the caller's process; 0: it is of release 5. Address is the gRPC address that it
+	// advertises, and From the IP address that the call came from.
+	Process       uint64
+	Address, From string
+	// Identify says that the caller only asks which process answers.
+	Identify bool
 	// First is the first epoch of the caller's log; zero: it has none, or is of release 3.
 	First Entry
 	// Claim is zero unless the caller is a master, or about to be promoted.
 	Claim Claim
+	// Site is zero unless the caller knows of a standby.
+	Site SiteNote
+	// Apart is not sent. It says that the peer is of another site, and must not get the note of this site's tables.
+	Apart bool
 
 	// The other fields are set with ha.failover only, by Elector.Request.
 
@@ -48,12 +58,19 @@ type PeerState struct {
 	// Required is the peer's ha.required, InForce what it knows of the group's; zero: it is of release 1.
 	Required int
 	InForce  Required
+	// Process is the random number of the peer's process, and WitnessProcess the number of its witness's process. Clock
+	// is its time in ms since 1970. Each is 0 where it is not known.
+	Process, WitnessProcess uint64
+	Clock                   int64
 	// Ballot is zero unless the peer has ha.failover.
 	Ballot Ballot
 	// Unlisted: the caller's Claim concerns the peer, whose ha.peers lack the caller.
 	Unlisted bool
 	// Rival is the address of such a caller that confirms puts; "": none has called lately.
 	Rival string
+	// Site is zero unless the peer knows of a standby. WithoutPeers says that its ha.peers name no other node.
+	Site         SiteNote
+	WithoutPeers bool
 	// Survivors is Forced.Survivors of a master whose epoch was forced, and otherwise empty.
 	Survivors []int64
 }

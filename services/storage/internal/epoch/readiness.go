@@ -22,6 +22,8 @@ const (
 )
 
 var obstacleRemedies = map[string]string{
+	ReasonSameNode:      "a node of the pair or its witness runs twice: stop the copy",
+	ReasonNotAtAddress:  "let the witness or the other node reach this node at its address in ha.peers",
 	ReasonNoQuorum:      "start the other nodes of ha.peers, and let them reach each other",
 	ReasonConfigDiffers: "give all nodes the same ha.peers and ha.failover: true, and restart them, the master last",
 	ReasonNotAgreed:     "ha.failover or ha.peers is new: all nodes have to be in sync with a master once",

@@ -62,7 +62,7 @@ func (e *Elector) nextKey(s Self) Key {
 	contested := slices.ContainsFunc(e.Current(s), func(h PeerState) bool {
 		return other(h.HighestEpoch()) || h.Ballot.Candidate >= e.tried.Number
 	})
-	if e.tried.Number > s.Lineage.HighestEpoch().Number && !contested && !other(e.record(s).Epoch) {
+	if e.tried.Number > max(s.Lineage.HighestEpoch().Number, s.OutsideEpoch) && !contested && !other(e.record(s).Epoch) {
 		return e.tried
 	}
 	return Key{Number: e.top(s) + 1}

@@ -51,6 +51,10 @@ type WitnessRequest struct {
 	Timeout time.Duration
 	Action  WitnessAction
 	Record  Record
+	// Process, Address and From are as in a PromiseRequest. Reached says that the peer has called this process.
+	Process       uint64
+	Address, From string
+	Reached       bool
 }
 
 // WitnessAnswer is the state of a witness after a request.
@@ -60,6 +64,8 @@ type WitnessAnswer struct {
 	Votes bool
 	// Machine identifies the machine of the witness; "": not known.
 	Machine string
+	// Process is the random number of the witness's process; 0: not known.
+	Process uint64
 }
 
 // Witness decides for one pair. It has no clock and no disk, and is not safe for concurrent use.

@@ -30,9 +30,12 @@ func (m *Manager) Run(ctx context.Context) error {
 	var heartbeats sync.WaitGroup
 	defer heartbeats.Wait()
 	heartbeats.Go(func() { m.runOutside(ctx) })
+	heartbeats.Go(func() { m.runSites(ctx) })
 	if m.o.Failover {
 		heartbeats.Go(func() { m.runHeartbeats(ctx) })
 		heartbeats.Go(func() { m.runRelief(ctx) })
+	}
+	if m.o.Failover || m.o.Sites.declared() {
 		heartbeats.Go(func() { m.probeSaves(ctx) })
 	}
 	for ctx.Err() == nil {
@@ -44,6 +47,8 @@ func (m *Manager) Run(ctx context.Context) error {
 			e.done <- m.handle(e.in)
 		case <-m.ticks:
 			m.tick()
+		case <-m.siteNews:
+			_ = m.reviewSite() // What is not saved holds in memory, and is tried again.
 		case <-m.task.done:
 			m.stopTask(nil)
 		case <-ctx.Done():
@@ -93,6 +98,8 @@ func (m *Manager) handle(in input) (err error) {
 		}
 	case *takeOverCall:
 		in.election, err = m.takeOver(in.from, in.caller)
+	case siteCall:
+		err = m.handleSite(in)
 	case *demoteCall:
 		in.result, err = m.demote()
 	default:
@@ -163,6 +170,7 @@ func (m *Manager) startTask(ctx context.Context) {
 	switch {
 	case m.writable:
 		run = func(ctx context.Context) { m.runMaster(ctx, begun) }
+	case m.State().site.Elsewhere && el == nil:
 	case m.lin.Role.Master():
 		run = m.runStart
 	case el != nil:
@@ -208,6 +216,7 @@ func (m *Manager) finish() error {
 	m.setWritable(false, ErrStopping.Reason, "start the storage again")
 	m.dropFollowers(ErrStopping)
 	m.log.SetAhead(false)
+	_ = m.saveSite(m.State().site, 0) // On a full disk, the next start learns the generation from the other nodes.
 	return m.save(m.lin)
 }
 

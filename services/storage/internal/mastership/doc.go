@@ -21,6 +21,8 @@
 // so that a candidate that dies lets them in again. It only keeps the pause short: what a master takes in spite of it is
 // copied after the promises.
 //
+// The files site*.go are about the standby, as docs/STANDBY.md describes it.
+//
 // In RocketMQ this is ReplicasManager with AutoSwitchHAService, and the controller; HAClient's loop of reconnects is
 // here, its bytes are in package replication.
 //

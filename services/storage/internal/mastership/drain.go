@@ -33,6 +33,9 @@ func (m *Manager) holdPuts(r *epoch.DrainRequest) (*hold, error) {
 		if reason, remedy := epoch.DecideDrain(m.lin, m.writable, *r); reason != "" {
 			return nil, ErrNotDrained.With("reason", reason).WithRemedy("%s", remedy)
 		}
+		if absent := m.State().Absent[r.NodeID]; absent != "" {
+			return nil, ErrNotDrained.With("reason", epoch.ReasonNotAtAddress).WithRemedy("%s", absent)
+		}
 		remedy = fmt.Sprintf("send again in a moment: node %d takes over", r.NodeID)
 	case !m.writable:
 		return nil, nil
@@ -83,7 +86,8 @@ func (m *Manager) OnDrain(ctx context.Context, r epoch.DrainRequest, send func(e
 	if err := send(m.quiet(ctx)); err != nil {
 		return err
 	}
-	late := time.NewTimer(m.o.HoldMost)
+	most := m.holdMost(r.NodeID)
+	late := time.NewTimer(most)
 	defer late.Stop()
 	select {
 	case <-call.hold.over:
@@ -91,6 +95,6 @@ func (m *Manager) OnDrain(ctx context.Context, r epoch.DrainRequest, send func(e
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	case <-late.C:
-		return ErrHeldTooLong.With("after", m.o.HoldMost)
+		return ErrHeldTooLong.With("after", most)
 	}
 }

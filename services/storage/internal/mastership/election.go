@@ -66,7 +66,7 @@ func (m *Manager) tick() {
 	})
 	was := m.master
 	m.master = found
-	if found.addr == "" && was.addr != "" && m.lin.Promised == was.key {
+	if found.addr == "" && was.addr != "" && m.lin.Promised == was.key && !m.State().site.Elsewhere {
 		r, _ := m.Readiness()
 		m.slog.Warn("master lost", "master", was.addr, "silence", r.Silence, "last_epoch", was.key.Number)
 	}
@@ -77,8 +77,8 @@ func (m *Manager) tick() {
 		}
 	case m.election != nil && found.key.Number >= m.election.key.Number:
 		m.stopTask(errMasterChanged)
-	case m.lin.Role.Master(), m.election != nil:
-	case stands:
+	case m.lin.Role.Master(), m.election != nil, m.State().site.Elsewhere:
+	case stands && m.hasAskedOtherSite():
 		m.stand(stand, false, trace.SpanContext{})
 	case found != was:
 		m.stopTask(errMasterChanged)

@@ -354,7 +354,7 @@ func (s *memLinks) confirmed(n int) (best int64) {
 	for _, a := range s.live {
 		count := 0
 		for _, b := range s.live {
-			if b.acked >= a.acked {
+			if b.acked >= a.acked && !b.Outside {
 				count++
 			}
 		}
@@ -381,7 +381,7 @@ func (s *memLinks) InSync() int {
 	defer s.mu.Unlock()
 	n := 0
 	for _, k := range s.live {
-		if k.acked >= 0 {
+		if k.acked >= 0 && !k.Outside {
 			n++
 		}
 	}

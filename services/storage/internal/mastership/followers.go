@@ -3,10 +3,10 @@ package mastership
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 
+	"github.com/tandemlog/tandem/services/storage/internal/callers"
 	"github.com/tandemlog/tandem/services/storage/internal/controlstream"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
@@ -20,23 +20,39 @@ type follower struct {
 	outside    bool               // none of the set
 	gone       <-chan struct{}    // closed with the raw connection
 	revoke     func(reason error) // ends the control stream
-	from       string             // IP address
+	caller     callers.Caller
+	verdict    callers.Verdict // when the link began
 	process    uint64
 	ousted     []uint64 // processes of this node whose link was taken over, this one's in the end
 }
 
-// duplicate returns a remedy if r comes from a second node with the brokerId of f, and "" if it comes from the same
-// node, which follows again or has restarted. When a process comes back after another one has taken its link, both are
-// running.
-func (f *follower) duplicate(r epoch.FollowRequest) string {
+// counts reports whether the slave confirms puts.
+func (f *follower) counts() bool { return !f.outside && f.verdict != callers.Absent }
+
+// duplicate returns a remedy if next is a second node with the brokerId of old, and "" if it may take the link over.
+// The listed address decides. Where it cannot, a process that comes back after another one has taken its link shows
+// that both are running.
+func (m *Manager) duplicate(old, next *follower) string {
 	switch {
-	case f.address != r.Address:
-		return "another node with this brokerId follows already from " + f.address + ": give each node its own, or wait until that link has ended"
-	case r.Process != 0 && slices.Contains(f.ousted, r.Process):
-		return fmt.Sprintf("two processes follow as brokerId %d at %s, from %s and from %s: one is a copy of the other. Stop it, or give it "+
-			"an empty folder, a brokerId and addresses of its own", r.NodeID, r.Address, f.from, r.From)
+	case next.verdict == callers.Listed && next.caller.Address == old.caller.Address:
+	case next.verdict == callers.Listed && !next.caller.Outside:
+	case old.address != next.address:
+		return "another node with this brokerId follows already from " + old.address +
+			": give each node its own, or wait until that link has ended"
+	case next.verdict == callers.Absent && m.callers.Known(old.caller) == callers.Listed:
+		return next.verdict.Refusal(next.caller).Remedy
+	case next.process != 0 && slices.Contains(old.ousted, next.process):
+		return fmt.Sprintf("two processes follow as brokerId %d at %s, from %s and from %s: one is a copy of the other. "+
+			"Stop it, or give it an empty folder, a brokerId and addresses of its own",
+			next.id, next.address, old.caller.Source, next.caller.Source)
 	}
 	return ""
+}
+
+// refuseDuplicate refuses a link, and shows that in Status for as long as the process asks again.
+func (m *Manager) refuseDuplicate(f *follower, remedy string) epoch.FollowAnswer {
+	m.callers.NoteRefusal(f.caller, remedy)
+	return epoch.FollowAnswer{Action: epoch.ActionRefuse, Reason: epoch.ReasonSameNode, Remedy: remedy}
 }
 
 // downstream returns the node ids below this node, itself included.
@@ -58,9 +74,10 @@ func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	f := &follower{
-		id: r.NodeID, address: r.Address, downstream: r.Downstream, revoke: cancel, outside: !m.set.Has(ctx, r.Address, r.NodeID),
-		from: r.From, process: r.Process,
+		id: r.NodeID, address: r.Address, downstream: r.Downstream, revoke: cancel, process: r.Process,
+		outside: m.isRemote(r.Address) || !m.set.Has(ctx, r.Address, r.NodeID),
 	}
+	f.caller, f.verdict = m.identifyFollower(ctx, r)
 	call := &followCall{request: r, tail: tail, follower: f}
 	if err := m.send(ctx, call); err != nil {
 		return err
@@ -75,7 +92,7 @@ func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func
 		return err
 	}
 	var wg sync.WaitGroup
-	joined := m.set.WaitJoined(ctx, !f.outside, r.Address, r.NodeID, watchEvery)
+	joined := m.set.WaitJoined(ctx, !f.outside || m.isRemote(r.Address), r.Address, r.NodeID, watchEvery)
 	wg.Go(func() {
 		select {
 		case <-f.gone:
@@ -85,6 +102,7 @@ func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func
 		case <-ctx.Done():
 		}
 	})
+	wg.Go(func() { m.watchVerdict(ctx, f) })
 	err = controlstream.StreamProgress(ctx, m.log, m.required, a, send)
 	cancel(nil)
 	wg.Wait()
@@ -100,11 +118,19 @@ func (m *Manager) required() epoch.Required {
 
 // admit decides on r and, where it may stream, grants the link.
 func (m *Manager) admit(r epoch.FollowRequest, tail epoch.Tail, f *follower) (epoch.FollowAnswer, error) {
+	if f.verdict == callers.Duplicate {
+		return m.refuseDuplicate(f, f.verdict.Refusal(f.caller).Remedy), nil
+	}
 	a, down := epoch.DecideFollow(epoch.Upstream{
 		Cluster: m.o.Cluster, BrokerName: m.o.BrokerName, NodeID: m.o.NodeID, Lineage: m.lin, Writable: m.writable,
 		End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.log.FileSize(), MaxFrame: m.o.MaxFrame, Path: m.path, Tail: tail,
 	}, r)
-	if down {
+	if m.mustOutbid(f, r, a) {
+		m.update(func(s *State) { s.outsideEpoch = max(s.outsideEpoch, r.HighestEpoch().Number) })
+		// Most nodes have promised this epoch, so the standby's epoch of the same number can confirm nothing.
+		down = down || m.writable && m.o.Failover && m.lin.Elected && m.o.Pair == nil && m.isRemote(r.Address)
+	}
+	if down && f.verdict != callers.Absent && !m.hasLeftGroup(f, r) {
 		if err := m.yield(); err != nil {
 			return a, err
 		}
@@ -119,10 +145,22 @@ func (m *Manager) admit(r epoch.FollowRequest, tail epoch.Tail, f *follower) (ep
 	if err := m.noteSurvivor(f); err != nil {
 		return epoch.FollowAnswer{}, err
 	}
+	return m.grant(r, a, f), nil
+}
+
+// mustOutbid reports whether a slave that is no peer, such as a standby, can follow only an epoch above its own. It may
+// be the last node that knows of that epoch, and no candidate asks it, so the group would use the number a second time.
+func (m *Manager) mustOutbid(f *follower, r epoch.FollowRequest, a epoch.FollowAnswer) bool {
+	refusedForEpoch := a.Reason == epoch.ReasonStaleEpoch || a.Reason == epoch.ReasonEpochConflict
+	sameLog := r.Epochs.First() == m.lin.Epochs.First() // An emptied or restored group must not overrule its standby.
+	return refusedForEpoch && sameLog && f.outside && f.verdict != callers.Absent && !m.hasLeftGroup(f, r)
+}
+
+// grant gives a slave its link in place of the node's earlier one, and completes the answer a.
+func (m *Manager) grant(r epoch.FollowRequest, a epoch.FollowAnswer, f *follower) epoch.FollowAnswer {
 	if old := m.followers[r.NodeID]; old != nil {
-		if remedy := old.duplicate(r); remedy != "" {
-			m.reportDuplicate(r.NodeID, remedy)
-			return epoch.FollowAnswer{Action: epoch.ActionRefuse, Reason: epoch.ReasonSameNode, Remedy: remedy}, nil
+		if remedy := m.duplicate(old, f); remedy != "" {
+			return m.refuseDuplicate(f, remedy)
 		}
 		f.ousted = old.ousted
 		if old.process != r.Process {
@@ -134,37 +172,24 @@ func (m *Manager) admit(r epoch.FollowRequest, tail epoch.Tail, f *follower) (ep
 	}
 	a.TLS = r.TLS && m.o.TLS
 	token, gone, err := m.links.Grant(replication.Grant{
-		NodeID: r.NodeID, Address: r.Address, Start: a.Offset, Frame: int(a.FrameSize), Flushes: r.Flushes, Outside: f.outside,
-		TLS: a.TLS,
+		NodeID: r.NodeID, Address: r.Address, Start: a.Offset, Frame: int(a.FrameSize), Flushes: r.Flushes,
+		Outside: !f.counts(), TLS: a.TLS,
 	})
 	if err != nil {
-		return epoch.FollowAnswer{Action: epoch.ActionRefuse, Reason: reasonOf(err), Remedy: remedyOf(err)}, nil
+		return epoch.FollowAnswer{Action: epoch.ActionRefuse, Reason: reasonOf(err), Remedy: remedyOf(err)}
 	}
-	if f.outside {
+	if f.outside && !m.isRemote(r.Address) {
 		m.slog.Warn("a slave that is not among ha.peers follows: no put is confirmed by it", "node", r.NodeID, "address", r.Address)
+	}
+	if f.verdict == callers.Absent {
+		a.Reason = epoch.ReasonNotAtAddress
 	}
 	a.Token, f.gone = token, gone
 	m.followers[r.NodeID] = f
 	m.reached(r.Address)
-	return a, nil
-}
-
-// reportDuplicate shows in Status that a second node uses brokerId id, until the link of the first one ends; "" removes
-// that.
-func (m *Manager) reportDuplicate(id int64, remedy string) {
-	m.update(func(s *State) {
-		if remedy != "" && s.Duplicates[id] == "" {
-			m.slog.Warn("two nodes follow as one", "reason", epoch.ReasonSameNode, "node", id, "remedy", remedy)
-		}
-		s.Duplicates = maps.Clone(s.Duplicates) // callers of State have the old one
-		delete(s.Duplicates, id)
-		if remedy != "" {
-			if s.Duplicates == nil {
-				s.Duplicates = map[int64]string{}
-			}
-			s.Duplicates[id] = remedy
-		}
-	})
+	m.callers.NoteAdmission(f.caller)
+	m.showAbsence(f.id, f.verdict.Refusal(f.caller))
+	return a
 }
 
 // release forgets f and its link, unless another has taken its place.
@@ -172,7 +197,7 @@ func (m *Manager) release(f *follower) {
 	if m.followers[f.id] == f {
 		delete(m.followers, f.id)
 		m.links.Revoke(f.id, ErrLinkEnded)
-		m.reportDuplicate(f.id, "")
+		m.showAbsence(f.id, nil)
 	}
 }
 
@@ -186,6 +211,7 @@ func (m *Manager) dropFollowers(reason error) {
 	for id, f := range m.followers {
 		f.revoke(reason)
 		delete(m.followers, id)
+		m.showAbsence(id, nil)
 	}
 	m.links.Shut(reason)
 }

@@ -29,7 +29,7 @@ func (m *Manager) saveForced(next epoch.Forced) error {
 
 // noteSurvivor is called before a slave may follow, after which its promises count again.
 func (m *Manager) noteSurvivor(f *follower) error {
-	if f.outside {
+	if !f.counts() {
 		return nil
 	}
 	return m.saveForced(m.State().forced.With(f.id, m.set.N()))

@@ -34,7 +34,8 @@ func (m *Manager) self() epoch.Self {
 		Stopping:   s.stopping || m.o.Stopping(),
 		Writable:   s.leads && s.Lineage.Writable, // a step-down is saved before puts end
 		FewInSync:  s.leads && m.links.InSync() < m.o.Required,
-		ConfigSync: m.o.ConfigSync(), UpstreamReadable: s.Upstream.Readable,
+		ConfigSync: m.o.ConfigSync(), UpstreamReadable: s.Upstream.Readable, Site: s.site.Site,
+		OutsideEpoch: s.outsideEpoch,
 	}
 	if s.leads && m.o.Pair != nil {
 		self.Acked, self.Flushed = m.o.Pair.Acks.Reported(), m.log.Flushed().Load()
@@ -51,9 +52,15 @@ func (m *Manager) consult(f func(e *epoch.Elector, s epoch.Self)) {
 	}
 }
 
-// Readiness says whether the group would survive the loss of its master; false without ha.failover.
+// Readiness says whether the group would survive the loss of its master. It returns false without ha.failover, and
+// while the standby has the generation.
 func (m *Manager) Readiness() (r epoch.Readiness, on bool) {
-	m.consult(func(e *epoch.Elector, s epoch.Self) { r, on = e.Readiness(s), true })
+	m.consult(func(e *epoch.Elector, s epoch.Self) {
+		if on = !s.Site.Elsewhere; on {
+			r = e.Readiness(s)
+			r.MasterServes = r.MasterServes && m.st.rival.address == "" // Otherwise all proxies would send their clients away.
+		}
+	})
 	return r, on
 }
 

@@ -50,6 +50,12 @@ type (
 
 		election *election
 	}
+	// siteCall has the actor act on the generation. With seize this site takes the next generation, with join it copies
+	// the other site, and the note of a node there may ask for the next generation.
+	siteCall struct {
+		seize, join bool
+		note        epoch.SiteNote
+	}
 	// demoteCall makes the node a slave.
 	demoteCall struct{ result Demoted }
 )

@@ -11,12 +11,14 @@ import (
 type Upstream struct {
 	Address string
 	State   replication.LinkState
-	// End and Readable of the upstream as last reported, bytes.
-	End, Readable int64
+	// First, End and Readable of the upstream as last reported, bytes.
+	First, End, Readable int64
 	// LastReceive is the time of the last answer on the control stream.
 	LastReceive time.Time
 	// Why the link does not replicate, and what to do.
 	Reason, Remedy string
+	// NotReached says that the upstream has granted the link without reaching this node, which so confirms nothing.
+	NotReached bool
 	// Connects counts the links since the start.
 	Connects int64
 	// Dropped counts the bytes removed from the log since the start and not kept.

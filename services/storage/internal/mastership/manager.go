@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/storage/internal/callers"
 	"github.com/tandemlog/tandem/services/storage/internal/controlstream"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/lineagefile"
@@ -32,12 +33,20 @@ type Manager struct {
 
 	// process is a random number. It distinguishes this node from one started on a copy of its folder and settings.
 	process   uint64
+	callers   *callers.Register
+	identity  identity
+	witnesses witnesses
+	clocks    clocks
 	promoting atomic.Bool
 
 	inbox chan envelope
 	ticks signal        // the Elector knows something new
 	beats []signal      // by peer: a heartbeat is due
 	ended chan struct{} // closed when Run has returned
+
+	remotes        []*remote     // The list does not change after Open.
+	siteNews       signal        // The node has learned something about the other site.
+	askedOtherSite chan struct{} // It is closed when the first calls to the other site have ended.
 
 	witnessBeat signal // a heartbeat to the witness is due
 	goesAlone   signal // the master is alone
@@ -68,6 +77,9 @@ type Manager struct {
 	election    *election
 	change      trace.Span // of the election or the promotion; nil: there is none
 	master      master
+	savedSite   *lineagefile.SiteRecord // It is nil while the content of the file is not known.
+	siteRole    siteRole                // at the last reviewSite
+	source      master                  // the last master that was found at the other site
 	refusedVote logOnce
 	copies      epoch.PairStatus // at the last tick
 }
@@ -85,16 +97,22 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 		inbox: make(chan envelope), ended: make(chan struct{}), followers: map[int64]*follower{}, clean: o.Recovery.Clean,
 		replicator: replicator, process: uint64(randomID()), ticks: newSignal(), st: State{upstreamID: epoch.None},
 		acks: links, witnessBeat: newSignal(), goesAlone: newSignal(), linkFailures: map[string]bool{},
+		siteNews: newSignal(), askedOtherSite: make(chan struct{}),
 	}
 	if o.Pair != nil {
 		m.acks = o.Pair.Acks
 	}
 	m.set.Related = m.checkRelated
+	m.identifyCalls(calls)
+	m.set.Peers = sitePeers{m.set.Peers, m}
 	next, err := m.load()
 	if err != nil {
 		return nil, err
 	}
 	if err := m.saveStart(next); err != nil {
+		return nil, err
+	}
+	if err := m.loadSite(); err != nil {
 		return nil, err
 	}
 	m.loadForced()

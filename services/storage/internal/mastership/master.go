@@ -59,8 +59,10 @@ func (m *Manager) watch(states []epoch.PeerState) error {
 	switch {
 	case replaced, epoch.Outranked(m.lin, states):
 		return m.yield()
+	case !m.o.Failover && len(states) == 0 && m.identity.refusal() != nil: // A copy has started while it was cut off.
+		return m.yield()
 	case epoch.Contested(m.lin, states):
-		return m.stopWrites()
+		return m.stopWrites(epoch.ReasonEpochConflict, epoch.RemedyEpochConflict)
 	}
 	next := epoch.Watched(m.lin, m.o.Required, m.set.N(), states, m.everywhere())
 	if m.o.Pair == nil {
@@ -89,15 +91,15 @@ func (m *Manager) watch(states []epoch.PeerState) error {
 // everywhere reports whether all peers have what was confirmed before this master began with its own configuration.
 func (m *Manager) everywhere() bool { return m.links.Acked(len(m.o.Peers)).Load() >= m.begun }
 
-// stopWrites ends an epoch whose number another epoch has too; runStart then reports what an operator can do.
-func (m *Manager) stopWrites() error {
+// stopWrites ends the epoch of a node that keeps the role of a master.
+func (m *Manager) stopWrites(reason, remedy string) error {
 	next := m.lin
 	next.Writable = false
 	if err := m.save(next); err != nil {
 		return err
 	}
 	m.abandonChange(ErrSteppedDown)
-	m.setWritable(false, epoch.ReasonEpochConflict, epoch.RemedyEpochConflict)
+	m.setWritable(false, reason, remedy)
 	m.log.SetAhead(false)
 	m.dropFollowers(ErrSteppedDown)
 	return nil

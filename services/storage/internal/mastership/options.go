@@ -78,6 +78,8 @@ type Options struct {
 	Failover                      bool
 	Priority                      int
 	FailoverTimeout, FlushTimeout time.Duration
+	// Sites is zero unless the group knows its standby.
+	Sites Sites
 	// Pair is nil unless the group is a pair with a witness. It needs Failover.
 	Pair *Pair
 	// ConfigSync returns the state of the config sync node beside this one, without waiting; nil: there is none.

@@ -40,7 +40,8 @@ func newInstruments(meter metric.Meter, m *Manager) (instruments, error) {
 	set.Gauge("storage.role.epoch", "{epoch}", "The last epoch of this node's log.",
 		func() int64 { return m.State().Lineage.Epochs.Last().Number })
 	set.Gauge("storage.role.open", "{master}", "1 on a writable master, else 0.",
-		func() int64 { return instrument.OneIf(m.State().Writable) })
+		func() int64 { return instrument.OneIf(m.State().Writable && !m.o.Sites.Drill) })
+	m.measureSites(set)
 	count := func(name, unit, about string, labels ...string) counter {
 		return counter{set.Counter(name, unit, about), labels}
 	}

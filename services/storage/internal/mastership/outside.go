@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -78,10 +79,19 @@ func (m *Manager) claiming() peerSet {
 	set := m.set
 	if st := m.State(); m.o.mayBeStandby() && st.Role.Master() {
 		confirms := st.leads && m.links.InSync() >= m.o.confirmedBy()
-		set.Self.Claim = epoch.MasterClaim(st.Lineage, m.log.End(), st.promotion, m.o.Address, confirms)
+		set.Self.Claim = epoch.MasterClaim(st.Lineage, m.claimedEnd(st), st.promotion, m.o.Address, confirms)
 		set.Self.First = st.Lineage.Epochs.First()
 	}
 	return set
+}
+
+// claimedEnd is the end of the log for a claim. A standby that has replaced its group also claims an epoch without
+// bytes. Otherwise its proxy would keep sending to the old master, which would then never stop.
+func (m *Manager) claimedEnd(st State) int64 {
+	if len(st.site.Replaced) > 0 {
+		return math.MaxInt64
+	}
+	return m.log.End()
 }
 
 // hearClaim reports whether r has a claim of a node that this one does not list, and notes a rival.

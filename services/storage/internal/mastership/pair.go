@@ -72,7 +72,7 @@ func (m *Manager) askWitness(ctx context.Context, r epoch.WitnessRequest, most t
 	defer cancel()
 	sent := time.Now()
 	r.Cluster, r.BrokerName = m.o.Cluster, m.o.BrokerName
-	a, err := m.o.Pair.Consult(ctx, m.o.Pair.Address, r)
+	a, err := m.callWitness(ctx, r)
 	if err == nil {
 		m.consult(func(e *epoch.Elector, s epoch.Self) { e.ObserveWitness(s, sent, a) })
 		return "", ""
@@ -86,7 +86,7 @@ func (m *Manager) askWitness(ctx context.Context, r epoch.WitnessRequest, most t
 func witnessFailure(err error) (reason, remedy string) {
 	refusals := []string{
 		epoch.ReasonWrongCluster, epoch.ReasonWitnessTaken, epoch.ReasonWitnessDiskFull, epoch.ReasonNoWitness,
-		epoch.ReasonWitnessCannotSave,
+		epoch.ReasonWitnessCannotSave, epoch.ReasonSameNode, epoch.ReasonNotAtAddress,
 	}
 	switch e := errdefs.As(err); {
 	case e != nil && slices.Contains(refusals, e.Reason):

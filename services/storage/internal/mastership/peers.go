@@ -31,6 +31,12 @@ type peerSet struct {
 // N is the size of the set, this node included.
 func (s peerSet) N() int { return len(s.Others) + 1 }
 
+// within returns the set with a Timeout of at most d.
+func (s peerSet) within(d time.Duration) peerSet {
+	s.Timeout = min(s.Timeout, d)
+	return s
+}
+
 // round is what the peers said to one PromiseRequest.
 type round struct {
 	Peers  []epoch.PeerState

@@ -11,10 +11,13 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/saveprobe"
 )
 
-// probeSaves lets the Elector know whether this node could save a promise, until ctx ends.
+// probeSaves lets the Elector and the other site know whether this node could save a promise, until ctx ends.
 func (m *Manager) probeSaves(ctx context.Context) {
 	for failed := false; backoff.Sleep(ctx, saveprobe.Every); {
 		err, failure := saveprobe.Try(m.o.FS, m.saved.Dir()), ""
+		m.mu.Lock()
+		m.st.cannotSave = err != nil
+		m.mu.Unlock()
 		// A slave reports a full disk as such, and a master saves its promise in place of the old one.
 		full := errors.Is(err, vfs.ErrNoSpace) && (m.State().leads || m.disk().Full)
 		if err != nil && !full {

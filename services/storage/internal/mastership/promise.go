@@ -40,10 +40,13 @@ var ErrTooFar = errdefs.New(errdefs.OutOfRange, epoch.ReasonEpochTooFar,
 	"the epoch lies too far above every one that this node and its peers know of").
 	WithRemedy("find out who asks: a node of this group asks for one more than its peers know of. Then promote the node that is to be master")
 
-// checkCaller refuses a node of another group.
+// checkCaller refuses a node of another group, and during a drill every node.
 func (m *Manager) checkCaller(cluster, broker string) error {
 	if cluster != m.o.Cluster || broker != m.o.BrokerName {
 		return ErrWrongCluster.With("cluster", m.o.Cluster).With("broker_name", m.o.BrokerName)
+	}
+	if m.o.Sites.Drill {
+		return errDrill
 	}
 	return nil
 }
@@ -55,8 +58,20 @@ func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoc
 	if err := m.checkCaller(r.Cluster, r.BrokerName); err != nil {
 		return h, err
 	}
+	if err := m.hearSite(ctx, r); err != nil {
+		return h, err
+	}
+	if r.Site.Crosses {
+		return m.answerOtherSite(ctx, r), nil
+	}
+	if r.Identify {
+		return epoch.PeerState{NodeID: m.o.NodeID, Process: m.process}, nil
+	}
 	if r.NodeID == m.o.NodeID {
 		return h, errdefs.Invalid("node_id", "%d is this node's too", r.NodeID)
+	}
+	if err := m.checkProcess(ctx, r); err != nil {
+		return h, err
 	}
 	unlisted := m.hearClaim(ctx, r)
 	if m.o.Failover && r.Epoch.Number == 0 {
@@ -87,6 +102,9 @@ func (m *Manager) promise(r epoch.PromiseRequest, peers []epoch.PeerState) (h ep
 	if r.Automatic {
 		refused = "ha.failover is off"
 		m.consult(func(e *epoch.Elector, s epoch.Self) { refused = e.Refuses(s, r) })
+	}
+	if site := m.State().site; r.Epoch.Number > 0 && (site.Elsewhere || r.Epoch.Number < site.Floor()) {
+		refused = "the candidate's site does not have the newest generation"
 	}
 	if refused != "" {
 		if m.refusedVote.ShouldLog(fmt.Sprint(r.NodeID, r.Epoch.Number), time.Now()) {
@@ -140,6 +158,10 @@ func (m *Manager) ownState(r epoch.PromiseRequest) epoch.PeerState {
 		NodeID: m.o.NodeID, Epochs: l.Epochs, Promised: l.Promised, End: s.End, First: m.log.FirstOffset(),
 		Complete: l.Complete(), WritableMaster: s.Writable, HAAddress: m.o.HAAddress, FileSize: m.log.FileSize(),
 		Empty: l.Empty, Required: m.o.Required, InForce: l.Required, Held: l.Held,
+		Process: m.process, WitnessProcess: m.witnesses.own(), Clock: s.Now.UnixMilli(),
+	}
+	if h.WithoutPeers = m.set.N() == 1; m.agreesOnSites(r.Site) {
+		h.Site = m.siteNote(r.Site.Address)
 	}
 	if r := m.st.rival; s.Now.Sub(r.called) <= rivalLasts {
 		h.Rival = r.address

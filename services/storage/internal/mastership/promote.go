@@ -52,7 +52,14 @@ type Promoted struct {
 
 // Promote makes this node the writable master by the rule of epoch.DecideLead; force is allowDataLoss for this call.
 // After ErrHalfWay the node goes on as a starting master does, also after a restart, but no longer by force.
-func (m *Manager) Promote(ctx context.Context, force bool) (_ Promoted, err error) {
+func (m *Manager) Promote(ctx context.Context, force bool) (Promoted, error) {
+	return m.promote(ctx, force, false)
+}
+
+// Depose is a forced Promote that a standby carries out although it reaches a master that serves.
+func (m *Manager) Depose(ctx context.Context) (Promoted, error) { return m.promote(ctx, true, true) }
+
+func (m *Manager) promote(ctx context.Context, force, depose bool) (_ Promoted, err error) {
 	ctx, span := tracing.StartEvent(ctx, m.o.Tracer, "promotion",
 		trace.WithAttributes(m.nodeAttribute(), attribute.Bool("tandem.change.forced", force)))
 	defer func() { tracing.End(span, err) }()
@@ -69,6 +76,9 @@ func (m *Manager) Promote(ctx context.Context, force bool) (_ Promoted, err erro
 		return Promoted{}, ErrNotPromoted.With("reason", "NO_PEERS").
 			WithRemedy("set ha.peers, so that the master at %s can hand over; or stop that one for good and force this", m.o.MasterAddress)
 	}
+	if err := m.admitPromotion(ctx, force, depose); err != nil {
+		return Promoted{}, err
+	}
 	s, r, err := m.assess(ctx, force)
 	if err != nil {
 		return Promoted{}, err
@@ -77,6 +87,8 @@ func (m *Manager) Promote(ctx context.Context, force bool) (_ Promoted, err erro
 		if err := m.checkListed(ctx, r); err != nil {
 			return Promoted{}, err
 		}
+	} else if m.isUnlisted(r) {
+		return m.forceUnlisted(ctx, s, r, depose)
 	}
 	planned := false
 	if addr := r.Master(); addr != "" && !s.Lineage.Role.Master() {
@@ -106,7 +118,13 @@ func (m *Manager) Promote(ctx context.Context, force bool) (_ Promoted, err erro
 func (m *Manager) assess(ctx context.Context, force bool) (epoch.LeadState, round, error) {
 	set := m.set
 	set.Self.Claim.Address = m.o.Address
+	if force {
+		m.identity.forgetRefusals()
+	}
 	r := set.Poll(ctx)
+	if refusal := m.identity.refusal(); refusal != nil {
+		return epoch.LeadState{}, r, ErrNotPromoted.With("reason", refusal.Reason).WithRemedy("%s", refusal.Remedy)
+	}
 	q := &leadQuery{}
 	err := m.send(ctx, q)
 	s := q.state

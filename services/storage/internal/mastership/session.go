@@ -137,7 +137,8 @@ func (m *Manager) ask(ctx context.Context, addr string, own epoch.Own, below []i
 	req := epoch.FollowRequest{
 		Cluster: self.Cluster, BrokerName: self.BrokerName, NodeID: self.NodeID, Address: m.o.Address, Downstream: below,
 		Epochs: l.Epochs, Promised: l.Promised, End: own.End, First: own.OfferedFirst(), FileSize: own.FileSize,
-		MaxFrame: m.o.MaxFrame, Flushes: m.o.SyncFlush, ComparedTo: own.ComparedTo, Process: m.process, TLS: m.o.TLS,
+		Identifies: true,
+		MaxFrame:   m.o.MaxFrame, Flushes: m.o.SyncFlush, ComparedTo: own.ComparedTo, Process: m.process, TLS: m.o.TLS,
 	}
 	var err error
 	if req.TailChecksum, req.TailSize, err = m.sums.Last(ctx, req.First, own.End); err != nil {
@@ -339,6 +340,7 @@ func (m *Manager) listen(fs FollowStream, learned *watermark.Mark, progress func
 			learned.Advance(a.Readable)
 			m.showLink(func(up *Upstream) {
 				up.End, up.Readable, up.LastReceive = max(up.End, a.End), max(up.Readable, a.Readable), time.Now()
+				up.First = a.First
 			}, "")
 			progress(a)
 		case epoch.ActionRevoke, epoch.ActionRefuse:

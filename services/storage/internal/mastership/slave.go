@@ -51,6 +51,8 @@ func (m *Manager) runSlave(ctx context.Context, master string) {
 // not serve.
 func (m *Manager) followOnce(ctx context.Context, master string) error {
 	switch {
+	case m.State().site.Elsewhere:
+		return m.followOtherSite(ctx)
 	case m.o.Legacy:
 		return m.followLegacy(ctx)
 	case master != "":
@@ -67,7 +69,7 @@ func (m *Manager) followOnce(ctx context.Context, master string) error {
 			return err
 		}
 	}
-	r := m.set.Poll(ctx)
+	r := m.set.within(m.peerPatience()).Poll(ctx)
 	addr := r.Master()
 	switch {
 	case addr != "" && addr != m.o.MasterAddress:
@@ -75,6 +77,10 @@ func (m *Manager) followOnce(ctx context.Context, master string) error {
 		return m.follow(ctx, addr, purpose{master: true})
 	case m.o.MasterAddress != "":
 		return err
+	}
+	if m.State().site.Unlisted {
+		return ErrNoUpstream.WithRemedy("this node is a standby, and its group may still take sends: run "+
+			"`tandemctl status` at the group's site, and repair the network%s", r.Absent())
 	}
 	if r.AllEmpty() && m.log.End() == 0 {
 		return ErrNoUpstream.WithRemedy("%s%s", neverMaster, r.Absent())
@@ -188,7 +194,8 @@ func (m *Manager) linkUp(addr string, a epoch.FollowAnswer) {
 	}
 	m.showLink(func(up *Upstream) {
 		up.Address, up.State, up.End, up.Readable = addr, replication.LinkCatchingUp, a.End, a.Readable
-		up.LastReceive, up.Reason, up.Remedy = now, "", ""
+		up.First, up.LastReceive, up.Reason, up.Remedy = a.First, now, "", ""
+		up.NotReached = a.Reason == epoch.ReasonNotAtAddress
 		up.Connects++
 	}, master)
 }

@@ -19,9 +19,17 @@ var errCandidacy = errdefs.New(errdefs.Aborted, "CANDIDACY_ENDED", "another cand
 // node accepts writes or has stepped down.
 func (m *Manager) runStart(ctx context.Context) {
 	begun := time.Now()
+	select {
+	case <-m.askedOtherSite:
+	case <-ctx.Done():
+		return
+	}
 	pause := m.o.backoff()
 	diverged := false
 	patience := callTimeout
+	if !m.o.Failover { // Otherwise the heartbeats say which peers are worth waiting for.
+		patience = m.peerPatience()
+	}
 	var once logOnce
 	for {
 		done, again, err := m.tryOpen(ctx, time.Since(begun) >= m.o.StartWait, diverged, &patience)
@@ -56,7 +64,10 @@ func (m *Manager) tryOpen(
 	s := q.state
 	var r round
 	if epoch.DecideLead(s).Action != epoch.LeadStepDown { // else a silent peer would only hold up the election
-		r = m.claiming().Poll(ctx)
+		r = m.claiming().within(m.peerPatience()).Poll(ctx)
+		if refusal := m.identity.refusal(); refusal != nil {
+			return false, false, refusal
+		}
 	}
 	s.Peers, s.Waited, s.Diverged = r.Peers, waited || s.Promote, diverged
 	d := epoch.DecideLead(s)
@@ -145,6 +156,8 @@ func (m *Manager) leadState() epoch.LeadState {
 		Clean: m.clean, Force: m.o.AllowDataLoss && !m.o.Failover, NodeID: m.o.NodeID,
 		NeverResume: m.o.NeverResume,
 	}
+	site := m.State().site
+	s.Floor, s.Clean = max(site.Floor(), m.State().outsideEpoch), s.Clean && !site.Outdates(m.lin.Epochs)
 	m.consult(func(e *epoch.Elector, self epoch.Self) { s.Failover, s.Agreed = true, e.Agreed(self) })
 	if m.order != nil {
 		s.Promote, s.Force = true, m.order.force
@@ -163,6 +176,11 @@ func (m *Manager) showBlocked(reason, remedy string) {
 // lead begins an epoch, or goes on with the last one after a clean stop.
 func (m *Manager) lead(w won) error {
 	d, end, next := w.decision, w.end, m.lin
+	site := m.State().site
+	if site.Elsewhere || d.Epoch.Number < site.Floor() {
+		return errCandidacy
+	}
+	w.forced = w.forced || site.Outdates(m.lin.Epochs) && !site.Joined // The other site may have had more.
 	var succession *epoch.Succession
 	if d.Action == epoch.LeadNow {
 		if m.lin.Candidate != d.Epoch || m.log.End() != end {
@@ -204,6 +222,15 @@ func (m *Manager) lead(w won) error {
 	if m.o.Pair != nil {
 		m.review() // a master that the witness has elected takes puts at once
 	}
+	m.reportLead()
+	return nil
+}
+
+// reportLead counts how the node has become the master, and ends the promotion or the election.
+func (m *Manager) reportLead() {
+	for _, r := range m.remotes {
+		r.due.raise()
+	}
 	switch {
 	case m.order != nil:
 		m.metrics.masters.add("operator")
@@ -215,5 +242,4 @@ func (m *Manager) lead(w won) error {
 		m.metrics.masters.add("failover")
 		m.conclude(nil)
 	}
-	return nil
 }

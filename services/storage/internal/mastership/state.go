@@ -6,6 +6,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/lineagefile"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
 
@@ -50,22 +51,26 @@ type State struct {
 	// OtherRequired is ha.required of the peers that have another one than this node, by brokerId, at the last poll of
 	// a master.
 	OtherRequired map[int64]int
-	// Duplicates are the remedies for brokerIds that two nodes use, by brokerId.
-	Duplicates map[int64]string
+	// Absent are the remedies for the slaves that follow and do not answer at their addresses, by brokerId.
+	Absent map[int64]string
 	// Unreached are the peers that a master has not reached since it resumed its epoch after a clean stop.
 	Unreached []string
 	// Succession says how the last epoch began, on a writable master whose process has begun it; else nil.
 	Succession *epoch.Succession
 
-	leads        bool   // the node is master of the last epoch, whether or not it holds puts back
-	cannotServe  string // why such a master counts as silent
-	upstreamID   int64  // epoch.None without a link
-	promotion    int64  // the number of the epoch with which a standby has become master; 0: not known
-	forced       epoch.Forced
-	stopping     bool
-	rival        rival
-	changeParent string    // see ChangeTrace
-	changedAt    time.Time // when the node last began to accept writes
+	leads         bool   // the node is master of the last epoch, whether or not it holds puts back
+	cannotServe   string // why such a master counts as silent
+	upstreamID    int64  // epoch.None without a link
+	promotion     int64  // the number of the epoch with which a standby has become master; 0: not known
+	outsideEpoch  int64  // see epoch.Self
+	forced        epoch.Forced
+	stopping      bool
+	cannotSave    bool // The last probe of the data directory has failed.
+	rival         rival
+	site          lineagefile.SiteRecord
+	siteChangedAt time.Time // when the node last learned of a new generation
+	changeParent  string    // see ChangeTrace
+	changedAt     time.Time // when the node last began to accept writes
 	// The peers, and the node at master.address, that do not list this master.
 	peersOmit, sourceOmits []string
 }
@@ -77,6 +82,9 @@ func (m *Manager) State() State {
 	s := m.st
 	s.Reason, s.Remedy = s.why()
 	s.Writable = s.takesPuts()
+	if refusal := m.identity.refusal(); refusal != nil && !s.Writable {
+		s.Reason, s.Remedy = refusal.Reason, refusal.Remedy
+	}
 	if up := &s.Upstream; up.State == replication.LinkCatchingUp && m.log.End() >= up.End {
 		up.State = replication.LinkInSync
 	}
@@ -96,7 +104,8 @@ func (m *Manager) update(f func(s *State)) {
 
 // takesPuts: on a full disk puts are tried and answer DISK_FULL, which also shows when there is space again.
 func (s *State) takesPuts() bool {
-	return s.Writable && s.rival.address == "" && (s.cannotServe == "" || s.cannotServe == epoch.ReasonDiskFull)
+	return s.Writable && !s.site.Elsewhere && s.rival.address == "" &&
+		(s.cannotServe == "" || s.cannotServe == epoch.ReasonDiskFull)
 }
 
 // publish sets what CheckWritable and EpochID answer. m.mu is held.
@@ -119,6 +128,8 @@ func (m *Manager) publish() {
 func (s *State) why() (reason, remedy string) {
 	switch {
 	case !s.Writable:
+	case s.site.Elsewhere:
+		return errSiteChanged.Reason, errSiteChanged.Remedy
 	case s.rival.address != "":
 		return epoch.ReasonOtherMaster, s.rival.remedy()
 	case s.cannotServe != "":
@@ -126,7 +137,7 @@ func (s *State) why() (reason, remedy string) {
 	case len(s.peersOmit)+len(s.sourceOmits) > 0:
 		return epoch.ReasonNotListed, notListedRemedy(slices.Concat(s.peersOmit, s.sourceOmits))
 	}
-	if s.Reason == ReasonSlave && s.Upstream.Reason == ErrNoUpstream.Reason {
+	if s.Reason == ReasonSlave && (s.Upstream.Reason == ErrNoUpstream.Reason || s.Upstream.Reason == epoch.ReasonFenced) {
 		return s.Upstream.Reason, s.Upstream.Remedy
 	}
 	return s.Reason, s.Remedy

@@ -193,6 +193,9 @@ func (j *job) replace(at int64, data []byte, r *Range) error {
 	if did.Kept != "" {
 		r.Kept = append(r.Kept, did.Kept)
 	}
+	if j.o.Replaced != nil {
+		j.o.Replaced(at, at+int64(len(data)))
+	}
 	units, err := j.o.Queues.Mend(at, at+int64(len(data)))
 	r.Units += units
 	return err

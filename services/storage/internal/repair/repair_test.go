@@ -37,6 +37,7 @@ type store struct {
 	dispatch *derived.Dispatcher
 	epochs   epoch.List
 	said     bytes.Buffer // what repairs log
+	replaced int          // how many ranges of the log repairs have reported
 }
 
 // newStore makes a log of 200 records; ends are those of the records.
@@ -168,6 +169,7 @@ func (s *store) repairs(src *source, r repair.Request) (repair.Summary, []repair
 	k, err := repair.New(repair.Options{
 		Self: epoch.PromiseRequest{Cluster: "here", BrokerName: "b", NodeID: 5}, Log: slog.New(slog.NewTextHandler(&s.said, nil)),
 		Epochs: func() epoch.List { return s.epochs }, Keep: 1 << 20, Scrubs: scrubs, Queues: s, Sources: src, Registry: registry,
+		Replaced: func(_, _ int64) { s.replaced++ },
 	}, s.log)
 	must(s.t, err)
 	var all []repair.Range
@@ -185,7 +187,7 @@ func TestRepair(t *testing.T) {
 	well, ends := newStore(t)
 	sick := well.rotten(ends[20]+120, ends[21]+120, ends[60]+1, ends[150]+2)
 	sum, all, err := sick.repairs(&source{store: well}, repair.Request{})
-	if err != nil || sum.Repaired != 3 || sum.Left != 0 || sum.Changed != 4 { // two of them are adjacent
+	if err != nil || sum.Repaired != 3 || sum.Left != 0 || sum.Changed != 4 || sick.replaced < 3 { // two are adjacent
 		t.Errorf("%+v, %+v, %v", sum, all, err)
 	}
 	if !bytes.Equal(sick.bytes(0, sick.log.End()), well.bytes(0, well.log.End())) {
@@ -368,7 +370,7 @@ func TestRepairOfUnits(t *testing.T) {
 			t.Fatalf("%+v: %v, %v", w, did, err)
 		}
 		sum, all, err := sick.repairs(&source{store: well}, repair.Request{})
-		if err != nil || sum.Units != 1 || sum.Left != 0 {
+		if err != nil || sum.Units != 1 || sum.Left != 0 || sick.replaced != 0 {
 			t.Errorf("%+v: %+v, %+v, %v", w, sum, all, err)
 		}
 		if got := one(w.id, w.at); got != want {

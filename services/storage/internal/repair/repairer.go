@@ -79,6 +79,8 @@ type Options struct {
 	Queues   Queues
 	Sources  Source
 	Registry Registry
+	// Replaced, which may be nil, gets each range of complete records that now has the source's bytes.
+	Replaced func(from, to int64)
 }
 
 // Repairer scrubs and repairs, one at a time.

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"io"
+	"maps"
 	"net"
 	"slices"
 	"time"
@@ -212,7 +213,9 @@ func (m *Master) admit(conn net.Conn, f firstBytes) (*session, badReason) {
 	s.attach(m, conn)
 	m.sessions[s] = struct{}{}
 	m.acks.Join(&s.Member, f.report, s.connectedAt, m.offline[s.Key].CaughtUpAt)
-	delete(m.offline, s.Key)
+	maps.DeleteFunc(m.offline, func(key acks.Key, gone SlaveStatus) bool {
+		return key == s.Key || s.addr != "" && gone.Address == s.addr // A slave may return under another id.
+	})
 	m.mu.Unlock()
 	for _, o := range replaced {
 		o.end(ErrReplaced)

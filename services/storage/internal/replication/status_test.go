@@ -76,6 +76,22 @@ func TestStatusOverTime(t *testing.T) {
 	})
 }
 
+func TestASlaveThatReturnsUnderAnotherIDIsListedOnce(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		b := newBubble(t, filled(100, 200, 1000), replication.MasterOptions{})
+		for _, id := range []int64{3, 1000} {
+			token, gone := b.grant(replication.Grant{NodeID: id, Address: "standby:10911", Start: 100})
+			s := b.knock(hello(token, 100))
+			synctest.Wait()
+			if all := b.m.Slaves(); len(all) != 1 || all[0].NodeID != id {
+				t.Errorf("the slaves are %+v, want only %d", all, id)
+			}
+			s.Close()
+			<-gone
+		}
+	})
+}
+
 func TestInSyncChangedIsAnnounced(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		log := filled(100, 10_000, 10_000)

@@ -57,6 +57,8 @@ type Holds interface {
 type Options struct {
 	Policy   Policy
 	Interval time.Duration // between two rounds
+	// Group returns what the other nodes say about the age of files. It may be nil.
+	Group func() Group
 	// Archived returns the first offset that the archive lacks, or None, and waits for a second at most. It is called
 	// while the files before the offset due are to go. It is nil without an archive.
 	Archived func(due int64) int64
@@ -85,8 +87,9 @@ type Cleaner struct {
 	holds   Holds
 	removed metric.Int64Counter
 
-	history  *watermark.Mark // the Written mark for which the next two hold
-	expired  int64           // Facts.Expired
+	history  *watermark.Mark // the Written mark for which the next three hold
+	expired  expiry          // by this node's clock
+	agreed   expiry          // by the second clock
 	followed int64           // first offset of the indexes
 	others   sample          // bytes of other files on the disk, before a removal
 	awaited  time.Time       // since when files wait for the archive; zero: they do not
@@ -136,7 +139,7 @@ func (c *Cleaner) Run(ctx context.Context) error {
 // Round removes what is due now.
 func (c *Cleaner) Round(ctx context.Context) {
 	if written := c.log.Written(); written != c.history {
-		c.history, c.expired, c.followed = written, 0, 0
+		c.history, c.expired, c.agreed, c.followed = written, expiry{}, expiry{}, 0
 	}
 	s := c.State()
 	was := s.Reason
@@ -208,18 +211,9 @@ func (c *Cleaner) facts() (f Facts, peer int64) {
 		Dispatched: min(c.indexes.Dispatched(), c.log.Flushed().Load()), Waiting: None, Archive: None,
 	}
 	f.Peer, peer = c.holds.Peer()
-	// A file is as old as the next sound first record after it: that is the same on all nodes, and in a copy.
-	for at := max(c.expired, f.First) + f.FileSize; c.o.Policy.Age > 0 && at < f.Dispatched; at += f.FileSize {
-		begun, ok := c.log.Begun(at)
-		if !ok {
-			continue
-		}
-		if now.Sub(begun) < c.o.Policy.Age {
-			break
-		}
-		c.expired = at
+	if c.o.Policy.Age > 0 {
+		c.findExpired(&f, now)
 	}
-	f.Expired = c.expired
 	return f, peer
 }
 
@@ -251,7 +245,7 @@ func (c *Cleaner) decide(ctx context.Context, f *Facts) (d Decision, err error) 
 	if err = c.indexes.Secure(d.First + d.Held); err != nil {
 		return d, err
 	}
-	if f.Waiting, err = c.holds.Waiting(ctx, due, f.Expired); err != nil {
+	if f.Waiting, err = c.holds.Waiting(ctx, due, f.Expired-f.Disputed); err != nil {
 		return d, fmt.Errorf("look for waiting messages: %w", err)
 	}
 	return Decide(c.o.Policy, *f), nil
@@ -284,6 +278,10 @@ func remedy(reason string, f Facts, peer int64) string {
 	case ReasonArchiveLacks:
 		return fmt.Sprintf("wait: this node has not seen the log from %d on in the archive. If that lasts, give all nodes "+
 			"the same archive.url, and see what `tandemctl status` says about the archive", f.Archive)
+	case ReasonClocksDiffer:
+		return fmt.Sprintf("this node's clock is %s ahead of the clock that it was last compared with: correct the "+
+			"clocks of the broker group. If the node with the wrong clock is gone, restart this node",
+			f.ClockAhead.Round(time.Second))
 	case ReasonSizeTooSmall:
 		return fmt.Sprintf("raise maxLogSize to two files of the log, %d bytes, or more; the next start refuses less",
 			MinFiles*f.FileSize)

@@ -1,5 +1,6 @@
 // Package retention removes the oldest files of the log by age, by the size of the log and by the use of the disk
-// (RocketMQ: CleanCommitLogService). Every node does so by itself, whatever its role.
+// (RocketMQ: CleanCommitLogService). Every node does so by itself, whatever its role, but a file expires only
+// if a second clock of the broker group agrees.
 //
 // Decide is the rule, and is pure. A Cleaner collects its facts and carries it out:
 //

@@ -16,6 +16,7 @@ const (
 	ReasonArchiveLacks  = "ARCHIVE_LACKS"
 	ReasonNotDispatched = "NOT_DISPATCHED"
 	ReasonSizeTooSmall  = "SIZE_TOO_SMALL"
+	ReasonClocksDiffer  = "CLOCKS_DIFFER"
 	ReasonFailed        = "REMOVAL_FAILED"
 )
 
@@ -54,7 +55,11 @@ type Facts struct {
 	First, End, FileSize int64
 	// Expired is the end of the files that are older than Policy.Age.
 	Expired int64
-	Hour    int
+	// Disputed is the size of the last of these files, whose age no second clock confirms. ClockAhead is by how much this
+	// node's clock is ahead of that clock; 0: not known.
+	Disputed   int64
+	ClockAhead time.Duration
+	Hour       int
 	// Used and Free space of the disk; both 0: not known.
 	Used, Free int64
 	// Dispatched is the offset up to which the log is durable and in the indexes.
@@ -86,6 +91,12 @@ func Decide(p Policy, f Facts) Decision {
 	age, size, disk := p.due(f, room)
 	due := min(max(age, size, disk), f.fileOf(f.End-1))
 	d := Decision{First: due}
+	if agreed := max(f.fileOf(f.Expired-f.Disputed), size, disk, room); f.ClockAhead > 0 {
+		d.hold(agreed, ReasonClocksDiffer)
+	} else { // Nothing is wrong: the files are due when the upstream has removed them.
+		due = min(due, agreed)
+		d.First = due
+	}
 	peer, waiting, archive := f.fileOf(f.Peer), f.fileOf(f.Waiting), f.fileOf(f.Archive)
 	if p.ForceAbove > 0 {
 		d.hold(max(waiting, room), ReasonMessagesWait)

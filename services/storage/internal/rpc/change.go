@@ -18,6 +18,10 @@ import (
 type Operator interface {
 	Promote(ctx context.Context, force bool) (mastership.Promoted, error)
 	Demote(ctx context.Context) (mastership.Demoted, error)
+	Depose(ctx context.Context) (mastership.Promoted, error)
+	Switch(ctx context.Context) (mastership.SiteChanged, error)
+	Rejoin(ctx context.Context) (mastership.SiteChanged, error)
+	Unfence(ctx context.Context, depose bool) (mastership.SiteChanged, error)
 }
 
 // Rollbacks reads what was truncated from the log and kept.
@@ -37,7 +41,13 @@ func Role(r epoch.Role) storagev1.Role { return wireRoles[r] }
 
 // Promote implements StorageAdminService.
 func (s *Admin) Promote(ctx context.Context, req *storagev1.PromoteRequest) (*storagev1.PromoteResponse, error) {
-	p, err := s.Operator.Promote(ctx, req.GetForce())
+	var p mastership.Promoted
+	var err error
+	if req.GetForce() && req.GetDepose() {
+		p, err = s.Operator.Depose(ctx)
+	} else {
+		p, err = s.Operator.Promote(ctx, req.GetForce())
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -36,6 +36,8 @@ func stateToWire(h epoch.PeerState) *storagev1.PromiseResponse {
 		EndOffset: h.End, FirstOffset: h.First, Whole: h.Complete, Promised: h.Accepted, OpenMaster: h.WritableMaster,
 		HaAddress: h.HAAddress, FileSize: h.FileSize, Empty: h.Empty, Required: int32(h.Required),
 		RequiredInForce: RequiredInForce(h.InForce), Ballot: ballotToWire(h.Ballot),
+		ProcessId: h.Process, WitnessProcessId: h.WitnessProcess, Clock: h.Clock,
+		SiteNote: siteNoteToWire(h.Site), WithoutPeers: h.WithoutPeers,
 		CallerUnlisted: h.Unlisted, RivalAddress: h.Rival, HeldOffset: h.Held, Survivors: h.Survivors,
 	}
 }
@@ -59,7 +61,9 @@ func stateFromWire(r *storagev1.PromiseResponse) (epoch.PeerState, error) {
 		End: r.GetEndOffset(), First: r.GetFirstOffset(), Complete: r.GetWhole(), Accepted: r.GetPromised(),
 		WritableMaster: r.GetOpenMaster(), HAAddress: r.GetHaAddress(), FileSize: r.GetFileSize(), Empty: r.GetEmpty(),
 		Required: int(r.GetRequired()), InForce: requiredFromWire(r.GetRequiredInForce()),
-		Ballot:   ballotFromWire(r.GetBallot()),
+		Process: r.GetProcessId(), WitnessProcess: r.GetWitnessProcessId(), Clock: r.GetClock(),
+		Ballot: ballotFromWire(r.GetBallot()),
+		Site:   siteNoteFromWire(r.GetSiteNote()), WithoutPeers: r.GetWithoutPeers(),
 		Unlisted: r.GetCallerUnlisted(), Rival: r.GetRivalAddress(), Held: r.GetHeldOffset(),
 		Survivors: r.GetSurvivors(),
 	}, err
@@ -91,9 +95,10 @@ func ballotFromWire(b *storagev1.Ballot) epoch.Ballot {
 func keyToWire(p epoch.PromiseRequest) *storagev1.PromiseRequest {
 	return &storagev1.PromiseRequest{
 		Cluster: p.Cluster, BrokerName: p.BrokerName, NodeId: p.NodeID, Epoch: p.Epoch.Number, Id: uint64(p.Epoch.ID),
-		Required:  int32(p.Required),
+		Required: int32(p.Required), ProcessId: p.Process, Address: p.Address, Identify: p.Identify,
 		Automatic: p.Automatic, KnownEpoch: p.Known, WasMaster: p.WasMaster, WritableMaster: p.WritableMaster,
-		Members: p.Members, FirstEpoch: Epochs(epoch.List{p.First})[0], Stopping: p.Stopping,
+		SiteNote: siteNoteToWire(p.Site),
+		Members:  p.Members, FirstEpoch: Epochs(epoch.List{p.First})[0], Stopping: p.Stopping,
 		Claim: claimToWire(p.Claim),
 	}
 }
@@ -102,6 +107,8 @@ func keyFromWire(r *storagev1.PromiseRequest) epoch.PromiseRequest {
 	return epoch.PromiseRequest{
 		Cluster: r.GetCluster(), BrokerName: r.GetBrokerName(), NodeID: r.GetNodeId(),
 		Epoch: epoch.Key{Number: r.GetEpoch(), ID: epoch.ID(r.GetId())}, Required: int(r.GetRequired()),
+		Process: r.GetProcessId(), Address: r.GetAddress(), Identify: r.GetIdentify(),
+		Site:      siteNoteFromWire(r.GetSiteNote()),
 		Automatic: r.GetAutomatic(), Known: r.GetKnownEpoch(), WasMaster: r.GetWasMaster(),
 		WritableMaster: r.GetWritableMaster(), Members: r.GetMembers(), First: entryFromWire(r.GetFirstEpoch()),
 		Stopping: r.GetStopping(), Claim: claimFromWire(r.GetClaim()),
@@ -125,7 +132,8 @@ func followToWire(r epoch.FollowRequest) *storagev1.FollowRequest {
 		Cluster: r.Cluster, BrokerName: r.BrokerName, NodeId: r.NodeID, Address: r.Address, Epochs: Epochs(r.Epochs),
 		PromisedEpoch: r.Promised.Number, PromisedId: uint64(r.Promised.ID), EndOffset: r.End, FirstOffset: r.First,
 		FileSize: r.FileSize, TailChecksum: r.TailChecksum, TailSize: r.TailSize, MaxFrameSize: r.MaxFrame,
-		Flushes: r.Flushes, Downstream: r.Downstream, ComparedTo: r.ComparedTo, ProcessId: r.Process, Tls: r.TLS,
+		Identifies: r.Identifies,
+		Flushes:    r.Flushes, Downstream: r.Downstream, ComparedTo: r.ComparedTo, ProcessId: r.Process, Tls: r.TLS,
 	}
 }
 
@@ -135,7 +143,7 @@ func followFromWire(r *storagev1.FollowRequest) (epoch.FollowRequest, error) {
 		Cluster: r.GetCluster(), BrokerName: r.GetBrokerName(), NodeID: r.GetNodeId(), Address: r.GetAddress(), Epochs: l,
 		Promised: epoch.Key{Number: r.GetPromisedEpoch(), ID: epoch.ID(r.GetPromisedId())},
 		End:      r.GetEndOffset(), First: r.GetFirstOffset(), FileSize: r.GetFileSize(), TailChecksum: r.GetTailChecksum(),
-		TailSize: r.GetTailSize(), MaxFrame: r.GetMaxFrameSize(), Flushes: r.GetFlushes(),
+		TailSize: r.GetTailSize(), MaxFrame: r.GetMaxFrameSize(), Flushes: r.GetFlushes(), Identifies: r.GetIdentifies(),
 		Downstream: r.GetDownstream(), ComparedTo: r.GetComparedTo(), Process: r.GetProcessId(), TLS: r.GetTls(),
 	}, err
 }

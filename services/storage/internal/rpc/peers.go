@@ -17,6 +17,7 @@ type Peers struct {
 	grpcx.Conns
 
 	Notes TablesNotes // nil: none
+	Past  *PastCarrier
 
 	lastConsult atomic.Pointer[storagev1.ConsultResponse]
 }
@@ -36,17 +37,24 @@ func (p *Peers) client(addr string) (storagev1.ReplicationServiceClient, error) 
 
 // Promise asks the peer at addr.
 func (p *Peers) Promise(ctx context.Context, addr string, r epoch.PromiseRequest) (epoch.PeerState, error) {
+	if r.Identify {
+		return p.identify(ctx, addr, r)
+	}
 	c, err := p.client(addr)
 	if err != nil {
 		return epoch.PeerState{}, err
 	}
 	req := keyToWire(r)
-	req.TablesNote = exchange(p.Notes, nil)
+	if !r.Apart {
+		req.TablesNote = exchange(p.Notes, nil)
+	}
 	resp, err := c.Promise(ctx, req)
 	if err != nil {
 		return epoch.PeerState{}, err
 	}
-	exchange(p.Notes, resp.GetTablesNote())
+	if !r.Apart || !resp.GetSiteNote().GetElsewhere() { // The tables of a deposed site are given up.
+		exchange(p.Notes, resp.GetTablesNote())
+	}
 	return stateFromWire(resp)
 }
 
@@ -63,7 +71,7 @@ func (p *Peers) Follow(ctx context.Context, addr string, r epoch.FollowRequest) 
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	s, err := c.Follow(ctx, followToWire(r))
+	s, err := p.Past.follow(ctx, c, followToWire(r))
 	if err != nil {
 		cancel()
 		return nil, err

@@ -19,12 +19,17 @@ import (
 // TestPeersLoseNothing sends every message of the conversation between storages over a wire, with every field set.
 func TestPeersLoseNothing(t *testing.T) {
 	list := epoch.List{{Epoch: 1, Start: 0, ID: 11}, {Epoch: 3, Start: 500, ID: 1 << 63}}
+	site := epoch.SiteNote{
+		Site: epoch.Site{Generation: 1, Elsewhere: true, Joined: true}, Address: "s:1", LogID: 2, Crosses: true,
+		Obstacle: "O", Archives: true, SwitchEpoch: 3, SwitchEnd: 4,
+	}
 	l := &lineage{
 		state: epoch.PeerState{
 			NodeID: 2, Epochs: list, Promised: epoch.Key{Number: 4, ID: 9}, End: 1000, First: 100, Complete: true,
 			Accepted: true, WritableMaster: true, HAAddress: "h:1", FileSize: 4096, Empty: true, Held: 1100,
 			Required: 2, InForce: epoch.Required{Least: 1, Most: 2, Witness: 8},
 			Unlisted: true, Rival: "r:1", Survivors: []int64{1, 2},
+			Process: 5, WitnessProcess: 6, Clock: 7, Site: site, WithoutPeers: true,
 			Ballot: epoch.Ballot{
 				On: true, Members: []int64{1, 2}, Agreed: true, Votes: true, Follows: true, CannotServe: "C", Priority: 3,
 				Candidate: 5, Obstacle: "O", ConfigSync: epoch.SyncSteady, Tables: epoch.Tables{Sum: 6, Changes: 7},
@@ -41,13 +46,16 @@ func TestPeersLoseNothing(t *testing.T) {
 		Cluster: "c", BrokerName: "b", NodeID: 1, Epoch: epoch.Key{Number: 4, ID: 9}, Required: 2,
 		Automatic: true, Known: 3, WasMaster: true, WritableMaster: true, Members: []int64{1, 2}, First: list[0],
 		Stopping: true, Claim: epoch.Claim{Address: "a:1", Epoch: epoch.Key{Number: 3, ID: 8}, Confirms: true},
+		Process: 5, Address: "a:1", From: "127.0.0.1", Site: site,
 	}
 	follow := epoch.FollowRequest{
 		Cluster: "c", BrokerName: "b", NodeID: 1, Address: "a:1", Epochs: list, Promised: epoch.Key{Number: 4, ID: 9}, End: 10,
 		First: 2, FileSize: 4096, TailChecksum: 77, TailSize: 8, MaxFrame: 9, Flushes: true, Downstream: []int64{1, 5}, ComparedTo: -1,
-		Process: 5, From: "127.0.0.1", TLS: true,
+		Process: 5, From: "127.0.0.1", TLS: true, Identifies: true,
 	}
-	for _, v := range []any{l.state, l.state.Ballot, l.answer, promise, follow} {
+	full := promise
+	full.Apart, full.Identify = true, true // These choose how the call is made.
+	for _, v := range []any{l.state, l.state.Ballot, l.answer, full, follow, site} {
 		for rv, i := reflect.ValueOf(v), 0; i < rv.NumField(); i++ {
 			if rv.Field(i).IsZero() {
 				t.Fatalf("%T.%s is not set, so its loss would not be seen", v, rv.Type().Field(i).Name)
@@ -107,4 +115,25 @@ func dialPeers(t *testing.T, l rpc.Lineage) *rpc.Peers {
 
 func (*lineage) OnTakeOver(_ context.Context, r epoch.DrainRequest) (int64, error) {
 	return r.Epoch.Number + 1, nil
+}
+
+// countedNotes count the notes that they are given.
+type countedNotes struct {
+	rpc.TablesNotes
+
+	learned int
+}
+
+func (n *countedNotes) Learn(*storagev1.TablesNote) { n.learned++ }
+func (*countedNotes) Note() *storagev1.TablesNote   { return nil }
+
+func TestTheTablesOfAPassiveSiteAreNotNoted(t *testing.T) {
+	for passive, want := range map[bool]int{false: 1, true: 0} {
+		site := epoch.SiteNote{Site: epoch.Site{Elsewhere: passive}, Address: "x", Crosses: true}
+		p, notes := dialPeers(t, &lineage{state: epoch.PeerState{Site: site}}), &countedNotes{}
+		p.Notes = notes
+		if _, err := p.Promise(t.Context(), "x", epoch.PromiseRequest{Apart: true}); err != nil || notes.learned != want {
+			t.Errorf("passive: %t, and %d notes were taken: %v", passive, notes.learned, err)
+		}
+	}
 }

@@ -2,10 +2,8 @@ package rpc
 
 import (
 	"context"
-	"net"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/peer"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -49,6 +47,7 @@ type Replication struct {
 	Lineage Lineage
 	Starts  Starts      // nil: QueueStarts is not implemented
 	Notes   TablesNotes // nil: none
+	Past    *PastCarrier
 }
 
 // Promise implements ReplicationService.
@@ -59,7 +58,9 @@ func (s *Replication) Promise(ctx context.Context, req *storagev1.PromiseRequest
 	if (req.GetEpoch() == 0) != (req.GetId() == 0) {
 		return nil, errdefs.Invalid("id", "epoch and id are both 0 (ask only) or both set")
 	}
-	h, err := s.Lineage.OnPromise(ctx, keyFromWire(req))
+	r := keyFromWire(req)
+	r.From = sourceOf(ctx)
+	h, err := s.Lineage.OnPromise(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -78,9 +79,9 @@ func (s *Replication) Follow(req *storagev1.FollowRequest, stream grpc.ServerStr
 	if err != nil {
 		return err
 	}
-	if p, ok := peer.FromContext(stream.Context()); ok {
-		r.From, _, _ = net.SplitHostPort(p.Addr.String()) // for the eye; a bubble's is none
-	}
+	r.From = sourceOf(stream.Context())
+	stream, stop := s.Past.sending(req, stream)
+	defer stop()
 	return s.Lineage.OnFollow(stream.Context(), r, func(a epoch.FollowAnswer) error {
 		return stream.Send(answerToWire(a))
 	})

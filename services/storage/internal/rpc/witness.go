@@ -26,13 +26,15 @@ func (s *Witness) Consult(ctx context.Context, r *storagev1.ConsultRequest) (*st
 	a, err := s.Keeper.Consult(ctx, epoch.WitnessRequest{
 		Cluster: r.GetCluster(), BrokerName: r.GetBrokerName(), NodeID: r.GetNodeId(), Serves: r.GetServes(),
 		Timeout: r.GetTimeout().AsDuration(), Action: epoch.WitnessAction(r.GetAction()),
-		Record: recordFromWire(r.GetRecord()),
+		Record:  recordFromWire(r.GetRecord()),
+		Process: r.GetProcessId(), Address: r.GetAddress(), From: sourceOf(ctx), Reached: r.GetReached(),
 	})
 	if err != nil {
 		return nil, err
 	}
 	return &storagev1.ConsultResponse{
 		Record: recordToWire(a.Record), Votes: a.Votes, Machine: a.Machine, ExpiringCertificates: s.Certificates(),
+		ProcessId: a.Process,
 	}, nil
 }
 
@@ -45,11 +47,14 @@ func (p *Peers) Consult(ctx context.Context, addr string, r epoch.WitnessRequest
 	a, err := storagev1.NewWitnessServiceClient(conn).Consult(ctx, &storagev1.ConsultRequest{
 		Cluster: r.Cluster, BrokerName: r.BrokerName, NodeId: r.NodeID, Serves: r.Serves,
 		Timeout: durationpb.New(r.Timeout), Action: storagev1.WitnessAction(r.Action), Record: recordToWire(r.Record),
+		ProcessId: r.Process, Address: r.Address, Reached: r.Reached,
 	})
 	if err == nil {
 		p.lastConsult.Store(a)
 	}
-	return epoch.WitnessAnswer{Record: recordFromWire(a.GetRecord()), Votes: a.GetVotes(), Machine: a.GetMachine()}, err
+	return epoch.WitnessAnswer{
+		Record: recordFromWire(a.GetRecord()), Votes: a.GetVotes(), Machine: a.GetMachine(), Process: a.GetProcessId(),
+	}, err
 }
 
 // WitnessCertificates returns the expiring certificates of the witness, by its last answer.

@@ -20,6 +20,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/identity"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/internal/ctxlock"
+	"github.com/tandemlog/tandem/services/storage/internal/callers"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/saveprobe"
 )
@@ -56,7 +57,9 @@ type Options struct {
 	Cluster, BrokerName string
 	// Machine identifies this machine; "": not known.
 	Machine string
-	Log     *slog.Logger
+	// Ask calls Promise at a node of a pair, to learn which process answers there.
+	Ask func(ctx context.Context, address string, r epoch.PromiseRequest) (epoch.PeerState, error)
+	Log *slog.Logger
 }
 
 // Keeper keeps the records of all pairs. All methods may be called concurrently.
@@ -64,6 +67,7 @@ type Keeper struct {
 	o       Options
 	dir     string
 	started time.Time
+	process uint64 // a random number, which a copy of this witness does not have
 
 	mu    sync.Mutex // guards pairs and each Pair in it; never held while waiting for the disk
 	pairs map[string]*pair
@@ -82,15 +86,16 @@ type Pair struct {
 
 type pair struct {
 	Pair
-	lock  ctxlock.Lock   // held while a call uses rules and the file
-	rules *epoch.Witness // nil until the file is read
+	callers *callers.Register
+	lock    ctxlock.Lock   // held while a call uses rules and the file
+	rules   *epoch.Witness // nil until the file is read
 }
 
 // Open reads the records in the folder. It writes nothing.
 func Open(o Options) (*Keeper, error) {
 	k := &Keeper{
 		o: o, dir: filepath.Join(o.Root, "tandem", "witness"), started: time.Now(),
-		pairs: map[string]*pair{}, probing: ctxlock.New(),
+		pairs: map[string]*pair{}, probing: ctxlock.New(), process: rand.Uint64() | 1,
 	}
 	files, err := o.FS.ReadDir(k.dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -110,7 +115,7 @@ func (k *Keeper) pair(name string, add bool) *pair {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if add && k.pairs[name] == nil && len(k.pairs) < maxPairs {
-		k.pairs[name] = &pair{Pair: Pair{BrokerName: name}, lock: ctxlock.New()}
+		k.pairs[name] = &pair{Pair: Pair{BrokerName: name}, callers: k.newRegister(name), lock: ctxlock.New()}
 	}
 	return k.pairs[name]
 }
@@ -155,6 +160,9 @@ func (k *Keeper) Consult(ctx context.Context, r epoch.WitnessRequest) (a epoch.W
 	if p == nil {
 		return a, errTooMany
 	}
+	if err := p.checkProcess(ctx, r); err != nil {
+		return a, err
+	}
 	if p.lock.Acquire(ctx) != nil {
 		return a, context.Cause(ctx)
 	}
@@ -172,8 +180,27 @@ func (k *Keeper) Consult(ctx context.Context, r epoch.WitnessRequest) (a epoch.W
 		return a, err
 	}
 	a = p.rules.Answer(time.Now(), r)
-	a.Machine = k.o.Machine
+	a.Machine, a.Process = k.o.Machine, k.process
 	return a, nil
+}
+
+func (k *Keeper) newRegister(brokerName string) *callers.Register {
+	question := epoch.PromiseRequest{Cluster: k.o.Cluster, BrokerName: brokerName, NodeID: epoch.None, Identify: true}
+	return callers.New(callers.Options{
+		Identify: func(ctx context.Context, address string) (epoch.PeerState, error) {
+			return k.o.Ask(ctx, address, question)
+		},
+		Log: k.o.Log.With("pair", brokerName),
+	})
+}
+
+// checkProcess keeps a copy of a node's machine from being elected, and from passing for the serving master.
+func (p *pair) checkProcess(ctx context.Context, r epoch.WitnessRequest) error {
+	c := callers.Caller{NodeID: r.NodeID, Address: r.Address, Process: r.Process, Source: r.From}
+	if r.Action == epoch.WitnessElect && !r.Reached {
+		return p.callers.Admit(c, p.callers.Check(ctx, c, r.Timeout/4), true)
+	}
+	return p.callers.Admit(c, p.callers.Screen(ctx, c, r.Timeout/8), false)
 }
 
 // check refuses a request whatever the record is.

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -19,10 +20,11 @@ import (
 
 // node is a storage and its tables, with a log of the bytes 8 to 20 in files of 8 bytes.
 type node struct {
-	end    int64
-	epochs []*storagev1.Epoch
-	calls  []string
-	during func() error // of each Range
+	progress []byte
+	end      int64
+	epochs   []*storagev1.Epoch
+	calls    []string
+	during   func() error // of each Range
 }
 
 const (
@@ -69,6 +71,46 @@ func (n *node) Export(_ context.Context, kinds ...config.Kind) (files []*config.
 	return files, nil
 }
 
+func (n *node) ExportWithProgress(ctx context.Context, kinds ...config.Kind) ([]*config.File, error) {
+	files, err := n.Export(ctx, kinds...)
+	if n.progress != nil {
+		files = append(files, &config.File{Name: "progress", Data: n.progress})
+	}
+	return files, err
+}
+
+func TestABackupHasTheProgressOfTheGroups(t *testing.T) {
+	var b bytes.Buffer
+	n, dir := newNode(), t.TempDir()
+	n.progress = []byte("finished")
+	_, err := Write(t.Context(), &b, n.source())
+	if err == nil {
+		_, err = Restore(&b, dir, false)
+	}
+	if got, _ := os.ReadFile(filepath.Join(dir, "config/tandem/restored")); !bytes.Contains(got, n.progress) {
+		t.Errorf("the folder has %q, %v", got, err)
+	}
+}
+
+// slowTables takes a minute for the offsets.
+type slowTables struct{ *node }
+
+func (s slowTables) ExportWithProgress(ctx context.Context, kinds ...config.Kind) ([]*config.File, error) {
+	<-time.After(time.Minute)
+	return s.node.ExportWithProgress(ctx, kinds...)
+}
+
+func TestTheTimeOfABackupIsBeforeItsOffsets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, began := newNode(), time.Now()
+		source := n.source()
+		source.Tables = slowTables{n}
+		if m, err := Write(t.Context(), io.Discard, source); err != nil || m.Time.After(began) {
+			t.Errorf("the manifest is %+v, %v", m, err)
+		}
+	})
+}
+
 func sample(t testing.TB) ([]byte, *Manifest) {
 	t.Helper()
 	var b bytes.Buffer
@@ -94,7 +136,7 @@ func TestRestoreWritesAFolder(t *testing.T) {
 		t.Errorf("the manifest is not that of FORMAT.md: %v", err)
 	}
 	dir := filepath.Join(t.TempDir(), "new")
-	if _, err := Restore(bytes.NewReader(archive), dir); err != nil {
+	if _, err := Restore(bytes.NewReader(archive), dir, false); err != nil {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]string{
@@ -107,7 +149,7 @@ func TestRestoreWritesAFolder(t *testing.T) {
 			t.Errorf("%s: %q, %v; want %q", name, got, err, want)
 		}
 	}
-	if _, err := Restore(bytes.NewReader(archive), dir); !errors.Is(err, ErrNotEmpty) {
+	if _, err := Restore(bytes.NewReader(archive), dir, false); !errors.Is(err, ErrNotEmpty) {
 		t.Errorf("over a folder: %v", err)
 	}
 }
@@ -121,7 +163,7 @@ func TestADamagedBackupIsRefused(t *testing.T) {
 	}
 	for from, to := range map[string]string{"ijkl": "ijkL", `"offset":7`: `"offset":6`, `"counter":2`: `"counter":3`} {
 		dir := t.TempDir()
-		_, err := Restore(bytes.NewReader(bytes.Replace(archive, []byte(from), []byte(to), 1)), dir)
+		_, err := Restore(bytes.NewReader(bytes.Replace(archive, []byte(from), []byte(to), 1)), dir, false)
 		if left, _ := os.ReadDir(dir); !errors.Is(err, ErrDamaged) || len(left) > 0 {
 			t.Errorf("with %s: %v, and %v is left", to, err, left)
 		}

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"encoding/json"
 	"time"
 
 	"github.com/tandemlog/tandem/services/internal/archive/newfolder"
@@ -31,11 +32,24 @@ type Manifest struct {
 	Starts []Start `json:"starts,omitempty"`
 	// SharedRoutes says that the broker group was founded with shared routes.
 	SharedRoutes bool `json:"sharedRoutes,omitempty"`
+	// progress says what the consumer groups had finished beyond their offsets. It is stored, and not shown.
+	progress []byte
+	// pastKnown says that Older comes from the master's note, and so is complete. It is not shown either.
+	pastKnown bool
+	// Older lists the archives in object storage that have the messages before First, as package parents writes it.
+	Older json.RawMessage `json:"older,omitempty"`
 
 	// Damaged are the places at which the log in the archive is damaged. Replaced are those from which Write has read
 	// another node because of damage. Both are found while the log is read, and are not stored in the archive.
 	Damaged  Places `json:"damaged,omitzero"`
 	Replaced Places `json:"replaced,omitzero"`
+}
+
+// storedManifest is the content of the manifest's entry.
+type storedManifest struct {
+	*Manifest
+	Progress  []byte `json:"progress,omitempty"`
+	PastKnown bool   `json:"pastKnown,omitempty"`
 }
 
 // Places counts places in the log, and has the offsets of the first ones.

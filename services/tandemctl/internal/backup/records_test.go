@@ -90,7 +90,7 @@ func TestDamageWithoutASoundCopyIsNamed(t *testing.T) {
 	s.AllowDamage = true
 	namesBoth(Write(t.Context(), &b, s))
 	namesBoth(Check(bytes.NewReader(b.Bytes())))
-	namesBoth(Restore(&b, t.TempDir()))
+	namesBoth(Restore(&b, t.TempDir(), false))
 }
 
 // FuzzRecordChecker checks that accepted damage changes no byte, however the file is divided.

@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/internal/archive/newfolder"
+	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/founding"
 )
 
@@ -41,8 +42,8 @@ func Check(r io.Reader) (*Manifest, error) {
 }
 
 // Restore makes dir, which is empty or missing, the folder of a node with the content of an archive. After an error in
-// the archive dir is empty.
-func Restore(r io.Reader, dir string) (m *Manifest, err error) {
+// the archive dir is empty. skipOlder gives up the messages that only object storage has.
+func Restore(r io.Reader, dir string, skipOlder bool) (m *Manifest, err error) {
 	disk, stage := vfs.OS(), filepath.Join(dir, staging)
 	if err := newfolder.CheckEmpty(disk, dir); err != nil {
 		return nil, err
@@ -63,6 +64,14 @@ func Restore(r io.Reader, dir string) (m *Manifest, err error) {
 	if err := newfolder.WriteStarts(disk, stage, m.First, m.Starts); err != nil {
 		return nil, err
 	}
+	if err := writeConsumers(disk, stage, m); err != nil {
+		return nil, err
+	}
+	if skipOlder {
+		m.Older = nil
+	} else if err := writeOlder(disk, stage, m); err != nil {
+		return nil, err
+	}
 	if m.SharedRoutes {
 		if err := durable.WriteFile(disk, filepath.Join(stage, founding.File), nil); err != nil {
 			return nil, err
@@ -75,6 +84,14 @@ func Restore(r io.Reader, dir string) (m *Manifest, err error) {
 		}
 	}
 	return m, nil
+}
+
+func writeConsumers(disk vfs.FS, dir string, m *Manifest) error {
+	name := filepath.Join(dir, newfolder.ConsumersFile)
+	if err := durable.MkdirAll(disk, filepath.Dir(name)); err != nil {
+		return err
+	}
+	return durable.WriteFile(disk, name, newfolder.Consumers{Time: m.Time.UnixMilli(), Progress: m.progress}.Encode())
 }
 
 // writeFile makes a durable file of that size, with zeros after data.
@@ -144,7 +161,8 @@ func (in *entries) manifest() (*Manifest, error) {
 		return nil, err
 	}
 	m := &Manifest{}
-	switch err := json.Unmarshal(text, m); {
+	stored := storedManifest{Manifest: m}
+	switch err := json.Unmarshal(text, &stored); {
 	case err != nil:
 		return nil, ErrDamaged.With("entry", manifestName).Wrap(err)
 	case m.Format != format:
@@ -152,6 +170,10 @@ func (in *entries) manifest() (*Manifest, error) {
 			WithRemedy("use the tandemctl that wrote it, or a newer one")
 	case m.First < 0 || m.End < m.First || m.End > 1<<60 || m.End > m.First && (m.FileSize < 1 || m.FileSize > 1<<40):
 		return nil, ErrDamaged.WithMsg("%s names no possible log", manifestName)
+	}
+	m.progress, m.pastKnown = stored.Progress, stored.PastKnown
+	if _, err := parents.Parse(m.Older); m.Older != nil && err != nil {
+		return nil, ErrDamaged.WithMsg("%s has a damaged list of archives", manifestName)
 	}
 	m.Damaged, m.Replaced = Places{}, Places{} // Only the log itself says where it is damaged.
 	return m, nil

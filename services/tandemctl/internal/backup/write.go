@@ -18,6 +18,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/founding"
 )
 
@@ -43,6 +44,7 @@ type Storage interface {
 // Tables is a config sync node, as *config.Admin is.
 type Tables interface {
 	Export(ctx context.Context, kinds ...config.Kind) ([]*config.File, error)
+	ExportWithProgress(ctx context.Context, kinds ...config.Kind) ([]*config.File, error)
 }
 
 // Source is a broker group.
@@ -64,14 +66,19 @@ func Write(ctx context.Context, w io.Writer, s Source) (*Manifest, error) {
 	if err != nil {
 		return nil, err
 	}
+	began := time.Now() // A consumer group that the offsets lack has started after this time.
 	// The order makes it consistent: offsets count no later message than the end, and each message has its topic.
-	offsets, err := s.Tables.Export(ctx, configsyncv1.Kind_KIND_CONSUMER_OFFSETS, configsyncv1.Kind_KIND_DELAY_OFFSETS)
+	offsets, err := s.Tables.ExportWithProgress(ctx,
+		configsyncv1.Kind_KIND_CONSUMER_OFFSETS, configsyncv1.Kind_KIND_DELAY_OFFSETS)
 	if err != nil {
 		return nil, err
 	}
-	m, err := s.manifest(ctx, before)
+	m, err := s.manifest(ctx, before, began)
 	if err != nil {
 		return nil, err
+	}
+	if last := len(offsets) - 1; last >= 0 && offsets[last].Name == object.ProgressTable {
+		offsets, m.progress = offsets[:last], offsets[last].Data
 	}
 	names, err := s.Tables.Export(ctx, configsyncv1.Kind_KIND_TOPICS, configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS)
 	if err != nil {
@@ -101,7 +108,7 @@ func Write(ctx context.Context, w io.Writer, s Source) (*Manifest, error) {
 }
 
 // manifest fixes the part of the log that is copied: all that the master has in its queues now.
-func (s Source) manifest(ctx context.Context, before *client.NodeStatus) (*Manifest, error) {
+func (s Source) manifest(ctx context.Context, before *client.NodeStatus, began time.Time) (*Manifest, error) {
 	master, err := s.Master.Status(ctx)
 	if err != nil {
 		return nil, err
@@ -111,7 +118,7 @@ func (s Source) manifest(ctx context.Context, before *client.NodeStatus) (*Manif
 	}
 	m := &Manifest{
 		Format: format, Cluster: master.GetCluster(), Broker: master.GetBrokerName(),
-		Time: time.Now().UTC().Truncate(time.Second), FileSize: master.GetFileSize(),
+		Time: began.UTC().Truncate(time.Second), FileSize: master.GetFileSize(),
 		SharedRoutes: founding.IsMarked(master.GetLogId()),
 	}
 	// A confirmed put may be ahead of the queues, and only their end is sure to be the end of a record.
@@ -123,6 +130,10 @@ func (s Source) manifest(ctx context.Context, before *client.NodeStatus) (*Manif
 	m.First, m.End = node.GetWatermarks().GetFirstOffset(), node.GetWatermarks().GetDispatchedOffset()
 	if m.First == 0 {
 		return m, nil
+	}
+	m.pastKnown = master.GetArchivedPast() != nil
+	if m.Older, err = olderOf(master, m); err != nil {
+		return nil, err
 	}
 	// If retention goes on meanwhile, the first file cannot be read, and so these do not count.
 	queues, err := s.Log.ListAllQueues(ctx)
@@ -177,7 +188,7 @@ type archive struct {
 }
 
 func (a *archive) head(m *Manifest, tables []*config.File) error {
-	text, err := json.Marshal(m)
+	text, err := json.Marshal(storedManifest{m, m.progress, m.pastKnown})
 	if err != nil {
 		return err
 	}

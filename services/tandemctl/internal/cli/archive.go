@@ -22,6 +22,7 @@ import (
 type archiveFlags struct {
 	url, credentials, log, epoch string
 	progress, skipOlder          bool
+	allowDamage                  bool
 }
 
 func (f *archiveFlags) addAddress(cmd *cobra.Command) {
@@ -35,7 +36,12 @@ func (f *archiveFlags) add(cmd *cobra.Command) {
 	f.addAddress(cmd)
 	fs := cmd.Flags()
 	fs.StringVar(&f.log, "log", "", "`id` of the log, where a broker group has several")
-	fs.StringVar(&f.epoch, "epoch", "", "`id` of the epoch whose history counts; empty: the newest")
+	fs.StringVar(&f.epoch, "epoch", "", "`id` of the epoch whose history counts; needed if the log has several histories")
+}
+
+func (f *archiveFlags) addAllowDamage(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&f.allowDamage, "allow-damage", false,
+		"give up the messages that were damaged before they were archived, instead of failing")
 }
 
 func (f *archiveFlags) addProgress(cmd *cobra.Command) {
@@ -44,13 +50,13 @@ func (f *archiveFlags) addProgress(cmd *cobra.Command) {
 
 // withArchive calls use with the chosen archive.
 func (a *app) withArchive(f *archiveFlags, use func(restore.Source) error) error {
-	s := restore.Source{Broker: a.broker, Log: f.log, Patience: a.timeout}
+	s := restore.Source{Broker: a.broker, Log: f.log, Patience: a.timeout, AllowDamage: f.allowDamage}
 	var err error
 	if s.Epoch, err = strconv.ParseUint(cmp.Or(f.epoch, "0"), 16, 64); err != nil {
 		return usagef("--epoch %q is no id of an epoch; `tandemctl archive list` shows them", f.epoch)
 	}
 	config := bucket.Config{URL: f.url, CredentialsFile: f.credentials, Getenv: a.env, Timeout: a.timeout}
-	s.URL = config.Portable()
+	s.URL, s.OpenOther = config.Portable(), config.OpenOther
 	if s.Bucket, err = bucket.Open(config); err != nil {
 		return wrapUsage(err)
 	}
@@ -71,15 +77,16 @@ func (a *app) archiveCommand() *cobra.Command {
 		Use:   "verify --archive URL",
 		Short: "Read and check every object of an archive",
 		Long: "Download every object of an archive, compare its checksum, and check that the log has no hole. The\n" +
-			"command exits with 1 if an object is missing or damaged, or the end cannot be restored.",
+			"command exits with 1 if an object or a message is damaged, if something is missing that has not expired,\n" +
+			"or if the end cannot be restored.",
 		Example: "  tandemctl archive verify --archive /mnt/archive/tandem --broker broker-a",
 	})
 	return a.parent(&cobra.Command{
 		Use:   "archive",
 		Short: "List and verify the archive in a bucket or a folder",
-		Long: "List and verify an archive that broker groups write with archive.url. No node is called, and only\n" +
-			"`unpin` changes something. `tandemctl restore --archive` restores it.",
-	}, list, verify, a.unpinCommand())
+		Long: "List and verify an archive that broker groups write with archive.url. Only `give-up` calls a node.\n" +
+			"`list` and `verify` change nothing. `tandemctl restore --archive` restores the archive.",
+	}, list, verify, a.chooseCommand(), a.unpinCommand(), a.giveUpCommand())
 }
 
 func (a *app) archiveSubcommand(verify bool, cmd *cobra.Command) *cobra.Command {
@@ -87,6 +94,7 @@ func (a *app) archiveSubcommand(verify bool, cmd *cobra.Command) *cobra.Command 
 	f.add(cmd)
 	if verify {
 		f.addProgress(cmd)
+		f.addAllowDamage(cmd)
 	}
 	cmd.Annotations, cmd.Args = callsNoCluster, takes(0, 1, "the archive with --archive")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -131,6 +139,14 @@ func (a *app) inspectArchive(ctx context.Context, s restore.Source, verify bool,
 		for _, g := range s.Gaps {
 			sayf(a.errOut, "%s/%s: the log from offset %d to %d was removed before it was archived, by %s\n",
 				s.Broker, s.Log, g.From, g.To, archiveTime(g.Time))
+		}
+		if s.NeedsEpoch {
+			sayf(a.errOut, "%s/%s: the log has several histories; --epoch %s restores the one last written at %s\n",
+				s.Broker, s.Log, s.Epoch, archiveTime(s.EndTime))
+		}
+		for _, epoch := range s.AbandonedEpochs {
+			sayf(a.errOut, "%s/%s: a standby was promoted without some archived messages of the old site; "+
+				"`tandemctl restore --archive URL --epoch %s FOLDER` restores them\n", s.Broker, s.Log, epoch)
 		}
 		a.tellRelatives(s)
 		for _, problem := range s.Problems {
@@ -199,6 +215,10 @@ func (a *app) restoreArchive(ctx context.Context, f *archiveFlags, when, folder 
 		}
 		err = a.result(r, "restored: %s of cluster %s as of %s UTC, %s of log; topics and offsets as of %s UTC",
 			r.Broker, r.Cluster, stamp(r.Time.UnixMilli()), human.Size(r.End-r.First), stamp(r.TablesTime.UnixMilli()))
+		if len(r.LaterEpochs) > 0 {
+			sayf(a.errOut, "tandemctl: the folder lacks the messages of the epochs after %s; --epoch %s restores those\n",
+				r.Epoch, strings.Join(r.LaterEpochs, " or "))
+		}
 		a.advise(afterRestore)
 		if r.NeedsArchive {
 			a.advise("the folder has what the nodes had on their disks. Older messages stay in the archive: " +
@@ -208,9 +228,8 @@ func (a *app) restoreArchive(ctx context.Context, f *archiveFlags, when, folder 
 			a.advise("these topics were created in the last seconds, so only their messages are restored; create them " +
 				"again with the same type and queues: " + strings.Join(r.NewTopics, ", "))
 		}
-		if r.ParentsLost {
-			a.advise("this log was itself restored, and its list of parents is damaged: consumers cannot read the " +
-				"messages from before that restore")
+		if r.Damaged > 0 {
+			a.advise(fmt.Sprintf("damaged places in the log, whose messages are lost: %d", r.Damaged))
 		}
 		if r.Accounts {
 			a.advise("the folder has the accounts of that time; the nodes need the same rights.keyFile as before")

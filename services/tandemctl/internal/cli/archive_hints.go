@@ -1,9 +1,11 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"time"
 
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/admin"
@@ -18,7 +20,7 @@ func (a *app) adviseOnSearch(ctx context.Context, c *admin.Cluster) {
 	ctx, cancel := context.WithTimeout(ctx, adviceTime)
 	defer cancel()
 	removes := func(st *client.NodeStatus) bool {
-		return st.GetArchive() != nil && st.GetWatermarks().GetFirstOffset() > 0
+		return st.GetPastFailure() != nil || st.GetArchive() != nil && st.GetWatermarks().GetFirstOffset() > 0
 	}
 	for _, b := range c.Brokers() {
 		if storages, err := b.Storage(); err == nil && operation.FindStorage(ctx, storages, removes) != nil {
@@ -35,10 +37,10 @@ func (t *tailer) watchArchive(ctx context.Context, c *client.Client) {
 	for said := false; ; {
 		var answered, archives bool
 		round, cancel := context.WithTimeout(ctx, archivePoll)
-		failure := operation.FindStorage(round, c, func(st *client.NodeStatus) bool {
+		failure := readFailureOf(operation.FindStorage(round, c, func(st *client.NodeStatus) bool {
 			answered, archives = true, archives || st.GetArchive() != nil
-			return st.GetArchive().GetReadFailure() != nil
-		}).GetArchive().GetReadFailure()
+			return readFailureOf(st) != nil
+		}))
 		cancel()
 		if failure != nil && !said {
 			t.mu.Lock()
@@ -50,4 +52,8 @@ func (t *tailer) watchArchive(ctx context.Context, c *client.Client) {
 			return
 		}
 	}
+}
+
+func readFailureOf(st *client.NodeStatus) *storagev1.ArchiveFailure {
+	return cmp.Or(st.GetArchive().GetReadFailure(), st.GetPastFailure())
 }

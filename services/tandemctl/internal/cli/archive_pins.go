@@ -21,6 +21,10 @@ func (a *app) tellRelatives(s restore.Summary) {
 	if len(s.Parents) > 0 {
 		sayf(a.errOut, "%s/%s: restored; its older messages are in %s\n", s.Broker, s.Log, strings.Join(s.Parents, ", "))
 	}
+	for _, url := range s.OtherArchives {
+		sayf(a.errOut, "%s/%s: older messages are only in the archive %s; keep and verify that too, or copy it here\n",
+			s.Broker, s.Log, url)
+	}
 	for _, p := range s.Pins {
 		sayf(a.errOut, "%s/%s: pinned below offset %d by the restored log %s, until %s unless that renews it\n",
 			s.Broker, s.Log, p.To, p.Log, archiveTime(p.Until))

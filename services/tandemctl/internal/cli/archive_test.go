@@ -43,9 +43,9 @@ func archiveFolder(t *testing.T) (dir, tail string) {
 	return dir, write(archive.KindTail, len(log), 3000, log)
 }
 
-func TestArchiveCommands(t *testing.T) {
-	dir, tail := archiveFolder(t)
-	check := func(code int, want string, args ...string) result {
+// checker returns a function that runs a command, and checks its exit code and a part of its output.
+func checker(t *testing.T) func(code int, want string, args ...string) result {
+	return func(code int, want string, args ...string) result {
 		t.Helper()
 		r := ctl(t, "", "", args...)
 		if r.code != code || !strings.Contains(strings.Join(strings.Fields(r.out+r.err), " "), want) {
@@ -53,6 +53,50 @@ func TestArchiveCommands(t *testing.T) {
 		}
 		return r
 	}
+}
+
+// addObject writes a further object into the result of archiveFolder.
+func addObject(t *testing.T, dir string, n archive.Name, body []byte) {
+	t.Helper()
+	b, err := bucket.Open(bucket.Config{URL: dir})
+	if err == nil {
+		_, _, err = remote.New(b, remote.Log{Cluster: "c", Broker: "a", ID: 0xab}).Write(t.Context(), n, body)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestArchiveChooseSettlesTwoHistories(t *testing.T) {
+	dir, _ := archiveFolder(t)
+	check := checker(t)
+	other := archive.History{{Epoch: archive.Epoch{Number: 1, ID: 0xab}}, {Epoch: archive.Epoch{Number: 2, ID: 0xcd}}}
+	addObject(t, dir, archive.Name{Kind: archive.KindEpoch, Epoch: other.Last(), Time: 1500}, object.EncodeHistory(other))
+	check(exitUsage, "needs --epoch", "archive", "choose", "--archive", dir)
+	check(exitFailed, "no such epoch", "archive", "choose", "--archive", dir, "--epoch", "ef", "-y")
+	check(exitFailed, "not confirmed", "archive", "choose", "--archive", dir, "--epoch", "ab")
+	check(exitFailed, "choose one with --epoch", "restore", "--archive", dir, t.TempDir())
+	check(exitOK, "dismissed epochs: 00000000000000cd", "archive", "choose", "--archive", dir, "--epoch", "ab", "-y")
+	check(exitOK, "92 B of log", "restore", "--archive", dir, t.TempDir())
+}
+
+func TestOnlyAllowDamageGivesAnArchivedRecordUp(t *testing.T) {
+	dir, _ := archiveFolder(t)
+	check, folder := checker(t), t.TempDir()
+	damaged := record.Append(nil, &record.Draft{Topic: "T"}, false)
+	damaged[5] ^= 1
+	addObject(t, dir, archive.Name{
+		Kind: archive.KindTail, Range: archive.Range{From: 92, To: 184}, Epoch: archive.Epoch{Number: 1, ID: 0xab},
+	}, damaged)
+	check(exitFailed, "--allow-damage", "archive", "verify", dir)
+	check(exitFailed, "--allow-damage", "restore", "--archive", dir, folder)
+	check(exitOK, "verified", "archive", "verify", dir, "--allow-damage")
+	check(exitOK, "whose messages are lost: 1", "restore", "--archive", dir, "--allow-damage", folder)
+}
+
+func TestArchiveCommands(t *testing.T) {
+	dir, tail := archiveFolder(t)
+	check := checker(t)
 	const second1 = "1970-01-01T00:00:01.000Z"
 	check(exitOK, "c a 00000000000000ab 00000000000000ab "+second1+" "+second1+" 1970-01-01T00:00:03.000Z",
 		"archive", "list", "--archive", dir)
@@ -66,11 +110,7 @@ func TestArchiveCommands(t *testing.T) {
 	check(exitFailed, "does not exist", "archive", "list", filepath.Join(dir, "none"))
 	check(exitFailed, "has=[c/a/00000000000000ab]", "archive", "list", dir, "--broker", "b")
 
-	b, _ := bucket.Open(bucket.Config{URL: dir})
-	pin := archive.Pin(archive.Epoch{Number: 1, ID: 0xcd}, 4096, time.Now().UnixMilli())
-	if _, _, err := remote.New(b, remote.Log{Cluster: "c", Broker: "a", ID: 0xab}).Write(t.Context(), pin, nil); err != nil {
-		t.Fatal(err)
-	}
+	addObject(t, dir, archive.Pin(archive.Epoch{Number: 1, ID: 0xcd}, 4096, time.Now().UnixMilli()), nil)
 	check(exitFailed, "not confirmed", "archive", "unpin", "--archive", dir, "cd")
 	check(exitOK, "pinned below offset 4096 by the restored log 00000000000000cd", "archive", "list", dir)
 	check(exitOK, "its own archive is elsewhere", "archive", "unpin", "--archive", dir, "-y", "cd")
@@ -98,7 +138,6 @@ func TestArchiveCommandLines(t *testing.T) {
 	dir := t.TempDir()
 	for want, args := range map[string][]string{
 		"need --archive":        {"restore", "--time", "1h", "a.tar", dir},
-		"older needs --archive": {"restore", "--skip-older", "a.tar", dir},
 		"takes one folder":      {"restore", "--archive", dir, ""},
 		"--time is empty":       {"restore", "--archive", dir, "--time", "", dir},
 		"is none of":            {"restore", "--archive", dir, "--time", "yesterday", dir},

@@ -26,6 +26,7 @@ func (a *app) backupCommand() *cobra.Command {
 		Short: "Copy a running broker group into one file, with its messages, topics and offsets",
 		Long: "Copy a running broker group into a tar file, or with - to stdout. The backup has every message that\n" +
 			"was confirmed before the command began, with the topics, consumer groups and offsets.\n" +
+			"Of the messages that only an archive has, it notes where they are.\n" +
 			"Each record is checked, and a damaged one is taken from another node.\n" +
 			"`tandemctl restore` unpacks it.",
 		Example: "  tandemctl backup broker-a.tar\n" +
@@ -129,12 +130,20 @@ func writeComplete(name string, write func(io.Writer) error) error {
 
 func (a *app) showBackup(w io.Writer, done string, m *backup.Manifest) error {
 	defer a.warnOfDamage(m)
+	defer a.nameArchiveOf(m)
 	if a.json() {
 		return printJSON(w, m)
 	}
 	sayf(w, "%s: %s of cluster %s as of %s UTC, %s of log\n",
 		done, m.Broker, m.Cluster, m.Time.UTC().Format("2006-01-02 15:04:05"), human.Size(m.End-m.First))
 	return nil
+}
+
+func (a *app) nameArchiveOf(m *backup.Manifest) {
+	if url, has := m.ArchiveURL(); has {
+		sayf(a.errOut, "The backup has what was on the node's disk. Older messages are only in the archive %s.\n", url)
+		a.advise("keep that archive; restored nodes need archive.url, unless you restore with --skip-older")
+	}
 }
 
 func (a *app) warnOfDamage(m *backup.Manifest) {
@@ -172,10 +181,8 @@ func (a *app) restoreCommand() *cobra.Command {
 			switch {
 			case !changed("archive") && slices.ContainsFunc([]string{"time", "log", "epoch", "credentials-file"}, changed):
 				return usagef("--time, --log, --epoch and --credentials-file need --archive")
-			case !changed("archive") && from.skipOlder:
-				return usagef("--skip-older needs --archive")
 			case !changed("archive"):
-				return a.restoreBackup(cmd, args, dryRun)
+				return a.restoreBackup(cmd, args, dryRun, from.skipOlder)
 			case dryRun:
 				return usagef("--dry-run is for a backup; `tandemctl archive verify` checks an archive")
 			case len(args) != 1 || args[0] == "":
@@ -193,10 +200,11 @@ func (a *app) restoreCommand() *cobra.Command {
 		"give up the messages that only the archive has, so that nodes start without archive.url, as for a drill")
 	from.add(cmd)
 	from.addProgress(cmd)
+	from.addAllowDamage(cmd)
 	return cmd
 }
 
-func (a *app) restoreBackup(cmd *cobra.Command, args []string, dryRun bool) error {
+func (a *app) restoreBackup(cmd *cobra.Command, args []string, dryRun, skipOlder bool) error {
 	if len(args) != 2 && (len(args) != 1 || !dryRun) || slices.Contains(args, "") {
 		return usagef("%s takes a backup and a folder; with --dry-run a backup alone", cmd.CommandPath())
 	}
@@ -204,7 +212,7 @@ func (a *app) restoreBackup(cmd *cobra.Command, args []string, dryRun bool) erro
 		return a.readBackup(cmd.Context(), args[0], "complete", backup.Check)
 	}
 	err := a.readBackup(cmd.Context(), args[0], "restored", func(r io.Reader) (*backup.Manifest, error) {
-		return backup.Restore(r, args[1])
+		return backup.Restore(r, args[1], skipOlder)
 	})
 	if err == nil {
 		a.advise(afterRestore)

@@ -107,7 +107,7 @@ func (a *app) changing(cmd *cobra.Command) (context.Context, context.CancelFunc)
 }
 
 func (a *app) promoteCommand() *cobra.Command {
-	var force, yes bool
+	var force, depose, yes bool
 	cmd := &cobra.Command{
 		Use:   "promote NODE",
 		Short: "Make a node the master of its broker group",
@@ -126,23 +126,31 @@ func (a *app) promoteCommand() *cobra.Command {
 			"the missing nodes will not return, and on the node with the highest epoch and offset in\n" +
 			"`tandemctl status`. It also gives up changes of topics and consumer groups that only unreachable\n" +
 			"config sync nodes have, even if NODE is the master already.\n\n" +
+			"A standby is promoted only with --force, which says how old its copy is and fences the old nodes.\n" +
+			"For a planned change of the site, use `tandemctl standby switch`.\n\n" +
 			proxiedNodeHelp + "\n\n" +
 			"Exit code 1 with NOT_PROMOTED means that nothing has changed. With PROMOTION_HALF_WAY, sends are\n" +
 			"refused and NODE keeps trying: fix what it reports, or cancel with `tandemctl demote NODE`.",
 		Example: "  tandemctl promote 10.0.0.2:10911\n" +
 			"  tandemctl promote 10.0.0.2:10911 --force --yes",
 		Args: oneNode,
-		RunE: func(cmd *cobra.Command, args []string) error { return a.promote(cmd, trimmed(args)[0], force, yes) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if depose && !force {
+				return usagef("--depose needs --force")
+			}
+			return a.promote(cmd, trimmed(args)[0], force, depose, yes)
+		},
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "use the node's own log and whichever nodes respond: messages can be lost")
+	cmd.Flags().BoolVar(&depose, "depose", false, "force a standby although it reaches a master that takes sends")
 	yesFlag(cmd, &yes)
 	return cmd
 }
 
-func (a *app) promote(cmd *cobra.Command, addr string, force, yes bool) error {
+func (a *app) promote(cmd *cobra.Command, addr string, force, depose, yes bool) error {
 	return a.withServiceOf(cmd.Context(), addr, func(service adminv1.ClusterServiceClient) error {
 		req := &adminv1.PromoteRequest{
-			Node: &adminv1.PromoteRequest_Address{Address: addr}, Force: force, ValidateOnly: true,
+			Node: &adminv1.PromoteRequest_Address{Address: addr}, Force: force, Depose: depose, ValidateOnly: true,
 		}
 		plan, err := service.Promote(cmd.Context(), req)
 		if err != nil {

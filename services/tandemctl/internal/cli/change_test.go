@@ -217,3 +217,19 @@ func TestRollbackReplayOfWhatIsRefused(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 }
+
+func TestRollbackReplayFindsAnEarlierReplayInTheArchive(t *testing.T) {
+	master := clienttest.Start(t, clienttest.Options{})
+	master.SetLog(0, make([]byte, 2000))
+	ctl(t, master.Addr(), "", "put", "--topic", "t", "--queue", "0", "--property", "UNIQ_KEY=one", "one")
+	c, err := client.Dial(t.Context(), client.Options{Addresses: []string{master.Addr()}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	r := &replayer{f: &replayFlags{look: 10}, reader: c.Reader(), firstOffset: 4096, have: map[string]bool{}}
+	archived := &client.Queue{Topic: "t", MinQueueOffset: 1, MaxQueueOffset: 1, Archived: 1}
+	if err := r.lookInto(t.Context(), archived, 1000, map[string]bool{"one": true}); err != nil || !r.have["one"] {
+		t.Errorf("the message would be put a second time: %v", err)
+	}
+}

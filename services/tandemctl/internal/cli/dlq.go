@@ -100,13 +100,21 @@ const mostListed = 10_000
 
 func (a *app) dlqCounts(ctx context.Context) error {
 	return a.withDeadLetters(ctx, func(api deadLetterAPI) error {
-		counts, failed := api.count(ctx)
+		counts, failed := api.count(ctx, "")
 		l := a.listing(a.out, "GROUP", "WAITING", "RESENT")
 		if api.Clustered() {
 			l.header = slices.Insert(l.header, 0, "BROKER")
 		}
+		archived := slices.ContainsFunc(counts, func(n admin.In[admin.DeadLetterCount]) bool { return n.Value.Archived > 0 })
+		if archived {
+			l.header = append(l.header, "ARCHIVED")
+		}
 		for _, n := range counts {
-			if row := []string{n.Broker, n.Value.Group, itoa(n.Value.Waiting), itoa(n.Value.Resent)}; !a.json() {
+			row := []string{n.Broker, n.Value.Group, itoa(n.Value.Waiting), itoa(n.Value.Resent)}
+			if archived {
+				row = append(row, itoa(n.Value.Archived))
+			}
+			if !a.json() {
 				l.add(nil, row[len(row)-len(l.header):]...)
 			} else if err := printIn(a.out, n.Broker, n.Value); err != nil {
 				return err
@@ -121,10 +129,6 @@ func (a *app) dlqCounts(ctx context.Context) error {
 
 func (a *app) dlqList(ctx context.Context, api deadLetterAPI, q admin.DeadLetterQuery, most int, full bool) error {
 	letters, more, failed := api.newest(ctx, q, most)
-	if len(letters) == 0 && failed == nil {
-		a.noDeadLetters(q)
-		return nil
-	}
 	var rows [][]string
 	for _, d := range letters {
 		if a.json() {
@@ -147,17 +151,10 @@ func (a *app) dlqList(ctx context.Context, api deadLetterAPI, q admin.DeadLetter
 	}
 	if more {
 		say(a.errOut, "there are older ones; raise --max, or take all with `tandemctl dlq export`")
+	} else if failed == nil {
+		a.sayWhatIsLeftOut(ctx, api, q, len(letters) == 0)
 	}
 	return wrapUsage(failed)
-}
-
-// noDeadLetters says that none was chosen.
-func (a *app) noDeadLetters(q admin.DeadLetterQuery) {
-	if len(q.IDs) > 0 || !q.Since.IsZero() || !q.Until.IsZero() || q.Waiting {
-		say(a.errOut, "no dead letter of the group "+q.Group+" matches")
-	} else {
-		say(a.errOut, "the group "+q.Group+" has no dead letters")
-	}
 }
 
 // missingDeadLetters is the error for ids that were asked for and not found; nil without any.
@@ -183,14 +180,13 @@ func (a *app) eachDeadLetter(
 			n, missing = n+1, slices.DeleteFunc(missing, func(id string) bool { return id == d.ID() })
 			return f(d)
 		})
-		if err == nil && n == 0 && len(missing) == 0 {
-			a.noDeadLetters(q)
-			return nil
+		if err != nil {
+			return wrapUsage(err)
 		}
-		if err == nil {
-			return missingDeadLetters(q.Group, missing)
+		if len(q.IDs) == 0 || len(missing) > 0 {
+			a.sayWhatIsLeftOut(ctx, api, q, n+len(missing) == 0)
 		}
-		return wrapUsage(err)
+		return missingDeadLetters(q.Group, missing)
 	})
 	return n, err
 }

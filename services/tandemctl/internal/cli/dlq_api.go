@@ -57,11 +57,13 @@ func eachResponse[Q, R any](
 	return err
 }
 
-func (api deadLetterAPI) count(ctx context.Context) (all []admin.In[admin.DeadLetterCount], _ error) {
+func (api deadLetterAPI) count(ctx context.Context, group string) (all []admin.In[admin.DeadLetterCount], _ error) {
 	resp, err := mergedPages(ctx, api.adminAPI, api.service.CountDeadLetters,
-		&adminv1.CountDeadLettersRequest{Broker: api.broker})
+		&adminv1.CountDeadLettersRequest{Broker: api.broker, Group: group})
 	for _, n := range resp.GetCounts() {
-		count := admin.DeadLetterCount{Group: n.GetGroup(), Waiting: n.GetWaiting(), Resent: n.GetResent()}
+		count := admin.DeadLetterCount{
+			Group: n.GetGroup(), Waiting: n.GetWaiting(), Resent: n.GetResent(), Archived: n.GetArchived(),
+		}
 		all = append(all, admin.In[admin.DeadLetterCount]{Broker: n.GetBroker(), Value: count})
 	}
 	return all, err

@@ -37,7 +37,7 @@ func (s *stage) messageAPIs(account *config.Account) (atProxy, atNodes deadLette
 	atProxy = apiOver(adminapi.Conn{ClientConnInterface: conn})
 	var c *admin.Cluster
 	s.await("the account in all services", func() bool {
-		if _, err = atProxy.count(ctx); err == nil {
+		if _, err = atProxy.count(ctx, ""); err == nil {
 			c, err = admin.Open(ctx, []string{s.addr}, admin.Options{
 				Credentials: credentials, Timeout: time.Minute, Patience: time.Minute,
 			})
@@ -134,7 +134,7 @@ func (s *stage) messageAnswers(api deadLetterAPI, stored []*adminv1.Message) map
 	for _, m := range resp.GetMessages() {
 		note("outcomes", m.GetOutcomes()[0], err)
 	}
-	counts, err := api.count(ctx)
+	counts, err := api.count(ctx, "")
 	note("count", counts, err)
 	for _, group := range []string{"billing", "billing-old", "payroll", "shop"} {
 		for _, ids := range [][]string{nil, {stored[0].GetMessageId(), stored[len(stored)-1].GetMessageId()}} {

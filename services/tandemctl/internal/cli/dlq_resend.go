@@ -103,9 +103,9 @@ func (a *app) dlqResendCommand() *cobra.Command {
 
 func (a *app) dlqResend(ctx context.Context, api deadLetterAPI, q admin.DeadLetterQuery, o admin.ResendOptions) error {
 	result, failed := api.resend(ctx, q, o)
-	if len(result.Brokers)+len(result.Missing) == 0 && failed == nil {
-		a.noDeadLetters(q)
-		return nil
+	noneChosen := len(result.Brokers)+len(result.Missing) == 0
+	if failed == nil && (noneChosen || len(q.IDs) == 0 || len(result.Missing) > 0) {
+		defer a.sayWhatIsLeftOut(ctx, api, q, noneChosen)
 	}
 	if err := a.showResent(result, api.Clustered(), o.DryRun); err != nil {
 		return err

@@ -157,6 +157,9 @@ func explain(err error) (what string, next []string) {
 	if addr := e.Meta["address"]; strings.Contains(e.Msg, addr) {
 		what = strings.TrimSuffix(what, " (address="+addr+")")
 	}
+	if ofProxy := proxyHangUpAdvice(e); ofProxy != nil {
+		return what, ofProxy
+	}
 	if aboutTLS(e) {
 		what = flagWords.Replace(what)
 		for i := range next {

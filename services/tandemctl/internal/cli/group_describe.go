@@ -66,6 +66,9 @@ func (a *app) showGroup(d *admin.GroupDescription, brokers, all, complete bool) 
 	sayf(a.out, "group %s: %s, %s\n", d.Group, human.Plural(d.MemberCount, "member"), lag)
 	sayf(a.out, "filtered: %d, dead letters: %d, resent: %d, removed by retention: %d, waiting retries: %d\n",
 		d.Filtered, d.DeadLetters, d.Resent, d.Removed, d.WaitingRetries)
+	if d.ArchivedDeadLetters > 0 {
+		sayf(a.out, "older dead letters that only the archive has: %d\n", d.ArchivedDeadLetters)
+	}
 	a.showGroupMembers(d, all)
 	a.showGroupQueues(d, brokers, all)
 	if d.Lite != nil {

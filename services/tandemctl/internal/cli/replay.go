@@ -61,6 +61,15 @@ func (a *app) rollbackReplay(ctx context.Context, f *replayFlags, addr, name str
 		if err != nil {
 			return err
 		}
+		ranges, err := admin.Rollbacks(ctx)
+		if err != nil {
+			return err
+		}
+		for _, kept := range ranges {
+			if kept.GetName() == name && lacksBeginning(st, kept) {
+				a.sayLacksBeginning(addr, kept)
+			}
+		}
 		master, err := c.FindMaster(ctx)
 		if err != nil {
 			return err
@@ -75,6 +84,9 @@ func (a *app) rollbackReplay(ctx context.Context, f *replayFlags, addr, name str
 			producer: m.Producer(client.ProducerOptions{}),
 			origin:   fmt.Sprintf("%s/%d/rollback/%s", st.GetBrokerName(), st.GetNodeId(), name),
 		}
+		if r.firstOffset, err = firstOffsetOf(ctx, m, master); err != nil {
+			return err
+		}
 		if err := r.survey(ctx, admin, name); err != nil {
 			return err
 		}
@@ -88,6 +100,15 @@ func (a *app) rollbackReplay(ctx context.Context, f *replayFlags, addr, name str
 	})
 }
 
+func firstOffsetOf(ctx context.Context, c *client.Client, addr string) (int64, error) {
+	node, err := c.Admin(addr)
+	if err != nil {
+		return 0, err
+	}
+	st, err := node.Status(ctx)
+	return st.GetWatermarks().GetFirstOffset(), err
+}
+
 // replayer puts what one kept range has again.
 type replayer struct {
 	a        *app
@@ -96,6 +117,8 @@ type replayer struct {
 	master   string
 	reader   *client.Reader
 	producer *client.Producer
+	// firstOffset is where the master's local log begins.
+	firstOffset int64
 
 	kept, missing, present int
 	have                   map[string]bool // keys that the master has
@@ -183,6 +206,9 @@ func (r *replayer) lookInto(ctx context.Context, q *client.Queue, from int64, ke
 // firstBehind returns the queue offset of the first message at or behind a log offset.
 func (r *replayer) firstBehind(ctx context.Context, q *client.Queue, from int64) (int64, error) {
 	lo, hi := q.GetMinQueueOffset(), q.GetMaxQueueOffset()
+	if from < r.firstOffset { // An earlier replay may have left the master's disk.
+		lo = client.Oldest(q)
+	}
 	for lo < hi {
 		mid := lo + (hi-lo)/2
 		resp, err := r.get(ctx, q, mid, 1)

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/human"
 )
@@ -58,15 +60,36 @@ func (a *app) rollbackList(ctx context.Context) error {
 				return err
 			}
 			all, err := admin.Rollbacks(ctx)
+			var st *client.NodeStatus
+			if len(all) > 0 {
+				st, err = admin.Status(ctx)
+			}
 			failed = errors.Join(failed, err)
 			for _, r := range all {
 				k := keptRange{addr, r.GetName(), r.GetFromOffset(), r.GetToOffset(), r.GetEpoch(), r.GetSize(), r.GetWhole()}
+				if lacksBeginning(st, r) {
+					k.Complete = false
+					a.sayLacksBeginning(addr, r)
+				}
 				l.add(k, addr, k.Name, itoa(k.FromOffset), itoa(k.ToOffset), itoa(k.Epoch), human.Size(k.Size),
 					yesNo(k.Complete))
 			}
 		}
 		return l.end("nothing is kept: no log was truncated", errors.Join(flatten(failed)...))
 	})
+}
+
+// lacksBeginning reports whether retention had removed the first truncated messages. Logs part where an epoch begins,
+// so a range that begins with a file of the log instead is only what was left on the disk.
+func lacksBeginning(st *client.NodeStatus, r *client.Rollback) bool {
+	from, fileSize := r.GetFromOffset(), st.GetFileSize()
+	return from > 0 && fileSize > 0 && from%fileSize == 0 &&
+		!slices.ContainsFunc(st.GetEpochs(), func(e *storagev1.Epoch) bool { return e.GetStartOffset() == from })
+}
+
+func (a *app) sayLacksBeginning(addr string, r *client.Rollback) {
+	sayf(a.errOut, "%s on %s is incomplete: the truncated messages before offset %d had already left the disk. "+
+		"If they were archived, `tandemctl archive list` says how to restore them\n", r.GetName(), addr, r.GetFromOffset())
 }
 
 // showFlags are the flags of rollback show.

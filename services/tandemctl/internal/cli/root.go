@@ -110,7 +110,7 @@ func (a *app) root() *cobra.Command {
 		a.demoteCommand(), a.rollbackCommand(), a.scrubCommand(), a.repairCommand(), a.benchCommand(), a.ledgerCommand(), a.topicCommand(), a.groupCommand(), a.offsetCommand(), a.configCommand(), a.playgroundCommand())
 	root.AddCommand(a.consoleCommand())
 	root.AddCommand(a.backupCommand(), a.restoreCommand(), a.archiveCommand())
-	root.AddCommand(a.retireCommand(), a.contextCommand())
+	root.AddCommand(a.retireCommand(), a.standbyCommand(), a.contextCommand())
 	addAliases(root)
 	return root
 }

@@ -264,6 +264,9 @@ func (p page) storage(v diagnosis.Storage) {
 	}
 	p.findings(found.Slaves)
 	p.witness(s.GetFailover().GetWitness())
+	if diagnosis.Writable(s) {
+		p.otherSite(s.GetSite().GetOtherSite())
+	}
 	p.witnessedPairs(s)
 	p.retention(s.GetRetention())
 	p.findings(found.Retention)

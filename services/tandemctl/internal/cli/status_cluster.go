@@ -93,6 +93,7 @@ func (p page) brokerGroup(b *adminv1.BrokerGroupStatus) {
 		p.rows([]string{"STORAGE", "ID", "ROLE", "STATE", "EPOCH", "WRITTEN", "LAG", "DISK FREE", "VERSION"}, storages...)
 	}
 	p.witness(b.GetWitness())
+	p.otherSite(b.GetOtherSite())
 	for _, s := range b.GetStorages() {
 		if s.GetAddress() == b.GetMaster() {
 			p.archive(s.GetReport())
@@ -113,6 +114,8 @@ func storageRow(v *adminv1.StorageStatus) []string {
 	switch {
 	case diagnosis.Writable(s):
 		state = "writable"
+	case s.GetSite().GetFenced():
+		state = "fenced"
 	case v.GetFollows() != "":
 		state, lag = human.LinkState(v.GetReplication()), human.Size(v.GetLagBytes())
 	case s.GetRole() == storagev1.Role_ROLE_SLAVE:

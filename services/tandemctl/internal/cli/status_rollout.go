@@ -11,9 +11,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
 )
 
-// An operator changes the nodes, the witness or the failover setting of a broker group by restarting one node after
-// the other. In between, the group has problems that only the next restart ends, so `status --wait` does not wait for
-// their end. Without a recent restart, the same problems are a lasting mistake, and the command goes on waiting.
+// An operator changes the nodes, the standby, the witness or the failover setting of a broker group by restarting one
+// node after the other. In between, the group has problems that only the next restart ends, so `status --wait` does not
+// wait for their end. Without a recent restart, the same problems are a lasting mistake, and the command keeps waiting.
 
 const (
 	// recentRestart is how long before the beginning of a wait a restart counts as a step of such a change.
@@ -54,6 +54,14 @@ func (r rollout) removed() []string {
 	return nil
 }
 
+// dropsStandby reports whether the master has a standby, and a node with a later start has none.
+func (r rollout) dropsStandby() bool {
+	master := r.master()
+	return len(master.GetSite().GetOtherSite()) > 0 && slices.ContainsFunc(r.running, func(s *client.NodeStatus) bool {
+		return s.GetSite() == nil && s.GetStartedAt().AsTime().After(master.GetStartedAt().AsTime())
+	})
+}
+
 // awaitsRestart reports whether the settings differ, and all nodes that stay are in sync with a master.
 func (r rollout) awaitsRestart() bool {
 	master := r.master()
@@ -71,7 +79,7 @@ func (r rollout) awaitsRestart() bool {
 			slices.ContainsFunc(r.running, func(s *client.NodeStatus) bool { return s.GetNodeId() == l.GetNodeId() })
 	}
 	removed := len(r.removed())
-	return master != nil && (removed > 0 || slices.ContainsFunc(r.running, differs)) &&
+	return master != nil && (removed > 0 || r.dropsStandby() || slices.ContainsFunc(r.running, differs)) &&
 		len(r.running)+removed >= int(master.GetGroupSize()) && !master.GetFailover().GetWitness().GetAlone() &&
 		!slices.ContainsFunc(r.running, lags) && !slices.ContainsFunc(master.GetSlaves(), linkFails)
 }
@@ -86,6 +94,8 @@ func (r rollout) explains(code, address string) bool {
 	switch code {
 	case configDiffers, "NOT_AGREED", "NO_QUORUM", "WITNESS_NEW":
 		return true
+	case "STANDBY_MISSING":
+		return r.dropsStandby()
 	case "STORAGE_UNREACHABLE":
 		return slices.Contains(removed, address)
 	case "CONFIG_SYNC_UNREACHABLE":

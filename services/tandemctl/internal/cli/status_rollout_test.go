@@ -23,12 +23,20 @@ func TestWaitEndsWhenOnlyRestartsAreMissing(t *testing.T) {
 		g[0].Status.Slaves = append(g[0].Status.Slaves, &storagev1.SlaveStatus{NodeId: int64(i), Reason: "LINK_CLOSED"})
 	}
 	dropLast := func(g group) { g[1].Status.Peers = peers[:3] }
+	loseStandby := func(g group) {
+		for _, n := range g {
+			n.Status.Site = &storagev1.SiteStatus{}
+		}
+		g[0].Status.Site.OtherSite = []*storagev1.RemoteNode{{Address: "e:1", Reason: "STANDBY_MISSING"}}
+	}
 	for name, tc := range map[string]struct {
 		change func(group)
 		ends   bool
 	}{
 		"the settings differ":      {differ, true},
 		"a node is removed":        {func(g group) { dropLast(g); down(g, 3) }, true},
+		"the standby is removed":   {func(g group) { loseStandby(g); g[1].Status.Site = nil }, true},
+		"the standby is lost":      {func(g group) { loseStandby(g); differ(g) }, false},
 		"the settings are equal":   {func(group) {}, false},
 		"a listed node is down":    {func(g group) { differ(g); down(g, 3) }, false},
 		"the wrong node is down":   {func(g group) { dropLast(g); down(g, 2) }, false},

@@ -32,3 +32,16 @@ func whyUnreached(e *errdefs.Error) string {
 	}
 	return e.Msg
 }
+
+// proxyHangUpAdvice is nil unless the usual port of a proxy has hung up. A proxy does so to send its clients elsewhere.
+func proxyHangUpAdvice(e *errdefs.Error) []string {
+	host, isProxy := strings.CutSuffix(e.Meta["address"], ":8081")
+	if !isProxy || e.Reason != client.ErrUnreachable.Reason || !hangUp.MatchString(e.Msg) {
+		return nil
+	}
+	return []string{
+		"a proxy hangs up while only other proxies reach a master, as after a standby has taken over. " +
+			"A storage says why: `tandemctl status --addr " + host + ":10911`",
+		"otherwise the server may want TLS (--tls-ca or --tls), or a client certificate",
+	}
+}

@@ -19,6 +19,7 @@ import (
 type deadBody struct {
 	Group           string
 	Waiting, Resent int64
+	Archived        int64
 	Changes         bool
 	Notices         []notice
 	Letters         []letter
@@ -35,7 +36,7 @@ func (s *server) deadLettersPage(r *http.Request, v *view) (page, error) {
 		return page{Every: listRefresh}, t.deadRows.err
 	}
 	if body.Group == "" {
-		some := slices.DeleteFunc(slices.Clone(t.groups), func(g *subject) bool { return g.Dead+g.Resent == 0 })
+		some := slices.DeleteFunc(slices.Clone(t.groups), func(g *subject) bool { return g.Dead+g.Resent+g.Archived == 0 })
 		return t.list(r, "deadgroups", "Dead letters", some, toneOK, v.marks.Load()), nil
 	}
 	from, err := cursorOf(r)
@@ -64,6 +65,7 @@ func (b *deadBody) read(r *http.Request, c *admin.Cluster, q admin.DeadLetterQue
 	b.Notices = notices(err)
 	for _, n := range counts {
 		b.Waiting, b.Resent = b.Waiting+n.Value.Waiting, b.Resent+n.Value.Resent
+		b.Archived += n.Value.Archived
 	}
 	for _, d := range found {
 		l := letterOf(d.Message, previewBytes)

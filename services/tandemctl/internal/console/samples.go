@@ -37,6 +37,7 @@ type subject struct {
 	Lag      int64   // of a group, or of all groups of a topic
 	Dead     int64   // dead letters of a group that were not resent
 	Resent   int64
+	Archived int64 // dead letters that only the archive has
 
 	rates, lags series
 }
@@ -184,7 +185,7 @@ func (t *tables) sum(last *tables, now time.Time) {
 	for broker, rows := range t.deadRows.rows {
 		for _, row := range rows {
 			s := groups.in(broker, row.Group)
-			s.Dead, s.Resent = s.Dead+row.Waiting, s.Resent+row.Resent
+			s.Dead, s.Resent, s.Archived = s.Dead+row.Waiting, s.Resent+row.Resent, s.Archived+row.Archived
 		}
 	}
 	t.sumQueues(last, topics)

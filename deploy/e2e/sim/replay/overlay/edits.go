@@ -64,6 +64,13 @@ var processEdits = []edit{
 	{"runtime/time.go", "\tf(arg, seq, delay)\n", "\tgetg().replayProcess = t.replayProcess; f(arg, seq, delay)\n"},
 }
 
+// clockEdits give each process a wall clock of its own. Times in the bubble also get a monotonic reading, as they have
+// on a real machine, so that a wrong wall clock changes no duration.
+var clockEdits = []edit{
+	{"runtime/time.go", "return sec, nsec, 0", "if replay.on { return sec + replayClockError(), nsec, bubble.now }; §"},
+	{"time/time.go", "mono -= startNano", "if !runtimeIsBubbled() { § }"},
+}
+
 // speedEdits spare the goroutine of each gRPC call the growth of its stack, which took a twelfth of a run.
 var speedEdits = []edit{
 	{"runtime/stack.go", "uint32(round2(int32(avg)))", "max(§, 32<<10)"},

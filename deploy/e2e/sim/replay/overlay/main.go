@@ -74,7 +74,7 @@ func changedSources(src string) map[string]string {
 			files[path] = withReplayHash(source)
 		}
 	}
-	for _, e := range slices.Concat(turnEdits, chanceEdits, processEdits, speedEdits) {
+	for _, e := range slices.Concat(turnEdits, chanceEdits, processEdits, clockEdits, speedEdits) {
 		path := filepath.Join(src, e.file)
 		if files[path] == "" {
 			files[path] = string(must.Get(os.ReadFile(path)))

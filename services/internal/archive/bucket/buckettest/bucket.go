@@ -73,6 +73,17 @@ func (b *Bucket) FailWith(err *errdefs.Error) {
 	b.failure = err
 }
 
+// Refuse lets only the requests of one kind for these keys fail, as those for cold or locked objects do.
+func (b *Bucket) Refuse(refused Op, err *errdefs.Error, keys ...string) {
+	b.FailWith(err)
+	b.SetFunc(func(op Op, key string) Fault {
+		if op == refused && slices.Contains(keys, key) {
+			return Failing
+		}
+		return None
+	})
+}
+
 // Deliver makes the late requests take effect.
 func (b *Bucket) Deliver() {
 	b.mu.Lock()
@@ -203,6 +214,20 @@ func (b *Bucket) List(ctx context.Context, prefix, after string, each func(strin
 		}
 	}
 	return nil
+}
+
+// Folders implements [bucket.Bucket].
+func (b *Bucket) Folders(ctx context.Context, parent string) ([]string, error) {
+	names := map[string]bool{}
+	err := b.request(ctx, List, parent, func(Fault) {
+		for key := range b.objects {
+			rest, below := strings.CutPrefix(key, parent)
+			if name, _, isFolder := strings.Cut(rest, "/"); below && isFolder {
+				names[name] = true
+			}
+		}
+	})
+	return slices.Sorted(maps.Keys(names)), err
 }
 
 // Close implements [bucket.Bucket].

@@ -6,9 +6,11 @@ import (
 	"io/fs"
 	"log/slog"
 	"math"
+	"slices"
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/lite"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/summary"
 )
 
@@ -125,6 +127,34 @@ func (s *Set) Starts(first int64, seeded bool) ([]Start, error) {
 		return nil, ErrStartsUnknown.With("first", first)
 	}
 	return s.liteStarts(s.startsOf(s.summarize())), nil
+}
+
+// LaterStarts turns the result of Starts into the starts that the queues would have if the log began at a later offset.
+func (s *Set) LaterStarts(present []Start, first int64) (later []Start, err error) {
+	all, seen := slices.Clone(present), map[Start]bool{}
+	for _, q := range s.List() {
+		all = append(all, Start{Topic: q.topic, ID: q.id})
+	}
+	s.lite.Each("", "", func(q lite.Info) bool {
+		all = append(all, Start{Topic: q.Name})
+		return true
+	})
+	for _, e := range all {
+		name := Start{Topic: e.Topic, ID: e.ID}
+		if seen[name] {
+			continue
+		}
+		seen[name] = true
+		if q := s.Lookup(e.Topic, e.ID); q != nil {
+			if e.Offset, err = q.MinFrom(first); err != nil {
+				return nil, err
+			}
+		}
+		if e.Offset > 0 {
+			later = append(later, e)
+		}
+	}
+	return later, nil
 }
 
 // Seed takes the Starts of another node, durably, for an empty log that begins at first.

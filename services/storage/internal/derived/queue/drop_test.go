@@ -3,6 +3,7 @@ package queue
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/testkit"
@@ -52,6 +53,28 @@ func TestUnitsAreTakenWhileADropReads(t *testing.T) {
 	check(t, <-dropped)
 	if q, n := s.Lookup("T", 0), s.Lookup("New", 0); q.Min() != 6 || q.Max() != 13 || n.Min() != 0 || n.Max() != 1 {
 		t.Errorf("the queues have %d to %d, and %d to %d", q.Min(), q.Max(), n.Min(), n.Max())
+	}
+	check(t, s.Close())
+}
+
+func TestLaterStartsAreThoseAfterADrop(t *testing.T) {
+	s := open(t, newFS(t), Options{FileSize: 100})
+	_, err := s.Resume(0, 0)
+	check(t, err)
+	next := map[string]int64{}
+	for i, topic := range []string{"emptied", "both", "middle", "both", "both", "new"} {
+		check(t, s.Append([]byte(topic), 0, next[topic], Unit{Offset: int64(100 * i), Size: 100}))
+		next[topic]++
+	}
+	check(t, s.Commit(600, 0))
+	check(t, s.Settle(true))
+	check(t, s.DropBefore(func() int64 { return 200 }))
+	present, err := s.Starts(200, false)
+	check(t, err)
+	got, err := s.LaterStarts(present, 400)
+	slices.SortFunc(got, func(a, b Start) int { return strings.Compare(a.Topic, b.Topic) })
+	if want := []Start{{"both", 0, 2}, {"emptied", 0, 1}, {"middle", 0, 1}}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("the starts are %v, %v", got, err)
 	}
 	check(t, s.Close())
 }

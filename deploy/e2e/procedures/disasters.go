@@ -1,0 +1,154 @@
+package main
+
+import (
+	"context"
+	"slices"
+)
+
+const (
+	zonesPage, archivePage, backupPage = "guides/zones.md", "guides/archive.md", "guides/backup.md"
+
+	// standbyHost is at the second site, and spareHost runs no node.
+	standbyHost, spareHost = "dr-0", "mq-3"
+	// plannedSwitches is how often the master changes the site under load.
+	plannedSwitches = 10
+
+	nodesAreDown = "all nodes are down for a while"
+)
+
+func mainSite() []string { return []string{"mq-0", "mq-1", "mq-2"} }
+
+// protection is the sections that give a broker group of one form ACLs, an archive, a standby and a backup.
+type protection struct {
+	// layout includes the standby.
+	layout                            layout
+	install, archive, standby, backup section
+	upgradeHeading                    string
+}
+
+func newProtection(form string) (p protection) {
+	nodes, page, heading := brokers(mainSite()...), "guides/install.md", "Install the brokers"
+	p.upgradeHeading = "Upgrade brokers"
+	standbyHeading := "Keep a standby at another site"
+	if form == servicesForm {
+		nodes, page, heading = services(mainSite()...), "guides/install-services.md", "Install the services"
+		p.upgradeHeading, standbyHeading = "Upgrade separate services", "Separate services"
+	}
+	p.layout = nodes
+	p.layout.standby = standbyHost
+	p.install = newSection(page, inTurn(secure, nodes.check, beginInvoices), heading)
+	p.archive = newSection(archivePage, inTurn(nodes.check, hasLongRetention, ageMessages),
+		"Turn it on", "Set a topic's retention")
+	p.standby = newSection(zonesPage, p.healthy, standbyHeading)
+	p.backup = newSection(backupPage, noteBackup, "Take a backup").after(removeBackup)
+	return p
+}
+
+func inTurn(all ...func(context.Context, *site)) func(context.Context, *site) {
+	return func(ctx context.Context, s *site) {
+		for _, f := range all {
+			f(ctx, s)
+		}
+	}
+}
+
+func (p protection) healthy(ctx context.Context, s *site) {
+	inTurn(p.layout.check, hasInvoices)(ctx, s)
+}
+
+// disasterProcedures returns the procedures of the pages on zones, the archive and backups, in both forms.
+func disasterProcedures() (all []procedure) {
+	for _, form := range []string{brokerForm, servicesForm} {
+		p := newProtection(form)
+		protected := []section{p.install, p.archive, p.standby, p.backup}
+		planned := slices.Concat(p.drill(), p.switches(plannedSwitches), p.removals())
+		for _, one := range []procedure{
+			{name: "protect", setup: protected[:1], task: slices.Concat(protected[1:], p.upkeep())},
+			{name: "switch-sites", setup: protected, task: planned},
+			{name: "lose-site", setup: protected, task: p.losses(), sendsMayFail: nodesAreDown},
+			{name: "restore", setup: protected, task: p.restores(), sendsMayFail: nodesAreDown},
+			p.upgrade(),
+		} {
+			if one.form = form; form == servicesForm {
+				one.name += "-services"
+			}
+			all = append(all, one)
+		}
+	}
+	return all
+}
+
+func (p protection) upkeep() []section {
+	return []section{
+		newSection(backupPage, spareHasNewerInvoices, "Inspect a backup"),
+		p.archiveDrill(),
+		newSection(archivePage, inTurn(hasMovedArchive, p.healthy), "Move the archive"),
+		newSection(backupPage, hasFillerTopic, "Restore only topics and consumer groups").after(deleteFillerTopic),
+	}
+}
+
+func (p protection) archiveDrill() section {
+	return newSection(archivePage, spareHasNewerInvoices, "Run a drill").after(awaitArchive)
+}
+
+func (p protection) drill() []section {
+	return []section{
+		newSection(zonesPage, tryDrill, "Rehearse the promotion").after(noteObjects),
+		newSection(zonesPage, inTurn(p.healthy, hasOnlyLiveObjects), "End the drill"),
+	}
+}
+
+func (p protection) switches(count int) []section {
+	there := newSection(zonesPage, inTurn(isMaster(standbyHost), hasInvoices), "Switch sites")
+	back := newSection(zonesPage, inTurn(isMaster("mq-0"), p.healthy), "Switch back")
+	there.isSwitch, back.isSwitch = true, true
+	return slices.Repeat([]section{there, back}, count/2)
+}
+
+func (p protection) losses() []section {
+	lose := func(reached ...func(context.Context, *site)) section {
+		return newSection(zonesPage, inTurn(reached...), "When the site is lost").after(separateSites)
+	}
+	serveAtStandby := inTurn(crashMainSite, hasInvoices, pointApplications(standbyHost))
+	return []section{
+		lose(sendAtMainSite, serveAtStandby),
+		newSection(archivePage, hasOneHistory, "Choose between two histories").after(noteStandbysEpoch),
+		newSection(zonesPage, inTurn(isMaster("mq-0"), p.healthy, pointApplications(mainSite()...)),
+			"Return to the main site"),
+		lose(fenceMainSite), // This promotion is a mistake.
+		newSection(zonesPage, inTurn(p.healthy, resumeSends), "Lift a fence"),
+		lose(serveAtStandby),
+		newSection(zonesPage, inTurn(isWell, hasInvoices), "Stay at the second site"),
+	}
+}
+
+func (p protection) restores() []section {
+	restored := inTurn(p.healthy, resumeSends)
+	settle := inTurn(pauseSends, p.layout.check)
+	return []section{
+		newSection(archivePage, restored, "Restore").after(inTurn(pauseSends, noteTime, deleteInvoices)),
+		p.backup.after(inTurn(pauseSends, removeBackup)),
+		newSection(backupPage, restored, "Restore a broker group").after(deleteInvoices),
+		newSection(backupPage, p.layout.check, "Snapshots of a data directory").after(settle),
+		newSection(backupPage, restored, "Restore a snapshot").after(deleteInvoices),
+	}
+}
+
+func (p protection) removals() []section {
+	nodes := p.layout
+	nodes.standby = ""
+	return []section{
+		newSection(archivePage, inTurn(p.layout.check, hasGivenUpArchive), "Turn it off"),
+		newSection(zonesPage, nodes.check, "Remove the standby"),
+	}
+}
+
+func (p protection) upgrade() procedure {
+	upgrade := upgradeOf("upgrade-standby", p.install, p.upgradeHeading)
+	upgrade.setup = append(upgrade.setup, p.archive, p.backup.after(inTurn(addStandbyOfRelease5, p.healthy, noteTime)))
+	upgrade.task[1].reached = p.healthy
+	upgrade.task = slices.Concat(upgrade.task,
+		[]section{newSection(upgradePage, inTurn(p.healthy, restoresEarlierCopies), "Upgrade a standby")},
+		p.switches(2), []section{p.archiveDrill()})
+	return upgrade
+}

@@ -1,0 +1,36 @@
+package inflight
+
+import "github.com/tandemlog/tandem/pkg/packed"
+
+// AppendProgress appends what a restored broker group needs of the queue, as ../coordinator/FORMAT.md says. It leaves
+// out the leases, because their receipts do not count in a new log.
+func (q *Queue) AppendProgress(b []byte, now int64) []byte {
+	b = appendNumbers(b, q.next, bits(q.ordered), int64(len(q.open)))
+	var from int64
+	for i := range q.open {
+		e := &q.open[i]
+		left, excused := int64(0), e.excused
+		if e.phase == postponed {
+			left = e.until - now
+		} else if e.phase == sent && e.deadline() > now { // The restore ends this attempt, and not a failure.
+			excused++
+		}
+		b, from = appendNumbers(b, e.offset-from, int64(e.attempts), int64(excused), left), e.offset+1
+	}
+	return b
+}
+
+// ReadProgress reads what AppendProgress has written at a time of the reader's clock, which may be negative. The
+// result continues a reset epoch, and is meant for [Queue.Join]. Errors are in the reader.
+func ReadProgress(from *packed.Reader, written int64, resetEpoch uint32) Queue {
+	r := Reader{Reader: from}
+	q := Queue{resetEpoch: resetEpoch, next: r.number(maxSaved), ordered: r.number(1) == 1}
+	var next int64
+	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
+		e := entry{offset: next + r.number(maxSaved), attempts: r.count(), phase: postponed}
+		e.excused, e.until = min(r.count(), e.attempts), max(written+r.number(maxLeft), 0)
+		r.push(&q, e)
+		next = e.offset + 1
+	}
+	return q
+}

@@ -1,0 +1,25 @@
+package archive
+
+import (
+	"testing"
+
+	"github.com/tandemlog/tandem/services/internal/generation"
+)
+
+func TestAnAbandonedBranchIsNamedByAnEpochThatHasAHistory(t *testing.T) {
+	shared, brief, uploader := Epoch{Number: 1, ID: 1}, Epoch{Number: 2, ID: 2}, Epoch{Number: 3, ID: 3}
+	standby := Epoch{Number: generation.Floor(1) + 1, ID: 4}
+	h := History{{Epoch: shared}, {Epoch: standby, Start: 100}}
+	c := Contents{Names: []Name{
+		{Kind: KindEpoch, Epoch: shared},
+		{Kind: KindPoint, Epoch: shared, Range: Range{0, 100}},
+		{Kind: KindIndex, Epoch: brief, Range: Range{100, 200}},
+		{Kind: KindEpoch, Epoch: standby},
+	}}
+	for _, announced := range []Epoch{uploader, brief} {
+		c.Names = append(c.Names, Name{Kind: KindEpoch, Epoch: announced})
+		if got := c.Abandoned(h); len(got) != 1 || got[0].Epoch != announced {
+			t.Errorf("the branches are %+v; want one of the epoch %v", got, announced)
+		}
+	}
+}

@@ -1,0 +1,155 @@
+package archive
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/tandemlog/tandem/services/internal/generation"
+)
+
+// copyMargin is room for the copies of an epoch object, each of which has an earlier time than the one before.
+const copyMargin = 1000
+
+func (e Epoch) generation() int64 { return generation.Of(e.Number) }
+
+// Rivals returns the last epochs of the histories that have gone on beside the newest history h, at most one for each
+// generation. The bucket fences no master, so only an operator can say which history is the right one.
+//
+// A lower generation is a rival if it has written something that h lacks after a higher generation began. Within one
+// generation, a deposed master often uploads its last bytes late. It is a rival only if it has written such bytes after
+// the last write of all higher epochs. A history whose points have all expired is no rival.
+func (c Contents) Rivals(h History) []Epoch {
+	writes, rivals := c.writesByEpoch(), map[int64]Epoch{}
+	above := map[Epoch]successors{}
+	for _, n := range c.Names {
+		if _, counts := writes[n.Epoch]; !counts || !n.isOfLog() || n.Epoch.Number >= h.Last().Number {
+			continue
+		}
+		s, known := above[n.Epoch]
+		if !known {
+			s = successorsOf(n.Epoch, h, writes)
+			above[n.Epoch] = s
+		}
+		if g := n.Epoch.generation(); s.contradict(n, h) && n.Epoch.compare(rivals[g]) > 0 {
+			rivals[g] = n.Epoch
+		}
+	}
+	return slices.SortedFunc(maps.Values(rivals), Epoch.compare)
+}
+
+// isOfLog reports whether an object has bytes or tables of a log.
+func (n Name) isOfLog() bool { return n.Kind == KindTail || n.Kind == KindIndex || n.Kind == KindPoint }
+
+// writeTimes are the times of an epoch's objects. The first two are [End] if there is no such object.
+type writeTimes struct{ first, firstPoint, last int64 }
+
+// writesByEpoch leaves out the epochs that are dismissed.
+func (c Contents) writesByEpoch() map[Epoch]writeTimes {
+	all, dismissed := map[Epoch]writeTimes{}, c.dismissed()
+	for _, n := range c.Names {
+		if _, out := dismissed[n.Epoch]; out || !n.isOfLog() && n.Kind != KindEpoch {
+			continue
+		}
+		w, known := all[n.Epoch]
+		if !known {
+			w = writeTimes{first: End, firstPoint: End}
+		}
+		if w.first, w.last = min(w.first, n.Time), max(w.last, n.Time); n.Kind == KindPoint {
+			w.firstPoint = min(w.firstPoint, n.Time)
+		}
+		all[n.Epoch] = w
+	}
+	return all
+}
+
+// successors describes what has followed an epoch.
+type successors struct {
+	// The first two times are of the newest history's higher generations, and the last time is of all higher epochs.
+	writeTimes
+	// start is the offset at which the first higher epoch of the newest history begins.
+	start int64
+	// restorable says that the epoch itself, or a lower one, has a point.
+	restorable bool
+}
+
+func successorsOf(e Epoch, h History, writes map[Epoch]writeTimes) successors {
+	s := successors{writeTimes: writeTimes{first: End, firstPoint: End}}
+	s.start = h[slices.IndexFunc(h, func(x Entry) bool { return x.Number > e.Number })].Start
+	for other, w := range writes {
+		if other.Number <= e.Number {
+			s.restorable = s.restorable || w.firstPoint != End
+			continue
+		}
+		s.last = max(s.last, w.last)
+		if _, inHistory := h.spanOf(other); inHistory && other.generation() > e.generation() {
+			s.first, s.firstPoint = min(s.first, w.first), min(s.firstPoint, w.firstPoint)
+		}
+	}
+	return s
+}
+
+// contradict reports whether an object of the epoch shows that it has gone on beside its successors.
+func (s successors) contradict(n Name, h History) bool {
+	_, inHistory := h.spanOf(n.Epoch)
+	switch {
+	case !s.restorable:
+		return false
+	case n.To > s.start, !inHistory && n.Kind != KindPoint:
+		return n.Time > min(s.first, s.last)
+	default: // Only the tables can differ. After a planned switch, an earlier point may still arrive.
+		return n.Kind == KindPoint && n.Time > s.firstPoint
+	}
+}
+
+// Beginning returns the time for the object of an epoch whose master began at the time began. The first epoch of a
+// generation is dated just after the newest object that its master has seen. So [Contents.Rivals] finds the further
+// writes of the other site even if that site's clock is behind.
+func (c Contents) Beginning(e Epoch, began, now int64) int64 {
+	var seen int64
+	for other, w := range c.writesByEpoch() {
+		if other.generation() >= e.generation() {
+			return now
+		}
+		seen = max(seen, w.last)
+	}
+	if seen == 0 {
+		return now
+	}
+	return min(began, seen+copyMargin)
+}
+
+// SpansGenerations reports whether a point is of a lower generation than the newest epoch.
+func (c Contents) SpansGenerations() bool {
+	newest := c.Newest()
+	return len(newest) > 0 && slices.ContainsFunc(c.all(KindPoint), func(n Name) bool {
+		return n.Epoch.generation() < newest[0].generation()
+	})
+}
+
+// IsDismissal reports whether an object says that an operator has decided against the history that ends with its epoch.
+// It is a copy of the epoch's object, so that each listing of the epochs has it. Its To is the time of the epoch's last
+// write, and a later write makes it void.
+func (n Name) IsDismissal() bool { return n.Kind == KindEpoch && n.To > 0 }
+
+// Dismissal returns the name, without its sum, that dismisses the epoch of an epoch object.
+func (c Contents) Dismissal(epoch Name) Name {
+	epoch.To = max(c.writesByEpoch()[epoch.Epoch].last, 1)
+	return epoch
+}
+
+// dismissed returns the epochs that have a valid dismissal, with the time up to which it holds.
+func (c Contents) dismissed() map[Epoch]int64 {
+	until := map[Epoch]int64{}
+	for _, n := range c.Names {
+		if n.IsDismissal() {
+			until[n.Epoch] = max(until[n.Epoch], n.To)
+		}
+	}
+	for i := 0; i < len(c.Names) && len(until) > 0; i++ {
+		// An index does not count, because the next master packs the last bytes of an epoch under that epoch's name.
+		if n := c.Names[i]; (n.Kind == KindTail || n.Kind == KindPoint) && n.Time > until[n.Epoch] {
+			delete(until, n.Epoch)
+		}
+	}
+	return until
+}

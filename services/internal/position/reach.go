@@ -1,0 +1,228 @@
+package position
+
+import "time"
+
+// This file has the rules for an offset from a log that the coordinator does not know, such as the log of a
+// standby that was promoted and then given up. Such an offset lies beyond what the present log has given the consumer.
+
+// Visitor names a connection at a proxy.
+type Visitor struct{ Proxy, Connection uint64 }
+
+// Visit describes the connection on which a consumer uses a queue. It is zero if the proxy reports no Progress.
+type Visit struct {
+	By Visitor
+	// Reading says that the connection is open, and that the consumer has pulled there and has not paused since.
+	Reading bool
+	// ArrivedAt is the offset of the last pull that did not continue the pull before it.
+	ArrivedAt int64
+}
+
+// Progress is how far a connection has read in a queue.
+type Progress struct {
+	Visit       Visit
+	Broadcaster string
+	History     uint64
+	Next        int64 // the offset after the messages that the consumer has been given
+}
+
+// progress is what a Position has to report.
+type progress struct {
+	broadcaster string
+	history     uint64
+	next        int64
+	accepted    bool // a check has accepted a pull
+	reported    bool // nothing of this has changed since the last report
+	wasReading  bool // Visit.Reading of that report
+}
+
+// Visit returns the Visit of a claim. isOpen says that the connection is.
+func (p *Position) Visit(by Visitor, isOpen bool, now time.Time) Visit {
+	reading := isOpen && p.place.hasPulled && now.Sub(p.activeAt) < pauseTime
+	return Visit{By: by, Reading: reading, ArrivedAt: p.place.arrivedAt}
+}
+
+// noteAccepted notes that a check has accepted the place of a consumer that has pulled.
+func (p *Position) noteAccepted(history uint64) {
+	p.progress = progress{broadcaster: p.progress.broadcaster, history: history, next: p.place.next, accepted: true}
+	if p.client.Broadcaster != "" { // A consumer that stops may pull once more after it has given up its name.
+		p.progress.broadcaster = p.client.Broadcaster
+	}
+}
+
+// TakeProgress returns what has to be reported to the coordinator, if that has changed since the last call.
+func (p *Position) TakeProgress(by Visitor, isOpen bool, now time.Time) (_ Progress, changed bool) {
+	known, visit := p.progress, p.Visit(by, isOpen, now)
+	inDoubt := visit.Reading && p.State() != Accepted // The report would vouch for the new place.
+	if !known.accepted || p.client.Kind == Plain || inDoubt || known.reported && known.wasReading == visit.Reading {
+		return Progress{}, false
+	}
+	p.progress.reported, p.progress.wasReading = true, visit.Reading
+	if isOpen && !visit.Reading { // The coordinator has to learn of the consumer's return before it reads on.
+		p.Doubt()
+	}
+	return Progress{Visit: visit, Broadcaster: known.broadcaster, History: known.history, Next: known.next}, true
+}
+
+// ReachState says how exact a Reach is. The numbers are saved in snapshots.
+type ReachState uint8
+
+// The states of a Reach.
+const (
+	// Untracked says that nothing is known.
+	Untracked ReachState = iota
+	// Reading says that a connection reads on, so the consumer may be anywhere.
+	Reading
+	// Left says that the connection has reported its last offset.
+	Left
+	// Lost says that the reports have ended without that, as after a crash.
+	Lost
+)
+
+// Reach is how far the present log has led a group, or a broadcasting consumer, in a queue.
+type Reach struct {
+	State   ReachState
+	History uint64
+	// From is where the consumer has begun to read without a gap. Next is the last offset that was reported.
+	From, Next int64
+	By         Visitor // the connection that is Reading; snapshots do not keep it
+	// LostAt is the end that the log had when the reports were Lost, in bytes.
+	LostAt int64
+}
+
+// Advance returns the reach after a report. A connection that the consumer has left changes little.
+func (r Reach) Advance(p Progress) Reach {
+	switch {
+	case r.State == Untracked || r.History != p.History:
+		r = Reach{History: p.History, From: p.Visit.ArrivedAt, By: p.Visit.By}
+	case r.By != p.Visit.By && p.Visit.Reading && (r.State != Reading || p.Next > r.Next):
+		r.From, r.By = p.Visit.ArrivedAt, p.Visit.By
+	}
+	r.Next = max(r.Next, p.Next)
+	if r.By == p.Visit.By {
+		r.State, r.LostAt = Left, 0
+		if p.Visit.Reading {
+			r.State = Reading
+		}
+	}
+	return r
+}
+
+// Lose returns the reach after its reports have ended, with the log at an offset.
+func (r Reach) Lose(logEnd int64) Reach {
+	if r.State == Reading {
+		r.State, r.By, r.LostAt = Lost, Visitor{}, logEnd
+	}
+	return r
+}
+
+// Join returns the further one of the reaches that two coordinators have noted.
+func (r Reach) Join(other Reach) Reach {
+	if other.Next > r.Next || other.Next == r.Next && other.State == Reading && r.State != Reading {
+		return other
+	}
+	return r
+}
+
+// NextReach returns the reach of the claim's group or broadcaster after a verdict.
+func (s Situation) NextReach(c Claim, verdict Verdict) Reach {
+	old := s.Memory.Reach
+	switch {
+	case verdict != Stay:
+		return old
+	case c.Visit == Visit{} || c.Kind == Plain: // No report will say how far it reads.
+		return Reach{}
+	case !c.Visit.Reading:
+		return old
+	}
+	next := Reach{State: Reading, History: s.Truncation.History, From: s.beganAt(old, c), Next: c.Next, By: c.Visit.By}
+	if old.State == Reading && old.By != next.By && old.History == next.History {
+		next.Next = max(next.Next, old.Next)
+	}
+	return next
+}
+
+// beganAt returns where a consumer has begun to read without a gap, which may be on the connection of a reach.
+func (s Situation) beganAt(r Reach, c Claim) int64 {
+	at := c.Visit.ArrivedAt
+	continues := r.By == c.Visit.By || at == r.Next ||
+		r.State == Lost && !s.Rival && r.Next < at && at <= s.Memory.Ends[r.LostAt]
+	if r.State != Untracked && continues {
+		return min(at, r.From)
+	}
+	return at
+}
+
+// ReachPoints returns the offsets of the log that Memory.Ends must have beside those of Points.
+func (s Situation) ReachPoints(c Claim) (points []int64) {
+	for _, r := range [...]Reach{s.Memory.Reach, s.Memory.UnnamedReach} {
+		if r.State == Lost && c.Next > r.Next && s.bringsOffset(c) {
+			points = append(points, r.LostAt)
+		}
+	}
+	return points
+}
+
+// bringsOffset reports whether a consumer has its offset neither from this connection nor from its application.
+func (s Situation) bringsOffset(c Claim) bool {
+	return c.Visit != Visit{} && !c.Chosen && c.Kind != Plain &&
+		(!c.Basis.Known || c.Absence == SurelyAbsent || s.hasUnknownBasis(c))
+}
+
+// hasUnknownBasis reports whether the claim's basis is of a history that the present log has never had.
+func (s Situation) hasUnknownBasis(c Claim) bool {
+	_, found := s.firstMissed(c)
+	return c.Basis.Known && !s.Truncation.precedesBasis(c) && !found
+}
+
+// unreported returns the offset that a consumer has brought, and whether that lies beyond the last report.
+func (s Situation) unreported(c Claim) (offset int64, isBeyond bool) {
+	offset = c.Next
+	switch {
+	case s.Memory.Reach.State == Untracked || !s.bringsOffset(c):
+		return offset, false
+	case c.broadcasts() && !c.Basis.Known: // It may have read on here before its heartbeat.
+		offset = s.beganAt(s.Memory.UnnamedReach, c)
+	case c.broadcasts(), c.Commits:
+	case c.Kind == Push || s.AllBroadcast || !s.goesByGroup(c): // It may broadcast, and is judged by its name later.
+		return offset, false
+	}
+	return offset, offset > s.Memory.Reach.Next
+}
+
+// comesFromUnknownLog reports whether the present log cannot have led a consumer to its offset.
+func (s Situation) comesFromUnknownLog(c Claim) bool {
+	r := s.Memory.Reach
+	switch offset, isBeyond := s.unreported(c); {
+	case !isBeyond:
+		return false
+	case r.State == Reading: // Another connection to this log would have taken the reach over.
+		return s.CopyAway && r.By == c.Visit.By && c.Kind == Push && c.Absence == SurelyAbsent
+	case r.State == Left || s.Rival:
+		return true
+	default: // After a truncation, the rules for that one know better where the consumer has to go.
+		return r.History == s.Truncation.History && offset > s.Memory.Ends[r.LostAt]
+	}
+}
+
+// RevealsOtherLog reports whether a claim shows that its group has read in an unknown log. The group's other members
+// may follow when this one reads again, and the reach then says nothing about them.
+func (s Situation) RevealsOtherLog(c Claim) bool {
+	return s.tracksProgress(c) && c.Next > s.Group.Offset && s.comesFromUnknownLog(c)
+}
+
+// needsMasterForReach reports whether a stand-in lacks the part of the log by which a brought offset is judged.
+func (s Situation) needsMasterForReach(c Claim) bool {
+	offset, isBeyond := s.unreported(c)
+	return isBeyond && s.StandIn != nil && offset > s.StandIn.End
+}
+
+// reachPoint returns the offset to which an unknown log rewinds a consumer, or c.Next if it does not.
+func (s Situation) reachPoint(c Claim) int64 {
+	switch {
+	case !s.comesFromUnknownLog(c):
+		return c.Next
+	case s.goesByGroup(c):
+		return min(c.Next, max(s.Memory.Reach.Next, s.Group.Offset))
+	}
+	return s.Memory.Reach.Next
+}

@@ -1,0 +1,66 @@
+package standby
+
+import (
+	"slices"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/identity"
+)
+
+// NodeID is the brokerId of a standby that is given none. No place in a list of nodes leads to it.
+const NodeID = 1000
+
+// ReasonNotListed marks a slave that has lately followed a node which does not list it. It may be a standby.
+const ReasonNotListed = "STANDBY_NOT_LISTED"
+
+// Keys are a service's settings about the two sites of its group.
+type Keys struct {
+	// Prefix stands before the names peers, standby and drill in the service's configuration.
+	Prefix string
+	// Self is the address that the process advertises.
+	Self           string
+	Peers, Standby []string
+	Drill          bool
+}
+
+// IsStandby reports whether the process is the standby.
+func (k Keys) IsStandby() bool { return slices.Contains(k.Standby, k.Self) }
+
+// OtherSite returns the addresses at the other site that the process may call.
+func (k Keys) OtherSite() []string {
+	switch {
+	case k.Drill:
+		return nil
+	case k.IsStandby():
+		return k.Peers
+	}
+	return k.Standby
+}
+
+// Check returns an error that names the key if the settings cannot work.
+func (k Keys) Check() error {
+	key := k.Prefix + "standby"
+	switch {
+	case k.Drill && !k.IsStandby():
+		return errdefs.Invalid(k.Prefix+"drill", "is only for the standby, and %s does not name %s", key, k.Self)
+	case len(k.Standby) == 0:
+		return nil
+	case len(k.Standby) > 1:
+		return errdefs.Invalid(key, "has %d entries, and a broker group has one standby", len(k.Standby))
+	case len(k.Peers) == 0:
+		return errdefs.Invalid(key, "needs the group's nodes in %speers, also if there is only one", k.Prefix)
+	}
+	if err := identity.CheckAddress(key, k.Standby[0]); err != nil {
+		return err
+	}
+	if err := identity.CheckPeers(k.Prefix+"peers", k.Peers, k.Peers[0], nil); err != nil {
+		return err
+	}
+	for _, peer := range k.Peers {
+		if identity.Is(k.Standby[0], []identity.Own{{Key: key, Address: peer}}) != "" {
+			return errdefs.Invalid(key, "%s is also one of %speers", k.Standby[0], k.Prefix).
+				WithRemedy("list the standby only in %s", key)
+		}
+	}
+	return nil
+}

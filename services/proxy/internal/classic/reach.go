@@ -1,0 +1,130 @@
+package classic
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/services/internal/position"
+)
+
+// This file tells the coordinators how far the connections have read. They recognise an offset of another log by that.
+
+const (
+	progressInterval = 2 * time.Second
+	// progressBatch is the number of queues in one message, which has to hold as many of the longest client ids.
+	progressBatch = 100
+	// maxFinalReports bounds the reports of closed connections that wait for a coordinator. A consumer whose report is
+	// dropped is believed when it returns.
+	maxFinalReports = 1 << 16
+)
+
+// finalReports has the progress of closed connections until it is sent. The zero value is empty.
+type finalReports struct {
+	mu  sync.Mutex
+	all []*configsyncv1.QueueProgress
+}
+
+func (f *finalReports) add(report *configsyncv1.QueueProgress) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.all) < maxFinalReports {
+		f.all = append(f.all, report)
+	}
+}
+
+func (f *finalReports) take() (all []*configsyncv1.QueueProgress) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	all, f.all = f.all, nil
+	return all
+}
+
+func (c *conn) visitor() position.Visitor {
+	return position.Visitor{Proxy: c.s.groups.proxy, Connection: uint64(c.lane)}
+}
+
+// visit returns the Visit of a claim. It is zero for a commit after a lookup, as an application may commit an offset
+// that it has looked up without ever pulling there. A plain pull consumer may do that with any offset.
+func (c *cursor) visit(claim position.Claim) (v position.Visit) {
+	if c.pulls.Load() == 0 && c.conn.s.groups.membersAt(c.conn)[c.group].namesOffsets(c.topic) {
+		return v
+	}
+	c.conn.mu.Lock()
+	lookedUp := c.conn.lookups[groupQueue{broker: c.broker, queue: c.queue}].Explains(claim.Next)
+	c.conn.mu.Unlock()
+	isKnownPlace := claim.Basis.Known && claim.Absence == position.NotAbsent
+	if !lookedUp || isKnownPlace || c.pulls.Load() > 0 {
+		c.with(func(p *position.Position) { v = p.Visit(c.conn.visitor(), !isClosed(c.conn.closed), time.Now()) })
+	}
+	return v
+}
+
+// namesOffsets reports whether a heartbeat shows a plain pull consumer of Java's. Only its topics have no version.
+func (m *member) namesOffsets(topic string) bool {
+	return m != nil && m.GetConsumeType() == activeConsumer && m.topics[topic] != nil && m.topics[topic].version == 0
+}
+
+// takeProgress returns the cursor's report, or nil if nothing has changed.
+func (c *cursor) takeProgress(now time.Time) *configsyncv1.QueueProgress {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	progress, changed := c.position.TakeProgress(c.conn.visitor(), !isClosed(c.conn.closed), now)
+	if !changed {
+		return nil
+	}
+	return progress.Proto(c.group, c.topic, c.id)
+}
+
+// reportEnd has the last progress of a closed connection sent at once.
+func (c *conn) reportEnd() {
+	now := time.Now()
+	for _, cursor := range c.cursorsOf(nil, "") {
+		if report := cursor.takeProgress(now); report != nil {
+			cursor.broker.finalReports.add(report)
+			nudge(cursor.broker.reports)
+		}
+	}
+}
+
+// takeProgress returns the reports of all connections that have changed at this broker group.
+func (b *broker) takeProgress() (all []*configsyncv1.QueueProgress) {
+	now := time.Now()
+	for _, c := range b.s.connections() {
+		for _, cursor := range c.cursorsOf(b, "") {
+			if report := cursor.takeProgress(now); report != nil {
+				all = append(all, report)
+			}
+		}
+	}
+	return all
+}
+
+func sendProgress(stream coordinator.PullerStream, all []*configsyncv1.QueueProgress) error {
+	for part := range slices.Chunk(all, progressBatch) {
+		news := &configsyncv1.RelayPullersRequest_Progress{Progress: &configsyncv1.PullerProgress{Queues: part}}
+		if err := stream.Send(&relayRequest{News: news}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// takeVIPLookup is takeLookup for a Java client up to 4.5.0, which looks offsets up on a second connection. Without it,
+// a broadcasting consumer that starts at the end of a queue would seem to come from another log.
+func (c *conn) takeVIPLookup(b *broker, q queue, offset int64) (lookup position.Lookup) {
+	c.mu.Lock()
+	usesVIP := firstWithVIP <= c.leaving.version && c.leaving.version < firstWithoutVIP
+	c.mu.Unlock()
+	if !usesVIP {
+		return lookup
+	}
+	for _, other := range c.s.connections() {
+		if other.vip && other.from.Addr() == c.from.Addr() && !lookup.ExplainsStart(offset) {
+			lookup = other.takeLookup(b, q, offset)
+		}
+	}
+	return lookup
+}

@@ -1,0 +1,129 @@
+package app
+
+import (
+	"context"
+	"path/filepath"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/services/internal/archive/bucket"
+	"github.com/tandemlog/tandem/services/internal/archive/parents"
+	"github.com/tandemlog/tandem/services/storage/internal/catalogue"
+	"github.com/tandemlog/tandem/services/storage/internal/past"
+	"github.com/tandemlog/tandem/services/storage/internal/rpc"
+)
+
+var errDrillOnlyReads = errdefs.New(errdefs.FailedPrecondition, "ARCHIVE_READ_ONLY",
+	"a drill does not change the archive").WithRemedy("run the command for the live broker group")
+
+// openPast reads the note of the log's archived past, which every node keeps, with or without archive.url.
+func (a *app) openPast() (err error) {
+	c := a.cfg
+	o := past.Options{FS: a.fs, Root: c.StorePathRootDir, Log: readingNode{a}, Logger: a.env.Logger}
+	if c.Archive.URL != "" {
+		o.URL = bucket.Config{URL: c.Archive.URL}.Portable()
+	}
+	if a.past, err = past.Open(o); err != nil {
+		return err
+	}
+	if a.past.Note() == nil {
+		a.inferPast()
+	}
+	a.peers.Past = &rpc.PastCarrier{Notes: a.past, LacksArchive: c.Archive.URL == ""}
+	if noted := a.past.Note().GetUrl(); noted != "" && noted != o.URL {
+		a.env.Logger.Warn("archive.url differs from the address at which the log was archived; "+
+			"consumers wait for any archived message that this node cannot find", "url", o.URL, "noted_url", noted)
+	}
+	if c.Archive.URL != "" {
+		return nil
+	}
+	a.store.SetArchive(past.Unreachable{Keeper: a.past})
+	set := instrument.New(a.env.MeterProvider.Meter(scope + "archive"))
+	set.Gauges("storage.archive.failing", "{node}", "1 while something is wrong with the archive; Status says what.",
+		func(observe instrument.Observe) {
+			if a.pastFailure() != nil {
+				observe(1)
+			}
+		})
+	return set.Err()
+}
+
+// inferPast makes the note for a folder of release 5. That release gave an archive up by a start without archive.url,
+// and from then on removed files that its catalogue did not reach.
+func (a *app) inferPast() {
+	root := a.cfg.StorePathRootDir
+	url, err := durable.ReadFile(a.fs, filepath.Join(root, archiveNote))
+	if err != nil {
+		return
+	}
+	if a.cfg.Archive.URL == "" {
+		a.past.GiveUp()
+		a.env.Logger.Warn("an earlier release has archived this log, and the archive counts as turned off",
+			"url", string(url), "remedy", "if that is a mistake, set archive.url and restart the node")
+	} else if reach := catalogue.SavedReach(a.fs, filepath.Join(root, catalogueFolder)); reach >= a.log.FirstOffset() {
+		a.past.Assume(bucket.Config{URL: string(url)}.Portable(), reach)
+	}
+}
+
+// pastFailure is nil unless the node needs an archive.url for its older messages.
+func (a *app) pastFailure() *storagev1.ArchiveFailure {
+	if a.cfg.Archive.URL != "" {
+		return nil
+	}
+	return past.Unreachable{Keeper: a.past}.Failure()
+}
+
+// doubtedPast is archiver.Past.
+type doubtedPast struct {
+	*past.Keeper
+
+	catalogue *catalogue.Catalogue
+}
+
+func (p doubtedPast) Doubt() { p.catalogue.Doubt() }
+
+// giveUpPast answers GiveUpArchivedPast.
+func (a *app) giveUpPast(ctx context.Context, validateOnly bool) (*storagev1.GiveUpArchivedPastResponse, error) {
+	if err := a.role.CheckWritable(); err != nil {
+		return nil, err
+	}
+	if a.archiver != nil {
+		return a.giveUpMissing(ctx, validateOnly)
+	}
+	out := &storagev1.GiveUpArchivedPastResponse{AbandonedUrl: a.past.Note().GetUrl()}
+	if older, exists := a.past.Older(); exists {
+		out.LogBytes = older.To - older.From
+	}
+	if validateOnly || out.GetAbandonedUrl() == "" {
+		return out, nil
+	}
+	a.past.GiveUp()
+	a.env.Logger.WarnContext(ctx, "an operator has given the archive up", "url", out.GetAbandonedUrl())
+	return out, a.past.Save(ctx)
+}
+
+func (a *app) giveUpMissing(ctx context.Context, validateOnly bool) (*storagev1.GiveUpArchivedPastResponse, error) {
+	if a.cfg.HA.Drill {
+		return nil, errDrillOnlyReads
+	}
+	missing, err := a.catalogue.Missing(ctx)
+	if err != nil && a.archiver.Status().GetFailure().GetReason() == parents.ErrFails.Reason {
+		return nil, parents.ErrFails.Wrap(err) // Its remedy names the command for a parent that does not answer.
+	}
+	out := &storagev1.GiveUpArchivedPastResponse{}
+	for _, r := range missing {
+		out.LogBytes += r.To - r.From
+	}
+	if err != nil || validateOnly || len(missing) == 0 {
+		return out, err
+	}
+	if err := a.archiver.GiveUp(ctx, missing); err != nil {
+		return nil, err
+	}
+	a.env.Logger.WarnContext(ctx, "an operator has given up what the archive lacks",
+		"from", missing[0].From, "to", missing[len(missing)-1].To, "bytes", out.GetLogBytes())
+	a.catalogue.Doubt() // The catalogue takes the new gaps in.
+	return out, nil
+}

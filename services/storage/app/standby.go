@@ -1,0 +1,113 @@
+package app
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/generation"
+	"github.com/tandemlog/tandem/services/internal/standby"
+	"github.com/tandemlog/tandem/services/storage/internal/mastership"
+	"github.com/tandemlog/tandem/services/storage/internal/replication"
+)
+
+func (c *Config) siteKeys() standby.Keys {
+	return standby.Keys{
+		Prefix: "ha.", Self: cmp.Or(c.Advertise, c.Listen), Peers: c.HA.Peers, Standby: c.HA.Standby, Drill: c.HA.Drill,
+	}
+}
+
+// checkStandby comes first among the checks. It replaces the keys that are meant for the nodes if this is the standby.
+func (c *Config) checkStandby() error {
+	keys := c.siteKeys()
+	if err := keys.Check(); err != nil || !keys.IsStandby() {
+		return err
+	}
+	if c.Master.Address != "" {
+		return errdefs.Invalid("master.address", "a standby finds the master among ha.peers").WithRemedy("leave it out")
+	}
+	c.BrokerID, c.BrokerRole = cmp.Or(c.BrokerID, standby.NodeID), slave
+	c.HA.MasterRole, c.HA.Failover, c.HA.Witness = asyncMaster, false, ""
+	return nil
+}
+
+// ownSite returns the nodes that confirm and vote together with this one, itself included. A standby has none.
+func (c *Config) ownSite() []string {
+	if c.siteKeys().IsStandby() {
+		return nil
+	}
+	return c.HA.Peers
+}
+
+func (a *app) sites() mastership.Sites {
+	keys := a.cfg.siteKeys()
+	return mastership.Sites{
+		Other: keys.OtherSite(), Standby: keys.IsStandby(), Drill: keys.Drill, Archives: a.cfg.Archive.URL != "",
+		TablesObstacle: func() string { return a.configLink.Report().Reason },
+	}
+}
+
+// shownPeers returns the nodes to which discovery leads. The other site is among them only while it has the
+// generation, so that no command waits for a standby that it does not need.
+func (a *app) shownPeers(st mastership.State) []string {
+	if st.Site().Elsewhere && !a.cfg.HA.Drill {
+		return slices.Concat(a.cfg.HA.Peers, a.cfg.HA.Standby)
+	}
+	return a.cfg.ownSite()
+}
+
+// drillBits turn the id of a log into that of its drill. They spare the mark of package founding.
+const drillBits = 0xd1 << 56
+
+// shownLogID returns the id by which clients and config sync nodes tell this log from others. The lineage of a drill
+// keeps the original id, under which the archive has the older messages.
+func (a *app) shownLogID(st mastership.State) uint64 {
+	if a.cfg.HA.Drill {
+		return uint64(st.Lineage.Epochs.First().ID) ^ drillBits
+	}
+	return st.Lineage.Epochs.LogID(a.log.End())
+}
+
+// siteStatus is nil on a node that knows of no standby.
+func (a *app) siteStatus(st mastership.State) *storagev1.SiteStatus {
+	site, epochs := st.Site(), st.Lineage.Epochs
+	replaced := slices.DeleteFunc(slices.Clone(site.Replaced), func(address string) bool {
+		return !site.Unlisted && slices.Contains(a.cfg.ownSite(), address) // It has been added as a node since.
+	})
+	if len(a.cfg.HA.Standby)+len(replaced) == 0 && !site.Elsewhere && !site.Unlisted {
+		return a.formerSlaveStatus(site.UnlistedSlave.Address)
+	}
+	out := &storagev1.SiteStatus{
+		Standby: site.Standby || site.Unlisted, Undeclared: site.Unlisted, Drill: site.Drill, Replaced: replaced,
+		Generation: max(site.Generation, generation.Of(epochs.Last().Number)),
+		Passive:    site.Elsewhere, Fenced: site.Fences(epochs), Copies: site.Copies(epochs, site.Standby),
+	}
+	if s := st.Succession; st.Writable && s != nil {
+		out.Switched = site.Joined && s.Complete && !s.SameNode && generation.Of(s.Previous) == site.Generation-1
+	}
+	if (site.Elsewhere || out.GetStandby()) && !st.Role.Master() && !site.CurrentAt.IsZero() {
+		out.CopyAge = durationpb.New(max(0, time.Since(site.CurrentAt)))
+	}
+	for _, r := range a.role.Remotes() {
+		out.OtherSite = append(out.OtherSite, &storagev1.RemoteNode{
+			Address: r.Address, Responds: r.Responds, Master: r.Master, LagBytes: r.LagBytes, Lag: durationpb.New(r.Lag),
+			Reason: r.Reason, Remedy: r.Remedy,
+		})
+	}
+	return out
+}
+
+// formerSlaveStatus names an unlisted slave that has followed this node, unless Status has it among the slaves.
+func (a *app) formerSlaveStatus(address string) *storagev1.SiteStatus {
+	isShown := func(s replication.SlaveStatus) bool {
+		return s.Address == address && (s.State != replication.LinkDisconnected || a.role.State().Role.Master())
+	}
+	if address == "" || slices.ContainsFunc(a.master.Slaves(), isShown) {
+		return nil
+	}
+	return &storagev1.SiteStatus{OtherSite: []*storagev1.RemoteNode{{Address: address, Reason: standby.ReasonNotListed}}}
+}

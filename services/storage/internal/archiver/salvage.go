@@ -1,0 +1,70 @@
+package archiver
+
+import (
+	"context"
+	"io"
+	"slices"
+
+	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/archive/object"
+	"github.com/tandemlog/tandem/services/internal/archive/remote"
+)
+
+// salvage keeps bytes out of a gap that have left the disk without a segment, but are archived as tails. Consumers read
+// no tails, so it packs those at the beginning of the gap. It returns up to where the gap has no tails, which is its
+// beginning if there were some.
+func (u *uploader) salvage(ctx context.Context, gap archive.Name, l archive.Log) (to int64, err error) {
+	var names []archive.Name
+	err = u.objects.List(ctx, archive.KindTail, gap.From, func(n archive.Name, _ int64) bool {
+		if n.Epoch == gap.Epoch && n.Overlaps(gap.Range) && !slices.Contains(u.unreadableTails, n) {
+			names = append(names, n)
+		}
+		return n.From < gap.To
+	})
+	tails := l.History.Cover(names, archive.KindTail)
+	covered := tails.Within(gap.Range)
+	if err != nil || len(covered) == 0 {
+		return gap.To, err
+	} else if covered[0].From > gap.From {
+		return covered[0].From, nil
+	}
+	index := archive.Name{Kind: archive.KindIndex, Range: covered[0], Epoch: gap.Epoch, Time: now()}
+	index.To = min(index.To, index.From-index.From%l.FileSize+l.FileSize)
+	log := &tailReader{ctx: ctx, objects: u.objects, tails: tails, rest: index.Range}
+	topics, _ := u.likelyRetentions(ctx, retentionsWait)
+	segment, err := u.objects.WriteSegment(ctx, index, log, topics.noted, &u.buffers.Buffers)
+	if remote.Unreadable(log.err) {
+		u.unreadableTails = append(u.unreadableTails, log.tails[0].Object)
+		return gap.From, nil
+	} else if err != nil {
+		return gap.From, err
+	}
+	return gap.From, u.confirmed(confirmation{segment.Index, segment.Packs}, segment.Size)
+}
+
+// tailReader reads a range of the log from tails that cover it. After an error, the first tail is the one that failed.
+type tailReader struct {
+	ctx     context.Context //nolint:containedctx // io.Reader has no place for it
+	objects *remote.Archive
+	tails   archive.Cover
+	rest    archive.Range // what has not been fetched yet
+	fetched []byte
+	err     error
+}
+
+func (r *tailReader) Read(b []byte) (int, error) {
+	for ; len(r.fetched) == 0; r.tails = r.tails[1:] {
+		if len(r.tails) == 0 {
+			return 0, io.EOF
+		}
+		r.err = r.objects.ReadPiece(r.ctx, r.tails[0], r.rest, func(s object.Stretch) {
+			r.fetched, r.rest.From = s.Data, s.Range().To
+		})
+		if r.err != nil {
+			return 0, r.err
+		}
+	}
+	n := copy(b, r.fetched)
+	r.fetched = r.fetched[n:]
+	return n, nil
+}

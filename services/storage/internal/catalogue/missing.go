@@ -1,0 +1,210 @@
+package catalogue
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/tandemlog/tandem/services/internal/archive"
+)
+
+// This file deals with parts of the log that the archive has had, and lacks without an explanation. Each such part is a
+// segment with a fault, so its readers wait while all others are served.
+
+// While objects are missing, the pause between two looks for them grows within these bounds.
+const shortestLook, longestLook = time.Second, time.Minute
+
+// unlisted reports whether the segment stands for bytes for which the bucket has listed no index.
+func (s *segment) unlisted() bool { return s.Object.Sum == [16]byte{} }
+
+func (s *segment) missing() bool { return s.fault.Kind != "" && s.cause == causeMissing }
+
+// replaceable reports whether another upload of the segment's bytes would be better.
+func (s *segment) replaceable() bool {
+	return s.missing() || s.cause == causeDamaged || s.cause == causeRecords
+}
+
+// coverOf joins segments and other covers.
+func coverOf(segments []segment, others ...archive.Cover) archive.Cover {
+	cover := slices.Concat(others...)
+	for _, s := range segments {
+		cover = append(cover, s.Piece)
+	}
+	slices.SortFunc(cover, func(a, b archive.Piece) int { return cmp.Compare(a.From, b.From) })
+	return cover
+}
+
+func covers(c archive.Cover, r archive.Range) bool {
+	_, lacks := c.Lacks(r)
+	return !lacks
+}
+
+func (k *keeper) historyOf(source Source) archive.History {
+	if source.History == nil {
+		return k.history
+	}
+	return source.History
+}
+
+// gapsOf returns the ranges of a source, beyond an offset, in which a missing object holds no reader.
+func (k *keeper) gapsOf(ctx context.Context, source Source, from int64) (archive.Cover, error) {
+	var names []archive.Name
+	err := source.Archive.List(ctx, archive.KindGap, from, func(n archive.Name, _ int64) bool {
+		names = append(names, n)
+		return true
+	})
+	gaps := k.historyOf(source).Cover(names, archive.KindGap)
+	for _, r := range source.GivenUp {
+		gaps = append(gaps, archive.Piece{Range: r})
+	}
+	return coverOf(nil, gaps), err
+}
+
+// withHoles adds a segment for each stretch of a range that has neither a segment nor a gap, and has not expired.
+func (k *keeper) withHoles(
+	ctx context.Context, source Source, r archive.Range, chosen []segment, gaps archive.Cover,
+) ([]segment, error) {
+	if covers(coverOf(chosen, gaps), r) {
+		return chosen, nil
+	}
+	h := k.historyOf(source)
+	expired, err := source.Archive.Expired(ctx, h)
+	if err != nil {
+		return nil, err
+	}
+	for _, hole := range coverOf(chosen, gaps, expired.Cover(h)).Holes(r) {
+		index := archive.Name{Kind: archive.KindIndex, Range: hole, Epoch: h.Last()}
+		chosen = append(chosen, segment{Piece: archive.Piece{Range: hole, Object: index}})
+	}
+	slices.SortFunc(chosen, func(a, b segment) int { return cmp.Compare(a.From, b.From) })
+	return chosen, nil
+}
+
+// chooseAll calls use with the segments that the sources list for a range. It returns how far they account for it.
+func (k *keeper) chooseAll(ctx context.Context, r archive.Range, use func(segment)) (int64, error) {
+	for r.From < r.To {
+		source := k.v.sourceAt(r.From)
+		chosen, to, err := k.choose(ctx, source, r.Intersect(source.Range))
+		if err != nil || to == r.From {
+			return r.From, err
+		}
+		for _, s := range chosen {
+			use(s)
+		}
+		r.From = to
+	}
+	return r.From, nil
+}
+
+// faultyIn returns the segments of a faulty page that pass a test.
+func (k *keeper) faultyIn(p page, test func(*segment) bool) ([]segment, error) {
+	if !p.faulty {
+		return nil, nil
+	}
+	segments, err := k.segments(p)
+	return slices.DeleteFunc(segments, func(s segment) bool { return !test(&s) }), err
+}
+
+// reconsider finds the first page for whose missing or damaged bytes the bucket now has other indexes, or an
+// explanation. It drops that page and the later ones, so that they are built again.
+func (k *keeper) reconsider(ctx context.Context) error {
+	for _, p := range k.v.pages {
+		faulty, err := k.faultyIn(p, (*segment).replaceable)
+		if err != nil {
+			return err
+		} else if len(faulty) == 0 {
+			continue
+		}
+		var now []segment
+		span := archive.Range{From: faulty[0].From, To: faulty[len(faulty)-1].To}
+		to, err := k.chooseAll(ctx, span, func(s segment) { now = append(now, s) })
+		if err != nil {
+			return err
+		}
+		unexplained := coverOf(now)
+		if slices.ContainsFunc(faulty, func(old segment) bool {
+			replaces := func(s segment) bool { return s.Overlaps(old.Range) && !s.unlisted() && s.Object != old.Object }
+			// The rows of a segment say more than a listing does, so the sweep decides whether they have expired.
+			explained := len(old.rows) == 0 && old.To <= to && !covers(unexplained, old.Range)
+			return explained || slices.ContainsFunc(now, replaces)
+		}) {
+			return k.load(ctx, p.From)
+		}
+	}
+	return nil
+}
+
+// planLook sets when the keeper looks for missing objects next.
+func (k *keeper) planLook(stepBegan time.Time) {
+	if k.v == nil || !k.v.missing {
+		k.missingSince, k.nextLook = time.Time{}, time.Time{}
+	} else if !stepBegan.Before(k.nextLook) {
+		k.missingSince = cmp.Or(k.missingSince, stepBegan)
+		k.nextLook = time.Now().Add(lookPause(time.Since(k.missingSince), time.Since(stepBegan)))
+	}
+}
+
+// lookPause grows with the time for which objects have been missing. It grows beyond longestLook until the looks take a
+// tenth of the keeper's time, but not at once, because a slow look may only have had a request that timed out.
+func lookPause(missingFor, lookTook time.Duration) time.Duration {
+	return max(shortestLook, min(missingFor/8, max(longestLook, 10*lookTook), quietTime))
+}
+
+// Doubt has all pages compared with the bucket, which may have lost objects. It does not wait.
+func (c *Catalogue) Doubt() {
+	c.doubted.Store(true)
+	signal(c.wake)
+}
+
+// survey is the keeper's answer to [Catalogue.Missing].
+type survey struct {
+	missing []archive.Range
+	err     error
+}
+
+// Missing compares all pages with the bucket. It returns the ranges before the local log in which objects are missing
+// without an explanation, in the order of the log.
+func (c *Catalogue) Missing(ctx context.Context) ([]archive.Range, error) {
+	answer := make(chan survey, 1)
+	select {
+	case c.surveys <- answer:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	select {
+	case s := <-answer:
+		return s.missing, s.err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+func (k *keeper) survey(ctx context.Context) survey {
+	older := archive.Range{To: k.o.Node.First()}
+	if older.To == 0 {
+		return survey{}
+	}
+	k.doubted.Store(true)
+	if err := k.step(ctx); err != nil && (!errors.Is(err, ErrBehind) || k.unchecked != archive.End) {
+		return survey{err: err}
+	} else if k.v == nil || k.v.sources == nil || k.v.reach() < older.To {
+		return survey{err: ErrBehind}
+	}
+	var missing []segment
+	for _, p := range k.v.pages {
+		some, err := k.faultyIn(p, (*segment).missing)
+		if err != nil {
+			return survey{err: err}
+		}
+		missing = append(missing, some...)
+	}
+	// A node without these pages would also miss the ranges whose explanation the bucket has lost.
+	_, err := k.chooseAll(ctx, older, func(s segment) {
+		if s.unlisted() {
+			missing = append(missing, s)
+		}
+	})
+	return survey{coverOf(missing).Within(older), err}
+}

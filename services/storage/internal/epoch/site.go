@@ -1,0 +1,101 @@
+package epoch
+
+import "github.com/tandemlog/tandem/services/internal/generation"
+
+// A group with a standby has two sites: its nodes, and the standby. Each generation belongs to one of them, and only
+// that site may have a master. The sites take turns, so they never choose the same generation, not even while they
+// cannot reach each other.
+
+// ReasonFenced is the reason of a node whose log is of an earlier generation than the other site has begun.
+const ReasonFenced = "FENCED"
+
+// Site is the highest generation that a node knows of. The zero value is that of nodes whose standby has never served.
+type Site struct {
+	Generation int64
+	// Elsewhere says that the generation belongs to the other site. The node then neither leads nor votes.
+	Elsewhere bool
+	// Joined allows the site without the generation to give up its own history, and to copy the other site. It is set
+	// by a planned switch or by an operator.
+	Joined bool
+}
+
+// SiteNote is what nodes tell each other about the sites, with each PromiseRequest and its answer.
+type SiteNote struct {
+	Site
+	// Address is the sender's address, and is empty if there is no note. LogID is the id of its first epoch.
+	Address string
+	LogID   ID
+	// Crosses says that the sender takes the receiver for a node of the other site.
+	Crosses bool
+	// Obstacle is why the sender does not copy the other site, and Archives says that it has an archive.
+	Obstacle string
+	Archives bool
+	// SwitchEpoch and SwitchEnd ask the master of that epoch for the next generation, if its log ends there.
+	SwitchEpoch ID
+	SwitchEnd   int64
+}
+
+// Floor returns the number that each new epoch must exceed.
+func (s Site) Floor() int64 { return generation.Floor(s.Generation) }
+
+// Outdates reports whether a log has no epoch of this generation.
+func (s Site) Outdates(l List) bool { return generation.Of(l.Last().Number) < s.Generation }
+
+// Fences reports whether a node with this log must not serve consumers.
+func (s Site) Fences(l List) bool { return s.Elsewhere && s.Outdates(l) }
+
+// Copies reports whether a node follows the other site. An empty node among fenced ones does not: if their fence were
+// lifted, its copy would outrank their logs.
+func (s Site) Copies(l List, standby bool) bool {
+	return s.Elsewhere && (s.Joined || !s.Outdates(l) || standby && len(l) == 0)
+}
+
+// Unused reports whether a planned switch has given the generation to this site, and the node has not acted on that.
+func (s Site) Unused(l Lineage) bool {
+	return !s.Elsewhere && s.Joined && !l.Role.Master() && s.Outdates(l.Epochs)
+}
+
+// Moved returns the next generation, which belongs to the site that lacks this one.
+func (s Site) Moved(l Lineage, joined bool) Site {
+	last := max(s.Generation, generation.Of(l.HighestEpoch().Number))
+	return Site{Generation: last + 1, Elsewhere: !s.Elsewhere, Joined: joined}
+}
+
+// Learn returns what a node whose log ends at end knows after a note. A node without a history cannot tell by the log
+// whether the sender is of its group, so it believes only a sender that its configuration lists.
+func (s Site) Learn(l Lineage, end int64, n SiteNote, listed bool) Site {
+	said, blank := n.Site, len(l.Epochs) == 0
+	said.Elsewhere = n.Elsewhere != n.Crosses
+	sameLog := !blank && n.LogID == l.Epochs.First().ID
+	switch {
+	case said.Generation >= generation.Of(maxEpoch), said.Generation < generation.Of(l.HighestEpoch().Number):
+	case !sameLog && (!listed || !blank && end > 0):
+	case !sameLog && n.Crosses && !said.Elsewhere: // The generation belongs to a log that this node does not have.
+	case said.Generation > s.Generation:
+		return said
+	case said.Generation == s.Generation && said.Elsewhere == s.Elsewhere:
+		s.Joined = s.Joined || said.Joined
+	}
+	return s
+}
+
+// FencesNeeded returns how many of a site's n nodes must be fenced so that the others cannot elect a master.
+func FencesNeeded(master PeerState, n int) int {
+	if !master.Ballot.On {
+		return 1
+	}
+	return min(n, max(master.Required, master.InForce.Most)+1)
+}
+
+// CopiesNeeded returns how many peers must have the entire log before their site gets the generation. They suffice to
+// promote the node and to confirm its puts, and each election without that node includes one of them.
+func CopiesNeeded(n, confirmedBy int) int {
+	if confirmedBy == 0 {
+		return 0
+	}
+	return min(n-1, max(confirmedBy, n-confirmedBy-1))
+}
+
+// GenerationChanged makes the node count a master's silence anew, so that the node which an operator has chosen can
+// become the master before an election begins.
+func (e *Elector) GenerationChanged(s Self) { e.awake, e.wasMaster, e.tried = s.Now, false, Key{} }

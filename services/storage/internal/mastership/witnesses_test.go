@@ -1,0 +1,35 @@
+package mastership
+
+import (
+	"testing"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/testkit"
+)
+
+func TestTwoWitnessesDifferFromARestart(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		var w witnesses
+		for i, step := range []struct {
+			own, peers uint64
+			seconds    int
+			isDouble   bool
+		}{
+			{1, 1, 9, false},
+			{2, 1, 2, false}, // The witness has restarted.
+			{2, 0, 9, false},
+			{2, 3, 9, true},
+			{2, 0, 9, true}, // The peer's silence changes nothing.
+			{2, 2, 1, false},
+		} {
+			for range step.seconds {
+				w.noteOwn(step.own)
+				w.notePeer(step.peers, 3*time.Second)
+				<-time.After(time.Second)
+			}
+			if got := w.noteOwn(step.own); got != step.isDouble {
+				t.Errorf("step %d: two witnesses: %v", i, got)
+			}
+		}
+	})
+}

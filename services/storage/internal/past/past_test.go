@@ -1,0 +1,140 @@
+package past
+
+import (
+	"encoding/hex"
+	"errors"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/archive/parents"
+	"github.com/tandemlog/tandem/services/internal/archive/remote"
+	"github.com/tandemlog/tandem/services/storage/internal/store"
+)
+
+type testLog struct {
+	first   int64
+	history archive.History
+}
+
+func (l *testLog) First() int64             { return l.first }
+func (l *testLog) History() archive.History { return slices.Clone(l.history) }
+func (l *testLog) EpochID() uint64          { return l.history.Last().ID }
+
+func newLog() *testLog {
+	return &testLog{first: 1024, history: archive.History{{Epoch: archive.Epoch{Number: 3, ID: 0xab}}}}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func open(t *testing.T, fsys vfs.FS, log Log) *Keeper {
+	t.Helper()
+	must(t, durable.MkdirAll(fsys, "/tandem"))
+	k, err := Open(Options{FS: fsys, Root: "/", URL: "/a", Log: log, Logger: slog.New(slog.DiscardHandler)})
+	must(t, err)
+	return k
+}
+
+func wantWaiting(t *testing.T, k *Keeper, want bool) {
+	t.Helper()
+	u := Unreachable{k}
+	_, known := u.First("T", 0)
+	_, err := u.Read(t.Context(), "T", 0, 0)
+	if known == want || errors.Is(err, store.ErrArchiveUnavailable) != want || (u.Failure() != nil) != want {
+		t.Errorf("with the note %v a read gets %v; it must wait: %t", k.Note(), err, want)
+	}
+}
+
+func TestTheExampleOfTheFormat(t *testing.T) {
+	fsys, log := memfs.New(), newLog()
+	k := open(t, fsys, log)
+	k.Extend(log.history.Last(), archive.Range{To: 4096})
+	must(t, k.Save(t.Context()))
+	page, err := os.ReadFile("FORMAT.md")
+	must(t, err)
+	data, _, err := durable.ReadChecked(fsys, "/"+File)
+	must(t, err)
+	if got := hex.EncodeToString(data); !strings.Contains(strings.ReplaceAll(string(page), " ", ""), "\n"+got+"\n") {
+		t.Errorf("the note is %s", got)
+	}
+	wantWaiting(t, open(t, fsys.CrashClone(memfs.OnlySynced), log), true)
+}
+
+func TestReadersWaitOnlyForAPastOfTheirOwnLog(t *testing.T) {
+	log := newLog()
+	k := open(t, memfs.New(), log)
+	wantWaiting(t, k, false)
+	k.Extend(log.history.Last(), archive.Range{From: log.first, To: 4096})
+	wantWaiting(t, k, false)
+	log.first *= 2
+	wantWaiting(t, k, true)
+	log.history[0].ID++
+	wantWaiting(t, k, false)
+	log.history[0].ID--
+	k.GiveUp()
+	wantWaiting(t, k, false)
+}
+
+func TestOnlyATruncationShortensThePast(t *testing.T) {
+	log := newLog()
+	k, old := open(t, memfs.New(), log), log.history.Last()
+	wantEnd := func(to int64) {
+		t.Helper()
+		if got := k.Archived(); got != (archive.Range{To: to}) {
+			t.Errorf("the past is %v, want it up to %d", got, to)
+		}
+	}
+	k.Extend(old, archive.Range{To: 4096})
+	k.Extend(old, archive.Range{To: 2048})
+	k.Extend(old, archive.Range{From: 1024, To: 4096})
+	wantEnd(4096)
+	log.history = append(log.history, archive.Entry{Epoch: archive.Epoch{Number: 4, ID: 1}, Start: 3000})
+	k.Extend(old, archive.Range{To: 8192})
+	wantEnd(3000)
+	k.Extend(log.history.Last(), archive.Range{To: 3500})
+	wantEnd(3500)
+}
+
+func TestADamagedNoteGivesNothingUp(t *testing.T) {
+	fsys := memfs.New()
+	must(t, durable.MkdirAll(fsys, "/tandem"))
+	must(t, durable.WriteFile(fsys, "/"+File, []byte("damaged")))
+	wantWaiting(t, open(t, fsys, newLog()), true)
+}
+
+func TestAReadOfRecentMessagesDoesNotCopyTheHistory(t *testing.T) {
+	k := open(t, memfs.New(), newLog())
+	k.Assume("/a", 4096)
+	if allocations := testing.AllocsPerRun(100, func() { Unreachable{k}.First("T", 0) }); allocations > 0 {
+		t.Errorf("a read makes %v allocations", allocations)
+	}
+}
+
+func TestAnEmptyNodeThatBeginsARestoredLogKnowsItsParents(t *testing.T) {
+	list := parents.Encode([]parents.Parent{
+		{Log: remote.Log{ID: 7}, History: newLog().history, Range: archive.Range{To: 1024}},
+	})
+	fsys := memfs.New()
+	must(t, durable.MkdirAll(fsys, "/tandem"))
+	must(t, durable.WriteChecked(fsys, "/"+parents.File, list))
+	restored, copied := open(t, fsys, &testLog{first: 1024}), &testLog{}
+	k := open(t, memfs.New(), copied)
+	k.Learn(restored.Note())
+	*copied = *newLog()
+	wantWaiting(t, k, true)
+	k.Extend(copied.history.Last(), archive.Range{From: 1024, To: 2048})
+	if note := k.Note(); note.GetLogId() != 0xab || note.GetParents() != string(list) {
+		t.Errorf("the first master has the note %v", note)
+	}
+}

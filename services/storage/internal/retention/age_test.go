@@ -1,0 +1,41 @@
+package retention
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestAClockThatIsAheadRemovesNothing(t *testing.T) {
+	inWorld(t, Policy{Age: 72 * time.Hour}, func(t *testing.T, w *world) {
+		group := Group{Undecided: true}
+		w.o.Group = func() Group { return group }
+		w.after(t, 100*time.Hour, 0, "")
+		group = Group{Now: time.Now().Add(-90 * time.Hour)}
+		w.after(t, 0, 0, ReasonClocksDiffer)
+		if s := w.State(); s.Held != 900 || !strings.Contains(s.Remedy, "90h") {
+			t.Errorf("%+v", s)
+		}
+		w.used = 9900 // Only a full disk overrules the second clock.
+		w.after(t, 0, 100, ReasonClocksDiffer)
+		w.used, group.Now = 1000, time.Now().Add(-clockTolerance)
+		w.after(t, releaseTime, 900, "")
+	})
+}
+
+func TestASlaveWithoutItsMastersClockGoesByTheLog(t *testing.T) {
+	inWorld(t, Policy{Age: 7 * time.Hour}, func(t *testing.T, w *world) {
+		group := Group{Follows: true}
+		w.o.Group = func() Group { return group }
+		w.after(t, 100*time.Hour, 200, "") // The last file was begun in the hour 9.
+		group.UpstreamFirst = 500
+		w.after(t, 0, 500, "")
+	})
+}
+
+func TestAnUpstreamWhoseClockIsAheadRemovesNothingHere(t *testing.T) {
+	inWorld(t, Policy{Age: 72 * time.Hour}, func(t *testing.T, w *world) {
+		w.o.Group = func() Group { return Group{Now: time.Now().Add(100 * time.Hour), Follows: true, UpstreamFirst: 900} }
+		w.after(t, 73*time.Hour, 100, "")
+	})
+}

@@ -1,0 +1,151 @@
+package rpc
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+)
+
+// PastNotes keeps the note of the log's archived past.
+type PastNotes interface {
+	Note() *storagev1.ArchivedPast
+	Learn(*storagev1.ArchivedPast)
+	Changed() <-chan struct{}
+}
+
+// PastCarrier adds the note of the archived past to control streams, so that the rules of replication need not know
+// it. A nil PastCarrier leaves the streams as they are.
+type PastCarrier struct {
+	Notes PastNotes
+	// LacksArchive says that this node has no archive.url.
+	LacksArchive bool
+
+	lacking sync.Map // the address of each follower without archive.url, by its *pastSender
+}
+
+type (
+	followServer = grpc.ServerStreamingServer[storagev1.FollowResponse]
+	followClient = grpc.ServerStreamingClient[storagev1.FollowResponse]
+)
+
+// FollowersWithoutArchive returns the addresses of the followers that have no archive.url.
+func (c *PastCarrier) FollowersWithoutArchive() (addresses []string) {
+	for _, value := range c.lacking.Range {
+		address, _ := value.(string)
+		addresses = append(addresses, address)
+	}
+	slices.Sort(addresses)
+	return slices.Compact(addresses)
+}
+
+// sending returns a follower's stream with the notes added. The caller calls stop before its handler returns.
+func (c *PastCarrier) sending(req *storagev1.FollowRequest, stream followServer) (_ followServer, stop func()) {
+	if c == nil {
+		return stream, func() {}
+	}
+	s := &pastSender{followServer: stream, notes: c.Notes}
+	if req.GetLacksArchive() {
+		c.lacking.Store(s, req.GetAddress())
+	}
+	ctx, cancel := context.WithCancel(stream.Context())
+	var running sync.WaitGroup
+	changed := c.Notes.Changed()
+	running.Go(func() { s.sendChanges(ctx, changed) })
+	return s, func() {
+		c.lacking.Delete(s)
+		cancel()
+		running.Wait()
+	}
+}
+
+// pastSender is the upstream's end of a control stream.
+type pastSender struct {
+	followServer
+
+	notes PastNotes
+	mu    sync.Mutex                // orders the answers
+	last  *storagev1.FollowResponse // nil before the first answer
+}
+
+// Send adds the note to the answer that grants the link.
+func (s *pastSender) Send(resp *storagev1.FollowResponse) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.last == nil && keepsLink(resp) {
+		resp.ArchivedPast = s.notes.Note()
+	}
+	s.last = resp
+	return s.followServer.Send(resp)
+}
+
+// sendChanges repeats the last answer with each new note, as an idle link has no other answers.
+func (s *pastSender) sendChanges(ctx context.Context, changed <-chan struct{}) {
+	for {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+		changed = s.notes.Changed()
+		s.mu.Lock()
+		if keepsLink(s.last) {
+			resp := proto.CloneOf(s.last)
+			resp.Action, resp.ArchivedPast = storagev1.FollowAction_FOLLOW_ACTION_PROGRESS, s.notes.Note()
+			_ = s.followServer.Send(resp) // A broken stream ends the link, and the next link begins with the note.
+		}
+		s.mu.Unlock()
+	}
+}
+
+func keepsLink(resp *storagev1.FollowResponse) bool {
+	switch resp.GetAction() {
+	case storagev1.FollowAction_FOLLOW_ACTION_STREAM, storagev1.FollowAction_FOLLOW_ACTION_TRUNCATE,
+		storagev1.FollowAction_FOLLOW_ACTION_RESET, storagev1.FollowAction_FOLLOW_ACTION_PROGRESS:
+		return true
+	default:
+		return false
+	}
+}
+
+// follow opens a control stream whose notes this node takes over.
+func (c *PastCarrier) follow(
+	ctx context.Context, upstream storagev1.ReplicationServiceClient, req *storagev1.FollowRequest,
+) (followClient, error) {
+	if c == nil {
+		return upstream.Follow(ctx, req)
+	}
+	req.LacksArchive = c.LacksArchive
+	stream, err := upstream.Follow(ctx, req)
+	return &pastReceiver{followClient: stream, notes: c.Notes}, err
+}
+
+// pastReceiver is the follower's end of a control stream.
+type pastReceiver struct {
+	followClient
+
+	notes   PastNotes
+	offered *storagev1.ArchivedPast
+}
+
+// Recv takes over the note of the answer before. A follower that refuses an answer asks for no further one, so it
+// keeps its own note.
+func (r *pastReceiver) Recv() (*storagev1.FollowResponse, error) {
+	if r.offered != nil {
+		r.notes.Learn(r.offered)
+	}
+	resp, err := r.followClient.Recv()
+	r.offered = resp.GetArchivedPast()
+	return resp, err
+}
+
+// GiveUpArchivedPast implements StorageAdminService.
+func (s *Admin) GiveUpArchivedPast(
+	ctx context.Context, req *storagev1.GiveUpArchivedPastRequest,
+) (*storagev1.GiveUpArchivedPastResponse, error) {
+	return s.GiveUpPast(ctx, req.GetValidateOnly())
+}

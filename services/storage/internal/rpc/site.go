@@ -1,0 +1,54 @@
+package rpc
+
+import (
+	"context"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/mastership"
+)
+
+// ChangeSite implements StorageAdminService.
+func (s *Admin) ChangeSite(
+	ctx context.Context, req *storagev1.ChangeSiteRequest,
+) (_ *storagev1.ChangeSiteResponse, err error) {
+	var done mastership.SiteChanged
+	switch req.GetAction() {
+	case storagev1.SiteAction_SITE_ACTION_SWITCH:
+		done, err = s.Operator.Switch(ctx)
+	case storagev1.SiteAction_SITE_ACTION_REJOIN:
+		done, err = s.Operator.Rejoin(ctx)
+	case storagev1.SiteAction_SITE_ACTION_UNFENCE:
+		done, err = s.Operator.Unfence(ctx, req.GetDepose())
+		if err == nil && !done.Unchanged && s.GiveUpTables != nil { // The note may be of tables that only the standby has.
+			s.GiveUpTables(done.Epoch, false)
+		}
+	default:
+		err = errdefs.Invalid("action", "%v is no action", req.GetAction())
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &storagev1.ChangeSiteResponse{Master: done.Master, Generation: done.Generation, Unchanged: done.Unchanged}, nil
+}
+
+func siteNoteToWire(n epoch.SiteNote) *storagev1.SiteNote {
+	if n.Address == "" {
+		return nil
+	}
+	return &storagev1.SiteNote{
+		Address: n.Address, LogId: uint64(n.LogID), Crosses: n.Crosses, Obstacle: n.Obstacle, Archives: n.Archives,
+		Generation: n.Generation, Elsewhere: n.Elsewhere, Joined: n.Joined,
+		SwitchEpochId: uint64(n.SwitchEpoch), SwitchOffset: n.SwitchEnd,
+	}
+}
+
+func siteNoteFromWire(n *storagev1.SiteNote) epoch.SiteNote {
+	return epoch.SiteNote{
+		Site:    epoch.Site{Generation: n.GetGeneration(), Elsewhere: n.GetElsewhere(), Joined: n.GetJoined()},
+		Address: n.GetAddress(), LogID: epoch.ID(n.GetLogId()), Crosses: n.GetCrosses(),
+		Obstacle: n.GetObstacle(), Archives: n.GetArchives(),
+		SwitchEpoch: epoch.ID(n.GetSwitchEpochId()), SwitchEnd: n.GetSwitchOffset(),
+	}
+}
