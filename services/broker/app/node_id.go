@@ -31,7 +31,7 @@ func (n nodeID) saved() (string, error) {
 }
 
 // check leaves a folder that cannot be read to the storage, which says why.
-// A standby never votes, so any folder may become a standby's, and a standby's may become that of the only node.
+// A standby never votes, so any folder may become a standby's, and a standby's folder may serve an only node.
 func (n nodeID) check(alone bool) error {
 	was, err := n.saved()
 	changesSite := n.id == standby.NodeID || alone && was == strconv.Itoa(standby.NodeID)

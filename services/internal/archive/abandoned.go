@@ -9,7 +9,7 @@ import (
 type Branch struct {
 	// Epoch is the last epoch that has messages in the branch, or a later one whose master has uploaded them.
 	Epoch Epoch
-	// After is the time of the last point that both sites share, and Before that of the standby's first point. Between
+	// After is the time of the last point that both sites share, and Before dates the standby's first point. Between
 	// them, the log may have had messages that only the branch has.
 	After, Before int64
 	// Dismissed says that an operator has decided against the branch.

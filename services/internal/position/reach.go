@@ -152,7 +152,7 @@ func (s Situation) beganAt(r Reach, c Claim) int64 {
 	return at
 }
 
-// ReachPoints returns the offsets of the log that Memory.Ends must have beside those of Points.
+// ReachPoints returns the offsets of the log that Memory.Ends must have beside the results of Points.
 func (s Situation) ReachPoints(c Claim) (points []int64) {
 	for _, r := range [...]Reach{s.Memory.Reach, s.Memory.UnnamedReach} {
 		if r.State == Lost && c.Next > r.Next && s.bringsOffset(c) {

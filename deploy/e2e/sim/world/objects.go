@@ -93,7 +93,7 @@ func (s Snapshot) EpochsNamedIn(g *Group, text string) (numbers []int64) {
 	return slices.Compact(numbers)
 }
 
-// PointTimes returns the times of a group's points up to an epoch, and of those of higher epochs, in milliseconds.
+// PointTimes returns the times of a group's points up to an epoch, and of its later points, in milliseconds.
 func (s Snapshot) PointTimes(g *Group, epoch int64) (upTo, higher []int64) {
 	for _, o := range s.ofKind(g, "point") {
 		if at := math.MaxInt64 - o.To; o.Epoch <= epoch { // The key begins with the time, counted backwards.

@@ -36,7 +36,7 @@ type Options struct {
 	Peers  []string // the other nodes of this broker group
 	Role   Role
 	LogID  *lineage.LogID
-	// Group has the nodes of both sites. CopiedSite returns those of the other site while this node copies that site,
+	// Group has the nodes of both sites. CopiedSite returns the other site's nodes while this node copies that site,
 	// and HandingSite while it leads after a planned switch. Both may be nil.
 	Group                   []string
 	CopiedSite, HandingSite func() []string

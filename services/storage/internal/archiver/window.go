@@ -37,7 +37,7 @@ type topicRetention struct {
 	keep  int64
 }
 
-// windowRetentions are the present retentions together with those of the restore window.
+// windowRetentions are the present retentions together with the retentions of the restore window.
 type windowRetentions struct {
 	*retentions
 	// earlier has the longest retention within the window, for the topics that have a shorter one now or are deleted.

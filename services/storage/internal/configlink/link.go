@@ -32,7 +32,7 @@ type Role struct {
 	Follows bool
 	// LogID identifies the log; 0: it has no message.
 	LogID uint64
-	// Generation is that of the highest epoch which the storage has followed or promised.
+	// Generation belongs to the highest epoch which the storage has followed or promised.
 	Generation int64
 }
 

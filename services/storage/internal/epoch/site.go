@@ -9,7 +9,7 @@ import "github.com/tandemlog/tandem/services/internal/generation"
 // ReasonFenced is the reason of a node whose log is of an earlier generation than the other site has begun.
 const ReasonFenced = "FENCED"
 
-// Site is the highest generation that a node knows of. The zero value is that of nodes whose standby has never served.
+// Site is the highest generation that a node knows of. The zero value is for nodes whose standby has never served.
 type Site struct {
 	Generation int64
 	// Elsewhere says that the generation belongs to the other site. The node then neither leads nor votes.

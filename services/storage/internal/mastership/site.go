@@ -21,7 +21,7 @@ const saveAgeEvery = time.Minute
 
 // Sites is the configuration of a group that knows its standby. The zero value is a group without one.
 type Sites struct {
-	// Other has the gRPC addresses of the other site: that of the standby, or on the standby those of the nodes.
+	// Other has the gRPC addresses of the other site: the standby's address, or on the standby each node's.
 	Other []string
 	// Standby says that this node is the standby. With Drill it has no contact with the group, and Other is empty.
 	Standby, Drill bool
