@@ -1,4 +1,4 @@
-"""Calls every method of tandem.admin.v1 and checks the results. Usage: walk.py ADDRESS CA_FILE SECRET"""
+"""Calls every method of tandem.admin.v1 and checks the results. Usage: walk.py ADDRESS CA_FILE SECRET STANDBY"""
 
 import sys
 import time
@@ -197,7 +197,14 @@ def partial_failure(api: API) -> None:
     await_health(api)
 
 
-def main(address: str, ca_file: str, secret: str) -> None:
+def sites(api: API, standby: str) -> None:
+    for generation, address in enumerate([standby, api.GetLayout().brokers[1].storages[0]], start=1):
+        result = api.ChangeSite(address=address, action="SITE_ACTION_SWITCH").result
+        equal((result.master, result.generation), (address, generation))
+        await_health(api)
+
+
+def main(address: str, ca_file: str, secret: str, standby: str) -> None:
     with grpc.secure_channel(address, grpc.ssl_channel_credentials(Path(ca_file).read_bytes())) as channel:
         api = API(channel, "admin", secret)
         steps = [layout, topics, consumer_groups, messages, dead_letters, offsets, accounts, retirement, roles]
@@ -205,6 +212,7 @@ def main(address: str, ca_file: str, secret: str) -> None:
             began = time.monotonic()
             step(api)
             print(f"{step.__name__}: {time.monotonic() - began:.1f} s", file=sys.stderr)
+        sites(api, standby)
     left = api.methods.keys() - api.succeeded
     assert not left, f"these methods were not called: {sorted(left)}"
     print(f"all {len(api.methods)} methods work", file=sys.stderr)

@@ -47,18 +47,20 @@ func TestPythonCallsEveryMethod(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := start(t, bin, form)
-			walk := exec.CommandContext(t.Context(), python, "-B", "walk.py", s.proxy.ProxyAddr, s.certificate, secret)
+			walk := exec.CommandContext(t.Context(), python, "-B", "walk.py",
+				s.proxy.ProxyAddr, s.certificate, secret, s.standby.Addr)
 			walk.Env = append(os.Environ(), "PYTHONPATH="+stubs)
 			s.serve(walk)
 		})
 	}
 }
 
-// site has three nodes in broker-a, which keeps the accounts, and one node in broker-b.
+// site has three nodes in broker-a, which keeps the accounts, and one node with a standby in broker-b.
 type site struct {
 	t           *testing.T
 	groups      []*cluster.Cluster
 	proxy       *cluster.Node
+	standby     *cluster.Node
 	certificate string
 }
 
@@ -71,7 +73,7 @@ func start(t *testing.T, bin string, form cluster.Form) *site {
 		t.Cleanup(func() { l.Close() })
 		l.Form, l.Broker = form, fmt.Sprintf("broker-%c", 'a'+i)
 		must(t, errors.Join(l.SetKeys(key), l.Secure(cluster.Security{Rights: authz.Enforce})))
-		settings := []string{"mappedFileSizeCommitLog=32MiB", "mappedFileSizeConsumeQueue=200000"}
+		settings := smallFiles()
 		if nodes > 1 {
 			settings = append(settings,
 				"ha.masterRole=SYNC_MASTER", "ha.required=1", "ha.refuseWithoutReplicas=true", "ha.failover=true")
@@ -88,6 +90,7 @@ func start(t *testing.T, bin string, form cluster.Form) *site {
 	for _, n := range s.nodes() {
 		n.Set(cluster.Proxy, "storages="+strings.Join(storages, ","), "configsyncs="+strings.Join(syncs, ","))
 	}
+	s.addStandby(s.groups[1])
 	for _, g := range s.groups {
 		must(t, errors.Join(g.Heal(), g.Connect(t.Context(), time.Minute)))
 	}
@@ -97,6 +100,25 @@ func start(t *testing.T, bin string, form cluster.Form) *site {
 	}
 	must(t, s.groups[0].AddAccount(t.Context(), &config.Account{Name: "admin", Super: true}, secret))
 	return s
+}
+
+// addStandby gives a group of one node a standby, which runs as separate services.
+func (s *site) addStandby(g *cluster.Cluster) {
+	const standbyID = 1000
+	s.standby = g.Node(standbyID, s.t.TempDir())
+	s.standby.SetForm(cluster.Services, g.Bin)
+	s.standby.Set(cluster.Storage, "brokerRole=SLAVE", "configsync.address="+s.standby.SyncAddr)
+	s.standby.Set(cluster.Storage, smallFiles()...)
+	s.standby.Add(cluster.ConfigSync, "peers="+g.SyncAddrs[0], "rights.home="+strings.Join(s.groups[0].SyncAddrs, ","))
+	for _, n := range []*cluster.Node{g.Nodes[0], s.standby} {
+		n.SetPeers(g.Addrs)
+		n.Set(cluster.Storage, "ha.standby="+s.standby.Addr)
+		n.Set(cluster.ConfigSync, "standby="+s.standby.SyncAddr)
+	}
+}
+
+func smallFiles() []string {
+	return []string{"mappedFileSizeCommitLog=32MiB", "mappedFileSizeConsumeQueue=200000"}
 }
 
 func (s *site) nodes() []*cluster.Node { return slices.Concat(s.groups[0].Nodes, s.groups[1].Nodes) }
