@@ -184,8 +184,8 @@ func (s *session) settleAll(req *configsyncv1.SettleRequest, resp *configsyncv1.
 // settle applies a report, and says whether its queue is ordered. With recovering, it may be about a lost delivery.
 func (c *cursor) settle(x *configsyncv1.Settlement, replay, recovering bool) (ordered bool, err error) {
 	r, q, err := c.seek(x.GetHandle(), recovering && (x.GetTerms() != nil || acknowledgesLite(x)))
-	if errors.Is(err, errReset) && q != nil && x.GetOutcome() >= configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED {
-		q.Voided(c.s.now(), r.Delivery)
+	if errors.Is(err, errReset) && q != nil {
+		c.voided(q, r, x, recovering)
 	}
 	if q == nil && r.Group != "" && c.s.now() < recovery { // a sound handle, but not of this log
 		c.stray(r)
@@ -213,6 +213,17 @@ func (c *cursor) settle(x *configsyncv1.Settlement, replay, recovering bool) (or
 		}
 	}
 	return q.Ordered(), nil
+}
+
+// voided takes a report about a delivery from before a reset.
+func (c *cursor) voided(q *inflight.Queue, r receipt.Receipt, x *configsyncv1.Settlement, recovering bool) {
+	if x.GetOutcome() >= configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED {
+		q.Voided(c.s.now(), r.QueueOffset, r.Delivery)
+	}
+	if recovering {
+		q.VoidedLost(c.s.now(), r.Delivery)
+		q.Hold(c.sub.callers.hold) // The end of a known batch says nothing about a later one that the crash has lost.
+	}
 }
 
 // lacksCopy reports whether a report finishes a message whose copy is not in this node's log. Marks do not cover that:

@@ -76,7 +76,7 @@ func (w *changeWalk) rareStep(q *Queue, offset int64, delivery uint64) {
 	case 4:
 		q.Follow(w.now, q.resetEpoch+w.Uint32N(2), offset)
 	case 5:
-		q.Voided(w.now, delivery)
+		q.Voided(w.now, offset, delivery)
 	case 6:
 		q.Truncate(offset)
 	case 7:

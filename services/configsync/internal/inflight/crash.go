@@ -12,7 +12,9 @@ func (q *Queue) Hold(until int64) { q.hold = max(q.hold, until) }
 
 // Trust is called when all reports that the last crash has lost were made again.
 func (q *Queue) Trust(hold int64) {
-	q.hold = min(q.hold, hold)
+	if q.voided == 0 { // Otherwise the queue also waits for a batch from before a reset.
+		q.hold = min(q.hold, hold)
+	}
 	for i := range q.open {
 		if l := q.open[i].lease; l != nil && !l.staysUncertain && l.uncertainSince > 0 {
 			l.touch()
@@ -79,4 +81,12 @@ func (q *Queue) AcknowledgeLost(offset int64, delivery uint64) bool {
 	i, _ := q.search(offset)
 	q.remove(i, i+1)
 	return true
+}
+
+// VoidedLost takes any report about a delivery from before a reset. If the snapshot may lack that delivery, the size of
+// its batch is unknown, so the queue waits until such reports stop.
+func (q *Queue) VoidedLost(now int64, delivery uint64) {
+	if !q.used && delivery != q.latest {
+		q.Stray(now)
+	}
 }

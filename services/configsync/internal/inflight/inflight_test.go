@@ -291,9 +291,10 @@ func TestAReplayWaitsForTheOrderedBatchFromBeforeTheReset(t *testing.T) {
 	r := newRig(t, 2, Lease{Ordered: true, Member: &Member{Seen: start}, Timeout: invisible})
 	d := r.deliver(2, 0, 1)
 	r.Follow(r.now, 1, 0)
-	for range 2 {
+	r.Trust(0)
+	for _, offset := range []int64{0, 0, 1} { // A client repeats a report that got no response.
 		r.givesNothing()
-		r.Voided(r.now, d)
+		r.Voided(r.now, offset, d)
 	}
 	r.deliver(2, 0, 1)
 }

@@ -51,6 +51,7 @@ type Queue struct {
 	paused     int64      // before this time no queue gives anything, as its messages wait for the archive
 	pause      int64      // the length of the last such pause
 	voided     int        // messages that a member held at a reset and has not reported about
+	unreported []int64    // their offsets, which a snapshot does not keep
 	used       bool       // this coordinator has handed out messages
 	newFirst   bool       // new messages get the larger half of the next batch
 
@@ -136,7 +137,8 @@ func (q *Queue) Follow(now int64, resetEpoch uint32, offset int64) {
 	if resetEpoch != q.resetEpoch {
 		for i := range q.open {
 			if e := &q.open[i]; q.ordered && e.held() && e.lease.renewed() && e.deadline() > now {
-				q.voided, q.hold = q.voided+1, now+afterReset
+				q.voided, q.unreported = q.voided+1, append(q.unreported, e.offset)
+				q.Hold(now + afterReset)
 			}
 		}
 		q.MarkUnsaved()
@@ -146,12 +148,17 @@ func (q *Queue) Follow(now int64, resetEpoch uint32, offset int64) {
 	q.finishBelow(offset)
 }
 
-// Voided takes a report about a delivery from before a reset.
-func (q *Queue) Voided(now int64, delivery uint64) {
+// Voided takes the report that a member has finished a message of a delivery from before a reset. The queue is free
+// when each message of the batch was reported. Reports can come twice, so a queue from a snapshot, which lacks the
+// batch's offsets, waits until they stop.
+func (q *Queue) Voided(now, offset int64, delivery uint64) {
 	if q.voided == 0 || delivery != q.latest {
 		return
 	}
-	q.voided, q.hold = q.voided-1, now+afterReset
+	q.Hold(now + afterReset)
+	if i := slices.Index(q.unreported, offset); i >= 0 {
+		q.voided, q.unreported = q.voided-1, slices.Delete(q.unreported, i, i+1)
+	}
 	if q.voided == 0 {
 		q.hold = 0
 	}

@@ -160,7 +160,8 @@ func (q *Queue) add(now int64, l *Lease, offset int64) {
 
 func (q *Queue) handOut(now int64, l *Lease) {
 	l.leasedAt = now
-	q.wake, q.latest, q.used, q.voided = min(q.wake, now+Unconfirmed), l.Delivery, true, 0
+	q.wake, q.latest, q.used = min(q.wake, now+Unconfirmed), l.Delivery, true
+	q.voided, q.unreported = 0, nil
 }
 
 func (l *Lease) exhausts(e *entry) bool {
