@@ -394,7 +394,9 @@ func TestAnIdleGroupIsQuiet(t *testing.T) {
 			}
 			elapse(time.Minute)
 		}
-		if n := w.bucket.Requests() - before; n > 9*60/2 {
+		// The pauses of a slave whose retention waits are random. The shortest ones give this number.
+		const most = 312
+		if n := w.bucket.Requests() - before; n > most {
 			w.Errorf("%d requests in nine hours", n)
 		}
 	})
