@@ -930,8 +930,8 @@ type ResetResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// By queue.
 	Offsets []*ResetOffset `protobuf:"bytes,1,rep,name=offsets,proto3" json:"offsets,omitempty"`
-	// Peers that have not saved the reset within 2 s. If one of them becomes master before it has, reset again.
-	// Always empty on a node without a storage.
+	// Peers that have not confirmed the reset within 2 s. If one of them becomes master before it has, reset again. It is
+	// empty without a storage, and if a group with automatic failover has confirmed the reset.
 	UnconfirmedPeers []string `protobuf:"bytes,2,rep,name=unconfirmed_peers,json=unconfirmedPeers,proto3" json:"unconfirmed_peers,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -2035,9 +2035,11 @@ func (x *ResetDelayRequest) GetOffset() int64 {
 type ResetDelayResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The offset before; -1 where there was none.
-	OldOffset     int64 `protobuf:"varint,1,opt,name=old_offset,json=oldOffset,proto3" json:"old_offset,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	OldOffset int64 `protobuf:"varint,1,opt,name=old_offset,json=oldOffset,proto3" json:"old_offset,omitempty"`
+	// Peers that have not saved the reset, if a group with automatic failover has too few copies of it after 2 s.
+	UnconfirmedPeers []string `protobuf:"bytes,2,rep,name=unconfirmed_peers,json=unconfirmedPeers,proto3" json:"unconfirmed_peers,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ResetDelayResponse) Reset() {
@@ -2075,6 +2077,13 @@ func (x *ResetDelayResponse) GetOldOffset() int64 {
 		return x.OldOffset
 	}
 	return 0
+}
+
+func (x *ResetDelayResponse) GetUnconfirmedPeers() []string {
+	if x != nil {
+		return x.UnconfirmedPeers
+	}
+	return nil
 }
 
 var File_tandem_configsync_v1_offset_service_proto protoreflect.FileDescriptor
@@ -2229,10 +2238,11 @@ const file_tandem_configsync_v1_offset_service_proto_rawDesc = "" +
 	"\aoffsets\x18\x01 \x03(\v2!.tandem.configsync.v1.DelayOffsetR\aoffsets\"A\n" +
 	"\x11ResetDelayRequest\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\x05R\x05level\x12\x16\n" +
-	"\x06offset\x18\x02 \x01(\x03R\x06offset\"3\n" +
+	"\x06offset\x18\x02 \x01(\x03R\x06offset\"`\n" +
 	"\x12ResetDelayResponse\x12\x1d\n" +
 	"\n" +
-	"old_offset\x18\x01 \x01(\x03R\toldOffset2\xdc\v\n" +
+	"old_offset\x18\x01 \x01(\x03R\toldOffset\x12+\n" +
+	"\x11unconfirmed_peers\x18\x02 \x03(\tR\x10unconfirmedPeers2\xdc\v\n" +
 	"\rOffsetService\x12\x8b\x01\n" +
 	"\x06Commit\x12#.tandem.configsync.v1.CommitRequest\x1a$.tandem.configsync.v1.CommitResponse\"6\x92\xf5\x182Sub Group:{offset.group}; Sub Topic:{offset.topic}\x12\x9c\x01\n" +
 	"\vCommitBatch\x12(.tandem.configsync.v1.CommitBatchRequest\x1a).tandem.configsync.v1.CommitBatchResponse\"8\x92\xf5\x184Sub Group:{offsets.group}; Sub Topic:{offsets.topic}\x12\xa5\x01\n" +

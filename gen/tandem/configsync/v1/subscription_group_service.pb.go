@@ -213,8 +213,10 @@ type CreateSubscriptionGroupRequest struct {
 	Group *SubscriptionGroup     `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	// Version that the table of groups must have (ListSubscriptionGroups); unset: any.
 	IfTableVersion *DataVersion `protobuf:"bytes,2,opt,name=if_table_version,json=ifTableVersion,proto3" json:"if_table_version,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// It decides whether the call waits for other nodes.
+	Creator       Creator `protobuf:"varint,3,opt,name=creator,proto3,enum=tandem.configsync.v1.Creator" json:"creator,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateSubscriptionGroupRequest) Reset() {
@@ -259,6 +261,13 @@ func (x *CreateSubscriptionGroupRequest) GetIfTableVersion() *DataVersion {
 		return x.IfTableVersion
 	}
 	return nil
+}
+
+func (x *CreateSubscriptionGroupRequest) GetCreator() Creator {
+	if x != nil {
+		return x.Creator
+	}
+	return Creator_CREATOR_UNSPECIFIED
 }
 
 type CreateSubscriptionGroupResponse struct {
@@ -820,10 +829,11 @@ const file_tandem_configsync_v1_subscription_group_service_proto_rawDesc = "" +
 	"\r_retry_queuesB\x12\n" +
 	"\x10_retry_max_timesB#\n" +
 	"!_which_broker_when_consume_slowlyB\x1a\n" +
-	"\x18_consume_timeout_minutes\"\xac\x01\n" +
+	"\x18_consume_timeout_minutes\"\xe5\x01\n" +
 	"\x1eCreateSubscriptionGroupRequest\x12=\n" +
 	"\x05group\x18\x01 \x01(\v2'.tandem.configsync.v1.SubscriptionGroupR\x05group\x12K\n" +
-	"\x10if_table_version\x18\x02 \x01(\v2!.tandem.configsync.v1.DataVersionR\x0eifTableVersion\"\xa8\x01\n" +
+	"\x10if_table_version\x18\x02 \x01(\v2!.tandem.configsync.v1.DataVersionR\x0eifTableVersion\x127\n" +
+	"\acreator\x18\x03 \x01(\x0e2\x1d.tandem.configsync.v1.CreatorR\acreator\"\xa8\x01\n" +
 	"\x1fCreateSubscriptionGroupResponse\x12=\n" +
 	"\x05group\x18\x01 \x01(\v2'.tandem.configsync.v1.SubscriptionGroupR\x05group\x12F\n" +
 	"\rtable_version\x18\x02 \x01(\v2!.tandem.configsync.v1.DataVersionR\ftableVersion\"\xa7\x02\n" +
@@ -893,40 +903,42 @@ var file_tandem_configsync_v1_subscription_group_service_proto_goTypes = []any{
 	(*ListSubscriptionGroupsResponse)(nil),  // 10: tandem.configsync.v1.ListSubscriptionGroupsResponse
 	nil,                                     // 11: tandem.configsync.v1.SubscriptionGroup.AttributesEntry
 	(*DataVersion)(nil),                     // 12: tandem.configsync.v1.DataVersion
-	(*fieldmaskpb.FieldMask)(nil),           // 13: google.protobuf.FieldMask
+	(Creator)(0),                            // 13: tandem.configsync.v1.Creator
+	(*fieldmaskpb.FieldMask)(nil),           // 14: google.protobuf.FieldMask
 }
 var file_tandem_configsync_v1_subscription_group_service_proto_depIdxs = []int32{
 	11, // 0: tandem.configsync.v1.SubscriptionGroup.attributes:type_name -> tandem.configsync.v1.SubscriptionGroup.AttributesEntry
 	0,  // 1: tandem.configsync.v1.CreateSubscriptionGroupRequest.group:type_name -> tandem.configsync.v1.SubscriptionGroup
 	12, // 2: tandem.configsync.v1.CreateSubscriptionGroupRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
-	0,  // 3: tandem.configsync.v1.CreateSubscriptionGroupResponse.group:type_name -> tandem.configsync.v1.SubscriptionGroup
-	12, // 4: tandem.configsync.v1.CreateSubscriptionGroupResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
-	0,  // 5: tandem.configsync.v1.UpdateSubscriptionGroupRequest.group:type_name -> tandem.configsync.v1.SubscriptionGroup
-	13, // 6: tandem.configsync.v1.UpdateSubscriptionGroupRequest.update_mask:type_name -> google.protobuf.FieldMask
-	12, // 7: tandem.configsync.v1.UpdateSubscriptionGroupRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
-	0,  // 8: tandem.configsync.v1.UpdateSubscriptionGroupResponse.group:type_name -> tandem.configsync.v1.SubscriptionGroup
-	12, // 9: tandem.configsync.v1.UpdateSubscriptionGroupResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
-	12, // 10: tandem.configsync.v1.DeleteSubscriptionGroupRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
-	12, // 11: tandem.configsync.v1.DeleteSubscriptionGroupResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
-	0,  // 12: tandem.configsync.v1.GetSubscriptionGroupResponse.group:type_name -> tandem.configsync.v1.SubscriptionGroup
-	12, // 13: tandem.configsync.v1.GetSubscriptionGroupResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
-	0,  // 14: tandem.configsync.v1.ListSubscriptionGroupsResponse.groups:type_name -> tandem.configsync.v1.SubscriptionGroup
-	12, // 15: tandem.configsync.v1.ListSubscriptionGroupsResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
-	1,  // 16: tandem.configsync.v1.SubscriptionGroupService.CreateSubscriptionGroup:input_type -> tandem.configsync.v1.CreateSubscriptionGroupRequest
-	3,  // 17: tandem.configsync.v1.SubscriptionGroupService.UpdateSubscriptionGroup:input_type -> tandem.configsync.v1.UpdateSubscriptionGroupRequest
-	5,  // 18: tandem.configsync.v1.SubscriptionGroupService.DeleteSubscriptionGroup:input_type -> tandem.configsync.v1.DeleteSubscriptionGroupRequest
-	7,  // 19: tandem.configsync.v1.SubscriptionGroupService.GetSubscriptionGroup:input_type -> tandem.configsync.v1.GetSubscriptionGroupRequest
-	9,  // 20: tandem.configsync.v1.SubscriptionGroupService.ListSubscriptionGroups:input_type -> tandem.configsync.v1.ListSubscriptionGroupsRequest
-	2,  // 21: tandem.configsync.v1.SubscriptionGroupService.CreateSubscriptionGroup:output_type -> tandem.configsync.v1.CreateSubscriptionGroupResponse
-	4,  // 22: tandem.configsync.v1.SubscriptionGroupService.UpdateSubscriptionGroup:output_type -> tandem.configsync.v1.UpdateSubscriptionGroupResponse
-	6,  // 23: tandem.configsync.v1.SubscriptionGroupService.DeleteSubscriptionGroup:output_type -> tandem.configsync.v1.DeleteSubscriptionGroupResponse
-	8,  // 24: tandem.configsync.v1.SubscriptionGroupService.GetSubscriptionGroup:output_type -> tandem.configsync.v1.GetSubscriptionGroupResponse
-	10, // 25: tandem.configsync.v1.SubscriptionGroupService.ListSubscriptionGroups:output_type -> tandem.configsync.v1.ListSubscriptionGroupsResponse
-	21, // [21:26] is the sub-list for method output_type
-	16, // [16:21] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	13, // 3: tandem.configsync.v1.CreateSubscriptionGroupRequest.creator:type_name -> tandem.configsync.v1.Creator
+	0,  // 4: tandem.configsync.v1.CreateSubscriptionGroupResponse.group:type_name -> tandem.configsync.v1.SubscriptionGroup
+	12, // 5: tandem.configsync.v1.CreateSubscriptionGroupResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
+	0,  // 6: tandem.configsync.v1.UpdateSubscriptionGroupRequest.group:type_name -> tandem.configsync.v1.SubscriptionGroup
+	14, // 7: tandem.configsync.v1.UpdateSubscriptionGroupRequest.update_mask:type_name -> google.protobuf.FieldMask
+	12, // 8: tandem.configsync.v1.UpdateSubscriptionGroupRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
+	0,  // 9: tandem.configsync.v1.UpdateSubscriptionGroupResponse.group:type_name -> tandem.configsync.v1.SubscriptionGroup
+	12, // 10: tandem.configsync.v1.UpdateSubscriptionGroupResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
+	12, // 11: tandem.configsync.v1.DeleteSubscriptionGroupRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
+	12, // 12: tandem.configsync.v1.DeleteSubscriptionGroupResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
+	0,  // 13: tandem.configsync.v1.GetSubscriptionGroupResponse.group:type_name -> tandem.configsync.v1.SubscriptionGroup
+	12, // 14: tandem.configsync.v1.GetSubscriptionGroupResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
+	0,  // 15: tandem.configsync.v1.ListSubscriptionGroupsResponse.groups:type_name -> tandem.configsync.v1.SubscriptionGroup
+	12, // 16: tandem.configsync.v1.ListSubscriptionGroupsResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
+	1,  // 17: tandem.configsync.v1.SubscriptionGroupService.CreateSubscriptionGroup:input_type -> tandem.configsync.v1.CreateSubscriptionGroupRequest
+	3,  // 18: tandem.configsync.v1.SubscriptionGroupService.UpdateSubscriptionGroup:input_type -> tandem.configsync.v1.UpdateSubscriptionGroupRequest
+	5,  // 19: tandem.configsync.v1.SubscriptionGroupService.DeleteSubscriptionGroup:input_type -> tandem.configsync.v1.DeleteSubscriptionGroupRequest
+	7,  // 20: tandem.configsync.v1.SubscriptionGroupService.GetSubscriptionGroup:input_type -> tandem.configsync.v1.GetSubscriptionGroupRequest
+	9,  // 21: tandem.configsync.v1.SubscriptionGroupService.ListSubscriptionGroups:input_type -> tandem.configsync.v1.ListSubscriptionGroupsRequest
+	2,  // 22: tandem.configsync.v1.SubscriptionGroupService.CreateSubscriptionGroup:output_type -> tandem.configsync.v1.CreateSubscriptionGroupResponse
+	4,  // 23: tandem.configsync.v1.SubscriptionGroupService.UpdateSubscriptionGroup:output_type -> tandem.configsync.v1.UpdateSubscriptionGroupResponse
+	6,  // 24: tandem.configsync.v1.SubscriptionGroupService.DeleteSubscriptionGroup:output_type -> tandem.configsync.v1.DeleteSubscriptionGroupResponse
+	8,  // 25: tandem.configsync.v1.SubscriptionGroupService.GetSubscriptionGroup:output_type -> tandem.configsync.v1.GetSubscriptionGroupResponse
+	10, // 26: tandem.configsync.v1.SubscriptionGroupService.ListSubscriptionGroups:output_type -> tandem.configsync.v1.ListSubscriptionGroupsResponse
+	22, // [22:27] is the sub-list for method output_type
+	17, // [17:22] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_subscription_group_service_proto_init() }

@@ -32,6 +32,9 @@ const (
 //
 // SubscriptionGroupService keeps the table of consumer groups. Changes go to the master (else NOT_MASTER); each is on its
 // disk when answered.
+//
+// With automatic failover, a change is answered when as many nodes have saved it as a send needs. Otherwise the call
+// fails with UNAVAILABLE CHANGE_NOT_CONFIRMED: the change is in effect, but a failover may undo it, so repeat the call.
 type SubscriptionGroupServiceClient interface {
 	// CreateSubscriptionGroup adds a group; ALREADY_EXISTS where there is one of that name.
 	//
@@ -118,6 +121,9 @@ func (c *subscriptionGroupServiceClient) ListSubscriptionGroups(ctx context.Cont
 //
 // SubscriptionGroupService keeps the table of consumer groups. Changes go to the master (else NOT_MASTER); each is on its
 // disk when answered.
+//
+// With automatic failover, a change is answered when as many nodes have saved it as a send needs. Otherwise the call
+// fails with UNAVAILABLE CHANGE_NOT_CONFIRMED: the change is in effect, but a failover may undo it, so repeat the call.
 type SubscriptionGroupServiceServer interface {
 	// CreateSubscriptionGroup adds a group; ALREADY_EXISTS where there is one of that name.
 	//

@@ -81,6 +81,59 @@ func (Kind) EnumDescriptor() ([]byte, []int) {
 	return file_tandem_configsync_v1_table_proto_rawDescGZIP(), []int{0}
 }
 
+// Creator says on whose behalf a topic or a consumer group is created.
+type Creator int32
+
+const (
+	// It counts as an operator, unless the node knows of a proxy of release 5 or older, which never names a creator.
+	Creator_CREATOR_UNSPECIFIED Creator = 0
+	// With automatic failover, the call waits until the creation is confirmed.
+	Creator_CREATOR_OPERATOR Creator = 1
+	// A client needs the entry and would have it created again, so the call waits for no other node.
+	Creator_CREATOR_CLIENT Creator = 2
+)
+
+// Enum value maps for Creator.
+var (
+	Creator_name = map[int32]string{
+		0: "CREATOR_UNSPECIFIED",
+		1: "CREATOR_OPERATOR",
+		2: "CREATOR_CLIENT",
+	}
+	Creator_value = map[string]int32{
+		"CREATOR_UNSPECIFIED": 0,
+		"CREATOR_OPERATOR":    1,
+		"CREATOR_CLIENT":      2,
+	}
+)
+
+func (x Creator) Enum() *Creator {
+	p := new(Creator)
+	*p = x
+	return p
+}
+
+func (x Creator) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Creator) Descriptor() protoreflect.EnumDescriptor {
+	return file_tandem_configsync_v1_table_proto_enumTypes[1].Descriptor()
+}
+
+func (Creator) Type() protoreflect.EnumType {
+	return &file_tandem_configsync_v1_table_proto_enumTypes[1]
+}
+
+func (x Creator) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Creator.Descriptor instead.
+func (Creator) EnumDescriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_table_proto_rawDescGZIP(), []int{1}
+}
+
 // DataVersion is RocketMQ's version of a table; ordered by state version, then counter, then timestamp.
 type DataVersion struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -234,7 +287,11 @@ const file_tandem_configsync_v1_table_proto_rawDesc = "" +
 	"\vKIND_TOPICS\x10\x01\x12\x19\n" +
 	"\x15KIND_CONSUMER_OFFSETS\x10\x02\x12\x16\n" +
 	"\x12KIND_DELAY_OFFSETS\x10\x03\x12\x1c\n" +
-	"\x18KIND_SUBSCRIPTION_GROUPS\x10\x04BCZAgithub.com/tandemlog/tandem/gen/tandem/configsync/v1;configsyncv1b\x06proto3"
+	"\x18KIND_SUBSCRIPTION_GROUPS\x10\x04*L\n" +
+	"\aCreator\x12\x17\n" +
+	"\x13CREATOR_UNSPECIFIED\x10\x00\x12\x14\n" +
+	"\x10CREATOR_OPERATOR\x10\x01\x12\x12\n" +
+	"\x0eCREATOR_CLIENT\x10\x02BCZAgithub.com/tandemlog/tandem/gen/tandem/configsync/v1;configsyncv1b\x06proto3"
 
 var (
 	file_tandem_configsync_v1_table_proto_rawDescOnce sync.Once
@@ -248,16 +305,17 @@ func file_tandem_configsync_v1_table_proto_rawDescGZIP() []byte {
 	return file_tandem_configsync_v1_table_proto_rawDescData
 }
 
-var file_tandem_configsync_v1_table_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_tandem_configsync_v1_table_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
 var file_tandem_configsync_v1_table_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
 var file_tandem_configsync_v1_table_proto_goTypes = []any{
 	(Kind)(0),            // 0: tandem.configsync.v1.Kind
-	(*DataVersion)(nil),  // 1: tandem.configsync.v1.DataVersion
-	(*TableVersion)(nil), // 2: tandem.configsync.v1.TableVersion
+	(Creator)(0),         // 1: tandem.configsync.v1.Creator
+	(*DataVersion)(nil),  // 2: tandem.configsync.v1.DataVersion
+	(*TableVersion)(nil), // 3: tandem.configsync.v1.TableVersion
 }
 var file_tandem_configsync_v1_table_proto_depIdxs = []int32{
 	0, // 0: tandem.configsync.v1.TableVersion.kind:type_name -> tandem.configsync.v1.Kind
-	1, // 1: tandem.configsync.v1.TableVersion.data_version:type_name -> tandem.configsync.v1.DataVersion
+	2, // 1: tandem.configsync.v1.TableVersion.data_version:type_name -> tandem.configsync.v1.DataVersion
 	2, // [2:2] is the sub-list for method output_type
 	2, // [2:2] is the sub-list for method input_type
 	2, // [2:2] is the sub-list for extension type_name
@@ -275,7 +333,7 @@ func file_tandem_configsync_v1_table_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_configsync_v1_table_proto_rawDesc), len(file_tandem_configsync_v1_table_proto_rawDesc)),
-			NumEnums:      1,
+			NumEnums:      2,
 			NumMessages:   2,
 			NumExtensions: 0,
 			NumServices:   0,

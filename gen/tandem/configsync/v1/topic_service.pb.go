@@ -501,8 +501,10 @@ type CreateTopicRequest struct {
 	Topic *Topic                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	// Version that the table of topics must have (ListTopics); unset: any.
 	IfTableVersion *DataVersion `protobuf:"bytes,2,opt,name=if_table_version,json=ifTableVersion,proto3" json:"if_table_version,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// It decides whether the call waits for other nodes.
+	Creator       Creator `protobuf:"varint,3,opt,name=creator,proto3,enum=tandem.configsync.v1.Creator" json:"creator,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateTopicRequest) Reset() {
@@ -547,6 +549,13 @@ func (x *CreateTopicRequest) GetIfTableVersion() *DataVersion {
 		return x.IfTableVersion
 	}
 	return nil
+}
+
+func (x *CreateTopicRequest) GetCreator() Creator {
+	if x != nil {
+		return x.Creator
+	}
+	return Creator_CREATOR_UNSPECIFIED
 }
 
 type CreateTopicResponse struct {
@@ -1121,10 +1130,11 @@ const file_tandem_configsync_v1_topic_service_proto_rawDesc = "" +
 	"\x14NoteElsewhereRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12=\n" +
 	"\telsewhere\x18\x02 \x03(\v2\x1f.tandem.configsync.v1.ElsewhereR\telsewhere\"\x17\n" +
-	"\x15NoteElsewhereResponse\"\x94\x01\n" +
+	"\x15NoteElsewhereResponse\"\xcd\x01\n" +
 	"\x12CreateTopicRequest\x121\n" +
 	"\x05topic\x18\x01 \x01(\v2\x1b.tandem.configsync.v1.TopicR\x05topic\x12K\n" +
-	"\x10if_table_version\x18\x02 \x01(\v2!.tandem.configsync.v1.DataVersionR\x0eifTableVersion\"\x90\x01\n" +
+	"\x10if_table_version\x18\x02 \x01(\v2!.tandem.configsync.v1.DataVersionR\x0eifTableVersion\x127\n" +
+	"\acreator\x18\x03 \x01(\x0e2\x1d.tandem.configsync.v1.CreatorR\acreator\"\x90\x01\n" +
 	"\x13CreateTopicResponse\x121\n" +
 	"\x05topic\x18\x01 \x01(\v2\x1b.tandem.configsync.v1.TopicR\x05topic\x12F\n" +
 	"\rtable_version\x18\x02 \x01(\v2!.tandem.configsync.v1.DataVersionR\ftableVersion\"\x8f\x02\n" +
@@ -1214,7 +1224,8 @@ var file_tandem_configsync_v1_topic_service_proto_goTypes = []any{
 	nil,                           // 17: tandem.configsync.v1.Topic.AttributesEntry
 	(*timestamppb.Timestamp)(nil), // 18: google.protobuf.Timestamp
 	(*DataVersion)(nil),           // 19: tandem.configsync.v1.DataVersion
-	(*fieldmaskpb.FieldMask)(nil), // 20: google.protobuf.FieldMask
+	(Creator)(0),                  // 20: tandem.configsync.v1.Creator
+	(*fieldmaskpb.FieldMask)(nil), // 21: google.protobuf.FieldMask
 }
 var file_tandem_configsync_v1_topic_service_proto_depIdxs = []int32{
 	0,  // 0: tandem.configsync.v1.Topic.filter_type:type_name -> tandem.configsync.v1.TopicFilterType
@@ -1225,37 +1236,38 @@ var file_tandem_configsync_v1_topic_service_proto_depIdxs = []int32{
 	4,  // 5: tandem.configsync.v1.NoteElsewhereRequest.elsewhere:type_name -> tandem.configsync.v1.Elsewhere
 	2,  // 6: tandem.configsync.v1.CreateTopicRequest.topic:type_name -> tandem.configsync.v1.Topic
 	19, // 7: tandem.configsync.v1.CreateTopicRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
-	2,  // 8: tandem.configsync.v1.CreateTopicResponse.topic:type_name -> tandem.configsync.v1.Topic
-	19, // 9: tandem.configsync.v1.CreateTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
-	2,  // 10: tandem.configsync.v1.UpdateTopicRequest.topic:type_name -> tandem.configsync.v1.Topic
-	20, // 11: tandem.configsync.v1.UpdateTopicRequest.update_mask:type_name -> google.protobuf.FieldMask
-	19, // 12: tandem.configsync.v1.UpdateTopicRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
-	2,  // 13: tandem.configsync.v1.UpdateTopicResponse.topic:type_name -> tandem.configsync.v1.Topic
-	19, // 14: tandem.configsync.v1.UpdateTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
-	19, // 15: tandem.configsync.v1.DeleteTopicRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
-	19, // 16: tandem.configsync.v1.DeleteTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
-	2,  // 17: tandem.configsync.v1.GetTopicResponse.topic:type_name -> tandem.configsync.v1.Topic
-	19, // 18: tandem.configsync.v1.GetTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
-	1,  // 19: tandem.configsync.v1.GetTopicResponse.source:type_name -> tandem.configsync.v1.TableSource
-	2,  // 20: tandem.configsync.v1.ListTopicsResponse.topics:type_name -> tandem.configsync.v1.Topic
-	19, // 21: tandem.configsync.v1.ListTopicsResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
-	7,  // 22: tandem.configsync.v1.TopicService.CreateTopic:input_type -> tandem.configsync.v1.CreateTopicRequest
-	9,  // 23: tandem.configsync.v1.TopicService.UpdateTopic:input_type -> tandem.configsync.v1.UpdateTopicRequest
-	11, // 24: tandem.configsync.v1.TopicService.DeleteTopic:input_type -> tandem.configsync.v1.DeleteTopicRequest
-	13, // 25: tandem.configsync.v1.TopicService.GetTopic:input_type -> tandem.configsync.v1.GetTopicRequest
-	15, // 26: tandem.configsync.v1.TopicService.ListTopics:input_type -> tandem.configsync.v1.ListTopicsRequest
-	5,  // 27: tandem.configsync.v1.TopicService.NoteElsewhere:input_type -> tandem.configsync.v1.NoteElsewhereRequest
-	8,  // 28: tandem.configsync.v1.TopicService.CreateTopic:output_type -> tandem.configsync.v1.CreateTopicResponse
-	10, // 29: tandem.configsync.v1.TopicService.UpdateTopic:output_type -> tandem.configsync.v1.UpdateTopicResponse
-	12, // 30: tandem.configsync.v1.TopicService.DeleteTopic:output_type -> tandem.configsync.v1.DeleteTopicResponse
-	14, // 31: tandem.configsync.v1.TopicService.GetTopic:output_type -> tandem.configsync.v1.GetTopicResponse
-	16, // 32: tandem.configsync.v1.TopicService.ListTopics:output_type -> tandem.configsync.v1.ListTopicsResponse
-	6,  // 33: tandem.configsync.v1.TopicService.NoteElsewhere:output_type -> tandem.configsync.v1.NoteElsewhereResponse
-	28, // [28:34] is the sub-list for method output_type
-	22, // [22:28] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	20, // 8: tandem.configsync.v1.CreateTopicRequest.creator:type_name -> tandem.configsync.v1.Creator
+	2,  // 9: tandem.configsync.v1.CreateTopicResponse.topic:type_name -> tandem.configsync.v1.Topic
+	19, // 10: tandem.configsync.v1.CreateTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
+	2,  // 11: tandem.configsync.v1.UpdateTopicRequest.topic:type_name -> tandem.configsync.v1.Topic
+	21, // 12: tandem.configsync.v1.UpdateTopicRequest.update_mask:type_name -> google.protobuf.FieldMask
+	19, // 13: tandem.configsync.v1.UpdateTopicRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
+	2,  // 14: tandem.configsync.v1.UpdateTopicResponse.topic:type_name -> tandem.configsync.v1.Topic
+	19, // 15: tandem.configsync.v1.UpdateTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
+	19, // 16: tandem.configsync.v1.DeleteTopicRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
+	19, // 17: tandem.configsync.v1.DeleteTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
+	2,  // 18: tandem.configsync.v1.GetTopicResponse.topic:type_name -> tandem.configsync.v1.Topic
+	19, // 19: tandem.configsync.v1.GetTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
+	1,  // 20: tandem.configsync.v1.GetTopicResponse.source:type_name -> tandem.configsync.v1.TableSource
+	2,  // 21: tandem.configsync.v1.ListTopicsResponse.topics:type_name -> tandem.configsync.v1.Topic
+	19, // 22: tandem.configsync.v1.ListTopicsResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
+	7,  // 23: tandem.configsync.v1.TopicService.CreateTopic:input_type -> tandem.configsync.v1.CreateTopicRequest
+	9,  // 24: tandem.configsync.v1.TopicService.UpdateTopic:input_type -> tandem.configsync.v1.UpdateTopicRequest
+	11, // 25: tandem.configsync.v1.TopicService.DeleteTopic:input_type -> tandem.configsync.v1.DeleteTopicRequest
+	13, // 26: tandem.configsync.v1.TopicService.GetTopic:input_type -> tandem.configsync.v1.GetTopicRequest
+	15, // 27: tandem.configsync.v1.TopicService.ListTopics:input_type -> tandem.configsync.v1.ListTopicsRequest
+	5,  // 28: tandem.configsync.v1.TopicService.NoteElsewhere:input_type -> tandem.configsync.v1.NoteElsewhereRequest
+	8,  // 29: tandem.configsync.v1.TopicService.CreateTopic:output_type -> tandem.configsync.v1.CreateTopicResponse
+	10, // 30: tandem.configsync.v1.TopicService.UpdateTopic:output_type -> tandem.configsync.v1.UpdateTopicResponse
+	12, // 31: tandem.configsync.v1.TopicService.DeleteTopic:output_type -> tandem.configsync.v1.DeleteTopicResponse
+	14, // 32: tandem.configsync.v1.TopicService.GetTopic:output_type -> tandem.configsync.v1.GetTopicResponse
+	16, // 33: tandem.configsync.v1.TopicService.ListTopics:output_type -> tandem.configsync.v1.ListTopicsResponse
+	6,  // 34: tandem.configsync.v1.TopicService.NoteElsewhere:output_type -> tandem.configsync.v1.NoteElsewhereResponse
+	29, // [29:35] is the sub-list for method output_type
+	23, // [23:29] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_topic_service_proto_init() }

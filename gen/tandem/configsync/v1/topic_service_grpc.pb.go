@@ -32,6 +32,9 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // TopicService keeps the table of topics. Changes go to the master (else NOT_MASTER); each is on its disk when answered.
+//
+// With automatic failover, a change is answered when as many nodes have saved it as a send needs. Otherwise the call
+// fails with UNAVAILABLE CHANGE_NOT_CONFIRMED: the change is in effect, but a failover may undo it, so repeat the call.
 type TopicServiceClient interface {
 	// CreateTopic adds a topic; ALREADY_EXISTS where there is one of that name.
 	//
@@ -129,6 +132,9 @@ func (c *topicServiceClient) NoteElsewhere(ctx context.Context, in *NoteElsewher
 // for forward compatibility.
 //
 // TopicService keeps the table of topics. Changes go to the master (else NOT_MASTER); each is on its disk when answered.
+//
+// With automatic failover, a change is answered when as many nodes have saved it as a send needs. Otherwise the call
+// fails with UNAVAILABLE CHANGE_NOT_CONFIRMED: the change is in effect, but a failover may undo it, so repeat the call.
 type TopicServiceServer interface {
 	// CreateTopic adds a topic; ALREADY_EXISTS where there is one of that name.
 	//

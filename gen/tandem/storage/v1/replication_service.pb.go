@@ -156,6 +156,105 @@ func (FollowAction) EnumDescriptor() ([]byte, []int) {
 	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{1}
 }
 
+type NoteTablesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The epoch in which the caller leads. The storage must be the master of that epoch.
+	Epoch int64 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// The versions of the tables that the change has touched.
+	Versions *TableVersions `protobuf:"bytes,2,opt,name=versions,proto3" json:"versions,omitempty"`
+	// The caller has waited for no peer. The storage refuses the call unless it confirms puts alone.
+	Alone         bool `protobuf:"varint,3,opt,name=alone,proto3" json:"alone,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NoteTablesRequest) Reset() {
+	*x = NoteTablesRequest{}
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NoteTablesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NoteTablesRequest) ProtoMessage() {}
+
+func (x *NoteTablesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NoteTablesRequest.ProtoReflect.Descriptor instead.
+func (*NoteTablesRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *NoteTablesRequest) GetEpoch() int64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *NoteTablesRequest) GetVersions() *TableVersions {
+	if x != nil {
+		return x.Versions
+	}
+	return nil
+}
+
+func (x *NoteTablesRequest) GetAlone() bool {
+	if x != nil {
+		return x.Alone
+	}
+	return false
+}
+
+type NoteTablesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NoteTablesResponse) Reset() {
+	*x = NoteTablesResponse{}
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NoteTablesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NoteTablesResponse) ProtoMessage() {}
+
+func (x *NoteTablesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NoteTablesResponse.ProtoReflect.Descriptor instead.
+func (*NoteTablesResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{1}
+}
+
 // Epoch is the period of one master.
 type Epoch struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -171,7 +270,7 @@ type Epoch struct {
 
 func (x *Epoch) Reset() {
 	*x = Epoch{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[0]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -183,7 +282,7 @@ func (x *Epoch) String() string {
 func (*Epoch) ProtoMessage() {}
 
 func (x *Epoch) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[0]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -196,7 +295,7 @@ func (x *Epoch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Epoch.ProtoReflect.Descriptor instead.
 func (*Epoch) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{0}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Epoch) GetEpoch() int64 {
@@ -248,6 +347,8 @@ type PromiseRequest struct {
 	Address   string `protobuf:"bytes,81,opt,name=address,proto3" json:"address,omitempty"`
 	// The caller only asks which process answers here. The peer answers at once, and changes nothing.
 	Identify bool `protobuf:"varint,82,opt,name=identify,proto3" json:"identify,omitempty"`
+	// The peer answers only when it has saved `tables_note`. Release 5 ignores this, and saves within half a second.
+	SaveNote bool `protobuf:"varint,21,opt,name=save_note,json=saveNote,proto3" json:"save_note,omitempty"`
 	// The caller is a candidate by itself, not by an operator's order: the peer promises only if it votes for it.
 	Automatic bool `protobuf:"varint,6,opt,name=automatic,proto3" json:"automatic,omitempty"`
 	// Newest epoch that the caller has in its log or has promised.
@@ -266,7 +367,7 @@ type PromiseRequest struct {
 
 func (x *PromiseRequest) Reset() {
 	*x = PromiseRequest{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[1]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -278,7 +379,7 @@ func (x *PromiseRequest) String() string {
 func (*PromiseRequest) ProtoMessage() {}
 
 func (x *PromiseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[1]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -291,7 +392,7 @@ func (x *PromiseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromiseRequest.ProtoReflect.Descriptor instead.
 func (*PromiseRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{1}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *PromiseRequest) GetCluster() string {
@@ -385,6 +486,13 @@ func (x *PromiseRequest) GetIdentify() bool {
 	return false
 }
 
+func (x *PromiseRequest) GetSaveNote() bool {
+	if x != nil {
+		return x.SaveNote
+	}
+	return false
+}
+
 func (x *PromiseRequest) GetAutomatic() bool {
 	if x != nil {
 		return x.Automatic
@@ -443,7 +551,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[2]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -455,7 +563,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[2]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -468,7 +576,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{2}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Claim) GetAddress() string {
@@ -514,7 +622,7 @@ type RequiredInForce struct {
 
 func (x *RequiredInForce) Reset() {
 	*x = RequiredInForce{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[3]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -526,7 +634,7 @@ func (x *RequiredInForce) String() string {
 func (*RequiredInForce) ProtoMessage() {}
 
 func (x *RequiredInForce) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[3]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -539,7 +647,7 @@ func (x *RequiredInForce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequiredInForce.ProtoReflect.Descriptor instead.
 func (*RequiredInForce) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{3}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RequiredInForce) GetLeast() int32 {
@@ -622,7 +730,7 @@ type PromiseResponse struct {
 
 func (x *PromiseResponse) Reset() {
 	*x = PromiseResponse{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[4]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -634,7 +742,7 @@ func (x *PromiseResponse) String() string {
 func (*PromiseResponse) ProtoMessage() {}
 
 func (x *PromiseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[4]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -647,7 +755,7 @@ func (x *PromiseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromiseResponse.ProtoReflect.Descriptor instead.
 func (*PromiseResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{4}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *PromiseResponse) GetNodeId() int64 {
@@ -861,7 +969,7 @@ type Ballot struct {
 
 func (x *Ballot) Reset() {
 	*x = Ballot{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[5]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -873,7 +981,7 @@ func (x *Ballot) String() string {
 func (*Ballot) ProtoMessage() {}
 
 func (x *Ballot) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[5]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -886,7 +994,7 @@ func (x *Ballot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ballot.ProtoReflect.Descriptor instead.
 func (*Ballot) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{5}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Ballot) GetMembers() []int64 {
@@ -1003,7 +1111,7 @@ type TakeOverRequest struct {
 
 func (x *TakeOverRequest) Reset() {
 	*x = TakeOverRequest{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[6]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1015,7 +1123,7 @@ func (x *TakeOverRequest) String() string {
 func (*TakeOverRequest) ProtoMessage() {}
 
 func (x *TakeOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[6]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1028,7 +1136,7 @@ func (x *TakeOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeOverRequest.ProtoReflect.Descriptor instead.
 func (*TakeOverRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{6}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TakeOverRequest) GetCluster() string {
@@ -1076,7 +1184,7 @@ type TakeOverResponse struct {
 
 func (x *TakeOverResponse) Reset() {
 	*x = TakeOverResponse{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[7]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1088,7 +1196,7 @@ func (x *TakeOverResponse) String() string {
 func (*TakeOverResponse) ProtoMessage() {}
 
 func (x *TakeOverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[7]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1101,7 +1209,7 @@ func (x *TakeOverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeOverResponse.ProtoReflect.Descriptor instead.
 func (*TakeOverResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{7}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TakeOverResponse) GetEpoch() int64 {
@@ -1156,7 +1264,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[8]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1168,7 +1276,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[8]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1181,7 +1289,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{8}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *FollowRequest) GetCluster() string {
@@ -1367,7 +1475,7 @@ type FollowResponse struct {
 
 func (x *FollowResponse) Reset() {
 	*x = FollowResponse{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[9]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1379,7 +1487,7 @@ func (x *FollowResponse) String() string {
 func (*FollowResponse) ProtoMessage() {}
 
 func (x *FollowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[9]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1392,7 +1500,7 @@ func (x *FollowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowResponse.ProtoReflect.Descriptor instead.
 func (*FollowResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{9}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *FollowResponse) GetAction() FollowAction {
@@ -1537,7 +1645,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[10]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1549,7 +1657,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[10]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1562,7 +1670,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{10}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DrainRequest) GetCluster() string {
@@ -1610,7 +1718,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[11]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1622,7 +1730,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[11]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1635,7 +1743,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{11}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DrainResponse) GetEndOffset() int64 {
@@ -1659,7 +1767,7 @@ type RangeChecksumRequest struct {
 
 func (x *RangeChecksumRequest) Reset() {
 	*x = RangeChecksumRequest{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[12]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1671,7 +1779,7 @@ func (x *RangeChecksumRequest) String() string {
 func (*RangeChecksumRequest) ProtoMessage() {}
 
 func (x *RangeChecksumRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[12]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1684,7 +1792,7 @@ func (x *RangeChecksumRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeChecksumRequest.ProtoReflect.Descriptor instead.
 func (*RangeChecksumRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{12}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RangeChecksumRequest) GetFromOffset() int64 {
@@ -1720,7 +1828,7 @@ type RangeChecksumResponse struct {
 
 func (x *RangeChecksumResponse) Reset() {
 	*x = RangeChecksumResponse{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[13]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1732,7 +1840,7 @@ func (x *RangeChecksumResponse) String() string {
 func (*RangeChecksumResponse) ProtoMessage() {}
 
 func (x *RangeChecksumResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[13]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1745,7 +1853,7 @@ func (x *RangeChecksumResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeChecksumResponse.ProtoReflect.Descriptor instead.
 func (*RangeChecksumResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{13}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RangeChecksumResponse) GetChecksums() []uint32 {
@@ -1772,7 +1880,7 @@ type QueueStartsRequest struct {
 
 func (x *QueueStartsRequest) Reset() {
 	*x = QueueStartsRequest{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[14]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1784,7 +1892,7 @@ func (x *QueueStartsRequest) String() string {
 func (*QueueStartsRequest) ProtoMessage() {}
 
 func (x *QueueStartsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[14]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1797,7 +1905,7 @@ func (x *QueueStartsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueStartsRequest.ProtoReflect.Descriptor instead.
 func (*QueueStartsRequest) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{14}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *QueueStartsRequest) GetFirstOffset() int64 {
@@ -1817,7 +1925,7 @@ type QueueStartsResponse struct {
 
 func (x *QueueStartsResponse) Reset() {
 	*x = QueueStartsResponse{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[15]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1829,7 +1937,7 @@ func (x *QueueStartsResponse) String() string {
 func (*QueueStartsResponse) ProtoMessage() {}
 
 func (x *QueueStartsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[15]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1842,7 +1950,7 @@ func (x *QueueStartsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueStartsResponse.ProtoReflect.Descriptor instead.
 func (*QueueStartsResponse) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{15}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *QueueStartsResponse) GetQueues() []*QueueStart {
@@ -1865,7 +1973,7 @@ type QueueStart struct {
 
 func (x *QueueStart) Reset() {
 	*x = QueueStart{}
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[16]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1877,7 +1985,7 @@ func (x *QueueStart) String() string {
 func (*QueueStart) ProtoMessage() {}
 
 func (x *QueueStart) ProtoReflect() protoreflect.Message {
-	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[16]
+	mi := &file_tandem_storage_v1_replication_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1890,7 +1998,7 @@ func (x *QueueStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueStart.ProtoReflect.Descriptor instead.
 func (*QueueStart) Descriptor() ([]byte, []int) {
-	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{16}
+	return file_tandem_storage_v1_replication_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *QueueStart) GetTopic() []byte {
@@ -1918,11 +2026,16 @@ var File_tandem_storage_v1_replication_service_proto protoreflect.FileDescriptor
 
 const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\n" +
-	"+tandem/storage/v1/replication_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a\x1ftandem/storage/v1/archive.proto\x1a\x1ctandem/storage/v1/site.proto\x1a#tandem/storage/v1/tables_note.proto\"P\n" +
+	"+tandem/storage/v1/replication_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1btandem/authz/v1/right.proto\x1a\x1ftandem/storage/v1/archive.proto\x1a\x1ctandem/storage/v1/site.proto\x1a#tandem/storage/v1/tables_note.proto\"}\n" +
+	"\x11NoteTablesRequest\x12\x14\n" +
+	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12<\n" +
+	"\bversions\x18\x02 \x01(\v2 .tandem.storage.v1.TableVersionsR\bversions\x12\x14\n" +
+	"\x05alone\x18\x03 \x01(\bR\x05alone\"\x14\n" +
+	"\x12NoteTablesResponse\"P\n" +
 	"\x05Epoch\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12!\n" +
 	"\fstart_offset\x18\x02 \x01(\x03R\vstartOffset\x12\x0e\n" +
-	"\x02id\x18\x03 \x01(\x06R\x02id\"\x9d\x05\n" +
+	"\x02id\x18\x03 \x01(\x06R\x02id\"\xba\x05\n" +
 	"\x0ePromiseRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -1940,7 +2053,8 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\n" +
 	"process_id\x18P \x01(\x06R\tprocessId\x12\x18\n" +
 	"\aaddress\x18Q \x01(\tR\aaddress\x12\x1a\n" +
-	"\bidentify\x18R \x01(\bR\bidentify\x12\x1c\n" +
+	"\bidentify\x18R \x01(\bR\bidentify\x12\x1b\n" +
+	"\tsave_note\x18\x15 \x01(\bR\bsaveNote\x12\x1c\n" +
 	"\tautomatic\x18\x06 \x01(\bR\tautomatic\x12\x1f\n" +
 	"\vknown_epoch\x18\a \x01(\x03R\n" +
 	"knownEpoch\x12\x1d\n" +
@@ -2116,14 +2230,16 @@ const file_tandem_storage_v1_replication_service_proto_rawDesc = "" +
 	"\x14FOLLOW_ACTION_REFUSE\x10\x04\x12\x18\n" +
 	"\x14FOLLOW_ACTION_REVOKE\x10\x05\x12\x1a\n" +
 	"\x16FOLLOW_ACTION_PROGRESS\x10\x06\x12\x19\n" +
-	"\x15FOLLOW_ACTION_COMPARE\x10\a2\xda\x04\n" +
+	"\x15FOLLOW_ACTION_COMPARE\x10\a2\xbf\x05\n" +
 	"\x12ReplicationService\x12Z\n" +
 	"\aPromise\x12!.tandem.storage.v1.PromiseRequest\x1a\".tandem.storage.v1.PromiseResponse\"\b\x92\xf5\x18\x04node\x12Y\n" +
 	"\x06Follow\x12 .tandem.storage.v1.FollowRequest\x1a!.tandem.storage.v1.FollowResponse\"\b\x92\xf5\x18\x04node0\x01\x12V\n" +
 	"\x05Drain\x12\x1f.tandem.storage.v1.DrainRequest\x1a .tandem.storage.v1.DrainResponse\"\b\x92\xf5\x18\x04node0\x01\x12]\n" +
 	"\bTakeOver\x12\".tandem.storage.v1.TakeOverRequest\x1a#.tandem.storage.v1.TakeOverResponse\"\b\x92\xf5\x18\x04node\x12l\n" +
 	"\rRangeChecksum\x12'.tandem.storage.v1.RangeChecksumRequest\x1a(.tandem.storage.v1.RangeChecksumResponse\"\b\x92\xf5\x18\x04node\x12h\n" +
-	"\vQueueStarts\x12%.tandem.storage.v1.QueueStartsRequest\x1a&.tandem.storage.v1.QueueStartsResponse\"\b\x92\xf5\x18\x04node0\x01B=Z;github.com/tandemlog/tandem/gen/tandem/storage/v1;storagev1b\x06proto3"
+	"\vQueueStarts\x12%.tandem.storage.v1.QueueStartsRequest\x1a&.tandem.storage.v1.QueueStartsResponse\"\b\x92\xf5\x18\x04node0\x01\x12c\n" +
+	"\n" +
+	"NoteTables\x12$.tandem.storage.v1.NoteTablesRequest\x1a%.tandem.storage.v1.NoteTablesResponse\"\b\x92\xf5\x18\x04nodeB=Z;github.com/tandemlog/tandem/gen/tandem/storage/v1;storagev1b\x06proto3"
 
 var (
 	file_tandem_storage_v1_replication_service_proto_rawDescOnce sync.Once
@@ -2138,67 +2254,73 @@ func file_tandem_storage_v1_replication_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_storage_v1_replication_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tandem_storage_v1_replication_service_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_tandem_storage_v1_replication_service_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_tandem_storage_v1_replication_service_proto_goTypes = []any{
 	(ConfigSyncState)(0),          // 0: tandem.storage.v1.ConfigSyncState
 	(FollowAction)(0),             // 1: tandem.storage.v1.FollowAction
-	(*Epoch)(nil),                 // 2: tandem.storage.v1.Epoch
-	(*PromiseRequest)(nil),        // 3: tandem.storage.v1.PromiseRequest
-	(*Claim)(nil),                 // 4: tandem.storage.v1.Claim
-	(*RequiredInForce)(nil),       // 5: tandem.storage.v1.RequiredInForce
-	(*PromiseResponse)(nil),       // 6: tandem.storage.v1.PromiseResponse
-	(*Ballot)(nil),                // 7: tandem.storage.v1.Ballot
-	(*TakeOverRequest)(nil),       // 8: tandem.storage.v1.TakeOverRequest
-	(*TakeOverResponse)(nil),      // 9: tandem.storage.v1.TakeOverResponse
-	(*FollowRequest)(nil),         // 10: tandem.storage.v1.FollowRequest
-	(*FollowResponse)(nil),        // 11: tandem.storage.v1.FollowResponse
-	(*DrainRequest)(nil),          // 12: tandem.storage.v1.DrainRequest
-	(*DrainResponse)(nil),         // 13: tandem.storage.v1.DrainResponse
-	(*RangeChecksumRequest)(nil),  // 14: tandem.storage.v1.RangeChecksumRequest
-	(*RangeChecksumResponse)(nil), // 15: tandem.storage.v1.RangeChecksumResponse
-	(*QueueStartsRequest)(nil),    // 16: tandem.storage.v1.QueueStartsRequest
-	(*QueueStartsResponse)(nil),   // 17: tandem.storage.v1.QueueStartsResponse
-	(*QueueStart)(nil),            // 18: tandem.storage.v1.QueueStart
-	(*SiteNote)(nil),              // 19: tandem.storage.v1.SiteNote
-	(*TablesNote)(nil),            // 20: tandem.storage.v1.TablesNote
-	(*durationpb.Duration)(nil),   // 21: google.protobuf.Duration
-	(*ArchivedPast)(nil),          // 22: tandem.storage.v1.ArchivedPast
+	(*NoteTablesRequest)(nil),     // 2: tandem.storage.v1.NoteTablesRequest
+	(*NoteTablesResponse)(nil),    // 3: tandem.storage.v1.NoteTablesResponse
+	(*Epoch)(nil),                 // 4: tandem.storage.v1.Epoch
+	(*PromiseRequest)(nil),        // 5: tandem.storage.v1.PromiseRequest
+	(*Claim)(nil),                 // 6: tandem.storage.v1.Claim
+	(*RequiredInForce)(nil),       // 7: tandem.storage.v1.RequiredInForce
+	(*PromiseResponse)(nil),       // 8: tandem.storage.v1.PromiseResponse
+	(*Ballot)(nil),                // 9: tandem.storage.v1.Ballot
+	(*TakeOverRequest)(nil),       // 10: tandem.storage.v1.TakeOverRequest
+	(*TakeOverResponse)(nil),      // 11: tandem.storage.v1.TakeOverResponse
+	(*FollowRequest)(nil),         // 12: tandem.storage.v1.FollowRequest
+	(*FollowResponse)(nil),        // 13: tandem.storage.v1.FollowResponse
+	(*DrainRequest)(nil),          // 14: tandem.storage.v1.DrainRequest
+	(*DrainResponse)(nil),         // 15: tandem.storage.v1.DrainResponse
+	(*RangeChecksumRequest)(nil),  // 16: tandem.storage.v1.RangeChecksumRequest
+	(*RangeChecksumResponse)(nil), // 17: tandem.storage.v1.RangeChecksumResponse
+	(*QueueStartsRequest)(nil),    // 18: tandem.storage.v1.QueueStartsRequest
+	(*QueueStartsResponse)(nil),   // 19: tandem.storage.v1.QueueStartsResponse
+	(*QueueStart)(nil),            // 20: tandem.storage.v1.QueueStart
+	(*TableVersions)(nil),         // 21: tandem.storage.v1.TableVersions
+	(*SiteNote)(nil),              // 22: tandem.storage.v1.SiteNote
+	(*TablesNote)(nil),            // 23: tandem.storage.v1.TablesNote
+	(*durationpb.Duration)(nil),   // 24: google.protobuf.Duration
+	(*ArchivedPast)(nil),          // 25: tandem.storage.v1.ArchivedPast
 }
 var file_tandem_storage_v1_replication_service_proto_depIdxs = []int32{
-	2,  // 0: tandem.storage.v1.PromiseRequest.first_epoch:type_name -> tandem.storage.v1.Epoch
-	4,  // 1: tandem.storage.v1.PromiseRequest.claim:type_name -> tandem.storage.v1.Claim
-	19, // 2: tandem.storage.v1.PromiseRequest.site_note:type_name -> tandem.storage.v1.SiteNote
-	20, // 3: tandem.storage.v1.PromiseRequest.tables_note:type_name -> tandem.storage.v1.TablesNote
-	2,  // 4: tandem.storage.v1.PromiseResponse.epochs:type_name -> tandem.storage.v1.Epoch
-	5,  // 5: tandem.storage.v1.PromiseResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
-	7,  // 6: tandem.storage.v1.PromiseResponse.ballot:type_name -> tandem.storage.v1.Ballot
-	19, // 7: tandem.storage.v1.PromiseResponse.site_note:type_name -> tandem.storage.v1.SiteNote
-	20, // 8: tandem.storage.v1.PromiseResponse.tables_note:type_name -> tandem.storage.v1.TablesNote
-	0,  // 9: tandem.storage.v1.Ballot.config_sync:type_name -> tandem.storage.v1.ConfigSyncState
-	21, // 10: tandem.storage.v1.Ballot.save_time:type_name -> google.protobuf.Duration
-	2,  // 11: tandem.storage.v1.FollowRequest.epochs:type_name -> tandem.storage.v1.Epoch
-	1,  // 12: tandem.storage.v1.FollowResponse.action:type_name -> tandem.storage.v1.FollowAction
-	2,  // 13: tandem.storage.v1.FollowResponse.epochs:type_name -> tandem.storage.v1.Epoch
-	22, // 14: tandem.storage.v1.FollowResponse.archived_past:type_name -> tandem.storage.v1.ArchivedPast
-	5,  // 15: tandem.storage.v1.FollowResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
-	18, // 16: tandem.storage.v1.QueueStartsResponse.queues:type_name -> tandem.storage.v1.QueueStart
-	3,  // 17: tandem.storage.v1.ReplicationService.Promise:input_type -> tandem.storage.v1.PromiseRequest
-	10, // 18: tandem.storage.v1.ReplicationService.Follow:input_type -> tandem.storage.v1.FollowRequest
-	12, // 19: tandem.storage.v1.ReplicationService.Drain:input_type -> tandem.storage.v1.DrainRequest
-	8,  // 20: tandem.storage.v1.ReplicationService.TakeOver:input_type -> tandem.storage.v1.TakeOverRequest
-	14, // 21: tandem.storage.v1.ReplicationService.RangeChecksum:input_type -> tandem.storage.v1.RangeChecksumRequest
-	16, // 22: tandem.storage.v1.ReplicationService.QueueStarts:input_type -> tandem.storage.v1.QueueStartsRequest
-	6,  // 23: tandem.storage.v1.ReplicationService.Promise:output_type -> tandem.storage.v1.PromiseResponse
-	11, // 24: tandem.storage.v1.ReplicationService.Follow:output_type -> tandem.storage.v1.FollowResponse
-	13, // 25: tandem.storage.v1.ReplicationService.Drain:output_type -> tandem.storage.v1.DrainResponse
-	9,  // 26: tandem.storage.v1.ReplicationService.TakeOver:output_type -> tandem.storage.v1.TakeOverResponse
-	15, // 27: tandem.storage.v1.ReplicationService.RangeChecksum:output_type -> tandem.storage.v1.RangeChecksumResponse
-	17, // 28: tandem.storage.v1.ReplicationService.QueueStarts:output_type -> tandem.storage.v1.QueueStartsResponse
-	23, // [23:29] is the sub-list for method output_type
-	17, // [17:23] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	21, // 0: tandem.storage.v1.NoteTablesRequest.versions:type_name -> tandem.storage.v1.TableVersions
+	4,  // 1: tandem.storage.v1.PromiseRequest.first_epoch:type_name -> tandem.storage.v1.Epoch
+	6,  // 2: tandem.storage.v1.PromiseRequest.claim:type_name -> tandem.storage.v1.Claim
+	22, // 3: tandem.storage.v1.PromiseRequest.site_note:type_name -> tandem.storage.v1.SiteNote
+	23, // 4: tandem.storage.v1.PromiseRequest.tables_note:type_name -> tandem.storage.v1.TablesNote
+	4,  // 5: tandem.storage.v1.PromiseResponse.epochs:type_name -> tandem.storage.v1.Epoch
+	7,  // 6: tandem.storage.v1.PromiseResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
+	9,  // 7: tandem.storage.v1.PromiseResponse.ballot:type_name -> tandem.storage.v1.Ballot
+	22, // 8: tandem.storage.v1.PromiseResponse.site_note:type_name -> tandem.storage.v1.SiteNote
+	23, // 9: tandem.storage.v1.PromiseResponse.tables_note:type_name -> tandem.storage.v1.TablesNote
+	0,  // 10: tandem.storage.v1.Ballot.config_sync:type_name -> tandem.storage.v1.ConfigSyncState
+	24, // 11: tandem.storage.v1.Ballot.save_time:type_name -> google.protobuf.Duration
+	4,  // 12: tandem.storage.v1.FollowRequest.epochs:type_name -> tandem.storage.v1.Epoch
+	1,  // 13: tandem.storage.v1.FollowResponse.action:type_name -> tandem.storage.v1.FollowAction
+	4,  // 14: tandem.storage.v1.FollowResponse.epochs:type_name -> tandem.storage.v1.Epoch
+	25, // 15: tandem.storage.v1.FollowResponse.archived_past:type_name -> tandem.storage.v1.ArchivedPast
+	7,  // 16: tandem.storage.v1.FollowResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
+	20, // 17: tandem.storage.v1.QueueStartsResponse.queues:type_name -> tandem.storage.v1.QueueStart
+	5,  // 18: tandem.storage.v1.ReplicationService.Promise:input_type -> tandem.storage.v1.PromiseRequest
+	12, // 19: tandem.storage.v1.ReplicationService.Follow:input_type -> tandem.storage.v1.FollowRequest
+	14, // 20: tandem.storage.v1.ReplicationService.Drain:input_type -> tandem.storage.v1.DrainRequest
+	10, // 21: tandem.storage.v1.ReplicationService.TakeOver:input_type -> tandem.storage.v1.TakeOverRequest
+	16, // 22: tandem.storage.v1.ReplicationService.RangeChecksum:input_type -> tandem.storage.v1.RangeChecksumRequest
+	18, // 23: tandem.storage.v1.ReplicationService.QueueStarts:input_type -> tandem.storage.v1.QueueStartsRequest
+	2,  // 24: tandem.storage.v1.ReplicationService.NoteTables:input_type -> tandem.storage.v1.NoteTablesRequest
+	8,  // 25: tandem.storage.v1.ReplicationService.Promise:output_type -> tandem.storage.v1.PromiseResponse
+	13, // 26: tandem.storage.v1.ReplicationService.Follow:output_type -> tandem.storage.v1.FollowResponse
+	15, // 27: tandem.storage.v1.ReplicationService.Drain:output_type -> tandem.storage.v1.DrainResponse
+	11, // 28: tandem.storage.v1.ReplicationService.TakeOver:output_type -> tandem.storage.v1.TakeOverResponse
+	17, // 29: tandem.storage.v1.ReplicationService.RangeChecksum:output_type -> tandem.storage.v1.RangeChecksumResponse
+	19, // 30: tandem.storage.v1.ReplicationService.QueueStarts:output_type -> tandem.storage.v1.QueueStartsResponse
+	3,  // 31: tandem.storage.v1.ReplicationService.NoteTables:output_type -> tandem.storage.v1.NoteTablesResponse
+	25, // [25:32] is the sub-list for method output_type
+	18, // [18:25] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_replication_service_proto_init() }
@@ -2215,7 +2337,7 @@ func file_tandem_storage_v1_replication_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_storage_v1_replication_service_proto_rawDesc), len(file_tandem_storage_v1_replication_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   17,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

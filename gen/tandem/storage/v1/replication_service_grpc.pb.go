@@ -25,6 +25,7 @@ const (
 	ReplicationService_TakeOver_FullMethodName      = "/tandem.storage.v1.ReplicationService/TakeOver"
 	ReplicationService_RangeChecksum_FullMethodName = "/tandem.storage.v1.ReplicationService/RangeChecksum"
 	ReplicationService_QueueStarts_FullMethodName   = "/tandem.storage.v1.ReplicationService/QueueStarts"
+	ReplicationService_NoteTables_FullMethodName    = "/tandem.storage.v1.ReplicationService/NoteTables"
 )
 
 // ReplicationServiceClient is the client API for ReplicationService service.
@@ -55,6 +56,9 @@ type ReplicationServiceClient interface {
 	// QueueStarts returns how many messages each queue has had before the first offset of the log. A slave that starts
 	// there needs it for the queues of which the log has no message any more.
 	QueueStarts(ctx context.Context, in *QueueStartsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[QueueStartsResponse], error)
+	// NoteTables adds versions to the TablesNote of a master with ha.failover. It answers when as many storages have saved
+	// the note as a put needs. The leading config sync node calls it before it confirms an operator's change.
+	NoteTables(ctx context.Context, in *NoteTablesRequest, opts ...grpc.CallOption) (*NoteTablesResponse, error)
 }
 
 type replicationServiceClient struct {
@@ -152,6 +156,16 @@ func (c *replicationServiceClient) QueueStarts(ctx context.Context, in *QueueSta
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type ReplicationService_QueueStartsClient = grpc.ServerStreamingClient[QueueStartsResponse]
 
+func (c *replicationServiceClient) NoteTables(ctx context.Context, in *NoteTablesRequest, opts ...grpc.CallOption) (*NoteTablesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(NoteTablesResponse)
+	err := c.cc.Invoke(ctx, ReplicationService_NoteTables_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ReplicationServiceServer is the server API for ReplicationService service.
 // All implementations must embed UnimplementedReplicationServiceServer
 // for forward compatibility.
@@ -180,6 +194,9 @@ type ReplicationServiceServer interface {
 	// QueueStarts returns how many messages each queue has had before the first offset of the log. A slave that starts
 	// there needs it for the queues of which the log has no message any more.
 	QueueStarts(*QueueStartsRequest, grpc.ServerStreamingServer[QueueStartsResponse]) error
+	// NoteTables adds versions to the TablesNote of a master with ha.failover. It answers when as many storages have saved
+	// the note as a put needs. The leading config sync node calls it before it confirms an operator's change.
+	NoteTables(context.Context, *NoteTablesRequest) (*NoteTablesResponse, error)
 	mustEmbedUnimplementedReplicationServiceServer()
 }
 
@@ -207,6 +224,9 @@ func (UnimplementedReplicationServiceServer) RangeChecksum(context.Context, *Ran
 }
 func (UnimplementedReplicationServiceServer) QueueStarts(*QueueStartsRequest, grpc.ServerStreamingServer[QueueStartsResponse]) error {
 	return status.Error(codes.Unimplemented, "method QueueStarts not implemented")
+}
+func (UnimplementedReplicationServiceServer) NoteTables(context.Context, *NoteTablesRequest) (*NoteTablesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method NoteTables not implemented")
 }
 func (UnimplementedReplicationServiceServer) mustEmbedUnimplementedReplicationServiceServer() {}
 func (UnimplementedReplicationServiceServer) testEmbeddedByValue()                            {}
@@ -316,6 +336,24 @@ func _ReplicationService_QueueStarts_Handler(srv interface{}, stream grpc.Server
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type ReplicationService_QueueStartsServer = grpc.ServerStreamingServer[QueueStartsResponse]
 
+func _ReplicationService_NoteTables_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(NoteTablesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ReplicationServiceServer).NoteTables(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ReplicationService_NoteTables_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ReplicationServiceServer).NoteTables(ctx, req.(*NoteTablesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // ReplicationService_ServiceDesc is the grpc.ServiceDesc for ReplicationService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -334,6 +372,10 @@ var ReplicationService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RangeChecksum",
 			Handler:    _ReplicationService_RangeChecksum_Handler,
+		},
+		{
+			MethodName: "NoteTables",
+			Handler:    _ReplicationService_NoteTables_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -855,6 +855,8 @@ type StatusResponse struct {
 	Dedup *DedupStatus `protobuf:"bytes,42,opt,name=dedup,proto3" json:"dedup,omitempty"`
 	// Unset: no config sync node is known to have led, or the version does not say.
 	TablesNote *TablesNote `protobuf:"bytes,45,opt,name=tables_note,json=tablesNote,proto3" json:"tables_note,omitempty"`
+	// The storage has ha.failover, and serves ReplicationService.NoteTables. Release 5 and older releases do not set it.
+	ConfirmsTables bool `protobuf:"varint,81,opt,name=confirms_tables,json=confirmsTables,proto3" json:"confirms_tables,omitempty"`
 	// Unset: the disk will not be full within the hour, or the version does not say.
 	DiskForecast *DiskForecast `protobuf:"bytes,46,opt,name=disk_forecast,json=diskForecast,proto3" json:"disk_forecast,omitempty"`
 	// The storage runs within the program `broker`, whose configuration has other names for its keys.
@@ -1186,6 +1188,13 @@ func (x *StatusResponse) GetTablesNote() *TablesNote {
 		return x.TablesNote
 	}
 	return nil
+}
+
+func (x *StatusResponse) GetConfirmsTables() bool {
+	if x != nil {
+		return x.ConfirmsTables
+	}
+	return false
 }
 
 func (x *StatusResponse) GetDiskForecast() *DiskForecast {
@@ -3202,7 +3211,7 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"fromOffset\x12\x1b\n" +
 	"\tto_offset\x18\x02 \x01(\x03R\btoOffset\x12\x12\n" +
 	"\x04unit\x18\x03 \x01(\tR\x04unit\x12\x19\n" +
-	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\xf8\x13\n" +
+	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\xa1\x14\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -3254,7 +3263,8 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\x0fwitnessed_pairs\x18) \x03(\v2 .tandem.storage.v1.WitnessedPairR\x0ewitnessedPairs\x124\n" +
 	"\x05dedup\x18* \x01(\v2\x1e.tandem.storage.v1.DedupStatusR\x05dedup\x12>\n" +
 	"\vtables_note\x18- \x01(\v2\x1d.tandem.storage.v1.TablesNoteR\n" +
-	"tablesNote\x12D\n" +
+	"tablesNote\x12'\n" +
+	"\x0fconfirms_tables\x18Q \x01(\bR\x0econfirmsTables\x12D\n" +
 	"\rdisk_forecast\x18. \x01(\v2\x1f.tandem.storage.v1.DiskForecastR\fdiskForecast\x12\x1b\n" +
 	"\tin_broker\x18/ \x01(\bR\binBroker\x121\n" +
 	"\x04site\x18Z \x01(\v2\x1d.tandem.storage.v1.SiteStatusR\x04site\x12:\n" +

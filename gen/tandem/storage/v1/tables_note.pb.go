@@ -110,9 +110,11 @@ type TableVersions struct {
 	Groups  *NotedVersion          `protobuf:"bytes,2,opt,name=groups,proto3" json:"groups,omitempty"`
 	Offsets *NotedVersion          `protobuf:"bytes,3,opt,name=offsets,proto3" json:"offsets,omitempty"`
 	// Unset: the node does not keep the accounts of its cluster.
-	Accounts      *NotedVersion `protobuf:"bytes,4,opt,name=accounts,proto3" json:"accounts,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Accounts *NotedVersion `protobuf:"bytes,4,opt,name=accounts,proto3" json:"accounts,omitempty"`
+	// The version of the offsets at an operator's last confirmed reset, removal or import of offsets. Only notes have it.
+	ConfirmedOffsets *NotedVersion `protobuf:"bytes,5,opt,name=confirmed_offsets,json=confirmedOffsets,proto3" json:"confirmed_offsets,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *TableVersions) Reset() {
@@ -169,6 +171,13 @@ func (x *TableVersions) GetOffsets() *NotedVersion {
 func (x *TableVersions) GetAccounts() *NotedVersion {
 	if x != nil {
 		return x.Accounts
+	}
+	return nil
+}
+
+func (x *TableVersions) GetConfirmedOffsets() *NotedVersion {
+	if x != nil {
+		return x.ConfirmedOffsets
 	}
 	return nil
 }
@@ -248,12 +257,13 @@ const file_tandem_storage_v1_tables_note_proto_rawDesc = "" +
 	"\bversions\x18\x04 \x01(\v2 .tandem.storage.v1.TableVersionsR\bversions\x12\x1e\n" +
 	"\n" +
 	"unfollowed\x18\x05 \x01(\bR\n" +
-	"unfollowed\"\xf9\x01\n" +
+	"unfollowed\"\xc7\x02\n" +
 	"\rTableVersions\x127\n" +
 	"\x06topics\x18\x01 \x01(\v2\x1f.tandem.storage.v1.NotedVersionR\x06topics\x127\n" +
 	"\x06groups\x18\x02 \x01(\v2\x1f.tandem.storage.v1.NotedVersionR\x06groups\x129\n" +
 	"\aoffsets\x18\x03 \x01(\v2\x1f.tandem.storage.v1.NotedVersionR\aoffsets\x12;\n" +
-	"\baccounts\x18\x04 \x01(\v2\x1f.tandem.storage.v1.NotedVersionR\baccounts\"P\n" +
+	"\baccounts\x18\x04 \x01(\v2\x1f.tandem.storage.v1.NotedVersionR\baccounts\x12L\n" +
+	"\x11confirmed_offsets\x18\x05 \x01(\v2\x1f.tandem.storage.v1.NotedVersionR\x10confirmedOffsets\"P\n" +
 	"\fNotedVersion\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12\x18\n" +
 	"\acounter\x18\x02 \x01(\x03R\acounter\x12\x10\n" +
@@ -283,11 +293,12 @@ var file_tandem_storage_v1_tables_note_proto_depIdxs = []int32{
 	2, // 2: tandem.storage.v1.TableVersions.groups:type_name -> tandem.storage.v1.NotedVersion
 	2, // 3: tandem.storage.v1.TableVersions.offsets:type_name -> tandem.storage.v1.NotedVersion
 	2, // 4: tandem.storage.v1.TableVersions.accounts:type_name -> tandem.storage.v1.NotedVersion
-	5, // [5:5] is the sub-list for method output_type
-	5, // [5:5] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	2, // 5: tandem.storage.v1.TableVersions.confirmed_offsets:type_name -> tandem.storage.v1.NotedVersion
+	6, // [6:6] is the sub-list for method output_type
+	6, // [6:6] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_tables_note_proto_init() }
