@@ -448,7 +448,8 @@ type UpdateConsumerGroupRequest struct {
 	// has, and keeps the others. A path such as `attributes.consume.from` sets that attribute alone, or removes it if
 	// `group` lacks it. The path `*` is refused.
 	UpdateMask *fieldmaskpb.FieldMask `protobuf:"bytes,2,opt,name=update_mask,json=updateMask,proto3" json:"update_mask,omitempty"`
-	// Makes the attributes of `group` the only ones, and so removes all others.
+	// Makes the attributes of `group` the only ones, and so removes all others. Unless `group` has `lite.bind.topic`
+	// or the mask names it, a lite group keeps that attribute, `lite.sub.model` and `lite.sub.wildcard`.
 	ReplaceAttributes bool `protobuf:"varint,3,opt,name=replace_attributes,json=replaceAttributes,proto3" json:"replace_attributes,omitempty"`
 	// Creates the consumer group in the broker groups that lack it, with the other settings of a broker group that has
 	// it. That also needs the right Create.

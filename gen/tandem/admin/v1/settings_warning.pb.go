@@ -27,6 +27,7 @@ type SettingsWarning struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A stable name for programs. More names may be added.
 	//
+	// - ATTRIBUTE_KEPT: `replace_attributes` has kept a topic's type or a lite group's binding.
 	// - ATTRIBUTE_REMOVED: `replace_attributes` has removed an attribute.
 	// - DUPLICATES_ACROSS_BROKERS: each broker group recognises only its own duplicates.
 	// - MESSAGES_HIDDEN: messages lie, or can be sent, beyond the read queues.

@@ -458,7 +458,8 @@ type UpdateTopicRequest struct {
 	// others. A path such as `attributes.dedup.window` sets that attribute alone, or removes it if `topic` lacks it. The
 	// path `*` is refused.
 	UpdateMask *fieldmaskpb.FieldMask `protobuf:"bytes,2,opt,name=update_mask,json=updateMask,proto3" json:"update_mask,omitempty"`
-	// Makes the attributes of `topic` the only ones, and so removes all others.
+	// Makes the attributes of `topic` the only ones, and so removes all others. The attribute `message.type` stays
+	// unless `topic` has it or the mask names it.
 	ReplaceAttributes bool `protobuf:"varint,3,opt,name=replace_attributes,json=replaceAttributes,proto3" json:"replace_attributes,omitempty"`
 	// Creates the topic in the broker groups that lack it, with the other settings of a broker group that has it. That
 	// also needs the right Create.

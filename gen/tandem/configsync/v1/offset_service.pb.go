@@ -1139,6 +1139,7 @@ type ListLagRequest struct {
 	// Only the rows of this lite topic, in the parent that topic_prefix names in full.
 	LiteTopic string `protobuf:"bytes,6,opt,name=lite_topic,json=liteTopic,proto3" json:"lite_topic,omitempty"`
 	// With thousands of lite topics, a node answers with a sum that is a few seconds old. This has it count them anew.
+	// With include_uncommitted, it also adds the topics of running classic consumers whose group has no offset there yet.
 	Fresh bool `protobuf:"varint,7,opt,name=fresh,proto3" json:"fresh,omitempty"`
 	// Leaves out the rows before this topic's rows. Rows are in the order of the text `topic@group`. An older node ignores
 	// this field.
@@ -1394,6 +1395,7 @@ type LiteLag struct {
 	// When the newest message of the lag was stored.
 	NewestStored *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=newest_stored,json=newestStored,proto3" json:"newest_stored,omitempty"`
 	// The part of unsubscribed_messages in whose lite topics no other lite group has an offset or a subscriber either.
+	// It does not say what is owed: the group can still get all of unsubscribed_messages.
 	UnclaimedMessages int64 `protobuf:"varint,8,opt,name=unclaimed_messages,json=unclaimedMessages,proto3" json:"unclaimed_messages,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
