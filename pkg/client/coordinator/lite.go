@@ -34,6 +34,10 @@ type (
 	LiteStart = configsyncv1.LiteStart
 	// LiteResult has the token for Request.LiteToken, and the lite topics that other members have taken.
 	LiteResult = configsyncv1.SyncLiteResponse
+	// LiteWatch asks for the lite topics that a member has lost.
+	LiteWatch = configsyncv1.WatchLiteRequest
+	// LiteLosses has these lite topics, and the cursor for the next LiteWatch.
+	LiteLosses = configsyncv1.WatchLiteResponse
 )
 
 // SyncLite changes the lite topics of a member. The member keeps them for three minutes after its last SyncLite or
@@ -44,6 +48,15 @@ func (c *Client) SyncLite(ctx context.Context, change *LiteChange) (*LiteResult,
 		return nil, errNoLiteSupport
 	}
 	return result, err
+}
+
+// WatchLite returns the lite topics that other members of an exclusive group have taken from a member. A coordinator
+// of release 5 fails with the class Unimplemented.
+func (c *Client) WatchLite(ctx context.Context, watch *LiteWatch) (*LiteLosses, error) {
+	const longestWait = 20 * time.Second
+	ctx, cancel := c.bounded(ctx, longestWait)
+	defer cancel()
+	return call(ctx, c, service.WatchLite, watch)
 }
 
 // Suspend is ChangeInvisible for all that a delivery holds of a lite topic, and counts no attempt. For a message of

@@ -2746,7 +2746,7 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\x1bMEMBER_PROTOCOL_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12MEMBER_PROTOCOL_GO\x10\x01\x12\x18\n" +
 	"\x14MEMBER_PROTOCOL_GRPC\x10\x02\x12\x1b\n" +
-	"\x17MEMBER_PROTOCOL_CLASSIC\x10\x032\xb1\x12\n" +
+	"\x17MEMBER_PROTOCOL_CLASSIC\x10\x032\xba\x13\n" +
 	"\x12CoordinatorService\x12|\n" +
 	"\x05Lease\x12\".tandem.configsync.v1.LeaseRequest\x1a#.tandem.configsync.v1.LeaseResponse\"(\x92\xf5\x18$Sub Group:{group}; Sub Topic:{topic}0\x01\x12\x88\x01\n" +
 	"\x04Skip\x12!.tandem.configsync.v1.SkipRequest\x1a\".tandem.configsync.v1.SkipResponse\"9\x92\xf5\x185handler: Sub on the group and the topic in the handle\x12\x8f\x01\n" +
@@ -2754,7 +2754,8 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\vPrepareCopy\x12(.tandem.configsync.v1.PrepareCopyRequest\x1a).tandem.configsync.v1.PrepareCopyResponse\"9\x92\xf5\x185handler: Sub on the group and the topic in the handle\x12\x8c\x01\n" +
 	"\vConfirmCopy\x12(.tandem.configsync.v1.ConfirmCopyRequest\x1a).tandem.configsync.v1.ConfirmCopyResponse\"(\x92\xf5\x18$Sub Group:{group}; Sub Topic:{topic}\x12\x94\x01\n" +
 	"\tHeartbeat\x12&.tandem.configsync.v1.HeartbeatRequest\x1a'.tandem.configsync.v1.HeartbeatResponse\"6\x92\xf5\x182Sub Group:{group}; Sub Topic:{subscriptions.topic}\x12\x83\x01\n" +
-	"\bSyncLite\x12%.tandem.configsync.v1.SyncLiteRequest\x1a&.tandem.configsync.v1.SyncLiteResponse\"(\x92\xf5\x18$Sub Group:{group}; Sub Topic:{topic}\x12\x89\x01\n" +
+	"\bSyncLite\x12%.tandem.configsync.v1.SyncLiteRequest\x1a&.tandem.configsync.v1.SyncLiteResponse\"(\x92\xf5\x18$Sub Group:{group}; Sub Topic:{topic}\x12\x86\x01\n" +
+	"\tWatchLite\x12&.tandem.configsync.v1.WatchLiteRequest\x1a'.tandem.configsync.v1.WatchLiteResponse\"(\x92\xf5\x18$Sub Group:{group}; Sub Topic:{topic}\x12\x89\x01\n" +
 	"\n" +
 	"AlignStart\x12'.tandem.configsync.v1.AlignStartRequest\x1a(.tandem.configsync.v1.AlignStartResponse\"(\x92\xf5\x18$Sub Group:{group}; Sub Topic:{topic}\x12g\n" +
 	"\x05Leave\x12\".tandem.configsync.v1.LeaveRequest\x1a#.tandem.configsync.v1.LeaveResponse\"\x15\x92\xf5\x18\x11Sub Group:{group}\x12\x7f\n" +
@@ -2822,19 +2823,21 @@ var file_tandem_configsync_v1_coordinator_service_proto_goTypes = []any{
 	(*GroupTally)(nil),                   // 36: tandem.configsync.v1.GroupTally
 	(*StandIn)(nil),                      // 37: tandem.configsync.v1.StandIn
 	(*SyncLiteRequest)(nil),              // 38: tandem.configsync.v1.SyncLiteRequest
-	(*GetProgressRequest)(nil),           // 39: tandem.configsync.v1.GetProgressRequest
-	(*ListDeadLetterQueuesRequest)(nil),  // 40: tandem.configsync.v1.ListDeadLetterQueuesRequest
-	(*ResendDeadLettersRequest)(nil),     // 41: tandem.configsync.v1.ResendDeadLettersRequest
-	(*RelayPullersRequest)(nil),          // 42: tandem.configsync.v1.RelayPullersRequest
-	(*LockQueuesRequest)(nil),            // 43: tandem.configsync.v1.LockQueuesRequest
-	(*QueryPositionRequest)(nil),         // 44: tandem.configsync.v1.QueryPositionRequest
-	(*SyncLiteResponse)(nil),             // 45: tandem.configsync.v1.SyncLiteResponse
-	(*GetProgressResponse)(nil),          // 46: tandem.configsync.v1.GetProgressResponse
-	(*ListDeadLetterQueuesResponse)(nil), // 47: tandem.configsync.v1.ListDeadLetterQueuesResponse
-	(*ResendDeadLettersResponse)(nil),    // 48: tandem.configsync.v1.ResendDeadLettersResponse
-	(*RelayPullersResponse)(nil),         // 49: tandem.configsync.v1.RelayPullersResponse
-	(*LockQueuesResponse)(nil),           // 50: tandem.configsync.v1.LockQueuesResponse
-	(*QueryPositionResponse)(nil),        // 51: tandem.configsync.v1.QueryPositionResponse
+	(*WatchLiteRequest)(nil),             // 39: tandem.configsync.v1.WatchLiteRequest
+	(*GetProgressRequest)(nil),           // 40: tandem.configsync.v1.GetProgressRequest
+	(*ListDeadLetterQueuesRequest)(nil),  // 41: tandem.configsync.v1.ListDeadLetterQueuesRequest
+	(*ResendDeadLettersRequest)(nil),     // 42: tandem.configsync.v1.ResendDeadLettersRequest
+	(*RelayPullersRequest)(nil),          // 43: tandem.configsync.v1.RelayPullersRequest
+	(*LockQueuesRequest)(nil),            // 44: tandem.configsync.v1.LockQueuesRequest
+	(*QueryPositionRequest)(nil),         // 45: tandem.configsync.v1.QueryPositionRequest
+	(*SyncLiteResponse)(nil),             // 46: tandem.configsync.v1.SyncLiteResponse
+	(*WatchLiteResponse)(nil),            // 47: tandem.configsync.v1.WatchLiteResponse
+	(*GetProgressResponse)(nil),          // 48: tandem.configsync.v1.GetProgressResponse
+	(*ListDeadLetterQueuesResponse)(nil), // 49: tandem.configsync.v1.ListDeadLetterQueuesResponse
+	(*ResendDeadLettersResponse)(nil),    // 50: tandem.configsync.v1.ResendDeadLettersResponse
+	(*RelayPullersResponse)(nil),         // 51: tandem.configsync.v1.RelayPullersResponse
+	(*LockQueuesResponse)(nil),           // 52: tandem.configsync.v1.LockQueuesResponse
+	(*QueryPositionResponse)(nil),        // 53: tandem.configsync.v1.QueryPositionResponse
 }
 var file_tandem_configsync_v1_coordinator_service_proto_depIdxs = []int32{
 	32, // 0: tandem.configsync.v1.LeaseRequest.invisible:type_name -> google.protobuf.Duration
@@ -2874,35 +2877,37 @@ var file_tandem_configsync_v1_coordinator_service_proto_depIdxs = []int32{
 	16, // 34: tandem.configsync.v1.CoordinatorService.ConfirmCopy:input_type -> tandem.configsync.v1.ConfirmCopyRequest
 	19, // 35: tandem.configsync.v1.CoordinatorService.Heartbeat:input_type -> tandem.configsync.v1.HeartbeatRequest
 	38, // 36: tandem.configsync.v1.CoordinatorService.SyncLite:input_type -> tandem.configsync.v1.SyncLiteRequest
-	21, // 37: tandem.configsync.v1.CoordinatorService.AlignStart:input_type -> tandem.configsync.v1.AlignStartRequest
-	23, // 38: tandem.configsync.v1.CoordinatorService.Leave:input_type -> tandem.configsync.v1.LeaveRequest
-	25, // 39: tandem.configsync.v1.CoordinatorService.DescribeGroup:input_type -> tandem.configsync.v1.DescribeGroupRequest
-	39, // 40: tandem.configsync.v1.CoordinatorService.GetProgress:input_type -> tandem.configsync.v1.GetProgressRequest
-	40, // 41: tandem.configsync.v1.CoordinatorService.ListDeadLetterQueues:input_type -> tandem.configsync.v1.ListDeadLetterQueuesRequest
-	41, // 42: tandem.configsync.v1.CoordinatorService.ResendDeadLetters:input_type -> tandem.configsync.v1.ResendDeadLettersRequest
-	42, // 43: tandem.configsync.v1.CoordinatorService.RelayPullers:input_type -> tandem.configsync.v1.RelayPullersRequest
-	43, // 44: tandem.configsync.v1.CoordinatorService.LockQueues:input_type -> tandem.configsync.v1.LockQueuesRequest
-	44, // 45: tandem.configsync.v1.CoordinatorService.QueryPosition:input_type -> tandem.configsync.v1.QueryPositionRequest
-	29, // 46: tandem.configsync.v1.CoordinatorService.FetchSnapshot:input_type -> tandem.configsync.v1.FetchSnapshotRequest
-	8,  // 47: tandem.configsync.v1.CoordinatorService.Lease:output_type -> tandem.configsync.v1.LeaseResponse
-	10, // 48: tandem.configsync.v1.CoordinatorService.Skip:output_type -> tandem.configsync.v1.SkipResponse
-	13, // 49: tandem.configsync.v1.CoordinatorService.Settle:output_type -> tandem.configsync.v1.SettleResponse
-	15, // 50: tandem.configsync.v1.CoordinatorService.PrepareCopy:output_type -> tandem.configsync.v1.PrepareCopyResponse
-	17, // 51: tandem.configsync.v1.CoordinatorService.ConfirmCopy:output_type -> tandem.configsync.v1.ConfirmCopyResponse
-	20, // 52: tandem.configsync.v1.CoordinatorService.Heartbeat:output_type -> tandem.configsync.v1.HeartbeatResponse
-	45, // 53: tandem.configsync.v1.CoordinatorService.SyncLite:output_type -> tandem.configsync.v1.SyncLiteResponse
-	22, // 54: tandem.configsync.v1.CoordinatorService.AlignStart:output_type -> tandem.configsync.v1.AlignStartResponse
-	24, // 55: tandem.configsync.v1.CoordinatorService.Leave:output_type -> tandem.configsync.v1.LeaveResponse
-	28, // 56: tandem.configsync.v1.CoordinatorService.DescribeGroup:output_type -> tandem.configsync.v1.DescribeGroupResponse
-	46, // 57: tandem.configsync.v1.CoordinatorService.GetProgress:output_type -> tandem.configsync.v1.GetProgressResponse
-	47, // 58: tandem.configsync.v1.CoordinatorService.ListDeadLetterQueues:output_type -> tandem.configsync.v1.ListDeadLetterQueuesResponse
-	48, // 59: tandem.configsync.v1.CoordinatorService.ResendDeadLetters:output_type -> tandem.configsync.v1.ResendDeadLettersResponse
-	49, // 60: tandem.configsync.v1.CoordinatorService.RelayPullers:output_type -> tandem.configsync.v1.RelayPullersResponse
-	50, // 61: tandem.configsync.v1.CoordinatorService.LockQueues:output_type -> tandem.configsync.v1.LockQueuesResponse
-	51, // 62: tandem.configsync.v1.CoordinatorService.QueryPosition:output_type -> tandem.configsync.v1.QueryPositionResponse
-	30, // 63: tandem.configsync.v1.CoordinatorService.FetchSnapshot:output_type -> tandem.configsync.v1.FetchSnapshotResponse
-	47, // [47:64] is the sub-list for method output_type
-	30, // [30:47] is the sub-list for method input_type
+	39, // 37: tandem.configsync.v1.CoordinatorService.WatchLite:input_type -> tandem.configsync.v1.WatchLiteRequest
+	21, // 38: tandem.configsync.v1.CoordinatorService.AlignStart:input_type -> tandem.configsync.v1.AlignStartRequest
+	23, // 39: tandem.configsync.v1.CoordinatorService.Leave:input_type -> tandem.configsync.v1.LeaveRequest
+	25, // 40: tandem.configsync.v1.CoordinatorService.DescribeGroup:input_type -> tandem.configsync.v1.DescribeGroupRequest
+	40, // 41: tandem.configsync.v1.CoordinatorService.GetProgress:input_type -> tandem.configsync.v1.GetProgressRequest
+	41, // 42: tandem.configsync.v1.CoordinatorService.ListDeadLetterQueues:input_type -> tandem.configsync.v1.ListDeadLetterQueuesRequest
+	42, // 43: tandem.configsync.v1.CoordinatorService.ResendDeadLetters:input_type -> tandem.configsync.v1.ResendDeadLettersRequest
+	43, // 44: tandem.configsync.v1.CoordinatorService.RelayPullers:input_type -> tandem.configsync.v1.RelayPullersRequest
+	44, // 45: tandem.configsync.v1.CoordinatorService.LockQueues:input_type -> tandem.configsync.v1.LockQueuesRequest
+	45, // 46: tandem.configsync.v1.CoordinatorService.QueryPosition:input_type -> tandem.configsync.v1.QueryPositionRequest
+	29, // 47: tandem.configsync.v1.CoordinatorService.FetchSnapshot:input_type -> tandem.configsync.v1.FetchSnapshotRequest
+	8,  // 48: tandem.configsync.v1.CoordinatorService.Lease:output_type -> tandem.configsync.v1.LeaseResponse
+	10, // 49: tandem.configsync.v1.CoordinatorService.Skip:output_type -> tandem.configsync.v1.SkipResponse
+	13, // 50: tandem.configsync.v1.CoordinatorService.Settle:output_type -> tandem.configsync.v1.SettleResponse
+	15, // 51: tandem.configsync.v1.CoordinatorService.PrepareCopy:output_type -> tandem.configsync.v1.PrepareCopyResponse
+	17, // 52: tandem.configsync.v1.CoordinatorService.ConfirmCopy:output_type -> tandem.configsync.v1.ConfirmCopyResponse
+	20, // 53: tandem.configsync.v1.CoordinatorService.Heartbeat:output_type -> tandem.configsync.v1.HeartbeatResponse
+	46, // 54: tandem.configsync.v1.CoordinatorService.SyncLite:output_type -> tandem.configsync.v1.SyncLiteResponse
+	47, // 55: tandem.configsync.v1.CoordinatorService.WatchLite:output_type -> tandem.configsync.v1.WatchLiteResponse
+	22, // 56: tandem.configsync.v1.CoordinatorService.AlignStart:output_type -> tandem.configsync.v1.AlignStartResponse
+	24, // 57: tandem.configsync.v1.CoordinatorService.Leave:output_type -> tandem.configsync.v1.LeaveResponse
+	28, // 58: tandem.configsync.v1.CoordinatorService.DescribeGroup:output_type -> tandem.configsync.v1.DescribeGroupResponse
+	48, // 59: tandem.configsync.v1.CoordinatorService.GetProgress:output_type -> tandem.configsync.v1.GetProgressResponse
+	49, // 60: tandem.configsync.v1.CoordinatorService.ListDeadLetterQueues:output_type -> tandem.configsync.v1.ListDeadLetterQueuesResponse
+	50, // 61: tandem.configsync.v1.CoordinatorService.ResendDeadLetters:output_type -> tandem.configsync.v1.ResendDeadLettersResponse
+	51, // 62: tandem.configsync.v1.CoordinatorService.RelayPullers:output_type -> tandem.configsync.v1.RelayPullersResponse
+	52, // 63: tandem.configsync.v1.CoordinatorService.LockQueues:output_type -> tandem.configsync.v1.LockQueuesResponse
+	53, // 64: tandem.configsync.v1.CoordinatorService.QueryPosition:output_type -> tandem.configsync.v1.QueryPositionResponse
+	30, // 65: tandem.configsync.v1.CoordinatorService.FetchSnapshot:output_type -> tandem.configsync.v1.FetchSnapshotResponse
+	48, // [48:66] is the sub-list for method output_type
+	30, // [30:48] is the sub-list for method input_type
 	30, // [30:30] is the sub-list for extension type_name
 	30, // [30:30] is the sub-list for extension extendee
 	0,  // [0:30] is the sub-list for field type_name

@@ -26,6 +26,7 @@ const (
 	CoordinatorService_ConfirmCopy_FullMethodName          = "/tandem.configsync.v1.CoordinatorService/ConfirmCopy"
 	CoordinatorService_Heartbeat_FullMethodName            = "/tandem.configsync.v1.CoordinatorService/Heartbeat"
 	CoordinatorService_SyncLite_FullMethodName             = "/tandem.configsync.v1.CoordinatorService/SyncLite"
+	CoordinatorService_WatchLite_FullMethodName            = "/tandem.configsync.v1.CoordinatorService/WatchLite"
 	CoordinatorService_AlignStart_FullMethodName           = "/tandem.configsync.v1.CoordinatorService/AlignStart"
 	CoordinatorService_Leave_FullMethodName                = "/tandem.configsync.v1.CoordinatorService/Leave"
 	CoordinatorService_DescribeGroup_FullMethodName        = "/tandem.configsync.v1.CoordinatorService/DescribeGroup"
@@ -68,6 +69,8 @@ type CoordinatorServiceClient interface {
 	// member's last SyncLite or Lease. FAILED_PRECONDITION with NO_LITE_GROUP, OTHER_PARENT_TOPIC or WILDCARD_GROUP: the
 	// group's attributes do not allow the call. RESOURCE_EXHAUSTED with TOO_MANY_LITE_SUBSCRIPTIONS: nothing has changed.
 	SyncLite(ctx context.Context, in *SyncLiteRequest, opts ...grpc.CallOption) (*SyncLiteResponse, error)
+	// WatchLite returns the lite topics that other members of an exclusive group have taken from a member.
+	WatchLite(ctx context.Context, in *WatchLiteRequest, opts ...grpc.CallOption) (*WatchLiteResponse, error)
 	// AlignStart says when a group started in a topic. Given that time in another broker group, it first starts
 	// the group here, unless it has an offset: no later than at the first message that was stored since.
 	AlignStart(ctx context.Context, in *AlignStartRequest, opts ...grpc.CallOption) (*AlignStartResponse, error)
@@ -179,6 +182,16 @@ func (c *coordinatorServiceClient) SyncLite(ctx context.Context, in *SyncLiteReq
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SyncLiteResponse)
 	err := c.cc.Invoke(ctx, CoordinatorService_SyncLite_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *coordinatorServiceClient) WatchLite(ctx context.Context, in *WatchLiteRequest, opts ...grpc.CallOption) (*WatchLiteResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(WatchLiteResponse)
+	err := c.cc.Invoke(ctx, CoordinatorService_WatchLite_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -327,6 +340,8 @@ type CoordinatorServiceServer interface {
 	// member's last SyncLite or Lease. FAILED_PRECONDITION with NO_LITE_GROUP, OTHER_PARENT_TOPIC or WILDCARD_GROUP: the
 	// group's attributes do not allow the call. RESOURCE_EXHAUSTED with TOO_MANY_LITE_SUBSCRIPTIONS: nothing has changed.
 	SyncLite(context.Context, *SyncLiteRequest) (*SyncLiteResponse, error)
+	// WatchLite returns the lite topics that other members of an exclusive group have taken from a member.
+	WatchLite(context.Context, *WatchLiteRequest) (*WatchLiteResponse, error)
 	// AlignStart says when a group started in a topic. Given that time in another broker group, it first starts
 	// the group here, unless it has an offset: no later than at the first message that was stored since.
 	AlignStart(context.Context, *AlignStartRequest) (*AlignStartResponse, error)
@@ -385,6 +400,9 @@ func (UnimplementedCoordinatorServiceServer) Heartbeat(context.Context, *Heartbe
 }
 func (UnimplementedCoordinatorServiceServer) SyncLite(context.Context, *SyncLiteRequest) (*SyncLiteResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SyncLite not implemented")
+}
+func (UnimplementedCoordinatorServiceServer) WatchLite(context.Context, *WatchLiteRequest) (*WatchLiteResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method WatchLite not implemented")
 }
 func (UnimplementedCoordinatorServiceServer) AlignStart(context.Context, *AlignStartRequest) (*AlignStartResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method AlignStart not implemented")
@@ -552,6 +570,24 @@ func _CoordinatorService_SyncLite_Handler(srv interface{}, ctx context.Context, 
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(CoordinatorServiceServer).SyncLite(ctx, req.(*SyncLiteRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _CoordinatorService_WatchLite_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(WatchLiteRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CoordinatorServiceServer).WatchLite(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: CoordinatorService_WatchLite_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CoordinatorServiceServer).WatchLite(ctx, req.(*WatchLiteRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -748,6 +784,10 @@ var CoordinatorService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SyncLite",
 			Handler:    _CoordinatorService_SyncLite_Handler,
+		},
+		{
+			MethodName: "WatchLite",
+			Handler:    _CoordinatorService_WatchLite_Handler,
 		},
 		{
 			MethodName: "AlignStart",

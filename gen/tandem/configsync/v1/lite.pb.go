@@ -41,7 +41,12 @@ type SyncLiteRequest struct {
 	// A random number of the proxy's copy of the member's lite topics, through which the call comes; 0: there is no copy.
 	CopyId uint64 `protobuf:"fixed64,9,opt,name=copy_id,json=copyId,proto3" json:"copy_id,omitempty"`
 	// The call repeats that copy, and not a list of the client. It adds nothing if the copy may have missed a removal.
-	FromCopy      bool `protobuf:"varint,10,opt,name=from_copy,json=fromCopy,proto3" json:"from_copy,omitempty"`
+	FromCopy bool `protobuf:"varint,10,opt,name=from_copy,json=fromCopy,proto3" json:"from_copy,omitempty"`
+	// For names in `add` and `remove` whose change this broker group has missed: the milliseconds since that change. Such
+	// a change counts unless the coordinator knows a later one, so it can take a lite topic from another member.
+	Ages map[string]int64 `protobuf:"bytes,11,rep,name=ages,proto3" json:"ages,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// The answer lists the lite topics that the member holds.
+	ListHeld      bool `protobuf:"varint,12,opt,name=list_held,json=listHeld,proto3" json:"list_held,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -142,6 +147,20 @@ func (x *SyncLiteRequest) GetCopyId() uint64 {
 func (x *SyncLiteRequest) GetFromCopy() bool {
 	if x != nil {
 		return x.FromCopy
+	}
+	return false
+}
+
+func (x *SyncLiteRequest) GetAges() map[string]int64 {
+	if x != nil {
+		return x.Ages
+	}
+	return nil
+}
+
+func (x *SyncLiteRequest) GetListHeld() bool {
+	if x != nil {
+		return x.ListHeld
 	}
 	return false
 }
@@ -254,7 +273,15 @@ type SyncLiteResponse struct {
 	// A stand-in answers with 0, so that the caller repeats the member's subscriptions at the master.
 	Token uint64 `protobuf:"fixed64,1,opt,name=token,proto3" json:"token,omitempty"`
 	// Lite topics that another member of an exclusive group has taken from this one.
-	Lost          []string `protobuf:"bytes,2,rep,name=lost,proto3" json:"lost,omitempty"`
+	Lost []string `protobuf:"bytes,2,rep,name=lost,proto3" json:"lost,omitempty"`
+	// Whether the next master will know the member's lite topics as they are now. Release 5 leaves it unset.
+	Safe *bool `protobuf:"varint,3,opt,name=safe,proto3,oneof" json:"safe,omitempty"`
+	// The coordinator has inherited all safe changes of the member, so a proxy need not repeat its copy.
+	Intact bool `protobuf:"varint,4,opt,name=intact,proto3" json:"intact,omitempty"`
+	// The answer to list_held.
+	Held []string `protobuf:"bytes,5,rep,name=held,proto3" json:"held,omitempty"`
+	// For names in `held`: the milliseconds since the application subscribed, where the coordinator knows that.
+	Ages          map[string]int64 `protobuf:"bytes,6,rep,name=ages,proto3" json:"ages,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -303,11 +330,173 @@ func (x *SyncLiteResponse) GetLost() []string {
 	return nil
 }
 
+func (x *SyncLiteResponse) GetSafe() bool {
+	if x != nil && x.Safe != nil {
+		return *x.Safe
+	}
+	return false
+}
+
+func (x *SyncLiteResponse) GetIntact() bool {
+	if x != nil {
+		return x.Intact
+	}
+	return false
+}
+
+func (x *SyncLiteResponse) GetHeld() []string {
+	if x != nil {
+		return x.Held
+	}
+	return nil
+}
+
+func (x *SyncLiteResponse) GetAges() map[string]int64 {
+	if x != nil {
+		return x.Ages
+	}
+	return nil
+}
+
+type WatchLiteRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// The parent topic.
+	Topic string `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
+	// The member, 255 bytes at most.
+	ClientId string `protobuf:"bytes,3,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	// The cursor of the last answer whose notices the member has got; 0 asks for all losses of the last 3 minutes.
+	Cursor uint64 `protobuf:"fixed64,4,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// Wait up to 20 s for a loss. A cursor from another coordinator is answered at once.
+	Wait          bool `protobuf:"varint,5,opt,name=wait,proto3" json:"wait,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatchLiteRequest) Reset() {
+	*x = WatchLiteRequest{}
+	mi := &file_tandem_configsync_v1_lite_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatchLiteRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatchLiteRequest) ProtoMessage() {}
+
+func (x *WatchLiteRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_lite_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatchLiteRequest.ProtoReflect.Descriptor instead.
+func (*WatchLiteRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_lite_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *WatchLiteRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *WatchLiteRequest) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *WatchLiteRequest) GetClientId() string {
+	if x != nil {
+		return x.ClientId
+	}
+	return ""
+}
+
+func (x *WatchLiteRequest) GetCursor() uint64 {
+	if x != nil {
+		return x.Cursor
+	}
+	return 0
+}
+
+func (x *WatchLiteRequest) GetWait() bool {
+	if x != nil {
+		return x.Wait
+	}
+	return false
+}
+
+type WatchLiteResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Lite topics that the member has lost since the request's cursor, and has not subscribed to again.
+	Lost []string `protobuf:"bytes,1,rep,name=lost,proto3" json:"lost,omitempty"`
+	// The cursor for the next request. Its upper half stands for this coordinator's record of the member.
+	Cursor        uint64 `protobuf:"fixed64,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatchLiteResponse) Reset() {
+	*x = WatchLiteResponse{}
+	mi := &file_tandem_configsync_v1_lite_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatchLiteResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatchLiteResponse) ProtoMessage() {}
+
+func (x *WatchLiteResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_lite_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatchLiteResponse.ProtoReflect.Descriptor instead.
+func (*WatchLiteResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_lite_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *WatchLiteResponse) GetLost() []string {
+	if x != nil {
+		return x.Lost
+	}
+	return nil
+}
+
+func (x *WatchLiteResponse) GetCursor() uint64 {
+	if x != nil {
+		return x.Cursor
+	}
+	return 0
+}
+
 var File_tandem_configsync_v1_lite_proto protoreflect.FileDescriptor
 
 const file_tandem_configsync_v1_lite_proto_rawDesc = "" +
 	"\n" +
-	"\x1ftandem/configsync/v1/lite.proto\x12\x14tandem.configsync.v1\"\xa1\x02\n" +
+	"\x1ftandem/configsync/v1/lite.proto\x12\x14tandem.configsync.v1\"\xbc\x03\n" +
 	"\x0fSyncLiteRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1b\n" +
@@ -319,15 +508,37 @@ const file_tandem_configsync_v1_lite_proto_rawDesc = "" +
 	"\x05start\x18\b \x01(\v2\x1f.tandem.configsync.v1.LiteStartR\x05start\x12\x17\n" +
 	"\acopy_id\x18\t \x01(\x06R\x06copyId\x12\x1b\n" +
 	"\tfrom_copy\x18\n" +
-	" \x01(\bR\bfromCopy\"d\n" +
+	" \x01(\bR\bfromCopy\x12C\n" +
+	"\x04ages\x18\v \x03(\v2/.tandem.configsync.v1.SyncLiteRequest.AgesEntryR\x04ages\x12\x1b\n" +
+	"\tlist_held\x18\f \x01(\bR\blistHeld\x1a7\n" +
+	"\tAgesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"d\n" +
 	"\tLiteStart\x12\x18\n" +
 	"\x06offset\x18\x01 \x01(\x03H\x00R\x06offset\x12\x14\n" +
 	"\x04tail\x18\x02 \x01(\x03H\x00R\x04tail\x12\x1e\n" +
 	"\ttimestamp\x18\x03 \x01(\x03H\x00R\ttimestampB\a\n" +
-	"\x05place\"<\n" +
+	"\x05place\"\x89\x02\n" +
 	"\x10SyncLiteResponse\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x06R\x05token\x12\x12\n" +
-	"\x04lost\x18\x02 \x03(\tR\x04lostBCZAgithub.com/tandemlog/tandem/gen/tandem/configsync/v1;configsyncv1b\x06proto3"
+	"\x04lost\x18\x02 \x03(\tR\x04lost\x12\x17\n" +
+	"\x04safe\x18\x03 \x01(\bH\x00R\x04safe\x88\x01\x01\x12\x16\n" +
+	"\x06intact\x18\x04 \x01(\bR\x06intact\x12\x12\n" +
+	"\x04held\x18\x05 \x03(\tR\x04held\x12D\n" +
+	"\x04ages\x18\x06 \x03(\v20.tandem.configsync.v1.SyncLiteResponse.AgesEntryR\x04ages\x1a7\n" +
+	"\tAgesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01B\a\n" +
+	"\x05_safe\"\x87\x01\n" +
+	"\x10WatchLiteRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
+	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1b\n" +
+	"\tclient_id\x18\x03 \x01(\tR\bclientId\x12\x16\n" +
+	"\x06cursor\x18\x04 \x01(\x06R\x06cursor\x12\x12\n" +
+	"\x04wait\x18\x05 \x01(\bR\x04wait\"?\n" +
+	"\x11WatchLiteResponse\x12\x12\n" +
+	"\x04lost\x18\x01 \x03(\tR\x04lost\x12\x16\n" +
+	"\x06cursor\x18\x02 \x01(\x06R\x06cursorBCZAgithub.com/tandemlog/tandem/gen/tandem/configsync/v1;configsyncv1b\x06proto3"
 
 var (
 	file_tandem_configsync_v1_lite_proto_rawDescOnce sync.Once
@@ -341,19 +552,25 @@ func file_tandem_configsync_v1_lite_proto_rawDescGZIP() []byte {
 	return file_tandem_configsync_v1_lite_proto_rawDescData
 }
 
-var file_tandem_configsync_v1_lite_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_tandem_configsync_v1_lite_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_tandem_configsync_v1_lite_proto_goTypes = []any{
-	(*SyncLiteRequest)(nil),  // 0: tandem.configsync.v1.SyncLiteRequest
-	(*LiteStart)(nil),        // 1: tandem.configsync.v1.LiteStart
-	(*SyncLiteResponse)(nil), // 2: tandem.configsync.v1.SyncLiteResponse
+	(*SyncLiteRequest)(nil),   // 0: tandem.configsync.v1.SyncLiteRequest
+	(*LiteStart)(nil),         // 1: tandem.configsync.v1.LiteStart
+	(*SyncLiteResponse)(nil),  // 2: tandem.configsync.v1.SyncLiteResponse
+	(*WatchLiteRequest)(nil),  // 3: tandem.configsync.v1.WatchLiteRequest
+	(*WatchLiteResponse)(nil), // 4: tandem.configsync.v1.WatchLiteResponse
+	nil,                       // 5: tandem.configsync.v1.SyncLiteRequest.AgesEntry
+	nil,                       // 6: tandem.configsync.v1.SyncLiteResponse.AgesEntry
 }
 var file_tandem_configsync_v1_lite_proto_depIdxs = []int32{
 	1, // 0: tandem.configsync.v1.SyncLiteRequest.start:type_name -> tandem.configsync.v1.LiteStart
-	1, // [1:1] is the sub-list for method output_type
-	1, // [1:1] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	5, // 1: tandem.configsync.v1.SyncLiteRequest.ages:type_name -> tandem.configsync.v1.SyncLiteRequest.AgesEntry
+	6, // 2: tandem.configsync.v1.SyncLiteResponse.ages:type_name -> tandem.configsync.v1.SyncLiteResponse.AgesEntry
+	3, // [3:3] is the sub-list for method output_type
+	3, // [3:3] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_lite_proto_init() }
@@ -366,13 +583,14 @@ func file_tandem_configsync_v1_lite_proto_init() {
 		(*LiteStart_Tail)(nil),
 		(*LiteStart_Timestamp)(nil),
 	}
+	file_tandem_configsync_v1_lite_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_configsync_v1_lite_proto_rawDesc), len(file_tandem_configsync_v1_lite_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
