@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/singleflight"
@@ -18,6 +19,8 @@ const (
 	// journalTime is how long a report is kept while the coordinator answers. It takes a snapshot every second.
 	journalTime  = 5 * time.Second
 	journalLimit = 1 << 17 // reports
+	// awaitedTime is how long after the last use of an ordered queue a new coordinator may wait for this client.
+	awaitedTime = 3 * time.Minute
 
 	reasonReplay = "REPLAY_REPORTS"
 )
@@ -27,6 +30,7 @@ const (
 type journal struct {
 	caller uint64
 	replay singleflight.Group
+	usedAt atomic.Int64 // the last use of an ordered queue, milliseconds since 1970
 
 	mu        sync.Mutex
 	entries   []journaled // the oldest first
@@ -47,6 +51,7 @@ func (j *journal) add(reports []*report, resp *configsyncv1.SettleResponse) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	now := time.Now()
+	j.usedAt.Store(now.UnixMilli())
 	for _, i := range resp.GetOrdered() {
 		if 0 <= i && int(i) < len(reports) {
 			j.entries = append(j.entries, journaled{reports[i], resp.GetVersion(), now})
@@ -94,6 +99,17 @@ func (j *journal) since(version int64) (reports []*report, end configsyncv1.Repl
 		return reports, configsyncv1.Replay_REPLAY_INCOMPLETE
 	}
 	return reports, configsyncv1.Replay_REPLAY_COMPLETE
+}
+
+// OfferReports repeats the client's latest reports if the coordinator has started after a crash. Ordered queues wait
+// up to 15 s for them. Receives and acknowledgements repeat them too, so only a client that may be idle needs to call
+// this, about once a second. It makes no call unless the client has lately used an ordered queue.
+func (c *Client) OfferReports(ctx context.Context) error {
+	if time.Since(time.UnixMilli(c.journal.usedAt.Load())) > awaitedTime {
+		return nil
+	}
+	_, err := call(ctx, c, service.Settle, &configsyncv1.SettleRequest{Caller: c.journal.caller})
+	return err
 }
 
 // afterReplay calls f, and again after a replay if the node asks for one.

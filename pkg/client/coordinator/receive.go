@@ -126,7 +126,9 @@ func (c *Client) lease(
 ) (resp *configsyncv1.LeaseResponse, asked time.Time, err error) {
 	err = c.leaders.do(ctx, effortEnd, func(n *node) error {
 		return c.afterReplay(ctx, n, func() (err error) {
-			asked = time.Now()
+			if asked = time.Now(); r.Ordered || r.Lite {
+				c.journal.usedAt.Store(asked.UnixMilli())
+			}
 			resp, err = c.leaders.lease(ctx, n, &configsyncv1.LeaseRequest{
 				Group: r.Group, Topic: r.Topic, QueueId: r.QueueID, ClientId: r.ClientID, AttemptId: r.AttemptID,
 				MaxMessages: r.MaxMessages, Invisible: durationpb.New(r.Invisible), Renew: r.Renew,

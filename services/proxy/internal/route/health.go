@@ -123,6 +123,9 @@ func (c *Cluster) pollMaster(ctx context.Context, b *Broker, log *slog.Logger) {
 func (c *Cluster) pollLeader(ctx context.Context, b *Broker, log *slog.Logger) {
 	find := func(ctx context.Context) (string, error) {
 		leader, err := b.tables.FindMaster(ctx)
+		if err == nil {
+			_ = b.Coordinator.OfferReports(ctx) // The next poll tries again.
+		}
 		standsIn := err != nil && b.Coordinator.HasStandIn(ctx)
 		b.found.standsIn.Store(standsIn)
 		if standsIn {
