@@ -337,9 +337,11 @@ type Elsewhere struct {
 	WriteQueues int32 `protobuf:"varint,3,opt,name=write_queues,json=writeQueues,proto3" json:"write_queues,omitempty"`
 	Perm        int32 `protobuf:"varint,4,opt,name=perm,proto3" json:"perm,omitempty"`
 	// The topic has `order` or the type FIFO there.
-	Ordered       bool `protobuf:"varint,5,opt,name=ordered,proto3" json:"ordered,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Ordered bool `protobuf:"varint,5,opt,name=ordered,proto3" json:"ordered,omitempty"`
+	// The broker group has lite topics whose hash leads to another one. Output only: see NoteElsewhereRequest.
+	DisplacedLiteTopics bool `protobuf:"varint,6,opt,name=displaced_lite_topics,json=displacedLiteTopics,proto3" json:"displaced_lite_topics,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *Elsewhere) Reset() {
@@ -407,13 +409,22 @@ func (x *Elsewhere) GetOrdered() bool {
 	return false
 }
 
+func (x *Elsewhere) GetDisplacedLiteTopics() bool {
+	if x != nil {
+		return x.DisplacedLiteTopics
+	}
+	return false
+}
+
 type NoteElsewhereRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Of the topic.
-	Name          string       `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Elsewhere     []*Elsewhere `protobuf:"bytes,2,rep,name=elsewhere,proto3" json:"elsewhere,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Name      string       `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Elsewhere []*Elsewhere `protobuf:"bytes,2,rep,name=elsewhere,proto3" json:"elsewhere,omitempty"`
+	// Sets displaced_lite_topics in the existing notes on these broker groups.
+	DisplacedLiteTopics map[string]bool `protobuf:"bytes,3,rep,name=displaced_lite_topics,json=displacedLiteTopics,proto3" json:"displaced_lite_topics,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *NoteElsewhereRequest) Reset() {
@@ -456,6 +467,13 @@ func (x *NoteElsewhereRequest) GetName() string {
 func (x *NoteElsewhereRequest) GetElsewhere() []*Elsewhere {
 	if x != nil {
 		return x.Elsewhere
+	}
+	return nil
+}
+
+func (x *NoteElsewhereRequest) GetDisplacedLiteTopics() map[string]bool {
+	if x != nil {
+		return x.DisplacedLiteTopics
 	}
 	return nil
 }
@@ -1119,17 +1137,22 @@ const file_tandem_configsync_v1_topic_service_proto_rawDesc = "" +
 	"\x05_perm\"X\n" +
 	"\x05Grace\x12!\n" +
 	"\fwrite_queues\x18\x01 \x01(\x05R\vwriteQueues\x12,\n" +
-	"\x03end\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x03end\"\x95\x01\n" +
+	"\x03end\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x03end\"\xc9\x01\n" +
 	"\tElsewhere\x12\x16\n" +
 	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x1f\n" +
 	"\vread_queues\x18\x02 \x01(\x05R\n" +
 	"readQueues\x12!\n" +
 	"\fwrite_queues\x18\x03 \x01(\x05R\vwriteQueues\x12\x12\n" +
 	"\x04perm\x18\x04 \x01(\x05R\x04perm\x12\x18\n" +
-	"\aordered\x18\x05 \x01(\bR\aordered\"i\n" +
+	"\aordered\x18\x05 \x01(\bR\aordered\x122\n" +
+	"\x15displaced_lite_topics\x18\x06 \x01(\bR\x13displacedLiteTopics\"\xaa\x02\n" +
 	"\x14NoteElsewhereRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12=\n" +
-	"\telsewhere\x18\x02 \x03(\v2\x1f.tandem.configsync.v1.ElsewhereR\telsewhere\"\x17\n" +
+	"\telsewhere\x18\x02 \x03(\v2\x1f.tandem.configsync.v1.ElsewhereR\telsewhere\x12w\n" +
+	"\x15displaced_lite_topics\x18\x03 \x03(\v2C.tandem.configsync.v1.NoteElsewhereRequest.DisplacedLiteTopicsEntryR\x13displacedLiteTopics\x1aF\n" +
+	"\x18DisplacedLiteTopicsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\bR\x05value:\x028\x01\"\x17\n" +
 	"\x15NoteElsewhereResponse\"\xcd\x01\n" +
 	"\x12CreateTopicRequest\x121\n" +
 	"\x05topic\x18\x01 \x01(\v2\x1b.tandem.configsync.v1.TopicR\x05topic\x12K\n" +
@@ -1202,7 +1225,7 @@ func file_tandem_configsync_v1_topic_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_configsync_v1_topic_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tandem_configsync_v1_topic_service_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_tandem_configsync_v1_topic_service_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_tandem_configsync_v1_topic_service_proto_goTypes = []any{
 	(TopicFilterType)(0),          // 0: tandem.configsync.v1.TopicFilterType
 	(TableSource)(0),              // 1: tandem.configsync.v1.TableSource
@@ -1222,52 +1245,54 @@ var file_tandem_configsync_v1_topic_service_proto_goTypes = []any{
 	(*ListTopicsRequest)(nil),     // 15: tandem.configsync.v1.ListTopicsRequest
 	(*ListTopicsResponse)(nil),    // 16: tandem.configsync.v1.ListTopicsResponse
 	nil,                           // 17: tandem.configsync.v1.Topic.AttributesEntry
-	(*timestamppb.Timestamp)(nil), // 18: google.protobuf.Timestamp
-	(*DataVersion)(nil),           // 19: tandem.configsync.v1.DataVersion
-	(Creator)(0),                  // 20: tandem.configsync.v1.Creator
-	(*fieldmaskpb.FieldMask)(nil), // 21: google.protobuf.FieldMask
+	nil,                           // 18: tandem.configsync.v1.NoteElsewhereRequest.DisplacedLiteTopicsEntry
+	(*timestamppb.Timestamp)(nil), // 19: google.protobuf.Timestamp
+	(*DataVersion)(nil),           // 20: tandem.configsync.v1.DataVersion
+	(Creator)(0),                  // 21: tandem.configsync.v1.Creator
+	(*fieldmaskpb.FieldMask)(nil), // 22: google.protobuf.FieldMask
 }
 var file_tandem_configsync_v1_topic_service_proto_depIdxs = []int32{
 	0,  // 0: tandem.configsync.v1.Topic.filter_type:type_name -> tandem.configsync.v1.TopicFilterType
 	17, // 1: tandem.configsync.v1.Topic.attributes:type_name -> tandem.configsync.v1.Topic.AttributesEntry
 	3,  // 2: tandem.configsync.v1.Topic.grace:type_name -> tandem.configsync.v1.Grace
 	4,  // 3: tandem.configsync.v1.Topic.elsewhere:type_name -> tandem.configsync.v1.Elsewhere
-	18, // 4: tandem.configsync.v1.Grace.end:type_name -> google.protobuf.Timestamp
+	19, // 4: tandem.configsync.v1.Grace.end:type_name -> google.protobuf.Timestamp
 	4,  // 5: tandem.configsync.v1.NoteElsewhereRequest.elsewhere:type_name -> tandem.configsync.v1.Elsewhere
-	2,  // 6: tandem.configsync.v1.CreateTopicRequest.topic:type_name -> tandem.configsync.v1.Topic
-	19, // 7: tandem.configsync.v1.CreateTopicRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
-	20, // 8: tandem.configsync.v1.CreateTopicRequest.creator:type_name -> tandem.configsync.v1.Creator
-	2,  // 9: tandem.configsync.v1.CreateTopicResponse.topic:type_name -> tandem.configsync.v1.Topic
-	19, // 10: tandem.configsync.v1.CreateTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
-	2,  // 11: tandem.configsync.v1.UpdateTopicRequest.topic:type_name -> tandem.configsync.v1.Topic
-	21, // 12: tandem.configsync.v1.UpdateTopicRequest.update_mask:type_name -> google.protobuf.FieldMask
-	19, // 13: tandem.configsync.v1.UpdateTopicRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
-	2,  // 14: tandem.configsync.v1.UpdateTopicResponse.topic:type_name -> tandem.configsync.v1.Topic
-	19, // 15: tandem.configsync.v1.UpdateTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
-	19, // 16: tandem.configsync.v1.DeleteTopicRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
-	19, // 17: tandem.configsync.v1.DeleteTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
-	2,  // 18: tandem.configsync.v1.GetTopicResponse.topic:type_name -> tandem.configsync.v1.Topic
-	19, // 19: tandem.configsync.v1.GetTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
-	1,  // 20: tandem.configsync.v1.GetTopicResponse.source:type_name -> tandem.configsync.v1.TableSource
-	2,  // 21: tandem.configsync.v1.ListTopicsResponse.topics:type_name -> tandem.configsync.v1.Topic
-	19, // 22: tandem.configsync.v1.ListTopicsResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
-	7,  // 23: tandem.configsync.v1.TopicService.CreateTopic:input_type -> tandem.configsync.v1.CreateTopicRequest
-	9,  // 24: tandem.configsync.v1.TopicService.UpdateTopic:input_type -> tandem.configsync.v1.UpdateTopicRequest
-	11, // 25: tandem.configsync.v1.TopicService.DeleteTopic:input_type -> tandem.configsync.v1.DeleteTopicRequest
-	13, // 26: tandem.configsync.v1.TopicService.GetTopic:input_type -> tandem.configsync.v1.GetTopicRequest
-	15, // 27: tandem.configsync.v1.TopicService.ListTopics:input_type -> tandem.configsync.v1.ListTopicsRequest
-	5,  // 28: tandem.configsync.v1.TopicService.NoteElsewhere:input_type -> tandem.configsync.v1.NoteElsewhereRequest
-	8,  // 29: tandem.configsync.v1.TopicService.CreateTopic:output_type -> tandem.configsync.v1.CreateTopicResponse
-	10, // 30: tandem.configsync.v1.TopicService.UpdateTopic:output_type -> tandem.configsync.v1.UpdateTopicResponse
-	12, // 31: tandem.configsync.v1.TopicService.DeleteTopic:output_type -> tandem.configsync.v1.DeleteTopicResponse
-	14, // 32: tandem.configsync.v1.TopicService.GetTopic:output_type -> tandem.configsync.v1.GetTopicResponse
-	16, // 33: tandem.configsync.v1.TopicService.ListTopics:output_type -> tandem.configsync.v1.ListTopicsResponse
-	6,  // 34: tandem.configsync.v1.TopicService.NoteElsewhere:output_type -> tandem.configsync.v1.NoteElsewhereResponse
-	29, // [29:35] is the sub-list for method output_type
-	23, // [23:29] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	18, // 6: tandem.configsync.v1.NoteElsewhereRequest.displaced_lite_topics:type_name -> tandem.configsync.v1.NoteElsewhereRequest.DisplacedLiteTopicsEntry
+	2,  // 7: tandem.configsync.v1.CreateTopicRequest.topic:type_name -> tandem.configsync.v1.Topic
+	20, // 8: tandem.configsync.v1.CreateTopicRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
+	21, // 9: tandem.configsync.v1.CreateTopicRequest.creator:type_name -> tandem.configsync.v1.Creator
+	2,  // 10: tandem.configsync.v1.CreateTopicResponse.topic:type_name -> tandem.configsync.v1.Topic
+	20, // 11: tandem.configsync.v1.CreateTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
+	2,  // 12: tandem.configsync.v1.UpdateTopicRequest.topic:type_name -> tandem.configsync.v1.Topic
+	22, // 13: tandem.configsync.v1.UpdateTopicRequest.update_mask:type_name -> google.protobuf.FieldMask
+	20, // 14: tandem.configsync.v1.UpdateTopicRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
+	2,  // 15: tandem.configsync.v1.UpdateTopicResponse.topic:type_name -> tandem.configsync.v1.Topic
+	20, // 16: tandem.configsync.v1.UpdateTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
+	20, // 17: tandem.configsync.v1.DeleteTopicRequest.if_table_version:type_name -> tandem.configsync.v1.DataVersion
+	20, // 18: tandem.configsync.v1.DeleteTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
+	2,  // 19: tandem.configsync.v1.GetTopicResponse.topic:type_name -> tandem.configsync.v1.Topic
+	20, // 20: tandem.configsync.v1.GetTopicResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
+	1,  // 21: tandem.configsync.v1.GetTopicResponse.source:type_name -> tandem.configsync.v1.TableSource
+	2,  // 22: tandem.configsync.v1.ListTopicsResponse.topics:type_name -> tandem.configsync.v1.Topic
+	20, // 23: tandem.configsync.v1.ListTopicsResponse.table_version:type_name -> tandem.configsync.v1.DataVersion
+	7,  // 24: tandem.configsync.v1.TopicService.CreateTopic:input_type -> tandem.configsync.v1.CreateTopicRequest
+	9,  // 25: tandem.configsync.v1.TopicService.UpdateTopic:input_type -> tandem.configsync.v1.UpdateTopicRequest
+	11, // 26: tandem.configsync.v1.TopicService.DeleteTopic:input_type -> tandem.configsync.v1.DeleteTopicRequest
+	13, // 27: tandem.configsync.v1.TopicService.GetTopic:input_type -> tandem.configsync.v1.GetTopicRequest
+	15, // 28: tandem.configsync.v1.TopicService.ListTopics:input_type -> tandem.configsync.v1.ListTopicsRequest
+	5,  // 29: tandem.configsync.v1.TopicService.NoteElsewhere:input_type -> tandem.configsync.v1.NoteElsewhereRequest
+	8,  // 30: tandem.configsync.v1.TopicService.CreateTopic:output_type -> tandem.configsync.v1.CreateTopicResponse
+	10, // 31: tandem.configsync.v1.TopicService.UpdateTopic:output_type -> tandem.configsync.v1.UpdateTopicResponse
+	12, // 32: tandem.configsync.v1.TopicService.DeleteTopic:output_type -> tandem.configsync.v1.DeleteTopicResponse
+	14, // 33: tandem.configsync.v1.TopicService.GetTopic:output_type -> tandem.configsync.v1.GetTopicResponse
+	16, // 34: tandem.configsync.v1.TopicService.ListTopics:output_type -> tandem.configsync.v1.ListTopicsResponse
+	6,  // 35: tandem.configsync.v1.TopicService.NoteElsewhere:output_type -> tandem.configsync.v1.NoteElsewhereResponse
+	30, // [30:36] is the sub-list for method output_type
+	24, // [24:30] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_tandem_configsync_v1_topic_service_proto_init() }
@@ -1283,7 +1308,7 @@ func file_tandem_configsync_v1_topic_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_configsync_v1_topic_service_proto_rawDesc), len(file_tandem_configsync_v1_topic_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   16,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
