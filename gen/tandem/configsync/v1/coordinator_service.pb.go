@@ -2514,6 +2514,96 @@ func (x *FetchSnapshotResponse) GetContinues() bool {
 	return false
 }
 
+type GetSavedSnapshotRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetSavedSnapshotRequest) Reset() {
+	*x = GetSavedSnapshotRequest{}
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetSavedSnapshotRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetSavedSnapshotRequest) ProtoMessage() {}
+
+func (x *GetSavedSnapshotRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetSavedSnapshotRequest.ProtoReflect.Descriptor instead.
+func (*GetSavedSnapshotRequest) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{25}
+}
+
+type GetSavedSnapshotResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The random id of the epoch in which the snapshot was taken, and its version. Both are 0 if the node has no snapshot,
+	// or could not save its latest one.
+	EpochId       uint64 `protobuf:"fixed64,1,opt,name=epoch_id,json=epochId,proto3" json:"epoch_id,omitempty"`
+	Version       int64  `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetSavedSnapshotResponse) Reset() {
+	*x = GetSavedSnapshotResponse{}
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetSavedSnapshotResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetSavedSnapshotResponse) ProtoMessage() {}
+
+func (x *GetSavedSnapshotResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tandem_configsync_v1_coordinator_service_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetSavedSnapshotResponse.ProtoReflect.Descriptor instead.
+func (*GetSavedSnapshotResponse) Descriptor() ([]byte, []int) {
+	return file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *GetSavedSnapshotResponse) GetEpochId() uint64 {
+	if x != nil {
+		return x.EpochId
+	}
+	return 0
+}
+
+func (x *GetSavedSnapshotResponse) GetVersion() int64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
 var File_tandem_configsync_v1_coordinator_service_proto protoreflect.FileDescriptor
 
 const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
@@ -2715,7 +2805,11 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	" \x01(\aR\bchecksum\"K\n" +
 	"\x15FetchSnapshotResponse\x12\x14\n" +
 	"\x05piece\x18\x01 \x01(\fR\x05piece\x12\x1c\n" +
-	"\tcontinues\x18\x02 \x01(\bR\tcontinues*g\n" +
+	"\tcontinues\x18\x02 \x01(\bR\tcontinues\"\x19\n" +
+	"\x17GetSavedSnapshotRequest\"O\n" +
+	"\x18GetSavedSnapshotResponse\x12\x19\n" +
+	"\bepoch_id\x18\x01 \x01(\x06R\aepochId\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\x03R\aversion*g\n" +
 	"\rStartPosition\x12\x1e\n" +
 	"\x1aSTART_POSITION_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17START_POSITION_EARLIEST\x10\x01\x12\x19\n" +
@@ -2746,7 +2840,7 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\x1bMEMBER_PROTOCOL_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12MEMBER_PROTOCOL_GO\x10\x01\x12\x18\n" +
 	"\x14MEMBER_PROTOCOL_GRPC\x10\x02\x12\x1b\n" +
-	"\x17MEMBER_PROTOCOL_CLASSIC\x10\x032\xba\x13\n" +
+	"\x17MEMBER_PROTOCOL_CLASSIC\x10\x032\xb7\x14\n" +
 	"\x12CoordinatorService\x12|\n" +
 	"\x05Lease\x12\".tandem.configsync.v1.LeaseRequest\x1a#.tandem.configsync.v1.LeaseResponse\"(\x92\xf5\x18$Sub Group:{group}; Sub Topic:{topic}0\x01\x12\x88\x01\n" +
 	"\x04Skip\x12!.tandem.configsync.v1.SkipRequest\x1a\".tandem.configsync.v1.SkipResponse\"9\x92\xf5\x185handler: Sub on the group and the topic in the handle\x12\x8f\x01\n" +
@@ -2767,7 +2861,8 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\n" +
 	"LockQueues\x12'.tandem.configsync.v1.LockQueuesRequest\x1a(.tandem.configsync.v1.LockQueuesResponse\"/\x92\xf5\x18+Sub Group:{group}; Sub Topic:{queues.topic}\x12\x98\x01\n" +
 	"\rQueryPosition\x12*.tandem.configsync.v1.QueryPositionRequest\x1a+.tandem.configsync.v1.QueryPositionResponse\".\x92\xf5\x18*Sub Group:{group}; Sub Topic:{queue.topic}\x12t\n" +
-	"\rFetchSnapshot\x12*.tandem.configsync.v1.FetchSnapshotRequest\x1a+.tandem.configsync.v1.FetchSnapshotResponse\"\b\x92\xf5\x18\x04node0\x01BCZAgithub.com/tandemlog/tandem/gen/tandem/configsync/v1;configsyncv1b\x06proto3"
+	"\rFetchSnapshot\x12*.tandem.configsync.v1.FetchSnapshotRequest\x1a+.tandem.configsync.v1.FetchSnapshotResponse\"\b\x92\xf5\x18\x04node0\x01\x12{\n" +
+	"\x10GetSavedSnapshot\x12-.tandem.configsync.v1.GetSavedSnapshotRequest\x1a..tandem.configsync.v1.GetSavedSnapshotResponse\"\b\x92\xf5\x18\x04nodeBCZAgithub.com/tandemlog/tandem/gen/tandem/configsync/v1;configsyncv1b\x06proto3"
 
 var (
 	file_tandem_configsync_v1_coordinator_service_proto_rawDescOnce sync.Once
@@ -2782,7 +2877,7 @@ func file_tandem_configsync_v1_coordinator_service_proto_rawDescGZIP() []byte {
 }
 
 var file_tandem_configsync_v1_coordinator_service_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_tandem_configsync_v1_coordinator_service_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_tandem_configsync_v1_coordinator_service_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_tandem_configsync_v1_coordinator_service_proto_goTypes = []any{
 	(StartPosition)(0),                   // 0: tandem.configsync.v1.StartPosition
 	(LeaseAction)(0),                     // 1: tandem.configsync.v1.LeaseAction
@@ -2815,99 +2910,103 @@ var file_tandem_configsync_v1_coordinator_service_proto_goTypes = []any{
 	(*DescribeGroupResponse)(nil),        // 28: tandem.configsync.v1.DescribeGroupResponse
 	(*FetchSnapshotRequest)(nil),         // 29: tandem.configsync.v1.FetchSnapshotRequest
 	(*FetchSnapshotResponse)(nil),        // 30: tandem.configsync.v1.FetchSnapshotResponse
-	nil,                                  // 31: tandem.configsync.v1.SettleResponse.RefusedEntry
-	(*durationpb.Duration)(nil),          // 32: google.protobuf.Duration
-	(*MessageProgress)(nil),              // 33: tandem.configsync.v1.MessageProgress
-	(*Puller)(nil),                       // 34: tandem.configsync.v1.Puller
-	(*LockedQueue)(nil),                  // 35: tandem.configsync.v1.LockedQueue
-	(*GroupTally)(nil),                   // 36: tandem.configsync.v1.GroupTally
-	(*StandIn)(nil),                      // 37: tandem.configsync.v1.StandIn
-	(*SyncLiteRequest)(nil),              // 38: tandem.configsync.v1.SyncLiteRequest
-	(*WatchLiteRequest)(nil),             // 39: tandem.configsync.v1.WatchLiteRequest
-	(*GetProgressRequest)(nil),           // 40: tandem.configsync.v1.GetProgressRequest
-	(*ListDeadLetterQueuesRequest)(nil),  // 41: tandem.configsync.v1.ListDeadLetterQueuesRequest
-	(*ResendDeadLettersRequest)(nil),     // 42: tandem.configsync.v1.ResendDeadLettersRequest
-	(*RelayPullersRequest)(nil),          // 43: tandem.configsync.v1.RelayPullersRequest
-	(*LockQueuesRequest)(nil),            // 44: tandem.configsync.v1.LockQueuesRequest
-	(*QueryPositionRequest)(nil),         // 45: tandem.configsync.v1.QueryPositionRequest
-	(*SyncLiteResponse)(nil),             // 46: tandem.configsync.v1.SyncLiteResponse
-	(*WatchLiteResponse)(nil),            // 47: tandem.configsync.v1.WatchLiteResponse
-	(*GetProgressResponse)(nil),          // 48: tandem.configsync.v1.GetProgressResponse
-	(*ListDeadLetterQueuesResponse)(nil), // 49: tandem.configsync.v1.ListDeadLetterQueuesResponse
-	(*ResendDeadLettersResponse)(nil),    // 50: tandem.configsync.v1.ResendDeadLettersResponse
-	(*RelayPullersResponse)(nil),         // 51: tandem.configsync.v1.RelayPullersResponse
-	(*LockQueuesResponse)(nil),           // 52: tandem.configsync.v1.LockQueuesResponse
-	(*QueryPositionResponse)(nil),        // 53: tandem.configsync.v1.QueryPositionResponse
+	(*GetSavedSnapshotRequest)(nil),      // 31: tandem.configsync.v1.GetSavedSnapshotRequest
+	(*GetSavedSnapshotResponse)(nil),     // 32: tandem.configsync.v1.GetSavedSnapshotResponse
+	nil,                                  // 33: tandem.configsync.v1.SettleResponse.RefusedEntry
+	(*durationpb.Duration)(nil),          // 34: google.protobuf.Duration
+	(*MessageProgress)(nil),              // 35: tandem.configsync.v1.MessageProgress
+	(*Puller)(nil),                       // 36: tandem.configsync.v1.Puller
+	(*LockedQueue)(nil),                  // 37: tandem.configsync.v1.LockedQueue
+	(*GroupTally)(nil),                   // 38: tandem.configsync.v1.GroupTally
+	(*StandIn)(nil),                      // 39: tandem.configsync.v1.StandIn
+	(*SyncLiteRequest)(nil),              // 40: tandem.configsync.v1.SyncLiteRequest
+	(*WatchLiteRequest)(nil),             // 41: tandem.configsync.v1.WatchLiteRequest
+	(*GetProgressRequest)(nil),           // 42: tandem.configsync.v1.GetProgressRequest
+	(*ListDeadLetterQueuesRequest)(nil),  // 43: tandem.configsync.v1.ListDeadLetterQueuesRequest
+	(*ResendDeadLettersRequest)(nil),     // 44: tandem.configsync.v1.ResendDeadLettersRequest
+	(*RelayPullersRequest)(nil),          // 45: tandem.configsync.v1.RelayPullersRequest
+	(*LockQueuesRequest)(nil),            // 46: tandem.configsync.v1.LockQueuesRequest
+	(*QueryPositionRequest)(nil),         // 47: tandem.configsync.v1.QueryPositionRequest
+	(*SyncLiteResponse)(nil),             // 48: tandem.configsync.v1.SyncLiteResponse
+	(*WatchLiteResponse)(nil),            // 49: tandem.configsync.v1.WatchLiteResponse
+	(*GetProgressResponse)(nil),          // 50: tandem.configsync.v1.GetProgressResponse
+	(*ListDeadLetterQueuesResponse)(nil), // 51: tandem.configsync.v1.ListDeadLetterQueuesResponse
+	(*ResendDeadLettersResponse)(nil),    // 52: tandem.configsync.v1.ResendDeadLettersResponse
+	(*RelayPullersResponse)(nil),         // 53: tandem.configsync.v1.RelayPullersResponse
+	(*LockQueuesResponse)(nil),           // 54: tandem.configsync.v1.LockQueuesResponse
+	(*QueryPositionResponse)(nil),        // 55: tandem.configsync.v1.QueryPositionResponse
 }
 var file_tandem_configsync_v1_coordinator_service_proto_depIdxs = []int32{
-	32, // 0: tandem.configsync.v1.LeaseRequest.invisible:type_name -> google.protobuf.Duration
-	32, // 1: tandem.configsync.v1.LeaseRequest.wait:type_name -> google.protobuf.Duration
+	34, // 0: tandem.configsync.v1.LeaseRequest.invisible:type_name -> google.protobuf.Duration
+	34, // 1: tandem.configsync.v1.LeaseRequest.wait:type_name -> google.protobuf.Duration
 	0,  // 2: tandem.configsync.v1.LeaseRequest.start:type_name -> tandem.configsync.v1.StartPosition
-	32, // 3: tandem.configsync.v1.LeaseRequest.min_consume_timeout:type_name -> google.protobuf.Duration
+	34, // 3: tandem.configsync.v1.LeaseRequest.min_consume_timeout:type_name -> google.protobuf.Duration
 	1,  // 4: tandem.configsync.v1.LeasedRun.action:type_name -> tandem.configsync.v1.LeaseAction
 	7,  // 5: tandem.configsync.v1.LeaseResponse.runs:type_name -> tandem.configsync.v1.LeasedRun
-	32, // 6: tandem.configsync.v1.LeaseResponse.waited:type_name -> google.protobuf.Duration
+	34, // 6: tandem.configsync.v1.LeaseResponse.waited:type_name -> google.protobuf.Duration
 	2,  // 7: tandem.configsync.v1.Settlement.outcome:type_name -> tandem.configsync.v1.Outcome
-	32, // 8: tandem.configsync.v1.Settlement.invisible:type_name -> google.protobuf.Duration
+	34, // 8: tandem.configsync.v1.Settlement.invisible:type_name -> google.protobuf.Duration
 	3,  // 9: tandem.configsync.v1.Settlement.transit:type_name -> tandem.configsync.v1.Transit
 	6,  // 10: tandem.configsync.v1.Settlement.terms:type_name -> tandem.configsync.v1.LeaseRequest
 	11, // 11: tandem.configsync.v1.SettleRequest.settlements:type_name -> tandem.configsync.v1.Settlement
 	4,  // 12: tandem.configsync.v1.SettleRequest.replay:type_name -> tandem.configsync.v1.Replay
-	31, // 13: tandem.configsync.v1.SettleResponse.refused:type_name -> tandem.configsync.v1.SettleResponse.RefusedEntry
+	33, // 13: tandem.configsync.v1.SettleResponse.refused:type_name -> tandem.configsync.v1.SettleResponse.RefusedEntry
 	0,  // 14: tandem.configsync.v1.Subscription.start:type_name -> tandem.configsync.v1.StartPosition
 	18, // 15: tandem.configsync.v1.HeartbeatRequest.subscriptions:type_name -> tandem.configsync.v1.Subscription
 	5,  // 16: tandem.configsync.v1.HeartbeatRequest.protocol:type_name -> tandem.configsync.v1.MemberProtocol
 	18, // 17: tandem.configsync.v1.GroupMember.subscriptions:type_name -> tandem.configsync.v1.Subscription
-	32, // 18: tandem.configsync.v1.GroupMember.silence:type_name -> google.protobuf.Duration
+	34, // 18: tandem.configsync.v1.GroupMember.silence:type_name -> google.protobuf.Duration
 	5,  // 19: tandem.configsync.v1.GroupMember.protocol:type_name -> tandem.configsync.v1.MemberProtocol
-	33, // 20: tandem.configsync.v1.GroupQueue.oldest:type_name -> tandem.configsync.v1.MessageProgress
-	33, // 21: tandem.configsync.v1.GroupQueue.most_failed:type_name -> tandem.configsync.v1.MessageProgress
-	32, // 22: tandem.configsync.v1.GroupQueue.stalled:type_name -> google.protobuf.Duration
+	35, // 20: tandem.configsync.v1.GroupQueue.oldest:type_name -> tandem.configsync.v1.MessageProgress
+	35, // 21: tandem.configsync.v1.GroupQueue.most_failed:type_name -> tandem.configsync.v1.MessageProgress
+	34, // 22: tandem.configsync.v1.GroupQueue.stalled:type_name -> google.protobuf.Duration
 	26, // 23: tandem.configsync.v1.DescribeGroupResponse.members:type_name -> tandem.configsync.v1.GroupMember
 	27, // 24: tandem.configsync.v1.DescribeGroupResponse.queues:type_name -> tandem.configsync.v1.GroupQueue
-	34, // 25: tandem.configsync.v1.DescribeGroupResponse.pullers:type_name -> tandem.configsync.v1.Puller
-	35, // 26: tandem.configsync.v1.DescribeGroupResponse.locked_queues:type_name -> tandem.configsync.v1.LockedQueue
-	36, // 27: tandem.configsync.v1.DescribeGroupResponse.tallies:type_name -> tandem.configsync.v1.GroupTally
-	32, // 28: tandem.configsync.v1.DescribeGroupResponse.since_commit:type_name -> google.protobuf.Duration
-	37, // 29: tandem.configsync.v1.DescribeGroupResponse.stand_in:type_name -> tandem.configsync.v1.StandIn
+	36, // 25: tandem.configsync.v1.DescribeGroupResponse.pullers:type_name -> tandem.configsync.v1.Puller
+	37, // 26: tandem.configsync.v1.DescribeGroupResponse.locked_queues:type_name -> tandem.configsync.v1.LockedQueue
+	38, // 27: tandem.configsync.v1.DescribeGroupResponse.tallies:type_name -> tandem.configsync.v1.GroupTally
+	34, // 28: tandem.configsync.v1.DescribeGroupResponse.since_commit:type_name -> google.protobuf.Duration
+	39, // 29: tandem.configsync.v1.DescribeGroupResponse.stand_in:type_name -> tandem.configsync.v1.StandIn
 	6,  // 30: tandem.configsync.v1.CoordinatorService.Lease:input_type -> tandem.configsync.v1.LeaseRequest
 	9,  // 31: tandem.configsync.v1.CoordinatorService.Skip:input_type -> tandem.configsync.v1.SkipRequest
 	12, // 32: tandem.configsync.v1.CoordinatorService.Settle:input_type -> tandem.configsync.v1.SettleRequest
 	14, // 33: tandem.configsync.v1.CoordinatorService.PrepareCopy:input_type -> tandem.configsync.v1.PrepareCopyRequest
 	16, // 34: tandem.configsync.v1.CoordinatorService.ConfirmCopy:input_type -> tandem.configsync.v1.ConfirmCopyRequest
 	19, // 35: tandem.configsync.v1.CoordinatorService.Heartbeat:input_type -> tandem.configsync.v1.HeartbeatRequest
-	38, // 36: tandem.configsync.v1.CoordinatorService.SyncLite:input_type -> tandem.configsync.v1.SyncLiteRequest
-	39, // 37: tandem.configsync.v1.CoordinatorService.WatchLite:input_type -> tandem.configsync.v1.WatchLiteRequest
+	40, // 36: tandem.configsync.v1.CoordinatorService.SyncLite:input_type -> tandem.configsync.v1.SyncLiteRequest
+	41, // 37: tandem.configsync.v1.CoordinatorService.WatchLite:input_type -> tandem.configsync.v1.WatchLiteRequest
 	21, // 38: tandem.configsync.v1.CoordinatorService.AlignStart:input_type -> tandem.configsync.v1.AlignStartRequest
 	23, // 39: tandem.configsync.v1.CoordinatorService.Leave:input_type -> tandem.configsync.v1.LeaveRequest
 	25, // 40: tandem.configsync.v1.CoordinatorService.DescribeGroup:input_type -> tandem.configsync.v1.DescribeGroupRequest
-	40, // 41: tandem.configsync.v1.CoordinatorService.GetProgress:input_type -> tandem.configsync.v1.GetProgressRequest
-	41, // 42: tandem.configsync.v1.CoordinatorService.ListDeadLetterQueues:input_type -> tandem.configsync.v1.ListDeadLetterQueuesRequest
-	42, // 43: tandem.configsync.v1.CoordinatorService.ResendDeadLetters:input_type -> tandem.configsync.v1.ResendDeadLettersRequest
-	43, // 44: tandem.configsync.v1.CoordinatorService.RelayPullers:input_type -> tandem.configsync.v1.RelayPullersRequest
-	44, // 45: tandem.configsync.v1.CoordinatorService.LockQueues:input_type -> tandem.configsync.v1.LockQueuesRequest
-	45, // 46: tandem.configsync.v1.CoordinatorService.QueryPosition:input_type -> tandem.configsync.v1.QueryPositionRequest
+	42, // 41: tandem.configsync.v1.CoordinatorService.GetProgress:input_type -> tandem.configsync.v1.GetProgressRequest
+	43, // 42: tandem.configsync.v1.CoordinatorService.ListDeadLetterQueues:input_type -> tandem.configsync.v1.ListDeadLetterQueuesRequest
+	44, // 43: tandem.configsync.v1.CoordinatorService.ResendDeadLetters:input_type -> tandem.configsync.v1.ResendDeadLettersRequest
+	45, // 44: tandem.configsync.v1.CoordinatorService.RelayPullers:input_type -> tandem.configsync.v1.RelayPullersRequest
+	46, // 45: tandem.configsync.v1.CoordinatorService.LockQueues:input_type -> tandem.configsync.v1.LockQueuesRequest
+	47, // 46: tandem.configsync.v1.CoordinatorService.QueryPosition:input_type -> tandem.configsync.v1.QueryPositionRequest
 	29, // 47: tandem.configsync.v1.CoordinatorService.FetchSnapshot:input_type -> tandem.configsync.v1.FetchSnapshotRequest
-	8,  // 48: tandem.configsync.v1.CoordinatorService.Lease:output_type -> tandem.configsync.v1.LeaseResponse
-	10, // 49: tandem.configsync.v1.CoordinatorService.Skip:output_type -> tandem.configsync.v1.SkipResponse
-	13, // 50: tandem.configsync.v1.CoordinatorService.Settle:output_type -> tandem.configsync.v1.SettleResponse
-	15, // 51: tandem.configsync.v1.CoordinatorService.PrepareCopy:output_type -> tandem.configsync.v1.PrepareCopyResponse
-	17, // 52: tandem.configsync.v1.CoordinatorService.ConfirmCopy:output_type -> tandem.configsync.v1.ConfirmCopyResponse
-	20, // 53: tandem.configsync.v1.CoordinatorService.Heartbeat:output_type -> tandem.configsync.v1.HeartbeatResponse
-	46, // 54: tandem.configsync.v1.CoordinatorService.SyncLite:output_type -> tandem.configsync.v1.SyncLiteResponse
-	47, // 55: tandem.configsync.v1.CoordinatorService.WatchLite:output_type -> tandem.configsync.v1.WatchLiteResponse
-	22, // 56: tandem.configsync.v1.CoordinatorService.AlignStart:output_type -> tandem.configsync.v1.AlignStartResponse
-	24, // 57: tandem.configsync.v1.CoordinatorService.Leave:output_type -> tandem.configsync.v1.LeaveResponse
-	28, // 58: tandem.configsync.v1.CoordinatorService.DescribeGroup:output_type -> tandem.configsync.v1.DescribeGroupResponse
-	48, // 59: tandem.configsync.v1.CoordinatorService.GetProgress:output_type -> tandem.configsync.v1.GetProgressResponse
-	49, // 60: tandem.configsync.v1.CoordinatorService.ListDeadLetterQueues:output_type -> tandem.configsync.v1.ListDeadLetterQueuesResponse
-	50, // 61: tandem.configsync.v1.CoordinatorService.ResendDeadLetters:output_type -> tandem.configsync.v1.ResendDeadLettersResponse
-	51, // 62: tandem.configsync.v1.CoordinatorService.RelayPullers:output_type -> tandem.configsync.v1.RelayPullersResponse
-	52, // 63: tandem.configsync.v1.CoordinatorService.LockQueues:output_type -> tandem.configsync.v1.LockQueuesResponse
-	53, // 64: tandem.configsync.v1.CoordinatorService.QueryPosition:output_type -> tandem.configsync.v1.QueryPositionResponse
-	30, // 65: tandem.configsync.v1.CoordinatorService.FetchSnapshot:output_type -> tandem.configsync.v1.FetchSnapshotResponse
-	48, // [48:66] is the sub-list for method output_type
-	30, // [30:48] is the sub-list for method input_type
+	31, // 48: tandem.configsync.v1.CoordinatorService.GetSavedSnapshot:input_type -> tandem.configsync.v1.GetSavedSnapshotRequest
+	8,  // 49: tandem.configsync.v1.CoordinatorService.Lease:output_type -> tandem.configsync.v1.LeaseResponse
+	10, // 50: tandem.configsync.v1.CoordinatorService.Skip:output_type -> tandem.configsync.v1.SkipResponse
+	13, // 51: tandem.configsync.v1.CoordinatorService.Settle:output_type -> tandem.configsync.v1.SettleResponse
+	15, // 52: tandem.configsync.v1.CoordinatorService.PrepareCopy:output_type -> tandem.configsync.v1.PrepareCopyResponse
+	17, // 53: tandem.configsync.v1.CoordinatorService.ConfirmCopy:output_type -> tandem.configsync.v1.ConfirmCopyResponse
+	20, // 54: tandem.configsync.v1.CoordinatorService.Heartbeat:output_type -> tandem.configsync.v1.HeartbeatResponse
+	48, // 55: tandem.configsync.v1.CoordinatorService.SyncLite:output_type -> tandem.configsync.v1.SyncLiteResponse
+	49, // 56: tandem.configsync.v1.CoordinatorService.WatchLite:output_type -> tandem.configsync.v1.WatchLiteResponse
+	22, // 57: tandem.configsync.v1.CoordinatorService.AlignStart:output_type -> tandem.configsync.v1.AlignStartResponse
+	24, // 58: tandem.configsync.v1.CoordinatorService.Leave:output_type -> tandem.configsync.v1.LeaveResponse
+	28, // 59: tandem.configsync.v1.CoordinatorService.DescribeGroup:output_type -> tandem.configsync.v1.DescribeGroupResponse
+	50, // 60: tandem.configsync.v1.CoordinatorService.GetProgress:output_type -> tandem.configsync.v1.GetProgressResponse
+	51, // 61: tandem.configsync.v1.CoordinatorService.ListDeadLetterQueues:output_type -> tandem.configsync.v1.ListDeadLetterQueuesResponse
+	52, // 62: tandem.configsync.v1.CoordinatorService.ResendDeadLetters:output_type -> tandem.configsync.v1.ResendDeadLettersResponse
+	53, // 63: tandem.configsync.v1.CoordinatorService.RelayPullers:output_type -> tandem.configsync.v1.RelayPullersResponse
+	54, // 64: tandem.configsync.v1.CoordinatorService.LockQueues:output_type -> tandem.configsync.v1.LockQueuesResponse
+	55, // 65: tandem.configsync.v1.CoordinatorService.QueryPosition:output_type -> tandem.configsync.v1.QueryPositionResponse
+	30, // 66: tandem.configsync.v1.CoordinatorService.FetchSnapshot:output_type -> tandem.configsync.v1.FetchSnapshotResponse
+	32, // 67: tandem.configsync.v1.CoordinatorService.GetSavedSnapshot:output_type -> tandem.configsync.v1.GetSavedSnapshotResponse
+	49, // [49:68] is the sub-list for method output_type
+	30, // [30:49] is the sub-list for method input_type
 	30, // [30:30] is the sub-list for extension type_name
 	30, // [30:30] is the sub-list for extension extendee
 	0,  // [0:30] is the sub-list for field type_name
@@ -2933,7 +3032,7 @@ func file_tandem_configsync_v1_coordinator_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tandem_configsync_v1_coordinator_service_proto_rawDesc), len(file_tandem_configsync_v1_coordinator_service_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   26,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -37,6 +37,7 @@ const (
 	CoordinatorService_LockQueues_FullMethodName           = "/tandem.configsync.v1.CoordinatorService/LockQueues"
 	CoordinatorService_QueryPosition_FullMethodName        = "/tandem.configsync.v1.CoordinatorService/QueryPosition"
 	CoordinatorService_FetchSnapshot_FullMethodName        = "/tandem.configsync.v1.CoordinatorService/FetchSnapshot"
+	CoordinatorService_GetSavedSnapshot_FullMethodName     = "/tandem.configsync.v1.CoordinatorService/GetSavedSnapshot"
 )
 
 // CoordinatorServiceClient is the client API for CoordinatorService service.
@@ -99,6 +100,8 @@ type CoordinatorServiceClient interface {
 	QueryPosition(ctx context.Context, in *QueryPositionRequest, opts ...grpc.CallOption) (*QueryPositionResponse, error)
 	// FetchSnapshot sends this node's snapshot in pieces, if it is newer than the caller's. It is for peers.
 	FetchSnapshot(ctx context.Context, in *FetchSnapshotRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FetchSnapshotResponse], error)
+	// GetSavedSnapshot says which snapshot the node has on its disk. A leader asks this before it relies on a peer's copy.
+	GetSavedSnapshot(ctx context.Context, in *GetSavedSnapshotRequest, opts ...grpc.CallOption) (*GetSavedSnapshotResponse, error)
 }
 
 type coordinatorServiceClient struct {
@@ -310,6 +313,16 @@ func (c *coordinatorServiceClient) FetchSnapshot(ctx context.Context, in *FetchS
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type CoordinatorService_FetchSnapshotClient = grpc.ServerStreamingClient[FetchSnapshotResponse]
 
+func (c *coordinatorServiceClient) GetSavedSnapshot(ctx context.Context, in *GetSavedSnapshotRequest, opts ...grpc.CallOption) (*GetSavedSnapshotResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetSavedSnapshotResponse)
+	err := c.cc.Invoke(ctx, CoordinatorService_GetSavedSnapshot_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // CoordinatorServiceServer is the server API for CoordinatorService service.
 // All implementations must embed UnimplementedCoordinatorServiceServer
 // for forward compatibility.
@@ -370,6 +383,8 @@ type CoordinatorServiceServer interface {
 	QueryPosition(context.Context, *QueryPositionRequest) (*QueryPositionResponse, error)
 	// FetchSnapshot sends this node's snapshot in pieces, if it is newer than the caller's. It is for peers.
 	FetchSnapshot(*FetchSnapshotRequest, grpc.ServerStreamingServer[FetchSnapshotResponse]) error
+	// GetSavedSnapshot says which snapshot the node has on its disk. A leader asks this before it relies on a peer's copy.
+	GetSavedSnapshot(context.Context, *GetSavedSnapshotRequest) (*GetSavedSnapshotResponse, error)
 	mustEmbedUnimplementedCoordinatorServiceServer()
 }
 
@@ -433,6 +448,9 @@ func (UnimplementedCoordinatorServiceServer) QueryPosition(context.Context, *Que
 }
 func (UnimplementedCoordinatorServiceServer) FetchSnapshot(*FetchSnapshotRequest, grpc.ServerStreamingServer[FetchSnapshotResponse]) error {
 	return status.Error(codes.Unimplemented, "method FetchSnapshot not implemented")
+}
+func (UnimplementedCoordinatorServiceServer) GetSavedSnapshot(context.Context, *GetSavedSnapshotRequest) (*GetSavedSnapshotResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetSavedSnapshot not implemented")
 }
 func (UnimplementedCoordinatorServiceServer) mustEmbedUnimplementedCoordinatorServiceServer() {}
 func (UnimplementedCoordinatorServiceServer) testEmbeddedByValue()                            {}
@@ -754,6 +772,24 @@ func _CoordinatorService_FetchSnapshot_Handler(srv interface{}, stream grpc.Serv
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type CoordinatorService_FetchSnapshotServer = grpc.ServerStreamingServer[FetchSnapshotResponse]
 
+func _CoordinatorService_GetSavedSnapshot_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetSavedSnapshotRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CoordinatorServiceServer).GetSavedSnapshot(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: CoordinatorService_GetSavedSnapshot_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CoordinatorServiceServer).GetSavedSnapshot(ctx, req.(*GetSavedSnapshotRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // CoordinatorService_ServiceDesc is the grpc.ServiceDesc for CoordinatorService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -820,6 +856,10 @@ var CoordinatorService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "QueryPosition",
 			Handler:    _CoordinatorService_QueryPosition_Handler,
+		},
+		{
+			MethodName: "GetSavedSnapshot",
+			Handler:    _CoordinatorService_GetSavedSnapshot_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{
