@@ -20,7 +20,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/coordinator"
 	"github.com/tandemlog/tandem/services/configsync/internal/deletion"
 	"github.com/tandemlog/tandem/services/configsync/internal/expiry"
-	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry/disk"
 	"github.com/tandemlog/tandem/services/configsync/internal/remoting/register"
@@ -46,8 +46,8 @@ type app struct {
 	registry *registry.Registry
 	conns    *grpcx.Conns
 	source   source
-	queues   *storage.Queues // nil: no storage
-	logID    *lineage.LogID  // the same
+	queues   *storage.Queues    // nil: no storage
+	logID    *lineagefile.LogID // the same
 	syncer   *syncer.Syncer
 	role     *role.Manager
 	masters  *upstream.Masters
@@ -172,7 +172,7 @@ func (a *app) openStorage() error {
 	if err != nil {
 		return err
 	}
-	a.logID = lineage.OpenLogID(a.fs, filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir), a.env.Logger)
+	a.logID = lineagefile.OpenLogID(a.fs, filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir), a.env.Logger)
 	a.source = storage.NewWatcher(storage.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise,
 		Interval: c.Storage.Interval, Timeout: c.Storage.Timeout, Drill: c.Drill, LogID: a.logID, Log: a.env.Logger,
@@ -185,7 +185,7 @@ func (a *app) openStorage() error {
 func (a *app) openRole() error {
 	c := a.cfg
 	dir := filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir) // the registry has it locked
-	lineages := lineage.Open(a.fs, dir, a.registry.HasOffsetsOf, a.env.Logger)
+	lineages := lineagefile.Open(a.fs, dir, a.registry.HasOffsetsOf, a.env.Logger)
 	a.syncer = syncer.New(syncer.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise, Peers: c.others(),
 		Interval: c.SyncInterval, Timeout: c.SyncTimeout, Epoch: func() int64 { return a.role.Floor() },

@@ -4,10 +4,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // followTime is a second less the interval at which a node learns its storage's role.

@@ -15,13 +15,14 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
-	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/role"
 	"github.com/tandemlog/tandem/services/configsync/internal/role/epochfile"
 	"github.com/tandemlog/tandem/services/configsync/internal/rpc"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // world is three nodes on virtual time, without sockets and storages, for scenes that depend on exact times.
@@ -117,7 +118,7 @@ func (n *simNode) start() {
 	if err != nil {
 		n.w.t.Fatal(err)
 	}
-	lineages := lineage.Open(n.fs, "/config/tandem", tables.HasOffsetsOf, log)
+	lineages := lineagefile.Open(n.fs, "/config/tandem", tables.HasOffsetsOf, log)
 	dial := func(addr string) (configsyncv1.ConfigSyncServiceClient, error) {
 		if i := slices.Index(addrs, addr); i >= 0 {
 			return &simClient{n.w.net, n.id, i}, nil

@@ -3,12 +3,14 @@ package archive
 import (
 	"maps"
 	"slices"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // Branch is what a site had archived beyond the copy of a standby that was then promoted by force.
 type Branch struct {
 	// Epoch is the last epoch that has messages in the branch, or a later one whose master has uploaded them.
-	Epoch Epoch
+	Epoch lineage.Key
 	// After is the time of the last point that both sites share, and Before dates the standby's first point. Between
 	// them, the log may have had messages that only the branch has.
 	After, Before int64
@@ -18,17 +20,17 @@ type Branch struct {
 
 // Abandoned returns the branches with messages that a history has left behind, at most one for each generation. It
 // leaves out the generations whose points have all expired, and what a failover within one site has truncated.
-func (c Contents) Abandoned(h History) (branches []Branch) {
-	last, hasPoint := map[int64]Epoch{}, map[int64]bool{}
+func (c Contents) Abandoned(h lineage.List) (branches []Branch) {
+	last, hasPoint := map[int64]lineage.Key{}, map[int64]bool{}
 	for _, n := range c.Names {
-		if g := n.Epoch.generation(); n.Kind == KindPoint {
+		if g := n.Epoch.Generation(); n.Kind == KindPoint {
 			hasPoint[g] = true
-		} else if n.isOfLog() && n.Epoch.compare(last[g]) > 0 && h.abandons(n) {
+		} else if n.isOfLog() && n.Epoch.Compare(last[g]) > 0 && abandons(h, n) {
 			last[g] = n.Epoch
 		}
 	}
-	for _, e := range slices.SortedFunc(maps.Values(last), Epoch.compare) {
-		if !hasPoint[e.generation()] {
+	for _, e := range slices.SortedFunc(maps.Values(last), lineage.Key.Compare) {
+		if !hasPoint[e.Generation()] {
 			continue
 		}
 		b := Branch{Epoch: c.restorableAs(e), Before: End, Dismissed: c.dismissed()[e] > 0}
@@ -46,14 +48,14 @@ func (c Contents) Abandoned(h History) (branches []Branch) {
 
 // restorableAs returns the epoch that a restore must name to get the messages of e. An epoch that ended before its
 // master wrote to the archive has no history there, and a later master of its site has uploaded its messages.
-func (c Contents) restorableAs(e Epoch) Epoch {
+func (c Contents) restorableAs(e lineage.Key) lineage.Key {
 	newest := e
 	for _, n := range c.all(KindEpoch) {
 		switch {
 		case n.IsDismissal():
 		case n.Epoch == e:
 			return e
-		case n.Epoch.generation() == e.generation() && n.Epoch.compare(newest) > 0:
+		case n.Epoch.Generation() == e.Generation() && n.Epoch.Compare(newest) > 0:
 			newest = n.Epoch
 		}
 	}
@@ -61,8 +63,8 @@ func (c Contents) restorableAs(e Epoch) Epoch {
 }
 
 // abandons reports whether the history has gone on in a higher generation without some bytes of a tail or an index.
-func (h History) abandons(n Name) bool {
-	next := slices.IndexFunc(h, func(e Entry) bool { return e.Number > n.Epoch.Number })
-	span, _ := h.spanOf(n.Epoch)
-	return next >= 0 && h[next].generation() > n.Epoch.generation() && n.To > span.To
+func abandons(h lineage.List, n Name) bool {
+	next := slices.IndexFunc(h, func(e lineage.Entry) bool { return e.Epoch > n.Epoch.Number })
+	span, _ := spanOf(h, n.Epoch)
+	return next >= 0 && h[next].Key().Generation() > n.Epoch.Generation() && n.To > span.To
 }

@@ -4,19 +4,20 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/services/internal/generation"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 func TestAnAbandonedBranchIsNamedByAnEpochThatHasAHistory(t *testing.T) {
-	shared, brief, uploader := Epoch{Number: 1, ID: 1}, Epoch{Number: 2, ID: 2}, Epoch{Number: 3, ID: 3}
-	standby := Epoch{Number: generation.Floor(1) + 1, ID: 4}
-	h := History{{Epoch: shared}, {Epoch: standby, Start: 100}}
+	shared, brief, uploader := lineage.Key{Number: 1, ID: 1}, lineage.Key{Number: 2, ID: 2}, lineage.Key{Number: 3, ID: 3}
+	standby := lineage.Key{Number: generation.Floor(1) + 1, ID: 4}
+	h := lineage.List{shared.At(0), standby.At(100)}
 	c := Contents{Names: []Name{
 		{Kind: KindEpoch, Epoch: shared},
 		{Kind: KindPoint, Epoch: shared, Range: Range{0, 100}},
 		{Kind: KindIndex, Epoch: brief, Range: Range{100, 200}},
 		{Kind: KindEpoch, Epoch: standby},
 	}}
-	for _, announced := range []Epoch{uploader, brief} {
+	for _, announced := range []lineage.Key{uploader, brief} {
 		c.Names = append(c.Names, Name{Kind: KindEpoch, Epoch: announced})
 		if got := c.Abandoned(h); len(got) != 1 || got[0].Epoch != announced {
 			t.Errorf("the branches are %+v; want one of the epoch %v", got, announced)

@@ -6,22 +6,24 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 var (
-	one, two = Epoch{1, 11}, Epoch{2, 22}
-	alone    = History{{one, 0}}
-	changed  = History{{one, 0}, {two, 15}}
+	one, two = lineage.Key{Number: 1, ID: 11}, lineage.Key{Number: 2, ID: 22}
+	alone    = lineage.List{one.At(0)}
+	changed  = lineage.List{one.At(0), two.At(15)}
 )
 
-func named(kind Kind, e Epoch, from, to, time int64) Name {
+func named(kind Kind, e lineage.Key, from, to, time int64) Name {
 	return Name{Kind: kind, Range: Range{from, to}, Epoch: e, Time: time}
 }
 
 // bucket announces a history, and gives each index one pack of the topic "a", which is kept for ten days.
-func bucket(h History, names ...Name) Contents {
+func bucket(h lineage.List, names ...Name) Contents {
 	c := emptyContents()
-	c.add(named(KindEpoch, h.Last(), 0, 0, 0), object{history: h})
+	c.add(named(KindEpoch, h.Last().Key(), 0, 0, 0), object{history: h})
 	for _, n := range names {
 		var o object
 		if n.Kind == KindIndex {
@@ -134,11 +136,11 @@ func TestRestoreIgnoresTheLaterPointOfADeposedMaster(t *testing.T) {
 }
 
 func TestHistoryAsks(t *testing.T) {
-	c, rival := bucket(changed), History{{one, 0}, {Epoch{2, 33}, 10}}
+	c, rival := bucket(changed), lineage.List{one.At(0), lineage.Key{Number: 2, ID: 33}.At(10)}
 	if h, err := c.History(0); err != nil || !slices.Equal(h, changed) {
 		t.Errorf("one master: got %v, %v", h, err)
 	}
-	c.add(named(KindEpoch, rival.Last(), 0, 0, 0), object{history: rival})
+	c.add(named(KindEpoch, rival.Last().Key(), 0, 0, 0), object{history: rival})
 	if _, err := c.History(0); !errors.Is(err, ErrAmbiguous) || c.Leads(two) {
 		t.Errorf("two masters: got %v", err)
 	}
@@ -187,7 +189,7 @@ func TestAPackWithoutAnIndexStaysUnlessItIsReplaced(t *testing.T) {
 	first, second := named(KindIndex, one, 0, 15, 2), named(KindIndex, one, 15, 100, 2)
 	for _, c := range []struct {
 		name         string
-		h            History
+		h            lineage.List
 		more, beside []Name
 		goes         bool
 	}{
@@ -200,10 +202,10 @@ func TestAPackWithoutAnIndexStaysUnlessItIsReplaced(t *testing.T) {
 		{name: "a gap", h: alone, more: []Name{named(KindGap, one, 0, 100, 2)}, goes: true},
 		{name: "its beginning is in the history", h: changed},
 		{name: "the rest is truncated", h: changed, more: []Name{first}, goes: true},
-		{name: "another history", h: History{{two, 0}}, goes: true},
+		{name: "another history", h: lineage.List{two.At(0)}, goes: true},
 		{name: "it came after a later point", h: alone, more: []Name{named(KindPoint, one, 100, 100, -day)}, goes: true},
 	} {
-		b := bucket(c.h, append(c.more, pack, named(KindPoint, c.h.Last(), 100, 100, 0))...)
+		b := bucket(c.h, append(c.more, pack, named(KindPoint, c.h.Last().Key(), 100, 100, 0))...)
 		b.Beside = c.beside
 		mark, _ := b.Expire(c.h, Policy{Window: day, Topics: map[string]int64{}}, 100*day)
 		if slices.Contains(mark, pack) != c.goes {

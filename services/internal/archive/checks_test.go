@@ -3,6 +3,8 @@ package archive
 import (
 	"errors"
 	"slices"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // checkGap fails unless a full disk has caused a gap. A history that has lost all its points also takes expired
@@ -59,9 +61,9 @@ func (w *world) check() {
 }
 
 // checkNoLeak fails if an unfinished upload looks like a lost index, and so would stay for ever.
-func (w *world) checkNoLeak(c Contents, h History) {
+func (w *world) checkNoLeak(c Contents, h lineage.List) {
 	for _, n := range c.Lost(h) {
-		r, _ := h.Clip(n)
+		r, _ := n.Clip(h)
 		if point, _ := pointAt(c.Points(h), End); r.To <= point.From {
 			w.fail("leak: %v has no index, and nothing replaces it", n)
 		}
@@ -69,9 +71,9 @@ func (w *world) checkNoLeak(c Contents, h History) {
 }
 
 // checkNoHole fails unless each record before the newest point has been in a segment, or lies in a recorded gap.
-func (w *world) checkNoHole(c Contents, h History) {
+func (w *world) checkNoHole(c Contents, h lineage.List) {
 	point, _ := pointAt(c.Points(h), End)
-	log, gaps := w.masters[h.Last()][0].log, h.Cover(c.Names, KindGap)
+	log, gaps := w.masters[h.Last().Key()][0].log, CoverOf(h, c.Names, KindGap)
 	for at := range min(point.From, int64(len(log))) {
 		if !w.indexed[log[at].id] && !gaps.has(Range{at, at + 1}) {
 			w.fail("hole: offset %d is neither archived nor in a gap", at)
@@ -100,7 +102,7 @@ func (w *world) read(p Plan) ([]record, error) {
 	return log, p.Short
 }
 
-func (w *world) checkRestore(c Contents, h History, time int64) {
+func (w *world) checkRestore(c Contents, h lineage.List, time int64) {
 	plan, err := w.restore(c, h, time)
 	var log []record
 	if err == nil {
@@ -117,17 +119,17 @@ func (w *world) checkRestore(c Contents, h History, time int64) {
 	}
 	w.seen["restore"]++
 	from, end, point := plan.Point.From, plan.Point.From+int64(len(log)), w.objects[plan.Point]
-	i := slices.IndexFunc(w.masters[h.Last()], func(m *node) bool {
+	i := slices.IndexFunc(w.masters[h.Last().Key()], func(m *node) bool {
 		return end <= m.end() && slices.Equal(log, m.log[from:end])
 	})
 	switch read := int64(len(point.consumed)); {
 	case i < 0:
 		w.fail("prefix: the restore of %d to %d is no master's log", from, end)
-	case read > end || !slices.Equal(point.consumed, w.masters[h.Last()][i].log[:read]):
+	case read > end || !slices.Equal(point.consumed, w.masters[h.Last().Key()][i].log[:read]):
 		w.fail("skip: the consumer is at %d in a log up to %d, or has read another log", read, end)
-	case time == End && end < w.masters[h.Last()][i].uploaded:
+	case time == End && end < w.masters[h.Last().Key()][i].uploaded:
 		w.fail("short: the restore ends at %d, before what its master has uploaded", end)
-	case time != End && w.masters[h.Last()][i].hadRecord(end, time):
+	case time != End && w.masters[h.Last().Key()][i].hadRecord(end, time):
 		w.fail("short: the restore ends at %d, before a record that consumers saw at its time", end)
 	case !hasWaiting(log):
 		w.fail("waiting: the delayed message is not within %d to %d", from, end)
@@ -143,8 +145,8 @@ func (n *node) hadRecord(offset, time int64) bool {
 }
 
 // checkNoPoint fails if a master has deleted the last of its own points that a time within the window needs.
-func (w *world) checkNoPoint(h History, time int64) {
-	if first, ok := w.firstPoint[h.Last()]; ok && first <= time {
+func (w *world) checkNoPoint(h lineage.List, time int64) {
+	if first, ok := w.firstPoint[h.Last().Key()]; ok && first <= time {
 		w.fail("deleted: no point is left for a time within the window")
 	}
 }

@@ -8,7 +8,7 @@
 //
 // # Terms
 //
-// An [Epoch] is the period of one master, and a [History] lists the epochs of a log with their first offsets. After a
+// An epoch is the period of one master, and a history is the list of the epochs of a log (package lineage). After a
 // forced change of the master, two histories can have different bytes at the same offset. Readable is the offset up to
 // which consumers see messages. The tables are the topics, groups and accounts. New bytes are uploaded twice: within
 // seconds as tails, and later as a segment, which is an index with its packs. A range is covered if such objects have
@@ -19,7 +19,7 @@
 // Objects never change. Each has a [Name] with a range of the log, an epoch, a time and a checksum (FORMAT.md).
 //
 //	kind     content
-//	epoch    the History of a master, which is its list of epochs
+//	epoch    the history of a master, which is its list of epochs
 //	tail     the newest bytes of the log, as they are
 //	pack     records of a segment, sorted by queue
 //	index    the list of a segment's packs; it is written after them, and commits them
@@ -38,7 +38,7 @@
 //     overwrites nothing, without a lease or a conditional put. A node that archives must begin a new epoch whenever it
 //     starts as master: a copy of its folder would otherwise write other bytes under the same id.
 //  2. Only bytes below Readable are uploaded, but a change of the master can still truncate them. So each reader clips
-//     objects to a history ([History.Clip]). A restore takes the history of the highest epoch, and the operator must
+//     objects to a history ([Name.Clip]). A restore takes the history of the highest epoch, and the operator must
 //     choose if two have that number ([Contents.History]), or a lower one has gone on beside it ([Contents.Rivals]).
 //     Of two uploads of the same bytes the later one counts, as it has the repairs.
 //  3. A master first writes its epoch. Then it uploads from the first byte that is not covered within its own history

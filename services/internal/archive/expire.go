@@ -3,6 +3,8 @@ package archive
 import (
 	"cmp"
 	"slices"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 const (
@@ -50,8 +52,8 @@ func (p Policy) expired(pack Pack, now int64) bool {
 // Expire returns the names that a master writes into a new mark, and the names that it deletes, in any order. The
 // contents must come from a fresh listing. It may leave out the packs and indexes that end outside a chosen range,
 // except for [Contents.Beside].
-func (c Contents) Expire(h History, p Policy, now int64) (mark, remove []Name) {
-	if p.Topics == nil || !c.Leads(h.Last()) {
+func (c Contents) Expire(h lineage.List, p Policy, now int64) (mark, remove []Name) {
+	if p.Topics == nil || !c.Leads(h.Last().Key()) {
 		return nil, nil
 	}
 	marked, ripe := map[Name]bool{}, map[Name]bool{}
@@ -78,7 +80,7 @@ func (c Contents) Expire(h History, p Policy, now int64) (mark, remove []Name) {
 
 // unneeded returns the objects that no restore, topic or pin needs. It returns none before the history has a point, or
 // while an index is unread, as its packs would seem to belong to no segment.
-func (c Contents) unneeded(h History, p Policy, now int64) []Name {
+func (c Contents) unneeded(h lineage.List, p Policy, now int64) []Name {
 	points := c.Points(h)
 	inUse, kept, ok := c.segmentsInUse(p, now)
 	if !ok || len(points) == 0 {
@@ -110,7 +112,7 @@ func (c Contents) unneeded(h History, p Policy, now int64) []Name {
 			return Holds(n, now)
 		case KindExpired: // The master's newest record includes all others.
 			return !slices.ContainsFunc(records, func(other Name) bool {
-				return other.Epoch == h.Last() && (n.Epoch != other.Epoch || n.Time < other.Time)
+				return other.Epoch == h.Last().Key() && (n.Epoch != other.Epoch || n.Time < other.Time)
 			})
 		default:
 			return true
@@ -120,14 +122,14 @@ func (c Contents) unneeded(h History, p Policy, now int64) []Name {
 
 // PointsSince returns the points that a restore to a time from start on may take. These are the points of all histories
 // since then, and the newest earlier point of the given history.
-func (c Contents) PointsSince(h History, start int64) []Name {
+func (c Contents) PointsSince(h lineage.List, start int64) []Name {
 	oldest, _ := pointAt(c.Points(h), start)
 	return slices.DeleteFunc(c.all(KindPoint), func(n Name) bool { return n.Time < start && n != oldest })
 }
 
 // Lost returns the packs that have no index, and bytes of a history that nothing else accounts for. Below the first
 // offset of a point, the bucket has lost their index. Beyond it, their upload may be unfinished.
-func (c Contents) Lost(h History) []Name { return c.unreplaced(h, c.unindexed()) }
+func (c Contents) Lost(h lineage.List) []Name { return c.unreplaced(h, c.unindexed()) }
 
 // unindexed returns the packs that no index names. An index that is not read counts for all packs of its upload.
 func (c Contents) unindexed() []Name {
@@ -145,13 +147,13 @@ func (c Contents) unindexed() []Name {
 
 // unreplaced returns the packs with bytes of a history that lie in no segment and no gap. A pack that is younger than a
 // point beyond it is replaced too: a deposed master has repeated a segment, which may have expired by now.
-func (c Contents) unreplaced(h History, packs []Name) []Name {
+func (c Contents) unreplaced(h lineage.List, packs []Name) []Name {
 	if len(packs) == 0 {
 		return nil
 	}
-	cover, points := h.Cover(slices.Concat(c.Names, c.Beside), KindIndex, KindGap).merged(), c.Points(h)
+	cover, points := CoverOf(h, slices.Concat(c.Names, c.Beside), KindIndex, KindGap).merged(), c.Points(h)
 	return slices.DeleteFunc(slices.Clone(packs), func(n Name) bool {
-		r, _ := h.Clip(n)
+		r, _ := n.Clip(h)
 		return cover.has(r) ||
 			slices.ContainsFunc(points, func(p Name) bool { return p.From >= r.To && n.Time-p.Time > maxSkew })
 	})
@@ -175,16 +177,16 @@ func (c Contents) segmentsInUse(p Policy, now int64) (inUse, kept map[Name]bool,
 }
 
 // packedByEpoch returns the lasting segments of each epoch, unclipped. They replace a tail in every history.
-func (c Contents) packedByEpoch() map[Epoch]stretches {
-	indexes := map[Epoch][]Name{}
+func (c Contents) packedByEpoch() map[lineage.Key]stretches {
+	indexes := map[lineage.Key][]Name{}
 	for _, n := range c.Lasting() {
 		if n.Kind == KindIndex {
 			indexes[n.Epoch] = append(indexes[n.Epoch], n)
 		}
 	}
-	packed := map[Epoch]stretches{}
+	packed := map[lineage.Key]stretches{}
 	for e, names := range indexes {
-		packed[e] = History{{Epoch: e}}.Cover(names, KindIndex).merged()
+		packed[e] = CoverOf(lineage.List{e.At(0)}, names, KindIndex).merged()
 	}
 	return packed
 }

@@ -3,6 +3,8 @@ package archive
 import (
 	"cmp"
 	"slices"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // Expired is the record of all that expiry has given up since the archive began. A master writes it before it deletes,
@@ -37,7 +39,7 @@ func (e *Expired) IsZero() bool {
 }
 
 // Cover returns the ranges of a history whose indexes have expired.
-func (e *Expired) Cover(h History) Cover { return h.Cover(e.Segments, KindExpired) }
+func (e *Expired) Cover(h lineage.List) Cover { return CoverOf(h, e.Segments, KindExpired) }
 
 // Explains reports whether expiry may have deleted a pack.
 func (e *Expired) Explains(p Pack) bool {
@@ -96,10 +98,10 @@ func (e *Expired) AddDeleted(names []Name) {
 }
 
 // AddUnrecorded takes each range of a history that lies below u.Below and in none of the indexes for an expired one.
-func (e *Expired) AddUnrecorded(u Unrecorded, h History, indexes []Name) {
+func (e *Expired) AddUnrecorded(u Unrecorded, h lineage.List, indexes []Name) {
 	e.Unrecorded = u
-	for _, hole := range h.Cover(indexes, KindIndex).Holes(Range{0, u.Below}) {
-		e.Segments = append(e.Segments, h.Parts(KindExpired, hole, 0)...)
+	for _, hole := range CoverOf(h, indexes, KindIndex).Holes(Range{0, u.Below}) {
+		e.Segments = append(e.Segments, PartsOf(h, KindExpired, hole, 0)...)
 	}
 	e.mergeSegments()
 }
@@ -121,7 +123,7 @@ func (e *Expired) Join(other Expired) {
 // mergeSegments joins the ranges of an epoch that touch, so that the record stays small.
 func (e *Expired) mergeSegments() {
 	slices.SortFunc(e.Segments, func(a, b Name) int {
-		return cmp.Or(a.Epoch.compare(b.Epoch), cmp.Compare(a.From, b.From))
+		return cmp.Or(a.Epoch.Compare(b.Epoch), cmp.Compare(a.From, b.From))
 	})
 	merged := e.Segments[:0]
 	for _, n := range e.Segments {

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 func TestModel(t *testing.T) {
@@ -41,9 +43,9 @@ func edited(c Contents, edit func(*Name) bool) Contents {
 }
 
 // expireWithout lets expiry overlook some objects.
-func expireWithout(hidden func(n Name, h History) bool) func(*rules) {
+func expireWithout(hidden func(n Name, h lineage.List) bool) func(*rules) {
 	return func(r *rules) {
-		r.expire = func(c Contents, h History, p Policy, now int64) (mark, remove []Name) {
+		r.expire = func(c Contents, h lineage.List, p Policy, now int64) (mark, remove []Name) {
 			return edited(c, func(n *Name) bool { return !hidden(*n, h) }).Expire(h, p, now)
 		}
 	}
@@ -52,7 +54,7 @@ func expireWithout(hidden func(n Name, h History) bool) func(*rules) {
 // pointInOrder takes a point in another order: first offset, offsets, end, tables.
 func pointInOrder(order string) func(*rules) {
 	return func(r *rules) {
-		r.takePoint = func(e Epoch, s Source) Name {
+		r.takePoint = func(e lineage.Key, s Source) Name {
 			n := Name{Kind: KindPoint, Epoch: e, Time: s.Now()}
 			steps := map[rune]func(){
 				'f': func() { n.From = s.First() }, 'o': s.SaveOffsets,
@@ -79,15 +81,15 @@ var faults = []struct {
 	{"1 a copied folder continues its epoch", "prefix", 3, func(r *rules) {
 		r.startCopy = func(w *world, n *node) {
 			n.master = true
-			w.masters[n.history.Last()] = append(w.masters[n.history.Last()], n)
+			w.masters[n.history.Last().Key()] = append(w.masters[n.history.Last().Key()], n)
 		}
 	}},
 	{"2 a restore does not clip", "prefix", 0, func(r *rules) {
-		r.restore = func(c Contents, h History, time int64) (Plan, error) {
+		r.restore = func(c Contents, h lineage.List, time int64) (Plan, error) {
 			p, err := c.Restore(h, time)
 			var all Cover
 			for _, e := range h {
-				all = append(all, History{e}.Cover(c.committed(c.Names), KindTail, KindIndex)...)
+				all = append(all, CoverOf(lineage.List{e}, c.committed(c.Names), KindTail, KindIndex)...)
 			}
 			slices.SortStableFunc(all, func(a, b Piece) int { return int(a.From - b.From) })
 			p.Pieces, _ = all.chain(p.Point.From)
@@ -98,7 +100,7 @@ var faults = []struct {
 		blind := func(c Contents, l Log) Contents {
 			return edited(c, func(n *Name) bool {
 				if n.Kind == KindTail {
-					n.Epoch = l.History.firstPart(n.Kind, n.Range, 0).Epoch
+					n.Epoch = firstPart(l.History, n.Kind, n.Range, 0).Epoch
 				}
 				return true
 			})
@@ -119,18 +121,18 @@ var faults = []struct {
 		silent := func(c Contents, l Log) Contents {
 			c.Names = slices.Clone(c.Names)
 			for _, e := range l.History {
-				c.Names = append(c.Names, Name{Kind: KindGap, Range: Range{0, l.First}, Epoch: e.Epoch})
+				c.Names = append(c.Names, Name{Kind: KindGap, Range: Range{0, l.First}, Epoch: e.Key()})
 			}
 			return c
 		}
 		r.uploads = func(c Contents, l Log, now int64) []Name { return silent(c, l).Uploads(l, now) }
 		r.mayWrite = func(c Contents, l Log, p Name) bool { return silent(c, l).MayWrite(l, p) }
 	}},
-	{"7 a deposed master deletes", "deleted", 12, expireWithout(func(n Name, h History) bool {
-		return n.Kind != KindPin && n.Epoch != h.Last() && n.Epoch.Number >= h.Last().Number
+	{"7 a deposed master deletes", "deleted", 12, expireWithout(func(n Name, h lineage.List) bool {
+		return n.Kind != KindPin && n.Epoch != h.Last().Key() && n.Epoch.Number >= h.Last().Epoch
 	})},
 	{"7 expiry ignores the window", "deleted", 0, func(r *rules) {
-		r.expire = func(c Contents, h History, p Policy, now int64) (mark, remove []Name) {
+		r.expire = func(c Contents, h lineage.List, p Policy, now int64) (mark, remove []Name) {
 			mark, remove = c.Expire(h, p, now)
 			if points := c.Points(h); len(points) > 1 {
 				remove = append(remove, points[1:]...)
@@ -139,13 +141,13 @@ var faults = []struct {
 		}
 	}},
 	{"7 expiry does not mark first", "deleted", 27, func(r *rules) {
-		r.expire = func(c Contents, h History, p Policy, now int64) (mark, remove []Name) {
+		r.expire = func(c Contents, h lineage.List, p Policy, now int64) (mark, remove []Name) {
 			mark, remove = c.Expire(h, p, now)
 			return nil, append(remove, mark...)
 		}
 	}},
 	{"8 a restore takes a truncated point", "skip", 0, func(r *rules) {
-		r.restore = func(c Contents, h History, time int64) (Plan, error) {
+		r.restore = func(c Contents, h lineage.List, time int64) (Plan, error) {
 			p, err := c.Restore(h, time)
 			for _, n := range c.all(KindPoint) {
 				if n.Time > p.Point.Time && n.Time <= time && n.From == p.Point.From {
@@ -159,13 +161,13 @@ var faults = []struct {
 		r.endsBefore = func(p Plan, _, storeTime int64) bool { return storeTime > p.Time }
 	}},
 	{"8 a restore succeeds although the archive ends too early", "short", 0, func(r *rules) {
-		r.restore = func(c Contents, h History, time int64) (Plan, error) {
+		r.restore = func(c Contents, h lineage.List, time int64) (Plan, error) {
 			p, err := c.Restore(h, time)
 			p.Short = nil
 			return p, err
 		}
 	}},
-	{"9 expiry ignores pins", "deleted", 7, expireWithout(func(n Name, _ History) bool { return n.Kind == KindPin })},
+	{"9 expiry ignores pins", "deleted", 7, expireWithout(func(n Name, _ lineage.List) bool { return n.Kind == KindPin })},
 	{"9 a restored group relies on marked objects", "deleted", 4, func(r *rules) {
 		r.lasting = func(c Contents) []Name { return c.Names }
 	}},

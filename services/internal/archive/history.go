@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"math"
 	"slices"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // Range is the bytes of a log from the offset From up to, and without, the offset To.
@@ -19,35 +21,9 @@ func (r Range) Intersect(o Range) Range { return r.within(o) }
 // Overlaps reports whether two ranges have a byte in common.
 func (r Range) Overlaps(o Range) bool { return !r.within(o).empty() }
 
-// Epoch is the period of one master. The random ID distinguishes two epochs that have the same number.
-type Epoch struct {
-	Number int64
-	ID     uint64
-}
-
-func (e Epoch) compare(o Epoch) int {
-	return cmp.Or(cmp.Compare(e.Number, o.Number), cmp.Compare(e.ID, o.ID))
-}
-
-// Entry is an epoch of a log, and the offset at which it began.
-type Entry struct {
-	Epoch
-	Start int64
-}
-
-// History is the epochs of a log, oldest first. Bytes before the first start count as the first epoch's.
-type History []Entry
-
-// Last returns the newest epoch, or the zero value if there is none.
-func (h History) Last() Epoch {
-	if len(h) == 0 {
-		return Epoch{}
-	}
-	return h[len(h)-1].Epoch
-}
-
-// span returns the bytes of entry i. The last entry has no end.
-func (h History) span(i int) Range {
+// spanAt returns the bytes of a history's entry i. Bytes before the first start count as the first epoch's, and the
+// last epoch has no end.
+func spanAt(h lineage.List, i int) Range {
 	r := Range{0, math.MaxInt64}
 	if i > 0 {
 		r.From = h[i].Start
@@ -58,41 +34,41 @@ func (h History) span(i int) Range {
 	return r
 }
 
-func (h History) spanOf(e Epoch) (Range, bool) {
-	i, ok := slices.BinarySearchFunc(h, e.Number, func(x Entry, n int64) int { return cmp.Compare(x.Number, n) })
-	if !ok || h[i].Epoch != e {
+func spanOf(h lineage.List, e lineage.Key) (Range, bool) {
+	i, ok := slices.BinarySearchFunc(h, e.Number, func(x lineage.Entry, n int64) int { return cmp.Compare(x.Epoch, n) })
+	if !ok || h[i].Key() != e {
 		return Range{}, false
 	}
-	return h.span(i), true
+	return spanAt(h, i), true
 }
 
-// Clip returns the bytes of a tail, pack, index or gap that belong to this history, and whether there are any.
-func (h History) Clip(n Name) (Range, bool) {
-	span, _ := h.spanOf(n.Epoch)
+// Clip returns the bytes of a tail, pack, index or gap that belong to a history, and whether there are any.
+func (n Name) Clip(h lineage.List) (Range, bool) {
+	span, _ := spanOf(h, n.Epoch)
 	r := n.within(span)
 	return r, !r.empty()
 }
 
-// Has reports whether a point describes a state that a log with this history has had.
-func (h History) Has(point Name) bool {
-	span, ok := h.spanOf(point.Epoch)
-	return ok && point.To <= span.To
+// IsPointOf reports whether a point describes a state that a log with this history has had.
+func (n Name) IsPointOf(h lineage.List) bool {
+	span, ok := spanOf(h, n.Epoch)
+	return ok && n.To <= span.To
 }
 
 // firstPart returns a name for the beginning of r, as far as one epoch has written it. The history is not empty.
-func (h History) firstPart(kind Kind, r Range, now int64) Name {
+func firstPart(h lineage.List, kind Kind, r Range, now int64) Name {
 	i := len(h) - 1
 	for i > 0 && h[i].Start > r.From {
 		i--
 	}
-	return Name{Kind: kind, Range: r.within(h.span(i)), Epoch: h[i].Epoch, Time: now}
+	return Name{Kind: kind, Range: r.within(spanAt(h, i)), Epoch: h[i].Key(), Time: now}
 }
 
-// Parts returns a name for the bytes that each epoch has written of r.
-func (h History) Parts(kind Kind, r Range, now int64) (parts []Name) {
+// PartsOf returns a name for the bytes that each epoch has written of r.
+func PartsOf(h lineage.List, kind Kind, r Range, now int64) (parts []Name) {
 	for i, e := range h {
-		if part := r.within(h.span(i)); !part.empty() {
-			parts = append(parts, Name{Kind: kind, Range: part, Epoch: e.Epoch, Time: now})
+		if part := r.within(spanAt(h, i)); !part.empty() {
+			parts = append(parts, Name{Kind: kind, Range: part, Epoch: e.Key(), Time: now})
 		}
 	}
 	return parts
@@ -107,14 +83,14 @@ type Piece struct {
 // Cover is pieces in the order of their first offsets. They may overlap.
 type Cover []Piece
 
-// Cover clips the objects of the given kinds to this history.
-func (h History) Cover(names []Name, of ...Kind) Cover {
+// CoverOf clips the objects of the given kinds to a history.
+func CoverOf(h lineage.List, names []Name, of ...Kind) Cover {
 	var c Cover
 	for _, n := range names {
 		if !slices.Contains(of, n.Kind) {
 			continue
 		}
-		if r, ok := h.Clip(n); ok {
+		if r, ok := n.Clip(h); ok {
 			c = append(c, Piece{r, n})
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // In the model a record is one byte long.
@@ -26,7 +28,7 @@ type record struct {
 
 // object is the content of any kind of object.
 type object struct {
-	history History
+	history lineage.List
 	records []record
 	packs   []Pack
 	marked  []Name
@@ -39,7 +41,7 @@ type object struct {
 type progress struct{ time, readable int64 }
 
 type node struct {
-	history         History
+	history         lineage.List
 	log             []record // from offset 0; the node has only those from first on
 	first, readable int64
 	master, sync    bool
@@ -65,19 +67,19 @@ type rules struct {
 	epochID    func(w *world, number int64) uint64
 	startCopy  func(w *world, n *node)
 	uploads    func(Contents, Log, int64) []Name
-	takePoint  func(Epoch, Source) Name
+	takePoint  func(lineage.Key, Source) Name
 	mayWrite   func(Contents, Log, Name) bool
 	mayRemove  func(Contents, Log, int64) bool
-	restore    func(Contents, History, int64) (Plan, error)
+	restore    func(Contents, lineage.List, int64) (Plan, error)
 	endsBefore func(Plan, int64, int64) bool
-	expire     func(Contents, History, Policy, int64) (mark, remove []Name)
+	expire     func(Contents, lineage.List, Policy, int64) (mark, remove []Name)
 	lasting    func(Contents) []Name
 }
 
 func realRules() rules {
 	return rules{
 		epochID:   func(w *world, _ int64) uint64 { return uint64(w.unique()) },
-		startCopy: func(w *world, n *node) { w.beginEpoch(n, n.history.Last().Number+1) },
+		startCopy: func(w *world, n *node) { w.beginEpoch(n, n.history.Last().Epoch+1) },
 		uploads:   Contents.Uploads, takePoint: TakePoint, mayWrite: Contents.MayWrite, mayRemove: Contents.MayRemove,
 		restore: Contents.Restore, endsBefore: Plan.EndsBefore, expire: Contents.Expire, lasting: Contents.Lasting,
 	}
@@ -102,11 +104,11 @@ type world struct {
 	objects map[Name]object
 	late    []call
 
-	masters    map[Epoch][]*node // each master, as it is or as it ended
-	indexed    map[int]bool      // the records that have been in a segment
-	forced     map[int]bool      // the records that a full disk has removed
-	pinned     map[Name][]Name   // what each restored group relies on
-	firstPoint map[Epoch]int64   // the time of the first point that each epoch has written
+	masters    map[lineage.Key][]*node // each master, as it is or as it ended
+	indexed    map[int]bool            // the records that have been in a segment
+	forced     map[int]bool            // the records that a full disk has removed
+	pinned     map[Name][]Name         // what each restored group relies on
+	firstPoint map[lineage.Key]int64   // the time of the first point that each epoch has written
 	seen       map[string]int
 	violated   error
 }
@@ -124,8 +126,8 @@ func (w *world) fail(format string, args ...any) {
 func play(seed uint64, r rules, seen map[string]int) error {
 	w := &world{
 		rules: r, rnd: rand.New(rand.NewPCG(seed, 1)), now: 100 * day, fullDisks: seed%2 == 0, number: 1, seen: seen,
-		objects: map[Name]object{}, masters: map[Epoch][]*node{}, indexed: map[int]bool{}, forced: map[int]bool{},
-		copies: seed%3 == 0, pinned: map[Name][]Name{}, firstPoint: map[Epoch]int64{},
+		objects: map[Name]object{}, masters: map[lineage.Key][]*node{}, indexed: map[int]bool{}, forced: map[int]bool{},
+		copies: seed%3 == 0, pinned: map[Name][]Name{}, firstPoint: map[lineage.Key]int64{},
 	}
 	m := &node{log: []record{{id: w.unique(), time: w.now, topic: "a", waiting: true}}, readable: 1}
 	m.keep = map[string]int64{"a": hour, "b": 3 * day}
@@ -192,7 +194,7 @@ func (w *world) poll(n *node) {
 	}
 	var newest Name
 	for _, name := range w.names {
-		if name.Kind == KindPoint && name.Time > newest.Time && name.To <= n.readable && n.history.Has(name) {
+		if name.Kind == KindPoint && name.Time > newest.Time && name.To <= n.readable && name.IsPointOf(n.history) {
 			newest = name
 		}
 	}
@@ -210,8 +212,8 @@ func (w *world) beginEpoch(n *node, number int64) {
 	for len(h) > 1 && h[len(h)-1].Start >= n.end() {
 		h = h[:len(h)-1]
 	}
-	e := Epoch{number, w.epochID(w, number)}
-	n.history = append(h, Entry{e, n.end()})
+	e := lineage.Key{Number: number, ID: w.epochID(w, number)}
+	n.history = append(h, e.At(n.end()))
 	n.master, n.sync, n.point, n.uploaded, n.progress = true, w.chance(2), nil, 0, nil
 	w.masters[e] = append(w.masters[e], n)
 }
@@ -263,7 +265,7 @@ func (w *world) follow(n *node) {
 		n.first, end = m.first, m.end()
 	}
 	n.log, n.keep = slices.Clone(m.log[:end]), m.keep
-	n.history = slices.DeleteFunc(slices.Clone(m.history), func(e Entry) bool { return e.Start > end })
+	n.history = slices.DeleteFunc(slices.Clone(m.history), func(e lineage.Entry) bool { return e.Start > end })
 	m.readable = max(m.readable, end)
 	n.readable, n.consumed = end, min(m.consumed, end)
 }
@@ -328,7 +330,7 @@ func (c *Contents) add(name Name, o object) {
 }
 
 func emptyContents() Contents {
-	return Contents{Histories: map[Name]History{}, Packs: map[Name][]Pack{}, Marked: map[Name][]Name{}}
+	return Contents{Histories: map[Name]lineage.List{}, Packs: map[Name][]Pack{}, Marked: map[Name][]Name{}}
 }
 
 func (w *world) list() Contents {
@@ -436,7 +438,7 @@ func (w *world) takeAndWritePoint(n *node) {
 		return
 	}
 	if n.point == nil || w.chance(4) {
-		point := w.takePoint(n.history.Last(), source{w, n})
+		point := w.takePoint(n.history.Last().Key(), source{w, n})
 		n.point = &point
 	}
 	if w.mayWrite(n.view, n.state(), *n.point) {
@@ -461,7 +463,7 @@ func (w *world) expireOn(n *node) {
 	}
 	mark, remove := w.expire(part, n.history, Policy{Window: window, Topics: n.keep}, w.now)
 	if len(mark) > 0 {
-		w.put(n, Name{Kind: KindMark, Epoch: n.history.Last(), Time: w.now}, object{marked: mark})
+		w.put(n, Name{Kind: KindMark, Epoch: n.history.Last().Key(), Time: w.now}, object{marked: mark})
 	}
 	for _, name := range remove {
 		w.checkDeletion(c, name)
@@ -478,7 +480,7 @@ func (w *world) restoreChild() {
 		clear(w.pinned)
 		return
 	}
-	pin := Pin(Epoch{1, uint64(w.unique())}, w.nodes[0].readable, w.now)
+	pin := Pin(lineage.Key{Number: 1, ID: uint64(w.unique())}, w.nodes[0].readable, w.now)
 	w.names, w.objects[pin], w.pinned[pin] = append(w.names, pin), object{}, nil
 	for _, name := range w.lasting(w.list()) {
 		if (name.Kind == KindPack || name.Kind == KindIndex) && name.From < pin.To {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // End is the time that stands for the end of the archive.
@@ -34,7 +35,7 @@ var (
 
 // Plan is a restore. The caller writes the records of the pieces in their order, until [Plan.EndsBefore] one of them.
 type Plan struct {
-	History History
+	History lineage.List
 	Point   Name
 	Time    int64
 	// Pieces are parts of tails and segments. They follow each other from the point's first offset on.
@@ -51,7 +52,7 @@ func (p Plan) EndsBefore(offset, storeTime int64) bool {
 
 // History returns the history of the epoch with an id. The id 0 stands for the newest epoch. It returns
 // [ErrMissing] if other objects show a newest epoch whose own object is lost or unread.
-func (c Contents) History(id uint64) (History, error) {
+func (c Contents) History(id uint64) (lineage.List, error) {
 	if newest := c.Newest(); id == 0 && len(newest) > 0 {
 		if len(newest) > 1 {
 			return nil, ErrAmbiguous.With("epochs", newest)
@@ -59,11 +60,11 @@ func (c Contents) History(id uint64) (History, error) {
 		id = newest[0].ID
 	}
 	for _, n := range c.all(KindEpoch) {
-		if h := c.Histories[n]; n.Epoch.ID == id && h.Last() == n.Epoch {
+		if h := c.Histories[n]; n.Epoch.ID == id && h.Last().Key() == n.Epoch {
 			return h, nil
 		}
 	}
-	if slices.ContainsFunc(c.Newest(), func(e Epoch) bool { return e.ID == id }) {
+	if slices.ContainsFunc(c.Newest(), func(e lineage.Key) bool { return e.ID == id }) {
 		return nil, ErrMissing.With("epoch", id).WithRemedy("put the epoch's object back, or choose an earlier epoch")
 	}
 	return nil, ErrNoEpoch.With("id", id)
@@ -71,13 +72,13 @@ func (c Contents) History(id uint64) (History, error) {
 
 // Restore plans the restore of a history to a time, or to the [End]. A caller that finds an object damaged takes it out
 // of the names and asks again, as other objects may have the same bytes.
-func (c Contents) Restore(h History, time int64) (Plan, error) {
+func (c Contents) Restore(h lineage.List, time int64) (Plan, error) {
 	points := c.Points(h)
 	point, ok := pointAt(points, time)
 	if !ok {
 		return Plan{}, ErrNoPoint.With("time", time)
 	}
-	cover := h.Cover(c.committed(c.Names), KindIndex, KindTail)
+	cover := CoverOf(h, c.committed(c.Names), KindIndex, KindTail)
 	pieces, reach := cover.chain(point.From)
 	plan := Plan{History: h, Point: point, Time: time, Pieces: pieces}
 	cause := c.breakAt(h, points, reach)
@@ -87,7 +88,7 @@ func (c Contents) Restore(h History, time int64) (Plan, error) {
 	case reach < point.To || time == End:
 		return Plan{}, withLastGood(cause, points, cover, time)
 	case point.Time == time || slices.ContainsFunc(points, func(p Name) bool {
-		return p.Epoch == h.Last() && p.Time > time && p.To <= reach
+		return p.Epoch == h.Last().Key() && p.Time > time && p.To <= reach
 	}):
 		return plan, nil
 	case cause == nil:
@@ -98,12 +99,13 @@ func (c Contents) Restore(h History, time int64) (Plan, error) {
 }
 
 // breakAt returns why the archive does not continue at an offset, or nil if nothing shows that the log went on.
-func (c Contents) breakAt(h History, points []Name, offset int64) *errdefs.Error {
+func (c Contents) breakAt(h lineage.List, points []Name, offset int64) *errdefs.Error {
 	switch {
-	case h.Cover(c.Names, KindGap).has(Range{offset, offset + 1}):
+	case CoverOf(h, c.Names, KindGap).has(Range{offset, offset + 1}):
 		return ErrGap.With("offset", offset)
 	case slices.ContainsFunc(points, func(p Name) bool { return p.To > offset }),
-		slices.ContainsFunc(h.Cover(c.Names, KindIndex, KindTail, KindGap), func(p Piece) bool { return p.To > offset }):
+		slices.ContainsFunc(CoverOf(h, c.Names, KindIndex, KindTail, KindGap),
+			func(p Piece) bool { return p.To > offset }):
 		return ErrMissing.With("offset", offset)
 	}
 	return nil
@@ -132,6 +134,6 @@ func Holds(n Name, now int64) bool { return n.Kind == KindPin && now-n.Time < Pi
 
 // Pin returns the pin, without its sum, by which a restored group keeps its parent's objects below an offset. The
 // epoch is the first one of the restored group, so its id is that group's log id.
-func Pin(child Epoch, offset, now int64) Name {
+func Pin(child lineage.Key, offset, now int64) Name {
 	return Name{Kind: KindPin, Range: Range{0, offset}, Epoch: child, Time: now}
 }

@@ -4,13 +4,11 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tandemlog/tandem/services/internal/generation"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // copyMargin is room for the copies of an epoch object, each of which has an earlier time than the one before.
 const copyMargin = 1000
-
-func (e Epoch) generation() int64 { return generation.Of(e.Number) }
 
 // Rivals returns the last epochs of the histories that have gone on beside the newest history h, at most one for each
 // generation. The bucket fences no master, so only an operator can say which history is the right one.
@@ -18,11 +16,11 @@ func (e Epoch) generation() int64 { return generation.Of(e.Number) }
 // A lower generation is a rival if it has written something that h lacks after a higher generation began. Within one
 // generation, a deposed master often uploads its last bytes late. It is a rival only if it has written such bytes after
 // the last write of all higher epochs. A history whose points have all expired is no rival.
-func (c Contents) Rivals(h History) []Epoch {
-	writes, rivals := c.writesByEpoch(), map[int64]Epoch{}
-	above := map[Epoch]successors{}
+func (c Contents) Rivals(h lineage.List) []lineage.Key {
+	writes, rivals := c.writesByEpoch(), map[int64]lineage.Key{}
+	above := map[lineage.Key]successors{}
 	for _, n := range c.Names {
-		if _, counts := writes[n.Epoch]; !counts || !n.isOfLog() || n.Epoch.Number >= h.Last().Number {
+		if _, counts := writes[n.Epoch]; !counts || !n.isOfLog() || n.Epoch.Number >= h.Last().Epoch {
 			continue
 		}
 		s, known := above[n.Epoch]
@@ -30,11 +28,11 @@ func (c Contents) Rivals(h History) []Epoch {
 			s = successorsOf(n.Epoch, h, writes)
 			above[n.Epoch] = s
 		}
-		if g := n.Epoch.generation(); s.contradict(n, h) && n.Epoch.compare(rivals[g]) > 0 {
+		if g := n.Epoch.Generation(); s.contradict(n, h) && n.Epoch.Compare(rivals[g]) > 0 {
 			rivals[g] = n.Epoch
 		}
 	}
-	return slices.SortedFunc(maps.Values(rivals), Epoch.compare)
+	return slices.SortedFunc(maps.Values(rivals), lineage.Key.Compare)
 }
 
 // isOfLog reports whether an object has bytes or tables of a log.
@@ -44,8 +42,8 @@ func (n Name) isOfLog() bool { return n.Kind == KindTail || n.Kind == KindIndex 
 type writeTimes struct{ first, firstPoint, last int64 }
 
 // writesByEpoch leaves out the epochs that are dismissed.
-func (c Contents) writesByEpoch() map[Epoch]writeTimes {
-	all, dismissed := map[Epoch]writeTimes{}, c.dismissed()
+func (c Contents) writesByEpoch() map[lineage.Key]writeTimes {
+	all, dismissed := map[lineage.Key]writeTimes{}, c.dismissed()
 	for _, n := range c.Names {
 		if _, out := dismissed[n.Epoch]; out || !n.isOfLog() && n.Kind != KindEpoch {
 			continue
@@ -72,16 +70,16 @@ type successors struct {
 	restorable bool
 }
 
-func successorsOf(e Epoch, h History, writes map[Epoch]writeTimes) successors {
+func successorsOf(e lineage.Key, h lineage.List, writes map[lineage.Key]writeTimes) successors {
 	s := successors{writeTimes: writeTimes{first: End, firstPoint: End}}
-	s.start = h[slices.IndexFunc(h, func(x Entry) bool { return x.Number > e.Number })].Start
+	s.start = h[slices.IndexFunc(h, func(x lineage.Entry) bool { return x.Epoch > e.Number })].Start
 	for other, w := range writes {
 		if other.Number <= e.Number {
 			s.restorable = s.restorable || w.firstPoint != End
 			continue
 		}
 		s.last = max(s.last, w.last)
-		if _, inHistory := h.spanOf(other); inHistory && other.generation() > e.generation() {
+		if _, inHistory := spanOf(h, other); inHistory && other.Generation() > e.Generation() {
 			s.first, s.firstPoint = min(s.first, w.first), min(s.firstPoint, w.firstPoint)
 		}
 	}
@@ -89,8 +87,8 @@ func successorsOf(e Epoch, h History, writes map[Epoch]writeTimes) successors {
 }
 
 // contradict reports whether an object of the epoch shows that it has gone on beside its successors.
-func (s successors) contradict(n Name, h History) bool {
-	_, inHistory := h.spanOf(n.Epoch)
+func (s successors) contradict(n Name, h lineage.List) bool {
+	_, inHistory := spanOf(h, n.Epoch)
 	switch {
 	case !s.restorable:
 		return false
@@ -104,10 +102,10 @@ func (s successors) contradict(n Name, h History) bool {
 // Beginning returns the time for the object of an epoch whose master began at the time began. The first epoch of a
 // generation is dated just after the newest object that its master has seen. So [Contents.Rivals] finds the further
 // writes of the other site even if that site's clock is behind.
-func (c Contents) Beginning(e Epoch, began, now int64) int64 {
+func (c Contents) Beginning(e lineage.Key, began, now int64) int64 {
 	var seen int64
 	for other, w := range c.writesByEpoch() {
-		if other.generation() >= e.generation() {
+		if other.Generation() >= e.Generation() {
 			return now
 		}
 		seen = max(seen, w.last)
@@ -122,7 +120,7 @@ func (c Contents) Beginning(e Epoch, began, now int64) int64 {
 func (c Contents) SpansGenerations() bool {
 	newest := c.Newest()
 	return len(newest) > 0 && slices.ContainsFunc(c.all(KindPoint), func(n Name) bool {
-		return n.Epoch.generation() < newest[0].generation()
+		return n.Epoch.Generation() < newest[0].Generation()
 	})
 }
 
@@ -138,8 +136,8 @@ func (c Contents) Dismissal(epoch Name) Name {
 }
 
 // dismissed returns the epochs that have a valid dismissal, with the time up to which it holds.
-func (c Contents) dismissed() map[Epoch]int64 {
-	until := map[Epoch]int64{}
+func (c Contents) dismissed() map[lineage.Key]int64 {
+	until := map[lineage.Key]int64{}
 	for _, n := range c.Names {
 		if n.IsDismissal() {
 			until[n.Epoch] = max(until[n.Epoch], n.To)

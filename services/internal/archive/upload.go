@@ -1,11 +1,13 @@
 package archive
 
+import "github.com/tandemlog/tandem/services/internal/lineage"
+
 // segmentAge is the time after which the tails of an unfinished file are packed.
 const segmentAge = hour
 
 // Log is the state of a node's local log.
 type Log struct {
-	History History
+	History lineage.List
 	// First is its first offset, and Readable the offset up to which consumers see messages.
 	First, Readable int64
 	// FileSize is the size of its files, and is positive.
@@ -17,7 +19,7 @@ type Log struct {
 func (c Contents) Floor(l Log) int64 {
 	var floor int64
 	for _, n := range c.Names {
-		if n.Kind == KindPoint && n.To <= l.Readable && l.History.Has(n) {
+		if n.Kind == KindPoint && n.To <= l.Readable && n.IsPointOf(l.History) {
 			floor = max(floor, n.From)
 		}
 	}
@@ -32,7 +34,7 @@ func (c Contents) Uploads(l Log, now int64) []Name {
 	if len(l.History) == 0 {
 		return nil
 	}
-	if own := l.History.Last(); !c.announced(own) {
+	if own := l.History.Last().Key(); !c.announced(own) {
 		return []Name{{Kind: KindEpoch, Epoch: own, Time: now}}
 	}
 	if c.hasUnreadMark() {
@@ -40,13 +42,13 @@ func (c Contents) Uploads(l Log, now int64) []Name {
 	}
 	lasting, floor := c.Lasting(), c.Floor(l)
 	if r, ok := c.accounted(l.History, lasting).Lacks(Range{floor, l.First}); ok {
-		return []Name{l.History.firstPart(KindGap, r, now)}
+		return []Name{firstPart(l.History, KindGap, r, now)}
 	}
 	local := Range{max(floor, l.First), l.Readable}
 	segment, due := l.nextSegment(lasting, local, now)
 	var next []Name
 	// Bytes that are about to be packed need no tail, or a backlog would travel twice.
-	if r, ok := l.History.Cover(lasting, KindIndex, KindTail).Lacks(local); ok && (!due || r.From != segment.From) {
+	if r, ok := CoverOf(l.History, lasting, KindIndex, KindTail).Lacks(local); ok && (!due || r.From != segment.From) {
 		next = append(next, l.part(KindTail, r, now))
 	}
 	if due {
@@ -56,27 +58,27 @@ func (c Contents) Uploads(l Log, now int64) []Name {
 }
 
 // accounted returns the bytes that need no new gap when they have left the disk.
-func (c Contents) accounted(h History, lasting []Name) Cover {
-	return h.Cover(append(h.Parts(KindGap, c.Had, 0), lasting...), KindIndex, KindGap)
+func (c Contents) accounted(h lineage.List, lasting []Name) Cover {
+	return CoverOf(h, append(PartsOf(h, KindGap, c.Had, 0), lasting...), KindIndex, KindGap)
 }
 
 // part returns a name for the beginning of r, as far as it lies in one file and one epoch.
 func (l Log) part(kind Kind, r Range, now int64) Name {
 	r.To = min(r.To, r.From-r.From%l.FileSize+l.FileSize)
-	return l.History.firstPart(kind, r, now)
+	return firstPart(l.History, kind, r, now)
 }
 
 // nextSegment returns the index for the first bytes that have none, and whether their segment has ended.
 func (l Log) nextSegment(lasting []Name, local Range, now int64) (Name, bool) {
-	r, ok := l.History.Cover(lasting, KindIndex).Lacks(local)
+	r, ok := CoverOf(l.History, lasting, KindIndex).Lacks(local)
 	if !ok {
 		return Name{}, false
 	}
 	n := l.part(KindIndex, r, now)
-	if n.To < l.Readable || n.To%l.FileSize == 0 || n.Epoch != l.History.Last() {
+	if n.To < l.Readable || n.To%l.FileSize == 0 || n.Epoch != l.History.Last().Key() {
 		return n, true
 	}
-	for _, p := range l.History.Cover(lasting, KindTail) {
+	for _, p := range CoverOf(l.History, lasting, KindTail) {
 		if !p.within(n.Range).empty() && now-p.Object.Time >= segmentAge {
 			return n, true
 		}
@@ -100,7 +102,7 @@ type Source interface {
 
 // TakePoint reads a master in the order of rule 4, and returns the point's name without its sum. The caller drops the
 // point if the epoch has ended meanwhile.
-func TakePoint(e Epoch, s Source) Name {
+func TakePoint(e lineage.Key, s Source) Name {
 	first := s.First()
 	s.SaveOffsets()
 	end := s.Readable()
@@ -112,12 +114,13 @@ func TakePoint(e Epoch, s Source) Name {
 // A point that waits while the log's first offset moves on may never get there; the caller then takes a new one.
 func (c Contents) MayWrite(l Log, point Name) bool {
 	lasting := c.Lasting()
-	return point.Epoch == l.History.Last() && c.announced(point.Epoch) &&
+	return point.Epoch == l.History.Last().Key() && c.announced(point.Epoch) &&
 		c.accounted(l.History, lasting).has(Range{c.Floor(l), point.From}) &&
-		l.History.Cover(lasting, KindIndex, KindTail).has(point.Range)
+		CoverOf(l.History, lasting, KindIndex, KindTail).has(point.Range)
 }
 
 // MayRemove reports whether a master or slave may remove its files below an offset without a loss to the archive.
 func (c Contents) MayRemove(l Log, offset int64) bool {
-	return offset <= l.Readable && l.History.Cover(c.Lasting(), KindIndex).has(Range{max(l.First, c.Floor(l)), offset})
+	return offset <= l.Readable &&
+		CoverOf(l.History, c.Lasting(), KindIndex).has(Range{max(l.First, c.Floor(l)), offset})
 }

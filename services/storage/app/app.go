@@ -434,7 +434,7 @@ func (a *app) openServer() error {
 	a.rights.Register(a.server)
 	messages := rpc.NewMessage(a.store, a.dispatch.Dispatched, a.cfg.maxReply())
 	messages.Traffic, messages.FlushTimeout = a.store.Traffic(), a.store.FlushTimeout()
-	messages.Epoch = func() int64 { return a.role.State().Lineage.Epochs.Last().Number }
+	messages.Epoch = func() int64 { return a.role.State().Lineage.Epochs.Last().Epoch }
 	messages.EpochID, messages.MaxBatch = a.role.EpochID, record.MaxBatch(int(a.cfg.MaxMessageSize))
 	storagev1.RegisterMessageServiceServer(a.server, messages)
 	sends := rpc.NewSends(messages, a.server, rpc.SendOptions{

@@ -142,10 +142,7 @@ func (n archivedNode) State() archiver.State {
 	if !n.cfg.HA.Drill { // A drill only reads the archive, as a slave does.
 		out.Master, out.Writable = st.Role.Master(), st.Writable
 	}
-	for _, e := range st.Lineage.Epochs {
-		out.Log.History = append(out.Log.History,
-			archive.Entry{Epoch: archive.Epoch{Number: e.Epoch, ID: uint64(e.ID)}, Start: e.Start})
-	}
+	out.Log.History = st.Lineage.Epochs
 	return out
 }
 

@@ -37,7 +37,7 @@ func (a *app) linkRole() configlink.Role {
 	st := a.role.State()
 	r := configlink.Role{LogID: a.shownLogID(st), Generation: generation.Of(st.Lineage.HighestEpoch().Number)}
 	if st.Writable {
-		r.Epoch = st.Lineage.Epochs.Last().Number
+		r.Epoch = st.Lineage.Epochs.Last().Epoch
 	} else {
 		r.Follows = st.Upstream.State == replication.LinkInSync && len(a.cfg.HA.Peers) > 0
 	}

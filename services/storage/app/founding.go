@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 
 	"github.com/tandemlog/tandem/services/internal/founding"
-	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
 // rocketMQFile is written only by a RocketMQ broker, and is in no backup.
@@ -13,17 +12,17 @@ const rocketMQFile = "config/consumerFilter.json"
 
 // newEpochID returns a random id, with the mark of shared routes if the log has that mark or begins with it. Later
 // epochs repeat the mark, because an epoch can take the place of the first one.
-func (a *app) newEpochID() epoch.ID {
+func (a *app) newEpochID() uint64 {
 	id := max(1, rand.Uint64())
 	if a.hasSharedRoutes() {
 		id = founding.Mark(id)
 	}
-	return epoch.ID(id)
+	return id
 }
 
 func (a *app) hasSharedRoutes() bool {
 	if epochs := a.role.State().Lineage.Epochs; len(epochs) > 0 {
-		return founding.IsMarked(uint64(epochs.First().ID))
+		return founding.IsMarked(epochs.First().ID)
 	}
 	has := func(name string) bool {
 		_, err := a.fs.Stat(filepath.Join(a.cfg.StorePathRootDir, name))

@@ -67,7 +67,7 @@ const drillBits = 0xd1 << 56
 // keeps the original id, under which the archive has the older messages.
 func (a *app) shownLogID(st mastership.State) uint64 {
 	if a.cfg.HA.Drill {
-		return uint64(st.Lineage.Epochs.First().ID) ^ drillBits
+		return st.Lineage.Epochs.First().ID ^ drillBits
 	}
 	return st.Lineage.Epochs.LogID(a.log.End())
 }
@@ -83,7 +83,7 @@ func (a *app) siteStatus(st mastership.State) *storagev1.SiteStatus {
 	}
 	out := &storagev1.SiteStatus{
 		Standby: site.Standby || site.Unlisted, Undeclared: site.Unlisted, Drill: site.Drill, Replaced: replaced,
-		Generation: max(site.Generation, generation.Of(epochs.Last().Number)),
+		Generation: max(site.Generation, generation.Of(epochs.Last().Epoch)),
 		Passive:    site.Elsewhere, Fenced: site.Fences(epochs), Copies: site.Copies(epochs, site.Standby),
 	}
 	if s := st.Succession; st.Writable && s != nil {

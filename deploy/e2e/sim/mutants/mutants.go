@@ -44,7 +44,7 @@ func mutantsOfDisasters() []mutant {
 		checks: []judge.Check{judge.GroupStalls},
 		file:   storage + "epoch/site.go", after: "Floor() int64 {", code: "return 0",
 		// Otherwise a promoted standby would take its own epoch for outdated, and would never serve.
-		alsoAfter: "Outdates(l List) bool {", alsoCode: "return false",
+		alsoAfter: "Outdates(l lineage.List) bool {", alsoCode: "return false",
 	}, {
 		name: "disaster: the fence is not saved", run: playing("site-split"), checks: []judge.Check{judge.FenceFails},
 		file: storage + "lineagefile/site.go", after: "WriteSite(r SiteRecord) error {",
@@ -57,7 +57,7 @@ func mutantsOfDisasters() []mutant {
 		name:   "disaster: the archived past is not noted",
 		run:    run{1, "standby", "broker", "no-archive", 70 * time.Second},
 		checks: []judge.Check{judge.Skipped},
-		file:   storage + "past/keeper.go", after: "h archive.History) bool {",
+		file:   storage + "past/keeper.go", after: "h lineage.List) bool {",
 		code: "return false",
 	}}
 }
@@ -67,27 +67,32 @@ func mutantsOfHistories() []mutant {
 	wrongLog := []judge.Check{judge.RestoreDiffers, judge.RestoreFails}
 	return []mutant{{
 		name: "1 names have no id of the epoch", run: rivals(1), checks: wrongLog,
-		file: "services/storage/app/archive.go", after: "ID: uint64(e.ID)}, Start: e.Start})",
-		code: "out.Log.History[len(out.Log.History)-1].ID = uint64(e.Epoch)",
+		file: "services/storage/app/archive.go", after: "out.Log.History = st.Lineage.Epochs",
+		code: `out.Log.History = nil
+			for _, e := range st.Lineage.Epochs {
+				e.ID = uint64(e.Epoch); out.Log.History = append(out.Log.History, e)
+			}`,
 	}, {
 		name: "1 an object spans two epochs", run: rivals(1), checks: wrongLog,
 		file: rules + "history.go", after: "h[i].Start > r.From {\n\t\ti--\n\t}",
-		code: "return Name{Kind: kind, Range: r, Epoch: h[i].Epoch, Time: now}",
+		code: "return Name{Kind: kind, Range: r, Epoch: h[i].Key(), Time: now}",
 	}, {
 		name: "2 a restore does not clip", run: rivals(1), checks: wrongLog,
-		file: rules + "restore.go", after: "cover := h.Cover(c.committed(c.Names), KindIndex, KindTail)",
+		file: rules + "restore.go", after: "cover := CoverOf(h, c.committed(c.Names), KindIndex, KindTail)",
 		code: `cover = nil
-			for _, e := range h { cover = append(cover, History{e}.Cover(c.committed(c.Names), KindIndex, KindTail)...) }
+			for _, e := range h {
+				cover = append(cover, CoverOf(lineage.List{e}, c.committed(c.Names), KindIndex, KindTail)...)
+			}
 			slices.SortStableFunc(cover, func(a, b Piece) int { return int(a.From - b.From) })`,
 	}, {
 		name: "3 another history counts as uploaded", run: rivals(9),
 		checks: []judge.Check{judge.RestoreFails, judge.ArchiveBehind},
 		file:   rules + "upload.go", after: "lasting, floor := c.Lasting(), c.Floor(l)",
-		code: "for _, n := range lasting { n.Epoch = l.History.Last(); lasting = append(lasting, n) }",
+		code: "for _, n := range lasting { n.Epoch = l.History.Last().Key(); lasting = append(lasting, n) }",
 	}, {
 		name: "8 a restore takes a truncated point", run: rivals(1),
 		checks: []judge.Check{judge.RestoreDiffers, judge.RestoreSkips, judge.RestoreFails},
-		file:   rules + "history.go", after: "span, ok := h.spanOf(point.Epoch)",
+		file:   rules + "history.go", after: "span, ok := spanOf(h, n.Epoch)",
 		code: "return ok",
 	}}
 }
@@ -115,7 +120,7 @@ func mutantsOfRemovals() []mutant {
 	}, {
 		name: "7 a deposed master deletes", run: run{4, "async", "broker", "force", 5 * time.Minute},
 		checks: []judge.Check{judge.DeposedDeletes},
-		file:   rules + "contents.go", after: "Leads(e Epoch) bool {",
+		file:   rules + "contents.go", after: "Leads(e lineage.Key) bool {",
 		code: "return c.announced(e)",
 	}, {
 		name: "7 expiry does not mark first", run: expiry(4), checks: []judge.Check{judge.ExpiredEarly},

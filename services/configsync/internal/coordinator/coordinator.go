@@ -19,12 +19,13 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/configsync/internal/expiry"
-	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // Role says whether this node leads.
@@ -75,7 +76,7 @@ type Storage interface {
 type Options struct {
 	Cluster, BrokerName string
 	NodeID              int64
-	LogID               *lineage.LogID
+	LogID               *lineagefile.LogID
 	Role                Role
 	Tables              Tables
 	Deletions           Deletions

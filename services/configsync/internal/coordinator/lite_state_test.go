@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/internal/generation"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 func TestTheHoldersOfAnExclusiveLiteTopicKeepTheirTurns(t *testing.T) {

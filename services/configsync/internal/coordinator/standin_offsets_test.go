@@ -3,9 +3,9 @@ package coordinator
 import (
 	"testing"
 
-	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // takeOnlyOffsets leaves the node with the offsets of an epoch that began at start, and that its log lacks.

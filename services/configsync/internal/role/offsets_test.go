@@ -7,10 +7,11 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // adopting has one table of consumer offsets.
@@ -78,7 +79,7 @@ func TestOffsetsOfAnotherEpochWithTheSameNumberAreLowered(t *testing.T) {
 	tables, log := new(adopting), slog.New(slog.DiscardHandler)
 	tables.offsets, _ = e.Done()
 	first := lineage.Entry{Epoch: 1, ID: 1}
-	lineages := lineage.Open(memfs.New(), "/", func(int64) bool { return true }, log)
+	lineages := lineagefile.Open(memfs.New(), "/", func(int64) bool { return true }, log)
 	if err := lineages.Save(lineage.List{first, {Epoch: 3, Start: 20, ID: 2}}); err != nil {
 		t.Fatal(err)
 	}

@@ -3,10 +3,10 @@ package role
 import (
 	"testing"
 
-	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
 	"github.com/tandemlog/tandem/services/internal/generation"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 func TestAStandbyIgnoresTheTablesOfTheNodesThatItHasReplaced(t *testing.T) {

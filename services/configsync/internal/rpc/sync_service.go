@@ -11,13 +11,14 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/watermark"
-	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/chunk"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
 	"github.com/tandemlog/tandem/services/configsync/internal/wire"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // Role says what this node may do.
@@ -58,7 +59,7 @@ type Self struct {
 	Cluster, BrokerName string
 	NodeID              int64
 	Address             string
-	LogID               *lineage.LogID
+	LogID               *lineagefile.LogID
 }
 
 // watchGap is the shortest time between two transfers of a watch stream: changes in between go together.

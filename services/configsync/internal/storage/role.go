@@ -16,7 +16,8 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/watermark"
-	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 	"github.com/tandemlog/tandem/services/internal/standby"
 )
 
@@ -71,11 +72,11 @@ func (r Role) Continues(epoch int64) bool {
 type Options struct {
 	Cluster, BrokerName string
 	NodeID              int64
-	Address             string         // of this node, which the storage is given
-	Interval            time.Duration  // between two answers of the storage (250 ms)
-	Timeout             time.Duration  // silence after which the role is gone (3 s)
-	LogID               *lineage.LogID // gets what the storage reports
-	Drill               bool           // This node runs a drill, so its storage must too.
+	Address             string             // of this node, which the storage is given
+	Interval            time.Duration      // between two answers of the storage (250 ms)
+	Timeout             time.Duration      // silence after which the role is gone (3 s)
+	LogID               *lineagefile.LogID // gets what the storage reports
+	Drill               bool               // This node runs a drill, so its storage must too.
 	Log                 *slog.Logger
 }
 
@@ -208,9 +209,7 @@ func (w *Watcher) roleOf(st *storagev1.StatusResponse) Role {
 		up.GetState() == storagev1.LinkState_LINK_STATE_CATCHING_UP {
 		r.Upstream = up.GetAddress()
 	}
-	for _, e := range st.GetEpochs() {
-		r.Log = append(r.Log, lineage.Entry{Epoch: e.GetEpoch(), Start: e.GetStartOffset(), ID: e.GetId()})
-	}
+	r.Log = lineage.FromProto(st.GetEpochs())
 	r.Epoch, r.First = max(r.Epoch, r.Log.Last().Epoch), st.GetWatermarks().GetFirstOffset()
 	isMaster := st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER || st.GetRole() == storagev1.Role_ROLE_SYNC_MASTER
 	switch {

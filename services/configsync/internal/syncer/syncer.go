@@ -14,11 +14,12 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
 	"github.com/tandemlog/tandem/services/configsync/internal/wire"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // Tables are the node's own, as a slave changes them.
@@ -43,12 +44,12 @@ type Options struct {
 	Peers               []string      // the other nodes
 	Interval            time.Duration // of rounds (60 s)
 	Timeout             time.Duration // longest silence of a node that is asked (10 s)
-	LogID               *lineage.LogID
+	LogID               *lineagefile.LogID
 	// CopiedSite returns the nodes of the other site while one of them may be followed. It may be nil.
 	CopiedSite func() []string
 	// Epoch is the lowest epoch that may be followed.
 	Epoch func() int64
-	// SaveLineage saves the lineage of a master's epoch. After lineage.ErrConflict that master is not followed.
+	// SaveLineage saves the lineage of a master's epoch. After lineagefile.ErrConflict that master is not followed.
 	SaveLineage func(lineage.List) error
 	Log         *slog.Logger
 	Meter       metric.Meter
@@ -134,7 +135,7 @@ func (s *Syncer) follow(ctx context.Context, addr string, a Answer) error {
 	se := newSession(s, addr, client)
 	se.lineage, se.polled = lineage.Find(a.Lineages, a.Epoch), a.PollsCaller
 	if se.polled {
-		if err := s.o.SaveLineage(se.lineage); errors.Is(err, lineage.ErrConflict) {
+		if err := s.o.SaveLineage(se.lineage); errors.Is(err, lineagefile.ErrConflict) {
 			return err
 		} else if err != nil { // merge tries again where it needs it
 			s.o.Log.Debug("the master's lineage is not saved yet", slog.Any("error", err))

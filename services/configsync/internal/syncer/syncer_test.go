@@ -15,10 +15,11 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/wire"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 var errFaulted = errdefs.New(errdefs.Unavailable, "REGISTRY_FAULTED", "the disk failed, nothing is saved any more")
@@ -146,7 +147,7 @@ func TestAnotherEpochWithTheNumberOfTheOffsetsIsNotFollowed(t *testing.T) {
 		own: true, {Epoch: 3, Start: 70, ID: 3}: false, {Epoch: 4, Start: 70, ID: 3}: true,
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
-			lineages := lineage.Open(memfs.New(), "/", func(int64) bool { return true }, slog.New(slog.DiscardHandler))
+			lineages := lineagefile.Open(memfs.New(), "/", func(int64) bool { return true }, slog.New(slog.DiscardHandler))
 			if err := lineages.Save(lineage.List{first, own}); err != nil {
 				t.Fatal(err)
 			}

@@ -3,9 +3,9 @@ package wire
 import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/configsync/internal/lineage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // Kind is the wire form of a kind; the numbers are the same.
@@ -75,9 +75,7 @@ func Lineages(lists []lineage.List) []*configsyncv1.Lineage {
 func LineagesOf(lists []*configsyncv1.Lineage) []lineage.List {
 	out := make([]lineage.List, len(lists))
 	for i, l := range lists {
-		for _, e := range l.GetEpochs() {
-			out[i] = append(out[i], lineage.Entry{Epoch: e.GetEpoch(), Start: e.GetStartOffset(), ID: e.GetId()})
-		}
+		out[i] = lineage.FromProto(l.GetEpochs())
 	}
 	return out
 }

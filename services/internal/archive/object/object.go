@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // ErrDamaged is an object that is not what was written.
@@ -46,26 +47,25 @@ func (o Object) Body() ([]byte, error) {
 }
 
 // EncodeHistory returns the body of an epoch object.
-func EncodeHistory(h archive.History) []byte {
+func EncodeHistory(h lineage.List) []byte {
 	b := appendNumbers(nil, int64(len(h)))
 	for _, e := range h {
-		b = appendNumbers(binary.BigEndian.AppendUint64(b, e.ID), e.Number, e.Start)
+		b = appendNumbers(binary.BigEndian.AppendUint64(b, e.ID), e.Epoch, e.Start)
 	}
 	return b
 }
 
 // ParseHistory is the inverse of [EncodeHistory].
-func ParseHistory(body []byte) (archive.History, error) {
+func ParseHistory(body []byte) (lineage.List, error) {
 	r := packed.NewReader(body, false)
-	var h archive.History
-	var last archive.Entry
+	var h lineage.List
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
-		var e archive.Entry
-		e.ID, e.Number, e.Start = binary.BigEndian.Uint64(fixed(r, 8)), number(r), number(r)
-		if e.ID == 0 || e.Number <= last.Number || e.Start < last.Start {
+		var e lineage.Entry
+		e.ID, e.Epoch, e.Start = binary.BigEndian.Uint64(fixed(r, 8)), number(r), number(r)
+		if !e.MayFollow(h.Last()) {
 			r.Failf("the epochs are not in order")
 		}
-		h, last = append(h, e), e
+		h = append(h, e)
 	}
 	return h, finish(r)
 }

@@ -13,11 +13,12 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 var (
-	epoch   = archive.Epoch{Number: 3, ID: 0xcd}
-	history = archive.History{{Epoch: archive.Epoch{Number: 1, ID: 0xab}}, {Epoch: epoch, Start: 4096}}
+	epoch   = lineage.Key{Number: 3, ID: 0xcd}
+	history = lineage.List{{Epoch: 1, ID: 0xab}, epoch.At(4096)}
 	point   = Point{FileSize: 4096, Starts: []Start{{"T", 1, 7}}, Tables: map[string][]byte{"topics.json": []byte("{}")}}
 )
 

@@ -9,6 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // File has the list in a restored folder.
@@ -26,7 +27,7 @@ type Parent struct {
 	// URL is the address at which a restore has found the archive. It is empty if that is not known.
 	URL     string
 	Log     remote.Log
-	History archive.History
+	History lineage.List
 	// Range is the bytes that count. It ends at the start of a file.
 	archive.Range
 	// Time is not before any store time in the range.
@@ -93,7 +94,7 @@ func Encode(all []Parent) []byte {
 			j.GivenUp = append(j.GivenUp, [2]int64{r.From, r.To})
 		}
 		for _, e := range p.History {
-			j.History = append(j.History, epochJSON{e.Number, id(e.ID), e.Start})
+			j.History = append(j.History, epochJSON{e.Epoch, id(e.ID), e.Start})
 		}
 		list.Parents = append(list.Parents, j)
 	}
@@ -117,11 +118,10 @@ func Parse(data []byte) ([]Parent, error) {
 			Range: archive.Range{From: j.From, To: j.To}, Time: j.Time,
 		}
 		sound := j.Log != 0 && len(j.History) > 0 && j.From == end && j.From < j.To
-		var last epochJSON
 		for _, e := range j.History {
-			sound, last = sound && e.ID != 0 && e.Number > last.Number && e.Start >= last.Start, e
-			epoch := archive.Epoch{Number: e.Number, ID: uint64(e.ID)}
-			p.History = append(p.History, archive.Entry{Epoch: epoch, Start: e.Start})
+			next := lineage.Entry{Epoch: e.Number, Start: e.Start, ID: uint64(e.ID)}
+			sound = sound && next.MayFollow(p.History.Last())
+			p.History = append(p.History, next)
 		}
 		for _, r := range j.GivenUp {
 			sound, p.GivenUp = sound && r[0] < r[1], append(p.GivenUp, archive.Range{From: r[0], To: r[1]})

@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // OriginFile has the [Origin] in a folder that was restored from a backup.
@@ -111,14 +112,14 @@ func (o Origin) begins(ctx context.Context, a *remote.Archive, n archive.Name) (
 }
 
 // historyWith returns the newest readable history to which an object belongs, or nil.
-func historyWith(ctx context.Context, a *remote.Archive, member archive.Name) (archive.History, error) {
+func historyWith(ctx context.Context, a *remote.Archive, member archive.Name) (lineage.List, error) {
 	epochs, err := all(ctx, a, archive.KindEpoch)
 	if err != nil {
 		return nil, err
 	}
 	for _, n := range slices.Backward(epochs) {
 		h, err := a.ReadHistory(ctx, n)
-		if _, belongs := h.Clip(member); belongs || err != nil && !remote.Unreadable(err) {
+		if _, belongs := member.Clip(h); belongs || err != nil && !remote.Unreadable(err) {
 			return h, err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // readers is how many objects a listing reads at a time.
@@ -37,7 +38,7 @@ type lister struct {
 func (a *Archive) lister() *lister {
 	return &lister{archive: a, Listing: Listing{
 		Contents: archive.Contents{
-			Histories: map[archive.Name]archive.History{},
+			Histories: map[archive.Name]lineage.List{},
 			Packs:     map[archive.Name][]archive.Pack{},
 			Marked:    map[archive.Name][]archive.Name{},
 		},
@@ -62,7 +63,7 @@ func (a *Archive) ForNode(ctx context.Context, log archive.Log, master bool) (Li
 	if l.err == nil {
 		l.err = a.List(ctx, archive.KindPoint, Everything, func(n archive.Name, size int64) bool {
 			l.add(n, size)
-			return n.To > log.Readable || !log.History.Has(n)
+			return n.To > log.Readable || !n.IsPointOf(log.History)
 		})
 	}
 	floor := l.Floor(log)
@@ -76,7 +77,7 @@ func (a *Archive) ForNode(ctx context.Context, log archive.Log, master bool) (Li
 	l.dropColdMarks(log.History)
 	if master {
 		local := archive.Range{From: max(floor, log.First), To: archive.End}
-		unpacked, _ := log.History.Cover(l.Lasting(), archive.KindIndex).Lacks(local)
+		unpacked, _ := archive.CoverOf(log.History, l.Lasting(), archive.KindIndex).Lacks(local)
 		l.list(ctx, archive.End, unpacked.From, archive.KindTail)
 	}
 	return l.result()

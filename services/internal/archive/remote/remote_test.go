@@ -14,11 +14,12 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 var (
-	epoch   = archive.Epoch{Number: 1, ID: 7}
-	history = archive.History{{Epoch: epoch}}
+	epoch   = lineage.Key{Number: 1, ID: 7}
+	history = lineage.List{epoch.At(0)}
 )
 
 type rig struct {

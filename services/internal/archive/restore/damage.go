@@ -7,6 +7,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // ErrLogDamaged is a record that was already damaged when a master uploaded it.
@@ -38,8 +39,8 @@ func (r *run) admitDamage(damage []archive.Range, end int64) error {
 
 // damagedRecords returns a problem for each damaged range of a history that has no lasting sound copy. A tail makes up
 // for no segment, as it will expire and no consumer reads it.
-func (v *verifier) damagedRecords(h archive.History) (problems []error) {
-	all, noted := h.Cover(v.listing.Names, archive.KindIndex, archive.KindTail), map[int64]bool{}
+func (v *verifier) damagedRecords(h lineage.List) (problems []error) {
+	all, noted := archive.CoverOf(h, v.listing.Names, archive.KindIndex, archive.KindTail), map[int64]bool{}
 	for _, p := range all {
 		for _, d := range v.damage[p.Object] {
 			if !p.Overlaps(d) || noted[d.From] {

@@ -17,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // Summary says what can be restored of a history.
@@ -109,7 +110,7 @@ func (s Source) eachLog(ctx context.Context, summarize func(remote.Log) ([]Summa
 func (s Source) summarize(ctx context.Context, log remote.Log, l remote.Listing, v *verifier) (all []Summary, _ error) {
 	a, epochs := s.open(log), choices(l)
 	if s.Epoch != 0 || len(epochs) == 0 {
-		epochs = []archive.Epoch{{ID: s.Epoch}}
+		epochs = []lineage.Key{{ID: s.Epoch}}
 	}
 	size, err := a.Size(ctx)
 	if err == nil {
@@ -160,7 +161,7 @@ func (s *Summary) describe(l remote.Listing, epoch uint64) {
 	}
 	// Marks are not read, and must not make everything seem to vanish.
 	c.Names = slices.DeleteFunc(c.Names, func(n archive.Name) bool { return n.Kind == archive.KindMark })
-	points, cover := c.Points(h), h.Cover(c.Lasting(), archive.KindIndex, archive.KindTail)
+	points, cover := c.Points(h), archive.CoverOf(h, c.Lasting(), archive.KindIndex, archive.KindTail)
 	if len(points) == 0 {
 		s.Problems = append(s.Problems, errNoPointYet)
 		return
@@ -169,7 +170,7 @@ func (s *Summary) describe(l remote.Listing, epoch uint64) {
 	for _, p := range points {
 		window = archive.Range{From: min(window.From, p.From), To: max(window.To, p.To)}
 	}
-	for _, p := range h.Cover(c.Names, archive.KindIndex, archive.KindTail, archive.KindGap) {
+	for _, p := range archive.CoverOf(h, c.Names, archive.KindIndex, archive.KindTail, archive.KindGap) {
 		if p.To > window.To {
 			window.To, written = p.To, max(written, p.Object.Time)
 		}
@@ -196,14 +197,14 @@ func (s *Summary) describe(l remote.Listing, epoch uint64) {
 }
 
 // findHoles notes the ranges of the window for which no object is listed, not even a damaged one.
-func (s *Summary) findHoles(l remote.Listing, h archive.History, window archive.Range) {
+func (s *Summary) findHoles(l remote.Listing, h lineage.List, window archive.Range) {
 	c := l.Contents
 	c.Names = slices.DeleteFunc(slices.Clone(c.Names), func(n archive.Name) bool { return n.Kind == archive.KindMark })
 	names := c.Lasting()
 	for n := range l.Damaged {
 		names = append(names, n)
 	}
-	cover := h.Cover(names, archive.KindIndex, archive.KindTail, archive.KindGap)
+	cover := archive.CoverOf(h, names, archive.KindIndex, archive.KindTail, archive.KindGap)
 	for _, hole := range cover.Holes(window) {
 		s.Problems = append(s.Problems, archive.ErrMissing.With("from", hole.From).With("to", hole.To))
 	}
@@ -214,10 +215,10 @@ var errLostIndex = archive.ErrMissing.
 	WithRemedy("put the index back, or give its messages up with `tandemctl archive give-up`")
 
 // findLostIndexes notes the packs before the window that have no index.
-func (s *Summary) findLostIndexes(l remote.Listing, h archive.History, window int64) {
+func (s *Summary) findLostIndexes(l remote.Listing, h lineage.List, window int64) {
 	noted := map[archive.Name]bool{}
 	for _, n := range l.Lost(h) {
-		if r, _ := h.Clip(n); r.To <= window && !noted[n.Upload()] {
+		if r, _ := n.Clip(h); r.To <= window && !noted[n.Upload()] {
 			noted[n.Upload()] = true
 			packs := strings.TrimSuffix(n.String(), hex.EncodeToString(n.Sum[:])) + "*"
 			s.Problems = append(s.Problems, errLostIndex.With("from", r.From).With("to", r.To).With("packs", packs))

@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 const giveUpRemedy = "put the objects back, and remove any lifecycle rule of the bucket that deletes them; " +
@@ -30,7 +31,7 @@ var (
 )
 
 // problems returns what is wrong with a history, besides what [List] finds.
-func (v *verifier) problems(ctx context.Context, s Source, h archive.History) ([]error, error) {
+func (v *verifier) problems(ctx context.Context, s Source, h lineage.List) ([]error, error) {
 	expired, err := v.archive.Expired(ctx, h)
 	if err != nil || expired.Partial { // The summary already names a cold record.
 		return nil, err
@@ -44,7 +45,7 @@ func (v *verifier) problems(ctx context.Context, s Source, h archive.History) ([
 }
 
 // lostMessages returns a problem for each pack and each range before the window that is missing without an explanation.
-func (v *verifier) lostMessages(h archive.History, expired archive.Expired) (problems []error) {
+func (v *verifier) lostMessages(h lineage.List, expired archive.Expired) (problems []error) {
 	l, older := v.listing, archive.Range{}
 	for i, p := range l.Points(h) {
 		if i == 0 || p.From < older.To {
@@ -53,7 +54,7 @@ func (v *verifier) lostMessages(h archive.History, expired archive.Expired) (pro
 	}
 	names := slices.Concat(l.Names, expired.Segments)
 	// Packs count, because their lost index is reported with them.
-	known := h.Cover(names, archive.KindIndex, archive.KindPack, archive.KindGap, archive.KindExpired)
+	known := archive.CoverOf(h, names, archive.KindIndex, archive.KindPack, archive.KindGap, archive.KindExpired)
 	for _, hole := range known.Holes(older) {
 		problems = append(problems, errLostSegments.With("from", hole.From).With("to", hole.To))
 	}
@@ -63,8 +64,8 @@ func (v *verifier) lostMessages(h archive.History, expired archive.Expired) (pro
 	}
 	// A master repeats a segment that has lost a pack while it still has the bytes.
 	names = slices.DeleteFunc(names, func(n archive.Name) bool { return slices.ContainsFunc(l.Packs[n], isLost) })
-	holes := h.Cover(names, archive.KindIndex, archive.KindGap).Holes(older)
-	for _, index := range h.Cover(l.Names, archive.KindIndex) {
+	holes := archive.CoverOf(h, names, archive.KindIndex, archive.KindGap).Holes(older)
+	for _, index := range archive.CoverOf(h, l.Names, archive.KindIndex) {
 		for _, p := range l.Packs[index.Object] {
 			if isLost(p) && slices.ContainsFunc(holes, index.Overlaps) {
 				topics := strings.Join(slices.Sorted(maps.Keys(p.Topics)), ",")
@@ -76,7 +77,7 @@ func (v *verifier) lostMessages(h archive.History, expired archive.Expired) (pro
 }
 
 // lostPoints returns a problem for each missing point that the next point names.
-func (v *verifier) lostPoints(h archive.History, expired archive.Expired) (problems []error) {
+func (v *verifier) lostPoints(h lineage.List, expired archive.Expired) (problems []error) {
 	points, exists := v.listing.Points(h), map[int64]bool{}
 	began := archive.End // The window of a bucket that was emptied begins anew.
 	for _, n := range v.listing.Names {
@@ -97,7 +98,7 @@ func (v *verifier) lostPoints(h archive.History, expired archive.Expired) (probl
 
 // lostParents returns a problem for each parent that the nodes would not find. An operator may delete a parent that
 // is older than every retention, and the nodes then have nothing to give up.
-func (v *verifier) lostParents(ctx context.Context, s Source, h archive.History) (problems []error, _ error) {
+func (v *verifier) lostParents(ctx context.Context, s Source, h lineage.List) (problems []error, _ error) {
 	list, _, _ := parents.Read(ctx, v.archive) // The summary has the failure to read the list.
 	v.elsewhere = nil
 	for _, p := range list {
@@ -123,9 +124,9 @@ func (v *verifier) lostParents(ctx context.Context, s Source, h archive.History)
 func isGivenUp(p parents.Parent) bool {
 	var gaps []archive.Name
 	for _, r := range p.GivenUp {
-		gaps = append(gaps, p.History.Parts(archive.KindGap, r, 0)...)
+		gaps = append(gaps, archive.PartsOf(p.History, archive.KindGap, r, 0)...)
 	}
-	_, lacks := p.History.Cover(gaps, archive.KindGap).Lacks(p.Range)
+	_, lacks := archive.CoverOf(p.History, gaps, archive.KindGap).Lacks(p.Range)
 	return !lacks
 }
 
@@ -143,7 +144,7 @@ func (s Source) existsElsewhere(ctx context.Context, p parents.Parent) (bool, er
 }
 
 // longestRetention returns the longest retention in the newest point of a history. In doubt that is for ever.
-func (v *verifier) longestRetention(ctx context.Context, h archive.History) int64 {
+func (v *verifier) longestRetention(ctx context.Context, h lineage.List) int64 {
 	points := v.listing.Points(h)
 	if len(points) == 0 {
 		return archive.End

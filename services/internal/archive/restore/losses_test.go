@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
 	"github.com/tandemlog/tandem/services/internal/generation"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // verifies checks that verify finds a problem with a text, or none if the text is empty.
@@ -84,7 +85,7 @@ func TestADeletedParentIsALossOnlyWithinTheRetention(t *testing.T) {
 		m := withOldSegment(t, object.Notes{Keep: keep})
 		m.write(m.name(archive.KindParents, 0, 0), parents.Encode([]parents.Parent{{
 			Log: remote.Log{Cluster: "c", Broker: "a", ID: 7}, Range: archive.Range{To: offsetOf(4)}, Time: 40,
-			History: archive.History{{Epoch: archive.Epoch{Number: 1, ID: 7}}},
+			History: lineage.List{{Epoch: 1, ID: 7}},
 		}}))
 		m.verifies(want)
 	}
@@ -118,7 +119,7 @@ func TestARecordThatWasDamagedBeforeItsUpload(t *testing.T) {
 func TestTwoHistoriesDemandAChoice(t *testing.T) {
 	for _, number := range []int64{2, generation.Floor(1) + 1} {
 		m := usual(t)
-		m.announce(archive.History{{Epoch: m.epoch}, {Epoch: archive.Epoch{Number: number, ID: 9}, Start: offsetOf(6)}})
+		m.announce(lineage.List{m.epoch.At(0), {Epoch: number, ID: 9, Start: offsetOf(6)}})
 		m.tail(6, 7)
 		m.point(0, 7)
 		o := m.options(memfs.New(), 0)
@@ -152,7 +153,7 @@ func TestVerifyLooksForAParentAtItsOwnAddress(t *testing.T) {
 	m, other := withOldSegment(t, object.Notes{Keep: archive.End}), buckettest.New()
 	m.write(m.name(archive.KindParents, 0, 0), parents.Encode([]parents.Parent{{
 		URL: "/old", Log: remote.Log{Cluster: "c", Broker: "a", ID: 7}, Range: archive.Range{To: offsetOf(4)},
-		History: archive.History{{Epoch: archive.Epoch{Number: 1, ID: 7}}}, GivenUp: []archive.Range{{To: 1}},
+		History: lineage.List{{Epoch: 1, ID: 7}}, GivenUp: []archive.Range{{To: 1}},
 	}}))
 	source := Source{Bucket: m.bucket, OpenOther: func(string) (bucket.Bucket, error) { return other, nil }}
 	verifies := func(want error, others ...string) {

@@ -55,7 +55,7 @@ func (r *run) hasPastBefore(ctx context.Context, offset int64) (bool, error) {
 		absent = append(absent, n)
 		return true
 	})
-	_, lacks := r.history.Cover(absent, archive.KindGap, archive.KindExpired).Lacks(archive.Range{To: offset})
+	_, lacks := archive.CoverOf(r.history, absent, archive.KindGap, archive.KindExpired).Lacks(archive.Range{To: offset})
 	return lacks, err
 }
 

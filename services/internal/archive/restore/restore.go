@@ -21,6 +21,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
 	"github.com/tandemlog/tandem/services/internal/founding"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // readers is how many parts or tails are in memory at a time.
@@ -68,7 +69,7 @@ type run struct {
 	log     remote.Log
 	archive *remote.Archive
 	listing remote.Listing
-	history archive.History
+	history lineage.List
 	time    int64
 	// bad has the objects that could not be read, and cause is the error of the last one.
 	bad   map[archive.Name]error
@@ -108,7 +109,7 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	if o.Epoch == 0 {
 		err = checkNotAbandoned(r.listing, r.history, r.time)
 	} else if r.time == archive.End {
-		later, err = continuations(ctx, r.archive, r.listing, r.history.Last())
+		later, err = continuations(ctx, r.archive, r.listing, r.history.Last().Key())
 	}
 	if err != nil {
 		return Result{}, err
@@ -246,7 +247,7 @@ func (r *run) copyPlan(ctx context.Context, plan archive.Plan, f target) error {
 	defer all.Wait()
 	defer cancel()
 	chunks, from := make(chan chan chunk, readers-1), f.end()
-	copies := r.history.Cover(r.listing.Names, archive.KindIndex, archive.KindTail)
+	copies := archive.CoverOf(r.history, r.listing.Names, archive.KindIndex, archive.KindTail)
 	all.Go(func() {
 		defer close(chunks)
 		r.fetch(ctx, plan.Pieces, from, func(read func() chunk) {
@@ -383,7 +384,7 @@ func damagedAt(l remote.Listing, offset string) error {
 }
 
 func withLastGood(
-	e *errdefs.Error, c archive.Contents, h archive.History, at int64, bad map[archive.Name]error,
+	e *errdefs.Error, c archive.Contents, h lineage.List, at int64, bad map[archive.Name]error,
 ) *errdefs.Error {
 	good, ok := lastGood(c, h, at, bad)
 	switch {

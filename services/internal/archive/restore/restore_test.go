@@ -21,6 +21,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
 	"github.com/tandemlog/tandem/services/internal/archive/newfolder"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 func TestARestoreToEachTime(t *testing.T) {
@@ -191,10 +192,10 @@ func TestTheOperatorChooses(t *testing.T) {
 	m.restores(choose("", "0000000000000002", 0), 0, 2, 1)
 
 	// Two masters on copies of one folder have each begun an epoch 2, which truncates the log.
-	first := archive.Entry{Epoch: m.epoch}
+	first := m.epoch.At(0)
 	m.began = 200
 	for _, id := range []uint64{8, 9} {
-		m.announce(archive.History{first, {Epoch: archive.Epoch{Number: 2, ID: id}, Start: offsetOf(int(id) - 2)}})
+		m.announce(lineage.List{first, {Epoch: 2, ID: id, Start: offsetOf(int(id) - 2)}})
 	}
 	const log = "c/a/0000000000000001"
 	m.fails(choose("", log, 0), archive.ErrAmbiguous, 0)

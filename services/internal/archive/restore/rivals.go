@@ -9,10 +9,11 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // choices returns the last epoch of each history among which an operator has to choose. Usually there is only one.
-func choices(l remote.Listing) []archive.Epoch {
+func choices(l remote.Listing) []lineage.Key {
 	epochs := l.Newest()
 	if len(epochs) == 0 {
 		return nil
@@ -45,7 +46,7 @@ func checkOneHistory(l remote.Listing) error {
 }
 
 // checkNotAbandoned returns [archive.ErrAmbiguous] for a time at which the log may have had messages that h lacks.
-func checkNotAbandoned(l remote.Listing, h archive.History, time int64) error {
+func checkNotAbandoned(l remote.Listing, h lineage.List, time int64) error {
 	for _, b := range l.Abandoned(h) {
 		if !b.Dismissed && b.After < time && time < b.Before {
 			old, present := fmt.Sprintf("%016x", b.Epoch.ID), fmt.Sprintf("%016x", h.Last().ID)
@@ -59,7 +60,7 @@ func checkNotAbandoned(l remote.Listing, h archive.History, time int64) error {
 
 // continuations returns the ids of the last epochs of the histories that have gone on from an epoch, including the
 // dismissed ones. It returns none if a history ends with that epoch.
-func continuations(ctx context.Context, a *remote.Archive, l remote.Listing, e archive.Epoch) (ids []string, _ error) {
+func continuations(ctx context.Context, a *remote.Archive, l remote.Listing, e lineage.Key) (ids []string, _ error) {
 	l.Names = slices.DeleteFunc(slices.Clone(l.Names), archive.Name.IsDismissal)
 	if err := readHistories(ctx, a, l, l.Newest()); err != nil {
 		return nil, err
@@ -72,7 +73,7 @@ func continuations(ctx context.Context, a *remote.Archive, l remote.Listing, e a
 		return nil, err
 	}
 	for _, end := range ends {
-		if h, _ := l.History(end.ID); slices.ContainsFunc(h, func(x archive.Entry) bool { return x.Epoch == e }) {
+		if h, _ := l.History(end.ID); h.Has(e) {
 			ids = append(ids, fmt.Sprintf("%016x", end.ID))
 		}
 	}
@@ -80,7 +81,7 @@ func continuations(ctx context.Context, a *remote.Archive, l remote.Listing, e a
 }
 
 // readHistories adds the histories of epochs to a listing.
-func readHistories(ctx context.Context, a *remote.Archive, l remote.Listing, epochs []archive.Epoch) error {
+func readHistories(ctx context.Context, a *remote.Archive, l remote.Listing, epochs []lineage.Key) error {
 	for _, n := range l.Names {
 		isRead := l.Histories[n] != nil || l.Damaged[n] != nil
 		if n.Kind != archive.KindEpoch || isRead || !slices.Contains(epochs, n.Epoch) {
@@ -127,7 +128,7 @@ func Choose(ctx context.Context, s Source) (dismissed []string, _ error) {
 	}
 	l.Names = slices.DeleteFunc(l.Names, isUndone)
 	for dismissed = []string{}; ; { // Each dismissal may uncover an earlier epoch of the other history.
-		others := slices.DeleteFunc(choices(l), func(e archive.Epoch) bool { return e == chosen })
+		others := slices.DeleteFunc(choices(l), func(e lineage.Key) bool { return e == chosen })
 		if len(others) == 0 {
 			return dismissed, nil
 		}
@@ -140,7 +141,7 @@ func Choose(ctx context.Context, s Source) (dismissed []string, _ error) {
 }
 
 // findEpoch lists the log that has the chosen epoch.
-func (s Source) findEpoch(ctx context.Context) (a *remote.Archive, l remote.Listing, e archive.Epoch, _ error) {
+func (s Source) findEpoch(ctx context.Context) (a *remote.Archive, l remote.Listing, e lineage.Key, _ error) {
 	logs, err := s.logs(ctx)
 	if err != nil {
 		return nil, l, e, err
@@ -151,7 +152,7 @@ func (s Source) findEpoch(ctx context.Context) (a *remote.Archive, l remote.List
 			return nil, l, e, err
 		}
 		if h, _ := l.History(s.Epoch); len(l.Points(h)) > 0 {
-			return a, l, h.Last(), nil
+			return a, l, h.Last().Key(), nil
 		}
 	}
 	return nil, l, e, archive.ErrNoEpoch.WithMsg("the archive has no such epoch with a point that can be restored").
@@ -159,14 +160,14 @@ func (s Source) findEpoch(ctx context.Context) (a *remote.Archive, l remote.List
 }
 
 // dismiss writes the dismissal of an epoch. It has an empty history if the epoch's own object cannot be read.
-func dismiss(ctx context.Context, a *remote.Archive, l remote.Listing, e archive.Epoch) (archive.Name, error) {
+func dismiss(ctx context.Context, a *remote.Archive, l remote.Listing, e lineage.Key) (archive.Name, error) {
 	n := archive.Name{Kind: archive.KindEpoch, Epoch: e}
 	for _, other := range l.Names {
 		if other.Kind == archive.KindEpoch && other.Epoch == e {
 			n.Time = max(n.Time, other.Time)
 		}
 	}
-	if err := readHistories(ctx, a, l, []archive.Epoch{e}); err != nil {
+	if err := readHistories(ctx, a, l, []lineage.Key{e}); err != nil {
 		return n, err
 	}
 	h, _ := l.History(e.ID)

@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 func TestAFailureOfUploadsHidesNoFailureOfReads(t *testing.T) {
@@ -347,7 +348,7 @@ func TestADamagedMarkStopsUploadsAndRemovals(t *testing.T) {
 		m := w.newMaster().put(2 * perFile).start()
 		m.stop()
 		w.bucket.Set(buckettest.FlippedBit)
-		mark, _, _ := w.objects.Write(w.Context(), archive.Name{Kind: archive.KindMark, Epoch: m.history.Last(), Time: now()},
+		mark, _, _ := w.objects.Write(w.Context(), archive.Name{Kind: archive.KindMark, Epoch: m.history.Last().Key(), Time: now()},
 			object.EncodeMark(w.all(archive.KindIndex)))
 		w.bucket.Set(buckettest.None)
 		m.promote().put(1).start()
@@ -427,9 +428,9 @@ func TestAQuietMasterLetsGoOfItsBuffers(t *testing.T) {
 // notedPast is a Past that counts its doubts.
 type notedPast struct{ to, doubts atomic.Int64 }
 
-func (p *notedPast) Archived() archive.Range                 { return archive.Range{To: p.to.Load()} }
-func (p *notedPast) Extend(_ archive.Epoch, r archive.Range) { p.to.Store(max(p.to.Load(), r.To)) }
-func (p *notedPast) Doubt()                                  { p.doubts.Add(1) }
+func (p *notedPast) Archived() archive.Range               { return archive.Range{To: p.to.Load()} }
+func (p *notedPast) Extend(_ lineage.Key, r archive.Range) { p.to.Store(max(p.to.Load(), r.To)) }
+func (p *notedPast) Doubt()                                { p.doubts.Add(1) }
 
 func TestAnIdleMasterNoticesAnEmptiedBucketAndRecordsNoGap(t *testing.T) {
 	inWorld(t, func(w *world) {

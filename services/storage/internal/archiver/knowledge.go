@@ -7,6 +7,7 @@ import (
 
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // listingLife is how long a listing counts. The rules allow six hours.
@@ -21,7 +22,7 @@ type knowledge struct {
 	// life is how long the listing counts.
 	life time.Duration
 	// announced is the history of the newest epoch object that is not beyond the node's own history.
-	announced archive.History
+	announced lineage.List
 	// meanwhile has the writes that a listing under way may miss, and is nil without one.
 	meanwhile []confirmation
 }
@@ -105,7 +106,7 @@ func (s *session) list(ctx context.Context) (damagedMark, err error) {
 	if err := s.look(func(k *knowledge, l archive.Log) { log, k.meanwhile = l, []confirmation{} }); err != nil {
 		return nil, err
 	}
-	announced, cold, err := s.readAnnounced(ctx, log.History.Last())
+	announced, cold, err := s.readAnnounced(ctx, log.History.Last().Key())
 	if err != nil {
 		return nil, err
 	}
@@ -148,7 +149,7 @@ func (s *session) list(ctx context.Context) (damagedMark, err error) {
 
 // readAnnounced returns the history of an epoch, or else of the highest one before it. It is nil if there is none
 // that can be read, and the tally then has the cold objects.
-func (s *session) readAnnounced(ctx context.Context, own archive.Epoch) (archive.History, tally, error) {
+func (s *session) readAnnounced(ctx context.Context, own lineage.Key) (lineage.List, tally, error) {
 	epochs, err := s.names(ctx, archive.KindEpoch)
 	if err != nil || len(epochs) == 0 {
 		return nil, tally{}, err
@@ -165,10 +166,10 @@ func (s *session) readAnnounced(ctx context.Context, own archive.Epoch) (archive
 
 // withEmptyEpochs returns a node's history with the epochs of an earlier history that have no bytes in it. A storage
 // drops such an epoch when the next one begins, but its points have the changes of the tables and the floor.
-func withEmptyEpochs(local, earlier archive.History) archive.History {
-	var all archive.History
+func withEmptyEpochs(local, earlier lineage.List) lineage.List {
+	var all lineage.List
 	for i, e := range local {
-		for len(earlier) > 0 && earlier[0].Number < e.Number && earlier[0].Start == e.Start {
+		for len(earlier) > 0 && earlier[0].Epoch < e.Epoch && earlier[0].Start == e.Start {
 			all, earlier = append(all, earlier[0]), earlier[1:]
 		}
 		if len(earlier) == 0 || earlier[0] != e {

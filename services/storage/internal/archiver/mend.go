@@ -109,7 +109,7 @@ func (s *session) uploadsOf(ctx context.Context, r archive.Range) (archive.Cover
 			return n.From/log.FileSize <= r.From/log.FileSize
 		})
 	}
-	return log.History.Cover(names, archive.KindTail, archive.KindIndex), err
+	return archive.CoverOf(log.History, names, archive.KindTail, archive.KindIndex), err
 }
 
 // mending is the state of the packer's work on the doubts. No other task does that work, so that no segment with the
@@ -126,7 +126,7 @@ func (p *packer) mendArchive(ctx context.Context) {
 	var ready bool
 	var log archive.Log
 	_ = p.look(func(k *knowledge, l archive.Log) { // After the end of the session, the doubts wait for the next one.
-		log, ready = l, k.began() != 0 && l.Readable >= l.History[len(l.History)-1].Start
+		log, ready = l, k.began() != 0 && l.Readable >= l.History.Last().Start
 	})
 	if !ready || p.last {
 		return
@@ -163,7 +163,7 @@ func (p *packer) mendArchive(ctx context.Context) {
 func (p *packer) inheritDoubts(ctx context.Context) {
 	var ranges []archive.Range
 	_ = p.look(func(k *knowledge, l archive.Log) { // The next session does the same.
-		for _, index := range l.History.Cover(k.Names, archive.KindIndex) {
+		for _, index := range archive.CoverOf(l.History, k.Names, archive.KindIndex) {
 			for _, pack := range k.Packs[index.Object] {
 				for _, r := range pack.NoRecords {
 					if r.From >= l.First && index.Overlaps(r) {

@@ -10,6 +10,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // pinEvery is the time between two renewals of the pins.
@@ -67,7 +68,7 @@ func (p *pinner) longestRetention(ctx context.Context) int64 {
 	if err != nil {
 		return archive.End
 	}
-	var history archive.History
+	var history lineage.List
 	points, err := p.names(ctx, archive.KindPoint)
 	if cmp.Or(err, p.look(func(_ *knowledge, l archive.Log) { history = l.History })) != nil {
 		return archive.End

@@ -12,16 +12,17 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // restoredMaster returns a master whose first file is in another log's archive, and that archive.
 func (w *world) restoredMaster() (*node, *remote.Archive) {
 	p := parents.Parent{
-		Log: remote.Log{Cluster: "c", Broker: "b", ID: 7}, History: archive.History{{Epoch: archive.Epoch{Number: 1, ID: 7}}},
+		Log: remote.Log{Cluster: "c", Broker: "b", ID: 7}, History: lineage.List{{Epoch: 1, ID: 7}},
 		Range: archive.Range{To: fileSize}, Time: now(),
 	}
 	parent, fsys := remote.New(w.bucket, p.Log), memfs.New()
-	_, _, _ = parent.Write(w.Context(), archive.Name{Kind: archive.KindEpoch, Epoch: p.History.Last()}, nil)
+	_, _, _ = parent.Write(w.Context(), archive.Name{Kind: archive.KindEpoch, Epoch: p.History.Last().Key()}, nil)
 	_ = durable.MkdirAll(fsys, "/tandem")
 	_ = durable.WriteChecked(fsys, "/"+parents.File, parents.Encode([]parents.Parent{p}))
 	w.options.Parents, w.options.Interval = parents.NewFinder(w.bucket, bucket.Config{}, fsys, "/"), 10*time.Minute

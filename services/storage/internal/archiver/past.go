@@ -6,6 +6,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 var errNotBegun = errdefs.New(errdefs.Unavailable, "ARCHIVE_NOT_BEGUN", "this node has not written to the archive yet").
@@ -16,7 +17,7 @@ type Past interface {
 	// Archived returns the range of the log that the archive has had.
 	Archived() archive.Range
 	// Extend notes that the master of an epoch has seen a range in the archive.
-	Extend(epoch archive.Epoch, seen archive.Range)
+	Extend(epoch lineage.Key, seen archive.Range)
 	// Doubt says that the bucket has none of the earlier epochs, so it may have lost older messages too.
 	Doubt()
 }
@@ -37,7 +38,7 @@ func (a *Archiver) GiveUp(ctx context.Context, missing []archive.Range) error {
 	if s == nil || !s.master() {
 		return errNotBegun
 	}
-	var history archive.History
+	var history lineage.List
 	var began int64
 	err := s.look(func(k *knowledge, l archive.Log) { history, began = l.History, k.began() })
 	if err != nil || began == 0 {
@@ -49,7 +50,7 @@ func (a *Archiver) GiveUp(ctx context.Context, missing []archive.Range) error {
 		}
 	}
 	for _, r := range missing {
-		for _, gap := range history.Parts(archive.KindGap, r, began) {
+		for _, gap := range archive.PartsOf(history, archive.KindGap, r, began) {
 			if err := s.write(ctx, gap, nil); err != nil {
 				return err
 			}

@@ -21,7 +21,7 @@ func (u *uploader) salvage(ctx context.Context, gap archive.Name, l archive.Log)
 		}
 		return n.From < gap.To
 	})
-	tails := l.History.Cover(names, archive.KindTail)
+	tails := archive.CoverOf(l.History, names, archive.KindTail)
 	covered := tails.Within(gap.Range)
 	if err != nil || len(covered) == 0 {
 		return gap.To, err

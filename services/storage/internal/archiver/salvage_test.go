@@ -32,8 +32,8 @@ func TestAGapLeavesOutWhatTailsHave(t *testing.T) {
 				elapse(2 * time.Minute)
 				m.well()
 				removed := archive.Range{To: rest.To}
-				gaps := m.history.Cover(w.all(archive.KindGap), archive.KindGap).Within(removed)
-				unpacked := m.history.Cover(w.all(archive.KindIndex), archive.KindIndex).Holes(removed)
+				gaps := archive.CoverOf(m.history, w.all(archive.KindGap), archive.KindGap).Within(removed)
+				unpacked := archive.CoverOf(m.history, w.all(archive.KindIndex), archive.KindIndex).Holes(removed)
 				if !slices.Equal(gaps, tc.gaps) || !slices.Equal(unpacked, tc.gaps) {
 					w.Errorf("the gaps are %v, and no segment has %v; want %v", gaps, unpacked, tc.gaps)
 				}

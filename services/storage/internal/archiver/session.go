@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
 	"github.com/tandemlog/tandem/services/internal/ctxlock"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // longestRetry is the longest pause after a failed request.
@@ -27,8 +28,8 @@ type session struct {
 	*Archiver
 	objects *remote.Archive
 	logID   uint64
-	first   archive.Epoch
-	epoch   archive.Epoch // zero unless the node is the master
+	first   lineage.Key
+	epoch   lineage.Key // zero unless the node is the master
 	written *watermark.Mark
 	began   time.Time
 
@@ -64,7 +65,7 @@ func (s *session) unlock() {
 func newSession(a *Archiver, objects *remote.Archive, st State) *session {
 	s := &session{
 		Archiver: a, objects: objects, logID: st.Log.History[0].ID, written: st.Written, began: time.Now(),
-		first:      st.Log.History[0].Epoch,
+		first:      st.Log.History[0].Key(),
 		wakeUpload: make(signal, 1), wakePack: make(signal, 1), wakePoint: make(signal, 1),
 		pacer:  pacer{rate: a.o.BacklogRate, readable: st.Log.Readable},
 		window: windowTables{lock: ctxlock.New(), lastSeen: map[topicRetention]int64{}},
@@ -72,18 +73,18 @@ func newSession(a *Archiver, objects *remote.Archive, st State) *session {
 	s.size.since = s.began.UnixMilli()
 	s.shown.Store(&facts{})
 	if st.Writable {
-		s.epoch = st.Log.History.Last()
+		s.epoch = st.Log.History.Last().Key()
 	}
 	return s
 }
 
-func (s *session) master() bool { return s.epoch != archive.Epoch{} }
+func (s *session) master() bool { return s.epoch != lineage.Key{} }
 
 // lasts reports whether a state belongs to the session. A master that refuses sends for a while keeps its session.
 func (s *session) lasts(st State) bool {
 	h := st.Log.History
 	if s.master() {
-		return st.Master && h.Last() == s.epoch && s.written.Err() == nil
+		return st.Master && h.Last().Key() == s.epoch && s.written.Err() == nil
 	}
 	return !st.Writable && len(h) > 0 && h[0].ID == s.logID
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // The failures that do not come from the bucket.
@@ -106,7 +107,7 @@ func cause(e *errdefs.Error) string { return e.WithRemedy("").Error() }
 // checkLead reports another master.
 func (s *session) checkLead() {
 	s.mu.Lock()
-	others := slices.DeleteFunc(s.known.Newest(), func(e archive.Epoch) bool {
+	others := slices.DeleteFunc(s.known.Newest(), func(e lineage.Key) bool {
 		return e == s.epoch || e.Number < s.epoch.Number
 	})
 	s.progress.leads = s.known.Leads(s.epoch)
@@ -159,9 +160,9 @@ func (p *progress) measure(k *knowledge, l archive.Log) {
 		return
 	}
 	lasting, needed := k.Lasting(), archive.Range{From: k.Floor(l), To: l.Readable}
-	unpacked, _ := l.History.Cover(lasting, archive.KindIndex, archive.KindGap).Lacks(needed)
+	unpacked, _ := archive.CoverOf(l.History, lasting, archive.KindIndex, archive.KindGap).Lacks(needed)
 	p.packed = min(unpacked.From, l.Readable)
-	lacking, _ := l.History.Cover(lasting, archive.KindIndex, archive.KindTail, archive.KindGap).Lacks(needed)
+	lacking, _ := archive.CoverOf(l.History, lasting, archive.KindIndex, archive.KindTail, archive.KindGap).Lacks(needed)
 	p.measured, p.complete = true, min(lacking.From, l.Readable)
 	for len(p.samples) > 0 && p.samples[0].readable <= p.complete {
 		p.until, p.samples = p.samples[0].at, p.samples[1:]
@@ -171,7 +172,7 @@ func (p *progress) measure(k *knowledge, l archive.Log) {
 	}
 	p.start, p.gaps = 0, nil
 	began := k.began()
-	for _, gap := range l.History.Cover(k.Names, archive.KindGap) {
+	for _, gap := range archive.CoverOf(l.History, k.Names, archive.KindGap) {
 		// A master at a new address repeats the first gap with a later time, until the old objects arrive.
 		if last := len(p.gaps) - 1; gap.Object.Time <= began || gap.To <= k.Had.From {
 			if gap.From <= p.start { // Otherwise an operator has given up a later part.

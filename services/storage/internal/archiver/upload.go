@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 const (
@@ -146,7 +147,7 @@ func (u *uploader) upload(ctx context.Context, n archive.Name, backlog int64) er
 }
 
 func (u *uploader) announce(ctx context.Context, n archive.Name) error {
-	var history archive.History
+	var history lineage.List
 	var emptied bool
 	if err := u.look(func(k *knowledge, l archive.Log) {
 		if k.began() == 0 && u.hasWritten { // The bucket has lost objects that were counted.
@@ -180,7 +181,7 @@ func (u *uploader) recordGap(ctx context.Context, n archive.Name) error {
 	err := u.look(func(k *knowledge, l archive.Log) {
 		log = l
 		// Until the earlier epochs are readable, their points give no floor, and expired segments would look like a gap.
-		early = l.Readable < l.History[len(l.History)-1].Start
+		early = l.Readable < l.History.Last().Start
 		untouched := u.untouched.Load()
 		if untouched < 0 {
 			untouched = l.First

@@ -25,6 +25,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 const (
@@ -73,7 +74,7 @@ type node struct {
 	data            []byte // the log from offset 0 on, also what is removed
 	first           int64
 	unreadable      int64 // bytes at the end
-	history         archive.History
+	history         lineage.List
 	written         *watermark.Mark
 	master, stale   bool
 	topics, offsets uint64
@@ -111,7 +112,7 @@ func (n *node) change(f func()) *node {
 func (n *node) promote() *node {
 	return n.change(func() {
 		end := int64(len(n.data))
-		e := archive.Entry{Epoch: archive.Epoch{Number: n.history.Last().Number + 1, ID: n.w.ids}, Start: end}
+		e := lineage.Entry{Epoch: n.history.Last().Epoch + 1, ID: n.w.ids, Start: end}
 		if last := len(n.history) - 1; last > 0 && n.history[last].Start >= end {
 			n.history = n.history[:last]
 		}

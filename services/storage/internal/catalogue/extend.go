@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
 	"github.com/tandemlog/tandem/services/internal/ctxlock"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 const (
@@ -106,10 +107,10 @@ func (k *keeper) floorOf(ctx context.Context, source Source) (floor int64, err e
 		floor = min(had.To, k.o.Node.First())
 	}
 	err = source.Archive.List(ctx, archive.KindPoint, remote.Everything, func(n archive.Name, _ int64) bool {
-		if k.history.Has(n) {
+		if n.IsPointOf(k.history) {
 			floor = max(floor, n.From)
 		}
-		return !k.history.Has(n)
+		return !n.IsPointOf(k.history)
 	})
 	return floor, err
 }
@@ -139,7 +140,7 @@ func (k *keeper) choose(ctx context.Context, source Source, r archive.Range) (ch
 	// Of two uploads of the same bytes the later one counts, as a master repeats a segment that has lost a pack.
 	slices.SortFunc(indexes, func(a, b archive.Name) int { return cmp.Compare(b.Time, a.Time) })
 	h := k.historyOf(source)
-	cover := h.Cover(indexes, archive.KindIndex)
+	cover := archive.CoverOf(h, indexes, archive.KindIndex)
 	for to = r.From; to < r.To; {
 		var best archive.Piece
 		for ; len(cover) > 0 && cover[0].From <= to; cover = cover[1:] {
@@ -172,7 +173,7 @@ func (k *keeper) choose(ctx context.Context, source Source, r archive.Range) (ch
 // withLost adds the segments in a range that have packs, but neither an index nor a gap. Expiry deletes an index only
 // after its packs, so the bucket has lost it. The name of such an index has no sum.
 func withLost(
-	ctx context.Context, objects *remote.Archive, h archive.History, r archive.Range,
+	ctx context.Context, objects *remote.Archive, h lineage.List, r archive.Range,
 	chosen []segment, gaps archive.Cover,
 ) ([]segment, error) {
 	known := coverOf(chosen, gaps)
@@ -188,7 +189,7 @@ func withLost(
 		}
 		return n.From < r.To
 	})
-	for _, p := range h.Cover(indexes, archive.KindIndex) {
+	for _, p := range archive.CoverOf(h, indexes, archive.KindIndex) {
 		for {
 			if hole, ok = known.Lacks(archive.Range{From: max(p.From, r.From), To: min(p.To, r.To)}); !ok {
 				break

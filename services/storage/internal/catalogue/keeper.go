@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // sweptFile has the time of the last sweep, in Unix milliseconds.
@@ -23,7 +24,7 @@ const sweptFile = "swept"
 type keeper struct {
 	*Catalogue
 	v       *view // the published one
-	history archive.History
+	history lineage.List
 	serial  uint64
 	// marks has what the marks in the sources say about segments.
 	marks map[archive.Name][]marked

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // This file deals with parts of the log that the archive has had, and lacks without an explanation. Each such part is a
@@ -41,7 +42,7 @@ func covers(c archive.Cover, r archive.Range) bool {
 	return !lacks
 }
 
-func (k *keeper) historyOf(source Source) archive.History {
+func (k *keeper) historyOf(source Source) lineage.List {
 	if source.History == nil {
 		return k.history
 	}
@@ -55,7 +56,7 @@ func (k *keeper) gapsOf(ctx context.Context, source Source, from int64) (archive
 		names = append(names, n)
 		return true
 	})
-	gaps := k.historyOf(source).Cover(names, archive.KindGap)
+	gaps := archive.CoverOf(k.historyOf(source), names, archive.KindGap)
 	for _, r := range source.GivenUp {
 		gaps = append(gaps, archive.Piece{Range: r})
 	}
@@ -75,7 +76,7 @@ func (k *keeper) withHoles(
 		return nil, err
 	}
 	for _, hole := range coverOf(chosen, gaps, expired.Cover(h)).Holes(r) {
-		index := archive.Name{Kind: archive.KindIndex, Range: hole, Epoch: h.Last()}
+		index := archive.Name{Kind: archive.KindIndex, Range: hole, Epoch: h.Last().Key()}
 		chosen = append(chosen, segment{Piece: archive.Piece{Range: hole, Object: index}})
 	}
 	slices.SortFunc(chosen, func(a, b segment) int { return cmp.Compare(a.From, b.From) })

@@ -81,7 +81,7 @@ func TestAMissingPastHoldsNoLaterMessageAndEndsWithAGap(t *testing.T) {
 			_, err := w.read(qa, w.firstIn(qa, 10).offset)
 			w.must(err)
 
-			w.write(w.history.Parts(archive.KindGap, lost, 1)[0], nil)
+			w.write(archive.PartsOf(w.history, archive.KindGap, lost, 1)[0], nil)
 			w.each(func(m *message) { m.gone = m.at < lost.To })
 			pass(longestLook)
 			w.wantFailure("")

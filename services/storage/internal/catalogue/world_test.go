@@ -24,6 +24,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
@@ -77,7 +78,7 @@ type world struct {
 	packed     int64
 	mu         sync.Mutex
 	first      int64
-	history    archive.History
+	history    lineage.List
 	messages   map[queueKey][]*message // includes the messages of deleted topics
 	had        archive.Range
 	record     archive.Expired
@@ -87,7 +88,7 @@ type world struct {
 func newWorld(t testing.TB, fileSize int64, partSize int) *world {
 	w := &world{
 		t: t, bucket: &slow{Bucket: buckettest.New()}, fs: memfs.New(), fileSize: fileSize, partSize: partSize,
-		folder: folder, pageSize: 600, stop: func() {}, history: archive.History{{Epoch: archive.Epoch{Number: 1, ID: 1}}},
+		folder: folder, pageSize: 600, stop: func() {}, history: lineage.List{{Epoch: 1, ID: 1}},
 		messages: map[queueKey][]*message{},
 	}
 	w.objects = remote.New(w.bucket, remote.Log{ID: 1})
@@ -111,10 +112,10 @@ func (w *world) change(f func()) {
 // node is the world as a Node.
 type node struct{ w *world }
 
-func (n node) FileSize() int64              { return n.w.fileSize }
-func (n node) EpochID() uint64              { return n.History().Last().ID }
-func (n node) First() (first int64)         { n.w.change(func() { first = n.w.first }); return first }
-func (n node) History() (h archive.History) { n.w.change(func() { h = n.w.history }); return h }
+func (n node) FileSize() int64           { return n.w.fileSize }
+func (n node) EpochID() uint64           { return n.History().Last().ID }
+func (n node) First() (first int64)      { n.w.change(func() { first = n.w.first }); return first }
+func (n node) History() (h lineage.List) { n.w.change(func() { h = n.w.history }); return h }
 
 func (n node) QueueFirst(topic string, id int32, offset int64) (first int64, _ error) {
 	n.w.change(func() {
@@ -222,7 +223,7 @@ func (w *world) names(kind archive.Kind, from, to int64) (names []archive.Name) 
 				n.To = min(n.To, e.Start)
 				break
 			}
-			n.Epoch = e.Epoch
+			n.Epoch = e.Key()
 		}
 		names, from = append(names, n), n.To
 	}
@@ -308,7 +309,7 @@ func (w *world) delete(names ...archive.Name) {
 // expire deletes objects under a mark that is a day old.
 func (w *world) expire(names []archive.Name) {
 	marked := time.Now().Add(-25 * time.Hour).UnixMilli()
-	w.write(archive.Name{Kind: archive.KindMark, Epoch: w.history.Last(), Time: marked}, object.EncodeMark(names))
+	w.write(archive.Name{Kind: archive.KindMark, Epoch: w.history.Last().Key(), Time: marked}, object.EncodeMark(names))
 	w.record.AddDeleted(names)
 	w.writeRecord()
 	w.delete(names...)
@@ -325,14 +326,14 @@ func (w *world) expireTopics(topics ...string) {
 
 func (w *world) writeRecord() {
 	w.recordTime++
-	n := archive.Name{Kind: archive.KindExpired, Epoch: w.history.Last(), Time: w.recordTime}
+	n := archive.Name{Kind: archive.KindExpired, Epoch: w.history.Last().Key(), Time: w.recordTime}
 	w.write(n, object.EncodeExpired(w.record))
 }
 
 // point says that all bytes below an offset have been in segments or gaps.
 func (w *world) point(first int64) {
 	r := archive.Range{From: first, To: first}
-	w.write(archive.Name{Kind: archive.KindPoint, Range: r, Epoch: w.history.Last(), Time: time.Now().UnixMilli()}, nil)
+	w.write(archive.Name{Kind: archive.KindPoint, Range: r, Epoch: w.history.Last().Key(), Time: time.Now().UnixMilli()}, nil)
 }
 
 // flip damages an object, and returns the function that puts it back.

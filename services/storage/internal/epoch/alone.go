@@ -28,7 +28,7 @@ type copies struct {
 // slave is far behind asks for that at once.
 func (e *Elector) openPair(s Self) {
 	e.copies = copies{shown: s.End, shared: e.sharedBefore(s), probe: s.End, probed: s.Now}
-	if r := e.record(s); r.Epoch == s.Lineage.Epochs.Last() {
+	if r := e.record(s); r.Epoch == s.Lineage.Epochs.Last().Key() {
 		e.copies.asked = Record{ID: r.ID, Epoch: r.Epoch, Nodes: []int64{e.NodeID}}
 	} else if slave := &e.peers[0]; e.Responds(s, 0) && slave.End >= slave.ownEnd-nearBest {
 		e.copies.caughtUp = s.Now
@@ -118,7 +118,7 @@ func (e *Elector) ask(s Self, nodes []int64) bool {
 		return false
 	}
 	e.copies.asked = Record{
-		ID: id, Epoch: s.Lineage.Epochs.Last(), Number: last.Number + 1, Nodes: nodes, Shared: e.copies.shared,
+		ID: id, Epoch: s.Lineage.Epochs.Last().Key(), Number: last.Number + 1, Nodes: nodes, Shared: e.copies.shared,
 	}
 	return true
 }
@@ -162,9 +162,9 @@ func (e *Elector) WitnessRequest(s Self) WitnessRequest {
 
 // DecideRecord returns the id of the record that a master has to save as Required.Witness. It is one that the witness
 // has made for this epoch: an older record says nothing about what was confirmed since.
-func (e *Elector) DecideRecord(s Self) (id ID, changed bool) {
+func (e *Elector) DecideRecord(s Self) (id uint64, changed bool) {
 	r := e.witness.Record
-	fresh := r.Epoch == s.Lineage.Epochs.Last() && len(r.Nodes) == 0 || !e.rules.enabled(ruleFreshRecord)
+	fresh := r.Epoch == s.Lineage.Epochs.Last().Key() && len(r.Nodes) == 0 || !e.rules.enabled(ruleFreshRecord)
 	return r.ID, s.Writable && fresh && r.ID != 0 && r.ID != s.Lineage.Required.Witness
 }
 

@@ -19,7 +19,7 @@ func pairView(writable bool) *view {
 // passWithWitness lets a timeout pass in which only the witness responds.
 func (v *view) passWithWitness() {
 	v.pass(int(v.e.Timeout / time.Second))
-	record := Record{ID: 7, Epoch: v.Lineage.Epochs.Last(), Nodes: []int64{0, 1}}
+	record := Record{ID: 7, Epoch: v.Lineage.Epochs.Last().Key(), Nodes: []int64{0, 1}}
 	v.e.ObserveWitness(v.Self, v.Now, WitnessAnswer{Record: record, Votes: true})
 }
 
@@ -48,7 +48,7 @@ func TestANodeThatCannotGoOnDoesNotAskToBeTheOnlyCopy(t *testing.T) {
 		if r := early.e.WitnessRequest(early.Self); (r.Action == WitnessSave) != tc.asks {
 			t.Errorf("%s: the master that has asked before sends %+v", name, r)
 		}
-		if _, asks := candidate.e.ElectRequest(candidate.Self, Key{2, 2}); asks != tc.asks {
+		if _, asks := candidate.e.ElectRequest(candidate.Self, keyOf(2, 2)); asks != tc.asks {
 			t.Errorf("%s: the candidate asks: %t", name, asks)
 		}
 	}

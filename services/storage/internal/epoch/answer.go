@@ -1,6 +1,10 @@
 package epoch
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
+)
 
 // Own is what a slave asked with.
 type Own struct {
@@ -54,8 +58,8 @@ type Plan struct {
 // CopyLineage returns what a starting master asks with when it copies a better-ranked log: epochs of which it has no bytes,
 // and its own promises, do not bind a copy that only extends its log.
 func CopyLineage(l Lineage, end int64) Lineage {
-	l.Epochs = l.Epochs.withBytes(end)
-	l.Promised, l.Candidate = Key{}, Key{}
+	l.Epochs = l.Epochs.Below(end)
+	l.Promised, l.Candidate = lineage.Key{}, lineage.Key{}
 	return l
 }
 
@@ -101,7 +105,7 @@ func (w disabledRules) decideAnswer(o Own, a FollowAnswer) Plan {
 	p.DropLinks = p.Truncate || p.Reset || !slices.Equal(o.Lineage.Epochs, a.Epochs) || !slices.Equal(o.Path, a.Path)
 	p.Next.Epochs, p.Next.Writable = slices.Clone(a.Epochs), false // another node is master of the last epoch
 	p.Next.Held = o.heldAfter(a, p)
-	p.Next.Promised = higher(a.Epochs.Last(), p.Next.Promised)
+	p.Next.Promised = higher(a.Epochs.Last().Key(), p.Next.Promised)
 	p.Next.Required, p.Next.Elected = o.Lineage.Required.Follows(a.Required, a.WritableMaster && !o.Copying), a.Elected
 	return p
 }
@@ -120,7 +124,7 @@ func (o Own) heldAfter(a FollowAnswer, p Plan) int64 {
 	}
 	// Bytes that the upstream's epochs have replaced are not missing, and would pass for bytes of those epochs. The
 	// node may have truncated them itself, and have crashed before it could save that.
-	if at, common := Part(o.Lineage.Epochs, held, a.Epochs, held); common > 0 {
+	if at, common := lineage.Part(o.Lineage.Epochs, held, a.Epochs, held); common > 0 {
 		return at
 	}
 	return held
@@ -137,7 +141,7 @@ func (w disabledRules) checkAnswer(l Lineage, o Own, a FollowAnswer) (Plan, bool
 	default:
 		return refused(ReasonBadAnswer, "the upstream's first answer decides nothing: run the same version on both nodes"), true
 	}
-	if a.Epochs.Check() != nil || a.First < 0 || a.End < a.First {
+	if CheckList(a.Epochs) != nil || a.First < 0 || a.End < a.First {
 		return refused(ReasonBadAnswer, "the upstream's offsets or epochs contradict themselves: check its tandem/lineage file"), true
 	}
 	if l.Epochs.Excludes(o.End, a.Epochs.First()) && o.ComparedTo != NothingEqual {
@@ -146,7 +150,7 @@ func (w disabledRules) checkAnswer(l Lineage, o Own, a FollowAnswer) (Plan, bool
 	if a.FileSize <= 0 || o.FileSize != 0 && o.FileSize != a.FileSize {
 		return refused(ReasonFileSize, "the upstream's log files have another size: rebuild this slave in an empty folder"), true
 	}
-	if known, last := l.HighestEpoch(), a.Epochs.Last(); w.enabled(rulePromise) && w.enabled(ruleLowRef) &&
+	if known, last := l.HighestEpoch(), a.Epochs.Last().Key(); w.enabled(rulePromise) && w.enabled(ruleLowRef) &&
 		(known.Number > last.Number || known.Number == last.Number && known.ID != last.ID && !w.outvoted(a.Elected, a.Epochs, l.Epochs)) {
 		return refused(ReasonStaleEpoch, "this node has promised a newer epoch than the upstream serves: follow the newer master, or promote again"), true
 	}

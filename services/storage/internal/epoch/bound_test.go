@@ -5,12 +5,14 @@ import (
 	"math"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 func TestAnEpochTooFar(t *testing.T) {
-	slave := Lineage{Role: RoleSlave, Epochs: List{{3, 0, 3}}, Promised: Key{4, 4}}
-	starting := Lineage{Role: RoleSyncMaster, Epochs: List{{3, 0, 3}}, Promised: Key{3, 3}, Candidate: Key{5, 50}}
-	knows := []PeerState{{NodeID: 1, Promised: Key{4 + MaxEpochJump, 9}}}
+	slave := Lineage{Role: RoleSlave, Epochs: lineage.List{entryOf(3, 0, 3)}, Promised: keyOf(4, 4)}
+	starting := Lineage{Role: RoleSyncMaster, Epochs: lineage.List{entryOf(3, 0, 3)}, Promised: keyOf(3, 3), Candidate: keyOf(5, 50)}
+	knows := []PeerState{{NodeID: 1, Promised: keyOf(4+MaxEpochJump, 9)}}
 	for _, tc := range []struct {
 		name  string
 		l     Lineage
@@ -25,9 +27,9 @@ func TestAnEpochTooFar(t *testing.T) {
 		{"a candidate's, one more", starting, nil, 6 + MaxEpochJump, true},
 		{"nothing is known", Lineage{Role: RoleSlave}, nil, 1 << 62, true},
 		{"the last number there is", slave, nil, math.MaxInt64, true},
-		{"the last one, which a peer makes likely", slave, []PeerState{{NodeID: 1, Promised: Key{math.MaxInt64 - 1, 9}}}, math.MaxInt64, true},
+		{"the last one, which a peer makes likely", slave, []PeerState{{NodeID: 1, Promised: keyOf(math.MaxInt64-1, 9)}}, math.MaxInt64, true},
 	} {
-		d := DecidePromise(tc.l, PromiseRequest{Epoch: Key{tc.epoch, 7}}, tc.peers)
+		d := DecidePromise(tc.l, PromiseRequest{Epoch: keyOf(tc.epoch, 7)}, tc.peers)
 		if d.TooFar != tc.far || d.Accepted == tc.far || d.Changed == tc.far || d.StepDown && tc.far || d.DropLinks && tc.far {
 			t.Errorf("%s: %+v", tc.name, d)
 		}
@@ -38,7 +40,7 @@ func TestAnEpochTooFar(t *testing.T) {
 func TestNoCallerMovesAMasterTooFar(t *testing.T) {
 	for far, want := range map[int64]string{MaxEpochJump: ReasonStaleEpoch, MaxEpochJump + 1: ReasonEpochTooFar, 1<<62 - 2: ReasonEpochTooFar} {
 		u, r := testUpstream(), testRequest()
-		r.Promised = Key{u.Lineage.HighestEpoch().Number + far, 7}
+		r.Promised = keyOf(u.Lineage.HighestEpoch().Number+far, 7)
 		if a, down := DecideFollow(u, r); a.Action != ActionRefuse || a.Reason != want || down != (want == ReasonStaleEpoch) {
 			t.Errorf("%d above: %s %s, down %t", far, a.Action, a.Reason, down)
 		}
@@ -48,15 +50,15 @@ func TestNoCallerMovesAMasterTooFar(t *testing.T) {
 // TestNoNumberIsTheLast: what is taken over from another node leaves room for a candidate.
 func TestNoNumberIsTheLast(t *testing.T) {
 	for _, h := range []PeerState{
-		{Promised: Key{math.MaxInt64, 1}},
-		{Promised: Key{-1, 1}},
-		{Epochs: List{{math.MaxInt64, 0, 1}}},
+		{Promised: keyOf(math.MaxInt64, 1)},
+		{Promised: keyOf(-1, 1)},
+		{Epochs: lineage.List{entryOf(math.MaxInt64, 0, 1)}},
 	} {
 		if err := h.Check(); !errors.Is(err, ErrBadList) {
 			t.Errorf("%+v: %v", h, err)
 		}
 	}
-	h := PeerState{NodeID: 1, Epochs: List{{maxEpoch, 0, 1}}, Promised: Key{maxEpoch, 1}, Complete: true}
+	h := PeerState{NodeID: 1, Epochs: lineage.List{entryOf(maxEpoch, 0, 1)}, Promised: keyOf(maxEpoch, 1), Complete: true}
 	if err := h.Check(); err != nil {
 		t.Fatal(err)
 	}
@@ -81,11 +83,11 @@ func TestThePromotionAfterAJump(t *testing.T) {
 			return hs
 		}
 		for i := range nodes {
-			nodes[i] = Lineage{Role: RoleSlave, Epochs: List{{1, 0, 1}}, Promised: Key{1, 1}}
+			nodes[i] = Lineage{Role: RoleSlave, Epochs: lineage.List{entryOf(1, 0, 1)}, Promised: keyOf(1, 1)}
 		}
 		for range rng.IntN(20) {
 			i := rng.IntN(len(nodes))
-			d := DecidePromise(nodes[i], PromiseRequest{Epoch: Key{nodes[i].HighestEpoch().Number + 1 + rng.Int64N(MaxEpochJump), ID(rng.Uint64() | 1)}}, nil)
+			d := DecidePromise(nodes[i], PromiseRequest{Epoch: keyOf(nodes[i].HighestEpoch().Number+1+rng.Int64N(MaxEpochJump), rng.Uint64()|1)}, nil)
 			if !d.Accepted {
 				t.Fatalf("seed %d: %+v", seed, d)
 			}
@@ -100,7 +102,7 @@ func TestThePromotionAfterAJump(t *testing.T) {
 			if i == c {
 				continue
 			}
-			if p := DecidePromise(l, PromiseRequest{Epoch: Key{d.Epoch.Number, 7}}, peers(i)); !p.Accepted {
+			if p := DecidePromise(l, PromiseRequest{Epoch: keyOf(d.Epoch.Number, 7)}, peers(i)); !p.Accepted {
 				t.Errorf("seed %d: node %d at %d does not believe %d", seed, i, l.HighestEpoch().Number, d.Epoch.Number)
 			}
 		}

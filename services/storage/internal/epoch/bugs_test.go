@@ -3,6 +3,8 @@ package epoch
 import (
 	"slices"
 	"testing"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // settledAfter plays a trace and settles; the logs and lists of all nodes must be equal then.
@@ -61,11 +63,11 @@ func TestANewEpochOnTheSameMaster(t *testing.T) {
 // TestACopiedEpochIsNotContinued: a master that had stopped cleanly copies the log of another one and takes over its list. That it
 // was writable itself must not make it go on with the other's epoch.
 func TestACopiedEpochIsNotContinued(t *testing.T) {
-	l := Lineage{Role: RoleSyncMaster, Epochs: List{{1, 0, 1}}, Promised: Key{1, 1}, Writable: true}
+	l := Lineage{Role: RoleSyncMaster, Epochs: lineage.List{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Writable: true}
 	p := DecideAnswer(Own{Lineage: l, End: 10, FileSize: 1 << 20, Copying: true}, FollowAnswer{
-		Action: ActionStream, Offset: 10, Epochs: List{{1, 0, 1}, {2, 10, 2}}, FileSize: 1 << 20, End: 20, WritableMaster: true,
+		Action: ActionStream, Offset: 10, Epochs: lineage.List{entryOf(1, 0, 1), entryOf(2, 10, 2)}, FileSize: 1 << 20, End: 20, WritableMaster: true,
 	})
-	if p.Refused || p.Next.Promised != p.Next.Epochs.Last() {
+	if p.Refused || p.Next.Promised != p.Next.Epochs.Last().Key() {
 		t.Fatalf("plan %+v", p)
 	}
 	d := DecideLead(LeadState{Lineage: p.Next, End: 20, Sync: true, N: 3, Required: 1, Clean: true})

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // ErrBadLineage is a lineage file that this version did not write.
@@ -25,8 +26,8 @@ func (l Lineage) MarshalText() ([]byte, error) {
 		b = []byte(witnessVersion + "\n")
 	}
 	b = fmt.Appendf(b, "role %s\n", l.Role)
-	b = fmt.Appendf(b, "promise %d %016x\n", l.Promised.Number, uint64(l.Promised.ID))
-	b = fmt.Appendf(b, "candidate %d %016x\n", l.Candidate.Number, uint64(l.Candidate.ID))
+	b = fmt.Appendf(b, "promise %d %016x\n", l.Promised.Number, l.Promised.ID)
+	b = fmt.Appendf(b, "candidate %d %016x\n", l.Candidate.Number, l.Candidate.ID)
 	b = fmt.Appendf(b, "empty %t\nunclean %t\nopen %t\nsync-flush %t\n", l.Empty, l.Unclean, l.Writable, l.SyncFlush)
 	b = fmt.Appendf(b, "boot %q\nheld %d\n", l.Boot, l.Held)
 	b = fmt.Appendf(b, "cluster %q\nbroker %q\nfile-size %d\n", l.Cluster, l.BrokerName, l.FileSize)
@@ -37,10 +38,10 @@ func (l Lineage) MarshalText() ([]byte, error) {
 	}
 	b = append(b, '\n')
 	if l.Required.Witness != 0 {
-		b = fmt.Appendf(b, "witness %016x\n", uint64(l.Required.Witness))
+		b = fmt.Appendf(b, "witness %016x\n", l.Required.Witness)
 	}
 	for _, e := range l.Epochs {
-		b = fmt.Appendf(b, "epoch %d %d %016x\n", e.Epoch, e.Start, uint64(e.ID))
+		b = fmt.Appendf(b, "epoch %d %d %016x\n", e.Epoch, e.Start, e.ID)
 	}
 	return append(b, "end\n"...), nil
 }
@@ -92,7 +93,7 @@ func (p *parser) line(s string) error {
 		p.done = true
 		return nil
 	case key == "epoch":
-		var e Entry
+		var e lineage.Entry
 		if err := scan(rest, &e.Epoch, &e.Start, &e.ID); err != nil {
 			return err
 		}
@@ -140,7 +141,7 @@ func (p *parser) field(key, rest string) (err error) {
 	case "witness":
 		return scan(rest, &l.Required.Witness)
 	case "group":
-		words := []any{(*ID)(&l.Group.Peers)}
+		words := []any{&l.Group.Peers}
 		l.Group.Members = append(l.Group.Members, make([]int64, strings.Count(rest, " "))...)
 		for i := range l.Group.Members {
 			words = append(words, &l.Group.Members[i])
@@ -160,7 +161,7 @@ func (p *parser) finish() error {
 	case p.l.Promised.Number < 0 || p.l.Candidate.Number < 0 || p.l.Held < 0 || p.l.FileSize < 0 || p.l.Required.Least < 0:
 		return fmt.Errorf("a number is negative")
 	}
-	return p.l.Epochs.Check()
+	return CheckList(p.l.Epochs)
 }
 
 // scan reads words separated by one blank.
@@ -176,10 +177,8 @@ func scan(s string, dst ...any) error {
 			*d, err = strconv.ParseInt(words[i], 10, 64)
 		case *int:
 			*d, err = strconv.Atoi(words[i])
-		case *ID:
-			var v uint64
-			v, err = strconv.ParseUint(words[i], 16, 64)
-			*d = ID(v)
+		case *uint64:
+			*d, err = strconv.ParseUint(words[i], 16, 64)
 		case *bool:
 			*d, err = strconv.ParseBool(words[i])
 		}

@@ -155,7 +155,7 @@ func lasts(since *time.Time, holds bool, now time.Time, d time.Duration) bool {
 // one first. Each has a steady one that lacks no change of the tables.
 func (e *Elector) DecideRelief(s Self) (peers []int) {
 	own := s.ConfigSync
-	if own.Overdue == 0 || own.Overdue != s.Lineage.Epochs.Last().Number || !e.serves(s) || s.Stopping ||
+	if own.Overdue == 0 || own.Overdue != s.Lineage.Epochs.Last().Epoch || !e.serves(s) || s.Stopping ||
 		s.Now.Before(e.nextRelief) {
 		return nil
 	}

@@ -4,15 +4,17 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 func TestPart(t *testing.T) {
-	a := List{{1, 0, 1}, {2, 700, 2}, {4, 900, 4}}
+	a := lineage.List{entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(4, 900, 4)}
 	for _, tc := range []struct {
 		name       string
-		a          List
+		a          lineage.List
 		aEnd       int64
-		b          List
+		b          lineage.List
 		bEnd       int64
 		at         int64
 		common     int
@@ -21,16 +23,16 @@ func TestPart(t *testing.T) {
 		{"equal", a, 1000, a, 1000, 1000, 3, false},
 		{"behind", a, 1000, a, 950, 950, 3, false},
 		{"behind an epoch", a, 1000, a, 650, 650, 3, false},
-		{"other last epoch", a, 1000, List{{1, 0, 1}, {2, 700, 2}, {3, 800, 3}}, 990, 800, 2, false},
-		{"other id", a, 1000, List{{1, 0, 1}, {2, 700, 9}}, 990, 700, 1, false},
-		{"other start", a, 1000, List{{1, 0, 1}, {2, 600, 2}}, 990, 600, 1, false},
-		{"nothing common", a, 1000, List{{1, 0, 9}}, 990, 0, 0, false},
-		{"RocketMQ's history", List{{1, 500, 1}}, 800, nil, 300, 300, 0, false},
+		{"other last epoch", a, 1000, lineage.List{entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(3, 800, 3)}, 990, 800, 2, false},
+		{"other id", a, 1000, lineage.List{entryOf(1, 0, 1), entryOf(2, 700, 9)}, 990, 700, 1, false},
+		{"other start", a, 1000, lineage.List{entryOf(1, 0, 1), entryOf(2, 600, 2)}, 990, 600, 1, false},
+		{"nothing common", a, 1000, lineage.List{entryOf(1, 0, 9)}, 990, 0, 0, false},
+		{"RocketMQ's history", lineage.List{entryOf(1, 500, 1)}, 800, nil, 300, 300, 0, false},
 		{"both RocketMQ's", nil, 800, nil, 300, 300, 0, false},
-		{"one forked off", List{{1, 500, 1}}, 800, List{{1, 200, 2}}, 400, 200, 0, false},
+		{"one forked off", lineage.List{entryOf(1, 500, 1)}, 800, lineage.List{entryOf(1, 200, 2)}, 400, 200, 0, false},
 	} {
 		for range 2 {
-			if at, common := Part(tc.a, tc.aEnd, tc.b, tc.bEnd); at != tc.at || common != tc.common {
+			if at, common := lineage.Part(tc.a, tc.aEnd, tc.b, tc.bEnd); at != tc.at || common != tc.common {
 				t.Errorf("%s: %d, %d, want %d, %d", tc.name, at, common, tc.at, tc.common)
 			}
 			tc.a, tc.aEnd, tc.b, tc.bEnd = tc.b, tc.bEnd, tc.a, tc.aEnd // it is the same from both sides
@@ -39,7 +41,7 @@ func TestPart(t *testing.T) {
 }
 
 func TestRank(t *testing.T) {
-	l := List{{1, 0, 1}, {2, 700, 2}, {4, 900, 4}}
+	l := lineage.List{entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(4, 900, 4)}
 	for end, want := range map[int64]Rank{0: {1, 0}, 699: {1, 699}, 700: {2, 700}, 899: {2, 899}, 900: {4, 900}, 5000: {4, 5000}} {
 		if got := disabledRules(0).rank(l, end); got != want {
 			t.Errorf("end %d: %v, want %v", end, got, want)
@@ -51,51 +53,51 @@ func TestRank(t *testing.T) {
 }
 
 func TestAppendEpoch(t *testing.T) {
-	l := List{{1, 0, 1}, {2, 700, 2}, {3, 900, 3}}
-	p := Key{5, 5}
-	for end, want := range map[int64]List{
-		0:    {{1, 0, 1}, {5, 0, 5}},
-		700:  {{1, 0, 1}, {5, 700, 5}},
-		701:  {{1, 0, 1}, {2, 700, 2}, {5, 701, 5}},
-		1000: {{1, 0, 1}, {2, 700, 2}, {3, 900, 3}, {5, 1000, 5}},
+	l := lineage.List{entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(3, 900, 3)}
+	p := keyOf(5, 5)
+	for end, want := range map[int64]lineage.List{
+		0:    {entryOf(1, 0, 1), entryOf(5, 0, 5)},
+		700:  {entryOf(1, 0, 1), entryOf(5, 700, 5)},
+		701:  {entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(5, 701, 5)},
+		1000: {entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(3, 900, 3), entryOf(5, 1000, 5)},
 	} {
-		if got := disabledRules(0).appendEpoch(l, end, p); !slices.Equal(got, want) || got.Check() != nil {
+		if got := disabledRules(0).appendEpoch(l, end, p); !slices.Equal(got, want) || CheckList(got) != nil {
 			t.Errorf("end %d: %v, want %v", end, got, want)
 		}
 	}
-	if len(l) != 3 || l[2] != (Entry{3, 900, 3}) {
+	if len(l) != 3 || l[2] != entryOf(3, 900, 3) {
 		t.Errorf("the old list was changed: %v", l)
 	}
 }
 
 func TestDecidePromise(t *testing.T) {
-	slave := Lineage{Role: RoleSlave, Epochs: List{{3, 0, 3}}, Promised: Key{4, 4}}
-	master := Lineage{Role: RoleSyncMaster, Epochs: List{{3, 0, 3}}, Promised: Key{3, 3}, Writable: true}
-	starting := Lineage{Role: RoleSyncMaster, Epochs: List{{3, 0, 3}}, Promised: Key{3, 3}, Candidate: Key{5, 50}}
+	slave := Lineage{Role: RoleSlave, Epochs: lineage.List{entryOf(3, 0, 3)}, Promised: keyOf(4, 4)}
+	master := Lineage{Role: RoleSyncMaster, Epochs: lineage.List{entryOf(3, 0, 3)}, Promised: keyOf(3, 3), Writable: true}
+	starting := Lineage{Role: RoleSyncMaster, Epochs: lineage.List{entryOf(3, 0, 3)}, Promised: keyOf(3, 3), Candidate: keyOf(5, 50)}
 	for _, tc := range []struct {
 		name           string
 		l              Lineage
-		p              Key
+		p              lineage.Key
 		promised, down bool
 		links, changed bool
 	}{
-		{"only asks", slave, Key{}, false, false, false, false},
-		{"newer", slave, Key{5, 5}, true, false, true, true},
-		{"the same again", slave, Key{4, 4}, true, false, true, false},
-		{"equal, other id", slave, Key{4, 9}, false, false, false, false},
-		{"older", slave, Key{3, 3}, false, false, false, false},
-		{"a master", master, Key{4, 4}, true, true, true, true},
-		{"a master's own", master, Key{3, 3}, false, false, false, false},
-		{"another candidate, lower", starting, Key{4, 4}, false, false, false, false},
-		{"another candidate, equal", starting, Key{5, 5}, false, false, false, false},
-		{"another candidate, higher", starting, Key{6, 6}, true, true, true, true},
+		{"only asks", slave, lineage.Key{}, false, false, false, false},
+		{"newer", slave, keyOf(5, 5), true, false, true, true},
+		{"the same again", slave, keyOf(4, 4), true, false, true, false},
+		{"equal, other id", slave, keyOf(4, 9), false, false, false, false},
+		{"older", slave, keyOf(3, 3), false, false, false, false},
+		{"a master", master, keyOf(4, 4), true, true, true, true},
+		{"a master's own", master, keyOf(3, 3), false, false, false, false},
+		{"another candidate, lower", starting, keyOf(4, 4), false, false, false, false},
+		{"another candidate, equal", starting, keyOf(5, 5), false, false, false, false},
+		{"another candidate, higher", starting, keyOf(6, 6), true, true, true, true},
 	} {
 		d := DecidePromise(tc.l, PromiseRequest{Epoch: tc.p}, nil)
 		if d.Accepted != tc.promised || d.StepDown != tc.down || d.DropLinks != tc.links || d.Changed != tc.changed {
 			t.Errorf("%s: %+v", tc.name, d)
 		}
 		switch {
-		case d.Changed && (d.Next.Promised != tc.p || d.Next.Role != RoleSlave || d.Next.Writable || d.Next.Candidate != Key{}):
+		case d.Changed && (d.Next.Promised != tc.p || d.Next.Role != RoleSlave || d.Next.Writable || d.Next.Candidate != lineage.Key{}):
 			t.Errorf("%s: saves %+v", tc.name, d.Next)
 		case !d.Changed && !reflect.DeepEqual(d.Next, tc.l):
 			t.Errorf("%s: changed to %+v", tc.name, d.Next)
@@ -104,115 +106,118 @@ func TestDecidePromise(t *testing.T) {
 }
 
 func TestDecideLead(t *testing.T) {
-	list := List{{1, 0, 1}}
+	list := lineage.List{entryOf(1, 0, 1)}
 	peer := func(id int64, end int64, f func(h *PeerState)) PeerState {
-		h := PeerState{NodeID: id, Epochs: list, Promised: list.Last(), End: end, Complete: true}
+		h := PeerState{NodeID: id, Epochs: list, Promised: list.Last().Key(), End: end, Complete: true}
 		if f != nil {
 			f(&h)
 		}
 		return h
 	}
-	promised := func(h *PeerState) { h.Accepted, h.Promised = true, Key{2, 20} }
+	promised := func(h *PeerState) { h.Accepted, h.Promised = true, keyOf(2, 20) }
 	base := LeadState{
-		Lineage: Lineage{Role: RoleSyncMaster, Epochs: list, Promised: list.Last()}, End: 100, Sync: true, N: 3, Required: 1,
+		Lineage: Lineage{Role: RoleSyncMaster, Epochs: list, Promised: list.Last().Key()}, End: 100, Sync: true, N: 3, Required: 1,
 	}
 	for _, tc := range []struct {
 		name   string
 		change func(s *LeadState)
 		want   LeadAction
 		reason string
-		key    Key
+		key    lineage.Key
 	}{
-		{"no response", func(*LeadState) {}, LeadWait, ReasonNotEnoughNodes, Key{}},
-		{"one complete peer", func(s *LeadState) { s.Peers = []PeerState{peer(1, 100, nil)} }, LeadAsk, "", Key{2, 0}},
+		{"no response", func(*LeadState) {}, LeadWait, ReasonNotEnoughNodes, lineage.Key{}},
+		{"one complete peer", func(s *LeadState) { s.Peers = []PeerState{peer(1, 100, nil)} }, LeadAsk, "", keyOf(2, 0)},
 		{"one peer, incomplete", func(s *LeadState) {
 			s.Peers = []PeerState{peer(1, 100, func(h *PeerState) { h.Complete = false })}
-		}, LeadWait, ReasonNotEnoughNodes, Key{}},
+		}, LeadWait, ReasonNotEnoughNodes, lineage.Key{}},
 		{"all, none complete", func(s *LeadState) {
 			s.Lineage.Unclean = true
 			f := func(h *PeerState) { h.Complete = false }
 			s.Peers = []PeerState{peer(1, 100, f), peer(2, 100, f)}
-		}, LeadAsk, "", Key{2, 0}},
+		}, LeadAsk, "", keyOf(2, 0)},
 		{"async, and a peer is silent", func(s *LeadState) {
-			s.Sync, s.Waited, s.Asked = false, true, Key{2, 20}
+			s.Sync, s.Waited, s.Asked = false, true, keyOf(2, 20)
 			s.Lineage.Candidate = s.Asked
 			s.Peers = []PeerState{peer(1, 100, promised)}
-		}, LeadNow, "", Key{2, 20}},
+		}, LeadNow, "", keyOf(2, 20)},
 		{"async, and a peer is a candidate too", func(s *LeadState) {
-			s.Sync, s.Waited, s.Asked = false, true, Key{2, 20}
+			s.Sync, s.Waited, s.Asked = false, true, keyOf(2, 20)
 			s.Lineage.Candidate = s.Asked
 			s.Peers = []PeerState{peer(1, 100, promised), peer(2, 100, nil)}
-		}, LeadWait, ReasonNotEnoughNodes, Key{}},
-		{"incomplete itself", func(s *LeadState) { s.Lineage.Unclean = true; s.Peers = []PeerState{peer(1, 100, nil)} }, LeadWait, ReasonNotEnoughNodes, Key{}},
-		{"alone", func(s *LeadState) { s.N = 1 }, LeadAsk, "", Key{2, 0}},
-		{"alone, bytes are gone", func(s *LeadState) { s.N, s.Lineage.Held = 1, 101 }, LeadWait, ReasonLogLost, Key{}},
-		{"alone, bytes are gone, forced", func(s *LeadState) { s.N, s.Lineage.Held, s.Force = 1, 101, true }, LeadAsk, "", Key{2, 0}},
+		}, LeadWait, ReasonNotEnoughNodes, lineage.Key{}},
+		{"incomplete itself", func(s *LeadState) { s.Lineage.Unclean = true; s.Peers = []PeerState{peer(1, 100, nil)} }, LeadWait, ReasonNotEnoughNodes, lineage.Key{}},
+		{"alone", func(s *LeadState) { s.N = 1 }, LeadAsk, "", keyOf(2, 0)},
+		{"alone, bytes are gone", func(s *LeadState) { s.N, s.Lineage.Held = 1, 101 }, LeadWait, ReasonLogLost, lineage.Key{}},
+		{"alone, bytes are gone, forced", func(s *LeadState) { s.N, s.Lineage.Held, s.Force = 1, 101, true }, LeadAsk, "", keyOf(2, 0)},
 		{"async, bytes are gone, one response", func(s *LeadState) {
 			s.Sync, s.Waited, s.Lineage.Held, s.Peers = false, true, 101, []PeerState{peer(1, 100, nil)}
-		}, LeadWait, ReasonLogLost, Key{}},
+		}, LeadWait, ReasonLogLost, lineage.Key{}},
 		{"async, bytes are gone, all responses", func(s *LeadState) {
 			s.Sync, s.Waited, s.Lineage.Held, s.Peers = false, true, 101, []PeerState{peer(1, 100, nil), peer(2, 100, nil)}
-		}, LeadAsk, "", Key{2, 0}},
-		{"required 2: itself", func(s *LeadState) { s.Required = 2 }, LeadAsk, "", Key{2, 0}},
-		{"required above n", func(s *LeadState) { s.Required = 9; s.Lineage.Empty = true }, LeadWait, ReasonNotEnoughNodes, Key{}},
-		{"clean stop", func(s *LeadState) { s.Clean, s.Lineage.Writable = true, true }, LeadContinue, "", Key{1, 1}},
-		{"clean stop, was not writable", func(s *LeadState) { s.Clean = true }, LeadWait, ReasonNotEnoughNodes, Key{}},
-		{"clean stop, incomplete", func(s *LeadState) { s.Clean, s.Lineage.Writable, s.Lineage.Unclean = true, true, true }, LeadWait, ReasonNotEnoughNodes, Key{}},
+		}, LeadAsk, "", keyOf(2, 0)},
+		{"required 2: itself", func(s *LeadState) { s.Required = 2 }, LeadAsk, "", keyOf(2, 0)},
+		{"required above n", func(s *LeadState) { s.Required = 9; s.Lineage.Empty = true }, LeadWait, ReasonNotEnoughNodes, lineage.Key{}},
+		{"clean stop", func(s *LeadState) { s.Clean, s.Lineage.Writable = true, true }, LeadContinue, "", keyOf(1, 1)},
+		{"clean stop, was not writable", func(s *LeadState) { s.Clean = true }, LeadWait, ReasonNotEnoughNodes, lineage.Key{}},
+		{"clean stop, incomplete", func(s *LeadState) { s.Clean, s.Lineage.Writable, s.Lineage.Unclean = true, true, true }, LeadWait, ReasonNotEnoughNodes, lineage.Key{}},
 		{"clean stop, newer promise", func(s *LeadState) {
-			s.Clean, s.Lineage.Writable, s.Lineage.Promised = true, true, Key{7, 7}
-		}, LeadWait, ReasonNotEnoughNodes, Key{}},
+			s.Clean, s.Lineage.Writable, s.Lineage.Promised = true, true, keyOf(7, 7)
+		}, LeadWait, ReasonNotEnoughNodes, lineage.Key{}},
 		{"a newer epoch", func(s *LeadState) {
-			s.Peers = []PeerState{peer(1, 100, func(h *PeerState) { h.Promised = Key{5, 5} })}
-		}, LeadStepDown, "", Key{5, 5}},
+			s.Peers = []PeerState{peer(1, 100, func(h *PeerState) { h.Promised = keyOf(5, 5) })}
+		}, LeadStepDown, "", keyOf(5, 5)},
 		{"its own candidacy", func(s *LeadState) {
-			s.Lineage.Candidate = Key{5, 5}
-			s.Peers = []PeerState{peer(1, 100, func(h *PeerState) { h.Promised = Key{4, 5} })}
-		}, LeadAsk, "", Key{6, 5}},
+			s.Lineage.Candidate = keyOf(5, 5)
+			s.Peers = []PeerState{peer(1, 100, func(h *PeerState) { h.Promised = keyOf(4, 5) })}
+		}, LeadAsk, "", keyOf(6, 5)},
 		{"another epoch of the number", func(s *LeadState) {
-			s.Peers = []PeerState{peer(1, 100, func(h *PeerState) { h.Promised.ID, h.Epochs = 9, List{{1, 0, 9}} })}
-		}, LeadWait, ReasonEpochConflict, Key{}},
-		{"a longer log", func(s *LeadState) { s.Peers = []PeerState{peer(1, 101, nil)} }, LeadCopy, "", Key{}},
-		{"a longer log, tried", func(s *LeadState) { s.Peers, s.Diverged = []PeerState{peer(1, 101, nil)}, true }, LeadWait, ReasonLogDiverges, Key{}},
+			s.Peers = []PeerState{peer(1, 100, func(h *PeerState) { h.Promised.ID, h.Epochs = 9, lineage.List{entryOf(1, 0, 9)} })}
+		}, LeadWait, ReasonEpochConflict, lineage.Key{}},
+		{"a longer log", func(s *LeadState) { s.Peers = []PeerState{peer(1, 101, nil)} }, LeadCopy, "", lineage.Key{}},
+		{"a longer log, tried", func(s *LeadState) { s.Peers, s.Diverged = []PeerState{peer(1, 101, nil)}, true }, LeadWait, ReasonLogDiverges, lineage.Key{}},
 		{"a longer log, tried, forced", func(s *LeadState) {
 			s.Peers, s.Diverged, s.Force = []PeerState{peer(1, 101, nil)}, true, true
-		}, LeadAsk, "", Key{2, 0}},
+		}, LeadAsk, "", keyOf(2, 0)},
 		{"a better log that parts", func(s *LeadState) {
-			s.Lineage.Promised = Key{2, 2}
-			s.Peers = []PeerState{peer(1, 50, func(h *PeerState) { h.Epochs = List{{1, 0, 1}, {2, 40, 2}}; h.Promised = Key{2, 2} })}
-		}, LeadWait, ReasonLogDiverges, Key{}},
+			s.Lineage.Promised = keyOf(2, 2)
+			s.Peers = []PeerState{peer(1, 50, func(h *PeerState) {
+				h.Epochs = lineage.List{entryOf(1, 0, 1), entryOf(2, 40, 2)}
+				h.Promised = keyOf(2, 2)
+			})}
+		}, LeadWait, ReasonLogDiverges, lineage.Key{}},
 		{"promotion of a worse log", func(s *LeadState) {
 			s.Promote, s.Lineage.Role, s.Peers = true, RoleSlave, []PeerState{peer(1, 101, nil)}
-		}, LeadWait, ReasonNotBest, Key{}},
-		{"promotion that has begun, a longer log", func(s *LeadState) { s.Promote, s.Peers = true, []PeerState{peer(1, 101, nil)} }, LeadCopy, "", Key{}},
+		}, LeadWait, ReasonNotBest, lineage.Key{}},
+		{"promotion that has begun, a longer log", func(s *LeadState) { s.Promote, s.Peers = true, []PeerState{peer(1, 101, nil)} }, LeadCopy, "", lineage.Key{}},
 		{"promotion that has asked, a longer log", func(s *LeadState) {
-			s.Promote, s.Asked, s.Peers = true, Key{2, 20}, []PeerState{peer(1, 101, promised)}
-		}, LeadCopy, "", Key{}},
+			s.Promote, s.Asked, s.Peers = true, keyOf(2, 20), []PeerState{peer(1, 101, promised)}
+		}, LeadCopy, "", lineage.Key{}},
 		{"promotion that has begun, a better log that parts", func(s *LeadState) {
-			s.Promote, s.Peers = true, []PeerState{peer(1, 50, func(h *PeerState) { h.Epochs = List{{1, 0, 1}, {2, 40, 2}} })}
-		}, LeadWait, ReasonLogDiverges, Key{}},
+			s.Promote, s.Peers = true, []PeerState{peer(1, 50, func(h *PeerState) { h.Epochs = lineage.List{entryOf(1, 0, 1), entryOf(2, 40, 2)} })}
+		}, LeadWait, ReasonLogDiverges, lineage.Key{}},
 		{"promotion after a clean stop", func(s *LeadState) {
 			s.Promote, s.Clean, s.Lineage.Writable, s.Peers = true, true, true, []PeerState{peer(1, 100, nil)}
-		}, LeadAsk, "", Key{2, 0}},
-		{"promotion with too few", func(s *LeadState) { s.Promote, s.Lineage.Role = true, RoleSlave }, LeadWait, ReasonNotEnoughNodes, Key{}},
-		{"forced promotion with too few", func(s *LeadState) { s.Promote, s.Force, s.Lineage.Role = true, true, RoleSlave }, LeadAsk, "", Key{2, 0}},
+		}, LeadAsk, "", keyOf(2, 0)},
+		{"promotion with too few", func(s *LeadState) { s.Promote, s.Lineage.Role = true, RoleSlave }, LeadWait, ReasonNotEnoughNodes, lineage.Key{}},
+		{"forced promotion with too few", func(s *LeadState) { s.Promote, s.Force, s.Lineage.Role = true, true, RoleSlave }, LeadAsk, "", keyOf(2, 0)},
 		{"forced promotion that no node promises", func(s *LeadState) {
-			s.Promote, s.Force, s.Asked, s.Peers = true, true, Key{2, 20}, []PeerState{peer(1, 100, nil)}
-		}, LeadNow, "", Key{2, 20}},
+			s.Promote, s.Force, s.Asked, s.Peers = true, true, keyOf(2, 20), []PeerState{peer(1, 100, nil)}
+		}, LeadNow, "", keyOf(2, 20)},
 		{"promotion above a newer promise", func(s *LeadState) {
-			s.Promote, s.Peers = true, []PeerState{peer(1, 100, func(h *PeerState) { h.Promised = Key{5, 5} })}
-		}, LeadAsk, "", Key{6, 0}},
-		{"forced promotion", func(s *LeadState) { s.Promote, s.Force, s.Peers = true, true, []PeerState{peer(1, 101, nil)} }, LeadAsk, "", Key{2, 0}},
+			s.Promote, s.Peers = true, []PeerState{peer(1, 100, func(h *PeerState) { h.Promised = keyOf(5, 5) })}
+		}, LeadAsk, "", keyOf(6, 0)},
+		{"forced promotion", func(s *LeadState) { s.Promote, s.Force, s.Peers = true, true, []PeerState{peer(1, 101, nil)} }, LeadAsk, "", keyOf(2, 0)},
 		{"promised", func(s *LeadState) {
-			s.Asked, s.Peers = Key{2, 20}, []PeerState{peer(1, 100, promised)}
+			s.Asked, s.Peers = keyOf(2, 20), []PeerState{peer(1, 100, promised)}
 			s.Lineage.Candidate = s.Asked
-		}, LeadNow, "", Key{2, 20}},
+		}, LeadNow, "", keyOf(2, 20)},
 		{"not promised", func(s *LeadState) {
-			s.Asked, s.Peers = Key{2, 20}, []PeerState{peer(1, 100, nil)}
+			s.Asked, s.Peers = keyOf(2, 20), []PeerState{peer(1, 100, nil)}
 			s.Lineage.Candidate = s.Asked
-		}, LeadWait, ReasonNotEnoughNodes, Key{}},
-		{"async, early", func(s *LeadState) { s.Sync = false; s.Peers = []PeerState{peer(1, 100, nil)} }, LeadWait, ReasonNotEnoughNodes, Key{}},
-		{"async, waited", func(s *LeadState) { s.Sync, s.Waited = false, true }, LeadAsk, "", Key{2, 0}},
-		{"async, a longer log", func(s *LeadState) { s.Sync, s.Waited, s.Peers = false, true, []PeerState{peer(1, 101, nil)} }, LeadCopy, "", Key{}},
+		}, LeadWait, ReasonNotEnoughNodes, lineage.Key{}},
+		{"async, early", func(s *LeadState) { s.Sync = false; s.Peers = []PeerState{peer(1, 100, nil)} }, LeadWait, ReasonNotEnoughNodes, lineage.Key{}},
+		{"async, waited", func(s *LeadState) { s.Sync, s.Waited = false, true }, LeadAsk, "", keyOf(2, 0)},
+		{"async, a longer log", func(s *LeadState) { s.Sync, s.Waited, s.Peers = false, true, []PeerState{peer(1, 101, nil)} }, LeadCopy, "", lineage.Key{}},
 	} {
 		s := base
 		s.Lineage = base.Lineage.Clone()
@@ -225,20 +230,20 @@ func TestDecideLead(t *testing.T) {
 }
 
 func TestDecideEmptyFollow(t *testing.T) {
-	peers := []PeerState{{Promised: Key{3, 3}}, {Promised: Key{2, 2}, Epochs: List{{5, 0, 5}}}}
+	peers := []PeerState{{Promised: keyOf(3, 3)}, {Promised: keyOf(2, 2), Epochs: lineage.List{entryOf(5, 0, 5)}}}
 	for _, tc := range []struct {
-		promise     Key
+		promise     lineage.Key
 		peers       []PeerState
 		n, required int
 		follow      bool
-		want        Key
+		want        lineage.Key
 	}{
-		{Key{}, peers[:1], 3, 1, false, Key{}},
-		{Key{}, peers, 3, 1, true, Key{5, 5}},
-		{Key{1, 1}, nil, 3, 1, true, Key{1, 1}},
-		{Key{}, peers[:1], 2, 1, true, Key{3, 3}},
-		{Key{}, nil, 1, 0, true, Key{}},
-		{Key{}, peers[:1], 5, 0, true, Key{3, 3}},
+		{lineage.Key{}, peers[:1], 3, 1, false, lineage.Key{}},
+		{lineage.Key{}, peers, 3, 1, true, keyOf(5, 5)},
+		{keyOf(1, 1), nil, 3, 1, true, keyOf(1, 1)},
+		{lineage.Key{}, peers[:1], 2, 1, true, keyOf(3, 3)},
+		{lineage.Key{}, nil, 1, 0, true, lineage.Key{}},
+		{lineage.Key{}, peers[:1], 5, 0, true, keyOf(3, 3)},
 	} {
 		d := DecideEmptyFollow(Lineage{Role: RoleSlave, Promised: tc.promise}, tc.peers, tc.n, tc.required)
 		if d.Follow != tc.follow || d.Next.Promised != tc.want || d.Follow != (d.Missing == 0) || d.Changed != (tc.want != tc.promise) {
@@ -273,7 +278,7 @@ func TestReadable(t *testing.T) {
 }
 
 func TestBooted(t *testing.T) {
-	l := Lineage{Role: RoleSyncMaster, Epochs: List{{1, 0, 1}}, Promised: Key{1, 1}, Writable: true, Boot: "x", Held: 50}
+	l := Lineage{Role: RoleSyncMaster, Epochs: lineage.List{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Writable: true, Boot: "x", Held: 50}
 	for _, tc := range []struct {
 		name              string
 		b                 Boot
@@ -295,7 +300,7 @@ func TestBooted(t *testing.T) {
 		l.SyncFlush = tc.sync
 		got := Booted(l, tc.b)
 		if got.Unclean != tc.unclean || got.Writable != tc.writable || got.Role != tc.wantRole || got.Boot != tc.b.ID || got.Empty != tc.wantForgetting ||
-			(got.Promised == Key{}) != tc.wantForgetting {
+			(got.Promised == lineage.Key{}) != tc.wantForgetting {
 			t.Errorf("%s: %+v", tc.name, got)
 		}
 	}
@@ -303,7 +308,7 @@ func TestBooted(t *testing.T) {
 	if got := Booted(l, Boot{Role: RoleSyncMaster, End: 50}); !got.Unclean {
 		t.Error("without boot ids a crash counts as one of the process alone")
 	}
-	slave := Lineage{Role: RoleSlave, Promised: Key{2, 2}}
+	slave := Lineage{Role: RoleSlave, Promised: keyOf(2, 2)}
 	if got := Booted(slave, Boot{Role: RoleSyncMaster, Clean: true}); got.Role != RoleSlave {
 		t.Errorf("the config made a slave %v", got.Role)
 	}
@@ -318,8 +323,8 @@ func TestBooted(t *testing.T) {
 }
 
 func TestOutrankedAndContested(t *testing.T) {
-	l := Lineage{Epochs: List{{3, 0, 3}}, Promised: Key{3, 3}}
-	same, newer, twin := PeerState{Promised: Key{3, 3}}, PeerState{Promised: Key{4, 4}}, PeerState{Promised: Key{3, 9}}
+	l := Lineage{Epochs: lineage.List{entryOf(3, 0, 3)}, Promised: keyOf(3, 3)}
+	same, newer, twin := PeerState{Promised: keyOf(3, 3)}, PeerState{Promised: keyOf(4, 4)}, PeerState{Promised: keyOf(3, 9)}
 	writable := twin
 	writable.WritableMaster = true
 	if Outranked(l, []PeerState{same, twin}) || !Outranked(l, []PeerState{same, newer}) {
@@ -331,20 +336,20 @@ func TestOutrankedAndContested(t *testing.T) {
 }
 
 func TestDecideDrain(t *testing.T) {
-	l := Lineage{Role: RoleSyncMaster, Epochs: List{{1, 0, 1}, {3, 70, 3}}}
+	l := Lineage{Role: RoleSyncMaster, Epochs: lineage.List{entryOf(1, 0, 1), entryOf(3, 70, 3)}}
 	slave := l
 	slave.Role = RoleSlave
 	for name, tc := range map[string]struct {
 		l        Lineage
 		writable bool
-		key      Key
+		key      lineage.Key
 		want     string
 	}{
-		"its slave":          {l, true, Key{3, 3}, ""},
-		"of an older epoch":  {l, true, Key{1, 1}, ReasonOtherEpoch},
-		"of another epoch 3": {l, true, Key{3, 4}, ReasonOtherEpoch},
-		"not writable":       {l, false, Key{3, 3}, ReasonNotWritableMaster},
-		"a slave":            {slave, true, Key{3, 3}, ReasonNotWritableMaster},
+		"its slave":          {l, true, keyOf(3, 3), ""},
+		"of an older epoch":  {l, true, keyOf(1, 1), ReasonOtherEpoch},
+		"of another epoch 3": {l, true, keyOf(3, 4), ReasonOtherEpoch},
+		"not writable":       {l, false, keyOf(3, 3), ReasonNotWritableMaster},
+		"a slave":            {slave, true, keyOf(3, 3), ReasonNotWritableMaster},
 	} {
 		reason, remedy := DecideDrain(tc.l, tc.writable, DrainRequest{Epoch: tc.key})
 		if reason != tc.want || (reason == "") != (remedy == "") {
@@ -352,3 +357,8 @@ func TestDecideDrain(t *testing.T) {
 		}
 	}
 }
+
+// keyOf and entryOf keep the rows of tables short.
+func keyOf(number int64, id uint64) lineage.Key { return lineage.Key{Number: number, ID: id} }
+
+func entryOf(number, start int64, id uint64) lineage.Entry { return keyOf(number, id).At(start) }

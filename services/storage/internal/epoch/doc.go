@@ -3,14 +3,11 @@
 // simulation can run the production code.
 //
 // An epoch is the period of one master: a number, a random id, and the offset at which it began. A log's list of epochs
-// says which master wrote which bytes:
-//
-//	list    (1, 0, #a)          (2, 700, #b)     (4, 900, #c)
-//	log     |---- epoch 1 ------|--- epoch 2 ----|-- epoch 4 --- end
-//	        0                   700              900
+// says which master wrote which bytes; package lineage defines it.
 //
 // Two histories agree as far as their entries are equal in all three parts, and part at the nearer end of the last common
-// epoch (Part). History that RocketMQ wrote is epoch 0, is in no list and has no identity: it is compared by checksums
+// epoch (lineage.Part).
+// History that RocketMQ wrote is epoch 0, is in no list and has no identity: it is compared by checksums
 // (Compare). A log's rank is the highest epoch whose start it has reached, then its length (Rank).
 //
 // The first epoch identifies the log of a group. Nodes with the same names and another first epoch, as of another

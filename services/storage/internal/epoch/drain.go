@@ -1,5 +1,7 @@
 package epoch
 
+import "github.com/tandemlog/tandem/services/internal/lineage"
+
 // Reasons why a master does not drain.
 const (
 	ReasonNotWritableMaster = "NOT_OPEN_MASTER"
@@ -11,7 +13,7 @@ type DrainRequest struct {
 	Cluster, BrokerName string
 	NodeID              int64
 	// Epoch is the last one of the caller's list.
-	Epoch Key
+	Epoch lineage.Key
 }
 
 // DecideDrain says whether a node drains for the caller: it has to be the writable master of the epoch that the caller follows. A
@@ -21,7 +23,7 @@ func DecideDrain(l Lineage, writable bool, r DrainRequest) (reason, remedy strin
 	switch {
 	case !l.Role.Master() || !writable:
 		return ReasonNotWritableMaster, "promote again: this node is not the writable master any more"
-	case l.Epochs.Last() != r.Epoch:
+	case l.Epochs.Last().Key() != r.Epoch:
 		return ReasonOtherEpoch, "wait until the node to be promoted follows this master, or force it"
 	}
 	return "", ""

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // ReasonSourceChanged ends a candidacy: the node with the best log no longer has what it promised with.
@@ -159,7 +161,9 @@ func (e *Elector) Successors(s Self) (peers []int) {
 		return nil
 	}
 	for _, id := range e.rules.sortRunners(e.runners(s), true) {
-		follows := func(c contact) bool { return c.NodeID == id && c.Epochs.Last() == s.Lineage.Epochs.Last() }
+		follows := func(c contact) bool {
+			return c.NodeID == id && c.Epochs.Last().Key() == s.Lineage.Epochs.Last().Key()
+		}
 		if i := slices.IndexFunc(e.peers, follows); i >= 0 {
 			peers = append(peers, i)
 		}
@@ -186,7 +190,7 @@ func (e *Elector) quorum(s Self, voters []PeerState) bool {
 // Stand is the decision to be a candidate: end all links, save the epoch as Lineage.Candidate, with a new id where it
 // has none, call Elector.Stands, and ask the peers for promises. Votes and Place are for the log.
 type Stand struct {
-	Epoch        Key
+	Epoch        lineage.Key
 	Votes, Place int
 }
 
@@ -216,7 +220,7 @@ func (e *Elector) DecideStand(s Self) (Stand, bool) {
 	}
 	voters := slices.DeleteFunc(e.Current(s), func(h PeerState) bool { return !h.Ballot.Votes })
 	stand := Stand{Epoch: e.nextKey(s), Votes: len(voters) + 1, Place: place}
-	return stand, e.quorum(s, voters) || e.witnessElects(s, Key{}) || !e.rules.enabled(rulePrevote)
+	return stand, e.quorum(s, voters) || e.witnessElects(s, lineage.Key{}) || !e.rules.enabled(rulePrevote)
 }
 
 // awaitsRestoredPeer reports whether this node is empty, while a peer has a log that no epoch has begun yet. That peer
@@ -232,10 +236,11 @@ func (e *Elector) top(s Self) int64 {
 }
 
 // DecideTakeOver decides whether a slave becomes a candidate at the request of the master of epoch. It needs no votes.
-func (e *Elector) DecideTakeOver(s Self, epoch Key) (Stand, bool) {
+func (e *Elector) DecideTakeOver(s Self, epoch lineage.Key) (Stand, bool) {
 	peers := e.Current(s)
-	follows := s.Lineage.Epochs.Last() == epoch && s.Lineage.Promised == epoch
-	return Stand{Epoch: Key{Number: e.top(s) + 1}}, follows && !e.standing && e.priority(s) > 0 && e.quorum(s, peers)
+	follows := s.Lineage.Epochs.Last().Key() == epoch && s.Lineage.Promised == epoch
+	return Stand{Epoch: lineage.Key{Number: e.top(s) + 1}},
+		follows && !e.standing && e.priority(s) > 0 && e.quorum(s, peers)
 }
 
 // DecideElected decides what a candidate does with the answers to its request for promises: LeadNow; LeadCopy, with

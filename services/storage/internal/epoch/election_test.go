@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // view is slave 1 of the nodes 0, 1 and 2, whose members are agreed. A tick takes a second, the timeout eight.
@@ -19,7 +21,7 @@ const viewEnd = 10 * nearBest
 
 func agreedPeer(id int64) *PeerState {
 	return &PeerState{
-		NodeID: id, Epochs: List{{1, 0, 1}}, Promised: Key{1, 1}, End: viewEnd, Complete: true,
+		NodeID: id, Epochs: lineage.List{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), End: viewEnd, Complete: true,
 		Ballot: Ballot{On: true, Members: []int64{0, 1, 2}, Agreed: true, Votes: true, Priority: 1},
 	}
 }
@@ -80,7 +82,7 @@ func TestTheQuorumOfAnElection(t *testing.T) {
 	} {
 		v := newView()
 		s := v.e.LeadState(v.Self)
-		s.N, s.Required, s.Lineage.Required, s.Asked = tc.n, tc.required, Required{tc.required, tc.required, 0}, Key{2, 2}
+		s.N, s.Required, s.Lineage.Required, s.Asked = tc.n, tc.required, Required{tc.required, tc.required, 0}, keyOf(2, 2)
 		for _, kind := range tc.peers {
 			v.slave.Accepted, v.slave.Complete = kind != 'r', kind != 'i'
 			s.Peers = append(s.Peers, *v.slave)
@@ -96,7 +98,7 @@ func TestANewMasterGetsTheTimeToFindItsSlaves(t *testing.T) {
 	v.master = agreedPeer(0)
 	v.master.Ballot.Priority = 0
 	v.slave.WritableMaster, v.slave.Ballot.CannotServe, v.slave.Ballot.Priority = true, ReasonTooFewSlaves, 0
-	v.slave.Epochs, v.slave.Promised = List{{1, 0, 1}, {3, viewEnd, 3}}, Key{3, 3}
+	v.slave.Epochs, v.slave.Promised = lineage.List{entryOf(1, 0, 1), entryOf(3, viewEnd, 3)}, keyOf(3, 3)
 	v.Lineage.Epochs, v.Lineage.Promised = v.slave.Epochs, v.slave.Promised
 	for tick := range 10 {
 		v.pass(1)
@@ -109,9 +111,9 @@ func TestANewMasterGetsTheTimeToFindItsSlaves(t *testing.T) {
 func TestAnEmptyNodeLetsARestoredPeerBeTheFirstMaster(t *testing.T) {
 	for priority, wantStands := range []bool{true, false} {
 		v := newView()
-		v.master, v.End, v.Lineage.Epochs, v.Lineage.Promised = agreedPeer(0), 0, nil, Key{}
-		v.master.Epochs, v.master.Promised, v.master.Ballot.Priority = nil, Key{}, priority
-		v.slave.Epochs, v.slave.Promised, v.slave.End = nil, Key{}, 0
+		v.master, v.End, v.Lineage.Epochs, v.Lineage.Promised = agreedPeer(0), 0, nil, lineage.Key{}
+		v.master.Epochs, v.master.Promised, v.master.Ballot.Priority = nil, lineage.Key{}, priority
+		v.slave.Epochs, v.slave.Promised, v.slave.End = nil, lineage.Key{}, 0
 		v.pass(30)
 		if _, stands := v.e.DecideStand(v.Self); stands != wantStands {
 			t.Errorf("beside a restored peer with the priority %d, the node stands: %t", priority, stands)
@@ -132,7 +134,7 @@ func TestVotes(t *testing.T) {
 		"silence":                   {func() {}, ""},
 		"a master a timeout ago":    {func() { serves(); v.pass(8) }, voteMasterServes},
 		"the caller was that":       {func() { serves(); r.NodeID = 0 }, ""},
-		"an outdated master":        {func() { serves(); v.Lineage.Promised = Key{2, 9} }, ""},
+		"an outdated master":        {func() { serves(); v.Lineage.Promised = keyOf(2, 9) }, ""},
 		"an operator's order":       {func() { serves(); r.Automatic = false }, ""},
 		"it serves":                 {func() { v.leads(); v.pass(9) }, voteMasterServes},
 		"it cannot serve":           {func() { v.leads(); v.disk.Full = true; v.pass(9) }, ""},
@@ -151,7 +153,7 @@ func TestVotes(t *testing.T) {
 		"with a shorter log":        {func() { v.e.Stands(v.Self); v.End-- }, ""},
 		"but a higher number":       {func() { v.e.Stands(v.Self); v.End--; v.Lineage.Candidate.Number = 4 }, voteOtherCandidate},
 	} {
-		v, r = newView(), PromiseRequest{NodeID: 2, Epoch: Key{3, 3}, Automatic: true, Known: 1, Members: []int64{0, 1, 2}}
+		v, r = newView(), PromiseRequest{NodeID: 2, Epoch: keyOf(3, 3), Automatic: true, Known: 1, Members: []int64{0, 1, 2}}
 		v.master = nil
 		v.pass(9)
 		tc.change()
@@ -172,7 +174,7 @@ func TestWhenASlaveIsACandidate(t *testing.T) {
 		"a lower priority":         {func(v *view) { v.End++; v.slave.Ballot.Priority = 2 }, second},
 		"priority, near the best":  {func(v *view) { v.End -= nearBest; v.e.Priority = 2 }, first},
 		"priority, far behind":     {func(v *view) { v.End -= nearBest + 1; v.e.Priority = 2 }, second},
-		"priority, an older epoch": {func(v *view) { v.slave.Epochs = List{{2, 0, 2}}; v.e.Priority = 2 }, second},
+		"priority, an older epoch": {func(v *view) { v.slave.Epochs = lineage.List{entryOf(2, 0, 2)}; v.e.Priority = 2 }, second},
 		"the best has priority 0":  {func(v *view) { v.End, v.slave.Ballot.Priority = 0, 0 }, first},
 		"priority 0":               {func(v *view) { v.e.Priority = 0 }, not},
 		"a full disk":              {func(v *view) { v.disk.Full = true }, not},
@@ -205,15 +207,15 @@ func TestACandidateTakesTheBestLog(t *testing.T) {
 	}{
 		"its own":           {func(a, _ *PeerState) { a.End-- }, None},
 		"the longest":       {func(a, b *PeerState) { a.End++; b.End += 2 }, 1},
-		"the newest epoch":  {func(a, b *PeerState) { a.Epochs, a.End = List{{2, 5, 2}}, 5; b.End++ }, 0},
-		"which it reached":  {func(a, _ *PeerState) { a.Epochs, a.End = List{{2, 5, 2}}, 4 }, None},
+		"the newest epoch":  {func(a, b *PeerState) { a.Epochs, a.End = lineage.List{entryOf(2, 5, 2)}, 5; b.End++ }, 0},
+		"which it reached":  {func(a, _ *PeerState) { a.Epochs, a.End = lineage.List{entryOf(2, 5, 2)}, 4 }, None},
 		"an incomplete one": {func(a, _ *PeerState) { a.End++; a.Complete = false }, 0},
 		"without a promise": {func(a, _ *PeerState) { a.End++; a.Accepted = false }, None},
 	} {
 		v := newView()
 		s := v.e.LeadState(v.Self)
 		v.slave.Accepted = true
-		s.Asked, s.Peers = Key{3, 3}, []PeerState{*v.slave, *v.slave}
+		s.Asked, s.Peers = keyOf(3, 3), []PeerState{*v.slave, *v.slave}
 		tc.change(&s.Peers[0], &s.Peers[1])
 		want := LeadDecision{Action: LeadCopy, From: tc.from}
 		if tc.from == None {
@@ -226,7 +228,7 @@ func TestACandidateTakesTheBestLog(t *testing.T) {
 }
 
 func TestACandidateTruncatesOnlyForThePromisedLog(t *testing.T) {
-	list := List{{1, 0, 1}, {2, 40, 2}}
+	list := lineage.List{entryOf(1, 0, 1), entryOf(2, 40, 2)}
 	a := FollowAnswer{Action: ActionTruncate, Offset: 40, Epochs: list, End: 50, FileSize: 1000}
 	for name, tc := range map[string]struct {
 		source *PeerState

@@ -3,6 +3,8 @@ package epoch
 import (
 	"slices"
 	"time"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // Reasons why a master cannot serve. The reasons about the disk also keep a slave from being a candidate.
@@ -134,9 +136,9 @@ type Elector struct {
 	promisedTo int64
 	promised   time.Time // also when it stepped down: silence counts from then
 	wasMaster  bool
-	standing   bool // it is an automatic candidate
-	losses     int  // of elections in a row
-	tried      Key  // the epoch of its last candidacy
+	standing   bool        // it is an automatic candidate
+	losses     int         // of elections in a row
+	tried      lineage.Key // the epoch of its last candidacy
 	slowest    slowSave
 	notBefore  time.Time
 	jitter     time.Duration
@@ -234,7 +236,7 @@ func (e *Elector) Observe(s Self, peer int, sent time.Time, h PeerState) {
 		e.notBefore = latest(e.notBefore, s.Now.Add(e.Timeout))
 	}
 	// A link says little: its bytes may be lost on the way, or find a full disk.
-	linked := h.Ballot.Follows || !h.Ballot.On && h.Epochs.Last() == s.Lineage.Epochs.Last()
+	linked := h.Ballot.Follows || !h.Ballot.On && h.Epochs.Last().Key() == s.Lineage.Epochs.Last().Key()
 	if linked && (h.End > c.End || h.End >= c.ownEnd && !s.FewInSync) {
 		c.followed = sent
 	}

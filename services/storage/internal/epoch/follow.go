@@ -3,6 +3,8 @@ package epoch
 import (
 	"fmt"
 	"slices"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // Action says what a FollowAnswer asks for. The numbers match the numbers on the wire.
@@ -53,8 +55,8 @@ type FollowRequest struct {
 	Cluster, BrokerName string
 	NodeID              int64
 	Address             string // gRPC, host:port
-	Epochs              List
-	Promised            Key
+	Epochs              lineage.List
+	Promised            lineage.Key
 	End, First          int64
 	FileSize            int64 // 0: it has no files
 	TailChecksum        uint32
@@ -70,14 +72,14 @@ type FollowRequest struct {
 }
 
 // HighestEpoch returns the newest epoch that the slave has in its log or has promised.
-func (r FollowRequest) HighestEpoch() Key { return higher(r.Epochs.Last(), r.Promised) }
+func (r FollowRequest) HighestEpoch() lineage.Key { return higher(r.Epochs.Last().Key(), r.Promised) }
 
 // FollowAnswer is sent by the upstream. The first one decides what the slave does; later ones report progress or the end of the link.
 type FollowAnswer struct {
 	Action         Action
 	Offset         int64
 	Reason, Remedy string
-	Epochs         List
+	Epochs         lineage.List
 	FileSize       int64
 	FrameSize      int32
 	Token          [16]byte
@@ -146,7 +148,7 @@ func checkRequest(u Upstream, r FollowRequest) (FollowAnswer, bool) {
 		return refuse(ReasonSameNode, "give each node a brokerId of its own; %d is this node's too", r.NodeID), true
 	case slices.Contains(r.Downstream, u.NodeID), slices.Contains(u.Path, r.NodeID):
 		return refuse(ReasonCycle, "node %d already follows node %d: let one of them follow the master", u.NodeID, r.NodeID), true
-	case r.First < 0 || r.End < r.First || r.Epochs.Check() != nil:
+	case r.First < 0 || r.End < r.First || CheckList(r.Epochs) != nil:
 		return refuse(ReasonBadRequest, "offsets or epochs of the request contradict themselves: check the slave's tandem/lineage file"), true
 	case r.unrelated(u):
 		return refuseUnrelated(u.Lineage.Epochs, r.Epochs), true
@@ -162,9 +164,9 @@ func checkRequest(u Upstream, r FollowRequest) (FollowAnswer, bool) {
 // checkEpochs refuses a slave that has promised a newer epoch than this node serves, and every slave while this master does not
 // accept writes. down: the slave knows of a newer epoch than this master.
 func (w disabledRules) checkEpochs(u Upstream, r FollowRequest) (a FollowAnswer, down, refused bool) {
-	theirs, mine := r.HighestEpoch(), u.Lineage.Epochs.Last()
+	theirs, mine := r.HighestEpoch(), u.Lineage.Epochs.Last().Key()
 	if !w.enabled(rulePromise) {
-		theirs = r.Epochs.Last()
+		theirs = r.Epochs.Last().Key()
 	}
 	master := u.Lineage.Role.Master()
 	if theirs.Number > mine.Number {
@@ -185,8 +187,8 @@ func (w disabledRules) checkEpochs(u Upstream, r FollowRequest) (a FollowAnswer,
 
 // outvoted reports whether a node with the epochs theirs, which knows another epoch of the number of the last one of list, has only promised it,
 // while most nodes have promised this one: the other one's candidate can confirm nothing.
-func (w disabledRules) outvoted(elected bool, list, theirs List) bool {
-	return elected && theirs.Last().Number < list.Last().Number && w.enabled(ruleElected)
+func (w disabledRules) outvoted(elected bool, list, theirs lineage.List) bool {
+	return elected && theirs.Last().Epoch < list.Last().Epoch && w.enabled(ruleElected)
 }
 
 // place finds the offset from which the slave can go on.
@@ -209,7 +211,7 @@ func (w disabledRules) place(u Upstream, r FollowRequest) FollowAnswer {
 }
 
 // merelyAhead reports whether a slave's log extends the log of its upstream, which has not reached a newer epoch.
-func (w disabledRules) merelyAhead(m meeting, up List, upEnd int64, own List, end int64) bool {
+func (w disabledRules) merelyAhead(m meeting, up lineage.List, upEnd int64, own lineage.List, end int64) bool {
 	return m.at < end && m.at == upEnd && !Less(w.rank(own, end), w.rank(up, upEnd))
 }
 
@@ -220,8 +222,10 @@ type meeting struct {
 }
 
 // meet finds where a slave's log parts from its upstream's.
-func meet(up List, upFirst, upEnd int64, own List, first, end int64, tail Tail, compared int64) meeting {
-	at, common := Part(up, upEnd, own, end)
+func meet(
+	up lineage.List, upFirst, upEnd int64, own lineage.List, first, end int64, tail Tail, compared int64,
+) meeting {
+	at, common := lineage.Part(up, upEnd, own, end)
 	known := common > 0 && (at != end || tail != TailDiffers)
 	switch {
 	case compared == NothingEqual:

@@ -4,22 +4,24 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 const testSize = 100
 
 // testUpstream is a writable master with (1, 0, #1)(2, 500, #2), its log [200, 1000).
 func testUpstream() Upstream {
-	l := List{{1, 0, 1}, {2, 500, 2}}
+	l := lineage.List{entryOf(1, 0, 1), entryOf(2, 500, 2)}
 	return Upstream{
-		NodeID: 1, Lineage: Lineage{Role: RoleSyncMaster, Epochs: l, Promised: l.Last(), Writable: true}, Writable: true,
+		NodeID: 1, Lineage: Lineage{Role: RoleSyncMaster, Epochs: l, Promised: l.Last().Key(), Writable: true}, Writable: true,
 		First: 200, End: 1000, FileSize: testSize, MaxFrame: 64, Path: []int64{1},
 	}
 }
 
 func testRequest() FollowRequest {
-	l := List{{1, 0, 1}, {2, 500, 2}}
-	return FollowRequest{NodeID: 2, Epochs: l, Promised: l.Last(), First: 200, End: 800, FileSize: testSize, MaxFrame: 32, Downstream: []int64{2}}
+	l := lineage.List{entryOf(1, 0, 1), entryOf(2, 500, 2)}
+	return FollowRequest{NodeID: 2, Epochs: l, Promised: l.Last().Key(), First: 200, End: 800, FileSize: testSize, MaxFrame: 32, Downstream: []int64{2}}
 }
 
 func slaveOf(u *Upstream) { u.Lineage.Role, u.Lineage.Writable, u.Writable = RoleSlave, false, false }
@@ -37,10 +39,10 @@ func TestDecideFollow(t *testing.T) {
 		{"equal", func(_ *Upstream, r *FollowRequest) { r.End = 1000 }, ActionStream, 1000, "", false},
 		{"ahead of the master", func(_ *Upstream, r *FollowRequest) { r.End = 1100 }, ActionTruncate, 1000, "", false},
 		{"ahead of a slave", func(u *Upstream, r *FollowRequest) { slaveOf(u); r.End = 1100 }, ActionRefuse, 0, ReasonAhead, false},
-		{"parted", func(_ *Upstream, r *FollowRequest) { r.Epochs, r.Promised = r.Epochs[:1], Key{1, 1} }, ActionTruncate, 500, "", false},
+		{"parted", func(_ *Upstream, r *FollowRequest) { r.Epochs, r.Promised = r.Epochs[:1], keyOf(1, 1) }, ActionTruncate, 500, "", false},
 		{"parted from a slave's", func(u *Upstream, r *FollowRequest) {
 			slaveOf(u)
-			r.Epochs, r.Promised = r.Epochs[:1], Key{1, 1}
+			r.Epochs, r.Promised = r.Epochs[:1], keyOf(1, 1)
 		}, ActionTruncate, 500, "", false},
 		{"empty", func(_ *Upstream, r *FollowRequest) {
 			*r = FollowRequest{NodeID: 2, MaxFrame: 32}
@@ -51,31 +53,33 @@ func TestDecideFollow(t *testing.T) {
 		}, ActionStream, 0, "", false},
 		{"before the first", func(_ *Upstream, r *FollowRequest) { r.First, r.End = 0, 150 }, ActionReset, 200, "", false},
 		{"parted before the first", func(u *Upstream, r *FollowRequest) {
-			u.First, u.Lineage.Epochs = 600, List{{1, 0, 1}, {2, 500, 2}}
-			r.Epochs, r.Promised, r.End = r.Epochs[:1], Key{1, 1}, 900
+			u.First, u.Lineage.Epochs = 600, lineage.List{entryOf(1, 0, 1), entryOf(2, 500, 2)}
+			r.Epochs, r.Promised, r.End = r.Epochs[:1], keyOf(1, 1), 900
 		}, ActionReset, 600, "", false},
 		{"parted before the slave's first", func(_ *Upstream, r *FollowRequest) {
-			r.Epochs, r.Promised, r.First = r.Epochs[:1], Key{1, 1}, 600
+			r.Epochs, r.Promised, r.First = r.Epochs[:1], keyOf(1, 1), 600
 		}, ActionReset, 200, "", false},
-		{"nothing common", func(_ *Upstream, r *FollowRequest) { r.Epochs, r.Promised = List{{1, 0, 9}}, Key{1, 9} }, ActionRefuse, 0, ReasonUnrelated, false},
+		{"nothing common", func(_ *Upstream, r *FollowRequest) {
+			r.Epochs, r.Promised = lineage.List{entryOf(1, 0, 9)}, keyOf(1, 9)
+		}, ActionRefuse, 0, ReasonUnrelated, false},
 		{"tail differs", func(u *Upstream, _ *FollowRequest) { u.Tail = TailDiffers }, ActionCompare, 800, "", false},
 		{"tail differs, compared", func(u *Upstream, r *FollowRequest) { u.Tail, r.ComparedTo = TailDiffers, 650 }, ActionTruncate, 650, "", false},
 		{"tail differs, nothing equal", func(u *Upstream, r *FollowRequest) { u.Tail, r.ComparedTo = TailDiffers, NothingEqual }, ActionReset, 200, "", false},
 		{"tail equal", func(u *Upstream, _ *FollowRequest) { u.Tail = TailEqual }, ActionStream, 800, "", false},
 		{"RocketMQ's history", func(u *Upstream, r *FollowRequest) {
-			u.Lineage.Epochs = List{{1, 700, 1}}
-			r.Epochs, r.Promised = nil, Key{}
+			u.Lineage.Epochs = lineage.List{entryOf(1, 700, 1)}
+			r.Epochs, r.Promised = nil, lineage.Key{}
 		}, ActionCompare, 700, "", false},
 		{"RocketMQ's, compared", func(u *Upstream, r *FollowRequest) {
-			u.Lineage.Epochs = List{{1, 900, 1}}
-			r.Epochs, r.Promised, r.ComparedTo = nil, Key{}, 800
+			u.Lineage.Epochs = lineage.List{entryOf(1, 900, 1)}
+			r.Epochs, r.Promised, r.ComparedTo = nil, lineage.Key{}, 800
 		}, ActionStream, 800, "", false},
 		{"RocketMQ's, parted", func(u *Upstream, r *FollowRequest) {
-			u.Lineage.Epochs = List{{1, 700, 1}}
-			r.Epochs, r.Promised, r.ComparedTo = nil, Key{}, 700
+			u.Lineage.Epochs = lineage.List{entryOf(1, 700, 1)}
+			r.Epochs, r.Promised, r.ComparedTo = nil, lineage.Key{}, 700
 		}, ActionTruncate, 700, "", false},
 		{"RocketMQ's, no bytes in both", func(u *Upstream, r *FollowRequest) {
-			u.Lineage.Epochs = List{{1, 700, 1}}
+			u.Lineage.Epochs = lineage.List{entryOf(1, 700, 1)}
 			*r = FollowRequest{NodeID: 2, End: 150, FileSize: testSize}
 		}, ActionReset, 200, "", false},
 		{"other file size", func(_ *Upstream, r *FollowRequest) { r.FileSize = 1 }, ActionRefuse, 0, ReasonFileSize, false},
@@ -83,14 +87,14 @@ func TestDecideFollow(t *testing.T) {
 		{"own id", func(_ *Upstream, r *FollowRequest) { r.NodeID = 1 }, ActionRefuse, 0, ReasonSameNode, false},
 		{"cycle below", func(_ *Upstream, r *FollowRequest) { r.Downstream = []int64{1, 2} }, ActionRefuse, 0, ReasonCycle, false},
 		{"cycle above", func(u *Upstream, _ *FollowRequest) { u.Path = []int64{1, 2, 5} }, ActionRefuse, 0, ReasonCycle, false},
-		{"bad list", func(_ *Upstream, r *FollowRequest) { r.Epochs = List{{2, 0, 1}, {1, 0, 1}} }, ActionRefuse, 0, ReasonBadRequest, false},
+		{"bad list", func(_ *Upstream, r *FollowRequest) { r.Epochs = lineage.List{entryOf(2, 0, 1), entryOf(1, 0, 1)} }, ActionRefuse, 0, ReasonBadRequest, false},
 		{"not writable", func(u *Upstream, _ *FollowRequest) { u.Writable = false }, ActionRefuse, 0, ReasonNotWritable, false},
-		{"the slave knows of a newer one", func(_ *Upstream, r *FollowRequest) { r.Promised = Key{3, 3} }, ActionRefuse, 0, ReasonStaleEpoch, true},
+		{"the slave knows of a newer one", func(_ *Upstream, r *FollowRequest) { r.Promised = keyOf(3, 3) }, ActionRefuse, 0, ReasonStaleEpoch, true},
 		{"the slave knows of its candidacy", func(u *Upstream, r *FollowRequest) {
-			u.Writable, u.Lineage.Candidate, r.Promised = false, Key{3, 3}, Key{3, 3}
+			u.Writable, u.Lineage.Candidate, r.Promised = false, keyOf(3, 3), keyOf(3, 3)
 		}, ActionRefuse, 0, ReasonStaleEpoch, false},
-		{"a slave below the promise", func(u *Upstream, r *FollowRequest) { slaveOf(u); r.Promised = Key{3, 3} }, ActionRefuse, 0, ReasonStaleEpoch, false},
-		{"equal promise, other id", func(_ *Upstream, r *FollowRequest) { r.Promised = Key{2, 9}; r.Epochs = r.Epochs[:1] }, ActionRefuse, 0, ReasonEpochConflict, false},
+		{"a slave below the promise", func(u *Upstream, r *FollowRequest) { slaveOf(u); r.Promised = keyOf(3, 3) }, ActionRefuse, 0, ReasonStaleEpoch, false},
+		{"equal promise, other id", func(_ *Upstream, r *FollowRequest) { r.Promised = keyOf(2, 9); r.Epochs = r.Epochs[:1] }, ActionRefuse, 0, ReasonEpochConflict, false},
 	} {
 		u, r := testUpstream(), testRequest()
 		tc.change(&u, &r)
@@ -129,7 +133,7 @@ func agreeing(t *testing.T, name string, u Upstream, r FollowRequest, a FollowAn
 	if p.Refused || p.Compare || p.Truncate != (a.Action == ActionTruncate) || p.Reset != (a.Action == ActionReset) || (p.Truncate || p.Reset) && p.At != a.Offset {
 		t.Errorf("%s: plan %+v", name, p)
 	}
-	if !slices.Equal(p.Next.Epochs, u.Lineage.Epochs) || p.Next.Promised.Number < u.Lineage.Epochs.Last().Number {
+	if !slices.Equal(p.Next.Epochs, u.Lineage.Epochs) || p.Next.Promised.Number < u.Lineage.Epochs.Last().Epoch {
 		t.Errorf("%s: saves %+v", name, p.Next)
 	}
 	if p.Keep && (p.KeepFrom < r.First || p.KeepFrom >= r.End) || !p.Keep && p.Truncate {
@@ -151,11 +155,11 @@ func TestDecideAnswer(t *testing.T) {
 		{"a reset for nothing", func(_ *Own, a *FollowAnswer) { a.Action, a.Offset = ActionReset, 200 }, ReasonBadAnswer},
 		{"from elsewhere", func(_ *Own, a *FollowAnswer) { a.Offset = 799 }, ReasonBadAnswer},
 		{"no decision", func(_ *Own, a *FollowAnswer) { a.Action = ActionProgress }, ReasonBadAnswer},
-		{"bad list", func(_ *Own, a *FollowAnswer) { a.Epochs = List{{0, 0, 1}} }, ReasonBadAnswer},
+		{"bad list", func(_ *Own, a *FollowAnswer) { a.Epochs = lineage.List{entryOf(0, 0, 1)} }, ReasonBadAnswer},
 		{"no file size", func(_ *Own, a *FollowAnswer) { a.FileSize = 0 }, ReasonFileSize},
-		{"below the promise", func(o *Own, _ *FollowAnswer) { o.Lineage.Promised = Key{9, 9} }, ReasonStaleEpoch},
+		{"below the promise", func(o *Own, _ *FollowAnswer) { o.Lineage.Promised = keyOf(9, 9) }, ReasonStaleEpoch},
 		{"equal to the promise, other id", func(o *Own, _ *FollowAnswer) {
-			o.Lineage.Promised, o.Lineage.Epochs = Key{2, 9}, o.Lineage.Epochs[:1]
+			o.Lineage.Promised, o.Lineage.Epochs = keyOf(2, 9), o.Lineage.Epochs[:1]
 		}, ReasonStaleEpoch},
 		{"compare again", func(o *Own, a *FollowAnswer) { o.ComparedTo, a.Action, a.Offset = 700, ActionCompare, 800 }, ReasonBadAnswer},
 		{"compare beyond", func(_ *Own, a *FollowAnswer) { a.Action, a.Offset = ActionCompare, 900 }, ReasonBadAnswer},
@@ -196,14 +200,14 @@ func TestPlanOfANewHistory(t *testing.T) {
 func TestCopyIgnoresEmptyEpochs(t *testing.T) {
 	u := testUpstream()
 	slaveOf(&u)
-	own := Lineage{Role: RoleSyncMaster, Epochs: append(slices.Clone(u.Lineage.Epochs), Entry{3, 900, 3}), Promised: Key{3, 3}, Candidate: Key{4, 4}}
+	own := Lineage{Role: RoleSyncMaster, Epochs: append(slices.Clone(u.Lineage.Epochs), entryOf(3, 900, 3)), Promised: keyOf(3, 3), Candidate: keyOf(4, 4)}
 	l := CopyLineage(own, 800)
 	a, down := DecideFollow(u, FollowRequest{NodeID: 2, Epochs: l.Epochs, Promised: l.Promised, First: 200, End: 800, FileSize: testSize})
 	if a.Action != ActionStream || down {
 		t.Fatalf("%+v", a)
 	}
 	p := DecideAnswer(Own{Lineage: own, First: 200, End: 800, FileSize: testSize, Copying: true}, a)
-	if p.Refused || p.Next.Promised != (Key{3, 3}) || p.Next.Candidate != (Key{4, 4}) || p.Next.Role != RoleSyncMaster ||
+	if p.Refused || p.Next.Promised != keyOf(3, 3) || p.Next.Candidate != keyOf(4, 4) || p.Next.Role != RoleSyncMaster ||
 		!slices.Equal(p.Next.Epochs, u.Lineage.Epochs) {
 		t.Errorf("%+v", p)
 	}

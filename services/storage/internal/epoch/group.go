@@ -71,7 +71,7 @@ func (e *Elector) DecideGroup(s Self, everywhere bool) (g Group, changed bool) {
 		if !e.Agreed(s) && everywhere && e.allFollow(s) {
 			members = e.members(s)
 		}
-	case peer == None || master.Epochs.Last() != s.Lineage.HighestEpoch():
+	case peer == None || master.Epochs.Last().Key() != s.Lineage.HighestEpoch():
 	case master.Ballot.Agreed && e.fits(master.Ballot.Members):
 		members = master.Ballot.Members
 	case !slices.Equal(master.Ballot.Members, members):

@@ -19,7 +19,7 @@ func TestDecideGroup(t *testing.T) {
 		"master, one id twice":       {func(v *view) { v.leads(); v.slave.NodeID = 0 }, false, false},
 		"master, one changes later":  {func(v *view) { v.leads(); v.slave.Ballot = Ballot{} }, true, true},
 		"slave of an agreed master":  {func(*view) {}, false, true},
-		"of an outdated one":         {func(v *view) { v.Lineage.Promised = Key{2, 2} }, false, false},
+		"of an outdated one":         {func(v *view) { v.Lineage.Promised = keyOf(2, 2) }, false, false},
 		"of one that has not agreed": {func(v *view) { v.master.Ballot.Agreed = false }, false, false},
 		"of one with others":         {func(v *view) { v.master.Ballot.Members = others }, true, false},
 		"of one without failover":    {func(v *view) { v.master.Ballot = Ballot{} }, true, false},
@@ -42,7 +42,7 @@ func TestDecideGroup(t *testing.T) {
 func TestWhatEndsAnAgreement(t *testing.T) {
 	l := newView().Lineage
 	promised := func(members ...int64) Lineage {
-		return DecidePromise(l, PromiseRequest{Epoch: Key{2, 2}, Members: members}, nil).Next
+		return DecidePromise(l, PromiseRequest{Epoch: keyOf(2, 2), Members: members}, nil).Next
 	}
 	for name, tc := range map[string]struct {
 		next Lineage

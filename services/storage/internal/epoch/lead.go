@@ -1,6 +1,10 @@
 package epoch
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
+)
 
 // Reasons why a node does not accept writes. They appear in Status and in the errors of puts.
 const (
@@ -31,7 +35,7 @@ type LeadState struct {
 	// Floor is the number that a new epoch must exceed to be of the right generation, and for a standby to follow it.
 	Floor int64
 	// Asked is the epoch that Peers have been asked to promise; the zero value before that.
-	Asked Key
+	Asked lineage.Key
 	Peers []PeerState
 	// Diverged: a copy was tried, and the best-ranked log does not extend this one.
 	Diverged bool
@@ -72,9 +76,9 @@ const (
 type LeadDecision struct {
 	Action         LeadAction
 	From           int
-	Epoch          Key      // of LeadAsk, LeadNow and LeadContinue; of LeadStepDown the newer one that a peer knows of
-	Required       Required // of LeadNow, for the lineage
-	Elected        bool     // of LeadNow: most nodes have promised Epoch
+	Epoch          lineage.Key // of LeadAsk, LeadNow and LeadContinue; of LeadStepDown a peer's newer epoch
+	Required       Required    // of LeadNow, for the lineage
+	Elected        bool        // of LeadNow: most nodes have promised Epoch
 	Reason, Remedy string
 	// Of LeadNow. Complete: the log surely has every confirmed message. Alone: the witness has elected the node.
 	Complete, Alone bool
@@ -153,7 +157,7 @@ func (s LeadState) nodes() int {
 // knows of a master that was promoted meanwhile.
 func (w disabledRules) unreplaced(s LeadState) bool {
 	l := s.Lineage
-	unchanged := s.Clean && l.Writable && l.Complete() && len(l.Epochs) > 0 && l.Promised == l.Epochs.Last()
+	unchanged := s.Clean && l.Writable && l.Complete() && len(l.Epochs) > 0 && l.Promised == l.Epochs.Last().Key()
 	replaced := Outranked(l, s.Peers) || Contested(l, s.Peers)
 	return unchanged && !replaced && !s.Promote && !s.Failover && w.mayContinue(s)
 }
@@ -201,7 +205,7 @@ func (w disabledRules) compareEpochs(s LeadState) (LeadDecision, bool) {
 	if s.Force {
 		return LeadDecision{}, false
 	}
-	elected := s.Lineage.Elected && own == s.Lineage.Epochs.Last()
+	elected := s.Lineage.Elected && own == s.Lineage.Epochs.Last().Key()
 	for _, h := range s.Peers {
 		if k := h.HighestEpoch(); k.Number > 0 && k.Number == own.Number && k.ID != own.ID && !w.outvoted(elected, s.Lineage.Epochs, h.Epochs) {
 			return LeadDecision{
@@ -233,7 +237,8 @@ func (w disabledRules) compareLogs(s LeadState) (LeadDecision, bool) {
 			Remedy: fmt.Sprintf("promote node %d, whose log has reached epoch %d and offset %d, or force it", h.NodeID, best.Epoch, best.End),
 		}, true
 	}
-	if at, _ := Part(h.Epochs, h.End, s.Lineage.Epochs, s.End); !s.Diverged && (at == s.End || s.End <= s.First) {
+	at, _ := lineage.Part(h.Epochs, h.End, s.Lineage.Epochs, s.End)
+	if !s.Diverged && (at == s.End || s.End <= s.First) {
 		return LeadDecision{Action: LeadCopy, From: from}, true
 	}
 	if s.Force {
@@ -255,7 +260,7 @@ func Diverges(nodeID int64) LeadDecision {
 }
 
 func (w disabledRules) sameLast(s LeadState, h PeerState) bool {
-	return h.Epochs.Last() == s.Lineage.Epochs.Last()
+	return h.Epochs.Last().Key() == s.Lineage.Epochs.Last().Key()
 }
 
 // lostLog refuses a node whose log lacks a file or more that was once durable, as when its disk is not mounted, while its peers
@@ -330,7 +335,7 @@ func (w disabledRules) countNodes(s LeadState) (LeadDecision, bool) {
 
 // nextEpoch returns a number above all that the peers know of and that the node has tried. The id of a candidacy stays, so that the
 // node recognises the promises made to it; 0 means that it needs one.
-func (w disabledRules) nextEpoch(s LeadState) Key {
+func (w disabledRules) nextEpoch(s LeadState) lineage.Key {
 	c := s.Lineage.Candidate
 	top := max(s.Lineage.HighestEpoch().Number, c.Number, s.WitnessEpoch, s.Floor)
 	for _, h := range s.Peers {
@@ -338,5 +343,5 @@ func (w disabledRules) nextEpoch(s LeadState) Key {
 			top = max(top, h.HighestEpoch().Number)
 		}
 	}
-	return Key{Number: top + 1, ID: c.ID}
+	return lineage.Key{Number: top + 1, ID: c.ID}
 }

@@ -1,17 +1,21 @@
 package epoch
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
+)
 
 // startingMaster is node 0 of three, which was master of epoch 1.
 func startingMaster(peers ...PeerState) LeadState {
-	l := Lineage{Role: RoleSyncMaster, Epochs: List{{1, 0, 1}}, Promised: Key{1, 1}, Required: Required{1, 1, 0}}
+	l := Lineage{Role: RoleSyncMaster, Epochs: lineage.List{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Required: Required{1, 1, 0}}
 	return LeadState{Lineage: l, End: 100, Sync: true, N: 3, Required: 1, Peers: peers}
 }
 
 func TestAPromotionByMostNodesIsElected(t *testing.T) {
 	for n, want := range map[int]bool{2: true, 3: true, 4: false, 5: false} {
 		s := startingMaster(PeerState{Accepted: true}, PeerState{})
-		s.N, s.Promote, s.Force, s.Asked = n, true, true, Key{2, 2}
+		s.N, s.Promote, s.Force, s.Asked = n, true, true, keyOf(2, 2)
 		if d := DecideLead(s); d.Action != LeadNow || d.Elected != want {
 			t.Errorf("two of %d nodes: %+v", n, d)
 		}
@@ -20,7 +24,7 @@ func TestAPromotionByMostNodesIsElected(t *testing.T) {
 
 func TestWithFailoverADivergedMasterStepsDown(t *testing.T) {
 	for failover, want := range map[bool]LeadAction{false: LeadWait, true: LeadStepDown} {
-		s := startingMaster(PeerState{Epochs: List{{1, 0, 1}, {2, 40, 2}}, End: 50, Complete: true})
+		s := startingMaster(PeerState{Epochs: lineage.List{entryOf(1, 0, 1), entryOf(2, 40, 2)}, End: 50, Complete: true})
 		s.Promote, s.Failover = true, failover
 		if d := DecideLead(s); d.Action != want {
 			t.Errorf("failover %t: %+v", failover, d)
@@ -40,7 +44,7 @@ func TestOnlyAgreedPeersMakeAQuorum(t *testing.T) {
 		"no failover":      {Ballot{}, ReasonNotAgreed},
 	} {
 		s := startingMaster(PeerState{Accepted: true, Complete: true, Ballot: tc.ballot})
-		s.Failover, s.Agreed, s.Lineage.Group.Members, s.Asked = true, true, members, Key{2, 2}
+		s.Failover, s.Agreed, s.Lineage.Group.Members, s.Asked = true, true, members, keyOf(2, 2)
 		if d := DecideElected(s); d.Reason != tc.reason {
 			t.Errorf("%s: %+v", name, d)
 		}
@@ -48,13 +52,13 @@ func TestOnlyAgreedPeersMakeAQuorum(t *testing.T) {
 }
 
 func TestAnElectionOvertakesAPromotion(t *testing.T) {
-	list := List{{1, 0, 1}, {3, 50, 3}}
+	list := lineage.List{entryOf(1, 0, 1), entryOf(3, 50, 3)}
 	for _, tc := range []struct {
 		candidate, masterEnd int64
 		want                 LeadAction
 	}{{2, 100, LeadStepDown}, {3, 100, LeadStepDown}, {4, 100, LeadAsk}, {4, 101, LeadStepDown}} {
 		s := startingMaster(PeerState{Epochs: list, End: tc.masterEnd, Complete: true, WritableMaster: true})
-		s.Promote, s.Failover, s.Lineage.Epochs, s.Lineage.Candidate = true, true, list, Key{tc.candidate, 9}
+		s.Promote, s.Failover, s.Lineage.Epochs, s.Lineage.Candidate = true, true, list, keyOf(tc.candidate, 9)
 		if d := DecideLead(s); d.Action != tc.want {
 			t.Errorf("%+v: %+v", tc, d)
 		}
@@ -62,7 +66,7 @@ func TestAnElectionOvertakesAPromotion(t *testing.T) {
 }
 
 func TestResumes(t *testing.T) {
-	same := PeerState{Epochs: List{{1, 0, 1}}, Promised: Key{1, 1}, End: 100, Complete: true}
+	same := PeerState{Epochs: lineage.List{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), End: 100, Complete: true}
 	peer := func(h PeerState) func(*LeadState) { return func(s *LeadState) { s.Peers = []PeerState{same, h} } }
 	for name, tc := range map[string]struct {
 		change func(*LeadState)
@@ -71,9 +75,9 @@ func TestResumes(t *testing.T) {
 		"no peer responds":       {func(s *LeadState) { s.Peers = nil }, LeadContinue},
 		"peers of its epoch":     {peer(same), LeadContinue},
 		"an empty peer":          {peer(PeerState{Empty: true}), LeadContinue},
-		"a promise to a loser":   {peer(PeerState{Promised: Key{1, 9}}), LeadContinue},
-		"a newer promise":        {peer(PeerState{Promised: Key{2, 2}}), LeadStepDown},
-		"a master of its number": {peer(PeerState{Epochs: List{{1, 0, 9}}, WritableMaster: true}), LeadWait},
+		"a promise to a loser":   {peer(PeerState{Promised: keyOf(1, 9)}), LeadContinue},
+		"a newer promise":        {peer(PeerState{Promised: keyOf(2, 2)}), LeadStepDown},
+		"a master of its number": {peer(PeerState{Epochs: lineage.List{entryOf(1, 0, 9)}, WritableMaster: true}), LeadWait},
 		"a crash":                {func(s *LeadState) { s.Clean = false }, LeadAsk},
 		"a lower ha.required":    {func(s *LeadState) { s.Lineage.Required = Required{2, 2, 0} }, LeadWait},
 		"failover is new":        {func(s *LeadState) { s.Failover = true }, LeadWait},
@@ -91,7 +95,7 @@ func TestResumes(t *testing.T) {
 }
 
 func TestAMasterThatNeverResumesNeedsOnlyTheSlavesThatConfirm(t *testing.T) {
-	unclean := PeerState{Epochs: List{{1, 0, 1}}, Promised: Key{1, 1}, End: 100, Accepted: true}
+	unclean := PeerState{Epochs: lineage.List{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), End: 100, Accepted: true}
 	for name, tc := range map[string]struct {
 		change func(*LeadState)
 		leads  bool
@@ -108,7 +112,7 @@ func TestAMasterThatNeverResumesNeedsOnlyTheSlavesThatConfirm(t *testing.T) {
 		tc.change(&s)
 		d := DecideLead(s)
 		if d.Action == LeadAsk {
-			s.Asked = Key{d.Epoch.Number, 2}
+			s.Asked = keyOf(d.Epoch.Number, 2)
 			d = DecideLead(s)
 		}
 		if tc.leads && (d.Action != LeadNow || d.Epoch.Number != 2) || !tc.leads && d.Action != LeadWait {

@@ -122,7 +122,7 @@ func (s LeadState) missingBytes(h PeerState, logs []PeerState) string {
 	starts := !s.Failover && !s.Promote && h.NodeID == s.NodeID
 	// After a crash Held lags behind what an async master has confirmed, so no log is sure to replace its own.
 	unsure := starts && !s.Sync && !s.Clean && s.End <= s.First
-	had := disabledRules(0).rank(h.Epochs.withBytes(h.Held), h.Held)
+	had := disabledRules(0).rank(h.Epochs.Below(h.Held), h.Held)
 	replaced := slices.ContainsFunc(logs, func(o PeerState) bool { return !Less(o.rank(), had) })
 	if replaced && !unsure || s.hasAllConfirmed() && !starts {
 		return ""

@@ -1,6 +1,10 @@
 package epoch
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
+)
 
 // Reasons about a master outside of a group's ha.peers. The group's nodes never call it, so they neither follow it nor
 // see its epochs.
@@ -16,7 +20,7 @@ type Claim struct {
 	// Address is the caller's; "": it claims nothing.
 	Address string
 	// Epoch is the one that the caller would lose by giving way; zero for a node that is about to be promoted.
-	Epoch Key
+	Epoch lineage.Key
 	// Confirms: the caller confirms puts in Epoch.
 	Confirms bool
 }
@@ -26,19 +30,15 @@ type Claim struct {
 // has followed this epoch has only taken the master off its list, so the master gives way, whatever epochs its restarts
 // have begun since.
 func MasterClaim(l Lineage, end, promotion int64, address string, confirms bool) Claim {
-	l.Epochs = l.Epochs.withBytes(end)
-	if i := slices.IndexFunc(l.Epochs, func(e Entry) bool { return e.Epoch >= promotion }); i >= 0 && promotion > 0 {
+	l.Epochs = l.Epochs.Below(end)
+	i := slices.IndexFunc(l.Epochs, func(e lineage.Entry) bool { return e.Epoch >= promotion })
+	if i >= 0 && promotion > 0 {
 		l.Epochs = l.Epochs[:i+1]
 	}
 	if len(l.Epochs) == 0 {
 		return Claim{}
 	}
-	return Claim{Address: address, Epoch: l.Epochs.Last(), Confirms: confirms}
-}
-
-// Has reports whether the epoch is in the list.
-func (l List) Has(k Key) bool {
-	return slices.ContainsFunc(l, func(e Entry) bool { return e.Epoch == k.Number && e.ID == k.ID })
+	return Claim{Address: address, Epoch: l.Epochs.Last().Key(), Confirms: confirms}
 }
 
 // Concerns reports whether a node has to say if it lists the caller of r: the caller is about to be promoted, or is a

@@ -3,6 +3,8 @@ package epoch
 import (
 	"slices"
 	"time"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // Reasons why a pair with a witness would not survive the loss of a node.
@@ -74,7 +76,7 @@ func (e *Elector) usesWitness(s Self) bool {
 }
 
 // witnessElects reports whether the witness has elected this node for the epoch asked, or would now for the zero key.
-func (e *Elector) witnessElects(s Self, asked Key) bool {
+func (e *Elector) witnessElects(s Self, asked lineage.Key) bool {
 	r := e.record(s)
 	switch {
 	case !e.usesWitness(s), !e.rules.complete(s.Lineage):
@@ -99,10 +101,10 @@ func (e *Elector) Witnessed(s Self, state LeadState) LeadState {
 
 // ElectRequest returns what a candidate for an epoch asks the witness when its peer has not promised; false: the
 // witness would not elect it, or it could not serve alone.
-func (e *Elector) ElectRequest(s Self, candidate Key) (WitnessRequest, bool) {
+func (e *Elector) ElectRequest(s Self, candidate lineage.Key) (WitnessRequest, bool) {
 	r := e.look(s)
 	r.Action, r.Record.Epoch, r.Record.Shared = WitnessElect, candidate, e.sharedBefore(s)
-	return r, e.witnessElects(s, Key{}) && e.couldServeAlone(s)
+	return r, e.witnessElects(s, lineage.Key{}) && e.couldServeAlone(s)
 }
 
 // look returns a request that changes nothing. A master that gets no answers could not go on alone, and does not
@@ -111,14 +113,14 @@ func (e *Elector) look(s Self) WitnessRequest {
 	l := s.Lineage
 	return WitnessRequest{
 		NodeID: e.NodeID, Serves: e.serves(s) && e.witnessResponds(s), Timeout: e.Timeout,
-		Record: Record{ID: e.record(s).ID, First: l.Epochs.First(), Epoch: l.Epochs.Last()},
+		Record: Record{ID: e.record(s).ID, First: l.Epochs.First(), Epoch: l.Epochs.Last().Key()},
 	}
 }
 
 // WitnessOutranks reports whether the witness has saved another epoch in place of this master's epoch. The master
 // could never go on alone, and steps down.
 func (e *Elector) WitnessOutranks(s Self) bool {
-	saved, own := e.record(s).Epoch, s.Lineage.Epochs.Last()
+	saved, own := e.record(s).Epoch, s.Lineage.Epochs.Last().Key()
 	return s.Writable && saved.Number >= own.Number && saved != own
 }
 

@@ -1,13 +1,17 @@
 package epoch
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
+)
 
 // PromiseRequest asks a peer to promise Epoch: to follow no older one from then on. With number 0 it only asks for the
 // peer's state.
 type PromiseRequest struct {
 	Cluster, BrokerName string
 	NodeID              int64
-	Epoch               Key
+	Epoch               lineage.Key
 	// Required is the caller's ha.required; 0: it is to be no sync master, or of release 1.
 	Required int
 	// Process is the random number of the caller's process; 0: it is of release 5. Address is the gRPC address that it
@@ -17,7 +21,7 @@ type PromiseRequest struct {
 	// Identify says that the caller only asks which process answers.
 	Identify bool
 	// First is the first epoch of the caller's log; zero: it has none, or is of release 3.
-	First Entry
+	First lineage.Entry
 	// Claim is zero unless the caller is a master, or about to be promoted.
 	Claim Claim
 	// Site is zero unless the caller knows of a standby.
@@ -42,8 +46,8 @@ type PromiseRequest struct {
 // PeerState is what a peer reports about itself.
 type PeerState struct {
 	NodeID   int64
-	Epochs   List
-	Promised Key
+	Epochs   lineage.List
+	Promised lineage.Key
 	// End and First of its log, bytes.
 	End, First int64
 	Complete   bool
@@ -76,7 +80,7 @@ type PeerState struct {
 }
 
 // HighestEpoch returns the newest epoch that the peer has in its log or has promised.
-func (h PeerState) HighestEpoch() Key { return higher(h.Epochs.Last(), h.Promised) }
+func (h PeerState) HighestEpoch() lineage.Key { return higher(h.Epochs.Last().Key(), h.Promised) }
 
 // Check returns ErrBadList when the epochs contradict themselves or are beyond all bounds.
 func (h PeerState) Check() error {
@@ -86,7 +90,7 @@ func (h PeerState) Check() error {
 	if h.Ballot.Candidate < 0 || h.Ballot.Candidate > maxEpoch {
 		return ErrBadList.With("candidate", h.Ballot.Candidate)
 	}
-	return h.Epochs.Check()
+	return CheckList(h.Epochs)
 }
 
 // PromiseDecision is what a node does about a PromiseRequest: save Next, then step down or drop the links, then answer.
@@ -120,7 +124,7 @@ func (w disabledRules) decidePromise(l Lineage, r PromiseRequest, peers []PeerSt
 	}
 	if w.enabled(rulePromise) && w.enabled(ruleMaxE) {
 		if l.Promised == p && l.Role == RoleSlave {
-			d.Accepted, d.DropLinks = true, l.Epochs.Last() != p
+			d.Accepted, d.DropLinks = true, l.Epochs.Last().Key() != p
 			return d
 		}
 		// A slave's candidacy is an automatic one, and ends with the promise.
@@ -133,7 +137,7 @@ func (w disabledRules) decidePromise(l Lineage, r PromiseRequest, peers []PeerSt
 		d.Next = SteppedDown(d.Next)
 	}
 	if w.enabled(rulePromise) {
-		d.Next.Promised, d.Next.Candidate = p, Key{}
+		d.Next.Promised, d.Next.Candidate = p, lineage.Key{}
 		d.Next.Required = l.Required.lowered(r.Required)
 		d.DropLinks = true
 	}

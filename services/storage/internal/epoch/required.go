@@ -21,7 +21,7 @@ type Required struct {
 	Most int
 	// Witness is the id of the pair's record at its witness; 0: none. With one, a master may have confirmed messages
 	// alone, whatever Least says.
-	Witness ID
+	Witness uint64
 }
 
 func (r Required) known() bool { return r.Least > 0 }
@@ -116,7 +116,7 @@ func Watched(l Lineage, required, n int, peers []PeerState, everywhere bool) Lin
 }
 
 func (w disabledRules) watched(l Lineage, required, n int, peers []PeerState, everywhere bool) Lineage {
-	r, last := l.Required, l.Epochs.Last()
+	r, last := l.Required, l.Epochs.Last().Key()
 	least, most := r.Least, r.Most // the highest Least and the lowest Most of all nodes
 	promised, informed := 1, 1
 	for _, h := range peers {
@@ -124,7 +124,7 @@ func (w disabledRules) watched(l Lineage, required, n int, peers []PeerState, ev
 			continue
 		}
 		promised++
-		if h.InForce.known() && h.Epochs.Last() == last {
+		if h.InForce.known() && h.Epochs.Last().Key() == last {
 			informed++
 			least, most = max(least, h.InForce.Least), min(most, h.InForce.Most)
 		}

@@ -3,11 +3,13 @@ package epoch
 import (
 	"strings"
 	"testing"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // TestLeadingWithAnotherRequired: N is 5, the group goes by 2, and each peer that answers is complete.
 func TestLeadingWithAnotherRequired(t *testing.T) {
-	list := List{{1, 0, 1}}
+	list := lineage.List{entryOf(1, 0, 1)}
 	for _, tc := range []struct {
 		name     string
 		required int // of the node
@@ -43,12 +45,12 @@ func TestLeadingWithAnotherRequired(t *testing.T) {
 		{"clean stop, lowered, alone", 1, 0, func(s *LeadState) { s.Clean, s.N = true, 1 }, LeadContinue, "", ""},
 	} {
 		s := LeadState{
-			Lineage: Lineage{Role: RoleSyncMaster, Epochs: list, Promised: list.Last(), Writable: true, Required: Required{2, 2, 0}},
+			Lineage: Lineage{Role: RoleSyncMaster, Epochs: list, Promised: list.Last().Key(), Writable: true, Required: Required{2, 2, 0}},
 			End:     100, Sync: true, N: 5, Required: tc.required,
 		}
 		for i := range tc.peers {
 			s.Peers = append(s.Peers, PeerState{
-				NodeID: int64(i + 1), Epochs: list, Promised: list.Last(), End: 100, Complete: true, Required: 2, InForce: Required{2, 2, 0},
+				NodeID: int64(i + 1), Epochs: list, Promised: list.Last().Key(), End: 100, Complete: true, Required: 2, InForce: Required{2, 2, 0},
 			})
 		}
 		if tc.change != nil {
@@ -71,7 +73,7 @@ func TestWhatANewMasterGoesBy(t *testing.T) {
 		{LeadState{N: 3, Required: 1, Lineage: Lineage{Required: Required{3, 3, 0}}, Force: true}, Required{1, 1, 0}},
 		{LeadState{N: 3, Required: 3, Force: true}, Required{2, 3, 0}},
 	} {
-		tc.s.Asked, tc.s.Sync = Key{2, 2}, true
+		tc.s.Asked, tc.s.Sync = keyOf(2, 2), true
 		tc.s.Peers = []PeerState{peer, {NodeID: 2, Complete: true, Accepted: true}}
 		tc.s.Peers[1].InForce = Required{4, 4, 0}
 		d := DecideLead(tc.s)
@@ -83,7 +85,7 @@ func TestWhatANewMasterGoesBy(t *testing.T) {
 
 // TestWatched: a master of three nodes tells of another ha.required step by step.
 func TestWatched(t *testing.T) {
-	last := Key{3, 3}
+	last := keyOf(3, 3)
 	for _, tc := range []struct {
 		name       string
 		required   int
@@ -101,18 +103,18 @@ func TestWatched(t *testing.T) {
 		{"lowered: it holds", 1, Required{1, 2, 0}, Required{1, 2, 0}, Required{1, 2, 0}, false, Required{1, 1, 0}},
 		{"one is of release 1", 2, Required{1, 2, 0}, Required{1, 2, 0}, Required{}, true, Required{1, 2, 0}},
 	} {
-		l := Lineage{Role: RoleSyncMaster, Epochs: List{{3, 0, 3}}, Promised: last, Required: tc.own}
+		l := Lineage{Role: RoleSyncMaster, Epochs: lineage.List{entryOf(3, 0, 3)}, Promised: last, Required: tc.own}
 		peers := []PeerState{
 			{NodeID: 1, Epochs: l.Epochs, Promised: last, InForce: tc.a}, {NodeID: 2, Epochs: l.Epochs, Promised: last, InForce: tc.b},
 		}
 		if got := Watched(l, tc.required, 3, peers, tc.everywhere); got.Required != tc.want || !got.Elected {
 			t.Errorf("%s: %+v", tc.name, got)
 		}
-		peers[1].Promised = Key{4, 4}
+		peers[1].Promised = keyOf(4, 4)
 		if got := Watched(l, tc.required, 3, peers, true); got.Required != tc.own {
 			t.Errorf("%s, one has promised another: %+v", tc.name, got)
 		}
-		peers[0].Promised = Key{3, 9}
+		peers[0].Promised = keyOf(3, 9)
 		if got := Watched(l, tc.required, 3, peers, true); got.Elected {
 			t.Errorf("%s: elected by itself", tc.name)
 		}
@@ -136,9 +138,9 @@ func TestWhatASlaveLearns(t *testing.T) {
 			t.Errorf("%+v: %v", tc, got)
 		}
 	}
-	l := Lineage{Role: RoleSlave, Epochs: List{{1, 0, 1}}, Promised: Key{1, 1}, Required: Required{3, 3, 0}}
+	l := Lineage{Role: RoleSlave, Epochs: lineage.List{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Required: Required{3, 3, 0}}
 	for required, want := range map[int]Required{0: {3, 3, 0}, 2: {2, 3, 0}, 4: {3, 3, 0}} {
-		if d := DecidePromise(l, PromiseRequest{Epoch: Key{2, 2}, Required: required}, nil); d.Next.Required != want {
+		if d := DecidePromise(l, PromiseRequest{Epoch: keyOf(2, 2), Required: required}, nil); d.Next.Required != want {
 			t.Errorf("promised a master that requires %d: %v", required, d.Next.Required)
 		}
 	}
@@ -146,7 +148,7 @@ func TestWhatASlaveLearns(t *testing.T) {
 
 // TestRequiredOfAnOlderLineage is what the config says, from the first start on.
 func TestRequiredOfAnOlderLineage(t *testing.T) {
-	old := Lineage{Role: RoleSlave, Epochs: List{{1, 0, 1}}}
+	old := Lineage{Role: RoleSlave, Epochs: lineage.List{entryOf(1, 0, 1)}}
 	l := Booted(old, Boot{Clean: true, Required: 1})
 	if l = Booted(l, Boot{Clean: true, Required: 2}); l.Required != (Required{1, 1, 0}) {
 		t.Errorf("after a change: %v", l.Required)

@@ -127,7 +127,7 @@ func (s *simState) put(m, acks int) bool {
 	if acks < 0 {
 		acks = n.required
 	}
-	last := n.lin.Epochs.Last()
+	last := n.lin.Epochs.Last().Key()
 	x := simRecord{stat: simOther, at: m, off: n.end, key: last.ID, acks: acks, required: n.required}
 	x.log, x.givenUp = n.lin.Epochs.First(), last.Number <= s.forced && last.ID != s.forcedID
 	x.outvoted = acks < n.required && s.rivalled(last)
@@ -382,14 +382,14 @@ func (s *simState) allFollow(m int) bool {
 // outvoted returns a node that does not follow master m as it has promised another candidate with the same number, though that one
 // could never become master; -1: none.
 func (s *simState) outvoted(m int) int {
-	last, voters := s.n[m].lin.Epochs.Last(), 0
+	last, voters := s.n[m].lin.Epochs.Last().Key(), 0
 	for i := range s.n {
 		if s.n[i].lin.Promised == last {
 			voters++
 		}
 	}
 	for i := range s.n {
-		if l := s.n[i].lin; l.Role == RoleSlave && l.Promised.Number == last.Number && l.Promised.ID != last.ID && l.Epochs.Last().Number < last.Number && 2*voters > s.c.nodes {
+		if l := s.n[i].lin; l.Role == RoleSlave && l.Promised.Number == last.Number && l.Promised.ID != last.ID && l.Epochs.Last().Epoch < last.Number && 2*voters > s.c.nodes {
 			return i
 		}
 	}

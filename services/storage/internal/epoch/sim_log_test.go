@@ -1,6 +1,10 @@
 package epoch
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
+)
 
 // truncateTo is the log's Truncate or Reset after Rollback, in favour of what node u serves; false: what goes does not fit.
 func (s *simState) truncateTo(i, u int, p Plan) bool {
@@ -38,7 +42,7 @@ func (s *simState) truncateTo(i, u int, p Plan) bool {
 }
 
 // epochAt returns the epoch that wrote the byte at off, by a list.
-func epochAt(l List, off int64) (id ID) {
+func epochAt(l lineage.List, off int64) (id uint64) {
 	for _, e := range l {
 		if e.Start <= off {
 			id = e.ID
@@ -70,7 +74,7 @@ func (x *simRecord) promised() bool {
 }
 
 // giveUp notes what node m gives up when it begins an epoch by force.
-func (s *simState) giveUp(m int, epoch Key) {
+func (s *simState) giveUp(m int, epoch lineage.Key) {
 	if epoch.Number >= s.forced {
 		s.forced, s.forcedID = epoch.Number, epoch.ID
 	}
@@ -99,7 +103,7 @@ func (s *simState) keepOneLog() {
 
 // epochBegins notes which records with few acks the new epoch of m did not know of.
 func (s *simState) epochBegins(m int) {
-	s.begun = append(s.begun, s.n[m].lin.Epochs.Last())
+	s.begun = append(s.begun, s.n[m].lin.Epochs.Last().Key())
 	for r := range s.recs {
 		x := &s.rec[r]
 		if x.acks >= x.required || x.outvoted || s.n[m].has(r) {
@@ -120,7 +124,7 @@ func (s *simState) epochBegins(m int) {
 }
 
 // rivalled reports whether another epoch has begun that is not below p.
-func (s *simState) rivalled(p Key) bool {
+func (s *simState) rivalled(p lineage.Key) bool {
 	for _, o := range s.begun {
 		if o.Number >= p.Number && o.ID != p.ID {
 			return true

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tandemlog/tandem/services/internal/lineage"
 	"github.com/tandemlog/tandem/services/storage/internal/replication/acks"
 )
 
@@ -88,7 +89,7 @@ type simRecord struct {
 	stat simStatus
 	at   int // node that it was put to
 	off  int64
-	key  ID
+	key  uint64
 	acks int
 	// required is the lowest ha.required of a master that has shown it to readers, or has taken it.
 	required int
@@ -99,7 +100,7 @@ type simRecord struct {
 	expired, outvoted bool
 	// givenUp: by a forced promotion, or by an operator who keeps another log. log is the first epoch of its log.
 	givenUp bool
-	log     Entry
+	log     lineage.Entry
 }
 
 type simState struct {
@@ -108,12 +109,12 @@ type simState struct {
 	n           []simNode
 	cut         [simMost][simMost]bool
 	recs        int8
-	ids         ID
+	ids         uint64
 	rec         [simRecords]simRecord
-	begun       []Key // all epochs
-	stop        int   // records after which a copy is interrupted, -1: never
-	forced      int64 // the highest epoch that was begun by force
-	forcedID    ID
+	begun       []lineage.Key // all epochs
+	stop        int           // records after which a copy is interrupted, -1: never
+	forced      int64         // the highest epoch that was begun by force
+	forcedID    uint64
 	newLog      bool // an epoch has begun on a node that had none
 	truncations uint64
 	resets      uint64
@@ -125,14 +126,14 @@ func newSim(w disabledRules, c simConfig) *simState {
 	if c.nodes == 0 {
 		c.nodes = 3
 	}
-	s := &simState{w: w, c: c, n: make([]simNode, c.nodes), ids: 1, begun: []Key{{1, 1}}, stop: -1}
-	list := List{{1, 0, 1}}
+	s := &simState{w: w, c: c, n: make([]simNode, c.nodes), ids: 1, begun: []lineage.Key{keyOf(1, 1)}, stop: -1}
+	list := lineage.List{entryOf(1, 0, 1)}
 	for i := range s.n {
 		n := &s.n[i]
 		n.sync, n.required = c.syncMask&(1<<i) != 0, c.required
 		n.up, n.link, n.acked, n.want = true, -1, -1, -1
 		n.acks = n.newTracker()
-		n.lin = Lineage{Role: RoleSlave, Epochs: list, Promised: list.Last(), SyncFlush: n.sync, Boot: "0", Elected: true}
+		n.lin = Lineage{Role: RoleSlave, Epochs: list, Promised: list.Last().Key(), SyncFlush: n.sync, Boot: "0", Elected: true}
 		n.lin.Required = Required{c.required, c.required, 0}
 		if i > 0 {
 			n.link = 0
@@ -275,7 +276,7 @@ func (s *simState) tryLead(m, half int) bool {
 }
 
 // round saves the candidacy, has the peers in mask promise and decides again; done: the round was stopped half-way.
-func (s *simState) round(m int, st LeadState, p Key, mask, half int) (LeadDecision, bool) {
+func (s *simState) round(m int, st LeadState, p lineage.Key, mask, half int) (LeadDecision, bool) {
 	if p.ID == 0 {
 		s.ids++
 		p.ID = s.ids
@@ -594,7 +595,7 @@ func (s *simState) check() {
 	for a := range s.n {
 		for b := a + 1; b < s.c.nodes; b++ {
 			x, y := &s.n[a], &s.n[b]
-			at, common := Part(x.lin.Epochs, x.end, y.lin.Epochs, y.end)
+			at, common := lineage.Part(x.lin.Epochs, x.end, y.lin.Epochs, y.end)
 			for k := max(x.first, y.first); common > 0 && k < at; k++ {
 				if x.log[k] != y.log[k] {
 					s.viol = fmt.Sprintf("P1: nodes %d and %d differ at %d below the common offset", a, b, k)

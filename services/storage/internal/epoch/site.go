@@ -1,6 +1,9 @@
 package epoch
 
-import "github.com/tandemlog/tandem/services/internal/generation"
+import (
+	"github.com/tandemlog/tandem/services/internal/generation"
+	"github.com/tandemlog/tandem/services/internal/lineage"
+)
 
 // A group with a standby has two sites: its nodes, and the standby. Each generation belongs to one of them, and only
 // that site may have a master. The sites take turns, so they never choose the same generation, not even while they
@@ -24,14 +27,14 @@ type SiteNote struct {
 	Site
 	// Address is the sender's address, and is empty if there is no note. LogID is the id of its first epoch.
 	Address string
-	LogID   ID
+	LogID   uint64
 	// Crosses says that the sender takes the receiver for a node of the other site.
 	Crosses bool
 	// Obstacle is why the sender does not copy the other site, and Archives says that it has an archive.
 	Obstacle string
 	Archives bool
 	// SwitchEpoch and SwitchEnd ask the master of that epoch for the next generation, if its log ends there.
-	SwitchEpoch ID
+	SwitchEpoch uint64
 	SwitchEnd   int64
 }
 
@@ -39,14 +42,14 @@ type SiteNote struct {
 func (s Site) Floor() int64 { return generation.Floor(s.Generation) }
 
 // Outdates reports whether a log has no epoch of this generation.
-func (s Site) Outdates(l List) bool { return generation.Of(l.Last().Number) < s.Generation }
+func (s Site) Outdates(l lineage.List) bool { return generation.Of(l.Last().Epoch) < s.Generation }
 
 // Fences reports whether a node with this log must not serve consumers.
-func (s Site) Fences(l List) bool { return s.Elsewhere && s.Outdates(l) }
+func (s Site) Fences(l lineage.List) bool { return s.Elsewhere && s.Outdates(l) }
 
 // Copies reports whether a node follows the other site. An empty node among fenced ones does not: if their fence were
 // lifted, its copy would outrank their logs.
-func (s Site) Copies(l List, standby bool) bool {
+func (s Site) Copies(l lineage.List, standby bool) bool {
 	return s.Elsewhere && (s.Joined || !s.Outdates(l) || standby && len(l) == 0)
 }
 
@@ -98,4 +101,6 @@ func CopiesNeeded(n, confirmedBy int) int {
 
 // GenerationChanged makes the node count a master's silence anew, so that the node which an operator has chosen can
 // become the master before an election begins.
-func (e *Elector) GenerationChanged(s Self) { e.awake, e.wasMaster, e.tried = s.Now, false, Key{} }
+func (e *Elector) GenerationChanged(s Self) {
+	e.awake, e.wasMaster, e.tried = s.Now, false, lineage.Key{}
+}

@@ -1,9 +1,13 @@
 package epoch
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
+)
 
 func TestWhoseNoteOfTheSitesCounts(t *testing.T) {
-	own, fenced := Lineage{Epochs: List{{Epoch: 1, ID: 7}}}, Site{Generation: 1, Elsewhere: true}
+	own, fenced := Lineage{Epochs: lineage.List{{Epoch: 1, ID: 7}}}, Site{Generation: 1, Elsewhere: true}
 	taken := Site{Generation: 1}
 	for name, c := range map[string]struct {
 		lineage    Lineage

@@ -1,5 +1,7 @@
 package epoch
 
+import "github.com/tandemlog/tandem/services/internal/lineage"
+
 // Succession says how the log of a new epoch relates to the log before it. Consumers that have read messages which
 // the new log lacks must be moved back, and only a doubt justifies that.
 type Succession struct {
@@ -10,8 +12,8 @@ type Succession struct {
 
 // Takeover is how a node comes to begin an epoch.
 type Takeover struct {
-	Lineage Lineage // before the epoch begins
-	Led     Key     // the last epoch of which the node is known to have been master
+	Lineage Lineage     // before the epoch begins
+	Led     lineage.Key // the last epoch of which the node is known to have been master
 	// Forced: no rule has checked its log. HandedOver: it has the end of the old master's log. Failover: ha.failover,
 	// under which only confirmed messages are readable. AllComplete: see the function.
 	Forced, HandedOver, Failover, AllComplete bool
@@ -30,7 +32,7 @@ func AllComplete(s LeadState) bool {
 
 // Succeeds returns what is known of the log of a new epoch.
 func Succeeds(t Takeover) Succession {
-	last := t.Lineage.Epochs.Last()
+	last := t.Lineage.Epochs.Last().Key()
 	if last.Number == 0 {
 		return Succession{}
 	}

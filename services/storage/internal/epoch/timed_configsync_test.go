@@ -75,7 +75,7 @@ func (n *timedNode) runConfigSync() {
 	}
 	epoch := int64(0)
 	if n.takesPuts() {
-		epoch = n.lin.Epochs.Last().Number
+		epoch = n.lin.Epochs.Last().Epoch
 	}
 	n.watch.Observe(n.now(), epoch, p)
 	if peers := n.e.DecideRelief(n.self()); n.failover && len(peers) > 0 {

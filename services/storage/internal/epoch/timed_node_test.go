@@ -3,6 +3,8 @@ package epoch
 import (
 	"strconv"
 	"time"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // phase is how far a node has come on its way to be master.
@@ -231,7 +233,7 @@ func (n *timedNode) promise(r PromiseRequest) bool {
 	}
 	if d.DropLinks {
 		n.dropLinks()
-		n.phase, d.Next.Candidate = idle, Key{}
+		n.phase, d.Next.Candidate = idle, lineage.Key{}
 		n.e.Promised(n.self(), r.NodeID)
 	}
 	n.lin = d.Next
@@ -275,7 +277,7 @@ func (n *timedNode) decide(tick bool) {
 	case n.phase != idle:
 	case n.lin.Role.Master():
 		if tick {
-			n.lead(Key{}, n.poll())
+			n.lead(lineage.Key{}, n.poll())
 		}
 	default:
 		if d, ok := n.e.DecideStand(s); ok && n.failover {
@@ -295,7 +297,7 @@ func (n *timedNode) poll() (peers []PeerState) {
 	return peers
 }
 
-func (n *timedNode) leadState(asked Key, peers []PeerState) LeadState {
+func (n *timedNode) leadState(asked lineage.Key, peers []PeerState) LeadState {
 	s := n.e.LeadState(n.self())
 	s.Asked, s.Peers, s.FileSize = asked, peers, timedFile
 	s.Failover, s.Clean, s.Promote = n.failover, n.clean, n.promoted
@@ -303,7 +305,7 @@ func (n *timedNode) leadState(asked Key, peers []PeerState) LeadState {
 }
 
 // lead is one attempt of a master that starts, or that an operator promotes.
-func (n *timedNode) lead(asked Key, peers []PeerState) {
+func (n *timedNode) lead(asked lineage.Key, peers []PeerState) {
 	n.phase, n.automatic = idle, false
 	switch d := n.w.rules.decideLead(n.leadState(asked, peers)); d.Action {
 	case LeadContinue:
@@ -320,14 +322,14 @@ func (n *timedNode) lead(asked Key, peers []PeerState) {
 	}
 }
 
-func (n *timedNode) stand(epoch Key, automatic bool) {
+func (n *timedNode) stand(epoch lineage.Key, automatic bool) {
 	n.dropLinks()
 	n.automatic = automatic
 	n.ask(epoch)
 	n.e.Stands(n.self())
 }
 
-func (n *timedNode) ask(epoch Key) {
+func (n *timedNode) ask(epoch lineage.Key) {
 	w := n.w
 	if epoch.ID == 0 {
 		w.ids++
@@ -392,11 +394,11 @@ func (n *timedNode) lose() {
 	switch n.phase = idle; {
 	case n.lin.Role.Master():
 	case n.w.rules.enabled(ruleRelease):
-		n.lin.Candidate = Key{}
+		n.lin.Candidate = lineage.Key{}
 		n.e.Lost(n.self())
 		n.note("loses")
 	default:
-		n.stand(Key{Number: n.lin.Candidate.Number + 1}, n.automatic)
+		n.stand(lineage.Key{Number: n.lin.Candidate.Number + 1}, n.automatic)
 	}
 }
 
@@ -429,8 +431,8 @@ func (n *timedNode) askSuccessors(peers []int) bool {
 		if !n.reaches(p) || !p.failover || p.phase != idle {
 			continue
 		}
-		_, ok := p.e.DecideTakeOver(p.self(), n.lin.Epochs.Last())
-		if reason, _ := DecideDrain(n.lin, n.writable, DrainRequest{Epoch: p.lin.Epochs.Last()}); ok && reason == "" {
+		_, ok := p.e.DecideTakeOver(p.self(), n.lin.Epochs.Last().Key())
+		if reason, _ := DecideDrain(n.lin, n.writable, DrainRequest{Epoch: p.lin.Epochs.Last().Key()}); ok && reason == "" {
 			p.phase, p.deadline, n.drainEnd = draining, p.clock+timedTimeout/2, n.clock+timedTimeout/2
 			return true
 		}
@@ -440,7 +442,7 @@ func (n *timedNode) askSuccessors(peers []int) bool {
 
 // drain makes a successor a candidate once it has the log of its master.
 func (n *timedNode) drain(late bool) {
-	d, ok := n.e.DecideTakeOver(n.self(), n.lin.Epochs.Last())
+	d, ok := n.e.DecideTakeOver(n.self(), n.lin.Epochs.Last().Key())
 	switch {
 	case late || !ok || n.link == None:
 		n.phase = idle
@@ -455,7 +457,7 @@ func (n *timedNode) promote() {
 	if !n.runs() || n.writable || n.promoted || !n.appends() {
 		return
 	}
-	s := n.leadState(Key{}, n.poll())
+	s := n.leadState(lineage.Key{}, n.poll())
 	s.Promote = true
 	if n.w.rules.decideLead(s).Action != LeadWait {
 		n.unlink()
@@ -464,6 +466,6 @@ func (n *timedNode) promote() {
 		}
 		n.lin.Role, n.lin.Writable, n.promoted, n.clean = RoleSyncMaster, false, true, false
 		n.note("promoted")
-		n.lead(Key{}, s.Peers)
+		n.lead(lineage.Key{}, s.Peers)
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // The timed simulation runs an Elector and the deciding functions on two to five nodes, each with a clock of its
@@ -93,7 +95,7 @@ type world struct {
 	witnesses []*timedWitness
 	consults  []*consult
 	records   []timedRecord
-	ids       ID
+	ids       uint64
 
 	begun     []int64 // numbers of all epochs
 	newest    int64
@@ -133,8 +135,8 @@ func newWorld(rules disabledRules, c timedConfig) *world {
 
 // establish makes the node one of a group that has run for long.
 func (n *timedNode) establish() {
-	list := List{{1, 0, 1}}
-	n.lin.Epochs, n.lin.Promised, n.lin.Elected, n.lin.Empty = list, list.Last(), true, false
+	list := lineage.List{entryOf(1, 0, 1)}
+	n.lin.Epochs, n.lin.Promised, n.lin.Elected, n.lin.Empty = list, list.Last().Key(), true, false
 	n.lin.Required = Required{n.required, n.required, 0}
 	if n.failover {
 		n.lin.Group.Peers = PeersHash(n.e.Peers)
@@ -172,7 +174,7 @@ func (n *timedNode) note(what string) {
 	if n.w.trace != nil {
 		l := n.lin
 		fmt.Fprintf(n.w.trace, "%6.2f %d %-12s %s end=%d last=%v promised=%v candidate=%v complete=%t %v %v link=%d\n",
-			float64(n.w.step)/tickSteps, n.id, what, l.Role, len(n.log), l.Epochs.Last(), l.Promised, l.Candidate,
+			float64(n.w.step)/tickSteps, n.id, what, l.Role, len(n.log), l.Epochs.Last().Key(), l.Promised, l.Candidate,
 			l.Complete(), l.Required, l.Group.Members, n.link)
 	}
 }

@@ -79,7 +79,7 @@ func (n *timedNode) ownWitness() *timedWitness { return n.w.witnesses[max(n.witn
 
 func (n *timedNode) establishPair() {
 	t := n.ownWitness()
-	t.Record = Record{ID: 1, First: n.lin.Epochs.First(), Epoch: n.lin.Epochs.Last(), Nodes: []int64{0, 1}}
+	t.Record = Record{ID: 1, First: n.lin.Epochs.First(), Epoch: n.lin.Epochs.Last().Key(), Nodes: []int64{0, 1}}
 	n.lin.Required.Witness = 1
 	if n.id == 0 {
 		n.e.peers[0].NodeID, n.e.peers[0].at = 1, n.now()

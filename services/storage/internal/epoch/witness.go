@@ -3,16 +3,18 @@ package epoch
 import (
 	"slices"
 	"time"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // Record is what a witness keeps for a pair. The zero value is none.
 type Record struct {
 	// ID is chosen by the witness, so that no request from before a loss of the file fits a new record.
-	ID ID
+	ID uint64
 	// First is the first epoch of the pair's log.
-	First Entry
+	First lineage.Entry
 	// Epoch and Number order the requests. Number counts those of one master.
-	Epoch  Key
+	Epoch  lineage.Key
 	Number int64
 	// Nodes have every confirmed message, unless they are not complete. Ascending; empty in a new record.
 	Nodes []int64
@@ -89,7 +91,7 @@ func (w *Witness) Taken(r WitnessRequest) bool {
 }
 
 // Decide takes a request that is not Taken, and returns the record to save before the answer. newID is random.
-func (w *Witness) Decide(now time.Time, r WitnessRequest, newID ID) (next Record, changed bool) {
+func (w *Witness) Decide(now time.Time, r WitnessRequest, newID uint64) (next Record, changed bool) {
 	old, next := w.Record, r.Record
 	if r.Serves && next.Epoch.Number >= old.Epoch.Number {
 		w.master, w.served = r.NodeID, now

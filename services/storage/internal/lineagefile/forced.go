@@ -7,6 +7,7 @@ import (
 	"io/fs"
 
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -15,9 +16,9 @@ const forcedSuffix = "-forced"
 
 // savedForced is the record as the FORMAT.md of package epoch has it.
 type savedForced struct {
-	Epoch     int64    `json:"epoch"`
-	EpochID   epoch.ID `json:"epochId"`
-	Survivors []int64  `json:"survivors"`
+	Epoch     int64   `json:"epoch"`
+	EpochID   uint64  `json:"epochId"`
+	Survivors []int64 `json:"survivors"`
 }
 
 // ReadForced returns what WriteForced has saved, or the zero value.
@@ -33,7 +34,7 @@ func (f *File) ReadForced() (epoch.Forced, error) {
 	if err != nil {
 		return epoch.Forced{}, fmt.Errorf("read the record of the forced promotion: %w", err)
 	}
-	return epoch.Forced{Epoch: epoch.Key{Number: saved.Epoch, ID: saved.EpochID}, Survivors: saved.Survivors}, nil
+	return epoch.Forced{Epoch: lineage.Key{Number: saved.Epoch, ID: saved.EpochID}, Survivors: saved.Survivors}, nil
 }
 
 // WriteForced replaces the saved record. If the new one cannot be written, as on a full disk, it is enough that the old

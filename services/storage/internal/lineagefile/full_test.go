@@ -5,13 +5,14 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
 func TestANodeWithAFullDiskPromisesAndIsNoCandidate(t *testing.T) {
 	disk := memfs.New()
 	f := opened(t, disk)
-	next := lineage()
+	next := sampleLineage()
 	next.Held = 200
 	if err := f.Write(next); err != nil {
 		t.Fatal(err)
@@ -23,7 +24,7 @@ func TestANodeWithAFullDiskPromisesAndIsNoCandidate(t *testing.T) {
 			t.Fatalf("promise %d: %v", next.Promised.Number, err)
 		}
 	}
-	next.Candidate = epoch.Key{Number: 13, ID: 13}
+	next.Candidate = lineage.Key{Number: 13, ID: 13}
 	if err := f.Write(next); !vfs.IsScarce(err) {
 		t.Errorf("a candidacy: %v", err)
 	}

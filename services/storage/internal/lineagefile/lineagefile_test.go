@@ -9,12 +9,13 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
-func lineage() epoch.Lineage {
+func sampleLineage() epoch.Lineage {
 	return epoch.Lineage{
-		Role: epoch.RoleSyncMaster, Epochs: epoch.List{{Epoch: 1, Start: 0, ID: 1}}, Promised: epoch.Key{Number: 1, ID: 1}, Writable: true, Boot: "a", Held: 100,
+		Role: epoch.RoleSyncMaster, Epochs: lineage.List{{Epoch: 1, Start: 0, ID: 1}}, Promised: lineage.Key{Number: 1, ID: 1}, Writable: true, Boot: "a", Held: 100,
 	}
 }
 
@@ -25,7 +26,7 @@ func opened(t *testing.T, fsys vfs.FS) *File {
 	if _, found, _, err := f.Read(); err != nil || found {
 		t.Fatalf("a new folder has a lineage: %v, %v", found, err)
 	}
-	if err := f.Write(lineage()); err != nil {
+	if err := f.Write(sampleLineage()); err != nil {
 		t.Fatal(err)
 	}
 	f = New(fsys, "root")
@@ -52,15 +53,15 @@ func TestTheSameIsNotWrittenAgain(t *testing.T) {
 	disk := memfs.New()
 	f := opened(t, disk)
 	full(disk, true)
-	if err := f.Write(lineage()); err != nil {
+	if err := f.Write(sampleLineage()); err != nil {
 		t.Error(err)
 	}
-	next := epoch.SteppedDown(lineage())
+	next := epoch.SteppedDown(sampleLineage())
 	if err := f.Write(next); !errors.Is(err, vfs.ErrNoSpace) || !f.SaveOptional(err) {
 		t.Errorf("a step-down that is not on the disk: %v", err)
 	}
 	full(disk, false)
-	if err := f.Write(lineage()); err != nil {
+	if err := f.Write(sampleLineage()); err != nil {
 		t.Fatal(err)
 	}
 	disk.SetHook(func(op memfs.Op) memfs.Action { // the name may be there, and whoever reads it later finds it
@@ -73,7 +74,7 @@ func TestTheSameIsNotWrittenAgain(t *testing.T) {
 		t.Fatalf("error %v", err)
 	}
 	disk.SetHook(nil)
-	if err := f.Write(lineage()); err != nil { // the file has the other one: it is written, though it is what was last known
+	if err := f.Write(sampleLineage()); err != nil { // the file has the other one: it is written, though it is what was last known
 		t.Fatal(err)
 	}
 	if l, _, _, err := New(disk, "root").Read(); err != nil || l.Role != epoch.RoleSyncMaster {
@@ -91,8 +92,8 @@ func TestAFullDiskTakesNothingAway(t *testing.T) {
 		"sync flush from now on": {func(l *epoch.Lineage) { l.SyncFlush = true }, true},
 		"a lower end":            {func(l *epoch.Lineage) { l.Held = 50 }, false},
 		"a promise":              {func(l *epoch.Lineage) { l.Promised.Number = 2 }, false},
-		"a candidacy":            {func(l *epoch.Lineage) { l.Candidate = epoch.Key{Number: 2, ID: 2} }, false},
-		"an epoch":               {func(l *epoch.Lineage) { l.Epochs = append(l.Epochs, epoch.Entry{Epoch: 2, Start: 50, ID: 2}) }, false},
+		"a candidacy":            {func(l *epoch.Lineage) { l.Candidate = lineage.Key{Number: 2, ID: 2} }, false},
+		"an epoch":               {func(l *epoch.Lineage) { l.Epochs = append(l.Epochs, lineage.Entry{Epoch: 2, Start: 50, ID: 2}) }, false},
 		"incomplete":             {func(l *epoch.Lineage) { l.Unclean = true }, false},
 		"not open":               {func(l *epoch.Lineage) { l.Writable = false }, false},
 		"another name":           {func(l *epoch.Lineage) { l.BrokerName = "b" }, true},
@@ -101,9 +102,9 @@ func TestAFullDiskTakesNothingAway(t *testing.T) {
 		disk := memfs.New()
 		f := opened(t, disk)
 		full(disk, true)
-		next := lineage()
+		next := sampleLineage()
 		tc.change(&next)
-		if tc.ok && !epoch.AsCareful(lineage(), next) || epoch.AsCareful(epoch.Lineage{SyncFlush: true}, epoch.Lineage{}) {
+		if tc.ok && !epoch.AsCareful(sampleLineage(), next) || epoch.AsCareful(epoch.Lineage{SyncFlush: true}, epoch.Lineage{}) {
 			t.Errorf("%s: an async flush that the disk does not know of passes, or this does not", name)
 		}
 		if err := f.Write(next); (err == nil) != tc.ok || err != nil && errdefs.ReasonOf(err) != "DISK_FULL" {
@@ -124,7 +125,7 @@ func TestAFullDiskTakesNothingAway(t *testing.T) {
 func TestOneRemedy(t *testing.T) {
 	disk := memfs.New()
 	f := opened(t, disk)
-	if err := f.Write(epoch.SteppedDown(lineage())); err != nil {
+	if err := f.Write(epoch.SteppedDown(sampleLineage())); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"root/tandem/lineage", "root/tandem/lineage.bak"} {

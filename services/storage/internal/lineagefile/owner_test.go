@@ -35,7 +35,7 @@ func TestOwner(t *testing.T) {
 	f := opened(t, disk) // of a version that did not save the names
 	check(a, nil)
 	adopt(a, Broker{})
-	l := lineage()
+	l := sampleLineage()
 	l.Cluster, l.BrokerName = a.Cluster, a.Name
 	if err := f.Write(l); err != nil {
 		t.Fatal(err)

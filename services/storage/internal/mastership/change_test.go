@@ -159,7 +159,7 @@ func TestADrainIsGivenUp(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := opened(t, 3)
 		m := c.nodes[0]
-		req := epoch.DrainRequest{Cluster: "c", BrokerName: "b", NodeID: 1, Epoch: m.m.State().Lineage.Epochs.Last()}
+		req := epoch.DrainRequest{Cluster: "c", BrokerName: "b", NodeID: 1, Epoch: m.m.State().Lineage.Epochs.Last().Key()}
 		end, release, err := c.nodes[1].Drain(t.Context(), "0", req)
 		if err != nil || end != 5 {
 			t.Fatalf("%d %v", end, err)

@@ -134,7 +134,7 @@ func (n *node) launch() error {
 	n.links = newLinks(n.log)
 	n.o.FS, n.o.BootID = n.fs, strconv.Itoa(n.boot)
 	n.o.Recovery.Clean = n.clean
-	n.o.NewID = func() epoch.ID { return epoch.ID(n.c.ids.Add(1)) }
+	n.o.NewID = func() uint64 { return n.c.ids.Add(1) }
 	n.o.Log = slog.New(slog.NewTextHandler(logWriter{n.c.t}, nil)).With("node", n.o.NodeID)
 	m, err := mastership.Open(n.o, n.log, n.links, n, n)
 	if err != nil {
@@ -235,7 +235,7 @@ func (c *cluster) same(text string) {
 		want := c.nodes[0].m.State().Lineage.Epochs
 		for _, n := range c.nodes {
 			l := n.m.State().Lineage
-			if n.log.text() != text || n.log.Readable().Load() != n.log.End() || len(l.Epochs) != len(want) || l.Epochs.Last() != want.Last() {
+			if n.log.text() != text || n.log.Readable().Load() != n.log.End() || len(l.Epochs) != len(want) || l.Epochs.Last().Key() != want.Last().Key() {
 				return false
 			}
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -27,7 +28,7 @@ var (
 
 // election is the candidacy of a slave. Unlike a promotion it ends when it fails.
 type election struct {
-	key epoch.Key
+	key lineage.Key
 	// planned: the master has asked for it, so it needs no votes.
 	planned bool
 	begun   time.Time
@@ -39,7 +40,7 @@ type election struct {
 // master is the writable master that the heartbeats have found; the zero value is none.
 type master struct {
 	addr string
-	key  epoch.Key
+	key  lineage.Key
 }
 
 // tick acts on what the heartbeats have found. What cannot be saved is tried again at a later tick.
@@ -59,7 +60,7 @@ func (m *Manager) tick() {
 		peers = e.Current(s)
 		stand, stands = e.DecideStand(s)
 		if peer, h := e.Master(s); peer != epoch.None {
-			found = master{m.o.Peers[peer], h.Epochs.Last()}
+			found = master{m.o.Peers[peer], h.Epochs.Last().Key()}
 		} else if s.Upstream != epoch.None && s.Now.Sub(m.st.Upstream.LastReceive) < e.Round() {
 			found = m.master // only its heartbeats are late
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -97,7 +98,7 @@ func (m *Manager) awaitCoordinator(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	m.o.AwaitCoordinator(ctx, st.Lineage.Epochs.Last().Number)
+	m.o.AwaitCoordinator(ctx, st.Lineage.Epochs.Last().Epoch)
 }
 
 // askSuccessors asks one slave after the other to take over, and returns the address of the one that did, or "".
@@ -157,12 +158,12 @@ func (m *Manager) OnTakeOver(ctx context.Context, r epoch.DrainRequest) (int64, 
 	}
 }
 
-func (m *Manager) decideTakeOver(from epoch.Key) (d epoch.Stand, ok bool) {
+func (m *Manager) decideTakeOver(from lineage.Key) (d epoch.Stand, ok bool) {
 	m.consult(func(e *epoch.Elector, s epoch.Self) { d, ok = e.DecideTakeOver(s, from) })
 	return d, ok
 }
 
-func (m *Manager) takeOver(from epoch.Key, caller trace.SpanContext) (*election, error) {
+func (m *Manager) takeOver(from lineage.Key, caller trace.SpanContext) (*election, error) {
 	d, ok := m.decideTakeOver(from)
 	if !ok {
 		return nil, ErrNotTakenOver

@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 	"github.com/tandemlog/tandem/services/storage/internal/callers"
 	"github.com/tandemlog/tandem/services/storage/internal/controlstream"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
@@ -64,7 +65,7 @@ type Manager struct {
 
 	// Owned by the actor.
 	lin         epoch.Lineage
-	led         epoch.Key // the last epoch of which this node is known to have been master
+	led         lineage.Key // the last epoch of which this node is known to have been master
 	writable    bool
 	begun       int64 // end of the log when this process last began to accept writes
 	clean       bool  // the last stop was clean, and nothing has happened since
@@ -120,7 +121,7 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 		m.loadPromotion()
 	}
 	if next.Role.Master() && next.Candidate.Number == 0 { // else a promotion was under way
-		m.led = next.Epochs.Last()
+		m.led = next.Epochs.Last().Key()
 	}
 	m.update(func(s *State) { s.Reason, s.Remedy = reasonStarting, "wait, or look at Status again" })
 	if o.Failover {

@@ -96,7 +96,7 @@ type Options struct {
 
 	HoldMost time.Duration // that a master holds puts back, 30 s
 
-	NewID  func() epoch.ID
+	NewID  func() uint64
 	Log    *slog.Logger
 	Meter  metric.Meter
 	Tracer trace.Tracer // nil: no spans
@@ -192,4 +192,4 @@ func (o Options) failover() epoch.Failover {
 }
 
 // randomID returns a random id, never 0.
-func randomID() epoch.ID { return epoch.ID(max(1, rand.Uint64())) }
+func randomID() uint64 { return max(1, rand.Uint64()) }

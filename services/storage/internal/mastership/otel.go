@@ -38,7 +38,7 @@ func newInstruments(meter metric.Meter, m *Manager) (instruments, error) {
 	}
 	set := instrument.New(meter)
 	set.Gauge("storage.role.epoch", "{epoch}", "The last epoch of this node's log.",
-		func() int64 { return m.State().Lineage.Epochs.Last().Number })
+		func() int64 { return m.State().Lineage.Epochs.Last().Epoch })
 	set.Gauge("storage.role.open", "{master}", "1 on a writable master, else 0.",
 		func() int64 { return instrument.OneIf(m.State().Writable && !m.o.Sites.Drill) })
 	m.measureSites(set)

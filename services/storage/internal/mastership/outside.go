@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -59,9 +60,9 @@ func (m *Manager) loadPromotion() {
 }
 
 // notePromotion saves with which epoch this node has become master, before it begins the epoch next.
-func (m *Manager) notePromotion(next epoch.Key) error {
+func (m *Manager) notePromotion(next lineage.Key) error {
 	was, number := m.State().promotion, next.Number
-	if restarts := m.order == nil && m.led == m.lin.Epochs.Last(); restarts {
+	if restarts := m.order == nil && m.led == m.lin.Epochs.Last().Key(); restarts {
 		number = cmp.Or(was, m.led.Number)
 	}
 	if number == was || !m.o.mayBeStandby() {
@@ -152,7 +153,7 @@ func (m *Manager) callSource(ctx context.Context) {
 	if st := m.State(); st.leads && !m.o.Role.Master() {
 		switch h, ok := m.askSource(ctx, m.claiming()); {
 		case !ok:
-		case h.WritableMaster && h.Epochs.Has(st.Lineage.Epochs.Last()): // it was forced in place of this one
+		case h.WritableMaster && h.Epochs.Has(st.Lineage.Epochs.Last().Key()): // it was forced in place of this one
 			m.noteRival(m.o.MasterAddress, false)
 		case h.WritableMaster, h.Unlisted:
 			omits = []string{m.o.MasterAddress}

@@ -170,7 +170,8 @@ func (m *Manager) drain(ctx context.Context, addr string) (end int64, release fu
 // drainRequest names this node and the last epoch of its list.
 func (m *Manager) drainRequest() epoch.DrainRequest {
 	return epoch.DrainRequest{
-		Cluster: m.o.Cluster, BrokerName: m.o.BrokerName, NodeID: m.o.NodeID, Epoch: m.State().Lineage.Epochs.Last(),
+		Cluster: m.o.Cluster, BrokerName: m.o.BrokerName, NodeID: m.o.NodeID,
+		Epoch: m.State().Lineage.Epochs.Last().Key(),
 	}
 }
 
@@ -231,7 +232,7 @@ func (m *Manager) placeOrder(ctx context.Context, s epoch.LeadState, r round, pl
 
 // claim saves the role of a master. From then on the node goes on as a master that starts.
 func (m *Manager) claim(c promoteCall) error {
-	if m.writable || m.lin.Promised != c.seen.Promised || m.lin.Epochs.Last() != c.seen.Epochs.Last() {
+	if m.writable || m.lin.Promised != c.seen.Promised || m.lin.Epochs.Last().Key() != c.seen.Epochs.Last().Key() {
 		return ErrNotPromoted.With("reason", errCandidacy.Reason).WithRemedy("look at Status, then promote again")
 	}
 	next := m.lin

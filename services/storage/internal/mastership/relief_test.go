@@ -18,7 +18,7 @@ func TestAMasterWithoutConfigSyncHandsOver(t *testing.T) {
 				n.o.ConfigSync = func() epoch.ConfigSync { return *syncs[i].Load() }
 			}
 		})
-		syncs[0].Store(&epoch.ConfigSync{State: epoch.SyncDown, Overdue: c.nodes[0].m.State().Lineage.Epochs.Last().Number})
+		syncs[0].Store(&epoch.ConfigSync{State: epoch.SyncDown, Overdue: c.nodes[0].m.State().Lineage.Epochs.Last().Epoch})
 		if gap := c.load(time.Minute); gap > 0 || len(c.masters) > 1 {
 			t.Errorf("all are down: the masters were %v, puts paused for %v", c.masters, gap)
 		}

@@ -178,7 +178,7 @@ func (m *Manager) carryOut(ctx context.Context, own epoch.Own, a epoch.FollowAns
 	}
 	kept := p.Keep
 	if p.Keep {
-		err := m.log.Rollback(p.KeepFrom, a.Epochs.Last().Number, m.o.RollbackKeep)
+		err := m.log.Rollback(p.KeepFrom, a.Epochs.Last().Epoch, m.o.RollbackKeep)
 		switch full := errdefs.ReasonOf(err) == reasonRollbackFull; {
 		case full && !m.o.AllowDataLoss:
 			return refusalOf(reasonRollbackFull, fmt.Sprintf("[%d, %d) has to be truncated and does not fit: raise ha.rollbackKeep, or make room in rollback/. Only where these bytes may be lost: allowDataLoss",
@@ -203,7 +203,7 @@ func (m *Manager) carryOut(ctx context.Context, own epoch.Own, a epoch.FollowAns
 	}
 	if (p.Truncate || p.Reset) && own.End > own.First {
 		dropped := droppedBytes(own, p, kept)
-		m.slog.Warn("log truncated", "from", own.End, "to", p.At, "reset", p.Reset, "dropped_bytes", dropped, "upstream_epoch", a.Epochs.Last().Number)
+		m.slog.Warn("log truncated", "from", own.End, "to", p.At, "reset", p.Reset, "dropped_bytes", dropped, "upstream_epoch", a.Epochs.Last().Epoch)
 		m.showLink(func(up *Upstream) { up.Dropped += dropped }, "")
 	}
 	return m.send(ctx, linked{p.Next, a.Path})

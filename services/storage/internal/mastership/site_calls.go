@@ -224,7 +224,7 @@ func (m *Manager) watchRemote(ctx context.Context, r *remote) {
 // askRemote calls a node of the other site, notes the outcome, and reports whether the node has answered.
 func (m *Manager) askRemote(ctx context.Context, r *remote) (epoch.PeerState, bool) {
 	st, req, sent := m.State(), m.set.Self, time.Now()
-	last := st.Lineage.Epochs.Last()
+	last := st.Lineage.Epochs.Last().Key()
 	if req.First = st.Lineage.Epochs.First(); st.leads && slices.Contains(st.site.Replaced, r.address) {
 		promotion := generation.Floor(generation.Of(last.Number))
 		req.Claim = epoch.MasterClaim(st.Lineage, m.claimedEnd(st), promotion, m.o.Address, true)
@@ -243,7 +243,7 @@ func (m *Manager) askRemote(ctx context.Context, r *remote) (epoch.PeerState, bo
 	}
 	r.state, r.answered = h, sent
 	switch {
-	case h.Epochs.Last() != last:
+	case h.Epochs.Last().Key() != last:
 	case st.leads:
 		r.progress.observe(sent, m.log.End(), h.End)
 	case h.WritableMaster:
@@ -288,8 +288,8 @@ func (m *Manager) remoteMaster() (found master) {
 		h := r.state
 		// A master with another log refuses the link, and says why.
 		outdated := m.st.site.Outdates(h.Epochs) && !m.st.Lineage.Epochs.Excludes(m.log.End(), h.Epochs.First())
-		if r.responds() && h.WritableMaster && !outdated && h.Epochs.Last().Number > found.key.Number {
-			found = master{r.address, h.Epochs.Last()}
+		if r.responds() && h.WritableMaster && !outdated && h.Epochs.Last().Epoch > found.key.Number {
+			found = master{r.address, h.Epochs.Last().Key()}
 		}
 	}
 	return found

@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -123,7 +124,7 @@ func (m *Manager) changeSite(
 	defer m.promoting.Store(false)
 	done, err = change(ctx)
 	st := m.State()
-	done.Generation, done.Epoch = st.site.Generation, st.Lineage.Epochs.Last().Number
+	done.Generation, done.Epoch = st.site.Generation, st.Lineage.Epochs.Last().Epoch
 	return done, err
 }
 
@@ -221,7 +222,7 @@ func (m *Manager) join(ctx context.Context) (round, error) {
 	if err := m.send(ctx, siteCall{join: true}); err != nil {
 		return r, err
 	}
-	if st := m.State(); st.upstreamID == epoch.None || st.Lineage.Epochs.Last() != r.Peers[0].Epochs.Last() {
+	if st := m.State(); st.upstreamID == epoch.None || st.Lineage.Epochs.Last().Key() != r.Peers[0].Epochs.Last().Key() {
 		return r, notChanged(cmp.Or(st.Upstream.Reason, epoch.ReasonNotFollowing), "this node does not follow %s yet: %s",
 			r.From[0], cmp.Or(st.Upstream.Remedy, "repeat the command"))
 	}
@@ -257,12 +258,12 @@ func (m *Manager) prepareSwitch(ctx context.Context) (round, error) {
 
 // awaitCopies waits briefly until enough peers have this node's log up to end, and returns their states.
 func (m *Manager) awaitCopies(ctx context.Context, end int64) (r round, err error) {
-	needed, last := epoch.CopiesNeeded(m.set.N(), m.o.confirmedBy()), m.State().Lineage.Epochs.Last()
+	needed, last := epoch.CopiesNeeded(m.set.N(), m.o.confirmedBy()), m.State().Lineage.Epochs.Last().Key()
 	if needed == 0 {
 		return r, nil
 	}
 	enough := func(r round) bool {
-		lacks := func(h epoch.PeerState) bool { return !h.Complete || h.Epochs.Last() != last || h.End < end }
+		lacks := func(h epoch.PeerState) bool { return !h.Complete || h.Epochs.Last().Key() != last || h.End < end }
 		return len(slices.DeleteFunc(slices.Clone(r.Peers), lacks)) >= needed
 	}
 	err = repeat(ctx, time.Now().Add(drainWait), func() error {
@@ -289,7 +290,7 @@ func (m *Manager) takeOverFrom(ctx context.Context, addr string, source epoch.Pe
 		return notChanged(reasonOf(err), "%s has not handed over: repeat the command when this node is in sync", addr)
 	}
 	defer release()
-	last, end := m.State().Lineage.Epochs.Last(), m.log.End()
+	last, end := m.State().Lineage.Epochs.Last().Key(), m.log.End()
 	if _, err := m.log.FlushNow(ctx); err != nil {
 		return err
 	}
@@ -306,7 +307,7 @@ func (m *Manager) takeOverFrom(ctx context.Context, addr string, source epoch.Pe
 
 // fenceOtherSite has the master at addr give the generation away, and makes sure that its site elects no other master.
 func (m *Manager) fenceOtherSite(
-	ctx context.Context, addr string, source epoch.PeerState, last epoch.Key, end int64,
+	ctx context.Context, addr string, source epoch.PeerState, last lineage.Key, end int64,
 ) (err error) {
 	ctx, span := m.step(ctx, "fence other site", trace.WithAttributes(tracing.Server(addr)...))
 	defer func() { tracing.End(span, err) }()

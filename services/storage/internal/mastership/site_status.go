@@ -82,7 +82,7 @@ func (m *Manager) judgeRemote(r *remote, lag time.Duration) (reason, remedy stri
 		return epoch.ReasonFenced, fencedRemedy(r.address, !m.o.Sites.Standby)
 	case h.Site.Obstacle == epoch.ReasonCannotSave:
 		return reasonCannotSave, remedyCannotSave
-	case h.Site.Obstacle != "" || h.Epochs.Last() != own.Last():
+	case h.Site.Obstacle != "" || h.Epochs.Last().Key() != own.Last().Key():
 		return "STANDBY_NOT_FOLLOWING", fmt.Sprintf("`tandemctl status --addr %s` says more (%s)",
 			r.address, cmp.Or(h.Site.Obstacle, "it is in another epoch"))
 	case lag > lateAfter:

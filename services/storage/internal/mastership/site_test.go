@@ -401,7 +401,7 @@ func TestACloneOfTheStandbyIsNamedAndTakesNoPuts(t *testing.T) {
 		c.until("a copy that reaches no node takes puts", cutOff.takesPuts)
 		cutOff.isolated.Store(false)
 		wait(5 * timeout)
-		if copied.m.State().Lineage.Epochs.Last() != standby.m.State().Lineage.Epochs.Last() {
+		if copied.m.State().Lineage.Epochs.Last().Key() != standby.m.State().Lineage.Epochs.Last().Key() {
 			t.Error("the copy has begun an epoch")
 		}
 		if copied.takesPuts() || cutOff.takesPuts() || len(c.nodes[0].m.Duplicates()) != 2 {

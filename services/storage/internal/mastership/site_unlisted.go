@@ -55,7 +55,7 @@ func (m *Manager) watchListing(ctx context.Context, w *listingWatch) {
 		if isNew {
 			w.link, s.site.Unlisted = up.Connects, m.isOmittedBy(up.Address, h)
 		}
-		if s.site.Unlisted && h.WritableMaster && h.Epochs.Last() == s.Lineage.Epochs.Last() {
+		if s.site.Unlisted && h.WritableMaster && h.Epochs.Last().Key() == s.Lineage.Epochs.Last().Key() {
 			s.noteCurrent(w.progress.observe(sent, h.End, m.log.End()))
 		}
 	})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -141,7 +142,7 @@ func (m *Manager) openNow(ctx context.Context, w won) (err error) {
 }
 
 // withID gives a new candidacy its id.
-func (m *Manager) withID(key epoch.Key) epoch.Key {
+func (m *Manager) withID(key lineage.Key) lineage.Key {
 	if key.ID == 0 {
 		key.ID = m.o.NewID()
 	}
@@ -211,7 +212,7 @@ func (m *Manager) lead(w won) error {
 	}
 	m.traceLead(d.Epoch, end)
 	m.update(func(s *State) { s.Unreached, s.Succession, s.changedAt = w.unreached, succession, time.Now() })
-	m.clean, m.begun, m.led = false, end, next.Epochs.Last()
+	m.clean, m.begun, m.led = false, end, next.Epochs.Last().Key()
 	m.setPath(nil)
 	m.links.Open(next.Epochs[len(next.Epochs)-1].Start)
 	m.log.SetAhead(true)

@@ -111,7 +111,7 @@ func (s *State) takesPuts() bool {
 // publish sets what CheckWritable and EpochID answer. m.mu is held.
 func (m *Manager) publish() {
 	s := &m.st
-	m.epochID.Store(uint64(s.Lineage.Epochs.Last().ID))
+	m.epochID.Store(s.Lineage.Epochs.Last().ID)
 	if s.takesPuts() {
 		m.refusal.Store(nil)
 		return

@@ -51,7 +51,7 @@ func (t *linkTrace) describe(attributes ...attribute.KeyValue) {
 
 // answered describes the upstream's answer to the handshake.
 func (t *linkTrace) answered(own epoch.Own, a epoch.FollowAnswer) {
-	t.epoch = a.Epochs.Last().Number
+	t.epoch = a.Epochs.Last().Epoch
 	t.describe(attribute.String("tandem.link.action", a.Action.String()), attribute.Int64("tandem.log.end", own.End),
 		attribute.Int64("tandem.peer.log.end", a.End))
 }

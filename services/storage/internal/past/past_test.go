@@ -15,20 +15,21 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
 type testLog struct {
 	first   int64
-	history archive.History
+	history lineage.List
 }
 
-func (l *testLog) First() int64             { return l.first }
-func (l *testLog) History() archive.History { return slices.Clone(l.history) }
-func (l *testLog) EpochID() uint64          { return l.history.Last().ID }
+func (l *testLog) First() int64          { return l.first }
+func (l *testLog) History() lineage.List { return slices.Clone(l.history) }
+func (l *testLog) EpochID() uint64       { return l.history.Last().ID }
 
 func newLog() *testLog {
-	return &testLog{first: 1024, history: archive.History{{Epoch: archive.Epoch{Number: 3, ID: 0xab}}}}
+	return &testLog{first: 1024, history: lineage.List{{Epoch: 3, ID: 0xab}}}
 }
 
 func must(t *testing.T, err error) {
@@ -59,7 +60,7 @@ func wantWaiting(t *testing.T, k *Keeper, want bool) {
 func TestTheExampleOfTheFormat(t *testing.T) {
 	fsys, log := memfs.New(), newLog()
 	k := open(t, fsys, log)
-	k.Extend(log.history.Last(), archive.Range{To: 4096})
+	k.Extend(log.history.Last().Key(), archive.Range{To: 4096})
 	must(t, k.Save(t.Context()))
 	page, err := os.ReadFile("FORMAT.md")
 	must(t, err)
@@ -75,7 +76,7 @@ func TestReadersWaitOnlyForAPastOfTheirOwnLog(t *testing.T) {
 	log := newLog()
 	k := open(t, memfs.New(), log)
 	wantWaiting(t, k, false)
-	k.Extend(log.history.Last(), archive.Range{From: log.first, To: 4096})
+	k.Extend(log.history.Last().Key(), archive.Range{From: log.first, To: 4096})
 	wantWaiting(t, k, false)
 	log.first *= 2
 	wantWaiting(t, k, true)
@@ -88,7 +89,7 @@ func TestReadersWaitOnlyForAPastOfTheirOwnLog(t *testing.T) {
 
 func TestOnlyATruncationShortensThePast(t *testing.T) {
 	log := newLog()
-	k, old := open(t, memfs.New(), log), log.history.Last()
+	k, old := open(t, memfs.New(), log), log.history.Last().Key()
 	wantEnd := func(to int64) {
 		t.Helper()
 		if got := k.Archived(); got != (archive.Range{To: to}) {
@@ -99,10 +100,10 @@ func TestOnlyATruncationShortensThePast(t *testing.T) {
 	k.Extend(old, archive.Range{To: 2048})
 	k.Extend(old, archive.Range{From: 1024, To: 4096})
 	wantEnd(4096)
-	log.history = append(log.history, archive.Entry{Epoch: archive.Epoch{Number: 4, ID: 1}, Start: 3000})
+	log.history = append(log.history, lineage.Entry{Epoch: 4, ID: 1, Start: 3000})
 	k.Extend(old, archive.Range{To: 8192})
 	wantEnd(3000)
-	k.Extend(log.history.Last(), archive.Range{To: 3500})
+	k.Extend(log.history.Last().Key(), archive.Range{To: 3500})
 	wantEnd(3500)
 }
 
@@ -133,7 +134,7 @@ func TestAnEmptyNodeThatBeginsARestoredLogKnowsItsParents(t *testing.T) {
 	k.Learn(restored.Note())
 	*copied = *newLog()
 	wantWaiting(t, k, true)
-	k.Extend(copied.history.Last(), archive.Range{From: 1024, To: 2048})
+	k.Extend(copied.history.Last().Key(), archive.Range{From: 1024, To: 2048})
 	if note := k.Note(); note.GetLogId() != 0xab || note.GetParents() != string(list) {
 		t.Errorf("the first master has the note %v", note)
 	}

@@ -5,34 +5,28 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
 // Epochs is the wire form of an epoch list.
-func Epochs(l epoch.List) []*storagev1.Epoch {
+func Epochs(l lineage.List) []*storagev1.Epoch {
 	out := make([]*storagev1.Epoch, len(l))
 	for i, e := range l {
-		out[i] = &storagev1.Epoch{Epoch: e.Epoch, StartOffset: e.Start, Id: uint64(e.ID)}
+		out[i] = &storagev1.Epoch{Epoch: e.Epoch, StartOffset: e.Start, Id: e.ID}
 	}
 	return out
 }
 
 // epochsFromWire returns ErrBadList for a list that no storage can have.
-func epochsFromWire(es []*storagev1.Epoch) (epoch.List, error) {
-	l := make(epoch.List, len(es))
-	for i, e := range es {
-		l[i] = entryFromWire(e)
-	}
-	return l, l.Check()
-}
-
-func entryFromWire(e *storagev1.Epoch) epoch.Entry {
-	return epoch.Entry{Epoch: e.GetEpoch(), Start: e.GetStartOffset(), ID: epoch.ID(e.GetId())}
+func epochsFromWire(es []*storagev1.Epoch) (lineage.List, error) {
+	l := lineage.FromProto(es)
+	return l, epoch.CheckList(l)
 }
 
 func stateToWire(h epoch.PeerState) *storagev1.PromiseResponse {
 	return &storagev1.PromiseResponse{
-		NodeId: h.NodeID, Epochs: Epochs(h.Epochs), PromisedEpoch: h.Promised.Number, PromisedId: uint64(h.Promised.ID),
+		NodeId: h.NodeID, Epochs: Epochs(h.Epochs), PromisedEpoch: h.Promised.Number, PromisedId: h.Promised.ID,
 		EndOffset: h.End, FirstOffset: h.First, Whole: h.Complete, Promised: h.Accepted, OpenMaster: h.WritableMaster,
 		HaAddress: h.HAAddress, FileSize: h.FileSize, Empty: h.Empty, Required: int32(h.Required),
 		RequiredInForce: RequiredInForce(h.InForce), Ballot: ballotToWire(h.Ballot),
@@ -47,17 +41,17 @@ func RequiredInForce(r epoch.Required) *storagev1.RequiredInForce {
 	if r == (epoch.Required{}) {
 		return nil
 	}
-	return &storagev1.RequiredInForce{Least: int32(r.Least), Most: int32(r.Most), Witness: uint64(r.Witness)}
+	return &storagev1.RequiredInForce{Least: int32(r.Least), Most: int32(r.Most), Witness: r.Witness}
 }
 
 func requiredFromWire(r *storagev1.RequiredInForce) epoch.Required {
-	return epoch.Required{Least: int(r.GetLeast()), Most: int(r.GetMost()), Witness: epoch.ID(r.GetWitness())}
+	return epoch.Required{Least: int(r.GetLeast()), Most: int(r.GetMost()), Witness: r.GetWitness()}
 }
 
 func stateFromWire(r *storagev1.PromiseResponse) (epoch.PeerState, error) {
 	l, err := epochsFromWire(r.GetEpochs())
 	return epoch.PeerState{
-		NodeID: r.GetNodeId(), Epochs: l, Promised: epoch.Key{Number: r.GetPromisedEpoch(), ID: epoch.ID(r.GetPromisedId())},
+		NodeID: r.GetNodeId(), Epochs: l, Promised: lineage.Key{Number: r.GetPromisedEpoch(), ID: r.GetPromisedId()},
 		End: r.GetEndOffset(), First: r.GetFirstOffset(), Complete: r.GetWhole(), Accepted: r.GetPromised(),
 		WritableMaster: r.GetOpenMaster(), HAAddress: r.GetHaAddress(), FileSize: r.GetFileSize(), Empty: r.GetEmpty(),
 		Required: int(r.GetRequired()), InForce: requiredFromWire(r.GetRequiredInForce()),
@@ -94,11 +88,11 @@ func ballotFromWire(b *storagev1.Ballot) epoch.Ballot {
 
 func keyToWire(p epoch.PromiseRequest) *storagev1.PromiseRequest {
 	return &storagev1.PromiseRequest{
-		Cluster: p.Cluster, BrokerName: p.BrokerName, NodeId: p.NodeID, Epoch: p.Epoch.Number, Id: uint64(p.Epoch.ID),
+		Cluster: p.Cluster, BrokerName: p.BrokerName, NodeId: p.NodeID, Epoch: p.Epoch.Number, Id: p.Epoch.ID,
 		Required: int32(p.Required), ProcessId: p.Process, Address: p.Address, Identify: p.Identify,
 		Automatic: p.Automatic, KnownEpoch: p.Known, WasMaster: p.WasMaster, WritableMaster: p.WritableMaster,
 		SiteNote: siteNoteToWire(p.Site),
-		Members:  p.Members, FirstEpoch: Epochs(epoch.List{p.First})[0], Stopping: p.Stopping,
+		Members:  p.Members, FirstEpoch: Epochs(lineage.List{p.First})[0], Stopping: p.Stopping,
 		Claim: claimToWire(p.Claim),
 	}
 }
@@ -106,11 +100,11 @@ func keyToWire(p epoch.PromiseRequest) *storagev1.PromiseRequest {
 func keyFromWire(r *storagev1.PromiseRequest) epoch.PromiseRequest {
 	return epoch.PromiseRequest{
 		Cluster: r.GetCluster(), BrokerName: r.GetBrokerName(), NodeID: r.GetNodeId(),
-		Epoch: epoch.Key{Number: r.GetEpoch(), ID: epoch.ID(r.GetId())}, Required: int(r.GetRequired()),
+		Epoch: lineage.Key{Number: r.GetEpoch(), ID: r.GetId()}, Required: int(r.GetRequired()),
 		Process: r.GetProcessId(), Address: r.GetAddress(), Identify: r.GetIdentify(),
 		Site:      siteNoteFromWire(r.GetSiteNote()),
 		Automatic: r.GetAutomatic(), Known: r.GetKnownEpoch(), WasMaster: r.GetWasMaster(),
-		WritableMaster: r.GetWritableMaster(), Members: r.GetMembers(), First: entryFromWire(r.GetFirstEpoch()),
+		WritableMaster: r.GetWritableMaster(), Members: r.GetMembers(), First: lineage.EntryFromProto(r.GetFirstEpoch()),
 		Stopping: r.GetStopping(), Claim: claimFromWire(r.GetClaim()),
 	}
 }
@@ -119,18 +113,18 @@ func claimToWire(c epoch.Claim) *storagev1.Claim {
 	if c.Address == "" {
 		return nil
 	}
-	return &storagev1.Claim{Address: c.Address, Epoch: c.Epoch.Number, Id: uint64(c.Epoch.ID), Confirms: c.Confirms}
+	return &storagev1.Claim{Address: c.Address, Epoch: c.Epoch.Number, Id: c.Epoch.ID, Confirms: c.Confirms}
 }
 
 func claimFromWire(c *storagev1.Claim) epoch.Claim {
-	key := epoch.Key{Number: c.GetEpoch(), ID: epoch.ID(c.GetId())}
+	key := lineage.Key{Number: c.GetEpoch(), ID: c.GetId()}
 	return epoch.Claim{Address: c.GetAddress(), Epoch: key, Confirms: c.GetConfirms()}
 }
 
 func followToWire(r epoch.FollowRequest) *storagev1.FollowRequest {
 	return &storagev1.FollowRequest{
 		Cluster: r.Cluster, BrokerName: r.BrokerName, NodeId: r.NodeID, Address: r.Address, Epochs: Epochs(r.Epochs),
-		PromisedEpoch: r.Promised.Number, PromisedId: uint64(r.Promised.ID), EndOffset: r.End, FirstOffset: r.First,
+		PromisedEpoch: r.Promised.Number, PromisedId: r.Promised.ID, EndOffset: r.End, FirstOffset: r.First,
 		FileSize: r.FileSize, TailChecksum: r.TailChecksum, TailSize: r.TailSize, MaxFrameSize: r.MaxFrame,
 		Identifies: r.Identifies,
 		Flushes:    r.Flushes, Downstream: r.Downstream, ComparedTo: r.ComparedTo, ProcessId: r.Process, Tls: r.TLS,
@@ -141,7 +135,7 @@ func followFromWire(r *storagev1.FollowRequest) (epoch.FollowRequest, error) {
 	l, err := epochsFromWire(r.GetEpochs())
 	return epoch.FollowRequest{
 		Cluster: r.GetCluster(), BrokerName: r.GetBrokerName(), NodeID: r.GetNodeId(), Address: r.GetAddress(), Epochs: l,
-		Promised: epoch.Key{Number: r.GetPromisedEpoch(), ID: epoch.ID(r.GetPromisedId())},
+		Promised: lineage.Key{Number: r.GetPromisedEpoch(), ID: r.GetPromisedId()},
 		End:      r.GetEndOffset(), First: r.GetFirstOffset(), FileSize: r.GetFileSize(), TailChecksum: r.GetTailChecksum(),
 		TailSize: r.GetTailSize(), MaxFrame: r.GetMaxFrameSize(), Flushes: r.GetFlushes(), Identifies: r.GetIdentifies(),
 		Downstream: r.GetDownstream(), ComparedTo: r.GetComparedTo(), Process: r.GetProcessId(), TLS: r.GetTls(),

@@ -109,7 +109,7 @@ func (p *Peers) Drain(ctx context.Context, addr string, r epoch.DrainRequest) (e
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	s, err := c.Drain(ctx, &storagev1.DrainRequest{
-		Cluster: r.Cluster, BrokerName: r.BrokerName, NodeId: r.NodeID, Epoch: r.Epoch.Number, Id: uint64(r.Epoch.ID),
+		Cluster: r.Cluster, BrokerName: r.BrokerName, NodeId: r.NodeID, Epoch: r.Epoch.Number, Id: r.Epoch.ID,
 	})
 	var resp *storagev1.DrainResponse
 	if err == nil {
@@ -129,7 +129,7 @@ func (p *Peers) TakeOver(ctx context.Context, addr string, r epoch.DrainRequest)
 		return 0, err
 	}
 	resp, err := c.TakeOver(ctx, &storagev1.TakeOverRequest{
-		Cluster: r.Cluster, BrokerName: r.BrokerName, NodeId: r.NodeID, Epoch: r.Epoch.Number, Id: uint64(r.Epoch.ID),
+		Cluster: r.Cluster, BrokerName: r.BrokerName, NodeId: r.NodeID, Epoch: r.Epoch.Number, Id: r.Epoch.ID,
 	})
 	return resp.GetEpoch(), err
 }

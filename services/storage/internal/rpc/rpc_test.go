@@ -396,29 +396,29 @@ func TestChecksum(t *testing.T) {
 	}
 }
 
-// lineage answers with what it was given and keeps what it was asked.
-type lineage struct {
+// fakeLineage answers with what it was given and keeps what it was asked.
+type fakeLineage struct {
 	promise epoch.PromiseRequest
 	follow  epoch.FollowRequest
 	state   epoch.PeerState
 	answer  epoch.FollowAnswer
 }
 
-func (l *lineage) OnPromise(_ context.Context, r epoch.PromiseRequest) (epoch.PeerState, error) {
+func (l *fakeLineage) OnPromise(_ context.Context, r epoch.PromiseRequest) (epoch.PeerState, error) {
 	l.promise = r
 	return l.state, nil
 }
 
-func (l *lineage) OnDrain(_ context.Context, _ epoch.DrainRequest, send func(int64) error) error {
+func (l *fakeLineage) OnDrain(_ context.Context, _ epoch.DrainRequest, send func(int64) error) error {
 	return send(l.state.End)
 }
 
-func (l *lineage) OnFollow(_ context.Context, r epoch.FollowRequest, send func(epoch.FollowAnswer) error) error {
+func (l *fakeLineage) OnFollow(_ context.Context, r epoch.FollowRequest, send func(epoch.FollowAnswer) error) error {
 	l.follow = r
 	return send(l.answer)
 }
 
-func (l *lineage) OnRangeChecksum(_ context.Context, from, to, stretch int64) ([]uint32, int64, error) {
+func (l *fakeLineage) OnRangeChecksum(_ context.Context, from, to, stretch int64) ([]uint32, int64, error) {
 	return []uint32{uint32(from), uint32(to), uint32(stretch)}, to, nil
 }
 

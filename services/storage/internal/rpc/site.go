@@ -38,17 +38,17 @@ func siteNoteToWire(n epoch.SiteNote) *storagev1.SiteNote {
 		return nil
 	}
 	return &storagev1.SiteNote{
-		Address: n.Address, LogId: uint64(n.LogID), Crosses: n.Crosses, Obstacle: n.Obstacle, Archives: n.Archives,
+		Address: n.Address, LogId: n.LogID, Crosses: n.Crosses, Obstacle: n.Obstacle, Archives: n.Archives,
 		Generation: n.Generation, Elsewhere: n.Elsewhere, Joined: n.Joined,
-		SwitchEpochId: uint64(n.SwitchEpoch), SwitchOffset: n.SwitchEnd,
+		SwitchEpochId: n.SwitchEpoch, SwitchOffset: n.SwitchEnd,
 	}
 }
 
 func siteNoteFromWire(n *storagev1.SiteNote) epoch.SiteNote {
 	return epoch.SiteNote{
 		Site:    epoch.Site{Generation: n.GetGeneration(), Elsewhere: n.GetElsewhere(), Joined: n.GetJoined()},
-		Address: n.GetAddress(), LogID: epoch.ID(n.GetLogId()), Crosses: n.GetCrosses(),
+		Address: n.GetAddress(), LogID: n.GetLogId(), Crosses: n.GetCrosses(),
 		Obstacle: n.GetObstacle(), Archives: n.GetArchives(),
-		SwitchEpoch: epoch.ID(n.GetSwitchEpochId()), SwitchEnd: n.GetSwitchOffset(),
+		SwitchEpoch: n.GetSwitchEpochId(), SwitchEnd: n.GetSwitchOffset(),
 	}
 }

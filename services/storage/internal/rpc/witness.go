@@ -7,6 +7,7 @@ import (
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/witness"
 )
@@ -64,15 +65,15 @@ func (p *Peers) WitnessCertificates() []*clusterv1.ExpiringCertificate {
 
 func recordToWire(r epoch.Record) *storagev1.WitnessRecord {
 	return &storagev1.WitnessRecord{
-		Id: uint64(r.ID), FirstEpoch: Epochs(epoch.List{r.First})[0], Epoch: r.Epoch.Number, EpochId: uint64(r.Epoch.ID),
+		Id: r.ID, FirstEpoch: Epochs(lineage.List{r.First})[0], Epoch: r.Epoch.Number, EpochId: r.Epoch.ID,
 		Number: r.Number, Nodes: r.Nodes, SharedOffset: r.Shared,
 	}
 }
 
 func recordFromWire(r *storagev1.WitnessRecord) epoch.Record {
 	return epoch.Record{
-		ID: epoch.ID(r.GetId()), First: entryFromWire(r.GetFirstEpoch()),
-		Epoch: epoch.Key{Number: r.GetEpoch(), ID: epoch.ID(r.GetEpochId())}, Number: r.GetNumber(), Nodes: r.GetNodes(),
+		ID: r.GetId(), First: lineage.EntryFromProto(r.GetFirstEpoch()),
+		Epoch: lineage.Key{Number: r.GetEpoch(), ID: r.GetEpochId()}, Number: r.GetNumber(), Nodes: r.GetNodes(),
 		Shared: r.GetSharedOffset(),
 	}
 }

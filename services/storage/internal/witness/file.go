@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -21,16 +22,16 @@ var errOtherVersion = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonNoWitn
 
 // saved is a record as FORMAT.md has it.
 type saved struct {
-	Version    int      `json:"version"`
-	ID         epoch.ID `json:"id"`
-	FirstEpoch int64    `json:"firstEpoch"`
-	FirstStart int64    `json:"firstStart"`
-	FirstID    epoch.ID `json:"firstId"`
-	Epoch      int64    `json:"epoch"`
-	EpochID    epoch.ID `json:"epochId"`
-	Number     int64    `json:"number"`
-	Nodes      []int64  `json:"nodes"`
-	Shared     int64    `json:"shared"`
+	Version    int     `json:"version"`
+	ID         uint64  `json:"id"`
+	FirstEpoch int64   `json:"firstEpoch"`
+	FirstStart int64   `json:"firstStart"`
+	FirstID    uint64  `json:"firstId"`
+	Epoch      int64   `json:"epoch"`
+	EpochID    uint64  `json:"epochId"`
+	Number     int64   `json:"number"`
+	Nodes      []int64 `json:"nodes"`
+	Shared     int64   `json:"shared"`
 }
 
 func (k *Keeper) path(broker string) string { return filepath.Join(k.dir, broker+suffix) }
@@ -51,8 +52,8 @@ func (k *Keeper) read(broker string) (epoch.Record, error) {
 		return epoch.Record{}, errOtherVersion.With("file", k.path(broker))
 	}
 	return epoch.Record{
-		ID: s.ID, First: epoch.Entry{Epoch: s.FirstEpoch, Start: s.FirstStart, ID: s.FirstID},
-		Epoch: epoch.Key{Number: s.Epoch, ID: s.EpochID}, Number: s.Number, Nodes: s.Nodes, Shared: s.Shared,
+		ID: s.ID, First: lineage.Entry{Epoch: s.FirstEpoch, Start: s.FirstStart, ID: s.FirstID},
+		Epoch: lineage.Key{Number: s.Epoch, ID: s.EpochID}, Number: s.Number, Nodes: s.Nodes, Shared: s.Shared,
 	}, nil
 }
 

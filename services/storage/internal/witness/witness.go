@@ -223,7 +223,7 @@ func (k *Keeper) apply(ctx context.Context, p *pair, r epoch.WitnessRequest) err
 	k.mu.Lock()
 	p.LastCall = now
 	k.mu.Unlock()
-	next, changed := p.rules.Decide(now, r, epoch.ID(cmp.Or(rand.Uint64(), 1)))
+	next, changed := p.rules.Decide(now, r, cmp.Or(rand.Uint64(), 1))
 	if !changed {
 		return k.probe(ctx)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/newfolder"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // olderOf returns the list of the archives that have the messages before a backup's log, or nil if there are none.
@@ -40,11 +41,7 @@ func olderOf(master *client.NodeStatus, m *Manifest) (json.RawMessage, error) {
 	}
 	own := parents.Parent{
 		URL: url, Log: remote.Log{Cluster: m.Cluster, Broker: m.Broker, ID: master.GetEpochs()[0].GetId()},
-		Range: rules.Range{To: m.First}, Time: time.Now().UnixMilli(),
-	}
-	for _, e := range master.GetEpochs() {
-		epoch := rules.Epoch{Number: e.GetEpoch(), ID: e.GetId()}
-		own.History = append(own.History, rules.Entry{Epoch: epoch, Start: e.GetStartOffset()})
+		History: lineage.FromProto(master.GetEpochs()), Range: rules.Range{To: m.First}, Time: time.Now().UnixMilli(),
 	}
 	return parents.Encode(parents.Extend(earlier, own)), nil
 }

@@ -1,4 +1,4 @@
-package lineage
+package lineagefile
 
 import (
 	"encoding/json"
@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // File keeps the lineages of the epochs that a node's offsets belong to. Safe for concurrent use.
@@ -23,20 +24,19 @@ type File struct {
 	used func(epoch int64) bool
 
 	saving sync.Mutex
-	lists  atomic.Pointer[[]List]
+	lists  atomic.Pointer[[]lineage.List]
 }
 
 // Open reads the file in dir, which exists and is locked by this process. used reports whether a table of offsets has a
-// version of an epoch. A file that cannot be read is logged and counts as empty, see List.Shared.
+// version of an epoch. A file that cannot be read is logged and counts as empty, see lineage.List.Shared.
 func Open(fsys vfs.FS, dir string, used func(epoch int64) bool, log *slog.Logger) *File {
 	f := &File{fsys: fsys, path: filepath.Join(dir, "lineage"), used: used}
-	var lists []List
+	var lists []lineage.List
 	data, _, err := durable.ReadChecked(fsys, f.path)
 	if err == nil {
-		err = json.Unmarshal(data, &lists)
+		lists, err = decode(data)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		lists = nil
 		log.Warn("the lineage of the offsets cannot be read, the number of their epoch is used instead",
 			slog.String("file", f.path), slog.Any("error", err))
 	}
@@ -45,7 +45,7 @@ func Open(fsys vfs.FS, dir string, used func(epoch int64) bool, log *slog.Logger
 }
 
 // All returns the saved lineages. The caller must not change them.
-func (f *File) All() []List { return *f.lists.Load() }
+func (f *File) All() []lineage.List { return *f.lists.Load() }
 
 // ErrConflict says that the node's offsets count in the log of another epoch with the same number.
 var ErrConflict = errdefs.New(errdefs.FailedPrecondition, "EPOCH_CONFLICT",
@@ -55,7 +55,7 @@ var ErrConflict = errdefs.New(errdefs.FailedPrecondition, "EPOCH_CONFLICT",
 
 // Follow is Save for the lineage of another node. It fails with ErrConflict, and saves nothing, where that would make
 // the local offsets pass for offsets of that node's log.
-func (f *File) Follow(l List) error {
+func (f *File) Follow(l lineage.List) error {
 	if epoch := l.Last().Epoch; l.Conflicts(epoch, f.All()) && f.used(epoch) {
 		return ErrConflict.With("epoch", epoch)
 	}
@@ -63,18 +63,18 @@ func (f *File) Follow(l List) error {
 }
 
 // Save returns nil once the tail of l is saved. It drops the other lineages that are not used.
-func (f *File) Save(l List) error {
+func (f *File) Save(l lineage.List) error {
 	f.saving.Lock()
 	defer f.saving.Unlock()
 	epoch := l.Last().Epoch
-	if slices.Equal(Find(f.All(), epoch), l.Tail()) {
+	if slices.Equal(lineage.Find(f.All(), epoch), l.Tail()) {
 		return nil
 	}
-	lists := slices.DeleteFunc(slices.Clone(f.All()), func(old List) bool {
+	lists := slices.DeleteFunc(slices.Clone(f.All()), func(old lineage.List) bool {
 		return old.Last().Epoch == epoch || !f.used(old.Last().Epoch)
 	})
 	lists = append(lists, l.Tail())
-	data, err := json.Marshal(lists)
+	data, err := encode(lists)
 	if err == nil {
 		err = durable.WriteChecked(f.fsys, f.path, append(data, '\n'))
 	}
@@ -83,4 +83,35 @@ func (f *File) Save(l List) error {
 	}
 	f.lists.Store(&lists)
 	return nil
+}
+
+// entryJSON is an epoch as the file has it.
+type entryJSON struct {
+	Epoch int64  `json:"epoch"`
+	Start int64  `json:"start"`
+	ID    uint64 `json:"id"`
+}
+
+func encode(lists []lineage.List) ([]byte, error) {
+	stored := make([][]entryJSON, len(lists))
+	for i, l := range lists {
+		for _, e := range l {
+			stored[i] = append(stored[i], entryJSON(e))
+		}
+	}
+	return json.Marshal(stored)
+}
+
+func decode(data []byte) ([]lineage.List, error) {
+	var stored [][]entryJSON
+	if err := json.Unmarshal(data, &stored); err != nil {
+		return nil, err
+	}
+	lists := make([]lineage.List, len(stored))
+	for i, entries := range stored {
+		for _, e := range entries {
+			lists[i] = append(lists[i], lineage.Entry(e))
+		}
+	}
+	return lists, nil
 }

@@ -1,4 +1,4 @@
-// Package lineage says which log a table of offsets counts messages of, and how much of that log another one shares.
+// Package lineagefile saves which log a node's offsets belong to.
 //
 // A table's version names its epoch. The number alone does not identify the log: an epoch that the present lineage
 // lacks may have been empty, or may have written other messages than the log has now. So a node saves the lineage of an
@@ -7,4 +7,4 @@
 // Groups with the same names have different logs. LogID keeps their nodes apart.
 //
 // What this package does not do: it knows no queues and changes no offset.
-package lineage
+package lineagefile

@@ -1,0 +1,60 @@
+package lineage
+
+import (
+	"math"
+	"slices"
+)
+
+// Part returns the offset at which two logs part, and the number of leading entries that their lists share. Without a
+// common entry, the offset only bounds what the logs can share: up to there both have bytes from before their first
+// epochs, and such bytes have no identity.
+func Part(a List, aEnd int64, b List, bEnd int64) (offset int64, common int) {
+	for common < len(a) && common < len(b) && a[common] == b[common] {
+		common++
+	}
+	return min(a.start(common), aEnd, b.start(common), bEnd), common
+}
+
+// Shared returns the offset below which the log of an epoch has the same bytes as the log of l. For the last epoch of l
+// that is math.MaxInt64.
+//
+// The known lists may include that epoch's list, or its tail. Otherwise the epoch is taken to have ended where the next
+// higher epoch of l began. That is exact for an epoch of l, and for an epoch that was dropped from l as empty.
+func (l List) Shared(epoch int64, known []List) int64 {
+	other := Find(known, epoch)
+	if other == nil {
+		return l.start(slices.IndexFunc(l, func(e Entry) bool { return e.Epoch > epoch }))
+	}
+	for i, e := range slices.Backward(other) {
+		if j := slices.Index(l, e); j >= 0 {
+			return min(other.start(i+1), l.start(j+1))
+		}
+	}
+	return min(other.start(0), l.start(0)) // RocketMQ wrote these bytes before the first epoch.
+}
+
+// start returns the offset at which entry i begins. An epoch that is not in the list has not begun.
+func (l List) start(i int) int64 {
+	if i < 0 || i >= len(l) {
+		return math.MaxInt64
+	}
+	return l[i].Start
+}
+
+// Conflicts reports whether the list of an epoch is known, and l has another epoch with that number. Two masters that
+// do not reach each other can choose the same number. Two first epochs do not conflict, as their logs' ids differ.
+func (l List) Conflicts(epoch int64, known []List) bool {
+	other := Find(known, epoch)
+	return len(other) > 1 && slices.ContainsFunc(l, func(e Entry) bool { return e.Epoch == epoch && e != other.Last() })
+}
+
+// Excludes reports whether a log that ends at end has something to lose to a log with this first epoch, which is
+// another broker group's. A node that is promoted before it has all that RocketMQ wrote, or that a backup had, drops
+// the first epoch. So different numbers prove nothing if both logs began with such bytes, and checksums compare them.
+func (l List) Excludes(end int64, first Entry) bool {
+	own := l.First()
+	if end == 0 || own == first || own.ID == 0 || first.ID == 0 {
+		return false
+	}
+	return own.Epoch == first.Epoch || own.Start == 0 || first.Start == 0
+}
