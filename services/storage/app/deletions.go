@@ -7,12 +7,10 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/services/internal/markname"
 )
 
 const (
-	// goneGroup has an offset in a topic from its deletion until it is created again. Config sync's package deletion
-	// keeps that mark.
-	goneGroup = "CID_RMQ_SYS_TANDEM_GONE"
 	// askTimeout bounds a question to the config sync node, and askPause is the pause after one that has failed.
 	askTimeout, askPause = time.Second, 5 * time.Second
 	// longestDoubt bounds the pause between two questions about a topic that the table lacks.
@@ -48,7 +46,8 @@ func (d *deletions) deleted(topic string) (deleted, known bool) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), askTimeout)
 	defer cancel()
-	resp, err := d.query(ctx, &configsyncv1.QueryRequest{Topic: topic, Group: goneGroup})
+	// This mark has an offset in a topic from its deletion until the topic is created again.
+	resp, err := d.query(ctx, &configsyncv1.QueryRequest{Topic: topic, Group: markname.TopicGone})
 	if errdefs.ClassOf(err) == errdefs.InvalidArgument { // no call can have deleted a topic of this name
 		err = nil
 	}

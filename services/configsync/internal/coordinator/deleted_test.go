@@ -39,9 +39,10 @@ func (r *rig) commitOffset(topic, group string, offset int64) {
 func (r *rig) expectOffsets(want ...string) {
 	r.t.Helper()
 	var got []string
-	for key, offsets := range r.tables.AllOffsets("") {
-		if offsets.Any() {
-			got = append(got, key)
+	r.must(r.tables.Flush(r.ctx()))
+	for e := range r.tables.Snapshot(entry.ConsumerOffsets).Ascend("") {
+		if e.Value.(*entry.Offsets).Any() {
+			got = append(got, e.Key)
 		}
 	}
 	r.check(slices.Equal(got, want), "offsets under %v, want %v", got, want)
@@ -66,7 +67,7 @@ func TestADeletedTopicLeavesNoOffsetAndNoState(t *testing.T) {
 		r.settle(later, time.Hour, r.lease(&request{})...)
 		r.retain(1)
 		r.commitOffset("T", "plain", 3)
-		r.commitOffset("T", table.ResetTo.Of("plain"), 2)
+		r.commitOffset("T", storedName(table.ResetTo("T", "plain")), 2)
 		r.commitOffset("T2", "plain", 3)
 		r.deleteTopic("T")
 		r.restart(r.snapshot())
@@ -165,7 +166,7 @@ func TestADeletedGroupKeepsOnlyItsOffsets(t *testing.T) {
 		r.check(r.c.session.Load().subscribed.Load() == 0, "the subscription stays")
 		r.expectOffsets("T@G", "rmq_sys_TANDEM_DELETED@G")
 
-		r.commitOffset("T", table.History.Of("G"), 1)
+		r.commitOffset("T", storedName(table.History("T", "G")), 1)
 		resets, err := marks.Removals(r.t.Context(), "G")
 		r.must(err)
 		_, err = r.tables.ResetOffsets(r.t.Context(), resets)
@@ -177,4 +178,10 @@ func TestADeletedGroupKeepsOnlyItsOffsets(t *testing.T) {
 		r.expectOffsets()
 		r.expectNoState()
 	})
+}
+
+// storedName returns the name that a mark has in the place of a group.
+func storedName(m table.Mark) string {
+	_, name := m.Place()
+	return name
 }

@@ -75,7 +75,7 @@ func (ld *leader) holdUnlessConfirmed(
 
 // missingHolds returns Held marks for the group's offsets that have none. An existing mark stays, as it is lower.
 func (ld *leader) missingHolds(group, topic string) (all []table.Reset) {
-	stored, name := []string{rocketmq.RetryPrefix + group}, table.Held.Of(group)
+	stored := []string{rocketmq.RetryPrefix + group}
 	for source := range receipt.Sources {
 		stored = append(stored, source.Topic(group, topic))
 	}
@@ -93,8 +93,8 @@ func (ld *leader) missingHolds(group, topic string) (all []table.Reset) {
 			offsets[at.Queue] = max(at.Offset, 0)
 		}
 		for id, offset := range offsets {
-			hold := table.Reset{Topic: topic, Group: name, Queue: id, Offset: offset}
-			mark, ok := saved.Offset(topic, name, id)
+			hold := table.Held(topic, group).Reset(id, offset)
+			mark, ok := saved.Mark(table.Held(topic, group)).Get(id)
 			if (!ok || mark.Offset == entry.NoOffset) && hold.Validate() == nil {
 				all = append(all, hold)
 			}
@@ -120,16 +120,7 @@ func (ld *leader) releaseHolds(ctx context.Context, found bool) error {
 		if log.Confirmed < ld.marks.heldUntil && len(ld.o.Peers) > 0 {
 			return nil
 		}
-		var all []table.Reset
-		for key, offsets := range ld.o.Tables.AllOffsets("") {
-			topic, name, _ := entry.SplitOffsetKey(key)
-			for at := range offsets.All() {
-				if table.Held.Is(name) && at.Offset != entry.NoOffset {
-					all = append(all, table.Reset{Topic: topic, Group: name, Queue: at.Queue, Offset: entry.NoOffset})
-				}
-			}
-		}
-		if err = ld.write(ctx, all); err == nil {
+		if err = ld.write(ctx, ld.o.Tables.Snapshot(entry.ConsumerOffsets).HoldRemovals()); err == nil {
 			ld.marks.heldUntil = 0
 		}
 		return err

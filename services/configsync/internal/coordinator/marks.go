@@ -41,11 +41,11 @@ func (ld *leader) write(ctx context.Context, all []table.Reset) error {
 // resets, so marks that belong to a reset have a higher number than it has.
 func (s *session) resetMark(q groupQueue, resets uint32) *position.ResetMark {
 	offsets := s.o.Tables.Snapshot(entry.ConsumerOffsets)
-	to, _ := offsets.Offset(q.topic, table.ResetTo.Of(q.group), q.id)
+	to, _ := offsets.Mark(table.ResetTo(q.topic, q.group)).Get(q.id)
 	if to.Resets <= resets || to.Offset == entry.NoOffset {
 		return nil
 	}
-	end, _ := offsets.Offset(q.topic, table.ResetEnd.Of(q.group), q.id)
+	end, _ := offsets.Mark(table.ResetEnd(q.topic, q.group)).Get(q.id)
 	return &position.ResetMark{To: to.Offset, End: end.Offset}
 }
 
@@ -68,8 +68,8 @@ func (ld *leader) markResets(ctx context.Context, group, topic string) {
 		for _, at := range unmarked {
 			end := ends.Max(topic, at.Queue)
 			all = append(all,
-				table.Reset{Topic: topic, Group: table.ResetTo.Of(group), Queue: at.Queue, Offset: at.Offset},
-				table.Reset{Topic: topic, Group: table.ResetEnd.Of(group), Queue: at.Queue, Offset: end})
+				table.ResetTo(topic, group).Reset(at.Queue, at.Offset),
+				table.ResetEnd(topic, group).Reset(at.Queue, end))
 		}
 		return ld.write(ctx, all)
 	})
@@ -116,11 +116,11 @@ func (sc *scanner) next(offsets *table.Table, now time.Time) (_ iter.Seq[table.E
 // after the reset epoch seen. It reports whether an offset is held.
 func (ld *leader) scan(entries iter.Seq[table.Entry], seen uint32) (held bool) {
 	for e := range entries {
-		queues, _ := e.Value.(*entry.Offsets)
-		topic, group, _ := entry.SplitOffsetKey(e.Key)
-		if table.Held.Is(group) {
-			held = held || queues.Any()
-		} else if epoch := queues.Resets(); epoch > 0 {
+		held = held || e.Holds()
+	}
+	for key, offsets := range table.GroupOffsetsIn(entries) {
+		if epoch := offsets.Resets(); epoch > 0 {
+			topic, group, _ := entry.SplitOffsetKey(key)
 			ld.pullers.moved(group, epoch, ld.now())
 			if epoch > seen {
 				ld.liteMoved(group, topic)

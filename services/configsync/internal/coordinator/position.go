@@ -90,7 +90,7 @@ func (s *session) markHistory(ctx context.Context, group, topic string) {
 	firsts, starts, err := s.firstsAndStarts(ctx, group, topic)
 	var marks []table.Commit
 	for id, start := range starts {
-		mark := table.Commit{Topic: topic, Group: table.History.Of(group), Queue: id, Offset: start}
+		mark := table.History(topic, group).Commit(id, start)
 		if start > firsts[id] && !s.hasHistory(groupQueue{group, topic, id}, firsts[id]) && mark.Validate() == nil {
 			marks = append(marks, mark)
 		}
@@ -105,7 +105,8 @@ func (s *session) markHistory(ctx context.Context, group, topic string) {
 
 // hasHistory reports whether a queue that begins at first still has messages from before the group has started.
 func (s *session) hasHistory(q groupQueue, first int64) bool {
-	mark, _ := s.offsetIn(groupQueue{table.History.Of(q.group), q.topic, q.id})
+	q.topic, q.group = table.History(q.topic, q.group).Place()
+	mark, _ := s.offsetIn(q)
 	return mark.Offset > first
 }
 

@@ -193,7 +193,7 @@ func TestAnOffsetIsHeldUntilASlaveHasTheCopy(t *testing.T) {
 			r.must(err)
 			return resp.GetHeld()
 		}
-		held := table.Held.Of("G")
+		_, held := table.Held("T", "G").Place()
 		r.check(!confirm(15) && r.offset(held) == entry.NoOffset, "held although a slave has the copy")
 		r.check(confirm(10), "not held")
 		mark, marked := r.tables.Offset("T", held, 1)

@@ -13,7 +13,6 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/services/configsync/internal/deletion"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -89,7 +88,7 @@ func (c *Coordinator) GetProgress(
 		if topic != req.GetTopic() || only != "" && name != only {
 			break
 		}
-		if deletion.IsMark(topic, name) || s.o.Deletions.Deleted(name) || !offsets.Any() {
+		if s.o.Deletions.Deleted(name) || !offsets.Any() {
 			continue
 		}
 		resp.More = len(resp.GetGroups()) == maxProgresses

@@ -40,11 +40,9 @@ const (
 // ProgressVersions returns two numbers. The first changes when a group gets its first offset in a topic or is reset,
 // and the second with the result of ExportProgress. Lite topics come and go too often to count.
 func (c *Coordinator) ProgressVersions() (starts uint64, progress int64) {
-	for e := range c.o.Tables.Snapshot(entry.ConsumerOffsets).Ascend("") {
-		topic, group, _ := entry.SplitOffsetKey(e.Key)
-		offsets, ok := e.Value.(*entry.Offsets)
-		if ok && !table.IsLiteTopic(topic) && !table.IsMark(group) && offsets.Any() {
-			starts += (xxhash.Sum64String(e.Key) | 1) * (uint64(offsets.Resets()) + 1)
+	for key, offsets := range c.o.Tables.Snapshot(entry.ConsumerOffsets).GroupOffsets("") {
+		if topic, _, _ := entry.SplitOffsetKey(key); !table.IsLiteTopic(topic) && offsets.Any() {
+			starts += (xxhash.Sum64String(key) | 1) * (uint64(offsets.Resets()) + 1)
 		}
 	}
 	if s := c.session.Load(); s != nil && s.open.Load() > 0 {

@@ -50,13 +50,7 @@ func (t *cappedTables) Offsets(topic, group string) []entry.QueueOffset {
 
 // AllOffsets implements Tables.
 func (t *cappedTables) AllOffsets(from string) iter.Seq2[string, *entry.Offsets] {
-	return func(yield func(string, *entry.Offsets) bool) {
-		for e := range t.offsets.Load().Ascend(from) {
-			if offsets, ok := e.Value.(*entry.Offsets); ok && !yield(e.Key, offsets) {
-				return
-			}
-		}
-	}
+	return table.GroupOffsetsIn(t.offsets.Load().Ascend(from))
 }
 
 // CommitAhead implements Tables.

@@ -68,7 +68,7 @@ func (c *Cleaner) Run(ctx context.Context) error {
 func (c *Cleaner) find() {
 	offsets := c.Marks.Tables.Snapshot(entry.ConsumerOffsets)
 	note := func(topic, group string) {
-		if !offsets.Offsets(topic, goneGroup).Any() {
+		if !offsets.Mark(table.TopicGone(topic)).Any() {
 			return
 		}
 		if c.deleted == nil {
@@ -84,10 +84,10 @@ func (c *Cleaner) find() {
 		c.offsets = follower{}
 	}
 	for _, topic := range deleted { // a second deletion may leave the mark as it is
-		note(topic.Key, goneGroup)
+		note(topic.Key, "")
 	}
 	for topic := range topics {
-		note(topic.Key, goneGroup)
+		note(topic.Key, "")
 	}
 	changed, _, _ := c.offsets.changes(offsets)
 	for e := range changed {
@@ -122,14 +122,13 @@ func (c *Cleaner) clean(ctx context.Context, now time.Time) (err error) {
 func (c *Cleaner) look(ctx context.Context, now time.Time, topic string) (all []table.Reset, _ error) {
 	offsets, byGroup := c.Marks.Tables.Snapshot(entry.ConsumerOffsets), map[string][]table.Reset{}
 	for e := range offsets.Prefix(entry.OffsetKey(topic, ""), "") {
-		if resets := appendRemovals(nil, e); len(resets) > 0 {
-			group := table.Owner(resets[0].Group)
+		group, hasOwner := e.Owner()
+		if resets := e.Removals(); hasOwner && len(resets) > 0 {
 			byGroup[group] = append(byGroup[group], resets...)
 		}
 	}
-	ends, gone, unusedSince := byGroup[markGroup], byGroup[goneGroup], c.deleted[topic]
-	delete(byGroup, markGroup)
-	delete(byGroup, goneGroup)
+	ends, gone := offsets.MarkRemovals(table.EndsAtDeletion(topic)), offsets.MarkRemovals(table.TopicGone(topic))
+	unusedSince := c.deleted[topic]
 	switch hadMessages := len(c.Marks.Starts(topic)) > 0; {
 	case len(gone) == 0, len(byGroup) == 0 && hadMessages && c.Marks.IsGone(topic):
 		delete(c.deleted, topic)
@@ -177,9 +176,9 @@ func (c *Cleaner) deleteRetryTopics(ctx context.Context, group, topic string) er
 
 // mayBeOfAnother reports whether a retry topic may also belong to another group, as names can contain underscores.
 func (c *Cleaner) mayBeOfAnother(retryTopic, group string) bool {
-	for e := range c.Marks.Tables.Snapshot(entry.ConsumerOffsets).Prefix(entry.OffsetKey(retryTopic, ""), "") {
-		_, other, _ := entry.SplitOffsetKey(e.Key)
-		if offsets, _ := e.Value.(*entry.Offsets); offsets.Any() && other != group && !table.IsMark(other) {
+	saved := c.Marks.Tables.Snapshot(entry.ConsumerOffsets)
+	for key, offsets := range saved.GroupOffsets(entry.OffsetKey(retryTopic, "")) {
+		if _, other, _ := entry.SplitOffsetKey(key); offsets.Any() && other != group {
 			return true
 		}
 	}

@@ -2,41 +2,14 @@ package deletion
 
 import (
 	"context"
+	"maps"
 	"slices"
 
-	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
-
-const (
-	markGroup = "CID_RMQ_SYS_TANDEM_DELETED"
-	goneGroup = "CID_RMQ_SYS_TANDEM_GONE"
-	markTopic = rocketmq.SystemPrefix + "TANDEM_DELETED"
-)
-
-// IsMark reports whether the offsets of this group in this topic are a mark, and no consumer's.
-func IsMark(topic, group string) bool { return topic == markTopic || table.IsMark(group) }
-
-// ForImport returns a table of consumer offsets in which each mark is the local one, or is left out. A mark of another
-// broker group, or of an earlier log, would hide the messages of a topic that was never deleted here.
-func ForImport(imported, local *table.Table) (*table.Table, error) {
-	b := table.NewBuilder(entry.ConsumerOffsets)
-	for e := range imported.Ascend("") {
-		if topic, group, _ := entry.SplitOffsetKey(e.Key); IsMark(topic, group) {
-			var known bool
-			if e, known = local.Get(e.Key); !known {
-				continue
-			}
-		}
-		if err := b.Add(e); err != nil {
-			return nil, err
-		}
-	}
-	return b.Table(imported.Version(), imported.Form(), imported.Unknown()), nil
-}
 
 // Tables are the node's tables.
 type Tables interface {
@@ -77,10 +50,10 @@ func (m *Marks) DeleteTopic(ctx context.Context, name string, c registry.Conditi
 	}
 	var marks []table.Commit
 	if m.List != nil && entry.ValidateTopicName(name) == nil {
-		marks = append(marks, table.Commit{Topic: name, Group: goneGroup})
+		marks = append(marks, table.TopicGone(name).Commit(0, 0))
 	}
 	for id, b := range ends[name] {
-		if mark := (table.Commit{Topic: name, Group: markGroup, Queue: id, Offset: b.Max}); mark.Validate() == nil {
+		if mark := table.EndsAtDeletion(name).Commit(id, b.Max); mark.Validate() == nil {
 			marks = append(marks, mark)
 		}
 	}
@@ -95,36 +68,25 @@ func (m *Marks) DeleteGroup(ctx context.Context, name string, c registry.Conditi
 	if err := m.Tables.DeleteGroup(ctx, name, c); err != nil {
 		return err
 	}
-	all, err := m.Removals(context.WithoutCancel(ctx), name)
-	isOwn := func(r table.Reset) bool { return !IsMark(r.Topic, r.Group) }
-	if err != nil || !slices.ContainsFunc(all, isOwn) || entry.ValidateGroupName(name) != nil {
+	if err := m.Tables.Flush(context.WithoutCancel(ctx)); err != nil {
 		return err
 	}
-	return m.set(ctx, table.Commit{Topic: markTopic, Group: name})
+	own := maps.Collect(table.GroupOffsetsIn(slices.Values(m.byGroup.entries(m.Tables, name))))
+	if mark := table.GroupDeleted(name).Commit(0, 0); len(own) > 0 && mark.Validate() == nil {
+		return m.set(ctx, mark)
+	}
+	return nil
 }
 
 // Removals returns the resets that remove all offsets of a group, and all marks about it.
 func (m *Marks) Removals(ctx context.Context, group string) (all []table.Reset, _ error) {
-	if err := m.Tables.Flush(ctx); err != nil || table.IsMark(group) {
+	if err := m.Tables.Flush(ctx); err != nil {
 		return nil, err
 	}
 	for _, e := range m.byGroup.entries(m.Tables, group) {
-		all = appendRemovals(all, e)
+		all = append(all, e.Removals()...)
 	}
 	return all, nil
-}
-
-// appendRemovals appends the resets that remove the offsets of an entry. A removal is a reset to no offset, so that no
-// older copy of the table brings the offsets back.
-func appendRemovals(all []table.Reset, e table.Entry) []table.Reset {
-	topic, group, _ := entry.SplitOffsetKey(e.Key)
-	offsets, _ := e.Value.(*entry.Offsets)
-	for at := range offsets.All() {
-		if at.Offset != entry.NoOffset {
-			all = append(all, table.Reset{Topic: topic, Group: group, Queue: at.Queue, Offset: entry.NoOffset})
-		}
-	}
-	return all
 }
 
 // set saves the marks of a deletion that has been made, even if its caller has gone.
@@ -138,7 +100,7 @@ func (m *Marks) set(ctx context.Context, marks ...table.Commit) error {
 
 // Starts returns the ends that the queues of a topic had when it was last deleted, by queue.
 func (m *Marks) Starts(topic string) []entry.QueueOffset {
-	marks := m.Tables.Snapshot(entry.ConsumerOffsets).Offsets(topic, markGroup)
+	marks := m.Tables.Snapshot(entry.ConsumerOffsets).Mark(table.EndsAtDeletion(topic))
 	if marks == nil {
 		return nil
 	}
@@ -147,7 +109,7 @@ func (m *Marks) Starts(topic string) []entry.QueueOffset {
 
 // IsGone reports whether a topic was deleted and not created since. A topic that the table merely lacks is not gone.
 func (m *Marks) IsGone(topic string) bool {
-	return m.Tables.Snapshot(entry.ConsumerOffsets).Offsets(topic, goneGroup).Any() &&
+	return m.Tables.Snapshot(entry.ConsumerOffsets).Mark(table.TopicGone(topic)).Any() &&
 		m.Tables.Snapshot(entry.Topics).Topic(topic) == nil
 }
 
@@ -160,7 +122,7 @@ func (m *Marks) endGone(ctx context.Context, topic string, resets []table.Reset)
 	if _, err := m.Tables.ResetOffsets(ctx, resets); err != nil || m.Tables.Snapshot(entry.Topics).Topic(topic) != nil {
 		return err
 	}
-	return m.set(ctx, table.Commit{Topic: topic, Group: goneGroup}) // the resets have crossed another deletion
+	return m.set(ctx, table.TopicGone(topic).Commit(0, 0)) // the resets have crossed another deletion
 }
 
 // Obsolete reports whether a group's offsets are in a deleted topic. They are not if the group has read messages that
@@ -169,7 +131,7 @@ func (m *Marks) Obsolete(topic string, offsets *entry.Offsets) bool {
 	if m.Tables.Snapshot(entry.Topics).Topic(topic) != nil {
 		return false
 	}
-	mark := m.Tables.Snapshot(entry.ConsumerOffsets).Offsets(topic, markGroup)
+	mark := m.Tables.Snapshot(entry.ConsumerOffsets).Mark(table.EndsAtDeletion(topic))
 	if !mark.Any() && !m.IsGone(topic) { // release 4 sets only the first of these marks
 		return false
 	}
@@ -185,7 +147,7 @@ func (m *Marks) Obsolete(topic string, offsets *entry.Offsets) bool {
 }
 
 func (m *Marks) marked(group string) bool {
-	mark, ok := m.Tables.Snapshot(entry.ConsumerOffsets).Offset(markTopic, group, 0)
+	mark, ok := m.Tables.Snapshot(entry.ConsumerOffsets).Mark(table.GroupDeleted(group)).Get(0)
 	return ok && mark.Offset != entry.NoOffset
 }
 
@@ -203,6 +165,6 @@ func (m *Marks) Use(ctx context.Context, group string) error {
 		return err
 	}
 	defer m.Role.Leave()
-	_, err := m.Tables.ResetOffsets(ctx, []table.Reset{{Topic: markTopic, Group: group, Offset: entry.NoOffset}})
+	_, err := m.Tables.ResetOffsets(ctx, []table.Reset{table.GroupDeleted(group).Reset(0, entry.NoOffset)})
 	return err
 }

@@ -1,12 +1,8 @@
 // Package deletion remembers which topics and groups were deleted by a call, and removes the offsets of such topics.
 //
 // A deletion removes a row of a table, and the messages stay. But a name that is used again should start empty for a
-// new group, and what is deleted should have no lag. So three kinds of marks are kept among the consumer offsets, under names
-// that no application has:
-//
-//	TOPIC@CID_RMQ_SYS_TANDEM_DELETED   the ends of the topic's queues at its last deletion
-//	TOPIC@CID_RMQ_SYS_TANDEM_GONE      offset 0 in queue 0 until the topic is created again
-//	rmq_sys_TANDEM_DELETED@GROUP       offset 0 in queue 0 until the group is used again
+// new group, and what is deleted should have no lag. So three kinds of marks are kept among the consumer offsets:
+// [table.EndsAtDeletion], [table.TopicGone] and [table.GroupDeleted].
 //
 // As offsets they are saved, replicated, exported, and lowered when the log is truncated, also by nodes of earlier
 // releases. A mark is set after its deletion, so a crash in between hides nothing.

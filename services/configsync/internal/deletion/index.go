@@ -34,7 +34,7 @@ func (f *follower) changes(t *table.Table) (changed iter.Seq[table.Entry], delet
 type index struct {
 	mu       sync.Mutex
 	follower follower
-	keys     map[string]map[string]bool // of the entries that have an offset, by table.Owner
+	keys     map[string]map[string]bool // of the entries that have an offset, by their owners
 }
 
 // entries returns the entries with a group's offsets and with the marks about it.
@@ -61,8 +61,10 @@ func (x *index) entries(tables Tables, group string) (all []table.Entry) {
 }
 
 func (x *index) note(e table.Entry) {
-	_, name, _ := entry.SplitOffsetKey(e.Key)
-	group := table.Owner(name)
+	group, ok := e.Owner()
+	if !ok {
+		return
+	}
 	switch offsets, _ := e.Value.(*entry.Offsets); {
 	case !offsets.Any():
 		if delete(x.keys[group], e.Key); len(x.keys[group]) == 0 {

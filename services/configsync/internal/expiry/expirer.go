@@ -264,11 +264,10 @@ func (e *Expirer) describe(c Coordinator, q *storagev1.Queue, wildcards []string
 	if l.Max > 0 {
 		l.Subscribers = append(l.Subscribers, wildcards...)
 	}
-	for row := range e.offsets().Prefix(entry.OffsetKey(q.GetTopic(), ""), "") {
-		_, group, _ := entry.SplitOffsetKey(row.Key)
-		offsets, _ := row.Value.(*entry.Offsets)
+	for key, offsets := range e.offsets().GroupOffsets(entry.OffsetKey(q.GetTopic(), "")) {
+		_, group, _ := entry.SplitOffsetKey(key)
 		at, ok := offsets.Get(0)
-		if ok && at.Offset != entry.NoOffset && !table.IsMark(group) && !e.Deletions.Deleted(group) {
+		if ok && at.Offset != entry.NoOffset && !e.Deletions.Deleted(group) {
 			l.Offsets[group] = at.Offset
 		}
 	}

@@ -149,7 +149,7 @@ func TestASlaveDropsTheOffsetsOfAnExpiredLiteTopic(t *testing.T) {
 		for _, topic := range []string{walkQueue, walkQueue + "b", "orders"} {
 			e.Commit(table.Commit{Topic: topic, Group: "g", Offset: 5})
 		}
-		e.Commit(table.Commit{Topic: walkQueue, Group: table.ResetTo.Of("g"), Offset: 5})
+		e.Commit(table.ResetTo(walkQueue, "g").Commit(0, 5))
 	})
 	slave := w.offsets
 	w.follow()

@@ -49,14 +49,14 @@ func (r *Registry) Offsets(topic, group string) []entry.QueueOffset {
 }
 
 // AllOffsets returns the offsets of groups, sorted by topic@group, from a key on. It includes gathered commits, also of groups that have
-// no saved offset yet. Removed offsets appear as NoOffset.
+// no saved offset yet. Removed offsets appear as NoOffset, and marks do not appear.
 func (r *Registry) AllOffsets(from string) iter.Seq2[string, *entry.Offsets] {
-	return func(yield func(string, *entry.Offsets) bool) {
+	return table.GroupOffsetsIn(func(yield func(table.Entry) bool) {
 		saved, gathered := r.gathered(from)
 		keys := slices.Sorted(maps.Keys(gathered))
 		for e := range saved.Ascend(from) {
 			for ; len(keys) > 0 && keys[0] < e.Key; keys = keys[1:] {
-				if !yield(keys[0], entry.NewOffsets(gathered[keys[0]]...)) {
+				if !yield(table.Entry{Key: keys[0], Value: entry.NewOffsets(gathered[keys[0]]...)}) {
 					return
 				}
 			}
@@ -64,16 +64,16 @@ func (r *Registry) AllOffsets(from string) iter.Seq2[string, *entry.Offsets] {
 			if len(keys) > 0 && keys[0] == e.Key {
 				offsets, keys = offsets.JoinAll(gathered[e.Key]), keys[1:]
 			}
-			if !yield(e.Key, offsets) {
+			if !yield(table.Entry{Key: e.Key, Value: offsets}) {
 				return
 			}
 		}
 		for _, key := range keys {
-			if !yield(key, entry.NewOffsets(gathered[key]...)) {
+			if !yield(table.Entry{Key: key, Value: entry.NewOffsets(gathered[key]...)}) {
 				return
 			}
 		}
-	}
+	})
 }
 
 // gathered returns the saved offsets and those that were gathered on top of them, from a key on.

@@ -12,7 +12,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
-	"github.com/tandemlog/tandem/services/configsync/internal/deletion"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -198,7 +197,7 @@ func (s *Admin) offsetsToImport(ctx context.Context, t *table.Table) (_ *table.T
 			return nil, err
 		}
 	}
-	return deletion.ForImport(t, s.tables.Snapshot(t.Kind()))
+	return t.WithMarksOf(s.tables.Snapshot(t.Kind()))
 }
 
 // mayHeal reports whether the node does not accept changes because a table is broken: an import may repair it.

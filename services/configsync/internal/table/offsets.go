@@ -25,6 +25,22 @@ type Reset struct {
 	Offset       int64
 }
 
+// Removals returns the resets that remove the offsets of an entry. A removal is a reset to no offset, so that no older
+// copy of the table brings the offsets back.
+func (e Entry) Removals() (all []Reset) {
+	offsets := asOffsets(e.Value)
+	if !offsets.Any() {
+		return nil
+	}
+	topic, group, _ := entry.SplitOffsetKey(e.Key)
+	for at := range offsets.All() {
+		if at.Offset != entry.NoOffset {
+			all = append(all, Reset{Topic: topic, Group: group, Queue: at.Queue, Offset: entry.NoOffset})
+		}
+	}
+	return all
+}
+
 // Outcome says what became of a commit.
 type Outcome uint8
 

@@ -14,7 +14,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/configsync/internal/deletion"
 	"github.com/tandemlog/tandem/services/configsync/internal/rpc/paging"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -49,7 +48,7 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 		if !strings.HasPrefix(topic, req.GetTopicPrefix()) {
 			break
 		}
-		if req.GetGroup() != "" && group != req.GetGroup() || deletion.IsMark(topic, group) ||
+		if req.GetGroup() != "" && group != req.GetGroup() ||
 			req.GetLiteTopic() != "" && topic != req.GetTopicPrefix() ||
 			!who.May(authz.See, rights.Group(group)) || !who.SeesIn(group, topic) {
 			continue

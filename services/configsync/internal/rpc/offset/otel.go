@@ -12,7 +12,6 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
-	"github.com/tandemlog/tandem/services/configsync/internal/deletion"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
@@ -94,7 +93,7 @@ func (s *Service) topicLags(ctx context.Context, ends *storage.TopicEnds, lite *
 	rows := &lagRows{s: s, ends: ends, retries: &retryCounts{queues: s.queues}, lite: lite, toRead: true}
 	for at, offsets := range s.withRetryTopics("", "", lite) {
 		topic, group, _ := entry.SplitOffsetKey(at)
-		if !lite.has(topic, group) && (!offsets.Any() && !isRetryTopic(topic, group) || deletion.IsMark(topic, group) ||
+		if !lite.has(topic, group) && (!offsets.Any() && !isRetryTopic(topic, group) ||
 			s.isDeleted(group, topic, offsets)) {
 			continue
 		}

@@ -1,0 +1,24 @@
+package markname
+
+import "github.com/tandemlog/tandem/pkg/rocketmq"
+
+// Prefix begins each name that stands in the place of a consumer group.
+const Prefix = "CID_RMQ_SYS_TANDEM_"
+
+// These names are followed by the name of the consumer group that the mark is about.
+const (
+	Held     = Prefix + "HELD_"
+	ResetTo  = Prefix + "RESET_TO_"
+	ResetEnd = Prefix + "RESET_END_"
+	History  = Prefix + "HISTORY_"
+)
+
+// These names are complete, as their marks are about a topic.
+const (
+	EndsAtDeletion = Prefix + "DELETED"
+	TopicGone      = Prefix + "GONE"
+	LiteExpiries   = Prefix + "EXPIRED"
+)
+
+// GroupDeleted stands in the place of a topic.
+const GroupDeleted = rocketmq.SystemPrefix + "TANDEM_DELETED"
