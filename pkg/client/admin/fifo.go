@@ -153,7 +153,7 @@ func guardFIFO(ctx context.Context, caller *authz.Caller, brokers []*Broker, top
 		whom = append(whom, "some for consumer groups that this account may not see")
 	}
 	const text = "the queues of the %s topic %s stay as they are: new messages could overtake those that wait, %s"
-	if slices.ContainsFunc(parts, func(p In[backlog]) bool { return p.Value.unsubscribed[topic] > 0 }) {
+	if slices.ContainsFunc(parts, func(p In[backlog]) bool { return p.Value.awaitsSubscribers }) {
 		return ErrFIFOLag.WithMsg(text, "parent", topic, firstNames(whom)).WithRemedy("subscribe to its unread lite "+
 			"topics, or skip them: `tandemctl offset reset --group GROUP --topic %s --to next`. Then %s",
 			topic, ErrFIFOLag.Remedy)
@@ -164,7 +164,7 @@ func guardFIFO(ctx context.Context, caller *authz.Caller, brokers []*Broker, top
 // Waiting is messages of a topic that a consumer group has not finished.
 type Waiting struct {
 	Topic string `json:"topic"`
-	// Group is empty for a topic in which no consumer group has offsets, and for lite topics without a subscriber.
+	// Group is empty for a topic in which no consumer group has offsets.
 	Group    string `json:"group,omitempty"`
 	Messages int64  `json:"messages,string"`
 }

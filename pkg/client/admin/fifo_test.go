@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 )
@@ -65,5 +66,21 @@ func TestRemovedUnread(t *testing.T) {
 		if got := removedUnread(&config.Lag{Offset: offset, MinOffset: 10}); got != want {
 			t.Errorf("at offset %d: %d, want %d", offset, got, want)
 		}
+	}
+}
+
+func TestEachLiteGroupIsOwedTheLiteTopicsThatItHasNotRead(t *testing.T) {
+	row := func(group string, lag, unsubscribed int64) *config.Lag {
+		lite := &configsyncv1.LiteLag{UnsubscribedMessages: unsubscribed}
+		return &config.Lag{Topic: "t", Group: group, QueueId: -1, Lag: lag, Lite: lite}
+	}
+	rows := []*config.Lag{row("audit", 0, 0), row("gateway", 0, 10), row("partial", 2, 3)}
+	queues := map[string][]*client.Queue{"t": {{Topic: "t", MaxQueueOffset: 10}}}
+	if got := fmt.Sprint(newBacklog(rows, queues).waiting); got != "[{t gateway 10} {t partial 5}]" {
+		t.Errorf("the guards wait for %s", got)
+	}
+	unread := newUnreadQueues(rows, queues["t"])
+	if got := unread.describe(nil, unread.behind(0), 0); got != "gateway (10), partial (5)" {
+		t.Errorf("the warnings name %s", got)
 	}
 }

@@ -14,11 +14,18 @@ var errRetriesUnknown = errdefs.New(errdefs.Unavailable, "INDEX_BEHIND",
 	"the storage cannot count the waiting retries now, so the lag may lack them").
 	WithRemedy("try again when `tandemctl status` no longer says that its index of waiting messages is behind")
 
-// backlog is what guards look at in one broker group: the lag, and the messages that have no reader yet.
+// backlog is what guards look at in one broker group: what each consumer group is owed, and the topics without a
+// reader.
 type backlog struct {
 	waiting []Waiting // by topic and consumer group
-	// unsubscribed counts, by parent, the messages in lite topics in which no group has an offset or a subscriber.
-	unsubscribed map[string]int64
+	// awaitsSubscribers says that some of the messages are in lite topics that their group has yet to subscribe to.
+	awaitsSubscribers bool
+}
+
+// owedMessages returns how many messages the consumer group of a row can still get. That is more than the lag for a
+// lite group, as its first subscriber of a lite topic gets all messages, whatever other groups have read.
+func owedMessages(row *config.Lag) int64 {
+	return max(row.GetLag(), 0) + row.GetLite().GetUnsubscribedMessages()
 }
 
 // readBacklogs reads the backlog of a topic, or of all topics for "". It sees all consumer groups.
@@ -34,26 +41,22 @@ func readBacklogs(ctx context.Context, brokers []*Broker, topic string) ([]In[ba
 }
 
 func newBacklog(rows []*config.Lag, queues map[string][]*client.Queue) backlog {
-	l := backlog{unsubscribed: map[string]int64{}}
+	var l backlog
 	sums, read := map[topicReader]int64{}, map[string]bool{}
 	for _, row := range rows {
 		r := readerOf(row.GetTopic(), row.GetGroup())
 		// A topic that the group has dropped counts too, as guards protect every unread message.
-		sums[r], read[row.GetTopic()] = sums[r]+max(row.GetLag(), 0), true
-		if lite := row.GetLite(); lite != nil {
-			l.unsubscribed[row.GetTopic()] = lite.GetUnclaimedMessages()
-		}
+		sums[r], read[row.GetTopic()] = sums[r]+owedMessages(row), true
+		l.awaitsSubscribers = l.awaitsSubscribers || row.GetLite().GetUnsubscribedMessages() > 0
 	}
 	for r, sum := range sums {
 		topic, group := r.split()
 		l.waiting = append(l.waiting, Waiting{topic, group, sum})
 	}
 	for topic, stored := range queues {
-		unread := l.unsubscribed[topic]
 		if !read[topic] {
-			unread = storedMessages(stored)
+			l.waiting = append(l.waiting, Waiting{topic, "", storedMessages(stored)})
 		}
-		l.waiting = append(l.waiting, Waiting{topic, "", unread})
 	}
 	l.waiting = slices.DeleteFunc(l.waiting, func(w Waiting) bool { return w.Messages == 0 })
 	slices.SortFunc(l.waiting, func(a, b Waiting) int {

@@ -90,7 +90,7 @@ type unreadQueues struct {
 func newUnreadQueues(lag []*config.Lag, stored []*client.Queue) unreadQueues {
 	b := unreadQueues{queues: map[int32]bool{}, lag: map[string][]*config.Lag{}}
 	for _, row := range lag {
-		if row.GetLag() > 0 {
+		if owedMessages(row) > 0 {
 			b.queues[row.GetQueueId()], b.lag[row.GetGroup()] = true, append(b.lag[row.GetGroup()], row)
 		}
 	}
@@ -102,11 +102,11 @@ func newUnreadQueues(lag []*config.Lag, stored []*client.Queue) unreadQueues {
 	return b
 }
 
-// unread returns a group's lag in the queues from first on. Lite topics count with the first queue.
+// unread returns what a group is owed in the queues from first on. Lite topics count with the first queue.
 func (b unreadQueues) unread(group string, first int32) (n int64) {
 	for _, row := range b.lag[group] {
 		if max(row.GetQueueId(), 0) >= first {
-			n += row.GetLag()
+			n += owedMessages(row)
 		}
 	}
 	return n

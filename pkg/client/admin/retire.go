@@ -47,14 +47,14 @@ type Retirement struct {
 	Changed []string `json:"changed,omitempty"`
 	// Held are the topics that it has left as they were.
 	Held []HeldTopic `json:"held,omitempty"`
-	// Waiting is what consumer groups have not finished there, retries included.
+	// Waiting is what consumer groups have not finished there. It includes retries, and the lite topics that a
+	// lite group has yet to subscribe to.
 	Waiting []Waiting `json:"waiting,omitempty"`
 	// Delayed and Transactions count the messages that wait for their time, or for an outcome.
 	Delayed      int64 `json:"delayed,string"`
 	Transactions int64 `json:"transactions,string"`
-	// Unread are dead letters, topics in which no consumer group has offsets, and lite topics with neither an
-	// offset nor a subscriber. Nothing waits for them, so they do not hold the removal up; they are lost with the
-	// group.
+	// Unread are dead letters, and topics that no consumer group is known to read. They do not hold the removal up,
+	// and are lost with the broker group.
 	Unread []Waiting `json:"unread,omitempty"`
 	// GraceEnd is when the group stores the last send of a producer that still has an old route; zero: that is past.
 	GraceEnd time.Time `json:"graceEnd,omitzero"`

@@ -36,6 +36,7 @@ func TestExpires(t *testing.T) {
 		"young":                {Lite{Max: 3, Idle: time.Hour - 1, Offsets: read}, false},
 		"unread":               {Lite{Max: 3, Idle: time.Hour, Offsets: unread}, false},
 		"subscribed":           {Lite{Max: 3, Idle: time.Hour, Subscribers: subscribed}, false},
+		"read by another":      {Lite{Max: 3, Idle: time.Hour, Offsets: read, Subscribers: []string{"h"}}, false},
 		"awaited":              {Lite{Idle: time.Hour, Subscribers: subscribed}, false},
 	} {
 		if c.Expires(time.Hour) != c.want || c.Expires(0) {

@@ -217,6 +217,7 @@ func (s *Service) countLite(ctx context.Context, parent, only string) (*liteCoun
 }
 
 // unclaimedMessages counts the messages of the lite topics that no group reads. read is by group and lite topic.
+// Only the tools of release 5 use this count.
 func unclaimedMessages(topics map[string]storage.LiteTopic, read map[string]map[string]entry.QueueOffset) (n int64) {
 	claimed := map[string]bool{}
 	for _, names := range read {
