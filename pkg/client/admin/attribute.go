@@ -3,13 +3,14 @@ package admin
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
 // errChanged is config sync's answer to an etag that the entry does not have.
@@ -19,8 +20,37 @@ var errChanged = errdefs.New(errdefs.FailedPrecondition, "PRECONDITION_FAILED", 
 // attributeTries bounds the tries of a change of one attribute that other changes overtake.
 const attributeTries = 8
 
-// updateAttribute makes a step with ChangeOptions.OnlyAttribute. A node can only replace all attributes, so the others
-// are read first, and written back only while the entry is still the one that was read.
+// keepsAttributes reports whether an update leaves some of the stored attributes as they are.
+func (o ChangeOptions) keepsAttributes() bool { return o.OnlyAttribute != "" || o.keptAttributes != "" }
+
+// keepsAttribute reports whether an update leaves the stored attribute of this name as it is.
+func (o ChangeOptions) keepsAttribute(name string) bool {
+	if o.OnlyAttribute != "" {
+		return !slices.Contains(strings.Split(o.OnlyAttribute, ","), name)
+	}
+	return slices.Contains(strings.Split(o.keptAttributes, ","), name)
+}
+
+// keptByReplacement returns the attributes that stay when the attributes of e replace all others. They decide who gets
+// a message, so they are not removed in passing. masked has the attributes that the mask names. A change that names a
+// lite group's parent topic states the whole binding anew.
+func keptByReplacement[E Entry](e E, masked []string) []string {
+	kept := []string{rocketmq.AttributeType}
+	if _, isGroup := any(e).(*config.Group); isGroup {
+		kept = []string{rocketmq.AttributeLiteParent, rocketmq.AttributeLiteModel, rocketmq.AttributeLiteWildcard}
+	}
+	isNamed := func(name string) bool {
+		_, isGiven := attributesOf(e)[name]
+		return isGiven || slices.Contains(masked, name)
+	}
+	if isNamed(kept[0]) {
+		return nil
+	}
+	return slices.DeleteFunc(kept, isNamed)
+}
+
+// updateAttribute makes a step that keeps some attributes. A node can only replace all attributes, so they are read
+// first, and written back only while the entry is still the one that was read.
 func updateAttribute[E Entry](ctx context.Context, table entries[E], s *step[E], o ChangeOptions) (after E, err error) {
 	for range attributeTries {
 		switch s.before, err = table.Get(ctx, s.entry.GetName()); {
@@ -41,9 +71,9 @@ func updateAttribute[E Entry](ctx context.Context, table entries[E], s *step[E],
 	return after, err
 }
 
-// overAttributes returns e with the attributes of base that ChangeOptions.OnlyAttribute leaves alone.
+// overAttributes returns e with the attributes of base that the options keep.
 func overAttributes[E Entry](base, e E, o ChangeOptions) E {
-	if o.OnlyAttribute == "" {
+	if !o.keepsAttributes() {
 		return e
 	}
 	out := proto.CloneOf(e)
@@ -51,13 +81,13 @@ func overAttributes[E Entry](base, e E, o ChangeOptions) E {
 	out.ProtoReflect().Clear(field)
 	attributes := out.ProtoReflect().Mutable(field).Map()
 	for name, value := range base.ProtoReflect().Get(field).Map().Range {
-		attributes.Set(name, value)
+		if o.keepsAttribute(name.String()) {
+			attributes.Set(name, value)
+		}
 	}
-	for name := range strings.SplitSeq(o.OnlyAttribute, ",") {
-		only := protoreflect.ValueOfString(name).MapKey()
-		attributes.Clear(only)
-		if given := e.ProtoReflect().Get(field).Map(); given.Has(only) {
-			attributes.Set(only, given.Get(only))
+	for name, value := range e.ProtoReflect().Get(field).Map().Range {
+		if !o.keepsAttribute(name.String()) {
+			attributes.Set(name, value)
 		}
 	}
 	return out

@@ -29,6 +29,7 @@ type SettingsWarning struct {
 
 // The codes of a SettingsWarning, which settings_warning.proto explains.
 const (
+	WarnAttributeKept    = "ATTRIBUTE_KEPT"
 	WarnAttributeRemoved = "ATTRIBUTE_REMOVED"
 	WarnDuplicates       = "DUPLICATES_ACROSS_BROKERS"
 	WarnMessagesHidden   = "MESSAGES_HIDDEN"
@@ -64,7 +65,7 @@ func (t Table[E]) warnings(ctx context.Context, p patch[E], changes []In[Change[
 	a := &advice[E]{patch: p, changes: changes}
 	t.warn(ctx, a)
 	if len(p.attributes) == 0 && slices.Contains(p.fields, attributesField) {
-		a.removedAttributes()
+		a.replacedAttributes()
 	}
 	return a.warnings
 }
@@ -85,12 +86,20 @@ func (a *advice[E]) sets(attribute string) bool {
 	return ok
 }
 
-func (a *advice[E]) removedAttributes() {
+// replacedAttributes says what a replacement has done with the attributes that it does not set.
+func (a *advice[E]) replacedAttributes() {
 	removed := map[string]string{}
 	for _, change := range a.changes {
 		maps.Copy(removed, attributesOf(change.Value.Before))
 	}
 	maps.DeleteFunc(removed, func(name, _ string) bool { return a.sets(name) })
+	for _, name := range a.kept {
+		if value, had := removed[name]; had {
+			delete(removed, name)
+			a.add(WarnAttributeKept, AttributePath+name,
+				"the attribute "+name+"="+value+" is kept, because the change does not name it")
+		}
+	}
 	a.addAttributes(WarnAttributeRemoved, removed, " is removed, because all attributes are replaced")
 }
 

@@ -51,7 +51,7 @@ func (t Table[E]) Patch(ctx context.Context, e E, mask []string, o ChangeOptions
 		return Changed[E]{}, errdefs.Invalid("update_mask", "names nothing to change").
 			WithRemedy("set a field; name it in the mask if its new value is 0, false or empty")
 	}
-	o.OnlyAttribute = strings.Join(p.attributes, ",")
+	o.OnlyAttribute, o.keptAttributes = strings.Join(p.attributes, ","), strings.Join(p.kept, ",")
 	changes, err := t.Update(ctx, p.entry, p.fields, o)
 	return Changed[E]{changes, t.warnings(ctx, p, changes)}, err
 }
@@ -61,6 +61,7 @@ type patch[E Entry] struct {
 	entry      E // It has only its name and the values that change.
 	fields     []string
 	attributes []string // If it is empty, the field attributes replaces all of them.
+	kept       []string // These attributes outlast such a replacement.
 }
 
 func patchOf[E Entry](e E, mask []string, replaceAttributes bool) (p patch[E], _ error) {
@@ -92,7 +93,7 @@ func patchOf[E Entry](e E, mask []string, replaceAttributes bool) (p patch[E], _
 		p.fields = append(p.fields, attributesField)
 	}
 	if replaceAttributes {
-		p.attributes = nil
+		p.kept, p.attributes = keptByReplacement(e, p.attributes), nil
 	}
 	if slices.ContainsFunc(p.attributes, func(name string) bool { return name == "" || strings.Contains(name, ",") }) {
 		return p, errdefs.Invalid(requestField(e, attributesField), "a name is empty, or has a comma")

@@ -132,10 +132,14 @@ type ChangeOptions struct {
 	// given entry lacks it. Each broker group keeps its other attributes, also those that are set meanwhile.
 	// Several names have commas between them.
 	OnlyAttribute string
-	// ReplaceAttributes makes Patch remove all attributes that the given entry lacks.
+	// ReplaceAttributes makes Patch remove all attributes that the given entry lacks. A topic's type and a lite group's
+	// binding stay unless the entry or the mask names them.
 	ReplaceAttributes bool
 	// DryRun makes the checks and returns what would happen, but changes nothing.
 	DryRun bool
+
+	// keptAttributes names the attributes that outlast a replacement of all attributes, with commas between them.
+	keptAttributes string
 }
 
 // Change is what became of an entry in one broker group. Before is nil where it is new.
@@ -306,7 +310,7 @@ func (t Table[E]) save(ctx context.Context, s *step[E], o ChangeOptions) (E, err
 	if s.done {
 		return s.before, nil
 	}
-	if !s.create && o.OnlyAttribute != "" {
+	if !s.create && o.keepsAttributes() {
 		return updateAttribute(ctx, t.of(c), s, o)
 	}
 	if !s.create {

@@ -67,7 +67,8 @@ func TestAnUpdateKeepsWhatItDoesNotName(t *testing.T) {
 		{"attributes", false, "16 map[a.b:1 c:2 message.type:FIFO]", ""},
 		{"attributes.a.b", false, "16 map[a.b:1 message.type:FIFO]", ""},
 		{"attributes.`a.b` attributes.message.type", false, "16 map[a.b:1]", ""},
-		{"attributes", true, "16 map[a.b:1 c:2]", ""},
+		{"attributes", true, "16 map[a.b:1 c:2 message.type:FIFO]", ""},
+		{"attributes.message.type", true, "16 map[a.b:1 c:2]", ""},
 		{"*", false, before, "update_mask"},
 		{"etag", false, before, "update_mask"},
 		{"perm", false, before, "topic.perm"},
@@ -90,7 +91,11 @@ func TestAnUpdateKeepsWhatItDoesNotName(t *testing.T) {
 			if e := errdefs.As(err); e != nil && c.wrongField != "" && e.Field == c.wrongField {
 				continue
 			}
-			warned := strings.Contains(resp.String(), admin.WarnAttributeRemoved)
+			warning := admin.WarnAttributeRemoved
+			if c.replace && strings.Contains(c.want, "FIFO") {
+				warning = admin.WarnAttributeKept
+			}
+			warned := strings.Contains(resp.String(), warning)
 			if c.wrongField != "" || summary(resp.GetTopic().GetBrokers()["b"]) != c.want || warned != c.replace {
 				t.Errorf("%+v, try %d: %v, %v", c, try, resp, err)
 			}

@@ -103,7 +103,7 @@ func (c *Core) TopicFor(ctx context.Context, name, kind string) (route.Topic, er
 		return t, err
 	}
 	return t, ErrType.WithMsg("the topic takes %s messages, not %s; use another topic, or "+
-		"`tandemctl topic update %s --attribute message.type=%[2]s` (MIXED takes all types but PRIORITY and LITE)",
+		"`tandemctl topic update %s --type %[2]s` (MIXED takes all types but PRIORITY and LITE)",
 		t.Type, kind, name)
 }
 

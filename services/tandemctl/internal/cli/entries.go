@@ -31,7 +31,7 @@ type entryCommands[E admin.Entry] struct {
 	header   []string
 	row      func(E) []string
 	remark   func(E) string                               // what no column has room for; may be nil
-	changed  func(*cobra.Command, reach, changedEntry[E]) // advises after a change
+	changed  func(*cobra.Command, reach, changedEntry[E]) // advises after a change; may be nil
 	question func(E) string                               // before a deletion
 }
 
@@ -131,7 +131,9 @@ func (k *entryCommands[E]) change(cmd *cobra.Command, save func(entryAPI[E]) (ch
 			return err
 		}
 		k.a.adviseStoredOnly(cmd, done.warnings)
-		k.changed(cmd, c, done)
+		if k.changed != nil {
+			k.changed(cmd, c, done)
+		}
 		k.a.adviseOfWarnings(cmd, c, done.warnings)
 		return k.show(c, done.rows, err)
 	})

@@ -1,12 +1,14 @@
 package cli
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
 // This file writes the warnings about a change of a topic or a consumer group in the terms of the command line.
@@ -46,7 +48,8 @@ func (a *app) adviseStoredOnly(cmd *cobra.Command, warnings []*adminv1.SettingsW
 func (a *app) adviseOfWarnings(cmd *cobra.Command, c reach, warnings []*adminv1.SettingsWarning) {
 	for _, w := range warnings {
 		switch code := w.GetCode(); {
-		case code == admin.WarnStoredOnly || code == admin.WarnAttributeRemoved || code == admin.WarnOldRoute:
+		case code == admin.WarnStoredOnly || code == admin.WarnOldRoute:
+		case code == admin.WarnAttributeRemoved && !isUnexpectedRemoval(cmd, w.GetField()):
 		case code == admin.WarnNoEffect:
 			a.advise(withFlags(cmd, w.GetMessage()))
 		case w.GetBroker() != "" && c.Clustered():
@@ -65,4 +68,12 @@ func withFlags(cmd *cobra.Command, text string) string {
 		}
 	}
 	return text
+}
+
+// isUnexpectedRemoval reports whether the removal of the attribute with this path needs a warning. It needs none if a
+// flag has asked for it. A window and a retention have their own advice.
+func isUnexpectedRemoval(cmd *cobra.Command, path string) bool {
+	name := strings.TrimPrefix(path, admin.AttributePath)
+	return name != rocketmq.AttributeDedupWindow && name != rocketmq.AttributeReserveTime &&
+		!slices.Contains(attributePaths(cmd), path)
 }

@@ -23,7 +23,6 @@ func (a *app) groupCommand() *cobra.Command {
 		a: a, what: "group", about: groupObeys, of: groupsOf, flags: func() entryFlags[*config.Group] { return &groupFlags{} },
 		header: []string{"GROUP", "CONSUMES", "BROADCAST", "ORDERLY", "RETRY QUEUES", "RETRIES", "TIMEOUT", "BROKER", "ATTRIBUTES"},
 		row:    groupRow, remark: groupRemark,
-		changed:  a.adviseOnLiteGroup,
 		question: func(g *config.Group) string { return "Delete the group " + g.GetName() + "?" },
 	}
 	cmd.AddCommand(
@@ -79,7 +78,8 @@ func (f *groupFlags) register(cmd *cobra.Command) {
 	fs.Int64Var(&f.broker, "broker-id", 0, "`id` of the broker that serves the group")
 	fs.Int64Var(&f.slowBroker, "slow-broker-id", 1, "`id` of the broker that serves it where it is slow")
 	fs.StringVar(&f.retryPolicy, "retry-policy", "", "RocketMQ 5's retry policy, a `JSON` object")
-	fs.StringArrayVar(&f.attributes, "attribute", nil, "RocketMQ 5's attribute as `name=value`, may be given again; update replaces all")
+	fs.StringArrayVar(&f.attributes, "attribute", nil,
+		"RocketMQ 5's attribute as `name=value`, may be given again; update replaces all but a lite binding")
 }
 
 const groupObeys = `Consumers get no messages while --consume-enable is false.
@@ -90,7 +90,8 @@ proxy they obey --retry-policy too, and push consumers keep a message for 3 hour
 --consume-timeout is shorter.
 
 The flags --priority-factor and --lite-* set attributes, and keep the other attributes unless
---attribute is given.
+--attribute is given. Even then, a lite group keeps its parent topic and stays exclusive or a
+wildcard group, unless the command names these settings or the parent topic.
 
 Classic push consumers get no messages of --forbidden-topics. As in RocketMQ, other consumers still
 get them. All other settings are only stored for RocketMQ.`

@@ -1,13 +1,11 @@
 package cli
 
 import (
-	"fmt"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/operation"
@@ -148,13 +146,4 @@ func (f *liteGroupFlags) addTo(cmd *cobra.Command, all map[string]string) (given
 		given = true
 	}
 	return given, nil
-}
-
-// adviseOnLiteGroup says that --attribute has removed a lite group's parent topic in passing.
-func (a *app) adviseOnLiteGroup(cmd *cobra.Command, _ reach, done changedEntry[*config.Group]) {
-	g, was := done.rows[0].Value, rocketmq.LiteGroupOf(done.before[done.rows[0].Broker].GetAttributes()).Parent
-	if rocketmq.LiteGroupOf(g.GetAttributes()).Parent == "" && was != "" && !cmd.Flags().Changed(parentFlag) {
-		a.advise(fmt.Sprintf("--attribute replaces all attributes, so the group is no lite group any more: "+
-			"`tandemctl group update %s --lite-parent %s` binds it again", g.GetName(), was))
-	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/client/clienttest/configtest"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 )
 
@@ -32,6 +33,30 @@ func TestWrongFlagsForLiteTopicsAndPrioritiesAreNamed(t *testing.T) {
 	} {
 		if r := ctl(t, "127.0.0.1:1", "", strings.Fields(line)...); r.code != exitUsage || !hasAll(r, []string{want}) {
 			t.Errorf("%s: exit code %d, %s; want a usage error with %q", line, r.code, r.err, want)
+		}
+	}
+}
+
+func TestAttributesKeepATypeAndABindingThatTheyDoNotName(t *testing.T) {
+	g := configtest.Start(t, 1)
+	const lite, bound, exclusive = "message.type=LITE", "lite.bind.topic=t", " lite.sub.model=Exclusive"
+	for _, step := range []struct{ line, attributes, says string }{
+		{"topic create t --type LITE", lite, ""},
+		{"topic update t --attribute lite.topic.expiration=60", "lite.topic.expiration=60 " + lite, lite + " is kept"},
+		{"topic update t --attribute a=1", "a=1 " + lite, "lite.topic.expiration is removed"},
+		{"topic update t --attribute a=2 --type FIFO", "a=2 message.type=FIFO", ""},
+		{"topic update t --attribute " + lite, lite, "a is removed"},
+		{"topic update new --create --attribute a=1", "a=1", ""},
+		{"group create g --lite-parent t --lite-exclusive --lite-quota 5", bound + " lite.sub.client.quota=5" + exclusive, ""},
+		{"group update g --attribute a=1", "a=1 " + bound + exclusive, "lite.sub.client.quota is removed"},
+		{"group update g --attribute " + bound, bound, "lite.sub.model is removed"},
+		{"group update g --attribute a=1 --lite-wildcard", "a=1 " + bound + " lite.sub.wildcard=true", bound + " is kept"},
+		{"group update g --attribute a=1 --lite-wildcard=false", "a=1 " + bound, ""},
+		{"group update g --attribute a=1 --lite-parent=", "a=1", ""},
+	} {
+		r := configCtl(t, g, "", strings.Fields(step.line)...)
+		if r.code != exitOK || !strings.HasSuffix(r.out, "  "+step.attributes+"\n") || !hasAll(r, []string{step.says}) {
+			t.Errorf("%s: %+v", step.line, r)
 		}
 	}
 }

@@ -99,7 +99,8 @@ func (f *topicFlags) register(cmd *cobra.Command) {
 	fs.StringVar(&f.filter, "filter-type", "SINGLE_TAG", "`type` of tags: SINGLE_TAG or MULTI_TAG")
 	fs.Int32Var(&f.sysFlag, "sys-flag", 0, "RocketMQ's `bits`: 1 unit, 2 unit-sub")
 	fs.BoolVar(&f.order, "order", false, "keep all queues in the route during an outage, as for --type FIFO")
-	fs.StringArrayVar(&f.attributes, "attribute", nil, "RocketMQ 5's attribute as `name=value`, may be given again; update replaces all")
+	fs.StringArrayVar(&f.attributes, "attribute", nil,
+		"RocketMQ 5's attribute as `name=value`, may be given again; update replaces all but the type")
 	fs.StringVar(&f.window, windowFlag, "",
 		"drop duplicates that are sent within this `time`, 1s to 1h; 0 turns deduplication off")
 	fs.StringVar(&f.kind, typeFlag, "", "`type` of the topic's messages: "+strings.Join(messageTypes, ", "))

@@ -17,16 +17,17 @@ const adviceTime = 2 * time.Second
 // adviseOnTopic gives the advice that depends on the flags, or on the user's time zone.
 func (a *app) adviseOnTopic(cmd *cobra.Command, c reach, done changedEntry[*config.Topic]) {
 	t := done.rows[0].Value
-	if slices.ContainsFunc(done.warnings, func(w *adminv1.SettingsWarning) bool {
-		return w.GetCode() == admin.WarnOldRoute
-	}) {
+	warns := func(code string) bool {
+		return slices.ContainsFunc(done.warnings, func(w *adminv1.SettingsWarning) bool { return w.GetCode() == code })
+	}
+	if warns(admin.WarnOldRoute) {
 		a.advise("clients of the proxy that have the old route can still send by it until " +
 			t.GetGrace().GetEnd().AsTime().Local().Format(time.TimeOnly))
 	}
 	if !cmd.Flags().Changed("attribute") {
 		return
 	}
-	if kind := t.GetAttributes()["message.type"]; kind != "" && kind != "NORMAL" {
+	if kind := t.GetAttributes()["message.type"]; kind != "" && kind != "NORMAL" && !warns(admin.WarnAttributeKept) {
 		a.advise("message.type=" + kind + " holds for clients of the proxy; other sends are not refused for it")
 	}
 	a.adviseOnRetention(cmd, done)

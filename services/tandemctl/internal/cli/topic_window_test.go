@@ -21,7 +21,7 @@ func TestDedupWindow(t *testing.T) {
 		{"update t --perm r", exitOK, "dedup.window=2m " + fifo, ""},
 		{"update t --dedup-window 0", exitOK, fifo, ""},
 		{"update t --dedup-window 0s", exitOK, fifo, ""},
-		{"update t --dedup-window 1m --attribute dedup.window=60s", exitOK, "dedup.window=1m", ""},
+		{"update t --dedup-window 1m --attribute dedup.window=60s", exitOK, "dedup.window=1m " + fifo, "is kept"},
 		{"update t --attribute " + normal, exitOK, normal, "removed the deduplication window: tandemctl topic update t " +
 			"--dedup-window 1m sets it again"},
 		{"update t --dedup-window 3m --perm rw", exitOK, "dedup.window=3m " + normal, ""},
