@@ -139,7 +139,7 @@ func (c *Core) syncAt(
 		ctx, cancel = context.WithTimeout(ctx, memberTimeout)
 		defer cancel()
 	}
-	if _, err := c.GroupAt(ctx, b, change.GetGroup()); err != nil {
+	if _, err := c.ExistingGroupAt(ctx, b, change.GetGroup()); err != nil {
 		return nil, err
 	}
 	if change.GetReplace() {
@@ -159,7 +159,7 @@ func (c *Core) missesRewind(ctx context.Context, name string, shares []route.Sha
 	if answered < 0 || errors.Join(errs...) == nil {
 		return false
 	}
-	group, err := c.GroupAt(ctx, shares[answered].Broker, name)
+	group, err := c.ExistingGroupAt(ctx, shares[answered].Broker, name)
 	terms := rocketmq.LiteGroupOf(group.GetAttributes())
 	return err != nil || terms.ResetOnTakeover || terms.ResetOnUnsubscribe
 }

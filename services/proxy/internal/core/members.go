@@ -51,11 +51,15 @@ func (c *Core) Join(ctx context.Context, m *coordinator.Member, group *config.Gr
 			c.warnOfLostOrder(ctx, Subscription{m.GetGroup(), t.Name}, t, group)
 		}
 	}
+	groupAt := c.GroupAt
+	if group != nil { // A group that has just been deleted must not return with the default settings.
+		groupAt = c.ExistingGroupAt
+	}
 	return c.Everywhere(ctx, func(ctx context.Context, b *route.Broker) error {
 		if at[b] == nil {
 			return nil
 		}
-		if _, err := c.GroupAt(ctx, b, m.GetGroup()); err != nil {
+		if _, err := groupAt(ctx, b, m.GetGroup()); err != nil {
 			return err
 		}
 		for _, sub := range at[b] {

@@ -35,6 +35,8 @@ type Terms struct {
 	Lite *LiteMember
 	// Copies is set for any other client, as its group may turn out to be a lite group.
 	Copies LiteCopies
+	// MayBeLite marks a client that has yet to say whether it is a lite consumer.
+	MayBeLite bool
 }
 
 // request returns what the coordinator is asked, without the filter and the wait.
@@ -134,7 +136,7 @@ func Outage(err error) bool {
 }
 
 func (r *receive) at(ctx context.Context, b *route.Broker, wait time.Duration) (Batch, error) {
-	group, err := r.c.GroupAt(ctx, b, r.terms.Group)
+	group, err := r.groupAt(ctx, b)
 	isLite := r.terms.Lite != nil || r.terms.IsLite(group)
 	if group != nil && r.terms.Lite == nil && r.c.liteGroups.Get(r.terms.Subscription) != isLite {
 		r.c.liteGroups.Put(r.terms.Subscription, isLite)
@@ -162,6 +164,9 @@ func (r *receive) at(ctx context.Context, b *route.Broker, wait time.Duration) (
 	switch {
 	case err == nil && len(batch.Messages) == 0:
 		return Batch{}, ErrNoMessage
+	case err == nil && !isLite && r.mayBeForeign(batch):
+		batch.Done(0)
+		return Batch{}, ErrKindUnknown
 	case Outage(err):
 		b.ReceiveFailed()
 	}

@@ -27,6 +27,8 @@ func (s *Server) asMember(
 			connectionOf(ctx).forgetLite(key)
 		} else if isLite(beat.GetClientType()) {
 			s.lite.known.Put(key, true)
+		} else {
+			s.ordinary.Put(key.client, true)
 		}
 		if isPush(beat.GetClientType()) {
 			s.notePushConsumer(ctx, group)

@@ -50,7 +50,7 @@ func (s *Server) answerReceive(
 		if s.lite.known.Get(liteKey{ownID(ctx), terms.Group}) {
 			terms.Lite = s.LiteMember(ctx, terms.Subscription)
 		} else {
-			terms.Copies = s
+			terms.Copies, terms.MayBeLite = s, s.mayBeLite(ctx)
 		}
 		if r.Resumed() && stream.Context().Err() != nil {
 			return core.ErrNoMessage
@@ -65,6 +65,9 @@ func (s *Server) answerReceive(
 		case parked:
 		case err != nil && draining(stream.Context()):
 			return core.ErrNoMessage // the next receive goes to another proxy
+		case errors.Is(err, core.ErrKindUnknown):
+			backoff.Sleep(ctx, outagePause)
+			return refuse(v2.Code_MESSAGE_NOT_FOUND, "%v", err)
 		case core.Outage(err): // the consumer can do nothing but ask again, which it does at once
 			s.log(ctx, "ReceiveMessage", statusOf(err))
 			backoff.Sleep(ctx, outagePause)
@@ -88,6 +91,17 @@ func (s *Server) answerReceive(
 		return cmp.Or(stream.Context().Err(), err) // a client that has gone is no failure to log
 	}
 	return nil
+}
+
+// mayBeLite reports whether the caller has yet to show this proxy that it is an ordinary consumer. All of RocketMQ's
+// clients name their version, and send settings and heartbeats. A plain gRPC caller may never do so, and is not
+// awaited.
+func (s *Server) mayBeLite(ctx context.Context) bool {
+	id := ownID(ctx)
+	if p := s.consumer(id); p != nil && !p.isLite.Load() {
+		return false
+	}
+	return !s.ordinary.Get(id) && header(ctx, "x-mq-client-version") != ""
 }
 
 // receive waits for the account's quota, and then for messages. It ends when the account loses a right.

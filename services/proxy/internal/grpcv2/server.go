@@ -41,6 +41,7 @@ type Server struct {
 	rights    map[string]right
 	consumers sync.Map // ownID -> *session, its latest
 	lite      liteClients
+	ordinary  core.Generations[string, bool] // by ownID: its heartbeat has named another type than a lite consumer
 	pushed    pushConsumers
 }
 

@@ -38,6 +38,7 @@ func (s *Server) fill(ctx context.Context, p *session, settings *v2.Settings) er
 		return nil
 	case sub != nil:
 		p.requestTimeout.Store(int64(cmp.Or(max(settings.GetRequestTimeout().AsDuration(), 0), defaultRequestTimeout)))
+		p.isLite.Store(isLite(settings.GetClientType()))
 		s.consumers.Store(p.ID, p)
 		return s.fillConsumer(ctx, p, settings)
 	}

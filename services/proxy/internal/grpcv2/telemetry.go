@@ -34,6 +34,7 @@ type session struct {
 	namespace      string
 	language       v2.Language
 	requestTimeout atomic.Int64 // of a consumer
+	isLite         atomic.Bool  // its settings are a lite consumer's
 	fullAnswers    atomic.Int64 // see backlogAfter
 	checks         chan *v2.RecoverOrphanedTransactionCommand
 	stalled        atomic.Bool // it has not taken the last check

@@ -286,6 +286,16 @@ func (b *Broker) mayKnow(ctx context.Context, group, topic string) bool {
 // GroupAt returns a consumer group as one broker group has it. One that is missing there is created, with the settings
 // that it has in another broker group, so that it is ordered in all of them or in none.
 func (c *Cluster) GroupAt(ctx context.Context, b *Broker, name string) (*config.Group, error) {
+	return c.groupAt(ctx, b, name, true)
+}
+
+// ExistingGroupAt is GroupAt for a consumer that cannot use a group with the default settings. It returns nil if no
+// broker group has the consumer group.
+func (c *Cluster) ExistingGroupAt(ctx context.Context, b *Broker, name string) (*config.Group, error) {
+	return c.groupAt(ctx, b, name, false)
+}
+
+func (c *Cluster) groupAt(ctx context.Context, b *Broker, name string, mayBeNew bool) (*config.Group, error) {
 	g, err := b.groups.get(ctx, name, recent)
 	if g == nil {
 		g, err = b.groups.get(ctx, name, certain)
@@ -293,7 +303,8 @@ func (c *Cluster) GroupAt(ctx context.Context, b *Broker, name string) (*config.
 	if g != nil || err != nil {
 		return g, err
 	}
-	if g, err = c.Group(ctx, name); err != nil || b.found.standsIn.Load() { // a slave creates nothing
+	g, err = c.Group(ctx, name)
+	if err != nil || g == nil && !mayBeNew || b.found.standsIn.Load() { // a slave creates nothing
 		return g, err
 	}
 	_, err = b.tables.Groups().Create(ctx, cmp.Or(g, &config.Group{Name: name}), nil)
