@@ -2,6 +2,9 @@ package core
 
 import (
 	"context"
+	"math/rand/v2"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
@@ -11,18 +14,83 @@ import (
 // others lease meanwhile would have to be given back.
 const headStart = 100 * time.Millisecond
 
+// consumerKey names one client in one subscription.
+type consumerKey struct {
+	Subscription
+	client string
+}
+
+// turns lets the broker groups take turns in serving a simple consumer, so that a backlog at one does not starve the
+// others. That cannot be left to the client: a lite consumer always names the first broker group. The methods may be
+// called concurrently.
+type turns struct {
+	mu   sync.Mutex
+	last *route.Broker // It was first in the last receive; nil: there was none.
+	// slow is true for a broker group whose last poll has brought messages, but only after headStart.
+	slow map[*route.Broker]bool
+}
+
+// turns returns the turns of the receive's consumer. A lite consumer begins anywhere, because its first receive may be
+// the only one that this proxy remembers.
+func (r *receive) turns() *turns {
+	key := consumerKey{r.terms.Subscription, r.terms.ClientID}
+	t := r.c.turns.Get(key)
+	if t == nil {
+		t = &turns{}
+		if r.terms.Lite != nil || r.c.liteGroups.Get(key.Subscription) {
+			t.last = r.topic.Shares[rand.IntN(len(r.topic.Shares))].Broker
+		}
+		r.c.turns.Put(key, t)
+	}
+	return t
+}
+
+// next rotates the broker groups, at least one, so that they begin with the one whose turn has come.
+func (t *turns) next(brokers []*route.Broker) []*route.Broker {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	first := (slices.Index(brokers, t.last) + 1) % len(brokers)
+	t.last = brokers[first]
+	return slices.Concat(brokers[first:], brokers[:first])
+}
+
+// headStartOf returns how long a broker group is asked alone in its turn. One that is slow and has messages is awaited,
+// as a faster one with a backlog would otherwise overtake it every time.
+func (t *turns) headStartOf(b *route.Broker) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.slow[b] {
+		return pollTimeout
+	}
+	return headStart
+}
+
+func (t *turns) setSlow(b *route.Broker, isSlow bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.slow == nil {
+		t.slow = map[*route.Broker]bool{}
+	}
+	t.slow[b] = isSlow
+}
+
 // firstBatch polls the first broker group, and all others side by side if that has nothing or is slow. It returns the
 // first batch that comes, and gives later ones back.
-func firstBatch(
+func (t *turns) firstBatch(
 	ctx context.Context, brokers []*route.Broker, poll func(context.Context, *route.Broker) (Batch, error),
 ) (_ Batch, found bool) {
+	if len(brokers) == 0 {
+		return Batch{}, false
+	}
 	results, over := make(chan waitResult), make(chan struct{})
 	defer close(over)
 	begun := 0
 	beginUpTo := func(n int) {
 		for _, b := range brokers[begun:n] {
 			go func() {
+				began := time.Now()
 				batch, err := poll(ctx, b)
+				t.setSlow(b, err == nil && time.Since(began) >= headStart)
 				select {
 				case results <- waitResult{batch: batch, err: err}:
 				case <-over:
@@ -34,9 +102,9 @@ func firstBatch(
 		}
 		begun = n
 	}
-	beginUpTo(min(1, len(brokers)))
-	slow := time.NewTimer(headStart)
+	slow := time.NewTimer(t.headStartOf(brokers[0]))
 	defer slow.Stop()
+	beginUpTo(1)
 	for ended := 0; ended < len(brokers); beginUpTo(len(brokers)) {
 		select {
 		case got := <-results:

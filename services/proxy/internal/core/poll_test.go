@@ -26,9 +26,10 @@ func TestASlowBrokerGroupHoldsUpNoPollOfAnother(t *testing.T) {
 		{nil, nil, 0, 0},
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
+			var turns turns
 			var polls atomic.Int32
 			began := time.Now()
-			batch, found := firstBatch(t.Context(), c.brokers, func(_ context.Context, b *route.Broker) (Batch, error) {
+			batch, found := turns.firstBatch(t.Context(), c.brokers, func(_ context.Context, b *route.Broker) (Batch, error) {
 				if polls.Add(1); b == slow {
 					<-time.After(pollTimeout)
 				}
@@ -41,6 +42,34 @@ func TestASlowBrokerGroupHoldsUpNoPollOfAnother(t *testing.T) {
 			<-time.After(2 * pollTimeout)
 			if batch.From != c.from || found != (c.from != nil) || took != c.takes || polls.Load() != c.polls {
 				t.Errorf("%d groups: found %v after %v and %d polls", len(c.brokers), found, took, polls.Load())
+			}
+		})
+	}
+}
+
+func TestBrokerGroupsWithBacklogsTakeTurns(t *testing.T) {
+	brokers := []*route.Broker{{Name: "a"}, {Name: "b"}, {Name: "c"}}
+	// The slow broker group is overtaken once, before it is known to have messages.
+	for _, c := range []struct {
+		brokers    int
+		slow, want string
+	}{{3, "", "abcabc"}, {2, "b", "aaabab"}} {
+		testkit.Bubble(t, func(t *testing.T) {
+			poll := func(_ context.Context, b *route.Broker) (Batch, error) {
+				if b.Name == c.slow {
+					<-time.After(2 * headStart)
+				}
+				return Batch{&coordinator.Batch{}, b}, nil
+			}
+			var turns turns
+			got := ""
+			for range c.want {
+				batch, _ := turns.firstBatch(t.Context(), turns.next(brokers[:c.brokers]), poll)
+				got += batch.From.Name
+				<-time.After(pollTimeout)
+			}
+			if got != c.want {
+				t.Errorf("the batches come from %s, want %s", got, c.want)
 			}
 		})
 	}

@@ -78,7 +78,8 @@ type receive struct {
 	topic   route.Topic
 }
 
-// Receive waits for messages, and begins with the named broker group. When the wait is over it returns ErrNoMessage.
+// Receive waits for messages: for a push consumer at the named broker group, and otherwise at all broker groups, which
+// take turns. When the wait is over it returns ErrNoMessage.
 func (c *Core) Receive(ctx context.Context, terms Terms, named string, wait time.Duration) (_ Batch, err error) {
 	r := &receive{c: c, terms: terms, request: terms.request()}
 	if err = terms.Filter.applyTo(&r.request); err == nil {
@@ -92,9 +93,11 @@ func (c *Core) Receive(ctx context.Context, terms Terms, named string, wait time
 	if len(r.topic.Shares) == 1 || terms.Renew || !brokers[0].Receivable() {
 		return r.at(ctx, brokers[0], wait)
 	}
+	turns := r.turns()
+	brokers = turns.next(brokers)
 	// A wait that an earlier receive has left at a broker group would have ended if there were messages.
 	unknown := slices.DeleteFunc(brokers, func(b *route.Broker) bool { return c.waits.has(r, b) })
-	if batch, found := firstBatch(ctx, unknown, r.poll); found {
+	if batch, found := turns.firstBatch(ctx, unknown, r.poll); found {
 		return batch, nil
 	}
 	brokers = r.sources(named) // without those that have just failed
