@@ -21,23 +21,20 @@ const (
 )
 
 // Reads reports whether a group may have a running consumer of a stored topic. Any may while no coordinator serves.
-func (c *Coordinator) Reads(name, stored string) bool {
+func (c *Coordinator) Reads(name, stored string) (reads bool) {
 	s := c.session.Load()
 	if s == nil || s.pullers.read(name, stored) {
 		return true
 	}
-	g := s.find(name)
-	if g == nil {
-		return false
-	}
-	defer g.mu.Unlock()
-	for source := range receipt.Sources {
-		topic, fits := strings.CutPrefix(stored, source.Topic(name, ""))
-		if sub := g.topics[topic]; fits && sub != nil && (sub.waiters.Len() > 0 || s.now()-sub.used < readingTime) {
-			return true
+	s.withGroup(name, func(g *group) {
+		for source := range receipt.Sources {
+			topic, fits := strings.CutPrefix(stored, source.Topic(name, ""))
+			if sub := g.topics[topic]; fits && sub != nil && (sub.waiters.Len() > 0 || s.now()-sub.used < readingTime) {
+				reads = true
+			}
 		}
-	}
-	return false
+	})
+	return reads
 }
 
 // read reports whether a puller of a group has subscribed to a topic, or does not name all its topics.
@@ -65,12 +62,11 @@ func (c *Coordinator) Removed(resets []table.Reset) {
 		return
 	}
 	for _, r := range resets {
-		if g := s.find(r.Group); g != nil {
+		s.withGroup(r.Group, func(g *group) {
 			if sub := g.topics[r.Topic]; sub != nil && sub.waiters.Len() == 0 {
 				sub.drop()
 			}
-			g.mu.Unlock()
-		}
+		})
 		s.losses.forget(groupQueue{r.Group, r.Topic, r.Queue})
 		s.tallies.forget(groupTopic{r.Group, r.Topic})
 		s.startTimes.forget(startKey(r.Group, r.Topic))

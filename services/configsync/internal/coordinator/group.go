@@ -48,42 +48,6 @@ type member struct {
 	waits         int
 }
 
-// find returns a group locked, or nil.
-func (s *session) find(name string) *group {
-	for {
-		s.mu.RLock()
-		g := s.groups[name]
-		s.mu.RUnlock()
-		if g == nil {
-			return nil
-		}
-		g.mu.Lock()
-		if !g.dropped {
-			return g
-		}
-		g.mu.Unlock()
-	}
-}
-
-// use returns a group locked, a new one if need be.
-func (s *session) use(name string) (*group, error) {
-	for {
-		if g := s.find(name); g != nil {
-			g.used = s.now()
-			return g, nil
-		}
-		s.mu.Lock()
-		full := len(s.groups) >= maxCount
-		if !full {
-			s.ensureGroup(name)
-		}
-		s.mu.Unlock()
-		if full {
-			return nil, errFull.With("groups", maxCount)
-		}
-	}
-}
-
 // ensureGroup returns a group, a new one if need be. The caller holds the session's lock.
 func (s *session) ensureGroup(name string) *group {
 	if s.groups[name] == nil {
@@ -122,13 +86,9 @@ func (g *group) forget(m *member) {
 func (g *group) isMixed(now int64) bool { return now < g.plainUntil && len(g.members) > 0 }
 
 // hasMembers reports whether a group has members that share messages.
-func (s *session) hasMembers(name string) bool {
-	g := s.find(name)
-	if g == nil {
-		return false
-	}
-	defer g.mu.Unlock()
-	return len(g.members) > 0
+func (s *session) hasMembers(name string) (has bool) {
+	s.withGroup(name, func(g *group) { has = len(g.members) > 0 })
+	return has
 }
 
 func (g *group) sweep(now int64, out *swept) {
@@ -199,17 +159,14 @@ func (c *Coordinator) Committed(name string) {
 	}
 	now := s.now()
 	s.committers.note(name, now)
-	g := s.find(name)
-	if g == nil {
-		return
-	}
-	defer g.mu.Unlock()
-	was := g.isMixed(now)
-	g.plainUntil = now + memberTimeout
-	if !was && g.isMixed(now) {
-		c.o.Log.Warn("a group has sharing members and consumers that commit offsets; messages repeat, retries are lost",
-			slog.String("group", name))
-	}
+	s.withGroup(name, func(g *group) {
+		was := g.isMixed(now)
+		g.plainUntil = now + memberTimeout
+		if !was && g.isMixed(now) {
+			c.o.Log.Warn("a group has sharing members and consumers that commit offsets; messages repeat, retries are lost",
+				slog.String("group", name))
+		}
+	})
 }
 
 // Forget drops the subscriptions of a group in which no member waits. They begin again at the committed offsets.
@@ -218,14 +175,13 @@ func (c *Coordinator) Forget(name string) {
 	if s == nil {
 		return
 	}
-	if g := s.find(name); g != nil {
-		defer g.mu.Unlock()
+	s.withGroup(name, func(g *group) {
 		for _, sub := range g.topics {
 			if sub.waiters.Len() == 0 {
 				sub.drop()
 			}
 		}
-	}
+	})
 }
 
 // Mixed returns the groups that have both members and consumers that commit offsets by themselves, sorted.

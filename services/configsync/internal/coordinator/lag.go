@@ -162,7 +162,7 @@ func (sub *subscription) countRemoved(q *queue, begin int64) int64 {
 // Account returns how many messages a group has left in a queue with these bounds, and how many retention has removed
 // before the group finished them. It counts such messages when it first sees them. A node that does not lead goes by
 // the committed offset alone.
-func (c *Coordinator) Account(group, topic string, at entry.QueueOffset, b storage.Bounds) (lag, removed int64) {
+func (c *Coordinator) Account(name, topic string, at entry.QueueOffset, b storage.Bounds) (lag, removed int64) {
 	unfinished := func(from, to int64) int64 { return max(0, to-max(from, at.Offset)) }
 	lag, begin := unfinished(b.Min, b.Max), b.Min
 	if at.Offset == entry.NoOffset {
@@ -172,17 +172,20 @@ func (c *Coordinator) Account(group, topic string, at entry.QueueOffset, b stora
 	if s == nil || !s.server.knowsRetention() {
 		return lag, unfinished(0, begin)
 	}
-	if s.pullers.broadcast(group) { // its members keep their own offsets; this one only tells them of a reset
+	if s.pullers.broadcast(name) { // its members keep their own offsets; this one only tells them of a reset
 		return 0, 0
 	}
-	if g := s.find(group); g != nil {
-		defer g.mu.Unlock()
+	isShared := false
+	s.withGroup(name, func(g *group) {
 		if sub, q := g.reader(topic, at.Queue); q != nil {
-			removed = sub.countRemoved(q, b.Min)
-			return q.Unfinished(max(b.Min, at.Offset), b.Max), removed
+			isShared, removed = true, sub.countRemoved(q, b.Min)
+			lag = q.Unfinished(max(b.Min, at.Offset), b.Max)
 		}
+	})
+	if isShared {
+		return lag, removed
 	}
-	q := groupQueue{group, topic, at.Queue}
+	q := groupQueue{name, topic, at.Queue}
 	if s.losses.isCounted(q, at) {
 		begin = b.Min
 	}

@@ -94,17 +94,14 @@ func (ld *leader) joinStandIns(ctx context.Context) {
 }
 
 func (ld *leader) joinSubscription(x saved) {
-	sub := ld.lock(x.group, x.topic, ld.hasOffsets(x.group, x.topic))
-	if sub == nil {
-		return
-	}
-	defer sub.g.mu.Unlock()
-	sub.copyEnd = max(sub.copyEnd, x.copyEnd)
-	for _, other := range x.queues {
-		sub.queue(other.source, other.id).Join(ld.now(), &other.Queue)
-	}
-	clear(sub.tables[:]) // so that the queues follow the group's offsets again
-	sub.serve(ld.now())
+	ld.withSubscription(x.group, x.topic, ld.hasOffsets(x.group, x.topic), func(sub *subscription) {
+		sub.copyEnd = max(sub.copyEnd, x.copyEnd)
+		for _, other := range x.queues {
+			sub.queue(other.source, other.id).Join(ld.now(), &other.Queue)
+		}
+		clear(sub.tables[:]) // so that the queues follow the group's offsets again
+		sub.serve(ld.now())
+	})
 }
 
 // serve runs the session and the leader's own tasks until ctx ends, which end brings about. It ends the span

@@ -86,16 +86,19 @@ func (c *Coordinator) lease(
 }
 
 // enter leases what there is, or lines the call up.
-func (s *session) enter(ctx context.Context, req *configsyncv1.LeaseRequest) (*waiter, error) {
+func (s *session) enter(ctx context.Context, req *configsyncv1.LeaseRequest) (w *waiter, err error) {
 	if req.GetLite() {
 		return s.enterLite(req)
 	}
-	sub, err := s.subscription(ctx, req.GetGroup(), req.GetTopic(), startOf(req.GetStart(), req.GetStartLocal()))
-	if err != nil {
-		return nil, err
-	}
-	defer sub.g.mu.Unlock()
-	now := s.now()
+	start := startOf(req.GetStart(), req.GetStartLocal())
+	err = s.useSubscription(ctx, req.GetGroup(), req.GetTopic(), start, func(sub *subscription) (err error) {
+		w, err = sub.enter(s.now(), req)
+		return err
+	})
+	return w, err
+}
+
+func (sub *subscription) enter(now int64, req *configsyncv1.LeaseRequest) (*waiter, error) {
 	w, err := sub.newWaiter(now, req)
 	if err != nil {
 		return nil, err

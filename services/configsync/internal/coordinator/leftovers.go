@@ -57,12 +57,7 @@ func (ld *leader) forwardRetries(ctx context.Context) {
 
 // forwardAll forwards what find returns once no other call does so for the group. It logs a failure.
 func (ld *leader) forwardAll(ctx context.Context, name string, find func() []leftover) error {
-	g, err := ld.use(name)
-	if err != nil {
-		return err
-	}
-	g.mu.Unlock()
-	return g.starting.Do(ctx, func() (failure error) {
+	return ld.whileStarting(ctx, name, func(*group) (failure error) {
 		for _, l := range find() {
 			// A copy whose offset is not committed comes twice, so a caller that gives up does not end the work.
 			if err := ld.forward(context.WithoutCancel(ctx), l); err != nil {
@@ -78,29 +73,30 @@ func (ld *leader) forwardAll(ctx context.Context, name string, find func() []lef
 // handToPullers forwards the failed messages of a queue that a puller is about to take up. If that fails, it begins at
 // the first of them. So it does in an ordered queue.
 func (ld *leader) handToPullers(ctx context.Context, name, topic string, id int32) {
-	find := func() []leftover {
-		g := ld.find(name)
-		if g == nil {
-			return nil
-		}
-		defer g.mu.Unlock()
-		sub, q := g.reader(topic, id)
-		if q == nil || q.source != receipt.Original {
-			return nil
-		}
-		sub.refresh()
-		spans, next := q.Failed()
-		if q.Ordered() || len(spans) == 0 {
-			return nil
-		}
-		return []leftover{{
-			at:    table.Commit{Topic: topic, Group: name, Queue: id, Offset: next, Guard: true, Resets: q.ResetEpoch()},
-			spans: spans, origin: topic, first: true, target: func(string) string { return rocketmq.RetryPrefix + name },
-		}}
+	find := func() (failed []leftover) {
+		ld.withGroup(name, func(g *group) { failed = g.failedIn(topic, id) })
+		return failed
 	}
 	if len(find()) > 0 && ld.pullers.retries(name) {
 		_ = ld.forwardAll(ctx, name, find) // logged
 	}
+}
+
+// failedIn returns the failed messages that sharing members have left in an unordered queue of a topic.
+func (g *group) failedIn(topic string, id int32) []leftover {
+	sub, q := g.reader(topic, id)
+	if q == nil || q.source != receipt.Original {
+		return nil
+	}
+	sub.refresh()
+	spans, next := q.Failed()
+	if q.Ordered() || len(spans) == 0 {
+		return nil
+	}
+	return []leftover{{
+		at:    table.Commit{Topic: topic, Group: g.name, Queue: id, Offset: next, Guard: true, Resets: q.ResetEpoch()},
+		spans: spans, origin: topic, first: true, target: func(string) string { return rocketmq.RetryPrefix + g.name },
+	}}
 }
 
 // leftBySharers returns what the retry topics of these topics have for a group.
@@ -176,18 +172,18 @@ func (ld *leader) unread(name, stored, origin string, target func(string) string
 }
 
 func (ld *leader) unfinished(name, stored string, at entry.QueueOffset, b storage.Bounds) []inflight.Span {
-	if g := ld.find(name); g != nil {
-		defer g.mu.Unlock()
+	spans := []inflight.Span{{From: max(at.Offset, b.Min), To: b.Max}}
+	ld.withGroup(name, func(g *group) {
 		switch sub, q := g.reader(stored, at.Queue); {
 		case q == nil:
 		case q.source == receipt.Original: // its members subscribe to the retry topic by its name
-			return nil
+			spans = nil
 		default:
 			sub.refresh()
-			return q.Rest(b.Max)
+			spans = q.Rest(b.Max)
 		}
-	}
-	return []inflight.Span{{From: max(at.Offset, b.Min), To: b.Max}}
+	})
+	return spans
 }
 
 // retrying returns the topics of each group whose pullers are served and read its retry topic.

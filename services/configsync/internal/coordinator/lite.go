@@ -119,24 +119,21 @@ func (s *session) checkBinding(name, parent string) error {
 	return nil
 }
 
-// useLite returns the lite state of a group, refreshed and with the group locked.
-func (s *session) useLite(name, parent string) (*liteGroup, error) {
+// useLite calls f with the lite state of a group, refreshed and while the group is locked.
+func (s *session) useLite(name, parent string, f func(*liteGroup) error) error {
 	if err := s.checkBinding(name, parent); err != nil {
-		return nil, err
+		return err
 	}
-	g, err := s.use(name)
-	if err != nil {
-		return nil, err
-	}
-	if g.liteOf(parent) == nil {
-		if _, err := g.subscribe(saved{topic: rocketmq.LiteQueue(parent, "")}); err != nil {
-			g.mu.Unlock()
-			return nil, err
+	return s.useGroup(name, func(g *group) error {
+		if g.liteOf(parent) == nil {
+			if _, err := g.subscribe(saved{topic: rocketmq.LiteQueue(parent, "")}); err != nil {
+				return err
+			}
 		}
-	}
-	g.lite.anchor.used = g.used
-	g.lite.anchor.refresh()
-	return g.lite, nil
+		g.lite.anchor.used = g.used
+		g.lite.anchor.refresh()
+		return f(g.lite)
+	})
 }
 
 // liteOf returns the group's lite state if that is for this parent topic, and otherwise nil.

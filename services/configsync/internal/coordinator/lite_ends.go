@@ -152,11 +152,10 @@ func (s *session) liteMoved(name, topic string) {
 	if !isLite || s.liteBounds(parent, liteTopic).Max == 0 {
 		return
 	}
-	if g := s.find(name); g != nil {
-		defer g.mu.Unlock()
+	s.withGroup(name, func(g *group) {
 		if lg := g.liteOf(parent); lg != nil {
 			lg.offer(liteTopic)
 			lg.serve(s.now())
 		}
-	}
+	})
 }

@@ -26,13 +26,15 @@ var errRepeatLite = errdefs.New(errdefs.FailedPrecondition, "REPEAT_LITE_TOPICS"
 	"the coordinator may not know the lite topics of the member").WithRemedy("repeat them with SyncLite")
 
 // enterLite is enter for a request for lite topics.
-func (s *session) enterLite(req *configsyncv1.LeaseRequest) (*waiter, error) {
-	lg, err := s.useLite(req.GetGroup(), req.GetTopic())
-	if err != nil {
-		return nil, err
-	}
-	defer lg.g.mu.Unlock()
-	now := s.now()
+func (s *session) enterLite(req *configsyncv1.LeaseRequest) (w *waiter, err error) {
+	err = s.useLite(req.GetGroup(), req.GetTopic(), func(lg *liteGroup) (err error) {
+		w, err = lg.enter(s.now(), req)
+		return err
+	})
+	return w, err
+}
+
+func (lg *liteGroup) enter(now int64, req *configsyncv1.LeaseRequest) (*waiter, error) {
 	w, err := lg.anchor.newWaiter(now, req)
 	if err != nil {
 		return nil, err

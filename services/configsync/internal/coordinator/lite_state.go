@@ -212,14 +212,11 @@ func (s *session) generationsSince(from *snapshot) int64 {
 // resumeLite gives the members their lite topics back, in the groups whose anchors the session has resumed.
 func (s *session) resumeLite(all map[string]liteSets, isExact bool) {
 	for name, sets := range all {
-		g := s.find(name)
-		if g == nil {
-			continue
-		}
-		if g.lite != nil {
-			g.lite.resume(s.now(), sets, isExact)
-		}
-		g.mu.Unlock()
+		s.withGroup(name, func(g *group) {
+			if g.lite != nil {
+				g.lite.resume(s.now(), sets, isExact)
+			}
+		})
 	}
 }
 

@@ -90,17 +90,14 @@ func (c *Coordinator) SyncLite(
 
 // withLiteMember calls change with the group locked, and then serves the calls that wait.
 func (s *session) withLiteMember(req *configsyncv1.SyncLiteRequest, change func(*liteGroup, *liteMember) error) error {
-	lg, err := s.useLite(req.GetGroup(), req.GetTopic())
-	if err != nil {
-		return err
-	}
-	defer lg.g.mu.Unlock()
-	now := s.now()
-	if _, err := lg.g.touch(req.GetClientId(), now); err != nil {
-		return err
-	}
-	defer lg.serve(now)
-	return change(lg, lg.member(req.GetClientId(), now))
+	return s.useLite(req.GetGroup(), req.GetTopic(), func(lg *liteGroup) error {
+		now := s.now()
+		if _, err := lg.g.touch(req.GetClientId(), now); err != nil {
+			return err
+		}
+		defer lg.serve(now)
+		return change(lg, lg.member(req.GetClientId(), now))
+	})
 }
 
 // admit returns why a member may not make a change, or nil.
@@ -313,12 +310,14 @@ func (ld *leader) liteOffset(ctx context.Context, topic string, start *configsyn
 // liteReached returns the first offset of a lite topic that a group has never handed out. While messages are in flight
 // it is beyond all offsets.
 func (ld *leader) liteReached(group, topic string) int64 {
-	if sub := ld.lock(group, topic, false); sub != nil {
-		defer sub.g.mu.Unlock()
-		if sub.refresh(); sub.queues[0].Open() > 0 {
-			return math.MaxInt64
+	reached := int64(math.MaxInt64)
+	isOpen := ld.withSubscription(group, topic, false, func(sub *subscription) {
+		if sub.refresh(); sub.queues[0].Open() == 0 {
+			reached = sub.queues[0].Next()
 		}
-		return sub.queues[0].Next()
+	})
+	if !isOpen {
+		return ld.savedLiteOffset(group, topic)
 	}
-	return ld.savedLiteOffset(group, topic)
+	return reached
 }

@@ -456,9 +456,9 @@ func TestAnIdleLiteTopicIsOnlyANameAndAnExpiredOneIsNothing(t *testing.T) {
 		r.must(r.tables.Flush(r.t.Context()))
 		pass(10 * time.Second)
 		s := r.c.session.Load()
-		g := s.find("G")
-		left, peak, ready := len(g.topics), g.peak, g.lite.members.all["one"].ready
-		g.mu.Unlock()
+		var left, peak int
+		var ready []string
+		s.withGroup("G", func(g *group) { left, peak, ready = len(g.topics), g.peak, g.lite.members.all["one"].ready })
 		r.check(left == 1 && peak <= 8 && ready == nil, "%d subscriptions, with room for %d", left, peak)
 		size := len(r.snapshot())
 		r.check(size < 20*count, "the snapshot has %d bytes", size)

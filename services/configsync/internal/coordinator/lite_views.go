@@ -14,55 +14,44 @@ import (
 // maxListedLite bounds the names of lite topics in the description of a member.
 const maxListedLite = 10_000
 
-// findLite returns a group's state for the lite topics of a parent, with the group locked; or nil.
-func (c *Coordinator) findLite(group, parent string) *liteGroup {
-	s := c.session.Load()
-	if s == nil {
-		return nil
+// withLite calls f with a group locked, if that group reads the lite topics of a parent.
+func (c *Coordinator) withLite(name, parent string, f func(*liteGroup)) {
+	if s := c.session.Load(); s != nil {
+		s.withGroup(name, func(g *group) {
+			if lg := g.liteOf(parent); lg != nil {
+				f(lg)
+			}
+		})
 	}
-	g := s.find(group)
-	if g == nil {
-		return nil
-	}
-	lg := g.liteOf(parent)
-	if lg == nil {
-		g.mu.Unlock()
-	}
-	return lg
 }
 
 // LiteSubscriptions returns the lite topics of a parent that the members of a group have subscribed to, in any order.
-func (c *Coordinator) LiteSubscriptions(group, parent string) []string {
-	lg := c.findLite(group, parent)
-	if lg == nil {
-		return nil
-	}
-	defer lg.g.mu.Unlock()
-	return slices.AppendSeq(make([]string, 0, len(lg.holders.all)), maps.Keys(lg.holders.all))
+func (c *Coordinator) LiteSubscriptions(group, parent string) (names []string) {
+	c.withLite(group, parent, func(lg *liteGroup) {
+		names = slices.AppendSeq(make([]string, 0, len(lg.holders.all)), maps.Keys(lg.holders.all))
+	})
+	return names
 }
 
 // DescribeLite adds to each of these lite topics its subscribers in a group, and what is in flight there.
 func (c *Coordinator) DescribeLite(group, parent string, topics []*configsyncv1.LiteTopicLag) {
-	lg := c.findLite(group, parent)
-	if lg == nil {
-		return
-	}
-	defer lg.g.mu.Unlock()
-	now := lg.g.s.now()
-	for _, t := range topics {
-		t.Subscribers = int32(len(lg.served(t.GetName())))
-		if lg.terms.Wildcard {
-			t.Subscribers = int32(len(lg.members.all))
+	c.withLite(group, parent, func(lg *liteGroup) {
+		now := lg.g.s.now()
+		for _, t := range topics {
+			t.Subscribers = int32(len(lg.served(t.GetName())))
+			if lg.terms.Wildcard {
+				t.Subscribers = int32(len(lg.members.all))
+			}
+			sub, q := lg.g.reader(rocketmq.LiteQueue(parent, t.GetName()), 0)
+			if q == nil {
+				continue
+			}
+			sub.refresh()
+			d, sum := q.withProgress(now, &configsyncv1.GroupQueue{}), q.Summarize(now, map[string]int32{})
+			t.Offset = max(t.GetOffset(), q.Floor())
+			t.Oldest, t.Stalled, t.InFlight = d.GetOldest(), d.GetStalled(), sum.Invisible+sum.Due
 		}
-		sub, q := lg.g.reader(rocketmq.LiteQueue(parent, t.GetName()), 0)
-		if q == nil {
-			continue
-		}
-		sub.refresh()
-		d, sum := q.withProgress(now, &configsyncv1.GroupQueue{}), q.Summarize(now, map[string]int32{})
-		t.Offset = max(t.GetOffset(), q.Floor())
-		t.Oldest, t.Stalled, t.InFlight = d.GetOldest(), d.GetStalled(), sum.Invisible+sum.Due
-	}
+	})
 }
 
 // showsLite reports whether a group has lite topics that the caller may see.

@@ -37,7 +37,7 @@ func (c *Coordinator) Heartbeat(
 		err = s.admit(req.GetCaller())
 	}
 	if err == nil {
-		err = s.join(req, kept)
+		err = s.useGroup(req.GetGroup(), func(g *group) error { return g.join(req, kept) })
 	}
 	if err != nil {
 		return nil, err
@@ -46,23 +46,17 @@ func (c *Coordinator) Heartbeat(
 		if x.GetTopic() == s.liteParentOf(req.GetGroup()) { // a lite group has no offsets in its parent topic
 			continue
 		}
-		switch sub, err := s.subscription(ctx, req.GetGroup(), x.GetTopic(), startOf(x.GetStart(), x.GetStartLocal())); {
-		case err == nil:
-			sub.g.mu.Unlock()
-		case !errors.Is(err, errNoTopic): // another broker may have the topic
+		start := startOf(x.GetStart(), x.GetStartLocal())
+		err := s.useSubscription(ctx, req.GetGroup(), x.GetTopic(), start, func(*subscription) error { return nil })
+		if err != nil && !errors.Is(err, errNoTopic) { // another broker may have the topic
 			return nil, err
 		}
 	}
 	return &configsyncv1.HeartbeatResponse{}, nil
 }
 
-func (s *session) join(req *configsyncv1.HeartbeatRequest, subscriptions []*configsyncv1.Subscription) error {
-	g, err := s.use(req.GetGroup())
-	if err != nil {
-		return err
-	}
-	defer g.mu.Unlock()
-	m, err := g.touch(req.GetClientId(), s.now())
+func (g *group) join(req *configsyncv1.HeartbeatRequest, subscriptions []*configsyncv1.Subscription) error {
+	m, err := g.touch(req.GetClientId(), g.s.now())
 	if err != nil {
 		return err
 	}
@@ -80,15 +74,14 @@ func (c *Coordinator) Leave(ctx context.Context, req *configsyncv1.LeaveRequest)
 	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), checkClient(req.GetClientId(), true)); err != nil {
 		return nil, err
 	}
-	if g := s.find(req.GetGroup()); g != nil {
-		defer g.mu.Unlock()
+	s.withGroup(req.GetGroup(), func(g *group) {
 		if g.lite != nil {
 			g.lite.leave(req.GetClientId(), s.now())
 		}
 		if m := g.members[req.GetClientId()]; m != nil {
 			g.leave(m, s.now())
 		}
-	}
+	})
 	return &configsyncv1.LeaveResponse{}, s.kept()
 }
 
@@ -117,10 +110,9 @@ func (c *Coordinator) DescribeGroup(
 		return nil, err
 	}
 	resp := &configsyncv1.DescribeGroupResponse{}
-	if g := s.find(req.GetGroup()); g != nil {
+	s.withGroup(req.GetGroup(), func(g *group) {
 		resp = g.describe(s.now(), req, g.showsLite(authz.From(ctx)))
-		g.mu.Unlock()
-	}
+	})
 	s.pullers.describe(req.GetGroup(), resp)
 	resp.LockedQueues = s.pullers.lockedQueues(req.GetGroup(), s.o.Tables.Snapshot(entry.ConsumerOffsets), s.now())
 	if _, standsIn := s.server.(*standIn); standsIn {

@@ -259,15 +259,14 @@ func (c *Coordinator) fetchAll(ctx context.Context, peers []string) (found []*sn
 }
 
 // Moved lets the members and the pullers of a group follow a reset.
-func (c *Coordinator) Moved(group string, resetEpoch uint32) {
+func (c *Coordinator) Moved(name string, resetEpoch uint32) {
 	s := c.session.Load()
 	if s == nil {
 		return
 	}
-	s.clearLosses(group, resetEpoch)
-	s.pullers.moved(group, resetEpoch, s.now())
-	if g := s.find(group); g != nil {
-		defer g.mu.Unlock()
+	s.clearLosses(name, resetEpoch)
+	s.pullers.moved(name, resetEpoch, s.now())
+	s.withGroup(name, func(g *group) {
 		for _, sub := range g.topics {
 			sub.serve(s.now())
 		}
@@ -275,7 +274,7 @@ func (c *Coordinator) Moved(group string, resetEpoch uint32) {
 			g.lite.offerAll()
 			g.lite.serve(s.now())
 		}
-	}
+	})
 }
 
 // WasReset is Moved that waits for the peers to save the reset. It returns those that have not.

@@ -72,16 +72,11 @@ func (s *session) startPuller(ctx context.Context, q groupQueue, claim *configsy
 		s.markHistory(ctx, q.group, q.topic)
 		return nil
 	}
-	g, err := s.use(q.group)
-	if err != nil {
-		return err
-	}
-	g.mu.Unlock()
 	from := beginning{since: claim.GetStart().Timestamp, chosen: map[int32]int64{q.id: max(claim.GetCommitted(), 0)}}
 	if from.since != nil {
 		from.position = latest
 	}
-	return g.starting.Do(ctx, func() error { return g.fixStart(ctx, q.topic, from) })
+	return s.whileStarting(ctx, q.group, func(g *group) error { return g.fixStart(ctx, q.topic, from) })
 }
 
 // markHistory notes the queues that a new group would not read from their start. Its puller has chosen a place in one

@@ -112,13 +112,12 @@ func (s *session) progress(
 		Group: name, Progress: &configsyncv1.MessageProgress{QueueOffset: offset, State: configsyncv1.MessageState(state)},
 		Filter: cmp.Or(s.pullers.filter(name, req.GetTopic()), s.tallies.filter(groupTopic{name, req.GetTopic()})),
 	}
-	if g := s.find(name); g != nil {
-		defer g.mu.Unlock()
+	s.withGroup(name, func(g *group) {
 		if sub, q := g.reader(req.GetTopic(), req.GetQueueId()); q != nil && state == inflight.Waiting {
 			sub.refresh()
 			p.Progress = q.progress(s.now(), offset)
 		}
-	}
+	})
 	return p
 }
 
@@ -212,10 +211,9 @@ func (c *Coordinator) Activity(name string) (members, retries, filtered int64) {
 	if s == nil {
 		return 0, 0, 0
 	}
-	if g := s.find(name); g != nil {
+	s.withGroup(name, func(g *group) {
 		members, retries, filtered = int64(len(g.members)), g.retries, g.filtered
-		g.mu.Unlock()
-	}
+	})
 	return members + int64(s.pullers.number(name)), retries, filtered
 }
 

@@ -209,13 +209,12 @@ func (ld *leader) retryReaders(name string) *retryReaders {
 	}
 	var members bool
 	var shared int64 // when a sharing member has last called
-	if g := ld.find(name); g != nil {
+	ld.withGroup(name, func(g *group) {
 		members = len(g.members) > 0
 		for _, sub := range g.topics {
 			shared = max(shared, sub.used)
 		}
-		g.mu.Unlock()
-	}
+	})
 	switch pullers, pushed := ld.pullers.kinds(name); {
 	case ld.liteParentOf(name) != "" && len(r.topics) == 0:
 		r.refusal = "its members read lite topics, and a copy in a lite topic would reach other groups too"

@@ -88,9 +88,7 @@ func TestProgressThatARestoreMustNotBelieve(t *testing.T) {
 			return r.c.ExportProgress()
 		},
 		"the log lacks a dead letter": func(r *rig) []byte {
-			sub := r.c.session.Load().lock("G", "T", false)
-			sub.copyEnd = r.log.Readable + 1
-			sub.g.mu.Unlock()
+			r.c.session.Load().withSubscription("G", "T", false, func(sub *subscription) { sub.copyEnd = r.log.Readable + 1 })
 			return r.c.ExportProgress()
 		},
 		"it cannot be read": func(r *rig) []byte { return append(r.c.ExportProgress(), 9) },

@@ -55,68 +55,65 @@ func (s *session) verify(handle string) (receipt.Receipt, error) {
 	return r, nil
 }
 
-// cursor finds the queues of receipts. It keeps a group locked from one to the next.
+// locate is verify that also checks that the log still has the message.
+func (s *session) locate(handle string) (receipt.Receipt, error) {
+	r, err := s.verify(handle)
+	if err == nil && r.Position >= s.issuers[r.Epoch].shared {
+		return r, errTruncated
+	}
+	return r, err
+}
+
+// cursor finds the queues of receipts in one subscription. It is valid only within withCursor.
 type cursor struct {
 	s   *session
-	sub *subscription
+	sub *subscription // nil: the session does not have the subscription
 }
 
-func (c *cursor) close() {
-	if sub := c.sub; sub != nil {
-		c.sub = nil
-		c.s.dirty.Store(true)
+// withCursor calls f while the group of a receipt is locked, and then serves the calls that wait.
+func (s *session) withCursor(r receipt.Receipt, create bool, f func(cursor)) {
+	found := s.withSubscription(r.Group, r.Topic, create, func(sub *subscription) {
+		f(cursor{s, sub})
+		s.dirty.Store(true)
 		if sub.liteTopic != "" {
-			sub.used = c.s.now()
+			sub.used = s.now()
 		}
-		sub.serve(c.s.now())
-		sub.g.mu.Unlock()
+		sub.serve(s.now())
+	})
+	if !found {
+		f(cursor{s: s})
 	}
 }
 
-// seek returns the queue of a handle. One that the session does not know has nothing in flight, unless create is set.
-func (c *cursor) seek(handle string, create bool) (receipt.Receipt, *inflight.Queue, error) {
-	r, err := c.s.verify(handle)
-	if err != nil {
-		return r, nil, err
-	}
-	if r.Position >= c.s.issuers[r.Epoch].shared {
-		return r, nil, errTruncated
-	}
-	if c.sub == nil || c.sub.g.name != r.Group || c.sub.topic() != r.Topic {
-		c.close()
-		c.sub = c.s.lock(r.Group, r.Topic, create)
-	}
+func (c *cursor) covers(r receipt.Receipt) bool {
+	return c.sub != nil && c.sub.g.name == r.Group && c.sub.topic() == r.Topic
+}
+
+// seek returns the queue of a receipt. An unknown queue has nothing in flight, and is added only with create.
+func (c *cursor) seek(r receipt.Receipt, create bool) (*inflight.Queue, error) {
 	if c.sub == nil {
-		return r, &inflight.Queue{}, nil
+		return &inflight.Queue{}, nil
 	}
 	if _, known := c.sub.search(r.Source, r.QueueID); !known && !create {
-		return r, &inflight.Queue{}, nil
+		return &inflight.Queue{}, nil
 	}
 	q := c.sub.queue(r.Source, r.QueueID)
 	c.sub.refresh()
 	if q.ResetEpoch() != r.ResetEpoch {
-		return r, &q.Queue, errReset
+		return &q.Queue, errReset
 	}
-	return r, &q.Queue, nil
+	return &q.Queue, nil
 }
 
-// lock returns a subscription with its group locked, or nil.
-func (s *session) lock(name, topic string, create bool) *subscription {
-	g := s.find(name)
-	if g == nil && create {
-		g, _ = s.use(name) // at a limit its messages come again
+// withQueue calls f with the queue of a handle, unless a reset or a truncation has ended the delivery.
+func (s *session) withQueue(handle string, f func(cursor, *inflight.Queue)) {
+	if r, err := s.locate(handle); err == nil {
+		s.withCursor(r, false, func(at cursor) {
+			if q, err := at.seek(r, false); err == nil {
+				f(at, q)
+			}
+		})
 	}
-	if g == nil {
-		return nil
-	}
-	sub := g.topics[topic]
-	if sub == nil && create {
-		sub, _ = g.subscribe(saved{topic: topic}) // likewise
-	}
-	if sub == nil {
-		g.mu.Unlock()
-	}
-	return sub
 }
 
 // kept returns nil when the changes that a call has made are in the last snapshot, if the session should end now.
@@ -161,34 +158,82 @@ func (c *Coordinator) Settle(ctx context.Context, req *configsyncv1.SettleReques
 
 // settleAll applies the reports that resp does not refuse yet. The outlived ones restore no lost delivery.
 func (s *session) settleAll(req *configsyncv1.SettleRequest, resp *configsyncv1.SettleResponse, outlived map[int]bool) {
-	at := cursor{s: s}
-	for i, x := range req.GetSettlements() {
-		if _, denied := resp.GetRefused()[int32(i)]; denied {
+	all := reports{s: s, req: req, resp: resp, outlived: outlived, index: -1}
+	for more := all.next(); more; {
+		if all.invalid != nil {
+			s.stray(all.receipt)
+			all.refuse(all.invalid)
+			more = all.next()
 			continue
 		}
-		switch ordered, err := at.settle(x, req.GetReplay() != 0, s.recovering() && !outlived[i]); {
-		case err != nil:
-			s.events[eventRefused].Add(1)
-			resp.Refused[int32(i)] = errdefs.As(err).Msg
-			if cancelled(err) {
-				resp.Cancelled = append(resp.Cancelled, int32(i))
+		// Neighbouring reports about one subscription are applied together, before any waiting call is served.
+		s.withCursor(all.receipt, all.recovering && provesDelivery(all.settlement), func(at cursor) {
+			all.settle(at)
+			for more = all.next(); more && all.invalid == nil && at.covers(all.receipt); more = all.next() {
+				all.settle(at)
 			}
-		case ordered:
-			at.sub.noteCaller(s.now(), req.GetCaller())
-			resp.Ordered = append(resp.Ordered, int32(i))
+		})
+	}
+}
+
+// reports walks through the reports of a call of Settle.
+type reports struct {
+	s        *session
+	req      *configsyncv1.SettleRequest
+	resp     *configsyncv1.SettleResponse
+	outlived map[int]bool
+
+	// The following fields describe the current report.
+	index      int32
+	settlement *configsyncv1.Settlement
+	receipt    receipt.Receipt
+	invalid    error // why its handle does not count
+	recovering bool  // it may be about a delivery that a crash has lost
+}
+
+// next moves to the next report that is not refused yet, if there is one.
+func (rs *reports) next() bool {
+	for rs.index++; int(rs.index) < len(rs.req.GetSettlements()); rs.index++ {
+		if _, denied := rs.resp.GetRefused()[rs.index]; !denied {
+			rs.settlement = rs.req.GetSettlements()[rs.index]
+			rs.receipt, rs.invalid = rs.s.locate(rs.settlement.GetHandle())
+			rs.recovering = rs.s.recovering() && !rs.outlived[int(rs.index)]
+			return true
 		}
 	}
-	at.close()
+	return false
+}
+
+func (rs *reports) settle(at cursor) {
+	switch ordered, err := at.settle(rs.receipt, rs.settlement, rs.req.GetReplay() != 0, rs.recovering); {
+	case err != nil:
+		rs.refuse(err)
+	case ordered:
+		at.sub.noteCaller(rs.s.now(), rs.req.GetCaller())
+		rs.resp.Ordered = append(rs.resp.Ordered, rs.index)
+	}
+}
+
+func (rs *reports) refuse(err error) {
+	rs.s.events[eventRefused].Add(1)
+	rs.resp.Refused[rs.index] = errdefs.As(err).Msg
+	if cancelled(err) {
+		rs.resp.Cancelled = append(rs.resp.Cancelled, rs.index)
+	}
+}
+
+// provesDelivery reports whether a report says enough to restore a queue that the snapshot lacks.
+func provesDelivery(x *configsyncv1.Settlement) bool {
+	return x.GetTerms() != nil || acknowledgesLite(x)
 }
 
 // settle applies a report, and says whether its queue is ordered. With recovering, it may be about a lost delivery.
-func (c *cursor) settle(x *configsyncv1.Settlement, replay, recovering bool) (ordered bool, err error) {
-	r, q, err := c.seek(x.GetHandle(), recovering && (x.GetTerms() != nil || acknowledgesLite(x)))
-	if errors.Is(err, errReset) && q != nil {
+func (c *cursor) settle(
+	r receipt.Receipt, x *configsyncv1.Settlement, replay, recovering bool,
+) (ordered bool, err error) {
+	q, err := c.seek(r, recovering && provesDelivery(x))
+	if errors.Is(err, errReset) {
 		c.voided(q, r, x, recovering)
-	}
-	if q == nil && r.Group != "" && c.s.now() < recovery { // a sound handle, but not of this log
-		c.stray(r)
 	}
 	if err != nil {
 		return false, err
@@ -235,18 +280,22 @@ func (s *session) lacksCopy(x *configsyncv1.Settlement) bool {
 
 // stray takes a report about a message that a truncation or a restore has removed. A restored node cannot check its
 // seal, but the caller has the right to hold the group's queue anyway.
-func (c *cursor) stray(r receipt.Receipt) {
-	t := c.s.o.Tables.Snapshot(entry.Topics).Topic(rocketmq.ParentOrSelf(r.Topic))
+func (s *session) stray(r receipt.Receipt) {
+	if r.Group == "" || s.now() >= recovery { // A malformed handle has no group.
+		return
+	}
+	t := s.o.Tables.Snapshot(entry.Topics).Topic(rocketmq.ParentOrSelf(r.Topic))
 	if t == nil || r.QueueID >= t.ReadQueues || !isSoundLite(&r) {
 		return
 	}
-	if _, started := c.s.offsetIn(groupQueue{r.Group, r.Topic, r.QueueID}); !started {
+	if _, started := s.offsetIn(groupQueue{r.Group, r.Topic, r.QueueID}); !started {
 		return
 	}
-	c.close()
-	if c.sub = c.s.lock(r.Group, r.Topic, true); c.sub != nil {
-		c.sub.queue(r.Source, r.QueueID).Stray(c.s.now())
-	}
+	s.withCursor(r, true, func(at cursor) {
+		if at.sub != nil {
+			at.sub.queue(r.Source, r.QueueID).Stray(s.now())
+		}
+	})
 }
 
 func apply(q *inflight.Queue, now int64, r receipt.Receipt, x *configsyncv1.Settlement) (inflight.Result, event) {
@@ -290,10 +339,15 @@ func (c *Coordinator) Skip(ctx context.Context, req *configsyncv1.SkipRequest) (
 	if err != nil {
 		return nil, err
 	}
-	resp, at := &configsyncv1.SkipResponse{}, cursor{s: s}
-	defer at.close()
-	switch _, q, stale := at.seek(req.GetHandle(), false); {
-	case stale != nil: // a delivery from before a reset holds nothing
+	resp := &configsyncv1.SkipResponse{}
+	s.withQueue(req.GetHandle(), func(at cursor, q *inflight.Queue) { at.skip(q, r, req, resp) })
+	return resp, s.kept()
+}
+
+func (c *cursor) skip(
+	q *inflight.Queue, r receipt.Receipt, req *configsyncv1.SkipRequest, resp *configsyncv1.SkipResponse,
+) {
+	switch s := c.s; {
 	case r.Epoch != s.epoch, // it may have read other messages
 		!s.server.knowsRetention() && req.GetMinQueueOffset() > 0: // this slave may have what the master had removed
 		for offset := r.QueueOffset; offset < min(req.GetEnd(), r.QueueOffset+maxBatch); offset++ {
@@ -301,18 +355,17 @@ func (c *Coordinator) Skip(ctx context.Context, req *configsyncv1.SkipRequest) (
 		}
 	default:
 		if first := min(req.GetMinQueueOffset(), q.End()); first > q.Floor() { // the watch has yet to show it
-			at.sub.setBounds(at.sub.stored[r.Source], map[int32]storage.Bounds{r.QueueID: {Min: first, Max: q.End()}})
+			c.sub.setBounds(c.sub.stored[r.Source], map[int32]storage.Bounds{r.QueueID: {Min: first, Max: q.End()}})
 		}
 		finished := q.Next() - int64(q.Open())
 		begin, end := max(req.GetGapBegin(), r.QueueOffset), min(req.GetGapEnd(), req.GetEnd(), q.End())
 		inGap := q.Unfinished(begin, end)
 		resp.Held = q.Skip(s.now(), r.Delivery, r.QueueOffset, req.GetEnd(), req.GetMatches())
-		finished += at.countGap(r, inGap-q.Unfinished(begin, end), end)
+		finished += c.countGap(r, inGap-q.Unfinished(begin, end), end)
 		if n := q.Next() - int64(q.Open()) - finished; n > 0 {
-			at.sub.noteFiltered(n, r.Source)
+			c.sub.noteFiltered(n, r.Source)
 		}
 	}
-	return resp, s.kept()
 }
 
 // countGap counts as removed the n offsets that a Skip has finished in a gap of the archive, and returns n. The count
@@ -339,13 +392,14 @@ func (c *Coordinator) PrepareCopy(
 	if err = cmp.Or(checkHandle(authz.From(ctx), req.GetHandle()), err); err != nil {
 		return nil, err
 	}
-	if _, err := s.verify(req.GetHandle()); err != nil {
+	r, err := s.verify(req.GetHandle())
+	if err != nil {
 		return nil, err
 	}
-	at := cursor{s: s}
-	r, q, stale := at.seek(req.GetHandle(), false)
-	held := stale == nil && q.MayFinish(r.QueueOffset, r.Delivery) == inflight.Applied
-	at.close()
+	held := false
+	s.withQueue(req.GetHandle(), func(_ cursor, q *inflight.Queue) {
+		held = q.MayFinish(r.QueueOffset, r.Delivery) == inflight.Applied
+	})
 	topic, fits := deadLetterTopic(r.Group)
 	if req.GetRetry() {
 		topic = receipt.Retry.Topic(r.Group, r.Topic)

@@ -34,32 +34,33 @@ func startOf(start configsyncv1.StartPosition, local bool) configsyncv1.StartPos
 	return start
 }
 
-// subscription returns a group's state in a topic, refreshed and with the group locked.
-func (s *session) subscription(
-	ctx context.Context, name, topic string, start configsyncv1.StartPosition,
-) (*subscription, error) {
-	for fixed := false; ; fixed = true {
-		g, err := s.use(name)
-		if err != nil {
-			return nil, err
-		}
+// useSubscription calls f with a group's state in a topic, refreshed and while the group is locked. Before it adds a
+// subscription, it saves where the group starts.
+func (s *session) useSubscription(
+	ctx context.Context, name, topic string, start configsyncv1.StartPosition, f func(*subscription) error,
+) error {
+	var hasStart, found bool
+	use := func(g *group) (err error) {
 		sub := g.topics[topic]
-		if sub == nil && fixed {
+		if sub == nil && hasStart {
 			sub, err = g.subscribe(saved{topic: topic})
 		}
-		if sub != nil {
-			sub.used = g.used
-			sub.refresh()
-			return sub, nil
+		if found = sub != nil; !found {
+			return err
 		}
-		g.mu.Unlock()
-		if err == nil {
-			err = g.starting.Do(ctx, func() error { return g.fixStart(ctx, topic, beginning{position: start}) })
-		}
-		if err != nil {
-			return nil, err
-		}
+		sub.used = g.used
+		sub.refresh()
+		return f(sub)
 	}
+	if err := s.useGroup(name, use); err != nil || found {
+		return err
+	}
+	err := s.whileStarting(ctx, name, func(g *group) error { return g.fixStart(ctx, topic, beginning{position: start}) })
+	if err != nil {
+		return err
+	}
+	hasStart = true
+	return s.useGroup(name, use)
 }
 
 // AlignStart implements CoordinatorService.
@@ -71,12 +72,7 @@ func (c *Coordinator) AlignStart(
 	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), entry.ValidateTopicName(topic)); err != nil {
 		return nil, err
 	}
-	g, err := s.use(req.GetGroup())
-	if err != nil {
-		return nil, err
-	}
-	g.mu.Unlock()
-	return resp, g.starting.Do(ctx, func() (err error) {
+	return resp, s.whileStarting(ctx, req.GetGroup(), func(g *group) (err error) {
 		if req.StartTimestamp != nil {
 			err = g.fixStart(ctx, topic, beginning{since: req.StartTimestamp, keepsHistory: req.GetStartTimestamp() == 0})
 		}

@@ -35,17 +35,15 @@ func (ps *pullers) maySubscribe(name, topic string) (some, may bool) {
 
 // membersMaySubscribe is maySubscribe for sharing members.
 func (s *session) membersMaySubscribe(name, topic string) (some, may bool) {
-	g := s.find(name)
-	if g == nil {
-		return false, false
-	}
-	defer g.mu.Unlock()
-	sub := g.topics[topic] // a member may ask for messages before its heartbeat names the topic
-	may = sub != nil && (sub.waiters.Len() > 0 || s.now()-sub.used < readingTime)
-	isOfTopic := func(x *configsyncv1.Subscription) bool { return x.GetTopic() == topic }
-	for _, m := range g.members {
-		may = may || len(m.subscriptions) == 0 || len(m.subscriptions) >= maxKept ||
-			slices.ContainsFunc(m.subscriptions, isOfTopic)
-	}
-	return len(g.members) > 0, may
+	s.withGroup(name, func(g *group) {
+		sub := g.topics[topic] // a member may ask for messages before its heartbeat names the topic
+		may = sub != nil && (sub.waiters.Len() > 0 || s.now()-sub.used < readingTime)
+		isOfTopic := func(x *configsyncv1.Subscription) bool { return x.GetTopic() == topic }
+		for _, m := range g.members {
+			may = may || len(m.subscriptions) == 0 || len(m.subscriptions) >= maxKept ||
+				slices.ContainsFunc(m.subscriptions, isOfTopic)
+		}
+		some = len(g.members) > 0
+	})
+	return some, may
 }
