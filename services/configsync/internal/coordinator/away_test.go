@@ -15,6 +15,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
@@ -51,7 +52,7 @@ func (*noPieces) Send(*configsyncv1.FetchSnapshotResponse) error { return nil }
 // lastSnapshot stops the node in order.
 func (r *rig) lastSnapshot() []byte {
 	r.stop()
-	return r.c.file.latest().data
+	return r.c.file.Latest().Data
 }
 
 // inBothPlaces runs a test with the master's snapshot at the next coordinator, and with the stand-in's there.
@@ -121,7 +122,7 @@ func TestAMasterThatHungJoinsWhatItsStandInHasDone(t *testing.T) {
 		r.masterReturns(masters, masters)
 		pass(time.Minute)
 		r.withPeer(standIns, func() {
-			req := &configsyncv1.FetchSnapshotRequest{BrokerName: "b", Epoch: 1, Format: format, Wait: true, StoodIn: true}
+			req := &configsyncv1.FetchSnapshotRequest{BrokerName: "b", Epoch: 1, Format: snapshot.Format, Wait: true, StoodIn: true}
 			r.must(r.c.FetchSnapshot(req, &noPieces{answer{ctx: r.ctx}}))
 		})
 		r.ack(r.expect(&request{}, 4)...)
@@ -147,12 +148,12 @@ func TestASnapshotOfAStandInKeepsItsVersion(t *testing.T) {
 		r.put("T", 0, 2)
 		r.ack(r.expect(&request{MaxMessages: 1}, 0)...)
 		r.snapshot()
-		copied := r.c.file.latest()
-		r.loseMaster(copied.data)
+		copied := r.c.file.Latest()
+		r.loseMaster(copied.Data)
 		r.ack(r.expect(&request{}, 1)...)
 		r.snapshot()
-		own := r.c.file.latest()
-		r.check(own.version == copied.version && own.compare(copied) > 0, "%d after %d", own.version, copied.version)
+		own := r.c.file.Latest()
+		r.check(own.Version == copied.Version && own.Compare(copied) > 0, "%d after %d", own.Version, copied.Version)
 	})
 }
 
@@ -273,8 +274,8 @@ func TestANodeWithoutASnapshotSendsNone(t *testing.T) {
 		r.stop()
 		r.slave = true
 		r.restart(nil)
-		req := &configsyncv1.FetchSnapshotRequest{BrokerName: "b", Version: -1, Format: format}
-		r.check(r.c.file.latest().data == nil, "the node has a snapshot")
+		req := &configsyncv1.FetchSnapshotRequest{BrokerName: "b", Version: -1, Format: snapshot.Format}
+		r.check(r.c.file.Latest().Data == nil, "the node has a snapshot")
 		r.must(r.c.FetchSnapshot(req, idleStream{ctx: r.ctx()})) // this stream cannot send
 	})
 }
@@ -285,8 +286,8 @@ func TestACoordinatorIsEstablishedWhenAPeerHasItsSnapshot(t *testing.T) {
 		r.silent = []string{"peer"}
 		r.handOver(0)
 		r.check(!r.c.IsEstablished(), "the coordinator is established although no peer has its snapshot")
-		own := r.c.file.latest()
-		req := &configsyncv1.FetchSnapshotRequest{BrokerName: "b", Format: format, Epoch: own.epoch(), Version: own.version}
+		own := r.c.file.Latest()
+		req := &configsyncv1.FetchSnapshotRequest{BrokerName: "b", Format: snapshot.Format, Epoch: own.Epoch(), Version: own.Version}
 		r.must(r.c.FetchSnapshot(req, idleStream{ctx: r.ctx()}))
 		r.check(r.c.IsEstablished(), "the coordinator is not established although a peer has its snapshot")
 	})

@@ -15,37 +15,41 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 )
 
 // saveNow takes a snapshot without letting time pass.
-func (r *rig) saveNow() *snapshot {
+func (r *rig) saveNow() *snapshot.Snapshot {
 	r.c.session.Load().sweepSoon()
 	synctest.Wait()
-	return r.c.file.latest()
+	return r.c.file.Latest()
 }
 
 // checkRebuilt compares the session with what the base and the changes in its file give.
 func (r *rig) checkRebuilt() {
 	r.t.Helper()
 	s, head := r.c.session.Load(), r.saveNow()
-	var live state
-	live.losses.all, live.tallies.all = s.losses.all, s.tallies.all
+	var live snapshot.State
+	live.Notes.Inherit(&s.notes)
 	for _, g := range s.allGroups() {
 		g.mu.Lock() // else nothing orders these reads before the next sweep
 		defer g.mu.Unlock()
 		for _, sub := range g.topics {
-			live.subscriptions = append(live.subscriptions,
-				saved{group: g.name, topic: sub.topic(), callers: sub.callers.list(), queues: sub.queues})
+			x := snapshot.Subscription{Group: g.name, Topic: sub.topic(), Callers: sub.callers.list()}
+			for _, q := range sub.queues {
+				x.Queues = append(x.Queues, q.saved())
+			}
+			live.Subscriptions = append(live.Subscriptions, x)
 		}
 	}
-	slices.SortFunc(live.subscriptions, func(a, b saved) int {
-		return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(a.topic, b.topic))
+	slices.SortFunc(live.Subscriptions, func(a, b snapshot.Subscription) int {
+		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic))
 	})
-	rebuilt, err := openFile(r.fs, "/", slog.New(slog.DiscardHandler)).latest().rebuild(inflight.Reader{})
+	rebuilt, err := snapshot.OpenFile(r.fs, "/", slog.New(slog.DiscardHandler)).Latest().Rebuild(inflight.Reader{})
 	r.must(err)
-	got, want := rebuilt.inOlderFormat(head, 3), live.inOlderFormat(head, 3)
+	got, want := rebuilt.InOlderFormat(head, 3), live.InOlderFormat(head, 3)
 	r.check(bytes.Equal(got, want), "the file gives\n%x, but the session has\n%x", got, want)
-	r.check(bytes.Equal(rebuilt.appendNotes(nil, true), s.appendNotes(nil, true)), "the notes differ")
+	r.check(bytes.Equal(rebuilt.Notes.Save(nil, true), s.notes.Save(nil, true)), "the notes differ")
 }
 
 // TestBaseAndChangesGiveTheState adds to the walk of one group: renewing members of other groups in two topics with two
@@ -95,29 +99,30 @@ func (w *walk) stepOthers(held []message) []message {
 
 // slaveCopy stands for a slave: it asks a snapshot for what it lacks, and saves the result.
 type slaveCopy struct {
-	file    *file
+	file    *snapshot.File
 	fetched int // bytes
 }
 
-func (c *slaveCopy) follow(r *rig, master *snapshot) {
-	own := c.file.latest()
-	req := &configsyncv1.FetchSnapshotRequest{Format: format, Size: int64(len(own.data)), Checksum: own.checksum()}
-	previous, data := new(snapshot), []byte(nil)
-	r.must(master.send(req, func(resp *configsyncv1.FetchSnapshotResponse) error {
+func (c *slaveCopy) follow(r *rig, master *snapshot.Snapshot) {
+	own := c.file.Latest()
+	req := &configsyncv1.FetchSnapshotRequest{Format: snapshot.Format, Size: int64(len(own.Data)), Checksum: own.Checksum()}
+	previous, data := new(snapshot.Snapshot), []byte(nil)
+	r.must(master.Send(req, func(resp *configsyncv1.FetchSnapshotResponse) error {
 		if data == nil && resp.GetContinues() {
-			previous, data = own, own.data
+			previous, data = own, own.Data
 		}
 		data, c.fetched = append(data, resp.GetPiece()...), c.fetched+len(resp.GetPiece())
 		return nil
 	}))
-	next, err := previous.extend(data)
+	next, err := previous.Extend(data)
 	r.must(err)
-	r.must(c.file.keep(next))
+	r.must(c.file.Keep(next))
 }
 
 // costOfMessages returns the bytes that the master writes and sends to a slave for messages of a group, one a snapshot.
 func (r *rig) costOfMessages(group, topic string, count int) (written, sent int) {
-	slave := slaveCopy{file: openFile(memfs.New(), "/", slog.New(slog.DiscardHandler))}
+	disk := memfs.New()
+	slave := slaveCopy{file: snapshot.OpenFile(disk, "/", slog.New(slog.DiscardHandler))}
 	slave.follow(r, r.saveNow())
 	slave.fetched = 0
 	r.fs.SetHook(func(op memfs.Op) memfs.Action {
@@ -137,7 +142,7 @@ func (r *rig) costOfMessages(group, topic string, count int) (written, sent int)
 	}
 	masters, err := durable.ReadFile(r.fs, "/inflight")
 	r.must(err)
-	slaves, err := durable.ReadFile(slave.file.fsys, "/inflight")
+	slaves, err := durable.ReadFile(disk, "/inflight")
 	r.must(err)
 	r.check(bytes.Equal(masters, slaves), "the master has %d bytes, and the slave %d others", len(masters), len(slaves))
 	return written, slave.fetched
@@ -158,7 +163,7 @@ func TestWaitingRetriesAtMostDoubleTheBytesOfAMessage(t *testing.T) {
 			}
 			before := r.saveNow()
 			writtenBeside, fetchedBeside := r.costOfMessages("G", "T", messages)
-			r.check(!r.saveNow().continues(int64(len(before.data)), before.checksum()), "no new base was taken")
+			r.check(!r.saveNow().Continues(int64(len(before.Data)), before.Checksum()), "no new base was taken")
 			r.check(written > 0 && writtenBeside <= 2*10*written && fetchedBeside <= 2*10*fetched,
 				"a message costs %d bytes on the disk and %d to a slave beside the retries, and %d and %d before",
 				writtenBeside/messages, fetchedBeside/messages, 10*written/messages, 10*fetched/messages)

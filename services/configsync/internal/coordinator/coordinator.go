@@ -21,6 +21,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/expiry"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -111,7 +112,7 @@ type Coordinator struct {
 	configsyncv1.UnimplementedCoordinatorServiceServer
 
 	o       Options
-	file    *file
+	file    *snapshot.File
 	session atomic.Pointer[session] // nil while the node neither leads nor stands in
 	events  [eventKinds]atomic.Int64
 	// copied is the highest version of this node's snapshots that a peer has, and askedAt when a peer last asked, in
@@ -133,7 +134,7 @@ type Coordinator struct {
 // Open reads the snapshot in dir, which exists and is locked by this process.
 func Open(fsys vfs.FS, dir string, o Options) (*Coordinator, error) {
 	c := &Coordinator{
-		o: o, file: openFile(fsys, dir, o.Log), copied: watermark.New(0), called: make(chan struct{}, 1),
+		o: o, file: snapshot.OpenFile(fsys, dir, o.Log), copied: watermark.New(0), called: make(chan struct{}, 1),
 		obeying: semaphore.NewWeighted(entirely),
 	}
 	return c, c.measure()

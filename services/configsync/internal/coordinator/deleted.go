@@ -6,6 +6,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/services/configsync/internal/notes"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 )
 
@@ -67,9 +68,7 @@ func (c *Coordinator) Removed(resets []table.Reset) {
 				sub.drop()
 			}
 		})
-		s.losses.forget(groupQueue{r.Group, r.Topic, r.Queue})
-		s.tallies.forget(groupTopic{r.Group, r.Topic})
-		s.startTimes.forget(startKey(r.Group, r.Topic))
+		s.notes.Forget(notes.Queue{Group: r.Group, Topic: r.Topic, ID: r.Queue})
 	}
 	s.dirty.Store(true)
 }

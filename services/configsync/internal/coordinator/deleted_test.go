@@ -51,9 +51,9 @@ func (r *rig) expectOffsets(want ...string) {
 // expectNoState checks what a slave or a restart would get.
 func (r *rig) expectNoState() {
 	r.t.Helper()
-	st, err := r.c.file.latest().rebuild(inflight.Reader{})
+	st, err := r.c.file.Latest().Rebuild(inflight.Reader{})
 	r.must(err)
-	r.check(len(st.subscriptions)+len(st.losses.all)+len(st.tallies.all)+len(st.startTimes.all) == 0, "%+v", st)
+	r.check(len(st.Subscriptions)+st.Notes.Losses.Len()+st.Notes.Tallies.Len()+st.Notes.StartTimes.Len() == 0, "%+v", st)
 }
 
 const topicMark, goneMark = "@CID_RMQ_SYS_TANDEM_DELETED", "@CID_RMQ_SYS_TANDEM_GONE"

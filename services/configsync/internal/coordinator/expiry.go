@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -211,15 +212,15 @@ func (ld *leader) obeyExpiries(ctx context.Context, count int64) bool {
 	}
 }
 
-func isOfLiteTopic(x saved) bool {
-	_, name, _ := splitLite(x.topic)
+func isOfLiteTopic(x snapshot.Subscription) bool {
+	_, name, _ := splitLite(x.Topic)
 	return name != ""
 }
 
 // dropExpired takes out what a snapshot has of lite topics that have expired since a leader took it, at a time in ms
 // since 1970. An expiry that the table has not obeyed yet is left to followExpiries.
-func (s *session) dropExpired(ctx context.Context, st *state, taken int64) error {
-	if s.o.Expiry == nil || !slices.ContainsFunc(st.subscriptions, isOfLiteTopic) {
+func (s *session) dropExpired(ctx context.Context, st *snapshot.State, taken int64) error {
+	if s.o.Expiry == nil || !slices.ContainsFunc(st.Subscriptions, isOfLiteTopic) {
 		return nil
 	}
 	if s.obeyedExpiries() == 0 { // followExpiries cannot name the lite topics of records that retention has removed
@@ -229,11 +230,11 @@ func (s *session) dropExpired(ctx context.Context, st *state, taken int64) error
 		}
 	}
 	lives, err := s.o.Expiry.Storage.LiteQueues(ctx)
-	st.subscriptions = slices.DeleteFunc(st.subscriptions, func(x saved) bool {
-		life := lives[x.topic]
-		beyond := func(q *queue) bool { return q.Next() > life.GetMaxQueueOffset() }
+	st.Subscriptions = slices.DeleteFunc(st.Subscriptions, func(x snapshot.Subscription) bool {
+		life := lives[x.Topic]
+		beyond := func(q snapshot.Queue) bool { return q.Next() > life.GetMaxQueueOffset() }
 		return isOfLiteTopic(x) &&
-			(life == nil || life.GetCreatedTimestamp() > taken || slices.ContainsFunc(x.queues, beyond))
+			(life == nil || life.GetCreatedTimestamp() > taken || slices.ContainsFunc(x.Queues, beyond))
 	})
 	return err
 }

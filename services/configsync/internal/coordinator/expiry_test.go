@@ -11,6 +11,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/expiry"
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/internal/liteexpiry"
@@ -76,16 +77,16 @@ func TestASnapshotLosesTheEarlierLivesOfLiteTopics(t *testing.T) {
 			r.begins[place{liteexpiry.Topic, 0}] = c.removed
 			r.put(liteexpiry.Topic, 0, 1)
 			r.must(r.tables.ExpireLite(r.ctx(), nil, c.obeyed))
-			st := &state{}
+			st := &snapshot.State{}
 			for _, topic := range all {
 				q := &queue{}
 				q.Follow(1, 0, 3)
-				st.subscriptions = append(st.subscriptions, saved{topic: topic, queues: []*queue{q}})
+				st.Subscriptions = append(st.Subscriptions, snapshot.Subscription{Topic: topic, Queues: []snapshot.Queue{q.saved()}})
 			}
 			r.must(ld.dropExpired(r.ctx(), st, taken))
 			var got []string
-			for _, x := range st.subscriptions {
-				got = append(got, x.topic)
+			for _, x := range st.Subscriptions {
+				got = append(got, x.Topic)
 			}
 			r.check(slices.Equal(got, c.want), "%s: %v are left", name, got)
 		})

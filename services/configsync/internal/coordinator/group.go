@@ -7,6 +7,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/internal/ctxlock"
 )
 
@@ -139,7 +140,7 @@ func (g *group) sweepTopics(now int64, out *swept) int64 {
 func (g *group) save(now int64, out *swept) {
 	if !out.isBase {
 		for _, topic := range g.ended {
-			out.record = appendDropped(out.record, groupTopic{g.name, topic})
+			out.record = snapshot.AppendDropped(out.record, g.name, topic)
 		}
 	}
 	g.ended = nil

@@ -165,7 +165,7 @@ func (r *rig) restart(snapshot []byte, starts ...int64) {
 func (r *rig) handOver(pause time.Duration) {
 	r.stop()
 	pass(pause)
-	r.restart(r.c.file.latest().data, r.log.Readable)
+	r.restart(r.c.file.Latest().Data, r.log.Readable)
 }
 
 func (r *rig) newEpoch(start int64) {
@@ -191,7 +191,7 @@ func pass(d time.Duration) {
 // snapshot waits for the next one.
 func (r *rig) snapshot() []byte {
 	pass(saveInterval)
-	return r.c.file.latest().data
+	return r.c.file.Latest().Data
 }
 
 var errSlave = errors.New("this node is a slave")

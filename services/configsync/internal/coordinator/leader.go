@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -77,27 +78,27 @@ func (ld *leader) takeOver(ctx context.Context) error {
 func (ld *leader) joinStandIns(ctx context.Context) {
 	found := ld.c.gatherSnapshots(ctx)
 	for _, other := range append(found.others, found.newest) {
-		if !other.isOfStandIn() || other.lineage.Last() != ld.lineage.Last() {
+		if !other.IsOfStandIn() || other.Lineage.Last() != ld.lineage.Last() {
 			continue
 		}
-		st, err := other.decode(ld.now(), time.Now().UnixMilli(), false)
+		st, err := other.Decode(ld.now(), time.Now().UnixMilli(), false)
 		if err != nil {
-			ld.file.unreadable(err)
+			ld.file.WarnUnreadable(err)
 		}
-		ld.startTimes.join(st.startTimes.all)
+		ld.notes.StartTimes.Join(&st.Notes.StartTimes)
 		ld.joinPullers(st)
-		for _, x := range slices.DeleteFunc(st.subscriptions, isOfLiteTopic) {
+		for _, x := range slices.DeleteFunc(st.Subscriptions, isOfLiteTopic) {
 			ld.joinSubscription(x)
 		}
 	}
 	ld.sweepSoon()
 }
 
-func (ld *leader) joinSubscription(x saved) {
-	ld.withSubscription(x.group, x.topic, ld.hasOffsets(x.group, x.topic), func(sub *subscription) {
-		sub.copyEnd = max(sub.copyEnd, x.copyEnd)
-		for _, other := range x.queues {
-			sub.queue(other.source, other.id).Join(ld.now(), &other.Queue)
+func (ld *leader) joinSubscription(x snapshot.Subscription) {
+	ld.withSubscription(x.Group, x.Topic, ld.hasOffsets(x.Group, x.Topic), func(sub *subscription) {
+		sub.copyEnd = max(sub.copyEnd, x.CopyEnd)
+		for _, other := range x.Queues {
+			sub.queue(other.Source, other.ID).Join(ld.now(), other.Queue)
 		}
 		clear(sub.tables[:]) // so that the queues follow the group's offsets again
 		sub.serve(ld.now())
@@ -163,10 +164,10 @@ func (ld *leader) commit(ctx context.Context, cs []table.Commit, wait bool) erro
 }
 
 // beginSnapshot takes the time as the version, which keeps versions growing where a restart has lost the file.
-func (ld *leader) beginSnapshot(next, previous *snapshot) {
-	next.taken = time.Now().UnixMilli()
-	next.version = max(previous.version+1, ld.restored+1, next.taken)
-	next.last = ld.closed.Load()
+func (ld *leader) beginSnapshot(next, previous *snapshot.Snapshot) {
+	next.Taken = time.Now().UnixMilli()
+	next.Version = max(previous.Version+1, ld.restored+1, next.Taken)
+	next.Last = ld.closed.Load()
 	// The version tells a stand-in which messages are older than every group that it does not know.
 	if readable := ld.o.StorageRole().Readable; readable != ld.readable && len(ld.o.Peers) > 0 {
 		ld.readable = readable

@@ -73,7 +73,7 @@ func (c *Coordinator) lease(
 	}
 	if err = cmp.Or(err, context.Cause(ctx)); err == nil {
 		err = send(&configsyncv1.LeaseResponse{
-			Runs: w.runs, BrokerName: c.o.BrokerName, Epoch: s.epoch, Key: s.issuers[s.epoch].key,
+			Runs: w.runs, BrokerName: c.o.BrokerName, Epoch: s.epoch, Key: s.issuers[s.epoch].Key,
 			MaxAttempts: w.lease.MaxAttempts, Ordered: w.lease.Ordered, Waited: durationpb.New(max(0, w.got.Sub(began))),
 			Repeated: w.repeat, KnowsTransit: true, StandIn: s.identity.StandIn, Lite: w.lite != nil, LostLiteTopics: w.lost,
 			EpochId: s.identity.GetEpochId(),

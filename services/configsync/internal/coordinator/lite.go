@@ -8,6 +8,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
@@ -82,14 +83,6 @@ func splitLite(topic string) (parent, name string, isLite bool) {
 	return parent, name, isLite && parent != ""
 }
 
-// checkStored checks the topic of a subscription in a snapshot.
-func checkStored(topic string) error {
-	if parent, name, isLite := splitLite(topic); isLite && name == "" {
-		return entry.ValidateTopicName(parent)
-	}
-	return entry.ValidateConsumedTopic(topic)
-}
-
 // isSoundLite reports whether a receipt is of an ordinary topic, or of the one queue that a lite topic has.
 func isSoundLite(r *receipt.Receipt) bool {
 	return !strings.HasPrefix(r.Topic, rocketmq.LiteQueuePrefix) ||
@@ -126,7 +119,7 @@ func (s *session) useLite(name, parent string, f func(*liteGroup) error) error {
 	}
 	return s.useGroup(name, func(g *group) error {
 		if g.liteOf(parent) == nil {
-			if _, err := g.subscribe(saved{topic: rocketmq.LiteQueue(parent, "")}); err != nil {
+			if _, err := g.subscribe(snapshot.Subscription{Topic: rocketmq.LiteQueue(parent, "")}); err != nil {
 				return err
 			}
 		}
@@ -202,7 +195,7 @@ func (lg *liteGroup) sweep(now int64) {
 		}
 		if m.gaveUp > 0 && now-m.gaveUp > liteQuietTime {
 			m.gaveUp, m.trusted = 0, anyCopy
-			lg.note(m, liteQuiet, "")
+			lg.note(m, snapshot.LiteQuiet, "")
 		}
 		lg.serveMember(now, m)
 	}
@@ -241,7 +234,7 @@ func (lg *liteGroup) forget(m *liteMember) {
 	}
 	lg.g.s.liteSubscriptions.Add(-int64(len(m.names.all)))
 	lg.members.remove(m.id)
-	lg.note(m, liteLeft, "")
+	lg.note(m, snapshot.LiteLeft, "")
 }
 
 // add subscribes a member to a lite topic. A further holder in an exclusive group waits for the earlier ones to go.
@@ -252,7 +245,7 @@ func (lg *liteGroup) add(m *liteMember, name string) {
 	m.names.put(name, false)
 	lg.holders.put(name, append(lg.holders.all[name], m))
 	lg.g.s.liteSubscriptions.Add(1)
-	lg.note(m, liteAdded, name)
+	lg.note(m, snapshot.LiteAdded, name)
 	if lg.g.s.liteBounds(lg.parent, name).Max > 0 {
 		lg.push(m, name)
 	}

@@ -137,13 +137,7 @@ func (s *session) forgetLite(topics ...string) {
 		}
 		g.mu.Unlock()
 	}
-	s.losses.mu.Lock()
-	defer s.losses.mu.Unlock()
-	for at := range s.losses.all {
-		if gone[at.topic] {
-			s.losses.remove(at)
-		}
-	}
+	s.notes.Losses.ForgetTopics(gone)
 }
 
 // liteMoved offers a lite topic in which a group's offset was reset or removed.

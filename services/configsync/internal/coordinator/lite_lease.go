@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
@@ -165,7 +166,7 @@ func (lg *liteGroup) open(name string) (_ *subscription, err error) {
 		return nil, nil
 	} else if len(g.topics) > liteShare && g.s.liteOpen.Load() >= maxCount-liteReserve {
 		return nil, errFull
-	} else if sub, err = g.subscribe(saved{topic: topic}); err != nil {
+	} else if sub, err = g.subscribe(snapshot.Subscription{Topic: topic}); err != nil {
 		return nil, err
 	}
 	sub.refresh()

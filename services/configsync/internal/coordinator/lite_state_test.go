@@ -39,7 +39,7 @@ func TestTheHoldersOfAnExclusiveLiteTopicKeepTheirTurns(t *testing.T) {
 func (r *rig) changeSite(to int64, fromLast bool) {
 	from := r.snapshot()
 	if r.stop(); fromLast {
-		from = r.c.file.latest().data
+		from = r.c.file.Latest().Data
 	}
 	r.lineage = append(r.lineage, lineage.Entry{Epoch: generation.Floor(to), Start: r.log.Readable})
 	r.restart(from, r.log.Readable)

@@ -9,6 +9,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
@@ -218,7 +219,7 @@ func (lg *liteGroup) evictOthers(m *liteMember, name string) (evicted bool) {
 		if other != m {
 			lg.remove(other, name)
 			other.noteLoss(name, lg.g.s.now())
-			lg.note(other, liteLost, name)
+			lg.note(other, snapshot.LiteLost, name)
 			lg.offered, evicted = append(lg.offered, other), true
 		}
 	}

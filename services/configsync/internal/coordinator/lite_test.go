@@ -18,6 +18,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
@@ -312,7 +313,7 @@ func TestACrashGivesNoLiteTopicBackToAMemberThatHasGivenItUp(t *testing.T) {
 		r.subscribe("one", "a", "b", "c")
 		r.snapshot()
 		r.sync("one", &liteRequest{Remove: []string{"a"}, Asked: true})
-		snapshot := r.c.file.latest().data
+		snapshot := r.c.file.Latest().Data
 		r.sync("one", &liteRequest{Remove: []string{"b"}, Asked: true})
 		r.handOver(0)
 		r.putLite("c", 1)
@@ -339,7 +340,7 @@ func TestACopyThatHasMissedARemovalBringsNoLiteTopicBack(t *testing.T) {
 			r.sync("one", &liteRequest{Remove: []string{"a"}, Asked: true, CopyId: second})
 			r.sync("one", &liteRequest{Remove: []string{"b"}, Asked: true, CopyId: first})
 			if crashes {
-				r.restart(r.c.file.latest().data, r.log.Readable)
+				r.restart(r.c.file.Latest().Data, r.log.Readable)
 				pass(replayWait * time.Millisecond)
 			}
 			for _, name := range []string{"a", "b", "missed", "listed"} {
@@ -370,7 +371,7 @@ func TestLiteTopicsAreRepeatedAfterAnEpochThatTheLogLacks(t *testing.T) {
 		start := r.log.Readable
 		r.putLite("b", 1)
 		r.stop()
-		r.restart(r.c.file.latest().data, start)
+		r.restart(r.c.file.Latest().Data, start)
 		_, err = r.tryLite("one", &request{LiteToken: token})
 		r.check(errors.Is(err, errRepeatLite), "after another master's log has prevailed: %v", err)
 	})
@@ -402,10 +403,10 @@ func TestOlderReleasesGetASnapshotWithoutLiteTopics(t *testing.T) {
 		r.put("T", 0, 1)
 		r.expect(&request{Group: "plain"}, 0)
 		r.snapshot()
-		older, err := parseSnapshot(r.c.file.latest().inFormat(marksFormat))
+		older, err := snapshot.Parse(r.c.file.Latest().InFormat(snapshot.MarksFormat))
 		r.must(err)
-		st, err := older.decode(1, 0, false)
-		r.check(err == nil && len(st.subscriptions) == 1 && st.subscriptions[0].group == "plain", "%+v, %v", st, err)
+		st, err := older.Decode(1, 0, false)
+		r.check(err == nil && len(st.Subscriptions) == 1 && st.Subscriptions[0].Group == "plain", "%+v, %v", st, err)
 	})
 }
 
@@ -470,6 +471,6 @@ func TestAnIdleLiteTopicIsOnlyANameAndAnExpiredOneIsNothing(t *testing.T) {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
 		r.check(len(s.parents)+len(s.groups) == 0 && s.liteSubscriptions.Load()+s.liteOpen.Load() == 0, "state is left")
-		r.check(len(r.c.file.latest().data) < count, "the snapshot has %d bytes", len(r.c.file.latest().data))
+		r.check(len(r.c.file.Latest().Data) < count, "the snapshot has %d bytes", len(r.c.file.Latest().Data))
 	})
 }

@@ -1,6 +1,10 @@
 package coordinator
 
-import "context"
+import (
+	"context"
+
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
+)
 
 // The functions in this file lock a group for as long as a callback runs. The callback does no I/O, and locks no
 // other group.
@@ -58,7 +62,7 @@ func (s *session) withSubscription(name, topic string, create bool, f func(*subs
 	visit := func(g *group) {
 		sub := g.topics[topic]
 		if sub == nil && create {
-			sub, _ = g.subscribe(saved{topic: topic}) // It is nil at a limit.
+			sub, _ = g.subscribe(snapshot.Subscription{Topic: topic}) // It is nil at a limit.
 		}
 		if found = sub != nil; found {
 			f(sub)

@@ -1,16 +1,12 @@
 package coordinator
 
 import (
-	"encoding/binary"
 	"maps"
-	"math"
 	"slices"
-
-	"google.golang.org/protobuf/proto"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/packed"
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 )
 
 // An orderly puller works on a queue while it has its lock. The last snapshot of a coordinator has all locks. After a
@@ -200,28 +196,17 @@ func (g *pullGroup) owners() (list []*configsyncv1.QueueLock) {
 	return list
 }
 
-// savedLocks are the locks in the last snapshot of a coordinator.
-type savedLocks struct {
-	doubt   int64 // what is left of the doubt after an earlier crash, ms
-	byGroup []groupLock
-}
-
-type groupLock struct {
-	group string
-	*configsyncv1.QueueLock
-}
-
-func (ps *pullers) saveLocks(now int64) *savedLocks {
+func (ps *pullers) saveLocks(now int64) *snapshot.Locks {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	saved := &savedLocks{doubt: max(0, ps.doubtUntil-now)}
+	saved := &snapshot.Locks{Doubt: max(0, ps.doubtUntil-now)}
 	for name, g := range ps.groups {
 		for key, l := range g.locks {
 			if now < l.until { // A queue that is known to be free is saved too, or it would wait for the doubt to end.
-				saved.byGroup = append(saved.byGroup, groupLock{name, &configsyncv1.QueueLock{
-					ClientId: l.owner, Address: l.address, Age: duration(now + lockTime - l.until),
-					Queue: &configsyncv1.TopicQueue{Topic: key.topic, QueueId: key.id},
-				}})
+				saved.Held = append(saved.Held, snapshot.Lock{
+					Group: name, Topic: key.topic, QueueID: key.id,
+					ClientID: l.owner, Address: l.address, Age: now + lockTime - l.until,
+				})
 			}
 		}
 	}
@@ -229,7 +214,7 @@ func (ps *pullers) saveLocks(now int64) *savedLocks {
 }
 
 // restoreLocks begins with the locks of a snapshot that was taken age ms ago. exact says that there are no others.
-func (ps *pullers) restoreLocks(saved *savedLocks, exact bool, age int64) {
+func (ps *pullers) restoreLocks(saved *snapshot.Locks, exact bool, age int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	ps.isFirst = exact && saved == nil
@@ -237,35 +222,14 @@ func (ps *pullers) restoreLocks(saved *savedLocks, exact bool, age int64) {
 	case !exact:
 		ps.doubtUntil = doubtTime
 	case saved != nil && age < lockTime:
-		ps.doubtUntil = saved.doubt
-		for _, l := range saved.byGroup {
-			if g, err := ps.group(l.group); err == nil {
-				aged := proto.CloneOf(l.QueueLock)
-				aged.Age = duration(millis(l.GetAge()) + max(0, age))
-				ps.inheritLock(g, aged, 1)
+		ps.doubtUntil = saved.Doubt
+		for _, l := range saved.Held {
+			if g, err := ps.group(l.Group); err == nil {
+				ps.inheritLock(g, &configsyncv1.QueueLock{
+					ClientId: l.ClientID, Address: l.Address, Age: duration(l.Age + max(0, age)),
+					Queue: &configsyncv1.TopicQueue{Topic: l.Topic, QueueId: l.QueueID},
+				}, 1)
 			}
 		}
 	}
-}
-
-func (s *savedLocks) append(b []byte) []byte {
-	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(s.doubt)), uint64(len(s.byGroup)))
-	for _, l := range s.byGroup {
-		b = packed.AppendText(packed.AppendText(b, l.group), l.GetQueue().GetTopic())
-		b = binary.AppendUvarint(b, uint64(l.GetQueue().GetQueueId()))
-		b = packed.AppendText(packed.AppendText(b, l.GetClientId()), l.GetAddress())
-		b = binary.AppendUvarint(b, uint64(millis(l.GetAge())))
-	}
-	return b
-}
-
-func readLocks(r *packed.Reader) *savedLocks {
-	s := &savedLocks{doubt: int64(r.Uvarint(doubtTime))}
-	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
-		s.byGroup = append(s.byGroup, groupLock{r.Text(), &configsyncv1.QueueLock{
-			Queue:    &configsyncv1.TopicQueue{Topic: r.Text(), QueueId: int32(r.Uvarint(math.MaxInt32))},
-			ClientId: r.Text(), Address: r.Text(), Age: duration(int64(r.Uvarint(lockTime))),
-		}})
-	}
-	return s
 }

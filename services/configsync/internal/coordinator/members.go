@@ -118,7 +118,7 @@ func (c *Coordinator) DescribeGroup(
 	if _, standsIn := s.server.(*standIn); standsIn {
 		resp.StandIn = c.StandIn()
 	}
-	resp.Tallies, resp.PullersServed = s.tallies.describe(req.GetGroup()), s.pullers.serve(req.GetGroup())
+	resp.Tallies, resp.PullersServed = s.notes.Tallies.Describe(req.GetGroup()), s.pullers.serve(req.GetGroup())
 	if at := s.committers.last(req.GetGroup()); at > 0 {
 		resp.SinceCommit = duration(s.now() - at)
 	}

@@ -64,8 +64,8 @@ func (c *Coordinator) measure() error {
 	set.Gauge("configsync.coordinator.mixed", "{group}", "Groups with sharing members and committing consumers",
 		func() int64 { return int64(len(c.Mixed())) })
 	set.Gauge("configsync.coordinator.snapshot.size", "By", "Size of this node's newest snapshot",
-		func() int64 { return int64(len(c.file.latest().data)) })
+		func() int64 { return int64(len(c.file.Latest().Data)) })
 	set.Gauge("configsync.coordinator.snapshot.unsaved", "{snapshot}", "1 while the disk has no room for it",
-		func() int64 { return instrument.OneIf(c.file.unsaved.Load()) })
+		func() int64 { return instrument.OneIf(c.file.IsUnsaved()) })
 	return set.Err()
 }

@@ -18,11 +18,11 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 )
 
 const (
-	pieceBytes  = 1 << 20
 	maxSnapshot = 1 << 30 // bytes
 
 	fetchWait    = 2 * time.Second // for a newer snapshot
@@ -60,42 +60,25 @@ func (c *Coordinator) FetchSnapshot(
 		}
 	}
 	c.askedAt.Store(time.Now().UnixMilli())
-	if req.GetFormat() < marksFormat {
+	if req.GetFormat() < snapshot.MarksFormat {
 		c.olderAskedAt.Store(time.Now().UnixMilli())
 	}
-	if own := c.file.latest(); !own.after(req.GetEpoch(), req.GetVersion()) {
-		c.copied.Advance(own.version)
+	if own := c.file.Latest(); !own.After(req.GetEpoch(), req.GetVersion()) {
+		c.copied.Advance(own.Version)
 	}
-	seen := c.file.changes.Load()
-	if req.GetWait() && !c.file.latest().after(req.GetEpoch(), req.GetVersion()) {
-		_ = c.file.changes.WaitUntil(stream.Context(), seen+1, time.Now().Add(fetchWait)) // or there is none
+	seen := c.file.Changes().Load()
+	if req.GetWait() && !c.file.Latest().After(req.GetEpoch(), req.GetVersion()) {
+		_ = c.file.Changes().WaitUntil(stream.Context(), seen+1, time.Now().Add(fetchWait)) // or there is none
 	}
-	if s := c.file.latest(); s.after(req.GetEpoch(), req.GetVersion()) {
-		if err := s.send(req, stream.Send); err != nil {
+	if s := c.file.Latest(); s.After(req.GetEpoch(), req.GetVersion()) {
+		if err := s.Send(req, stream.Send); err != nil {
 			return err
 		}
 		if !req.GetWait() { // the caller is the next coordinator
-			c.copied.Advance(s.version)
+			c.copied.Advance(s.Version)
 		}
 	}
 	return context.Cause(stream.Context())
-}
-
-// send sends what the caller lacks of the snapshot.
-func (s *snapshot) send(
-	req *configsyncv1.FetchSnapshotRequest, send func(*configsyncv1.FetchSnapshotResponse) error,
-) error {
-	data := s.inFormat(req.GetFormat())
-	continues := req.GetFormat() >= format && s.continues(req.GetSize(), req.GetChecksum())
-	if continues {
-		data = data[req.GetSize():]
-	}
-	for piece := range slices.Chunk(data, pieceBytes) {
-		if err := send(&configsyncv1.FetchSnapshotResponse{Piece: piece, Continues: continues}); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // awaitEnd waits for the last snapshot of a session whose node no longer leads.
@@ -121,14 +104,14 @@ func (c *Coordinator) IsEstablished() bool {
 // awaitCopy gives the peers that follow this node a moment to fetch its last snapshot, as the process may be ending.
 func (c *Coordinator) awaitCopy(ctx context.Context) {
 	if now := time.Now(); now.Sub(time.UnixMilli(c.askedAt.Load())) < fetchSilence {
-		_ = c.copied.WaitUntil(ctx, c.file.latest().version, now.Add(copyWait)) // else the change is like a crash
+		_ = c.copied.WaitUntil(ctx, c.file.Latest().Version, now.Add(copyWait)) // else the change is like a crash
 	}
 }
 
 // fetch returns a peer's snapshot if that is later than an epoch and a version, else nil. It gives up after a silence.
 func (c *Coordinator) fetch(
 	ctx context.Context, addr string, epoch, version int64, silence time.Duration,
-) (*snapshot, error) {
+) (*snapshot.Snapshot, error) {
 	conn, err := c.o.Dial(addr)
 	if err != nil {
 		return nil, err
@@ -137,22 +120,22 @@ func (c *Coordinator) fetch(
 	defer cancel()
 	silent := time.AfterFunc(silence, cancel)
 	defer silent.Stop()
-	follows, own := silence > fetchWait, new(snapshot)
+	follows, own := silence > fetchWait, new(snapshot.Snapshot)
 	if follows { // else several peers are asked at once, and only one may extend a snapshot
-		own = c.file.latest()
+		own = c.file.Latest()
 	}
 	stream, err := configsyncv1.NewCoordinatorServiceClient(conn).FetchSnapshot(ctx, &configsyncv1.FetchSnapshotRequest{
 		Cluster: c.o.Cluster, BrokerName: c.o.BrokerName, Epoch: epoch, Version: version,
-		Wait: follows, StoodIn: own.isOfStandIn(), Format: format, LogId: c.o.LogID.Get(),
-		Size: int64(len(own.data)), Checksum: own.checksum(),
+		Wait: follows, StoodIn: own.IsOfStandIn(), Format: snapshot.Format, LogId: c.o.LogID.Get(),
+		Size: int64(len(own.Data)), Checksum: own.Checksum(),
 	})
 	var data []byte
-	previous := new(snapshot)
+	previous := new(snapshot.Snapshot)
 	for err == nil && len(data) <= maxSnapshot {
 		var resp *configsyncv1.FetchSnapshotResponse
 		resp, err = stream.Recv()
 		if data == nil && resp.GetContinues() {
-			previous, data = own, own.data
+			previous, data = own, own.Data
 		}
 		data = append(data, resp.GetPiece()...)
 		silent.Reset(silence)
@@ -163,8 +146,8 @@ func (c *Coordinator) fetch(
 	if len(data) == 0 {
 		return nil, nil
 	}
-	s, err := previous.extend(data)
-	if err != nil || !s.after(epoch, version) {
+	s, err := previous.Extend(data)
+	if err != nil || !s.After(epoch, version) {
 		return nil, err
 	}
 	return s, nil
@@ -206,15 +189,15 @@ func (c *Coordinator) copySnapshots(ctx context.Context) error {
 		if addr == "" {
 			continue
 		}
-		own := c.file.latest()
-		s, err := c.fetch(ctx, addr, own.epoch(), own.version, fetchSilence)
+		own := c.file.Latest()
+		s, err := c.fetch(ctx, addr, own.Epoch(), own.Version, fetchSilence)
 		if err != nil {
 			c.o.Log.Debug("no snapshot from the master", slog.String("master", addr), slog.Any("error", err))
 			continue
 		}
 		pause.Reset()
-		if s != nil || c.file.unsaved.Load() {
-			if err := c.file.keep(cmp.Or(s, own)); err != nil {
+		if s != nil || c.file.IsUnsaved() {
+			if err := c.file.Keep(cmp.Or(s, own)); err != nil {
 				return err
 			}
 		}
@@ -224,23 +207,23 @@ func (c *Coordinator) copySnapshots(ctx context.Context) error {
 
 // gatherSnapshots returns the snapshots of this node and of the peers that respond.
 func (c *Coordinator) gatherSnapshots(ctx context.Context) inheritance {
-	own := c.file.latest()
+	own := c.file.Latest()
 	peers := c.o.Peers
 	if c.o.StorageRole().Site.GetSwitched() {
 		peers = slices.Concat(peers, c.o.OtherSite)
 	}
 	all, silent := c.fetchAll(ctx, peers)
 	all = append(all, own)
-	newest := slices.MaxFunc(all, (*snapshot).compare)
-	others := slices.DeleteFunc(slices.Clone(all), func(s *snapshot) bool {
-		return s.lineage.Last() != newest.lineage.Last() || bytes.HasPrefix(newest.data, s.data)
+	newest := slices.MaxFunc(all, (*snapshot.Snapshot).Compare)
+	others := slices.DeleteFunc(slices.Clone(all), func(s *snapshot.Snapshot) bool {
+		return s.Lineage.Last() != newest.Lineage.Last() || bytes.HasPrefix(newest.Data, s.Data)
 	})
 	return inheritance{newest: newest, others: others, all: all, silent: silent}
 }
 
 // fetchAll returns the snapshots that peers have, of whichever epoch, and the peers that do not respond.
-func (c *Coordinator) fetchAll(ctx context.Context, peers []string) (found []*snapshot, silent []string) {
-	found, silent = make([]*snapshot, len(peers)), slices.Clone(peers)
+func (c *Coordinator) fetchAll(ctx context.Context, peers []string) (found []*snapshot.Snapshot, silent []string) {
+	found, silent = make([]*snapshot.Snapshot, len(peers)), slices.Clone(peers)
 	var all sync.WaitGroup
 	for i, addr := range peers {
 		silence := fetchWait // it has just responded, and may be taking its last snapshot
@@ -254,7 +237,7 @@ func (c *Coordinator) fetchAll(ctx context.Context, peers []string) (found []*sn
 		})
 	}
 	all.Wait()
-	return slices.DeleteFunc(found, func(s *snapshot) bool { return s == nil }),
+	return slices.DeleteFunc(found, func(s *snapshot.Snapshot) bool { return s == nil }),
 		slices.DeleteFunc(silent, func(addr string) bool { return addr == "" })
 }
 

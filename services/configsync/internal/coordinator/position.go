@@ -6,12 +6,12 @@ import (
 	"errors"
 	"log/slog"
 	"math"
-	"slices"
 	"strings"
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -174,7 +174,7 @@ func (s *session) judge(
 	role := s.o.StorageRole()
 	now := position.Situation{
 		Group: group, AllBroadcast: s.pullers.broadcast(q.group), CopyAway: role.SlaveAway || role.OtherSiteAway,
-		OtherLog:    s.mayComeFromOtherLog() || s.reaches.isReturning(q.group),
+		OtherLog:    s.mayComeFromOtherLog() || s.notes.Reaches.IsReturning(q.group),
 		HasFollowed: s.followers.has(q, group.Resets, claim.Broadcaster), DeposedMaster: s.mayComeFromDeposedMaster(),
 		Rival: s.mayHaveRival(), FirstEpochAt: s.lineage[0].Start,
 	}
@@ -201,7 +201,7 @@ func (s *session) judge(
 		now.Group.Offset, resp.Offset = offset, &offset
 	}
 	verdict := now.Judge(claim)
-	if s.broadcasters.set(q, claim.Broadcaster, now.Remember(claim, verdict)) {
+	if s.notes.Broadcasters.Set(q.key(), claim.Broadcaster, now.Remember(claim, verdict)) {
 		s.dirty.Store(true)
 	}
 	s.noteReach(q, now, claim, verdict)
@@ -216,8 +216,8 @@ func (s *session) judge(
 func (s *session) recall(ctx context.Context, q groupQueue, claim position.Claim, now *position.Situation) error {
 	now.Memory = position.Memory{
 		Chain: s.chain, Ends: map[int64]int64{},
-		Reader: s.broadcasters.get(q, claim.Broadcaster), Unnamed: s.broadcasters.get(q, ""),
-		Reach: s.reaches.load(readerKey(q, claim.Broadcaster)).Reach, UnnamedReach: s.reaches.load(readerKey(q, "")).Reach,
+		Reader: s.notes.Broadcasters.Get(q.key(), claim.Broadcaster), Unnamed: s.notes.Broadcasters.Get(q.key(), ""),
+		Reach: s.notes.Reaches.Get(q.key(), claim.Broadcaster), UnnamedReach: s.notes.Reaches.Get(q.key(), ""),
 	}
 	for _, point := range now.Points(claim) {
 		ends, err := s.endsAt(ctx, q.topic, point)
@@ -290,24 +290,19 @@ func (s *session) describeTruncation(
 }
 
 // nextHistory returns the history of a log with which a coordinator starts from a snapshot.
-func nextHistory(from *snapshot, log lineage.List, role storage.Role, hasOffsets bool, now time.Time) position.History {
+func nextHistory(
+	from *snapshot.Snapshot, log lineage.List, role storage.Role, hasOffsets bool, now time.Time,
+) position.History {
 	last := log.Last()
 	t := position.Takeover{
 		EpochID: last.ID, EpochStart: last.Start,
 		Complete: role.Succession.GetComplete(), EpochIsOld: role.Succession == nil, HasOffsets: hasOffsets,
 	}
-	if from.data != nil {
-		t.Saved = &from.history
-		t.ContinuesSnapshot = from.lineage.Last() == last || role.Continues(from.epoch()) && from.precedes(log)
+	if from.Data != nil {
+		t.Saved = &from.History
+		t.ContinuesSnapshot = from.Lineage.Last() == last || role.Continues(from.Epoch()) && from.Precedes(log)
 	}
 	return t.History(now)
-}
-
-// precedes reports whether the snapshot's epoch is an earlier one of a log, and not a rival's with the same number. A
-// lineage drops an epoch without messages. Such an epoch looks like a rival's if it has begun a history.
-func (s *snapshot) precedes(log lineage.List) bool {
-	own, last := s.lineage.Last(), log.Last()
-	return own.Epoch < last.Epoch && (slices.Contains(log, own) || own.Start == last.Start && own.ID != s.history.ID)
 }
 
 // truncatedEnds returns the queues as they were at the point of the history. Ends that are too low only repeat

@@ -110,7 +110,7 @@ func (s *session) progress(
 	}
 	p := &configsyncv1.GroupProgress{
 		Group: name, Progress: &configsyncv1.MessageProgress{QueueOffset: offset, State: configsyncv1.MessageState(state)},
-		Filter: cmp.Or(s.pullers.filter(name, req.GetTopic()), s.tallies.filter(groupTopic{name, req.GetTopic()})),
+		Filter: cmp.Or(s.pullers.filter(name, req.GetTopic()), s.notes.Tallies.Filter(name, req.GetTopic())),
 	}
 	s.withGroup(name, func(g *group) {
 		if sub, q := g.reader(req.GetTopic(), req.GetQueueId()); q != nil && state == inflight.Waiting {

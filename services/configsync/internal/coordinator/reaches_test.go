@@ -1,12 +1,11 @@
 package coordinator
 
 import (
-	"maps"
 	"testing"
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/pkg/packed"
+	"github.com/tandemlog/tandem/services/configsync/internal/notes"
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
@@ -53,7 +52,7 @@ func TestAnOffsetThatThisLogHasNotGivenIsNotBelieved(t *testing.T) {
 	}{
 		"the connection has ended": {false, func(*rig) {}, 20},
 		"and the master changes":   {false, func(r *rig) { r.handOverAfter(time.Hour) }, 20},
-		"the proxy is lost":        {true, func(*rig) { pass(2 * lostProxyTime) }, 30},
+		"the proxy is lost":        {true, func(*rig) { pass(2 * notes.LostProxyTime) }, 30},
 		"the coordinator restarts": {true, func(r *rig) { r.restart(r.snapshot()) }, 30},
 		"all nodes restart twice": {true, func(r *rig) {
 			r.startAgain(r.startAgain(r.snapshot()))
@@ -165,20 +164,5 @@ func TestAPullerAtAProxyWithoutReportsIsBelieved(t *testing.T) {
 		r.readTo20(false)
 		r.verdict(stay, broadcasterAt("a", 20))
 		r.verdict(stay, pullAt(4, "a", 30))
-	})
-}
-
-func FuzzReaches(f *testing.F) {
-	f.Add("#AQYCAwcAKDwA")
-	f.Fuzz(func(t *testing.T, text string) {
-		var read reaches
-		if read.applyRow(text) != nil {
-			return
-		}
-		var again state
-		again.readLite(packed.NewReader(read.appendRow(nil, true), false))
-		if !maps.Equal(read.all, again.reaches.all) {
-			t.Errorf("%v was saved as %v", read.all, again.reaches.all)
-		}
 	})
 }

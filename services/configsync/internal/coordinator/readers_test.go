@@ -84,26 +84,13 @@ func TestAnUnknownBroadcasterRepeatsHoweverFarBack(t *testing.T) {
 	})
 }
 
-func TestReadersAreBounded(t *testing.T) {
-	accepted, q := position.Reader{Accepted: true}, groupQueue{"G", "T", 0}
-	rs := new(readers)
-	for key := range hash(maxReaders - 1) {
-		rs.put(key, reader{accepted, 1})
-	}
-	rs.set(q, "a", accepted)
-	rs.set(q, "b", accepted)
-	if len(rs.all) > maxReaders || rs.get(q, "a") != accepted || rs.get(q, "b") != accepted {
-		t.Fatalf("%d readers, of which the newest are %v and %v", len(rs.all), rs.get(q, "a"), rs.get(q, "b"))
-	}
-}
-
 func TestACopyForRelease4DoesNotReplaceItsOriginal(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 70)
 		r.verdict(stay, broadcasterAt("a", 70))
 		r.loseLogFrom(20, 100)
 		own := r.lastSnapshot()
-		r.masterReturns(own, r.c.file.latest().inFormat(3))
+		r.masterReturns(own, r.c.file.Latest().InFormat(3))
 		r.rewinds(broadcasterAt("a", 70), 20)
 	})
 }

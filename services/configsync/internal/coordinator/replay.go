@@ -9,6 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 )
 
 // A crash loses the reports since the last snapshot. Ordered queues cannot do without them, so callers (proxies and Go
@@ -27,7 +28,7 @@ const (
 )
 
 // unknownCaller stands for all callers that keep no reports.
-const unknownCaller = 0
+const unknownCaller = snapshot.UnknownCaller
 
 // otherSiteCaller stands for the callers of a generation that a snapshot has missed. It never repeats its reports.
 const otherSiteCaller = math.MaxUint64

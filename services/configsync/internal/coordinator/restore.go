@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/internal/lineage"
@@ -24,10 +25,10 @@ const askAgain = 10 * time.Millisecond
 
 // inheritance is the snapshots that a session starts from.
 type inheritance struct {
-	newest *snapshot   // it knows most of what leaders have done
-	others []*snapshot // of the same epoch; they may have what stand-ins have done
-	all    []*snapshot // of any epoch
-	silent []string    // the peers that can hide a newer snapshot, or a rival's
+	newest *snapshot.Snapshot   // it knows most of what leaders have done
+	others []*snapshot.Snapshot // of the same epoch; they may have what stand-ins have done
+	all    []*snapshot.Snapshot // of any epoch
+	silent []string             // the peers that can hide a newer snapshot, or a rival's
 	// incomplete says that a master may have served consumers after the newest snapshot.
 	incomplete bool
 }
@@ -40,9 +41,9 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 	s.dirty.Store(true)
 	shared := s.sharedWith(from)
 	for _, e := range s.lineage {
-		s.issuers[e.Epoch] = issuer{s.keyOf(e), s.lineage.Shared(e.Epoch, nil)}
+		s.issuers[e.Epoch] = snapshot.Issuer{Key: s.keyOf(e), Shared: s.lineage.Shared(e.Epoch, nil)}
 	}
-	if from.data == nil {
+	if from.Data == nil {
 		// A group's start is saved before it gets a message, so without offsets no member can hold one.
 		s.crashed = hasOffsets
 		if s.history.ID != 0 {
@@ -57,105 +58,104 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 	// A promotion skips an epoch. A coordinator that led in between has saved a newer snapshot before its first call, so
 	// only a silent peer can hide one.
 	missedGeneration := s.generationsSince(from) > 1
-	s.crashed = !from.last || found.incomplete || missedGeneration || s.epoch > from.epoch()+1 && len(found.silent) > 0
+	s.crashed = !from.Last || found.incomplete || missedGeneration || s.epoch > from.Epoch()+1 && len(found.silent) > 0
 	state := s.stateOf(from)
 	s.undoLostCopies(state, shared, role)
-	s.broadcasters.all, s.reaches.all = state.broadcasters.all, state.reaches.all
-	s.standbySeen.Store(from.taken)
-	s.joinRewinds(found.all, from.lineage)
-	s.startTimes.join(state.startTimes.all)
+	s.notes.Inherit(&state.Notes)
+	s.standbySeen.Store(from.Taken)
+	s.joinRewinds(found.all, from.Lineage)
 	s.joinOthers(state, found.others, shared, role)
 	if err := s.loseInheritedReaches(ctx, from); err != nil {
 		return err
 	}
-	if err := s.truncate(ctx, state.subscriptions, shared); err != nil {
+	if err := s.truncate(ctx, state.Subscriptions, shared); err != nil {
 		return err
 	}
 	// A stand-in obeys no expiry, so its snapshot knows only as much of them as the version that it began with.
-	if err := s.dropExpired(ctx, state, min(from.taken, from.version)); err != nil {
+	if err := s.dropExpired(ctx, state, min(from.Taken, from.Version)); err != nil {
 		return err
 	}
 	s.began = time.Now() // the grace of restored leases counts from when acknowledgements are taken
-	s.restored, s.losses.all, s.tallies.all = from.stamp(), state.losses.all, state.tallies.all
-	s.version.Store(from.stamp())
-	s.pullers.restoreLocks(from.locks, !s.crashed && from.locks != nil, time.Now().UnixMilli()-from.taken)
+	s.restored = from.Stamp()
+	s.version.Store(from.Stamp())
+	s.pullers.restoreLocks(from.Locks, !s.crashed && from.Locks != nil, time.Now().UnixMilli()-from.Taken)
 	s.resumeAll(state, missedGeneration)
 	// The coordinator of an epoch that the log lacks may have led beside another one, which has taken changes too.
-	wasAlone := slices.ContainsFunc(s.lineage, func(e lineage.Entry) bool { return e.Epoch == from.epoch() })
+	wasAlone := slices.ContainsFunc(s.lineage, func(e lineage.Entry) bool { return e.Epoch == from.Epoch() })
 	s.lacksRemovals = s.hasMissedOtherSite(from)
-	s.resumeLite(state.lite, wasAlone && !s.crashed)
-	if from.delivery > 0 { // far above the numbers that a crash has lost, or that other sessions from this snapshot use
-		s.deliveries.Store(from.delivery + 1<<32 + rand.Uint64N(1<<40))
+	s.resumeLite(state.Lite, wasAlone && !s.crashed)
+	if from.Delivery > 0 { // far above the numbers that a crash has lost, or that other sessions from this snapshot use
+		s.deliveries.Store(from.Delivery + 1<<32 + rand.Uint64N(1<<40))
 	}
 	return nil
 }
 
-func (s *session) resumeAll(from *state, missedGeneration bool) {
-	for _, x := range from.subscriptions {
+func (s *session) resumeAll(from *snapshot.State, missedGeneration bool) {
+	for _, x := range from.Subscriptions {
 		if missedGeneration { // The members of the other site may still work in ordered queues.
-			x.callers = append(x.callers, otherSiteCaller)
+			x.Callers = append(x.Callers, otherSiteCaller)
 		}
-		s.resume(x, from.members[x.group])
+		s.resume(x, from.Members[x.Group])
 	}
 }
 
 // joinOthers adds the progress in the other snapshots of an epoch to the state of its newest one.
-func (s *session) joinOthers(newest *state, others []*snapshot, shared int64, role storage.Role) {
-	for _, snapshot := range others {
-		other := s.stateOf(snapshot)
+func (s *session) joinOthers(newest *snapshot.State, others []*snapshot.Snapshot, shared int64, role storage.Role) {
+	for _, from := range others {
+		other := s.stateOf(from)
 		s.undoLostCopies(other, shared, role)
-		s.startTimes.join(other.startTimes.all)
-		if snapshot.isOfStandIn() {
+		s.notes.StartTimes.Join(&other.Notes.StartTimes)
+		if from.IsOfStandIn() {
 			s.joinPullers(other)
 		}
 		// No stand-in serves lite topics, and what an older snapshot has of one may be of its earlier life.
-		other.subscriptions = slices.DeleteFunc(other.subscriptions, isOfLiteTopic)
-		newest.join(other, s.hasOffsets)
+		other.Subscriptions = slices.DeleteFunc(other.Subscriptions, isOfLiteTopic)
+		newest.Join(other, s.hasOffsets)
 	}
 }
 
 // joinPullers adds what a stand-in knows of pullers, which would otherwise seem to come from an unknown log.
-func (s *session) joinPullers(standIn *state) {
-	s.reaches.join(standIn.reaches.all)
-	s.broadcasters.joinUnknown(standIn.broadcasters.all)
+func (s *session) joinPullers(standIn *snapshot.State) {
+	s.notes.Reaches.Join(&standIn.Notes.Reaches)
+	s.notes.Broadcasters.JoinUnknown(&standIn.Notes.Broadcasters)
 }
 
 // sharedWith returns the offset below which the log of a snapshot is the present one.
-func (s *session) sharedWith(other *snapshot) int64 {
-	return s.lineage.Shared(other.epoch(), []lineage.List{other.lineage})
+func (s *session) sharedWith(other *snapshot.Snapshot) int64 {
+	return s.lineage.Shared(other.Epoch(), []lineage.List{other.Lineage})
 }
 
 // keepTruncations takes over what a snapshot knows of truncations, and adds the one with which the session begins. That
 // one may lie before the last epoch, if no snapshot has come from the epochs in between.
-func (s *session) keepTruncations(from *snapshot, shared int64) {
-	s.chain = from.chain
-	if s.hasTruncated = s.history != from.history; s.hasTruncated {
+func (s *session) keepTruncations(from *snapshot.Snapshot, shared int64) {
+	s.chain = from.Chain
+	if s.hasTruncated = s.history != from.History; s.hasTruncated {
 		at := min(s.history.At, shared)
-		s.chain = s.chain.Extend(position.Link{From: from.history.ID, At: at})
+		s.chain = s.chain.Extend(position.Link{From: from.History.ID, At: at})
 	}
 }
 
 // stateOf decodes a snapshot. One that cannot be read counts as empty.
-func (s *session) stateOf(from *snapshot) *state {
-	st, err := from.decode(1, time.Now().UnixMilli(), s.crashed)
+func (s *session) stateOf(from *snapshot.Snapshot) *snapshot.State {
+	st, err := from.Decode(1, time.Now().UnixMilli(), s.crashed)
 	if err != nil {
-		s.file.unreadable(err)
+		s.file.WarnUnreadable(err)
 	}
 	return st
 }
 
 // undoLostCopies takes subscriptions back to their saved offsets if this node's log lacks a retry or dead letter that
 // has finished one of their messages. Held marks guard the offsets, but a snapshot can be newer than the table.
-func (s *session) undoLostCopies(st *state, shared int64, role storage.Role) {
-	for i := range st.subscriptions {
-		x := &st.subscriptions[i]
+func (s *session) undoLostCopies(st *snapshot.State, shared int64, role storage.Role) {
+	for i := range st.Subscriptions {
+		x := &st.Subscriptions[i]
 		// With elections a quorum has each copy, so the next master has it even if this stand-in does not.
-		if x.copyEnd <= shared && (role.Failover || !s.server.lacksLog(x.copyEnd)) {
+		if x.CopyEnd <= shared && (role.Failover || !s.server.lacksLog(x.CopyEnd)) {
 			continue
 		}
-		x.copyEnd = 0
-		for _, q := range x.queues {
-			at, _ := s.offsetIn(groupQueue{x.group, q.source.Topic(x.group, x.topic), q.id})
+		x.CopyEnd = 0
+		for _, q := range x.Queues {
+			at, _ := s.offsetIn(groupQueue{x.Group, q.Source.Topic(x.Group, x.Topic), q.ID})
 			q.Reopen(max(at.Offset, 0))
 		}
 	}
@@ -171,14 +171,14 @@ const maxUnlisted = 64
 
 // keepIssuers lets the receipts of a snapshot's epochs count that the lineage lacks. Each change of the master of an
 // idle log drops one there, and members may hold a batch over several.
-func (s *session) keepIssuers(from *snapshot, shared int64) {
-	s.unlisted = map[int64]issuer{}
-	if _, listed := s.issuers[from.epoch()]; !listed {
-		s.unlisted[from.epoch()] = issuer{s.keyOf(from.lineage.Last()), shared}
+func (s *session) keepIssuers(from *snapshot.Snapshot, shared int64) {
+	s.unlisted = map[int64]snapshot.Issuer{}
+	if _, listed := s.issuers[from.Epoch()]; !listed {
+		s.unlisted[from.Epoch()] = snapshot.Issuer{Key: s.keyOf(from.Lineage.Last()), Shared: shared}
 	}
-	for epoch, by := range from.unlisted {
+	for epoch, by := range from.Unlisted {
 		if _, listed := s.issuers[epoch]; !listed {
-			s.unlisted[epoch] = issuer{by.key, min(by.shared, shared)}
+			s.unlisted[epoch] = snapshot.Issuer{Key: by.Key, Shared: min(by.Shared, shared)}
 		}
 	}
 	epochs := slices.Sorted(maps.Keys(s.unlisted))
@@ -190,9 +190,9 @@ func (s *session) keepIssuers(from *snapshot, shared int64) {
 
 // resume goes on with a subscription of a snapshot, and with the members of its group. The limits only refuse new
 // ones: the snapshots of several nodes can exceed them together.
-func (s *session) resume(x saved, members map[string]*inflight.Member) {
+func (s *session) resume(x snapshot.Subscription, members map[string]*inflight.Member) {
 	s.mu.Lock()
-	g := s.ensureGroup(x.group)
+	g := s.ensureGroup(x.Group)
 	s.mu.Unlock()
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -203,7 +203,7 @@ func (s *session) resume(x saved, members map[string]*inflight.Member) {
 		}
 		s.members.Add(int64(len(members)))
 	}
-	s.quotaOf(x.topic).Add(1)
+	s.quotaOf(x.Topic).Add(1)
 	g.addSubscription(x)
 }
 
@@ -214,14 +214,16 @@ func (s *session) keyOf(e lineage.Entry) uint64 {
 
 // truncate forgets the messages from an offset of the log on. It waits up to StartWait for those before it to become
 // readable; what it forgets needlessly is delivered again.
-func (s *session) truncate(ctx context.Context, all []saved, offset int64) error {
+func (s *session) truncate(ctx context.Context, all []snapshot.Subscription, offset int64) error {
 	if offset == math.MaxInt64 || len(all) == 0 {
 		return nil
 	}
 	var ends storage.Ends
-	end := func(x saved, q *queue) int64 { return ends.Max(q.source.Topic(x.group, x.topic), q.id) }
-	exceeds := func(x saved) bool {
-		return slices.ContainsFunc(x.queues, func(q *queue) bool { return q.Next() > end(x, q) })
+	end := func(x snapshot.Subscription, q snapshot.Queue) int64 {
+		return ends.Max(q.Source.Topic(x.Group, x.Topic), q.ID)
+	}
+	exceeds := func(x snapshot.Subscription) bool {
+		return slices.ContainsFunc(x.Queues, func(q snapshot.Queue) bool { return q.Next() > end(x, q) })
 	}
 	for deadline := time.Now().Add(s.o.StartWait); ; {
 		below, final, err := s.o.Storage.Below(ctx, offset)
@@ -237,7 +239,7 @@ func (s *session) truncate(ctx context.Context, all []saved, offset int64) error
 		}
 	}
 	for _, x := range all {
-		for _, q := range x.queues {
+		for _, q := range x.Queues {
 			q.Truncate(end(x, q))
 		}
 	}

@@ -3,6 +3,8 @@ package coordinator
 import (
 	"fmt"
 	"testing"
+
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 )
 
 func TestARestoreKeepsSubscriptionsBeyondTheLimits(t *testing.T) {
@@ -16,7 +18,7 @@ func TestARestoreKeepsSubscriptionsBeyondTheLimits(t *testing.T) {
 			s.groups[fmt.Sprint(i)] = nil
 		}
 		for _, topic := range []string{"T", inT("a")} {
-			s.resume(saved{group: "G", topic: topic}, nil)
+			s.resume(snapshot.Subscription{Group: "G", Topic: topic}, nil)
 			r.check(s.groups["G"] != nil && s.groups["G"].topics[topic] != nil, "%s is dropped", topic)
 		}
 		r.check(s.subscribed.Load() == maxCount+1 && s.liteOpen.Load() == maxCount+1, "they are not counted")

@@ -2,20 +2,12 @@ package coordinator
 
 import (
 	"context"
-	"encoding/binary"
-	"errors"
-	"io/fs"
 	"log/slog"
-	"math"
-	"path/filepath"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/tandemlog/tandem/pkg/durable"
-	"github.com/tandemlog/tandem/pkg/packed"
-	"github.com/tandemlog/tandem/pkg/receipt"
-	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/internal/archive/newfolder"
@@ -27,7 +19,6 @@ import (
 // truncations that a broadcasting consumer has yet to follow, and how many messages retention has taken from a group.
 
 const (
-	progressFormat = 1
 	// startMargin allows for a start that was chosen before the offsets were read, and was saved afterwards.
 	startMargin = time.Second
 	// These notes are kept among the start times, so each later coordinator has them. A group without a name has the
@@ -51,19 +42,15 @@ func (c *Coordinator) ProgressVersions() (starts uint64, progress int64) {
 	return starts, progress
 }
 
-// ExportProgress returns the state of the queues in which groups are ahead of their saved offsets, as FORMAT.md says.
+// ExportProgress returns a snapshot.Progress with the queues in which groups are ahead of their saved offsets.
 // It returns nil if there is no such queue, no truncation and no loss to retention, or if the node does not lead.
 func (c *Coordinator) ExportProgress() []byte {
 	ld, leads := c.currentServer().(*leader)
 	if !leads {
 		return nil
 	}
-	b := binary.AppendUvarint([]byte{progressFormat}, uint64(time.Now().UnixMilli()))
-	ld.losses.mu.Lock()
-	lost := ld.losses.rows()
-	ld.losses.mu.Unlock()
-	b = appendRows(binary.AppendUvarint(ld.appendTruncations(b), uint64(len(lost))), lost)
-	head, now := len(b), ld.now()
+	var b []byte
+	now := ld.now()
 	for _, g := range ld.allGroups() {
 		g.mu.Lock()
 		for _, sub := range g.topics {
@@ -73,109 +60,30 @@ func (c *Coordinator) ExportProgress() []byte {
 		}
 		g.mu.Unlock()
 	}
-	if len(b) == head && len(ld.chain) == 0 && len(lost) == 0 {
-		return nil
-	}
-	return b
-}
-
-// appendTruncations includes the readers, as each unknown broadcaster would go back to the oldest truncation.
-func (s *session) appendTruncations(b []byte) []byte {
-	if b = appendChain(b, s.chain); len(s.chain) == 0 {
-		return b
-	}
-	s.broadcasters.mu.Lock()
-	rows := s.broadcasters.rows()
-	s.broadcasters.mu.Unlock()
-	return appendRows(binary.AppendUvarint(binary.AppendUvarint(b, s.history.ID), uint64(len(rows))), rows)
-}
-
-// exported is the content of the result of ExportProgress.
-type exported struct {
-	chain        position.Chain
-	history      uint64
-	broadcasters map[hash]reader
-	losses       map[groupQueue]loss
-	// subscriptions have one queue each.
-	subscriptions []saved
+	return snapshot.EncodeProgress(ld.chain, ld.history.ID, &ld.notes, b)
 }
 
 func (sub *subscription) appendProgress(b []byte, now int64) []byte {
 	sub.refresh() // A reset may have ended the progress.
+	x := snapshot.Subscription{Group: sub.g.name, Topic: sub.topic(), CopyEnd: sub.copyEnd}
 	for _, q := range sub.queues {
 		if q.Next() > max(q.committed, 0) {
-			b = binary.AppendUvarint(groupTopic{sub.g.name, sub.topic()}.append(b), uint64(max(sub.copyEnd, 0)))
-			b = q.AppendProgress(binary.AppendUvarint(binary.AppendUvarint(b, uint64(q.source)), uint64(q.id)), now)
+			x.Queues = append(x.Queues, q.saved())
 		}
 	}
-	return b
-}
-
-// parseProgress reads the result of ExportProgress. The session's clock shows now, and resets returns the reset
-// epoch of a restored offset.
-func parseProgress(data []byte, now int64, resets func(groupQueue) uint32) (e exported, _ error) {
-	if len(data) == 0 {
-		return e, nil
-	}
-	r := packed.NewReader(data, false)
-	if format := r.Byte(); format != progressFormat {
-		r.Failf("the progress of the groups has format %d", format)
-	}
-	written := now - max(time.Now().UnixMilli()-int64(r.Uvarint(maxClock)), 0)
-	if e.chain = readChain(r); len(e.chain) > 0 {
-		var known readers
-		e.history = r.Uvarint(math.MaxUint64)
-		for count := r.Count(); count > 0 && r.Err() == nil; count-- {
-			known.readRow(r)
-		}
-		e.broadcasters = known.all
-	}
-	var lost losses
-	for count := r.Count(); count > 0 && r.Err() == nil; count-- {
-		lost.readRow(r)
-	}
-	e.losses = lost.all
-	for r.Left() > 0 && r.Err() == nil {
-		x := saved{group: r.Text(), topic: r.Text(), copyEnd: int64(r.Uvarint(math.MaxInt64))}
-		q := x.queue(receipt.Source(r.Uvarint(uint64(receipt.Sources-1))), int32(r.Uvarint(entry.MaxQueues-1)))
-		q.Queue = inflight.ReadProgress(r, written, resets(groupQueue{x.group, q.source.Topic(x.group, x.topic), q.id}))
-		e.subscriptions = append(e.subscriptions, x)
-	}
-	if r.Err() != nil {
-		return exported{}, r.Err()
-	}
-	return e, nil
-}
-
-func (f *file) restoredPath() string {
-	return filepath.Join(filepath.Dir(f.path), newfolder.ConsumersName)
-}
-
-// forgetRestore removes what a restore has left, once a leader's snapshot is saved. A file that stays does no harm
-// beside that snapshot.
-func (f *file) forgetRestore(kept *snapshot) {
-	if f.hasRestore && !kept.isOfStandIn() {
-		f.hasRestore = false
-		_ = f.fsys.Remove(f.restoredPath())
-	}
+	return x.AppendProgress(b, now)
 }
 
 // adoptRestore adds what a restore has left for the first leader.
 func (ld *leader) adoptRestore(ctx context.Context) error {
-	if own := ld.file.latest(); !ld.file.hasRestore || own.data != nil && !own.isOfStandIn() {
-		return nil
-	}
-	data, err := durable.ReadFile(ld.file.fsys, ld.file.restoredPath())
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	data, found, err := ld.file.ReadRestored()
+	if !found {
 		return err
 	}
-	var before exported
+	before := new(snapshot.Progress)
 	left, err := newfolder.ParseConsumers(data)
 	if err == nil {
-		before, err = parseProgress(left.Progress, ld.now(), func(q groupQueue) uint32 {
-			at, _ := ld.offsetIn(q)
-			return at.Resets
-		})
+		before, err = snapshot.ParseProgress(left.Progress, ld.now(), ld.resetEpochOf)
 	}
 	if err != nil {
 		ld.o.Log.Warn("the restored progress of the groups cannot be read; they may get messages again",
@@ -185,12 +93,12 @@ func (ld *leader) adoptRestore(ctx context.Context) error {
 	ld.noteRestore(max(left.Time-startMargin.Milliseconds(), 0), end)
 	ld.adoptTruncations(before, end)
 	ld.lacksRemovals = true
-	ld.adoptLosses(before.losses)
-	if err := ld.truncate(ctx, before.subscriptions, end); err != nil {
+	ld.notes.Losses.Adopt(&before.Losses, ld.resetEpochOf)
+	if err := ld.truncate(ctx, before.Subscriptions, end); err != nil {
 		return err
 	}
-	for _, x := range before.subscriptions {
-		if x.copyEnd <= end { // Otherwise the log lacks a retry or a dead letter that has finished a message.
+	for _, x := range before.Subscriptions {
+		if x.CopyEnd <= end { // Otherwise the log lacks a retry or a dead letter that has finished a message.
 			ld.joinSubscription(x)
 		}
 	}
@@ -198,37 +106,25 @@ func (ld *leader) adoptRestore(ctx context.Context) error {
 }
 
 // adoptTruncations puts the truncations of the restored log, which ends at logEnd, before the session's own.
-func (ld *leader) adoptTruncations(before exported, logEnd int64) {
-	if len(before.chain) == 0 {
+func (ld *leader) adoptTruncations(before *snapshot.Progress, logEnd int64) {
+	if len(before.Chain) == 0 {
 		return
 	}
-	chain := before.chain.Extend(position.Link{From: before.history, At: logEnd})
+	chain := before.Chain.Extend(position.Link{From: before.History, At: logEnd})
 	for _, link := range ld.chain {
 		chain = chain.Extend(link)
 	}
 	ld.chain = chain
-	ld.broadcasters.joinUnknown(before.broadcasters)
-}
-
-// adoptLosses takes over the counts of removed messages. Each gets the reset epoch of its restored offset, so that the
-// next reset clears it.
-func (ld *leader) adoptLosses(before map[groupQueue]loss) {
-	ld.losses.mu.Lock()
-	defer ld.losses.mu.Unlock()
-	for q, x := range before {
-		at, _ := ld.offsetIn(q)
-		x.resetEpoch = at.Resets
-		ld.losses.put(q, x)
-	}
+	ld.notes.Broadcasters.JoinUnknown(&before.Broadcasters)
 }
 
 // noteRestore keeps what lostStartSince needs.
 func (ld *leader) noteRestore(readAt, logEnd int64) {
-	ld.startTimes.keep("", offsetsReadAt, readAt)
-	ld.startTimes.keep("", restoredEnd, logEnd)
+	ld.notes.StartTimes.Keep("", offsetsReadAt, readAt)
+	ld.notes.StartTimes.Keep("", restoredEnd, logEnd)
 	for group := range ld.o.Tables.Snapshot(entry.Groups).Ascend("") {
 		if ld.startPosition(group.Key, 0) == latest {
-			ld.startTimes.keep(group.Key, restoredAsLatest, 0)
+			ld.notes.StartTimes.Keep(group.Key, restoredAsLatest, 0)
 		}
 	}
 }
@@ -237,12 +133,12 @@ func (ld *leader) noteRestore(readAt, logEnd int64) {
 // proves nothing, as that may have been lost and created again. So the doubt ends only if an operator has chosen the
 // end of the queues since the restore, or when retention has removed messages that such a group would have been owed.
 func (s *session) lostStartSince(group string) (_ int64, mayBeLost bool) {
-	since, wasRestored := s.startTimes.kept("", offsetsReadAt)
+	since, wasRestored := s.notes.StartTimes.Kept("", offsetsReadAt)
 	if !wasRestored {
 		return 0, false
 	}
-	logEnd, _ := s.startTimes.kept("", restoredEnd)
-	_, wasLatest := s.startTimes.kept(group, restoredAsLatest)
+	logEnd, _ := s.notes.StartTimes.Kept("", restoredEnd)
+	_, wasLatest := s.notes.StartTimes.Kept(group, restoredAsLatest)
 	isChosen := !wasLatest && s.startPosition(group, 0) == latest
 	return since, !isChosen && s.o.StorageRole().First <= logEnd
 }

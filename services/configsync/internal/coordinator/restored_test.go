@@ -7,7 +7,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/durable"
-	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/notes"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -115,8 +115,8 @@ func (r *rig) restoreAt3() {
 func TestAGroupWhoseStartARestoreHasLostSkipsNothing(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.restoreAt3()
-		for i := range maxStartTimes {
-			r.c.session.Load().startTimes.set(strconv.Itoa(i), "T", time.Now().UnixMilli())
+		for i := range notes.MaxStartTimes {
+			r.c.session.Load().notes.StartTimes.Set(strconv.Itoa(i), "T", time.Now().UnixMilli())
 		}
 		r.handOver(48 * time.Hour)
 		r.check(r.position(0, nil).GetInsteadOfEnd() == 3, "a puller begins at %v", r.position(0, nil))
@@ -194,22 +194,5 @@ func TestARestoreGoesBackOnlyForARetryThatItMayLack(t *testing.T) {
 			r.check(err == nil && at.Offset == want, "with %d bytes the group goes on at %v, %v", dispatched, at, err)
 		}
 		r.check(r.offset(storedName(table.Held("T", "G"))) == 3, "the export has released the mark for the slave")
-	})
-}
-
-func FuzzProgress(f *testing.F) {
-	f.Add([]byte{progressFormat, 9, 1, 0, 2, 7, 0, 0, 1, 'G', 1, 'T', 0, 0, 3, 13, 0, 1, 10, 1, 0, 100})
-	f.Fuzz(func(t *testing.T, data []byte) {
-		if left, err := newfolder.ParseConsumers(data); err == nil && string(left.Encode()) != string(data) {
-			t.Errorf("the file is read as %v", left)
-		}
-		parsed, _ := parseProgress(data, 1, func(groupQueue) uint32 { return 0 })
-		all := parsed.subscriptions
-		for _, x := range all {
-			var q inflight.Queue
-			if q.Join(1, &x.queues[0].Queue); q.Floor() < 0 || q.Floor()+int64(q.Open()) > q.Next() {
-				t.Errorf("%d messages are open between %d and %d", q.Open(), q.Floor(), q.Next())
-			}
-		}
 	})
 }

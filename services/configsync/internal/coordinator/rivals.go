@@ -8,6 +8,7 @@ import (
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/internal/lineage"
 	"github.com/tandemlog/tandem/services/internal/position"
 )
@@ -18,13 +19,13 @@ import (
 
 // isRival reports whether a snapshot is of a history that the session neither has nor has ended, and whose epochs the
 // log lacks.
-func (s *session) isRival(other *snapshot) bool {
-	id := other.history.ID
-	if id == 0 || id == s.history.ID || other.epoch() > s.epoch {
+func (s *session) isRival(other *snapshot.Snapshot) bool {
+	id := other.History.ID
+	if id == 0 || id == s.history.ID || other.Epoch() > s.epoch {
 		return false
 	}
 	for _, e := range s.lineage {
-		if e.ID == id || e == other.lineage.Last() {
+		if e.ID == id || e == other.Lineage.Last() {
 			return false
 		}
 	}
@@ -32,26 +33,26 @@ func (s *session) isRival(other *snapshot) bool {
 }
 
 // endRivals begins a new history for each rival among the snapshots, at the point where the logs part.
-func (s *session) endRivals(all []*snapshot) {
+func (s *session) endRivals(all []*snapshot.Snapshot) {
 	for _, other := range all {
 		if !s.isRival(other) {
 			continue
 		}
 		at := s.sharedWith(other)
 		s.o.Log.Warn("another master has served consumers from a log that is given up; classic consumers go back",
-			slog.Int64("epoch", other.epoch()), slog.Int64("offset", at))
+			slog.Int64("epoch", other.Epoch()), slog.Int64("offset", at))
 		s.chain = s.chain.Extend(position.Link{From: s.history.ID, At: at})
-		s.chain = s.chain.Extend(position.Link{From: other.history.ID, At: at})
+		s.chain = s.chain.Extend(position.Link{From: other.History.ID, At: at})
 		// The id of the epoch may name the history that ends here.
 		s.history = position.History{ID: rand.Uint64() | 1, At: at, Time: time.Now().UnixMilli()}
 	}
 }
 
 // joinRewinds adds the rewinds of broadcasting pullers from the snapshots that are not of the last epoch of a log.
-func (s *session) joinRewinds(all []*snapshot, log lineage.List) {
+func (s *session) joinRewinds(all []*snapshot.Snapshot, log lineage.List) {
 	for _, other := range all {
-		if other.data != nil && other.lineage.Last() != log.Last() {
-			s.broadcasters.joinRewinds(s.stateOf(other).broadcasters.all)
+		if other.Data != nil && other.Lineage.Last() != log.Last() {
+			s.notes.Broadcasters.JoinRewinds(&s.stateOf(other).Notes.Broadcasters)
 			s.dirty.Store(true)
 		}
 	}
@@ -95,7 +96,7 @@ type hearing struct {
 func newHearing(found inheritance) hearing {
 	h := hearing{silent: found.silent, versions: []int64{0}, complete: newSignal()}
 	for _, s := range found.all {
-		h.versions = append(h.versions, s.version)
+		h.versions = append(h.versions, s.Version)
 	}
 	if len(h.silent) == 0 {
 		h.complete.fire()
@@ -118,7 +119,7 @@ func (ld *leader) findRival(ctx context.Context) bool {
 		if !pause.Wait(ctx) {
 			return false
 		}
-		var found []*snapshot
+		var found []*snapshot.Snapshot
 		if found, silent = ld.c.fetchAll(ctx, silent); slices.ContainsFunc(found, ld.isRival) {
 			return true
 		}

@@ -8,6 +8,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/internal/node"
@@ -30,7 +31,7 @@ type server interface {
 	// commit commits offsets. With wait, they are saved when it returns.
 	commit(ctx context.Context, cs []table.Commit, wait bool) error
 	// beginSnapshot gives the next snapshot its version and its time, and says whether it is the last state.
-	beginSnapshot(next, previous *snapshot)
+	beginSnapshot(next, previous *snapshot.Snapshot)
 
 	// adaptBeginning returns where a group without offsets starts, or why it cannot start at this node.
 	adaptBeginning(ctx context.Context, group, topic string, asked beginning) (beginning, error)

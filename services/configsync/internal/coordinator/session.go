@@ -13,6 +13,8 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/notes"
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/internal/ctxlock"
@@ -32,10 +34,8 @@ const (
 // session is the state of all groups while the node leads in one epoch, or stands in for its master. It has what a
 // leader and a stand-in do alike.
 type session struct {
-	allNotes
-
 	o      *Options
-	file   *file
+	file   *snapshot.File
 	events *[eventKinds]atomic.Int64
 	server server // the leader or the stand-in that runs this session
 
@@ -47,11 +47,11 @@ type session struct {
 	history  position.History
 	chain    position.Chain
 	lineage  lineage.List
-	issuers  map[int64]issuer // by epoch
-	unlisted map[int64]issuer // the issuers that lineage lacks
-	restored int64            // stamp of the snapshot that it began with
-	crashed  bool             // that snapshot was not the last state of its coordinator
-	replayed sync.Map         // the callers that have repeated their reports since
+	issuers  map[int64]snapshot.Issuer // by epoch
+	unlisted map[int64]snapshot.Issuer // the issuers that lineage lacks
+	restored int64                     // stamp of the snapshot that it began with
+	crashed  bool                      // that snapshot was not the last state of its coordinator
+	replayed sync.Map                  // the callers that have repeated their reports since
 	pullers  *pullers
 
 	// lacksRemovals says that any member may have given lite topics up in a history that this session does not have.
@@ -59,6 +59,7 @@ type session struct {
 
 	committing ctxlock.Lock // held by a sweep, so that its floors cannot follow the removal of an expired lite topic
 	committers committers
+	notes      notes.All
 	resent     *resendLog
 	followers  followers
 	truncated  atomic.Pointer[storage.Ends] // the queues at history.At; nil: not known yet
@@ -67,12 +68,12 @@ type session struct {
 	peerReturned atomic.Int64 // when the last silent peer responded, in ms since 1970; 0: none has
 	standbySeen  atomic.Int64 // when the other site last followed, or the last coordinator served, in ms since 1970
 
-	saved      *snapshot     // the session's latest one; only sweep uses it
-	version    atomic.Int64  // stamp of the latest snapshot that was begun
-	closed     atomic.Bool   // the last snapshot was begun, so a change may be lost
-	deliveries atomic.Uint64 // the last number
-	dirty      atomic.Bool   // since the last snapshot
-	open       atomic.Int64  // as of the last sweep
+	saved      *snapshot.Snapshot // the session's latest one; only sweep uses it
+	version    atomic.Int64       // stamp of the latest snapshot that was begun
+	closed     atomic.Bool        // the last snapshot was begun, so a change may be lost
+	deliveries atomic.Uint64      // the last number
+	dirty      atomic.Bool        // since the last snapshot
+	open       atomic.Int64       // as of the last sweep
 	mixed      atomic.Pointer[[]string]
 	members    quota
 	subscribed quota
@@ -119,7 +120,8 @@ func (q *quota) take(what string) error {
 func newSession(c *Coordinator, by server, epoch int64, over, done <-chan struct{}) *session {
 	s := &session{
 		o: &c.o, file: c.file, events: &c.events, server: by,
-		epoch: epoch, over: over, done: done, began: time.Now(), issuers: map[int64]issuer{}, saved: new(snapshot),
+		epoch: epoch, over: over, done: done, began: time.Now(), issuers: map[int64]snapshot.Issuer{},
+		saved: new(snapshot.Snapshot),
 		ended: newSignal(), wanted: newSignal(), tried: newSignal(), resent: newResendLog(), urgent: make(chan struct{}, 1),
 		groups: map[string]*group{}, ends: storage.Ends{}, readers: map[string][]*subscription{},
 		parents: map[string]*liteParent{}, committing: ctxlock.New(),
@@ -185,16 +187,16 @@ func (s *session) sweep(ctx context.Context) error {
 	defer s.committing.Release()
 	s.sweepReaches()
 	var out swept
-	next := &snapshot{
-		lineage: s.lineage.Tail(), unlisted: s.unlisted, delivery: s.deliveries.Load(), history: s.history, chain: s.chain,
+	next := &snapshot.Snapshot{
+		Lineage: s.lineage.Tail(), Unlisted: s.unlisted, Delivery: s.deliveries.Load(), History: s.history, Chain: s.chain,
 	}
-	s.server.beginSnapshot(next, s.file.latest())
-	if next.last {
-		next.locks = s.pullers.saveLocks(s.now())
+	s.server.beginSnapshot(next, s.file.Latest())
+	if next.Last {
+		next.Locks = s.pullers.saveLocks(s.now())
 	}
 	if s.dirty.Swap(false) {
-		s.version.Store(next.stamp())
-		out.saving, out.isBase = true, s.hasLiteWaveEnded() || s.saved.needsBase()
+		s.version.Store(next.Stamp())
+		out.saving, out.isBase = true, s.hasLiteWaveEnded() || s.saved.NeedsBase()
 	}
 	for _, g := range s.allGroups() {
 		g.mu.Lock()
@@ -204,13 +206,13 @@ func (s *session) sweep(ctx context.Context) error {
 	mixed := slices.Sorted(slices.Values(out.mixed))
 	s.mixed.Store(&mixed)
 	s.open.Store(out.open)
-	s.losses.report(s.o.Log)
+	s.notes.Losses.Report(s.o.Log)
 	s.committers.sweep(s.now())
 	var err error
 	if out.saving {
 		err = s.save(next, &out)
 	} else {
-		err = s.file.retry()
+		err = s.file.Retry()
 	}
 	if err == nil && len(out.floors) > 0 {
 		if err := s.server.commit(ctx, out.floors, false); err != nil { // the next sweep has them again
@@ -222,15 +224,11 @@ func (s *session) sweep(ctx context.Context) error {
 }
 
 // save completes a snapshot with what a sweep has collected, and keeps it.
-func (s *session) save(next *snapshot, out *swept) error {
-	previous := s.saved
-	if out.isBase {
-		previous = new(snapshot)
-	}
-	next.clock, s.saved = s.now(), next
-	record := append(s.appendNotes(out.record, out.isBase), out.lite...)
-	next.write(previous, s.reaches.appendRow(record, out.isBase))
-	return s.file.keep(next)
+func (s *session) save(next *snapshot.Snapshot, out *swept) error {
+	next.Clock = s.now()
+	next.Write(s.saved, snapshot.Record{IsBase: out.isBase, Subscriptions: out.record, Lite: out.lite, Notes: &s.notes})
+	s.saved = next
+	return s.file.Keep(next)
 }
 
 func (s *session) allGroups() []*group {

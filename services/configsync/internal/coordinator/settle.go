@@ -35,12 +35,6 @@ func cancelled(err error) bool {
 	return e == errReset || e == errTruncated || e == errLostEpoch
 }
 
-// issuer is an epoch whose receipts may count.
-type issuer struct {
-	key    uint64
-	shared int64 // below this offset its log is the present one
-}
-
 // verify parses a handle, and checks that it was made in an epoch of this broker.
 func (s *session) verify(handle string) (receipt.Receipt, error) {
 	r, err := receipt.Parse(handle)
@@ -49,7 +43,7 @@ func (s *session) verify(handle string) (receipt.Receipt, error) {
 		return r, err
 	case !known:
 		return r, errLostEpoch
-	case !r.SealedBy(by.key) || !isSoundLite(&r):
+	case !r.SealedBy(by.Key) || !isSoundLite(&r):
 		return r, errForeign
 	}
 	return r, nil
@@ -58,7 +52,7 @@ func (s *session) verify(handle string) (receipt.Receipt, error) {
 // locate is verify that also checks that the log still has the message.
 func (s *session) locate(handle string) (receipt.Receipt, error) {
 	r, err := s.verify(handle)
-	if err == nil && r.Position >= s.issuers[r.Epoch].shared {
+	if err == nil && r.Position >= s.issuers[r.Epoch].Shared {
 		return r, errTruncated
 	}
 	return r, err
@@ -275,7 +269,7 @@ func (c *cursor) voided(q *inflight.Queue, r receipt.Receipt, x *configsyncv1.Se
 // a caller repeats its reports at a slave that has never got the marks.
 func (s *session) lacksCopy(x *configsyncv1.Settlement) bool {
 	end := x.GetCopyEnd()
-	return end > 0 && (end > s.issuers[x.GetCopyEpoch()].shared || s.server.lacksLog(end))
+	return end > 0 && (end > s.issuers[x.GetCopyEpoch()].Shared || s.server.lacksLog(end))
 }
 
 // stray takes a report about a message that a truncation or a restore has removed. A restored node cannot check its

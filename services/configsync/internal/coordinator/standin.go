@@ -13,6 +13,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -78,7 +79,7 @@ func (c *Coordinator) StandIn() *configsyncv1.StandIn {
 	}
 	status := &configsyncv1.StandIn{
 		NodeId: c.o.NodeID, Epoch: epoch, ReadableOffset: role.Readable, Linked: role.Upstream != "",
-		CurrentAt: timestamppb.New(time.UnixMilli(c.file.latest().version)),
+		CurrentAt: timestamppb.New(time.UnixMilli(c.file.Latest().Version)),
 	}
 	if st, standsIn := c.currentServer().(*standIn); standsIn {
 		status.Since = timestamppb.New(st.began)
@@ -145,7 +146,7 @@ func (st *standIn) takeOver(ctx context.Context) error {
 		}
 		st.expiries = min(obeyed, records.Max(liteexpiry.Topic, 0))
 	}
-	found := inheritance{newest: st.file.latest()}
+	found := inheritance{newest: st.file.Latest()}
 	if saved := st.o.Tables.Snapshot(entry.ConsumerOffsets); saved.Version().State != st.epoch {
 		found.incomplete = true
 		if err := st.capOffsets(ctx, saved); err != nil {
@@ -192,9 +193,9 @@ func (st *standIn) commit(ctx context.Context, cs []table.Commit, _ bool) error 
 }
 
 // beginSnapshot keeps the version, so that a later snapshot of the master counts for more than any of this slave.
-func (st *standIn) beginSnapshot(next, previous *snapshot) {
-	next.version, next.taken = previous.version, max(previous.stamp()+1, time.Now().UnixMilli())
-	next.last = st.closed.Load() && !st.crashed // after a crash the master may have answered more than this slave learns
+func (st *standIn) beginSnapshot(next, previous *snapshot.Snapshot) {
+	next.Version, next.Taken = previous.Version, max(previous.Stamp()+1, time.Now().UnixMilli())
+	next.Last = st.closed.Load() && !st.crashed // after a crash the master may have answered more than this slave learns
 }
 
 // adaptBeginning allows for what the slave has missed. The master may have started the group after the last snapshot
@@ -210,7 +211,7 @@ func (st *standIn) adaptBeginning(ctx context.Context, group, topic string, from
 
 // unknownStartSince returns the time since which a group may have started without this node's knowledge.
 func (st *standIn) unknownStartSince(group string) int64 {
-	since := st.file.latest().version
+	since := st.file.Latest().Version
 	if lost, ok := st.lostStartSince(group); ok {
 		return min(since, lost)
 	}

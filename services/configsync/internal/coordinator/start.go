@@ -10,6 +10,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -43,7 +44,7 @@ func (s *session) useSubscription(
 	use := func(g *group) (err error) {
 		sub := g.topics[topic]
 		if sub == nil && hasStart {
-			sub, err = g.subscribe(saved{topic: topic})
+			sub, err = g.subscribe(snapshot.Subscription{Topic: topic})
 		}
 		if found = sub != nil; !found {
 			return err
@@ -78,7 +79,7 @@ func (c *Coordinator) AlignStart(
 		}
 		for _, q := range s.o.Tables.Offsets(topic, g.name) {
 			if q.Offset != entry.NoOffset {
-				resp.StartTimestamp = new(s.startTimes.get(g.name, topic))
+				resp.StartTimestamp = new(s.notes.StartTimes.Get(g.name, topic))
 				break
 			}
 		}
@@ -141,7 +142,7 @@ func (g *group) fixStart(ctx context.Context, topic string, from beginning) erro
 	if len(all) == 0 {
 		return nil
 	}
-	s.startTimes.set(g.name, topic, since)
+	s.notes.StartTimes.Set(g.name, topic, since)
 	s.sweepSoon() // so that the slaves get the time
 	return s.server.saveStart(ctx, all)
 }

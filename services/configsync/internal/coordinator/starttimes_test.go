@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"strconv"
 	"testing"
 	"time"
 
@@ -39,14 +38,4 @@ func TestTheNextCoordinatorHasTheStartTimeFromAStandIn(t *testing.T) {
 		lead(masters, r.lastSnapshot())
 		r.check(began > 0 && r.startTime() == began, "%d, want %d", r.startTime(), began)
 	})
-}
-
-func TestStartTimesAreBounded(t *testing.T) {
-	var ts startTimes
-	for i := range int64(maxStartTimes + 1) {
-		ts.set(strconv.FormatInt(i, 10), "T", i+1)
-	}
-	if newest := ts.get(strconv.Itoa(maxStartTimes), "T"); len(ts.all) > maxStartTimes || newest == 0 {
-		t.Fatalf("%d times, of which the newest is %d", len(ts.all), newest)
-	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -68,28 +69,41 @@ type queue struct {
 	stall     stall // of its floor
 }
 
+// saved returns the queue as a snapshot lists it.
+func (q *queue) saved() snapshot.Queue {
+	return snapshot.Queue{Queue: &q.Queue, Source: q.source, ID: q.id}
+}
+
+// queuesOf takes over the queues of a decoded subscription.
+func queuesOf(x snapshot.Subscription) (queues []*queue) {
+	for _, q := range x.Queues {
+		queues = append(queues, &queue{Queue: *q.Queue, source: q.Source, id: q.ID})
+	}
+	return queues
+}
+
 func (sub *subscription) topic() string { return sub.stored[receipt.Original] }
 
 // subscribe adds a topic to the group, with the queues that a snapshot has of it.
-func (g *group) subscribe(x saved) (*subscription, error) {
-	if err := g.s.quotaOf(x.topic).take("subscriptions"); err != nil {
+func (g *group) subscribe(x snapshot.Subscription) (*subscription, error) {
+	if err := g.s.quotaOf(x.Topic).take("subscriptions"); err != nil {
 		return nil, err
 	}
 	return g.addSubscription(x), nil
 }
 
 // addSubscription is subscribe for a subscription that its quota counts already.
-func (g *group) addSubscription(x saved) *subscription {
-	s, topic := g.s, x.topic
+func (g *group) addSubscription(x snapshot.Subscription) *subscription {
+	s, topic := g.s, x.Topic
 	parent, liteTopic, isLite := splitLite(topic)
-	sub := &subscription{g: g, queues: x.queues, copyEnd: x.copyEnd, used: s.now(), attempts: map[uint64]*waiter{}}
+	sub := &subscription{g: g, queues: queuesOf(x), copyEnd: x.CopyEnd, used: s.now(), attempts: map[uint64]*waiter{}}
 	g.topics[topic] = sub
 	if isLite {
 		sub.stored[receipt.Original], sub.parent, sub.liteTopic = topic, parent, liteTopic
-		sub.startLite(x.callers)
+		sub.startLite(x.Callers)
 		return sub
 	}
-	sub.awaitCallers(x.callers)
+	sub.awaitCallers(x.Callers)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for source := range receipt.Sources {
@@ -136,11 +150,7 @@ func (q *queue) compare(source receipt.Source, id int32) int {
 }
 
 func (sub *subscription) search(source receipt.Source, id int32) (int, bool) {
-	return searchQueues(sub.queues, source, id)
-}
-
-func searchQueues(queues []*queue, source receipt.Source, id int32) (int, bool) {
-	return slices.BinarySearchFunc(queues, id, func(q *queue, id int32) int { return q.compare(source, id) })
+	return slices.BinarySearchFunc(sub.queues, id, func(q *queue, id int32) int { return q.compare(source, id) })
 }
 
 // queue returns a queue. One that is new to the group starts at its committed offset, or at 0.
@@ -303,7 +313,7 @@ func (sub *subscription) save(now int64, out *swept) {
 	if sub.rests() && sub.writer != nil && !out.isBase && !sub.queues[0].Changed() {
 		return
 	}
-	x := saved{group: sub.g.name, topic: sub.topic(), callers: sub.callers.list(), copyEnd: sub.copyEnd}
+	x := snapshot.Subscription{Group: sub.g.name, Topic: sub.topic(), Callers: sub.callers.list(), CopyEnd: sub.copyEnd}
 	isBase := out.isBase || sub.writer == nil
 	if isBase {
 		sub.writer = new(inflight.Writer)
@@ -313,11 +323,11 @@ func (sub *subscription) save(now int64, out *swept) {
 			q.MarkUnsaved()
 		}
 		if q.Changed() {
-			x.queues = append(x.queues, q)
+			x.Queues = append(x.Queues, q.saved())
 		}
 	}
-	if isBase || len(x.queues) > 0 || sub.writer.Changed() || !slices.Equal(x.callers, sub.savedCallers) {
-		sub.writer.Now, sub.savedCallers = now, x.callers
-		out.record = x.append(out.record, sub.writer, format)
+	if isBase || len(x.Queues) > 0 || sub.writer.Changed() || !slices.Equal(x.Callers, sub.savedCallers) {
+		sub.writer.Now, sub.savedCallers = now, x.Callers
+		out.record = x.Append(out.record, sub.writer)
 	}
 }

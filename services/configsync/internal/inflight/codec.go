@@ -37,7 +37,7 @@ func bits(all ...bool) (n int64) {
 	return n
 }
 
-// Writer writes the queues of one subscription as ../coordinator/FORMAT.md says, again and again: each time it writes
+// Writer writes the queues of one subscription as ../snapshot/FORMAT.md says, again and again: each time it writes
 // what has changed since the last time. A queue has one such writer at most. The zero value has written nothing.
 type Writer struct {
 	Now int64

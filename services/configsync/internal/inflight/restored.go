@@ -2,7 +2,7 @@ package inflight
 
 import "github.com/tandemlog/tandem/pkg/packed"
 
-// AppendProgress appends what a restored broker group needs of the queue, as ../coordinator/FORMAT.md says. It leaves
+// AppendProgress appends what a restored broker group needs of the queue, as ../snapshot/FORMAT.md says. It leaves
 // out the leases, because their receipts do not count in a new log.
 func (q *Queue) AppendProgress(b []byte, now int64) []byte {
 	b = appendNumbers(b, q.next, bits(q.ordered), int64(len(q.open)))

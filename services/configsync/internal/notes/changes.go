@@ -1,10 +1,9 @@
-package coordinator
+package notes
 
 import (
 	"bytes"
 	"encoding/binary"
 	"maps"
-	"math"
 	"slices"
 	"sync"
 
@@ -18,28 +17,28 @@ type field[T any] interface {
 	read(r *packed.Reader) T // ignores its receiver
 }
 
-// notes is a map that snapshots keep. It knows which keys have changed since the last one. Its lock is taken last, and
-// the caller holds it for put, remove and makeRoom. The zero value is empty.
-type notes[K field[K], V field[V]] struct {
+// tracked is a map that knows which keys have changed since the last snapshot. The callers of put, remove and makeRoom
+// hold its lock. The zero value is empty.
+type tracked[K field[K], V field[V]] struct {
 	mu      sync.Mutex
 	all     map[K]V
 	changed map[K]bool
 }
 
-func (n *notes[K, V]) load(key K) V {
+func (n *tracked[K, V]) load(key K) V {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.all[key]
 }
 
 // forget is remove for a caller without the lock.
-func (n *notes[K, V]) forget(key K) {
+func (n *tracked[K, V]) forget(key K) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.remove(key)
 }
 
-func (n *notes[K, V]) put(key K, value V) {
+func (n *tracked[K, V]) put(key K, value V) {
 	if n.all == nil {
 		n.all = map[K]V{}
 	}
@@ -47,14 +46,14 @@ func (n *notes[K, V]) put(key K, value V) {
 	n.touch(key)
 }
 
-func (n *notes[K, V]) remove(key K) {
+func (n *tracked[K, V]) remove(key K) {
 	if _, known := n.all[key]; known {
 		delete(n.all, key)
 		n.touch(key)
 	}
 }
 
-func (n *notes[K, V]) touch(key K) {
+func (n *tracked[K, V]) touch(key K) {
 	if n.changed == nil {
 		n.changed = map[K]bool{}
 	}
@@ -62,7 +61,7 @@ func (n *notes[K, V]) touch(key K) {
 }
 
 // makeRoom forgets the oldest tenth of the notes if there are limit of them.
-func (n *notes[K, V]) makeRoom(limit int, time func(V) int64) {
+func (n *tracked[K, V]) makeRoom(limit int, time func(V) int64) {
 	if len(n.all) < limit {
 		return
 	}
@@ -84,7 +83,7 @@ func (n *notes[K, V]) makeRoom(limit int, time func(V) int64) {
 }
 
 // save appends the notes that have changed, or all of them, and then the keys that were removed.
-func (n *notes[K, V]) save(b []byte, isBase bool) []byte {
+func (n *tracked[K, V]) save(b []byte, isBase bool) []byte {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	keys := maps.Keys(n.changed)
@@ -106,8 +105,8 @@ func (n *notes[K, V]) save(b []byte, isBase bool) []byte {
 	return b
 }
 
-// rows returns all notes as the formats 2 and 3, and the progress for a restore, have them.
-func (n *notes[K, V]) rows() (rows [][]byte) {
+// rows returns the encoded key and value of each note.
+func (n *tracked[K, V]) rows() (rows [][]byte) {
 	for key, value := range n.all {
 		rows = append(rows, value.append(key.append(nil)))
 	}
@@ -124,17 +123,15 @@ func appendRows(b []byte, rows [][]byte) []byte {
 }
 
 // read applies what save wrote.
-func (n *notes[K, V]) read(r *packed.Reader) {
-	for count := r.Count(); count > 0 && r.Err() == nil; count-- {
-		n.readRow(r)
-	}
+func (n *tracked[K, V]) read(r *packed.Reader) {
+	n.ReadAll(r)
 	var key K
 	for count := r.Count(); count > 0 && r.Err() == nil; count-- {
 		delete(n.all, key.read(r))
 	}
 }
 
-func (n *notes[K, V]) readRow(r *packed.Reader) {
+func (n *tracked[K, V]) readRow(r *packed.Reader) {
 	if n.all == nil {
 		n.all = map[K]V{}
 	}
@@ -144,9 +141,23 @@ func (n *notes[K, V]) readRow(r *packed.Reader) {
 	n.all[key] = value.read(r)
 }
 
-// hash is a key whose size does not depend on names that clients choose.
-type hash uint64
+// AppendAll appends the number of notes and each note, as the older formats and the progress for a restore have them.
+func (n *tracked[K, V]) AppendAll(b []byte) []byte {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return appendRows(binary.AppendUvarint(b, uint64(len(n.all))), n.rows())
+}
 
-func (h hash) append(b []byte) []byte { return binary.AppendUvarint(b, uint64(h)) }
+// ReadAll adds the notes that AppendAll has written.
+func (n *tracked[K, V]) ReadAll(r *packed.Reader) {
+	for count := r.Count(); count > 0 && r.Err() == nil; count-- {
+		n.readRow(r)
+	}
+}
 
-func (hash) read(r *packed.Reader) hash { return hash(r.Uvarint(math.MaxUint64)) }
+// Len returns the number of notes.
+func (n *tracked[K, V]) Len() int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.all)
+}

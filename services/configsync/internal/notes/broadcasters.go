@@ -1,12 +1,9 @@
-package coordinator
+package notes
 
 import (
 	"encoding/binary"
-	"fmt"
 	"math"
 	"time"
-
-	"github.com/cespare/xxhash/v2"
 
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/pkg/packed"
@@ -16,9 +13,9 @@ import (
 // maxReaders bounds the readers of all groups, and their reaches. Beyond it, the oldest tenth is forgotten.
 const maxReaders = 200_000
 
-// readers remembers which truncations each broadcasting puller has followed in each queue. Such a puller commits
-// nothing, so nothing else shows that when it connects anew. The zero value is empty.
-type readers struct{ notes[hash, reader] }
+// Broadcasters remembers which truncations each broadcasting consumer has followed in each queue. Such a consumer
+// commits no offsets, so nothing else shows this when it connects again. The zero value is empty.
+type Broadcasters struct{ tracked[hash, reader] }
 
 type reader struct {
 	position.Reader
@@ -38,16 +35,13 @@ func (reader) read(r *packed.Reader) reader {
 	}}
 }
 
-func readerKey(q groupQueue, client string) hash {
-	return hash(xxhash.Sum64(fmt.Appendln(nil, q.group, q.topic, q.id, client)))
-}
-
-func (rs *readers) get(q groupQueue, client string) position.Reader {
+// Get returns what is known of a consumer in a queue.
+func (rs *Broadcasters) Get(q Queue, client string) position.Reader {
 	return rs.load(readerKey(q, client)).Reader
 }
 
-// set notes a check, and reports whether that has changed anything.
-func (rs *readers) set(q groupQueue, client string, r position.Reader) (changed bool) {
+// Set notes the result of checking a consumer's position.
+func (rs *Broadcasters) Set(q Queue, client string, r position.Reader) (changed bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	key, next := readerKey(q, client), reader{r, today()}
@@ -59,11 +53,11 @@ func (rs *readers) set(q groupQueue, client string, r position.Reader) (changed 
 	return true
 }
 
-// joinUnknown takes over the readers that only another coordinator knows.
-func (rs *readers) joinUnknown(others map[hash]reader) {
+// JoinUnknown takes over the consumers that only another coordinator knows.
+func (rs *Broadcasters) JoinUnknown(others *Broadcasters) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	for key, other := range others {
+	for key, other := range others.all {
 		if _, known := rs.all[key]; !known {
 			rs.makeRoom(maxReaders, func(x reader) int64 { return x.checked })
 			rs.put(key, other)
@@ -71,12 +65,12 @@ func (rs *readers) joinUnknown(others map[hash]reader) {
 	}
 }
 
-// joinRewinds takes over the rewinds of another coordinator from further on than those that are known. A client keeps
-// the offset from before a rewind in its file, whichever log prevails.
-func (rs *readers) joinRewinds(others map[hash]reader) {
+// JoinRewinds takes over another coordinator's rewinds if they began at a higher offset than the known ones. A client
+// keeps the offset from before a rewind in its file, whichever log prevails.
+func (rs *Broadcasters) JoinRewinds(others *Broadcasters) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	for key, other := range others {
+	for key, other := range others.all {
 		x := rs.all[key]
 		if other.RewoundFrom <= x.RewoundFrom {
 			continue

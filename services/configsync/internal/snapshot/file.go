@@ -1,0 +1,157 @@
+package snapshot
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/internal/archive/newfolder"
+)
+
+// File keeps the node's newest snapshot in memory and on disk. Only one goroutine at a time may call Keep, Retry and
+// ReadRestored.
+type File struct {
+	fsys vfs.FS
+	path string
+	log  *slog.Logger
+
+	newest  atomic.Pointer[Snapshot]
+	changes *watermark.Mark
+	unsaved atomic.Bool
+	// size and checksum describe what the file is known to have. After a start or a failure the size is 0, and
+	// the file is written anew, because its end may be torn or may never reach the disk.
+	size     int64
+	checksum uint32
+	// hasRestore says that a restore has left its file beside this one.
+	hasRestore bool
+}
+
+// OpenFile reads the snapshot in a folder. A file that cannot be read counts as missing, because a peer's snapshot or
+// the committed offsets replace it.
+func OpenFile(fsys vfs.FS, dir string, log *slog.Logger) *File {
+	f := &File{fsys: fsys, path: filepath.Join(dir, "inflight"), log: log, changes: watermark.New(0)}
+	var s *Snapshot
+	data, err := durable.ReadFile(fsys, f.path)
+	if err == nil {
+		s, err = Parse(data)
+	}
+	if err == nil && len(s.Data) < len(data) {
+		log.Info("the last changes of messages in flight were not saved completely; groups may get messages again",
+			slog.String("file", f.path), slog.Int("bytes", len(data)-len(s.Data)))
+	}
+	if err != nil {
+		s = new(Snapshot)
+		if !errors.Is(err, fs.ErrNotExist) {
+			f.WarnUnreadable(err)
+		}
+	}
+	f.newest.Store(s)
+	_, err = fsys.Stat(f.restoredPath())
+	f.hasRestore = err == nil
+	return f
+}
+
+// WarnUnreadable logs that a snapshot cannot be read.
+func (f *File) WarnUnreadable(err error) {
+	f.log.Warn("the snapshot of messages in flight cannot be read; groups may get messages again",
+		slog.String("file", f.path), slog.Any("error", err))
+}
+
+// Latest returns the newest snapshot, which may not be saved yet. It is never nil.
+func (f *File) Latest() *Snapshot { return f.newest.Load() }
+
+// Changes counts how often the result of Latest has changed.
+func (f *File) Changes() *watermark.Mark { return f.changes }
+
+// IsUnsaved reports whether the disk had no room for the newest snapshot.
+func (f *File) IsUnsaved() bool { return f.unsaved.Load() }
+
+// show makes a snapshot visible to peers. It need not be saved first, because any snapshot is safe to start from.
+func (f *File) show(s *Snapshot) {
+	if f.newest.Swap(s) != s {
+		f.changes.Advance(f.changes.Load() + 1)
+	}
+}
+
+// Keep makes a snapshot the newest one, and saves it unless the disk is full. An error is fatal.
+func (f *File) Keep(s *Snapshot) error {
+	f.show(s)
+	err := f.write(s)
+	if err != nil && !vfs.IsScarce(err) {
+		return fmt.Errorf("save %s: %w", f.path, err)
+	}
+	if was := f.unsaved.Swap(err != nil); err != nil && !was {
+		f.log.Warn("messages in flight are not saved; a restart delivers more of them again", slog.Any("error", err))
+	}
+	return nil
+}
+
+// write appends what the file lacks of a snapshot, or replaces the file.
+func (f *File) write(s *Snapshot) (err error) {
+	size := f.size
+	f.size = 0
+	continues := s.Continues(size, f.checksum)
+	if continues {
+		err = f.writeAt(s.Data[size:], size)
+	}
+	if !continues || errors.Is(err, fs.ErrNotExist) {
+		err = durable.WriteFile(f.fsys, f.path, s.Data)
+	}
+	if err == nil {
+		f.size, f.checksum = int64(len(s.Data)), s.Checksum()
+		f.forgetRestore(s)
+	}
+	return err
+}
+
+func (f *File) writeAt(b []byte, at int64) (err error) {
+	out, err := f.fsys.OpenFile(f.path, os.O_RDWR|vfs.Brief, 0)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, out.Close()) }()
+	if _, err := out.WriteAt(b, at); err != nil {
+		return err
+	}
+	return out.Sync()
+}
+
+// Retry saves the newest snapshot if the disk had no room for it before.
+func (f *File) Retry() error {
+	if !f.unsaved.Load() {
+		return nil
+	}
+	return f.Keep(f.Latest())
+}
+
+func (f *File) restoredPath() string {
+	return filepath.Join(filepath.Dir(f.path), newfolder.ConsumersName)
+}
+
+// ReadRestored returns the file that a restore has left for the first leader, unless a leader has taken it over.
+func (f *File) ReadRestored() (data []byte, found bool, err error) {
+	if own := f.Latest(); !f.hasRestore || own.Data != nil && !own.IsOfStandIn() {
+		return nil, false, nil
+	}
+	data, err = durable.ReadFile(f.fsys, f.restoredPath())
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, false, err
+	}
+	return data, true, nil
+}
+
+// forgetRestore removes the file that a restore has left, once a leader's snapshot is saved. If the removal fails, the
+// file does no harm beside that snapshot.
+func (f *File) forgetRestore(kept *Snapshot) {
+	if f.hasRestore && !kept.IsOfStandIn() {
+		f.hasRestore = false
+		_ = f.fsys.Remove(f.restoredPath())
+	}
+}

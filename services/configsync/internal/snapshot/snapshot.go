@@ -1,0 +1,95 @@
+package snapshot
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/position"
+)
+
+// Snapshot is the encoded state of all groups, with the head of its last record. It does not change once it is written.
+// The zero value stands for no snapshot.
+type Snapshot struct {
+	// Version is the time at which a leader took the snapshot, or a little more so that versions grow. A stand-in keeps
+	// the version that it began with, because it has learned nothing newer from a leader.
+	Version int64
+	// Taken is the time of the snapshot in ms since 1970. In a stand-in's snapshot it is above the version.
+	Taken int64
+	// Lineage ends with the epoch in which the snapshot was taken.
+	Lineage lineage.List
+	// Last says that the coordinator changed nothing after this snapshot.
+	Last bool
+	// Delivery is the last delivery number that the coordinator had used.
+	Delivery uint64
+	// Unlisted has the epochs whose receipts count although the lineage lacks them, because they wrote no message.
+	Unlisted map[int64]Issuer
+	// History and Chain describe the last truncation of the log, and the earlier truncations.
+	History position.History
+	Chain   position.Chain
+	// Locks has the locks of classic consumers. Only a last snapshot has them.
+	Locks *Locks
+	// Clock is the time since the coordinator's start, in ms.
+	Clock int64
+	// Data is a base and the records after it. The next snapshot appends to this slice, so only the newest snapshot may
+	// be extended.
+	Data []byte
+
+	base int // the length of the base in Data
+}
+
+// Issuer is an epoch whose receipts may count.
+type Issuer struct {
+	Key    uint64 // seals the receipts
+	Shared int64  // below this offset, the epoch's log is the present log
+}
+
+// Locks are the queues that classic consumers have locked.
+type Locks struct {
+	// Doubt is for how many ms a client may still hold a lock that is not listed, because of an earlier crash.
+	Doubt int64
+	Held  []Lock
+}
+
+// Lock is a client's lock on a queue. Without a client id, it says that the queue is known to be free.
+type Lock struct {
+	Group, Topic      string
+	QueueID           int32
+	ClientID, Address string
+	Age               int64 // ms since the last renewal
+}
+
+// The highest values of Locks.Doubt and Lock.Age that the nodes of all releases read.
+const (
+	MaxDoubt   = 35_000
+	MaxLockAge = 60_000
+)
+
+// Epoch returns the epoch in which the snapshot was taken.
+func (s *Snapshot) Epoch() int64 { return s.Lineage.Last().Epoch }
+
+// After reports whether the snapshot exists, and is later than an epoch and a version.
+func (s *Snapshot) After(epoch, version int64) bool {
+	return s.Data != nil && cmp.Or(cmp.Compare(s.Epoch(), epoch), cmp.Compare(s.Version, version)) > 0
+}
+
+// Compare orders snapshots by how much they know of what leaders have done, and then by their age. A copy that was
+// made for an older release knows less than its original.
+func (s *Snapshot) Compare(other *Snapshot) int {
+	return cmp.Or(cmp.Compare(s.Epoch(), other.Epoch()), cmp.Compare(s.Version, other.Version),
+		cmp.Compare(s.Taken, other.Taken), cmp.Compare(s.format(), other.format()))
+}
+
+// IsOfStandIn reports whether a stand-in has taken the snapshot.
+func (s *Snapshot) IsOfStandIn() bool { return s.Taken > s.Version }
+
+// Stamp returns the number by which callers know which of their reports the snapshot contains. It grows with each
+// snapshot of a leader or a stand-in.
+func (s *Snapshot) Stamp() int64 { return max(s.Version, s.Taken) }
+
+// Precedes reports whether the snapshot is from an earlier epoch of a log, and not from a rival's epoch with the same
+// number. A lineage drops an epoch without messages. Such an epoch looks like a rival's if it has begun a history.
+func (s *Snapshot) Precedes(log lineage.List) bool {
+	own, last := s.Lineage.Last(), log.Last()
+	return own.Epoch < last.Epoch && (slices.Contains(log, own) || own.Start == last.Start && own.ID != s.History.ID)
+}
