@@ -103,8 +103,6 @@ var (
 			WithRemedy("set storage.address")
 	errChanging = errdefs.New(errdefs.Unavailable, "COORDINATOR_CHANGING", "the coordinator is starting or stopping").
 			WithRemedy("try again")
-	errFull = errdefs.New(errdefs.ResourceExhausted, "COORDINATOR_FULL", "the coordinator is at a limit").
-		WithRemedy("try again later, or spread the groups over more brokers").WithRetry(time.Second)
 )
 
 // Coordinator implements CoordinatorService. All methods may be called concurrently, Run once.

@@ -1,10 +1,8 @@
 package coordinator
 
 import (
-	"slices"
 	"strings"
 
-	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/services/configsync/internal/notes"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
@@ -24,7 +22,7 @@ const (
 // Reads reports whether a group may have a running consumer of a stored topic. Any may while no coordinator serves.
 func (c *Coordinator) Reads(name, stored string) (reads bool) {
 	s := c.session.Load()
-	if s == nil || s.pullers.read(name, stored) {
+	if s == nil || s.pullers.MayRead(name, stored) {
 		return true
 	}
 	s.withGroup(name, func(g *group) {
@@ -36,23 +34,6 @@ func (c *Coordinator) Reads(name, stored string) (reads bool) {
 		}
 	})
 	return reads
-}
-
-// read reports whether a puller of a group has subscribed to a topic, or does not name all its topics.
-func (ps *pullers) read(name, topic string) bool {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	g := ps.groups[name]
-	if g == nil {
-		return false
-	}
-	isOfTopic := func(sub *configsyncv1.PullerSubscription) bool { return sub.GetTopic() == topic }
-	for _, p := range g.all() {
-		if all := p.GetSubscriptions(); len(all) == 0 || len(all) >= maxKept || slices.ContainsFunc(all, isOfTopic) {
-			return true
-		}
-	}
-	return false
 }
 
 // Removed drops what the coordinator knows of the places whose offsets these resets remove: the notes, and the

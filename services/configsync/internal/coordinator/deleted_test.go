@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/services/configsync/internal/deletion"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
@@ -106,15 +105,6 @@ func TestAGroupThatStillReadsADeletedTopicKeepsItsOffsets(t *testing.T) {
 		r.expect(&request{Wait: seconds(61)})
 		r.expectOffsets("T"+topicMark, "T"+goneMark, "T@G", "T@beyond")
 	})
-}
-
-func TestARunningPullerReadsItsTopics(t *testing.T) {
-	r, report := newPullRig(t), reportOf("a")
-	report.Pullers[0].Subscriptions = []*configsyncv1.PullerSubscription{{Topic: "T"}}
-	r.say(r.connect(), report, 1)
-	if !r.read("G", "T") || r.read("G", "U") || r.read("H", "T") {
-		t.Error("the puller reads only topic T, and only for group G")
-	}
 }
 
 func TestATopicThatIsCreatedAgainAtOnceKeepsItsOffsets(t *testing.T) {

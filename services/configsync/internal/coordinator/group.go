@@ -155,7 +155,7 @@ func (g *group) save(now int64, out *swept) {
 // Committed notes that a consumer commits offsets of a group by itself.
 func (c *Coordinator) Committed(name string) {
 	s := c.session.Load()
-	if s == nil || s.pullers.serve(name) { // while pullers are served, sharing members get nothing
+	if s == nil || s.pullers.AreServed(name) { // while pullers are served, sharing members get nothing
 		return
 	}
 	now := s.now()

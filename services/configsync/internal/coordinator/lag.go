@@ -82,7 +82,7 @@ func (c *Coordinator) Account(name, topic string, at entry.QueueOffset, b storag
 	if s == nil || !s.server.knowsRetention() {
 		return lag, unfinished(0, begin)
 	}
-	if s.pullers.broadcast(name) { // its members keep their own offsets; this one only tells them of a reset
+	if s.pullers.AllBroadcast(name) { // its members keep their own offsets; this one only tells them of a reset
 		return 0, 0
 	}
 	isShared := false
@@ -109,7 +109,7 @@ func (s *session) passGap(q groupQueue, gap *configsyncv1.PassedGap) error {
 		return errdefs.Invalid("gap", "%d to %d is no range of a queue that begins at %d", begin, end, first)
 	}
 	at, _ := s.offsetIn(q)
-	if at.Offset == entry.NoOffset || !s.server.knowsRetention() || s.pullers.broadcast(q.group) {
+	if at.Offset == entry.NoOffset || !s.server.knowsRetention() || s.pullers.AllBroadcast(q.group) {
 		return nil
 	}
 	// What lies before the queue's first offset is counted too, as nothing below the gap's end is looked at again.

@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/api"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
 )
 
@@ -158,7 +159,7 @@ func (sub *subscription) newWaiter(now int64, req *configsyncv1.LeaseRequest) (*
 // newLease returns the terms of a request, and its member if it names one.
 func (sub *subscription) newLease(now int64, req *configsyncv1.LeaseRequest) (*inflight.Lease, *member, error) {
 	l := &inflight.Lease{
-		Invisible:   cmp.Or(millis(req.GetInvisible()), minute),
+		Invisible:   cmp.Or(api.Millis(req.GetInvisible()), minute),
 		MaxAttempts: max(0, cmp.Or(req.GetMaxAttempts(), sub.config.RetryMax+1)),
 		Ordered:     req.GetOrdered() || sub.config.ConsumeMessageOrderly,
 	}
@@ -178,7 +179,7 @@ func (sub *subscription) newLease(now int64, req *configsyncv1.LeaseRequest) (*i
 	}
 	l.Member = m.Member
 	if req.GetRenew() {
-		l.Timeout = max(int64(max(sub.config.ConsumeTimeoutMinutes, 1))*minute, millis(req.GetMinConsumeTimeout()))
+		l.Timeout = max(int64(max(sub.config.ConsumeTimeoutMinutes, 1))*minute, api.Millis(req.GetMinConsumeTimeout()))
 	}
 	return l, m, nil
 }
@@ -189,7 +190,7 @@ func deadLetterTopic(group string) (topic string, fits bool) {
 }
 
 func (sub *subscription) noteFilter(now int64, filter string) {
-	filter = shown(cmp.Or(filter, "*"))
+	filter = api.Shown(cmp.Or(filter, "*"))
 	if sub.filtered && filter != sub.filter && now >= sub.quietUntil {
 		sub.quietUntil = now + 10*minute
 		sub.g.s.o.Log.Warn("a group uses another filter than before; what one filter skips is finished for all members",
@@ -206,7 +207,7 @@ func (w *waiter) reads(q *queue) bool {
 // take leases a message in doubt or a batch of others, and reports whether it got anything.
 func (w *waiter) take(now int64) bool {
 	sub, s := w.sub, w.sub.g.s
-	if s.closed.Load() || w.lease.Blocked(now) || s.pullers.serve(sub.g.name) {
+	if s.closed.Load() || w.lease.Blocked(now) || s.pullers.AreServed(sub.g.name) {
 		return false
 	}
 	if w.lease.Ordered && !s.server.keepsOrder() {

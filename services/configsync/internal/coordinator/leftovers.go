@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/pullers"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -46,7 +47,7 @@ func (ld *leader) forwardRetries(ctx context.Context) {
 				failed[name] = time.Now()
 			}
 		}
-		for name, topics := range ld.pullers.retrying() {
+		for name, topics := range ld.pullers.Retrying() {
 			try(name, func() []leftover { return ld.leftBySharers(name, topics) })
 		}
 		for _, g := range ld.allGroups() {
@@ -77,7 +78,7 @@ func (ld *leader) handToPullers(ctx context.Context, name, topic string, id int3
 		ld.withGroup(name, func(g *group) { failed = g.failedIn(topic, id) })
 		return failed
 	}
-	if len(find()) > 0 && ld.pullers.retries(name) {
+	if len(find()) > 0 && ld.pullers.ReadRetries(name) {
 		_ = ld.forwardAll(ctx, name, find) // logged
 	}
 }
@@ -127,7 +128,7 @@ func (ld *leader) leftBySharers(name string, topics []string) (all []leftover) {
 // leftByPullers returns what %RETRY%group has, if the group now belongs to its sharing members.
 func (ld *leader) leftByPullers(name string) []leftover {
 	stored := rocketmq.RetryPrefix + name
-	if ld.now() < gatherTime || ld.pullers.serve(name) || !ld.hasMembers(name) {
+	if ld.now() < pullers.GatherTime || ld.pullers.AreServed(name) || !ld.hasMembers(name) {
 		return nil
 	}
 	return ld.unread(name, stored, "", func(origin string) string {
@@ -184,42 +185,4 @@ func (ld *leader) unfinished(name, stored string, at entry.QueueOffset, b storag
 		}
 	})
 	return spans
-}
-
-// retrying returns the topics of each group whose pullers are served and read its retry topic.
-func (ps *pullers) retrying() map[string][]string {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	all := map[string][]string{}
-	for name, g := range ps.groups {
-		if topics := g.retriedTopics(); len(topics) > 0 && ps.serve(name) {
-			all[name] = topics
-		}
-	}
-	return all
-}
-
-// retries reports whether retrying has a group.
-func (ps *pullers) retries(name string) bool {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	g := ps.groups[name]
-	return g != nil && ps.serve(name) && len(g.retriedTopics()) > 0
-}
-
-// retriedTopics returns the topics of a puller that reads the retry topic, as push consumers do and others do not.
-func (g *pullGroup) retriedTopics() (topics []string) {
-	retry := rocketmq.RetryPrefix + g.name
-	for _, report := range g.reports {
-		for _, p := range report.GetPullers() {
-			topics = topics[:0]
-			for _, sub := range p.GetSubscriptions() {
-				topics = append(topics, sub.GetTopic())
-			}
-			if i := slices.Index(topics, retry); i >= 0 && !p.GetBroadcasting() {
-				return slices.Delete(topics, i, i+1)
-			}
-		}
-	}
-	return nil
 }

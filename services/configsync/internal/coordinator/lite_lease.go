@@ -10,6 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/api"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
@@ -85,7 +86,7 @@ func (lg *liteGroup) readyFor(m *liteMember) *liteMember {
 func (lg *liteGroup) take(now int64, w *waiter) bool {
 	s, m, from := lg.g.s, w.lite, lg.readyFor(w.lite)
 	w.lost, m.untold = m.untold, nil
-	if s.closed.Load() || !s.server.keepsOrder() || w.lease.Blocked(now) || s.pullers.serve(lg.g.name) {
+	if s.closed.Load() || !s.server.keepsOrder() || w.lease.Blocked(now) || s.pullers.AreServed(lg.g.name) {
 		return len(w.lost) > 0
 	}
 	var refused []string // they wait behind the others, which may be in flight already
@@ -165,7 +166,7 @@ func (lg *liteGroup) open(name string) (_ *subscription, err error) {
 	} else if max(g.s.savedLiteOffset(g.name, topic), b.Min) >= b.Max {
 		return nil, nil
 	} else if len(g.topics) > liteShare && g.s.liteOpen.Load() >= maxCount-liteReserve {
-		return nil, errFull
+		return nil, api.ErrFull
 	} else if sub, err = g.subscribe(snapshot.Subscription{Topic: topic}); err != nil {
 		return nil, err
 	}

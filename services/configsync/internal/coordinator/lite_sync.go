@@ -9,6 +9,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/api"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -27,8 +28,8 @@ func checkSyncLite(req *configsyncv1.SyncLiteRequest) error {
 	start := req.GetStart()
 	err := cmp.Or(entry.ValidateGroupName(req.GetGroup()), entry.ValidateTopicName(req.GetTopic()),
 		checkClient(req.GetClientId(), true),
-		within("start.offset", start.GetOffset(), 0, math.MaxInt64), within("start.tail", start.GetTail(), 0, math.MaxInt64),
-		within("start.timestamp", start.GetTimestamp(), 0, math.MaxInt64))
+		api.Within("start.offset", start.GetOffset(), 0, math.MaxInt64), api.Within("start.tail", start.GetTail(), 0, math.MaxInt64),
+		api.Within("start.timestamp", start.GetTimestamp(), 0, math.MaxInt64))
 	for _, names := range [...][]string{req.GetAdd(), req.GetRemove()} {
 		for _, name := range names {
 			err = cmp.Or(err, rocketmq.CheckLiteTopic(name))

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 
+	"github.com/tandemlog/tandem/services/configsync/internal/api"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 )
 
@@ -50,7 +51,7 @@ func (s *session) addGroup(name string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.groups) >= maxCount {
-		return errFull.With("groups", maxCount)
+		return api.ErrFull.With("groups", maxCount)
 	}
 	s.ensureGroup(name)
 	return nil

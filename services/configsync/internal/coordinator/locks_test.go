@@ -6,17 +6,19 @@ import (
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/services/configsync/internal/pullers"
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 )
 
 // locks reports whether a client gets queue 0.
 func (r *rig) locks(id string, change ...func(*configsyncv1.LockQueuesRequest)) bool {
 	r.t.Helper()
-	req := lockRequest(id, false)
+	req := &configsyncv1.LockQueuesRequest{Group: "G", ClientId: id, Queues: []*configsyncv1.TopicQueue{{Topic: "T"}}}
 	for _, f := range change {
 		f(req)
 	}
 	resp, err := r.c.LockQueues(r.ctx(), req)
-	if !errors.Is(err, errLocksUnknown) {
+	if !errors.Is(err, pullers.ErrLocksUnknown) {
 		r.must(err)
 	}
 	return len(resp.GetHeld()) > 0
@@ -46,45 +48,19 @@ func TestAfterACrashOnlyTheOwnerGetsAQueue(t *testing.T) {
 		r.check(r.locks("a"), "no lock")
 		r.restart(before)
 		r.check(!r.locks("a", renewal), "a lock before the proxies have reported")
-		pass(gatherTime * time.Millisecond)
+		pass(pullers.GatherTime * time.Millisecond)
 		r.handOver(0) // the doubt goes on
-		pass((doubtTime - gatherTime - 1000) * time.Millisecond)
+		pass((snapshot.MaxDoubt - pullers.GatherTime - 1000) * time.Millisecond)
 		r.check(!r.locks("b"), "the queue goes to another client while its owner trusts its lock")
 		pass(time.Second)
 		r.check(r.locks("b"), "the queue stays without an owner")
 
 		r.restart(before)
-		pass(gatherTime * time.Millisecond)
+		pass(pullers.GatherTime * time.Millisecond)
 		r.check(r.locks("a", renewal) && !r.locks("b"), "the owner does not keep its queue")
 		r.locks("a", unlocking)
 		r.check(r.locks("b"), "a queue that was given up waits")
 	})
-}
-
-func TestTwoProcessesWithOneClientID(t *testing.T) {
-	r := newPullRig(t)
-	proxy, report := r.connect(), reportOf("a", "a", "a")
-	for i, address := range []string{"first", "second", "first at another port"} {
-		report.Pullers[i].Address, report.Pullers[i].Elsewhere = address, i == 2
-	}
-	r.say(proxy, report, gatherTime)
-	holds := func(address string, renewal bool) bool {
-		req := lockRequest("a", false)
-		req.Address, req.Renewal = address, renewal
-		held, err := r.lock(req, gatherTime)
-		return err == nil && len(held) == 1
-	}
-	if !holds("first", false) || holds("second", false) {
-		t.Error("both have the queue, or none")
-	}
-	var described configsyncv1.DescribeGroupResponse
-	r.describe("G", &described)
-	if described.GetMemberCount() != 2 {
-		t.Errorf("members: %v", described.GetMembers())
-	}
-	if !holds("first anew", true) || !holds("second", false) {
-		t.Error("a connection that is gone keeps the lock")
-	}
 }
 
 func TestAQueueThatWasGivenUpAfterACrashStaysFreeOverAPlannedChange(t *testing.T) {

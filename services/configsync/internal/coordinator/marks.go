@@ -121,7 +121,7 @@ func (ld *leader) scan(entries iter.Seq[table.Entry], seen uint32) (held bool) {
 	for key, offsets := range table.GroupOffsetsIn(entries) {
 		if epoch := offsets.Resets(); epoch > 0 {
 			topic, group, _ := entry.SplitOffsetKey(key)
-			ld.pullers.moved(group, epoch, ld.now())
+			ld.pullers.NoteReset(group, epoch, ld.now())
 			if epoch > seen {
 				ld.liteMoved(group, topic)
 			}
@@ -133,10 +133,11 @@ func (ld *leader) scan(entries iter.Seq[table.Entry], seen uint32) (held bool) {
 // endBroadcastResets removes the offsets that were only there to tell broadcasting pullers of a reset.
 func (ld *leader) endBroadcastResets(ctx context.Context) error {
 	var all []table.Reset
-	for q, reset := range ld.followers.expire(ld.now() - position.AwayTime.Milliseconds()) {
+	for key, resets := range ld.followers.Expire(ld.now() - position.AwayTime.Milliseconds()) {
+		q := groupQueue{key.Group, key.Topic, key.ID}
 		at, _ := ld.offsetIn(q)
 		group := ld.groupAt(ctx, q, at)
-		if group.Resets == reset.resets && group.IsAtReset() && !ld.pullers.serve(q.group) && !ld.hasMembers(q.group) {
+		if group.Resets == resets && group.IsAtReset() && !ld.pullers.AreServed(q.group) && !ld.hasMembers(q.group) {
 			all = append(all, table.Reset{Topic: q.topic, Group: q.group, Queue: q.id, Offset: entry.NoOffset})
 		}
 	}

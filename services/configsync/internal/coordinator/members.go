@@ -11,11 +11,9 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/services/configsync/internal/api"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
-
-// Bounds of the members in a description.
-const maxListed, maxListedBytes = 1000, 2 << 20
 
 // Heartbeat implements CoordinatorService.
 func (c *Coordinator) Heartbeat(
@@ -23,13 +21,13 @@ func (c *Coordinator) Heartbeat(
 ) (*configsyncv1.HeartbeatResponse, error) {
 	s, err := c.serving(ctx)
 	err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), checkClient(req.GetClientId(), true),
-		within("subscriptions", len(req.GetSubscriptions()), 0, maxBatch))
+		api.Within("subscriptions", len(req.GetSubscriptions()), 0, maxBatch))
 	var kept []*configsyncv1.Subscription
 	for _, x := range req.GetSubscriptions() {
 		if err == nil {
-			err = cmp.Or(entry.ValidateTopicName(x.GetTopic()), within("subscriptions.start", x.GetStart(), 0, latest))
+			err = cmp.Or(entry.ValidateTopicName(x.GetTopic()), api.Within("subscriptions.start", x.GetStart(), 0, latest))
 			kept = append(kept, &configsyncv1.Subscription{
-				Topic: x.GetTopic(), Filter: shown(x.GetFilter()), Start: x.GetStart(), StartLocal: x.GetStartLocal(),
+				Topic: x.GetTopic(), Filter: api.Shown(x.GetFilter()), Start: x.GetStart(), StartLocal: x.GetStartLocal(),
 			})
 		}
 	}
@@ -61,9 +59,9 @@ func (g *group) join(req *configsyncv1.HeartbeatRequest, subscriptions []*config
 		return err
 	}
 	m.protocol = cmp.Or(req.GetProtocol(), m.protocol)
-	m.address = cmp.Or(shown(req.GetAddress()), m.address)
+	m.address = cmp.Or(api.Shown(req.GetAddress()), m.address)
 	if len(subscriptions) > 0 {
-		m.subscriptions = slices.Clone(subscriptions[:min(len(subscriptions), maxKept)])
+		m.subscriptions = slices.Clone(subscriptions[:min(len(subscriptions), api.MaxKept)])
 	}
 	return nil
 }
@@ -113,14 +111,14 @@ func (c *Coordinator) DescribeGroup(
 	s.withGroup(req.GetGroup(), func(g *group) {
 		resp = g.describe(s.now(), req, g.showsLite(authz.From(ctx)))
 	})
-	s.pullers.describe(req.GetGroup(), resp)
-	resp.LockedQueues = s.pullers.lockedQueues(req.GetGroup(), s.o.Tables.Snapshot(entry.ConsumerOffsets), s.now())
+	s.pullers.Describe(req.GetGroup(), resp)
+	resp.LockedQueues = s.pullers.LockedQueues(req.GetGroup(), s.o.Tables.Snapshot(entry.ConsumerOffsets), s.now())
 	if _, standsIn := s.server.(*standIn); standsIn {
 		resp.StandIn = c.StandIn()
 	}
-	resp.Tallies, resp.PullersServed = s.notes.Tallies.Describe(req.GetGroup()), s.pullers.serve(req.GetGroup())
+	resp.Tallies, resp.PullersServed = s.notes.Tallies.Describe(req.GetGroup()), s.pullers.AreServed(req.GetGroup())
 	if at := s.committers.last(req.GetGroup()); at > 0 {
-		resp.SinceCommit = duration(s.now() - at)
+		resp.SinceCommit = api.Duration(s.now() - at)
 	}
 	if who := authz.From(ctx); !who.MayWatch() {
 		resp = withoutTopics(resp, func(topic string) bool { return !who.SeesIn(req.GetGroup(), topic) })
@@ -172,11 +170,11 @@ func (g *group) describe(
 	size := 0
 	for i, id := range g.membersFor(req, withLite) {
 		resp.MemberCount++
-		if i < maxListed && size < maxListedBytes {
+		if i < api.MaxListed && size < api.MaxListedBytes {
 			m := g.members[id]
 			resp.Members = append(resp.Members, &configsyncv1.GroupMember{
 				ClientId: id, Address: m.address, Subscriptions: m.subscriptions, InFlight: held[id],
-				Silence: duration(now - m.Seen), Protocol: m.protocol,
+				Silence: api.Duration(now - m.Seen), Protocol: m.protocol,
 			})
 			if withLite {
 				g.lite.describeMember(resp.GetMembers()[i], req.GetClientId() != "")

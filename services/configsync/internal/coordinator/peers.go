@@ -248,7 +248,7 @@ func (c *Coordinator) Moved(name string, resetEpoch uint32) {
 		return
 	}
 	s.clearLosses(name, resetEpoch)
-	s.pullers.moved(name, resetEpoch, s.now())
+	s.pullers.NoteReset(name, resetEpoch, s.now())
 	s.withGroup(name, func(g *group) {
 		for _, sub := range g.topics {
 			sub.serve(s.now())

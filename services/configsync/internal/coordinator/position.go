@@ -11,6 +11,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/pullers"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
@@ -29,8 +30,8 @@ func (c *Coordinator) QueryPosition(
 	ctx context.Context, req *configsyncv1.QueryPositionRequest,
 ) (*positionResponse, error) {
 	s, err := c.serving(ctx)
-	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), checkQueue(req.GetQueue()),
-		checkPuller(req.GetClaim().GetBroadcaster(), false)); err != nil {
+	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), pullers.CheckQueue(req.GetQueue()),
+		pullers.CheckClientID(req.GetClaim().GetBroadcaster(), false)); err != nil {
 		return nil, err
 	}
 	q, claim := groupQueue{req.GetGroup(), req.GetQueue().GetTopic(), req.GetQueue().GetQueueId()}, req.GetClaim()
@@ -173,10 +174,10 @@ func (s *session) judge(
 ) (err error) {
 	role := s.o.StorageRole()
 	now := position.Situation{
-		Group: group, AllBroadcast: s.pullers.broadcast(q.group), CopyAway: role.SlaveAway || role.OtherSiteAway,
-		OtherLog:    s.mayComeFromOtherLog() || s.notes.Reaches.IsReturning(q.group),
-		HasFollowed: s.followers.has(q, group.Resets, claim.Broadcaster), DeposedMaster: s.mayComeFromDeposedMaster(),
-		Rival: s.mayHaveRival(), FirstEpochAt: s.lineage[0].Start,
+		Group: group, AllBroadcast: s.pullers.AllBroadcast(q.group), CopyAway: role.SlaveAway || role.OtherSiteAway,
+		OtherLog:      s.mayComeFromOtherLog() || s.notes.Reaches.IsReturning(q.group),
+		HasFollowed:   s.followers.Has(q.key(), group.Resets, claim.Broadcaster),
+		DeposedMaster: s.mayComeFromDeposedMaster(), Rival: s.mayHaveRival(), FirstEpochAt: s.lineage[0].Start,
 	}
 	_, now.StartMayBeLost = s.lostStartSince(q.group)
 	if now.StandIn, err = s.server.describeQueue(ctx, q); err != nil {
@@ -206,7 +207,7 @@ func (s *session) judge(
 	}
 	s.noteReach(q, now, claim, verdict)
 	if now.FollowsReset(claim, verdict) {
-		s.followers.add(q, group.Resets, claim.Broadcaster, s.now())
+		s.followers.Add(q.key(), group.Resets, claim.Broadcaster, s.now())
 	}
 	resp.Verdict, resp.RewindTo = verdict.Proto(), now.RewindTo(claim)
 	return nil

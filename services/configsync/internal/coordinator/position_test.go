@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"errors"
+	"io"
 	"math"
 	"testing"
 	"time"
@@ -99,7 +100,7 @@ func TestEachBroadcasterFollowsAResetOnce(t *testing.T) {
 		r.verdict(stay, &claim{Committed: 10, Next: 10, Broadcaster: "a"})
 		r.verdict(stay, &claim{Committed: 100, Next: 100, Broadcaster: "a"})
 		r.verdict(move, &claim{Committed: 100, Next: 100, Broadcaster: "b"})
-		r.c.session.Load().pullers.broadcasts.Store("G", true)
+		r.reportPuller(&configsyncv1.Puller{ClientId: "a", Broadcasting: true})
 		r.verdict(await, &claim{Committed: 100, Next: 100, Kind: pushKind}) // a, before its heartbeat
 		pass(position.AwayTime + 2*saveInterval)
 		r.check(r.offset("G") == entry.NoOffset, "the offset %d stays, as a lag", r.offset("G"))
@@ -242,4 +243,26 @@ func TestRemovalsCountBeforeAPushConsumersFirstCommit(t *testing.T) {
 		r.check(removed(entry.NoOffset, 6) == 4, "the messages from 2 to 6 are not counted")
 		r.check(removed(8, 7) == 4, "a commit has changed the count")
 	})
+}
+
+// oneReport is the stream of a proxy that makes one report and is then lost.
+type oneReport struct {
+	configsyncv1.CoordinatorService_RelayPullersServer
+	report *configsyncv1.PullerReport
+}
+
+func (*oneReport) Context() context.Context                      { return context.Background() }
+func (*oneReport) Send(*configsyncv1.RelayPullersResponse) error { return nil }
+
+func (s *oneReport) Recv() (*configsyncv1.RelayPullersRequest, error) {
+	report := s.report
+	if s.report = nil; report == nil {
+		return nil, io.EOF
+	}
+	return &configsyncv1.RelayPullersRequest{News: &configsyncv1.RelayPullersRequest_Report{Report: report}}, nil
+}
+
+// reportPuller makes a puller a member of the group G for about a minute.
+func (r *rig) reportPuller(p *configsyncv1.Puller) {
+	r.must(r.c.RelayPullers(&oneReport{report: &configsyncv1.PullerReport{Group: "G", Pullers: []*configsyncv1.Puller{p}}}))
 }

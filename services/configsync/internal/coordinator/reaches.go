@@ -14,17 +14,6 @@ import (
 // readableWait bounds the wait of a check for the last messages of the previous epoch.
 const readableWait = time.Second
 
-// connectedProxies returns the numbers of the proxies that have a stream.
-func (ps *pullers) connectedProxies() map[uint64]bool {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	all := map[uint64]bool{}
-	for r := range ps.relays {
-		all[r.proxy] = r.proxy != 0
-	}
-	return all
-}
-
 // loseInheritedReaches ends the reaches that were Reading in a snapshot. A puller that is still connected is checked
 // again before it reads in a new epoch, and that renews its reach.
 func (s *session) loseInheritedReaches(ctx context.Context, from *snapshot.Snapshot) error {
@@ -65,7 +54,7 @@ func (s *session) sweepReaches() {
 	if !role.OtherSiteAway {
 		s.standbySeen.Store(time.Now().UnixMilli())
 	}
-	if s.server.keepsOrder() && s.notes.Reaches.LoseSilent(s.pullers.connectedProxies(), role.Readable) {
+	if s.server.keepsOrder() && s.notes.Reaches.LoseSilent(s.pullers.ConnectedProxies(), role.Readable) {
 		s.dirty.Store(true)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/api"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
@@ -52,11 +53,11 @@ func (c *Coordinator) ResendDeadLetters(
 	ctx context.Context, req *configsyncv1.ResendDeadLettersRequest,
 ) (*configsyncv1.ResendDeadLettersResponse, error) {
 	ld, err := c.leading()
-	err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), within("queue_id", req.GetQueueId(), 0, entry.MaxQueues-1),
-		within("queue_offsets", len(req.GetQueueOffsets()), 1, maxResends))
+	err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), api.Within("queue_id", req.GetQueueId(), 0, entry.MaxQueues-1),
+		api.Within("queue_offsets", len(req.GetQueueOffsets()), 1, maxResends))
 	least := int64(0)
 	for _, offset := range req.GetQueueOffsets() {
-		err, least = cmp.Or(err, within("queue_offsets", offset, least, math.MaxInt64-1)), offset+1
+		err, least = cmp.Or(err, api.Within("queue_offsets", offset, least, math.MaxInt64-1)), offset+1
 	}
 	if err != nil {
 		return nil, err
@@ -215,12 +216,12 @@ func (ld *leader) retryReaders(name string) *retryReaders {
 			shared = max(shared, sub.used)
 		}
 	})
-	switch pullers, pushed := ld.pullers.kinds(name); {
+	switch pullers, pushed := ld.pullers.Kinds(name); {
 	case ld.liteParentOf(name) != "" && len(r.topics) == 0:
 		r.refusal = "its members read lite topics, and a copy in a lite topic would reach other groups too"
 		r.remedy = "take the messages with `tandemctl dlq export` and send them with `tandemctl put --lite-topic`, " +
 			"or read a lite topic again with `tandemctl offset reset --lite-topic`"
-	case pullers && (!members || ld.pullers.serve(name)):
+	case pullers && (!members || ld.pullers.AreServed(name)):
 		r.classic = pushed
 		if !pushed {
 			r.refusal = "its classic consumers are pull or broadcasting consumers"
@@ -233,23 +234,6 @@ func (ld *leader) retryReaders(name string) *retryReaders {
 		r.refusal = "its consumers commit offsets by themselves"
 	}
 	return r
-}
-
-// kinds reports whether a group has pullers, and whether one of them reads its retry topic.
-func (ps *pullers) kinds(name string) (some, retrying bool) {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	g := ps.groups[name]
-	if g == nil {
-		return false, false
-	}
-	for _, p := range g.all() {
-		some = true
-		for _, sub := range p.GetSubscriptions() {
-			retrying = retrying || sub.GetTopic() == rocketmq.RetryPrefix+name && !p.GetBroadcasting()
-		}
-	}
-	return some, retrying
 }
 
 // plan makes the copy of a dead letter, or refuses it. An error is one for all dead letters of the group.

@@ -49,7 +49,7 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 		if s.history.ID != 0 {
 			s.chain = position.Chain{{At: s.history.At}}
 		}
-		s.pullers.restoreLocks(nil, !s.crashed, 0)
+		s.pullers.RestoreLocks(nil, !s.crashed, 0)
 		return nil
 	}
 	s.keepIssuers(from, shared)
@@ -78,7 +78,7 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 	s.began = time.Now() // the grace of restored leases counts from when acknowledgements are taken
 	s.restored = from.Stamp()
 	s.version.Store(from.Stamp())
-	s.pullers.restoreLocks(from.Locks, !s.crashed && from.Locks != nil, time.Now().UnixMilli()-from.Taken)
+	s.pullers.RestoreLocks(from.Locks, !s.crashed && from.Locks != nil, time.Now().UnixMilli()-from.Taken)
 	s.resumeAll(state, missedGeneration)
 	// The coordinator of an epoch that the log lacks may have led beside another one, which has taken changes too.
 	wasAlone := slices.ContainsFunc(s.lineage, func(e lineage.Entry) bool { return e.Epoch == from.Epoch() })

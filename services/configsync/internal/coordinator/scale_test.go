@@ -10,6 +10,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/services/configsync/internal/api"
 )
 
 // heap is the live memory in MiB. No test of this package runs in parallel.
@@ -99,7 +100,7 @@ func TestMembersThatVanish(t *testing.T) {
 		r.put("T", 0, 1)
 		pass(time.Second)
 		d := r.describe()
-		r.check(woken.Load() == 1 && int64(d.GetMemberCount()) == members && len(d.GetMembers()) == maxListed,
+		r.check(woken.Load() == 1 && int64(d.GetMemberCount()) == members && len(d.GetMembers()) == api.MaxListed,
 			"%d woken of %d", woken.Load(), d.GetMemberCount())
 		vanish()
 		r.expectAfter(59*time.Second, &request{}, 0)

@@ -13,7 +13,9 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/api"
 	"github.com/tandemlog/tandem/services/configsync/internal/notes"
+	"github.com/tandemlog/tandem/services/configsync/internal/pullers"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
@@ -52,7 +54,7 @@ type session struct {
 	restored int64                     // stamp of the snapshot that it began with
 	crashed  bool                      // that snapshot was not the last state of its coordinator
 	replayed sync.Map                  // the callers that have repeated their reports since
-	pullers  *pullers
+	pullers  *pullers.Registry
 
 	// lacksRemovals says that any member may have given lite topics up in a history that this session does not have.
 	lacksRemovals bool
@@ -61,7 +63,7 @@ type session struct {
 	committers committers
 	notes      notes.All
 	resent     *resendLog
-	followers  followers
+	followers  pullers.Followers
 	truncated  atomic.Pointer[storage.Ends] // the queues at history.At; nil: not known yet
 
 	hasTruncated bool         // the session has begun with a truncation; set before it serves
@@ -112,7 +114,7 @@ type quota struct{ atomic.Int64 }
 func (q *quota) take(what string) error {
 	if q.Add(1) > maxCount {
 		q.Add(-1)
-		return errFull.With(what, maxCount)
+		return api.ErrFull.With(what, maxCount)
 	}
 	return nil
 }
@@ -129,7 +131,7 @@ func newSession(c *Coordinator, by server, epoch int64, over, done <-chan struct
 	s.deliveries.Store(rand.Uint64()>>2 + 1)
 	s.identity = &configsyncv1.Serving{Session: rand.Uint64() | 1, Epoch: epoch}
 	s.mixed.Store(new([]string))
-	s.pullers = newPullers(s.hasMembers, c.o.Log)
+	s.pullers = pullers.New(s.hasMembers, c.o.Log)
 	return s
 }
 
@@ -192,7 +194,7 @@ func (s *session) sweep(ctx context.Context) error {
 	}
 	s.server.beginSnapshot(next, s.file.Latest())
 	if next.Last {
-		next.Locks = s.pullers.saveLocks(s.now())
+		next.Locks = s.pullers.SaveLocks(s.now())
 	}
 	if s.dirty.Swap(false) {
 		s.version.Store(next.Stamp())
@@ -219,7 +221,7 @@ func (s *session) sweep(ctx context.Context) error {
 			s.o.Log.Debug("the floors of groups are not committed", slog.Any("error", err))
 		}
 	}
-	s.pullers.sweep(s.now()) // after the floors, at which pullers take a group over
+	s.pullers.Sweep(s.now()) // after the floors, at which pullers take a group over
 	return err
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/api"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -297,9 +298,9 @@ func apply(q *inflight.Queue, now int64, r receipt.Receipt, x *configsyncv1.Sett
 	case outcome == configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED:
 		return q.Acknowledge(now, r.QueueOffset, r.Delivery), eventAcknowledged
 	case outcome == configsyncv1.Outcome_OUTCOME_POSTPONED && x.GetSuspend() && rocketmq.ParentOrSelf(r.Topic) != r.Topic:
-		return q.Suspend(now, r.QueueOffset, r.Delivery, now+millis(x.GetInvisible())), eventPostponed
+		return q.Suspend(now, r.QueueOffset, r.Delivery, now+api.Millis(x.GetInvisible())), eventPostponed
 	case outcome == configsyncv1.Outcome_OUTCOME_POSTPONED:
-		return q.Postpone(now, r.QueueOffset, r.Delivery, now+millis(x.GetInvisible())), eventPostponed
+		return q.Postpone(now, r.QueueOffset, r.Delivery, now+api.Millis(x.GetInvisible())), eventPostponed
 	case outcome == configsyncv1.Outcome_OUTCOME_RETURNED:
 		if x.GetArchivePending() {
 			q.Pause(now)
@@ -323,11 +324,11 @@ func (c *Coordinator) Skip(ctx context.Context, req *configsyncv1.SkipRequest) (
 	}
 	r, err := receipt.Parse(req.GetHandle())
 	from := r.QueueOffset
-	err = cmp.Or(err, within("matches", len(req.GetMatches()), 0, maxBatch),
-		within("end", req.GetEnd(), from, math.MaxInt64))
+	err = cmp.Or(err, api.Within("matches", len(req.GetMatches()), 0, maxBatch),
+		api.Within("end", req.GetEnd(), from, math.MaxInt64))
 	for _, offset := range req.GetMatches() {
 		if err == nil {
-			err, from = within("matches", offset, from, req.GetEnd()-1), offset+1
+			err, from = api.Within("matches", offset, from, req.GetEnd()-1), offset+1
 		}
 	}
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/api"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
@@ -124,7 +125,7 @@ func (g *group) fixStart(ctx context.Context, topic string, from beginning) erro
 		err = s.goBack(ctx, topic, starts, since, from.local || since == 0) // 0 stands for a time that is not known
 	}
 	if errors.Is(err, errNoTopic) && !awaited {
-		g.awaited = append(g.awaited[max(0, len(g.awaited)-maxKept+1):], topic)
+		g.awaited = append(g.awaited[max(0, len(g.awaited)-api.MaxKept+1):], topic)
 	}
 	if err != nil {
 		return err

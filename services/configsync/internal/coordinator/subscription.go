@@ -10,6 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/api"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
@@ -64,9 +65,9 @@ type queue struct {
 	source    receipt.Source
 	id        int32
 	readable  bool
-	committed int64 // in the saved table
-	first     int64 // at a stand-in: the first offset that its storage has
-	stall     stall // of its floor
+	committed int64     // in the saved table
+	first     int64     // at a stand-in: the first offset that its storage has
+	stall     api.Stall // of its floor
 }
 
 // saved returns the queue as a snapshot lists it.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/services/configsync/internal/api"
 )
 
 // Unsubscribed reports whether a group has members, and none of them subscribes to a stored topic. As in RocketMQ, what
@@ -13,34 +14,19 @@ func (c *Coordinator) Unsubscribed(name, topic string) bool {
 	if s == nil || isRetry(topic) {
 		return false
 	}
-	hasPullers, isPulled := s.pullers.maySubscribe(name, topic)
+	hasPullers, isPulled := s.pullers.MaySubscribe(name, topic)
 	hasMembers, isShared := s.membersMaySubscribe(name, topic)
 	return (hasPullers || hasMembers) && !isPulled && !isShared
 }
 
-// maySubscribe reports whether a group has pullers, and whether one of them may subscribe to a topic.
-func (ps *pullers) maySubscribe(name, topic string) (some, may bool) {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	g := ps.groups[name]
-	if g == nil {
-		return false, false
-	}
-	fits := func(t *pulledTopic) bool { return t.GetTopic() == topic || t.GetTopic() == "" }
-	for _, topics := range g.topicLists() {
-		some, may = true, may || slices.ContainsFunc(topics, fits)
-	}
-	return some, may
-}
-
-// membersMaySubscribe is maySubscribe for sharing members.
+// membersMaySubscribe is pullers.Registry.MaySubscribe for sharing members.
 func (s *session) membersMaySubscribe(name, topic string) (some, may bool) {
 	s.withGroup(name, func(g *group) {
 		sub := g.topics[topic] // a member may ask for messages before its heartbeat names the topic
 		may = sub != nil && (sub.waiters.Len() > 0 || s.now()-sub.used < readingTime)
 		isOfTopic := func(x *configsyncv1.Subscription) bool { return x.GetTopic() == topic }
 		for _, m := range g.members {
-			may = may || len(m.subscriptions) == 0 || len(m.subscriptions) >= maxKept ||
+			may = may || len(m.subscriptions) == 0 || len(m.subscriptions) >= api.MaxKept ||
 				slices.ContainsFunc(m.subscriptions, isOfTopic)
 		}
 		some = len(g.members) > 0

@@ -1,4 +1,4 @@
-package coordinator
+package pullers
 
 import (
 	"log/slog"
@@ -9,7 +9,7 @@ import (
 )
 
 func TestALongIDCountsByItsSize(t *testing.T) {
-	ps := newPullers(func(string) bool { return false }, slog.New(slog.DiscardHandler))
+	ps := New(func(string) bool { return false }, slog.New(slog.DiscardHandler))
 	id, r := strings.Repeat("i", 1024), ps.connect()
 	report := &configsyncv1.PullerReport{Group: "G", Pullers: []*configsyncv1.Puller{{ClientId: id}}}
 	if err := ps.report(r, report, 0); err != nil {
@@ -27,7 +27,7 @@ func TestALongIDCountsByItsSize(t *testing.T) {
 }
 
 func TestTheNotesForASlowProxyAreBoundedByTheirBytes(t *testing.T) {
-	ps := newPullers(func(string) bool { return false }, slog.New(slog.DiscardHandler))
+	ps := New(func(string) bool { return false }, slog.New(slog.DiscardHandler))
 	from, slow, note := ps.connect(), ps.connect(), &configsyncv1.ClientNote{Content: make([]byte, 4<<20)}
 	for range cap(slow.notes) {
 		ps.pass(from, note)

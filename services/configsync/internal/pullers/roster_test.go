@@ -1,4 +1,4 @@
-package coordinator
+package pullers
 
 import (
 	"math"
@@ -26,16 +26,16 @@ func reportAt(proxy uint64, ids ...string) *configsyncv1.PullerReport {
 
 // crash returns the next coordinator, to which a proxy has given its roster.
 func (r *pullRig) crash(survivor *relay, now int64) (*pullRig, *relay) {
-	r.sweep(now)
+	r.Sweep(now)
 	next := newPullRig(r.t)
-	next.restoreLocks(nil, false, 0)
+	next.RestoreLocks(nil, false, 0)
 	at := next.proxy(survivor.proxy, 1)
 	for _, roster := range r.takeRosters(survivor, now) {
 		if err := next.inheritRoster(at, roster, 1); err != nil {
 			r.t.Fatal(err)
 		}
 	}
-	next.sweep(gatherTime)
+	next.Sweep(GatherTime)
 	return next, at
 }
 
@@ -50,11 +50,11 @@ func TestMembersAndLocksOutlastTheWaitForANewRoute(t *testing.T) {
 			r.disconnect(lost, 1)
 		}
 		r.say(other, reportAt(2, "early"), 2000)
-		r.sweep(65_000)
+		r.Sweep(65_000)
 		r.expect(other, "[dead early late]")
 		r.expectLock("early", false, 65_000, false)
 		r.say(other, reportAt(2, "early", "late"), 65_000)
-		r.sweep(1 + lingerTime)
+		r.Sweep(1 + lingerTime)
 		r.expect(other, "[early late]")
 		r.expectLock("early", false, 1+lingerTime, true)
 	}
@@ -65,18 +65,18 @@ func TestARosterKeepsNoMemberThatHasLeft(t *testing.T) {
 	r.proxy(1, 1, "left", "stays")
 	r.disconnect(r.proxy(3, 1, "absent", "unregisters"), 1)
 	next, other := r.crash(r.proxy(2, 1), lingerTime-10_000)
-	next.proxy(1, gatherTime, "stays")
-	next.unregister("G", "unregisters", gatherTime)
+	next.proxy(1, GatherTime, "stays")
+	next.unregister("G", "unregisters", GatherTime)
 	next.expect(other, "[absent stays]")
-	next.sweep(10_002) // its time has not begun anew
+	next.Sweep(10_002) // its time has not begun anew
 	next.expect(other, "[stays]")
 }
 
 func TestTheEndOfAnOldConnectionRemovesNoMember(t *testing.T) {
 	r := newPullRig(t)
-	old := r.proxy(1, gatherTime, "a")
-	r.disconnect(r.proxy(2, gatherTime, "a"), gatherTime)
-	r.say(old, reportAt(1), gatherTime)
+	old := r.proxy(1, GatherTime, "a")
+	r.disconnect(r.proxy(2, GatherTime, "a"), GatherTime)
+	r.say(old, reportAt(1), GatherTime)
 	r.expect(old, "[a]")
 }
 
@@ -84,16 +84,16 @@ func TestTheListWaitsOnlyForAClientThatItMayLack(t *testing.T) {
 	r, report := newPullRig(t), reportAt(2)
 	report.Incomplete, report.Moved = true, true
 	old, at := r.proxy(1, 1, "a", "b", "c"), r.proxy(2, 1)
-	r.say(at, report, gatherTime)
+	r.say(at, report, GatherTime)
 	r.expect(at, "[a b c] uncertain") // no roster has said whom the coordinator before had
-	r.sweep(lingerTime)
+	r.Sweep(lingerTime)
 	r.expect(at, "[a b c]")
 	r.unregister("G", "c", lingerTime)
 	r.say(old, reportAt(1, "a", "b"), lingerTime)
 	r.expect(at, "[a b]")
 	r.say(old, reportAt(1, "a"), lingerTime)
 	r.expect(at, "[a] uncertain")
-	r.sweep(lingerTime + returnTime)
+	r.Sweep(lingerTime + returnTime)
 	r.expect(at, "[a]")
 }
 
@@ -101,7 +101,7 @@ func TestTheListWaitsAfterAllMembersHaveLostTheirConnections(t *testing.T) {
 	r, report := newPullRig(t), reportAt(1, "a")
 	at := r.proxy(1, lingerTime, "a", "b")
 	r.say(at, &configsyncv1.PullerReport{Group: "G", Closed: true}, lingerTime)
-	r.sweep(lingerTime)
+	r.Sweep(lingerTime)
 	report.Incomplete, report.Moved = true, true
 	r.say(at, report, lingerTime)
 	r.expect(at, "[a] uncertain")
@@ -111,7 +111,7 @@ func TestAnUnlockEndsAReservation(t *testing.T) {
 	r := newPullRig(t)
 	r.expectLock("a", false, 1, true)
 	r.disconnect(r.proxy(1, 1, "a"), 1)
-	r.sweep(1 + lockTime)
+	r.Sweep(1 + lockTime)
 	r.expectLock("b", true, 1+lockTime, false)
 	r.expectLock("b", false, 1+lockTime, false)
 	r.expectLock("a", true, 1+lockTime, false)
@@ -125,7 +125,7 @@ func TestASecondProcessWithTheOwnersIDGetsNoLockByMoving(t *testing.T) {
 	r.expectLock("a", false, 1, true)
 	req := lockRequest("a", false)
 	req.Address, req.Moved = "second, at another proxy", true
-	if held, err := r.lock(req, 2); err != nil || len(held) > 0 {
+	if held, err := r.LockQueues(req, 2); err != nil || len(held) > 0 {
 		t.Errorf("the second process holds %v, %v", held, err)
 	}
 }
@@ -140,7 +140,7 @@ func TestThePullersOfALostProxyShareTheirTopics(t *testing.T) {
 		t.Errorf("the lists are %v", lists)
 	}
 	for topic, want := range map[string]bool{"T": true, "U": false} {
-		if some, may := r.maySubscribe("G", topic); !some || may != want {
+		if some, may := r.MaySubscribe("G", topic); !some || may != want {
 			t.Errorf("maySubscribe(%s) = %v, %v", topic, some, may)
 		}
 	}
@@ -165,5 +165,31 @@ func TestSameProcess(t *testing.T) {
 		if sameProcess(c.a, c.b) != c.want || sameProcess(c.b, c.a) != c.want {
 			t.Errorf("%s: want %v", name, c.want)
 		}
+	}
+}
+
+func TestTwoProcessesWithOneClientID(t *testing.T) {
+	r := newPullRig(t)
+	proxy, report := r.connect(), reportOf("a", "a", "a")
+	for i, address := range []string{"first", "second", "first at another port"} {
+		report.Pullers[i].Address, report.Pullers[i].Elsewhere = address, i == 2
+	}
+	r.say(proxy, report, GatherTime)
+	holds := func(address string, renewal bool) bool {
+		req := lockRequest("a", false)
+		req.Address, req.Renewal = address, renewal
+		held, err := r.LockQueues(req, GatherTime)
+		return err == nil && len(held) == 1
+	}
+	if !holds("first", false) || holds("second", false) {
+		t.Error("both have the queue, or none")
+	}
+	var described configsyncv1.DescribeGroupResponse
+	r.Describe("G", &described)
+	if described.GetMemberCount() != 2 {
+		t.Errorf("members: %v", described.GetMembers())
+	}
+	if !holds("first anew", true) || !holds("second", false) {
+		t.Error("a connection that is gone keeps the lock")
 	}
 }

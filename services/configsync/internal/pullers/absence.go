@@ -1,4 +1,4 @@
-package coordinator
+package pullers
 
 import (
 	"maps"
@@ -20,9 +20,9 @@ const (
 // lingerer is a puller of a lost proxy. It still counts as a member.
 type lingerer struct {
 	*configsyncv1.Puller
-	topics    []*pulledTopic // of all pullers at that proxy
+	topics    []*pulledTopic // the topics of all pullers at that proxy
 	until     int64
-	inherited bool // from the roster of an earlier coordinator
+	inherited bool // the puller is from the roster of an earlier coordinator
 }
 
 // departure is the end of a membership. It is remembered for returnTime.
@@ -32,21 +32,21 @@ type departure struct {
 }
 
 // linger keeps a puller in its group, unless a later connection of the same process is kept already.
-func (g *pullGroup) linger(l lingerer) {
+func (g *group) linger(l lingerer) {
 	if other, known := g.lingering[l.GetClientId()]; !known || !hasMoved(l.Puller, other.Puller) {
 		g.lingering[l.GetClientId()] = l
 	}
 }
 
 // noteGone notes that a client is no longer in the list of members.
-func (g *pullGroup) noteGone(id string, now int64) {
+func (g *group) noteGone(id string, now int64) {
 	if _, known := g.gone[id]; !known && len(g.gone) < maxCount {
 		g.gone[id] = departure{until: now + returnTime}
 	}
 }
 
 // noteDepartures compares the members of a group with its last view.
-func (g *pullGroup) noteDepartures(members map[string]*configsyncv1.Puller, now int64) {
+func (g *group) noteDepartures(members map[string]*configsyncv1.Puller, now int64) {
 	listed := map[string]bool{}
 	for _, id := range g.view.GetClientIds() {
 		if listed[id] = true; members[id] == nil {
@@ -60,7 +60,7 @@ func (g *pullGroup) noteDepartures(members map[string]*configsyncv1.Puller, now 
 }
 
 // unregister notes that a client has left a group on purpose.
-func (ps *pullers) unregister(name, id string, now int64) {
+func (ps *Registry) unregister(name, id string, now int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	g := ps.groups[name]
@@ -76,12 +76,12 @@ func (ps *pullers) unregister(name, id string, now int64) {
 
 // knowsAllMembers reports whether every running consumer of a group must be in its list. A client that consumes before
 // its heartbeat is then a listed member that has moved.
-func (ps *pullers) knowsAllMembers(g *pullGroup, now int64) bool {
+func (ps *Registry) knowsAllMembers(g *group, now int64) bool {
 	return !g.expectsReturn() && (g.hasRoster || ps.isFirst || now >= lingerTime)
 }
 
 // expectsReturn reports whether a member has lost its connection, and may consume on a new one without being listed.
-func (g *pullGroup) expectsReturn() bool {
+func (g *group) expectsReturn() bool {
 	for _, d := range g.gone {
 		if !d.unregistered {
 			return true
@@ -91,7 +91,7 @@ func (g *pullGroup) expectsReturn() bool {
 }
 
 // expireAbsent forgets the pullers that have not returned, and reports whether the list of members may have changed.
-func (g *pullGroup) expireAbsent(now int64) bool {
+func (g *group) expireAbsent(now int64) bool {
 	lingered := len(g.lingering)
 	maps.DeleteFunc(g.lingering, func(_ string, l lingerer) bool { return now >= l.until })
 	maps.DeleteFunc(g.gone, func(_ string, d departure) bool { return now >= d.until })

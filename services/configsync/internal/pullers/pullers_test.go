@@ -1,4 +1,4 @@
-package coordinator
+package pullers
 
 import (
 	"errors"
@@ -14,14 +14,14 @@ import (
 
 // pullRig plays pullers of the group G at given times.
 type pullRig struct {
-	*pullers
+	*Registry
 	t       *testing.T
 	sharing bool // the group has sharing members
 }
 
 func newPullRig(t *testing.T) *pullRig {
 	r := &pullRig{t: t}
-	r.pullers = newPullers(func(string) bool { return r.sharing }, slog.New(slog.DiscardHandler))
+	r.Registry = New(func(string) bool { return r.sharing }, slog.New(slog.DiscardHandler))
 	return r
 }
 
@@ -67,7 +67,7 @@ func lockRequest(id string, unlock bool) *configsyncv1.LockQueuesRequest {
 
 func (r *pullRig) expectLock(id string, unlock bool, now int64, want bool) {
 	r.t.Helper()
-	if held, err := r.lock(lockRequest(id, unlock), now); err != nil || (len(held) == 1) != want {
+	if held, err := r.LockQueues(lockRequest(id, unlock), now); err != nil || (len(held) == 1) != want {
 		r.t.Fatalf("%s at %d holds %v, %v; want %v", id, now, held, err, want)
 	}
 }
@@ -78,51 +78,51 @@ func TestAllProxiesSeeTheSamePullers(t *testing.T) {
 	r.say(one, reportOf("b"), 1)
 	r.expect(one, "[b] uncertain")
 	r.say(two, reportOf("a", "b"), 2)
-	r.sweep(gatherTime)
+	r.Sweep(GatherTime)
 	r.expect(one, "[a b]")
 	r.expect(two, "[a b]")
-	r.say(two, reportOf("a"), gatherTime)
+	r.say(two, reportOf("a"), GatherTime)
 	r.expect(one, "")
 
 	unnamed := reportOf("a")
 	unnamed.Incomplete = true
-	r.say(two, unnamed, gatherTime)
+	r.say(two, unnamed, GatherTime)
 	r.expect(one, "[a b] uncertain")
-	r.say(two, &configsyncv1.PullerReport{Group: "G", Closed: true}, gatherTime)
+	r.say(two, &configsyncv1.PullerReport{Group: "G", Closed: true}, GatherTime)
 	r.expect(one, "[b]")
 }
 
 func TestPullersOutlastTheirProxy(t *testing.T) {
 	r := newPullRig(t)
 	lost, other := r.connect(), r.connect()
-	r.say(lost, reportOf("dead", "moves"), gatherTime)
-	r.say(other, reportOf("stays"), gatherTime)
+	r.say(lost, reportOf("dead", "moves"), GatherTime)
+	r.say(other, reportOf("stays"), GatherTime)
 	r.expect(other, "[dead moves stays]")
-	r.disconnect(lost, gatherTime)
-	r.say(other, reportOf("moves", "stays"), gatherTime+30_000)
-	r.sweep(gatherTime + lingerTime - 1)
+	r.disconnect(lost, GatherTime)
+	r.say(other, reportOf("moves", "stays"), GatherTime+30_000)
+	r.Sweep(GatherTime + lingerTime - 1)
 	r.expect(other, "")
-	r.sweep(gatherTime + lingerTime)
+	r.Sweep(GatherTime + lingerTime)
 	r.expect(other, "[moves stays]")
 
-	r.disconnect(other, minute)
-	r.sweep(minute + lingerTime)
-	r.sweep(minute + lingerTime + returnTime)
-	if len(r.groups) > 0 || r.count != 0 || r.serve("G") {
+	r.disconnect(other, 60_000)
+	r.Sweep(60_000 + lingerTime)
+	r.Sweep(60_000 + lingerTime + returnTime)
+	if len(r.groups) > 0 || r.count != 0 || r.AreServed("G") {
 		t.Errorf("left over: %v, %d pullers", r.groups, r.count)
 	}
 }
 
 func TestAQueueHasOneOwnerAcrossCoordinators(t *testing.T) {
 	r := newPullRig(t)
-	r.restoreLocks(nil, false, 0)
-	if _, err := r.lock(lockRequest("b", false), gatherTime-1); !errors.Is(err, errLocksUnknown) {
+	r.RestoreLocks(nil, false, 0)
+	if _, err := r.LockQueues(lockRequest("b", false), GatherTime-1); !errors.Is(err, ErrLocksUnknown) {
 		t.Fatalf("a lock before the proxies have reported: %v", err)
 	}
 	proxy, report := r.connect(), reportOf("a", "b")
 	report.Locks = []*configsyncv1.QueueLock{{ClientId: "a", Queue: firstQueue, Age: durationpb.New(20 * time.Second)}}
 	r.say(proxy, report, 0)
-	r.sweep(gatherTime)
+	r.Sweep(GatherTime)
 	r.expect(proxy, "[a b]")
 	r.expectLock("b", false, 39_999, false)
 	r.expectLock("b", true, 39_999, false)
@@ -133,7 +133,7 @@ func TestAQueueHasOneOwnerAcrossCoordinators(t *testing.T) {
 	r.expectLock("b", true, 50_000, false)
 	r.expect(proxy, "[a b]") // so that a asks again
 	r.expectLock("a", false, 50_000, true)
-	r.sweep(50_000 + lockTime)
+	r.Sweep(50_000 + lockTime)
 	if r.locks != 0 {
 		t.Errorf("%d locks have not expired", r.locks)
 	}
@@ -143,26 +143,35 @@ func TestTheFirstKindOfConsumerKeepsItsGroup(t *testing.T) {
 	r := newPullRig(t)
 	proxy := r.connect()
 	r.sharing = true
-	r.say(proxy, reportOf("a"), gatherTime)
+	r.say(proxy, reportOf("a"), GatherTime)
 	r.expect(proxy, "[a] excluded")
 	r.sharing = false
-	r.sweep(gatherTime)
+	r.Sweep(GatherTime)
 	r.expect(proxy, "[a]")
 	r.sharing = true
-	r.sweep(gatherTime)
-	if !r.serve("G") {
+	r.Sweep(GatherTime)
+	if !r.AreServed("G") {
 		t.Fatal("sharing members have taken the group back")
 	}
 	broadcast := reportOf("a")
 	broadcast.Pullers[0].Broadcasting = true
-	r.say(proxy, broadcast, gatherTime)
-	if r.serve("G") {
+	r.say(proxy, broadcast, GatherTime)
+	if r.AreServed("G") {
 		t.Fatal("a puller that commits nothing keeps sharing members out")
 	}
 
 	next, report := newPullRig(t), reportOf("a")
 	proxy, next.sharing, report.Served = next.connect(), true, true
 	next.say(proxy, report, 1)
-	next.sweep(gatherTime)
+	next.Sweep(GatherTime)
 	next.expect(proxy, "[a]")
+}
+
+func TestARunningPullerReadsItsTopics(t *testing.T) {
+	r, report := newPullRig(t), reportOf("a")
+	report.Pullers[0].Subscriptions = []*configsyncv1.PullerSubscription{{Topic: "T"}}
+	r.say(r.connect(), report, 1)
+	if !r.MayRead("G", "T") || r.MayRead("G", "U") || r.MayRead("H", "T") {
+		t.Error("the puller reads only topic T, and only for group G")
+	}
 }

@@ -1,4 +1,4 @@
-package coordinator
+package pullers
 
 import (
 	"cmp"
@@ -43,7 +43,7 @@ func hasMoved(from, to *configsyncv1.Puller) bool {
 
 // processes returns the newest connection of each process in a group, sorted. Unlike all, it has each of the processes
 // that share a client id.
-func (g *pullGroup) processes() (list []*configsyncv1.Puller) {
+func (g *group) processes() (list []*configsyncv1.Puller) {
 	connections := map[string][]*configsyncv1.Puller{}
 	for _, report := range g.reports {
 		for _, p := range report.GetPullers() {
@@ -66,7 +66,7 @@ func (g *pullGroup) processes() (list []*configsyncv1.Puller) {
 
 // isSharedID reports whether several processes are known to have a client id. A connection without a heartbeat may then
 // belong to any of them.
-func (g *pullGroup) isSharedID(id string) bool {
+func (g *group) isSharedID(id string) bool {
 	var connections []*configsyncv1.Puller
 	for _, report := range g.reports {
 		for _, p := range report.GetPullers() {

@@ -1,4 +1,4 @@
-package coordinator
+package pullers
 
 import (
 	"maps"
@@ -6,25 +6,27 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/api"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 )
 
 // An orderly puller works on a queue while it has its lock. The last snapshot of a coordinator has all locks. After a
-// crash the proxies name those that they know; any other queue goes only to the client that is working on it, until the
-// lock that a client may hold has run out.
+// crash the proxies name the locks that they know. Any other queue goes only to the client that is working on it, until
+// every lock that a client may hold has run out.
 
 // Times, milliseconds.
 const (
-	// lockTime is RocketMQ's. A client renews its locks every 20 s, and trusts them for 30 s.
-	lockTime = minute
-	// doubtTime is those 30 s, and time for an old coordinator to notice that it no longer leads.
-	doubtTime = 35_000
+	// lockTime is how long a lock lasts, as in RocketMQ. A client renews it every 20 s, and trusts it for 30 s.
+	lockTime = snapshot.MaxLockAge
+	// doubtTime covers those 30 s, and the time for an old coordinator to notice that it no longer leads.
+	doubtTime = snapshot.MaxDoubt
 )
 
 // maxLocks bounds the locks of all groups.
 const maxLocks = 1_000_000
 
-var errLocksUnknown = errdefs.New(errdefs.FailedPrecondition, "LOCKS_UNKNOWN",
+// ErrLocksUnknown refuses a lock while another client may hold it without this coordinator's knowledge.
+var ErrLocksUnknown = errdefs.New(errdefs.FailedPrecondition, "LOCKS_UNKNOWN",
 	"the coordinator has just started, and a client of the one before may hold the lock").WithRemedy("try again")
 
 type lockKey struct {
@@ -36,15 +38,15 @@ func keyOf(q *configsyncv1.TopicQueue) lockKey { return lockKey{q.GetTopic(), q.
 
 type queueLock struct {
 	owner   string // empty: the queue is known to be free
-	address string // of the owner's connection
+	address string // the address of the owner's connection
 	until   int64
-	wanted  bool  // by another puller
-	stall   stall // of the group's offset
+	wanted  bool      // another puller has asked for the queue
+	stall   api.Stall // watches the group's offset
 }
 
 // ownedBy reports whether the sender of a request has the lock. Two processes can have one client id, and one process
 // can connect anew, or move to another proxy and keep its old connection.
-func (l *queueLock) ownedBy(req *configsyncv1.LockQueuesRequest, g *pullGroup) bool {
+func (l *queueLock) ownedBy(req *configsyncv1.LockQueuesRequest, g *group) bool {
 	if l.owner != req.GetClientId() {
 		return false
 	}
@@ -62,7 +64,8 @@ func (l *queueLock) ownedBy(req *configsyncv1.LockQueuesRequest, g *pullGroup) b
 	return true
 }
 
-func (ps *pullers) lock(req *configsyncv1.LockQueuesRequest, now int64) (held []*configsyncv1.TopicQueue, _ error) {
+// LockQueues locks, renews or unlocks the queues of a request. It returns the queues that the client now holds.
+func (ps *Registry) LockQueues(req *configsyncv1.LockQueuesRequest, now int64) (held []*configsyncv1.TopicQueue, _ error) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	g, err := ps.group(req.GetGroup())
@@ -87,7 +90,7 @@ func (ps *pullers) lock(req *configsyncv1.LockQueuesRequest, now int64) (held []
 			if now < ps.doubtUntil && (known || req.GetRenewal()) {
 				ps.setLock(g, key, "", "", ps.doubtUntil)
 			}
-		case !known && now < ps.doubtUntil && (now < gatherTime || !req.GetRenewal()):
+		case !known && now < ps.doubtUntil && (now < GatherTime || !req.GetRenewal()):
 			unknown, g.awaitsLock = true, true
 		case !known && g.isReserved(key) && g.reserved[key] != req.GetClientId() && !req.GetRenewal():
 		case ps.setLock(g, key, req.GetClientId(), req.GetAddress(), now+lockTime):
@@ -95,21 +98,21 @@ func (ps *pullers) lock(req *configsyncv1.LockQueuesRequest, now int64) (held []
 		}
 	}
 	if unknown {
-		return nil, errLocksUnknown
+		return nil, ErrLocksUnknown
 	}
 	return held, nil
 }
 
 // inheritLock takes over a lock that an earlier coordinator has given.
-func (ps *pullers) inheritLock(g *pullGroup, l *configsyncv1.QueueLock, now int64) {
-	key, until := keyOf(l.GetQueue()), now+lockTime-max(0, millis(l.GetAge()))
+func (ps *Registry) inheritLock(g *group, l *configsyncv1.QueueLock, now int64) {
+	key, until := keyOf(l.GetQueue()), now+lockTime-max(0, api.Millis(l.GetAge()))
 	if held := g.locks[key]; until > now && (held == nil || held.until < until) {
 		ps.setLock(g, key, l.GetClientId(), l.GetAddress(), until)
 	}
 }
 
-// setLock reports whether there was room for the lock.
-func (ps *pullers) setLock(g *pullGroup, key lockKey, owner, address string, until int64) bool {
+// setLock gives a queue to an owner, and reports whether there was room for the lock.
+func (ps *Registry) setLock(g *group, key lockKey, owner, address string, until int64) bool {
 	l, count := g.locks[key], ps.locks+weight(owner)
 	if l != nil {
 		count -= weight(l.owner)
@@ -127,8 +130,9 @@ func (ps *pullers) setLock(g *pullGroup, key lockKey, owner, address string, unt
 	return true
 }
 
-// unlock frees a queue. A puller that was refused it would else ask again only after 20 s.
-func (ps *pullers) unlock(g *pullGroup, key lockKey) {
+// unlock frees a queue. It notifies the group if a puller was refused, because that puller would otherwise ask again
+// only after 20 s.
+func (ps *Registry) unlock(g *group, key lockKey) {
 	l := g.locks[key]
 	if l != nil {
 		ps.locks -= weight(l.owner)
@@ -140,7 +144,7 @@ func (ps *pullers) unlock(g *pullGroup, key lockKey) {
 	}
 }
 
-func (ps *pullers) expireLocks(g *pullGroup, now int64) {
+func (ps *Registry) expireLocks(g *group, now int64) {
 	for key, l := range g.locks {
 		if now >= l.until {
 			g.reserve(key, l.owner)
@@ -161,14 +165,14 @@ func (ps *pullers) expireLocks(g *pullGroup, now int64) {
 
 // reserve keeps a queue from other pullers while its last owner waits for a new route. Unlike a lock, a reservation
 // gives the owner no right, so it does no harm if it comes from an outdated roster.
-func (g *pullGroup) reserve(key lockKey, owner string) {
+func (g *group) reserve(key lockKey, owner string) {
 	if _, lingers := g.lingering[owner]; lingers {
 		g.reserved[key] = owner
 	}
 }
 
 // endReservation frees a reserved queue that its owner gives up before its next heartbeat.
-func (g *pullGroup) endReservation(key lockKey, owner string) {
+func (g *group) endReservation(key lockKey, owner string) {
 	if g.reserved[key] == owner {
 		delete(g.reserved, key)
 		g.ownersChanged = true
@@ -176,13 +180,13 @@ func (g *pullGroup) endReservation(key lockKey, owner string) {
 	}
 }
 
-func (g *pullGroup) isReserved(key lockKey) bool {
+func (g *group) isReserved(key lockKey) bool {
 	_, lingers := g.lingering[g.reserved[key]]
 	return lingers
 }
 
 // owners returns the locked and the reserved queues, as a roster has them.
-func (g *pullGroup) owners() (list []*configsyncv1.QueueLock) {
+func (g *group) owners() (list []*configsyncv1.QueueLock) {
 	owners := maps.Clone(g.reserved)
 	for key, l := range g.locks {
 		owners[key] = l.owner
@@ -196,7 +200,8 @@ func (g *pullGroup) owners() (list []*configsyncv1.QueueLock) {
 	return list
 }
 
-func (ps *pullers) saveLocks(now int64) *snapshot.Locks {
+// SaveLocks returns all locks, for the last snapshot of a coordinator.
+func (ps *Registry) SaveLocks(now int64) *snapshot.Locks {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	saved := &snapshot.Locks{Doubt: max(0, ps.doubtUntil-now)}
@@ -213,8 +218,8 @@ func (ps *pullers) saveLocks(now int64) *snapshot.Locks {
 	return saved
 }
 
-// restoreLocks begins with the locks of a snapshot that was taken age ms ago. exact says that there are no others.
-func (ps *pullers) restoreLocks(saved *snapshot.Locks, exact bool, age int64) {
+// RestoreLocks begins with the locks of a snapshot that was taken age ms ago. With exact, no other locks can exist.
+func (ps *Registry) RestoreLocks(saved *snapshot.Locks, exact bool, age int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	ps.isFirst = exact && saved == nil
@@ -226,7 +231,7 @@ func (ps *pullers) restoreLocks(saved *snapshot.Locks, exact bool, age int64) {
 		for _, l := range saved.Held {
 			if g, err := ps.group(l.Group); err == nil {
 				ps.inheritLock(g, &configsyncv1.QueueLock{
-					ClientId: l.ClientID, Address: l.Address, Age: duration(l.Age + max(0, age)),
+					ClientId: l.ClientID, Address: l.Address, Age: api.Duration(l.Age + max(0, age)),
 					Queue: &configsyncv1.TopicQueue{Topic: l.Topic, QueueId: l.QueueID},
 				}, 1)
 			}

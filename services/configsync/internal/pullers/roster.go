@@ -1,4 +1,4 @@
-package coordinator
+package pullers
 
 import (
 	"maps"
@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/services/configsync/internal/api"
 )
 
 // Every proxy gets the roster of every group. When a coordinator is lost together with the proxy of a group's members,
@@ -17,9 +18,9 @@ const maxRosterPart = 1 << 20
 
 type pulledTopic = configsyncv1.PulledTopic
 
-// introduce notes which proxy a stream belongs to. The proxy has reported all its members by now, so those that only an
-// inherited roster places there have left.
-func (ps *pullers) introduce(r *relay, proxy uint64, now int64) {
+// introduce notes which proxy a stream belongs to. The proxy has reported all its members by now, so the members that
+// only an inherited roster places there have left.
+func (ps *Registry) introduce(r *relay, proxy uint64, now int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	r.proxy = proxy
@@ -36,7 +37,7 @@ func (ps *pullers) introduce(r *relay, proxy uint64, now int64) {
 }
 
 // isConnected reports whether a proxy has introduced itself, and still has its stream.
-func (ps *pullers) isConnected(proxy uint64) bool {
+func (ps *Registry) isConnected(proxy uint64) bool {
 	for r := range ps.relays {
 		if r.proxy == proxy {
 			return true
@@ -46,13 +47,13 @@ func (ps *pullers) isConnected(proxy uint64) bool {
 }
 
 // inheritRoster keeps the members that an earlier coordinator had, unless their proxies speak for them.
-func (ps *pullers) inheritRoster(from *relay, roster *configsyncv1.PullerRoster, now int64) error {
+func (ps *Registry) inheritRoster(from *relay, roster *configsyncv1.PullerRoster, now int64) error {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	if len(from.dueRosters) < maxCount {
 		from.sendRoster(roster.GetGroup()) // the proxy's copy is replaced in any case
 	}
-	if now >= gatherTime {
+	if now >= GatherTime {
 		return nil
 	}
 	g, err := ps.group(roster.GetGroup())
@@ -60,7 +61,7 @@ func (ps *pullers) inheritRoster(from *relay, roster *configsyncv1.PullerRoster,
 		return err
 	}
 	for _, m := range roster.GetMembers() {
-		p, until := m.GetPuller(), now+lingerTime-max(0, millis(m.GetAbsence()))
+		p, until := m.GetPuller(), now+lingerTime-max(0, api.Millis(m.GetAbsence()))
 		if until <= now || g.gone[p.GetClientId()].unregistered {
 			continue
 		}
@@ -82,7 +83,7 @@ func (ps *pullers) inheritRoster(from *relay, roster *configsyncv1.PullerRoster,
 }
 
 // publish has the roster of a group sent to all proxies.
-func (ps *pullers) publish(g *pullGroup) {
+func (ps *Registry) publish(g *group) {
 	g.roster, g.ownersChanged = nil, false
 	for r := range ps.relays {
 		r.sendRoster(g.name)
@@ -97,7 +98,7 @@ func (r *relay) sendRoster(group string) {
 }
 
 // takeRosters returns the rosters that are due at a proxy.
-func (ps *pullers) takeRosters(r *relay, now int64) (due []*configsyncv1.PullerRoster) {
+func (ps *Registry) takeRosters(r *relay, now int64) (due []*configsyncv1.PullerRoster) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	defer clear(r.dueRosters)
@@ -107,7 +108,7 @@ func (ps *pullers) takeRosters(r *relay, now int64) (due []*configsyncv1.PullerR
 			due = append(due, &configsyncv1.PullerRoster{Group: name})
 			continue
 		}
-		if g.roster == nil || len(g.lingering) > 0 { // absences grow
+		if g.roster == nil || len(g.lingering) > 0 { // The absences have grown since.
 			g.roster = ps.rosterOf(g, now)
 		}
 		due = append(due, g.roster)
@@ -115,8 +116,8 @@ func (ps *pullers) takeRosters(r *relay, now int64) (due []*configsyncv1.PullerR
 	return due
 }
 
-func (ps *pullers) rosterOf(g *pullGroup, now int64) *configsyncv1.PullerRoster {
-	roster := &configsyncv1.PullerRoster{Group: g.name, Served: ps.serve(g.name)}
+func (ps *Registry) rosterOf(g *group, now int64) *configsyncv1.PullerRoster {
+	roster := &configsyncv1.PullerRoster{Group: g.name, Served: ps.AreServed(g.name)}
 	var members []*configsyncv1.RosterMember
 	for r, report := range g.reports {
 		if r.proxy != 0 {
@@ -127,7 +128,7 @@ func (ps *pullers) rosterOf(g *pullGroup, now int64) *configsyncv1.PullerRoster 
 		}
 	}
 	for _, l := range g.lingering {
-		absence := duration(now + lingerTime - l.until)
+		absence := api.Duration(now + lingerTime - l.until)
 		members = append(members, &configsyncv1.RosterMember{Puller: l.Puller, Absence: absence})
 	}
 	count := len(members)
@@ -156,7 +157,7 @@ func fitting[M proto.Message](all []M) []M {
 }
 
 // topics returns the different subscriptions of a group's pullers.
-func (g *pullGroup) topics() []*pulledTopic {
+func (g *group) topics() []*pulledTopic {
 	type key struct {
 		topic, expression string
 		sql               bool
@@ -171,7 +172,7 @@ func (g *pullGroup) topics() []*pulledTopic {
 }
 
 // topicLists returns the topics of each proxy that has any. The pullers of a lost proxy share one list.
-func (g *pullGroup) topicLists() (lists [][]*pulledTopic) {
+func (g *group) topicLists() (lists [][]*pulledTopic) {
 	add := func(topics []*pulledTopic) {
 		if len(topics) > 0 && !slices.ContainsFunc(lists, func(l []*pulledTopic) bool { return &l[0] == &topics[0] }) {
 			lists = append(lists, topics)
@@ -190,12 +191,12 @@ func (g *pullGroup) topicLists() (lists [][]*pulledTopic) {
 // no others.
 func shownTopics(pullers []*configsyncv1.Puller) (topics []*pulledTopic) {
 	for _, p := range pullers {
-		if n := len(p.GetSubscriptions()); n == 0 || n >= maxKept {
+		if n := len(p.GetSubscriptions()); n == 0 || n >= api.MaxKept {
 			topics = append(topics, &pulledTopic{})
 		}
 		for _, sub := range p.GetSubscriptions() {
 			t := &pulledTopic{Topic: sub.GetTopic(), Sql: sub.GetSql()}
-			if sub.GetSql() && len(sub.GetExpression()) < maxShown {
+			if sub.GetSql() && len(sub.GetExpression()) < api.MaxShown {
 				t.Expression = sub.GetExpression()
 			}
 			topics = append(topics, t)
