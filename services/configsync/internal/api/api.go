@@ -67,3 +67,6 @@ func (s *Stall) Length(offset, now int64) *durationpb.Duration {
 	}
 	return Duration(now - s.since)
 }
+
+// ErrNotShown says that a message which the log must have cannot be read yet.
+var ErrNotShown = errdefs.New(errdefs.Unavailable, "STORAGE_BEHIND", "the storage does not show a message")

@@ -73,20 +73,7 @@ func (s *session) deadLetterQueues(
 	if len(all) == 0 {
 		return nil, nil
 	}
-	err := s.resent.lock.Do(ctx, func() error {
-		err := s.readResends(ctx, only)
-		for _, q := range all {
-			q.Waiting = q.GetEnd() - q.GetBegin()
-			for _, r := range s.resent.sent[deadQueue{q.GetGroup(), q.GetQueueId()}].within(q.GetBegin(), q.GetEnd()) {
-				q.Waiting -= r[1] - r[0]
-				if only != "" {
-					q.Resent = append(q.Resent, &configsyncv1.OffsetRange{Begin: r[0], End: r[1]})
-				}
-			}
-		}
-		return err
-	})
-	return all, err
+	return all, s.resent.Describe(ctx, only, all)
 }
 
 func (s *session) groupsWithDeadLetters(only string) (groups []string) {

@@ -3,7 +3,6 @@ package coordinator
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -12,7 +11,8 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/configsync/internal/api"
+	"github.com/tandemlog/tandem/services/configsync/internal/resend"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -24,10 +24,6 @@ const (
 	maxCopyBytes = 1 << 20 // the last read may add as much again, or one message
 	copyTime     = 10 * time.Second
 )
-
-const propertyOriginID = "ORIGIN_MESSAGE_ID"
-
-var errNotShown = errdefs.New(errdefs.Unavailable, "STORAGE_BEHIND", "the storage does not show a message")
 
 // retryCopy is a message for another topic, and the queue offset of its original.
 type retryCopy struct {
@@ -75,7 +71,7 @@ func (ld *leader) readCopies(ctx context.Context, l *leftover) (copies []retryCo
 			MaxMessages: int32(min(span.To-span.From, int64(maxCopies-count))),
 		})
 		if err == nil && resp.GetNextQueueOffset() <= span.From {
-			err = errNotShown.With("queue_offset", span.From)
+			err = api.ErrNotShown.With("queue_offset", span.From)
 		}
 		if err != nil {
 			return copies, err
@@ -102,24 +98,14 @@ func (ld *leader) readCopies(ctx context.Context, l *leftover) (copies []retryCo
 
 // copyOf returns a retry that is due at once.
 func (l *leftover) copyOf(stored *storagev1.StoredMessage, failures int32) *storagev1.Message {
-	const bodyFlags, most = 0x703, 1 << 20
-	m, props, origin := stored.GetMessage(), map[string]string{}, l.origin
-	maps.Copy(props, m.GetProperties())
-	maps.DeleteFunc(props, func(name, _ string) bool { return record.SteersPut(name) })
+	const most = 1 << 20
+	origin := l.origin
 	failures = min(failures, most)
 	if !l.first {
-		origin = cmp.Or(props[rocketmq.PropertyRetryTopic], origin)
+		origin = cmp.Or(stored.GetMessage().GetProperties()[rocketmq.PropertyRetryTopic], origin)
 		failures += min(max(stored.GetReconsumeTimes(), 0), most)
 	}
-	if origin != "" {
-		props[rocketmq.PropertyRetryTopic] = origin
-	}
-	props[propertyOriginID] = cmp.Or(props[propertyOriginID], props[record.PropertyUniqueKey], stored.GetOffsetMessageId())
-	return &storagev1.Message{
-		Topic: l.target(origin), QueueId: new(int32(0)), Body: m.GetBody(), Properties: props, Flag: m.GetFlag(),
-		SysFlag: m.GetSysFlag() & bodyFlags, BornTimestamp: m.GetBornTimestamp(), BornHost: stored.GetBornHost(),
-		ReconsumeTimes: failures,
-	}
+	return resend.RetryOf(stored, origin, l.target(origin), failures)
 }
 
 // putCopies returns how many of the first copies are stored. The very first goes alone: if it fails each time, the

@@ -2,8 +2,9 @@ package coordinator
 
 import (
 	"context"
-	"math/rand/v2"
+	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -14,6 +15,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
+	"github.com/tandemlog/tandem/services/configsync/internal/resend"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 )
 
@@ -42,12 +44,16 @@ func withDeadLetters(r *rig, count int) *keeper {
 	return k
 }
 
+func queueName(topic string, id int32) string {
+	return strings.TrimSuffix(fmt.Sprint(topic, "/", id), "/0")
+}
+
 func (k *keeper) Put(_ context.Context, m *storagev1.Message, _ int32) error {
 	k.lock.Lock()
 	k.failIn--
 	fails := k.failIn == 0
 	stored := !fails || k.applied
-	if queue := beginKey(m.GetTopic(), m.GetQueueId()); stored {
+	if queue := queueName(m.GetTopic(), m.GetQueueId()); stored {
 		k.messages[queue] = append(k.messages[queue], &storagev1.StoredMessage{
 			Message: proto.CloneOf(m), QueueOffset: int64(len(k.messages[queue])),
 			StoreTimestamp: time.Now().UnixMilli(), ReconsumeTimes: m.GetReconsumeTimes(),
@@ -66,7 +72,7 @@ func (k *keeper) Put(_ context.Context, m *storagev1.Message, _ int32) error {
 func (k *keeper) Get(_ context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
 	k.lock.Lock()
 	defer k.lock.Unlock()
-	all := k.messages[beginKey(req.GetTopic(), req.GetQueueId())]
+	all := k.messages[queueName(req.GetTopic(), req.GetQueueId())]
 	from := min(int(req.GetQueueOffset()), len(all))
 	to := min(from+int(req.GetMaxMessages()), len(all))
 	return &storagev1.GetResponse{Messages: all[from:to], NextQueueOffset: int64(to)}, nil
@@ -156,9 +162,10 @@ func TestResendsThatAreRefused(t *testing.T) {
 			"the group G_T reads %RETRY%G_T too, and would get it", "it is from the topic unread, which the group does not read",
 			"the topic %DLQ%G no longer has it",
 		} {
-			r.check(results[i].GetOutcome() == notResent && results[i].GetReason() == want, "%v, want %s", results[i], want)
+			isRefused := results[i].GetOutcome() == configsyncv1.ResendOutcome_RESEND_OUTCOME_REFUSED
+			r.check(isRefused && results[i].GetReason() == want, "%v, want %s", results[i], want)
 		}
-		r.check(k.waiting() == 2 && len(k.bodies(resendTopic)) == 0, "something was written")
+		r.check(k.waiting() == 2 && len(k.bodies(resend.Topic)) == 0, "something was written")
 		for _, bad := range [][]int64{nil, {-1}, {1, 1}, {2, 1}} {
 			_, err := k.resend(bad...)
 			r.check(err != nil, "%v is taken", bad)
@@ -183,43 +190,5 @@ func TestTheFilteredCountOutlivesItsCoordinator(t *testing.T) {
 		r.put("T", 0, 1)
 		r.expect(&request{Filter: "shipped"}, 3)
 		expect(&configsyncv1.GroupTally{Topic: "T", Filtered: 3, Filter: "shipped", Matched: true})
-	})
-}
-
-func TestOffsetSet(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
-	for range 200 {
-		var s offsetSet
-		var has [40]bool
-		for range 8 {
-			begin := random.Int64N(36)
-			end := begin + random.Int64N(5)
-			s = s.add(begin, end)
-			for i := begin; i < end; i++ {
-				has[i] = true
-			}
-		}
-		part := s.within(10, 20)
-		for i, want := range has {
-			if s.has(int64(i)) != want || part.has(int64(i)) != (want && i >= 10 && i < 20) {
-				t.Fatalf("%v and %v at %d, want %v", s, part, i, has)
-			}
-		}
-	}
-}
-
-func FuzzResendNote(f *testing.F) {
-	f.Add([]byte(`{"id":"a","group":"G","begin":{"%RETRY%G":7},"queue":0}`))
-	f.Add([]byte(`{"id":"a","group":"G","queue":0,"sent":[[5,9],[0,2],[2,5],[12,11]]}`))
-	f.Fuzz(func(t *testing.T, body []byte) {
-		l := newResendLog()
-		l.read(body, 1)
-		for _, s := range l.sent {
-			for i, r := range s {
-				if r[0] >= r[1] || i > 0 && s[i-1][1] >= r[0] {
-					t.Fatal(s)
-				}
-			}
-		}
 	})
 }

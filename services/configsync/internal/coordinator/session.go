@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/api"
 	"github.com/tandemlog/tandem/services/configsync/internal/notes"
 	"github.com/tandemlog/tandem/services/configsync/internal/pullers"
+	"github.com/tandemlog/tandem/services/configsync/internal/resend"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
@@ -62,7 +63,7 @@ type session struct {
 	committing ctxlock.Lock // held by a sweep, so that its floors cannot follow the removal of an expired lite topic
 	committers committers
 	notes      notes.All
-	resent     *resendLog
+	resent     *resend.Log
 	followers  pullers.Followers
 	truncated  atomic.Pointer[storage.Ends] // the queues at history.At; nil: not known yet
 
@@ -124,9 +125,9 @@ func newSession(c *Coordinator, by server, epoch int64, over, done <-chan struct
 		o: &c.o, file: c.file, events: &c.events, server: by,
 		epoch: epoch, over: over, done: done, began: time.Now(), issuers: map[int64]snapshot.Issuer{},
 		saved: new(snapshot.Snapshot),
-		ended: newSignal(), wanted: newSignal(), tried: newSignal(), resent: newResendLog(), urgent: make(chan struct{}, 1),
+		ended: newSignal(), wanted: newSignal(), tried: newSignal(), urgent: make(chan struct{}, 1),
 		groups: map[string]*group{}, ends: storage.Ends{}, readers: map[string][]*subscription{},
-		parents: map[string]*liteParent{}, committing: ctxlock.New(),
+		parents: map[string]*liteParent{}, committing: ctxlock.New(), resent: resend.NewLog(c.o.Storage),
 	}
 	s.deliveries.Store(rand.Uint64()>>2 + 1)
 	s.identity = &configsyncv1.Serving{Session: rand.Uint64() | 1, Epoch: epoch}

@@ -1,0 +1,193 @@
+package resend
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"strings"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/internal/ctxlock"
+)
+
+// Which dead letters were resent is kept in the storage's log, with the dead letters and their copies. So a change of
+// the master, a truncation, a backup and retention treat all three alike. FORMAT.md has the notes:
+//
+//	Topic:        begin                  end: these were sent
+//	retry topic:         copy copy copy
+//
+// Each copy names its dead letter. Where a crash has left a begin without its end, the copies are looked for.
+
+const (
+	// Topic has the notes.
+	Topic = rocketmq.RetryPrefix + "CID_RMQ_SYS_TANDEM_RESENT"
+	// copiesWithin is the time after a begin in which all its copies are stored, with room for a clock that is set.
+	copiesWithin = 6 * copyTime
+	// readMessages and readBytes bound one read from the storage.
+	readMessages, readBytes = 1024, 1 << 20
+)
+
+// note is a message of Topic: the begin or the end of a call.
+type note struct {
+	ID    string `json:"id"` // the same in a begin and its end
+	Group string `json:"group"`
+	// Begin has, by beginKey, a queue offset before which a queue has none of the copies. An end lacks it.
+	Begin map[string]int64 `json:"begin,omitempty"`
+	Queue int32            `json:"queue"`
+	Sent  offsetSet        `json:"sent,omitempty"`
+
+	stored int64 // ms since 1970
+}
+
+// beginKey names a queue of a retry topic. Only copies with a priority go to another queue than 0.
+func beginKey(topic string, queue int32) string {
+	if queue == 0 {
+		return topic
+	}
+	return fmt.Sprint(topic, "/", queue)
+}
+
+func splitBeginKey(key string) (topic string, queue int32) {
+	topic, number, _ := strings.Cut(key, "/")
+	id, _ := strconv.ParseInt(number, 10, 32) // without a number it is queue 0
+	return topic, int32(id)
+}
+
+type deadQueue struct {
+	group string
+	id    int32
+}
+
+// Log knows which dead letters were resent. It is valid for one session of a coordinator, and its methods may be
+// called concurrently.
+type Log struct {
+	storage Storage
+
+	lock  ctxlock.Lock // guards the following fields, also during I/O
+	next  int64        // the queue offset of the first unread note
+	sent  map[deadQueue]offsetSet
+	begun map[string]*note // the begins without an end, by id; the search goes on at their Begin
+}
+
+// Storage reads messages from the node's log.
+type Storage interface {
+	Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error)
+}
+
+// NewLog returns a Log that has read nothing yet.
+func NewLog(storage Storage) *Log {
+	return &Log{storage: storage, lock: ctxlock.New(), sent: map[deadQueue]offsetSet{}, begun: map[string]*note{}}
+}
+
+// Describe adds to each queue how many of its dead letters were not resent. If the queues are of only one group, and
+// that group is named, it also lists the resent dead letters.
+func (l *Log) Describe(ctx context.Context, group string, queues []*configsyncv1.DeadLetterQueue) error {
+	return l.lock.Do(ctx, func() error {
+		err := l.update(ctx, group)
+		for _, q := range queues {
+			q.Waiting = q.GetEnd() - q.GetBegin()
+			for _, r := range l.sent[deadQueue{q.GetGroup(), q.GetQueueId()}].within(q.GetBegin(), q.GetEnd()) {
+				q.Waiting -= r[1] - r[0]
+				if group != "" {
+					q.Resent = append(q.Resent, &configsyncv1.OffsetRange{Begin: r[0], End: r[1]})
+				}
+			}
+		}
+		return err
+	})
+}
+
+// read applies a message of Topic. It ignores a message that is not a note.
+func (l *Log) read(body []byte, stored int64) {
+	n := &note{stored: stored}
+	if json.Unmarshal(body, n) == nil {
+		l.apply(n)
+	}
+}
+
+func (l *Log) apply(n *note) {
+	if len(n.Begin) > 0 {
+		l.begun[n.ID] = n
+		return
+	}
+	delete(l.begun, n.ID)
+	for _, r := range n.Sent {
+		l.mark(deadQueue{n.Group, n.Queue}, r[0], r[1])
+	}
+}
+
+func (l *Log) mark(at deadQueue, begin, end int64) { l.sent[at] = l.sent[at].add(begin, end) }
+
+// resentMark is the value of rocketmq.PropertyResent.
+const resentMark = "%d:%d"
+
+// update reads the new notes, and looks for the copies of a group's unfinished calls. An empty name stands for all
+// groups. The caller holds the lock.
+func (l *Log) update(ctx context.Context, group string) error {
+	err := l.readOn(ctx, Topic, 0, &l.next, func(m *storagev1.StoredMessage) bool {
+		l.read(m.GetMessage().GetBody(), m.GetStoreTimestamp())
+		return true
+	})
+	for id, n := range l.begun {
+		if err == nil && (group == "" || n.Group == group) {
+			err = l.findCopies(ctx, n)
+			if len(n.Begin) == 0 {
+				delete(l.begun, id)
+			}
+		}
+	}
+	return err
+}
+
+// findCopies searches the retry queues of a begin. It removes from the note each queue that can get no further copy.
+func (l *Log) findCopies(ctx context.Context, n *note) error {
+	for key, next := range n.Begin {
+		topic, queue := splitBeginKey(key)
+		over := false
+		err := l.readOn(ctx, topic, queue, &next, func(m *storagev1.StoredMessage) bool {
+			var id int32
+			var offset int64
+			mark := m.GetMessage().GetProperties()[rocketmq.PropertyResent]
+			// A later retry of a copy has the mark too, and may come from another broker group.
+			if _, err := fmt.Sscanf(mark, resentMark, &id, &offset); err == nil && m.GetReconsumeTimes() == 0 {
+				l.mark(deadQueue{n.Group, id}, offset, offset+1)
+			}
+			over = m.GetStoreTimestamp() > n.stored+copiesWithin.Milliseconds()
+			return !over
+		})
+		n.Begin[key] = next
+		if over {
+			delete(n.Begin, key)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readOn calls f with the messages of a queue from the offset *next on, until f returns false. It advances *next.
+func (l *Log) readOn(
+	ctx context.Context, topic string, queue int32, next *int64, f func(*storagev1.StoredMessage) bool,
+) error {
+	for {
+		resp, err := l.storage.Get(ctx, &storagev1.GetRequest{
+			Topic: topic, QueueId: queue, QueueOffset: max(*next, 0), MaxMessages: readMessages, MaxBytes: readBytes,
+		})
+		if err != nil {
+			return fmt.Errorf("read which dead letters were resent, in topic %s: %w", topic, err)
+		}
+		if resp.GetNextQueueOffset() <= max(*next, 0) {
+			return nil
+		}
+		for _, m := range resp.GetMessages() {
+			if !f(m) {
+				return nil
+			}
+		}
+		*next = resp.GetNextQueueOffset()
+	}
+}

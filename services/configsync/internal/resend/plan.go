@@ -1,0 +1,131 @@
+package resend
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"strings"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+var errNoRetryTopic = errdefs.New(errdefs.FailedPrecondition, "NO_RETRY_TOPIC", "the group reads no retry topic").
+	WithRemedy("start a push or simple consumer of the group and resend then, or take the messages " +
+		"with `tandemctl dlq export`")
+
+// Consumers is what the coordinator knows of the consumers of a group.
+type Consumers struct {
+	Group   string
+	Offsets map[string]bool // the topics in which the group has an offset
+	Topics  []string        // the same topics without the retry topics
+	Classic bool            // the group reads %RETRY%group
+	Sharing bool            // the group reads %RETRY%group_topic
+	Refusal string          // why the group reads neither topic
+	Remedy  string          // the remedy for that refusal; empty: the usual remedy
+
+	// TopicTable and OffsetTable are the node's tables.
+	TopicTable, OffsetTable *table.Table
+}
+
+// plan makes the copy of a dead letter, or refuses that dead letter. An error concerns all dead letters of the group.
+func (c *Consumers) plan(who *authz.Caller, r *letter, m *storagev1.StoredMessage, queue int32) error {
+	props := m.GetMessage().GetProperties()
+	origin := cmp.Or(props[rocketmq.PropertyDeadTopic], props[rocketmq.PropertyRetryTopic])
+	if origin == "" && len(c.Topics) == 1 {
+		origin = c.Topics[0]
+	}
+	// Only the dead letters of sharing members have rocketmq.PropertyDeadTopic.
+	if !c.Classic && !c.Sharing && (c.Refusal != "" || props[rocketmq.PropertyDeadTopic] == "") {
+		return errNoRetryTopic.WithMsg("the group %s reads no retry topic: %s", c.Group,
+			cmp.Or(c.Refusal, "it has no members, and none that it had is known to read one")).
+			WithRemedy("%s", cmp.Or(c.Remedy, errNoRetryTopic.Remedy))
+	}
+	r.Topic = receipt.Retry.Topic(c.Group, origin)
+	if c.Classic {
+		r.Topic = rocketmq.RetryPrefix + c.Group
+	}
+	switch other := c.otherReader(origin); {
+	case entry.ValidateTopicName(origin) != nil:
+		r.refuse("it does not name the topic that it is from")
+	case !who.May(authz.See, rights.Topic(origin)):
+		r.refuse("it is from a topic on which the account has no right")
+	case !c.Classic && !c.Offsets[origin]:
+		r.refuse("it is from the topic %s, which the group does not read", origin)
+	case len(r.GetTopic()) > rocketmq.MaxRetryTopic:
+		r.refuse("the name of its retry topic would have more than %d characters", rocketmq.MaxRetryTopic)
+	case isUnreadable(c.TopicTable.Topic(r.GetTopic())):
+		r.refuse("the topic %s may not be read", r.GetTopic())
+	case other != "" && !who.May(authz.See, rights.Group(other)):
+		r.refuse("another group reads %s too, and would get it", r.GetTopic())
+	case other != "":
+		r.refuse("the group %s reads %s too, and would get it", other, r.GetTopic())
+	default:
+		r.copy = RetryOf(m, origin, r.GetTopic(), 0)
+		for _, name := range [...]string{
+			rocketmq.PropertyDeadTopic, rocketmq.PropertyDeadID, "RECONSUME_TIME", "MAX_RECONSUME_TIMES",
+		} {
+			delete(r.copy.GetProperties(), name)
+		}
+		r.copy.Properties[rocketmq.PropertyResent] = fmt.Sprintf(resentMark, queue, r.offset)
+		c.keepPriority(r, origin)
+	}
+	return nil
+}
+
+// keepPriority gives a copy the queue of its priority, as a retry has. Classic consumers know no priorities.
+func (c *Consumers) keepPriority(r *letter, origin string) {
+	t := c.TopicTable.Topic(origin)
+	priority, ok := rocketmq.ParsePriority(r.copy.GetProperties()[rocketmq.PropertyPriority])
+	if ok && !c.Classic && t != nil && rocketmq.TopicType(t.Attributes) == rocketmq.TypePriority {
+		r.levels, r.copy.QueueId = t.ReadQueues, new(rocketmq.PriorityQueue(priority, min(t.ReadQueues, t.WriteQueues)))
+	}
+}
+
+// otherReader returns another group that would get a retry of a topic, or "". The classic consumers of the group a_b
+// have the same retry topic as the sharing members of the group a in the topic b.
+func (c *Consumers) otherReader(origin string) string {
+	other, topic := c.Group+"_"+origin, receipt.Retry.Topic(c.Group, origin)
+	if c.Classic {
+		var fits bool
+		if other, fits = strings.CutSuffix(c.Group, "_"+origin); !fits {
+			return ""
+		}
+		topic = origin
+	}
+	if !c.OffsetTable.Offsets(topic, other).Any() {
+		return ""
+	}
+	return other
+}
+
+func isUnreadable(t *entry.TopicConfig) bool {
+	return t != nil && (t.Perm&entry.PermRead == 0 || t.ReadQueues == 0)
+}
+
+const propertyOriginID = "ORIGIN_MESSAGE_ID"
+
+// RetryOf returns a copy of a message for the topic target. The copy is a retry of the topic origin, counts so many
+// failed deliveries, and is due at once.
+func RetryOf(stored *storagev1.StoredMessage, origin, target string, failures int32) *storagev1.Message {
+	const bodyFlags = 0x703
+	m, props := stored.GetMessage(), map[string]string{}
+	maps.Copy(props, m.GetProperties())
+	maps.DeleteFunc(props, func(name, _ string) bool { return record.SteersPut(name) })
+	if origin != "" {
+		props[rocketmq.PropertyRetryTopic] = origin
+	}
+	props[propertyOriginID] = cmp.Or(props[propertyOriginID], props[record.PropertyUniqueKey], stored.GetOffsetMessageId())
+	return &storagev1.Message{
+		Topic: target, QueueId: new(int32(0)), Body: m.GetBody(), Properties: props, Flag: m.GetFlag(),
+		SysFlag: m.GetSysFlag() & bodyFlags, BornTimestamp: m.GetBornTimestamp(), BornHost: stored.GetBornHost(),
+		ReconsumeTimes: failures,
+	}
+}
