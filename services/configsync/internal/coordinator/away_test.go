@@ -122,7 +122,9 @@ func TestAMasterThatHungJoinsWhatItsStandInHasDone(t *testing.T) {
 		r.masterReturns(masters, masters)
 		pass(time.Minute)
 		r.withPeer(standIns, func() {
-			req := &configsyncv1.FetchSnapshotRequest{BrokerName: "b", Epoch: 1, Format: snapshot.Format, Wait: true, StoodIn: true}
+			req := &configsyncv1.FetchSnapshotRequest{
+				BrokerName: "b", Epoch: 1, Format: snapshot.Format, Wait: true, StoodIn: true,
+			}
 			r.must(r.c.FetchSnapshot(req, &noPieces{answer{ctx: r.ctx}}))
 		})
 		r.ack(r.expect(&request{}, 4)...)
@@ -287,7 +289,9 @@ func TestACoordinatorIsEstablishedWhenAPeerHasItsSnapshot(t *testing.T) {
 		r.handOver(0)
 		r.check(!r.c.IsEstablished(), "the coordinator is established although no peer has its snapshot")
 		own := r.c.file.Latest()
-		req := &configsyncv1.FetchSnapshotRequest{BrokerName: "b", Format: snapshot.Format, Epoch: own.Epoch(), Version: own.Version}
+		req := &configsyncv1.FetchSnapshotRequest{
+			BrokerName: "b", Format: snapshot.Format, Epoch: own.Epoch(), Version: own.Version,
+		}
 		r.must(r.c.FetchSnapshot(req, idleStream{ctx: r.ctx()}))
 		r.check(r.c.IsEstablished(), "the coordinator is not established although a peer has its snapshot")
 	})

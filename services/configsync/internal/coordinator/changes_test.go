@@ -20,7 +20,7 @@ import (
 
 // saveNow takes a snapshot without letting time pass.
 func (r *rig) saveNow() *snapshot.Snapshot {
-	r.c.session.Load().sweepSoon()
+	r.c.session.Load().saver.sweepSoon()
 	synctest.Wait()
 	return r.c.file.Latest()
 }
@@ -105,7 +105,9 @@ type slaveCopy struct {
 
 func (c *slaveCopy) follow(r *rig, master *snapshot.Snapshot) {
 	own := c.file.Latest()
-	req := &configsyncv1.FetchSnapshotRequest{Format: snapshot.Format, Size: int64(len(own.Data)), Checksum: own.Checksum()}
+	req := &configsyncv1.FetchSnapshotRequest{
+		Format: snapshot.Format, Size: int64(len(own.Data)), Checksum: own.Checksum(),
+	}
 	previous, data := new(snapshot.Snapshot), []byte(nil)
 	r.must(master.Send(req, func(resp *configsyncv1.FetchSnapshotResponse) error {
 		if data == nil && resp.GetContinues() {

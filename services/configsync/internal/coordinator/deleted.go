@@ -51,7 +51,7 @@ func (c *Coordinator) Removed(resets []table.Reset) {
 		})
 		s.notes.Forget(notes.Queue{Group: r.Group, Topic: r.Topic, ID: r.Queue})
 	}
-	s.dirty.Store(true)
+	s.saver.noteChange()
 }
 
 // isOver reports whether a subscription whose floors are committed is to be dropped.

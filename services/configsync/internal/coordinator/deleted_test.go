@@ -153,7 +153,7 @@ func TestADeletedGroupKeepsOnlyItsOffsets(t *testing.T) {
 		marks := r.marks()
 		r.must(marks.DeleteGroup(r.t.Context(), "G", registry.Condition{}))
 		pass(time.Minute)
-		r.check(r.c.session.Load().subscribed.Load() == 0, "the subscription stays")
+		r.check(r.c.session.Load().load.subscribed.Load() == 0, "the subscription stays")
 		r.expectOffsets("T@G", "rmq_sys_TANDEM_DELETED@G")
 
 		r.commitOffset("T", storedName(table.History("T", "G")), 1)

@@ -1,10 +1,9 @@
 // Package coordinator serves CoordinatorService: it shares the messages of topics among the members of groups, by the
-// rules of package inflight. ../../docs/COORDINATOR.md has the behaviour, FORMAT.md the snapshot.
+// rules of package inflight. ../../docs/COORDINATOR.md describes the behaviour.
 //
 // A session lasts as long as the node leads in one epoch. It starts from the joined snapshots of all nodes,
 // follows the ends of the storage's queues over one stream, and once a second saves a snapshot and commits the floors.
-// A snapshot is the one before it and a record of what has changed, so only that record is written and sent to slaves.
-// It does so at once when it has counted messages that retention took from a group.
+// Package snapshot has the format and the file, and package notes has what is saved besides the messages in flight.
 // Its last snapshot has all that it has answered, so a planned change loses nothing; replay.go has what follows a crash.
 // While the node does not lead, it copies the master's snapshots.
 //
@@ -12,8 +11,8 @@
 // server (server.go) lists what the two do differently. A call that both serve begins with Coordinator.serving, and one
 // that needs a leader with Coordinator.leading.
 //
-// Pullers (pullers.go) are consumers that divide queues among themselves. The coordinator keeps their list, which the
-// proxies name again to the next one, and their locks (locks.go). It checks their positions against resets and
+// Pullers are classic consumers, which divide queues among themselves. Package pullers keeps their lists and locks.
+// The coordinator checks their positions against resets and
 // truncations (position.go, by the rules of package position), and holds offsets back for retries that no slave has
 // (holds.go). When a group changes between them and sharing members, its retries are copied to where the new kind reads
 // them (leftovers.go).
@@ -24,9 +23,10 @@
 //
 // After a restore from an archive or a backup, the first leader takes over what the groups had finished (restored.go).
 //
-// Dead letters go back to a retry topic by resend.go. Which of them did is kept in the storage's log (resendlog.go).
+// Package resend copies dead letters back to a retry topic, and writes through the leader (resend.go).
 //
 // Each group has its own lock, which is never held over I/O. The session's lock is taken after a group's.
+// No function returns with a lock held: the functions in locking.go take a callback.
 //
 // What this package does not do: it reads and writes no other message, and elects no node.
 package coordinator

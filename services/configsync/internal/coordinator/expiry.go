@@ -195,7 +195,7 @@ func (ld *leader) followExpiries(ctx context.Context) {
 // obeyExpiries tries until count expiries are obeyed. It reports false if ctx ends before.
 func (ld *leader) obeyExpiries(ctx context.Context, count int64) bool {
 	obey := func(queues []string, remove func() error) error {
-		return ld.committing.Do(ctx, func() error {
+		return ld.saver.committing.Do(ctx, func() error {
 			ld.forgetLite(queues...)
 			return ld.change(remove)
 		})

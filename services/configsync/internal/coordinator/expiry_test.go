@@ -81,7 +81,9 @@ func TestASnapshotLosesTheEarlierLivesOfLiteTopics(t *testing.T) {
 			for _, topic := range all {
 				q := &queue{}
 				q.Follow(1, 0, 3)
-				st.Subscriptions = append(st.Subscriptions, snapshot.Subscription{Topic: topic, Queues: []snapshot.Queue{q.saved()}})
+				st.Subscriptions = append(st.Subscriptions, snapshot.Subscription{
+					Topic: topic, Queues: []snapshot.Queue{q.saved()},
+				})
 			}
 			r.must(ld.dropExpired(r.ctx(), st, taken))
 			var got []string

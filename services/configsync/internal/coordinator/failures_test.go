@@ -93,7 +93,7 @@ func TestACrashingMessageAloneBecomesADeadLetter(t *testing.T) {
 		r.setGroup(func(g *entry.GroupConfig) { g.RetryMax = 1 })
 		r.put("T", 0, 8)
 		crashes := 0
-		for r.describe().GetQueues() == nil || r.c.session.Load().open.Load() > 0 {
+		for r.describe().GetQueues() == nil || r.c.session.Load().load.open.Load() > 0 {
 			// The member takes what it gets, and works on all of it side by side. Offset 3 is the quickest.
 			var held []message
 			req := push(strings.Repeat("m", crashes+1))
@@ -265,7 +265,7 @@ func TestNoReportIsTakenAfterTheLastSnapshot(t *testing.T) {
 		s := r.c.session.Load()
 		r.stop()
 		w, err := s.enter(r.t.Context(), &request{Group: "G", Topic: "T"})
-		r.check(err == nil && w.runs == nil && errors.Is(s.kept(), errChanging), "%v, %v", w, err)
+		r.check(err == nil && w.runs == nil && errors.Is(s.saver.kept(), errChanging), "%v, %v", w, err)
 	})
 }
 

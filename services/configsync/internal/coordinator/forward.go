@@ -36,7 +36,7 @@ type retryCopy struct {
 func (ld *leader) forward(ctx context.Context, l leftover) (err error) {
 	// A backlog in a retry topic goes on in the next round, so that other groups need not wait for it.
 	for began := time.Now(); err == nil && len(l.spans) > 0 && (l.first || time.Since(began) < saveInterval); {
-		if ld.closed.Load() {
+		if ld.saver.closed.Load() {
 			return errChanging
 		}
 		err = ld.forwardSome(ctx, &l)

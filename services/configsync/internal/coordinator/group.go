@@ -63,7 +63,7 @@ func (s *session) ensureGroup(name string) *group {
 func (g *group) touch(id string, now int64) (*member, error) {
 	m := g.members[id]
 	if m == nil {
-		if err := g.s.members.take("members"); err != nil {
+		if err := g.s.load.members.take("members"); err != nil {
 			return nil, err
 		}
 		m = (&member{Member: &inflight.Member{ID: id}})
@@ -77,7 +77,7 @@ func (g *group) touch(id string, now int64) (*member, error) {
 }
 
 func (g *group) forget(m *member) {
-	g.s.members.Add(-1)
+	g.s.load.members.Add(-1)
 	delete(g.members, m.ID)
 	if len(g.members) == 0 {
 		g.members = nil // a map does not shrink
@@ -188,7 +188,7 @@ func (c *Coordinator) Forget(name string) {
 // Mixed returns the groups that have both members and consumers that commit offsets by themselves, sorted.
 func (c *Coordinator) Mixed() []string {
 	if s := c.session.Load(); s != nil {
-		return *s.mixed.Load()
+		return s.committers.mixedGroups()
 	}
 	return nil
 }

@@ -223,7 +223,7 @@ func (r *rig) LeadingEpoch() (int64, <-chan struct{}, error) {
 }
 func (*rig) LeadCount() *watermark.Mark { return watermark.New(1) }
 func (r *rig) Enter() error {
-	if s := r.c.session.Load(); s == nil || s.closed.Load() { // a stop commits nothing, like a crash
+	if s := r.c.session.Load(); s == nil || s.saver.closed.Load() { // a stop commits nothing, like a crash
 		return errChanging
 	}
 	return nil

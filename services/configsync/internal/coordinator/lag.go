@@ -39,14 +39,14 @@ func (s *session) noteTakeUp(ctx context.Context, q groupQueue, at entry.QueueOf
 		return
 	}
 	if s.notes.Losses.Begin(q.key(), at.Resets, max(claim.Unfinished, firsts[q.id])) {
-		s.dirty.Store(true)
+		s.saver.noteChange()
 	}
 }
 
 // clearLosses drops the counts of a group in the queues that a reset has moved.
 func (s *session) clearLosses(group string, resetEpoch uint32) {
 	if s.notes.Losses.Clear(group, resetEpoch, s.resetEpochOf) {
-		s.sweepSoon()
+		s.saver.sweepSoon()
 	}
 }
 
@@ -55,7 +55,7 @@ func (s *session) countRemoved(
 ) int64 {
 	total, changed := s.notes.Losses.Count(at.key(), resetEpoch, begin, unfinished)
 	if changed { // a slave should have the count before the group's next commit, which hides the loss
-		s.sweepSoon()
+		s.saver.sweepSoon()
 	}
 	return total
 }

@@ -83,7 +83,7 @@ func (ld *leader) joinStandIns(ctx context.Context) {
 		}
 		st, err := other.Decode(ld.now(), time.Now().UnixMilli(), false)
 		if err != nil {
-			ld.file.WarnUnreadable(err)
+			ld.saver.file.WarnUnreadable(err)
 		}
 		ld.notes.StartTimes.Join(&st.Notes.StartTimes)
 		ld.joinPullers(st)
@@ -91,7 +91,7 @@ func (ld *leader) joinStandIns(ctx context.Context) {
 			ld.joinSubscription(x)
 		}
 	}
-	ld.sweepSoon()
+	ld.saver.sweepSoon()
 }
 
 func (ld *leader) joinSubscription(x snapshot.Subscription) {
@@ -166,12 +166,12 @@ func (ld *leader) commit(ctx context.Context, cs []table.Commit, wait bool) erro
 // beginSnapshot takes the time as the version, which keeps versions growing where a restart has lost the file.
 func (ld *leader) beginSnapshot(next, previous *snapshot.Snapshot) {
 	next.Taken = time.Now().UnixMilli()
-	next.Version = max(previous.Version+1, ld.restored+1, next.Taken)
-	next.Last = ld.closed.Load()
+	next.Version = max(previous.Version+1, ld.takeover.restored+1, next.Taken)
+	next.Last = ld.saver.closed.Load()
 	// The version tells a stand-in which messages are older than every group that it does not know.
 	if readable := ld.o.StorageRole().Readable; readable != ld.readable && len(ld.o.Peers) > 0 {
 		ld.readable = readable
-		ld.dirty.Store(true)
+		ld.saver.noteChange()
 	}
 }
 

@@ -74,7 +74,7 @@ func (c *Coordinator) lease(
 	}
 	if err = cmp.Or(err, context.Cause(ctx)); err == nil {
 		err = send(&configsyncv1.LeaseResponse{
-			Runs: w.runs, BrokerName: c.o.BrokerName, Epoch: s.epoch, Key: s.issuers[s.epoch].Key,
+			Runs: w.runs, BrokerName: c.o.BrokerName, Epoch: s.epoch, Key: s.receipts.issuers[s.epoch].Key,
 			MaxAttempts: w.lease.MaxAttempts, Ordered: w.lease.Ordered, Waited: durationpb.New(max(0, w.got.Sub(began))),
 			Repeated: w.repeat, KnowsTransit: true, StandIn: s.identity.StandIn, Lite: w.lite != nil, LostLiteTopics: w.lost,
 			EpochId: s.identity.GetEpochId(),
@@ -129,7 +129,7 @@ func (sub *subscription) enter(now int64, req *configsyncv1.LeaseRequest) (*wait
 // lineUp makes a call wait. wake undoes it.
 func (w *waiter) lineUp() error {
 	sub := w.sub
-	if err := sub.g.s.waiting.take("waiting_calls"); err != nil {
+	if err := sub.g.s.load.waiting.take("waiting_calls"); err != nil {
 		return err
 	}
 	w.woken, w.place = make(chan struct{}), sub.waiters.PushBack(w)
@@ -207,13 +207,13 @@ func (w *waiter) reads(q *queue) bool {
 // take leases a message in doubt or a batch of others, and reports whether it got anything.
 func (w *waiter) take(now int64) bool {
 	sub, s := w.sub, w.sub.g.s
-	if s.closed.Load() || w.lease.Blocked(now) || s.pullers.AreServed(sub.g.name) {
+	if s.saver.closed.Load() || w.lease.Blocked(now) || s.pullers.AreServed(sub.g.name) {
 		return false
 	}
 	if w.lease.Ordered && !s.server.keepsOrder() {
 		return false
 	}
-	w.lease.Delivery, w.lease.MaxOpen = s.deliveries.Add(1), s.openLimit()
+	w.lease.Delivery, w.lease.MaxOpen = s.receipts.nextDelivery(), s.load.openLimit()
 	for _, alone := range [...]bool{sub.aloneFirst, !sub.aloneFirst} {
 		w.takeInTurn(now, alone)
 		if len(w.runs) > 0 {
@@ -252,7 +252,7 @@ func (w *waiter) takeInTurn(now int64, alone bool) {
 func (w *waiter) add(q *queue, runs []inflight.Run) (count int) {
 	for _, r := range runs {
 		count, w.got = count+int(r.Count), time.Now()
-		w.sub.g.s.dirty.Store(true)
+		w.sub.g.s.saver.noteChange()
 		w.sub.g.leased(r)
 		w.runs = append(w.runs, &configsyncv1.LeasedRun{
 			Source: uint32(q.source), QueueId: q.id, QueueOffset: r.Offset, Count: r.Count, Attempts: r.Attempts,
@@ -300,7 +300,7 @@ func (w *waiter) wake() {
 		m.waiters, m.seen = slices.DeleteFunc(m.waiters, func(other *waiter) bool { return other == w }), sub.g.s.now()
 	}
 	delete(sub.attempts, w.lease.Attempt)
-	sub.g.s.waiting.Add(-1)
+	sub.g.s.load.waiting.Add(-1)
 	close(w.woken)
 }
 
@@ -378,7 +378,7 @@ func (sub *subscription) serveAfter(d time.Duration) {
 // due appends the queues that may give something now, and returns the first time at which another one may.
 func (sub *subscription) due(now int64, ready []*queue) (_ []*queue, later int64) {
 	later = inflight.Never
-	limit := sub.g.s.openLimit()
+	limit := sub.g.s.load.openLimit()
 	for _, q := range sub.queues {
 		if at := q.Due(limit); at > now {
 			later = min(later, at)

@@ -143,7 +143,7 @@ func (g *group) anchorAt(anchor *subscription) {
 		g.lite.anchor.drop()
 	}
 	g.lite = &liteGroup{g: g, anchor: anchor, parent: anchor.parent}
-	g.s.dirty.Store(true)
+	g.s.saver.noteChange()
 	g.s.changeParent(anchor.parent, func(p *liteParent) { p.groups = append(slices.Clip(p.groups), g) })
 }
 

@@ -86,7 +86,7 @@ func (lg *liteGroup) readyFor(m *liteMember) *liteMember {
 func (lg *liteGroup) take(now int64, w *waiter) bool {
 	s, m, from := lg.g.s, w.lite, lg.readyFor(w.lite)
 	w.lost, m.untold = m.untold, nil
-	if s.closed.Load() || !s.server.keepsOrder() || w.lease.Blocked(now) || s.pullers.AreServed(lg.g.name) {
+	if s.saver.closed.Load() || !s.server.keepsOrder() || w.lease.Blocked(now) || s.pullers.AreServed(lg.g.name) {
 		return len(w.lost) > 0
 	}
 	var refused []string // they wait behind the others, which may be in flight already
@@ -135,7 +135,7 @@ func (lg *liteGroup) putBack(now int64, m *liteMember, names []string) {
 func (w *waiter) takeLite(now int64, sub *subscription, room int) (_ int, isLeft bool) {
 	s, q := sub.g.s, sub.queues[0]
 	l := *w.lease // a lease is saved with its subscription, so each lite topic gets its own
-	l.Delivery, l.MaxOpen = s.deliveries.Add(1), s.openLimit()
+	l.Delivery, l.MaxOpen = s.receipts.nextDelivery(), s.load.openLimit()
 	isFirst := len(w.runs) == 0
 	taken := w.addLite(sub, q.Take(now, &l, room, false))
 	if taken == 0 && isFirst && w.addLite(sub, q.TakeAlone(now, &l)) > 0 {
@@ -277,7 +277,7 @@ func (sub *subscription) serveLite(now int64) {
 
 // schedule reports whether a lite topic may give something now. Otherwise it sets the timer for the time when it may.
 func (sub *subscription) schedule(now int64) (isDue bool) {
-	at := sub.queues[0].Due(sub.g.s.openLimit())
+	at := sub.queues[0].Due(sub.g.s.load.openLimit())
 	if at > now && at != inflight.Never {
 		sub.serveAfter(time.Duration(at-now) * time.Millisecond)
 	} else if sub.timer != nil {
@@ -303,7 +303,7 @@ func (sub *subscription) isLiteOver(now int64) bool {
 	}
 	idle, q := now-sub.used, sub.queues[0]
 	if sub.rests() {
-		due := q.Due(sub.g.s.openLimit())
+		due := q.Due(sub.g.s.load.openLimit())
 		return idle > liteLinger && (due <= now || due == inflight.Never)
 	}
 	lg := sub.g.liteOf(sub.parent)

@@ -40,7 +40,7 @@ type liteLog struct {
 }
 
 func (lg *liteGroup) note(m *liteMember, change snapshot.LiteChange, name string) {
-	lg.g.s.dirty.Store(true)
+	lg.g.s.saver.noteChange()
 	log := &lg.log
 	if !log.begun {
 		return
@@ -64,8 +64,8 @@ func (lg *liteGroup) markChanging(m *liteMember, trusted uint64) {
 	}
 	m.trusted = trusted
 	lg.note(m, snapshot.LiteChanging, strconv.FormatUint(trusted, 16))
-	lg.markedAt = lg.g.s.version.Load()
-	lg.g.s.sweepSoon()
+	lg.markedAt = lg.g.s.saver.version.Load()
+	lg.g.s.saver.sweepSoon()
 }
 
 // awaitSnapshot waits a moment until a snapshot after a stamp is saved, and a peer that follows this node has it.
@@ -131,7 +131,7 @@ func (s *session) hasLiteWaveEnded() (ended bool) {
 // hasMissedOtherSite reports whether the other site may have served members since a snapshot. The marks of changing
 // members do not reach a site that is cut off, so only a planned switch to the next generation hands all of them over.
 func (s *session) hasMissedOtherSite(from *snapshot.Snapshot) bool {
-	return s.generationsSince(from) > 0 && s.crashed
+	return s.generationsSince(from) > 0 && s.takeover.crashed
 }
 
 func (s *session) generationsSince(from *snapshot.Snapshot) int64 {
@@ -153,7 +153,7 @@ func (lg *liteGroup) resume(now int64, sets snapshot.LiteSets, isExact bool) {
 	lg.anchor.refresh()
 	for id, set := range sets {
 		m, s := lg.member(id, now), lg.g.s
-		isOutdated := s.lacksRemovals || set.IsChanging && s.crashed
+		isOutdated := s.lacksRemovals || set.IsChanging && s.takeover.crashed
 		if !s.lacksRemovals {
 			m.isExact, m.trusted = isExact, set.Trusted
 		}

@@ -87,7 +87,7 @@ func (c *Coordinator) SyncLite(
 	if markedAt > 0 && req.GetAsked() {
 		c.awaitSnapshot(ctx, markedAt)
 	}
-	return resp, cmp.Or(err, s.kept())
+	return resp, cmp.Or(err, s.saver.kept())
 }
 
 // withLiteMember calls change with the group locked, and then serves the calls that wait.

@@ -133,7 +133,7 @@ func (ld *leader) scan(entries iter.Seq[table.Entry], seen uint32) (held bool) {
 // endBroadcastResets removes the offsets that were only there to tell broadcasting pullers of a reset.
 func (ld *leader) endBroadcastResets(ctx context.Context) error {
 	var all []table.Reset
-	for key, resets := range ld.followers.Expire(ld.now() - position.AwayTime.Milliseconds()) {
+	for key, resets := range ld.pullers.Followers.Expire(ld.now() - position.AwayTime.Milliseconds()) {
 		q := groupQueue{key.Group, key.Topic, key.ID}
 		at, _ := ld.offsetIn(q)
 		group := ld.groupAt(ctx, q, at)

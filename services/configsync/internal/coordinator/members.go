@@ -80,13 +80,13 @@ func (c *Coordinator) Leave(ctx context.Context, req *configsyncv1.LeaveRequest)
 			g.leave(m, s.now())
 		}
 	})
-	return &configsyncv1.LeaveResponse{}, s.kept()
+	return &configsyncv1.LeaveResponse{}, s.saver.kept()
 }
 
 func (g *group) leave(m *member, now int64) {
 	m.Seen, m.Left = now, true
 	g.forget(m)
-	g.s.dirty.Store(true)
+	g.s.saver.noteChange()
 	for _, sub := range g.topics {
 		sub.wakeAll(func(w *waiter) bool { return w.member == m })
 		for _, q := range sub.queues {
@@ -101,7 +101,7 @@ func (c *Coordinator) DescribeGroup(
 	ctx context.Context, req *configsyncv1.DescribeGroupRequest,
 ) (*configsyncv1.DescribeGroupResponse, error) {
 	s, err := c.serving(ctx)
-	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup())); err == nil && s.subscribed.Load() > 0 {
+	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup())); err == nil && s.load.subscribed.Load() > 0 {
 		err = s.awaitEnds(ctx)
 	}
 	if err != nil {

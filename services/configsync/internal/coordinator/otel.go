@@ -54,13 +54,13 @@ func (c *Coordinator) measure() error {
 		})
 	}
 	gauge("configsync.coordinator.members", "{member}", "Members of groups",
-		func(s *session) int64 { return s.members.Load() })
+		func(s *session) int64 { return s.load.members.Load() })
 	gauge("configsync.coordinator.subscriptions", "{subscription}", "Pairs of group and topic",
-		func(s *session) int64 { return s.subscribed.Load() })
+		func(s *session) int64 { return s.load.subscribed.Load() })
 	gauge("configsync.coordinator.waiting", "{call}", "Calls that wait for messages",
-		func(s *session) int64 { return s.waiting.Load() })
+		func(s *session) int64 { return s.load.waiting.Load() })
 	gauge("configsync.coordinator.unfinished", "{message}", "Messages that were handed out and are not acknowledged",
-		func(s *session) int64 { return s.open.Load() })
+		func(s *session) int64 { return s.load.open.Load() })
 	set.Gauge("configsync.coordinator.mixed", "{group}", "Groups with sharing members and committing consumers",
 		func() int64 { return int64(len(c.Mixed())) })
 	set.Gauge("configsync.coordinator.snapshot.size", "By", "Size of this node's newest snapshot",

@@ -89,7 +89,7 @@ func (s *session) awaitEnd(ctx context.Context) {
 		return
 	}
 	select {
-	case <-s.ended.done:
+	case <-s.saver.ended.done:
 	case <-ctx.Done():
 	}
 }
@@ -98,7 +98,7 @@ func (s *session) awaitEnd(ctx context.Context) {
 // that session. Until then the next coordinator could not tell a planned change of the master from a crash.
 func (c *Coordinator) IsEstablished() bool {
 	ld, err := c.leading()
-	return err == nil && (len(c.o.Peers) == 0 || c.copied.Load() > ld.restored)
+	return err == nil && (len(c.o.Peers) == 0 || c.copied.Load() > ld.takeover.restored)
 }
 
 // awaitCopy gives the peers that follow this node a moment to fetch its last snapshot, as the process may be ending.

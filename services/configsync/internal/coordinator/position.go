@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
@@ -24,6 +25,20 @@ import (
 // says where a group without an offset begins.
 
 type positionResponse = configsyncv1.QueryPositionResponse
+
+// truncations is what a session knows of other logs in which its pullers may have read.
+type truncations struct {
+	// These fields do not change once the session serves.
+	history      position.History // the last truncation
+	chain        position.Chain   // the truncations that have led to it
+	hasTruncated bool             // the session has begun with a truncation
+
+	ends atomic.Pointer[storage.Ends] // the queues at history.At; nil: they are not known yet
+
+	// These times are in ms since 1970.
+	peerReturned atomic.Int64 // when the last silent peer responded; 0: none has
+	standbySeen  atomic.Int64 // when the other site last followed, or the last coordinator served
+}
 
 // QueryPosition implements CoordinatorService.
 func (c *Coordinator) QueryPosition(
@@ -47,7 +62,7 @@ func (c *Coordinator) QueryPosition(
 		}
 	}
 	at, started := s.offsetIn(q)
-	resp := &positionResponse{ResetEpoch: at.Resets, Serving: s.identity, History: s.history.ID}
+	resp := &positionResponse{ResetEpoch: at.Resets, Serving: s.identity, History: s.truncations.history.ID}
 	if at.Offset != entry.NoOffset {
 		resp.Offset = &at.Offset
 	}
@@ -176,7 +191,7 @@ func (s *session) judge(
 	now := position.Situation{
 		Group: group, AllBroadcast: s.pullers.AllBroadcast(q.group), CopyAway: role.SlaveAway || role.OtherSiteAway,
 		OtherLog:      s.mayComeFromOtherLog() || s.notes.Reaches.IsReturning(q.group),
-		HasFollowed:   s.followers.Has(q.key(), group.Resets, claim.Broadcaster),
+		HasFollowed:   s.pullers.Followers.Has(q.key(), group.Resets, claim.Broadcaster),
 		DeposedMaster: s.mayComeFromDeposedMaster(), Rival: s.mayHaveRival(), FirstEpochAt: s.lineage[0].Start,
 	}
 	_, now.StartMayBeLost = s.lostStartSince(q.group)
@@ -203,11 +218,11 @@ func (s *session) judge(
 	}
 	verdict := now.Judge(claim)
 	if s.notes.Broadcasters.Set(q.key(), claim.Broadcaster, now.Remember(claim, verdict)) {
-		s.dirty.Store(true)
+		s.saver.noteChange()
 	}
 	s.noteReach(q, now, claim, verdict)
 	if now.FollowsReset(claim, verdict) {
-		s.followers.Add(q.key(), group.Resets, claim.Broadcaster, s.now())
+		s.pullers.Followers.Add(q.key(), group.Resets, claim.Broadcaster, s.now())
 	}
 	resp.Verdict, resp.RewindTo = verdict.Proto(), now.RewindTo(claim)
 	return nil
@@ -216,7 +231,7 @@ func (s *session) judge(
 // recall completes a situation with what the session remembers of truncations, and of the claim's puller.
 func (s *session) recall(ctx context.Context, q groupQueue, claim position.Claim, now *position.Situation) error {
 	now.Memory = position.Memory{
-		Chain: s.chain, Ends: map[int64]int64{},
+		Chain: s.truncations.chain, Ends: map[int64]int64{},
 		Reader: s.notes.Broadcasters.Get(q.key(), claim.Broadcaster), Unnamed: s.notes.Broadcasters.Get(q.key(), ""),
 		Reach: s.notes.Reaches.Get(q.key(), claim.Broadcaster), UnnamedReach: s.notes.Reaches.Get(q.key(), ""),
 	}
@@ -244,7 +259,7 @@ func (s *session) endsAt(ctx context.Context, topic string, point int64) (storag
 	switch point {
 	case 0: // To List, 0 means the complete log.
 		return storage.Ends{}, nil
-	case s.history.At:
+	case s.truncations.history.At:
 		return s.truncatedEnds(ctx)
 	}
 	ends, err := s.o.Storage.List(ctx, topic, point)
@@ -259,7 +274,7 @@ func (s *session) endsAt(ctx context.Context, topic string, point int64) (storag
 func (s *session) describeTruncation(
 	ctx context.Context, q groupQueue, group position.Group, claim position.Claim,
 ) (position.Truncation, error) {
-	t := position.Truncation{History: s.history.ID}
+	t := position.Truncation{History: s.truncations.history.ID}
 	if !t.Concerns(claim) {
 		return t, nil
 	}
@@ -275,7 +290,7 @@ func (s *session) describeTruncation(
 		t.End = bounds.Max + bounds.Beyond
 	}
 	since := time.Now().Add(-position.AwayTime).UnixMilli()
-	if s.history.Time < since {
+	if s.truncations.history.Time < since {
 		return t, nil
 	}
 	firstRecent, err := s.o.Storage.SearchLocal(ctx, q.topic, q.id, since)
@@ -309,16 +324,16 @@ func nextHistory(
 // truncatedEnds returns the queues as they were at the point of the history. Ends that are too low only repeat
 // messages.
 func (s *session) truncatedEnds(ctx context.Context) (storage.Ends, error) {
-	if ends := s.truncated.Load(); ends != nil {
+	if ends := s.truncations.ends.Load(); ends != nil {
 		return *ends, nil
 	}
-	ends, final, err := s.o.Storage.Below(ctx, s.history.At)
+	ends, final, err := s.o.Storage.Below(ctx, s.truncations.history.At)
 	if err != nil {
 		return nil, unreachable(err)
 	}
 	if final {
 		ends = withoutLite(ends)
-		s.truncated.Store(&ends)
+		s.truncations.ends.Store(&ends)
 	}
 	return ends, nil
 }

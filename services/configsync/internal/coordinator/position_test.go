@@ -264,5 +264,6 @@ func (s *oneReport) Recv() (*configsyncv1.RelayPullersRequest, error) {
 
 // reportPuller makes a puller a member of the group G for about a minute.
 func (r *rig) reportPuller(p *configsyncv1.Puller) {
-	r.must(r.c.RelayPullers(&oneReport{report: &configsyncv1.PullerReport{Group: "G", Pullers: []*configsyncv1.Puller{p}}}))
+	report := &configsyncv1.PullerReport{Group: "G", Pullers: []*configsyncv1.Puller{p}}
+	r.must(r.c.RelayPullers(&oneReport{report: report}))
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"math"
+	"slices"
 	"sync"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
@@ -99,8 +100,9 @@ func (s *session) progress(
 
 // committers has when consumers that are no members have last committed an offset, by group. Its lock is taken last.
 type committers struct {
-	mu  sync.Mutex
-	all map[string]int64
+	mu    sync.Mutex
+	all   map[string]int64
+	mixed []string // the groups that also had sharing members at the last sweep, sorted
 }
 
 func (c *committers) note(name string, now int64) {
@@ -121,9 +123,16 @@ func (c *committers) last(name string) int64 {
 	return c.all[name]
 }
 
-func (c *committers) sweep(now int64) {
+func (c *committers) mixedGroups() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	return c.mixed
+}
+
+func (c *committers) sweep(now int64, mixed []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mixed = slices.Sorted(slices.Values(mixed))
 	maps.DeleteFunc(c.all, func(_ string, at int64) bool { return now-at > idleTimeout })
 }
 

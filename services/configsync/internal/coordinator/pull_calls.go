@@ -40,5 +40,5 @@ func (c *Coordinator) LockQueues(
 	}
 	held, err := s.pullers.LockQueues(req, s.now())
 	s.pullers.WatchOffsets(req.GetGroup(), held, s.o.Tables.Snapshot(entry.ConsumerOffsets), s.now())
-	return &configsyncv1.LockQueuesResponse{Held: held}, cmp.Or(err, s.kept())
+	return &configsyncv1.LockQueuesResponse{Held: held}, cmp.Or(err, s.saver.kept())
 }

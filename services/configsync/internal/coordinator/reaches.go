@@ -52,23 +52,23 @@ func (s *session) endAtLoss(ctx context.Context, q groupQueue, logEnd, wanted in
 func (s *session) sweepReaches() {
 	role := s.o.StorageRole()
 	if !role.OtherSiteAway {
-		s.standbySeen.Store(time.Now().UnixMilli())
+		s.truncations.standbySeen.Store(time.Now().UnixMilli())
 	}
 	if s.server.keepsOrder() && s.notes.Reaches.LoseSilent(s.pullers.ConnectedProxies(), role.Readable) {
-		s.dirty.Store(true)
+		s.saver.noteChange()
 	}
 }
 
 func (s *session) updateReach(q groupQueue, broadcaster string, next func(position.Reach) position.Reach) {
 	if s.notes.Reaches.Update(q.key(), broadcaster, next) {
-		s.dirty.Store(true)
+		s.saver.noteChange()
 	}
 }
 
 // takeProgress takes the report of a proxy.
 func (s *session) takeProgress(report *configsyncv1.PullerProgress) {
 	for _, m := range report.GetQueues() {
-		if p := position.ProgressOf(m); p.History == s.history.ID {
+		if p := position.ProgressOf(m); p.History == s.truncations.history.ID {
 			q := groupQueue{m.GetGroup(), m.GetQueue().GetTopic(), m.GetQueue().GetQueueId()}
 			s.updateReach(q, p.Broadcaster, func(r position.Reach) position.Reach { return r.Advance(p) })
 		}

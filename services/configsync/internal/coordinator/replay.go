@@ -56,15 +56,15 @@ func (c *callers) wait() int64 {
 	return inflight.Grace
 }
 
-func (s *session) recovering() bool { return s.crashed && s.now() < recovery }
+func (s *session) recovering() bool { return s.takeover.crashed && s.now() < recovery }
 
 // admit refuses a caller that has yet to repeat its reports.
 func (s *session) admit(caller uint64) error {
 	if caller == unknownCaller || !s.recovering() {
 		return nil
 	}
-	if _, done := s.replayed.Load(caller); !done {
-		return errReplay.With("version", s.restored)
+	if _, done := s.takeover.replayed.Load(caller); !done {
+		return errReplay.With("version", s.takeover.restored)
 	}
 	return nil
 }
@@ -75,7 +75,7 @@ func (sub *subscription) noteCaller(now int64, id uint64) {
 		c = &lg.anchor.callers
 	}
 	if _, known := c.seen[id]; !known {
-		sub.g.s.dirty.Store(true)
+		sub.g.s.saver.noteChange()
 		if c.seen == nil {
 			c.seen = map[uint64]int64{}
 		} else if len(c.seen) >= maxCallers {
@@ -92,7 +92,7 @@ func (sub *subscription) sweepCallers(now int64) {
 		kept := !sub.g.s.server.keepsOrder() && slices.Contains(sub.callers.awaited, id)
 		gone := now-at > callerTimeout && !kept
 		if gone {
-			sub.g.s.dirty.Store(true)
+			sub.g.s.saver.noteChange()
 		}
 		return gone
 	})
@@ -104,7 +104,7 @@ func (sub *subscription) awaitCallers(ids []uint64) {
 	for _, id := range ids {
 		sub.noteCaller(s.now(), id)
 	}
-	if !s.crashed {
+	if !s.takeover.crashed {
 		return
 	}
 	c.awaited = ids
@@ -122,7 +122,7 @@ func (s *session) endReplay(caller uint64, complete bool) {
 	if caller == unknownCaller || !s.recovering() {
 		return
 	}
-	if _, again := s.replayed.Swap(caller, true); again || !complete {
+	if _, again := s.takeover.replayed.Swap(caller, true); again || !complete {
 		return
 	}
 	for _, g := range s.allGroups() {
@@ -149,7 +149,7 @@ func (sub *subscription) endReplay(caller uint64) {
 			q.Trust(c.hold)
 		}
 	}
-	sub.g.s.dirty.Store(true)
+	sub.g.s.saver.noteChange()
 	sub.serve(sub.g.s.now())
 }
 

@@ -7,6 +7,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -33,23 +34,31 @@ type inheritance struct {
 	incomplete bool
 }
 
+// takeover says how a session has begun.
+type takeover struct {
+	restored int64    // the stamp of the snapshot that the session began with
+	crashed  bool     // that snapshot was not the last state of its coordinator
+	replayed sync.Map // the callers that have repeated their reports since then
+}
+
 // restore starts the session from snapshots, as far as they count in the present log. s.lineage is set.
 func (s *session) restore(ctx context.Context, role storage.Role, found inheritance) error {
 	from := found.newest
 	hasOffsets := s.o.Tables.Snapshot(entry.ConsumerOffsets).Len() > 0
-	s.identity.EpochId, s.history = s.lineage.Last().ID, nextHistory(from, s.lineage, role, hasOffsets, time.Now())
-	s.dirty.Store(true)
+	s.identity.EpochId = s.lineage.Last().ID
+	s.truncations.history = nextHistory(from, s.lineage, role, hasOffsets, time.Now())
+	s.saver.noteChange()
 	shared := s.sharedWith(from)
 	for _, e := range s.lineage {
-		s.issuers[e.Epoch] = snapshot.Issuer{Key: s.keyOf(e), Shared: s.lineage.Shared(e.Epoch, nil)}
+		s.receipts.issuers[e.Epoch] = snapshot.Issuer{Key: s.keyOf(e), Shared: s.lineage.Shared(e.Epoch, nil)}
 	}
 	if from.Data == nil {
 		// A group's start is saved before it gets a message, so without offsets no member can hold one.
-		s.crashed = hasOffsets
-		if s.history.ID != 0 {
-			s.chain = position.Chain{{At: s.history.At}}
+		s.takeover.crashed = hasOffsets
+		if s.truncations.history.ID != 0 {
+			s.truncations.chain = position.Chain{{At: s.truncations.history.At}}
 		}
-		s.pullers.RestoreLocks(nil, !s.crashed, 0)
+		s.pullers.RestoreLocks(nil, !s.takeover.crashed, 0)
 		return nil
 	}
 	s.keepIssuers(from, shared)
@@ -58,11 +67,12 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 	// A promotion skips an epoch. A coordinator that led in between has saved a newer snapshot before its first call, so
 	// only a silent peer can hide one.
 	missedGeneration := s.generationsSince(from) > 1
-	s.crashed = !from.Last || found.incomplete || missedGeneration || s.epoch > from.Epoch()+1 && len(found.silent) > 0
+	s.takeover.crashed = !from.Last || found.incomplete || missedGeneration ||
+		s.epoch > from.Epoch()+1 && len(found.silent) > 0
 	state := s.stateOf(from)
 	s.undoLostCopies(state, shared, role)
 	s.notes.Inherit(&state.Notes)
-	s.standbySeen.Store(from.Taken)
+	s.truncations.standbySeen.Store(from.Taken)
 	s.joinRewinds(found.all, from.Lineage)
 	s.joinOthers(state, found.others, shared, role)
 	if err := s.loseInheritedReaches(ctx, from); err != nil {
@@ -76,16 +86,16 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 		return err
 	}
 	s.began = time.Now() // the grace of restored leases counts from when acknowledgements are taken
-	s.restored = from.Stamp()
-	s.version.Store(from.Stamp())
-	s.pullers.RestoreLocks(from.Locks, !s.crashed && from.Locks != nil, time.Now().UnixMilli()-from.Taken)
+	s.takeover.restored = from.Stamp()
+	s.saver.version.Store(from.Stamp())
+	s.pullers.RestoreLocks(from.Locks, !s.takeover.crashed && from.Locks != nil, time.Now().UnixMilli()-from.Taken)
 	s.resumeAll(state, missedGeneration)
 	// The coordinator of an epoch that the log lacks may have led beside another one, which has taken changes too.
 	wasAlone := slices.ContainsFunc(s.lineage, func(e lineage.Entry) bool { return e.Epoch == from.Epoch() })
 	s.lacksRemovals = s.hasMissedOtherSite(from)
-	s.resumeLite(state.Lite, wasAlone && !s.crashed)
+	s.resumeLite(state.Lite, wasAlone && !s.takeover.crashed)
 	if from.Delivery > 0 { // far above the numbers that a crash has lost, or that other sessions from this snapshot use
-		s.deliveries.Store(from.Delivery + 1<<32 + rand.Uint64N(1<<40))
+		s.receipts.deliveries.Store(from.Delivery + 1<<32 + rand.Uint64N(1<<40))
 	}
 	return nil
 }
@@ -128,18 +138,18 @@ func (s *session) sharedWith(other *snapshot.Snapshot) int64 {
 // keepTruncations takes over what a snapshot knows of truncations, and adds the one with which the session begins. That
 // one may lie before the last epoch, if no snapshot has come from the epochs in between.
 func (s *session) keepTruncations(from *snapshot.Snapshot, shared int64) {
-	s.chain = from.Chain
-	if s.hasTruncated = s.history != from.History; s.hasTruncated {
-		at := min(s.history.At, shared)
-		s.chain = s.chain.Extend(position.Link{From: from.History.ID, At: at})
+	s.truncations.chain = from.Chain
+	if s.truncations.hasTruncated = s.truncations.history != from.History; s.truncations.hasTruncated {
+		at := min(s.truncations.history.At, shared)
+		s.truncations.chain = s.truncations.chain.Extend(position.Link{From: from.History.ID, At: at})
 	}
 }
 
 // stateOf decodes a snapshot. One that cannot be read counts as empty.
 func (s *session) stateOf(from *snapshot.Snapshot) *snapshot.State {
-	st, err := from.Decode(1, time.Now().UnixMilli(), s.crashed)
+	st, err := from.Decode(1, time.Now().UnixMilli(), s.takeover.crashed)
 	if err != nil {
-		s.file.WarnUnreadable(err)
+		s.saver.file.WarnUnreadable(err)
 	}
 	return st
 }
@@ -172,20 +182,20 @@ const maxUnlisted = 64
 // keepIssuers lets the receipts of a snapshot's epochs count that the lineage lacks. Each change of the master of an
 // idle log drops one there, and members may hold a batch over several.
 func (s *session) keepIssuers(from *snapshot.Snapshot, shared int64) {
-	s.unlisted = map[int64]snapshot.Issuer{}
-	if _, listed := s.issuers[from.Epoch()]; !listed {
-		s.unlisted[from.Epoch()] = snapshot.Issuer{Key: s.keyOf(from.Lineage.Last()), Shared: shared}
+	s.receipts.unlisted = map[int64]snapshot.Issuer{}
+	if _, listed := s.receipts.issuers[from.Epoch()]; !listed {
+		s.receipts.unlisted[from.Epoch()] = snapshot.Issuer{Key: s.keyOf(from.Lineage.Last()), Shared: shared}
 	}
 	for epoch, by := range from.Unlisted {
-		if _, listed := s.issuers[epoch]; !listed {
-			s.unlisted[epoch] = snapshot.Issuer{Key: by.Key, Shared: min(by.Shared, shared)}
+		if _, listed := s.receipts.issuers[epoch]; !listed {
+			s.receipts.unlisted[epoch] = snapshot.Issuer{Key: by.Key, Shared: min(by.Shared, shared)}
 		}
 	}
-	epochs := slices.Sorted(maps.Keys(s.unlisted))
+	epochs := slices.Sorted(maps.Keys(s.receipts.unlisted))
 	for _, epoch := range epochs[:max(0, len(epochs)-maxUnlisted)] {
-		delete(s.unlisted, epoch)
+		delete(s.receipts.unlisted, epoch)
 	}
-	maps.Copy(s.issuers, s.unlisted)
+	maps.Copy(s.receipts.issuers, s.receipts.unlisted)
 }
 
 // resume goes on with a subscription of a snapshot, and with the members of its group. The limits only refuse new
@@ -201,7 +211,7 @@ func (s *session) resume(x snapshot.Subscription, members map[string]*inflight.M
 		for id, m := range members {
 			g.members[id] = &member{Member: m}
 		}
-		s.members.Add(int64(len(members)))
+		s.load.members.Add(int64(len(members)))
 	}
 	s.quotaOf(x.Topic).Add(1)
 	g.addSubscription(x)

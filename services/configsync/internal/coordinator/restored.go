@@ -36,8 +36,8 @@ func (c *Coordinator) ProgressVersions() (starts uint64, progress int64) {
 			starts += (xxhash.Sum64String(key) | 1) * (uint64(offsets.Resets()) + 1)
 		}
 	}
-	if s := c.session.Load(); s != nil && s.open.Load() > 0 {
-		progress = s.version.Load()
+	if s := c.session.Load(); s != nil && s.load.open.Load() > 0 {
+		progress = s.saver.version.Load()
 	}
 	return starts, progress
 }
@@ -60,7 +60,7 @@ func (c *Coordinator) ExportProgress() []byte {
 		}
 		g.mu.Unlock()
 	}
-	return snapshot.EncodeProgress(ld.chain, ld.history.ID, &ld.notes, b)
+	return snapshot.EncodeProgress(ld.truncations.chain, ld.truncations.history.ID, &ld.notes, b)
 }
 
 func (sub *subscription) appendProgress(b []byte, now int64) []byte {
@@ -76,7 +76,7 @@ func (sub *subscription) appendProgress(b []byte, now int64) []byte {
 
 // adoptRestore adds what a restore has left for the first leader.
 func (ld *leader) adoptRestore(ctx context.Context) error {
-	data, found, err := ld.file.ReadRestored()
+	data, found, err := ld.saver.file.ReadRestored()
 	if !found {
 		return err
 	}
@@ -111,10 +111,10 @@ func (ld *leader) adoptTruncations(before *snapshot.Progress, logEnd int64) {
 		return
 	}
 	chain := before.Chain.Extend(position.Link{From: before.History, At: logEnd})
-	for _, link := range ld.chain {
+	for _, link := range ld.truncations.chain {
 		chain = chain.Extend(link)
 	}
-	ld.chain = chain
+	ld.truncations.chain = chain
 	ld.notes.Broadcasters.JoinUnknown(&before.Broadcasters)
 }
 

@@ -21,7 +21,7 @@ import (
 // log lacks.
 func (s *session) isRival(other *snapshot.Snapshot) bool {
 	id := other.History.ID
-	if id == 0 || id == s.history.ID || other.Epoch() > s.epoch {
+	if id == 0 || id == s.truncations.history.ID || other.Epoch() > s.epoch {
 		return false
 	}
 	for _, e := range s.lineage {
@@ -29,7 +29,7 @@ func (s *session) isRival(other *snapshot.Snapshot) bool {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(s.chain, func(link position.Link) bool { return link.From == id })
+	return !slices.ContainsFunc(s.truncations.chain, func(link position.Link) bool { return link.From == id })
 }
 
 // endRivals begins a new history for each rival among the snapshots, at the point where the logs part.
@@ -41,10 +41,10 @@ func (s *session) endRivals(all []*snapshot.Snapshot) {
 		at := s.sharedWith(other)
 		s.o.Log.Warn("another master has served consumers from a log that is given up; classic consumers go back",
 			slog.Int64("epoch", other.Epoch()), slog.Int64("offset", at))
-		s.chain = s.chain.Extend(position.Link{From: s.history.ID, At: at})
-		s.chain = s.chain.Extend(position.Link{From: other.History.ID, At: at})
+		s.truncations.chain = s.truncations.chain.Extend(position.Link{From: s.truncations.history.ID, At: at})
+		s.truncations.chain = s.truncations.chain.Extend(position.Link{From: other.History.ID, At: at})
 		// The id of the epoch may name the history that ends here.
-		s.history = position.History{ID: rand.Uint64() | 1, At: at, Time: time.Now().UnixMilli()}
+		s.truncations.history = position.History{ID: rand.Uint64() | 1, At: at, Time: time.Now().UnixMilli()}
 	}
 }
 
@@ -53,7 +53,7 @@ func (s *session) joinRewinds(all []*snapshot.Snapshot, log lineage.List) {
 	for _, other := range all {
 		if other.Data != nil && other.Lineage.Last() != log.Last() {
 			s.notes.Broadcasters.JoinRewinds(&s.stateOf(other).Notes.Broadcasters)
-			s.dirty.Store(true)
+			s.saver.noteChange()
 		}
 	}
 }
@@ -72,7 +72,8 @@ const promotionTime = 30 * time.Second
 // not count, because the truncation shows where its log parts from the present one.
 func (s *session) mayHaveRival() bool {
 	role := s.o.StorageRole()
-	hasReplaced, seen := s.hasTruncated && !role.Succession.GetSameNode(), time.UnixMilli(s.standbySeen.Load())
+	hasReplaced := s.truncations.hasTruncated && !role.Succession.GetSameNode()
+	seen := time.UnixMilli(s.truncations.standbySeen.Load())
 	hasReplacedSite := hasReplaced && role.Site.GetStandby() && seen.Before(s.began)
 	return s.server.hasSilentPeers() && !role.Failover && !hasReplaced ||
 		role.OtherSiteAway && time.Since(seen) > promotionTime && !hasReplacedSite
@@ -82,8 +83,9 @@ func (s *session) mayHaveRival() bool {
 // master that this session has replaced can serve for as long as it is silent, and its pullers come over afterwards.
 func (s *session) mayComeFromDeposedMaster() bool {
 	isRecent := func(ms int64) bool { return time.Since(time.UnixMilli(ms)) < position.AwayTime }
-	hasDeposed := s.hasTruncated && !s.o.StorageRole().Failover
-	return isRecent(s.history.Time) || hasDeposed && (s.server.hasSilentPeers() || isRecent(s.peerReturned.Load()))
+	hasDeposed := s.truncations.hasTruncated && !s.o.StorageRole().Failover
+	return isRecent(s.truncations.history.Time) ||
+		hasDeposed && (s.server.hasSilentPeers() || isRecent(s.truncations.peerReturned.Load()))
 }
 
 // hearing is what a leader knows of the snapshots of its peers.
@@ -125,7 +127,7 @@ func (ld *leader) findRival(ctx context.Context) bool {
 		}
 		ld.joinRewinds(found, ld.lineage)
 		if len(silent) == 0 {
-			ld.peerReturned.Store(time.Now().UnixMilli())
+			ld.truncations.peerReturned.Store(time.Now().UnixMilli())
 		}
 	}
 	ld.hearing.complete.fire()

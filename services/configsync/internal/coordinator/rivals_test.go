@@ -61,7 +61,9 @@ func TestARivalThatRespondsLateMovesItsReadersBack(t *testing.T) {
 		r.commit(30)
 		pass(2 * position.AwayTime)
 		r.withPeer(rivals, func() {
-			follow := &configsyncv1.FetchSnapshotRequest{BrokerName: "b", Format: snapshot.Format, Epoch: 2, Version: 1, Wait: true}
+			follow := &configsyncv1.FetchSnapshotRequest{
+				BrokerName: "b", Format: snapshot.Format, Epoch: 2, Version: 1, Wait: true,
+			}
 			err := r.c.FetchSnapshot(follow, &noPieces{answer{ctx: r.ctx}})
 			r.check(errors.Is(err, errChanging), "the rival may replace its snapshot before it was seen: %v", err)
 			pass(2 * time.Second)

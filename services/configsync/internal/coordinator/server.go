@@ -68,7 +68,7 @@ func (c *Coordinator) leading() (*leader, error) {
 		return nil, errNoStorage
 	case err != nil:
 		return nil, err
-	case !leads || ld.over != over || ld.closed.Load():
+	case !leads || ld.over != over || ld.saver.closed.Load():
 		return nil, errChanging
 	default:
 		return ld, nil
@@ -85,7 +85,7 @@ func (c *Coordinator) serving(ctx context.Context) (*session, error) {
 	if len(metadata.ValueFromIncomingContext(ctx, grpcx.StandInHeader)) == 0 {
 		return nil, err
 	}
-	if st, standsIn := c.currentServer().(*standIn); standsIn && !st.closed.Load() {
+	if st, standsIn := c.currentServer().(*standIn); standsIn && !st.saver.closed.Load() {
 		return st.session, nil
 	}
 	if c.StandIn() == nil || len(metadata.ValueFromIncomingContext(ctx, node.IdleHeader)) > 0 {

@@ -13,84 +13,51 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/configsync/internal/api"
 	"github.com/tandemlog/tandem/services/configsync/internal/notes"
 	"github.com/tandemlog/tandem/services/configsync/internal/pullers"
 	"github.com/tandemlog/tandem/services/configsync/internal/resend"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
-	"github.com/tandemlog/tandem/services/internal/ctxlock"
 	"github.com/tandemlog/tandem/services/internal/lineage"
-	"github.com/tandemlog/tandem/services/internal/position"
 )
 
-const (
-	saveInterval = time.Second
-	// maxCount bounds each of groups, subscriptions, members and waiting calls.
-	maxCount = 100_000
-	// maxOpen bounds the unfinished messages of a group in a queue. While all together have more than half of
-	// maxOpenInAll the bound is fairOpen, and beyond maxOpenInAll it is scarceOpen.
-	maxOpen, maxOpenInAll, fairOpen, scarceOpen = 500_000, 2_000_000, 10_000, 64
-)
+const saveInterval = time.Second
 
 // session is the state of all groups while the node leads in one epoch, or stands in for its master. It has what a
 // leader and a stand-in do alike.
 type session struct {
 	o      *Options
-	file   *snapshot.File
 	events *[eventKinds]atomic.Int64
 	server server // the leader or the stand-in that runs this session
 
+	// These fields do not change once the session serves.
 	epoch    int64
 	over     <-chan struct{} // closed when the node no longer leads
 	done     <-chan struct{} // closed after that, and at a stop
 	began    time.Time
 	identity *configsyncv1.Serving
-	history  position.History
-	chain    position.Chain
 	lineage  lineage.List
-	issuers  map[int64]snapshot.Issuer // by epoch
-	unlisted map[int64]snapshot.Issuer // the issuers that lineage lacks
-	restored int64                     // stamp of the snapshot that it began with
-	crashed  bool                      // that snapshot was not the last state of its coordinator
-	replayed sync.Map                  // the callers that have repeated their reports since
-	pullers  *pullers.Registry
+
+	// Each of these parts guards its own state.
+	takeover    takeover
+	truncations truncations
+	receipts    receipts
+	saver       *saver
+	watcher     watcher
+	load        load
+	notes       notes.All
+	pullers     *pullers.Registry
+	committers  committers
+	resent      *resend.Log
 
 	// lacksRemovals says that any member may have given lite topics up in a history that this session does not have.
 	lacksRemovals bool
-
-	committing ctxlock.Lock // held by a sweep, so that its floors cannot follow the removal of an expired lite topic
-	committers committers
-	notes      notes.All
-	resent     *resend.Log
-	followers  pullers.Followers
-	truncated  atomic.Pointer[storage.Ends] // the queues at history.At; nil: not known yet
-
-	hasTruncated bool         // the session has begun with a truncation; set before it serves
-	peerReturned atomic.Int64 // when the last silent peer responded, in ms since 1970; 0: none has
-	standbySeen  atomic.Int64 // when the other site last followed, or the last coordinator served, in ms since 1970
-
-	saved      *snapshot.Snapshot // the session's latest one; only sweep uses it
-	version    atomic.Int64       // stamp of the latest snapshot that was begun
-	closed     atomic.Bool        // the last snapshot was begun, so a change may be lost
-	deliveries atomic.Uint64      // the last number
-	dirty      atomic.Bool        // since the last snapshot
-	open       atomic.Int64       // as of the last sweep
-	mixed      atomic.Pointer[[]string]
-	members    quota
-	subscribed quota
-	waiting    quota
 	// liteOpen counts the lite topics that have a subscription, and liteSubscriptions the lite topics of all members.
 	liteOpen          quota
 	liteSubscriptions atomic.Int64
 	litePeaks         [2]int64 // of these two, see hasLiteWaveEnded
 
-	urgent  chan struct{} // asks for a snapshot before the next tick
-	ended   *signal       // the last snapshot is taken
-	wanted  *signal       // a caller needs the ends of the queues
-	tried   *signal       // they have come, or noEnds says why not
-	noEnds  atomic.Pointer[errdefs.Error]
 	mu      sync.RWMutex // guards the following
 	groups  map[string]*group
 	ends    storage.Ends
@@ -109,45 +76,25 @@ func newSignal() *signal {
 	return &signal{done, sync.OnceFunc(func() { close(done) })}
 }
 
-// quota counts up to maxCount.
-type quota struct{ atomic.Int64 }
-
-func (q *quota) take(what string) error {
-	if q.Add(1) > maxCount {
-		q.Add(-1)
-		return api.ErrFull.With(what, maxCount)
-	}
-	return nil
-}
-
 func newSession(c *Coordinator, by server, epoch int64, over, done <-chan struct{}) *session {
 	s := &session{
-		o: &c.o, file: c.file, events: &c.events, server: by,
-		epoch: epoch, over: over, done: done, began: time.Now(), issuers: map[int64]snapshot.Issuer{},
-		saved: new(snapshot.Snapshot),
-		ended: newSignal(), wanted: newSignal(), tried: newSignal(), urgent: make(chan struct{}, 1),
+		o: &c.o, events: &c.events, server: by, epoch: epoch, over: over, done: done, began: time.Now(),
+		receipts: receipts{issuers: map[int64]snapshot.Issuer{}},
+		saver:    newSaver(c.file),
+		watcher:  watcher{wanted: newSignal(), tried: newSignal()},
+		resent:   resend.NewLog(c.o.Storage),
+
 		groups: map[string]*group{}, ends: storage.Ends{}, readers: map[string][]*subscription{},
-		parents: map[string]*liteParent{}, committing: ctxlock.New(), resent: resend.NewLog(c.o.Storage),
+		parents: map[string]*liteParent{},
 	}
-	s.deliveries.Store(rand.Uint64()>>2 + 1)
+	s.receipts.deliveries.Store(rand.Uint64()>>2 + 1)
 	s.identity = &configsyncv1.Serving{Session: rand.Uint64() | 1, Epoch: epoch}
-	s.mixed.Store(new([]string))
 	s.pullers = pullers.New(s.hasMembers, c.o.Log)
 	return s
 }
 
 // now is the time of package inflight, by the monotonic clock.
 func (s *session) now() int64 { return time.Since(s.began).Milliseconds() + 1 }
-
-func (s *session) openLimit() int32 {
-	switch open := s.open.Load(); {
-	case open > maxOpenInAll:
-		return scarceOpen
-	case open > maxOpenInAll/2:
-		return fairOpen
-	}
-	return maxOpen
-}
 
 // run serves until ctx ends, and leaves a last snapshot for the next coordinator. The caller sweeps once before it shows
 // the session to consumers: after a crash, the snapshot that the session began with must not pass for the last state.
@@ -157,7 +104,7 @@ func (s *session) run(ctx context.Context) error {
 	for {
 		select {
 		case <-tick.C:
-		case <-s.urgent:
+		case <-s.saver.urgent:
 		case <-ctx.Done():
 			return s.close(context.WithoutCancel(ctx))
 		}
@@ -167,55 +114,49 @@ func (s *session) run(ctx context.Context) error {
 	}
 }
 
-func (s *session) sweepSoon() {
-	s.dirty.Store(true)
-	select {
-	case s.urgent <- struct{}{}:
-	default:
-	}
-}
-
 func (s *session) close(ctx context.Context) error {
-	s.closed.Store(true)
-	s.dirty.Store(true)
-	defer s.ended.fire()
+	s.saver.closed.Store(true)
+	s.saver.noteChange()
+	defer s.saver.ended.fire()
 	return s.sweep(ctx)
 }
 
 // sweep forgets what has expired, saves what has changed, and commits the floors.
 func (s *session) sweep(ctx context.Context) error {
-	if err := s.committing.Acquire(context.WithoutCancel(ctx)); err != nil {
+	if err := s.saver.committing.Acquire(context.WithoutCancel(ctx)); err != nil {
 		return err
 	}
-	defer s.committing.Release()
+	defer s.saver.committing.Release()
 	s.sweepReaches()
 	var out swept
 	next := &snapshot.Snapshot{
-		Lineage: s.lineage.Tail(), Unlisted: s.unlisted, Delivery: s.deliveries.Load(), History: s.history, Chain: s.chain,
+		Lineage: s.lineage.Tail(), Unlisted: s.receipts.unlisted, Delivery: s.receipts.deliveries.Load(),
+		History: s.truncations.history, Chain: s.truncations.chain,
 	}
-	s.server.beginSnapshot(next, s.file.Latest())
+	s.server.beginSnapshot(next, s.saver.file.Latest())
 	if next.Last {
 		next.Locks = s.pullers.SaveLocks(s.now())
 	}
-	if s.dirty.Swap(false) {
-		s.version.Store(next.Stamp())
-		out.saving, out.isBase = true, s.hasLiteWaveEnded() || s.saved.NeedsBase()
+	if s.saver.dirty.Swap(false) {
+		s.saver.version.Store(next.Stamp())
+		out.saving, out.isBase = true, s.hasLiteWaveEnded() || s.saver.previous.NeedsBase()
 	}
 	for _, g := range s.allGroups() {
 		g.mu.Lock()
 		g.sweep(s.now(), &out)
 		g.mu.Unlock()
 	}
-	mixed := slices.Sorted(slices.Values(out.mixed))
-	s.mixed.Store(&mixed)
-	s.open.Store(out.open)
+	s.load.open.Store(out.open)
 	s.notes.Losses.Report(s.o.Log)
-	s.committers.sweep(s.now())
+	s.committers.sweep(s.now(), out.mixed)
 	var err error
 	if out.saving {
-		err = s.save(next, &out)
+		next.Clock = s.now()
+		err = s.saver.save(next, snapshot.Record{
+			IsBase: out.isBase, Subscriptions: out.record, Lite: out.lite, Notes: &s.notes,
+		})
 	} else {
-		err = s.file.Retry()
+		err = s.saver.file.Retry()
 	}
 	if err == nil && len(out.floors) > 0 {
 		if err := s.server.commit(ctx, out.floors, false); err != nil { // the next sweep has them again
@@ -224,14 +165,6 @@ func (s *session) sweep(ctx context.Context) error {
 	}
 	s.pullers.Sweep(s.now()) // after the floors, at which pullers take a group over
 	return err
-}
-
-// save completes a snapshot with what a sweep has collected, and keeps it.
-func (s *session) save(next *snapshot.Snapshot, out *swept) error {
-	next.Clock = s.now()
-	next.Write(s.saved, snapshot.Record{IsBase: out.isBase, Subscriptions: out.record, Lite: out.lite, Notes: &s.notes})
-	s.saved = next
-	return s.file.Keep(next)
 }
 
 func (s *session) allGroups() []*group {
@@ -251,10 +184,17 @@ type swept struct {
 	open   int64
 }
 
+// watcher is the state of the stream by which a session follows the ends of the storage's queues.
+type watcher struct {
+	wanted  *signal // a caller needs the ends
+	tried   *signal // the ends have come, or failure says why they have not
+	failure atomic.Pointer[errdefs.Error]
+}
+
 // watch follows the ends of the storage's queues, from the first call that needs them.
 func (s *session) watch(ctx context.Context) {
 	select {
-	case <-s.wanted.done:
+	case <-s.watcher.wanted.done:
 	case <-ctx.Done():
 		return
 	}
@@ -264,12 +204,12 @@ func (s *session) watch(ctx context.Context) {
 			s.arrived(ends)
 			if !more {
 				pause.Reset()
-				s.noEnds.Store(nil)
-				s.tried.fire()
+				s.watcher.failure.Store(nil)
+				s.watcher.tried.fire()
 			}
 		})
-		s.noEnds.Store(unreachable(err))
-		s.tried.fire()
+		s.watcher.failure.Store(unreachable(err))
+		s.watcher.tried.fire()
 		if !pause.Wait(ctx) {
 			return
 		}
@@ -290,15 +230,15 @@ func unreachable(err error) *errdefs.Error {
 
 // awaitEnds returns nil when the ends of the queues are being followed.
 func (s *session) awaitEnds(ctx context.Context) error {
-	s.wanted.fire()
+	s.watcher.wanted.fire()
 	select {
-	case <-s.tried.done:
+	case <-s.watcher.tried.done:
 	case <-s.done:
 		return errChanging
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if e := s.noEnds.Load(); e != nil {
+	if e := s.watcher.failure.Load(); e != nil {
 		return e
 	}
 	return nil

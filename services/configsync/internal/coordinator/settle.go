@@ -36,29 +36,6 @@ func cancelled(err error) bool {
 	return e == errReset || e == errTruncated || e == errLostEpoch
 }
 
-// verify parses a handle, and checks that it was made in an epoch of this broker.
-func (s *session) verify(handle string) (receipt.Receipt, error) {
-	r, err := receipt.Parse(handle)
-	switch by, known := s.issuers[r.Epoch]; {
-	case err != nil:
-		return r, err
-	case !known:
-		return r, errLostEpoch
-	case !r.SealedBy(by.Key) || !isSoundLite(&r):
-		return r, errForeign
-	}
-	return r, nil
-}
-
-// locate is verify that also checks that the log still has the message.
-func (s *session) locate(handle string) (receipt.Receipt, error) {
-	r, err := s.verify(handle)
-	if err == nil && r.Position >= s.issuers[r.Epoch].Shared {
-		return r, errTruncated
-	}
-	return r, err
-}
-
 // cursor finds the queues of receipts in one subscription. It is valid only within withCursor.
 type cursor struct {
 	s   *session
@@ -69,7 +46,7 @@ type cursor struct {
 func (s *session) withCursor(r receipt.Receipt, create bool, f func(cursor)) {
 	found := s.withSubscription(r.Group, r.Topic, create, func(sub *subscription) {
 		f(cursor{s, sub})
-		s.dirty.Store(true)
+		s.saver.noteChange()
 		if sub.liteTopic != "" {
 			sub.used = s.now()
 		}
@@ -102,22 +79,13 @@ func (c *cursor) seek(r receipt.Receipt, create bool) (*inflight.Queue, error) {
 
 // withQueue calls f with the queue of a handle, unless a reset or a truncation has ended the delivery.
 func (s *session) withQueue(handle string, f func(cursor, *inflight.Queue)) {
-	if r, err := s.locate(handle); err == nil {
+	if r, err := s.receipts.locate(handle); err == nil {
 		s.withCursor(r, false, func(at cursor) {
 			if q, err := at.seek(r, false); err == nil {
 				f(at, q)
 			}
 		})
 	}
-}
-
-// kept returns nil when the changes that a call has made are in the last snapshot, if the session should end now.
-// Otherwise the caller makes them again at the next coordinator.
-func (s *session) kept() error {
-	if s.closed.Load() {
-		return errChanging
-	}
-	return nil
 }
 
 // Settle implements CoordinatorService.
@@ -147,8 +115,8 @@ func (c *Coordinator) Settle(ctx context.Context, req *configsyncv1.SettleReques
 	if req.GetReplay() > configsyncv1.Replay_REPLAY_MORE {
 		s.endReplay(req.GetCaller(), req.GetReplay() == configsyncv1.Replay_REPLAY_COMPLETE)
 	}
-	resp.Version = s.version.Load()
-	return resp, s.kept()
+	resp.Version = s.saver.version.Load()
+	return resp, s.saver.kept()
 }
 
 // settleAll applies the reports that resp does not refuse yet. The outlived ones restore no lost delivery.
@@ -191,7 +159,7 @@ func (rs *reports) next() bool {
 	for rs.index++; int(rs.index) < len(rs.req.GetSettlements()); rs.index++ {
 		if _, denied := rs.resp.GetRefused()[rs.index]; !denied {
 			rs.settlement = rs.req.GetSettlements()[rs.index]
-			rs.receipt, rs.invalid = rs.s.locate(rs.settlement.GetHandle())
+			rs.receipt, rs.invalid = rs.s.receipts.locate(rs.settlement.GetHandle())
 			rs.recovering = rs.s.recovering() && !rs.outlived[int(rs.index)]
 			return true
 		}
@@ -270,7 +238,7 @@ func (c *cursor) voided(q *inflight.Queue, r receipt.Receipt, x *configsyncv1.Se
 // a caller repeats its reports at a slave that has never got the marks.
 func (s *session) lacksCopy(x *configsyncv1.Settlement) bool {
 	end := x.GetCopyEnd()
-	return end > 0 && (end > s.issuers[x.GetCopyEpoch()].Shared || s.server.lacksLog(end))
+	return end > 0 && (end > s.receipts.issuers[x.GetCopyEpoch()].Shared || s.server.lacksLog(end))
 }
 
 // stray takes a report about a message that a truncation or a restore has removed. A restored node cannot check its
@@ -336,7 +304,7 @@ func (c *Coordinator) Skip(ctx context.Context, req *configsyncv1.SkipRequest) (
 	}
 	resp := &configsyncv1.SkipResponse{}
 	s.withQueue(req.GetHandle(), func(at cursor, q *inflight.Queue) { at.skip(q, r, req, resp) })
-	return resp, s.kept()
+	return resp, s.saver.kept()
 }
 
 func (c *cursor) skip(
@@ -387,7 +355,7 @@ func (c *Coordinator) PrepareCopy(
 	if err = cmp.Or(checkHandle(authz.From(ctx), req.GetHandle()), err); err != nil {
 		return nil, err
 	}
-	r, err := s.verify(req.GetHandle())
+	r, err := s.receipts.verify(req.GetHandle())
 	if err != nil {
 		return nil, err
 	}

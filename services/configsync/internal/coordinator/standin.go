@@ -146,7 +146,7 @@ func (st *standIn) takeOver(ctx context.Context) error {
 		}
 		st.expiries = min(obeyed, records.Max(liteexpiry.Topic, 0))
 	}
-	found := inheritance{newest: st.file.Latest()}
+	found := inheritance{newest: st.saver.file.Latest()}
 	if saved := st.o.Tables.Snapshot(entry.ConsumerOffsets); saved.Version().State != st.epoch {
 		found.incomplete = true
 		if err := st.capOffsets(ctx, saved); err != nil {
@@ -195,7 +195,8 @@ func (st *standIn) commit(ctx context.Context, cs []table.Commit, _ bool) error 
 // beginSnapshot keeps the version, so that a later snapshot of the master counts for more than any of this slave.
 func (st *standIn) beginSnapshot(next, previous *snapshot.Snapshot) {
 	next.Version, next.Taken = previous.Version, max(previous.Stamp()+1, time.Now().UnixMilli())
-	next.Last = st.closed.Load() && !st.crashed // after a crash the master may have answered more than this slave learns
+	// After a crash, the master may have answered more than this slave learns.
+	next.Last = st.saver.closed.Load() && !st.takeover.crashed
 }
 
 // adaptBeginning allows for what the slave has missed. The master may have started the group after the last snapshot
@@ -211,7 +212,7 @@ func (st *standIn) adaptBeginning(ctx context.Context, group, topic string, from
 
 // unknownStartSince returns the time since which a group may have started without this node's knowledge.
 func (st *standIn) unknownStartSince(group string) int64 {
-	since := st.file.Latest().Version
+	since := st.saver.file.Latest().Version
 	if lost, ok := st.lostStartSince(group); ok {
 		return min(since, lost)
 	}
@@ -280,5 +281,5 @@ func (st *standIn) describeQueue(ctx context.Context, q groupQueue) (*position.S
 	st.mu.RLock()
 	end := st.ends.Max(q.topic, q.id)
 	st.mu.RUnlock()
-	return &position.StandIn{End: end, Readable: st.o.StorageRole().Readable, AfterCrash: st.crashed}, nil
+	return &position.StandIn{End: end, Readable: st.o.StorageRole().Readable, AfterCrash: st.takeover.crashed}, nil
 }

@@ -144,7 +144,7 @@ func (g *group) fixStart(ctx context.Context, topic string, from beginning) erro
 		return nil
 	}
 	s.notes.StartTimes.Set(g.name, topic, since)
-	s.sweepSoon() // so that the slaves get the time
+	s.saver.sweepSoon() // so that the slaves get the time
 	return s.server.saveStart(ctx, all)
 }
 

@@ -120,7 +120,7 @@ func (s *session) quotaOf(topic string) *quota {
 	if _, liteTopic, _ := splitLite(topic); liteTopic != "" {
 		return &s.liteOpen
 	}
-	return &s.subscribed
+	return &s.load.subscribed
 }
 
 func (sub *subscription) drop() {
@@ -130,7 +130,7 @@ func (sub *subscription) drop() {
 		sub.g.ended = append(sub.g.ended, sub.topic())
 	}
 	s.quotaOf(sub.topic()).Add(-1)
-	s.dirty.Store(true)
+	s.saver.noteChange()
 	if sub.parent != "" {
 		sub.endLite()
 		return
@@ -213,7 +213,7 @@ func (sub *subscription) refresh() {
 			q.committed = at.Offset
 		}
 		if at.Resets != q.ResetEpoch() {
-			s.dirty.Store(true)
+			s.saver.noteChange()
 		}
 		if q.committed == entry.NoOffset { // the messages of a deleted topic of this name are not for the group
 			at.Offset = s.deletedUpTo(sub.stored[q.source], q.id)
@@ -269,7 +269,7 @@ func (sub *subscription) warn(now int64) {
 			log.Warn("unread messages are older than the log of this slave, and wait for a master", attrs()...)
 		case !q.readable && q.Floor() < q.End():
 			log.Warn("unread messages lie in a queue that the topic hides; raise its read queues", attrs()...)
-		case q.Open() >= int(sub.g.s.openLimit()) && q.Next() < q.End():
+		case q.Open() >= int(sub.g.s.load.openLimit()) && q.Next() < q.End():
 			log.Warn("a queue has too many unfinished messages, and hands out no new ones", attrs()...)
 		default:
 			continue

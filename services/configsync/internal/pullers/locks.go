@@ -65,7 +65,9 @@ func (l *queueLock) ownedBy(req *configsyncv1.LockQueuesRequest, g *group) bool 
 }
 
 // LockQueues locks, renews or unlocks the queues of a request. It returns the queues that the client now holds.
-func (ps *Registry) LockQueues(req *configsyncv1.LockQueuesRequest, now int64) (held []*configsyncv1.TopicQueue, _ error) {
+func (ps *Registry) LockQueues(
+	req *configsyncv1.LockQueuesRequest, now int64,
+) (held []*configsyncv1.TopicQueue, _ error) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	g, err := ps.group(req.GetGroup())

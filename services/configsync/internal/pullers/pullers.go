@@ -18,6 +18,8 @@ const GatherTime = 6_000
 
 // Registry has the pullers of all groups. Its methods may be called concurrently.
 type Registry struct {
+	Followers Followers
+
 	hasMembers func(group string) bool
 	log        *slog.Logger
 	served     sync.Map // the names of the groups in which pullers came first
@@ -184,8 +186,8 @@ func (ps *Registry) review(g *group, now int64) {
 		ps.served.Store(g.name, true)
 	}
 	view := &configsyncv1.PullerView{
-		Group: g.name, ClientIds: slices.Sorted(maps.Keys(all)), Certain: certain, Excluded: contested && !ps.AreServed(g.name),
-		ResetEpoch: g.resetEpoch,
+		Group: g.name, ClientIds: slices.Sorted(maps.Keys(all)), Certain: certain,
+		Excluded: contested && !ps.AreServed(g.name), ResetEpoch: g.resetEpoch,
 	}
 	if contested && !g.contested {
 		ps.log.Warn("a group has classic consumers and sharing members; the later kind gets nothing until the other has left",
