@@ -117,7 +117,7 @@ func (t *Topics) NoteElsewhere(ctx context.Context, own string, byBroker map[str
 	for broker, e := range byBroker {
 		note := &Elsewhere{
 			Broker: broker, ReadQueues: e.GetReadQueues(), WriteQueues: e.GetWriteQueues(), Perm: e.GetPerm(),
-			Ordered: Ordered(e),
+			Ordered: Ordered(e), DisplacedLiteTopics: NotesDisplaced(have, broker),
 		}
 		same := func(n *Elsewhere) bool { return proto.Equal(n, note) }
 		needed = needed || note.GetOrdered()
@@ -135,3 +135,18 @@ func (t *Topics) NoteElsewhere(ctx context.Context, own string, byBroker map[str
 // Wipes reports whether an entry, which may be nil, is the mark that mqadmin's wipeWritePerm leaves in a table. A topic
 // of that name which a put has created is none.
 func Wipes(t *Topic) bool { return t.GetName() == rocketmq.TopicWiped && t.GetPerm() == 0 }
+
+// NoteDisplaced saves in a parent topic's note on another broker group whether that group has lite topics whose hash
+// leads elsewhere. Proxies call it.
+func (t *Topics) NoteDisplaced(ctx context.Context, parent, broker string, displaced bool) error {
+	_, err := t.again.NoteElsewhere(ctx,
+		&configsyncv1.NoteElsewhereRequest{Name: parent, DisplacedLiteTopics: map[string]bool{broker: displaced}})
+	return err
+}
+
+// NotesDisplaced returns what NoteDisplaced has saved with a parent topic about a broker group.
+func NotesDisplaced(parent *Topic, broker string) bool {
+	return slices.ContainsFunc(parent.GetElsewhere(), func(n *Elsewhere) bool {
+		return n.GetBroker() == broker && n.GetDisplacedLiteTopics()
+	})
+}

@@ -55,14 +55,16 @@ func (r *Registry) withNotes(t *table.Table, key string, v entry.Value) entry.Va
 }
 
 // NoteElsewhere saves with a topic what other broker groups have of it.
-func (r *Registry) NoteElsewhere(ctx context.Context, name string, notes []entry.Elsewhere) error {
+func (r *Registry) NoteElsewhere(
+	ctx context.Context, name string, notes []entry.Elsewhere, displaced map[string]bool,
+) error {
 	return r.edit(ctx, entry.Topics, func(e *table.Edit) error {
 		have, _ := e.Get(name)
 		old, ok := have.Value.(*entry.TopicConfig)
 		if !ok {
 			return ErrNotFound.With("key", name)
 		}
-		next, err := old.WithElsewhere(notes)
+		next, err := old.WithElsewhere(notes, displaced)
 		if err != nil {
 			return err
 		}

@@ -118,6 +118,7 @@ func topicOf(e table.Entry) *configsyncv1.Topic {
 	for _, n := range c.Elsewhere() {
 		t.Elsewhere = append(t.Elsewhere, &configsyncv1.Elsewhere{
 			Broker: n.Broker, ReadQueues: n.ReadQueues, WriteQueues: n.WriteQueues, Perm: n.Perm, Ordered: n.Ordered,
+			DisplacedLiteTopics: n.Displaced,
 		})
 	}
 	if c.FilterType == entry.MultiTag {

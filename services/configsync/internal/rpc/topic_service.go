@@ -19,7 +19,7 @@ import (
 type Topics interface {
 	Snapshot(k entry.Kind) *table.Table
 	PutTopic(ctx context.Context, t *entry.TopicConfig, c registry.Condition) (table.Entry, error)
-	NoteElsewhere(ctx context.Context, name string, notes []entry.Elsewhere) error
+	NoteElsewhere(ctx context.Context, name string, notes []entry.Elsewhere, displaced map[string]bool) error
 }
 
 // Remove deletes a topic or a group.
@@ -156,7 +156,7 @@ func (s *Topic) ListTopics(ctx context.Context, req *configsyncv1.ListTopicsRequ
 func (s *Topic) NoteElsewhere(
 	ctx context.Context, req *configsyncv1.NoteElsewhereRequest,
 ) (*configsyncv1.NoteElsewhereResponse, error) {
-	if req.GetName() == "" || len(req.GetElsewhere()) == 0 {
+	if req.GetName() == "" || len(req.GetElsewhere())+len(req.GetDisplacedLiteTopics()) == 0 {
 		return nil, errdefs.Invalid("name", "or elsewhere is empty")
 	}
 	var notes []entry.Elsewhere
@@ -176,7 +176,7 @@ func (s *Topic) NoteElsewhere(
 		return nil, err
 	}
 	defer s.role.Leave()
-	if err := s.topics.NoteElsewhere(ctx, req.GetName(), notes); err != nil {
+	if err := s.topics.NoteElsewhere(ctx, req.GetName(), notes, req.GetDisplacedLiteTopics()); err != nil {
 		return nil, err
 	}
 	return &configsyncv1.NoteElsewhereResponse{}, nil

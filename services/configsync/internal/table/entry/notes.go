@@ -2,6 +2,7 @@ package entry
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -99,6 +100,7 @@ func (t *TopicConfig) withWindowSince(since string) *TopicConfig {
 // Elsewhere is what another broker group has of a topic.
 type Elsewhere struct {
 	Broker      string `json:"brokerName"`
+	Displaced   bool   `json:"displacedLiteTopics,omitempty"`
 	Ordered     bool   `json:"ordered"`
 	Perm        int32  `json:"perm"`
 	ReadQueues  int32  `json:"readQueueNums"`
@@ -113,9 +115,18 @@ func (t *TopicConfig) Elsewhere() (all []Elsewhere) {
 	return all
 }
 
-// WithElsewhere returns the topic with these notes in place of those on the same broker groups.
-func (t *TopicConfig) WithElsewhere(notes []Elsewhere) (*TopicConfig, error) {
-	all := slices.Concat(notes, t.Elsewhere())
+// WithElsewhere returns the topic with these notes in place of its notes on the same broker groups. Displaced changes
+// only for the broker groups in displaced, as most writers of notes know nothing of it.
+func (t *TopicConfig) WithElsewhere(notes []Elsewhere, displaced map[string]bool) (*TopicConfig, error) {
+	old, flags := t.Elsewhere(), map[string]bool{}
+	for _, note := range old {
+		flags[note.Broker] = note.Displaced
+	}
+	maps.Copy(flags, displaced)
+	all := slices.Concat(notes, old)
+	for i := range all {
+		all[i].Displaced = flags[all[i].Broker]
+	}
 	slices.SortStableFunc(all, func(a, b Elsewhere) int { return strings.Compare(a.Broker, b.Broker) })
 	raw, err := json.Marshal(slices.CompactFunc(all, func(a, b Elsewhere) bool { return a.Broker == b.Broker }))
 	if err != nil {

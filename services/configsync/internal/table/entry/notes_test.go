@@ -33,9 +33,9 @@ func TestGraceCoversEveryRouteThatAClientMayHave(t *testing.T) {
 }
 
 func TestNotesOnOtherGroupsOutlastChanges(t *testing.T) {
-	topic, err := NewTopic("T").WithElsewhere([]Elsewhere{{Broker: "c", WriteQueues: 1}, {Broker: "b", WriteQueues: 2}})
+	topic, err := NewTopic("T").WithElsewhere([]Elsewhere{{Broker: "c", WriteQueues: 1}, {Broker: "b", WriteQueues: 2}}, nil)
 	if err == nil {
-		topic, err = topic.WithElsewhere([]Elsewhere{{Broker: "c", WriteQueues: 3}})
+		topic, err = topic.WithElsewhere([]Elsewhere{{Broker: "c", WriteQueues: 3}}, nil)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -59,6 +59,22 @@ func TestATopicNotesSinceWhenItHasAWindow(t *testing.T) {
 		since := GetField(topic.Unknown, rocketmq.FieldDedupSince)
 		if since != step.since || !topic.WithoutNotes().Equal(next) {
 			t.Errorf("step %d: %+v", i, topic)
+		}
+	}
+}
+
+func TestANewNoteKeepsThatLiteTopicsAreDisplaced(t *testing.T) {
+	topic := NewTopic("T")
+	for i, step := range []struct {
+		displaced map[string]bool
+		want      bool
+	}{{map[string]bool{"b": true}, true}, {nil, true}, {map[string]bool{"b": false}, false}} {
+		var err error
+		if topic, err = topic.WithElsewhere([]Elsewhere{{Broker: "b"}}, step.displaced); err != nil {
+			t.Fatal(err)
+		}
+		if got := topic.Elsewhere()[0].Displaced; got != step.want {
+			t.Errorf("after step %d, Displaced is %v", i, got)
 		}
 	}
 }
