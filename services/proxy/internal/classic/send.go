@@ -118,7 +118,8 @@ func (r *request) uniqueKey() (id string) {
 }
 
 // sending is a send on its way through the steps check, locate, prepare and store. It is stored in the queue that the
-// client has chosen. The type of the topic is not checked, as a broker of RocketMQ does not check it for these clients.
+// client has chosen, unless its lite topic has another home. The type of the topic is not checked, as a broker of
+// RocketMQ does not check it for these clients.
 type sending struct {
 	*request
 	cost int             // is what its frame has taken of the budget.
@@ -135,6 +136,7 @@ type sending struct {
 	batch   route.Batch
 	try     node.Try
 	results []*client.Result
+	homing
 
 	// This is the memory for the header and the message of a usual send.
 	header frame.Command
@@ -180,8 +182,8 @@ func (x *sending) locate() error {
 		return err
 	}
 	x.topic, x.queueID, x.refusal = s.destination(x.ctx, x.who, x.to, x.messages[0].Topic, x.queueID, x.queues)
-	if x.OneWay() || x.refusal != nil && x.mayBeOneWay() && outage(x.refusal) {
-		return nil
+	if x.refusal == nil || x.OneWay() || x.mayBeOneWay() && outage(x.refusal) {
+		return x.goHome()
 	}
 	return x.refusal
 }
@@ -194,6 +196,9 @@ func (x *sending) prepare() error {
 	s, first, batch := x.conn.s, &x.messages[0], &x.batch
 	x.markSentOn(x.topic, x.to, x.messages)
 	*batch = route.Batch{Messages: x.messages, Listed: x.isBatch(), Turn: &x.turn, Lane: x.conn.lane}
+	if x.isHomed {
+		batch.Turn = &x.homeTurn
+	}
 	asked := wishesOf(first)
 	batch.Timed, batch.Half = asked.timed && !batch.Listed, asked.half && !batch.Listed
 	if asked.priority {
@@ -225,6 +230,9 @@ func (x *sending) store() error {
 		result, err := b.s.retrySent(x.ctx, x.conn, b, group, x.messages[0].Proto(), x.maxAttempts)
 		x.results = []*client.Result{result}
 		return err
+	}
+	if x.homes != nil {
+		return x.storeAtHomes()
 	}
 	if x.OneWay() {
 		return b.putOneWay(x.ctx, x.topic, x.queueID, x.batch, x.refusal)

@@ -61,11 +61,14 @@ func (x *sending) answerStored(a answer) (mustWrite bool) {
 		if i == 1 {
 			ids = slices.Grow(ids, len(x.results)*(len(ids)+1))
 		}
+		if x.homes != nil {
+			host = c.storeHost(c.s.broker(x.homes[i].Name))
+		}
 		ids = append(record.AppendOffsetMessageID(ids, host, result.GetOffset()), ',')
 	}
 	id := x.uniqueKey() // RocketMQ returns it for every send.
 	if first.GetTransactionId() != "" {
-		id = first.GetMessageId()
+		id = x.transactionID()
 	}
 	handle := x.recallHandle()
 	c.mu.Lock()

@@ -71,10 +71,7 @@ func (c *conn) locateAtOnce(x *sending) bool {
 	if rights.IsCopy(name) || isRetry(name) || x.who.HasQuota() || x.to.Down() {
 		return false
 	}
-	if g.to != x.to {
-		c.startSends()
-		g.to = x.to
-	}
+	c.sendTo(x.to)
 	if g.topic.Name != name {
 		var cached bool
 		if g.topic, cached = c.s.core.CachedTopicAt(x.to.Broker, name); !cached {
@@ -86,7 +83,19 @@ func (c *conn) locateAtOnce(x *sending) bool {
 		return false
 	}
 	x.topic = g.topic
+	if c.s.core.NeedsHomes(x.topic) && !x.goHomeAtOnce() {
+		return false
+	}
+	c.sendTo(x.to)
 	return true
+}
+
+// sendTo starts the sends that the reader has checked, unless they are for this broker group too.
+func (c *conn) sendTo(b *broker) {
+	if c.group.to != b {
+		c.startSends()
+		c.group.to = b
+	}
 }
 
 // startSends starts the sends that the reader has checked. The reader calls it before it waits for anything.
@@ -144,7 +153,7 @@ func (x *sending) end(err error) (mustWrite bool) {
 	c, r := x.conn, x.request
 	var a answer
 	if err == nil && !r.OneWay() {
-		a, err = statusOf(x.results[0])
+		a, err = statusOf(x.worstResult())
 	}
 	if (err != nil || a.code != success) && !r.OneWay() {
 		c.s.sendTimes.fail(r, r.firstTry)
@@ -154,6 +163,7 @@ func (x *sending) end(err error) (mustWrite bool) {
 	defer c.finish(x.cost, r)
 	defer r.release()
 	r.turn.End()
+	x.homeTurn.End()
 	if err != nil || r.OneWay() {
 		return c.answer(r, a)
 	}

@@ -104,7 +104,8 @@ func (c *conn) check(from *route.Broker, check *client.Check) bool {
 
 // endTransaction commits a transaction or rolls it back. Clients do not wait for it; after a failure they are asked.
 func (s *Server) endTransaction(ctx context.Context, r *request) (answer, error) {
-	b, group, offset, id := r.broker(), r.text("producerGroup"), r.offset("commitLogOffset"), r.text("msgId")
+	b, first := r.transactionHome()
+	group, offset, id := r.text("producerGroup"), r.offset("commitLogOffset"), r.text("msgId")
 	decision := client.Undecided
 	switch outcome := r.int32("commitOrRollback"); outcome {
 	case record.TransactionNone:
@@ -134,7 +135,7 @@ func (s *Server) endTransaction(ctx context.Context, r *request) (answer, error)
 	}
 	err := b.Producer.End(ctx, ending)
 	// A master of release 4 joins a repeat with a key to its first copy, and gives it that copy's id as transaction id.
-	if first := r.Field("transactionId"); errdefs.ClassOf(err) == errdefs.NotFound && first != "" && first != id {
+	if errdefs.ClassOf(err) == errdefs.NotFound && first != "" && first != id {
 		ending.MessageId = first
 		err = b.Producer.End(ctx, ending)
 	}

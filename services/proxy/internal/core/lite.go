@@ -95,6 +95,10 @@ func (c *Core) SyncLite(ctx context.Context, m *LiteMember, change *coordinator.
 	if err != nil {
 		return err
 	}
+	starts, err := findSplitStarts(ctx, t, change)
+	if err != nil {
+		return err
+	}
 	change.Group, change.Topic, change.ClientId, change.CopyId = m.Group, m.Topic, m.clientID, m.copyID
 	return m.calls.Do(ctx, func() error {
 		m.expire(time.Now())
@@ -109,7 +113,7 @@ func (c *Core) SyncLite(ctx context.Context, m *LiteMember, change *coordinator.
 		var missesNeeded atomic.Bool
 		results, errs := route.AskAll(t.Shares, func(s route.Share) (*coordinator.LiteResult, error) {
 			needed := needsAll || removes && !s.GoneForAll()
-			result, err := c.syncAt(ctx, m, t, s.Broker, change, needed)
+			result, err := c.syncAt(ctx, m, t, s.Broker, starts.changeAt(s.Broker, change), needed)
 			if err != nil && needed {
 				missesNeeded.Store(true)
 			}

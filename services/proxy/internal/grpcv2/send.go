@@ -95,7 +95,7 @@ func (s *Server) store(
 ) error {
 	batch := route.Batch{
 		Key: p.group, Timed: p.kind == v2.MessageType_DELAY, Half: p.kind == v2.MessageType_TRANSACTION,
-		Priority: p.priority, HasPriority: p.kind == v2.MessageType_PRIORITY,
+		Priority: p.priority, HasPriority: p.kind == v2.MessageType_PRIORITY, Lite: p.kind == v2.MessageType_LITE,
 	}
 	from, sender := bornHost(ctx), ""
 	if batch.Half {

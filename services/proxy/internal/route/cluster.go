@@ -76,6 +76,7 @@ type Broker struct {
 	found    health
 	failedAt atomic.Pointer[time.Time] // the last send that failed
 	silentAt atomic.Pointer[time.Time] // the last receive that met an outage
+	hungAt   sync.Map                  // by address, when a storage last left litePartAt without an answer
 }
 
 // Up reports whether the group had a writable master when it was last polled.
@@ -121,6 +122,8 @@ type Cluster struct {
 	isolated atomic.Bool        // see isolation.go
 	alone    atomic.Bool        // see Alone
 	turns    [256]atomic.Uint32 // by the hash of a topic
+	homes    homeCache
+	parents  liteParents
 	rerouted metric.Int64Counter
 	diverted metric.Int64Counter
 

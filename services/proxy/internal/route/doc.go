@@ -5,7 +5,8 @@
 //
 // Entries of the tables are cached and refreshed in the background, so a send waits for no lookup, and the last known
 // entry serves while config sync is away. A message without an ordering key goes to the queues in turn, and to another
-// broker group if one fails. A message with a key always goes to the same queue, or fails.
+// broker group if one fails. A message with a key always goes to the same queue, or fails. A message of a lite topic
+// goes to the broker group that has the lite topic (lite_home.go).
 //
 // Routes lead no producer to a broker group that has had no master for longer than an election takes, unless the topic
 // is ordered or has no other group (offer.go). The route of an ordered topic is complete in any outage (ordered.go),

@@ -58,6 +58,9 @@ func (c *Cluster) Run(ctx context.Context) error {
 		all.Go(func() { c.pollMaster(ctx, b, log) })
 		all.Go(func() { c.pollLeader(ctx, b, log) })
 		all.Go(func() { b.reportRefusals(ctx, log) })
+		if len(c.brokers) > 1 {
+			all.Go(func() { c.keepCensuses(ctx, b, log) })
+		}
 		for _, addr := range b.nodes.Storages {
 			all.Go(func() { b.pollStorage(ctx, addr, log) })
 		}

@@ -152,7 +152,7 @@ func (c *Cluster) versions(ctx context.Context) []*config.Version {
 	return all
 }
 
-// noteAll is note for all topics, among the broker groups that have a version.
+// noteAll is note for all topics, among the broker groups that have a version. It also finds the parent topics.
 func (c *Cluster) noteAll(ctx context.Context, versions []*config.Version) (failed error) {
 	tables, names := map[string]map[string]*config.Topic{}, map[string]bool{}
 	for i, b := range c.brokers {
@@ -162,6 +162,9 @@ func (c *Cluster) noteAll(ctx context.Context, versions []*config.Version) (fail
 		tables[b.Name] = map[string]*config.Topic{}
 		err := b.tables.Topics().List(ctx, "", func(e *config.Topic) error {
 			tables[b.Name][e.GetName()] = e
+			if typeOf(e) == rocketmq.TypeLite {
+				c.parents.add(e.GetName())
+			}
 			if config.Ordered(e) || len(e.GetElsewhere()) > 0 {
 				names[e.GetName()] = true
 			}

@@ -34,6 +34,8 @@ type Batch struct {
 	Started *node.Try
 	// Key orders the messages with all others of that key; empty: no order.
 	Key string
+	// Lite says that Key is the name of a lite topic.
+	Lite bool
 	// Priority chooses the queue within a broker group, if the batch has one.
 	Priority    int32
 	HasPriority bool
@@ -61,33 +63,23 @@ func (batch *Batch) retries() node.Retries {
 
 // Send stores a batch and returns the broker group that answered last, with a result for each message.
 func (c *Cluster) Send(ctx context.Context, t Topic, batch Batch) (*Broker, []*client.Result, error) {
-	// The queue of a key depends on all queues, and so does a refusal.
-	if t.incomplete != nil && (batch.Key != "" || queues(t.Shares) == 0) || len(t.stale) > 0 && batch.Key != "" {
-		var err error
-		if t, err = c.find(ctx, t.Name, certain); err != nil || t.incomplete != nil {
-			return nil, nil, cmp.Or(err, t.incomplete)
-		}
-		if len(t.stale) > 0 && batch.Key != "" {
-			return nil, nil, errStale.With("topic", t.Name).With("broker", t.stale[0].Name)
-		}
-	}
-	if queues(t.Shares) == 0 { // all its broker groups may be wiped, which changes only routes
-		t.Shares = slices.Clone(t.Shares)
-		for i, s := range t.Shares {
-			if s.RefusesSends() {
-				return nil, nil, ErrClosed.With("broker", s.Name)
-			}
-			t.Shares[i] = shareOf(s.Broker, s.Config, closure{})
-		}
-	}
-	if queues(t.Shares) == 0 {
-		return nil, nil, errNotWritable.With("topic", t.Name).
-			WithRemedy("permit it: `tandemctl topic update %s --perm rw`", t.Name)
+	t, err := c.forSend(ctx, t, batch.Key != "")
+	if err != nil {
+		return nil, nil, err
 	}
 	batch.Lane = rand.Uint32()
 	if batch.Key != "" {
 		batch.Lane = uint32(xxhash.Sum64String(batch.Key))
 		share, queue := nth(t.Shares, rocketmq.KeyQueue(batch.Key, queues(t.Shares)))
+		if batch.Lite && c.NeedsHomes(t) {
+			home, err := c.LiteHome(ctx, t, batch.Key)
+			if err != nil {
+				return nil, nil, err
+			}
+			if home.Broker != share.Broker {
+				share, queue = home, rocketmq.KeyQueue(batch.Key, home.QueuesInUse())
+			}
+		}
 		results, err := share.Put(ctx, queue, batch, false)
 		return share.Broker, results, err
 	}
@@ -98,6 +90,34 @@ func (c *Cluster) Send(ctx context.Context, t Topic, batch Batch) (*Broker, []*c
 		return b, results, err
 	}
 	return c.spread(ctx, t, round, batch)
+}
+
+// forSend returns a topic with the shares among which a send may choose. At least one of them takes sends.
+func (c *Cluster) forSend(ctx context.Context, t Topic, hasKey bool) (Topic, error) {
+	// The queue of a key depends on all queues, and so does a refusal.
+	if t.incomplete != nil && (hasKey || queues(t.Shares) == 0) || len(t.stale) > 0 && hasKey {
+		var err error
+		if t, err = c.find(ctx, t.Name, certain); err != nil || t.incomplete != nil {
+			return t, cmp.Or(err, t.incomplete)
+		}
+		if len(t.stale) > 0 && hasKey {
+			return t, errStale.With("topic", t.Name).With("broker", t.stale[0].Name)
+		}
+	}
+	if queues(t.Shares) == 0 { // all its broker groups may be wiped, which changes only routes
+		t.Shares = slices.Clone(t.Shares)
+		for i, s := range t.Shares {
+			if s.RefusesSends() {
+				return t, ErrClosed.With("broker", s.Name)
+			}
+			t.Shares[i] = shareOf(s.Broker, s.Config, closure{})
+		}
+	}
+	if queues(t.Shares) == 0 {
+		return t, errNotWritable.With("topic", t.Name).
+			WithRemedy("permit it: `tandemctl topic update %s --perm rw`", t.Name)
+	}
+	return t, nil
 }
 
 // spread tries the broker groups, the healthiest first. While none has a master it goes round, and waits at none,

@@ -56,7 +56,7 @@ func shareOf(b *Broker, e *config.Topic, closed closure) Share {
 		s.Readable = s.Searchable
 	}
 	if e.GetPerm()&permWrite != 0 && !closed.wiped {
-		s.Writable, s.targets = e.GetWriteQueues(), min(e.GetWriteQueues(), max(e.GetReadQueues(), 1))
+		s.Writable, s.targets = e.GetWriteQueues(), s.QueuesInUse()
 	}
 	return s
 }

@@ -33,7 +33,8 @@ func TestGraceCoversEveryRouteThatAClientMayHave(t *testing.T) {
 }
 
 func TestNotesOnOtherGroupsOutlastChanges(t *testing.T) {
-	topic, err := NewTopic("T").WithElsewhere([]Elsewhere{{Broker: "c", WriteQueues: 1}, {Broker: "b", WriteQueues: 2}}, nil)
+	topic, err := NewTopic("T").WithElsewhere(
+		[]Elsewhere{{Broker: "c", WriteQueues: 1}, {Broker: "b", WriteQueues: 2}}, nil)
 	if err == nil {
 		topic, err = topic.WithElsewhere([]Elsewhere{{Broker: "c", WriteQueues: 3}}, nil)
 	}

@@ -1,0 +1,82 @@
+package litehome
+
+import (
+	"context"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client"
+)
+
+// propertyRealTopic is in each message that has waited for its time or for its transaction.
+const propertyRealTopic = "REAL_TOPIC"
+
+// Part is the messages that one broker group has of a lite topic.
+type Part struct {
+	// First and End are the queue offsets of the first message and of the next one.
+	First, End int64
+	// LastStored is when the last message entered the queue, and LastSent is when it was sent, in milliseconds since
+	// 1970. They differ only after DateParts.
+	LastStored, LastSent int64
+
+	node  storagev1.MessageServiceClient
+	queue string
+}
+
+func nodeAt(storages *client.Client, address string) (storagev1.MessageServiceClient, error) {
+	conn, err := storages.Carrier().Connection(address)
+	if err != nil {
+		return nil, err
+	}
+	return storagev1.NewMessageServiceClient(conn), nil
+}
+
+// FindPart asks a storage for the queue of a lite topic, and returns nil if it has none. Only the master's nil is
+// reliable, as a slave may be behind.
+func FindPart(ctx context.Context, storages *client.Client, address, queue string) (*Part, error) {
+	node, err := nodeAt(storages, address)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := node.ListQueues(ctx, &storagev1.ListQueuesRequest{Topic: queue, PageSize: 1})
+	if len(resp.GetQueues()) == 0 {
+		return nil, err
+	}
+	q := resp.GetQueues()[0]
+	return &Part{
+		First: q.GetMinQueueOffset(), End: q.GetMaxQueueOffset(),
+		LastStored: q.GetLastStoreTimestamp(), LastSent: q.GetLastStoreTimestamp(), node: node, queue: queue,
+	}, nil
+}
+
+// DateParts prepares Choose for a lite topic with several parts. A delayed or transactional message can enter a part
+// long after the lite topic has gone on elsewhere, and must not draw it back. A message that cannot be read counts by
+// its store time.
+func DateParts(ctx context.Context, candidates []Candidate) {
+	var parts []*Part
+	for _, c := range candidates {
+		if c.Part != nil {
+			parts = append(parts, c.Part)
+		}
+	}
+	if len(parts) < 2 {
+		return
+	}
+	for _, p := range parts {
+		last, _ := p.messageAt(ctx, p.End-1)
+		if m := last.GetMessage(); m.GetProperties()[propertyRealTopic] != "" {
+			p.LastSent = min(p.LastStored, m.GetBornTimestamp())
+		}
+	}
+}
+
+// messageAt returns nil if the part has no message at that offset.
+func (p *Part) messageAt(ctx context.Context, offset int64) (*storagev1.StoredMessage, error) {
+	if offset < p.First || offset >= p.End {
+		return nil, nil
+	}
+	resp, err := p.node.Get(ctx, &storagev1.GetRequest{Topic: p.queue, QueueOffset: offset, MaxMessages: 1})
+	if len(resp.GetMessages()) == 0 {
+		return nil, err
+	}
+	return resp.GetMessages()[0], nil
+}

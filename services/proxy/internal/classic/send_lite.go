@@ -1,0 +1,202 @@
+package classic
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/turn"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// This file leads the messages of lite topics to their homes, whichever broker group the client has chosen.
+//
+// Such a send stands in two lines. It stays in the line of the client's queue until its home is known and the sends
+// before it have left. It then joins the line of its home, so that a home that is down holds up no other.
+
+const (
+	// searchesAtOnce bounds the searches for the homes of one batch.
+	searchesAtOnce = 16
+	// homeSeparator comes before the broker group in the id of a transaction that was stored at its lite topic's home.
+	// The client ends the transaction at the broker group that it has chosen, and repeats the id there.
+	homeSeparator = "@home:"
+)
+
+// homing is the state of a send to a parent topic in a cluster of several broker groups.
+type homing struct {
+	isHomed, isRedirected bool
+	homeTurn              turn.Turn
+	// homes has the share for each message of a batch whose messages have different homes, and is otherwise nil.
+	homes []route.Share
+}
+
+// goHomeAtOnce takes the place of goHome if that would not wait and all messages have one home, and reports that.
+func (x *sending) goHomeAtOnce() bool {
+	var home route.Share
+	for i := range x.messages {
+		share, cached := x.conn.s.core.CachedLiteHome(x.topic, liteTopicOf(&x.messages[i]))
+		if !cached || i > 0 && share.Broker != home.Broker {
+			return false
+		}
+		home = share
+	}
+	if home.Down() || x.turn.Behind() {
+		return false
+	}
+	x.redirect(home)
+	return true
+}
+
+// goHome makes the home of the messages the destination of a send to a parent topic.
+func (x *sending) goHome() error {
+	s := x.conn.s
+	if len(s.brokers) > 1 && doubtsType(x.topic, x.messages) {
+		if t, err := s.core.Current(x.ctx, x.messages[0].Topic); err == nil { // prepare reports a failure.
+			x.topic = t
+		}
+	}
+	if !s.core.NeedsHomes(x.topic) {
+		return nil
+	}
+	homes, err := x.findHomes()
+	if err == nil {
+		err = x.turn.Await(x.ctx, nil)
+	}
+	if err != nil {
+		return err
+	}
+	x.refusal = nil
+	if slices.ContainsFunc(homes, func(home route.Share) bool { return home.Broker != homes[0].Broker }) {
+		x.homes = homes
+	} else {
+		x.redirect(homes[0])
+	}
+	return nil
+}
+
+// findHomes returns the share for each message. A message without a legal lite topic stays where it was sent.
+func (x *sending) findHomes() ([]route.Share, error) {
+	places := map[string][]int{}
+	for i := range x.messages {
+		name := liteTopicOf(&x.messages[i])
+		places[name] = append(places[name], i)
+	}
+	homes := make([]route.Share, len(x.messages))
+	searches, ctx := errgroup.WithContext(x.ctx)
+	searches.SetLimit(searchesAtOnce)
+	for name, indexes := range places {
+		searches.Go(func() error {
+			home, _ := x.topic.At(x.to.Broker)
+			err := x.refusal
+			if rocketmq.CheckLiteTopic(name) == nil {
+				home, err = x.conn.s.core.LiteHome(ctx, x.topic, name)
+			}
+			for _, i := range indexes {
+				homes[i] = home
+			}
+			return err
+		})
+	}
+	return homes, searches.Wait()
+}
+
+// redirect moves a send that is the first of its line to the line of its home.
+func (x *sending) redirect(home route.Share) {
+	x.isHomed, x.isRedirected = true, home.Broker != x.to.Broker
+	x.to, x.queueID = x.conn.s.broker(home.Name), x.queueAt(home)
+	x.joinLine(home, &x.homeTurn)
+	x.turn.End()
+}
+
+func (x *sending) joinLine(home route.Share, t *turn.Turn) {
+	x.conn.lines.Take(turn.Queue{Broker: home.Name, Topic: x.topic.Name, ID: rocketmq.TypeLite}, t)
+}
+
+// queueAt returns the parent's queue at a home. The sends to one queue of the client stay together there.
+func (x *sending) queueAt(home route.Share) int32 {
+	queueID := max(x.queueID, 0)
+	if home.Broker == x.to.Broker && queueID < x.topic.Accepting(home) {
+		return queueID
+	}
+	return queueID % max(home.QueuesInUse(), 1)
+}
+
+// batchPart is the messages of a batch that have the same home.
+type batchPart struct {
+	home   route.Share
+	batch  route.Batch
+	places []int // are the indexes of its messages in the send.
+}
+
+// splitByHome makes a part for each home, and moves the parts to the lines of their homes.
+func (x *sending) splitByHome() (parts []*batchPart) {
+	for i, home := range x.homes {
+		at := slices.IndexFunc(parts, func(p *batchPart) bool { return p.home.Broker == home.Broker })
+		if at < 0 {
+			batch := route.Batch{Listed: true, Lane: x.batch.Lane, Turn: new(turn.Turn)}
+			x.joinLine(home, batch.Turn)
+			at, parts = len(parts), append(parts, &batchPart{home: home, batch: batch})
+		}
+		p := parts[at]
+		p.batch.Messages, p.places = append(p.batch.Messages, x.messages[i]), append(p.places, i)
+	}
+	x.turn.End()
+	return parts
+}
+
+// storeAtHomes stores a batch whose messages have different homes. The send succeeds only if all parts do.
+func (x *sending) storeAtHomes() error {
+	// The client repeats the whole batch after a failure, and each repeat would store the other parts again.
+	if i := slices.IndexFunc(x.homes, route.Share.Gone); i >= 0 && !x.OneWay() {
+		return client.ErrNoMaster.WithMsg("the broker group %s has no master", x.homes[i].Name).
+			WithRemedy("see `tandemctl status`")
+	}
+	x.results = make([]*client.Result, len(x.messages))
+	return cmp.Or(route.DoAll(x.splitByHome(), func(p *batchPart) error {
+		defer p.batch.Turn.End()
+		b, queueID := x.conn.s.broker(p.home.Name), x.queueAt(p.home)
+		if x.OneWay() {
+			return b.putOneWay(x.ctx, x.topic, queueID, p.batch, nil)
+		}
+		results, err := b.put(x.ctx, queueID, p.batch, false)
+		if err != nil {
+			return err
+		}
+		for i, result := range results {
+			x.results[p.places[i]] = result
+		}
+		_, err = statusOf(results[0])
+		return err
+	})...)
+}
+
+// worstResult returns the result whose status is the status of the send.
+func (x *sending) worstResult() *client.Result {
+	for i := range x.homes {
+		if x.results[i].GetStatus() != client.StatusOK {
+			return x.results[i]
+		}
+	}
+	return x.results[0]
+}
+
+// transactionID returns the id by which the client ends the transaction of a half message.
+func (x *sending) transactionID() string {
+	if x.isRedirected {
+		return x.results[0].GetMessageId() + homeSeparator + x.to.Name
+	}
+	return x.results[0].GetMessageId()
+}
+
+// transactionHome is the inverse of transactionID. It returns the broker group that has the half message, and its id.
+func (r *request) transactionHome() (*broker, string) {
+	id, name, isRedirected := strings.Cut(r.Field("transactionId"), homeSeparator)
+	if home := r.conn.s.broker(name); isRedirected && home != nil {
+		return home, id
+	}
+	return r.broker(), r.Field("transactionId")
+}
