@@ -9,7 +9,8 @@ import (
 )
 
 // SetLiteTopic makes a message enter a lite topic of its topic, which must be set already and have the type LITE.
-// A lite topic is in order within one broker group, so send all its messages to the same one.
+// A lite topic is in order within one broker group, so send all its messages to the same one. The proxies use
+// the broker group in which Reader.Queues finds the queue rocketmq.LiteQueue.
 func SetLiteTopic(m *Message, name string) error {
 	if err := rocketmq.CheckLiteTopic(name); err != nil {
 		return err

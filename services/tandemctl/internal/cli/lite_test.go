@@ -73,6 +73,7 @@ func priorities(s *stage) {
 
 // liteTopics is a scene of TestStuckGroups.
 func liteTopics(s *stage) {
+	liteTopicsStayAtHome(s)
 	s.run("topic create chat --type LITE --lite-expiry 2h", exitOK, "lite.topic.expiration=120")
 	s.run("group create rooms --lite-parent chat --orderly", exitOK, "lite.bind.topic=chat")
 	s.run("group create audit --lite-parent chat", exitOK, "--orderly")
@@ -124,4 +125,14 @@ func liteTopics(s *stage) {
 	s.run("retire broker-b --dry-run", exitFailed, "chat rooms 3", "wait, 4 for rooms")
 	s.run("offset reset -g rooms -t chat --to next --yes", exitOK)
 	s.lacks(s.try("retire broker-b --dry-run"), "rooms")
+}
+
+func liteTopicsStayAtHome(s *stage) {
+	s.run("topic create grown --type LITE --broker broker-a", exitOK)
+	s.run("put -t grown --lite-topic long first", exitOK)
+	s.soon("get -t grown --lite-topic long", "first")
+	s.run("topic update grown --create --force", exitOK) // The hash of the name now leads to broker-b.
+	s.run("put --broker broker-b -t grown --lite-topic long x", exitUsage, "long belongs to the broker group broker-a")
+	s.run("put -t grown --lite-topic long second", exitOK)
+	s.soon("get --broker broker-a -t grown --lite-topic long", "first", "second")
 }

@@ -42,7 +42,7 @@ func (a *app) lookAtTopic(ctx context.Context, n admin.Nodes, name string, wait 
 }
 
 // destination returns the broker group of a put, and the queue if a lite topic decides it. With --queue, the sender
-// chooses the place of a lite topic, as a classic producer does.
+// chooses the place of a lite topic, and later sends follow it there.
 func (a *app) destination(ctx context.Context, f *putFlags) (n admin.Nodes, queue *int32, err error) {
 	if f.kind.LiteTopic == "" || f.queue >= 0 {
 		n, err = a.oneGroup(ctx)

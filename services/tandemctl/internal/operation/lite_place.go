@@ -1,16 +1,20 @@
 package operation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/internal/litehome"
 )
 
 // LitePlace is where the proxies store the messages of a lite topic. A message in another place has no order among
@@ -20,9 +24,13 @@ type LitePlace struct {
 	Queue  int32
 }
 
-// FindLitePlace chooses as the proxies do, by the hash of the name over the parent's queues in all broker groups. It
-// returns nil if the parent is missing, has another type or takes no sends, which the send itself then reports.
+// searchTime bounds the wait for a broker group that may be down.
+const searchTime = 2 * time.Second
+
+// FindLitePlace chooses as the proxies do: the broker group that has the lite topic, or for a new one by the hash of
+// its name. It returns nil if the parent is missing, has another type or takes no sends, which the send then reports.
 func FindLitePlace(ctx context.Context, c *admin.Cluster, parent, name string) (*LitePlace, error) {
+	c = c.AllBrokers()
 	found, err := c.Topics(ctx, parent) // unlike a Get, a list leaves no denial in the audit log
 	found = slices.DeleteFunc(found, func(t admin.In[*config.Topic]) bool {
 		return t.Value.GetName() != parent || rocketmq.TopicType(t.Value.GetAttributes()) != rocketmq.TypeLite
@@ -41,10 +49,56 @@ func FindLitePlace(ctx context.Context, c *admin.Cluster, parent, name string) (
 			delete(open, mark.Broker)
 		}
 	}
-	if place := placeAmong(open, name); place != nil {
-		return place, nil
+	// The proxies, too, ignore the marks if all broker groups have one.
+	hashed := cmp.Or(placeAmong(open, name), placeAmong(queues, name))
+	if hashed == nil || len(queues) == 1 {
+		return hashed, nil
 	}
-	return placeAmong(queues, name), nil // the proxies, too, ignore the marks if all broker groups have one
+	var candidates []litehome.Candidate
+	for _, broker := range slices.Sorted(maps.Keys(queues)) {
+		if queues[broker] == 0 {
+			continue
+		}
+		part, err := findPart(ctx, c, broker, rocketmq.LiteQueue(parent, name))
+		notes := func(t admin.In[*config.Topic]) bool { return config.NotesDisplaced(t.Value, broker) }
+		suspected := err != nil && (broker == hashed.Broker || slices.ContainsFunc(found, notes))
+		candidates = append(candidates, litehome.Candidate{Broker: broker, Part: part, Suspected: suspected})
+	}
+	litehome.DateParts(ctx, candidates)
+	switch home, decided := litehome.Choose(candidates, hashed.Broker); {
+	case !decided:
+		return nil, client.ErrNoMaster.WithMsg("%s may have the lite topic %s, and was not reached", home, name).
+			WithRemedy("name a proxy that lists all broker groups, and see `tandemctl status`")
+	case home != hashed.Broker:
+		return &LitePlace{home, rocketmq.KeyQueue(name, queues[home])}, nil
+	}
+	return hashed, nil
+}
+
+// findPart asks the master of a broker group for a lite topic. Without a master, a slave can show that it is there.
+func findPart(ctx context.Context, c *admin.Cluster, broker, queue string) (*litehome.Part, error) {
+	b, err := c.Broker(broker)
+	if err != nil {
+		return nil, err
+	}
+	storages, err := b.Storage()
+	if err != nil {
+		return nil, err
+	}
+	brief, cancel := context.WithTimeout(ctx, searchTime)
+	defer cancel()
+	master, err := storages.FindMaster(brief)
+	if err == nil {
+		return litehome.FindPart(ctx, storages, master, queue)
+	}
+	for _, address := range storages.Addresses() {
+		brief, cancel := context.WithTimeout(ctx, searchTime)
+		part, _ := litehome.FindPart(brief, storages, address, queue)
+		if cancel(); part != nil {
+			return part, nil
+		}
+	}
+	return nil, err
 }
 
 // liteQueues counts the queues that take sends, by broker group. What the entries have noted of the other broker groups
