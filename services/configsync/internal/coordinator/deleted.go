@@ -55,10 +55,10 @@ func (c *Coordinator) Removed(resets []table.Reset) {
 }
 
 // isOver reports whether a subscription whose floors are committed is to be dropped.
-func (sub *subscription) isOver(now int64, open int) bool {
-	idle := now - sub.used
+func (in *intake) isOver(now int64, open int) bool {
+	idle := now - in.used
 	if idle > idleTimeout && open == 0 || idle > abandonTimeout {
 		return true
 	}
-	return idle > deletedTimeout && sub.waiters.Len() == 0 && sub.g.s.o.Deletions.Deleted(sub.g.name)
+	return idle > deletedTimeout && in.waiters.Len() == 0 && in.g.s.o.Deletions.Deleted(in.g.name)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/services/configsync/internal/lite"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
@@ -103,14 +104,14 @@ func (c *Coordinator) holdObeying(ctx context.Context, weight int64, f func() er
 
 // LiteParents implements expiry.Coordinator.
 func (ld *leader) LiteParents() []string {
-	ld.mu.RLock()
-	defer ld.mu.RUnlock()
-	return slices.Sorted(maps.Keys(ld.parents))
+	ld.lite.mu.RLock()
+	defer ld.lite.mu.RUnlock()
+	return slices.Sorted(maps.Keys(ld.lite.parents))
 }
 
 // DescribeLite implements expiry.Coordinator.
 func (ld *leader) DescribeLite(parent, name string) (end int64, subscribers []string) {
-	return ld.liteBounds(parent, name).Max, ld.liteReaders(parent, name)
+	return ld.lite.bounds(parent, name).Max, ld.liteReaders(parent, name)
 }
 
 // AwaitExpiries implements expiry.Coordinator.
@@ -150,7 +151,7 @@ func (ld *leader) holdBack(ends storage.Ends) {
 		h.news = append(h.news, heldNews{count, storage.Ends{}})
 	}
 	for topic, queues := range ends {
-		if _, _, isLite := splitLite(topic); isLite {
+		if _, _, isLite := lite.Split(topic); isLite {
 			h.news[len(h.news)-1].ends[topic] = queues
 			delete(ends, topic)
 		}
@@ -213,7 +214,7 @@ func (ld *leader) obeyExpiries(ctx context.Context, count int64) bool {
 }
 
 func isOfLiteTopic(x snapshot.Subscription) bool {
-	_, name, _ := splitLite(x.Topic)
+	_, name, _ := lite.Split(x.Topic)
 	return name != ""
 }
 
@@ -247,7 +248,7 @@ func (s *session) obeyedExpiries() int64 {
 func withoutLite(ends storage.Ends) storage.Ends {
 	others := storage.Ends{}
 	for topic, queues := range ends {
-		if _, _, isLite := splitLite(topic); !isLite {
+		if _, _, isLite := lite.Split(topic); !isLite {
 			others[topic] = queues
 		}
 	}

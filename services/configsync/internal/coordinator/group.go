@@ -7,6 +7,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/shrink"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/internal/ctxlock"
 )
@@ -31,7 +32,7 @@ type group struct {
 	mu         sync.Mutex // guards the following, with all members and subscriptions
 	members    map[string]*member
 	topics     map[string]*subscription
-	peak       int        // of len(topics), see shrunk
+	peak       int        // of len(topics), see shrink.Fit
 	lite       *liteGroup // nil: no member reads lite topics
 	ended      []string   // the topics whose subscriptions were dropped since the last snapshot
 	used       int64
@@ -101,7 +102,7 @@ func (g *group) sweep(now int64, out *swept) {
 	if g.lite != nil {
 		g.lite.sweep(now)
 	}
-	g.topics = shrunk(g.topics, &g.peak)
+	g.topics = shrink.Fit(g.topics, &g.peak)
 	now = g.sweepTopics(now, out)
 	if out.saving {
 		g.save(now, out)
@@ -109,7 +110,7 @@ func (g *group) sweep(now int64, out *swept) {
 	if g.isMixed(now) {
 		out.mixed = append(out.mixed, g.name)
 	}
-	unused := len(g.members)+len(g.topics)+len(g.ended) == 0 && !g.starting.IsHeld()
+	unused := len(g.members)+len(g.topics)+len(g.ended) == 0 && g.lite == nil && !g.starting.IsHeld()
 	if g.dropped = unused && now-g.used > memberTimeout; g.dropped {
 		g.s.mu.Lock()
 		defer g.s.mu.Unlock()
@@ -148,7 +149,7 @@ func (g *group) save(now int64, out *swept) {
 		sub.save(now, out)
 	}
 	if g.lite != nil {
-		g.lite.save(out)
+		g.lite.save(now, out)
 	}
 }
 
@@ -177,6 +178,9 @@ func (c *Coordinator) Forget(name string) {
 		return
 	}
 	s.withGroup(name, func(g *group) {
+		if g.lite != nil && g.lite.waiters.Len() == 0 {
+			g.lite.close()
+		}
 		for _, sub := range g.topics {
 			if sub.waiters.Len() == 0 {
 				sub.drop()

@@ -63,7 +63,7 @@ func (s *session) countRemoved(
 // countRemoved counts what a queue that begins at an offset now has lost, and returns all that it has lost.
 func (sub *subscription) countRemoved(q *queue, begin int64) int64 {
 	sub.refresh()
-	if q.committed == entry.NoOffset && (q.source != receipt.Original || sub.liteTopic != "") && q.Next() == 0 {
+	if q.committed == entry.NoOffset && (q.source != receipt.Original || sub.isLite()) && q.Next() == 0 {
 		begin = 0 // a retry topic or a lite topic from before the group's time
 	}
 	return sub.g.s.countRemoved(groupQueue{sub.g.name, sub.stored[q.source], q.id}, q.ResetEpoch(), begin, q.Unfinished)

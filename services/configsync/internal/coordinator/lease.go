@@ -27,12 +27,12 @@ const (
 
 // waiter is a call of Lease. The lock of its group guards it.
 type waiter struct {
-	sub    *subscription
+	at     *intake
+	sub    *subscription // nil in a request for lite topics
 	req    *configsyncv1.LeaseRequest
 	member *member // may be nil
 	lease  *inflight.Lease
-	lite   *liteMember // set in a request for lite topics; its sub is the anchor, and its lease is only a pattern
-	lost   []string    // the lite topics that other members have taken
+	lite   liteCall // set in a request for lite topics, whose lease is only a pattern
 	runs   []*configsyncv1.LeasedRun
 	repeat bool          // the runs repeat the answer to an earlier request
 	got    time.Time     // when it got the runs
@@ -76,8 +76,8 @@ func (c *Coordinator) lease(
 		err = send(&configsyncv1.LeaseResponse{
 			Runs: w.runs, BrokerName: c.o.BrokerName, Epoch: s.epoch, Key: s.receipts.issuers[s.epoch].Key,
 			MaxAttempts: w.lease.MaxAttempts, Ordered: w.lease.Ordered, Waited: durationpb.New(max(0, w.got.Sub(began))),
-			Repeated: w.repeat, KnowsTransit: true, StandIn: s.identity.StandIn, Lite: w.lite != nil, LostLiteTopics: w.lost,
-			EpochId: s.identity.GetEpochId(),
+			Repeated: w.repeat, KnowsTransit: true, StandIn: s.identity.StandIn, EpochId: s.identity.GetEpochId(),
+			Lite: req.GetLite(), LostLiteTopics: w.lite.lost,
 		})
 	}
 	if err != nil {
@@ -104,6 +104,7 @@ func (sub *subscription) enter(now int64, req *configsyncv1.LeaseRequest) (*wait
 	if err != nil {
 		return nil, err
 	}
+	w.sub = sub
 	defer sub.serve(now)
 	sub.noteFilter(now, req.GetFilter())
 	if w.lease.Ordered {
@@ -128,43 +129,48 @@ func (sub *subscription) enter(now int64, req *configsyncv1.LeaseRequest) (*wait
 
 // lineUp makes a call wait. wake undoes it.
 func (w *waiter) lineUp() error {
-	sub := w.sub
-	if err := sub.g.s.load.waiting.take("waiting_calls"); err != nil {
+	in := w.at
+	if err := in.g.s.load.waiting.take("waiting_calls"); err != nil {
 		return err
 	}
-	w.woken, w.place = make(chan struct{}), sub.waiters.PushBack(w)
+	w.woken, w.place = make(chan struct{}), in.waiters.PushBack(w)
 	if w.member != nil {
 		w.member.waits++
 	}
 	if w.lease.Attempt != 0 {
-		sub.attempts[w.lease.Attempt] = w
+		if in.attempts == nil {
+			in.attempts = map[uint64]*waiter{}
+		}
+		in.attempts[w.lease.Attempt] = w
 	}
-	if w.lite != nil {
-		w.lite.waiters = append(w.lite.waiters, w)
+	if lg := w.lite.group; lg != nil {
+		lg.calls[w.lite.member] = append(lg.calls[w.lite.member], w)
 	}
 	return nil
 }
 
-func (sub *subscription) newWaiter(now int64, req *configsyncv1.LeaseRequest) (*waiter, error) {
-	if sub.refusal != nil {
-		return nil, sub.refusal
+func (in *intake) newWaiter(now int64, req *configsyncv1.LeaseRequest) (*waiter, error) {
+	if in.refusal != nil {
+		return nil, in.refusal
 	}
-	if req.GetQueueId() >= sub.readQueues {
-		return nil, errdefs.Invalid("queue_id", "%d is not among the %d read queues", req.GetQueueId(), sub.readQueues)
+	if req.GetQueueId() >= in.readQueues {
+		return nil, errdefs.Invalid("queue_id", "%d is not among the %d read queues", req.GetQueueId(), in.readQueues)
 	}
-	l, m, err := sub.newLease(now, req)
-	return &waiter{sub: sub, req: req, lease: l, member: m}, err
+	l, m, err := in.newLease(now, req.GetTopic(), req)
+	return &waiter{at: in, req: req, lease: l, member: m}, err
 }
 
 // newLease returns the terms of a request, and its member if it names one.
-func (sub *subscription) newLease(now int64, req *configsyncv1.LeaseRequest) (*inflight.Lease, *member, error) {
+func (in *intake) newLease(
+	now int64, topic string, req *configsyncv1.LeaseRequest,
+) (*inflight.Lease, *member, error) {
 	l := &inflight.Lease{
 		Invisible:   cmp.Or(api.Millis(req.GetInvisible()), minute),
-		MaxAttempts: max(0, cmp.Or(req.GetMaxAttempts(), sub.config.RetryMax+1)),
-		Ordered:     req.GetOrdered() || sub.config.ConsumeMessageOrderly,
+		MaxAttempts: max(0, cmp.Or(req.GetMaxAttempts(), in.config.RetryMax+1)),
+		Ordered:     req.GetOrdered() || in.config.ConsumeMessageOrderly,
 	}
-	dead, fits := deadLetterTopic(sub.g.name)
-	if !fits || dead == sub.topic() { // there is no other place for them
+	dead, fits := deadLetterTopic(in.g.name)
+	if !fits || dead == topic { // there is no other place for them
 		l.MaxAttempts = 0
 	}
 	if id := req.GetAttemptId(); id != "" {
@@ -173,13 +179,13 @@ func (sub *subscription) newLease(now int64, req *configsyncv1.LeaseRequest) (*i
 	if req.GetClientId() == "" {
 		return l, nil, nil
 	}
-	m, err := sub.g.touch(req.GetClientId(), now)
+	m, err := in.g.touch(req.GetClientId(), now)
 	if err != nil {
 		return nil, nil, err
 	}
 	l.Member = m.Member
 	if req.GetRenew() {
-		l.Timeout = max(int64(max(sub.config.ConsumeTimeoutMinutes, 1))*minute, api.Millis(req.GetMinConsumeTimeout()))
+		l.Timeout = max(int64(max(in.config.ConsumeTimeoutMinutes, 1))*minute, api.Millis(req.GetMinConsumeTimeout()))
 	}
 	return l, m, nil
 }
@@ -252,8 +258,8 @@ func (w *waiter) takeInTurn(now int64, alone bool) {
 func (w *waiter) add(q *queue, runs []inflight.Run) (count int) {
 	for _, r := range runs {
 		count, w.got = count+int(r.Count), time.Now()
-		w.sub.g.s.saver.noteChange()
-		w.sub.g.leased(r)
+		w.at.g.s.saver.noteChange()
+		w.at.g.leased(r)
 		w.runs = append(w.runs, &configsyncv1.LeasedRun{
 			Source: uint32(q.source), QueueId: q.id, QueueOffset: r.Offset, Count: r.Count, Attempts: r.Attempts,
 			Action: configsyncv1.LeaseAction(r.Action), ResetEpoch: q.ResetEpoch(),
@@ -270,56 +276,46 @@ func (w *waiter) wait(ctx context.Context, d time.Duration) (err error) {
 	case <-w.woken:
 	case <-timer.C:
 	case <-ctx.Done():
-	case <-w.sub.g.s.done:
+	case <-w.at.g.s.done:
 		err = errChanging
 	}
-	w.sub.g.mu.Lock()
-	defer w.sub.g.mu.Unlock()
+	w.at.g.mu.Lock()
+	defer w.at.g.mu.Unlock()
 	w.wake()
 	if len(w.runs) > 0 {
 		err = nil // the last snapshot has them
 	}
-	return cmp.Or(err, w.sub.refusal)
+	return cmp.Or(err, w.at.refusal)
 }
 
 func (w *waiter) wake() {
 	if w.place == nil {
 		return
 	}
-	sub := w.sub
-	sub.waiters.Remove(w.place)
-	if sub.waiters.Len() == 0 && sub.timer != nil {
-		sub.timer.Stop()
+	in := w.at
+	in.waiters.Remove(w.place)
+	if in.waiters.Len() == 0 && in.timer != nil {
+		in.timer.Stop()
 	}
 	w.place = nil
 	if w.member != nil {
 		w.member.waits--
-		w.member.Seen = max(w.member.Seen, sub.g.s.now()-memberTimeout/2) // it stays until its next call
+		w.member.Seen = max(w.member.Seen, in.g.s.now()-memberTimeout/2) // it stays until its next call
 	}
-	if m := w.lite; m != nil {
-		m.waiters, m.seen = slices.DeleteFunc(m.waiters, func(other *waiter) bool { return other == w }), sub.g.s.now()
+	if lg := w.lite.group; lg != nil {
+		lg.endCall(w)
 	}
-	delete(sub.attempts, w.lease.Attempt)
-	sub.g.s.load.waiting.Add(-1)
+	delete(in.attempts, w.lease.Attempt)
+	in.g.s.load.waiting.Add(-1)
 	close(w.woken)
-}
-
-func (sub *subscription) wakeAll(which func(*waiter) bool) {
-	for e := sub.waiters.Front(); e != nil; {
-		w, _ := e.Value.(*waiter)
-		e = e.Next()
-		if which(w) {
-			w.wake()
-		}
-	}
 }
 
 // giveBack ends the leases of an answer that was not sent.
 func (w *waiter) giveBack() {
 	sub := w.sub
-	sub.g.mu.Lock()
-	defer sub.g.mu.Unlock()
-	if w.lite != nil {
+	w.at.g.mu.Lock()
+	defer w.at.g.mu.Unlock()
+	if sub == nil {
 		w.giveBackLite()
 		return
 	}
@@ -335,7 +331,7 @@ func (w *waiter) giveBack() {
 // serve leases for waiting calls while there is anything to lease, and sets the timer for what is due later. It follows
 // each change of the queues. Only calls that get messages are woken.
 func (sub *subscription) serve(now int64) {
-	if sub.parent != "" {
+	if sub.isLite() {
 		sub.serveLite(now)
 		return
 	}

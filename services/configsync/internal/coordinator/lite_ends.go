@@ -1,48 +1,81 @@
 package coordinator
 
 import (
+	"sync"
+	"sync/atomic"
+
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/lite"
+	"github.com/tandemlog/tandem/services/configsync/internal/shrink"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 )
 
-// liteParent is what the session knows of the lite topics in a parent topic. The session's lock guards it.
-type liteParent struct {
-	ends   shrinking[storage.Bounds] // by lite topic
-	groups []*group                  // that have an anchor here; the slice is not changed in place
+// liteIndex is what the lite groups of a session have in common.
+type liteIndex struct {
+	origin        lite.Origin  // set before the session serves
+	open          quota        // counts the lite topics that have messages in flight
+	subscriptions atomic.Int64 // counts the pairs of member and lite topic
+	peaks         [2]int64     // of these two counts, see hasWaveEnded
+
+	mu      sync.RWMutex // guards parents, and is taken after a group's lock
+	parents map[string]*liteParent
 }
 
-// changeParent calls change with the session locked. A parent topic is known while it has a lite topic or a group.
-func (s *session) changeParent(parent string, change func(*liteParent)) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	p := s.parents[parent]
+// liteWave is the least number of lite topics whose end is worth a new base.
+const liteWave = 256
+
+// hasWaveEnded reports whether most of many lite topics in flight, or of many subscriptions, have just gone. Without a
+// new base, an idle coordinator would keep their records for ever. Only the session's own goroutine calls it.
+func (x *liteIndex) hasWaveEnded() (ended bool) {
+	for i, count := range [...]int64{x.open.Load(), x.subscriptions.Load()} {
+		if x.peaks[i] = max(x.peaks[i], count); x.peaks[i] >= max(liteWave, 4*count) {
+			x.peaks[i], ended = count, true
+		}
+	}
+	return ended
+}
+
+// liteParent is what the session knows of the lite topics in a parent topic.
+type liteParent struct {
+	ends   shrink.Map[storage.Bounds] // by lite topic
+	groups []*group                   // that are bound to it; the slice is not changed in place
+}
+
+// changeParent calls change with the index locked. A parent topic is known while it has a lite topic or a group.
+func (x *liteIndex) changeParent(parent string, change func(*liteParent)) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.parents == nil {
+		x.parents = map[string]*liteParent{}
+	}
+	p := x.parents[parent]
 	if p == nil {
 		p = &liteParent{}
-		s.parents[parent] = p
+		x.parents[parent] = p
 	}
-	if change(p); len(p.ends.all)+len(p.groups) == 0 {
-		delete(s.parents, parent)
+	if change(p); len(p.ends.All)+len(p.groups) == 0 {
+		delete(x.parents, parent)
 	}
 }
 
-// liteBounds returns the bounds of a lite topic, which are zero if it has never had a message.
-func (s *session) liteBounds(parent, name string) storage.Bounds {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	if p := s.parents[parent]; p != nil {
-		return p.ends.all[name]
+// bounds returns the bounds of a lite topic, which are zero if it has never had a message.
+func (x *liteIndex) bounds(parent, name string) storage.Bounds {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	if p := x.parents[parent]; p != nil {
+		return p.ends.All[name]
 	}
 	return storage.Bounds{}
 }
 
-// withLiteGroups calls f for each lite group of a parent topic, with the group locked.
-func (s *session) withLiteGroups(parent string, f func(*liteGroup)) {
+// eachGroup calls f for each lite group of a parent topic, with the group locked.
+func (x *liteIndex) eachGroup(parent string, f func(*liteGroup)) {
 	var groups []*group
-	s.mu.RLock()
-	if p := s.parents[parent]; p != nil {
+	x.mu.RLock()
+	if p := x.parents[parent]; p != nil {
 		groups = p.groups
 	}
-	s.mu.RUnlock()
+	x.mu.RUnlock()
 	for _, g := range groups {
 		g.mu.Lock()
 		if lg := g.liteOf(parent); lg != nil {
@@ -54,16 +87,12 @@ func (s *session) withLiteGroups(parent string, f func(*liteGroup)) {
 
 // liteReaders returns the groups in which a member has subscribed to a lite topic.
 func (s *session) liteReaders(parent, name string) (groups []string) {
-	s.withLiteGroups(parent, func(lg *liteGroup) {
-		if len(lg.holders.all[name]) > 0 {
+	s.lite.eachGroup(parent, func(lg *liteGroup) {
+		if lg.state.IsSubscribed(name) {
 			groups = append(groups, lg.g.name)
 		}
 	})
 	return groups
-}
-
-func (lg *liteGroup) isRead(name string) bool {
-	return len(lg.holders.all[name]) > 0 || lg.terms.Wildcard && len(lg.members.all) > 0
 }
 
 // liteNews is a change in the bounds of a lite topic.
@@ -77,7 +106,7 @@ func (s *session) arrivedLite(ends storage.Ends) {
 	var byParent map[string][]liteNews
 	var gone []string
 	for topic, queues := range ends {
-		parent, name, isLite := splitLite(topic)
+		parent, name, isLite := lite.Split(topic)
 		if !isLite {
 			continue
 		}
@@ -94,12 +123,12 @@ func (s *session) arrivedLite(ends storage.Ends) {
 	}
 	s.forgetLite(gone...)
 	for parent, all := range byParent {
-		s.changeParent(parent, func(p *liteParent) {
+		s.lite.changeParent(parent, func(p *liteParent) {
 			for _, news := range all {
-				p.ends.put(news.name, news.Bounds)
+				p.ends.Put(news.name, news.Bounds)
 			}
 		})
-		s.withLiteGroups(parent, func(lg *liteGroup) { lg.arrived(s.now(), all) })
+		s.lite.eachGroup(parent, func(lg *liteGroup) { lg.arrived(s.now(), all) })
 	}
 }
 
@@ -110,7 +139,7 @@ func (lg *liteGroup) arrived(now int64, all []liteNews) {
 				continue
 			}
 		}
-		lg.offer(news.name)
+		lg.state.Offer(news.name)
 	}
 	lg.serve(now)
 }
@@ -120,8 +149,8 @@ func (lg *liteGroup) arrived(now int64, all []liteNews) {
 func (s *session) forgetLite(topics ...string) {
 	gone := make(map[string]bool, len(topics))
 	for _, topic := range topics {
-		if parent, name, isLite := rocketmq.SplitLiteQueue(topic); isLite && s.liteBounds(parent, name).Max > 0 {
-			s.changeParent(parent, func(p *liteParent) { p.ends.remove(name) })
+		if parent, name, isLite := rocketmq.SplitLiteQueue(topic); isLite && s.lite.bounds(parent, name).Max > 0 {
+			s.lite.changeParent(parent, func(p *liteParent) { p.ends.Remove(name) })
 		}
 		gone[topic] = true
 	}
@@ -131,7 +160,7 @@ func (s *session) forgetLite(topics ...string) {
 	for _, g := range s.allGroups() {
 		g.mu.Lock()
 		for topic, sub := range g.topics {
-			if sub.liteTopic != "" && gone[topic] {
+			if sub.isLite() && gone[topic] {
 				sub.drop()
 			}
 		}
@@ -143,12 +172,12 @@ func (s *session) forgetLite(topics ...string) {
 // liteMoved offers a lite topic in which a group's offset was reset or removed.
 func (s *session) liteMoved(name, topic string) {
 	parent, liteTopic, isLite := rocketmq.SplitLiteQueue(topic)
-	if !isLite || s.liteBounds(parent, liteTopic).Max == 0 {
+	if !isLite || s.lite.bounds(parent, liteTopic).Max == 0 {
 		return
 	}
 	s.withGroup(name, func(g *group) {
 		if lg := g.liteOf(parent); lg != nil {
-			lg.offer(liteTopic)
+			lg.state.Offer(liteTopic)
 			lg.serve(s.now())
 		}
 	})

@@ -15,22 +15,17 @@ func TestTheHoldersOfAnExclusiveLiteTopicKeepTheirTurns(t *testing.T) {
 		r.bind(rocketmq.AttributeLiteModel, rocketmq.LiteExclusive)
 		r.subscribe("m0", "a")
 		r.snapshot()
-		want := "m0"
+		turns := []string{"m0"}
 		for i := 11; i > 0; i-- {
 			r.sync(fmt.Sprint("m", i), &liteRequest{Add: []string{"a"}, Replace: true})
-			want += fmt.Sprint("m", i)
+			turns = append(turns, fmt.Sprint("m", i))
 		}
-		for _, from := range []string{"changes", "a base"} {
+		for i, member := range turns { // The first handover is from changes, and the others are from a base.
 			r.snapshot()
 			r.handOver(0)
-			r.expectLite("m0", "")
-			got := ""
-			r.c.session.Load().withLiteGroups("T", func(lg *liteGroup) {
-				for _, m := range lg.holders.all["a"] {
-					got += m.id
-				}
-			})
-			r.check(got == want, "from %s, the holders are %s, want %s", from, got, want)
+			r.putLite("a", 1)
+			r.ack(r.expectLite(member, fmt.Sprint("a", i))...)
+			r.sync(member, &liteRequest{Replace: true})
 		}
 	})
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/lite"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
@@ -142,7 +143,7 @@ func TestAWildcardGroupGetsAllLiteTopics(t *testing.T) {
 		time.AfterFunc(time.Second, func() { r.putLite("c", 2) })
 		r.expectLiteAfter(time.Second, "two", "c0 c1")
 		_, err := r.trySync("one", &liteRequest{Add: []string{"a"}, Asked: true})
-		r.check(errors.Is(err, errWildcard), "a subscription: %v", err)
+		r.check(errors.Is(err, lite.ErrWildcard), "a subscription: %v", err)
 	})
 }
 
@@ -190,7 +191,7 @@ func TestLiteTopicsWaitAtTheLimitAndASmallGroupHasAReserve(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.bind()
 		r.subscribe("one", "a", "b")
-		open := &r.c.session.Load().liteOpen
+		open := &r.c.session.Load().lite.open
 		open.Add(maxCount - 1)
 		r.putLite("a", 1)
 		held := r.expectLite("one", "a0")
@@ -287,7 +288,7 @@ func TestLiteSubscriptionsAndAttemptsSurviveAFailover(t *testing.T) {
 		r.sync("one", &liteRequest{Remove: []string{"given-up"}, Asked: true})
 		_, err := r.c.Leave(r.ctx(), &configsyncv1.LeaveRequest{Group: "G", ClientId: "gone"})
 		r.must(err)
-		pass((liteQuietTime + 1000) * time.Millisecond)
+		pass((lite.QuietTime + 1000) * time.Millisecond)
 		r.putLite("a", 1)
 		r.settle(later, time.Minute, r.expectLite("one", "a0")...)
 		r.putLite("b", 1)
@@ -423,13 +424,13 @@ func TestRefusalsOfLiteSubscriptions(t *testing.T) {
 		r.bind(rocketmq.AttributeLiteQuota, "2")
 		refused(rocketmq.ErrLiteTopicName, "a", "b.c")
 		r.subscribe("one", "a", "b", "a")
-		refused(errLiteQuota, "b", "c")
+		refused(lite.ErrQuota, "b", "c")
 		_, over := r.trySync("one", &liteRequest{Add: []string{"c"}, Asked: true})
 		r.check(strings.Contains(errdefs.As(over).Remedy, "group update G --lite-quota 3"), "the remedy of %v", over)
-		r.c.session.Load().liteSubscriptions.Add(maxLiteSubscriptions)
+		r.c.session.Load().lite.subscriptions.Add(lite.MaxSubscriptions)
 		r.subscribe("one", "b")
 		_, err := r.trySync("two", &liteRequest{Add: []string{"a"}, Replace: true})
-		r.check(errors.Is(err, errLiteQuota), "beyond the limit of all groups: %v", err)
+		r.check(errors.Is(err, lite.ErrQuota), "beyond the limit of all groups: %v", err)
 
 		time.AfterFunc(time.Second/2, func() { r.must(r.tables.DeleteGroup(r.t.Context(), "G", registry.Condition{})) })
 		_, err = r.tryLite("one", &request{Wait: seconds(20)})
@@ -458,19 +459,21 @@ func TestAnIdleLiteTopicIsOnlyANameAndAnExpiredOneIsNothing(t *testing.T) {
 		pass(10 * time.Second)
 		s := r.c.session.Load()
 		var left, peak int
-		var ready []string
-		s.withGroup("G", func(g *group) { left, peak, ready = len(g.topics), g.peak, g.lite.members.all["one"].ready })
-		r.check(left == 1 && peak <= 8 && ready == nil, "%d subscriptions, with room for %d", left, peak)
+		s.withGroup("G", func(g *group) { left, peak = len(g.topics), g.peak })
+		r.check(left == 0 && peak <= 8, "%d subscriptions, with room for %d", left, peak)
 		size := len(r.snapshot())
 		r.check(size < 20*count, "the snapshot has %d bytes", size)
 		r.check(len(r.snapshot()) == size, "the snapshot grows while all is idle")
 
 		s.forgetLite(topics...)
-		r.check(s.liteBounds("T", names[0]).Max == 0, "ends are left")
+		r.check(s.lite.bounds("T", names[0]).Max == 0, "ends are left")
 		pass(2 * idleTimeout * time.Millisecond)
 		s.mu.RLock()
 		defer s.mu.RUnlock()
-		r.check(len(s.parents)+len(s.groups) == 0 && s.liteSubscriptions.Load()+s.liteOpen.Load() == 0, "state is left")
+		s.lite.mu.RLock()
+		defer s.lite.mu.RUnlock()
+		r.check(len(s.lite.parents)+len(s.groups) == 0 && s.lite.subscriptions.Load()+s.lite.open.Load() == 0,
+			"state is left")
 		r.check(len(r.c.file.Latest().Data) < count, "the snapshot has %d bytes", len(r.c.file.Latest().Data))
 	})
 }

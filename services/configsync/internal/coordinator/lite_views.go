@@ -28,7 +28,7 @@ func (c *Coordinator) withLite(name, parent string, f func(*liteGroup)) {
 // LiteSubscriptions returns the lite topics of a parent that the members of a group have subscribed to, in any order.
 func (c *Coordinator) LiteSubscriptions(group, parent string) (names []string) {
 	c.withLite(group, parent, func(lg *liteGroup) {
-		names = slices.AppendSeq(make([]string, 0, len(lg.holders.all)), maps.Keys(lg.holders.all))
+		names = slices.Collect(lg.state.Subscribed())
 	})
 	return names
 }
@@ -38,10 +38,7 @@ func (c *Coordinator) DescribeLite(group, parent string, topics []*configsyncv1.
 	c.withLite(group, parent, func(lg *liteGroup) {
 		now := lg.g.s.now()
 		for _, t := range topics {
-			t.Subscribers = int32(len(lg.served(t.GetName())))
-			if lg.terms.Wildcard {
-				t.Subscribers = int32(len(lg.members.all))
-			}
+			t.Subscribers = int32(lg.state.Readers(t.GetName()))
 			sub, q := lg.g.reader(rocketmq.LiteQueue(parent, t.GetName()), 0)
 			if q == nil {
 				continue
@@ -68,18 +65,18 @@ func (g *group) membersFor(req *configsyncv1.DescribeGroupRequest, withLite bool
 		case req.GetLiteTopic() == "":
 			return false
 		}
-		return !withLite || g.lite.members.all[id] == nil || !g.lite.gets(g.lite.members.all[id], req.GetLiteTopic())
+		return !withLite || !g.lite.state.Gets(g.lite.state.Find(id), req.GetLiteTopic())
 	})
 }
 
 // describeMember adds the number of a member's lite topics to its description, and their names if they are asked for.
 func (lg *liteGroup) describeMember(d *configsyncv1.GroupMember, withNames bool) {
-	m := lg.members.all[d.GetClientId()]
+	m := lg.state.Find(d.GetClientId())
 	if m == nil {
 		return
 	}
-	d.LiteTopicCount = int32(len(m.names.all))
+	d.LiteTopicCount = int32(m.Count())
 	if withNames {
-		d.LiteTopics = slices.Sorted(maps.Keys(m.names.all))[:min(len(m.names.all), maxListedLite)]
+		d.LiteTopics = slices.Sorted(m.Names())[:min(m.Count(), maxListedLite)]
 	}
 }

@@ -158,7 +158,7 @@ func (g *group) describe(
 		sub.refresh()
 		for _, q := range sub.queues {
 			sum := q.Summarize(now, held)
-			if sub.liteTopic != "" { // there may be very many
+			if sub.isLite() { // there may be very many
 				continue
 			}
 			resp.Queues = append(resp.Queues, q.withProgress(now, &configsyncv1.GroupQueue{

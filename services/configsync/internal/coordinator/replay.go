@@ -56,6 +56,15 @@ func (c *callers) wait() int64 {
 	return inflight.Grace
 }
 
+// stopAwaiting notes that a caller has repeated its reports, and returns true if it was the last awaited one.
+func (c *callers) stopAwaiting(caller uint64) (wasLast bool) {
+	i := slices.Index(c.awaited, caller)
+	if i >= 0 {
+		c.awaited = slices.Delete(c.awaited, i, i+1)
+	}
+	return i >= 0 && len(c.awaited) == 0
+}
+
 func (s *session) recovering() bool { return s.takeover.crashed && s.now() < recovery }
 
 // admit refuses a caller that has yet to repeat its reports.
@@ -69,13 +78,19 @@ func (s *session) admit(caller uint64) error {
 	return nil
 }
 
+// noteCaller notes a call. The callers of a lite topic count for its whole group.
 func (sub *subscription) noteCaller(now int64, id uint64) {
-	c := &sub.callers
-	if lg := sub.g.liteOf(sub.parent); lg != nil {
-		c = &lg.anchor.callers
+	if lg, _ := sub.liteTopic(); lg != nil {
+		lg.addCaller(now, id)
+	} else {
+		sub.addCaller(now, id)
 	}
+}
+
+func (in *intake) addCaller(now int64, id uint64) {
+	c := &in.callers
 	if _, known := c.seen[id]; !known {
-		sub.g.s.saver.noteChange()
+		in.g.s.saver.noteChange()
 		if c.seen == nil {
 			c.seen = map[uint64]int64{}
 		} else if len(c.seen) >= maxCallers {
@@ -87,12 +102,12 @@ func (sub *subscription) noteCaller(now int64, id uint64) {
 
 // sweepCallers forgets the silent ones. A stand-in lets no ordered lease run out, so it keeps those that are awaited:
 // the next master must not trust leases whose reports they have taken with them.
-func (sub *subscription) sweepCallers(now int64) {
-	maps.DeleteFunc(sub.callers.seen, func(id uint64, at int64) bool {
-		kept := !sub.g.s.server.keepsOrder() && slices.Contains(sub.callers.awaited, id)
+func (in *intake) sweepCallers(now int64) {
+	maps.DeleteFunc(in.callers.seen, func(id uint64, at int64) bool {
+		kept := !in.g.s.server.keepsOrder() && slices.Contains(in.callers.awaited, id)
 		gone := now-at > callerTimeout && !kept
 		if gone {
-			sub.g.s.saver.noteChange()
+			in.g.s.saver.noteChange()
 		}
 		return gone
 	})
@@ -127,6 +142,9 @@ func (s *session) endReplay(caller uint64, complete bool) {
 	}
 	for _, g := range s.allGroups() {
 		g.mu.Lock()
+		if g.lite != nil {
+			g.lite.callers.stopAwaiting(caller)
+		}
 		for _, sub := range g.topics {
 			sub.endReplay(caller)
 		}
@@ -136,11 +154,7 @@ func (s *session) endReplay(caller uint64, complete bool) {
 
 func (sub *subscription) endReplay(caller uint64) {
 	c := &sub.callers
-	i := slices.Index(c.awaited, caller)
-	if i < 0 {
-		return
-	}
-	if c.awaited = slices.Delete(c.awaited, i, i+1); len(c.awaited) > 0 {
+	if !c.stopAwaiting(caller) {
 		return
 	}
 	c.hold = 1 + inflight.Grace // for a caller that came after the snapshot
@@ -161,7 +175,7 @@ func (sub *subscription) recover(q *inflight.Queue, r receipt.Receipt, x *config
 		if x.GetTerms() == nil {
 			return
 		}
-		if l, _, err := sub.newLease(now, x.GetTerms()); err == nil {
+		if l, _, err := sub.newLease(now, sub.topic(), x.GetTerms()); err == nil {
 			l.Delivery, l.Ordered = r.Delivery, true
 			q.Adopt(now, l, r.QueueOffset, len(c.awaited) == 0)
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/lite"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -89,11 +90,13 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 	s.takeover.restored = from.Stamp()
 	s.saver.version.Store(from.Stamp())
 	s.pullers.RestoreLocks(from.Locks, !s.takeover.crashed && from.Locks != nil, time.Now().UnixMilli()-from.Taken)
-	s.resumeAll(state, missedGeneration)
 	// The coordinator of an epoch that the log lacks may have led beside another one, which has taken changes too.
 	wasAlone := slices.ContainsFunc(s.lineage, func(e lineage.Entry) bool { return e.Epoch == from.Epoch() })
-	s.lacksRemovals = s.hasMissedOtherSite(from)
-	s.resumeLite(state.Lite, wasAlone && !s.takeover.crashed)
+	s.lite.origin = lite.Origin{
+		HasCrashed: s.takeover.crashed, WasAlone: wasAlone, LacksHistory: s.hasMissedOtherSite(from),
+	}
+	s.resumeAll(state, missedGeneration)
+	s.resumeLite(&state.Lite)
 	if from.Delivery > 0 { // far above the numbers that a crash has lost, or that other sessions from this snapshot use
 		s.receipts.deliveries.Store(from.Delivery + 1<<32 + rand.Uint64N(1<<40))
 	}
@@ -214,7 +217,11 @@ func (s *session) resume(x snapshot.Subscription, members map[string]*inflight.M
 		s.load.members.Add(int64(len(members)))
 	}
 	s.quotaOf(x.Topic).Add(1)
-	g.addSubscription(x)
+	if parent, name, isLite := lite.Split(x.Topic); isLite && name == "" {
+		g.bindLite(parent, x.Callers)
+	} else {
+		g.addSubscription(x)
+	}
 }
 
 // keyOf derives the key of receipts from an epoch's random id, which later masters know and a proxy's clients do not.

@@ -13,7 +13,7 @@ func TestARestoreKeepsSubscriptionsBeyondTheLimits(t *testing.T) {
 		r.must(err)
 		s := newSession(r.c, ld, 1, nil, nil)
 		s.load.subscribed.Add(maxCount)
-		s.liteOpen.Add(maxCount)
+		s.lite.open.Add(maxCount)
 		for i := range maxCount {
 			s.groups[fmt.Sprint(i)] = nil
 		}
@@ -21,6 +21,6 @@ func TestARestoreKeepsSubscriptionsBeyondTheLimits(t *testing.T) {
 			s.resume(snapshot.Subscription{Group: "G", Topic: topic}, nil)
 			r.check(s.groups["G"] != nil && s.groups["G"].topics[topic] != nil, "%s is dropped", topic)
 		}
-		r.check(s.load.subscribed.Load() == maxCount+1 && s.liteOpen.Load() == maxCount+1, "they are not counted")
+		r.check(s.load.subscribed.Load() == maxCount+1 && s.lite.open.Load() == maxCount+1, "they are not counted")
 	})
 }

@@ -54,7 +54,7 @@ func (c *Coordinator) ExportProgress() []byte {
 	for _, g := range ld.allGroups() {
 		g.mu.Lock()
 		for _, sub := range g.topics {
-			if sub.parent == "" { // A lite topic is read in order, so its offset says all.
+			if !sub.isLite() { // A lite topic is read in order, so its offset says all.
 				b = sub.appendProgress(b, now)
 			}
 		}
@@ -92,7 +92,7 @@ func (ld *leader) adoptRestore(ctx context.Context) error {
 	end := ld.lineage[0].Start // The restored log ends where the first epoch begins.
 	ld.noteRestore(max(left.Time-startMargin.Milliseconds(), 0), end)
 	ld.adoptTruncations(before, end)
-	ld.lacksRemovals = true
+	ld.lite.origin.LacksHistory = true
 	ld.notes.Losses.Adopt(&before.Losses, ld.resetEpochOf)
 	if err := ld.truncate(ctx, before.Subscriptions, end); err != nil {
 		return err

@@ -50,19 +50,12 @@ type session struct {
 	pullers     *pullers.Registry
 	committers  committers
 	resent      *resend.Log
-
-	// lacksRemovals says that any member may have given lite topics up in a history that this session does not have.
-	lacksRemovals bool
-	// liteOpen counts the lite topics that have a subscription, and liteSubscriptions the lite topics of all members.
-	liteOpen          quota
-	liteSubscriptions atomic.Int64
-	litePeaks         [2]int64 // of these two, see hasLiteWaveEnded
+	lite        liteIndex
 
 	mu      sync.RWMutex // guards the following
 	groups  map[string]*group
 	ends    storage.Ends
 	readers map[string][]*subscription // by stored topic; the slices are not changed in place
-	parents map[string]*liteParent     // by parent topic; lite topics are not in ends and readers
 }
 
 // signal is something that happens once.
@@ -85,7 +78,6 @@ func newSession(c *Coordinator, by server, epoch int64, over, done <-chan struct
 		resent:   resend.NewLog(c.o.Storage),
 
 		groups: map[string]*group{}, ends: storage.Ends{}, readers: map[string][]*subscription{},
-		parents: map[string]*liteParent{},
 	}
 	s.receipts.deliveries.Store(rand.Uint64()>>2 + 1)
 	s.identity = &configsyncv1.Serving{Session: rand.Uint64() | 1, Epoch: epoch}
@@ -139,7 +131,7 @@ func (s *session) sweep(ctx context.Context) error {
 	}
 	if s.saver.dirty.Swap(false) {
 		s.saver.version.Store(next.Stamp())
-		out.saving, out.isBase = true, s.hasLiteWaveEnded() || s.saver.previous.NeedsBase()
+		out.saving, out.isBase = true, s.lite.hasWaveEnded() || s.saver.previous.NeedsBase()
 	}
 	for _, g := range s.allGroups() {
 		g.mu.Lock()

@@ -47,7 +47,7 @@ func (s *session) withCursor(r receipt.Receipt, create bool, f func(cursor)) {
 	found := s.withSubscription(r.Group, r.Topic, create, func(sub *subscription) {
 		f(cursor{s, sub})
 		s.saver.noteChange()
-		if sub.liteTopic != "" {
+		if sub.isLite() {
 			sub.used = s.now()
 		}
 		sub.serve(s.now())

@@ -2,16 +2,15 @@ package coordinator
 
 import (
 	"cmp"
-	"container/list"
 	"log/slog"
 	"slices"
-	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/api"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/lite"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
@@ -25,39 +24,26 @@ var (
 
 // subscription is a group's state in a topic and its retry topics. The group's lock guards it.
 type subscription struct {
-	g      *group
+	intake
+
 	stored [receipt.Sources]string // names of the topics
 	queues []*queue                // by source and id
 	turn   int                     // index of the queue that the next lease begins with
-	used   int64
 	// aloneFirst alternates, so that messages in doubt and all others do not keep each other out.
 	aloneFirst bool
-	// parent is set for an anchor and for a lite topic, and liteTopic only for the latter. They have no retry topics.
-	parent, liteTopic string
 
 	filter     string
 	filtered   bool  // filter is set
 	matched    bool  // it has passed a message
 	quietUntil int64 // no other filter is logged before
 
-	callers callers
-	warned  int64 // no warning about its queues is logged before
+	warned int64 // no warning about its queues is logged before
 
 	// copyEnd is where the last retry or dead letter that has finished a message ends in the log, bytes.
 	copyEnd int64
 
-	writer       *inflight.Writer // nil: no snapshot has the subscription
-	savedCallers []uint64
-
-	waiters  list.List          // of *waiter, the oldest first
-	attempts map[uint64]*waiter // those with an attempt id
-	timer    *time.Timer
-
-	tables     [3]*table.Table // that the following are from
-	config     *entry.GroupConfig
-	readQueues int32
-	spill      bool
-	refusal    error
+	tables [3]*table.Table // that the settings are from
+	spill  bool
 }
 
 type queue struct {
@@ -96,11 +82,9 @@ func (g *group) subscribe(x snapshot.Subscription) (*subscription, error) {
 // addSubscription is subscribe for a subscription that its quota counts already.
 func (g *group) addSubscription(x snapshot.Subscription) *subscription {
 	s, topic := g.s, x.Topic
-	parent, liteTopic, isLite := splitLite(topic)
-	sub := &subscription{g: g, queues: queuesOf(x), copyEnd: x.CopyEnd, used: s.now(), attempts: map[uint64]*waiter{}}
-	g.topics[topic] = sub
-	if isLite {
-		sub.stored[receipt.Original], sub.parent, sub.liteTopic = topic, parent, liteTopic
+	sub := &subscription{intake: intake{g: g, used: s.now()}, queues: queuesOf(x), copyEnd: x.CopyEnd}
+	g.topics[topic], sub.stored[receipt.Original] = sub, topic
+	if sub.isLite() {
 		sub.startLite(x.Callers)
 		return sub
 	}
@@ -117,8 +101,8 @@ func (g *group) addSubscription(x snapshot.Subscription) *subscription {
 
 // quotaOf keeps lite topics from using up the subscriptions of other groups.
 func (s *session) quotaOf(topic string) *quota {
-	if _, liteTopic, _ := splitLite(topic); liteTopic != "" {
-		return &s.liteOpen
+	if _, liteTopic, _ := lite.Split(topic); liteTopic != "" {
+		return &s.lite.open
 	}
 	return &s.load.subscribed
 }
@@ -126,12 +110,8 @@ func (s *session) quotaOf(topic string) *quota {
 func (sub *subscription) drop() {
 	s := sub.g.s
 	delete(sub.g.topics, sub.topic())
-	if sub.writer != nil {
-		sub.g.ended = append(sub.g.ended, sub.topic())
-	}
-	s.quotaOf(sub.topic()).Add(-1)
-	s.saver.noteChange()
-	if sub.parent != "" {
+	sub.noteEnd(sub.topic())
+	if sub.isLite() {
 		sub.endLite()
 		return
 	}
@@ -196,9 +176,7 @@ func (sub *subscription) refresh() {
 		return
 	}
 	sub.tables = [...]*table.Table{topics, groups, offsets}
-	if sub.config = groups.Group(name); sub.config == nil {
-		sub.config = entry.NewGroup(name)
-	}
+	sub.setConfig(groups)
 	var readable [receipt.Sources]int32
 	var committed [receipt.Sources]*entry.Offsets
 	for source, topic := range sub.stored {
@@ -223,22 +201,6 @@ func (sub *subscription) refresh() {
 	}
 	sub.spill = readable[receipt.Retry] > 0 && len(sub.stored[receipt.Retry]) <= rocketmq.MaxRetryTopic
 	sub.setRefusal(sub.topic(), readable[receipt.Original])
-	if lg := sub.g.lite; lg != nil && lg.anchor == sub {
-		lg.configure()
-	}
-}
-
-// setRefusal notes why the group may not read a topic with so many read queues, if there is a cause.
-func (sub *subscription) setRefusal(topic string, queues int32) {
-	name := sub.g.name
-	sub.readQueues, sub.refusal = queues, nil
-	if !sub.config.ConsumeEnable {
-		sub.refusal = errDisabled.With("group", name).
-			WithRemedy("enable it: `tandemctl group update %s --consume-enable=true`", name)
-	} else if sub.readQueues == 0 {
-		sub.refusal = errNoPermission.With("topic", topic).
-			WithRemedy("permit it: `tandemctl topic update %s --perm rw`", topic)
-	}
 }
 
 // readQueues is the number of queues that the storage lets consumers read.
@@ -314,21 +276,5 @@ func (sub *subscription) save(now int64, out *swept) {
 	if sub.rests() && sub.writer != nil && !out.isBase && !sub.queues[0].Changed() {
 		return
 	}
-	x := snapshot.Subscription{Group: sub.g.name, Topic: sub.topic(), Callers: sub.callers.list(), CopyEnd: sub.copyEnd}
-	isBase := out.isBase || sub.writer == nil
-	if isBase {
-		sub.writer = new(inflight.Writer)
-	}
-	for _, q := range sub.queues {
-		if isBase {
-			q.MarkUnsaved()
-		}
-		if q.Changed() {
-			x.Queues = append(x.Queues, q.saved())
-		}
-	}
-	if isBase || len(x.Queues) > 0 || sub.writer.Changed() || !slices.Equal(x.Callers, sub.savedCallers) {
-		sub.writer.Now, sub.savedCallers = now, x.Callers
-		out.record = x.Append(out.record, sub.writer)
-	}
+	sub.saveQueues(now, sub.topic(), sub.queues, sub.copyEnd, out)
 }

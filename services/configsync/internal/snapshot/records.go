@@ -10,6 +10,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/packed"
+	"github.com/tandemlog/tandem/services/configsync/internal/lite"
 	"github.com/tandemlog/tandem/services/configsync/internal/notes"
 )
 
@@ -66,7 +67,7 @@ func (s *Snapshot) Continues(size int64, sum uint32) bool {
 type Record struct {
 	IsBase        bool
 	Subscriptions []byte // from Subscription.Append and AppendDropped
-	Lite          []byte // from AppendLiteRow
+	Lite          []byte // from lite.Group.AppendRows
 	Notes         *notes.All
 }
 
@@ -81,7 +82,7 @@ func (s *Snapshot) Write(previous *Snapshot, r Record) {
 	}
 	body := append(r.Notes.Save(packed.AppendText(r.Subscriptions, ""), r.IsBase), r.Lite...)
 	if text := r.Notes.Reaches.SaveText(r.IsBase); text != "" {
-		body = AppendLiteRow(body, LiteInGroup, reachesPrefix+text)
+		body = lite.AppendForeignRow(body, reachesPrefix+text)
 	}
 	s.write(previous, body)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/lite"
 	"github.com/tandemlog/tandem/services/configsync/internal/notes"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
@@ -19,10 +20,8 @@ import (
 type State struct {
 	Subscriptions []Subscription                         // sorted by group and topic
 	Members       map[string]map[string]*inflight.Member // by group and client id
-	Lite          map[string]LiteSets                    // by group
+	Lite          lite.Saved
 	Notes         notes.All
-
-	liteAdded int // the number of LiteAdded rows so far
 }
 
 type groupTopic struct{ group, topic string }
@@ -30,7 +29,7 @@ type groupTopic struct{ group, topic string }
 // Rebuild applies the changes of a snapshot to its base. It returns the state with the times of the old coordinator's
 // clock, or an empty state and an error. Each subscription gets a copy of the reader.
 func (s *Snapshot) Rebuild(reader inflight.Reader) (*State, error) {
-	st, all := &State{Lite: map[string]LiteSets{}}, map[groupTopic]*Subscription{}
+	st, all := &State{}, map[groupTopic]*Subscription{}
 	reader.Older = s.format() < Format
 	for record, end := nextRecord(s.Data, 0); end > 0; record, end = nextRecord(s.Data, end) {
 		reader.Reader = packed.NewReader(record, false)

@@ -1,0 +1,140 @@
+package lite
+
+import "github.com/tandemlog/tandem/pkg/errdefs"
+
+const (
+	// MaxSubscriptions bounds the pairs of member and lite topic in all groups.
+	MaxSubscriptions = 1_000_000
+	// slack is how far beyond its quota a member may repeat lite topics, as in RocketMQ.
+	slack = 300
+)
+
+// The refusals of a change.
+var (
+	ErrWildcard = errdefs.New(errdefs.FailedPrecondition, "WILDCARD_GROUP",
+		"the members of a wildcard group get all lite topics").WithRemedy("subscribe to none, or use another group")
+	ErrQuota = errdefs.New(errdefs.ResourceExhausted, "TOO_MANY_LITE_SUBSCRIPTIONS", "too many lite subscriptions")
+)
+
+// Source says who has made a change, and so how much it counts.
+type Source int
+
+// The sources.
+const (
+	// Application has just called subscribeLite or unsubscribeLite.
+	Application Source = iota
+	// List is the client's periodic repetition of what it believes to have.
+	List
+	// Copy is a proxy's repetition of what it has seen of the client.
+	Copy
+)
+
+// Change is a call that changes or repeats the subscriptions of a member. It takes two steps, Begin and Finish, so that
+// the coordinator can move offsets while neither the old nor the new holder gets the lite topic.
+type Change struct {
+	Source      Source
+	Add, Remove []string
+	// Replace also removes every lite topic that Add lacks.
+	Replace bool
+	// CopyID names the proxy's copy through which the change comes; 0: there is none.
+	CopyID uint64
+}
+
+// Begin ends the subscriptions that a change ends, also for other members. It returns the lite topics that the group's
+// settings now rewind to their first message. After an error nothing has changed.
+func (g *Group) Begin(m *Member, c Change, now int64) (rewound []string, _ error) {
+	added := make(map[string]bool, len(c.Add))
+	for _, name := range c.Add {
+		added[name] = true
+	}
+	if err := g.admit(m, c, added); err != nil {
+		return nil, err
+	}
+	for _, name := range c.Remove {
+		// A member that has lost a lite topic must not rewind it for the new holder. A repeated call finds no holder.
+		mayRewind := m.subscribes(name) || !m.hasLost(name) && !g.IsSubscribed(name)
+		if c.Source == Application && g.terms.ResetOnUnsubscribe && mayRewind {
+			rewound = append(rewound, name)
+		}
+		g.remove(m, name, now)
+	}
+	if c.Replace {
+		for name := range m.names.All {
+			if !added[name] {
+				g.remove(m, name, now)
+			}
+		}
+	}
+	for _, name := range c.Add {
+		if c.Source == Application && g.evictOthers(m, name, now) && g.terms.ResetOnTakeover {
+			rewound = append(rewound, name)
+		}
+	}
+	g.updateTrust(m, c, now)
+	return rewound, nil
+}
+
+// Finish adds the lite topics of a change.
+func (g *Group) Finish(m *Member, c Change, now int64) {
+	if c.Source == Application {
+		m.asked++
+	}
+	if g.terms.Wildcard {
+		return
+	}
+	for _, name := range c.Add {
+		switch {
+		case c.Source == Application:
+			g.subscribe(m, name, now)
+		case c.Source == List || m.trusts(c.CopyID):
+			g.claim(m, name, now)
+		}
+	}
+}
+
+// subscribe brings a member into the state Holding.
+func (g *Group) subscribe(m *Member, name string, now int64) {
+	g.evictOthers(m, name, now)
+	m.forgetLoss(name)
+	g.add(m, name)
+}
+
+// claim takes a repetition. That may have been made before a takeover, so it takes nothing from the holder.
+func (g *Group) claim(m *Member, name string, now int64) {
+	if m.hasLost(name) {
+		g.announce(m, name, now)
+	} else {
+		g.add(m, name)
+	}
+}
+
+// admit returns why a member may not make a change, or nil.
+func (g *Group) admit(m *Member, c Change, added map[string]bool) error {
+	if g.terms.Wildcard && c.Source == Application {
+		return ErrWildcard.With("group", g.o.Name)
+	}
+	before, after := m.Count(), len(added)
+	if !c.Replace {
+		after = before
+		for name := range added {
+			if !m.subscribes(name) {
+				after++
+			}
+		}
+	}
+	quota := int64(g.terms.Quota)
+	if c.Source != Application {
+		quota += slack
+	}
+	switch {
+	case after <= before:
+	case int64(after) > quota:
+		return ErrQuota.WithMsg("the member would have %d lite topics, and its group allows %d", after, g.terms.Quota).
+			WithRemedy("unsubscribe from others, or raise the quota: `tandemctl group update %s --lite-quota %d`",
+				g.o.Name, after)
+	case g.o.Total.Load()+int64(after-before) > MaxSubscriptions:
+		return ErrQuota.WithMsg("the broker group has reached its limit of %d lite subscriptions", MaxSubscriptions).
+			WithRemedy("unsubscribe from lite topics that are finished, or use a wildcard group")
+	}
+	return nil
+}

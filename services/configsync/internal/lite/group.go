@@ -1,0 +1,205 @@
+package lite
+
+import (
+	"iter"
+	"maps"
+	"slices"
+	"sync/atomic"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/shrink"
+)
+
+// MemberTimeout is how long a member keeps its lite topics after its last call, and how long a loss is remembered.
+const MemberTimeout = 180_000
+
+// State is the relation between one member and one lite topic. The package's comment has the transitions.
+type State int
+
+// The states.
+const (
+	// Absent means that the member has no subscription.
+	Absent State = iota
+	// Holding means that the member gets the messages.
+	Holding
+	// Waiting means that the member claims a lite topic that another member of an exclusive group holds.
+	Waiting
+	// Lost means that another member has taken the lite topic. The client may still believe that it has it.
+	Lost
+)
+
+func (s State) String() string { return [...]string{"Absent", "Holding", "Waiting", "Lost"}[s] }
+
+// Options are what a Group needs from its coordinator.
+type Options struct {
+	// Name is the name of the consumer group.
+	Name   string
+	Origin Origin
+	// Total counts the subscriptions of all groups.
+	Total *atomic.Int64
+	// HasMessages reports whether a lite topic has ever had a message.
+	HasMessages func(name string) bool
+	// Random provides the numbers that tell the records of members apart.
+	Random func() uint32
+}
+
+// Group is the members of a lite group with their subscriptions. Its methods must not be called concurrently.
+type Group struct {
+	o     Options
+	terms rocketmq.LiteGroup
+
+	members shrink.Map[*Member]
+	// subscribers are listed by lite topic. In an exclusive group the first one is Holding, and the others are Waiting.
+	subscribers shrink.Map[[]*Member]
+
+	offers offers
+	log    changeLog
+}
+
+// NewGroup returns a group without members.
+func NewGroup(o Options) *Group { return &Group{o: o} }
+
+// Configure takes the group's settings. It reports whether other members may get a lite topic now, in which case the
+// caller offers all lite topics again.
+func (g *Group) Configure(terms rocketmq.LiteGroup) (isRearranged bool) {
+	isRearranged = terms.Wildcard != g.terms.Wildcard || terms.Exclusive != g.terms.Exclusive
+	if g.terms = terms; isRearranged {
+		g.offers.everyone = Member{}
+	}
+	return isRearranged
+}
+
+// Close takes the group's subscriptions out of the total.
+func (g *Group) Close() {
+	for _, m := range g.members.All {
+		g.o.Total.Add(-int64(m.Count()))
+	}
+}
+
+// Find returns a member, or nil.
+func (g *Group) Find(id string) *Member { return g.members.All[id] }
+
+// Join returns a member, a new one if need be, and notes that it has called.
+func (g *Group) Join(id string, now int64) *Member {
+	m := g.Find(id)
+	if m == nil {
+		m = &Member{id: id, record: g.o.Random() | 1}
+		g.members.Put(id, m)
+		if g.o.Origin.LacksHistory && now < QuietTime { // The copy of any proxy may lack removals too.
+			g.markChanging(m, noCopy, now)
+		}
+	}
+	m.Touch(now)
+	return m
+}
+
+// Leave removes a member with its subscriptions.
+func (g *Group) Leave(m *Member) {
+	for name := range m.names.All {
+		g.release(m, name)
+	}
+	g.o.Total.Add(-int64(m.Count()))
+	g.members.Remove(m.id)
+	g.log.note(m, rowLeft, "")
+}
+
+// Expire forgets silent members and old losses.
+func (g *Group) Expire(now int64) {
+	for _, m := range g.members.All {
+		if now-m.seen > MemberTimeout {
+			g.Leave(m)
+			continue
+		}
+		for name, l := range m.lost.All {
+			if now-l.at > MemberTimeout {
+				m.forgetLoss(name)
+			}
+		}
+		if m.changingSince > 0 && now-m.changingSince > QuietTime {
+			m.changingSince, m.trusted = 0, anyCopy
+			g.log.note(m, rowQuiet, "")
+		}
+	}
+}
+
+// State returns the relation between a member, which may be nil, and a lite topic.
+func (g *Group) State(m *Member, name string) State {
+	switch {
+	case m == nil:
+		return Absent
+	case m.subscribes(name) && (!g.terms.Exclusive || g.subscribers.All[name][0] == m):
+		return Holding
+	case m.subscribes(name):
+		return Waiting
+	case m.hasLost(name):
+		return Lost
+	}
+	return Absent
+}
+
+// Gets reports whether a member, which may be nil, gets the messages of a lite topic.
+func (g *Group) Gets(m *Member, name string) bool {
+	return m != nil && (g.terms.Wildcard || g.State(m, name) == Holding)
+}
+
+// Readers returns the number of members that get the messages of a lite topic.
+func (g *Group) Readers(name string) int {
+	if g.terms.Wildcard {
+		return len(g.members.All)
+	}
+	return len(g.holders(name))
+}
+
+// IsSubscribed reports whether a member has subscribed to a lite topic by its name.
+func (g *Group) IsSubscribed(name string) bool { return len(g.subscribers.All[name]) > 0 }
+
+// Subscribed returns the lite topics that members have subscribed to, in any order.
+func (g *Group) Subscribed() iter.Seq[string] { return maps.Keys(g.subscribers.All) }
+
+func (g *Group) holders(name string) []*Member {
+	all := g.subscribers.All[name]
+	if g.terms.Exclusive && len(all) > 0 {
+		return all[:1]
+	}
+	return all
+}
+
+// add makes a member the last subscriber of a lite topic, unless it is a subscriber already.
+func (g *Group) add(m *Member, name string) {
+	if m.subscribes(name) {
+		return
+	}
+	m.names.Put(name, subscription{})
+	g.subscribers.Put(name, append(g.subscribers.All[name], m))
+	g.o.Total.Add(1)
+	g.log.note(m, rowAdded, name)
+	if g.o.HasMessages(name) {
+		g.offerTo(m, name)
+	}
+}
+
+// remove ends a subscription. The member keeps the messages that it works on, so that their order is kept too.
+func (g *Group) remove(m *Member, name string, now int64) {
+	if !m.subscribes(name) {
+		return
+	}
+	m.names.Remove(name)
+	g.release(m, name)
+	g.o.Total.Add(-1)
+	g.markChanging(m, m.trusted, now)
+	g.log.note(m, rowRemoved, name)
+	m.trimReady()
+}
+
+// release takes a member from the subscribers of a lite topic.
+func (g *Group) release(m *Member, name string) {
+	rest := slices.DeleteFunc(g.subscribers.All[name], func(other *Member) bool { return other == m })
+	if len(rest) == 0 {
+		g.subscribers.Remove(name)
+		return
+	}
+	g.subscribers.Put(name, rest)
+	if g.terms.Exclusive {
+		g.Offer(name)
+	}
+}

@@ -1,0 +1,76 @@
+package lite
+
+import (
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/tandemlog/tandem/services/configsync/internal/shrink"
+)
+
+// Member is a coordinator's record of one consumer in a lite group.
+type Member struct {
+	id      string
+	record  uint32 // a random number for this record
+	asked   uint32 // counts the changes that the application has asked for
+	isExact bool   // see Origin.IsExact
+	seen    int64  // the time of its last call
+
+	names     shrink.Map[subscription] // the lite topics in which it is Holding or Waiting
+	ready     []string                 // the oldest first; it may have names that the member has given up
+	isOffered bool                     // it is among offers.members
+
+	lost       shrink.Map[loss] // the lite topics in which it is Lost
+	unanswered []string         // the losses that no answer to its own calls has named yet
+
+	changingSince int64  // when it last gave a lite topic up; 0: not within QuietTime
+	trusted       uint64 // the only copy that knows all its removals, or anyCopy or noCopy
+
+	attempts   [8]uint64 // the attempt ids of its last answers
+	isSearched bool      // the leases from before this coordinator were searched for an attempt id
+}
+
+// subscription is kept for each pair of member and lite topic, so it must not grow beyond 8 bytes.
+type subscription struct {
+	isReady bool // the lite topic is in the member's ready list
+}
+
+// Touch notes that the member is making a call.
+func (m *Member) Touch(now int64) { m.seen = now }
+
+// Count returns the number of the member's subscriptions.
+func (m *Member) Count() int { return len(m.names.All) }
+
+// Names returns the lite topics that the member subscribes to, in any order.
+func (m *Member) Names() iter.Seq[string] { return maps.Keys(m.names.All) }
+
+func (m *Member) subscribes(name string) bool {
+	_, has := m.names.All[name]
+	return has
+}
+
+// Token names this record in its upper half, and counts the application's changes in its lower half. By it a proxy sees
+// that the coordinator is new, or that a change has come through another proxy.
+func (m *Member) Token() uint64 { return uint64(m.record)<<32 | uint64(m.asked) }
+
+// Accepts reports whether a proxy with this token may receive without comparing its copy first.
+func (m *Member) Accepts(token uint64, now int64) bool {
+	const exactTime = 120_000
+	return token == 0 || token == m.Token() || m.isExact && now < exactTime
+}
+
+// NoteAttempt remembers the attempt id of a receive that has got messages.
+func (m *Member) NoteAttempt(id uint64) {
+	copy(m.attempts[1:], m.attempts[:])
+	m.attempts[0] = id
+}
+
+// MayHaveAttempt reports whether an earlier receive with this attempt id may hold messages. Snapshots lack these ids,
+// so in a coordinator's first minute the answer is yes until NoteSearch is called.
+func (m *Member) MayHaveAttempt(id uint64, now int64) bool {
+	const firstMinute = 60_000
+	return !m.isSearched && now <= firstMinute || slices.Contains(m.attempts[:], id)
+}
+
+// NoteSearch notes that the leases were searched for an attempt id of the member.
+func (m *Member) NoteSearch() { m.isSearched = true }

@@ -1,0 +1,147 @@
+package lite
+
+import (
+	"strconv"
+
+	"github.com/tandemlog/tandem/pkg/packed"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+)
+
+// Snapshots keep the subscriptions as a log of rows. ../snapshot/FORMAT.md has their bytes.
+
+// rowKind is the kind of a row. Each row also has a text.
+type rowKind byte
+
+const (
+	rowGroup    rowKind = iota // The next rows are about this group.
+	rowAnew                    // The group has no members.
+	rowMember                  // The next rows are about this member.
+	rowAdded                   // The member has subscribed to this lite topic.
+	rowRemoved                 // The member has given up this lite topic.
+	rowChanging                // The member is changing, and trusts this copy.
+	rowQuiet                   // The member is no longer changing.
+	rowLeft                    // The member has gone.
+	rowLost                    // Another member has taken this lite topic from the member.
+)
+
+func appendRow(b []byte, kind rowKind, text string) []byte {
+	return packed.AppendText(append(b, byte(kind)), text)
+}
+
+// AppendForeignRow appends a text that is not about lite topics. It must not be a valid name of a group.
+func AppendForeignRow(b []byte, text string) []byte { return appendRow(b, rowGroup, text) }
+
+func changingText(trusted uint64) string { return strconv.FormatUint(trusted, 16) }
+
+// changeLog is what has changed in a group since the last snapshot.
+type changeLog struct {
+	rows    []byte
+	member  *Member // that the last row is about
+	isBegun bool    // a snapshot has the group
+	count   uint64  // of all changes
+	marks   uint64
+}
+
+func (l *changeLog) note(m *Member, kind rowKind, text string) {
+	if l.count++; !l.isBegun {
+		return
+	}
+	if l.member != m {
+		l.rows, l.member = appendRow(l.rows, rowMember, m.id), m
+	}
+	l.rows = appendRow(l.rows, kind, text)
+}
+
+// Changes returns a number that grows with each change that a snapshot has to keep.
+func (g *Group) Changes() uint64 { return g.log.count }
+
+// AppendRows appends the changes since its last call, or the whole group for the base of a snapshot.
+func (g *Group) AppendRows(b []byte, isBase bool) []byte {
+	rows, needsAll := g.log.rows, isBase || !g.log.isBegun
+	g.log.rows, g.log.member, g.log.isBegun = nil, nil, true
+	switch {
+	case needsAll:
+		return g.appendAll(b)
+	case len(rows) > 0:
+		return append(appendRow(b, rowGroup, g.o.Name), rows...)
+	}
+	return b
+}
+
+func (g *Group) appendAll(b []byte) []byte {
+	b = appendRow(appendRow(b, rowGroup, g.o.Name), rowAnew, "")
+	for id, m := range g.members.All {
+		b = appendRow(b, rowMember, id)
+		if m.changingSince > 0 {
+			b = appendRow(b, rowChanging, changingText(m.trusted))
+		}
+		for name := range m.names.All {
+			b = appendRow(b, rowAdded, name)
+		}
+		for name := range m.lost.All {
+			b = appendRow(b, rowLost, name)
+		}
+	}
+	if !g.terms.Exclusive {
+		return b
+	}
+	for name, all := range g.subscribers.All { // The waiting members subscribe once more, in their order.
+		for _, m := range all[1:] {
+			b = appendRow(appendRow(b, rowMember, m.id), rowAdded, name)
+		}
+	}
+	return b
+}
+
+// Saved is the subscriptions of all groups in a snapshot. The zero value is empty.
+type Saved struct {
+	groups map[string]map[string]*savedMember // by group and client id
+	added  int                                // counts the rows of the kind rowAdded
+}
+
+type savedMember struct {
+	names      map[string]int // the number of each lite topic's last rowAdded; 0 for one that the member has lost
+	isChanging bool
+	trusted    uint64
+}
+
+// Read applies all rows that r has left. takeForeign reports whether a text is from AppendForeignRow.
+func (s *Saved) Read(r *packed.Reader, takeForeign func(text string) bool) {
+	if s.groups == nil {
+		s.groups = map[string]map[string]*savedMember{}
+	}
+	var group, id string
+	for r.Left() > 0 && r.Err() == nil {
+		kind, text := rowKind(r.Uvarint(uint64(rowLost))), r.Text()
+		switch members := s.groups[group]; {
+		case kind == rowGroup:
+			if !takeForeign(text) {
+				group = text
+			}
+		case kind == rowAnew:
+			s.groups[group] = map[string]*savedMember{}
+		case members == nil:
+			r.Failf("the lite topics of the group %.255q change before they begin", group)
+		case kind == rowMember:
+			if id = text; members[id] == nil {
+				members[id] = &savedMember{names: map[string]int{}}
+			}
+		case members[id] == nil:
+			r.Failf("the lite topics of the group %.255q change without a member", group)
+		case kind == rowChanging, kind == rowQuiet:
+			members[id].isChanging = kind == rowChanging
+			members[id].trusted, _ = strconv.ParseUint(text, 16, 64) // An empty text gives anyCopy.
+		case kind == rowLeft:
+			delete(members, id)
+		case kind == rowRemoved:
+			delete(members[id].names, text)
+		case rocketmq.CheckLiteTopic(text) != nil:
+			r.Failf("%.255q is not the name of a lite topic", text)
+		case kind == rowLost:
+			members[id].names[text] = 0
+		default:
+			s.added++
+			members[id].names[text] = s.added
+		}
+	}
+}

@@ -1,0 +1,51 @@
+package lite
+
+import (
+	"cmp"
+	"math"
+)
+
+// A member may call several proxies, and each keeps a copy of its lite topics. A copy that has missed a removal must
+// not bring the lite topic back. So a member that gives a lite topic up counts as changing, and meanwhile only the copy
+// that has seen all its removals may add lite topics.
+
+// QuietTime is how long after its last removal a member counts as changing. By then, proxies have dropped the copies
+// that no list of the client has renewed.
+const QuietTime = 90_000
+
+// Values of Member.trusted that are not the id of a copy.
+const (
+	anyCopy uint64 = 0
+	noCopy  uint64 = math.MaxUint64
+)
+
+func (m *Member) trusts(copyID uint64) bool { return m.trusted == anyCopy || m.trusted == copyID }
+
+// updateTrust notes which copy knows all removals of a member, after a change has made its own removals.
+func (g *Group) updateTrust(m *Member, c Change, now int64) {
+	through := cmp.Or(c.CopyID, noCopy)
+	switch {
+	case c.Source == Copy:
+	case c.Replace && m.changingSince > 0:
+		g.markChanging(m, through, m.changingSince)
+	case c.Replace:
+		m.trusted = through
+	case c.Source == Application && len(c.Remove) > 0:
+		if !m.trusts(through) {
+			through = noCopy
+		}
+		g.markChanging(m, through, now)
+	}
+}
+
+// markChanging notes that a member is changing, and which copy is trusted.
+func (g *Group) markChanging(m *Member, trusted uint64, since int64) {
+	if m.changingSince == 0 || m.trusted != trusted {
+		g.log.note(m, rowChanging, changingText(trusted))
+		g.log.marks++
+	}
+	m.changingSince, m.trusted = since, trusted
+}
+
+// Marks counts the rows that mark a member as changing. A call that has added one waits for a snapshot.
+func (g *Group) Marks() uint64 { return g.log.marks }

@@ -1,0 +1,37 @@
+package shrink
+
+import "maps"
+
+// Map is a map that shrinks. The zero value is empty.
+type Map[V any] struct {
+	// All is for reading only.
+	All  map[string]V
+	peak int
+}
+
+// Put sets the value of a key.
+func (s *Map[V]) Put(key string, value V) {
+	if s.All == nil {
+		s.All = map[string]V{}
+	}
+	s.All[key] = value
+	s.peak = max(s.peak, len(s.All))
+}
+
+// Remove removes a key. It may replace the map, so a caller that ranges over All goes on in the old one.
+func (s *Map[V]) Remove(key string) {
+	delete(s.All, key)
+	s.All = Fit(s.All, &s.peak)
+}
+
+// Fit returns a map, or a smaller copy if it has less than half of the keys that it had at its peak.
+func Fit[V any](all map[string]V, peak *int) map[string]V {
+	const smallest = 8 // keys that every map has room for
+	if *peak = max(*peak, len(all)); *peak <= smallest || len(all) >= *peak/2 {
+		return all
+	}
+	*peak = len(all)
+	smaller := make(map[string]V, len(all))
+	maps.Copy(smaller, all)
+	return smaller
+}
