@@ -1,7 +1,6 @@
 package app
 
 import (
-	"context"
 	"path/filepath"
 	"slices"
 
@@ -19,17 +18,9 @@ func (a *app) openAccounts() error {
 			TLS: c.TLS.TLS(), FS: a.fs, Copy: filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir, follow.CopyName),
 			Network: a.env.Machine.Network, Log: a.env.Logger,
 		},
-		Peers: c.others(), Role: a.role, Acks: a.putAcks, Dial: a.conns.Get, LogID: a.logID,
+		Peers: c.others(), Role: a.role, Replica: a.replica, Dial: a.conns.Get, LogID: a.logID,
 		Group: slices.Concat(c.Peers, c.Standby), CopiedSite: a.copiedSite, HandingSite: a.handingSite, Drill: c.Drill,
 	})
 	configsyncv1.RegisterRightsServiceServer(a.server, a.accounts)
 	return nil
-}
-
-// putAcks returns how many slaves a put needs. Without a storage, that is taken to be one.
-func (a *app) putAcks(ctx context.Context) (int, error) {
-	if a.queues == nil {
-		return 1, nil
-	}
-	return a.queues.PutAcks(ctx)
 }

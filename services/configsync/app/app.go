@@ -24,6 +24,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry/disk"
 	"github.com/tandemlog/tandem/services/configsync/internal/remoting/register"
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/role"
 	"github.com/tandemlog/tandem/services/configsync/internal/role/epochfile"
 	"github.com/tandemlog/tandem/services/configsync/internal/rpc"
@@ -50,6 +51,7 @@ type app struct {
 	logID    *lineagefile.LogID // the same
 	syncer   *syncer.Syncer
 	role     *role.Manager
+	replica  *replica.Replica
 	masters  *upstream.Masters
 	marks    *deletion.Marks
 	groups   *coordinator.Coordinator
@@ -84,8 +86,8 @@ func (a *app) build() ([]service.Actor, error) {
 	}
 	for _, open := range []func() error{
 		a.openGuard, a.openCertificates,
-		a.openTables, a.markDrill, a.openConns, a.openStorage, a.openRole, a.openCoordinator, a.openServer,
-		a.openAccounts, a.openRemoting,
+		a.openTables, a.markDrill, a.openConns, a.openStorage, a.openRole, a.openReplica, a.openCoordinator,
+		a.openServer, a.openAccounts, a.openRemoting,
 	} {
 		if err := open(); err != nil {
 			return nil, err
@@ -152,7 +154,7 @@ func (a *app) openTables() error {
 func (a *app) openConns() error {
 	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{
 		Credentials: a.rights.Credentials(), Network: a.env.Machine.Network,
-		TLS: a.cfg.TLS.TLS(), MaxBackoff: role.Reconnect, Log: a.env.Logger, Providers: a.providers(),
+		TLS: a.cfg.TLS.TLS(), MaxBackoff: replica.Reconnect, Log: a.env.Logger, Providers: a.providers(),
 	})
 	if err != nil {
 		return err
@@ -218,7 +220,7 @@ func (a *app) openCoordinator() (err error) {
 	o := coordinator.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, Role: a.role, Tables: a.registry,
 		StorageRole: a.source.Role, Peers: c.others(), Master: a.syncer.CurrentMaster, Dial: a.conns.Get,
-		Unpolled: a.role.Silent, Deletions: a.marks,
+		Unpolled: a.role.Silent, Deletions: a.marks, Replica: a.replica,
 		NodeID: c.BrokerID, MasterLost: a.syncer.Lost, LogID: a.logID, Lineages: a.role.Lineages,
 		StartWait: c.StartWait, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "coordinator"),
 		Tracer: a.tracer(), TakeoverSpan: a.role.ClaimTakeoverSpan, OtherSite: c.siteKeys().OtherSite(),

@@ -18,6 +18,8 @@ import (
 func (f *fakeStorage) bePair(inSync int32, alone bool) {
 	f.locked(func() {
 		f.elects, f.required, f.inSync, f.witness = true, 1, inSync, &storagev1.WitnessStatus{Alone: alone}
+		close(f.changed)
+		f.changed = make(chan struct{})
 	})
 }
 

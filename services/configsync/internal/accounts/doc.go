@@ -3,8 +3,7 @@
 //
 // With n nodes in the home, of which a put needs k slaves:
 //
-//   - A change is saved, then shown, and answered when k peers report that they have saved it and know of no higher
-//     epoch. The leader checks each report at the peer's address, so a copy of a peer's machine confirms nothing.
+//   - A change is saved, then shown, and answered when package replica has confirmed it, which takes k peers.
 //   - A new leader first has its peers promise its epoch and takes their newest copy. It needs the copies of n-k nodes,
 //     so one of them has every confirmed change. It then makes a version of its own epoch, which no unconfirmed change
 //     of an earlier leader can replace.

@@ -17,8 +17,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz/follow"
-	"github.com/tandemlog/tandem/pkg/rights"
-	"github.com/tandemlog/tandem/pkg/watermark"
 )
 
 const (
@@ -32,18 +30,15 @@ var errTooManyFollowers = errdefs.New(errdefs.ResourceExhausted, "TOO_MANY_FOLLO
 
 // followers are the processes that have a stream to this node.
 type followers struct {
-	reports *watermark.Mark // grows with each one
-
 	mu  sync.Mutex
 	all map[*follower]struct{}
 }
 
 // follower is the last report on a stream. The report is never changed.
 type follower struct {
-	report     *configsyncv1.ProcessRights
-	denials    []*authzv1.Denial
-	knownEpoch int64
-	at         time.Time
+	report  *configsyncv1.ProcessRights
+	denials []*authzv1.Denial
+	at      time.Time
 }
 
 func (t *followers) note(f *follower, req *configsyncv1.FollowRightsRequest) error {
@@ -53,11 +48,10 @@ func (t *followers) note(f *follower, req *configsyncv1.FollowRightsRequest) err
 		return errTooManyFollowers
 	}
 	t.all[f] = struct{}{}
-	f.report, f.knownEpoch, f.at = req.GetCaller(), req.GetKnownEpoch(), time.Now()
+	f.report, f.at = req.GetCaller(), time.Now()
 	if len(f.report.GetDenials()) > 0 {
 		f.denials, f.report.Denials = f.report.GetDenials(), nil
 	}
-	t.reports.Advance(t.reports.Load() + 1)
 	return nil
 }
 
@@ -86,24 +80,6 @@ func (t *followers) list(withDenials bool) (all []*configsyncv1.ProcessRights) {
 		return cmp.Compare(a.GetAddress(), b.GetAddress())
 	})
 	return all
-}
-
-// reportsSaved reports whether a process that calls as a peer has saved v, and knew of no later leader then.
-func (t *followers) reportsSaved(peer string, v rights.Version, epoch int64) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for f := range t.all {
-		if f.report.GetAddress() == peer && hasSaved(f.report, v) && f.knownEpoch <= epoch {
-			return true
-		}
-	}
-	return false
-}
-
-// hasSaved reports whether a process has saved v or a later version of its epoch.
-func hasSaved(p *configsyncv1.ProcessRights, v rights.Version) bool {
-	has := follow.VersionIn(p)
-	return has != nil && has.ID == v.ID && has.Epoch == v.Epoch && has.Counter >= v.Counter && !p.GetUnsaved()
 }
 
 // FollowRights implements RightsService.

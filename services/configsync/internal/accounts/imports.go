@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz/follow"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
 )
 
 // ImportRights implements RightsService.
@@ -43,8 +44,8 @@ func (k *Keeper) ImportRights(
 			from.Version, from.Version.ID, resp.GetAdded(), resp.GetReplaced(), resp.GetDeleted()), err)
 	}
 	t.end()
-	if err == nil && !req.GetDryRun() {
-		err = t.confirm(ctx, next.Version)
+	if err == nil && !req.GetDryRun() && next.Version.ID != "" {
+		err = t.outcome(k.o.Replica.Await(ctx, replica.AccountChange))
 	}
 	if err != nil {
 		return nil, err

@@ -15,8 +15,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz/follow"
 	"github.com/tandemlog/tandem/pkg/rights"
-	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
 )
 
 // Role is the node's role in its broker group.
@@ -41,10 +41,9 @@ type Options struct {
 	Group                   []string
 	CopiedSite, HandingSite func() []string
 	// Drill keeps the node from changing accounts, which the processes of the live cluster might take from it.
-	Drill bool
-	// Acks returns how many slaves a put needs.
-	Acks func(context.Context) (int, error)
-	Dial func(addr string) (*grpc.ClientConn, error)
+	Drill   bool
+	Replica *replica.Replica
+	Dial    func(addr string) (*grpc.ClientConn, error)
 }
 
 // Keeper is the accounts of one config sync node. Run is called once; the other methods may be called concurrently.
@@ -70,7 +69,7 @@ type Keeper struct {
 // Open installs the node's saved copy.
 func Open(o Options) *Keeper {
 	k := &Keeper{o: o, guard: o.Follow.Guard, stopped: make(chan struct{}), turn: make(chan struct{}, 1)}
-	k.followers = followers{all: map[*follower]struct{}{}, reports: watermark.New(0)}
+	k.followers = followers{all: map[*follower]struct{}{}}
 	s, f := o.Follow.Section, o.Follow
 	ours := func(addr string) bool { return addr == f.Address || k.isOfGroup(addr) }
 	if len(s.Home) > 0 {
@@ -85,6 +84,7 @@ func Open(o Options) *Keeper {
 	}
 	f.OnlyListed, f.Role = k.isHome, k
 	k.copy = follow.Open(f)
+	o.Replica.Supply(replica.Accounts, replica.Source{Own: k.ownVersion, SavedAt: k.savedAt})
 	return k
 }
 

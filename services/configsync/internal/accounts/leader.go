@@ -7,13 +7,13 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz/follow"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
 )
 
 // Errors of changes.
@@ -44,10 +44,7 @@ var (
 var errDrill = errdefs.New(errdefs.FailedPrecondition, "STANDBY_IN_DRILL", "accounts cannot be changed in a drill").
 	WithRemedy("use an account that the live cluster had when the drill began")
 
-const (
-	pollTime    = time.Second
-	confirmTime = 2 * time.Second
-)
+const pollTime = time.Second
 
 // term is the leader's turn to work on the document.
 type term struct {
@@ -75,18 +72,6 @@ func (k *Keeper) begin(ctx context.Context) (*term, error) {
 
 func (t *term) end() { <-t.turn }
 
-// acks returns how many peers must save a change.
-func (k *Keeper) acks(ctx context.Context) (int, error) {
-	if len(k.o.Peers) == 0 {
-		return 0, nil
-	}
-	n, err := k.o.Acks(ctx)
-	if err != nil {
-		return 0, ErrNoLeader.Wrap(err)
-	}
-	return min(n, len(k.o.Peers)), nil
-}
-
 // survey is what the peers have answered.
 type survey struct {
 	missing []string
@@ -94,39 +79,29 @@ type survey struct {
 	lost    string // a peer that knows of an earlier document
 }
 
-// poll has the peers promise the epoch, and takes their newest copy.
-func (t *term) poll(ctx context.Context) (s survey) {
+// takeNewest has the peers promise the epoch, and takes their newest copy.
+func (t *term) takeNewest(ctx context.Context) (s survey) {
 	ctx, cancel := context.WithTimeout(ctx, pollTime)
 	defer cancel()
-	req := t.fetchRequest()
 	asked := t.o.Peers
 	if t.o.HandingSite != nil {
-		asked = slices.Concat(asked, t.o.HandingSite())
+		asked = slices.Concat(t.o.HandingSite(), asked)
 	}
-	answers := make([]*configsyncv1.FetchRightsResponse, len(asked))
-	var all sync.WaitGroup
-	for i, addr := range asked {
-		all.Go(func() {
-			if conn, err := t.o.Dial(addr); err == nil {
-				answers[i], _ = configsyncv1.NewRightsServiceClient(conn).FetchRights(ctx, req) // nil: it is missing
-			}
-		})
+	fetch := func(ctx context.Context, peer string) (*configsyncv1.FetchRightsResponse, error) {
+		return t.fetch(ctx, peer, t.epoch)
 	}
-	all.Wait()
-	for _, a := range answers[len(t.o.Peers):] {
-		if document := a.GetOffer().GetDocument(); len(document) > 0 {
-			_ = t.copy.Take(document) // The other site counts for no quorum, so a refused document changes nothing.
-		}
-	}
-	for i, a := range answers[:len(t.o.Peers)] {
-		offer := a.GetOffer()
-		if a == nil || offer.GetKnownEpoch() > t.epoch ||
-			len(offer.GetDocument()) > 0 && t.copy.Take(offer.GetDocument()) != nil {
-			s.missing = append(s.missing, t.o.Peers[i])
-		} else if id := offer.GetVersion().GetId(); id != "" && id == idOf(t.guard.Document()) {
+	for _, a := range replica.Gather(ctx, replica.NewPoll(asked), fetch) {
+		offer := a.Value.GetOffer()
+		take := func() bool { return len(offer.GetDocument()) == 0 || t.copy.Take(offer.GetDocument()) == nil }
+		switch id := offer.GetVersion().GetId(); {
+		case !slices.Contains(t.o.Peers, a.Peer):
+			take() // The other site counts for no quorum, so a refused document changes nothing.
+		case a.Err != nil || offer.GetKnownEpoch() > t.epoch || !take():
+			s.missing = append(s.missing, a.Peer)
+		case id != "" && id == idOf(t.guard.Document()):
 			s.copies++
-		} else if a.GetKnowsOfDocument() {
-			s.lost = t.o.Peers[i]
+		case a.Value.GetKnowsOfDocument():
+			s.lost = a.Peer
 		}
 	}
 	return s
@@ -141,11 +116,11 @@ func idOf(d *rights.Document) string {
 
 // takeOver returns nil when this node has every confirmed change.
 func (t *term) takeOver(ctx context.Context) (survey, error) {
-	acks, err := t.acks(ctx)
-	if err != nil {
-		return survey{}, err
+	acks, isKnown := t.o.Replica.RequiredPeers()
+	if !isKnown {
+		return survey{}, ErrNoLeader
 	}
-	s := t.poll(ctx)
+	s := t.takeNewest(ctx)
 	switch {
 	case len(s.missing) == 0:
 	case idOf(t.guard.Document()) == "": // any node may have lost its disk, and a missing one have the only copy
@@ -226,7 +201,7 @@ func (k *Keeper) checkNew(s survey) error {
 
 // create gives an ID to the first document that has accounts.
 func (t *term) create(ctx context.Context, next *rights.Document) error {
-	s := t.poll(ctx)
+	s := t.takeNewest(ctx)
 	switch err := t.checkNew(s); {
 	case idOf(t.guard.Document()) != "":
 		return overtaken(follow.ErrOvertaken)
@@ -257,72 +232,4 @@ func overtaken(err error) error {
 		return ErrNoLeader.Wrap(err)
 	}
 	return err
-}
-
-// confirm waits until enough peers have saved a version. It needs no turn.
-func (t *term) confirm(ctx context.Context, v rights.Version) error {
-	if v.ID == "" {
-		return nil
-	}
-	need, err := t.acks(ctx)
-	if err != nil {
-		return ErrNotConfirmed.Wrap(errdefs.As(err).Cause)
-	}
-	wait := confirmTime
-	if deadline, ok := ctx.Deadline(); ok { // the caller must learn that the change holds
-		wait = min(wait, time.Until(deadline)*2/3)
-	}
-	var asking sync.WaitGroup
-	defer asking.Wait()
-	ctx, cancel := context.WithTimeout(ctx, wait)
-	defer cancel()
-	confirmations := make(chan struct{}, len(t.o.Peers))
-	for _, peer := range t.o.Peers {
-		asking.Go(func() {
-			if t.awaitSaved(ctx, peer, v) {
-				confirmations <- struct{}{}
-			}
-		})
-	}
-	for saved := range need {
-		select {
-		case <-confirmations:
-		case <-ctx.Done():
-			return ErrNotConfirmed.With("saved", saved).With("required", need)
-		}
-	}
-	return nil
-}
-
-// awaitSaved reports whether a peer saves a version before ctx ends.
-func (t *term) awaitSaved(ctx context.Context, peer string, v rights.Version) bool {
-	for ctx.Err() == nil {
-		seen := t.followers.reports.Load()
-		if t.followers.reportsSaved(peer, v, t.epoch) && t.isSavedAt(ctx, peer, v) {
-			return true
-		}
-		_ = t.followers.reports.WaitUntil(ctx, seen+1, time.Now().Add(upkeepInterval)) // A failed call is repeated too.
-	}
-	return false
-}
-
-// isSavedAt asks the process at a peer's address, which is the one that the next leader will poll. A report alone
-// proves nothing, as it may come from a copy of the peer's machine.
-func (t *term) isSavedAt(ctx context.Context, peer string, v rights.Version) bool {
-	conn, err := t.o.Dial(peer)
-	if err != nil {
-		return false
-	}
-	client := configsyncv1.NewRightsServiceClient(conn)
-	list, err := client.ListProcesses(ctx, &configsyncv1.ListProcessesRequest{})
-	if err != nil || len(list.GetProcesses()) == 0 || !hasSaved(list.GetProcesses()[0], v) {
-		return false
-	}
-	// The epoch is read last, so that any later leader polls the peer after it has saved the version.
-	answer, err := client.FetchRights(ctx, t.fetchRequest())
-	return err == nil && answer.GetOffer().GetKnownEpoch() <= t.epoch
-}
-
-func (t *term) fetchRequest() *configsyncv1.FetchRightsRequest {
-	return &configsyncv1.FetchRightsRequest{Caller: t.copy.Report(), LeadingEpoch: t.epoch, LogId: t.o.LogID.Get()}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz/follow"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
 )
 
 // WhoAmI implements RightsService.
@@ -176,8 +177,8 @@ func (k *Keeper) ChangeRights(
 		auditChanges(ctx, actor, req.GetChanges(), changed, err)
 	}
 	t.end()
-	if err == nil && !req.GetDryRun() {
-		err = t.confirm(ctx, next.Version)
+	if err == nil && !req.GetDryRun() && next.Version.ID != "" {
+		err = t.outcome(k.o.Replica.Await(ctx, replica.AccountChange))
 	}
 	if err != nil {
 		return nil, err

@@ -15,6 +15,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
@@ -23,7 +24,9 @@ import (
 func (r *rig) withPeer(snapshot []byte, f func()) {
 	fsys := memfs.New()
 	r.must(durable.WriteFile(fsys, "/inflight", snapshot))
-	peer, err := Open(fsys, "/", Options{BrokerName: "b", Log: slog.New(slog.DiscardHandler)})
+	peer, err := Open(fsys, "/", Options{
+		BrokerName: "b", Log: slog.New(slog.DiscardHandler), Replica: replica.New(replica.Options{}),
+	})
 	r.must(err)
 	listener, server := bufconn.Listen(1<<16), grpc.NewServer()
 	configsyncv1.RegisterCoordinatorServiceServer(server, peer)

@@ -21,6 +21,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/expiry"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
@@ -79,6 +80,7 @@ type Options struct {
 	NodeID              int64
 	LogID               *lineagefile.LogID
 	Role                Role
+	Replica             *replica.Replica
 	Tables              Tables
 	Deletions           Deletions
 	Storage             Storage         // nil: none, and every call is refused
@@ -113,11 +115,7 @@ type Coordinator struct {
 	file    *snapshot.File
 	session atomic.Pointer[session] // nil while the node neither leads nor stands in
 	events  [eventKinds]atomic.Int64
-	// copied is the highest version of this node's snapshots that a peer has, and askedAt when a peer last asked, in
-	// milliseconds since 1970.
-	copied  *watermark.Mark
-	askedAt atomic.Int64
-	// olderAskedAt is askedAt of the peers that know no marks.
+	// olderAskedAt is when a peer that knows no marks last fetched a snapshot, in milliseconds since 1970.
 	olderAskedAt atomic.Int64
 
 	// obeying is held entirely while expiries are obeyed, and in part by each caller of BetweenExpiries. It is taken
@@ -132,9 +130,10 @@ type Coordinator struct {
 // Open reads the snapshot in dir, which exists and is locked by this process.
 func Open(fsys vfs.FS, dir string, o Options) (*Coordinator, error) {
 	c := &Coordinator{
-		o: o, file: snapshot.OpenFile(fsys, dir, o.Log), copied: watermark.New(0), called: make(chan struct{}, 1),
+		o: o, file: snapshot.OpenFile(fsys, dir, o.Log), called: make(chan struct{}, 1),
 		obeying: semaphore.NewWeighted(entirely),
 	}
+	o.Replica.Supply(replica.Snapshots, replica.Source{Own: c.ownVersion})
 	return c, c.measure()
 }
 

@@ -30,6 +30,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/deletion"
 	"github.com/tandemlog/tandem/services/configsync/internal/expiry"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -129,7 +130,13 @@ func (r *rig) check(ok bool, format string, args ...any) {
 
 func (r *rig) start() {
 	var err error
+	copies := replica.New(replica.Options{Peers: r.silent, LeadingEpoch: r.LeadingEpoch, StorageRole: r.role})
+	copies.Supply(replica.Offsets, replica.Source{
+		Own:     func() replica.Version { return replica.Version{} },
+		SavedAt: func(context.Context, string, int64) (replica.Version, error) { return replica.Version{}, nil },
+	})
 	r.c, err = Open(r.fs, "/", Options{
+		Replica:    copies,
 		BrokerName: "b", Role: r, Tables: r.tables, Storage: cmp.Or[Storage](r.storage, r), Log: slog.New(slog.NewTextHandler(&r.logged, nil)),
 		Deletions:   &deletion.Marks{Tables: r.tables, Role: r},
 		StorageRole: r.role, Master: func() string { return "" }, MasterLost: func() time.Time { return r.masterLost },

@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
@@ -29,8 +30,10 @@ type leader struct {
 	*session
 	c        *Coordinator
 	marks    marks
-	hearing  hearing
 	readable int64 // how far the log was readable at the last sweep
+
+	poll      *replica.Poll // It knows which peers have not shown their snapshots yet.
+	inherited []int64       // the versions of the snapshots with which the session began
 
 	expiring ctxlock.Lock    // held while lite topics are chosen for an expiry
 	expiries *watermark.Mark // how many expiries the watch has brought
@@ -67,7 +70,10 @@ func (ld *leader) takeOver(ctx context.Context) error {
 		return errChanging
 	}
 	found := ld.c.gatherSnapshots(ctx)
-	ld.hearing = newHearing(found)
+	ld.poll = replica.NewPoll(found.silent)
+	for _, s := range found.all {
+		ld.inherited = append(ld.inherited, s.Version)
+	}
 	if err := ld.restore(ctx, role, found); err != nil {
 		return err
 	}
@@ -111,11 +117,7 @@ func (ld *leader) serve(ctx context.Context, end context.CancelFunc, starting tr
 	var children sync.WaitGroup
 	defer children.Wait()
 	defer end()
-	children.Go(func() {
-		if ld.findRival(ctx) {
-			end()
-		}
-	})
+	children.Go(func() { ld.findRival(ctx, end) })
 	children.Go(func() { ld.watch(ctx) })
 	children.Go(func() { ld.forwardRetries(ctx) })
 	children.Go(func() { ld.tend(ctx) })
@@ -131,7 +133,8 @@ func (ld *leader) serve(ctx context.Context, end context.CancelFunc, starting tr
 	if err := ld.run(ctx); err != nil {
 		return err
 	}
-	ld.c.awaitCopy(context.WithoutCancel(ctx))
+	// The process may be ending. If no peer gets the last snapshot, the change of the master is like a crash.
+	_ = ld.o.Replica.Await(context.WithoutCancel(ctx), replica.Handover)
 	return nil
 }
 
@@ -197,7 +200,7 @@ func (ld *leader) saveStart(ctx context.Context, cs []table.Commit) error {
 	if err := ld.commit(ctx, cs, true); err != nil {
 		return err
 	}
-	ld.c.awaitPeers(ctx, startWait, cs[0])
+	_ = ld.o.Replica.Await(ctx, replica.GroupStart) // A slow peer must not stop the group.
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
@@ -24,7 +25,7 @@ func (c *Coordinator) moveLite(
 		return err
 	})
 	if err == nil && last.Topic != "" {
-		c.awaitPeers(ctx, startWait, last)
+		_ = c.o.Replica.Await(ctx, replica.GroupStart) // A slow peer must not stop the member.
 	}
 	return err
 }

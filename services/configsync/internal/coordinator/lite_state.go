@@ -6,6 +6,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/lite"
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/internal/generation"
 )
@@ -34,14 +35,15 @@ func (lg *liteGroup) noteChanges() {
 
 // awaitSnapshot waits a moment until a snapshot after a stamp is saved, and a peer that follows this node has it.
 func (c *Coordinator) awaitSnapshot(ctx context.Context, after int64) {
-	deadline := time.Now().Add(startWait)
+	const saveWait = 300 * time.Millisecond
+	deadline := time.Now().Add(saveWait)
 	for seen := c.file.Changes().Load(); c.file.Latest().Stamp() <= after; seen++ {
 		if c.file.Changes().WaitUntil(ctx, seen+1, deadline) != nil {
 			return
 		}
 	}
-	if time.Since(time.UnixMilli(c.askedAt.Load())) < fetchSilence && c.slaveSince.Load() == nil {
-		_ = c.copied.WaitUntil(ctx, after+1, deadline) // a slow peer must not stop the members
+	if c.o.Replica.FetchedSnapshot() <= after {
+		_ = c.o.Replica.Await(ctx, replica.LiteSubscription) // A slow peer must not stop the members.
 	}
 }
 

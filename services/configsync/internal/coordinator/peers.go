@@ -8,16 +8,14 @@ import (
 	"io"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"google.golang.org/grpc"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 )
@@ -25,11 +23,11 @@ import (
 const (
 	maxSnapshot = 1 << 30 // bytes
 
-	fetchWait    = 2 * time.Second // for a newer snapshot
-	fetchSilence = fetchWait + time.Second
-	// How long peers are waited for: for their snapshots, and until they have a new group's start, or a reset.
-	pollSilence, startWait, resetWait = 300 * time.Millisecond, 300 * time.Millisecond, 2 * time.Second
-	copyWait                          = time.Second
+	// fetchWait is how long a fetch waits for a newer snapshot, and fetchSilence is when its caller gives up.
+	fetchWait    = fetchSilence - time.Second
+	fetchSilence = replica.FollowerSilence
+	// pollSilence is how long a new leader waits for the snapshot of a peer that has not shown its tables.
+	pollSilence = 300 * time.Millisecond
 )
 
 // FetchSnapshot implements CoordinatorService.
@@ -59,12 +57,12 @@ func (c *Coordinator) FetchSnapshot(
 			ld.joinStandIns(stream.Context())
 		}
 	}
-	c.askedAt.Store(time.Now().UnixMilli())
+	c.o.Replica.NoteFetch(0)
 	if req.GetFormat() < snapshot.MarksFormat {
 		c.olderAskedAt.Store(time.Now().UnixMilli())
 	}
 	if own := c.file.Latest(); !own.After(req.GetEpoch(), req.GetVersion()) {
-		c.copied.Advance(own.Version)
+		c.o.Replica.NoteFetch(own.Version)
 	}
 	seen := c.file.Changes().Load()
 	if req.GetWait() && !c.file.Latest().After(req.GetEpoch(), req.GetVersion()) {
@@ -75,7 +73,7 @@ func (c *Coordinator) FetchSnapshot(
 			return err
 		}
 		if !req.GetWait() { // the caller is the next coordinator
-			c.copied.Advance(s.Version)
+			c.o.Replica.NoteFetch(s.Version)
 		}
 	}
 	return context.Cause(stream.Context())
@@ -98,14 +96,12 @@ func (s *session) awaitEnd(ctx context.Context) {
 // that session. Until then the next coordinator could not tell a planned change of the master from a crash.
 func (c *Coordinator) IsEstablished() bool {
 	ld, err := c.leading()
-	return err == nil && (len(c.o.Peers) == 0 || c.copied.Load() > ld.takeover.restored)
+	return err == nil && (len(c.o.Peers) == 0 || c.o.Replica.FetchedSnapshot() > ld.takeover.restored)
 }
 
-// awaitCopy gives the peers that follow this node a moment to fetch its last snapshot, as the process may be ending.
-func (c *Coordinator) awaitCopy(ctx context.Context) {
-	if now := time.Now(); now.Sub(time.UnixMilli(c.askedAt.Load())) < fetchSilence {
-		_ = c.copied.WaitUntil(ctx, c.file.Latest().Version, now.Add(copyWait)) // else the change is like a crash
-	}
+// ownVersion supplies the version of the latest snapshot to package replica.
+func (c *Coordinator) ownVersion() replica.Version {
+	return replica.Version{Counter: c.file.Latest().Version}
 }
 
 // fetch returns a peer's snapshot if that is later than an epoch and a version, else nil. It gives up after a silence.
@@ -212,33 +208,28 @@ func (c *Coordinator) gatherSnapshots(ctx context.Context) inheritance {
 	if c.o.StorageRole().Site.GetSwitched() {
 		peers = slices.Concat(peers, c.o.OtherSite)
 	}
-	all, silent := c.fetchAll(ctx, peers)
+	poll := replica.NewPoll(peers)
+	var all []*snapshot.Snapshot
+	for _, answer := range replica.Gather(ctx, poll, c.fetchAny) {
+		if answer.Value != nil {
+			all = append(all, answer.Value)
+		}
+	}
 	all = append(all, own)
 	newest := slices.MaxFunc(all, (*snapshot.Snapshot).Compare)
 	others := slices.DeleteFunc(slices.Clone(all), func(s *snapshot.Snapshot) bool {
 		return s.Lineage.Last() != newest.Lineage.Last() || bytes.HasPrefix(newest.Data, s.Data)
 	})
-	return inheritance{newest: newest, others: others, all: all, silent: silent}
+	return inheritance{newest: newest, others: others, all: all, silent: poll.Silent()}
 }
 
-// fetchAll returns the snapshots that peers have, of whichever epoch, and the peers that do not respond.
-func (c *Coordinator) fetchAll(ctx context.Context, peers []string) (found []*snapshot.Snapshot, silent []string) {
-	found, silent = make([]*snapshot.Snapshot, len(peers)), slices.Clone(peers)
-	var all sync.WaitGroup
-	for i, addr := range peers {
-		silence := fetchWait // it has just responded, and may be taking its last snapshot
-		if slices.Contains(c.o.Unpolled(), addr) {
-			silence = pollSilence
-		}
-		all.Go(func() {
-			if s, err := c.fetch(ctx, addr, 0, 0, silence); err == nil {
-				found[i], silent[i] = s, ""
-			}
-		})
+// fetchAny returns a peer's snapshot of whichever epoch, or nil if the peer has none.
+func (c *Coordinator) fetchAny(ctx context.Context, peer string) (*snapshot.Snapshot, error) {
+	silence := fetchWait // The peer has just responded, and may be taking its last snapshot.
+	if slices.Contains(c.o.Unpolled(), peer) {
+		silence = pollSilence
 	}
-	all.Wait()
-	return slices.DeleteFunc(found, func(s *snapshot.Snapshot) bool { return s == nil }),
-		slices.DeleteFunc(silent, func(addr string) bool { return addr == "" })
+	return c.fetch(ctx, peer, 0, 0, silence)
 }
 
 // Moved lets the members and the pullers of a group follow a reset.
@@ -266,46 +257,10 @@ func (c *Coordinator) WasReset(ctx context.Context, r table.Reset, resetEpoch ui
 		return nil
 	}
 	c.Moved(r.Group, resetEpoch)
-	at := table.Commit{Topic: r.Topic, Group: r.Group, Queue: r.Queue, Resets: resetEpoch}
-	missing := c.awaitPeers(ctx, resetWait, at, grpc.WaitForReady(true))
+	missing := replica.Lacking(c.o.Replica.Await(ctx, replica.Reset))
 	if len(missing) > 0 {
 		c.o.Log.Warn("peers have not saved a reset yet; if one of them becomes master first, reset again",
 			slog.String("group", r.Group), slog.String("topic", r.Topic), slog.Any("peers", missing))
-	}
-	return missing
-}
-
-// awaitPeers returns the peers that show no offset of a queue with its reset epoch in time. Slaves show only what they
-// have saved.
-func (c *Coordinator) awaitPeers(
-	ctx context.Context, wait time.Duration, at table.Commit, o ...grpc.CallOption,
-) []string {
-	if deadline, ok := ctx.Deadline(); ok {
-		wait = min(wait, time.Until(deadline)/2)
-	}
-	_, span := c.o.Tracer.Step(ctx, "wait for peers")
-	defer span.End()
-	ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), wait)
-	defer cancel()
-	req := &configsyncv1.QueryRequest{Group: at.Group, Topic: at.Topic, QueueId: &at.Queue}
-	missing := slices.Clone(c.o.Peers)
-	var all sync.WaitGroup
-	for i, addr := range c.o.Peers {
-		all.Go(func() {
-			for conn, err := c.o.Dial(addr); err == nil && backoff.Sleep(ctx, askAgain); {
-				var resp *configsyncv1.QueryResponse
-				resp, err = configsyncv1.NewOffsetServiceClient(conn).Query(ctx, req, o...)
-				if got := resp.GetOffsets(); len(got) > 0 && got[0].GetResetEpoch() >= at.Resets {
-					missing[i] = ""
-					return
-				}
-			}
-		})
-	}
-	all.Wait()
-	missing = slices.DeleteFunc(missing, func(addr string) bool { return addr == "" })
-	if len(missing) > 0 {
-		tracing.Fail(span, "UNCONFIRMED", "these peers have not confirmed the offset: "+strings.Join(missing, ", "))
 	}
 	return missing
 }

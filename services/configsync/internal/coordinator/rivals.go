@@ -88,50 +88,26 @@ func (s *session) mayComeFromDeposedMaster() bool {
 		hasDeposed && (s.server.hasSilentPeers() || isRecent(s.truncations.peerReturned.Load()))
 }
 
-// hearing is what a leader knows of the snapshots of its peers.
-type hearing struct {
-	silent   []string // the peers that did not respond when it began
-	versions []int64  // of the snapshots that it began with; 0 stands for none
-	complete *signal  // all peers have responded, and none is a rival
-}
+func (ld *leader) hasSilentPeers() bool { return !ld.poll.IsComplete() }
 
-func newHearing(found inheritance) hearing {
-	h := hearing{silent: found.silent, versions: []int64{0}, complete: newSignal()}
-	for _, s := range found.all {
-		h.versions = append(h.versions, s.Version)
-	}
-	if len(h.silent) == 0 {
-		h.complete.fire()
-	}
-	return h
-}
-
-func (ld *leader) hasSilentPeers() bool {
-	select {
-	case <-ld.hearing.complete.done:
-		return false
-	default:
-		return true
-	}
-}
-
-// findRival asks the silent peers until all have responded or ctx ends. It reports whether one of them is a rival.
-func (ld *leader) findRival(ctx context.Context) bool {
-	for pause, silent := retries(), ld.hearing.silent; len(silent) > 0; {
-		if !pause.Wait(ctx) {
+// findRival fetches the snapshots of the silent peers until ctx ends. If a peer is a rival, it calls end, and that peer
+// stays silent for the rest of this session.
+func (ld *leader) findRival(ctx context.Context, end context.CancelFunc) {
+	ld.poll.Pursue(ctx, ld.poll.Silent(), retries(), func(ctx context.Context, peer string) bool {
+		other, err := ld.c.fetchAny(ctx, peer)
+		switch {
+		case err != nil:
 			return false
+		case other == nil:
+		case ld.isRival(other):
+			end()
+			return false
+		default:
+			ld.joinRewinds([]*snapshot.Snapshot{other}, ld.lineage)
 		}
-		var found []*snapshot.Snapshot
-		if found, silent = ld.c.fetchAll(ctx, silent); slices.ContainsFunc(found, ld.isRival) {
-			return true
-		}
-		ld.joinRewinds(found, ld.lineage)
-		if len(silent) == 0 {
-			ld.truncations.peerReturned.Store(time.Now().UnixMilli())
-		}
-	}
-	ld.hearing.complete.fire()
-	return false
+		ld.truncations.peerReturned.Store(time.Now().UnixMilli())
+		return true
+	})
 }
 
 // admitFollower keeps a rival from replacing its snapshot before the leader has seen it. The wait is bounded, as the
@@ -144,15 +120,15 @@ func (c *Coordinator) admitFollower(ctx context.Context, req *configsyncv1.Fetch
 		}
 		return nil
 	}
-	if req.GetEpoch() >= ld.epoch || slices.Contains(ld.hearing.versions, req.GetVersion()) || !ld.hasSilentPeers() {
+	isKnown := req.GetVersion() == 0 || slices.Contains(ld.inherited, req.GetVersion())
+	if req.GetEpoch() >= ld.epoch || isKnown || !ld.hasSilentPeers() {
 		return nil
 	}
+	ld.poll.Wait(ctx, fetchWait, ld.done)
 	select {
-	case <-ld.hearing.complete.done:
-	case <-time.After(fetchWait):
 	case <-ld.done:
 		return errChanging
-	case <-ctx.Done():
+	default:
+		return ctx.Err()
 	}
-	return ctx.Err()
 }

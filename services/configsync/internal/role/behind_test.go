@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
 	"github.com/tandemlog/tandem/services/internal/tablenote"
 )
 
@@ -22,12 +23,9 @@ func TestWhatKeepsANodeFromLeading(t *testing.T) {
 		"offsets":                        {tablenote.Lacks{Offsets: true}, []string{"a", "b"}, false},
 		"topics that no peer has either": {tablenote.Lacks{Topics: true}, nil, false},
 	} {
-		m := &Manager{unpolled: map[string]bool{}}
+		m := &Manager{poll: replica.NewPoll(tc.silent)}
 		m.o.Peers, m.o.Lacks = []string{"a", "b"}, func() tablenote.Lacks { return tc.lacks }
 		m.o.OtherSite = []string{"dr"}
-		for _, p := range tc.silent {
-			m.unpolled[p] = true
-		}
 		if err := m.checkNotBehind(); errors.Is(err, ErrBehind) != tc.waits {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -18,13 +18,12 @@ import (
 func (m *Manager) lead(ctx context.Context, r storage.Role) error {
 	m.mu.Lock()
 	m.takingOver = true
-	for _, p := range m.o.Peers {
-		m.unpolled[p] = true
-	}
-	for _, p := range m.o.OtherSite {
-		m.unpolled[p] = r.Site.GetSwitched()
-	}
 	m.mu.Unlock()
+	asked := m.o.Peers
+	if r.Site.GetSwitched() {
+		asked = slices.Concat(asked, m.o.OtherSite)
+	}
+	m.poll.Restart(asked)
 	m.refuse(reasonPolling, "wait until the peers have responded, for startWait at most")
 	defer m.endTakeOver()
 	var pulled []peerOffsets
@@ -37,7 +36,7 @@ func (m *Manager) lead(ctx context.Context, r storage.Role) error {
 		err = m.checkSuperseded(r, false)
 		if err == nil {
 			var more []peerOffsets
-			more, err = m.pollAll(attempt, r)
+			more, err = m.takePeersTables(attempt, r)
 			pulled = append(pulled, more...)
 		}
 		if err == nil && ctx.Err() == nil {
@@ -51,7 +50,9 @@ func (m *Manager) lead(ctx context.Context, r storage.Role) error {
 				return nil
 			}
 			spans.end(nil)
-			m.pollLate(ctx, r)
+			m.poll.Pursue(ctx, m.o.Peers, m.backoff(), func(ctx context.Context, peer string) bool {
+				return m.takeLateOffsets(ctx, peer, r)
+			})
 			m.stopWrites()
 			return nil
 		case m.tables.Fault() != nil:
@@ -100,9 +101,7 @@ func (m *Manager) checkHasTables(r storage.Role) error {
 }
 
 // Silent returns the peers, and after a switch the nodes of the other site, that have not responded to the poll.
-func (m *Manager) Silent() []string {
-	return slices.DeleteFunc(slices.Concat(m.o.Peers, m.o.OtherSite), func(p string) bool { return !m.pending(p) })
-}
+func (m *Manager) Silent() []string { return m.poll.Silent() }
 
 // lowerStates gives a state to the tables of these kinds that have inherited one above the epoch. The peers must have
 // been polled: if such a table is Tandem's own, it has then won against their older ones.

@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
@@ -158,13 +159,12 @@ type Manager struct {
 	st         State
 	over       chan struct{} // closed at the end of the epoch; nil while not writable
 	takingOver bool          // about to lead
-	unpolled   map[string]bool
-	promised   int64 // lowest epoch in which this node may lead
+	promised   int64         // lowest epoch in which this node may lead
 	now        *leadership
 
-	asked     map[string]chan struct{} // by peer: it was added to unpolled
 	leadCount *watermark.Mark
-	live      liveness
+	poll      *replica.Poll // It has no silent peers unless the node leads or is about to.
+	live      *replica.Liveness
 
 	takeoverSpan atomic.Pointer[string] // See ClaimTakeoverSpan.
 }
@@ -184,14 +184,15 @@ func New(o Options, s Source, t Tables, p Peers, f Follower, epochs EpochStore, 
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	m := &Manager{
 		o: o, source: s, tables: t, peers: p, follower: f, epochs: epochs, queues: q, promised: epochs.Epoch(),
-		st: State{Reason: reasonStarting}, unpolled: map[string]bool{}, asked: map[string]chan struct{}{},
+		st: State{Reason: reasonStarting}, poll: replica.NewPoll(slices.Concat(o.Peers, o.OtherSite)),
 		leadCount: watermark.New(0), now: &leadership{ended: make(chan struct{})},
 	}
-	m.live.peers = map[string]peerState{}
-	for _, p := range slices.Concat(o.Peers, o.OtherSite) {
-		m.live.peers[p] = peerState{responded: time.Now()}
-		m.asked[p] = make(chan struct{}, 1)
+	m.poll.Restart(nil)
+	probe := m.probe
+	if !o.Probe {
+		probe = nil
 	}
+	m.live = replica.NewLiveness(o.StartWait, probe)
 	close(m.now.ended) // nothing yet
 	m.refuse(reasonStarting, "try again in a moment")
 	return m
@@ -203,11 +204,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	defer probes.Wait()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	if m.o.Probe {
-		for _, p := range slices.Concat(m.o.Peers, m.o.OtherSite) {
-			probes.Go(func() { m.probe(ctx, p, probeInterval) })
-		}
-	}
+	probes.Go(func() { m.live.Run(ctx, slices.Concat(m.o.Peers, m.o.OtherSite)) })
 	for ctx.Err() == nil {
 		seen := m.source.Changed().Load()
 		rctx, cancel := context.WithCancel(ctx)
@@ -343,11 +340,7 @@ func (m *Manager) State() State {
 	if !st.Writable {
 		st.Epoch, st.MasterAddress = epoch, master
 	}
-	for _, p := range m.o.Peers {
-		if m.unpolled[p] {
-			st.Unpolled = append(st.Unpolled, p)
-		}
-	}
+	st.Unpolled = slices.DeleteFunc(m.Silent(), func(node string) bool { return !m.IsPeer(node) })
 	return st
 }
 
@@ -440,6 +433,7 @@ func (m *Manager) acceptWrites(epoch int64) bool {
 	m.st.Writable, m.st.Epoch, m.st.MasterAddress, m.st.Reason, m.st.Remedy = true, epoch, m.o.Address, "", ""
 	m.over = make(chan struct{})
 	m.refusal.Store(nil)
+	m.live.NoteLeading()
 	m.leadCount.Advance(m.leadCount.Load() + 1)
 	m.o.Log.Info("leads", slog.Int64("epoch", epoch))
 	return true
@@ -464,7 +458,7 @@ func (m *Manager) stopWrites() {
 	m.st.Writable = false
 	close(m.over)
 	m.over = nil
-	clear(m.unpolled)
+	m.poll.Restart(nil)
 	m.mu.Unlock()
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -83,7 +84,7 @@ func TestOffsetsOfAnotherEpochWithTheSameNumberAreLowered(t *testing.T) {
 	if err := lineages.Save(lineage.List{first, {Epoch: 3, Start: 20, ID: 2}}); err != nil {
 		t.Fatal(err)
 	}
-	m := &Manager{o: Options{Lineages: lineages, Log: log}, tables: tables, queues: oneQueue{}}
+	m := &Manager{o: Options{Lineages: lineages, Log: log}, tables: tables, queues: oneQueue{}, poll: replica.NewPoll(nil)}
 	role := storage.Role{Epoch: 3, Lineage: lineage.List{first, {Epoch: 3, Start: 70, ID: 3}}}
 	err := m.takeOver(t.Context(), role, nil, nil)
 	if at, _ := tables.offsets.Offset("t", "g", 0); at.Offset != 20 || err != nil {

@@ -6,11 +6,10 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
-	"sync"
-	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -20,72 +19,61 @@ import (
 
 var errOldAnswer = errdefs.New(errdefs.DataLoss, "OLD_ANSWER", "the table is not the one that the peer reported")
 
-// pollAll polls all peers that have not responded yet, and returns their offsets, also with an error. An error: this
-// node must not lead.
-func (m *Manager) pollAll(ctx context.Context, r storage.Role) ([]peerOffsets, error) {
-	peers := slices.Concat(m.o.Peers, m.o.OtherSite)
-	pulled, errs := make([][]peerOffsets, len(peers)), make([]error, len(peers))
-	var all sync.WaitGroup
-	for i, p := range peers {
-		if m.pending(p) {
-			all.Go(func() { pulled[i], errs[i] = m.pollFirst(ctx, p, r) })
+// takePeersTables takes the tables of all peers that have not responded yet, and returns their offsets, also with an
+// error. After an error this node must not lead.
+func (m *Manager) takePeersTables(ctx context.Context, r storage.Role) (pulled []peerOffsets, err error) {
+	take := func(ctx context.Context, peer string) ([]peerOffsets, error) { return m.takeTablesOf(ctx, peer, r) }
+	for _, answer := range replica.Gather(ctx, m.poll, take) {
+		pulled = append(pulled, answer.Value...)
+		if m.forbidsLeading(answer.Err) {
+			err = cmp.Or(err, answer.Err)
 		}
 	}
-	all.Wait()
-	return slices.Concat(pulled...), cmp.Or(errs...)
+	return pulled, err
 }
 
-// pollFirst polls a peer until it responds or is dead, for StartWait at most.
-func (m *Manager) pollFirst(ctx context.Context, peer string, r storage.Role) ([]peerOffsets, error) {
-	var watching sync.WaitGroup
-	defer watching.Wait()
-	ctx, cancel := context.WithTimeout(ctx, m.o.StartWait)
-	defer cancel()
-	if m.o.Probe {
-		watching.Go(func() { m.probe(ctx, peer, takeOverProbeInterval) })
-		watching.Go(func() {
-			defer cancel()
-			m.awaitDead(ctx, peer)
-		})
-	}
-	var err error
-	steps, span := m.o.Tracer.Step(ctx, "poll peer", tracing.Server(peer)...)
-	defer func() { tracing.End(span, err) }()
-	untraced := tracing.Untraced(ctx)
-	for pause, attempts := m.backoff(), 1; ; attempts++ {
-		span.SetAttributes(tabletrace.AttemptsKey.Int(attempts))
+// forbidsLeading reports whether the failure of a poll means more than a silent peer.
+func (m *Manager) forbidsLeading(err error) bool {
+	return err != nil && (m.tables.Fault() != nil || errors.Is(err, ErrAnotherMaster) || errors.Is(err, ErrSuperseded))
+}
+
+// takeTablesOf has a peer promise the epoch, and takes its tables. It gives up on a dead peer, and after StartWait.
+func (m *Manager) takeTablesOf(ctx context.Context, peer string, r storage.Role) (pulled []peerOffsets, err error) {
+	ctx, span := m.o.Tracer.Step(ctx, "poll peer", tracing.Server(peer)...)
+	attempts, hasAnswered := 0, false
+	m.live.Insist(ctx, peer, m.backoff(), func(ctx context.Context) bool {
+		attempts++
+		if hasAnswered { // Only the first answer gets spans.
+			ctx = tracing.Untraced(ctx)
+		}
 		var a syncer.Answer
-		var pulled []peerOffsets
-		if a, err = m.askForPromise(steps, peer); err == nil {
-			pulled, err = m.takeAnswer(steps, peer, a, r, false)
-			// Only the first answer gets spans.
-			steps = untraced //nolint:fatcontext // It is replaced, not nested.
+		if a, err = m.askForPromise(ctx, peer); err == nil {
+			hasAnswered = true
+			pulled, err = m.takeAnswer(ctx, peer, a, r, false)
 		}
-		if err == nil {
-			m.polled(peer)
-			return pulled, nil
-		}
-		if m.tables.Fault() != nil || errors.Is(err, ErrAnotherMaster) || errors.Is(err, ErrSuperseded) {
-			return nil, err
+		if err == nil || m.forbidsLeading(err) {
+			return true
 		}
 		m.o.Log.Debug("a peer did not respond", slog.String("peer", peer), slog.Any("error", err))
-		if !pause.Wait(ctx) {
-			return nil, nil
+		return false
+	})
+	span.SetAttributes(tabletrace.AttemptsKey.Int(attempts))
+	tracing.End(span, err)
+	return pulled, err
+}
+
+// probe asks a peer whether it is alive, and whether it has newer topics or groups.
+func (m *Manager) probe(ctx context.Context, peer string) replica.Probe {
+	p := m.peers.Probe(ctx, peer)
+	isAhead := func() bool {
+		for k, v := range p.Versions {
+			if v.Compare(m.tables.Snapshot(k).Version()) > 0 {
+				return true
+			}
 		}
+		return false
 	}
-}
-
-// pending reports whether a peer is still to be polled.
-func (m *Manager) pending(peer string) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.unpolled[peer]
-}
-
-func (m *Manager) polled(peer string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	delete(m.unpolled, peer)
+	return replica.Probe{Responded: p.Responded, Leading: p.Leading, Unreachable: p.Unreachable, IsAhead: isAhead}
 }
 
 // takeAnswer joins a peer's topics and groups into the local ones, and returns its offsets where they differ. If this
@@ -150,28 +138,8 @@ func (m *Manager) checkAnswer(peer string, a syncer.Answer, r storage.Role) erro
 	return nil
 }
 
-// pollLate polls peers that have not responded, and those that PollSoon adds, until ctx ends. A silent peer delays no
-// other one.
-func (m *Manager) pollLate(ctx context.Context, r storage.Role) {
-	var all sync.WaitGroup
-	for _, p := range m.o.Peers {
-		all.Go(func() {
-			for pause := m.backoff(); ctx.Err() == nil; {
-				if m.pending(p) {
-					m.pollOffsets(ctx, p, r)
-				}
-				if m.rest(ctx, p, pause.Next()) {
-					pause.Reset()
-				}
-			}
-		})
-	}
-	<-ctx.Done()
-	all.Wait()
-}
-
-// pollOffsets polls a peer once and adopts its offsets, while this node accepts writes.
-func (m *Manager) pollOffsets(ctx context.Context, peer string, r storage.Role) {
+// takeLateOffsets adopts a peer's offsets while this node accepts writes, and reports whether that has worked.
+func (m *Manager) takeLateOffsets(ctx context.Context, peer string, r storage.Role) bool {
 	var pulled []peerOffsets
 	a, err := m.peers.Ask(ctx, peer, false)
 	if err == nil {
@@ -181,30 +149,13 @@ func (m *Manager) pollOffsets(ctx context.Context, peer string, r storage.Role) 
 		err = cmp.Or(err, m.adopt(ctx, r, p.table.Kind(), pulled, false))
 	}
 	switch {
-	case err == nil:
-		m.polled(peer)
-	case ctx.Err() != nil:
+	case err == nil, ctx.Err() != nil:
 	case errors.Is(err, ErrAnotherMaster):
 		m.o.Log.Warn("a peer leads too", slog.String("peer", peer), slog.Any("error", err))
 	default:
 		m.o.Log.Debug("a peer did not respond", slog.String("peer", peer), slog.Any("error", err))
 	}
-}
-
-// rest waits for the next poll of a peer: at once after PollSoon, after a pause where it did not respond.
-func (m *Manager) rest(ctx context.Context, peer string, pause time.Duration) (asked bool) {
-	var again <-chan time.Time
-	if m.pending(peer) {
-		again = time.After(pause)
-	}
-	select {
-	case <-again:
-		return false
-	case <-m.asked[peer]:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return err == nil
 }
 
 // IsPeer reports whether an address belongs to a configured peer.
@@ -212,14 +163,7 @@ func (m *Manager) IsPeer(addr string) bool { return slices.Contains(m.o.Peers, a
 
 // PollSoon schedules a poll of a configured peer whose offsets differ from the local ones. Other callers are ignored.
 func (m *Manager) PollSoon(peer string) {
-	if !m.IsPeer(peer) {
-		return
-	}
-	m.mu.Lock()
-	m.unpolled[peer] = true
-	m.mu.Unlock()
-	select {
-	case m.asked[peer] <- struct{}{}:
-	default:
+	if m.IsPeer(peer) {
+		m.poll.AskAgain(peer)
 	}
 }

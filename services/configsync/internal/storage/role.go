@@ -53,6 +53,8 @@ type Role struct {
 	// Succession says how a master's epoch began; nil: not known.
 	Succession *storagev1.Succession
 	Failover   bool // ha.failover
+	// SendAcks is how many slaves a send to a master waits for now. Without a storage it is taken to be one.
+	SendAcks int
 	// OtherSiteAway says that a master has a standby, or is one, and that no node of the other site follows it.
 	OtherSiteAway bool
 	// SlaveAway says that a slave of a master has lost its link.
@@ -215,6 +217,9 @@ func (w *Watcher) roleOf(st *storagev1.StatusResponse) Role {
 	switch {
 	case isMaster && st.GetOpen() && len(r.Log) > 0:
 		r.Master, r.Epoch, r.Lineage = true, r.Log.Last().Epoch, r.Log
+		if st.GetRole() == storagev1.Role_ROLE_SYNC_MASTER && !st.GetFailover().GetWitness().GetAlone() {
+			r.SendAcks = int(st.GetRequiredAcks())
+		}
 		r.OtherSiteAway = isOtherSiteAway(st)
 		r.SlaveAway = slices.ContainsFunc(st.GetSlaves(), func(slave *storagev1.SlaveStatus) bool {
 			return slave.GetState() == storagev1.LinkState_LINK_STATE_DISCONNECTED
@@ -274,7 +279,7 @@ type Static struct {
 
 // NewStatic returns the role that the configuration names.
 func NewStatic(master bool, epoch int64) *Static {
-	return &Static{role: Role{Master: master, Epoch: epoch}, changed: watermark.New(0)}
+	return &Static{role: Role{Master: master, Epoch: epoch, SendAcks: 1}, changed: watermark.New(0)}
 }
 
 // Role returns the role.

@@ -73,16 +73,3 @@ func (q *Queues) Log(ctx context.Context) (Log, error) {
 	}
 	return log, err
 }
-
-// PutAcks asks how many slaves a put waits for.
-func (q *Queues) PutAcks(ctx context.Context) (int, error) {
-	switch st, err := q.admin.Status(ctx, &storagev1.StatusRequest{}); {
-	case err != nil:
-		return 0, err
-	case st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER, st.GetFailover().GetWitness().GetAlone():
-		return 0, nil
-	case st.GetRole() == storagev1.Role_ROLE_SYNC_MASTER:
-		return int(st.GetRequiredAcks()), nil
-	}
-	return 0, ErrNotOpen
-}

@@ -1,0 +1,128 @@
+package replica
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/tracing"
+)
+
+// A healthy peer has a change within about a millisecond, so the pauses between two questions begin that short.
+const firstPause, longestPause = 500 * time.Microsecond, 50 * time.Millisecond
+
+// target is what one call of Await waits for.
+type target struct {
+	quorum   quorum
+	versions map[Subject]Version
+	// epoch is the epoch in which the node leads, and over is closed at its end.
+	epoch int64
+	over  <-chan struct{}
+}
+
+// Await waits until the nodes that the rule of a change names have saved all that this node now has of the change's
+// subjects. Otherwise it returns ErrNotConfirmed. The caller has saved the change, and has left the role.
+func (r *Replica) Await(ctx context.Context, change Change) error {
+	w := rules[change].wait
+	if w.quorum == nobody {
+		return nil
+	}
+	epoch, over, err := r.o.LeadingEpoch()
+	if err != nil && change != Handover {
+		return notConfirmedBy(r.o.Peers)
+	}
+	t := target{quorum: w.quorum, versions: map[Subject]Version{}, epoch: epoch, over: over}
+	for _, subject := range rules[change].subjects {
+		t.versions[subject] = r.sources[subject].Own()
+	}
+	_, span := r.o.Tracer.Step(ctx, "wait for peers")
+	defer span.End()
+	ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), w.limitWithin(ctx))
+	defer cancel()
+	if w.quorum == anyFollower {
+		err = r.awaitFollower(ctx, t)
+	} else {
+		_, err = r.awaitQuorum(ctx, t)
+	}
+	if err != nil {
+		tracing.Fail(span, "UNCONFIRMED", err.Error())
+	}
+	return err
+}
+
+// limitWithin shortens the wait, so that the caller learns before its deadline that the change is in effect.
+func (w wait) limitWithin(ctx context.Context) time.Duration {
+	switch deadline, ok := ctx.Deadline(); {
+	case !ok:
+		return w.limit
+	case w.quorum == allPeers || w.quorum == reachablePeers: // One dead peer uses up such a wait, and the call goes on.
+		return min(w.limit, time.Until(deadline)/2)
+	default:
+		return min(w.limit, time.Until(deadline)*2/3)
+	}
+}
+
+// awaitQuorum waits until enough peers have saved the versions, and returns how many have.
+func (r *Replica) awaitQuorum(ctx context.Context, t target) (int, error) {
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	confirmations := make(chan string, len(r.o.Peers))
+	asking.Go(func() {
+		defer close(confirmations)
+		forEach(r.o.Peers, func(_ int, peer string) {
+			if r.askUntilSaved(ctx, peer, t) {
+				confirmations <- peer
+			}
+		})
+	})
+	for lacking := slices.Clone(r.o.Peers); ; {
+		saved, required := len(r.o.Peers)-len(lacking), len(r.o.Peers)
+		if t.quorum != allPeers && t.quorum != reachablePeers {
+			required, _ = r.RequiredPeers()
+		}
+		if saved >= required {
+			return saved, nil
+		}
+		select {
+		case peer, more := <-confirmations:
+			if more {
+				lacking = slices.DeleteFunc(lacking, func(p string) bool { return p == peer })
+				continue
+			}
+		case <-time.After(longestPause): // The master of a pair may go on alone meanwhile.
+			continue
+		case <-t.over:
+		}
+		return saved, notConfirmedBy(lacking).With("saved", saved).With("required", required)
+	}
+}
+
+// askUntilSaved reports whether a peer saves all versions before ctx ends.
+func (r *Replica) askUntilSaved(ctx context.Context, peer string, t target) bool {
+	pause := backoff.Backoff{Min: firstPause, Max: longestPause}
+	for subject, version := range t.versions {
+		for {
+			saved, err := r.hasSaved(ctx, peerCopy{peer, subject}, version, t.epoch)
+			if saved {
+				break
+			}
+			if err != nil && t.quorum == reachablePeers || !pause.Wait(ctx) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// awaitFollower waits until a node that follows this one has fetched the snapshot. A node without peers gives its
+// standby the time for that, but does not depend on it.
+func (r *Replica) awaitFollower(ctx context.Context, t target) error {
+	if r.hasFollower() && r.fetched.Wait(ctx, t.versions[Snapshots].Counter) == nil || len(r.o.Peers) == 0 {
+		return nil
+	}
+	return notConfirmedBy(r.o.Peers)
+}

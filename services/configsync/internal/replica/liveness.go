@@ -1,0 +1,123 @@
+package replica
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+)
+
+const (
+	// probeInterval is the pause between two probes of a peer, and takeOverProbeInterval is that pause while a new
+	// leader waits for the peer.
+	probeInterval         = 500 * time.Millisecond
+	takeOverProbeInterval = 50 * time.Millisecond
+	// Reconnect is the longest pause that a connection to a peer may make between two attempts to connect.
+	Reconnect = 200 * time.Millisecond
+	// deadWait is how long a new leader waits for a dead peer. It covers Reconnect with its jitter and one
+	// takeOverProbeInterval, so a peer that has just come back is noticed.
+	deadWait = 350 * time.Millisecond
+)
+
+// Probe is what one probe has shown of a peer.
+type Probe struct {
+	Responded, Leading bool
+	// Unreachable says that there is no connection to the peer.
+	Unreachable bool
+	// IsAhead reports whether the response has shown changes that this node still lacks.
+	IsAhead func() bool
+}
+
+// Liveness decides how long a new leader waits for a peer. It probes the peers all the time, so that a failover does
+// not wait for a peer that is known to be dead. All methods may be called concurrently.
+type Liveness struct {
+	patience time.Duration
+	probe    func(ctx context.Context, peer string) Probe
+	started  time.Time
+
+	mu        sync.Mutex // guards the following
+	peers     map[string]peerState
+	sawLeader bool // This node or a peer has led since this process started.
+}
+
+// peerState is what the probes have shown of one peer.
+type peerState struct {
+	response    Probe // the last probe to which the peer responded
+	respondedAt time.Time
+	unreachable bool // The latest probe found no connection.
+}
+
+// NewLiveness returns a Liveness that waits for a peer for patience at most. If probe is nil, no peer counts as dead.
+func NewLiveness(patience time.Duration, probe func(ctx context.Context, peer string) Probe) *Liveness {
+	return &Liveness{patience: patience, probe: probe, started: time.Now(), peers: map[string]peerState{}}
+}
+
+// Run probes these peers until ctx ends. It returns at once if there is nothing to probe.
+func (l *Liveness) Run(ctx context.Context, peers []string) {
+	if l.probe != nil {
+		forEach(peers, func(_ int, peer string) { l.keepProbing(ctx, peer, probeInterval) })
+	}
+}
+
+// NoteLeading records that this node leads.
+func (l *Liveness) NoteLeading() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.sawLeader = true
+}
+
+// Insist calls try until it returns true, the peer is dead, or the patience is used up.
+func (l *Liveness) Insist(ctx context.Context, peer string, pause backoff.Backoff, try func(context.Context) bool) {
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, cancel := context.WithTimeout(ctx, l.patience)
+	defer cancel()
+	if l.probe != nil {
+		watching.Go(func() { l.keepProbing(ctx, peer, takeOverProbeInterval) })
+		watching.Go(func() {
+			defer cancel()
+			for wait := deadWait; backoff.Sleep(ctx, wait) && !l.isDead(peer); {
+				wait = takeOverProbeInterval
+			}
+		})
+	}
+	for !try(ctx) {
+		if !pause.Wait(ctx) {
+			return
+		}
+	}
+}
+
+func (l *Liveness) keepProbing(ctx context.Context, peer string, interval time.Duration) {
+	for again := true; again; again = backoff.Sleep(ctx, interval) {
+		p := l.probe(ctx, peer)
+		if ctx.Err() != nil {
+			return
+		}
+		l.mu.Lock()
+		st := l.peers[peer]
+		st.unreachable = p.Unreachable
+		if p.Responded {
+			st.response, st.respondedAt = p, time.Now()
+		}
+		l.peers[peer], l.sawLeader = st, l.sawLeader || p.Leading
+		l.mu.Unlock()
+	}
+}
+
+// isDead reports whether a new leader need not wait for a peer.
+func (l *Liveness) isDead(peer string) bool {
+	l.mu.Lock()
+	st, sawLeader := l.peers[peer], l.sawLeader
+	l.mu.Unlock()
+	switch {
+	case !sawLeader:
+		return false // The group is starting, and this node's tables may have any age.
+	case time.Since(cmp.Or(st.respondedAt, l.started)) >= max(l.patience, 2*probeInterval):
+		return true
+	}
+	// A peer that is ahead may be restarting, and its changes would be lost.
+	return st.unreachable && st.response.Responded && !st.response.IsAhead()
+}

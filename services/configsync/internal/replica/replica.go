@@ -1,0 +1,131 @@
+package replica
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
+)
+
+// Subject is something of which each node keeps a copy with a version.
+type Subject int
+
+// The subjects are the four tables, the accounts, and the coordinator's snapshots.
+const (
+	Topics Subject = iota
+	Groups
+	Offsets
+	DelayOffsets
+	Accounts
+	Snapshots
+	subjectCount
+)
+
+// Version identifies a state of a subject.
+type Version struct {
+	// Series distinguishes histories that may have the same epochs, such as two documents of accounts.
+	Series         string
+	Epoch, Counter int64
+	// Sum is equal for equal content. It is 0 for a subject that has no sum.
+	Sum uint64
+}
+
+// includes reports whether a copy of version v has all changes up to other. A later epoch proves nothing, because its
+// leader may have begun without an unconfirmed change.
+func (v Version) includes(other Version) bool {
+	return v.Series == other.Series && v.Epoch == other.Epoch && v.Counter >= other.Counter
+}
+
+// Source is what the owner of a subject supplies.
+type Source struct {
+	// Own returns the version that this node has saved.
+	Own func() Version
+	// SavedAt asks the process at a peer's listed address which version it has saved. epoch is the leader's epoch.
+	SavedAt func(ctx context.Context, peer string, epoch int64) (Version, error)
+}
+
+// Options of a Replica.
+type Options struct {
+	// Peers are the other config sync nodes of this site. A standby confirms no send, so it is not among them.
+	Peers []string
+	// LeadingEpoch returns the epoch in which the node leads and a channel that is closed at its end, or an error.
+	LeadingEpoch func() (int64, <-chan struct{}, error)
+	// StorageRole returns what the node's storage has said last.
+	StorageRole func() storage.Role
+	Tracer      tabletrace.Tracer
+}
+
+// Replica knows what the peers of this node have saved. All methods except Supply may be called concurrently.
+type Replica struct {
+	o       Options
+	sources [subjectCount]Source
+
+	// A fetch of snapshots does not name its caller. fetched is the highest version that any caller has, and
+	// fetchedAt is the time of the last fetch in milliseconds since 1970.
+	fetched   *watermark.Mark
+	fetchedAt atomic.Int64
+
+	mu    sync.Mutex
+	saved map[peerCopy]Version // the last answers of the peers
+}
+
+// peerCopy names one peer's copy of one subject.
+type peerCopy struct {
+	peer    string
+	subject Subject
+}
+
+// New returns a Replica that has no sources yet.
+func New(o Options) *Replica {
+	return &Replica{o: o, fetched: watermark.New(0), saved: map[peerCopy]Version{}}
+}
+
+// Supply sets the source of a subject. It must be called before the node serves.
+func (r *Replica) Supply(subject Subject, source Source) { r.sources[subject] = source }
+
+// RequiredPeers returns how many peers must save a change now, so that it has as many copies as a confirmed send.
+// Only a master's storage knows that number, so all peers are required when the storage has just lost its role.
+func (r *Replica) RequiredPeers() (count int, isKnown bool) {
+	if role := r.o.StorageRole(); role.Master {
+		return min(role.SendAcks, len(r.o.Peers)), true
+	}
+	return len(r.o.Peers), false
+}
+
+// hasSaved reports whether a peer has saved a version. It asks the peer unless an earlier answer has shown that.
+func (r *Replica) hasSaved(ctx context.Context, at peerCopy, want Version, epoch int64) (bool, error) {
+	r.mu.Lock()
+	has, known := r.saved[at]
+	r.mu.Unlock()
+	if known && has.includes(want) {
+		return true, nil
+	}
+	has, err := r.sources[at.subject].SavedAt(ctx, at.peer, epoch)
+	if err != nil {
+		return false, err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.saved[at] = has
+	return has.includes(want), nil
+}
+
+// FollowerSilence is the time without a fetch of snapshots after which no node counts as a follower.
+const FollowerSilence = 3 * time.Second
+
+// NoteFetch records that a node fetches snapshots. version is the snapshot of this node that it has, or 0.
+func (r *Replica) NoteFetch(version int64) {
+	r.fetchedAt.Store(time.Now().UnixMilli())
+	r.fetched.Advance(version)
+}
+
+// FetchedSnapshot returns the highest version of this node's snapshots that another node has fetched.
+func (r *Replica) FetchedSnapshot() int64 { return r.fetched.Load() }
+
+func (r *Replica) hasFollower() bool {
+	return time.Since(time.UnixMilli(r.fetchedAt.Load())) < FollowerSilence
+}

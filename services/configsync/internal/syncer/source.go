@@ -1,0 +1,41 @@
+package syncer
+
+import (
+	"context"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/wire"
+)
+
+// Source supplies the versions of a table to package replica. Every node shows only the tables that it has saved.
+func (s *Syncer) Source(k entry.Kind) replica.Source {
+	return replica.Source{
+		Own: func() replica.Version { return replicaVersion(wire.TableVersion(s.tables.Snapshot(k))) },
+		SavedAt: func(ctx context.Context, peer string, epoch int64) (replica.Version, error) {
+			client, err := s.dial(peer)
+			if err != nil {
+				return replica.Version{}, err
+			}
+			// The request has the zero version, because a peer names its own version only where the two differ.
+			resp, err := client.Check(ctx, &configsyncv1.CheckRequest{
+				Caller: s.caller(true), Versions: []*configsyncv1.TableVersion{{Kind: wire.Kind(k)}},
+			})
+			switch {
+			case err != nil:
+				return replica.Version{}, err
+			case resp.GetEpoch() > epoch:
+				return replica.Version{}, errMasterGone
+			case len(resp.GetKinds()) != 1:
+				return replica.Version{}, errBadAnswer
+			}
+			return replicaVersion(resp.GetKinds()[0].GetVersion()), nil
+		},
+	}
+}
+
+func replicaVersion(v *configsyncv1.TableVersion) replica.Version {
+	data := v.GetDataVersion()
+	return replica.Version{Epoch: data.GetStateVersion(), Counter: data.GetCounter(), Sum: v.GetSum()}
+}
