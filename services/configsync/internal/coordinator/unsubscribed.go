@@ -33,3 +33,11 @@ func (s *session) membersMaySubscribe(name, topic string) (some, may bool) {
 	})
 	return some, may
 }
+
+// PulledTopics returns the topics that classic members subscribe to, by group.
+func (c *Coordinator) PulledTopics() map[string][]string {
+	if s := c.session.Load(); s != nil {
+		return s.pullers.Topics()
+	}
+	return nil
+}

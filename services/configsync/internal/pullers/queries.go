@@ -141,6 +141,21 @@ func (ps *Registry) MaySubscribe(name, topic string) (some, may bool) {
 	return some, may
 }
 
+// Topics returns the topics that pullers are known to subscribe to, by group. A list may name a topic several times.
+func (ps *Registry) Topics() map[string][]string {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	all := map[string][]string{}
+	for name, g := range ps.groups {
+		for _, t := range slices.Concat(g.topicLists()...) {
+			if t.GetTopic() != "" {
+				all[name] = append(all[name], t.GetTopic())
+			}
+		}
+	}
+	return all
+}
+
 // Kinds reports whether a group has pullers, and whether one of them reads the group's retry topic.
 func (ps *Registry) Kinds(name string) (some, retrying bool) {
 	ps.mu.Lock()

@@ -3,6 +3,7 @@ package offset
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -42,8 +43,10 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 	rows := &lagRows{
 		s: s, ends: storage.NewTopicEnds(s.queues), retries: &retryCounts{queues: s.queues, group: req.GetGroup()},
 		lite: s.newLiteRows(req.GetLiteTopic(), req.GetFresh()), toRead: req.GetIncludeUncommitted(),
+		pulled: s.pulledKeys(req),
 	}
-	for at, queues := range s.withRetryTopics(max(key, firstLagKey(req)), req.GetGroup(), rows.lite) {
+	added := slices.AppendSeq(rows.lite.keys(req.GetGroup()), maps.Keys(rows.pulled))
+	for at, queues := range s.withRetryTopics(max(key, firstLagKey(req)), req.GetGroup(), added) {
 		topic, group, _ := entry.SplitOffsetKey(at)
 		if !strings.HasPrefix(topic, req.GetTopicPrefix()) {
 			break
@@ -71,6 +74,24 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 		}
 	}
 	return resp, nil
+}
+
+// pulledKeys returns the keys of the topics that running classic consumers subscribe to, if a guard asks. Their groups
+// are owed messages before their first commit. Other lists leave them out, as a group that is about to start at the end
+// would show a lag for a moment.
+func (s *Service) pulledKeys(req *configsyncv1.ListLagRequest) map[string]bool {
+	if !req.GetFresh() || !req.GetIncludeUncommitted() {
+		return nil
+	}
+	keys := map[string]bool{}
+	for group, topics := range s.Coordinator.PulledTopics() {
+		for _, topic := range topics {
+			if s.delays.Snapshot(entry.Topics).Topic(topic) != nil {
+				keys[entry.OffsetKey(topic, group)] = true
+			}
+		}
+	}
+	return keys
 }
 
 // firstLagKey returns the key of the offsets at which a list begins.
@@ -103,7 +124,8 @@ type lagRows struct {
 	ends    *storage.TopicEnds
 	retries *retryCounts
 	lite    *liteRows
-	toRead  bool // as in Service.lags
+	toRead  bool            // as in lags
+	pulled  map[string]bool // see pulledKeys
 }
 
 // of returns the rows of a group that has these offsets in a topic.
@@ -119,7 +141,7 @@ func (r *lagRows) of(ctx context.Context, topic, group string, offsets *entry.Of
 	if err != nil {
 		return nil, err
 	}
-	return r.s.lags(group, topic, offsets, bounds, waiting, r.toRead), nil
+	return r.lags(group, topic, offsets, bounds, waiting), nil
 }
 
 // lagSize is what a Lag takes beside its names, at most.
@@ -147,17 +169,18 @@ func (s *Service) isDeleted(group, topic string, offsets *entry.Offsets) bool {
 // them. A queue that the storage does not have yet is an empty one. With toRead the list is what consumers have before
 // them: it also has the queues without an offset, and lacks what is deleted and hidden queues that are of no concern.
 // The retries that wait for the topic, which may be nil, count for its queue 0.
-func (s *Service) lags(
+func (r *lagRows) lags(
 	group, topic string, offsets *entry.Offsets, bounds map[int32]storage.Bounds, waiting *configsyncv1.WaitingRetries,
-	toRead bool,
 ) (all []*configsyncv1.Lag) {
+	s, toRead := r.s, r.toRead
 	deleted, config := s.isDeleted(group, topic, offsets), s.delays.Snapshot(entry.Topics).Topic(topic)
 	hasRetries := isRetryTopic(topic, group) && (waiting != nil || len(bounds) > 0)
-	if toRead && (deleted || !offsets.Any() && !hasRetries) {
+	needsNoOffset := hasRetries || !offsets.Any() && len(bounds) > 0 && r.pulled[entry.OffsetKey(topic, group)]
+	if toRead && (deleted || !offsets.Any() && !needsNoOffset) {
 		return nil
 	}
-	if hasRetries {
-		bounds = s.retryBounds(topic, offsets, bounds)
+	if needsNoOffset {
+		bounds = s.boundsToRead(topic, offsets, bounds)
 	}
 	unsubscribed := s.Coordinator.Unsubscribed(group, topic)
 	add := func(at entry.QueueOffset) {

@@ -29,9 +29,9 @@ func isRetryTopic(topic, group string) bool {
 }
 
 // withRetryTopics is AllOffsets, with empty offsets for the retry topic of a group, or of each for "", that has none.
-// In place of the offsets in lite topics it has the keys of the lite groups' rows.
-func (s *Service) withRetryTopics(from, group string, lite *liteRows) iter.Seq2[string, *entry.Offsets] {
-	keys := slices.DeleteFunc(lite.keys(group), func(key string) bool { return key < from })
+// It leaves out the offsets in lite topics, and adds the given keys in the same way. It may change that slice.
+func (s *Service) withRetryTopics(from, group string, keys []string) iter.Seq2[string, *entry.Offsets] {
+	keys = slices.DeleteFunc(keys, func(key string) bool { return key < from })
 	groups := s.delays.Snapshot(entry.Groups)
 	for e := range s.delays.Snapshot(entry.Topics).Prefix(rocketmq.RetryPrefix+group, "") {
 		name := strings.TrimPrefix(e.Key, rocketmq.RetryPrefix)
@@ -44,6 +44,7 @@ func (s *Service) withRetryTopics(from, group string, lite *liteRows) iter.Seq2[
 		}
 	}
 	slices.Sort(keys)
+	keys = slices.Compact(keys)
 	return func(yield func(string, *entry.Offsets) bool) {
 		keys, none := keys, entry.NewOffsets()
 		for key, offsets := range s.withoutLiteTopics(from) {
@@ -64,9 +65,9 @@ func (s *Service) withRetryTopics(from, group string, lite *liteRows) iter.Seq2[
 	}
 }
 
-// retryBounds returns the queues of a retry topic as its group has them before it. Queue 0 is always among them, and a
+// boundsToRead returns the queues of a topic as its group has them before it. Queue 0 is always among them, and a
 // group without offsets begins after the messages that the topic had when it was deleted.
-func (s *Service) retryBounds(
+func (s *Service) boundsToRead(
 	topic string, offsets *entry.Offsets, stored map[int32]storage.Bounds,
 ) map[int32]storage.Bounds {
 	bounds := map[int32]storage.Bounds{0: {}}

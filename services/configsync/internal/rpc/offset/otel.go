@@ -91,7 +91,7 @@ func (s *Service) topicLags(ctx context.Context, ends *storage.TopicEnds, lite *
 	defer cancel()
 	var all []topicLag
 	rows := &lagRows{s: s, ends: ends, retries: &retryCounts{queues: s.queues}, lite: lite, toRead: true}
-	for at, offsets := range s.withRetryTopics("", "", lite) {
+	for at, offsets := range s.withRetryTopics("", "", lite.keys("")) {
 		topic, group, _ := entry.SplitOffsetKey(at)
 		if !lite.has(topic, group) && (!offsets.Any() && !isRetryTopic(topic, group) ||
 			s.isDeleted(group, topic, offsets)) {

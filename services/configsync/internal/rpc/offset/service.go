@@ -80,6 +80,8 @@ type Coordinator interface {
 	Account(group, topic string, at entry.QueueOffset, b storage.Bounds) (lag, removed int64)
 	// Unsubscribed reports whether a group has members, and none of them subscribes to a topic.
 	Unsubscribed(group, topic string) bool
+	// PulledTopics returns the topics that classic members subscribe to, by group.
+	PulledTopics() map[string][]string
 	// LiteSubscriptions returns the lite topics of a parent that the members of a group have subscribed to.
 	LiteSubscriptions(group, parent string) []string
 	// DescribeLite adds to each of these lite topics its subscribers in a group, and what is in flight there.
