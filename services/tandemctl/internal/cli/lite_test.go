@@ -119,7 +119,7 @@ func liteTopics(s *stage) {
 	s.run("put --broker broker-a -t chat --lite-topic sue z", exitOK)
 	s.soon("get -t chat --lite-topic sue", "sue z")
 	s.run("offset reset -g halls -t chat --lite-topic sue --to next --yes", exitOK)
-	s.run("topic update chat --queues 2", exitFailed, "wait, 5 for halls, 4 for rooms")
+	s.run("topic update chat --queues 2", exitFailed, "wait, 5 for halls, 1 for ordinary, 4 for rooms")
 	s.run("offset reset -g halls -t chat --to next --yes", exitOK)
 	s.run("offset reset -g ordinary -t chat --to next --yes", exitOK)
 	s.run("retire broker-b --dry-run", exitFailed, "chat rooms 3", "wait, 4 for rooms")
