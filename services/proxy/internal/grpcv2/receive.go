@@ -47,11 +47,7 @@ func (s *Server) answerReceive(
 		if err = cmp.Or(r.Crowded(), err); err != nil {
 			return err
 		}
-		if s.lite.known.Get(liteKey{ownID(ctx), terms.Group}) {
-			terms.Lite = s.LiteMember(ctx, terms.Subscription)
-		} else {
-			terms.Copies, terms.MayBeLite = s, s.mayBeLite(ctx)
-		}
+		s.addKind(ctx, &terms)
 		if r.Resumed() && stream.Context().Err() != nil {
 			return core.ErrNoMessage
 		}
@@ -91,6 +87,15 @@ func (s *Server) answerReceive(
 		return cmp.Or(stream.Context().Err(), err) // a client that has gone is no failure to log
 	}
 	return nil
+}
+
+// addKind adds to the terms of a receive whether the caller is known to be a lite consumer.
+func (s *Server) addKind(ctx context.Context, terms *core.Terms) {
+	if s.lite.known.Get(liteKey{ownID(ctx), terms.Group}) {
+		terms.Lite = s.LiteMember(ctx, terms.Subscription)
+	} else {
+		terms.Copies, terms.MayBeLite = s, s.mayBeLite(ctx)
+	}
 }
 
 // mayBeLite reports whether the caller has yet to show this proxy that it is an ordinary consumer. All of RocketMQ's
