@@ -10,6 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/human"
+	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
@@ -169,6 +170,19 @@ func (e *examination) liteTopics() {
 			fmt.Sprintf("the lag does not count %s in %s of %s in which the group has "+
 				"neither an offset nor a subscriber", messages(l.UnsubscribedMessages),
 				human.Plural(int(l.Unsubscribed), "lite topic"), l.Parent), "")
+	}
+	e.resentToLiteTopics()
+}
+
+// resentToLiteTopics explains the lag in a lite group's retry topic, if no member has taken its oldest message.
+func (e *examination) resentToLiteTopics() {
+	for _, q := range e.Queues {
+		isUntaken := q.Oldest != nil && (q.Oldest.State == StateWaiting || q.Oldest.State == StateDue)
+		if isUntaken && e.MemberCount > 0 && q.Topic == receipt.Retry.Topic(e.Group, e.Lite.Parent) {
+			e.noteAbout(q.subject(q.Oldest), FindingNoSubscriber,
+				"resent dead letters wait in "+q.Topic+" until a subscriber of their lite topics receives them",
+				"subscribe to these lite topics, or drop the messages: `tandemctl "+e.resetCommand(q, "next")+"`")
+		}
 	}
 }
 

@@ -152,7 +152,7 @@ func table() map[string]string {
 		"services/configsync/internal/expiry":            "table table/entry rocketmq gen services/internal/liteexpiry",
 		"services/configsync/internal/api":               "",
 		"services/configsync/internal/pullers":           "api notes snapshot table table/entry rocketmq gen",
-		"services/configsync/internal/resend":            "api table table/entry grpcx/authz rights receipt rocketmq rocketmq/record backoff gen services/internal/ctxlock",
+		"services/configsync/internal/resend":            "api inflight table table/entry grpcx/authz rights receipt rocketmq rocketmq/record backoff gen services/internal/ctxlock",
 		"services/configsync/internal/notes":             "packed gen services/internal/position",
 		"services/configsync/internal/snapshot":          "lite inflight notes services/internal/lineage table/entry receipt rocketmq packed durable vfs watermark gen services/internal/position services/internal/archive/newfolder",
 		"services/configsync/internal/lite":              "shrink packed rocketmq",

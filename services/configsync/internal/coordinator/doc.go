@@ -3,19 +3,18 @@
 //
 // A session lasts as long as the node leads in one epoch. It starts from the joined snapshots of all nodes,
 // follows the ends of the storage's queues over one stream, and once a second saves a snapshot and commits the floors.
-// Package snapshot has the format and the file, and package notes has what is saved besides the messages in flight.
 // Its last snapshot has all that it has answered, so a planned change loses nothing; replay.go has what follows a crash.
 // While the node does not lead, it copies the master's snapshots.
+// Package snapshot has the format and the file, and package notes has what is saved besides the messages in flight.
 //
 // A session is run by a leader (leader.go), or by a standIn (standin.go) at a slave that has no master. The interface
 // server (server.go) lists what the two do differently. A call that both serve begins with Coordinator.serving, and one
 // that needs a leader with Coordinator.leading.
 //
 // Pullers are classic consumers, which divide queues among themselves. Package pullers keeps their lists and locks.
-// The coordinator checks their positions against resets and
-// truncations (position.go, by the rules of package position), and holds offsets back for retries that no slave has
-// (holds.go). When a group changes between them and sharing members, its retries are copied to where the new kind reads
-// them (leftovers.go).
+// The coordinator checks their positions against resets and truncations (position.go, by the rules of package
+// position), and holds offsets back for retries that no slave has (holds.go). When a group changes between pullers and
+// sharing members, its retries are copied to where the new kind reads them (leftovers.go).
 //
 // Lite topics (lite.go) are ordered subscriptions that exist only while messages are in flight.
 //
@@ -24,6 +23,7 @@
 // After a restore from an archive or a backup, the first leader takes over what the groups had finished (restored.go).
 //
 // Package resend copies dead letters back to a retry topic, and writes through the leader (resend.go).
+// The copies for a lite group go only to the subscribers of their lite topics (lite_resent.go).
 //
 // Each group has its own lock, which is never held over I/O. The session's lock is taken after a group's.
 // No function returns with a lock held: the functions in locking.go take a callback.

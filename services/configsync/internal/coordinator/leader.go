@@ -120,6 +120,7 @@ func (ld *leader) serve(ctx context.Context, end context.CancelFunc, starting tr
 	children.Go(func() { ld.findRival(ctx, end) })
 	children.Go(func() { ld.watch(ctx) })
 	children.Go(func() { ld.forwardRetries(ctx) })
+	children.Go(func() { ld.indexResent(ctx) })
 	children.Go(func() { ld.tend(ctx) })
 	children.Go(func() { ld.expireLite(ctx) })
 	children.Go(func() { ld.followExpiries(ctx) })

@@ -9,6 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/lite"
+	"github.com/tandemlog/tandem/services/configsync/internal/resend"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
@@ -28,6 +29,7 @@ type liteGroup struct {
 
 	parent string
 	state  *lite.Group
+	resent *resend.LiteIndex          // nil: the group has no resent dead letters
 	calls  map[*lite.Member][]*waiter // the waiters by member, the oldest first
 	tables [2]*table.Table            // that the settings are from
 	warned int64                      // no warning about a limit is logged before

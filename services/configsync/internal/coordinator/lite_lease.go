@@ -65,6 +65,7 @@ func (lg *liteGroup) repeat(now int64, w *waiter) {
 		return
 	}
 	m.NoteSearch()
+	lg.repeatResent(now, w)
 	for _, sub := range lg.g.topics {
 		if of, name := sub.liteTopic(); of == lg && lg.state.Gets(m, name) {
 			sub.refresh()
@@ -95,6 +96,9 @@ func (lg *liteGroup) take(now int64, w *waiter) bool {
 	for ; room > 0 && len(refused) < maxBatch; lg.state.DropFirst(m) {
 		name, found := lg.state.FirstReady(m)
 		if !found {
+			break
+		}
+		if room = lg.takeResent(now, w, name, room); room == 0 {
 			break
 		}
 		sub, err := lg.open(name)
@@ -206,7 +210,9 @@ func (lg *liteGroup) serveMember(now int64, m *lite.Member) {
 func (w *waiter) giveBackLite() {
 	g := w.at.g
 	for _, r := range w.runs {
-		if sub := g.topics[rocketmq.LiteQueue(w.lite.group.parent, r.GetLiteTopic())]; sub != nil {
+		if r.GetLiteTopic() == "" {
+			w.lite.group.giveBackResent(r)
+		} else if sub := g.topics[rocketmq.LiteQueue(w.lite.group.parent, r.GetLiteTopic())]; sub != nil {
 			for i := range int64(r.GetCount()) {
 				sub.queues[0].Return(r.GetQueueOffset()+i, r.GetDelivery(), false)
 			}

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -76,9 +77,12 @@ func (r *rig) tryLite(member string, req *request) (got liteAnswer, _ error) {
 				QueueOffset: run.GetQueueOffset() + i, ResetEpoch: run.GetResetEpoch(), Attempt: run.GetAttempts() + 1,
 				Delivery: run.GetDelivery(),
 			}
-			x.Position = r.positionOf(place{x.Topic, 0}, x.QueueOffset)
+			if x.Source = receipt.Source(run.GetSource()); x.Source == receipt.Retry {
+				x.Topic = "T"
+			}
+			x.Position = r.positionOf(place{x.Source.Topic("G", x.Topic), 0}, x.QueueOffset)
 			got.messages = append(got.messages, message{x, x.Handle(a.resp.GetKey()), run.GetAction()})
-			words = append(words, fmt.Sprint(run.GetLiteTopic(), x.QueueOffset))
+			words = append(words, fmt.Sprint(cmp.Or(run.GetLiteTopic(), "resent"), x.QueueOffset))
 		}
 	}
 	for _, name := range a.resp.GetLostLiteTopics() {

@@ -63,7 +63,7 @@ func (ld resender) PrepareQueue(ctx context.Context, group string, m *storagev1.
 // kind of members, the copies follow it like any retries (leftovers.go).
 func (ld resender) Consumers(name string) *resend.Consumers {
 	r := &resend.Consumers{
-		Group: name, Offsets: map[string]bool{},
+		Group: name, Offsets: map[string]bool{}, LiteParent: ld.liteParentOf(name),
 		TopicTable: ld.o.Tables.Snapshot(entry.Topics), OffsetTable: ld.o.Tables.Snapshot(entry.ConsumerOffsets),
 	}
 	for key, offsets := range ld.o.Tables.AllOffsets("") {
@@ -83,16 +83,12 @@ func (ld resender) Consumers(name string) *resend.Consumers {
 		}
 	})
 	switch pullers, pushed := ld.pullers.Kinds(name); {
-	case ld.liteParentOf(name) != "" && len(r.Topics) == 0:
-		r.Refusal = "its members read lite topics, and a copy in a lite topic would reach other groups too"
-		r.Remedy = "take the messages with `tandemctl dlq export` and send them with `tandemctl put --lite-topic`, " +
-			"or read a lite topic again with `tandemctl offset reset --lite-topic`"
 	case pullers && (!members || ld.pullers.AreServed(name)):
 		r.Classic = pushed
 		if !pushed {
 			r.Refusal = "its classic consumers are pull or broadcasting consumers"
 		}
-	case members || shared > ld.committers.last(name):
+	case members || r.LiteParent != "" || shared > ld.committers.last(name):
 		r.Sharing = true
 	case r.Offsets[rocketmq.RetryPrefix+name]:
 		r.Classic = true

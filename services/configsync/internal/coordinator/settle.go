@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/api"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
@@ -51,6 +52,9 @@ func (s *session) withCursor(r receipt.Receipt, create bool, f func(cursor)) {
 			sub.used = s.now()
 		}
 		sub.serve(s.now())
+		if lg := sub.g.liteOf(r.Topic); lg != nil {
+			lg.serve(s.now())
+		}
 	})
 	if !found {
 		f(cursor{s: s})
@@ -59,6 +63,14 @@ func (s *session) withCursor(r receipt.Receipt, create bool, f func(cursor)) {
 
 func (c *cursor) covers(r receipt.Receipt) bool {
 	return c.sub != nil && c.sub.g.name == r.Group && c.sub.topic() == r.Topic
+}
+
+// resentTo returns the lite group if a receipt is for one of its resent dead letters, and otherwise nil.
+func (c *cursor) resentTo(r receipt.Receipt) *liteGroup {
+	if c.sub == nil || r.Source != receipt.Retry {
+		return nil
+	}
+	return c.sub.g.liteOf(r.Topic)
 }
 
 // seek returns the queue of a receipt. An unknown queue has nothing in flight, and is added only with create.
@@ -207,10 +219,13 @@ func (c *cursor) settle(
 	if c.sub != nil {
 		c.sub.copyEnd = max(c.sub.copyEnd, x.GetCopyEnd())
 	}
-	if recovering && c.sub != nil {
+	resentTo := c.resentTo(r)
+	if resentTo != nil {
+		resentTo.offerAfter(r.QueueOffset)
+	} else if recovering && c.sub != nil {
 		c.sub.recover(q, r, x, replay)
 	}
-	result, counted := apply(q, c.s.now(), r, x)
+	result, counted := apply(q, c.s.now(), r, x, resentTo != nil || table.IsLiteTopic(r.Topic))
 	if result == inflight.Superseded {
 		return false, errSuperseded
 	}
@@ -261,11 +276,13 @@ func (s *session) stray(r receipt.Receipt) {
 	})
 }
 
-func apply(q *inflight.Queue, now int64, r receipt.Receipt, x *configsyncv1.Settlement) (inflight.Result, event) {
+func apply(
+	q *inflight.Queue, now int64, r receipt.Receipt, x *configsyncv1.Settlement, maySuspend bool,
+) (inflight.Result, event) {
 	switch outcome, transit := x.GetOutcome(), x.GetTransit(); {
 	case outcome == configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED:
 		return q.Acknowledge(now, r.QueueOffset, r.Delivery), eventAcknowledged
-	case outcome == configsyncv1.Outcome_OUTCOME_POSTPONED && x.GetSuspend() && rocketmq.ParentOrSelf(r.Topic) != r.Topic:
+	case outcome == configsyncv1.Outcome_OUTCOME_POSTPONED && x.GetSuspend() && maySuspend:
 		return q.Suspend(now, r.QueueOffset, r.Delivery, now+api.Millis(x.GetInvisible())), eventPostponed
 	case outcome == configsyncv1.Outcome_OUTCOME_POSTPONED:
 		return q.Postpone(now, r.QueueOffset, r.Delivery, now+api.Millis(x.GetInvisible())), eventPostponed

@@ -47,8 +47,11 @@ func (s *session) useSubscription(
 		if sub == nil && hasStart {
 			sub, err = g.subscribe(snapshot.Subscription{Topic: topic})
 		}
-		if found = sub != nil; !found {
+		if found = sub != nil && (hasStart || !sub.onlyRetries); !found {
 			return err
+		}
+		if sub.onlyRetries {
+			sub.includeTopic()
 		}
 		sub.used = g.used
 		sub.refresh()

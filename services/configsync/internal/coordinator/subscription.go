@@ -31,6 +31,8 @@ type subscription struct {
 	turn   int                     // index of the queue that the next lease begins with
 	// aloneFirst alternates, so that messages in doubt and all others do not keep each other out.
 	aloneFirst bool
+	// onlyRetries leaves out the queues of the topic itself, in which the group has not started.
+	onlyRetries bool
 
 	filter     string
 	filtered   bool  // filter is set
@@ -89,6 +91,7 @@ func (g *group) addSubscription(x snapshot.Subscription) *subscription {
 		return sub
 	}
 	sub.awaitCallers(x.Callers)
+	sub.onlyRetries = g.needsOnlyRetries(x)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for source := range receipt.Sources {
@@ -149,6 +152,9 @@ func (sub *subscription) queue(source receipt.Source, id int32) *queue {
 // setBounds takes news of a stored topic.
 func (sub *subscription) setBounds(topic string, bounds map[int32]storage.Bounds) {
 	source := receipt.Source(slices.Index(sub.stored[:], topic))
+	if source == receipt.Original && sub.onlyRetries {
+		return
+	}
 	for id, b := range bounds {
 		if id < 0 || id >= entry.MaxQueues {
 			continue // no offset can be committed for it

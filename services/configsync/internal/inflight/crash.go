@@ -29,10 +29,7 @@ func (q *Queue) reach(offset int64) *entry {
 	if q.used || offset-q.next > maxGap {
 		return nil
 	}
-	for ; q.next <= offset; q.next++ {
-		q.open = append(q.open, entry{offset: q.next, phase: due})
-		q.enter(&q.open[len(q.open)-1])
-	}
+	q.openThrough(offset)
 	if i, open := q.search(offset); open {
 		return &q.open[i]
 	}

@@ -138,18 +138,59 @@ func (q *Queue) TakeAlone(now int64, l *Lease) []Run {
 			b.from = e.offset
 		}
 		left--
-		if l.exhausts(e) {
-			return q.give(now, l, nil, e, DeadLetter)
-		}
-		if e.suspicion < isolated || l.trying(now) == nil {
-			l.suspicion, l.active = e.suspicion, now
-			if l.renewed() {
-				l.Member.suspectLease = l
-			}
-			return q.give(now, l, nil, e, Deliver)
+		if runs := q.giveOne(now, l, e); runs != nil {
+			return runs
 		}
 	}
 	return nil
+}
+
+// giveOne gives a due entry to an empty lease, unless the entry has to wait for the member's trial of another suspect.
+func (q *Queue) giveOne(now int64, l *Lease, e *entry) []Run {
+	switch {
+	case l.exhausts(e):
+		return q.give(now, l, nil, e, DeadLetter)
+	case e.suspicion >= isolated && l.trying(now) != nil:
+		return nil
+	case e.suspicion > 0:
+		l.suspicion, l.active = e.suspicion, now
+		if l.renewed() {
+			l.Member.suspectLease = l
+		}
+	}
+	return q.give(now, l, nil, e, Deliver)
+}
+
+// Peek reports whether TakeOffset can lease an offset, and whether its message needs an answer of its own.
+func (q *Queue) Peek(now, offset int64) (isDue, goesAlone bool) {
+	if offset >= q.end || now < q.paused {
+		return false, false
+	}
+	q.expire(now)
+	if i, open := q.search(offset); open {
+		return q.open[i].phase == due, q.open[i].suspicion > 0
+	}
+	return offset >= q.next, false
+}
+
+// TakeOffset gives one offset to an empty lease, in a queue whose messages are meant for different members. The offsets
+// that it passes over become open, so the caller must bound their number. The caller also keeps the order.
+func (q *Queue) TakeOffset(now int64, l *Lease, offset int64) []Run {
+	if isDue, _ := q.Peek(now, offset); !isDue {
+		return nil
+	}
+	q.ordered = false
+	q.openThrough(offset)
+	i, _ := q.search(offset)
+	return q.giveOne(now, l, &q.open[i])
+}
+
+// openThrough makes the offsets due that were never handed out, up to and including this one.
+func (q *Queue) openThrough(offset int64) {
+	for ; q.next <= offset; q.next++ {
+		q.open = append(q.open, entry{offset: q.next, phase: due})
+		q.enter(&q.open[len(q.open)-1])
+	}
 }
 
 func (q *Queue) add(now int64, l *Lease, offset int64) {

@@ -29,7 +29,8 @@ type Consumers struct {
 	Classic bool            // the group reads %RETRY%group
 	Sharing bool            // the group reads %RETRY%group_topic
 	Refusal string          // why the group reads neither topic
-	Remedy  string          // the remedy for that refusal; empty: the usual remedy
+	// LiteParent is the topic whose lite topics the group reads, or "".
+	LiteParent string
 
 	// TopicTable and OffsetTable are the node's tables.
 	TopicTable, OffsetTable *table.Table
@@ -42,22 +43,27 @@ func (c *Consumers) plan(who *authz.Caller, r *letter, m *storagev1.StoredMessag
 	if origin == "" && len(c.Topics) == 1 {
 		origin = c.Topics[0]
 	}
+	if origin == "" && len(c.Topics) == 0 {
+		origin = c.LiteParent
+	}
 	// Only the dead letters of sharing members have rocketmq.PropertyDeadTopic.
 	if !c.Classic && !c.Sharing && (c.Refusal != "" || props[rocketmq.PropertyDeadTopic] == "") {
 		return errNoRetryTopic.WithMsg("the group %s reads no retry topic: %s", c.Group,
-			cmp.Or(c.Refusal, "it has no members, and none that it had is known to read one")).
-			WithRemedy("%s", cmp.Or(c.Remedy, errNoRetryTopic.Remedy))
+			cmp.Or(c.Refusal, "it has no members, and none that it had is known to read one"))
 	}
 	r.Topic = receipt.Retry.Topic(c.Group, origin)
 	if c.Classic {
 		r.Topic = rocketmq.RetryPrefix + c.Group
 	}
+	isLite := origin == c.LiteParent && props[rocketmq.PropertyLiteTopic] != ""
 	switch other := c.otherReader(origin); {
 	case entry.ValidateTopicName(origin) != nil:
 		r.refuse("it does not name the topic that it is from")
 	case !who.May(authz.See, rights.Topic(origin)):
 		r.refuse("it is from a topic on which the account has no right")
-	case !c.Classic && !c.Offsets[origin]:
+	case !c.Classic && !c.Offsets[origin] && !isLite && origin == c.LiteParent:
+		r.refuse("it names no lite topic, and the group reads only lite topics of %s", origin)
+	case !c.Classic && !c.Offsets[origin] && !isLite:
 		r.refuse("it is from the topic %s, which the group does not read", origin)
 	case len(r.GetTopic()) > rocketmq.MaxRetryTopic:
 		r.refuse("the name of its retry topic would have more than %d characters", rocketmq.MaxRetryTopic)
