@@ -63,8 +63,7 @@ func (a *app) destination(ctx context.Context, f *putFlags) (n admin.Nodes, queu
 		}
 		i := slices.IndexFunc(brokers, func(b *admin.Broker) bool { return b.Name == place.Broker })
 		if i < 0 {
-			return flagError(place.Refuse(f.kind.LiteTopic).
-				WithRemedy("send it to %s, or give --queue to choose another place", place.Broker))
+			return flagError(place.Refuse(f.kind.LiteTopic))
 		}
 		n, queue = brokers[i].Nodes, &place.Queue
 		return nil
