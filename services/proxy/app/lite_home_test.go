@@ -4,18 +4,23 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"go.opentelemetry.io/otel/metric/noop"
+
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // grownParent is a parent topic that began in the broker group a, and was then added to b.
@@ -69,7 +74,7 @@ func (g *grownParent) awaitPart(in *cluster.Cluster, name, want string) {
 	}
 }
 
-func (g *grownParent) change(in *cluster.Cluster, to *config.Topic, route string) {
+func (g *grownParent) change(in *cluster.Cluster, to *config.Topic, wantRoute string) {
 	to.Name = g.name.GetName()
 	changed, err := in.Config.Topics().Update(g.ctx(), to, nil, false, config.Condition{})
 	g.must(err)
@@ -78,7 +83,7 @@ func (g *grownParent) change(in *cluster.Cluster, to *config.Topic, route string
 		_, err := in.Client.Producer(client.ProducerOptions{}).Put(g.ctx(), probe)
 		return err == nil || changed.GetPerm() == 4
 	}))
-	g.classic().awaitRoute(to.GetName(), route)
+	g.classic().awaitRoute(to.GetName(), wantRoute)
 }
 
 // liteBatchBody is batchBody for messages whose first letters are their lite topics.
@@ -167,24 +172,103 @@ func TestALiteTopicDoesNotBeginAgainWhileItsHomeIsDown(t *testing.T) {
 	testmark.Heavy(t)
 	t.Parallel()
 	g := newGrownParent(t)
-	g.must(g.b.Await(g.ctx(), "the note on displaced lite topics", func() bool {
-		parent, _ := g.b.Config.Topics().Get(g.ctx(), g.name.GetName())
-		return config.NotesDisplaced(parent, "broker-a")
-	}))
+	g.awaitDisplaced(true)
 	g.link.Refuse(true)
 	g.link.CutAll()
 	g.sendLite(g.fresh[0] + "0") // The census shows that it is new.
 	g.awaitPart(g.b, g.fresh[0], "0")
 	restarted := g.newProxy()
 	restarted.sendLite(g.fresh[0] + "1")
-	for _, r := range []*rig{g.rig, restarted} {
-		brief, cancel := context.WithTimeout(r.ctx(), time.Second)
-		m := r.message(g.old+"x", &props{LiteTopic: &g.old})
-		got, _ := r.SendMessage(brief, &v2.SendMessageRequest{Messages: []*v2.Message{m}})
-		if cancel(); got.GetStatus().GetCode() == v2.Code_OK {
-			t.Error("a send is confirmed while the home of its lite topic is down")
-		}
-	}
+	g.expectHomeDown(g.old)
+	restarted.expectHomeDown(g.old)
 	g.awaitPart(g.b, g.fresh[0], "01")
 	g.awaitPart(g.b, g.old, "")
+}
+
+func (r *rig) expectHomeDown(name string) {
+	r.t.Helper()
+	brief, cancel := context.WithTimeout(r.ctx(), time.Second)
+	defer cancel()
+	m := r.message(name+"x", &props{LiteTopic: &name})
+	got, _ := r.SendMessage(brief, &v2.SendMessageRequest{Messages: []*v2.Message{m}})
+	if got.GetStatus().GetCode() == v2.Code_OK {
+		r.t.Fatal("a send is confirmed while the home of its lite topic is down")
+	}
+}
+
+// awaitDisplaced waits for what b has noted about the lite topics of a.
+func (g *grownParent) awaitDisplaced(want bool) {
+	g.t.Helper()
+	g.must(g.b.Await(g.ctx(), "the note on displaced lite topics", func() bool {
+		parent, err := g.b.Config.Topics().Get(g.ctx(), g.name.GetName())
+		return err == nil && config.NotesDisplaced(parent, "broker-a") == want
+	}))
+}
+
+// expireOld removes the lite topic old as config sync would, but without the wait.
+func (g *grownParent) expireOld() {
+	conn, err := g.a.Client.Carrier().Connection(g.a.Addrs[0])
+	g.must(err)
+	storage := storagev1.NewMessageServiceClient(conn)
+	found, err := storage.ListQueues(g.ctx(), &storagev1.ListQueuesRequest{LiteParent: g.name.GetName()})
+	g.must(err)
+	_, err = storage.ExpireLiteQueues(g.ctx(), &storagev1.ExpireLiteQueuesRequest{Queues: found.GetQueues()})
+	g.must(err)
+}
+
+func TestAnExpiredLiteTopicBeginsAgainWhereItsHashLeads(t *testing.T) {
+	t.Parallel()
+	g := newGrownParent(t)
+	g.expireOld()
+	g.sendLite(g.old + "1")
+	g.classic().at("broker-a", 0).put(g.old+"2", "__LITE_TOPIC="+g.old)
+	g.awaitPart(g.b, g.old, "12")
+}
+
+func TestAChangeOfTheQueuesDuringAnOutageMovesNoLiteTopic(t *testing.T) {
+	testmark.Heavy(t)
+	t.Parallel()
+	g := newGrownParent(t)
+	g.awaitDisplaced(true)
+	g.expireOld()
+	g.change(g.a, &config.Topic{ReadQueues: 8, WriteQueues: 8}, "broker-a:8:6 broker-b:4:6")
+	g.awaitDisplaced(false) // A census has found a empty.
+	names := strings.Split("abcdefghijklmnopqrstuvwxyz", "")
+	young := names[slices.IndexFunc(names, func(name string) bool { // Only the last layout leads it to b.
+		return rocketmq.KeyQueue(name, 4+4) < 4 && rocketmq.KeyQueue(name, 8+4) < 8 && rocketmq.KeyQueue(name, 8+64) >= 8
+	})]
+	g.sendLite(young + "0")
+	g.awaitPart(g.a, young, "0")
+
+	g.link.Refuse(true)
+	g.link.CutAll()
+	g.change(g.b, &config.Topic{ReadQueues: 64, WriteQueues: 64}, "broker-a:8:6 broker-b:64:6")
+	g.expectHomeDown(young)
+	g.awaitDisplaced(true)
+	g.newProxy().expectHomeDown(young)
+	g.awaitPart(g.b, young, "")
+}
+
+func TestASlaveShowsThatALiteTopicIsThereButNotThatItIsMissing(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "LITE")
+	r.sendLite("a0")
+	master := testkit.NewProxy(t, r.broker.Addrs[0])
+	master.Refuse(true)
+	routes, err := route.New(t.Context(), route.Options{
+		Brokers: []route.Addresses{
+			{Name: "broker-a", Storages: []string{master.Addr(), r.broker.Addrs[1]}, ConfigSyncs: r.broker.SyncAddrs},
+		},
+		Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
+	})
+	r.must(err)
+	defer routes.Close()
+	group := routes.Brokers()[0]
+	r.must(r.broker.Await(r.ctx(), "the slave to show the lite topic", func() bool {
+		part, _ := group.LitePart(r.ctx(), rocketmq.LiteQueue(r.name.GetName(), "a"))
+		return part != nil
+	}))
+	if part, err := group.LitePart(r.ctx(), rocketmq.LiteQueue(r.name.GetName(), "b")); err == nil {
+		t.Errorf("without a master, the search for an unknown lite topic returns %v and no error", part)
+	}
 }

@@ -90,10 +90,12 @@ func (x *sending) findHomes() ([]route.Share, error) {
 	searches.SetLimit(searchesAtOnce)
 	for name, indexes := range places {
 		searches.Go(func() error {
-			home, _ := x.topic.At(x.to.Broker)
+			home, there := x.topic.At(x.to.Broker)
 			err := x.refusal
 			if rocketmq.CheckLiteTopic(name) == nil {
 				home, err = x.conn.s.core.LiteHome(ctx, x.topic, name)
+			} else if !there && err == nil { // The lookup in goHome has found the topic deleted there.
+				err = route.ErrNoTopic.With("topic", x.topic.Name)
 			}
 			for _, i := range indexes {
 				homes[i] = home

@@ -109,12 +109,17 @@ func (c *Cluster) searchHome(ctx context.Context, t Topic, name string) (Share, 
 		}
 		candidate := litehome.Candidate{Broker: s.Name, Part: parts[i]}
 		if errs[i] != nil {
-			known, hasCensus := c.parents.census(t.Name, s.Broker)
-			if !hasCensus && !s.Down() { // The next poll shows whether it is only slow.
+			switch known, hasCensus := c.parents.census(t.Name, s.Broker); {
+			case ctx.Err() != nil: // A search that was cut short must not fill the cache.
+				return s, homeInDoubt
+			case hasCensus:
+				seemsNew := cmp.Or(parts...) == nil
+				candidate.Suspected = known.Has(queue) || seemsNew && known.mayHaveMissed(s.Broker, t, name)
+			case s.Down():
+				candidate.Suspected = s.Broker == hashed.Broker || t.notesDisplaced(s.Broker)
+			default: // The next poll shows whether it is only slow.
 				return s, homeInDoubt
 			}
-			candidate.Suspected = known.Has(queue) ||
-				!hasCensus && (s.Broker == hashed.Broker || t.notesDisplaced(s.Broker))
 		}
 		candidates = append(candidates, candidate)
 	}

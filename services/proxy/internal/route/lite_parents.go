@@ -12,12 +12,13 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/internal/litehome"
 )
 
 // A broker group that is down cannot say which lite topics it has. So the proxy takes a census of each broker group
-// after each change of a parent's layout. A lite topic that is younger than the census lives where its hash leads.
+// after each change of a parent's layout. A lite topic that is younger than the census lives where its hash led then.
 // For a proxy that starts during the outage, the other broker groups keep a note on whether that holds for all.
 
 const (
@@ -52,7 +53,8 @@ type liteParent struct {
 
 type census struct {
 	litehome.Census
-	began time.Time
+	began  time.Time
+	parent Topic // has the layout of that time.
 	// isNoted says that the notes have agreed with it once. A later census of another proxy may change them.
 	isNoted bool
 }
@@ -61,6 +63,12 @@ type census struct {
 func (c census) isDue(layoutAge time.Duration, now time.Time) bool {
 	age := now.Sub(c.began)
 	return age > min(layoutAge, censusEvery) || layoutAge >= lateSendTime && age > layoutAge-lateSendTime
+}
+
+// mayHaveMissed reports whether a lite topic can have begun in b after the census, although its hash leads to another
+// broker group now. That is possible if the layout has changed since b last answered.
+func (c census) mayHaveMissed(b *Broker, t Topic, name string) bool {
+	return c.parent.hashedShare(name).Broker == b && t.hashedShare(name).Broker != b
 }
 
 // entry returns a parent, and adds it if it is new. The caller holds the lock.
@@ -134,13 +142,21 @@ func (c *Cluster) renewCensus(ctx context.Context, b *Broker, name string) error
 		c.parents.remove(name)
 		return nil
 	}
-	if _, there := t.At(b); !there || len(t.Shares) == 1 || queues(t.Shares) == 0 || !b.Up() {
+	if _, there := t.At(b); !there || queues(t.Shares) == 0 {
 		return err
 	}
 	now := time.Now()
-	last, _ := c.parents.census(name, b)
-	if last.isDue(c.parents.layoutAge(t, now), now) {
-		last = census{began: now}
+	layoutAge := c.parents.layoutAge(t, now)
+	last, taken := c.parents.census(name, b)
+	switch {
+	case !b.Up() && !taken:
+		return nil
+	case !b.Up():
+		if !last.HasDisplaced && layoutOf(last.parent) != layoutOf(t) { // The change may have displaced some.
+			last.HasDisplaced, last.isNoted = true, false
+		}
+	case last.isDue(layoutAge, now):
+		last = census{began: now, parent: t}
 		if last.Census, err = b.takeCensus(ctx, t); err != nil {
 			return err
 		}
@@ -175,9 +191,14 @@ func (b *Broker) noteDisplaced(ctx context.Context, t Topic, displaced bool) (ag
 		if s.Broker == b || config.NotesDisplaced(s.Config, b.Name) == displaced {
 			continue
 		}
-		agreed = false
-		if !s.Leaderless() {
-			err = errors.Join(err, s.tables.Topics().NoteDisplaced(ctx, t.Name, b.Name, displaced))
+		if s.Leaderless() {
+			agreed = false
+			continue
+		}
+		// A node of release 5 refuses the request, and is asked again only after the next census.
+		failure := s.tables.Topics().NoteDisplaced(ctx, t.Name, b.Name, displaced)
+		if errdefs.ClassOf(failure) != errdefs.InvalidArgument {
+			agreed, err = false, errors.Join(err, failure)
 		}
 	}
 	return agreed, err
