@@ -27,15 +27,15 @@ var (
 type liteGroup struct {
 	intake
 
-	parent string
-	state  *lite.Group
-	resent *resend.LiteIndex          // nil: the group has no resent dead letters
-	calls  map[*lite.Member][]*waiter // the waiters by member, the oldest first
-	tables [2]*table.Table            // that the settings are from
-	warned int64                      // no warning about a limit is logged before
+	parent  string
+	state   *lite.Group
+	resent  *resend.LiteIndex          // nil: the group has no resent dead letters
+	calls   map[*lite.Member][]*waiter // the waiters by member, the oldest first
+	watches map[*lite.Member]lossWatch
+	tables  [2]*table.Table // that the settings are from
+	warned  int64           // no warning about a limit is logged before
 
 	changes uint64 // the last value of state.Changes
-	marks   uint64 // the last value of state.Marks
 	// changedAt is the stamp of the last snapshot that may lack a change for which calls wait; 0: there was none.
 	changedAt int64
 }
@@ -102,7 +102,10 @@ func (g *group) bindLite(parent string, callers []uint64) {
 	if g.lite != nil {
 		g.lite.close()
 	}
-	g.lite = &liteGroup{intake: intake{g: g, used: s.now()}, parent: parent, calls: map[*lite.Member][]*waiter{}}
+	g.lite = &liteGroup{
+		intake: intake{g: g, used: s.now()}, parent: parent,
+		calls: map[*lite.Member][]*waiter{}, watches: map[*lite.Member]lossWatch{},
+	}
 	g.lite.state = lite.NewGroup(lite.Options{
 		Name: g.name, Origin: s.lite.origin, Total: &s.lite.subscriptions, Random: rand.Uint32,
 		HasMessages: func(name string) bool { return s.lite.bounds(parent, name).Max > 0 },
@@ -122,6 +125,7 @@ func (lg *liteGroup) close() {
 	g := lg.g
 	lg.refresh()
 	lg.wakeAll(func(*waiter) bool { return true })
+	lg.endWatches(func(*lite.Member, lossWatch) bool { return true })
 	lg.state.Close()
 	lg.noteEnd(lg.savedTopic())
 	g.lite = nil
@@ -159,6 +163,7 @@ func (lg *liteGroup) sweep(now int64) {
 		m.Touch(now)
 	}
 	lg.state.Expire(now)
+	lg.endWatches(func(m *lite.Member, w lossWatch) bool { return lg.state.Find(w.clientID) != m })
 	lg.noteChanges()
 	lg.serve(now)
 	for m := range lg.calls {

@@ -16,6 +16,7 @@ type liteIndex struct {
 	open          quota        // counts the lite topics that have messages in flight
 	subscriptions atomic.Int64 // counts the pairs of member and lite topic
 	peaks         [2]int64     // of these two counts, see hasWaveEnded
+	safe          atomic.Int64 // a snapshot after this stamp is known to be safe
 
 	mu      sync.RWMutex // guards parents, and is taken after a group's lock
 	parents map[string]*liteParent

@@ -189,6 +189,7 @@ func (lg *liteGroup) serve(now int64) {
 		lg.wakeAll(func(*waiter) bool { return true })
 	}
 	for m := lg.state.NextOffered(); m != nil; m = lg.state.NextOffered() {
+		lg.serveWatch(m)
 		lg.serveMember(now, m)
 	}
 	for e := lg.waiters.Front(); e != nil && lg.state.HasNewsForAll(); {

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -9,6 +10,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/internal/generation"
+	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // savedTopic is the topic of the subscription without queues by which a snapshot keeps the parent and the callers.
@@ -20,35 +22,41 @@ func (lg *liteGroup) save(now int64, out *swept) {
 	out.lite = lg.state.AppendRows(out.lite, out.isBase)
 }
 
-// noteChanges asks for a snapshot if subscriptions have changed.
-func (lg *liteGroup) noteChanges() {
-	s := lg.g.s
-	if lg.changes != lg.state.Changes() {
-		lg.changes = lg.state.Changes()
-		s.saver.noteChange()
+// noteChanges asks for a snapshot if subscriptions have changed. It returns the stamp for awaitSafe.
+func (lg *liteGroup) noteChanges() (changedAt int64) {
+	if s := lg.g.s; lg.changes != lg.state.Changes() {
+		lg.changes, lg.changedAt = lg.state.Changes(), s.saver.version.Load()
+		s.saver.saveSoon()
 	}
-	if lg.marks != lg.state.Marks() {
-		lg.marks, lg.changedAt = lg.state.Marks(), s.saver.version.Load()
-		s.saver.sweepSoon()
-	}
+	return lg.changedAt
 }
 
-// awaitSnapshot waits a moment until a snapshot after a stamp is saved, and a peer that follows this node has it.
-func (c *Coordinator) awaitSnapshot(ctx context.Context, after int64) {
-	const saveWait = 300 * time.Millisecond
-	deadline := time.Now().Add(saveWait)
-	for seen := c.file.Changes().Load(); c.file.Latest().Stamp() <= after; seen++ {
-		if c.file.Changes().WaitUntil(ctx, seen+1, deadline) != nil {
-			return
-		}
+// writeWait is how long a change of subscriptions waits for the node's own disk.
+const writeWait = time.Second
+
+// awaitSafe waits until this node, and as many peers as a send needs, have a snapshot after a stamp. It returns false
+// if that does not happen soon.
+func (s *session) awaitSafe(ctx context.Context, after int64) bool {
+	if !s.server.keepsOrder() {
+		return false
 	}
-	if c.o.Replica.FetchedSnapshot() <= after {
-		_ = c.o.Replica.Await(ctx, replica.LiteSubscription) // A slow peer must not stop the members.
+	if after <= s.lite.safe.Load() {
+		return true
 	}
+	wait := writeWait
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(deadline)/2)
+	}
+	if s.saver.written.WaitUntil(ctx, after+1, time.Now().Add(wait)) != nil || s.saver.file.IsUnsaved() ||
+		s.o.Replica.Await(ctx, replica.LiteSubscription) != nil {
+		return false
+	}
+	s.lite.safe.Store(after) // If concurrent calls lower it, the next one only asks the peers again.
+	return true
 }
 
-// hasMissedOtherSite reports whether the other site may have served members since a snapshot. The marks of changing
-// members do not reach a site that is cut off, so only a planned switch to the next generation hands all of them over.
+// hasMissedOtherSite reports whether the other site may have served members since a snapshot. Their changes
+// do not reach a site that is cut off, so only a planned switch to the next generation hands all of them over.
 func (s *session) hasMissedOtherSite(from *snapshot.Snapshot) bool {
 	return s.generationsSince(from) > 0 && s.takeover.crashed
 }
@@ -66,5 +74,16 @@ func (s *session) resumeLite(from *lite.Saved) {
 			lg.state.Resume(from, s.now())
 		}
 		g.mu.Unlock()
+	}
+}
+
+func (s *session) liteOriginOf(found inheritance) lite.Origin {
+	from := found.newest
+	// The coordinator of an epoch that the log lacks may have led beside another one, which has taken changes too.
+	wasAlone := slices.ContainsFunc(s.lineage, func(e lineage.Entry) bool { return e.Epoch == from.Epoch() })
+	return lite.Origin{
+		HasCrashed: s.takeover.crashed, WasAlone: wasAlone, LacksHistory: s.hasMissedOtherSite(from),
+		LacksPeers: len(found.silent) > max(1, len(s.o.Peers)/2), IsStandIn: !s.server.keepsOrder(),
+		TakenAt: min(0, min(from.Taken, from.Version)-s.began.UnixMilli()),
 	}
 }

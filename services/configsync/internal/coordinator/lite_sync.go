@@ -6,11 +6,16 @@ import (
 	"math"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/api"
 	"github.com/tandemlog/tandem/services/configsync/internal/lite"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
+
+var errUnsafeUnsubscription = errdefs.New(errdefs.Unavailable, "CHANGE_NOT_CONFIRMED",
+	"too few nodes have saved the end of the subscription, so the next master could go on delivering").
+	WithRemedy("unsubscribe again when the slaves are back")
 
 func checkSyncLite(req *configsyncv1.SyncLiteRequest) error {
 	start := req.GetStart()
@@ -18,6 +23,9 @@ func checkSyncLite(req *configsyncv1.SyncLiteRequest) error {
 		checkClient(req.GetClientId(), true),
 		api.Within("start.offset", start.GetOffset(), 0, math.MaxInt64), api.Within("start.tail", start.GetTail(), 0, math.MaxInt64),
 		api.Within("start.timestamp", start.GetTimestamp(), 0, math.MaxInt64))
+	for _, age := range req.GetAges() {
+		err = cmp.Or(err, api.Within("ages", age, 0, math.MaxInt64/4))
+	}
 	for _, names := range [...][]string{req.GetAdd(), req.GetRemove()} {
 		for _, name := range names {
 			err = cmp.Or(err, rocketmq.CheckLiteTopic(name))
@@ -37,13 +45,12 @@ func (c *Coordinator) SyncLite(
 	if err != nil {
 		return nil, err
 	}
-	change := liteChangeOf(req)
 	var moves map[string]*configsyncv1.LiteStart
 	err = s.withLiteMember(req, func(lg *liteGroup, m *lite.Member) error {
 		if isUnsubscription(req) && !s.server.keepsOrder() {
 			return errNoUnsubscription
 		}
-		rewound, err := lg.state.Begin(m, change, s.now())
+		rewound, err := lg.state.Begin(m, liteChangeOf(req), s.now())
 		moves = liteMovesOf(req, rewound)
 		return err
 	})
@@ -53,24 +60,36 @@ func (c *Coordinator) SyncLite(
 	if err != nil {
 		return nil, err
 	}
+	return s.finishLiteChange(ctx, req, moves)
+}
+
+// finishLiteChange adds the lite topics of a request, and answers when the whole change is safe.
+func (s *session) finishLiteChange(
+	ctx context.Context, req *configsyncv1.SyncLiteRequest, moves map[string]*configsyncv1.LiteStart,
+) (*configsyncv1.SyncLiteResponse, error) {
 	resp, changedAt := &configsyncv1.SyncLiteResponse{}, int64(0)
-	err = s.withLiteMember(req, func(lg *liteGroup, m *lite.Member) error {
-		lg.state.Finish(m, change, s.now())
+	err := s.withLiteMember(req, func(lg *liteGroup, m *lite.Member) error {
+		lg.state.Finish(m, liteChangeOf(req), s.now())
 		for name := range moves {
 			lg.state.Offer(name)
 		}
-		if s.server.keepsOrder() { // the master does not learn of a change at a stand-in
-			resp.Token = m.Token()
+		if s.server.keepsOrder() { // The master does not learn of a change at a stand-in.
+			resp.Token, resp.Intact = m.Token(), m.IsIntact()
 		}
-		resp.Lost = m.TakeLosses()
-		lg.noteChanges()
-		changedAt = lg.changedAt
+		if req.GetListHeld() {
+			resp.Held, resp.Ages = lg.state.Held(m, s.now())
+		}
+		resp.Lost, changedAt = m.TakeLosses(), lg.noteChanges()
 		return nil
 	})
-	if changedAt > 0 && req.GetAsked() {
-		c.awaitSnapshot(ctx, changedAt)
+	if err = cmp.Or(err, s.saver.kept()); err != nil {
+		return nil, err
 	}
-	return resp, cmp.Or(err, s.saver.kept())
+	resp.Safe = new(s.awaitSafe(ctx, changedAt))
+	if !resp.GetSafe() && isUnsubscription(req) && s.o.StorageRole().Failover {
+		return nil, cmp.Or[error](s.saver.kept(), errUnsafeUnsubscription)
+	}
+	return resp, nil
 }
 
 // withLiteMember calls f with the group locked, and then serves the calls that wait.
@@ -97,7 +116,7 @@ func liteChangeOf(req *configsyncv1.SyncLiteRequest) lite.Change {
 	if req.GetAsked() {
 		c.Source = lite.Application
 	} else if req.GetFromCopy() {
-		c.Source = lite.Copy
+		c.Source, c.Ages = lite.Copy, req.GetAges()
 	}
 	return c
 }

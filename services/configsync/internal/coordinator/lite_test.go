@@ -318,17 +318,14 @@ func TestACrashGivesNoLiteTopicBackToAMemberThatHasGivenItUp(t *testing.T) {
 		r.subscribe("one", "a", "b", "c")
 		r.snapshot()
 		r.sync("one", &liteRequest{Remove: []string{"a"}, Asked: true})
-		snapshot := r.c.file.Latest().Data
 		r.sync("one", &liteRequest{Remove: []string{"b"}, Asked: true})
-		r.handOver(0)
-		r.putLite("c", 1)
-		r.ack(r.expectLite("one", "c0")...) // a planned change loses nothing
-
+		snapshot := r.c.file.Latest().Data
 		r.restart(snapshot, r.log.Readable)
 		r.putLite("a", 1)
 		r.putLite("b", 1)
+		r.putLite("c", 1)
 		pass(replayWait * time.Millisecond)
-		r.expectLite("one", "")
+		r.expectLite("one", "c0")
 	})
 }
 

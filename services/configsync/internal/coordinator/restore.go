@@ -90,11 +90,7 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 	s.takeover.restored = from.Stamp()
 	s.saver.version.Store(from.Stamp())
 	s.pullers.RestoreLocks(from.Locks, !s.takeover.crashed && from.Locks != nil, time.Now().UnixMilli()-from.Taken)
-	// The coordinator of an epoch that the log lacks may have led beside another one, which has taken changes too.
-	wasAlone := slices.ContainsFunc(s.lineage, func(e lineage.Entry) bool { return e.Epoch == from.Epoch() })
-	s.lite.origin = lite.Origin{
-		HasCrashed: s.takeover.crashed, WasAlone: wasAlone, LacksHistory: s.hasMissedOtherSite(from),
-	}
+	s.lite.origin = s.liteOriginOf(found)
 	s.resumeAll(state, missedGeneration)
 	s.resumeLite(&state.Lite)
 	if from.Delivery > 0 { // far above the numbers that a crash has lost, or that other sessions from this snapshot use

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"sync/atomic"
 
+	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/internal/ctxlock"
 )
@@ -19,12 +20,15 @@ type saver struct {
 	urgent  chan struct{} // asks for a snapshot before the next tick
 	closed  atomic.Bool   // the session's last snapshot was begun, so a change may be lost
 	ended   *signal       // that snapshot is complete
+
+	awaited chan struct{}   // asks for a snapshot without a sweep, as calls wait for it
+	written *watermark.Mark // the stamp of the latest snapshot whose writing has ended
 }
 
 func newSaver(file *snapshot.File) *saver {
 	return &saver{
 		file: file, committing: ctxlock.New(), previous: new(snapshot.Snapshot),
-		urgent: make(chan struct{}, 1), ended: newSignal(),
+		urgent: make(chan struct{}, 1), ended: newSignal(), awaited: make(chan struct{}, 1), written: watermark.New(0),
 	}
 }
 
@@ -36,6 +40,15 @@ func (s *saver) sweepSoon() {
 	s.dirty.Store(true)
 	select {
 	case s.urgent <- struct{}{}:
+	default:
+	}
+}
+
+// saveSoon is sweepSoon for frequent changes. It spares the session all other work of a sweep.
+func (s *saver) saveSoon() {
+	s.dirty.Store(true)
+	select {
+	case s.awaited <- struct{}{}:
 	default:
 	}
 }
@@ -53,5 +66,9 @@ func (s *saver) kept() error {
 func (s *saver) save(next *snapshot.Snapshot, record snapshot.Record) error {
 	next.Write(s.previous, record)
 	s.previous = next
-	return s.file.Keep(next)
+	if err := s.file.Keep(next); err != nil {
+		return err
+	}
+	s.written.Advance(next.Stamp())
+	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/configsync/internal/notes"
 	"github.com/tandemlog/tandem/services/configsync/internal/pullers"
@@ -97,6 +98,11 @@ func (s *session) run(ctx context.Context) error {
 		select {
 		case <-tick.C:
 		case <-s.saver.urgent:
+		case <-s.saver.awaited:
+			if err := s.saveForCalls(ctx); err != nil {
+				return err
+			}
+			continue
 		case <-ctx.Done():
 			return s.close(context.WithoutCancel(ctx))
 		}
@@ -120,7 +126,22 @@ func (s *session) sweep(ctx context.Context) error {
 	}
 	defer s.saver.committing.Release()
 	s.sweepReaches()
-	var out swept
+	out, err := s.takeSnapshot((*group).sweep)
+	s.load.open.Store(out.open)
+	s.notes.Losses.Report(s.o.Log)
+	s.committers.sweep(s.now(), out.mixed)
+	if err == nil && len(out.floors) > 0 {
+		if err := s.server.commit(ctx, out.floors, false); err != nil { // the next sweep has them again
+			s.o.Log.Debug("the floors of groups are not committed", slog.Any("error", err))
+		}
+	}
+	s.pullers.Sweep(s.now()) // after the floors, at which pullers take a group over
+	return err
+}
+
+// takeSnapshot visits each group while it is locked, and writes a snapshot if anything has changed.
+func (s *session) takeSnapshot(visit func(g *group, now int64, out *swept)) (*swept, error) {
+	out := &swept{}
 	next := &snapshot.Snapshot{
 		Lineage: s.lineage.Tail(), Unlisted: s.receipts.unlisted, Delivery: s.receipts.deliveries.Load(),
 		History: s.truncations.history, Chain: s.truncations.chain,
@@ -135,27 +156,29 @@ func (s *session) sweep(ctx context.Context) error {
 	}
 	for _, g := range s.allGroups() {
 		g.mu.Lock()
-		g.sweep(s.now(), &out)
+		visit(g, s.now(), out)
 		g.mu.Unlock()
 	}
-	s.load.open.Store(out.open)
-	s.notes.Losses.Report(s.o.Log)
-	s.committers.sweep(s.now(), out.mixed)
-	var err error
-	if out.saving {
-		next.Clock = s.now()
-		err = s.saver.save(next, snapshot.Record{
-			IsBase: out.isBase, Subscriptions: out.record, Lite: out.lite, Notes: &s.notes,
-		})
-	} else {
-		err = s.saver.file.Retry()
+	if !out.saving {
+		return out, s.saver.file.Retry()
 	}
-	if err == nil && len(out.floors) > 0 {
-		if err := s.server.commit(ctx, out.floors, false); err != nil { // the next sweep has them again
-			s.o.Log.Debug("the floors of groups are not committed", slog.Any("error", err))
+	next.Clock = s.now()
+	return out, s.saver.save(next, snapshot.Record{
+		IsBase: out.isBase, Subscriptions: out.record, Lite: out.lite, Notes: &s.notes,
+	})
+}
+
+// saveForCalls takes a snapshot for which calls wait. Then it rests for as long as that has taken, so that a steady
+// stream of changes shares snapshots, and leaves the groups' locks and the disk to others.
+func (s *session) saveForCalls(ctx context.Context) error {
+	const longestRest = 100 * time.Millisecond
+	began := time.Now()
+	_, err := s.takeSnapshot(func(g *group, now int64, out *swept) {
+		if out.saving {
+			g.save(now, out)
 		}
-	}
-	s.pullers.Sweep(s.now()) // after the floors, at which pullers take a group over
+	})
+	backoff.Sleep(ctx, min(time.Since(began), longestRest))
 	return err
 }
 

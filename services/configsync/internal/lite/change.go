@@ -1,12 +1,18 @@
 package lite
 
-import "github.com/tandemlog/tandem/pkg/errdefs"
+import (
+	"github.com/tandemlog/tandem/pkg/errdefs"
+)
 
 const (
 	// MaxSubscriptions bounds the pairs of member and lite topic in all groups.
 	MaxSubscriptions = 1_000_000
 	// slack is how far beyond its quota a member may repeat lite topics, as in RocketMQ.
 	slack = 300
+	// listTime is a little more than the time between two lists of a running client.
+	listTime = 35_000
+	// copyAge is how long a proxy's copy may have been on its way.
+	copyAge = 1000
 )
 
 // The refusals of a change.
@@ -38,6 +44,8 @@ type Change struct {
 	Replace bool
 	// CopyID names the proxy's copy through which the change comes; 0: there is none.
 	CopyID uint64
+	// Ages has the names of a Copy that are from the proxy's backlog, with the time since their change.
+	Ages map[string]int64
 }
 
 // Begin ends the subscriptions that a change ends, also for other members. It returns the lite topics that the group's
@@ -56,17 +64,19 @@ func (g *Group) Begin(m *Member, c Change, now int64) (rewound []string, _ error
 		if c.Source == Application && g.terms.ResetOnUnsubscribe && mayRewind {
 			rewound = append(rewound, name)
 		}
-		g.remove(m, name, now)
+		if age, isLate := c.Ages[name]; !isLate || m.names.All[name].since <= now-age {
+			g.remove(m, name, now)
+		}
 	}
 	if c.Replace {
-		for name := range m.names.All {
-			if !added[name] {
+		for name, sub := range m.names.All {
+			if !added[name] && (c.Source != Copy || now-sub.since > copyAge) {
 				g.remove(m, name, now)
 			}
 		}
 	}
 	for _, name := range c.Add {
-		if c.Source == Application && g.evictOthers(m, name, now) && g.terms.ResetOnTakeover {
+		if c.Source == Application && g.evictOthers(m, name, now, now) && g.terms.ResetOnTakeover {
 			rewound = append(rewound, name)
 		}
 	}
@@ -83,28 +93,61 @@ func (g *Group) Finish(m *Member, c Change, now int64) {
 		return
 	}
 	for _, name := range c.Add {
-		switch {
+		switch age, isLate := c.Ages[name]; {
 		case c.Source == Application:
-			g.subscribe(m, name, now)
-		case c.Source == List || m.trusts(c.CopyID):
+			g.subscribe(m, name, now, now)
+		case c.Source == List:
+			g.claim(m, name, now)
+			g.settleClaims(m, name, now)
+		case isLate && (m.trusts(c.CopyID) || now-age > m.unsubscribedAt):
+			g.subscribeLate(m, name, now-age, now)
+		case m.trusts(c.CopyID):
 			g.claim(m, name, now)
 		}
 	}
 }
 
 // subscribe brings a member into the state Holding.
-func (g *Group) subscribe(m *Member, name string, now int64) {
-	g.evictOthers(m, name, now)
+func (g *Group) subscribe(m *Member, name string, since, now int64) {
+	g.evictOthers(m, name, since, now)
 	m.forgetLoss(name)
 	g.add(m, name)
+	sub := m.names.All[name]
+	sub.since = max(sub.since, since)
+	m.names.Put(name, sub)
+}
+
+// subscribeLate takes a subscription that this coordinator has missed. Of two subscribers, the later one wins.
+func (g *Group) subscribeLate(m *Member, name string, since, now int64) {
+	takenAt := int64(longAgo)
+	if holders := g.holders(name); g.terms.Exclusive && len(holders) > 0 && holders[0] != m {
+		takenAt = holders[0].names.All[name].since
+	}
+	if m.hasLost(name) {
+		takenAt = max(takenAt, m.lost.All[name].takenAt)
+	}
+	if takenAt > since {
+		g.evict(m, name, takenAt, now)
+	} else {
+		g.subscribe(m, name, since, now)
+	}
 }
 
 // claim takes a repetition. That may have been made before a takeover, so it takes nothing from the holder.
 func (g *Group) claim(m *Member, name string, now int64) {
 	if m.hasLost(name) {
-		g.announce(m, name, now)
+		g.announce(m, name, m.lost.All[name], now)
 	} else {
 		g.add(m, name)
+	}
+}
+
+// settleClaims ends the state Waiting after a member has listed a lite topic. That member keeps the lite topic if it is
+// the holder, and gets it if the holder's client has stopped.
+func (g *Group) settleClaims(m *Member, name string, now int64) {
+	all := g.subscribers.All[name]
+	if len(all) > 1 && m.subscribes(name) && !g.o.Origin.IsStandIn && (all[0] == m || now-all[0].seen > listTime) {
+		g.evictOthers(m, name, m.names.All[name].since, now)
 	}
 }
 

@@ -76,6 +76,9 @@ func (g *Group) Close() {
 	}
 }
 
+// Members returns the number of members.
+func (g *Group) Members() int { return len(g.members.All) }
+
 // Find returns a member, or nil.
 func (g *Group) Find(id string) *Member { return g.members.All[id] }
 
@@ -83,10 +86,11 @@ func (g *Group) Find(id string) *Member { return g.members.All[id] }
 func (g *Group) Join(id string, now int64) *Member {
 	m := g.Find(id)
 	if m == nil {
-		m = &Member{id: id, record: g.o.Random() | 1}
+		m = &Member{id: id, record: g.o.Random() | 1, unsubscribedAt: longAgo}
 		g.members.Put(id, m)
 		if g.o.Origin.LacksHistory && now < QuietTime { // The copy of any proxy may lack removals too.
 			g.markChanging(m, noCopy, now)
+			m.unsubscribedAt = 0
 		}
 	}
 	m.Touch(now)
@@ -103,7 +107,7 @@ func (g *Group) Leave(m *Member) {
 	g.log.note(m, rowLeft, "")
 }
 
-// Expire forgets silent members and old losses.
+// Expire forgets silent members and old losses, and repeats the notices that may have come too early.
 func (g *Group) Expire(now int64) {
 	for _, m := range g.members.All {
 		if now-m.seen > MemberTimeout {
@@ -113,6 +117,10 @@ func (g *Group) Expire(now int64) {
 		for name, l := range m.lost.All {
 			if now-l.at > MemberTimeout {
 				m.forgetLoss(name)
+				g.log.note(m, rowRemoved, name)
+			} else if l.needsReminder && now-l.at >= reminderDelay {
+				l.needsReminder = false
+				g.notify(m, name, l)
 			}
 		}
 		if m.changingSince > 0 && now-m.changingSince > QuietTime {
@@ -156,6 +164,20 @@ func (g *Group) IsSubscribed(name string) bool { return len(g.subscribers.All[na
 // Subscribed returns the lite topics that members have subscribed to, in any order.
 func (g *Group) Subscribed() iter.Seq[string] { return maps.Keys(g.subscribers.All) }
 
+// Held returns the lite topics in which a member is Holding, and the ages of these subscriptions where they are known.
+func (g *Group) Held(m *Member, now int64) (names []string, ages map[string]int64) {
+	ages = map[string]int64{}
+	for name, sub := range m.names.All {
+		if g.State(m, name) != Holding {
+			continue
+		}
+		if names = append(names, name); sub.since != longAgo {
+			ages[name] = now - sub.since
+		}
+	}
+	return names, ages
+}
+
 func (g *Group) holders(name string) []*Member {
 	all := g.subscribers.All[name]
 	if g.terms.Exclusive && len(all) > 0 {
@@ -169,7 +191,7 @@ func (g *Group) add(m *Member, name string) {
 	if m.subscribes(name) {
 		return
 	}
-	m.names.Put(name, subscription{})
+	m.names.Put(name, subscription{since: longAgo})
 	g.subscribers.Put(name, append(g.subscribers.All[name], m))
 	g.o.Total.Add(1)
 	g.log.note(m, rowAdded, name)

@@ -1,40 +1,75 @@
 package lite
 
-import "slices"
+import (
+	"slices"
+)
+
+// A client enters a lite topic in its set only when it has the answer to its subscription, and ignores a notice that
+// comes before. So the notice about a subscription that is younger than answerTime is repeated after reminderDelay.
+const answerTime, reminderDelay = 3000, 1000
 
 // loss is the record of a lite topic that another member has taken.
 type loss struct {
-	at int64 // when it was taken, or when the member last claimed it
+	takenAt       int64  // when the other member subscribed, or longAgo
+	at            int64  // when it was last announced
+	notice        uint32 // the number of its last notice; 0: there is none
+	needsReminder bool
 }
 
 // evictOthers takes a lite topic of an exclusive group from all members but one, and reports whether any had it.
-func (g *Group) evictOthers(m *Member, name string, now int64) (evicted bool) {
-	if !g.terms.Exclusive {
+func (g *Group) evictOthers(m *Member, name string, takenAt, now int64) (evicted bool) {
+	all := g.subscribers.All[name]
+	if !g.terms.Exclusive || len(all) == 0 || len(all) == 1 && all[0] == m {
 		return false
 	}
-	for _, other := range slices.Clone(g.subscribers.All[name]) {
+	for _, other := range slices.Clone(all) {
 		if other != m {
-			g.evict(other, name, now)
-			evicted = true
+			g.evict(other, name, takenAt, now)
 		}
 	}
-	return evicted
+	return true
 }
 
 // evict brings a member into the state Lost.
-func (g *Group) evict(m *Member, name string, now int64) {
+func (g *Group) evict(m *Member, name string, takenAt, now int64) {
+	isYoung := m.subscribes(name) && now-m.names.All[name].since < answerTime
 	g.remove(m, name, now)
-	g.announce(m, name, now)
+	g.announce(m, name, loss{takenAt: takenAt, needsReminder: isYoung}, now)
 	g.log.note(m, rowLost, name)
 }
 
-// announce has a notice sent to a member.
-func (g *Group) announce(m *Member, name string, now int64) {
+// announce gives a loss to the member's watches, and to the answer to its next call.
+func (g *Group) announce(m *Member, name string, l loss, now int64) {
 	if !m.hasLost(name) || !slices.Contains(m.unanswered, name) {
 		m.unanswered = append(m.unanswered, name)
 	}
-	m.lost.Put(name, loss{at: now})
+	l.at = now
+	g.notify(m, name, l)
+}
+
+// notify gives a loss to the member's watches.
+func (g *Group) notify(m *Member, name string, l loss) {
+	m.notices++
+	l.notice = m.notices
+	m.lost.Put(name, l)
 	g.wake(m)
+}
+
+// Cursor stands for all notices so far. It differs from every cursor of another coordinator.
+func (m *Member) Cursor() uint64 { return uint64(m.record)<<32 | uint64(m.notices) }
+
+// LostSince returns the lite topics in which the member is Lost, and about which there is a notice after a cursor. A
+// cursor that is not from this record is before all notices.
+func (m *Member) LostSince(cursor uint64) (names []string) {
+	if uint32(cursor>>32) != m.record {
+		cursor = 0
+	}
+	for name, l := range m.lost.All {
+		if l.notice > uint32(cursor) {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 func (m *Member) hasLost(name string) bool {
@@ -49,7 +84,8 @@ func (m *Member) forgetLoss(name string) {
 	}
 }
 
-// TakeLosses returns the losses for the answer to one of the member's own calls. Each is returned once.
+// TakeLosses returns the losses for the answer to one of the member's own calls. Each is returned once. A proxy of
+// release 5 has no watch, and learns of losses only in this way.
 func (m *Member) TakeLosses() (names []string) {
 	names, m.unanswered = m.unanswered, nil
 	return names

@@ -3,6 +3,7 @@ package lite
 import (
 	"iter"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/tandemlog/tandem/services/configsync/internal/shrink"
@@ -10,11 +11,12 @@ import (
 
 // Member is a coordinator's record of one consumer in a lite group.
 type Member struct {
-	id      string
-	record  uint32 // a random number for this record
-	asked   uint32 // counts the changes that the application has asked for
-	isExact bool   // see Origin.IsExact
-	seen    int64  // the time of its last call
+	id       string
+	record   uint32 // a random number for this record
+	asked    uint32 // counts the changes that the application has asked for
+	isExact  bool   // see Origin.IsExact
+	isIntact bool   // see IsIntact
+	seen     int64  // the time of its last call
 
 	names     shrink.Map[subscription] // the lite topics in which it is Holding or Waiting
 	ready     []string                 // the oldest first; it may have names that the member has given up
@@ -22,18 +24,27 @@ type Member struct {
 
 	lost       shrink.Map[loss] // the lite topics in which it is Lost
 	unanswered []string         // the losses that no answer to its own calls has named yet
+	notices    uint32           // the number of its last notice
 
-	changingSince int64  // when it last gave a lite topic up; 0: not within QuietTime
-	trusted       uint64 // the only copy that knows all its removals, or anyCopy or noCopy
+	changingSince  int64  // when it last gave a lite topic up; 0: not within QuietTime
+	trusted        uint64 // the only copy that knows all its removals, or anyCopy or noCopy
+	unsubscribedAt int64  // the latest time at which its client may have given a lite topic up
 
 	attempts   [8]uint64 // the attempt ids of its last answers
 	isSearched bool      // the leases from before this coordinator were searched for an attempt id
 }
 
-// subscription is kept for each pair of member and lite topic, so it must not grow beyond 8 bytes.
+// subscription is kept for each pair of member and lite topic, so it has to stay small.
 type subscription struct {
-	isReady bool // the lite topic is in the member's ready list
+	since   int64 // when the application subscribed, or longAgo
+	isReady bool  // the lite topic is in the member's ready list
 }
+
+// longAgo stands for a time that the coordinator does not know. Each known time counts as later.
+const longAgo = math.MinInt64 / 2
+
+// IsIntact reports whether the record has inherited all safe changes, so that no proxy needs to repeat its copy.
+func (m *Member) IsIntact() bool { return m.isIntact }
 
 // Touch notes that the member is making a call.
 func (m *Member) Touch(now int64) { m.seen = now }

@@ -14,6 +14,12 @@ type Origin struct {
 	// LacksHistory says that any number of confirmed changes may be missing, as after a restore or a forced change of
 	// the site.
 	LacksHistory bool
+	// LacksPeers says that so many nodes were silent that they may have a newer snapshot with safe changes.
+	LacksPeers bool
+	// IsStandIn says that the coordinator runs at a slave, whose snapshot may be behind the master's.
+	IsStandIn bool
+	// TakenAt is when a master took the snapshot. It is before the start of the coordinator, and so negative.
+	TakenAt int64
 }
 
 // IsExact reports whether the snapshot has every change, as after a planned change of the master.
@@ -21,6 +27,9 @@ func (o Origin) IsExact() bool { return o.WasAlone && !o.HasCrashed && !o.LacksH
 
 // Resume gives a new, configured group the members that a snapshot has of it.
 func (g *Group) Resume(from *Saved, now int64) {
+	if g.o.Origin.LacksHistory {
+		return
+	}
 	members := from.groups[g.o.Name]
 	for id, saved := range members {
 		g.resumeMember(g.Join(id, now), saved, now)
@@ -37,17 +46,19 @@ func (g *Group) Resume(from *Saved, now int64) {
 
 func (g *Group) resumeMember(m *Member, saved *savedMember, now int64) {
 	origin := g.o.Origin
-	isOutdated := origin.LacksHistory || saved.isChanging && origin.HasCrashed
-	if !origin.LacksHistory {
-		m.isExact, m.trusted = origin.IsExact(), saved.trusted
-	}
+	mayLackRemovals := origin.HasCrashed && saved.isChanging && (origin.LacksPeers || !saved.hasRemovals)
+	m.isExact, m.isIntact = origin.IsExact(), origin.WasAlone && !origin.LacksPeers && !mayLackRemovals
+	m.trusted, m.unsubscribedAt = saved.trusted, origin.TakenAt
 	if m.trusted != anyCopy {
 		m.changingSince = now
 	}
 	for name, row := range saved.names {
-		if row == 0 {
-			m.lost.Put(name, loss{at: now})
-		} else if !isOutdated {
+		switch inherited := (loss{takenAt: longAgo, at: now}); {
+		case row == 0 && (origin.IsStandIn || origin.LacksPeers): // The member may have subscribed again since.
+			m.lost.Put(name, inherited)
+		case row == 0:
+			g.notify(m, name, inherited)
+		case !mayLackRemovals:
 			g.add(m, name)
 		}
 	}

@@ -31,7 +31,9 @@ func appendRow(b []byte, kind rowKind, text string) []byte {
 // AppendForeignRow appends a text that is not about lite topics. It must not be a valid name of a group.
 func AppendForeignRow(b []byte, text string) []byte { return appendRow(b, rowGroup, text) }
 
-func changingText(trusted uint64) string { return strconv.FormatUint(trusted, 16) }
+// changingText begins with a zero, which says that the member's unsubscriptions wait for a snapshot. Release 5 reads
+// the same number, but never writes that zero.
+func changingText(trusted uint64) string { return "0" + strconv.FormatUint(trusted, 16) }
 
 // changeLog is what has changed in a group since the last snapshot.
 type changeLog struct {
@@ -39,7 +41,6 @@ type changeLog struct {
 	member  *Member // that the last row is about
 	isBegun bool    // a snapshot has the group
 	count   uint64  // of all changes
-	marks   uint64
 }
 
 func (l *changeLog) note(m *Member, kind rowKind, text string) {
@@ -100,9 +101,10 @@ type Saved struct {
 }
 
 type savedMember struct {
-	names      map[string]int // the number of each lite topic's last rowAdded; 0 for one that the member has lost
-	isChanging bool
-	trusted    uint64
+	names       map[string]int // the number of each lite topic's last rowAdded; 0 for one that the member has lost
+	isChanging  bool
+	hasRemovals bool // its confirmed unsubscriptions have waited for a snapshot
+	trusted     uint64
 }
 
 // Read applies all rows that r has left. takeForeign reports whether a text is from AppendForeignRow.
@@ -130,6 +132,7 @@ func (s *Saved) Read(r *packed.Reader, takeForeign func(text string) bool) {
 			r.Failf("the lite topics of the group %.255q change without a member", group)
 		case kind == rowChanging, kind == rowQuiet:
 			members[id].isChanging = kind == rowChanging
+			members[id].hasRemovals = len(text) > 1 && text[0] == '0'
 			members[id].trusted, _ = strconv.ParseUint(text, 16, 64) // An empty text gives anyCopy.
 		case kind == rowLeft:
 			delete(members, id)

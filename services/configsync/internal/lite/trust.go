@@ -35,6 +35,7 @@ func (g *Group) updateTrust(m *Member, c Change, now int64) {
 			through = noCopy
 		}
 		g.markChanging(m, through, now)
+		m.unsubscribedAt = now
 	}
 }
 
@@ -42,10 +43,6 @@ func (g *Group) updateTrust(m *Member, c Change, now int64) {
 func (g *Group) markChanging(m *Member, trusted uint64, since int64) {
 	if m.changingSince == 0 || m.trusted != trusted {
 		g.log.note(m, rowChanging, changingText(trusted))
-		g.log.marks++
 	}
 	m.changingSince, m.trusted = since, trusted
 }
-
-// Marks counts the rows that mark a member as changing. A call that has added one waits for a snapshot.
-func (g *Group) Marks() uint64 { return g.log.marks }

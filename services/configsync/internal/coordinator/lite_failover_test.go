@@ -1,0 +1,69 @@
+package coordinator
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+)
+
+// crashNow starts the next master from what the present one has saved at this moment.
+func (r *rig) crashNow() { r.restart(r.c.file.Latest().Data, r.log.Readable) }
+
+func TestALiteConsumerIsServedSoonAfterACrash(t *testing.T) {
+	const first, second = 7, 8
+	for proxy, bound := range map[uint64]time.Duration{first: 5 * time.Second, second: 20 * time.Second} {
+		simulate(t, func(r *rig) {
+			r.bind()
+			r.subscribe("one", "a", "given-up")
+			_, err := r.tryLite("one", &request{Caller: first})
+			r.must(err)
+			r.sync("one", &liteRequest{Remove: []string{"given-up"}, Asked: true})
+			r.subscribe("one", "b")
+			r.crashNow()
+
+			began := time.Now()
+			for _, name := range []string{"a", "a", "b", "given-up"} {
+				r.putLite(name, 1)
+			}
+			r.send(proxy, configsyncv1.Replay_REPLAY_COMPLETE)
+			var all []string
+			for time.Since(began) < bound {
+				got, err := r.tryLite("one", &request{Caller: proxy, Wait: seconds(1)})
+				r.must(err)
+				all = append(all, strings.Fields(got.text)...)
+			}
+			slices.Sort(all)
+			r.check(slices.Equal(all, []string{"a0", "a1", "b0"}), "within %v it gets %q", bound, all)
+		})
+	}
+}
+
+func (r *rig) expectLoss(after time.Duration, cursor uint64, want ...string) uint64 {
+	r.t.Helper()
+	began := time.Now()
+	got, err := r.c.WatchLite(r.ctx(),
+		&configsyncv1.WatchLiteRequest{Group: "G", Topic: "T", ClientId: "one", Cursor: cursor, Wait: true})
+	r.check(err == nil && slices.Equal(got.GetLost(), want) && time.Since(began) == after,
+		"after %v the watch returns %v, %v", time.Since(began), got, err)
+	return got.GetCursor()
+}
+
+func TestAWatchReportsALossAtOnceAndAgainAfterACrash(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.bind(rocketmq.AttributeLiteModel, rocketmq.LiteExclusive)
+		r.subscribe("one", "a")
+		cursor := r.expectLoss(0, 0)
+		time.AfterFunc(5*time.Second, func() { r.subscribe("two", "a") })
+		cursor = r.expectLoss(5*time.Second, cursor, "a")
+		r.expectLoss(liteWatchWait, cursor)
+		r.expectLoss(0, 0, "a") // for a new stream
+		r.crashNow()
+		r.expectLoss(0, cursor, "a")
+		r.subscribe("one", "a")
+		r.expectLoss(0, 0)
+	})
+}
