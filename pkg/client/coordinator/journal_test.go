@@ -81,3 +81,44 @@ func TestOnlyALeadersAnswerToALeaseDropsOldReports(t *testing.T) {
 		})
 	}
 }
+
+// recoveringNode refuses reports until the caller has repeated its earlier ones.
+type recoveringNode struct {
+	answeringNode
+	hasReplay *bool
+}
+
+func (n recoveringNode) Settle(
+	_ context.Context, req *configsyncv1.SettleRequest, _ ...grpc.CallOption,
+) (*configsyncv1.SettleResponse, error) {
+	if *n.hasReplay = *n.hasReplay || req.GetReplay() == configsyncv1.Replay_REPLAY_COMPLETE; !*n.hasReplay {
+		return nil, errdefs.New(errdefs.Unavailable, reasonReplay, "it has crashed").With("version", 7)
+	}
+	return &configsyncv1.SettleResponse{}, nil
+}
+
+func TestAnIdleClientOffersItsReportsOnlyIfItMayBeAwaited(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		const addr = "127.0.0.1:1"
+		l, err := newLeaders(config.Options{Addresses: []string{addr}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer l.Close()
+		n, err := l.Get(addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		fake := recoveringNode{answeringNode{resp: &configsyncv1.LeaseResponse{}}, new(false)}
+		n.service, n.conns[0].service = fake, fake
+		c := &Client{leaders: l, life: t.Context(), timeout: time.Second}
+		for _, isLite := range []bool{false, true} {
+			if _, _, err := c.lease(t.Context(), &Request{Lite: isLite}, time.Now(), time.Now()); err != nil {
+				t.Fatal(err)
+			}
+			if err := c.OfferReports(t.Context()); err != nil || *fake.hasReplay != isLite {
+				t.Errorf("after a receive with Lite=%v, there was a replay: %v; %v", isLite, *fake.hasReplay, err)
+			}
+		}
+	})
+}

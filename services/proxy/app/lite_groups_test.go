@@ -50,8 +50,7 @@ func TestABrokerGroupThatMissesAnUnsubscriptionDoesNotGoOnDelivering(t *testing.
 	storage.Refuse(false)
 	other.classic().awaitRoute(topic, "broker-a:4:6 broker-b:4:6")
 	other.awaitMetric(`proxy_configsync_up{.*broker="broker-b"`, 1)
-	other.expectNothing()
-	other.expect(v2.Code_OK)(other.syncLite(other.ctx(), completeAdd, "b"))
+	// The returning group gets the lite topics from the other one, without a list of the client.
 	if body := string(other.take(1, &request{})[0].GetBody()); body != "b0" {
 		t.Errorf("received %q", body)
 	}

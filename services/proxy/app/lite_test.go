@@ -133,11 +133,17 @@ func TestALiteConsumerLearnsWhenAnotherTakesItsLiteTopic(t *testing.T) {
 	other := r.twin()
 	other.expect(v2.Code_OK)(other.syncLite(other.as("later"), partialAdd, "a"))
 	r.sendLite("a0")
-	r.expect(v2.Code_MESSAGE_NOT_FOUND)(r.receive(&request{AutoRenew: true}))
 	if command, err := stream.Recv(); command.GetNotifyUnsubscribeLiteCommand().GetLiteTopic() != "a" {
 		t.Errorf("the earlier subscriber gets %v, %v", command, err)
 	}
+	r.expect(v2.Code_MESSAGE_NOT_FOUND)(r.receive(&request{AutoRenew: true}))
 	other.takeLite(other.as("later"), true, "a0")
+
+	stream, _, err = greet(r.ctx(), other, r.liteSettings()) // The first proxy may have crashed with the notice.
+	r.must(err)
+	if command, err := stream.Recv(); command.GetNotifyUnsubscribeLiteCommand().GetLiteTopic() != "a" {
+		t.Errorf("its next stream gets %v, %v", command, err)
+	}
 }
 
 func TestAProxyDoesNotRepeatALiteTopicThatWasGivenUpAtAnotherOne(t *testing.T) {

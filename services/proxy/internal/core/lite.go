@@ -27,8 +27,6 @@ const (
 	copyTime = 75 * time.Second
 	// spreadTime is how long a copy stays in doubt after a change has come through another proxy.
 	spreadTime = 5 * time.Minute
-	// foreignToken is of no coordinator. With it, a receive asks whether the copy has to be repeated.
-	foreignToken = 2 << 32
 	// maxGivenUp bounds what an incomplete copy notes beside the member's lite topics.
 	maxGivenUp = 10_000
 )
@@ -54,8 +52,8 @@ func (s Subscription) CheckLite(group *config.Group) error {
 	return nil
 }
 
-// LiteMember is the proxy's copy of the lite topics that a consumer subscribes to. The proxy repeats them at a new
-// coordinator, and at one that has missed a change. Its methods may be called concurrently.
+// LiteMember is the proxy's copy of the lite topics that a consumer subscribes to. The proxy repeats them at a
+// coordinator that has not inherited them. Its methods may be called concurrently.
 type LiteMember struct {
 	Subscription
 	clientID string
@@ -72,23 +70,21 @@ type LiteMember struct {
 	// spreadUntil is how long a balancer is taken to spread the member's changes over the proxies. Meanwhile the copy
 	// may have lite topics that the member has given up, so it is not complete, and only removals are repeated.
 	spreadUntil time.Time
-	changed     map[string]time.Time     // when single lite topics were lately added or removed
-	pruned      time.Time                // when changed last lost its old entries
-	tokens      map[*route.Broker]uint64 // of the coordinators that have all of the copy
-	// replaced says when the lite topics at a broker group were last replaced as a whole.
-	replaced map[*route.Broker]time.Time
+	changed     map[string]time.Time // when single lite topics were lately added or removed
+	pruned      time.Time            // when changed last lost its old entries
+	links       map[*route.Broker]*liteLink
 }
 
 // NewLiteMember returns an empty copy. notify tells the consumer of lite topics that other members have taken from it.
 func NewLiteMember(sub Subscription, clientID string, notify func(lost []string)) *LiteMember {
 	return &LiteMember{
 		Subscription: sub, clientID: clientID, copyID: rand.Uint64(), notify: notify, calls: ctxlock.New(),
-		names: map[string]bool{}, tokens: map[*route.Broker]uint64{}, replaced: map[*route.Broker]time.Time{},
+		names: map[string]bool{}, links: map[*route.Broker]*liteLink{},
 	}
 }
 
 // SyncLite passes a change on to all broker groups of the parent topic. One of them is enough unless offsets move: the
-// others get the member's lite topics before its next receive there. That receive may go through another proxy, so a
+// others get the change before the member's next receive there. That receive may go through another proxy, so a
 // removal needs every group that is not gone. SyncLite sets the names of group, topic and member.
 func (c *Core) SyncLite(ctx context.Context, m *LiteMember, change *coordinator.LiteChange) error {
 	t, err := c.Topic(ctx, m.Topic)
@@ -101,6 +97,7 @@ func (c *Core) SyncLite(ctx context.Context, m *LiteMember, change *coordinator.
 	}
 	change.Group, change.Topic, change.ClientId, change.CopyId = m.Group, m.Topic, m.clientID, m.copyID
 	return m.calls.Do(ctx, func() error {
+		m.prepare(ctx, t, change.GetReplace())
 		m.expire(time.Now())
 		if change.GetReplace() && m.isOvertaken(change.GetAdd(), time.Now()) {
 			change = m.contents(true) // the list has just confirmed them
@@ -113,27 +110,20 @@ func (c *Core) SyncLite(ctx context.Context, m *LiteMember, change *coordinator.
 		var missesNeeded atomic.Bool
 		results, errs := route.AskAll(t.Shares, func(s route.Share) (*coordinator.LiteResult, error) {
 			needed := needsAll || removes && !s.GoneForAll()
-			result, err := c.syncAt(ctx, m, t, s.Broker, starts.changeAt(s.Broker, change), needed)
+			result, err := c.syncAt(ctx, m, s.Broker, starts.changeAt(s.Broker, change), needed)
 			if err != nil && needed {
 				missesNeeded.Store(true)
 			}
 			return result, err
 		})
 		err := syncFailure(errs, missesNeeded.Load() || change.GetAsked() && c.missesRewind(ctx, m.Group, t.Shares, errs))
-		if err == nil {
-			m.apply(change, time.Now())
-		} else {
-			m.undo(change)
-		}
-		for i, s := range t.Shares {
-			m.answered(s.Broker, change, results[i], err == nil && hasAll)
-		}
+		m.finish(t, change, results, err == nil, hasAll)
 		return err
 	})
 }
 
 func (c *Core) syncAt(
-	ctx context.Context, m *LiteMember, t route.Topic, b *route.Broker, change *coordinator.LiteChange, needed bool,
+	ctx context.Context, m *LiteMember, b *route.Broker, change *coordinator.LiteChange, needed bool,
 ) (*coordinator.LiteResult, error) {
 	if !needed {
 		if b.Gone() {
@@ -148,11 +138,6 @@ func (c *Core) syncAt(
 	}
 	if change.GetReplace() {
 		return m.replaceAt(ctx, b, change)
-	}
-	if m.isBehind(t, b) {
-		if err := m.renewAt(ctx, b); err != nil {
-			return nil, err
-		}
 	}
 	return b.Coordinator.SyncLite(ctx, change)
 }
@@ -268,14 +253,38 @@ func (m *LiteMember) apply(change *coordinator.LiteChange, now time.Time) {
 	}
 }
 
-// undo follows a change that has failed. Some coordinators may have made it, and the next repetition takes it back.
+// finish enters a change in the copy, and in the backlog of each broker group that may lack it. Some coordinators may
+// have made a change that has failed, so the backlogs take such a change back.
+func (m *LiteMember) finish(
+	t route.Topic, change *coordinator.LiteChange, results []*coordinator.LiteResult, hasSucceeded, hasAll bool,
+) {
+	if hasSucceeded {
+		m.apply(change, time.Now())
+	}
+	for i, s := range t.Shares {
+		if hasSucceeded {
+			m.noteDelivery(s.Broker, change, results[i])
+		}
+		m.answered(s.Broker, change, results[i], hasSucceeded && hasAll)
+	}
+	if !hasSucceeded && change.GetAsked() {
+		m.undo(change)
+	}
+}
+
+// undo takes back a change of the application that has failed.
 func (m *LiteMember) undo(change *coordinator.LiteChange) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	clear(m.tokens)
 	for _, name := range change.GetAdd() {
-		if change.GetAsked() && !m.names[name] {
+		if !m.names[name] {
 			m.giveUp(name)
+			m.oweToOthers(nil, name, owedRemoval)
+		}
+	}
+	for _, name := range change.GetRemove() {
+		if m.names[name] {
+			m.oweToOthers(nil, name, owedClaim)
 		}
 	}
 }
@@ -284,52 +293,6 @@ func (m *LiteMember) giveUp(name string) {
 	delete(m.names, name)
 	if !m.complete && len(m.names) < maxGivenUp {
 		m.names[name] = false
-	}
-}
-
-// answered takes the result of a call, which is nil if that has failed. hasAll says that the call had all of the copy.
-func (m *LiteMember) answered(
-	b *route.Broker, change *coordinator.LiteChange, result *coordinator.LiteResult, hasAll bool,
-) {
-	m.mu.Lock()
-	before, token := m.tokens[b], result.GetToken()
-	expected := uint32(before)
-	if change.GetAsked() {
-		expected++
-	}
-	isSame := isSameRecord(before, token)
-	if isSame && uint32(token) != expected {
-		m.spreadUntil, m.complete = time.Now().Add(spreadTime), false
-	}
-	if hasAll || isSame || token == 0 {
-		m.tokens[b] = token
-	} else if before != 0 {
-		m.tokens[b] = foreignToken
-	}
-	m.mu.Unlock()
-	m.lose(b, result.GetLost())
-}
-
-// isSameRecord compares the upper halves of two tokens. The lower half counts the changes of the record.
-func isSameRecord(a, b uint64) bool { return a != 0 && a>>32 == b>>32 }
-
-// lose tells the consumer of the lite topics that it has lost. Each broker group reports them; it learns of them once.
-// The other broker groups may have missed the takeover, so they get the copy again.
-func (m *LiteMember) lose(at *route.Broker, names []string) {
-	var news []string
-	m.mu.Lock()
-	for _, name := range names {
-		if subscribed, known := m.names[name]; subscribed || !known && !m.complete {
-			news = append(news, name)
-			m.giveUp(name)
-		}
-	}
-	if len(news) > 0 {
-		maps.DeleteFunc(m.tokens, func(b *route.Broker, _ uint64) bool { return b != at })
-	}
-	m.mu.Unlock()
-	if len(news) > 0 {
-		m.notify(news)
 	}
 }
 
@@ -360,43 +323,6 @@ func (m *LiteMember) contents(isConfirmed bool) *coordinator.LiteChange {
 	return change
 }
 
-// token returns 0 if the coordinator of a broker group may lack a part of the copy.
-func (m *LiteMember) token(b *route.Broker) uint64 {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.tokens[b]
-}
-
-// repeatAt repeats the copy at a broker group, unless another call has replaced the stale token meanwhile. An empty
-// change comes first: if the coordinator still has the same record, only another proxy has changed it.
-func (m *LiteMember) repeatAt(ctx context.Context, b *route.Broker, stale uint64) (token uint64, _ error) {
-	err := m.calls.Do(ctx, func() error {
-		if token = m.token(b); token != 0 && token != foreignToken && token != stale {
-			return nil
-		}
-		ctx, cancel := context.WithTimeout(ctx, memberTimeout) // the member's other calls wait for it
-		defer cancel()
-		if token != 0 && token != foreignToken {
-			probe := &coordinator.LiteChange{Group: m.Group, Topic: m.Topic, ClientId: m.clientID}
-			result, err := b.Coordinator.SyncLite(ctx, probe)
-			if err != nil {
-				return err
-			}
-			m.answered(b, probe, result, false)
-			if token = m.token(b); token == result.GetToken() {
-				return nil
-			}
-		}
-		m.expire(time.Now())
-		change := m.repetition()
-		result, err := b.Coordinator.SyncLite(ctx, change)
-		m.answered(b, change, result, true)
-		token = result.GetToken()
-		return err
-	})
-	return token, err
-}
-
 // receive receives at a broker group whose coordinator has the member's lite topics.
 func (m *LiteMember) receive(
 	ctx context.Context, t route.Topic, b *route.Broker, request coordinator.Request,
@@ -410,7 +336,7 @@ func (m *LiteMember) receive(
 			return nil, err
 		}
 		if isStale || request.LiteToken == 0 {
-			if request.LiteToken, err = m.repeatAt(ctx, b, request.LiteToken); err != nil {
+			if request.LiteToken, err = m.repeatAt(ctx, t, b, request.LiteToken); err != nil {
 				return nil, err
 			}
 		}
@@ -423,7 +349,7 @@ func (m *LiteMember) receive(
 		if err != nil {
 			return nil, err
 		}
-		m.lose(b, batch.LostLiteTopics)
+		m.lose(b, m.withoutRegained(b, batch.LostLiteTopics))
 		// A call that has begun during an outage ends at the returning coordinator, whatever others have done there.
 		isInformed := request.LiteToken != 0 && m.token(b) != 0 && (len(t.Shares) == 1 || asked.After(b.BackAt()))
 		if len(batch.Messages) == 0 || isInformed {

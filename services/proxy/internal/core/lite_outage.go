@@ -26,7 +26,7 @@ func (m *LiteMember) replaceAt(
 	if result.GetToken() != 0 {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.replaced[b] = time.Now()
+		m.link(b).replaced = time.Now()
 	}
 	return result, err
 }
@@ -40,18 +40,83 @@ func (m *LiteMember) isBehind(t route.Topic, b *route.Broker) bool {
 	back := b.BackAt()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return time.Since(back) < listTime && m.replaced[b].Before(back)
+	return time.Since(back) < listTime && m.link(b).replaced.Before(back)
 }
 
-// renewAt leaves a broker group that is behind only what the client has listed since the group's return.
-func (m *LiteMember) renewAt(ctx context.Context, b *route.Broker) error {
+// prepare gives the broker groups what they have missed, before a change of the client. Otherwise a list would meet an
+// outdated holder, and a later renewal could undo the change. After a failure the next receive tries again.
+func (m *LiteMember) prepare(ctx context.Context, t route.Topic, isList bool) {
+	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
+	defer cancel()
+	for _, s := range t.Shares {
+		switch {
+		case s.Down():
+		case m.isBehind(t, s.Broker) && !isList:
+			_ = m.renewAt(ctx, t, s.Broker)
+		case m.isBehind(t, s.Broker):
+			if held := m.heldElsewhere(ctx, t, s.Broker); held != nil {
+				_ = m.overwriteAt(ctx, s.Broker, held)
+			}
+		case isList && m.hasBacklog(s.Broker):
+			_ = m.repair(ctx, t, s.Broker)
+		}
+	}
+}
+
+// heldElsewhere returns the member's lite topics at another broker group that has not been gone, or nil if no such
+// group answers. The caller holds m.calls.
+func (m *LiteMember) heldElsewhere(ctx context.Context, t route.Topic, b *route.Broker) *coordinator.LiteChange {
+	for _, s := range t.Shares {
+		if s.Broker == b || s.Down() || m.isBehind(t, s.Broker) || m.repair(ctx, t, s.Broker) != nil {
+			continue
+		}
+		question := m.emptyRepetition()
+		question.ListHeld = true
+		result, _ := s.Coordinator.SyncLite(ctx, question) // Without a result, the next broker group is asked.
+		if m.answered(s.Broker, question, result, false); result.GetToken() != 0 && result.Safe != nil {
+			held := m.emptyRepetition()
+			held.Add, held.Ages = result.GetHeld(), result.GetAges()
+			return held
+		}
+	}
+	return nil
+}
+
+// regainAt gives a broker group the subscriptions to its lost lite topics that another broker group knows.
+func (m *LiteMember) regainAt(ctx context.Context, t route.Topic, b *route.Broker, lost []string) error {
+	ages, change := m.heldElsewhere(ctx, t, b).GetAges(), m.emptyRepetition()
+	for _, name := range lost {
+		if age, isHeld := ages[name]; isHeld {
+			change.Add, change.Ages[name] = append(change.Add, name), age
+		}
+	}
+	if len(change.GetAdd()) == 0 {
+		return nil
+	}
+	result, err := b.Coordinator.SyncLite(ctx, change)
+	m.answered(b, change, result, false)
+	return err
+}
+
+// renewAt gives a broker group that is behind the lite topics that the member has at another one. If no other one
+// knows them, it leaves only what the client has listed since the group's return.
+func (m *LiteMember) renewAt(ctx context.Context, t route.Topic, b *route.Broker) error {
+	if held := m.heldElsewhere(ctx, t, b); held != nil {
+		return m.overwriteAt(ctx, b, held)
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
 	back := b.BackAt()
 	m.mu.Lock()
 	if !m.complete || m.synced.Before(back) {
 		m.names, m.complete = map[string]bool{}, false
 	}
 	m.mu.Unlock()
-	change := m.repetition()
+	return m.overwriteAt(ctx, b, m.repetition())
+}
+
+func (m *LiteMember) overwriteAt(ctx context.Context, b *route.Broker, change *coordinator.LiteChange) error {
 	change.Replace = true
 	result, err := m.replaceAt(ctx, b, change)
 	m.answered(b, change, result, true)
@@ -83,6 +148,6 @@ func (m *LiteMember) catchUp(ctx context.Context, t route.Topic, b *route.Broker
 		}
 		ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 		defer cancel()
-		return m.renewAt(ctx, b)
+		return m.renewAt(ctx, t, b)
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 func TestAListOfLiteTopicsUndoesNoChangeThatHasOvertakenIt(t *testing.T) {
@@ -96,6 +97,28 @@ func TestAProxyForgetsOldLiteGroups(t *testing.T) {
 	for i, want := range map[int]bool{0: false, generationSize: true, 2 * generationSize: true} {
 		if got := r.keyOf(Terms{Subscription: Subscription{strconv.Itoa(i), "t"}}, "").isLite; got != want {
 			t.Errorf("group %d counts as a lite group: %v", i, got)
+		}
+	}
+}
+
+func TestABacklogKeepsASubscriptionUntilItIsSafe(t *testing.T) {
+	topic := route.Topic{Shares: make([]route.Share, 1)}
+	for name, c := range map[string]struct {
+		result *coordinator.LiteResult
+		isOwed bool
+	}{
+		"no answer":  {nil, true},
+		"a stand-in": {&coordinator.LiteResult{Safe: new(false)}, true},
+		"no slave":   {&coordinator.LiteResult{Token: 7 << 32, Safe: new(false)}, true},
+		"safe":       {&coordinator.LiteResult{Token: 7 << 32, Safe: new(true)}, false},
+	} {
+		m := NewLiteMember(Subscription{"g", "t"}, "c", nil)
+		change := &coordinator.LiteChange{Add: []string{"a"}, Asked: true}
+		m.finish(topic, change, []*coordinator.LiteResult{c.result}, true, true)
+		m.answered(nil, m.emptyRepetition(), &coordinator.LiteResult{Token: 9 << 32, Safe: new(true), Intact: true}, false)
+		backlog, _ := m.backlogOf(topic, nil)
+		if _, isOwed := backlog.GetAges()["a"]; isOwed != c.isOwed || (m.token(nil) == 0) != c.isOwed {
+			t.Errorf("%s: the next master has the token %x and the backlog %v", name, m.token(nil), backlog)
 		}
 	}
 }

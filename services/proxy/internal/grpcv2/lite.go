@@ -85,19 +85,44 @@ type losses struct {
 	mu    sync.Mutex
 	names []string
 	ready chan struct{} // capacity 1
+
+	// Only the stream's own goroutine uses the following.
+	watched core.Subscription
+	cancel  context.CancelFunc // nil: there is no watch
+	running sync.WaitGroup
 }
 
 // tellOfLoss passes notices to the stream of a consumer, if that is at this proxy.
 func (s *Server) tellOfLoss(ownID string, names []string) {
-	p := s.consumer(ownID)
-	if p == nil {
+	if p := s.consumer(ownID); p != nil {
+		p.lost.add(names)
+	}
+}
+
+// watchLosses has the stream of a lite consumer get its notices, also while the consumer makes no call.
+func (s *Server) watchLosses(ctx context.Context, l *losses, sub core.Subscription) {
+	if l.watched == sub {
 		return
 	}
-	p.lost.mu.Lock()
-	defer p.lost.mu.Unlock()
-	p.lost.names = append(p.lost.names, names[:min(len(names), maxUntold-len(p.lost.names))]...)
+	l.endWatch()
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // It outlasts the answer to the settings.
+	l.watched, l.cancel = sub, cancel
+	l.running.Go(func() { s.core.WatchLiteLosses(ctx, sub, s, l.add) })
+}
+
+func (l *losses) endWatch() {
+	if l.cancel != nil {
+		l.cancel()
+		l.running.Wait()
+	}
+}
+
+func (l *losses) add(names []string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.names = append(l.names, names[:min(len(names), maxUntold-len(l.names))]...)
 	select {
-	case p.lost.ready <- struct{}{}:
+	case l.ready <- struct{}{}:
 	default:
 	}
 }
@@ -128,6 +153,9 @@ func (s *Server) fillLite(ctx context.Context, p *session, sub *v2.Subscription,
 		}
 	}
 	_ = s.lite.refusal.Put(ownID(ctx), err) // it returns the earlier refusal
+	if all := sub.GetSubscriptions(); err == nil && !p.denied && len(all) > 0 {
+		s.watchLosses(ctx, &p.lost, core.Subscription{Group: name, Topic: all[0].GetTopic().GetName()})
+	}
 	quota := int32(rocketmq.DefaultLiteQuota)
 	if terms := rocketmq.LiteGroupOf(group.GetAttributes()); terms.Parent != "" {
 		quota = terms.Quota

@@ -88,6 +88,7 @@ func (s *Server) Telemetry(stream v2.MessagingService_TelemetryServer) error {
 	defer s.core.Clients.Add(-1)
 	defer s.core.Producers.Remove(&p.Producer)
 	defer s.consumers.CompareAndDelete(p.ID, p)
+	defer p.lost.endWatch()
 	if err := s.converse(context.WithoutCancel(ctx), stream, p); ctx.Err() == nil {
 		return err
 	}
