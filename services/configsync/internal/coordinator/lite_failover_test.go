@@ -67,3 +67,23 @@ func TestAWatchReportsALossAtOnceAndAgainAfterACrash(t *testing.T) {
 		r.expectLoss(0, 0)
 	})
 }
+
+func TestAnAcknowledgementThatIsLostWithItsProxyHoldsALiteTopicUpOnlyBriefly(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.bind()
+		r.subscribe("one", "slow", "quick")
+		r.putLite("slow", 1)
+		_, err := r.tryLite("one", &request{Caller: 7})
+		r.must(err)
+		pass(10 * time.Second)
+		r.putLite("quick", 1)
+		held := r.expectLite("one", "quick0")
+		saved := r.snapshot()
+		r.ack(held...)
+		r.restart(saved, r.log.Readable)
+		r.putLite("quick", 1)
+		r.ack(r.expectLiteAfter(17*time.Second, "one", "quick0")...)
+		r.ack(r.expectLite("one", "quick1")...)
+		r.expectLite("one", "")
+	})
+}

@@ -14,6 +14,9 @@ import (
 // its offset before they get a snapshot without it.
 const liteLinger = 5000
 
+// briefWork is how long a member may have held a batch before a crash without counting as slow, milliseconds.
+const briefWork = 5000
+
 // isLite reports whether the subscription is to the light queue of a lite topic. That has no retry topics.
 func (sub *subscription) isLite() bool {
 	_, _, isLite := lite.Split(sub.topic())
@@ -33,6 +36,7 @@ func (sub *subscription) startLite(callers []uint64) {
 	parent, name, _ := lite.Split(sub.topic())
 	sub.queue(receipt.Original, 0).KeepOrder()
 	sub.queues = sub.queues[:1]
+	sub.queues[0].ExpectBriefWork(s.lite.origin.TakenAt - briefWork)
 	if lg := sub.g.liteOf(parent); lg != nil && s.recovering() {
 		callers = slices.Compact(slices.Sorted(slices.Values(slices.Concat(callers, lg.callers.awaited))))
 	}

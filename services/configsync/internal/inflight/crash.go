@@ -23,6 +23,16 @@ func (q *Queue) Trust(hold int64) {
 	}
 }
 
+// ExpectBriefWork shortens the wait for the restored leases that were active since a time shortly before the crash.
+// Their acknowledgements are the likeliest to be lost. An older lease belongs to a slow listener, and keeps its wait.
+func (q *Queue) ExpectBriefWork(since int64) {
+	for i := range q.open {
+		if l := q.open[i].lease; l != nil && l.uncertainSince > 0 && l.active >= since {
+			l.isBrief, q.wake = true, 0
+		}
+	}
+}
+
 // reach opens the offsets up to one that a lost delivery had. The ones before it are probably finished, but only
 // their own reports may say so.
 func (q *Queue) reach(offset int64) *entry {

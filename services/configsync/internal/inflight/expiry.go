@@ -15,6 +15,8 @@ const (
 	// A lease whose reports a crash may have lost ends when it has been idle so long. In an ordered queue a second
 	// copy breaks the order, so the wait is longer there.
 	uncertainIdle, uncertainIdleInOrder = 10_000, 45_000
+	// uncertainBrief is that wait after Queue.ExpectBriefWork. Only reports about the lease itself renew it.
+	uncertainBrief = 17_000
 	// reorderWindow is how close two leases must be for their answers to reach the member in either order.
 	reorderWindow = 2_000
 	// trialTime is how long a suspect message may take to crash its member.
@@ -48,6 +50,8 @@ func (e *entry) deadline() int64 {
 	}
 	switch idle := max(l.idleSince(), l.uncertainSince); {
 	case l.uncertainSince == 0:
+	case l.isBrief:
+		end = min(end, l.uncertainSince+uncertainBrief)
 	case l.Ordered:
 		end = min(end, idle+uncertainIdleInOrder)
 	case l.renewed():

@@ -36,6 +36,7 @@ type Lease struct {
 	begun          bool  // the member has reported about this lease or a later one
 	couldNotReport bool  // the member could not report when the lease's time ended
 	staysUncertain bool  // its uncertainty is from an earlier crash, whose callers this coordinator may not know
+	isBrief        bool  // see Queue.ExpectBriefWork
 
 	held, sent, acknowledged int32 // messages
 	active                   int64 // when it was sent, or last known to be worked on
@@ -89,6 +90,9 @@ func (l *Lease) release() {
 // other, so they say nothing about each other.
 func (l *Lease) report(now int64) {
 	l.reported, l.begun, l.arriveBy, l.active = true, true, 0, now
+	if l.isBrief && l.uncertainSince > 0 {
+		l.uncertainSince = now
+	}
 	m := l.Member
 	if m == nil {
 		return
