@@ -1091,7 +1091,7 @@ func (x *Settlement) GetArchivePending() bool {
 
 type SettleRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 4,096 at most, applied in order; may be empty with a replay.
+	// 4,096 at most, applied in order; may be empty with a replay or a caller.
 	Settlements []*Settlement `protobuf:"bytes,1,rep,name=settlements,proto3" json:"settlements,omitempty"`
 	// A random number of a caller that keeps its latest reports about ordered queues; 0: it does not. After a crash the
 	// next coordinator refuses its calls with REPLAY_REPORTS, until it has sent again those that were taken at or after

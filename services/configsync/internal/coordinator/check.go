@@ -40,7 +40,7 @@ func checkLease(req *configsyncv1.LeaseRequest) error {
 
 func checkSettle(req *configsyncv1.SettleRequest) error {
 	least := 1
-	if req.GetReplay() != 0 {
+	if req.GetReplay() != 0 || req.GetCaller() != 0 { // An idle caller asks in this way whether a replay is due.
 		least = 0
 	}
 	err := cmp.Or(api.Within("settlements", len(req.GetSettlements()), least, maxSettlements),

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -29,6 +30,8 @@ func TestALiteConsumerIsServedSoonAfterACrash(t *testing.T) {
 			for _, name := range []string{"a", "a", "b", "given-up"} {
 				r.putLite(name, 1)
 			}
+			_, err = r.c.Settle(r.ctx(), &configsyncv1.SettleRequest{Caller: proxy})
+			r.check(errors.Is(err, errReplay), "an idle proxy is not asked for its reports: %v", err)
 			r.send(proxy, configsyncv1.Replay_REPLAY_COMPLETE)
 			var all []string
 			for time.Since(began) < bound {
