@@ -116,7 +116,8 @@ func (lg *liteGroup) offerAfter(offset int64) {
 	}
 }
 
-// takeResent leases the first copy for a lite topic if that is due, and returns the room that the answer has left.
+// takeResent leases the first copy for the member's first ready lite topic if that copy is due. It returns the room
+// that the answer has left.
 func (lg *liteGroup) takeResent(now int64, w *waiter, name string, room int) int {
 	q := lg.resentQueue()
 	if q == nil {
@@ -133,7 +134,10 @@ func (lg *liteGroup) takeResent(now int64, w *waiter, name string, room int) int
 	l := *w.lease
 	l.Delivery, l.Ordered = lg.g.s.receipts.nextDelivery(), false
 	taken := w.add(q, q.TakeOffset(now, &l, offset))
-	if taken > 0 && goesAlone {
+	if taken > 0 && (goesAlone || taken == room) {
+		// The lite topic may have more to give, but a backlog of copies must not keep the other lite topics waiting.
+		lg.state.DropFirst(w.lite.member)
+		lg.state.PutBack(w.lite.member, name)
 		return 0
 	}
 	return room - taken

@@ -127,3 +127,17 @@ func TestAGroupWithResentLiteMessagesCanBecomeOrdinary(t *testing.T) {
 		r.expect(&request{}, 5)
 	})
 }
+
+func TestResentLiteMessagesLetOtherLiteTopicsTakeTurns(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.bind()
+		r.subscribe("one", "a", "b")
+		r.resendLite("a", "a", "a")
+		r.putLite("b", 1)
+		for _, want := range []string{"resent0", "b0", "resent1", "resent2"} {
+			got, err := r.tryLite("one", &request{MaxMessages: 1})
+			r.check(err == nil && got.text == want, "the member has got %q, %v, want %q", got.text, err, want)
+			r.ack(got.messages...)
+		}
+	})
+}
