@@ -34,7 +34,7 @@ func (s *session) membersMaySubscribe(name, topic string) (some, may bool) {
 	return some, may
 }
 
-// PulledTopics returns the topics that classic members subscribe to, by group.
+// PulledTopics returns the topics that classic members subscribe to, for each group that does not broadcast.
 func (c *Coordinator) PulledTopics() map[string][]string {
 	if s := c.session.Load(); s != nil {
 		return s.pullers.Topics()

@@ -155,6 +155,16 @@ func (g *group) all() map[string]*configsyncv1.Puller {
 	return all
 }
 
+// someCommit reports whether one of the pullers commits its offsets, which a broadcasting puller does not do.
+func someCommit(pullers map[string]*configsyncv1.Puller) bool {
+	for _, p := range pullers {
+		if !p.GetBroadcasting() {
+			return true
+		}
+	}
+	return false
+}
+
 // update sends a group's view and roster after its pullers have changed.
 func (ps *Registry) update(g *group, now int64) {
 	ps.review(g, now)
@@ -163,10 +173,8 @@ func (ps *Registry) update(g *group, now int64) {
 
 // review decides who is served, and sends the view if it has changed.
 func (ps *Registry) review(g *group, now int64) {
-	all, certain, commits := g.all(), now >= GatherTime, false
-	for _, p := range all {
-		commits = commits || !p.GetBroadcasting()
-	}
+	all, certain := g.all(), now >= GatherTime
+	commits := someCommit(all)
 	g.noteDepartures(all, now)
 	g.complete = ps.knowsAllMembers(g, now)
 	for _, report := range g.reports {

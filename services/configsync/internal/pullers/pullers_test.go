@@ -167,6 +167,20 @@ func TestTheFirstKindOfConsumerKeepsItsGroup(t *testing.T) {
 	next.expect(proxy, "[a]")
 }
 
+func TestOnlyAGroupThatCommitsIsOwedItsTopics(t *testing.T) {
+	for broadcasts, want := range map[bool]string{false: "map[G:[T]]", true: "map[]"} {
+		for _, sharing := range []bool{false, true} {
+			r, report := newPullRig(t), reportOf("a")
+			r.sharing, report.Pullers[0].Broadcasting = sharing, broadcasts
+			report.Topics = []*pulledTopic{{Topic: "T"}, {}}
+			r.say(r.connect(), report, 1)
+			if got := fmt.Sprint(r.Topics()); got != want {
+				t.Errorf("broadcasts %t, sharing %t: the topics are %s, want %s", broadcasts, sharing, got, want)
+			}
+		}
+	}
+}
+
 func TestARunningPullerReadsItsTopics(t *testing.T) {
 	r, report := newPullRig(t), reportOf("a")
 	report.Pullers[0].Subscriptions = []*configsyncv1.PullerSubscription{{Topic: "T"}}

@@ -142,11 +142,15 @@ func (ps *Registry) MaySubscribe(name, topic string) (some, may bool) {
 }
 
 // Topics returns the topics that pullers are known to subscribe to, by group. A list may name a topic several times.
+// It leaves out the groups whose pullers all broadcast, as they will never commit an offset.
 func (ps *Registry) Topics() map[string][]string {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	all := map[string][]string{}
 	for name, g := range ps.groups {
+		if !someCommit(g.all()) {
+			continue
+		}
 		for _, t := range slices.Concat(g.topicLists()...) {
 			if t.GetTopic() != "" {
 				all[name] = append(all[name], t.GetTopic())

@@ -80,7 +80,7 @@ type Coordinator interface {
 	Account(group, topic string, at entry.QueueOffset, b storage.Bounds) (lag, removed int64)
 	// Unsubscribed reports whether a group has members, and none of them subscribes to a topic.
 	Unsubscribed(group, topic string) bool
-	// PulledTopics returns the topics that classic members subscribe to, by group.
+	// PulledTopics returns the topics that classic members subscribe to, for each group that does not broadcast.
 	PulledTopics() map[string][]string
 	// LiteSubscriptions returns the lite topics of a parent that the members of a group have subscribed to.
 	LiteSubscriptions(group, parent string) []string
