@@ -26,8 +26,8 @@ type consumerKey struct {
 type turns struct {
 	mu   sync.Mutex
 	last *route.Broker // It was first in the last receive; nil: there was none.
-	// slow is true for a broker group whose last poll has brought messages, but only after headStart.
-	slow map[*route.Broker]bool
+	// took is the duration of the last poll, for each broker group at which that poll has brought messages.
+	took map[*route.Broker]time.Duration
 }
 
 // turns returns the turns of the receive's consumer. A lite consumer begins anywhere, because its first receive may be
@@ -55,23 +55,25 @@ func (t *turns) next(brokers []*route.Broker) []*route.Broker {
 }
 
 // headStartOf returns how long a broker group is asked alone in its turn. One that is slow and has messages is awaited,
-// as a faster one with a backlog would otherwise overtake it every time.
+// as a faster one with a backlog would otherwise overtake it every time. The wait follows its last poll, so that a
+// short delay does not make a later outage costly.
 func (t *turns) headStartOf(b *route.Broker) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.slow[b] {
-		return pollTimeout
-	}
-	return headStart
+	return max(headStart, 2*t.took[b])
 }
 
-func (t *turns) setSlow(b *route.Broker, isSlow bool) {
+func (t *turns) notePoll(b *route.Broker, took time.Duration, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.slow == nil {
-		t.slow = map[*route.Broker]bool{}
+	if err != nil {
+		delete(t.took, b)
+		return
 	}
-	t.slow[b] = isSlow
+	if t.took == nil {
+		t.took = map[*route.Broker]time.Duration{}
+	}
+	t.took[b] = took
 }
 
 // firstBatch polls the first broker group, and all others side by side if that has nothing or is slow. It returns the
@@ -90,7 +92,7 @@ func (t *turns) firstBatch(
 			go func() {
 				began := time.Now()
 				batch, err := poll(ctx, b)
-				t.setSlow(b, err == nil && time.Since(began) >= headStart)
+				t.notePoll(b, time.Since(began), err)
 				select {
 				case results <- waitResult{batch: batch, err: err}:
 				case <-over:

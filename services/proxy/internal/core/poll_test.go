@@ -74,3 +74,25 @@ func TestBrokerGroupsWithBacklogsTakeTurns(t *testing.T) {
 		})
 	}
 }
+
+func TestABrokerGroupThatHangsAfterASlowPollDelaysOthersOnlyBriefly(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		brokers := []*route.Broker{{Name: "hangs"}, {Name: "works"}}
+		poll := func(_ context.Context, b *route.Broker) (Batch, error) {
+			if b == brokers[0] {
+				<-time.After(pollTimeout)
+				return Batch{}, context.DeadlineExceeded
+			}
+			return Batch{&coordinator.Batch{}, b}, nil
+		}
+		var turns turns
+		turns.notePoll(brokers[0], headStart, nil)
+		for _, want := range []time.Duration{2 * headStart, headStart} {
+			began := time.Now()
+			if _, found := turns.firstBatch(t.Context(), brokers, poll); !found || time.Since(began) != want {
+				t.Errorf("found is %t after %v, want a batch after %v", found, time.Since(began), want)
+			}
+			<-time.After(pollTimeout)
+		}
+	})
+}
