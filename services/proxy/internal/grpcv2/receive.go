@@ -91,18 +91,17 @@ func (s *Server) answerReceive(
 
 // addKind adds to the terms of a receive whether the caller is known to be a lite consumer.
 func (s *Server) addKind(ctx context.Context, terms *core.Terms) {
-	if s.lite.known.Get(liteKey{ownID(ctx), terms.Group}) {
+	if id := ownID(ctx); s.lite.known.Get(liteKey{id, terms.Group}) {
 		terms.Lite = s.LiteMember(ctx, terms.Subscription)
 	} else {
-		terms.Copies, terms.MayBeLite = s, s.mayBeLite(ctx)
+		terms.Copies, terms.MayBeLite = s, s.mayBeLite(ctx, id)
 	}
 }
 
 // mayBeLite reports whether the caller has yet to show this proxy that it is an ordinary consumer. All of RocketMQ's
 // clients name their version, and send settings and heartbeats. A plain gRPC caller may never do so, and is not
 // awaited.
-func (s *Server) mayBeLite(ctx context.Context) bool {
-	id := ownID(ctx)
+func (s *Server) mayBeLite(ctx context.Context, id string) bool {
 	if p := s.consumer(id); p != nil && !p.isLite.Load() {
 		return false
 	}
