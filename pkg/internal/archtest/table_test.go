@@ -101,7 +101,7 @@ func table() map[string]string {
 		"services/storage/internal/repair":                  "rocketmq/record commitlog/overwrite epoch check services/internal/lineage",
 		"services/storage/internal/epoch":                   "services/internal/generation durable vfs identity services/internal/lineage",
 		"services/storage/internal/mastership":              "services/internal/generation epoch vfs watermark controlstream lineagefile rangehash replication backoff saveprobe callers services/internal/lineage",
-		"services/storage/internal/configlink":              "services/internal/generation epoch topics gen backoff durable vfs services/internal/tablenote",
+		"services/storage/internal/configlink":              "services/internal/generation epoch topics gen backoff durable vfs services/internal/tablenote services/internal/ctxlock",
 		"services/storage/internal/controlstream":           "epoch watermark",
 		"services/storage/internal/lineagefile":             "epoch durable vfs services/internal/lineage",
 		"services/storage/internal/witness":                 "epoch durable vfs identity services/internal/ctxlock saveprobe callers services/internal/lineage",

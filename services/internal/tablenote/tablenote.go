@@ -7,8 +7,9 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 )
 
-// Lacks says of which tables a node lacks changes.
-type Lacks struct{ Topics, Groups, Offsets, Accounts bool }
+// Lacks says of which tables a node lacks changes. ConfirmedOffsets says that it lacks a change of offsets that was
+// confirmed to an operator, and not only commits.
+type Lacks struct{ Topics, Groups, Offsets, Accounts, ConfirmedOffsets bool }
 
 // Any reports whether the node lacks a change of any table.
 func (l Lacks) Any() bool { return l != Lacks{} }
@@ -20,6 +21,23 @@ func Compare(own, noted *storagev1.TableVersions) Lacks {
 		Groups:   older(own.GetGroups(), noted.GetGroups()),
 		Offsets:  older(own.GetOffsets(), noted.GetOffsets()),
 		Accounts: own.GetAccounts() != nil && older(own.GetAccounts(), noted.GetAccounts()),
+
+		ConfirmedOffsets: older(own.GetOffsets(), noted.GetConfirmedOffsets()),
+	}
+}
+
+// Later returns the later version of each table. Either argument may be nil.
+func Later(a, b *storagev1.TableVersions) *storagev1.TableVersions {
+	later := func(x, y *storagev1.NotedVersion) *storagev1.NotedVersion {
+		if x == nil || precedes(x, y) {
+			return y
+		}
+		return x
+	}
+	return &storagev1.TableVersions{
+		Topics: later(a.GetTopics(), b.GetTopics()), Groups: later(a.GetGroups(), b.GetGroups()),
+		Offsets: later(a.GetOffsets(), b.GetOffsets()), Accounts: later(a.GetAccounts(), b.GetAccounts()),
+		ConfirmedOffsets: later(a.GetConfirmedOffsets(), b.GetConfirmedOffsets()),
 	}
 }
 
@@ -28,7 +46,11 @@ func older(own, noted *storagev1.NotedVersion) bool {
 	if noted == nil || own != nil && own.GetSum() == noted.GetSum() && noted.GetSum() != 0 {
 		return false
 	}
-	return cmp.Or(cmp.Compare(own.GetEpoch(), noted.GetEpoch()), cmp.Compare(own.GetCounter(), noted.GetCounter())) < 0
+	return precedes(own, noted)
+}
+
+func precedes(a, b *storagev1.NotedVersion) bool {
+	return cmp.Or(cmp.Compare(a.GetEpoch(), b.GetEpoch()), cmp.Compare(a.GetCounter(), b.GetCounter())) < 0
 }
 
 // Versions returns the versions that the status of a config sync node shows.

@@ -455,7 +455,7 @@ func (a *app) openServer() error {
 	})
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery{a: a})
 	storagev1.RegisterReplicationServiceServer(a.server,
-		&rpc.Replication{Lineage: a.role, Starts: a.queueStarts, Notes: a.configLink, Past: a.peers.Past})
+		&rpc.Replication{Lineage: a.role, Starts: a.queueStarts, Notes: a.configLink, Master: a.role, Past: a.peers.Past})
 	storagev1.RegisterWitnessServiceServer(a.server, &rpc.Witness{Keeper: a.witness, Certificates: a.certs.Expiring})
 	return nil
 }

@@ -78,7 +78,7 @@ func (a *app) status() *storagev1.StatusResponse {
 		RequiredInForce: rpc.RequiredInForce(st.Lineage.Required),
 		FileSize:        a.log.FileSize(), StartedAt: timestamppb.New(a.env.Machine.Started), Version: a.env.Version,
 	}
-	out.Failover = a.failover()
+	out.Failover, out.ConfirmsTables = a.failover(), a.cfg.HA.Failover
 	reason, remedy := a.diskReason(st.Writable)
 	if reason != "" && (st.Reason == "" || st.Reason == mastership.ReasonSlave) {
 		out.Reason, out.Remedy = reason, remedy

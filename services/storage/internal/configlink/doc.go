@@ -11,5 +11,8 @@
 // probes, and each Promise between two storages carries it. A config sync node that lacks noted changes is behind: the
 // master does not hand over to it, and it does not lead while a peer is silent.
 //
+// Before config sync confirms an operator's change, it has the note raised and saved at once, by NoteTables. Config
+// sync's package replica explains why.
+//
 // What this package does not do: it changes no role, and keeps no table (package topics does).
 package configlink

@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/internal/ctxlock"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/topics"
 )
@@ -64,9 +65,11 @@ type Options struct {
 
 // Link watches one config sync node. Its methods may be called concurrently.
 type Link struct {
-	o    Options
-	due  chan struct{} // a probe is due now
-	file *noteFile     // only Run uses it
+	o   Options
+	due chan struct{} // a probe is due now
+
+	saving ctxlock.Lock // guards file
+	file   *noteFile    // It is nil without an Address.
 
 	mu       sync.Mutex // guards the following
 	watch    *epoch.SyncWatch
@@ -82,7 +85,7 @@ type Link struct {
 // New makes a link.
 func New(o Options) (*Link, error) {
 	o.Log = o.Log.With("component", "configsync")
-	l := &Link{o: o, due: make(chan struct{}, 1), watch: epoch.NewSyncWatch(o.Timeout)}
+	l := &Link{o: o, due: make(chan struct{}, 1), saving: ctxlock.New(), watch: epoch.NewSyncWatch(o.Timeout)}
 	l.report.Address = o.Address
 	if o.Address == "" {
 		return l, nil
@@ -192,9 +195,10 @@ func (l *Link) observe(st *configsyncv1.StatusResponse, err error) bool {
 	if f.probe.Answers && now.Sub(l.troubled) < min(grace, l.o.Timeout) {
 		shown = Report{Address: l.o.Address}
 	}
+	isBehind := !l.fixed && l.notes.waits() // The note of a change can arrive a moment before the change.
 	l.mu.Unlock()
 	l.publish(shown)
-	return f.report.Reason == ""
+	return f.report.Reason == "" && !isBehind
 }
 
 // enter records the storage's epoch. l.mu is held.

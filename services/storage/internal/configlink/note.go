@@ -25,6 +25,8 @@ type notes struct {
 	// else the loss of a master just after a change would keep every slave from leading.
 	settling *storagev1.TableVersions
 	since    time.Time
+	// raised has the versions that raise has noted since the last probe. The probe under way may show older ones.
+	raised *storagev1.TableVersions
 
 	// patience is for how long a master without a leader keeps its full note, from leaderless on.
 	patience   time.Duration
@@ -41,8 +43,10 @@ func (n *notes) observe(now time.Time, role Role, f finding) {
 		n.note = nil
 	}
 	if f.versions != nil {
+		f.versions = tablenote.Later(f.versions, n.raised)
 		n.own = f.versions
 	}
+	n.raised = nil
 	if role.Epoch == 0 || f.probe.Serves {
 		n.leaderless = time.Time{}
 	} else {
@@ -63,8 +67,22 @@ func (n *notes) observe(now time.Time, role Role, f finding) {
 	n.settling, n.since = f.versions, now
 }
 
-// awaitLeader reduces the note to the versions of topics, groups and accounts once no config sync node has led for
-// n.patience. The master may then hand over to a slave that lacks only offsets, or changes that came too late for the
+// raise notes the versions of an operator's change at once, because enough config sync nodes have saved them. No
+// earlier probe can lower them again. It reports false if a later master has made the note.
+func (n *notes) raise(number int64, versions *storagev1.TableVersions) bool {
+	if n.note.GetEpoch() > number {
+		return false
+	}
+	n.raised, n.own = tablenote.Later(n.raised, versions), tablenote.Later(n.own, versions)
+	if n.settling != nil {
+		n.settling = tablenote.Later(n.settling, versions)
+	}
+	n.make(number, tablenote.Later(n.note.GetVersions(), versions), n.note.GetUnfollowed())
+	return true
+}
+
+// awaitLeader takes the version of the consumers' commits out of the note once no config sync node has led for
+// n.patience. The master may then hand over to a slave that lacks only commits, or changes that came too late for the
 // note. Losing those is better than letting consumers wait for ever.
 func (n *notes) awaitLeader(now time.Time, number int64) {
 	if n.leaderless.IsZero() {
@@ -79,6 +97,10 @@ func (n *notes) awaitLeader(now time.Time, number int64) {
 // make replaces the note by one of the master of an epoch, unless a later master has made it.
 func (n *notes) make(number int64, versions *storagev1.TableVersions, unfollowed bool) {
 	old := n.note
+	if versions != nil { // No probe shows which offsets were confirmed, so each note inherits that.
+		inherited := &storagev1.TableVersions{ConfirmedOffsets: old.GetVersions().GetConfirmedOffsets()}
+		versions = tablenote.Later(versions, inherited)
+	}
 	same := old.GetEpoch() == number && old.GetLogId() == n.logID && old.GetUnfollowed() == unfollowed &&
 		proto.Equal(old.GetVersions(), versions)
 	if !same && old.GetEpoch() <= number {
@@ -111,7 +133,7 @@ func (n *notes) behind() bool { return tablenote.Compare(n.own, n.note.GetVersio
 // waits reports whether the local config sync node has shown that it lacks changes which keep it from leading.
 func (n *notes) waits() bool {
 	lacks := tablenote.Compare(n.own, n.note.GetVersions())
-	return n.own != nil && (lacks.Topics || lacks.Groups || lacks.Accounts)
+	return n.own != nil && (lacks.Topics || lacks.Groups || lacks.Accounts || lacks.ConfirmedOffsets)
 }
 
 // describe adds the note to what elections know of the config sync node.
@@ -140,6 +162,14 @@ func (l *Link) Learn(note *storagev1.TablesNote) {
 	if l.notes.learn(note) && l.notes.behind() {
 		l.probeNow() // the last probe may be older than the note
 	}
+}
+
+// Raise adds the versions of an operator's change to the note of the master of an epoch. It reports false if a later
+// master has made the note. A storage without configsync.address makes no note, as it could never correct one.
+func (l *Link) Raise(number int64, versions *storagev1.TableVersions) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.o.Address == "" || l.notes.raise(number, versions)
 }
 
 // GiveUp lets the config sync node of the master of an epoch lead with the tables that it has. wasMaster says

@@ -115,3 +115,27 @@ func TestOffsetsHoldUpAHandoverOnlyForAWhile(t *testing.T) {
 		}
 	}
 }
+
+func TestNoOlderProbeLowersAConfirmedChange(t *testing.T) {
+	n, now := notes{patience: time.Minute}, time.Now()
+	n.observe(now, Role{Epoch: 2}, leading(1, false))
+	change := topicsAt(5)
+	change.ConfirmedOffsets = &storagev1.NotedVersion{Epoch: 2, Counter: 9}
+	if !n.raise(2, change) || !n.raise(2, topicsAt(4)) || n.raise(1, topicsAt(6)) {
+		t.Fatal("only the master of the note's epoch, or a later one, may raise it")
+	}
+	// The first probe was under way during the change. The last two find no leader.
+	for i, probe := range []finding{leading(1, false), leading(5, false), leading(5, true), {}, {}} {
+		now = now.Add(time.Minute)
+		n.observe(now, Role{Epoch: 2}, probe)
+		if v := n.note.GetVersions(); v.GetTopics().GetCounter() != 5 || v.GetConfirmedOffsets().GetCounter() != 9 {
+			t.Errorf("after probe %d the note is %v", i, n.note)
+		}
+	}
+	if !n.waits() {
+		t.Error("a node without the confirmed offsets would lead")
+	}
+	if n.make(3, nil, false); n.waits() {
+		t.Error("force has not given the offsets up")
+	}
+}

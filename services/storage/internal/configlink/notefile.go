@@ -53,13 +53,14 @@ func (f *noteFile) due(now time.Time, note *storagev1.TablesNote) bool {
 	is, was := note.GetVersions(), f.saved.GetVersions()
 	return now.Sub(f.savedAt) >= saveOffsetsEvery || note.GetUnfollowed() != f.saved.GetUnfollowed() ||
 		!proto.Equal(is.GetTopics(), was.GetTopics()) || !proto.Equal(is.GetGroups(), was.GetGroups()) ||
-		!proto.Equal(is.GetAccounts(), was.GetAccounts())
+		!proto.Equal(is.GetAccounts(), was.GetAccounts()) ||
+		!proto.Equal(is.GetConfirmedOffsets(), was.GetConfirmedOffsets())
 }
 
 // save writes a note that is new. After a failure, as on a full disk, the note holds in memory.
-func (f *noteFile) save(now time.Time, note *storagev1.TablesNote) {
+func (f *noteFile) save(now time.Time, note *storagev1.TablesNote) error {
 	if note == nil || note == f.saved {
-		return
+		return nil
 	}
 	data, err := proto.Marshal(note)
 	if err == nil {
@@ -74,14 +75,32 @@ func (f *noteFile) save(now time.Time, note *storagev1.TablesNote) {
 		f.log.Warn("the note of the leader's tables is not saved", "file", f.path, "error", err)
 	}
 	f.failing = err != nil
+	return err
 }
 
 // saveNotes keeps the file up to date until ctx ends. It runs beside the probes, which a slow disk must not delay.
 func (l *Link) saveNotes(ctx context.Context) {
 	for backoff.Sleep(ctx, probeEvery) {
-		if now, note := time.Now(), l.Note(); l.file.due(now, note) {
-			l.file.save(now, note)
-		}
+		_ = l.Save(ctx) // The file has logged the failure, and the next round tries again.
 	}
-	l.file.save(time.Now(), l.Note())
+	if l.saving.Acquire(context.WithoutCancel(ctx)) == nil {
+		defer l.saving.Release()
+		_ = l.file.save(time.Now(), l.Note()) // The file has logged the failure.
+	}
+}
+
+// Save returns nil when the disk has the present note, apart from its version of the consumers' commits. Callers that
+// wait at the same time share one write.
+func (l *Link) Save(ctx context.Context) error {
+	if l.file == nil {
+		return nil
+	}
+	if err := l.saving.Acquire(ctx); err != nil {
+		return err
+	}
+	defer l.saving.Release()
+	if now, note := time.Now(), l.Note(); l.file.due(now, note) {
+		return l.file.save(now, note)
+	}
+	return nil
 }

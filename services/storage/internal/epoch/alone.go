@@ -17,6 +17,8 @@ type copies struct {
 	alone bool
 	// shown bounds what the master may have confirmed without this slave, bytes.
 	shown int64
+	// noted is when the master last confirmed a change of the tables without this slave.
+	noted time.Time
 	// shared is the last end of this log that the slave has confirmed, bytes. It is the end of a record.
 	shared int64
 	// The log ended at probe at the time probed. caughtUp is the last such time whose end the slave has confirmed.
@@ -104,11 +106,12 @@ func (e *Elector) Steer(s Self) (asks bool) {
 }
 
 // awaitsTables reports whether the slave stays out of the record for its config sync node. That node may lack topics,
-// groups, offsets and accounts from the time alone. A ballot from before the slave's restart says nothing about them.
+// groups, offsets and accounts from the time alone. A ballot from before the slave's restart says nothing about them,
+// and neither does a ballot from before the last change.
 func (e *Elector) awaitsTables(s Self) bool {
 	b := e.peers[0].Ballot
 	return len(e.record(s).Nodes) < 2 && b.ConfigSync > SyncNotConfigured &&
-		(e.absent(s, 0) || b.ConfigSync < SyncUp || lacksTables(b, s.ConfigSync))
+		(e.absent(s, 0) || e.peers[0].at.Before(e.copies.noted) || b.ConfigSync < SyncUp || lacksTables(b, s.ConfigSync))
 }
 
 // ask makes a new request, unless the last one was for the same nodes.
@@ -139,6 +142,16 @@ func (e *Elector) ConfirmAlone(s Self, flushed int64) bool {
 		return false
 	}
 	e.copies.shown = max(e.copies.shown, flushed)
+	return true
+}
+
+// ConfirmTablesAlone reports whether the master may confirm the noted tables without its slave. If so, the slave has to
+// compare its tables with that note before it is in the record again.
+func (e *Elector) ConfirmTablesAlone(s Self) bool {
+	if !e.Alone(s) {
+		return false
+	}
+	e.copies.noted = s.Now
 	return true
 }
 

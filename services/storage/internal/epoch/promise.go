@@ -20,6 +20,8 @@ type PromiseRequest struct {
 	Address, From string
 	// Identify says that the caller only asks which process answers.
 	Identify bool
+	// SaveNote has the peer save the note of the tables, which travels with the call, before it answers.
+	SaveNote bool
 	// First is the first epoch of the caller's log; zero: it has none, or is of release 3.
 	First lineage.Entry
 	// Claim is zero unless the caller is a master, or about to be promoted.

@@ -235,7 +235,8 @@ func (m *Manager) prepareSwitch(ctx context.Context) (round, error) {
 	if err != nil {
 		return r, err
 	}
-	st, source, tables := m.State(), r.Peers[0], m.o.ConfigSync()
+	tables := m.settledConfigSync(ctx)
+	st, source := m.State(), r.Peers[0]
 	needed := epoch.FencesNeeded(source, len(m.o.Sites.Other))
 	hasKey := func(h epoch.PeerState) bool { return h.Site.Address != "" }
 	switch {

@@ -46,7 +46,7 @@ func (p *Peers) Promise(ctx context.Context, addr string, r epoch.PromiseRequest
 	}
 	req := keyToWire(r)
 	if !r.Apart {
-		req.TablesNote = exchange(p.Notes, nil)
+		req.TablesNote, req.SaveNote = exchange(p.Notes, nil), r.SaveNote
 	}
 	resp, err := c.Promise(ctx, req)
 	if err != nil {
@@ -54,6 +54,9 @@ func (p *Peers) Promise(ctx context.Context, addr string, r epoch.PromiseRequest
 	}
 	if !r.Apart || !resp.GetSiteNote().GetElsewhere() { // The tables of a deposed site are given up.
 		exchange(p.Notes, resp.GetTablesNote())
+	}
+	if r.SaveNote && !hasTaken(resp.GetTablesNote(), req.GetTablesNote()) {
+		return epoch.PeerState{}, mastership.ErrNoteNotSafe
 	}
 	return stateFromWire(resp)
 }

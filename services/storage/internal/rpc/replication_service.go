@@ -9,6 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/internal/lineage"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/mastership"
 )
 
 // Lineage answers peers; it is the owner of role, promise and epochs. A promise is on the disk when OnPromise returns.
@@ -30,6 +31,10 @@ type TablesNotes interface {
 	Note() *storagev1.TablesNote
 	// Behind reports whether the local config sync node lacks changes that are in the note.
 	Behind() bool
+	// Raise adds versions to the note of the master of an epoch. It reports false if a later master has made the note.
+	Raise(epoch int64, versions *storagev1.TableVersions) bool
+	// Save returns nil when the present note is on the disk.
+	Save(ctx context.Context) error
 }
 
 // exchange gives n, which may be nil, the note of a peer, and returns the later one.
@@ -48,6 +53,7 @@ type Replication struct {
 	Lineage Lineage
 	Starts  Starts      // nil: QueueStarts is not implemented
 	Notes   TablesNotes // nil: none
+	Master  NoteMaster
 	Past    *PastCarrier
 }
 
@@ -70,6 +76,11 @@ func (s *Replication) Promise(ctx context.Context, req *storagev1.PromiseRequest
 	resp.TablesNote = exchange(s.Notes, req.GetTablesNote())
 	if b := resp.GetBallot(); b != nil && s.Notes != nil {
 		b.TablesBehind = s.Notes.Behind()
+	}
+	if req.GetSaveNote() && s.Notes != nil {
+		if err := s.Notes.Save(ctx); err != nil {
+			return nil, mastership.ErrNoteNotSafe.Wrap(err)
+		}
 	}
 	return resp, nil
 }

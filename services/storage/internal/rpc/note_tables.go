@@ -1,0 +1,48 @@
+package rpc
+
+import (
+	"context"
+	"time"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/storage/internal/mastership"
+)
+
+// maxNoteWait bounds a NoteTables call that has no earlier deadline.
+const maxNoteWait = 10 * time.Second
+
+// NoteMaster brings a master's note of the tables to its slaves; see mastership.Manager.
+type NoteMaster interface {
+	IsMasterOf(epoch int64) bool
+	SpreadNote(ctx context.Context, epoch int64, onlyAlone bool) error
+}
+
+// NoteTables implements ReplicationService.
+func (s *Replication) NoteTables(
+	ctx context.Context, req *storagev1.NoteTablesRequest,
+) (*storagev1.NoteTablesResponse, error) {
+	if req.GetVersions() == nil {
+		return nil, errdefs.Invalid("versions", "is missing")
+	}
+	if !s.Master.IsMasterOf(req.GetEpoch()) || !s.Notes.Raise(req.GetEpoch(), req.GetVersions()) {
+		return nil, mastership.ErrNoteNotSafe.WithMsg("this storage is not the master of epoch %d", req.GetEpoch())
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxNoteWait)
+	defer cancel()
+	spread := make(chan error, 1)
+	go func() { spread <- s.Master.SpreadNote(ctx, req.GetEpoch(), req.GetAlone()) }()
+	unsaved := s.Notes.Save(ctx)
+	if err := <-spread; err != nil {
+		return nil, err
+	}
+	if unsaved != nil {
+		return nil, mastership.ErrNoteNotSafe.Wrap(unsaved)
+	}
+	return &storagev1.NoteTablesResponse{}, nil
+}
+
+// hasTaken reports whether a peer answers with the note that was sent, or with a later note of the same master.
+func hasTaken(answered, sent *storagev1.TablesNote) bool {
+	return sent == nil || answered.GetEpoch() == sent.GetEpoch() && answered.GetNumber() >= sent.GetNumber()
+}
