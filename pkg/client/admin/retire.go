@@ -160,7 +160,7 @@ func (c *Cluster) Retire(ctx context.Context, name string, o RetireOptions) (*Re
 		return nil, fmt.Errorf("ask whether %s is the home of the accounts: %w", r.broker.Name, err)
 	}
 	out.WitnessOf = c.pairsOfWitness(ctx, r)
-	if out.Began && !o.DryRun {
+	if !o.DryRun { // A repeat writes the mark too, and so waits for the changes that were left unconfirmed.
 		mark := &config.Topic{Name: RetiringTopic, ReadQueues: 1, WriteQueues: 1, Perm: new(int32(0))}
 		if _, err := r.tables.Topics().Update(ctx, mark, nil, true, config.Condition{}); err != nil {
 			return nil, err

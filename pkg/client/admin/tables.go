@@ -307,8 +307,8 @@ func (t Table[E]) save(ctx context.Context, s *step[E], o ChangeOptions) (E, err
 	if err != nil {
 		return nil, err
 	}
-	if s.done {
-		return s.before, nil
+	if s.done { // The earlier call may have ended unconfirmed. This update changes nothing, and waits again.
+		return t.of(c).Update(ctx, s.before, []string{"attributes"}, false, config.Condition{Etag: s.before.GetEtag()})
 	}
 	if !s.create && o.keepsAttributes() {
 		return updateAttribute(ctx, t.of(c), s, o)
@@ -357,7 +357,7 @@ func (t Table[E]) Delete(ctx context.Context, name string, o ChangeOptions) ([]s
 	}
 	done, err := whereFound(Each(ctx, t.c, withConfig(func(ctx context.Context, c *config.Client) (bool, error) {
 		if t.c.Clustered() { // a read fails at once where no node answers
-			if _, err := t.of(c).Get(ctx, name); err != nil {
+			if _, err := t.of(c).Get(ctx, name); err != nil && !canConfirmAbsence(ctx, c, err) {
 				return false, err
 			}
 		}
@@ -368,6 +368,16 @@ func (t Table[E]) Delete(ctx context.Context, name string, o ChangeOptions) ([]s
 		names = append(names, d.Broker)
 	}
 	return names, err
+}
+
+// canConfirmAbsence reports whether a read has found no entry in a broker group that has a master. An earlier deletion
+// may have ended unconfirmed, so that master must get the repeat.
+func canConfirmAbsence(ctx context.Context, c *config.Client, read error) bool {
+	if errdefs.ClassOf(read) != errdefs.NotFound {
+		return false
+	}
+	_, err := c.FindMaster(ctx)
+	return err == nil
 }
 
 // madeTopic fills in the defaults that the proto names.

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -56,6 +57,7 @@ func (c *Client) change(ctx context.Context, again bool, f call) error {
 		n, err = r.Next(ctx, nil, err)
 	}
 	maybe := false
+	var unconfirmed *errdefs.Error // the first answer of that kind
 	for err == nil {
 		var to peer.Peer
 		err = c.try(ctx, again, func(ctx context.Context) error { return f(ctx, n, grpc.Peer(&to)) })
@@ -64,6 +66,12 @@ func (c *Client) change(ctx context.Context, again bool, f call) error {
 			return nil
 		}
 		err = nodes.Explain(err, n.addr)
+		if e := errdefs.As(err); errors.Is(err, ErrChangeNotConfirmed) {
+			unconfirmed = cmp.Or(unconfirmed, e)
+			if e.Meta["leads"] != "false" { // The node has waited in vain, and there is no other master to ask.
+				return err
+			}
+		}
 		verdict := attempt.Judge(err, attempt.HasLeft(&to))
 		maybe = maybe || verdict == attempt.Unknown
 		timedOut := again && ctx.Err() == nil && errdefs.ClassOf(err) == errdefs.DeadlineExceeded // of this try only
@@ -72,10 +80,30 @@ func (c *Client) change(ctx context.Context, again bool, f call) error {
 		}
 		n, err = r.Next(ctx, n, err)
 	}
+	if unconfirmed != nil {
+		return afterUnconfirmed(unconfirmed, err)
+	}
 	if maybe && !again {
 		return ErrOutcomeUnknown.Wrap(err)
 	}
 	return err
+}
+
+// These reasons say that a creation or a deletion has found its work done. A master confirms them as it does a change.
+const reasonExists, reasonMissing = "ENTRY_EXISTS", "ENTRY_NOT_FOUND"
+
+// afterUnconfirmed returns the error of a change that one master has left unconfirmed, and whose repeat has failed.
+func afterUnconfirmed(first *errdefs.Error, repeat error) error {
+	reason := errdefs.ReasonOf(repeat)
+	if first.Meta["made"] != "true" && (reason == reasonExists || reason == reasonMissing) {
+		return repeat
+	}
+	return first.With("repeat", cmp.Or(reason, "UNKNOWN"))
+}
+
+// isConfirmedByRepeat reports whether one master has made a change, and the next master has found it done.
+func isConfirmedByRepeat(err error, reason string) bool {
+	return errors.Is(err, ErrChangeNotConfirmed) && errdefs.As(err).Meta["repeat"] == reason
 }
 
 // try bounds one try where there may be another.

@@ -14,6 +14,9 @@ var (
 	// ErrOutcomeUnknown: the change was sent and no answer came; it may have been made or not.
 	ErrOutcomeUnknown = errdefs.New(errdefs.Unknown, "CHANGE_UNKNOWN", "no answer came: the change may or may not have been made").
 				WithRemedy("look before changing it again")
+	// ErrChangeNotConfirmed says that a change is in effect, but that too few nodes of a broker group with automatic
+	// failover have saved it. A failover may undo the change, and a repeat of the call waits again.
+	ErrChangeNotConfirmed = errdefs.New(errdefs.Unavailable, "CHANGE_NOT_CONFIRMED", "too few nodes have saved the change")
 	// ErrUnreachable: no connection to the address, or it broke.
 	ErrUnreachable = errdefs.New(errdefs.Unavailable, grpcx.ReasonUnreachable, "cannot reach the node")
 	// ErrNoMaster: none of the nodes that answered takes changes.

@@ -22,8 +22,19 @@ func (c *Client) Groups() *Groups {
 
 // Create adds a group; ifVersion is the version that the table must have, nil: any.
 func (g *Groups) Create(ctx context.Context, group *Group, ifVersion *Version) (*Group, error) {
-	req := &configsyncv1.CreateSubscriptionGroupRequest{Group: group, IfTableVersion: ifVersion}
-	resp, err := g.once.CreateSubscriptionGroup(ctx, req)
+	resp, err := g.once.CreateSubscriptionGroup(ctx, &configsyncv1.CreateSubscriptionGroupRequest{
+		Group: group, IfTableVersion: ifVersion, Creator: configsyncv1.Creator_CREATOR_OPERATOR,
+	})
+	if isConfirmedByRepeat(err, reasonExists) {
+		return g.Get(ctx, group.GetName())
+	}
+	return resp.GetGroup(), err
+}
+
+// CreateForClient adds a group that a client needs. It waits for no slave, so a failover may undo the creation.
+func (g *Groups) CreateForClient(ctx context.Context, group *Group) (*Group, error) {
+	resp, err := g.once.CreateSubscriptionGroup(ctx,
+		&configsyncv1.CreateSubscriptionGroupRequest{Group: group, Creator: configsyncv1.Creator_CREATOR_CLIENT})
 	return resp.GetGroup(), err
 }
 
@@ -41,6 +52,9 @@ func (g *Groups) Update(ctx context.Context, group *Group, fields []string, allo
 func (g *Groups) Delete(ctx context.Context, name string, c Condition) error {
 	req := &configsyncv1.DeleteSubscriptionGroupRequest{Name: name, IfEtag: c.Etag, IfTableVersion: c.Version}
 	_, err := g.once.DeleteSubscriptionGroup(ctx, req)
+	if isConfirmedByRepeat(err, reasonMissing) {
+		return nil
+	}
 	return err
 }
 

@@ -30,7 +30,19 @@ type Condition struct {
 
 // Create adds a topic; ifVersion is the version that the table must have, nil: any.
 func (t *Topics) Create(ctx context.Context, topic *Topic, ifVersion *Version) (*Topic, error) {
-	resp, err := t.once.CreateTopic(ctx, &configsyncv1.CreateTopicRequest{Topic: topic, IfTableVersion: ifVersion})
+	resp, err := t.once.CreateTopic(ctx, &configsyncv1.CreateTopicRequest{
+		Topic: topic, IfTableVersion: ifVersion, Creator: configsyncv1.Creator_CREATOR_OPERATOR,
+	})
+	if isConfirmedByRepeat(err, reasonExists) {
+		return t.Get(ctx, topic.GetName())
+	}
+	return resp.GetTopic(), err
+}
+
+// CreateForClient adds a topic that a client needs. It waits for no slave, so a failover may undo the creation.
+func (t *Topics) CreateForClient(ctx context.Context, topic *Topic) (*Topic, error) {
+	resp, err := t.once.CreateTopic(ctx,
+		&configsyncv1.CreateTopicRequest{Topic: topic, Creator: configsyncv1.Creator_CREATOR_CLIENT})
 	return resp.GetTopic(), err
 }
 
@@ -48,6 +60,9 @@ func (t *Topics) Update(ctx context.Context, topic *Topic, fields []string, allo
 func (t *Topics) Delete(ctx context.Context, name string, c Condition) error {
 	_, err := t.once.DeleteTopic(ctx,
 		&configsyncv1.DeleteTopicRequest{Name: name, IfEtag: c.Etag, IfTableVersion: c.Version})
+	if isConfirmedByRepeat(err, reasonMissing) {
+		return nil
+	}
 	return err
 }
 

@@ -286,22 +286,24 @@ func (a *app) openServer() error {
 		Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeID: a.cfg.BrokerID, Address: a.cfg.Advertise,
 		LogID: a.logID,
 	}, a.registry, a.role, a.role)
+	a.sync.Awaited = a.replica.Awaited()
 	configsyncv1.RegisterConfigSyncServiceServer(a.server, a.sync)
 	discovery := rpc.NewDiscovery(a.describe)
 	a.gate = a.newGate(discovery)
 	topics := rpc.NewTopic(a.registry, a.marks.DeleteTopic, a.role)
 	topics.Source, topics.LiteGate, topics.Keeps = a.topicSource, a.gate.Check, a.queues.Keeps
 	topics.Deleted, topics.FinishDeletion = a.groups.TopicDeleted, a.groups.FinishDeletion
+	topics.Replica, topics.HasOlderProxy = a.replica, discovery.HasOlderProxy
 	configsyncv1.RegisterTopicServiceServer(a.server, topics)
 	groups := rpc.NewGroup(a.registry, a.marks.DeleteGroup, a.role)
-	groups.LiteGate = a.gate.Check
+	groups.LiteGate, groups.Replica, groups.HasOlderProxy = a.gate.Check, a.replica, discovery.HasOlderProxy
 	configsyncv1.RegisterSubscriptionGroupServiceServer(a.server, groups)
 	a.offsets = offset.New(a.registry, a.registry, a.marks, a.role, queues)
-	a.offsets.Coordinator = a.groups
+	a.offsets.Coordinator, a.offsets.Replica = a.groups, a.replica
 	configsyncv1.RegisterCoordinatorServiceServer(a.server, a.groups)
 	configsyncv1.RegisterOffsetServiceServer(a.server, a.offsets)
 	admin := rpc.NewAdmin(a.registry, a.role, a.masters, a.status)
-	admin.LiteGate, admin.Progress = a.gate.Check, a.groups
+	admin.LiteGate, admin.Progress, admin.Replica = a.gate.Check, a.groups, a.replica
 	admin.WithoutExpired, admin.BetweenExpiries = a.groups.WithoutExpired, a.groups.BetweenExpiries
 	configsyncv1.RegisterConfigAdminServiceServer(a.server, admin)
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery)

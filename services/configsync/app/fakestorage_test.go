@@ -24,6 +24,7 @@ type fakeStorage struct {
 	storagev1.UnimplementedStorageAdminServiceServer
 	storagev1.UnimplementedMessageServiceServer
 	storagev1.UnimplementedDeliveryServiceServer
+	storagev1.UnimplementedReplicationServiceServer
 	clusterv1.UnimplementedDiscoveryServiceServer
 
 	id    int64
@@ -38,6 +39,9 @@ type fakeStorage struct {
 	lists   int // ListQueues calls
 	// retries answers ListRetries; nil: the storage is of release 3.
 	retries func() (*storagev1.ListRetriesResponse, error)
+
+	// note answers NoteTables. If it is nil, the storage confirms no tables.
+	note func() error
 
 	traceParent string // the span of the change of the master
 
@@ -65,6 +69,7 @@ func newFakeStorage(t testing.TB, id int64) *fakeStorage {
 	storagev1.RegisterStorageAdminServiceServer(server, f)
 	storagev1.RegisterMessageServiceServer(server, f)
 	storagev1.RegisterDeliveryServiceServer(server, f)
+	storagev1.RegisterReplicationServiceServer(server, f)
 	clusterv1.RegisterDiscoveryServiceServer(server, f)
 	var lc net.ListenConfig
 	ln, err := lc.Listen(t.Context(), "tcp", f.addr)
@@ -121,7 +126,7 @@ func (f *fakeStorage) status() (*storagev1.StatusResponse, <-chan struct{}) {
 		st.Epochs = f.lineage
 		st.Watermarks = &storagev1.Watermarks{ReadableOffset: f.end - f.hidden, DispatchedOffset: f.end - f.hidden}
 	}
-	st.Upstream = f.upstream
+	st.Upstream, st.ConfirmsTables = f.upstream, f.note != nil
 	if f.traceParent != "" {
 		st.Succession = &storagev1.Succession{TraceParent: f.traceParent}
 	}

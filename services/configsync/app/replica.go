@@ -1,6 +1,9 @@
 package app
 
 import (
+	"context"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/services/configsync/internal/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
@@ -9,10 +12,19 @@ import (
 func (a *app) openReplica() error {
 	a.replica = replica.New(replica.Options{
 		Peers: a.cfg.others(), LeadingEpoch: a.role.LeadingEpoch, StorageRole: a.source.Role, Tracer: a.tracer(),
+		NoteTables: a.noteTables,
 	})
 	a.replica.Supply(replica.Topics, a.syncer.Source(entry.Topics))
 	a.replica.Supply(replica.Groups, a.syncer.Source(entry.Groups))
 	a.replica.Supply(replica.Offsets, a.syncer.Source(entry.ConsumerOffsets))
 	a.replica.Supply(replica.DelayOffsets, a.syncer.Source(entry.DelayOffsets))
 	return nil
+}
+
+func (a *app) noteTables(ctx context.Context, req *storagev1.NoteTablesRequest) error {
+	conn, err := a.conns.Get(a.cfg.Storage.Address)
+	if err == nil {
+		_, err = storagev1.NewReplicationServiceClient(conn).NoteTables(ctx, req)
+	}
+	return err
 }

@@ -74,3 +74,8 @@ func Versions(st *configsyncv1.StatusResponse) *storagev1.TableVersions {
 	}
 	return all
 }
+
+// HasConfirmedOffsets reports whether a table of offsets with this version has the confirmed changes of a note.
+func HasConfirmedOffsets(epoch, counter int64, noted *storagev1.TableVersions) bool {
+	return !older(&storagev1.NotedVersion{Epoch: epoch, Counter: counter}, noted.GetConfirmedOffsets())
+}

@@ -48,7 +48,8 @@ func (a *app) createRetryTopic(ctx context.Context, topic string) error {
 		return nil
 	}
 	_, err := configsyncv1.NewTopicServiceClient(a.syncConn).CreateTopic(ctx, &configsyncv1.CreateTopicRequest{
-		Topic: &configsyncv1.Topic{Name: topic, ReadQueues: 1, WriteQueues: 1},
+		Topic:   &configsyncv1.Topic{Name: topic, ReadQueues: 1, WriteQueues: 1},
+		Creator: configsyncv1.Creator_CREATOR_CLIENT,
 	})
 	if class := errdefs.ClassOf(err); class == errdefs.AlreadyExists || class == errdefs.InvalidArgument {
 		return nil

@@ -115,6 +115,8 @@ type Coordinator struct {
 	file    *snapshot.File
 	session atomic.Pointer[session] // nil while the node neither leads nor stands in
 	events  [eventKinds]atomic.Int64
+	// savedCopy is the last snapshot that this node has saved as a follower, or nil.
+	savedCopy atomic.Pointer[snapshotVersion]
 	// olderAskedAt is when a peer that knows no marks last fetched a snapshot, in milliseconds since 1970.
 	olderAskedAt atomic.Int64
 
@@ -133,7 +135,7 @@ func Open(fsys vfs.FS, dir string, o Options) (*Coordinator, error) {
 		o: o, file: snapshot.OpenFile(fsys, dir, o.Log), called: make(chan struct{}, 1),
 		obeying: semaphore.NewWeighted(entirely),
 	}
-	o.Replica.Supply(replica.Snapshots, replica.Source{Own: c.ownVersion})
+	o.Replica.Supply(replica.Snapshots, replica.Source{Own: c.ownVersion, SavedAt: c.savedAt})
 	return c, c.measure()
 }
 

@@ -99,11 +99,6 @@ func (c *Coordinator) IsEstablished() bool {
 	return err == nil && (len(c.o.Peers) == 0 || c.o.Replica.FetchedSnapshot() > ld.takeover.restored)
 }
 
-// ownVersion supplies the version of the latest snapshot to package replica.
-func (c *Coordinator) ownVersion() replica.Version {
-	return replica.Version{Counter: c.file.Latest().Version}
-}
-
 // fetch returns a peer's snapshot if that is later than an epoch and a version, else nil. It gives up after a silence.
 func (c *Coordinator) fetch(
 	ctx context.Context, addr string, epoch, version int64, silence time.Duration,
@@ -180,7 +175,9 @@ func (c *Coordinator) copyUntilCalled(ctx context.Context) error {
 
 // copySnapshots saves the master's snapshots until ctx ends. A master of release 1 has none.
 func (c *Coordinator) copySnapshots(ctx context.Context) error {
-	for pause := retries(); pause.Wait(ctx); {
+	// After a new snapshot the next fetch follows at once, because a subscription may wait for its copy.
+	for pause, gotNew := retries(), false; gotNew || pause.Wait(ctx); {
+		gotNew = false
 		addr := c.o.Master()
 		if addr == "" {
 			continue
@@ -197,6 +194,8 @@ func (c *Coordinator) copySnapshots(ctx context.Context) error {
 				return err
 			}
 		}
+		c.noteSavedCopy()
+		gotNew = s != nil
 	}
 	return nil
 }

@@ -25,25 +25,29 @@ type target struct {
 // Await waits until the nodes that the rule of a change names have saved all that this node now has of the change's
 // subjects. Otherwise it returns ErrNotConfirmed. The caller has saved the change, and has left the role.
 func (r *Replica) Await(ctx context.Context, change Change) error {
-	w := rules[change].wait
-	if w.quorum == nobody {
+	w := r.waitOf(change)
+	if w.quorum == noPeer {
 		return nil
 	}
 	epoch, over, err := r.o.LeadingEpoch()
-	if err != nil && change != Handover {
+	if err != nil && change != Handover || change == LiteSubscription && r.lacksFollowers() {
 		return notConfirmedBy(r.o.Peers)
 	}
 	t := target{quorum: w.quorum, versions: map[Subject]Version{}, epoch: epoch, over: over}
 	for _, subject := range rules[change].subjects {
 		t.versions[subject] = r.sources[subject].Own()
 	}
+	r.awaited.Advance(r.awaitCalls.Add(1))
 	_, span := r.o.Tracer.Step(ctx, "wait for peers")
 	defer span.End()
 	ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), w.limitWithin(ctx))
 	defer cancel()
-	if w.quorum == anyFollower {
+	switch w.quorum {
+	case safe:
+		err = r.awaitSafe(ctx, t)
+	case anyFollower:
 		err = r.awaitFollower(ctx, t)
-	} else {
+	default:
 		_, err = r.awaitQuorum(ctx, t)
 	}
 	if err != nil {
@@ -125,4 +129,10 @@ func (r *Replica) awaitFollower(ctx context.Context, t target) error {
 		return nil
 	}
 	return notConfirmedBy(r.o.Peers)
+}
+
+// lacksFollowers reports whether a send needs a slave while no node fetches snapshots. A consumer would wait in vain.
+func (r *Replica) lacksFollowers() bool {
+	required, _ := r.RequiredPeers()
+	return required > 0 && !r.hasFollower()
 }

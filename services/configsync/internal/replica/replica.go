@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
@@ -56,13 +57,18 @@ type Options struct {
 	LeadingEpoch func() (int64, <-chan struct{}, error)
 	// StorageRole returns what the node's storage has said last.
 	StorageRole func() storage.Role
-	Tracer      tabletrace.Tracer
+	// NoteTables returns nil when the node's storage, and as many others as a send needs, have noted the versions.
+	NoteTables func(context.Context, *storagev1.NoteTablesRequest) error
+	Tracer     tabletrace.Tracer
 }
 
 // Replica knows what the peers of this node have saved. All methods except Supply may be called concurrently.
 type Replica struct {
 	o       Options
 	sources [subjectCount]Source
+
+	awaitCalls atomic.Int64
+	awaited    *watermark.Mark // It follows awaitCalls.
 
 	// A fetch of snapshots does not name its caller. fetched is the highest version that any caller has, and
 	// fetchedAt is the time of the last fetch in milliseconds since 1970.
@@ -81,11 +87,14 @@ type peerCopy struct {
 
 // New returns a Replica that has no sources yet.
 func New(o Options) *Replica {
-	return &Replica{o: o, fetched: watermark.New(0), saved: map[peerCopy]Version{}}
+	return &Replica{o: o, awaited: watermark.New(0), fetched: watermark.New(0), saved: map[peerCopy]Version{}}
 }
 
 // Supply sets the source of a subject. It must be called before the node serves.
 func (r *Replica) Supply(subject Subject, source Source) { r.sources[subject] = source }
+
+// Awaited grows whenever a change begins to wait. The leader then sends its tables at once, and gathers no more changes.
+func (r *Replica) Awaited() *watermark.Mark { return r.awaited }
 
 // RequiredPeers returns how many peers must save a change now, so that it has as many copies as a confirmed send.
 // Only a master's storage knows that number, so all peers are required when the storage has just lost its role.

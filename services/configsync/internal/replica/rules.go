@@ -1,16 +1,33 @@
 package replica
 
-import "time"
+import (
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+)
 
 // Change is a kind of change that may have to wait for peers.
 type Change int
 
 // The kinds of changes.
 const (
+	// TopicChange and GroupChange are an operator's creation or update of a topic or a consumer group.
+	TopicChange Change = iota
+	GroupChange
+	// TopicDeletion and GroupDeletion also leave a mark among the offsets.
+	TopicDeletion
+	GroupDeletion
+	// OffsetRemoval removes all offsets of a consumer group.
+	OffsetRemoval
+	// Import merges or replaces tables.
+	Import
 	// AccountChange changes or imports accounts.
-	AccountChange Change = iota
-	// Reset moves the offsets of a consumer group.
+	AccountChange
+	// Reset moves the offsets of a consumer group, and DelayReset moves the offset of one of RocketMQ's delay levels.
 	Reset
+	DelayReset
+	// Automatic is a topic or a consumer group that is created for a client. Commits do not even call Await.
+	Automatic
 	// GroupStart saves the first offsets of a consumer group. A leader without them would choose later ones.
 	GroupStart
 	// LiteSubscription changes which lite topics a member has.
@@ -23,10 +40,12 @@ const (
 type quorum int
 
 const (
-	// nobody means that the leader's own disk is enough.
-	nobody quorum = iota
+	// noPeer means that the leader's own disk is enough.
+	noPeer quorum = iota
 	// asSend means as many peers as a send needs slaves at that moment, which is none for a master that is alone.
 	asSend
+	// safe means asSend, and then the note of as many storages. These are steps 2 and 3 of the package's comment.
+	safe
 	// allPeers means every peer.
 	allPeers
 	// reachablePeers means every peer, but a peer whose call fails is not asked again.
@@ -41,16 +60,55 @@ type wait struct {
 	limit  time.Duration
 }
 
-// rule is what a kind of change touches, and what it waits for.
+// rule is what a kind of change touches, and what it waits for with and without automatic failover.
 type rule struct {
-	subjects []Subject
-	wait     wait
+	subjects                      []Subject
+	withFailover, withoutFailover wait
 }
 
+const (
+	// confirmTime outlasts the 3 s after which the master of a pair goes on without a dead slave, and ends before
+	// mqadmin gives up after 5 s.
+	confirmTime = 4 * time.Second
+	shortTime   = 2 * time.Second
+	// A consumer waits during these two.
+	startTime     = 300 * time.Millisecond
+	subscribeTime = 700 * time.Millisecond
+)
+
+var noWait = wait{quorum: noPeer}
+
+// rules says what each change waits for. The manual has the same table in concepts/guarantees.md.
 var rules = [...]rule{
-	AccountChange:    {[]Subject{Accounts}, wait{asSend, 2 * time.Second}},
-	Reset:            {[]Subject{Offsets}, wait{allPeers, 2 * time.Second}},
-	GroupStart:       {[]Subject{Offsets}, wait{reachablePeers, 300 * time.Millisecond}},
-	LiteSubscription: {[]Subject{Snapshots}, wait{anyFollower, 300 * time.Millisecond}},
-	Handover:         {[]Subject{Snapshots}, wait{anyFollower, time.Second}},
+	TopicChange:   {[]Subject{Topics}, wait{safe, confirmTime}, noWait},
+	GroupChange:   {[]Subject{Groups}, wait{safe, confirmTime}, noWait},
+	TopicDeletion: {[]Subject{Topics, Offsets}, wait{safe, confirmTime}, noWait},
+	GroupDeletion: {[]Subject{Groups, Offsets}, wait{safe, confirmTime}, noWait},
+	OffsetRemoval: {[]Subject{Offsets}, wait{safe, confirmTime}, noWait},
+	Import:        {[]Subject{Topics, Groups, Offsets, DelayOffsets}, wait{safe, confirmTime}, noWait},
+	AccountChange: {[]Subject{Accounts}, wait{safe, confirmTime}, wait{asSend, shortTime}},
+	Reset:         {[]Subject{Offsets}, wait{safe, shortTime}, wait{allPeers, shortTime}},
+	DelayReset:    {[]Subject{DelayOffsets}, wait{asSend, shortTime}, noWait},
+
+	Automatic:        {nil, noWait, noWait},
+	GroupStart:       {[]Subject{Offsets}, wait{reachablePeers, startTime}, wait{reachablePeers, startTime}},
+	LiteSubscription: {[]Subject{Snapshots}, wait{asSend, subscribeTime}, wait{anyFollower, startTime}},
+	Handover:         {[]Subject{Snapshots}, wait{anyFollower, time.Second}, wait{anyFollower, time.Second}},
+}
+
+// waitOf returns what a change waits for in this broker group.
+func (r *Replica) waitOf(change Change) wait {
+	if r.o.StorageRole().ConfirmsTables && len(r.o.Peers) > 0 {
+		return rules[change].withFailover
+	}
+	return rules[change].withoutFailover
+}
+
+// findsItDone reports whether an error says that the table already is as the change wants it. Callers rely on that
+// answer, and it may stem from their own unconfirmed attempt, so it needs a confirmation too.
+func (c Change) findsItDone(err error) bool {
+	if c == TopicDeletion || c == GroupDeletion {
+		return errdefs.ClassOf(err) == errdefs.NotFound
+	}
+	return errdefs.ClassOf(err) == errdefs.AlreadyExists
 }

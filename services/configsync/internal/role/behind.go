@@ -5,14 +5,16 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/tablenote"
 )
 
 // ErrBehind says that a leader has had changes that this node lacks, and a silent peer may have them.
 var ErrBehind = errdefs.New(errdefs.Unavailable, "TABLES_BEHIND", "this node lacks changes that only a silent peer has")
 
-// checkNotBehind returns ErrBehind where leading would undo changes of an earlier leader. Offsets hold no node back, as
-// a peer that responds later still brings them.
-func (m *Manager) checkNotBehind() error {
+// checkNotBehind returns ErrBehind where leading would undo changes of an earlier leader. Commits hold no node back, as
+// a peer that responds later still brings them. pulled are the peers' offsets, which the node is about to adopt.
+func (m *Manager) checkNotBehind(pulled []peerOffsets) error {
 	silent := m.Silent()
 	if m.o.Lacks == nil || len(silent) == 0 {
 		return nil
@@ -24,6 +26,13 @@ func (m *Manager) checkNotBehind() error {
 	}
 	if lacks.Groups {
 		tables = append(tables, "groups")
+	}
+	bringsOffsets := func(p peerOffsets) bool {
+		v, noted := p.table.Version(), m.source.Role().Noted
+		return p.table.Kind() == entry.ConsumerOffsets && tablenote.HasConfirmedOffsets(v.State, v.Counter, noted)
+	}
+	if lacks.ConfirmedOffsets && !slices.ContainsFunc(pulled, bringsOffsets) {
+		tables = append(tables, "offsets")
 	}
 	responded := func(peer string) bool { return !slices.Contains(silent, peer) }
 	sources := m.o.Peers

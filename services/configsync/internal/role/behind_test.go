@@ -4,7 +4,11 @@ import (
 	"errors"
 	"testing"
 
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/services/configsync/internal/replica"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/internal/tablenote"
 )
 
@@ -26,8 +30,21 @@ func TestWhatKeepsANodeFromLeading(t *testing.T) {
 		m := &Manager{poll: replica.NewPoll(tc.silent)}
 		m.o.Peers, m.o.Lacks = []string{"a", "b"}, func() tablenote.Lacks { return tc.lacks }
 		m.o.OtherSite = []string{"dr"}
-		if err := m.checkNotBehind(); errors.Is(err, ErrBehind) != tc.waits {
+		if err := m.checkNotBehind(nil); errors.Is(err, ErrBehind) != tc.waits {
 			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestAConfirmedResetMustComeFromAPeer(t *testing.T) {
+	m := &Manager{poll: replica.NewPoll([]string{"a"})}
+	m.o.Lacks = func() tablenote.Lacks { return tablenote.Lacks{ConfirmedOffsets: true} }
+	r := storage.Role{Noted: &storagev1.TableVersions{ConfirmedOffsets: &storagev1.NotedVersion{Epoch: 2, Counter: 7}}}
+	m.source = &node{role: r}
+	for counter, waits := range map[int64]bool{6: true, 7: false} {
+		offsets := table.NewBuilder(entry.ConsumerOffsets).Table(entry.Version{State: 2, Counter: counter}, table.FormFull, nil)
+		if err := m.checkNotBehind([]peerOffsets{{table: offsets}}); errors.Is(err, ErrBehind) != waits {
+			t.Errorf("a peer has the counter %d: %v", counter, err)
 		}
 	}
 }

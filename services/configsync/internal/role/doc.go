@@ -13,7 +13,7 @@
 //     peers up to StartWait, and only briefly for those that probes have shown to be dead. If both copies of one of its
 //     own tables are broken, it waits for a complete one. If it has no tables beside a log with messages, it waits for
 //     a peer that has some, or for all peers. It does the same if it lacks changes that its storage has noted of an
-//     earlier leader (behind.go).
+//     earlier leader (behind.go). Package replica explains why that keeps every confirmed change.
 //  2. It adopts its own offsets and the pulled ones. Each table counts up to where the log of its epoch and the present
 //     log part (package lineage). The messages after that point are other ones now, so consumers must read them.
 //  3. It stamps all tables with the epoch. Nodes that followed it then refuse masters of lower epochs.

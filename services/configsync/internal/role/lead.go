@@ -136,7 +136,7 @@ func (m *Manager) takeOver(ctx context.Context, r storage.Role, pulled []peerOff
 	unsure := m.queues == nil && len(m.Silent()) > 0
 	err := cmp.Or(m.tables.CheckComplete(entry.Topics), m.tables.CheckComplete(entry.Groups),
 		m.checkSuperseded(r, unsure))
-	if err = cmp.Or(err, m.checkHasTables(r), m.checkNotBehind()); err != nil {
+	if err = cmp.Or(err, m.checkHasTables(r), m.checkNotBehind(pulled)); err != nil {
 		return err
 	}
 	err = m.step(ctx, "adopt offsets", func(ctx context.Context) error { return m.adoptAll(ctx, r, pulled, broken) })

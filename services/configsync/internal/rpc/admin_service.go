@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/jsonfile"
@@ -52,8 +53,9 @@ type Admin struct {
 
 	// LiteGate refuses to import lite entries while that is not safe; nil: it always is.
 	LiteGate func(context.Context) error
-	// Progress may be nil.
+	// Progress and Replica may be nil.
 	Progress Progress
+	Replica  *replica.Replica
 
 	tables AdminTables
 	role   Role
@@ -151,11 +153,17 @@ func (s *Admin) Import(stream grpc.ClientStreamingServer[configsyncv1.ImportRequ
 		return err
 	}
 	resp := &configsyncv1.ImportResponse{}
-	apply := func() error { return s.importAll(stream.Context(), tables, o, resp) }
-	if s.BetweenExpiries != nil { // an expiry after WithoutExpired would miss the imported offsets
-		err = s.BetweenExpiries(stream.Context(), apply)
+	save := func() error {
+		importAll := func() error { return s.importAll(stream.Context(), tables, o, resp) }
+		if s.BetweenExpiries == nil {
+			return importAll()
+		}
+		return s.BetweenExpiries(stream.Context(), importAll) // An expiry would miss the imported offsets.
+	}
+	if o.DryRun || s.mayHeal() { // A node with a broken table does not lead yet, so no peer could copy its repair.
+		err = save()
 	} else {
-		err = apply()
+		err = s.Replica.Apply(stream.Context(), replica.Import, save)
 	}
 	if err != nil {
 		return err

@@ -67,6 +67,19 @@ func (d *Discovery) Known() *clusterv1.DescribeResponse {
 	return resp
 }
 
+// HasOlderProxy reports whether a proxy of release 5 or older may be running.
+func (d *Discovery) HasOlderProxy() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.expire()
+	for _, r := range d.reports {
+		if r.proxy.GetClassic() == nil && !r.proxy.GetStopped() {
+			return true
+		}
+	}
+	return false
+}
+
 // Announce implements ProxyRegistryService.
 func (d *Discovery) Announce(_ context.Context, req *clusterv1.AnnounceRequest) (*clusterv1.AnnounceResponse, error) {
 	p := proto.CloneOf(req.GetProxy()) // a proxy in this process keeps its request

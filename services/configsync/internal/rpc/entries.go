@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/wire"
@@ -81,6 +82,11 @@ type entries[C interface{ Clone() C }, M message] struct {
 	// save stores the config that the request m and its update mask have made.
 	save   func(_ context.Context, _ C, m M, paths []string, _ registry.Condition) (table.Entry, error)
 	remove Remove
+	// change is the kind of an operator's creations and updates in this table.
+	change replica.Change
+	// Replica confirms the changes, and HasOlderProxy is the method of Discovery. Both may be nil.
+	Replica       *replica.Replica
+	HasOlderProxy func() bool
 	// LiteGate refuses to make an entry a lite one while that is not safe; nil: it always is.
 	LiteGate func(context.Context) error
 	// Keeps refuses a topic's retention that the broker group cannot keep; nil: it keeps each.
@@ -91,10 +97,28 @@ func (s *entries[C, M]) version() *configsyncv1.DataVersion {
 	return wire.Version(s.snapshot(s.kind).Version())
 }
 
-func (s *entries[C, M]) create(ctx context.Context, m M, ifVersion *configsyncv1.DataVersion) (table.Entry, error) {
-	c := condition(0, ifVersion)
+func (s *entries[C, M]) create(
+	ctx context.Context, m M, ifVersion *configsyncv1.DataVersion, creator configsyncv1.Creator,
+) (e table.Entry, err error) {
+	c, change := condition(0, ifVersion), s.change
 	c.Create = true
-	return s.put(ctx, m, table.Entry{}, nil, c)
+	if s.isForClient(creator) {
+		change = replica.Automatic
+	}
+	err = s.Replica.Apply(ctx, change, func() error {
+		e, err = s.put(ctx, m, table.Entry{}, nil, c)
+		return err
+	})
+	return e, err
+}
+
+// isForClient reports whether a creation may be an automatic one. A proxy of release 5 names no creator, and nothing
+// else distinguishes its calls from an operator's calls.
+func (s *entries[C, M]) isForClient(creator configsyncv1.Creator) bool {
+	if creator == configsyncv1.Creator_CREATOR_UNSPECIFIED {
+		return s.HasOlderProxy != nil && s.HasOlderProxy()
+	}
+	return creator == configsyncv1.Creator_CREATOR_CLIENT
 }
 
 // put makes a config of a request, over the old one if there is one, and puts it in.
@@ -162,9 +186,18 @@ func (s *entries[C, M]) visible(ctx context.Context) func(name string) bool {
 // maxUpdates bounds the tries of an update that others overtake.
 const maxUpdates = 16
 
-// update reads an entry, changes it and puts it back where it is still the one that was read; otherwise it begins anew.
-// asked is what the caller wants to hold.
+// update changes an entry, and waits until that is confirmed. asked is what the caller wants to hold.
 func (s *entries[C, M]) update(ctx context.Context, m M, paths []string, allowMissing bool, asked registry.Condition,
+) (e table.Entry, err error) {
+	err = s.Replica.Apply(ctx, s.change, func() error {
+		e, err = s.rewrite(ctx, m, paths, allowMissing, asked)
+		return err
+	})
+	return e, err
+}
+
+// rewrite reads an entry, changes it, and puts it back if it is still the one that was read. Otherwise it begins anew.
+func (s *entries[C, M]) rewrite(ctx context.Context, m M, paths []string, allowMissing bool, asked registry.Condition,
 ) (table.Entry, error) {
 	for try := 1; ; try++ {
 		t := s.snapshot(s.kind)

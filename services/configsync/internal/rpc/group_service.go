@@ -9,6 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/wire"
@@ -32,7 +33,7 @@ type Group struct {
 func NewGroup(t Groups, remove Remove, r Role) *Group {
 	return &Group{entries: entries[*groupConfig, *wireGroup]{
 		what: "group", kind: entry.Groups, resource: rights.Group, fields: groupFields, fresh: entry.NewGroup,
-		role: r, snapshot: t.Snapshot, remove: remove,
+		role: r, snapshot: t.Snapshot, remove: remove, change: replica.GroupChange,
 		save: func(ctx context.Context, c *groupConfig, g *wireGroup, paths []string, asked registry.Condition) (table.Entry, error) {
 			// The mask "*" lifts nothing: a client of an earlier release does not know the field.
 			if topics := g.GetForbiddenTopics(); slices.Contains(paths, forbiddenTopics) ||
@@ -101,7 +102,7 @@ func (s *Group) wire(e table.Entry) *wireGroup { return groupOf(s.snapshot(entry
 
 // CreateSubscriptionGroup implements SubscriptionGroupService.
 func (s *Group) CreateSubscriptionGroup(ctx context.Context, req *configsyncv1.CreateSubscriptionGroupRequest) (*configsyncv1.CreateSubscriptionGroupResponse, error) {
-	e, err := s.create(ctx, req.GetGroup(), req.GetIfTableVersion())
+	e, err := s.create(ctx, req.GetGroup(), req.GetIfTableVersion(), req.GetCreator())
 	if err != nil {
 		return nil, err
 	}
@@ -120,7 +121,10 @@ func (s *Group) UpdateSubscriptionGroup(ctx context.Context, req *configsyncv1.U
 
 // DeleteSubscriptionGroup implements SubscriptionGroupService.
 func (s *Group) DeleteSubscriptionGroup(ctx context.Context, req *configsyncv1.DeleteSubscriptionGroupRequest) (*configsyncv1.DeleteSubscriptionGroupResponse, error) {
-	if err := s.delete(ctx, req.GetName(), condition(req.GetIfEtag(), req.GetIfTableVersion())); err != nil {
+	err := s.Replica.Apply(ctx, replica.GroupDeletion, func() error {
+		return s.delete(ctx, req.GetName(), condition(req.GetIfEtag(), req.GetIfTableVersion()))
+	})
+	if err != nil {
 		return nil, err
 	}
 	return &configsyncv1.DeleteSubscriptionGroupResponse{TableVersion: s.version()}, nil

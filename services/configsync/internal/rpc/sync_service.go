@@ -62,12 +62,16 @@ type Self struct {
 	LogID               *lineagefile.LogID
 }
 
-// watchGap is the shortest time between two transfers of a watch stream: changes in between go together.
+// watchGap is the shortest time between two transfers of a watch stream: changes in between go together. A slave
+// gets a change at once if a caller waits for its confirmation.
 const watchGap = 100 * time.Millisecond
 
 // Sync implements ConfigSyncService.
 type Sync struct {
 	configsyncv1.UnimplementedConfigSyncServiceServer
+
+	// Awaited grows whenever a change begins to wait for the peers. It may be replaced before the service is used.
+	Awaited *watermark.Mark
 
 	self     Self
 	tables   SyncTables
@@ -80,7 +84,7 @@ type Sync struct {
 
 // NewSync makes the service.
 func NewSync(self Self, t SyncTables, r Role, n Succession) *Sync {
-	return &Sync{self: self, tables: t, role: r, next: n}
+	return &Sync{Awaited: watermark.New(0), self: self, tables: t, role: r, next: n}
 }
 
 // Errors.
@@ -295,11 +299,13 @@ func (s *Sync) Watch(req *configsyncv1.WatchRequest, stream grpc.ServerStreaming
 }
 
 func (s *Sync) watch(ctx context.Context, k entry.Kind, have *configsyncv1.TableVersion, epoch int64, over <-chan struct{}, send func(*configsyncv1.TransferHeader, []byte) error) error {
-	gap := time.NewTimer(0)
-	defer gap.Stop()
+	awaited, gapEnd := s.Awaited, time.Now()
+	if over == nil { // The caller is no slave, so no change waits for it.
+		awaited = watermark.New(0)
+	}
 	for first := true; ; first = false {
 		changes := s.tables.Changes(k)
-		seen := changes.Load()
+		seen, waits := changes.Load(), awaited.Load()
 		h, chunks, err := s.transfer(k, have, epoch)
 		if err != nil {
 			return err
@@ -313,12 +319,10 @@ func (s *Sync) watch(ctx context.Context, k entry.Kind, have *configsyncv1.Table
 		if err := changes.Wait(ctx, seen+1); err != nil {
 			return err
 		}
-		select {
-		case <-gap.C:
-			gap.Reset(watchGap)
-		case <-ctx.Done():
+		if awaited.WaitUntil(ctx, waits+1, gapEnd) != nil && ctx.Err() != nil {
 			return ctx.Err()
 		}
+		gapEnd = time.Now().Add(watchGap)
 	}
 }
 

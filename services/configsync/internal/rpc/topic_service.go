@@ -10,6 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/wire"
@@ -43,7 +44,7 @@ type Topic struct {
 func NewTopic(t Topics, remove Remove, r Role) *Topic {
 	return &Topic{topics: t, entries: entries[*topicConfig, *wireTopic]{
 		what: "topic", kind: entry.Topics, resource: rights.Topic, fields: topicFields, fresh: entry.NewTopic,
-		role: r, snapshot: t.Snapshot, remove: remove,
+		role: r, snapshot: t.Snapshot, remove: remove, change: replica.TopicChange,
 		save: func(ctx context.Context, c *topicConfig, _ *wireTopic, _ []string, asked registry.Condition) (table.Entry, error) {
 			return t.PutTopic(ctx, c, asked)
 		},
@@ -87,7 +88,7 @@ func (s *Topic) CreateTopic(ctx context.Context, req *configsyncv1.CreateTopicRe
 	if err := s.prepareCreation(ctx, req.GetTopic()); err != nil {
 		return nil, err
 	}
-	e, err := s.create(ctx, req.GetTopic(), req.GetIfTableVersion())
+	e, err := s.create(ctx, req.GetTopic(), req.GetIfTableVersion(), req.GetCreator())
 	if err != nil {
 		return nil, err
 	}
@@ -112,11 +113,15 @@ func (s *Topic) UpdateTopic(ctx context.Context, req *configsyncv1.UpdateTopicRe
 
 // DeleteTopic implements TopicService.
 func (s *Topic) DeleteTopic(ctx context.Context, req *configsyncv1.DeleteTopicRequest) (*configsyncv1.DeleteTopicResponse, error) {
-	if err := s.delete(ctx, req.GetName(), condition(req.GetIfEtag(), req.GetIfTableVersion())); err != nil {
+	err := s.Replica.Apply(ctx, replica.TopicDeletion, func() error {
+		err := s.delete(ctx, req.GetName(), condition(req.GetIfEtag(), req.GetIfTableVersion()))
+		if err == nil && s.Deleted != nil {
+			s.Deleted(ctx, req.GetName())
+		}
+		return err
+	})
+	if err != nil {
 		return nil, err
-	}
-	if s.Deleted != nil {
-		s.Deleted(ctx, req.GetName())
 	}
 	return &configsyncv1.DeleteTopicResponse{TableVersion: s.version()}, nil
 }

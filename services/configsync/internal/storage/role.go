@@ -53,6 +53,9 @@ type Role struct {
 	// Succession says how a master's epoch began; nil: not known.
 	Succession *storagev1.Succession
 	Failover   bool // ha.failover
+	// ConfirmsTables says that the storage has automatic failover, and notes tables on request. It keeps its value
+	// while the storage is lost, so that a change under way is not taken for one that needs no confirmation.
+	ConfirmsTables bool
 	// SendAcks is how many slaves a send to a master waits for now. Without a storage it is taken to be one.
 	SendAcks int
 	// OtherSiteAway says that a master has a standby, or is one, and that no node of the other site follows it.
@@ -205,7 +208,7 @@ func (w *Watcher) roleOf(st *storagev1.StatusResponse) Role {
 	r := Role{
 		Epoch: st.GetPromisedEpoch(), Readable: st.GetWatermarks().GetReadableOffset(),
 		Succession: st.GetSuccession(), Failover: st.GetFailover() != nil, LogID: st.GetLogId(),
-		Noted: st.GetTablesNote().GetVersions(), Site: st.GetSite(),
+		Noted: st.GetTablesNote().GetVersions(), Site: st.GetSite(), ConfirmsTables: st.GetConfirmsTables(),
 	}
 	if up := st.GetUpstream(); up.GetState() == storagev1.LinkState_LINK_STATE_IN_SYNC ||
 		up.GetState() == storagev1.LinkState_LINK_STATE_CATCHING_UP {
@@ -258,6 +261,7 @@ func (w *Watcher) set(r Role) {
 		r = Role{Err: w.refusal}
 	}
 	old := w.role
+	r.ConfirmsTables = r.ConfirmsTables || r.Err != nil && old.ConfirmsTables
 	w.role = r
 	same := old.Master == r.Master && old.Epoch == r.Epoch && old.Lineage.Last() == r.Lineage.Last() &&
 		errdefs.ReasonOf(old.Err) == errdefs.ReasonOf(r.Err)

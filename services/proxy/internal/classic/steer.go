@@ -153,7 +153,7 @@ func (s *Server) putOrder(ctx context.Context, r *request) (answer, error) {
 			"change them with `updateTopic`", strings.Join(have, ";"))
 	}
 	if t.Ordered() {
-		return answer{}, nil
+		return answer{}, confirmOrder(ctx, t)
 	}
 	return answer{}, r.setOrder(ctx, t, true)
 }
@@ -163,12 +163,30 @@ func (s *Server) deleteOrder(ctx context.Context, r *request) (answer, error) {
 	switch {
 	case errors.Is(err, route.ErrNoTopic): // `deleteTopic` has just removed it
 		return answer{}, nil
-	case err != nil || !t.Ordered():
+	case err != nil:
 		return answer{}, err
+	case !t.Ordered():
+		return answer{}, confirmOrder(ctx, t)
 	case t.Type == rocketmq.TypeFIFO || t.Type == rocketmq.TypeLite:
 		return answer{}, refuse(systemError, "the topic %s stays ordered, as its type is %s", t.Name, t.Type)
 	}
 	return answer{}, r.setOrder(ctx, t, false)
+}
+
+// confirmOrder serves a request that finds `order` as it wants it, and so may repeat an unconfirmed change. It sends
+// each master an update that changes nothing, and fails only if that is not confirmed either.
+func confirmOrder(ctx context.Context, t route.Topic) error {
+	for _, share := range t.Shares {
+		unchanged := config.Condition{Etag: share.Config.GetEtag()}
+		if _, err := share.Tables().FindMaster(ctx); err != nil || unchanged.Etag == 0 {
+			continue
+		}
+		_, err := share.Tables().Topics().Update(ctx, share.Config, []string{"order"}, false, unchanged)
+		if errors.Is(err, config.ErrChangeNotConfirmed) {
+			return err
+		}
+	}
+	return nil
 }
 
 // setOrder sets `order` of a topic in all broker groups that have it.

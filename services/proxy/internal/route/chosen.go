@@ -53,7 +53,7 @@ func (b *Broker) EnsureTopic(ctx context.Context, name string, queues int32) err
 	if !ofGroup(name) {
 		topic.Attributes = map[string]string{typeAttribute: Mixed}
 	}
-	if _, err := b.tables.Topics().Create(ctx, topic, nil); !created(err) {
+	if _, err := b.tables.Topics().CreateForClient(ctx, topic); !created(err) {
 		return err
 	}
 	_, err := b.topics.get(ctx, name, certain)

@@ -130,7 +130,7 @@ func (c *Cluster) findOrCreate(ctx context.Context, name string, f freshness) (T
 				return nil
 			}
 			// It goes on if the client gives up, as no later call would complete it.
-			if _, err := b.tables.Topics().Create(context.WithoutCancel(ctx), topic, nil); !created(err) {
+			if _, err := b.tables.Topics().CreateForClient(context.WithoutCancel(ctx), topic); !created(err) {
 				return err
 			}
 			return nil
@@ -307,9 +307,9 @@ func (c *Cluster) groupAt(ctx context.Context, b *Broker, name string, mayBeNew 
 	if err != nil || g == nil && !mayBeNew || b.found.standsIn.Load() { // a slave creates nothing
 		return g, err
 	}
-	_, err = b.tables.Groups().Create(ctx, cmp.Or(g, &config.Group{Name: name}), nil)
+	_, err = b.tables.Groups().CreateForClient(ctx, cmp.Or(g, &config.Group{Name: name}))
 	if e := errdefs.As(err); g != nil && e != nil && e.Class == errdefs.InvalidArgument {
-		_, err = b.tables.Groups().Create(ctx, withoutRefused(g, e.Field), nil)
+		_, err = b.tables.Groups().CreateForClient(ctx, withoutRefused(g, e.Field))
 	}
 	if !created(err) {
 		return nil, err

@@ -221,7 +221,8 @@ func (v *View) askFor(ctx context.Context, addr, topic string) (*chunk.Version, 
 	}
 	queues := int32(v.o.Queues)
 	resp, err := configsyncv1.NewTopicServiceClient(conn).CreateTopic(ctx, &configsyncv1.CreateTopicRequest{
-		Topic: &configsyncv1.Topic{Name: topic, ReadQueues: queues, WriteQueues: queues},
+		Topic:   &configsyncv1.Topic{Name: topic, ReadQueues: queues, WriteQueues: queues},
+		Creator: configsyncv1.Creator_CREATOR_CLIENT,
 	})
 	if err != nil {
 		return nil, err

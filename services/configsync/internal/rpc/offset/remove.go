@@ -4,6 +4,7 @@ import (
 	"context"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
@@ -17,18 +18,23 @@ func (s *Service) RemoveOffsets(
 	if _, _, err := s.role.LeadingEpoch(); err != nil {
 		return nil, err
 	}
-	if s.queues != nil {
-		s.Coordinator.Forget(req.GetGroup()) // it would commit where the group stands
+	remove := func() error { return s.removeOffsets(ctx, req.GetGroup()) }
+	if err := s.Replica.Apply(ctx, replica.OffsetRemoval, remove); err != nil {
+		return nil, err
 	}
-	rs, err := s.deletions.Removals(ctx, req.GetGroup())
+	return &configsyncv1.RemoveOffsetsResponse{}, nil
+}
+
+func (s *Service) removeOffsets(ctx context.Context, group string) error {
+	if s.queues != nil {
+		s.Coordinator.Forget(group) // The coordinator would commit where the group stands.
+	}
+	rs, err := s.deletions.Removals(ctx, group)
 	if err == nil && len(rs) > 0 {
 		_, err = s.reset(ctx, rs)
 	}
-	if err != nil {
-		return nil, err
-	}
-	if s.queues != nil {
+	if err == nil && s.queues != nil {
 		s.Coordinator.Removed(rs)
 	}
-	return &configsyncv1.RemoveOffsetsResponse{}, nil
+	return err
 }

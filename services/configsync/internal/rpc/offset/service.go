@@ -3,6 +3,7 @@ package offset
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -110,6 +112,8 @@ type Service struct {
 
 	// Coordinator is set before a service with queues is used.
 	Coordinator Coordinator
+	// Replica confirms an operator's changes. It may be nil.
+	Replica *replica.Replica
 
 	tables    Consumers
 	delays    Delays
@@ -371,14 +375,20 @@ func (s *Service) ResetDelay(ctx context.Context, req *configsyncv1.ResetDelayRe
 	if err := s.checkDelay(ctx, req.GetLevel(), req.GetOffset()); err != nil {
 		return nil, err
 	}
-	if err := s.role.Enter(); err != nil {
-		return nil, err
-	}
-	defer s.role.Leave()
 	resp := &configsyncv1.ResetDelayResponse{OldOffset: entry.NoOffset}
-	if d, ok := s.delays.Snapshot(entry.DelayOffsets).Delay(req.GetLevel()); ok {
-		resp.OldOffset = d.Offset
+	err := s.Replica.Apply(ctx, replica.DelayReset, func() error {
+		if err := s.role.Enter(); err != nil {
+			return err
+		}
+		defer s.role.Leave()
+		if d, ok := s.delays.Snapshot(entry.DelayOffsets).Delay(req.GetLevel()); ok {
+			resp.OldOffset = d.Offset
+		}
+		_, err := s.delays.ResetDelays(ctx, map[int32]int64{req.GetLevel(): req.GetOffset()})
+		return err
+	})
+	if errors.Is(err, replica.ErrNotConfirmed) {
+		resp.UnconfirmedPeers, err = replica.Lacking(err), nil
 	}
-	_, err := s.delays.ResetDelays(ctx, map[int32]int64{req.GetLevel(): req.GetOffset()})
 	return resp, err
 }

@@ -1,0 +1,63 @@
+package coordinator
+
+import (
+	"context"
+	"strconv"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
+)
+
+// This file supplies the versions of the snapshots to package replica.
+
+// snapshotVersion identifies a snapshot.
+type snapshotVersion struct {
+	epochID uint64
+	version int64
+}
+
+func (v snapshotVersion) forReplica() replica.Version {
+	return replica.Version{Series: strconv.FormatUint(v.epochID, 16), Counter: v.version}
+}
+
+func (c *Coordinator) latestVersion() snapshotVersion {
+	s := c.file.Latest()
+	return snapshotVersion{s.Lineage.Last().ID, s.Version}
+}
+
+func (c *Coordinator) ownVersion() replica.Version { return c.latestVersion().forReplica() }
+
+// noteSavedCopy is called between two fetches. At other times the file may show a snapshot that it has yet to write.
+func (c *Coordinator) noteSavedCopy() {
+	if c.file.IsUnsaved() {
+		c.savedCopy.Store(nil)
+	} else {
+		c.savedCopy.Store(new(c.latestVersion()))
+	}
+}
+
+// GetSavedSnapshot implements CoordinatorService.
+func (c *Coordinator) GetSavedSnapshot(
+	context.Context, *configsyncv1.GetSavedSnapshotRequest,
+) (*configsyncv1.GetSavedSnapshotResponse, error) {
+	resp := &configsyncv1.GetSavedSnapshotResponse{}
+	if saved := c.savedCopy.Load(); saved != nil {
+		resp.EpochId, resp.Version = saved.epochID, saved.version
+	}
+	return resp, nil
+}
+
+// savedAt asks a peer which snapshot it has saved. A peer of release 5 cannot say, so the fetches count in its place.
+func (c *Coordinator) savedAt(ctx context.Context, peer string, _ int64) (replica.Version, error) {
+	conn, err := c.o.Dial(peer)
+	if err != nil {
+		return replica.Version{}, err
+	}
+	resp, err := configsyncv1.NewCoordinatorServiceClient(conn).
+		GetSavedSnapshot(ctx, &configsyncv1.GetSavedSnapshotRequest{})
+	if errdefs.ClassOf(err) == errdefs.Unimplemented {
+		return snapshotVersion{c.latestVersion().epochID, c.o.Replica.FetchedSnapshot()}.forReplica(), nil
+	}
+	return snapshotVersion{resp.GetEpochId(), resp.GetVersion()}.forReplica(), err
+}

@@ -1,0 +1,39 @@
+package replica
+
+import (
+	"context"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
+)
+
+// awaitSafe waits for the peers' copies, and then for the storages' note. The storage has the last word on whether it
+// is alone, and what this node knows of that may be a moment old. So both steps are repeated after a refusal.
+func (r *Replica) awaitSafe(ctx context.Context, t target) error {
+	for {
+		copies, err := r.awaitQuorum(ctx, t)
+		if err != nil {
+			return err
+		}
+		err = r.o.NoteTables(ctx, &storagev1.NoteTablesRequest{Epoch: t.epoch, Versions: t.noted(), Alone: copies == 0})
+		if err == nil {
+			return nil
+		}
+		if isClosed(t.over) || !backoff.Sleep(ctx, longestPause) {
+			return notConfirmedBy(r.o.Peers).With("storage", err.Error())
+		}
+	}
+}
+
+// noted returns the versions that the storages must note.
+func (t target) noted() *storagev1.TableVersions {
+	of := func(subject Subject) *storagev1.NotedVersion {
+		if v, touched := t.versions[subject]; touched {
+			return &storagev1.NotedVersion{Epoch: v.Epoch, Counter: v.Counter, Sum: v.Sum}
+		}
+		return nil
+	}
+	return &storagev1.TableVersions{
+		Topics: of(Topics), Groups: of(Groups), Accounts: of(Accounts), Offsets: of(Offsets), ConfirmedOffsets: of(Offsets),
+	}
+}
