@@ -355,29 +355,23 @@ func (t Table[E]) Delete(ctx context.Context, name string, o ChangeOptions) ([]s
 	if err := t.c.Layout().mixed; err != nil {
 		return nil, err
 	}
-	done, err := whereFound(Each(ctx, t.c, withConfig(func(ctx context.Context, c *config.Client) (bool, error) {
-		if t.c.Clustered() { // a read fails at once where no node answers
-			if _, err := t.of(c).Get(ctx, name); err != nil && !canConfirmAbsence(ctx, c, err) {
-				return false, err
+	done, err := whereFound(Each(ctx, t.c, func(ctx context.Context, b *Broker) (bool, error) {
+		c, err := b.Config()
+		if err == nil && t.c.Clustered() { // A read fails at once where no node answers.
+			if _, err = t.of(c).Get(ctx, name); errdefs.ClassOf(err) == errdefs.NotFound {
+				err = b.checkAbsence(ctx, c, err)
 			}
 		}
+		if err != nil {
+			return false, err
+		}
 		return true, t.forOptions(o).of(c).Delete(ctx, name, config.Condition{Etag: o.Etag})
-	})))
+	}))
 	var names []string
 	for _, d := range done {
 		names = append(names, d.Broker)
 	}
 	return names, err
-}
-
-// canConfirmAbsence reports whether a read has found no entry in a broker group that has a master. An earlier deletion
-// may have ended unconfirmed, so that master must get the repeat.
-func canConfirmAbsence(ctx context.Context, c *config.Client, read error) bool {
-	if errdefs.ClassOf(read) != errdefs.NotFound {
-		return false
-	}
-	_, err := c.FindMaster(ctx)
-	return err == nil
 }
 
 // madeTopic fills in the defaults that the proto names.

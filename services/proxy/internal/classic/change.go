@@ -120,7 +120,7 @@ func (s *Server) deleteTopic(ctx context.Context, r *request) (answer, error) {
 	})
 }
 
-// parallelResets bounds the resets of dropBacklog. Each waits for the slaves, for 2 s if one is down.
+// parallelResets bounds the resets of dropBacklog. Each waits for the slaves, for 2 s at most.
 const parallelResets = 64
 
 // dropBacklog moves the groups of a deleted topic past its messages and their retries. RocketMQ removes these, and

@@ -203,7 +203,7 @@ func (k *entryCommands[E]) remove(short string) *cobra.Command {
 		return k.a.withAPI(cmd.Context(), func(c *adminAPI) error {
 			found, err := k.of(c, k.a.broker).get(cmd.Context(), name)
 			if len(found) == 0 {
-				return err
+				return k.confirmAbsence(cmd.Context(), c, name, err)
 			}
 			var holders []string
 			for _, r := range found {
@@ -220,6 +220,20 @@ func (k *entryCommands[E]) remove(short string) *cobra.Command {
 	yesFlag(cmd, &yes)
 	etagFlag(cmd, &o.Etag)
 	return cmd
+}
+
+// confirmAbsence returns the error of a deletion whose entry could not be read. If the entry is missing, the command
+// may repeat an unconfirmed deletion, so it waits for the confirmation again.
+func (k *entryCommands[E]) confirmAbsence(ctx context.Context, c *adminAPI, name string, read error) error {
+	if errdefs.ClassOf(read) != errdefs.NotFound {
+		return read
+	}
+	const etagOfNoEntry = 1 // The user has not agreed to delete an entry that is created meanwhile.
+	_, err := k.of(c, k.a.broker).remove(ctx, name, etagOfNoEntry)
+	if class := errdefs.ClassOf(err); err == nil || class == errdefs.NotFound || class == errdefs.PermissionDenied {
+		return read
+	}
+	return err
 }
 
 func (k *entryCommands[E]) deleted(c *adminAPI, name string, brokers []string) error {

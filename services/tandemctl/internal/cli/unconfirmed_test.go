@@ -1,0 +1,34 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	"github.com/tandemlog/tandem/services/internal/programtest"
+)
+
+func TestARepeatOfAnUnconfirmedChangeWaitsAgain(t *testing.T) {
+	t.Parallel()
+	s := &stage{t: t}
+	l := cluster.NewLauncher(programtest.Folder(t, "storage", "configsync"), t.TempDir())
+	t.Cleanup(func() { l.Close() })
+	l.Form = cluster.Services
+	g, err := l.Start(t.Context(), 3, "mappedFileSizeCommitLog=16MiB", "mappedFileSizeConsumeQueue=200000")
+	s.must(err)
+	s.addr = strings.Join(g.Addrs, ",")
+	s.run("status --wait", exitOK)
+	s.run("topic create old", exitOK)
+	leader, err := g.Config.FindMaster(t.Context())
+	s.must(err)
+	for _, n := range g.Nodes {
+		if n.SyncAddr != leader {
+			n.Sync().Kill()
+		}
+	}
+	for _, line := range []string{"topic delete old --yes", "topic delete old --yes", "topic delete old --yes --cluster"} {
+		s.until(line+" --timeout 1s", exitFailed, "too few nodes")
+	}
+	s.must(g.Heal())
+	s.until("topic delete old --yes", exitFailed, "no such entry")
+}
