@@ -28,6 +28,7 @@ func (r *run) account(ctx context.Context) {
 	r.observe(status, time.Now())
 	unlock()
 	for began := time.Now(); ; {
+		r.keepLiteGroup(ctx)
 		time.Sleep(drainInterval)
 		stored, err := r.readLogs(ctx)
 		r.seeLogs()

@@ -18,7 +18,7 @@ func (r *run) createAtProxy(ctx context.Context, name string, validateOnly bool)
 	r.logf("operator", "creates %s at the proxy of %s, validate_only %t; the error: %v", name, proxy.Name, validateOnly, err)
 	for _, g := range r.world.Groups {
 		if validateOnly || err == nil && !r.now.viewOf(g).retired {
-			r.history.Change(judge.Entry{Broker: g.Name, Name: name}, !validateOnly)
+			r.noteChange(judge.Entry{Broker: g.Name, Name: name}, !validateOnly)
 		}
 	}
 }

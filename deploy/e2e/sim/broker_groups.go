@@ -25,10 +25,9 @@ const routeTime = 35 * time.Second
 // retiredProbeTopic has a name under which a retired broker group still takes puts.
 const retiredProbeTopic = rocketmq.DeadLetterPrefix + "retired"
 
-// homeOf returns the broker groups in which the operator creates the tables of a stream at first. Lite topics do not
-// move between broker groups.
+// homeOf returns the broker groups in which the operator creates the tables of a stream at first.
 func (r *run) homeOf(s apps.Stream) (*admin.Cluster, error) {
-	if r.cases.adds && s.Topic != probeTopic || r.cases.retires && s.Type == v2.MessageType_LITE {
+	if r.cases.adds && s.Topic != probeTopic {
 		return r.cluster.For(r.world.Groups[0].Name, nil)
 	}
 	return r.cluster, nil
@@ -44,13 +43,12 @@ func (e *episode) addBrokerGroup(ctx context.Context) error {
 		}
 	}
 	e.groupAdded.Store(true)
-	defer e.pauseOrderedStreams()()
+	defer e.pauseStreams(v2.MessageType_FIFO)()
 	for _, s := range apps.Streams() {
-		if s.Type == v2.MessageType_LITE {
-			continue
-		}
+		// A lite topic keeps its broker group, so its parent needs no drain.
+		options := admin.ChangeOptions{Create: true, Force: s.Type == v2.MessageType_LITE}
 		err := e.insist(ctx, func() error {
-			_, err := e.cluster.TopicTable().Update(ctx, &config.Topic{Name: s.Topic}, nil, admin.ChangeOptions{Create: true})
+			_, err := e.cluster.TopicTable().Update(ctx, &config.Topic{Name: s.Topic}, nil, options)
 			return err
 		})
 		if err != nil {
@@ -69,12 +67,12 @@ func (r *run) excuseNewGroup(status *admin.Status) {
 	})
 }
 
-// pauseOrderedStreams stops the sends to FIFO topics. They resume only when the producers have their new routes, as a
-// classic producer chooses the queue of a key by its route.
-func (e *episode) pauseOrderedStreams() (resume func()) {
+// pauseStreams stops the sends to the topics of some types. They resume only when the producers have their new routes,
+// as a classic producer chooses the queue of a key by its route.
+func (e *episode) pauseStreams(types ...v2.MessageType) (resume func()) {
 	pause := func(paused bool) {
 		for _, s := range apps.Streams() {
-			e.apps.Pause(s.Topic, paused && s.Type == v2.MessageType_FIFO)
+			e.apps.Pause(s.Topic, paused && slices.Contains(types, s.Type))
 		}
 	}
 	pause(true)
@@ -117,7 +115,8 @@ func (e *episode) retireBrokerGroup(ctx context.Context) error {
 	if err := e.moveProbes(ctx, b); err != nil {
 		return err
 	}
-	resume := e.pauseOrderedStreams()
+	e.history.Retire(b.Name)
+	resume := e.pauseStreams(v2.MessageType_FIFO, v2.MessageType_LITE)
 	err := e.insist(ctx, func() error { return e.stopSendsTo(ctx, b) })
 	if resume(); err != nil {
 		return err

@@ -27,6 +27,8 @@ type operatorCases struct {
 	changes, resends bool
 	// The others precede the second episode: a topic is deleted and created again, or a broker group comes or goes.
 	recreates, adds, retires bool
+	// secondLiteGroup lets two lite groups read one parent topic.
+	secondLiteGroup bool
 }
 
 // chooseCases has dice of its own, so that it changes no plan of faults.
@@ -34,8 +36,9 @@ func chooseCases(o Options, stream uint64) operatorCases {
 	dice := rand.New(rand.NewPCG(o.Seed, ^stream))
 	c := operatorCases{changes: dice.IntN(2) == 0, resends: dice.IntN(2) == 0, recreates: dice.IntN(3) == 0}
 	if o.Layout.Groups > 1 && o.Duration > 0 && o.Seed%3 != 2 {
-		return operatorCases{resends: c.resends && o.Seed%3 == 0, adds: o.Seed%3 == 0, retires: o.Seed%3 == 1}
+		c = operatorCases{resends: c.resends && o.Seed%3 == 0, adds: o.Seed%3 == 0, retires: o.Seed%3 == 1}
 	}
+	c.secondLiteGroup = c.retires || dice.IntN(3) == 0
 	return c
 }
 

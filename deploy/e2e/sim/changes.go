@@ -28,18 +28,19 @@ type openChange struct {
 	apply func(context.Context) error
 }
 
-// unorderedStreams are those whose queues can change at any time, and whose group a client may create anew.
-func unorderedStreams() []apps.Stream {
+// changedStreams are the streams whose queues can change, and whose groups can be deleted, at any time.
+func changedStreams() []apps.Stream {
 	return slices.DeleteFunc(apps.Streams(), func(s apps.Stream) bool {
-		return s.Type == v2.MessageType_FIFO || s.Type == v2.MessageType_LITE || s.Type == v2.MessageType_PRIORITY
+		return s.Type == v2.MessageType_FIFO || s.Type == v2.MessageType_PRIORITY
 	})
 }
 
 // tendApplications resends dead letters and changes tables in use, whatever the faults are, until ctx ends.
 func (r *run) tendApplications(ctx context.Context) {
 	for backoff.Sleep(ctx, changeInterval) {
+		r.keepLiteGroup(ctx)
 		call, cancel := context.WithTimeout(context.WithoutCancel(ctx), operatorTimeout)
-		s := unorderedStreams()[rand.N(len(unorderedStreams()))]
+		s := changedStreams()[rand.N(len(changedStreams()))]
 		hasTime := time.Since(r.began)+2*changeSpread < r.Duration
 		if r.cases.changes && r.change == nil && hasTime && r.history.Confirmed() > 0 && rand.N(changeOnceIn) == 0 {
 			r.change = &openChange{time.Now(), r.beginChange(call, s)}
@@ -69,6 +70,9 @@ func (r *run) mostQueues(s apps.Stream) int32 {
 
 // beginChange chooses a change, and returns the call that brings the tables into their new state.
 func (r *run) beginChange(ctx context.Context, s apps.Stream) func(context.Context) error {
+	if s.Type == v2.MessageType_LITE {
+		return r.beginLiteChange(ctx, s)
+	}
 	topic, group := tablesOf(s)
 	switch rand.N(4) {
 	case 0, 1:
@@ -108,17 +112,24 @@ func (r *run) resendDeadLetter(ctx context.Context, s apps.Stream) {
 	r.logf("operator", "resends %s: %+v; the error: %v", id, result, err)
 	if slices.ContainsFunc(result.Brokers, func(in admin.In[admin.Resent]) bool { return in.Value.Sent > 0 }) {
 		r.history.Count("resent dead letters")
+		if s.Type == v2.MessageType_LITE {
+			r.history.Count("resent lite dead letters")
+		}
 		r.history.Resend(id, asked)
 	}
 }
 
 // recreateTopic deletes a topic whose applications run, and creates it again, unless a classic producer was faster.
 func (e *episode) recreateTopic(ctx context.Context) error {
-	s := pick(e.dice, slices.DeleteFunc(unorderedStreams(), func(s apps.Stream) bool {
-		return s.Type != v2.MessageType_NORMAL || s.Reset // a reset could lead back to the old messages
+	s := pick(e.dice, slices.DeleteFunc(changedStreams(), func(s apps.Stream) bool {
+		// A reset could lead back to the old messages, unless they were in lite topics.
+		return s.Type != v2.MessageType_LITE && (s.Type != v2.MessageType_NORMAL || s.Reset)
 	}))
 	e.countCase("deleted topics", "deletes the topic %s", s.Topic)
 	defer e.history.DeleteTopic(s.Topic)()
+	if s.Type == v2.MessageType_LITE {
+		defer e.history.Unbind(s.Topic, time.Now())
+	}
 	if _, err := e.cluster.TopicTable().Delete(ctx, s.Topic, admin.ChangeOptions{}); err != nil {
 		return err
 	}

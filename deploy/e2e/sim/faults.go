@@ -42,6 +42,7 @@ func faultKinds() []faultKind {
 		{"power", outage, local((*episode).power)},
 		{"blackout", outage, local((*episode).blackout)},
 		{"empty", outage, local((*episode).empty)},
+		{"last-change", outage, func(ctx context.Context, e *episode, m *world.Machine) { e.dieAfterChange(ctx, m) }},
 		{"isolate", links, local((*episode).isolate)},
 		{"one-way", links, local((*episode).cutOneWay)},
 		{"link", links, local((*episode).cutLink)},

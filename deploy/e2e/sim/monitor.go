@@ -100,6 +100,7 @@ func (r *run) observe(status *admin.Status, last time.Time) {
 		state := judge.State{
 			Complete:  status.Healthy() && len(s.active) == 0 && s.changed.Before(last),
 			Forfeited: !v.forfeited.Before(last) || v.epoch < v.promotedTo,
+			Owes:      s.mustServeClients() && s.clientsDisturbed.Before(last),
 		}
 		s.wasAlone[v.master] = s.wasAlone[v.master] || !v.aloneSince.IsZero()
 		s.noteOnlyCopy(g, b)

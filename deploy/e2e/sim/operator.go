@@ -50,6 +50,9 @@ func (r *run) createTables(ctx context.Context) error {
 		if err == nil {
 			err = create(home, topic, group)
 		}
+		if err == nil && r.cases.secondLiteGroup && s.Topic == apps.SecondLiteParent {
+			err = create(home, topic, liteGroup(apps.SecondLiteGroup, s.Topic, apps.Wildcard))
+		}
 		if err != nil {
 			return fmt.Errorf("create the topic and the group %s: %w", s.Topic, err)
 		}
@@ -57,11 +60,14 @@ func (r *run) createTables(ctx context.Context) error {
 	return nil
 }
 
-// retainedTablesOf adds the topic's own retention in this run, if it has one.
+// retainedTablesOf adds the topic's own retention and the expiry of its lite topics, if it has them in this run.
 func (r *run) retainedTablesOf(s apps.Stream) (*config.Topic, *config.Group) {
 	topic, group := tablesOf(s)
 	if hours, own := r.ownHours[s.Topic]; own {
 		topic.Attributes["reserve.time"] = fmt.Sprint(hours)
+	}
+	if expiry := r.apps.LiteExpiry(s.Topic); expiry > 0 {
+		topic.Attributes["lite.topic.expiration"] = fmt.Sprint(int(expiry / world.LiteExpiryMinute))
 	}
 	return topic, group
 }
@@ -80,14 +86,7 @@ func tablesOf(s apps.Stream) (*config.Topic, *config.Group) {
 		group.ConsumeMessageOrderly, group.RetryMaxTimes = true, new(int32(-1))
 	}
 	if s.Type == v2.MessageType_LITE {
-		topic.Attributes["lite.topic.expiration"] = fmt.Sprint(int(apps.LiteExpiry / world.LiteExpiryMinute))
-		group.ConsumeMessageOrderly, group.Attributes = true, map[string]string{"lite.bind.topic": s.Topic}
-	}
-	if s.Lite == apps.Exclusive {
-		group.Attributes["lite.sub.model"] = "Exclusive"
-	}
-	if s.Lite == apps.Wildcard {
-		group.Attributes["lite.sub.wildcard"] = "true"
+		group = liteGroup(s.Topic, s.Topic, s.Lite)
 	}
 	return topic, group
 }
@@ -125,11 +124,20 @@ func (e *episode) operate(ctx context.Context) {
 	}
 }
 
+// noteChange notes a change that the cluster has confirmed. With automatic failover, it is as safe as a confirmed send.
+func (r *run) noteChange(e judge.Entry, exists bool) {
+	if r.Layout.Failover {
+		r.history.ChangeFirmly(e, exists)
+	} else {
+		r.history.Change(e, exists)
+	}
+}
+
 func create[E admin.Entry](ctx context.Context, r *run, table admin.Table[E], entry E) (ok bool) {
 	done, err := table.Create(ctx, entry, admin.ChangeOptions{})
 	r.logf("operator", "creates %s; the error: %v", entry.GetName(), err)
 	for _, in := range done {
-		r.history.Change(judge.Entry{Broker: in.Broker, Name: entry.GetName()}, true)
+		r.noteChange(judge.Entry{Broker: in.Broker, Name: entry.GetName()}, true)
 	}
 	return err == nil
 }
@@ -141,7 +149,7 @@ func remove[E admin.Entry](ctx context.Context, r *run, table admin.Table[E], na
 	done, err := table.Delete(ctx, name, admin.ChangeOptions{})
 	r.logf("operator", "deletes %s; the error: %v", name, err)
 	for _, broker := range done {
-		r.history.Change(judge.Entry{Broker: broker, Name: name}, false)
+		r.noteChange(judge.Entry{Broker: broker, Name: name}, false)
 	}
 }
 
@@ -151,10 +159,14 @@ func (r *run) resetGroup(ctx context.Context) {
 	if r.fallsBehind() {
 		by = farResetBy
 	}
-	topic, to := streams[rand.N(len(streams))].Topic, time.Now().Add(-by)
+	s, to := streams[rand.N(len(streams))], time.Now().Add(-by)
+	if s.Type == v2.MessageType_LITE {
+		r.resetLiteGroup(ctx, s.Topic, to)
+		return
+	}
 	for _, b := range r.cluster.Brokers() {
-		err := r.resetAt(ctx, b, judge.Reset{Broker: b.Name, Topic: topic, To: to, Asked: time.Now()})
-		r.logf("operator", "resets %s in %s by %v; the error: %v", topic, b.Name, by, err)
+		err := r.resetAt(ctx, b, judge.Reset{Broker: b.Name, Topic: s.Topic, To: to, Asked: time.Now()})
+		r.logf("operator", "resets %s in %s by %v; the error: %v", s.Topic, b.Name, by, err)
 	}
 }
 

@@ -1,6 +1,9 @@
 package sim
 
 import (
+	"cmp"
+	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -146,6 +149,29 @@ func (e *episode) empty(m *world.Machine) {
 func (e *episode) mayEmpty(m *world.Machine) bool {
 	g := e.world.Groups[0]
 	return e.emptied == nil && (e.Layout.Required > 0 || m == g.Nodes[1] && e.now.viewOf(g).master != m)
+}
+
+// dieAfterChange kills a master just after the operator has created a topic there, while some or all of its slaves were
+// away. The slaves return first, so one of them leads without the topic if the master has confirmed it too soon.
+func (e *episode) dieAfterChange(ctx context.Context, m *world.Machine) {
+	g := cmp.Or(e.groupOf(m), e.world.Groups[0])
+	master := e.now.viewOf(g).master
+	slaves := without(g.Nodes, master)
+	var away []*harm
+	for _, slave := range slaves[e.dice.IntN(len(slaves)):] {
+		away = append(away, e.killAll(slave))
+	}
+	topic := newTopic(fmt.Sprint("topic-last-", e.number, "-", e.faults))
+	for tries, confirmed := 0, false; tries < 2 && !confirmed; tries++ { // A repeat finds the topic, and must wait too.
+		call, cancel := context.WithTimeout(ctx, 2*operatorTimeout)
+		confirmed = create(call, e.run, e.cluster.TopicTable(), topic)
+		cancel()
+	}
+	e.killAll(master)
+	for _, h := range away {
+		e.heal(h)
+	}
+	time.Sleep(noticeTime)
 }
 
 // groupOf returns the group of which m is a node, or nil.

@@ -78,6 +78,8 @@ type run struct {
 	groupAdded atomic.Bool
 	// change belongs to watch. It is nil while none is under way.
 	change *openChange
+	// deletedLiteGroup belongs to watch too. It is nil until the operator has deleted a lite group.
+	deletedLiteGroup *deletedLiteGroup
 }
 
 // Play plays one seed. It must be called in a bubble, and no goroutine is left when it returns, unless
@@ -142,7 +144,7 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	r.apps = apps.New(apps.Options{
 		Network: network.New(r.world.WithNames(r.clients.NewSockets())), Proxies: r.addressList(), Harmed: r.isHarmed,
 		History: r.history, SlowConsumer: r.world.Retention, Absences: r.fallsBehind(), Log: r.log,
-		Dice: rand.New(rand.NewPCG(^o.Seed, stream.Sum64())),
+		Dice: rand.New(rand.NewPCG(^o.Seed, stream.Sum64())), SecondLiteGroup: r.cases.secondLiteGroup,
 	})
 	keys, err := rights.ParseKeys([]byte(world.ClusterKey))
 	if err == nil {

@@ -357,8 +357,8 @@ func readRestored(from world.Restored, to time.Time) (judge.Restore, error) {
 	return r, failed
 }
 
-// The records that expire lite topics, and the group whose offset says how many of them the table has obeyed.
-const expiryTopic, expiryGroup = "rmq_sys_TANDEM_LITE_EXPIRY", "CID_RMQ_SYS_TANDEM_EXPIRED"
+// expiryGroup is the group whose offset says how many expiries of lite topics the table has obeyed.
+const expiryGroup = "CID_RMQ_SYS_TANDEM_EXPIRED"
 
 // obeyExpiries removes the offsets in lite topics that have expired since, as config sync does before it serves them.
 func obeyExpiries(r judge.Restore) {
@@ -367,7 +367,7 @@ func obeyExpiries(r judge.Restore) {
 		obeyed = at.Offset
 	}
 	for _, record := range r.Records {
-		if record.Topic != expiryTopic || record.Places[0].Offset < obeyed {
+		if record.Topic != judge.LiteExpiryTopic || record.Places[0].Offset < obeyed {
 			continue
 		}
 		names := strings.Fields(record.ID) // the body has no space, so the id is all of it

@@ -95,9 +95,9 @@ func (r *run) changeEntry(ctx context.Context, change *config.RightsChange, e ju
 	r.logf("operator", "%s %s; the error: %v", map[bool]string{true: "creates", false: "deletes"}[exists], e.Name, err)
 	switch {
 	case err != nil:
-	case r.Layout.Required > 0 && !r.Layout.Witness:
+	case r.Layout.Required > 0:
 		r.history.ChangeFirmly(e, exists)
-	default: // an asynchronous master answers by itself, and so does a master that is alone
+	default: // An asynchronous master answers by itself.
 		r.history.Change(e, exists)
 	}
 }

@@ -223,14 +223,12 @@ func (r *run) addRemoved(ctx context.Context, s *judge.Stored, readable map[stri
 	s.Gaps = len(r.restorer.gaps) > 0
 	unlock()
 	s.Shared = map[string]bool{}
-	// The count of a lite topic goes when the lite topic expires.
-	uncounted := func(s apps.Stream) bool { return s.Type == v2.MessageType_LITE }
-	for _, stream := range slices.DeleteFunc(apps.Streams(), uncounted) {
+	for _, stream := range apps.Streams() {
 		rows, err := r.cluster.Lag(ctx, stream.Topic, "")
 		if err != nil {
 			return err
 		}
-		s.Counted[stream.Topic], s.Shared[stream.Topic] = 0, !stream.Classic
+		s.Counted[stream.Topic], s.Shared[stream.Topic] = 0, !stream.Classic && stream.Type != v2.MessageType_LITE
 		for _, row := range rows {
 			s.Counted[stream.Topic] += row.Value.GetRemoved()
 		}

@@ -11,7 +11,7 @@ type Audience struct {
 	history     *History
 	name, topic string
 	// created is when a group with consume.from=earliest was created. It is owed what was confirmed before.
-	// Zero: it broadcasts, and is owed every stored message.
+	// Zero: it is owed every stored message.
 	created time.Time
 	got     map[string]bool // the history's lock guards it
 }
@@ -19,6 +19,11 @@ type Audience struct {
 // Broadcaster adds a broadcasting consumer that begins at the first message.
 func (h *History) Broadcaster(name, topic string) *Audience {
 	return h.addAudience(name, topic, time.Time{})
+}
+
+// WildcardGroup adds a further lite group to a parent topic. No lite topic may expire before that group has read it.
+func (h *History) WildcardGroup(name, parent string) *Audience {
+	return h.addAudience(name, parent, time.Time{})
 }
 
 // EarliestGroup adds a group that was created with consume.from=earliest at a time.
@@ -61,7 +66,7 @@ func (h *History) skippedByAudiences(s Stored) (all []Finding) {
 		for _, m := range a.owed() {
 			_, removed := s.Removed[m.ID]
 			hasSettings := func(broker string) bool { return !h.atRisk(broker, a.created, a.created) }
-			if !removed && slices.ContainsFunc(s.Copies[m.ID], hasSettings) {
+			if !removed && !h.deletedWithTopic(m) && slices.ContainsFunc(s.Copies[m.ID], hasSettings) {
 				all = append(all, Findingf(Skipped, "%s, sent at %s, is in %s and has not come to %s",
 					m.ID, h.clock(m.sent), s.Copies[m.ID][0], a.name))
 				break

@@ -16,12 +16,16 @@ type cases struct {
 	deletions []*deletion
 	resends   map[string][]time.Time // by the message's id
 	drained   map[string]time.Time   // by broker group
+	retiring  map[string]time.Time   // by broker group
+	unbound   map[string][]period    // by parent topic
+	moves     []liteMove
 }
 
 func newCases() cases {
 	return cases{
 		counts: map[string]int{}, wrongAnswers: map[string][]time.Time{}, commits: map[string]time.Time{},
-		resends: map[string][]time.Time{}, drained: map[string]time.Time{},
+		resends: map[string][]time.Time{}, drained: map[string]time.Time{}, retiring: map[string]time.Time{},
+		unbound: map[string][]period{},
 	}
 }
 
@@ -66,12 +70,8 @@ func (h *History) rolledBackByChecker(m *message) bool {
 
 // arrives reports whether no fault can have held up or lost a call that a client has made at a time.
 func (h *History) arrives(at time.Time) bool {
-	for broker := range h.states {
-		if !h.calm(broker, period{at.Add(-time.Second), at.Add(time.Second)}) {
-			return false
-		}
-	}
-	return true
+	near := period{at.Add(-time.Second), at.Add(time.Second)}
+	return h.atAllBrokers(func(broker string) bool { return h.calm(broker, near) })
 }
 
 // wrongInCases returns what only the runs with these cases can do wrong.

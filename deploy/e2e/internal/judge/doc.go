@@ -19,7 +19,8 @@
 // removed, and its classic consumer must not have passed it while it was there. With an archive, only a recorded gap and
 // the end of a topic's retention remove a message, unless it is of a lite topic.
 //
-// A lite topic may expire with unconsumed messages if its group has neither an offset nor a subscription there.
+// A lite topic may expire with unconsumed messages if its group has neither an offset nor a subscription there. The
+// members of lite groups note their applications' wishes, their calls, their notices and the answers to their receives.
 //
 // What this package does not do: it calls no node, and waits for nothing.
 package judge

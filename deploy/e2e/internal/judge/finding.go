@@ -19,7 +19,8 @@ const (
 	Repeated Check = "repeated"
 	// Overlapping: two listeners of an ordered group have worked on one key, or in one queue, at the same time.
 	Overlapping Check = "overlapping"
-	// KeyMoved: an ordering key has gone to another queue, although its topic's queues have not changed.
+	// KeyMoved: an ordering key has gone to another queue, although its topic's queues have not changed. Or a living
+	// lite topic has gone to another broker group.
 	KeyMoved Check = "key-moved"
 	// DeadTooSoon: a message is a dead letter before it has had its attempts.
 	DeadTooSoon Check = "dead-too-soon"
@@ -35,6 +36,12 @@ const (
 	PassedOver Check = "passed-over"
 	// Unsubscribed: a message of a lite topic has come to a member that had no subscription to it.
 	Unsubscribed Check = "unsubscribed"
+	// Unnotified: a client of an exclusive group is not notified that it has lost a lite topic.
+	Unnotified Check = "unnotified"
+	// Evicted: a client is notified that it has lost a lite topic, although its application was the last to subscribe.
+	Evicted Check = "evicted"
+	// Withheld: a message of a lite topic is ready, and a subscriber that asks for messages does not get it.
+	Withheld Check = "withheld"
 	// Unfiltered: a message has come to a group whose filter rejects it.
 	Unfiltered Check = "unfiltered"
 	// Early: a delayed message has come before its time.

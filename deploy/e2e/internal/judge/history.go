@@ -14,6 +14,7 @@ type History struct {
 	mu          sync.Mutex // guards the following
 	messages    []*message // in the order of their sends
 	byID        map[string]*message
+	byKey       map[orderingKey][]*message
 	delivered   int
 	handouts    []*Delivery            // in the order of their arrival
 	absences    map[string][]period    // by topic
@@ -39,7 +40,7 @@ type History struct {
 // New begins a history.
 func New() *History {
 	return &History{
-		cases: newCases(),
+		cases: newCases(), byKey: map[orderingKey][]*message{},
 		began: time.Now(), byID: map[string]*message{}, states: map[string][]State{}, changes: map[Entry]change{},
 		logs: map[string]*logs{}, deleted: map[string]int{}, absences: map[string][]period{},
 		misses: map[string][]period{}, risks: map[string][]period{}, failedSends: map[string][]time.Time{},
@@ -51,7 +52,8 @@ type Message struct {
 	ID, Topic string
 	// Key is the ordering key; empty: it has none.
 	Key string
-	// Expiry is set if Key names a lite topic, which expires after so long without a message.
+	// Lite says that Key names a lite topic. With an Expiry, that expires after so long without a message.
+	Lite   bool
 	Expiry time.Duration
 	// Prioritized says that the message has a Priority, of which a larger one is more urgent.
 	Prioritized bool
@@ -85,6 +87,12 @@ func (p period) meets(other period) bool { return !p.to.Before(other.from) && !p
 
 func (p period) meetsAny(others []period) bool { return slices.ContainsFunc(others, p.meets) }
 
+func (p period) within(other period) bool { return !p.from.Before(other.from) && !p.to.After(other.to) }
+
+func earlierOf(times ...time.Time) time.Time { return slices.MinFunc(times, time.Time.Compare) }
+
+func laterOf(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
+
 func (h *History) lock() (unlock func()) {
 	h.mu.Lock()
 	return h.mu.Unlock
@@ -99,6 +107,8 @@ func (h *History) Try(m Message) {
 	if h.byID[m.ID] == nil {
 		h.byID[m.ID] = &message{Message: m, sent: time.Now()}
 		h.messages = append(h.messages, h.byID[m.ID])
+		key := orderingKey{m.Topic, m.Key}
+		h.byKey[key] = append(h.byKey[key], h.byID[m.ID])
 	}
 	h.byID[m.ID].tries++
 }
@@ -153,7 +163,7 @@ func (h *History) Exercised() (e Exercised) {
 	}
 	begun := map[[2]string]bool{} // by topic and lite topic
 	for _, m := range h.messages {
-		if m.Expiry > 0 {
+		if m.Lite {
 			e.LiteDeliveries += len(m.deliveries)
 		}
 		if m.Prioritized {

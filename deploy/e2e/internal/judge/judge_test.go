@@ -12,7 +12,7 @@ const broker = "broker-a"
 
 // The states of a group of the nodes a and b.
 var (
-	complete = State{Leaders: []string{"a"}, Steady: true, Complete: true}
+	complete = State{Leaders: []string{"a"}, Steady: true, Complete: true, Owes: true}
 	ledByA   = State{Leaders: []string{"a"}, Steady: true}
 	ledByB   = State{Leaders: []string{"b"}, Steady: true}
 	standIn  = State{StandIn: true}
@@ -42,7 +42,11 @@ func (s story) send(m Message) { s.sendTo("a", m) }
 
 func (s story) sendTo(master string, m Message) {
 	s.Try(m)
-	s.store(master, Record{ID: m.ID, Topic: m.Topic, Places: []Place{{Queue: Queue{m.Topic, int32(m.Priority)}}}})
+	places := []Place{{Queue: Queue{m.Topic, int32(m.Priority)}}}
+	if m.Lite {
+		places = append(places, Place{Queue: Queue{Topic: m.Key}})
+	}
+	s.store(master, Record{ID: m.ID, Topic: m.Topic, Places: places})
 	s.Confirm(m.ID)
 	s.Copies[m.ID] = append(s.Copies[m.ID], broker)
 }

@@ -94,6 +94,8 @@ type logs struct {
 	settled time.Time
 	// removals has each first offset that was higher than all before.
 	removals []removal
+	// liteExpiries are the records of LiteExpiryTopic.
+	liteExpiries []*seenRecord
 	// announced are the epochs in the bucket.
 	announced []*announcement
 }
@@ -157,6 +159,8 @@ func (h *History) SeeLog(broker, node string, first int64, stretch []Record) {
 			l.records[r.id()] = seen
 			if m := h.byID[r.ID]; m != nil {
 				m.records = append(m.records, seen)
+			} else if r.Topic == LiteExpiryTopic {
+				l.liteExpiries = append(l.liteExpiries, seen)
 			}
 		}
 		if end != nil {

@@ -17,8 +17,7 @@ type Stored struct {
 	Removed map[string]Removal
 	// Outlived counts the copies of a message that retention may have removed before its next copy was stored.
 	Outlived map[string]int
-	// Counted has, by topic, how many messages the cluster reports as removed before the group finished them. It lacks
-	// the parents of lite topics, whose counts go when they expire.
+	// Counted has, by topic, how many messages the cluster reports as removed before the group finished them.
 	Counted map[string]int64
 	// Shared has the topics whose members share each queue, so that a later message may come before an earlier one.
 	Shared map[string]bool
@@ -32,7 +31,7 @@ func (h *History) Missing(s Stored) (all []Finding) {
 	var overtaken []*message
 	for _, m := range h.messages {
 		_, removed := s.Removed[m.ID]
-		skipped := m.consumed().IsZero() && !m.lostRetry() && !h.passedByReset(m) && !h.mayHaveExpired(m, s)
+		skipped := m.consumed().IsZero() && !m.lostRetry() && !h.passedByReset(m) && !h.expiredRightly(m)
 		skipped = skipped && (removed || !s.Gaps || len(m.deliveries) == 0)
 		copies := len(s.Copies[m.ID])
 		open := copies > 0 && !s.Dead[m.ID] && !m.Unwanted && !h.deletedWithTopic(m)
@@ -40,6 +39,9 @@ func (h *History) Missing(s Stored) (all []Finding) {
 		all = append(all, h.judge(m, fate, s)...)
 		if open && skipped && removed {
 			overtaken = append(overtaken, m)
+		}
+		if open && !skipped && !removed {
+			all = append(all, h.undoneMove(m)...)
 		}
 		if r, undone := h.undoneReset(m, s); undone && open && !skipped && !removed {
 			all = append(all, Findingf(ResetUndone, "%s, sent at %s, has not come again after the reset at %s to %s",
@@ -88,7 +90,7 @@ func (h *History) Wrong(s Stored) (all []Finding) {
 			all = append(all, h.undoneAck(m, copies[0])...)
 		}
 	}
-	return slices.Concat(all, h.outOfOrder(s), h.passedOver(), h.unsubscribed(), h.wrongInCases())
+	return slices.Concat(all, h.outOfOrder(s), h.passedOver(), h.wrongInLiteTopics(), h.wrongInCases())
 }
 
 func mostInOneGroup(brokers []string) (most int) {
@@ -144,6 +146,7 @@ func (h *History) undoneAck(m *message, broker string) []Finding {
 			covered := r.To.Before(acked) && m.sent.Before(r.Asked.Add(resetTime))
 			return r.Topic == m.Topic && r.Broker == broker && covered && r.Asked.Before(again.at)
 		})
+		reset = reset || m.Lite && h.movedIn(m, period{m.sent, again.received})
 		if again.received.After(acked) && !reset && !h.atRisk(broker, m.sent, acked.Add(saveTime)) &&
 			ackKept(h.states[broker], acked, again.received) {
 			return []Finding{Findingf(AckUndone, "%s was acknowledged at %s in %s, and has come again at %s",

@@ -3,6 +3,7 @@ package judge
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 )
@@ -29,12 +30,19 @@ func (h *History) outOfOrder(s Stored) []Finding {
 	// A queue goes on after a dead letter, and after what a reset has passed. A later success with such a message has
 	// no place in the order.
 	ordered := slices.DeleteFunc(slices.Clone(h.messages), func(m *message) bool {
-		givenUp := !m.died().IsZero() || m.Expiry > 0 && s.Dead[m.ID]
+		givenUp := !m.died().IsZero() || m.Lite && s.Dead[m.ID]
 		return m.Key == "" || !h.promised(m) || givenUp || h.passedByReset(m) || h.returnedAfterRemoval(m)
 	})
 	all := h.overtaken(ordered, "has come", func(m *message) *Delivery { return m.firstSuccess(time.Time{}) })
-	for i := range h.resets {
-		all = append(all, h.replayedOutOfOrder(i, ordered, s)...)
+	for i, r := range h.resets {
+		replays := func(m *message) bool { return h.mustReplay(i, m, s) }
+		all = append(all, h.replayedOutOfOrder(r.Asked, replays, ordered, s)...)
+	}
+	for _, move := range h.cases.moves {
+		for _, broker := range slices.Sorted(maps.Keys(h.states)) { // A retired broker group keeps its old messages.
+			replays := func(m *message) bool { return m.Lite && m.home() == broker && h.replays(move, m) }
+			all = append(all, h.replayedOutOfOrder(move.from, replays, ordered, s)...)
+		}
 	}
 	return slices.Concat(all, h.repeatedOutOfOrder(), h.sideBySide())
 }
@@ -46,7 +54,7 @@ func (h *History) returnedAfterRemoval(m *message) bool {
 		return later.orderingKey() == m.orderingKey() && !later.sent.Before(m.sent) &&
 			!later.consumed().IsZero() && !h.removedByLoser(m, later.consumed())
 	}
-	return m.Expiry > 0 && h.removedByLoser(m, m.consumed()) && !slices.ContainsFunc(h.messages, consumedBeforeRemoval)
+	return m.Lite && h.removedByLoser(m, m.consumed()) && !slices.ContainsFunc(h.messages, consumedBeforeRemoval)
 }
 
 // overtaken compares one delivery of each message with the previous message's delivery. chosen may return nil.
@@ -64,14 +72,16 @@ func (h *History) overtaken(ordered []*message, verb string, chosen func(*messag
 	return all
 }
 
-// replayedOutOfOrder judges the replay after the reset with an index. A consumer may go on at its old position until it
+// replayedOutOfOrder judges the replay after a reset or a move. A consumer may go on at its old position until it
 // learns of the reset. So the replay of a key begins with its first message, and each other one must follow that.
-func (h *History) replayedOutOfOrder(i int, ordered []*message, s Stored) (all []Finding) {
-	asked, last := h.resets[i].Asked, map[orderingKey]*Delivery{}
+func (h *History) replayedOutOfOrder(
+	asked time.Time, replays func(*message) bool, ordered []*message, s Stored,
+) (all []Finding) {
+	last := map[orderingKey]*Delivery{}
 	for _, m := range ordered {
 		_, removed := s.Removed[m.ID]
 		again, before := m.firstSuccess(asked), last[m.orderingKey()]
-		if again == nil || removed || m.onlyCopy() == nil || !h.mustReplay(i, m, s) {
+		if again == nil || removed || !replays(m) || m.onlyCopy() == nil {
 			continue
 		}
 		follows := func(d *Delivery) bool { return !d.failed && d.number > before.number }
@@ -102,7 +112,7 @@ func (h *History) repeatedOutOfOrder() (all []Finding) {
 		if before == nil || own == nil || !record.precedes(before.message.onlyCopy()) {
 			continue
 		}
-		if d.sameAnswer(before) || m.Expiry == 0 && !h.mayRepeat(own, before, d) {
+		if d.sameAnswer(before) || !h.mayRepeat(own, before, d) {
 			all = append(all, Findingf(Reordered, "%s has come again at %s, after %s",
 				m.ID, h.clock(d.received), before.message.ID))
 		}
@@ -116,7 +126,7 @@ func (h *History) mayRepeat(earlier, later, again *Delivery) bool {
 	since := period{m.handouts[0].handout.Asked, again.received}
 	unfinished := earlier.sameAnswer(later) && (earlier.acked.IsZero() || earlier.expiredBy(earlier.acked))
 	return unfinished || !h.calm(m.onlyCopy().broker, period{since.from.Add(-holdTime), since.to}) ||
-		h.resetIn(m.Topic, since) || since.meetsAny(h.absences[m.Topic])
+		h.movedIn(m, since) || h.unboundIn(m.Topic, since) || since.meetsAny(h.absences[m.Topic])
 }
 
 func (m *message) hasRetry() bool {
@@ -142,7 +152,7 @@ func (r *seenRecord) precedes(other *seenRecord) bool {
 func (h *History) sideBySide() (all []Finding) {
 	var works []*Delivery
 	for _, m := range h.messages {
-		if m.Key != "" && m.Expiry == 0 && m.onlyCopy() != nil && !m.hasRetry() {
+		if m.Key != "" && m.onlyCopy() != nil && !m.hasRetry() {
 			works = append(works, m.deliveries...)
 		}
 	}
@@ -173,7 +183,9 @@ func (h *History) mayOverlap(q brokerQueue, first, second *Delivery) bool {
 	switch {
 	case between.meetsAny(h.splits): // each of two masters hands the queue out
 		return true
-	case h.resetIn(q.Topic, between):
+	case h.unboundIn(first.message.Topic, between):
+		return true
+	case h.movedIn(first.message, between):
 		return isSimple || held >= movedHoldTime
 	case h.atRisk(q.broker, between.from, between.to):
 		return held >= movedHoldTime

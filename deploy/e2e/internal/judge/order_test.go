@@ -75,7 +75,7 @@ func TestTheOrderOfALiteMessageThatOneMasterHasRemoved(t *testing.T) {
 				s.SeeLog(broker, remover, first, []Record{s.logsOf(broker).ends[remover].Record})
 			}
 			for _, id := range []string{"1", "2"} {
-				s.send(Message{ID: id, Topic: "t", Key: "k", Expiry: time.Hour})
+				s.send(Message{ID: id, Topic: "t", Key: "k", Lite: true})
 			}
 			s.follow("b", "a")
 			if !keptMeanwhile {

@@ -44,7 +44,9 @@ func passedByAny(resets []Reset, m *message) bool {
 	return slices.ContainsFunc(resets, func(r Reset) bool { return r.passes(m) })
 }
 
-func (h *History) passedByReset(m *message) bool { return passedByAny(h.resets, m) }
+func (h *History) passedByReset(m *message) bool {
+	return passedByAny(h.resets, m) || h.skippedByMove(m)
+}
 
 // mustReplay reports whether a message has to come again after the reset with an index.
 func (h *History) mustReplay(i int, m *message, s Stored) bool {
@@ -68,6 +70,17 @@ func (h *History) undoneReset(m *message, s Stored) (Reset, bool) {
 // resetIn reports whether a reset of a topic may have taken effect in a period.
 func (h *History) resetIn(topic string, p period) bool {
 	return slices.ContainsFunc(h.resets, func(r Reset) bool {
-		return r.Topic == topic && p.meets(period{r.Asked, r.Asked.Add(resetTime)})
+		return r.Topic == topic && p.meets(period{r.Asked, h.lastEffect(r.Broker, r.Asked, r.Asked.Add(resetTime))})
 	})
+}
+
+// lastEffect extends the time until which a reset may take effect, if the loser of a promotion may have made it. The
+// winner takes such a reset over when the loser returns.
+func (h *History) lastEffect(broker string, asked, until time.Time) time.Time {
+	for _, risk := range h.risks[broker] {
+		if at := (period{asked, asked}); risk.meets(at) && !h.calm(broker, at) {
+			until = laterOf(until, risk.to)
+		}
+	}
+	return until
 }

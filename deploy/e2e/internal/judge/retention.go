@@ -20,10 +20,10 @@ type Removal struct {
 func (h *History) skippedBeforeRemoval(s Stored, overtaken []*message) (all []Finding) {
 	byTopic := map[string][]string{}
 	for _, m := range overtaken {
-		// A reset clears the count.
+		// A reset clears the count, and so does the expiry of a lite topic.
 		seen := s.Removed[m.ID].Seen
-		countLost := h.resetIn(m.Topic, period{seen, time.Now()}) || h.mayHaveExpiredAtLoser(m, seen) ||
-			h.removedByLoser(m, time.Now())
+		countLost := h.movedIn(m, period{seen, time.Now()}) || h.mayHaveExpiredAtLoser(m, seen) ||
+			h.removedByLoser(m, time.Now()) || h.hasExpired(m)
 		if _, counts := s.Counted[m.Topic]; counts && !countLost {
 			byTopic[m.Topic] = append(byTopic[m.Topic], m.ID)
 		}
@@ -51,7 +51,7 @@ func (h *History) passedBy(s Stored, m *message) (*message, time.Time) {
 	}
 	for _, later := range h.messages {
 		at := s.Removed[later.ID]
-		otherLiteTopic := m.Expiry > 0 && later.Key != m.Key
+		otherLiteTopic := m.Lite && later.Key != m.Key
 		if otherLiteTopic || at.Queue != place.Queue || at.Offset <= place.Offset || len(s.Copies[later.ID]) != 1 {
 			continue
 		}

@@ -25,6 +25,9 @@ type State struct {
 	Forfeited bool
 	// Forced says that since the last State a promotion was forced, or that the master which it replaces still leads.
 	Forced bool
+	// Owes says that the cluster has to serve each client under its present faults, and that since the last State no
+	// fault has begun or ended that may pause clients.
+	Owes bool
 
 	at time.Time
 }
@@ -43,6 +46,36 @@ func around(states []State, from, to time.Time) []State {
 		return i
 	}
 	return states[max(find(from)-1, 0):min(find(to)+1, len(states))]
+}
+
+// calm reports whether a broker group had no fault and no problem in a period.
+func (h *History) calm(broker string, p period) bool {
+	states := around(h.states[broker], p.from, p.to)
+	return len(states) > 0 && !slices.ContainsFunc(states, func(s State) bool { return !s.Complete || !s.Steady })
+}
+
+// keepsLeader reports whether one node without a fault is known to have led a broker group during a whole period.
+func (h *History) keepsLeader(broker string, p period) bool {
+	states := around(h.states[broker], p.from, p.to)
+	return len(states) > 0 && !states[len(states)-1].at.Before(p.to) && !slices.ContainsFunc(states, func(s State) bool {
+		return !s.Steady || s.Forfeited || s.Forced || s.Leaders[0] != states[0].Leaders[0]
+	})
+}
+
+// owesService reports whether a broker group had to serve clients in a period, and has had some time to recover before.
+func (h *History) owesService(at brokerPeriod, recovery time.Duration) bool {
+	p := period{at.from.Add(-recovery), at.to}
+	return h.keepsLeader(at.broker, p) &&
+		!slices.ContainsFunc(around(h.states[at.broker], p.from, p.to), func(s State) bool { return !s.Owes })
+}
+
+func (h *History) atAllBrokers(holds func(broker string) bool) bool {
+	for broker := range h.states {
+		if !holds(broker) {
+			return false
+		}
+	}
+	return true
 }
 
 // saver returns the leader that has certainly saved what was answered with OK at a time; empty: none has.
@@ -74,6 +107,18 @@ func spread(states []State) (before []State, done bool) {
 		}
 	}
 	return states, false
+}
+
+// healedAfter returns when a broker group has first been healthy for a while after a time, or else the present time.
+func (h *History) healedAfter(broker string, t time.Time) time.Time {
+	since := around(h.states[broker], t, time.Now())
+	if len(since) > 0 && since[0].at.Before(t) {
+		since = since[1:]
+	}
+	if before, healed := spread(since); healed {
+		return since[len(before)].at
+	}
+	return time.Now()
 }
 
 // ackKept reports whether the node that handed out a message at the time again must have known its acknowledgement.

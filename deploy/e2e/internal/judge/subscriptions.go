@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -35,13 +36,18 @@ type liteCall struct {
 	ok     bool
 }
 
-// Call notes that the member is about to make a call. answered notes its result, and comes before the next call.
+// Call notes that the member is about to make a call. answered notes its result.
 func (m *LiteMember) Call(action LiteAction, liteTopics ...string) (answered func(ok bool)) {
 	defer m.history.lock()()
-	c := &liteCall{period: period{from: time.Now()}, action: action, names: liteTopics}
-	m.calls = append(m.calls, c)
-	return func(ok bool) {
-		defer m.history.lock()()
+	c, answered := m.history.newLiteCall(liteTopics)
+	c.action, m.calls = action, append(m.calls, c)
+	return answered
+}
+
+func (h *History) newLiteCall(liteTopics []string) (_ *liteCall, answered func(ok bool)) {
+	c := &liteCall{period: period{from: time.Now()}, names: liteTopics}
+	return c, func(ok bool) {
+		defer h.lock()()
 		c.to, c.ok = time.Now(), ok
 	}
 }
@@ -55,27 +61,34 @@ func (c *liteCall) drops(liteTopic string) bool {
 	return c.action == Unsubscribe && named || c.action == List && !named
 }
 
-// over reports whether a call can no longer take effect at a broker group after a time. A fault may hold back a call
+// endOf returns the last time at which a call may have taken effect at a broker group. A fault may hold back a call
 // that has failed, but only until the cluster has been without faults for a while.
-func (h *History) over(c *liteCall, broker string, at time.Time) bool {
-	if c.to.IsZero() || c.to.After(at) {
-		return false
-	}
+func (h *History) endOf(c *liteCall, broker string) time.Time {
 	if c.ok {
-		return true
+		return c.to
 	}
-	since := slices.DeleteFunc(slices.Clone(around(h.states[broker], c.to, at)), func(s State) bool {
-		return s.at.Before(c.to) || s.at.After(at)
-	})
-	_, healed := spread(since)
-	return healed
+	return h.healedAfter(broker, cmp.Or(c.to, time.Now()))
 }
 
-// obeyed reports whether the coordinator of a receive must have known what a call has done, although the answer to the
-// call has not waited for a snapshot.
-func (h *History) obeyed(c *liteCall, r liteReceive) bool {
-	return h.calm(r.broker, period{c.from, r.to}) ||
-		h.calm(r.broker, c.period) && ackKept(h.states[r.broker], c.to, r.to)
+// over reports whether a call can no longer take effect at a broker group from a time on.
+func (h *History) over(c *liteCall, broker string, at time.Time) bool {
+	return h.endOf(c, broker).Before(at)
+}
+
+func (h *History) mayTakeEffectIn(c *liteCall, at brokerPeriod) bool {
+	return !c.from.After(at.to) && !h.over(c, at.broker, at.from)
+}
+
+// obeyed reports whether a broker group must know until a time what a successful call has done. A healthy group saves a
+// change as safely as a message. Under faults only its leader may have it, and of several broker groups only one.
+func (h *History) obeyed(c *liteCall, broker string, until time.Time) bool {
+	since := period{c.from, until}
+	return h.calm(broker, c.period) && !h.forfeitsIn(broker, since) || len(h.states) == 1 && h.keepsLeader(broker, since)
+}
+
+func (h *History) forfeitsIn(broker string, p period) bool {
+	states := around(h.states[broker], p.from, p.to)
+	return slices.ContainsFunc(states, func(s State) bool { return s.Forfeited || s.Forced })
 }
 
 // Split notes that since a time an operator has forced a second master, and that one of the two has prevailed by now.
@@ -90,12 +103,12 @@ func (h *History) inSplit(c *liteCall) bool {
 }
 
 // mayHold reports whether the member has asked for a lite topic, and has not certainly given it up before a receive.
-func (m *LiteMember) mayHold(liteTopic string, r liteReceive) bool {
+func (m *LiteMember) mayHold(liteTopic string, r brokerPeriod) bool {
 	for i, asked := range m.calls {
 		ends := func(c *liteCall) bool {
 			return c.ok && c.drops(liteTopic) && c.to.Before(r.from) && m.history.over(asked, r.broker, c.from) &&
 				!m.history.inSplit(c) &&
-				(c.action == Unsubscribe || !m.mayOvertake(c, r.broker) && m.history.obeyed(c, r))
+				m.isSaved(c, r)
 		}
 		if asked.wants(liteTopic) && !asked.from.After(r.to) && !slices.ContainsFunc(m.calls[i+1:], ends) {
 			return true
@@ -104,81 +117,111 @@ func (m *LiteMember) mayHold(liteTopic string, r liteReceive) bool {
 	return false
 }
 
+// isSaved reports whether the coordinator of a receive must know of a call that has ended a subscription. A confirmed
+// unsubscription is lost only if a node is promoted that may have been away during the call.
+func (m *LiteMember) isSaved(c *liteCall, r brokerPeriod) bool {
+	h := m.history
+	if c.action == Unsubscribe {
+		return h.calm(r.broker, c.period) || !h.atRisk(r.broker, c.from, c.to) ||
+			!h.forfeitsIn(r.broker, period{c.from, r.to})
+	}
+	return !m.mayOvertake(c, r.broker) && h.obeyed(c, r.broker, r.to)
+}
+
 // mayOvertake reports whether a change of the member may have reached a proxy just before a list.
 func (m *LiteMember) mayOvertake(list *liteCall, broker string) bool {
-	return slices.ContainsFunc(m.calls[:slices.Index(m.calls, list)], func(c *liteCall) bool {
-		return c.action != List && !m.history.over(c, broker, list.from.Add(-overtakeTime))
+	near := brokerPeriod{broker, period{list.from.Add(-overtakeTime), list.to}}
+	return slices.ContainsFunc(m.calls, func(c *liteCall) bool {
+		return c.action != List && m.history.mayTakeEffectIn(c, near)
 	})
 }
 
-// holds reports whether the member has certainly had a subscription during a whole receive.
-func (m *LiteMember) holds(liteTopic string, r liteReceive) (held bool) {
-	end := r.to.Add(unsubscribeTime)
-	for i, c := range m.calls {
-		mayComeLater := func(earlier *liteCall) bool {
-			return earlier.drops(liteTopic) && !m.history.over(earlier, r.broker, c.from)
-		}
-		switch {
-		case c.from.After(end):
-		case c.drops(liteTopic), c.wants(liteTopic) && !c.ok:
-			held = false
-		case c.action == Subscribe && c.wants(liteTopic) && c.to.Before(r.from):
-			held = !slices.ContainsFunc(m.calls[:i], mayComeLater)
-		}
-	}
-	return held && (m.stopped.IsZero() || m.stopped.After(end))
+func (m *LiteMember) maySubscribeIn(liteTopic string, at brokerPeriod) bool {
+	return slices.ContainsFunc(m.calls, func(c *liteCall) bool {
+		return c.action == Subscribe && c.wants(liteTopic) && m.history.mayTakeEffectIn(c, at)
+	})
+}
+
+// mayDropIn also counts a subscription that has failed, because a proxy takes such a subscription back.
+func (m *LiteMember) mayDropIn(liteTopic string, at brokerPeriod) bool {
+	return slices.ContainsFunc(m.calls, func(c *liteCall) bool {
+		takenBack := c.action == Subscribe && c.wants(liteTopic) && !c.ok
+		return (c.drops(liteTopic) || takenBack) && m.history.mayTakeEffectIn(c, at)
+	})
+}
+
+// isKnown reports whether a coordinator must know during a whole period that the member has asked for a lite topic.
+// A call does not count if a notice has overtaken its answer, as the client then keeps what it has lost.
+func (m *LiteMember) isKnown(liteTopic string, at brokerPeriod) bool {
+	h := m.history
+	return slices.ContainsFunc(m.calls, func(c *liteCall) bool {
+		since := period{c.from, at.to}
+		return c.ok && c.wants(liteTopic) && c.to.Before(at.from) && at.to.Sub(c.from) < lossTime &&
+			h.obeyed(c, at.broker, at.to) && !h.unboundIn(m.group.Topic, since) && !m.notifiedIn(liteTopic, c.period) &&
+			!m.mayDropIn(liteTopic, brokerPeriod{at.broker, since})
+	})
+}
+
+// holds reports whether the member is certainly entitled to the messages of a lite topic during a whole period.
+func (m *LiteMember) holds(liteTopic string, at brokerPeriod) bool {
+	at.to = at.to.Add(unsubscribeTime)
+	return m.group.Wildcard || m.believes(liteTopic, at.period) && m.isKnown(liteTopic, at) &&
+		(!m.group.Exclusive || m.subscribedLast(liteTopic, at))
+}
+
+// subscribedLast reports whether the member has subscribed before a period, and that wish stands throughout it.
+func (m *LiteMember) subscribedLast(liteTopic string, at brokerPeriod) bool {
+	return slices.ContainsFunc(m.calls, func(c *liteCall) bool {
+		return c.action == Subscribe && c.ok && c.wants(liteTopic) && c.to.Before(at.from) && m.stands(c, liteTopic, at)
+	})
+}
+
+// stands reports whether a broker group must know a member's wish for a lite topic until the end of a period, and no
+// call of any member can have ended it.
+func (m *LiteMember) stands(wish *liteCall, liteTopic string, at brokerPeriod) bool {
+	since := brokerPeriod{at.broker, period{wish.from, at.to}}
+	contests := func(other *LiteMember) bool { return other.maySubscribeIn(liteTopic, since) }
+	return at.to.Sub(wish.from) < lossTime && m.history.obeyed(wish, at.broker, at.to) &&
+		!m.history.unboundIn(m.group.Topic, since.period) && !m.mayDropIn(liteTopic, since) &&
+		!slices.ContainsFunc(m.rivals(), contests)
 }
 
 // unsubscribed returns the deliveries to members that had no subscription, or had lost it to another member.
 func (h *History) unsubscribed() (all []Finding) {
 	for _, m := range h.members {
-		for _, d := range m.deliveries {
-			if d.message.Topic != m.topic || !m.mayHold(d.message.Key, d.liteReceive) {
-				all = append(all, Findingf(Unsubscribed, "%s of %s has come to %s at %s, which had no subscription",
-					d.message.ID, d.message.Key, m.name, h.clock(d.to)))
-			} else if owner := h.takenOverBy(m, d); owner != nil {
-				all = append(all, Findingf(Unsubscribed, "%s of %s has come to %s at %s, after the takeover by %s",
-					d.message.ID, d.message.Key, m.name, h.clock(d.to), owner.name))
+		for _, a := range m.answers {
+			for _, got := range a.messages {
+				receive := brokerPeriod{cmp.Or(got.home(), a.broker), a.period}
+				if got.Topic != m.group.Topic || !m.group.Wildcard && !m.mayHold(got.Key, receive) {
+					all = append(all, Findingf(Unsubscribed, "%s of %s has come to %s at %s, which had no subscription",
+						got.ID, got.Key, m.name, h.clock(a.to)))
+				} else if owner := m.takenOverBy(got.Key, receive); owner != nil {
+					all = append(all, Findingf(Unsubscribed, "%s of %s has come to %s at %s, after the takeover by %s",
+						got.ID, got.Key, m.name, h.clock(a.to), owner.name))
+				}
 			}
 		}
 	}
 	return all
 }
 
-// takenOverBy returns the member that had certainly taken the lite topic of a delivery from m; nil: none had.
-func (h *History) takenOverBy(m *LiteMember, d liteDelivery) *LiteMember {
-	name := d.message.Key
-	for _, other := range h.members {
-		if !m.exclusive || other == m || other.topic != m.topic {
-			continue
-		}
+// takenOverBy returns the member that had certainly taken a lite topic from m before a receive, or nil.
+func (m *LiteMember) takenOverBy(liteTopic string, r brokerPeriod) *LiteMember {
+	h := m.history
+	for _, other := range m.rivals() {
 		for _, c := range slices.Backward(other.calls) {
-			if c.action != Subscribe || !c.ok || !c.wants(name) || !c.to.Before(d.from) || m.mayTakeBack(d, c) {
+			since := brokerPeriod{r.broker, period{c.from, r.to}}
+			if c.action != Subscribe || !c.ok || !c.wants(liteTopic) || !c.to.Before(r.from) ||
+				r.to.Sub(c.from) >= lossTime || m.maySubscribeIn(liteTopic, since) ||
+				!h.obeyed(c, r.broker, r.to) || h.unboundIn(m.group.Topic, since.period) {
 				continue
 			}
-			// A member that the coordinator did not know at the takeover only waits until the other one has gone.
-			waits := other.holds(name, d.liteReceive) && h.calm(d.broker, period{c.from, d.to})
-			if waits || m.isKnownAt(d, c) && d.to.Sub(c.from) < lossTime && h.obeyed(c, d.liteReceive) {
+			// A member that the coordinator did not know at the takeover may get the lite topic once that is free.
+			stays := other.believes(liteTopic, r.period) && !other.mayDropIn(liteTopic, since)
+			if stays || m.isKnown(liteTopic, brokerPeriod{r.broker, c.period}) {
 				return other
 			}
 		}
 	}
 	return nil
-}
-
-// mayTakeBack reports whether the member may have subscribed to the lite topic of a delivery after a takeover.
-func (m *LiteMember) mayTakeBack(d liteDelivery, takeover *liteCall) bool {
-	return slices.ContainsFunc(m.calls, func(c *liteCall) bool {
-		return c.action == Subscribe && c.wants(d.message.Key) && !c.from.After(d.to) &&
-			!m.history.over(c, d.broker, takeover.from.Add(-time.Nanosecond))
-	})
-}
-
-// isKnownAt reports whether the coordinator of a takeover must have known that the member wanted the lite topic of a
-// delivery. A crash may make it forget a subscription until the member repeats it.
-func (m *LiteMember) isKnownAt(d liteDelivery, takeover *liteCall) bool {
-	return slices.ContainsFunc(m.calls, func(c *liteCall) bool {
-		return c.ok && c.wants(d.message.Key) && c.to.Before(takeover.from) &&
-			m.history.calm(d.broker, period{c.from, takeover.to})
-	})
 }

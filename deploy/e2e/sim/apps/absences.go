@@ -15,10 +15,7 @@ type absences struct {
 	sending <-chan struct{} // there are none once it is closed
 }
 
-func (a *Apps) newAbsences(sending <-chan struct{}) absences {
-	if !a.o.Absences {
-		return absences{}
-	}
+func newAbsences(sending <-chan struct{}) absences {
 	// A group that has never read would begin at the local first message, so none is away at first.
 	return absences{time.Now().Add(-rand.N(absenceEvery - absenceTime - awaitTime)), sending}
 }

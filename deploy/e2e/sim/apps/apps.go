@@ -50,9 +50,9 @@ func Streams() []Stream {
 		{Topic: "classic-delay", Type: v2.MessageType_DELAY, Classic: true},
 		{Topic: "classic-tx", Type: v2.MessageType_TRANSACTION, Classic: true},
 		{Topic: "priority", Type: v2.MessageType_PRIORITY, Reset: true},
-		{Topic: "lite-shared", Type: v2.MessageType_LITE, Lite: Shared},
+		{Topic: "lite-shared", Type: v2.MessageType_LITE, Lite: Shared, Reset: true},
 		{Topic: "lite-exclusive", Type: v2.MessageType_LITE, Lite: Exclusive, Classic: true},
-		{Topic: "lite-wildcard", Type: v2.MessageType_LITE, Lite: Wildcard, Once: true},
+		{Topic: "lite-wildcard", Type: v2.MessageType_LITE, Lite: Wildcard, Once: true, Reset: true},
 	}
 }
 
@@ -68,8 +68,10 @@ type Options struct {
 	History *judge.History
 	// SlowConsumer lets the first stream's consumer fall behind, so that it reads where retention removes.
 	SlowConsumer bool
-	// Absences keep the consumers of all streams but lite topics away now and then, until retention has passed them.
+	// Absences keep the consumers of all streams away now and then, until retention has passed them.
 	Absences bool
+	// SecondLiteGroup runs a member of the group of that name.
+	SecondLiteGroup bool
 	// Log takes what a client sees.
 	Log func(client, line string)
 }
@@ -111,15 +113,18 @@ func (a *Apps) Run(ctx context.Context, sending <-chan struct{}) {
 	var all sync.WaitGroup
 	defer all.Wait()
 	for _, s := range Streams() {
-		g := a.newGroup(s, sending)
-		members, run := g.members, g.runMembers
-		if s.Type == v2.MessageType_LITE {
-			members, run = liteMembers, g.runLiteMembers
-		}
-		for place := range members {
-			all.Go(func() { run(ctx, sending, place) })
-		}
 		all.Go(func() { a.produce(ctx, sending, s) })
+		if s.Type == v2.MessageType_LITE {
+			all.Go(func() { a.runLiteGroup(ctx, sending, s) })
+			continue
+		}
+		g := a.newGroup(s, consumerRole, sending)
+		for place := range g.members {
+			all.Go(func() { g.runMembers(ctx, sending, place) })
+		}
+	}
+	if a.o.SecondLiteGroup {
+		all.Go(func() { a.readAllLiteTopics(ctx) })
 	}
 	all.Go(func() { a.broadcast(ctx, sending) })
 	for {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
+	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
@@ -90,4 +91,28 @@ func (a *Apps) StartEarliest(group string, created time.Time) {
 		})
 		c.logf("stops")
 	}
+}
+
+// SecondLiteGroup is a wildcard group that reads SecondLiteParent beside that topic's own group.
+const SecondLiteGroup, SecondLiteParent = "all-of-lite-shared", "lite-shared"
+
+// readAllLiteTopics runs the only member of SecondLiteGroup until ctx ends.
+func (a *Apps) readAllLiteTopics(ctx context.Context) {
+	audience := a.o.History.WildcardGroup(SecondLiteGroup, SecondLiteParent)
+	c := newGRPCConsumer(client{Apps: a, name: SecondLiteGroup + "/consumer"}, v2.ClientType_LITE_SIMPLE_CONSUMER,
+		SecondLiteGroup, SecondLiteParent, noFilter)
+	c.runBeside(ctx, func(ctx context.Context) {
+		for ctx.Err() == nil {
+			b, err := c.receiveInTurn(ctx, 0, batchSize)
+			if err != nil {
+				c.logf("cannot receive: %v", err)
+				backoff.Sleep(ctx, memberPause)
+			}
+			for _, m := range b.messages {
+				c.count("deliveries to a second lite group")
+				audience.Deliver(IDOf(m.GetBody()))
+				_ = c.ack(ctx, leased{system: m.GetSystemProperties()}) // After a failure the message comes again.
+			}
+		}
+	})
 }

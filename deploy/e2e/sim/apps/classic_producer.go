@@ -54,6 +54,9 @@ func (p *classicProducer) choose(queues []queue, key, failedAt string) (q queue)
 // send has one timeout for all tries in the Java client, which makes only one try with a queue selector.
 func (p *classicProducer) send(ctx context.Context, messages []outgoing) (_ ending, err error) {
 	first, most := messages[0], tries
+	if first.Lite { // The guide asks for no queue selector.
+		first.Key = ""
+	}
 	if p.family == javaClient {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, requestTimeout)
@@ -139,7 +142,7 @@ func (p *classicProducer) propertiesOf(m outgoing) (all []byte) {
 	switch {
 	case !m.Due.IsZero():
 		add("TIMER_DELIVER_MS", fmt.Sprint(m.Due.UnixMilli()))
-	case m.Expiry > 0:
+	case m.Lite:
 		add("__LITE_TOPIC", m.Key)
 	case m.Transactional:
 		add("TRAN_MSG", "true")

@@ -8,6 +8,9 @@ import (
 	"time"
 )
 
+// consumerRole begins the role of each consuming application.
+const consumerRole = "consumer"
+
 // client is one producer or consumer.
 type client struct {
 	*Apps
@@ -45,11 +48,14 @@ func (c client) noteServedUntil(t time.Time) {
 func (c client) away(lasts time.Duration) {
 	c.noteServedUntil(time.Now().Add(lasts))
 	topic, role, _ := strings.Cut(c.application, "/")
-	switch role {
-	case "consumer":
+	if strings.HasPrefix(role, consumerRole) {
 		c.o.History.Away(topic, lasts)
-	case "producer": // its consumers get nothing meanwhile
-		client{Apps: c.Apps, application: topic + "/consumer"}.noteServedUntil(time.Now().Add(lasts))
+		return
+	}
+	for application := range c.Served() { // The consumers of a producer get nothing meanwhile.
+		if strings.HasPrefix(application, topic+"/"+consumerRole) {
+			client{Apps: c.Apps, application: application}.noteServedUntil(time.Now().Add(lasts))
+		}
 	}
 }
 

@@ -14,8 +14,9 @@
 // One topic has further classic consumers: one that broadcasts, keeps its offsets in a file and is away from time to
 // time, and the members of new groups with consume.from=earliest.
 //
-// The groups of lite topics have two members each, which subscribe and unsubscribe, suspend, crash and are replaced.
-// Their producers turn from one session to the next, so that lite topics expire and their names are used again.
+// A lite group has two simple or push consumers, which crash or leave and are replaced. Each has its own lite topic,
+// and subscribes to sessions and gives them up, also with offset options and while its client lists its subscriptions.
+// The producers turn from one session to the next, so that lite topics expire and their names are used again.
 //
 // What this package does not do: it leaves out the waits of real clients that no server can shorten. These are gRPC's
 // long pauses between attempts to connect, its wait for a frozen address, and the lock that the classic Go client holds

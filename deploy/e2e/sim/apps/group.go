@@ -43,8 +43,12 @@ type member interface {
 	leave(ctx context.Context)
 }
 
-func (a *Apps) newGroup(s Stream, sending <-chan struct{}) *group {
-	return &group{a.newClient(s, "consumer"), s, a.habits[s.Topic], a.newAbsences(sending)}
+func (a *Apps) newGroup(s Stream, role string, sending <-chan struct{}) *group {
+	g := &group{client: a.newClient(s, role), stream: s, habits: a.habits[s.Topic]}
+	if a.o.Absences || g.absent {
+		g.absences = newAbsences(sending)
+	}
+	return g
 }
 
 // runMembers runs one member after the other, each with a new client id, until ctx ends.
@@ -82,7 +86,7 @@ func (g *group) newMember(c client, sending <-chan struct{}) member {
 	case g.stream.Classic:
 		return g.newClassicMember(c)
 	case g.push:
-		return g.newPushConsumer(c)
+		return g.newPushConsumer(c, v2.ClientType_PUSH_CONSUMER)
 	default:
 		return g.newSimpleMember(c, sending)
 	}

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
 	grpcstatus "google.golang.org/grpc/status"
 
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
@@ -37,8 +38,13 @@ type grpcClient struct {
 	settings *v2.Settings
 	// obey takes the commands of the Telemetry stream.
 	obey func(context.Context, *v2.TelemetryCommand)
+	// listened learns since when the stream has worked at a proxy without a fault, and answered sees each batch.
+	listened func(since time.Time)
+	answered func(batch)
 
-	route atomic.Pointer[v2.QueryRouteResponse]
+	// streamProxy is the address of the proxy that has answered on the present stream. It is nil without such a stream.
+	streamProxy atomic.Pointer[string]
+	route       atomic.Pointer[v2.QueryRouteResponse]
 	// granted are the settings as the proxy has completed them.
 	granted atomic.Pointer[v2.Settings]
 	// isolated says that a send has failed on the channel, and that no heartbeat has succeeded since.
@@ -50,7 +56,7 @@ type grpcClient struct {
 func newGRPCClient(c client, topic string, settings *v2.Settings) *grpcClient {
 	return &grpcClient{
 		client: c, channel: newChannel(c, c.o.Proxies), topic: topic, settings: settings,
-		obey: func(context.Context, *v2.TelemetryCommand) {},
+		obey: func(context.Context, *v2.TelemetryCommand) {}, listened: func(time.Time) {}, answered: func(batch) {},
 	}
 }
 
@@ -106,8 +112,10 @@ func (c *grpcClient) queues(need v2.Permission) []*v2.MessageQueue {
 func (c *grpcClient) sendHeartbeats(ctx context.Context) {
 	req := &v2.HeartbeatRequest{Group: c.settings.GetSubscription().GetGroup(), ClientType: c.settings.GetClientType()}
 	silent, recovered := 0, time.Time{}
+	var last soundStream
 	every(ctx, time.Second, grpcHeartbeatInterval, func(ctx context.Context) {
 		_, err := invoke(ctx, c, c.proxy().Heartbeat, req)
+		last = c.noteStream(last, err == nil)
 		if err == nil {
 			c.isolated.Store(false)
 		}
@@ -121,6 +129,30 @@ func (c *grpcClient) sendHeartbeats(ctx context.Context) {
 	})
 }
 
+// soundStream is a stream that has worked at a time, at a proxy without a fault.
+type soundStream struct {
+	proxy *string
+	at    time.Time
+}
+
+// noteStream follows a heartbeat. Only two good heartbeats prove that a stream has worked between them.
+func (c *grpcClient) noteStream(last soundStream, answered bool) soundStream {
+	proxy := c.streamProxy.Load()
+	if !answered || proxy == nil || c.o.Harmed(*proxy) {
+		return soundStream{}
+	}
+	if proxy == last.proxy {
+		c.listened(last.at)
+	}
+	return soundStream{proxy, time.Now()}
+}
+
+// proxyOf returns the address of the proxy that has answered on a stream.
+func proxyOf(stream grpc.ClientStream) string {
+	p, _ := peer.FromContext(stream.Context())
+	return p.Addr.String()
+}
+
 func (c *grpcClient) keepStream(ctx context.Context, started func()) {
 	for again := true; again; again = backoff.Sleep(ctx, time.Second) {
 		c.logf("has lost its stream: %v", c.follow(ctx, started))
@@ -131,6 +163,7 @@ func (c *grpcClient) keepStream(ctx context.Context, started func()) {
 func (c *grpcClient) follow(ctx context.Context, started func()) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	defer c.streamProxy.Store(nil)
 	stream, err := c.proxy().Telemetry(c.signed(ctx))
 	if err != nil {
 		return err
@@ -141,6 +174,7 @@ func (c *grpcClient) follow(ctx context.Context, started func()) error {
 		switch command, err = stream.Recv(); {
 		case command.GetSettings() != nil:
 			c.granted.Store(command.GetSettings())
+			c.streamProxy.CompareAndSwap(nil, new(proxyOf(stream)))
 			started()
 		case command.GetReconnectEndpointsCommand() != nil:
 			c.channel.close()
@@ -154,7 +188,8 @@ func (c *grpcClient) follow(ctx context.Context, started func()) error {
 func (c *grpcClient) proxy() v2.MessagingServiceClient { return c.channel.service() }
 
 func (c *grpcClient) signed(ctx context.Context) context.Context {
-	return metadata.AppendToOutgoingContext(ctx, "x-mq-client-id", c.name, "x-mq-language", "JAVA")
+	return metadata.AppendToOutgoingContext(ctx,
+		"x-mq-client-id", c.name, "x-mq-language", "JAVA", "x-mq-client-version", "5.2.2")
 }
 
 // invoke makes a unary call, and returns a refusal as an error.

@@ -42,6 +42,7 @@ func newGRPCConsumer(c client, kind v2.ClientType, group, topic string, f filter
 type batch struct {
 	request  *v2.ReceiveMessageRequest
 	asked    time.Time
+	proxy    string
 	call     int64
 	messages []*v2.Message
 }
@@ -66,6 +67,8 @@ func (c grpcConsumer) receive(ctx context.Context, req *v2.ReceiveMessageRequest
 		err = refusalOf(status)
 	}
 	if err == nil {
+		b.proxy = proxyOf(stream)
+		c.answered(b)
 		return b, nil
 	}
 	if c.groupName == c.topic {

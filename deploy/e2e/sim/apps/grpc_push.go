@@ -31,9 +31,9 @@ type pushConsumer struct {
 	listeners errgroup.Group
 }
 
-func (g *group) newPushConsumer(c client) *pushConsumer {
+func (g *group) newPushConsumer(c client, kind v2.ClientType) *pushConsumer {
 	topic := g.stream.Topic
-	p := &pushConsumer{grpcConsumer: newGRPCConsumer(c, v2.ClientType_PUSH_CONSUMER, topic, topic, g.filter), group: g}
+	p := &pushConsumer{grpcConsumer: newGRPCConsumer(c, kind, topic, topic, g.filter), group: g}
 	p.listeners.SetLimit(listenerThreads)
 	return p
 }

@@ -41,16 +41,20 @@ type habits struct {
 	// restless members leave or crash, and are replaced.
 	restless     bool
 	slowListener bool
+
+	liteHabits
 }
 
 func chooseHabits(dice *rand.Rand, s Stream) habits {
 	onceIn := func(n int) bool { return dice.IntN(n) == 0 }
 	h := habits{producers: 1, members: 1, filter: noFilter}
-	if s.Type == v2.MessageType_LITE {
-		return h
-	}
 	if s.Classic && onceIn(3) {
 		h.producerFamily = goClient
+	}
+	if s.Type == v2.MessageType_LITE {
+		h.push, h.slowListener, h.bursts, h.batches = onceIn(3), onceIn(2), onceIn(4), s.Classic && onceIn(4)
+		h.liteHabits = chooseLiteHabits(dice)
+		return h
 	}
 	if s.Classic && onceIn(3) {
 		h.consumerFamily = goClient

@@ -2,10 +2,10 @@ package apps
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
@@ -13,124 +13,198 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
-// LiteModel says how the members of a group share lite topics.
-type LiteModel int
-
-// The models of lite groups.
 const (
-	Shared LiteModel = iota
-	Exclusive
-	Wildcard
-)
-
-const (
-	// LiteExpiry is after how long without a message a lite topic expires.
-	LiteExpiry = time.Minute
-	// lastingTopic gets every third message, and no member unsubscribes from it. So a group always has work.
-	lastingTopic = "lasting"
-	// The other messages go to one of the sessions for sessionTime. Each session rests long enough to expire.
-	sessions, sessionTime = 5, 30 * time.Second
-	// syncInterval is how often RocketMQ's clients repeat all their subscriptions.
-	syncInterval = 30 * time.Second
-	// longestChangePause is the longest pause between two changes of a member's subscriptions.
+	// listInterval is the pause after which the Java client repeats all its subscriptions.
+	listInterval = 30 * time.Second
+	// longestChangePause is the longest pause between two changes of an application's subscriptions.
 	longestChangePause = 16 * time.Second
+	// raceOnceIn is how rarely a change falls on the moment of a list, and optionOnceIn how rarely it has an option.
+	raceOnceIn, optionOnceIn = 3, 3
 )
 
-func sessionTopic(n int64) string { return fmt.Sprint("session-", n%sessions) }
+// liteSubscriptions is the Java client's set of lite topics. The client enters a change only after its answer, and
+// sends no change that the set already has. Its methods may be called concurrently.
+type liteSubscriptions struct {
+	caller grpcConsumer
+	record *judge.LiteMember
 
-func presentSession() string { return sessionTopic(time.Now().UnixNano() / int64(sessionTime)) }
-
-// liteTopicOf returns the lite topic of a producer's n-th message.
-func liteTopicOf(n int) string {
-	if n%3 == 0 {
-		return lastingTopic
-	}
-	return presentSession()
+	mu  sync.Mutex // guards set
+	set map[string]bool
 }
 
-func (m *liteMember) hold(liteTopic string, held bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if held {
-		m.set[liteTopic] = true
+func (s *liteSubscriptions) hold(liteTopic string, held bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.record.Believe(liteTopic, held); held {
+		s.set[liteTopic] = true
 	} else {
-		delete(m.set, liteTopic)
+		delete(s.set, liteTopic)
 	}
 }
 
-func (m *liteMember) held() []string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return slices.Sorted(maps.Keys(m.set))
+func (s *liteSubscriptions) holds(liteTopic string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.set[liteTopic]
 }
 
-// keepSubscriptions changes the member's subscriptions at random, and repeats them all, until ctx ends. After sending
-// is closed the member subscribes to everything.
-func (m *liteMember) keepSubscriptions(ctx context.Context, sending <-chan struct{}) {
-	c, done := m.newCaller()
-	defer done()
-	var repeated time.Time
-	for closed := false; ctx.Err() == nil; {
-		if time.Since(repeated) >= syncInterval {
-			repeated = time.Now()
-			m.sync(ctx, c, judge.List, m.held()...)
-		}
-		if m.stream.Lite != Wildcard {
-			m.change(ctx, c, closed)
-		}
-		pause := min(rand.N(longestChangePause), time.Until(repeated.Add(syncInterval)))
-		if closed {
-			backoff.Sleep(ctx, pause)
-		} else {
-			closed = !sleepWhile(ctx, sending, pause)
-		}
+// noteLoss takes the notice that another member has taken a lite topic.
+func (s *liteSubscriptions) noteLoss(_ context.Context, command *v2.TelemetryCommand) {
+	if lost := command.GetNotifyUnsubscribeLiteCommand(); lost != nil {
+		s.caller.logf("has lost %s", lost.GetLiteTopic())
+		s.caller.count("notices of lite takeovers")
+		s.record.Notify(lost.GetLiteTopic())
+		s.hold(lost.GetLiteTopic(), false)
 	}
 }
 
-// change subscribes to one session or leaves it, or it subscribes to all. In an exclusive group the members thus take
-// lite topics from each other.
-func (m *liteMember) change(ctx context.Context, c grpcConsumer, toAll bool) {
-	m.subscribe(ctx, c, lastingTopic)
-	if toAll {
-		for n := range int64(sessions) {
-			m.subscribe(ctx, c, sessionTopic(n))
-		}
+func (s *liteSubscriptions) list(ctx context.Context) {
+	s.mu.Lock()
+	names := slices.Sorted(maps.Keys(s.set))
+	answered := s.record.Call(judge.List, names...)
+	s.mu.Unlock()
+	answered(s.send(ctx, v2.LiteSubscriptionAction_COMPLETE_ADD, nil, names...))
+}
+
+// subscribe keeps the group's offset if start is nil.
+func (s *liteSubscriptions) subscribe(ctx context.Context, name string, start *judge.LiteStart) {
+	if s.holds(name) {
+		s.record.WishAgain(name)
 		return
 	}
-	name := presentSession()
-	if rand.N(2) == 0 {
-		name = sessionTopic(rand.Int64N(sessions))
+	answered, moved := s.record.Call(judge.Subscribe, name), func(bool) {}
+	if start != nil {
+		s.caller.count("offset options")
+		moved = s.caller.o.History.MoveLite(s.caller.topic, *start, name)
 	}
-	switch {
-	case !slices.Contains(m.held(), name):
-		m.subscribe(ctx, c, name)
-	case m.sync(ctx, c, judge.Unsubscribe, name):
-		m.hold(name, false)
+	ok := s.send(ctx, v2.LiteSubscriptionAction_PARTIAL_ADD, optionOf(start), name)
+	if ok {
+		s.hold(name, true)
 	}
+	answered(ok)
+	moved(ok)
 }
 
-func (m *liteMember) subscribe(ctx context.Context, c grpcConsumer, name string) {
-	if !slices.Contains(m.held(), name) && m.sync(ctx, c, judge.Subscribe, name) {
-		m.hold(name, true)
+func (s *liteSubscriptions) unsubscribe(ctx context.Context, name string) {
+	if !s.holds(name) {
+		return
 	}
+	answered := s.record.Call(judge.Unsubscribe, name)
+	ok := s.send(ctx, v2.LiteSubscriptionAction_PARTIAL_REMOVE, nil, name)
+	if ok {
+		s.hold(name, false)
+	}
+	answered(ok)
 }
 
-var liteActions = map[judge.LiteAction]v2.LiteSubscriptionAction{
-	judge.Subscribe:   v2.LiteSubscriptionAction_PARTIAL_ADD,
-	judge.Unsubscribe: v2.LiteSubscriptionAction_PARTIAL_REMOVE,
-	judge.List:        v2.LiteSubscriptionAction_COMPLETE_ADD,
-}
-
-// sync makes a call, and notes it in the history.
-func (m *liteMember) sync(ctx context.Context, c grpcConsumer, what judge.LiteAction, names ...string) (ok bool) {
-	if m.record != nil {
-		answered := m.record.Call(what, names...)
-		defer func() { answered(ok) }()
-	}
-	action := liteActions[what]
+func (s *liteSubscriptions) send(
+	ctx context.Context, action v2.LiteSubscriptionAction, option *v2.OffsetOption, names ...string,
+) (ok bool) {
+	c, began := s.caller, time.Now()
 	_, err := invoke(ctx, c.grpcClient, c.proxy().SyncLiteSubscription, &v2.SyncLiteSubscriptionRequest{
-		Action: action, Topic: resource(m.stream.Topic), Group: resource(m.stream.Topic), LiteTopicSet: names,
+		Action: action, Topic: resource(c.topic), Group: resource(c.groupName), LiteTopicSet: names, OffsetOption: option,
 	})
-	m.logf("calls %v %v; the error: %v", action, names, err)
+	c.logf("has called %v %v with the option %+v for %v; the error: %v",
+		action, names, option.GetOffsetType(), time.Since(began), err)
 	return err == nil
+}
+
+func optionOf(start *judge.LiteStart) *v2.OffsetOption {
+	switch {
+	case start == nil:
+		return nil
+	case start.Offset > 0:
+		return &v2.OffsetOption{OffsetType: &v2.OffsetOption_Offset{Offset: start.Offset}}
+	case !start.Time.IsZero():
+		return &v2.OffsetOption{OffsetType: &v2.OffsetOption_Timestamp{Timestamp: start.Time.UnixMilli()}}
+	case start.Tail == nil:
+		return &v2.OffsetOption{OffsetType: &v2.OffsetOption_Policy_{Policy: v2.OffsetOption_MIN}}
+	case *start.Tail == 0:
+		return &v2.OffsetOption{OffsetType: &v2.OffsetOption_Policy_{Policy: v2.OffsetOption_MAX}}
+	default:
+		return &v2.OffsetOption{OffsetType: &v2.OffsetOption_TailN{TailN: int64(*start.Tail)}}
+	}
+}
+
+// keepSubscriptions runs the client's timer for lists beside the application's changes, until ctx ends.
+func (m *liteMember) keepSubscriptions(ctx context.Context, sending <-chan struct{}) {
+	var timer sync.WaitGroup
+	defer timer.Wait()
+	race := make(chan struct{}, 1)
+	m.subscriptions.list(ctx)
+	timer.Go(func() {
+		for backoff.Sleep(ctx, listInterval) {
+			if rand.N(raceOnceIn) == 0 && len(race) == 0 {
+				race <- struct{}{}
+				backoff.Sleep(ctx, rand.N(2*time.Millisecond))
+			}
+			m.subscriptions.list(ctx)
+		}
+	})
+	for m.group.stream.Lite != Wildcard && ctx.Err() == nil {
+		m.subscriptions.subscribe(ctx, ownTopic(m.place), nil)
+		switch {
+		case isClosed(sending):
+			for session := range sessions {
+				m.adopt(ctx, session)
+			}
+		case m.isPaused(m.topic): // The operator waits until the group has read everything.
+			m.adopt(ctx, rand.N(sessions))
+		default:
+			m.change(ctx)
+		}
+		select {
+		case <-time.After(rand.N(longestChangePause)):
+		case <-race:
+			m.count("lite changes beside a list")
+		case <-ctx.Done():
+		}
+	}
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// change lets the user of a session come to this member or go, with concurrent calls for the session's lite topics. The
+// application does not see notices, so it subscribes whatever its client believes.
+func (m *liteMember) change(ctx context.Context) {
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	session, goes := []int{presentSession(), rand.N(sessions)}[rand.N(2)], rand.N(5) < 2
+	for _, name := range m.group.topicsOf(session) {
+		calls.Go(func() {
+			if goes {
+				m.subscriptions.unsubscribe(ctx, name)
+			} else {
+				m.subscriptions.subscribe(ctx, name, m.chooseStart())
+			}
+		})
+	}
+}
+
+func (m *liteMember) chooseStart() *judge.LiteStart {
+	if !m.group.offsetOptions || rand.N(optionOnceIn) > 0 {
+		return nil
+	}
+	recently := time.Now().Add(-rand.N(sessionTime)).Truncate(time.Millisecond)
+	all := []judge.LiteStart{
+		{}, {Offset: 1 + rand.Int64N(3)}, {Time: recently}, {Tail: new(0)}, {Tail: new(1 + rand.N(3))},
+	}
+	return &all[rand.N(len(all))]
+}
+
+// adopt subscribes to the lite topics of a session that no client of the group holds. It thus heals no subscription
+// that the cluster has lost.
+func (m *liteMember) adopt(ctx context.Context, session int) {
+	for _, name := range m.group.topicsOf(session) {
+		if !m.places.hold(name) {
+			m.subscriptions.subscribe(ctx, name, nil)
+		}
+	}
 }

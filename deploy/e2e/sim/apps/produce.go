@@ -64,7 +64,8 @@ type source struct {
 	client
 	stream Stream
 	habits
-	made int // counts the messages
+	made  int // counts the messages
+	burst int // counts the sends that are left of a burst
 }
 
 // produce sends until sending is closed, and answers checks until ctx ends.
@@ -82,14 +83,14 @@ func (a *Apps) produce(ctx context.Context, sending <-chan struct{}, stream Stre
 		producers = append(producers, p)
 		all.Go(func() { p.run(connected) })
 	}
-	for burst := 0; sleepWhile(ctx, sending, s.pause(burst > 0)); burst-- {
+	for ; sleepWhile(ctx, sending, s.pause()); s.burst-- {
 		if a.isPaused(stream.Topic) {
 			s.away(0)
 			continue
 		}
-		if s.bursts && burst <= 0 && rand.N(burstOnceIn) == 0 {
+		if s.bursts && s.burst <= 0 && rand.N(burstOnceIn) == 0 {
 			s.count("bursts")
-			burst = burstSends
+			s.burst = burstSends
 		}
 		messages := s.nextMessages()
 		end, err := s.send(ctx, producers[rand.N(len(producers))], messages)
@@ -108,9 +109,9 @@ func (s *source) newProducer(c client) producer {
 }
 
 // pause is twice as long on average for the streams that cost most, which keeps the simulation fast.
-func (s *source) pause(inBurst bool) time.Duration {
+func (s *source) pause() time.Duration {
 	switch {
-	case inBurst:
+	case s.burst > 0:
 		return time.Millisecond
 	case s.batches || s.bursts || s.stream.Type == v2.MessageType_LITE || s.stream.Type == v2.MessageType_PRIORITY:
 		return rand.N(2 * longestPause)
@@ -119,13 +120,15 @@ func (s *source) pause(inBurst bool) time.Duration {
 	}
 }
 
-// nextMessages returns a message, or a batch whose messages have one key.
+// nextMessages returns a message, or a batch whose messages have one ordering key or several lite topics.
 func (s *source) nextMessages() []outgoing {
 	all := []outgoing{s.nextMessage()}
 	if s.batches && rand.N(batchOnceIn) == 0 {
 		for range 1 + rand.N(largestBatch-1) {
 			m := s.nextMessage()
-			m.Key = all[0].Key
+			if !m.Lite {
+				m.Key = all[0].Key
+			}
 			all = append(all, m)
 		}
 	}
@@ -146,8 +149,8 @@ func (s *source) nextMessage() outgoing {
 		m.Due = time.Now().Add(rand.N(longestDelay)).Truncate(time.Millisecond)
 	case v2.MessageType_TRANSACTION:
 		m.Transactional = true
-	case v2.MessageType_LITE: // its members give a poisoned message up at once
-		m.Key, m.Expiry, m.Attempts = liteTopicOf(s.made), LiteExpiry, 1
+	case v2.MessageType_LITE: // Simple consumers give a poisoned message up at once.
+		m.Key, m.Lite, m.Expiry, m.Attempts = s.liteTopicOf(s.made, s.burst > 0), true, s.expiry, 1
 	case v2.MessageType_PRIORITY:
 		m.Prioritized, m.Priority = true, rand.N(priorities)
 	default:

@@ -9,9 +9,9 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 )
 
-// mutant leaves out a rule of package archive, or of the recovery from disasters.
+// mutant leaves out a rule of package archive, of the recovery from disasters, or of the confirmation of changes.
 type mutant struct {
-	// name begins with the number of the archive's rule, or with "disaster".
+	// name begins with the number of the archive's rule, or with "disaster" or "change".
 	name string
 	// The code is run after a text that the file has once.
 	file, after, code string
@@ -32,7 +32,17 @@ type run struct {
 const rules = "services/internal/archive/"
 
 func mutants() []mutant {
-	return slices.Concat(mutantsOfHistories(), mutantsOfPoints(), mutantsOfRemovals(), mutantsOfDisasters())
+	return slices.Concat(
+		mutantsOfHistories(), mutantsOfPoints(), mutantsOfRemovals(), mutantsOfDisasters(), mutantsOfChanges())
+}
+
+func mutantsOfChanges() []mutant {
+	return []mutant{{
+		name: "change: a topic waits for no peer", run: run{1, "3", "broker", "last-change", time.Second},
+		checks: []judge.Check{judge.TableUndone},
+		file:   "services/configsync/internal/replica/await.go", after: "w := r.waitOf(change)",
+		code: "if change == TopicChange { return nil }",
+	}}
 }
 
 func mutantsOfDisasters() []mutant {
