@@ -1,6 +1,6 @@
 // Command parity plays the same applications on RocketMQ and on Tandem, and compares what they see: make parity.
 //
-// A seed and a number give a scenario (generate.go, limits.go). One JVM with RocketMQ's classic and gRPC clients
+// A seed and a number give a scenario (generate.go, limits.go, members.go). One JVM with both of RocketMQ's clients
 // (java/) plays many side by side, each on both servers at once, and reports events. The events of a play become an
 // outcome, which has no times and nothing that differs by chance (outcome.go). Where the outcomes differ, RocketMQ
 // plays the scenario again, since any of its outcomes is right; Tandem never does (judge.go). What still differs is a

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"math"
 	"slices"
 )
 
@@ -11,7 +12,8 @@ const priority, lite = "PRIORITY", "LITE"
 // The models of lite groups other than the default, which is shared.
 const exclusive, wildcard = "Exclusive", "wildcard"
 
-// featureEvery is among how many scenarios one has priorities, and one has lite topics.
+// featureEvery is among how many scenarios one has priorities, one has lite topics, and one has a lite group with
+// several members.
 const featureEvery = 12
 
 // liteTopics are those that a sender uses. The first message of Play.java has a further one.
@@ -56,10 +58,26 @@ func (g *generator) addLiteTopics() {
 			st.LiteTopic = oneOf(g, "", "a.b", "n{65}", "标签")
 		}
 		if !slices.ContainsFunc(g.Steps, func(earlier step) bool { return earlier.LiteTopic == st.LiteTopic }) {
-			st.Fails = 0 // RocketMQ would append the dead letter of a first message to its lite topic, without end
+			st.Fails = min(st.Fails, g.failuresWithoutCopy())
 		}
 		g.Steps = append(g.Steps, st)
 	}
+}
+
+// failuresWithoutCopy returns how often a message can fail before any consumer has it stored again. RocketMQ would
+// append the copy of a lite topic's first message to that lite topic, without end. A lite consumer retries by itself.
+func (g *generator) failuresWithoutCopy() int {
+	most := math.MaxInt
+	for _, c := range g.Consumers {
+		switch {
+		case c.Retries == 0: // Its listener never fails.
+		case c.Kind == grpcLite:
+			most = min(most, int(c.Retries))
+		default:
+			return 0
+		}
+	}
+	return most
 }
 
 func (g *generator) newLiteConsumer(names []string, model string) consumer {
@@ -84,6 +102,9 @@ func (c consumer) groupAttributes(topic string) map[string]string {
 		attributes["lite.sub.model"] = exclusive
 	case wildcard:
 		attributes["lite.sub.wildcard"] = "true"
+	}
+	if c.RewindsAt != "" {
+		attributes[c.RewindsAt] = "true"
 	}
 	return attributes
 }

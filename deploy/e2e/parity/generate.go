@@ -27,6 +27,11 @@ func generate(seed uint64, number int) scenario {
 	g.Queues, g.Window, g.LongNames = oneOf[int32](g, 1, 2, 4), g.chance(35), g.chance(4)
 	g.Sender = oneOf(g, classic, classic, grpc)
 	switch number % featureEvery {
+	case featureEvery - 3:
+		// The models take turns, so that a small sample has both.
+		models := []string{exclusive, "", exclusive}
+		g.addLiteMembers(models[number/featureEvery%len(models)])
+		return g.scenario
 	case featureEvery - 2:
 		g.addPriorities()
 		return g.scenario

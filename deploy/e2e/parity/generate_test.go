@@ -41,7 +41,7 @@ func features(s scenario) (all []string) {
 			}
 		}
 	}
-	return all
+	return append(all, liteFeatures(s)...)
 }
 
 func TestAThousandScenariosCombineAllFeatures(t *testing.T) {
@@ -51,6 +51,9 @@ func TestAThousandScenariosCombineAllFeatures(t *testing.T) {
 		"transaction relay same", "timer seconds relay same", "sync relay later",
 		"transaction again, window true, same body true", "transaction again, window true, same body false",
 		"transaction again, window false, same body true", "sync again, window true, same body true",
+		"option last", "option min", "option max", "option offset", "option tail", "option time", "promised tail",
+		"promised time", atTakeover, atUnsubscription, "unsubscribe in ()", "unsubscribe in (Exclusive)",
+		"a busy loser", "a first message fails",
 	}
 	for _, l := range limits {
 		want = append(want, "limit "+l.name)
@@ -121,7 +124,7 @@ func TestTheSampleOfCIHasTheHardCases(t *testing.T) {
 	}
 	for _, want := range []string{
 		"slow, early rollback", "transaction again", "checker throws", "transaction relay same", "dead letter of",
-		"type " + priority,
+		"type " + priority, "in (Exclusive)", "unsubscribe in ()", "a busy loser", "a first message fails",
 	} {
 		if !slices.ContainsFunc(have, func(feature string) bool { return strings.Contains(feature, want) }) {
 			t.Errorf("the sample has no %q: choose another seed here and in the Makefile", want)

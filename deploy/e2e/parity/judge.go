@@ -36,7 +36,7 @@ type verdict struct {
 
 func (j *judge) play(ctx context.Context, s scenario, number int) verdict {
 	v := verdict{number: number, scenario: s}
-	onRocket := j.players.start(ctx, j.rocket.serverFor(s), s, number, 0)
+	onRocket := j.players.start(ctx, j.rocket.serverFor(s), s.onRocket(), number, 0)
 	onTandem := j.players.start(ctx, j.tandem, s, number, 0)
 	await(ctx, func() bool {
 		rocket := onRocket.outcome()
@@ -61,7 +61,7 @@ func (j *judge) replay(ctx context.Context, s scenario, number int) (outcomes []
 	j.rocket.create(ctx, t)
 	var plays []*play
 	for round := 1; round <= j.replays; round++ {
-		plays = append(plays, j.players.start(ctx, j.rocket.serverFor(s), s, number, round))
+		plays = append(plays, j.players.start(ctx, j.rocket.serverFor(s), s.onRocket(), number, round))
 	}
 	await(ctx, func() bool { return false }, plays...)
 	for _, p := range plays {

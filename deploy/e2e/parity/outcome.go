@@ -234,6 +234,9 @@ func (o outcome) sound() bool {
 // pending reports whether a delivery, a retry or a dead letter is still to be expected. It only says that it is too
 // early to compare: what is right, RocketMQ decides.
 func (o outcome) pending(s scenario) bool {
+	if s.Consumers[0].Members > 0 { // The application itself waits for its messages.
+		return false
+	}
 	has := func(kind, who, label, part string) bool { return o.facts[subject{kind, who, label, part}] != nil }
 	for _, st := range s.Steps {
 		confirmed := strings.Contains(o.value(subject{sendKind, "sender", st.Label, ""}, result), "OK")

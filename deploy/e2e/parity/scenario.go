@@ -47,7 +47,7 @@ type scenario struct {
 	Steps     []step     `json:"steps,omitempty"`
 }
 
-// consumer is the only member of its group.
+// consumer is a consumer group. It has one member, unless Members is set.
 type consumer struct {
 	Name  string `json:"name"`
 	Kind  string `json:"kind"`
@@ -70,9 +70,12 @@ type consumer struct {
 	// LiteTopics are the subscriptions of a lite consumer, and Model is the model of its group.
 	LiteTopics []string `json:"liteTopics,omitempty"`
 	Model      string   `json:"model,omitempty"`
+	// Members is the size of a lite group whose subscriptions are made by steps.
+	Members   int    `json:"members,omitempty"`
+	RewindsAt string `json:"rewindsAt,omitempty"` // an attribute that is true for the group
 }
 
-// step is one send, and what the application does with its message later.
+// step is one send, and what the application does with its message later. With Change it is no send.
 type step struct {
 	Label string `json:"label"` // begins the body; two steps with one label have the same body
 	How   string `json:"how"`
@@ -105,6 +108,10 @@ type step struct {
 
 	Fails  int   `json:"fails,omitempty"`  // the first attempts of a listener fail
 	WorkMs int64 `json:"workMs,omitempty"` // of each attempt
+
+	Change *change `json:"change,omitempty"`
+	// Finished is how many deliveries succeed in a group with Members, up to and through this step.
+	Finished int `json:"finished,omitempty"`
 }
 
 // String has a line for the scenario, and one for each consumer and step.
@@ -187,8 +194,11 @@ func (s scenario) watch() (longest time.Duration) {
 	return longest
 }
 
-// quick reports whether the scenario waits little enough for CI. Lite topics need the start of a further JVM.
-func (s scenario) quick() bool { return s.Type != lite && s.watch() < checkMax*checkInterval }
+// quick reports whether the scenario waits little enough for CI. RocketMQ serves a wildcard group only after the
+// client's first list of its lite topics, which comes after 30 s.
+func (s scenario) quick() bool {
+	return s.Consumers[0].Model != wildcard && s.watch() < checkMax*checkInterval
+}
 
 // names returns the names on the server of all topics and groups of a play, by their roles. The length of a name is
 // the same in all plays, since it counts towards limits.

@@ -1,3 +1,4 @@
+import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
@@ -82,6 +83,13 @@ final class ClassicClients {
             }
             plain.send(hello);
         }
+    }
+
+    /** Sends a message of at least this size to a lite topic, and does not report it. */
+    void probe(String liteTopic, int size) throws Exception {
+        var probe = new Message(play.name("in"), ("probe " + "x".repeat(size)).getBytes(StandardCharsets.UTF_8));
+        MessageAccessor.putProperty(probe, LITE_TOPIC, liteTopic);
+        plain.send(probe);
     }
 
     private TransactionMQProducer startTransactional(String instance) throws MQClientException {

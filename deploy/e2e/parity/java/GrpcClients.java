@@ -9,6 +9,7 @@ import org.apache.rocketmq.client.apis.consumer.ConsumeResult;
 import org.apache.rocketmq.client.apis.consumer.FilterExpression;
 import org.apache.rocketmq.client.apis.consumer.FilterExpressionType;
 import org.apache.rocketmq.client.apis.consumer.LitePushConsumer;
+import org.apache.rocketmq.client.apis.consumer.LitePushConsumerBuilder;
 import org.apache.rocketmq.client.apis.consumer.SimpleConsumer;
 import org.apache.rocketmq.client.apis.message.Message;
 import org.apache.rocketmq.client.apis.message.MessageBuilder;
@@ -45,7 +46,7 @@ final class GrpcClients {
     }
 
     /** The client gives its first connection and settings 3 s, which a busy machine can exceed with either server. */
-    private <C extends AutoCloseable> C start(Callable<C> builder) throws Exception {
+    <C extends AutoCloseable> C start(Callable<C> builder) throws Exception {
         for (int tries = 1;; tries++) {
             try {
                 C client = builder.call();
@@ -133,14 +134,14 @@ final class GrpcClients {
         }
     }
 
-    private static byte[] body(MessageView message) {
+    static byte[] body(MessageView message) {
         var buffer = message.getBody();
         byte[] body = new byte[buffer.remaining()];
         buffer.get(body);
         return body;
     }
 
-    private static Map<String, String> values(MessageView message) {
+    static Map<String, String> values(MessageView message) {
         Map<String, String> values = new HashMap<>();
         message.getProperties().forEach((name, value) -> values.put("property " + name, value));
         values.put("topic", message.getTopic());
@@ -183,9 +184,13 @@ final class GrpcClients {
         });
     }
 
+    LitePushConsumerBuilder liteBuilder(Order.Consumer c) {
+        return PROVIDER.newLitePushConsumerBuilder().setClientConfiguration(configuration())
+            .setConsumerGroup(play.name(c.name)).bindTopic(play.name(c.topic)).setConsumptionThreadCount(4);
+    }
+
     private void consumeLite(Order.Consumer c) throws Exception {
-        LitePushConsumer consumer = start(PROVIDER.newLitePushConsumerBuilder().setClientConfiguration(configuration())
-            .setConsumerGroup(play.name(c.name)).bindTopic(play.name(c.topic)).setConsumptionThreadCount(4)
+        LitePushConsumer consumer = start(liteBuilder(c)
             .setMessageListener(message -> listen(c, message) ? ConsumeResult.SUCCESS : ConsumeResult.FAILURE)
             ::build);
         if (!c.model.equals("wildcard")) {

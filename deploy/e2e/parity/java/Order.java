@@ -3,7 +3,7 @@ import java.util.Map;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** One line from the harness. The fields are those of scenario.go and players.go, which explain them. */
+/** One line from the harness. scenario.go, members.go and players.go explain the fields. */
 public final class Order {
     private static final Pattern RUN = Pattern.compile("(.)\\{(\\d+)}");
 
@@ -40,6 +40,7 @@ public final class Order {
         public long invisibleMs;
         public List<String> liteTopics = List.of();
         public String model = "";
+        public int members;
     }
 
     /** One send, and what the application does with its message later. */
@@ -70,6 +71,17 @@ public final class Order {
         public int unknowns;
         public int fails;
         public long workMs;
+        public Change change;
+        public int finished;
+    }
+
+    /** What a step changes in the subscriptions of a lite group's member. */
+    public static final class Change {
+        public int member;
+        public String option = "";
+        public int offset;
+        public int tail;
+        public boolean loserIsBusy;
     }
 
     /** Writes out a text in which x{3} stands for xxx. */

@@ -39,6 +39,7 @@ final class Play {
     private final Set<String> refusals = ConcurrentHashMap.newKeySet();
     private final List<AutoCloseable> clients = new ArrayList<>();
     private final CountDownLatch stopped = new CountDownLatch(1);
+    private LiteMembers members;
 
     /** A call of a client. */
     interface Call {
@@ -54,11 +55,11 @@ final class Play {
         try {
             classic.greet();
             startConsumers(false);
-            for (Order.Step step : order.scenario.steps) {
-                if (order.scenario.sender.equals("classic")) {
-                    classic.send(step);
-                } else {
-                    grpc.send(step);
+            if (members != null) {
+                members.takeSteps();
+            } else {
+                for (Order.Step step : order.scenario.steps) {
+                    send(step);
                 }
             }
             startConsumers(true);
@@ -78,14 +79,31 @@ final class Play {
         stopped.countDown();
     }
 
+    void send(Order.Step step) throws Exception {
+        if (order.scenario.sender.equals("classic")) {
+            classic.send(step);
+        } else {
+            grpc.send(step);
+        }
+    }
+
+    private void start(Order.Consumer c) throws Exception {
+        if (c.members > 0) {
+            members = new LiteMembers(this, classic, grpc, c);
+        } else if (c.kind.startsWith("grpc")) {
+            grpc.consume(c);
+        } else {
+            classic.consume(c);
+        }
+    }
+
     private void startConsumers(boolean late) throws InterruptedException {
         for (Order.Consumer c : order.scenario.consumers) {
             if (c.late != late) {
                 continue;
             }
             greeted.put(c.name, new CountDownLatch(c.deaf ? 0 : 1));
-            Call start = c.kind.startsWith("grpc") ? () -> grpc.consume(c) : () -> classic.consume(c);
-            if (!attempt(c.name, "", "start", start)) {
+            if (!attempt(c.name, "", "start", () -> start(c))) {
                 greeted.get(c.name).countDown();
             } else if (c.retries > 0) {
                 attempt(c.name, "", "read dead letters", () -> classic.readDeadLetters(c));
