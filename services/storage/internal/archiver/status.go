@@ -162,7 +162,8 @@ func (p *progress) measure(k *knowledge, l archive.Log) {
 	lasting, needed := k.Lasting(), archive.Range{From: k.Floor(l), To: l.Readable}
 	unpacked, _ := archive.CoverOf(l.History, lasting, archive.KindIndex, archive.KindGap).Lacks(needed)
 	p.packed = min(unpacked.From, l.Readable)
-	lacking, _ := archive.CoverOf(l.History, lasting, archive.KindIndex, archive.KindTail, archive.KindGap).Lacks(needed)
+	accounted := archive.CoverOf(l.History, lasting, archive.KindIndex, archive.KindTail, archive.KindGap)
+	lacking, _ := accounted.Lacks(needed)
 	p.measured, p.complete = true, min(lacking.From, l.Readable)
 	for len(p.samples) > 0 && p.samples[0].readable <= p.complete {
 		p.until, p.samples = p.samples[0].at, p.samples[1:]
