@@ -93,7 +93,7 @@ func New(o Options) *Replica {
 // Supply sets the source of a subject. It must be called before the node serves.
 func (r *Replica) Supply(subject Subject, source Source) { r.sources[subject] = source }
 
-// Awaited grows whenever a change begins to wait. The leader then sends its tables at once, and gathers no more changes.
+// Awaited grows whenever a change begins to wait. The leader then sends its tables at once.
 func (r *Replica) Awaited() *watermark.Mark { return r.awaited }
 
 // RequiredPeers returns how many peers must save a change now, so that it has as many copies as a confirmed send.

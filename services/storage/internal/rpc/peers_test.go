@@ -55,7 +55,7 @@ func TestPeersLoseNothing(t *testing.T) {
 		Process: 5, From: "127.0.0.1", TLS: true, Identifies: true,
 	}
 	full := promise
-	full.Apart, full.Identify = true, true // These choose how the call is made.
+	full.Apart, full.Identify, full.SaveNote = true, true, true // These choose how the call is made.
 	for _, v := range []any{l.state, l.state.Ballot, l.answer, full, follow, site} {
 		for rv, i := reflect.ValueOf(v), 0; i < rv.NumField(); i++ {
 			if rv.Field(i).IsZero() {
