@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"google.golang.org/grpc"
+
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -56,7 +58,18 @@ func (c *Client) WatchLite(ctx context.Context, watch *LiteWatch) (*LiteLosses, 
 	const longestWait = 20 * time.Second
 	ctx, cancel := c.bounded(ctx, longestWait)
 	defer cancel()
-	return call(ctx, c, service.WatchLite, watch)
+	ask := func(s service, ctx context.Context, watch *LiteWatch, o ...grpc.CallOption) (*LiteLosses, error) {
+		stream, err := s.WatchLite(ctx, watch, o...)
+		if err != nil {
+			return nil, err
+		}
+		losses, err := stream.Recv()
+		if err == nil {
+			_, _ = stream.Recv() // The end of the stream releases it.
+		}
+		return losses, err
+	}
+	return call(ctx, c, ask, watch)
 }
 
 // Suspend is ChangeInvisible for all that a delivery holds of a lite topic, and counts no attempt. For a message of

@@ -2840,7 +2840,7 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\x1bMEMBER_PROTOCOL_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12MEMBER_PROTOCOL_GO\x10\x01\x12\x18\n" +
 	"\x14MEMBER_PROTOCOL_GRPC\x10\x02\x12\x1b\n" +
-	"\x17MEMBER_PROTOCOL_CLASSIC\x10\x032\xb7\x14\n" +
+	"\x17MEMBER_PROTOCOL_CLASSIC\x10\x032\xb9\x14\n" +
 	"\x12CoordinatorService\x12|\n" +
 	"\x05Lease\x12\".tandem.configsync.v1.LeaseRequest\x1a#.tandem.configsync.v1.LeaseResponse\"(\x92\xf5\x18$Sub Group:{group}; Sub Topic:{topic}0\x01\x12\x88\x01\n" +
 	"\x04Skip\x12!.tandem.configsync.v1.SkipRequest\x1a\".tandem.configsync.v1.SkipResponse\"9\x92\xf5\x185handler: Sub on the group and the topic in the handle\x12\x8f\x01\n" +
@@ -2848,8 +2848,8 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\vPrepareCopy\x12(.tandem.configsync.v1.PrepareCopyRequest\x1a).tandem.configsync.v1.PrepareCopyResponse\"9\x92\xf5\x185handler: Sub on the group and the topic in the handle\x12\x8c\x01\n" +
 	"\vConfirmCopy\x12(.tandem.configsync.v1.ConfirmCopyRequest\x1a).tandem.configsync.v1.ConfirmCopyResponse\"(\x92\xf5\x18$Sub Group:{group}; Sub Topic:{topic}\x12\x94\x01\n" +
 	"\tHeartbeat\x12&.tandem.configsync.v1.HeartbeatRequest\x1a'.tandem.configsync.v1.HeartbeatResponse\"6\x92\xf5\x182Sub Group:{group}; Sub Topic:{subscriptions.topic}\x12\x83\x01\n" +
-	"\bSyncLite\x12%.tandem.configsync.v1.SyncLiteRequest\x1a&.tandem.configsync.v1.SyncLiteResponse\"(\x92\xf5\x18$Sub Group:{group}; Sub Topic:{topic}\x12\x86\x01\n" +
-	"\tWatchLite\x12&.tandem.configsync.v1.WatchLiteRequest\x1a'.tandem.configsync.v1.WatchLiteResponse\"(\x92\xf5\x18$Sub Group:{group}; Sub Topic:{topic}\x12\x89\x01\n" +
+	"\bSyncLite\x12%.tandem.configsync.v1.SyncLiteRequest\x1a&.tandem.configsync.v1.SyncLiteResponse\"(\x92\xf5\x18$Sub Group:{group}; Sub Topic:{topic}\x12\x88\x01\n" +
+	"\tWatchLite\x12&.tandem.configsync.v1.WatchLiteRequest\x1a'.tandem.configsync.v1.WatchLiteResponse\"(\x92\xf5\x18$Sub Group:{group}; Sub Topic:{topic}0\x01\x12\x89\x01\n" +
 	"\n" +
 	"AlignStart\x12'.tandem.configsync.v1.AlignStartRequest\x1a(.tandem.configsync.v1.AlignStartResponse\"(\x92\xf5\x18$Sub Group:{group}; Sub Topic:{topic}\x12g\n" +
 	"\x05Leave\x12\".tandem.configsync.v1.LeaveRequest\x1a#.tandem.configsync.v1.LeaveResponse\"\x15\x92\xf5\x18\x11Sub Group:{group}\x12\x7f\n" +

@@ -71,7 +71,8 @@ type CoordinatorServiceClient interface {
 	// group's attributes do not allow the call. RESOURCE_EXHAUSTED with TOO_MANY_LITE_SUBSCRIPTIONS: nothing has changed.
 	SyncLite(ctx context.Context, in *SyncLiteRequest, opts ...grpc.CallOption) (*SyncLiteResponse, error)
 	// WatchLite returns the lite topics that other members of an exclusive group have taken from a member.
-	WatchLite(ctx context.Context, in *WatchLiteRequest, opts ...grpc.CallOption) (*WatchLiteResponse, error)
+	// The stream has one answer. It is a stream so that a node that stops ends the wait.
+	WatchLite(ctx context.Context, in *WatchLiteRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchLiteResponse], error)
 	// AlignStart says when a group started in a topic. Given that time in another broker group, it first starts
 	// the group here, unless it has an offset: no later than at the first message that was stored since.
 	AlignStart(ctx context.Context, in *AlignStartRequest, opts ...grpc.CallOption) (*AlignStartResponse, error)
@@ -191,15 +192,24 @@ func (c *coordinatorServiceClient) SyncLite(ctx context.Context, in *SyncLiteReq
 	return out, nil
 }
 
-func (c *coordinatorServiceClient) WatchLite(ctx context.Context, in *WatchLiteRequest, opts ...grpc.CallOption) (*WatchLiteResponse, error) {
+func (c *coordinatorServiceClient) WatchLite(ctx context.Context, in *WatchLiteRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchLiteResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(WatchLiteResponse)
-	err := c.cc.Invoke(ctx, CoordinatorService_WatchLite_FullMethodName, in, out, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &CoordinatorService_ServiceDesc.Streams[1], CoordinatorService_WatchLite_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
-	return out, nil
+	x := &grpc.GenericClientStream[WatchLiteRequest, WatchLiteResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
 }
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type CoordinatorService_WatchLiteClient = grpc.ServerStreamingClient[WatchLiteResponse]
 
 func (c *coordinatorServiceClient) AlignStart(ctx context.Context, in *AlignStartRequest, opts ...grpc.CallOption) (*AlignStartResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
@@ -263,7 +273,7 @@ func (c *coordinatorServiceClient) ResendDeadLetters(ctx context.Context, in *Re
 
 func (c *coordinatorServiceClient) RelayPullers(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RelayPullersRequest, RelayPullersResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &CoordinatorService_ServiceDesc.Streams[1], CoordinatorService_RelayPullers_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &CoordinatorService_ServiceDesc.Streams[2], CoordinatorService_RelayPullers_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -296,7 +306,7 @@ func (c *coordinatorServiceClient) QueryPosition(ctx context.Context, in *QueryP
 
 func (c *coordinatorServiceClient) FetchSnapshot(ctx context.Context, in *FetchSnapshotRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FetchSnapshotResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &CoordinatorService_ServiceDesc.Streams[2], CoordinatorService_FetchSnapshot_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &CoordinatorService_ServiceDesc.Streams[3], CoordinatorService_FetchSnapshot_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -354,7 +364,8 @@ type CoordinatorServiceServer interface {
 	// group's attributes do not allow the call. RESOURCE_EXHAUSTED with TOO_MANY_LITE_SUBSCRIPTIONS: nothing has changed.
 	SyncLite(context.Context, *SyncLiteRequest) (*SyncLiteResponse, error)
 	// WatchLite returns the lite topics that other members of an exclusive group have taken from a member.
-	WatchLite(context.Context, *WatchLiteRequest) (*WatchLiteResponse, error)
+	// The stream has one answer. It is a stream so that a node that stops ends the wait.
+	WatchLite(*WatchLiteRequest, grpc.ServerStreamingServer[WatchLiteResponse]) error
 	// AlignStart says when a group started in a topic. Given that time in another broker group, it first starts
 	// the group here, unless it has an offset: no later than at the first message that was stored since.
 	AlignStart(context.Context, *AlignStartRequest) (*AlignStartResponse, error)
@@ -416,8 +427,8 @@ func (UnimplementedCoordinatorServiceServer) Heartbeat(context.Context, *Heartbe
 func (UnimplementedCoordinatorServiceServer) SyncLite(context.Context, *SyncLiteRequest) (*SyncLiteResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SyncLite not implemented")
 }
-func (UnimplementedCoordinatorServiceServer) WatchLite(context.Context, *WatchLiteRequest) (*WatchLiteResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method WatchLite not implemented")
+func (UnimplementedCoordinatorServiceServer) WatchLite(*WatchLiteRequest, grpc.ServerStreamingServer[WatchLiteResponse]) error {
+	return status.Error(codes.Unimplemented, "method WatchLite not implemented")
 }
 func (UnimplementedCoordinatorServiceServer) AlignStart(context.Context, *AlignStartRequest) (*AlignStartResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method AlignStart not implemented")
@@ -592,23 +603,16 @@ func _CoordinatorService_SyncLite_Handler(srv interface{}, ctx context.Context, 
 	return interceptor(ctx, in, info, handler)
 }
 
-func _CoordinatorService_WatchLite_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(WatchLiteRequest)
-	if err := dec(in); err != nil {
-		return nil, err
+func _CoordinatorService_WatchLite_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(WatchLiteRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
 	}
-	if interceptor == nil {
-		return srv.(CoordinatorServiceServer).WatchLite(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: CoordinatorService_WatchLite_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(CoordinatorServiceServer).WatchLite(ctx, req.(*WatchLiteRequest))
-	}
-	return interceptor(ctx, in, info, handler)
+	return srv.(CoordinatorServiceServer).WatchLite(m, &grpc.GenericServerStream[WatchLiteRequest, WatchLiteResponse]{ServerStream: stream})
 }
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type CoordinatorService_WatchLiteServer = grpc.ServerStreamingServer[WatchLiteResponse]
 
 func _CoordinatorService_AlignStart_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(AlignStartRequest)
@@ -822,10 +826,6 @@ var CoordinatorService_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _CoordinatorService_SyncLite_Handler,
 		},
 		{
-			MethodName: "WatchLite",
-			Handler:    _CoordinatorService_WatchLite_Handler,
-		},
-		{
 			MethodName: "AlignStart",
 			Handler:    _CoordinatorService_AlignStart_Handler,
 		},
@@ -866,6 +866,11 @@ var CoordinatorService_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "Lease",
 			Handler:       _CoordinatorService_Lease_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "WatchLite",
+			Handler:       _CoordinatorService_WatchLite_Handler,
 			ServerStreams: true,
 		},
 		{

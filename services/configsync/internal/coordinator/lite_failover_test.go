@@ -48,7 +48,7 @@ func TestALiteConsumerIsServedSoonAfterACrash(t *testing.T) {
 func (r *rig) expectLoss(after time.Duration, cursor uint64, want ...string) uint64 {
 	r.t.Helper()
 	began := time.Now()
-	got, err := r.c.WatchLite(r.ctx(),
+	got, err := r.c.liteLosses(r.ctx(),
 		&configsyncv1.WatchLiteRequest{Group: "G", Topic: "T", ClientId: "one", Cursor: cursor, Wait: true})
 	r.check(err == nil && slices.Equal(got.GetLost(), want) && time.Since(began) == after,
 		"after %v the watch returns %v, %v", time.Since(began), got, err)

@@ -5,6 +5,8 @@ import (
 	"context"
 	"time"
 
+	"google.golang.org/grpc"
+
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/services/configsync/internal/api"
 	"github.com/tandemlog/tandem/services/configsync/internal/lite"
@@ -23,6 +25,16 @@ type lossWatch struct {
 
 // WatchLite implements CoordinatorService.
 func (c *Coordinator) WatchLite(
+	req *configsyncv1.WatchLiteRequest, stream grpc.ServerStreamingServer[configsyncv1.WatchLiteResponse],
+) error {
+	resp, err := c.liteLosses(stream.Context(), req)
+	if err != nil {
+		return err
+	}
+	return stream.Send(resp)
+}
+
+func (c *Coordinator) liteLosses(
 	ctx context.Context, req *configsyncv1.WatchLiteRequest,
 ) (*configsyncv1.WatchLiteResponse, error) {
 	s, err := c.serving(ctx)
