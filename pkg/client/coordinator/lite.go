@@ -4,8 +4,6 @@ import (
 	"context"
 	"time"
 
-	"google.golang.org/grpc"
-
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -58,18 +56,24 @@ func (c *Client) WatchLite(ctx context.Context, watch *LiteWatch) (*LiteLosses, 
 	const longestWait = 20 * time.Second
 	ctx, cancel := c.bounded(ctx, longestWait)
 	defer cancel()
-	ask := func(s service, ctx context.Context, watch *LiteWatch, o ...grpc.CallOption) (*LiteLosses, error) {
-		stream, err := s.WatchLite(ctx, watch, o...)
+	deadline, _ := ctx.Deadline()
+	var losses *LiteLosses
+	err := c.leaders.do(ctx, deadline, func(n *node) error {
+		conn, err := c.leaders.acquire(n) // Each member has a watch, so they count as long polls.
 		if err != nil {
-			return nil, err
+			return err
 		}
-		losses, err := stream.Recv()
-		if err == nil {
+		defer c.leaders.release(conn)
+		stream, err := conn.WatchLite(ctx, watch)
+		if err != nil {
+			return err
+		}
+		if losses, err = stream.Recv(); err == nil {
 			_, _ = stream.Recv() // The end of the stream releases it.
 		}
-		return losses, err
-	}
-	return call(ctx, c, ask, watch)
+		return err
+	})
+	return losses, err
 }
 
 // Suspend is ChangeInvisible for all that a delivery holds of a lite topic, and counts no attempt. For a message of
