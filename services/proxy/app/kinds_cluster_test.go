@@ -13,7 +13,6 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
-	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
@@ -144,7 +143,7 @@ func TestAResentDeadLetterKeepsItsPriority(t *testing.T) {
 	}
 }
 
-func TestTheRefusalToResendToALiteGroupHasARemedy(t *testing.T) {
+func TestAResentDeadLetterKeepsItsLiteTopic(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, "LITE")
 	r.bindGroup()
@@ -153,8 +152,6 @@ func TestTheRefusalToResendToALiteGroupHasARemedy(t *testing.T) {
 	r.expect(v2.Code_OK)(r.deadLetter(handleOf(r.takeLite(r.ctx(), false, "a0")[0])))
 	o := r.operator()
 	o.finds(admin.FindingDeadLetters, "")
-	_, err := o.resend()
-	if e := errdefs.As(err); e == nil || !strings.Contains(e.Remedy, "--lite-topic") {
-		t.Errorf("the resend ends with %v", err)
-	}
+	o.resendsOne()
+	r.takeLite(r.ctx(), true, "a0")
 }

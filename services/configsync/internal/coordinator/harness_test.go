@@ -70,6 +70,7 @@ type rig struct {
 	slow     time.Duration // how long Below takes
 	over     chan struct{}
 	silent   []string     // peers that do not respond
+	failover bool         // The broker group has automatic failover, and a send needs one slave.
 	followed lineage.List // the lineage that is saved for the offsets
 	storage  Storage      // nil: the rig
 	// These count from the next start on.
@@ -210,10 +211,14 @@ func (r *rig) ctx() context.Context {
 
 func (r *rig) role() storage.Role {
 	log, _ := r.Log(r.t.Context())
-	return storage.Role{
+	role := storage.Role{
 		Master: !r.slave, Epoch: r.lineage.Last().Epoch, Lineage: r.lineage, Log: r.lineage, Readable: log.Readable,
 		Succession: r.succession, OtherSiteAway: r.standbyAway, First: log.First,
 	}
+	if r.failover {
+		role.Failover, role.ConfirmsTables, role.SendAcks = true, true, 1
+	}
+	return role
 }
 
 func (r *rig) setLog(change func(*storage.Log)) {

@@ -45,6 +45,37 @@ func TestALiteConsumerIsServedSoonAfterACrash(t *testing.T) {
 	}
 }
 
+func TestAnUnsafeUnsubscriptionFailsOnlyWithAutomaticFailover(t *testing.T) {
+	for failover, want := range map[bool]error{false: nil, true: errUnsafeUnsubscription} {
+		simulate(t, func(r *rig) {
+			r.bind()
+			r.stop()
+			r.failover, r.silent = failover, []string{"peer"}
+			r.start()
+			pass(time.Minute)
+			r.check(!r.subscribe("one", "a").GetSafe(), "a subscription is safe without the slave")
+			for range 2 { // The repeat finds nothing to remove, and is no safer.
+				got, err := r.trySync("one", &liteRequest{Remove: []string{"a"}, Asked: true, CopyId: 7})
+				r.check(errors.Is(err, want) && !got.GetSafe(), "the answer is %v, %v, want the error %v", got, err, want)
+			}
+			got := r.sync("one", &liteRequest{Add: []string{"a"}, FromCopy: true, CopyId: 7, ListHeld: true})
+			r.check(slices.Equal(got.GetHeld(), []string{"a"}), "the proxy cannot take the removal back: %v", got)
+		})
+	}
+}
+
+func TestAWaitingWatchEndsWithItsCoordinator(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.bind(rocketmq.AttributeLiteModel, rocketmq.LiteExclusive)
+		cursor, began := r.expectLoss(0, 0), time.Now()
+		time.AfterFunc(time.Second, r.stop)
+		_, err := r.c.liteLosses(r.ctx(),
+			&configsyncv1.WatchLiteRequest{Group: "G", Topic: "T", ClientId: "one", Cursor: cursor, Wait: true})
+		r.check(errors.Is(err, errChanging) && time.Since(began) == time.Second,
+			"after %v the watch ends with %v", time.Since(began), err)
+	})
+}
+
 func (r *rig) expectLoss(after time.Duration, cursor uint64, want ...string) uint64 {
 	r.t.Helper()
 	began := time.Now()

@@ -23,7 +23,8 @@
 //
 // A change is safe when the master and as many slaves as a send needs have a snapshot with it. The coordinator waits
 // for that before it answers a [Change]. If the change does not become safe, an unsubscription in a broker group with
-// automatic failover fails. Any other change succeeds.
+// automatic failover fails. It is in effect all the same, until the proxy or the next list restores the subscription.
+// Any other change succeeds, because the proxy can repeat it. Unlike a table, a snapshot needs no note at the storages.
 //
 // A proxy passes the client's calls on to all broker groups, and has three things for each member:
 //
