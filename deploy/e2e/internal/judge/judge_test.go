@@ -206,6 +206,10 @@ func TestAcknowledgements(t *testing.T) {
 		"by a stand-in that has one": repeat(10, complete, standIn),
 	})
 	tell(t, "", map[string]func(story){
+		"of a second copy that is gone": func(s story) {
+			repeat(10, complete, complete)(s)
+			s.store("b", Record{ID: m.ID, Topic: m.Topic, Places: []Place{{}}})
+		},
 		"in the last seconds":         repeat(3, complete, State{}, State{}, State{}, State{}, State{}, ledByA),
 		"by a stand-in that was away": repeat(10, ledByA, standIn, standIn),
 		"beside the leader":           repeat(10, ledByA, split, ledByA),

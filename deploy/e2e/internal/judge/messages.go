@@ -86,7 +86,7 @@ func (h *History) Wrong(s Stored) (all []Finding) {
 		if s.Dead[m.ID] {
 			all = append(all, h.deadTooSoon(m)...)
 		}
-		if !first.IsZero() && len(copies) == 1 && m.tries == 1 {
+		if !first.IsZero() && len(copies) == 1 && m.tries == 1 && m.onlyCopy() != nil {
 			all = append(all, h.undoneAck(m, copies[0])...)
 		}
 	}
@@ -135,7 +135,7 @@ func count[T any](all []T, counts func(T) bool) (n int) {
 	return n
 }
 
-// undoneAck judges the repeats of a message that has one copy. It leaves out those that have failed at first.
+// undoneAck judges the repeats of a message that has had one copy. It leaves out those that have failed at first.
 func (h *History) undoneAck(m *message, broker string) []Finding {
 	acked := m.deliveries[0].acked
 	if acked.IsZero() || len(m.deliveries) == 1 {
