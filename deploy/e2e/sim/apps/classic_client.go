@@ -31,6 +31,8 @@ type classicClient struct {
 	serve     func(*classicConn, packet) // takes the proxy's requests, and must not wait
 	// rebalanceNow wakes the rebalance of a consumer.
 	rebalanceNow chan struct{}
+	// rebalanceDue says that a timer will wake it.
+	rebalanceDue atomic.Bool
 
 	nameServers    []string
 	nameServerTurn atomic.Int64
@@ -61,6 +63,16 @@ func newClassicClient(c client, f family, heartbeat object, topics ...string) *c
 func (c *classicClient) lockState() (unlock func()) {
 	c.state.Lock()
 	return c.state.Unlock
+}
+
+// rebalanceLater keeps one timer at most. A timer for each refused lock would multiply the rebalances.
+func (c *classicClient) rebalanceLater() {
+	if !c.rebalanceDue.Swap(true) {
+		time.AfterFunc(lockRetry, func() {
+			c.rebalanceDue.Store(false)
+			c.wakeRebalance()
+		})
+	}
 }
 
 func (c *classicClient) wakeRebalance() {

@@ -224,7 +224,7 @@ func (c *classicConsumer) takeUp(ctx context.Context, q queue) error {
 	if c.orderly {
 		if c.lock(ctx, q.Broker, h); !h.locked() {
 			if c.family == javaClient {
-				time.AfterFunc(lockRetry, c.wakeRebalance)
+				c.rebalanceLater()
 			}
 			return errNotLocked
 		}
