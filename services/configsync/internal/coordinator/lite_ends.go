@@ -8,6 +8,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/lite"
 	"github.com/tandemlog/tandem/services/configsync/internal/shrink"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
 // liteIndex is what the lite groups of a session have in common.
@@ -100,6 +101,8 @@ func (s *session) liteReaders(parent, name string) (groups []string) {
 type liteNews struct {
 	topic, name string // of the light queue, and of the lite topic
 	storage.Bounds
+	// firstBefore is the first offset that the session knew before, or else Min.
+	firstBefore int64
 }
 
 // arrivedLite takes the lite topics out of what a watch has reported, and serves their members.
@@ -117,15 +120,18 @@ func (s *session) arrivedLite(ends storage.Ends) {
 		case b.Max == 0:
 			gone = append(gone, topic)
 		case byParent == nil:
-			byParent = map[string][]liteNews{parent: {{topic, name, b}}}
+			byParent = map[string][]liteNews{parent: {{topic, name, b, b.Min}}}
 		default:
-			byParent[parent] = append(byParent[parent], liteNews{topic, name, b})
+			byParent[parent] = append(byParent[parent], liteNews{topic, name, b, b.Min})
 		}
 	}
 	s.forgetLite(gone...)
 	for parent, all := range byParent {
 		s.lite.changeParent(parent, func(p *liteParent) {
-			for _, news := range all {
+			for i, news := range all {
+				if before, known := p.ends.All[news.name]; known {
+					all[i].firstBefore = before.Min
+				}
 				p.ends.Put(news.name, news.Bounds)
 			}
 		})
@@ -135,6 +141,9 @@ func (s *session) arrivedLite(ends storage.Ends) {
 
 func (lg *liteGroup) arrived(now int64, all []liteNews) {
 	for _, news := range all {
+		if news.Min > news.firstBefore {
+			lg.countRemovedUnread(news)
+		}
 		if sub := lg.g.topics[news.topic]; sub != nil {
 			if sub.setLiteBounds(news.Bounds); !sub.schedule(now) {
 				continue
@@ -143,6 +152,21 @@ func (lg *liteGroup) arrived(now int64, all []liteNews) {
 		lg.state.Offer(news.name)
 	}
 	lg.serve(now)
+}
+
+// countRemovedUnread counts what retention has just taken from a lite topic to which the group subscribes, but of which
+// it has got nothing yet. Later, these messages would look as if they were from before the group's time.
+func (lg *liteGroup) countRemovedUnread(news liteNews) {
+	s, q := lg.g.s, groupQueue{lg.g.name, news.topic, 0}
+	at, _ := s.offsetIn(q)
+	sub := lg.g.topics[news.topic]
+	hasBegun := at.Offset != entry.NoOffset || sub != nil && sub.queues[0].Next() > 0
+	if hasBegun || !lg.state.IsOwed(news.name) {
+		return
+	}
+	if s.server.knowsRetention() {
+		s.countRemoved(q, at.Resets, news.Min, func(from, to int64) int64 { return max(0, to-max(from, news.firstBefore)) })
+	}
 }
 
 // forgetLite drops all that the session knows of the light queues of lite topics that are deleted. It comes before the

@@ -225,3 +225,6 @@ func (g *Group) release(m *Member, name string) {
 		g.Offer(name)
 	}
 }
+
+// IsOwed reports whether the group subscribes to a lite topic, which a wildcard group does even without members.
+func (g *Group) IsOwed(name string) bool { return g.terms.Wildcard || g.IsSubscribed(name) }
