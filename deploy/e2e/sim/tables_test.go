@@ -3,6 +3,7 @@ package sim
 import (
 	"bytes"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -234,7 +235,9 @@ func TestAConfigSyncNodeThatWasAwayWaitsForTheCurrentOne(t *testing.T) {
 				for _, m := range s.slaves {
 					slaveTables = append(slaveTables, m.Services[1].Kill())
 				}
-				s.check(tc.change.make(s))
+				if err := tc.change.make(s); !s.world.Layout.Failover || !errors.Is(err, config.ErrChangeNotConfirmed) {
+					s.check(err)
+				}
 				time.Sleep(6 * time.Second) // without failover the note takes that long
 				storage, tables := s.master.Services[0].Kill(), s.master.Services[1].Kill()
 				inTurn(slaveTables...)()
