@@ -98,7 +98,7 @@ simulate: ## Whole clusters under faults on a simulated network, disks and clock
 	  -form $(if $(filter file,$(origin FORM)),all,$(FORM)) -duration $(DURATION) -faults "$(FAULTS)" -forced $(or $(FORCED),0) $(if $(filter-out 0,$(TWICE)),-twice)
 
 .PHONY: simulate-mutants
-simulate-mutants: ## Leaves out each rule of the archive and of disaster recovery in turn, and shows the check of the simulation that then fails (RULE=7 or RULE=disaster).
+simulate-mutants: ## Leaves out each rule of the archive, of disaster recovery and of confirmed changes in turn, and shows the check of the simulation that then fails (RULE=7, RULE=disaster or RULE=change).
 	@go run ./deploy/e2e/sim/mutants -out $(BIN)/mutants -only "$(RULE)" $$(go run ./deploy/e2e/sim/replay/overlay $(BIN)/overlay)
 
 SCENES ?= all

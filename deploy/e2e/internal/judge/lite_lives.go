@@ -22,8 +22,21 @@ func (h *History) expiryOf(r *seenRecord) *seenRecord {
 	return nil
 }
 
-func (h *History) hasExpired(m *message) bool {
-	return m.Lite && slices.ContainsFunc(m.queued(), func(r *seenRecord) bool { return h.expiryOf(r) != nil })
+// countsRemoval reports whether the cluster must count a lite message that retention has removed soon after a time.
+// That takes an offset, or a leader that sees the removal while the group subscribes. The count goes with an expiry.
+func (h *History) countsRemoval(m *message, seen time.Time) bool {
+	r := m.onlyCopy()
+	if r == nil || h.expiryOf(r) != nil {
+		return false
+	}
+	removal := brokerPeriod{r.broker, period{seen.Add(-saveTime), seen.Add(2 * saveTime)}}
+	subscribes := func(member *LiteMember) bool { return member.holds(m.Key, removal) }
+	readsThere := func(d *Delivery) bool {
+		return d.message.Topic == m.Topic && d.received.Before(seen) && d.message.home() == r.broker
+	}
+	return h.hadOffset(m, r, seen) ||
+		h.keepsLeader(r.broker, removal.period) && !h.unboundIn(m.Topic, period{m.sent.Add(-holdTime), removal.to}) &&
+			slices.ContainsFunc(h.membersOf(m.Topic), subscribes) && slices.ContainsFunc(h.handouts, readsThere)
 }
 
 // expiredRightly reports whether the lite topic of an unread message has expired, and was allowed to. That takes a
@@ -37,24 +50,24 @@ func (h *History) expiredRightly(m *message) bool {
 		decision := brokerPeriod{r.broker, period{expiry.Stored.Add(-unsubscribeTime), expiry.Stored}}
 		subscribes := func(member *LiteMember) bool { return member.holds(m.Key, decision) }
 		return h.unboundIn(m.Topic, decision.period) ||
-			!slices.ContainsFunc(h.membersOf(m.Topic), subscribes) && !h.hadOffset(m, r, expiry)
+			!slices.ContainsFunc(h.membersOf(m.Topic), subscribes) && !h.hadOffset(m, r, expiry.Stored)
 	})
 }
 
-// hadOffset reports whether the group has certainly finished the first message in the life of m's record before the
-// expiry, or has passed m without consuming it.
-func (h *History) hadOffset(m *message, record, expiry *seenRecord) bool {
+// hadOffset reports whether by a time the group has certainly finished the first message in the life of m's record, or
+// has passed m without consuming it.
+func (h *History) hadOffset(m *message, record *seenRecord, by time.Time) bool {
 	leavesOffset := func(d *Delivery) bool {
-		return !d.acked.IsZero() && d.acked.Before(expiry.Stored) && !d.expiredBy(d.acked) &&
-			!h.atRisk(record.broker, d.message.sent, expiry.Stored) &&
-			ackKept(h.states[record.broker], d.acked, expiry.Stored)
+		return !d.acked.IsZero() && d.acked.Before(by) && !d.expiredBy(d.acked) &&
+			!h.atRisk(record.broker, d.message.sent, by) && ackKept(h.states[record.broker], d.acked, by)
 	}
+	expiry := h.expiryOf(record)
 	for _, other := range h.byKey[m.orderingKey()] {
 		r := other.onlyCopy()
-		if r == nil || h.expiryOf(r) != expiry {
+		if r == nil || r.forfeited || r.broker != record.broker || h.expiryOf(r) != expiry {
 			continue
 		}
-		passed := record.precedes(r) && m.consumed().IsZero() && !other.consumed().IsZero()
+		passed := record.precedes(r) && m.consumed().IsZero() && !other.consumed().IsZero() && !other.consumed().After(by)
 		if passed || r.liteOffset() == 0 && slices.ContainsFunc(other.deliveries, leavesOffset) {
 			return true
 		}

@@ -190,7 +190,13 @@ func TestExpiry(t *testing.T) {
 		"with a subscriber":       subscribed,
 		"in a wildcard group":     unread(70, func(s story) { s.LiteMember("m", LiteGroup{Topic: "t", Wildcard: true}) }),
 		"beside a wildcard group": unread(70, func(s story) { s.WildcardGroup("all", "t") }),
-		"it was passed":           func(s story) { unread(70, func(s story) { s.send(lite1) })(s); s.consume(lite2.ID) },
+		"it was passed": func(s story) {
+			s.send(lite1)
+			s.send(lite2)
+			s.consume(lite2.ID)
+			s.pass(70, complete)
+			s.expire()
+		},
 	})
 	tell(t, "", map[string]func(story){
 		"no member wants it":     unread(70, func(s story) { s.subscriber("m", "b", false) }),
@@ -201,13 +207,21 @@ func TestExpiry(t *testing.T) {
 }
 
 func TestRemovedLiteMessagesAreCounted(t *testing.T) {
-	remove := func(s story) {
-		s.LiteMember("m", LiteGroup{Topic: "t", Wildcard: true})
-		s.send(lite1)
-		s.Removed[lite1.ID], s.Counted["t"] = Removal{}, 0
+	remove := func(read, subscribed string) func(story) {
+		return func(s story) {
+			s.subscriber("m", subscribed, false)
+			s.send(Message{ID: "read", Topic: "t", Key: read, Lite: true})
+			s.consume("read")
+			s.send(lite1)
+			s.pass(20, complete)
+			s.Removed[lite1.ID], s.Counted["t"] = Removal{Seen: time.Now()}, 0
+			s.pass(20, complete)
+		}
 	}
-	tell(t, Uncounted, map[string]func(story){"while the lite topic lives": remove})
-	tell(t, "", map[string]func(story){"the count has expired": func(s story) { remove(s); s.expire() }})
+	tell(t, Uncounted, map[string]func(story){"with an offset": remove("a", "b"), "with a subscriber": remove("b", "a")})
+	tell(t, "", map[string]func(story){
+		"with neither": remove("b", "b"), "the count has expired": func(s story) { remove("a", "a")(s); s.expire() },
+	})
 }
 
 // sendElsewhere has a lite message stored in a second broker group.
@@ -366,7 +380,7 @@ func TestLiteMoves(t *testing.T) {
 }
 
 func TestTwoMembersInOneLiteTopic(t *testing.T) {
-	tell(t, Overlapping, map[string]func(story){"side by side": func(s story) {
+	overlap := func(s story) {
 		s.send(lite1)
 		s.send(lite2)
 		d := s.Receive(Handout{ID: lite1.ID, Member: "x", Asked: time.Now()})
@@ -374,6 +388,11 @@ func TestTwoMembersInOneLiteTopic(t *testing.T) {
 		s.work("y", lite2.ID)
 		s.pass(1, complete)
 		d.End(false)
+	}
+	tell(t, Overlapping, map[string]func(story){"side by side": overlap})
+	tell(t, "", map[string]func(story){"retention has removed the first message": func(s story) {
+		overlap(s)
+		s.SeeLog(broker, "b", 1, nil)
 	}})
 }
 

@@ -20,10 +20,10 @@ type Removal struct {
 func (h *History) skippedBeforeRemoval(s Stored, overtaken []*message) (all []Finding) {
 	byTopic := map[string][]string{}
 	for _, m := range overtaken {
-		// A reset clears the count, and so does the expiry of a lite topic.
+		// A reset clears the count.
 		seen := s.Removed[m.ID].Seen
 		countLost := h.movedIn(m, period{seen, time.Now()}) || h.mayHaveExpiredAtLoser(m, seen) ||
-			h.removedByLoser(m, time.Now()) || h.hasExpired(m)
+			h.removedByLoser(m, time.Now()) || m.Lite && !h.countsRemoval(m, seen)
 		if _, counts := s.Counted[m.Topic]; counts && !countLost {
 			byTopic[m.Topic] = append(byTopic[m.Topic], m.ID)
 		}
