@@ -12,9 +12,12 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
+	"github.com/tandemlog/tandem/services/configsync/internal/accounts"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 )
 
@@ -133,4 +136,22 @@ func TestAClientCompletesItsChangeAtTheNextMaster(t *testing.T) {
 	if err := c.Topics().Delete(t.Context(), "orders", config.Condition{}); err != nil {
 		t.Errorf("the deletion: %v", err)
 	}
+}
+
+func TestARepeatedCreationOfAnAccountWaitsWithAnotherSecretToo(t *testing.T) {
+	k := newKeyed(t)
+	nodes, storages := withStorages(t, 2, func(c *Config) { c.Rights.Mode, c.Rights.KeyFile = authz.Enforce, k.file })
+	for i, f := range storages {
+		f.locked(func() { f.elects, f.required, f.note = true, 1, func() error { return nil } })
+		nodes[i].start()
+	}
+	promote(storages, 0, 1)
+	k.change(nodes[0], creation("first", false))
+	nodes[1].halt()
+	app := creation("app", false)
+	k.refused(nodes[0], accounts.ErrNotConfirmed, app)
+	app.GetCreate().Secret = secretOf("the repeat")
+	k.refused(nodes[0], accounts.ErrNotConfirmed, app)
+	nodes[1].start()
+	k.refused(nodes[0], rights.ErrAccountExists, app)
 }

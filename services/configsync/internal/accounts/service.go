@@ -180,6 +180,11 @@ func (k *Keeper) ChangeRights(
 	if err == nil && !req.GetDryRun() && next.Version.ID != "" {
 		err = t.outcome(k.o.Replica.Await(ctx, replica.AccountChange))
 	}
+	if errdefs.ClassOf(err) == errdefs.AlreadyExists && !req.GetDryRun() {
+		if unconfirmed := errdefs.As(t.outcome(k.o.Replica.Await(ctx, replica.ExistingAccount))); unconfirmed != nil {
+			err = unconfirmed.WithMsg("this call has changed nothing: the account exists, but a failover may undo that")
+		}
+	}
 	if err != nil {
 		return nil, err
 	}

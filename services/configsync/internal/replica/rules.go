@@ -23,6 +23,8 @@ const (
 	Import
 	// AccountChange changes or imports accounts.
 	AccountChange
+	// ExistingAccount is a creation that finds its account with other settings, as a repeat with a new secret does.
+	ExistingAccount
 	// Reset moves the offsets of a consumer group, and DelayReset moves the offset of one of RocketMQ's delay levels.
 	Reset
 	DelayReset
@@ -89,6 +91,8 @@ var rules = [...]rule{
 	AccountChange: {[]Subject{Accounts}, wait{safe, confirmTime}, wait{asSend, shortTime}},
 	Reset:         {[]Subject{Offsets}, wait{safe, shortTime}, wait{allPeers, shortTime}},
 	DelayReset:    {[]Subject{DelayOffsets}, wait{asSend, shortTime}, noWait},
+
+	ExistingAccount: {[]Subject{Accounts}, wait{safe, confirmTime}, noWait},
 
 	Automatic:        {nil, noWait, noWait},
 	GroupStart:       {[]Subject{Offsets}, wait{reachablePeers, startTime}, wait{reachablePeers, startTime}},
