@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
 // checkAbsence decides on the deletion of an entry that a read has not found. An earlier deletion may have ended
@@ -16,6 +17,20 @@ func (b *Broker) checkAbsence(ctx context.Context, c *config.Client, notFound er
 	_, err := c.FindMaster(ctx)
 	if err != nil && !b.confirmsTables(ctx) {
 		return notFound
+	}
+	return err
+}
+
+// confirmNotRetiring returns the error of a reinstatement that finds no mark. An earlier call may have left the
+// deletion of the mark unconfirmed, so ErrNotRetiring needs the master's confirmation.
+func (r *retiring) confirmNotRetiring(ctx context.Context) error {
+	if r.DryRun || !r.broker.confirmsTables(ctx) {
+		return ErrNotRetiring
+	}
+	const etagOfNoEntry = 1 // A mark that is created meanwhile must stay.
+	err := r.tables.Topics().Delete(ctx, RetiringTopic, config.Condition{Etag: etagOfNoEntry})
+	if err == nil || errdefs.ClassOf(err) == errdefs.NotFound {
+		return ErrNotRetiring
 	}
 	return err
 }

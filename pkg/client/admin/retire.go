@@ -203,7 +203,7 @@ func (c *Cluster) Reinstate(ctx context.Context, name string, o RetireOptions) (
 		return nil, err
 	}
 	if r.topics[r.broker.Name][RetiringTopic] == nil {
-		return nil, ErrNotRetiring
+		return nil, r.confirmNotRetiring(ctx)
 	}
 	out := &Retirement{Broker: r.broker.Name}
 	stopped := slices.DeleteFunc(r.sentTo(), func(t *config.Topic) bool {

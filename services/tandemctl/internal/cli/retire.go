@@ -66,6 +66,9 @@ func (a *app) retire(cmd *cobra.Command, f *retireFlags, name string) error {
 			step, question = api.reinstate, "Let "+name+" take sends again?"
 		}
 		plan, err := step(ctx, name, admin.RetireOptions{Force: f.Force, DryRun: true})
+		if errors.Is(err, admin.ErrNotRetiring) && !f.DryRun { // Only a real call waits for an unconfirmed --undo.
+			return a.retireOnce(ctx, f, name, step)
+		}
 		if err != nil {
 			return err
 		}

@@ -29,6 +29,9 @@ func TestARepeatOfAnUnconfirmedChangeWaitsAgain(t *testing.T) {
 	for _, line := range []string{"topic delete old --yes", "topic delete old --yes", "topic delete old --yes --cluster"} {
 		s.until(line+" --timeout 1s", exitFailed, "too few nodes")
 	}
+	const undo = "retire broker-a --undo --yes"
+	s.until(undo+" --timeout 1s", exitFailed, "too few nodes")
 	s.must(g.Heal())
+	s.until(undo, exitFailed, "is not being retired")
 	s.until("topic delete old --yes", exitFailed, "no such entry")
 }
