@@ -53,3 +53,27 @@ func TestANodeThatCannotGoOnDoesNotAskToBeTheOnlyCopy(t *testing.T) {
 		}
 	}
 }
+
+func TestABallotFromBeforeALoneChangeDoesNotBringTheSlaveBack(t *testing.T) {
+	v := pairView(true)
+	if v.e.ConfirmTablesAlone(v.Self) {
+		t.Error("a master that is not alone confirms tables alone")
+	}
+	v.passWithWitness()
+	v.e.Steer(v.Self)
+	v.e.ObserveWitness(v.Self, v.Now, WitnessAnswer{Record: v.e.copies.asked})
+	v.e.Steer(v.Self)
+	if !v.e.ConfirmTablesAlone(v.Self) {
+		t.Fatal("a master that is alone does not confirm tables")
+	}
+	slave := agreedPeer(0)
+	slave.Ballot.ConfigSync = SyncSteady
+	changed := v.Now
+	v.Now = changed.Add(time.Millisecond)
+	for _, asked := range []time.Time{changed.Add(-time.Millisecond), v.Now} {
+		v.e.Observe(v.Self, 0, asked, *slave)
+		if waits := v.e.awaitsTables(v.Self); waits != asked.Before(changed) {
+			t.Errorf("with a ballot from %v after the change, the master waits: %t", asked.Sub(changed), waits)
+		}
+	}
+}
