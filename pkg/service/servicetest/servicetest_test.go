@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
@@ -19,7 +20,7 @@ const childVar = "SERVICETEST_RUN_CHILD"
 func TestMain(m *testing.M) {
 	if os.Getenv(childVar) != "" {
 		fmt.Println(os.Args[1:]) //nolint:forbidigo // the parent reads it
-		select {}
+		<-time.After(time.Hour)  // The parent kills it. The runtime would end an empty select as a deadlock.
 	}
 	os.Exit(m.Run()) //nolint:forbidigo // that is how TestMain ends
 }
