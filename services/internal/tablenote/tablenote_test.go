@@ -10,7 +10,9 @@ func TestCompare(t *testing.T) {
 	all := func(v *storagev1.NotedVersion) *storagev1.TableVersions {
 		return &storagev1.TableVersions{Topics: v, Groups: v, Offsets: v, Accounts: v}
 	}
-	noted, everything := all(&storagev1.NotedVersion{Epoch: 3, Counter: 10, Sum: 1}), Lacks{true, true, true, true}
+	noted := all(&storagev1.NotedVersion{Epoch: 3, Counter: 10, Sum: 1})
+	noted.ConfirmedOffsets = noted.GetOffsets()
+	everything := Lacks{true, true, true, true, true}
 	for name, tc := range map[string]struct {
 		own  *storagev1.TableVersions
 		want Lacks
@@ -19,7 +21,7 @@ func TestCompare(t *testing.T) {
 		"more changes in an earlier epoch": {all(&storagev1.NotedVersion{Epoch: 2, Counter: 20, Sum: 2}), everything},
 		"the same content":                 {all(&storagev1.NotedVersion{Epoch: 2, Counter: 9, Sum: 1}), Lacks{}},
 		"a later change":                   {all(&storagev1.NotedVersion{Epoch: 3, Counter: 11, Sum: 2}), Lacks{}},
-		"no tables, and rights are off":    {nil, Lacks{Topics: true, Groups: true, Offsets: true}},
+		"no tables, and rights are off":    {nil, Lacks{Topics: true, Groups: true, Offsets: true, ConfirmedOffsets: true}},
 	} {
 		if got := Compare(tc.own, noted); got != tc.want {
 			t.Errorf("%s: %+v, want %+v", name, got, tc.want)

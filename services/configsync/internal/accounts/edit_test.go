@@ -99,23 +99,17 @@ func TestChanges(t *testing.T) {
 func TestOnlyPeersThatFollowThisEpochConfirm(t *testing.T) {
 	const has = `status{loaded:true document_id:"x" epoch:2 counter:5}`
 	for report, want := range map[string]bool{
-		`caller{address:"peer" ` + has + `} known_epoch:2`:                                           true,
-		`caller{address:"peer" ` + has + `} known_epoch:3`:                                           false,
-		`caller{address:"peer" unsaved:true ` + has + `} known_epoch:2`:                              false,
-		`caller{address:"storage" ` + has + `}`:                                                      false,
-		`caller{address:"peer" status{loaded:true document_id:"x" epoch:2 counter:4}} known_epoch:2`: false,
-		`caller{address:"peer" status{loaded:true document_id:"x" epoch:3 counter:6}} known_epoch:2`: false,
-		`caller{address:"peer" status{loaded:true document_id:"y" epoch:2 counter:5}} known_epoch:2`: false,
+		`caller{address:"peer" ` + has + `} known_epoch:2`:              true,
+		`caller{address:"peer" ` + has + `} known_epoch:3`:              false,
+		`caller{address:"peer" unsaved:true ` + has + `} known_epoch:2`: false,
+		`caller{address:"peer"} known_epoch:2`:                          false,
 	} {
 		req := &configsyncv1.FollowRightsRequest{}
 		if err := prototext.Unmarshal([]byte(report), req); err != nil {
 			t.Fatal(err)
 		}
-		table := followers{all: map[*follower]struct{}{}}
-		for range 2 { // a peer that has connected again counts once
-			table.all[&follower{report: req.GetCaller(), knownEpoch: req.GetKnownEpoch()}] = struct{}{}
-		}
-		if got := table.reportsSaved("peer", rights.Version{ID: "x", Epoch: 2, Counter: 5}, 2); got != want {
+		version := replicaVersion(rights.Version{ID: "x", Epoch: 2, Counter: 5})
+		if got := confirmedVersion(req.GetCaller(), req.GetKnownEpoch(), 2) == version; got != want {
 			t.Errorf("%s: %t", report, got)
 		}
 	}

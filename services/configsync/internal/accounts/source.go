@@ -29,17 +29,21 @@ func (k *Keeper) savedAt(ctx context.Context, peer string, epoch int64) (none re
 	if err != nil || len(list.GetProcesses()) == 0 {
 		return none, err
 	}
-	self := list.GetProcesses()[0]
-	version := follow.VersionIn(self)
-	if version == nil || self.GetUnsaved() {
-		return none, nil
-	}
 	// The epoch is read last, so that any later leader polls the peer after it has saved the version.
 	answer, err := k.fetch(ctx, peer, epoch)
-	if err != nil || answer.GetOffer().GetKnownEpoch() > epoch {
+	if err != nil {
 		return none, err
 	}
-	return replicaVersion(*version), nil
+	return confirmedVersion(list.GetProcesses()[0], answer.GetOffer().GetKnownEpoch(), epoch), nil
+}
+
+// confirmedVersion returns the version that a peer's report confirms to the leader of an epoch.
+func confirmedVersion(report *configsyncv1.ProcessRights, knownEpoch, epoch int64) replica.Version {
+	version := follow.VersionIn(report)
+	if version == nil || report.GetUnsaved() || knownEpoch > epoch {
+		return replica.Version{}
+	}
+	return replicaVersion(*version)
 }
 
 // fetch has a peer promise an epoch. The answer has the peer's document if that is newer than the local one.

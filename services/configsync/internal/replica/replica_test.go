@@ -178,3 +178,17 @@ func TestAHangingPeerDelaysNoOther(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyTheSameSeriesAndEpochIncludeAVersion(t *testing.T) {
+	for saved, want := range map[Version]bool{
+		{Series: "x", Epoch: 2, Counter: 5}: true,
+		{Series: "x", Epoch: 2, Counter: 6}: true,
+		{Series: "x", Epoch: 2, Counter: 4}: false,
+		{Series: "x", Epoch: 3, Counter: 6}: false,
+		{Series: "y", Epoch: 2, Counter: 5}: false,
+	} {
+		if got := saved.includes(Version{Series: "x", Epoch: 2, Counter: 5}); got != want {
+			t.Errorf("%+v includes the version: %t", saved, got)
+		}
+	}
+}

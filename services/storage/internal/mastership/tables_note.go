@@ -13,7 +13,8 @@ import (
 
 // ErrNoteNotSafe says that the next master might not learn of this node's note of the tables.
 var ErrNoteNotSafe = errdefs.New(errdefs.Unavailable, "NOTE_NOT_SAFE",
-	"too few storages have saved the note of the tables in this epoch")
+	"too few storages have saved the note of the tables in this epoch").
+	WithRemedy("start the slaves, and repeat the change at the master")
 
 const (
 	// notePause lies between two looks at something that a note waits for.
