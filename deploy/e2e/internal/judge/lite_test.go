@@ -366,6 +366,12 @@ func TestLiteMoves(t *testing.T) {
 		}
 	}
 	first, last, end := LiteStart{}, LiteStart{Tail: new(1)}, LiteStart{Tail: new(0)}
+	tell(t, AckUndone, map[string]func(story){"long after a move": func(s story) {
+		move("", first, true, "12")(s)
+		s.pass(10, complete)
+		s.work("m", lite2.ID)
+		s.pass(1, complete)
+	}})
 	tell(t, ResetUndone, map[string]func(story){"no replay": move("12", last, true, "")})
 	tell(t, Reordered, map[string]func(story){"a replay out of order": move("12", first, true, "21")})
 	tell(t, OldMessage, map[string]func(story){"more than the tail": move("12", last, true, "12")})
@@ -380,20 +386,26 @@ func TestLiteMoves(t *testing.T) {
 }
 
 func TestTwoMembersInOneLiteTopic(t *testing.T) {
-	overlap := func(s story) {
-		s.send(lite1)
-		s.send(lite2)
-		d := s.Receive(Handout{ID: lite1.ID, Member: "x", Asked: time.Now()})
-		d.Begin()
-		s.work("y", lite2.ID)
-		s.pass(1, complete)
-		d.End(false)
+	overlap := func(second Message) func(story) {
+		return func(s story) {
+			s.send(lite1)
+			if second != lite1 {
+				s.send(second)
+			}
+			d := s.Receive(Handout{ID: lite1.ID, Member: "x", Asked: time.Now()})
+			d.Begin()
+			s.work("y", second.ID)
+			s.pass(1, complete)
+			d.End(false)
+		}
 	}
-	tell(t, Overlapping, map[string]func(story){"side by side": overlap})
-	tell(t, "", map[string]func(story){"retention has removed the first message": func(s story) {
-		overlap(s)
-		s.SeeLog(broker, "b", 1, nil)
-	}})
+	removed := func(second Message) func(story) {
+		return func(s story) { overlap(second)(s); s.SeeLog(broker, "b", 1, nil) }
+	}
+	tell(t, Overlapping, map[string]func(story){
+		"side by side": overlap(lite2), "in one message that retention removes": removed(lite1),
+	})
+	tell(t, "", map[string]func(story){"retention has removed the first message": removed(lite2)})
 }
 
 func TestASuspendedMessageIsNotPassed(t *testing.T) {

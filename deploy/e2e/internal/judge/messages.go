@@ -146,7 +146,7 @@ func (h *History) undoneAck(m *message, broker string) []Finding {
 			covered := r.To.Before(acked) && m.sent.Before(r.Asked.Add(resetTime))
 			return r.Topic == m.Topic && r.Broker == broker && covered && r.Asked.Before(again.at)
 		})
-		reset = reset || m.Lite && h.movedIn(m, period{m.sent, again.received})
+		reset = reset || m.Lite && h.movedIn(m, period{m.handouts[0].handout.Asked, again.received})
 		if again.received.After(acked) && !reset && !h.atRisk(broker, m.sent, acked.Add(saveTime)) &&
 			ackKept(h.states[broker], acked, again.received) {
 			return []Finding{Findingf(AckUndone, "%s was acknowledged at %s in %s, and has come again at %s",
