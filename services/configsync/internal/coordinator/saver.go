@@ -13,7 +13,7 @@ type saver struct {
 	file *snapshot.File
 	// committing is held by a sweep, so that its commits cannot follow the removal of an expired lite topic.
 	committing ctxlock.Lock
-	previous   *snapshot.Snapshot // the session's latest snapshot; only a sweep uses it
+	previous   *snapshot.Snapshot // the session's latest snapshot; only the session's own goroutine uses it
 
 	dirty   atomic.Bool   // something has changed since the latest snapshot was begun
 	version atomic.Int64  // the stamp of that snapshot

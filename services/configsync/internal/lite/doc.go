@@ -22,9 +22,14 @@
 // in snapshots, which the slaves copy. While there is no master, a slave stands in, and hands out no lite messages.
 //
 // A change is safe when the master and as many slaves as a send needs have a snapshot with it. The coordinator waits
-// for that before it answers a [Change]. If the change does not become safe, an unsubscription in a broker group with
-// automatic failover fails. It is in effect all the same, until the proxy or the next list restores the subscription.
-// Any other change succeeds, because the proxy can repeat it. Unlike a table, a snapshot needs no note at the storages.
+// for that before it answers a [Change]. These are steps 1 and 2 of package replica. The storages do not note the
+// versions of snapshots, so there is no step 3, and the next coordinator may miss a safe change (see Limits).
+//
+// If a change does not become safe in time, it is in effect all the same, and the answer depends on its kind:
+//
+//   - An unsubscription in a broker group with automatic failover fails, because the next master could go on
+//     delivering. The client keeps the name in its set, so the proxy or the next list restores the subscription.
+//   - Any other change succeeds. If a failover undoes a subscription, the proxy or the next list repeats it.
 //
 // A proxy passes the client's calls on to all broker groups, and has three things for each member:
 //
@@ -34,6 +39,14 @@
 //     whose record of the member is not intact ([Member.IsIntact]). trust.go says which copy counts.
 //   - The watch runs at the proxy that has the member's stream. It turns [Member.LostSince] into notices, even if
 //     the member is busy. With a new stream or a new coordinator, it gets all remembered losses again.
+//
+// Four terms say how far the coordinator relies on its record of a member, and on the proxies' copies:
+//
+//   - A record is intact if it has inherited all safe changes from the previous coordinator. It needs no copy.
+//   - A record is exact if it has inherited all changes, as after a planned change of the master. At first, a proxy
+//     may then receive with the previous coordinator's token ([Member.Accepts]).
+//   - A member is changing for [QuietTime] after it has given a lite topic up. Some copies may still have that name.
+//   - A copy is trusted if it may add lite topics. A copy that has missed a recent unsubscription is not trusted.
 //
 // # States
 //

@@ -9,7 +9,8 @@ import (
 type Origin struct {
 	// HasCrashed says that the snapshot was not the last state of its coordinator.
 	HasCrashed bool
-	// WasAlone says that no other coordinator can have taken changes beside that one.
+	// WasAlone says that no other coordinator can have taken changes beside that one. It is unrelated to the master
+	// of a pair that confirms sends alone.
 	WasAlone bool
 	// LacksHistory says that any number of confirmed changes may be missing, as after a restore or a forced change of
 	// the site.

@@ -9,7 +9,8 @@ import (
 
 // Snapshots keep the subscriptions as a log of rows. ../snapshot/FORMAT.md has their bytes.
 
-// rowKind is the kind of a row. Each row also has a text.
+// rowKind is the kind of a row. Each row also has a text. Release 5 reads all these kinds, and would reject a snapshot
+// with any further kind.
 type rowKind byte
 
 const (

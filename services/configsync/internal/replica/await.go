@@ -23,7 +23,8 @@ type target struct {
 }
 
 // Await waits until the nodes that the rule of a change names have saved all that this node now has of the change's
-// subjects. Otherwise it returns ErrNotConfirmed. The caller has saved the change, and has left the role.
+// subjects. Otherwise it returns ErrNotConfirmed. The caller has saved the change. It must not hold the lock that
+// role.Manager.Enter takes, because the wait would then delay the end of the epoch.
 func (r *Replica) Await(ctx context.Context, change Change) error {
 	w := r.waitOf(change)
 	if w.quorum == noPeer {

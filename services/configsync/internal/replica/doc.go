@@ -4,7 +4,8 @@
 // # When a change is safe
 //
 // In a broker group with automatic failover, an operator's confirmed change survives every fault that a confirmed send
-// survives. Let k be the number of slaves that a send needs. A change is confirmed after three steps:
+// survives. Let k be the number of slaves that a send needs, which is 1 in a group of three nodes. A change is safe,
+// and is confirmed, after three steps:
 //
 //  1. The leader has saved it. From then on it is in effect, whatever follows.
 //  2. k peers have saved it, so it outlasts the loss of any k disks. The leader asks each peer at its listed address,
@@ -33,6 +34,7 @@
 //   - Without automatic failover, or beside a storage of release 5, topics and groups wait for no peer, and there is no
 //     step 3. The storages note all versions by themselves within some seconds.
 //   - The note has no versions of snapshots and delay offsets. A new leader gets those only from peers that respond.
+//     So package lite, whose subscriptions are in snapshots, already calls a change safe after step 2.
 //   - A promotion by force gives up the changes that only silent nodes have, as it gives up their messages.
 //
 // # A new leader
