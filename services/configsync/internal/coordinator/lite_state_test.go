@@ -85,3 +85,15 @@ func TestOrderedQueuesWaitForTheOtherSiteAfterAnUnfence(t *testing.T) {
 		r.expect(&request{Ordered: true}, 1)
 	})
 }
+
+// A stand-in starts an unknown group at the time that the version names, so a later time would skip messages.
+func TestFrequentSubscriptionsDoNotMoveTheVersionAheadOfTheClock(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.bind()
+		for i := range 200 {
+			r.subscribe("one", fmt.Sprint("a", i))
+		}
+		ahead := time.Until(time.UnixMilli(r.c.file.Latest().Version))
+		r.check(ahead < 10*time.Millisecond, "the version is %v ahead of the clock", ahead)
+	})
+}

@@ -171,14 +171,15 @@ func (s *session) takeSnapshot(visit func(g *group, now int64, out *swept)) (*sw
 // saveForCalls takes a snapshot for which calls wait. Then it rests for as long as that has taken, so that a steady
 // stream of changes shares snapshots, and leaves the groups' locks and the disk to others.
 func (s *session) saveForCalls(ctx context.Context) error {
-	const longestRest = 100 * time.Millisecond
+	// Each snapshot raises the version by a millisecond at least, and the version must not run ahead of the clock.
+	const shortestRest, longestRest = time.Millisecond, 100 * time.Millisecond
 	began := time.Now()
 	_, err := s.takeSnapshot(func(g *group, now int64, out *swept) {
 		if out.saving {
 			g.save(now, out)
 		}
 	})
-	backoff.Sleep(ctx, min(time.Since(began), longestRest))
+	backoff.Sleep(ctx, min(max(time.Since(began), shortestRest), longestRest))
 	return err
 }
 
