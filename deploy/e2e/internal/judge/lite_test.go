@@ -404,8 +404,8 @@ func TestTwoMembersInOneLiteTopic(t *testing.T) {
 	}
 	tell(t, Overlapping, map[string]func(story){
 		"side by side": overlap(lite2), "in one message that retention removes": removed(lite1),
+		"retention has removed the first message": removed(lite2),
 	})
-	tell(t, "", map[string]func(story){"retention has removed the first message": removed(lite2)})
 }
 
 func TestASuspendedMessageIsNotPassed(t *testing.T) {

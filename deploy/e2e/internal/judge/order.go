@@ -183,8 +183,6 @@ func (h *History) mayOverlap(q brokerQueue, first, second *Delivery) bool {
 	switch {
 	case between.meetsAny(h.splits): // each of two masters hands the queue out
 		return true
-	case first.message.Lite && first.message != second.message && h.removedBy(first.message, between.to):
-		return true // Retention unlocks a queue for its later messages.
 	case h.unboundIn(first.message.Topic, between):
 		return true
 	case h.movedIn(first.message, between):

@@ -198,11 +198,14 @@ func TestADamagedSnapshotFallsBackToTheFloor(t *testing.T) {
 	})
 }
 
-func TestRetentionUnlocksAQueue(t *testing.T) {
+func TestRetentionUnlocksAQueueWhenItsMemberHasReported(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 5)
-		r.expect(&request{MaxMessages: 2, Ordered: true}, 0, 1)
+		held := r.expect(&request{MaxMessages: 2, Ordered: true}, 0, 1)
 		r.retain(3)
+		r.ack(held[0])
+		r.expect(&request{Ordered: true})
+		r.settle(later, time.Hour, held[1])
 		r.expect(&request{Ordered: true}, 3, 4)
 	})
 }

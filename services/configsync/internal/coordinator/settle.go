@@ -379,6 +379,10 @@ func (c *Coordinator) PrepareCopy(
 	held := false
 	s.withQueue(req.GetHandle(), func(_ cursor, q *inflight.Queue) {
 		held = q.MayFinish(r.QueueOffset, r.Delivery) == inflight.Applied
+		if held && q.IsRemoved(r.QueueOffset) { // It cannot be copied, and is counted as removed.
+			q.Acknowledge(s.now(), r.QueueOffset, r.Delivery)
+			held = false
+		}
 	})
 	topic, fits := deadLetterTopic(r.Group)
 	if req.GetRetry() {

@@ -108,8 +108,9 @@ func (w *walk) step() {
 		w.takeOver(int64(len(w.facts)))
 	case n < 99:
 		w.retain(int64(anywhere))
-		for i := range anywhere {
-			w.facts[i] = &fact{finished: true}
+		for _, f := range w.facts[:anywhere] { // A member that holds a removed message may still acknowledge it.
+			f.finished = true
+			delete(w.pledges, f)
 		}
 	default:
 		w.reset(int64(anywhere))

@@ -287,6 +287,22 @@ func TestChangesFromOutside(t *testing.T) {
 	}
 }
 
+func TestAnOrderedQueueWaitsForABatchThatRetentionHasRemoved(t *testing.T) {
+	for name, end := range map[string]func(*rig, uint64){
+		"acknowledged": func(r *rig, delivery uint64) { r.Acknowledge(r.now, 0, delivery) },
+		"expired":      func(r *rig, _ uint64) { r.now += invisible },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, 3, Lease{Ordered: true})
+			delivery := r.deliver(1, 0)
+			r.SetBounds(2, 3)
+			r.deliver(1)
+			end(r, delivery)
+			r.deliver(1, 2)
+		})
+	}
+}
+
 func TestAReplayWaitsForTheOrderedBatchFromBeforeTheReset(t *testing.T) {
 	r := newRig(t, 2, Lease{Ordered: true, Member: &Member{Seen: start}, Timeout: invisible})
 	d := r.deliver(2, 0, 1)

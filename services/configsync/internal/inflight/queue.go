@@ -53,6 +53,7 @@ type Queue struct {
 	voided     int        // messages that a member held at a reset and has not reported about
 	unreported []int64    // their offsets, which a snapshot does not keep
 	used       bool       // this coordinator has handed out messages
+	hasRemoved bool       // dropRemoved waits for a member
 	newFirst   bool       // new messages get the larger half of the next batch
 
 	saved savedQueue
@@ -167,8 +168,21 @@ func (q *Queue) Voided(now, offset int64, delivery uint64) {
 // SetBounds takes the first and the next offset that the storage shows.
 func (q *Queue) SetBounds(begin, end int64) {
 	q.begin, q.end = begin, end
-	q.finishBelow(begin)
+	q.dropRemoved()
 }
+
+// dropRemoved finishes what retention has removed. An ordered queue puts that off while a member works on such a
+// message, because the next batch must not run beside it.
+func (q *Queue) dropRemoved() {
+	removed, _ := q.search(q.begin)
+	q.hasRemoved = q.ordered && slices.ContainsFunc(q.open[:removed], func(e entry) bool { return e.phase == sent })
+	if !q.hasRemoved {
+		q.finishBelow(q.begin)
+	}
+}
+
+// IsRemoved reports whether retention has removed the message at an offset, so that it cannot be read again.
+func (q *Queue) IsRemoved(offset int64) bool { return offset < q.begin }
 
 func (q *Queue) finishBelow(offset int64) {
 	if offset > q.Floor() {

@@ -47,6 +47,10 @@ func appendRun(runs []Run, e *entry, action Action) []Run {
 // Repeat returns what an earlier request with the same attempt id still holds, with the same delivery and count.
 // In an ordered queue that ends at the first message which it does not hold.
 func (q *Queue) Repeat(now int64, l *Lease) (runs []Run) {
+	isOfAttempt := func(e entry) bool { return l.Attempt != 0 && e.held() && e.lease.Attempt == l.Attempt }
+	if q.hasRemoved && slices.ContainsFunc(q.open, isOfAttempt) {
+		q.finishBelow(q.begin) // The member has never got the removed messages, and they cannot be read again.
+	}
 	for i := 0; l.Attempt != 0 && i < len(q.open); i++ {
 		e := &q.open[i]
 		switch held := e.held() && e.lease.Attempt == l.Attempt && e.deadline() > now; {
@@ -97,6 +101,9 @@ func (q *Queue) fresh(maxOpen int32) int {
 func (q *Queue) ready(now int64, l *Lease) bool {
 	q.ordered = l.Ordered || q.ordered && len(q.open) > 0
 	q.expire(now)
+	if q.hasRemoved {
+		q.dropRemoved()
+	}
 	return q.Due(l.MaxOpen) <= now
 }
 
