@@ -36,6 +36,7 @@ var (
 	ErrRightsOff = errdefs.New(errdefs.FailedPrecondition, "RIGHTS_OFF", "rights are off on this node").
 			WithRemedy("set rights.mode and rights.keyFile on all processes")
 	// ErrNotConfirmed: the change holds, but too few peers have saved it, and a change of the master may undo it.
+	// If its Meta has the key "refusal", the call was refused for that reason, and an earlier change is unconfirmed.
 	ErrNotConfirmed = errdefs.New(errdefs.Unavailable, "RIGHTS_NOT_CONFIRMED", "too few peers have saved the change")
 )
 
@@ -187,8 +188,10 @@ func (r *Rights) repeat(ctx context.Context, f call) error {
 		case !elsewhere(err), last == nil && errors.Is(err, ErrUnreachable):
 			return err
 		}
-		// That a change was made says more than why a later try failed.
-		if last == nil || errdefs.ClassOf(err) != errdefs.DeadlineExceeded && !errors.Is(last, ErrNotConfirmed) {
+		// That a change was made says more than why a later try failed. Of two unconfirmed tries the later one
+		// counts, because a new master may have made a change that the old master had refused.
+		if last == nil || errors.Is(err, ErrNotConfirmed) ||
+			errdefs.ClassOf(err) != errdefs.DeadlineExceeded && !errors.Is(last, ErrNotConfirmed) {
 			last = err
 		}
 		wait := pause.Next()

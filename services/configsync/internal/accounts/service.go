@@ -182,7 +182,10 @@ func (k *Keeper) ChangeRights(
 	}
 	if errdefs.ClassOf(err) == errdefs.AlreadyExists && !req.GetDryRun() {
 		if unconfirmed := errdefs.As(t.outcome(k.o.Replica.Await(ctx, replica.ExistingAccount))); unconfirmed != nil {
-			err = unconfirmed.WithMsg("this call has changed nothing: the account exists, but a failover may undo that")
+			err = unconfirmed.WithMsg("this call has changed nothing: the account exists, but a failover may undo that").
+				With("refusal", errdefs.ReasonOf(err)).
+				WithRemedy("start the other config sync nodes, and repeat the call. The account keeps its first " +
+					"secret; if that is lost, `tandemctl account rotate` makes a new one")
 		}
 	}
 	if err != nil {

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -65,6 +66,8 @@ func (a *app) changeSecret(ctx context.Context, c *config.RightsChange, secret, 
 	return a.withRights(ctx, func(r *config.Rights) error {
 		_, err := r.Change(ctx, &configsyncv1.ChangeRightsRequest{Changes: []*config.RightsChange{c}})
 		switch class := errdefs.ClassOf(err); {
+		case errors.Is(err, config.ErrNotConfirmed) && errdefs.As(err).Meta["refusal"] != "":
+			return err // The unconfirmed change is an earlier one, so this secret is not in effect.
 		case class == errdefs.Unavailable, class == errdefs.DeadlineExceeded, class == errdefs.Canceled:
 			done = "The change may have been made; to repeat it, give this secret to --secret-file."
 		case err != nil:

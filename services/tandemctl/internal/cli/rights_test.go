@@ -21,6 +21,7 @@ import (
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
@@ -165,7 +166,10 @@ func TestCommandsAboutAccountsSendTheirChange(t *testing.T) {
 }
 
 func TestANewSecretIsShownOnlyIfItMayHold(t *testing.T) {
-	for failure, shown := range map[error]bool{nil: true, config.ErrNotConfirmed: true, rights.ErrAccountExists: false} {
+	for failure, shown := range map[error]bool{
+		nil: true, config.ErrNotConfirmed: true, rights.ErrAccountExists: false,
+		config.ErrNotConfirmed.With("refusal", rights.ErrAccountExists.Reason): false,
+	} {
 		n := startRightsNode(t)
 		n.failure = failure
 		line := "account create shop"
@@ -173,7 +177,10 @@ func TestANewSecretIsShownOnlyIfItMayHold(t *testing.T) {
 			line += " --timeout 1s"
 		}
 		r, sent := n.ctl("", line)
-		for late := time.Now().Add(testkit.Patience); sent == nil && time.Now().Before(late); { // it ran out before a try
+		unanswered := func() bool { // The time ran out before the first answer.
+			return sent == nil || failure != nil && !strings.Contains(r.err, errdefs.As(failure).Msg)
+		}
+		for late := time.Now().Add(testkit.Patience); unanswered() && time.Now().Before(late); {
 			r, sent = n.ctl("", line)
 		}
 		secret := sent.GetCreate().GetSecret()
