@@ -23,10 +23,12 @@ var ErrFIFOLag = errdefs.New(errdefs.FailedPrecondition, "FIFO_HAS_LAG", "messag
 // Bits of a topic's permission.
 const permWrite, permRead = 2, 4
 
-// isFIFO includes parent topics, as a change of their queues moves lite topics like message groups.
+// isFIFO includes parent topics, because proxies of release 5 move lite topics when the parent's queues change.
 func isFIFO(t *config.Topic) bool {
-	return typeOf(t) == rocketmq.TypeFIFO || typeOf(t) == rocketmq.TypeLite
+	return typeOf(t) == rocketmq.TypeFIFO || isLiteParent(t)
 }
+
+func isLiteParent(t *config.Topic) bool { return typeOf(t) == rocketmq.TypeLite }
 
 func writable(t *config.Topic) bool { return t.GetPerm()&permWrite != 0 && t.GetWriteQueues() > 0 }
 
@@ -87,7 +89,7 @@ func (c *Cluster) reviewTopic(ctx context.Context, steps []*step[*config.Topic],
 	if justStopped && !backoff.Sleep(ctx, proxyDelay) {
 		return ctx.Err()
 	}
-	return guardFIFO(ctx, c.caller, holders, name)
+	return guardFIFO(ctx, c.caller, holders, name, slices.ContainsFunc(before, isLiteParent))
 }
 
 // proxyDelay is how long a proxy may go on storing sends after their topic has lost the permission.
@@ -122,16 +124,18 @@ func changesQueues(fields []string) bool {
 }
 
 // guardFIFO returns ErrFIFOLag if messages of a topic wait in one of these broker groups. It counts the messages
-// of all consumer groups, and names the groups that the caller may see.
-func guardFIFO(ctx context.Context, caller *authz.Caller, brokers []*Broker, topic string) error {
+// of all consumer groups, and names the groups that the caller may see. parent says that the topic has lite topics.
+func guardFIFO(ctx context.Context, caller *authz.Caller, brokers []*Broker, topic string, parent bool) error {
 	parts, err := readBacklogs(ctx, brokers, topic)
 	if err != nil {
 		return ErrFIFOLag.WithMsg("the lag of the FIFO topic %s is not known, and nothing was changed", topic).Wrap(err)
 	}
 	waiting := map[string]int64{}
+	var places []string
 	for _, p := range parts {
 		for _, w := range p.Value.waiting {
 			waiting[w.Group] += w.Messages
+			places = appendNew(places, p.Broker)
 		}
 	}
 	if len(waiting) == 0 {
@@ -152,14 +156,19 @@ func guardFIFO(ctx context.Context, caller *authz.Caller, brokers []*Broker, top
 	if concealed {
 		whom = append(whom, "some for consumer groups that this account may not see")
 	}
-	const text = "the queues of the %s topic %s stay as they are: new messages could overtake those that wait, %s"
-	if slices.ContainsFunc(parts, func(p In[backlog]) bool { return p.Value.awaitsSubscribers }) {
-		return ErrFIFOLag.WithMsg(text, "parent", topic, firstNames(whom)).WithRemedy("subscribe to its unread lite "+
-			"topics, or skip them: `tandemctl offset reset --group GROUP --topic %s --to next`. Then %s",
-			topic, ErrFIFOLag.Remedy)
+	if parent {
+		return ErrFIFOLag.WithMsg("the queues of the parent topic %s stay as they are while messages in %s wait, %s",
+			topic, joinAnd(places), firstNames(whom)).WithRemedy(parentRemedy)
 	}
-	return ErrFIFOLag.WithMsg(text, "FIFO", topic, firstNames(whom))
+	return ErrFIFOLag.WithMsg("the queues of the FIFO topic %s stay as they are: new messages could overtake those "+
+		"that wait, %s", topic, firstNames(whom))
 }
+
+// parentRemedy does not advise skipping messages, because a forced change leaves them all to their lite groups.
+const parentRemedy = "force the change if only lite groups read the topic: they lose no message. The order holds " +
+	"too, unless a proxy of release 5 or older runs, or messages wait in a broker group that stops taking sends. " +
+	"Otherwise pause the producers, and let the groups read the messages first, also in lite topics without a " +
+	"subscriber"
 
 // Waiting is messages of a topic that a consumer group has not finished.
 type Waiting struct {

@@ -18,8 +18,6 @@ var errRetriesUnknown = errdefs.New(errdefs.Unavailable, "INDEX_BEHIND",
 // reader.
 type backlog struct {
 	waiting []Waiting // by topic and consumer group
-	// awaitsSubscribers says that some of the messages are in lite topics that their group has yet to subscribe to.
-	awaitsSubscribers bool
 }
 
 // owedMessages returns how many messages the consumer group of a row can still get. That is more than the lag for a
@@ -47,7 +45,6 @@ func newBacklog(rows []*config.Lag, queues map[string][]*client.Queue) backlog {
 		r := readerOf(row.GetTopic(), row.GetGroup())
 		// A topic that the group has dropped counts too, as guards protect every unread message.
 		sums[r], read[row.GetTopic()] = sums[r]+owedMessages(row), true
-		l.awaitsSubscribers = l.awaitsSubscribers || row.GetLite().GetUnsubscribedMessages() > 0
 	}
 	for r, sum := range sums {
 		topic, group := r.split()

@@ -243,7 +243,8 @@ func (r *retiring) permit(ctx context.Context, topics []*config.Topic, write boo
 
 func (r *retiring) permitOne(ctx context.Context, t *config.Topic, write bool) (*config.Topic, error) {
 	if (isFIFO(t) || isFIFO(r.elsewhere(t.GetName()))) && !r.Force {
-		if err := guardFIFO(ctx, nil, r.all, t.GetName()); err != nil { // Only a Super account retires.
+		parent := isLiteParent(t) || isLiteParent(r.elsewhere(t.GetName()))
+		if err := guardFIFO(ctx, nil, r.all, t.GetName(), parent); err != nil { // Only a Super account retires.
 			return nil, err
 		}
 	}

@@ -132,7 +132,12 @@ func liteTopicsStayAtHome(s *stage) {
 	s.run("topic create grown --type LITE --broker broker-a", exitOK)
 	s.run("put -t grown --lite-topic long first", exitOK)
 	s.soon("get -t grown --lite-topic long", "first")
+	s.run("group create growers --lite-parent grown", exitOK)
+	advice := []string{"parent topic grown", "messages in broker-a wait", "give --force if only lite groups"}
+	s.lacks(s.run("topic update grown --create", exitFailed, advice...), "offset reset")
 	s.run("topic update grown --create --force", exitOK) // The hash of the name now leads to broker-b.
+	s.lacks(s.run("retire broker-b --dry-run", exitFailed, advice...), "--topic grown")
+	s.run("group delete growers --yes", exitOK)
 	s.run("put --broker broker-b -t grown --lite-topic long x", exitUsage, "long belongs to the broker group broker-a")
 	s.run("put -t grown --lite-topic long second", exitOK)
 	s.soon("get --broker broker-a -t grown --lite-topic long", "first", "second")
