@@ -109,6 +109,17 @@ func TestOneCauseIsOneProblem(t *testing.T) {
 			3, func(c *scene) { c.killConfigSync(0) },
 			"The config sync node mq-0:10921 is down. Sends work. Consumers wait or read from a slave, and topics cannot be changed.",
 		},
+		{3, func(c *scene) { c.killConfigSync(1) }, "The config sync node mq-1:10921 is down. Sends work."},
+		{
+			3, func(c *scene) { c.killConfigSync(1); c.killConfigSync(2) },
+			"The config sync node mq-1:10921 and the config sync node mq-2:10921 are down. Sends work. Changes by " +
+				"operators, such as to topics and consumer groups, probably fail, because too few config sync nodes " +
+				"answer to confirm them.",
+		},
+		{
+			2, func(c *scene) { c.killConfigSync(1); c.master().Failover = nil },
+			"The config sync node mq-1:10921 is down. Sends work.",
+		},
 		{3, func(c *scene) { c.killProxy(0) }, "The proxy machine-mq-0:8081 is down. Sends work."},
 		{2, func(c *scene) {
 			c.master().Failover.Witness = &witness{Address: "w:1", Reason: "NO_WITNESS"}

@@ -176,10 +176,32 @@ func (s *Status) limits(b *BrokerStatus) (sentences []string) {
 	if l := b.leader(); l != nil && diskFaults[l.Status.GetReason()] != "" {
 		sentences = append(sentences, "Consumer offsets are not saved, and topics cannot be created or changed.")
 	}
+	if b.lacksConfirmingConfigSyncs() {
+		sentences = append(sentences, "Changes by operators, such as to topics and consumer groups, probably fail, "+
+			"because too few config sync nodes answer to confirm them.")
+	}
 	if b.Witness.GetAlone() {
 		sentences = append(sentences, "New messages have only one copy.")
 	}
 	return sentences
+}
+
+// lacksConfirmingConfigSyncs reports whether too few followers of the leading config sync node answer. With automatic
+// failover, an operator's change needs as many copies as a send.
+func (b *BrokerStatus) lacksConfirmingConfigSyncs() bool {
+	master := b.master()
+	if _, waits := diagnosis.SpareSlaves(master); !waits || master.GetFailover() == nil || b.Leader == "" {
+		return false
+	}
+	followers, missing := 0, len(master.GetFailover().GetPeersWithoutConfigSync()) > 0
+	for _, n := range b.ConfigSyncs {
+		if n.Err != nil {
+			missing = true
+		} else if n.Addr != b.Leader {
+			followers++
+		}
+	}
+	return missing && followers < int(master.GetRequiredAcks())
 }
 
 // risk says which further failure would stop sends, if the cause has taken a node or the readiness for failover away.
