@@ -51,7 +51,7 @@ func (a *app) pollSlaves(ctx context.Context) error {
 		var asked sync.WaitGroup
 		for i, s := range slaves {
 			if epochs := state.Lineage.Epochs; state.Writable && len(epochs) > 0 && !s.Legacy {
-				asked.Go(func() { logs[i] = a.slaveLog(ctx, s.Address, uint64(epochs[len(epochs)-1].ID)) })
+				asked.Go(func() { logs[i] = a.slaveLog(ctx, s.Address, epochs[len(epochs)-1].ID) })
 			}
 		}
 		asked.Wait()

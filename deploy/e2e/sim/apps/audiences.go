@@ -94,7 +94,10 @@ func (a *Apps) StartEarliest(group string, created time.Time) {
 }
 
 // SecondLiteGroup is a wildcard group that reads SecondLiteParent beside that topic's own group.
-const SecondLiteGroup, SecondLiteParent = "all-of-lite-shared", "lite-shared"
+const (
+	SecondLiteGroup  = "all-of-lite-shared"
+	SecondLiteParent = "lite-shared"
+)
 
 // readAllLiteTopics runs the only member of SecondLiteGroup until ctx ends.
 func (a *Apps) readAllLiteTopics(ctx context.Context) {

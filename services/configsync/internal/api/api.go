@@ -17,7 +17,8 @@ const (
 	// MaxShown bounds a text, in bytes.
 	MaxShown = 256
 	// MaxListed and MaxListedBytes bound the members in the description of a group.
-	MaxListed, MaxListedBytes = 1000, 2 << 20
+	MaxListed      = 1000
+	MaxListedBytes = 2 << 20
 )
 
 // ErrFull refuses a call that would exceed one of the coordinator's limits.

@@ -96,7 +96,7 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 		o: o, log: log, links: links, set: o.set(calls), sums: rangehash.New(log), saved: lineagefile.New(o.FS, o.Root),
 		slog:  o.Log.With("component", "role"),
 		inbox: make(chan envelope), ended: make(chan struct{}), followers: map[int64]*follower{}, clean: o.Recovery.Clean,
-		replicator: replicator, process: uint64(randomID()), ticks: newSignal(), st: State{upstreamID: epoch.None},
+		replicator: replicator, process: randomID(), ticks: newSignal(), st: State{upstreamID: epoch.None},
 		acks: links, witnessBeat: newSignal(), goesAlone: newSignal(), linkFailures: map[string]bool{},
 		siteNews: newSignal(), askedOtherSite: make(chan struct{}),
 	}
