@@ -145,6 +145,15 @@ func TestTheOrderOfPriorities(t *testing.T) {
 		s.prevail("a")
 		s.work("x", "high")
 	}
+	afterAFreeze := func(seconds int) func(story) {
+		return backlog(2, ledByA, func(s story) {
+			s.pass(90, State{})
+			s.pass(seconds, ledByA)
+			lowFirst(s)
+		})
+	}
+	tell(t, "", map[string]func(story){"a frozen leader has just served an old request": afterAFreeze(5)})
+	tell(t, PassedOver, map[string]func(story){"that lease has run out": afterAFreeze(12)})
 	tell(t, "", map[string]func(story){"the promoted node lacked it": backlog(2, ledByB, promotedAndBack)})
 	tell(t, PassedOver, map[string]func(story){
 		"the promoted node had it": backlog(2, ledByB, func(s story) { s.follow("b", "a"); promotedAndBack(s) }),

@@ -10,6 +10,8 @@ const (
 	readableWithin = time.Second
 	// lostAnswerTime is for how long the messages of a lost answer can stay invisible.
 	lostAnswerTime = time.Minute
+	// unsentTime is for how long they stay invisible if the answer has not even reached a proxy.
+	unsentTime = 10 * time.Second
 )
 
 // passedOver returns each message that has waited while its broker group handed out a less urgent one. It compares
@@ -50,7 +52,7 @@ func (h *History) mustPrecede(urgent, earlier *Delivery) bool {
 	receive := period{asked, earlier.received}
 	inFlight := urgent.handout.Asked.Before(receive.to) || slices.ContainsFunc(h.misses[m.Topic], func(p period) bool {
 		return p.to.After(m.sent) && p.meets(period{asked.Add(-lostAnswerTime), receive.to})
-	})
+	}) || h.hasJustWoken(record.broker, asked)
 	// A stand-in or a second master may lack the message.
 	elsewhere := slices.ContainsFunc(around(h.states[record.broker], receive.from, receive.to), func(s State) bool {
 		return s.StandIn || len(s.Leaders) != 1
@@ -58,6 +60,22 @@ func (h *History) mustPrecede(urgent, earlier *Delivery) bool {
 	// A promoted node cannot hand out a message that only a later promotion has brought back.
 	elsewhere = elsewhere || receive.meetsAny(record.lacked)
 	return !inFlight && !elsewhere && !h.waitsForArchive(record, receive) && !h.passedByReset(m)
+}
+
+// hasJustWoken reports whether the leader of a broker group has returned from a silence within unsentTime before a
+// time. It cannot see the age of the requests that have lain unread meanwhile, and leases messages to them.
+func (h *History) hasJustWoken(broker string, at time.Time) bool {
+	var leaders []string
+	wasSilent := false
+	for _, s := range around(h.states[broker], time.Time{}, at) {
+		if wasSilent && len(s.Leaders) > 0 && slices.Equal(s.Leaders, leaders) && at.Sub(s.at) < unsentTime {
+			return true
+		}
+		if wasSilent = len(s.Leaders) == 0; !wasSilent {
+			leaders = s.Leaders
+		}
+	}
+	return false
 }
 
 // waitsForArchive reports whether the queue of a record has had a message to hand out that had left the local log. A
