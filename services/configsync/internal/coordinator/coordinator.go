@@ -125,8 +125,9 @@ type Coordinator struct {
 	obeying *semaphore.Weighted
 
 	slaveSince atomic.Pointer[time.Time] // nil while the node leads
-	hasLed     atomic.Bool               // since the start of the process
-	called     chan struct{}             // capacity 1: a consumer wants the node to stand in
+	apart      atomic.Pointer[apart]
+	hasLed     atomic.Bool   // since the start of the process
+	called     chan struct{} // capacity 1: a consumer wants the node to stand in
 }
 
 // Open reads the snapshot in dir, which exists and is locked by this process.

@@ -75,6 +75,7 @@ type rig struct {
 	storage  Storage      // nil: the rig
 	// These count from the next start on.
 	slave       bool
+	upstream    string
 	standbyAway bool
 	expiry      *expiry.Expirer
 	succession  *storagev1.Succession
@@ -213,7 +214,7 @@ func (r *rig) role() storage.Role {
 	log, _ := r.Log(r.t.Context())
 	role := storage.Role{
 		Master: !r.slave, Epoch: r.lineage.Last().Epoch, Lineage: r.lineage, Log: r.lineage, Readable: log.Readable,
-		Succession: r.succession, OtherSiteAway: r.standbyAway, First: log.First,
+		Succession: r.succession, OtherSiteAway: r.standbyAway, First: log.First, Upstream: r.upstream,
 	}
 	if r.failover {
 		role.Failover, role.ConfirmsTables, role.SendAcks = true, true, 1

@@ -29,6 +29,9 @@ const (
 	// unknownGroupWait is how long after its start a node that has met no master hopes for one, which may know more
 	// consumer groups. After that it may well be the last node.
 	unknownGroupWait = 20 * time.Second
+	// offsetsWait is how long a slave whose storage follows a new master waits for the offsets of that epoch. They come
+	// at once, unless the master's config sync node is down. With automatic failover, that master hands over sooner.
+	offsetsWait = 15 * time.Second
 	// standInCheck is how often a stand-in looks whether it still is one.
 	standInCheck = 50 * time.Millisecond
 )
@@ -93,10 +96,25 @@ func (c *Coordinator) canUseOffsets(role storage.Role) bool {
 	switch {
 	case saved == epoch:
 		return !role.Log.Conflicts(epoch, c.o.Lineages())
-	case role.Upstream != "": // The log and the offsets are about to meet, as in every change of the master.
+	case role.Upstream != "" && c.timeApartIn(epoch) < offsetsWait:
 		return false
 	}
 	return lineage.Find(c.o.Lineages(), saved) != nil
+}
+
+// apart says since when a slave has a log of an epoch, and offsets of another one.
+type apart struct {
+	epoch int64
+	since time.Time
+}
+
+// timeApartIn returns the time since its first call for an epoch.
+func (c *Coordinator) timeApartIn(epoch int64) time.Duration {
+	if known := c.apart.Load(); known != nil && known.epoch == epoch {
+		return time.Since(known.since)
+	}
+	c.apart.Store(&apart{epoch, time.Now()})
+	return 0
 }
 
 // standIn serves until there is a master or ctx ends. An error is a failure of the disk.

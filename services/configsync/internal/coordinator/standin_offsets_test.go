@@ -72,3 +72,15 @@ func TestNoStandInServesNewerOffsetsOfAnUnknownLog(t *testing.T) {
 		r.check(r.c.StandIn() == nil, "the slave stands in, although it cannot tell which offsets count in its log")
 	})
 }
+
+func TestASlaveStandsInForAMasterThatHasRestartedWithoutConfigSync(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.takeOnlyLog(0)
+		r.slave, r.upstream = true, "master"
+		r.start()
+		pass(standInAfter)
+		r.check(r.c.StandIn() == nil, "the slave does not wait for the offsets of the new epoch")
+		pass(offsetsWait)
+		r.check(r.c.StandIn() != nil, "the slave does not stand in")
+	})
+}
