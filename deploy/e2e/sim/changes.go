@@ -62,7 +62,7 @@ func (r *run) tendApplications(ctx context.Context) {
 
 // mostQueues returns read queues that hide no message. A send can create a deleted topic again, with 8 queues.
 func (r *run) mostQueues(s apps.Stream) int32 {
-	if r.cases.recreates && s.Type == v2.MessageType_NORMAL && !s.Reset {
+	if r.cases.recreates && (s.Type == v2.MessageType_NORMAL && !s.Reset || s.Type == v2.MessageType_LITE) {
 		return 8
 	}
 	return queues + 1
