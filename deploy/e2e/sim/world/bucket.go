@@ -138,7 +138,7 @@ func (b *Bucket) Disturbed() int {
 	return b.happened
 }
 
-// LastMishap returns when a call last had one.
+// LastMishap returns when a call with a mishap has last begun or ended.
 func (b *Bucket) LastMishap() time.Time {
 	defer b.lock()()
 	return b.last
@@ -151,6 +151,11 @@ func (b *Bucket) nextMishap() Mishap {
 	}
 	b.happened, b.last = b.happened+1, time.Now()
 	return b.mishaps[rand.N(len(b.mishaps))]
+}
+
+func (b *Bucket) endMishap() {
+	defer b.lock()()
+	b.last = time.Now()
 }
 
 // run serves until ctx ends.
@@ -183,6 +188,7 @@ func (b *Bucket) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	backoff.Sleep(ctx, rand.N(callTime))
 	mishap := b.nextMishap()
 	if mishap != "" {
+		defer b.endMishap()
 		b.w.Log("bucket", fmt.Sprintf("%s: %s %s from %s", mishap, r.Method, r.URL.RequestURI(), r.RemoteAddr))
 	}
 	switch mishap {
