@@ -129,7 +129,7 @@ type freshness uint8
 
 const (
 	recent  freshness = iota // what is cached, unless it is stale
-	current                  // a new lookup, unless it is slow or the last one has failed
+	current                  // a new lookup, unless it is slow or the last one has just failed
 	certain                  // a new lookup, however long it takes
 	instant                  // what is cached, however old
 	anyAge                   // the same, but the first lookup of a name is awaited as for recent
@@ -174,7 +174,9 @@ func (c *cache[E]) lookCached(name string, f freshness) (cached[E], bool) {
 // awaited reports whether a caller waits for the lookup that is running.
 func (e cached[E]) awaited(f freshness, now time.Time) bool {
 	wanted := f == current || f == recent && now.Sub(e.at) > staleAge || f == anyAge && !e.known
-	return e.running != nil && (f == certain || wanted && e.err == nil)
+	// An old failure says nothing about the present, and a client keeps an incomplete route for 30 s.
+	maySucceed := e.err == nil || f == current && now.Sub(e.at) > lookupTimeout+staleAge
+	return e.running != nil && (f == certain || wanted && maySucceed)
 }
 
 // unknown returns why no lookup has succeeded, or nil.

@@ -1,0 +1,16 @@
+package route
+
+import (
+	"testing"
+	"time"
+)
+
+func TestARouteAwaitsItsLookupAfterAnOldFailure(t *testing.T) {
+	now := time.Now()
+	for age, want := range map[time.Duration]bool{lookupTimeout: false, 30 * time.Second: true} {
+		failed := cached[int]{err: errNoAnswer, at: now.Add(-age), running: &lookup{}}
+		if route, send := failed.awaited(current, now), failed.awaited(recent, now); route != want || send {
+			t.Errorf("%v after a failure, a route waits: %t; a send waits: %t", age, route, send)
+		}
+	}
+}
