@@ -185,7 +185,8 @@ func (h *History) mayOverlap(q brokerQueue, first, second *Delivery) bool {
 		return true
 	case h.unboundIn(first.message.Topic, between):
 		return true
-	case h.movedIn(first.message, between):
+	// A receive that has waited for long may have got its batch last, although it was made first.
+	case h.movedIn(first.message, period{between.from, laterOf(first.received, second.received)}):
 		return isSimple || held >= movedHoldTime
 	case h.atRisk(q.broker, between.from, between.to):
 		return held >= movedHoldTime
