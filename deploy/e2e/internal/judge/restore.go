@@ -128,6 +128,19 @@ func (r Restore) queues() map[Queue][]queued {
 	return all
 }
 
+// heldPrefix begins the name of the mark that says where a group was before an unconfirmed retry or dead letter.
+const heldPrefix = "CID_RMQ_SYS_TANDEM_HELD_"
+
+// resumesAt returns where a restored group goes on. The first master lowers its offset to the mark, if there is one.
+func (r Restore) resumesAt(group string, at Place) int64 {
+	for _, mark := range r.Offsets[heldPrefix+group] {
+		if mark.Queue == at.Queue {
+			return min(at.Offset, mark.Offset)
+		}
+	}
+	return at.Offset
+}
+
 // wrongOffsets returns the offsets beyond the end of their queue, and notes the messages that offsets skip.
 func (h *History) wrongOffsets(r Restore, name string) (all []Finding) {
 	queues, removed := r.queues(), h.logsOf(r.Broker).removedBy(r.Tables.Add(seenWithin))
@@ -146,9 +159,10 @@ func (h *History) wrongOffsets(r Restore, name string) (all []Finding) {
 			if at.Offset > end {
 				all = append(all, Findingf(RestoreSkips, "has %s at %v, and needs the queue only up to %d", group, at, end))
 			}
+			next := r.resumesAt(group, at)
 			for _, e := range q {
 				m := h.byID[e.ID]
-				if e.offset >= at.Offset || m == nil || m.Topic != group || e.Topic != group || m.Unwanted ||
+				if e.offset >= next || m == nil || m.Topic != group || e.Topic != group || m.Unwanted ||
 					e.Offset < removed || moved[e.ID] > e.Offset {
 					continue
 				}

@@ -31,6 +31,12 @@ func restoredLog() (*History, Restore) {
 
 func TestRestores(t *testing.T) {
 	offset := func(r *Restore, to int64) { r.Offsets["t"][0].Offset = to }
+	held := func(queue int32, mark int64) func(*History, *Restore) {
+		return func(_ *History, r *Restore) {
+			offset(r, 3)
+			r.Offsets[heldPrefix+"t"] = []Place{{Queue{Topic: "t", ID: queue}, mark}}
+		}
+	}
 	cut := func(r *Restore) { r.Records, r.End, r.Reached = r.Records[:3], 300, 300 }
 	for name, tc := range map[string]struct {
 		change func(*History, *Restore)
@@ -65,6 +71,9 @@ func TestRestores(t *testing.T) {
 		"beyond the tables' end": {func(_ *History, r *Restore) {
 			r.Offsets["u"] = []Place{{Queue{Topic: "t"}, 4}}
 		}, RestoreSkips},
+		"held at the message":   {held(0, 2), ""},
+		"held past the message": {held(0, 3), RestoreSkips},
+		"held in another queue": {held(1, 0), RestoreSkips},
 		"a new topic": {func(h *History, r *Restore) {
 			r.Records[2].ID, r.Records[2].Topic = "first", "new"
 			h.Change(Entry{"a", "new"}, true)

@@ -74,6 +74,21 @@ func (oneQueue) Below(_ context.Context, offset int64) (storage.Ends, bool, erro
 	return storage.Ends{"t": {0: {Max: offset}}}, true, nil
 }
 
+func TestTheFirstMasterOfARestoredFolderGoesBackToHeldMarks(t *testing.T) {
+	e := table.New(entry.ConsumerOffsets).Edit(0, 0)
+	e.Commit(table.Commit{Topic: "t", Group: "g", Offset: 8})
+	e.Commit(table.Held("t", "g").Commit(0, 7))
+	tables := new(adopting)
+	tables.offsets, _ = e.Done()
+	o := Options{Lineages: noLineages{}, Log: slog.New(slog.DiscardHandler)}
+	m := &Manager{o: o, tables: tables, queues: oneQueue{}}
+	role := storage.Role{Epoch: 1, Lineage: lineage.List{{Epoch: 1, Start: 100, ID: 1}}}
+	err := m.adopt(t.Context(), role, entry.ConsumerOffsets, nil, false)
+	if at, _ := tables.offsets.Offset("t", "g", 0); at.Offset != 7 || err != nil {
+		t.Errorf("the offset is %d, %v", at.Offset, err)
+	}
+}
+
 func TestOffsetsOfAnotherEpochWithTheSameNumberAreLowered(t *testing.T) {
 	e := table.New(entry.ConsumerOffsets).Edit(3, 0)
 	e.Commit(table.Commit{Topic: "t", Group: "g", Offset: 90})
