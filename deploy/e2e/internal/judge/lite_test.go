@@ -428,3 +428,20 @@ func TestASuspendedMessageIsNotPassed(t *testing.T) {
 	})
 	tell(t, "", map[string]func(story){"it was a dead letter": func(s story) { pass(s); s.Dead[lite1.ID] = true }})
 }
+
+func TestAnOverdueLiteMessageKeepsItsPlaceUnlessItIsRemoved(t *testing.T) {
+	overdue := func(firstOffset int64) func(story) {
+		return func(s story) {
+			s.send(lite1)
+			s.send(lite2)
+			d := s.Receive(Handout{ID: lite1.ID, Member: "x", Asked: time.Now(), Until: time.Now().Add(time.Second)})
+			s.SeeLog(broker, "b", firstOffset, nil)
+			s.pass(2, complete)
+			s.work("y", lite2.ID)
+			d.Begin()
+			d.End(false)
+		}
+	}
+	tell(t, Reordered, map[string]func(story){"the log has it": overdue(0)})
+	tell(t, "", map[string]func(story){"retention has removed it": overdue(1)})
+}

@@ -31,7 +31,8 @@ func (h *History) outOfOrder(s Stored) []Finding {
 	// no place in the order.
 	ordered := slices.DeleteFunc(slices.Clone(h.messages), func(m *message) bool {
 		givenUp := !m.died().IsZero() || m.Lite && s.Dead[m.ID]
-		return m.Key == "" || !h.promised(m) || givenUp || h.passedByReset(m) || h.returnedAfterRemoval(m)
+		return m.Key == "" || !h.promised(m) || givenUp || h.passedByReset(m) || h.returnedAfterRemoval(m) ||
+			h.overdueAndRemoved(m)
 	})
 	all := h.overtaken(ordered, "has come", func(m *message) *Delivery { return m.firstSuccess(time.Time{}) })
 	for i, r := range h.resets {
@@ -45,6 +46,13 @@ func (h *History) outOfOrder(s Stored) []Finding {
 		}
 	}
 	return slices.Concat(all, h.repeatedOutOfOrder(), h.sideBySide())
+}
+
+// overdueAndRemoved reports whether a member has begun a lite message only after its invisible time, when retention had
+// removed it. The queue could not hand it out again, and has rightly gone on.
+func (h *History) overdueAndRemoved(m *message) bool {
+	d := m.firstSuccess(time.Time{})
+	return m.Lite && d != nil && d.expiredBy(d.at) && h.removedBy(m, d.at)
 }
 
 // returnedAfterRemoval reports whether the loser of a promotion had removed a lite message by retention before that
