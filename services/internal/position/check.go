@@ -55,6 +55,8 @@ type Claim struct {
 	LeftAt  int64
 	// Visit belongs to the connection too; see Position.Visit.
 	Visit Visit
+	// Newcomer is Client.Newcomer.
+	Newcomer bool
 }
 
 func (c Claim) broadcasts() bool { return c.Broadcaster != "" }

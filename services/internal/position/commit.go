@@ -36,7 +36,8 @@ func (p *Position) NoteCommit(from Client, offset int64, now time.Time) bool {
 	if p.place.hasPulled {
 		from.Kind = p.client.Kind // a pull shows the kind better than a commit does
 	}
-	p.client, p.activeAt = from, now
+	p.setClient(from)
+	p.activeAt = now
 	p.presence.noteRequest(now)
 	p.presence.commitsByTimer = from.Kind != Plain
 	if p.isFromOldPlace(offset) {

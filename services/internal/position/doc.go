@@ -62,6 +62,8 @@
 //	Moving, Rewinding              pull    Rechecking  it follows none of them
 //	Accepted, Waiting              pull    Unchecked   it is the connection's first, or follows a query or a lookup
 //	Accepted, Waiting              pull    Unchecked   a heartbeat has shown that the consumer broadcasts
+//	Waiting                        pull    Unchecked   the consumer is no newcomer any more
+//	Waiting                        commit  Unchecked   the consumer is no newcomer any more
 //	Accepted, Waiting              pull    Unchecked   it shows an absence
 //	Accepted, Waiting              commit  Unchecked   it shows an absence
 //	Accepted, Waiting              query   Unchecked   the connection has not pulled yet
@@ -137,7 +139,10 @@
 //	connects anew between 20 and 70   20 again, as its file keeps the offset 70 until it has passed that
 //
 // The lowest of these offsets counts. So a consumer that has followed and has passed its old place repeats nothing once
-// the truncation is no longer recent. One that pulls before its heartbeat is judged as unknown, and again by its name.
+// the truncation is no longer recent.
+//
+// A consumer that pulls before its heartbeat is judged without a name, and again when the heartbeat comes
+// ([Position.NoteClient]). If a name could send it further back, a push consumer that is a [Client.Newcomer] gets Wait.
 //
 // # A rival
 //
@@ -211,6 +216,8 @@
 //   - A pull consumer that connects anew is believed when it commits an offset from before its order. If it is the
 //     group's only member, its first commit there may lower the group's offset, as it may follow a seek.
 //   - Before its heartbeat, a consumer can be taken for another member at its host that has left the same offset.
+//   - A broadcasting consumer that reads on before its heartbeat, and is then rewound by its name, gets later messages
+//     before earlier ones. That needs a pull consumer, an unlisted copy, or a newcomer that is taken for a member.
 //   - A broadcasting consumer that is not checked within [AwayTime] may miss a reset.
 //   - A plain consumer has no reach, and neither has a consumer at a proxy of release 5. Two clients with one id share
 //     a reach and a [Reader], so the second one can miss a truncation that is no longer recent.
@@ -232,5 +239,5 @@
 // limits (model_test.go).
 //
 // What this package does not do: it has no clock, lock or connection, and saves nothing. The proxy's classic/cursor.go
-// and the coordinator's position.go call it; its marks.go, holds.go, readers.go and reaches.go save the notes.
+// and the coordinator's position.go call it; the package notes keeps what the coordinator remembers.
 package position

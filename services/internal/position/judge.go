@@ -103,6 +103,8 @@ func (s Situation) Judge(c Claim) Verdict {
 			return Wait
 		}
 		return Move
+	case s.awaitsName(c):
+		return Wait
 	case s.mustRewind(c):
 		return Rewind
 	case s.needsMasterForReach(c):

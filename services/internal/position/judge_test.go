@@ -82,6 +82,7 @@ func TestClaimsAndVerdictsKeepTheirMeaningOnTheWire(t *testing.T) {
 			Basis{true, 3, 4},
 			true, &Start{Timestamp: new(int64(5))}, Plain, "a", true, 6, MaybeAbsent, 7,
 			Visit{Visitor{8, 9}, true, 10},
+			true,
 		},
 	} {
 		if got := ClaimOf(c.Proto()); !reflect.DeepEqual(got, c) {

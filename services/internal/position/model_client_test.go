@@ -34,7 +34,7 @@ type delivery struct {
 // client returns what a request shows of the consumer. guess is its kind as far as the request alone shows it.
 func (w *world) client(guess position.Kind) position.Client {
 	if !w.conn.named {
-		return position.Client{Kind: guess}
+		return position.Client{Kind: guess, Newcomer: w.session%2 == 0}
 	}
 	c := position.Client{Kind: guess, Alone: true}
 	if w.kind == position.Push {

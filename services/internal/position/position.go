@@ -33,6 +33,9 @@ type Client struct {
 	Broadcaster string // its client id if it broadcasts; otherwise empty
 	// Alone says that the group has no other member, so no commit can come from an earlier owner of the queue.
 	Alone bool
+	// Newcomer says that its first heartbeat on this connection is still due, and that it is no member that has just
+	// come from another connection. So it may have been away for any time.
+	Newcomer bool
 }
 
 // Position is what the proxy knows of one connection's consumer in one queue. It is not safe for concurrent use.
@@ -131,7 +134,7 @@ func (p *Position) Claim() (Claim, Ticket) {
 		Unfinished: unfinished, Next: next,
 		Basis: p.origin.basis, Chosen: p.origin.chosen, Start: p.origin.start,
 		Kind: p.client.Kind, Broadcaster: p.client.Broadcaster, Commits: p.commits.seen,
-		Absence: p.presence.absence, LeftAt: p.presence.leftAt,
+		Absence: p.presence.absence, LeftAt: p.presence.leftAt, Newcomer: p.client.Newcomer,
 	}, p.checks.doubts
 }
 

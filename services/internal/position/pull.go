@@ -96,10 +96,8 @@ func (p *Position) NotePull(from Client, offset int64, lookup Lookup, now time.T
 	default:
 		p.goOnAt(offset)
 	}
-	if from.Broadcaster != p.client.Broadcaster {
-		p.noteName()
-	}
-	p.client, p.activeAt, p.origin.used, p.presence.paused = from, now, p.origin.basis, false
+	p.NoteClient(from)
+	p.activeAt, p.origin.used, p.presence.paused = now, p.origin.basis, false
 	p.place.hasPulled, p.place.asked, p.place.next = true, offset, offset
 }
 
@@ -121,12 +119,28 @@ func (p *Position) goOnAt(offset int64) {
 	}
 }
 
+// NoteClient notes what has become known of the consumer, also while its pull is held.
+func (p *Position) NoteClient(from Client) {
+	if from.Broadcaster != p.client.Broadcaster {
+		p.noteName()
+	}
+	p.setClient(from)
+}
+
+// setClient ends the wait of a consumer that is no newcomer any more. That verdict may also be still on its way.
+func (p *Position) setClient(from Client) {
+	if p.client.Newcomer && !from.Newcomer && (p.checks.verdict == Wait || p.NeedsCheck()) {
+		p.Doubt()
+	}
+	p.client = from
+}
+
 // noteName has the position checked again, as a heartbeat has shown who the broadcasting consumer is. Only by that name
 // can the coordinator know what the consumer has missed on earlier connections, so a basis that it has given to a
 // position from there does not count.
 func (p *Position) noteName() {
 	if p.origin.brought && p.client.Broadcaster == "" {
-		p.origin.basis = Basis{}
+		p.origin.basis, p.origin.used = Basis{}, Basis{}
 	}
 	p.Doubt()
 }

@@ -55,6 +55,33 @@ func TestAHeartbeatDuringACheckEndsTheWaitForIt(t *testing.T) {
 	}
 }
 
+func TestEachWayToBecomeKnownEndsTheWaitOfANewcomer(t *testing.T) {
+	s := groupAt(position.NoOffset, 0)
+	s.Truncation = position.Truncation{History: 7, End: 200}
+	s.Memory = position.Memory{Chain: position.Chain{{At: 20}}, Ends: map[int64]int64{20: 20}}
+	for name, becomeKnown := range map[string]func(*position.Position){
+		"a heartbeat":          func(p *position.Position) { p.NoteClient(push) },
+		"a commit after one":   func(p *position.Position) { p.NoteCommit(push, 0, start) },
+		"an overdue heartbeat": func(p *position.Position) { p.NotePull(push, 100, position.Lookup{}, start) },
+	} {
+		for _, duringCheck := range []bool{false, true} {
+			t.Run(name, func(t *testing.T) {
+				p := position.New()
+				p.NotePull(position.Client{Kind: position.Push, Newcomer: true}, 100, position.Lookup{}, start)
+				claim, ticket := p.Claim()
+				if !duringCheck {
+					expect(t, position.Waiting, s, &p)
+				}
+				becomeKnown(&p)
+				if p.TakeAnswer(answerTo(s, claim), ticket) {
+					t.Fatal("the verdict on the newcomer still counts")
+				}
+				expect(t, position.Accepted, s, &p)
+			})
+		}
+	}
+}
+
 func TestACommitFromBeforeAJumpBackDoesNotCrossATruncation(t *testing.T) {
 	var seek position.Lookup
 	seek.NoteFirst()

@@ -54,7 +54,26 @@ type Memory struct {
 }
 
 // Points returns the offsets of the log to which a consumer may have to go back. Memory.Ends must have them all.
-func (s Situation) Points(c Claim) (points []int64) {
+func (s Situation) Points(c Claim) []int64 { return append(s.rewindPoints(c), s.pointsByName(c)...) }
+
+// pointsByName returns the points that may count for a newcomer once its heartbeat has shown that it broadcasts.
+// Only a push consumer waits for that, as RocketMQ serves all other consumers without a heartbeat.
+func (s Situation) pointsByName(c Claim) []int64 {
+	if !c.Newcomer || c.Kind != Push || c.Commits || c.Basis.Known {
+		return nil
+	}
+	c.Broadcaster = "unknown"
+	return s.rewindPoints(c)
+}
+
+// awaitsName reports whether a newcomer may have to go further back than can be known before its heartbeat. If it read
+// on until then, it would get later messages before earlier ones.
+func (s Situation) awaitsName(c Claim) bool {
+	return slices.ContainsFunc(s.pointsByName(c), func(point int64) bool { return s.Memory.Ends[point] < s.RewindTo(c) })
+}
+
+// rewindPoints returns the points that count for a consumer as the claim describes it.
+func (s Situation) rewindPoints(c Claim) (points []int64) {
 	if c.Chosen || s.goesByGroup(c) || s.knowsPresentLog(c) {
 		return nil
 	}
@@ -95,7 +114,7 @@ func (s Situation) RewindTo(c Claim) int64 {
 	if s.BeginsAnew(c) {
 		to = min(to, s.NewStart)
 	}
-	for _, point := range s.Points(c) {
+	for _, point := range s.rewindPoints(c) {
 		to = min(to, s.Memory.Ends[point])
 	}
 	if s.Truncation.Recent && s.missedTruncation(c) { // even if it is remembered, as two clients may have one id

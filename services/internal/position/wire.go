@@ -8,7 +8,7 @@ import configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 func (c Claim) Proto() *configsyncv1.PositionClaim {
 	m := &configsyncv1.PositionClaim{
 		Committed: c.Unfinished, Next: c.Next, Chosen: c.Chosen, Kind: configsyncv1.PullerKind(c.Kind),
-		Broadcaster: c.Broadcaster, CopyEnd: c.CopyEnd, Commits: c.Commits,
+		Broadcaster: c.Broadcaster, CopyEnd: c.CopyEnd, Commits: c.Commits, Newcomer: c.Newcomer,
 		Absence: configsyncv1.PullerAbsence(c.Absence), LeftAt: c.LeftAt, Visit: c.Visit.proto(),
 	}
 	if c.Basis.Known {
@@ -24,7 +24,7 @@ func (c Claim) Proto() *configsyncv1.PositionClaim {
 func ClaimOf(m *configsyncv1.PositionClaim) Claim {
 	c := Claim{
 		Unfinished: m.GetCommitted(), Next: m.GetNext(), Chosen: m.GetChosen(), Kind: Kind(m.GetKind()),
-		Broadcaster: m.GetBroadcaster(), CopyEnd: m.GetCopyEnd(), Commits: m.GetCommits(),
+		Broadcaster: m.GetBroadcaster(), CopyEnd: m.GetCopyEnd(), Commits: m.GetCommits(), Newcomer: m.GetNewcomer(),
 		Absence: Absence(m.GetAbsence()), LeftAt: m.GetLeftAt(), Visit: visitOf(m.GetVisit()),
 	}
 	if basis := m.GetBasis(); basis != nil {

@@ -137,6 +137,23 @@ func TestAResetReachesClientsThatDoNotPullOrCommit(t *testing.T) {
 	}
 }
 
+func TestAHeartbeatHasAHeldPullJudgedAgain(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "NORMAL")
+	member := r.classic().joinAs(broadcasting)
+	member.awaitMembers(member.id)
+	member.putAll(3)
+	r.reset(1)
+
+	back := r.classic()
+	held := back.begin(11, pullFields(3, long), "")
+	back.call(19, 11, pullFields(3, 200*time.Millisecond), "") // Without a name, the pulls get no verdict.
+	back.joinAs(broadcasting)
+	if got := back.is(21, held()).Fields["nextBeginOffset"]; got != "1" {
+		t.Errorf("the pull is sent to %s, want 1", got)
+	}
+}
+
 func TestOnlyASeekOrAToolLowersAnOffset(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, "NORMAL")

@@ -1896,7 +1896,9 @@ type PositionClaim struct {
 	// With an absence: the offset from which the puller may lack the messages of the present log.
 	LeftAt int64 `protobuf:"varint,11,opt,name=left_at,json=leftAt,proto3" json:"left_at,omitempty"`
 	// It is unset if the proxy sends no PullerProgress.
-	Visit         *PullerVisit `protobuf:"bytes,12,opt,name=visit,proto3" json:"visit,omitempty"`
+	Visit *PullerVisit `protobuf:"bytes,12,opt,name=visit,proto3" json:"visit,omitempty"`
+	// Its first heartbeat is still due, and it is no member that has just come from another connection.
+	Newcomer      bool `protobuf:"varint,13,opt,name=newcomer,proto3" json:"newcomer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2013,6 +2015,13 @@ func (x *PositionClaim) GetVisit() *PullerVisit {
 		return x.Visit
 	}
 	return nil
+}
+
+func (x *PositionClaim) GetNewcomer() bool {
+	if x != nil {
+		return x.Newcomer
+	}
+	return false
 }
 
 // PositionBasis is the state in which a position was right.
@@ -2404,7 +2413,7 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\tPassedGap\x12\x14\n" +
 	"\x05begin\x18\x01 \x01(\x03R\x05begin\x12\x10\n" +
 	"\x03end\x18\x02 \x01(\x03R\x03end\x12(\n" +
-	"\x10min_queue_offset\x18\x03 \x01(\x03R\x0eminQueueOffset\"\xea\x03\n" +
+	"\x10min_queue_offset\x18\x03 \x01(\x03R\x0eminQueueOffset\"\x86\x04\n" +
 	"\rPositionClaim\x12\x1c\n" +
 	"\tcommitted\x18\x01 \x01(\x03R\tcommitted\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\x03R\x04next\x129\n" +
@@ -2418,7 +2427,8 @@ const file_tandem_configsync_v1_puller_proto_rawDesc = "" +
 	"\aabsence\x18\n" +
 	" \x01(\x0e2#.tandem.configsync.v1.PullerAbsenceR\aabsence\x12\x17\n" +
 	"\aleft_at\x18\v \x01(\x03R\x06leftAt\x127\n" +
-	"\x05visit\x18\f \x01(\v2!.tandem.configsync.v1.PullerVisitR\x05visit\"J\n" +
+	"\x05visit\x18\f \x01(\v2!.tandem.configsync.v1.PullerVisitR\x05visit\x12\x1a\n" +
+	"\bnewcomer\x18\r \x01(\bR\bnewcomer\"J\n" +
 	"\rPositionBasis\x12\x18\n" +
 	"\ahistory\x18\x01 \x01(\x06R\ahistory\x12\x1f\n" +
 	"\vreset_epoch\x18\x02 \x01(\rR\n" +

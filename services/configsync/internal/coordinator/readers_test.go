@@ -84,6 +84,27 @@ func TestAnUnknownBroadcasterRepeatsHoweverFarBack(t *testing.T) {
 	})
 }
 
+func TestANewcomerWaitsForItsNameOnlyIfThatCanSendItFurtherBack(t *testing.T) {
+	newcomerAt := func(offset int64) *claim {
+		return &claim{Committed: offset, Next: offset, Kind: pushKind, Newcomer: true}
+	}
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 1220)
+		r.verdict(stay, newcomerAt(1220))
+		r.loseLogFrom(20, 1500)
+		r.firstRecent = 20
+		r.verdict(rewind, newcomerAt(1220))
+		r.loseLogFrom(1520, 1)
+		r.verdict(position.Wait.Proto(), newcomerAt(1220))
+		r.verdict(position.Wait.Proto(), newcomerAt(1600)) // The last truncation is not far enough back.
+		r.handOverAfter(time.Hour)
+		r.verdict(position.Wait.Proto(), newcomerAt(1220))
+		r.verdict(stay, newcomerAt(20))
+		r.verdict(stay, broadcasterAt("", 1220)) // This is a member that has only moved.
+		r.rewinds(broadcasterAt("a", 1220), 20)
+	})
+}
+
 func TestACopyForRelease4DoesNotReplaceItsOriginal(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 70)

@@ -165,7 +165,7 @@ type sender struct {
 
 // sender describes the client of a request. guess is its kind as far as the request alone shows it.
 func (r *request) sender(st standing, guess position.Kind) sender {
-	from := sender{Client: position.Client{Kind: guess}, cpp: r.Language == frame.CPP}
+	from := sender{Client: position.Client{Kind: guess, Newcomer: st.newcomer}, cpp: r.Language == frame.CPP}
 	switch m := st.member; {
 	case m == nil:
 		return from

@@ -234,6 +234,7 @@ type standing struct {
 	heartbeats *configsyncv1.PullerHeartbeats // of the member
 	introduced bool
 	excluded   bool          // sharing members have the group
+	newcomer   bool          // see position.Client
 	alone      bool          // it is the only member
 	subscribed *subscription // the member's, for the topic of the cursor that keeps this standing
 }
@@ -255,7 +256,8 @@ func (gs *groups) standing(r *request, name string, consumes bool) (standing, er
 	}
 	excluded := p.excluded() && (p.member == nil || !p.member.GetBroadcasting())
 	alone := p.member != nil && p.hasOnly(p.member.GetClientId())
-	st := standing{p.group, p.member, p.heartbeats, introduced, excluded, alone, nil}
+	newcomer := r.began.Before(p.unnamed.until) && !p.unnamed.hasMoved
+	st := standing{p.group, p.member, p.heartbeats, introduced, excluded, newcomer, alone, nil}
 	if consumes && introduced && p.member != nil && r.pull != nil && r.pull.cursor != nil {
 		p.keepIn(r.pull.cursor, st, r.began)
 	}

@@ -46,7 +46,7 @@ const (
 )
 
 var errNotYet = fmt.Errorf(
-	"the group is consumed by gRPC clients, its filter is not known yet, or its position waits for a master: %w",
+	"the group is consumed by gRPC clients, its filter is not known yet, or its position cannot be judged yet: %w",
 	errQuiet)
 
 // pull is one request for messages. Whoever reads or wakes it carries it out. A step that would hold that goroutine up
@@ -65,6 +65,7 @@ type pull struct {
 	commit       int64         // the offset that it commits, or -1
 	wantsSQL     bool          // its type of expression is not TAG
 	admitted     bool          // the tables have allowed it, and its cursor counts it
+	unnamed      bool          // its cursor has not seen a heartbeat of the client yet
 	borrowed     bool          // it runs on a goroutine that must not wait
 	now          time.Time     // when it last began to run
 	archivePause time.Duration // until the next look; 0 unless the last read has waited for the archive
@@ -161,7 +162,7 @@ func (s *Server) admitPull(p *pull) (answer, error) {
 	p.cursor.findEnd()
 	p.cursor.pulls.Add(1)
 	p.cursor.notePull(p.r.sender(st, p.kind), p.next, p.commit)
-	p.admitted, p.until = true, p.now.Add(p.hold)
+	p.admitted, p.unnamed, p.until = true, st.member == nil, p.now.Add(p.hold)
 	if p.hold > 0 {
 		p.listen()
 	}
@@ -322,6 +323,10 @@ func (s *Server) look(p *pull, cursor *cursor, idle bool) (code, []byte, error) 
 	st, err := p.standing(false)
 	if err != nil {
 		return systemError, nil, err
+	}
+	if p.unnamed { // A heartbeat or a roster may have woken the pull.
+		p.unnamed = st.member == nil
+		cursor.with(func(at *position.Position) { at.NoteClient(p.r.sender(st, p.kind).Client) })
 	}
 	by, state, err := p.place(cursor)
 	sub := p.filter(st)

@@ -93,11 +93,10 @@ func (gs *groups) takeRoster(b *broker, news *configsyncv1.PullerRoster) {
 	gs.rosters[b][name] = &roster{PullerRoster: news, received: time.Now(), filters: map[string]*subscription{}}
 	if g := gs.all[name]; g != nil {
 		for c, p := range g.presences {
-			if p.awaitsFilter {
+			if gs.explain(p) || p.awaitsFilter {
 				p.awaitsFilter = false
 				c.wake()
 			}
-			gs.explain(p)
 		}
 	}
 }
@@ -150,9 +149,9 @@ func (gs *groups) sharedFilter(p *pull, mustBeSQL bool) *subscription {
 
 // explain looks for a member that the client of an unnamed presence can be. A process numbers the requests on all its
 // connections with one counter, so that member's last heartbeat has a lower number. It needs the lock.
-func (gs *groups) explain(p *presence) {
+func (gs *groups) explain(p *presence) (newlyFound bool) {
 	if p.unnamed.hasMoved || !time.Now().Before(p.unnamed.until) {
-		return
+		return false
 	}
 	r, _ := gs.rosterOf(p.name)
 	if slices.ContainsFunc(r.GetMembers(), func(m *configsyncv1.RosterMember) bool {
@@ -161,6 +160,7 @@ func (gs *groups) explain(p *presence) {
 		p.unnamed.hasMoved = true
 		gs.touch(p.name)
 	}
+	return p.unnamed.hasMoved
 }
 
 // nextHeartbeats returns what the heartbeats of a presence show after a further one. It needs the lock.
