@@ -3,6 +3,7 @@ package placement
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"math"
 	"net"
 	"net/netip"
 	"slices"
@@ -73,9 +74,18 @@ func (v *View) rank(p *proxy, c Client, broker, addr string) []uint64 {
 	draw := sha256.Sum256(append(c.From.AsSlice(), addr...))
 	return []uint64{
 		oneIf(p.GetClassic().GetSettings() == v.self.GetClassic().GetSettings()),
-		oneIf(p.isMasterOf(broker)),
+		p.masterRank(broker),
 		binary.BigEndian.Uint64(draw[:]),
 	}
+}
+
+// masterRank is 0 unless the proxy reports that it is beside the master. A lost master's last report still says so
+// for some seconds after a promotion, so the newer report ranks higher.
+func (p *proxy) masterRank(broker string) uint64 {
+	if !p.isMasterOf(broker) {
+		return 0
+	}
+	return math.MaxUint64 - uint64(max(p.GetAge().AsDuration(), 0))
 }
 
 func oneIf(condition bool) uint64 {

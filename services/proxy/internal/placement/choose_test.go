@@ -214,3 +214,19 @@ func TestWhenASilentMasterIsKnown(t *testing.T) {
 		}
 	}
 }
+
+func TestANewMasterPrevailsOverTheLastReportOfALostOne(t *testing.T) {
+	lost, promoted, slave := inBroker(1, true), inBroker(2, true), inBroker(3, false)
+	silence(SilenceLimit/2, lost)
+	for own, view := range map[string]*View{
+		"10.0.0.2:8081": NewView(promoted, []*report{lost, slave}),
+		"10.0.0.3:8081": NewView(slave, []*report{lost, promoted}),
+	} {
+		for host := range byte(32) {
+			c := Client{From: netip.AddrFrom4([4]byte{10, 0, 1, host}), Local: netip.MustParseAddrPort(own)}
+			if got := view.Choose(c, "a", own).Address; got != "10.0.0.2:8081" {
+				t.Fatalf("%s sends %s to %s", own, c.From, got)
+			}
+		}
+	}
+}
