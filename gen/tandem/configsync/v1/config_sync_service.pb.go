@@ -604,7 +604,10 @@ type TransferHeader struct {
 	// Epoch of the sender, as in CheckResponse.
 	Epoch int64 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// The sampled changes within the transfer. It is unset if there are none, and for a caller that asks any role.
-	Trace         *TransferTrace `protobuf:"bytes,5,opt,name=trace,proto3" json:"trace,omitempty"`
+	Trace *TransferTrace `protobuf:"bytes,5,opt,name=trace,proto3" json:"trace,omitempty"`
+	// How far the caller's storage must have the master's log before the caller takes the transfer, in bytes. It is set
+	// only for consumer offsets that go to a follower outside the master's peers, such as a standby.
+	LogEnd        int64 `protobuf:"varint,6,opt,name=log_end,json=logEnd,proto3" json:"log_end,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -672,6 +675,13 @@ func (x *TransferHeader) GetTrace() *TransferTrace {
 		return x.Trace
 	}
 	return nil
+}
+
+func (x *TransferHeader) GetLogEnd() int64 {
+	if x != nil {
+		return x.LogEnd
+	}
+	return 0
 }
 
 // TransferTrace lets a slave add its spans to the traces of the changes that it receives. No node stores it.
@@ -1014,13 +1024,14 @@ const file_tandem_configsync_v1_config_sync_service_proto_rawDesc = "" +
 	"\x04have\x18\x03 \x01(\v2\".tandem.configsync.v1.TableVersionR\x04have\"c\n" +
 	"\rFetchResponse\x12<\n" +
 	"\x06header\x18\x01 \x01(\v2$.tandem.configsync.v1.TransferHeaderR\x06header\x12\x14\n" +
-	"\x05chunk\x18\x02 \x01(\fR\x05chunk\"\xd1\x01\n" +
+	"\x05chunk\x18\x02 \x01(\fR\x05chunk\"\xea\x01\n" +
 	"\x0eTransferHeader\x12<\n" +
 	"\aversion\x18\x01 \x01(\v2\".tandem.configsync.v1.TableVersionR\aversion\x12\x1c\n" +
 	"\tunchanged\x18\x02 \x01(\bR\tunchanged\x12\x12\n" +
 	"\x04full\x18\x03 \x01(\bR\x04full\x12\x14\n" +
 	"\x05epoch\x18\x04 \x01(\x03R\x05epoch\x129\n" +
-	"\x05trace\x18\x05 \x01(\v2#.tandem.configsync.v1.TransferTraceR\x05trace\"\x8e\x02\n" +
+	"\x05trace\x18\x05 \x01(\v2#.tandem.configsync.v1.TransferTraceR\x05trace\x12\x17\n" +
+	"\alog_end\x18\x06 \x01(\x03R\x06logEnd\"\x8e\x02\n" +
 	"\rTransferTrace\x12D\n" +
 	"\achanges\x18\x01 \x03(\v2*.tandem.configsync.v1.TransferTrace.ChangeR\achanges\x127\n" +
 	"\tsend_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bsendTime\x1a~\n" +
