@@ -2354,8 +2354,10 @@ type FetchSnapshotRequest struct {
 	StoodIn bool `protobuf:"varint,8,opt,name=stood_in,json=stoodIn,proto3" json:"stood_in,omitempty"`
 	// The length and the last checksum of the caller's snapshot. If this node's snapshot begins with the same bytes, only
 	// the rest is sent. 0: all is sent.
-	Size          int64  `protobuf:"varint,9,opt,name=size,proto3" json:"size,omitempty"`
-	Checksum      uint32 `protobuf:"fixed32,10,opt,name=checksum,proto3" json:"checksum,omitempty"`
+	Size     int64  `protobuf:"varint,9,opt,name=size,proto3" json:"size,omitempty"`
+	Checksum uint32 `protobuf:"fixed32,10,opt,name=checksum,proto3" json:"checksum,omitempty"`
+	// The caller has neither a leader's snapshot nor the notes that a restore leaves for the first leader.
+	WantsRestored bool `protobuf:"varint,11,opt,name=wants_restored,json=wantsRestored,proto3" json:"wants_restored,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2460,12 +2462,21 @@ func (x *FetchSnapshotRequest) GetChecksum() uint32 {
 	return 0
 }
 
+func (x *FetchSnapshotRequest) GetWantsRestored() bool {
+	if x != nil {
+		return x.WantsRestored
+	}
+	return false
+}
+
 type FetchSnapshotResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The next bytes (services/configsync/internal/snapshot/FORMAT.md).
 	Piece []byte `protobuf:"bytes,1,opt,name=piece,proto3" json:"piece,omitempty"`
 	// The pieces follow the bytes that the caller has.
-	Continues     bool `protobuf:"varint,2,opt,name=continues,proto3" json:"continues,omitempty"`
+	Continues bool `protobuf:"varint,2,opt,name=continues,proto3" json:"continues,omitempty"`
+	// The next bytes of the notes that a restore has left, if the caller wants them and no leader has taken them over.
+	RestoredPiece []byte `protobuf:"bytes,3,opt,name=restored_piece,json=restoredPiece,proto3" json:"restored_piece,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2512,6 +2523,13 @@ func (x *FetchSnapshotResponse) GetContinues() bool {
 		return x.Continues
 	}
 	return false
+}
+
+func (x *FetchSnapshotResponse) GetRestoredPiece() []byte {
+	if x != nil {
+		return x.RestoredPiece
+	}
+	return nil
 }
 
 type GetSavedSnapshotRequest struct {
@@ -2789,7 +2807,7 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\atallies\x18\a \x03(\v2 .tandem.configsync.v1.GroupTallyR\atallies\x12<\n" +
 	"\fsince_commit\x18\b \x01(\v2\x19.google.protobuf.DurationR\vsinceCommit\x12%\n" +
 	"\x0epullers_served\x18\t \x01(\bR\rpullersServed\x128\n" +
-	"\bstand_in\x18\x14 \x01(\v2\x1d.tandem.configsync.v1.StandInR\astandIn\"\x8f\x02\n" +
+	"\bstand_in\x18\x14 \x01(\v2\x1d.tandem.configsync.v1.StandInR\astandIn\"\xb6\x02\n" +
 	"\x14FetchSnapshotRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -2802,10 +2820,12 @@ const file_tandem_configsync_v1_coordinator_service_proto_rawDesc = "" +
 	"\bstood_in\x18\b \x01(\bR\astoodIn\x12\x12\n" +
 	"\x04size\x18\t \x01(\x03R\x04size\x12\x1a\n" +
 	"\bchecksum\x18\n" +
-	" \x01(\aR\bchecksum\"K\n" +
+	" \x01(\aR\bchecksum\x12%\n" +
+	"\x0ewants_restored\x18\v \x01(\bR\rwantsRestored\"r\n" +
 	"\x15FetchSnapshotResponse\x12\x14\n" +
 	"\x05piece\x18\x01 \x01(\fR\x05piece\x12\x1c\n" +
-	"\tcontinues\x18\x02 \x01(\bR\tcontinues\"\x19\n" +
+	"\tcontinues\x18\x02 \x01(\bR\tcontinues\x12%\n" +
+	"\x0erestored_piece\x18\x03 \x01(\fR\rrestoredPiece\"\x19\n" +
 	"\x17GetSavedSnapshotRequest\"O\n" +
 	"\x18GetSavedSnapshotResponse\x12\x19\n" +
 	"\bepoch_id\x18\x01 \x01(\x06R\aepochId\x12\x18\n" +
