@@ -3,6 +3,7 @@ package object
 import (
 	"bytes"
 	"encoding/binary"
+	"hash/crc32"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/internal/archive"
@@ -43,6 +44,21 @@ func IsFiller(head []byte, size int64) bool {
 		return len(bytes.Trim(head, "\x00")) == 0
 	}
 	return int64(binary.BigEndian.Uint32(head)) == size && binary.BigEndian.Uint32(head[4:]) == record.MagicBlank
+}
+
+// isPlainFiller reports by the checksum whether a block is a filler that has only zeros after its head. RocketMQ
+// may leave other bytes there.
+func (b Block) isPlainFiller() bool {
+	var sum uint32
+	left := b.Size
+	if left >= FillerHead {
+		sum, left = crc32.Checksum(record.AppendBlank(nil, int32(left)), castagnoli), left-FillerHead
+	}
+	const step = 4096
+	for zeros := make([]byte, step); left > 0; left -= step {
+		sum = crc32.Update(sum, castagnoli, zeros[:min(left, step)])
+	}
+	return sum == b.CRC
 }
 
 // each calls f for each record, filler and damaged range.

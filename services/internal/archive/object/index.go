@@ -68,11 +68,27 @@ func (x Index) Packs() []archive.Pack {
 	var packs []archive.Pack
 	for _, part := range x {
 		for _, p := range part.Packs {
-			p.NoRecords = p.noRecords()
+			p.NoRecords = nil
+			for _, b := range p.noRecords() {
+				p.NoRecords = append(p.NoRecords, b.Log)
+			}
 			packs = append(packs, p.Pack)
 		}
 	}
 	return packs
+}
+
+// MayHaveDamage reports whether the segment has bytes that are neither a sound record nor a plain filler. Their place
+// does not tell, because a damaged last record of a file forms one block with the filler.
+func (x Index) MayHaveDamage() bool {
+	for _, part := range x {
+		for _, p := range part.Packs {
+			if slices.ContainsFunc(p.noRecords(), func(b Block) bool { return !b.isPlainFiller() }) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // Encode returns the body of an index.
@@ -156,16 +172,16 @@ func (p *Pack) takeBlock(r *packed.Reader, topics []string) Block {
 	return b
 }
 
-// noRecords returns the ranges of the blocks without a topic, which are the first ones.
-func (p *Pack) noRecords() (ranges []archive.Range) {
+// noRecords returns the blocks without a topic, which are the first ones.
+func (p *Pack) noRecords() (blocks []Block) {
 	for r, topics := packed.NewReader(p.blocks, false), p.topicNumbers(); r.Left() > 0; {
 		b := p.takeBlock(r, topics)
 		if b.Topic != "" || r.Err() != nil {
 			break
 		}
-		ranges = append(ranges, b.Log)
+		blocks = append(blocks, b)
 	}
-	return ranges
+	return blocks
 }
 
 // FindBlock returns the block with the record that begins at a log offset, and whether the pack has that record.

@@ -295,18 +295,11 @@ func (c *check) describe(ctx context.Context, s *segment) error {
 		all = append(all, some...)
 	}
 	next.setRows(all)
-	if next.fault.Kind == "" && hasDamagedRecords(index, c.o.Node.FileSize()) {
+	if next.fault.Kind == "" && index.MayHaveDamage() {
 		next.cause = causeRecords
 	}
 	*s = next
 	return nil
-}
-
-// hasDamagedRecords reports whether a segment has bytes that are no record, and are not the end of a file.
-func hasDamagedRecords(index object.Index, fileSize int64) bool {
-	return slices.ContainsFunc(index.Packs(), func(p archive.Pack) bool {
-		return slices.ContainsFunc(p.NoRecords, func(r archive.Range) bool { return r.To%fileSize != 0 })
-	})
 }
 
 // findGone sorts the missing packs of a segment into the expired ones and a fault.

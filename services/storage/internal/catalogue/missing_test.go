@@ -106,6 +106,30 @@ func TestAMendedSegmentReplacesTheDamagedOne(t *testing.T) {
 	})
 }
 
+func TestTheMendOfAFilesLastRecordIsNoticed(t *testing.T) {
+	for name, place := range map[string]int64{"size": 3, "magic": 5, "body": 100} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				from := w.end()
+				w.put(qa, 100, false)
+				damaged := w.put(qa, 100, false).at + place
+				w.log[damaged] ^= 1
+				w.endFile()
+				w.pack(from, w.end())
+				w.remove(w.end()).start()
+				pass(time.Minute)
+				w.log[damaged] ^= 1
+				w.pack(from, w.end())
+				pass(quietTime)
+				w.verify(qa)
+				if w.view.Load().mendable {
+					t.Error("a filler counts as damage")
+				}
+			})
+		})
+	}
+}
+
 func TestAParentThatNeverAnsweredIsGivenUpWithoutARestart(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
 		w.stop()
