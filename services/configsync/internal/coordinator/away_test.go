@@ -21,11 +21,15 @@ import (
 )
 
 // withPeer runs f while every peer answers with a snapshot.
-func (r *rig) withPeer(snapshot []byte, f func()) {
+func (r *rig) withPeer(snapshot []byte, f func()) { r.withPeerThatHas("inflight", snapshot, f) }
+
+// withPeerThatHas runs f while every peer answers from a folder with one file.
+func (r *rig) withPeerThatHas(file string, data []byte, f func()) {
 	fsys := memfs.New()
-	r.must(durable.WriteFile(fsys, "/inflight", snapshot))
+	r.must(durable.WriteFile(fsys, "/"+file, data))
 	peer, err := Open(fsys, "/", Options{
 		BrokerName: "b", Log: slog.New(slog.DiscardHandler), Replica: replica.New(replica.Options{}),
+		Role: new(rig), // The peer leads, and has no session yet.
 	})
 	r.must(err)
 	listener, server := bufconn.Listen(1<<16), grpc.NewServer()

@@ -76,6 +76,7 @@ type rig struct {
 	// These count from the next start on.
 	slave       bool
 	upstream    string
+	master      string // the node whose snapshots a slave copies
 	standbyAway bool
 	expiry      *expiry.Expirer
 	succession  *storagev1.Succession
@@ -141,7 +142,7 @@ func (r *rig) start() {
 		Replica:    copies,
 		BrokerName: "b", Role: r, Tables: r.tables, Storage: cmp.Or[Storage](r.storage, r), Log: slog.New(slog.NewTextHandler(&r.logged, nil)),
 		Deletions:   &deletion.Marks{Tables: r.tables, Role: r},
-		StorageRole: r.role, Master: func() string { return "" }, MasterLost: func() time.Time { return r.masterLost },
+		StorageRole: r.role, Master: func() string { return r.master }, MasterLost: func() time.Time { return r.masterLost },
 		Lineages: func() []lineage.List { return []lineage.List{r.followed} },
 		Expiry:   r.expiry, Peers: r.silent, Unpolled: func() []string { return r.silent },
 		Dial: func(string) (*grpc.ClientConn, error) {

@@ -77,7 +77,7 @@ func (ld *leader) takeOver(ctx context.Context) error {
 	if err := ld.restore(ctx, role, found); err != nil {
 		return err
 	}
-	return ld.adoptRestore(ctx)
+	return ld.adoptRestore(ctx, found.newest)
 }
 
 // joinStandIns adds what slaves have done in this leader's place while it hung, or while they could not reach it.

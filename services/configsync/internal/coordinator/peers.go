@@ -40,6 +40,10 @@ func (c *Coordinator) FetchSnapshot(
 	if err := c.o.LogID.Admit(req.GetLogId()); err != nil {
 		return err
 	}
+	// A follower saves the file before it asks again, as this node may be lost before its first snapshot.
+	if hasSent, err := c.file.SendRestored(req, stream.Send); err != nil || hasSent && req.GetWait() {
+		return err
+	}
 	if req.GetWait() {
 		if err := c.admitFollower(stream.Context(), req); err != nil {
 			return err
@@ -100,6 +104,7 @@ func (c *Coordinator) IsEstablished() bool {
 }
 
 // fetch returns a peer's snapshot if that is later than an epoch and a version, else nil. It gives up after a silence.
+// It also takes the file of a restore from the peer.
 func (c *Coordinator) fetch(
 	ctx context.Context, addr string, epoch, version int64, silence time.Duration,
 ) (*snapshot.Snapshot, error) {
@@ -118,22 +123,24 @@ func (c *Coordinator) fetch(
 	stream, err := configsyncv1.NewCoordinatorServiceClient(conn).FetchSnapshot(ctx, &configsyncv1.FetchSnapshotRequest{
 		Cluster: c.o.Cluster, BrokerName: c.o.BrokerName, Epoch: epoch, Version: version,
 		Wait: follows, StoodIn: own.IsOfStandIn(), Format: snapshot.Format, LogId: c.o.LogID.Get(),
-		Size: int64(len(own.Data)), Checksum: own.Checksum(),
+		Size: int64(len(own.Data)), Checksum: own.Checksum(), WantsRestored: c.file.WantsRestored(),
 	})
-	var data []byte
+	var data, restored []byte
 	previous := new(snapshot.Snapshot)
-	for err == nil && len(data) <= maxSnapshot {
+	for err == nil && len(data)+len(restored) <= maxSnapshot {
 		var resp *configsyncv1.FetchSnapshotResponse
 		resp, err = stream.Recv()
 		if data == nil && resp.GetContinues() {
 			previous, data = own, own.Data
 		}
 		data = append(data, resp.GetPiece()...)
+		restored = append(restored, resp.GetRestoredPiece()...)
 		silent.Reset(silence)
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
+	c.file.OfferRestored(restored)
 	if len(data) == 0 {
 		return nil, nil
 	}
@@ -189,6 +196,7 @@ func (c *Coordinator) copySnapshots(ctx context.Context) error {
 			continue
 		}
 		pause.Reset()
+		c.file.SaveRestored()
 		if s != nil || c.file.IsUnsaved() {
 			if err := c.file.Keep(cmp.Or(s, own)); err != nil {
 				return err

@@ -74,8 +74,12 @@ func (sub *subscription) appendProgress(b []byte, now int64) []byte {
 	return x.AppendProgress(b, now)
 }
 
-// adoptRestore adds what a restore has left for the first leader.
-func (ld *leader) adoptRestore(ctx context.Context) error {
+// adoptRestore adds what a restore has left for the first leader, unless the snapshot with which the session begins
+// already has that.
+func (ld *leader) adoptRestore(ctx context.Context, from *snapshot.Snapshot) error {
+	if _, isAdopted := ld.notes.StartTimes.Kept("", restoredEnd); isAdopted {
+		return nil
+	}
 	data, found, err := ld.saver.file.ReadRestored()
 	if !found {
 		return err
@@ -93,6 +97,9 @@ func (ld *leader) adoptRestore(ctx context.Context) error {
 	ld.noteRestore(max(left.Time-startMargin.Milliseconds(), 0), end)
 	ld.adoptTruncations(before, end)
 	ld.lite.origin.LacksHistory = true
+	if from.FollowsLeader() { // That leader lacked the file, and may have reset groups since.
+		return nil
+	}
 	ld.notes.Losses.Adopt(&before.Losses, ld.resetEpochOf)
 	if err := ld.truncate(ctx, before.Subscriptions, end); err != nil {
 		return err

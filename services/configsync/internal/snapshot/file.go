@@ -12,11 +12,10 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
-	"github.com/tandemlog/tandem/services/internal/archive/newfolder"
 )
 
 // File keeps the node's newest snapshot in memory and on disk. Only one goroutine at a time may call Keep, Retry and
-// ReadRestored.
+// SaveRestored.
 type File struct {
 	fsys vfs.FS
 	path string
@@ -30,7 +29,9 @@ type File struct {
 	size     int64
 	checksum uint32
 	// hasRestore says that a restore has left its file beside this one.
-	hasRestore bool
+	hasRestore atomic.Bool
+	// offered is a peer's copy of that file, until it is saved.
+	offered atomic.Pointer[[]byte]
 }
 
 // OpenFile reads the snapshot in a folder. A file that cannot be read counts as missing, because a peer's snapshot or
@@ -54,7 +55,7 @@ func OpenFile(fsys vfs.FS, dir string, log *slog.Logger) *File {
 	}
 	f.newest.Store(s)
 	_, err = fsys.Stat(f.restoredPath())
-	f.hasRestore = err == nil
+	f.hasRestore.Store(err == nil)
 	return f
 }
 
@@ -129,29 +130,4 @@ func (f *File) Retry() error {
 		return nil
 	}
 	return f.Keep(f.Latest())
-}
-
-func (f *File) restoredPath() string {
-	return filepath.Join(filepath.Dir(f.path), newfolder.ConsumersName)
-}
-
-// ReadRestored returns the file that a restore has left for the first leader, unless a leader has taken it over.
-func (f *File) ReadRestored() (data []byte, found bool, err error) {
-	if own := f.Latest(); !f.hasRestore || own.Data != nil && !own.IsOfStandIn() {
-		return nil, false, nil
-	}
-	data, err = durable.ReadFile(f.fsys, f.restoredPath())
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, false, err
-	}
-	return data, true, nil
-}
-
-// forgetRestore removes the file that a restore has left, once a leader's snapshot is saved. If the removal fails, the
-// file does no harm beside that snapshot.
-func (f *File) forgetRestore(kept *Snapshot) {
-	if f.hasRestore && !kept.IsOfStandIn() {
-		f.hasRestore = false
-		_ = f.fsys.Remove(f.restoredPath())
-	}
 }

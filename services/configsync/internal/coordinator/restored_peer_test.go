@@ -1,0 +1,67 @@
+package coordinator
+
+import (
+	"testing"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/services/internal/archive/newfolder"
+	"github.com/tandemlog/tandem/services/internal/lineage"
+)
+
+// restorePeer leaves the node stopped and without a snapshot, and returns the file of a restored peer. By that file,
+// group G has finished all of five messages but the first, and the offsets were read before the message 3.
+func (r *rig) restorePeer() []byte {
+	r.put("T", 0, 5)
+	r.ack(r.expect(&request{}, 0, 1, 2, 3, 4)[1:]...)
+	left := newfolder.Consumers{Time: time.Now().UnixMilli(), Progress: r.c.ExportProgress()}
+	r.stop()
+	r.must(r.tables.Flush(r.t.Context()))
+	r.must(r.fs.Remove("/inflight"))
+	r.lineage = lineage.List{{Epoch: 1, ID: 77, Start: r.log.Readable}}
+	r.firstRecent, r.silent = 3, []string{"peer"}
+	return left.Encode()
+}
+
+func TestAnEmptyNodeThatLeadsFirstGetsTheNotesOfTheRestore(t *testing.T) {
+	for name, lead := range map[string]func(r *rig, left []byte){
+		"from its peer": func(r *rig, left []byte) { r.withPeerThatHas(newfolder.ConsumersName, left, r.start) },
+		"from a master that is lost before its first snapshot": func(r *rig, left []byte) {
+			r.slave, r.master = true, "peer"
+			r.withPeerThatHas(newfolder.ConsumersName, left, func() {
+				r.start()
+				pass(time.Second)
+				r.stop()
+			})
+			r.slave = false
+			r.start()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(r *rig) {
+				lead(r, r.restorePeer())
+				pass(time.Minute)
+				r.expect(&request{Group: "late", Start: latest}, 3, 4)
+				r.expect(&request{}, 0)
+				_, err := r.fs.Stat("/" + newfolder.ConsumersName)
+				r.check(err != nil, "the file of the restore stays")
+			})
+		})
+	}
+}
+
+func TestARestoredNodeThatLeadsSecondDoesNotUndoAReset(t *testing.T) {
+	simulate(t, func(r *rig) {
+		left := r.restorePeer()
+		r.start()
+		r.reset(0)
+		r.stop()
+		r.must(r.fs.Remove("/inflight"))
+		r.must(durable.WriteFile(r.fs, "/"+newfolder.ConsumersName, left))
+		r.newEpoch(r.log.Readable)
+		r.withPeer(r.c.file.Latest().Data, r.start)
+		pass(time.Minute)
+		r.expect(&request{}, 0, 1, 2, 3, 4)
+		r.expect(&request{Group: "late", Start: latest}, 3, 4)
+	})
+}
