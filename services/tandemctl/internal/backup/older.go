@@ -88,3 +88,6 @@ func (m *Manifest) ArchiveURL() (string, bool) {
 	}
 	return list[len(list)-1].URL, true
 }
+
+// MayHaveUnnamedArchive reports whether the backup lacks older messages, and cannot say if an archive has them.
+func (m *Manifest) MayHaveUnnamedArchive() bool { return m.First > 0 && m.Older == nil && !m.pastKnown }

@@ -211,9 +211,16 @@ func (a *app) restoreBackup(cmd *cobra.Command, args []string, dryRun, skipOlder
 	if dryRun {
 		return a.readBackup(cmd.Context(), args[0], "complete", backup.Check)
 	}
+	var mayNeedArchive bool
 	err := a.readBackup(cmd.Context(), args[0], "restored", func(r io.Reader) (*backup.Manifest, error) {
-		return backup.Restore(r, args[1], skipOlder)
+		m, err := backup.Restore(r, args[1], skipOlder)
+		mayNeedArchive = err == nil && !skipOlder && m.MayHaveUnnamedArchive()
+		return m, err
 	})
+	if mayNeedArchive {
+		a.advise("this backup names no archive. If the broker group had one, give all nodes that archive.url " +
+			"before their first start, or consumers skip the messages that only the archive has")
+	}
 	if err == nil {
 		a.advise(afterRestore)
 	}
