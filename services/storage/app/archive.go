@@ -87,7 +87,7 @@ func (a *app) openArchive() error {
 	if a.syncConn != nil {
 		o.Tables = archiver.ConfigSync{Conn: a.syncConn, Cluster: c.BrokerClusterName, Broker: c.BrokerName}
 	}
-	if err := a.openCatalogue(b); err != nil {
+	if err := a.openCatalogue(b, string(saved)); err != nil {
 		return err
 	}
 	o.ReadFailure, o.Past = a.catalogue.Failure, doubtedPast{a.past, a.catalogue}

@@ -17,11 +17,11 @@ import (
 const catalogueFolder = "tandem/archive"
 
 // openCatalogue lets the store read old messages from a bucket. It loads nothing, so a start does not wait for it.
-func (a *app) openCatalogue(b bucket.Bucket) (err error) {
+func (a *app) openCatalogue(b bucket.Bucket, formerURL string) (err error) {
 	c := a.cfg
 	a.catalogue, err = catalogue.New(catalogue.Options{
 		FS: a.fs, Folder: filepath.Join(c.StorePathRootDir, catalogueFolder), URL: c.Archive.URL, Node: readingNode{a},
-		Hour: c.Archive.Hour,
+		FormerURL: formerURL, Hour: c.Archive.Hour,
 		Sources: func(ctx context.Context, logID uint64) ([]catalogue.Source, error) {
 			return a.archiveSources(ctx, b, remote.Log{Cluster: c.BrokerClusterName, Broker: c.BrokerName, ID: logID})
 		},

@@ -50,8 +50,10 @@ type Options struct {
 	FS     vfs.FS
 	Folder string
 	// URL is the address of the archive. Pages that were made for another one are dropped.
-	URL  string
-	Node Node
+	URL string
+	// FormerURL is the address at which the node has last found its archive, or is empty.
+	FormerURL string
+	Node      Node
 	// Sources returns the archives of a log, oldest first. It returns [ErrBehind] while no master has begun its archive.
 	Sources func(ctx context.Context, logID uint64) ([]Source, error)
 	// Archived returns the range that the node remembers its own archive to have had.

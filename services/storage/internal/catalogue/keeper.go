@@ -35,6 +35,8 @@ type keeper struct {
 	missingSince, nextLook time.Time
 	// failed says that the last step has failed. An operator may then copy a parent, or give it up.
 	failed bool
+	// expected has no ranges unless the archive is being moved.
+	expected expectation
 }
 
 func (k *keeper) run(ctx context.Context) {
@@ -118,6 +120,7 @@ func (k *keeper) step(ctx context.Context) error {
 	if err := k.sweep(ctx, due && refresh == nil); err != nil {
 		return err
 	}
+	k.endExpectation()
 	return cmp.Or(refresh, behind)
 }
 
@@ -146,6 +149,9 @@ func (k *keeper) load(ctx context.Context, below int64) error {
 		if p, ok := parsePageName(f.Name); ok {
 			newest[p.From], k.serial = p, max(k.serial, p.serial)
 		}
+	}
+	if err := k.loadExpectation(newest); err != nil {
+		return err
 	}
 	v := &view{queues: map[queueKey]int{}}
 	if k.v != nil {
@@ -184,7 +190,7 @@ func (k *keeper) commit(v *view) {
 		k.report(taskFault, v.fault)
 	}
 	k.publish(v)
-	needed := map[string]bool{sweptFile: true}
+	needed := map[string]bool{sweptFile: true, expectedFile: len(k.expected.Ranges) > 0}
 	for _, p := range v.pages {
 		needed[p.name()] = true
 	}

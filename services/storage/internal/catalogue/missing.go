@@ -75,7 +75,8 @@ func (k *keeper) withHoles(
 	if err != nil {
 		return nil, err
 	}
-	for _, hole := range coverOf(chosen, gaps, expired.Cover(h)).Holes(r) {
+	gone := k.withoutExpected(expired.Cover(h), expired.Unrecorded.Below)
+	for _, hole := range coverOf(chosen, gaps, gone).Holes(r) {
 		index := archive.Name{Kind: archive.KindIndex, Range: hole, Epoch: h.Last().Key()}
 		chosen = append(chosen, segment{Piece: archive.Piece{Range: hole, Object: index}})
 	}

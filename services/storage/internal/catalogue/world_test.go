@@ -66,6 +66,7 @@ type world struct {
 	objects            *remote.Archive
 	fs                 vfs.FS
 	folder             string
+	url, formerURL     string
 	fileSize           int64
 	partSize, pageSize int
 	room               int64 // for blocks; 0 leaves the default
@@ -89,7 +90,7 @@ func newWorld(t testing.TB, fileSize int64, partSize int) *world {
 	w := &world{
 		t: t, bucket: &slow{Bucket: buckettest.New()}, fs: memfs.New(), fileSize: fileSize, partSize: partSize,
 		folder: folder, pageSize: 600, stop: func() {}, history: lineage.List{{Epoch: 1, ID: 1}},
-		messages: map[queueKey][]*message{},
+		messages: map[queueKey][]*message{}, url: "here",
 	}
 	w.objects = remote.New(w.bucket, remote.Log{ID: 1})
 	t.Cleanup(func() { w.stop() })
@@ -142,7 +143,8 @@ func (w *world) present(q queueKey) []*message {
 func (w *world) launch() {
 	w.stop()
 	c, err := New(Options{
-		FS: w.fs, Folder: w.folder, URL: "here", Node: node{w}, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
+		FS: w.fs, Folder: w.folder, URL: w.url, FormerURL: w.formerURL, Node: node{w},
+		Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
 		Sources: func(_ context.Context, id uint64) ([]Source, error) {
 			if w.parentFails.Load() {
 				return nil, parents.ErrFails

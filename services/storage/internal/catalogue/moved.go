@@ -1,0 +1,99 @@
+package catalogue
+
+import (
+	"encoding/json"
+	"path/filepath"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/internal/archive"
+)
+
+// This file guards the move of an archive that release 5 has written to. That release has kept no record of expiry, so
+// in the bucket a segment that is not copied yet looks like an expired one. The pages for the former address tell the
+// two apart.
+
+// expectedFile has the expectation until the new address lacks nothing.
+const expectedFile = "expected"
+
+// expectation has the ranges of a log that had unexpired messages at the former address of its archive.
+type expectation struct {
+	Log    uint64     `json:"log"`
+	Ranges [][2]int64 `json:"ranges"`
+}
+
+func (e expectation) cover() (cover archive.Cover) {
+	for _, r := range e.Ranges {
+		cover = append(cover, archive.Piece{Range: archive.Range{From: r[0], To: r[1]}})
+	}
+	return cover
+}
+
+// loadExpectation reads the saved expectation, and adds what the pages for the former address have. The pages are given
+// by their first offsets.
+func (k *keeper) loadExpectation(pages map[int64]page) error {
+	data, err := durable.ReadFile(k.o.FS, filepath.Join(k.o.Folder, expectedFile))
+	if vfs.IsScarce(err) {
+		return errDisk.Wrap(err)
+	} else if log := k.history[0].ID; err != nil || json.Unmarshal(data, &k.expected) != nil || k.expected.Log != log {
+		k.expected = expectation{Log: log}
+	}
+	if k.o.FormerURL == "" || k.o.FormerURL == k.o.URL {
+		return nil
+	}
+	kept, err := k.keptAtFormerURL(pages)
+	if err != nil || len(kept) == 0 {
+		return err
+	}
+	all := coverOf(nil, kept, k.expected.cover())
+	k.expected.Ranges = nil
+	for _, r := range all.Within(archive.Range{To: archive.End}) {
+		k.expected.Ranges = append(k.expected.Ranges, [2]int64{r.From, r.To})
+	}
+	data, _ = json.Marshal(k.expected) // It has only numbers.
+	return k.writeFile(expectedFile, data)
+}
+
+// keptAtFormerURL leaves out the segments whose retention has passed, as they may have expired since the last sweep.
+func (k *keeper) keptAtFormerURL(pages map[int64]page) (kept archive.Cover, err error) {
+	now := time.Now().UnixMilli()
+	for p, ok := pages[0]; ok; p, ok = pages[p.To] {
+		var segments []segment
+		if p, segments, err = k.readPage(p); vfs.IsScarce(err) {
+			return nil, errDisk.Wrap(err)
+		} else if err != nil || p.history != fingerprint(k.o.FormerURL, k.history, p.To) {
+			break
+		}
+		for _, s := range segments {
+			var isKept bool
+			s.eachRow(func(_ queueKey, r row) { isKept = isKept || r.blocks > 0 && now-r.newest <= r.keep })
+			if isKept {
+				kept = append(kept, s.Piece)
+			}
+		}
+	}
+	return kept, nil
+}
+
+// withoutExpected takes the expected ranges out of the expired ones, below the offset up to which these are a guess.
+func (k *keeper) withoutExpected(expired archive.Cover, guessedBelow int64) (rest archive.Cover) {
+	var expected archive.Cover
+	for _, r := range k.expected.cover().Within(archive.Range{To: guessedBelow}) {
+		expected = append(expected, archive.Piece{Range: r})
+	}
+	for _, p := range expired {
+		for _, r := range expected.Holes(p.Range) {
+			rest = append(rest, archive.Piece{Range: r})
+		}
+	}
+	return rest
+}
+
+// endExpectation forgets the expectation once the new address has met it, so that its ranges can expire.
+func (k *keeper) endExpectation() {
+	if n := len(k.expected.Ranges); n > 0 && !k.v.missing && k.v.reach() >= k.expected.Ranges[n-1][1] {
+		k.expected.Ranges = nil
+		k.commit(k.v)
+	}
+}
