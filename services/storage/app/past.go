@@ -58,13 +58,20 @@ func (a *app) inferPast() {
 	if err != nil {
 		return
 	}
-	if a.cfg.Archive.URL == "" {
+	reach := catalogue.SavedReach(a.fs, filepath.Join(root, catalogueFolder))
+	if a.cfg.Archive.URL == "" && !a.lastMasterHasArchived(reach) {
 		a.past.GiveUp()
 		a.env.Logger.Warn("an earlier release has archived this log, and the archive counts as turned off",
 			"url", string(url), "remedy", "if that is a mistake, set archive.url and restart the node")
-	} else if reach := catalogue.SavedReach(a.fs, filepath.Join(root, catalogueFolder)); reach >= a.log.FirstOffset() {
+	} else if reach >= a.log.FirstOffset() {
 		a.past.Assume(bucket.Config{URL: string(url)}.Portable(), reach)
 	}
+}
+
+// lastMasterHasArchived reports whether a catalogue that reaches an offset proves that the archive was not turned off.
+// Turning it off takes a restart of the master, but only with ha.failover is that certain to begin another epoch.
+func (a *app) lastMasterHasArchived(reach int64) bool {
+	return a.cfg.HA.Failover && reach >= a.log.FirstOffset() && reach > a.role.State().Lineage.Epochs.Last().Start
 }
 
 // pastFailure is nil unless the node needs an archive.url for its older messages.

@@ -186,6 +186,44 @@ func TestAnArchiveThatRelease5HasTurnedOffStaysGivenUp(t *testing.T) {
 	n.restartWithArchive(t.TempDir()).awaitPast("new")
 }
 
+func TestAGroupWithFailoverNoticesAKeyThatTheUpgradeHasLost(t *testing.T) {
+	t.Parallel()
+	g := group(t, syncMaster, 2, archivesTo(t.TempDir()), keeps(2), func(c *Config) {
+		c.HA.Failover, c.HA.FailoverTimeout = true, 8*time.Second
+	})
+	for _, n := range g {
+		n.start()
+	}
+	for _, n := range g {
+		n.await("failover", func(s *storagev1.StatusResponse) bool {
+			return s.GetFailover().GetGroupReady() && s.GetFailover().GetObstacle() == ""
+		})
+	}
+	end := g[0].archiveOldMessage().end64()
+	lost, turnedOff := g[1], g[2]
+	lost.awaitRetention(end)
+	turnedOff.awaitRetention(end)
+	lost.makeFolderOfRelease5()
+
+	g[0].halt()
+	g[0].change(archivesTo(""))
+	g[0].start()
+	turnedOff.await("the next epoch", func(s *storagev1.StatusResponse) bool {
+		return slices.ContainsFunc(s.GetEpochs(), func(e *storagev1.Epoch) bool { return e.GetStartOffset() >= end })
+	})
+	turnedOff.makeFolderOfRelease5()
+	g[0].halt()
+
+	// Each node runs alone, so that it learns no note from another one.
+	for n, want := range map[*node]string{lost: "ARCHIVE_NEEDED", turnedOff: ""} {
+		n.change(archivesTo(""))
+		if got := readFailure(n.start().status()); got != want {
+			t.Errorf("node %d reports %q, want %q", n.cfg.BrokerID, got, want)
+		}
+		n.halt()
+	}
+}
+
 func TestAnEmptiedBucketIsReportedWithoutARead(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
