@@ -234,7 +234,7 @@ func table() map[string]string {
 		"services/tandemctl":                     "cli",
 		"services/tandemctl/internal/cli":        "own pkg gen services/internal/adminapi services/internal/archive services/internal/archive/bucket services/internal/archive/restore services/internal/archive/parents services/internal/certwatch",
 		"services/tandemctl/app":                 "services/internal/archive/bucket services/internal/archive/restore",
-		"services/tandemctl/internal/backup":     "client client/config backoff durable vfs gen services/internal/archive services/internal/archive/parents services/internal/archive/remote services/internal/archive/newfolder services/internal/archive/object services/internal/founding rocketmq/record services/internal/lineage",
+		"services/tandemctl/internal/backup":     "client client/config backoff durable rocketmq/shape vfs gen services/internal/archive services/internal/archive/parents services/internal/archive/remote services/internal/archive/newfolder services/internal/archive/object services/internal/founding rocketmq/record services/internal/lineage",
 		"services/tandemctl/internal/playground": "grpcx/authz rights client/admin/diagnosis human client client/config client/ledger durable spawn vfs gen",
 		"services/tandemctl/internal/aclimport":  "rights rocketmq rocketmq/remoting",
 		"services/tandemctl/internal/contexts":   "client/admin nearest durable vfs",

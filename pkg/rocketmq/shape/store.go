@@ -22,7 +22,7 @@ const AdoptedFile = "tandem/adopted"
 // ImportingFile is in a folder until `import-dledger` has finished it.
 const ImportingFile = "import-dledger.unfinished"
 
-// RestoringFile is in a folder until `tandemctl restore --archive` has finished it.
+// RestoringFile is in a folder until `tandemctl restore` has finished it.
 const RestoringFile = "restore.unfinished"
 
 // Store looks at the folder root, which need not exist, as a storage does before its start.

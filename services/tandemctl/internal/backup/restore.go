@@ -29,9 +29,6 @@ var (
 // maxSmall bounds the entries that are held in memory: the manifest and a table.
 const maxSmall = 1 << 30
 
-// staging is the folder below the target in which the files wait until all of them are checked.
-const staging = "restore.tmp"
-
 // Check reads an archive to its end, and compares its checksums. Records that were damaged before the backup are no
 // error, here and in Restore: the manifest names them.
 func Check(r io.Reader) (*Manifest, error) {
@@ -41,19 +38,18 @@ func Check(r io.Reader) (*Manifest, error) {
 	})
 }
 
-// Restore makes dir, which is empty or missing, the folder of a node with the content of an archive. After an error in
-// the archive dir is empty. skipOlder gives up the messages that only object storage has.
+// Restore makes dir the folder of a node with the content of an archive. The folder must be empty or missing, or have
+// only what an interrupted Restore has left. After an error in the archive dir is empty. skipOlder gives up the
+// messages that only object storage has.
 func Restore(r io.Reader, dir string, skipOlder bool) (m *Manifest, err error) {
 	disk, stage := vfs.OS(), filepath.Join(dir, staging)
-	if err := newfolder.CheckEmpty(disk, dir); err != nil {
+	lock, err := lockStaging(disk, dir)
+	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(stage), disk.SyncDir(dir)) }()
-	folders := []string{newfolder.OwnDir, tablesDir, newfolder.LogDir}
-	for _, name := range folders {
-		if err := durable.MkdirAll(disk, filepath.Join(stage, name)); err != nil {
-			return nil, err
-		}
+	defer func() { err = errors.Join(err, endStaging(disk, dir, lock, err == nil)) }()
+	if err := beginStaging(disk, dir); err != nil {
+		return nil, err
 	}
 	m, err = read(r, func(name string, size int64, data io.Reader) error {
 		return writeFile(filepath.Join(stage, name), size, data)
@@ -77,7 +73,7 @@ func Restore(r io.Reader, dir string, skipOlder bool) (m *Manifest, err error) {
 			return nil, err
 		}
 	}
-	for _, name := range folders {
+	for _, name := range stagedFolders {
 		from := filepath.Join(stage, name)
 		if err := errors.Join(disk.SyncDir(from), disk.Rename(from, filepath.Join(dir, name))); err != nil {
 			return nil, err
