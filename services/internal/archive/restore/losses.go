@@ -37,7 +37,7 @@ func (v *verifier) problems(ctx context.Context, s Source, h lineage.List) ([]er
 		return nil, err
 	}
 	all, err := v.lostParents(ctx, s, h)
-	all = slices.Concat(all, v.lostMessages(h, expired), v.lostPoints(h, expired))
+	all = slices.Concat(all, v.lostMessages(h, expired), v.lostBehindTails(h, expired), v.lostPoints(h, expired))
 	if !s.AllowDamage {
 		all = append(all, v.damagedRecords(h)...)
 	}
@@ -71,6 +71,28 @@ func (v *verifier) lostMessages(h lineage.List, expired archive.Expired) (proble
 				topics := strings.Join(slices.Sorted(maps.Keys(p.Topics)), ",")
 				problems = append(problems, errLostPack.With("object", p.Name).With("topics", topics))
 			}
+		}
+	}
+	return problems
+}
+
+// lostBehindTails returns a problem for each range of the window that has left the disk, and that only tails have.
+// A restore can use tails, but consumers cannot. A range after the last pack may still be waiting to be packed.
+func (v *verifier) lostBehindTails(h lineage.List, expired archive.Expired) (problems []error) {
+	names := slices.Concat(v.listing.Names, expired.Segments)
+	points, packs := v.listing.Points(h), archive.CoverOf(h, names, archive.KindPack)
+	if len(points) == 0 || len(packs) == 0 {
+		return nil
+	}
+	removed := archive.Range{From: archive.End, To: min(points[0].From, packs[len(packs)-1].From)}
+	for _, p := range points {
+		removed.From = min(removed.From, p.From)
+	}
+	tails := archive.CoverOf(h, names, archive.KindTail)
+	known := archive.CoverOf(h, names, archive.KindIndex, archive.KindGap, archive.KindExpired)
+	for _, hole := range known.Holes(removed) {
+		for _, r := range tails.Within(hole) {
+			problems = append(problems, errLostSegments.With("from", r.From).With("to", r.To))
 		}
 	}
 	return problems

@@ -72,6 +72,23 @@ func TestVerifyTellsALossFromAnExpiry(t *testing.T) {
 	m.verifies("")
 }
 
+func TestTailsDoNotHideALostSegment(t *testing.T) {
+	m := newMaster(t, buckettest.New(), "a", 1)
+	m.notes.OffsetsTime = 1
+	m.tail(0, 4)
+	m.tail(4, 8)
+	m.point(0, 4)
+	m.point(4, 8)
+	m.verifies("") // The master has yet to pack the tails.
+	m.segment(0, 4)
+	m.segment(4, 8)
+	m.verifies("")
+	harms["missing"](m, m.key(archive.KindIndex, 4))
+	m.verifies(errLostSegments.Msg)
+	m.write(m.name(archive.KindGap, 0, 4), nil)
+	m.verifies("")
+}
+
 func TestVerifyJudgesRelease5ByItsIndexes(t *testing.T) {
 	m := withOldSegment(t, object.Notes{})
 	harms["missing"](m, m.key(archive.KindPack, 4))
