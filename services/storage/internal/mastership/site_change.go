@@ -84,6 +84,11 @@ func (m *Manager) seize(ctx context.Context, refusal *errdefs.Error, depose bool
 	return m.send(ctx, siteCall{seize: true})
 }
 
+// remedyNoCopy is also for a standby on a restored folder, whose new log could not fence the old nodes.
+const remedyNoCopy = "this standby has never copied its broker group. To serve an archive or a backup here, stop the " +
+	"standby, restore into an empty data directory, and start it as the only node, without a standby " +
+	"(\"Stay at the second site\" in the manual). Keep the old nodes stopped, because a restored node cannot fence them"
+
 // admitPromotion returns nil once the generation belongs to this node's site. A forced standby takes it.
 func (m *Manager) admitPromotion(ctx context.Context, force, depose bool) error {
 	st := m.State()
@@ -98,8 +103,7 @@ func (m *Manager) admitPromotion(ctx context.Context, force, depose bool) error 
 		return refusal.WithRemedy("this node is the standby. `tandemctl standby switch %s` makes it the master without "+
 			"a loss. Only if the other site is lost: add --force", m.o.Address)
 	case len(st.Lineage.Epochs) == 0:
-		return ErrNotPromoted.With("reason", "NO_COPY").
-			WithRemedy("this standby has never copied its broker group: restore an archive or a backup instead")
+		return ErrNotPromoted.With("reason", "NO_COPY").WithRemedy(remedyNoCopy)
 	}
 	return m.seize(ctx, ErrNotPromoted, depose)
 }

@@ -71,3 +71,14 @@ func TestAServingStandbyThatReturnsEmptyIsNamed(t *testing.T) {
 		c.same("a|")
 	})
 }
+
+func TestAStandbyOnARestoredFolderSaysHowItCanServe(t *testing.T) {
+	withTwoSites(t, func(t *testing.T, c *cluster, standby *node) {
+		each("0123", (*node).kill)(c)
+		standby.fs, standby.log = newFS(), newLog(0, "a|")
+		standby.start()
+		_, err := standby.m.Promote(t.Context(), true)
+		c.refusedFor("NO_COPY", err)
+		c.says(errdefs.As(err).Remedy, "as the only node", "Keep the old nodes stopped")
+	})
+}
