@@ -237,3 +237,13 @@ func TestFindingsHaveACodeAndASubject(t *testing.T) {
 		}
 	}
 }
+
+func TestAStandbyDoesNotHideThatChangesFail(t *testing.T) {
+	c := newScene(4)
+	c.storages[3].Status.Site, c.configSyncs[3].Status.NodeId = &storagev1.SiteStatus{Standby: true, Passive: true}, 3
+	c.killConfigSync(1)
+	c.killConfigSync(2)
+	if !c.status().Brokers[0].lacksConfirmingConfigSyncs() {
+		t.Error("the standby counts as a node that confirms changes")
+	}
+}

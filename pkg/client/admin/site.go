@@ -56,6 +56,13 @@ func (s *Status) examineMasters(b *BrokerStatus, storages []diagnosis.Storage) {
 	}
 }
 
+// isStandby reports whether the node with an id is the broker group's standby, which confirms nothing.
+func (b *BrokerStatus) isStandby(nodeID int64) bool {
+	return slices.ContainsFunc(b.Storages, func(v StorageStatus) bool {
+		return v.Status.GetSite().GetStandby() && v.Status.GetNodeId() == nodeID
+	})
+}
+
 // missesOnlyDownNodes reports whether each node that a serving standby misses is reported as down anyway.
 func (b *BrokerStatus) missesOnlyDownNodes(site *storagev1.SiteStatus) bool {
 	down := map[string]bool{}

@@ -197,7 +197,7 @@ func (b *BrokerStatus) lacksConfirmingConfigSyncs() bool {
 	for _, n := range b.ConfigSyncs {
 		if n.Err != nil {
 			missing = true
-		} else if n.Addr != b.Leader {
+		} else if n.Addr != b.Leader && !b.isStandby(n.Status.GetNodeId()) {
 			followers++
 		}
 	}
