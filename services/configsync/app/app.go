@@ -188,12 +188,16 @@ func (a *app) openRole() error {
 	c := a.cfg
 	dir := filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir) // the registry has it locked
 	lineages := lineagefile.Open(a.fs, dir, a.registry.HasOffsetsOf, a.env.Logger)
-	a.syncer = syncer.New(syncer.Options{
+	o := syncer.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise, Peers: c.others(),
 		Interval: c.SyncInterval, Timeout: c.SyncTimeout, Epoch: func() int64 { return a.role.Floor() },
 		SaveLineage: lineages.Follow, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "syncer"),
 		LogID: a.logID, Tracer: a.tracer(), CopiedSite: a.copiedSite,
-	}, a.registry, a.client)
+	}
+	if a.queues != nil {
+		o.HasLog = a.queues.HasLog
+	}
+	a.syncer = syncer.New(o, a.registry, a.client)
 	if err := a.newMasters(); err != nil {
 		return err
 	}
@@ -287,6 +291,9 @@ func (a *app) openServer() error {
 		LogID: a.logID,
 	}, a.registry, a.role, a.role)
 	a.sync.Awaited = a.replica.Awaited()
+	if a.queues != nil {
+		a.sync.LogEnd = a.queues.LogEnd
+	}
 	configsyncv1.RegisterConfigSyncServiceServer(a.server, a.sync)
 	discovery := rpc.NewDiscovery(a.describe)
 	a.gate = a.newGate(discovery)

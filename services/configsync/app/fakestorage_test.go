@@ -48,6 +48,9 @@ type fakeStorage struct {
 	retention *storagev1.RetentionStatus
 	archive   *storagev1.ArchiveStatus
 
+	site     *storagev1.SiteStatus
+	statuses int // Status calls
+
 	upstream *storagev1.UpstreamStatus
 	watcher  string // the address that the last watch has named
 
@@ -125,8 +128,9 @@ func (f *fakeStorage) status() (*storagev1.StatusResponse, <-chan struct{}) {
 	if f.lineage != nil {
 		st.Epochs = f.lineage
 		st.Watermarks = &storagev1.Watermarks{ReadableOffset: f.end - f.hidden, DispatchedOffset: f.end - f.hidden}
+		st.Watermarks.WrittenOffset = f.end
 	}
-	st.Upstream, st.ConfirmsTables = f.upstream, f.note != nil
+	st.Upstream, st.ConfirmsTables, st.Site = f.upstream, f.note != nil, f.site
 	if f.traceParent != "" {
 		st.Succession = &storagev1.Succession{TraceParent: f.traceParent}
 	}
@@ -137,6 +141,7 @@ func (f *fakeStorage) status() (*storagev1.StatusResponse, <-chan struct{}) {
 }
 
 func (f *fakeStorage) Status(context.Context, *storagev1.StatusRequest) (*storagev1.StatusResponse, error) {
+	f.locked(func() { f.statuses++ })
 	st, _ := f.status()
 	return st, nil
 }

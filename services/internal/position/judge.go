@@ -60,6 +60,8 @@ type StandIn struct {
 	Readable int64 // the offset of the log up to which this slave has messages, in bytes
 	// AfterCrash says that the last coordinator has not handed over its final state.
 	AfterCrash bool
+	// AtOtherSite says that the master was at another site, so this slave may lack even a confirmed retry.
+	AtOtherSite bool
 }
 
 // Situation is all that the coordinator judges a claim by.
@@ -190,7 +192,8 @@ func (s Situation) missedTruncation(c Claim) bool {
 // mayLackRetry reports whether a stand-in's log may lack a retry that the consumer has stored at the master. Without a
 // basis the consumer comes from another connection, and what it has stored there is not known.
 func (s Situation) mayLackRetry(c Claim) bool {
-	return s.StandIn != nil && (c.CopyEnd > s.StandIn.Readable || !c.Basis.Known && s.StandIn.AfterCrash)
+	return s.StandIn != nil &&
+		(s.StandIn.AtOtherSite || c.CopyEnd > s.StandIn.Readable || !c.Basis.Known && s.StandIn.AfterCrash)
 }
 
 // awaitsHeartbeat reports whether the claim may come from a broadcasting consumer that has followed the reset, and has

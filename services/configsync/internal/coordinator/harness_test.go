@@ -34,6 +34,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/generation"
 	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
@@ -78,6 +79,7 @@ type rig struct {
 	upstream    string
 	master      string // the node whose snapshots a slave copies
 	standbyAway bool
+	site        *storagev1.SiteStatus
 	expiry      *expiry.Expirer
 	succession  *storagev1.Succession
 	peer        atomic.Pointer[grpc.ClientConn] // at which every peer answers; nil: none does
@@ -179,7 +181,7 @@ func (r *rig) handOver(pause time.Duration) {
 }
 
 func (r *rig) newEpoch(start int64) {
-	epoch := r.lineage.Last().Epoch + 1
+	epoch := max(r.lineage.Last().Epoch, generation.Floor(r.site.GetGeneration())) + 1
 	older := slices.DeleteFunc(slices.Clone(r.lineage), func(e lineage.Entry) bool { return e.Start >= start })
 	r.lineage = slices.Concat(older, lineage.List{{Epoch: epoch, Start: start, ID: uint64(100 + epoch)}})
 	r.log.Readable = start
@@ -215,7 +217,7 @@ func (r *rig) role() storage.Role {
 	log, _ := r.Log(r.t.Context())
 	role := storage.Role{
 		Master: !r.slave, Epoch: r.lineage.Last().Epoch, Lineage: r.lineage, Log: r.lineage, Readable: log.Readable,
-		Succession: r.succession, OtherSiteAway: r.standbyAway, First: log.First, Upstream: r.upstream,
+		Succession: r.succession, OtherSiteAway: r.standbyAway, First: log.First, Upstream: r.upstream, Site: r.site,
 	}
 	if r.failover {
 		role.Failover, role.ConfirmsTables, role.SendAcks = true, true, 1

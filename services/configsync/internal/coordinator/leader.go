@@ -179,9 +179,9 @@ func (ld *leader) beginSnapshot(next, previous *snapshot.Snapshot) {
 	}
 }
 
-// adaptBeginning allows for a start that a restore has lost.
-func (ld *leader) adaptBeginning(_ context.Context, group, _ string, asked beginning) (beginning, error) {
-	if since, ok := ld.lostStartSince(group); ok {
+// adaptBeginning allows for a start that a restore or a forced change of the site has lost.
+func (ld *leader) adaptBeginning(_ context.Context, group, topic string, asked beginning) (beginning, error) {
+	if since, ok := ld.lostStartSince(group, topic); ok {
 		return asked.notAfter(since), nil
 	}
 	return asked, nil
@@ -190,7 +190,7 @@ func (ld *leader) adaptBeginning(_ context.Context, group, _ string, asked begin
 func (*leader) startNeedsMaster(string, map[int32]int64, map[int32]int64) bool { return false }
 
 func (ld *leader) latestSafeStart(ctx context.Context, q groupQueue) (int64, error) {
-	if since, ok := ld.lostStartSince(q.group); ok {
+	if since, ok := ld.lostStartSince(q.group, q.topic); ok {
 		return ld.firstSince(ctx, q, since)
 	}
 	return math.MaxInt64, nil

@@ -70,8 +70,7 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 	missedGeneration := s.generationsSince(from) > 1
 	s.takeover.crashed = !from.Last || found.incomplete || missedGeneration ||
 		s.epoch > from.Epoch()+1 && len(found.silent) > 0
-	state := s.stateOf(from)
-	s.undoLostCopies(state, shared, role)
+	state := s.stateInLog(from, shared, role)
 	s.notes.Inherit(&state.Notes)
 	s.truncations.standbySeen.Store(from.Taken)
 	s.joinRewinds(found.all, from.Lineage)
@@ -111,8 +110,7 @@ func (s *session) resumeAll(from *snapshot.State, missedGeneration bool) {
 // joinOthers adds the progress in the other snapshots of an epoch to the state of its newest one.
 func (s *session) joinOthers(newest *snapshot.State, others []*snapshot.Snapshot, shared int64, role storage.Role) {
 	for _, from := range others {
-		other := s.stateOf(from)
-		s.undoLostCopies(other, shared, role)
+		other := s.stateInLog(from, shared, role)
 		s.notes.StartTimes.Join(&other.Notes.StartTimes)
 		if from.IsOfStandIn() {
 			s.joinPullers(other)
@@ -153,21 +151,36 @@ func (s *session) stateOf(from *snapshot.Snapshot) *snapshot.State {
 	return st
 }
 
+// stateInLog decodes a snapshot without the progress that may rely on retries which this node's log lacks.
+func (s *session) stateInLog(from *snapshot.Snapshot, shared int64, role storage.Role) *snapshot.State {
+	st := s.stateOf(from)
+	if s.isOfLostSite(from, role) {
+		s.returnToOffsets(st, from.Taken)
+	}
+	s.undoLostCopies(st, shared, role)
+	return st
+}
+
 // undoLostCopies takes subscriptions back to their saved offsets if this node's log lacks a retry or dead letter that
 // has finished one of their messages. Held marks guard the offsets, but a snapshot can be newer than the table.
 func (s *session) undoLostCopies(st *snapshot.State, shared int64, role storage.Role) {
 	for i := range st.Subscriptions {
 		x := &st.Subscriptions[i]
 		// With elections a quorum has each copy, so the next master has it even if this stand-in does not.
-		if x.CopyEnd <= shared && (role.Failover || !s.server.lacksLog(x.CopyEnd)) {
+		if x.CopyEnd <= shared && (role.Failover && !copiesOtherSite(role) || !s.server.lacksLog(x.CopyEnd)) {
 			continue
 		}
 		x.CopyEnd = 0
 		for _, q := range x.Queues {
-			at, _ := s.offsetIn(groupQueue{x.Group, q.Source.Topic(x.Group, x.Topic), q.ID})
-			q.Reopen(max(at.Offset, 0))
+			q.Reopen(s.savedOffset(*x, q))
 		}
 	}
+}
+
+// savedOffset returns the group's offset in a queue of a snapshot, or 0 if it has none.
+func (s *session) savedOffset(x snapshot.Subscription, q snapshot.Queue) int64 {
+	at, _ := s.offsetIn(groupQueue{x.Group, q.Source.Topic(x.Group, x.Topic), q.ID})
+	return max(at.Offset, 0)
 }
 
 // hasOffsets reports whether a group has an offset in any queue of a topic.

@@ -225,13 +225,13 @@ func (st *standIn) adaptBeginning(ctx context.Context, group, topic string, from
 			return from, err
 		}
 	}
-	return from.notAfter(st.unknownStartSince(group)), nil
+	return from.notAfter(st.unknownStartSince(group, topic)), nil
 }
 
 // unknownStartSince returns the time since which a group may have started without this node's knowledge.
-func (st *standIn) unknownStartSince(group string) int64 {
+func (st *standIn) unknownStartSince(group, topic string) int64 {
 	since := st.saver.file.Latest().Version
-	if lost, ok := st.lostStartSince(group); ok {
+	if lost, ok := st.lostStartSince(group, topic); ok {
 		return min(since, lost)
 	}
 	return since
@@ -270,7 +270,7 @@ func (st *standIn) latestSafeStart(ctx context.Context, q groupQueue) (int64, er
 		firsts, err := st.starts(ctx, q.topic, localFirst)
 		return firsts[q.id], err
 	}
-	return st.firstSince(ctx, q, st.unknownStartSince(q.group))
+	return st.firstSince(ctx, q, st.unknownStartSince(q.group, q.topic))
 }
 
 func (st *standIn) saveStart(ctx context.Context, cs []table.Commit) error {
@@ -299,5 +299,8 @@ func (st *standIn) describeQueue(ctx context.Context, q groupQueue) (*position.S
 	st.mu.RLock()
 	end := st.ends.Max(q.topic, q.id)
 	st.mu.RUnlock()
-	return &position.StandIn{End: end, Readable: st.o.StorageRole().Readable, AfterCrash: st.takeover.crashed}, nil
+	role := st.o.StorageRole()
+	return &position.StandIn{
+		End: end, Readable: role.Readable, AfterCrash: st.takeover.crashed, AtOtherSite: copiesOtherSite(role),
+	}, nil
 }

@@ -72,6 +72,8 @@ type Sync struct {
 
 	// Awaited grows whenever a change begins to wait for the peers. It may be replaced before the service is used.
 	Awaited *watermark.Mark
+	// LogEnd returns the end of the storage's log. It is set before the service is used, unless there is no storage.
+	LogEnd func(context.Context) (int64, error)
 
 	self     Self
 	tables   SyncTables
@@ -141,7 +143,8 @@ func (s *Sync) Check(ctx context.Context, req *configsyncv1.CheckRequest) (*conf
 			return nil, errdefs.As(err).With("index", i)
 		}
 		check := s.check(k, v)
-		if req.GetDeltas() && check.GetResult() == configsyncv1.CheckResult_CHECK_RESULT_CHANGED {
+		withDelta := req.GetDeltas() && !s.needsLogEnd(c, k) // Only the header of a transfer has that end.
+		if withDelta && check.GetResult() == configsyncv1.CheckResult_CHECK_RESULT_CHANGED {
 			s.addDelta(k, v, check)
 		}
 		if check.GetResult() == configsyncv1.CheckResult_CHECK_RESULT_DIFFERENT && k.Offsets() && resp.GetLeading() {
@@ -214,8 +217,27 @@ func (s *Sync) Fetch(req *configsyncv1.FetchRequest, stream grpc.ServerStreaming
 		return err
 	}
 	return s.send(over, h, chunks, func(h *configsyncv1.TransferHeader, b []byte) error {
+		if err := s.addLogEnd(stream.Context(), req.GetCaller(), k, h); err != nil {
+			return err
+		}
 		return stream.Send(&configsyncv1.FetchResponse{Header: h, Chunk: b})
 	})
+}
+
+// needsLogEnd reports whether a caller must keep a table behind its copy of the log. A consumer offset passes a failed
+// message once its retry is stored, and neither confirmations nor Held marks cover a follower outside the peers.
+func (s *Sync) needsLogEnd(c *configsyncv1.Caller, k entry.Kind) bool {
+	return k == entry.ConsumerOffsets && s.LogEnd != nil && !c.GetAnyRole() && !s.next.IsPeer(c.GetAddress())
+}
+
+// addLogEnd completes a header, if there is one. The table was read before, so its retries lie below that end.
+func (s *Sync) addLogEnd(
+	ctx context.Context, c *configsyncv1.Caller, k entry.Kind, h *configsyncv1.TransferHeader,
+) (err error) {
+	if h != nil && !h.GetUnchanged() && s.needsLogEnd(c, k) {
+		h.LogEnd, err = s.LogEnd(ctx)
+	}
+	return err
 }
 
 // transfer returns the chunks that turn the caller's table into the node's.
@@ -288,6 +310,9 @@ func (s *Sync) Watch(req *configsyncv1.WatchRequest, stream grpc.ServerStreaming
 		defer s.followers.Add(-1)
 	}
 	err = s.watch(ctx, k, req.GetHave(), epoch, over, func(h *configsyncv1.TransferHeader, b []byte) error {
+		if err := s.addLogEnd(ctx, req.GetCaller(), k, h); err != nil {
+			return err
+		}
 		return stream.Send(&configsyncv1.WatchResponse{Header: h, Chunk: b})
 	})
 	select {

@@ -11,7 +11,8 @@
 // did not fit, the complete table is requested.
 //
 // Offsets of a new epoch are also refused while own ones are ahead of them. The master then polls this node, and resets
-// those that count truncated messages.
+// those that count truncated messages. A standby takes consumer offsets only when its storage has the log that the
+// master had with them.
 //
 // A round without change is one small request and one small answer. The slave requests only what it lacks, and the master keeps no state
 // about it.

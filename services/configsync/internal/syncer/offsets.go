@@ -3,11 +3,41 @@ package syncer
 import (
 	"context"
 	"errors"
+	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/internal/generation"
 )
+
+// These bound the pause between two questions whether the storage has caught up with a transfer.
+const firstLogPause, longestLogPause = 2 * time.Millisecond, 100 * time.Millisecond
+
+// awaitLog waits until the storage has the log that a transfer of offsets relies on. Otherwise a forced promotion could
+// leave a group past a failed message whose retry or dead letter is lost. Later transfers wait in the stream, each with
+// its own end, so the offsets are as late as the log and no later.
+//
+// ownEpoch is the epoch of the local offsets. If that is of an earlier generation, they are replaced at once, because
+// the storage may be giving up the log in which they count.
+func (se *session) awaitLog(ctx context.Context, ownEpoch int64, h *configsyncv1.TransferHeader) error {
+	isOutdated := ownEpoch > 0 && generation.Of(ownEpoch) < generation.Of(h.GetEpoch())
+	if h.GetLogEnd() == 0 || se.s.o.HasLog == nil || se.lineage == nil || isOutdated {
+		return nil
+	}
+	if h.GetEpoch() != se.lineage.Last().Epoch { // The same node leads in another epoch.
+		return errMasterGone
+	}
+	defer se.awaitsLog.Store(false)
+	pause := backoff.Backoff{Min: firstLogPause, Max: longestLogPause}
+	for !se.s.o.HasLog(ctx, se.lineage, h.GetLogEnd()) {
+		se.awaitsLog.Store(true)
+		if !pause.Wait(ctx) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
 
 // merge takes a transfer. A table of offsets enters the master's epoch only when none of its offsets is ahead of the
 // master's: those may count truncated messages, and the table's version is what says in which log they count.

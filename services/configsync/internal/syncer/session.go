@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
@@ -29,6 +30,8 @@ type session struct {
 	lineage lineage.List
 	// polled says that the master has this node among its peers, and takes the offsets that are ahead here.
 	polled bool
+	// awaitsLog says that a transfer of consumer offsets is waiting for the storage.
+	awaitsLog atomic.Bool
 }
 
 func newSession(s *Syncer, master string, c configsyncv1.ConfigSyncServiceClient) *session {
@@ -166,6 +169,7 @@ func (se *session) round(ctx context.Context) error {
 			se.s.kinds[k].Failed(errBadAnswer.With("kind", k).WithMsg("the master did not answer for this kind"))
 		case resp.GetKinds()[i].GetResult() == configsyncv1.CheckResult_CHECK_RESULT_UNCHANGED:
 			se.s.kinds[k].Succeeded(progress.Unchanged)
+		case k == entry.ConsumerOffsets && se.awaitsLog.Load(): // Newer offsets would have to wait even longer.
 		default:
 			all.Go(func() {
 				err := se.fetch(ctx, k, resp.GetKinds()[i], resp.GetEpoch(), asked)

@@ -47,6 +47,8 @@ type Options struct {
 	LogID               *lineagefile.LogID
 	// CopiedSite returns the nodes of the other site while one of them may be followed. It may be nil.
 	CopiedSite func() []string
+	// HasLog reports whether the node's storage has a master's log up to an end. It is nil without a storage.
+	HasLog func(ctx context.Context, master lineage.List, end int64) bool
 	// Epoch is the lowest epoch that may be followed.
 	Epoch func() int64
 	// SaveLineage saves the lineage of a master's epoch. After lineagefile.ErrConflict that master is not followed.

@@ -44,6 +44,7 @@ func (se *session) take(ctx context.Context, m *measurement, recv func() (part, 
 		return err
 	}
 	m.Fetched = time.Now()
+	dog.rest()      // The master has sent all, and the storage may take any time.
 	st.apply.Lock() // a round and the watch stream may bring the same
 	defer st.apply.Unlock()
 	own := s.tables.Snapshot(k)
@@ -51,6 +52,9 @@ func (se *session) take(ctx context.Context, m *measurement, recv func() (part, 
 	if d == nil || s.tables.CheckComplete(k) == nil && own.Version().Equal(d.To) && own.Sum() == d.Sum {
 		st.Succeeded(progress.Unchanged)
 		return nil
+	}
+	if err := se.awaitLog(ctx, own.Version().State, h); err != nil {
+		return err
 	}
 	report, err := se.merge(tracing.Untraced(ctx), d) // The measurement has the time of the save.
 	if err != nil {

@@ -1,0 +1,51 @@
+package coordinator
+
+import (
+	"slices"
+
+	"github.com/tandemlog/tandem/services/configsync/internal/lite"
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+)
+
+// A standby keeps its offsets behind its copy of the log, so that no group is past a message whose retry it lacks. It
+// takes snapshots at once, as they have the leases and the subscriptions. This file is about a session that begins with
+// such a snapshot, which can be far ahead of the offsets.
+
+// otherSiteLostAt is kept among the start times. It is the time of the last snapshot from a site that was lost.
+const otherSiteLostAt = "#site"
+
+// copiesOtherSite reports whether the node is a slave for which no retry waits, as its master is at the other site.
+func copiesOtherSite(role storage.Role) bool {
+	return !role.Master && (role.Site.GetPassive() || role.Site.GetUndeclared())
+}
+
+// isOfLostSite reports whether a snapshot comes from the other site, and that site has not handed over.
+func (s *session) isOfLostSite(from *snapshot.Snapshot, role storage.Role) bool {
+	return copiesOtherSite(role) || s.generationsSince(from) > 0 && !role.Site.GetSwitched()
+}
+
+// returnToOffsets takes back the queues that begin beyond their saved offsets. A subscription knows only its own
+// retries, and the messages in between may have been passed by an earlier subscription or by a puller. A group whose
+// start is not among the offsets starts again, by startAtLostSite.
+func (s *session) returnToOffsets(st *snapshot.State, taken int64) {
+	st.Notes.StartTimes.Keep("", otherSiteLostAt, taken)
+	st.Subscriptions = slices.DeleteFunc(st.Subscriptions, func(x snapshot.Subscription) bool {
+		_, _, isLite := lite.Split(x.Topic)
+		return !isLite && !s.hasOffsets(x.Group, x.Topic) && st.Notes.StartTimes.Get(x.Group, x.Topic) > 0
+	})
+	for _, x := range st.Subscriptions {
+		for _, q := range x.Queues {
+			if saved := s.savedOffset(x, q); q.Floor() > saved {
+				q.Reopen(saved)
+			}
+		}
+	}
+}
+
+// startAtLostSite returns when a group has started in a topic, if that was at a site which has been lost since.
+func (s *session) startAtLostSite(group, topic string) (_ int64, found bool) {
+	lostAt, wasLost := s.notes.StartTimes.Kept("", otherSiteLostAt)
+	started := s.notes.StartTimes.Get(group, topic)
+	return started, wasLost && started > 0 && started <= lostAt
+}

@@ -1,0 +1,86 @@
+package coordinator
+
+import (
+	"testing"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+)
+
+// snapshotOfOtherSite returns the snapshot of another node with five messages, at which consumers have done something.
+func snapshotOfOtherSite(t *testing.T, consume func(*rig)) (data []byte) {
+	t.Helper()
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 5)
+		consume(r)
+		data = r.snapshot()
+	})
+	return data
+}
+
+func TestASnapshotOfTheOtherSiteCountsOnlyFromTheOffsets(t *testing.T) {
+	data := snapshotOfOtherSite(t, func(r *rig) {
+		r.commit(2) // A puller has stored a retry of the message 1.
+		all := r.expect(&request{}, 2, 3, 4)
+		r.ack(all[1:]...)
+		r.settle(later, 0, all[0])
+	})
+	for name, c := range map[string]struct {
+		site   *storagev1.SiteStatus
+		offset int64
+		want   []int64
+	}{
+		"a late standby":    {&storagev1.SiteStatus{Generation: 1}, 1, []int64{1, 2, 3, 4}},
+		"a late stand-in":   {&storagev1.SiteStatus{Passive: true}, 1, []int64{1, 2, 3, 4}},
+		"a current standby": {&storagev1.SiteStatus{Generation: 1}, 2, []int64{2}},
+		"a planned switch":  {&storagev1.SiteStatus{Generation: 1, Switched: true}, 1, []int64{2}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(r *rig) {
+				r.put("T", 0, 5)
+				r.commit(c.offset)
+				r.stop()
+				if r.site = c.site; c.site.GetPassive() {
+					r.loseMaster(data)
+				} else {
+					r.restart(data, 5)
+				}
+				r.expect(&request{}, c.want...)
+			})
+		})
+	}
+}
+
+func TestAGroupWhoseStartTheStandbyLacksSkipsNothing(t *testing.T) {
+	data := snapshotOfOtherSite(t, func(r *rig) {
+		r.expect(&request{Group: "sharing", Start: latest})
+		r.verdict(stay, &claim{Committed: 5, Next: 5, Chosen: true, Start: &configsyncv1.GroupStart{}})
+	})
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 3)
+		r.retain(1)
+		r.stop()
+		r.site, r.firstRecent = &storagev1.SiteStatus{Generation: 1}, 3
+		r.restart(data, 3)
+		r.put("T", 0, 2)
+		r.handOver(rescanTime)
+		pass(2 * rescanTime)
+		r.check(r.position(0, nil).GetInsteadOfEnd() == 3, "a puller begins at %v", r.position(0, nil))
+		r.expect(&request{Group: "sharing", Start: latest}, 3, 4)
+		r.expect(&request{Group: "new", Start: latest})
+	})
+}
+
+func TestAStandInAtTheOtherSiteSendsAConnectedPullerBack(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 10)
+		r.commit(3)
+		connected := r.verdict(stay, &claim{Committed: 5, Next: 8})
+		data := r.snapshot()
+		r.stop()
+		r.site = &storagev1.SiteStatus{Passive: true}
+		r.loseMaster(data)
+		r.verdict(move, &claim{Committed: 5, Next: 8, Basis: connected})
+		r.verdict(stay, &claim{Committed: 3, Next: 3, Basis: connected})
+	})
+}
