@@ -138,6 +138,9 @@ func (r *run) noteMasters(g *world.Group, b admin.BrokerStatus, after time.Time)
 
 func (r *run) prevail(g *world.Group, m *world.Machine, after time.Time) {
 	r.logf("run", "the log of %s prevails", m.Name)
+	if m == g.Standby {
+		r.history.SetStandby(g.Name, m.Name)
+	}
 	r.history.Prevail(g.Name, m.Name, after)
 }
 

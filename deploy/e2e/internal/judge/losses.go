@@ -17,19 +17,27 @@ func (h *History) Prevail(broker, winner string, after time.Time) {
 	for _, t := range l.truncated {
 		for _, r := range t.end.beyond(had) {
 			if !t.at.Before(after) || len(r.destroyedAt) > 0 {
-				r.forfeit()
+				r.forfeit(l.standbyWins())
 			}
 		}
 	}
 	for _, end := range l.ends {
 		for _, r := range end.beyond(had) {
-			r.forfeit()
+			r.forfeit(l.standbyWins())
 		}
 	}
 	for r := range had.log() {
 		r.regain()
 	}
 }
+
+// SetStandby names the standby of a broker group. If it prevails without a retry, it must deliver the message again.
+func (h *History) SetStandby(broker, node string) {
+	defer h.lock()()
+	h.logsOf(broker).standby = node
+}
+
+func (l *logs) standbyWins() bool { return l.standby != "" && l.winner == l.standby }
 
 // IsForfeited reports whether the manual lets a record be lost.
 func (h *History) IsForfeited(broker string, r Record) bool {
@@ -38,9 +46,9 @@ func (h *History) IsForfeited(broker string, r Record) bool {
 	return seen != nil && seen.forfeited
 }
 
-func (r *seenRecord) forfeit() {
+func (r *seenRecord) forfeit(withSite bool) {
 	if !r.forfeited {
-		r.forfeitedAt = time.Now()
+		r.forfeitedAt, r.lostWithSite = time.Now(), withSite
 	}
 	r.forfeited, r.kept = true, false
 }
@@ -75,7 +83,7 @@ func (h *History) Destroy(d Destruction) {
 				r.destroyedAt = append(r.destroyedAt, d.Node)
 			}
 			if len(r.destroyedAt) > d.Bearable {
-				r.forfeit()
+				r.forfeit(false)
 			}
 		}
 	}
@@ -116,6 +124,11 @@ func (m *message) mayBeLost() bool {
 // lostRetry reports whether a retry or a dead letter of the message is forfeited.
 func (m *message) lostRetry() bool {
 	return slices.ContainsFunc(m.records, func(r *seenRecord) bool { return r.forfeited && r.Retry })
+}
+
+// lostRetryWithinSite is lostRetry without the records that a promoted standby lacked.
+func (m *message) lostRetryWithinSite() bool {
+	return slices.ContainsFunc(m.records, func(r *seenRecord) bool { return r.forfeited && r.Retry && !r.lostWithSite })
 }
 
 // lackedRetryAt reports whether the prevailing log lacked a retry or a dead letter of the message at a time, although

@@ -115,6 +115,10 @@ func TestARetryIsAtRiskOnlyIfTheWinnerLacksIt(t *testing.T) {
 	}
 	tell(t, Skipped, map[string]func(story){"the winner has it": retryAt("b")})
 	tell(t, "", map[string]func(story){"the winner lacks it": retryAt("a")})
+	tell(t, Skipped, map[string]func(story){"a standby lacks it": func(s story) {
+		s.SetStandby(broker, "b")
+		retryAt("a")(s)
+	}})
 }
 
 func TestOnlyAForwardResetExcusesASkip(t *testing.T) {

@@ -31,7 +31,7 @@ func (h *History) Missing(s Stored) (all []Finding) {
 	var overtaken []*message
 	for _, m := range h.messages {
 		_, removed := s.Removed[m.ID]
-		skipped := m.consumed().IsZero() && !m.lostRetry() && !h.passedByReset(m) && !h.expiredRightly(m)
+		skipped := m.consumed().IsZero() && !m.lostRetryWithinSite() && !h.passedByReset(m) && !h.expiredRightly(m)
 		skipped = skipped && (removed || !s.Gaps || len(m.deliveries) == 0)
 		copies := len(s.Copies[m.ID])
 		open := copies > 0 && !s.Dead[m.ID] && !m.Unwanted && !h.deletedWithTopic(m)
