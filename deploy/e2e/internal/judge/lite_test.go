@@ -445,3 +445,21 @@ func TestAnOverdueLiteMessageKeepsItsPlaceUnlessItIsRemoved(t *testing.T) {
 	tell(t, Reordered, map[string]func(story){"the log has it": overdue(0)})
 	tell(t, "", map[string]func(story){"retention has removed it": overdue(1)})
 }
+
+func TestARestoreMayBringARemovedLiteMessageBack(t *testing.T) {
+	returns := func(firstAfterwards int64) func(story) {
+		return func(s story) {
+			s.send(lite1)
+			s.send(lite2)
+			s.SeeLog(broker, "b", 1, nil)
+			s.pass(2, complete)
+			s.work("x", lite2.ID)
+			s.SeeLog(broker, "b", firstAfterwards, nil)
+			s.logsOf(broker).winner = "b"
+			s.Settle(broker, "b")
+			s.work("x", lite1.ID)
+		}
+	}
+	tell(t, Reordered, map[string]func(story){"the winner has removed it": returns(1)})
+	tell(t, "", map[string]func(story){"the winner's log was restored": returns(0)})
+}

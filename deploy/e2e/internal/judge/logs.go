@@ -154,6 +154,11 @@ func (h *History) SeeLog(broker, node string, first int64, stretch []Record) {
 	if first > l.removedBy(time.Now()) {
 		l.removals = append(l.removals, removal{at: time.Now(), first: first, node: node, after: l.seenAt[node]})
 	}
+	for i, r := range l.removals {
+		if r.node == node && first < r.first { // A restore has given the node another log, which has these records again.
+			l.removals[i].node = ""
+		}
+	}
 	l.seenAt[node] = time.Now()
 	var end *seenRecord
 	for _, r := range stretch {
