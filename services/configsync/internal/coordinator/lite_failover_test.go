@@ -81,7 +81,8 @@ func (r *rig) expectLoss(after time.Duration, cursor uint64, want ...string) uin
 	began := time.Now()
 	got, err := r.c.liteLosses(r.ctx(),
 		&configsyncv1.WatchLiteRequest{Group: "G", Topic: "T", ClientId: "one", Cursor: cursor, Wait: true})
-	r.check(err == nil && slices.Equal(got.GetLost(), want) && time.Since(began) == after,
+	late := time.Since(began) - after // A notice waits for its snapshot, and the saver rests for 1 ms between two.
+	r.check(err == nil && slices.Equal(got.GetLost(), want) && 0 <= late && late <= time.Millisecond,
 		"after %v the watch returns %v, %v", time.Since(began), got, err)
 	return got.GetCursor()
 }
