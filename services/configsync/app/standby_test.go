@@ -2,11 +2,16 @@ package app
 
 import (
 	"context"
+	"log/slog"
+	"path/filepath"
 	"testing"
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/configsync/internal/registry/disk"
+	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/internal/generation"
 	"github.com/tandemlog/tandem/services/internal/standby"
 )
@@ -105,4 +110,19 @@ func TestTheOffsetsOfALateStandbyKeepPaceWithItsLog(t *testing.T) {
 		remote.growLog(10 * offset)
 		remote.nodes[0].awaitOffset("T", "G", offset)
 	}
+}
+
+// Only the snapshots tell such a standby which groups have started while it was away.
+func TestAStandbyThatCatchesUpCopiesSnapshots(t *testing.T) {
+	t.Parallel()
+	home, remote := withStandby(t, 1, false)
+	n := remote.nodes[0]
+	home.is(n.stop(), nil)
+	dir := filepath.Join(n.cfg.StorePathRootDir, configDir, disk.OwnDir)
+	saved := func() int64 { return snapshot.OpenFile(vfs.OS(), dir, slog.New(slog.DiscardHandler)).Latest().Version }
+	before := saved()
+	home.receive(coordinator.Request{}, 0, 1)
+	home.growLog(10)
+	n.start()
+	until(t, "a newer snapshot", func(context.Context) (bool, string) { return saved() > before, "" })
 }

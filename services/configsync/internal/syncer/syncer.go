@@ -209,9 +209,13 @@ func (s *Syncer) Master() string {
 	return s.master
 }
 
-// CurrentMaster is Master, but "" until this node has that master's consumer offsets.
+// CurrentMaster is Master, but "" until this node has that master's consumer offsets. At a standby they may also be
+// waiting for the log, as its coordinator allows for snapshots that are ahead of the offsets.
 func (s *Syncer) CurrentMaster() string {
-	if !s.State(entry.ConsumerOffsets).InSync {
+	s.mu.Lock()
+	awaitsLog := s.session != nil && s.session.awaitsLog.Load()
+	s.mu.Unlock()
+	if !awaitsLog && !s.State(entry.ConsumerOffsets).InSync {
 		return ""
 	}
 	return s.Master()
