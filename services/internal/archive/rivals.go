@@ -39,7 +39,19 @@ func (c Contents) Rivals(h lineage.List) []lineage.Key {
 func (n Name) isOfLog() bool { return n.Kind == KindTail || n.Kind == KindIndex || n.Kind == KindPoint }
 
 // writeTimes are the times of an epoch's objects. The first two are [End] if there is no such object.
-type writeTimes struct{ first, firstPoint, last int64 }
+type writeTimes struct {
+	first, firstPoint int64
+	// last dates the newest object with bytes or tables, and announced dates the newest epoch object.
+	last, announced int64
+}
+
+// newest uses the epoch objects only if there are no others, as one of them may be dated by another site's clock.
+func (w writeTimes) newest() int64 {
+	if w.last == 0 {
+		return min(w.first, w.announced)
+	}
+	return w.last
+}
 
 // writesByEpoch leaves out the epochs that are dismissed.
 func (c Contents) writesByEpoch() map[lineage.Key]writeTimes {
@@ -52,7 +64,12 @@ func (c Contents) writesByEpoch() map[lineage.Key]writeTimes {
 		if !known {
 			w = writeTimes{first: End, firstPoint: End}
 		}
-		if w.first, w.last = min(w.first, n.Time), max(w.last, n.Time); n.Kind == KindPoint {
+		if w.first = min(w.first, n.Time); n.Kind == KindEpoch {
+			w.announced = max(w.announced, n.Time)
+		} else {
+			w.last = max(w.last, n.Time)
+		}
+		if n.Kind == KindPoint {
 			w.firstPoint = min(w.firstPoint, n.Time)
 		}
 		all[n.Epoch] = w
@@ -63,6 +80,7 @@ func (c Contents) writesByEpoch() map[lineage.Key]writeTimes {
 // successors describes what has followed an epoch.
 type successors struct {
 	// The first two times are of the newest history's higher generations, and the last time is of all higher epochs.
+	// The announcement is of the first epoch of those generations that has one.
 	writeTimes
 	// start is the offset at which the first higher epoch of the newest history begins.
 	start int64
@@ -78,9 +96,14 @@ func successorsOf(e lineage.Key, h lineage.List, writes map[lineage.Key]writeTim
 			s.restorable = s.restorable || w.firstPoint != End
 			continue
 		}
-		s.last = max(s.last, w.last)
+		s.last = max(s.last, w.newest())
 		if _, inHistory := spanOf(h, other); inHistory && other.Generation() > e.Generation() {
 			s.first, s.firstPoint = min(s.first, w.first), min(s.firstPoint, w.firstPoint)
+		}
+	}
+	for _, later := range h {
+		if s.announced == 0 && later.Key().Generation() > e.Generation() {
+			s.announced = writes[later.Key()].announced
 		}
 	}
 	return s
@@ -95,7 +118,7 @@ func (s successors) contradict(n Name, h lineage.List) bool {
 	case n.To > s.start, !inHistory && n.Kind != KindPoint:
 		return n.Time > min(s.first, s.last)
 	default: // Only the tables can differ. After a planned switch, an earlier point may still arrive.
-		return n.Kind == KindPoint && n.Time > s.firstPoint
+		return n.Kind == KindPoint && n.Time > max(s.firstPoint, s.announced)
 	}
 }
 
@@ -108,12 +131,28 @@ func (c Contents) Beginning(e lineage.Key, began, now int64) int64 {
 		if other.Generation() >= e.Generation() {
 			return now
 		}
-		seen = max(seen, w.last)
+		seen = max(seen, w.newest())
 	}
 	if seen == 0 {
 		return now
 	}
 	return min(began, seen+copyMargin)
+}
+
+// SeenAhead returns the time of the previous generation's newest point, and whether that time lies in the future. The
+// first master of a generation then writes a copy of its epoch object with that time, so that [Contents.Rivals] does
+// not take the points that it has seen for later ones.
+func (c Contents) SeenAhead(e lineage.Key, now int64) (seen int64, ahead bool) {
+	var previous int64
+	for _, n := range c.all(KindEpoch) {
+		previous = max(previous, n.Epoch.Generation())
+	}
+	for _, n := range c.all(KindPoint) {
+		if n.Epoch.Generation() == previous {
+			seen = max(seen, n.Time)
+		}
+	}
+	return seen, previous < e.Generation() && seen > now
 }
 
 // SpansGenerations reports whether a point is of a lower generation than the newest epoch.
@@ -131,7 +170,7 @@ func (n Name) IsDismissal() bool { return n.Kind == KindEpoch && n.To > 0 }
 
 // Dismissal returns the name, without its sum, that dismisses the epoch of an epoch object.
 func (c Contents) Dismissal(epoch Name) Name {
-	epoch.To = max(c.writesByEpoch()[epoch.Epoch].last, 1)
+	epoch.To = max(c.writesByEpoch()[epoch.Epoch].newest(), 1)
 	return epoch
 }
 

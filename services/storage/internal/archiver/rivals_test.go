@@ -28,3 +28,29 @@ func TestAPromotedStandbyNotesASecondHistory(t *testing.T) {
 		standby.wellWithNotes()
 	})
 }
+
+func TestAClockAheadBeforeASwitchMakesNoSecondHistory(t *testing.T) {
+	inWorld(t, func(w *world) {
+		old := w.newMaster().put(1).start()
+		elapse(time.Minute)
+		old.stop()
+		pointAhead := func() {
+			n := archive.Name{
+				Kind: archive.KindPoint, Range: archive.Range{To: old.end()}, Epoch: old.history.Last().Key(),
+				Time: time.Now().AddDate(1, 0, 0).UnixMilli(),
+			}
+			if _, _, err := w.objects.Write(w.Context(), n, object.Point{FileSize: fileSize}.Encode()); err != nil {
+				w.Fatal(err)
+			}
+		}
+		pointAhead()
+		standby := old.copy(old.end()).promote()
+		standby.history[len(standby.history)-1].Epoch = generation.Floor(1) + 1
+		standby.start()
+		elapse(3 * time.Minute)
+		standby.wellWithNotes()
+		pointAhead() // The old site goes on after all.
+		elapse(2 * time.Minute)
+		standby.wellWithNotes("ARCHIVE_AMBIGUOUS")
+	})
+}

@@ -148,12 +148,14 @@ func (u *uploader) upload(ctx context.Context, n archive.Name, backlog int64) er
 
 func (u *uploader) announce(ctx context.Context, n archive.Name) error {
 	var history lineage.List
-	var emptied bool
+	var emptied, ahead bool
+	seen := n
 	if err := u.look(func(k *knowledge, l archive.Log) {
 		if k.began() == 0 && u.hasWritten { // The bucket has lost objects that were counted.
 			u.size = size{since: n.Time}
 		}
 		emptied = k.began() == 0 && k.Had.To > 0
+		seen.Time, ahead = k.SeenAhead(n.Epoch, n.Time)
 		history, n.Time = l.History, k.Beginning(n.Epoch, u.began.UnixMilli(), n.Time)
 	}); err != nil {
 		return err
@@ -161,6 +163,11 @@ func (u *uploader) announce(ctx context.Context, n archive.Name) error {
 	// A damaged list must not stop the archive. The task of the parents reports it.
 	if err := u.publishParents(ctx); err != nil && !errors.Is(err, parents.ErrDamaged) {
 		return err
+	}
+	if ahead { // The copy goes first, because an epoch that has an object is not announced again.
+		if err := u.write(ctx, seen, object.EncodeHistory(history)); err != nil {
+			return err
+		}
 	}
 	if err := u.write(ctx, n, object.EncodeHistory(history)); err != nil {
 		return err
