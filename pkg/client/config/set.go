@@ -34,7 +34,7 @@ type node struct {
 func newSet(addresses []string, dialer *grpcx.Dialer, r *roster.Roster) (s set, err error) {
 	s.Set, err = nodes.New(addresses, dialer, nodes.Kind[*node, *configsyncv1.StatusResponse]{
 		Example: "node, such as 127.0.0.1:10921", Timeout: 2 * time.Second,
-		Report: nodes.ReportOf[*configsyncv1.StatusResponse], Roster: r,
+		Report: nodes.ConfigSyncReport, Roster: r,
 		New: func(addr string, conn *grpc.ClientConn) *node {
 			admin := configsyncv1.NewConfigAdminServiceClient(conn)
 			return &node{addr: addr, conn: s.Gate(addr, conn), admin: admin, ungated: conn}

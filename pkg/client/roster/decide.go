@@ -27,6 +27,8 @@ type Report struct {
 	Alive, Size int
 	// LogID distinguishes groups that have the same names; 0 fits all of them.
 	LogID uint64
+	// Drill says that the node is a standby that was started for a drill.
+	Drill bool
 }
 
 // entry is a listed address.
@@ -42,6 +44,8 @@ type verdict struct {
 	log   uint64
 	// certain: no answer of the silent addresses would change the group. unsure: no node is to be used yet.
 	certain, unsure bool
+	// drill says that the client belongs to a drill, and must stay away from the live nodes.
+	drill bool
 }
 
 // decide chooses the group.
@@ -76,7 +80,15 @@ func (o Options) decide(listed []entry, reports map[string]Report) (v verdict) {
 	v.certain = silent == 0 || majority && (expected || o.NameIsDefault) || winsTie
 	v.unsure = silent > 0 && !majority && !expected &&
 		(slices.Contains(o.OtherNames, v.group.BrokerName) || !explainsSilence(v.group, listed, reports))
+	v.drill = isForDrill(listed, reports)
 	return v
+}
+
+// isForDrill reports whether all listed config sync nodes run a drill. A storage that was left out of the drill would
+// lead the client to the live master.
+func isForDrill(listed []entry, reports map[string]Report) bool {
+	return slices.ContainsFunc(listed, func(e entry) bool { return !e.storage }) &&
+		!slices.ContainsFunc(listed, func(e entry) bool { return !e.storage && !reports[e.addr].Drill })
 }
 
 // chooseLog chooses among the logs that the group's nodes report, as decide does among names. On a tie the log that is
@@ -134,6 +146,9 @@ func (v verdict) refusal(addr string, r Report) error {
 	case r.Group != v.group:
 		e = ErrOtherGroup.WithMsg("the node belongs to %s of cluster %s, not to %s of cluster %s",
 			r.BrokerName, r.Cluster, v.group.BrokerName, v.group.Cluster)
+	case v.drill && !r.Drill:
+		e = ErrOtherGroup.WithMsg("the node runs no drill, but the listed config sync node does").
+			WithRemedy("set both drill of the standby's config sync node and ha.drill of its storage, or neither")
 	case r.LogID != 0 && v.log != 0 && r.LogID != v.log:
 		e = ErrOtherGroup.WithMsg("the node has the names of the group, but the log %016x, not %016x", r.LogID, v.log).
 			WithRemedy("take its address from the list; if the group was made anew, start all of its nodes, " +

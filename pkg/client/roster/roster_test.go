@@ -134,3 +134,23 @@ func TestAnAddressGetsANodeOfAnotherLog(t *testing.T) {
 		t.Errorf("the group was restored: %v, %v", r.Refusal("x"), r.Refusal("y"))
 	}
 }
+
+func TestOnlyTheClientsOfADrillAvoidTheLiveMaster(t *testing.T) {
+	live := roster.Report{Group: roster.Group{BrokerName: "a"}}
+	for _, listsLiveNode := range []bool{false, true} {
+		r := roster.New(roster.Options{})
+		r.Add("dr:10911", true, nil)
+		r.Add("dr:10921", false, nil)
+		if listsLiveNode {
+			r.Add("mq:10921", false, nil)
+		}
+		r.Note("mq:10911", live)
+		r.Note("dr:10921", roster.Report{Group: live.Group, Drill: true})
+		if err := r.Refusal("mq:10911"); (err == nil) != listsLiveNode {
+			t.Errorf("a live node is listed: %t; the refusal is %v", listsLiveNode, err)
+		}
+		if r.Note("dr:10921", live); r.Refusal("mq:10911") != nil {
+			t.Error("the refusal outlasts the drill")
+		}
+	}
+}

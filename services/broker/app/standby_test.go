@@ -155,6 +155,15 @@ func TestOffsetsFollowTheServingSite(t *testing.T) {
 	home.hasOffset(2)
 
 	remote.kill()
+	remote.restart("-set", "configsync.drill=true")
+	remote.await("the link", func(st *storagev1.StatusResponse) bool {
+		return st.GetUpstream().GetState() == storagev1.LinkState_LINK_STATE_IN_SYNC
+	})
+	eventually(t, "the refusal of half a drill", func() bool {
+		return strings.Contains(remote.log.String(), "the node runs no drill")
+	})
+
+	remote.kill()
 	remote.restart("-set", "drill=true")
 	remote.takeOver(remote.address, true)
 	remote.ready()

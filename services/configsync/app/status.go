@@ -42,7 +42,7 @@ func (a *app) status() *configsyncv1.StatusResponse {
 		ExpiringCertificates: a.certs.Expiring(),
 		StandIn:              a.groups.StandIn(), LogId: a.logID.Get(),
 		Unfollowed: st.Writable && !a.sync.Followed(), KeepsAccounts: a.accounts.Keeps(),
-		CoordinatorStarting: st.Writable && !a.groups.IsEstablished(),
+		CoordinatorStarting: st.Writable && !a.groups.IsEstablished(), Drill: a.cfg.Drill,
 	}
 	mixed := a.groups.Mixed()
 	out.MixedGroups = mixed[:min(len(mixed), maxMixedGroups)]

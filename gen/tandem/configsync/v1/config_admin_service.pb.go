@@ -348,6 +348,8 @@ type StatusResponse struct {
 	KeepsAccounts bool `protobuf:"varint,26,opt,name=keeps_accounts,json=keepsAccounts,proto3" json:"keeps_accounts,omitempty"`
 	// The node leads, but its coordinator has not started, or no peer has copied a snapshot of this coordinator yet.
 	CoordinatorStarting bool `protobuf:"varint,27,opt,name=coordinator_starting,json=coordinatorStarting,proto3" json:"coordinator_starting,omitempty"`
+	// The node is a standby that was started for a drill.
+	Drill bool `protobuf:"varint,90,opt,name=drill,proto3" json:"drill,omitempty"`
 	// Changes when a consumer group gets its first offset in a topic, or is reset there. Lite topics do not count.
 	StartsSum uint64 `protobuf:"fixed64,80,opt,name=starts_sum,json=startsSum,proto3" json:"starts_sum,omitempty"`
 	// Changes with the file "progress" of an export.
@@ -554,6 +556,13 @@ func (x *StatusResponse) GetKeepsAccounts() bool {
 func (x *StatusResponse) GetCoordinatorStarting() bool {
 	if x != nil {
 		return x.CoordinatorStarting
+	}
+	return false
+}
+
+func (x *StatusResponse) GetDrill() bool {
+	if x != nil {
+		return x.Drill
 	}
 	return false
 }
@@ -1307,7 +1316,7 @@ const file_tandem_configsync_v1_config_admin_service_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a9\n" +
 	"\vRoundsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xa7\b\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xbd\b\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -1337,7 +1346,8 @@ const file_tandem_configsync_v1_config_admin_service_proto_rawDesc = "" +
 	"unfollowed\x18\x19 \x01(\bR\n" +
 	"unfollowed\x12%\n" +
 	"\x0ekeeps_accounts\x18\x1a \x01(\bR\rkeepsAccounts\x121\n" +
-	"\x14coordinator_starting\x18\x1b \x01(\bR\x13coordinatorStarting\x12\x1d\n" +
+	"\x14coordinator_starting\x18\x1b \x01(\bR\x13coordinatorStarting\x12\x14\n" +
+	"\x05drill\x18Z \x01(\bR\x05drill\x12\x1d\n" +
 	"\n" +
 	"starts_sum\x18P \x01(\x06R\tstartsSum\x12)\n" +
 	"\x10progress_version\x18Q \x01(\x03R\x0fprogressVersion\x124\n" +

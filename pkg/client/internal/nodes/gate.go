@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/roster"
 )
 
@@ -103,8 +104,15 @@ func (g gate) NewStream(
 	return g.conn.NewStream(ctx, desc, method, o...)
 }
 
-// ReportOf is Kind.Report for a status that only names its group.
-func ReportOf[S interface {
+// ConfigSyncReport is Kind.Report for config sync nodes.
+func ConfigSyncReport(st *configsyncv1.StatusResponse) roster.Report {
+	r := reportOf(st)
+	r.Drill = st.GetDrill()
+	return r
+}
+
+// reportOf returns the group and the log that a status names.
+func reportOf[S interface {
 	GetCluster() string
 	GetBrokerName() string
 	GetLogId() uint64

@@ -98,7 +98,8 @@ func outranksSilentNodes(st *storagev1.StatusResponse) bool {
 }
 
 func storageReport(st *storagev1.StatusResponse) roster.Report {
-	r := ReportOf(st)
+	r := reportOf(st)
+	r.Drill = st.GetSite().GetDrill()
 	if st.GetRole() == storagev1.Role_ROLE_SLAVE {
 		return r
 	}
