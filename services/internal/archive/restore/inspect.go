@@ -144,8 +144,9 @@ func (s Source) summarize(ctx context.Context, log remote.Log, l remote.Listing,
 }
 
 func (s *Summary) describe(l remote.Listing, epoch uint64) {
+	h, err := historyOf(l, epoch)
 	for _, n := range l.Names {
-		if err := l.Damaged[n]; err != nil {
+		if err := l.Damaged[n]; err != nil && !hasGivenUpPacks(l, h, n) {
 			s.Problems = append(s.Problems, err)
 		}
 	}
@@ -154,7 +155,6 @@ func (s *Summary) describe(l remote.Listing, epoch uint64) {
 	for n := range l.Damaged {
 		distrust(&c, n)
 	}
-	h, err := historyOf(l, epoch)
 	if err != nil {
 		s.Problems = append(s.Problems, err)
 		return
@@ -194,6 +194,17 @@ func (s *Summary) describe(l remote.Listing, epoch uint64) {
 		gap := archive.ErrGap.With("offset", errdefs.As(err).Meta["offset"])
 		s.Problems = append(s.Problems, withLastGood(gap, c, h, archive.End, l.Damaged))
 	}
+}
+
+// hasGivenUpPacks reports whether an object is a readable index whose missing and damaged packs an operator has given
+// up. The summary shows the gap instead.
+func hasGivenUpPacks(l remote.Listing, h lineage.List, n archive.Name) bool {
+	r, inHistory := n.Clip(h)
+	if !inHistory || len(l.Packs[n]) == 0 || l.IsCold(n) {
+		return false
+	}
+	_, lacks := archive.CoverOf(h, l.Names, archive.KindGap).Lacks(r)
+	return !lacks
 }
 
 // findHoles notes the ranges of the window for which no object is listed, not even a damaged one.

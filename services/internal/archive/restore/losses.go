@@ -77,14 +77,14 @@ func (v *verifier) lostMessages(h lineage.List, expired archive.Expired) (proble
 }
 
 // lostBehindTails returns a problem for each range of the window that has left the disk, and that only tails have.
-// A restore can use tails, but consumers cannot. A range after the last pack may still be waiting to be packed.
+// A restore can use tails, but consumers cannot. No point is written before all earlier bytes are packed.
 func (v *verifier) lostBehindTails(h lineage.List, expired archive.Expired) (problems []error) {
 	names := slices.Concat(v.listing.Names, expired.Segments)
-	points, packs := v.listing.Points(h), archive.CoverOf(h, names, archive.KindPack)
-	if len(points) == 0 || len(packs) == 0 {
+	points := v.listing.Points(h)
+	if len(points) == 0 {
 		return nil
 	}
-	removed := archive.Range{From: archive.End, To: min(points[0].From, packs[len(packs)-1].From)}
+	removed := archive.Range{From: archive.End, To: points[0].From}
 	for _, p := range points {
 		removed.From = min(removed.From, p.From)
 	}

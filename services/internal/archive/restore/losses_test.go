@@ -79,7 +79,7 @@ func TestTailsDoNotHideALostSegment(t *testing.T) {
 	m.tail(4, 8)
 	m.point(0, 4)
 	m.point(4, 8)
-	m.verifies("") // The master has yet to pack the tails.
+	m.verifies(errLostSegments.Msg) // No later segment is needed to show the loss.
 	m.segment(0, 4)
 	m.segment(4, 8)
 	m.verifies("")
@@ -87,6 +87,20 @@ func TestTailsDoNotHideALostSegment(t *testing.T) {
 	m.verifies(errLostSegments.Msg)
 	m.write(m.name(archive.KindGap, 0, 4), nil)
 	m.verifies("")
+}
+
+func TestVerifyAcceptsAPackThatIsGivenUp(t *testing.T) {
+	for name, harm := range harms {
+		t.Run(name, func(t *testing.T) {
+			m := usual(t)
+			harm(m, m.key(archive.KindPack, 4))
+			m.verifies("pack/")
+			m.write(m.name(archive.KindGap, 0, 4), nil)
+			m.verifies("")
+			harm(m, m.key(archive.KindPack, 8))
+			m.verifies("pack/")
+		})
+	}
 }
 
 func TestVerifyJudgesRelease5ByItsIndexes(t *testing.T) {
