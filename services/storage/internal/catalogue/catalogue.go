@@ -84,6 +84,7 @@ type Catalogue struct {
 	mu       sync.Mutex // guards the following, and is never held during a request
 	changed  chan struct{}
 	missed   map[archive.Range]bool // the segments in which a read has missed an object
+	damaged  map[archive.Name]block // a block of each pack in which a read has met damage
 	trails   [2]map[position]trail  // the newer ones first
 	failures [tasks]failure
 	logged   map[string]time.Time
@@ -105,6 +106,7 @@ func New(o Options) (*Catalogue, error) {
 		calls: cache{fetches: 4096}, surveys: make(chan chan survey),
 		wake: make(chan struct{}, 1), urge: make(chan struct{}, 1), changed: make(chan struct{}),
 		missed: map[archive.Range]bool{}, trails: [2]map[position]trail{{}, {}}, logged: map[string]time.Time{},
+		damaged: map[archive.Name]block{},
 	}
 	set := instrument.New(o.Meter)
 	set.Total("storage.archive.read", "By", "Bytes of messages that were fetched from the archive.", c.fetched.Load)

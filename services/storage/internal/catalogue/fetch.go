@@ -178,7 +178,7 @@ func (r reader) fetchOf(b block) fetch[contents] {
 	// An allocation is rounded up by a quarter at most, and each record takes a slice.
 	cost := b.Size + b.Size/4 + b.Count*int64(unsafe.Sizeof([]byte(nil)))
 	return fetch[contents]{b.key(), cost, func(ctx context.Context) (all contents, size int64, err error) {
-		data, err := r.readPlace(ctx, b.pack, b.Place)
+		data, err := r.readBlock(ctx, r.v.sourceAt(b.pack.From), b)
 		r.fetched.Add(int64(len(data)))
 		var v record.View
 		for rest := data; len(rest) > 0 && record.Decode(rest, &v) == nil; rest = rest[v.Size:] {

@@ -167,7 +167,7 @@ type survey struct {
 }
 
 // Missing compares all pages with the bucket. It returns the ranges before the local log in which objects are missing
-// without an explanation, in the order of the log.
+// without an explanation, or in which a read has met a damaged block, in the order of the log.
 func (c *Catalogue) Missing(ctx context.Context) ([]archive.Range, error) {
 	answer := make(chan survey, 1)
 	select {
@@ -194,7 +194,10 @@ func (k *keeper) survey(ctx context.Context) survey {
 	} else if k.v == nil || k.v.sources == nil || k.v.reach() < older.To {
 		return survey{err: ErrBehind}
 	}
-	var missing []segment
+	missing, err := k.damagedSegments(ctx)
+	if err != nil {
+		return survey{err: err}
+	}
 	for _, p := range k.v.pages {
 		some, err := k.faultyIn(p, (*segment).missing)
 		if err != nil {
@@ -203,7 +206,7 @@ func (k *keeper) survey(ctx context.Context) survey {
 		missing = append(missing, some...)
 	}
 	// A node without these pages would also miss the ranges whose explanation the bucket has lost.
-	_, err := k.chooseAll(ctx, older, func(s segment) {
+	_, err = k.chooseAll(ctx, older, func(s segment) {
 		if s.unlisted() {
 			missing = append(missing, s)
 		}

@@ -73,14 +73,18 @@ func (c *Catalogue) Read(ctx context.Context, topic string, queueID int32, offse
 	q := queueKey{topic, queueID}
 	return answer(ctx, c, key{kind: kindRead, at: offset, queue: q},
 		func(ctx context.Context, r reader) (store.Archived, error) {
-			b, ok, err := r.locate(ctx, q, offset, math.MinInt64)
-			if !ok {
-				return store.Archived{First: store.NotArchived}, err
+			for at := offset; ; {
+				b, ok, err := r.locate(ctx, q, at, math.MinInt64)
+				if !ok {
+					return store.Archived{First: store.NotArchived}, err
+				}
+				r.follow(q, at, b)
+				from := max(at, b.First)
+				if records, err := r.recordsOf(ctx, b, from); !errors.Is(err, errGivenUp) {
+					return store.Archived{First: from, Records: records}, err
+				}
+				at = b.end()
 			}
-			r.follow(q, offset, b)
-			from := max(offset, b.First)
-			records, err := r.recordsOf(ctx, b, from)
-			return store.Archived{First: from, Records: records}, err
 		})
 }
 
@@ -97,7 +101,7 @@ func (c *Catalogue) Search(ctx context.Context, topic string, queueID int32, sto
 					return b.First, nil
 				}
 				records, err := r.recordsOf(ctx, b, b.First)
-				if errors.Is(err, object.ErrDamaged) {
+				if errors.Is(err, object.ErrDamaged) || errors.Is(err, errGivenUp) {
 					return b.First, nil
 				} else if err != nil {
 					return store.NotArchived, err
@@ -161,6 +165,9 @@ func (c *Catalogue) Record(ctx context.Context, offset int64) ([]byte, error) {
 			return nil, err
 		}
 		all, err := r.fetchOf(b).get(ctx, &r.records)
+		if errors.Is(err, errGivenUp) {
+			return nil, nil
+		}
 		var v record.View
 		for _, data := range all.records {
 			if record.Decode(data, &v) == nil && v.PhysicalOffset == offset {

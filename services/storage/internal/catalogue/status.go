@@ -148,7 +148,8 @@ func (c *Catalogue) noteFetch(ctx context.Context, n archive.Name, err error) {
 		c.mu.Unlock()
 		signal(c.wake)
 	case errors.Is(err, object.ErrDamaged):
-		c.report(taskDamage, errdefs.As(err).WithRemedy("put the original object back, or skip its messages"))
+		c.report(taskDamage, errdefs.As(err).
+			WithRemedy("put the original object back, or skip its messages; for a pack, run `tandemctl archive give-up`"))
 	default:
 		c.report(taskFetch, err)
 	}
