@@ -92,6 +92,9 @@ func (w disabledRules) decideAnswer(o Own, a FollowAnswer) Plan {
 	if o.Copying && p.Keep && (o.Source == nil || !w.enabled(ruleAdopt)) {
 		return Plan{Refused: true, Reason: ReasonLogDiverges, Remedy: "promote the node whose log is to be kept"}
 	}
+	if p.Keep && o.isRestoredBeyond(a) {
+		return refused(ReasonUnrelated, remedyRestoredSlave)
+	}
 	if a.WritableMaster {
 		p.Want = a.End
 	}

@@ -30,3 +30,13 @@ func refuseUnrelated(upstream, slave lineage.List) FollowAnswer {
 	return refuse(ReasonUnrelated, "the upstream has the log %016x, the slave %016x: %s",
 		upstream.First().ID, slave.First().ID, RemedyUnrelated)
 }
+
+const remedyRestoredSlave = "this folder has messages that the upstream has never had, as after a restore. To serve " +
+	"them, stop all nodes, move this folder to the first node, and empty the other folders, which gives up what " +
+	"they have stored since. To give up this folder instead, empty it, or set allowDataLoss"
+
+// isRestoredBeyond reports whether a slave's log has no epochs, and begins where the upstream's log ends or later.
+// Neither epochs nor checksums can compare the two, but the slave cannot have copied its bytes from that log.
+func (o Own) isRestoredBeyond(a FollowAnswer) bool {
+	return !o.Copying && o.ComparedTo != NothingEqual && len(o.Lineage.Epochs) == 0 && a.End <= o.First
+}

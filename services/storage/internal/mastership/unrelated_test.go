@@ -125,3 +125,29 @@ func TestAllowDataLossGivesUpAnUnrelatedLog(t *testing.T) {
 		}
 	})
 }
+
+func TestARestoredSlaveKeepsItsLogBesideAnEmptyMaster(t *testing.T) {
+	t.Parallel()
+	for _, first := range []int64{0, 1 << 20} {
+		bubble(t, func(t *testing.T) {
+			c := newCluster(t, 3)
+			x := c.nodes[2]
+			each("012", (*node).start)(c)
+			wait(time.Minute)
+			x.kill()
+			x.fs, x.log = newFS(), newLog(first, "a|")
+			x.start()
+			wait(time.Minute)
+			if up := x.m.State().Upstream; x.log.text() != "a|" || up.Reason != epoch.ReasonUnrelated {
+				t.Fatalf("the slave has %q, and the link %+v", x.log.text(), up)
+			}
+			x.kill()
+			x.o.AllowDataLoss = true
+			x.start()
+			wait(time.Minute)
+			if text := x.log.text(); text != "" {
+				t.Errorf("with allowDataLoss the slave has %q", text)
+			}
+		})
+	}
+}
