@@ -46,21 +46,45 @@ func (l *processList) self() *config.ProcessRights {
 
 func listProcesses(ctx context.Context, brokers []*Broker, withDenials bool) []*processList {
 	var lists []*processList
-	var all sync.WaitGroup
 	for _, b := range brokers {
 		for _, addr := range b.ConfigSyncs {
-			l := &processList{broker: b, address: addr}
-			lists = append(lists, l)
-			all.Go(func() {
-				var tables *config.Client
-				if tables, l.err = b.Config(); l.err == nil {
-					l.resp, l.err = tables.Rights().Processes(ctx, addr, withDenials)
-				}
-			})
+			lists = append(lists, &processList{broker: b, address: addr})
 		}
+	}
+	return fillLists(ctx, lists, withDenials)
+}
+
+func fillLists(ctx context.Context, lists []*processList, withDenials bool) []*processList {
+	var all sync.WaitGroup
+	for _, l := range lists {
+		all.Go(func() {
+			var tables *config.Client
+			if tables, l.err = l.broker.Config(); l.err == nil {
+				l.resp, l.err = tables.Rights().Processes(ctx, l.address, withDenials)
+			}
+		})
 	}
 	all.Wait()
 	return lists
+}
+
+// unlistedFollowers returns an empty list for each config sync node that follows the accounts, and that the layout
+// leaves out of its broker group, as it does with a standby. Only that node knows the processes that follow it.
+func unlistedFollowers(brokers []*Broker, lists []*processList) (more []*processList) {
+	known := map[string]bool{}
+	for _, l := range lists {
+		known[l.address], known[l.self().GetAddress()] = true, true
+	}
+	for _, l := range lists {
+		for _, p := range l.resp.GetProcesses() {
+			i := slices.IndexFunc(brokers, func(b *Broker) bool { return b.Name == p.GetGroup() })
+			if i >= 0 && p.GetService() == "configsync" && !known[p.GetAddress()] {
+				known[p.GetAddress()] = true
+				more = append(more, &processList{broker: brokers[i], address: p.GetAddress()})
+			}
+		}
+	}
+	return more
 }
 
 // Rights returns the accounts, as the broker group that is their home serves them, or else one that answers. It is
@@ -137,6 +161,7 @@ func isHome(lists []*processList) (bool, error) {
 func (c *Cluster) RightsStatus(ctx context.Context, further []string, withDenials bool) (*RightsStatus, error) {
 	s := &RightsStatus{}
 	lists := listProcesses(ctx, c.Brokers(), withDenials)
+	lists = append(lists, fillLists(ctx, unlistedFollowers(c.Brokers(), lists), withDenials)...)
 	for _, l := range lists {
 		switch errdefs.ReasonOf(l.err) {
 		case "ACCESS_DENIED", "BAD_CREDENTIALS", "NO_CREDENTIALS": // another cluster key is a problem of one node
@@ -202,7 +227,11 @@ func (c *Cluster) askOthers(
 	for _, b := range c.Brokers() {
 		note("storage", b.Name, b.Storages...)
 	}
-	for _, p := range c.Status(ctx).Proxies {
+	status := c.Status(ctx)
+	for _, b := range status.Brokers {
+		note("storage", b.Name, b.standbys()...)
+	}
+	for _, p := range status.Proxies {
 		note("proxy", "", p.Address)
 	}
 	note("ledger", "", c.o.Ledger...)

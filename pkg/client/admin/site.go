@@ -12,7 +12,10 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
-const codeStandbyMissing = "STANDBY_MISSING"
+const (
+	codeStandbyMissing   = "STANDBY_MISSING"
+	codeStandbyNotListed = "STANDBY_NOT_LISTED"
+)
 
 // ChangeSite moves the master between a broker group's nodes and its standby, or ends a fence, as
 // client.Admin.ChangeSite does.
@@ -61,6 +64,19 @@ func (b *BrokerStatus) isStandby(nodeID int64) bool {
 	return slices.ContainsFunc(b.Storages, func(v StorageStatus) bool {
 		return v.Status.GetSite().GetStandby() && v.Status.GetNodeId() == nodeID
 	})
+}
+
+// standbys returns the storages that the broker group's nodes list as their standby.
+func (b *BrokerStatus) standbys() (addresses []string) {
+	for _, v := range b.Storages {
+		site := v.Status.GetSite()
+		for _, remote := range site.GetOtherSite() {
+			if !site.GetStandby() && remote.GetReason() != codeStandbyNotListed {
+				addresses = appendNew(addresses, remote.GetAddress())
+			}
+		}
+	}
+	return addresses
 }
 
 // missesOnlyDownNodes reports whether each node that a serving standby misses is reported as down anyway.

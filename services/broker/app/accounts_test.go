@@ -179,3 +179,17 @@ func TestAccountsOfAGroupThatLacksRightsHome(t *testing.T) {
 	eventually(t, "the first account", func() bool { return o.change(producer("shop")) == nil })
 	eventually(t, "a put in the other group", func() bool { return putAs(t, "shop", nodes[1]) == nil })
 }
+
+func TestRightsStatusHasTheStandby(t *testing.T) {
+	o, entries := newOperator(t), freeNodes(t, 2)
+	file := write(t, "broker.yaml", "nodes: ["+entries[0]+"]\nstandby: ["+entries[1]+"]\n")
+	o.start(t.TempDir(), "-config", file, "-node", entries[0]).ready()
+	remote := o.start(t.TempDir(), "-config", file, "-node", entries[1])
+	o.open(entries[0])
+	o.agree(6)
+	remote.kill()
+	s, err := o.cluster.RightsStatus(t.Context(), nil, false)
+	if err != nil || !slices.ContainsFunc(s.Problems, func(p admin.Problem) bool { return p.Address == entries[1] }) {
+		t.Errorf("without the standby the status is %+v, %v", s, err)
+	}
+}
