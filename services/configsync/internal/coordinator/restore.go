@@ -89,6 +89,9 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 	s.takeover.restored = from.Stamp()
 	s.saver.version.Store(from.Stamp())
 	s.pullers.RestoreLocks(from.Locks, !s.takeover.crashed && from.Locks != nil, time.Now().UnixMilli()-from.Taken)
+	if s.hasMissedOtherSite(from) {
+		s.pullers.IgnoreRosters()
+	}
 	s.lite.origin = s.liteOriginOf(found)
 	s.resumeAll(state, missedGeneration)
 	s.resumeLite(&state.Lite)

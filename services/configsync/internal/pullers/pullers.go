@@ -33,6 +33,8 @@ type Registry struct {
 	// doubtUntil ends the time in which a client may hold a lock that this coordinator does not know.
 	doubtUntil int64
 	isFirst    bool // no coordinator has served consumers before this one
+	// ignoresRosters says that the members of earlier coordinators are not expected back.
+	ignoresRosters bool
 }
 
 // group is a consumer group that has pullers or locks.

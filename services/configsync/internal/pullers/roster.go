@@ -46,6 +46,15 @@ func (ps *Registry) isConnected(proxy uint64) bool {
 	return false
 }
 
+// IgnoreRosters is called before any proxy connects, after a forced change of the site. The earlier members have been
+// lost with their site, or are restarted with other addresses, so they would only keep queues from their successors.
+// The doubt about locks still protects a member that is working on an ordered queue.
+func (ps *Registry) IgnoreRosters() {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	ps.ignoresRosters = true
+}
+
 // inheritRoster keeps the members that an earlier coordinator had, unless their proxies speak for them.
 func (ps *Registry) inheritRoster(from *relay, roster *configsyncv1.PullerRoster, now int64) error {
 	ps.mu.Lock()
@@ -53,7 +62,7 @@ func (ps *Registry) inheritRoster(from *relay, roster *configsyncv1.PullerRoster
 	if len(from.dueRosters) < maxCount {
 		from.sendRoster(roster.GetGroup()) // the proxy's copy is replaced in any case
 	}
-	if now >= GatherTime {
+	if now >= GatherTime || ps.ignoresRosters {
 		return nil
 	}
 	g, err := ps.group(roster.GetGroup())

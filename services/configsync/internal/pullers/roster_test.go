@@ -1,6 +1,7 @@
 package pullers
 
 import (
+	"errors"
 	"math"
 	"testing"
 
@@ -58,6 +59,25 @@ func TestMembersAndLocksOutlastTheWaitForANewRoute(t *testing.T) {
 		r.expect(other, "[early late]")
 		r.expectLock("early", false, 1+lingerTime, true)
 	}
+}
+
+func TestTheMembersOfALostSiteKeepNoQueues(t *testing.T) {
+	r, next := newPullRig(t), newPullRig(t)
+	r.proxy(1, 1, "lost")
+	r.expectLock("lost", false, 1, true)
+	roster := r.takeRosters(r.proxy(2, 1), 1)[0]
+	next.RestoreLocks(nil, false, 0)
+	next.IgnoreRosters()
+	at := next.proxy(2, 1, "new")
+	if err := next.inheritRoster(at, roster, 1); err != nil {
+		t.Fatal(err)
+	}
+	next.Sweep(GatherTime)
+	next.expect(at, "[new]")
+	if _, err := next.LockQueues(lockRequest("new", false), doubtTime-1); !errors.Is(err, ErrLocksUnknown) {
+		t.Errorf("got %v while the lost member may still trust its lock", err)
+	}
+	next.expectLock("new", false, doubtTime, true)
 }
 
 func TestARosterKeepsNoMemberThatHasLeft(t *testing.T) {
